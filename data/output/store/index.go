@@ -23,7 +23,7 @@ const (
 	entryLen    = 16
 	pageEntries = 256 // entries read and written at once: a page of the kernel
 	pageLen     = pageEntries * entryLen
-	reserveLen  = 64 << 10 // bytes of the index allocated at once
+	reserveLen  = 4 << 10 // bytes of the index allocated at once: one block, since most runs are small
 	indexMagic  = "SHEAFIX1"
 )
 
