@@ -31,6 +31,8 @@ const (
 	HeaderKnownLeader = "X-Sheaf-KnownLeader"
 	HeaderLastContact = "X-Sheaf-LastContact" // milliseconds
 	HeaderNextToken   = "X-Sheaf-NextToken"
+	HeaderTotal       = "X-Sheaf-Total"
+	HeaderTroubled    = "X-Sheaf-Troubled"
 	HeaderToken       = "X-Sheaf-Token"
 )
 
@@ -119,6 +121,8 @@ type Meta struct {
 	KnownLeader bool
 	LastContact time.Duration
 	NextToken   string // for the next page; "" on the last
+	// Total counts the items of all pages, and Troubled those needing attention. The parameter troubled_first asks for them.
+	Total, Troubled int
 }
 
 func (r Read) values() url.Values {
@@ -219,6 +223,8 @@ func withoutLimit(e *sheaf.Error) *sheaf.Error {
 func meta(h http.Header) Meta {
 	m := Meta{NextToken: h.Get(HeaderNextToken), KnownLeader: h.Get(HeaderKnownLeader) == "true"}
 	m.Index, _ = strconv.ParseUint(h.Get(HeaderIndex), 10, 64)
+	m.Total, _ = strconv.Atoi(h.Get(HeaderTotal))
+	m.Troubled, _ = strconv.Atoi(h.Get(HeaderTroubled))
 	ms, _ := strconv.ParseInt(h.Get(HeaderLastContact), 10, 64)
 	m.LastContact = time.Duration(ms) * time.Millisecond
 	return m

@@ -298,11 +298,14 @@ type LogOptions struct {
 	Offset  int64  // bytes from the start
 	Tail    int    // the last Tail lines; Offset is ignored then
 	Follow  bool   // continue until the execution ends
+
+	Namespace string // of the run; "" is the client's
 }
 
 // Log opens a partition's stdout or stderr. The caller closes it.
 func (c *Client) Log(ctx context.Context, run string, n int, o LogOptions) (io.ReadCloser, error) {
-	q := url.Values{"partition": {strconv.Itoa(n)}}
+	q := inNamespace(o.Namespace)
+	q.Set("partition", strconv.Itoa(n))
 	if o.Stderr {
 		q.Set("stderr", "true")
 	}

@@ -106,3 +106,17 @@ func (c *Client) Provenance(ctx context.Context, run, path string, o ProvenanceO
 	}
 	return *file, nil
 }
+
+// PartitionInputs lists the first atoms of a partition's shard.
+type PartitionInputs struct {
+	Atoms []Atom `json:"atoms"`
+	Total int    `json:"total"` // of all its atoms, like Bytes
+	Bytes int64  `json:"bytes"`
+}
+
+// PartitionInputs returns the files and directories that a partition reads.
+func (c *Client) PartitionInputs(ctx context.Context, run string, n int, r Read) (PartitionInputs, error) {
+	var out PartitionInputs
+	_, err := c.get(ctx, "/v1/partition/"+url.PathEscape(run)+"/"+strconv.Itoa(n)+"/inputs", r, &out)
+	return out, err
+}

@@ -17,17 +17,21 @@ type Timeline struct {
 	BucketMs int64          `json:"bucket_ms"`       // length of a bucket; 0 if lanes list their tries
 	Lanes    []TimelineLane `json:"lanes"`           // by name of the node
 	Others   int            `json:"others"`          // tries on nodes beyond the maximum number of lanes
+	// SlowMs is three times the median duration, which is estimated for large runs. Slow counts the tries that took longer.
+	SlowMs int64 `json:"slow_ms,omitempty"`
+	Slow   int   `json:"slow,omitempty"`
 }
 
 // TimelineLane is the part of one node.
 type TimelineLane struct {
-	Node   sheaf.NodeID  `json:"node"`
-	Name   string        `json:"name"`
-	Ended  int           `json:"ended"`           // tries in the lane
-	Failed int           `json:"failed"`          // of those
-	Now    int           `json:"now"`             // unfinished partitions that are assigned to the node
-	Tries  []TimelineTry `json:"tries,omitempty"` // by start time
-	Busy   []int         `json:"busy,omitempty"`  // number of tries that ran within each bucket
+	Node    sheaf.NodeID  `json:"node"`
+	Name    string        `json:"name"`
+	Ended   int           `json:"ended"`             // tries in the lane
+	Failed  int           `json:"failed"`            // of those
+	Now     int           `json:"now"`               // unfinished partitions that are assigned to the node
+	Tries   []TimelineTry `json:"tries,omitempty"`   // by start time
+	Busy    []int         `json:"busy,omitempty"`    // number of tries that ran within each bucket
+	Slowest []TimelineTry `json:"slowest,omitempty"` // with buckets: the longest slow tries, at most 10, longest first
 }
 
 // TimelineTry is a try of a partition.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/leader"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -51,6 +53,21 @@ func (s *Server) Avoided() map[sheaf.NodeID]string {
 		return t.Avoided()
 	}
 	return nil
+}
+
+// DescribeNodes returns a function that describes a node with its present load, and with the leader's reasons to give it
+// less work.
+func (s *Server) DescribeNodes(snap *state.Snapshot) func(*state.Node) sheaf.Node {
+	var refuses map[sheaf.NodeID]string
+	if t := s.term.Load(); t != nil {
+		refuses = t.Refusals()
+	}
+	avoided, loads := s.Avoided(), leader.Loads(snap)
+	return func(n *state.Node) sheaf.Node {
+		node := n.Node
+		node.Avoided, node.Refuses, node.Load = avoided[n.ID], refuses[n.ID], loads[n.Number]
+		return node
+	}
 }
 
 // DrainProgress returns the progress of a node's drain.

@@ -28,6 +28,7 @@ import (
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
+	"github.com/sheaf-run/agent/server/runlist"
 	"github.com/sheaf-run/agent/sheaf"
 	"github.com/sheaf-run/agent/ui"
 )
@@ -86,6 +87,7 @@ type API struct {
 	tables   chan struct{} // large tables in memory
 	ids      identities
 	found    found
+	runs     runlist.Lists
 }
 
 // New builds the API; Handler serves it.

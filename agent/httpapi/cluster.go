@@ -9,30 +9,27 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 func (a *API) listNodes(ctx context.Context, in *struct {
 	ReadParams
-	PageParams
-}) (*Body[[]sheaf.Node], error) {
+	TroubledParams
+}) (*CountedBody[sheaf.Node], error) {
 	snap, headers, err := a.view(ctx, in.ReadParams, ofNodes)
 	if err != nil {
 		return nil, err
 	}
-	avoided := a.Server.Avoided()
-	nodes := func(yield func(sheaf.Node) bool) {
-		for n := range snap.Nodes() {
-			node := n.Node
-			node.Avoided = avoided[n.ID]
-			if !yield(node) {
-				return
-			}
-		}
-	}
-	page, next, err := Page(ctx, in.PageParams, nodes, func(n sheaf.Node) string { return string(n.ID) })
-	headers.NextToken = next
-	return &Body[[]sheaf.Node]{headers, page}, err
+	describe := a.Server.DescribeNodes(snap)
+	return troubledList[*state.Node, sheaf.Node]{
+		rows: snap.Nodes(), describe: describe,
+		key: func(n *state.Node) string { return string(n.ID) },
+		troubled: func(row *state.Node) bool {
+			n := describe(row)
+			return n.Status != sheaf.NodeReady || !n.Eligible || n.Avoided != "" || n.Refuses != ""
+		},
+	}.page(ctx, in.TroubledParams, headers)
 }
 
 func (a *API) members(_ context.Context, _ *struct{}) (*Body[[]api.Member], error) {

@@ -1,50 +1,65 @@
 package httpapi
 
 import (
+	"bytes"
+	"context"
 	"encoding/binary"
 	"math/bits"
 	"net/http"
 
+	"github.com/sheaf-run/agent/server/provenance"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// firstCell is the byte for 0 in a grid. It makes grids readable as text.
-const firstCell = '0'
-
-// nodeCells is how many bytes tell nodes apart in a grid.
-const nodeCells = 48
+const (
+	// firstCell is the byte for 0 in a grid. It makes grids readable as text.
+	firstCell = '0'
+	// sameCell stands for a partition that has not changed since the index that the caller named.
+	sameCell = '-'
+	// nodeCells is how many bytes tell nodes apart in a grid.
+	nodeCells = 48
+	// sizesAtOnce is the number of manifest chunks that are in memory while sizes are read.
+	sizesAtOnce = 64
+)
 
 // grid sends one byte for each partition, or with packed each byte once for as many partitions in a row as have it.
 func (a *API) grid(w http.ResponseWriter, r *http.Request, in *struct {
 	RunRead
-	By     string `query:"by" enum:"state,duration,memory,attempts,node" doc:"what the bytes show; default: state. Durations in ms and memory in KiB are the number of their binary digits"`
+	By     string `query:"by" enum:"state,duration,memory,bytes,attempts,node" doc:"what the bytes show; default: state. Durations in ms, memory in KiB and bytes of input are the number of their binary digits"`
 	Packed bool   `query:"packed" doc:"send each byte once, followed by the number of partitions in a row that have it, as an unsigned varint"`
+	Since  string `query:"since" maxLength:"20" doc:"the index of an earlier grid of the same length: partitions that have not changed since may be sent as '-'"`
 }) error {
-	_, run, headers, err := a.lookup(r.Context(), in.ReadParams, in.RunParams)
+	since, err := intParam("since", in.Since)
 	if err != nil {
 		return err
 	}
-	var cells []byte
-	if of := cellOf[in.By]; of != nil {
-		cells = make([]byte, run.Counts().Total)
-		for i := range cells {
-			cells[i] = firstCell + of(run.Partitions.Row(i))
-		}
-	} else {
-		cells = a.states(run)
+	snap, run, headers, err := a.lookup(r.Context(), in.ReadParams, in.RunParams)
+	if err != nil {
+		return err
 	}
-	if in.Packed {
-		cells = packed(cells)
+	known := uint64(since)
+	if known < run.Created || known > run.Modified || known < run.Modified && known < snap.Loaded() {
+		known = 0 // it was another run's grid, or this server does not know the changes
+	}
+	out := &cells{packed: in.Packed}
+	switch {
+	case run.Partitions == nil:
+	case in.By == "bytes":
+		if err := a.sizeCells(r.Context(), out, run, known); err != nil {
+			return err
+		}
+	default:
+		rowCells(out, run, cellOf[in.By], a.Server.Progress(run.ID).Running, known)
 	}
 	headers.write(w)
 	w.Header().Set("Content-Type", "application/octet-stream")
-	_, _ = w.Write(cells)
+	_, _ = w.Write(out.end())
 	return nil
 }
 
-// cellOf returns the number in a cell, for grids that show something other than states.
+// cellOf returns the number in a cell, for grids that show a column other than the state.
 var cellOf = map[string]func(table.Row) byte{
 	"duration": func(r table.Row) byte { return byte(bits.Len32(r.DurationMs)) },
 	"memory":   func(r table.Row) byte { return byte(bits.Len32(r.PeakKiB)) },
@@ -57,33 +72,89 @@ var cellOf = map[string]func(table.Row) byte{
 	},
 }
 
-// states returns the states of a run's partitions.
-func (a *API) states(run *state.Run) []byte {
-	cells := make([]byte, run.Counts().Total)
-	for s := range sheaf.PartitionState(sheaf.PartitionStates) {
-		for _, x := range run.Ranges(s) {
-			for i := x.First; i <= x.Last; i++ {
-				cells[i] = firstCell + byte(s)
+// rowCells writes a column of a run's partitions, or their states if of is nil. It reads only the pages that may have
+// changed since the index known.
+func rowCells(out *cells, run *state.Run, of func(table.Row) byte, running sheaf.Ranges, known uint64) {
+	cell := func(i int) byte {
+		row := run.Row(i)
+		if of != nil {
+			return firstCell + of(row)
+		}
+		for len(running) > 0 && running[0].Last < i {
+			running = running[1:]
+		}
+		if row.State == sheaf.PartitionAssigned && len(running) > 0 && running[0].First <= i {
+			return firstCell + byte(sheaf.PartitionRunning)
+		}
+		return firstCell + byte(row.State)
+	}
+	for s := range run.Partitions.Stretches() {
+		// Clients' reports and a stop change the states of unfinished partitions without a write to their page.
+		assigned := s.States.Has(sheaf.PartitionAssigned)
+		unfinished := of == nil && (assigned || s.States.Has(sheaf.PartitionPending))
+		switch {
+		case s.Uniform, of == nil && !assigned && bits.OnesCount8(uint8(s.States)) == 1:
+			out.add(cell(s.First), s.Len)
+		case known > 0 && s.Written <= known && !unfinished:
+			out.add(sameCell, s.Len)
+		default:
+			for i := range s.Len {
+				out.add(cell(s.First+i), 1)
 			}
 		}
 	}
-	for i := range a.runningOf(run) {
-		if cells[i] == firstCell+byte(sheaf.PartitionAssigned) {
-			cells[i] = firstCell + byte(sheaf.PartitionRunning)
-		}
-	}
-	return cells
 }
 
-func packed(cells []byte) []byte {
-	var out []byte
-	for i := 0; i < len(cells); {
-		n := 1
-		for i+n < len(cells) && cells[i+n] == cells[i] {
-			n++
-		}
-		out = binary.AppendUvarint(append(out, cells[i]), uint64(n))
-		i += n
+// sizeCells writes the sizes of a run's shards. They never change.
+func (a *API) sizeCells(ctx context.Context, out *cells, run *state.Run, known uint64) error {
+	total, chunks := run.Partitions.Len(), run.Manifest.Chunks
+	switch {
+	case !run.Manifest.Sealed || run.Manifest.Bytes == 0:
+		out.add(firstCell, total)
+		return nil
+	case known > 0:
+		out.add(sameCell, total)
+		return nil
 	}
-	return out
+	for first, k := 0, sizesAtOnce; first < total; k += sizesAtOnce {
+		end := total
+		if k < len(chunks) {
+			end = min(max(int(chunks[k].First), first+1), total)
+		}
+		err := a.Server.Shards(ctx, run, first, end-first, 0, func(read provenance.Read) error {
+			out.add(firstCell+byte(bits.Len64(uint64(read.Bytes))), 1)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		first = end
+	}
+	return nil
+}
+
+// cells builds the body of a grid.
+type cells struct {
+	packed bool
+	body   []byte
+	last   byte
+	count  int // cells with the value last that are not in the body yet
+}
+
+func (c *cells) add(value byte, n int) {
+	if value != c.last {
+		c.end()
+	}
+	c.last, c.count = value, c.count+n
+}
+
+// end completes the body and returns it.
+func (c *cells) end() []byte {
+	if c.count > 0 && c.packed {
+		c.body = binary.AppendUvarint(append(c.body, c.last), uint64(c.count))
+	} else {
+		c.body = append(c.body, bytes.Repeat([]byte{c.last}, c.count)...)
+	}
+	c.count = 0
+	return c.body
 }

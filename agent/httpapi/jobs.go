@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/gaps"
+	"github.com/sheaf-run/agent/server/runlist"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -165,35 +166,42 @@ func (a *API) planHere(job *sheaf.Job) (api.PlanReply, error) {
 func (a *API) listRuns(ctx context.Context, in *struct {
 	ReadParams
 	PageParams
-	Namespace string `query:"namespace" maxLength:"64"`
-	Name      string `query:"name" maxLength:"64" doc:"name of the job"`
-	Newest    bool   `query:"newest" doc:"the newest run first, instead of by ID"`
+	RunsParams
+	Newest bool   `query:"newest" doc:"the newest run first, instead of by ID"`
+	IDs    string `query:"ids" maxLength:"16384" doc:"only the runs with these IDs, separated by commas; they are listed by ID"`
 }) (*Body[[]sheaf.RunStub], error) {
-	if in.Namespace != "*" {
-		if err := allow(ctx, orDefault(in.Namespace)); err != nil {
-			return nil, err
-		}
-	}
-	snap, headers, err := a.view(ctx, in.ReadParams, ofRuns(orDefault(in.Namespace)))
+	snap, headers, err := a.viewRuns(ctx, in.ReadParams, in.RunsParams)
 	if err != nil {
 		return nil, err
 	}
-	listed := listedRuns(ctx, in.Namespace, in.Name)
-	if in.Newest {
-		page, next, err := a.newestRuns(ctx, snap, in.PageParams, listed)
+	if in.Newest && in.IDs == "" {
+		page, next, err := a.newestRuns(ctx, in.RunsParams, in.PageParams)
 		headers.NextToken = next
 		return &Body[[]sheaf.RunStub]{headers, page}, err
 	}
-	stubs := func(from string) iter.Seq[sheaf.RunStub] {
+	q := runlist.Query{Namespace: orDefault(in.Namespace), Name: in.Name}
+	stubs := func(runs iter.Seq[*state.Run]) iter.Seq[sheaf.RunStub] {
 		return func(yield func(sheaf.RunStub) bool) {
-			for r := range snap.RunsFrom(in.Prefix, sheaf.RunID(from), in.Reverse) {
-				if listed(r) && !yield(a.stub(r)) {
+			for r := range runs {
+				if r != nil && q.Selects(r) && in.lists(ctx, r.Job.Namespace, r.Status) && !yield(a.stub(r)) {
 					return
 				}
 			}
 		}
 	}
-	page, next, err := PageFrom(ctx, in.PageParams, stubs, func(s sheaf.RunStub) string { return string(s.ID) })
+	key := func(s sheaf.RunStub) string { return string(s.ID) }
+	if in.IDs != "" {
+		var runs []*state.Run
+		for _, id := range slices.Compact(slices.Sorted(strings.SplitSeq(in.IDs, ","))) {
+			runs = append(runs, snap.Run(sheaf.RunID(id)))
+		}
+		page, next, err := Page(ctx, in.PageParams, stubs(slices.Values(runs)), key)
+		headers.NextToken = next
+		return &Body[[]sheaf.RunStub]{headers, page}, err
+	}
+	page, next, err := PageFrom(ctx, in.PageParams, func(from string) iter.Seq[sheaf.RunStub] {
+		return stubs(snap.RunsFrom(in.Prefix, sheaf.RunID(from), in.Reverse))
+	}, key)
 	headers.NextToken = next
 	return &Body[[]sheaf.RunStub]{headers, page}, err
 }

@@ -2,93 +2,150 @@ package httpapi
 
 import (
 	"context"
-	"iter"
+	"errors"
 	"math"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
+	"unique"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/server/runlist"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// listedRuns returns whether a list of a namespace's runs has a run, for the caller. Runs of other regions are listed by
-// their home.
-func listedRuns(ctx context.Context, namespace, name string) func(*state.Run) bool {
-	who := aclOf(ctx)
-	return func(r *state.Run) bool {
-		return r.Share == nil && (name == "" || r.Job.Name == name) &&
-			(namespace == "*" && who.Allows(ReadJobs, r.Job.Namespace) || r.Job.Namespace == orDefault(namespace))
-	}
+// RunsParams select runs.
+type RunsParams struct {
+	Namespace string `query:"namespace" maxLength:"64"`
+	Name      string `query:"name" maxLength:"64" doc:"name of the job"`
+	Status    string `query:"status" enum:"unfinished,succeeded,failed,cancelled" doc:"only runs with this status"`
 }
 
-// newestRuns returns a page of runs, the newest first. It reads only the runs of that page, unless a filter leaves some out.
-func (a *API) newestRuns(ctx context.Context, snap *state.Snapshot, p PageParams, listed func(*state.Run) bool) (page []sheaf.RunStub, next string, err error) {
+// lists reports whether the caller's list has runs of a namespace and a status.
+func (p RunsParams) lists(ctx context.Context, namespace string, status sheaf.RunStatus) bool {
+	return (p.Status == "" || p.Status == string(status) || p.Status == "unfinished" && !status.Terminal()) &&
+		(namespace == orDefault(p.Namespace) || p.Namespace == state.AllNamespaces && aclOf(ctx).Allows(ReadJobs, namespace))
+}
+
+// viewRuns checks the caller's rights, and waits for a change of the runs if the request asks for that.
+func (a *API) viewRuns(ctx context.Context, read ReadParams, p RunsParams) (*state.Snapshot, ReadHeaders, error) {
+	if p.Namespace != state.AllNamespaces {
+		if err := allow(ctx, orDefault(p.Namespace)); err != nil {
+			return nil, ReadHeaders{}, err
+		}
+	}
+	return a.view(ctx, read, ofRuns(orDefault(p.Namespace)))
+}
+
+// readRuns calls read with the runs that pass a filter, oldest first. They may include runs that p.lists leaves out.
+func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression string, read func(*state.Snapshot, []runlist.Entry)) error {
+	filter, err := ParseFilter(expression)
+	if err != nil {
+		return err
+	}
+	q := runlist.Query{Namespace: orDefault(p.Namespace), Name: p.Name, Prefix: prefix}
+	match := func(*state.Run) (bool, error) { return true, nil }
+	if filter != nil {
+		// A filter must not see runs that its caller may not read: its errors would tell of them.
+		who := aclOf(ctx)
+		q.Filter = strconv.Quote(expression) + p.Status
+		for n := range a.Server.Snapshot().Namespaces() {
+			if q.Namespace == state.AllNamespaces && who.Allows(ReadJobs, n.Name) {
+				q.Filter += "\x00" + n.Name
+			}
+		}
+		match = func(r *state.Run) (bool, error) {
+			if !p.lists(ctx, r.Job.Namespace, r.Status) {
+				return false, nil
+			}
+			return filter.Match(a.stub(r))
+		}
+	}
+	err = a.runs.Read(ctx, a.Server.Snapshot, q, match, read)
+	if err != nil && errors.Is(err, ctx.Err()) {
+		return &sheaf.Error{Class: sheaf.TimedOut, Msg: "filtering took too long", Err: err, Hint: "select fewer runs with name or prefix"}
+	}
+	return err
+}
+
+// runKind is a namespace and a status. Runs are counted by kind, so that rights are checked once for each.
+type runKind struct {
+	namespace unique.Handle[string]
+	status    unique.Handle[sheaf.RunStatus]
+}
+
+// newestRuns returns a page of runs, the newest first.
+func (a *API) newestRuns(ctx context.Context, which RunsParams, p PageParams) (page []sheaf.RunStub, next string, err error) {
 	key, err := p.from()
 	if err != nil {
 		return nil, "", err
 	}
-	from, created := uint64(math.MaxUint64), uint64(0)
+	from := uint64(math.MaxInt64)
 	if key != "" {
-		if from, err = strconv.ParseUint(key, 10, 64); err != nil {
-			return nil, "", &sheaf.Error{Class: sheaf.Invalid, Field: "next_token", Msg: "this page token belongs to another list"}
+		if from, err = strconv.ParseUint(key, 10, 63); err != nil {
+			return nil, "", errOtherList
 		}
 	}
-	return PageFrom(ctx, p, func(string) iter.Seq[sheaf.RunStub] {
-		return func(yield func(sheaf.RunStub) bool) {
-			for r := range snap.NewestRuns(from) {
-				created = r.Created
-				if listed(r) && strings.HasPrefix(string(r.ID), p.Prefix) && !yield(a.stub(r)) {
-					return
-				}
+	page = []sheaf.RunStub{}
+	err = a.readRuns(ctx, which, p.Prefix, p.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
+		last, listed := runKind{}, false
+		for _, e := range slices.Backward(all[:runlist.Before(all, from+1)]) {
+			if k := (runKind{e.Namespace, e.Status}); k != last {
+				last, listed = k, which.lists(ctx, e.Namespace.Value(), e.Status.Value())
 			}
+			if !listed {
+				continue
+			}
+			if len(page) == p.size() {
+				next = token(strconv.FormatUint(e.Created, 10))
+				return
+			}
+			page = append(page, a.stub(snap.Run(e.ID)))
 		}
-	}, func(sheaf.RunStub) string { return strconv.FormatUint(created, 10) })
+	})
+	return page, next, err
 }
 
 // runTotals counts runs. Unlike a list it has no pages, so the counts are exact.
 func (a *API) runTotals(ctx context.Context, in *struct {
 	ReadParams
-	Namespace string `query:"namespace" maxLength:"64"`
-	Name      string `query:"name" maxLength:"64" doc:"name of the job"`
-	Filter    string `query:"filter" doc:"HCL expression over the runs' fields"`
+	RunsParams
+	Prefix string `query:"prefix" maxLength:"64" doc:"only runs whose ID has this prefix"`
+	Filter string `query:"filter" doc:"HCL expression over the runs' fields"`
 }) (*Body[api.RunTotals], error) {
-	if in.Namespace != "*" {
-		if err := allow(ctx, orDefault(in.Namespace)); err != nil {
-			return nil, err
+	_, headers, err := a.viewRuns(ctx, in.ReadParams, in.RunsParams)
+	if err != nil {
+		return nil, err
+	}
+	type count struct{ all, lastDay int }
+	counts := map[runKind]*count{}
+	err = a.readRuns(ctx, in.RunsParams, in.Prefix, in.Filter, func(snap *state.Snapshot, all []runlist.Entry) {
+		yesterday := max(snap.TimeMs(), a.Server.AccessMs()) - (24 * time.Hour).Milliseconds() // an idle log's time stands still
+		var last runKind
+		var c *count
+		for i := range all {
+			e := &all[i]
+			if k := (runKind{e.Namespace, e.Status}); k != last {
+				if last, c = k, counts[k]; c == nil {
+					c = &count{}
+					counts[k] = c
+				}
+			}
+			if c.all++; e.EndedMs >= yesterday {
+				c.lastDay++
+			}
 		}
-	}
-	filter, err := ParseFilter(in.Filter)
-	if err != nil {
-		return nil, err
-	}
-	snap, headers, err := a.view(ctx, in.ReadParams, ofRuns(orDefault(in.Namespace)))
-	if err != nil {
-		return nil, err
-	}
-	listed := listedRuns(ctx, in.Namespace, in.Name)
+	})
 	out := api.RunTotals{Status: map[sheaf.RunStatus]int{}, LastDay: map[sheaf.RunStatus]int{}}
-	yesterday := snap.TimeMs() - (24 * time.Hour).Milliseconds()
-	for r := range snap.Runs() {
-		if !listed(r) {
-			continue
-		}
-		if in.Filter != "" {
-			if err := ctx.Err(); err != nil {
-				return nil, &sheaf.Error{Class: sheaf.TimedOut, Msg: "counting took too long", Err: err, Hint: "count without a filter"}
+	for k, c := range counts {
+		if status := k.status.Value(); in.lists(ctx, k.namespace.Value(), status) {
+			out.Total += c.all
+			out.Status[status] += c.all
+			if c.lastDay > 0 && status.Terminal() {
+				out.LastDay[status] += c.lastDay
 			}
-			if ok, err := filter.Match(a.stub(r)); err != nil {
-				return nil, err
-			} else if !ok {
-				continue
-			}
-		}
-		out.Total++
-		out.Status[r.Status]++
-		if r.Status.Terminal() && r.EndedMs >= yesterday {
-			out.LastDay[r.Status]++
 		}
 	}
-	return &Body[api.RunTotals]{headers, out}, nil
+	return &Body[api.RunTotals]{headers, out}, err
 }

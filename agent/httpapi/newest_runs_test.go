@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -29,6 +30,11 @@ func TestNewestRuns(t *testing.T) {
 		"/v1/jobs?newest=true&prefix=x":                       `[]`,
 		"/v1/jobs/totals":                                     `{"total":3,"status":{"succeeded":3},"last_day":{"succeeded":3}}`,
 		"/v1/jobs/totals?filter=partitions.total%20%3E%20100": `{"total":2,"status":{"succeeded":2},"last_day":{"succeeded":2}}`,
+		"/v1/jobs?newest=true&status=unfinished":              `[]`,
+		"/v1/jobs?status=failed":                              `[]`,
+		"/v1/jobs?ids=gone,a&prefix=b":                        `[]`,
+		"/v1/jobs/totals?prefix=b&status=succeeded":           `{"total":1,"status":{"succeeded":1},"last_day":{"succeeded":1}}`,
+		"/v1/job/b/grid?by=bytes":                             `0`,
 		"/v1/job/b/grid":                                      `3`,
 		"/v1/job/a/grid?packed=true":                          "3\xc9\x01",
 		"/v1/job/a/grid?packed=true&by=attempts":              "1\xc9\x01",
@@ -36,6 +42,9 @@ func TestNewestRuns(t *testing.T) {
 		if code, _, body := s.call("GET", path, ""); code != 200 || body != want && body != want+"\n" {
 			t.Errorf("GET %s: %d %q, want %q", path, code, body, want)
 		}
+	}
+	if _, _, body := s.call("GET", "/v1/jobs?ids=c,gone,a,c", ""); strings.Count(body, `"id":`) != 2 || strings.Contains(body, `"id":"b"`) {
+		t.Errorf("the runs a and c: %s", body)
 	}
 	if code, _, body := s.call("GET", "/v1/jobs?newest=true&next_token=azphLTE", ""); code != 400 {
 		t.Errorf("the token of another list: %d %s", code, body)

@@ -52,9 +52,7 @@ func (a *API) getNode(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	node := n.Node
-	node.Avoided = a.Server.Avoided()[n.ID]
-	return &Body[sheaf.Node]{headers, node}, nil
+	return &Body[sheaf.Node]{headers, a.Server.DescribeNodes(snap)(n)}, nil
 }
 
 func (a *API) drainProgress(ctx context.Context, in *struct {

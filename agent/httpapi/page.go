@@ -1,11 +1,13 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -41,6 +43,29 @@ func (p PageParams) from() (key string, err error) {
 	return key, nil
 }
 
+var errOtherList = &sheaf.Error{Class: sheaf.Invalid, Field: "next_token", Msg: "this page token belongs to another list"}
+
+// number returns where the page begins, in a list whose keys are numbers.
+func (p PageParams) number() (int, error) {
+	key, err := p.from()
+	if err != nil || key == "" {
+		return 0, err
+	}
+	n, err := strconv.Atoi(key)
+	if err != nil || n < 0 {
+		return 0, errOtherList
+	}
+	return n, nil
+}
+
+// size returns the number of items of a full page.
+func (p PageParams) size() int { return min(cmp.Or(p.PerPage, defaultPerPage), maxPerPage) }
+
+// skips reports whether a key lies before the page that begins at from.
+func (p PageParams) skips(key, from string) bool {
+	return from != "" && (!p.Reverse && key < from || p.Reverse && key > from)
+}
+
 // Page returns one page of items, which must be in ascending order of key, and the token of the next page. It looks at
 // all items before the page, and Reverse collects all items first, so it suits only short lists. For others there is
 // [PageFrom].
@@ -54,7 +79,7 @@ func Page[T any](ctx context.Context, p PageParams, items iter.Seq[T], key func(
 		return func(yield func(T) bool) {
 			for item := range items {
 				k := key(item)
-				if from != "" && (!p.Reverse && k < from || p.Reverse && k > from) || !strings.HasPrefix(k, p.Prefix) {
+				if p.skips(k, from) || !strings.HasPrefix(k, p.Prefix) {
 					// A filter over millions of items takes minutes, and the caller may have disconnected.
 					if ctx.Err() != nil {
 						return
@@ -80,10 +105,6 @@ func PageFrom[T any](ctx context.Context, p PageParams, items func(from string) 
 	if err != nil {
 		return nil, "", err
 	}
-	per := p.PerPage
-	if per == 0 {
-		per = defaultPerPage
-	}
 	page = []T{}
 	for item := range items(from) {
 		if ctx.Err() != nil {
@@ -96,7 +117,7 @@ func PageFrom[T any](ctx context.Context, p PageParams, items func(from string) 
 		if !ok {
 			continue
 		}
-		if len(page) == min(per, maxPerPage) {
+		if len(page) == p.size() {
 			return page, token(key(item)), nil
 		}
 		page = append(page, item)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/server/provenance"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -45,6 +46,10 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
+	from, err := in.number()
+	if err != nil {
+		return nil, err
+	}
 	running := a.runningOf(r)
 	if in.State != "" {
 		var want sheaf.PartitionState
@@ -55,17 +60,11 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 			want = sheaf.PartitionAssigned
 		}
 		if in.Partitions == "" {
-			of = r.Ranges(want)
-		}
-	}
-	start, err := in.from()
-	if err != nil {
-		return nil, err
-	}
-	from := 0
-	if start != "" {
-		if from, err = strconv.Atoi(start); err != nil {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "next_token", Msg: "this page token belongs to another list"}
+			most := 0
+			if in.Filter == "" && want != sheaf.PartitionAssigned { // then each range has an item
+				most = in.size() + 1
+			}
+			of = r.RangesFrom(want, from, most)
 		}
 	}
 	rows := func(yield func(sheaf.Partition) bool) {
@@ -139,6 +138,31 @@ func (a *API) getPartition(ctx context.Context, in *struct {
 	one := []sheaf.Partition{asRunning(snap.Partition(r, n), a.runningOf(r))}
 	err = a.addValues(ctx, r, one)
 	return &Body[sheaf.Partition]{headers, one[0]}, err
+}
+
+// partitionInputs lists the files that a partition reads, in any state.
+func (a *API) partitionInputs(ctx context.Context, in *struct {
+	RunRead
+	N     string `path:"n" maxLength:"12"`
+	Atoms string `query:"atoms" maxLength:"7" doc:"maximum number of atoms; default: 100, at most 10000"`
+}) (*Body[api.PartitionInputs], error) {
+	most, err := countParam("atoms", in.Atoms, defaultAtoms, maxPerPage)
+	if err != nil {
+		return nil, err
+	}
+	_, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
+	if err != nil {
+		return nil, err
+	}
+	out := api.PartitionInputs{Atoms: []api.Atom{}}
+	n, err := partitionOf(r, in.N)
+	if err == nil && !r.IsReduce(n) {
+		err = a.Server.Shards(ctx, r, n, 1, int(most), func(read provenance.Read) error {
+			out = api.PartitionInputs{Atoms: appendAtoms(out.Atoms, read.Atoms), Total: read.Total, Bytes: read.Bytes}
+			return nil
+		})
+	}
+	return &Body[api.PartitionInputs]{headers, out}, err
 }
 
 func (a *API) explain(ctx context.Context, in *struct {

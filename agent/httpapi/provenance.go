@@ -261,9 +261,7 @@ func (a *API) writeParts(ctx context.Context, o *origins, atoms int, out *lines)
 			p := &batch[read.Partition-batch[0].Partition]
 			o.complete(p)
 			p.Key, p.AtomsAll = read.Key, read.Total
-			for _, x := range read.Atoms {
-				p.Atoms = append(p.Atoms, api.Atom{Path: x.Path, Input: x.Input, Size: x.Size, Dir: x.Dir, Identity: x.Identity})
-			}
+			p.Atoms = appendAtoms(nil, read.Atoms)
 			err := out.write(api.ProvenanceLine{Part: p})
 			p.Atoms = nil
 			return err
@@ -274,6 +272,13 @@ func (a *API) writeParts(ctx context.Context, o *origins, atoms int, out *lines)
 		from = to
 	}
 	return nil
+}
+
+func appendAtoms(to []api.Atom, atoms []sheaf.Atom) []api.Atom {
+	for _, x := range atoms {
+		to = append(to, api.Atom{Path: x.Path, Input: x.Input, Size: x.Size, Dir: x.Dir, Identity: x.Identity})
+	}
+	return to
 }
 
 // complete adds the state's data about its execution to a part.

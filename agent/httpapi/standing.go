@@ -33,24 +33,29 @@ func (a *API) describe(snap *state.Snapshot, x *state.Standing) sheaf.Standing {
 
 func (a *API) listStanding(ctx context.Context, in *struct {
 	ReadParams
-	PageParams
+	TroubledParams
 	Namespace string `query:"namespace" maxLength:"64"`
-}) (*Body[[]sheaf.Standing], error) {
+}) (*CountedBody[sheaf.Standing], error) {
 	snap, headers, err := a.view(ctx, in.ReadParams, ofStanding)
 	if err != nil {
 		return nil, err
 	}
 	who := aclOf(ctx)
-	all := func(yield func(sheaf.Standing) bool) {
-		for x := range snap.AllStanding() {
-			if (in.Namespace == "*" || x.Namespace == orDefault(in.Namespace)) && who.Allows(ReadJobs, x.Namespace) && !yield(a.describe(snap, x)) {
-				return
+	return troubledList[*state.Standing, sheaf.Standing]{
+		rows: func(yield func(*state.Standing) bool) {
+			for x := range snap.AllStanding() {
+				if (in.Namespace == "*" || x.Namespace == orDefault(in.Namespace)) && who.Allows(ReadJobs, x.Namespace) && !yield(x) {
+					return
+				}
 			}
-		}
-	}
-	page, next, err := Page(ctx, in.PageParams, all, func(x sheaf.Standing) string { return x.Namespace + "\x00" + x.Name })
-	headers.NextToken = next
-	return &Body[[]sheaf.Standing]{headers, page}, err
+		},
+		key: func(x *state.Standing) string { return x.Namespace + "\x00" + x.Name },
+		troubled: func(x *state.Standing) bool {
+			r := snap.Run(x.Run)
+			return r != nil && r.Status == sheaf.RunFailed
+		},
+		describe: func(x *state.Standing) sheaf.Standing { return a.describe(snap, x) },
+	}.page(ctx, in.TroubledParams, headers)
 }
 
 func (a *API) getStanding(ctx context.Context, in *struct {

@@ -16,7 +16,10 @@ import (
 const (
 	defaultExact  = 2_000
 	timelineLanes = 500
-	timelineParts = 240 // buckets
+	timelineParts = 240    // buckets
+	slowestTries  = 10     // of a lane
+	medianSample  = 10_000 // durations from which the median is taken
+	slowFactor    = 3      // times the median
 )
 
 func (a *API) timeline(ctx context.Context, in *struct {
@@ -53,7 +56,13 @@ func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 			}
 		}
 	}
+	var sample []uint32
+	counts := r.Counts()
+	stride := (counts.Succeeded+counts.Failed)/medianSample + 1
 	each(func(_ int, row table.Row) {
+		if ended%stride == 0 {
+			sample = append(sample, row.DurationMs)
+		}
 		if last := row.StartedMs + int64(row.DurationMs); ended == 0 {
 			start, end = row.StartedMs, last
 		} else {
@@ -67,6 +76,8 @@ func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 	if ended > 0 {
 		first, last := time.UnixMilli(start).UTC(), time.UnixMilli(end).UTC()
 		out.Start, out.End = &first, &last
+		slices.Sort(sample)
+		out.SlowMs = slowFactor * int64(max(sample[len(sample)/2], 1))
 	}
 	lanes := map[uint32]*lane{}
 	laneOf := func(number uint32) *lane {
@@ -91,12 +102,16 @@ func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 		}
 	}
 	each(func(i int, row table.Row) {
+		slow := int64(row.DurationMs) > out.SlowMs
+		if slow {
+			out.Slow++
+		}
 		l := laneOf(row.Node)
 		if l == nil {
 			out.Others++
 			return
 		}
-		l.add(i, row, start, out.BucketMs)
+		l.add(i, row, start, out.BucketMs, slow)
 	})
 	for _, l := range lanes {
 		out.Lanes = append(out.Lanes, l.done())
@@ -107,16 +122,21 @@ func timelineOf(snap *state.Snapshot, r *state.Run, exact int) api.Timeline {
 	return out
 }
 
-func (l *lane) add(i int, row table.Row, start, bucketMs int64) {
+func (l *lane) add(i int, row table.Row, start, bucketMs int64, slow bool) {
 	failed := row.State == sheaf.PartitionFailed
 	l.Ended++
 	if failed {
 		l.Failed++
 	}
 	from := row.StartedMs - start
+	try := api.TimelineTry{Partition: i, StartMs: from, DurationMs: int64(row.DurationMs), Failed: failed}
 	if bucketMs == 0 {
-		l.Tries = append(l.Tries, api.TimelineTry{Partition: i, StartMs: from, DurationMs: int64(row.DurationMs), Failed: failed})
+		l.Tries = append(l.Tries, try)
 		return
+	}
+	if slow {
+		at, _ := slices.BinarySearchFunc(l.Slowest, try, func(a, b api.TimelineTry) int { return cmp.Compare(b.DurationMs, a.DurationMs) })
+		l.Slowest = slices.Insert(l.Slowest, at, try)[:min(len(l.Slowest)+1, slowestTries)]
 	}
 	if l.steps == nil {
 		l.steps = make([]int, timelineParts+1)

@@ -56,6 +56,7 @@ var mayImport = map[string][]string{
 	"server/reuse":       {"sheaf", "data/shard", "server/state"},
 	"server/gaps":        {"sheaf", "server/state", "internal/wire"},
 	"server/provenance":  {"sheaf", "data/shard", "server/state"},
+	"server/runlist":     {"sheaf", "server/state"},
 	"server/conflict":    {"sheaf"},
 	"server/fsm":         {"sheaf", "server/match", "server/state", "server/fsm", "internal/wire", "internal/level"},
 	"server/simtest":     {"sheaf", "server", "internal", "data/publish"},

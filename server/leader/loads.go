@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -57,6 +58,24 @@ func (l *loads) add(n *state.Node, job *sheaf.Job, e *wire.Executions) {
 		placed += int(c)
 	}
 	l.byNode[n.Number] += float64(placed) / float64(slots(&n.Node, job.Task.Resources))
+}
+
+// Loads returns the work that is assigned to each node, by node number, as a share of its capacity.
+func Loads(snap *state.Snapshot) map[uint32]float64 {
+	var list []scheduler.Node
+	index := map[uint32]int{}
+	for n := range snap.Nodes() {
+		index[n.Number] = len(list)
+		list = append(list, scheduler.Node{Node: &n.Node})
+	}
+	return countLoads(snap, list, index)
+}
+
+// Refusals returns the reasons why nodes take no work at present.
+func (t *Term) Refusals() map[sheaf.NodeID]string {
+	t.track.mu.Lock()
+	defer t.track.mu.Unlock()
+	return maps.Clone(t.track.refuses)
 }
 
 // countLoads computes the loads from all live runs.

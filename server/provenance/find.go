@@ -91,7 +91,7 @@ func prefixes(output, path string) (file, below []byte) {
 func read(in io.Reader, wanted func(path string) bool, found Found) error {
 	dec := json.NewDecoder(in)
 	var f sheaf.File
-	var b64 struct{ path, link []byte }
+	var b64 struct{ path, link, header []byte }
 	begun := false
 	begin := func() error {
 		if begun {
@@ -103,6 +103,9 @@ func read(in io.Reader, wanted func(path string) bool, found Found) error {
 		}
 		if b64.link != nil {
 			f.Link = string(b64.link)
+		}
+		if b64.header != nil {
+			f.Header = string(b64.header)
 		}
 		if !wanted(f.Path) {
 			return errOther
@@ -127,6 +130,10 @@ func read(in io.Reader, wanted func(path string) bool, found Found) error {
 			return dec.Decode(&f.Link)
 		case "link_b64":
 			return dec.Decode(&b64.link)
+		case "header":
+			return dec.Decode(&f.Header)
+		case "header_b64":
+			return dec.Decode(&b64.header)
 		case "parts":
 			if err := begin(); err != nil {
 				return err

@@ -20,6 +20,7 @@ type Read struct {
 	Key       string
 	Atoms     []sheaf.Atom
 	Total     int
+	Bytes     int64 // of all atoms; 0 without a split
 }
 
 // Shards calls yield for each of the run's partitions first to first+count-1, in order, with at most `most` of its
@@ -53,7 +54,7 @@ func Shards(ctx context.Context, chunks Chunks, r *state.Run, first, count, most
 		data = append(data, b)
 	}
 	return shard.Scan(data, first, count, func(v *shard.View) error {
-		read := Read{Partition: v.Index, Key: v.Key, Total: len(v.Atoms)}
+		read := Read{Partition: v.Index, Key: v.Key, Total: len(v.Atoms), Bytes: v.Bytes}
 		if len(r.Job.Inputs) == 0 {
 			read.Total = 0
 			return yield(read)

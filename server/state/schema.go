@@ -27,7 +27,6 @@ const (
 	byLive   = "live"   // unfinished runs, in order of creation
 	byWaits  = "waits"  // unfinished runs that wait for others, in order of creation
 	byJob    = "job"    // runs by namespace, name and creation
-	byAge    = "age"    // runs in order of creation
 	byNumber = "number" // nodes
 	bySecret = "secret" // tokens by the digest of their secret
 	byNext   = "next"   // standing jobs by their next start
@@ -91,7 +90,6 @@ func newDB() *memdb.MemDB {
 			index(byJob, keyOf[*Run](func(r *Run) ([]byte, bool) {
 				return binary.BigEndian.AppendUint64(jobKey(r.Job.Namespace, r.Job.Name), r.Created), true
 			}), false),
-			index(byAge, keyOf[*Run](func(r *Run) ([]byte, bool) { return binary.BigEndian.AppendUint64(nil, r.Created), true }), false),
 		),
 		tableNodes: table(tableNodes,
 			index(byID, keyOf[*Node](func(n *Node) ([]byte, bool) { return nameKey(n.ID), true }), false),

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"encoding/binary"
 	"iter"
 
 	"github.com/hashicorp/go-memdb"
@@ -13,6 +12,7 @@ import (
 type Snapshot struct {
 	db        *memdb.MemDB
 	meta      meta
+	journal   journal
 	abandoned chan struct{}
 }
 
@@ -46,19 +46,6 @@ func (s *Snapshot) WatchRun(id sheaf.RunID) (*Run, <-chan struct{}) {
 
 // Runs returns all runs, by ID.
 func (s *Snapshot) Runs() iter.Seq[*Run] { return scan[*Run](s, tableRuns, byID, nil) }
-
-// NewestRuns returns the runs that were created at the index from or before it, newest first.
-func (s *Snapshot) NewestRuns(from uint64) iter.Seq[*Run] {
-	return func(yield func(*Run) bool) {
-		it, err := s.db.Txn(false).ReverseLowerBound(tableRuns, byAge, binary.BigEndian.AppendUint64(nil, from))
-		must(err)
-		for row := it.Next(); row != nil; row = it.Next() {
-			if !yield(row.(*Run)) {
-				return
-			}
-		}
-	}
-}
 
 // RunsWithPrefix returns the runs whose ID begins with prefix, by ID.
 func (s *Snapshot) RunsWithPrefix(prefix string) iter.Seq[*Run] {

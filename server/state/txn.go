@@ -20,12 +20,13 @@ type Txn struct {
 	runs  map[sheaf.RunID]*RunTxn
 	order []*RunTxn // runs in the order of first use, so that nothing depends on the order of a map
 
+	journal journal
 	changes memdb.Changes // once committed, if tracked
 }
 
 // Begin starts the change made by the entry at index. It advances cluster time to timeMs, unless it is already later.
 func (s *Store) Begin(index uint64, timeMs int64) *Txn {
-	t := &Txn{store: s, mem: s.db.Txn(true), meta: s.Snapshot().meta}
+	t := &Txn{store: s, mem: s.db.Txn(true), meta: s.Snapshot().meta, journal: s.Snapshot().journal}
 	t.meta.Index = index
 	t.meta.TimeMs = max(t.meta.TimeMs, timeMs)
 	return t
@@ -58,13 +59,14 @@ func (t *Txn) Abort() {
 	was := t.store.Snapshot()
 	m := was.meta
 	m.Index, m.TimeMs = t.meta.Index, t.meta.TimeMs
-	t.store.now.Store(&Snapshot{db: was.db, meta: m, abandoned: was.abandoned})
+	t.store.now.Store(&Snapshot{db: was.db, meta: m, journal: was.journal, abandoned: was.abandoned})
 }
 
 // Commit makes the change the newest state and wakes its watchers.
 func (t *Txn) Commit() {
 	for _, r := range t.order {
 		if changed := r.edit != nil && r.edit.Changed(); changed {
+			r.edit.Stamp(t.meta.Index)
 			r.Partitions = r.edit.Table()
 		} else if !r.dirty {
 			continue // an entry that changes nothing wakes nobody
@@ -76,7 +78,7 @@ func (t *Txn) Commit() {
 	t.changes = t.mem.Changes()
 	t.mem.Commit()
 	s := t.store
-	s.now.Store(&Snapshot{db: s.db.Snapshot(), meta: t.meta, abandoned: s.Snapshot().abandoned})
+	s.now.Store(&Snapshot{db: s.db.Snapshot(), meta: t.meta, journal: t.journal, abandoned: s.Snapshot().abandoned})
 }
 
 // Run returns a run for writing, or nil. Further calls return the same.

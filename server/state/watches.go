@@ -24,6 +24,7 @@ func (t *Txn) touch(key string) {
 
 // touchRun records that a run was added, changed or deleted.
 func (t *Txn) touchRun(r *Run) {
+	t.journal.add(r)
 	t.touch(touchedRuns + r.Job.Namespace)
 	t.touch(touchedRuns + AllNamespaces)
 }
@@ -45,5 +46,10 @@ func (s *Snapshot) watchTouched(key string) (uint64, <-chan struct{}) {
 	if x, ok := row.(*touched); ok {
 		return x.Index, ch
 	}
-	return first[*touched](s, tableTouched, byID, nameKey(touchedSince)).Index, ch
+	return s.Loaded(), ch
+}
+
+// Loaded returns the index at which this server loaded the state. It does not know when earlier changes were made.
+func (s *Snapshot) Loaded() uint64 {
+	return first[*touched](s, tableTouched, byID, nameKey(touchedSince)).Index
 }

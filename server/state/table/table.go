@@ -93,9 +93,10 @@ type group struct {
 	delayed uint32
 }
 
-// token is an Edit's right to write in place. It is not an empty struct, because two of those may have the same
-// address.
-type token struct{ _ byte }
+// token is an Edit's right to write in place.
+type token struct {
+	index uint64 // see Edit.Stamp
+}
 
 // New makes a table of n pending partitions.
 func New(n int) *Table {

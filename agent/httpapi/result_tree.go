@@ -1,0 +1,168 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// folder lists a page of a directory of the merged result. It streams the manifest, and keeps only that page.
+func (a *API) folder(ctx context.Context, in *struct {
+	RunRead
+	Path      string `query:"path" maxLength:"4200" doc:"name of an output and a directory within it; empty lists the outputs"`
+	Prefix    string `query:"prefix" maxLength:"256" doc:"only names with this prefix"`
+	PerPage   int    `query:"per_page" minimum:"0" maximum:"10000" doc:"entries per page; default: 100"`
+	NextToken string `query:"next_token" maxLength:"256" doc:"the X-Sheaf-NextToken header of the previous page"`
+}) (*Body[api.Folder], error) {
+	p := PageParams{PerPage: in.PerPage, NextToken: in.NextToken}
+	skip, err := p.number()
+	if err != nil {
+		return nil, err
+	}
+	snap, run, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
+	if err != nil {
+		return nil, err
+	}
+	out := api.Folder{Entries: []api.FolderEntry{}}
+	if len(run.Job.Results()) == 0 {
+		return &Body[api.Folder]{headers, out}, nil
+	}
+	stream, node, err := a.merged(ctx, snap, run)
+	if err != nil {
+		return nil, err
+	}
+	dir, last := strings.TrimPrefix(strings.Trim(in.Path, "/")+"/", "/"), ""
+	err = provenance.Sizes(&pieceReader{recv: stream.Recv, node: node}, func(f sheaf.File) {
+		below, ok := strings.CutPrefix(f.Output+"/"+f.Path, dir)
+		if !ok || !strings.HasPrefix(below, in.Prefix) {
+			return
+		}
+		name, _, isDir := strings.Cut(below, "/")
+		if name != last { // the manifest is sorted, so the files of a directory follow each other
+			last = name
+			out.Names++
+		}
+		out.Files, out.Size = out.Files+1, out.Size+f.Size
+		at := out.Names - 1 - skip
+		if at < 0 || at >= p.size() {
+			return
+		}
+		if at == len(out.Entries) {
+			out.Entries = append(out.Entries, api.FolderEntry{Name: name, Escaped: url.QueryEscape(name), Dir: isDir})
+		}
+		e := &out.Entries[at]
+		if e.Files, e.Size = e.Files+1, e.Size+f.Size; !isDir {
+			e.Link = f.Link
+		}
+	})
+	if next := skip + len(out.Entries); next < out.Names {
+		headers.NextToken = token(strconv.Itoa(next))
+	}
+	return &Body[api.Folder]{headers, out}, lostResult(run, err)
+}
+
+// mergedFile sends a file of the merged result: its parts, one after the other.
+func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
+	RunRead
+	Path string `query:"path" required:"true" maxLength:"4200" doc:"name of the output and path within it"`
+}) error {
+	snap, run, headers, err := a.lookup(r.Context(), in.ReadParams, in.RunParams)
+	if err != nil {
+		return err
+	}
+	output, path, _ := strings.Cut(in.Path, "/")
+	missing := &sheaf.Error{Class: sheaf.NotFound, Field: "path", Msg: fmt.Sprintf("the result of run %s has no file %q", run.ID, in.Path), Hint: fmt.Sprintf("`agent job results %s` lists them", run.ID)}
+	if len(run.Job.Results()) == 0 {
+		return missing
+	}
+	stream, node, err := a.merged(r.Context(), snap, run)
+	if err != nil {
+		return err
+	}
+	var file *sheaf.File
+	body := &startedWriter{to: w}
+	err = provenance.Find(&pieceReader{recv: stream.Recv, node: node}, output, path, provenance.Found{
+		File: func(f sheaf.File) error {
+			if f.Path != path || f.Link != "" {
+				return missing
+			}
+			file = &f
+			// Without a Content-Length, a caller also notices an error behind the last byte.
+			headers.write(w)
+			w.Header().Set("Content-Type", "application/octet-stream")
+			return nil
+		},
+		Part: func(p sheaf.Part) error { return a.copyPart(r.Context(), body, snap, run, file, p) },
+	})
+	switch {
+	case err != nil && body.started:
+		panic(http.ErrAbortHandler) // the data already sent cannot be taken back
+	case err == nil && file == nil:
+		return missing
+	}
+	return lostResult(run, err)
+}
+
+// copyPart copies a part of a merged file from the node that has it now, and verifies it.
+func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, run *state.Run, f *sheaf.File, part sheaf.Part) error {
+	if part.Size == 0 {
+		return nil
+	}
+	if _, err := partitionOf(run, strconv.Itoa(part.Partition)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	p, path := snap.Partition(run, part.Partition), f.Path
+	if part.Path != "" {
+		path = part.Path
+	}
+	body, err := part.Open(0, 0, func(offset, length int64) (io.ReadCloser, error) {
+		conn, err := a.Server.Node(p.Node)
+		if err != nil {
+			return nil, err
+		}
+		maker, as := madeBy(run, p)
+		stream, err := conn.ReadFile(ctx, &wire.ReadFileRequest{
+			Run: string(maker), Partition: uint32(as), Attempt: part.Attempt, Output: f.Output, Path: []byte(path), Offset: uint64(offset), Length: uint64(length),
+		})
+		return io.NopCloser(&pieceReader{node: p.Node, recv: func() (*wire.ResultPiece, error) {
+			piece, err := stream.Recv()
+			return &wire.ResultPiece{Data: piece.GetData()}, err
+		}}), nodeError(p.Node, err)
+	})
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	sum := f.Hash(part)
+	if _, err := io.Copy(io.MultiWriter(w, sum), body); err != nil {
+		return err
+	}
+	if hex.EncodeToString(sum.Sum(nil)) != part.SHA256 {
+		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("file %q of partition %d does not match its digest", path, part.Partition), Hint: "it was changed on its node; run the job again with -rerun"}
+	}
+	return nil
+}
+
+// startedWriter records whether anything was written.
+type startedWriter struct {
+	to      io.Writer
+	started bool
+}
+
+func (w *startedWriter) Write(b []byte) (int, error) {
+	w.started = true
+	return w.to.Write(b)
+}

@@ -1,0 +1,41 @@
+package api
+
+import (
+	"context"
+	"io"
+	"maps"
+	"net/url"
+)
+
+// Folder is a page of a directory of a run's merged result. The totals cover all pages.
+type Folder struct {
+	Entries []FolderEntry `json:"entries"`
+	Names   int           `json:"names"` // entries of the directory
+	Files   int           `json:"files"` // below it, at any depth
+	Size    int64         `json:"size"`
+}
+
+// FolderEntry is a file, link or directory.
+type FolderEntry struct {
+	Name    string `json:"name"`    // for people: bytes that are not UTF-8 are replaced
+	Escaped string `json:"escaped"` // the exact name, escaped for a query
+	Dir     bool   `json:"dir,omitempty"`
+	Link    string `json:"link,omitempty"`
+	Files   int    `json:"files"`
+	Size    int64  `json:"size"`
+}
+
+// Folder lists a directory of a run's merged result. The path begins with the name of an output; "" lists the outputs.
+func (c *Client) Folder(ctx context.Context, run, path string, r Read) (Folder, Meta, error) {
+	q := url.Values{"path": {path}}
+	maps.Copy(q, r.Params)
+	r.Params = q
+	var out Folder
+	m, err := c.get(ctx, runPath(run, "folder"), r, &out)
+	return out, m, err
+}
+
+// MergedFile opens a file of a run's merged result. The path begins with the name of its output.
+func (c *Client) MergedFile(ctx context.Context, run, path string) (io.ReadCloser, error) {
+	return c.open(ctx, runPath(run, "merged"), url.Values{"path": {path}})
+}

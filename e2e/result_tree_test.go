@@ -1,0 +1,60 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net/url"
+	"path/filepath"
+	"testing"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// TestResultTree lists a result's directories a page at a time, and reads a joined file. A damaged part is an error.
+func TestResultTree(t *testing.T) {
+	a := startAgent(t)
+	a.ok("job", "run", "-id", "tree", jobspec(t, shell("tree", 3, `cd /out; n=$SHEAF_PARTITION_INDEX; mkdir a; echo $n | tee a/$n a.txt a-$n > a0`,
+		"output \"out\" {\n path = \"/out\"\n merge = \"concat\"\n}\n")))
+	c, listed := a.client(), ""
+	for r := (api.Read{Params: url.Values{"per_page": {"2"}}}); ; {
+		f, m, err := c.Folder(t.Context(), "tree", "out", r)
+		if err != nil || f.Names != 6 || f.Files != 8 || f.Size != 24 {
+			t.Fatalf("%+v, %v", f, err)
+		}
+		for _, e := range f.Entries {
+			listed += fmt.Sprintf("%s:%d:%d ", e.Name, e.Files, e.Size)
+		}
+		if r.Params.Set("next_token", m.NextToken); m.NextToken == "" {
+			break
+		}
+	}
+	if want := "a-0:1:2 a-1:1:2 a-2:1:2 a.txt:1:6 a:3:6 a0:1:6 "; listed != want {
+		t.Errorf("listed %q, want %q", listed, want)
+	}
+	read := func(path string) (string, error) {
+		body, err := c.MergedFile(t.Context(), "tree", path)
+		if err != nil {
+			return "", err
+		}
+		defer body.Close()
+		text, err := io.ReadAll(body)
+		return string(text), err
+	}
+	if text, err := read("out/a.txt"); err != nil || text != "0\n1\n2\n" {
+		t.Errorf("%q, %v", text, err)
+	}
+	for _, path := range []string{"out/a", "out/b", "out", "other/a.txt"} {
+		if _, err := read(path); sheaf.ClassOf(err) != sheaf.NotFound {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+	last, err := filepath.Glob(filepath.Join(a.dataDir, "client", "store", "runs", "*", "out", "2.1", "out", "a.txt"))
+	if err != nil || len(last) != 1 {
+		t.Fatal(last, err)
+	}
+	write(t, last[0], "9\n")
+	if text, err := read("out/a.txt"); err == nil {
+		t.Errorf("a damaged file was read as %q", text)
+	}
+}

@@ -1,0 +1,57 @@
+package provenance
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Sizes calls each with the output, path, size and link of every file of a merged manifest, in order. The other fields
+// may be missing: it reads only the beginning of most lines.
+func Sizes(manifest io.Reader, each func(sheaf.File)) error {
+	in := bufio.NewReaderSize(manifest, window)
+	for {
+		begin, err := in.ReadSlice('\n')
+		switch {
+		case errors.Is(err, io.EOF) && len(begin) == 0:
+			return nil
+		case errors.Is(err, io.EOF):
+			return errCut
+		case err != nil && !errors.Is(err, bufio.ErrBufferFull):
+			return fmt.Errorf("read the merged manifest: %w", err)
+		}
+		whole := err == nil
+		if f, ok := plainSize(begin); ok && whole {
+			each(f)
+			continue
+		}
+		rest := &line{in: in, ended: whole}
+		found := Found{File: func(f sheaf.File) error { each(f); return errOther }}
+		if err := read(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(string) bool { return true }, found); err != nil {
+			return err
+		}
+		if err := rest.skip(); err != nil {
+			return fmt.Errorf("read the merged manifest: %w", err)
+		}
+	}
+}
+
+// plainSize reads the line of a regular file whose names need no escapes, twenty times as fast as a JSON decoder.
+func plainSize(line []byte) (sheaf.File, bool) {
+	rest, ok := bytes.CutPrefix(line, []byte(`{"output":"`))
+	output, rest, _ := bytes.Cut(rest, []byte(`"`))
+	rest, named := bytes.CutPrefix(rest, []byte(`,"path":"`))
+	path, rest, _ := bytes.Cut(rest, []byte(`"`))
+	rest, sized := bytes.CutPrefix(rest, []byte(`,"size":`))
+	digits, rest, _ := bytes.Cut(rest, []byte(`,`))
+	size, err := strconv.ParseInt(string(digits), 10, 64)
+	if !ok || !named || !sized || err != nil || bytes.IndexByte(line[:len(line)-len(rest)], '\\') >= 0 || bytes.Contains(rest, []byte(`,"link`)) {
+		return sheaf.File{}, false
+	}
+	return sheaf.File{Output: string(output), Path: string(path), Size: size}, true
+}

@@ -1,0 +1,31 @@
+package provenance
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func FuzzSizes(f *testing.F) {
+	f.Add("a/b.txt", "", int64(3), uint16(1))
+	f.Add(`q","size":7,`, "", int64(0), uint16(0))
+	f.Add("caf\xe9\\", "", int64(1<<40), uint16(2000))
+	f.Add("é\n", "to\xff", int64(0), uint16(0))
+	f.Fuzz(func(t *testing.T, path, link string, size int64, parts uint16) {
+		want := sheaf.File{Output: "out", Path: path, Link: link, Size: size, Parts: make([]sheaf.Part, parts%4000)}
+		manifest := bytes.Repeat(append(want.AppendJSON(nil), '\n'), 2)
+		n := 0
+		err := Sizes(bytes.NewReader(manifest), func(got sheaf.File) {
+			if n++; got.Output != "out" || got.Path != path || got.Link != link || got.Size != size {
+				t.Errorf("got %+v", got)
+			}
+		})
+		if err != nil || n != 2 {
+			t.Errorf("%d files: %v", n, err)
+		}
+		if Sizes(bytes.NewReader(manifest[:len(manifest)-3]), func(sheaf.File) {}) == nil {
+			t.Error("a manifest that is cut off was accepted")
+		}
+	})
+}

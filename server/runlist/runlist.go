@@ -1,0 +1,199 @@
+// Package runlist keeps lists of runs up to date for readers that ask again and again, such as the web page. The first
+// read of a list looks at every run. Later ones look only at the runs that changed since, so a filter over 100,000 runs
+// is evaluated once, however many people watch it.
+package runlist
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unique"
+
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxLists and maxEntries bound the memory of all lists together, to some 50 MB.
+	maxLists   = 256
+	maxEntries = 1 << 20
+	// keepFor is how long a list is kept without a reader. Pages read every few seconds.
+	keepFor = time.Minute
+)
+
+// Query selects runs. Runs of other regions are listed by their home.
+type Query struct {
+	Namespace string // or state.AllNamespaces
+	Name      string // of the job; "" for any
+	Prefix    string // of the ID
+	Filter    string // identifies the Match function
+}
+
+// Match reports whether a run passes the filter. For a run without assigned partitions, the answer may depend only on the
+// run's row.
+type Match func(*state.Run) (bool, error)
+
+// Entry is a run of a list, with the fields by which readers count.
+type Entry struct {
+	ID        sheaf.RunID
+	Created   uint64
+	EndedMs   int64
+	Namespace unique.Handle[string]
+	Status    unique.Handle[sheaf.RunStatus]
+}
+
+// Lists holds the lists that were read lately. The zero value is ready, and may be used concurrently.
+type Lists struct {
+	mu    sync.Mutex
+	lists map[Query]*list
+}
+
+type list struct {
+	used time.Time // guarded by Lists.mu, like size
+	size int
+
+	mu      sync.Mutex
+	mark    state.Mark
+	entries []Entry           // oldest first
+	working []state.RunChange // runs with assigned partitions: clients' reports change them without a log entry
+}
+
+// Read calls read with the newest snapshot and its runs that the query selects, oldest first. read must neither keep nor
+// change the entries.
+func (c *Lists) Read(ctx context.Context, newest func() *state.Snapshot, q Query, match Match, read func(*state.Snapshot, []Entry)) error {
+	l := c.list(q)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	snap := newest()
+	if err := l.update(ctx, snap, q, match); err != nil {
+		return err
+	}
+	c.trim(l)
+	read(snap, l.entries)
+	return nil
+}
+
+func (c *Lists) list(q Query) *list {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.lists == nil {
+		c.lists = map[Query]*list{}
+	}
+	if c.lists[q] == nil {
+		c.lists[q] = &list{}
+	}
+	l := c.lists[q]
+	l.used = time.Now()
+	c.evict()
+	return l
+}
+
+// trim records the size of a list that was updated.
+func (c *Lists) trim(l *list) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l.size = len(l.entries)
+	c.evict()
+}
+
+// evict drops the lists that were read longest ago, until the limits hold or one is left.
+func (c *Lists) evict() {
+	for len(c.lists) > 1 {
+		var oldest Query
+		entries, used := 0, time.Time{}
+		for q, l := range c.lists {
+			if entries += l.size; used.IsZero() || l.used.Before(used) {
+				oldest, used = q, l.used
+			}
+		}
+		if len(c.lists) <= maxLists && entries <= maxEntries && time.Since(used) < keepFor {
+			return
+		}
+		delete(c.lists, oldest)
+	}
+}
+
+// update brings the list to the state of snap. After an error the list is as before.
+func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match Match) error {
+	runs := snap.RunsWithPrefix(q.Prefix)
+	changed, known := snap.RunsChangedSince(l.mark)
+	if known {
+		changed = slices.Concat(changed, l.working)
+		slices.SortFunc(changed, func(a, b state.RunChange) int { return cmp.Compare(a.Created, b.Created) })
+		changed = slices.Compact(changed)
+		runs = func(yield func(*state.Run) bool) {
+			for _, c := range changed {
+				if r := snap.Run(c.ID); r != nil && r.Created == c.Created && !yield(r) {
+					return
+				}
+			}
+		}
+	}
+	var fresh []Entry
+	var working []state.RunChange
+	for r := range runs {
+		if !q.Selects(r) {
+			continue
+		}
+		ok, err := match(r)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if ok {
+			fresh = append(fresh, Entry{r.ID, r.Created, r.EndedMs, unique.Make(r.Job.Namespace), unique.Make(r.Status)})
+		}
+		if q.Filter != "" && r.Counts().Assigned > 0 {
+			working = append(working, state.RunChange{ID: r.ID, Created: r.Created})
+		}
+	}
+	if l.mark, l.working = snap.Mark(), working; known {
+		l.replace(changed, fresh)
+		return nil
+	}
+	slices.SortFunc(fresh, func(a, b Entry) int { return cmp.Compare(a.Created, b.Created) })
+	l.entries = fresh
+	return nil
+}
+
+// Selects reports whether a run belongs to the list if it passes the filter.
+func (q Query) Selects(r *state.Run) bool {
+	return r.Share == nil && (q.Name == "" || r.Job.Name == q.Name) && strings.HasPrefix(string(r.ID), q.Prefix) &&
+		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace)
+}
+
+// replace removes the entries of changed runs and adds fresh ones, in place. Both are oldest first.
+func (l *list) replace(changed []state.RunChange, fresh []Entry) {
+	if len(changed) == 0 {
+		return
+	}
+	first := Before(l.entries, changed[0].Created)
+	kept := l.entries[:first]
+	for _, e := range l.entries[first:] {
+		for len(changed) > 0 && changed[0].Created < e.Created {
+			changed = changed[1:]
+		}
+		if len(changed) == 0 || changed[0].Created != e.Created {
+			kept = append(kept, e)
+		}
+	}
+	i, j := len(kept)-1, len(fresh)-1
+	l.entries = append(kept, fresh...)
+	for j >= 0 { // merge from the end
+		if i >= 0 && kept[i].Created > fresh[j].Created {
+			l.entries[i+j+1] = kept[i]
+			i--
+		} else {
+			l.entries[i+j+1] = fresh[j]
+			j--
+		}
+	}
+}
+
+// Before returns the number of entries that were created before a raft index.
+func Before(entries []Entry, index uint64) int {
+	n, _ := slices.BinarySearchFunc(entries, index, func(e Entry, index uint64) int { return cmp.Compare(e.Created, index) })
+	return n
+}

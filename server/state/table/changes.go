@@ -1,0 +1,38 @@
+package table
+
+import "iter"
+
+// Stamp records the raft index of the edit on the pages that it writes.
+func (e *Edit) Stamp(index uint64) { e.own.index = index }
+
+// Stretch describes the partitions of one page.
+type Stretch struct {
+	First, Len int
+	States     States // that occur in it
+	Uniform    bool   // all its rows are equal
+	Written    uint64 // raft index of its last change; 0 if it is uniform, or unchanged since the table was decoded
+}
+
+// Stretches yields all pages in order, so that a reader can skip the rows that it knows.
+func (t *Table) Stretches() iter.Seq[Stretch] {
+	return func(yield func(Stretch) bool) {
+		for k := range t.pageCount() {
+			s := Stretch{First: k * pageSize, Len: t.pageLen(k)}
+			if p := t.page(k); p == nil || p.data == nil {
+				s.Uniform, s.States = true, Set(t.Row(s.First).State)
+			} else {
+				for state, n := range p.counts {
+					if n > 0 {
+						s.States |= 1 << state
+					}
+				}
+				if p.owner != nil {
+					s.Written = p.owner.index
+				}
+			}
+			if !yield(s) {
+				return
+			}
+		}
+	}
+}
