@@ -162,8 +162,12 @@ func (e *env) bar(s sheaf.RunSummary, width int) string {
 	if columns < minBar {
 		return cut(id+strings.TrimSpace(count), width)
 	}
+	return id + e.shares(e.err, p, columns) + count
+}
+
+// shares draws the partitions of each state as parts of a bar, for w.
+func (e *env) shares(w io.Writer, p sheaf.PartitionCounts, columns int) string {
 	var b strings.Builder
-	b.WriteString(id)
 	used, upTo := 0, 0
 	for _, part := range []struct {
 		n     int
@@ -173,10 +177,10 @@ func (e *env) bar(s sheaf.RunSummary, width int) string {
 		{p.Succeeded, "█", green}, {p.Reused, "▓", dim}, {p.Failed + p.Cancelled, "▒", red}, {p.Running, "░", plain}, {p.Total, "·", dim},
 	} {
 		upTo = min(upTo+part.n, p.Total)
-		if n := upTo*columns/p.Total - used; n > 0 {
-			b.WriteString(e.colour(e.err, strings.Repeat(part.mark, n), part.style))
+		if n := upTo*columns/max(p.Total, 1) - used; n > 0 {
+			b.WriteString(e.colour(w, strings.Repeat(part.mark, n), part.style))
 			used += n
 		}
 	}
-	return b.String() + count
+	return b.String()
 }

@@ -114,7 +114,7 @@ func (e *env) root() *cobra.Command {
 		return usage("%s\nsee `%s -help`", flagError(err), c.CommandPath())
 	})
 	root.AddCommand(
-		e.devCommand(), e.startCommand(), e.fmtCommand(), e.versionCommand(), e.completionCommand(), e.manualCommand(), e.eventsCommand(), e.monitorCommand(),
+		e.devCommand(), e.startCommand(), e.fmtCommand(), e.versionCommand(), e.completionCommand(), e.manualCommand(), e.eventsCommand(), e.monitorCommand(), e.topCommand(),
 		grouped("job", "Manage jobs and their runs", e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.jobList(), e.jobInspect(),
 			e.jobStop(), e.jobHold(), e.jobRelease(), e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.jobWait(), e.jobResults(), e.jobLogs(), e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
 		grouped("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus()),

@@ -45,6 +45,8 @@ func nodeStatus(n sheaf.Node) string {
 		status += ", empty"
 	case !n.Eligible:
 		status += ", ineligible"
+	case n.Refuses != "":
+		status += ", refusing"
 	case n.Avoided != "":
 		status += ", avoided"
 	}
@@ -82,6 +84,9 @@ func (e *env) nodeStatus() *cobra.Command {
 				{"id", string(n.ID)}, {"name", n.Name}, {"status", string(n.Status)}, {"eligible", fmt.Sprint(n.Eligible)},
 				{"datacenter", n.Datacenter}, {"class", n.Class}, {"address", n.Address}, {"session", fmt.Sprint(n.Session)},
 				{"cpu", fmt.Sprintf("%d MHz", n.Resources.CPU)}, {"memory", mib(n.Resources.Memory)}, {"disk", mib(n.Resources.Disk)}, {"pids", fmt.Sprint(n.Resources.Pids)},
+			}
+			if n.Refuses != "" {
+				rows = append(rows, []string{"refusing", n.Refuses})
 			}
 			if n.Avoided != "" {
 				rows = append(rows, []string{"avoided", "others are preferred: " + n.Avoided})
