@@ -137,5 +137,5 @@ bench-peers: ## Debian packages that make bench compares with
 bench: build bench-peers ## print figures beside their limits and peers; takes minutes
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,results,growth,remote,prefixes,objects,placement,files,containers,tails
 
-bench-scale: build ## the same with a thousand clients, a million files, ten million partitions
-	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,reuse
+bench-scale: build $(PAGE_TOOLS) ## the same with a thousand clients, a million files, ten million partitions
+	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

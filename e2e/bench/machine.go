@@ -82,8 +82,10 @@ const maxDisk = 4 << 30
 // diskEvery is how often the written bytes are counted.
 const diskEvery = 2 * time.Second
 
-// guardDisk fails a part that writes too much.
+// guardDisk fails a part that writes too much. Counting its files would disturb the measurement, so that happens only
+// once the file system has lost as much space.
 func guardDisk(ctx context.Context, dir string, fail context.CancelCauseFunc) {
+	before := diskFree(dir)
 	tick := time.NewTicker(diskEvery)
 	defer tick.Stop()
 	for {
@@ -91,12 +93,22 @@ func guardDisk(ctx context.Context, dir string, fail context.CancelCauseFunc) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			if before > maxDisk && before-diskFree(dir) < maxDisk {
+				continue
+			}
 			if n := diskUsed(dir); n > maxDisk {
 				fail(fmt.Errorf("the agents wrote %d MB, and %d is the most that they may", n>>20, int64(maxDisk)>>20))
 				return
 			}
 		}
 	}
+}
+
+// diskFree returns the free bytes of dir's file system, or 0 if they are unknown.
+func diskFree(dir string) int64 {
+	var st syscall.Statfs_t
+	_ = syscall.Statfs(dir, &st)
+	return int64(st.Bavail) * st.Bsize
 }
 
 // diskUsed returns the disk space of the files below dir, in bytes.

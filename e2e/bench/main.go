@@ -53,6 +53,7 @@ var namedParts = []part{
 	{"peers", "the same work by GNU parallel, Slurm, Dask, and raft alone", (*bench).peers},
 	{"listing", "a million files split, in a bucket and on disk, and what memory that takes", (*bench).listing},
 	{"standing", "ten thousand jobs with a schedule that wait, and that are due at once", (*bench).standing},
+	{"page", "the web page with 100,000 runs and a million partitions, in Chromium", (*bench).page},
 	{"reuse", "an unchanged run over a million files, beside listing them", (*bench).reuse},
 }
 
@@ -86,7 +87,7 @@ func main() {
 		return
 	}
 	agent := flag.String("agent", "bin/agent", "the agent's binary")
-	only := flag.String("only", "", "parts to run, separated by commas; otherwise all but peers, listing, standing and reuse")
+	only := flag.String("only", "", "parts to run, separated by commas; otherwise all but peers, listing, standing, page and reuse")
 	scale := flag.Float64("scale", 1, "this share of the partitions and runs; targets are for 1")
 	dir := flag.String("dir", "", "where agents keep their state; a disk, not memory (default: the system's temporary directory)")
 	results := flag.String("o", "", "file for the figures (default e2e/bench/results/<date>.json)")

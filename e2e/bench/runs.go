@@ -85,7 +85,7 @@ func (p *process) settled(ctx context.Context) error {
 	look := time.NewTicker(smallLook)
 	defer look.Stop()
 	for {
-		open, _, err := p.api.Runs(ctx, api.Read{Params: map[string][]string{"filter": {`status != "succeeded"`}, "per_page": {"1"}}})
+		open, _, err := p.api.Runs(ctx, api.Read{Params: map[string][]string{"filter": {`status != "succeeded"`}, "newest": {"true"}, "per_page": {"1"}}})
 		switch {
 		case err != nil:
 			return fmt.Errorf("list the runs: %w", err)

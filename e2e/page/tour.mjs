@@ -1,185 +1,338 @@
-// Uses the web page as people do: by keyboard, by mouse, on a phone, in the dark, and with few rights.
-// PAGE is an agent's address, TOKEN and READER are tokens, and MENDED is a file that makes the job "thumbnails" work. The
-// manual's pictures go to the directory PICTURES, and one of each view to LOOKS.
+// Uses the web page as people do: by keyboard, by mouse, on a phone, in the dark, and with few rights. page_test.go makes
+// the runs. AGENT is the program, READER a token, and MENDED a file that makes the failing jobs work. The manual's
+// pictures go to the directory PICTURES, and one of each view to LOOKS.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { chromium } from 'playwright-core';
+import { PAGE, TOKEN, browser, open, profile, strange } from './browser.mjs';
 
-const { PAGE, TOKEN, READER, MENDED, PICTURES, LOOKS } = process.env;
-const axe = createRequire(import.meta.url).resolve('axe-core/axe.min.js');
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--no-sandbox'] });
-const strange = [];
+const { AGENT, READER, MENDED, PICTURES, LOOKS } = process.env;
+const axe = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
-/** Opens the page in a window of its own, signed in with a token. */
-async function open(path, { token = TOKEN, width = 1200, height = 800, dark = false } = {}) {
-  const context = await browser.newContext({ viewport: { width, height }, colorScheme: dark ? 'dark' : 'light', permissions: ['clipboard-read', 'clipboard-write'] });
-  await context.addInitScript((t) => { if (t && !sessionStorage.getItem('seen')) { sessionStorage.setItem('sheaf-token', t); sessionStorage.setItem('seen', '1'); } }, token);
-  const page = await context.newPage();
-  page.setDefaultTimeout(20_000);
-  page.on('pageerror', (e) => strange.push(`${page.url()}: ${e.message}`));
-  page.on('console', (m) => { if (m.type() === 'error' && !/status of 4\d\d/.test(m.text())) strange.push(`${page.url()}: ${m.text()}`); });
-  page.on('request', (r) => { if (!r.url().startsWith(PAGE) && !r.url().startsWith('blob:' + PAGE)) strange.push(`a request to ${r.url()}`); });
-  if (process.env.FILES) await page.route('**/ui/**', fromDisk);
-  await page.goto(PAGE + path);
-  return page;
+/** Runs a line in a shell that has the command agent. */
+function shell(line) {
+  return execFileSync('sh', ['-c', `agent() { "$0" "$@"; }; ${line}`, AGENT], { encoding: 'utf8', stdio: 'pipe', env: { ...process.env, SHEAF_ADDR: PAGE, SHEAF_TOKEN: TOKEN } });
 }
 
-/** With FILES, the page's files come from that directory instead of the agent, so that changes need no new build. */
-async function fromDisk(route) {
-  const name = new URL(route.request().url()).pathname.replace('/ui/', '');
-  const kind = { js: 'text/javascript', css: 'text/css', svg: 'image/svg+xml' }[name.split('.').pop()];
-  if (kind) await route.fulfill({ body: await readFile(`${process.env.FILES}/${name}`), contentType: kind });
-  else await route.continue();
-}
+const sees = (within, text) => within.getByText(text).first().waitFor();
+const button = (within, name) => within.getByRole('button', { name, exact: true });
+const link = (within, name) => within.getByRole('link', { name, exact: true }).first();
+const dialog = (page) => page.getByRole('dialog').last();
+const row = (page, text) => page.getByRole('row').filter({ hasText: text }).first();
 
 async function picture(page, directory, name) { if (directory) await page.screenshot({ path: `${directory}/${name}.png` }); }
 
-/** Finds what people with a screen reader, or with weak sight, would stumble over. */
-async function audit(page, name) {
-  await page.evaluate(await readFile(axe, 'utf8'));
-  const found = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }));
-  assert.deepEqual(found.violations.map((v) => `${v.id}: ${v.nodes.map((n) => n.html).slice(0, 3).join(' ')}`), [], `${name} is accessible`);
+/** Presses Tab until an element has the focus. */
+async function reach(target) {
+  for (let i = 0; !await target.evaluate((e) => e === document.activeElement); i++) {
+    assert.ok(i < 150, `the keyboard reaches ${target}`);
+    await target.page().keyboard.press('Tab');
+  }
+}
+
+/** Uses a button or link by keyboard. */
+async function press(target) {
+  await reach(target);
+  await target.page().keyboard.press('Enter');
+}
+
+/** Returns the command that a dialog offers, after the program has accepted its flags. */
+async function copied(page) {
+  await page.evaluate(() => navigator.clipboard.writeText(''));
+  await press(button(dialog(page), 'Copy as command'));
+  let line = '';
+  while (!line) line = await page.evaluate(() => navigator.clipboard.readText());
+  shell(line + ' -help');
+  return line;
+}
+
+/** Confirms the action of a dialog by keyboard. It must have named the things that it touches, and its command. */
+async function confirm(page, touches, command, verb) {
+  await sees(dialog(page), touches);
+  assert.match(await copied(page), command);
+  await press(button(dialog(page), verb));
+  await button(page, verb).waitFor({ state: 'detached' });
+}
+
+async function downloaded(page) {
+  const [saved] = await Promise.all([page.waitForEvent('download'), press(button(dialog(page), 'Download'))]);
+  return readFile(await saved.path(), 'utf8');
+}
+
+/** Each view and panel, with a text that it has once it is complete. */
+const views = {
+  jobs: ['/ui/', '4 standing jobs', 'tables-1'],
+  run: ['/ui/run/thumbnails', 'Retry it…'],
+  partitions: ['/ui/run/thumbnails/partitions?by=bytes', '120 partitions', 'under 1.0 KiB'],
+  story: ['/ui/run/thumbnails/partitions?partition=3', '1 input', 'ended attempt'],
+  log: ['/ui/run/thumbnails?log=3&stream=stderr', /^1 line$/],
+  timeline: ['/ui/run/thumbnails/timeline', 'Stragglers'],
+  results: ['/ui/run/tables/results?folder=files', '7 files'],
+  preview: ['/ui/run/tables/results?folder=all&file=all.csv', 'Made by 5 partitions', 'square'],
+  pipelines: ['/ui/pipelines', '2 pipelines'],
+  cluster: ['/ui/cluster', '1 node', 'may fail'],
+  new: ['/ui/new', 'Check and plan'],
+  'sign-in': ['/ui/sign-in', 'It stays in this tab'],
+};
+
+async function visit(page, [path, ...texts]) {
+  await page.goto(PAGE + path);
+  for (const text of texts) await sees(page, text);
 }
 
 const steps = {
-  async 'somebody without a token is asked for one'() {
-    const page = await open('/', { token: '' });
-    await page.getByRole('link', { name: 'Sign in with another token' }).first().click();
+  async 'every view is accessible, in the light, in the dark and on a phone'() {
+    const found = [];
+    for (const [kind, how] of Object.entries({ light: {}, dark: { dark: true }, phone: { width: 390, height: 800 } })) {
+      const page = await (await profile(how)).newPage();
+      for (const [name, view] of Object.entries(views)) {
+        await visit(page, view);
+        await page.evaluate(axe);
+        const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }));
+        found.push(...violations.map((v) => `${name}, ${kind}: ${v.id}: ${v.nodes[0].html}`), ...await page.getByRole('alert').allTextContents());
+        if (await page.evaluate(() => document.documentElement.scrollWidth > window.innerWidth)) found.push(`${name}, ${kind}: wider than the window`);
+        await picture(page, LOOKS, `${name}-${kind}`);
+      }
+      await page.context().close();
+    }
+    assert.deepEqual(found, []);
+  },
+
+  // Agents refuse such names for jobs and nodes, so their answers are changed on the way.
+  async 'names with markup, quotes and control characters stay text'() {
+    const page = await (await profile()).newPage();
+    const odd = JSON.stringify('<img src=x>"\'&amp;\x1b\u202e').slice(1, -1), shown = '<img src=x>"\'&amp;\\x1b\\u202e';
+    await page.route(/\/v1\/(nodes?|standing|partition|operator|job\/.*\/(timeline|provenance|explain))\b/, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, body: (await response.text()).replace(/"(worker|server-1|backup)"/g, `"$1${odd}"`) });
+    });
+    for (const name of ['jobs', 'partitions', 'story', 'timeline', 'preview', 'pipelines', 'cluster']) {
+      await visit(page, [...views[name], shown]);
+      assert.equal(await page.locator('img[src=x]').count(), 0, name);
+    }
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await visit(page, ['/ui/run/' + encodeURIComponent('<b>x'), 'no run or job is called "<b>x"']);
+  },
+
+  async 'a link leads through the sign-in to its view'() {
+    const page = await open('/ui/run/thumbnails/timeline', { token: '' });
     await page.getByLabel('Token').fill('wrong');
     await page.keyboard.press('Enter');
     await page.getByRole('alert').waitFor();
     await page.getByLabel('Token').fill(TOKEN);
     await page.keyboard.press('Enter');
-    await page.getByRole('link', { name: /^thumbnails-/ }).first().waitFor();
-    return page;
+    await press(link(page, 'Partition 7'));
+    await sees(dialog(page), 'IMG_0007');
+    await page.goBack();
+    await sees(page, 'Stragglers');
+    await press(button(page, 'Sign out'));
+    await page.getByLabel('Token').waitFor();
+    assert.equal(await page.evaluate(() => sessionStorage.getItem('sheaf-token')), null);
   },
 
-  async 'a failed partition is understood and retried within five clicks of a cold start'() {
-    const page = await open('/ui/');
-    await page.getByRole('link', { name: /^thumbnails-/ }).first().waitFor();
-    await picture(page, PICTURES, 'jobs');
-    await page.getByRole('link', { name: /^thumbnails-/ }).first().click(); // 1
-    await page.getByRole('heading', { name: /^thumbnails-/ }).waitFor();
-    await page.getByText('cannot decode <i>IMG_0003.heic</i>').first().waitFor();
-    await picture(page, PICTURES, 'failure');
-    await writeFile(MENDED, '');
-    await page.getByRole('button', { name: 'Retry it…' }).click(); // 2
-    await page.getByRole('dialog').getByText('1 partition of thumbnails-').waitFor();
-    await page.getByRole('button', { name: 'Retry', exact: true }).click(); // 3
-    await page.getByText('12 of 12').waitFor();
-    return page;
-  },
-
-  async 'the keyboard reaches every view'() {
-    const page = await open('/ui/');
-    await page.getByRole('link', { name: /^thumbnails-/ }).first().waitFor();
-    await page.keyboard.press('/');
-    await page.keyboard.type('tables');
-    await page.getByRole('link', { name: /^thumbnails-/ }).first().waitFor({ state: 'detached' });
-    await page.keyboard.press('Escape');
-    await page.keyboard.press('j');
-    await page.keyboard.press('Enter');
-    await page.getByRole('heading', { name: /^tables-/ }).waitFor();
-    for (const [key, what] of [['2', 'Partitions by state'], ['3', 'in all'], ['4', 'SHA'], ['1', 'Submitted']]) {
-      await page.keyboard.press(key);
-      if (key === '2') await page.getByRole('group', { name: what }).waitFor();
-      if (key === '3') await page.getByText(what).waitFor();
-      if (key === '4') await page.getByRole('link', { name: 'files/' }).waitFor();
-      if (key === '1') await page.getByText(what).waitFor();
+  async 'a token for reading sees that it may not act'() {
+    const page = await open('/ui/cluster', { token: READER });
+    await sees(page, 'your token lacks the capability read-nodes');
+    for (const [view, name] of [[views.new, 'Run…'], [views.run, 'Retry failed…'], [views.jobs, 'Start…']]) {
+      await visit(page, view);
+      assert.ok(await button(page, name).first().isDisabled(), name);
+      assert.match(await button(page, name).first().getAttribute('title'), /submit-jobs/);
     }
-    for (const [keys, heading] of [['gp', 'Pipelines'], ['gc', 'Cluster'], ['gn', 'New run'], ['gj', 'Jobs']]) {
-      for (const k of keys) await page.keyboard.press(k);
-      await page.getByRole('heading', { name: heading, exact: true }).waitFor();
-    }
-    await page.keyboard.press('?');
-    await page.getByRole('dialog', { name: 'Keys' }).waitFor();
-    return page;
   },
 
   async 'the grid tells the story of a partition, with its log'() {
     const page = await open('/ui/run/thumbnails/partitions');
-    const grid = page.getByLabel(/^12 partitions/);
-    await grid.focus();
+    await reach(page.getByLabel(/^120 partitions/));
     for (let i = 0; i < 4; i++) await page.keyboard.press('ArrowRight');
+    await sees(page, 'Partition 3 failed');
     await page.keyboard.press('Enter');
-    const story = page.getByRole('dialog', { name: 'Partition 3' });
-    await story.getByText('exit code 3').first().waitFor(); // the first attempts
+    for (const text of ['cannot decode', '/photos/IMG_0003.heic']) await sees(dialog(page), text);
     await picture(page, PICTURES, 'partition');
-    await story.getByRole('button', { name: 'Log', exact: true }).click();
-    const log = page.getByRole('dialog', { name: /Partition 3 of/ });
-    await log.getByRole('button', { name: 'Show stderr' }).click();
-    await log.getByText('cannot decode <i>').waitFor();
-    assert.match(page.url(), /partition=3/);
-    return page;
+    assert.equal(await copied(page), 'agent job explain thumbnails-1/3');
+    await press(button(dialog(page), 'Log'));
+    await sees(dialog(page), /^1 line$/);
+    assert.equal(await downloaded(page), 'cannot decode <i>IMG_0003.heic</i>\n');
+    assert.match(shell(await copied(page)), /cannot decode <i>IMG_0003/);
+    await press(button(dialog(page), 'Next failed'));
+    await sees(dialog(page), 'IMG_0040.heic is truncated');
+    await page.reload();
+    await sees(dialog(page), 'IMG_0040.heic is truncated');
+  },
+
+  async 'a failed partition is understood and retried within five clicks of a cold start'() {
+    const page = await open('/');
+    for (const text of views.jobs.slice(1)) await sees(page, text);
+    await picture(page, PICTURES, 'jobs');
+    await link(page, 'thumbnails-1').click(); // 1
+    await sees(page.getByRole('article'), 'cannot decode <i>IMG_0003.heic</i>');
+    await picture(page, PICTURES, 'failure');
+    await writeFile(MENDED, '');
+    await button(page, 'Retry it…').click(); // 2
+    await sees(dialog(page), '1 partition of thumbnails-1');
+    await button(page, 'Retry').click(); // 3
+    await sees(page, '117 of 120');
+  },
+
+  async 'partitions are brushed and retried, and the grid follows'() {
+    const page = await open('/ui/run/thumbnails/partitions');
+    const grid = page.getByLabel(/^120 partitions/), box = await grid.boundingBox();
+    await page.mouse.move(box.x + 30, box.y + 5);
+    await page.mouse.down();
+    await page.mouse.move(box.x + 105, box.y + 5);
+    await page.mouse.up();
+    await page.waitForURL(/select=1-4$/);
+    await sees(page, /^4 partitions$/);
+    await page.keyboard.press('Home');
+    for (let i = 0; i < 40; i++) await page.keyboard.press('Shift+ArrowRight');
+    await page.keyboard.press('Enter');
+    await press(button(page, 'Retry these…'));
+    await confirm(page, '1 partition of', /job retry -partition 40 thumbnails-1$/, 'Retry');
+    await sees(page, '118 of 120');
+    await press(button(page, 'Show all'));
+    await press(button(page, 'Next page'));
+    await button(page, '99').waitFor();
+    await page.keyboard.press('f');
+    await button(page, '99').waitFor({ state: 'detached' });
+    await press(button(page, '41'));
+    await press(button(dialog(page), 'Retry it…'));
+    await confirm(page, '1 partition of', /-partition 41 /, 'Retry');
+    await sees(dialog(page), 'was committed');
+    await page.keyboard.press('Escape');
+    await button(page, 'Retry failed…').waitFor();
+    await page.keyboard.press('r');
+    await confirm(page, '1 partition of', /job retry -failed thumbnails-1$/, 'Retry');
+    await sees(page, '120 of 120');
+    await page.waitForFunction(() => { // no square is red any more
+      const canvas = document.querySelector('canvas'), { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height);
+      return !data.some((red, i) => i % 4 === 0 && red > 190 && data[i + 1] < 70);
+    });
+  },
+
+  async 'the keyboard reaches every view, and saves a filter'() {
+    const page = await open('/ui/');
+    await link(page, 'thumbnails-1').waitFor();
+    await page.keyboard.type('/partitions.total == 5');
+    await sees(page, /^1 of \d+ runs$/);
+    await page.keyboard.press('Escape');
+    await page.keyboard.type('s<b>five\n');
+    await page.goto(PAGE + '/ui/');
+    await press(link(page, '<b>five'));
+    for (const text of [/^1 of \d+ runs$/, '4 standing jobs']) await sees(page, text);
+    await press(button(page, 'Forget the filter <b>five'));
+    await link(page, '<b>five').waitFor({ state: 'detached' });
+    await page.keyboard.type('jjjjj\n'); // past the standing jobs
+    await sees(page, 'Overview');
+    for (const [keys, text] of [['2', /^5 partitions$/], ['3', 'in all'], ['4', 'files/'], ['f', 'No partition has failed'], ['1', 'Submitted'],
+      ['gp', '2 pipelines'], ['gc', 'may fail'], ['gn', 'Check and plan'], ['gj', 'failed in 24 h'], ['?', 'save the filter']]) {
+      await page.keyboard.type(keys);
+      await sees(page, text);
+    }
   },
 
   async 'results are browsed and read'() {
     const page = await open('/ui/run/tables/results');
-    await page.getByRole('link', { name: 'files/' }).click();
-    const name = `<b>2 & 'q".csv`;
-    await page.getByRole('button', { name, exact: true }).click();
-    await page.getByRole('cell', { name: '<img src=x onerror=window.hacked=2>' }).waitFor();
-    await page.getByRole('cell', { name: 'a, b' }).waitFor();
-    assert.equal(await page.evaluate(() => window.hacked), undefined);
-    const [saved] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: 'Download' }).click()]);
-    assert.equal(await readFile(await saved.path(), 'utf8'), 'name,value\n<img src=x onerror=window.hacked=2>,"a, b"\n');
-    return page;
+    await press(link(page, 'files/'));
+    await press(button(page, `<b>2 & 'q".csv`));
+    for (const name of ['<img src=x onerror=window.hacked=2>', 'a, b']) await page.getByRole('cell', { name }).waitFor();
+    assert.equal(await downloaded(page), 'name,value\n<img src=x onerror=window.hacked=2>,"a, b"\n');
+    await page.keyboard.press('Escape');
+    await press(button(page, 'caf\ufffd\\n\\x1b%41+#.txt'));
+    await page.reload();
+    await sees(dialog(page), 'café au lait');
+    await page.keyboard.press('Escape');
+    await press(button(page, 'dot.svg'));
+    await page.waitForFunction(() => document.querySelector('.picture')?.naturalWidth === 9);
+    await visit(page, views.preview);
+    assert.equal(await downloaded(page), 'n;square\n0;0\n1;1\n2;4\n3;9\n4;16\n');
+    assert.equal(await copied(page), 'agent job results -o result tables-1');
   },
 
-  async 'a mistake in a jobspec is shown in place, and the corrected job runs'() {
-    const page = await open('/ui/new');
+  async 'a jobspec is corrected and run; the run is followed, paused, stopped and deleted'() {
+    const page = await open('/ui/new?namespace=lab');
     const text = page.getByLabel('Jobspec');
-    await text.fill('job "typed" {\n  count = 2\n  task "t" {\n    driver = "exec"\n    config {\n      command = "true"\n    }\n    colour = "red"\n  }\n}\n');
-    await page.getByRole('button', { name: 'Check and plan' }).click();
-    await page.getByRole('alert').getByText(':8:').waitFor();
-    assert.equal(await text.evaluate((t) => t.value.slice(t.selectionStart, t.selectionStart + 6)), 'colour');
-    await text.fill((await text.inputValue()).replace('colour = "red"', ''));
-    await page.getByRole('button', { name: 'Check and plan' }).click();
-    await page.getByText('2 partitions would run').waitFor();
-    await page.getByRole('button', { name: 'Run', exact: true }).click();
-    await page.getByText('2 of 2').waitFor();
-    return page;
-  },
-
-  async 'a token for reading sees that it may not act'() {
-    const page = await open('/ui/new', { token: READER });
-    const run = page.getByRole('button', { name: 'Run', exact: true });
-    await run.and(page.locator(':disabled')).waitFor();
-    assert.match(await run.getAttribute('title'), /submit-jobs/);
-    return page;
-  },
-
-  async 'every view is accessible, in the light, in the dark and on a phone'() {
-    const views = { jobs: '/ui/', run: '/ui/run/thumbnails', partitions: '/ui/run/thumbnails/partitions', timeline: '/ui/run/thumbnails/timeline', results: '/ui/run/tables/results', pipelines: '/ui/pipelines', cluster: '/ui/cluster', new: '/ui/new' };
-    for (const [kind, how] of Object.entries({ light: {}, dark: { dark: true }, phone: { width: 390, height: 800 } })) {
-      const page = await open('/ui/', how);
-      for (const [name, path] of Object.entries(views)) {
-        await page.goto(PAGE + path);
-        await page.locator('h1').waitFor();
-        await page.waitForLoadState('networkidle', { timeout: 700 }).catch(() => {}); // reads that wait for changes stay open
-        await audit(page, `${name}, ${kind}`);
-        assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth), `${name}, ${kind}: nothing is wider than the window`);
-        await picture(page, LOOKS, `${name}-${kind}`);
-      }
-      await page.context().close();
+    await text.fill(`job "typed" {\n  count = 2\n  parallelism { constant = 1 }\n  task "t" {\n    driver = "exec"\n    colour = "red"\n    config {\n      command = "sh"
+      args = ["-c", "echo 'begun'; until [ -e ${MENDED}.more ]; do sleep 0.1; done; printf more; exec sleep 600"]\n    }\n  }\n}\n`);
+    await press(button(page, 'Check and plan'));
+    await sees(page.getByRole('alert'), ':6:');
+    await sees(page, '✕ 6');
+    await page.keyboard.type('#'); // the cursor is at the mistake
+    await press(button(page, 'Run…'));
+    await confirm(page, '2 partitions would run', /agent job run -namespace lab -$/, 'Run');
+    await sees(page, '1 running');
+    await page.goto(PAGE + '/ui/?namespace=*');
+    await press(page.getByRole('link', { name: /^typed-/ }));
+    await press(button(page, 'Logs'));
+    await sees(dialog(page), 'begun');
+    await writeFile(MENDED + '.more', '');
+    await page.getByLabel('Search the log').fill('MORE');
+    await sees(dialog(page), '1 of 2 lines');
+    await press(button(dialog(page), 'Close'));
+    for (const [verb, touches, name] of [['Pause', '1 waiting partition will not', 'hold'], ['Resume', 'may start again', 'release'], ['Stop', '2 unfinished partitions', 'stop'], ['Delete', 'its 2 partitions', 'delete']]) {
+      await press(button(page, verb + '…'));
+      await confirm(page, touches, new RegExp(`^agent job ${name} -namespace lab typed-`), verb);
     }
+    await sees(page, 'No runs yet');
+  },
+
+  async 'standing jobs are paused and started, and new runs wait behind a button'() {
+    const page = await open('/ui/?search=backup');
+    await sees(page, /^1 of \d+ runs$/);
+    for (const verb of ['Pause', 'Resume']) {
+      await press(button(row(page, 'Start…'), verb + '…')); // the failed job comes first
+      await confirm(page, 'by itself', new RegExp(`standing ${verb.toLowerCase()} backup$`), verb);
+    }
+    await press(button(row(page, 'Start…'), 'Start…'));
+    await page.getByLabel('disk').fill("it's b");
+    await confirm(page, 'one run now', /standing start -param 'disk=it'\\''s b' backup$/, 'Start');
+    await button(page, 'Show 1 new run').waitFor();
+    assert.equal(await page.getByRole('link', { name: /^backup-/ }).count(), 1);
+    await page.keyboard.press('n');
+    await page.getByRole('link', { name: /^backup-/ }).nth(1).waitFor();
+    await press(page.getByRole('link', { name: /^backup-/ }).first());
+    await sees(page, "disk=it's b");
+  },
+
+  async 'a node gets no work, and a run says why it waits'() {
+    const page = await open('/ui/cluster');
+    await press(button(page, 'No new work…'));
+    await confirm(page, 'Running partitions go on', /node eligibility -disable /, 'Stop new work');
+    await sees(page, '1 needs a look');
+    shell('agent job run -id waiting-1 -detach -- true');
+    await sees(page.getByRole('listitem').filter({ hasText: 'waiting-1' }), 'eligible');
+    await press(button(page, 'Give it work…'));
+    await confirm(page, 'may be placed', /node eligibility -enable /, 'Give it work');
+    await press(button(page, 'Drain…'));
+    await confirm(page, /\d+ outputs will move/, /node drain \S+$/, 'Drain');
+    await press(button(page, 'Cancel drain…'));
+    await confirm(page, 'gets work again', /node drain -cancel /, 'Cancel the drain');
+    await sees(row(page, 'worker'), 'ready');
+  },
+
+  async 'the page says when it is out of date, and recovers'() {
+    const page = await open('/ui/run/tables');
+    await sees(page, '5 of 5');
+    await page.context().setOffline(true);
+    await sees(page, 'may be out of date');
+    await page.context().setOffline(false);
+    await page.getByRole('alert').waitFor({ state: 'detached' });
   },
 };
 
 let failed = 0;
 for (const [name, step] of Object.entries(steps)) {
-  if (process.argv[2] && !name.includes(process.argv[2])) continue;
   const began = Date.now();
   try {
-    const page = await step();
-    await page?.context().close();
-    assert.deepEqual(strange.splice(0), [], 'nothing strange happens');
+    await step();
+    assert.deepEqual(strange, [], 'nothing strange happens');
     console.log(`ok   ${name} (${Date.now() - began} ms)`);
   } catch (problem) {
     failed++;
-    console.log(`FAIL ${name}: ${problem.stack}`);
+    const shown = await browser.contexts().at(-1)?.pages()[0]?.locator('body').innerText() ?? '';
+    console.log(`FAIL ${name}: ${problem.stack}\n${strange.join('\n')}\nThe page ends with: ${shown.replace(/\s+/g, ' ').slice(-700)}`);
   }
+  strange.length = 0;
+  for (const context of browser.contexts()) await context.close();
 }
 await browser.close();
 process.exit(failed ? 1 : 0);

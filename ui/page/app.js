@@ -1,9 +1,10 @@
 // Starts the page: its bar, its keys and its views.
 import { h, show } from './element.js';
-import { listen, onKeys } from './keys.js';
+import { listKeys, listen, onKeys } from './keys.js';
+import { moveRow } from './list.js';
 import { read } from './request.js';
-import { controlled } from './rights.js';
-import { go, href, link, onView, route, start } from './router.js';
+import { controlled, learnRights, lockedOut } from './rights.js';
+import { go, here, href, link, route, start } from './router.js';
 import { setting, signIn, token } from './session.js';
 
 /** The main views, with the key that follows g. @type {[string, string, string][]} */
@@ -19,49 +20,54 @@ route('/cluster', () => import('./views/cluster.js'));
 route('/new', () => import('./views/new.js'));
 route('/sign-in', () => import('./views/sign_in.js'));
 
-const acl = await controlled().catch(() => true);
 const bar = /** @type {HTMLElement} */ (document.getElementById('bar'));
-const nav = h('nav', { 'aria-label': 'Views' });
-const places = h('span', { class: 'places' });
-const me = h('span');
-bar.append(link('/', [h('img', { src: '/ui/icon.svg', alt: '', width: 22, height: 22 }), 'Sheaf'], 'brand'), nav, places, me);
+const brand = h('span'), nav = h('nav', { 'aria-label': 'Views' }), places = h('span', { class: 'places' }), me = h('span', { class: 'places' });
+bar.append(brand, nav, places, me);
 
-onView.push((path) => {
-  show(nav, main.map(([to, name]) => {
-    const a = link(to, name);
-    if (to === path || to === '/' && path.startsWith('/run')) a.setAttribute('aria-current', 'page');
-    return a;
-  }));
-  if (acl) show(me, token() ? h('button', { id: 'sign-out', onclick: () => { signIn(''); go(href('/sign-in')); } }, 'Sign out') : link('/sign-in', 'Sign in'));
-  document.title = 'Sheaf';
-});
+/** Prepares the page for a view. It returns another address if that must come first. @param {string} path */
+async function enter(path) {
+  const current = main.find(([to]) => to === path || to === '/' && path.startsWith('/run'));
+  document.title = current ? current[1] + ' · Sheaf' : 'Sheaf';
+  show(brand, link('/', [h('img', { src: '/ui/icon.svg', alt: '', width: 22, height: 22 }), 'Sheaf'], 'brand'));
+  show(nav, main.map((view) => h('a', { href: href(view[0]), 'aria-current': view === current && 'page' }, view[1])));
+  if (await learnRights()) void choices();
+  const signOut = () => {
+    signIn('');
+    go(href('/sign-in'));
+  };
+  show(me, h('button', { class: 'with-keyboard', onclick: listKeys }, 'Keys'),
+    token() ? h('button', { onclick: signOut }, 'Sign out') : controlled() && path !== '/sign-in' && link('/sign-in', 'Sign in', '', { back: here() }));
+  return lockedOut() && !token() && path !== '/sign-in' ? href('/sign-in', { back: here() }) : '';
+}
 
-for (const [to, name, key] of main) onKeys('g ' + key, 'show ' + name, () => go(href(to)));
-onKeys('/', 'search', () => /** @type {HTMLElement | null} */ (document.querySelector('input[type=search]'))?.focus());
-
-/** Lets people choose among what exists. @param {'namespace' | 'region'} name @param {string[]} all @param {string} unset */
+/** @param {'namespace' | 'region'} name @param {string[]} all @param {string} unset */
 function chooser(name, all, unset) {
-  const now = setting(name);
-  const select = h('select', {
-    'aria-label': name, onchange: () => {
-      const url = new URL(location.href);
-      if (select.value) url.searchParams.set(name, select.value); else url.searchParams.delete(name);
-      go(url.pathname + url.search);
-    },
-  }, all.map((value) => h('option', { value, selected: value === now }, value === '' ? unset : value === '*' ? 'all namespaces' : value)));
+  const select = h('select', { 'aria-label': name },
+    all.map((value) => h('option', { value, selected: value === setting(name) }, value === '' ? unset : value === '*' ? 'all namespaces' : value)));
+  select.onchange = () => {
+    const path = location.pathname.slice('/ui'.length);
+    go(href(path.startsWith('/run') ? '/' : path, { [name]: select.value })); // a run exists in one place only
+  };
   return select;
 }
 
 /** Shows the choice of region and namespace where there is one. */
 async function choices() {
   const [namespaces, regions] = await Promise.all([
-    read('/namespaces').then((a) => /** @type {{ name: string }[]} */ (a.data).map((n) => n.name), () => []),
-    read('/regions').then((a) => /** @type {string[]} */ (a.data), () => []),
+    read('/namespaces', { per_page: 10_000 }).then((a) => /** @type {{ name: string }[]} */ (a.data).map((n) => n.name).filter((n) => n !== 'default'), () => []),
+    read('/regions').then((a) => /** @type {string[]} */ (a.data), () => [setting('region')]),
   ]);
-  show(places, regions.length > 1 && chooser('region', ['', ...regions], 'this region'),
-    namespaces.length > 1 && chooser('namespace', ['', '*', ...namespaces.filter((n) => n !== 'default')], 'default'));
+  const focused = places.contains(document.activeElement) && document.activeElement?.ariaLabel;
+  places.replaceChildren();
+  if (regions.length > 1 || setting('region')) places.append(chooser('region', ['', ...regions], 'this region'));
+  if (namespaces.length) places.append(chooser('namespace', ['', '*', ...namespaces], 'default'));
+  for (const select of places.querySelectorAll('select')) if (select.ariaLabel === focused) select.focus();
 }
 
+for (const [to, name, key] of main) onKeys('g ' + key, 'show ' + name, () => go(href(to)));
+onKeys('/', 'search', () => /** @type {HTMLElement | null} */ (document.querySelector('input[type=search]'))?.focus());
+onKeys('j', 'next row', () => moveRow(1));
+onKeys('k', 'previous row', () => moveRow(-1));
+onKeys('?', 'list the keys', listKeys);
 listen();
-start();
-void choices();
+start(enter);

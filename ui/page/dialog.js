@@ -1,15 +1,15 @@
-// Dialogs, and actions that say what they touch before they do it.
+// Dialogs, and short messages in the corner.
 import { h, show } from './element.js';
-import { Refusal } from './request.js';
-import { link } from './router.js';
+import { remember } from './router.js';
+
+let fading = 0;
 
 /** Says something in the corner of the page, also to screen readers. @param {string} text */
 export function say(text) {
-  const corner = document.getElementById('said');
-  if (!corner) return;
-  corner.textContent = text;
-  corner.classList.add('shown');
-  setTimeout(() => { if (corner.textContent === text) corner.classList.remove('shown'); }, 4000);
+  const corner = /** @type {HTMLElement} */ (document.getElementById('said'));
+  show(corner, text);
+  clearTimeout(fading);
+  fading = window.setTimeout(() => show(corner), 4000);
 }
 
 /**
@@ -18,57 +18,26 @@ export function say(text) {
  */
 export function openDialog(title, ...content) {
   const id = 'dialog-' + document.querySelectorAll('dialog').length; // a dialog may open another one
-  const dialog = h('dialog', { 'aria-labelledby': id }, h('h2', { id }, title), ...content,
-    h('form', { method: 'dialog', class: 'actions' }, h('button', {}, 'Close')));
+  const dialog = h('dialog', { 'aria-labelledby': id },
+    h('div', { class: 'head' }, h('h2', { id }, title), h('button', { onclick: () => dialog.close() }, 'Close')), content);
   dialog.addEventListener('close', () => dialog.remove());
   document.body.append(dialog);
   dialog.showModal();
   return dialog;
 }
 
-/** A problem in the agent's words, with its remedy. @param {unknown} problem */
-export function problemText(problem) {
-  const p = /** @type {Error} */ (problem);
-  const refused = p instanceof Refusal;
-  return h('div', { class: 'problem', role: 'alert' }, h('p', { class: 'pre' }, p.message, refused && p.limit && ` (limit ${p.limit})`),
-    refused && p.hint && h('p', { class: 'quiet pre' }, p.hint), refused && (p.status === 401 || p.status === 403) && link('/sign-in', 'Sign in with another token'));
-}
-
-/** A button that copies a command to the clipboard. @param {string} command */
-export function copyButton(command) {
-  return h('button', {
-    type: 'button', title: command,
-    onclick: async () => {
-      try {
-        await navigator.clipboard.writeText(command);
-        say('Copied: ' + command);
-      } catch { // browsers allow it only over HTTPS and on localhost
-        openDialog('Copy this command', h('pre', { tabindex: 0 }, command));
-      }
-    },
-  }, 'Copy as command');
-}
-
 /**
- * Asks before an action, names what it touches, and offers the same as a command.
- * @param {{ title: string, touches: string, command: string, verb: string, danger?: boolean, fields?: HTMLElement, run: () => Promise<void> }} action
+ * Opens a dialog that is part of the address. The signal ends when it closes or the view ends.
+ * @param {{ title: string, kind: 'wide' | 'drawer', address: Record<string, string>, view: AbortSignal }} panel
+ * @param {...import('./element.js').Child} content
  */
-export function ask({ title, touches, command, verb, danger, fields, run }) {
-  const problem = h('div');
-  const go = h('button', { type: 'submit', class: danger ? 'danger' : 'main' }, verb);
-  const form = h('form', {
-    onsubmit: async (/** @type {Event} */ event) => {
-      event.preventDefault();
-      go.disabled = true;
-      try {
-        await run();
-        dialog.close();
-      } catch (said) {
-        show(problem, problemText(said));
-        go.disabled = false;
-      }
-    },
-  }, h('p', {}, touches), fields ?? null, problem, h('p', { class: 'actions' }, go, copyButton(command)));
-  const dialog = openDialog(title, form);
-  go.focus();
+export function openPanel({ title, kind, address, view }, ...content) {
+  const dialog = openDialog(title, content), open = new AbortController();
+  dialog.classList.add(kind);
+  remember(address);
+  dialog.addEventListener('close', () => {
+    open.abort();
+    remember(Object.fromEntries(Object.keys(address).map((name) => [name, ''])));
+  }, { signal: view });
+  return { dialog, signal: AbortSignal.any([view, open.signal]) };
 }

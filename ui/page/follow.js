@@ -1,64 +1,50 @@
-// Keeps what a view shows up to date.
-import { Refusal, read } from './request.js';
+// Keeps a view up to date.
+import { show } from './element.js';
+import { problemText } from './problem.js';
+import { Refusal } from './request.js';
 
-/** The least time between two reads of the same data, so that a busy cluster does not keep pages busy. */
-const pause = 1000;
-/** How long a read waits for a change. Browsers limit connections to a host, so that a few tabs must not take all. */
-const wait = '20s';
+/** Milliseconds between two reads, and the most after failures. */
+const usualPause = 2000, longestPause = 15_000;
 
-/** @param {number} ms @param {AbortSignal} signal @returns {Promise<void>} */
-export function sleep(ms, signal) {
-  return new Promise((resolve) => {
-    const done = () => { clearTimeout(timer); signal.removeEventListener('abort', done); resolve(); };
-    const timer = setTimeout(done, ms);
-    signal.addEventListener('abort', done);
-  });
-}
+/** Has every part of the page read its data now, as after an action. */
+export function refresh() { document.dispatchEvent(new Event('refresh')); }
 
-/** Waits until somebody can see the page. @param {AbortSignal} signal @returns {Promise<void>} */
-function seen(signal) {
-  if (!document.hidden || signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    const look = () => {
-      if (document.hidden && !signal.aborted) return;
-      document.removeEventListener('visibilitychange', look);
-      signal.removeEventListener('abort', look);
-      resolve();
-    };
-    document.addEventListener('visibilitychange', look);
-    signal.addEventListener('abort', look);
-  });
-}
+document.addEventListener('visibilitychange', refresh);
 
 /**
- * Reads data again whenever it has changed, until the signal ends. show may return true to stop.
- * @template T
- * @param {string} path
- * @param {() => import('./request.js').Query} query Asked before each read.
+ * Calls load again and again while somebody can see the page, until the signal ends or the agent refuses it for good.
  * @param {AbortSignal} signal
- * @param {(data: T, answer: import('./request.js').Answer<T>) => boolean | void} show
- * @param {(problem: Error | null) => void} report Gets null when reads work again.
- * @param {number} [every] Also read after this many milliseconds, for figures that change with time.
+ * @param {Element} problems Shows why it fails, until it works again.
+ * @param {(signal: AbortSignal) => Promise<number | void>} load May return the milliseconds until the next call.
+ * @returns {() => void} Starts over at once, for a changed question. The answer to the old one is dropped.
  */
-export async function follow(path, query, signal, show, report, every = 0) {
-  let index = '', failures = 0;
-  while (!signal.aborted) {
+export function follow(signal, problems, load) {
+  let reading = new AbortController(), timer = 0, failures = 0;
+  const stop = () => {
+    reading.abort();
+    clearTimeout(timer);
+  };
+  async function step() {
+    stop();
+    if (signal.aborted || document.hidden) return;
+    reading = new AbortController();
+    const own = reading.signal;
+    let pause;
     try {
-      const waits = index && { index, wait: every ? Math.round(every / 1000) + 's' : wait };
-      const answer = /** @type {import('./request.js').Answer<T>} */ (await read(path, { ...query(), ...waits }, signal));
-      if (signal.aborted) return;
-      if (failures) report(null);
+      pause = await load(own) ?? usualPause;
+      if (own.aborted) return;
       failures = 0;
-      index = answer.index;
-      if (show(answer.data, answer)) return;
+      show(problems);
     } catch (problem) {
-      if (signal.aborted) return;
-      report(/** @type {Error} */ (problem));
-      if (problem instanceof Refusal && problem.status < 429) return; // it stays refused
-      index = '';
-      failures++;
+      if (own.aborted) return;
+      show(problems, problemText(problem));
+      if (problem instanceof Refusal && problem.status < 429) return;
+      pause = Math.min(500 * 2 ** ++failures, longestPause);
     }
-    await sleep(Math.min(pause * 2 ** failures, 15_000), signal);
-    await seen(signal);
+    if (pause < Infinity) timer = window.setTimeout(step, pause);
   }
+  signal.addEventListener('abort', stop);
+  document.addEventListener('refresh', step, { signal });
+  queueMicrotask(step); // after the view has been set up
+  return step;
 }

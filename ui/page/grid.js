@@ -1,170 +1,155 @@
-// Draws all partitions of a run, however many there are: one byte and a few pixels each, or several in a cell.
+// Draws all partitions of a run, however many there are: a few pixels each, or several in a square.
 
-/**
- * Unpacks a grid: each byte stands for as many partitions as the number behind it says.
- * @param {Uint8Array} packed
- */
-export function unpack(packed) {
-  /** @type {[number, number][]} */
-  const runs = [];
-  let total = 0;
-  for (let i = 0; i < packed.length;) {
-    const cell = packed[i++];
-    let count = 0, factor = 1, byte;
-    do {
-      byte = packed[i++];
-      count += (byte & 127) * factor;
-      factor *= 128;
-    } while (byte > 127);
-    runs.push([cell, count]);
-    total += count;
-  }
-  const cells = new Uint8Array(total);
-  let at = 0;
-  for (const [cell, count] of runs) {
-    cells.fill(cell, at, at + count);
-    at += count;
-  }
-  return cells;
-}
-
-/** Which state a cell of several partitions shows: the one that matters most. Indexes are states, from pending to reused. */
+/** A square of several partitions shows the state that matters most. Indexes are states, from pending to reused. */
 const weight = [1, 2, 5, 0, 9, 6, 0];
+/** The shapes in large squares, by state, for people who cannot tell the colours apart. */
+const marks = ['', '', '▸', '✓', '✕', '⊘', '↺'];
+const failed = 4;
+/** Sides of a square, and the height of the grid, in pixels. */
+const smallest = 3, marked = 12, largest = 24, highest = 420;
 
 /** @typedef {{ first: number, last: number }} Span */
 
 export class Grid {
   /**
    * @param {HTMLCanvasElement} canvas
+   * @param {(span: Span) => void} pointed Called with the partitions under the pointer or the cursor.
    * @param {(span: Span) => void} chosen Called with the partitions that somebody clicked or dragged over.
    */
-  constructor(canvas, chosen) {
+  constructor(canvas, pointed, chosen) {
     this.canvas = canvas;
     /** @type {Uint8Array} */
     this.cells = new Uint8Array(0);
     /** @type {string[]} */
     this.colours = [];
     this.byState = true;
-    /** @type {Span | null} */
-    this.selected = null;
+    /** @type {Span[]} */
+    this.selected = [];
     this.columns = 1;
     this.side = 1;
-    this.share = 1; // partitions in a cell
-    let from = -1;
-    const at = (/** @type {PointerEvent} */ e) => {
-      const box = canvas.getBoundingClientRect();
-      const x = Math.min(Math.floor((e.clientX - box.left) / this.side), this.columns - 1), y = Math.floor((e.clientY - box.top) / this.side);
-      return Math.min(Math.max(0, (y * this.columns + x) * this.share), this.cells.length - 1);
+    this.share = 1; // partitions in a square
+    this.picture = document.createElement('canvas'); // without the selection
+
+    let anchor = -1, cursor = -1, dragging = false;
+    const stretch = (/** @type {number} */ to, /** @type {boolean} */ keepAnchor) => {
+      cursor = Math.min(Math.max(0, to), this.squares() - 1);
+      if (!keepAnchor || anchor < 0) anchor = cursor;
+      this.select([this.span(anchor, cursor)]);
+      pointed(this.selected[0]);
     };
-    canvas.addEventListener('pointerdown', (e) => {
-      if (!this.cells.length) return;
-      from = at(e);
+    canvas.onpointerdown = (e) => {
+      if (e.button || this.squareAt(e) >= this.squares()) return;
+      dragging = true;
       canvas.setPointerCapture(e.pointerId);
-      this.select({ first: from, last: Math.min(from + this.share, this.cells.length) - 1 });
-    });
-    canvas.addEventListener('pointermove', (e) => {
-      if (from < 0) return;
-      const to = at(e);
-      this.select({ first: Math.min(from, to), last: Math.min(Math.max(from, to) + this.share, this.cells.length) - 1 });
-    });
-    canvas.addEventListener('pointerup', () => {
-      if (from < 0) return;
-      from = -1;
-      if (this.selected) chosen(this.selected);
-    });
-    canvas.addEventListener('keydown', (e) => {
-      const by = { ArrowRight: 1, ArrowLeft: -1, ArrowDown: this.columns, ArrowUp: -this.columns }[e.key];
-      if (e.key === 'Enter' && this.selected) {
-        e.preventDefault(); // else the same key would close the dialog that opens
-        chosen(this.selected);
-      }
-      if (!by || !this.cells.length) return;
+      stretch(this.squareAt(e), e.shiftKey);
+    };
+    canvas.onpointermove = (e) => {
+      const at = this.squareAt(e);
+      if (dragging) stretch(at, true); else if (at < this.squares()) pointed(this.span(at, at));
+    };
+    canvas.onpointerup = () => {
+      if (dragging) chosen(this.selected[0]);
+      dragging = false;
+    };
+    canvas.onpointercancel = () => { dragging = false; };
+    canvas.onkeydown = (e) => {
+      const by = { ArrowRight: 1, ArrowLeft: -1, ArrowDown: this.columns, ArrowUp: -this.columns, Home: -Infinity, End: Infinity }[e.key];
+      if (e.key === 'Enter' && this.selected.length) chosen(this.selected[0]);
+      else if (by && this.cells.length) stretch(cursor + by, e.shiftKey);
+      else return;
       e.preventDefault();
-      const first = Math.min(Math.max(0, (this.selected?.first ?? -by * this.share) + by * this.share), this.cells.length - 1);
-      this.select({ first, last: Math.min(first + this.share, this.cells.length) - 1 });
-    });
+    };
   }
 
-  /** @param {Span | null} span */
-  select(span) {
-    this.selected = span;
-    this.draw();
+  squares() { return Math.ceil(this.cells.length / this.share); }
+
+  /** @param {PointerEvent} e */
+  squareAt(e) {
+    const box = this.canvas.getBoundingClientRect();
+    const x = Math.min(Math.max(0, Math.floor((e.clientX - box.left) / this.side)), this.columns - 1);
+    return Math.max(0, Math.floor((e.clientY - box.top) / this.side)) * this.columns + x;
   }
 
-  /** @param {Uint8Array} cells @param {string[]} colours By byte, from '0'. @param {boolean} byState */
+  /** The partitions from one square to another. @param {number} a @param {number} b */
+  span(a, b) { return { first: Math.min(a, b) * this.share, last: Math.min((Math.max(a, b) + 1) * this.share, this.cells.length) - 1 }; }
+
+  /** @param {Uint8Array} cells @param {string[]} colours By value. @param {boolean} byState */
   set(cells, colours, byState) {
-    this.cells = cells;
-    this.colours = colours;
-    this.byState = byState;
-    this.draw();
-  }
-
-  draw() {
-    const { canvas, cells } = this;
-    const width = canvas.clientWidth, most = Math.max(200, Math.min(420, window.innerHeight * 0.5));
+    Object.assign(this, { cells, colours, byState });
+    const width = this.canvas.clientWidth, height = Math.max(200, Math.min(highest, window.innerHeight * 0.5));
     if (!width) return;
-    this.share = 1;
-    const side = Math.floor(Math.sqrt(width * most / Math.max(cells.length, 1)));
-    this.side = Math.min(18, Math.max(3, side));
+    const room = (/** @type {number} */ side) => Math.max(1, Math.floor(width / side)) * Math.floor(height / side);
+    for (this.side = largest; this.side > smallest && room(this.side) < cells.length;) this.side--;
     this.columns = Math.max(1, Math.floor(width / this.side));
-    const places = this.columns * Math.floor(most / this.side);
-    this.share = Math.max(1, Math.ceil(cells.length / places));
-    const count = Math.ceil(cells.length / this.share), rows = Math.max(1, Math.ceil(count / this.columns));
-    const scale = window.devicePixelRatio || 1;
-    canvas.width = width * scale;
-    canvas.height = rows * this.side * scale;
-    canvas.style.height = rows * this.side + 'px';
-    const pen = canvas.getContext('2d');
-    if (!pen) return;
-    pen.scale(scale, scale);
-    const gap = this.side > 5 ? 1 : this.side > 3 ? 0.5 : 0;
-    /** Cells of one colour are drawn together. @type {Map<number, number[]>} */
-    const byValue = new Map();
-    for (let i = 0; i < count; i++) {
-      const shown = this.cell(i);
-      const list = byValue.get(shown);
-      if (list) list.push(i); else byValue.set(shown, [i]);
+    this.share = Math.max(1, Math.ceil(cells.length / room(this.side)));
+    const used = Math.max(1, Math.ceil(this.squares() / this.columns)) * this.side;
+    this.canvas.style.height = used + 'px';
+    for (const canvas of [this.canvas, this.picture]) {
+      canvas.width = width * devicePixelRatio;
+      canvas.height = used * devicePixelRatio;
     }
-    for (const [value, list] of byValue) {
-      pen.fillStyle = this.colours[value] ?? this.colours[this.colours.length - 1];
+    this.paint();
+    this.select(this.selected);
+  }
+
+  paint() {
+    const pen = penOf(this.picture), { side, columns } = this, style = getComputedStyle(this.canvas);
+    const inner = side > 5 ? side - 1 : side;
+    /** Squares of one colour are drawn together. @type {number[][]} */
+    const byValue = [];
+    for (let i = 0; i < this.squares(); i++) (byValue[this.valueOf(i)] ??= []).push(i);
+    Object.assign(pen, { font: `bold ${side - 6}px system-ui`, textAlign: 'center', textBaseline: 'middle' });
+    byValue.forEach((squares, value) => {
+      pen.fillStyle = this.colours[value];
+      for (const i of squares) pen.fillRect(i % columns * side, Math.floor(i / columns) * side, inner, inner);
+      if (!this.byState || side < marked) return;
+      pen.fillStyle = style.getPropertyValue('--ground');
+      for (const i of squares) pen.fillText(marks[value], i % columns * side + inner / 2, Math.floor(i / columns) * side + inner / 2 + 1);
+    });
+    if (!this.byState || side >= marked) return;
+    pen.strokeStyle = style.color; // small squares have no room for a cross, so failed ones get a frame
+    for (const i of byValue[failed] ?? []) pen.strokeRect(i % columns * side - 0.5, Math.floor(i / columns) * side - 0.5, inner + 1, inner + 1);
+  }
+
+  /** Fades all squares but those of the given partitions. @param {Span[]} spans */
+  select(spans) {
+    this.selected = spans;
+    const pen = penOf(this.canvas), { side, columns, picture } = this;
+    const whole = /** @type {const} */ ([0, 0, picture.width / devicePixelRatio, picture.height / devicePixelRatio]);
+    pen.clearRect(...whole);
+    pen.save();
+    if (spans.length) {
+      pen.globalAlpha = 0.3;
+      pen.drawImage(picture, ...whole);
+      pen.globalAlpha = 1;
       pen.beginPath();
-      for (const i of list) pen.rect(i % this.columns * this.side, Math.floor(i / this.columns) * this.side, this.side - gap, this.side - gap);
-      pen.fill();
-    }
-    if (this.byState && this.side >= 9) this.mark(pen, byValue.get(4) ?? []);
-    if (this.selected) {
-      pen.strokeStyle = getComputedStyle(canvas).color;
-      pen.lineWidth = 2;
-      const first = Math.floor(this.selected.first / this.share), last = Math.floor(this.selected.last / this.share);
-      for (let row = Math.floor(first / this.columns); row <= Math.floor(last / this.columns); row++) {
-        const a = Math.max(first, row * this.columns) % this.columns, b = Math.min(last, (row + 1) * this.columns - 1) % this.columns;
-        pen.strokeRect(a * this.side + 0.5, row * this.side + 0.5, (b - a + 1) * this.side - 1, this.side - 1);
+      for (const span of spans) {
+        const first = Math.floor(span.first / this.share), last = Math.min(Math.floor(span.last / this.share), this.squares() - 1);
+        for (let row = Math.floor(first / columns); row <= Math.floor(last / columns); row++) {
+          const a = Math.max(first - row * columns, 0), b = Math.min(last - row * columns, columns - 1);
+          pen.rect(a * side, row * side, (b - a + 1) * side, side);
+        }
       }
+      pen.clip();
     }
+    pen.drawImage(picture, ...whole);
+    pen.restore();
   }
 
-  /** Crosses out failed cells, for people who cannot tell the colours apart. @param {CanvasRenderingContext2D} pen @param {number[]} failed */
-  mark(pen, failed) {
-    pen.strokeStyle = '#fff';
-    pen.lineWidth = 1.5;
-    pen.beginPath();
-    const in1 = 3, in2 = this.side - 4;
-    for (const i of failed) {
-      const x = i % this.columns * this.side, y = Math.floor(i / this.columns) * this.side;
-      pen.moveTo(x + in1, y + in1); pen.lineTo(x + in2, y + in2);
-      pen.moveTo(x + in2, y + in1); pen.lineTo(x + in1, y + in2);
-    }
-    pen.stroke();
-  }
-
-  /** What cell i shows. @param {number} i */
-  cell(i) {
-    const from = i * this.share, to = Math.min(from + this.share, this.cells.length);
-    let best = this.cells[from] - 48;
+  /** The value that a square shows. @param {number} i */
+  valueOf(i) {
+    const { cells, byState } = this, from = i * this.share, to = Math.min(from + this.share, cells.length);
+    let best = cells[from];
     for (let k = from + 1; k < to; k++) {
-      const v = this.cells[k] - 48;
-      if (this.byState ? weight[v] > weight[best] : v > best) best = v;
+      if (byState ? weight[cells[k]] > weight[best] : cells[k] > best) best = cells[k];
     }
     return best;
   }
+}
+
+/** @param {HTMLCanvasElement} canvas */
+function penOf(canvas) {
+  const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext('2d'));
+  pen.setTransform(devicePixelRatio, 0, 0, devicePixelRatio, 0, 0);
+  return pen;
 }

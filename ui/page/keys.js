@@ -29,7 +29,9 @@ export function listen() {
   document.addEventListener('keydown', (event) => {
     if (event.ctrlKey || event.altKey || event.metaKey || document.querySelector('dialog[open]')) return;
     if (takesText(event.target)) {
-      if (event.key === 'Escape') /** @type {HTMLElement} */ (event.target).blur();
+      if (event.key !== 'Escape') return;
+      event.preventDefault(); // it would clear a search
+      /** @type {HTMLElement} */ (event.target).blur();
       return;
     }
     const now = Date.now();
@@ -42,8 +44,10 @@ export function listen() {
     typed = '';
     found.run();
   });
-  onKeys('?', 'list the keys', () => {
-    const rows = [...shortcuts].map((s) => h('tr', {}, h('td', {}, s.keys.split(' ').map((k) => [h('kbd', {}, k), ' '])), h('td', {}, s.does)));
-    openDialog('Keys', h('table', { class: 'keys' }, h('tbody', {}, rows)));
-  });
+}
+
+/** Shows the keys of the present view. */
+export function listKeys() {
+  const rows = [...shortcuts].map((s) => h('tr', {}, h('td', {}, s.keys.split(' ').map((k) => [h('kbd', {}, k), ' '])), h('td', {}, s.does)));
+  openDialog('Keys', h('table', { class: 'keys' }, h('tbody', {}, rows)));
 }

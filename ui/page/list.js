@@ -1,26 +1,82 @@
-// A table that people go through with the keyboard: j and k or the arrows move, Enter opens.
-import { h } from './element.js';
-import { onKeys } from './keys.js';
+// Tables, their pages and their search fields.
+import { h, show } from './element.js';
+import { remember } from './router.js';
 
-/**
- * Makes a table with a body that views fill with rows. Rows with a link are reached by keyboard.
- * @param {string} caption @param {string[]} heading @param {AbortSignal} signal
- */
-export function table(caption, heading, signal) {
+/** Makes a table with a body that views fill with rows. @param {string} caption @param {string[]} heading */
+export function table(caption, heading) {
   const body = h('tbody');
-  const element = h('table', { class: 'list' }, h('caption', { class: 'hidden' }, caption), h('thead', {}, h('tr', {}, heading.map((t) => t ? h('th', { scope: 'col' }, t) : h('td')))), body);
-  const links = () => /** @type {HTMLElement[]} */ ([...body.querySelectorAll('a.open, button.open')]);
-  const move = (/** @type {number} */ by) => {
-    const all = links();
-    const at = all.indexOf(/** @type {HTMLElement} */ (document.activeElement));
-    (all[Math.min(Math.max(at + by, 0), all.length - 1)] ?? null)?.focus();
-  };
-  onKeys('j', 'next row', () => move(1), signal);
-  onKeys('k', 'previous row', () => move(-1), signal);
+  const element = h('table', { class: 'list' }, h('caption', { class: 'hidden' }, caption),
+    h('thead', {}, h('tr', {}, heading.map((t) => t ? h('th', { scope: 'col' }, t) : h('td')))), body);
   body.addEventListener('keydown', (event) => {
     if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return;
     event.preventDefault();
-    move(event.key === 'ArrowDown' ? 1 : -1);
+    moveRow(event.key === 'ArrowDown' ? 1 : -1);
   });
-  return { element, body };
+  /** @param {HTMLElement[]} rows @param {import('./element.js').Child} otherwise */
+  const fill = (rows, otherwise) => show(body, rows.length ? rows : h('tr', {}, h('td', { colspan: heading.length, class: 'quiet' }, otherwise)));
+  return { element, fill, inUse: () => body.matches(':hover, :focus-within') };
+}
+
+/** Moves the focus to the next or previous row of the view, across its tables. @param {number} by */
+export function moveRow(by) {
+  const control = 'a, button:enabled';
+  const rows = [...document.querySelectorAll('main :is(tbody tr, .card, .failure, li)')].filter((r) => r.querySelector(control));
+  const at = rows.findIndex((r) => r.contains(document.activeElement));
+  /** @type {HTMLElement | null | undefined} */ (rows[Math.max(at + by, 0)]?.querySelector(control))?.focus();
+}
+
+/** Buttons that turn the pages of a list. The page is part of the address. */
+export class Pager {
+  /** @param {URLSearchParams} query @param {string} name Of its parameter. @param {() => void} turned */
+  constructor(query, name, turned) {
+    this.name = name;
+    this.turned = turned;
+    this.token = query.get(name) ?? '';
+    /** @type {string[]} */
+    this.before = [];
+    this.element = h('p', { class: 'tools' });
+  }
+
+  /** Returns to the first page, for another question. */
+  reset() {
+    this.before = [];
+    this.turn('');
+  }
+
+  /** @param {string} token */
+  turn(token) {
+    this.token = token;
+    remember({ [this.name]: token });
+    this.turned();
+  }
+
+  /** @param {string} next The token of the next page. @param {string} total */
+  update(next, total) {
+    const forth = () => {
+      if (this.token === next) return;
+      this.before.push(this.token);
+      this.turn(next);
+    };
+    show(this.element, h('span', { class: 'quiet' }, total),
+      this.token && h('button', { 'data-key': 'back', onclick: () => this.turn(this.before.pop() ?? '') }, this.before.length ? 'Previous page' : 'First page'),
+      next && h('button', { 'data-key': 'next', onclick: forth }, 'Next page'));
+  }
+}
+
+/**
+ * A field that searches when its user stops typing. The text is part of the address.
+ * @param {import('./types').Place} place @param {string} label @param {string} placeholder @param {() => void} changed
+ */
+export function searchField({ query, signal }, label, placeholder, changed) {
+  let timer = 0;
+  const field = h('input', { type: 'search', value: query.get('search'), placeholder, 'aria-label': label, spellcheck: 'false' });
+  field.oninput = () => {
+    clearTimeout(timer);
+    timer = window.setTimeout(() => {
+      if (signal.aborted) return;
+      remember({ search: field.value.trim() });
+      changed();
+    }, 250);
+  };
+  return field;
 }

@@ -2,7 +2,6 @@
 import { setting, token } from './session.js';
 
 /** @typedef {import('./types').Said} Said */
-/** @template T @typedef {{ data: T, index: string, next: string }} Answer */
 
 /** An answer that the agent refused, in its own words. */
 export class Refusal extends Error {
@@ -17,22 +16,22 @@ export class Refusal extends Error {
   }
 }
 
-/** @typedef {Record<string, string | number | boolean | undefined>} Query */
+/** @typedef {Record<string, string | number | boolean | undefined | { escaped: string }>} Query */
+
+/** Returns the path of a run, or of one of its endpoints. @param {{ id: string }} run */
+export function runPath(run, endpoint = '') { return '/job/' + encodeURIComponent(run.id) + (endpoint && '/' + endpoint); }
 
 /**
  * Returns the path of an endpoint in the region that the page shows.
  * @param {string} path Below /v1.
  * @param {Query} [query]
  */
-export function address(path, query = {}) {
+function address(path, query = {}) {
   const region = setting('region');
-  const all = new URLSearchParams();
-  const namespace = setting('namespace');
-  if (namespace) all.set('namespace', namespace);
-  for (const [name, value] of Object.entries(query)) {
-    if (value !== undefined && value !== '' && value !== false) all.set(name, String(value));
-  }
-  const text = all.toString();
+  const text = Object.entries(/** @type {Query} */ ({ namespace: setting('namespace'), ...query })).flatMap(([name, value]) => {
+    if (value === undefined || value === '' || value === false) return [];
+    return name + '=' + (typeof value === 'object' ? value.escaped.replace(/[&#]/g, encodeURIComponent) : encodeURIComponent(value));
+  }).join('&');
   return (region ? '/v1/region/' + encodeURIComponent(region) : '/v1') + path + (text ? '?' + text : '');
 }
 
@@ -45,7 +44,8 @@ export async function send(method, path, { query, body, signal, headers = {} } =
   const all = { ...headers };
   if (token()) all['X-Sheaf-Token'] = token();
   if (body !== undefined) all['Content-Type'] = 'application/json';
-  const response = await fetch(address(path, query), { method, headers: all, signal, body: body === undefined ? undefined : JSON.stringify(body) });
+  const response = await fetch(address(path, query), { method, headers: all, signal, body: body === undefined ? undefined : JSON.stringify(body) })
+    .catch(() => { throw new Refusal({ detail: 'The agent does not answer, so this page may be out of date.' }, 503); });
   if (response.ok) return response;
   /** @type {Partial<Said>} */
   let said = {};
@@ -54,39 +54,35 @@ export async function send(method, path, { query, body, signal, headers = {} } =
 }
 
 /**
- * Reads JSON, with the index at which it was true and the token of the next page.
- * @template T @param {string} path @param {Query} [query] @param {AbortSignal} [signal] @returns {Promise<Answer<T>>}
+ * Reads JSON, with the index at which it was true, the token of the next page, and the totals of a list.
+ * @param {string} path @param {Query} [query] @param {AbortSignal} [signal]
  */
 export async function read(path, query, signal) {
   const response = await send('GET', path, { query, signal });
-  return { data: await response.json(), index: response.headers.get('X-Sheaf-Index') ?? '', next: response.headers.get('X-Sheaf-NextToken') ?? '' };
+  const data = await response.json(), header = (/** @type {string} */ name) => response.headers.get('X-Sheaf-' + name) ?? '';
+  signal?.throwIfAborted();
+  return { data, index: header('Index'), next: header('NextToken'), total: Number(header('Total')), troubled: Number(header('Troubled')) };
 }
 
-/**
- * Reads a stream of JSON, one object a line.
- * @template T @param {string} path @param {Query} query @param {AbortSignal} signal @returns {AsyncGenerator<T>}
- */
-export async function* lines(path, query, signal) {
-  const response = await send('GET', path, { query, signal });
-  for await (const line of textLines(response)) {
-    if (!line) continue;
-    const item = JSON.parse(line);
-    if (item.error) throw new Refusal(item.error, 200);
-    yield item;
-  }
-}
-
-/** @param {Response} response @returns {AsyncGenerator<string>} */
-export async function* textLines(response) {
-  if (!response.body) return;
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+/** Reads a stream of JSON, one object a line. @param {Response} response */
+export async function* lines(response) {
   let rest = '';
-  for (;;) {
-    const { value, done } = await reader.read();
-    if (done) break;
-    const parts = (rest + value).split('\n');
+  for await (const piece of texts(response)) {
+    const parts = (rest + piece).split('\n');
     rest = parts.pop() ?? '';
-    yield* parts;
+    for (const item of parts.filter(Boolean).map((line) => JSON.parse(line))) {
+      if (item.error) throw new Refusal(item.error, 200);
+      yield item;
+    }
   }
-  if (rest) yield rest;
+}
+
+/** Reads text as it arrives. @param {Response} response */
+export async function* texts(response) {
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  while (reader) {
+    const { value, done } = await reader.read();
+    if (done) return;
+    yield value;
+  }
 }

@@ -30,9 +30,12 @@ export function href(path, query = {}) {
 /** @param {string} path @param {import('./element.js').Child} text @param {string} [kind] @param {Record<string, string>} [query] */
 export function link(path, text, kind = '', query = {}) { return h('a', { href: href(path, query), class: kind || undefined }, text); }
 
+/** Returns the present address. */
+export function here() { return location.pathname + location.search; }
+
 /** @param {string} address */
 export function go(address) {
-  if (address !== location.pathname + location.search) history.pushState(null, '', address);
+  if (address !== here()) history.pushState(null, '', address);
   void render();
 }
 
@@ -43,34 +46,41 @@ export function remember(changes) {
   history.replaceState(null, '', url);
 }
 
-/** Called with the path after each change of the view. @type {((path: string) => void)[]} */
-export const onView = [];
+/** Called with the path before each view. It may return another address to show instead. @type {(path: string) => Promise<string>} */
+let enter;
 
 /** Shows the view of the present address. */
-export async function render() {
+async function render() {
   current.abort();
   current = new AbortController();
   const { signal } = current;
   const root = /** @type {HTMLElement} */ (document.getElementById('view'));
   const path = location.pathname.replace(/^\/ui/, '') || '/';
   const found = routes.find((r) => r.path.test(path));
-  for (const f of onView) f(path);
-  if (!found) {
-    root.replaceChildren(h('h1', {}, 'Nothing here'), h('p', {}, 'There is no page at this address. ', link('/', 'Show all jobs')));
+  for (const dialog of document.querySelectorAll('dialog')) dialog.remove();
+  const [instead, module] = await Promise.all([enter(path), found?.load().catch(() => null)]);
+  if (signal.aborted) return;
+  if (instead) {
+    history.replaceState(null, '', instead);
+    await render();
+    return;
+  }
+  if (!found || !module) {
+    root.replaceChildren(h('h1', {}, 'Nothing here'), h('p', {}, found ? 'The agent does not answer. Load the page again. ' : 'There is no page at this address. ', link('/', 'Show all jobs')));
     return;
   }
   const parts = found.path.exec(path) ?? [];
   /** @type {Record<string, string>} */
   const params = {};
   found.names.forEach((name, i) => { params[name] = decodeURIComponent(parts[i + 1]); });
-  const { view } = await found.load();
-  if (signal.aborted) return;
   root.replaceChildren();
-  await view({ root, params, query: new URLSearchParams(location.search), signal });
+  if (document.activeElement === document.body) root.focus({ preventScroll: true });
+  await module.view({ root, params, query: new URLSearchParams(location.search), signal });
 }
 
-/** Follows links within the page without loading it again. */
-export function start() {
+/** Follows links within the page without loading it again. @param {typeof enter} prepare */
+export function start(prepare) {
+  enter = prepare;
   document.addEventListener('click', (event) => {
     const a = event.target instanceof Element ? event.target.closest('a') : null;
     if (!a || event.defaultPrevented || event.button !== 0 || event.ctrlKey || event.metaKey || event.shiftKey || a.origin !== location.origin || !a.pathname.startsWith('/ui') || a.hash) return;

@@ -9,11 +9,7 @@ export function token() { return sessionStorage.getItem(tokenKey) ?? ''; }
 export function signIn(secret) {
   if (secret) sessionStorage.setItem(tokenKey, secret);
   else sessionStorage.removeItem(tokenKey);
-  rights.clear();
 }
 
 /** Returns a setting that belongs to the whole page, from its address. @param {'namespace' | 'region'} name */
 export function setting(name) { return new URLSearchParams(location.search).get(name) ?? ''; }
-
-/** Rights that the servers have named, by region and namespace. @type {Map<string, Promise<Set<string> | null>>} */
-export const rights = new Map();

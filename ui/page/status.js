@@ -1,7 +1,7 @@
-// What several views show in the same way.
+// States, times, links and facts, as all views show them.
 import { h } from './element.js';
 import { link } from './router.js';
-import { counted, exactly, number, shapes, when } from './words.js';
+import { exactly, number, oneLine, shapes, size, when } from './words.js';
 
 /** @param {string} state @param {string} [text] */
 export function badge(state, text = state) { return h('span', { class: 'badge ' + state }, h('span', { 'aria-hidden': 'true' }, (shapes[state] ?? '·') + ' '), text); }
@@ -23,8 +23,23 @@ export function progress(counts) {
     part.style.flexGrow = String(counts[state]);
     bar.append(part);
   }
-  return h('span', { class: 'progress' }, bar, h('span', { class: 'figures' }, counts.total ? `${number(done)} of ${number(counts.total)}` : '–', counts.failed > 0 && h('b', {}, ` · ${counted(counts.failed, 'failure')}`)));
+  return h('span', { class: 'progress' }, bar, h('span', { class: 'figures' }, counts.total ? `${number(done)} of ${number(counts.total)}` : '–', counts.failed > 0 && h('b', {}, ` · ${number(counts.failed)} failed`),
+    counts.running > 0 && ` · ${number(counts.running)} running`));
 }
 
-/** @param {{ id: string }} run @param {string} [view] @param {string} [text] */
-export function runLink(run, view = '', text = run.id) { return link('/run/' + encodeURIComponent(run.id) + view, text, 'open'); }
+/** @param {{ id: string, namespace: string }} run */
+export function runLink(run, text = run.id) { return link('/run/' + encodeURIComponent(run.id), text, '', { namespace: run.namespace === 'default' ? '' : run.namespace }); }
+
+/** @param {{ id: string }} run @param {import('./element.js').Child} text @param {Record<string, string>} query */
+export function partitionsLink(run, text, query) { return link(`/run/${encodeURIComponent(run.id)}/partitions`, text, '', query); }
+
+/** Lists the facts that have a value. @param {[string, import('./element.js').Child][]} all */
+export function facts(all) {
+  return h('dl', { class: 'facts' }, all.filter(([, value]) => value).map(([name, value]) => h('div', { 'data-key': name }, h('dt', {}, name), h('dd', {}, value))));
+}
+
+/** Lists the first inputs of a partition. @param {{ path: string, size: number }[]} atoms @param {number} total */
+export function atomList(atoms, total) {
+  return h('ul', { class: 'files' }, atoms.map((a) => h('li', {}, h('code', {}, oneLine(a.path)), ' ', h('span', { class: 'quiet' }, size(a.size)))),
+    total > atoms.length && h('li', { class: 'quiet' }, `and ${number(total - atoms.length)} more`));
+}

@@ -14,18 +14,19 @@ export interface Totals { total: number; status: Partial<Record<RunStatus, numbe
 
 export interface ErrorGroup { message: string; exit_code?: number; partitions: string; count: number; example?: string; row?: Record<string, string> }
 
-export interface Region { name: string; home?: boolean; partitions?: Counts; answers?: boolean; problem?: string }
+export interface Region { name: string; home?: boolean; partitions: Counts; silent_since?: string; given_up?: boolean; problem?: string }
 
 export interface Summary extends RunStub {
   rate: number; eta_low?: string; eta_high?: string; bytes?: number; waiting?: string[]; slowest?: Partition[]; backups?: number;
   failures?: ErrorGroup[]; warnings?: string[]; conflict?: { message?: string; output: string; partitions: [number, number] };
   unreached?: number; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
+  regions?: Region[]; parameters?: { name: string; value?: string }[];
 }
 
 export interface Partition {
   index: number; row?: Record<string, string>; state: PartitionState; attempt: number; failures: number; losses: number; node?: string;
   exit_code?: number; reason?: string; started?: string; ended?: string; cpu_ms?: number; peak_memory_bytes?: number;
-  made_by?: { run: string; partition: number };
+  output_digest?: string; made_by?: { run: string; partition: number };
 }
 
 export interface Try {
@@ -35,29 +36,29 @@ export interface Try {
 
 export interface Explanation { subject: string; state: string; reasons: { what: string; name?: string; nodes?: number }[] }
 
-export interface Timeline { start?: string; end?: string; bucket_ms: number; others: number; lanes: Lane[] }
+export interface Timeline { start?: string; end?: string; bucket_ms: number; others: number; slow_ms: number; slow?: number; lanes: Lane[] }
 export interface Lane {
   node: string; name: string; ended: number; failed: number; now: number; busy?: number[];
-  tries?: { partition: number; start_ms: number; duration_ms: number; failed?: boolean }[];
+  tries?: TimelineTry[]; slowest?: TimelineTry[];
 }
+export interface TimelineTry { partition: number; start_ms: number; duration_ms: number; failed?: boolean }
 
-export interface ResultFile { output: string; path: string; path_b64?: string; size: number; sha256: string; link?: string; modified?: string; parts?: Part[] }
-export interface Part { partition: number; attempt: number; path?: string; path_b64?: string; size: number; offset?: number }
+export interface Entry { name: string; escaped: string; dir?: boolean; link?: string; files: number; size: number }
 
 export interface Standing {
   namespace: string; name: string; version: number; paused?: boolean; cron?: string; time_zone?: string; next?: string; run?: RunStub;
   skipped?: { due: string; reason: string }[]; reads?: string[]; on_change?: string[]; delayed?: string;
-  watch?: { looked?: string; next?: string; changed?: string; problem?: string };
+  inputs?: { name: string; source: string }[]; watch?: { looked?: string; next?: string; changed?: string; problem?: string };
 }
 
 export interface Node {
   id: string; name: string; region: string; datacenter: string; class?: string; address: string; status: 'ready' | 'down'; eligible: boolean;
   resources: { cpu?: number; memory?: string; disk?: string }; attributes?: Record<string, string>;
   drivers: { name: string; healthy: boolean; reason?: string }[]; drain?: { began: string; deadline?: string; done?: string }; avoided?: string;
+  refuses?: string; load?: number;
 }
 
 export interface Server { id: string; name?: string; version?: string; address: string; leader: boolean; voter: boolean; alive: boolean; health?: { healthy: boolean; last_contact: string } }
-export interface Evaluation { run: string; namespace: string; status: string; failures?: number; cause?: string; due?: string }
 export interface FederatedRegion { name: string; here: boolean; reachable: boolean; round_trip_ms?: number; problem?: string; not_accepted?: string; servers: { name: string; reachable: boolean; leader: boolean }[] }
 
 export interface Said { title: string; status: number; code: string; detail: string; field?: string; limit?: string; hint?: string }

@@ -57,8 +57,27 @@ export const shapes = {
 /** Whether a run has ended. @param {string} status */
 export function over(status) { return status === 'succeeded' || status === 'failed' || status === 'cancelled'; }
 
-/** The number of partitions in text such as "3,7-9". @param {string} ranges */
-export function firstOf(ranges) { return Number.parseInt(ranges, 10); }
+/** The ranges in text such as "3,7-9". @param {string} ranges */
+export function spansOf(ranges) {
+  return ranges.split(',').filter(Boolean).map((range) => {
+    const [first, last = first] = range.split('-').map(Number);
+    return { first, last };
+  });
+}
 
-/** Quotes a word for a shell, if it needs that. @param {string} word */
-export function quoted(word) { return /^[\w.,:/@%+=-]+$/.test(word) ? word : "'" + word.replaceAll("'", `'\\''`) + "'"; }
+/** The number of partitions in text such as "3,7-9". @param {string} ranges */
+export function countOf(ranges) { return spansOf(ranges).reduce((n, s) => n + s.last - s.first + 1, 0); }
+
+/** @param {Record<string, string>} row */
+export function rowText(row) { return oneLine(Object.entries(row).map(([k, v]) => `${k}=${v}`).join(' ')); }
+
+/** Spells out control characters, and those that turn the text around them backwards. Tabs and line ends stay. @param {string} text */
+export function visible(text) {
+  return text.replace(/(?![\t\n]|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (c) => {
+    const code = c.charCodeAt(0).toString(16);
+    return code.length > 2 ? '\\u' + code : '\\x' + code.padStart(2, '0');
+  });
+}
+
+/** Spells out the tabs and line ends of a name. @param {string} name */
+export function oneLine(name) { return name.replaceAll('\n', '\\n').replaceAll('\t', '\\t'); }

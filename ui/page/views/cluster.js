@@ -1,80 +1,113 @@
-// Servers, nodes and regions: what is there, what is full, and what is refused and why.
-import { ask, problemText, say } from '../dialog.js';
+// Nodes, servers and regions: how full they are, and why they refuse work.
+import { actionButton } from '../action.js';
+import { command } from '../command.js';
 import { h, show } from '../element.js';
 import { follow } from '../follow.js';
-import { table } from '../list.js';
-import { read, send } from '../request.js';
-import { needs } from '../rights.js';
-import { badge, runLink, time } from '../status.js';
-import { bytesIn, counted, number, size } from '../words.js';
+import { Pager, table } from '../list.js';
+import { read, runPath, send } from '../request.js';
+import { lacks, may } from '../rights.js';
+import { link } from '../router.js';
+import { badge, runLink } from '../status.js';
+import { bytesIn, counted, number, oneLine, size } from '../words.js';
 
 /** @typedef {import('../types').Node} Node */
+/** @typedef {import('../action.js').Action} Action */
 
-const perPage = 200;
+const perPage = 50;
+/** Milliseconds between reads of things that seldom change. */
+const seldom = 5000;
+/** The runs of which no partition is on a node, and how many of them are explained. */
+const unplaced = 'partitions.assigned + partitions.running == 0', explained = 5;
 
 /** @param {import('../types').Place} place */
-export function view({ root, signal }) {
-  const waiting = h('section', { 'aria-label': 'Waiting work' }), servers = h('section', { 'aria-label': 'Servers' }), regions = h('section', { 'aria-label': 'Regions' });
-  const problem = h('div'), total = h('p', { class: 'quiet' });
-  const { element, body } = table('Nodes', ['Node', 'Status', 'Resources', 'Drivers', ''], signal);
-  const more = h('button', { hidden: true }, 'Show more');
-  root.append(h('h1', {}, 'Cluster'), waiting, h('section', { 'aria-label': 'Nodes' }, h('h2', {}, 'Nodes'), problem, total, element, more), servers, regions);
-
-  let shown = perPage;
-  void follow('/nodes', () => ({ per_page: shown }), signal, (/** @type {Node[]} */ all, answer) => {
-    const sick = all.filter((n) => n.status === 'down' || !n.eligible || n.avoided);
-    show(total, `${counted(all.length, 'node')}${answer.next ? ' shown, and there are more' : ''}${sick.length ? `; ${number(sick.length)} need${sick.length === 1 ? 's' : ''} a look` : ''}.`);
-    show(body, [...sick, ...all.filter((n) => !sick.includes(n))].map((n) => row(n)));
-    more.hidden = !answer.next;
-    more.onclick = () => { shown += perPage; more.hidden = true; void again(); };
-  }, (said) => show(problem, said && problemText(said)), 30_000);
-
-  async function again() {
-    const { data } = await read('/nodes', { per_page: shown }, signal);
-    show(body, /** @type {Node[]} */ (data).map((n) => row(n)));
+export function view({ root, query, signal }) {
+  /** @param {string} title @param {string} capability @param {HTMLElement[]} content @param {Parameters<typeof follow>[2]} load */
+  function section(title, capability, content, load) {
+    const problem = h('div');
+    root.append(h('section', { 'aria-label': title }, h('h2', {}, title), problem, may(capability) ? content : h('p', { class: 'quiet' }, lacks(capability))));
+    return may(capability) ? follow(signal, problem, load) : () => {};
   }
+  root.append(h('h1', {}, 'Cluster'));
 
-  void follow('/evaluations', () => ({ per_page: 50 }), signal, (/** @type {import('../types').Evaluation[]} */ all) => {
-    const failing = all.filter((e) => e.cause);
-    show(waiting, failing.length > 0 && [h('h2', {}, 'Runs that cannot go on'), h('ul', {}, failing.map((e) => h('li', {}, runLink({ id: e.run }), ': ', h('span', { class: 'pre' }, e.cause), e.due && [', tried again ', time(e.due)])))]);
-  }, () => {}, 10_000);
+  const nodes = table('Nodes', ['Node', 'Status', 'Load', 'Resources', 'Drivers', '']), pager = new Pager(query, 'page', () => again());
+  const again = section('Nodes', 'read-nodes', [nodes.element, pager.element], async (reading) => {
+    const { data, next, total, troubled } = await read('/nodes', { troubled_first: true, per_page: perPage, next_token: pager.token }, reading);
+    nodes.fill(data.map(nodeRow), 'No client has joined yet.');
+    pager.update(next, counted(total, 'node') + (troubled ? `; ${counted(troubled, 'needs', 'need')} a look` : ''));
+  });
 
-  void read('/operator/autopilot/state', {}, signal).then((answer) => {
-    const state = /** @type {{ healthy: boolean, failure_tolerance: number, servers: import('../types').Server[] }} */ (answer.data);
-    show(servers, h('h2', {}, 'Servers'), h('p', { class: 'quiet' }, state.healthy ? `All are healthy. ${counted(state.failure_tolerance, 'server')} may fail.` : 'Not all are healthy.'),
-      h('table', {}, h('thead', {}, h('tr', {}, ['Server', 'State', 'Address', 'Version'].map((t) => h('th', { scope: 'col' }, t)))), h('tbody', {}, state.servers.map((s) => h('tr', {},
-        h('td', {}, s.name || s.id, s.leader && h('b', {}, ' leader')), h('td', {}, badge(s.health?.healthy ?? s.alive ? 'ready' : 'down', s.health?.healthy ?? s.alive ? 'healthy' : 'not healthy')), h('td', {}, s.address), h('td', {}, s.version ?? ''))))));
-  }, (said) => { if (!signal.aborted) show(servers, h('h2', {}, 'Servers'), problemText(said)); });
+  const waiting = h('div');
+  section('Runs that wait', 'read-jobs', [waiting], async (reading) => {
+    const { data, next } = await read('/jobs', { status: 'unfinished', filter: unplaced, newest: true, per_page: explained }, reading);
+    const items = await Promise.all(/** @type {import('../types').RunStub[]} */ (data).map(async (run) => {
+      const why = /** @type {import('../types').Explanation} */ ((await read(runPath(run, 'explain'), { namespace: run.namespace }, reading)).data);
+      return h('li', { 'data-key': run.id }, runLink(run), ': ', why.reasons.filter((r) => !r.name).map((r) => r.what).join('; '));
+    }));
+    show(waiting, items.length ? h('ul', { class: 'pre' }, items) : h('p', { class: 'quiet' }, 'None.'), next && link('/', 'Show all that wait', '', { only: 'unfinished', search: unplaced }));
+    return seldom;
+  });
 
-  void read('/regions/status', {}, signal).then((answer) => {
-    const all = /** @type {import('../types').FederatedRegion[]} */ (answer.data);
-    show(regions, all.length > 1 && [h('h2', {}, 'Regions'), h('ul', {}, all.map((r) => h('li', {}, badge(r.reachable ? 'ready' : 'down', r.name), ` ${counted(r.servers.length, 'server')}`, r.round_trip_ms ? `, ${Math.round(r.round_trip_ms)} ms away` : '', r.here && ', this one', (r.problem || r.not_accepted) && h('span', { class: 'why' }, r.problem || r.not_accepted))))]);
-  }, () => {});
+  const servers = table('Servers', ['Server', 'State', 'Address', 'Version']), tolerance = h('p', { class: 'quiet' });
+  section('Servers', 'read-operator', [servers.element, tolerance], async (reading) => {
+    const { data } = await read('/operator/autopilot/state', {}, reading);
+    servers.fill(data.servers.map(serverRow), '');
+    show(tolerance, `${counted(data.failure_tolerance, 'server')} may fail without an outage.`);
+    return seldom;
+  });
+
+  const regions = table('Regions', ['Region', 'State', 'Servers', 'Round trip']);
+  section('Regions', 'read-agent', [regions.element], async (reading) => {
+    regions.fill((await read('/regions/status', {}, reading)).data.map(regionRow), 'This cluster is not in a federation.');
+    return seldom;
+  });
+}
+
+/** @param {import('../types').Server} s */
+function serverRow(s) {
+  return h('tr', { 'data-key': s.id }, h('td', {}, oneLine(s.name || s.id), s.leader && h('b', {}, ' leader')),
+    h('td', {}, s.health?.healthy ?? s.alive ? badge('ready', 'healthy') : badge('down', 'not healthy')), h('td', {}, s.address), h('td', {}, s.version));
+}
+
+/** @param {import('../types').FederatedRegion} r */
+function regionRow(r) {
+  const why = r.problem || r.not_accepted;
+  return h('tr', { 'data-key': r.name }, h('td', {}, r.name, r.here && h('b', {}, ' this one')),
+    h('td', {}, r.reachable ? badge('ready', 'reachable') : badge('down', 'unreachable'), why && h('span', { class: 'why', title: why }, why)),
+    h('td', { 'data-label': 'servers' }, r.servers.length), h('td', {}, r.round_trip_ms ? `${Math.round(r.round_trip_ms)} ms` : '–'));
 }
 
 /** @param {Node} n */
-function row(n) {
-  const path = '/node/' + encodeURIComponent(n.id);
-  const state = n.status === 'down' ? badge('down') : n.drain && !n.drain.done ? badge('running', 'draining') : n.eligible ? badge('ready') : badge('paused', 'no new work');
-  return h('tr', {},
-    h('td', {}, h('b', {}, n.name), h('span', { class: 'quiet' }, ` ${n.id.slice(0, 8)} · ${n.address}`), n.avoided && h('span', { class: 'why' }, 'avoided: ' + n.avoided)),
-    h('td', {}, state),
-    h('td', {}, [n.resources.cpu && `${number(n.resources.cpu)} CPU`, n.resources.memory && size(bytesIn(n.resources.memory)), n.attributes?.['sheaf.slots'] && n.attributes['sheaf.slots'] + ' slots'].filter(Boolean).join(' · ')),
-    h('td', {}, n.drivers.map((d) => h('span', { class: d.healthy ? 'driver' : 'driver sick', title: d.reason }, (d.healthy ? '' : '✕ ') + d.name + ' '))),
-    h('td', {}, needs(h('button', {
-      id: 'node-' + n.id, onclick: () => ask({
-        title: n.eligible ? `Give ${n.name} no new work` : `Give ${n.name} work again`, verb: n.eligible ? 'Stop new work' : 'Give it work',
-        touches: n.eligible ? 'Running partitions go on. New ones are placed on other nodes.' : 'Partitions may be placed on the node again.',
-        command: `agent node eligibility ${n.eligible ? '-disable' : '-enable'} ${n.id}`,
-        run: async () => { await send('POST', path + '/eligibility', { body: { eligible: !n.eligible } }); say('Changed ' + n.name); },
-      }),
-    }, n.eligible ? 'No new work…' : 'Give it work…'), 'write-nodes'),
-    n.status === 'ready' && needs(h('button', {
-      id: 'drain-' + n.id, onclick: () => ask({
-        title: n.drain && !n.drain.done ? `Cancel the drain of ${n.name}` : `Drain ${n.name}`, verb: n.drain && !n.drain.done ? 'Cancel the drain' : 'Drain',
-        touches: n.drain && !n.drain.done ? 'The node gets work again.' : 'It gets no new work, running partitions end, and its outputs move to other nodes.',
-        command: `agent node drain ${n.drain && !n.drain.done ? '-cancel ' : ''}${n.id}`,
-        run: async () => { await send('POST', path + '/drain', { body: n.drain && !n.drain.done ? { cancel: true } : {} }); say('Changed ' + n.name); },
-      }),
-    }, n.drain && !n.drain.done ? 'Cancel drain…' : 'Drain…'), 'write-nodes')));
+function nodeRow(n) {
+  const draining = Boolean(n.drain && !n.drain.done), load = Math.min(n.load ?? 0, 1), why = n.refuses || n.avoided && 'avoided: ' + n.avoided;
+  const state = n.status === 'down' ? badge('down') : draining ? badge('running', 'draining') : n.eligible && !n.refuses ? badge('ready') : badge('paused', 'no new work');
+  return h('tr', { 'data-key': n.id },
+    h('td', {}, h('b', {}, oneLine(n.name)), h('small', { class: 'quiet' }, n.address)),
+    h('td', {}, state, why && h('span', { class: 'why', title: why }, why)),
+    h('td', {}, h('span', { class: 'progress' }, h('span', { class: 'bar' }, load > 0 && h('span', { class: 'running', style: { width: load * 100 + '%' } })),
+      h('span', { class: 'nowrap' }, load === 1 ? 'full' : load ? `${Math.ceil(load * 100)} %` : 'idle'))),
+    h('td', {}, [n.resources.cpu && `${number(n.resources.cpu)} MHz`, n.resources.memory && size(bytesIn(n.resources.memory))].filter(Boolean).join(' · ')),
+    h('td', {}, n.drivers.filter((d) => d.healthy).map((d) => d.name).join(', '),
+      n.drivers.filter((d) => !d.healthy).map((d) => h('span', { class: 'why', title: d.reason }, `✕ ${d.name}: ${d.reason}`))),
+    h('td', { class: 'buttons' }, !draining && actionButton(n.eligible ? 'No new work' : 'Give it work', 'write-nodes', () => eligibility(n), { 'data-key': 'eligibility' }),
+      n.status === 'ready' && actionButton(draining ? 'Cancel drain' : 'Drain', 'write-nodes', () => drain(n, draining), { 'data-key': 'drain' })));
+}
+
+/** @param {Node} n @returns {Action} */
+function eligibility({ id, name, eligible }) {
+  return {
+    title: `Give ${name} ${eligible ? 'no new work' : 'work again'}`, verb: eligible ? 'Stop new work' : 'Give it work', done: 'Changed ' + name,
+    touches: eligible ? 'Running partitions go on. New ones are placed on other nodes.' : 'Partitions may be placed on the node again.',
+    command: () => command('node eligibility', [eligible ? '-disable' : '-enable', id], ''),
+    run: () => send('POST', `/node/${encodeURIComponent(id)}/eligibility`, { body: { eligible: !eligible } }),
+  };
+}
+
+/** @param {Node} n @param {boolean} cancel @returns {Promise<Action>} */
+async function drain({ id, name }, cancel) {
+  const path = `/node/${encodeURIComponent(id)}/drain`, { running, outputs } = (await read(path)).data;
+  return {
+    title: (cancel ? 'Cancel the drain of ' : 'Drain ') + name, verb: cancel ? 'Cancel the drain' : 'Drain', done: 'Changed ' + name,
+    touches: cancel ? 'The node gets work again.' : `It gets no new work. ${counted(running, 'execution')} will finish or move, and ${counted(outputs, 'output')} will move to other nodes.`,
+    command: () => command('node drain', [cancel && '-cancel', id], ''), run: () => send('POST', path, { body: { cancel } }),
+  };
 }

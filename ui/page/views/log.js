@@ -1,62 +1,93 @@
 // Shows the log of a partition as it is written.
-import { copyButton, openDialog, problemText } from './dialog.js';
-import { h, show } from './element.js';
-import { send, textLines } from './request.js';
-import { counted } from './words.js';
+import { command, copyButton } from '../command.js';
+import { openPanel } from '../dialog.js';
+import { downloadButton } from '../download.js';
+import { h, show } from '../element.js';
+import { follow } from '../follow.js';
+import { problemText } from '../problem.js';
+import { read, runPath, send, texts } from '../request.js';
+import { remember } from '../router.js';
+import { counted, number } from '../words.js';
 
-/** How many lines stay in the page. Earlier ones are on the node: the command prints them. */
-const kept = 5000;
+/** @typedef {import('../types').RunStub} RunStub */
 
-/** Removes what terminals use for colours and cursors. @param {string} line */
-function plain(line) {
+/** How many lines and characters stay in the page. A download has the earlier ones. */
+const keptLines = 5000, keptCharacters = 1 << 20;
+
+/** Splits a log into lines as a terminal shows them: without colours, and with only the last state of a progress bar. @param {string} text */
+function linesOf(text) {
   // eslint-disable-next-line no-control-regex
-  return line.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)/g, '').replace(/[\x00-\x08\x0b-\x1f\x7f]/g, '\ufffd');
+  const plain = text.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)/g, '').replace(/\n$/, '');
+  return plain ? plain.split('\n').map((line) => line.split('\r').findLast(Boolean) ?? '') : [];
 }
 
-/** @param {string} run @param {number} partition @param {boolean} stderr */
-export function openLog(run, partition, stderr) {
-  const text = h('pre', { class: 'log', tabindex: 0, 'aria-label': 'Log' }), state = h('p', { class: 'quiet' }), problem = h('div');
-  const search = h('input', { type: 'search', placeholder: 'Search', 'aria-label': 'Search the log' });
-  const which = h('button', { onclick: () => { stderr = !stderr; void load(); } });
-  const copy = h('span');
-  const dialog = openDialog(`Partition ${partition} of ${run}`, h('div', { class: 'tools' }, which, search, copy), problem, text, state);
-  dialog.classList.add('wide');
-  /** @type {string[]} */
-  let lines = [];
-  let dropped = 0, reading = new AbortController(), drawing = 0;
-  dialog.addEventListener('close', () => reading.abort());
-  search.addEventListener('input', () => draw());
+/** Returns the first partition in a state, from a number on. @param {RunStub} run @param {string} state @returns {Promise<number | undefined>} */
+async function firstIn(run, state, from = 0) {
+  if (from >= run.partitions.total) return undefined;
+  const partitions = from ? `${from}-${run.partitions.total - 1}` : '';
+  return (await read(runPath(run, 'partitions'), { state, partitions, per_page: 1 })).data[0]?.index;
+}
 
+/** Opens the log that matters most: that of a failed partition, or else of a running one. @param {RunStub} run @param {AbortSignal} view */
+export async function openFirstLog(run, view) {
+  const failed = run.partitions.failed > 0;
+  const partition = await firstIn(run, failed ? 'failed' : 'running').catch(() => 0); // the log shows the problem
+  if (!view.aborted) openLog(run, partition ?? 0, failed, view);
+}
+
+/** @param {RunStub} run @param {number} partition @param {boolean} stderr @param {AbortSignal} view */
+export function openLog(run, partition, stderr, view) {
+  const text = h('pre', { class: 'log', tabindex: 0 }), state = h('p', { class: 'quiet' }), problem = h('div');
+  const failed = (/** @type {unknown} */ said) => show(problem, problemText(said));
+  const stream = () => stderr ? 'stderr' : 'stdout';
+  const search = h('input', { type: 'search', placeholder: 'Search', 'aria-label': 'Search the log', value: new URLSearchParams(location.search).get('find') });
+  const address = () => ({ log: String(partition), stream: stream(), find: search.value });
+  const which = h('input', { type: 'number', min: 0, max: run.partitions.total - 1, required: true });
+  const streams = h('span', { class: 'choice' });
+  const nextFailed = async () => turnTo(await firstIn(run, 'failed', partition + 1) ?? await firstIn(run, 'failed') ?? partition);
+  const { signal } = openPanel({ title: `Logs of ${run.id}`, kind: 'wide', address: address(), view },
+    h('div', { class: 'tools' }, h('label', { class: 'inline' }, 'Partition', which),
+      run.partitions.failed > 0 && h('button', { onclick: () => nextFailed().catch(failed) }, 'Next failed'), streams, search,
+      downloadButton(() => `${run.id}-${partition}-${stream()}.log`, () => send('GET', runPath(run, 'logs'), { query: { partition, stderr } }), failed),
+      copyButton(() => command('job logs', [stderr && '-stderr', `${run.id}/${partition}`]))),
+    problem, text, state);
+  which.onchange = () => which.reportValidity() && turnTo(which.valueAsNumber);
+  search.oninput = () => {
+    remember(address());
+    draw();
+  };
+
+  let printed = '', drawing = 0;
   function draw() {
     drawing = 0;
-    const wanted = search.value.toLowerCase();
-    const shown = wanted ? lines.filter((l) => l.toLowerCase().includes(wanted)) : lines;
+    const lines = linesOf(printed).slice(-keptLines), wanted = search.value.toLowerCase();
+    const shown = lines.filter((l) => l.toLowerCase().includes(wanted));
     const atEnd = text.scrollTop + text.clientHeight >= text.scrollHeight - 8;
-    text.textContent = shown.join('\n');
+    show(text, shown.join('\n'));
     if (atEnd) text.scrollTop = text.scrollHeight;
-    state.textContent = (wanted ? `${counted(shown.length, 'line')} of ${counted(lines.length, 'line')}` : counted(lines.length, 'line')) + (dropped ? ', the newest ones. The command prints all.' : '');
+    show(state, wanted && `${number(shown.length)} of `, counted(lines.length, 'line'),
+      (lines.length === keptLines || printed.length === keptCharacters) && ', the newest ones. The download has all.');
   }
 
-  async function load() {
-    reading.abort();
-    reading = new AbortController();
-    const { signal } = reading;
-    lines = [];
-    dropped = 0;
-    which.textContent = stderr ? 'Show stdout' : 'Show stderr';
-    show(problem);
-    show(copy, copyButton(`agent job logs ${stderr ? '-stderr ' : ''}${run}/${partition}`));
-    draw();
-    try {
-      const response = await send('GET', `/job/${encodeURIComponent(run)}/logs`, { query: { partition, stderr, follow: true, tail: kept }, signal });
-      for await (const line of textLines(response)) {
-        lines.push(plain(line));
-        if (lines.length > kept) dropped += lines.splice(0, lines.length - kept).length;
-        drawing ||= requestAnimationFrame(draw);
-      }
-    } catch (said) {
-      if (!signal.aborted) show(problem, problemText(said));
-    }
+  /** @param {number} n */
+  function turnTo(n) {
+    partition = n;
+    again();
   }
-  void load();
+
+  const again = follow(signal, problem, async (reading) => {
+    remember(address());
+    which.value = String(partition);
+    show(streams, ['stdout', 'stderr'].map((name) => h('button', { 'aria-pressed': String(name === stream()), onclick: () => { stderr = name === 'stderr'; again(); } }, name)));
+    printed = '';
+    show(problem);
+    draw();
+    const response = await send('GET', runPath(run, 'logs'), { query: { partition, stderr, follow: true, tail: keptLines }, signal: reading });
+    for await (const piece of texts(response)) {
+      if (reading.aborted) break;
+      printed = (printed + piece).slice(-keptCharacters);
+      drawing ||= window.setTimeout(draw, 100);
+    }
+    return Infinity;
+  });
 }

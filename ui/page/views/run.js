@@ -1,73 +1,75 @@
-// How a run goes: progress, what it waits for, and its failures, grouped by message.
-import { problemText } from '../dialog.js';
+// A run's progress, its obstacles, its regions, and its failures, grouped by message.
 import { h, show } from '../element.js';
-import { openLog } from '../log.js';
-import { onKeys } from '../keys.js';
-import { read } from '../request.js';
 import { needs } from '../rights.js';
 import { link } from '../router.js';
-import { time } from '../status.js';
-import { counted, firstOf, number, over, size } from '../words.js';
-import { head, retry } from './run_head.js';
+import { badge, barOrder, facts, partitionsLink, progress, time } from '../status.js';
+import { countOf, counted, duration, number, over, rowText, size } from '../words.js';
+import { openLog } from './log.js';
+import { retryButton } from './run_actions.js';
+import { head } from './run_head.js';
 
 /** @typedef {import('../types').Summary} Summary */
+/** @typedef {import('../element.js').Child} Child */
 
 /** @param {import('../types').Place} place */
 export function view(place) {
-  const { root, signal, params } = place;
-  const facts = h('dl', { class: 'facts' }), notes = h('div'), failures = h('section', { 'aria-label': 'Failures' }), slow = h('section', { 'aria-label': 'Slowest partitions' });
-  let seen = -1;
-  head(place, '', (run) => {
-    show(facts, ...factsOf(run));
-    show(notes, run.error && h('p', { class: 'problem pre' }, run.error), run.conflict && h('p', { class: 'problem pre' }, run.conflict.message ?? 'Outputs conflict.'),
-      (run.waiting ?? []).map((w) => h('p', { class: 'note' }, w)), (run.warnings ?? []).map((w) => h('p', { class: 'note warning' }, w)));
-    show(slow, run.slowest?.length && !over(run.status) ? [h('h2', {}, 'Longest running'), h('ul', {}, run.slowest.map((p) => h('li', {}, link(`/run/${encodeURIComponent(run.id)}/partitions`, `partition ${p.index}`, 'open', { partition: String(p.index) }), ' since ', time(p.started))))] : null);
-    if (run.partitions.failed !== seen) {
-      seen = run.partitions.failed;
-      void showFailures(run);
+  const { root, signal, query, params } = place;
+  const content = h('div');
+  void head(place, '', (run) => {
+    const groups = run.failures ?? [];
+    const failures = section('Failures', groups.map((g) => group(run, g, signal)));
+    const errors = [run.error, run.conflict && (run.conflict.message ?? 'Outputs conflict.')].map((text) => text && h('p', { class: 'problem pre' }, text));
+    if (query.get('only')) {
+      show(content, errors, failures || h('p', {}, 'No partition has failed.'), link('/run/' + encodeURIComponent(params.run), 'Show everything'));
+      return;
     }
+    show(content, errors, facts(factsOf(run)), failures, section('Regions', (run.regions ?? []).map(region)),
+      section('Notes', [...(run.waiting ?? []).map((w) => h('p', { class: 'note' }, w)), ...(run.warnings ?? []).map((w) => h('p', { class: 'note warning' }, w))]),
+      section('Longest running', (run.slowest ?? []).map((p) => h('p', {}, partitionsLink(run, `Partition ${p.index}`, { partition: String(p.index) }), ', started ', time(p.started)))));
   });
-  root.append(notes, facts, failures, slow);
-  onKeys('r', 'retry the failed partitions', () => document.getElementById('act-retry')?.click(), signal);
-
-  /** @param {Summary} run */
-  async function showFailures(run) {
-    try {
-      const { data } = await read('/job/' + encodeURIComponent(params.run) + '/errors', {}, signal);
-      const groups = /** @type {{ groups: import('../types').ErrorGroup[] }} */ (data).groups;
-      show(failures, groups.length > 0 && h('h2', {}, counted(groups.length, 'kind') + ' of failure'), groups.map((g) => group(run, g)));
-    } catch (said) {
-      if (!signal.aborted) show(failures, problemText(said));
-    }
-  }
+  root.append(content);
 }
 
-/** @param {Summary} run @param {import('../types').ErrorGroup} g */
-function group(run, g) {
-  const first = firstOf(g.partitions);
-  return h('article', { class: 'failure' },
-    h('h3', {}, `${counted(g.count, 'partition')}: `, h('span', { class: 'pre' }, g.message), g.exit_code !== undefined && !g.message.includes('exit code') && h('span', { class: 'quiet' }, ` (exit code ${g.exit_code})`)),
-    g.row && h('p', { class: 'quiet' }, `Partition ${first}: ` + Object.entries(g.row).map(([k, v]) => `${k}=${v}`).join(' ')),
-    g.example && h('pre', { tabindex: 0, 'aria-label': 'The end of its stderr' }, g.example),
-    h('p', { class: 'actions' },
-      over(run.status) && needs(h('button', { id: 'retry-' + first, class: 'main', onclick: () => retry(run, g.count, g.partitions) }, g.count === 1 ? 'Retry it…' : 'Retry these…'), 'submit-jobs'),
-      needs(h('button', { id: 'log-' + first, onclick: () => openLog(run.id, first, true) }, `Log of partition ${first}`), 'read-outputs'),
-      link(`/run/${encodeURIComponent(run.id)}/partitions`, 'Show them', '', { select: g.partitions.length < 1000 ? g.partitions : String(first) })));
+/** @param {string} title @param {Child[]} items */
+function section(title, items) { return items.length > 0 && h('section', { 'aria-label': title, 'data-key': title }, h('h2', {}, title), items); }
+
+/** @param {Summary} run @param {import('../types').ErrorGroup} g @param {AbortSignal} signal */
+function group(run, g, signal) {
+  const first = Number.parseInt(g.partitions, 10), named = countOf(g.partitions);
+  return h('article', { class: 'failure', 'data-key': g.message },
+    h('h3', {}, `${counted(g.count, 'partition')}: `, h('span', { class: 'pre' }, g.message),
+      g.exit_code !== undefined && !g.message.includes('exit code') && h('span', { class: 'quiet' }, ` (exit code ${g.exit_code})`)),
+    g.row && h('p', { class: 'quiet' }, `Partition ${first}: ` + rowText(g.row)),
+    g.example && [g.count > 1 && h('small', { class: 'quiet' }, 'The end of stderr of one of them:'), h('pre', { tabindex: 0 }, g.example)],
+    named < g.count && h('p', { class: 'quiet' }, `The group names ${number(named)} of them. "Retry failed" takes all.`),
+    named > 0 && h('p', { class: 'actions' }, retryButton(g.count === 1 ? 'Retry it' : 'Retry these', run, g.partitions, { class: 'main' }),
+      h('button', { onclick: () => openLog(run, first, true, signal), ...needs('read-outputs') }, `Log of partition ${first}`),
+      partitionsLink(run, g.count === 1 ? 'Show it' : 'Show them', { select: g.partitions })));
 }
 
-/** @param {Summary} run */
+/** @param {import('../types').Region} r */
+function region(r) {
+  const problem = r.problem || r.silent_since && ['last heard from ', time(r.silent_since)];
+  return h('div', { class: 'lane', 'data-key': r.name },
+    h('span', {}, badge(r.given_up || r.silent_since ? 'down' : 'ready', r.name), r.home && h('span', { class: 'quiet' }, 'home')),
+    h('div', {}, progress(r.partitions), problem && h('span', { class: 'why' }, problem)));
+}
+
+/** @param {Summary} run @returns {[string, Child][]} */
 function factsOf(run) {
-  /** @type {[string, import('../element.js').Child][]} */
-  const all = [['Submitted', time(run.submitted)]];
-  if (run.ended) all.push(['Ended', time(run.ended)]);
-  if (!over(run.status)) {
-    if (run.rate) all.push(['Rate', `${run.rate < 10 ? run.rate.toFixed(1) : number(Math.round(run.rate))} partitions a second`]);
-    if (run.eta_low) all.push(['Ends in', run.eta_high && run.eta_high !== run.eta_low ? `${run.eta_low} to ${run.eta_high}` : run.eta_low]);
-  }
-  if (run.bytes) all.push(['Input', size(run.bytes)]);
-  if (run.backups) all.push(['Backups', counted(run.backups, 'slow partition') + ' with a second attempt']);
-  if (run.unreached) all.push(['Unreachable', counted(run.unreached, 'output')]);
-  if (run.published) all.push(['Published', h('code', {}, run.published)]);
-  if (run.result_sha) all.push(['Result', h('code', { title: run.result_sha }, run.result_sha.slice(0, 16) + '…')]);
-  return all.map(([name, value]) => h('div', {}, h('dt', {}, name), h('dd', {}, value)));
+  const going = !over(run.status);
+  return [
+    ['Partitions', run.partitions.total > 0 && barOrder.filter((s) => run.partitions[s]).map((s) => partitionsLink(run, badge(s, `${number(run.partitions[s])} ${s}`), { state: s }))],
+    ['Submitted', time(run.submitted)],
+    ['Took', run.started && run.ended && duration(Date.parse(run.ended) - Date.parse(run.started))],
+    ['Rate', going && run.rate > 0 && `${run.rate < 10 ? run.rate.toFixed(1) : number(Math.round(run.rate))} partitions a second`],
+    ['Ends in', going && (run.eta_high === run.eta_low ? run.eta_low : `${run.eta_low} to ${run.eta_high}`)],
+    ['Input', run.bytes && size(run.bytes)],
+    ['Parameters', run.parameters?.map((p) => `${p.name}=${p.value}`).join(' ')],
+    ['Reduce', run.reduce && partitionsLink(run, badge(run.reduce.state), { partition: String(run.reduce.index) })],
+    ['Backups', run.backups && counted(run.backups, 'slow partition') + ' with a second attempt'],
+    ['Unreachable', run.unreached && counted(run.unreached, 'output')],
+    ['Published', run.published && h('code', {}, run.published)],
+    ['Result', run.result_sha && h('code', { title: run.result_sha }, run.result_sha.slice(0, 16) + '…')],
+  ];
 }

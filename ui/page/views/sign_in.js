@@ -1,13 +1,13 @@
 // Asks for the token, which stays in this tab until it is closed.
-import { problemText } from '../dialog.js';
 import { h, show } from '../element.js';
+import { problemText } from '../problem.js';
 import { read } from '../request.js';
 import { go, href } from '../router.js';
 import { signIn } from '../session.js';
 
 /** @param {import('../types').Place} place */
-export function view({ root }) {
-  const secret = h('input', { type: 'password', id: 'secret', autocomplete: 'current-password', required: true });
+export function view({ root, query }) {
+  const secret = h('input', { type: 'password', id: 'secret', autocomplete: 'current-password', required: true, pattern: '[ -~]+' });
   const problem = h('div');
   root.append(h('h1', {}, 'Sign in'), h('form', {
     class: 'sign-in',
@@ -16,7 +16,8 @@ export function view({ root }) {
       signIn(secret.value.trim());
       try {
         await read('/acl/self');
-        go(href('/'));
+        const back = query.get('back');
+        go(back?.startsWith('/ui/') ? back : href('/'));
       } catch (said) {
         signIn('');
         show(problem, problemText(said));

@@ -1,73 +1,71 @@
-// When partitions ran on each node. Those that took much longer than the others are outlined.
-import { problemText } from '../dialog.js';
-import { h, show } from '../element.js';
+// When partitions ran on each node. Stragglers are outlined.
+import { h, show, svg } from '../element.js';
 import { follow } from '../follow.js';
-import { link } from '../router.js';
-import { counted, duration, exactly } from '../words.js';
+import { read, runPath } from '../request.js';
+import { go, href } from '../router.js';
+import { partitionsLink } from '../status.js';
+import { counted, duration, exactly, number, oneLine } from '../words.js';
 import { head } from './run_head.js';
 
-/** How many times the median a partition must take to be outlined. */
-const slow = 3;
-/** Height of a lane in pixels. */
-const height = 26;
+/** @typedef {import('../types').Timeline} Timeline */
+/** @typedef {import('../types').Lane} Lane */
+
+/** A server reads every partition for a timeline, so the view waits a millisecond for this many before it asks again. */
+const partitionsPerMs = 50;
+/** How many stragglers are listed below the lanes. */
+const listed = 10;
 
 /** @param {import('../types').Place} place */
-export function view(place) {
-  const { root, params, signal } = place;
-  head(place, '/timeline');
-  const problem = h('div'), about = h('p', { class: 'quiet' }), lanes = h('div', { class: 'lanes' });
-  root.append(problem, about, lanes);
-  void follow(`/job/${encodeURIComponent(params.run)}/timeline`, () => ({}), signal, (/** @type {import('../types').Timeline} */ t) => {
-    if (!t.start || !t.end) {
-      show(about, 'No partition has ended yet.');
-      return;
-    }
-    const length = Math.max(1, Date.parse(t.end) - Date.parse(t.start));
-    const all = t.lanes.flatMap((l) => l.tries ?? []).map((x) => x.duration_ms).sort((a, b) => a - b);
-    const limit = slow * (all[Math.floor(all.length / 2)] ?? Infinity);
-    const outlined = all.filter((d) => d > limit).length;
-    show(about, `${exactly(t.start)}, ${duration(length)} in all. `, outlined > 0 && `${counted(outlined, 'partition')} took over ${slow} times the median and ${outlined === 1 ? 'is' : 'are'} outlined. `,
-      t.others > 0 && `${counted(t.others, 'attempt')} on further nodes ${t.others === 1 ? 'is' : 'are'} not drawn.`);
-    show(lanes, t.lanes.map((l) => lane(l, t, length, limit, params.run)));
-  }, (said) => show(problem, said && problemText(said)));
+export async function view(place) {
+  const latest = await head(place, '/timeline');
+  const problem = h('div'), content = h('div');
+  place.root.append(problem, content);
+  let index = '';
+  follow(place.signal, problem, async (reading) => {
+    const { run } = latest;
+    if (index === latest.index) return 500;
+    const answer = await read(runPath(run, 'timeline'), {}, reading);
+    index = answer.index;
+    show(content, drawing(answer.data, run));
+    return Math.max(2000, (run.partitions.succeeded + run.partitions.failed) / partitionsPerMs);
+  });
 }
 
-/** @param {import('../types').Lane} l @param {import('../types').Timeline} t @param {number} length @param {number} limit @param {string} run */
-function lane(l, t, length, limit, run) {
-  const words = `${l.name}: ${counted(l.ended, 'attempt')}${l.failed ? `, ${l.failed} failed` : ''}${l.now ? `, ${l.now} now` : ''}`;
-  const strip = h('div', { class: 'strip', role: 'group', 'aria-label': words });
-  if (l.tries) {
-    /** Attempts at the same time lie below each other. @type {number[]} */
-    const rows = [];
-    const marks = l.tries.map((x) => {
-      let row = rows.findIndex((until) => until <= x.start_ms);
-      if (row < 0) row = rows.length;
-      rows[row] = x.start_ms + x.duration_ms;
-      const mark = link(`/run/${encodeURIComponent(run)}/partitions`, '', 'try' + (x.failed ? ' failed' : '') + (x.duration_ms > limit ? ' slow' : ''), { partition: String(x.partition) });
-      mark.title = `partition ${x.partition}: ${duration(x.duration_ms)}`;
-      mark.setAttribute('aria-label', mark.title);
-      mark.tabIndex = -1;
-      mark.style.left = x.start_ms / length * 100 + '%';
-      mark.style.width = `max(2px, ${x.duration_ms / length * 100}%)`;
-      return { mark, row };
-    });
-    for (const { mark, row } of marks) {
-      mark.style.top = row / rows.length * 100 + '%';
-      mark.style.height = 100 / rows.length + '%';
-      strip.append(mark);
-    }
-    strip.style.height = Math.max(height, rows.length * 5) + 'px';
-  } else {
-    const most = Math.max(1, ...(l.busy ?? []));
-    for (const [i, n] of (l.busy ?? []).entries()) {
-      if (!n) continue;
-      const mark = h('span', { class: 'busy', title: `${n} at once` });
-      mark.style.left = i * t.bucket_ms / length * 100 + '%';
-      mark.style.width = t.bucket_ms / length * 100 + '%';
-      mark.style.height = n / most * 100 + '%';
-      strip.append(mark);
-    }
-    strip.style.height = height + 'px';
-  }
-  return h('div', { class: 'lane' }, h('span', { class: 'name', title: words }, l.name, h('span', { class: 'quiet' }, ` ${l.ended}${l.now ? ` +${l.now}` : ''}`)), strip);
+/** @param {Timeline} t @param {{ id: string }} run */
+function drawing(t, run) {
+  if (!t.start || !t.end) return h('p', { class: 'quiet' }, 'No partition has ended yet.');
+  const length = Math.max(1, Date.parse(t.end) - Date.parse(t.start));
+  const slow = t.lanes.flatMap((l) => (l.tries ?? l.slowest ?? []).filter((x) => x.duration_ms > t.slow_ms).map((x) => ({ ...x, node: l.name })));
+  slow.sort((a, b) => b.duration_ms - a.duration_ms);
+  return [
+    h('p', { class: 'quiet' }, `From ${exactly(t.start)}, ${duration(length)} in all. `, t.bucket_ms > 0 && `The height shows how many partitions ran within ${duration(t.bucket_ms)}. `,
+      t.others > 0 && `Not drawn: ${counted(t.others, 'attempt')} on further nodes.`),
+    h('div', { class: 'lane' }, h('span'), h('div', { class: 'axis quiet' }, [0, 1, 2, 3, 4].map((i) => h('span', {}, duration(length * i / 4))))),
+    t.lanes.map((l) => lane(l, t, length, run)),
+    t.slow && h('section', { 'aria-label': 'Stragglers' }, h('h2', {}, 'Stragglers'),
+      h('p', { class: 'quiet' }, `${counted(t.slow, 'partition')} took over ${duration(t.slow_ms)}, three times the median. `,
+        slow.length < t.slow ? 'The longest of each node are outlined.' : 'Stragglers are outlined.', slow.length > listed && ` The ${listed} longest:`),
+      h('ul', {}, slow.slice(0, listed).map((x) => h('li', { 'data-key': x.partition },
+        partitionsLink(run, `Partition ${x.partition}`, { partition: String(x.partition) }), `: ${duration(x.duration_ms)} on ${oneLine(x.node)}`)))),
+  ];
+}
+
+/** @param {Lane} l @param {Timeline} t @param {number} length @param {{ id: string }} run */
+function lane(l, t, length, run) {
+  const counts = `${number(l.ended)} ended${l.failed ? `, ${number(l.failed)} failed` : ''}${l.now ? `, ${number(l.now)} assigned` : ''}`;
+  /** Attempts at the same time lie below each other. These are the ends of the rows. @type {number[]} */
+  const rows = [];
+  const marks = (l.tries ?? l.slowest ?? []).toSorted((a, b) => a.start_ms - b.start_ms).map((x) => {
+    const free = rows.findIndex((until) => until <= x.start_ms), row = free < 0 ? rows.length : free;
+    rows[row] = x.start_ms + x.duration_ms;
+    return svg('rect', {
+      class: 'try' + (x.failed ? ' failed' : '') + (x.duration_ms > t.slow_ms ? ' slow' : ''),
+      x: x.start_ms, width: Math.max(x.duration_ms, length / 400), y: row + 0.1, height: 0.8,
+      onclick: () => go(href(`/run/${encodeURIComponent(run.id)}/partitions`, { partition: String(x.partition) })),
+    }, svg('title', {}, `partition ${x.partition}: ${duration(x.duration_ms)}${x.failed ? ', failed' : ''}`));
+  });
+  const height = Math.max(1, rows.length), most = Math.max(1, ...l.busy ?? []);
+  const area = l.busy && svg('path', { class: 'busy', d: `M0 ${height}` + l.busy.map((n) => `V${(height * (1 - n / most)).toFixed(2)}h${t.bucket_ms}`).join('') + `V${height}` });
+  return h('div', { class: 'lane', 'data-key': l.node }, h('span', { class: 'name' }, oneLine(l.name || l.node), h('small', { class: 'quiet' }, counts)),
+    svg('svg', { role: 'img', 'aria-label': counts, viewBox: `0 0 ${length} ${height}`, preserveAspectRatio: 'none', width: '100%', height: Math.min(Math.max(44, height * 10), t.lanes.length > 4 ? 120 : 320) }, area, marks));
 }

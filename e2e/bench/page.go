@@ -1,0 +1,167 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	pageRuns       = 100_000
+	pagePartitions = 1_000_000
+	pageTries      = 3                // loads of each view
+	pageWatch      = 40 * time.Second // two reads of the slowest view
+
+	paintTarget      = 1000 // ms
+	gridTarget       = 300  // ms
+	pageMemoryTarget = 200  // MB
+	pagesCPUTarget   = 5    // % of a core
+)
+
+// pageLoad is a measurement of e2e/page/measure.mjs, in ms and MB.
+type pageLoad struct {
+	Path                       string
+	Paint, First, Grid, Memory float64
+}
+
+// page measures the web page in Chromium, with many runs and one large run that still changes.
+func (b *bench) page(ctx context.Context) error {
+	server, gossip, err := b.configured(ctx, "server", smallRetention)
+	if err != nil {
+		return err
+	}
+	defer server.stop()
+	client, _, err := b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n}\n", gossip, millionSlots))
+	if err != nil {
+		return err
+	}
+	defer client.stop()
+	runs, partitions := b.scaled(pageRuns), b.scaled(pagePartitions)
+	id, err := server.fillForPage(ctx, runs, partitions)
+	if err != nil {
+		return err
+	}
+	loads, err := b.browse(ctx, server, nil, "paint", id, strconv.Itoa(partitions), strconv.Itoa(runs+1))
+	if err != nil {
+		return err
+	}
+	without, err := b.changing(ctx, server, id)
+	if err != nil {
+		return err
+	}
+	var with float64
+	open, err := b.browse(ctx, server, func() (err error) { with, err = b.changing(ctx, server, id); return err }, "watch", id)
+	if err != nil {
+		return err
+	}
+	worst := func(key, what, unit string, target float64, of func(pageLoad) float64) {
+		l := slices.MaxFunc(slices.Concat(loads, open), func(a, b pageLoad) int { return cmp.Compare(of(a), of(b)) })
+		b.add(Figure{Key: key, What: what, Value: of(l), Unit: unit, Target: target, AtMost: true, Detail: "the worst view: " + l.Path})
+	}
+	worst("page.paint", "a view of the page until it shows its data", "ms", paintTarget, func(l pageLoad) float64 { return l.Paint })
+	worst("", "the same for the first visitor", "ms", 0, func(l pageLoad) float64 { return l.First })
+	worst("page.grid", "the grid drawn after its data", "ms", gridTarget, func(l pageLoad) float64 { return l.Grid })
+	worst("page.memory", "the browser's process for a page", "MB", pageMemoryTarget, func(l pageLoad) float64 { return l.Memory })
+	b.add(Figure{
+		Key: "page.server", What: "a server with ten open pages, of a core", Value: with, Unit: "%", Target: pagesCPUTarget, AtMost: true,
+		Limit: without, LimitWhat: "the same without pages", Detail: fmt.Sprintf("%d runs, and one of %d partitions that changes every second", runs, partitions),
+	})
+	return nil
+}
+
+// fillForPage makes finished runs. The last one is large, its durations are random, and a few of its partitions fail.
+func (p *process) fillForPage(ctx context.Context, runs, partitions int) (string, error) {
+	small, err := p.job(ctx, "mock", 1, "")
+	if err != nil {
+		return "", err
+	}
+	if err := p.askFor(ctx, small, runs); err != nil {
+		return "", err
+	}
+	if err := p.settled(ctx); err != nil {
+		return "", err
+	}
+	large, err := p.job(ctx, "mock", partitions, fmt.Sprintf("duration = \"2ms\"\nduration_dist = \"exp\"\nfail_partitions = [\"7\", \"%d\", \"%d\"]", partitions/3, partitions*4/5))
+	if err != nil {
+		return "", err
+	}
+	large.Retry.Attempts = 1
+	reply, err := p.ask(ctx, large)
+	for id := string(reply.Run.ID); err == nil; err = pause(ctx, watchPause) {
+		s, _, err := p.look(ctx, id, 0)
+		if err == nil && s.Status.Terminal() && s.Partitions.Succeeded != partitions-3 {
+			err = fmt.Errorf("the large run ended with %+v", s.Partitions)
+		}
+		if err != nil || s.Status.Terminal() {
+			return id, err
+		}
+	}
+	return "", err
+}
+
+// changing retries a run's failed partitions every second, so that pages always find news. It returns the share of a
+// core that the server takes meanwhile, in percent.
+func (b *bench) changing(ctx context.Context, server *process, id string) (float64, error) {
+	began, before := time.Now(), computed(server.cmd.Process.Pid)
+	for range b.scaled(int(pageWatch / time.Second)) {
+		if _, err := server.api.Retry(ctx, id, api.RetryRequest{Failed: true}); err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
+			return 0, fmt.Errorf("retry: %w", err)
+		}
+		if err := pause(ctx, time.Second); err != nil {
+			return 0, err
+		}
+	}
+	return 100 * (computed(server.cmd.Process.Pid) - before).Seconds() / time.Since(began).Seconds(), nil
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// browse runs e2e/page/measure.mjs against an agent, and calls ready when that says so.
+func (b *bench) browse(ctx context.Context, a *process, ready func() error, args ...string) (loads []pageLoad, err error) {
+	module, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	if err != nil {
+		return nil, fmt.Errorf("find the sources: %w", err)
+	}
+	cmd := exec.CommandContext(ctx, "node", append([]string{"measure.mjs"}, args...)...)
+	cmd.Dir = filepath.Join(filepath.Dir(strings.TrimSpace(string(module))), "e2e", "page")
+	cmd.Env = append(os.Environ(), "PAGE="+a.address, "TRIES="+strconv.Itoa(b.scaled(pageTries)))
+	var said bytes.Buffer
+	cmd.Stderr = &said
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
+		return nil, fmt.Errorf("start the browser: %w", err)
+	}
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		if lines.Text() == "ready" {
+			err = errors.Join(ready(), in.Close())
+		} else {
+			err = errors.Join(err, json.Unmarshal(lines.Bytes(), &loads))
+		}
+	}
+	if err := errors.Join(err, cmd.Wait()); err != nil {
+		return nil, fmt.Errorf("measure the page: %w: %s", err, &said)
+	}
+	return loads, nil
+}
