@@ -139,9 +139,7 @@ func TestSplitRunMerge(t *testing.T) {
 	if !slices.IsSorted(env) {
 		t.Errorf("the environment is not sorted: %q", env)
 	}
-	if left, _ := filepath.Glob(filepath.Join(c.dir, "work", "r", "*")); len(left) != 0 {
-		t.Errorf("directories are left: %v", left)
-	}
+	onlySpares(t, c.dir)
 
 	l.assignKind("r", wire.Kind_KIND_MERGE, 0, 1, 1)
 	l.until("the result is sealed", func() bool { return l.sealed != nil })
@@ -414,7 +412,17 @@ func TestMissingInputFailsThePartition(t *testing.T) {
 	if r := l.result("r.1.1"); r.failure != sheaf.FailStage || !strings.Contains(r.text.GetMessage(), "b") {
 		t.Errorf("b: %v %v", r.failure, r.text)
 	}
-	if left, _ := filepath.Glob(filepath.Join(c.dir, "work", "r", "*")); len(left) != 0 {
-		t.Errorf("directories are left: %v", left)
+	onlySpares(t, c.dir)
+	l.send(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: "r"}}})
+	untilGone(t, filepath.Join(c.dir, "work", "r"))
+}
+
+// onlySpares checks that the executions of run r have left nothing but emptied directories for the next ones.
+func onlySpares(t *testing.T, dir string) {
+	t.Helper()
+	for _, pattern := range []string{"[^s]*", "*/in*/*", "*/scratch/*"} {
+		if left, _ := filepath.Glob(filepath.Join(dir, "work", "r", pattern)); len(left) != 0 {
+			t.Errorf("left: %v", left)
+		}
 	}
 }

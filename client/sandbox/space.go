@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/sheaf-run/agent/data/discard"
@@ -24,7 +26,14 @@ import (
 //	<run>/<partition>.<attempt>/shard     the task's list of them
 //	<run>/<partition>.<attempt>/scratch   the task's own
 //	<run>/files                           those that travel with the job
-type Root struct{ dir string }
+//	<run>/spare-<n>                       emptied, for the next execution
+type Root struct {
+	dir      string
+	released atomic.Uint64
+
+	mu     sync.Mutex
+	spares []spare // oldest first
+}
 
 // OpenRoot opens the directory and creates it if it does not exist.
 func OpenRoot(dir string) (*Root, error) {
@@ -63,9 +72,6 @@ func (r *Root) Clean(keep func(run sheaf.RunID, attempt string) bool) error {
 	return errors.Join(errs...)
 }
 
-// ForgetRun removes the empty directory of a finished run.
-func (r *Root) ForgetRun(run sheaf.RunID) { _ = os.Remove(filepath.Join(r.dir, string(run))) }
-
 // Request describes the directories that an execution needs.
 type Request struct {
 	Run                sheaf.RunID
@@ -76,6 +82,8 @@ type Request struct {
 	Shard              sheaf.Shard
 	Whole              bool // the shard is all inputs: they are mounted in place if possible
 	Stager             *stage.Stager
+	// Alike says that other executions of the run need the same directories, as partitions do.
+	Alike bool
 	// Gather, if set, creates the inputs in a directory of the space.
 	Gather func(ctx context.Context, dir string) ([]stage.Input, error)
 }
@@ -86,8 +94,10 @@ type Space struct {
 	Outputs []output.Dir
 	Scratch string // "" if there is none
 
-	dir  string
-	tree *stage.Tree // nil if nothing was staged, or by an earlier process
+	run      sheaf.RunID
+	skeleton discard.Skeleton // stays for the next execution; nil if nothing does
+	dir      string
+	tree     *stage.Tree // nil if nothing was staged, or by an earlier process
 }
 
 // ErrOutputs marks a Make that failed at the output directories, and not at the inputs.
@@ -95,17 +105,31 @@ var ErrOutputs = errors.New("make the output directories")
 
 // Make creates the directories. After an error none of them are left.
 func (r *Root) Make(ctx context.Context, q Request) (*Space, error) {
-	s := &Space{dir: filepath.Join(r.dir, string(q.Run), AttemptName(q.Partition, q.Attempt))}
+	s := &Space{run: q.Run, dir: filepath.Join(r.dir, string(q.Run), AttemptName(q.Partition, q.Attempt))}
+	if q.Alike {
+		if err := r.reuse(s); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.make(ctx, q); err != nil {
-		return nil, errors.Join(err, s.Remove())
+		return nil, errors.Join(err, s.remove())
+	}
+	if q.Alike && s.skeleton == nil {
+		parts := []string{filepath.Base(s.Scratch)}
+		if s.tree != nil {
+			parts = append(parts, s.tree.Skeleton...)
+		}
+		s.skeleton, _ = discard.NewSkeleton(s.dir, parts) // without one the space is not used again
 	}
 	return s, nil
 }
 
 func (s *Space) make(ctx context.Context, q Request) error {
 	s.Scratch = filepath.Join(s.dir, "scratch")
-	if err := os.MkdirAll(s.Scratch, 0o755); err != nil {
-		return fmt.Errorf("make the scratch directory: %w", err)
+	if s.skeleton == nil {
+		if err := os.MkdirAll(s.Scratch, 0o755); err != nil {
+			return fmt.Errorf("make the scratch directory: %w", err)
+		}
 	}
 	if q.Gather != nil {
 		var err error
@@ -162,8 +186,8 @@ func (s *Space) Verify() error {
 	return s.tree.Verify()
 }
 
-// Remove removes everything except the output directories, which belong to the store.
-func (s *Space) Remove() error {
+// remove removes everything except the output directories, which belong to the store.
+func (s *Space) remove() error {
 	s.tree = nil // its files are below dir
 	return discard.Tree(s.dir)
 }

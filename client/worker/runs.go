@@ -255,7 +255,9 @@ func (w *Worker) forget(r *execution.Run) {
 	d.inputs.close()
 	d.inputs = nil
 	w.reader.Forget(r.ID)
-	w.cfg.Spaces.ForgetRun(r.Of())
+	if err := w.cfg.Spaces.ForgetRun(r.Of()); err != nil {
+		w.log.Warn("directories not removed", "run", r.ID, "error", err)
+	}
 	if len(d.job.Task.Files) > 0 {
 		if err := w.cfg.Spaces.RemoveFiles(r.ID); err != nil {
 			w.log.Warn("files of a job not removed", "run", r.ID, "error", err)

@@ -22,7 +22,7 @@ func (w *Worker) stage(x *execution.Execution) {
 	in := w.inputsOf(d)
 	req := sandbox.Request{
 		Run: x.Run.Of(), Partition: x.Partition, Attempt: x.Attempt, Store: d.store,
-		Outputs: d.job.Outputs, Shard: in.whole, Whole: true, Stager: in.stager,
+		Outputs: d.job.Outputs, Shard: in.whole, Whole: true, Stager: in.stager, Alike: x.Kind != wire.Kind_KIND_REDUCE,
 	}
 	if x.Shard != nil && !d.readsWhole() {
 		req.Shard, req.Whole = *x.Shard, false
@@ -95,7 +95,7 @@ func (w *Worker) harvest(x *execution.Execution) {
 			}
 		}
 		if t.space != nil {
-			if err := t.space.Remove(); err != nil {
+			if err := w.cfg.Spaces.Release(t.space); err != nil {
 				w.log.Warn("directories not removed", "execution", x.ID, "error", err)
 			}
 		}

@@ -42,8 +42,11 @@ func newPlace(in Input, host string) (*place, error) {
 			return nil, fmt.Errorf("open input %q: %w", in.Name, &os.PathError{Op: "open", Path: root, Err: err})
 		}
 	}
-	if err = os.Mkdir(host, 0o755); err == nil {
-		p.hostFD, err = unix.Open(host, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	if p.hostFD, err = unix.Open(host, flags, 0); errors.Is(err, unix.ENOENT) {
+		if err = os.Mkdir(host, 0o755); err == nil {
+			p.hostFD, err = unix.Open(host, flags, 0)
+		}
 	}
 	if err != nil {
 		p.close()

@@ -25,6 +25,8 @@ import (
 	"slices"
 	"strconv"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/sheaf-run/agent/data/discard"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
@@ -80,6 +82,9 @@ type Mount struct {
 type Tree struct {
 	Mounts []Mount
 	Bytes  int64 // bytes copied; links cost nothing
+	// Skeleton lists the paths in its directory that every shard of the run needs. They may be there before Stage, if the
+	// directories are otherwise empty.
+	Skeleton []string
 
 	dir    string
 	linked []linked
@@ -125,19 +130,37 @@ func (s *Stager) Whole(inputs []Input) (*Tree, error) {
 
 func (s *Stager) writeShard(t *Tree, shard sheaf.Shard) error {
 	host := filepath.Join(t.dir, "shard")
-	if err := os.Mkdir(host, 0o755); err != nil {
-		return fmt.Errorf("write shard file: %w", err)
+	name := filepath.Join(host, ShardName)
+	// No O_TRUNC: ext4 would write the file to the disk at once.
+	const flags = unix.O_WRONLY | unix.O_CREAT | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	fd, err := unix.Open(name, flags, 0o644)
+	if errors.Is(err, unix.ENOENT) {
+		if err = os.Mkdir(host, 0o755); err == nil {
+			fd, err = unix.Open(name, flags, 0o644)
+		}
 	}
-	f, err := os.OpenFile(filepath.Join(host, ShardName), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return fmt.Errorf("write shard file: %w", err)
 	}
-	err = s.ShardFile(f, shard)
-	if err := errors.Join(err, f.Close()); err != nil {
+	f := os.NewFile(uintptr(fd), name)
+	if err := errors.Join(s.ShardFile(f, shard), cutRest(f), f.Close()); err != nil {
 		return fmt.Errorf("write shard file: %w", err)
 	}
+	t.Skeleton = append(t.Skeleton, "shard", "shard/"+ShardName)
 	t.Mounts = append(t.Mounts, Mount{Host: host, Target: s.ShardMount, ReadOnly: true})
 	return nil
+}
+
+// cutRest ends a file at its present position.
+func cutRest(f *os.File) error {
+	at, err := f.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return err
+	}
+	if end, err := f.Seek(0, io.SeekEnd); err != nil || end == at {
+		return err
+	}
+	return f.Truncate(at)
 }
 
 // layout is a shard being laid out.
@@ -164,6 +187,7 @@ func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 			return err
 		}
 		l.inputs[i] = p
+		l.tree.Skeleton = append(l.tree.Skeleton, filepath.Base(p.host))
 		named[i] = sheaf.Input{Name: in.Name, Mount: in.Mount}
 	}
 	atoms := outermost(sh.Atoms())

@@ -1,0 +1,84 @@
+package sandbox
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Making and removing the directories of an execution takes half as long as a short program. So they are emptied, and
+// renamed for the next execution of the same run. Drivers can then keep their mounts, too.
+
+// maxSpares bounds the spare spaces of all runs. Under load, a space is taken soon after it was returned.
+const maxSpares = 64
+
+// spare is an empty space.
+type spare struct {
+	run      sheaf.RunID
+	dir      string
+	skeleton discard.Skeleton
+}
+
+// Release removes the files of an ended execution, except its outputs, which belong to the store.
+func (r *Root) Release(s *Space) error {
+	if s.skeleton == nil || s.skeleton.Strip(s.dir) != nil {
+		return s.remove()
+	}
+	dir := filepath.Join(filepath.Dir(s.dir), "spare-"+strconv.FormatUint(r.released.Add(1), 10))
+	if unix.Rename(s.dir, dir) != nil {
+		return s.remove()
+	}
+	r.mu.Lock()
+	r.spares = append(r.spares, spare{s.run, dir, s.skeleton})
+	oldest, full := r.spares[0], len(r.spares) > maxSpares
+	if full {
+		r.spares = slices.Delete(r.spares, 0, 1)
+	}
+	r.mu.Unlock()
+	if full {
+		return discard.Tree(oldest.dir)
+	}
+	return nil
+}
+
+// takeSpare returns the space of a run that was released last.
+func (r *Root) takeSpare(run sheaf.RunID) (spare, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, x := range slices.Backward(r.spares) {
+		if x.run == run {
+			r.spares = slices.Delete(r.spares, i, i+1)
+			return x, true
+		}
+	}
+	return spare{}, false
+}
+
+// reuse gives s the directories of a spare space, if there is one.
+func (r *Root) reuse(s *Space) error {
+	x, ok := r.takeSpare(s.run)
+	if !ok {
+		return nil
+	}
+	if unix.Rename(x.dir, s.dir) != nil {
+		return discard.Tree(x.dir)
+	}
+	s.skeleton = x.skeleton
+	return nil
+}
+
+// ForgetRun removes the spare spaces and the directory of a finished run.
+func (r *Root) ForgetRun(run sheaf.RunID) (err error) {
+	for x, ok := r.takeSpare(run); ok; x, ok = r.takeSpare(run) {
+		err = errors.Join(err, discard.Tree(x.dir))
+	}
+	_ = os.Remove(filepath.Join(r.dir, string(run))) // fails while its reduce or its files are there
+	return err
+}
