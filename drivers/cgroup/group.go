@@ -202,6 +202,10 @@ func write(path, value, optional string) error {
 	return nil
 }
 
+// callingThread stands for the ID of the thread that writes it. The kernel then moves the thread without stopping all
+// forks of the machine, which can take 20 ms.
+const callingThread = 0
+
 // Enter moves the calling thread into a v1 group, so that its children start in the group and never run
 // outside it. The caller must have locked the goroutine to a thread that is not the process's first. In v2,
 // where threads cannot move alone, Enter does nothing: see Attach.
@@ -209,7 +213,7 @@ func (g *Group) Enter() error {
 	if g.tree.v2 {
 		return nil
 	}
-	if err := g.add("tasks", unix.Gettid()); err != nil {
+	if err := g.add("tasks", callingThread); err != nil {
 		return err
 	}
 	g.threads, g.limited = 1, false

@@ -108,7 +108,7 @@ func (g *Group) Leave() error {
 		return nil
 	}
 	g.threads, g.limited = 0, false
-	return g.moveOut("tasks", syscall.Gettid())
+	return g.moveOut("tasks", callingThread)
 }
 
 // Release moves a process out of the group, to the group of this process.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // accuracy is how much memory of earlier programs may blur a measurement.
@@ -58,10 +59,7 @@ func (g *Group) Events() Events {
 // number reads a file that contains one number; -1 if it cannot.
 func number(f *os.File) int64 {
 	var buf [32]byte
-	if f == nil {
-		return -1
-	}
-	n, _ := f.ReadAt(buf[:], 0) // EOF is usual
+	n := readOnce(f, buf[:])
 	v, err := strconv.ParseInt(strings.TrimSpace(string(buf[:n])), 10, 64)
 	if err != nil {
 		return -1
@@ -72,7 +70,7 @@ func number(f *os.File) int64 {
 // keyed reads the value of name from a file of "name value" lines; 0 if it is missing.
 func keyed(f *os.File, name string) int64 {
 	var buf [512]byte
-	n, _ := f.ReadAt(buf[:], 0) // EOF is usual
+	n := readOnce(f, buf[:])
 	for line := range strings.Lines(string(buf[:n])) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if key == name {
@@ -81,4 +79,12 @@ func keyed(f *os.File, name string) int64 {
 		}
 	}
 	return 0
+}
+
+// readOnce reads a short file from its beginning; 0 bytes if it cannot. ReadAt would read again to find the end.
+func readOnce(f *os.File, buf []byte) (n int) {
+	if conn, err := f.SyscallConn(); err == nil {
+		_ = conn.Control(func(fd uintptr) { n, _ = syscall.Pread(int(fd), buf, 0) })
+	}
+	return max(n, 0)
 }

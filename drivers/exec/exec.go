@@ -137,8 +137,11 @@ func (d *Driver) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driv
 	return &driverpb.PrepareResponse{Handle: req.GetRun()}, nil
 }
 
-// Release has nothing to release.
-func (d *Driver) Release(context.Context, string) error { return nil }
+// Release ends the views that were kept for a run.
+func (d *Driver) Release(_ context.Context, handle string) error {
+	d.views.release(handle)
+	return nil
+}
 
 // Recover ends all leftovers of an earlier driver with the same state directory; no execution outlives its
 // driver.

@@ -94,7 +94,7 @@ func (t *slot) start(e *execution) (*child, error) {
 		if err != nil {
 			return nil, err
 		}
-		leave, err := t.enterView(mounts, len(files) > 0)
+		leave, err := t.enterView(e.start.GetHandle(), mounts, len(files) > 0)
 		defer leave()
 		if err != nil {
 			return nil, err

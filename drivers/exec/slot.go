@@ -29,7 +29,7 @@ type slot struct {
 	strays  *strays         // nil with cgroups
 	seen    cgroup.Events   // after the previous execution
 	host    int             // the host's mount namespace; -1 without views
-	plain   *plain          // the view of the running execution, if it has no mounts
+	view    *keptView       // of the running execution, if it can be kept
 	waiter  *waiter         // nil if there is none, and the thread blocks instead
 	buf     []byte
 	tmp     *scratch // nil before the first execution, like the next two

@@ -18,7 +18,7 @@ import (
 // their paths. It is a mount namespace, created in two steps. The common part of a run's executions, a root
 // in which every mount point exists, is a template (shadow.go). An execution's thread enters the template,
 // makes a copy of it, moves the mounts into the copy, forks, and returns to the host's namespace. The child
-// keeps the copy alive.
+// keeps the copy alive, and the next execution may use it again (kept_view.go).
 
 // templateLife is how long an unused namespace is kept: it holds the host's mounts, and the host could not
 // fully unmount them.
@@ -32,7 +32,7 @@ type views struct {
 	mountinfo int            // reports changes of the host's mounts; -1 before the first template
 	state     int            // how often the namespaces were dropped
 	templates map[string]int // mount namespace by the key of its mount points
-	plain     []*plain       // those that no execution uses
+	idle      []*keptView    // oldest first
 	expiry    *time.Timer
 }
 
@@ -96,11 +96,16 @@ func (v *views) enter(host int, mounts []*driverpb.Mount) (leave func(), err err
 		return leave, fmt.Errorf("copy the mount namespace: %w", err)
 	}
 	for i, p := range points {
-		if err := unix.MoveMount(trees[i], "", unix.AT_FDCWD, p.target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS); err != nil {
+		if err := attach(trees[i], p.target); err != nil {
 			return leave, fmt.Errorf("mount %s: %w", p.target, err)
 		}
 	}
 	return leave, nil
+}
+
+// attach moves a detached mount to its place in the view of the calling thread.
+func attach(tree int, target string) error {
+	return unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
 }
 
 // back moves the calling thread to the host's mount namespace.
@@ -177,10 +182,10 @@ func (v *views) clear() {
 		closeFD(fd)
 		delete(v.templates, key)
 	}
-	for _, p := range v.plain {
+	for _, p := range v.idle {
 		p.close()
 	}
-	v.plain = nil
+	v.idle = nil
 }
 
 // drop drops all namespaces.

@@ -5,6 +5,7 @@ import (
 	"os"
 	osexec "os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -66,5 +67,26 @@ func TestMountsStayInTheTask(t *testing.T) {
 		}
 		s.Stop("r.5.1", "SIGKILL", 0) // the next one might get its view, which is older than the mount
 		s.Wait("r.5.1")
+	}
+}
+
+// TestKeptViews: executions with the same input directory share a view. Each has its own output there, and none finds the
+// mounts as another has changed them.
+func TestKeptViews(t *testing.T) {
+	if os.Geteuid() != 0 {
+		return // an unprivileged program cannot mount
+	}
+	s, in := open(t), filepath.Join(t.TempDir(), "in")
+	for i, after := range []string{"true", "true", "mount -o remount,bind,rw /in", "umount /out", "mount -t tmpfs x /in", `rm -r "$IN"`, `rm -r "$OUT"`, "true", "true"} {
+		name, out := strconv.Itoa(i), t.TempDir()
+		if err := os.MkdirAll(filepath.Join(in, name), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		start := shell(t, "r."+name+".1", `[ -d /in/`+name+` ] && ! touch /in/x && [ -z "$(ls /out)" ] && touch /out/y && [ -e "$OUT/y" ] && `+after)
+		start.Env = append(start.Env, "IN="+in, "OUT="+out)
+		start.Mounts = []*driverpb.Mount{{Source: in, Target: "/in", ReadOnly: true}, {Source: out, Target: "/out"}}
+		if r := s.Run(start); r.Exited.GetExitCode() != 0 {
+			t.Errorf("execution %d: %v, stderr %q", i, r.Exited, r.Stderr)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/discard"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mount"
 )
@@ -104,10 +105,16 @@ func create(path string, mode os.FileMode) (*os.File, error) {
 
 // leftFiles reports whether a working directory has other files than those that travelled with the job.
 func leftFiles(dir string, files []*driverpb.Mount) bool {
-	d, err := os.Open(dir)
+	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}
+	if len(files) == 0 {
+		defer closeFD(fd)
+		empty, err := discard.Empty(fd)
+		return err == nil && !empty
+	}
+	d := os.NewFile(uintptr(fd), dir)
 	defer d.Close()
 	travelled := map[string]bool{}
 	for _, m := range files {

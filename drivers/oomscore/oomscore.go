@@ -5,9 +5,12 @@ package oomscore
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"strconv"
+	"sync"
+	"syscall"
 )
 
 const (
@@ -27,7 +30,13 @@ func Task() int { return min(max(own(), 0)+distance, highest) }
 
 // Raise gives a task that this process has started its score. It fails if the task has ended, or became another user's.
 func Raise(pid int) error {
-	return os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(Task())), 0)
+	// An os.File would take six more system calls, for each task.
+	fd, err := syscall.Open("/proc/"+strconv.Itoa(pid)+"/oom_score_adj", syscall.O_WRONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	_, err = syscall.Write(fd, []byte(strconv.Itoa(Task())))
+	return cmp.Or(err, syscall.Close(fd))
 }
 
 // MakeRoom lowers this process's score if tasks could not score far enough above it. Its later children inherit the
@@ -45,10 +54,14 @@ func MakeRoom() error {
 
 // own returns this process's score; 0, the kernel's default, if it cannot be read.
 func own() int {
-	text, err := os.ReadFile(self)
+	f, err := ownFile()
 	if err != nil {
 		return 0
 	}
-	n, _ := strconv.Atoi(string(bytes.TrimSpace(text))) // the kernel writes a number
+	var text [16]byte
+	read, _ := f.ReadAt(text[:], 0)                            // EOF is usual
+	n, _ := strconv.Atoi(string(bytes.TrimSpace(text[:read]))) // the kernel writes a number
 	return n
 }
+
+var ownFile = sync.OnceValues(func() (*os.File, error) { return os.Open(self) })
