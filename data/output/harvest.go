@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -61,7 +62,9 @@ func Harvest(ctx context.Context, dirs []Dir, limits Limits) (Manifest, error) {
 	if limits.Files == 0 {
 		limits.Files = MaxFiles
 	}
-	h := harvester{ctx: ctx, limits: limits, hash: sha256.New()}
+	buf := buffers.Get().(*[readBuffer]byte)
+	defer buffers.Put(buf)
+	h := harvester{ctx: ctx, limits: limits, hash: sha256.New(), buf: buf[:]}
 	for _, d := range dirs {
 		if err := h.output(d); err != nil {
 			return Manifest{}, fmt.Errorf("harvest output %q: %w", d.Name, err)
@@ -71,12 +74,15 @@ func Harvest(ctx context.Context, dirs []Dir, limits Limits) (Manifest, error) {
 	return h.found, nil
 }
 
+var buffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
+
 type harvester struct {
 	ctx    context.Context
 	limits Limits
 	found  Manifest
 	dir    Dir
-	root   *os.Root // of dir, for resolving links
+	top    int      // dir, open
+	root   *os.Root // of dir, for resolving links; nil before the first
 	hash   hash.Hash
 	buf    []byte
 	begin  []byte // of the file that was read last, if its header is wanted
@@ -88,14 +94,12 @@ func (h *harvester) output(d Dir) error {
 	if err != nil {
 		return taskFault(sheaf.Invalid, "the output directory cannot be opened", err)
 	}
-	// Use the descriptor, since the name may lead elsewhere by now.
-	root, err := os.OpenRoot("/proc/self/fd/" + strconv.Itoa(fd))
-	if err != nil {
-		_ = unix.Close(fd)
-		return err
-	}
-	defer func() { _ = root.Close() }()
-	h.dir, h.root = d, root
+	h.dir, h.top, h.root = d, fd, nil
+	defer func() {
+		if h.root != nil {
+			_ = h.root.Close()
+		}
+	}()
 	return h.walk(fd, "", 0)
 }
 
@@ -210,9 +214,6 @@ func (h *harvester) digest(fd int, size int64) (string, int64, error) {
 	if size == 0 {
 		return emptySum, 0, nil
 	}
-	if h.buf == nil {
-		h.buf = make([]byte, readBuffer)
-	}
 	h.hash.Reset()
 	h.begin = h.begin[:0]
 	var n int64
@@ -262,6 +263,11 @@ func (h *harvester) link(dirfd int, p, name string) error {
 		}
 		if rel, err = filepath.Rel("/"+path.Dir(p), "/"+inside); err != nil {
 			return bad("outside of the output")
+		}
+	}
+	if h.root == nil { // by the descriptor, since the name may lead elsewhere by now
+		if h.root, err = os.OpenRoot("/proc/self/fd/" + strconv.Itoa(h.top)); err != nil {
+			return err
 		}
 	}
 	// Do not clean the path: ".." after a link means the parent of the link's target.

@@ -166,7 +166,7 @@ func (w *writer) file(ctx context.Context, j *job, buf []byte, at *place) error 
 			return err
 		}
 	}
-	if done, err := w.taken(j); done || err != nil {
+	if done, err := w.taken(j, at.dir, oldErr != nil); done || err != nil {
 		return err
 	}
 	if oldErr == nil && old.Mode().IsRegular() && old.Size() == j.line.Size {

@@ -2,6 +2,7 @@ package result
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -11,7 +12,6 @@ import (
 	"hash"
 	"io"
 	"os"
-	"strconv"
 )
 
 // streams are the names of the logs.
@@ -34,7 +34,7 @@ type row struct {
 }
 
 // partitions writes each partition's logs and exit code, and the combined logs.
-func (w *writer) partitions(ctx context.Context) error {
+func (w *writer) partitions(ctx context.Context) (err error) {
 	if w.src.Partitions == nil {
 		return nil
 	}
@@ -49,9 +49,11 @@ func (w *writer) partitions(ctx context.Context) error {
 	}
 	var missing [2]int64
 	var table *sink
-	var err error
+	var each *folders
 	if w.src.Flat == nil {
-		err = w.makeDir("partitions")
+		if each, err = w.newFolders(ctx); err == nil {
+			defer func() { err = cmp.Or(err, each.wait()) }()
+		}
 	} else if table, err = newSink(w.root, partial+"/"+tableName, 64<<10); err == nil {
 		defer table.f.Close()
 	}
@@ -72,7 +74,7 @@ func (w *writer) partitions(ctx context.Context) error {
 		case table != nil:
 			err = addRow(table, p, all, buf)
 		default:
-			err = w.partition(p, all, buf)
+			err = each.add(p, all, buf)
 		}
 		if err != nil {
 			return fmt.Errorf("write logs of partitions: %w", err)
@@ -122,60 +124,6 @@ func addRow(table *sink, p Partition, all [2]*sink, buf []byte) error {
 		StdoutOffset: from[0], StdoutSize: all[0].size - from[0], StdoutMissing: p.Missing[0],
 		StderrOffset: from[1], StderrSize: all[1].size - from[1], StderrMissing: p.Missing[1],
 	})
-}
-
-func (w *writer) partition(p Partition, all [2]*sink, buf []byte) error {
-	dir := "partitions/" + strconv.Itoa(p.Index)
-	if err := w.makeDir(dir); err != nil {
-		return err
-	}
-	w.mu.Lock()
-	delete(w.dirs, dir) // not needed again
-	w.mu.Unlock()
-	for i, from := range []io.Reader{p.Stdout, p.Stderr} {
-		if err := w.log(dir, i, p, from, all[i], buf); err != nil {
-			return err
-		}
-	}
-	code := strconv.Itoa(p.ExitCode) + "\n"
-	return w.small(dir+"/exit_code", p, code)
-}
-
-// log writes a log to the partition's file and appends it to the combined one.
-func (w *writer) log(dir string, stream int, p Partition, from io.Reader, all *sink, buf []byte) error {
-	name := dir + "/" + streams[stream]
-	if from == nil {
-		return w.small(name, p, "")
-	}
-	own, err := newSink(w.root, name, 0)
-	if err != nil {
-		return err
-	}
-	_, err = io.CopyBuffer(struct{ io.Writer }{io.MultiWriter(own, all)}, struct{ io.Reader }{from}, buf)
-	e, err2 := own.finish()
-	if err == nil {
-		err = err2
-	}
-	if err2 := own.f.Close(); err == nil {
-		err = err2
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	e.of(p.Index, p.Attempt)
-	e.Missing = p.Missing[stream]
-	return w.list.add(name, e, nil)
-}
-
-// small writes a small file.
-func (w *writer) small(name string, p Partition, content string) error {
-	if err := w.root.WriteFile(name, []byte(content), 0o644); err != nil {
-		return err
-	}
-	sum := sha256.Sum256([]byte(content))
-	e := entry{Size: int64(len(content)), SHA256: hex.EncodeToString(sum[:])}
-	e.of(p.Index, p.Attempt)
-	return w.list.add(name, e, nil)
 }
 
 // sink is a file that is hashed while it is written.

@@ -196,8 +196,7 @@ func (w *writer) takeManifest() error {
 	return nil
 }
 
-// makeDir creates a directory in the folder. It removes a link or file of an earlier result in its place, so that
-// nothing is written through a link.
+// makeDir creates a directory in the folder, and its parents.
 func (w *writer) makeDir(dir string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -208,20 +207,25 @@ func (w *writer) makeDir(dir string) error {
 		if i < len(dir) && dir[i] != '/' || w.dirs[dir[:i]] {
 			continue
 		}
-		at := dir[:i]
-		st, err := w.root.Lstat(at)
-		if err == nil && !st.IsDir() {
-			err = w.root.Remove(at)
-		}
-		if err == nil && !st.IsDir() || errors.Is(err, fs.ErrNotExist) {
-			err = w.root.Mkdir(at, 0o755)
-		}
-		if err != nil {
+		if err := ownDir(w.root, dir[:i]); err != nil {
 			return err
 		}
-		w.dirs[at] = true
+		w.dirs[dir[:i]] = true
 	}
 	return nil
+}
+
+// ownDir creates a directory unless it exists. It removes a link or file of an earlier result in its place, so that
+// nothing is written through a link.
+func ownDir(root *os.Root, name string) error {
+	st, err := root.Lstat(name)
+	if err == nil && !st.IsDir() {
+		err = root.Remove(name)
+	}
+	if err == nil && !st.IsDir() || errors.Is(err, fs.ErrNotExist) {
+		err = root.Mkdir(name, 0o755)
+	}
+	return err
 }
 
 func noRoom(dir string, err error) error {

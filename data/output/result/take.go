@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"path"
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
@@ -12,13 +14,13 @@ import (
 // errCopy is returned for a file that has to be copied.
 var errCopy = errors.New("the file has to be copied")
 
-// take gives the file of an output another name, in the directory for incomplete files, instead of copying it. It
-// returns errCopy if the result would differ from a copy, or if the file system cannot do it.
+// take gives the file of an output another name, which must be free, instead of copying it. It returns
+// errCopy if the result would differ from a copy, or if the file system cannot do it.
 //
 // It reads nothing: the size and the time of the last change are those that the manifest has with the digest, and the
 // task's processes have ended.
-func (w *writer) take(l *output.Line, temp string) (sum string, err error) {
-	if w.src.Local == nil || l.Count != 1 || l.Modified.IsZero() {
+func (w *writer) take(l *output.Line, dir *os.Root, name string) (sum string, err error) {
+	if l.Count != 1 || l.Modified.IsZero() {
 		return "", errCopy
 	}
 	var part sheaf.Part
@@ -44,31 +46,33 @@ func (w *writer) take(l *output.Line, temp string) (sum string, err error) {
 	if !alike(f, w.list.f, st, model) {
 		return "", errCopy
 	}
-	if err := w.partial.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", err
-	}
-	if err := linkTo(f, w.partial, temp); err != nil {
-		return "", errCopy
-	}
 	mode := fs.FileMode(l.Mode)&fs.ModePerm | 0o400
 	if mode == 0o644 {
 		mode = model.Mode().Perm() // as the umask leaves it
 	}
-	if st.Mode() != mode {
-		err = f.Chmod(mode)
+	if st.Mode() != mode && f.Chmod(mode) != nil || linkTo(f, dir, name) != nil {
+		return "", errCopy
 	}
-	return part.SHA256, err
+	return part.SHA256, nil
 }
 
-// taken puts a file in its place in the folder by taking it over, and reports whether that worked.
-func (w *writer) taken(j *job) (bool, error) {
-	temp := tempName(j.line)
-	sum, err := w.take(j.line, temp)
+// taken puts a file in its place in dir by taking it over, and reports whether that worked. free says that nothing has
+// its name yet.
+func (w *writer) taken(j *job, dir *os.Root, free bool) (bool, error) {
+	if w.src.Local == nil {
+		return false, nil
+	}
+	name := path.Base(j.name)
+	if !free {
+		dir, name = w.partial, tempName(j.line)
+		_ = dir.Remove(name) // if it stays, the file is copied
+	}
+	sum, err := w.take(j.line, dir, name)
 	if errors.Is(err, errCopy) {
 		return false, nil
 	}
-	if err == nil {
-		err = w.root.Rename(partial+"/"+temp, j.name)
+	if err == nil && !free {
+		err = w.root.Rename(partial+"/"+name, j.name)
 	}
 	if err != nil {
 		return false, fmt.Errorf("move %q of output %q to the result: %w", output.Clip(j.line.Path), j.line.Output, err)
