@@ -190,3 +190,6 @@ func (r *Run) Executions(yield func(*Execution) bool) {
 		}
 	}
 }
+
+// Queued reports whether partitions of the run wait to begin here.
+func (r *Run) Queued() bool { return r.waiting() > 0 }

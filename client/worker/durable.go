@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +14,13 @@ import (
 
 // noRoomPause is the wait before a batch is retried that found no room on the disk.
 const noRoomPause = time.Second
+
+// While more of its run waits on this node, a success is not sent at once anyway. So its record waits for up to linger, or
+// until there are fullBatch of them: a sync takes as much processor time as several short executions.
+const (
+	linger    = 10 * time.Millisecond
+	fullBatch = 256
+)
 
 // durable makes records durable in batches: executions that end during a sync form the next batch. Under
 // light load a batch is one record, written at once.
@@ -43,7 +51,11 @@ func (d *durable) add(ended []*execution.Execution, keep, drop []*execution.Resu
 		return
 	}
 	d.mu.Lock()
+	first := len(d.ended) == 0
 	d.ended = append(d.ended, ended...)
+	urgent := len(keep)+len(drop) > 0 || len(d.ended) >= fullBatch || slices.ContainsFunc(ended, func(x *execution.Execution) bool {
+		return !x.Run.Queued() || x.Result.Outcome != sheaf.OutcomeSucceeded
+	})
 	for _, r := range keep {
 		if r.Stray {
 			continue
@@ -61,7 +73,11 @@ func (d *durable) add(ended []*execution.Execution, keep, drop []*execution.Resu
 		}
 	}
 	d.mu.Unlock()
-	signal(d.wake)
+	if urgent {
+		signal(d.wake)
+	} else if first {
+		time.AfterFunc(linger, func() { signal(d.wake) })
+	}
 }
 
 // later queues a job to run beside the writing. Jobs run one after the other.
@@ -110,26 +126,14 @@ func (d *durable) run(ctx context.Context) error {
 	acks := map[*runData][]store.Key{}
 	var deletes []deletion
 	for {
+		d.wait(ctx)
 		d.mu.Lock()
 		ended, d.ended = d.ended, ended[:0]
 		acks, d.acks = d.acks, acks
 		deletes, d.deletes = d.deletes, deletes[:0]
 		d.mu.Unlock()
-		if len(ended)+len(acks)+len(deletes) == 0 {
-			if ctx.Err() != nil {
-				return nil
-			}
-			select {
-			case <-d.wake:
-				continue
-			default:
-			}
-			d.w.cfg.Store.Tidy()
-			select {
-			case <-d.wake:
-			case <-ctx.Done():
-			}
-			continue
+		if len(ended)+len(acks)+len(deletes) == 0 && ctx.Err() != nil {
+			return nil
 		}
 		if err := d.write(ctx, ended); err != nil {
 			if ctx.Err() == nil {
@@ -152,6 +156,17 @@ func (d *durable) run(ctx context.Context) error {
 		clear(acks)
 		clear(ended)
 		clear(deletes)
+	}
+}
+
+// wait returns when a batch is due or ctx has ended. If none is due yet, it first tidies the store.
+func (d *durable) wait(ctx context.Context) {
+	if len(d.wake) == 0 && ctx.Err() == nil {
+		d.w.cfg.Store.Tidy()
+	}
+	select {
+	case <-d.wake:
+	case <-ctx.Done():
 	}
 }
 

@@ -36,7 +36,7 @@ func Serve(name string, d drivers.Driver) {
 			if len(opts) == 0 { // no certificates
 				opts = append(opts, grpc.Creds(onlyPeer(func() int { return host })))
 			}
-			return grpc.NewServer(append(opts, grpc.MaxRecvMsgSize(maxMessage))...)
+			return grpc.NewServer(append(opts, grpc.MaxRecvMsgSize(maxMessage), grpc.StaticStreamWindowSize(flowWindow), grpc.StaticConnWindowSize(flowWindow))...)
 		},
 	})
 	g.wait(lingerTime)

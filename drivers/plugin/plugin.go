@@ -40,6 +40,10 @@ const (
 	pluginName = "driver"
 )
 
+// flowWindow is the fixed window of flow control, in bytes. To find one by itself, gRPC would follow most messages with a
+// ping, and each wakes both processes.
+const flowWindow = 1 << 20
+
 // handshake keeps the host from using a program that is not a plugin, and people from starting a plugin by
 // hand. The version is that of the driver contract.
 var handshake = goplugin.HandshakeConfig{

@@ -94,6 +94,7 @@ func (p *process) clientConfig() *goplugin.ClientConfig {
 		AutoMTLS:         p.cfg.MTLS,
 		SkipHostEnv:      true,
 		UnixSocketConfig: &goplugin.UnixSocketConfig{},
+		GRPCDialOptions:  []grpc.DialOption{grpc.WithStaticStreamWindowSize(flowWindow), grpc.WithStaticConnWindowSize(flowWindow)},
 	}
 	if len(p.cfg.SocketDir) <= maxSocketDir {
 		cfg.UnixSocketConfig.TempDir = p.cfg.SocketDir

@@ -35,16 +35,26 @@ type host struct {
 	last     configured // the config of previous
 	previous run
 	claims   *claims
+	ended    time.Time // of previous
+	cpu      uint64    // cpuTime then
 }
+
+// rightAfter is the longest pause between two executions that counts as processor time of the second. Times are
+// reported in milliseconds, and reading the clock takes a tenth of a short execution.
+const rightAfter = 100 * time.Microsecond
 
 func newHost(ctx context.Context, out *eventWriter, compiler bool, limit dataLimit) (*host, error) {
 	memory, err := newGuestMemory()
 	if err != nil {
 		return nil, err
 	}
+	nothing, err := openTree(nil)
+	if err != nil {
+		return nil, err
+	}
 	return &host{
 		ctx: experimental.WithMemoryAllocator(ctx, memory), out: out, compiler: compiler, memory: memory, limit: limit,
-		base: wazero.NewModuleConfig().WithName("").WithStartFunctions().
+		base: wazero.NewModuleConfig().WithName("").WithStartFunctions().WithFSConfig(filesOf(nothing)).
 			WithStdout(&logWriter{out, logStdout}).WithStderr(&logWriter{out, logStderr}).
 			WithSysWalltime().WithSysNanotime().WithSysNanosleep().WithRandSource(rand.Reader),
 	}, nil
@@ -53,10 +63,14 @@ func newHost(ctx context.Context, out *eventWriter, compiler bool, limit dataLim
 // run runs one execution from start to end.
 func (h *host) run(r *run) (e exit) {
 	begun := time.Now()
-	cpu := cpuTime()
+	if begun.Sub(h.ended) > rightAfter {
+		h.cpu = cpuTime()
+	}
+	cpu := h.cpu
 	defer func() {
 		e.startedMs = uint64(begun.UnixMilli())
-		e.wallNs, e.cpuNs, e.peak = uint64(time.Since(begun)), cpuTime()-cpu, h.memory.peak
+		h.ended, h.cpu = time.Now(), cpuTime()
+		e.wallNs, e.cpuNs, e.peak = uint64(h.ended.Sub(begun)), h.cpu-cpu, h.memory.peak
 		if e.code != 0 || e.trapped || e.notStarted {
 			e.outOfMem = h.memory.refused
 		}
@@ -74,12 +88,16 @@ func (h *host) run(r *run) (e exit) {
 	if err := h.limit.set(workerData + h.memory.limit); err != nil {
 		return notStarted(err)
 	}
+	config := h.last.become(h.base, r)
+	if len(r.mounts) == 0 {
+		return h.call(m, config)
+	}
 	tree, err := openTree(r.mounts)
 	if err != nil {
 		return notStarted(err)
 	}
 	defer tree.Close()
-	return h.call(m, h.config(r, tree))
+	return h.call(m, config.WithFSConfig(filesOf(tree)))
 }
 
 func notStarted(err error) exit {
@@ -94,8 +112,8 @@ func openTree(mounts []mount) (*guestfs.FS, error) {
 	return guestfs.New(list)
 }
 
-func (h *host) config(r *run, tree *guestfs.FS) wazero.ModuleConfig {
-	return h.last.become(h.base, r).WithFSConfig(wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(tree, "/"))
+func filesOf(tree *guestfs.FS) wazero.FSConfig {
+	return wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(tree, "/")
 }
 
 // call instantiates the module and calls _start.
@@ -140,9 +158,7 @@ func ended(err error) exit {
 
 // cpuTime returns the processor time of this process in ns.
 func cpuTime() uint64 {
-	var u unix.Rusage
-	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return uint64(u.Utime.Nano() + u.Stime.Nano())
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t) // every Linux has this clock
+	return uint64(t.Nano())
 }

@@ -23,6 +23,10 @@ func (p *pool) sendAhead(c *child) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	most := min(maxAhead, int(aheadFor/c.took))
+	if len(c.ahead) > most/2 { // one write sends several
+		return
+	}
+	c.buf = c.buf[:0]
 	for left := len(p.queue) / p.lanes; left > 0 && len(c.ahead) < most; left-- { // the others are for other workers
 		i := p.pick(c)
 		if i < 0 || !c.holds(p.queue[i].run.module.digest) {
@@ -30,18 +34,17 @@ func (p *pool) sendAhead(c *child) {
 		}
 		e := p.queue[i]
 		e.run.number = c.claims.offer()
-		c.buf = appendFrame(c.buf[:0], kindRun, e.run.append)
-		if len(c.buf) > maxAheadFrame {
-			e.run.number = 0
-			break
-		}
-		if _, err := c.commands.Write(c.buf); err != nil { // the worker is dead, as its present execution will show
-			e.run.number = 0
+		before := len(c.buf)
+		if c.buf = appendFrame(c.buf, kindRun, e.run.append); len(c.buf)-before > maxAheadFrame {
+			c.buf, e.run.number = c.buf[:before], 0
 			break
 		}
 		c.use(e.run.module.digest)
 		p.queue = slices.Delete(p.queue, i, i+1)
 		c.ahead = append(c.ahead, e)
+	}
+	if len(c.buf) > 0 {
+		_, _ = c.commands.Write(c.buf) // if the worker is dead, its present execution shows it, and these are taken back
 	}
 	p.tick()
 }

@@ -1,6 +1,7 @@
 package wasm
 
 import (
+	"bytes"
 	"context"
 	"os"
 	"path"
@@ -17,6 +18,9 @@ type session struct {
 	ctx    context.Context
 	driver *Driver
 	events chan<- *driverpb.Event
+
+	config []byte   // of the last Start, which most share
+	args   []string // by that config
 
 	mu      sync.Mutex
 	running map[string]*execution // from Start until just before its Exited
@@ -76,7 +80,7 @@ func (s *session) start(start *driverpb.Start) {
 	s.open.Add(1)
 	s.mu.Unlock()
 
-	config, err := parseConfig(start.ConfigJson)
+	args, err := s.argsOf(start.ConfigJson)
 	if err != nil {
 		e.refuseSoon(err)
 		return
@@ -86,7 +90,7 @@ func (s *session) start(start *driverpb.Start) {
 		e.refuseSoon(errUnknownHandle)
 		return
 	}
-	e.run.module, e.run.args = ref, config.argv()
+	e.run.module, e.run.args = ref, args
 	dir, mounts, err := drivers.CutWorkingDir(start.Mounts)
 	if err != nil {
 		e.refuseSoon(err)
@@ -110,6 +114,18 @@ func (s *session) start(start *driverpb.Start) {
 		e.reach = append(e.reach, mount{source: filepath.Dir(m.Source), readOnly: true}) // its directory is opened
 	}
 	s.driver.pool.submit(e)
+}
+
+// argsOf returns a guest's arguments. The caller must not change them.
+func (s *session) argsOf(raw []byte) ([]string, error) {
+	if s.args == nil || !bytes.Equal(raw, s.config) {
+		config, err := parseConfig(raw)
+		if err != nil {
+			return nil, err
+		}
+		s.config, s.args = raw, config.argv()
+	}
+	return s.args, nil
 }
 
 // memoryLimit returns a guest's limit in bytes: the requested one, at most what WebAssembly can address.
