@@ -28,6 +28,9 @@ const (
 	// together with the client, slow enough that a thousand clients don't overrun a returning leader.
 	firstPause   = 30 * time.Millisecond
 	longestPause = 5 * time.Second
+	// electionSpread is the longest additional wait after the loss of one of several servers. The others have no leader
+	// yet, and all clients asking at once would delay the election. Queued executions go on meanwhile.
+	electionSpread = 600 * time.Millisecond
 	// callTimeout bounds a registration, and the wait for Welcome.
 	callTimeout = 10 * time.Second
 	// maxRedirects bounds how many hints in a row are followed without a pause.
@@ -137,6 +140,7 @@ func (s *Session) Run(ctx context.Context) error {
 			}
 		}
 		var err error
+		var spread time.Duration
 		hint = ""
 		if address != "" {
 			var welcomed bool
@@ -158,7 +162,8 @@ func (s *Session) Run(ctx context.Context) error {
 				if time.Since(began) >= settled {
 					pause = firstPause
 				}
-				redirects, next = 0, 0
+				redirects = 0
+				next, spread = s.afterLoss(address)
 				s.cfg.Logger.Info("session ended", "server", address, "error", err)
 			} else if status.Code(err) == codes.AlreadyExists || errors.Is(err, errRefused) {
 				s.cfg.Logger.Error("the servers refuse this node for now; retrying", "server", address, "error", err)
@@ -175,7 +180,7 @@ func (s *Session) Run(ctx context.Context) error {
 			continue
 		}
 		redirects = 0
-		timer := time.NewTimer(pause/2 + rand.N(pause))
+		timer := time.NewTimer(spread + pause/2 + rand.N(pause))
 		select {
 		case <-ctx.Done():
 			timer.Stop()
@@ -184,6 +189,18 @@ func (s *Session) Run(ctx context.Context) error {
 		}
 		pause = min(pause*3/2, longestPause)
 	}
+}
+
+// afterLoss returns which of the known servers to try first after a stream has ended, and how much longer to wait for that.
+func (s *Session) afterLoss(address string) (next int, spread time.Duration) {
+	known := s.cfg.Servers()
+	if len(known) < 2 {
+		return 0, 0
+	}
+	if known[0] == address {
+		next = 1
+	}
+	return next, rand.N(electionSpread)
 }
 
 // serve registers at the server and serves one stream to its end, or until Renew. hint is the leader's address

@@ -66,8 +66,8 @@ func (s *step) registerNode(c *RegisterNode) error {
 // sameName returns another ready node with n's name, or nil. A node that is down does not reserve its name, since its
 // machine may be replaced.
 func (s *step) sameName(n *state.Node) *state.Node {
-	for _, other := range s.Nodes() {
-		if other.ID != n.ID && n.Name != "" && other.Name == n.Name && other.Status == sheaf.NodeReady {
+	for _, other := range s.NodesNamed(n.Name) {
+		if other.ID != n.ID && n.Name != "" && other.Status == sheaf.NodeReady {
 			return other
 		}
 	}

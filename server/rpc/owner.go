@@ -34,8 +34,8 @@ func worksOn(ctx context.Context, snap *state.Snapshot, r *state.Run) error {
 		return nil
 	}
 	if r != nil {
-		for n := range snap.Nodes() {
-			if n.Name == caller.Name && snap.AssignedOn(r, n.Number) > 0 {
+		for _, n := range snap.NodesNamed(caller.Name) {
+			if snap.AssignedOn(r, n.Number) > 0 {
 				return nil
 			}
 		}

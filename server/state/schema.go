@@ -28,6 +28,7 @@ const (
 	byWaits  = "waits"  // unfinished runs that wait for others, in order of creation
 	byJob    = "job"    // runs by namespace, name and creation
 	byNumber = "number" // nodes
+	byName   = "name"   // nodes by name and ID, without the rows of regions
 	bySecret = "secret" // tokens by the digest of their secret
 	byNext   = "next"   // standing jobs by their next start
 )
@@ -93,6 +94,7 @@ func newDB() *memdb.MemDB {
 		),
 		tableNodes: table(tableNodes,
 			index(byID, keyOf[*Node](func(n *Node) ([]byte, bool) { return nameKey(n.ID), true }), false),
+			index(byName, keyOf[*Node](func(n *Node) ([]byte, bool) { return append(nameKey(n.Name), nameKey(n.ID)...), n.Remote == "" }), true),
 			index(byNumber, keyOf[*Node](func(n *Node) ([]byte, bool) { return numberKey(n.Number), true }), false),
 		),
 		tableBackups: table(tableBackups,

@@ -2,6 +2,7 @@ package state
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/hashicorp/go-memdb"
 
@@ -87,6 +88,11 @@ func (s *Snapshot) Nodes() iter.Seq[*Node] {
 			}
 		}
 	}
+}
+
+// NodesNamed is like Nodes, for the nodes with a name.
+func (s *Snapshot) NodesNamed(name string) []*Node {
+	return slices.DeleteFunc(slices.Collect(scan[*Node](s, tableNodes, byName, nameKey(name))), func(n *Node) bool { return n.Name != name })
 }
 
 func (s *Snapshot) allNodes() iter.Seq[*Node] { return scan[*Node](s, tableNodes, byID, nil) }

@@ -198,8 +198,15 @@ func (t *Txn) Nodes() []*Node {
 	return slices.DeleteFunc(t.allNodes(), func(n *Node) bool { return n.Remote != "" })
 }
 
-func (t *Txn) allNodes() []*Node {
-	it, err := t.mem.Get(tableNodes, byID+"_prefix", []byte(nil))
+// NodesNamed is like Nodes, for the nodes with a name.
+func (t *Txn) NodesNamed(name string) []*Node {
+	return slices.DeleteFunc(t.nodesBy(byName, nameKey(name)), func(n *Node) bool { return n.Name != name })
+}
+
+func (t *Txn) allNodes() []*Node { return t.nodesBy(byID, nil) }
+
+func (t *Txn) nodesBy(index string, prefix []byte) []*Node {
+	it, err := t.mem.Get(tableNodes, index+"_prefix", prefix)
 	must(err)
 	var nodes []*Node
 	for row := it.Next(); row != nil; row = it.Next() {
