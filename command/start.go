@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"strings"
 	"syscall"
@@ -196,8 +197,13 @@ func (e *env) hintDev(conf agent.Config, opts agent.Options, a *agent.Agent) {
 // Functions that work on a file or on the data directory of a stopped agent. Only this file imports package agent.
 var resetServer, recoverServer, inspectSnapshot, adoptNode = agent.ResetServer, agent.RecoverServer, agent.InspectSnapshot, agent.AdoptNode
 
+// localBallast is the size of an allocation that is never touched, and so takes no memory. The garbage collector counts
+// it, and runs seldom while the heap is small. A higher GOGC would also let large heaps grow.
+const localBallast = 24 << 20
+
 // withLocal runs an agent for a job while do runs, and passes do a client for it.
 func (e *env) withLocal(ctx context.Context, job *sheaf.Job, do func(context.Context, *api.Client) error) error {
+	defer runtime.KeepAlive(make([]byte, localBallast))
 	conf := agent.DevConfig("", agent.Ports{})
 	log, err := logger(e.err, "error")
 	if err != nil {

@@ -22,7 +22,9 @@ const (
 	// retryWatch is the pause after a failed read, for example during an election.
 	retryWatch = 500 * time.Millisecond
 	// betweenReads is the minimum interval between reads, because a run may change thousands of times a second. The
-	// first quickReads have no pause, so that a short run's end is seen at once.
+	// first quickReads have no pause, so that a short run's end is seen at once. Once all partitions are on their
+	// nodes, the end is near, and the interval is nearEnd.
+	nearEnd      = 5 * time.Millisecond
 	betweenReads = 100 * time.Millisecond
 	quickReads   = 8
 	// patience is how long reads may keep failing before the command gives up.
@@ -41,8 +43,9 @@ func follow(ctx context.Context, c *api.Client, run string, v view, every time.D
 	defer v.close()
 	var index uint64
 	var failing, asked time.Time
+	between := betweenReads
 	for reads := 0; ; reads++ {
-		if pause := betweenReads - time.Since(asked); reads >= quickReads && pause > 0 {
+		if pause := between - time.Since(asked); reads >= quickReads && pause > 0 {
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
@@ -69,6 +72,9 @@ func follow(ctx context.Context, c *api.Client, run string, v view, every time.D
 			return s, err
 		}
 		failing, index = time.Time{}, m.Index
+		if between = betweenReads; s.Partitions.Total > 0 && s.Partitions.Pending == 0 {
+			between = nearEnd
+		}
 		v.show(s)
 		if s.Status.Terminal() {
 			return s, nil

@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -77,9 +78,9 @@ type Config struct {
 // API is the HTTP API of one agent.
 type API struct {
 	Config
-	mux  *http.ServeMux
-	huma huma.API
-	log  *slog.Logger
+	mux      *http.ServeMux
+	document func() *huma.OpenAPI
+	log      *slog.Logger
 
 	toLeader *http.Transport
 	good     atomic.Pointer[string] // on a client: RPC address of the server that answered last
@@ -98,29 +99,12 @@ func New(conf Config) *API {
 	if a.Recheck == 0 {
 		a.Recheck = recheckEvery
 	}
-	hc := huma.DefaultConfig("Sheaf", "v1")
-	hc.DocsPath, hc.OpenAPIPath, hc.SchemasPath = "", "", ""
-	hc.CreateHooks, hc.Transformers = nil, nil
-	format := huma.DefaultJSONFormat
-	format.Unmarshal = sheaf.DecodeStrict
-	hc.Formats = map[string]huma.Format{"application/json": format, "json": format}
-	a.huma = humago.New(a.mux, hc)
-	a.huma.OpenAPI().Components.SecuritySchemes = map[string]*huma.SecurityScheme{
-		"token":  {Type: "apiKey", In: "header", Name: api.HeaderToken},
-		"bearer": {Type: "http", Scheme: "bearer"},
-	}
-	text := reflect.TypeFor[string]()
-	for _, t := range []reflect.Type{
-		reflect.TypeFor[sheaf.Duration](), reflect.TypeFor[sheaf.Size](), reflect.TypeFor[sheaf.Ranges](),
-		reflect.TypeFor[sheaf.PartitionState](),
-	} {
-		a.huma.OpenAPI().Components.Schemas.RegisterTypeAlias(t, text)
-	}
-	a.huma.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[sheaf.NamedValues](), reflect.TypeFor[map[string]string]())
-	a.huma.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[sheaf.Threshold](), reflect.TypeFor[threshold]())
 	for _, e := range endpoints {
-		e.bind(a, e)
+		// Reflecting on the types of all endpoints would take a fifth of an agent's start, so each waits for its first request.
+		bound := sync.OnceValue(func() http.Handler { return a.bind(e).Adapter() })
+		a.mux.HandleFunc(e.method+" "+e.path, func(w http.ResponseWriter, r *http.Request) { bound().ServeHTTP(w, r) })
 	}
+	a.document = sync.OnceValue(func() *huma.OpenAPI { return a.bind(endpoints...).OpenAPI() })
 	a.mux.Handle("GET "+ui.Root, ui.Handler())
 	a.mux.Handle("GET /{$}", http.RedirectHandler(ui.Root, http.StatusFound))
 	a.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -135,6 +119,34 @@ func New(conf Config) *API {
 		writeProblem(w, a.log, &sheaf.Error{Class: sheaf.NotFound, Msg: "there is nothing at " + r.Method + " " + r.URL.Path, Hint: "/v1/openapi.json lists the endpoints"})
 	})
 	return a
+}
+
+// bind returns a router with these endpoints and their descriptions.
+func (a *API) bind(some ...endpoint) huma.API {
+	hc := huma.DefaultConfig("Sheaf", "v1")
+	hc.DocsPath, hc.OpenAPIPath, hc.SchemasPath = "", "", ""
+	hc.CreateHooks, hc.Transformers = nil, nil
+	format := huma.DefaultJSONFormat
+	format.Unmarshal = sheaf.DecodeStrict
+	hc.Formats = map[string]huma.Format{"application/json": format, "json": format}
+	h := humago.New(http.NewServeMux(), hc)
+	h.OpenAPI().Components.SecuritySchemes = map[string]*huma.SecurityScheme{
+		"token":  {Type: "apiKey", In: "header", Name: api.HeaderToken},
+		"bearer": {Type: "http", Scheme: "bearer"},
+	}
+	text := reflect.TypeFor[string]()
+	for _, t := range []reflect.Type{
+		reflect.TypeFor[sheaf.Duration](), reflect.TypeFor[sheaf.Size](), reflect.TypeFor[sheaf.Ranges](),
+		reflect.TypeFor[sheaf.PartitionState](),
+	} {
+		h.OpenAPI().Components.Schemas.RegisterTypeAlias(t, text)
+	}
+	h.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[sheaf.NamedValues](), reflect.TypeFor[map[string]string]())
+	h.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[sheaf.Threshold](), reflect.TypeFor[threshold]())
+	for _, e := range some {
+		e.bind(a, h, e)
+	}
+	return h
 }
 
 // threshold describes a sheaf.Threshold in the OpenAPI document: a number, or a percentage as a string.

@@ -86,7 +86,7 @@ func (a *API) metrics(w http.ResponseWriter, r *http.Request, _ *struct{}) error
 
 func (a *API) openAPI(w http.ResponseWriter, _ *http.Request, _ *struct{}) error {
 	w.Header().Set("Content-Type", "application/json")
-	return json.NewEncoder(w).Encode(a.huma.OpenAPI())
+	return json.NewEncoder(w).Encode(a.document())
 }
 
 // livez answers as long as the process runs.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
@@ -29,9 +30,10 @@ const (
 //
 // The fields are those of the item's JSON form. Functions and loops are not available.
 type Filter struct {
-	expr   hclsyntax.Expression
-	src    string
-	fields map[string]bool // the fields that the filter names
+	expr hclsyntax.Expression
+	src  string
+	// fields has the fields that the filter names, each with the parts of it that the filter names; nil means the whole.
+	fields map[string][]string
 }
 
 // ParseFilter parses an expression; "" matches everything.
@@ -56,9 +58,14 @@ func ParseFilter(src string) (*Filter, error) {
 	if diags.HasErrors() {
 		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "filter", Msg: "malformed filter: " + diags[0].Summary + ": " + diags[0].Detail, Hint: `write an expression such as status == "failed"`}
 	}
-	f := &Filter{expr: expr, src: src, fields: map[string]bool{}}
+	f := &Filter{expr: expr, src: src, fields: map[string][]string{}}
 	for _, v := range expr.Variables() {
-		f.fields[v.RootName()] = true
+		parts, seen := f.fields[v.RootName()]
+		if part, ok := v[min(1, len(v)-1)].(hcl.TraverseAttr); ok && (!seen || parts != nil) {
+			f.fields[v.RootName()] = append(parts, part.Name)
+		} else {
+			f.fields[v.RootName()] = nil
+		}
 	}
 	return f, nil
 }
@@ -91,14 +98,15 @@ func (f *Filter) variables(of any) (map[string]cty.Value, error) {
 	}
 	variables := make(map[string]cty.Value, len(f.fields))
 	for _, x := range fieldsOf(item.Type()) {
-		if !f.fields[x.name] {
+		parts, named := f.fields[x.name]
+		if !named {
 			continue
 		}
 		v, err := item.FieldByIndexErr(x.index)
 		if err != nil {
 			continue // the field is in an embedded struct that is nil
 		}
-		if variables[x.name], err = ctyOf(v); err != nil {
+		if variables[x.name], err = ctyOf(v, parts); err != nil {
 			return nil, err
 		}
 	}
@@ -128,22 +136,23 @@ func fieldsOf(t reflect.Type) []field {
 	return list
 }
 
-func ctyObject(v reflect.Value) (cty.Value, error) {
+func ctyObject(v reflect.Value, only []string) (cty.Value, error) {
 	parts := map[string]cty.Value{}
 	for _, x := range fieldsOf(v.Type()) {
 		part, err := v.FieldByIndexErr(x.index)
-		if err != nil {
+		if err != nil || only != nil && !slices.Contains(only, x.name) {
 			continue
 		}
-		if parts[x.name], err = ctyOf(part); err != nil {
+		if parts[x.name], err = ctyOf(part, nil); err != nil {
 			return cty.NilVal, err
 		}
 	}
 	return cty.ObjectVal(parts), nil
 }
 
-// ctyOf converts simple values directly and all others through their JSON form.
-func ctyOf(v reflect.Value) (cty.Value, error) {
+// ctyOf converts simple values directly and all others through their JSON form. If only is not nil, an object may lack
+// its other attributes.
+func ctyOf(v reflect.Value, only []string) (cty.Value, error) {
 	switch x := v.Interface().(type) {
 	case json.Marshaler, encoding.TextMarshaler:
 		_ = x // these types define their own JSON form
@@ -158,7 +167,7 @@ func ctyOf(v reflect.Value) (cty.Value, error) {
 		case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 			return cty.NumberUIntVal(v.Uint()), nil
 		case reflect.Struct:
-			return ctyObject(v)
+			return ctyObject(v, only)
 		}
 	}
 	text, err := json.Marshal(v.Interface())

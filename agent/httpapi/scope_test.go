@@ -226,7 +226,7 @@ func (s *served) keepsToNamespaces(t *testing.T) {
 func TestNothingIsServedBesideTheTable(t *testing.T) {
 	allowed := map[string]int{
 		"api.go Handle":     2, // the web page, which anyone may load, and the way to it
-		"api.go HandleFunc": 1, // unknown paths, "/"
+		"api.go HandleFunc": 2, // the rows of the table; unknown paths, "/"
 		"table.go Register": 2, // typed and raw
 	}
 	files, err := os.ReadDir(".")

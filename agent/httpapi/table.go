@@ -70,7 +70,7 @@ type endpoint struct {
 	where        scope
 	summary      string
 	maxBody      int64 // bytes; 0 allows no body
-	bind         func(*API, endpoint)
+	bind         func(*API, huma.API, endpoint)
 	table        []string // path of a job's rows in the body, which do not count for maxBody
 }
 
@@ -82,8 +82,8 @@ func (e endpoint) withTable(path ...string) endpoint {
 
 // typed returns an endpoint whose request and response huma decodes and encodes.
 func typed[I, O any](method, path string, needs Capability, where scope, summary string, maxBody int64, h func(*API, context.Context, *I) (*O, error)) endpoint {
-	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody, bind: func(a *API, e endpoint) {
-		huma.Register(a.huma, a.operation(e), func(ctx context.Context, in *I) (*O, error) {
+	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody, bind: func(a *API, router huma.API, e endpoint) {
+		huma.Register(router, a.operation(e), func(ctx context.Context, in *I) (*O, error) {
 			out, err := h(a, server.AskedBy(ctx, journeyOf(ctx).asker()), in)
 			journeyOf(ctx).note(in, out)
 			if err != nil {
@@ -109,10 +109,10 @@ func bytesAs(kind string) reply { return reply{kind: kind} }
 // raw returns an endpoint that writes its response itself. Its parameters are decoded and documented like those of a
 // typed one. The handler may return an error only if it has written nothing.
 func raw[I any](method, path string, needs Capability, where scope, summary string, maxBody int64, gives reply, h func(*API, http.ResponseWriter, *http.Request, *I) error) endpoint {
-	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody, bind: func(a *API, e endpoint) {
+	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody, bind: func(a *API, router huma.API, e endpoint) {
 		op := a.operation(e)
-		op.Responses = map[string]*huma.Response{"200": {Content: map[string]*huma.MediaType{gives.kind: {Schema: gives.schema(a)}}}}
-		huma.Register(a.huma, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
+		op.Responses = map[string]*huma.Response{"200": {Content: map[string]*huma.MediaType{gives.kind: {Schema: gives.schema(router)}}}}
+		huma.Register(router, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
 			return &huma.StreamResponse{Body: func(hc huma.Context) {
 				r, w := humago.Unwrap(hc)
 				// The read deadline applied to the body; the response may take longer. This fails only if there was no
@@ -126,11 +126,11 @@ func raw[I any](method, path string, needs Capability, where scope, summary stri
 	}}
 }
 
-func (g reply) schema(a *API) *huma.Schema {
+func (g reply) schema(router huma.API) *huma.Schema {
 	if g.item == nil {
 		return &huma.Schema{Type: huma.TypeString, Format: "binary"}
 	}
-	return a.huma.OpenAPI().Components.Schemas.Schema(g.item, true, g.item.Name())
+	return router.OpenAPI().Components.Schemas.Schema(g.item, true, g.item.Name())
 }
 
 func (a *API) operation(e endpoint) huma.Operation {
