@@ -69,13 +69,14 @@ export function view(place) {
 
   const again = follow(signal, problem, async (reading) => {
     show(buttons, statuses.map((s) => h('button', { 'aria-pressed': String(s === only), onclick: () => choose(s) }, s || 'all')));
+    if (!rows.length && !pager.element.firstChild) list.fill([], 'Reading the runs…');
     const words = new URLSearchParams(location.search).get('search') ?? '', asked = asQuery(words);
     const [page, all, matching] = await Promise.all([
       read('/jobs', { ...asked, status: only, newest: true, per_page: perPage, next_token: pager.token }, reading),
-      read('/jobs/totals', {}, reading), words ? read('/jobs/totals', asked, reading) : null]);
+      read('/jobs/totals', {}, reading).then((totals) => { showTiles(totals.data); return totals; }), // a new expression takes longer
+      words ? read('/jobs/totals', asked, reading) : null]);
     if (rows.length) await update(page.data, reading); else [rows, next] = [page.data, page.next];
     const added = /** @type {RunStub[]} */ (page.data).filter((p) => !rows.some((r) => r.id === p.id)).length;
-    showTiles(all.data);
     show(fresh, added > 0 && h('button', { class: 'main', onclick: relist }, `Show ${added === perPage ? added + ' or more new runs' : counted(added, 'new run')}`));
     list.fill(rows.map(row), only || words ? 'No run matches.' : ['No runs yet. In a terminal: ', h('code', {}, 'agent job run -count 3 -- echo hello')]);
     pager.update(next, (only || words ? `${number(countOf((matching ?? all).data, only))} of ` : '') + counted(all.data.total, 'run'));

@@ -10,7 +10,7 @@ import { counted, duration, number, over, size } from '../words.js';
 /** The colourings, each with its name and the meaning of a value. */
 const scales = new Map(/** @type {[string, [string, (n: number) => string]][]} */ ([
   ['', ['state', (n) => states[n]]],
-  ['duration', ['duration', (n) => n ? 'under ' + duration(2 ** n) : 'none']],
+  ['duration', ['duration', (n) => n ? 'under ' + duration(2 ** n) : 'under 1 ms, or not ended']],
   ['bytes', ['bytes of input', (n) => n ? 'under ' + size(2 ** n) : 'none']],
   ['memory', ['peak memory', (n) => n ? 'under ' + size(2 ** n * 1024) : 'none']],
   ['attempts', ['attempts', (n) => n < 9 ? counted(n, 'attempt') : '9 or more']],
