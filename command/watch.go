@@ -22,11 +22,11 @@ const (
 	// retryWatch is the pause after a failed read, for example during an election.
 	retryWatch = 500 * time.Millisecond
 	// betweenReads is the minimum interval between reads, because a run may change thousands of times a second. The
-	// first quickReads have no pause, so that a short run's end is seen at once. Once all partitions are on their
-	// nodes, the end is near, and the interval is nearEnd.
-	nearEnd      = 5 * time.Millisecond
-	betweenReads = 100 * time.Millisecond
-	quickReads   = 8
+	// first quickReads have no pause, so that a short run's end is seen at once. Near the end the pause shrinks, to
+	// pausePerPartition for each unfinished one.
+	pausePerPartition = 200 * time.Microsecond
+	betweenReads      = 100 * time.Millisecond
+	quickReads        = 8
 	// patience is how long reads may keep failing before the command gives up.
 	patience = time.Minute
 )
@@ -72,8 +72,8 @@ func follow(ctx context.Context, c *api.Client, run string, v view, every time.D
 			return s, err
 		}
 		failing, index = time.Time{}, m.Index
-		if between = betweenReads; s.Partitions.Total > 0 && s.Partitions.Pending == 0 {
-			between = nearEnd
+		if p := s.Partitions; p.Total > 0 {
+			between = min(betweenReads, time.Duration(p.Total-done(p))*pausePerPartition)
 		}
 		v.show(s)
 		if s.Status.Terminal() {

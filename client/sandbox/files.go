@@ -36,7 +36,9 @@ func (r *Root) WriteFiles(run sheaf.RunID, files []sheaf.JobFile) ([]*driverpb.M
 
 // RemoveFiles removes the files of a run. None of its executions is running.
 func (r *Root) RemoveFiles(run sheaf.RunID) error {
-	return errors.Join(discard.Tree(r.filesOf(run)), r.ForgetRun(run))
+	err := discard.Tree(r.filesOf(run))
+	r.ForgetRun(run)
+	return err
 }
 
 // filesOf is the directory of a run's files. Clean removes it, too.

@@ -72,6 +72,9 @@ func (r *Root) Clean(keep func(run sheaf.RunID, attempt string) bool) error {
 	return errors.Join(errs...)
 }
 
+// ForgetRun removes the empty directory of a finished run.
+func (r *Root) ForgetRun(run sheaf.RunID) { _ = os.Remove(filepath.Join(r.dir, string(run))) }
+
 // Request describes the directories that an execution needs.
 type Request struct {
 	Run                sheaf.RunID

@@ -2,7 +2,6 @@ package sandbox
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -26,9 +25,10 @@ type spare struct {
 	skeleton discard.Skeleton
 }
 
-// Release removes the files of an ended execution, except its outputs, which belong to the store.
-func (r *Root) Release(s *Space) error {
-	if s.skeleton == nil || s.skeleton.Strip(s.dir) != nil {
+// Release removes the files of an ended execution, except its outputs, which belong to the store. settled says that
+// its program has certainly ended: that of a lost execution may still write to its directories.
+func (r *Root) Release(s *Space, settled bool) error {
+	if !settled || s.skeleton == nil || s.skeleton.Strip(s.dir) != nil {
 		return s.remove()
 	}
 	dir := filepath.Join(filepath.Dir(s.dir), "spare-"+strconv.FormatUint(r.released.Add(1), 10))
@@ -74,11 +74,10 @@ func (r *Root) reuse(s *Space) error {
 	return nil
 }
 
-// ForgetRun removes the spare spaces and the directory of a finished run.
-func (r *Root) ForgetRun(run sheaf.RunID) (err error) {
+// DropSpares removes the spare spaces of a run.
+func (r *Root) DropSpares(run sheaf.RunID) (err error) {
 	for x, ok := r.takeSpare(run); ok; x, ok = r.takeSpare(run) {
 		err = errors.Join(err, discard.Tree(x.dir))
 	}
-	_ = os.Remove(filepath.Join(r.dir, string(run))) // fails while its reduce or its files are there
 	return err
 }

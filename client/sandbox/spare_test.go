@@ -55,16 +55,17 @@ func TestSpareSpacesAreAsNew(t *testing.T) {
 		fresh, used := space(0, "/in/b"), space(1, "/in/deep/a")
 		sh(used.dir, script)
 		outside := sh(src, look)
-		if err := root.Release(used); err != nil || reused != (len(root.spares) == 1) {
+		if err := root.Release(used, true); err != nil || reused != (len(root.spares) == 1) {
 			t.Errorf("%s: %d spare spaces, %v", script, len(root.spares), err)
 		}
 		next := space(2, "/in/b")
 		if got, want := sh(next.dir, look)+sh(src, look), sh(fresh.dir, look)+outside; got != want {
 			t.Errorf("%s:\n%s\nwant\n%s", script, got, want)
 		}
-		if root.Release(next) != nil || root.Release(fresh) != nil || root.ForgetRun("r") != nil {
+		if root.Release(next, false) != nil || len(root.spares) > 0 || root.Release(fresh, true) != nil || root.DropSpares("r") != nil {
 			t.Errorf("%s: not released", script)
 		}
+		root.ForgetRun("r")
 		if left, err := os.ReadDir(work); err != nil || len(left) > 0 {
 			t.Errorf("%s: %v is left, %v", script, left, err)
 		}

@@ -255,9 +255,7 @@ func (w *Worker) forget(r *execution.Run) {
 	d.inputs.close()
 	d.inputs = nil
 	w.reader.Forget(r.ID)
-	if err := w.cfg.Spaces.ForgetRun(r.Of()); err != nil {
-		w.log.Warn("directories not removed", "run", r.ID, "error", err)
-	}
+	w.forgetSpaces(r.Of())
 	if len(d.job.Task.Files) > 0 {
 		if err := w.cfg.Spaces.RemoveFiles(r.ID); err != nil {
 			w.log.Warn("files of a job not removed", "run", r.ID, "error", err)

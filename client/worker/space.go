@@ -95,7 +95,7 @@ func (w *Worker) harvest(x *execution.Execution) {
 			}
 		}
 		if t.space != nil {
-			if err := w.cfg.Spaces.Release(t.space); err != nil {
+			if err := w.cfg.Spaces.Release(t.space, wanted); err != nil {
 				w.log.Warn("directories not removed", "execution", x.ID, "error", err)
 			}
 		}
@@ -109,6 +109,21 @@ func (w *Worker) harvest(x *execution.Execution) {
 			}
 			t.manifest = h.manifest
 			w.core.Harvested(x, h.digest)
+		})
+	})
+}
+
+// forgetSpaces removes the directories of a run's executions, beside the loop.
+func (w *Worker) forgetSpaces(run sheaf.RunID) {
+	w.do(func() {
+		if err := w.cfg.Spaces.DropSpares(run); err != nil {
+			w.log.Warn("directories not removed", "run", run, "error", err)
+		}
+		w.post(func() {
+			// After a retry, executions may be making their directories there.
+			if w.core.Run(run) == nil && w.core.Run(execution.RunKey(run, wire.Kind_KIND_REDUCE)) == nil {
+				w.cfg.Spaces.ForgetRun(run)
+			}
 		})
 	})
 }
