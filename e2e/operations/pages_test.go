@@ -45,6 +45,7 @@ var around = map[string]page{
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
 	"scheduling": {example: true, before: map[string]string{"Scheduling": "agent job run -exec -name thumbnails -- true"}},
 	"agent":      {},
+	"page":       {agent: "agent dev"},
 	"api":        {agent: "agent dev", before: map[string]string{"The HTTP API": "agent job run -detach -exec -name thumbs -- sleep 600"}},
 	"standing-jobs": {example: true,
 		before: map[string]string{

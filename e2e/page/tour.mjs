@@ -115,6 +115,17 @@ const steps = {
     await visit(page, ['/ui/run/' + encodeURIComponent('<b>x'), 'no run or job is called "<b>x"']);
   },
 
+  // This cluster is in no federation, so the regions are added to the agent's answer.
+  async 'a run shows its regions'() {
+    const page = await (await profile()).newPage();
+    await page.route(/\/summary/, async (route) => {
+      const response = await route.fetch(), run = await response.json(), { partitions } = run;
+      await route.fulfill({ response, json: { ...run, regions: [{ name: 'eu', home: true, partitions }, { name: 'us', silent_since: run.ended, partitions }] } });
+    });
+    await visit(page, ['/ui/run/tables', '✓ eu', '✕ us', 'last heard from']);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  },
+
   async 'a link leads through the sign-in to its view'() {
     const page = await open('/ui/run/thumbnails/timeline', { token: '' });
     await page.getByLabel('Token').fill('wrong');
