@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -141,20 +142,31 @@ func openBelow(root int, dir string) (int, error) {
 	return fd, nil
 }
 
-// makeDir creates a directory below host, and its parents.
+// makeDir creates a directory below host, and its parents. It creates each in its open parent: whole paths would take time
+// by the square of the depth.
 func (p *place) makeDir(dir string) error {
-	if p.made[dir] {
-		return nil
+	var missing []string
+	for at := dir; !p.made[at]; at, _ = split(at) {
+		missing = append(missing, at)
 	}
-	if i := strings.LastIndexByte(dir, '/'); i > 0 {
-		if err := p.makeDir(dir[:i]); err != nil {
-			return err
+	parent, above := p.hostFD, ""
+	for i, at := range slices.Backward(missing) {
+		name, next := strings.TrimPrefix(at[len(above):], "/"), noDir
+		err := unix.Mkdirat(parent, name, 0o755)
+		if errors.Is(err, unix.EEXIST) {
+			err = nil
 		}
+		if err == nil && i > 0 {
+			next, err = unix.Openat(parent, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+		}
+		if parent != p.hostFD {
+			closeDir(parent)
+		}
+		if err != nil {
+			return &os.PathError{Op: "make directory", Path: filepath.Join(p.host, at), Err: err}
+		}
+		parent, above, p.made[at] = next, at, true
 	}
-	if err := unix.Mkdirat(p.hostFD, dir, 0o755); err != nil && !errors.Is(err, unix.EEXIST) {
-		return &os.PathError{Op: "make directory", Path: filepath.Join(p.host, dir), Err: err}
-	}
-	p.made[dir] = true
 	return nil
 }
 
