@@ -27,7 +27,7 @@ const (
 // grid sends one byte for each partition, or with packed each byte once for as many partitions in a row as have it.
 func (a *API) grid(w http.ResponseWriter, r *http.Request, in *struct {
 	RunRead
-	By     string `query:"by" enum:"state,duration,memory,bytes,attempts,node" doc:"what the bytes show; default: state. Durations in ms, memory in KiB and bytes of input are the number of their binary digits"`
+	By     string `query:"by" enum:"state,duration,memory,bytes,attempts,node" doc:"the column to show; default: state. Durations in ms, memory in KiB and bytes of input are the number of their binary digits"`
 	Packed bool   `query:"packed" doc:"send each byte once, followed by the number of partitions in a row that have it, as an unsigned varint"`
 	Since  string `query:"since" maxLength:"20" doc:"the index of an earlier grid of the same length: partitions that have not changed since may be sent as '-'"`
 }) error {

@@ -60,7 +60,7 @@ export function view(place) {
       tile('unfinished', countOf(all, 'unfinished'), 'unfinished'));
   }
 
-  /** Updates the rows in their places, also those that are no longer on the page. @param {RunStub[]} page @param {AbortSignal} reading */
+  /** Updates each row in its place, even if its run has left the page. @param {RunStub[]} page @param {AbortSignal} reading */
   async function update(page, reading) {
     const ids = rows.filter((r) => !r.deleted && !page.some((p) => p.id === r.id)).map((r) => r.id).join(',');
     const now = page.concat(ids ? (await read('/jobs', { ids }, reading)).data : []);
