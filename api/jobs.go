@@ -209,7 +209,7 @@ func (c *Client) preview(ctx context.Context, req PreviewRequest, each func(Prev
 func (c *Client) Result(ctx context.Context, run string, each func(sheaf.File) error) error {
 	return c.stream(ctx, http.MethodGet, runPath(run, "results"), url.Values{}, nil, func(raw json.RawMessage) error {
 		var f sheaf.File
-		if err := json.Unmarshal(raw, &f); err != nil {
+		if err := f.UnmarshalJSON(raw); err != nil {
 			return fmt.Errorf("read result: %w", err)
 		}
 		return each(f)

@@ -52,8 +52,16 @@ func (f File) AppendJSON(b []byte) []byte {
 	return append(b, '}')
 }
 
-// UnmarshalJSON reads what MarshalJSON writes.
+// UnmarshalJSON reads what MarshalJSON writes. It checks the syntax itself, so readers of long manifests call it directly.
 func (f *File) UnmarshalJSON(b []byte) error {
+	if usual, ok := scanFile(b); ok {
+		*f = usual
+		return nil
+	}
+	return f.decodeJSON(b)
+}
+
+func (f *File) decodeJSON(b []byte) error {
 	type plain File
 	var v struct {
 		plain

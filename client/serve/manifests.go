@@ -3,7 +3,6 @@ package serve
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 	"sync"
@@ -86,7 +85,7 @@ func lookUp(manifest []byte, output, path string) *sheaf.File {
 			end = middle + i + 1
 		}
 		var f sheaf.File
-		if json.Unmarshal(manifest[from:end], &f) != nil {
+		if f.UnmarshalJSON(manifest[from:end]) != nil {
 			return nil
 		}
 		switch order := cmp.Or(strings.Compare(f.Output, output), strings.Compare(f.Path, path)); {

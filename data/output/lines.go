@@ -62,7 +62,7 @@ func Lines(manifest io.ReaderAt, size int64, fn func(*Line) error) error {
 }
 
 func (l *Line) short(text []byte) error {
-	if err := json.Unmarshal(text, &l.File); err != nil {
+	if err := l.UnmarshalJSON(text); err != nil {
 		return err
 	}
 	l.held, l.Parts = l.Parts, nil

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"path"
 	"slices"
@@ -51,7 +50,7 @@ func Decode(encoded []byte) (Manifest, error) {
 		}
 		encoded = rest
 		var f sheaf.File
-		if err := json.Unmarshal(raw, &f); err != nil {
+		if err := f.UnmarshalJSON(raw); err != nil {
 			return Manifest{}, fmt.Errorf("output manifest: line %d: %w", line, err)
 		}
 		if err := CheckPath(f.Path); err != nil {

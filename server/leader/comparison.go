@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -156,7 +155,7 @@ func filesOf(manifest []byte) ([]sheaf.File, error) {
 		line, rest, _ := bytes.Cut(manifest, []byte{'\n'})
 		manifest = rest
 		var f sheaf.File
-		if err := json.Unmarshal(line, &f); err != nil {
+		if err := f.UnmarshalJSON(line); err != nil {
 			return nil, fmt.Errorf("read an output's manifest: %w", err)
 		}
 		files = append(files, f)

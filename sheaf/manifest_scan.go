@@ -1,0 +1,89 @@
+package sheaf
+
+import (
+	"bytes"
+	"math"
+	"unicode/utf8"
+)
+
+// lineScanner reads the usual lines of a manifest, some eight times as fast as encoding/json: those of [File.AppendJSON] with
+// names that need no escapes. At anything else it gives up, and the caller uses encoding/json.
+type lineScanner struct {
+	rest   []byte
+	failed bool
+}
+
+// scanFile reports false if the line has another form, or is invalid.
+func scanFile(line []byte) (File, bool) {
+	s := lineScanner{rest: line}
+	var f File
+	f.Output = string(s.text(`{"output":`))
+	f.Path = string(s.text(`,"path":`))
+	f.Size = s.number(`,"size":`, math.MaxInt64)
+	f.SHA256 = string(s.text(`,"sha256":`))
+	f.Mode = uint32(s.number(`,"mode":`, math.MaxUint32))
+	if s.skip(`,"modified":`) && f.Modified.UnmarshalText(s.text("")) != nil {
+		return File{}, false
+	}
+	if s.skip(`,"parts":[`) {
+		for more := true; more && !s.failed; more = s.skip(",") {
+			f.Parts = append(f.Parts, s.part())
+		}
+		s.expect("]")
+	}
+	s.expect("}")
+	s.skip("\n")
+	return f, !s.failed && len(s.rest) == 0
+}
+
+func (s *lineScanner) part() (p Part) {
+	p.Partition = int(s.number(`{"partition":`, math.MaxInt))
+	p.Attempt = uint32(s.number(`,"attempt":`, math.MaxUint32))
+	if s.skip(`,"node":`) {
+		p.Node = NodeID(s.text(""))
+	}
+	if s.skip(`,"path":`) {
+		p.Path = string(s.text(""))
+	}
+	p.Size = s.number(`,"size":`, math.MaxInt64)
+	p.SHA256 = string(s.text(`,"sha256":`))
+	s.expect("}")
+	return p
+}
+
+// skip passes over a text if it comes next.
+func (s *lineScanner) skip(next string) bool {
+	if len(s.rest) < len(next) || string(s.rest[:len(next)]) != next {
+		return false
+	}
+	s.rest = s.rest[len(next):]
+	return true
+}
+
+func (s *lineScanner) expect(next string) { s.failed = !s.skip(next) || s.failed }
+
+// text reads a key and a string without escapes.
+func (s *lineScanner) text(key string) []byte {
+	s.expect(key)
+	s.expect(`"`)
+	text, rest, closed := bytes.Cut(s.rest, []byte{'"'})
+	plain := closed && utf8.Valid(text)
+	for _, c := range text {
+		plain = plain && c >= ' ' && c != '\\'
+	}
+	s.rest, s.failed = rest, s.failed || !plain
+	return text
+}
+
+// number reads a key and a whole number from 0 to most.
+func (s *lineScanner) number(key string, most int64) (n int64) {
+	const safeDigits = 18 // cannot overflow
+	s.expect(key)
+	digits := 0
+	for ; digits < min(len(s.rest), safeDigits) && '0' <= s.rest[digits] && s.rest[digits] <= '9'; digits++ {
+		n = 10*n + int64(s.rest[digits]-'0')
+	}
+	s.failed = s.failed || digits == 0 || digits > 1 && s.rest[0] == '0' || n > most
+	s.rest = s.rest[digits:]
+	return n
+}
