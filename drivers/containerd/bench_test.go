@@ -1,8 +1,11 @@
 package containerd_test
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -24,27 +27,38 @@ const slots = 8
 // the same machine. It prints the containers per second of both, and their ratio.
 func BenchmarkCold(b *testing.B) {
 	n, _ := open(b, containerd.New(), b.TempDir(), busybox(b, ""))
+	conn, ctx := dial(b, daemon)
 	const round = 40
-	var took, best time.Duration
-	var bestAt int
-	for i := 0; i < b.N; i++ {
-		began := time.Now()
-		starts := make(chan *driverpb.Start, round)
-		for range round {
-			starts <- n.start("/bin/true")
-		}
-		each(slots, round, func() { wantExit(b, n.session.Run(<-starts), 0) })
-		took += time.Since(began)
-		var fastest time.Duration
+	var took time.Duration
+	alone := map[int]time.Duration{} // by concurrency
+	for i := 0; b.Loop(); i++ {
 		for _, atOnce := range []int{2, 4, 8} {
 			began := time.Now()
-			raw(b, n.handle, i*1000+atOnce*100, atOnce, round)
-			if d := time.Since(began); fastest == 0 || d < fastest {
-				fastest, bestAt = d, atOnce
+			starts := make(chan *driverpb.Start, round)
+			for range round {
+				starts <- n.start("/bin/true")
 			}
+			each(slots, round, func() { wantExit(b, n.session.Run(<-starts), 0) })
+			for { // the driver removes a container after it has reported its end
+				left, err := conn.ContainerService().List(ctx)
+				if err != nil {
+					b.Fatal(err)
+				}
+				if len(left) == 0 {
+					break
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
+			took += time.Since(began)
+			began = time.Now()
+			raw(b, n.handle, i*1000+atOnce*100, atOnce, round)
+			alone[atOnce] += time.Since(began)
 		}
-		best += fastest
 	}
+	// The best concurrency is that of all rounds together. The best of each round would also pick the machine's best moments.
+	bestAt := slices.MinFunc(slices.Collect(maps.Keys(alone)), func(x, y int) int { return cmp.Compare(alone[x], alone[y]) })
+	best := alone[bestAt]
+	took /= time.Duration(len(alone))
 	ours, theirs := float64(b.N*round)/took.Seconds(), float64(b.N*round)/best.Seconds()
 	b.ReportMetric(ours, "containers/s")
 	b.ReportMetric(theirs, "raw/s")
