@@ -39,6 +39,7 @@ type copying struct {
 // do returns the digest of the whole file.
 func (c *copying) do(ctx context.Context) (string, error) {
 	c.whole = sha256.New()
+	had := c.left
 	each := func(p sheaf.Part) error { return c.part(ctx, p) }
 	if c.to != nil && c.line.Count > 1 {
 		f := c.newPrefetch(ctx)
@@ -63,7 +64,7 @@ func (c *copying) do(ctx context.Context) (string, error) {
 		}
 		return "", &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("the file has the digest %s, not %s", sum, c.line.SHA256)}
 	}
-	if c.to != nil {
+	if c.to != nil && had > c.at {
 		return sum, c.to.Truncate(c.at)
 	}
 	return sum, nil

@@ -73,7 +73,14 @@ func (f *folders) create(x *folder) error {
 	}
 	defer func() { _ = dir.Close() }()
 	for name, content := range x.files {
-		if err := dir.WriteFile(name, content, 0o644); err != nil {
+		file, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unpolled, 0o644)
+		if err != nil {
+			return err
+		}
+		if len(content) > 0 {
+			_, err = file.Write(content)
+		}
+		if err := cmp.Or(err, file.Close()); err != nil {
 			return err
 		}
 	}

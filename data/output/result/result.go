@@ -25,6 +25,7 @@ import (
 	"iter"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -113,9 +114,11 @@ type writer struct {
 	sum  Summary
 
 	names   *naming
-	partial *os.Root // the directory for incomplete files
-	spool   *os.File // the verified merged manifest
-	spooled int64    // its size
+	partial *directory // for incomplete files
+	spool   *os.File   // the verified merged manifest
+	spooled int64      // its size
+
+	needsNames atomic.Bool // the file system has no files without a name
 
 	early chan struct{} // has an element for each transfer that is not needed yet
 
@@ -128,10 +131,10 @@ func (w *writer) write(ctx context.Context, is *rules) error {
 		return err
 	}
 	var err error
-	if w.partial, err = w.root.OpenRoot(partial); err != nil {
+	if w.partial, err = openDirectory(w.root, partial); err != nil {
 		return err
 	}
-	defer func() { _ = w.partial.Close() }()
+	defer w.partial.close()
 	if is == nil {
 		found, err := w.ruling()
 		if err != nil {
@@ -168,6 +171,7 @@ func (w *writer) write(ctx context.Context, is *rules) error {
 	if err := w.root.Rename(listTemp, listName); err != nil {
 		return err
 	}
+	w.partial.close() // Windows does not remove open directories
 	return w.root.RemoveAll(partial)
 }
 

@@ -368,37 +368,33 @@ func BenchmarkWrite(b *testing.B) {
 	from := b.TempDir()
 	w := &world{}
 	for i := range n {
-		name := fmt.Sprintf("%02d/f%06d", i%100, i)
+		name := fmt.Sprintf("%02d/f%06d", i/100, i) // sorted, like a merged manifest
 		os.MkdirAll(from+"/"+filepath.Dir(name), 0o755)
 		c := strings.Repeat(fmt.Sprint(i), 200)
 		os.WriteFile(from+"/"+name, []byte(c), 0o644)
 		w.file(name, c)
+		w.files[i].Modified = time.Now()
 	}
 	to := b.TempDir()
-	b.Run("write", func(b *testing.B) {
-		for b.Loop() {
-			src := w.source()
-			src.Fetch = func(_ context.Context, f sheaf.File, _ sheaf.Part, _ int64) (io.ReadCloser, error) {
-				return os.Open(from + "/" + f.Path)
-			}
-			if _, err := Write(context.Background(), to+"/w", src); err != nil {
-				b.Fatal(err)
-			}
-			b.StopTimer()
-			os.RemoveAll(to + "/w")
-			b.StartTimer()
+	// The rounds alternate, and nothing is removed between them: some file systems are slow to create files after that.
+	var ours, theirs time.Duration
+	for i := 0; b.Loop(); i++ {
+		src := w.source()
+		src.Fetch = func(_ context.Context, f sheaf.File, _ sheaf.Part, _ int64) (io.ReadCloser, error) {
+			return os.OpenFile(from+"/"+f.Path, os.O_RDONLY|unpolled, 0)
 		}
-		b.ReportMetric(float64(n*b.N)/b.Elapsed().Seconds(), "files/s")
-	})
-	b.Run("cp -r", func(b *testing.B) {
-		for b.Loop() {
-			if err := exec.Command("cp", "-r", from, to+"/c").Run(); err != nil {
-				b.Fatal(err)
-			}
-			b.StopTimer()
-			os.RemoveAll(to + "/c")
-			b.StartTimer()
+		began := time.Now()
+		if _, err := Write(b.Context(), fmt.Sprint(to, "/w", i), src); err != nil {
+			b.Fatal(err)
 		}
-		b.ReportMetric(float64(n*b.N)/b.Elapsed().Seconds(), "files/s")
-	})
+		ours += time.Since(began)
+		began = time.Now()
+		if err := exec.Command("cp", "-r", from, fmt.Sprint(to, "/c", i)).Run(); err != nil {
+			b.Fatal(err)
+		}
+		theirs += time.Since(began)
+	}
+	b.ReportMetric(float64(n*b.N)/ours.Seconds(), "files/s")
+	b.ReportMetric(float64(n*b.N)/theirs.Seconds(), "cp-files/s")
+	b.ReportMetric(theirs.Seconds()/ours.Seconds(), "ratio")
 }

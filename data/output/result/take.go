@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 
 	"github.com/sheaf-run/agent/data/output"
@@ -19,7 +18,7 @@ var errCopy = errors.New("the file has to be copied")
 //
 // It reads nothing: the size and the time of the last change are those that the manifest has with the digest, and the
 // task's processes have ended.
-func (w *writer) take(l *output.Line, dir *os.Root, name string) (sum string, err error) {
+func (w *writer) take(l *output.Line, dir *directory, name string) (sum string, err error) {
 	if l.Count != 1 || l.Modified.IsZero() {
 		return "", errCopy
 	}
@@ -56,13 +55,13 @@ func (w *writer) take(l *output.Line, dir *os.Root, name string) (sum string, er
 	return part.SHA256, nil
 }
 
-// taken puts a file in its place in dir by taking it over, and reports whether that worked. free says that nothing has
+// taken puts a file in its place in at by taking it over, and reports whether that worked. free says that nothing has
 // its name yet.
-func (w *writer) taken(j *job, dir *os.Root, free bool) (bool, error) {
+func (w *writer) taken(j *job, at *directory, free bool) (bool, error) {
 	if w.src.Local == nil {
 		return false, nil
 	}
-	name := path.Base(j.name)
+	dir, name := at, path.Base(j.name)
 	if !free {
 		dir, name = w.partial, tempName(j.line)
 		_ = dir.Remove(name) // if it stays, the file is copied
@@ -72,7 +71,7 @@ func (w *writer) taken(j *job, dir *os.Root, free bool) (bool, error) {
 		return false, nil
 	}
 	if err == nil && !free {
-		err = w.root.Rename(partial+"/"+name, j.name)
+		err = dir.move(name, at, path.Base(j.name))
 	}
 	if err != nil {
 		return false, fmt.Errorf("move %q of output %q to the result: %w", output.Clip(j.line.Path), j.line.Output, err)

@@ -3,7 +3,6 @@ package result
 import (
 	"bytes"
 	"os"
-	"strconv"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -47,14 +46,4 @@ func attributeNames(f *os.File) ([]byte, bool) {
 		return nil, true
 	}
 	return names[:max(n, 0)], err == nil
-}
-
-// linkTo gives an open file another name, in dir. The descriptor leads to the file itself, whatever happened to its path.
-func linkTo(f *os.File, dir *os.Root, name string) error {
-	to, err := dir.Open(".")
-	if err != nil {
-		return err
-	}
-	defer to.Close()
-	return unix.Linkat(unix.AT_FDCWD, "/proc/self/fd/"+strconv.Itoa(int(f.Fd())), int(to.Fd()), name, unix.AT_SYMLINK_FOLLOW)
 }

@@ -3,12 +3,9 @@
 package result
 
 import (
-	"errors"
 	"os"
 )
 
 // Only Linux runs tasks, so elsewhere no output is on this machine.
 
 func alike(_, _ *os.File, _, _ os.FileInfo) bool { return false }
-
-func linkTo(*os.File, *os.Root, string) error { return errors.ErrUnsupported }
