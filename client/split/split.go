@@ -48,7 +48,7 @@ func list(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink func(*sha
 		}
 		return sink(v)
 	})
-	if err := tree.Walk(ctx, rule.Descend, s.Add); err != nil {
+	if err := walkAhead(ctx, tree, rule.Descend, s.Add); err != nil {
 		return shard.Stats{}, err
 	}
 	return s.Finish()

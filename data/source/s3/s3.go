@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -258,7 +259,7 @@ func (s *bucketSource) Stat(ctx context.Context, rel string) (sheaf.Entry, error
 // fileEntry returns an object's entry. The ETag may be a hash of the content or of its parts, so it is only ever
 // compared.
 func fileEntry(rel, etag string, size int64) sheaf.Entry {
-	return sheaf.Entry{Path: rel, Kind: sheaf.EntryFile, Size: size, Tag: fmt.Sprintf("etag:%s:%d", etag, size)}
+	return sheaf.Entry{Path: rel, Kind: sheaf.EntryFile, Size: size, Tag: "etag:" + etag + ":" + strconv.FormatInt(size, 10)}
 }
 
 // etag returns the ETag in an identity made by fileEntry.

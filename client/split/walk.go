@@ -1,0 +1,40 @@
+package split
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// batchesAhead bounds the batches that are listed but not split yet.
+const batchesAhead = 4
+
+// walkAhead is like tree.Walk, but the listing goes on while yield works. A service then prepares its next page while the
+// last one is being split.
+func walkAhead(ctx context.Context, tree *source.Tree, descend func(dir string) bool, yield func([]sheaf.Entry) error) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	listed, free := make(chan []sheaf.Entry, batchesAhead), make(chan []sheaf.Entry, batchesAhead)
+	for range batchesAhead {
+		free <- nil
+	}
+	var unlisted error
+	go func() {
+		defer close(listed)
+		unlisted = tree.Walk(ctx, descend, func(entries []sheaf.Entry) error {
+			listed <- append(<-free, entries...)
+			return ctx.Err()
+		})
+	}()
+	for batch := range listed {
+		if err == nil {
+			if err = yield(batch); err != nil {
+				cancel()
+			}
+		}
+		free <- batch[:0]
+	}
+	return cmp.Or(err, unlisted)
+}
