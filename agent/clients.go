@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client"
+	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -157,7 +158,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		if a.opts.Job != nil && !uses(a.opts.Job, d) {
 			continue
 		}
-		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d), Within: a.opts.Job != nil && d == "exec"})
+		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d), Socket: cc.driverSocket(d), Within: a.opts.Job != nil && d == "exec"})
 	}
 	plugins, err := cc.plugins()
 	if err != nil {
@@ -188,6 +189,17 @@ func (a *Agent) attributes(cc *ClientConfig) map[string]string {
 	return all
 }
 
+// driverSocket returns the socket of the daemon that a driver needs, or "".
+func (c *ClientConfig) driverSocket(driver string) string {
+	switch {
+	case driver != "containerd":
+		return ""
+	case c.Containerd != nil && c.Containerd.Address != "":
+		return c.Containerd.Address
+	}
+	return schema.ContainerdSocket()
+}
+
 // driverEnv returns the environment variables that pass configuration to a driver.
 func (c *ClientConfig) driverEnv(driver string) []string {
 	if driver != "containerd" || c.Containerd == nil {
@@ -195,7 +207,7 @@ func (c *ClientConfig) driverEnv(driver string) []string {
 	}
 	var env []string
 	for name, value := range map[string]string{
-		"CONTAINERD_ADDRESS": c.Containerd.Address, "CONTAINERD_SNAPSHOTTER": c.Containerd.Snapshotter, "SHEAF_CONTAINERD_IMAGES": c.Containerd.Images,
+		schema.ContainerdVariable: c.Containerd.Address, "CONTAINERD_SNAPSHOTTER": c.Containerd.Snapshotter, "SHEAF_CONTAINERD_IMAGES": c.Containerd.Images,
 	} {
 		if value != "" {
 			env = append(env, name+"="+value)

@@ -254,8 +254,9 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	keys := &datatoken.Keys{}
 	w := worker.New(worker.Config{
 		Place:     sandbox.Place{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter, Attributes: fp.Attributes},
-		Resources: fp.Resources, Slots: c.cfg.Slots, AtMost: c.cfg.AtMost, Devices: found, Drivers: c.plugins(), KeepDrivers: c.cfg.KeepDrivers, Within: c.within(limits), DriverDir: filepath.Join(c.dir, "drivers"),
-		Store: st, Checkpoint: c.file, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources, Places: c.places(hosts), TempDir: c.scratch(), Ahead: c.cfg.CacheBytes / 4, Held: kept.Held, Paused: hosts.Paused,
+		Resources: fp.Resources, Slots: c.cfg.Slots, AtMost: c.cfg.AtMost, Devices: found, Drivers: c.plugins(), KeepDrivers: c.cfg.KeepDrivers, Within: c.within(limits), Sockets: c.sockets(),
+		DriverDir: filepath.Join(c.dir, "drivers"),
+		Store:     st, Checkpoint: c.file, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources, Places: c.places(hosts), TempDir: c.scratch(), Ahead: c.cfg.CacheBytes / 4, Held: kept.Held, Paused: hosts.Paused,
 		Peer: peers.node, PeerAt: peers.at, Keys: keys, Logger: c.cfg.Logger,
 	})
 	h := &handler{Worker: w, client: c, fingerprint: fp, devices: found}
@@ -322,6 +323,15 @@ func (c *Client) within(cgroups bool) map[string]func() drivers.Driver {
 		}
 	}
 	return made
+}
+
+// sockets returns the sockets that drivers need, by driver.
+func (c *Client) sockets() map[string]string {
+	needed := map[string]string{}
+	for _, d := range c.cfg.Drivers {
+		needed[d.Name] = d.Socket
+	}
+	return needed
 }
 
 // plugins lists the processes of the configured drivers.

@@ -36,6 +36,9 @@ type Driver struct {
 	// Within runs the driver in the client's process if tasks can be limited there. Short programs then take much less
 	// time. Only the driver exec can do so.
 	Within bool
+	// Socket is that of a daemon without which the driver cannot work; "" if there is none. While it is missing, the
+	// client does not start the driver to ask for its health again.
+	Socket string
 	// Options are returned by plugin.Options in its process.
 	Options map[string]string
 }

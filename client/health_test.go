@@ -12,10 +12,20 @@ import (
 // TestRuntimeComesAndGoes: the servers learn when a driver's runtime starts after the agent, and when it is gone.
 // Executions of other drivers go on meanwhile.
 func TestRuntimeComesAndGoes(t *testing.T) {
+	t.Run("asked", func(t *testing.T) { runtimeComesAndGoes(t, false) })
+	t.Run("with a socket to look for", func(t *testing.T) { runtimeComesAndGoes(t, true) })
+}
+
+func runtimeComesAndGoes(t *testing.T, socket bool) {
 	dir := t.TempDir()
 	runtime, hold := filepath.Join(dir, "runtime"), filepath.Join(dir, "go")
 	l := newLeader(t)
-	l.start(l.config(withSpy, func(c *Config) { c.Drivers[1].Env = []string{spyNeeds + "=" + runtime} }))
+	l.start(l.config(withSpy, func(c *Config) {
+		c.Drivers[1].Env = []string{spyNeeds + "=" + runtime}
+		if socket {
+			c.Drivers[1].Socket = runtime
+		}
+	}))
 	healthy := func() bool {
 		var n sheaf.Node
 		if err := json.Unmarshal(l.registered.GetNodeJson(), &n); err != nil {

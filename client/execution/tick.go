@@ -52,6 +52,9 @@ func (c *Core) Tick(now time.Time, grace func(*Run) time.Duration) {
 	c.beginChores(now)
 }
 
+// Idle reports whether the node knows no run, so that Tick has nothing urgent to do.
+func (c *Core) Idle() bool { return len(c.runs) == 0 }
+
 // Executions calls yield for each live execution, in no order.
 func (c *Core) Executions(yield func(*Execution) bool) {
 	for e := range c.live {

@@ -1,6 +1,9 @@
 package worker
 
 import (
+	"errors"
+	"io/fs"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -38,6 +41,12 @@ func (w *Worker) checkHealth() {
 		h := &e.health
 		if h.asking || h.node.Healthy && !h.doubtful || w.now.Before(h.next) {
 			continue
+		}
+		if socket := w.cfg.Sockets[e.driver.Name]; socket != "" && !h.node.Healthy {
+			if _, err := os.Stat(socket); errors.Is(err, fs.ErrNotExist) {
+				h.pause, h.next = 0, w.now.Add(firstCheck)
+				continue
+			}
 		}
 		h.pause = min(max(2*h.pause, firstCheck), slowestCheck)
 		h.asking, h.doubtful = true, false

@@ -36,6 +36,8 @@ import (
 const (
 	// tickEvery is the interval of the core's Tick, and so the precision of timeouts.
 	tickEvery = 100 * time.Millisecond
+	// idleTickEvery is the longest interval while the node has no work. Waking up is most of the cost of an idle agent.
+	idleTickEvery = time.Second
 	// maxDrain bounds the events handled before effects are carried out, so that a flood of logs never delays
 	// a start by much.
 	maxDrain = 1024
@@ -59,6 +61,7 @@ type Config struct {
 	// KeepDrivers keeps the processes of idle drivers after the recovery, as if they had just had work.
 	KeepDrivers bool
 	Within      map[string]func() drivers.Driver // makes the drivers that run in this process, by name
+	Sockets     map[string]string                // of the daemons that drivers need, by name
 	DriverDir   string                           // each driver has its own directory in it
 	Store       *store.Store
 	Checkpoint  *checkpoint.File
@@ -114,6 +117,7 @@ type Worker struct {
 	unknown unknown
 	devices *devices.Inventory
 	failure error // ends Run
+	idle    bool  // there has been no work since the last tick
 
 	announce func([]sheaf.NodeDriver)
 
@@ -221,7 +225,8 @@ func (w *Worker) doWith(tokens chan struct{}, job func()) {
 }
 
 func (w *Worker) loop(ctx context.Context) error {
-	tick := time.NewTicker(tickEvery)
+	every := tickEvery
+	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
 		select {
@@ -243,7 +248,21 @@ func (w *Worker) loop(ctx context.Context) error {
 		if w.failure != nil {
 			return w.failure
 		}
+		if next := w.tickInterval(); next != every {
+			every = next
+			tick.Reset(every)
+		}
 	}
+}
+
+// tickInterval lets a node without work sleep longer, but never so long that a pulse would be much too late. Only a tick
+// finds it idle, so that a series of short runs cannot put off the next tick for ever.
+func (w *Worker) tickInterval() time.Duration {
+	w.idle = w.idle && w.core.Idle() && w.up.welcomed && len(w.up.deleted) == 0 && w.up.told == w.up.refused
+	if !w.idle {
+		return tickEvery
+	}
+	return min(max(w.up.lease/16, tickEvery), idleTickEvery)
 }
 
 // drain handles up to most waiting items without blocking.
@@ -267,6 +286,7 @@ func (w *Worker) tick() {
 	w.sendDeleted()
 	w.expireUnknown()
 	w.pulse(false)
+	w.idle = true
 }
 
 // fail ends Run with err.

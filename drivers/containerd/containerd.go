@@ -30,6 +30,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/schema"
 )
 
 // Name is the driver's name in jobs.
@@ -86,11 +87,7 @@ var _ drivers.Driver = (*Driver)(nil)
 
 // New returns a driver. It connects at the first call that needs the daemon.
 func New() *Driver {
-	address := os.Getenv(AddressVariable)
-	if address == "" {
-		address = DefaultAddress
-	}
-	return &Driver{daemon: daemon{address: address}, configured: os.Getenv(SnapshotterVariable), turns: make(chan struct{}, atOnce(runtime.NumCPU())), keep: kept(), idle: idleLife, prepared: map[string]*prepared{}}
+	return &Driver{daemon: daemon{address: schema.ContainerdSocket()}, configured: os.Getenv(SnapshotterVariable), turns: make(chan struct{}, atOnce(runtime.NumCPU())), keep: kept(), idle: idleLife, prepared: map[string]*prepared{}}
 }
 
 // Fingerprint asks containerd for its version, and looks for a snapshotter that works. It reports a missing daemon at

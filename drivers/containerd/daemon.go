@@ -13,14 +13,15 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
 	// DefaultAddress is the socket of Debian's containerd.
-	DefaultAddress = "/run/containerd/containerd.sock"
+	DefaultAddress = schema.ContainerdDefault
 	// AddressVariable is the environment variable that overrides DefaultAddress.
-	AddressVariable = "CONTAINERD_ADDRESS"
+	AddressVariable = schema.ContainerdVariable
 
 	// dialTime bounds the connection to a socket on this machine. The daemon may be waiting for a processor.
 	// A socket without a listener fails at once.
