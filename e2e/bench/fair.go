@@ -20,19 +20,12 @@ const (
 // fair measures how long a run of ten partitions waits behind a run of a million that occupies every slot and its
 // lookahead: until the last of the ten has started.
 func (b *bench) fair(ctx context.Context) error {
-	server, gossip, err := b.configured(ctx, "server", "")
+	server, client, err := b.apart(ctx, "", fairSlots, "")
 	if err != nil {
 		return err
 	}
 	defer server.stop()
-	client, _, err := b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n}\n", gossip, fairSlots))
-	if err != nil {
-		return err
-	}
 	defer client.stop()
-	if err := server.clientReady(ctx); err != nil {
-		return err
-	}
 	config := fmt.Sprintf("duration = %q", fairTask)
 	large, err := server.job(ctx, "mock", millionPartitions, config)
 	if err != nil {

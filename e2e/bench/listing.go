@@ -153,7 +153,7 @@ func (b *bench) listing(ctx context.Context) error {
 
 // splitInput measures the split of one input on freshly started agents.
 func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
-	server, client, err := b.apart(ctx, in.client)
+	server, client, err := b.apart(ctx, "", millionSlots, in.client)
 	if err != nil {
 		return err
 	}
@@ -208,25 +208,6 @@ func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
 		})
 	}
 	return nil
-}
-
-// apart starts a server and its client as two processes.
-func (b *bench) apart(ctx context.Context, config string) (server, client *process, err error) {
-	server, gossip, err := b.configured(ctx, "server", "")
-	if err != nil {
-		return nil, nil, err
-	}
-	client, _, err = b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n%s}\n", gossip, millionSlots, config))
-	if err != nil {
-		server.stop()
-		return nil, nil, err
-	}
-	if err := server.clientReady(ctx); err != nil {
-		client.stop()
-		server.stop()
-		return nil, nil, err
-	}
-	return server, client, nil
 }
 
 // until reads a run until it satisfies wanted, or ends.

@@ -25,19 +25,12 @@ const (
 // million runs a million partitions that do nothing, on a server and a client as separate processes, and tracks the
 // memory of each.
 func (b *bench) million(ctx context.Context) error {
-	server, gossip, err := b.configured(ctx, "server", "")
+	server, client, err := b.apart(ctx, "", millionSlots, "")
 	if err != nil {
 		return err
 	}
 	defer server.stop()
-	client, _, err := b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n}\n", gossip, millionSlots))
-	if err != nil {
-		return err
-	}
 	defer client.stop()
-	if err := server.clientReady(ctx); err != nil {
-		return err
-	}
 	n := b.scaled(millionPartitions)
 	job, err := server.job(ctx, "mock", n, "")
 	if err != nil {

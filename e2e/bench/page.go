@@ -40,15 +40,11 @@ type pageLoad struct {
 
 // page measures the web page in Chromium, with many runs and one large run that still changes.
 func (b *bench) page(ctx context.Context) error {
-	server, gossip, err := b.configured(ctx, "server", smallRetention)
+	server, client, err := b.apart(ctx, smallRetention, millionSlots, "")
 	if err != nil {
 		return err
 	}
 	defer server.stop()
-	client, _, err := b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n}\n", gossip, millionSlots))
-	if err != nil {
-		return err
-	}
 	defer client.stop()
 	runs, partitions := b.scaled(pageRuns), b.scaled(pagePartitions)
 	id, err := server.fillForPage(ctx, runs, partitions)

@@ -14,7 +14,7 @@ import (
 const reuseTarget = 2
 
 // reuseRuns is how often the unchanged run is measured; the median counts.
-const reuseRuns = 3
+const reuseRuns = 7
 
 const (
 	// reusedObjects and reusedSingly are less than a million, because the first run fetches every object, and every
@@ -46,7 +46,7 @@ func (b *bench) reuse(ctx context.Context) error {
 }
 
 func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int) error {
-	server, client, err := b.apart(ctx, in.client)
+	server, client, err := b.apart(ctx, "", millionSlots, in.client)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 		}
 		return nil
 	}
-	first, s, _, err := server.over(ctx, job)
+	first, s, _, err := server.over(ctx, job, watchPause)
 	if err == nil {
 		err = whole(s, sheaf.PartitionCounts{Succeeded: want})
 	}
@@ -79,7 +79,7 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 			return err
 		}
 		alone = append(alone, d.Seconds())
-		d, s, split, err := server.over(ctx, job)
+		d, s, split, err := server.over(ctx, job, 0) // it changes seldom, and may be shorter than a pause
 		if err == nil {
 			err = whole(s, sheaf.PartitionCounts{Reused: want})
 		}
@@ -95,13 +95,14 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 	b.add(Figure{
 		Key: key, What: fmt.Sprintf("an unchanged run with reuse, %s, %d a partition", in.what, batch), Value: quantile(took, 0.5), Unit: "s",
 		Target: reuseTarget * limit, AtMost: true, Limit: limit, LimitWhat: "listing alone",
-		Detail: fmt.Sprintf("%s, %s; split and sealed after %.1f s", amount(float64(n), "files"), amount(float64(want), "partitions"), quantile(sealed, 0.5)),
+		Detail: fmt.Sprintf("%s, %s; split and sealed after %.3f s", amount(float64(n), "files"), amount(float64(want), "partitions"), quantile(sealed, 0.5)),
 	})
 	return nil
 }
 
-// over submits a run, waits until it ends, and returns the total time and the time until it was split.
-func (p *process) over(ctx context.Context, job sheaf.Job) (took time.Duration, s sheaf.RunSummary, sealed time.Duration, err error) {
+// over submits a run, waits until it ends, and returns the total time and the time until it was split. It pauses
+// between two reads.
+func (p *process) over(ctx context.Context, job sheaf.Job, pause time.Duration) (took time.Duration, s sheaf.RunSummary, sealed time.Duration, err error) {
 	began := time.Now()
 	reply, err := p.api.Submit(ctx, api.SubmitRequest{Job: job})
 	if err != nil {
@@ -122,7 +123,7 @@ func (p *process) over(ctx context.Context, job sheaf.Job) (took time.Duration, 
 		}
 		index = m.Index
 		select {
-		case <-time.After(watchPause):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return 0, s, 0, context.Cause(ctx)
 		}

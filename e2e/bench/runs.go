@@ -36,14 +36,11 @@ func (b *bench) runs(ctx context.Context) error {
 	if err := server.askFor(ctx, job, n); err != nil {
 		return err
 	}
-	client, _, err := b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n}\n", gossip, millionSlots))
+	client, err := b.joined(ctx, server, gossip, millionSlots, "")
 	if err != nil {
 		return err
 	}
 	defer client.stop()
-	if err := server.clientReady(ctx); err != nil {
-		return err
-	}
 	began := time.Now()
 	if err := server.settled(ctx); err != nil {
 		return err

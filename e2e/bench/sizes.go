@@ -47,7 +47,7 @@ func (b *bench) sizes(ctx context.Context) error {
 
 // mockOf runs n partitions that do nothing on a server and a client as separate processes.
 func (b *bench) mockOf(ctx context.Context, n int) error {
-	server, client, err := b.apart(ctx, "")
+	server, client, err := b.apart(ctx, "", millionSlots, "")
 	if err != nil {
 		return err
 	}

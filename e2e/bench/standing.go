@@ -24,19 +24,12 @@ const (
 
 // standing measures what jobs with a schedule cost a server while they wait, and how they start when all are due at once.
 func (b *bench) standing(ctx context.Context) error {
-	server, gossip, err := b.configured(ctx, "server", smallRetention)
+	server, client, err := b.apart(ctx, smallRetention, millionSlots, "")
 	if err != nil {
 		return err
 	}
 	defer server.stop()
-	client, _, err := b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n}\n", gossip, millionSlots))
-	if err != nil {
-		return err
-	}
 	defer client.stop()
-	if err := server.clientReady(ctx); err != nil {
-		return err
-	}
 	job, err := server.job(ctx, "mock", 1, "")
 	if err != nil {
 		return err
