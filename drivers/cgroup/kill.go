@@ -3,6 +3,7 @@ package cgroup
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -80,19 +81,31 @@ func killProcs(dir string) (killed int, own, empty bool) {
 // processes lists the processes in one directory except this one. own reports that threads of this process are among
 // them.
 func processes(dir string) (others []int, own bool, err error) {
-	list, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
+	list, err := readAll(filepath.Join(dir, "cgroup.procs"))
+	self := os.Getpid()
 	for field := range strings.FieldsSeq(string(list)) {
 		pid, err := strconv.Atoi(field)
 		if err != nil || pid <= 0 {
 			continue // 0 is a process of another pid namespace
 		}
-		if pid == os.Getpid() {
+		if pid == self {
 			own = true
 		} else {
 			others = append(others, pid)
 		}
 	}
 	return others, own, err
+}
+
+// readAll reads a file of a group. os.ReadFile would add it to Go's poller, which then wakes up for nothing.
+func readAll(path string) ([]byte, error) {
+	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	f := os.NewFile(uintptr(fd), path)
+	defer f.Close()
+	return io.ReadAll(f)
 }
 
 // Processes lists the group's processes except this one, in the order of their pids.

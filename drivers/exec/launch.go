@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func (t *slot) execute(e *execution) bool {
 
 // start forks the program into the slot's group and its view.
 func (t *slot) start(e *execution) (*child, error) {
-	cfg, err := parse(e.start.GetConfigJson())
+	cfg, err := t.config(e.start.GetConfigJson())
 	if err != nil {
 		return nil, err
 	}
@@ -151,6 +152,15 @@ func (t *slot) start(e *execution) (*child, error) {
 	return c, nil
 }
 
+// config parses a config block, unless it is that of the slot's last execution.
+func (t *slot) config(text []byte) (_ *config, err error) {
+	if t.parsed == nil || !bytes.Equal(text, t.configText) {
+		t.configText = text
+		t.parsed, err = parse(text)
+	}
+	return t.parsed, err
+}
+
 // endFirst makes the kernel kill the started program, rather than the agent, when memory runs out. The program may
 // have started others before, which inherited the driver's score.
 func (t *slot) endFirst(pid int) {
@@ -166,7 +176,9 @@ func (t *slot) endFirst(pid int) {
 			return
 		}
 		for _, p := range list {
-			_ = oomscore.Raise(p)
+			if _, done := slices.BinarySearch(last, p); !done {
+				_ = oomscore.Raise(p)
+			}
 		}
 		last = list
 	}

@@ -35,6 +35,9 @@ type slot struct {
 	tmp     *scratch // nil before the first execution, like the next two
 	work    *scratch
 	own     []string // environment variables
+
+	configText []byte // of the last execution
+	parsed     *config
 }
 
 func newSlot(s *session, number int) *slot {
