@@ -146,7 +146,7 @@ func aboutPartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) []str
 	case sheaf.PartitionSucceeded:
 		say = append(say, fmt.Sprintf("attempt %d on %s was committed", p.Attempt, sheaf.OnNode(p.Node)))
 	case sheaf.PartitionFailed:
-		say = append(say, fmt.Sprintf("it failed (%s) after %d tries", p.Reason, p.Failures))
+		say = append(say, fmt.Sprintf("it failed (%s) at try %d", p.Reason, p.Failures))
 	case sheaf.PartitionCancelled:
 		say = append(say, "it was cancelled with the run")
 	}
@@ -159,7 +159,9 @@ func aboutPartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) []str
 	if p.Failures > 0 && p.State != sheaf.PartitionFailed {
 		say = append(say, fmt.Sprintf("%d of %d tries have failed", p.Failures, r.Job.Retry.Attempts))
 	}
-	if p.Losses > 0 {
+	if p.Losses == 1 {
+		say = append(say, "1 execution was lost with its node or driver")
+	} else if p.Losses > 1 {
 		say = append(say, fmt.Sprintf("%d executions were lost with their node or driver", p.Losses))
 	}
 	return say
