@@ -18,7 +18,7 @@ const (
 	localLogs    = 1_200
 	localLogSize = 200_000 // B
 	localNotes   = 2_000
-	localPairs   = 5
+	localPairs   = 9 // single pairs differ by a tenth, and targets are a few hundredths from xargs
 )
 
 // errand is work on files that both xargs and `agent job run -local` do.
@@ -82,7 +82,8 @@ func (b *bench) written(name string, n, size int) (string, error) {
 func (b *bench) beside(ctx context.Context, e errand) error {
 	var ratios, cpu []float64
 	var ours, theirs spent
-	for i := range localPairs {
+	pairs := max(2, b.scaled(localPairs))
+	for i := range pairs {
 		of := map[bool]spent{}
 		for _, xargs := range []bool{i%2 == 0, i%2 != 0} {
 			var err error
@@ -98,8 +99,8 @@ func (b *bench) beside(ctx context.Context, e errand) error {
 	slices.Sort(cpu)
 	b.add(Figure{
 		Key: e.key, What: e.what + ", beside xargs", Value: quantile(ratios, 0.5), Unit: "x", Target: e.target, Limit: 1, LimitWhat: fmt.Sprintf("xargs -P2 -n%d", e.each),
-		Detail: fmt.Sprintf("median of %d pairs, from %.2f to %.2f; by CPU time %.2f; on average %v, xargs %v", localPairs, ratios[0], ratios[localPairs-1],
-			quantile(cpu, 0.5), ours.per(localPairs), theirs.per(localPairs)),
+		Detail: fmt.Sprintf("median of %d pairs, from %.2f to %.2f; by CPU time %.2f; on average %v, xargs %v", pairs, ratios[0], ratios[pairs-1],
+			quantile(cpu, 0.5), ours.per(pairs), theirs.per(pairs)),
 	})
 	return nil
 }

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -11,6 +13,7 @@ import (
 const (
 	millionPartitions = 1_000_000
 	millionSlots      = 64
+	millionRuns       = 5 // the client's growth differs between runs by more than its target
 
 	serverGrowthTarget = 150 // MB, compared with before the run
 	clientGrowthTarget = 5   // percent, over the last half
@@ -25,47 +28,56 @@ const (
 // million runs a million partitions that do nothing, on a server and a client as separate processes, and tracks the
 // memory of each.
 func (b *bench) million(ctx context.Context) error {
+	runs := make([]*follower, max(1, b.scaled(millionRuns)))
+	for i := range runs {
+		var err error
+		if runs[i], err = b.millionOnce(ctx); err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(runs, func(x, y *follower) int { return cmp.Compare(x.clientGrowth(), y.clientGrowth()) })
+	b.report(runs)
+	return nil
+}
+
+func (b *bench) millionOnce(ctx context.Context) (*follower, error) {
 	server, client, err := b.apart(ctx, "", millionSlots, "")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer server.stop()
 	defer client.stop()
 	n := b.scaled(millionPartitions)
 	job, err := server.job(ctx, "mock", n, "")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	select {
 	case <-time.After(settle):
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
 	base, err := anonymous(server.cmd.Process.Pid)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	f := follower{n: n, server: server.cmd.Process.Pid, client: client.cmd.Process.Pid}
-	took, err := server.submit(ctx, job, watchPause, f.look)
-	if err != nil {
-		return err
+	f := &follower{n: n, server: server.cmd.Process.Pid, client: client.cmd.Process.Pid, base: base}
+	if f.took, err = server.submit(ctx, job, watchPause, f.look); err != nil {
+		return nil, err
 	}
-	if f.err != nil {
-		return f.err
-	}
-	b.report(f, base, took)
-	return nil
+	return f, f.err
 }
 
 // follower samples the memory of server and client during a run.
 type follower struct {
-	n              int
-	server, client int // processes
-	last           time.Time
-	peak, atEnd    int64 // of the server, in bytes
-	clients        []sample
-	clientPeak     int64
-	err            error
+	n                 int
+	server, client    int // processes
+	last              time.Time
+	took              time.Duration
+	base, peak, atEnd int64 // of the server, in bytes
+	clients           []sample
+	clientPeak        int64
+	err               error
 }
 
 func (f *follower) look(s sheaf.RunSummary) {
@@ -89,7 +101,16 @@ func (f *follower) look(s sheaf.RunSummary) {
 	f.clients = append(f.clients, sample{done: float64(s.Partitions.Succeeded) / float64(f.n), memory: float64(client)})
 }
 
-func (b *bench) report(f follower, base int64, took time.Duration) {
+// clientGrowth is in percent.
+func (f *follower) clientGrowth() float64 {
+	begin, end, _ := growth(f.clients, 0.5)
+	return 100 * (end - begin) / begin
+}
+
+// report adds the figures of the middle one of runs, which are sorted by the client's growth.
+func (b *bench) report(runs []*follower) {
+	f := runs[len(runs)/2]
+	base, took := f.base, f.took
 	n := float64(f.n)
 	b.add(Figure{
 		What: "mock partitions of one run, server and client apart", Value: n / took.Seconds(), Unit: "/s",
@@ -107,9 +128,11 @@ func (b *bench) report(f follower, base int64, took time.Duration) {
 		return
 	}
 	b.add(Figure{
-		Key: "P14", What: "the client's memory, growth over the last half", Value: 100 * (end - begin) / begin, Unit: "%",
+		Key: "P14", What: "the client's memory, growth over the last half", Value: f.clientGrowth(), Unit: "%",
 		Target: clientGrowthTarget, AtMost: true,
-		Detail: fmt.Sprintf("with its drivers, its floor from %s to %s by a line, at most %s, %d samples", amount(begin/(1<<20), "MB"), amount(end/(1<<20), "MB"), amount(megabytes(f.clientPeak), "MB"), len(f.clients)),
+		Detail: fmt.Sprintf("median of %d, from %.1f to %.1f %%; with its drivers, its floor from %s to %s by a line, at most %s, %d samples",
+			len(runs), runs[0].clientGrowth(), runs[len(runs)-1].clientGrowth(),
+			amount(begin/(1<<20), "MB"), amount(end/(1<<20), "MB"), amount(megabytes(f.clientPeak), "MB"), len(f.clients)),
 	})
 }
 

@@ -73,7 +73,7 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 	}
 	b.note("%s, %d a partition: the first run took %.1f s", in.what, batch, first.Seconds())
 	var took, alone, sealed []float64
-	for range reuseRuns {
+	for range max(2, b.scaled(reuseRuns)) {
 		d, err := in.list(ctx)
 		if err != nil {
 			return err
