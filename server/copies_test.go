@@ -3,6 +3,7 @@ package server_test
 import (
 	"errors"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -63,7 +64,9 @@ func TestCopiedServer(t *testing.T) {
 	err = <-clone.done
 	clone.done <- err
 	var said *sheaf.Error
-	if !errors.As(err, &said) || !strings.Contains(said.Msg, "is a copy of that of server moved at "+second.address) || !strings.Contains(said.Hint, "agent operator raft reset") {
+	// Until gossip has told the original's name, the copy knows only its ID.
+	original := regexp.MustCompile("is a copy of that of server (moved|b) at " + regexp.QuoteMeta(second.address))
+	if !errors.As(err, &said) || !original.MatchString(said.Msg) || !strings.Contains(said.Hint, "agent operator raft reset") {
 		t.Fatalf("the copy ended with %v", err)
 	}
 	leader.submit(t, "r", job(count(1)))
