@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -310,6 +311,8 @@ func (e *env) runLocal(ctx context.Context, c *api.Client, job *sheaf.Job, f run
 		return unplaced(plan)
 	}
 	e.warnings(plan)
+	undo := launcher.Tune() // before any task starts
+	defer undo()
 	got, err := submit(ctx, c, f.request(job))
 	if err != nil {
 		return err
@@ -321,6 +324,7 @@ func (e *env) runLocal(ctx context.Context, c *api.Client, job *sheaf.Job, f run
 		defer stop()
 	}
 	s, err := e.watchRun(waiting, c, string(got.Run.ID), f)
+	undo() // writing the result waits for the disk
 	ended := s.Status.Terminal()
 	if err != nil && !ended {
 		if _, stopErr := c.Stop(context.WithoutCancel(ctx), string(got.Run.ID)); stopErr != nil {

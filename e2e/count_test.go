@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
@@ -46,6 +47,14 @@ job "count" {
 			}
 		})
 	}
+	t.Run("tasks keep the usual timer slack", func(t *testing.T) {
+		want := strings.Repeat(read(t, "/proc/self", "timerslack_ns"), 8)
+		for _, where := range []string{"-local", "-unordered"} {
+			if r := a.cli("job", "run", where, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.code != 0 || r.stdout != want {
+				t.Errorf("%s: exit %d, stdout %q, stderr %q", where, r.code, r.stdout, r.stderr)
+			}
+		}
+	})
 	t.Run("one line", func(t *testing.T) {
 		r := a.cli("job", "run", "-local", "-exec", "-count", "3", "--", "sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX")
 		if r.code != 0 || r.stdout != "Partition=0\nPartition=1\nPartition=2\n" {

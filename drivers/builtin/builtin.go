@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/drivers/supervisor"
 	"github.com/sheaf-run/agent/drivers/wasm"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -67,6 +68,9 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "agent plugin:", err)
 		return true, 2
+	}
+	if args[1] == "exec" {
+		launcher.Tune()
 	}
 	plugin.Serve(args[1], d)
 	if c, ok := d.(io.Closer); ok {

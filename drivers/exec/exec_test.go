@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/drivers/exec"
+	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 func TestMain(m *testing.M) {
@@ -19,7 +20,10 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 	}
-	drivertest.Main(m, "exec", func() drivers.Driver { return exec.New() })
+	drivertest.Main(m, "exec", func() drivers.Driver {
+		launcher.Tune() // as the agent's plugin does
+		return exec.New()
+	})
 }
 
 func config(t testing.TB, command string, args ...string) []byte {

@@ -20,8 +20,9 @@ const mostHeld = 8 << 20
 
 // follow forwards a program's output until it ends, ends its leftover processes, and fills in its result.
 func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
-	watched := t.waiter != nil && t.waiter.watch(c)
-	for ended := false; !ended; {
+	ended := t.followBriefly(e, c)
+	watched := !ended && t.waiter != nil && t.waiter.watch(c)
+	for !ended {
 		ms := -1
 		if watched = watched && t.waiter.wait(); watched {
 			ms = 0
@@ -50,6 +51,21 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 		c.close(i)
 	}
 	t.report(e, x, status, &usage, err)
+}
+
+// brief is how long a slot's thread may wait for a new program by itself.
+const brief = 20 * time.Millisecond
+
+// followBriefly follows a new program without the waiter, which takes four more context switches, and reports whether it has
+// ended. The thread keeps one of Go's processors meanwhile.
+func (t *slot) followBriefly(e *execution, c *child) (ended bool) {
+	if !t.mayBlock || t.session.crowded() {
+		return false
+	}
+	for !ended && time.Since(c.began) < brief {
+		_, ended = t.step(e, c, int(brief.Milliseconds()))
+	}
+	return ended
 }
 
 // step waits for output or the program's end, at most ms milliseconds; -1 waits forever. It reads the

@@ -3,6 +3,7 @@ package exec
 import (
 	"context"
 	"log/slog"
+	"runtime"
 	"sync"
 	"syscall"
 	"time"
@@ -124,6 +125,13 @@ func (s *session) begin(start *driverpb.Start) {
 	s.mu.Unlock()
 	slot.next <- e
 	s.slots.Go(slot.run)
+}
+
+// crowded reports whether executions would hold more than half of Go's processors.
+func (s *session) crowded() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return 2*len(s.running) > runtime.GOMAXPROCS(0)
 }
 
 // over removes an ended execution.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/mount"
+	"github.com/sheaf-run/agent/internal/launcher"
 )
 
 // readLen bounds one read of a program's output: a whole pipe.
@@ -22,19 +23,20 @@ const readLen = 64 << 10
 // group, so that its children start there. It has its own working directory and root. It ends with the slot,
 // so other goroutines never use it.
 type slot struct {
-	session *session
-	number  int             // within the session
-	next    chan *execution // holds one, so that sending never blocks
-	group   *cgroup.Group   // nil without cgroups
-	strays  *strays         // nil with cgroups
-	seen    cgroup.Events   // after the previous execution
-	host    int             // the host's mount namespace; -1 without views
-	view    *keptView       // of the running execution, if it can be kept
-	waiter  *waiter         // nil if there is none, and the thread blocks instead
-	buf     []byte
-	tmp     *scratch // nil before the first execution, like the next two
-	work    *scratch
-	own     []string // environment variables
+	session  *session
+	number   int             // within the session
+	next     chan *execution // holds one, so that sending never blocks
+	group    *cgroup.Group   // nil without cgroups
+	strays   *strays         // nil with cgroups
+	seen     cgroup.Events   // after the previous execution
+	host     int             // the host's mount namespace; -1 without views
+	view     *keptView       // of the running execution, if it can be kept
+	waiter   *waiter         // nil if there is none, and the thread blocks instead
+	mayBlock bool            // the runtime is tuned so that blocking in poll is cheap
+	buf      []byte
+	tmp      *scratch // nil before the first execution, like the next two
+	work     *scratch
+	own      []string // environment variables
 
 	configText []byte // of the last execution
 	parsed     *config
@@ -58,6 +60,7 @@ func (t *slot) run() {
 }
 
 func (t *slot) setUp() {
+	t.mayBlock = launcher.ResetThread()
 	t.buf = make([]byte, readLen)
 	var err error
 	if t.waiter, err = newWaiter(); err != nil {

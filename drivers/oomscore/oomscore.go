@@ -59,8 +59,8 @@ func own() int {
 		return 0
 	}
 	var text [16]byte
-	read, _ := f.ReadAt(text[:], 0)                            // EOF is usual
-	n, _ := strconv.Atoi(string(bytes.TrimSpace(text[:read]))) // the kernel writes a number
+	read, _ := syscall.Pread(int(f.Fd()), text[:], 0)                  // ReadAt would read again to find the end
+	n, _ := strconv.Atoi(string(bytes.TrimSpace(text[:max(read, 0)]))) // the kernel writes a number
 	return n
 }
 

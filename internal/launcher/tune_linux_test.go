@@ -1,0 +1,49 @@
+//go:build !cgo
+
+package launcher
+
+import (
+	"os/exec"
+	"runtime"
+	"testing"
+)
+
+// ofProgram returns the slack that a program inherits from a new thread.
+func ofProgram(t *testing.T, reset bool) string {
+	said := make(chan string)
+	go func() {
+		runtime.LockOSThread()
+		if reset && !ResetThread() {
+			t.Error("the thread was not tuned")
+		}
+		out, err := exec.Command("cat", "/proc/self/timerslack_ns").Output()
+		if err != nil {
+			t.Error(err)
+		}
+		said <- string(out)
+	}()
+	return <-said
+}
+
+func TestTune(t *testing.T) {
+	setAll(usual)
+	processors := runtime.GOMAXPROCS(0)
+	undo := Tune()
+	if tuned, reset := ofProgram(t, false), ofProgram(t, true); tuned != "1000001\n" || reset != "50000\n" || runtime.GOMAXPROCS(0) != 2*processors {
+		t.Errorf("slack %q, %q after a reset, %d processors", tuned, reset, runtime.GOMAXPROCS(0))
+	}
+	undo()
+	undo()
+	if got := ofProgram(t, false); got != "50000\n" || runtime.GOMAXPROCS(0) != processors {
+		t.Errorf("afterwards: slack %q, %d processors", got, runtime.GOMAXPROCS(0))
+	}
+}
+
+func TestSlackOfAnOperatorStays(t *testing.T) {
+	setAll(7000)
+	defer setAll(usual)
+	defer Tune()()
+	if ResetThread() || ofProgram(t, false) != "7000\n" {
+		t.Errorf("the slack is %d", slack())
+	}
+}
