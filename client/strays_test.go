@@ -24,12 +24,18 @@ func outputFile(cfg Config, attempt string) string {
 // untilGone waits for a file to be deleted.
 func untilGone(t *testing.T, path string) {
 	t.Helper()
+	untilExists(t, path, false)
+}
+
+// untilExists waits for a file to be made, or to be deleted.
+func untilExists(t *testing.T, path string, want bool) {
+	t.Helper()
 	for deadline := time.Now().Add(patience); ; {
-		if _, err := os.Stat(path); os.IsNotExist(err) {
+		if _, err := os.Stat(path); os.IsNotExist(err) != want {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s is still there", path)
+			t.Fatalf("%s exists: %t", path, !want)
 		}
 		select {
 		case <-time.After(5 * time.Millisecond):

@@ -3,7 +3,9 @@ package execution
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -12,12 +14,16 @@ func remote(most int64, count uint32) (*Core, *Run) {
 	c := node(1)
 	c.FetchAhead(most)
 	r := opened(c, spec("r", func(s *Spec) { s.Shards, s.Stages, s.Remote = true, true, true }), count, t0)
+	c.Fetched(r, shardsOf(int(count), 10))
+	return c, r
+}
+
+func shardsOf(count int, size int64) Shards {
 	shards := make([]*sheaf.Shard, count)
 	for i := range shards {
-		shards[i] = &sheaf.Shard{Index: i, Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Path: "/in/a", Size: 10}}}}}
+		shards[i] = &sheaf.Shard{Index: i, Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Path: "/in/a", Size: size}}}}}
 	}
-	c.Fetched(r, Shards{Shards: shards})
-	return c, r
+	return Shards{Shards: shards}
 }
 
 func indexes(all []*Ahead) (out []int) {
@@ -59,6 +65,43 @@ func TestFetchesAheadEnd(t *testing.T) {
 		slices.Sort(left)
 		if !slices.Equal(left, []int{1, 2, 3}) || c.ahead != 0 {
 			t.Errorf("%s: left %v with %d bytes, want 1 to 3 and none", name, left, c.ahead)
+		}
+	}
+}
+
+// The next partitions are staged while tasks run, but only if those are short and the shards are small and local.
+func TestStagingAhead(t *testing.T) {
+	for name, tc := range map[string]struct {
+		slots int
+		local bool
+		took  time.Duration
+		size  int64
+		want  []int
+	}{
+		"one for each slot": {2, true, time.Millisecond, 10, []int{3, 4}},
+		"many slots":        {10, true, time.Millisecond, 10, []int{11, 12, 13, 14, 15, 16, 17, 18}},
+		"long tasks":        {2, true, briefTask, 10, nil},
+		"large shards":      {2, true, time.Millisecond, smallStaged + 1, nil},
+		"pieces from afar":  {2, false, time.Millisecond, 10, nil},
+	} {
+		c := node(tc.slots)
+		c.FetchAhead(1 << 30)
+		r := opened(c, spec("r", func(s *Spec) { s.Shards, s.Stages, s.Local = true, true, tc.local }), 30, t0)
+		c.Fetched(r, shardsOf(30, tc.size))
+		fx := effects(c, t0)
+		if len(fx.StageAhead) > 0 {
+			t.Errorf("%s: %v staged before any task has ended", name, indexes(fx.StageAhead))
+		}
+		c.Staged(fx.Stage[0], t0)
+		c.Exited(&driverpb.Exited{Execution: fx.Stage[0].ID, DurationMs: tc.took.Milliseconds()})
+		if got := indexes(effects(c, t0).StageAhead); !slices.Equal(got, tc.want) {
+			t.Errorf("%s: %v staged ahead, want %v", name, got, tc.want)
+		}
+		back := c.TakeBack("r", 1, 30)
+		left := indexes(effects(c, t0).Leave)
+		slices.Sort(left)
+		if int(back.GetCount()[0]) != 30-tc.slots-1 || !slices.Equal(left, tc.want) || c.ahead != 0 {
+			t.Errorf("%s: gave back %v, left %v with %d bytes", name, back, left, c.ahead)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func (c *Core) begin(now time.Time) {
 	if !c.account.Full() && c.storing < maxStoring {
 		c.beginWaiting(now)
 	}
-	c.fetchAhead()
+	c.workAhead()
 }
 
 func (c *Core) beginWaiting(now time.Time) {

@@ -44,7 +44,7 @@ type Core struct {
 	owning  int // splits and merges under way
 	storing int // executions of partitions in phase Storing
 
-	ahead, mostAhead int64 // bytes fetched for waiting partitions, and their limit
+	ahead, mostAhead int64 // bytes fetched or staged for waiting partitions, and their limit
 
 	lease           time.Time // nothing begins after this time
 	awaitingWelcome bool      // from Hello until Welcome nothing begins, so that the listing stays true

@@ -58,6 +58,7 @@ func (c *Core) Exited(x *driverpb.Exited) *Execution {
 	}
 	e.Result = newResult(e)
 	judge(e, x, e.Result)
+	e.Run.brief = x.GetDurationMs() < briefTask.Milliseconds()
 	c.ended(e)
 	return e
 }

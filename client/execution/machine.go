@@ -50,7 +50,7 @@ type Execution struct {
 	ID         string
 	Phase      Phase
 	Shard      *sheaf.Shard // nil without a split
-	Ahead      *Ahead       // the fetch of its inputs that began while it waited, or nil
+	Ahead      *Ahead       // the work that began while it waited, or nil
 	Need       Need         // reserved; all but the disk is released when it ends, the disk when it is durable
 	Devices    []string     // names of the devices that only it uses; see [Device]
 	Begun      time.Time    // when it left the queue

@@ -17,6 +17,7 @@ type Spec struct {
 	Timeout    time.Duration // of one attempt; 0 is none
 	Shards     bool          // each partition has a shard, fetched before it begins
 	Remote     bool          // its shards have files from elsewhere, which are fetched whole
+	Local      bool          // its shards are staged from this machine's disks alone
 	Stages     bool          // has inputs or outputs, whose directories are made before and harvested or removed after
 	Limits     sheaf.Resources
 	OnExit     []int // exit codes that the job's on_exit names
@@ -59,6 +60,7 @@ type Run struct {
 	blocked time.Time // since when its next partition has not fitted
 	scarce  time.Time // since when its next partition has waited for devices
 	rate    rate
+	brief   bool // its last task took less than briefTask
 	over    bool // nothing more of it will be assigned
 	deleted bool
 }
@@ -68,7 +70,7 @@ type candidate struct {
 	partition, attempt, generation uint32
 	shard                          *sheaf.Shard // nil until fetched
 	bytes                          int64        // of the shard
-	ahead                          *Ahead       // nil until its inputs are being fetched
+	ahead                          *Ahead       // nil until work for it has begun
 }
 
 type choreKey struct {

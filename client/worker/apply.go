@@ -34,6 +34,9 @@ func (w *Worker) perform(fx *execution.Effects) {
 	for _, a := range fx.Ahead {
 		w.fetchAhead(a)
 	}
+	for _, a := range fx.StageAhead {
+		w.stageAhead(a)
+	}
 	for _, x := range fx.Stage {
 		w.stage(x)
 	}

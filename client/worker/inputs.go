@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -95,32 +94,6 @@ func (in *inputs) close() {
 		_ = s.Close() // read-only
 	}
 	in.list, in.sources, in.closed = nil, nil, true
-}
-
-// aheadAtOnce is the number of waiting partitions of a run whose inputs are fetched concurrently: enough to keep fast
-// tasks busy when each file takes a second to come.
-const aheadAtOnce = 8
-
-// fetchAhead fetches the inputs of a waiting partition into the cache. After a failure, its staging tries again and
-// reports the reason.
-func (w *Worker) fetchAhead(a *execution.Ahead) {
-	d := dataOf(a.Run)
-	in, job := w.inputsOf(d), d.job
-	ctx, cancel := context.WithCancel(w.ctx)
-	a.Stop = cancel
-	w.doWith(in.ahead, func() {
-		defer cancel()
-		if ctx.Err() != nil {
-			return
-		}
-		list, err := in.open(job, w.cfg.Sources)
-		if err == nil {
-			err = stage.FetchAhead(ctx, *a.Shard, list)
-		}
-		if err != nil && ctx.Err() == nil {
-			w.log.Debug("inputs of a waiting partition not fetched", "run", a.Run.ID, "partition", a.Shard.Index, "error", err)
-		}
-	})
 }
 
 // gatherInputs returns the function that opens the inputs of a run for a staging.

@@ -114,6 +114,7 @@ func specOf(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 		Shards: job.Split != nil || job.Splits() && len(job.Inputs) > 0, Stages: len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task), Limits: job.Task.Resources,
 	}
 	s.Remote = s.Shards && (job.Split == nil || job.Split.Records == "") && farInputs(job) // of records, only a part of a file is read
+	s.Local = s.Shards && s.Stages && !farInputs(job)
 	for _, p := range job.Failure.OnExit {
 		s.OnExit = append(s.OnExit, p.Codes...)
 		if p.Action == sheaf.ActionIgnore {

@@ -16,25 +16,37 @@ import (
 // watchEvery is how often the disk use of executions is measured.
 const watchEvery = time.Second
 
-// stage makes the directories of x beside the loop.
-func (w *Worker) stage(x *execution.Execution) {
-	d := dataOf(x.Run)
+// spaceRequest describes the directories of a partition. shard is nil without a split.
+func (w *Worker) spaceRequest(r *execution.Run, partition, attempt uint32, shard *sheaf.Shard) sandbox.Request {
+	d := dataOf(r)
 	in := w.inputsOf(d)
 	req := sandbox.Request{
-		Run: x.Run.Of(), Partition: x.Partition, Attempt: x.Attempt, Store: d.store,
-		Outputs: d.job.Outputs, Shard: in.whole, Whole: true, Stager: in.stager, Alike: x.Kind != wire.Kind_KIND_REDUCE,
+		Run: r.Of(), Partition: partition, Attempt: attempt, Store: d.store,
+		Outputs: d.job.Outputs, Shard: in.whole, Whole: true, Stager: in.stager, Alike: r.Kind() != wire.Kind_KIND_REDUCE,
 	}
-	if x.Shard != nil && !d.readsWhole() {
-		req.Shard, req.Whole = *x.Shard, false
+	if shard != nil && !d.readsWhole() {
+		req.Shard, req.Whole = *shard, false
 	}
-	beside := w.do
-	switch {
-	case x.Kind == wire.Kind_KIND_REDUCE: // takes long and waits for other nodes
-		req.Gather, beside = w.gather(x), w.jobs.Go
-	case len(d.job.Inputs) > 0:
+	if len(d.job.Inputs) > 0 {
 		req.Gather = w.gatherInputs(d)
 	}
-	if in.fetches != nil {
+	return req
+}
+
+// stage makes the directories of x beside the loop.
+func (w *Worker) stage(x *execution.Execution) {
+	if x.Ahead != nil {
+		if e, ok := x.Ahead.Data.(*early); ok {
+			w.takeEarly(x, e)
+			return
+		}
+	}
+	req := w.spaceRequest(x.Run, x.Partition, x.Attempt, x.Shard)
+	beside := w.do
+	if x.Kind == wire.Kind_KIND_REDUCE { // takes long and waits for other nodes
+		req.Gather, beside = w.gather(x), w.jobs.Go
+	}
+	if in := dataOf(x.Run).inputs; in.fetches != nil {
 		beside = func(job func()) { w.doWith(in.fetches, job) }
 	}
 	ctx, cancel := context.WithCancel(w.ctx)

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -70,7 +71,7 @@ type Config struct {
 	Sources     source.Config
 	Places      publish.Config
 	TempDir     string // for spools
-	// Ahead limits the bytes in the cache that are fetched for partitions before they begin.
+	// Ahead limits the bytes that are fetched or staged for partitions before they begin.
 	Ahead int64
 	// Held returns the cached bytes by origin. It may be nil.
 	Held func() map[string]int64
@@ -100,6 +101,8 @@ type Worker struct {
 	durable *durable
 	saver   *saver
 	pool    chan struct{} // a token for each running disk job
+	handOff chan func()   // to the goroutines that wait for a disk job
+	waiting atomic.Int32  // their number
 	jobs    sync.WaitGroup
 
 	transfers chan struct{} // a token for each batch being copied
@@ -129,7 +132,8 @@ func New(cfg Config) *Worker {
 	w := &Worker{
 		cfg: cfg, log: cfg.Logger,
 		events: make(chan *driverpb.Event, eventBuffer), inbox: make(chan func(), inboxLen), done: make(chan struct{}),
-		pool: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), transfers: make(chan struct{}, transfersAtOnce), searches: make(chan struct{}, 1),
+		pool: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), handOff: make(chan func()),
+		transfers: make(chan struct{}, transfersAtOnce), searches: make(chan struct{}, 1),
 		core:    execution.New(execution.NewAccountant(execution.NeedOf(cfg.Resources), cfg.Slots).AtMost(cfg.AtMost)),
 		engines: map[string]*engine{},
 	}
@@ -211,18 +215,6 @@ func (w *Worker) ask(ctx context.Context, f func()) error {
 
 // errEnded is the answer after the loop has ended.
 var errEnded = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the client is shutting down"}
-
-// do runs a disk job beside the loop, when there is a token for it.
-func (w *Worker) do(job func()) { w.doWith(w.pool, job) }
-
-// doWith runs a job beside the loop, when one of the given tokens is free.
-func (w *Worker) doWith(tokens chan struct{}, job func()) {
-	w.jobs.Go(func() {
-		tokens <- struct{}{}
-		defer func() { <-tokens }()
-		job()
-	})
-}
 
 func (w *Worker) loop(ctx context.Context) error {
 	every := tickEvery
