@@ -9,8 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime"
-	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -89,8 +87,10 @@ func (e *env) startCommand() *cobra.Command {
 			if conf.DataDir == "" {
 				return usage("the agent has no data directory: set data_dir in the configuration, for example \"/var/lib/sheaf\", or use `agent dev`")
 			}
-			if conf.Server != nil && conf.Server.Enabled && os.Getenv("GOGC") == "" {
-				debug.SetGCPercent(serverGCPercent)
+			if conf.Server != nil && conf.Server.Enabled {
+				paceCollector(serverGCPercent)
+			} else {
+				paceCollector(usualGCPercent)
 			}
 			return profiled(c.Context(), profile, func(ctx context.Context) error {
 				return e.runAgent(ctx, conf, agent.Options{})
@@ -104,10 +104,6 @@ func (e *env) startCommand() *cobra.Command {
 	profileFlag(c.Flags(), &profile)
 	return c
 }
-
-// serverGCPercent is a server's GOGC value. Most of a server's heap is the columns of runs. They contain no pointers,
-// so they are cheap to collect around, and with Go's default of 100 the heap would grow to twice their size.
-const serverGCPercent = 50
 
 func enabled[T any](conf *T, enable func(*T)) *T {
 	if conf == nil {
@@ -197,13 +193,9 @@ func (e *env) hintDev(conf agent.Config, opts agent.Options, a *agent.Agent) {
 // Functions that work on a file or on the data directory of a stopped agent. Only this file imports package agent.
 var resetServer, recoverServer, inspectSnapshot, adoptNode = agent.ResetServer, agent.RecoverServer, agent.InspectSnapshot, agent.AdoptNode
 
-// localBallast is the size of an allocation that is never touched, and so takes no memory. The garbage collector counts
-// it, and runs seldom while the heap is small. A higher GOGC would also let large heaps grow.
-const localBallast = 24 << 20
-
 // withLocal runs an agent for a job while do runs, and passes do a client for it.
 func (e *env) withLocal(ctx context.Context, job *sheaf.Job, do func(context.Context, *api.Client) error) error {
-	defer runtime.KeepAlive(make([]byte, localBallast))
+	paceCollector(usualGCPercent)
 	conf := agent.DevConfig("", agent.Ports{})
 	log, err := logger(e.err, "error")
 	if err != nil {

@@ -1,0 +1,38 @@
+package command
+
+import (
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+)
+
+const (
+	// usualGCPercent is Go's default for GOGC.
+	usualGCPercent = 100
+	// serverGCPercent is a server's GOGC value. Most of a server's heap is the columns of runs. They contain no pointers,
+	// so they are cheap to collect around, and with Go's default the heap would grow to twice their size.
+	serverGCPercent = 50
+	// smallHeap is how large a heap may grow before any collection, in bytes. With Go's own minimum, a client that lists a
+	// bucket spends a seventh of its time collecting, and returns pages to the kernel that it needs again at once.
+	smallHeap = 32 << 20
+	// goSmallHeap is that minimum at the default GOGC. It grows with GOGC.
+	goSmallHeap = 4 << 20
+)
+
+// paceCollector lets the heap grow to smallHeap, or by percent if that is more. GOGC in the environment overrides it.
+func paceCollector(percent int) {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	debug.SetGCPercent(gcPercent(live[0].Value.Uint64(), percent))
+	runtime.AddCleanup(new(*int), paceCollector, percent) // again after the next collection
+}
+
+// gcPercent returns the GOGC value that lets a heap with these live bytes grow to smallHeap, and at least by percent.
+func gcPercent(live uint64, percent int) int {
+	const most = usualGCPercent * smallHeap / goSmallHeap
+	return min(max(int(100*smallHeap/max(live, 1))-100, percent), most)
+}
