@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -105,13 +106,18 @@ func (b *bench) beside(ctx context.Context, e errand) error {
 	return nil
 }
 
-// spent is the time that a command took, and the CPU time of all its processes.
-type spent struct{ wall, cpu time.Duration }
+// spent is the time that a command took, and the CPU time and context switches of all its processes.
+type spent struct {
+	wall, cpu time.Duration
+	switches  int64
+}
 
-func (s spent) plus(o spent) spent { return spent{s.wall + o.wall, s.cpu + o.cpu} }
+func (s spent) plus(o spent) spent {
+	return spent{s.wall + o.wall, s.cpu + o.cpu, s.switches + o.switches}
+}
 
 func (s spent) per(n int) string {
-	return fmt.Sprintf("%.2f s (%.2f s of CPU)", s.wall.Seconds()/float64(n), s.cpu.Seconds()/float64(n))
+	return fmt.Sprintf("%.2f s (%.2f s of CPU, %d context switches)", s.wall.Seconds()/float64(n), s.cpu.Seconds()/float64(n), s.switches/int64(n))
 }
 
 // did does an errand once and checks the number of files that it wrote.
@@ -138,6 +144,9 @@ func (b *bench) did(ctx context.Context, e errand, xargs bool) (spent, error) {
 		return spent{}, fmt.Errorf("%s: %w: %s", cmd, err, lastOf(string(said)))
 	}
 	took := spent{wall: time.Since(began), cpu: cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
+	if u, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
+		took.switches = u.Nvcsw + u.Nivcsw
+	}
 	if !e.output {
 		return took, nil
 	}

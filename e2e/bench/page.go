@@ -23,8 +23,9 @@ import (
 const (
 	pageRuns       = 100_000
 	pagePartitions = 1_000_000
-	pageTries      = 3                // loads of each view
-	pageWatch      = 40 * time.Second // two reads of the slowest view
+	pageTries      = 3 // loads of each view
+	// pageWatch is the interval at which Go collects a quiet heap. A shorter time has one such collection or none, by chance.
+	pageWatch = 2 * time.Minute
 
 	paintTarget      = 1000 // ms
 	gridTarget       = 300  // ms

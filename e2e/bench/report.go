@@ -87,7 +87,7 @@ func (f Figure) String() string {
 func amount(v float64, unit string) string {
 	digits := 0
 	switch {
-	case unit == "x": // a factor, usually near 1
+	case unit == "x", unit == "s" && v < 1: // a factor is usually near 1
 		digits = 3
 	case v < 100 && v > -100:
 		digits = 1
