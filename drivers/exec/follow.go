@@ -21,6 +21,9 @@ const mostHeld = 8 << 20
 // follow forwards a program's output until it ends, ends its leftover processes, and fills in its result.
 func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	ended := t.followBriefly(e, c)
+	if !ended {
+		t.announce(e, c)
+	}
 	watched := !ended && t.waiter != nil && t.waiter.watch(c)
 	for !ended {
 		ms := -1
@@ -29,6 +32,7 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 		}
 		_, ended = t.step(e, c, ms)
 	}
+	c.closeWriters()
 	c.waiter.forget(c.pidfd)
 	closeFD(c.pidfd)
 	c.pidfd = -1
@@ -51,6 +55,15 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 		c.close(i)
 	}
 	t.report(e, x, status, &usage, err)
+}
+
+// announce sends a program's Started, once. For a short program it goes with the next event, so that the client wakes up
+// only once.
+func (t *slot) announce(e *execution, c *child) {
+	if !c.announced {
+		c.announced = true
+		t.session.send(&driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: e.start.GetExecution()}}})
+	}
 }
 
 // brief is how long a slot's thread may wait for a new program by itself.
@@ -103,6 +116,7 @@ func (t *slot) read(e *execution, c *child, i int) int {
 		c.close(i)
 		return 0
 	}
+	t.announce(e, c)
 	if e.window.Take(t.session.ctx, int64(n)) != nil {
 		return n // nobody receives events any more
 	}
@@ -114,6 +128,11 @@ func (t *slot) read(e *execution, c *child, i int) int {
 
 // closeFD closes a descriptor without unwritten data.
 func closeFD(fd int) { _ = unix.Close(fd) }
+
+func (c *child) closeWriters() {
+	closeFD(c.writers[0])
+	closeFD(c.writers[1])
+}
 
 func (c *child) close(i int) {
 	if c.pipes[i] >= 0 {

@@ -19,14 +19,16 @@ import (
 
 // child is a started program.
 type child struct {
-	pid    int
-	pidfd  int
-	pipes  [2]int  // stdout, stderr; -1 at their end
-	waiter *waiter // watches them; nil before
-	began  time.Time
-	strays bool // the slot's group could not be cleared
-	dir    string
-	in     drivers.WorkingDir
+	pid       int
+	pidfd     int
+	pipes     [2]int  // stdout, stderr; -1 at their end
+	writers   [2]int  // their other ends, open until the program has ended: that then wakes the slot once, not three times
+	waiter    *waiter // watches them; nil before
+	began     time.Time
+	strays    bool // the slot's group could not be cleared
+	announced bool // its Started was sent
+	dir       string
+	in        drivers.WorkingDir
 }
 
 // leftFiles reports whether the program left files that nobody collects in its working directory. clean means that the
@@ -47,7 +49,6 @@ func (t *slot) execute(e *execution) bool {
 		x.NotStarted, x.Error = true, err.Error()
 	} else {
 		began = c.began
-		t.session.send(&driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: e.start.GetExecution()}}})
 		t.follow(e, c, x)
 		reusable = !c.strays
 	}
@@ -57,6 +58,9 @@ func (t *slot) execute(e *execution) bool {
 	again := t.untouched(began) && t.measures()
 	x.LeftFiles = c != nil && c.leftFiles(e.start.GetWorkDir() == "" && t.work.clean)
 	stay := reusable && again && t.session.keep(t)
+	if c != nil {
+		t.announce(e, c)
+	}
 	t.session.send(&driverpb.Event{Body: &driverpb.Event_Exited{Exited: x}})
 	if reusable && !again {
 		stay = t.renew() && t.session.keep(t)
@@ -124,7 +128,7 @@ func (t *slot) start(e *execution) (*child, error) {
 		closeFD(out[1])
 		return nil, fmt.Errorf("make pipe: %w", err)
 	}
-	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, dir: dir, in: in}
+	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, in: in}
 	sys := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL, PidFD: &c.pidfd}
 	if t.group != nil {
 		t.group.Attach(sys)
@@ -135,8 +139,6 @@ func (t *slot) start(e *execution) (*child, error) {
 	if errors.Is(err, syscall.ENOEXEC) && isText(program, dir) { // shells run such scripts themselves
 		c.pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", program}, cfg.Args...), attr)
 	}
-	closeFD(out[1])
-	closeFD(errs[1])
 	if err == nil && c.pidfd < 0 {
 		_ = syscall.Kill(c.pid, syscall.SIGKILL)
 		_, _, _ = e.wait(c.pid)
@@ -145,6 +147,7 @@ func (t *slot) start(e *execution) (*child, error) {
 	if err != nil {
 		closeFD(out[0])
 		closeFD(errs[0])
+		c.closeWriters()
 		return nil, startError(cfg.Command, program, dir, err)
 	}
 	t.endFirst(c.pid)
