@@ -3,6 +3,7 @@ package stage
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// copyBuffer is the buffer size in bytes for copies, if neither links nor reflinks work.
-const copyBuffer = 256 << 10
+// copyBlock is the number of bytes that are copied between two checks of the context.
+const copyBlock = 64 << 20
 
 // stat has the attributes that identify a file.
 type stat struct{ size, mtime int64 }
@@ -210,23 +211,16 @@ func (l *layout) copyAs(p *place, dirFD int, name, own, path, identity string) (
 	return got, nil
 }
 
-// bytes copies size bytes and checks the context between pieces.
+// bytes copies size bytes and checks the context between blocks. The kernel copies them if it can.
 func (l *layout) bytes(dst, src *os.File, size int64) error {
-	if l.buf == nil {
-		l.buf = make([]byte, copyBuffer)
-	}
 	for size > 0 {
 		if err := l.ctx.Err(); err != nil {
 			return err
 		}
-		n, err := src.Read(l.buf[:min(int64(len(l.buf)), size)])
-		if err != nil {
+		n, err := io.CopyN(dst, src, min(size, copyBlock))
+		if size -= n; err != nil {
 			return err
 		}
-		if _, err := dst.Write(l.buf[:n]); err != nil {
-			return err
-		}
-		size -= int64(n)
 	}
 	return nil
 }

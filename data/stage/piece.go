@@ -14,9 +14,6 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// pieceBlock is how much of a local file is copied between two checks of the context.
-const pieceBlock = 64 << 20
-
 // opener is a Source whose files can be read in part.
 type opener interface {
 	Open(ctx context.Context, path, identity string) (source.File, error)
@@ -88,16 +85,7 @@ func (l *layout) part(dst *os.File, f source.File, from, length int64) error {
 	if _, err := f.Host().Seek(from, io.SeekStart); err != nil {
 		return err
 	}
-	for length > 0 { // the kernel copies the bytes
-		if err := l.ctx.Err(); err != nil {
-			return err
-		}
-		n, err := io.CopyN(dst, f.Host(), min(length, pieceBlock))
-		if length -= n; err != nil {
-			return err
-		}
-	}
-	return nil
+	return l.bytes(dst, f.Host(), length)
 }
 
 // unpacked copies length bytes of the decompressed content of in, after skip other bytes. It closes in.

@@ -170,7 +170,6 @@ type layout struct {
 	tree   *Tree
 	inputs []*place
 	files  int
-	buf    []byte
 	near   string // the directory of this host that nearFD is open for
 	nearFD int
 	come   map[string]fetched // fetched files that are not laid out yet, by path in the tree

@@ -222,14 +222,21 @@ func (w *writer) makeDir(dir string) error {
 // ownDir creates a directory unless it exists. It removes a link or file of an earlier result in its place, so that
 // nothing is written through a link.
 func ownDir(root *os.Root, name string) error {
+	unmade := root.Mkdir(name, 0o755)
+	if unmade == nil {
+		return nil
+	}
 	st, err := root.Lstat(name)
-	if err == nil && !st.IsDir() {
-		err = root.Remove(name)
+	switch {
+	case err != nil:
+		return unmade
+	case st.IsDir():
+		return nil
 	}
-	if err == nil && !st.IsDir() || errors.Is(err, fs.ErrNotExist) {
-		err = root.Mkdir(name, 0o755)
+	if err := root.Remove(name); err != nil {
+		return err
 	}
-	return err
+	return root.Mkdir(name, 0o755)
 }
 
 func noRoom(dir string, err error) error {
