@@ -6,71 +6,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/provenance"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// folder lists a page of a directory of the merged result. It streams the manifest, and keeps only that page.
-func (a *API) folder(ctx context.Context, in *struct {
-	RunRead
-	Path      string `query:"path" maxLength:"4200" doc:"name of an output and a directory within it; empty lists the outputs"`
-	Prefix    string `query:"prefix" maxLength:"256" doc:"only names with this prefix"`
-	PerPage   int    `query:"per_page" minimum:"0" maximum:"10000" doc:"entries per page; default: 100"`
-	NextToken string `query:"next_token" maxLength:"256" doc:"the X-Sheaf-NextToken header of the previous page"`
-}) (*Body[api.Folder], error) {
-	p := PageParams{PerPage: in.PerPage, NextToken: in.NextToken}
-	skip, err := p.number()
-	if err != nil {
-		return nil, err
-	}
-	snap, run, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
-	if err != nil {
-		return nil, err
-	}
-	out := api.Folder{Entries: []api.FolderEntry{}}
-	if len(run.Job.Results()) == 0 {
-		return &Body[api.Folder]{headers, out}, nil
-	}
-	stream, node, err := a.merged(ctx, snap, run)
-	if err != nil {
-		return nil, err
-	}
-	dir, last := strings.TrimPrefix(strings.Trim(in.Path, "/")+"/", "/"), ""
-	err = provenance.Sizes(&pieceReader{recv: stream.Recv, node: node}, func(f sheaf.File) {
-		below, ok := strings.CutPrefix(f.Output+"/"+f.Path, dir)
-		if !ok || !strings.HasPrefix(below, in.Prefix) {
-			return
-		}
-		name, _, isDir := strings.Cut(below, "/")
-		if name != last { // the manifest is sorted, so the files of a directory follow each other
-			last = name
-			out.Names++
-		}
-		out.Files, out.Size = out.Files+1, out.Size+f.Size
-		at := out.Names - 1 - skip
-		if at < 0 || at >= p.size() {
-			return
-		}
-		if at == len(out.Entries) {
-			out.Entries = append(out.Entries, api.FolderEntry{Name: name, Escaped: url.QueryEscape(name), Dir: isDir})
-		}
-		e := &out.Entries[at]
-		if e.Files, e.Size = e.Files+1, e.Size+f.Size; !isDir {
-			e.Link = f.Link
-		}
-	})
-	if next := skip + len(out.Entries); next < out.Names {
-		headers.NextToken = token(strconv.Itoa(next))
-	}
-	return &Body[api.Folder]{headers, out}, lostResult(run, err)
-}
 
 // mergedFile sends a file of the merged result: its parts, one after the other.
 func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
@@ -86,7 +29,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 	if len(run.Job.Results()) == 0 {
 		return missing
 	}
-	stream, node, err := a.merged(r.Context(), snap, run)
+	stream, node, err := a.merged(r.Context(), snap, run, &wire.ResultPaths{Output: output, From: []byte(path), Before: []byte(path + "\x00")})
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,11 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	if err := o.begin(name, strings.TrimSuffix(path, "/")); err != nil {
 		return err
 	}
-	stream, node, err := a.merged(r.Context(), snap, run)
+	paths := &wire.ResultPaths{Output: o.file.Output, From: []byte(o.file.Path)}
+	if o.file.Path != "" {
+		paths.Before = afterAll(o.file.Path + "/")
+	}
+	stream, node, err := a.merged(r.Context(), snap, run, paths)
 	if err != nil {
 		return err
 	}

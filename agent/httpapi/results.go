@@ -69,7 +69,7 @@ func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 	if len(run.Job.Outputs) == 0 && run.Status.Terminal() {
 		return nil
 	}
-	stream, node, err := a.merged(r.Context(), snap, run)
+	stream, node, err := a.merged(r.Context(), snap, run, nil)
 	if err != nil {
 		return err
 	}
@@ -85,8 +85,9 @@ func lostResult(run *state.Run, err error) error {
 	return err
 }
 
-// merged opens the manifest of a run's merged result on the node that made it.
-func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
+// merged opens the manifest of a run's merged result on the node that made it. paths, unless nil, names the wanted lines;
+// a node of an earlier version sends all.
+func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run, paths *wire.ResultPaths) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
 	if !run.Result.Sealed {
 		return nil, "", &sheaf.Error{Class: sheaf.Conflict, Field: "job", Msg: fmt.Sprintf("run %s has no merged result: it is %s", run.ID, run.Status), Hint: "`agent job wait` waits until it ends; `agent job results -partial` downloads the committed outputs"}
 	}
@@ -98,7 +99,7 @@ func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run) 
 	if err != nil {
 		return nil, "", err
 	}
-	stream, err := conn.ReadResult(ctx, &wire.ReadResultRequest{Run: string(run.ID), MergeAttempt: run.Result.Attempt})
+	stream, err := conn.ReadResult(ctx, &wire.ReadResultRequest{Run: string(run.ID), MergeAttempt: run.Result.Attempt, Paths: paths})
 	return stream, node.ID, nodeError(node.ID, err)
 }
 

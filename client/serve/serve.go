@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"google.golang.org/grpc"
@@ -235,7 +236,23 @@ func (n *Nodes) ReadResult(req *wire.ReadResultRequest, stream grpc.ServerStream
 		return toStatus(err)
 	}
 	defer f.Close()
-	return copyPieces(f, func(b []byte) error { return stream.Send(&wire.ResultPiece{Data: b}) })
+	lines, err := wantedLines(f, req.GetPaths())
+	if err != nil {
+		return toStatus(err)
+	}
+	return copyPieces(lines, func(b []byte) error { return stream.Send(&wire.ResultPiece{Data: b}) })
+}
+
+// wantedLines returns a part of a merged manifest, or all of it without paths.
+func wantedLines(manifest *os.File, paths *wire.ResultPaths) (io.Reader, error) {
+	if paths == nil {
+		return manifest, nil
+	}
+	st, err := manifest.Stat()
+	if err != nil {
+		return nil, err
+	}
+	return output.Section(manifest, st.Size(), paths.GetOutput(), string(paths.GetFrom()), string(paths.GetBefore()))
 }
 
 // run opens the store of a run. The name comes from outside.

@@ -11,11 +11,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Sizes calls each with the output, path, size and link of every file of a merged manifest, in order. The other fields
-// may be missing: it reads only the beginning of most lines.
-func Sizes(manifest io.Reader, each func(sheaf.File)) error {
+// Sizes calls each with the output, path, size and link of every file of a merged manifest, in order, until it returns
+// false. The other fields may be missing: it reads only the beginning of most lines.
+func Sizes(manifest io.Reader, each func(sheaf.File) bool) error {
 	in := bufio.NewReaderSize(manifest, window)
-	for {
+	for more := true; more; {
 		begin, err := in.ReadSlice('\n')
 		switch {
 		case errors.Is(err, io.EOF) && len(begin) == 0:
@@ -27,11 +27,11 @@ func Sizes(manifest io.Reader, each func(sheaf.File)) error {
 		}
 		whole := err == nil
 		if f, ok := plainSize(begin); ok && whole {
-			each(f)
+			more = each(f)
 			continue
 		}
 		rest := &line{in: in, ended: whole}
-		found := Found{File: func(f sheaf.File) error { each(f); return errOther }}
+		found := Found{File: func(f sheaf.File) error { more = each(f); return errOther }}
 		if err := read(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(string) bool { return true }, found); err != nil {
 			return err
 		}
@@ -39,6 +39,7 @@ func Sizes(manifest io.Reader, each func(sheaf.File)) error {
 			return fmt.Errorf("read the merged manifest: %w", err)
 		}
 	}
+	return nil
 }
 
 // plainSize reads the line of a regular file whose names need no escapes, twenty times as fast as a JSON decoder.

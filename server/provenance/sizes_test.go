@@ -16,15 +16,16 @@ func FuzzSizes(f *testing.F) {
 		want := sheaf.File{Output: "out", Path: path, Link: link, Size: size, Parts: make([]sheaf.Part, parts%4000)}
 		manifest := bytes.Repeat(append(want.AppendJSON(nil), '\n'), 2)
 		n := 0
-		err := Sizes(bytes.NewReader(manifest), func(got sheaf.File) {
+		err := Sizes(bytes.NewReader(manifest), func(got sheaf.File) bool {
 			if n++; got.Output != "out" || got.Path != path || got.Link != link || got.Size != size {
 				t.Errorf("got %+v", got)
 			}
+			return true
 		})
 		if err != nil || n != 2 {
 			t.Errorf("%d files: %v", n, err)
 		}
-		if Sizes(bytes.NewReader(manifest[:len(manifest)-3]), func(sheaf.File) {}) == nil {
+		if Sizes(bytes.NewReader(manifest[:len(manifest)-3]), func(sheaf.File) bool { return true }) == nil {
 			t.Error("a manifest that is cut off was accepted")
 		}
 	})

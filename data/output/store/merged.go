@@ -92,7 +92,7 @@ func (w *MergedWriter) Close() error {
 }
 
 // OpenMerged opens a merged manifest that was committed here.
-func (r *Run) OpenMerged(attempt uint32) (io.ReadCloser, error) {
+func (r *Run) OpenMerged(attempt uint32) (*os.File, error) {
 	f, err := os.Open(r.mergedName(attempt))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("the merged manifest of attempt %d of run %s is not here", attempt, r.id)}

@@ -1,0 +1,54 @@
+package httpapi
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// TestFolderPages: the pages of a directory are the same whether the node sends the wanted lines or, like an earlier
+// version, all of them, and whether the totals are passed on or counted again.
+func TestFolderPages(t *testing.T) {
+	manifest := strings.Fields("z/a-1 z/a.txt z/a/1 z/a/2/x z/a0 z/b z/\xff/\xff z/\xff\xff b/a b/c/d")
+	for _, tc := range []struct{ dir, prefix, want string }{
+		{"", "", "z:8 b:2 = 2 10"},
+		{"", "b", "b:2 = 1 2"},
+		{"z/", "", "a-1:1 a.txt:1 a:2 a0:1 b:1 \xff:1 \xff\xff:1 = 7 8"},
+		{"z/", "a", "a-1:1 a.txt:1 a:2 a0:1 = 4 5"},
+		{"z/", "\xff", "\xff:1 \xff\xff:1 = 2 2"},
+		{"z/a/", "", "1:1 2:1 = 2 2"},
+		{"b/", "", "a:1 c:1 = 2 2"},
+		{"z/b/", "", "= 0 0"},
+	} {
+		for way := range 12 {
+			size, earlier, recount := 1+way%3, way/3%2 == 1, way >= 6
+			got, last := "", &folderPage{}
+			for first := true; first || last.next != ""; first = false {
+				p := &folderPage{dir: tc.dir, prefix: tc.prefix, from: last.next, size: size, counted: !first && !recount}
+				if p.counted {
+					p.Names, p.Files = last.Names, last.Files
+				}
+				paths := p.paths()
+				for _, line := range manifest {
+					output, path, _ := strings.Cut(line, "/")
+					sent := earlier || paths == nil || output == paths.Output && path >= string(paths.From) && (paths.Before == nil || path < string(paths.Before))
+					if sent && !p.add(sheaf.File{Output: output, Path: path}) {
+						break
+					}
+				}
+				if len(p.Entries) > size || p.next != "" && len(p.Entries) < size {
+					t.Fatalf("%+v: a page has %d entries instead of %d", tc, len(p.Entries), size)
+				}
+				for _, e := range p.Entries {
+					got += fmt.Sprintf("%s:%d ", e.Name, e.Files)
+				}
+				last = p
+			}
+			if got += fmt.Sprint("= ", last.Names, last.Files); got != tc.want {
+				t.Errorf("%q %q, %d a page, earlier %t, recount %t: %q, want %q", tc.dir, tc.prefix, size, earlier, recount, got, tc.want)
+			}
+		}
+	}
+}
