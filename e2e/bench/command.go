@@ -2,10 +2,12 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -40,4 +42,20 @@ func (b *bench) command(ctx context.Context, a *process, args ...string) (use, e
 		u.memory = r.Maxrss << 10
 	}
 	return u, nil
+}
+
+// repeats is how often a short command runs. Its start alone varies by as much as a small size of its work costs.
+const repeats = 5
+
+// repeated runs a command several times, and returns the median by CPU time.
+func (b *bench) repeated(ctx context.Context, a *process, args ...string) (use, error) {
+	uses := make([]use, b.scaled(repeats))
+	for i := range uses {
+		var err error
+		if uses[i], err = b.command(ctx, a, args...); err != nil {
+			return use{}, err
+		}
+	}
+	slices.SortFunc(uses, func(x, y use) int { return cmp.Compare(x.cpu, y.cpu) })
+	return uses[len(uses)/2], nil
 }

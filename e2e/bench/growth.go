@@ -3,9 +3,12 @@ package main
 import (
 	"context"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -48,6 +51,7 @@ func (b *bench) growth(ctx context.Context) error {
 	for _, w := range []growing{
 		{what: "locals of a jobspec", size: 500, cost: g.locals},
 		{what: "files of one partition, fetched", size: 200, cost: g.fetch},
+		{what: "files of a result, browsed", size: 10_000, cost: g.browsed},
 		{what: "files of one partition, planned", size: 10_000, cost: g.plan},
 		{what: "levels of directories above ten files", size: 100, cost: g.deep},
 		{what: "partitions listed", size: 20_000, cost: g.partitions, flat: true},
@@ -113,23 +117,56 @@ func (g grower) locals(ctx context.Context, n int) (use, error) {
 	if err != nil {
 		return use{}, err
 	}
-	return g.command(ctx, nil, "job", "validate", file)
+	return g.repeated(ctx, nil, "job", "validate", file)
 }
 
-func (g grower) fetch(ctx context.Context, n int) (use, error) {
+// made runs a job whose partitions make n files each, in a folder of their own.
+func (g grower) made(ctx context.Context, name string, partitions, n int) error {
 	var files strings.Builder
 	for i := range n {
 		fmt.Fprintf(&files, "        \"/out/f%d\" = \"x\"\n", i)
 	}
-	name := fmt.Sprint("fetch", n)
-	file, err := g.spec(name, fmt.Sprintf("job %q {\n  output \"out\" {\n    path = \"/out\"\n  }", name), "      outputs = {\n"+files.String()+"      }")
-	if err != nil {
-		return use{}, err
+	before := fmt.Sprintf("job %q {\n  count = %d\n  output \"out\" {\n    path  = \"/out\"\n    merge = \"none\"\n  }", name, partitions)
+	file, err := g.spec(name, before, "      outputs = {\n"+files.String()+"      }")
+	if err == nil {
+		_, err = g.command(ctx, g.agent, "job", "run", "-q", file)
 	}
-	if _, err := g.command(ctx, g.agent, "job", "run", "-q", file); err != nil {
+	return err
+}
+
+func (g grower) fetch(ctx context.Context, n int) (use, error) {
+	name := fmt.Sprint("fetch", n)
+	if err := g.made(ctx, name, 1, n); err != nil {
 		return use{}, err
 	}
 	return g.command(ctx, g.agent, "job", "results", name, "-o", filepath.Join(g.root, name))
+}
+
+// browsed lists the folders of a result, one a page, and reads a file of each.
+func (g grower) browsed(ctx context.Context, n int) (use, error) {
+	const each = 100
+	name, folders := fmt.Sprint("browsed", n), max(1, n/each)
+	if err := g.made(ctx, name, folders, each); err != nil {
+		return use{}, err
+	}
+	before := computed(g.agent.cmd.Process.Pid)
+	read := api.Read{Params: url.Values{"per_page": {"1"}}}
+	for i := range folders {
+		page, m, err := g.agent.api.Folder(ctx, name, "out", read)
+		if err != nil || len(page.Entries) != 1 || page.Files != folders*each || (m.NextToken == "") != (i == folders-1) {
+			return use{}, errors.Join(fmt.Errorf("page %d of %d is %+v", i, folders, page), err)
+		}
+		read.Params.Set("next_token", m.NextToken)
+		body, err := g.agent.api.MergedFile(ctx, name, "out/"+page.Entries[0].Name+"/f7")
+		if err != nil {
+			return use{}, err
+		}
+		_, err = io.Copy(io.Discard, body)
+		if err := errors.Join(err, body.Close()); err != nil {
+			return use{}, fmt.Errorf("read a file of page %d: %w", i, err)
+		}
+	}
+	return use{cpu: computed(g.agent.cmd.Process.Pid) - before}, nil
 }
 
 // over returns a job with one partition that has all files of a folder.
@@ -161,7 +198,7 @@ func (g grower) plan(ctx context.Context, n int) (use, error) {
 	if err != nil {
 		return use{}, err
 	}
-	return g.command(ctx, g.agent, "job", "plan", file)
+	return g.repeated(ctx, g.agent, "job", "plan", file)
 }
 
 func (g grower) deep(ctx context.Context, levels int) (use, error) {
@@ -175,7 +212,7 @@ func (g grower) deep(ctx context.Context, levels int) (use, error) {
 	if err != nil {
 		return use{}, err
 	}
-	return g.command(ctx, g.agent, "job", "run", "-q", file)
+	return g.repeated(ctx, g.agent, "job", "run", "-q", file)
 }
 
 func (g grower) partitions(ctx context.Context, n int) (use, error) {
@@ -187,7 +224,7 @@ func (g grower) partitions(ctx context.Context, n int) (use, error) {
 	if err != nil {
 		return use{}, fmt.Errorf("submit: %w", err)
 	}
-	return g.command(ctx, g.agent, "partition", "list", string(reply.Run.ID))
+	return g.repeated(ctx, g.agent, "partition", "list", string(reply.Run.ID))
 }
 
 func (g grower) logs(ctx context.Context, n int) (use, error) {
@@ -199,7 +236,7 @@ func (g grower) logs(ctx context.Context, n int) (use, error) {
 	if _, err := g.agent.submit(ctx, job, watchPause, nil); err != nil {
 		return use{}, err
 	}
-	return g.command(ctx, g.agent, "job", "logs", job.Name)
+	return g.repeated(ctx, g.agent, "job", "logs", job.Name)
 }
 
 const (
@@ -316,7 +353,7 @@ client {
 		if err := a.settled(ctx); err != nil {
 			return err
 		}
-		u, err := b.command(ctx, a, "job", "list")
+		u, err := b.repeated(ctx, a, "job", "list")
 		if err != nil {
 			return err
 		}
