@@ -312,7 +312,6 @@ func (e *env) runLocal(ctx context.Context, c *api.Client, job *sheaf.Job, f run
 	}
 	e.warnings(plan)
 	undo := launcher.Tune() // before any task starts
-	defer undo()
 	got, err := submit(ctx, c, f.request(job))
 	if err != nil {
 		return err
@@ -324,8 +323,10 @@ func (e *env) runLocal(ctx context.Context, c *api.Client, job *sheaf.Job, f run
 		defer stop()
 	}
 	s, err := e.watchRun(waiting, c, string(got.Run.ID), f)
-	undo() // writing the result waits for the disk
 	ended := s.Status.Terminal()
+	if ended { // writing the result waits for the disk
+		undo()
+	}
 	if err != nil && !ended {
 		if _, stopErr := c.Stop(context.WithoutCancel(ctx), string(got.Run.ID)); stopErr != nil {
 			return errors.Join(err, stopErr)

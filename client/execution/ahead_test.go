@@ -105,3 +105,15 @@ func TestStagingAhead(t *testing.T) {
 		}
 	}
 }
+
+// A partition that is too large for the node fails without a staging, so the work that was done for it must be undone.
+func TestWorkAheadOfTooLargePartitionEnds(t *testing.T) {
+	c, r := remote(30, 2)
+	first := effects(c, t0).Stage[0]
+	c.Staged(first, t0)
+	exit(c, first)
+	c.account.slots, c.account.total = 0, r.Need
+	if fx := effects(c, t0); len(fx.Store) != 1 || !slices.Equal(indexes(fx.Leave), []int{1}) || c.ahead != 0 {
+		t.Errorf("%d failed, left %v with %d bytes", len(fx.Store), indexes(fx.Leave), c.ahead)
+	}
+}

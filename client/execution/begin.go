@@ -125,6 +125,9 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 	r.add(e)
 	c.live[e] = struct{}{}
 	if !c.account.Ever(need) {
+		if w.ahead != nil {
+			c.fx.Leave = append(c.fx.Leave, w.ahead)
+		}
 		e.Result = newResult(e)
 		e.Result.fail(sheaf.OutcomeFailed, sheaf.FailDisk, "its shard of "+sheaf.Size(w.bytes).String()+" and its disk of "+r.Limits.Disk.String()+" are more than this node has")
 		c.store(e)

@@ -18,7 +18,8 @@ const (
 
 // Tune raises the timer slack of all threads and doubles GOMAXPROCS, unless an operator has set another slack. New threads
 // and processes inherit the slack; see [ResetThread]. Goroutines then wait longer for the processor of one that blocks in
-// a system call, so call undo before much concurrent work on a disk. It may be called more than once.
+// a system call, so call undo before much concurrent work on a disk. It may be called more than once. Both stop all
+// goroutines until every thread has responded, which one that hangs in a file system does not.
 func Tune() (undo func()) {
 	if is := slack(); is != usual && is != coarse || !setAll(coarse) {
 		return func() {}
