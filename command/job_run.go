@@ -311,7 +311,7 @@ func (e *env) runLocal(ctx context.Context, c *api.Client, job *sheaf.Job, f run
 		return unplaced(plan)
 	}
 	e.warnings(plan)
-	undo := launcher.Tune() // before any task starts
+	e.untune = launcher.Tune() // before any task starts
 	got, err := submit(ctx, c, f.request(job))
 	if err != nil {
 		return err
@@ -325,7 +325,7 @@ func (e *env) runLocal(ctx context.Context, c *api.Client, job *sheaf.Job, f run
 	s, err := e.watchRun(waiting, c, string(got.Run.ID), f)
 	ended := s.Status.Terminal()
 	if ended { // writing the result waits for the disk
-		undo()
+		e.untune()
 	}
 	if err != nil && !ended {
 		if _, stopErr := c.Stop(context.WithoutCancel(ctx), string(got.Run.ID)); stopErr != nil {

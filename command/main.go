@@ -39,6 +39,8 @@ type env struct {
 	// local opens an output file that an agent in this process keeps, and that nobody needs after this command; nil if
 	// there is no such agent.
 	local func(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
+	// untune, if not nil, undoes the tuning of this process for short programs. Call it before moving much data.
+	untune func()
 
 	lying  []string // files on this machine that the job's arguments name, but that do not travel with it
 	advice []string // for a failed job, about its command

@@ -196,6 +196,9 @@ func (p *outputPrinter) record(r api.Record) error {
 
 // rest prints the rest of long logs.
 func (p *outputPrinter) rest(ctx context.Context) error {
+	if p.untune != nil {
+		p.untune() // tuned, this takes an eighth longer
+	}
 	err := p.log(ctx, api.LogOptions{Offset: p.begun.out}, func(text []byte, more bool) error {
 		if err := p.stdout.write(text, more); err != nil {
 			return unwritable{err}
