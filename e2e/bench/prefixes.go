@@ -20,13 +20,28 @@ func (b *bench) prefixes(ctx context.Context) error {
 	n := b.scaled(farObjectsListed)
 	objects := newFarBucket(n, farPage)
 	defer objects.Close()
-	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n%s}\n", objects.config()))
+	took, err := b.medianOf(farRuns, func() (time.Duration, error) { return b.splitFar(ctx, objects) })
 	if err != nil {
 		return err
 	}
+	pages := (n + bucketPage - 1) / bucketPage
+	b.add(Figure{
+		Key: "P20", What: "a far bucket listed and split", Value: took.Seconds(), Unit: "s", Target: prefixesTarget, AtMost: true,
+		Limit: (time.Duration(pages) * farPage).Seconds(), LimitWhat: "one page after another, alone",
+		Detail: fmt.Sprintf("%s, %d a directory, %s a request", amount(float64(n), "objects"), bucketDir, farPage),
+	})
+	return nil
+}
+
+// splitFar measures one split on a new node.
+func (b *bench) splitFar(ctx context.Context, objects *bucket) (time.Duration, error) {
+	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n%s}\n", objects.config()))
+	if err != nil {
+		return 0, err
+	}
 	defer a.stop()
 	if err := a.clientReady(ctx); err != nil {
-		return err
+		return 0, err
 	}
 	job, err := a.api.Parse(ctx, api.ParseRequest{HCL: fmt.Sprintf(`
 job "prefixes" {
@@ -46,17 +61,7 @@ job "prefixes" {
   }
 }`, bucketName, splitBatch)})
 	if err != nil {
-		return fmt.Errorf("read the job: %w", err)
+		return 0, fmt.Errorf("read the job: %w", err)
 	}
-	took, err := a.splitOnce(ctx, job, (n+splitBatch-1)/splitBatch)
-	if err != nil {
-		return err
-	}
-	pages := (n + bucketPage - 1) / bucketPage
-	b.add(Figure{
-		Key: "P20", What: "a far bucket listed and split", Value: took.Seconds(), Unit: "s", Target: prefixesTarget, AtMost: true,
-		Limit: (time.Duration(pages) * farPage).Seconds(), LimitWhat: "one page after another, alone",
-		Detail: fmt.Sprintf("%s, %d a directory, %s a request", amount(float64(n), "objects"), bucketDir, farPage),
-	})
-	return nil
+	return a.splitOnce(ctx, job, (objects.n+splitBatch-1)/splitBatch)
 }

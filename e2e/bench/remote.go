@@ -37,11 +37,15 @@ func (b *bench) remote(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = b.remoteRun(ctx, in, second)
+		took, err := b.medianOf(farRuns, func() (time.Duration, error) { return b.remoteRun(ctx, in, second) })
 		done()
 		if err != nil {
 			return fmt.Errorf("over %s: %w", in.over, err)
 		}
+		b.add(Figure{
+			Key: "P18", What: "partitions with a second of work on a file that takes a second to come over " + in.over, Value: took.Seconds(), Unit: "s", Target: remoteTarget, AtMost: true,
+			Limit: (second * remoteFiles / remoteSlots).Seconds(), LimitWhat: "the work alone", Detail: fmt.Sprintf("%d files, %d slots", remoteFiles, remoteSlots),
+		})
 	}
 	return nil
 }
@@ -77,15 +81,15 @@ func farObjects(away time.Duration) (*farInput, func(), error) {
 	return &farInput{over: "S3", source: "s3://" + bucketName + "/in/", client: objects.config()}, objects.Close, nil
 }
 
-// remoteRun measures one run.
-func (b *bench) remoteRun(ctx context.Context, in *farInput, second time.Duration) error {
+// remoteRun measures one run on a new node.
+func (b *bench) remoteRun(ctx context.Context, in *farInput, second time.Duration) (time.Duration, error) {
 	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n  slots   = %d\n%s}\n", remoteSlots, in.client))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer a.stop()
 	if err := a.clientReady(ctx); err != nil {
-		return err
+		return 0, err
 	}
 	job, err := a.api.Parse(ctx, api.ParseRequest{HCL: fmt.Sprintf(`
 job "remote" {
@@ -105,17 +109,9 @@ job "remote" {
   }
 }`, in.source, second)})
 	if err != nil {
-		return fmt.Errorf("read the job: %w", err)
+		return 0, fmt.Errorf("read the job: %w", err)
 	}
-	took, err := a.ended(ctx, job, remoteFiles)
-	if err != nil {
-		return err
-	}
-	b.add(Figure{
-		Key: "P18", What: "partitions with a second of work on a file that takes a second to come over " + in.over, Value: took.Seconds(), Unit: "s", Target: remoteTarget, AtMost: true,
-		Limit: (second * remoteFiles / remoteSlots).Seconds(), LimitWhat: "the work alone", Detail: fmt.Sprintf("%d files, %d slots", remoteFiles, remoteSlots),
-	})
-	return nil
+	return a.ended(ctx, job, remoteFiles)
 }
 
 // ended submits a job and returns the time until all of its partitions have succeeded.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 )
 
@@ -16,8 +15,7 @@ const (
 )
 
 // results measures how much longer `agent job run -local` takes with -o, if its outputs are large. The outputs are sparse
-// files, so that the disk's speed does not count; a copy of them would not be sparse. The fastest of a few runs counts:
-// other programs only make it slower.
+// files, so that the disk's speed does not count; a copy of them would not be sparse. The medians count.
 func (b *bench) results(ctx context.Context) error {
 	dir, err := os.MkdirTemp(b.root, "results-")
 	if err != nil {
@@ -62,8 +60,8 @@ job "results" {
 		}
 	}
 	b.add(Figure{
-		Key: "P19", What: "-o for two large outputs of a local run", Value: (slices.Min(took[1]) - slices.Min(took[0])).Seconds(), Unit: "s", Target: resultTarget, AtMost: true,
-		Limit: renamed.Seconds(), LimitWhat: "a rename", Detail: fmt.Sprintf("two files of %s, %.1f s without -o; %d ms of CPU more", amount(float64(size)/1e6, "MB"), slices.Min(took[0]).Seconds(), (slices.Min(cpu[1]) - slices.Min(cpu[0])).Milliseconds()),
+		Key: "P19", What: "-o for two large outputs of a local run", Value: (median(took[1]) - median(took[0])).Seconds(), Unit: "s", Target: resultTarget, AtMost: true,
+		Limit: renamed.Seconds(), LimitWhat: "a rename", Detail: fmt.Sprintf("two files of %s, %.1f s without -o; %d ms of CPU more", amount(float64(size)/1e6, "MB"), median(took[0]).Seconds(), (median(cpu[1]) - median(cpu[0])).Milliseconds()),
 	})
 	return nil
 }
