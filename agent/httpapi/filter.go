@@ -17,13 +17,6 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Limits of a filter. People type one-line expressions. HCL's parser recurses, so the depth must be checked before it
-// runs.
-const (
-	maxFilterLen   = 1024
-	maxFilterDepth = 16
-)
-
 // Filter is an HCL expression over the fields of a listed item, such as
 //
 //	status == "failed" && priority > 50
@@ -41,18 +34,8 @@ func ParseFilter(src string) (*Filter, error) {
 	if src == "" {
 		return nil, nil
 	}
-	if len(src) > maxFilterLen {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "filter", Msg: "the filter is too long", Limit: fmt.Sprintf("%d bytes", maxFilterLen)}
-	}
-	depth := 0
-	for _, c := range src {
-		switch c {
-		case '(', '[', '{', '!', '-':
-			depth++
-		}
-	}
-	if depth > maxFilterDepth || strings.Contains(src, "for ") {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "filter", Msg: "the filter is too complex", Limit: fmt.Sprintf("%d brackets, no loops", maxFilterDepth), Hint: `write a simple expression such as status == "failed"`}
+	if err := checkFilterSize(src); err != nil {
+		return nil, err
 	}
 	expr, diags := hclsyntax.ParseExpression([]byte(src), "filter", hcl.InitialPos)
 	if diags.HasErrors() {
@@ -66,6 +49,9 @@ func ParseFilter(src string) (*Filter, error) {
 		} else {
 			f.fields[v.RootName()] = nil
 		}
+	}
+	if err := boundCost(expr); err != nil { // last, because it changes the tree
+		return nil, err
 	}
 	return f, nil
 }

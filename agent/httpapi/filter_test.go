@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,9 +21,15 @@ func TestFilters(t *testing.T) {
 		`priority > 50`:         true,
 		`partitions.failed > 5`: false,
 		`status == "failed" && (priority < 10 || partitions.total == 10)`: true,
-		`error == ""`:                         true, // although its JSON form omits it
-		`started == null`:                     true,
-		`submitted == "2026-01-02T03:04:05Z"`: true,
+		`error == ""`:                                     true, // although its JSON form omits it
+		`error == "waiting for input"`:                    false,
+		`name != "[[[[[[[[(((((((((--------!!!!"`:         true,
+		`priority + 1 > "60" && name != "1e99999999"`:     true,
+		`partitions[status] == 2`:                         true,
+		`[partitions][*].total == [10]`:                   true,
+		strings.Repeat(`(id == "a-b") || `, 20) + `false`: false,
+		`started == null`:                                 true,
+		`submitted == "2026-01-02T03:04:05Z"`:             true,
 	} {
 		f, err := ParseFilter(src)
 		if err != nil {
@@ -47,6 +54,47 @@ func TestFilters(t *testing.T) {
 			t.Errorf("%q passed: %v", bad, err)
 		}
 	}
+}
+
+// costlyFilters would each take seconds or gigabytes for one item.
+var costlyFilters = []string{
+	"[for\ta in [1,2] : a] == []", "[for\na in [1,2] : a] == []", "[for/**/a in [1,2] : a] == []", "{for\ta in [1] : a => a} == {}",
+	"\"%{for\ta in [1,2]}x%{endfor}\" == \"\"", "[[1],[1]][*][[[0],[0]][*][0][0]] == []",
+	`1e99999999 == 1`, `1e-99999999 + 1 > 0`, `"x${1e99999999}" == ""`, `"1e99999999" + 1 > 0`, `name + 1 > 0`, `-name == 1`,
+	`name % 7 == 1`, `[1][name] == 1`, `[1]["1e99999999"] == 1`, `[1][1e99999999] == 1`, `1e300 * 1e300 * 1e300 > 0`, `1e999999999 % 7 == 1`,
+	strings.Repeat("!", 500) + "true", strings.Repeat("-(", 200) + "1",
+}
+
+// A loop with a tab after its "for" passed a check of the bytes, and took seconds for each item.
+func TestCostlyFiltersAreRejected(t *testing.T) {
+	for _, src := range costlyFilters {
+		f, err := ParseFilter(src)
+		if err == nil {
+			_, err = f.Match(sheaf.RunStub{Name: "1e99999999"})
+		}
+		if err == nil || !strings.Contains(err.Error(), "too complex") && !strings.Contains(err.Error(), "out of range") {
+			t.Errorf("%.60q: got %v, want an error about its cost", src, err)
+		}
+	}
+}
+
+// FuzzFilter: no filter panics, or allocates more than its length justifies.
+func FuzzFilter(f *testing.F) {
+	for _, src := range costlyFilters {
+		f.Add(src)
+	}
+	f.Add(`status == "failed" && partitions.total * 2 > priority`)
+	f.Fuzz(func(t *testing.T, src string) {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if filter, err := ParseFilter(src); err == nil {
+			_, _ = filter.Match(sheaf.RunStub{Name: "1e99999999"})
+		}
+		runtime.ReadMemStats(&after)
+		if got := after.TotalAlloc - before.TotalAlloc; got > 64<<20 {
+			t.Errorf("%q: got %d bytes allocated, want at most 64 MiB", src, got)
+		}
+	})
 }
 
 func TestPagesCoverAListOnce(t *testing.T) {
