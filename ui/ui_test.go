@@ -16,6 +16,8 @@ func TestHandler(t *testing.T) {
 		kind         string
 	}{
 		{"/ui/", "text/html", 200, "text/html; charset=utf-8"},
+		{"/ui/", "*/*", 200, "text/html; charset=utf-8"},
+		{"/ui/run/v1.2", "", 200, "text/html; charset=utf-8"},
 		{"/ui/run/a.js", "text/html,*/*", 200, "text/html; charset=utf-8"},
 		{"/ui/app.js", "*/*", 200, "text/javascript; charset=utf-8"},
 		{"/ui/views/run.js", "*/*", 200, "text/javascript; charset=utf-8"},

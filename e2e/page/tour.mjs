@@ -254,6 +254,10 @@ const steps = {
     await page.keyboard.press('Escape');
     await press(button(page, 'dot.svg'));
     await page.waitForFunction(() => document.querySelector('.picture')?.naturalWidth === 9);
+    const tab = await page.context().newPage(); // as "open image in new tab" does
+    await tab.goto(await page.locator('.picture').getAttribute('src'));
+    assert.equal(await tab.evaluate(() => window.origin), 'null');
+    await tab.close();
     await visit(page, views.preview);
     assert.equal(await downloaded(page), 'n;square\n0;0\n1;1\n2;4\n3;9\n4;16\n');
     assert.equal(await copied(page), 'agent job results -o result tables-1');

@@ -16,7 +16,7 @@ export async function firstBytes(response, most, progress) {
     progress?.(bytes);
   }
   await reader?.cancel();
-  return new Blob(pieces).slice(0, most);
+  return new Blob(pieces).slice(0, most, 'application/octet-stream'); // without a type, a browser might take it for a page
 }
 
 /**

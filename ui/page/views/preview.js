@@ -31,14 +31,31 @@ export function openPreview(run, file, escaped, view) {
 /** @param {import('../types').Entry} file @param {Response} response @param {AbortSignal} signal */
 async function contentOf({ name, size: bytes }, response, signal) {
   if (/\.(png|jpe?g|gif|webp|avif|svg|bmp)$/i.test(name) && bytes <= pictureShown) {
-    const src = URL.createObjectURL(new Blob([await response.blob()], { type: /\.svg$/i.test(name) ? 'image/svg+xml' : 'image/png' })); // browsers tell the others apart
-    signal.addEventListener('abort', () => URL.revokeObjectURL(src));
-    return h('img', { src, alt: name, class: 'picture' });
+    return h('img', { src: await pictureURL(name, await response.blob(), signal), alt: name, class: 'picture' });
   }
   const text = decode(new Uint8Array(await (await firstBytes(response, textShown)).arrayBuffer())).replace(/\r\n?/g, '\n');
   if (text.includes('\0')) return h('p', {}, 'This file is not text.');
   if (/\.[ct]sv$/i.test(name)) return sheet(text, bytes > textShown);
   return [h('pre', { class: 'log', tabindex: 0 }, text), bytes > textShown && h('p', { class: 'quiet' }, `The first ${size(textShown)}.`)];
+}
+
+/**
+ * A blob's URL has the page's origin, and a person may open it in a tab, where SVG runs its scripts. A data URL has no origin.
+ * @param {string} name @param {Blob} bytes @param {AbortSignal} signal @returns {Promise<string>}
+ */
+async function pictureURL(name, bytes, signal) {
+  if (/\.svg$/i.test(name)) {
+    const reader = new FileReader();
+    await new Promise((resolve, reject) => {
+      reader.onload = resolve;
+      reader.onerror = () => reject(reader.error);
+      reader.readAsDataURL(new Blob([bytes], { type: 'image/svg+xml' }));
+    });
+    return String(reader.result);
+  }
+  const url = URL.createObjectURL(new Blob([bytes], { type: 'image/png' })); // browsers tell the raster formats apart
+  signal.addEventListener('abort', () => URL.revokeObjectURL(url));
+  return url;
 }
 
 /** Reads text as editors and spreadsheets save it. It may end within a character. @param {Uint8Array} bytes */
