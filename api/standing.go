@@ -22,6 +22,8 @@ type StandingChange struct {
 type StandingStart struct {
 	ID     sheaf.RunID       `json:"id,omitempty"`     // of the run; generated if empty. The same ID and values again yield the same run
 	Params map[string]string `json:"params,omitempty"` // values of the job's parameters
+	Hold   bool              `json:"hold,omitempty"`   // start the run paused
+	Rerun  bool              `json:"rerun,omitempty"`  // reuse no outputs of earlier runs
 }
 
 func standingPath(name, below string) string { return "/v1/standing/" + url.PathEscape(name) + below }

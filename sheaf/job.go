@@ -203,6 +203,7 @@ type Trigger struct {
 	OnChange []string `json:"on_change"` // names of inputs; the others are read but start nothing
 	Poll     Duration `json:"poll"`
 	Settle   Duration `json:"settle,omitempty"` // the data must stay the same for this long, but a start waits at most ten times as long
+	When     string   `json:"when,omitempty"`   // path of a marker file in each input: only writing it starts a run
 }
 
 // JobParameter is a value that each start of a job can set. The job reads it as ${param.NAME}.

@@ -29,6 +29,8 @@ type Standing struct {
 	OnChange  []string        `json:"on_change,omitempty"` // names of the inputs that start a run when their data change
 	Reads     []string        `json:"reads,omitempty"`     // names of the jobs whose results are inputs
 	Watch     *Watch          `json:"watch,omitempty"`     // of a job with a trigger
+	When      string          `json:"when,omitempty"`      // the marker file of its trigger
+	Unread    []RunID         `json:"unread,omitempty"`    // runs of other jobs whose results wait for a run of this one, oldest first
 }
 
 // StandingInput is an input of a standing job.

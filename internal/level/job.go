@@ -4,6 +4,9 @@ import "github.com/sheaf-run/agent/sheaf"
 
 // OfJob returns the level that a job needs, and what in it needs that level. Earlier versions would ignore the setting.
 func OfJob(j *sheaf.Job) (needs int, what string) {
+	if what = settingOfRecovery(j); what != "" {
+		return Recovery, what
+	}
 	if what = settingOfStarts(j); what != "" {
 		return Starts, what
 	}
@@ -14,6 +17,14 @@ func OfJob(j *sheaf.Job) (needs int, what string) {
 		return Regions, "runs over several regions"
 	}
 	return First, ""
+}
+
+// settingOfRecovery names a setting that needs [Recovery], or returns "".
+func settingOfRecovery(j *sheaf.Job) string {
+	if j.Trigger != nil && j.Trigger.When != "" {
+		return "triggers with a marker file"
+	}
+	return ""
 }
 
 // settingOfStarts names a setting that needs [Starts], or returns "".

@@ -15,24 +15,27 @@ import (
 type Schedule struct {
 	minutes, hours, days, months, weekdays uint64 // a bit for each value
 
-	elapsed bool // the hour has a * or steps: the schedule follows the time that passes
-	either  bool // days and weekdays are both restricted: a date needs only one of them
-	zone    *time.Location
+	elapsed  bool // the hour has a * or steps: the schedule follows the time that passes
+	either   bool // days and weekdays are both restricted: a date needs only one of them
+	lastDay  bool // the day has L: the last day of each month
+	extended bool // see [Extended]
+	zone     *time.Location
 }
 
 // field is one of the five fields of an expression.
 type field struct {
 	name     string
 	min, max int
+	maxStep  int      // the number of values: a longer step would suggest an interval that cron cannot express
 	names    []string // for the values from min on
 }
 
 var fields = [5]field{
-	{name: "minute", max: 59},
-	{name: "hour", max: 23},
-	{name: "day", min: 1, max: 31},
-	{name: "month", min: 1, max: 12, names: []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}},
-	{name: "weekday", max: 7, names: []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}}, // 7 is Sunday, too
+	{name: "minute", max: 59, maxStep: 60},
+	{name: "hour", max: 23, maxStep: 24},
+	{name: "day", min: 1, max: 31, maxStep: 31},
+	{name: "month", min: 1, max: 12, maxStep: 12, names: []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}},
+	{name: "weekday", max: 7, maxStep: 7, names: []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}}, // 7 is Sunday, too
 }
 
 // macros are names for common expressions.
@@ -64,7 +67,7 @@ func Parse(cron, zone string) (*Schedule, error) {
 		return nil, wrong("cron", fmt.Sprintf("cron %q has %d fields instead of 5", cron, len(parts)), `write minute, hour, day, month and weekday, as in "0 4 * * *", or "@daily"`)
 	}
 	for i, to := range []*uint64{&s.minutes, &s.hours, &s.days, &s.months, &s.weekdays} {
-		set, err := fields[i].parse(parts[i])
+		set, err := fields[i].parse(parts[i], s)
 		if err != nil {
 			return nil, wrong("cron", fmt.Sprintf("%s of cron %q: %v", fields[i].name, cron, err), fmt.Sprintf("write numbers from %d to %d, lists 1,2, ranges 1-5, steps */2, or *", fields[i].min, fields[i].max))
 		}
@@ -87,19 +90,57 @@ func wrong(argument, msg, hint string) error {
 	return &sheaf.Error{Class: sheaf.Invalid, Field: "periodic." + argument, Msg: msg, Hint: hint}
 }
 
-// free reports whether a field of days does not restrict them. As in other crons, */2 does not make the other field an
+// Extended reports whether a valid expression has L, or a step that spans all minutes or hours. Version 0.2 rejects these.
+func Extended(cron string) bool {
+	s, err := Parse(cron, "")
+	return err == nil && s.extended
+}
+
+// Ambiguity returns a warning if other crons start a valid expression on other dates, or nil. When a field of days begins
+// with a step, as in */2, cronie requires both fields to match. Kubernetes and Nomad require only one.
+func Ambiguity(cron string) *sheaf.Error {
+	s, err := Parse(cron, "")
+	if err != nil || s.either {
+		return nil
+	}
+	parts := strings.Fields(cron)
+	unrestricted := func(text string) bool { return text == "*" || text == "?" || text == "*/1" }
+	if len(parts) != len(fields) || unrestricted(parts[2]) || unrestricted(parts[4]) {
+		return nil
+	}
+	day, weekday := parts[2], parts[4]
+	if free(day) {
+		parts[2] = "1-31" + day[1:]
+	}
+	if free(weekday) {
+		parts[4] = "0-6" + weekday[1:]
+	}
+	return &sheaf.Error{
+		Field: "periodic.cron",
+		Msg: fmt.Sprintf("cron %q starts only on dates that match both day %s and weekday %s; in Kubernetes and Nomad either is enough",
+			cron, day, weekday),
+		Hint: fmt.Sprintf("to start when either matches, write %q", strings.Join(parts, " ")),
+	}
+}
+
+// free reports whether a field of days does not restrict them. As in cronie, */2 does not make the other field an
 // alternative.
 func free(text string) bool { return text[0] == '*' || text[0] == '?' }
 
-// parse returns a bit for each value that the text of a field selects.
-func (f field) parse(text string) (set uint64, err error) {
+// parse returns a bit for each value that the text of a field selects. It notes in s what bits cannot express.
+func (f field) parse(text string, s *Schedule) (set uint64, err error) {
 	for item := range strings.SplitSeq(text, ",") {
+		if item == "l" && f.name == "day" {
+			s.lastDay, s.extended = true, true
+			continue
+		}
 		span, step, stepped := strings.Cut(item, "/")
 		every := 1
 		if stepped {
-			if every, err = strconv.Atoi(step); err != nil || every < 1 || every > f.max {
-				return 0, fmt.Errorf("step %q is not a number from 1 to %d", step, f.max)
+			if every, err = strconv.Atoi(step); err != nil || every < 1 || every > f.maxStep {
+				return 0, fmt.Errorf("step %q is not a number from 1 to %d", step, f.maxStep)
 			}
+			s.extended = s.extended || every > f.max
 		}
 		first, last := f.min, f.max
 		if f.max == 7 {
@@ -148,8 +189,8 @@ func (f field) value(text string) (int, error) {
 
 // never reports whether no date has a selected day and month, as in "0 0 30 2 *".
 func (s *Schedule) never() bool {
-	if s.either {
-		return false // every week has the weekday
+	if s.either || s.lastDay {
+		return false // every week has the weekday, and every month a last day
 	}
 	first := bits.TrailingZeros64(s.days)
 	for m := 1; m <= 12; m++ {

@@ -55,6 +55,7 @@ func (s *Schedule) selects(date time.Time) bool {
 		return false
 	}
 	day, weekday := has(s.days, date.Day()), has(s.weekdays, int(date.Weekday()))
+	day = day || s.lastDay && date.AddDate(0, 0, 1).Day() == 1
 	if s.either {
 		return day || weekday
 	}

@@ -6869,14 +6869,15 @@ const file_wire_proto_rawDesc = "" +
 	"\aKeyring\x12\x1d.sheaf.wire.v1.KeyringRequest\x1a\x1e.sheaf.wire.v1.KeyringResponse2\x8f\x01\n" +
 	"\x05Peers\x12B\n" +
 	"\x05Stats\x12\x1b.sheaf.wire.v1.StatsRequest\x1a\x1c.sheaf.wire.v1.StatsResponse\x12B\n" +
-	"\x05Leave\x12\x1b.sheaf.wire.v1.LeaveRequest\x1a\x1c.sheaf.wire.v1.LeaveResponse2\x99\x03\n" +
+	"\x05Leave\x12\x1b.sheaf.wire.v1.LeaveRequest\x1a\x1c.sheaf.wire.v1.LeaveResponse2\xe3\x03\n" +
 	"\aRegions\x12N\n" +
 	"\fFollowAccess\x12\x1d.sheaf.wire.v1.AccessFollower\x1a\x1b.sheaf.wire.v1.AccessUpdate(\x010\x01\x12K\n" +
 	"\bRegister\x12\x1e.sheaf.wire.v1.RegisterRequest\x1a\x1f.sheaf.wire.v1.RegisterResponse\x12C\n" +
 	"\aSession\x12\x19.sheaf.wire.v1.FromClient\x1a\x19.sheaf.wire.v1.FromServer(\x010\x01\x12W\n" +
 	"\fCopyManifest\x12\".sheaf.wire.v1.CopyManifestRequest\x1a!.sheaf.wire.v1.PutManifestRequest0\x01\x12S\n" +
 	"\n" +
-	"ListInputs\x12 .sheaf.wire.v1.ListInputsRequest\x1a!.sheaf.wire.v1.PutManifestRequest0\x012\x9d\x01\n" +
+	"ListInputs\x12 .sheaf.wire.v1.ListInputsRequest\x1a!.sheaf.wire.v1.PutManifestRequest0\x01\x12H\n" +
+	"\fSurveyInputs\x12\x1c.sheaf.wire.v1.SurveyRequest\x1a\x1a.sheaf.wire.v1.SurveyReply2\x9d\x01\n" +
 	"\x06Relays\x12O\n" +
 	"\vReadRecords\x12\x1d.sheaf.wire.v1.RelayedRecords\x1a\x1f.sheaf.wire.v1.ReadRecordsReply0\x01\x12B\n" +
 	"\bReadFile\x12\x1a.sheaf.wire.v1.RelayedFile\x1a\x18.sheaf.wire.v1.FilePiece0\x01B*Z(github.com/sheaf-run/agent/internal/wireb\x06proto3"
@@ -7055,36 +7056,38 @@ var file_wire_proto_depIdxs = []int32{
 	8,  // 75: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
 	75, // 76: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
 	76, // 77: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	77, // 78: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	78, // 79: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	7,  // 80: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	21, // 81: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	32, // 82: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	29, // 83: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	36, // 84: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	38, // 85: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	40, // 86: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	43, // 87: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	48, // 88: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	50, // 89: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	52, // 90: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	57, // 91: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	55, // 92: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	59, // 93: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	62, // 94: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	46, // 95: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	64, // 96: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	66, // 97: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	68, // 98: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	74, // 99: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	7,  // 100: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	21, // 101: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	31, // 102: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	31, // 103: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	50, // 104: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	59, // 105: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	80, // [80:106] is the sub-list for method output_type
-	54, // [54:80] is the sub-list for method input_type
+	45, // 78: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	77, // 79: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	78, // 80: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	7,  // 81: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	21, // 82: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	32, // 83: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	29, // 84: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	36, // 85: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	38, // 86: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	40, // 87: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	43, // 88: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	48, // 89: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	50, // 90: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	52, // 91: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	57, // 92: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	55, // 93: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	59, // 94: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	62, // 95: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	46, // 96: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	64, // 97: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	66, // 98: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	68, // 99: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	74, // 100: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	7,  // 101: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	21, // 102: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	31, // 103: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	31, // 104: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	46, // 105: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	50, // 106: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	59, // 107: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	81, // [81:108] is the sub-list for method output_type
+	54, // [54:81] is the sub-list for method input_type
 	54, // [54:54] is the sub-list for extension type_name
 	54, // [54:54] is the sub-list for extension extendee
 	0,  // [0:54] is the sub-list for field type_name

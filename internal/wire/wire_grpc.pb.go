@@ -1040,6 +1040,7 @@ const (
 	Regions_Session_FullMethodName      = "/sheaf.wire.v1.Regions/Session"
 	Regions_CopyManifest_FullMethodName = "/sheaf.wire.v1.Regions/CopyManifest"
 	Regions_ListInputs_FullMethodName   = "/sheaf.wire.v1.Regions/ListInputs"
+	Regions_SurveyInputs_FullMethodName = "/sheaf.wire.v1.Regions/SurveyInputs"
 )
 
 // RegionsClient is the client API for Regions service.
@@ -1058,6 +1059,8 @@ type RegionsClient interface {
 	// ListInputs has this region list inputs that only it can read, for a run of the caller. It sends the manifest once it
 	// is complete. A repeated call continues the same listing.
 	ListInputs(ctx context.Context, in *ListInputsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[PutManifestRequest], error)
+	// SurveyInputs returns the digests of inputs that only this region can read, for a trigger of the caller.
+	SurveyInputs(ctx context.Context, in *SurveyRequest, opts ...grpc.CallOption) (*SurveyReply, error)
 }
 
 type regionsClient struct {
@@ -1142,6 +1145,16 @@ func (c *regionsClient) ListInputs(ctx context.Context, in *ListInputsRequest, o
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Regions_ListInputsClient = grpc.ServerStreamingClient[PutManifestRequest]
 
+func (c *regionsClient) SurveyInputs(ctx context.Context, in *SurveyRequest, opts ...grpc.CallOption) (*SurveyReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SurveyReply)
+	err := c.cc.Invoke(ctx, Regions_SurveyInputs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RegionsServer is the server API for Regions service.
 // All implementations must embed UnimplementedRegionsServer
 // for forward compatibility.
@@ -1158,6 +1171,8 @@ type RegionsServer interface {
 	// ListInputs has this region list inputs that only it can read, for a run of the caller. It sends the manifest once it
 	// is complete. A repeated call continues the same listing.
 	ListInputs(*ListInputsRequest, grpc.ServerStreamingServer[PutManifestRequest]) error
+	// SurveyInputs returns the digests of inputs that only this region can read, for a trigger of the caller.
+	SurveyInputs(context.Context, *SurveyRequest) (*SurveyReply, error)
 	mustEmbedUnimplementedRegionsServer()
 }
 
@@ -1182,6 +1197,9 @@ func (UnimplementedRegionsServer) CopyManifest(*CopyManifestRequest, grpc.Server
 }
 func (UnimplementedRegionsServer) ListInputs(*ListInputsRequest, grpc.ServerStreamingServer[PutManifestRequest]) error {
 	return status.Error(codes.Unimplemented, "method ListInputs not implemented")
+}
+func (UnimplementedRegionsServer) SurveyInputs(context.Context, *SurveyRequest) (*SurveyReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SurveyInputs not implemented")
 }
 func (UnimplementedRegionsServer) mustEmbedUnimplementedRegionsServer() {}
 func (UnimplementedRegionsServer) testEmbeddedByValue()                 {}
@@ -1258,6 +1276,24 @@ func _Regions_ListInputs_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Regions_ListInputsServer = grpc.ServerStreamingServer[PutManifestRequest]
 
+func _Regions_SurveyInputs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SurveyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RegionsServer).SurveyInputs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Regions_SurveyInputs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RegionsServer).SurveyInputs(ctx, req.(*SurveyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Regions_ServiceDesc is the grpc.ServiceDesc for Regions service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1268,6 +1304,10 @@ var Regions_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Register",
 			Handler:    _Regions_Register_Handler,
+		},
+		{
+			MethodName: "SurveyInputs",
+			Handler:    _Regions_SurveyInputs_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -926,8 +926,13 @@ type StartStanding struct {
 	Home   string `protobuf:"bytes,10,opt,name=home,proto3" json:"home,omitempty"` // of a job with multiregion, as in RegisterJob
 	// The data that the run starts on, of each input that triggers the job. A start because of a change has no due_ms; it
 	// counts only if the digests differ from those of the last start.
-	Data          []*InputDigest `protobuf:"bytes,11,rep,name=data,proto3" json:"data,omitempty"`
-	Changed       bool           `protobuf:"varint,12,opt,name=changed,proto3" json:"changed,omitempty"` // the start is because of a change
+	Data    []*InputDigest `protobuf:"bytes,11,rep,name=data,proto3" json:"data,omitempty"`
+	Changed bool           `protobuf:"varint,12,opt,name=changed,proto3" json:"changed,omitempty"` // the start is because of a change
+	// The fields below need level 4.
+	Held          bool     `protobuf:"varint,13,opt,name=held,proto3" json:"held,omitempty"`     // as in RegisterJob
+	Rerun         bool     `protobuf:"varint,14,opt,name=rerun,proto3" json:"rerun,omitempty"`   // as in RegisterJob
+	Failed        bool     `protobuf:"varint,15,opt,name=failed,proto3" json:"failed,omitempty"` // skip is an error, such as an input that cannot be read
+	Reads         []string `protobuf:"bytes,16,rep,name=reads,proto3" json:"reads,omitempty"`    // of a change without a run: the runs whose results need none, or get none because of skip
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1044,6 +1049,34 @@ func (x *StartStanding) GetChanged() bool {
 		return x.Changed
 	}
 	return false
+}
+
+func (x *StartStanding) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *StartStanding) GetRerun() bool {
+	if x != nil {
+		return x.Rerun
+	}
+	return false
+}
+
+func (x *StartStanding) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
+func (x *StartStanding) GetReads() []string {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
 }
 
 type InputDigest struct {
@@ -4154,7 +4187,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"WHAT_PAUSE\x10\x01\x12\x0f\n" +
 	"\vWHAT_RESUME\x10\x02\x12\x0f\n" +
-	"\vWHAT_DELETE\x10\x03\"\xc2\x02\n" +
+	"\vWHAT_DELETE\x10\x03\"\x9a\x03\n" +
 	"\rStartStanding\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4168,7 +4201,11 @@ const file_command_proto_rawDesc = "" +
 	"\x04home\x18\n" +
 	" \x01(\tR\x04home\x12-\n" +
 	"\x04data\x18\v \x03(\v2\x19.sheaf.fsm.v1.InputDigestR\x04data\x12\x18\n" +
-	"\achanged\x18\f \x01(\bR\achanged\";\n" +
+	"\achanged\x18\f \x01(\bR\achanged\x12\x12\n" +
+	"\x04held\x18\r \x01(\bR\x04held\x12\x14\n" +
+	"\x05rerun\x18\x0e \x01(\bR\x05rerun\x12\x16\n" +
+	"\x06failed\x18\x0f \x01(\bR\x06failed\x12\x14\n" +
+	"\x05reads\x18\x10 \x03(\tR\x05reads\";\n" +
 	"\vInputDigest\x12\x14\n" +
 	"\x05input\x18\x01 \x01(\tR\x05input\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\"g\n" +

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/schedule"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -72,9 +73,17 @@ func neededBy(c *fsm.Command, is uint32) (needs uint32, what string) {
 	if c.GetConfirmNotices() != nil {
 		return level.Starts, "notifications"
 	}
+	if x := c.GetStartStanding(); x.GetHeld() || x.GetRerun() {
+		return level.Recovery, "starts of standing jobs with -hold or -rerun"
+	} else if x.GetFailed() || len(x.GetReads()) > 0 {
+		return level.Recovery, "records of failed starts and of unread results"
+	}
 	if body := jobIn(c); len(body) > 0 {
 		var job sheaf.Job
 		if json.Unmarshal(body, &job) == nil { // the state machine reports the error
+			if job.Periodic != nil && schedule.Extended(job.Periodic.Cron) {
+				return level.Recovery, "schedules with L, */24 or */60"
+			}
 			if needs, what := level.OfJob(&job); needs > level.Regions {
 				return uint32(needs), what
 			}
