@@ -22,9 +22,8 @@ linters:
         - fmt.Fprintf
         - fmt.Fprintln
     staticcheck:
-      # QF are matters of taste. SA1019: containerd 1.7 marks parts of itself as moved that its own
-      # types still need.
-      checks: [all, "-QF*", "-ST1000", "-ST1003", "-ST1016", "-ST1020", "-ST1021", "-ST1022", "-SA1019"]
+      # QF are matters of taste.
+      checks: [all, "-QF*", "-ST1000", "-ST1003", "-ST1016", "-ST1020", "-ST1021", "-ST1022"]
     nolintlint:
       require-explanation: true
       require-specific: true

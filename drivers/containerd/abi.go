@@ -9,7 +9,7 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/containerd/containerd/mount"
+	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 

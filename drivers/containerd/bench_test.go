@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	client "github.com/containerd/containerd"
-	"github.com/containerd/containerd/cio"
-	"github.com/containerd/containerd/oci"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/pkg/cio"
+	"github.com/containerd/containerd/v2/pkg/oci"
 
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/driverpb"

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/containerd/containerd/containers"
-	"github.com/containerd/containerd/oci"
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
@@ -104,7 +104,7 @@ func (s support) limits(r specs.LinuxResources, start *driverpb.Start) *specs.Li
 		}
 	}
 	if n := start.GetPids(); n > 0 {
-		r.Pids = &specs.LinuxPids{Limit: n}
+		r.Pids = &specs.LinuxPids{Limit: &n}
 	}
 	if n := start.GetCpuMhz(); n > 0 {
 		switch {

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	client "github.com/containerd/containerd"
-	"github.com/containerd/containerd/namespaces"
-	"github.com/containerd/containerd/snapshots"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/snapshots"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"

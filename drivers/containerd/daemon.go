@@ -6,9 +6,10 @@ import (
 	"sync"
 	"time"
 
-	client "github.com/containerd/containerd"
-	"github.com/containerd/containerd/errdefs"
-	"github.com/containerd/containerd/namespaces"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
@@ -75,7 +76,7 @@ func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, 
 
 // away reports whether an error means that the daemon is not running at present.
 func away(err error) bool {
-	return err != nil && (errdefs.IsUnavailable(err) || errdefs.IsUnavailable(errdefs.FromGRPC(err)))
+	return err != nil && (errdefs.IsUnavailable(err) || errdefs.IsUnavailable(errgrpc.ToNative(err)))
 }
 
 // pause waits a moment for the daemon. It returns false if ctx ends first.

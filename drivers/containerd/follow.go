@@ -5,9 +5,10 @@ import (
 	"errors"
 	"time"
 
-	client "github.com/containerd/containerd"
 	"github.com/containerd/containerd/api/services/tasks/v1"
-	"github.com/containerd/containerd/errdefs"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
@@ -74,7 +75,7 @@ func wait(ctx context.Context, conn *client.Client, container string) end {
 		if err == nil {
 			return end{code: x.GetExitStatus(), at: x.GetExitedAt().AsTime()}
 		}
-		err = errdefs.FromGRPC(err)
+		err = errgrpc.ToNative(err)
 		switch {
 		case errdefs.IsNotFound(err):
 			return end{at: time.Now(), err: errors.New("containerd no longer knows how it ended")}

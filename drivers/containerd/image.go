@@ -15,13 +15,13 @@ import (
 	"strconv"
 	"strings"
 
-	client "github.com/containerd/containerd"
-	"github.com/containerd/containerd/content"
-	"github.com/containerd/containerd/errdefs"
-	"github.com/containerd/containerd/images"
-	"github.com/containerd/containerd/leases"
-	"github.com/containerd/containerd/platforms"
-	"github.com/containerd/containerd/reference/docker"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
+	"github.com/distribution/reference"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/sheaf-run/agent/drivers"
@@ -111,26 +111,28 @@ func (d *Driver) image(ctx context.Context, conn *client.Client, snapshotter, re
 			return fromArchive(ctx, conn, path)
 		}
 	}
-	named, err := docker.ParseDockerRef(ref)
+	named, err := reference.ParseDockerRef(ref)
 	if err != nil {
 		return nil, invalid("this is not an image reference: "+err.Error(), `write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
 	}
-	as, err := parseCredentials(secret, docker.Domain(named))
+	as, err := parseCredentials(secret, reference.Domain(named))
 	if err != nil {
 		return nil, err
 	}
 	name := named.String()
 	if pinned != "" {
-		name = docker.TrimNamed(named).String() + "@" + pinned
+		name = reference.TrimNamed(named).String() + "@" + pinned
 		if img, err := conn.GetImage(ctx, name); err == nil {
 			return img, nil
 		}
 	}
-	img, err := conn.Pull(ctx, name, client.WithPullUnpack, client.WithPullSnapshotter(snapshotter), client.WithImageHandler(images.HandlerFunc(refuseSchema1)), client.WithResolver(resolver(docker.Domain(named), as)))
+	img, err := conn.Pull(ctx, name, client.WithPullUnpack, client.WithPullSnapshotter(snapshotter), client.WithResolver(resolver(reference.Domain(named), as)))
 	var ours *sheaf.Error
 	switch {
 	case errors.As(err, &ours):
 		return nil, ours
+	case errdefs.IsNotImplemented(err):
+		return nil, invalid("its manifest has Docker's old format, schema 1", "push the image again with a current tool")
 	case errdefs.IsNotFound(err), err != nil && strings.Contains(err.Error(), "pull access denied"):
 		return nil, invalid("the registry has no such image, or denies access to it", "check the name and the tag; for an image that is not public give config { "+sheaf.RegistrySecret+" = … }")
 	case err != nil && (strings.Contains(err.Error(), "401 Unauthorized") || strings.Contains(err.Error(), "403 Forbidden")):
@@ -141,14 +143,6 @@ func (d *Driver) image(ctx context.Context, conn *client.Client, snapshotter, re
 		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "pull it", Err: err}
 	}
 	return img, nil
-}
-
-// refuseSchema1 refuses images in Docker's format from before 2017. containerd 2 cannot unpack them.
-func refuseSchema1(_ context.Context, part v1.Descriptor) ([]v1.Descriptor, error) {
-	if part.MediaType == images.MediaTypeDockerSchema1Manifest {
-		return nil, invalid("its manifest has Docker's old format, schema 1", "push the image again with a current tool")
-	}
-	return nil, nil
 }
 
 // fromArchive imports an OCI or docker archive. The image's name depends on the archive's file and its state,

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	client "github.com/containerd/containerd"
-	"github.com/containerd/containerd/errdefs"
-	"github.com/containerd/containerd/images"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/errdefs"
 
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	client "github.com/containerd/containerd"
-	"github.com/containerd/containerd/images"
-	"github.com/containerd/containerd/namespaces"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/driverpb"

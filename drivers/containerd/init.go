@@ -43,7 +43,7 @@ func reaped(spec *specs.Spec, dir string) error {
 	spec.Mounts = append(spec.Mounts, bind(source, initPath, true))
 	p.Args = reaper.Args(initPath, supervisor.Candidates(p.Args[0], p.Env), p.Args)
 	if limit := spec.Linux.Resources.Pids; limit != nil {
-		limit.Limit++ // process 1 does not count against the program's limit
+		*limit.Limit++ // process 1 does not count against the program's limit
 	}
 	return nil
 }

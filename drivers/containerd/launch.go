@@ -8,12 +8,13 @@ import (
 	"log/slog"
 	"time"
 
-	client "github.com/containerd/containerd"
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/api/types"
 	"github.com/containerd/containerd/api/types/task"
-	"github.com/containerd/containerd/containers"
-	"github.com/containerd/containerd/errdefs"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/anypb"
@@ -126,7 +127,7 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	req := &tasks.CreateTaskRequest{ContainerID: e.container, Stdout: paths[0], Stderr: paths[1], Rootfs: root}
 	made, err := conn.TaskService().Create(ctx, req)
 	if err != nil {
-		return pipes{}, errdefs.FromGRPC(err)
+		return pipes{}, errgrpc.ToNative(err)
 	}
 	err = find(made.GetPid(), spec.Process, t.args(conf)[0])
 	if e.stop.asked() != 0 {
@@ -139,7 +140,7 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	}
 	e.pid, e.began = made.GetPid(), time.Now()
 	if _, err := conn.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: e.container}); err != nil {
-		return pipes{}, errdefs.FromGRPC(err)
+		return pipes{}, errgrpc.ToNative(err)
 	}
 	return p, nil
 }

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	client "github.com/containerd/containerd"
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/api/types/task"
-	"github.com/containerd/containerd/containers"
-	"github.com/containerd/containerd/errdefs"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -117,7 +117,7 @@ func startedTasks(ctx context.Context, conn *client.Client, known map[string]*dr
 	for until := time.Now().Add(patience); ; {
 		resp, err := conn.TaskService().List(ctx, &tasks.ListTasksRequest{})
 		if err != nil {
-			return nil, errdefs.FromGRPC(err)
+			return nil, errgrpc.ToNative(err)
 		}
 		list = resp.GetTasks()
 		silent := func(p *task.Process) bool { return known[p.GetID()] != nil && p.GetStatus() == task.Status_UNKNOWN }

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	registries "github.com/containerd/containerd/remotes"
-	remotes "github.com/containerd/containerd/remotes/docker"
+	registries "github.com/containerd/containerd/v2/core/remotes"
+	remotes "github.com/containerd/containerd/v2/core/remotes/docker"
 
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -6,9 +6,10 @@ import (
 	"os"
 	"time"
 
-	client "github.com/containerd/containerd"
 	"github.com/containerd/containerd/api/services/tasks/v1"
-	"github.com/containerd/containerd/errdefs"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"golang.org/x/sys/unix"
 )
 
@@ -62,13 +63,13 @@ func removeOnce(ctx context.Context, conn *client.Client, container string) erro
 	service := conn.TaskService()
 	if _, err := service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: container}); isError(err) {
 		if _, err := service.Kill(ctx, &tasks.KillRequest{ContainerID: container, Signal: uint32(unix.SIGKILL), All: true}); isError(err) {
-			return errdefs.FromGRPC(err)
+			return errgrpc.ToNative(err)
 		}
 		if _, err := service.Wait(ctx, &tasks.WaitRequest{ContainerID: container}); isError(err) {
-			return errdefs.FromGRPC(err)
+			return errgrpc.ToNative(err)
 		}
 		if _, err := service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: container}); isError(err) {
-			return errdefs.FromGRPC(err)
+			return errgrpc.ToNative(err)
 		}
 	}
 	if err := conn.SnapshotService(record.Snapshotter).Remove(ctx, record.SnapshotKey); err != nil && !errdefs.IsNotFound(err) {
@@ -87,5 +88,5 @@ func removeOnce(ctx context.Context, conn *client.Client, container string) erro
 
 // isError returns false if err means that nothing of that name exists.
 func isError(err error) bool {
-	return err != nil && !errdefs.IsNotFound(errdefs.FromGRPC(err))
+	return err != nil && !errdefs.IsNotFound(errgrpc.ToNative(err))
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	client "github.com/containerd/containerd"
-	"github.com/containerd/containerd/errdefs"
-	"github.com/containerd/containerd/sandbox"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/sandbox"
+	"github.com/containerd/errdefs"
 )
 
 // keepResult keeps the exit code of a container that ends while containerd restarts. From 1.7 on, a starting daemon

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	client "github.com/containerd/containerd"
-	"github.com/containerd/containerd/leases"
-	"github.com/containerd/containerd/mount"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/containerd/v2/core/mount"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -46,7 +46,7 @@ func (d *Driver) choose(ctx context.Context, conn *client.Client) (string, error
 }
 
 func choose(ctx context.Context, conn *client.Client, configured string) (string, error) {
-	resp, err := conn.IntrospectionService().Plugins(ctx, []string{"type==io.containerd.snapshotter.v1"})
+	resp, err := conn.IntrospectionService().Plugins(ctx, "type==io.containerd.snapshotter.v1")
 	if err != nil {
 		return "", fmt.Errorf("list containerd's snapshotters: %w", err)
 	}

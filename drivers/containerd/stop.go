@@ -10,9 +10,10 @@ import (
 	"syscall"
 	"time"
 
-	client "github.com/containerd/containerd"
 	"github.com/containerd/containerd/api/services/tasks/v1"
-	"github.com/containerd/containerd/errdefs"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -95,7 +96,7 @@ func (d *delivery) deliver(ctx context.Context, conn *client.Client, e *executio
 		ctx, stop := context.WithTimeout(ctx, killing)
 		defer stop()
 		_, err := conn.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: e.container, Signal: uint32(send)})
-		if err != nil && !errdefs.IsNotFound(errdefs.FromGRPC(err)) {
+		if err != nil && !errdefs.IsNotFound(errgrpc.ToNative(err)) {
 			return reconnect
 		}
 		d.asked, d.sent = signal, send

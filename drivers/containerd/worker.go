@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	client "github.com/containerd/containerd"
 	"github.com/containerd/containerd/api/services/tasks/v1"
-	"github.com/containerd/containerd/errdefs"
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
@@ -165,10 +165,10 @@ func launchKept(ctx context.Context, conn *client.Client, t *template, spec *spe
 	messages := "file://" + pipePaths(dir, id)[1]
 	made, err := conn.TaskService().Create(ctx, &tasks.CreateTaskRequest{ContainerID: id, Rootfs: root, Stdout: messages, Stderr: messages})
 	if err != nil {
-		return 0, errdefs.FromGRPC(err)
+		return 0, errgrpc.ToNative(err)
 	}
 	if _, err := conn.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: id}); err != nil {
-		return 0, errdefs.FromGRPC(err)
+		return 0, errgrpc.ToNative(err)
 	}
 	return int(made.GetPid()), nil
 }

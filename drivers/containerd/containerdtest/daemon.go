@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	client "github.com/containerd/containerd"
+	client "github.com/containerd/containerd/v2/client"
 )
 
 const (
@@ -84,6 +85,11 @@ func (d *Daemon) Run() error {
 // serves checks that the daemon answers. If its socket exists but is not listening yet, the connection is
 // refused.
 func (d *Daemon) serves(ctx context.Context) error {
+	probe, err := net.Dial("unix", d.Address) // the client would wait a second before its next attempt
+	if err != nil {
+		return err
+	}
+	_ = probe.Close()
 	conn, err := client.New(d.Address, client.WithTimeout(patience))
 	if err != nil {
 		return err
