@@ -62,7 +62,7 @@ func (j *Job) ShareOf(region string, partitions int) *Job {
 	is.After, is.Reduce, is.Publish, is.Multiregion, is.Periodic, is.Trigger = nil, nil, nil, nil, nil, nil
 	is.Keep, is.Notify = 0, nil
 	is.Retry.Attempts = 1
-	is.Failure = Failure{Tolerate: Threshold{Percent: 100}}
+	is.Failure = Failure{Tolerate: Threshold{Percent: 100}, KeepOutput: j.Failure.KeepOutput}
 	for _, p := range j.Failure.OnExit {
 		if p.Action == ActionIgnore {
 			is.Failure.OnExit = append(is.Failure.OnExit, p)
