@@ -114,8 +114,8 @@ func (j *Job) knownParameters() string {
 }
 
 // Fill returns the job of a run that starts at a time: each ${param.…} and ${schedule.…} is replaced by its value, which
-// stays text wherever it stands. Tasks also get the parameters as variables; with reuse only those that they name, because
-// partitions would otherwise run again for each new value.
+// stays text wherever it stands. Tasks also get the parameters as variables. With reuse, the task of the partitions does not get
+// those that only other parts of the job use, because partitions would otherwise run again for each new value.
 func (j *Job) Fill(at StartTime) (*Job, error) {
 	if !j.Templated && len(j.Parameters) == 0 {
 		return j, nil
@@ -149,6 +149,9 @@ func (f *filler) fill() (*Job, error) {
 	}
 	for _, p := range parameters {
 		is.AddVariable(j, ParameterVariable(p.Name), *p.Value)
+		if j.Reuse && !j.usesParameter(p.Name) { // only a program can be meant to read it
+			is.Task.addVariable(ParameterVariable(p.Name), *p.Value)
+		}
 	}
 	plainFiles(&is.Task)
 	if is.Reduce != nil {
@@ -166,28 +169,36 @@ func plainFiles(t *Task) {
 // AddVariable adds a variable to the tasks of a run's job, unless they set it themselves. With reuse, the task of the
 // partitions gets it only if it names the variable. unfilled is the job without the values of the start.
 func (j *Job) AddVariable(unfilled *Job, name, value string) {
-	add := func(t *Task) {
-		if _, set := t.Env[name]; set {
-			return
-		}
-		env := map[string]string{name: EscapeTemplate(value)}
-		for k, v := range t.Env {
-			env[k] = v
-		}
-		t.Env = env
-	}
-	if !j.Reuse || unfilled.Task.names(name) {
-		add(&j.Task)
+	if !j.Reuse || unfilled.Task.Mentions(name) {
+		j.Task.addVariable(name, value)
 	}
 	if j.Reduce != nil {
 		r := *j.Reduce
-		add(&r.Task)
+		r.Task.addVariable(name, value)
 		j.Reduce = &r
 	}
 }
 
-// names reports whether a text of the task contains a word.
-func (t *Task) names(word string) bool {
+// addVariable sets a variable in a copy of the task's env, unless the task sets it itself.
+func (t *Task) addVariable(name, value string) {
+	if _, set := t.Env[name]; set {
+		return
+	}
+	env := map[string]string{name: EscapeTemplate(value)}
+	for k, v := range t.Env {
+		env[k] = v
+	}
+	t.Env = env
+}
+
+// usesParameter reports whether a text of the job refers to a parameter, or its reduce mentions the parameter's variable.
+func (j *Job) usesParameter(name string) bool {
+	return slices.ContainsFunc(j.StartReferences(), func(r StartReference) bool { return r.Name == ParameterReference(name) }) ||
+		j.Reduce != nil && j.Reduce.Task.Mentions(ParameterVariable(name))
+}
+
+// Mentions reports whether the task's config, variables or files contain a word.
+func (t *Task) Mentions(word string) bool {
 	found := false
 	all := *t
 	all.Files = slices.Clone(t.Files)

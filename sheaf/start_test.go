@@ -149,3 +149,15 @@ func TestReuseNamesVariables(t *testing.T) {
 		}
 	}
 }
+
+// TestReusePassesUnusedParameter: with reuse, a parameter that only a program on the nodes reads reached nothing.
+func TestReusePassesUnusedParameter(t *testing.T) {
+	job := &Job{Reuse: true, Parameters: []JobParameter{{Name: "x"}}, Task: Task{Config: map[string]any{"command": "/opt/tool"}}}
+	if got := filled(t, job, "friday").Task.Env["SHEAF_PARAM_X"]; got != "friday" {
+		t.Errorf("got SHEAF_PARAM_X=%q, want friday", got)
+	}
+	job.Reduce = &Reduce{Task: Task{Config: map[string]any{"command": "echo $SHEAF_PARAM_X"}}}
+	if got, set := filled(t, job, "friday").Task.Env["SHEAF_PARAM_X"]; set {
+		t.Errorf("got SHEAF_PARAM_X=%q in the partitions, want it only in the reduce", got)
+	}
+}

@@ -4131,6 +4131,7 @@ type SurveyReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Digest        [][]byte               `protobuf:"bytes,1,rep,name=digest,proto3" json:"digest,omitempty"`
 	Matched       []uint64               `protobuf:"varint,2,rep,packed,name=matched,proto3" json:"matched,omitempty"`
+	Stamp         [][]byte               `protobuf:"bytes,3,rep,name=stamp,proto3" json:"stamp,omitempty"` // for each input, of what its digest misses; clients below level 4 send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4175,6 +4176,13 @@ func (x *SurveyReply) GetDigest() [][]byte {
 func (x *SurveyReply) GetMatched() []uint64 {
 	if x != nil {
 		return x.Matched
+	}
+	return nil
+}
+
+func (x *SurveyReply) GetStamp() [][]byte {
+	if x != nil {
+		return x.Stamp
 	}
 	return nil
 }
@@ -6764,10 +6772,11 @@ const file_wire_proto_rawDesc = "" +
 	"\bjob_json\x18\x01 \x01(\fR\ajobJson\x12\x16\n" +
 	"\x06inputs\x18\x02 \x03(\tR\x06inputs\x12\x14\n" +
 	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x16\n" +
-	"\x06grants\x18\x04 \x03(\fR\x06grants\"?\n" +
+	"\x06grants\x18\x04 \x03(\fR\x06grants\"U\n" +
 	"\vSurveyReply\x12\x16\n" +
 	"\x06digest\x18\x01 \x03(\fR\x06digest\x12\x18\n" +
-	"\amatched\x18\x02 \x03(\x04R\amatched\"\xb6\x01\n" +
+	"\amatched\x18\x02 \x03(\x04R\amatched\x12\x14\n" +
+	"\x05stamp\x18\x03 \x03(\fR\x05stamp\"\xb6\x01\n" +
 	"\x0eReadLogRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +

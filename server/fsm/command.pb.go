@@ -2416,9 +2416,12 @@ func (*AdvanceTime) Descriptor() ([]byte, []int) {
 
 // DeleteRun deletes a finished run and leaves a tombstone.
 type DeleteRun struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	More          []string               `protobuf:"bytes,2,rep,name=more,proto3" json:"more,omitempty"` // further runs; skips unfinished and unknown ones
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Run   string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	More  []string               `protobuf:"bytes,2,rep,name=more,proto3" json:"more,omitempty"` // further runs; skips unfinished and unknown ones
+	// Instead of run and more: finished runs past their retention that stay only for their own outputs. They release the outputs that
+	// they reused, so that the runs that produced those can be deleted. Needs level 4.
+	Release       []string `protobuf:"bytes,3,rep,name=release,proto3" json:"release,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2463,6 +2466,13 @@ func (x *DeleteRun) GetRun() string {
 func (x *DeleteRun) GetMore() []string {
 	if x != nil {
 		return x.More
+	}
+	return nil
+}
+
+func (x *DeleteRun) GetRelease() []string {
+	if x != nil {
+		return x.Release
 	}
 	return nil
 }
@@ -4305,10 +4315,11 @@ const file_command_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x18\n" +
 	"\ainvalid\x18\x05 \x01(\bR\ainvalid\x12'\n" +
 	"\x04kind\x18\x06 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\"\r\n" +
-	"\vAdvanceTime\"1\n" +
+	"\vAdvanceTime\"K\n" +
 	"\tDeleteRun\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
-	"\x04more\x18\x02 \x03(\tR\x04more\"\x1e\n" +
+	"\x04more\x18\x02 \x03(\tR\x04more\x12\x18\n" +
+	"\arelease\x18\x03 \x03(\tR\arelease\"\x1e\n" +
 	"\bReapRuns\x12\x12\n" +
 	"\x04runs\x18\x01 \x03(\tR\x04runs\"\xa4\x01\n" +
 	"\tChangeRun\x12\x10\n" +
