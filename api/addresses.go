@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -58,7 +57,7 @@ func (c *Client) base() *url.URL { return c.agents[c.at.Load()] }
 
 // payload is a request's body.
 type payload struct {
-	bytes []byte
+	parts [][]byte  // one after the other
 	once  io.Reader // cannot be sent again after it was read
 	read  bool      // once was read
 }
@@ -71,11 +70,11 @@ func newPayload(body any) (*payload, error) {
 	if body == nil {
 		return &payload{}, nil
 	}
-	b, err := json.Marshal(body)
+	parts, err := encodeBody(body)
 	if err != nil {
 		return nil, fmt.Errorf("encode request: %w", err)
 	}
-	return &payload{bytes: b}, nil
+	return &payload{parts: parts}, nil
 }
 
 // Read implements io.Reader for a body that can be sent only once. The client does not close it: another agent may
@@ -92,8 +91,14 @@ func (p *payload) open(last bool) io.Reader {
 		return p.once
 	case p.once != nil:
 		return p
-	case p.bytes != nil:
-		return bytes.NewReader(p.bytes)
+	case len(p.parts) == 1:
+		return bytes.NewReader(p.parts[0])
+	case p.parts != nil:
+		readers := make([]io.Reader, len(p.parts))
+		for i, part := range p.parts {
+			readers[i] = bytes.NewReader(part)
+		}
+		return io.MultiReader(readers...)
 	}
 	return nil
 }

@@ -173,9 +173,13 @@ func firstRows(job *sheaf.Job, n int) (*sheaf.Job, int) {
 	if job.Split == nil || job.Split.Rows == nil {
 		return job, 0
 	}
-	all := job.Split.Rows.Values
 	is, split, table := *job, *job.Split, *job.Split.Rows
-	table.Values = all[:min(n, len(all))]
+	table.Values, table.Packed, table.Count = nil, nil, 0
+	for row := range job.Split.Rows.All() {
+		if table.Values = append(table.Values, row); len(table.Values) >= n {
+			break
+		}
+	}
 	split.Rows, is.Split = &table, &split
-	return &is, len(all)
+	return &is, job.Split.Rows.Len()
 }

@@ -181,15 +181,34 @@ func (t *tableWriter) close() {
 	_ = os.Remove(t.file.Name()) // after end, no file has this name
 }
 
-// textCell marks a text as such that a spreadsheet would run as a formula. Numbers with a sign are none.
+// textCell puts an apostrophe before any text that a spreadsheet would run as a formula. A spreadsheet that splits lines
+// at semicolons or tabs ignores our quotes, so a cell can also begin after each of those and after a line end.
 func textCell(s string) string {
-	if s == "" || !strings.ContainsRune("=@+-\t\r", rune(s[0])) {
-		return s
+	var b strings.Builder
+	if strings.HasPrefix(s, "\t") || strings.HasPrefix(s, "\r") {
+		b.WriteByte('\'')
 	}
-	if _, err := strconv.ParseFloat(strings.Replace(s, ",", ".", 1), 64); err == nil {
-		return s
+	for s != "" {
+		end := strings.IndexAny(s, ";\t\r\n") + 1
+		if end == 0 {
+			end = len(s)
+		}
+		if isFormula(strings.TrimRight(s[:end], ";\t\r\n")) {
+			b.WriteByte('\'')
+		}
+		b.WriteString(s[:end])
+		s = s[end:]
 	}
-	return "'" + s
+	return b.String()
+}
+
+// isFormula reports whether a cell begins like a formula, after any quotes and spaces. Numbers with a sign do not.
+func isFormula(s string) bool {
+	if s = strings.TrimLeft(s, `" `); s == "" || !strings.ContainsRune("=@+-", rune(s[0])) {
+		return false
+	}
+	_, err := strconv.ParseFloat(strings.Replace(s, ",", ".", 1), 64)
+	return err != nil
 }
 
 // lastLine passes a text on, and keeps the last line that is not blank.

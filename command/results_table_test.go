@@ -10,7 +10,8 @@ import (
 func TestCellsAreText(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "", "x": "x", "007": "007", "-1.5e3": "-1.5e3", "-1,5": "-1,5", "+3": "+3",
-		"=1+1": "'=1+1", "@sum": "'@sum", "-1+2": "'-1+2", "+x": "'+x", "\t=1": "'\t=1", "a=1": "a=1",
+		"=1+1": "'=1+1", "@sum": "'@sum", "-1+2": "'-1+2", "+x": "'+x", "\t=1": "'\t'=1", "a=1": "a=1",
+		"a;=1+1;b": "a;'=1+1;b", "a\t@x": "a\t'@x", "a\r\n=1": "a\r\n'=1", `a;"=1"`: `a;'"=1"`, "a; =1": "a;' =1", "1;-2;+3": "1;-2;+3",
 	} {
 		if got := textCell(in); got != want {
 			t.Errorf("%q becomes %q, want %q", in, got, want)

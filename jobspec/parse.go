@@ -1,9 +1,11 @@
 package jobspec
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -46,12 +48,14 @@ func Parse(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings,
 		return job, nil, errorOf(job, ds)
 	}
 	ds = measure(src.Name, data)
+	opts.VarFiles = slices.DeleteFunc(slices.Clone(opts.VarFiles), func(f Source) bool { // an empty file sets nothing
+		return len(bytes.TrimSpace(bytes.TrimPrefix(f.Data, []byte("\ufeff")))) == 0
+	})
 	for i, f := range opts.VarFiles {
 		fdata, fds := normalize(f.Name, f.Data, MaxSource)
 		if len(fds) == 0 {
 			fds = measure(f.Name, fdata)
 		}
-		opts.VarFiles = append([]Source(nil), opts.VarFiles...)
 		opts.VarFiles[i].Data = fdata
 		ds = append(ds, fds...)
 	}

@@ -10,9 +10,28 @@ import (
 func (b *block) records(s *sheaf.Split) {
 	b.text("records", &s.Records)
 	b.whole("header", &s.Header)
+	b.text("separator", &s.Separator)
+	b.text("quotes", &s.Quotes)
+}
+
+// dialect checks the arguments that say how a table is written.
+func (c *checker) dialect(s *sheaf.Split) {
+	if p := sheaf.CheckDialect(s.Separator, s.Quotes); p != nil {
+		c.bad(p.Field, p.Msg, "", p.Hint)
+		return
+	}
+	if s.Records == sheaf.RecordsCSV || s.Rows != nil && s.Rows.File != "" {
+		return
+	}
+	for _, arg := range [][2]string{{"separator", s.Separator}, {"quotes", s.Quotes}} {
+		if arg[1] != "" {
+			c.bad("split."+arg[0], arg[0]+" is set, but the split reads no table", "", `add records = "csv" or rows = "FILE", or leave it out`)
+		}
+	}
 }
 
 func (c *checker) records(s *sheaf.Split) {
+	c.dialect(s)
 	if s.Header != 0 {
 		c.whole("split.header", "header", s.Header)
 	}
@@ -44,4 +63,6 @@ func (c *checker) records(s *sheaf.Split) {
 func (w *writer) records(s *sheaf.Split) {
 	w.text("records", s.Records, "")
 	w.whole("header", s.Header, 0)
+	w.text("separator", s.Separator, "")
+	w.text("quotes", s.Quotes, "")
 }

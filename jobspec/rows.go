@@ -150,7 +150,7 @@ func (w *writer) rows(t *sheaf.Rows) {
 	}
 	var b strings.Builder
 	b.WriteString("[\n")
-	for _, row := range t.Values {
+	for row := range t.All() {
 		b.WriteString("{ ")
 		for i, v := range row {
 			if i > 0 {

@@ -1,6 +1,10 @@
 package sheaf
 
 import (
+	"encoding/json"
+	"fmt"
+	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -130,6 +134,51 @@ func unescape(v string) string {
 	return string(b)
 }
 
+// Len returns the number of rows.
+func (t *Rows) Len() int {
+	if len(t.Values) > 0 {
+		return len(t.Values)
+	}
+	return t.Count
+}
+
+// All returns the rows of a table that is about to be submitted, from Values or Packed.
+func (t *Rows) All() iter.Seq[[]string] {
+	if len(t.Packed) == 0 {
+		return slices.Values(t.Values)
+	}
+	return func(yield func([]string) bool) {
+		for _, block := range t.Packed {
+			var rows [][]string
+			if err := json.Unmarshal(slices.Concat([]byte("["), block, []byte("]")), &rows); err != nil {
+				panic("sheaf: packed rows are not JSON: " + err.Error())
+			}
+			for _, row := range rows {
+				if !yield(row) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// CheckDialect validates the values of Split.Separator and Split.Quotes.
+func CheckDialect(separator, quotes string) *Error {
+	if separator != "" && (len(separator) > 1 || separator[0] >= utf8.RuneSelf || strings.ContainsAny(separator, "\"\\\r\n\x00")) {
+		return &Error{
+			Class: Invalid, Field: "split.separator", Msg: fmt.Sprintf("invalid separator %q", separator),
+			Hint: `use one ASCII character, such as ";" or "\t", that is not a quote, a backslash or a line end`,
+		}
+	}
+	if !slices.Contains([]string{"", QuotesDouble, QuotesBackslash, QuotesEscape, QuotesNone}, quotes) {
+		return &Error{
+			Class: Invalid, Field: "split.quotes", Msg: fmt.Sprintf("invalid quotes %q", quotes),
+			Hint: `use "double", "backslash", "escape" or "none"`,
+		}
+	}
+	return nil
+}
+
 // Columns returns the names of the values that each partition has from its row or combination. It is nil for a split
 // without rows and sweep, and for no split.
 func (s *Split) Columns() []string {
@@ -185,6 +234,18 @@ func (c *Combine) count(times map[string]int, each int) {
 
 // RowVariable returns the variable in which a task finds its value of a column.
 func RowVariable(column string) string { return "SHEAF_ROW_" + VariableName(column) }
+
+// SharedVariables returns the variables that several columns map to, such as SHEAF_ROW_N for n and N, with those
+// columns. Tasks do not get these variables.
+func SharedVariables(columns []string) map[string][]string {
+	shared := map[string][]string{}
+	for _, c := range columns {
+		v := RowVariable(c)
+		shared[v] = append(shared[v], c)
+	}
+	maps.DeleteFunc(shared, func(_ string, names []string) bool { return len(names) == 1 })
+	return shared
+}
 
 // VariableName converts a name for use in a variable: upper case, with '_' for everything but letters and digits.
 func VariableName(name string) string {

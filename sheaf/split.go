@@ -22,7 +22,19 @@ type Split struct {
 	Sweep   []Parameter `json:"sweep,omitempty"`   // one combination of values per partition
 	Records string      `json:"records,omitempty"` // cuts files between records into pieces of at most MaxBytes
 	Header  int         `json:"header,omitempty"`  // number of lines that each piece of a file begins with
+
+	// Separator and Quotes set the dialect of the table in Rows, or of CSV records. If empty, they are detected.
+	Separator string `json:"separator,omitempty"` // one ASCII character
+	Quotes    string `json:"quotes,omitempty"`
 }
+
+// Values of Split.Quotes: how a table writes values that contain separators, line ends or quotes.
+const (
+	QuotesDouble    = "double"    // in quotes, where "" is a quote (RFC 4180)
+	QuotesBackslash = "backslash" // in quotes, where \" is a quote and \\ a backslash (Spark)
+	QuotesEscape    = "escape"    // like QuotesBackslash, but a backslash also escapes outside quotes (MySQL)
+	QuotesNone      = "none"      // not at all: quotes are text
+)
 
 // Kinds of records, for Split.Records.
 const (
@@ -40,6 +52,11 @@ type Rows struct {
 	Values [][]string `json:"values,omitempty"`
 	Count  int        `json:"count,omitempty"`
 	Digest string     `json:"digest,omitempty"`
+
+	// Packed replaces Values in a table that was read from a file, because Values needs 16 more bytes for each value. Each
+	// block is a JSON array of rows without its outer brackets, and Count is the number of all rows. Package api sends
+	// them as "values".
+	Packed [][]byte `json:"-"`
 }
 
 // Parameter is a name with the values that a sweep combines. A value "a..b" stands for all integers from a to b.

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -70,18 +72,24 @@ func tableOf(ctx context.Context, job *sheaf.Job) (*rows.Encoded, error) {
 // jobWithRows returns a job as it was submitted, with the values of its table.
 func jobWithRows(job sheaf.Job, table *rows.Encoded) (json.RawMessage, error) {
 	split, is := *job.Split, *job.Split.Rows
-	is.Count, is.Digest, is.Values = 0, "", make([][]string, 0, table.Count)
-	c := rows.NewChecker()
+	marker := rand.Text() // takes the place of the rows, which would need many times their size as strings
+	is.Count, is.Digest, is.Values = 0, "", [][]string{{marker}}
+	split.Rows, job.Split = &is, &split
+	text, err := json.Marshal(job)
+	if err != nil {
+		return nil, err
+	}
+	before, after, _ := bytes.Cut(text, []byte(`["`+marker+`"]`))
+	out, c := slices.Clone(before), rows.NewChecker()
 	for _, k := range table.Chunks {
 		if err := c.Chunk(k.Data, k.First, k.Count, func(row []string) error {
-			is.Values = append(is.Values, row)
+			out = append(rows.AppendJSON(out, row), ',')
 			return nil
 		}); err != nil {
 			return nil, err
 		}
 	}
-	split.Rows, job.Split = &is, &split
-	return json.Marshal(job)
+	return append(out[:len(out)-1], after...), nil
 }
 
 // previewRows returns the chunks of a table for a preview, which has them in one message.
@@ -289,6 +297,7 @@ func (c *cutter) rows() error {
 			return c.mistake(n, "is not a list of texts")
 		}
 		c.row = c.row[:0]
+		length := -1 // of the row's key, at least
 		for {
 			if b, err = c.token(n); err != nil {
 				return err
@@ -302,6 +311,9 @@ func (c *cutter) rows() error {
 			v, err := c.string(n)
 			if err != nil {
 				return err
+			}
+			if length += 1 + len(v); length > sheaf.MaxRowKey {
+				return longRow(n)
 			}
 			c.row = append(c.row, v)
 			if b, err = c.token(n); err != nil {
@@ -328,6 +340,13 @@ func (c *cutter) rows() error {
 
 func (c *cutter) mistake(row int, what string) error {
 	return &sheaf.Error{Class: sheaf.Invalid, Field: fmt.Sprintf("split.rows.values[%d]", row-1), Msg: fmt.Sprintf("row %d %s", row, what), Hint: `write each row as in ["0.1", "3"]`}
+}
+
+func longRow(row int) error {
+	return &sheaf.Error{
+		Class: sheaf.TooLarge, Field: fmt.Sprintf("split.rows.values[%d]", row-1), Msg: fmt.Sprintf("row %d is too long", row),
+		Limit: fmt.Sprintf("%d bytes", sheaf.MaxRowKey), Hint: "put long values into files, and their names into the table",
+	}
 }
 
 // token reads the next byte of the table that is not white space.
@@ -373,7 +392,7 @@ func (c *cutter) string(row int) (string, error) {
 			c.text = append(c.text, b)
 		}
 		if len(c.text) > 6*sheaf.MaxRowKey { // each byte of a value may be written as \u00XX
-			return "", &sheaf.Error{Class: sheaf.TooLarge, Field: fmt.Sprintf("split.rows.values[%d]", row-1), Msg: fmt.Sprintf("row %d is too long", row), Limit: fmt.Sprintf("%d bytes", sheaf.MaxRowKey), Hint: "put long values into files, and their names into the table"}
+			return "", longRow(row)
 		}
 	}
 	if c.size += len(c.text); c.size > smallTable && !c.counted {
@@ -388,6 +407,9 @@ func (c *cutter) string(row int) (string, error) {
 	var s string
 	if !utf8.Valid(c.text) {
 		return "", c.mistake(row, "is not valid UTF-8")
+	}
+	if escape := rows.LoneSurrogate(c.text); escape != "" {
+		return "", c.mistake(row, "has the lone surrogate "+escape+", which is not UTF-8 text")
 	}
 	if err := json.Unmarshal(c.text, &s); err != nil {
 		return "", c.mistake(row, "has an invalid text: "+err.Error())

@@ -65,18 +65,20 @@ func TestCutter(t *testing.T) {
 
 func TestCutterRefuses(t *testing.T) {
 	for values, want := range map[string]string{
-		`[["1"],["2"`:              "row 2 has no comma between its values",
-		`[["1"],["2`:               "row 2 is cut off",
-		`[["1"],[2]]`:              "row 2 has a value that is not a text: value 1",
-		`[["1","2"],["1",null]]`:   "row 2 has a value that is not a text: value 2",
-		`[["1"],{"a":"1"}]`:        "row 2 is not a list of texts",
-		`[["1"],["1","2"]]`:        "row 2 has 2 values, and the table has 1 columns",
-		`[["1"],[]]`:               "row 2 has 0 values",
-		`[["1"]["2"]]`:             "row 1 is followed by neither a comma",
-		`[["1" "2"]]`:              "row 1 has no comma",
-		`[["\x"]]`:                 "row 1 has an invalid text",
-		"[[\"\xff\"]]":             "row 1 is not valid UTF-8",
-		`[["1"],["` + long + `"]]`: "row 2 is",
+		`[["1"],["2"`:            "row 2 has no comma between its values",
+		`[["1"],["2`:             "row 2 is cut off",
+		`[["1"],[2]]`:            "row 2 has a value that is not a text: value 1",
+		`[["1","2"],["1",null]]`: "row 2 has a value that is not a text: value 2",
+		`[["1"],{"a":"1"}]`:      "row 2 is not a list of texts",
+		`[["1"],["1","2"]]`:      "row 2 has 2 values, and the table has 1 columns",
+		`[["1"],[]]`:             "row 2 has 0 values",
+		`[["1"]["2"]]`:           "row 1 is followed by neither a comma",
+		`[["1" "2"]]`:            "row 1 has no comma",
+		`[["\x"]]`:               "row 1 has an invalid text",
+		"[[\"\xff\"]]":           "row 1 is not valid UTF-8",
+		`[["caf\udce9"]]`:        `row 1 has the lone surrogate \udce9`,
+		`[[` + strings.Repeat(`"",`, 2*sheaf.MaxRowKey): "row 1 is too long", // before its end is read
+		`[["1"],["` + long + `"]]`:                      "row 2 is",
 	} {
 		_, _, err := cut(t, strings.NewReader(`{"job":{"split":{"rows":{"values":`+values+`}}}}`), 1<<20)
 		if err == nil || !strings.Contains(err.Error(), want) {

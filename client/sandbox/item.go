@@ -1,7 +1,6 @@
 package sandbox
 
 import (
-	"fmt"
 	"path"
 	"strings"
 
@@ -48,21 +47,19 @@ func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
 }
 
 // addItem adds the variables with the item of a partition.
-func addItem(vars map[string]string, split *sheaf.Split) error {
+func addItem(vars map[string]string, split *sheaf.Split) {
 	if split.HasItem() {
 		vars["SHEAF_ITEM"] = "${item.path}"
 	}
 	for _, input := range split.TupleInputs() {
 		vars["SHEAF_ITEM_"+sheaf.VariableName(input)] = "${" + sheaf.TupleReference(input) + "}"
 	}
+	shared := sheaf.SharedVariables(split.Columns())
 	for _, c := range split.Columns() {
-		v := sheaf.RowVariable(c)
-		if _, there := vars[v]; there {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "split", Msg: fmt.Sprintf("two columns share the variable %s", v), Hint: "rename one of them"}
+		if v := sheaf.RowVariable(c); shared[v] == nil {
+			vars[v] = "${" + sheaf.RowReference(c) + "}"
 		}
-		vars[v] = "${" + sheaf.RowReference(c) + "}"
 	}
-	return nil
 }
 
 // hostPath returns the path on the host of a path in the task's tree, which a mount with a longer target may hide.

@@ -92,9 +92,7 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, at Place) (*Task, error) {
 	if job.Split != nil && refs.columns == nil {
 		vars["SHEAF_SHARD_FILE"] = path.Join(ShardMount, stage.ShardName)
 	}
-	if err := addItem(vars, job.Split); err != nil {
-		return nil, err
-	}
+	addItem(vars, job.Split)
 	for _, in := range job.Inputs {
 		if err := addPath(vars, "SHEAF_INPUT_", "input", in.Name, in.Mount); err != nil {
 			return nil, err

@@ -24,6 +24,12 @@ func settingOfRecovery(j *sheaf.Job) string {
 	if j.Trigger != nil && j.Trigger.When != "" {
 		return "triggers with a marker file"
 	}
+	if s := j.Split; s != nil && (s.Separator != "" || s.Quotes != "") {
+		return "jobs with separator or quotes"
+	}
+	if len(sheaf.SharedVariables(j.Split.Columns())) > 0 {
+		return "tables whose columns share a variable"
+	}
 	return ""
 }
 
