@@ -4,6 +4,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -26,11 +28,13 @@ import (
 	"github.com/sheaf-run/agent/agent/httpapi"
 	"github.com/sheaf-run/agent/agent/monitor"
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/pki"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server"
+	"github.com/sheaf-run/agent/server/consensus"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -452,19 +456,21 @@ func serverID(conf Config) (string, error) {
 	if conf.DataDir == "" {
 		return conf.Name, nil
 	}
-	path := filepath.Join(conf.DataDir, "server", "id")
+	dir := filepath.Join(conf.DataDir, "server")
+	path := filepath.Join(dir, "id")
 	b, err := os.ReadFile(path)
-	if err == nil {
-		return string(b), nil
-	}
-	if !errors.Is(err, os.ErrNotExist) {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("read the server's identity: %w", err)
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if id := string(b); strings.Trim(id, "\x00") != "" {
+		return id, nil
+	}
+	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return "", fmt.Errorf("create the data directory: %w", err)
 	}
-	id := string(api.NewRunID(conf.Name))
-	if err := os.WriteFile(path, []byte(id), 0o600); err != nil {
+	// Versions up to 0.2.0 do not sync the file, so a power failure may have emptied it. The raft directory repeats the ID.
+	id := cmp.Or(consensus.StoredID(dir), string(api.NewRunID(conf.Name)))
+	if err := durable.WriteFile(path, []byte(id)); err != nil {
 		return "", fmt.Errorf("write the server's identity: %w", err)
 	}
 	return id, nil

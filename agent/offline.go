@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/consensus"
 )
@@ -30,13 +31,13 @@ func ResetServer(dataDir string, force bool) (moved string, err error) {
 	}
 	// The new ID is written first: if this is interrupted, no empty log exists under the old ID.
 	if len(old) > 0 {
-		if err := os.WriteFile(path, []byte(id), 0o600); err != nil {
+		if err := durable.WriteFile(path, []byte(id)); err != nil {
 			return "", fmt.Errorf("write the server's new ID: %w", err)
 		}
 	}
 	moved, err = consensus.Reset(dir, id, force)
 	if err != nil && moved == "" && len(old) > 0 {
-		err = errors.Join(err, os.WriteFile(path, old, 0o600))
+		err = errors.Join(err, durable.WriteFile(path, old))
 	}
 	return moved, err
 }

@@ -88,7 +88,7 @@ func (h *handler) Registered(r *wire.RegisterResponse) error {
 func (c *Client) mark() string { return filepath.Join(c.scratch(), sessionKey) }
 
 func (c *Client) writeMark() error {
-	if err := os.WriteFile(c.mark(), []byte(strconv.FormatUint(c.lastSession, 10)), 0o600); err != nil {
+	if err := c.disk.WriteFile(c.mark(), []byte(strconv.FormatUint(c.lastSession, 10))); err != nil {
 		return fmt.Errorf("record the number of the session: %w", err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/pki"
 )
 
@@ -228,7 +229,7 @@ func writeNew(path string, data []byte, mode os.FileMode) error {
 		return usage("write %s: %v", path, err)
 	}
 	_, err = f.Write(data)
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err = errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(path))); err != nil {
 		os.Remove(path)
 		return fmt.Errorf("write %s: %w", path, err)
 	}

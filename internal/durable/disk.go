@@ -80,3 +80,22 @@ func (d *Disk) MkdirAll(dir string, perm fs.FileMode) error {
 	}
 	return nil
 }
+
+// WriteFile replaces a file atomically: after a power failure it has its old content or the new one. Only its owner
+// can read it.
+func (d *Disk) WriteFile(path string, data []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(data); err == nil {
+		err = d.Do(f.Sync)
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = d.Rename(f.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name()) // it is gone if only the last sync failed
+	}
+	return err
+}

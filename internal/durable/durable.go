@@ -16,3 +16,6 @@ func Rename(from, to string) error { return always.Rename(from, to) }
 
 // MkdirAll creates a directory and its missing parents, and makes their names durable.
 func MkdirAll(dir string, perm fs.FileMode) error { return always.MkdirAll(dir, perm) }
+
+// WriteFile replaces a file atomically and durably. Only its owner can read it.
+func WriteFile(path string, data []byte) error { return always.WriteFile(path, data) }

@@ -27,3 +27,26 @@ func TestNames(t *testing.T) {
 		t.Error("a missing directory was synced")
 	}
 }
+
+func TestWriteFileSyncsContentAndName(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "id")
+	for _, text := range []string{"the first", "second"} {
+		disk := new(Disk)
+		if err := disk.WriteFile(path, []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(path); err != nil || string(got) != text || disk.Syncs() != 2 {
+			t.Errorf("got %q after %d syncs (%v), want %q after 2", got, disk.Syncs(), err, text)
+		}
+	}
+	if err := os.Mkdir(filepath.Join(dir, "taken"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := WriteFile(filepath.Join(dir, "taken"), nil); err == nil {
+		t.Error("replacing a directory: got no error, want one")
+	}
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 2 {
+		t.Errorf("got %v (%v), want no temporary file", entries, err)
+	}
+}

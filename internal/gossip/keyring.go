@@ -170,16 +170,7 @@ func (p *Pool) saveKeys() error {
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("keep the gossip keyring: %w", err)
 	}
-	f, err := os.CreateTemp(dir, ".keyring-*") // 0600
-	if err != nil {
-		return fmt.Errorf("keep the gossip keyring: %w", err)
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(append(b, '\n'))
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = durable.Rename(f.Name(), p.keyringFile)
-	}
-	if err != nil {
+	if err := durable.WriteFile(p.keyringFile, append(b, '\n')); err != nil {
 		return fmt.Errorf("keep the gossip keyring: %w", err)
 	}
 	return nil

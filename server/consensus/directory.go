@@ -105,22 +105,7 @@ func (it Identity) write(dataDir string) error {
 	if err != nil {
 		return fmt.Errorf("encode the server's identity: %w", err)
 	}
-	path := filepath.Join(dir, "identity.json")
-	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return fmt.Errorf("write the server's identity: %w", err)
-	}
-	_, err = f.Write(append(text, '\n'))
-	if err == nil {
-		err = f.Sync()
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil {
-		err = durable.Rename(path+".tmp", path)
-	}
-	if err != nil {
+	if err := durable.WriteFile(filepath.Join(dir, "identity.json"), append(text, '\n')); err != nil {
 		return fmt.Errorf("write the server's identity: %w", err)
 	}
 	return nil

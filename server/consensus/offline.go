@@ -30,10 +30,7 @@ func (n *Node) writeServers(c raft.Configuration) {
 	peers := archiveOf(&raft.SnapshotMeta{Configuration: c}).Servers
 	text, err := json.MarshalIndent(peers, "", "  ")
 	if err == nil {
-		path := filepath.Join(n.config.DataDir, "raft", serversName)
-		if err = os.WriteFile(path+".tmp", append(text, '\n'), 0o600); err == nil {
-			err = os.Rename(path+".tmp", path)
-		}
+		err = durable.WriteFile(filepath.Join(n.config.DataDir, "raft", serversName), append(text, '\n'))
 	}
 	if err != nil {
 		n.config.Logger.Warn("note the cluster's servers", "error", err)
@@ -82,6 +79,12 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 		return moved, nil // the identity file is damaged: it starts as a new server and finds its cluster by gossip
 	}
 	return moved, Identity{Format: formatOf(level.First), Server: newID, Region: it.Region, Cluster: it.Cluster}.write(dataDir)
+}
+
+// StoredID returns the ID of the server that owns a data directory, or "" if it is unknown.
+func StoredID(dataDir string) string {
+	it, _ := peekIdentity(filepath.Join(dataDir, "raft")) // ReadIdentity reports a corrupt file
+	return it.Server
 }
 
 // peekIdentity reads the identity without checking the owner.
