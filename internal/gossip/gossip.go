@@ -29,6 +29,9 @@ const (
 	// its servers joins within a few seconds of their start.
 	joinFirst = 100 * time.Millisecond
 	joinMax   = 15 * time.Second
+	// reclaimAfter is how long the name of a dead member stays bound to its address; 0 would mean until it is forgotten.
+	// Failure detection has taken seconds by then, and the name of a live member is never released.
+	reclaimAfter = time.Millisecond
 )
 
 // Config configures a pool.
@@ -62,6 +65,7 @@ type Pool struct {
 	own     string                 // this agent's own address; memberlist modifies its copy while it sends a change
 	members map[string]Member      // alive, by name, this agent included
 	lost    map[string]absence     // gone, by name
+	claims  map[string]string      // by name of a live member: another address that has claimed the name
 	heard   map[string]bool        // addresses to join that have answered
 	others  map[string]stranger    // refused agents of other clusters, by name
 	answers map[string]answer      // last answers to joining, by address
@@ -90,7 +94,7 @@ func New(c Config) (*Pool, error) {
 		// All agents are on one machine: use the short timeouts for local networks.
 		conf = memberlist.DefaultLocalConfig()
 	}
-	conf.Name = c.Self.Name
+	conf.Name, conf.DeadNodeReclaimTime = c.Self.Name, reclaimAfter
 	conf.BindAddr, conf.BindPort, conf.AdvertisePort = host, port, port
 	if c.Advertise != "" {
 		conf.AdvertiseAddr, conf.AdvertisePort, err = splitHostPort("gossip.advertise", c.Advertise)
@@ -109,11 +113,11 @@ func New(c Config) (*Pool, error) {
 	p := &Pool{
 		conf: conf, join: c.Join, log: c.Logger, self: c.Self, keyringFile: c.KeyringFile,
 		ready: make(chan struct{}), tried: make(chan struct{}), members: map[string]Member{}, lost: map[string]absence{},
-		heard: map[string]bool{}, others: map[string]stranger{}, answers: map[string]answer{},
+		heard: map[string]bool{}, others: map[string]stranger{}, answers: map[string]answer{}, claims: map[string]string{},
 		changed: make(chan struct{}), dirty: make(chan struct{}, 1),
 	}
 	conf.Delegate, conf.Events = delegate{p}, delegate{p}
-	conf.Merge, conf.Alive = delegate{p}, delegate{p}
+	conf.Merge, conf.Alive, conf.Conflict = delegate{p}, delegate{p}, delegate{p}
 	conf.Logger = LibraryLogger(c.Logger, errOtherCluster)
 	return p, nil
 }

@@ -26,6 +26,7 @@ const (
 // absence is the last address of a member that left or was declared dead, and the time of its departure.
 type absence struct {
 	address string
+	claimed string // another address at which it may be, until that was tried
 	since   time.Time
 }
 
@@ -38,7 +39,18 @@ func (p *Pool) miss(name, address string, back bool) {
 		delete(p.lost, name)
 		return
 	}
-	p.lost[name] = absence{address, time.Now()}
+	p.lost[name] = absence{address: address, claimed: p.claims[name], since: time.Now()}
+	delete(p.claims, name)
+}
+
+// NotifyConflict records that an agent at another address has the name of a member. A member that was killed and has
+// returned there is rejected until its old address is declared dead, and does not announce itself again by then.
+func (d delegate) NotifyConflict(member, other *memberlist.Node) {
+	d.p.mu.Lock()
+	defer d.p.mu.Unlock()
+	if _, alive := d.p.members[member.Name]; alive {
+		d.p.claims[member.Name] = other.Address()
+	}
 }
 
 // keepJoining tries to join, with increasing pauses, until another member answers. After that it continues to look for
@@ -152,8 +164,8 @@ func (p *Pool) there(own string) map[string]bool {
 	return there
 }
 
-// absent returns the addresses to try: the join addresses where no live member is or answers, and the address of one
-// lost member.
+// absent returns the addresses to try: the join addresses where no live member is or answers, the address of one lost
+// member, and those that have claimed the name of one.
 func (p *Pool) absent(ctx context.Context, own string) []string {
 	p.mu.Lock()
 	there := p.there(own)
@@ -162,8 +174,12 @@ func (p *Pool) absent(ctx context.Context, own string) []string {
 	for address := range p.answers {
 		there[address] = there[address] || p.settled(address, time.Now())
 	}
-	var addresses []string // of lost members
-	for _, a := range p.lost {
+	var addresses, claimed []string // of lost members
+	for name, a := range p.lost {
+		if a.claimed != "" {
+			claimed = append(claimed, a.claimed)
+			p.lost[name] = absence{address: a.address, since: a.since}
+		}
 		if !there[a.address] {
 			addresses = append(addresses, a.address)
 		}
@@ -180,7 +196,7 @@ func (p *Pool) absent(ctx context.Context, own string) []string {
 			list = append(list, lost)
 		}
 	}
-	return list
+	return append(claimed, list...)
 }
 
 // present reports whether an address, or one to which its name resolves, belongs to a live member. An address without

@@ -30,7 +30,7 @@ func TestAbsent(t *testing.T) {
 	p.set("five", Member{}, false)
 	p.miss("four", "", true)
 	check("it is back", "127.0.0.1:3")
-	p.lost["old"] = absence{"127.0.0.1:5", time.Now().Add(-2 * rejoinFor)}
+	p.lost["old"] = absence{address: "127.0.0.1:5", since: time.Now().Add(-2 * rejoinFor)}
 	check("one was lost long ago", "127.0.0.1:3")
 	if len(p.lost) != 0 {
 		t.Errorf("%v are still looked for", p.lost)
