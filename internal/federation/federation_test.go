@@ -275,3 +275,27 @@ func TestMetrics(t *testing.T) {
 		t.Errorf("metrics of a lost region: %v", got)
 	}
 }
+
+// TestServerThatLeftIsForgotten: it stayed in the list for a day. The last server of a region stays.
+func TestServerThatLeftIsForgotten(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	eu := w.start(w.config("eu"))
+	first := w.start(w.config("us", eu.Address()))
+	c := w.config("us", eu.Address())
+	c.Server = "s2"
+	second := w.start(c)
+	eu.await("both servers", func() bool { return len(eu.region("us").Servers) == 2 })
+	for deadline := time.Now().Add(patience); !second.InPool(eu.Address()); <-time.After(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("got no gossip between the servers, want them in one pool")
+		}
+	}
+	second.stop()
+	eu.await("only s1", func() bool { s := eu.region("us").Servers; return len(s) == 1 && s[0].Name == "s1" })
+	first.stop()
+	eu.await("that us is lost", func() bool { return !eu.region("us").Reachable })
+	if got := eu.region("us").Servers; len(got) != 1 {
+		t.Errorf("got servers %+v, want the last one", got)
+	}
+}

@@ -18,6 +18,8 @@ import (
 const (
 	// poolLabel separates the pool from those of the regions.
 	poolLabel = "sheaf-federation"
+	// leftPrefix begins the message of a server that leaves. Its name in the pool follows.
+	leftPrefix = "left "
 	// joinAgain is how long to wait before a server that answers but is missing in the pool is asked to join it again.
 	joinAgain = 10 * time.Second
 	// leaveTimeout is how long a leaving server waits until its message is sent.
@@ -135,8 +137,16 @@ func (p *pool) keepJoining(ctx context.Context, list *memberlist.Memberlist) err
 	}
 }
 
+// leave notifies each server directly, because memberlist reports a member that left like one that died. It does so
+// twice, since a packet may be lost.
 func (p *pool) leave(list *memberlist.Memberlist) {
-	if err := list.Leave(leaveTimeout); err != nil {
+	notify := func() (err error) {
+		for address := range p.addresses() {
+			err = errors.Join(err, list.SendToAddress(memberlist.Address{Addr: address}, []byte(leftPrefix+p.conf.Name)))
+		}
+		return err
+	}
+	if err := errors.Join(notify(), list.Leave(leaveTimeout), notify()); err != nil {
 		p.f.log.Debug("leave the gossip pool of the federation", "error", err)
 	}
 	if err := list.Shutdown(); err != nil {
@@ -155,10 +165,25 @@ func (p *pool) NodeMeta(limit int) []byte {
 	return b
 }
 
-// NotifyMsg does nothing: there are no user messages.
-func (*pool) NotifyMsg([]byte) {}
+// NotifyMsg receives the message of a server that leaves.
+func (p *pool) NotifyMsg(message []byte) {
+	if name, ok := strings.CutPrefix(string(message), leftPrefix); ok {
+		p.setLeft(name, true)
+		p.look(name)
+	}
+}
 
-// GetBroadcasts returns nothing: there are no user messages.
+// setLeft records whether a server has left. It is forgotten once it stops responding.
+func (p *pool) setLeft(name string, left bool) {
+	region, server, _ := strings.Cut(name, "/")
+	p.f.mu.Lock()
+	defer p.f.mu.Unlock()
+	if r := p.f.regions[region]; r != nil && r.servers[server] != nil {
+		r.servers[server].left = left
+	}
+}
+
+// GetBroadcasts returns nothing: messages are sent directly.
 func (*pool) GetBroadcasts(int, int) [][]byte { return nil }
 
 // LocalState returns nothing: there is no state besides the membership.
@@ -188,7 +213,10 @@ func (p *pool) NotifyAlive(n *memberlist.Node) error {
 }
 
 // NotifyJoin is called for a server that joined.
-func (p *pool) NotifyJoin(n *memberlist.Node) { p.NotifyUpdate(n) }
+func (p *pool) NotifyJoin(n *memberlist.Node) {
+	p.setLeft(n.Name, false)
+	p.NotifyUpdate(n)
+}
 
 // NotifyUpdate is called for a server whose metadata changed.
 func (p *pool) NotifyUpdate(n *memberlist.Node) {
@@ -198,7 +226,7 @@ func (p *pool) NotifyUpdate(n *memberlist.Node) {
 	p.mu.Lock()
 	p.members[n.Name] = n.Address()
 	p.mu.Unlock()
-	p.look(n.Name, false)
+	p.look(n.Name)
 }
 
 // NotifyLeave is called for a server that left or was declared dead.
@@ -206,18 +234,16 @@ func (p *pool) NotifyLeave(n *memberlist.Node) {
 	p.mu.Lock()
 	delete(p.members, n.Name)
 	p.mu.Unlock()
-	p.look(n.Name, n.State == memberlist.StateLeft)
+	p.look(n.Name)
 }
 
 // look has a server checked at once, or met if it is new.
-func (p *pool) look(name string, left bool) {
+func (p *pool) look(name string) {
 	region, server, _ := strings.Cut(name, "/")
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
 	if r := p.f.regions[region]; r != nil && r.servers[server] != nil {
-		s := r.servers[server]
-		s.left = left
-		signal(s.recheck)
+		signal(r.servers[server].recheck)
 		return
 	}
 	signal(p.f.wake)

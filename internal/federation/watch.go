@@ -265,7 +265,7 @@ func (f *Federation) check(ctx context.Context, by *http.Transport, r *region, s
 		f.refresh()
 		return
 	}
-	s.version, s.trip, s.left, s.failure = c.Version, trip, false, nil
+	s.version, s.trip, s.failure = c.Version, trip, nil
 	s.setAnswers(true)
 	s.setLeader(c.Leader)
 	f.refresh()

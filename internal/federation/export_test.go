@@ -1,0 +1,4 @@
+package federation
+
+// InPool reports whether the server at an address is a live member of the gossip pool.
+func (f *Federation) InPool(address string) bool { return f.pool.addresses()[address] }
