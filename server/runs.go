@@ -49,15 +49,7 @@ func (s *Server) VerifyRead(ctx context.Context) error {
 
 // VerifyStale fails if this server has restarted and does not yet know what was committed: Snapshot may then be
 // empty.
-func (s *Server) VerifyStale() error {
-	if s.node.CaughtUp() {
-		return nil
-	}
-	return &sheaf.Error{
-		Class: sheaf.Unavailable, Msg: "this server has heard from no leader since it started, so it does not know which entries of its log were committed",
-		Hint: "start the other servers; if they are lost for good, see `agent operator raft recover`",
-	}
-}
+func (s *Server) VerifyStale(ctx context.Context) error { return s.node.AwaitCatchUp(ctx) }
 
 // Members lists the servers of the region.
 func (s *Server) Members() []Member {

@@ -51,7 +51,7 @@ func (p ReadParams) parse() (index uint64, wait time.Duration, err error) {
 // verifyRead ensures that the server's snapshot holds every acknowledged write or, with stale, any state at all.
 func (a *API) verifyRead(ctx context.Context, stale bool) error {
 	if stale {
-		return a.Server.VerifyStale()
+		return a.Server.VerifyStale(ctx)
 	}
 	return a.Server.VerifyRead(ctx)
 }

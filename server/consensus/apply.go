@@ -142,23 +142,6 @@ func (n *Node) LastContact() time.Duration {
 	return time.Since(last)
 }
 
-// CaughtUp reports whether this server has applied everything that was committed when it started. Raft does not store
-// the commit index on disk, so only a leader knows it.
-func (n *Node) CaughtUp() bool {
-	if n.caughtUp.Load() {
-		return true
-	}
-	r := n.raft.Load()
-	if r == nil {
-		return false
-	}
-	if committed := r.CommitIndex(); committed == 0 || r.AppliedIndex() < committed {
-		return false
-	}
-	n.caughtUp.Store(true)
-	return true
-}
-
 // Peers returns the servers of the latest configuration, including this one.
 func (n *Node) Peers() []Peer {
 	r := n.raft.Load()

@@ -162,6 +162,9 @@ func (s *steward) FetchServerStats(ctx context.Context, servers map[raft.ServerI
 					s.node.config.Logger.Debug("cannot get the state of a server", "server", id, "error", err)
 					return
 				}
+				if got.Server != "" && got.Server != string(id) { // another server has taken its address
+					return
+				}
 			}
 			mu.Lock()
 			defer mu.Unlock()

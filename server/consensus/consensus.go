@@ -79,6 +79,7 @@ type Node struct {
 
 	cluster   atomic.Pointer[string]
 	caughtUp  atomic.Bool
+	applied   atomic.Uint64 // index of the last entry that the machine has applied
 	snapIndex atomic.Uint64 // of the latest snapshot
 	snapBytes atomic.Int64
 	grown     chan struct{}                       // of size 1: the log has exceeded its limit
@@ -126,7 +127,8 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 	}
 	n.sayWhereItStands(configuration)
-	in := newInbox(newBallot(transport, n.voters, n.config.Logger))
+	routes := &router{NetworkTransport: transport, self: Peer{ID: n.config.Identity.Server, Address: n.config.Address}, peers: n.Peers}
+	in := newInbox(newBallot(routes, n.voters, n.config.Logger))
 	succession := &succession{
 		self: raft.Server{ID: raft.ServerID(n.config.Identity.Server), Address: raft.ServerAddress(n.config.Address)}, raft: &n.raft,
 		inbox: in, streams: link, dial: n.config.Dial, log: n.config.Logger,
@@ -136,7 +138,8 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.votesAlone(configuration, alone) {
 		in.stand() // a lone voter has nobody to wait for
 	}
-	r, err := raft.NewRaft(n.raftConfig(alone), &adapter{machine: n.config.Machine, fatal: n.fatal}, &recent{store: n.store}, n.store, n.snaps, in)
+	machine := &adapter{machine: n.config.Machine, fatal: n.fatal, applied: &n.applied}
+	r, err := raft.NewRaft(n.raftConfig(alone), machine, &recent{store: n.store}, n.store, n.snaps, in)
 	if err != nil {
 		transport.Close()
 		return fmt.Errorf("start raft: %w", err)
@@ -155,6 +158,9 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.keepSnapshots(gctx, r) })
 	g.Go(func() error { return n.observe(gctx, r) })
 	g.Go(func() error { return succession.run(gctx) })
+	if n.config.Members != nil {
+		g.Go(func() error { return n.runRoutes(gctx, routes) })
+	}
 	if configuration == nil && n.config.Founders != nil {
 		g.Go(func() error { return n.found(gctx, r) })
 	}

@@ -31,10 +31,14 @@ const patience = time.Minute
 type ledger struct {
 	mu       sync.Mutex
 	commands [][]byte
-	haltAt   []byte // a command that halts the machine
+	haltAt   []byte        // a command that halts the machine
+	gate     chan struct{} // if not nil, Apply waits until it is closed
 }
 
 func (l *ledger) Apply(index uint64, command []byte) (any, error) {
+	if l.gate != nil {
+		<-l.gate
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.haltAt != nil && bytes.Equal(command, l.haltAt) {
@@ -93,6 +97,7 @@ type options struct {
 	founders []consensus.Peer
 	id       string
 	haltAt   string
+	gate     chan struct{} // see ledger
 	election time.Duration
 	waits    bool // for a cluster to add it
 	log      slog.Handler
@@ -129,7 +134,7 @@ func start(t *testing.T, o options) *member {
 		o.id = "one"
 	}
 	mux := wire.NewMux(o.listener)
-	m := &member{ledger: &ledger{}, id: o.id, dir: o.dir, address: o.listener.Addr().String(), leads: make(chan uint64, 16), done: make(chan error, 1)}
+	m := &member{ledger: &ledger{gate: o.gate}, id: o.id, dir: o.dir, address: o.listener.Addr().String(), leads: make(chan uint64, 16), done: make(chan error, 1)}
 	if o.haltAt != "" {
 		m.ledger.haltAt = []byte(o.haltAt)
 	}
@@ -399,8 +404,8 @@ func TestRestartWithoutQuorum(t *testing.T) {
 	members := three(t)
 	leader := awaitLeader(t, members)
 	leader.apply(t, "one")
-	if !leader.CaughtUp() {
-		t.Error("the leader has not caught up")
+	if err := leader.AwaitCatchUp(t.Context()); err != nil {
+		t.Errorf("the leader: got %v, want no error", err)
 	}
 	for _, m := range members {
 		if err := m.stop(); err != nil {
@@ -411,7 +416,7 @@ func TestRestartWithoutQuorum(t *testing.T) {
 	for alone.RaftStats() == nil {
 		<-time.After(time.Millisecond)
 	}
-	if alone.CaughtUp() {
+	if alone.AwaitCatchUp(t.Context()) == nil {
 		t.Error("a server without a quorum says that it knows what was committed")
 	}
 }

@@ -3,6 +3,7 @@ package consensus
 import (
 	"fmt"
 	"io"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -32,6 +33,7 @@ type Image interface {
 type adapter struct {
 	machine Machine
 	fatal   func(error)
+	applied *atomic.Uint64 // receives the index of each applied command
 	halted  error
 }
 
@@ -52,6 +54,7 @@ func (a *adapter) ApplyBatch(logs []*raft.Log) []any {
 			reply, err := a.machine.Apply(l.Index, l.Data)
 			if err == nil {
 				replies[i] = reply
+				a.applied.Store(l.Index)
 				continue
 			}
 			a.halted = fmt.Errorf("apply entry %d: %w", l.Index, err)

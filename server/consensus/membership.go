@@ -159,11 +159,11 @@ func (n *Node) keepServers(ctx context.Context, r *raft.Raft) {
 // takeIn adds new members as nonvoters, and updates the addresses of those that moved. If a member has taken the
 // address of another server, it removes that one first: raft allows only one server per address.
 func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warned map[string]bool) error {
-	alive, at := map[string]bool{}, map[Peer]bool{}
+	alive := map[string][]string{} // addresses by ID
 	for _, m := range members {
-		alive[m.ID] = true
-		at[Peer{ID: m.ID, Address: m.Address}] = true
+		alive[m.ID] = append(alive[m.ID], m.Address)
 	}
+	alive[n.config.Identity.Server] = []string{n.config.Address}
 	for _, m := range members {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -179,9 +179,9 @@ func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warne
 			continue
 		}
 		peers := n.Peers()
-		if where := standsAt(peers, m.ID); where != "" && where != m.Address {
+		if where := canonical(standsAt(peers, m.ID)); where != "" && where != m.Address {
 			why := ""
-			if at[Peer{ID: m.ID, Address: where}] {
+			if slices.Contains(alive[m.ID], where) {
 				why = "the server there is alive"
 			} else if behind, err := n.behind(ctx, m); err != nil {
 				return err
@@ -205,7 +205,7 @@ func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warne
 				continue
 			}
 		}
-		for _, c := range changesFor(peers, m, n.config.Identity.Server, alive) {
+		for _, c := range changesFor(peers, m, alive) {
 			n.config.Logger.Info(c.say, "server", c.id, "name", m.Name, "address", m.Address)
 			if err := n.await(ctx, c.apply(r)); err != nil {
 				return fmt.Errorf("%s %s at %s: %w", c.say, c.id, m.Address, err)
@@ -248,8 +248,8 @@ type change struct {
 }
 
 // changesFor returns the changes that add a member to the configuration, in order. Gossip is only a hint: a member
-// never replaces a live server.
-func changesFor(peers []Peer, m Member, self string, alive map[string]bool) []change {
+// never replaces a live server. alive has the addresses of the live servers by ID.
+func changesFor(peers []Peer, m Member, alive map[string][]string) []change {
 	id, address := raft.ServerID(m.ID), raft.ServerAddress(m.Address)
 	var out []change
 	add := change{"adding a server as a nonvoter", m.ID, func(r *raft.Raft) raft.Future { return r.AddNonvoter(id, address, 0, changeTimeout) }}
@@ -261,8 +261,16 @@ func changesFor(peers []Peer, m Member, self string, alive map[string]bool) []ch
 			add = change{"updating the address of a voter", m.ID, func(r *raft.Raft) raft.Future { return r.AddVoter(id, address, 0, changeTimeout) }}
 		case p.ID == m.ID:
 			add.say = "updating the address of a nonvoter"
-		case p.Address == m.Address && (p.ID == self || alive[p.ID]):
+		case p.Address == m.Address && slices.Contains(alive[p.ID], canonical(p.Address)):
 			return nil // gossip is outdated, or the member claims another server's address
+		case p.Address == m.Address && len(alive[p.ID]) > 0:
+			spare := alias(p.Address)
+			for slices.ContainsFunc(peers, func(q Peer) bool { return q.Address == spare }) {
+				spare = alias(spare)
+			}
+			out = append(out, change{"releasing the old address of a server that moved", p.ID, func(r *raft.Raft) raft.Future {
+				return r.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(spare), 0, changeTimeout) // a voter keeps its vote
+			}})
 		case p.Address == m.Address:
 			old := p.ID
 			out = append(out, change{"removing a server that was replaced", old, func(r *raft.Raft) raft.Future {

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
@@ -28,13 +29,18 @@ func TestWhoIsTakenIn(t *testing.T) {
 		{"in the place of one that is gone", Member{ID: "d", Address: "h2:1"}, []string{"a", "c", "d"}, "removing a server that was replaced b, adding a server as a nonvoter d"},
 		{"in the place of one that is alive", Member{ID: "d", Address: "h2:1"}, []string{"a", "b", "c", "d"}, ""},
 		{"in the leader's place", Member{ID: "d", Address: "h1:1"}, []string{"b", "c", "d"}, ""},
+		{
+			"two that exchanged addresses", Member{ID: "b", Address: "h3:1"}, []string{"b@h3:1", "c@h2:1"},
+			"releasing the old address of a server that moved c, updating the address of a voter b",
+		},
 	} {
-		alive := map[string]bool{}
-		for _, id := range c.alive {
-			alive[id] = true
+		alive := map[string][]string{"a": {"h1:1"}}
+		for _, server := range c.alive {
+			id, address, _ := strings.Cut(server, "@")
+			alive[id] = []string{cmp.Or(address, standsAt(peers, id), c.m.Address)}
 		}
 		got := ""
-		for i, x := range changesFor(peers, c.m, "a", alive) {
+		for i, x := range changesFor(peers, c.m, alive) {
 			if i > 0 {
 				got += ", "
 			}

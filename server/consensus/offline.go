@@ -140,7 +140,8 @@ func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (A
 	defer closeStore()
 	conf := n.raftConfig(true)
 	var failure error
-	err = raft.RecoverCluster(conf, &adapter{machine: machine, fatal: func(err error) { failure = err }}, n.store, n.store, n.snaps, nowhere{}, c)
+	replay := &adapter{machine: machine, fatal: func(err error) { failure = err }, applied: &n.applied}
+	err = raft.RecoverCluster(conf, replay, n.store, n.store, n.snaps, nowhere{}, c)
 	if err = errors.Join(failure, err); err != nil {
 		return Archive{}, fmt.Errorf("recover the cluster: %w", err)
 	}

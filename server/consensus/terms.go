@@ -133,7 +133,7 @@ func (n *Node) leadOnce(ctx context.Context, r *raft.Raft) error {
 	if err := n.Barrier(ctx); err != nil {
 		return fmt.Errorf("apply what earlier terms committed: %w", err)
 	}
-	n.caughtUp.Store(true) // under load, CaughtUp alone may find a newer entry that is committed but not applied
+	n.caughtUp.Store(true)
 	if n.config.Lead == nil {
 		<-ctx.Done()
 		return ctx.Err()

@@ -14,7 +14,7 @@ import (
 // if a server's disk was replaced, an empty server answers at that address and votes for anybody, and entries that its
 // predecessor had acknowledged would be lost silently.
 type ballot struct {
-	*raft.NetworkTransport
+	*router
 	voters func() int
 	log    *slog.Logger
 
@@ -23,21 +23,21 @@ type ballot struct {
 	told   map[string]bool // replacements that were reported, by ID
 }
 
-func newBallot(t *raft.NetworkTransport, voters func() int, log *slog.Logger) *ballot {
-	return &ballot{NetworkTransport: t, voters: voters, log: log, spared: map[bool]uint64{}, told: map[string]bool{}}
+func newBallot(t *router, voters func() int, log *slog.Logger) *ballot {
+	return &ballot{router: t, voters: voters, log: log, spared: map[bool]uint64{}, told: map[string]bool{}}
 }
 
 // RequestVote implements raft.Transport.
 func (b *ballot) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	err := retryClosed(func() error { return b.NetworkTransport.RequestVote(id, target, args, resp) })
-	resp.Granted = resp.Granted && b.counts(id, string(resp.ID), target, args.Term, false)
+	err := retryClosed(func() error { return b.router.RequestVote(id, target, args, resp) })
+	resp.Granted = err == nil && resp.Granted && b.counts(id, string(resp.ID), target, args.Term, false)
 	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (b *ballot) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	err := retryClosed(func() error { return b.NetworkTransport.RequestPreVote(id, target, args, resp) })
-	resp.Granted = resp.Granted && b.counts(id, string(resp.ID), target, args.Term, true)
+	err := retryClosed(func() error { return b.router.RequestPreVote(id, target, args, resp) })
+	resp.Granted = err == nil && resp.Granted && b.counts(id, string(resp.ID), target, args.Term, true)
 	return err
 }
 
