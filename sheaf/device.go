@@ -15,10 +15,6 @@ const (
 	CoreMHzAttribute          = "cpu.core_mhz"      // the clock of one core
 )
 
-// withheld is the part of a device's memory that its driver may keep for itself: a 16 GiB card with error correction
-// has 15 GiB for programs, and people ask for 16.
-const withheld = 16
-
 // NodeDevice is a number of equal devices of a node.
 type NodeDevice struct {
 	Kind   string // "nvidia.com/gpu"
@@ -44,23 +40,74 @@ func (d Device) LeastMemory() (Size, error) {
 }
 
 // Suits reports whether a device of the node has the kind, the model and the memory that d requests.
-func (d Device) Suits(has NodeDevice) bool {
-	if has.Kind != d.Kind() || !strings.Contains(strings.ToLower(has.Model), strings.ToLower(d.Model)) {
-		return false
-	}
-	least, err := d.LeastMemory()
-	return err == nil && has.Memory >= least-least/withheld
-}
+func (d Device) Suits(has NodeDevice) bool { return CurrentDeviceRule.Suits(d, has) }
 
 // Times returns how many tasks can have the requested devices at once, if all devices in has are free.
-func (d Device) Times(has []NodeDevice) int {
+func (d Device) Times(has []NodeDevice) int { return CurrentDeviceRule.Times(d, has) }
+
+// DeviceRule is a version of the rule that matches requests to devices. The scheduler, the state machine and the client
+// must apply the same one, so a cluster keeps the first until its servers and the client support the current one.
+type DeviceRule int
+
+// The versions of the rule.
+const (
+	CurrentDeviceRule DeviceRule = iota
+	FirstDeviceRule              // any substring names a model, and a sixteenth of the memory may be missing
+)
+
+// A device may report this part of its nominal memory less. Error correction takes a sixteenth, and the driver up to
+// some hundred MiB more: a card of 24 GB reports from 22,731 MiB. A twelfth would let 11 GiB pass for 12.
+const (
+	withheld      = 13
+	firstWithheld = 16
+)
+
+// Suits is [Device.Suits] under this rule.
+func (r DeviceRule) Suits(d Device, has NodeDevice) bool {
+	if has.Kind != d.Kind() {
+		return false
+	}
+	need, err := d.LeastMemory()
+	if err != nil {
+		return false
+	}
+	model, part := strings.ToLower(has.Model), strings.ToLower(d.Model)
+	if r == FirstDeviceRule {
+		return strings.Contains(model, part) && has.Memory >= need-need/firstWithheld
+	}
+	return namesModel(model, part) && has.Memory >= need-need/withheld
+}
+
+// namesModel reports whether part occurs in model without starting inside a word or cutting a number: "a10" names an
+// "a10g" but no "a100", and "h200" no "gh200". Both are in lower case.
+func namesModel(model, part string) bool {
+	if part == "" {
+		return true
+	}
+	digit := func(i int) bool { return i >= 0 && i < len(model) && model[i] >= '0' && model[i] <= '9' }
+	letter := func(i int) bool { return i >= 0 && model[i] >= 'a' && model[i] <= 'z' }
+	for start := range len(model) {
+		if !strings.HasPrefix(model[start:], part) {
+			continue
+		}
+		end := start + len(part)
+		cuts := letter(start-1) && letter(start) || digit(start-1) && digit(start) || digit(end-1) && digit(end)
+		if !cuts {
+			return true
+		}
+	}
+	return false
+}
+
+// Times is [Device.Times] under this rule.
+func (r DeviceRule) Times(d Device, has []NodeDevice) int {
 	times, mixed := 0, 0
 	for i, x := range has {
-		if !d.Suits(x) {
+		if !r.Suits(d, x) {
 			continue
 		}
 		mixed += x.Count
-		same := func(y NodeDevice) bool { return d.Suits(y) && y.Model == x.Model }
+		same := func(y NodeDevice) bool { return r.Suits(d, y) && y.Model == x.Model }
 		if slices.ContainsFunc(has[:i], same) {
 			continue // counted with the first group of this model
 		}

@@ -22,7 +22,7 @@ func TestDeviceTimes(t *testing.T) {
 		{Device{Name: "nvidia.com/gpu", Count: 1, Model: "h100"}, 4},
 		{Device{Name: "nvidia.com/gpu", Count: 1, Memory: ">= 80GiB"}, 4},
 		{Device{Name: "nvidia.com/gpu", Count: 1, Memory: ">=80GB"}, 4},
-		{Device{Name: "nvidia.com/gpu", Count: 1, Memory: "16GiB"}, 7}, // error correction takes a sixteenth
+		{Device{Name: "nvidia.com/gpu", Count: 1, Memory: "16GiB"}, 7}, // error correction takes a part
 		{Device{Name: "nvidia.com/gpu", Count: 1, Memory: "90GiB"}, 0},
 		{Device{Name: "nvidia.com/gpu", Count: 1, Memory: "much"}, 0},
 		{Device{Name: "example.com/fpga", Count: 2}, 1},
@@ -31,6 +31,35 @@ func TestDeviceTimes(t *testing.T) {
 	} {
 		if got := c.want.Times(node); got != c.times {
 			t.Errorf("%s: %d times, want %d", c.want, got, c.times)
+		}
+	}
+}
+
+// TestRealCards: with the names and MiB that nvidia-smi reports, each card is found by its nominal memory and its short
+// name, and by no larger size and no other card's name.
+func TestRealCards(t *testing.T) {
+	cards := []struct {
+		short, model string
+		mib, nominal Size
+	}{
+		{"T4", "Tesla T4", 15360, 16}, {"T400", "NVIDIA T400 4GB", 4096, 4}, {"L4", "NVIDIA L4", 23034, 24},
+		{"L40S", "NVIDIA L40S", 46068, 48}, {"L40S", "NVIDIA L40S", 45458, 48}, {"A10", "NVIDIA A10", 23028, 24},
+		{"A10", "NVIDIA A10G", 22731, 24}, {"A100", "NVIDIA A100-SXM4-40GB", 40960, 40}, {"A40", "NVIDIA A40", 46068, 48},
+		{"A4000", "NVIDIA RTX A4000", 16376, 16}, {"H100", "NVIDIA H100 80GB HBM3", 81559, 80}, {"H20", "NVIDIA H20", 97871, 96},
+		{"H200", "NVIDIA H200", 143771, 141}, {"GH200", "NVIDIA GH200 480GB", 97871, 96},
+		{"2080 ti", "NVIDIA GeForce RTX 2080 Ti", 11264, 11}, {"3060", "NVIDIA GeForce RTX 3060", 12288, 12},
+		{"MI300", "AMD Instinct MI300X", 196592, 192},
+	}
+	for _, c := range cards {
+		has := NodeDevice{Kind: "x/gpu", Model: c.model, Memory: c.mib << 20, Count: 1}
+		for _, other := range cards {
+			byName, bySize := Device{Name: "x/gpu", Model: other.short}, Device{Name: "x/gpu", Memory: (other.nominal << 30).String()}
+			if got, want := byName.Suits(has), other.short == c.short; got != want {
+				t.Errorf("model %q suits %s: got %v, want %v", other.short, has, got, want)
+			}
+			if got, want := bySize.Suits(has), other.nominal <= c.nominal; got != want {
+				t.Errorf("memory %q suits %s: got %v, want %v", bySize.Memory, has, got, want)
+			}
 		}
 	}
 }

@@ -19,7 +19,7 @@ func missingMounts(job *sheaf.Job, now *state.Snapshot) []string {
 	without := map[string]int{} // nodes without mounts, by driver
 	needs := match.Of(job)
 	for n := range now.Nodes() {
-		if len(needs.Able([]*sheaf.Node{&n.Node})) == 0 {
+		if len(needs.Able([]*sheaf.Node{&n.Node}, now.Level())) == 0 {
 			continue
 		}
 		for _, d := range n.Drivers {

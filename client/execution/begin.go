@@ -152,7 +152,7 @@ func (c *Core) take(e *Execution) {
 	c.account.Take(e.Need)
 	e.holdsRest, e.holdsDisk = true, true
 	if e.Devices == nil { // otherwise it was re-attached with them
-		e.Devices = c.shelf.pick(e.Run.Limits.Devices, false)
+		e.Devices = c.shelf.pick(e.Run.Limits.Devices, e.Run.DeviceRule, false)
 	}
 	c.shelf.take(e.Devices)
 	e.share = max(e.Need.share(c.account.total), c.shelf.share(e.Run.Limits.Devices))

@@ -86,7 +86,9 @@ func (c *Core) Runs(yield func(*Run) bool) {
 func (c *Core) Live() int { return len(c.live) }
 
 // Slots returns how many executions of r fit at once.
-func (c *Core) Slots(r *Run) int { return c.shelf.times(r.Limits.Devices, c.account.Slots(r.Need)) }
+func (c *Core) Slots(r *Run) int {
+	return c.shelf.times(r.Limits.Devices, r.DeviceRule, c.account.Slots(r.Need))
+}
 
 // Rate returns the recent rate of ended executions per second.
 func (c *Core) Rate() float64 { return c.rate.perSecond }

@@ -31,13 +31,13 @@ func (s *shelf) free(d *Device) bool {
 
 // pick returns the names of the devices for one execution, or nil if there are not enough. With all it also considers
 // devices in use.
-func (s *shelf) pick(need []sheaf.Device, all bool) []string {
+func (s *shelf) pick(need []sheaf.Device, rule sheaf.DeviceRule, all bool) []string {
 	var names []string
 	for _, d := range need {
 		var suited []*Device
 		for i := range s.all {
 			x := &s.all[i]
-			if d.Suits(x.NodeDevice) && (all || s.free(x)) && !slices.Contains(names, x.Names[0]) {
+			if rule.Suits(d, x.NodeDevice) && (all || s.free(x)) && !slices.Contains(names, x.Names[0]) {
 				suited = append(suited, x)
 			}
 		}
@@ -88,7 +88,7 @@ func (s *shelf) give(names []string) {
 }
 
 // times returns how many executions can have these devices at once.
-func (s *shelf) times(need []sheaf.Device, most int) int {
+func (s *shelf) times(need []sheaf.Device, rule sheaf.DeviceRule, most int) int {
 	if len(need) == 0 {
 		return most
 	}
@@ -97,7 +97,7 @@ func (s *shelf) times(need []sheaf.Device, most int) int {
 		groups[i] = x.NodeDevice
 	}
 	for _, d := range need {
-		most = min(most, d.Times(groups))
+		most = min(most, rule.Times(d, groups))
 	}
 	return most
 }
@@ -124,11 +124,11 @@ func (c *Core) devicesFor(r *Run, now time.Time) bool {
 	if len(need) == 0 {
 		return true
 	}
-	if c.shelf.pick(need, false) == nil {
+	if c.shelf.pick(need, r.DeviceRule, false) == nil {
 		if r.scarce.IsZero() {
 			r.scarce = now
 		}
-		if c.shelf.pick(need, true) == nil {
+		if c.shelf.pick(need, r.DeviceRule, true) == nil {
 			r.scarce = time.Time{} // the node has lost them, and the servers take the work back
 		}
 		return false

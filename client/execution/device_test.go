@@ -46,7 +46,7 @@ func TestPickDevices(t *testing.T) {
 		}
 		c.want.Name = "x/gpu"
 		var got []string
-		for _, name := range s.pick([]sheaf.Device{c.want}, false) {
+		for _, name := range s.pick([]sheaf.Device{c.want}, sheaf.CurrentDeviceRule, false) {
 			if i, ok := strings.CutPrefix(name, "x/gpu="); ok && !strings.HasPrefix(i, "GPU-") {
 				got = append(got, i)
 			}

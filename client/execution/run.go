@@ -20,6 +20,7 @@ type Spec struct {
 	Local      bool          // its shards are staged from this machine's disks alone
 	Stages     bool          // has inputs or outputs, whose directories are made before and harvested or removed after
 	Limits     sheaf.Resources
+	DeviceRule sheaf.DeviceRule
 	OnExit     []int // exit codes that the job's on_exit names
 	Ignore     []int // exit codes of OnExit that the servers count as succeeded
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -113,6 +114,7 @@ func specOf(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 		Need: execution.NeedOf(job.Task.Resources), Weight: weightOf(spec, job), Timeout: time.Duration(job.Task.Timeout),
 		Shards: job.Split != nil || job.Splits() && len(job.Inputs) > 0, Stages: len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task), Limits: job.Task.Resources,
 	}
+	s.DeviceRule = level.DeviceRule(spec.GetLevel(), level.Newest)
 	s.Remote = s.Shards && (job.Split == nil || job.Split.Records == "") && farInputs(job) // of records, only a part of a file is read
 	s.Local = s.Shards && s.Stages && !farInputs(job)
 	for _, p := range job.Failure.OnExit {

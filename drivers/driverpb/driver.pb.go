@@ -138,8 +138,10 @@ type PrepareRequest struct {
 	// Credentials for the registry of the image, in the user's format: "user:password", or the JSON of a docker config.
 	// Empty if there are none. The driver must keep them only in memory.
 	RegistryCredentials []byte `protobuf:"bytes,7,opt,name=registry_credentials,json=registryCredentials,proto3" json:"registry_credentials,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The warning of the response reaches the user. Otherwise the driver must not do what it would have to warn of.
+	ReportsWarning bool `protobuf:"varint,8,opt,name=reports_warning,json=reportsWarning,proto3" json:"reports_warning,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PrepareRequest) Reset() {
@@ -221,10 +223,18 @@ func (x *PrepareRequest) GetRegistryCredentials() []byte {
 	return nil
 }
 
+func (x *PrepareRequest) GetReportsWarning() bool {
+	if x != nil {
+		return x.ReportsWarning
+	}
+	return false
+}
+
 type PrepareResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Handle        string                 `protobuf:"bytes,1,opt,name=handle,proto3" json:"handle,omitempty"` // identifies the prepared task in Start
-	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"` // "sha256:…" of the image or module; empty if the driver has none
+	Handle        string                 `protobuf:"bytes,1,opt,name=handle,proto3" json:"handle,omitempty"`   // identifies the prepared task in Start
+	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`   // "sha256:…" of the image or module; empty if the driver has none
+	Warning       string                 `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"` // what the user should know about the digest; see reports_warning
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -269,6 +279,13 @@ func (x *PrepareResponse) GetHandle() string {
 func (x *PrepareResponse) GetDigest() string {
 	if x != nil {
 		return x.Digest
+	}
+	return ""
+}
+
+func (x *PrepareResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
 	}
 	return ""
 }
@@ -1441,6 +1458,7 @@ type Fault struct {
 	Field         string                 `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
 	Limit         string                 `protobuf:"bytes,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	Hint          string                 `protobuf:"bytes,5,opt,name=hint,proto3" json:"hint,omitempty"`
+	RetryAfterMs  uint32                 `protobuf:"varint,6,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"` // an earlier attempt would fail too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1510,6 +1528,13 @@ func (x *Fault) GetHint() string {
 	return ""
 }
 
+func (x *Fault) GetRetryAfterMs() uint32 {
+	if x != nil {
+		return x.RetryAfterMs
+	}
+	return 0
+}
+
 var File_driver_proto protoreflect.FileDescriptor
 
 const file_driver_proto_rawDesc = "" +
@@ -1525,7 +1550,7 @@ const file_driver_proto_rawDesc = "" +
 	"attributes\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\x02\n" +
 	"\x0ePrepareRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1f\n" +
 	"\vconfig_json\x18\x02 \x01(\fR\n" +
@@ -1534,10 +1559,12 @@ const file_driver_proto_rawDesc = "" +
 	"\rpinned_digest\x18\x04 \x01(\tR\fpinnedDigest\x12!\n" +
 	"\fmemory_bytes\x18\x05 \x01(\x03R\vmemoryBytes\x12\x18\n" +
 	"\anetwork\x18\x06 \x01(\tR\anetwork\x121\n" +
-	"\x14registry_credentials\x18\a \x01(\fR\x13registryCredentials\"A\n" +
+	"\x14registry_credentials\x18\a \x01(\fR\x13registryCredentials\x12'\n" +
+	"\x0freports_warning\x18\b \x01(\bR\x0ereportsWarning\"[\n" +
 	"\x0fPrepareResponse\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x16\n" +
-	"\x06digest\x18\x02 \x01(\tR\x06digest\"(\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x18\n" +
+	"\awarning\x18\x03 \x01(\tR\awarning\"(\n" +
 	"\x0eReleaseRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\"\x11\n" +
 	"\x0fReleaseResponse\"[\n" +
@@ -1620,13 +1647,14 @@ const file_driver_proto_rawDesc = "" +
 	"\bcommands\x18\x01 \x03(\v2\x18.sheaf.driver.v1.CommandR\bcommands\x12\x16\n" +
 	"\x06cancel\x18\x02 \x01(\bR\x06cancel\"8\n" +
 	"\x06Events\x12.\n" +
-	"\x06events\x18\x01 \x03(\v2\x16.sheaf.driver.v1.EventR\x06events\"o\n" +
+	"\x06events\x18\x01 \x03(\v2\x16.sheaf.driver.v1.EventR\x06events\"\x95\x01\n" +
 	"\x05Fault\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\tR\x05class\x12\x10\n" +
 	"\x03msg\x18\x02 \x01(\tR\x03msg\x12\x14\n" +
 	"\x05field\x18\x03 \x01(\tR\x05field\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\tR\x05limit\x12\x12\n" +
-	"\x04hint\x18\x05 \x01(\tR\x04hint2\x8f\x03\n" +
+	"\x04hint\x18\x05 \x01(\tR\x04hint\x12$\n" +
+	"\x0eretry_after_ms\x18\x06 \x01(\rR\fretryAfterMs2\x8f\x03\n" +
 	"\x06Driver\x12X\n" +
 	"\vFingerprint\x12#.sheaf.driver.v1.FingerprintRequest\x1a$.sheaf.driver.v1.FingerprintResponse\x12L\n" +
 	"\aPrepare\x12\x1f.sheaf.driver.v1.PrepareRequest\x1a .sheaf.driver.v1.PrepareResponse\x12L\n" +

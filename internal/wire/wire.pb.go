@@ -1734,10 +1734,12 @@ func (x *RunRate) GetSlots() uint32 {
 type PrepareResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`                      // resolved digest of the image or module
-	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                        // empty on success
-	Invalid       bool                   `protobuf:"varint,4,opt,name=invalid,proto3" json:"invalid,omitempty"`                   // a retry cannot succeed on any node
-	Kind          Kind                   `protobuf:"varint,5,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"` // partition or reduce, which has its own task
+	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`                                    // resolved digest of the image or module
+	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                                      // empty on success
+	Invalid       bool                   `protobuf:"varint,4,opt,name=invalid,proto3" json:"invalid,omitempty"`                                 // a retry cannot succeed on any node
+	Kind          Kind                   `protobuf:"varint,5,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"`               // partition or reduce, which has its own task
+	Warning       string                 `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`                                  // with digest: what the user should know about the image
+	RetryAfterMs  uint32                 `protobuf:"varint,7,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"` // with error: an earlier attempt would fail too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1805,6 +1807,20 @@ func (x *PrepareResult) GetKind() Kind {
 		return x.Kind
 	}
 	return Kind_KIND_PARTITION
+}
+
+func (x *PrepareResult) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+func (x *PrepareResult) GetRetryAfterMs() uint32 {
+	if x != nil {
+		return x.RetryAfterMs
+	}
+	return 0
 }
 
 // FromServer is a message of a session from the server to the client.
@@ -2434,6 +2450,7 @@ type RunSpec struct {
 	// The run is a share of another region's run: the number of an attempt, as its task sees it, is in the upper 24 bits.
 	Share          bool   `protobuf:"varint,12,opt,name=share,proto3" json:"share,omitempty"`
 	FirstPartition uint32 `protobuf:"varint,13,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"` // number of the first partition that the split makes: it continues a manifest
+	Level          uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                         // of the cluster's log; 0 from servers that support less than level 4
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2555,6 +2572,13 @@ func (x *RunSpec) GetShare() bool {
 func (x *RunSpec) GetFirstPartition() uint32 {
 	if x != nil {
 		return x.FirstPartition
+	}
+	return 0
+}
+
+func (x *RunSpec) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
 	}
 	return 0
 }
@@ -6560,13 +6584,15 @@ const file_wire_proto_rawDesc = "" +
 	"\aRunRate\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04rate\x18\x02 \x01(\x01R\x04rate\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\rR\x05slots\"\x92\x01\n" +
+	"\x05slots\x18\x03 \x01(\rR\x05slots\"\xd2\x01\n" +
 	"\rPrepareResult\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x18\n" +
 	"\ainvalid\x18\x04 \x01(\bR\ainvalid\x12'\n" +
-	"\x04kind\x18\x05 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\"\x84\x04\n" +
+	"\x04kind\x18\x05 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x18\n" +
+	"\awarning\x18\x06 \x01(\tR\awarning\x12$\n" +
+	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\x84\x04\n" +
 	"\n" +
 	"FromServer\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.sheaf.wire.v1.WelcomeH\x00R\awelcome\x12*\n" +
@@ -6613,7 +6639,7 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12\x12\n" +
-	"\x04most\x18\x04 \x01(\rR\x04most\"\x97\x03\n" +
+	"\x04most\x18\x04 \x01(\rR\x04most\"\xad\x03\n" +
 	"\aRunSpec\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -6632,7 +6658,8 @@ const file_wire_proto_rawDesc = "" +
 	" \x01(\x04R\acreated\x12\x14\n" +
 	"\x05epoch\x18\v \x01(\rR\x05epoch\x12\x14\n" +
 	"\x05share\x18\f \x01(\bR\x05share\x12'\n" +
-	"\x0ffirst_partition\x18\r \x01(\rR\x0efirstPartition\"\x86\x01\n" +
+	"\x0ffirst_partition\x18\r \x01(\rR\x0efirstPartition\x12\x14\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\x86\x01\n" +
 	"\x06RunEnd\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12 \n" +

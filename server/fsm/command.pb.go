@@ -2236,6 +2236,7 @@ type SetImageDigest struct {
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	Kind          wire.Kind              `protobuf:"varint,3,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"` // partition, or reduce, which has its own task
+	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`                    // level 4: what the user should know about the image
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2291,6 +2292,13 @@ func (x *SetImageDigest) GetKind() wire.Kind {
 	return wire.Kind(0)
 }
 
+func (x *SetImageDigest) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
 // NodePrepareFailed marks a run on a node. Its executions there are released at no cost, and placed elsewhere or
 // later.
 type NodePrepareFailed struct {
@@ -2299,8 +2307,9 @@ type NodePrepareFailed struct {
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Session       uint64                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"`
 	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	Invalid       bool                   `protobuf:"varint,5,opt,name=invalid,proto3" json:"invalid,omitempty"`                   // retrying cannot help on any node: the run fails
-	Kind          wire.Kind              `protobuf:"varint,6,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"` // partition, or reduce
+	Invalid       bool                   `protobuf:"varint,5,opt,name=invalid,proto3" json:"invalid,omitempty"`                                 // retrying cannot help on any node: the run fails
+	Kind          wire.Kind              `protobuf:"varint,6,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"`               // partition, or reduce
+	RetryAfterMs  uint32                 `protobuf:"varint,7,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"` // level 4: the minimum delay before the next attempt on this node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2375,6 +2384,13 @@ func (x *NodePrepareFailed) GetKind() wire.Kind {
 		return x.Kind
 	}
 	return wire.Kind(0)
+}
+
+func (x *NodePrepareFailed) GetRetryAfterMs() uint32 {
+	if x != nil {
+		return x.RetryAfterMs
+	}
+	return 0
 }
 
 // AdvanceTime advances cluster time and ends runs whose deadline has passed.
@@ -4303,18 +4319,20 @@ const file_command_proto_rawDesc = "" +
 	"\x04note\x18\x03 \x01(\bR\x04note\"H\n" +
 	"\n" +
 	"SealResult\x12:\n" +
-	"\arequest\x18\x01 \x01(\v2 .sheaf.wire.v1.SealResultRequestR\arequest\"c\n" +
+	"\arequest\x18\x01 \x01(\v2 .sheaf.wire.v1.SealResultRequestR\arequest\"}\n" +
 	"\x0eSetImageDigest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12'\n" +
-	"\x04kind\x18\x03 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\"\xac\x01\n" +
+	"\x04kind\x18\x03 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x18\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\"\xd2\x01\n" +
 	"\x11NodePrepareFailed\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x03 \x01(\x04R\asession\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x18\n" +
 	"\ainvalid\x18\x05 \x01(\bR\ainvalid\x12'\n" +
-	"\x04kind\x18\x06 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\"\r\n" +
+	"\x04kind\x18\x06 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12$\n" +
+	"\x0eretry_after_ms\x18\a \x01(\rR\fretryAfterMs\"\r\n" +
 	"\vAdvanceTime\"K\n" +
 	"\tDeleteRun\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +

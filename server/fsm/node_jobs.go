@@ -37,7 +37,7 @@ func (s *step) ableNodes(job *sheaf.Job) []*sheaf.Node {
 	for _, n := range s.Nodes() {
 		all = append(all, &n.Node)
 	}
-	return match.Of(job).Able(all)
+	return match.Of(job).Able(all, s.Level())
 }
 
 // room returns how many more executions of a run may be placed.

@@ -217,7 +217,10 @@ func (t *Term) nodes(snap *state.Snapshot, job *sheaf.Job, r *state.Run, nowMs i
 	needs := neededLevel(snap, job, r)
 	for n := range snap.Nodes() {
 		index[n.Number] = len(list)
-		list = append(list, scheduler.Node{Node: &n.Node, Joined: n.Joined, Suspected: t.suspects.has(n.ID), Outdated: level.OfNode(n.Attributes) < needs})
+		list = append(list, scheduler.Node{
+			Node: &n.Node, Joined: n.Joined, Suspected: t.suspects.has(n.ID),
+			Outdated: level.OfNode(n.Attributes) < needs, LogLevel: snap.Level(),
+		})
 	}
 	if len(list) > 1 {
 		t.loads.fill(snap, list, index)

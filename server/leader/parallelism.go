@@ -28,7 +28,7 @@ func bound(snap *state.Snapshot, r *state.Run) int {
 	for n := range snap.Nodes() {
 		all = append(all, &n.Node)
 	}
-	return r.Bound(len(match.Of(r.Job).Able(all)))
+	return r.Bound(len(match.Of(r.Job).Able(all, snap.Level())))
 }
 
 // opsRequest asks for placement of a run's partitions that are each bound to one node. It leaves out all other nodes.

@@ -67,7 +67,7 @@ func (t *Term) keepBack(ctx context.Context) error {
 					continue
 				}
 				most := min(over, int(c.Assigned))
-				if code, _ := match.LacksDevices(&n.Node, r.Job.Task.Resources.Devices); code != "" && n.Remote == "" {
+				if code, _ := match.LacksDevices(&n.Node, r.Job.Task.Resources.Devices, snap.Level()); code != "" && n.Remote == "" {
 					most = int(c.Assigned)
 				}
 				if most <= 0 {

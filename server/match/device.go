@@ -4,17 +4,18 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // LacksDevices says which of the requested devices a node does not have, whether or not they are in use.
-func LacksDevices(n *sheaf.Node, need []sheaf.Device) (Code, string) {
+func LacksDevices(n *sheaf.Node, need []sheaf.Device, logLevel uint32) (Code, string) {
 	if len(need) == 0 {
 		return "", ""
 	}
-	all := n.Devices()
+	all, rule := n.Devices(), level.DeviceRule(logLevel, level.OfNode(n.Attributes))
 	for _, d := range need {
-		if d.Times(all) > 0 {
+		if rule.Times(d, all) > 0 {
 			continue
 		}
 		var same []string
@@ -31,7 +32,7 @@ func LacksDevices(n *sheaf.Node, need []sheaf.Device) (Code, string) {
 		} else {
 			text += strings.Join(same, " and ")
 		}
-		if mixed.Times(all) > 0 {
+		if rule.Times(mixed, all) > 0 {
 			text += ", of different models: mixed = true allows them"
 		}
 		if why := n.Attributes[sheaf.UnhealthyDevicesAttribute]; strings.Contains(why, d.Kind()+"=") {

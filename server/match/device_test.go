@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -30,12 +31,33 @@ func TestLacksDevices(t *testing.T) {
 		{"cores", sheaf.Resources{CPU: 100, Cores: 2}, "", "", 2},
 		{"too many cores", sheaf.Resources{CPU: 100, Cores: 5}, match.CPU, "needs 5 cores, the node has 4", 1},
 	} {
-		code, text := match.Of(job(func(j *sheaf.Job) { j.Task.Resources = c.need })).Lacks(n)
+		code, text := match.Of(job(func(j *sheaf.Job) { j.Task.Resources = c.need })).Lacks(n, level.Newest)
 		if code != c.code || !strings.Contains(text, c.text) {
 			t.Errorf("%s: %s %q", c.name, code, text)
 		}
 		if slots, _ := match.Slots(n, c.need); slots != c.slots {
 			t.Errorf("%s: %d fit at once, want %d", c.name, slots, c.slots)
+		}
+	}
+}
+
+// TestDeviceRuleByLevel: old servers apply the same log, and old clients hand out the devices. Both know only the first rule.
+func TestDeviceRuleByLevel(t *testing.T) {
+	for _, c := range []struct {
+		log     uint32
+		client  string
+		current bool
+	}{{level.Starts, "3", false}, {level.Starts, "4", false}, {level.Recovery, "3", false}, {level.Recovery, "4", true}} {
+		n := node(func(n *sheaf.Node) {
+			n.Attributes[sheaf.DevicesAttribute], n.Attributes[level.Attribute] = "1 nvidia.com/gpu 46068MiB NVIDIA L40S", c.client
+		})
+		for d, want := range map[sheaf.Device]bool{
+			{Name: "nvidia.com/gpu", Count: 1, Memory: "48GiB"}: c.current, {Name: "nvidia.com/gpu", Count: 1, Model: "L4"}: !c.current,
+		} {
+			needs := match.Of(job(func(j *sheaf.Job) { j.Task.Resources.Devices = []sheaf.Device{d} }))
+			if got := len(needs.Able([]*sheaf.Node{n}, c.log)) == 1; got != want {
+				t.Errorf("%s, log at level %d, client at %s: got able = %v, want %v", d, c.log, c.client, got, want)
+			}
 		}
 	}
 }

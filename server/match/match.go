@@ -61,8 +61,9 @@ func Of(job *sheaf.Job) *Requirement {
 	return r
 }
 
-// Lacks says which requirement of the job's tasks a node does not meet. The code is empty if it meets all.
-func (r *Requirement) Lacks(n *sheaf.Node) (Code, string) {
+// Lacks says which requirement of the job's tasks a node does not meet. The code is empty if it meets all. logLevel is
+// the level of the cluster's log.
+func (r *Requirement) Lacks(n *sheaf.Node, logLevel uint32) (Code, string) {
 	if !r.everywhere && !slices.ContainsFunc(r.job.Datacenters, func(pattern string) bool {
 		ok, err := path.Match(pattern, n.Datacenter)
 		return ok && err == nil
@@ -94,7 +95,7 @@ func (r *Requirement) Lacks(n *sheaf.Node) (Code, string) {
 		}
 		return NoFile, fmt.Sprintf("cannot fetch %s by %s://", x.What, x.Scheme)
 	}
-	return r.lacksRoom(n)
+	return r.lacksRoom(n, logLevel)
 }
 
 func (r *Requirement) lacksDriver(n *sheaf.Node) (Code, string) {
@@ -108,7 +109,7 @@ func (r *Requirement) lacksDriver(n *sheaf.Node) (Code, string) {
 	return "", ""
 }
 
-func (r *Requirement) lacksRoom(n *sheaf.Node) (Code, string) {
+func (r *Requirement) lacksRoom(n *sheaf.Node, logLevel uint32) (Code, string) {
 	need, has := r.job.Task.Resources, n.Resources
 	cpu := n.CPUFor(need)
 	switch {
@@ -123,7 +124,7 @@ func (r *Requirement) lacksRoom(n *sheaf.Node) (Code, string) {
 	case need.Pids > has.Pids:
 		return Pids, fmt.Sprintf("one execution needs %d pids, the node has %d", need.Pids, has.Pids)
 	}
-	return LacksDevices(n, need.Devices)
+	return LacksDevices(n, need.Devices, logLevel)
 }
 
 // Preference says how well a node meets the job's affinities, from -1 to 1; 0 if there are none.
@@ -141,13 +142,13 @@ func (r *Requirement) Preference(n *sheaf.Node) float64 {
 }
 
 // Able returns the nodes that can run the job now: they are ready, eligible, and lack nothing.
-func (r *Requirement) Able(nodes []*sheaf.Node) []*sheaf.Node {
+func (r *Requirement) Able(nodes []*sheaf.Node, logLevel uint32) []*sheaf.Node {
 	var able []*sheaf.Node
 	for _, n := range nodes {
 		if n.Status != sheaf.NodeReady || !n.Eligible {
 			continue
 		}
-		if code, _ := r.Lacks(n); code == "" {
+		if code, _ := r.Lacks(n, logLevel); code == "" {
 			able = append(able, n)
 		}
 	}

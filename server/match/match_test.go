@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -70,7 +71,7 @@ func TestConditions(t *testing.T) {
 		x := sheaf.Constraint{Attribute: "${" + c.attribute + "}", Operator: c.operator, Value: c.value}
 		r := match.Of(job(func(j *sheaf.Job) { j.Constraints = []sheaf.Constraint{x} }))
 		for range 2 { // the second result comes from its memory
-			code, text := r.Lacks(node())
+			code, text := r.Lacks(node(), level.Newest)
 			if (code == "") != c.met {
 				t.Errorf("%s %s %q: %s %s", c.attribute, c.operator, c.value, code, text)
 			}
@@ -105,7 +106,7 @@ func TestLacks(t *testing.T) {
 		{"sizes for people", func(j *sheaf.Job) { j.Task.Resources.Memory = 1000 << 30 }, match.Memory, "needs 1000GiB of memory, the node has 23.5GiB"},
 		{"pids", func(j *sheaf.Job) { j.Task.Resources.Pids = 101 }, match.Pids, "the node has 100"},
 	} {
-		code, text := match.Of(job(c.job)).Lacks(node())
+		code, text := match.Of(job(c.job)).Lacks(node(), level.Newest)
 		if code != c.code || !strings.Contains(text, c.text) {
 			t.Errorf("%s: %s %q", c.name, code, text)
 		}
@@ -134,7 +135,7 @@ func TestPreference(t *testing.T) {
 
 func TestAble(t *testing.T) {
 	nodes := []*sheaf.Node{node(), node(func(n *sheaf.Node) { n.Status = sheaf.NodeDown }), node(func(n *sheaf.Node) { n.Eligible = false }), node(func(n *sheaf.Node) { n.Drivers = nil })}
-	if got := match.Of(job()).Able(nodes); len(got) != 1 || got[0] != nodes[0] {
+	if got := match.Of(job()).Able(nodes, level.Newest); len(got) != 1 || got[0] != nodes[0] {
 		t.Errorf("%d nodes are able", len(got))
 	}
 }
@@ -151,7 +152,7 @@ func FuzzConditions(f *testing.F) {
 				r := match.Of(job(func(j *sheaf.Job) {
 					j.Constraints = []sheaf.Constraint{{Attribute: "${node.attr." + name + "}", Operator: op, Value: sheaf.EscapeTemplate(wants)}}
 				}))
-				code, _ := r.Lacks(n)
+				code, _ := r.Lacks(n, level.Newest)
 				met[op] = code == ""
 			}
 			if met["="] == met["!="] || strings.Contains(wants, "$") {

@@ -460,7 +460,7 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	s.known[run] = true
 	spec := &wire.RunSpec{
 		Run: string(run), Generation: r.Generation, JobJson: r.SpecJSON(), Partitions: uint32(r.Counts().Total), ImageDigest: r.Image, Priority: uint32(r.Priority()),
-		ReduceDigest: r.Reduce.Image, Share: r.Share != nil, FirstPartition: r.FirstListed(),
+		ReduceDigest: r.Reduce.Image, Share: r.Share != nil, FirstPartition: r.FirstListed(), Level: snap.Level(),
 	}
 	if s.region != "" {
 		spec.JobJson, spec.Created, spec.Epoch = r.ShareJSON(s.region), r.Created, snap.Epoch()

@@ -117,7 +117,7 @@ func refuse(r *Request, n *Node, wants *match.Requirement) (Code, string) {
 		return Outdated, "runs a version that does not support this job: upgrade it"
 	}
 	if r.Kind != Merge { // a merge reads manifests from other clients, and any client can do that
-		if code, text := wants.Lacks(n.Node); code != "" {
+		if code, text := wants.Lacks(n.Node, n.LogLevel); code != "" {
 			return code, text
 		}
 	}

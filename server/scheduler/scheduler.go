@@ -27,6 +27,7 @@ type Node struct {
 	Refuses   string // why its client takes no work at present; empty if it does
 	Blocked   string // why this run cannot be prepared there; empty if it can
 	Outdated  bool   // the run needs a newer version of the client
+	LogLevel  uint32 // the level of the cluster's log
 	// Region says that the node stands for another region. Its own servers decide which of its nodes suit the job.
 	Region bool
 

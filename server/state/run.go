@@ -31,6 +31,10 @@ type Run struct {
 	Image    string   `json:"image,omitempty"` // digest of the image or module, once resolved
 	Result   Result   `json:"result"`
 
+	// ImageWarning and ReduceImageWarning are the drivers' warnings about the images that the run is pinned to.
+	ImageWarning       string `json:"imageWarning,omitempty"`
+	ReduceImageWarning string `json:"reduceImageWarning,omitempty"`
+
 	// Adjusted holds changes to the run's scheduling since its submission.
 	Adjusted Adjusted `json:"adjusted,omitzero"`
 	// After lists the runs that this one comes after: its job names them, and submission resolved the names. Waits

@@ -201,6 +201,12 @@ func (s *Snapshot) reduceUnreached(r *Run) bool {
 	return r.Reduce.Lost || n == nil || n.Status == sheaf.NodeDown
 }
 
+// Warnings returns the stored warnings of a run: those of its split, and those about its images.
+func (r *Run) Warnings() []string {
+	all := slices.Concat(r.Manifest.Warnings, []string{r.ImageWarning, r.ReduceImageWarning})
+	return slices.DeleteFunc(all, func(w string) bool { return w == "" })
+}
+
 // Stub returns the run as lists show it.
 func (r *Run) Stub() sheaf.RunStub {
 	return sheaf.RunStub{

@@ -1,0 +1,11 @@
+package level
+
+import "github.com/sheaf-run/agent/sheaf"
+
+// DeviceRule returns the rule that matches devices, by the levels of the cluster's log and of the client.
+func DeviceRule(log uint32, client int) sheaf.DeviceRule {
+	if log < Recovery || client < Recovery {
+		return sheaf.FirstDeviceRule
+	}
+	return sheaf.CurrentDeviceRule
+}
