@@ -35,7 +35,7 @@ func TestPickDevices(t *testing.T) {
 		{"of one model", "a bb a bb bb", "", sheaf.Device{Count: 3}, "1 3 4"},
 		{"not of one model", "a bb a", "", sheaf.Device{Count: 3}, ""},
 		{"mixed", "a bb a", "", sheaf.Device{Count: 3, Mixed: true}, "0 2 1"},
-		{"by model", "a100 h100", "", sheaf.Device{Count: 1, Model: "H1"}, "1"},
+		{"by model", "a100 h100", "", sheaf.Device{Count: 1, Model: "H100"}, "1"},
 		{"free ones", "a a a", "x/gpu=0", sheaf.Device{Count: 2}, "1 2"},
 		{"in use under another name", "a a", "x/gpu=GPU-0", sheaf.Device{Count: 1}, "1"},
 		{"too few are free", "a a", "x/gpu=0", sheaf.Device{Count: 2}, ""},
