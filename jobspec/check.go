@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -41,6 +42,7 @@ func problems(job *sheaf.Job, drivers map[string]sheaf.ConfigSchema, unread bool
 	c.job(sample)
 	c.withoutRepeated(before)
 	c.refuse(job)
+	c.encoding("", reflect.ValueOf(withoutRows(job)))
 	if b, err := json.Marshal(withoutTable(job)); err != nil {
 		c.bad("", "the job has no JSON form", "", "leave out values that are no text or number")
 	} else if len(b) > MaxJob {

@@ -180,7 +180,7 @@ func exponentOf(lit string) int {
 	return n - 1
 }
 
-// measureVariables limits the variables set from outside, like measure limits a source.
+// measureVariables limits the size of the variables set from outside, and checks that they are text.
 func measureVariables(opts Options) Diagnostics {
 	var ds Diagnostics
 	total := 0
@@ -188,10 +188,6 @@ func measureVariables(opts Options) Diagnostics {
 		total += len(value)
 		if !utf8.ValidString(value) || strings.IndexByte(value, 0) >= 0 {
 			ds = append(ds, Diagnostic{File: place, Problem: &sheaf.Error{Class: sheaf.Invalid, Msg: "the value is not text", Hint: "give it in UTF-8, without NUL"}})
-			return
-		}
-		if len(value) <= MaxSource {
-			ds = append(ds, measure(place, []byte(value))...)
 		}
 	}
 	for name, value := range opts.Vars {

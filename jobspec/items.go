@@ -116,7 +116,8 @@ func (c *checker) itemReference(path, name string) {
 	}
 	known := (&sheaf.Job{Split: s}).References()[len(sheaf.References):]
 	column, ofRow := sheaf.ReferredColumn(name)
-	if slices.Contains(known, name) || ofRow && s != nil && s.Rows != nil && len(s.Rows.Columns) == 0 { // the table is read later
+	unread := s != nil && s.Rows != nil && len(s.Rows.Columns) == 0 // the table is read later
+	if slices.Contains(known, name) || unread && (ofRow || slices.Contains(sheaf.ItemReferences, name)) {
 		return
 	}
 	written, columns, hint := writtenReference(name), s.Columns(), ""

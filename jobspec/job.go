@@ -32,6 +32,7 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
 		}
 	}
 	file.end()
+	d.warnUnused(body, opts)
 	if first == nil && len(d.broken) == 0 {
 		d.diags = append(d.diags, Diagnostic{File: d.file, Problem: &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "there is no job block", Hint: `write job "NAME" { … }; "agent job init" writes an example`}})
 	}

@@ -26,8 +26,9 @@ type numeral struct {
 	plain   string // the HCL library's text of the value
 	rng     hcl.Range
 
-	became string // the text that replaced the original spelling, if it differs
-	secret bool   // part of a sensitive value, which must not be shown
+	became   string // the text that replaced the original spelling, if it differs
+	computed bool   // written is a computation, such as 2024-03
+	secret   bool   // part of a sensitive value, which must not be shown
 }
 
 // numeral marks the value of a literal with its spelling, if the value alone would result in a different text.
@@ -52,7 +53,7 @@ func numeralOf(v cty.Value, written string) *numeral {
 
 // text returns the number as text. A number with an exponent is written in digits, as programs expect it.
 func (n *numeral) text() string {
-	if !strings.ContainsAny(n.written, "eE") {
+	if !n.computed && !strings.ContainsAny(n.written, "eE") {
 		return n.written
 	}
 	n.became = numberText(n.value)
@@ -63,7 +64,11 @@ func (n *numeral) text() string {
 func (d *decoder) warnNumerals() {
 	for _, n := range d.numerals {
 		if n.became != "" && !n.secret {
-			d.warnings = append(d.warnings, d.pointAt(n.rng, &sheaf.Error{Msg: fmt.Sprintf("number %s is passed on as %s", n.written, shorten(n.became)),
+			format := "number %s is passed on as %s"
+			if n.computed {
+				format = "%s has no quotes, so it is computed and passed on as %s"
+			}
+			d.warnings = append(d.warnings, d.pointAt(n.rng, &sheaf.Error{Msg: fmt.Sprintf(format, n.written, shorten(n.became)),
 				Hint: fmt.Sprintf("write %s in quotes to keep it as it is", n.written)}))
 		}
 	}
@@ -104,6 +109,7 @@ func (w numeralWalker) Exit(n hclsyntax.Node) hcl.Diagnostics {
 	case *hclsyntax.BinaryOpExpr:
 		through(asValue, &n.LHS)
 		through(asValue, &n.RHS)
+		w.unquoted(n)
 	case *hclsyntax.TemplateExpr:
 		for i := range n.Parts {
 			through(asText, &n.Parts[i])

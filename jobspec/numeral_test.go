@@ -3,6 +3,7 @@ package jobspec
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,7 +24,8 @@ func argsOf(t interface {
 	if err != nil {
 		t.Fatalf("%v", err)
 	}
-	return job.Task.Config["args"].([]any), warnings
+	// Warnings without a file are about variables that these args do not read.
+	return job.Task.Config["args"].([]any), slices.DeleteFunc(warnings, func(w Diagnostic) bool { return w.File == "" })
 }
 
 // TestNumbersAsText: numbers must not lose digits when they become text, as in 1.10, 08001 and 1234567890123456789.

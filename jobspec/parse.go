@@ -45,7 +45,7 @@ func Parse(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings,
 	src.Data = data
 	if isJSON(data) {
 		job, ds := decodeFile(src, opts.Drivers)
-		return job, nil, errorOf(job, ds)
+		return job, unusedByJSON(opts), errorOf(job, ds)
 	}
 	ds = measure(src.Name, data)
 	opts.VarFiles = slices.DeleteFunc(slices.Clone(opts.VarFiles), func(f Source) bool { // an empty file sets nothing
@@ -77,7 +77,7 @@ func Eval(src Source, opts Options) (*sheaf.Job, Warnings, error) {
 	src.Data = data
 	if isJSON(data) {
 		job, ds := decodeFile(src, opts.Drivers)
-		return job, nil, errorOf(job, ds)
+		return job, unusedByJSON(opts), errorOf(job, ds)
 	}
 	if ds := append(measure(src.Name, data), measureVariables(opts)...); len(ds) > 0 {
 		return nil, nil, ds
@@ -95,6 +95,20 @@ func ParseJSON(data []byte, drivers map[string]sheaf.ConfigSchema) (*sheaf.Job, 
 	}
 	job, ds := decodeJSON(Source{Data: data}, drivers)
 	return job, errorOf(job, ds)
+}
+
+// unusedByJSON warns about variables that are set for a job in JSON, which has none.
+func unusedByJSON(opts Options) (warnings Warnings) {
+	add := func(flag string) {
+		warnings = append(warnings, Diagnostic{Problem: &sheaf.Error{Msg: flag + " has no effect: a job in JSON has no variables"}})
+	}
+	if len(opts.Vars) > 0 {
+		add("-var")
+	}
+	if len(opts.VarFiles) > 0 {
+		add("-var-file")
+	}
+	return warnings
 }
 
 func errorOf(job *sheaf.Job, ds Diagnostics) error {

@@ -180,6 +180,10 @@ func (d *decoder) set(v *variable, place, text string) {
 	if v.sensitive {
 		d.secret["variable."+v.name] = true
 	}
+	if ds := measure(place, []byte(text)); len(ds) > 0 { // only here is the text HCL: a string may be 3e81234
+		d.diags, v.value = append(d.diags, ds...), cty.DynamicVal
+		return
+	}
 	rng := hcl.Range{Filename: place}
 	src, _ := respellSource(place, []byte(text))
 	e, diags := hclsyntax.ParseExpression(src, place, hcl.InitialPos)
