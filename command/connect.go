@@ -50,6 +50,7 @@ func (e *env) client() (*api.Client, error) {
 
 // clientIn returns a client for a region, or with "" for the agent's own.
 func (e *env) clientIn(region string) (*api.Client, error) {
+	e.usedCluster = true
 	conf := e.apiConfig()
 	conf.Region = region
 	if conf.Token == "" {
@@ -64,6 +65,7 @@ func (e *env) clientIn(region string) (*api.Client, error) {
 // inNamespace moves a job without a namespace, or in the default one, to the namespace that flags or the environment
 // set.
 func (e *env) inNamespace(job *sheaf.Job) {
+	e.usedNamespace = true
 	if ns := e.apiConfig().Namespace; ns != "" && ns != "*" && job.Namespace == sheaf.DefaultNamespace {
 		job.Namespace = ns
 	}

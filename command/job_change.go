@@ -48,7 +48,8 @@ func (q *quickJob) change(j *sheaf.Job, flags *pflag.FlagSet) error {
 		}
 		j.Outputs = append(j.Outputs, sheaf.Output{Name: name, Path: dir, Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError})
 	}
-	if err := q.setEnv(&j.Task, newPlaceholders(j.Split)); err != nil {
+	p := newPlaceholders(j.Split)
+	if err := q.setEnv(&j.Task, p); err != nil {
 		return err
 	}
 	if err := q.limits.apply(j, flags); err != nil {
@@ -57,6 +58,7 @@ func (q *quickJob) change(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if err := jobspec.Check(j, nil); err != nil {
 		return mistakes(err)
 	}
+	q.report(p, nil, flags)
 	return nil
 }
 
@@ -66,7 +68,7 @@ func (q *quickJob) changeSplit(j *sheaf.Job, flags *pflag.FlagSet) error {
 	values := q.rows != nil || len(q.items.sweeps) > 0
 	switch {
 	case values && (splits || flags.Changed("count")):
-		return usage("-rows and -sweep cannot be combined with -count, -glob, -each and other flags that divide files")
+		return usage("-rows and -sweep cannot be combined with -count, nor with -glob, -each, -records and other flags that divide files")
 	case values:
 		return q.changeValues(j)
 	case flags.Changed("batch-size") && q.batchSize < 1:
@@ -81,12 +83,15 @@ func (q *quickJob) changeSplit(j *sheaf.Job, flags *pflag.FlagSet) error {
 	case !splits:
 		return nil
 	case j.Split == nil && q.glob == "" && !q.items.each && q.records.kind == "":
-		return usage("-base-path, -batch-size and -group-by need a split: the jobspec has none; add -glob")
+		return usage("-base-path, -batch-size, -max-bytes, -header and -group-by need a split: the jobspec has none; add -glob")
 	case j.Split == nil && j.Count > 1:
-		return usage("-glob cannot be combined with count: the jobspec has count = %d", j.Count)
+		return usage("-glob, -each and -records cannot be combined with count: the jobspec has count = %d", j.Count)
+	case j.Split == nil && len(j.Inputs) == 0:
+		return usage("-glob, -each and -records need files: add -input SOURCE:MOUNT, as in -input ./data:/in")
 	case j.Split == nil:
 		j.Count, j.Split = 0, &sheaf.Split{BatchSize: 1, Glob: everyFile}
 	}
+	defaultBatch := j.Split.BatchSize == defaultBatchSize(*j.Split)
 	if q.items.each {
 		j.Split.Each = true
 		if !flags.Changed("batch-size") {
@@ -105,7 +110,20 @@ func (q *quickJob) changeSplit(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if flags.Changed("batch-size") {
 		j.Split.BatchSize = q.batchSize
 	}
-	return q.records.change(j.Split)
+	if err := q.records.change(j.Split); err != nil {
+		return err
+	}
+	if defaultBatch && !flags.Changed("batch-size") { // the old default of 1 would defeat -max-bytes and -group-by
+		j.Split.BatchSize = defaultBatchSize(*j.Split)
+	}
+	return nil
+}
+
+// defaultBatchSize returns the batch size that a split has if it sets none.
+func defaultBatchSize(s sheaf.Split) int {
+	s.BatchSize = 0
+	jobspec.Defaults(&sheaf.Job{Split: &s})
+	return s.BatchSize
 }
 
 // changeValues applies -rows and -sweep.

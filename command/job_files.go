@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -40,15 +41,27 @@ func (f *fileFlags) change(e *env, j *sheaf.Job, oneLiner, local bool) error {
 	if err != nil {
 		return err
 	}
+	var sent sheaf.Task
 	for _, p := range f.paths {
 		if p == "" {
 			return usage("-file is empty: name a file or folder, or . for this one")
 		}
-		if err := sendPath(&j.Task, dir, inHome(p)); err != nil {
+		if err := sendPath(&sent, dir, inHome(p)); err != nil {
 			return usage("-file %s: %s", p, withHint(err))
 		}
 	}
+	for _, file := range sent.Files { // they replace those of the jobspec
+		if at := slices.IndexFunc(j.Task.Files, func(x sheaf.JobFile) bool { return x.Path == file.Path }); at >= 0 {
+			file.Template = j.Task.Files[at].Template
+			j.Task.Files[at] = file
+			continue
+		}
+		j.Task.Files = append(j.Task.Files, file)
+	}
 	if oneLiner {
+		if err := checkCommandNotReplaced(&j.Task, dir); err != nil {
+			return err
+		}
 		if err := e.sendBeside(j, dir); err != nil {
 			return err
 		}
@@ -57,8 +70,7 @@ func (f *fileFlags) change(e *env, j *sheaf.Job, oneLiner, local bool) error {
 		return usage("command %q does not exist: there is neither such a file beside the job nor a program in PATH", name)
 	}
 	if f.collect && !slices.ContainsFunc(j.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }) {
-		j.Outputs = append(j.Outputs, sheaf.Output{Name: collected, Path: sheaf.WorkingDir})
-		jobspec.Defaults(j)
+		j.Outputs = append(j.Outputs, sheaf.Output{Name: collected, Path: sheaf.WorkingDir, Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError})
 	}
 	if err := jobspec.Check(j, nil); err != nil {
 		return mistakes(err)
@@ -81,11 +93,35 @@ func sendPath(t *sheaf.Task, dir, p string) error {
 		return err
 	}
 	for _, f := range files {
-		if at := slices.IndexFunc(t.Files, func(x sheaf.JobFile) bool { return x.Path == f.Path }); at >= 0 {
-			t.Files[at] = f
+		if err := addTaskFile(t, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addTaskFile adds a file to a task, unless it has that file already. Another file with the same path is an error.
+func addTaskFile(t *sheaf.Task, f sheaf.JobFile) error {
+	at := slices.IndexFunc(t.Files, func(x sheaf.JobFile) bool { return x.Path == f.Path })
+	switch {
+	case at < 0:
+		t.Files = append(t.Files, f)
+	case !bytes.Equal(t.Files[at].Data, f.Data):
+		return fmt.Errorf("another file already travels as %s\nrename one of them, or send the folder around it", f.Path)
+	}
+	return nil
+}
+
+// checkCommandNotReplaced returns an error if a file from elsewhere would run in place of the command in dir.
+func checkCommandNotReplaced(t *sheaf.Task, dir string) error {
+	name, _ := t.Config["command"].(string)
+	for _, f := range t.Files {
+		if !strings.Contains(name, "/") || f.Path != path.Clean(name) {
 			continue
 		}
-		t.Files = append(t.Files, f)
+		if data, err := readWhole(filepath.Join(dir, name)); err == nil && !bytes.Equal(data, f.Data) {
+			return usage("command %q: -file sends another file as %s\nrename one of them", name, f.Path)
+		}
 	}
 	return nil
 }
@@ -93,11 +129,7 @@ func sendPath(t *sheaf.Task, dir, p string) error {
 // sendBeside adds the files in dir that a job names: those of its file blocks, and relative commands of exec. It
 // remembers other files there that the arguments name.
 func (e *env) sendBeside(j *sheaf.Job, dir string) error {
-	tasks := []*sheaf.Task{&j.Task}
-	if j.Reduce != nil {
-		tasks = append(tasks, &j.Reduce.Task)
-	}
-	for _, t := range tasks {
+	for _, t := range jobTasks(j) {
 		for i, f := range t.Files {
 			if f.Data != nil {
 				continue
@@ -152,6 +184,11 @@ func (e *env) sendCommand(t *sheaf.Task, dir string) error {
 	if !isExecutable(host, info) {
 		return usage("command %q is not executable\nrun: chmod +x %s", name, shellWord(name))
 	}
+	if inVirtualEnv(host) {
+		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(host))
+		e.advice = append(e.advice, host+" belongs to an environment, which does not travel with the job: each node runs its own file at this path")
+		return nil
+	}
 	if info.Size() > jobspec.MaxFileBytes {
 		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(host))
 		e.advice = append(e.advice, host+" is too large to travel with the job: each node runs its own file at this path")
@@ -168,8 +205,10 @@ func (e *env) sendCommand(t *sheaf.Task, dir string) error {
 	if first, _, _ := strings.Cut(string(files[0].Data), "\n"); strings.HasPrefix(first, "#!") && strings.HasSuffix(first, "\r") {
 		return usage("command %q has Windows line endings, with which its interpreter is not found\nrun: sed -i 's/\\r$//' %s", name, shellWord(name))
 	}
-	files[0].Executable = true
-	t.Files = append(t.Files, files[0])
+	if err := addTaskFile(t, files[0]); err != nil {
+		return usage("command %q: %v", name, err)
+	}
+	t.Files[slices.IndexFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == as })].Executable = true
 	return nil
 }
 
@@ -204,7 +243,7 @@ func missingProgram(j *sheaf.Job) string {
 	}
 	places := []string{"/"}
 	if !strings.Contains(name, "/") {
-		places = filepath.SplitList(os.Getenv("PATH") + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
+		places = append(filepath.SplitList(os.Getenv("PATH")), systemPath...)
 	}
 	if slices.ContainsFunc(places, func(dir string) bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil }) {
 		return ""

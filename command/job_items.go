@@ -1,9 +1,6 @@
 package command
 
 import (
-	"encoding/csv"
-	"errors"
-	"io"
 	"slices"
 	"strings"
 
@@ -20,6 +17,8 @@ type itemFlags struct {
 	each    bool
 	groupBy string
 	sweeps  []string
+
+	warnings []string // about the values of -sweep
 }
 
 func (f *itemFlags) bind(c *cobra.Command) {
@@ -39,15 +38,11 @@ func (f *itemFlags) parameters() ([]sheaf.Parameter, error) {
 		if slices.ContainsFunc(list, func(p sheaf.Parameter) bool { return p.Name == name }) {
 			return nil, usage("-sweep gives %q twice: write all its values into one, as in -sweep %s=1,2", name, name)
 		}
-		r := csv.NewReader(strings.NewReader(values)) // a value with a comma stands in quotes
-		r.LazyQuotes = true
-		row, err := r.Read()
+		row, warnings, err := sweepValues(name, values)
 		if err != nil {
-			return nil, usage("-sweep %q: %v", text, err)
+			return nil, err
 		}
-		if _, err := r.Read(); !errors.Is(err, io.EOF) {
-			return nil, usage("-sweep %q: the values have several lines: put a value with a newline into double quotes", text)
-		}
+		f.warnings = append(f.warnings, warnings...)
 		list = append(list, sheaf.Parameter{Name: name, Values: row})
 	}
 	return list, nil

@@ -41,6 +41,13 @@ func (e *env) jobPlan() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			e.warnAboutJob(job, false, params)
+			if n < 1 {
+				e.idle(c, "with a value below 1", "partitions")
+			}
+			if job.Multiregion != nil || len(job.Inputs) == 0 && job.Split.Columns() == nil {
+				e.idle(c, "on this job: the plan lists no partitions", "partitions")
+			}
 			if job, err = params.apply(job); err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -87,11 +88,6 @@ func (q *quickJob) job(command []string, flags *pflag.FlagSet) (*sheaf.Job, erro
 		return nil, err
 	}
 	j.Task.Env = env
-	for _, text := range p.warnings(command) {
-		if q.warn != nil {
-			q.warn(text)
-		}
-	}
 	for i, in := range q.inputs {
 		input, err := quickInput(in, i, len(q.inputs))
 		if err != nil {
@@ -113,7 +109,30 @@ func (q *quickJob) job(command []string, flags *pflag.FlagSet) (*sheaf.Job, erro
 	if err := jobspec.Check(j, schema.BuiltIn()); err != nil {
 		return nil, mistakes(err)
 	}
+	q.report(p, command, flags)
+	q.warnAll(p.stdinWarning(j))
 	return j, nil
+}
+
+// report warns about the values of -sweep, and about placeholders in the command and in flags.
+func (q *quickJob) report(p *placeholders, command []string, flags *pflag.FlagSet) {
+	q.warnAll(q.items.warnings)
+	q.warnAll(p.warnings(slices.Concat(command, q.envs)))
+	for _, name := range []string{"image", "wasm", "glob", "base-path", "o"} {
+		if f := flags.Lookup(name); f != nil {
+			q.warnAll(p.elsewhere(name, f.Value.String()))
+		}
+	}
+	q.warnAll(p.elsewhere("input", q.inputs...))
+	q.warnAll(p.elsewhere("output", q.outputs...))
+}
+
+func (q *quickJob) warnAll(warnings []string) {
+	for _, text := range warnings {
+		if q.warn != nil {
+			q.warn(text)
+		}
+	}
 }
 
 // split sets how the job is divided.
@@ -123,15 +142,22 @@ func (q *quickJob) split(j *sheaf.Job) error {
 		return err
 	}
 	switch {
+	case s.Columns() != nil && q.count > 0:
+		return usage("-rows and -sweep cannot be combined with -count: each row is a partition")
 	case s.Columns() != nil:
+	case (s.Glob != "" || s.Records != "") && len(q.inputs) == 0:
+		return usage("-glob and -records need files: add -input SOURCE:MOUNT, as in -input ./data:/in")
 	case s.Each && len(q.inputs) == 0:
 		return usage("-each needs files: add -input SOURCE:MOUNT, as in -input ./data:/in")
 	case (s.Each || s.Records != "") && s.Glob == "":
 		s.Glob = everyFile
 	case s.Glob == "" && (s.BasePath != "" || s.BatchSize > 0 || s.GroupBy != "" || q.records.given()):
-		return usage("-base-path, -batch-size, -max-bytes and -group-by need -glob")
+		return usage("-base-path, -batch-size, -max-bytes and -group-by need -glob, and -header needs -records")
 	case s.Glob == "":
 		return nil
+	}
+	if q.count > 0 {
+		return usage("-count cannot be combined with -glob, -each and -records, which derive the partitions from the files")
 	}
 	j.Split = s
 	return nil

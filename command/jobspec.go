@@ -47,7 +47,11 @@ func (e *env) load(ctx context.Context, path string, v variables) (*sheaf.Job, e
 		}
 		opts.Vars[name] = value
 	}
+	e.warnOverridden("var", v.vars, assignedName)
 	for _, f := range v.files {
+		if f == "-" && path == "-" {
+			return nil, usage("both the jobspec and -var-file are to be read from stdin\nwrite one of them to a file")
+		}
 		file, err := e.read(f)
 		if err != nil {
 			return nil, err

@@ -24,6 +24,7 @@ type listing struct {
 }
 
 func (e *env) listing(heading ...string) *listing {
+	e.usedFormat = true
 	return &listing{env: e, out: bufio.NewWriter(e.out), heading: heading, widths: make([]int, len(heading))}
 }
 

@@ -42,6 +42,12 @@ type env struct {
 	// untune, if not nil, undoes the tuning of this process for short programs. Call it before moving much data.
 	untune func()
 
+	printsOutput bool // of the run's tasks
+
+	// What the command has used, and so which flags had an effect.
+	usedCluster, usedNamespace, usedFormat bool
+	idleFlags                              []string // already reported
+
 	lying  []string // files on this machine that the job's arguments name, but that do not travel with it
 	advice []string // for a failed job, about its command
 }
@@ -133,6 +139,7 @@ func (e *env) root() *cobra.Command {
 		grouped("gossip", "Create gossip encryption keys", e.gossipKeygen()),
 		grouped("operator", "Maintain the cluster", e.operatorRaft(), e.operatorAutopilot(), e.operatorLevel(), e.operatorSnapshot(), e.operatorKeyring(), e.operatorDebug()),
 	)
+	e.reportIdleFlags(root)
 	return root
 }
 

@@ -2,7 +2,6 @@ package command
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,11 +43,11 @@ var itemPlaceholders = map[string]string{
 
 // reference returns the template for the placeholder with this content.
 func (p *placeholders) reference(name string) (string, bool) {
-	if slices.Contains(p.columns, name) {
-		return "${" + sheaf.RowReference(name) + "}", true
+	if column, ok := p.column(name); ok {
+		return "${" + sheaf.RowReference(column) + "}", true
 	}
-	if n, err := strconv.Atoi(name); err == nil && n >= 1 && n <= len(p.columns) {
-		return "${" + sheaf.RowReference(p.columns[n-1]) + "}", true
+	if column, modifier, _ := p.cutModifier(name); column != "" && len(p.columns) == 1 { // the only column is the item
+		name = modifier
 	}
 	ref, ok := itemPlaceholders[name]
 	switch {
@@ -62,6 +61,45 @@ func (p *placeholders) reference(name string) (string, bool) {
 		return "${" + ref + "}", true
 	}
 	return "", false
+}
+
+// column returns the column with this name or number.
+func (p *placeholders) column(name string) (string, bool) {
+	if slices.Contains(p.columns, name) {
+		return name, true
+	}
+	if n, err := strconv.Atoi(name); err == nil && n >= 1 && n <= len(p.columns) {
+		return p.columns[n-1], true
+	}
+	return "", false
+}
+
+// cutModifier splits a text such as "1/." into a column and a key of itemPlaceholders. column is "" if the text names none.
+func (p *placeholders) cutModifier(name string) (column, modifier string, ok bool) {
+	for _, modifier := range []string{"/.", "//", "/", "."} {
+		if base, found := strings.CutSuffix(name, modifier); found {
+			column, known := p.column(base)
+			_, err := strconv.Atoi(base)
+			return column, modifier, known || base == "" || err == nil || columnName.MatchString(base)
+		}
+	}
+	return "", "", false
+}
+
+// spell returns the placeholder for a reference.
+func (p *placeholders) spell(ref string) string {
+	if column, ok := sheaf.ReferredColumn(ref); ok && !slices.Equal(p.columns, []string{"1"}) {
+		return "{" + column + "}"
+	}
+	for name, r := range itemPlaceholders {
+		if r == ref {
+			return "{" + name + "}"
+		}
+	}
+	if ref == "item.key" {
+		return "{key}"
+	}
+	return "{}"
 }
 
 // all returns a template for each value of a partition.
@@ -138,36 +176,6 @@ func (p *placeholders) command(args []string, add bool) []any {
 		for _, ref := range p.all() {
 			list = append(list, ref)
 		}
-	}
-	return list
-}
-
-// shells are programs that read a script from the argument after -c.
-var shells = []string{"sh", "bash", "dash", "ash", "zsh", "ksh"}
-
-// pasted returns the first placeholder in a shell's script, or "".
-func (p *placeholders) pasted(args []string) string {
-	if len(args) == 0 || !p.active() || !slices.Contains(shells, filepath.Base(args[0])) {
-		return ""
-	}
-	option := slices.IndexFunc(args, func(a string) bool { return strings.HasPrefix(a, "-") && strings.HasSuffix(a, "c") })
-	if option < 0 || option+1 == len(args) {
-		return ""
-	}
-	script := args[option+1]
-	start, end, _ := p.next(script, 0)
-	if start < 0 {
-		return ""
-	}
-	return script[start:end]
-}
-
-// warnings returns what people should know about the placeholders in their command.
-func (p *placeholders) warnings(args []string) []string {
-	list := p.missed
-	if name := p.pasted(args); name != "" {
-		list = append(list, fmt.Sprintf("%s becomes a part of the shell's script, which breaks at names with spaces, quotes or $\n"+
-			"pass it as an argument instead: sh -c '… \"$1\" …' sh %s", name, name))
 	}
 	return list
 }

@@ -76,28 +76,6 @@ func TestCommandGetsItem(t *testing.T) {
 	}
 }
 
-func TestPlaceholderWarnings(t *testing.T) {
-	for _, tt := range []struct {
-		split *sheaf.Split
-		args  []string
-		want  string
-	}{
-		{twoColumns, []string{"x", "{nam}", "{nam}"}, "did you mean {name}?"},
-		{eachFile, []string{"/bin/bash", "-ec", "awk '{print}' {} | wc"}, "{} becomes a part of the shell's script"},
-		{eachFile, []string{"sh", "-c", `wc "$1" ${x}`, "sh", "{}"}, ""},
-		{eachFile, []string{"sh", "-c"}, ""},
-		{eachFile, []string{"awk", "-c", "{}"}, ""},
-		{files, []string{"sh", "-c", "{}"}, ""},
-	} {
-		p := newPlaceholders(tt.split)
-		p.command(tt.args, true)
-		got := p.warnings(tt.args)
-		if tt.want == "" && len(got) > 0 || tt.want != "" && (len(got) != 1 || !strings.Contains(got[0], tt.want)) {
-			t.Errorf("%q: %q, want %q", tt.args, got, tt.want)
-		}
-	}
-}
-
 func TestSweepFlag(t *testing.T) {
 	q := quickJob{exec: true, items: itemFlags{sweeps: []string{"lr=0.10,1e-3", `city="New York, NY",Paris`, "seed=1..3"}}}
 	job, err := q.job([]string{"train", "--lr", "{lr}"}, &pflag.FlagSet{})

@@ -50,6 +50,7 @@ func (e *env) forPrograms() bool { return e.quiet || e.json || e.template != "" 
 
 // shaped prints v in the format that -json, -t or -q selects, and reports whether one of them is set.
 func (e *env) shaped(v any, ids ...string) (bool, error) {
+	e.usedFormat = true
 	if e.json && e.template != "" {
 		e.warn("-t has no effect with -json")
 	}

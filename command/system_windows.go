@@ -28,3 +28,6 @@ func private(uint32) bool { return true }
 
 // endOfInput is the key that ends typed input.
 const endOfInput = "Ctrl-Z and Enter"
+
+// readable reports whether a pipe is known to have data now. Windows pipes cannot be polled.
+func readable(*os.File) bool { return false }

@@ -1,0 +1,172 @@
+package command
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+var (
+	// braces matches a text in braces, and the $ before it.
+	braces = regexp.MustCompile(`(\$?)\{([^{}]*)\}`)
+	// columnName matches texts that could name a column, unlike the code and data of other languages.
+	columnName = regexp.MustCompile(`^[\pL_][\pL\pN_-]*$`)
+	// parallelOnly matches the replacement strings of GNU parallel that Sheaf does not have.
+	parallelOnly = regexp.MustCompile(`^(%|##|-[0-9]+|\+/|\+\.+|/?\.\.+|=.*=|[0-9]+=.*=)$`)
+	// regexAtom matches the end of a text that a regular expression could repeat.
+	regexAtom = regexp.MustCompile(`([\])]|\\[A-Za-z.]|(^|[^\pL\pN}])\.)$`)
+	wordEnd   = regexp.MustCompile(`[\pL\pN]$`)
+	// ownBraces matches a command that gives {} a meaning of its own.
+	ownBraces = regexp.MustCompile(`\b(xargs|parallel|jq|fd)\b|\s-(exec|execdir|ok)\s`)
+	// runtimeReference matches the names that only jobspecs can refer to.
+	runtimeReference = regexp.MustCompile(`^(attempt$|(partition|job|execution|node|item|row|param|schedule|var)[.\[])`)
+)
+
+// awkStatements are whole awk programs that look like the name of a column.
+var awkStatements = []string{"print", "next", "nextfile", "exit", "getline"}
+
+// warnings returns a warning for each text in braces that probably does not do what the user means. args are the texts in
+// which placeholders are replaced.
+func (p *placeholders) warnings(args []string) []string {
+	list := slices.Clone(p.missed)
+	all := strings.Join(args, " ")
+	for _, arg := range args {
+		for _, m := range braces.FindAllStringSubmatchIndex(arg, -1) {
+			name, text := arg[m[4]:m[5]], ""
+			switch {
+			case m[3] > m[2]:
+				text = p.dollarWarning(name, all)
+			case !p.active():
+				text = p.inactiveWarning(name, arg, all)
+			default:
+				text = p.activeWarning(name, arg[:m[0]], all)
+			}
+			reported := func(s string) bool { return s == text || strings.HasPrefix(s, "{"+name+"} stays") }
+			if text != "" && !slices.ContainsFunc(list, reported) {
+				list = append(list, text)
+			}
+		}
+	}
+	return list
+}
+
+// dollarWarning explains a ${name}, which is never replaced.
+func (p *placeholders) dollarWarning(name, command string) string {
+	switch {
+	case runtimeReference.MatchString(name) && !strings.Contains(command, name+"="):
+		return fmt.Sprintf("${%s} stays as it is: only a jobspec has such references\n"+
+			"write a placeholder such as {} or {#}, or use a variable such as $SHEAF_PARTITION_INDEX", name)
+	case slices.Contains(p.columns, name) && columnName.MatchString(name) && !strings.Contains(command, name+"="):
+		return fmt.Sprintf("${%s} stays as it is, and is not the value of %s\nwrite {%s}, or $%s in a shell's script", name, name, name, sheaf.RowVariable(name))
+	}
+	return ""
+}
+
+// inactiveWarning explains a placeholder in a job whose partitions have no item.
+func (p *placeholders) inactiveWarning(name, arg, command string) string {
+	_, modifier := itemPlaceholders[name]
+	word := slices.ContainsFunc(strings.Fields(arg), func(w string) bool {
+		w = strings.Trim(w, `"';`)
+		return w == "{}" || strings.HasPrefix(w, "{}.") || strings.HasSuffix(w, "/{}") || strings.HasSuffix(w, "={}")
+	})
+	if !modifier && name != "#" && (name != "" || !word) && (name != "key" || p.split == nil || p.split.GroupBy == "") || ownBraces.MatchString(command) {
+		return ""
+	}
+	return fmt.Sprintf("{%s} stays as it is: the partitions have no single file or value\nadd -each, -rows or -sweep; -records needs -batch-size 1", name)
+}
+
+// activeWarning explains a text in braces that stays, or a number that is replaced though it may be a count. before is the
+// argument up to the brace.
+func (p *placeholders) activeWarning(name, before, command string) string {
+	_, replaced := p.reference(name)
+	n, err := strconv.Atoi(name)
+	number := err == nil && n > 0
+	column, _, modified := p.cutModifier(name)
+	switch {
+	case replaced && number:
+		named := !slices.Contains(p.columns, name)
+		mixed := named && slices.ContainsFunc(p.columns, func(c string) bool { return strings.Contains(command, "{"+c+"}") })
+		if !mixed && !regexAtom.MatchString(before) && (!named || !wordEnd.MatchString(before)) {
+			return ""
+		}
+		return fmt.Sprintf("{%s} becomes the value of column %s\nfor a count in a regular expression, write {%s,%s}", name, p.columns[n-1], name, name)
+	case replaced, number && (regexAtom.MatchString(before) || wordEnd.MatchString(before)):
+		return ""
+	case modified && column != "":
+		return fmt.Sprintf("{%s} stays as it is: with several columns, a value has no parts\n"+
+			"add a column with that text, or cut it in a script, as in $(basename \"$%s\")", name, sheaf.RowVariable(column))
+	case name == "key":
+		return "{key} stays as it is: it needs -group-by, or a column of that name"
+	case parallelOnly.MatchString(name):
+		return fmt.Sprintf("{%s} stays as it is: Sheaf has no such placeholder\n`agent job run -help` lists them", name)
+	case p.columns == nil && (number || modified):
+		return fmt.Sprintf("{%s} stays as it is: it needs -rows or -sweep\nwrite {}, {/} or {/.} for the partition's file", name)
+	case p.columns == nil, slices.Contains(awkStatements, name):
+		return ""
+	case number, modified, columnName.MatchString(name), slices.Contains(p.columns, strings.TrimSpace(name)):
+		if slices.Equal(p.columns, []string{"1"}) {
+			return fmt.Sprintf("{%s} stays as it is: the rows have a single column without a name, {}\n"+
+				"for columns, save the table as .csv or .tsv, with their names in its first line", name)
+		}
+		return fmt.Sprintf("{%s} stays as it is: the columns are {%s}", name, shorten(printable(strings.Join(p.columns, "}, {")), maxShownRow))
+	}
+	return ""
+}
+
+// elsewhere warns about placeholders in the values of a flag that has none.
+func (p *placeholders) elsewhere(flag string, values ...string) (warnings []string) {
+	if !p.active() {
+		return nil
+	}
+	for _, v := range values {
+		for _, m := range braces.FindAllStringSubmatch(v, -1) {
+			if _, ok := p.reference(m[2]); ok {
+				warnings = append(warnings, fmt.Sprintf("%s in -%s stays as it is: placeholders work only in the command and in -env", m[0], flag))
+			}
+		}
+	}
+	return warnings
+}
+
+// inJobspec warns about placeholders in the command line of a jobspec, which has references instead.
+func (p *placeholders) inJobspec(argv []string) (warnings []string) {
+	if !p.active() || ownBraces.MatchString(strings.Join(argv, " ")) {
+		return nil
+	}
+	for _, arg := range argv {
+		for _, m := range braces.FindAllStringSubmatch(arg, -1) {
+			ref, ok := p.reference(m[2])
+			_, err := strconv.Atoi(m[2])
+			if m[1] != "" || !ok || (err == nil || m[2] == "") && arg != m[0] {
+				continue
+			}
+			if text := fmt.Sprintf("%s stays as it is in a jobspec\nwrite %s", m[0], ref); !slices.Contains(warnings, text) {
+				warnings = append(warnings, text)
+			}
+		}
+	}
+	return warnings
+}
+
+// stdinWarning warns about a command for -records without a placeholder, which may expect its piece on standard input.
+func (p *placeholders) stdinWarning(job *sheaf.Job) []string {
+	argv := taskArgv(&job.Task)
+	if p.split == nil || p.split.Records == "" || p.found || len(argv) == 0 || len(jobspec.NamedMounts(job)) > 0 ||
+		readsItem.MatchString(strings.Join(argv, " ")) {
+		return nil
+	}
+	if job.Task.Driver != "exec" || !p.active() {
+		return []string{"the pieces of -records are files, and standard input is empty\nname the piece in the command with {}"}
+	}
+	if slices.ContainsFunc(scripts(argv), func(s script) bool { return s.shell && s.index+2 == len(argv) }) {
+		return nil // scriptWarnings reports it
+	}
+	return []string{fmt.Sprintf("%s gets each piece of -records as its last argument, and standard input is empty\n"+
+		`write {} where the piece belongs; for a filter: sh -c 'COMMAND < "$1"' sh {}`, path.Base(argv[0]))}
+}
