@@ -75,6 +75,7 @@ func (c *checker) publish(j *sheaf.Job) {
 	to := j.Publish.To
 	c.locationURL("publish.to", "to", to)
 	switch kind := scheme(to); {
+	case otherClouds[kind] != (otherCloud{}): // reported above
 	case kind != "" && kind != "s3" && kind != "file" && kind != "car":
 		c.bad("publish.to", fmt.Sprintf("results cannot be published to %s://", kind), "s3://, file:// or car://", `write to = "s3://BUCKET/PREFIX"`)
 	case kind == "car" && strings.Contains(to, "#"):

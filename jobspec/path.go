@@ -138,6 +138,8 @@ func (c *checker) locationURL(field, name, s string) {
 	switch {
 	case kind == "":
 		c.bad(field, fmt.Sprintf("%s %s is not a URL", name, quoted(s)), "", "write file:// and the absolute path")
+	case otherClouds[kind] != (otherCloud{}):
+		c.bad(field, fmt.Sprintf("%s %s %s", name, quoted(s), otherClouds[kind].problem), "", otherClouds[kind].hint)
 	case i < 0:
 		c.bad(field, fmt.Sprintf("%s %s is of an unknown kind", name, quoted(s)), "", "known: "+strings.Join(schemeNames(), ", "))
 	case strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f }) >= 0:
