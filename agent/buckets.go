@@ -3,6 +3,7 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"path"
 
@@ -48,6 +49,10 @@ func (c S3Config) bucket() (s3.Bucket, error) {
 		return &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: msg, Hint: hint}
 	}
 	b := s3.Bucket{Pattern: c.Pattern, Endpoint: c.Endpoint, Region: c.Region, PathStyle: c.PathStyle, Anonymous: c.Anonymous, Writable: c.Writable}
+	b.RequesterPays, b.Encryption, b.KMSKey = c.RequesterPays, c.ServerSideEncryption, c.KMSKeyID
+	if err := b.Check(); err != nil {
+		return b, invalid(err.Msg, err.Hint)
+	}
 	if _, err := path.Match(c.Pattern, "x"); err != nil || c.Pattern == "" {
 		return b, invalid("malformed bucket pattern", `write a name, or "*" for any`)
 	}
@@ -76,8 +81,14 @@ func (c S3Config) bucket() (s3.Bucket, error) {
 	default:
 		b.Credentials = s3.SecretKeyFile(c.AccessKey, c.SecretKeyFile)
 	}
-	if _, err := b.Credentials.GetWithContext(nil); err != nil {
+	// The service that provides a profile's role may be reachable later.
+	if _, err := b.Credentials.GetWithContext(nil); err != nil && !unreachable(err) {
 		return b, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: "read credentials", Err: err, Hint: "check the file that the block names"}
 	}
 	return b, nil
+}
+
+func unreachable(err error) bool {
+	e, ok := errors.AsType[*sheaf.Error](err)
+	return ok && e.Class == sheaf.Unavailable
 }

@@ -29,7 +29,13 @@ func TestCredentialSources(t *testing.T) {
 		{S3Config{AccessKey: "k"}, "belong together"},
 		{S3Config{AccessKey: "k", SecretKeyFile: dir + "/empty"}, "is empty"},
 		{S3Config{CredentialsFile: dir + "/file", Profile: "q"}, `"q"`},
+		{S3Config{CredentialsFile: dir + "/missing"}, "no such file"},
 		{S3Config{Credentials: []string{"environment", "cloud"}}, "instance_role"},
+		{S3Config{Anonymous: true, RequesterPays: true}, "needs credentials"},
+		{S3Config{Writable: true, ServerSideEncryption: "kms"}, "aws:kms"},
+		{S3Config{Writable: true, ServerSideEncryption: "AES256", KMSKeyID: "k"}, "kms_key_id needs"},
+		{S3Config{ServerSideEncryption: "AES256"}, "writable = true"},
+		{S3Config{Endpoint: "https://storage.googleapis.com", RequesterPays: true}, "ignores requester_pays"},
 	} {
 		c.Pattern = "*"
 		b, err := c.bucket()

@@ -150,6 +150,10 @@ type S3Config struct {
 	Writable        bool   `hcl:"writable,optional"`                 // runs may publish results there
 
 	Credentials []string `hcl:"credentials,optional"` // where to look for credentials, in order
+
+	RequesterPays        bool   `hcl:"requester_pays,optional"`         // accept the charges of Requester Pays buckets
+	ServerSideEncryption string `hcl:"server_side_encryption,optional"` // of uploads: "AES256", "aws:kms" or "aws:kms:dsse"
+	KMSKeyID             string `hcl:"kms_key_id,optional"`             // for "aws:kms"
 }
 
 // HTTPSConfig lets jobs read from the hosts that match a pattern.

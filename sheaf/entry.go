@@ -33,12 +33,14 @@ type Entry struct {
 	Path  string // bytes, "/"-separated; the lister decides what it is relative to
 	Input int32  // index in Job.Inputs; -1 for a directory above several inputs
 	Kind  EntryKind
-	Exec  bool   // an executable file, if the source fetches its files and knows
-	Size  int64  // bytes; files only
-	MTime int64  // modification time of a file in ns since 1970; 0 if unknown. Without a Tag it is part of the identity
-	Link  string // of a link to a directory: its target in a source that holds the whole tree; "." is the root
-	Tag   string // "sha256:…" or "etag:…", if the source has one for the file
-	Stamp uint64 // tells apart files with the same identity, for reuse and triggers; 0 if the listing has none
+	Exec  bool // an executable file, if the source fetches its files and knows
+	// Archived marks a file in an archive storage class. It can be read only while a restored copy exists.
+	Archived bool
+	Size     int64  // bytes; files only
+	MTime    int64  // modification time of a file in ns since 1970; 0 if unknown. Without a Tag it is part of the identity
+	Link     string // of a link to a directory: its target in a source that holds the whole tree; "." is the root
+	Tag      string // "sha256:…" or "etag:…", if the source has one for the file
+	Stamp    uint64 // tells apart files with the same identity, for reuse and triggers; 0 if the listing has none
 }
 
 // Identity returns the identity of the file's content, as in [Atom].

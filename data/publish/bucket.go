@@ -24,7 +24,7 @@ const (
 
 // bucketPlace is a prefix in a bucket.
 type bucketPlace struct {
-	client *minio.Client
+	client *s3.Client
 	bucket string
 	prefix string // ends in a slash, or is empty
 }
@@ -66,16 +66,16 @@ func (b *bucketPlace) again(ctx context.Context, step, right string, do func() e
 	}
 }
 
-// Get reads an object. Its version is its ETag.
+// Get reads an object.
 func (b *bucketPlace) Get(ctx context.Context, name string) (data []byte, version string, err error) {
 	err = b.again(ctx, "read "+name, mayRead, func() error {
-		body, info, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
+		body, info, header, err := minio.Core{Client: b.client.Client}.GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
 		if err != nil {
 			return err
 		}
 		defer body.Close()
 		data, err = small(body)
-		version = info.ETag
+		version = b.client.Version(info, header)
 		return err
 	})
 	return data, version, err
@@ -86,7 +86,7 @@ func (b *bucketPlace) Get(ctx context.Context, name string) (data []byte, versio
 func (b *bucketPlace) Replace(ctx context.Context, name string, data []byte, version string) error {
 	conditional := true
 	return b.again(ctx, "write "+name, mayWrite, func() error {
-		opts := minio.PutObjectOptions{ContentType: "application/json"}
+		opts := b.client.PutOptions("application/json")
 		if conditional && version == "" {
 			opts.SetMatchETagExcept("*")
 		} else if conditional {
@@ -153,7 +153,7 @@ func (b *bucketPlace) Clear(ctx context.Context, dir string, keep func(string, b
 
 // endUploads aborts unfinished multipart uploads.
 func (b *bucketPlace) endUploads(ctx context.Context, dir string, keep func(string, bool) bool) error {
-	core := minio.Core{Client: b.client}
+	core := minio.Core{Client: b.client.Client}
 	for u := range b.client.ListIncompleteUploads(ctx, b.bucket, b.prefix+dir+"/", true) {
 		switch {
 		case u.Err != nil && minio.ToErrorResponse(u.Err).Code == minio.NoSuchUpload:
@@ -191,7 +191,7 @@ func (b *bucketPlace) failed(step, right string, err error) error {
 	if of, ok := errors.AsType[request](err); ok {
 		err, right = of.error, of.right
 	}
-	e := s3.Fault("publish.to", step+" in s3://"+b.bucket+"/"+b.prefix, right, err)
+	e := b.client.Fault("publish.to", step+" in s3://"+b.bucket+"/"+b.prefix, right, err)
 	switch x := minio.ToErrorResponse(err); {
 	case x.Code == minio.NoSuchBucket: // NotFound means a missing object
 		e.Class = sheaf.Invalid

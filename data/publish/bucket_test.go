@@ -56,9 +56,9 @@ func strict(t *testing.T, prefix string, google bool, refuse func(*http.Request)
 	}
 	p, err := publish.Config{Buckets: []s3.Bucket{b}}.Open("s3://out/" + prefix)
 	must(t, err)
-	client, _, _, err := s3.Writable([]s3.Bucket{b}, "s3://out/")
+	client, _, err := s3.Writable([]s3.Bucket{b}, "s3://out/")
 	must(t, err)
-	return p, client
+	return p, client.Client
 }
 
 // counted counts the bytes read.

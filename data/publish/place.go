@@ -69,7 +69,7 @@ func (c Config) Open(rawURL string) (Place, error) {
 	scheme, _, _ := strings.Cut(rawURL, "://")
 	switch scheme {
 	case "s3":
-		client, bucket, key, err := s3.Writable(c.Buckets, rawURL)
+		client, key, err := s3.Writable(c.Buckets, rawURL)
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +77,7 @@ func (c Config) Open(rawURL string) (Place, error) {
 		if prefix != "" {
 			prefix += "/"
 		}
-		return &bucketPlace{client: client, bucket: bucket, prefix: prefix}, nil
+		return &bucketPlace{client: client, bucket: client.Bucket, prefix: prefix}, nil
 	case "file", "car":
 		u, err := url.Parse(rawURL)
 		if err != nil || u.Host != "" && u.Host != "localhost" || !path.IsAbs(u.Path) {

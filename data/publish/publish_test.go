@@ -87,11 +87,11 @@ func bucket(t *testing.T, n int64) (publish.Place, *minio.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client, _, _, err := s3.Writable(buckets, "s3://out/")
+	client, _, err := s3.Writable(buckets, "s3://out/")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return p, client
+	return p, client.Client
 }
 
 func tree(t *testing.T, dir string) map[string]string {

@@ -44,7 +44,7 @@ func (b *bucketPlace) Put(ctx context.Context, o Object, open func() (io.ReadClo
 			return &reading{err}
 		}
 		defer body.Close()
-		opts := minio.PutObjectOptions{ContentType: "application/octet-stream"}
+		opts := b.client.PutOptions("application/octet-stream")
 		if o.Size > partSize {
 			return b.putParts(ctx, o, body, opts)
 		}
@@ -69,15 +69,15 @@ func ended(body io.Reader) error {
 
 // putWhole uploads an object in one request.
 func (b *bucketPlace) putWhole(ctx context.Context, name string, data []byte, opts minio.PutObjectOptions) error {
-	opts.DisableContentSha256 = len(data) == 0 // some services refuse an empty signed stream, which has no length
-	_, err := minio.Core{Client: b.client}.PutObject(ctx, b.bucket, b.prefix+name, bytes.NewReader(data), int64(len(data)), b.checksum(data), "", opts)
+	core := minio.Core{Client: b.client.Client}
+	_, err := core.PutObject(ctx, b.bucket, b.prefix+name, bytes.NewReader(data), int64(len(data)), b.checksum(data), "", opts)
 	return err
 }
 
 // putParts uploads an object in parts. The library's PutObject would send it to Google Cloud Storage in one request
 // and buffer it in memory.
 func (b *bucketPlace) putParts(ctx context.Context, o Object, body io.Reader, opts minio.PutObjectOptions) error {
-	core, key := minio.Core{Client: b.client}, b.prefix+o.Name
+	core, key := minio.Core{Client: b.client.Client}, b.prefix+o.Name
 	upload, err := core.NewMultipartUpload(ctx, b.bucket, key, opts)
 	if err != nil {
 		return err

@@ -88,6 +88,7 @@ func (c *collector) inside(e *sheaf.Entry) {
 	switch e.Kind {
 	case sheaf.EntryFile, sheaf.EntryDir:
 		dir.hash.Add(e)
+		c.seen.used(e)
 		if matched, _ := c.matcher.match(e.Path); matched && c.takes(e.Kind) {
 			c.seen.nested(e.Path, dir.path)
 		}
@@ -133,6 +134,7 @@ func (c *collector) match(e *sheaf.Entry, nfc bool) {
 		c.open = append(c.open, openDir{path: e.Path, seq: c.first + len(c.queue), hash: c.newHash(e.Path)})
 	} else {
 		a.Size, a.MTime, a.Tag = e.Size, e.MTime, e.Tag
+		c.seen.used(e)
 		if appleDouble(e.Path) {
 			c.seen.macOS.add(e.Path)
 		}

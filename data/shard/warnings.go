@@ -47,6 +47,7 @@ type seen struct {
 	otherKind  sample // matched, but of a kind that the rule excludes
 	normalised sample // matched only in NFC form
 	macOS      sample // matched macOS metadata
+	archived   sample // matched, or inside a matched directory, and in an archive storage class
 	inner      sample // matches inside a matched directory
 	outer      string // the first of these directories
 }
@@ -57,6 +58,13 @@ func (s *seen) entry(e *sheaf.Entry) {
 		s.files.add(e.Path)
 	case sheaf.EntryDir:
 		s.dirs.add(e.Path)
+	}
+}
+
+// used records an entry that a task will read.
+func (s *seen) used(e *sheaf.Entry) {
+	if e.Archived {
+		s.archived.add(e.Path)
 	}
 }
 
@@ -98,6 +106,8 @@ func (s *seen) warnings(dropped int64) []string {
 	add(s.away.n, "%s not followed: %s; make the target an input of its own, or copy it into this one", count(s.away.n, "link out of the source was", "links out of the source were"), &s.away)
 	add(s.normalised.n, "%s by the composed (NFC) form of the name, not byte for byte: %s", count(s.normalised.n, "path was matched", "paths were matched"), &s.normalised)
 	add(s.macOS.n, "%s macOS metadata, not data: %s; a glob such as /**/[!.]* excludes them", count(s.macOS.n, "matched file is", "matched files are"), &s.macOS)
+	add(s.archived.n, "%s archived and cannot be read unless restored: %s; use aws s3api restore-object, or a glob that excludes them",
+		count(s.archived.n, "object is", "objects are"), &s.archived)
 	add(dropped, "%s no group and dropped", count(dropped, "matched path was in", "matched paths were in"))
 	return w
 }

@@ -2,17 +2,27 @@ package s3
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"gopkg.in/ini.v1"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -28,128 +38,186 @@ const (
 // roleTimeout limits each request for a role's credentials.
 const roleTimeout = 10 * time.Second
 
-// chain looks for credentials in several places, in order, and keeps to the first place that has any.
+// chain selects one of the AWS SDK's credential providers. The SDK's own chain has a fixed order and ends at a metadata
+// address; this one has the configured order. It skips only places that are not configured at all, and keeps to the
+// first that is.
 type chain struct {
 	places  []string
-	profile string
-	found   credentials.Provider
+	profile profile
+	dial    func(ctx context.Context, network, address string) (net.Conn, error) // nil is the default
+	found   string
 }
+
+// unconfiguredError is the reason why a place has no credentials, if it is not broken.
+type unconfiguredError string
+
+func (e unconfiguredError) Error() string { return string(e) }
 
 // FindCredentials returns the credentials of the first place that has any. It looks when they are first used.
 func FindCredentials(places []string, profile string) (*credentials.Credentials, error) {
-	profile = cmp.Or(profile, os.Getenv("AWS_PROFILE"), "default")
-	var files []string
+	known := []string{Environment, Profile, WebIdentity, InstanceRole}
 	for _, p := range places {
-		switch p {
-		case Profile:
-			files = profileFiles()
-		case Environment, WebIdentity, InstanceRole:
-		default:
+		if !slices.Contains(known, p) {
 			return nil, &sheaf.Error{
 				Class: sheaf.Invalid, Field: "credentials", Msg: fmt.Sprintf("unknown place %q for credentials", p),
-				Hint: "known: " + strings.Join([]string{Environment, Profile, WebIdentity, InstanceRole}, ", "),
+				Hint: "known: " + strings.Join(known, ", "),
 			}
 		}
 	}
-	c := &chain{places: places, profile: profile}
-	return credentials.New(&keys{files: files, read: c.read}), nil
+	return (&chain{places: places, profile: sharedProfile(profile)}).credentials(), nil
+}
+
+// CredentialsFile reads a profile from a file in the format of ~/.aws/credentials or ~/.aws/config.
+func CredentialsFile(path, name string) *credentials.Credentials {
+	p := profile{name: cmp.Or(name, os.Getenv("AWS_PROFILE"), "default"), required: true, config: path, credentials: path}
+	return (&chain{places: []string{Profile}, profile: p}).credentials()
+}
+
+func (c *chain) credentials() *credentials.Credentials {
+	k := &keys{read: c.read}
+	if slices.Contains(c.places, Profile) {
+		k.files = []string{c.profile.config, c.profile.credentials}
+	}
+	return credentials.New(k)
 }
 
 // read finds the credentials, or reads them again from the place found earlier.
 func (c *chain) read(with *credentials.CredContext) (credentials.Value, error) {
-	if c.found != nil {
-		return c.found.RetrieveWithCredContext(with)
+	ctx := context.Background()
+	if with != nil && with.Context != nil {
+		ctx = with.Context
 	}
-	var without []string
-	for _, place := range c.places {
-		p, why := c.look(place)
-		if why == nil {
-			v, err := p.RetrieveWithCredContext(with)
-			if err != nil {
-				return v, failedPlace(place, err)
-			}
-			if v.AccessKeyID != "" {
-				c.found = p
-				return v, nil
-			}
-			why = errNoKeys
+	places := c.places
+	if c.found != "" {
+		places = []string{c.found}
+	}
+	var skipped []string
+	for _, place := range places {
+		got, err := c.retrieve(ctx, place)
+		if _, ok := errors.AsType[unconfiguredError](err); ok {
+			skipped = append(skipped, fmt.Sprintf("%s: %v", place, err))
+			continue
 		}
-		without = append(without, fmt.Sprintf("%s: %v", place, why))
+		if err != nil {
+			return credentials.Value{}, failedPlace(place, err)
+		}
+		c.found = place
+		v := credentials.Value{
+			AccessKeyID: got.AccessKeyID, SecretAccessKey: got.SecretAccessKey, SessionToken: got.SessionToken,
+			SignerType: credentials.SignatureV4,
+		}
+		if got.CanExpire {
+			v.Expiration = got.Expires
+		}
+		return v, nil
 	}
 	return credentials.Value{}, &sheaf.Error{
-		Class: sheaf.Denied, Field: "client.s3.credentials", Msg: "no credentials found: " + strings.Join(without, "; "),
+		Class: sheaf.Denied, Field: "client.s3.credentials", Msg: "no credentials found: " + strings.Join(skipped, "; "),
 		Hint: "provide them in one of these places, or name another in the client's s3 block",
 	}
 }
 
-// failedPlace returns the error for a place that has credentials but fails to provide them.
+// failedPlace returns the error for a place that is configured but fails to provide credentials.
 func failedPlace(place string, err error) error {
-	e := &sheaf.Error{Class: sheaf.Denied, Field: "client.s3.credentials", Msg: "get credentials from " + place, Err: err, Hint: "check credentials in the client's s3 block"}
-	var unreached *url.Error
-	if errors.As(err, &unreached) {
+	e := &sheaf.Error{
+		Class: sheaf.Denied, Field: "client.s3.credentials", Msg: "get credentials from " + place, Err: err,
+		Hint: "repair them, or remove " + place + " from credentials in the client's s3 block",
+	}
+	_, unreachable := errors.AsType[*url.Error](err)
+	response, responded := errors.AsType[*awshttp.ResponseError](err)
+	if unreachable || errors.Is(err, context.DeadlineExceeded) || responded && response.HTTPStatusCode() >= http.StatusInternalServerError {
 		e.Class = sheaf.Unavailable
 	}
 	return e
 }
 
-// look returns the credentials of a place, or the reason why it has none.
-func (c *chain) look(place string) (credentials.Provider, error) {
-	switch place {
-	case Environment:
-		if cmp.Or(os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_ACCESS_KEY")) == "" {
-			return nil, errors.New("AWS_ACCESS_KEY_ID is not set")
-		}
-		return &credentials.EnvAWS{}, nil
-	case Profile:
-		var files []any
-		for _, f := range profileFiles() {
-			files = append(files, f)
-		}
-		all, err := ini.LooseLoad(files[0], files[1:]...)
-		if err != nil {
-			return nil, err
-		}
-		if !all.HasSection(c.profile) && !all.HasSection("profile "+c.profile) {
-			return nil, fmt.Errorf("there is no profile %q in %v", c.profile, files)
-		}
-		return &credentials.FileAWSCredentials{Profile: c.profile}, nil
-	case WebIdentity:
-		if os.Getenv(tokenFile) == "" {
-			return nil, errors.New(tokenFile + " is not set")
-		}
-		return webIdentity(), nil
+// retrieve returns the credentials of a place. It creates the provider anew, so that changed files count.
+func (c *chain) retrieve(ctx context.Context, place string) (aws.Credentials, error) {
+	if place == Profile {
+		return c.fromProfile(ctx)
 	}
-	return instanceRole(), nil
+	env, err := config.NewEnvConfig()
+	switch {
+	case err != nil:
+		return aws.Credentials{}, err
+	case place == Environment && env.Credentials.HasKeys():
+		return env.Credentials, nil
+	case place == Environment:
+		for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY"} {
+			if os.Getenv(name) != "" {
+				return aws.Credentials{}, errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must both be set")
+			}
+		}
+		return aws.Credentials{}, unconfiguredError("AWS_ACCESS_KEY_ID is not set")
+	case env.WebIdentityTokenFilePath != "": // also for InstanceRole: it is the role of this pod
+		return c.webIdentity(env).Retrieve(ctx)
+	case place == WebIdentity:
+		return aws.Credentials{}, unconfiguredError("AWS_WEB_IDENTITY_TOKEN_FILE is not set")
+	case env.ContainerCredentialsRelativePath != "" || env.ContainerCredentialsEndpoint != "":
+		return c.containerRole(ctx, env)
+	}
+	return ec2rolecreds.New(c.instanceOptions).Retrieve(ctx)
 }
 
-// profileFiles returns the files in which AWS's own tools look for profiles.
-func profileFiles() []string {
-	home, _ := os.UserHomeDir() // without a home directory, only the variables name files
-	return []string{
-		cmp.Or(os.Getenv("AWS_CONFIG_FILE"), filepath.Join(home, ".aws", "config")),
-		cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join(home, ".aws", "credentials")),
-	}
+// client returns a client for requests for credentials. They are rare, so it keeps no connections.
+func (c *chain) client(proxy bool) *awshttp.BuildableClient {
+	return awshttp.NewBuildableClient().WithTimeout(roleTimeout).WithTransportOptions(func(t *http.Transport) {
+		t.DisableKeepAlives = true
+		if !proxy {
+			t.Proxy = nil
+		}
+		if c.dial != nil {
+			t.DialContext = c.dial
+		}
+	})
 }
-
-// tokenFile is the variable with the path of the web identity token.
-const tokenFile = "AWS_WEB_IDENTITY_TOKEN_FILE"
 
 // webIdentity assumes the role in AWS_ROLE_ARN.
-func webIdentity() *credentials.IAM {
-	role := &credentials.IAM{Client: &http.Client{Timeout: roleTimeout}, Endpoint: os.Getenv("AWS_ENDPOINT_URL_STS")}
-	role.EKSIdentity.TokenFile = os.Getenv(tokenFile) // without a file it would ask the metadata address
-	return role
+func (c *chain) webIdentity(env config.EnvConfig) aws.CredentialsProvider {
+	service := sts.Options{Region: cmp.Or(env.Region, "aws-global"), HTTPClient: c.client(true)}
+	if endpoint := os.Getenv("AWS_ENDPOINT_URL_STS"); endpoint != "" {
+		service.BaseEndpoint = &endpoint
+	}
+	return stscreds.NewWebIdentityRoleProvider(sts.New(service), env.RoleARN, stscreds.IdentityTokenFile(env.WebIdentityTokenFilePath),
+		func(o *stscreds.WebIdentityRoleOptions) { o.RoleSessionName = env.RoleSessionName })
 }
 
-// instanceRole gets the role of this pod, container or machine. The environment has the address for a pod or
-// container; the metadata address is used only without one.
-func instanceRole() *credentials.IAM {
-	if os.Getenv(tokenFile) != "" {
-		return webIdentity()
+// ecsAddress is the address to which AWS_CONTAINER_CREDENTIALS_RELATIVE_URI is relative.
+const ecsAddress = "http://169.254.170.2"
+
+// containerRole gets the role of an ECS task or an EKS pod.
+func (c *chain) containerRole(ctx context.Context, env config.EnvConfig) (aws.Credentials, error) {
+	endpoint, token := env.ContainerCredentialsEndpoint, env.ContainerAuthorizationToken
+	if env.ContainerCredentialsRelativePath != "" {
+		endpoint = ecsAddress + env.ContainerCredentialsRelativePath
 	}
-	role := &credentials.IAM{Client: &http.Client{Timeout: roleTimeout, Transport: &http.Transport{DisableKeepAlives: true}}} // bypasses any proxy
-	if cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI")) == "" {
-		role.Endpoint = strings.TrimSuffix(os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"), "/")
+	if file := os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); file != "" {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return aws.Credentials{}, err
+		}
+		token = strings.TrimSpace(string(text))
+	} else if err := checkContainerEndpoint(ctx, endpoint); err != nil {
+		return aws.Credentials{}, err
 	}
-	return role
+	return endpointcreds.New(endpoint, c.containerOptions, func(o *endpointcreds.Options) { o.AuthorizationToken = token }).Retrieve(ctx)
+}
+
+// checkContainerEndpoint rejects an endpoint from which credentials would cross the network without TLS.
+func checkContainerEndpoint(ctx context.Context, endpoint string) error {
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Scheme == "https" {
+		return err
+	}
+	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname())
+	if slices.ContainsFunc(addresses, func(a netip.Addr) bool { return !a.IsLoopback() && !a.IsLinkLocalUnicast() }) {
+		return fmt.Errorf("AWS_CONTAINER_CREDENTIALS_FULL_URI %q is neither on this machine nor https", endpoint)
+	}
+	return err
+}
+
+func (c *chain) containerOptions(o *endpointcreds.Options) { o.HTTPClient = c.client(false) }
+
+func (c *chain) instanceOptions(o *ec2rolecreds.Options) {
+	o.Client = imds.New(imds.Options{HTTPClient: c.client(false).Freeze()}) // imds would replace the dialer of a buildable client
 }

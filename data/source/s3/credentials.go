@@ -25,12 +25,6 @@ type keys struct {
 	due  time.Time // when to read again; zero means when a file changes
 }
 
-// CredentialsFile reads a profile from a file in the format of ~/.aws/credentials.
-func CredentialsFile(path, profile string) *credentials.Credentials {
-	p := &credentials.FileAWSCredentials{Filename: path, Profile: profile}
-	return credentials.New(&keys{files: []string{path}, read: p.RetrieveWithCredContext})
-}
-
 // SecretKeyFile reads the secret key for an access key from a file.
 func SecretKeyFile(accessKey, path string) *credentials.Credentials {
 	return credentials.New(&keys{files: []string{path}, read: func(*credentials.CredContext) (credentials.Value, error) {

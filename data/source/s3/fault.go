@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"strings"
 
 	"github.com/minio/minio-go/v7"
 
@@ -14,7 +15,7 @@ import (
 
 // Fault converts the error of a request to one with a class and a remedy. right is the S3 permission that the request
 // needs.
-func Fault(field, step, right string, err error) *sheaf.Error {
+func (c *Client) Fault(field, step, right string, err error) *sheaf.Error {
 	e := &sheaf.Error{Class: sheaf.Unavailable, Field: field, Msg: step, Err: err, Hint: "check the endpoint, and that the service runs"}
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == minio.NoSuchBucket:
@@ -40,9 +41,32 @@ func Fault(field, step, right string, err error) *sheaf.Error {
 		if said := lacking.FindStringSubmatch(r.Message); said != nil {
 			right = said[1]
 		}
-		e.Class, e.Hint = sheaf.Denied, "grant "+right+" to the credentials in the client's s3 block"
+		e.Class, e.Hint = sheaf.Denied, c.deniedHint(right)
 	}
 	return e
+}
+
+// deniedHint returns the remedy for a request that was denied and needs a permission. S3 responds in the same way if a
+// header is missing.
+func (c *Client) deniedHint(right string) string {
+	if c.express && !strings.HasPrefix(right, "kms:") {
+		right = "s3express:CreateSession" // it stands for all permissions on objects
+	}
+	hint := "grant " + right + " to the credentials in the client's s3 block"
+	switch {
+	case c.config.Anonymous:
+		return "replace anonymous in the client's s3 block with credentials that have " + right
+	case c.google || !strings.HasPrefix(right, "s3:"):
+		return hint
+	case right == "s3:PutObject" && c.config.Encryption == "":
+		hint += "; if the bucket's policy requires encryption, set server_side_encryption there"
+	case right == "s3:PutObject":
+		hint += "; compare server_side_encryption and kms_key_id there with the bucket's policy"
+	}
+	if !c.config.RequesterPays {
+		hint += "; for a Requester Pays bucket, set requester_pays = true there"
+	}
+	return hint
 }
 
 // lacking finds the missing permission in error messages of Amazon and Google.
@@ -78,7 +102,7 @@ func (s *bucketSource) look(ctx context.Context, key, version string) (minio.Obj
 	if opts.SetRange(0, 0) != nil {
 		return info, err
 	}
-	body, _, _, why := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, key, opts)
+	body, _, _, why := minio.Core{Client: s.client.Client}.GetObject(ctx, s.bucket, key, opts)
 	if why == nil {
 		_ = body.Close()
 		return info, err

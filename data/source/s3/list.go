@@ -205,7 +205,9 @@ func (l *listing) hand(n int) error {
 			if o.etag == "" {
 				return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: "in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to notice changes", Hint: "upload it again through the service, which adds one"}
 			}
-			entries = append(entries, fileEntry(path, o.etag, o.size))
+			e := fileEntry(path, o.etag, o.size)
+			e.Archived = o.archived
+			entries = append(entries, e)
 		}
 		l.last = path
 	}

@@ -24,6 +24,7 @@ const (
 type found struct {
 	key, etag string
 	size      int64
+	archived  bool
 	group     bool // stands for all objects whose keys begin with the key, which ends in a slash
 }
 

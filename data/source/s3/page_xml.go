@@ -24,6 +24,8 @@ type objectXML struct {
 	Key  string
 	ETag string `xml:",omitempty"`
 	Size string `xml:",omitempty"`
+
+	StorageClass string `xml:",omitempty"`
 }
 
 type prefixXML struct{ Prefix string }
@@ -83,7 +85,8 @@ func (p *page) fill(x *pageXML) bool {
 		for len(groups) > 0 && groups[0].key < key {
 			objects, groups = append(objects, groups[0]), groups[1:]
 		}
-		objects = append(objects, found{key: key, etag: strings.TrimSuffix(strings.TrimPrefix(o.ETag, `"`), `"`), size: size})
+		etag := strings.TrimSuffix(strings.TrimPrefix(o.ETag, `"`), `"`)
+		objects = append(objects, found{key: key, etag: etag, size: size, archived: archived(o.StorageClass)})
 	}
 	objects = append(objects, groups...)
 	more, err := strconv.ParseBool(strings.TrimSpace(x.IsTruncated))
@@ -183,6 +186,8 @@ func (x *pageXML) field(outer, inner []byte, depth int) *string {
 			return &o.ETag
 		case "Size":
 			return &o.Size
+		case "StorageClass":
+			return &o.StorageClass
 		}
 	case "CommonPrefixes":
 		if string(inner) == "Prefix" {
@@ -207,6 +212,9 @@ var escapes = map[string]byte{"quot": '"', "#34": '"', "apos": '\'', "#39": '\''
 
 // unescape returns the text of an element. ok is false if it has other escapes.
 func unescape(text []byte) (s string, ok bool) {
+	if string(text) == "STANDARD" { // the class of most objects needs no allocation
+		return "STANDARD", true
+	}
 	at := bytes.IndexByte(text, '&')
 	if at < 0 {
 		return string(text), true

@@ -102,7 +102,7 @@ func (o *object) get(version string, from, to int64) (io.ReadCloser, error) {
 	if err := opts.SetRange(from, to-1); err != nil {
 		return nil, err
 	}
-	body, info, header, err := minio.Core{Client: o.s.client}.GetObject(o.ctx, o.s.bucket, o.key, opts)
+	body, info, header, err := minio.Core{Client: o.s.client.Client}.GetObject(o.ctx, o.s.bucket, o.key, opts)
 	if err != nil {
 		right := mayRead
 		if version != "" {

@@ -34,6 +34,10 @@ type Bucket struct {
 	PathStyle bool   // put the bucket in the path instead of the host name
 	Anonymous bool   // do not sign requests
 
+	RequesterPays bool   // accept the charges of a Requester Pays bucket
+	Encryption    string // server-side encryption of uploads, as in the header x-amz-server-side-encryption
+	KMSKey        string // for Encryption with KMS; default: the account's
+
 	Credentials *credentials.Credentials // for signing, unless Anonymous
 	Transport   http.RoundTripper        // nil uses the library's default
 	Throttle    *throttle.Hosts          // tracks services that ask for fewer requests; nil retries without it
@@ -109,13 +113,12 @@ func checkKey(key string) error {
 
 // bucketSource is a source of a bucket or a part of it.
 type bucketSource struct {
-	client *minio.Client
+	client *Client
 	bucket string
 	prefix string // ends in a slash, or is empty
 	only   string // name of a single object after the prefix
 
 	version string // version of a single object, if the URL has one
-	google  bool   // the service is Google Cloud Storage
 
 	unsorted *atomic.Bool // the service has listed the bucket unsorted
 }
@@ -131,40 +134,10 @@ const (
 // compress plain objects for such requests.
 func (s *bucketSource) options(version string) minio.GetObjectOptions {
 	o := minio.GetObjectOptions{VersionID: version}
-	if s.google {
+	if s.client.google {
 		o.Set("Accept-Encoding", "gzip")
 	}
 	return o
-}
-
-// connect creates the client for a bucket. It sends no request.
-func connect(b Bucket, bucket string) (*minio.Client, error) {
-	endpoint := b.Endpoint
-	if endpoint == "" {
-		endpoint = defaultEndpoint
-	}
-	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "client.s3.endpoint", Msg: fmt.Sprintf("endpoint %q is not a valid URL", endpoint), Hint: "write https://HOST:PORT"}
-	}
-	creds := b.Credentials
-	if b.Anonymous {
-		creds = credentials.NewStatic("", "", "", credentials.SignatureAnonymous)
-	}
-	lookup := minio.BucketLookupDNS
-	if b.PathStyle || u.Scheme == "https" && strings.Contains(bucket, ".") { // a certificate for *.HOST does not cover dots
-		lookup = minio.BucketLookupPath
-	}
-	secure := u.Scheme == "https"
-	transport, err := b.transport()
-	if err != nil {
-		return nil, fmt.Errorf("reach bucket %q: %w", bucket, err)
-	}
-	client, err := minio.New(u.Host, &minio.Options{Creds: creds, Secure: secure, Region: b.Region, BucketLookup: lookup, Transport: pageReader{transport}, MaxRetries: maxRetries})
-	if err != nil {
-		return nil, fmt.Errorf("reach bucket %q: %w", bucket, err)
-	}
-	return client, nil
 }
 
 // open connects the source and finds out whether key is a prefix or an object.
@@ -173,7 +146,9 @@ func open(b Bucket, s *bucketSource, key string) (source.Source, error) {
 	if s.client, err = connect(b, s.bucket); err != nil {
 		return nil, err
 	}
-	s.google = strings.HasSuffix(s.client.EndpointURL().Hostname(), ".googleapis.com")
+	if s.client.express { // it neither sorts nor supports start-after
+		s.unsorted.Store(true)
+	}
 	if s.prefix = key; key == "" || strings.HasSuffix(key, "/") {
 		return s, nil
 	}
@@ -213,7 +188,7 @@ func (s *bucketSource) failed(step, right string, err error) error {
 	if minio.ToErrorResponse(err).StatusCode == http.StatusPreconditionFailed {
 		return replaced(step + ": it was replaced")
 	}
-	return Fault("source", step, right, err)
+	return s.client.Fault("source", step, right, err)
 }
 
 // Local reports that objects are not local files.
@@ -244,7 +219,9 @@ func (s *bucketSource) Stat(ctx context.Context, rel string) (sheaf.Entry, error
 	}
 	info, err := s.look(ctx, key, s.version)
 	if err == nil {
-		return fileEntry(rel, info.ETag, info.Size), nil
+		e := fileEntry(rel, info.ETag, info.Size)
+		e.Archived = archived(info.Metadata.Get("X-Amz-Storage-Class")) && (info.Restore == nil || info.Restore.OngoingRestore)
+		return e, nil
 	}
 	failed := s.failed(fmt.Sprintf("look at %q", rel), mayRead, err)
 	if sheaf.ClassOf(failed) != sheaf.NotFound || s.version != "" {
@@ -261,6 +238,9 @@ func (s *bucketSource) Stat(ctx context.Context, rel string) (sheaf.Entry, error
 func fileEntry(rel, etag string, size int64) sheaf.Entry {
 	return sheaf.Entry{Path: rel, Kind: sheaf.EntryFile, Size: size, Tag: "etag:" + etag + ":" + strconv.FormatInt(size, 10)}
 }
+
+// archived reports whether objects of a storage class must be restored before they can be read.
+func archived(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
 
 // etag returns the ETag in an identity made by fileEntry.
 func etag(identity string) (string, bool) {

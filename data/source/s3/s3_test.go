@@ -254,7 +254,7 @@ func TestBrokenTransfers(t *testing.T) {
 // TestWhoAsks checks that errors name credentials that are wrong, expired or lack a permission, whatever the HTTP
 // status.
 func TestWhoAsks(t *testing.T) {
-	s := &bucketSource{bucket: "data"}
+	s := &bucketSource{client: &Client{}, bucket: "data"}
 	for _, r := range []minio.ErrorResponse{
 		{StatusCode: http.StatusForbidden, Code: minio.AccessDenied}, {StatusCode: http.StatusUnauthorized},
 		{StatusCode: http.StatusBadRequest, Code: "ExpiredToken"}, {StatusCode: http.StatusBadRequest, Code: "TokenRefreshRequired"},

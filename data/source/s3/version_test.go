@@ -269,7 +269,7 @@ func TestOneVersion(t *testing.T) {
 	s.put(t, "in/a?versionId=x", "a name like another")
 	src = mustOpen(t, s, "s3://data/in/a%3FversionId=x")
 	reads(t, src, "a?versionId=x", "", "a name like another")
-	if _, _, _, err := Writable([]Bucket{{Pattern: "data", Endpoint: s.URL, Writable: true}}, pinned); sheaf.ClassOf(err) != sheaf.Invalid {
+	if _, _, err := Writable([]Bucket{{Pattern: "data", Endpoint: s.URL, Writable: true}}, pinned); sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("a version to be written: %v", err)
 	}
 }

@@ -4,29 +4,27 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/minio/minio-go/v7"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Writable returns the client for writing results below an s3:// URL, with the URL's bucket and key. The first
+// Writable returns the client for writing results below an s3:// URL, with the URL's key. The first
 // writable bucket block with a matching pattern applies; without one the error has class Denied.
-func Writable(buckets []Bucket, rawURL string) (client *minio.Client, bucket, key string, err error) {
+func Writable(buckets []Bucket, rawURL string) (client *Client, key string, err error) {
 	bucket, key, version, err := parse(rawURL)
 	if err == nil && version != "" {
 		err = &sheaf.Error{Class: sheaf.Invalid, Field: "publish.to", Msg: fmt.Sprintf("%q names a version, which can only be read", rawURL), Hint: "write s3://BUCKET/PREFIX, and a literal ? as %3F"}
 	}
 	if err != nil {
-		return nil, "", "", err
+		return nil, "", err
 	}
 	for _, b := range buckets {
 		if ok, err := path.Match(b.Pattern, bucket); err != nil || !ok || !b.Writable {
 			continue
 		}
 		client, err = connect(b, bucket)
-		return client, bucket, key, err
+		return client, key, err
 	}
-	return nil, "", "", &sheaf.Error{
+	return nil, "", &sheaf.Error{
 		Class: sheaf.Denied, Field: "publish.to", Msg: fmt.Sprintf("the configuration of this client does not allow writing to bucket %q", bucket),
 		Hint: fmt.Sprintf("add writable = true to s3 %q in its client block", bucket),
 	}
