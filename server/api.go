@@ -49,7 +49,8 @@ type Progress struct {
 type Explanation struct {
 	Run       sheaf.RunID           `json:"run"`
 	Status    sheaf.RunStatus       `json:"status"`
-	Summary   []string              `json:"summary"` // in words, most important first
+	Error     string                `json:"error,omitempty"` // of the run; it is also a line of Summary
+	Summary   []string              `json:"summary"`         // in words, most important first
 	Placement scheduler.Explanation `json:"placement"`
 	Partition *sheaf.Partition      `json:"partition,omitempty"`
 }

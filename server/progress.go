@@ -61,7 +61,7 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 	if r == nil {
 		return Explanation{}, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("there is no run %s", id)}
 	}
-	e := Explanation{Run: id, Status: r.Status}
+	e := Explanation{Run: id, Status: r.Status, Error: r.Error}
 	if partition >= 0 {
 		if r.Partitions == nil || partition >= r.Partitions.Len() && !r.IsReduce(partition) {
 			return Explanation{}, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("run %s has no partition %d", id, partition)}
@@ -146,7 +146,11 @@ func aboutPartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) []str
 	case sheaf.PartitionSucceeded:
 		say = append(say, fmt.Sprintf("attempt %d on %s was committed", p.Attempt, sheaf.OnNode(p.Node)))
 	case sheaf.PartitionFailed:
-		say = append(say, fmt.Sprintf("it failed (%s) at try %d", p.Reason, p.Failures))
+		if p.Reason == sheaf.FailExit.String() && p.ExitCode != nil {
+			say = append(say, fmt.Sprintf("attempt %d exited with code %d, and is not retried", p.Attempt, *p.ExitCode))
+		} else {
+			say = append(say, fmt.Sprintf("it failed permanently (%s)", p.Reason))
+		}
 	case sheaf.PartitionCancelled:
 		say = append(say, "it was cancelled with the run")
 	}

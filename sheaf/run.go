@@ -81,8 +81,19 @@ type ErrorGroup struct {
 	Partitions Ranges `json:"partitions"`
 	Count      int    `json:"count"`
 	Example    string `json:"example,omitempty"` // last lines of one partition's stderr
+	// ExamplePartition is the partition that Message and Example are from. Without it, they stand for the group.
+	ExamplePartition *int `json:"example_partition,omitempty"`
+	// Inputs names the files of the group's first partitions, for callers who may read outputs.
+	Inputs []FailedInput `json:"inputs,omitempty"`
 	// Row is the row or combination of the first partition, if the job has such.
 	Row NamedValues `json:"row,omitempty"`
+}
+
+// FailedInput names the files that a failed partition read.
+type FailedInput struct {
+	Partition int    `json:"partition"`
+	Path      string `json:"path"`           // of its first atom
+	More      int    `json:"more,omitempty"` // number of its other atoms
 }
 
 // InputChanged reports whether the partitions failed because an input changed after the split. A retry fails too,

@@ -23,7 +23,7 @@ func (w *Worker) beginChore(x *execution.Execution) {
 		d.resolving = append(d.resolving, func(err error) {
 			if err != nil {
 				cancel()
-				w.core.ChoreFailed(x, sheaf.OutcomeFailed, sheaf.FailPrepare, "it cannot be made ready: "+execution.Clip(err.Error(), execution.MaxMessage), w.now)
+				w.core.ChoreFailed(x, sheaf.OutcomeFailed, sheaf.FailPrepare, "cannot prepare it: "+execution.Clip(err.Error(), execution.MaxMessage), w.now)
 				return
 			}
 			w.runChore(ctx, cancel, x)

@@ -59,7 +59,10 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 		row.Failures++
 		row.Failure, row.ExitCode = how.kind, how.exitCode
 		row.DurationMs, row.CPUMs, row.PeakKiB = how.durationMs, how.cpuMs, how.peakKiB
-		r.Failed(i, state.ErrorItem{Kind: how.kind, ExitCode: how.exitCode, Message: how.message, Stderr: how.stderr})
+		r.Failed(i, state.ErrorItem{
+			Kind: how.kind, ExitCode: how.exitCode, Message: how.message, Stderr: how.stderr,
+			Retried: other != nil || !lastAttempt(r.Job, policy, int(row.Failures)),
+		})
 	}
 	if other != nil {
 		if other.Attempt != attempt {
@@ -92,8 +95,8 @@ func (s *step) decide(r *state.RunTxn, i int, row table.Row, policy string, n *s
 		if l, ok := how.(lost); ok {
 			why = l.why
 		}
-		r.Failed(i, state.ErrorItem{Kind: sheaf.FailLosses, ExitCode: -1, Message: "lost too often, the last time since " + why})
-	case policy == sheaf.ActionFailPartition, policy == sheaf.ActionFailJob, int(row.Failures) >= r.Job.Retry.Attempts:
+		r.Failed(i, state.ErrorItem{Kind: sheaf.FailLosses, ExitCode: -1, Message: s.lostTooOften(why)})
+	case lastAttempt(r.Job, policy, int(row.Failures)):
 		row.State = sheaf.PartitionFailed
 	default:
 		row.StartedMs = 0
@@ -105,6 +108,11 @@ func (s *step) decide(r *state.RunTxn, i int, row table.Row, policy string, n *s
 	if row.State == sheaf.PartitionFailed {
 		s.heed(r, policy)
 	}
+}
+
+// lastAttempt reports whether work is not retried after that many failures, of which the last one had the policy.
+func lastAttempt(job *sheaf.Job, policy string, failures int) bool {
+	return policy == sheaf.ActionFailPartition || policy == sheaf.ActionFailJob || failures >= job.Retry.Attempts
 }
 
 // heed stops a run after a partition failed, if its job says so.
@@ -183,7 +191,7 @@ func (s *step) endExec(r *state.RunTxn, k wire.Kind, how ending) {
 		e.Drop()
 		e.Losses++
 		if e.Losses >= MaxLosses {
-			s.failWhole(r, k, name+" was lost too often, the last time since "+how.why)
+			s.failWhole(r, k, name+" was "+s.lostTooOften(how.why))
 		}
 	case *failed:
 		e.Active = false
@@ -193,8 +201,8 @@ func (s *step) endExec(r *state.RunTxn, k wire.Kind, how ending) {
 			noteTry(&row.Reduce, how)
 			policy = onExit(r.Job, how)
 		}
-		if finalFailure(k, how.kind) || policy == sheaf.ActionFailPartition || policy == sheaf.ActionFailJob || int(e.Failures) >= r.Job.Retry.Attempts {
-			s.failWhole(r, k, name+" failed: "+explain(how.message, how.stderr))
+		if finalFailure(k, how.kind) || lastAttempt(r.Job, policy, int(e.Failures)) {
+			s.failWhole(r, k, name+" failed: "+state.Quoting(how.message, s.causeLine(how.stderr)))
 			return
 		}
 		e.NotBeforeMs = s.notBefore(r.Job.Retry, e.Failures)

@@ -113,7 +113,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 		return wire.Verdict_VERDICT_RESEND
 	}
 	if outcome == sheaf.OutcomeLost {
-		s.endAttempt(r, p, attempt, b.node, lost{"of " + b.text(i, "its client knew it no more")})
+		s.endAttempt(r, p, attempt, b.node, s.lostOnClient(b.texts[i]))
 		return wire.Verdict_VERDICT_RECORDED
 	}
 	if outcome == sheaf.OutcomeFailed {
@@ -191,9 +191,9 @@ func (s *step) endOne(b *batch, kind wire.Kind, i int) wire.Verdict {
 	}
 	switch outcome {
 	case sheaf.OutcomeLost:
-		s.endExec(r, kind, lost{"of " + b.text(i, "its client knew it no more")})
+		s.endExec(r, kind, s.lostOnClient(b.texts[i]))
 	case sheaf.OutcomeSucceeded:
-		s.endExec(r, kind, &failed{kind: sheaf.FailDriver, exitCode: -1, message: "it ended without sealing what it made"})
+		s.endExec(r, kind, &failed{kind: sheaf.FailDriver, exitCode: -1, message: s.wording(textNotSealed)})
 	default:
 		f := b.failed(i)
 		if kind == wire.Kind_KIND_REDUCE && f.kind == sheaf.FailPrepare {

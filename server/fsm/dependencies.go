@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -80,6 +81,7 @@ func (s *step) waitAgain(r *state.RunTxn) error {
 		return nil
 	}
 	if why := s.unmet(r.Waits); why != "" {
+		why, _, _ = strings.Cut(why, ": ") // without that run's error: it quotes stderr, which the caller may not read
 		return &sheaf.Error{Class: sheaf.Conflict, Msg: why, Hint: "retry that run first, or submit this job again"}
 	}
 	r.Change().Waits = slices.DeleteFunc(slices.Clone(r.Waits), func(id sheaf.RunID) bool { return s.Peek(id).Status == sheaf.RunSucceeded })

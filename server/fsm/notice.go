@@ -34,7 +34,7 @@ func (s *step) noticeEnd(r *state.RunTxn) {
 	var events []string
 	switch r.Status {
 	case sheaf.RunFailed:
-		n.Message = short(plainCause(r), maxMessage)
+		n.Message = short(r.PlainError(r.Counts()), maxMessage)
 		events = append(events, sheaf.NotifyFailed)
 	case sheaf.RunSucceeded:
 		if s.recovers(r) {
@@ -113,25 +113,6 @@ func (s *step) noteFailure(r *state.Run) {
 	if r.Status.Terminal() && len(r.Job.Notify) > 0 && s.Level() >= level.Starts {
 		r.FailedBefore = r.Status == sheaf.RunFailed
 	}
-}
-
-// plainCause returns why a run failed, without text that a task printed: Run.Error quotes the last line of stderr, and that
-// must not leave the cluster.
-func plainCause(r *state.RunTxn) string {
-	c := r.Counts()
-	switch stop := r.Stop; {
-	case stop == state.StopAfterRun:
-		return "a run that it comes after did not succeed"
-	case stop == state.StopAfter || stop == state.StopExit || stop == state.StopNone && c.Failed+c.Cancelled > r.Job.Failure.Tolerate.Of(c.Total):
-		return cause(r, false)
-	case stop == state.StopNone && r.Reduce.Error != "":
-		why := fmt.Sprintf("reduce %q failed", r.Job.Reduce.Name)
-		if r.Reduce.Failure == sheaf.FailExit {
-			why += fmt.Sprintf(": exit code %d", r.Reduce.ExitCode)
-		}
-		return why
-	}
-	return r.Error
 }
 
 // confirmNotices removes notices that were delivered, and records problems with others.

@@ -64,7 +64,7 @@ func (s *step) markPrepare(r *state.RunTxn, n *state.Node, why string, invalid b
 	r.Change().Prepare = marks
 	if r.Nodes != nil && r.Status != sheaf.RunReducing {
 		if m.Exhausted {
-			s.failBound(r, n, sheaf.FailPrepare, "it cannot be made ready on its node "+string(n.ID)+": "+why)
+			s.failBound(r, n, sheaf.FailPrepare, s.wording(textUnprepared)+" on its node "+string(n.ID)+": "+why)
 			s.settle(r)
 		}
 		return

@@ -76,8 +76,8 @@ func taskOf(r *state.Run) *sheaf.Task {
 func (s *step) unpreparable(r *state.RunTxn, why string) {
 	if r.Status == sheaf.RunReducing {
 		r.Change().Reduce.Drop()
-		s.failWhole(r, wire.Kind_KIND_REDUCE, "the reduce cannot be made ready"+why)
+		s.failWhole(r, wire.Kind_KIND_REDUCE, s.wording(textReduceUnprepared)+why)
 		return
 	}
-	s.stop(r, state.StopPrepare, "it cannot be made ready"+why)
+	s.stop(r, state.StopPrepare, s.wording(textUnprepared)+why)
 }

@@ -27,7 +27,7 @@ func (s *step) release(c *Release) error {
 		}
 	}
 	for _, e := range c.Lost {
-		s.endNamed(e, old, lost{"node " + c.Node + " came back without it"})
+		s.endNamed(e, old, lost{"node " + c.Node + s.wording(textRestarted)})
 	}
 	return nil
 }

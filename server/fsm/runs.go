@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
@@ -191,7 +190,7 @@ func (s *step) stop(r *state.RunTxn, reason state.StopReason, why string) {
 	row.Stop = reason
 	row.Split.Drop()
 	if why == "" {
-		why = cause(r, true)
+		why = r.FailureSummary(r.Counts(), true)
 	}
 	row.Error = why
 	s.dropBackups(r)
@@ -227,7 +226,7 @@ func (s *step) conclude(r *state.RunTxn) {
 	case r.Stop != state.StopNone:
 		s.finish(r, sheaf.RunFailed, r.Error)
 	case c.Failed+c.Cancelled > r.Job.Failure.Tolerate.Of(c.Total):
-		s.finish(r, sheaf.RunFailed, cause(r, true))
+		s.finish(r, sheaf.RunFailed, r.FailureSummary(r.Counts(), true))
 	case r.Reduce.Error != "":
 		s.finish(r, sheaf.RunFailed, r.Reduce.Error)
 	default:
@@ -254,50 +253,4 @@ func (s *step) dropBackups(r *state.RunTxn) {
 			s.DeleteBackup(r, b)
 		}
 	}
-}
-
-// cause returns a run's error: the number of failures, and the most common one. With stderr, it ends with the last line that
-// the task printed there.
-func cause(r *state.RunTxn, stderr bool) string {
-	c := r.Counts()
-	why := fmt.Sprintf("%d of %d partitions failed", c.Failed, c.Total)
-	if c.Cancelled > 0 && r.Stop == state.StopNone {
-		why += fmt.Sprintf(" and %d stayed cancelled", c.Cancelled)
-	}
-	if n := r.Job.Failure.Tolerate.Of(c.Total); n > 0 {
-		why += fmt.Sprintf(", %d are tolerated", n)
-	}
-	if r.Errors == nil {
-		return why
-	}
-	var most *sheaf.ErrorGroup
-	for i := range r.Errors.Groups {
-		if g := &r.Errors.Groups[i].Group; most == nil || g.Count > most.Count {
-			most = g
-		}
-	}
-	if most == nil {
-		return why
-	}
-	where := ""
-	if len(most.Partitions) > 0 {
-		where = fmt.Sprintf("partition %d: ", most.Partitions[0].First)
-	}
-	if !stderr {
-		return why + "; " + where + most.Message
-	}
-	return why + "; " + where + explain(most.Message, most.Example)
-}
-
-// explain appends the last line of stderr to a message.
-func explain(message, stderr string) string {
-	lines := strings.Split(strings.TrimRight(stderr, "\n\r \t"), "\n")
-	last := strings.TrimSpace(lines[len(lines)-1])
-	switch {
-	case last == "":
-		return message
-	case message == "":
-		return last
-	}
-	return message + ": " + last
 }

@@ -296,7 +296,7 @@ func report(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 		if row.Failure == sheaf.FailLosses {
 			outcome = sheaf.OutcomeLost
 		}
-		if m, stderr := messageOf(r, int(i)); m != "" {
+		if m, stderr := r.Errors.TextOf(int(i)); m != "" {
 			res.Text = append(res.Text, &wire.Text{Item: uint32(len(res.Partition)), Message: m, Stderr: stderr})
 		}
 	}
@@ -310,19 +310,6 @@ func report(res *wire.Results, r *state.Run, i uint32, row table.Row) {
 	res.CpuMs = append(res.CpuMs, row.CPUMs)
 	res.PeakMemoryKib = append(res.PeakMemoryKib, row.PeakKiB)
 	res.Digest = append(res.Digest, row.Output[:]...)
-}
-
-// messageOf returns the message of a failed partition, as far as the run's record of failures has it.
-func messageOf(r *state.Run, i int) (message, stderr string) {
-	if r.Errors == nil {
-		return "", ""
-	}
-	for _, g := range r.Errors.Groups {
-		if g.Group.Partitions.Contains(i) {
-			return g.Group.Message, g.Group.Example
-		}
-	}
-	return "", ""
 }
 
 // Answered returns the commands for the home's answers: outputs that do not count are forgotten.

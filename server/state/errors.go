@@ -1,10 +1,12 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -12,23 +14,35 @@ import (
 const (
 	MaxErrorGroups = 10  // the last of them takes all other causes
 	MaxErrorRanges = 256 // ranges per group; a full group only counts further partitions
+	// maxCauses is how many groups may differ only in stderr. A program that words every failure differently must leave
+	// groups for other exit codes.
+	maxCauses = 5
 )
 
-// otherCauses is the key of the group for failures that fit in no other group.
-const otherCauses = ""
+const (
+	// otherCauses is the key of the group for failures that fit in no other group. It also ends the key of the group
+	// for further causes with one message.
+	otherCauses = ""
+	// causeMark separates the message from the cause in a key.
+	causeMark = "\n"
+)
 
 // ErrorLog holds the failures of a run's partitions that have not succeeded since, grouped by cause, in order of
-// appearance. It never changes once it is in a snapshot. A group whose ranges are full counts further failures
-// without their partitions, and counts a partition again that fails again.
+// appearance. It never changes once it is in a snapshot. A group whose ranges are full counts further partitions
+// without listing them, and only once they have failed permanently: it could not tell later that they succeeded.
+//
+// Below [level.Recovery], stderr is not part of the cause, the example is the first one, and full groups count every
+// attempt.
 type ErrorLog struct {
 	Groups []ErrorEntry `json:"groups"`
 }
 
-// ErrorEntry is one group.
+// ErrorEntry is one group. Its example is its lowest partition that failed permanently, or else any other.
 type ErrorEntry struct {
 	Key   string            `json:"key"` // shared by all its failures
 	Kind  sheaf.FailureKind `json:"kind"`
 	Group sheaf.ErrorGroup  `json:"group"`
+	Final bool              `json:"final,omitempty"` // the example's partition gets no further attempt
 }
 
 // ErrorItem is one failure.
@@ -37,59 +51,77 @@ type ErrorItem struct {
 	ExitCode int32 // -1 if there is none
 	Message  string
 	Stderr   string // last lines
+	Retried  bool   // the partition gets or has another attempt
 }
 
-// key returns a text that failures with the same cause share. It replaces digits, which differ between partitions.
-func (e ErrorItem) key() string {
-	var b strings.Builder
-	b.WriteString(e.Kind.String())
-	b.WriteByte(' ')
-	b.WriteString(strconv.Itoa(int(e.ExitCode)))
-	b.WriteByte(' ')
-	digits := false
-	for _, c := range e.Message {
-		if c >= '0' && c <= '9' {
-			if !digits {
-				b.WriteByte('#')
-			}
-			digits = true
-			continue
+// keyFor returns the key of the group that a failure belongs to. If that group mixes causes, mixed is true.
+func (l *ErrorLog) keyFor(e ErrorItem, byCause bool) (key string, mixed bool) {
+	key = e.Kind.String() + " " + strconv.Itoa(int(e.ExitCode)) + " "
+	if byCause {
+		prefix := key + generalize(e.Message) + causeMark
+		key = prefix + ">" + generalize(CauseLine(e.Stderr))
+		if l.index(key) < 0 && l.countPrefix(prefix) >= maxCauses {
+			key, mixed = prefix+otherCauses, true
 		}
-		digits = false
-		b.WriteRune(c)
+	} else {
+		key += withoutNumbers(e.Message)
 	}
-	return b.String()
+	if l.index(key) < 0 && len(l.Groups) >= MaxErrorGroups-1 {
+		return otherCauses, true
+	}
+	return key, mixed
 }
+
+func (l *ErrorLog) index(key string) int {
+	return slices.IndexFunc(l.Groups, func(g ErrorEntry) bool { return g.Key == key })
+}
+
+func (l *ErrorLog) countPrefix(prefix string) (n int) {
+	for i := range l.Groups {
+		if strings.HasPrefix(l.Groups[i].Key, prefix) {
+			n++
+		}
+	}
+	return n
+}
+
+// mixedPrefix begins the message of a group that mixes causes.
+const mixedPrefix = "other causes, for example: "
 
 // Failed records that an attempt at partition i failed.
 func (r *RunTxn) Failed(i int, e ErrorItem) {
 	r.Succeeded(i)
-	log := r.ownErrors()
-	key := e.key()
-	at := slices.IndexFunc(log.Groups, func(g ErrorEntry) bool { return g.Key == key })
+	log, byCause := r.ownErrors(), r.level >= level.Recovery
+	key, mixed := log.keyFor(e, byCause)
+	message := e.Message
+	if mixed {
+		message = mixedPrefix + message
+	}
+	at := log.index(key)
 	if at < 0 {
-		if len(log.Groups) >= MaxErrorGroups-1 {
-			key = otherCauses
-			at = slices.IndexFunc(log.Groups, func(g ErrorEntry) bool { return g.Key == key })
+		g := sheaf.ErrorGroup{Message: message}
+		if key != otherCauses && e.ExitCode >= 0 {
+			code := int(e.ExitCode)
+			g.ExitCode = &code
 		}
-		if at < 0 {
-			g := sheaf.ErrorGroup{Message: e.Message, Example: e.Stderr}
-			if key == otherCauses {
-				g.Message = "other causes, for example: " + e.Message
-			} else if e.ExitCode >= 0 {
-				code := int(e.ExitCode)
-				g.ExitCode = &code
-			}
-			log.Groups = append(log.Groups, ErrorEntry{Key: key, Kind: e.Kind, Group: g})
-			at = len(log.Groups) - 1
-		}
+		at, log.Groups = len(log.Groups), append(log.Groups, ErrorEntry{Key: key, Kind: e.Kind, Group: g})
 	}
-	g := &log.Groups[at].Group
-	g.Count++
-	if g.Example == "" {
-		g.Example = e.Stderr
-	}
+	entry := &log.Groups[at]
+	g := &entry.Group
 	g.Partitions = include(g.Partitions, i)
+	if !byCause {
+		g.Count++
+		g.Example = cmp.Or(g.Example, e.Stderr)
+		return
+	}
+	final := !e.Retried
+	if !final && !g.Partitions.Contains(i) {
+		return
+	}
+	g.Count++
+	if p := g.ExamplePartition; p == nil || final && !entry.Final || final == entry.Final && i < *p {
+		g.Message, g.Example, g.ExamplePartition, entry.Final = message, e.Stderr, &i, final
+	}
 }
 
 // Succeeded forgets the failure of partition i, if one is recorded.
@@ -97,18 +129,77 @@ func (r *RunTxn) Succeeded(i int) {
 	if r.Errors == nil {
 		return
 	}
-	for at := range r.Errors.Groups {
-		if r.Errors.Groups[at].Group.Partitions.Contains(i) {
-			log := r.ownErrors()
-			g := &log.Groups[at].Group
-			g.Count--
-			g.Partitions = exclude(g.Partitions, i)
-			if g.Count == 0 {
-				log.Groups = slices.Delete(log.Groups, at, at+1)
-			}
-			return
+	at := slices.IndexFunc(r.Errors.Groups, func(e ErrorEntry) bool { return e.Group.Partitions.Contains(i) || e.isExample(i) })
+	if at < 0 {
+		return
+	}
+	log := r.ownErrors()
+	entry := &log.Groups[at]
+	g := &entry.Group
+	var dropped sheaf.Range
+	g.Partitions, dropped = exclude(g.Partitions, i)
+	entry.remove(i)
+	for p := dropped.First; p <= dropped.Last && r.level >= level.Recovery; p++ {
+		if r.Table().Row(p).State != sheaf.PartitionFailed {
+			entry.remove(p)
 		}
 	}
+	if g.Count == 0 {
+		log.Groups = slices.Delete(log.Groups, at, at+1)
+	}
+}
+
+// remove stops counting partition i. If it is the example, only the general form of its failure stays.
+func (e *ErrorEntry) remove(i int) {
+	g := &e.Group
+	g.Count--
+	if e.isExample(i) {
+		g.Message, g.Example = e.generalText()
+		g.ExamplePartition, e.Final = nil, false
+	}
+}
+
+func (e *ErrorEntry) isExample(i int) bool {
+	return e.Group.ExamplePartition != nil && *e.Group.ExamplePartition == i
+}
+
+// mixed reports whether the group's failures have several causes.
+func (e *ErrorEntry) mixed() bool {
+	return e.Key == otherCauses || strings.HasSuffix(e.Key, causeMark+otherCauses)
+}
+
+// generalText returns a message and a line of stderr that hold for every failure of the group.
+func (e *ErrorEntry) generalText() (message, stderr string) {
+	switch {
+	case e.mixed():
+		return "other causes", ""
+	case e.Kind == sheaf.FailExit: // the exit code is part of the key
+		return e.Group.Message, generalize(CauseLine(e.Group.Example))
+	}
+	return generalize(e.Group.Message), generalize(CauseLine(e.Group.Example))
+}
+
+// TextOf returns the message and the stderr of a failed partition, as far as they are on record. It does not return
+// the names and numbers of another partition.
+func (l *ErrorLog) TextOf(i int) (message, stderr string) {
+	if l == nil {
+		return "", ""
+	}
+	for at := range l.Groups {
+		e := &l.Groups[at]
+		switch {
+		case e.isExample(i):
+			return strings.TrimPrefix(e.Group.Message, mixedPrefix), e.Group.Example
+		case !e.Group.Partitions.Contains(i):
+		case e.mixed():
+			return "", ""
+		case e.Group.ExamplePartition == nil:
+			return e.Group.Message, e.Group.Example
+		default:
+			return e.generalText()
+		}
+	}
+	return "", ""
 }
 
 // ForgetErrors drops all failures.
@@ -167,13 +258,17 @@ func include(r sheaf.Ranges, i int) sheaf.Ranges {
 	return slices.Insert(r, at, sheaf.Range{First: i, Last: i})
 }
 
-// exclude removes i from r, in place. r must contain i.
-func exclude(r sheaf.Ranges, i int) sheaf.Ranges {
+// exclude removes i from r, in place. A full list cannot split a range, and drops the part after i.
+func exclude(r sheaf.Ranges, i int) (rest sheaf.Ranges, dropped sheaf.Range) {
+	none := sheaf.Range{First: 0, Last: -1}
 	at := slices.IndexFunc(r, func(x sheaf.Range) bool { return i >= x.First && i <= x.Last })
+	if at < 0 {
+		return r, none
+	}
 	x := r[at]
 	switch {
 	case x.First == x.Last:
-		return slices.Delete(r, at, at+1)
+		return slices.Delete(r, at, at+1), none
 	case i == x.First:
 		r[at].First++
 	case i == x.Last:
@@ -181,9 +276,9 @@ func exclude(r sheaf.Ranges, i int) sheaf.Ranges {
 	default:
 		r[at].Last = i - 1
 		if len(r) >= MaxErrorRanges {
-			return r
+			return r, sheaf.Range{First: i + 1, Last: x.Last}
 		}
-		return slices.Insert(r, at+1, sheaf.Range{First: i + 1, Last: x.Last})
+		return slices.Insert(r, at+1, sheaf.Range{First: i + 1, Last: x.Last}), none
 	}
-	return r
+	return r, none
 }

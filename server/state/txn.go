@@ -111,7 +111,7 @@ func (t *Txn) open(r *Run) *RunTxn {
 	if t.runs == nil {
 		t.runs = map[sheaf.RunID]*RunTxn{}
 	}
-	x := &RunTxn{Run: r}
+	x := &RunTxn{Run: r, level: t.Level()}
 	t.runs[r.ID] = x
 	t.order = append(t.order, x)
 	return x
@@ -278,7 +278,8 @@ type RunTxn struct {
 	*Run
 	edit   *table.Edit
 	dirty  bool
-	errors bool // Errors is our own copy
+	errors bool   // Errors is our own copy
+	level  uint32 // of the log
 }
 
 // Change returns the row for writing.

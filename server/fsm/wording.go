@@ -1,0 +1,45 @@
+package fsm
+
+import (
+	"cmp"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/server/state"
+)
+
+// storedText is a text that enters the replicated state. Servers of all versions must store the same bytes, so it has the
+// wording of earlier levels beside that of [level.Recovery].
+type storedText struct{ earlier, current string }
+
+var (
+	textLostTooOften     = storedText{"lost too often, the last time since ", "lost too often; the last time: "}
+	textClientLostIt     = storedText{"its client knew it no more", "the client restarted and lost the execution"}
+	textBecauseOf        = storedText{"of ", ""}
+	textRestarted        = storedText{" came back without it", " restarted and lost the execution"}
+	textNotSealed        = storedText{"it ended without sealing what it made", "the client reported success without sealing a manifest"}
+	textUnprepared       = storedText{"it cannot be made ready", "the task cannot be prepared"}
+	textReduceUnprepared = storedText{"the reduce cannot be made ready", "the reduce cannot be prepared"}
+)
+
+// wording returns a text as the level of the log words it.
+func (s *step) wording(t storedText) string {
+	if s.Level() < level.Recovery {
+		return t.earlier
+	}
+	return t.current
+}
+
+func (s *step) lostTooOften(why string) string { return s.wording(textLostTooOften) + why }
+
+// lostOnClient returns a loss that a client reported. Its message may be empty.
+func (s *step) lostOnClient(message string) lost {
+	return lost{s.wording(textBecauseOf) + cmp.Or(message, s.wording(textClientLostIt))}
+}
+
+// causeLine returns the line of stderr that a run's error quotes.
+func (s *step) causeLine(stderr string) string {
+	if s.Level() < level.Recovery {
+		return state.LastLine(stderr)
+	}
+	return state.CauseLine(stderr)
+}

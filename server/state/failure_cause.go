@@ -1,0 +1,101 @@
+package state
+
+import (
+	"strings"
+	"unicode"
+)
+
+// The functions in this file decide how failures are grouped and quoted in the replicated state. Changing their results
+// needs a new level.
+
+// CauseLine returns the line of stderr that says why a program failed. That is usually the last one, but many runtimes
+// follow their error with a stack trace or a fixed trailer, such as R's "Execution halted".
+func CauseLine(stderr string) string {
+	lines := strings.FieldsFunc(stderr, func(c rune) bool { return c == '\n' || c == '\r' })
+	last := ""
+	for i := len(lines) - 1; i >= 0; i-- {
+		line := strings.TrimSpace(lines[i])
+		if last == "" {
+			last = line
+		}
+		if announcesError(line) && line != last && isTrailer(lines[i+1:]) {
+			if strings.HasSuffix(line, ":") { // the message is on the next line
+				return line + " " + strings.TrimSpace(lines[i+1])
+			}
+			return line
+		}
+		if announcesError(line) {
+			break
+		}
+	}
+	return last
+}
+
+// announcesError reports whether a line begins as the fatal errors of common runtimes do.
+func announcesError(line string) bool {
+	word, _, _ := strings.Cut(line, " ")
+	word = strings.TrimSuffix(word, ":")
+	return strings.HasSuffix(word, "Error") || strings.HasSuffix(word, "Exception") || word == "panic" ||
+		strings.HasPrefix(line, "fatal error:") || strings.HasPrefix(line, "Caused by:") ||
+		word == "thread" && strings.Contains(line, " panicked at ")
+}
+
+// isTrailer reports whether the lines after an error end as a runtime's stack trace or farewell does. Otherwise the program
+// went on after that error, and its last line is the cause.
+func isTrailer(lines []string) bool {
+	for i := len(lines) - 1; i >= 0; i-- {
+		line := strings.TrimRightFunc(lines[i], unicode.IsSpace)
+		if line == "" {
+			continue
+		}
+		for _, prefix := range []string{" ", "\t", "Execution halted", "Node.js v", "note: run with", "exit status "} {
+			if strings.HasPrefix(line, prefix) {
+				return true
+			}
+		}
+		return false
+	}
+	return false
+}
+
+// generalize removes the parts of a line that differ between partitions with one cause of failure: a path or a file name
+// becomes *, and a number #. Generalizing twice changes nothing more.
+func generalize(line string) string {
+	words := strings.Fields(line)
+	for i, word := range words {
+		name := strings.Trim(word, `"'`+"`"+`()[]<>,:;.`)
+		if isFileName(name) {
+			word = strings.Replace(word, name, "*", 1)
+		}
+		words[i] = withoutNumbers(word)
+	}
+	return strings.Join(words, " ")
+}
+
+// maxExtension is the longest extension of a file name, in bytes. Longer ones are parts of a class name.
+const maxExtension = 7
+
+func isFileName(word string) bool {
+	if strings.Contains(word, "/") {
+		return true
+	}
+	dot := strings.LastIndexByte(word, '.')
+	extension := word[dot+1:]
+	return dot > 0 && len(extension) <= maxExtension && strings.ContainsFunc(extension, unicode.IsLetter) && !announcesError(word)
+}
+
+// withoutNumbers replaces each sequence of digits by #.
+func withoutNumbers(s string) string {
+	var b strings.Builder
+	digits := false
+	for _, c := range s {
+		digit := c >= '0' && c <= '9'
+		if !digit {
+			b.WriteRune(c)
+		} else if !digits {
+			b.WriteByte('#')
+		}
+		digits = digit
+	}
+	return b.String()
+}

@@ -1,0 +1,79 @@
+package state
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// FailureSummary returns the error of a run whose partitions failed: their number, and the most common cause. With quote,
+// it ends with the line that a task printed about that cause.
+func (r *Run) FailureSummary(c sheaf.PartitionCounts, quote bool) string {
+	why := fmt.Sprintf("%d of %d partitions failed", c.Failed, c.Total)
+	if c.Cancelled > 0 && r.Stop == StopNone {
+		why += fmt.Sprintf(" and %d stayed cancelled", c.Cancelled)
+	}
+	if n := r.Job.Failure.Tolerate.Of(c.Total); n > 0 {
+		why += fmt.Sprintf(", %d are tolerated", n)
+	}
+	e := r.Errors.commonest()
+	if e == nil {
+		return why
+	}
+	where, line := "", LastLine(e.Group.Example)
+	if p := e.Group.ExamplePartition; p != nil {
+		where, line = fmt.Sprintf("partition %d: ", *p), CauseLine(e.Group.Example)
+	} else if len(e.Group.Partitions) > 0 {
+		where = fmt.Sprintf("partition %d: ", e.Group.Partitions[0].First)
+	}
+	if !quote {
+		line = ""
+	}
+	return why + "; " + where + Quoting(e.Group.Message, line)
+}
+
+// commonest returns the largest group, preferring those with a partition that failed permanently. It may return nil.
+func (l *ErrorLog) commonest() (best *ErrorEntry) {
+	if l == nil {
+		return nil
+	}
+	for i := range l.Groups {
+		if e := &l.Groups[i]; best == nil || e.Final && !best.Final || e.Final == best.Final && e.Group.Count > best.Group.Count {
+			best = e
+		}
+	}
+	return best
+}
+
+// PlainError returns why a run failed without any text that a task printed. Error may quote stderr, which is only for
+// callers who may read outputs. c are the run's counts.
+func (r *Run) PlainError(c sheaf.PartitionCounts) string {
+	switch stop := r.Stop; {
+	case stop == StopAfterRun:
+		return "a run that it comes after did not succeed"
+	case stop == StopAfter || stop == StopExit || stop == StopNone && c.Failed+c.Cancelled > r.Job.Failure.Tolerate.Of(c.Total):
+		return r.FailureSummary(c, false)
+	case stop == StopNone && r.Reduce.Error != "":
+		why := fmt.Sprintf("reduce %q failed", r.Job.Reduce.Name)
+		if r.Reduce.Failure == sheaf.FailExit {
+			why += fmt.Sprintf(": exit code %d", r.Reduce.ExitCode)
+		}
+		return why
+	}
+	return r.Error
+}
+
+// LastLine returns the last line of stderr that is not empty.
+func LastLine(stderr string) string {
+	stderr = strings.TrimRight(stderr, "\n\r \t")
+	return strings.TrimSpace(stderr[strings.LastIndexByte(stderr, '\n')+1:])
+}
+
+// Quoting appends a line of stderr to a message. Either may be empty.
+func Quoting(message, line string) string {
+	if message == "" || line == "" {
+		return message + line
+	}
+	return message + ": " + line
+}
