@@ -29,7 +29,7 @@ func (a *API) change(ctx context.Context, in RunParams, c server.RunChange) (*Bo
 	if err != nil {
 		return nil, err
 	}
-	return &Body[sheaf.RunStub]{Body: got.Run}, nil
+	return &Body[sheaf.RunStub]{Body: a.visible(ctx, got.Run)}, nil
 }
 
 func (a *API) hold(ctx context.Context, in *RunParams) (*Body[sheaf.RunStub], error) {

@@ -68,7 +68,7 @@ func (a *API) events(w http.ResponseWriter, r *http.Request, in *eventParams) er
 	for first := true; ; first = false {
 		found, until, gap := log.Since(after, f.topics, eventPage)
 		line := api.EventLine{Index: until}
-		if line.Events, err = f.take(found); err != nil {
+		if line.Events, err = f.take(found, a.visibleEvent); err != nil {
 			return out.fail(err)
 		}
 		if gap != nil {
@@ -156,7 +156,7 @@ func topicList() string {
 }
 
 // take returns the events that the caller asked for and may see.
-func (f eventFilter) take(all []sheaf.Event) ([]sheaf.Event, error) {
+func (f eventFilter) take(all []sheaf.Event, visible func(context.Context, sheaf.Event) sheaf.Event) ([]sheaf.Event, error) {
 	who := aclOf(f.ctx)
 	var kept []sheaf.Event
 	for _, e := range all {
@@ -164,6 +164,7 @@ func (f eventFilter) take(all []sheaf.Event) ([]sheaf.Event, error) {
 		if !known || !who.Allows(need, e.Namespace) || f.namespace != "" && f.namespace != "*" && e.Namespace != "" && e.Namespace != f.namespace {
 			continue
 		}
+		e = visible(f.ctx, e)
 		ok, err := f.filter.Match(e)
 		if err != nil {
 			return nil, err

@@ -47,7 +47,7 @@ func TestEventsAreFiltered(t *testing.T) {
 			}
 			continue
 		}
-		got, err := f.take(all)
+		got, err := f.take(all, new(API).visibleEvent)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -297,9 +297,12 @@ func (a *API) submitAtHome(ctx context.Context, in submitBody, job *sheaf.Job) (
 		return nil, err
 	}
 	if in.table != nil {
-		if in.Job, err = jobWithRows(*job, in.table); err != nil {
-			return nil, err
-		}
+		in.Job, err = jobWithRows(*job, in.table)
+	} else {
+		in.Job, err = json.Marshal(job) // with the namespace of the request
+	}
+	if err != nil {
+		return nil, err
 	}
 	body, err := json.Marshal(in)
 	if err != nil {

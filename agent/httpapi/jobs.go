@@ -50,23 +50,35 @@ type submitBody struct {
 	table *rows.Encoded // of a job with rows; Job does not have it
 }
 
-// readJob parses a job's JSON form, which is required.
-func (a *API) readJob(raw json.RawMessage) (*sheaf.Job, error) {
+// InNamespace is the parameter of a request with a job in its body.
+type InNamespace struct {
+	Namespace string `query:"namespace" maxLength:"64" doc:"namespace of a job that names none, or the default one"`
+}
+
+// readJob parses a job's JSON form, which is required, and checks the caller's permission in the job's namespace.
+func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace) (*sheaf.Job, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "the request has no job", Hint: `send {"job": {…}} with a job in the format that POST /v1/jobs/parse returns`}
 	}
-	return a.ReadJob(raw)
-}
-
-func (a *API) submit(ctx context.Context, in *struct{ Body submitBody }) (*Body[api.SubmitReply], error) {
-	job, err := a.readJob(in.Body.Job)
+	job, err := a.ReadJob(raw)
 	if err != nil {
 		return nil, err
 	}
-	if err := a.namespaceFor(ctx, job); err != nil {
+	if in.Namespace != "" && in.Namespace != state.AllNamespaces && job.Namespace == sheaf.DefaultNamespace {
+		job.Namespace = in.Namespace
+	}
+	return job, a.namespaceFor(ctx, job)
+}
+
+func (a *API) submit(ctx context.Context, in *struct {
+	InNamespace
+	Body submitBody
+}) (*Body[api.SubmitReply], error) {
+	job, err := a.readJob(ctx, in.Body.Job, in.InNamespace)
+	if err != nil {
 		return nil, err
 	}
-	if err := mayReadResults(ctx, job); err != nil {
+	if err := mayReadResults(ctx, job.Sample(sheaf.StartTime{})); err != nil {
 		return nil, err
 	}
 	if job.Stands() {
@@ -91,18 +103,7 @@ func (a *API) submit(ctx context.Context, in *struct{ Body submitBody }) (*Body[
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: got.Run, Created: got.Created, Index: got.Index}}, nil
-}
-
-// mayReadResults returns an error if a job reads the outputs of other runs and the caller may not.
-func mayReadResults(ctx context.Context, job *sheaf.Job) error {
-	x := accessOf(ctx)
-	for _, in := range job.Inputs {
-		if _, _, reads := sheaf.CutResult(in.Source); reads && !x.acl.Allows(ReadOutputs, job.Namespace) {
-			return (&caller{acl: x.acl, anonymous: x.anonymous}).lacks(ReadOutputs, job.Namespace)
-		}
-	}
-	return nil
+	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: a.visible(ctx, got.Run), Created: got.Created, Index: got.Index}}, nil
 }
 
 func (a *API) parse(ctx context.Context, in *struct{ Body api.ParseRequest }) (*Body[*sheaf.Job], error) {
@@ -113,12 +114,12 @@ func (a *API) parse(ctx context.Context, in *struct{ Body api.ParseRequest }) (*
 	return &Body[*sheaf.Job]{Body: job}, nil
 }
 
-func (a *API) plan(ctx context.Context, in *struct{ Body json.RawMessage }) (*Body[api.PlanReply], error) {
-	job, err := a.readJob(in.Body)
+func (a *API) plan(ctx context.Context, in *struct {
+	InNamespace
+	Body json.RawMessage
+}) (*Body[api.PlanReply], error) {
+	job, err := a.readJob(ctx, in.Body, in.InNamespace)
 	if err != nil {
-		return nil, err
-	}
-	if err := a.namespaceFor(ctx, job); err != nil {
 		return nil, err
 	}
 	if job, err = a.fillNow(job); err != nil {
@@ -183,7 +184,7 @@ func (a *API) listRuns(ctx context.Context, in *struct {
 	stubs := func(runs iter.Seq[*state.Run]) iter.Seq[sheaf.RunStub] {
 		return func(yield func(sheaf.RunStub) bool) {
 			for r := range runs {
-				if r != nil && q.Selects(r) && in.lists(ctx, r.Job.Namespace, r.Status) && !yield(a.stub(r)) {
+				if r != nil && q.Selects(r) && in.lists(ctx, r.Job.Namespace, r.Status) && !yield(a.stub(ctx, r)) {
 					return
 				}
 			}
@@ -215,8 +216,8 @@ func orDefault(namespace string) string {
 
 // stub returns a run's stub. It counts partitions that clients report running separately from those that wait on their
 // node.
-func (a *API) stub(r *state.Run) sheaf.RunStub {
-	s := r.Stub()
+func (a *API) stub(ctx context.Context, r *state.Run) sheaf.RunStub {
+	s := a.visible(ctx, r.Stub())
 	if s.Partitions.Assigned > 0 {
 		s.Partitions.Running = min(a.Server.Progress(r.ID).Running.Len(), s.Partitions.Assigned)
 		s.Partitions.Assigned -= s.Partitions.Running
@@ -257,7 +258,7 @@ func (a *API) getRun(ctx context.Context, in *RunRead) (*Body[api.Run], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.Run]{headers, api.Run{RunStub: a.stub(r), Job: *r.Job, Image: r.Image, Warnings: r.Manifest.Warnings, Regions: a.Server.RunRegions(snap, r)}}, nil
+	return &Body[api.Run]{headers, api.Run{RunStub: a.stub(ctx, r), Job: *r.Job, Image: r.Image, Warnings: r.Manifest.Warnings, Regions: a.Server.RunRegions(snap, r)}}, nil
 }
 
 func (a *API) summary(ctx context.Context, in *struct {
@@ -268,7 +269,7 @@ func (a *API) summary(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out := sheaf.RunSummary{RunStub: a.stub(r), Bytes: int64(r.Manifest.Bytes), Unreached: snap.Unreached(r), Conflict: snap.Conflict(r)}
+	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: snap.Unreached(r), Conflict: snap.Conflict(r)}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Backups
 	out.Warnings = slices.Concat(r.Manifest.Warnings, p.Warnings)
@@ -293,8 +294,8 @@ func (a *API) summary(ctx context.Context, in *struct {
 			out.Published, out.PublishedCID = fmt.Sprintf("%s/%d/result.car", folder, c.Attempt), c.Root
 		}
 	}
-	out.Failures, out.KeepOutput = errorGroups(r, 10), r.Job.Failure.KeepOutput
-	if err := a.addExamples(ctx, r, out.Failures); err != nil {
+	out.KeepOutput = r.Job.Failure.KeepOutput
+	if out.Failures, err = a.failureGroups(ctx, r); err != nil {
 		return nil, err
 	}
 	if in.Gaps {
@@ -308,32 +309,13 @@ func (a *API) summary(ctx context.Context, in *struct {
 	return &Body[sheaf.RunSummary]{headers, out}, nil
 }
 
-// errorGroups returns at most n groups of a run's failures.
-func errorGroups(r *state.Run, n int) []sheaf.ErrorGroup {
-	groups := []sheaf.ErrorGroup{}
-	if r.Errors != nil {
-		for _, g := range r.Errors.Groups[:min(n, len(r.Errors.Groups))] {
-			groups = append(groups, g.Group)
-		}
-	}
-	return groups
-}
-
-func (a *API) runErrors(ctx context.Context, in *RunRead) (*Body[api.ErrorsReply], error) {
-	_, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
-	if err != nil {
-		return nil, err
-	}
-	return &Body[api.ErrorsReply]{headers, api.ErrorsReply{Groups: errorGroups(r, maxPerPage)}}, nil
-}
-
 func (a *API) stop(ctx context.Context, in *RunParams) (*Body[sheaf.RunStub], error) {
 	r, err := a.findRun(ctx, a.Server.Snapshot(), in.Namespace, in.Job)
 	if err != nil {
 		return nil, err
 	}
 	got, err := a.Server.Cancel(ctx, r.ID)
-	return &Body[sheaf.RunStub]{Body: got.Run}, err
+	return &Body[sheaf.RunStub]{Body: a.visible(ctx, got.Run)}, err
 }
 
 func (a *API) retry(ctx context.Context, in *struct {
@@ -356,7 +338,7 @@ func (a *API) retry(ctx context.Context, in *struct {
 		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "failed, lost, partitions", Msg: fmt.Sprintf("%d of these are given", kinds), Hint: "set exactly one"}
 	}
 	got, err := a.Server.Retry(ctx, r.ID, kind, in.Body.Partitions)
-	return &Body[sheaf.RunStub]{Body: got.Run}, err
+	return &Body[sheaf.RunStub]{Body: a.visible(ctx, got.Run)}, err
 }
 
 func (a *API) deleteRun(ctx context.Context, in *RunParams) (*struct{}, error) {

@@ -54,12 +54,15 @@ func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression str
 			if q.Namespace == state.AllNamespaces && who.Allows(ReadJobs, n.Name) {
 				q.Filter += "\x00" + n.Name
 			}
+			if (q.Namespace == state.AllNamespaces || q.Namespace == n.Name) && mayReadOutputs(ctx, n.Name) {
+				q.Filter += "\x01" + n.Name // the runs' errors differ
+			}
 		}
 		match = func(r *state.Run) (bool, error) {
 			if !p.lists(ctx, r.Job.Namespace, r.Status) {
 				return false, nil
 			}
-			return filter.Match(a.stub(r))
+			return filter.Match(a.stub(ctx, r))
 		}
 	}
 	err = a.runs.Read(ctx, a.Server.Snapshot, q, match, read)
@@ -101,7 +104,7 @@ func (a *API) newestRuns(ctx context.Context, which RunsParams, p PageParams) (p
 				next = token(strconv.FormatUint(e.Created, 10))
 				return
 			}
-			page = append(page, a.stub(snap.Run(e.ID)))
+			page = append(page, a.stub(ctx, snap.Run(e.ID)))
 		}
 	})
 	return page, next, err

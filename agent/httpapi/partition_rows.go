@@ -30,18 +30,3 @@ func (a *API) addValues(ctx context.Context, r *state.Run, list []sheaf.Partitio
 	}
 	return nil
 }
-
-// addExamples adds the row or combination of the first partition to each group of failures.
-func (a *API) addExamples(ctx context.Context, r *state.Run, groups []sheaf.ErrorGroup) error {
-	for i := range groups {
-		if len(groups[i].Partitions) == 0 {
-			continue
-		}
-		first := []sheaf.Partition{{Index: groups[i].Partitions[0].First}}
-		if err := a.addValues(ctx, r, first); err != nil {
-			return err
-		}
-		groups[i].Row = first[0].Row
-	}
-	return nil
-}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -214,6 +215,9 @@ func (a *API) explain(ctx context.Context, in *struct {
 		return nil, err
 	}
 	for _, s := range got.Summary {
+		if s == got.Error {
+			s = cmp.Or(a.visibleError(ctx, r.Job.Namespace, r.ID, s), "the run was retried")
+		}
 		out.Reasons = append(out.Reasons, api.Reason{What: s})
 	}
 	if n < 0 && !r.Status.Terminal() {

@@ -19,6 +19,7 @@ const maxDiff = 64 << 20
 
 // preview has a client that can read the inputs split them as a run would.
 func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
+	InNamespace
 	RawBody []byte
 	Prefer  string `header:"Prefer" doc:"return=minimal: only the first and last atom of each partition, and their number as count"`
 },
@@ -31,17 +32,14 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if err := sheaf.DecodeStrict(in.RawBody, &req); err != nil {
 		return err
 	}
-	read, err := a.readJob(req.Job)
+	read, err := a.readJob(r.Context(), req.Job, in.InNamespace)
 	if err != nil {
 		return err
 	}
-	if err := a.namespaceFor(r.Context(), read); err != nil {
+	if read, err = a.fillNow(read); err != nil {
 		return err
 	}
 	if err := mayReadResults(r.Context(), read); err != nil {
-		return err
-	}
-	if read, err = a.fillNow(read); err != nil {
 		return err
 	}
 	table, err := tableOf(r.Context(), read)

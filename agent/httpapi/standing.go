@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/jobspec"
@@ -22,8 +23,8 @@ type StandingParams struct {
 func ofStanding(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchStanding() }
 
 // describe returns what callers may know of a standing job.
-func (a *API) describe(snap *state.Snapshot, x *state.Standing) sheaf.Standing {
-	out := snap.Describe(x)
+func (a *API) describe(ctx context.Context, snap *state.Snapshot, x *state.Standing) sheaf.Standing {
+	out := a.visibleStanding(ctx, snap.Describe(x))
 	if out.Next != nil {
 		out.Delayed = a.Server.StartsWait()
 	}
@@ -54,7 +55,7 @@ func (a *API) listStanding(ctx context.Context, in *struct {
 			r := snap.Run(x.Run)
 			return r != nil && r.Status == sheaf.RunFailed
 		},
-		describe: func(x *state.Standing) sheaf.Standing { return a.describe(snap, x) },
+		describe: func(x *state.Standing) sheaf.Standing { return a.describe(ctx, snap, x) },
 	}.page(ctx, in.TroubledParams, headers)
 }
 
@@ -71,25 +72,23 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 	if x == nil || !aclOf(ctx).Allows(ReadJobs, namespace) {
 		return nil, &sheaf.Error{Class: sheaf.NotFound, Field: "name", Msg: fmt.Sprintf("namespace %q has no standing job %q", namespace, in.Name), Hint: "`agent standing list` lists them"}
 	}
-	out := a.describe(snap, x)
+	out := a.describe(ctx, snap, x)
 	out.Job = x.Job()
 	out.Undelivered = snap.UndeliveredNotices(namespace, x.Name)
 	return &Body[sheaf.Standing]{headers, out}, nil
 }
 
 func (a *API) putStanding(ctx context.Context, in *struct {
+	InNamespace
 	Body struct {
 		Job json.RawMessage `json:"job"`
 	}
 }) (*Body[sheaf.Standing], error) {
-	job, err := a.readJob(in.Body.Job)
+	job, err := a.readJob(ctx, in.Body.Job, in.InNamespace)
 	if err != nil {
 		return nil, err
 	}
-	if err := a.namespaceFor(ctx, job); err != nil {
-		return nil, err
-	}
-	if err := mayReadResults(ctx, job); err != nil {
+	if err := mayReadResults(ctx, job.Sample(sheaf.StartTime{})); err != nil {
 		return nil, err
 	}
 	if !job.Stands() {
@@ -108,7 +107,7 @@ func (a *API) putStanding(ctx context.Context, in *struct {
 	}
 	job.Namespace = orDefault(job.Namespace)
 	x, err := a.Server.PutStanding(ctx, *job)
-	return &Body[sheaf.Standing]{Body: x}, err
+	return &Body[sheaf.Standing]{Body: a.visibleStanding(ctx, x)}, err
 }
 
 func (a *API) pauseStanding(ctx context.Context, in *struct {
@@ -120,7 +119,7 @@ func (a *API) pauseStanding(ctx context.Context, in *struct {
 		return nil, err
 	}
 	x, err := a.Server.PauseStanding(ctx, namespace, in.Name, in.Body.Paused)
-	return &Body[sheaf.Standing]{Body: x}, err
+	return &Body[sheaf.Standing]{Body: a.visibleStanding(ctx, x)}, err
 }
 
 func (a *API) startStanding(ctx context.Context, in *struct {
@@ -141,8 +140,25 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 	if err := sheaf.CheckName("id", string(id)); err != nil {
 		return nil, err
 	}
-	got, err := a.Server.StartStanding(ctx, namespace, in.Name, server.StandingStart{ID: id, Params: in.Body.Params, Check: func(job *sheaf.Job) error { return jobspec.Check(job, nil) }})
-	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: got.Run, Created: got.Created, Index: got.Index}}, err
+	check := func(job *sheaf.Job) error {
+		// The stored job was checked for its author. Parameters may add results to read.
+		if x := a.Server.Snapshot().Standing(namespace, in.Name); x == nil || !sameSources(x.Job(), job) {
+			if err := mayReadResults(ctx, job); err != nil {
+				return err
+			}
+		}
+		return jobspec.Check(job, nil)
+	}
+	got, err := a.Server.StartStanding(ctx, namespace, in.Name, server.StandingStart{ID: id, Params: in.Body.Params, Check: check})
+	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: a.visible(ctx, got.Run), Created: got.Created, Index: got.Index}}, err
+}
+
+// sameSources reports whether the results that a run reads are named in its standing job without a parameter.
+func sameSources(stored, run *sheaf.Job) bool {
+	return slices.EqualFunc(stored.Inputs, run.Inputs, func(a, b sheaf.Input) bool {
+		_, _, reads := sheaf.CutResult(b.Source)
+		return !reads || a.Source == b.Source
+	})
 }
 
 func (a *API) deleteStanding(ctx context.Context, in *StandingParams) (*struct{}, error) {

@@ -61,6 +61,9 @@ func (a *API) tries(ctx context.Context, snap *state.Snapshot, r *state.Run, p s
 				out.Silent++
 			}
 			for _, t := range got.GetTries() {
+				if !mayReadOutputs(ctx, r.Job.Namespace) {
+					t.Stderr = ""
+				}
 				out.Tries = append(out.Tries, tryFrom(n, t))
 			}
 			return nil
@@ -118,10 +121,7 @@ func (a *API) earlier(ctx context.Context, snap *state.Snapshot, r *state.Run, p
 		if t.ExitCode != nil {
 			what = fmt.Sprintf("attempt %d %s with exit code %d", t.Attempt, t.Outcome, *t.ExitCode)
 		}
-		if lines := strings.TrimSpace(t.Stderr); lines != "" {
-			what += ": " + lines[strings.LastIndexByte(lines, '\n')+1:]
-		}
-		list = append(list, api.Reason{What: what, Node: t.Node, Name: t.NodeName})
+		list = append(list, api.Reason{What: state.Quoting(what, state.CauseLine(t.Stderr)), Node: t.Node, Name: t.NodeName})
 	}
 	if len(kept) > 0 {
 		slices.Reverse(kept)

@@ -12,7 +12,10 @@ export interface RunStub {
 
 export interface Totals { total: number; status: Partial<Record<RunStatus, number>>; last_day: Partial<Record<RunStatus, number>> }
 
-export interface ErrorGroup { message: string; exit_code?: number; partitions: string; count: number; example?: string; row?: Record<string, string> }
+export interface ErrorGroup {
+  message: string; exit_code?: number; partitions: string; count: number; example?: string; example_partition?: number;
+  row?: Record<string, string>; inputs?: { partition: number; path: string; more?: number }[];
+}
 
 export interface Region { name: string; home?: boolean; partitions: Counts; silent_since?: string; given_up?: boolean; problem?: string }
 

@@ -36,11 +36,14 @@ function section(title, items) { return items.length > 0 && h('section', { 'aria
 /** @param {Summary} run @param {import('../types').ErrorGroup} g @param {AbortSignal} signal */
 function group(run, g, signal) {
   const first = Number.parseInt(g.partitions, 10), named = countOf(g.partitions);
-  return h('article', { class: 'failure', 'data-key': g.message },
+  const whose = g.example_partition === undefined ? 'one of them' : `partition ${g.example_partition}`;
+  return h('article', { class: 'failure', 'data-key': `${g.message} ${g.example_partition}` },
     h('h3', {}, `${counted(g.count, 'partition')}: `, h('span', { class: 'pre' }, g.message),
       g.exit_code !== undefined && !g.message.includes('exit code') && h('span', { class: 'quiet' }, ` (exit code ${g.exit_code})`)),
     g.row && h('p', { class: 'quiet' }, `Partition ${first}: ` + rowText(g.row)),
-    g.example && [g.count > 1 && h('small', { class: 'quiet' }, 'The end of stderr of one of them:'), h('pre', { tabindex: 0 }, g.example)],
+    g.inputs && h('p', { class: 'quiet' }, 'Input: ', g.inputs.map((x) => x.path + (x.more ? ` (and ${number(x.more)} more)` : '')).join(', '),
+      g.count > g.inputs.length && ', …'),
+    g.example && [g.count > 1 && h('small', { class: 'quiet' }, `The end of stderr of ${whose}:`), h('pre', { tabindex: 0 }, g.example)],
     named < g.count && h('p', { class: 'quiet' }, `The group names ${number(named)} of them. "Retry failed" takes all.`),
     named > 0 && h('p', { class: 'actions' }, retryButton(g.count === 1 ? 'Retry it' : 'Retry these', run, g.partitions, { class: 'main' }),
       h('button', { onclick: () => openLog(run, first, true, signal), ...needs('read-outputs') }, `Log of partition ${first}`),

@@ -1,0 +1,72 @@
+package httpapi
+
+import (
+	"context"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/server/provenance"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// namedInputs is how many partitions of a failure group have their files named. Each costs a read of the shard manifest.
+const namedInputs = 5
+
+func (a *API) runErrors(ctx context.Context, in *RunRead) (*Body[api.ErrorsReply], error) {
+	_, r, headers, err := a.lookup(ctx, in.ReadParams, in.RunParams)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := a.failureGroups(ctx, r)
+	return &Body[api.ErrorsReply]{headers, api.ErrorsReply{Groups: groups}}, err
+}
+
+// failureGroups returns a run's failures with the items that failed, as the caller may see them.
+func (a *API) failureGroups(ctx context.Context, r *state.Run) ([]sheaf.ErrorGroup, error) {
+	groups := []sheaf.ErrorGroup{}
+	if r.Errors == nil {
+		return groups, nil
+	}
+	for _, entry := range r.Errors.Groups {
+		g := entry.Group
+		if len(g.Partitions) > 0 {
+			first := []sheaf.Partition{{Index: g.Partitions[0].First}}
+			if err := a.addValues(ctx, r, first); err != nil {
+				return nil, err
+			}
+			g.Row = first[0].Row
+		}
+		if !mayReadOutputs(ctx, r.Job.Namespace) {
+			g.Example = ""
+		} else if err := a.addInputs(ctx, r, &g); err != nil {
+			return nil, err
+		}
+		groups = append(groups, g)
+	}
+	return groups, nil
+}
+
+// addInputs names the files of a group's first partitions, if the job splits files.
+func (a *API) addInputs(ctx context.Context, r *state.Run, g *sheaf.ErrorGroup) error {
+	if r.Job.Split == nil || r.Job.Split.Columns() != nil || !r.Manifest.Sealed || r.Share != nil {
+		return nil
+	}
+	left := namedInputs
+	for _, x := range g.Partitions {
+		n := min(x.Last-x.First+1, left)
+		if n == 0 {
+			break
+		}
+		left -= n
+		err := a.Server.Shards(ctx, r, x.First, n, 1, func(read provenance.Read) error {
+			if len(read.Atoms) > 0 {
+				g.Inputs = append(g.Inputs, sheaf.FailedInput{Partition: read.Partition, Path: read.Atoms[0].Path, More: read.Total - 1})
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
