@@ -18,7 +18,7 @@ var (
 	metricRuns       = prometheus.NewDesc("sheaf_runs", "Number of runs by status.", []string{"status"}, nil)
 	metricPartitions = prometheus.NewDesc("sheaf_partitions", "Number of partitions by state. Running partitions count as assigned.", []string{"state"}, nil)
 	metricRunning    = prometheus.NewDesc("sheaf_partitions_running", "Number of partitions that clients report running. Only on the leader.", nil, nil)
-	metricReady      = prometheus.NewDesc("sheaf_partitions_ready", "Number of pending partitions of runs that are neither paused nor waiting for other runs.", nil, nil)
+	metricReady      = prometheus.NewDesc("sheaf_partitions_ready", "Number of pending partitions, splits, reduces and merges of runs that are neither paused nor waiting for other runs.", nil, nil)
 	metricRate       = prometheus.NewDesc("sheaf_partitions_per_second", "Recent number of partitions that end per second, over all runs. Only on the leader.", nil, nil)
 )
 
@@ -61,7 +61,7 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 			n, perSecond := c.from.Measured(r.ID)
 			running, rate = running+n, rate+perSecond
 			if !r.Adjusted.Paused && len(r.Waits) == 0 {
-				ready += p.Pending
+				ready += waiting(r)
 			}
 		}
 	}
@@ -80,6 +80,17 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(metricRunning, float64(running))
 	gauge(metricReady, float64(ready))
 	gauge(metricRate, rate)
+}
+
+// waiting returns how many executions of an unfinished run wait for a node.
+func waiting(r *state.Run) int {
+	switch {
+	case r.Split.Active || r.Reduce.Active || r.Merge.Active:
+		return 0
+	case r.Partitions == nil || r.Status == sheaf.RunReducing || r.Status == sheaf.RunMerging:
+		return 1
+	}
+	return r.Counts().Pending
 }
 
 // raftMetricsKept is how long a metric of raft or memberlist is exported after its last update.
