@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -209,6 +210,9 @@ func LoadConfig(paths []string) (Config, error) {
 		}
 		if one.Ports != nil {
 			one.Ports.fill()
+		}
+		if err := expandHome(reflect.ValueOf(&one)); err != nil {
+			return Config{}, err
 		}
 		conf = conf.over(one)
 	}

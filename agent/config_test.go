@@ -43,6 +43,24 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
+// data_dir = "~/sheaf" made a directory named ~.
+func TestPathsInTheHomeDirectory(t *testing.T) {
+	t.Setenv("HOME", "/home/u")
+	got, err := load(t, `data_dir = "~/sheaf"
+client {
+  device_dirs = ["~", "/a/~/b"]
+  file_root "~/data" {}
+}
+tls { ca = "~/ca.pem" }`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths := strings.Join(append(got.Client.DeviceDirs, got.DataDir, got.Client.FileRoots[0].Path, got.TLS.CA), " ")
+	if want := "/home/u /a/~/b /home/u/sheaf /home/u/data /home/u/ca.pem"; paths != want {
+		t.Errorf("got %q, want %q", paths, want)
+	}
+}
+
 func TestConfigMistakes(t *testing.T) {
 	for text, says := range map[string]string{
 		"nope = 1":                         "a.hcl:1",
