@@ -159,12 +159,13 @@ func nobodyAnswers(failed []error) error {
 	if len(failed) == 1 {
 		return failed[0]
 	}
-	e := &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("none of %d agents can answer:", len(failed))}
+	e := &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("none of %d agents can answer:", len(failed)), Unsent: true}
 	for _, err := range failed {
 		var one *sheaf.Error
 		if errors.As(err, &one) && e.Hint == "" {
 			e.Hint = one.Hint
 		}
+		e.Unsent = e.Unsent && one != nil && one.Unsent
 		e.Msg += "\n  " + err.Error()
 	}
 	return e

@@ -49,7 +49,7 @@ func (c Config) scheme() string {
 
 // explain says why a request to the agent at host got no answer, and suggests a remedy.
 func (c *Client) explain(host string, err error) error {
-	e := &sheaf.Error{Class: sheaf.Unavailable, Msg: "talk to the agent at " + host, Err: err}
+	e := &sheaf.Error{Class: sheaf.Unavailable, Msg: "talk to the agent at " + host, Err: err, Unsent: true}
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
@@ -77,6 +77,8 @@ func (c *Client) explain(host string, err error) error {
 		e.Hint = "SHEAF_CLIENT_CERT must be from the agent's cluster and region, and must not have expired"
 	case errors.As(err, &op) && op.Op == "dial":
 		e.Msg, e.Err, e.Hint = "no agent answers at "+host, op.Err, "start one with `agent dev`, or set SHEAF_ADDR"
+	default:
+		e.Unsent = false
 	}
 	return e
 }

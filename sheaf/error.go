@@ -29,6 +29,8 @@ type Error struct {
 	Limit string `json:"limit,omitempty"` // the limit that was exceeded, with its unit
 	Hint  string `json:"hint,omitempty"`  // how to fix it
 	Err   error  `json:"-"`               // the cause, if any
+	// Unsent is set by package api if a request reached no agent, and so has changed nothing.
+	Unsent bool `json:"-"`
 }
 
 // Error returns the message, followed by the cause and the limit.
