@@ -46,7 +46,7 @@ func started(t *testing.T, args ...string) string {
 	said, says := io.Pipe()
 	e := &env{version: "test", in: strings.NewReader(""), out: io.Discard, err: says, noColor: true}
 	root := e.root()
-	root.SetArgs(doubleDashes(args))
+	root.SetArgs(normalizeArgs(root, args))
 	done := make(chan error, 1)
 	go func() {
 		done <- root.ExecuteContext(ctx)
@@ -80,7 +80,7 @@ func command(ctx context.Context, args ...string) ended {
 	var out, errs bytes.Buffer
 	e := &env{version: "test", in: strings.NewReader(""), out: &out, err: &errs, noColor: true}
 	root := e.root()
-	root.SetArgs(doubleDashes(args))
+	root.SetArgs(normalizeArgs(root, args))
 	root.SetOut(&out)
 	root.SetErr(&errs)
 	code := 0
@@ -286,7 +286,7 @@ func TestDetachAndInterrupt(t *testing.T) {
 				}
 			})
 			root := e.root()
-			root.SetArgs(doubleDashes(args))
+			root.SetArgs(normalizeArgs(root, args))
 			err := root.ExecuteContext(ctx)
 			if err == nil || exitCode(err) != c.code {
 				t.Errorf("ended with %v, want exit %d", err, c.code)

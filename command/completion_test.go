@@ -41,7 +41,7 @@ func TestCompletionsHaveTheDashesTyped(t *testing.T) {
 		args := []string{"__complete", "job", "run", typed}
 		var out bytes.Buffer
 		root := (&env{}).root()
-		root.SetArgs(doubleDashes(args))
+		root.SetArgs(normalizeArgs(root, args))
 		root.SetOut(completions(args, &out))
 		root.SetErr(&bytes.Buffer{})
 		if err := root.Execute(); err != nil || !strings.Contains("\n"+out.String(), "\n"+want) {

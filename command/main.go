@@ -59,7 +59,7 @@ func Main(version string, args []string) int {
 	info, _ := debug.ReadBuildInfo()
 	e := &env{version: programVersion(version, info), in: os.Stdin, out: os.Stdout, err: os.Stderr}
 	root := e.root()
-	root.SetArgs(doubleDashes(args))
+	root.SetArgs(normalizeArgs(root, args))
 	root.SetOut(completions(args, e.out))
 	root.SetErr(e.err)
 	err := root.ExecuteContext(ctx)
@@ -74,29 +74,12 @@ func Main(version string, args []string) int {
 	return code
 }
 
-// doubleDashes rewrites -flag as --flag, because both mean the same here, while pflag would read -output=x as -o with
-// the value "utput=x". It leaves -h and everything after "--" unchanged.
-func doubleDashes(args []string) []string {
-	out := make([]string, len(args))
-	for i, a := range args {
-		if a == "--" {
-			copy(out[i:], args[i:])
-			return out
-		}
-		if len(a) > 1 && a != "-h" && a[0] == '-' && (a[1] >= 'a' && a[1] <= 'z' || a[1] >= 'A' && a[1] <= 'Z') {
-			a = "-" + a
-		}
-		out[i] = a
-	}
-	return out
-}
-
 func (e *env) root() *cobra.Command {
 	root := &cobra.Command{
 		Use: "agent", Short: "Run data-parallel batch work on many machines",
 		Long:          "Sheaf splits files into partitions, runs a program on each, and merges the outputs.\n\n" + exitHelp,
 		SilenceErrors: true, SilenceUsage: true, Args: noArgs,
-		SuggestionsMinimumDistance: 2,
+		SuggestionsMinimumDistance: 2, PersistentPreRunE: expandHome,
 	}
 	version := root.Flags().Bool("version", false, "show the version of this program")
 	root.RunE = func(c *cobra.Command, given []string) error {

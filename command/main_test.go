@@ -13,14 +13,18 @@ import (
 
 func TestOneDashIsTwo(t *testing.T) {
 	for in, want := range map[string]string{
-		"job run -o DIR f.hcl":      "job run --o DIR f.hcl",
-		"-output=x --json":          "--output=x --json",
-		"run -exec -- sh -c -x":     "run --exec -- sh -c -x",
-		"job run -h":                "job run -h",
-		"logs - -tail -5 -":         "logs - --tail -5 -",
-		"run -image a -count 3 --q": "run --image a --count 3 --q",
+		"job run -o DIR f.hcl":          "job run --o DIR f.hcl",
+		"-output=x --json":              "--output=x --json",
+		"job run -exec -- sh -c -x":     "job run --exec -- sh -c -x",
+		"job run -h":                    "job run -h",
+		"job logs - -tail -5 -":         "job logs - --tail -5 -",
+		"job run -image a -count 3 --q": "job run --image a --count 3 --q",
+		"job run -glob -v2.txt -local":  "job run --glob -v2.txt --local",
+		"-t -x job run --o -out -local": "--t -x job run --o -out --local",
+		"job run -o=-local -o -- f":     "job run --o=-local --o -- f",
+		"job run -o -local f.hcl":       "job run --o", // so that the missing value is reported
 	} {
-		if got := strings.Join(doubleDashes(strings.Fields(in)), " "); got != want {
+		if got := strings.Join(normalizeArgs(new(env).root(), strings.Fields(in)), " "); got != want {
 			t.Errorf("%q became %q, want %q", in, got, want)
 		}
 	}
@@ -32,7 +36,7 @@ func run(t *testing.T, args ...string) (stdout string, code int, err error) {
 	var out, errs bytes.Buffer
 	e := &env{version: "test", in: strings.NewReader(""), out: &out, err: &errs, noColor: true}
 	root := e.root()
-	root.SetArgs(doubleDashes(args))
+	root.SetArgs(normalizeArgs(root, args))
 	root.SetOut(&out)
 	root.SetErr(&errs)
 	err = root.ExecuteContext(context.Background())

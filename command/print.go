@@ -6,7 +6,6 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
-	"text/template"
 	"unicode"
 
 	"charm.land/lipgloss/v2"
@@ -60,23 +59,7 @@ func (e *env) shaped(v any, ids ...string) (bool, error) {
 		enc.SetIndent("", "  ")
 		return true, enc.Encode(v)
 	case e.template != "":
-		t, err := template.New("t").Option("missingkey=error").Parse(e.template)
-		if err != nil {
-			return true, usage("-t: %v", err)
-		}
-		b, err := json.Marshal(v)
-		if err != nil {
-			return true, err
-		}
-		var plain any
-		if err := json.Unmarshal(b, &plain); err != nil {
-			return true, err
-		}
-		if err := t.Execute(e.out, plain); err != nil {
-			return true, usage("-t: %v", err)
-		}
-		_, err = fmt.Fprintln(e.out)
-		return true, err
+		return true, printTemplate(e.out, e.template, v)
 	case e.quiet:
 		for _, id := range ids {
 			fmt.Fprintln(e.out, id)

@@ -18,7 +18,7 @@ import (
 func printing(out io.Writer, args ...string) int {
 	e := &env{version: "test", in: strings.NewReader(""), out: out, err: io.Discard, noColor: true}
 	root := e.root()
-	root.SetArgs(doubleDashes(args))
+	root.SetArgs(normalizeArgs(root, args))
 	if err := root.ExecuteContext(context.Background()); err != nil {
 		return exitCode(err)
 	}

@@ -73,7 +73,7 @@ func follow(ctx context.Context, c *api.Client, run string, v view, every time.D
 		}
 		failing, index = time.Time{}, m.Index
 		if p := s.Partitions; p.Total > 0 {
-			between = min(betweenReads, time.Duration(p.Total-done(p))*pausePerPartition)
+			between = min(betweenReads, time.Duration(p.Pending+p.Assigned+p.Running)*pausePerPartition)
 		}
 		v.show(s)
 		if s.Status.Terminal() {
@@ -162,7 +162,8 @@ func statusText(s sheaf.RunStub) string {
 	return string(s.Status)
 }
 
-func done(p sheaf.PartitionCounts) int { return p.Succeeded + p.Failed + p.Cancelled + p.Reused }
+// done returns how many partitions have a result. Failed and cancelled ones have ended, but are not done.
+func done(p sheaf.PartitionCounts) int { return p.Succeeded + p.Reused }
 
 func etaText(s sheaf.RunSummary) string {
 	if s.ETALow == nil || s.ETAHigh == nil {

@@ -1,0 +1,113 @@
+package command
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math"
+	"reflect"
+	"strconv"
+	"text/template"
+)
+
+// printTemplate prints the JSON form of v through the template of -t.
+func printTemplate(w io.Writer, text string, v any) error {
+	t, err := template.New("t").Option("missingkey=error").Funcs(comparisons).Parse(text)
+	if err != nil {
+		return usage("-t: %v", err)
+	}
+	b, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	var decoded any
+	if err := json.Unmarshal(b, &decoded); err != nil {
+		return err
+	}
+	if err := t.Execute(w, withNumbers(decoded)); err != nil {
+		return usage("-t: %v", err)
+	}
+	_, err = fmt.Fprintln(w)
+	return err
+}
+
+// jsonNumber is a number in a template. JSON has one type for integers and fractions, so it prints as either.
+type jsonNumber float64
+
+// Format implements fmt.Formatter.
+func (n jsonNumber) Format(f fmt.State, verb rune) {
+	_, precise := f.Precision()
+	switch x := float64(n); {
+	case (verb == 'v' || verb == 's') && !precise:
+		fmt.Fprintf(f, fmt.FormatString(f, 's'), strconv.FormatFloat(x, 'f', -1, 64))
+	case (verb == 'd' || verb == 'x' || verb == 'o') && x == math.Trunc(x):
+		fmt.Fprintf(f, fmt.FormatString(f, verb), int64(x))
+	default:
+		fmt.Fprintf(f, fmt.FormatString(f, verb), x)
+	}
+}
+
+// withNumbers replaces the numbers in decoded JSON by jsonNumbers, in place.
+func withNumbers(v any) any {
+	switch v := v.(type) {
+	case float64:
+		return jsonNumber(v)
+	case []any:
+		for i := range v {
+			v[i] = withNumbers(v[i])
+		}
+	case map[string]any:
+		for key := range v {
+			v[key] = withNumbers(v[key])
+		}
+	}
+	return v
+}
+
+// comparisons replace those of text/template, which cannot compare an integer with a float.
+var comparisons = template.FuncMap{
+	"eq": equalsAny,
+	"ne": func(a, b any) (bool, error) {
+		equal, err := equalsAny(a, b)
+		return !equal, err
+	},
+	"lt": ordered(func(c int) bool { return c < 0 }),
+	"le": ordered(func(c int) bool { return c <= 0 }),
+	"gt": ordered(func(c int) bool { return c > 0 }),
+	"ge": ordered(func(c int) bool { return c >= 0 }),
+}
+
+func equalsAny(a, first any, more ...any) (bool, error) {
+	for _, b := range append([]any{first}, more...) {
+		_, aIsBool := a.(bool)
+		_, bIsBool := b.(bool)
+		if a == nil || b == nil || aIsBool && bIsBool {
+			if a == b {
+				return true, nil
+			}
+		} else if c, err := compareValues(a, b); err != nil || c == 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+func ordered(holds func(int) bool) func(a, b any) (bool, error) {
+	return func(a, b any) (bool, error) {
+		c, err := compareValues(a, b)
+		return holds(c), err
+	}
+}
+
+// compareValues compares two numbers or two strings.
+func compareValues(a, b any) (int, error) {
+	x, y, float := reflect.ValueOf(a), reflect.ValueOf(b), reflect.TypeFor[float64]()
+	switch {
+	case x.Kind() == reflect.String && y.Kind() == reflect.String:
+		return cmp.Compare(x.String(), y.String()), nil
+	case x.IsValid() && y.IsValid() && x.CanConvert(float) && y.CanConvert(float):
+		return cmp.Compare(x.Convert(float).Float(), y.Convert(float).Float()), nil
+	}
+	return 0, fmt.Errorf("cannot compare %#v with %#v", a, b)
+}
