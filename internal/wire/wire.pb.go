@@ -2451,6 +2451,7 @@ type RunSpec struct {
 	Share          bool   `protobuf:"varint,12,opt,name=share,proto3" json:"share,omitempty"`
 	FirstPartition uint32 `protobuf:"varint,13,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"` // number of the first partition that the split makes: it continues a manifest
 	Level          uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                         // of the cluster's log; 0 from servers that support less than level 4
+	Paused         bool   `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`                                       // for a region: it must start nothing more of the run
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2581,6 +2582,13 @@ func (x *RunSpec) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *RunSpec) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
 }
 
 // RunEnd reports that a run has ended or was deleted, and whether to delete its outputs.
@@ -6639,7 +6647,7 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12\x12\n" +
-	"\x04most\x18\x04 \x01(\rR\x04most\"\xad\x03\n" +
+	"\x04most\x18\x04 \x01(\rR\x04most\"\xc5\x03\n" +
 	"\aRunSpec\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -6659,7 +6667,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x05epoch\x18\v \x01(\rR\x05epoch\x12\x14\n" +
 	"\x05share\x18\f \x01(\bR\x05share\x12'\n" +
 	"\x0ffirst_partition\x18\r \x01(\rR\x0efirstPartition\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\rR\x05level\"\x86\x01\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\x12\x16\n" +
+	"\x06paused\x18\x0f \x01(\bR\x06paused\"\x86\x01\n" +
 	"\x06RunEnd\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12 \n" +
