@@ -1,31 +1,44 @@
 package command
 
 import (
+	"cmp"
+	"context"
 	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// rowFlags choose a table with a row for each partition.
+// rowFlags choose a table with a row for each partition, and the dialect of tables.
 type rowFlags struct {
 	file     string
 	noHeader bool
 	null     bool
+	dialect  dialect.Settings
 }
 
 func (f *rowFlags) bind(c *cobra.Command) {
 	c.Flags().StringVar(&f.file, "rows", "", "run a partition for each row of this `FILE`: CSV, TSV or JSON Lines, or one value per line in any other file and in - (stdin)")
 	c.Flags().BoolVar(&f.noHeader, "no-header", false, "with -rows, the first line has no names: the columns are called 1, 2 and so on")
 	c.Flags().BoolVar(&f.null, "null", false, "with -rows, values end with NUL bytes instead of newlines")
+	c.Flags().StringVar(&f.dialect.Separator, "separator", "", "with -rows or -records csv, the `CHARACTER` between values, or tab; default: detected")
+	c.Flags().StringVar(&f.dialect.Quotes, "quotes", "",
+		"with -rows or -records csv, the `KIND` of quoting: double, backslash, escape or none; default: detected")
 }
 
 // check refuses flags that make no sense together.
 func (f *rowFlags) check(args []string) error {
+	if f.dialect.Separator == "tab" || f.dialect.Separator == `\t` {
+		f.dialect.Separator = "\t"
+	}
+	if err := sheaf.CheckDialect(f.dialect.Separator, f.dialect.Quotes); err != nil {
+		return err
+	}
 	switch {
 	case f.file == "" && f.noHeader:
 		return usage("-no-header needs -rows")
@@ -37,16 +50,33 @@ func (f *rowFlags) check(args []string) error {
 	return nil
 }
 
+// change applies -separator and -quotes to a job. Its rows were read with them already.
+func (f *rowFlags) change(job *sheaf.Job) error {
+	s := job.Split
+	switch {
+	case f.dialect == dialect.Settings{}:
+	case s != nil && (s.Records == sheaf.RecordsCSV || s.Rows != nil && s.Rows.File != "" && s.Rows.File != "-"):
+		s.Separator, s.Quotes = cmp.Or(f.dialect.Separator, s.Separator), cmp.Or(f.dialect.Quotes, s.Quotes)
+	case f.file == "":
+		return usage("-separator and -quotes need -rows or -records csv")
+	}
+	return nil
+}
+
 // rowsOf reads the table that the flags name; nil if they name none.
 func (e *env) rowsOf(f rowFlags) (*sheaf.Rows, error) {
-	if f.file == "" {
+	if e.dialect = f.dialect; f.file == "" {
 		return nil, nil
 	}
-	return e.readTable(f.file, inHome(f.file), rows.Options{NoHeader: f.noHeader, Null: f.null})
+	t, err := e.readTable(e.commands.Context(), f.file, inHome(f.file), rows.Options{Settings: f.dialect, NoHeader: f.noHeader, Null: f.null})
+	if err == nil && (f.noHeader || f.null) {
+		t.File = "" // a jobspec would read the file differently, so -print writes the rows themselves
+	}
+	return t, err
 }
 
 // readTable reads a table. name is the file as the user wrote it, and path where it is.
-func (e *env) readTable(name, path string, o rows.Options) (*sheaf.Rows, error) {
+func (e *env) readTable(ctx context.Context, name, path string, o rows.Options) (*sheaf.Rows, error) {
 	in := e.in
 	if name != "-" {
 		f, err := os.Open(path)
@@ -56,11 +86,15 @@ func (e *env) readTable(name, path string, o rows.Options) (*sheaf.Rows, error) 
 		defer f.Close()
 		in = f
 	}
-	return rows.Read(name, in, o)
+	t, warnings, err := rows.Read(ctx, name, in, o)
+	for _, w := range warnings {
+		e.warn(w)
+	}
+	return t, err
 }
 
 // addTable reads the table that a jobspec names. Only then is it known whether the job refers to columns that exist.
-func (e *env) addTable(job *sheaf.Job, dir string, drivers map[string]sheaf.ConfigSchema) error {
+func (e *env) addTable(ctx context.Context, job *sheaf.Job, dir string, drivers map[string]sheaf.ConfigSchema) error {
 	if job.Split == nil || job.Split.Rows == nil || job.Split.Rows.File == "" || len(job.Split.Rows.Columns) > 0 {
 		return nil
 	}
@@ -69,7 +103,8 @@ func (e *env) addTable(job *sheaf.Job, dir string, drivers map[string]sheaf.Conf
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(dir, path)
 	}
-	t, err := e.readTable(name, path, rows.Options{})
+	set := dialect.Settings{Separator: cmp.Or(e.dialect.Separator, job.Split.Separator), Quotes: cmp.Or(e.dialect.Quotes, job.Split.Quotes)}
+	t, err := e.readTable(ctx, name, path, rows.Options{Settings: set})
 	if err != nil {
 		return err
 	}

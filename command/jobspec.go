@@ -75,7 +75,7 @@ func (e *env) load(ctx context.Context, path string, v variables) (*sheaf.Job, e
 	if err != nil {
 		return nil, mistakes(err)
 	}
-	return job, e.addTable(job, src.Dir, opts.Drivers)
+	return job, e.addTable(ctx, job, src.Dir, opts.Drivers)
 }
 
 // unknownDriver reports whether parsing failed because the driver is not built in.

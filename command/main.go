@@ -13,11 +13,13 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -42,6 +44,9 @@ type env struct {
 	// untune, if not nil, undoes the tuning of this process for short programs. Call it before moving much data.
 	untune func()
 
+	hostsAgent atomic.Bool      // an agent runs in this process
+	dialect    dialect.Settings // of -separator and -quotes, for the table that a jobspec names
+
 	printsOutput bool // of the run's tasks
 
 	// What the command has used, and so which flags had an effect.
@@ -62,7 +67,7 @@ func Main(version string, args []string) int {
 	root.SetArgs(normalizeArgs(root, args))
 	root.SetOut(completions(args, e.out))
 	root.SetErr(e.err)
-	err := root.ExecuteContext(ctx)
+	err := e.execute(ctx, root)
 	if err == nil {
 		return ExitDone
 	}

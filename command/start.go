@@ -125,6 +125,7 @@ func logger(w io.Writer, level string) (*slog.Logger, error) {
 }
 
 func (e *env) runAgent(ctx context.Context, conf agent.Config, opts agent.Options) error {
+	e.hostsAgent.Store(true)
 	log, err := logger(e.err, conf.LogLevel)
 	if err != nil {
 		return err
@@ -205,6 +206,7 @@ func (e *env) withLocal(ctx context.Context, job *sheaf.Job, do func(context.Con
 	if err != nil {
 		return err
 	}
+	e.hostsAgent.Store(true)
 	// The agent outlives an interrupt, so that do can stop its run cleanly.
 	own, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -221,7 +223,7 @@ func (e *env) withLocal(ctx context.Context, job *sheaf.Job, do func(context.Con
 	c, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
 		e.local = a.OpenOutput
-		err = do(ctx, c)
+		err = untilInterrupted(ctx, localGrace, nil, func() error { return do(ctx, c) })
 		e.local = nil
 		c.Close()
 	}

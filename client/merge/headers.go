@@ -15,7 +15,8 @@ import (
 )
 
 // Clients record the header of each file in an output with a header. If the run took over outputs of one without, or
-// with fewer lines, the merge reads the beginning and the end of these files.
+// with fewer lines, the merge reads the beginning and the end of these files. It also does if the header depends on the
+// dialect, which a node of an earlier version may have misread.
 
 const (
 	// headersAtOnce is how many files are read at the same time, to hide the round trips to their nodes.
@@ -96,8 +97,9 @@ func (m *Merge) readHeader(ctx context.Context, f *sheaf.File, p sheaf.Part, lin
 		begin, err := read(0, min(f.Size, output.MaxHeader))
 		if err == nil {
 			var end []byte
-			if end, err = read(f.Size-1, 1); err == nil {
-				f.Header, f.NoNewline = output.Header(begin, f.Size, lines, f.Path), end[0] != '\n'
+			if end, err = read(max(f.Size-output.EndSize, 0), min(f.Size, output.EndSize)); err == nil {
+				f.Header = output.Header(begin, f.Size, lines, f.Path)
+				f.NoNewline = output.Unended(f.Header, end)
 				return nil
 			}
 		}

@@ -1,7 +1,6 @@
 package split
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -23,8 +23,6 @@ const (
 	cutAtOnce = 8
 	// maxWaiting is how many files may wait for an earlier one to be cut.
 	maxWaiting = 1024
-	// cutBuffer is how much is read at once from a file that is read whole.
-	cutBuffer = 1 << 20
 	// magicBytes is how much of a file tells its compression.
 	magicBytes = 4
 )
@@ -35,10 +33,11 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	files, s := *job, *job.Split
 	p := &pieces{ctx: ctx, tree: tree, sink: sink, batch: max(s.BatchSize, 1), numbered: map[uint64]bool{}, seed: maphash.MakeSeed()}
 	p.rule = records.Rule{Kind: s.Records, Header: s.Header, MaxBytes: int64(s.MaxBytes), Digests: job.Reuse}
+	p.rule.Separator, p.rule.Quotes = s.Separator, s.Quotes
 	if p.rule.MaxBytes == 0 {
 		p.rule.MaxBytes = records.DefaultMaxBytes
 	}
-	s.Records, s.Header, s.BatchSize, s.MaxBytes = "", 0, 1, 0
+	s.Records, s.Header, s.BatchSize, s.MaxBytes, s.Separator, s.Quotes = "", 0, 1, 0, "", ""
 	if s.Match == "" {
 		s.Match = sheaf.MatchFiles
 	}
@@ -79,6 +78,9 @@ type pieces struct {
 	numbered map[uint64]bool
 	seed     maphash.Seed
 
+	doubts  []string // about the first file that has any
+	doubted int      // how many files have any
+
 	coarse  int // compressed files that cannot be cut as the job wants
 	example string
 	largest int64
@@ -91,6 +93,7 @@ type file struct {
 	cut     bool
 	done    chan struct{} // closed when the file was cut
 	pieces  []sheaf.Piece
+	doubts  []string
 	largest int64
 	err     error
 }
@@ -99,7 +102,7 @@ type file struct {
 func (p *pieces) add(v *shard.View) error {
 	for _, a := range v.Atoms {
 		f := &file{key: v.Key, atom: a, done: make(chan struct{})}
-		f.cut = a.Size > p.rule.MaxBytes || unpackedName(a.Path) != a.Path
+		f.cut = a.Size > p.rule.MaxBytes || decompress.TrimSuffix(a.Path) != a.Path
 		if err := p.reserve(f); err != nil {
 			return err
 		}
@@ -138,6 +141,13 @@ func (p *pieces) next() error {
 	p.running--
 	if f.err != nil {
 		return fmt.Errorf("cut %q between records: %w", f.atom.Path, f.err)
+	}
+	if len(f.doubts) > 0 {
+		if p.doubted++; p.doubted == 1 {
+			for _, d := range f.doubts {
+				p.doubts = append(p.doubts, fmt.Sprintf("%q: %s", f.atom.Path, strings.ReplaceAll(d, "\n", "; ")))
+			}
+		}
 	}
 	if f.pieces[0].Compression != "" && f.largest > 2*p.rule.MaxBytes {
 		if p.coarse++; p.coarse == 1 {
@@ -204,73 +214,49 @@ func (p *pieces) read(f *file) error {
 			Hint: "copy it to a directory or a bucket, or leave records out",
 		}
 	}
-	compression := ""
-	yield := func(x *sheaf.Piece) error {
-		x.File, x.Identity, x.Compression = path.Base(f.atom.Path), f.atom.Identity(), compression
-		f.pieces, f.largest = append(f.pieces, *x), max(f.largest, x.Size())
-		return p.ctx.Err()
+	err = records.ErrIrregular
+	if p.rule.Kind != sheaf.RecordsCSV && !p.rule.Digests && decompress.TrimSuffix(f.atom.Path) == f.atom.Path {
+		err = p.readNear(f, in)
 	}
-	if p.rule.Kind != sheaf.RecordsCSV && !p.rule.Digests && unpackedName(f.atom.Path) == f.atom.Path {
-		begin := make([]byte, magicBytes)
-		if _, err := in.ReadAt(begin, 0); err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
-		if records.CompressionOf(begin) == "" {
-			return errors.Join(records.Near(in, f.atom.Size, p.rule, yield), in.Check())
-		}
+	if errors.Is(err, records.ErrIrregular) {
+		open := func() io.ReadCloser { return source.Range(p.ctx, in, 0, f.atom.Size) }
+		f.pieces, f.doubts, err = records.Cut(p.ctx, records.File{Name: f.atom.Path, Size: f.atom.Size, Open: open}, p.rule)
 	}
-	content := source.Range(p.ctx, in, 0, f.atom.Size)
-	defer func() { _ = content.Close() }() // only read
-	whole := bufio.NewReader(content)
-	begin, err := whole.Peek(magicBytes)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return err
+	for i := range f.pieces {
+		x := &f.pieces[i]
+		x.File, x.Identity, f.largest = path.Base(f.atom.Path), f.atom.Identity(), max(f.largest, x.Size())
 	}
-	compression = records.CompressionOf(begin)
-	return errors.Join(p.stream(whole, f.atom.Size, compression, records.NewCutter(p.rule, yield)), in.Check())
+	return errors.Join(err, in.Check())
 }
 
-// stream reads a whole file.
-func (p *pieces) stream(from io.Reader, size int64, compression string, cut *records.Cutter) error {
-	add := cut.Add
-	if compression != "" {
-		z, err := records.NewReader(from, compression, 0)
-		if err != nil {
-			return err
-		}
-		defer z.Close()
-		from, add = z, func(b []byte) error {
-			member, read := z.Member()
-			return cut.Member(b, member, read)
-		}
+// readNear finds the pieces of a file of lines without reading all of it, if it is not compressed.
+func (p *pieces) readNear(f *file, in io.ReaderAt) error {
+	begin := make([]byte, magicBytes)
+	if _, err := in.ReadAt(begin, 0); err != nil && !errors.Is(err, io.EOF) {
+		return err
 	}
-	buf := make([]byte, min(cutBuffer, 2*size+magicBytes))
-	for {
-		n, err := from.Read(buf)
-		if n > 0 {
-			if err := add(buf[:n]); err != nil {
-				return err
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return cut.Close(size)
-		}
-		if err != nil {
-			return err
-		}
+	if decompress.Detect(begin) != "" {
+		return records.ErrIrregular
 	}
+	return records.Near(in, f.atom.Size, p.rule, func(x *sheaf.Piece) error {
+		f.pieces = append(f.pieces, *x)
+		return p.ctx.Err()
+	})
 }
 
 func (p *pieces) warnings() []string {
+	if p.doubted > 1 {
+		p.doubts = append(p.doubts, fmt.Sprintf("the dialect of %d files is in doubt; only the first is named", p.doubted))
+	}
 	if p.coarse == 0 {
-		return nil
+		return p.doubts
 	}
 	files := "1 compressed file"
 	if p.coarse > 1 {
 		files = fmt.Sprintf("%d compressed files", p.coarse)
 	}
-	return []string{fmt.Sprintf("%s such as %q can be cut only where a gzip member or zstd frame begins, so the largest piece has %s; compress with bgzip or pzstd for pieces of %s",
-		files, p.example, humanize.IBytes(uint64(p.largest)), humanize.IBytes(uint64(p.rule.MaxBytes)))}
+	return append(p.doubts, fmt.Sprintf("%s such as %q can be cut only where a gzip member or zstd frame begins, so the largest piece has %s; compress with bgzip or pzstd for pieces of %s",
+		files, p.example, humanize.IBytes(uint64(p.largest)), humanize.IBytes(uint64(p.rule.MaxBytes))))
 }
 
 // reserve fails if the pieces of a file could have the name of another matched file, or of its pieces.
@@ -295,19 +281,9 @@ func (p *pieces) reserve(f *file) error {
 	return nil
 }
 
-// unpackedName returns the path without the suffix of a compression.
-func unpackedName(file string) string {
-	for _, suffix := range []string{".gz", ".bgz", ".bgzf", ".gzip", ".zst", ".zstd"} {
-		if n := len(file) - len(suffix); n > 0 && file[n-1] != '/' && strings.EqualFold(file[n:], suffix) {
-			return file[:n]
-		}
-	}
-	return file
-}
-
 // pieceName returns the parts before and after the number in the path of a file's pieces.
 func pieceName(file string) (stem, ext string) {
-	file = unpackedName(file)
+	file = decompress.TrimSuffix(file)
 	ext = path.Ext(file)
 	if stem = file[:len(file)-len(ext)]; strings.HasSuffix(stem, "/") { // ".profile" has no extension
 		return file, ""

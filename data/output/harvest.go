@@ -86,7 +86,7 @@ type harvester struct {
 	hash   hash.Hash
 	buf    []byte
 	begin  []byte // of the file that was read last, if its header is wanted
-	last   byte   // of that file
+	end    []byte // of that file
 }
 
 func (h *harvester) output(d Dir) error {
@@ -191,7 +191,8 @@ func (h *harvester) file(dirfd int, p, name string) error {
 	}
 	f := sheaf.File{Output: h.dir.Name, Path: p, Size: n, SHA256: sum, Mode: st.Mode & 0o777, Modified: modified(&st)}
 	if h.dir.Header > 0 && n > 0 {
-		f.Header, f.NoNewline = Header(h.begin, n, h.dir.Header, p), h.last != '\n'
+		f.Header = Header(h.begin, n, h.dir.Header, p)
+		f.NoNewline = Unended(f.Header, h.end)
 	}
 	h.found.Files = append(h.found.Files, f)
 	return nil
@@ -215,7 +216,7 @@ func (h *harvester) digest(fd int, size int64) (string, int64, error) {
 		return emptySum, 0, nil
 	}
 	h.hash.Reset()
-	h.begin = h.begin[:0]
+	h.begin, h.end = h.begin[:0], h.end[:0]
 	var n int64
 	for n <= size {
 		if err := h.ctx.Err(); err != nil {
@@ -234,8 +235,8 @@ func (h *harvester) digest(fd int, size int64) (string, int64, error) {
 		h.hash.Write(h.buf[:k])
 		if h.dir.Header > 0 {
 			h.begin = append(h.begin, h.buf[:min(k, MaxHeader-len(h.begin))]...)
+			h.end = append(h.end[:copy(h.end, h.end[max(len(h.end)-EndSize, 0):])], h.buf[max(k-EndSize, 0):k]...)
 		}
-		h.last = h.buf[k-1]
 		n += int64(k)
 		if n == size && k < len(h.buf) {
 			break

@@ -2,9 +2,8 @@ package output
 
 import (
 	"bytes"
-	"path"
-	"strings"
 
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -15,39 +14,75 @@ const MaxHeader = 64 << 10
 // Header returns the first lines of a file, or all of it if it has no more. begin is the beginning of the file: all of
 // it or at least MaxHeader bytes. The result is "" if the header is longer than that.
 //
-// In a CSV or TSV file, newlines within quotes do not count.
+// In a table, line ends within quotes do not count.
 func Header(begin []byte, size int64, lines int, name string) string {
 	begin = begin[:min(len(begin), MaxHeader)]
-	end := -1
-	if ext := strings.ToLower(path.Ext(name)); ext == ".csv" || ext == ".tsv" {
-		end = endOfRecords(begin, lines)
-	}
-	if end < 0 { // also for a quote that never ends: it is text
-		end = endOfLines(begin, lines)
+	end, whole := plainHeader(begin, lines), int64(len(begin)) == size
+	if end < 0 {
+		e := dialect.DetectEncoding(begin)
+		text := e.ASCII(begin[e.Mark:])
+		if dialect.IsTable(name) {
+			end = endOfRecords(text, whole, lines, name)
+		} else {
+			end = endOfLines(text, lines)
+		}
+		if end >= 0 {
+			end = e.Mark + end*e.Width
+		}
 	}
 	switch {
 	case end >= 0:
 		return string(begin[:end])
-	case int64(len(begin)) == size:
+	case whole:
 		return string(begin)
 	}
 	return ""
 }
 
-// Headed sets f.Header to its first lines, and reports whether the known header suffices for that.
+// plainHeader returns the length of a header that needs no detection, or -1.
+func plainHeader(begin []byte, lines int) int {
+	if bytes.HasPrefix(begin, []byte("\xff\xfe")) || bytes.HasPrefix(begin, []byte("\xfe\xff")) { // UTF-16
+		return -1
+	}
+	return dialect.PlainLines(begin, lines)
+}
+
+// Headed cuts f.Header to its first lines, and reports whether they are certain to be the file's header. If not, it is
+// unchanged: the file may come from a job with another header, or from a node that knew fewer dialects.
 func Headed(f *sheaf.File, lines int) bool {
 	if f.Link != "" || f.Size == 0 {
 		f.Header = ""
 		return true
 	}
-	f.Header = Header([]byte(f.Header), f.Size, lines, f.Path)
-	return f.Header != ""
+	if end := plainHeader([]byte(f.Header), lines); end >= 0 {
+		f.Header = f.Header[:end]
+		return true
+	}
+	return false
+}
+
+// EndSize is how many of a file's last bytes tell whether its last line ends: one unit of UTF-32.
+const EndSize = 4
+
+// Unended reports whether the last line of a file with this header has no line end. end has the file's last bytes.
+func Unended(header string, end []byte) bool {
+	e, lineEnd := Layout(header)
+	return len(end) < e.Width || e.Unit(end[len(end)-e.Width:]) != rune(lineEnd)
+}
+
+// Layout returns the encoding and the line end of a file with this header.
+func Layout(header string) (e dialect.Encoding, lineEnd byte) {
+	e = dialect.DetectEncoding([]byte(header))
+	if bytes.HasSuffix(e.ASCII([]byte(header)), []byte("\r")) {
+		return e, '\r'
+	}
+	return e, '\n'
 }
 
 func endOfLines(text []byte, lines int) int {
-	end := 0
+	end, lineEnd := 0, dialect.LineEnd(text)
 	for range lines {
-		i := bytes.IndexByte(text[end:], '\n')
+		i := bytes.IndexByte(text[end:], lineEnd)
 		if i < 0 {
 			return -1
 		}
@@ -56,33 +91,18 @@ func endOfLines(text []byte, lines int) int {
 	return end
 }
 
-// endOfRecords skips quoted text, which begins with a quote at the start of a field.
-func endOfRecords(text []byte, lines int) int {
-	quoted, start := false, true
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case quoted:
-			if c != '"' {
-				continue
-			}
-			if i+1 < len(text) && text[i+1] == '"' {
-				i++
-				continue
-			}
-			quoted, start = false, false
-		case c == '"' && start:
-			quoted = true
-		case c == '\n':
-			if lines--; lines == 0 {
-				return i + 1
-			}
-			start = true
-		default:
-			start = c == ',' || c == ';' || c == '\t' || i < len(byteOrderMark) && string(text[:i+1]) == byteOrderMark
+// endOfRecords returns the length of a table's first records, or -1.
+func endOfRecords(text []byte, whole bool, records int, name string) int {
+	s := dialect.NewScanner(dialect.DetectBeginning(name, text, whole).Dialect)
+	end := len(text) - len(bytes.TrimPrefix(text, []byte(dialect.ByteOrderMark)))
+	for range records {
+		n, ended := s.Scan(text[end:])
+		if s.InQuotes() { // a quote that never ends is text
+			return endOfLines(text, records)
+		}
+		if end += n; !ended {
+			return -1
 		}
 	}
-	return -1
+	return end
 }
-
-// byteOrderMark begins the files that some spreadsheets write.
-const byteOrderMark = "\uFEFF"

@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const byteOrderMark = "\xef\xbb\xbf"
+const byteOrderMark = dialect.ByteOrderMark
 
 // Cutter cuts the content of a file into pieces. It passes each piece on as soon as its end is known.
 type Cutter struct {
@@ -16,12 +17,14 @@ type Cutter struct {
 
 	pos     int64 // end of the content so far
 	marked  int64 // length of the byte order mark that the file begins with
+	newline byte
 	quotes  quotes
-	headers int   // records of the header that are still to come
-	header  int64 // length of the header
-	room    int64 // most bytes of records in a piece
-	start   mark  // of the current piece
-	last    mark  // the last place where the current piece can end
+	scanner *dialect.Scanner // replaces quotes in a detected dialect
+	headers int              // records of the header that are still to come
+	header  int64            // length of the header
+	room    int64            // most bytes of records in a piece
+	start   mark             // of the current piece
+	last    mark             // the last place where the current piece can end
 	pieces  int
 
 	// For a compressed file: where the current member begins, and whether no place to cut was found in it yet.
@@ -45,7 +48,12 @@ type mark struct {
 
 // NewCutter returns a cutter that passes pieces to yield. It does not set their File, Identity and Compression.
 func NewCutter(rule Rule, yield func(*sheaf.Piece) error) *Cutter {
-	c := &Cutter{rule: rule, yield: yield, headers: rule.Header, line: 1, quotes: quotes{before: '\n'}}
+	c := &Cutter{rule: rule, yield: yield, headers: rule.Header, line: 1, newline: '\n', quotes: quotes{before: '\n'}}
+	if d := rule.detected; d != nil {
+		if c.newline = d.LineEnd; rule.Kind == sheaf.RecordsCSV {
+			c.scanner = dialect.NewScanner(*d)
+		}
+	}
 	if rule.Digests {
 		c.digests = newDigests()
 	}
@@ -106,9 +114,9 @@ func (c *Cutter) add(b []byte) error {
 	c.pos += int64(len(b))
 	c.digests.end(c.last.at, c.headers > 0)
 	if c.since > begin {
-		c.line = c.lines + int64(bytes.Count(b[:c.since-begin], []byte{'\n'})) + 1
+		c.line = c.lines + int64(bytes.Count(b[:c.since-begin], []byte{c.newline})) + 1
 	}
-	c.lines += int64(bytes.Count(b, []byte{'\n'}))
+	c.lines += int64(bytes.Count(b, []byte{c.newline}))
 	switch {
 	case c.headers > 0 && c.pos > MaxHeader:
 		return c.rule.longHeader()
@@ -123,6 +131,9 @@ func (c *Cutter) scan(b []byte) error {
 	if c.rule.Kind != sheaf.RecordsCSV {
 		return c.outside(b, 0, len(b))
 	}
+	if c.scanner != nil {
+		return c.records(b)
+	}
 	// If the piece cannot end in b, only the last record in b matters.
 	if n := len(b) - nearCut; n > 0 && c.headers == 0 && !c.seeking && (c.packed || c.pos+int64(len(b)) <= c.start.at+c.room) {
 		before, since := c.quotes, c.since
@@ -133,6 +144,19 @@ func (c *Cutter) scan(b []byte) error {
 		c.quotes = before
 	}
 	return c.fields(b, 0)
+}
+
+// records looks for ends of records in b, in a detected dialect.
+func (c *Cutter) records(b []byte) error {
+	for i := int(max(c.marked-c.pos, 0)); i < len(b); {
+		n, ended := c.scanner.Scan(b[i:])
+		if i += n; ended {
+			if err := c.outside(b, i-1, i); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // fields looks for ends of records in b[i:], between quoted fields.
@@ -153,7 +177,7 @@ func (c *Cutter) fields(b []byte, i int) error {
 // outside looks for ends of records in b[from:to], which is outside quotes.
 func (c *Cutter) outside(b []byte, from, to int) error {
 	for c.headers > 0 {
-		n := bytes.IndexByte(b[from:to], '\n')
+		n := bytes.IndexByte(b[from:to], c.newline)
 		if n < 0 {
 			return nil
 		}
@@ -165,7 +189,7 @@ func (c *Cutter) outside(b []byte, from, to int) error {
 			}
 		}
 	}
-	if n := bytes.LastIndexByte(b[from:to], '\n'); n >= 0 {
+	if n := bytes.LastIndexByte(b[from:to], c.newline); n >= 0 {
 		c.since = c.pos + int64(from+n+1)
 	} else {
 		return nil
@@ -175,7 +199,7 @@ func (c *Cutter) outside(b []byte, from, to int) error {
 	}
 	if c.seeking {
 		c.seeking = false
-		return c.candidate(c.here(c.pos + int64(from+bytes.IndexByte(b[from:to], '\n')+1)))
+		return c.candidate(c.here(c.pos + int64(from+bytes.IndexByte(b[from:to], c.newline)+1)))
 	}
 	return nil
 }
@@ -200,13 +224,13 @@ func (c *Cutter) greedy(b []byte, from, to int) error {
 			return nil
 		}
 		if int64(from) < limit {
-			if n := bytes.LastIndexByte(b[from:limit], '\n'); n >= 0 {
+			if n := bytes.LastIndexByte(b[from:limit], c.newline); n >= 0 {
 				c.last.at = max(c.last.at, c.pos+int64(from+n+1))
 			}
 		}
 		if c.last.at == c.start.at { // a record that is longer than the room
 			from = max(from, int(limit))
-			n := bytes.IndexByte(b[from:to], '\n')
+			n := bytes.IndexByte(b[from:to], c.newline)
 			if n < 0 {
 				return nil
 			}
@@ -259,7 +283,7 @@ func (c *Cutter) cut(m mark, b []byte) error {
 
 // Close passes on the last piece. read is the length of a compressed file.
 func (c *Cutter) Close(read int64) error {
-	if c.quotes.inside {
+	if c.quotes.inside || c.scanner != nil && c.scanner.InQuotes() {
 		return &sheaf.Error{
 			Class: sheaf.Invalid, Field: "split.records", Msg: fmt.Sprintf("it ends within a quoted field, in the record at line %d", c.line),
 			Hint: `add the missing quote; or write records = "lines" if quotes have no meaning in this file`,

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -22,7 +23,8 @@ const (
 	maxCounted = 1 << 30
 )
 
-// Near cuts a file of lines into pieces. It reads only the header and the bytes near the cuts.
+// Near cuts a file of lines into pieces. It reads only the header and the bytes near the cuts. It returns
+// [ErrIrregular], before any piece, if the lines may end with carriage returns.
 func Near(file io.ReaderAt, size int64, rule Rule, yield func(*sheaf.Piece) error) error {
 	n := &near{file: file, size: size, rule: rule}
 	header, err := n.header()
@@ -114,7 +116,9 @@ func (n *near) header() (int64, error) {
 	for at := int64(0); at < n.size; {
 		b, err := n.read(at, min(at+nearCut, n.size))
 		if err == nil && at == 0 {
-			err = checkBegin(b)
+			if err = checkBegin(b); err == nil && dialect.LineEnd(b) != '\n' {
+				err = ErrIrregular
+			}
 		}
 		if err != nil {
 			return 0, err

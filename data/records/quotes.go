@@ -9,10 +9,13 @@ import (
 // quotes tells which bytes of a CSV file are outside quoted fields. As in RFC 4180, a quote begins a quoted field only
 // at the beginning of the field, and two quotes in it stand for one: the first closes the field, and the second opens
 // it again. Fields may be separated by commas, semicolons, tabs or vertical bars.
+//
+// This is the fast path for regular files. In a file of another dialect, some quote neither opens nor closes a field.
 type quotes struct {
-	inside bool
-	closed bool // the last byte was a quote that closed a field
-	before byte // the last byte
+	inside    bool
+	closed    bool // the last byte was a quote that closed a field
+	irregular bool // a quote was in the middle of an unquoted field
+	before    byte // the last byte
 }
 
 // opens has the bytes after which a quote begins a quoted field.
@@ -40,6 +43,7 @@ func (q *quotes) next(b []byte, i int) (from, to, more int) {
 			q.inside, q.closed = true, false
 			return from, i, i + 1
 		}
+		q.irregular = true
 		i++
 	}
 	if from < len(b) {
@@ -72,8 +76,8 @@ func (q *quotes) skip(b []byte) {
 			}
 			if inside {
 				inside, closed = false, p
-			} else {
-				inside = opens[before] || p == closed+1
+			} else if inside = opens[before] || p == closed+1; !inside {
+				q.irregular = true
 			}
 		}
 	}

@@ -4,9 +4,9 @@
 // record is a piece of its own. The cuts depend only on the bytes before them, so a file that grows keeps its pieces,
 // except the last.
 //
-// A [Cutter] takes the whole content. [Near] reads a file of lines only near its cuts, and finds the same pieces. A
-// [Reader] decompresses gzip and zstd, and tells where in the file decompression can begin. Only there can compressed
-// files be cut: otherwise each piece would decompress everything before it.
+// [Cut] reads a whole file and passes it to a [Cutter]. [Near] reads a file of lines only near its cuts, and finds the
+// same pieces. A compressed file can be cut only where a gzip member or zstd frame begins: otherwise each piece would
+// decompress everything before it.
 package records
 
 import (
@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -32,6 +33,11 @@ type Rule struct {
 	Header   int    // number of records that each piece begins with
 	MaxBytes int64  // of a piece with its header
 	Digests  bool   // compute the digests of the pieces
+
+	dialect.Settings // for CSV
+
+	// detected is the dialect of a file that is irregular: see [Cut]. Of other kinds than CSV it has only the line end.
+	detected *dialect.Dialect
 }
 
 // room returns how many bytes of records fit behind a header.
@@ -66,17 +72,11 @@ func checkBegin(b []byte) error {
 	unreadable := func(what, hint string) error {
 		return &sheaf.Error{Class: sheaf.Invalid, Field: "split.records", Msg: "it is " + what + ", which cannot be cut between records", Hint: hint}
 	}
-	for _, f := range []struct{ magic, what, hint string }{
-		{"\xff\xfe", "UTF-16 text", "convert it with iconv -f UTF-16 -t UTF-8"},
-		{"\xfe\xff", "UTF-16 text", "convert it with iconv -f UTF-16 -t UTF-8"},
-		{"BZh", "compressed by bzip2", "compress it with bgzip instead"},
-		{"\xfd7zXZ\x00", "compressed by xz", "compress it with bgzip instead"},
-		{"PK\x03\x04", "a zip archive", "unpack it, or compress it with bgzip instead"},
-		{"PAR1", "a Parquet file", "leave records out: each file is then read whole"},
-	} {
-		if bytes.HasPrefix(b, []byte(f.magic)) {
-			return unreadable(f.what, f.hint)
-		}
+	if what := dialect.BinaryFormat(b); what != "" {
+		return unreadable(what, "convert it to text, plain or compressed by bgzip; or leave records out, so that each file is read whole")
+	}
+	if e := dialect.DetectEncoding(b); e.Width > 1 {
+		return unreadable(e.String()+" text", fmt.Sprintf("convert it with iconv -f %s -t UTF-8", e))
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -187,7 +188,7 @@ func compressed(t *testing.T, seed uint64, r *rand.Rand, rule Rule, text string,
 		got = append(got, *p)
 		return nil
 	})
-	z, err := NewReader(bytes.NewReader(file.Bytes()), compression, 0)
+	z, err := decompress.NewReader(t.Context(), bytes.NewReader(file.Bytes()), compression, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +216,7 @@ func compressed(t *testing.T, seed uint64, r *rand.Rand, rule Rule, text string,
 		t.Fatalf("seed %d, %+v: cut %s of %q into\n%q, want\n%q", seed, rule, compression, text, have, want)
 	}
 	for _, p := range got {
-		z, err := NewReader(bytes.NewReader(file.Bytes()[p.From:p.To]), compression, p.From)
+		z, err := decompress.NewReader(t.Context(), bytes.NewReader(file.Bytes()[p.From:p.To]), compression, p.From)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -432,7 +433,7 @@ func TestDamaged(t *testing.T) {
 			"damaged":   {damaged, fmt.Sprintf("in the part that begins at byte %d: ", len(one))},
 			"garbage":   {append(bytes.Clone(whole), "some garbage"...), fmt.Sprintf("in the part that begins at byte %d: ", len(whole))},
 		} {
-			z, err := NewReader(bytes.NewReader(x.data), compression, 0)
+			z, err := decompress.NewReader(t.Context(), bytes.NewReader(x.data), compression, 0)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,128 +1,213 @@
 package rows
 
 import (
-	"encoding/csv"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
+	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
-// csv reads comma-separated values. Without a separator, the first line decides: spreadsheets write semicolons where the
-// comma is the decimal point.
-func (r *reader) csv(separator rune, noHeader bool) error {
-	before := 0 // lines before those that the CSV reader counts
-	head, _ := r.in.Peek(r.in.Size())
-	if first, _, _ := strings.Cut(string(head), "\n"); separator == 0 {
-		if sep, ok := strings.CutPrefix(strings.TrimSuffix(first, "\r"), "sep="); ok && utf8.RuneCountInString(sep) == 1 { // for Excel
-			separator, _ = utf8.DecodeRuneInString(sep)
-			_, _ = r.in.Discard(len(first) + 1)
-			before = 1
-		} else {
-			separator = separatorOf(first)
+// csv reads a table with separators. The whole text decides its dialect, so it is held in memory. Each block is released
+// when its rows are packed.
+func (r *reader) csv(name string, o Options) error {
+	t := &csvReader{reader: r, noHeader: o.NoHeader}
+	blocks, err := t.readAll()
+	if err != nil {
+		return err
+	}
+	detect := func(set dialect.Settings) dialect.Result {
+		readers := make([]io.Reader, len(blocks))
+		for i, b := range blocks {
+			readers[i] = bytes.NewReader(b)
+		}
+		found, _ := dialect.Detect(name, io.MultiReader(readers...), set) // memory does not fail
+		return found
+	}
+	found := detect(o.Settings)
+	if o.NoHeader && found.Separator == '|' && o.Separator == "" && found.Preamble <= len(dialect.ByteOrderMark) && !bytes.ContainsAny(blocks[0], `,"`) {
+		found = detect(dialect.Settings{Separator: ",", Quotes: o.Quotes}) // a list of commands or patterns looks the same
+		r.warn(`each line is read as one value` + "\n" + `if "|" is the separator, set separator = "|" (-separator '|')`)
+	}
+	for _, d := range found.Doubts {
+		if d.Values {
+			r.warn(d.Text)
 		}
 	}
-	in := csv.NewReader(r.in)
-	in.Comma, in.FieldsPerRecord = separator, -1
-	unnamed := 0 // columns at the end without a name: spreadsheets keep columns that once had a value
-	for {
-		row, err := in.Read()
-		var wrong *csv.ParseError
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case errors.As(err, &wrong):
-			return r.wrong(before+wrong.Line, mistakeOf(wrong), `write a value with quotes as in "5"" disk"`)
-		case err != nil:
-			return fmt.Errorf("read %s: %w", r.name, err)
-		}
-		line, _ := in.FieldPos(0)
-		line += before
-		if r.out.Columns == nil {
-			if noHeader {
-				r.out.Columns = numbered(len(row))
-			} else {
-				for len(row) > 0 && strings.TrimSpace(row[len(row)-1]) == "" {
-					row = row[:len(row)-1]
-					unnamed++
-				}
-				if err := r.header(line, row); err != nil {
+	t.scanner = dialect.NewScanner(found.Dialect)
+	t.scanner.Keep = maxLine
+	if found.Preamble > len(dialect.ByteOrderMark) {
+		t.scanner.Line, t.scanner.RecordLine = 2, 2
+	}
+	blocks[0] = blocks[0][found.Preamble:]
+	for i, b := range blocks {
+		for blocks[i] = nil; len(b) > 0; {
+			n, ended := t.scanner.Scan(b)
+			if b = b[n:]; ended {
+				if err := t.record(); err != nil {
 					return err
 				}
-				continue
 			}
 		}
-		n := len(r.out.Columns)
-		for i := n; i < min(len(row), n+unnamed); i++ {
-			if row[i] != "" {
-				return r.wrong(line, fmt.Sprintf("column %d has a value and no name", i+1), "name it in the first line, or delete it")
-			}
-		}
-		if len(row) > n && len(row) <= n+unnamed {
-			row = row[:n]
-		}
-		if len(row) != n {
-			return r.wrong(line, fmt.Sprintf("the table has %d columns, and this row has %d", n, len(row)), "write a value with commas in quotes, and an empty one as two commas")
-		}
-		if err := r.add(line, row); err != nil {
-			return err
-		}
 	}
-}
-
-// header takes the names of the columns.
-func (r *reader) header(line int, names []string) error {
-	if len(names) == 0 {
-		return r.wrong(line, "names no columns", "write their names into the first line, or use -no-header")
+	if t.scanner.Close() {
+		return t.record()
 	}
-	columns := make([]string, len(names))
-	for i, name := range names {
-		name = strings.TrimSpace(name)
-		switch {
-		case name == "":
-			return r.wrong(line, fmt.Sprintf("column %d has no name", i+1), "name all columns in the first line, or use -no-header")
-		case !utf8.ValidString(name):
-			return r.wrong(line, fmt.Sprintf("the name of column %d is not UTF-8 text", i+1), notUTF8)
-		case slices.Contains(columns[:i], name):
-			return r.wrong(line, fmt.Sprintf("two columns are called %q", name), "rename one of them")
-		}
-		columns[i] = name
-	}
-	r.out.Columns = columns
 	return nil
 }
 
-// separatorOf returns the separator that a line has most often outside of quotes.
-func separatorOf(line string) rune {
-	counts := map[rune]int{}
-	quoted := false
-	for _, c := range line {
-		if c == '"' {
-			quoted = !quoted
-		}
-		if !quoted {
-			counts[c]++
-		}
-	}
-	best := ','
-	for _, c := range []rune{';', '\t'} {
-		if counts[c] > counts[best] {
-			best = c
-		}
-	}
-	return best
+type csvReader struct {
+	*reader
+	scanner  *dialect.Scanner
+	noHeader bool
+	unnamed  int    // columns at the end without a name: spreadsheets keep columns that once had a value
+	wide     []byte // a separator of several bytes, for which the text has standIn
+	row      [][]byte
 }
 
-func mistakeOf(e *csv.ParseError) string {
-	switch {
-	case errors.Is(e.Err, csv.ErrBareQuote):
-		return fmt.Sprintf("there is a quote in the middle of a value, at byte %d", e.Column)
-	case errors.Is(e.Err, csv.ErrQuote) && e.StartLine != e.Line:
-		return fmt.Sprintf("the quoted value that begins in line %d does not end properly", e.StartLine)
-	case errors.Is(e.Err, csv.ErrQuote):
-		return "a quoted value does not end properly"
+// standIn replaces a separator of several bytes. UTF-8 text never has it.
+var standIn = []byte{0xff}
+
+// wideSeparator matches the line "sep=§".
+var wideSeparator = regexp.MustCompile(`^\x{FEFF}?sep=([^\x00-\x7f\x{FFFD}])[\r\n]`)
+
+// readAll returns the text in at least one block.
+func (t *csvReader) readAll() (blocks [][]byte, err error) {
+	for {
+		b, err := t.in.Peek(blockSize)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return nil, t.failed(err)
+		}
+		for n := len(b) - 1; err == nil && n > len(b)-1-utf8.UTFMax; n-- { // keeps each character in one block
+			if utf8.RuneStart(b[n]) {
+				b = b[:n]
+				break
+			}
+		}
+		if blocks == nil {
+			if m := wideSeparator.FindSubmatch(b); m != nil {
+				t.wide = bytes.Clone(m[1])
+			}
+		}
+		switch {
+		case t.wide == nil:
+			blocks = append(blocks, bytes.Clone(b))
+		case !utf8.Valid(b):
+			return nil, t.wrong(0, "is not UTF-8 text", notUTF8)
+		default:
+			blocks = append(blocks, bytes.ReplaceAll(b, t.wide, standIn))
+		}
+		if _, _ = t.in.Discard(len(b)); err != nil { // they are buffered
+			return blocks, nil
+		}
 	}
-	return e.Err.Error()
+}
+
+// record takes the record that has just ended.
+func (t *csvReader) record() error {
+	s, line := t.scanner, t.scanner.RecordLine
+	if s.Malformed.Count > 0 {
+		return t.wrong(line, fmt.Sprintf("the quoted value that begins in line %d does not end properly", s.Malformed.Line),
+			`write a quote in it as in "5"" disk"; or if quotes are text in this file, set quotes = "none" (-quotes none)`)
+	}
+	row, ok := s.Values(t.row[:0])
+	if t.row = row; !ok {
+		return t.longRow(line)
+	}
+	if len(row) == 0 {
+		return nil
+	}
+	for i := 0; t.wide != nil && i < len(row); i++ {
+		row[i] = bytes.ReplaceAll(row[i], standIn, t.wide)
+	}
+	if t.out.Columns == nil && !t.noHeader {
+		var names []string
+		for i, name := range row {
+			if t.unnamed++; len(bytes.TrimSpace(name)) > 0 {
+				if i >= maxColumns {
+					return t.longRow(line)
+				}
+				names, t.unnamed = append(append(names, make([]string, t.unnamed-1)...), string(name)), 0
+			}
+		}
+		return t.header(line, names)
+	}
+	if t.out.Columns == nil {
+		if len(row) > maxColumns {
+			return t.longRow(line)
+		}
+		t.out.Columns = numbered(len(row))
+	}
+	n := len(t.out.Columns)
+	if len(row) < n || len(row) > n+t.unnamed {
+		return t.wrong(line, fmt.Sprintf("the table has %d columns, and this row has %d", n, len(row)), t.raggedHint(len(row)))
+	}
+	for i := n; i < len(row); i++ {
+		if len(row[i]) > 0 {
+			return t.wrong(line, fmt.Sprintf("column %d has a value and no name", i+1), "name it in the first line, or delete it")
+		}
+	}
+	return t.add(line, row[:n])
+}
+
+// raggedHint returns the remedy for a row with the wrong number of values.
+func (t *csvReader) raggedHint(values int) string {
+	switch first := t.out.Count+t.empty == 0 && !t.noHeader; {
+	case first && len(t.out.Columns) == 1:
+		return "the first line must name the columns: delete any title above it; or set separator (-separator)"
+	case first && values == len(t.out.Columns)+1:
+		return "name every column in the first line, also one with row names; or quote values with separators; or set separator (-separator)"
+	case t.scanner.Quotes == sheaf.QuotesNone:
+		return fmt.Sprintf(`give each row the same number of %q; or if values are quoted, set quotes = "double" (-quotes double)`, t.separator())
+	}
+	return fmt.Sprintf("write a value with %q in quotes, and keep the separator of an empty one; or set separator (-separator)", t.separator())
+}
+
+func (t *csvReader) separator() string {
+	if t.wide != nil {
+		return string(t.wide)
+	}
+	return string(rune(t.scanner.Separator))
+}
+
+// header takes the names of the columns. pandas and R leave the first one unnamed, and a join repeats names: such a column
+// is called by its number.
+func (r *reader) header(line int64, names []string) error {
+	if len(names) == 0 {
+		return r.wrong(line, "names no columns", "write their names into the first line, or use -no-header")
+	}
+	first := make(map[string]int, len(names))
+	for i := range names {
+		if names[i] = strings.TrimSpace(names[i]); !utf8.ValidString(names[i]) {
+			return r.wrong(line, fmt.Sprintf("the name of column %d is not UTF-8 text", i+1), notUTF8)
+		}
+		if strings.IndexByte(names[i], 0) >= 0 {
+			return r.wrong(line, fmt.Sprintf("the name of column %d has a NUL byte", i+1), notUTF8)
+		}
+		if _, taken := first[names[i]]; !taken {
+			first[names[i]] = i
+		}
+	}
+	warned := false
+	for i, name := range names {
+		if name != "" && first[name] == i {
+			continue
+		}
+		names[i] = strconv.Itoa(i + 1)
+		for _, taken := first[names[i]]; taken; _, taken = first[names[i]] {
+			names[i] = "_" + names[i]
+		}
+		if name != "" && !warned {
+			r.warn(fmt.Sprintf("columns %d and %d are both called %q, so the second is called %q", first[name]+1, i+1, name, names[i]))
+			warned = true
+		}
+	}
+	r.out.Columns = names
+	return nil
 }

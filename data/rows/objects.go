@@ -8,49 +8,62 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // objects reads a JSON object from each line. The first one names the columns. Numbers keep their spelling.
-func (r *reader) objects() error {
+func (r *reader) objects(end byte) error {
+	const sameNames = "give each row the same names; null is an empty value"
 	r.exact = true
-	for line := 1; ; line++ {
-		text, err := r.line('\n')
-		last := errors.Is(err, io.EOF)
-		if err != nil && !last {
-			return err
+	var keys []string // of the first row
+	var row [][]byte
+	column := map[string]int{}
+	return r.eachLine(end, func(line int64, text []byte) error {
+		if len(bytes.TrimSpace(text)) == 0 {
+			return nil
 		}
-		if strings.TrimSpace(text) != "" {
-			names, values, err := fields([]byte(text))
-			if err != nil {
-				return r.wrong(line, err.Error(), `write an object on each line, as in {"name": "a", "size": 3}`)
+		if !utf8.Valid(text) {
+			return r.wrong(line, "this line is not UTF-8 text", "save the file as UTF-8")
+		}
+		if escape := LoneSurrogate(text); escape != "" {
+			return r.wrong(line, "the lone surrogate "+escape+" is not UTF-8 text", "write the character that it stands for")
+		}
+		names, values, err := fields(text)
+		if errors.Is(err, errTooWide) {
+			return r.longRow(line)
+		}
+		if err != nil {
+			return r.wrong(line, err.Error(), `write an object on each line, as in {"name": "a", "size": 3}`)
+		}
+		if r.out.Columns == nil {
+			keys, row = names, make([][]byte, len(names))
+			for i, name := range names {
+				column[name] = i
 			}
-			if r.out.Columns == nil {
-				if err := r.header(line, names); err != nil {
-					return err
-				}
-				names = r.out.Columns
-			}
-			row := make([]string, len(r.out.Columns))
-			for i, name := range r.out.Columns {
-				at := slices.Index(names, name)
-				if at < 0 {
-					return r.wrong(line, fmt.Sprintf("this row has no %q", name), "give each row the same names; null is an empty value")
-				}
-				row[i] = values[at]
-			}
-			if len(names) > len(row) {
-				extra := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(r.out.Columns, name) })
-				return r.wrong(line, fmt.Sprintf("the first row has no %q", names[extra]), "give each row the same names; null is an empty value")
-			}
-			if err := r.add(line, row); err != nil {
+			if err := r.header(line, slices.Clone(names)); err != nil {
 				return err
 			}
 		}
-		if last {
-			return nil
+		clear(row)
+		for i, name := range names {
+			at, ok := column[name]
+			if !ok {
+				return r.wrong(line, fmt.Sprintf("the first row has no %q", name), sameNames)
+			}
+			if row[at] != nil {
+				return r.wrong(line, fmt.Sprintf("%q is given twice", name), "remove one of them")
+			}
+			row[at] = append([]byte{}, values[i]...)
 		}
-	}
+		if at := slices.IndexFunc(row, func(v []byte) bool { return v == nil }); at >= 0 {
+			return r.wrong(line, fmt.Sprintf("this row has no %q", keys[at]), sameNames)
+		}
+		return r.add(line, row)
+	})
 }
+
+// errTooWide ends the reading of an object with more values than fit into a row.
+var errTooWide = errors.New("the object has too many values")
 
 // fields returns the names and values of a JSON object, in order. Values that are not strings are text as written, and
 // null is empty.
@@ -65,8 +78,8 @@ func fields(text []byte) (names, values []string, err error) {
 			return nil, nil, fmt.Errorf("this is not valid JSON: %w", err)
 		}
 		name := strings.TrimSpace(key.(string)) // keys are strings
-		if slices.Contains(names, name) {
-			return nil, nil, fmt.Errorf("%q is given twice", name)
+		if len(names) == maxColumns {
+			return nil, nil, errTooWide
 		}
 		var raw json.RawMessage
 		if err := d.Decode(&raw); err != nil {

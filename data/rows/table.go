@@ -3,121 +3,233 @@ package rows
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
+	"github.com/sheaf-run/agent/data/decompress"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// MaxTable is the largest table in bytes. Servers accept as much in a submission.
-const MaxTable = 256 << 20
+const (
+	// MaxTable is the largest table in bytes, after decompression and as JSON. Servers accept as much in a submission.
+	MaxTable = 256 << 20
+	// maxLine is the longest line of a file in bytes. Besides a row it holds column names, which must fit into a job.
+	maxLine = 2 << 20
+	// maxColumns is the most columns that fit into the key of a row.
+	maxColumns = sheaf.MaxRowKey + 1
+	// blockSize is the size of read buffers and of the blocks of packed rows, in bytes.
+	blockSize = 256 << 10
+)
 
 // Options say how to read a table.
 type Options struct {
-	NoHeader bool // the first row has values; the columns are called 1, 2 and so on
-	Null     bool // values end with NUL bytes, not with lines
+	dialect.Settings      // if one is set, a file of any name is a table with separators
+	NoHeader         bool // the first row has values; the columns are called 1, 2 and so on
+	Null             bool // values end with NUL bytes, not with lines
 }
 
 // Read reads a table as its name says: CSV, tab-separated values (.tsv, .tab), or an object on each line (.jsonl,
-// .ndjson). Any other file has one value on each line. All values are text. Errors name the file and the line.
-func Read(name string, in io.Reader, o Options) (*sheaf.Rows, error) {
-	r := &reader{name: name, in: bufio.NewReaderSize(&limited{in: in, left: MaxTable}, 64<<10), out: &sheaf.Rows{File: name}}
-	kind := strings.ToLower(filepath.Ext(name))
-	if head, _ := r.in.Peek(4); string(head) == "PK\x03\x04" || kind == ".xlsx" || kind == ".xls" || kind == ".ods" {
-		return nil, r.wrong(0, "is a spreadsheet or an archive", "save it as CSV")
-	}
-	if !o.Null {
-		r.in = bufio.NewReaderSize(transform.NewReader(r.in, unicode.BOMOverride(transform.Nop)), 64<<10)
-	}
-	var err error
-	switch {
-	case o.Null:
-		r.exact = true
-		err = r.lines(0)
-	case kind == ".csv":
-		err = r.csv(0, o.NoHeader)
-	case kind == ".tsv" || kind == ".tab":
-		err = r.csv('\t', o.NoHeader)
-	case kind == ".jsonl" || kind == ".ndjson":
-		err = r.objects()
-	case kind == ".json":
-		return nil, r.wrong(0, "is not a table", "write an object on each line, and name the file .jsonl: `jq -c '.[]'` does that")
-	default:
-		err = r.lines('\n')
-	}
+// .ndjson). Any other file has one value on each line. It may be compressed by gzip or zstd. All values are text, and the
+// result has them in Packed. Errors and warnings name the file and the line.
+func Read(ctx context.Context, name string, in io.Reader, o Options) (table *sheaf.Rows, warnings []string, err error) {
+	r := &reader{name: name, out: &sheaf.Rows{File: name}}
+	err = r.read(ctx, in, o)
 	if errors.Is(err, errTooLong) {
-		return nil, &sheaf.Error{Class: sheaf.TooLarge, Field: "split.rows", Msg: name + " is too large", Limit: fmt.Sprintf("%d MiB", MaxTable>>20), Hint: "divide it among several runs, or put long values into files"}
+		return nil, nil, r.tooLarge("")
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if len(r.out.Values) == 0 {
-		return nil, r.wrong(0, "has no rows", "add at least one")
+	if r.out.Count == 0 {
+		return nil, nil, r.wrong(0, "has no rows", "add at least one")
 	}
-	return r.out, nil
+	r.flush()
+	shared := sheaf.SharedVariables(r.out.Columns)
+	if len(shared) > 0 {
+		v := slices.Min(slices.Collect(maps.Keys(shared)))
+		r.warn(fmt.Sprintf("columns %q and %q share the variable %s, so tasks do not get it\nuse {%s} or ${row[%q]} instead",
+			shared[v][0], shared[v][1], v, shared[v][0], shared[v][0]))
+	}
+	return r.out, r.warnings, nil
 }
 
 type reader struct {
-	name  string
-	in    *bufio.Reader
-	out   *sheaf.Rows
-	exact bool // rows without any value count, also at the end
-	empty int  // rows without any value that wait for another row
+	name     string
+	in       *bufio.Reader
+	out      *sheaf.Rows
+	warnings []string
+	exact    bool   // rows without any value count, also at the end
+	empty    int    // rows without any value that wait for another row
+	block    []byte // rows that are not in out.Packed yet
+	size     int    // of out.Packed
 }
 
+func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
+	begin, err := r.open(&limited{ctx: ctx, in: in, left: MaxTable})
+	if err != nil {
+		return err
+	}
+	if compression := decompress.Detect(begin); compression != "" {
+		z, err := decompress.NewReader(ctx, r.in, compression, 0)
+		if err != nil {
+			return err
+		}
+		defer z.Close()
+		if begin, err = r.open(&limited{ctx: ctx, in: z, left: MaxTable}); err != nil {
+			return err
+		}
+	}
+	name := decompress.TrimSuffix(r.name)
+	kind := strings.ToLower(filepath.Ext(name))
+	if kind == ".xlsx" || kind == ".xls" || kind == ".ods" {
+		return r.wrong(0, "is a spreadsheet", "save it as CSV")
+	}
+	if what := dialect.BinaryFormat(begin); what != "" {
+		return r.wrong(0, "is "+what, "save it as CSV, plain or compressed once by gzip or zstd")
+	}
+	separated, objects := o.Settings != dialect.Settings{}, kind == ".jsonl" || kind == ".ndjson"
+	if separated && (o.Null || objects) {
+		return r.wrong(0, "has neither separators nor quotes to set", "leave out separator and quotes")
+	}
+	if o.Null {
+		r.exact = true
+		return r.list(0)
+	}
+	if e := dialect.DetectEncoding(begin); e.Width > 1 {
+		if _, err := r.open(&limited{ctx: ctx, in: newDecoder(r.in, e), left: MaxTable}); err != nil {
+			return err
+		}
+	}
+	switch {
+	case separated || dialect.IsTable(name):
+		return r.csv(name, o)
+	case kind == ".json":
+		return r.wrong(0, "is not a table", "write an object on each line, and name the file .jsonl: `jq -c '.[]'` does that")
+	}
+	begin, _ = r.in.Peek(blockSize) // open has reported its errors
+	end := dialect.LineEnd(begin)
+	if bytes.HasPrefix(begin, []byte(dialect.ByteOrderMark)) {
+		_, _ = r.in.Discard(len(dialect.ByteOrderMark)) // they are buffered
+	}
+	if !objects {
+		return r.list(end)
+	}
+	if o.NoHeader {
+		r.warn("-no-header has no effect on JSON Lines")
+	}
+	return r.objects(end)
+}
+
+// open continues with another reader, and returns its first bytes.
+func (r *reader) open(in io.Reader) ([]byte, error) {
+	r.in = bufio.NewReaderSize(in, blockSize)
+	begin, err := r.in.Peek(blockSize)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, r.failed(err)
+	}
+	return begin, nil
+}
+
+func (r *reader) failed(err error) error { return fmt.Errorf("read %s: %w", r.name, err) }
+
+func (r *reader) warn(text string) { r.warnings = append(r.warnings, r.name+": "+text) }
+
 // wrong returns a mistake in a line, or in the file as a whole if line is 0.
-func (r *reader) wrong(line int, what, hint string) error {
+func (r *reader) wrong(line int64, what, hint string) *sheaf.Error {
 	at := r.name
 	if line > 0 {
-		at += ":" + strconv.Itoa(line) + ":"
+		at += ":" + strconv.FormatInt(line, 10) + ":"
 	}
 	return &sheaf.Error{Class: sheaf.Invalid, Field: "split.rows", Msg: at + " " + what, Hint: hint}
+}
+
+func (r *reader) tooLarge(how string) error {
+	e := r.wrong(0, "is too large"+how, "divide it among several runs, or put long values into files")
+	e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d MiB", MaxTable>>20)
+	return e
+}
+
+func (r *reader) longRow(line int64) error {
+	e := r.wrong(line, "the row is too long", "put long values into files, and their names into the table")
+	e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d bytes", sheaf.MaxRowKey)
+	return e
 }
 
 const notUTF8 = `save it as UTF-8; Excel calls that "CSV UTF-8"`
 
 // add appends a row.
-func (r *reader) add(line int, row []string) error {
-	blank := true
+func (r *reader) add(line int64, row [][]byte) error {
+	size := 0
 	for i, v := range row {
-		if v == "" {
-			continue
+		size += len(v)
+		if bytes.IndexByte(v, 0) >= 0 {
+			return r.wrong(line, fmt.Sprintf("column %q has a NUL byte, which no program takes as an argument", r.out.Columns[i]),
+				"if NUL bytes end the values, as with find -print0, add -null")
 		}
-		blank = false
-		if !utf8.ValidString(v) {
-			return r.wrong(line, fmt.Sprintf("%s is not UTF-8 text", r.column(i)), notUTF8)
-		}
-		if strings.IndexByte(v, 0) >= 0 {
-			return r.wrong(line, fmt.Sprintf("%s has a NUL byte, which no program takes as an argument", r.column(i)), "")
+		if !utf8.Valid(v) {
+			return r.wrong(line, fmt.Sprintf("column %q is not UTF-8 text", r.out.Columns[i]), notUTF8)
 		}
 	}
-	if blank && !r.exact {
+	if size == 0 && !r.exact {
 		r.empty++
 		return nil
 	}
-	for ; r.empty > 0; r.empty-- {
-		r.out.Values = append(r.out.Values, make([]string, len(r.out.Columns)))
+	if len(row)+len(`\x00`)*size > sheaf.MaxRowKey && keyLength(row) > sheaf.MaxRowKey {
+		return r.longRow(line)
 	}
-	if len(r.out.Values) >= sheaf.MaxPartitions {
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "split.rows", Msg: r.name + " has more rows than a run may have partitions", Limit: fmt.Sprintf("%d rows", sheaf.MaxPartitions), Hint: "divide them among several runs"}
+	if r.out.Count+r.empty >= sheaf.MaxPartitions {
+		e := r.wrong(0, "has more rows than a run may have partitions", "divide them among several runs")
+		e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d rows", sheaf.MaxPartitions)
+		return e
 	}
-	r.out.Values = append(r.out.Values, row)
+	if r.empty > 0 {
+		for blank := make([][]byte, len(row)); r.empty > 0; r.empty-- {
+			if err := r.pack(blank); err != nil {
+				return err
+			}
+		}
+	}
+	return r.pack(row)
+}
+
+// keyLength returns the length of a row's key.
+func keyLength(row [][]byte) int {
+	n := len(row) - 1
+	for _, v := range row {
+		n += len(sheaf.RowKey([]string{string(v)}))
+	}
+	return n
+}
+
+func (r *reader) pack(row [][]byte) error {
+	if len(r.block) > 0 {
+		r.block = append(r.block, ',')
+	}
+	r.block = AppendJSON(r.block, row)
+	r.out.Count++
+	if r.size+len(r.block) > MaxTable {
+		return r.tooLarge(" with 3 bytes added for each value")
+	}
+	if len(r.block) >= blockSize {
+		r.flush()
+	}
 	return nil
 }
 
-func (r *reader) column(i int) string {
-	if i < len(r.out.Columns) {
-		return fmt.Sprintf("column %q", r.out.Columns[i])
+func (r *reader) flush() {
+	if len(r.block) > 0 {
+		r.out.Packed = append(r.out.Packed, bytes.Clone(r.block))
+		r.size, r.block = r.size+len(r.block), r.block[:0]
 	}
-	return fmt.Sprintf("column %d", i+1)
 }
 
 // numbered names n columns by their numbers.
@@ -129,53 +241,74 @@ func numbered(n int) []string {
 	return names
 }
 
-// lines reads one value per line, or up to each NUL byte if end is 0.
-func (r *reader) lines(end byte) error {
+// list reads one value per line, or up to each NUL byte if end is 0.
+func (r *reader) list(end byte) error {
 	r.out.Columns = numbered(1)
-	for line := 1; ; line++ {
-		text, err := r.line(end)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
+	row, warned := make([][]byte, 1), end == 0
+	return r.eachLine(end, func(line int64, text []byte) error {
+		if !warned && bytes.ContainsAny(text, "\r\n") {
+			r.warn(fmt.Sprintf("line %d has a carriage return or newline, which is read as text\n"+
+				"if it ends a value, save the file with one kind of line end", line))
+			warned = true
 		}
-		if err != nil && text == "" {
-			return nil
-		}
-		if err := r.add(line, []string{text}); err != nil {
-			return err
-		}
-		if err != nil {
-			return nil
-		}
-	}
+		row[0] = text
+		return r.add(line, row)
+	})
 }
 
-// line reads up to the next end byte, without it. The last line may lack it, and comes with io.EOF then.
-func (r *reader) line(end byte) (string, error) {
-	text, err := r.in.ReadBytes(end)
-	if err == nil {
-		text = text[:len(text)-1]
-	} else if !errors.Is(err, io.EOF) {
-		return "", fmt.Errorf("read %s: %w", r.name, err)
+// eachLine passes on the text before each end byte, and after the last one if there is any.
+func (r *reader) eachLine(end byte, yield func(line int64, text []byte) error) error {
+	var long []byte // a line that is longer than the buffer
+	for line := int64(1); ; line++ {
+		text, err := r.in.ReadSlice(end)
+		for long = long[:0]; errors.Is(err, bufio.ErrBufferFull); text, err = r.in.ReadSlice(end) {
+			if long = append(long, text...); len(long) > maxLine {
+				return r.longRow(line)
+			}
+		}
+		if len(long) > 0 {
+			long = append(long, text...)
+			text = long
+		}
+		last := errors.Is(err, io.EOF)
+		if err == nil {
+			text = text[:len(text)-1]
+		} else if !last {
+			return r.failed(err)
+		}
+		if end == '\n' {
+			text = bytes.TrimRight(text, "\r")
+		}
+		if last && len(text) == 0 {
+			return nil
+		}
+		if err := yield(line, text); err != nil || last {
+			return err
+		}
 	}
-	if end == '\n' {
-		text = bytes.TrimSuffix(text, []byte("\r"))
-	}
-	return string(text), err
 }
 
 // errTooLong ends the reading of a table that is too large.
 var errTooLong = errors.New("the table is too large")
 
-// limited fails after left bytes.
+// limited fails after left bytes, and when its context ends. It repeats its first error: a terminal would wait for more
+// input after the end.
 type limited struct {
+	ctx  context.Context
 	in   io.Reader
 	left int64
+	err  error
 }
 
-func (l *limited) Read(b []byte) (int, error) {
-	n, err := l.in.Read(b)
+func (l *limited) Read(b []byte) (n int, err error) {
+	if l.err == nil {
+		n, l.err = l.in.Read(b)
+	}
 	if l.left -= int64(n); l.left < 0 {
 		return 0, errTooLong
 	}
-	return n, err
+	if err := l.ctx.Err(); err != nil { // Ctrl-C also ends the writer of a pipe, so the table may be incomplete
+		return 0, err
+	}
+	return n, l.err
 }

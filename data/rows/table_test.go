@@ -2,7 +2,9 @@ package rows
 
 import (
 	"bytes"
+	"io"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -13,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func utf16(t *testing.T, s string) string {
+func inUTF16(t *testing.T, s string) string {
 	t.Helper()
 	out, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(s)
 	if err != nil {
@@ -35,7 +37,7 @@ func TestRead(t *testing.T) {
 		"Excel":                     {"Runs.CSV", "\ufeffa,b\r\n1,\"x\ny\"\r\n2,\"say \"\"hi\"\"\"\r\n,\r\n,\r\n", Options{}, ab, [][]string{{"1", "x\ny"}, {"2", `say "hi"`}}},
 		"Excel in Germany":          {"runs.csv", "a;b\r\n0,5;x\r\n", Options{}, ab, [][]string{{"0,5", "x"}}},
 		"Excel with its separator":  {"runs.csv", "sep=|\r\na|b\r\n1|2\r\n", Options{}, ab, [][]string{{"1", "2"}}},
-		"Excel as Unicode text":     {"runs.tsv", utf16(t, "a\tb\r\nä\t2\r\n"), Options{}, ab, [][]string{{"ä", "2"}}},
+		"Excel as Unicode text":     {"runs.tsv", inUTF16(t, "a\tb\r\nä\t2\r\n"), Options{}, ab, [][]string{{"ä", "2"}}},
 		"tabs in a CSV file":        {"runs.csv", "a\tb\n1,5\t2\n", Options{}, ab, [][]string{{"1,5", "2"}}},
 		"a column that was emptied": {"runs.csv", "a,b,,\n1,2,,\n3,4,,\n", Options{}, ab, [][]string{{"1", "2"}, {"3", "4"}}},
 		"spaces in the header":      {"runs.csv", "a, b\n1,2", Options{}, ab, [][]string{{"1", "2"}}},
@@ -43,18 +45,76 @@ func TestRead(t *testing.T) {
 		"an empty row in between":   {"runs.csv", "a,b\n1,2\n,\n3,4\n\n\n", Options{}, ab, [][]string{{"1", "2"}, {"", ""}, {"3", "4"}}},
 		"objects": {"runs.jsonl", `{"a": 1.10, "b": "x\ty"}` + "\n\n" + `{"b": null, "a": 1e5}` + "\r\n" + `{"a": true, "b": [1, {"c": 2}]}`, Options{}, ab,
 			[][]string{{"1.10", "x\ty"}, {"1e5", ""}, {"true", `[1,{"c":2}]`}}},
-		"lines":              {"-", "1\n2 x,y\n\n\"3\"\r\n\n", Options{}, []string{"1"}, [][]string{{"1"}, {"2 x,y"}, {""}, {`"3"`}}},
-		"no newline at last": {"names.txt", "x\ny", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
-		"find -print0":       {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
+		"lines":                    {"-", "1\n2 x,y\n\n\"3\"\r\n\n", Options{}, []string{"1"}, [][]string{{"1"}, {"2 x,y"}, {""}, {`"3"`}}},
+		"no newline at last":       {"names.txt", "x\ny", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
+		"quotes in TSV are text":   {"t.tsv", "a\tb\n1\t{\"x\":1}\n2\t\"Big\" disk\n", Options{}, ab, [][]string{{"1", `{"x":1}`}, {"2", `"Big" disk`}}},
+		"quotes join no TSV rows":  {"t.tsv", "a\tb\n1\t\"x\n2\ty\"\n", Options{}, ab, [][]string{{"1", `"x`}, {"2", `y"`}}},
+		"inches":                   {"t.csv", "a,b\n5\" disk,2\n", Options{}, ab, [][]string{{`5" disk`, "2"}}},
+		"CRLF within quotes":       {"t.csv", "a,b\r\n\"x\r\ny\",2\r\n", Options{}, ab, [][]string{{"x\r\ny", "2"}}},
+		"Python on Windows":        {"t.csv", "a,b\r\r\n1,2\r\r\n", Options{}, ab, [][]string{{"1", "2"}}},
+		"Excel on a Mac":           {"t.csv", "a,b\r1,\"x\ny\"\r2,z", Options{}, ab, [][]string{{"1", "x\ny"}, {"2", "z"}}},
+		"a list with CR":           {"t.txt", "x\ry\r", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
+		"Windows paths":            {"t.csv", "a,b\n\"C:\\x\\\",\\\\y\\\n1,2\n", Options{}, ab, [][]string{{`C:\x\`, `\\y\`}, {"1", "2"}}},
+		"decimal commas":           {"t.csv", "0,1;0,5\n0,2;0,7\n", Options{NoHeader: true}, []string{"1", "2"}, [][]string{{"0,1", "0,5"}, {"0,2", "0,7"}}},
+		"a comma in a name":        {"t.csv", "a;b, c\nx;1,50\n", Options{}, []string{"a", "b, c"}, [][]string{{"x", "1,50"}}},
+		"an empty first line":      {"t.csv", "\na;b\n1;2\n", Options{}, ab, [][]string{{"1", "2"}}},
+		"a separator of two bytes": {"t.csv", "sep=§\na§b\n\"§\"§2\n", Options{}, ab, [][]string{{"§", "2"}}},
+		"commands with bars":       {"t.csv", "ls | wc\ndf | wc\n", Options{NoHeader: true}, []string{"1"}, [][]string{{"ls | wc"}, {"df | wc"}}},
+		"R with spaces":            {"t.csv", "\"a\" \"b\"\n\"x y\" 2\n", Options{}, ab, [][]string{{"x y", "2"}}},
+		"pandas":                   {"t.csv", ",a\n0,x\n", Options{}, []string{"1", "a"}, [][]string{{"0", "x"}}},
+		"pandas without names":     {"t.csv", ",0,1\n0,x,y\n", Options{}, []string{"_1", "0", "1"}, [][]string{{"0", "x", "y"}}},
+		"a join":                   {"t.csv", "a,b, a\n1,2,3\n", Options{}, []string{"a", "b", "3"}, [][]string{{"1", "2", "3"}}},
+		"n and N":                  {"t.csv", "n,N\n1,2\n", Options{}, []string{"n", "N"}, [][]string{{"1", "2"}}},
+		"not Parquet":              {"t.csv", "PAR1,BZh9\n1,2\n", Options{}, []string{"PAR1", "BZh9"}, [][]string{{"1", "2"}}},
+		"a surrogate pair":         {"t.jsonl", `{"a":"\ud83d\ude00","b":"\\udce9"}`, Options{}, ab, [][]string{{"😀", `\udce9`}}},
+		"find -print0":             {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
 	} {
-		got, err := Read(tc.file, iotest.HalfReader(strings.NewReader(tc.text)), tc.o)
+		got, _, err := Read(t.Context(), tc.file, iotest.HalfReader(strings.NewReader(tc.text)), tc.o)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if want := (&sheaf.Rows{File: tc.file, Columns: tc.columns, Values: tc.values}); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %q %q, want %q %q", name, got.Columns, got.Values, want.Columns, want.Values)
+		values := slices.Collect(got.All())
+		if got.File != tc.file || got.Len() != len(values) || !slices.Equal(got.Columns, tc.columns) || !reflect.DeepEqual(values, tc.values) {
+			t.Errorf("%s: got %q %q, want %q %q", name, got.Columns, values, tc.columns, tc.values)
 		}
+	}
+}
+
+// endless repeats a text, and counts the bytes that are read.
+type endless struct {
+	text string
+	read int
+}
+
+func (e *endless) Read(b []byte) (int, error) {
+	for n := 0; n < len(b); {
+		n += copy(b[n:], e.text[(e.read+n)%len(e.text):])
+	}
+	e.read += len(b)
+	return len(b), nil
+}
+
+// TestLimitsApplyWhileReading: tables past a limit were held in memory, as strings, before they were rejected.
+func TestLimitsApplyWhileReading(t *testing.T) {
+	for _, tc := range []struct {
+		file, begin, repeated, want string
+		maxRead                     int
+	}{
+		{"t.txt", "", strings.Repeat("x", 999), "t.txt:1: the row is too long", 2 * maxLine},
+		{"t.txt", "a\n" + strings.Repeat("\t", 13_000), "\n", "t.txt:2: the row is too long", 2 * maxLine},
+		{"t.jsonl", "{", strings.Repeat(`"a":1,`, 999), "t.jsonl:1: the row is too long", 2 * maxLine},
+		{"t.csv", "", strings.Repeat("1,0\n", 9999), "t.csv is too large", MaxTable + maxLine},
+	} {
+		in := &endless{text: tc.repeated}
+		_, _, err := Read(t.Context(), tc.file, io.MultiReader(strings.NewReader(tc.begin), in), Options{})
+		if sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), tc.want) || in.read > tc.maxRead {
+			t.Errorf("got %v after %d bytes, want %q after at most %d", err, in.read, tc.want, tc.maxRead)
+		}
+	}
+	r := &reader{name: "t", out: &sheaf.Rows{Columns: numbered(1)}, empty: sheaf.MaxPartitions}
+	if err := r.add(1, [][]byte{[]byte("x")}); sheaf.ClassOf(err) != sheaf.TooLarge || r.out.Count > 0 {
+		t.Errorf("a row after too many empty ones: got %v with %d rows, want the limit with none", err, r.out.Count)
 	}
 }
 
@@ -64,9 +124,13 @@ func TestReadRefuses(t *testing.T) {
 		"fewer values":       {"r.csv", "a,b\n\"x\ny\",2\n1\n", "r.csv:4: the table has 2 columns, and this row has 1"},
 		"more values":        {"r.csv", "a,b\n1,2,3\n", "r.csv:2: the table has 2 columns, and this row has 3"},
 		"an unnamed value":   {"r.csv", "a,b,\n1,2,3\n", "r.csv:2: column 3 has a value and no name"},
-		"an unnamed column":  {"r.csv", "a,,b\n1,2,3\n", "r.csv:1: column 2 has no name"},
-		"one name twice":     {"r.csv", "a,b, a\n1,2,3\n", `r.csv:1: two columns are called "a"`},
-		"a quote inside":     {"r.csv", "sep=,\na,b\n5\" disk,2\n", "r.csv:3: there is a quote in the middle of a value"},
+		"text after a quote": {"r.csv", "sep=,\na,b\n\"5\" disk,2\n", "r.csv:3: the quoted value that begins in line 3 does not end"},
+		"a wide row":         {"r.csv", strings.Repeat("a,", 2*maxColumns), "r.csv:1: the row is too long"},
+		"Latin-1 in JSON":    {"r.jsonl", "{\"a\":\"M\xfcller\"}", "r.jsonl:1: this line is not UTF-8"},
+		"a lone surrogate":   {"r.jsonl", `{"a":"caf\udce9"}`, `r.jsonl:1: the lone surrogate \udce9`},
+		"one in UTF-16":      {"r.txt", "\xff\xfea\x00\n\x00\xe9\xdc", `r.txt:2: column "1" is not UTF-8`},
+		"xz":                 {"r.csv.xz", "\xfd7zXZ\x00", "r.csv.xz is compressed by xz"},
+		"truncated gzip":     {"r.csv.gz", "\x1f\x8b\x08\x00", "truncated"},
 		"an open quote":      {"r.csv", "a,b\n\"1,2\n3,4\n", "the quoted value that begins in line 2 does not end"},
 		"Latin-1":            {"r.csv", "a,b\n1,2\n\xe4,2\n", `r.csv:3: column "a" is not UTF-8 text`},
 		"only a header":      {"r.csv", "a,b\n", "r.csv has no rows"},
@@ -82,7 +146,7 @@ func TestReadRefuses(t *testing.T) {
 		"a name twice":       {"r.jsonl", "{\"a\":1,\"a\":2}\n", `r.jsonl:1: "a" is given twice`},
 		"two objects a line": {"r.jsonl", "{\"a\":1} {\"a\":2}\n", "r.jsonl:1: there is more than one value"},
 	} {
-		if got, err := Read(tc.file, strings.NewReader(tc.text), Options{}); err == nil || !strings.Contains(err.Error(), tc.want) {
+		if got, _, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{}); err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %v, %v, want %q", name, got, err, tc.want)
 		}
 	}
@@ -96,10 +160,11 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, text []byte) {
 		name := []string{"r.csv", "r.tsv", "r.jsonl", "-"}[kind%4]
-		got, err := Read(name, bytes.NewReader(text), Options{NoHeader: kind&4 > 0, Null: kind&8 > 0})
+		got, _, err := Read(t.Context(), name, bytes.NewReader(text), Options{NoHeader: kind&4 > 0, Null: kind&8 > 0})
 		if err != nil {
 			return
 		}
+		got.Values = slices.Collect(got.All())
 		for i, row := range got.Values {
 			if len(row) != len(got.Columns) {
 				t.Fatalf("row %d has %d values for %d columns", i, len(row), len(got.Columns))
@@ -110,8 +175,8 @@ func FuzzRead(f *testing.F) {
 				}
 			}
 		}
-		if e, err := Encode(got); err == nil && e.Count != len(got.Values) {
-			t.Fatalf("%d of %d rows are encoded", e.Count, len(got.Values))
+		if e, err := Encode(got); err != nil || e.Count != got.Count {
+			t.Fatalf("got %+v, %v, want %d encoded rows", e, err, got.Count)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -90,7 +90,7 @@ func (l *layout) part(dst *os.File, f source.File, from, length int64) error {
 
 // unpacked copies length bytes of the decompressed content of in, after skip other bytes. It closes in.
 func (l *layout) unpacked(dst io.Writer, in io.ReadCloser, compression string, skip, length int64) error {
-	z, err := records.NewReader(in, compression, 0)
+	z, err := decompress.NewReader(l.ctx, in, compression, 0)
 	if err == nil {
 		if _, err = io.CopyN(io.Discard, z, skip); err == nil {
 			_, err = io.CopyN(dst, z, length)

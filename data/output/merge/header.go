@@ -1,11 +1,13 @@
 package merge
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -17,6 +19,13 @@ import (
 // sameHeader checks an item's header against that of its group, which is the one of the first file that is not empty.
 func (r rule) sameHeader(g *group, it *item) error {
 	own, known := it.file.Header, &g.item.file.Header
+	if what := cmp.Or(dialect.BinaryFormat([]byte(own)), dialect.BinaryFormat([]byte(*known))); what != "" {
+		return &sheaf.Error{
+			Class: sheaf.Conflict, Field: "output." + r.name,
+			Msg:  fmt.Sprintf("merge output %q: %q is %s, so its header cannot be removed", r.name, output.Clip(it.file.Path), what),
+			Hint: "write it as plain text; or remove header from the output, and write the header only in partition 0",
+		}
+	}
 	switch {
 	case it.file.Size == 0:
 		return nil
@@ -55,8 +64,9 @@ func shown(header string) string {
 type joined struct {
 	last    sheaf.Part // not written yet, since it needs a newline if another part follows
 	pending bool
-	open    bool // the last line of last does not end
-	begun   bool // a part that is not empty was added
+	open    bool   // the last line of last does not end
+	header  string // of last
+	begun   bool   // a part that is not empty was added
 }
 
 // noBytes is the digest of an empty part.
@@ -70,6 +80,9 @@ func (w *writer) join(f, own *sheaf.File, p sheaf.Part) error {
 	j := &w.joined
 	if j.pending {
 		if j.open {
+			if e, lineEnd := output.Layout(j.header); e.Width > 1 || lineEnd != '\n' {
+				return unendedError(f, j.last.Partition, e, lineEnd)
+			}
 			j.last.Newline = true
 			j.last.Size++
 		}
@@ -86,8 +99,17 @@ func (w *writer) join(f, own *sheaf.File, p sheaf.Part) error {
 			f.Header = own.Header
 		}
 	}
-	*j = joined{last: p, pending: true, open: open, begun: j.begun || p.Size > 0}
+	*j = joined{last: p, pending: true, open: open, begun: j.begun || p.Size > 0, header: own.Header}
 	return nil
+}
+
+// unendedError is the error for a file whose missing line end is not the one byte that a part can add.
+func unendedError(f *sheaf.File, partition int, e dialect.Encoding, lineEnd byte) error {
+	return &sheaf.Error{
+		Class: sheaf.Conflict, Field: "output." + f.Output, Hint: `end its last line, or write UTF-8 with "\n" at the end of lines`,
+		Msg: fmt.Sprintf("merge output %q: the last line of %q in partition %d does not end, and the file is %s with %q at the end of lines",
+			f.Output, output.Clip(f.Path), partition, e, string(rune(lineEnd))),
+	}
 }
 
 // endJoined adds the last part.

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"compress/bzip2"
 	"compress/flate"
-	"compress/gzip"
 	"compress/zlib"
 	"context"
 	"encoding/binary"
@@ -18,6 +17,7 @@ import (
 	"github.com/ulikunitz/xz"
 	"github.com/ulikunitz/xz/lzma"
 
+	"github.com/sheaf-run/agent/data/decompress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -28,14 +28,14 @@ const maxWindow = 128 << 20
 type compression struct {
 	suffix string // file name suffix
 	tarred string // suffix of a compressed tar
-	open   func(io.Reader) (io.ReadCloser, error)
+	open   func(context.Context, io.Reader) (io.ReadCloser, error)
 }
 
 var (
 	gzipped    = &compression{".gz", ".tgz", openGzip}
-	zstandard  = &compression{".zst", ".tzst", openZstd}
-	bzipped    = &compression{".bz2", ".tbz2", func(r io.Reader) (io.ReadCloser, error) { return io.NopCloser(bzip2.NewReader(r)), nil }}
-	xzipped    = &compression{".xz", ".txz", openXZ}
+	zstandard  = &compression{".zst", ".tzst", openFrames}
+	bzipped    = &compression{".bz2", ".tbz2", openBzip2}
+	xzipped    = &compression{".xz", ".txz", func(_ context.Context, r io.Reader) (io.ReadCloser, error) { return openXZ(r) }}
 	moreSuffix = map[string]string{".tbz": ".tbz2", ".tb2": ".tbz2", ".taz": ".tgz", ".gzip": ".gz", ".zstd": ".zst"}
 )
 
@@ -72,59 +72,29 @@ func (c *compression) without(name string) (rest string, tarred bool) {
 	return name, false
 }
 
-// gzipReader reads concatenated gzip members. Like gzip, it ignores zeros after the last one: tapes and some tools
-// pad with them.
-type gzipReader struct {
-	in *bufio.Reader
-	*gzip.Reader
+func openGzip(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
+	z, err := decompress.NewReader(ctx, r, sheaf.Gzip, 0)
+	return members{z}, err
 }
 
-func openGzip(r io.Reader) (io.ReadCloser, error) {
-	in := bufio.NewReader(r)
-	z, err := gzip.NewReader(in)
-	if err != nil {
-		return nil, err
-	}
-	z.Multistream(false)
-	return &gzipReader{in, z}, nil
+func openFrames(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
+	z, err := decompress.NewReader(ctx, r, sheaf.Zstd, 0)
+	return members{z}, err
 }
 
-func (g *gzipReader) Read(b []byte) (int, error) {
-	for {
-		n, err := g.Reader.Read(b)
-		if n > 0 && errors.Is(err, io.EOF) {
-			err = nil
-		}
-		if n > 0 || !errors.Is(err, io.EOF) {
-			return n, err
-		}
-		next, err := g.in.Peek(1)
-		if err != nil {
-			return 0, err
-		}
-		if next[0] == 0 {
-			return 0, g.padding()
-		}
-		if err := g.Reset(g.in); err != nil {
-			return 0, fmt.Errorf("after the end of the compressed data: %w", err)
-		}
-		g.Multistream(false)
-	}
+// members reads a file of gzip members or zstd frames.
+type members struct{ *decompress.Reader }
+
+func (m members) Close() error {
+	m.Reader.Close()
+	return nil
 }
 
-// padding reads to the end of the stream and fails unless only zeros are left.
-func (g *gzipReader) padding() error {
-	for {
-		b, err := g.in.ReadByte()
-		if err != nil {
-			return err
-		}
-		if b != 0 {
-			return errors.New("unexpected data after the end of the compressed data")
-		}
-	}
+func openBzip2(_ context.Context, r io.Reader) (io.ReadCloser, error) {
+	return io.NopCloser(bzip2.NewReader(r)), nil
 }
 
+// openZstd reads a member of a zip or an HTTP content coding. Many are open at once, so their windows are small.
 func openZstd(r io.Reader) (io.ReadCloser, error) {
 	z, err := zstd.NewReader(r, zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderConcurrency(1))
 	if err != nil {
@@ -149,7 +119,7 @@ func (s named) Read(b []byte) (int, error) {
 	var window *lzma.ErrDictSize
 	switch {
 	case err == nil || errors.Is(err, io.EOF):
-	case errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.As(err, &window):
+	case errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.As(err, &window):
 		err = &sheaf.Error{
 			Class: sheaf.TooLarge, Field: "source", Msg: "unpacking it takes too large a window", Err: err, Limit: fmt.Sprintf("%d MiB", maxWindow>>20),
 			Hint: "compress it again without --long, or with a smaller dictionary",
@@ -171,7 +141,7 @@ func Decompress(ctx context.Context, coding string, r io.Reader, limits Limits) 
 	var err error
 	switch coding {
 	case "gzip":
-		out, err = openGzip(head)
+		out, err = openGzip(ctx, head)
 	case "zstd":
 		out, err = openZstd(head)
 	case "deflate":

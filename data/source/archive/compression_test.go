@@ -124,12 +124,16 @@ func TestWindow(t *testing.T) {
 	x := decoded(t, xzSample)
 	x[12+4] = 37 // a dictionary of 1.5 GiB
 	binary.LittleEndian.PutUint32(x[12+8:], crc32.ChecksumIEEE(x[12:12+8]))
-	for name, content := range map[string][]byte{
-		"xz": x, "zst": {0x28, 0xb5, 0x2f, 0xfd, 0, 21 << 3, 1, 0, 0}, // 2 GiB
+	for limit, content := range map[string][]byte{
+		"128 MiB": x, "2 GiB": {0x28, 0xb5, 0x2f, 0xfd, 0, 22 << 3, 1, 0, 0}, // 4 GiB
 	} {
-		if _, err := packed(t, content, Limits{Name: "x"}); sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), "128 MiB") {
-			t.Errorf("%s: %v", name, err)
+		if _, err := packed(t, content, Limits{Name: "x"}); sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), limit) {
+			t.Errorf("got %v, want the limit %s", err, limit)
 		}
+	}
+	long := []byte{0x28, 0xb5, 0x2f, 0xfd, 0, 21 << 3, 1<<3 | 1, 0, 0, 'a'} // zstd --long=31
+	if files, err := packed(t, long, Limits{Name: "x.zst"}); err != nil || contents(t, files)["x"] != "a" {
+		t.Errorf("a window of 2 GiB: got %v, want its content", err)
 	}
 }
 

@@ -54,7 +54,7 @@ func (p *packer) read() error {
 
 // compressed unpacks a compressed tar, or a single compressed file.
 func (p *packer) compressed(c *compression, head io.Reader) error {
-	r, err := c.open(head)
+	r, err := c.open(p.in.ctx, head)
 	if err != nil {
 		return damaged(err)
 	}

@@ -1,11 +1,15 @@
-package records
+// Package decompress reads files that consist of gzip members or zstd frames, and reports where each begins. Tables,
+// records and archives share it, so that they accept the same files and detect the same corruption.
+package decompress
 
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
@@ -13,15 +17,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const (
-	// readBuffer is the buffer size in bytes for compressed data.
-	readBuffer = 64 << 10
-	// maxWindow limits the memory for decompression. The windows of zstd --ultra -22 are smaller.
-	maxWindow = 128 << 20
-)
+// readBuffer is the buffer size in bytes for compressed data.
+const readBuffer = 64 << 10
 
-// CompressionOf detects gzip and zstd by the first bytes of a file. Other files count as plain.
-func CompressionOf(begin []byte) string {
+// TrimSuffix returns a path without the suffix of a compression.
+func TrimSuffix(file string) string {
+	for _, suffix := range []string{".gz", ".bgz", ".bgzf", ".gzip", ".zst", ".zstd"} {
+		if n := len(file) - len(suffix); n > 0 && file[n-1] != '/' && strings.EqualFold(file[n:], suffix) {
+			return file[:n]
+		}
+	}
+	return file
+}
+
+// Detect detects gzip and zstd by the first bytes of a file. Other files count as plain.
+func Detect(begin []byte) string {
 	switch {
 	case bytes.HasPrefix(begin, []byte{0x1f, 0x8b, 8}):
 		return sheaf.Gzip
@@ -45,10 +55,13 @@ type member interface {
 	io.Reader
 	// next begins the next one.
 	next() error
+	// end returns io.EOF if the file may end after this one.
+	end() error
 }
 
-// NewReader returns a reader for compressed data that begins at byte at of its file, where a member begins.
-func NewReader(r io.Reader, compression string, at int64) (*Reader, error) {
+// NewReader returns a reader for compressed data that begins at byte at of its file, where a member begins. The
+// caller must close it. ctx ends the wait for memory that a large zstd window needs.
+func NewReader(ctx context.Context, r io.Reader, compression string, at int64) (*Reader, error) {
 	in := &input{at: at, from: r}
 	in.Reader = bufio.NewReaderSize(counted{in}, readBuffer)
 	z := &Reader{in: in, from: at}
@@ -60,7 +73,7 @@ func NewReader(r io.Reader, compression string, at int64) (*Reader, error) {
 		if err != nil {
 			return nil, err
 		}
-		z.member = &zstdFrame{in: in, d: d}
+		z.member = &zstdFrame{ctx: ctx, in: in, d: d}
 	default:
 		return nil, fmt.Errorf("unknown compression %q", compression)
 	}
@@ -93,7 +106,9 @@ func (z *Reader) Read(p []byte) (int, error) {
 	for {
 		if !z.open {
 			z.from = z.in.pos()
-			if _, err := z.in.Peek(1); err != nil {
+			if _, err := z.in.Peek(1); errors.Is(err, io.EOF) {
+				return 0, z.failed(z.member.end())
+			} else if err != nil {
 				return 0, z.failed(err)
 			}
 			if err := z.member.next(); err != nil {
@@ -125,16 +140,18 @@ func (z *Reader) failed(err error) error {
 		return err
 	case z.in.err != nil:
 		return z.in.err
-	case errors.Is(err, zstd.ErrWindowSizeExceeded):
+	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
 		return &sheaf.Error{
-			Class: sheaf.TooLarge, Field: "split.records", Msg: "decompressing it takes too large a window", Limit: fmt.Sprintf("%d MiB", maxWindow>>20),
-			Hint: "compress it again without --long",
+			Class: sheaf.TooLarge, Msg: "decompressing it takes too large a window", Limit: fmt.Sprintf("%d GiB", maxWindow>>30),
+			Hint: "compress it again with --long=31 or less",
 		}
+	case errors.As(err, new(*sheaf.Error)), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return err
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the file is truncated")
 	}
 	return &sheaf.Error{
-		Class: sheaf.Invalid, Field: "split.records", Msg: fmt.Sprintf("its compressed data is damaged near byte %d, in the part that begins at byte %d", z.in.pos(), z.from),
+		Class: sheaf.Invalid, Msg: fmt.Sprintf("its compressed data is damaged near byte %d, in the part that begins at byte %d", z.in.pos(), z.from),
 		Err: err, Hint: "copy or compress the file again",
 	}
 }
@@ -146,7 +163,7 @@ func (z *Reader) Member() (from, read int64) { return z.from, z.in.pos() }
 // Close releases the decoder.
 func (z *Reader) Close() {
 	if f, ok := z.member.(*zstdFrame); ok {
-		f.d.Close()
+		f.close()
 	}
 }
 
@@ -154,17 +171,36 @@ func (z *Reader) Close() {
 type gzipMember struct {
 	in *input
 	*gzip.Reader
+	unfinished bool // the member is a block of bgzip with content
+}
+
+func (g *gzipMember) Read(p []byte) (int, error) {
+	n, err := g.Reader.Read(p)
+	g.unfinished = g.unfinished || n > 0 && bytes.HasPrefix(g.Extra, []byte("BC\x02\x00"))
+	return n, err
+}
+
+// end checks for the empty block with which bgzip ends a file. Its other blocks are whole members, so nothing else shows
+// that a file was cut between two of them.
+func (g *gzipMember) end() error {
+	if !g.unfinished {
+		return io.EOF
+	}
+	return &sheaf.Error{
+		Class: sheaf.Invalid, Msg: "it is truncated: the end-of-file marker of bgzip is missing",
+		Hint: "copy it again; if it is complete, add the marker: bgzip < /dev/null >> FILE",
+	}
 }
 
 // errPadding ends a file that is padded with zeros, as tapes and some tools do.
 var errPadding = fmt.Errorf("zeros until the end: %w", io.EOF)
 
 func (g *gzipMember) next() error {
-	if b, _ := g.in.Peek(1); g.Reader != nil && b[0] == 0 {
+	if b, _ := g.in.Peek(1); g.Reader != nil && b[0] != 0x1f { // no member begins here
 		return g.padding()
 	}
 	var err error
-	if g.Reader == nil {
+	if g.unfinished = false; g.Reader == nil {
 		g.Reader, err = gzip.NewReader(g.in.Reader)
 	} else {
 		err = g.Reset(g.in.Reader)
@@ -178,6 +214,9 @@ func (g *gzipMember) next() error {
 func (g *gzipMember) padding() error {
 	for {
 		b, err := g.in.ReadByte()
+		if errors.Is(err, io.EOF) && g.unfinished {
+			return g.end()
+		}
 		if errors.Is(err, io.EOF) {
 			return errPadding
 		}
@@ -185,7 +224,7 @@ func (g *gzipMember) padding() error {
 			return err
 		}
 		if b != 0 {
-			return errors.New("unexpected data follows the compressed data")
+			return errors.New("unexpected data after the end of the compressed data")
 		}
 	}
 }

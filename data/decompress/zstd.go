@@ -1,17 +1,38 @@
-package records
+package decompress
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"runtime/debug"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
+
+const (
+	// usualWindow is the window that zstd accepts without a flag. The windows of zstd --ultra -22 are no larger.
+	usualWindow = 128 << 20
+	// maxWindow is the window of zstd --long=31. A window takes as much memory as it has content.
+	maxWindow = 2 << 30
+	// maxRatio limits the content of a larger window than usual, as a multiple of its compressed size, once it has filled
+	// two usual ones. Text reaches a hundredth of it; a few kilobytes must not take gigabytes.
+	maxRatio = 1000
+)
+
+// largeWindow admits one reader of a larger window than usual at a time, so that a process needs maxWindow only once.
+var largeWindow = make(chan struct{}, 1)
 
 // zstdFrame reads zstd frames. The decoder reads on into the next frame, so zstdFrame finds the end of each from the
 // lengths of its blocks, and ends the decoder's input there. RFC 8878 describes the format.
 type zstdFrame struct {
+	ctx           context.Context
+	large         bool  // it holds largeWindow
+	from, content int64 // where the frame begins, and how much it has given
+
 	in   *input
 	d    *zstd.Decoder
 	left int    // bytes of the current part
@@ -26,12 +47,44 @@ const (
 	blockHeader = 3
 )
 
-func (z *zstdFrame) Read(p []byte) (int, error) { return z.d.Read(p) }
+func (z *zstdFrame) Read(p []byte) (int, error) {
+	n, err := z.d.Read(p)
+	if z.content += int64(n); z.large && z.content > 2*usualWindow+maxRatio*(z.in.pos()-z.from) {
+		return 0, &sheaf.Error{
+			Class: sheaf.TooLarge, Msg: "it has a large window and expands too much", Limit: fmt.Sprintf("%d times its size", maxRatio),
+			Hint: "compress it again without --long",
+		}
+	}
+	return n, err
+}
 
 func (z *zstdFrame) next() error {
-	z.left, z.sum, z.err = 0, false, nil
+	z.left, z.sum, z.err, z.from, z.content = 0, false, nil, z.in.pos(), 0
 	z.then = z.begin
+	var h zstd.Header
+	b, _ := z.in.Peek(zstd.HeaderMaxSize) // the decoder reports a short or invalid header
+	if !z.large && h.Decode(b) == nil && (h.WindowSize > usualWindow || h.SingleSegment && h.FrameContentSize > usualWindow) {
+		select {
+		case largeWindow <- struct{}{}:
+			z.large = true
+		case <-z.ctx.Done():
+			return z.ctx.Err()
+		}
+	}
 	return z.d.Reset((*frameInput)(z))
+}
+
+func (*zstdFrame) end() error { return io.EOF }
+
+func (z *zstdFrame) close() {
+	if z.d == nil {
+		return
+	}
+	if z.d.Close(); z.large {
+		z.large, z.d = false, nil
+		debug.FreeOSMemory() // before the next reader allocates its window
+		<-largeWindow
+	}
 }
 
 // frameInput is the compressed data of one frame.

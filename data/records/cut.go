@@ -1,0 +1,160 @@
+package records
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/sheaf-run/agent/data/decompress"
+	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// cutBuffer is how much is read at once from a file that is read whole.
+const cutBuffer = 1 << 20
+
+// ErrIrregular says that a file is not written as most are, so that [Cut] must detect its dialect.
+var ErrIrregular = errors.New("the file's dialect must be detected")
+
+// File is a file to cut, plain or compressed.
+type File struct {
+	Name string
+	Size int64
+	Open func() io.ReadCloser // reads it from its beginning
+}
+
+// Cut returns the pieces of a file, without their File and Identity, and warnings about where its records end.
+//
+// It reads a regular file once: one whose lines end with a newline, and whose quotes follow RFC 4180. At the first sign of
+// another dialect it starts over, and reads the file once to detect the dialect and once to cut it.
+func Cut(ctx context.Context, f File, rule Rule) (pieces []sheaf.Piece, doubts []string, err error) {
+	if rule.Settings == (dialect.Settings{}) {
+		if pieces, err = f.cut(ctx, rule); !errors.Is(err, ErrIrregular) {
+			return pieces, nil, err
+		}
+	}
+	var found dialect.Result
+	if err := f.read(ctx, func(text io.Reader, _ *decompress.Reader, _ string) (err error) {
+		if rule.Kind == sheaf.RecordsCSV {
+			found, err = dialect.Detect(decompress.TrimSuffix(f.Name), text, rule.Settings)
+		} else {
+			found.LineEnd, err = lineEnd(text)
+		}
+		return err
+	}); err != nil {
+		return nil, nil, err
+	}
+	for _, d := range found.Doubts {
+		if d.Ends {
+			doubts = append(doubts, d.Text)
+		}
+	}
+	rule.detected = &found.Dialect
+	pieces, err = f.cut(ctx, rule)
+	return pieces, doubts, err
+}
+
+// lineEnd returns the line end of a text that begins with carriage returns: a progress bar does so too.
+func lineEnd(text io.Reader) (byte, error) {
+	in := bufio.NewReaderSize(text, nearCut)
+	for {
+		switch _, err := in.ReadSlice('\n'); {
+		case errors.Is(err, io.EOF):
+			return '\r', nil
+		case !errors.Is(err, bufio.ErrBufferFull):
+			return '\n', err
+		}
+	}
+}
+
+// read passes on the file's content. z is nil unless the file is compressed.
+func (f File) read(ctx context.Context, use func(text io.Reader, z *decompress.Reader, compression string) error) error {
+	file := f.Open()
+	defer func() { _ = file.Close() }() // only read
+	in := bufio.NewReader(file)
+	begin, err := in.Peek(4)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	compression := decompress.Detect(begin)
+	if compression == "" {
+		return use(in, nil, "")
+	}
+	z, err := decompress.NewReader(ctx, in, compression, 0)
+	if err != nil {
+		return err
+	}
+	defer z.Close()
+	return use(z, z, compression)
+}
+
+// cut reads the file once.
+func (f File) cut(ctx context.Context, rule Rule) (pieces []sheaf.Piece, err error) {
+	err = f.read(ctx, func(text io.Reader, z *decompress.Reader, compression string) error {
+		c := NewCutter(rule, func(p *sheaf.Piece) error {
+			p.Compression = compression
+			pieces = append(pieces, *p)
+			return nil
+		})
+		w := watcher{cutter: c}
+		buf := make([]byte, min(cutBuffer, 2*f.Size+nearCut))
+		for ctx.Err() == nil {
+			n, readErr := text.Read(buf)
+			var err error
+			if n > 0 && z != nil {
+				member, read := z.Member()
+				err = c.Member(buf[:n], member, read)
+			} else if n > 0 {
+				err = c.Add(buf[:n])
+			}
+			end := errors.Is(readErr, io.EOF)
+			if end && err == nil {
+				err = c.Close(f.Size)
+			}
+			if err := w.check(buf[:n], end || err != nil); err != nil {
+				return err
+			}
+			if end || err != nil {
+				return err
+			}
+			if readErr != nil {
+				return readErr
+			}
+		}
+		return ctx.Err()
+	})
+	return pieces, err
+}
+
+// watcher watches a cutter for signs that its file is not regular text.
+type watcher struct {
+	cutter  *Cutter
+	begin   []byte // the first block may be a few bytes
+	checked bool   // begin was checked
+	last    byte
+}
+
+// check takes the next block, after the cutter. final is set if the cutter gets no other.
+func (w *watcher) check(b []byte, final bool) error {
+	rule := &w.cutter.rule
+	csv, irregular := rule.Kind == sheaf.RecordsCSV, false
+	if !w.checked {
+		w.begin = append(w.begin, b[:min(len(b), nearCut-len(w.begin))]...)
+		if w.checked = final || len(w.begin) == nearCut; w.checked {
+			if err := checkBegin(w.begin); err != nil {
+				return err
+			}
+			irregular = dialect.LineEnd(w.begin) != '\n' || csv && dialect.PlainLines(w.begin, max(rule.Header, 1)) < 0 && bytes.ContainsAny(w.begin, "\"\r")
+		}
+	}
+	if q := w.cutter.quotes; csv && len(b) > 0 {
+		escaped := bytes.Contains(b, []byte("\\\n")) || w.last == '\\' && b[0] == '\n' // as MySQL writes a newline in a value
+		irregular, w.last = irregular || q.irregular || escaped, b[len(b)-1]
+	}
+	if rule.detected == nil && (irregular || final && w.cutter.quotes.inside) {
+		return ErrIrregular
+	}
+	return nil
+}
