@@ -19,6 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/data/sparse"
 	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -289,7 +290,7 @@ func (t *Transfer) file(ctx context.Context, root *os.Root, peer wire.NodesClien
 	if err != nil {
 		return err
 	}
-	sum, size := sha256.New(), int64(0)
+	w, sum, size := &sparse.Writer{File: to}, sha256.New(), int64(0)
 	for {
 		p, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -302,12 +303,15 @@ func (t *Transfer) file(ctx context.Context, root *os.Root, peer wire.NodesClien
 			return fmt.Errorf("it has more than its %d bytes", f.Size)
 		}
 		sum.Write(p.GetData())
-		if _, err := to.Write(p.GetData()); err != nil {
+		if _, err := w.Write(p.GetData()); err != nil {
 			return err
 		}
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); size != f.Size || got != f.SHA256 {
 		return fmt.Errorf("it has %d bytes with the digest %s, not %d with %s", size, got, f.Size, f.SHA256)
+	}
+	if err := w.Flush(); err != nil {
+		return err
 	}
 	if err := to.Chmod(os.FileMode(f.Mode) & 0o777); err != nil {
 		return err

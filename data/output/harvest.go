@@ -31,6 +31,9 @@ const (
 	MaxFiles = 1_000_000
 	// MaxDepth is the deepest nesting of directories below an output. The walk holds one open descriptor per level.
 	MaxDepth = 128
+	// MaxHoles is how many bytes in holes of sparse files do not count towards Limits.Bytes. They take no space, but hashing
+	// them takes about a minute, and they are sent like other bytes.
+	MaxHoles = 64 << 30
 
 	readBuffer = 128 << 10 // bytes read at once; with more, sha256 dominates the cost
 	nameBatch  = 1024      // names read from a directory at once
@@ -46,7 +49,7 @@ type Dir struct {
 
 // Limits limits the outputs of an attempt.
 type Limits struct {
-	Bytes int64 // total size of all files; 0 is unlimited
+	Bytes int64 // total size of all files, without up to MaxHoles bytes of holes; 0 is unlimited
 	Files int   // 0 is MaxFiles
 	// Lenient omits files that cannot be kept instead of failing. It is for the outputs of failed attempts.
 	Lenient bool
@@ -80,6 +83,7 @@ type harvester struct {
 	ctx    context.Context
 	limits Limits
 	found  Manifest
+	holes  int64 // bytes of found that do not count
 	dir    Dir
 	top    int      // dir, open
 	root   *os.Root // of dir, for resolving links; nil before the first
@@ -154,14 +158,17 @@ func (h *harvester) entry(dirfd int, p string, e fs.DirEntry, depth int) error {
 	return &sheaf.Error{Class: sheaf.Invalid, Field: "output", Msg: fmt.Sprintf("%q is a %s", Clip(p), kindName(e.Type())), Hint: "an output may hold files, directories and links inside it"}
 }
 
-func (h *harvester) count(p string, size int64) error {
+// count adds a file that takes allocated bytes on the disk.
+func (h *harvester) count(p string, size, allocated int64) error {
 	if len(h.found.Files) >= h.limits.Files {
 		return &sheaf.Error{Class: sheaf.TooLarge, Field: "output", Msg: fmt.Sprintf("the outputs have more than %d files; %q exceeds the limit", h.limits.Files, Clip(p)), Limit: strconv.Itoa(h.limits.Files) + " files", Hint: "pack small files into one, or make smaller partitions"}
 	}
-	if h.limits.Bytes > 0 && size > h.limits.Bytes-h.found.Bytes {
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "output", Msg: fmt.Sprintf("the outputs are too large: %q has %d bytes on top of %d", Clip(p), size, h.found.Bytes), Limit: sheaf.Size(h.limits.Bytes).String(), Hint: "raise task.resources.disk or write less"}
+	holes, used := min(max(0, size-allocated), MaxHoles-h.holes), h.found.Bytes-h.holes
+	if h.limits.Bytes > 0 && size-holes > h.limits.Bytes-used {
+		return &sheaf.Error{Class: sheaf.TooLarge, Field: "output", Msg: fmt.Sprintf("the outputs are too large: %q has %d bytes on top of %d", Clip(p), size, used), Limit: sheaf.Size(h.limits.Bytes).String(), Hint: "raise task.resources.disk or write less"}
 	}
 	h.found.Bytes += size
+	h.holes += holes
 	return nil
 }
 
@@ -179,7 +186,7 @@ func (h *harvester) file(dirfd int, p, name string) error {
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
 		return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%q changed its kind while it was harvested", Clip(p))}
 	}
-	if err := h.count(p, st.Size); err != nil {
+	if err := h.count(p, st.Size, allocated(fd, &st)); err != nil {
 		return err
 	}
 	sum, n, err := h.digest(fd, st.Size)
@@ -196,6 +203,19 @@ func (h *harvester) file(dirfd int, p, name string) error {
 	}
 	h.found.Files = append(h.found.Files, f)
 	return nil
+}
+
+// allocated returns the bytes that a file takes on the disk. A file without holes counts with its size: file
+// systems may compress it, or allocate its blocks late.
+func allocated(fd int, st *unix.Stat_t) int64 {
+	if st.Blocks*512 >= st.Size {
+		return st.Size
+	}
+	hole, err := unix.Seek(fd, 0, unix.SEEK_HOLE)
+	if _, rewound := unix.Seek(fd, 0, io.SeekStart); err != nil || rewound != nil || hole >= st.Size {
+		return st.Size
+	}
+	return st.Blocks * 512
 }
 
 // modified returns a file's modification time, or zero if manifests cannot represent it: years after 9999.
@@ -283,7 +303,7 @@ func (h *harvester) link(dirfd int, p, name string) error {
 	case !info.Mode().IsRegular() && !info.IsDir():
 		return bad("which is a " + kindName(info.Mode().Type()))
 	}
-	if err := h.count(p, 0); err != nil {
+	if err := h.count(p, 0, 0); err != nil {
 		return err
 	}
 	h.found.Files = append(h.found.Files, sheaf.File{Output: h.dir.Name, Path: p, Link: rel, Mode: 0o777})
