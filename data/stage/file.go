@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/sparse"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -193,7 +194,7 @@ func (l *layout) copyAs(p *place, dirFD int, name, own, path, identity string) (
 	dst := os.NewFile(uintptr(out), path)
 	defer dst.Close()
 	if err := unix.IoctlFileClone(out, fd); err != nil {
-		if err := l.bytes(dst, src, got.size); err != nil {
+		if err := l.bytes(dst, src, got.size, st.Blocks*512 < got.size); err != nil {
 			return got, fmt.Errorf("copy %q: %w", path, err)
 		}
 		l.tree.Bytes += got.size
@@ -211,18 +212,24 @@ func (l *layout) copyAs(p *place, dirFD int, name, own, path, identity string) (
 	return got, nil
 }
 
-// bytes copies size bytes and checks the context between blocks. The kernel copies them if it can.
-func (l *layout) bytes(dst, src *os.File, size int64) error {
+// bytes copies size bytes and checks the context between blocks. The kernel copies them if it can, unless the
+// file has holes, which it would fill.
+func (l *layout) bytes(dst, src *os.File, size int64, holes bool) error {
+	var to io.Writer = dst
+	w := sparse.Writer{File: dst}
+	if holes {
+		to = &w
+	}
 	for size > 0 {
 		if err := l.ctx.Err(); err != nil {
 			return err
 		}
-		n, err := io.CopyN(dst, src, min(size, copyBlock))
+		n, err := io.CopyN(to, src, min(size, copyBlock))
 		if size -= n; err != nil {
 			return err
 		}
 	}
-	return nil
+	return w.Flush()
 }
 
 // noLinks reports whether a copy can replace a failed link.

@@ -85,7 +85,7 @@ func (l *layout) part(dst *os.File, f source.File, from, length int64) error {
 	if _, err := f.Host().Seek(from, io.SeekStart); err != nil {
 		return err
 	}
-	return l.bytes(dst, f.Host(), length)
+	return l.bytes(dst, f.Host(), length, false)
 }
 
 // unpacked copies length bytes of the decompressed content of in, after skip other bytes. It closes in.

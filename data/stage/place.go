@@ -170,17 +170,16 @@ func (p *place) makeDir(dir string) error {
 	return nil
 }
 
-// linkDir creates a link to a directory of the input. It does so only if the whole input is laid out for a job
-// without a split; a split warns about such links instead.
+// linkDir creates a link to a directory of the input, if that is within the same atom. The split warns about other links.
 func (p *place) linkDir(rel, to string, h *hasher) error {
-	if to == "" || h.atom.Path != p.in.Mount || h.wanted() {
+	if to == "" || !sheaf.PathWithin(p.inTree(to), h.atom.Path) {
 		return nil
 	}
 	way, err := filepath.Rel(path.Dir("/"+rel), path.Join("/", to))
 	if err == nil {
 		err = unix.Symlinkat(way, p.hostFD, rel)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, unix.EEXIST) { // an atom may be in several tuples of a shard
 		return &os.PathError{Op: "make link", Path: filepath.Join(p.host, rel), Err: err}
 	}
 	return nil

@@ -2,8 +2,8 @@
 // be mounted read-only at the input's mount.
 //
 // Files are hard links if links are allowed and both sides are on the same file system, otherwise reflinks, otherwise
-// copies. A symlink to a file in the source becomes that file. Links to directories are left out, like in a split,
-// but kept in jobs without a split. A link out of the source, and any entry that is neither a file nor a directory,
+// copies. A symlink to a file in the source becomes that file. A link to a directory stays a link if its target is
+// within the same atom, and is left out otherwise. A link out of the source, and any entry that is neither a file nor a directory,
 // is an error that names it. If links are allowed, an input that a shard takes as a whole is mounted from its
 // original location, including its links. The content is that seen by the split: each atom's identity is checked when
 // it is laid out, and again by [Tree.Verify] after the run.

@@ -101,6 +101,10 @@ func seen(t testing.TB, tree *Tree) string {
 			if err != nil || d.IsDir() {
 				return err
 			}
+			if target, err := os.Readlink(p); err == nil {
+				all = append(all, filepath.Join(m.Target, strings.TrimPrefix(p, m.Host))+"->"+target)
+				return nil
+			}
 			if !d.Type().IsRegular() {
 				t.Errorf("%s is no file", p)
 			}
@@ -135,7 +139,7 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 		{split("/in/one", "/*", 1), []string{"/in/one/d0/f0=one0 /in/one/d0/f1=one1", "/in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0"}},
 		{split("/in/one", "/d1/l*", 1), []string{"/in/one/d1/link=one0"}},
 		{split("/in/two", "/bad*", 1), []string{"/in/two/bad\xff\nname=b"}},
-		{split("/in/one", "/", 1), []string{"/in/one/d0/f0=one0 /in/one/d0/f1=one1 /in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0"}},
+		{split("/in/one", "/", 1), []string{"/in/one/d0/f0=one0 /in/one/d0/f1=one1 /in/one/d1/dirlink->../d0 /in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0"}},
 	} {
 		for _, links := range []bool{true, false} {
 			all := shards(t, inputs, c.split)
@@ -151,8 +155,12 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 					dir := filepath.Join(t.TempDir(), "x", "tree")
 					tree, err := st.Stage(context.Background(), dir, sh, inputs)
 					must(t, err)
-					if got := seen(t, tree); got != c.want[i] {
-						t.Errorf("%s links=%v shard %d: got %q, want %q", c.split.Glob, links, i, got, c.want[i])
+					want := c.want[i]
+					if k == 1 { // this source does not report the targets of links
+						want = strings.Replace(want, "/in/one/d1/dirlink->../d0 ", "", 1)
+					}
+					if got := seen(t, tree); got != want {
+						t.Errorf("%s links=%v shard %d: got %q, want %q", c.split.Glob, links, i, got, want)
 					}
 					if len(tree.Mounts) != 2 {
 						t.Errorf("mounts: %v", tree.Mounts)
