@@ -2,7 +2,7 @@
 // that gives random access to each member.
 //
 // The package never uses a member's name as a path on disk, so no name can escape. It still refuses a whole archive
-// if a name is absolute or contains "..". If two members have the same name, the last one wins, as in tar and unzip.
+// if a name contains "..". As in tar and unzip, leading slashes are dropped, and of two members with one name the last wins.
 // A link to a file is listed as that file; other links are listed as links. [Limits] bound the unpacked size, also in
 // proportion to the archive's size.
 //
@@ -75,7 +75,7 @@ func tooLarge(limit, format string, args ...any) error {
 }
 
 // Version is part of the cache key of packs. Increase it when Pack's output for the same archive changes.
-const Version = "3"
+const Version = "4"
 
 // Pack reads an archive to its end and writes its pack. A bad archive gives an error of class Invalid or TooLarge;
 // errors of r and w are returned unchanged.
@@ -87,7 +87,7 @@ func Pack(ctx context.Context, r io.Reader, w io.Writer, limits Limits) error {
 // PackFile writes a pack that holds one file, without unpacking the file.
 func PackFile(ctx context.Context, name string, r io.Reader, w io.Writer, limits Limits) error {
 	p := newPacker(ctx, r, w, limits)
-	return p.pack(func() error { return p.file(name, p.in) })
+	return p.pack(func() error { return p.file(name, p.in, false) })
 }
 
 func newPacker(ctx context.Context, r io.Reader, w io.Writer, limits Limits) *packer {

@@ -218,11 +218,9 @@ func TestHostile(t *testing.T) {
 	}{
 		"climbs":               {content: reg("a/../../etc/passwd"), class: sheaf.Invalid, says: "leads out of the archive"},
 		"climbs in a zip":      {content: kinds["zip"](t, map[string]string{"../../x": ""}), class: sheaf.Invalid, says: `"../../x"`},
-		"absolute":             {content: reg("/etc/passwd"), class: sheaf.Invalid, says: "absolute path"},
-		"absolute in a zip":    {content: kinds["zip"](t, map[string]string{"/x": ""}), class: sheaf.Invalid, says: "absolute path"},
 		"long name":            {content: reg(strings.Repeat("x/", 3000) + "x"), class: sheaf.TooLarge, says: "6001 bytes"},
 		"file and directory":   {content: reg("a", "a/b"), class: sheaf.Invalid, says: "lies below it"},
-		"hard link out":        {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "/etc/shadow"}), class: sheaf.Invalid, says: "absolute path"},
+		"hard link out":        {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "/etc/shadow"}), class: sheaf.Invalid, says: "hard link"},
 		"hard link to no file": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "a"}), class: sheaf.Invalid, says: "hard link"},
 		"link under a file":    {content: link(tar.Header{Name: "a", Typeflag: tar.TypeSymlink, Linkname: "/tmp"}), class: sheaf.Invalid, says: "twice"},
 		"empty":                {class: sheaf.Invalid, says: "not an archive"},

@@ -75,7 +75,7 @@ func (p *packer) compressed(c *compression, head io.Reader) error {
 	if name, err = p.name(name); err != nil || name == "" || strings.Contains(name, "/") {
 		return invalid("add a name: …#unpack&name=data.csv", "it holds one file without a name")
 	}
-	return p.file(name, within)
+	return p.file(name, within, false)
 }
 
 // isZip reports whether a file that starts with begin is a zip: with members, empty, or marked as part of a split

@@ -93,7 +93,7 @@ func (x *Files) list() ([]sheaf.Entry, error) {
 	}
 	var entries []sheaf.Entry
 	for len(list) > 0 {
-		e := sheaf.Entry{Kind: sheaf.EntryKind(list[0])}
+		e := sheaf.Entry{Kind: sheaf.EntryKind(list[0] &^ execFlag), Exec: list[0]&execFlag != 0}
 		n, k := binary.Uvarint(list[1:])
 		list = list[1+k:]
 		e.Path, list = string(list[:n]), list[n:]

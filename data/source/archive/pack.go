@@ -16,17 +16,21 @@ import (
 )
 
 // A pack has the contents of all files, then the index, then a footer: the offset of the index (8 bytes, big endian),
-// the index's sha256, and magic. Each member in the index has its kind (a byte), the length of its path, and the
-// path. Files also have their offset and size as varints, and their sha256. Links to directories also have the length
+// the index's sha256, and magic. Each member in the index has its kind (a byte, with execFlag), the length of its path,
+// and the path. Files also have their offset and size as varints, and their sha256. Links to directories also have the length
 // and path of that directory.
 const magic = "SHFPACK2"
 
 const footSize = 8 + sha256.Size + len(magic)
 
+// execFlag marks an executable file in the index.
+const execFlag = 0x80
+
 // member is a member of the archive.
 type member struct {
 	Path   string
 	Kind   sheaf.EntryKind // 0 for a symlink until finish resolves it
+	exec   bool
 	offset int64
 	size   int64
 	digest [sha256.Size]byte
@@ -46,8 +50,8 @@ type packer struct {
 	buf     []byte
 }
 
-// name returns the clean path of a member, "" for the archive's root. The given name may begin with "./" and end with
-// "/".
+// name returns the clean path of a member, "" for the archive's root. The given name may begin with "./" or "/", and
+// end with "/".
 func (p *packer) name(given string) (string, error) {
 	const hint = "make the archive from within the directory, as in tar -C DIR -cf x.tar ."
 	switch {
@@ -55,15 +59,13 @@ func (p *packer) name(given string) (string, error) {
 		return "", tooLarge(fmt.Sprintf("%d bytes", maxName), "the name of a member has %d bytes", len(given))
 	case strings.IndexByte(given, 0) >= 0:
 		return "", invalid(hint, "the name %q of a member holds a NUL", given)
-	case strings.HasPrefix(given, "/"):
-		return "", invalid(hint, "member %q has an absolute path", given)
 	}
 	for part := range strings.SplitSeq(given, "/") {
 		if part == ".." {
 			return "", invalid(hint, "member %q leads out of the archive", given)
 		}
 	}
-	clean := path.Clean(given)
+	clean := path.Clean(strings.TrimLeft(given, "/"))
 	if clean == "." {
 		return "", nil
 	}
@@ -98,8 +100,8 @@ func (p *packer) left() int64 {
 }
 
 // file adds a file with its content.
-func (p *packer) file(name string, r io.Reader) error {
-	m := member{Path: name, Kind: sheaf.EntryFile, offset: p.at}
+func (p *packer) file(name string, r io.Reader, exec bool) error {
+	m := member{Path: name, Kind: sheaf.EntryFile, exec: exec, offset: p.at}
 	if p.buf == nil {
 		p.buf = make([]byte, 256<<10)
 	}
@@ -151,6 +153,9 @@ func (p *packer) finish() error {
 	var list []byte
 	for _, m := range followed {
 		list = append(list, byte(m.Kind))
+		if m.exec {
+			list[len(list)-1] |= execFlag
+		}
 		list = binary.AppendUvarint(list, uint64(len(m.Path)))
 		list = append(list, m.Path...)
 		if m.Kind == sheaf.EntryFile {

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"errors"
 	"io"
+	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -67,5 +68,8 @@ func (p *packer) tarred(name string, h *tar.Header, content io.Reader) error {
 	case gnuRest:
 		return invalid("join the volumes: unpack them with tar -xM, and make one archive", "member %q began in another volume", name)
 	}
-	return p.file(name, content) // including unknown types, as POSIX requires and GNU tar does
+	if strings.HasSuffix(h.Name, "/") && h.Size == 0 { // how old versions of tar mark a directory
+		return p.add(member{Path: name, Kind: sheaf.EntryDir})
+	}
+	return p.file(name, content, h.Mode&0o111 != 0) // including unknown types, as POSIX requires and GNU tar does
 }

@@ -113,11 +113,8 @@ func (p *packer) zipped(m *zip.File) error {
 		return invalid("make it without a password", "member %q is encrypted", name)
 	}
 	mode := m.Mode()
-	switch {
-	case strings.HasSuffix(given, "/") || mode.IsDir():
+	if strings.HasSuffix(given, "/") || mode.IsDir() && m.UncompressedSize64 == 0 {
 		return p.add(member{Path: name, Kind: sheaf.EntryDir})
-	case mode&os.ModeSymlink == 0 && !mode.IsRegular():
-		return p.add(member{Path: name, Kind: sheaf.EntryDevice})
 	}
 	r, err := m.Open()
 	if errors.Is(err, zip.ErrAlgorithm) {
@@ -131,8 +128,8 @@ func (p *packer) zipped(m *zip.File) error {
 		return damaged(fmt.Errorf("%q: %w", name, err))
 	}
 	defer r.Close()
-	if mode&os.ModeSymlink == 0 {
-		return p.file(name, r)
+	if mode&os.ModeSymlink == 0 { // also with the mode of a pipe or device: zip records that of its stdin, and unzip ignores it
+		return p.file(name, r, mode&0o111 != 0)
 	}
 	to, err := io.ReadAll(io.LimitReader(r, maxName+1))
 	if err != nil {
