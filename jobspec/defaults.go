@@ -116,9 +116,10 @@ func outputDefaults(path string, outputs []sheaf.Output, written func(string) bo
 }
 
 // defaultBackups returns true if a second attempt at a partition is harmless, because the task accesses only its
-// inputs and outputs.
+// inputs and outputs. With exec, and maybe with a plugin, it has the machine's network whatever the job says.
 func defaultBackups(j *sheaf.Job) bool {
-	return j.Task.Network == sheaf.NetworkNone && j.Type == sheaf.JobBatch
+	isolated := j.Task.Driver == "wasm" || j.Task.Driver == "containerd" || j.Task.Driver == "mock"
+	return isolated && j.Task.Network == sheaf.NetworkNone && j.Type == sheaf.JobBatch
 }
 
 // defaultBatch returns 1, or 0 (unlimited) if another setting limits a batch. With records, that is a piece.
