@@ -58,12 +58,15 @@ func Facts(r *state.Run) []sheaf.TaskFact {
 }
 
 // Earlier returns the runs of a job whose manifests can be compared, newest first. It returns only runs made before
-// the given run, or all if that is nil.
+// the given run, or all if that is nil. A run with Rerun invalidates those before it, even if it did not succeed.
 func Earlier(snap *state.Snapshot, namespace, name string, before *state.Run) []*state.Run {
 	var all []*state.Run
 	for r := range snap.RunsOfJob(namespace, name) {
 		if before != nil && r.Created >= before.Created {
 			break
+		}
+		if r.Rerun {
+			all = nil
 		}
 		if r.Job.Reuse && r.Manifest.Sealed && r.Partitions != nil {
 			all = append([]*state.Run{r}, all...)
