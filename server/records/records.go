@@ -21,7 +21,8 @@ type Item struct {
 	Run       sheaf.RunID
 	Partition int
 	Attempt   uint32
-	Tag       int // for the caller
+	Tag       int  // for the caller
+	Optional  bool // if its node does not provide it, the reader calls Lost and continues
 }
 
 // Reader reads records. Add items, and call Flush at the end.
@@ -33,6 +34,8 @@ type Reader struct {
 	Each func(Item, *wire.ReadRecordsReply) error
 	// Failed converts the error of a node.
 	Failed func(sheaf.NodeID, error) error
+	// Lost receives, in place of Each, an optional item that could not be read.
+	Lost func(Item) error
 
 	order []Item
 	asks  map[source]*wire.ReadRecordsRequest
@@ -40,8 +43,9 @@ type Reader struct {
 
 // source is one stream of records.
 type source struct {
-	node sheaf.NodeID
-	run  sheaf.RunID
+	node     sheaf.NodeID
+	run      sheaf.RunID
+	optional bool // a stream ends at its first missing record
 }
 
 // ErrMissing is the error of a node that keeps fewer records than it was asked for.
@@ -52,7 +56,7 @@ func (r *Reader) Add(ctx context.Context, i Item) error {
 	if r.asks == nil {
 		r.asks = map[source]*wire.ReadRecordsRequest{}
 	}
-	from := source{i.Node, i.Run}
+	from := source{i.Node, i.Run, i.Optional}
 	ask := r.asks[from]
 	if ask == nil {
 		ask = &wire.ReadRecordsRequest{Run: string(i.Run), Logs: r.Logs, Pieces: true}
@@ -76,21 +80,29 @@ func (r *Reader) Flush(ctx context.Context) error {
 	defer cancel()
 	streams := map[source]func() (*wire.ReadRecordsReply, error){}
 	for from, ask := range r.asks {
-		conn, err := r.Node(from.node)
-		if err != nil {
+		recv, err := r.open(ctx, from.node, ask)
+		if err != nil && !from.optional {
 			return err
 		}
-		stream, err := conn.ReadRecords(ctx, ask)
-		if err != nil {
-			return r.Failed(from.node, err)
-		}
-		streams[from] = stream.Recv
+		streams[from] = recv
 	}
 	for _, i := range r.order {
-		for more := true; more; {
-			reply, err := streams[source{i.Node, i.Run}]()
+		from := source{i.Node, i.Run, i.Optional}
+		for more, begun := true, false; more; begun = true {
+			var reply *wire.ReadRecordsReply
+			err := ErrMissing
+			if recv := streams[from]; recv != nil {
+				reply, err = recv()
+			}
 			if errors.Is(err, io.EOF) {
 				err = ErrMissing
+			}
+			if err != nil && i.Optional && !begun && ctx.Err() == nil {
+				streams[from] = nil
+				if err := r.Lost(i); err != nil {
+					return err
+				}
+				break
 			}
 			if err != nil {
 				return r.Failed(i.Node, err)
@@ -103,4 +115,16 @@ func (r *Reader) Flush(ctx context.Context) error {
 	}
 	r.order, r.asks = r.order[:0], nil
 	return nil
+}
+
+func (r *Reader) open(ctx context.Context, node sheaf.NodeID, req *wire.ReadRecordsRequest) (func() (*wire.ReadRecordsReply, error), error) {
+	conn, err := r.Node(node)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := conn.ReadRecords(ctx, req)
+	if err != nil {
+		return nil, r.Failed(node, err)
+	}
+	return stream.Recv, nil
 }
