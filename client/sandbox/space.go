@@ -100,6 +100,7 @@ type Space struct {
 	run      sheaf.RunID
 	skeleton discard.Skeleton // stays for the next execution; nil if nothing does
 	dir      string
+	copies   uint64      // state of the inputs if they are writable copies; see inputState
 	tree     *stage.Tree // nil if nothing was staged, or by an earlier process
 }
 
@@ -154,6 +155,9 @@ func (s *Space) make(ctx context.Context, q Request) error {
 		}
 		for _, m := range s.tree.Mounts {
 			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true})
+		}
+		if !q.Stager.Links {
+			s.copies = inputState(s.tree.Mounts)
 		}
 	}
 	if len(q.Outputs) > 0 {

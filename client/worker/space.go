@@ -100,6 +100,7 @@ func (w *Worker) harvest(x *execution.Execution) {
 		h := harvested{}
 		if t.space != nil {
 			h = harvest(ctx, t.space, files, wanted, limit)
+			h.left = wanted && t.space.WroteToInputs()
 		}
 		if (!wanted || h.err != nil) && len(d.job.Outputs) > 0 && !(keeps && w.keepFailed(ctx, x, t.space, files, limit)) {
 			if err := d.store.DeleteOutput(keyOf(x.Partition, x.Attempt)); err != nil {
@@ -119,7 +120,7 @@ func (w *Worker) harvest(x *execution.Execution) {
 				w.core.HarvestFailed(x, h.kind, h.err.Error())
 				return
 			}
-			t.manifest = h.manifest
+			t.manifest, t.left = h.manifest, t.left || h.left
 			w.core.Harvested(x, h.digest)
 		})
 	})
@@ -144,6 +145,7 @@ func (w *Worker) forgetSpaces(run sheaf.RunID) {
 type harvested struct {
 	manifest []byte
 	digest   [32]byte
+	left     bool // the task wrote files to its inputs, which are not kept
 	kind     sheaf.FailureKind
 	err      error
 }

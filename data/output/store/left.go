@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-// leftName is an empty file in a run's directory: tasks that succeeded left files in their working directories.
+// leftName is an empty file in a run's directory: tasks that succeeded left files in their working directories or inputs.
 const leftName = "left"
 
 // NoteLeft records that a task left files that are not kept.
