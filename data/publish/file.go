@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/sparse"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -106,7 +107,11 @@ func (d *dirPlace) Put(ctx context.Context, o Object, open func() (io.ReadCloser
 		return failedFile("write "+o.Name, err)
 	}
 	defer f.Close()
-	if _, err := io.Copy(f, &cancelled{ctx, body}); err != nil {
+	w := &sparse.Writer{File: f}
+	if _, err = io.Copy(w, &cancelled{ctx, body}); err == nil {
+		err = w.Flush()
+	}
+	if err != nil {
 		return failedFile("write "+o.Name, err)
 	}
 	if err := f.Chmod(o.Mode & fs.ModePerm); err != nil {
@@ -223,7 +228,7 @@ func (d *dirPlace) clear(ctx context.Context, dir string, keep func(string, bool
 			}
 		}
 	}
-	if left > 0 {
+	if left > 0 || keep(dir, true) {
 		return false, nil
 	}
 	d.mu.Lock()

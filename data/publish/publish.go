@@ -28,6 +28,7 @@ import (
 	"fmt"
 	"math"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -147,7 +148,7 @@ func sweep(ctx context.Context, p Place, run sheaf.RunID, upTo uint32) error {
 		return err
 	}
 	err = p.Clear(ctx, string(run), func(name string, whole bool) bool {
-		if n, ok := attemptIn(run, name); ok && n > upTo {
+		if n, ok := attemptIn(run, name); ok && n > upTo || foreign(run, name) {
 			return true
 		}
 		// The published attempt is complete, so an unfinished upload in it is a leftover whose start was never
@@ -159,6 +160,20 @@ func sweep(ctx context.Context, p Place, run sheaf.RunID, upTo uint32) error {
 		return fmt.Errorf("delete leftovers of merges: %w", err)
 	}
 	return nil
+}
+
+// foreign reports whether publishing never creates a file or directory of this name in a run's folder. Users may add files
+// there, or choose the name of an existing directory as the run's ID.
+func foreign(run sheaf.RunID, name string) bool {
+	if name == string(run) {
+		return false
+	}
+	top, rest, _ := strings.Cut(strings.TrimPrefix(name, string(run)+"/"), "/")
+	if n, ok := attemptIn(run, name); !ok || path.Join(string(run), top) != attemptDir(run, n) {
+		return top != ManifestName && !strings.HasPrefix(top, "."+ManifestName+".")
+	}
+	first, _, _ := strings.Cut(rest, "/")
+	return !slices.Contains([]string{"", stagedName, listName, outputsName, carName, partCar}, first)
 }
 
 // attemptIn returns the attempt whose folder contains an object.
@@ -187,12 +202,37 @@ func clearEarlier(ctx context.Context, p Place, run sheaf.RunID, attempt uint32)
 	}
 	err = p.Clear(ctx, string(run), func(name string, _ bool) bool {
 		n, ok := attemptIn(run, name)
-		return !ok || n >= attempt || whole[n] || kept != "" && below(name, kept)
+		return !ok || foreign(run, name) || n >= attempt || whole[n] || kept != "" && below(name, kept)
 	})
 	if err != nil {
 		return fmt.Errorf("delete leftovers of earlier merges: %w", err)
 	}
 	return nil
+}
+
+// clearNamesake deletes a different result that an earlier run with the same ID published from an attempt with the same
+// number. This attempt writes to the same names, so the folder would otherwise mix the files of both.
+func clearNamesake(ctx context.Context, p Place, in *Input) error {
+	data, _, err := p.Get(ctx, path.Join(attemptDir(in.Run, in.Attempt), stagedName))
+	if err != nil && sheaf.ClassOf(err) == sheaf.NotFound {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("check for an earlier result: %w", err)
+	}
+	if m, err := decode(data); err != nil || m.Result == in.Result {
+		return err
+	}
+	kept, err := published(ctx, p, in.Run)
+	if err == nil && kept == attemptDir(in.Run, in.Attempt) { // the manifest first: without it, nobody reads the files
+		err = p.Clear(ctx, string(in.Run), func(name string, _ bool) bool {
+			_, ok := attemptIn(in.Run, name)
+			return ok || foreign(in.Run, name)
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("delete the earlier result: %w", err)
+	}
+	return Discard(ctx, p, in.Run, in.Attempt)
 }
 
 // Discard deletes the files of an attempt that will not be sealed.
@@ -201,7 +241,7 @@ func Discard(ctx context.Context, p Place, run sheaf.RunID, attempt uint32) erro
 	if err != nil || kept == attemptDir(run, attempt) {
 		return err
 	}
-	if err := p.Clear(ctx, attemptDir(run, attempt), func(string, bool) bool { return false }); err != nil {
+	if err := p.Clear(ctx, attemptDir(run, attempt), func(name string, _ bool) bool { return foreign(run, name) }); err != nil {
 		return fmt.Errorf("delete the files of merge attempt %d: %w", attempt, err)
 	}
 	return nil

@@ -59,6 +59,9 @@ type Input struct {
 // to a CAR file, it returns the root, otherwise "".
 func Write(ctx context.Context, p Place, in Input) (root string, err error) {
 	w := writer{place: p, in: &in, dir: attemptDir(in.Run, in.Attempt), hash: sha256.New(), large: make(chan struct{}, largeAtOnce)}
+	if err := clearNamesake(ctx, p, &in); err != nil {
+		return "", err
+	}
 	if err := clearEarlier(ctx, p, in.Run, in.Attempt); err != nil {
 		return "", err
 	}
