@@ -37,20 +37,20 @@ func (e *env) download(ctx context.Context, c *api.Client, run, dir string, o do
 	}
 	defer manifest.Close()
 	src := result.Source{
-		Run: s.ID, Manifest: manifest,
+		Run: s.ID, Manifest: manifest, Incomplete: o.partial || s.Status != sheaf.RunSucceeded,
 		Fetch: func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
 			return c.File(ctx, id, p, f.Output, pathOf(f, p), offset)
 		},
 		Partitions: partitionsOf(ctx, c, id, o.partitions),
 	}
 	e.fromHere(&src)
-	table, err := newTable(ctx, c, s.ID, dir, o.partitions)
+	table, err := newTable(ctx, c, s.ID, o.partitions)
 	if err != nil {
 		return err
 	}
 	if table != nil {
-		defer table.close()
-		src.Partitions = table.following(src.Partitions)
+		defer table.stop()
+		src.Partitions, src.Table = table.following(src.Partitions), table
 	}
 	if !o.partial {
 		src.SHA256 = s.ResultSHA
@@ -68,9 +68,7 @@ func (e *env) download(ctx context.Context, c *api.Client, run, dir string, o do
 		}
 	}
 	sum, err := result.Write(ctx, dir, src)
-	if err == nil && table != nil {
-		err = table.end()
-	}
+	e.reportEarlier(dir, sum)
 	if errors.Is(err, context.Canceled) {
 		return &outcome{code: exitInterrupts, text: "interrupted: run the same command again to continue"}
 	}

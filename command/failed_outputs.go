@@ -77,13 +77,14 @@ func (e *env) downloadFailed(ctx context.Context, c *api.Client, run, dir string
 		w.CloseWithError(err)
 	}()
 	src := result.Source{
-		Run: sheaf.RunID(run), Manifest: r,
+		Run: sheaf.RunID(run), Manifest: r, Incomplete: true,
 		Fetch: func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
 			return c.FailedFile(ctx, run, p, f.Output, p.Path, offset)
 		},
 	}
 	e.fromHere(&src)
 	sum, err := result.Write(ctx, dir, src)
+	e.reportEarlier(dir, sum)
 	if err != nil {
 		return sum, fmt.Errorf("write the outputs of failed attempts to %s: %w", dir, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -40,7 +41,7 @@ func (e *env) jobResults() *cobra.Command {
 					return usage("-failed lists or downloads the outputs of failed attempts: remove -provenance and -flat")
 				}
 				if dir != "" {
-					if err := checkFolder(dir); err != nil {
+					if err := checkResultDir(dir, result.Layout{Outputs: true}); err != nil {
 						return err
 					}
 				}
@@ -56,6 +57,13 @@ func (e *env) jobResults() *cobra.Command {
 				return e.listResult(ctx, client, run, o)
 			}
 			if err := checkFolder(dir); err != nil {
+				return err
+			}
+			got, _, err := client.Run(ctx, run, api.Read{})
+			if err != nil {
+				return err
+			}
+			if err := checkResultDir(dir, resultLayout(&got.Job, o.flat)); err != nil {
 				return err
 			}
 			if err := e.download(ctx, client, run, dir, o); err != nil {

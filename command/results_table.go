@@ -9,8 +9,6 @@ import (
 	"io"
 	"iter"
 	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,8 +19,6 @@ import (
 )
 
 const (
-	// resultsTable joins the rows or combinations of a run with what their partitions printed last.
-	resultsTable = "results.csv"
 	// maxLastLine bounds a line that a partition printed last, in bytes. It fits in a cell of any spreadsheet.
 	maxLastLine = 8 << 10
 	// tablePage is how many partitions one request for their rows returns.
@@ -31,15 +27,15 @@ const (
 
 // tableWriter writes the table of results while the logs of the partitions are downloaded, in their order.
 type tableWriter struct {
-	file *os.File
+	head []string
 	csv  *csv.Writer
 	next func() (sheaf.Partition, error, bool)
 	stop func()
 	at   *sheaf.Partition // the next partition to write
 }
 
-// newTable begins the table of results of a run in dir. It returns nil if the run has neither rows nor a sweep.
-func newTable(ctx context.Context, c *api.Client, run sheaf.RunID, dir string, of sheaf.Ranges) (*tableWriter, error) {
+// newTable prepares the table of results of a run. It returns nil if the run has neither rows nor a sweep.
+func newTable(ctx context.Context, c *api.Client, run sheaf.RunID, of sheaf.Ranges) (*tableWriter, error) {
 	got, _, err := c.Run(ctx, string(run), api.Read{})
 	if err != nil {
 		return nil, err
@@ -48,14 +44,7 @@ func newTable(ctx context.Context, c *api.Client, run sheaf.RunID, dir string, o
 	if columns == nil {
 		return nil, nil
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, fmt.Errorf("write the table of results: %w", err)
-	}
-	f, err := os.CreateTemp(dir, "."+resultsTable+"-*")
-	if err != nil {
-		return nil, fmt.Errorf("write the table of results: %w", err)
-	}
-	t := &tableWriter{file: f, csv: csv.NewWriter(f)}
+	t := &tableWriter{}
 	t.next, t.stop = iter.Pull2(listed(ctx, c, run, of))
 	head := slices.Clone(columns)
 	for _, name := range []string{"status", "exit_code", "last_line"} {
@@ -64,7 +53,14 @@ func newTable(ctx context.Context, c *api.Client, run sheaf.RunID, dir string, o
 		}
 		head = append(head, name)
 	}
-	return t, t.write(head)
+	t.head = head
+	return t, nil
+}
+
+// Begin implements result.Table.
+func (t *tableWriter) Begin(w io.Writer) error {
+	t.csv = csv.NewWriter(w)
+	return t.write(t.head)
 }
 
 // listed returns the partitions of a run, in order.
@@ -161,24 +157,14 @@ func (t *tableWriter) write(cells []string) error {
 	return nil
 }
 
-// end writes the rows that are left, and gives the table its name.
-func (t *tableWriter) end() error {
+// End writes the rows that are left.
+func (t *tableWriter) End() error {
 	err := t.until(sheaf.MaxPartitions, "")
 	t.csv.Flush()
-	if err = errors.Join(err, t.csv.Error(), t.file.Chmod(0o644), t.file.Close()); err == nil {
-		err = os.Rename(t.file.Name(), filepath.Join(filepath.Dir(t.file.Name()), resultsTable))
-	}
-	if err != nil {
+	if err = errors.Join(err, t.csv.Error()); err != nil {
 		return fmt.Errorf("write the table of results: %w", err)
 	}
 	return nil
-}
-
-// close ends the table. Unless it is complete, nothing of it is left.
-func (t *tableWriter) close() {
-	t.stop()
-	_ = t.file.Close()
-	_ = os.Remove(t.file.Name()) // after end, no file has this name
 }
 
 // textCell puts an apostrophe before any text that a spreadsheet would run as a formula. A spreadsheet that splits lines

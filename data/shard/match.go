@@ -126,6 +126,38 @@ func (r *Rule) Descend(dir string) bool {
 	return true
 }
 
+// Reads reports whether the partitions would read a file of the tree (an absolute path): as an atom, or within one.
+func (r *Rule) Reads(file string) bool {
+	if r.combination != nil {
+		return slices.ContainsFunc(r.combination.over, func(o *over) bool { return o.rule.Reads(file) })
+	}
+	if r.Encloses(file[:max(1, strings.LastIndexByte(file, '/'))]) {
+		return true
+	}
+	matched, _ := newMatcher(r).match(file)
+	return matched && r.files
+}
+
+// Encloses reports whether a directory of the tree (an absolute path) is an atom, or lies within one.
+func (r *Rule) Encloses(dir string) bool {
+	if r.combination != nil {
+		return slices.ContainsFunc(r.combination.over, func(o *over) bool { return o.rule.Encloses(dir) })
+	}
+	if !r.dirs {
+		return false
+	}
+	m := newMatcher(r)
+	if dir != "/" {
+		m.enter(dir)
+	}
+	for depth := range m.ends {
+		if r.accepts(m.at(depth), depth) {
+			return true
+		}
+	}
+	return false
+}
+
 // matcher matches paths that arrive directory by directory.
 type matcher struct {
 	rule *Rule

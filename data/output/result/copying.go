@@ -12,6 +12,7 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/sparse"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -28,6 +29,8 @@ type copying struct {
 	left  int64    // unused bytes of the existing data
 	to    *os.File // nil only checks the existing data; otherwise the same file as there
 
+	had     int64 // length of the existing data; behind it, zeros need not be written
+	short   bool  // the last write may have left a hole at the end
 	whole   hash.Hash
 	at      int64 // offset of the next part
 	fetched int64
@@ -38,8 +41,7 @@ type copying struct {
 
 // do returns the digest of the whole file.
 func (c *copying) do(ctx context.Context) (string, error) {
-	c.whole = sha256.New()
-	had := c.left
+	c.whole, c.had = sha256.New(), c.left
 	each := func(p sheaf.Part) error { return c.part(ctx, p) }
 	if c.to != nil && c.line.Count > 1 {
 		f := c.newPrefetch(ctx)
@@ -64,7 +66,7 @@ func (c *copying) do(ctx context.Context) (string, error) {
 		}
 		return "", &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("the file has the digest %s, not %s", sum, c.line.SHA256)}
 	}
-	if c.to != nil && had > c.at {
+	if c.to != nil && (c.had > c.at || c.short) {
 		return sum, c.to.Truncate(c.at)
 	}
 	return sum, nil
@@ -97,6 +99,7 @@ func (c *copying) part(ctx context.Context, p sheaf.Part) error {
 	}
 	if got != p.SHA256 && have > 0 { // the existing data is damaged, and the rest of it may be too
 		c.whole, sum, c.left = before, c.line.Hash(p), 0
+		c.had = max(c.had, c.at+p.Size)
 		if err := c.fetch(ctx, p, 0, sum); err != nil {
 			return err
 		}
@@ -147,7 +150,7 @@ func (c *copying) stream(ctx context.Context, p sheaf.Part, from int64, sum hash
 	for n < p.Size-from {
 		k, err := r.Read(c.buf[:min(int64(len(c.buf)), p.Size-from-n)])
 		if k > 0 {
-			if _, err := c.to.WriteAt(c.buf[:k], c.at+from+n); err != nil {
+			if err := c.write(c.buf[:k], c.at+from+n); err != nil {
 				return n, err
 			}
 			c.whole.Write(c.buf[:k])
@@ -163,6 +166,16 @@ func (c *copying) stream(ctx context.Context, p sheaf.Part, from int64, sum hash
 		}
 	}
 	return n, nil
+}
+
+// write writes fetched bytes, with holes for zeros unless they replace existing data.
+func (c *copying) write(b []byte, offset int64) error {
+	c.short = b[len(b)-1] == 0
+	if offset >= c.had {
+		return sparse.WriteAt(c.to, b, offset)
+	}
+	_, err := c.to.WriteAt(b, offset)
+	return err
 }
 
 // add reads n bytes of existing data.

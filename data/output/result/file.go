@@ -22,13 +22,11 @@ func (w *writer) file(ctx context.Context, j *job, buf []byte, at *directory) er
 	// An existing link is not followed: the rename replaces it.
 	base := path.Base(j.name)
 	old, oldErr := at.Lstat(base)
-	if oldErr == nil && old.IsDir() {
-		if err := w.root.RemoveAll(j.name); err != nil {
-			return err
-		}
-	}
 	if done, err := w.taken(j, at, oldErr != nil); done || err != nil {
 		return err
+	}
+	if oldErr != nil && w.reuse && w.dest.stageExisting(j.name, j.line.Size) {
+		old, oldErr = at.Lstat(base)
 	}
 	if oldErr == nil && old.Mode().IsRegular() && old.Size() == j.line.Size {
 		f, err := at.Open(base)

@@ -35,10 +35,10 @@ type folder struct {
 
 // newFolders starts the workers. The caller must call wait.
 func (w *writer) newFolders(ctx context.Context) (*folders, error) {
-	if err := w.makeDir("partitions"); err != nil {
+	if err := w.makeDir(partitionsDir); err != nil {
 		return nil, err
 	}
-	parent, err := w.root.OpenRoot("partitions")
+	parent, err := w.root.OpenRoot(partitionsDir)
 	if err != nil {
 		return nil, err
 	}

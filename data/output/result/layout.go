@@ -12,7 +12,7 @@ func (w *writer) inFolder(f *sheaf.File, p string) string {
 	if w.src.Flat != nil && w.src.Flat(f.Output) {
 		p = flat(p)
 	}
-	return path.Join("outputs", f.Output, p)
+	return path.Join(outputsDir, f.Output, p)
 }
 
 // flat moves the partition's number from the beginning of a path to that of the file's name: 7/a/b.txt becomes a/7-b.txt.

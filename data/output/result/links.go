@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -66,15 +67,20 @@ func (w *writer) standIn(to, name string) error {
 		w.sum.Unlinked++
 		return nil
 	}
-	if w.root.Link(to, name) == nil {
+	return linkOrCopy(w.root, to, name)
+}
+
+// linkOrCopy gives a file a second name, which must be free, or copies it if the file system has no hard links.
+func linkOrCopy(root *os.Root, file, name string) error {
+	if root.Link(file, name) == nil {
 		return nil
 	}
-	from, err := w.root.Open(to)
+	from, err := root.Open(file)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	f, err := w.root.Create(name)
+	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
 	}

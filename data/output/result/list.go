@@ -4,23 +4,26 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"hash/maphash"
-	"io/fs"
 	"os"
-	"path"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+const listName = "manifest.json"
+
+// header is the first line of manifest.json, without the key of the files.
+type header struct {
+	Run        sheaf.RunID `json:"run"`
+	Incomplete bool        `json:"incomplete,omitempty"` // see [Source]
+}
+
 const (
-	listName = "manifest.json"
-	listTemp = partial + "/manifest.json"
-	// previous is the name of an earlier result's list while a new one is being written.
-	previous = ".previous.json"
+	// filesKey ends the first line of manifest.json.
+	filesKey = `,"files":[`
+	// partsKey begins the last field of a joined file.
+	partsKey = `,"parts":[`
 )
 
 // entry is a file in manifest.json. A file from a single partition has Partition and Attempt; a joined one has parts.
@@ -57,24 +60,19 @@ type list struct {
 	buf  *bufio.Writer
 	line bytes.Buffer
 	n    int
-	seed maphash.Seed
-	has  map[uint64]struct{} // hashes of the paths, only if there is a previous result to clean up
 }
 
-func newList(root *os.Root, run sheaf.RunID) (*list, error) {
-	f, err := root.OpenFile(listTemp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+func newList(root *os.Root, h header) (*list, error) {
+	head, err := json.Marshal(h)
 	if err != nil {
 		return nil, err
 	}
-	l := &list{f: f, buf: bufio.NewWriterSize(f, 64<<10), seed: maphash.MakeSeed()}
-	if _, err := root.Lstat(previous); err == nil {
-		l.has = map[uint64]struct{}{}
-	}
-	name, err := json.Marshal(run)
+	f, err := root.OpenFile(listName, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return nil, err
 	}
-	_, err = fmt.Fprintf(l.buf, `{"run":%s,"files":[`, name)
+	l := &list{f: f, buf: bufio.NewWriterSize(f, 64<<10)}
+	_, err = l.buf.WriteString(strings.TrimSuffix(string(head), "}") + filesKey)
 	return l, err
 }
 
@@ -89,9 +87,6 @@ func (l *list) add(name string, e entry, parts func(func(sheaf.Part) error) erro
 	}
 	if !utf8.ValidString(e.Link) {
 		e.Link, e.LinkB64 = "", []byte(e.Link)
-	}
-	if l.has != nil {
-		l.has[maphash.String(l.seed, name)] = struct{}{}
 	}
 	l.line.Reset()
 	if l.n++; l.n > 1 {
@@ -112,7 +107,7 @@ func (l *list) add(name string, e entry, parts func(func(sheaf.Part) error) erro
 	if _, err := l.buf.Write(l.line.Bytes()); err != nil {
 		return err
 	}
-	before := `,"parts":[`
+	before := partsKey
 	err := parts(func(p sheaf.Part) error {
 		b, err := json.Marshal(piece{p.Partition, p.Attempt, p.Size, p.SHA256, p.Offset, p.Newline})
 		if err == nil {
@@ -135,99 +130,4 @@ func (l *list) finish() error {
 		return err
 	}
 	return l.buf.Flush()
-}
-
-// old is the list of an earlier result in the folder.
-type old struct {
-	root *os.Root
-	f    *os.File // nil if there is none
-}
-
-// openPrevious renames manifest.json, so that an incomplete result does not look complete.
-func openPrevious(root *os.Root) (*old, error) {
-	err := root.Rename(listName, previous)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	f, err := root.Open(previous)
-	if errors.Is(err, fs.ErrNotExist) {
-		return &old{root: root}, nil
-	}
-	return &old{root: root, f: f}, err
-}
-
-func (o *old) close() {
-	if o.f != nil {
-		o.f.Close()
-		o.f = nil
-	}
-}
-
-// removeStale removes the files of the earlier result that are not in the new list. It ignores an unreadable list,
-// which may not be ours.
-func (o *old) removeStale(l *list) error {
-	if o.f == nil {
-		return nil
-	}
-	for lines := bufio.NewReaderSize(o.f, maxLooked); ; {
-		text, err := lines.ReadSlice('\n')
-		if errors.Is(err, bufio.ErrBufferFull) {
-			text = bytes.Clone(text)
-			for errors.Is(err, bufio.ErrBufferFull) {
-				_, err = lines.ReadSlice('\n') // skip the rest of a long line, which has only parts
-			}
-		}
-		if len(text) == 0 && err != nil {
-			break
-		}
-		name, ok := listedName(text)
-		if !ok || !ours(name) {
-			continue
-		}
-		if _, keep := l.has[maphash.String(l.seed, name)]; keep {
-			continue
-		}
-		if err := o.root.Remove(name); err != nil {
-			continue // it is gone, or not a file any more
-		}
-		for dir := path.Dir(name); dir != "." && o.root.Remove(dir) == nil; {
-			dir = path.Dir(dir) // removes only empty directories
-		}
-	}
-	o.close()
-	return o.root.Remove(previous)
-}
-
-// maxLooked is how many bytes of a line in an earlier list are read: the name comes first.
-const maxLooked = 64 << 10
-
-// listedName returns the file name in a line of a list. The line may be truncated after the name.
-func listedName(line []byte) (string, bool) {
-	at := bytes.IndexByte(line, '{')
-	if at < 0 {
-		return "", false
-	}
-	dec := json.NewDecoder(bytes.NewReader(line[at:]))
-	var e entry
-	if _, err := dec.Token(); err != nil {
-		return "", false
-	}
-	key, err := dec.Token()
-	switch {
-	case err != nil:
-		return "", false
-	case key == "path":
-		err = dec.Decode(&e.Path)
-	case key == "path_b64":
-		err = dec.Decode(&e.PathB64)
-	}
-	if e.PathB64 != nil {
-		e.Path = string(e.PathB64)
-	}
-	return e.Path, err == nil
-}
-
-// ours reports whether a result can contain a file of that name.
-func ours(name string) bool {
-	return name == path.Clean(name) && (strings.HasPrefix(name, "outputs/") || strings.HasPrefix(name, "partitions/") || name == "stdout" || name == "stderr" || name == tableName)
 }

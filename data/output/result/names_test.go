@@ -83,7 +83,7 @@ func TestFolderOnWindows(t *testing.T) {
 	w.link("to", "same")
 	dir, windows := t.TempDir(), rulesOf("windows", true)
 	for range 2 { // the names are the same again
-		s, err := writeBy(t.Context(), dir, w.source(), &windows)
+		s, err := writeBy(t.Context(), dir, w.source(), &windows, nil)
 		if err != nil || s.Renamed != 2 {
 			t.Fatalf("%+v, %v", s, err)
 		}

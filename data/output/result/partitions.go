@@ -20,6 +20,9 @@ var streams = [2]string{"stdout", "stderr"}
 // tableName is the file about all partitions that replaces a folder for each.
 const tableName = "partitions.jsonl"
 
+// outcomesName is the file that a [Table] writes.
+const outcomesName = "results.csv"
+
 // row describes a partition in that file. Its logs are ranges of the combined ones.
 type row struct {
 	Partition     int    `json:"partition"`
@@ -40,7 +43,7 @@ func (w *writer) partitions(ctx context.Context) (err error) {
 	}
 	var all [2]*sink
 	for i, name := range streams {
-		s, err := newSink(w.root, partial+"/"+name, 64<<10)
+		s, err := newSink(w.root, name, 64<<10)
 		if err != nil {
 			return err
 		}
@@ -54,11 +57,21 @@ func (w *writer) partitions(ctx context.Context) (err error) {
 		if each, err = w.newFolders(ctx); err == nil {
 			defer func() { err = cmp.Or(err, each.wait()) }()
 		}
-	} else if table, err = newSink(w.root, partial+"/"+tableName, 64<<10); err == nil {
+	} else if table, err = newSink(w.root, tableName, 64<<10); err == nil {
 		defer table.f.Close()
 	}
 	if err != nil {
 		return err
+	}
+	var outcomes *sink
+	if w.src.Table != nil {
+		if outcomes, err = newSink(w.root, outcomesName, 0); err != nil {
+			return err
+		}
+		defer outcomes.f.Close()
+		if err := w.src.Table.Begin(outcomes); err != nil {
+			return err
+		}
 	}
 	last := -1
 	buf := make([]byte, 64<<10)
@@ -89,20 +102,22 @@ func (w *writer) partitions(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if outcomes != nil {
+		if err := cmp.Or(w.src.Table.End(), w.complete(outcomes, outcomesName, 0)); err != nil {
+			return err
+		}
+	}
 	if table != nil {
 		return w.complete(table, tableName, 0)
 	}
 	return nil
 }
 
-// complete gives a file its final name and lists it.
+// complete closes a file and lists it.
 func (w *writer) complete(s *sink, name string, missing int64) error {
 	e, err := s.finish()
 	e.Missing = missing
 	if err = errors.Join(err, s.f.Close()); err != nil {
-		return err
-	}
-	if err := w.root.Rename(partial+"/"+name, name); err != nil {
 		return err
 	}
 	return w.list.add(name, e, nil)

@@ -4,14 +4,19 @@
 //	stdout  stderr                               of all partitions, in partition order
 //	partitions/<index>/{stdout,stderr,exit_code}
 //	partitions.jsonl                             instead, if the layout is flat
+//	results.csv                                  if the run has rows or a sweep
 //	manifest.json                                every file: size, sha256, partition, attempt
 //
-// Each output file gets its final name only after its digest was verified. manifest.json is written last, so its
-// presence means that the result is complete. Writing to the same folder again resumes an interrupted download, even
-// within a file: files with the right digest are not fetched again, and files of an earlier result that are not in
-// this one are removed. Names come from tasks and are untrusted: nothing is written outside the folder. Links are
-// created last, and only if they stay within their output. A file that the file system cannot store under its path gets
-// another name; see naming.
+// A result is built in a hidden staging directory, where each file is verified against its digest, and is then committed.
+// Whenever the process stops, the visible files belong to one run, and manifest.json exists only if they are complete.
+// The next Write resumes an interrupted download, even within a file, and finishes an interrupted commit.
+//
+// A commit deletes only files that the earlier manifest.json lists and that still have their digest. Edited files, and
+// foreign files whose names the result needs, move to a directory kept-<n>. An incomplete result moves the earlier one to
+// [PreviousDir], where it stays until the next complete one.
+//
+// Names come from tasks and are untrusted: nothing is written outside the folder. Links are created last, and only if
+// they stay within their output. A file that the file system cannot store under its path gets another name; see naming.
 package result
 
 import (
@@ -58,8 +63,20 @@ type Source struct {
 	// Flat, if not nil, says which outputs have a folder for each partition in the manifest. Write then puts the
 	// partition's number into the names of their files, and writes one file about all partitions.
 	Flat func(output string) bool
+	// Table, if not nil, writes results.csv while Partitions is read.
+	Table Table
+	// Incomplete says that this is not the whole result of a successful run, so that it must not delete an earlier one.
+	Incomplete bool
 	// Progress, if not nil, is called for each completed file. Calls do not overlap.
 	Progress func(Summary)
+}
+
+// Table writes the table of outcomes.
+type Table interface {
+	// Begin is called before the first partition is read. The table writes to w until End returns.
+	Begin(w io.Writer) error
+	// End is called after the last partition was read.
+	End() error
 }
 
 // Summary describes the result of Write.
@@ -71,50 +88,72 @@ type Summary struct {
 
 	Renamed  int64 // files that have another name than in the result
 	Unlinked int64 // links to directories, or to nothing, that the file system or the user's rights do not allow
+
+	Moved      int64       // edited or foreign files that were in the way
+	FirstMoved string      // the path of one of them
+	MovedTo    string      // the directory in the folder that has them now
+	Previous   sheaf.RunID // the run whose result is in PreviousDir, if this one is incomplete
+	Replaced   sheaf.RunID // the other run whose result was deleted, if this one is incomplete
 }
 
 // Workers is the number of files fetched concurrently: enough to hide a round trip.
 const Workers = 8
 
+// Names in the staging directory, besides those of the result.
 const (
-	// partial is the directory for incomplete files.
-	partial = ".partial"
 	// spoolName is a temporary copy of the merged manifest, which may be too large for memory.
-	spoolName = partial + "/result"
+	spoolName = "result"
+	// tagName identifies the merged manifest and the layout of the staged outputs.
+	tagName = "tag"
 )
 
-// Write writes the result to the folder dir and creates it if needed. The error has class Conflict if content does
-// not match its digest, and Unavailable if the disk is full. Complete data stays for the next attempt.
+// Write writes the result to the folder dir and creates it if needed. It waits for other writers of that folder. The error
+// has class Conflict if content does not match its digest, and Unavailable if the disk is full. Complete data stays for the
+// next attempt.
 func Write(ctx context.Context, dir string, src Source) (Summary, error) {
-	return writeBy(ctx, dir, src, nil)
+	return writeBy(ctx, dir, src, nil, nil)
 }
 
-// writeBy writes a result by the rules of a file system; nil finds them out.
-func writeBy(ctx context.Context, dir string, src Source, is *rules) (Summary, error) {
+// writeBy writes a result by the rules of a file system; nil finds them out. For interrupt, see [destination].
+func writeBy(ctx context.Context, dir string, src Source, is *rules, interrupt func() error) (Summary, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return Summary{}, noRoom(dir, err)
 	}
+	unlock, err := lock(ctx, dir)
+	if err != nil {
+		return Summary{}, err
+	}
+	defer unlock()
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return Summary{}, err
 	}
 	defer func() { _ = root.Close() }()
-	w := &writer{src: src, root: root, early: make(chan struct{}, early), dirs: map[string]bool{}}
-	if err := w.write(ctx, is); err != nil {
-		return w.sum, noRoom(dir, err)
+	w := &writer{src: src, early: make(chan struct{}, early), dirs: map[string]bool{}}
+	w.dest = &destination{root: root, sum: &w.sum, interrupt: interrupt}
+	err = w.dest.commit(ctx) // of an interrupted writer
+	if err == nil {
+		w.sum.Previous = ""
+		err = w.stage(ctx, is)
 	}
-	return w.sum, nil
+	if err == nil {
+		err = w.dest.commit(ctx)
+	}
+	return w.sum, noRoom(dir, err)
 }
 
 // writer writes one folder.
 type writer struct {
 	src  Source
-	root *os.Root
+	dest *destination
+	root *os.Root // the staging directory
 	list *list
 	sum  Summary
 
+	reuse bool // unchanged outputs of the earlier result need not be fetched
+
 	names   *naming
-	partial *directory // for incomplete files
+	partial *directory // root, for incomplete files
 	spool   *os.File   // the verified merged manifest
 	spooled int64      // its size
 
@@ -126,12 +165,13 @@ type writer struct {
 	dirs map[string]bool // existing directories
 }
 
-func (w *writer) write(ctx context.Context, is *rules) error {
-	if err := w.root.MkdirAll(partial, 0o755); err != nil {
+// stage builds the result in the staging directory, and marks it as ready for the commit.
+func (w *writer) stage(ctx context.Context, is *rules) (err error) {
+	if w.root, err = w.dest.openStaging(); err != nil {
 		return err
 	}
-	var err error
-	if w.partial, err = openDirectory(w.root, partial); err != nil {
+	defer func() { _ = w.root.Close() }()
+	if w.partial, err = openDirectory(w.root, "."); err != nil {
 		return err
 	}
 	defer w.partial.close()
@@ -143,16 +183,19 @@ func (w *writer) write(ctx context.Context, is *rules) error {
 		is = &found
 	}
 	w.names = newNaming(*is)
-	old, err := openPrevious(w.root)
+	head := header{Run: w.src.Run, Incomplete: w.src.Incomplete}
+	if w.reuse, err = w.dest.reusable(head); err != nil {
+		return err
+	}
+	digest, err := w.takeManifest()
 	if err != nil {
 		return err
 	}
-	defer old.close()
-	if err := w.takeManifest(); err != nil {
+	defer func() { _ = w.spool.Close() }()
+	if err := w.reset(fmt.Sprintf("%s flat=%t\n", digest, w.src.Flat != nil)); err != nil {
 		return err
 	}
-	defer func() { _ = w.spool.Close() }()
-	if w.list, err = newList(w.root, w.src.Run); err != nil {
+	if w.list, err = newList(w.root, head); err != nil {
 		return err
 	}
 	defer func() { _ = w.list.f.Close() }()
@@ -165,42 +208,50 @@ func (w *writer) write(ctx context.Context, is *rules) error {
 	if err := errors.Join(w.list.finish(), w.list.f.Close(), w.spool.Close()); err != nil {
 		return err
 	}
-	if err := old.removeStale(w.list); err != nil {
-		return err
-	}
-	if err := w.root.Rename(listTemp, listName); err != nil {
-		return err
-	}
-	w.partial.close() // Windows does not remove open directories
-	return w.root.RemoveAll(partial)
+	return w.dest.rename(staging+"/"+listName, readyList)
 }
 
-// takeManifest copies the merged manifest to a file and verifies its digest.
-func (w *writer) takeManifest() error {
+// reset removes what an interrupted writer staged, except outputs with the same tag and incomplete files.
+func (w *writer) reset(tag string) error {
+	old, _ := w.root.ReadFile(tagName) // without a tag nothing is kept
+	for _, name := range topLevel {
+		if name == outputsDir && string(old) == tag {
+			continue
+		}
+		if err := w.root.RemoveAll(name); err != nil {
+			return err
+		}
+	}
+	return w.root.WriteFile(tagName, []byte(tag), 0o600)
+}
+
+// takeManifest copies the merged manifest to a file, verifies its digest, and returns it.
+func (w *writer) takeManifest() (string, error) {
 	if err := w.root.Remove(spoolName); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return "", err
 	}
 	f, err := w.root.OpenFile(spoolName, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return err
+		return "", err
 	}
 	w.spool = f
 	if err := w.root.Remove(spoolName); err != nil {
-		return errors.Join(err, f.Close())
+		return "", errors.Join(err, f.Close())
 	}
 	sum := sha256.New()
 	w.spooled, err = io.CopyBuffer(struct{ io.Writer }{io.MultiWriter(f, sum)}, struct{ io.Reader }{w.src.Manifest}, make([]byte, 256<<10))
 	if err != nil {
-		return errors.Join(fmt.Errorf("read merged manifest: %w", err), f.Close())
+		return "", errors.Join(fmt.Errorf("read merged manifest: %w", err), f.Close())
 	}
-	if got := hex.EncodeToString(sum.Sum(nil)); w.src.SHA256 != "" && got != w.src.SHA256 {
+	got := hex.EncodeToString(sum.Sum(nil))
+	if w.src.SHA256 != "" && got != w.src.SHA256 {
 		err := &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("the merged manifest has the digest %s, the run's result %s", got, w.src.SHA256)}
-		return errors.Join(err, f.Close())
+		return "", errors.Join(err, f.Close())
 	}
-	return nil
+	return got, nil
 }
 
-// makeDir creates a directory in the folder, and its parents.
+// makeDir creates a staged directory, and its parents.
 func (w *writer) makeDir(dir string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -219,7 +270,7 @@ func (w *writer) makeDir(dir string) error {
 	return nil
 }
 
-// ownDir creates a directory unless it exists. It removes a link or file of an earlier result in its place, so that
+// ownDir creates a directory unless it exists. It removes a staged link or file in its place, so that
 // nothing is written through a link.
 func ownDir(root *os.Root, name string) error {
 	unmade := root.Mkdir(name, 0o755)

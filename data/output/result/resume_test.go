@@ -109,7 +109,7 @@ func TestStubbornlyCut(t *testing.T) {
 	if s.Fetched > s.Bytes-4000-1500 {
 		t.Errorf("%+v", s)
 	}
-	if list, err := os.ReadDir(filepath.Join(dir, partial)); !errors.Is(err, os.ErrNotExist) {
+	if list, err := os.ReadDir(filepath.Join(dir, staging)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%v is left; %v", list, err)
 	}
 }
@@ -142,11 +142,11 @@ func TestDamagedLeftovers(t *testing.T) {
 		if _, err := Write(context.Background(), dir, none); err == nil {
 			t.Fatal("written of nothing")
 		}
-		list, err := os.ReadDir(filepath.Join(dir, partial))
+		list, err := os.ReadDir(filepath.Join(dir, staging))
 		left := ""
 		for _, e := range list {
 			if len(e.Name()) == 32 {
-				left = filepath.Join(dir, partial, e.Name())
+				left = filepath.Join(dir, staging, e.Name())
 			}
 		}
 		if err != nil || left == "" {

@@ -36,3 +36,17 @@ func (d *directory) move(name string, to *directory, as string) error {
 		}
 	}
 }
+
+// tryLock locks a directory until unlock is called or the process ends. It returns errBusy if another writer has the lock.
+// Where the file system has no locks, it succeeds.
+func tryLock(dir string) (unlock func(), err error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+		f.Close()
+		return nil, errBusy
+	}
+	return func() { f.Close() }, nil
+}

@@ -1,6 +1,11 @@
 package result
 
-import "golang.org/x/sys/windows"
+import (
+	"errors"
+	"path/filepath"
+
+	"golang.org/x/sys/windows"
+)
 
 // Errors of a full disk.
 const (
@@ -20,5 +25,22 @@ const unpolled = 0
 
 // move renames a file of d to a name in another directory.
 func (d *directory) move(name string, to *directory, as string) error {
-	return d.folder.Rename(d.name+"/"+name, to.name+"/"+as)
+	return d.folder.Rename(filepath.Join(d.name, name), filepath.Join(to.name, as))
+}
+
+// tryLock locks a directory until unlock is called or the process ends. It returns errBusy if another writer has the lock.
+// Where the lock file cannot be created, it succeeds.
+func tryLock(dir string) (unlock func(), err error) {
+	name, err := windows.UTF16PtrFromString(filepath.Join(dir, ".sheaf-lock"))
+	if err != nil {
+		return nil, err
+	}
+	h, err := windows.CreateFile(name, windows.GENERIC_WRITE, 0, nil, windows.OPEN_ALWAYS, windows.FILE_FLAG_DELETE_ON_CLOSE, 0)
+	switch {
+	case err == nil:
+		return func() { _ = windows.CloseHandle(h) }, nil
+	case errors.Is(err, windows.ERROR_SHARING_VIOLATION):
+		return nil, errBusy
+	}
+	return func() {}, nil
 }

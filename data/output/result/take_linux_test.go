@@ -31,7 +31,7 @@ func TestFilesAreMoved(t *testing.T) {
 			put(t, filepath.Join(folder, "outputs/o/x/y"), "old")
 		}},
 		{name: "after an interrupt", prepare: func(t *testing.T, _, folder string, f *sheaf.File) {
-			put(t, filepath.Join(folder, partial, tempName(&output.Line{File: *f, Count: 1})), "ne")
+			put(t, filepath.Join(folder, staging, tempName(&output.Line{File: *f, Count: 1})), "ne")
 		}},
 		{name: "the task linked its input", copied: true, prepare: func(t *testing.T, kept, _ string, _ *sheaf.File) {
 			if err := os.Link(kept, kept+".input"); err != nil {
@@ -90,16 +90,5 @@ func TestFilesAreMoved(t *testing.T) {
 				t.Errorf("mode %v, changed at %v", after.Mode(), after.ModTime())
 			}
 		})
-	}
-}
-
-func put(t *testing.T, path, text string) {
-	t.Helper()
-	err := os.MkdirAll(filepath.Dir(path), 0o755)
-	if err == nil {
-		err = os.WriteFile(path, []byte(text), 0o644)
-	}
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -1,0 +1,108 @@
+package result
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Layout says which files a result will have, as far as that is known before its run.
+type Layout struct {
+	Outputs bool
+	Logs    bool // see Source.Partitions
+	Flat    bool
+	Table   bool
+}
+
+// Check returns an error of class Conflict if a foreign file in dir has a name that every result of this layout needs.
+// Write would move it aside, but such a folder was more likely named by mistake. Check changes nothing.
+func Check(dir string, l Layout) error {
+	root, err := os.OpenRoot(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	owned, err := ownedNames(root)
+	if err != nil {
+		return err
+	}
+	for _, need := range []struct {
+		name          string
+		needed, isDir bool
+	}{
+		{staging, true, true}, {listName, true, false}, {outputsDir, l.Outputs, true}, {partitionsDir, l.Logs && !l.Flat, true},
+		{streams[0], l.Logs, false}, {streams[1], l.Logs, false}, {tableName, l.Logs && l.Flat, false}, {outcomesName, l.Table, false},
+	} {
+		info, err := lstat(root, need.name)
+		if err != nil {
+			return err
+		}
+		if info == nil || !need.needed || need.isDir && info.IsDir() || owned[need.name] && !info.IsDir() {
+			continue
+		}
+		return &sheaf.Error{
+			Class: sheaf.Conflict, Msg: fmt.Sprintf("the result would replace %q, which is not part of an earlier result", filepath.Join(dir, need.name)),
+			Hint: "name another folder with -o, or move the file away",
+		}
+	}
+	return nil
+}
+
+// ownedNames returns the files at the top of a folder that belong to its result, or to one that is being installed.
+func ownedNames(root *os.Root) (map[string]bool, error) {
+	old, err := findEarlier(root, ".")
+	if old == nil && err == nil && isRealDir(root, staging) {
+		old, err = readEarlier(root, installingList)
+	}
+	if old == nil {
+		return nil, err
+	}
+	owned := map[string]bool{old.list: true}
+	return owned, old.each(true, func(name string, _ entry) error { owned[name] = true; return nil })
+}
+
+// Walk calls fn for the files in dir that belong to results, with their slash-separated paths in dir. It stops at the
+// first error, and returns it.
+func Walk(dir string, fn func(name string) error) error {
+	root, err := os.OpenRoot(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	for _, sub := range []string{".", FailedDir} {
+		old, err := findEarlier(root, sub)
+		if old != nil {
+			err = (&destination{root: root}).eachFile(old, func(string) {}, func(f listedFile) error { return fn(path.Join(sub, f.name)) })
+			if err == nil {
+				err = fn(old.list)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, sub := range []string{PreviousDir, staging} {
+		if !isRealDir(root, sub) {
+			continue
+		}
+		err := fs.WalkDir(root.FS(), sub, func(name string, e fs.DirEntry, err error) error {
+			if err != nil || e.IsDir() {
+				return err
+			}
+			return fn(name)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

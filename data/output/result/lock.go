@@ -1,0 +1,26 @@
+package result
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// lockPoll is the interval between attempts to lock a folder. A blocking call could not be interrupted.
+const lockPoll = 50 * time.Millisecond
+
+var errBusy = errors.New("another command is writing to the folder")
+
+// lock waits until no other writer uses a folder.
+func lock(ctx context.Context, dir string) (unlock func(), err error) {
+	for {
+		if unlock, err = tryLock(dir); !errors.Is(err, errBusy) {
+			return unlock, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(lockPoll):
+		}
+	}
+}
