@@ -1,14 +1,17 @@
 package command
 
 import (
+	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/car"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -39,19 +42,47 @@ func (e *env) inputPack() *cobra.Command {
 	return c
 }
 
-// pack writes to a temporary file and renames it, so that out is never incomplete.
-func pack(ctx context.Context, dir, out string) (string, error) {
-	f, err := os.CreateTemp(filepath.Dir(out), ".pack-*")
+// isCAR reports whether a file begins with the header of a CAR file.
+func isCAR(head []byte) bool { return bytes.Contains(head[:min(len(head), 16)], []byte("eroots")) }
+
+// pack writes the files below dir to the CAR file out. If that is below dir itself, it is left out.
+func pack(ctx context.Context, dir, out string) (cid string, err error) {
+	files, err := source.OpenLocal(dir)
 	if err != nil {
-		return "", fmt.Errorf("create the CAR file: %w", err)
+		return "", err
 	}
-	cid, err := car.Write(ctx, dir, f)
-	err = errors.Join(err, f.Chmod(0o644), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), out)
-	}
-	if err != nil {
-		return "", errors.Join(err, os.Remove(f.Name()))
-	}
-	return cid.String(), nil
+	defer func() { _ = files.Close() }() // only read
+	err = replaceFile(out, 0o644, "CAR file", isCAR, func(f *os.File) error {
+		rest := sourceWithout{Source: files}
+		for _, name := range []string{out, f.Name()} {
+			if rel, ok := pathBelow(dir, name); ok {
+				rest.names = append(rest.names, rel)
+			}
+		}
+		root, err := car.WriteFiles(ctx, rest, f)
+		cid = root.String()
+		return err
+	})
+	return cid, err
+}
+
+// pathBelow returns the slash-separated path of a file in a directory, if it is in there.
+func pathBelow(dir, file string) (string, bool) {
+	dir, _ = filepath.Abs(dir) // without a working directory, only absolute paths can be compared
+	file, _ = filepath.Abs(file)
+	at, ok := source.TreePath(sheaf.Input{Source: dir, Mount: "/"}, file)
+	return strings.TrimPrefix(at, "/"), ok
+}
+
+// sourceWithout is a source that does not list some files.
+type sourceWithout struct {
+	source.Source
+	names []string
+}
+
+// List implements source.Source.
+func (s sourceWithout) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
+	return s.Source.List(ctx, scope, func(entries []sheaf.Entry) error {
+		return yield(slices.DeleteFunc(slices.Clone(entries), func(e sheaf.Entry) bool { return slices.Contains(s.names, e.Path) }))
+	})
 }

@@ -36,12 +36,9 @@ func (e *env) jobInit() *cobra.Command {
 			if err != nil {
 				return usage("write example: %v", err)
 			}
-			if _, err := f.Write(text); err != nil {
-				f.Close()
-				return fmt.Errorf("write example: %w", err)
-			}
-			if err := f.Close(); err != nil {
-				return fmt.Errorf("write example: %w", err)
+			_, err = f.Write(text)
+			if err = errors.Join(err, f.Close()); err != nil {
+				return fmt.Errorf("write example: %w", errors.Join(err, os.Remove(path)))
 			}
 			fmt.Fprintln(e.out, path)
 			e.hint("see what it would run: agent job plan %s", path)

@@ -3,7 +3,6 @@ package command
 import (
 	"bytes"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -64,7 +63,7 @@ func (e *env) fmtCommand() *cobra.Command {
 				if check {
 					continue
 				}
-				if err := os.WriteFile(path, text, 0o644); err != nil {
+				if err := rewriteFile(path, text); err != nil {
 					return fmt.Errorf("write formatted file: %w", err)
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -114,14 +115,27 @@ func followLog(ctx context.Context, client *api.Client, duration time.Duration) 
 
 // writeBundle writes every piece that it can get. It fails only if the agent does not answer at all or the file cannot
 // be written.
-func writeBundle(ctx context.Context, client *api.Client, path string, duration time.Duration) (err error) {
+func writeBundle(ctx context.Context, client *api.Client, path string, duration time.Duration) error {
 	if _, err := client.Self(ctx); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	return replaceFile(path, 0o600, "debug bundle", isBundle, func(f *os.File) error { return collectBundle(ctx, client, f, duration) })
+}
+
+// bundleDir is the directory of all files in a bundle.
+const bundleDir = "sheaf-debug/"
+
+// isBundle reports whether a file begins like a bundle.
+func isBundle(head []byte) bool {
+	zip, err := gzip.NewReader(bytes.NewReader(head))
 	if err != nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "o", Msg: "write the bundle", Err: err}
+		return false
 	}
+	first, err := tar.NewReader(zip).Next()
+	return err == nil && strings.HasPrefix(first.Name, bundleDir)
+}
+
+func collectBundle(ctx context.Context, client *api.Client, f io.Writer, duration time.Duration) (err error) {
 	zip := gzip.NewWriter(f)
 	bundle := tar.NewWriter(zip)
 	var failed bytes.Buffer
@@ -163,11 +177,11 @@ func writeBundle(ctx context.Context, client *api.Client, path string, duration 
 	if failed.Len() > 0 {
 		err = errors.Join(err, addFile(bundle, "errors.txt", failed.Bytes()))
 	}
-	return errors.Join(err, bundle.Close(), zip.Close(), f.Close())
+	return errors.Join(err, bundle.Close(), zip.Close())
 }
 
 func addFile(t *tar.Writer, name string, b []byte) error {
-	if err := t.WriteHeader(&tar.Header{Name: "sheaf-debug/" + name, Mode: 0o600, Size: int64(len(b)), ModTime: time.Now()}); err != nil {
+	if err := t.WriteHeader(&tar.Header{Name: bundleDir + name, Mode: 0o600, Size: int64(len(b)), ModTime: time.Now()}); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	if _, err := io.Copy(t, bytes.NewReader(b)); err != nil {

@@ -1,7 +1,7 @@
 package command
 
 import (
-	"errors"
+	"bytes"
 	"fmt"
 	"os"
 	"time"
@@ -10,8 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/durable"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 func (e *env) operatorSnapshot() *cobra.Command {
@@ -23,39 +21,29 @@ func (e *env) snapshotSave() *cobra.Command {
 		Use: "save FILE", Short: "Save a snapshot of the state to a file", Args: args(1, "one file"),
 		Long: "Saves the servers' replicated state: jobs, runs, nodes, secrets (sealed), tokens, settings. It does not include outputs, which are on the clients.\n" +
 			"FILE appears only after its digest has been verified.\n\n" + exitHelp,
-		RunE: func(c *cobra.Command, given []string) (err error) {
+		RunE: func(c *cobra.Command, given []string) error {
 			client, err := e.client()
 			if err != nil {
 				return err
 			}
-			half := given[0] + ".part"
-			f, err := os.OpenFile(half, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-			if err != nil {
-				return &sheaf.Error{Class: sheaf.Invalid, Field: "FILE", Msg: "write " + half, Err: err}
-			}
-			defer func() {
-				if err != nil {
-					_ = os.Remove(half)
+			var got api.SnapshotInfo
+			err = replaceFile(given[0], 0o600, "snapshot", isSnapshot, func(f *os.File) error {
+				err := client.SaveSnapshot(c.Context(), f)
+				if err == nil {
+					got, err = inspectSnapshot(f.Name())
 				}
-			}()
-			err = client.SaveSnapshot(c.Context(), f)
-			if err == nil {
-				err = f.Sync()
-			}
-			if err = errors.Join(err, f.Close()); err != nil {
 				return err
-			}
-			got, err := inspectSnapshot(half)
+			})
 			if err != nil {
 				return err
-			}
-			if err := durable.Rename(half, given[0]); err != nil {
-				return fmt.Errorf("rename the snapshot: %w", err)
 			}
 			return e.printSnapshot(got)
 		},
 	}
 }
+
+// isSnapshot reports whether a file begins like a snapshot.
+func isSnapshot(head []byte) bool { return bytes.HasPrefix(head, []byte("sheaf-raft-snapshot ")) }
 
 func (e *env) snapshotInspect() *cobra.Command {
 	return &cobra.Command{
