@@ -16,6 +16,7 @@ func TestBackup(t *testing.T) {
 	f.server.ok("job", "run", "-q", "-id", "r", jobspec(t, shell("tail", n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = %d ] && [ $SHEAF_ATTEMPT = 1 ]; then sleep 1000; fi
 echo "said by $SHEAF_PARTITION_INDEX"
 echo "attempt $SHEAF_ATTEMPT" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, slow), `
+  backups = true
   output "out" {
     path = "/out"
   }
