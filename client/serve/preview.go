@@ -38,7 +38,9 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 		manifest = shard.NewWriter(func(c shard.Chunk) error {
 			return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Chunk{Chunk: c.Data}})
 		})
-		manifest.Prints = shard.NewFingerprinter(job)
+		if manifest.Prints, _, err = split.Fingerprinter(ctx, job); err != nil {
+			return toStatus(err)
+		}
 	}
 	stats, err := split.List(ctx, job, split.GivenRows(job, req.GetRows()), s.Sources, func(v *shard.View) error {
 		if manifest != nil {

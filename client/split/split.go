@@ -42,6 +42,9 @@ func list(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink func(*sha
 	if err != nil {
 		return shard.Stats{}, err
 	}
+	if job.Reuse {
+		tree.Stamp = rule.Reads
+	}
 	s := shard.NewSplitter(rule, func(v *shard.View) error {
 		if v.Index >= sheaf.MaxPartitions {
 			return &sheaf.Error{Class: sheaf.TooLarge, Field: "split", Msg: "the split makes more partitions than a run may have", Limit: "10000000 partitions", Hint: "raise batch_size"}

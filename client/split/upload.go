@@ -70,8 +70,12 @@ func (u *Upload) Do(ctx context.Context) error {
 func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal) error {
 	w := shard.NewWriter(sp.add)
 	w.StartAt(u.First)
+	var warnings []string
 	if u.Job.Reuse {
-		w.Prints = shard.NewFingerprinter(u.Job)
+		var err error
+		if w.Prints, warnings, err = Fingerprinter(ctx, u.Job); err != nil {
+			return err
+		}
 	}
 	var large shard.Largest
 	stats, err := List(ctx, u.Job, u.Rows, u.Sources, func(v *shard.View) error {
@@ -88,6 +92,7 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	}
 	seal.Chunks, seal.Partitions, seal.Root = uint32(chunks), uint32(stats.Partitions), root[:]
 	seal.Bytes, seal.Warnings, seal.ImageDigest, seal.Largest = uint64(stats.Bytes), stats.Warnings, u.Image, large.Partitions()
+	seal.Warnings = append(seal.Warnings, warnings...)
 	sp.end()
 	return nil
 }

@@ -47,6 +47,12 @@ type transferrer interface {
 	Transfer(ctx context.Context, path, identity string) (body io.ReadCloser, size int64, ok bool)
 }
 
+// locator is a source whose paths may stand for other files later, such as a list of URLs. Their identities could be equal.
+type locator interface {
+	// Locate returns the URL of the file at path.
+	Locate(ctx context.Context, path string) (string, error)
+}
+
 // Fetch returns the local path of the file at rel with the given identity. The file stays until release is called,
 // once; links to it stay valid longer. A cached file needs no request.
 func (s *Source) Fetch(ctx context.Context, rel, identity string) (host string, release func(), err error) {
@@ -70,7 +76,13 @@ func (s *Source) Fetch(ctx context.Context, rel, identity string) (host string, 
 }
 
 func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Reader, check func() error) (host string, release func(), err error) {
-	key := KeyOf(s.URL+"\x00"+rel, e.Identity(), e.Size)
+	location := s.URL + "\x00" + rel
+	if l, ok := s.Source.(locator); ok {
+		if location, err = l.Locate(ctx, rel); err != nil {
+			return "", nil, err
+		}
+	}
+	key := KeyOf(location, e.Identity(), e.Size)
 	key.Origin, key.Exec = sheaf.Origin(s.URL), e.Exec
 	if e.Tag != "" { // otherwise the identity already contains it
 		key.Modified = e.MTime

@@ -85,6 +85,10 @@ func (c *collector) add(e *sheaf.Entry) error {
 // inside processes an entry in the innermost open directory.
 func (c *collector) inside(e *sheaf.Entry) {
 	dir := &c.open[len(c.open)-1]
+	if stamp := entryStamp(e); stamp != 0 {
+		a := &c.queue[dir.seq-c.first]
+		a.Stamp = combineStamps(a.Stamp, stamp, e.Path[len(dir.path):])
+	}
 	switch e.Kind {
 	case sheaf.EntryFile, sheaf.EntryDir:
 		dir.hash.Add(e)
@@ -133,7 +137,7 @@ func (c *collector) match(e *sheaf.Entry, nfc bool) {
 	if a.Dir {
 		c.open = append(c.open, openDir{path: e.Path, seq: c.first + len(c.queue), hash: c.newHash(e.Path)})
 	} else {
-		a.Size, a.MTime, a.Tag = e.Size, e.MTime, e.Tag
+		a.Size, a.MTime, a.Tag, a.Stamp = e.Size, e.MTime, e.Tag, entryStamp(e)
 		c.seen.used(e)
 		if appleDouble(e.Path) {
 			c.seen.macOS.add(e.Path)

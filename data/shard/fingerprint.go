@@ -11,12 +11,16 @@ import (
 )
 
 // Fingerprint identifies the input of a partition: the paths and identities of its atoms, their order and their
-// grouping. Partitions with equal fingerprints and equal tasks have the same output. It is the first half of a
+// grouping. Partitions with equal fingerprints, stamps and tasks have the same output. It is the first half of a
 // sha256: for ten million partitions, the probability of a collision is 1 in 10^24.
 type Fingerprint [16]byte
 
 // Fingerprinter computes the fingerprints of a job's shards.
 type Fingerprinter struct {
+	// Programs is a digest of the programs that the task runs, for the stamps. ProgramsReadIndex adds the partition's index.
+	Programs          [sha256.Size]byte
+	ProgramsReadIndex bool
+
 	indexed bool              // the task knows its partition's index
 	count   int               // number of partitions without a split, which tasks know; else 0
 	sources map[string]string // URL by input

@@ -53,12 +53,15 @@ func (h *held) put(a *Atom, inputs *inputNames) {
 	if h.n > 0 {
 		shared = commonPrefix(h.path, a.Path)
 	}
-	flags := inputs.id(a.Input) << 2
+	flags := inputs.id(a.Input) << 3
 	if a.Dir {
 		flags |= 1
 	}
 	if a.Tag != "" {
 		flags |= 2
+	}
+	if a.Stamp != 0 {
+		flags |= 4
 	}
 	b = binary.AppendUvarint(b, flags)
 	b = binary.AppendUvarint(b, uint64(shared))
@@ -68,6 +71,9 @@ func (h *held) put(a *Atom, inputs *inputNames) {
 		b = appendBytes(b, a.Tag)
 	} else {
 		b = binary.AppendVarint(b, a.MTime-h.mtime)
+	}
+	if a.Stamp != 0 {
+		b = binary.AppendUvarint(b, a.Stamp)
 	}
 	h.blocks[len(h.blocks)-1] = b
 	if h.n > 0 {
@@ -104,12 +110,15 @@ func (h *held) replay(inputs *inputNames, yield func(*Atom) error) error {
 		for len(b) > 0 {
 			flags := next()
 			path = append(path[:next()], bytes()...)
-			a := Atom{Path: string(path), Input: inputs.names[flags>>2], Dir: flags&1 != 0, Size: signed()}
+			a := Atom{Path: string(path), Input: inputs.names[flags>>3], Dir: flags&1 != 0, Size: signed()}
 			if flags&2 != 0 {
 				a.Tag, mtime = string(bytes()), 0
 			} else {
 				mtime += signed()
 				a.MTime = mtime
+			}
+			if flags&4 != 0 {
+				a.Stamp = next()
 			}
 			if err := yield(&a); err != nil {
 				return err

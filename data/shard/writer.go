@@ -44,7 +44,7 @@ var encoder = sync.OnceValue(func() *zstd.Encoder {
 // Writer encodes shards in chunks. A chunk has whole shards, or a part of a shard that is larger than a chunk; such a
 // shard begins a new chunk.
 type Writer struct {
-	// Prints, if not nil, adds a fingerprint to each shard. It must be set before the first one.
+	// Prints, if not nil, adds a fingerprint and a stamp to each shard. It must be set before the first one.
 	Prints *Fingerprinter
 
 	emit func(Chunk) error
@@ -64,6 +64,8 @@ type Writer struct {
 	expanded int    // total size of paths and keys
 	mark     mark
 	print    Fingerprint // of the current shard
+	stamp    uint64
+	stamps   []byte // of the partitions that begin in this chunk
 }
 
 // mark is the end of the last whole shard in each column.
@@ -86,7 +88,7 @@ func (w *Writer) Add(v *View) error {
 		panic(fmt.Sprintf("shard: partition %d with %d atoms written where %d was expected", v.Index, len(v.Atoms), w.next))
 	}
 	if w.Prints != nil {
-		w.print = w.Prints.Of(v)
+		w.print, w.stamp = w.Prints.Of(v), w.Prints.Stamp(v)
 	}
 	if err := w.begin(v); err != nil {
 		return err
@@ -169,13 +171,14 @@ func (w *Writer) begin(v *View) error {
 	w.expanded += len(v.Key)
 	if w.Prints != nil {
 		w.col[colPrints] = append(w.col[colPrints], w.print[:]...)
+		w.stamps = binary.BigEndian.AppendUint64(w.stamps, w.stamp)
 	}
 	return nil
 }
 
 // fits reports whether n more bytes of names fit into the chunk.
 func (w *Writer) fits(n int) bool {
-	size := n + atomSlack
+	size := n + atomSlack + len(w.stamps) + stampBytes
 	for c := range w.col {
 		size += len(w.col[c])
 	}
@@ -238,6 +241,7 @@ func (w *Writer) atom(a *Atom, ends bool) {
 // rewind removes the current shard from the chunk.
 func (w *Writer) rewind() {
 	w.begun--
+	w.stamps = w.stamps[:min(len(w.stamps), w.begun*stampBytes)]
 	for c := range w.col {
 		w.col[c] = w.col[c][:w.mark.ends[c]]
 	}
@@ -273,7 +277,12 @@ func (w *Writer) flush(open bool) error {
 		}
 		w.col[c] = w.col[c][:0]
 	}
-	c := Chunk{Seq: w.seq, First: first, Count: w.begun, Data: pack(head)}
+	c := Chunk{Seq: w.seq, First: first, Count: w.begun}
+	if len(w.stamps) > 0 {
+		c.Data, w.stamps = packStamped(head, w.stamps), w.stamps[:0]
+	} else {
+		c.Data = pack(head)
+	}
 	w.seq++
 	if w.before += w.atoms; !open {
 		w.before = 0

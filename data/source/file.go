@@ -46,6 +46,11 @@ func (s *fileSource) List(ctx context.Context, scope Scope, yield func([]sheaf.E
 	if err != nil {
 		return err
 	}
+	if scope.Stamp != nil && scope.Stamp(e.Path) && e.Kind == sheaf.EntryFile {
+		if err := s.stamp(ctx, &e, make([]byte, sampleBytes)); err != nil {
+			return err
+		}
+	}
 	return yield([]sheaf.Entry{e})
 }
 

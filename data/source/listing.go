@@ -24,6 +24,7 @@ type fileStat struct {
 	kind  sheaf.EntryKind
 	size  int64
 	mtime int64
+	state uint64 // key of its inodeState
 }
 
 // join returns the path of a name in a directory; "" is the root.

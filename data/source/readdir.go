@@ -24,6 +24,8 @@ const (
 
 	// statShare is the fewest files of a directory that are worth another goroutine: about a millisecond of work.
 	statShare = 1024
+
+	statxFields = unix.STATX_TYPE | unix.STATX_SIZE | unix.STATX_MTIME | unix.STATX_CTIME | unix.STATX_INO
 )
 
 // readDir reads a directory of the source, with all fields of its entries.
@@ -149,10 +151,11 @@ func statAt(fd int, name *byte) (fileStat, error) {
 	var st unix.Statx_t
 	for {
 		_, _, errno := unix.Syscall6(unix.SYS_STATX, uintptr(fd), uintptr(unsafe.Pointer(name)), unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT,
-			unix.STATX_TYPE|unix.STATX_SIZE|unix.STATX_MTIME, uintptr(unsafe.Pointer(&st)), 0)
+			statxFields, uintptr(unsafe.Pointer(&st)), 0)
 		switch errno {
 		case 0:
-			return fileStat{kind: kindOfMode(uint32(st.Mode)), size: int64(st.Size), mtime: st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec)}, nil
+			state := inodeState{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino, int64(st.Size), nanoseconds(st.Mtime), nanoseconds(st.Ctime)}
+			return fileStat{kind: kindOfMode(uint32(st.Mode)), size: state.size, mtime: state.mtime, state: state.key()}, nil
 		case unix.EINTR:
 			continue
 		}

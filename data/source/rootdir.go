@@ -91,7 +91,7 @@ func statOf(info fs.FileInfo) fileStat {
 	if info == nil {
 		return fileStat{}
 	}
-	st := fileStat{kind: sheaf.EntryDevice, size: info.Size(), mtime: info.ModTime().UnixNano()}
+	st := fileStat{kind: sheaf.EntryDevice, size: info.Size(), mtime: info.ModTime().UnixNano(), state: inodeStateOf(info).key()}
 	switch mode := info.Mode(); {
 	case mode.IsRegular():
 		st.kind = sheaf.EntryFile

@@ -70,7 +70,8 @@ func (r *kernelRoot) statBy(path string, flags int) (fileStat, error) {
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return fileStat{}, &os.PathError{Op: "stat", Path: path, Err: err}
 	}
-	return fileStat{kind: kindOfMode(st.Mode), size: st.Size, mtime: st.Mtim.Nano()}, nil
+	state := inodeState{st.Dev, st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
+	return fileStat{kind: kindOfMode(st.Mode), size: state.size, mtime: state.mtime, state: state.key()}, nil
 }
 
 func (r *kernelRoot) readlink(path string) (string, error) {

@@ -60,6 +60,10 @@ type Scope struct {
 	// Descend reports whether to list the content of a directory, given relative to the root; nil lists all. It is
 	// called concurrently. The directory itself is always listed.
 	Descend func(dir string) bool
+
+	// Stamp reports whether an entry, given relative to the root, needs its [sheaf.Entry.Stamp]; nil means that none does. A source
+	// may have to read the file for it. It is called concurrently.
+	Stamp func(path string) bool
 }
 
 // File is an open file of a source.

@@ -12,6 +12,9 @@ import (
 
 // Tree combines the inputs of a job, each at its mount.
 type Tree struct {
+	// Stamp is [Scope.Stamp] for all walks, with absolute paths.
+	Stamp func(path string) bool
+
 	inputs  []sheaf.Input
 	sources []Source
 	steps   []step
@@ -145,6 +148,7 @@ func (t *Tree) walk(ctx context.Context, dir string, descend func(string) bool, 
 // list lists a source under its mount.
 func (t *Tree) list(ctx context.Context, input int, scope Scope, yield func([]sheaf.Entry) error) error {
 	prefix := strings.TrimSuffix(t.inputs[input].Mount, "/") + "/"
+	scope.Stamp = t.inSource(input, t.Stamp)
 	var yieldErr error
 	var paths []byte
 	err := t.sources[input].List(ctx, scope, func(entries []sheaf.Entry) error {

@@ -27,7 +27,7 @@ const (
 // passes the entries to yield. If the readers have reached their limit, the caller reads the next directory itself,
 // so the walk always makes progress.
 func walk(ctx context.Context, s *fileSource, scope Scope, yield func([]sheaf.Entry) error) error {
-	w := &walker{source: s, descend: scope.Descend, yield: yield, scratch: make([]byte, direntBuffer)}
+	w := &walker{source: s, descend: scope.Descend, stamp: scope.Stamp, yield: yield, scratch: make([]byte, direntBuffer)}
 	w.wake.L = &w.mu
 	w.root = newNode(scope.Below)
 	w.unread = append(w.unread, w.root)
@@ -64,6 +64,7 @@ type walker struct {
 	source  *fileSource
 	root    *node
 	descend func(string) bool
+	stamp   func(string) bool
 	yield   func([]sheaf.Entry) error
 	scratch []byte // of the caller; each reader has its own
 
@@ -73,9 +74,10 @@ type walker struct {
 	ahead   int       // entries read whose listing has not begun
 	stopped bool
 
-	batch []sheaf.Entry // this and the following fields belong to the caller
-	paths []byte        // of the batch
-	ends  []int         // end of each path in paths
+	batch  []sheaf.Entry // this and the following fields belong to the caller
+	paths  []byte        // of the batch
+	ends   []int         // end of each path in paths
+	states []uint64      // of each entry, if they are stamped
 }
 
 func (w *walker) stop() {
@@ -217,6 +219,9 @@ func (w *walker) put(ctx context.Context, dir, name string, st *fileStat) error 
 		e.Size, e.MTime = st.size, st.mtime
 	}
 	w.batch = append(w.batch, e)
+	if w.stamp != nil {
+		w.states = append(w.states, st.state)
+	}
 	if len(w.batch) < BatchEntries {
 		return nil
 	}
@@ -232,6 +237,12 @@ func (w *walker) flush(ctx context.Context) error {
 	for i, end := range w.ends {
 		w.batch[i].Path = paths[from:end]
 		from = end
+	}
+	if w.stamp != nil {
+		if err := w.source.stampAll(ctx, w.batch, w.states, w.stamp); err != nil {
+			return err
+		}
+		w.states = w.states[:0]
 	}
 	err := w.yield(w.batch)
 	w.batch, w.paths, w.ends = w.batch[:0], w.paths[:0], w.ends[:0]

@@ -5,16 +5,14 @@ package reuse
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/server/state"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
 	// blockLen is how many partitions of a run are compared at a time, with one pass over the earlier manifests for
-	// each block: some 60 MB.
+	// each block: some 80 MB.
 	blockLen = 1 << 20
 	// maxSources is how many earlier runs are considered, newest first. A run that took over most of its outputs
 	// stands for the runs before it. Only outputs that none of these runs has are made again.
@@ -37,25 +35,6 @@ type Chunks interface {
 // Whole reports whether the stdout of a committed partition was kept completely. If bytes are missing, the partition
 // runs again.
 type Whole func(state.Made) bool
-
-// outputs finds the outputs that can be taken over.
-type outputs struct {
-	*state.Origins
-	whole Whole
-}
-
-func (o outputs) available(r *state.Run, i int) bool {
-	m, ok := o.Of(r, i)
-	return ok && o.Reached(m) && o.whole(m)
-}
-
-// Key returns a digest of everything except shards that affects a run's outputs.
-func Key(r *state.Run) [32]byte { return sheaf.TaskKey(Facts(r)) }
-
-// Facts returns the facts that go into Key.
-func Facts(r *state.Run) []sheaf.TaskFact {
-	return sheaf.TaskFacts(r.Job, r.Image, int(r.Manifest.Partitions))
-}
 
 // Earlier returns the runs of a job whose manifests can be compared, newest first. It returns only runs made before
 // the given run, or all if that is nil. A run with Rerun invalidates those before it, even if it did not succeed.
@@ -110,34 +89,16 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Who
 	if len(sources) == 0 {
 		return nil
 	}
-	printed := false
-	if err := prints(ctx, chunks, r, 0, 1, func(int, shard.Fingerprint) bool { printed = true; return false }); err != nil || !printed {
+	m := newManifests(chunks, r.Job)
+	id, err := m.id(ctx, r, 0)
+	if err != nil || id == (shard.ID{}) {
 		return err
 	}
 	n := int(r.Manifest.Partitions)
 	for first := 0; first < n; first += blockLen {
-		b := newBlock(outputs{snap.Origins(), whole}, first, min(blockLen, n-first))
-		for _, source := range sources {
-			if b.left == 0 {
-				break
-			}
-			b.begin(source)
-			if b.same(r, source); b.left == 0 {
-				break
-			}
-			if b.wanted == nil {
-				b.wanted = make(map[shard.Fingerprint]uint32, b.left)
-				if err := prints(ctx, chunks, r, first, b.len(), b.want); err != nil {
-					return err
-				}
-			}
-			err := prints(ctx, chunks, source, 0, int(source.Manifest.Partitions), func(q int, f shard.Fingerprint) bool {
-				b.offer(q, f)
-				return b.left > 0
-			})
-			if err != nil {
-				return err
-			}
+		b := newBlock(newOutputs(snap, whole, r.Job), first, min(blockLen, n-first))
+		if err := b.search(ctx, m, r, id.Stamp != 0, sources); err != nil {
+			return err
 		}
 		if err := yield(b.matches()); err != nil {
 			return err
@@ -146,28 +107,53 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Who
 	return nil
 }
 
-// prints calls f with the fingerprints of a run's partitions, in order, until f returns false. It never calls f for a
-// manifest without fingerprints.
-func prints(ctx context.Context, chunks Chunks, r *state.Run, first, count int, f func(int, shard.Fingerprint) bool) error {
-	if count == 0 {
-		return nil
-	}
-	for seq := r.ChunkOf(first); seq < len(r.Manifest.Chunks) && int(r.Manifest.Chunks[seq].First) < first+count; seq++ {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		data, err := chunks.Chunk(r, seq)
-		if err != nil {
-			return err
-		}
-		at, some, err := shard.Fingerprints(data)
-		if err != nil {
-			return fmt.Errorf("chunk %d of the manifest of run %s: %w", seq, r.ID, err)
-		}
-		for i, p := range some {
-			if at+i >= first && at+i < first+count && !f(at+i, p) {
+// search finds the block's partitions in the sources. If both manifests have stamps, these must be equal, too.
+func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped bool, sources []*state.Run) error {
+	var withStamps, without []*state.Run
+	for _, source := range sources {
+		if b.begin(source); stamped || m.sameURLs(source) {
+			if b.same(r, source); b.left == 0 {
 				return nil
 			}
+		}
+		id, err := m.id(ctx, source, 0)
+		if err != nil {
+			return err
+		}
+		if !stamped || id.Stamp == 0 {
+			without = append(without, source)
+			continue
+		}
+		withStamps = append(withStamps, source)
+		if b.wanted == nil {
+			if err := b.index(ctx, m, r); err != nil {
+				return err
+			}
+		}
+		if err := m.all(ctx, source, b.offer); err != nil || b.left == 0 {
+			return err
+		}
+	}
+	if len(without) == 0 {
+		return nil
+	}
+	b.ignoreStamps, b.origins.sameURLs = true, m.sameURLs
+	if err := b.index(ctx, m, r); err != nil {
+		return err
+	}
+	for _, source := range withStamps {
+		// If it has a fingerprint that is still wanted, the stamp has changed or the output is gone.
+		if err := m.all(ctx, source, func(_ int, id shard.ID) bool { delete(b.wanted, b.key(id)); return true }); err != nil {
+			return err
+		}
+	}
+	for _, source := range without {
+		if !m.sameURLs(source) {
+			continue
+		}
+		b.begin(source)
+		if err := m.all(ctx, source, b.offer); err != nil || b.left == 0 {
+			return err
 		}
 	}
 	return nil
@@ -177,24 +163,39 @@ func prints(ctx context.Context, chunks Chunks, r *state.Run, first, count int, 
 type block struct {
 	origins outputs
 	first   int
-	left    int                          // not found yet
-	wanted  map[shard.Fingerprint]uint32 // by fingerprint, its first partition not found yet, plus 1; nil until read
-	again   map[uint32]uint32            // the next partition with the same fingerprint, plus 1
+	left    int                 // not found yet
+	wanted  map[shard.ID]uint32 // by key, its first partition not found yet, plus 1; nil until read
+	again   map[uint32]uint32   // the next partition with the same key, plus 1
 	sources []*state.Run
 	found   []found // by index in the block
+
+	ignoreStamps bool
 }
 
 // found says where a partition was made: the index in sources plus 1, and the partition there.
 type found struct{ source, as uint32 }
 
 func newBlock(origins outputs, first, n int) *block {
-	return &block{origins: origins, first: first, left: n, again: map[uint32]uint32{}, found: make([]found, n)}
+	return &block{origins: origins, first: first, left: n, found: make([]found, n)}
 }
 
 func (b *block) len() int { return len(b.found) }
 
-func (b *block) want(p int, f shard.Fingerprint) bool {
-	at := uint32(p - b.first)
+func (b *block) key(id shard.ID) shard.ID {
+	if b.ignoreStamps {
+		id.Stamp = 0
+	}
+	return id
+}
+
+// index reads the IDs of the partitions that were not found yet.
+func (b *block) index(ctx context.Context, m manifests, r *state.Run) error {
+	b.wanted, b.again = make(map[shard.ID]uint32, b.left), map[uint32]uint32{}
+	return m.each(ctx, r, b.first, b.len(), b.want)
+}
+
+func (b *block) want(p int, id shard.ID) bool {
+	at, f := uint32(p-b.first), b.key(id)
 	if b.found[at].source > 0 {
 		return true
 	}
@@ -232,20 +233,21 @@ func (b *block) same(r, source *state.Run) {
 	}
 }
 
-// offer reports that partition q of the newest source has fingerprint f.
-func (b *block) offer(q int, f shard.Fingerprint) {
-	at := b.wanted[f]
+// offer reports that partition q of the newest source has an ID. It returns whether partitions are left.
+func (b *block) offer(q int, id shard.ID) bool {
+	at := b.wanted[b.key(id)]
 	for at > 0 && b.found[at-1].source > 0 {
 		at = b.again[at-1]
 	}
 	if at == 0 || !b.origins.available(b.sources[len(b.sources)-1], q) {
-		return
+		return true
 	}
 	for ; at > 0; at = b.again[at-1] {
 		if b.found[at-1].source == 0 {
 			b.find(at-1, uint32(q))
 		}
 	}
+	return b.left > 0
 }
 
 // matches joins the partitions that were found into ranges.

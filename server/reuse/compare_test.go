@@ -40,8 +40,20 @@ func (w *world) change(f func(*state.Txn)) {
 // run adds a run that reads the given contents. done says which partitions are committed.
 func (w *world) run(id sheaf.RunID, task string, reads []string, done func(i int) bool) {
 	job := &sheaf.Job{Name: "j", Namespace: "default", Reuse: true, Split: &sheaf.Split{}, Task: sheaf.Task{Driver: task}}
+	var atoms []shard.Atom
+	for _, r := range reads {
+		atoms = append(atoms, shard.Atom{Path: "/" + r, Tag: "x"})
+	}
+	w.add(id, job, atoms, true, done)
+}
+
+// add adds a run of a job with an atom for each partition. Without stamped, its manifest is that of a client below level 4.
+func (w *world) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stamped bool, done func(i int) bool) {
 	m := state.Manifest{Attempt: 1, Sealed: true, Partitions: uint32(len(reads))}
 	enc := shard.NewWriter(func(c shard.Chunk) error {
+		if !stamped {
+			c.Data = slices.Delete(c.Data, 1, 1+8+8*c.Count)
+		}
 		at := int64(0)
 		if n := len(m.Chunks); n > 0 {
 			at = m.Chunks[n-1].Offset + int64(m.Chunks[n-1].Length)
@@ -51,7 +63,7 @@ func (w *world) run(id sheaf.RunID, task string, reads []string, done func(i int
 	})
 	enc.Prints = shard.NewFingerprinter(job)
 	for i, r := range reads {
-		if err := enc.Add(&shard.View{Index: i, Atoms: []shard.Atom{{Path: "/" + r, Tag: "x"}}}); err != nil {
+		if err := enc.Add(&shard.View{Index: i, Atoms: []shard.Atom{r}}); err != nil {
 			panic(err)
 		}
 	}
@@ -174,7 +186,7 @@ func TestCompareChunks(t *testing.T) {
 		want  int
 		most  int // chunks read
 	}{
-		{"unchanged", all, n - 1, 1 + 3*len(snap.Run("unchanged").Manifest.Chunks)}, // no run has made partition 3
+		{"unchanged", all, n - 1, 3 + 3*len(snap.Run("unchanged").Manifest.Chunks)}, // no run has made partition 3
 		{"changed", changed, n - 3, 1 << 10},
 	} {
 		chunks, got := &countedChunks{Chunks: w.store}, 0
@@ -183,7 +195,7 @@ func TestCompareChunks(t *testing.T) {
 				got += int(m.Count)
 				for i := range m.Count {
 					p, q := int(m.First+i), int(m.MadeAs+i)
-					if c.reads[p] != all[q] || (m.Source.ID == "newest") == (q%1000 == 7) || !(outputs{snap.Origins(), printedWhole}).available(m.Source, q) {
+					if c.reads[p] != all[q] || (m.Source.ID == "newest") == (q%1000 == 7) || !newOutputs(snap, printedWhole, m.Source.Job).available(m.Source, q) {
 						t.Fatalf("%s: partition %d reads %s and is %d of %s", c.run, p, c.reads[p], q, m.Source.ID)
 					}
 				}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxIndexed is how many earlier partitions a diff remembers by their fingerprints: some 200 MB.
-	maxIndexed = 4 << 20
+	// maxIndexed bounds the entries about earlier partitions that a diff holds, two for most: some 300 MB.
+	maxIndexed = 6 << 20
 	// maxLooked is how many atoms of partitions that run are looked up among the atoms read before.
 	maxLooked = 1 << 20
 	// maxNamed is how many atoms are listed for one partition.
@@ -31,7 +31,17 @@ type Line struct {
 // makes now, with fingerprints. An image or module is resolved only when the job runs, so Diff assumes that it has
 // not changed.
 func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, job *sheaf.Job, manifest [][]byte, yield func(Line) error) error {
-	d := &differ{yield: yield, made: map[shard.Fingerprint]place{}, tried: map[shard.Fingerprint]string{}}
+	d := &differ{yield: yield, made: map[shard.ID]place{}, tried: map[shard.ID]string{}, stamped: map[shard.Fingerprint]*state.Run{}}
+	m := newManifests(store, job)
+	d.indexed = m.indexed && job.Split != nil
+	partitions, stamped := 0, false
+	for _, chunk := range manifest {
+		_, ids, err := m.decode(chunk)
+		if err != nil {
+			return err
+		}
+		partitions, stamped = partitions+len(ids), stamped || len(ids) > 0 && ids[0].Stamp != 0
+	}
 	earlier := Earlier(snap, job.Namespace, job.Name, nil)
 	switch {
 	case !job.Reuse:
@@ -40,23 +50,23 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, 
 		d.all = []string{"no earlier run of the job had reuse"}
 	default:
 		d.last = earlier[0]
-		facts := sheaf.TaskFacts(job, d.last.Image, int(d.last.Manifest.Partitions))
-		if err := d.index(ctx, store, outputs{snap.Origins(), whole}, earlier, sheaf.TaskKey(facts)); err != nil {
+		planned := facts(job, d.last.Image, partitions)
+		if err := d.index(ctx, m, newOutputs(snap, whole, job), earlier, sheaf.TaskKey(planned), stamped); err != nil {
 			return err
 		}
-		if changed := sheaf.ChangedFacts(Facts(d.last), facts); len(changed) > 0 {
+		if changed := sheaf.ChangedFacts(Facts(d.last), planned); len(changed) > 0 {
 			d.task = "changed task since run " + string(d.last.ID) + ": " + strings.Join(changed, ", ")
 		} else if was := d.last.Job.Count; job.Split == nil && was != job.Count {
 			d.task = fmt.Sprintf("changed count: it was %d in run %s", was, d.last.ID)
 		}
 	}
 	for _, chunk := range manifest {
-		first, prints, err := shard.Fingerprints(chunk)
+		first, ids, err := m.decode(chunk)
 		if err != nil {
 			return err
 		}
-		for i, f := range prints {
-			d.look(first+i, f)
+		for i, id := range ids {
+			d.look(first+i, id)
 		}
 	}
 	if len(d.unknown) > 0 {
@@ -73,36 +83,50 @@ type place struct {
 }
 
 type differ struct {
-	yield func(Line) error
-	all   []string // why every partition runs
-	task  string   // how the task differs from that of the last run; "" if it does not
-	last  *state.Run
-	made  map[shard.Fingerprint]place
-	tried map[shard.Fingerprint]string // partitions that ran before without an output, and why they have none
+	yield   func(Line) error
+	all     []string // why every partition runs
+	task    string   // how the task differs from that of the last run; "" if it does not
+	last    *state.Run
+	indexed bool // as in manifests
+	made    map[shard.ID]place
+	tried   map[shard.ID]string // partitions that ran before without an output, and why they have none
+
+	stamped map[shard.Fingerprint]*state.Run // the newest run that has the fingerprint with a stamp
 
 	lines   []Line
 	unknown []int // indexes in lines of the partitions whose atoms have to be compared
 }
 
 // index records the partitions that runs of the same task have made, or tried to make.
-func (d *differ) index(ctx context.Context, store Chunks, origins outputs, earlier []*state.Run, key [32]byte) error {
+// stamped says that the planned manifest has stamps.
+func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlier []*state.Run, key [32]byte, stamped bool) error {
+	full := func() bool { return len(d.made)+len(d.tried)+len(d.stamped) >= maxIndexed }
 	for n, r := range earlier {
-		if n >= maxSources || len(d.made)+len(d.tried) >= maxIndexed {
+		if n >= maxSources || full() {
 			return nil
 		}
 		if Key(r) != key {
 			continue
 		}
-		err := prints(ctx, store, r, 0, int(r.Manifest.Partitions), func(p int, f shard.Fingerprint) bool {
+		sameURLs := m.sameURLs(r)
+		err := m.all(ctx, r, func(p int, id shard.ID) bool {
+			switch {
+			case !stamped || id.Stamp == 0:
+				if id.Stamp = 0; !sameURLs {
+					return false
+				}
+			case d.stamped[id.Print] == nil:
+				d.stamped[id.Print] = r
+			}
 			switch {
 			case origins.available(r, p):
-				if _, ok := d.made[f]; !ok {
-					d.made[f] = place{r, p}
+				if _, ok := d.made[id]; !ok {
+					d.made[id] = place{r, p}
 				}
-			case d.tried[f] == "":
-				d.tried[f] = origins.unmade(r, p)
+			case d.tried[id] == "":
+				d.tried[id] = origins.unmade(r, p)
 			}
-			return len(d.made)+len(d.tried) < maxIndexed
+			return !full()
 		})
 		if err != nil {
 			return err
@@ -112,7 +136,10 @@ func (d *differ) index(ctx context.Context, store Chunks, origins outputs, earli
 }
 
 // look decides whether the next partition would run.
-func (d *differ) look(p int, f shard.Fingerprint) {
+func (d *differ) look(p int, f shard.ID) {
+	if d.stamped[f.Print] == nil {
+		f.Stamp = 0
+	}
 	if m, ok := d.made[f]; ok {
 		if n := len(d.lines) - 1; n >= 0 && d.lines[n].From == m.run.ID && d.lines[n].Last == p-1 && d.lines[n].MadeAs+p-d.lines[n].First == m.at {
 			d.lines[n].Last = p
@@ -129,6 +156,8 @@ func (d *differ) look(p int, f shard.Fingerprint) {
 		why = []string{d.tried[f]}
 	case d.task != "":
 		why = []string{d.task}
+	case d.stamped[f.Print] != nil:
+		why = []string{stampChanged(d.stamped[f.Print])}
 	}
 	if why == nil {
 		d.unknown = append(d.unknown, len(d.lines))
@@ -235,6 +264,8 @@ func (d *differ) compare(v *shard.View, was map[string]string) []string {
 	switch {
 	case why != nil:
 		return why
+	case d.indexed:
+		return []string{"the task reads the number of its partition, and run " + string(d.last.ID) + " had other data under this one"}
 	case d.last.Job.Split.Columns() != nil:
 		return []string{"run " + string(d.last.ID) + " had no partition with these values"}
 	}

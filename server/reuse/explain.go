@@ -23,11 +23,12 @@ func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, r
 	if len(earlier) == 0 {
 		return []string{"no earlier run of the job had reuse, or it was deleted"}, nil
 	}
-	d := &differ{last: earlier[0], lines: []Line{{First: p, Last: p}}, unknown: []int{0}}
+	m := newManifests(store, r.Job)
+	d := &differ{last: earlier[0], indexed: m.indexed && r.Job.Split != nil, lines: []Line{{First: p, Last: p}}, unknown: []int{0}}
 	if _, again := r.TakenAt(p); again {
 		return []string{"its output was taken over, then lost, and made again"}, nil
 	}
-	tried, err := triedBefore(ctx, store, outputs{snap.Origins(), whole}, r, p, earlier)
+	tried, err := triedBefore(ctx, m, newOutputs(snap, whole, r.Job), r, p, earlier)
 	if err != nil || tried != "" {
 		return []string{tried}, err
 	}
@@ -57,13 +58,9 @@ func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, r
 
 // triedBefore describes how the same partition ended in earlier runs of the same task, or returns "" if there was
 // none.
-func triedBefore(ctx context.Context, store Chunks, origins outputs, r *state.Run, p int, earlier []*state.Run) (why string, err error) {
-	var wanted shard.Fingerprint
-	known := false
-	if err := prints(ctx, store, r, p, 1, func(_ int, f shard.Fingerprint) bool {
-		wanted, known = f, true
-		return false
-	}); err != nil || !known {
+func triedBefore(ctx context.Context, m manifests, origins outputs, r *state.Run, p int, earlier []*state.Run) (why string, err error) {
+	wanted, err := m.id(ctx, r, p)
+	if err != nil || wanted == (shard.ID{}) {
 		return "", err
 	}
 	key := Key(r)
@@ -74,9 +71,13 @@ func triedBefore(ctx context.Context, store Chunks, origins outputs, r *state.Ru
 		if Key(x) != key {
 			continue
 		}
-		if err := prints(ctx, store, x, 0, int(x.Manifest.Partitions), func(q int, f shard.Fingerprint) bool {
-			if f != wanted {
+		if err := m.all(ctx, x, func(q int, id shard.ID) bool {
+			if id.Print != wanted.Print {
 				return true
+			}
+			if stamped := id.Stamp != 0 && wanted.Stamp != 0; stamped && id != wanted || !stamped && !m.sameURLs(x) {
+				why = stampChanged(x)
+				return false
 			}
 			if why = origins.unmade(x, q); origins.available(x, q) {
 				why = fmt.Sprintf("partition %d of run %s made the same output later, or was unreachable then", q, x.ID)
@@ -92,13 +93,22 @@ func triedBefore(ctx context.Context, store Chunks, origins outputs, r *state.Ru
 	return why, nil
 }
 
+// stampChanged explains why a partition runs although an earlier run has its fingerprint.
+func stampChanged(earlier *state.Run) string {
+	return "changed since run " + string(earlier.ID) + ": the content, mode or URL of a file, or a program that the task names"
+}
+
 // unmade explains why a partition that read the same data has no output.
 func (o outputs) unmade(r *state.Run, p int) string {
 	switch row := r.Row(p); row.State {
 	case sheaf.PartitionFailed:
 		return fmt.Sprintf("failed before: partition %d of run %s", p, r.ID)
 	case sheaf.PartitionSucceeded, sheaf.PartitionReused:
-		if m, ok := o.Of(r, p); ok && o.Reached(m) {
+		m, ok := o.Of(r, p)
+		if ok && o.oldSecret(m) {
+			return fmt.Sprintf("secret %q was set after run %s began", o.secret.Name, m.Run.ID)
+		}
+		if ok && o.Reached(m) {
 			return fmt.Sprintf("its stdout in run %s is incomplete", r.ID)
 		}
 		return fmt.Sprintf("its output in run %s is lost", r.ID)

@@ -55,7 +55,11 @@ func (s *site) stat(ctx context.Context, r resource, path string) (sheaf.Entry, 
 
 // entryOf returns the entry of a file that supports range requests.
 func entryOf(r resource, v version, path string) sheaf.Entry {
-	return sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: v.size, Tag: cmp.Or(r.digest, v.tag())}
+	e := sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: v.size, Tag: cmp.Or(r.digest, v.tag())}
+	if r.digest == "" {
+		e.Stamp = source.Stamp(r.url.String()) // a list may name another URL under the same path
+	}
+	return e
 }
 
 // open opens the resource r, listed as path. A file that supports range requests is not transferred before the first

@@ -219,3 +219,12 @@ func (s *listSource) Open(ctx context.Context, path, identity string) (source.Fi
 	}
 	return s.open(ctx, named[path], path, identity)
 }
+
+// Locate returns the URL of a listed file, or "" if the list does not have it.
+func (s *listSource) Locate(ctx context.Context, path string) (string, error) {
+	named, _, err := s.read(ctx)
+	if r, ok := named[path]; ok {
+		return r.url.String(), nil
+	}
+	return "", err
+}

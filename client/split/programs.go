@@ -1,0 +1,340 @@
+package split
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// A task of the driver exec has no image whose digest could be compared. Instead, the split hashes the programs and scripts on its
+// node that the task names, and those that these scripts name. It also hashes the other files that the task's own texts name, unless
+// it looks as if the task writes to them: a log would keep the job from ever reusing anything.
+
+const (
+	// maxScriptBytes is how much of a script is searched for further programs.
+	maxScriptBytes = 1 << 20
+	// maxLookups bounds the paths that are checked for one job: some 100 ms on a local disk.
+	maxLookups = 1 << 16
+	// maxSearchDirs bounds the directories against which the relative names in one script are resolved.
+	maxSearchDirs = 16
+	// maxProgramWarnings keeps the warnings about one job readable.
+	maxProgramWarnings = 5
+	// defaultPath is the driver's PATH for a task that sets none.
+	defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+)
+
+var (
+	// systemDirs belong to the operating system, which differs between nodes. Of their files only the task's command is hashed.
+	systemDirs = []string{"/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/libexec", "/dev", "/proc", "/sys"}
+	shells     = []string{"sh", "bash", "dash", "env"}
+	scriptExts = []string{
+		".awk", ".bash", ".cjs", ".jar", ".jl", ".jq", ".js", ".lua", ".mjs", ".php", ".pl", ".py", ".pyz", ".r", ".rb", ".sed", ".sh", ".sql", ".ts",
+	}
+	interpreter    = regexp.MustCompile(`^(\.|source|(ba|da|k|z)?sh|python[0-9.]*|perl|ruby|node|php|lua|julia|Rscript)$`)
+	outputOption   = regexp.MustCompile(`(?i)^(-o|-.*(log|out).*)$`)
+	assignedPath   = regexp.MustCompile(`(?:^|[\s;])\w+=["']?(/[^\s;"']+)`)
+	quotedPath     = regexp.MustCompile(`"(/[^"\n]* [^"\n]*)"|'(/[^'\n]* [^'\n]*)'`)
+	leadingVar     = regexp.MustCompile(`^\$+(\w+|\{[^}]*\})/`)
+	hiddenVariable = regexp.MustCompile(`SHEAF_PARAM_[A-Z0-9_]+|` + sheaf.ScheduledAtVariable + `|SHEAF_PARTITION_COUNT`)
+)
+
+// Fingerprinter returns the fingerprinter of a job on this node, with warnings about what reuse cannot compare.
+func Fingerprinter(ctx context.Context, job *sheaf.Job) (f *shard.Fingerprinter, warnings []string, err error) {
+	f = shard.NewFingerprinter(job)
+	if job.Task.Driver != "exec" {
+		return f, nil, nil
+	}
+	p := &programs{job: job, sum: sha256.New(), checked: map[string]bool{}, mayWrite: map[string]bool{}}
+	if err := p.find(ctx); err != nil {
+		return nil, nil, err
+	}
+	f.Programs, f.ProgramsReadIndex = [sha256.Size]byte(p.sum.Sum(nil)), p.readIndex
+	return f, p.warnings, nil
+}
+
+// programs finds and hashes the programs of a task.
+type programs struct {
+	job       *sheaf.Job
+	path      []string // the task's PATH
+	sum       hash.Hash
+	checked   map[string]bool // whether a path is a directory
+	mayWrite  map[string]bool // paths in variables and output options
+	scripts   []script        // not searched yet
+	readIndex bool
+	warnings  []string
+}
+
+// script is a text that may name programs.
+type script struct {
+	path  string // "" for the texts of the job
+	words []string
+}
+
+func (p *programs) find(ctx context.Context) error {
+	t := &p.job.Task
+	search, set := t.Env["PATH"]
+	if !set {
+		search = defaultPath
+	}
+	p.path = slices.DeleteFunc(strings.Split(search, ":"), func(dir string) bool { return !path.IsAbs(dir) })
+	command, _ := t.Config["command"].(string)
+	if !slices.Contains(shells, path.Base(command)) {
+		if err := p.add(ctx, p.resolve(command), roleProgram); err != nil {
+			return err
+		}
+	}
+	var texts []string // variables first: they may name the directories of the arguments
+	for _, name := range slices.Sorted(maps.Keys(t.Env)) {
+		if name != "PATH" {
+			texts, p.mayWrite[t.Env[name]] = append(texts, t.Env[name]), true
+		}
+	}
+	args := stringList(t.Config["args"])
+	if len(args) > 2 && args[0] == "-c" {
+		for _, parameter := range args[2:] {
+			p.mayWrite[parameter] = true
+		}
+	}
+	texts = append(append(texts, command), args...)
+	for _, f := range t.Files {
+		if isScript(f.Data) && (f.Executable || hasScriptExt(f.Path)) {
+			texts = append(texts, string(f.Data))
+		}
+	}
+	var own script
+	for _, text := range texts {
+		if path.IsAbs(text) && strings.Contains(text, " ") {
+			own.words = append(own.words, text)
+		}
+		own.words = append(own.words, words(text)...)
+		for _, m := range assignedPath.FindAllStringSubmatch(text, -1) {
+			p.mayWrite[m[1]] = true
+		}
+	}
+	for p.scripts = append(p.scripts, own); len(p.scripts) > 0; p.scripts = p.scripts[1:] {
+		if err := p.search(ctx, p.scripts[0]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resolve returns the path of a command on this node, or "" if it is not there.
+func (p *programs) resolve(command string) string {
+	if strings.Contains(command, "/") {
+		if slices.ContainsFunc(p.job.Task.Files, func(f sheaf.JobFile) bool { return f.Path == path.Clean(command) }) {
+			return ""
+		}
+		return path.Join("/", command)
+	}
+	for _, dir := range p.path {
+		if info, err := os.Stat(path.Join(dir, command)); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+			return path.Join(dir, command)
+		}
+	}
+	return ""
+}
+
+// search adds the programs that a script names: by absolute path, in the PATH, or relative to a directory that it names or is in.
+func (p *programs) search(ctx context.Context, s script) error {
+	var dirs []string
+	if s.path != "" {
+		dirs = append(dirs, path.Dir(s.path))
+	}
+	for i := 1; i < len(s.words); i++ {
+		switch word, previous := s.words[i], s.words[i-1]; {
+		case previous == ">" || previous == "tee" || previous == "-a" && i > 1 && s.words[i-2] == "tee":
+			p.checked[path.Clean(word)] = false
+		case outputOption.MatchString(previous):
+			p.mayWrite[word] = true
+		}
+	}
+	for i, word := range s.words {
+		previous, use := "", roleUnknown
+		if i > 0 {
+			previous = s.words[i-1]
+		}
+		switch {
+		case s.path == "" && path.IsAbs(word) && p.mayWrite[word]:
+			use = roleMayWrite
+		case previous != "" && interpreter.MatchString(path.Base(previous)):
+			use = roleProgram
+		case s.path == "" && path.IsAbs(word):
+			use = roleData
+		}
+		var names []string
+		switch word = leadingVar.ReplaceAllString(word, "./"); {
+		case path.IsAbs(word):
+			if names = []string{path.Clean(word)}; s.path != "" {
+				names = append(names, path.Join(dirs[0], word)) // as in $(dirname $0)/lib.sh
+			}
+		default:
+			for _, dir := range dirs {
+				names = append(names, path.Join(dir, word))
+				if ext := path.Ext(s.path); ext != "" && (previous == "import" || previous == "from" || previous == "require") {
+					names = append(names, path.Join(dir, strings.ReplaceAll(strings.TrimLeft(word, "./"), ".", "/")+ext))
+				}
+			}
+			if !strings.Contains(word, "/") {
+				for _, dir := range p.path {
+					names = append(names, path.Join(dir, word))
+				}
+			}
+		}
+		for _, name := range names {
+			if slices.ContainsFunc(systemDirs, func(dir string) bool { return sheaf.PathWithin(name, dir) }) {
+				continue
+			}
+			if err := p.add(ctx, name, use); err != nil {
+				return err
+			}
+			if p.checked[name] && path.IsAbs(word) && name != "/" && len(dirs) < maxSearchDirs && !slices.Contains(dirs, name) {
+				dirs = append(dirs, name)
+			}
+		}
+	}
+	return nil
+}
+
+// role is what a text shows about the use of a file.
+type role int
+
+const (
+	roleUnknown  role = iota // it counts if it looks like a program
+	roleMayWrite             // like roleUnknown, but any other file gets a warning
+	roleData
+	roleProgram
+)
+
+// add hashes the file at a path, if it counts.
+func (p *programs) add(ctx context.Context, name string, use role) error {
+	if _, done := p.checked[name]; done || name == "" || len(p.checked) >= maxLookups {
+		return ctx.Err()
+	}
+	info, err := os.Stat(name)
+	if p.checked[name] = err == nil && info.IsDir(); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		return nil //nolint:nilerr // most words name no file
+	}
+	if hasScriptExt(name) {
+		use = roleProgram
+	}
+	executable := info.Mode()&0o111 != 0
+	if use < roleData && !executable {
+		if use == roleMayWrite {
+			p.warn("reuse does not notice changes to %q; if the task reads it, make it an input or a file of the job", name)
+		}
+		return nil
+	}
+	_, _ = fmt.Fprintf(p.sum, "%q %d %t\n", name, info.Size(), executable) // never fails
+	if err := p.hash(ctx, name, use, info.ModTime()); err != nil {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		// Others may be allowed to run what the agent cannot read.
+		_, _ = fmt.Fprintln(p.sum, info.ModTime().UnixNano()) // never fails
+	}
+	return nil
+}
+
+func (p *programs) hash(ctx context.Context, name string, use role, modified time.Time) error {
+	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // only read
+	head, err := io.ReadAll(io.LimitReader(f, maxScriptBytes))
+	if err != nil {
+		return err
+	}
+	program := use == roleProgram || bytes.HasPrefix(head, []byte("\x7fELF")) || bytes.HasPrefix(head, []byte("#!"))
+	if !program && len(head) == maxScriptBytes { // it may have any size, so it is identified like a file of an input
+		stamp, err := source.StampFile(f)
+		_, _ = fmt.Fprintln(p.sum, stamp, modified.UnixNano()) // never fails
+		return err
+	}
+	sum := sha256.New()
+	sum.Write(head)
+	for err == nil {
+		if err = ctx.Err(); err == nil {
+			_, err = io.CopyN(sum, f, maxScriptBytes)
+		}
+	}
+	if !errors.Is(err, io.EOF) {
+		return err
+	}
+	p.sum.Write(sum.Sum(nil))
+	if program && isScript(head) {
+		p.scripts = append(p.scripts, script{name, words(string(head))})
+		p.variables(name, head)
+	}
+	return nil
+}
+
+// variables notes the variables in a script that the job does not mention.
+func (p *programs) variables(name string, text []byte) {
+	p.readIndex = p.readIndex || bytes.Contains(text, []byte("SHEAF_PARTITION_INDEX"))
+	for _, found := range hiddenVariable.FindAll(text, -1) {
+		v := string(found)
+		isParameter := slices.ContainsFunc(p.job.Parameters, func(x sheaf.JobParameter) bool { return sheaf.ParameterVariable(x.Name) == v })
+		switch _, set := p.job.Task.Env[v]; {
+		case set || p.job.Task.Mentions(v):
+		case v == "SHEAF_PARTITION_COUNT":
+			if p.job.Split != nil && !sheaf.RefersTo(&p.job.Task, "partition.count") {
+				p.warn("%q reads %s, which reuse does not compare; refer to ${partition.count} in the task's env", name, v)
+			}
+		case isParameter || v == sheaf.ScheduledAtVariable:
+			p.warn("%q reads %s, which a task with reuse does not get; set it in the task's env", name, v)
+		}
+	}
+}
+
+func (p *programs) warn(format string, args ...any) {
+	if w := fmt.Sprintf(format, args...); len(p.warnings) < maxProgramWarnings && !slices.Contains(p.warnings, w) {
+		p.warnings = append(p.warnings, w)
+	}
+}
+
+// words splits a text at the characters that end a path in a shell or an option. ">" stays, as a word. Quoted absolute paths with
+// spaces follow the other words.
+func words(text string) []string {
+	separates := func(r rune) bool { return strings.ContainsRune(" \t\r\n;|&()<'\"`=:,!", r) }
+	split := strings.FieldsFunc(strings.ReplaceAll(text, ">", " > "), separates)
+	for _, m := range quotedPath.FindAllStringSubmatch(text, -1) {
+		split = append(split, m[1]+m[2])
+	}
+	return split
+}
+
+func isScript(content []byte) bool { return bytes.IndexByte(content, 0) < 0 }
+
+func hasScriptExt(name string) bool {
+	return slices.Contains(scriptExts, strings.ToLower(path.Ext(name)))
+}
+
+// stringList returns the strings of a list in a task's config.
+func stringList(v any) []string {
+	list, _ := v.([]string)
+	items, _ := v.([]any)
+	for _, item := range items {
+		if s, ok := item.(string); ok {
+			list = append(list, s)
+		}
+	}
+	return list
+}

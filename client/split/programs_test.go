@@ -1,0 +1,103 @@
+package split
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// TestPrograms: an edit of a program on the node went unnoticed by reuse. An edit of a log must stay so.
+func TestPrograms(t *testing.T) {
+	files := map[string]string{
+		"tool": "#!/bin/sh\n", "bin/helper": "\x7fELF\x00", "plain": "echo\n", "main.py": "import util\nfrom pkg.deep import x\n", "util.py": "\n",
+		"pkg/deep.py": "\n", "with space.sh": "\n", "outer.sh": ". $(dirname $0)/inner.sh\necho >>DIR/log\n", "inner.sh": "\n", "log": "\n",
+		"large": strings.Repeat("x", maxScriptBytes+1), "day.sh": "echo $SHEAF_PARAM_DAY\n", "count.sh": "echo $SHEAF_PARTITION_COUNT\n",
+	}
+	for _, c := range []struct {
+		line    []string // the command and its arguments
+		env     map[string]string
+		edited  string
+		noticed bool
+		warning string
+	}{
+		{line: []string{"DIR/tool"}, edited: "tool", noticed: true},
+		{line: []string{"DIR/tool"}, edited: "plain"},
+		{line: []string{"helper"}, env: map[string]string{"PATH": "DIR/bin"}, edited: "bin/helper", noticed: true},
+		{line: []string{"sh", "-c", "true && helper x"}, env: map[string]string{"PATH": "DIR/bin"}, edited: "bin/helper", noticed: true},
+		{line: []string{"sh", "-e", "DIR/plain"}, edited: "plain", noticed: true},
+		{line: []string{"sh", "-c", "cd DIR; ./tool"}, edited: "tool", noticed: true},
+		{line: []string{"sh", "-c", "sh $AT/plain"}, env: map[string]string{"AT": "DIR"}, edited: "plain", noticed: true},
+		{line: []string{"sh", "-c", "sh 'DIR/with space.sh'"}, edited: "with space.sh", noticed: true},
+		{line: []string{"sh", "DIR/with space.sh"}, edited: "with space.sh", noticed: true},
+		{line: []string{"sh", "DIR/outer.sh"}, edited: "inner.sh", noticed: true},
+		{line: []string{"sh", "DIR/outer.sh"}, edited: "log"},
+		{line: []string{"python3", "DIR/main.py"}, edited: "util.py", noticed: true},
+		{line: []string{"python3", "DIR/main.py"}, edited: "pkg/deep.py", noticed: true},
+		{line: []string{"DIR/tool", "--model=DIR/large"}, edited: "large", noticed: true},
+		{line: []string{"sh", "-c", "grep -f DIR/plain"}, edited: "plain", noticed: true},
+		{line: []string{"sh", "-c", "wc -l DIR/log; echo >>DIR/log"}, edited: "log"},
+		{line: []string{"sh", "-c", "echo | tee -a DIR/log"}, edited: "log"},
+		{line: []string{"sh", "-c", "L=DIR/log; echo >>$L"}, edited: "log", warning: "does not notice"},
+		{line: []string{"sh", "-c", "echo >>$1", "sh", "DIR/log"}, edited: "log", warning: "does not notice"},
+		{line: []string{"DIR/tool", "--log", "DIR/log"}, edited: "log", warning: "does not notice"},
+		{line: []string{"DIR/tool"}, env: map[string]string{"L": "DIR/log"}, edited: "log", warning: "does not notice"},
+		{line: []string{"sh", "DIR/day.sh"}, edited: "day.sh", noticed: true, warning: "SHEAF_PARAM_DAY"},
+		{line: []string{"sh", "DIR/day.sh"}, env: map[string]string{"SHEAF_PARAM_DAY": "x"}, edited: "log"},
+		{line: []string{"sh", "DIR/count.sh"}, edited: "log", warning: "${partition.count}"},
+	} {
+		dir := t.TempDir()
+		put := func(name, more string) {
+			mode := os.FileMode(0o644)
+			if name == "tool" || name == "bin/helper" {
+				mode = 0o755
+			}
+			if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.ReplaceAll(files[name], "DIR", dir)+more), mode); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for name := range files {
+			put(name, "#1")
+		}
+		var line []any
+		for _, word := range c.line {
+			line = append(line, strings.ReplaceAll(word, "DIR", dir))
+		}
+		job := &sheaf.Job{
+			Split: &sheaf.Split{}, Parameters: []sheaf.JobParameter{{Name: "day"}},
+			Task: sheaf.Task{Driver: "exec", Config: map[string]any{"command": line[0], "args": line[1:]}, Env: map[string]string{}},
+		}
+		for name, value := range c.env {
+			job.Task.Env[name] = strings.ReplaceAll(value, "DIR", dir)
+		}
+		before, warnings, err := Fingerprinter(t.Context(), job)
+		if got := strings.Join(warnings, "\n"); err != nil || !strings.Contains(got, c.warning) || (got == "") != (c.warning == "") {
+			t.Fatalf("%q: got the warnings %q, %v, want %q", c.line, got, err, c.warning)
+		}
+		put(c.edited, "#2")
+		after, _, err := Fingerprinter(t.Context(), job)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := before.Programs != after.Programs; got != c.noticed {
+			t.Errorf("%q: an edit of %s is noticed: got %v, want %v", c.line, c.edited, got, c.noticed)
+		}
+	}
+}
+
+// FuzzWords: no word is empty, and each is a part of the text.
+func FuzzWords(f *testing.F) {
+	f.Add(`cd "/a b" && ./tool --x=/y 2>>'/l'`)
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, word := range words(text) {
+			if word == "" || !strings.Contains(text, word) {
+				t.Errorf("got the word %q, want a part of %q", word, text)
+			}
+		}
+	})
+}

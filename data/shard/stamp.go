@@ -1,0 +1,105 @@
+package shard
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// ID identifies the input of a partition for reuse.
+type ID struct {
+	Print Fingerprint
+	// Stamp tells apart shards with equal fingerprints: see [Fingerprinter.Stamp]. It is 0 if a client below level 4 wrote the
+	// manifest.
+	Stamp uint64
+}
+
+// Stamp returns a digest of what affects a shard's outputs and is missing from its fingerprint: the stamps of its files, the
+// source of files with an ETag, and the task's programs. It is never 0. It is separate from the fingerprint, so that manifests
+// with and without stamps can be compared.
+func (f *Fingerprinter) Stamp(v *View) uint64 {
+	f.buf = append(f.buf[:0], f.Programs[:]...)
+	if f.ProgramsReadIndex {
+		f.number(uint64(v.Index))
+	}
+	f.sum.Reset()
+	for i := range v.Atoms {
+		a := &v.Atoms[i]
+		f.buf = binary.BigEndian.AppendUint64(f.buf, a.Stamp)
+		if a.Tag != "" && !a.Dir && !isDigest(a.Tag) {
+			f.text(f.sources[a.Input]) // common servers make an ETag of time and size
+		}
+		if len(f.buf) >= hashBuffer {
+			f.sum.Write(f.buf)
+			f.buf = f.buf[:0]
+		}
+	}
+	f.sum.Write(f.buf)
+	return max(1, binary.BigEndian.Uint64(f.sum.Sum(f.buf[:0])))
+}
+
+// isDigest reports whether an identity is derived from the content.
+func isDigest(tag string) bool {
+	if sheaf.IsPiece(tag) {
+		_, digest := sheaf.PieceContent(tag)
+		return digest
+	}
+	return strings.HasPrefix(tag, "sha256:") || strings.HasPrefix(tag, "cid:")
+}
+
+// entryStamp returns the stamp of an entry, with the attributes that tasks see of fetched files.
+func entryStamp(e *sheaf.Entry) uint64 {
+	stamp := e.Stamp
+	if e.Exec {
+		stamp = ^stamp
+	}
+	if e.Link != "" {
+		stamp = combineStamps(stamp, 0, e.Link)
+	}
+	return stamp
+}
+
+// combineStamps adds a stamp and a name to the stamp of a directory.
+func combineStamps(dir, stamp uint64, name string) uint64 {
+	var space [55]byte // one block of SHA-256
+	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(space[:0], dir), stamp), name...))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// The stamps of a chunk are in a skippable zstd frame before its content. Versions that know no stamps skip it.
+const (
+	stampFrame = 0x184D2A50 // magic number, followed by the length
+	stampHead  = 1 + 4 + 4  // with the chunk's first byte
+	stampBytes = 8
+)
+
+// packStamped compresses a chunk and adds the stamps of its partitions.
+func packStamped(raw, stamps []byte) []byte {
+	packed := append(make([]byte, 0, stampHead+len(stamps)+len(raw)/2), packedZstd)
+	packed = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(packed, stampFrame), uint32(len(stamps)))
+	return encoder().EncodeAll(raw, append(packed, stamps...))
+}
+
+// IDs is [Fingerprints] with the stamps.
+func IDs(chunk []byte) (first int, ids []ID, err error) {
+	first, prints, err := Fingerprints(chunk)
+	if err != nil {
+		return 0, nil, err
+	}
+	var stamps []byte
+	if len(chunk) >= stampHead && chunk[0] == packedZstd && binary.LittleEndian.Uint32(chunk[1:]) == stampFrame {
+		n := stampBytes * len(prints)
+		if stamps = chunk[stampHead:]; binary.LittleEndian.Uint32(chunk[5:]) != uint32(n) || len(stamps) < n {
+			return 0, nil, errDamaged
+		}
+	}
+	ids = make([]ID, len(prints))
+	for i := range ids {
+		if ids[i].Print = prints[i]; stamps != nil {
+			ids[i].Stamp = binary.BigEndian.Uint64(stamps[i*stampBytes:])
+		}
+	}
+	return first, ids, nil
+}

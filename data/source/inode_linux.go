@@ -1,0 +1,29 @@
+package source
+
+import (
+	"io/fs"
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+func inodeStateOf(info fs.FileInfo) inodeState {
+	st, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return inodeState{}
+	}
+	return inodeState{st.Dev, st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
+}
+
+// birthTime returns when a file was created, in ns since 1970, or 0 if its file system does not record that. It tells a new file
+// from a deleted one with the same inode number.
+func birthTime(f *os.File) int64 {
+	var st unix.Statx_t
+	if unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &st) != nil || st.Mask&unix.STATX_BTIME == 0 {
+		return 0
+	}
+	return nanoseconds(st.Btime)
+}
+
+func nanoseconds(t unix.StatxTimestamp) int64 { return t.Sec*1e9 + int64(t.Nsec) }

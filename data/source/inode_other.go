@@ -1,0 +1,14 @@
+//go:build !linux
+
+package source
+
+import (
+	"io/fs"
+	"os"
+)
+
+// Only clients stamp files, and they need Linux.
+
+func inodeStateOf(fs.FileInfo) inodeState { return inodeState{} }
+
+func birthTime(*os.File) int64 { return 0 }

@@ -1,0 +1,173 @@
+package source
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"hash/maphash"
+	"io"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Size and modification time do not identify a file: reproducible archives give all files one time, and cp -p keeps it. The
+// stamp of a local file adds its permissions and its content. See "Stamps" in RATIONALE.md.
+
+const (
+	// maxHashed is the size of the largest file that is read whole. Reading all of a large input on one node would take longer
+	// than the run. A larger file is stamped with its inode, its birth time and three samples.
+	maxHashed = 1 << 20
+	// sampleBytes is the size of a sample, and of a read.
+	sampleBytes = 32 << 10
+	// stampReaders is how many files are read concurrently, to hide the latency of network file systems.
+	stampReaders = 16
+	// maxCachedStamps bounds each of the cache's two generations to about 75 MB.
+	maxCachedStamps = 1 << 21
+	// changeTimeTick is the coarsest resolution of change times. Within it, another write may leave the change time as it is.
+	changeTimeTick = 2 * time.Second
+)
+
+// Stamp returns a stamp of a string, such as the URL of a file. It is the same on every node.
+func Stamp(s string) uint64 {
+	sum := sha256.Sum256([]byte(s))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// inodeState is the state of a file that the kernel keeps. Users cannot set the change time, so every write changes it.
+type inodeState struct {
+	device, inode      uint64
+	size, mtime, ctime int64
+}
+
+var stateSeed = maphash.MakeSeed()
+
+// key returns the key of the state in this process's cache.
+func (s inodeState) key() uint64 { return maphash.Comparable(stateSeed, s) }
+
+// stampCache holds the stamps of files by their inodeState, so that a listing reads only files that changed.
+type stampCache struct {
+	mu            sync.Mutex
+	recent, older map[uint64]uint64
+}
+
+var stamps = stampCache{recent: map[uint64]uint64{}}
+
+// get returns a stamp. c.mu is held.
+func (c *stampCache) get(key uint64) (uint64, bool) {
+	stamp, ok := c.recent[key]
+	if !ok {
+		if stamp, ok = c.older[key]; ok {
+			c.put(key, stamp)
+		}
+	}
+	return stamp, ok
+}
+
+// put stores a stamp. c.mu is held.
+func (c *stampCache) put(key, stamp uint64) {
+	if len(c.recent) == maxCachedStamps {
+		c.recent, c.older = map[uint64]uint64{}, c.recent
+	}
+	c.recent[key] = stamp
+}
+
+// stampAll stamps the wanted files and links to directories among entries. states has the key of each entry's inodeState.
+func (s *fileSource) stampAll(ctx context.Context, entries []sheaf.Entry, states []uint64, wanted func(string) bool) error {
+	var missing []*sheaf.Entry
+	stamps.mu.Lock()
+	for i := range entries {
+		switch e := &entries[i]; e.Kind {
+		case sheaf.EntryFile:
+			var ok bool
+			if e.Stamp, ok = stamps.get(states[i]); !ok {
+				missing = append(missing, e)
+			}
+		case sheaf.EntryDirLink:
+			missing = append(missing, e)
+		}
+	}
+	stamps.mu.Unlock()
+	var next atomic.Int64
+	var readers sync.WaitGroup
+	errs := make([]error, min(stampReaders, len(missing)))
+	for n := range errs {
+		readers.Go(func() {
+			buf := make([]byte, sampleBytes)
+			for i := int(next.Add(1)) - 1; i < len(missing) && errs[n] == nil && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
+				if wanted(missing[i].Path) {
+					errs[n] = s.stamp(ctx, missing[i], buf)
+				}
+			}
+		})
+	}
+	readers.Wait()
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// stamp sets the stamp of a file or of a link to a directory.
+func (s *fileSource) stamp(ctx context.Context, e *sheaf.Entry, buf []byte) error {
+	if e.Kind == sheaf.EntryDirLink {
+		target, _ := s.resolve(e.Path) // "" if it vanished
+		e.Stamp = Stamp(target)
+		return nil
+	}
+	f, err := s.Open(ctx, e.Path, "")
+	if err != nil {
+		if sheaf.ClassOf(err) == sheaf.Unavailable {
+			return err
+		}
+		return nil // unreadable or gone: only its partition fails, when it is staged
+	}
+	defer func() { _ = f.Close() }() // only read
+	if e.Stamp, err = stampFile(f.Host(), buf, time.Now()); err != nil {
+		return stepError("read "+quote(e.Path), "", err)
+	}
+	return nil
+}
+
+// StampFile returns the stamp of an open local file.
+func StampFile(f *os.File) (uint64, error) {
+	return stampFile(f, make([]byte, sampleBytes), time.Now())
+}
+
+// stampFile computes the stamp of an open file and caches it.
+func stampFile(f *os.File, buf []byte, now time.Time) (uint64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	size, state := info.Size(), inodeStateOf(info)
+	sum := sha256.New()
+	head := binary.BigEndian.AppendUint32(buf[:0], uint32(info.Mode().Perm()))
+	step := int64(len(buf))
+	if size > maxHashed {
+		// Not the device: its number differs between the nodes that mount a file system, and between boots.
+		head = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(head, state.inode), uint64(birthTime(f)))
+		step = (size - step + 1) / 2
+	}
+	sum.Write(head)
+	for at := int64(0); at < size; at += step {
+		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-at)], at)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return 0, err
+		}
+		sum.Write(buf[:n])
+	}
+	stamp := binary.BigEndian.Uint64(sum.Sum(buf[:0]))
+	if state.ctime != 0 && now.Sub(time.Unix(0, state.ctime)) > changeTimeTick {
+		stamps.mu.Lock()
+		defer stamps.mu.Unlock()
+		stamps.put(state.key(), stamp)
+	}
+	return stamp, nil
+}

@@ -1,0 +1,146 @@
+package reuse
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// The state machine compares sheaf.TaskFacts, and those can never change. The rules in this file are stricter. They need no level,
+// because the leader may always reuse less.
+
+// These end the names of variables, also of those for Bacalhau.
+const (
+	indexVariable = "_PARTITION_INDEX"
+	countVariable = "_PARTITION_COUNT"
+)
+
+// Key returns a digest of everything except shards that affects a run's outputs.
+func Key(r *state.Run) [32]byte { return sheaf.TaskKey(Facts(r)) }
+
+// Facts returns the facts that go into Key.
+func Facts(r *state.Run) []sheaf.TaskFact { return facts(r.Job, r.Image, int(r.Manifest.Partitions)) }
+
+func facts(job *sheaf.Job, image string, partitions int) []sheaf.TaskFact {
+	all := sheaf.TaskFacts(job, image, partitions)
+	if job.Split != nil && job.Task.Mentions(countVariable) { // without a split, the fingerprints have the count
+		all = append(all, sheaf.TaskFact{Name: "SHEAF" + countVariable, Value: strconv.Itoa(partitions)})
+	}
+	return all
+}
+
+// outputs finds the outputs that a job can reuse.
+type outputs struct {
+	*state.Origins
+	whole  Whole
+	secret *state.Secret // of the task's secrets, the one that was set last; nil without any
+
+	// Earlier versions reused outputs that these rules forbid, so they also apply to the producer of a reused output.
+	indexed  bool                  // as in manifests
+	sameURLs func(*state.Run) bool // nil while stamps are compared
+}
+
+func newOutputs(snap *state.Snapshot, whole Whole, job *sheaf.Job) outputs {
+	o := outputs{Origins: snap.Origins(), whole: whole, indexed: job.Task.Mentions(indexVariable)}
+	for _, used := range job.Task.Secrets {
+		if s := snap.Secret(job.Namespace, used.Name); s != nil && (o.secret == nil || s.Version > o.secret.Version) {
+			o.secret = s
+		}
+	}
+	return o
+}
+
+func (o outputs) available(r *state.Run, i int) bool {
+	m, ok := o.Of(r, i)
+	if !ok || o.oldSecret(m) || o.indexed && m.Partition != i || o.sameURLs != nil && m.Run != r && !o.sameURLs(m.Run) {
+		return false
+	}
+	return o.Reached(m) && o.whole(m)
+}
+
+// oldSecret reports whether an output may have been produced with an earlier value of a secret.
+func (o outputs) oldSecret(m state.Made) bool {
+	return o.secret != nil && o.secret.Version > m.Run.Created
+}
+
+// manifests reads the IDs of partitions, for comparison with those of one job.
+type manifests struct {
+	Chunks
+	job     *sheaf.Job
+	indexed bool // the task reads the index of its partition from a variable
+}
+
+func newManifests(chunks Chunks, job *sheaf.Job) manifests {
+	return manifests{chunks, job, job.Task.Mentions(indexVariable)}
+}
+
+// decode returns the IDs in a chunk, and the partition of the first.
+func (m manifests) decode(chunk []byte) (first int, ids []shard.ID, err error) {
+	first, ids, err = shard.IDs(chunk)
+	if m.indexed {
+		for i := range ids {
+			b := ids[i].Print[:]
+			binary.BigEndian.PutUint32(b, binary.BigEndian.Uint32(b)^uint32(first+i))
+		}
+	}
+	return first, ids, err
+}
+
+// each calls f with the IDs of a run's partitions, in order, until f returns false. It never calls f for a manifest without
+// fingerprints.
+func (m manifests) each(ctx context.Context, r *state.Run, first, count int, f func(int, shard.ID) bool) error {
+	if count == 0 {
+		return nil
+	}
+	for seq := r.ChunkOf(first); seq < len(r.Manifest.Chunks) && int(r.Manifest.Chunks[seq].First) < first+count; seq++ {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		data, err := m.Chunk(r, seq)
+		if err != nil {
+			return err
+		}
+		at, ids, err := m.decode(data)
+		if err != nil {
+			return fmt.Errorf("chunk %d of the manifest of run %s: %w", seq, r.ID, err)
+		}
+		for i, id := range ids {
+			if at+i >= first && at+i < first+count && !f(at+i, id) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// all is each for all partitions of a run.
+func (m manifests) all(ctx context.Context, r *state.Run, f func(int, shard.ID) bool) error {
+	return m.each(ctx, r, 0, int(r.Manifest.Partitions), f)
+}
+
+// id returns the ID of one partition; the zero ID if the manifest has no fingerprints.
+func (m manifests) id(ctx context.Context, r *state.Run, p int) (id shard.ID, err error) {
+	err = m.each(ctx, r, p, 1, func(_ int, found shard.ID) bool { id = found; return false })
+	return id, err
+}
+
+// sameURLs reports whether an earlier run read the same buckets and URLs as the job. A fingerprint alone takes equal ETags for
+// equal content, so without stamps only such a run can be compared.
+func (m manifests) sameURLs(earlier *state.Run) bool {
+	for _, in := range m.job.Inputs {
+		if !strings.HasPrefix(in.Source, "https://") && !strings.HasPrefix(in.Source, "s3://") {
+			continue
+		}
+		if !slices.ContainsFunc(earlier.Job.Inputs, func(x sheaf.Input) bool { return x.Name == in.Name && x.Source == in.Source }) {
+			return false
+		}
+	}
+	return true
+}
