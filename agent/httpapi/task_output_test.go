@@ -15,7 +15,7 @@ import (
 // printedText is what the tasks of these tests print. Their jobs have it only in two pieces.
 const printedText = "patient-4711-1"
 
-const failingTask = `{"name":"t","driver":"mock","config":{"exit_code":1,"stderr":"patient-4711-${partition.attempt}"}}`
+const failingTask = `{"name":"t","driver":"mock","config":{"exit_code":1,"stderr":"patient-4711-${attempt}"}}`
 
 // withRed returns an agent with ACLs and the namespace red.
 func withRed(t *testing.T) *served {
@@ -52,7 +52,10 @@ func (w withToken) RoundTrip(r *http.Request) (*http.Response, error) {
 func (s *served) eventually(t *testing.T, method, path, body, want string) {
 	t.Helper()
 	await(t, method+" "+path+" returns "+want, func() (bool, any) {
-		_, got := s.whole(method, path, body, firstSecret)
+		status, got := s.whole(method, path, body, firstSecret)
+		if status == http.StatusBadRequest {
+			t.Fatalf("%s %s: got %s", method, path, got)
+		}
 		return strings.Contains(got, want), got
 	})
 }
@@ -127,7 +130,7 @@ func TestResultsAreCheckedAfterSubstitution(t *testing.T) {
 	submitter := s.grant("submitter", `namespace "red" { capabilities = ["read-jobs", "submit-jobs", "preview-files"] }`)
 	job := func(parameter, more string) string {
 		return `{"name":"j","namespace":"red","count":1,"templated":true,"parameters":[{"name":"run",` + parameter + `}],` +
-			`"inputs":[{"name":"in","source":"${param.run}://first/o","path":"/in"}],"task":{"name":"t","driver":"mock"}` + more + `}`
+			`"inputs":[{"name":"in","source":"${param.run}://first/o","mount":"/in"}],"task":{"name":"t","driver":"mock"}` + more + `}`
 	}
 	const yearly = `,"periodic":{"cron":"@yearly"}`
 	s.eventually(t, "PUT", "/v1/standing", `{"job":`+job(`"default":"s3"`, yearly)+`}`, `"version"`)
