@@ -51,30 +51,36 @@ func findRoutes(peers []Peer, members []Member, cluster string) map[string]route
 	return routes
 }
 
+// dropCopies deletes the routes that may lead to a copy of a server. ages is how long each route has existed under a
+// leader; dropCopies returns it, increased by elapsed.
+func dropCopies(routes map[string]route, health []Health, ages map[Peer]time.Duration, elapsed time.Duration) map[Peer]time.Duration {
+	next := map[Peer]time.Duration{}
+	for id, r := range routes {
+		moved := Peer{ID: id, Address: r.to}
+		next[moved] = ages[moved] + elapsed
+		// A leader that has seen the server's log compares it with the log at the new address first; see behind.
+		seen := slices.ContainsFunc(health, func(h Health) bool { return h.ID == id && h.LastIndex > 0 })
+		if seen || next[moved] >= maxUnrecorded {
+			delete(routes, id)
+		}
+	}
+	return next
+}
+
 // runRoutes updates the routes until ctx ends.
 func (n *Node) runRoutes(ctx context.Context, t *router) error {
 	tick := time.NewTicker(routeEvery)
 	defer tick.Stop()
-	unrecorded := map[Peer]time.Duration{} // how long each route has existed under a leader
+	var ages map[Peer]time.Duration
 	var elapsed time.Duration
 	members, changed := n.config.Members()
 	for {
 		routes := findRoutes(n.Peers(), members, n.Cluster())
-		leader, _ := n.Leader()
-		health, _, _ := n.Health()
-		ages := map[Peer]time.Duration{}
-		for id, r := range routes {
-			moved := Peer{ID: id, Address: r.to}
-			if ages[moved] = unrecorded[moved]; leader != "" {
-				ages[moved] += elapsed
-			}
-			// A leader that has seen the server's log compares it with the log at the new address first; see behind.
-			seen := slices.ContainsFunc(health, func(h Health) bool { return h.ID == id && h.LastIndex > 0 })
-			if seen || ages[moved] >= maxUnrecorded {
-				delete(routes, id)
-			}
+		if leader, _ := n.Leader(); leader == "" {
+			elapsed = 0
 		}
-		unrecorded, elapsed = ages, 0
+		health, _, _ := n.Health()
+		ages, elapsed = dropCopies(routes, health, ages, elapsed), 0
 		t.routes.Store(&routes)
 		select {
 		case <-ctx.Done():

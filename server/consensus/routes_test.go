@@ -3,6 +3,7 @@ package consensus
 import (
 	"maps"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -44,6 +45,30 @@ func TestNoServerCountsTwice(t *testing.T) {
 		err := r.call(raft.ServerID(c.id), raft.ServerAddress(c.address), response, func(raft.ServerAddress) error { return nil })
 		if (err == nil) != c.ok {
 			t.Errorf("%s responds for %s at %s: got %v, want success: %t", c.responder, c.id, c.address, err, c.ok)
+		}
+	}
+}
+
+// TestNoRouteToCopy: an older copy must neither acknowledge entries nor vote while its original is away.
+func TestNoRouteToCopy(t *testing.T) {
+	var ages map[Peer]time.Duration
+	for _, step := range []struct {
+		name    string
+		health  []Health
+		elapsed time.Duration // under a leader
+		want    bool
+	}{
+		{"no leader", nil, 0, true},
+		{"a new leader", []Health{{ID: "b"}}, time.Second, true},
+		{"a leader that knows the original", []Health{{ID: "b", Stats: Stats{LastIndex: 7}}}, time.Second, false},
+		{"that leader has lost its quorum", nil, 0, true},
+		{"a leader has not recorded the address", nil, maxUnrecorded, false},
+		{"that leader is gone", nil, 0, false},
+	} {
+		routes := map[string]route{"b": {"h2:1", "h9:1"}}
+		ages = dropCopies(routes, step.health, ages, step.elapsed)
+		if _, got := routes["b"]; got != step.want {
+			t.Errorf("%s: got a route: %t, want %t", step.name, got, step.want)
 		}
 	}
 }
