@@ -91,7 +91,7 @@ func TestChanges(t *testing.T) {
 	r, dir, log := reader(t)
 	file, node := filepath.Join(dir, "x.json"), filepath.Join(dir, "node")
 	text := `{"cdiVersion": "0.5.0", "kind": "example.com/card", "devices": [{"name": "a", "containerEdits": {"deviceNodes": [{"path": "` + node + `"}]}}]}`
-	write(t, filepath.Join(dir, "odd.json"), `{"cdiVersion": "0.5.0", "kind": "example.com/x", "devices": [{"name": "a", "containerEdits": {"env": ["A=b"]}}]}`)
+	write(t, filepath.Join(dir, "odd.json"), `{"cdiVersion": "0.5.0", "kind": "example.com/x", "devices": [{"name": "a", "containerEdits": {"mounts": [null]}}]}`)
 	if n := len(r.Read(t.Context()).Working()); n != 0 {
 		t.Fatalf("found %d devices in empty directories", n)
 	}

@@ -2,8 +2,8 @@
 // reads them and follows their changes. An [Inventory] is the result of one reading: the devices that jobs may use, with
 // their models and memory, and everything that a task needs to use some of them.
 //
-// The rules for names: "all" is not a device. Names of one kind with equal edits are one device. An NVIDIA card in MIG
-// mode is not a device, but its parts are.
+// The rules for names: "all" is a device only if its kind has no other, as on WSL 2. Names of one kind with equal edits
+// are one device. An NVIDIA card in MIG mode is not a device, but its parts are.
 package devices
 
 import (
@@ -20,19 +20,29 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+const (
+	allDevices = "all"
+
+	// The variables by which programs outside containers select GPUs.
+	cudaVariable = "CUDA_VISIBLE_DEVICES"
+	rocmVariable = "ROCR_VISIBLE_DEVICES"
+)
+
 // Inventory lists the node's devices at one moment. It is immutable.
 type Inventory struct {
 	devices []*device // in natural order of their names
 	byName  map[string]*device
+	ignored []string // specifications and devices that are not used, with the reasons
 }
 
 // device is one device, under one or more names.
 type device struct {
 	execution.Device
-	spec    *cdi.Spec
-	edits   *specs.ContainerEdits
-	visible string // in CUDA_VISIBLE_DEVICES; "" if it is not NVIDIA's
-	problem string // why it does not work
+	spec     *cdi.Spec
+	edits    *specs.ContainerEdits
+	variable string // cudaVariable, rocmVariable or ""
+	visible  string // its name in that variable
+	problem  string // why it does not work
 }
 
 // Working lists the devices that work.
@@ -65,6 +75,7 @@ func (v *Inventory) Attributes() map[string]string {
 		}
 		groups[i].Count++
 	}
+	problems = append(problems, v.ignored...)
 	attrs := map[string]string{}
 	if len(groups) > 0 {
 		attrs[sheaf.DevicesAttribute] = sheaf.FormatDevices(groups)
@@ -97,7 +108,7 @@ func (v *Inventory) Equip(names []string) (*driverpb.Devices, error) {
 	out := &driverpb.Devices{}
 	all := &cdi.ContainerEdits{}
 	var of []*cdi.Spec
-	var visible []string
+	visible := map[string][]string{} // by variable
 	for _, d := range list {
 		out.Names = append(out.Names, d.Names[0])
 		if !slices.Contains(of, d.spec) {
@@ -105,8 +116,8 @@ func (v *Inventory) Equip(names []string) (*driverpb.Devices, error) {
 			all.Append(&cdi.ContainerEdits{ContainerEdits: &d.spec.ContainerEdits})
 		}
 		all.Append(&cdi.ContainerEdits{ContainerEdits: d.edits})
-		if d.visible != "" {
-			visible = append(visible, d.visible)
+		if d.variable != "" {
+			visible[d.variable] = append(visible[d.variable], d.visible)
 		}
 	}
 	all.Append(&cdi.ContainerEdits{ContainerEdits: &specs.ContainerEdits{Env: []string{"SHEAF_DEVICES=" + strings.Join(out.Names, ",")}}})
@@ -120,8 +131,11 @@ func (v *Inventory) Equip(names []string) (*driverpb.Devices, error) {
 			out.Env = append(out.Env, v)
 		}
 	}
-	if len(visible) > 0 {
-		out.Env = append(out.Env, "CUDA_DEVICE_ORDER=PCI_BUS_ID", "CUDA_VISIBLE_DEVICES="+strings.Join(visible, ","))
+	if names := visible[cudaVariable]; len(names) > 0 {
+		out.Env = append(out.Env, "CUDA_DEVICE_ORDER=PCI_BUS_ID", cudaVariable+"="+strings.Join(names, ","))
+	}
+	if names := visible[rocmVariable]; len(names) > 0 {
+		out.Env = append(out.Env, rocmVariable+"="+strings.Join(names, ","))
 	}
 	return out, nil
 }

@@ -26,6 +26,7 @@ type card struct {
 	memory sheaf.Size
 	minor  string // N of /dev/nvidiaN; "" if unknown
 	index  string // "0", or "0:1" for a part; "" if unknown
+	bus    string // its PCI address, as in "0000:07:00.0"; "" if unknown
 	parts  bool   // it is in MIG mode
 }
 
@@ -42,6 +43,7 @@ var (
 func (r *Reader) learnNVIDIA(ctx context.Context, v *Inventory) {
 	isNVIDIA := func(d *device) bool { return strings.HasPrefix(d.Kind, "nvidia.com/") }
 	if !slices.ContainsFunc(v.devices, isNVIDIA) {
+		r.checkAt = time.Time{}
 		return
 	}
 	cards := r.nvidiaCards(ctx)
@@ -51,7 +53,10 @@ func (r *Reader) learnNVIDIA(ctx context.Context, v *Inventory) {
 		}
 		c := find(cards, d)
 		d.Model, d.Memory = c.model, c.memory
-		d.visible = cmp.Or(c.uuid, uuidOf(d), shortName(d.Names[0]))
+		if !isAll(d) {
+			d.variable, d.visible = cudaVariable, cmp.Or(c.uuid, uuidOf(d), shortName(d.Names[0]))
+		}
+		d.problem = r.listed.problem(cards, d, c)
 		if c.parts && !isPart(d) {
 			d.problem = "it is in MIG mode, and its specification lists no parts"
 		}
@@ -75,6 +80,9 @@ func shortName(qualified string) string {
 	_, name, _ := strings.Cut(qualified, "=")
 	return name
 }
+
+// isAll reports whether a device stands for all of its kind.
+func isAll(d *device) bool { return shortName(d.Names[0]) == allDevices }
 
 func isPart(d *device) bool {
 	return slices.ContainsFunc(d.Names, func(name string) bool { return partName.MatchString(shortName(name)) })
@@ -112,8 +120,12 @@ func uuidOf(d *device) string {
 	return ""
 }
 
-// find returns the card or part that a device is: by its UUID, its device file, or its index.
+// find returns the card or part that a device is: by its UUID, its device file, or its index. "all" counts as its
+// smallest card.
 func find(cards []card, d *device) card {
+	if isAll(d) && len(cards) > 0 {
+		return slices.MinFunc(cards, func(a, b card) int { return cmp.Compare(a.memory, b.memory) })
+	}
 	uuid, node, part := uuidOf(d), nodeOf(d), isPart(d)
 	for _, same := range []func(c card) bool{
 		func(c card) bool { return uuid != "" && c.uuid == uuid },
@@ -146,14 +158,13 @@ func (r *Reader) nvidiaCards(ctx context.Context) []card {
 		}
 		return &cards[i]
 	}
-	list, err := r.smi(ctx, "-L")
-	if err == nil {
-		var memory string
-		if memory, err = r.smi(ctx, "--query-gpu=uuid,memory.total,mig.mode.current", "--format=csv,noheader,nounits"); err == nil {
-			addMemory(memory, at)
-		}
-		addList(list, at)
+	err := r.listCards(ctx)
+	if err == nil || r.listed.code != 0 { // with one broken card it fails, and still reports the others
+		memory, memoryErr := r.smi(ctx, "--query-gpu=uuid,memory.total,mig.mode.current", "--format=csv,noheader,nounits")
+		addMemory(memory, at)
+		err = cmp.Or(err, memoryErr)
 	}
+	addList(r.listed.output, at)
 	if err != nil && !os.IsNotExist(err) {
 		r.warn("nvidia-smi does not answer: the memory of GPUs may be unknown", "error", err)
 	}
@@ -218,7 +229,7 @@ func (r *Reader) nvidiaProc() []card {
 		if err != nil {
 			continue
 		}
-		var c card
+		c := card{bus: filepath.Base(filepath.Dir(f))}
 		for line := range strings.Lines(string(text)) {
 			name, value, _ := strings.Cut(line, ":")
 			value = strings.TrimSpace(value)
@@ -241,6 +252,9 @@ func (r *Reader) nvidiaProc() []card {
 // runSMI runs nvidia-smi, which comes with the driver.
 func runSMI(ctx context.Context, args ...string) (string, error) {
 	path, err := exec.LookPath("nvidia-smi")
+	if err != nil {
+		path, err = exec.LookPath("/usr/lib/wsl/lib/nvidia-smi") // not in the PATH of services
+	}
 	if err != nil {
 		return "", os.ErrNotExist
 	}

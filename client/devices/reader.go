@@ -36,6 +36,9 @@ type Reader struct {
 	saw   string          // state of the directories and device files at the last reading
 	last  *Inventory
 	told  map[string]bool // errors that were logged
+
+	listed  smiList   // the last result of nvidia-smi
+	checkAt time.Time // when to run it again; zero without NVIDIA's devices
 }
 
 // New returns a reader of the specifications in these directories. Later ones take precedence.
@@ -44,14 +47,19 @@ func New(dirs []string, log *slog.Logger) *Reader { return &Reader{dirs: dirs, l
 // Read reads all specifications.
 func (r *Reader) Read(ctx context.Context) *Inventory {
 	r.saw = r.state()
-	found := r.specified()
-	v := &Inventory{byName: map[string]*device{}}
+	found, ignored := r.specified()
+	v := &Inventory{byName: map[string]*device{}, ignored: ignored}
+	names := map[string]int{} // by kind
+	for _, d := range found {
+		names[d.GetSpec().Kind]++
+	}
 	for _, name := range slices.SortedFunc(maps.Keys(found), natural) {
-		if d := found[name]; d.Name != "all" {
+		if d := found[name]; d.Name != allDevices || names[d.GetSpec().Kind] == 1 && len(d.GetSpec().Devices) == 1 {
 			v.add(name, d)
 		}
 	}
 	r.learnNVIDIA(ctx, v)
+	r.learnAMD(v)
 	for _, d := range v.devices {
 		r.describe(d)
 	}
@@ -91,15 +99,16 @@ func (r *Reader) Follow(ctx context.Context, changed func(*Inventory)) {
 	}
 }
 
-// Look returns a new inventory if the specifications or device files have changed since the last reading, or else nil.
+// Look returns a new inventory if the specifications, their files or the cards' health have changed since the last
+// reading, or else nil.
 func (r *Reader) Look(ctx context.Context) *Inventory {
-	if r.state() == r.saw {
+	if r.state() == r.saw && !r.cardsChanged(ctx) {
 		return nil
 	}
 	return r.Read(ctx)
 }
 
-// state describes the specifications' files, and which device files exist.
+// state describes the specifications' files, and which of the files that they name are missing.
 func (r *Reader) state() string {
 	var b strings.Builder
 	for _, dir := range r.dirs {
@@ -114,9 +123,12 @@ func (r *Reader) state() string {
 		}
 	}
 	if r.last != nil {
+		checked := map[*cdi.Spec]bool{}
 		for _, d := range r.last.devices {
-			if p := missing(d.edits); p != "" {
-				fmt.Fprintln(&b, p)
+			fmt.Fprintln(&b, missing(d.edits))
+			if !checked[d.spec] {
+				checked[d.spec] = true
+				fmt.Fprintln(&b, missing(&d.spec.ContainerEdits))
 			}
 		}
 	}
@@ -146,6 +158,9 @@ func (r *Reader) describe(d *device) {
 	if p := missing(d.edits); p != "" && d.problem == "" {
 		d.problem = p + " does not exist"
 	}
+	if p := missing(&d.spec.ContainerEdits); p != "" && d.problem == "" {
+		d.problem = fmt.Sprintf("%s does not exist (if the driver has changed, generate %s again)", p, d.spec.GetPath())
+	}
 }
 
 func annotations(d *device) map[string]string {
@@ -157,13 +172,25 @@ func annotations(d *device) map[string]string {
 	return nil
 }
 
-// missing returns the first device file that does not exist, or "".
+// missing returns the first device file, mounted file or hook that does not exist, or "". No container starts without it.
 func missing(edits *specs.ContainerEdits) string {
+	var paths []string
 	for _, n := range edits.DeviceNodes {
-		if path := cmp.Or(n.HostPath, n.Path); path != "" {
-			if _, err := os.Stat(path); err != nil {
-				return path
-			}
+		paths = append(paths, cmp.Or(n.HostPath, n.Path))
+	}
+	for _, m := range edits.Mounts {
+		if m.Type == "" || m.Type == "bind" || slices.Contains(m.Options, "bind") || slices.Contains(m.Options, "rbind") {
+			paths = append(paths, m.HostPath)
+		}
+	}
+	for _, h := range edits.Hooks {
+		if h.HookName != cdi.StartContainerHook { // whose path is the container's
+			paths = append(paths, h.Path)
+		}
+	}
+	for _, path := range paths {
+		if _, err := os.Stat(path); err != nil && path != "" {
+			return path
 		}
 	}
 	return ""

@@ -4,14 +4,18 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"tags.cncf.io/container-device-interface/pkg/cdi"
 )
 
+// maxReason bounds the quote of an error in a node's description, in characters.
+const maxReason = 300
+
 // specified returns the devices of all specifications by their qualified names. A later directory takes precedence. If two
-// files of one directory have the same device, neither counts, as in other tools.
-func (r *Reader) specified() map[string]*cdi.Device {
-	all := map[string]*cdi.Device{}
+// files of one directory have the same device, neither counts, as in other tools. ignored says what does not count, and why.
+func (r *Reader) specified() (all map[string]*cdi.Device, ignored []string) {
+	all = map[string]*cdi.Device{}
 	for priority, dir := range r.dirs {
 		files, err := os.ReadDir(dir)
 		if err != nil && !os.IsNotExist(err) {
@@ -26,6 +30,7 @@ func (r *Reader) specified() map[string]*cdi.Device {
 			spec, err := readSpec(path, priority)
 			if err != nil {
 				r.warn("device specification not used", "file", path, "error", err)
+				ignored = append(ignored, fmt.Sprintf("%s: %.*s", path, maxReason, strings.Join(strings.Fields(err.Error()), " ")))
 				continue
 			}
 			for i := range spec.Devices {
@@ -33,6 +38,7 @@ func (r *Reader) specified() map[string]*cdi.Device {
 				name := d.GetQualifiedName()
 				if other := here[name]; other != "" {
 					r.warn("device not used: two specifications have it", "device", name, "file", path, "other", other)
+					ignored = append(ignored, fmt.Sprintf("%s: both %s and %s have it", name, other, path))
 					delete(all, name)
 					continue
 				}
@@ -40,10 +46,10 @@ func (r *Reader) specified() map[string]*cdi.Device {
 			}
 		}
 	}
-	return all
+	return all, ignored
 }
 
-// readSpec reads a specification. The library panics at some mistakes, and at a class of one letter.
+// readSpec reads a specification. The library may panic at mistakes, such as null in a list.
 func readSpec(path string, priority int) (spec *cdi.Spec, err error) {
 	defer func() {
 		if p := recover(); p != nil {
