@@ -33,14 +33,14 @@ contents:
 
 overrides:
   deb:
-    depends: [adduser]
+    depends: [adduser, procps] # the unit reloads with /bin/kill
     recommends: [ca-certificates, containerd, runc]
     scripts:
       postinstall: deb/postinst
       preremove: deb/prerm
       postremove: deb/postrm
   rpm:
-    depends: [shadow-utils]
+    depends: [shadow-utils, util-linux] # the unit reloads with /bin/kill
     recommends: [ca-certificates, containerd, runc]
     scripts:
       postinstall: rpm/post

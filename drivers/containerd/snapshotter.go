@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -111,5 +112,9 @@ func try(ctx context.Context, conn *client.Client, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	return mount.WithTempMount(ctx, mounts, func(string) error { return nil })
+	err = mount.WithTempMount(ctx, mounts, func(string) error { return nil })
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the agent does not see containerd's root directory, which a pod must mount at the same path: %w", err)
+	}
+	return err
 }

@@ -58,7 +58,7 @@ data:
         memory = "1GiB" # for the other pods of the node, with the processors that they need
       }
       containerd {
-        address = "/run/containerd/containerd.sock" # k3s: /run/k3s/containerd/containerd.sock
+        address = "/run/containerd/containerd.sock"
       }
     }
     tls {
@@ -294,6 +294,12 @@ spec:
               mountPropagation: Bidirectional # containerd sees what the agent mounts for a task
             - name: containerd
               mountPath: /run/containerd
+            - name: containerd-root
+              mountPath: /var/lib/containerd # k3s: /var/lib/rancher/k3s/agent/containerd
+              mountPropagation: HostToContainer
+            - name: registries
+              mountPath: /etc/containerd/certs.d
+              readOnly: true
       volumes:
         - name: configuration
           configMap:
@@ -308,5 +314,13 @@ spec:
             type: DirectoryOrCreate
         - name: containerd
           hostPath:
-            path: /run/containerd
+            path: /run/containerd # k3s: /run/k3s/containerd
             type: Directory
+        - name: containerd-root
+          hostPath:
+            path: /var/lib/containerd # the same path as in the pod: the agent mounts snapshots by containerd's paths
+            type: Directory
+        - name: registries
+          hostPath:
+            path: /etc/containerd/certs.d # mirrors and CAs; k3s: /var/lib/rancher/k3s/agent/etc/containerd/certs.d
+            type: DirectoryOrCreate
