@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/client"
@@ -208,9 +209,18 @@ func (c *ClientConfig) driverEnv(driver string) []string {
 	var env []string
 	for name, value := range map[string]string{
 		schema.ContainerdVariable: c.Containerd.Address, "CONTAINERD_SNAPSHOTTER": c.Containerd.Snapshotter, "SHEAF_CONTAINERD_IMAGES": c.Containerd.Images,
+		"SHEAF_CONTAINERD_HOSTS_DIR": c.Containerd.HostsDir, "SHEAF_CONTAINERD_DOCKER_CONFIG": c.Containerd.DockerConfig,
 	} {
 		if value != "" {
 			env = append(env, name+"="+value)
+		}
+	}
+	if c.Containerd.DockerConfig != "" { // credential helpers find the node's identity in their cloud's variables
+		for _, v := range os.Environ() {
+			switch cloud, _, _ := strings.Cut(v, "_"); cloud {
+			case "AWS", "AZURE", "CLOUDSDK", "GOOGLE":
+				env = append(env, v)
+			}
 		}
 	}
 	return env

@@ -183,6 +183,9 @@ type ContainerdConfig struct {
 	Address     string `hcl:"address,optional"`     // of its socket
 	Snapshotter string `hcl:"snapshotter,optional"` // default: the first that works
 	Images      string `hcl:"images,optional"`      // 36h: how long to keep images that no run uses
+
+	HostsDir     string `hcl:"hosts_dir,optional"`     // /etc/containerd/certs.d: mirrors and certificates of registries
+	DockerConfig string `hcl:"docker_config,optional"` // file with credentials and helpers for the images of all jobs
 }
 
 // LoadConfig reads files and directories, in order. Errors name file, line and column.
@@ -419,6 +422,14 @@ func (r *ResourcesConfig) resources(field string) (sheaf.Resources, error) {
 func (c *ContainerdConfig) check() error {
 	if c == nil {
 		return nil
+	}
+	for _, p := range [][2]string{{"hosts_dir", c.HostsDir}, {"docker_config", c.DockerConfig}} {
+		if name, path := p[0], p[1]; path != "" && !filepath.IsAbs(path) {
+			return &sheaf.Error{
+				Class: sheaf.Invalid, Field: "client.containerd." + name, Msg: fmt.Sprintf("%s %q is not absolute", name, path),
+				Hint: "write an absolute path",
+			}
+		}
 	}
 	var kept time.Duration
 	return durations("client.containerd", time.Minute, map[string]duration{"images": {c.Images, &kept}})

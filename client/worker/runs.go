@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -35,6 +36,7 @@ type runData struct {
 	inputs    *inputs // nil before the first staging
 	handle    string
 	digest    string // digest of the prepared image or module
+	warning   string // the driver's warning about it
 	preparing bool
 	resolving []func(error) // splits that wait for digest
 	asked     int           // number of prepare calls; only the answer to the latest counts
@@ -221,7 +223,7 @@ func (w *Worker) prepared(r *execution.Run, resp *driverpb.PrepareResponse, err 
 		if d.engine != nil && sheaf.ClassOf(err) == sheaf.Unavailable {
 			d.engine.health.doubtful = true
 		}
-		result.Error = execution.Clip(err.Error(), execution.MaxMessage)
+		result.Error, result.RetryAfterMs = execution.Clip(err.Error(), execution.MaxMessage), drivers.RetryAfterMs(err)
 		switch sheaf.ClassOf(err) {
 		case sheaf.Invalid, sheaf.NotFound, sheaf.TooLarge, sheaf.Unsupported, sheaf.Denied:
 			result.Invalid = true
@@ -230,7 +232,8 @@ func (w *Worker) prepared(r *execution.Run, resp *driverpb.PrepareResponse, err 
 	} else {
 		w.release(r, d)
 		d.handle, d.digest, d.crashes = resp.GetHandle(), resp.GetDigest(), 0
-		result.Digest = resp.GetDigest()
+		d.warning = execution.Clip(resp.GetWarning(), execution.MaxMessage)
+		result.Digest, result.Warning = d.digest, d.warning
 		w.core.Prepared(r, w.now)
 	}
 	w.up.prepared = append(w.up.prepared, result)

@@ -64,6 +64,8 @@ type Driver struct {
 	daemon daemon
 	turns  chan struct{} // a token for each container being created or removed
 
+	registries registries
+
 	configured string // the snapshotter; "" to choose one
 
 	keep time.Duration // how long unused images are kept
@@ -87,7 +89,11 @@ var _ drivers.Driver = (*Driver)(nil)
 
 // New returns a driver. It connects at the first call that needs the daemon.
 func New() *Driver {
-	return &Driver{daemon: daemon{address: schema.ContainerdSocket()}, configured: os.Getenv(SnapshotterVariable), turns: make(chan struct{}, atOnce(runtime.NumCPU())), keep: kept(), idle: idleLife, prepared: map[string]*prepared{}}
+	return &Driver{
+		daemon: daemon{address: schema.ContainerdSocket()}, configured: os.Getenv(SnapshotterVariable),
+		registries: registries{hostsDir: os.Getenv(HostsVariable), dockerConfig: os.Getenv(DockerConfigVariable), wait: pullWait},
+		turns:      make(chan struct{}, atOnce(runtime.NumCPU())), keep: kept(), idle: idleLife, prepared: map[string]*prepared{},
+	}
 }
 
 // Fingerprint asks containerd for its version, and looks for a snapshotter that works. It reports a missing daemon at

@@ -1,8 +1,13 @@
 package containerd
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -19,6 +24,8 @@ type dockerConfig struct {
 		Password      string `json:"password"`
 		IdentityToken string `json:"identitytoken"`
 	} `json:"auths"`
+	CredHelpers map[string]string `json:"credHelpers"` // by registry
+	CredsStore  string            `json:"credsStore"`
 }
 
 // errCredentials describes a mistake in credentials without quoting them.
@@ -39,24 +46,63 @@ func parseCredentials(text []byte, domain string) (credentials, error) {
 	if json.Unmarshal([]byte(s), &conf) != nil { // the error may quote the secret
 		return credentials{}, errCredentials("the registry's secret is not the JSON of a docker config")
 	}
-	for name, a := range conf.Auths {
+	found, err := conf.stored(domain)
+	if err != nil {
+		return credentials{}, errCredentials("the registry's secret " + err.Error())
+	}
+	if found != (credentials{}) {
+		return found, nil
+	}
+	if helper := cmp.Or(conf.helper(domain), conf.CredsStore); helper != "" {
+		return credentials{}, &sheaf.Error{
+			Class: sheaf.Invalid, Field: "config." + sheaf.RegistrySecret,
+			Msg:  fmt.Sprintf("the registry's secret leaves %s to the credential helper %q, which a job cannot run", domain, helperPrefix+helper),
+			Hint: "store user:password, or remove " + sheaf.RegistrySecret + " and set client.containerd.docker_config on the nodes",
+		}
+	}
+	return credentials{}, errCredentials("the registry's secret has no credentials for " + domain)
+}
+
+// stored returns the credentials that the config itself has for a registry. Its errors do not quote them.
+func (c *dockerConfig) stored(domain string) (credentials, error) {
+	for _, name := range slices.Sorted(maps.Keys(c.Auths)) {
 		if registryOf(name) != registryOf(domain) {
 			continue
 		}
-		switch {
+		switch a := c.Auths[name]; {
 		case a.IdentityToken != "":
 			return credentials{password: a.IdentityToken}, nil // without a user it is a refresh token
 		case a.Auth != "":
 			b, err := base64.StdEncoding.DecodeString(a.Auth)
 			if err != nil {
-				return credentials{}, errCredentials("the registry's secret has an auth that is not base64")
+				return credentials{}, errors.New("has an auth that is not base64")
 			}
-			return userPassword(strings.TrimRight(string(b), "\x00"))
+			found, err := userPassword(strings.TrimRight(string(b), "\x00"))
+			if err != nil {
+				return credentials{}, errors.New("has an auth that is not user:password")
+			}
+			return found, nil
 		case a.Username != "":
 			return credentials{a.Username, a.Password}, nil
 		}
 	}
-	return credentials{}, errCredentials("the registry's secret has no credentials for " + domain)
+	return credentials{}, nil
+}
+
+// helper returns the name of the credential helper for a registry, or "". credsStore counts only for the registries in
+// auths, where `docker login` lists them: jobs choose the registry, and a helper may answer for any.
+func (c *dockerConfig) helper(domain string) string {
+	for _, name := range slices.Sorted(maps.Keys(c.CredHelpers)) {
+		if registryOf(name) == registryOf(domain) {
+			return c.CredHelpers[name]
+		}
+	}
+	for name := range c.Auths {
+		if registryOf(name) == registryOf(domain) {
+			return c.CredsStore
+		}
+	}
+	return ""
 }
 
 func userPassword(s string) (credentials, error) {

@@ -51,3 +51,15 @@ func WithHost(hosts []byte, name, address string) ([]byte, bool) {
 
 // AtOnce returns how many containers are created or removed at once on a machine.
 func AtOnce(processors int) int { return atOnce(processors) }
+
+// WaitForRegistries sets how long one Prepare waits for a registry.
+func WaitForRegistries(d *Driver, wait time.Duration) { d.registries.wait = wait }
+
+// Entrypoint returns the entrypoint of a prepared image.
+func Entrypoint(d *Driver, handle string) ([]string, error) {
+	t, err := d.ready(handle)
+	if err != nil {
+		return nil, err
+	}
+	return t.entrypoint, nil
+}

@@ -36,9 +36,14 @@ func kept() time.Duration {
 	return DefaultImages
 }
 
+// usedNow returns the labels of an image that is in use now.
+func usedNow() map[string]string {
+	return map[string]string{labelUsed: strconv.FormatInt(time.Now().Unix(), 10)}
+}
+
 // used records on an image that it is in use now.
 func used(ctx context.Context, conn *client.Client, name string) error {
-	_, err := conn.ImageService().Update(ctx, images.Image{Name: name, Labels: map[string]string{labelUsed: strconv.FormatInt(time.Now().Unix(), 10)}}, "labels."+labelUsed)
+	_, err := conn.ImageService().Update(ctx, images.Image{Name: name, Labels: usedNow()}, "labels."+labelUsed)
 	if err != nil {
 		return fmt.Errorf("note that image %s is used: %w", name, err)
 	}

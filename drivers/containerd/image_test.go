@@ -95,8 +95,6 @@ func TestHostileImages(t *testing.T) {
 	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	defer server.Close()
 	host := strings.TrimPrefix(server.URL, "http://")
-	elsewhere := httptest.NewServer(http.RedirectHandler("http://169.254.7.7/private", http.StatusTemporaryRedirect))
-	defer elsewhere.Close()
 	arm := containerdtest.Busybox(t)
 	arm.Arch = "s390x"
 	giant := containerdtest.Busybox(t)
@@ -113,13 +111,23 @@ func TestHostileImages(t *testing.T) {
 		"a folder":             "oci-archive:" + t.TempDir(),
 		"a relative path":      "oci-archive:x.tar",
 		"a reference with ://": "https://example.org/x",
-		"a link-local address": "169.254.7.7/x:1",
-		"the same by redirect": strings.TrimPrefix(elsewhere.URL, "http://") + "/x:1",
 	} {
 		got, err := prepare(t, image)
 		var said *sheaf.Error
 		if !errors.As(err, &said) || said.Class != sheaf.Invalid || said.Field != "config.image" || said.Hint == "" || !strings.Contains(err.Error(), image) && !strings.Contains(err.Error(), "archive") {
 			t.Errorf("%s: %v, %v", what, got, err)
+		}
+	}
+}
+
+// TestLinkLocalRegistry: clouds serve credentials at link-local addresses, so that no request may go there.
+func TestLinkLocalRegistry(t *testing.T) {
+	elsewhere := httptest.NewServer(http.RedirectHandler("http://169.254.7.7/private", http.StatusTemporaryRedirect))
+	defer elsewhere.Close()
+	for _, image := range []string{"169.254.7.7/x:1", strings.TrimPrefix(elsewhere.URL, "http://") + "/x:1"} {
+		_, err := prepare(t, image)
+		if said, ok := errors.AsType[*sheaf.Error](err); !ok || said.Class != sheaf.Invalid || said.Field != "config.image" || said.Hint == "" {
+			t.Errorf("%s: got %v, want an invalid config.image", image, err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -46,6 +47,10 @@ func beside(m *testing.M) int {
 		return 1
 	}
 	if err := os.Setenv(containerd.AddressVariable, daemon.Address); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	if err := os.Setenv(containerd.HostsVariable, filepath.Dir(daemon.Address)); err != nil { // not the machine's mirrors
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

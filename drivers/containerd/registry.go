@@ -1,17 +1,35 @@
 package containerd
 
 import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
+	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 
-	registries "github.com/containerd/containerd/v2/core/remotes"
-	remotes "github.com/containerd/containerd/v2/core/remotes/docker"
+	"github.com/containerd/containerd/v2/core/remotes/docker"
+	hostsfile "github.com/containerd/containerd/v2/core/remotes/docker/config"
+	"github.com/containerd/log"
+	"github.com/sirupsen/logrus"
 
+	"github.com/sheaf-run/agent/data/source/throttle"
 	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// HostsVariable is the environment variable that overrides defaultHostsDir.
+	HostsVariable = "SHEAF_CONTAINERD_HOSTS_DIR"
+	// defaultHostsDir has a directory for each registry with mirrors or certificates, as for containerd's other clients.
+	defaultHostsDir = "/etc/containerd/certs.d"
 )
 
 // Timeouts for requests to a registry. A whole pull takes as long as its image is large.
@@ -37,33 +55,165 @@ func refused(_, address string, _ syscall.RawConn) error {
 // metadataIPv6 is the IPv6 address of one cloud's metadata service, beside 169.254.169.254.
 var metadataIPv6 = netip.MustParseAddr("fd00:ec2::254")
 
-// registryClient checks every address it dials, of redirects too, after names are resolved.
-var registryClient = &http.Client{Transport: &http.Transport{
-	Proxy:                 http.ProxyFromEnvironment,
-	DialContext:           (&net.Dialer{Timeout: dialTimeout, Control: refused}).DialContext,
-	ResponseHeaderTimeout: headerTimeout,
-	TLSHandshakeTimeout:   dialTimeout,
-}}
+// registries has the node's settings for registries, and the pauses that they have asked for.
+type registries struct {
+	hostsDir     string        // "" for the default
+	dockerConfig string        // file with the node's credentials; "" for none
+	wait         time.Duration // pullWait
+	pauses       throttle.Hosts
+}
 
-// resolver uses plain HTTP only for registries on this machine. It sends credentials only to the registry of
-// the domain, and to the token server that this registry names.
-func resolver(domain string, as credentials) registries.Resolver {
-	host := domain
-	if h, _, err := net.SplitHostPort(domain); err == nil {
-		host = h
+// route is the way to one registry for one pull.
+type route struct {
+	hosts  []docker.RegistryHost // the mirrors, and last the registry
+	keys   *keychain
+	pauses *throttle.Hosts
+	down   atomic.Pointer[outage] // of a host other than a mirror
+}
+
+// route reads the node's settings for a registry. They may change between pulls.
+func (r *registries) route(ctx context.Context, domain string, secret []byte) (*route, error) {
+	keys, err := newKeychain(domain, secret, r.dockerConfig)
+	if err != nil {
+		return nil, err
 	}
-	plain := host == "localhost" || net.ParseIP(host).IsLoopback()
-	return remotes.NewResolver(remotes.ResolverOptions{Hosts: remotes.ConfigureDefaultRegistries(
-		remotes.WithClient(registryClient),
-		remotes.WithAuthorizer(remotes.NewDockerAuthorizer(
-			remotes.WithAuthClient(registryClient),
-			remotes.WithAuthCreds(func(at string) (string, string, error) {
-				if registryOf(at) != registryOf(domain) {
-					return "", "", nil
-				}
-				return as.user, as.password, nil
-			}),
-		)),
-		remotes.WithPlainHTTP(func(string) (bool, error) { return plain, nil }),
-	)})
+	dir := cmp.Or(r.hostsDir, defaultHostsDir)
+	if _, err := os.Stat(dir); err != nil && r.hostsDir != "" {
+		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "read the node's client.containerd.hosts_dir", Err: err}
+	}
+	rt := &route{keys: keys, pauses: &r.pauses}
+	options := hostsfile.HostOptions{
+		HostDir: hostsfile.HostDirFromRoot(dir),
+		Credentials: func(host string) (string, string, error) {
+			if !slices.ContainsFunc(rt.hosts, func(h docker.RegistryHost) bool { return registryOf(h.Host) == registryOf(host) }) {
+				return "", "", nil // the target of a redirect
+			}
+			found, err := keys.lookup(ctx, host)
+			return found.user, found.password, err
+		},
+		UpdateClient: func(c *http.Client) error {
+			if base, ok := c.Transport.(*http.Transport); ok {
+				// The dialer checks every address, of redirects too, after names are resolved.
+				base.DialContext = (&net.Dialer{Timeout: dialTimeout, Control: refused}).DialContext
+				base.ResponseHeaderTimeout = headerTimeout
+			}
+			return nil
+		},
+	}
+	if docker.IsLocalhost(domain) {
+		options.DefaultScheme = "http"
+	}
+	// containerd only logs a hosts.toml that it cannot parse, and then bypasses the mirrors.
+	var logged loggedError
+	logger := logrus.New()
+	logger.SetOutput(io.Discard)
+	logger.AddHook(&logged)
+	rt.hosts, err = hostsfile.ConfigureHosts(log.WithLogger(ctx, logrus.NewEntry(logger)), options)(domain)
+	if err = cmp.Or(err, logged.err); err != nil {
+		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("read the node's settings for %s in %s", domain, dir), Err: err}
+	}
+	for _, h := range rt.hosts { // hosts may share a client, and its authorizer uses it too
+		if _, done := h.Client.Transport.(*transport); !done {
+			h.Client.Transport = &transport{route: rt, base: h.Client.Transport}
+		}
+	}
+	return rt, nil
+}
+
+// loggedError is a hook that keeps the error in a log.
+type loggedError struct{ err error }
+
+func (*loggedError) Levels() []logrus.Level { return []logrus.Level{logrus.ErrorLevel} }
+
+func (l *loggedError) Fire(entry *logrus.Entry) error {
+	l.err = fmt.Errorf("%s: %v", entry.Message, entry.Data[logrus.ErrorKey])
+	return nil
+}
+
+// outage is a failure of a host that says nothing about the image. It does not wrap its cause, so that containerd goes
+// on to the next host without retrying.
+type outage struct {
+	host      string
+	cause     string
+	until     time.Time // the host asked for no requests before; may be zero
+	permanent bool      // waiting does not help
+}
+
+func (o *outage) Error() string {
+	text := fmt.Sprintf("registry %s is unavailable: %s", o.host, o.cause)
+	if !o.until.IsZero() {
+		text += " until " + o.until.UTC().Format(time.RFC3339)
+	}
+	return text
+}
+
+func (o *outage) remedy() string {
+	switch {
+	case o.permanent:
+		return "check its name; plain HTTP and a private CA need a hosts.toml on the node"
+	case !o.until.IsZero():
+		return "credentials or a mirror may raise the limit"
+	}
+	return "check its name and the node's network"
+}
+
+// transport turns the failures of hosts into outages, and sends nothing to a host that has asked for a pause.
+type transport struct {
+	route *route
+	base  http.RoundTripper
+}
+
+func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := t.send(req)
+	if down, ok := errors.AsType[*outage](err); ok {
+		mirrors := t.route.hosts[:len(t.route.hosts)-1]
+		if !slices.ContainsFunc(mirrors, func(h docker.RegistryHost) bool { return h.Host == down.host }) {
+			t.route.down.Store(down)
+		}
+	}
+	return resp, err
+}
+
+func (t *transport) send(req *http.Request) (*http.Response, error) {
+	ctx, host, pauses := req.Context(), req.URL.Host, t.route.pauses
+	account := host + " " + t.route.keys.id // registries count requests by account
+	limited := func() error {
+		return &outage{host: host, cause: "it limits requests", until: pauses.Until(account)}
+	}
+	var turn *throttle.Turn
+	if !pauses.Until(account).After(time.Now()) {
+		waiting, stop := context.WithTimeout(ctx, headerTimeout) // a concurrent request may start a long pause
+		turn, _ = pauses.Enter(waiting, account)
+		stop()
+	}
+	if turn == nil {
+		if req.Body != nil {
+			_ = req.Body.Close() // as a RoundTripper must
+		}
+		return nil, cmp.Or(ctx.Err(), limited())
+	}
+	resp, err := t.base.RoundTrip(req)
+	paused := turn.Leave(resp)
+	if _, ours := errors.AsType[*sheaf.Error](err); ours || err != nil && ctx.Err() != nil {
+		return nil, err
+	}
+	if err != nil {
+		return nil, &outage{host: host, cause: err.Error(), permanent: misconfigured(err)}
+	}
+	if resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode < http.StatusInternalServerError {
+		return resp, nil
+	}
+	_ = resp.Body.Close()
+	if paused {
+		return nil, limited()
+	}
+	return nil, &outage{host: host, cause: resp.Status}
+}
+
+// misconfigured reports whether a connection failed for a wrong name, protocol or certificate.
+func misconfigured(err error) bool {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
+	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	return ok && dns.IsNotFound || certificate || plain
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -22,7 +24,7 @@ func toStatus(err error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		return status.Error(codes.DeadlineExceeded, err.Error())
 	}
-	fault := &driverpb.Fault{Class: string(sheaf.ClassOf(err)), Msg: err.Error()}
+	fault := &driverpb.Fault{Class: string(sheaf.ClassOf(err)), Msg: err.Error(), RetryAfterMs: drivers.RetryAfterMs(err)}
 	if e, ok := errors.AsType[*sheaf.Error](err); ok {
 		fault.Field, fault.Limit, fault.Hint = e.Field, e.Limit, e.Hint
 		if e.Limit != "" { // Error adds it again on the other side
@@ -45,7 +47,11 @@ func fromStatus(err error) (error, bool) {
 	}
 	for _, d := range st.Details() {
 		if f, ok := d.(*driverpb.Fault); ok {
-			return &sheaf.Error{Class: sheaf.Class(f.GetClass()), Msg: f.GetMsg(), Field: f.GetField(), Limit: f.GetLimit(), Hint: f.GetHint()}, true
+			fault := &sheaf.Error{Class: sheaf.Class(f.GetClass()), Msg: f.GetMsg(), Field: f.GetField(), Limit: f.GetLimit(), Hint: f.GetHint()}
+			if ms := f.GetRetryAfterMs(); ms > 0 {
+				return &drivers.RetryError{Err: fault, After: time.Duration(ms) * time.Millisecond}, true
+			}
+			return fault, true
 		}
 	}
 	switch st.Code() {

@@ -31,6 +31,9 @@ func (s *step) nodePrepareFailed(c *NodePrepareFailed) error {
 		s.reply.Ended = []*wire.Executions{e}
 	}
 	s.markPrepare(r, n, short(c.Error, maxMessage), c.Invalid)
+	if c.RetryAfterMs > 0 {
+		s.delayPrepare(r, n, s.TimeMs()+int64(c.RetryAfterMs))
+	}
 	s.settle(r) // a backup that ended may have been a partition's last attempt
 	return nil
 }
@@ -98,5 +101,27 @@ func (s *step) forgetMarks(node uint32) {
 		if slices.ContainsFunc(old, func(m state.PrepareMark) bool { return m.Node == node }) {
 			s.Run(id).Change().Prepare = slices.DeleteFunc(slices.Clone(old), func(m state.PrepareMark) bool { return m.Node == node })
 		}
+	}
+}
+
+// delayPrepare postpones the run's next attempt on a node where preparing has failed.
+func (s *step) delayPrepare(r *state.RunTxn, n *state.Node, untilMs int64) {
+	i := slices.IndexFunc(r.Prepare, func(m state.PrepareMark) bool { return m.Node == n.Number })
+	if i < 0 || r.Status.Terminal() || r.Prepare[i].NotBeforeMs >= untilMs {
+		return
+	}
+	marks := slices.Clone(r.Prepare)
+	marks[i].NotBeforeMs = untilMs
+	r.Change().Prepare = marks
+}
+
+// recordImageWarning keeps the first warning about the image that a run is pinned to.
+func recordImageWarning(r *state.RunTxn, c *SetImageDigest) {
+	switch {
+	case c.Warning == "":
+	case c.Kind == wire.Kind_KIND_REDUCE && r.ReduceImageWarning == "":
+		r.Change().ReduceImageWarning = short(c.Warning, maxMessage)
+	case c.Kind != wire.Kind_KIND_REDUCE && r.ImageWarning == "":
+		r.Change().ImageWarning = short(c.Warning, maxMessage)
 	}
 }

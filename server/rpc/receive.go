@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/sheaf"
@@ -124,28 +125,43 @@ func gather(clients int) time.Duration {
 // prepared records the digest to which a run's image was resolved, or that this node cannot prepare it. If the command
 // is refused, the run is gone or the session is over; neither is the client's fault.
 func (s *session) prepared(ctx context.Context, p *wire.PrepareResult) error {
+	if s.hub.Snapshot().Level() < level.Recovery { // earlier servers halt at fields that they do not know
+		p.Warning, p.RetryAfterMs = "", 0
+	}
 	c := &fsm.Command{}
 	switch {
 	case p.Error != "":
-		if s.region != "" {
-			s.mu.Lock()
-			s.again[sheaf.RunID(p.Run)] = true
-			s.mu.Unlock()
-		}
+		s.mu.Lock()
+		s.again[sheaf.RunID(p.Run)] = true // the run may be pinned to an image by now
+		s.mu.Unlock()
 		c.Body = &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{
 			Run: p.Run, Node: string(s.node), Session: s.number, Error: p.Error, Invalid: p.Invalid, Kind: p.Kind,
+			RetryAfterMs: p.RetryAfterMs,
 		}}
 	case p.Digest != "":
 		r := s.hub.Snapshot().Run(sheaf.RunID(p.Run))
-		if r == nil || p.Kind == wire.Kind_KIND_PARTITION && r.Image != "" || p.Kind == wire.Kind_KIND_REDUCE && r.Reduce.Image != "" {
+		if r == nil {
 			return nil
 		}
-		c.Body = &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: p.Run, Digest: p.Digest, Kind: p.Kind}}
+		pinned := r.Image
+		if p.Kind == wire.Kind_KIND_REDUCE {
+			pinned = r.Reduce.Image
+		}
+		if pinned == p.Digest && p.Warning == "" {
+			return nil
+		}
+		c.Body = &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{
+			Run: p.Run, Digest: p.Digest, Kind: p.Kind, Warning: p.Warning,
+		}}
 	default:
 		return nil
 	}
 	reply, err := s.hub.propose(ctx, c)
 	var refused *sheaf.Error
+	if p.Error == "" && errors.As(err, &refused) && refused.Class == sheaf.Conflict {
+		// Another node has pinned the run to another digest. This node's executions end before their results arrive.
+		return s.prepared(ctx, &wire.PrepareResult{Run: p.Run, Kind: p.Kind, Error: refused.Msg})
+	}
 	if errors.As(err, &refused) && (refused.Class == sheaf.NotFound || refused.Class == sheaf.Conflict) {
 		return nil
 	}

@@ -1,0 +1,128 @@
+package containerd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	helpers "github.com/docker/docker-credential-helpers/credentials"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// DockerConfigVariable is the environment variable that names a docker config with the node's credentials.
+	DockerConfigVariable = "SHEAF_CONTAINERD_DOCKER_CONFIG"
+
+	helperPrefix = "docker-credential-"
+	// helperTimeout bounds a credential helper, which may ask a cloud's API for a token.
+	helperTimeout = time.Minute
+	// maxHelperMessage bounds the quote of a helper's failure, in characters.
+	maxHelperMessage = 300
+	// dockerHubKey is the name under which `docker login` stores Docker Hub's credentials.
+	dockerHubKey = "https://index.docker.io/v1/"
+)
+
+// keychain has the credentials for one pull: the job's for the image's registry, and the node's for the hosts that its
+// docker config names. Only the node's config can name a helper.
+type keychain struct {
+	domain string
+	job    credentials
+	node   dockerConfig
+	id     string // equal for equal credentials
+}
+
+// newKeychain reads the job's secret and the node's docker config. Both may be empty.
+func newKeychain(domain string, secret []byte, nodeFile string) (*keychain, error) {
+	job, err := parseCredentials(secret, domain)
+	if err != nil {
+		return nil, err
+	}
+	k := &keychain{domain: domain, job: job}
+	var text []byte
+	if nodeFile != "" {
+		if text, err = os.ReadFile(nodeFile); err != nil {
+			return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "read the node's client.containerd.docker_config", Err: err}
+		}
+		if json.Unmarshal(text, &k.node) != nil { // the error may quote a password
+			return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the node's %s is not the JSON of a docker config", nodeFile)}
+		}
+	}
+	k.id = access(slices.Concat(secret, text))
+	return k, nil
+}
+
+// lookup returns the credentials for a registry or mirror. They go to that host, and to the token server that it names.
+func (k *keychain) lookup(ctx context.Context, host string) (credentials, error) {
+	if k.job != (credentials{}) && registryOf(host) == registryOf(k.domain) {
+		return k.job, nil
+	}
+	if name := k.node.helper(host); name != "" {
+		found, err := runHelper(ctx, name, host)
+		if err != nil {
+			msg := fmt.Sprintf("the node's credential helper %q failed for %s", helperPrefix+name, host)
+			return credentials{}, &sheaf.Error{Class: sheaf.Unavailable, Msg: msg, Err: err}
+		}
+		if found != (credentials{}) {
+			return found, nil
+		}
+	}
+	found, err := k.node.stored(host)
+	if err != nil {
+		return credentials{}, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the node's docker config for %s %v", host, err)}
+	}
+	return found, nil
+}
+
+// hint adds to the remedy for a denied pull if the node has a helper that was not used.
+func (k *keychain) hint() string {
+	if k.node.CredsStore == "" || k.node.helper(k.domain) != "" {
+		return ""
+	}
+	return fmt.Sprintf(", or list %s under credHelpers in the node's docker config", k.domain)
+}
+
+// runHelper gets credentials by Docker's protocol for helpers. They are not cached: tokens expire, and helpers have caches.
+func runHelper(ctx context.Context, name, host string) (credentials, error) {
+	if strings.Contains(name, "/") {
+		return credentials{}, errors.New("a helper is named without its directory, and found in PATH")
+	}
+	if host = registryOf(host); host == "docker.io" {
+		host = dockerHubKey
+	}
+	ctx, stop := context.WithTimeout(ctx, helperTimeout)
+	defer stop()
+	var stdout, stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, helperPrefix+name, "get")
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(host), &stdout, &stderr
+	cmd.WaitDelay = time.Second // a child may keep the pipes open
+	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		message := strings.TrimSpace(stdout.String()) // the protocol puts errors there
+		if helpers.IsErrCredentialsNotFoundMessage(message) {
+			return credentials{}, nil
+		}
+		if strings.Contains(message, "{") { // it may be credentials
+			message = ""
+		}
+		if message = cmp.Or(strings.TrimSpace(stderr.String()), message); message != "" {
+			err = fmt.Errorf("%w: %.*s", err, maxHelperMessage, message)
+		}
+		return credentials{}, err
+	}
+	var reply helpers.Credentials
+	if json.Unmarshal(stdout.Bytes(), &reply) != nil {
+		return credentials{}, errors.New("its output is not the JSON of credentials")
+	}
+	if reply.Username == "<token>" {
+		reply.Username = "" // a refresh token
+	}
+	return credentials{reply.Username, reply.Secret}, nil
+}

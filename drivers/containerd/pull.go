@@ -1,0 +1,202 @@
+package containerd
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	client "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/remotes"
+	"github.com/containerd/containerd/v2/core/remotes/docker"
+	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
+	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
+	v1 "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/sheaf-run/agent/drivers"
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// pullWait is how long one Prepare waits for a registry, in total. Meanwhile the run's work is held on this node
+	// and the user sees no reason. Longer waits are left to the servers.
+	pullWait = 15 * time.Second
+	// firstBackoff is the delay after the first failure without Retry-After; it doubles.
+	firstBackoff = time.Second
+	// outageDelay is the minimum delay before the run's next attempt on this node, after pullWait did not suffice.
+	outageDelay = 30 * time.Second
+
+	// labelPulled is the time of an image's last pull, in RFC 3339. labelAccess says who may use it without the registry.
+	labelPulled = "run.sheaf/pulled"
+	labelAccess = "run.sheaf/access"
+)
+
+// accessKey keeps labels from revealing anything about secrets. Such labels mean nothing to the next process.
+var accessKey = rand.Text()
+
+// access returns the value of labelAccess for a pull with a job's secret, which may be empty.
+func access(secret []byte) string {
+	if len(secret) == 0 {
+		return "node"
+	}
+	mac := hmac.New(sha256.New, []byte(accessKey))
+	mac.Write(secret)
+	return hex.EncodeToString(mac.Sum(nil))
+}
+
+// fromRegistry returns the node's copy of an image whose digest is known, and otherwise pulls it. During an outage a tag
+// falls back to the node's copy, if the warning about that reaches the user.
+func (d *Driver) fromRegistry(ctx context.Context, conn *client.Client, snapshotter, ref string, req *driverpb.PrepareRequest) (resolved, error) {
+	named, err := reference.ParseDockerRef(ref)
+	if err != nil {
+		return resolved{}, invalid("this is not an image reference: "+err.Error(), `write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
+	}
+	secret, domain, name := req.GetRegistryCredentials(), reference.Domain(named), named.String()
+	if _, err := parseCredentials(secret, domain); err != nil {
+		return resolved{}, err
+	}
+	if pinned := req.GetPinnedDigest(); pinned != "" { // the registry has granted this run access
+		tag := name
+		name = reference.TrimNamed(named).String() + "@" + pinned
+		for _, name := range []string{name, tag} {
+			if img, err := conn.GetImage(ctx, name); err == nil && img.Target().Digest.String() == pinned {
+				return resolved{image: img, digest: pinned}, nil
+			}
+		}
+	}
+	cached := cachedImage(ctx, conn, name, secret)
+	if _, fixed := named.(reference.Digested); fixed && cached != nil {
+		return resolved{image: cached, digest: cached.Target().Digest.String()}, nil
+	}
+	var waited time.Duration
+	for backoff := firstBackoff; ; backoff *= 2 {
+		img, err := d.pull(ctx, conn, snapshotter, name, domain, secret)
+		if err == nil {
+			return resolved{image: img, digest: img.Target().Digest.String()}, nil
+		}
+		down, ok := errors.AsType[*outage](err)
+		if !ok {
+			return resolved{}, err
+		}
+		if cached != nil && req.GetReportsWarning() {
+			used := cached.Target().Digest.String()
+			return resolved{image: cached, digest: used, warning: fmt.Sprintf("it may be out of date: %v; using the node's copy of %s, %s",
+				down, cached.Labels()[labelPulled], used)}, nil
+		}
+		failure := &sheaf.Error{Class: sheaf.Unavailable, Msg: down.Error() + "; " + down.remedy()}
+		delay := max(backoff, time.Until(down.until))
+		if down.permanent {
+			return resolved{}, failure
+		}
+		if waited += delay; waited > d.registries.wait {
+			return resolved{}, &drivers.RetryError{Err: failure, After: max(delay, outageDelay)}
+		}
+		slog.Warn("waiting for a registry", "image", name, "delay", delay, "error", down)
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return resolved{}, ctx.Err()
+		}
+	}
+}
+
+// cachedImage returns the node's copy of an image if it was pulled without a secret or with this one, or else nil.
+func cachedImage(ctx context.Context, conn *client.Client, name string, secret []byte) client.Image {
+	img, err := conn.GetImage(ctx, name)
+	if err != nil {
+		return nil
+	}
+	target := img.Target().Digest
+	if !slices.Contains([]string{accessLabel(target, nil), accessLabel(target, secret)}, img.Labels()[labelAccess]) {
+		return nil
+	}
+	return img
+}
+
+// accessLabel includes the digest: `ctr image import` replaces an image's content and keeps its labels.
+func accessLabel(target digest.Digest, secret []byte) string {
+	return target.String() + " " + access(secret)
+}
+
+// pull makes one attempt. Its error is an *outage if the registry gave no answer about the image.
+func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, name, domain string, secret []byte) (client.Image, error) {
+	route, err := d.registries.route(ctx, domain, secret)
+	if err != nil {
+		return nil, err
+	}
+	r := &resolver{Resolver: docker.NewResolver(docker.ResolverOptions{
+		Hosts: func(string) ([]docker.RegistryHost, error) { return route.hosts, nil },
+	})}
+	img, err := conn.Pull(ctx, name, client.WithPullUnpack, client.WithPullSnapshotter(snapshotter), client.WithResolver(r),
+		client.WithImageHandler(images.HandlerFunc(r.visit)))
+	if err != nil {
+		return nil, r.classify(err, route)
+	}
+	labels := usedNow()
+	labels[labelPulled], labels[labelAccess] = time.Now().UTC().Format(time.RFC3339), accessLabel(img.Target().Digest, secret)
+	if _, err := conn.ImageService().Update(ctx, images.Image{Name: img.Name(), Labels: labels}, "labels"); err != nil {
+		return nil, fmt.Errorf("label the image: %w", err)
+	}
+	return img, nil
+}
+
+// resolver records how far a pull got, because containerd has the same error for everything that is not found.
+type resolver struct {
+	remotes.Resolver
+	index    bool        // the name resolved to an index
+	manifest atomic.Bool // a manifest suits this machine
+}
+
+// Resolve rejects Docker's format from before 2017, which containerd 2 cannot unpack.
+func (r *resolver) Resolve(ctx context.Context, ref string) (string, v1.Descriptor, error) {
+	name, desc, err := r.Resolver.Resolve(ctx, ref)
+	if errdefs.IsNotImplemented(err) || desc.MediaType == images.MediaTypeDockerSchema1Manifest {
+		return "", v1.Descriptor{}, invalid("its manifest has Docker's old format, schema 1", "push the image again with a current tool")
+	}
+	r.index = images.IsIndexType(desc.MediaType)
+	return name, desc, err
+}
+
+func (r *resolver) visit(_ context.Context, desc v1.Descriptor) ([]v1.Descriptor, error) {
+	if images.IsManifestType(desc.MediaType) {
+		r.manifest.Store(true)
+	}
+	return nil, nil
+}
+
+// classify turns the error of a pull into one for the user.
+func (r *resolver) classify(err error, route *route) error {
+	if ours, ok := errors.AsType[*sheaf.Error](err); ok {
+		return ours
+	}
+	if down := route.down.Load(); down != nil { // containerd prefers a mirror's "not found"
+		return down
+	}
+	if down, ok := errors.AsType[*outage](err); ok {
+		return down
+	}
+	status, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
+	giveSecret := "give config { " + sheaf.RegistrySecret + " = … }"
+	switch {
+	case errdefs.IsNotFound(err) && r.index && !r.manifest.Load():
+		return wrongPlatform()
+	case errdefs.IsNotFound(err), errors.Is(err, docker.ErrInvalidAuthorization):
+		return invalid("the registry has no such image, or denies access to it",
+			"check the name and the tag; for an image that is not public "+giveSecret+route.keys.hint())
+	case status.StatusCode == http.StatusUnauthorized, status.StatusCode == http.StatusForbidden:
+		return invalid("the registry refuses the credentials for it", giveSecret+" a secret that may read it"+route.keys.hint())
+	}
+	return &sheaf.Error{Class: sheaf.Unavailable, Msg: "pull it", Err: err}
+}

@@ -1,0 +1,362 @@
+package containerd_test
+
+import (
+	"encoding/pem"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/registry"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+
+	"github.com/sheaf-run/agent/drivers"
+	"github.com/sheaf-run/agent/drivers/containerd"
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// mockRegistry is a registry that can require a token, as Docker Hub does, and fail.
+type mockRegistry struct {
+	*httptest.Server
+	t     *testing.T
+	host  string
+	inner http.Handler
+
+	mu       sync.Mutex
+	login    string // user:password for a token; "" if it is public
+	fail     func(http.ResponseWriter, *http.Request) bool
+	requests int
+	logins   []string // all that it was sent
+}
+
+func newRegistry(t *testing.T, start func(http.Handler) *httptest.Server) *mockRegistry {
+	m := &mockRegistry{t: t, inner: registry.New(registry.Logger(log.New(io.Discard, "", 0)))}
+	m.Server = start(m)
+	t.Cleanup(m.Close)
+	m.host = m.Listener.Addr().String()
+	return m
+}
+
+func (m *mockRegistry) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	user, password, sent := r.BasicAuth()
+	if r.Method == http.MethodPost {
+		user, password, sent = r.PostFormValue("username"), r.PostFormValue("password"), true
+	}
+	m.mu.Lock()
+	m.requests++
+	if sent {
+		m.logins = append(m.logins, user+":"+password)
+	}
+	login, fail := m.login, m.fail
+	m.mu.Unlock()
+	switch {
+	case fail != nil && fail(w, r):
+	case r.URL.Path == "/token" && user+":"+password == login:
+		fmt.Fprintf(w, `{"token": %q, "access_token": %[1]q}`, login)
+	case r.URL.Path == "/token":
+		w.WriteHeader(http.StatusUnauthorized)
+	case login != "" && r.Header.Get("Authorization") != "Bearer "+login:
+		w.Header().Set("WWW-Authenticate", fmt.Sprintf(`Bearer realm="%s/token",service="mock"`, m.URL))
+		w.WriteHeader(http.StatusUnauthorized)
+	default:
+		m.inner.ServeHTTP(w, r)
+	}
+}
+
+// set changes the behavior, and returns the number of requests since the last call.
+func (m *mockRegistry) set(login string, fail func(http.ResponseWriter, *http.Request) bool) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.requests
+	m.login, m.fail, m.requests = login, fail, 0
+	return n
+}
+
+func (m *mockRegistry) seenLogins() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Compact(slices.Clone(m.logins))
+}
+
+// push stores an image or index as app:1, and returns its reference.
+func (m *mockRegistry) push(what remote.Taggable) string {
+	m.t.Helper()
+	direct := httptest.NewServer(m.inner)
+	defer direct.Close()
+	tag, err := name.NewTag(direct.Listener.Addr().String() + "/app:1")
+	if err == nil {
+		err = remote.Push(tag, what)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return m.host + "/app:1"
+}
+
+// failWith fails requests whose path has the given part.
+func failWith(part string, status int, retryAfter string) func(http.ResponseWriter, *http.Request) bool {
+	return func(w http.ResponseWriter, r *http.Request) bool {
+		if !strings.Contains(r.URL.Path, part) {
+			return false
+		}
+		if retryAfter != "" {
+			w.Header().Set("Retry-After", retryAfter)
+		}
+		w.WriteHeader(status)
+		return true
+	}
+}
+
+// impatient returns a driver that leaves all waiting to the servers.
+func impatient() *containerd.Driver {
+	d := containerd.New()
+	containerd.WaitForRegistries(d, 0)
+	return d
+}
+
+// unique returns an image whose manifest and config the daemon does not have yet.
+func unique(t *testing.T, m *mockRegistry, entrypoint string) string {
+	img, err := mutate.CreatedAt(tiny(t, entrypoint, runtime.GOARCH), v1.Time{Time: time.Now()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m.push(img)
+}
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestRegistryOutage: in every kind of outage the node's copy of a tag is used only with a warning, a known digest needs no
+// registry, and otherwise the next attempt waits as long as the registry asks.
+func TestRegistryOutage(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		fail  func(http.ResponseWriter, *http.Request) bool
+		after time.Duration
+	}{
+		{"rate limit", failWith("/v2/", http.StatusTooManyRequests, "3600"), 59 * time.Minute},
+		{"rate limit of tokens", failWith("/token", http.StatusTooManyRequests, "3600"), 59 * time.Minute},
+		{"rate limit without a time", failWith("/v2/", http.StatusTooManyRequests, ""), 30 * time.Second},
+		{"maintenance", failWith("/v2/", http.StatusServiceUnavailable, "600"), 9 * time.Minute},
+		{"bad gateway", failWith("/v2/", http.StatusBadGateway, ""), 30 * time.Second},
+		{"broken connection", func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }, 30 * time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			m, d, secret := newRegistry(t, httptest.NewServer), impatient(), []byte("ann:pass")
+			m.set("ann:pass", nil)
+			ref := unique(t, m, "old")
+			first := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: secret, ReportsWarning: true})
+			if first.err != nil || first.GetWarning() != "" {
+				t.Fatalf("got %v and warning %q, want neither", first.err, first.GetWarning())
+			}
+			unique(t, m, "new")
+			m.set("ann:pass", c.fail)
+
+			got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: secret, ReportsWarning: true})
+			if got.entrypoint != "old" || !strings.Contains(got.GetWarning(), first.GetDigest()) || !strings.Contains(got.GetWarning(), m.host) {
+				t.Errorf("got image %q, warning %q, %v, want the old image with a warning", got.entrypoint, got.GetWarning(), got.err)
+			}
+			if n := m.set("ann:pass", c.fail); n > 3 {
+				t.Errorf("got %d requests, want at most 3", n)
+			}
+			got = prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: secret, PinnedDigest: first.GetDigest()})
+			if n := m.set("ann:pass", c.fail); got.entrypoint != "old" || n > 0 {
+				t.Errorf("pinned: got image %q, %v after %d requests, want the old image without any", got.entrypoint, got.err, n)
+			}
+			for what, req := range map[string]*driverpb.PrepareRequest{
+				"a warning would be lost": {RegistryCredentials: secret},
+				"another secret":          {RegistryCredentials: []byte("bob:pass"), ReportsWarning: true},
+				"no secret":               {ReportsWarning: true},
+			} {
+				got := prepareWith(t, d, ref, req)
+				after := time.Duration(drivers.RetryAfterMs(got.err)) * time.Millisecond
+				if sheaf.ClassOf(got.err) != sheaf.Unavailable || after < c.after {
+					t.Errorf("%s: got image %q, %v, retry after %s, want a retry after %s", what, got.entrypoint, got.err, after, c.after)
+				}
+			}
+		})
+	}
+}
+
+// TestRegistryPause: a short pause is waited out, and during a long one the registry gets no requests of that account.
+func TestRegistryPause(t *testing.T) {
+	m, d := newRegistry(t, httptest.NewServer), containerd.New()
+	ref := unique(t, m, "app")
+	var once sync.Once
+	m.set("", func(w http.ResponseWriter, r *http.Request) (failed bool) {
+		if strings.Contains(r.URL.Path, "/blobs/") {
+			once.Do(func() { failed = failWith("", http.StatusTooManyRequests, "1")(w, r) })
+		}
+		return failed
+	})
+	first := prepareWith(t, d, ref, &driverpb.PrepareRequest{})
+	if first.entrypoint != "app" {
+		t.Fatalf("after a pause of a second: got %v, want the image", first.err)
+	}
+	byDigest := m.host + "/app@" + first.GetDigest()
+	prepareWith(t, d, byDigest, &driverpb.PrepareRequest{})
+	m.set("", failWith("", http.StatusTooManyRequests, "3600"))
+	for range 3 {
+		prepareWith(t, d, m.host+"/other:1", &driverpb.PrepareRequest{})
+	}
+	if got := prepareWith(t, d, byDigest, &driverpb.PrepareRequest{}); got.entrypoint != "app" || got.GetWarning() != "" {
+		t.Errorf("by digest: got %v and warning %q, want neither", got.err, got.GetWarning())
+	}
+	if n := m.set("", nil); n != 1 {
+		t.Errorf("got %d requests, want 1", n)
+	}
+	if got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: []byte("ann:pass")}); got.err != nil {
+		t.Errorf("with an account: got %v, want the image", got.err)
+	}
+}
+
+// TestTagIsResolved: the registry's answer counts whenever there is one, and an archive cannot supply the node's copy.
+func TestTagIsResolved(t *testing.T) {
+	m, d := newRegistry(t, httptest.NewServer), impatient()
+	var ref string
+	check := func(want string, class sheaf.Class) {
+		t.Helper()
+		got := prepareWith(t, d, ref, &driverpb.PrepareRequest{ReportsWarning: true})
+		if got.entrypoint != want || want == "" && sheaf.ClassOf(got.err) != class {
+			t.Errorf("got image %q, %v, want %q or class %q", got.entrypoint, got.err, want, class)
+		}
+	}
+	for _, version := range []string{"old", "new"} {
+		ref = unique(t, m, version)
+		check(version, "")
+	}
+	path := filepath.Join(t.TempDir(), "image.tar")
+	dockerSave(t, path, entry{ref, tiny(t, "archived", runtime.GOARCH)})
+	if got := prepareWith(t, d, "docker-archive:"+path, &driverpb.PrepareRequest{}); got.err != nil {
+		t.Fatal(got.err)
+	}
+	m.set("", failWith("", http.StatusBadGateway, ""))
+	check("new", "")
+	for _, status := range []int{http.StatusNotFound, http.StatusUnauthorized, http.StatusForbidden} {
+		m.set("", failWith("", status, ""))
+		check("", sheaf.Invalid)
+	}
+	m.set("", nil)
+	m.push(mutate.AppendManifests(empty.Index, forPlatform("linux", "s390x", tiny(t, "foreign", "s390x"))))
+	if got := prepareWith(t, d, ref, &driverpb.PrepareRequest{}); got.err == nil || !strings.Contains(got.err.Error(), "nothing for this machine") {
+		t.Errorf("for another platform: got %v, want an error that says so", got.err)
+	}
+}
+
+// TestHostsFile: mirrors, private CAs and plain HTTP are used as hosts.toml says, and its errors are reported.
+func TestHostsFile(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(containerd.HostsVariable, dir)
+	origin, mirror, private := newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewTLSServer)
+	ref := unique(t, origin, "origin")
+	unique(t, mirror, "mirror")
+	unique(t, private, "private")
+	ca := filepath.Join(dir, "ca.pem")
+	writeFile(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: private.Certificate().Raw})))
+	through := fmt.Sprintf("[host.%q]\n", mirror.URL)
+	missing, limited := failWith("", http.StatusNotFound, ""), failWith("", http.StatusTooManyRequests, "3600")
+	for _, c := range []struct {
+		name, hosts              string
+		mirrorFails, originFails func(http.ResponseWriter, *http.Request) bool
+		runs, message            string
+	}{
+		{"a mirror", through, nil, limited, "mirror", ""},
+		{"a mirror without the image", through, missing, nil, "origin", ""},
+		{"a mirror with a rate limit", through, limited, nil, "origin", ""},
+		{"a mirror that may not resolve tags", through + `capabilities = ["pull"]`, nil, nil, "origin", ""},
+		{"a mirror without the image, and a rate limit", through, missing, limited, "", "limits requests"},
+		{"another server, by HTTP", fmt.Sprintf("server = %q", mirror.URL), nil, nil, "mirror", ""},
+		{"a private CA", fmt.Sprintf("server = %q\nca = %q", private.URL, ca), nil, nil, "private", ""},
+		{"an unknown CA", fmt.Sprintf("server = %q", private.URL), nil, nil, "", "a private CA"},
+		{"HTTPS to a plain server", fmt.Sprintf("server = %q", "https://"+mirror.host), nil, nil, "", "plain HTTP"},
+		{"a syntax error", "[host.", nil, nil, "", "hosts.toml"},
+		{"an unknown capability", through + `capabilities = ["pul"]`, nil, nil, "", "pul"},
+	} {
+		writeFile(t, filepath.Join(dir, origin.host, "hosts.toml"), c.hosts)
+		mirror.set("", c.mirrorFails)
+		origin.set("", c.originFails)
+		got := prepareWith(t, impatient(), ref, &driverpb.PrepareRequest{})
+		if got.entrypoint != c.runs || got.err != nil && (!strings.Contains(got.err.Error(), c.message) || sheaf.ClassOf(got.err) != sheaf.Unavailable) {
+			t.Errorf("%s: got image %q, %v, want %q, %q", c.name, got.entrypoint, got.err, c.runs, c.message)
+		}
+	}
+}
+
+// TestCredentialHelpers: the node's helper is asked at each pull, and only for the registries that the node's config names.
+// A job cannot name a helper, and its secret does not go to a mirror.
+func TestCredentialHelpers(t *testing.T) {
+	dir := t.TempDir()
+	conf, calls := filepath.Join(dir, "config.json"), filepath.Join(dir, "calls")
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	t.Setenv(containerd.DockerConfigVariable, conf)
+	t.Setenv(containerd.HostsVariable, dir)
+	helper := func(script string) {
+		writeFile(t, filepath.Join(dir, "docker-credential-mock"), fmt.Sprintf("#!/bin/sh\necho $1 $(cat) >> %s\n%s\n", calls, script))
+	}
+	own, foreign, d := newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewServer), impatient()
+	ref, foreignRef := unique(t, own, "own"), unique(t, foreign, "foreign")
+	foreign.set("someone:else", nil)
+	check := func(what, ref, secret, runs, message, wantCalls string) {
+		t.Helper()
+		writeFile(t, calls, "")
+		got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: []byte(secret)})
+		if got.entrypoint != runs || got.err != nil && (!strings.Contains(got.err.Error(), message) || strings.Contains(got.err.Error(), "hunter")) {
+			t.Errorf("%s: got image %q, %v, want %q, %q", what, got.entrypoint, got.err, runs, message)
+		}
+		if text, _ := os.ReadFile(calls); strings.TrimSpace(string(text)) != wantCalls {
+			t.Errorf("%s: got calls %q of the helper, want %q", what, text, wantCalls)
+		}
+	}
+	asked := "get " + own.host
+	for i, text := range []string{`{"credHelpers": {%q: "mock"}}`, `{"auths": {%q: {}}, "credsStore": "mock"}`} {
+		text = fmt.Sprintf(text, own.host)
+		writeFile(t, conf, text)
+		own.set(fmt.Sprint("AWS:hunter", i), nil) // the last token has expired
+		helper(fmt.Sprintf(`echo '{"Username": "AWS", "Secret": "hunter%d"}'`, i))
+		check(text, ref, "", "own", "", asked)
+		check("another registry", foreignRef, "", "", "credentials", "")
+		check("a helper in the job's secret", ref, text, "", "docker-credential-mock", "")
+	}
+	redirect := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, own.URL+r.URL.Path, http.StatusTemporaryRedirect)
+	}))
+	defer redirect.Close()
+	check("a redirect to the node's registry", redirect.Listener.Addr().String()+"/app:1", "", "", "credentials", "")
+
+	writeFile(t, filepath.Join(dir, foreign.host, "hosts.toml"), fmt.Sprintf("[host.%q]", own.URL))
+	check("a mirror with a login", foreignRef, "someone:else", "own", "", asked)
+	if got, want := own.seenLogins(), []string{"AWS:hunter0", "AWS:hunter1"}; !slices.Equal(got, want) || len(foreign.seenLogins()) > 0 {
+		t.Errorf("got logins %q, and %q at the other registry, want %q and none", got, foreign.seenLogins(), want)
+	}
+
+	helper("echo 'the role has expired'; exit 1")
+	check("a helper that fails", ref, "", "", "the role has expired", asked)
+	helper("echo 'Secret: hunter1'")
+	check("a helper with other output", ref, "", "", "not the JSON", asked)
+	helper("echo 'credentials not found in native keychain'; exit 1")
+	check("a helper without credentials", ref, "", "", "credentials for it", asked)
+	check("the job's own secret", ref, "AWS:hunter1", "own", "", "")
+	writeFile(t, conf, fmt.Sprintf(`{"auths": {%q: {"username": "AWS", "password": "hunter1"}}}`, own.host))
+	check("a password in the node's config", ref, "", "own", "", "")
+}
