@@ -23,7 +23,8 @@ func (c *Client) Fault(field, step, right string, err error) *sheaf.Error {
 	case r.Code == minio.NoSuchKey || r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchUpload:
 		e.Class, e.Hint = sheaf.NotFound, "check the key"
 	case r.Code == minio.InvalidObjectState:
-		e.Class, e.Hint = sheaf.Invalid, "the object is archived: restore it, for example with aws s3api restore-object, and run the job again"
+		e.Msg += ": the object is archived and must be restored first" // a partition's failure shows no hint
+		e.Class, e.Hint = sheaf.Invalid, "restore it, for example with aws s3api restore-object, and run the job again"
 	case r.Code == minio.RequestTimeTooSkewed:
 		e.Class, e.Hint = sheaf.Denied, "the client's clock is wrong: synchronize it, for example with NTP"
 	case elsewhere(r):

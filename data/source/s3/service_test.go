@@ -264,7 +264,7 @@ func TestCauses(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = io.ReadAll(f)
-	if own, ok := errors.AsType[*sheaf.Error](err); !ok || own.Class != sheaf.Invalid || !strings.Contains(own.Hint, "restore") {
+	if own, ok := errors.AsType[*sheaf.Error](err); !ok || own.Class != sheaf.Invalid || !strings.Contains(err.Error(), "must be restored") {
 		t.Errorf("an archived object: %v (%+v)", err, own)
 	}
 }
