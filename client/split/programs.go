@@ -65,19 +65,21 @@ func Fingerprinter(ctx context.Context, job *sheaf.Job) (f *shard.Fingerprinter,
 		return nil, nil, err
 	}
 	f.Programs, f.ProgramsReadIndex = [sha256.Size]byte(p.sum.Sum(nil)), p.readIndex
+	f.ProgramsModifiedMs = p.modifiedMs
 	return f, p.warnings, nil
 }
 
 // programs finds and hashes the programs of a task.
 type programs struct {
-	job       *sheaf.Job
-	path      []string // the task's PATH
-	sum       hash.Hash
-	checked   map[string]bool // whether a path is a directory
-	mayWrite  map[string]bool // paths in variables and output options
-	scripts   []script        // not searched yet
-	readIndex bool
-	warnings  []string
+	job        *sheaf.Job
+	path       []string // the task's PATH
+	sum        hash.Hash
+	checked    map[string]bool // whether a path is a directory
+	mayWrite   map[string]bool // paths in variables and output options
+	scripts    []script        // not searched yet
+	readIndex  bool
+	modifiedMs int64
+	warnings   []string
 }
 
 // script is a text that may name programs.
@@ -242,6 +244,7 @@ func (p *programs) add(ctx context.Context, name string, use role) error {
 		return nil
 	}
 	_, _ = fmt.Fprintf(p.sum, "%q %d %t\n", name, info.Size(), executable) // never fails
+	p.modifiedMs = max(p.modifiedMs, info.ModTime().UnixMilli())
 	if err := p.hash(ctx, name, use, info.ModTime()); err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -20,6 +20,8 @@ type Fingerprinter struct {
 	// Programs is a digest of the programs that the task runs, for the stamps. ProgramsReadIndex adds the partition's index.
 	Programs          [sha256.Size]byte
 	ProgramsReadIndex bool
+	// ProgramsModifiedMs is the latest modification time of these programs. Runs without stamps that began before it are outdated.
+	ProgramsModifiedMs int64
 
 	indexed bool              // the task knows its partition's index
 	count   int               // number of partitions without a split, which tasks know; else 0

@@ -70,16 +70,29 @@ func combineStamps(dir, stamp uint64, name string) uint64 {
 
 // The stamps of a chunk are in a skippable zstd frame before its content. Versions that know no stamps skip it.
 const (
-	stampFrame = 0x184D2A50 // magic number, followed by the length
-	stampHead  = 1 + 4 + 4  // with the chunk's first byte
+	stampFrame = 0x184D2A50    // magic number, followed by the length, ProgramsModifiedMs and the stamps
+	stampHead  = 1 + 4 + 4 + 8 // with the chunk's first byte
 	stampBytes = 8
 )
 
 // packStamped compresses a chunk and adds the stamps of its partitions.
-func packStamped(raw, stamps []byte) []byte {
+func packStamped(raw, stamps []byte, programsMs int64) []byte {
 	packed := append(make([]byte, 0, stampHead+len(stamps)+len(raw)/2), packedZstd)
-	packed = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(packed, stampFrame), uint32(len(stamps)))
+	packed = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(packed, stampFrame), uint32(8+len(stamps)))
+	packed = binary.LittleEndian.AppendUint64(packed, uint64(programsMs))
 	return encoder().EncodeAll(raw, append(packed, stamps...))
+}
+
+func hasStamps(chunk []byte) bool {
+	return len(chunk) >= stampHead && chunk[0] == packedZstd && binary.LittleEndian.Uint32(chunk[1:]) == stampFrame
+}
+
+// ProgramsModifiedMs returns [Fingerprinter.ProgramsModifiedMs] from the first chunk of a manifest, or 0 if it has no stamps.
+func ProgramsModifiedMs(chunk []byte) int64 {
+	if !hasStamps(chunk) {
+		return 0
+	}
+	return int64(binary.LittleEndian.Uint64(chunk[stampHead-8:]))
 }
 
 // IDs is [Fingerprints] with the stamps.
@@ -89,9 +102,9 @@ func IDs(chunk []byte) (first int, ids []ID, err error) {
 		return 0, nil, err
 	}
 	var stamps []byte
-	if len(chunk) >= stampHead && chunk[0] == packedZstd && binary.LittleEndian.Uint32(chunk[1:]) == stampFrame {
+	if hasStamps(chunk) {
 		n := stampBytes * len(prints)
-		if stamps = chunk[stampHead:]; binary.LittleEndian.Uint32(chunk[5:]) != uint32(n) || len(stamps) < n {
+		if stamps = chunk[stampHead:]; binary.LittleEndian.Uint32(chunk[5:]) != uint32(8+n) || len(stamps) < n {
 			return 0, nil, errDamaged
 		}
 	}

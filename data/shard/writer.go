@@ -178,7 +178,7 @@ func (w *Writer) begin(v *View) error {
 
 // fits reports whether n more bytes of names fit into the chunk.
 func (w *Writer) fits(n int) bool {
-	size := n + atomSlack + len(w.stamps) + stampBytes
+	size := n + atomSlack + stampHead + len(w.stamps) + stampBytes
 	for c := range w.col {
 		size += len(w.col[c])
 	}
@@ -279,7 +279,7 @@ func (w *Writer) flush(open bool) error {
 	}
 	c := Chunk{Seq: w.seq, First: first, Count: w.begun}
 	if len(w.stamps) > 0 {
-		c.Data, w.stamps = packStamped(head, w.stamps), w.stamps[:0]
+		c.Data, w.stamps = packStamped(head, w.stamps, w.Prints.ProgramsModifiedMs), w.stamps[:0]
 	} else {
 		c.Data = pack(head)
 	}

@@ -111,7 +111,7 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Who
 func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped bool, sources []*state.Run) error {
 	var withStamps, without []*state.Run
 	for _, source := range sources {
-		if b.begin(source); stamped || m.sameURLs(source) {
+		if b.begin(source); stamped || m.trusted(source) {
 			if b.same(r, source); b.left == 0 {
 				return nil
 			}
@@ -137,7 +137,10 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 	if len(without) == 0 {
 		return nil
 	}
-	b.ignoreStamps, b.origins.sameURLs = true, m.sameURLs
+	if err := m.loadPrograms(r); err != nil {
+		return err
+	}
+	b.ignoreStamps, b.origins.trusted = true, m.trusted
 	if err := b.index(ctx, m, r); err != nil {
 		return err
 	}
@@ -148,7 +151,7 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 		}
 	}
 	for _, source := range without {
-		if !m.sameURLs(source) {
+		if !m.trusted(source) {
 			continue
 		}
 		b.begin(source)

@@ -19,6 +19,8 @@ type world struct {
 	store  *state.Store
 	chunks state.MemoryChunks
 	index  uint64
+
+	programsMs int64 // for the next manifests
 }
 
 func newWorld() *world {
@@ -52,7 +54,7 @@ func (w *world) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stamped 
 	m := state.Manifest{Attempt: 1, Sealed: true, Partitions: uint32(len(reads))}
 	enc := shard.NewWriter(func(c shard.Chunk) error {
 		if !stamped {
-			c.Data = slices.Delete(c.Data, 1, 1+8+8*c.Count)
+			c.Data = slices.Delete(c.Data, 1, 1+16+8*c.Count)
 		}
 		at := int64(0)
 		if n := len(m.Chunks); n > 0 {
@@ -62,6 +64,7 @@ func (w *world) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stamped 
 		return w.chunks.Put(id, 1, at, c.Data)
 	})
 	enc.Prints = shard.NewFingerprinter(job)
+	enc.Prints.ProgramsModifiedMs = w.programsMs
 	for i, r := range reads {
 		if err := enc.Add(&shard.View{Index: i, Atoms: []shard.Atom{r}}); err != nil {
 			panic(err)

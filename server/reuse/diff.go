@@ -40,6 +40,7 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, 
 		if err != nil {
 			return err
 		}
+		m.programsMs = max(m.programsMs, shard.ProgramsModifiedMs(chunk))
 		partitions, stamped = partitions+len(ids), stamped || len(ids) > 0 && ids[0].Stamp != 0
 	}
 	earlier := Earlier(snap, job.Namespace, job.Name, nil)
@@ -108,11 +109,11 @@ func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlie
 		if Key(r) != key {
 			continue
 		}
-		sameURLs := m.sameURLs(r)
+		trusted := m.trusted(r)
 		err := m.all(ctx, r, func(p int, id shard.ID) bool {
 			switch {
 			case !stamped || id.Stamp == 0:
-				if id.Stamp = 0; !sameURLs {
+				if id.Stamp = 0; !trusted {
 					return false
 				}
 			case d.stamped[id.Print] == nil:

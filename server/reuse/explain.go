@@ -63,6 +63,9 @@ func triedBefore(ctx context.Context, m manifests, origins outputs, r *state.Run
 	if err != nil || wanted == (shard.ID{}) {
 		return "", err
 	}
+	if err := m.loadPrograms(r); err != nil {
+		return "", err
+	}
 	key := Key(r)
 	for n, x := range earlier {
 		if n == maxSources || why != "" {
@@ -75,7 +78,7 @@ func triedBefore(ctx context.Context, m manifests, origins outputs, r *state.Run
 			if id.Print != wanted.Print {
 				return true
 			}
-			if stamped := id.Stamp != 0 && wanted.Stamp != 0; stamped && id != wanted || !stamped && !m.sameURLs(x) {
+			if stamped := id.Stamp != 0 && wanted.Stamp != 0; stamped && id != wanted || !stamped && !m.trusted(x) {
 				why = stampChanged(x)
 				return false
 			}

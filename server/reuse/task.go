@@ -43,8 +43,8 @@ type outputs struct {
 	secret *state.Secret // of the task's secrets, the one that was set last; nil without any
 
 	// Earlier versions reused outputs that these rules forbid, so they also apply to the producer of a reused output.
-	indexed  bool                  // as in manifests
-	sameURLs func(*state.Run) bool // nil while stamps are compared
+	indexed bool                  // as in manifests
+	trusted func(*state.Run) bool // as in manifests; nil while stamps are compared
 }
 
 func newOutputs(snap *state.Snapshot, whole Whole, job *sheaf.Job) outputs {
@@ -59,7 +59,7 @@ func newOutputs(snap *state.Snapshot, whole Whole, job *sheaf.Job) outputs {
 
 func (o outputs) available(r *state.Run, i int) bool {
 	m, ok := o.Of(r, i)
-	if !ok || o.oldSecret(m) || o.indexed && m.Partition != i || o.sameURLs != nil && m.Run != r && !o.sameURLs(m.Run) {
+	if !ok || o.oldSecret(m) || o.indexed && m.Partition != i || o.trusted != nil && m.Run != r && !o.trusted(m.Run) {
 		return false
 	}
 	return o.Reached(m) && o.whole(m)
@@ -75,10 +75,12 @@ type manifests struct {
 	Chunks
 	job     *sheaf.Job
 	indexed bool // the task reads the index of its partition from a variable
+
+	programsMs int64 // of the job's manifest: see shard.ProgramsModifiedMs
 }
 
 func newManifests(chunks Chunks, job *sheaf.Job) manifests {
-	return manifests{chunks, job, job.Task.Mentions(indexVariable)}
+	return manifests{Chunks: chunks, job: job, indexed: job.Task.Mentions(indexVariable)}
 }
 
 // decode returns the IDs in a chunk, and the partition of the first.
@@ -131,9 +133,19 @@ func (m manifests) id(ctx context.Context, r *state.Run, p int) (id shard.ID, er
 	return id, err
 }
 
-// sameURLs reports whether an earlier run read the same buckets and URLs as the job. A fingerprint alone takes equal ETags for
-// equal content, so without stamps only such a run can be compared.
-func (m manifests) sameURLs(earlier *state.Run) bool {
+// loadPrograms sets programsMs from a run of the job.
+func (m *manifests) loadPrograms(r *state.Run) error {
+	chunk, err := m.Chunk(r, 0)
+	m.programsMs = shard.ProgramsModifiedMs(chunk)
+	return err
+}
+
+// trusted reports whether an earlier run can be compared by fingerprints alone. It must have begun after the job's programs were
+// modified. It must also have read the same buckets and URLs, because a fingerprint takes equal ETags for equal content.
+func (m manifests) trusted(earlier *state.Run) bool {
+	if m.programsMs > earlier.SubmittedMs {
+		return false
+	}
 	for _, in := range m.job.Inputs {
 		if !strings.HasPrefix(in.Source, "https://") && !strings.HasPrefix(in.Source, "s3://") {
 			continue

@@ -17,6 +17,7 @@ func TestRules(t *testing.T) {
 		source    string
 		unstamped bool
 		rotate    bool // the secret is set before the run
+		rebuilt   bool // the program was modified after the earlier runs
 	}
 	const north, south = "https://example.com/north", "https://example.com/south"
 	for _, c := range []struct {
@@ -30,6 +31,7 @@ func TestRules(t *testing.T) {
 		{"upgraded client", "", []run{{files: "a1 b1", unstamped: true}, {files: "b1 c1"}}, "0-", "new: /c"},
 		{"old client", "", []run{{files: "a1 b1"}, {files: "b1 c1", unstamped: true}}, "0-", "new: /c"},
 		{"changed after upgrade", "", []run{{files: "a1 b1", unstamped: true}, {files: "a1"}, {files: "a2 b1"}}, "-0", "the content, mode or URL"},
+		{"rebuilt during upgrade", "", []run{{files: "a1", unstamped: true}, {files: "a1", rebuilt: true}}, "-", ""},
 		{"other URL", "", []run{{files: "a1", source: north}, {files: "a1", source: south}}, "-", "URL"},
 		{"other URL after upgrade", "", []run{{files: "a1", source: north, unstamped: true}, {files: "a1", source: south}}, "-", ""},
 		{"other URL on old clients", "", []run{{files: "a1", source: north, unstamped: true}, {files: "a1", source: south, unstamped: true}}, "-", ""},
@@ -47,6 +49,9 @@ func TestRules(t *testing.T) {
 			for n, r := range c.runs {
 				if r.rotate {
 					w.change(func(txn *state.Txn) { txn.PutSecret(&state.Secret{Namespace: "default", Name: "s", Version: w.index}) })
+				}
+				if r.rebuilt {
+					w.programsMs = 2
 				}
 				job := &sheaf.Job{
 					Name: "j", Namespace: "default", Reuse: true, Split: &sheaf.Split{}, Inputs: []sheaf.Input{{Name: "in", Source: r.source}},

@@ -18,6 +18,9 @@ func (s *Snapshot) Unchanged(r *Run) *Run {
 	if !r.Job.Reuse || r.Job.Reduce != nil || r.Partitions == nil || r.Partitions.Counts()[sheaf.PartitionReused] != r.Partitions.Len() {
 		return nil
 	}
+	if slices.ContainsFunc(r.Job.Outputs, func(o sheaf.Output) bool { return o.Header > 0 }) {
+		return nil // an earlier version may have merged that result, and taken other bytes for the header
+	}
 	for _, id := range r.Reuse.Makers {
 		if !allReached(s.Run(id), s.NodeByNumber) {
 			return nil

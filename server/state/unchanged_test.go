@@ -40,6 +40,7 @@ func TestUnchanged(t *testing.T) {
 		"without reuse":         {last: func(r *Run) { r.Job.Reuse = false }},
 		"with a reduce":         {last: func(r *Run) { r.Job.Reduce = &sheaf.Reduce{} }},
 		"merged by other rules": {last: func(r *Run) { r.Job.Outputs = outputs(sheaf.MergeConcat) }},
+		"with a header":         {first: func(r *Run) { r.Job.Outputs[0].Header = 1 }, last: func(r *Run) { r.Job.Outputs[0].Header = 1 }},
 		"a reduce in that run":  {first: func(r *Run) { r.Job.Reduce = &sheaf.Reduce{} }},
 		"that run failed":       {first: func(r *Run) { r.Status = sheaf.RunFailed }},
 		"it is not sealed":      {first: func(r *Run) { r.Result.Sealed = false }},
