@@ -119,7 +119,7 @@ region-test: system-packages ## three regions with 80 ms between them, cut off, 
 power-test: system-packages ## 50 power failures in mid-stream, on ext4 and xfs; takes minutes
 	$(GO) test -tags $(TAGS) -timeout 1h -count 1 -v ./e2e/power -long
 
-upgrade-test: ## clusters of the first release become clusters of this version, in every order; takes minutes
+upgrade-test: ## clusters of each release become clusters of this version, in every order; takes minutes
 	$(GO) test -tags $(TAGS) -timeout 30m -count 1 -v ./e2e/upgrade -long
 
 vm-test: $(TOOLS)/containerd-1.7/containerd $(TOOLS)/containerd-2/containerd ## the package, its unit and the drivers in a virtual machine with cgroup v2; takes minutes
