@@ -13,7 +13,7 @@ import (
 const maxReason = 300
 
 // specified returns the devices of all specifications by their qualified names. A later directory takes precedence. If two
-// files of one directory have the same device, neither counts, as in other tools. ignored says what does not count, and why.
+// files of one directory have the same device, neither counts, as in other tools. ignored lists unused files and devices.
 func (r *Reader) specified() (all map[string]*cdi.Device, ignored []string) {
 	all = map[string]*cdi.Device{}
 	for priority, dir := range r.dirs {

@@ -95,7 +95,8 @@ func TestLostCard(t *testing.T) {
 	r, dir, _ := reader(t)
 	var devices, lines []string
 	for i, host := range []string{"null", "zero", "full"} {
-		devices = append(devices, fmt.Sprintf(`{name: "%d", containerEdits: {deviceNodes: [{path: /dev/nvidia%d, hostPath: /dev/%s}]}}`, i, i, host))
+		devices = append(devices,
+			fmt.Sprintf(`{name: "%d", containerEdits: {deviceNodes: [{path: /dev/nvidia%d, hostPath: /dev/%s}]}}`, i, i, host))
 		lines = append(lines, fmt.Sprintf("GPU %d: NVIDIA L4 (UUID: GPU-%d)\n", i, i))
 		write(t, fmt.Sprintf("%s/proc/driver/nvidia/gpus/0000:%da:00.0/information", r.root, i),
 			fmt.Sprintf("Model: \t NVIDIA L4\nGPU UUID: \t GPU-%d\nDevice Minor: \t %d\n", i, i))
@@ -143,7 +144,8 @@ func TestLostCard(t *testing.T) {
 func TestOnlyAll(t *testing.T) {
 	r, dir, _ := reader(t)
 	write(t, filepath.Join(dir, "nvidia.yaml"),
-		`{cdiVersion: "0.5.0", kind: nvidia.com/gpu, devices: [{name: all, containerEdits: {deviceNodes: [{path: /dev/dxg, hostPath: /dev/null}]}}]}`)
+		`{cdiVersion: "0.5.0", kind: nvidia.com/gpu, devices: [
+{name: all, containerEdits: {deviceNodes: [{path: /dev/dxg, hostPath: /dev/null}]}}]}`)
 	fakeSMI(t, r, "GPU-a, 24564, [N/A]")("GPU 0: NVIDIA GeForce RTX 4090 (UUID: GPU-a)", 0)
 	v := r.Read(t.Context())
 	if got, want := v.Attributes()[sheaf.DevicesAttribute], "1 nvidia.com/gpu 24564MiB NVIDIA GeForce RTX 4090"; got != want {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -223,7 +224,7 @@ func (w *Worker) prepared(r *execution.Run, resp *driverpb.PrepareResponse, err 
 		if d.engine != nil && sheaf.ClassOf(err) == sheaf.Unavailable {
 			d.engine.health.doubtful = true
 		}
-		result.Error, result.RetryAfterMs = execution.Clip(err.Error(), execution.MaxMessage), drivers.RetryAfterMs(err)
+		result.Error, result.RetryAfterMs = execution.Clip(withHint(err), execution.MaxMessage), drivers.RetryAfterMs(err)
 		switch sheaf.ClassOf(err) {
 		case sheaf.Invalid, sheaf.NotFound, sheaf.TooLarge, sheaf.Unsupported, sheaf.Denied:
 			result.Invalid = true
@@ -239,6 +240,14 @@ func (w *Worker) prepared(r *execution.Run, resp *driverpb.PrepareResponse, err 
 	w.up.prepared = append(w.up.prepared, result)
 	w.sendPrepared()
 	w.resolved(d, err)
+}
+
+// withHint returns an error's message and its remedy: the servers keep only one string.
+func withHint(err error) string {
+	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint != "" {
+		return err.Error() + "; " + e.Hint
+	}
+	return err.Error()
 }
 
 // release releases the handle of a prepared run, if it has one.

@@ -113,7 +113,7 @@ func unreadableArchive(err error) error {
 	return invalid("it cannot be read as an archive of images: "+err.Error(), makeArchive)
 }
 
-// presentChildren skips missing manifests: `docker save` lists all platforms of an image, and stores those that it has.
+// presentChildren skips missing manifests: `docker save` lists all platforms of an image, and stores only the pulled ones.
 func presentChildren(store content.Provider) images.HandlerFunc {
 	return func(ctx context.Context, desc v1.Descriptor) ([]v1.Descriptor, error) {
 		children, err := images.Children(ctx, store, desc)

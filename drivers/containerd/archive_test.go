@@ -112,6 +112,7 @@ func TestArchivesWithSeveralImages(t *testing.T) {
 		dockerSave(t, path, entries...)
 		return "docker-archive:" + path
 	}
+	partial := ociArchive(t, mutate.AppendManifests(empty.Index, tagged("1", multi(predict))), foreign)
 	d := containerd.New()
 	for _, c := range []struct{ name, image, runs, message string }{
 		{"two images", docker(entry{"train:1", train}, entry{"predict:1", predict}), "", "2 images"},
@@ -125,11 +126,11 @@ func TestArchivesWithSeveralImages(t *testing.T) {
 		{"OCI, platforms", ociArchive(t, multi(train)), "train", ""},
 		{"OCI, platforms below a tag", oci(tagged("1", multi(train)), tagged("latest", multi(train))), "train", ""},
 		{"OCI, two with platforms", oci(tagged("a", multi(train)), tagged("b", multi(predict))), "", "2 images"},
-		{"OCI, only this platform saved", ociArchive(t, mutate.AppendManifests(empty.Index, tagged("1", multi(predict))), foreign), "predict", ""},
+		{"OCI, only this platform saved", partial, "predict", ""},
 		{"OCI, only another platform", oci(tagged("1", foreign)), "", "nothing for this machine"},
 		{"OCI, empty", oci(), "", "no image"},
 	} {
-		for range 2 { // the second finds what was imported
+		for range 2 { // the second finds the imported archive
 			got := prepareWith(t, d, c.image, &driverpb.PrepareRequest{})
 			message := got.GetWarning()
 			if got.err != nil {

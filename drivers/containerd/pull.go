@@ -38,7 +38,7 @@ const (
 	// outageDelay is the minimum delay before the run's next attempt on this node, after pullWait did not suffice.
 	outageDelay = 30 * time.Second
 
-	// labelPulled is the time of an image's last pull, in RFC 3339. labelAccess says who may use it without the registry.
+	// labelPulled is the time of an image's last pull, in RFC 3339. labelAccess identifies the secret of that pull.
 	labelPulled = "run.sheaf/pulled"
 	labelAccess = "run.sheaf/access"
 )
@@ -58,10 +58,13 @@ func access(secret []byte) string {
 
 // fromRegistry returns the node's copy of an image whose digest is known, and otherwise pulls it. During an outage a tag
 // falls back to the node's copy, if the warning about that reaches the user.
-func (d *Driver) fromRegistry(ctx context.Context, conn *client.Client, snapshotter, ref string, req *driverpb.PrepareRequest) (resolved, error) {
+func (d *Driver) fromRegistry(
+	ctx context.Context, conn *client.Client, snapshotter, ref string, req *driverpb.PrepareRequest,
+) (resolved, error) {
 	named, err := reference.ParseDockerRef(ref)
 	if err != nil {
-		return resolved{}, invalid("this is not an image reference: "+err.Error(), `write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
+		return resolved{}, invalid("this is not an image reference: "+err.Error(),
+			`write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
 	}
 	secret, domain, name := req.GetRegistryCredentials(), reference.Domain(named), named.String()
 	if _, err := parseCredentials(secret, domain); err != nil {

@@ -259,7 +259,8 @@ func TestTagIsResolved(t *testing.T) {
 	}
 	m.set("", nil)
 	m.push(mutate.AppendManifests(empty.Index, forPlatform("linux", "s390x", tiny(t, "foreign", "s390x"))))
-	if got := prepareWith(t, d, ref, &driverpb.PrepareRequest{}); got.err == nil || !strings.Contains(got.err.Error(), "nothing for this machine") {
+	got := prepareWith(t, d, ref, &driverpb.PrepareRequest{})
+	if got.err == nil || !strings.Contains(got.err.Error(), "nothing for this machine") {
 		t.Errorf("for another platform: got %v, want an error that says so", got.err)
 	}
 }
@@ -297,7 +298,8 @@ func TestHostsFile(t *testing.T) {
 		mirror.set("", c.mirrorFails)
 		origin.set("", c.originFails)
 		got := prepareWith(t, impatient(), ref, &driverpb.PrepareRequest{})
-		if got.entrypoint != c.runs || got.err != nil && (!strings.Contains(got.err.Error(), c.message) || sheaf.ClassOf(got.err) != sheaf.Unavailable) {
+		if got.entrypoint != c.runs ||
+			got.err != nil && (!strings.Contains(got.err.Error(), c.message) || sheaf.ClassOf(got.err) != sheaf.Unavailable) {
 			t.Errorf("%s: got image %q, %v, want %q, %q", c.name, got.entrypoint, got.err, c.runs, c.message)
 		}
 	}
@@ -321,7 +323,8 @@ func TestCredentialHelpers(t *testing.T) {
 		t.Helper()
 		writeFile(t, calls, "")
 		got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: []byte(secret)})
-		if got.entrypoint != runs || got.err != nil && (!strings.Contains(got.err.Error(), message) || strings.Contains(got.err.Error(), "hunter")) {
+		if got.entrypoint != runs ||
+			got.err != nil && (!strings.Contains(got.err.Error(), message) || strings.Contains(got.err.Error(), "hunter")) {
 			t.Errorf("%s: got image %q, %v, want %q, %q", what, got.entrypoint, got.err, runs, message)
 		}
 		if text, _ := os.ReadFile(calls); strings.TrimSpace(string(text)) != wantCalls {
