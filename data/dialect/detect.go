@@ -81,6 +81,13 @@ func sniff(name string, sample []byte, whole bool, set Settings) (*readings, Res
 		}
 	}
 	if len(choices) == 1 {
+		if hasTabs(name) && set.Separator == "" && bytes.IndexByte(text, '\t') < 0 {
+			for _, separator := range []byte(",;") {
+				if other := read(separator, lineEnd).best(); other.minColumns > 1 && other.ragged == 0 {
+					result.Doubts = append(result.Doubts, separatorDoubt(all[0].best(), other))
+				}
+			}
+		}
 		return all[0], result
 	}
 	prose := commasAreText(text)
@@ -94,12 +101,16 @@ func sniff(name string, sample []byte, whole bool, set Settings) (*readings, Res
 	}
 	for _, r := range all {
 		if other := r.best(); r != chosen && other.minColumns > 1 && (other.flaws() <= best.flaws() || other.Malformed.Count == 0 && best.quoted.Count == 0) {
-			result.Doubts = append(result.Doubts, Doubt{Values: true, Ends: other.endSum != best.endSum, Text: fmt.Sprintf(
-				"%q is read as the separator, but every row also has %q\nif that is the separator, %s",
-				string(best.Separator), string(other.Separator), setting("separator", string(other.Separator)))})
+			result.Doubts = append(result.Doubts, separatorDoubt(best, other))
 		}
 	}
 	return chosen, result
+}
+
+func separatorDoubt(best, other *Scanner) Doubt {
+	return Doubt{Values: true, Ends: other.endSum != best.endSum, Text: fmt.Sprintf(
+		"%q is read as the separator, but every row has %q\nif that is the separator, %s",
+		string(best.Separator), string(other.Separator), setting("separator", string(other.Separator)))}
 }
 
 // cutSeparatorLine removes the line "sep=;" from the beginning of a text.

@@ -16,7 +16,7 @@ import (
 type Dialect struct {
 	Separator byte
 	Quotes    string // sheaf.QuotesDouble, QuotesBackslash, QuotesEscape or QuotesNone
-	Padded    bool   // spaces around a quoted value are not part of it
+	Padded    bool   // spaces before a value, and after a quoted one, are not part of it
 	LineEnd   byte   // '\n', which any number of '\r' may precede, or '\r'
 }
 

@@ -174,12 +174,10 @@ func (s *Scanner) unquoted(c byte, line int64) bool {
 	case quote && (s.state == atValue || s.state == inPadding && s.Padded):
 		s.state, s.quoteLine = inQuotes, line
 		s.quoted.add(line)
-		if s.text = s.text[:0]; len(s.ends) > 0 { // without the padding
-			s.text = s.text[:s.ends[len(s.ends)-1]]
-		}
 	case c == ' ' && s.state <= inPadding:
-		s.state = inPadding
-		s.keep(c)
+		if s.state = inPadding; !s.Padded {
+			s.keep(c)
+		}
 	case c == ' ' && s.state >= atClose && s.Padded:
 		s.state = afterClose
 	case c == '\\' && s.Quotes == sheaf.QuotesEscape:

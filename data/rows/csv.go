@@ -120,7 +120,7 @@ func (t *csvReader) record() error {
 	if t.row = row; !ok {
 		return t.longRow(line)
 	}
-	if len(row) == 0 {
+	if len(row) == 0 || len(row) == 1 && len(t.out.Columns) > 1 && len(bytes.TrimSpace(row[0])) == 0 { // a blank line
 		return nil
 	}
 	for i := 0; t.wide != nil && i < len(row); i++ {

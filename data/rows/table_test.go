@@ -67,6 +67,7 @@ func TestRead(t *testing.T) {
 		"n and N":                  {"t.csv", "n,N\n1,2\n", Options{}, []string{"n", "N"}, [][]string{{"1", "2"}}},
 		"not Parquet":              {"t.csv", "PAR1,BZh9\n1,2\n", Options{}, []string{"PAR1", "BZh9"}, [][]string{{"1", "2"}}},
 		"a surrogate pair":         {"t.jsonl", `{"a":"\ud83d\ude00","b":"\\udce9"}`, Options{}, ab, [][]string{{"😀", `\udce9`}}},
+		"spaces after commas":      {"t.csv", "a, b\n1, \"x, y\"\n2, z\n  \n", Options{}, ab, [][]string{{"1", "x, y"}, {"2", "z"}}},
 		"find -print0":             {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
 	} {
 		got, _, err := Read(t.Context(), tc.file, iotest.HalfReader(strings.NewReader(tc.text)), tc.o)
@@ -77,6 +78,28 @@ func TestRead(t *testing.T) {
 		values := slices.Collect(got.All())
 		if got.File != tc.file || got.Len() != len(values) || !slices.Equal(got.Columns, tc.columns) || !reflect.DeepEqual(values, tc.values) {
 			t.Errorf("%s: got %q %q, want %q %q", name, got.Columns, values, tc.columns, tc.values)
+		}
+	}
+}
+
+// TestDoubtsAreNamed: a table that can be read in two ways gets a warning, and an ordinary one gets none.
+func TestDoubtsAreNamed(t *testing.T) {
+	for _, tc := range []struct{ file, text, want string }{
+		{"t.tsv", "a\tb\n1\t\"x\n2\ty\"\n", "-quotes double"},
+		{"t.tsv", "a\tb\n1\t\"x\"\n", "-quotes none"},
+		{"t.tsv", "a,b\n1,2\n", "-separator ','"},
+		{"t.csv", "a;b, c\nx;1,50\n", "-separator ','"},
+		{"t.csv", "a,b\n1,x\ry\n", "line 2 has an unquoted carriage return"},
+		{"t.csv", "n,N\n1,2\n", "share the variable SHEAF_ROW_N"},
+		{"t.csv", "a,a\n1,2\n", `the second is called "2"`},
+		{"t.tsv", "\"a\"\t\"b\"\n\"x\"\t1\n", ""},
+		{"t.tsv", "a\tb\n1\t{\"x\":\"\\\"\"}\n", ""},
+		{"t.csv", "a;b\n1,5;5\" disk\n", ""},
+		{"t.csv", "a,b\n\"x;y\",\"C:\\\\\"\n", ""},
+	} {
+		_, warnings, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{})
+		if got := strings.Join(warnings, "\n"); err != nil || !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+			t.Errorf("%s %q: got %q, %v, want %q", tc.file, tc.text, got, err, tc.want)
 		}
 	}
 }
