@@ -21,16 +21,18 @@ var mayImport = map[string][]string{
 	"api":                {"sheaf"},
 	"jobspec":            {"sheaf", "data/shard", "internal/schedule"},
 	"jobspec/bacalhau":   {"sheaf", "jobspec"},
-	"data/source":        {"sheaf", "data/source", "data/link"},
+	"data/source":        {"sheaf", "data/source", "data/link", "data/decompress"},
 	"data/shard":         {"sheaf"},
-	"data/rows":          {"sheaf", "data/shard"},
-	"data/records":       {"sheaf"},
+	"data/rows":          {"sheaf", "data/shard", "data/dialect", "data/decompress"},
+	"data/dialect":       {"sheaf"},
+	"data/decompress":    {"sheaf"},
+	"data/records":       {"sheaf", "data/dialect", "data/decompress"},
 	"data/cache":         {"sheaf", "data/source"},
 	"data/discard":       {},
 	"data/sparse":        {},
 	"data/link":          {},
-	"data/stage":         {"sheaf", "data/source", "data/shard", "data/records", "data/discard", "data/sparse"},
-	"data/output":        {"sheaf", "data/output", "data/discard", "data/link", "data/sparse", "internal/durable"},
+	"data/stage":         {"sheaf", "data/source", "data/shard", "data/decompress", "data/discard", "data/sparse"},
+	"data/output":        {"sheaf", "data/output", "data/discard", "data/link", "data/sparse", "internal/durable", "data/dialect"},
 	"data/publish":       {"sheaf", "data/sparse", "data/source/s3", "data/source/car"},
 	"drivers":            {"sheaf", "drivers/driverpb"},
 	"drivers/driverpb":   {},
@@ -63,7 +65,7 @@ var mayImport = map[string][]string{
 	"server/simtest":     {"sheaf", "server", "internal", "data/publish"},
 	"client":             {"sheaf", "client", "data", "drivers", "internal"},
 	"agent":              {"sheaf", "agent", "server", "client", "jobspec", "data/source", "data/rows", "drivers/schema", "internal", "api", "ui"},
-	"command":            {"sheaf", "api", "jobspec", "command", "data/output/result", "data/rows", "data/shard", "data/source", "drivers/schema", "agent", "internal"},
+	"command":            {"sheaf", "api", "jobspec", "command", "data/output/result", "data/rows", "data/shard", "data/source", "drivers/schema", "agent", "internal", "data/dialect"},
 	"packaging":          {},
 	"ui":                 {},
 	"internal":           {"sheaf", "internal"},
@@ -170,7 +172,7 @@ func TestPureParts(t *testing.T) {
 	forbidden := []string{"net", "net/http", "os", "os/exec", "math/rand", "math/rand/v2", "google.golang.org/grpc"}
 	for _, p := range packages(t) {
 		from := strings.TrimPrefix(p.ImportPath, module)
-		if from != "sheaf" && from != "data/shard" && from != "server/match" && from != "server/scheduler" && from != "server/straggler" && from != "server/blame" && from != "server/fsm" && from != "server/dispatch" {
+		if from != "sheaf" && from != "data/shard" && from != "data/dialect" && from != "server/match" && from != "server/scheduler" && from != "server/straggler" && from != "server/blame" && from != "server/fsm" && from != "server/dispatch" {
 			continue
 		}
 		for _, imp := range p.Imports {
