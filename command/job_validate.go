@@ -19,6 +19,7 @@ func (e *env) jobValidate() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			e.warnAboutJob(job, false, paramFlags{})
 			if ok, err := e.shaped(job, job.Name); ok {
 				return err
 			}
@@ -52,8 +53,10 @@ func (e *env) fmtCommand() *cobra.Command {
 					return mistakes(err)
 				}
 				if path == "-" && !check {
-					_, err := e.out.Write(text)
-					return err
+					if _, err := e.out.Write(text); err != nil {
+						return err
+					}
+					continue
 				}
 				if bytes.Equal(text, src.Data) {
 					continue

@@ -78,7 +78,8 @@ func (p *placeholders) inactiveWarning(name, arg, command string) string {
 	if !modifier && name != "#" && (name != "" || !word) && (name != "key" || p.split == nil || p.split.GroupBy == "") || ownBraces.MatchString(command) {
 		return ""
 	}
-	return fmt.Sprintf("{%s} stays as it is: the partitions have no single file or value\nadd -each, -rows or -sweep; -records needs -batch-size 1", name)
+	return fmt.Sprintf("{%s} stays as it is: the partitions have no single file or value\n"+
+		"add -each, -rows or -sweep; -records needs -batch-size 1", name)
 }
 
 // activeWarning explains a text in braces that stays, or a number that is replaced though it may be a count. before is the
@@ -154,12 +155,20 @@ func (p *placeholders) inJobspec(argv []string) (warnings []string) {
 	return warnings
 }
 
-// stdinWarning warns about a command for -records without a placeholder, which may expect its piece on standard input.
+// stdinWarning warns about a command without a placeholder that may expect its files on standard input.
 func (p *placeholders) stdinWarning(job *sheaf.Job) []string {
 	argv := taskArgv(&job.Task)
-	if p.split == nil || p.split.Records == "" || p.found || len(argv) == 0 || len(jobspec.NamedMounts(job)) > 0 ||
+	if p.split == nil || p.columns != nil || p.found || len(argv) == 0 || len(jobspec.NamedMounts(job)) > 0 ||
 		readsItem.MatchString(strings.Join(argv, " ")) {
 		return nil
+	}
+	if p.split.Records == "" {
+		// A script or a program with a path may read the task's variables.
+		if p.active() || job.Task.Driver != "exec" || strings.Contains(strings.Join(argv, " "), "/") || slices.ContainsFunc(argv, isScript) {
+			return nil
+		}
+		return []string{"the command does not name the files of -glob, and standard input is empty\n" +
+			"add -each for one file at a time, or read them below $SHEAF_INPUT_" + sheaf.VariableName(job.Inputs[0].Name)}
 	}
 	if job.Task.Driver != "exec" || !p.active() {
 		return []string{"the pieces of -records are files, and standard input is empty\nname the piece in the command with {}"}

@@ -186,6 +186,9 @@ func (e *env) warnAboutJob(job *sheaf.Job, oneLiner bool, params paramFlags) {
 	} else {
 		warnings = append(warnings, newPlaceholders(job.Split).inJobspec(taskArgv(&job.Task))...)
 	}
+	if s := job.Split; s != nil && s.Columns() == nil && s.GroupBy == "" && s.Combine == nil && sheaf.RefersTo(&job.Task, "item.key") {
+		warnings = append(warnings, "${item.key} is empty: the split has no group_by")
+	}
 	for _, t := range jobTasks(job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, spell)...)
 	}

@@ -31,6 +31,8 @@ const (
 type request struct {
 	Source  Source
 	Options Options
+	// Dir and Home replace those of Source, because JSON strings lose bytes that are not UTF-8.
+	Dir, Home []byte
 }
 
 // answer is the output of a child.
@@ -57,6 +59,7 @@ func ChildMain(_ []string, in io.Reader, out io.Writer) int {
 	if err := json.NewDecoder(in).Decode(&req); err != nil {
 		return 1
 	}
+	req.Source.Dir, req.Source.Home = string(req.Dir), string(req.Home)
 	if json.NewEncoder(out).Encode(answerTo(req)) != nil {
 		return 1
 	}
@@ -88,7 +91,7 @@ func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnin
 		return nil, nil, fmt.Errorf("find this executable: %w", err)
 	}
 	opts.Exec = nil
-	body, err := json.Marshal(request{src, opts})
+	body, err := json.Marshal(request{Source: src, Options: opts, Dir: []byte(src.Dir), Home: []byte(src.Home)})
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the jobspec: %w", err)
 	}

@@ -41,6 +41,21 @@ func NamedMounts(job *sheaf.Job) []NamedMount {
 	return found
 }
 
+// NodeAttributes returns the references below "node.attr." in a job's tasks, sorted.
+func NodeAttributes(job *sheaf.Job) []string {
+	texts := textOfTask(&job.Task)
+	if job.Reduce != nil {
+		texts = append(texts, textOfTask(&job.Reduce.Task)...)
+	}
+	var refs []string
+	for _, text := range texts {
+		names, _ := sheaf.TemplateReferences(text) // Check reports errors
+		refs = append(refs, slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "node.attr.") })...)
+	}
+	slices.Sort(refs)
+	return slices.Compact(refs)
+}
+
 func textOfTask(t *sheaf.Task) []string {
 	text := slices.Collect(maps.Values(t.Env))
 	var add func(v any)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -12,13 +13,13 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// warnUnused warns about a -var for a variable that the jobspec declares but never reads.
+// warnUnused warns about values that have no effect: a -var that the jobspec never reads, and a repeated key of an object.
 func (d *decoder) warnUnused(body *hclsyntax.Body, opts Options) {
-	if len(opts.Vars) == 0 {
-		return
-	}
 	unused := maps.Clone(opts.Vars)
 	_ = hclsyntax.VisitAll(body, func(n hclsyntax.Node) hcl.Diagnostics { // the visitor returns no errors
+		if object, ok := n.(*hclsyntax.ObjectConsExpr); ok {
+			d.warnRepeatedKeys(object)
+		}
 		e, ok := n.(*hclsyntax.ScopeTraversalExpr)
 		if !ok || e.Traversal.RootName() != "var" {
 			return nil
@@ -41,5 +42,18 @@ func (d *decoder) warnUnused(body *hclsyntax.Body, opts Options) {
 		d.warnings = append(d.warnings, Diagnostic{Problem: &sheaf.Error{
 			Msg: fmt.Sprintf("-var %s has no effect: the jobspec never reads var.%s", name, name),
 		}})
+	}
+}
+
+func (d *decoder) warnRepeatedKeys(object *hclsyntax.ObjectConsExpr) {
+	seen := map[string]bool{}
+	for _, item := range object.Items {
+		key := strings.Trim(d.textOf(item.KeyExpr.Range()), `"`)
+		if seen[key] && len(d.warnings) < maxDiagnostics {
+			d.warnings = append(d.warnings, d.pointAt(item.KeyExpr.Range(), &sheaf.Error{
+				Msg: fmt.Sprintf("key %s is set twice, and only its last value counts", quoted(key)), Hint: "keep one of them",
+			}))
+		}
+		seen[key] = true
 	}
 }

@@ -146,6 +146,7 @@ func (a *API) planHere(job *sheaf.Job) (api.PlanReply, error) {
 	}
 	got := a.Server.Obstacles(*job)
 	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Room(*job), Reads: reads, Warnings: missingMounts(job, a.Server.Snapshot())}
+	out.Warnings = append(out.Warnings, missingAttributes(job, a.Server.Snapshot())...)
 	if got.Nodes == 0 {
 		out.Obstacles = append(out.Obstacles, api.Reason{What: "the cluster has no nodes yet"})
 	}
