@@ -44,6 +44,9 @@ func (e *env) download(ctx context.Context, c *api.Client, run, dir string, o do
 		Partitions: partitionsOf(ctx, c, id, o.partitions),
 	}
 	e.fromHere(&src)
+	if o.partitions == nil && reduceEnded(s) {
+		src.Reduce = e.copyReduceLog(c, s)
+	}
 	table, err := newTable(ctx, c, s.ID, o.partitions)
 	if err != nil {
 		return err

@@ -14,7 +14,8 @@ import (
 
 // resultLayout returns the files that the result of a job has.
 func resultLayout(job *sheaf.Job, flat bool) result.Layout {
-	return result.Layout{Outputs: len(job.Outputs) > 0 || job.Reduce != nil, Logs: true, Flat: flat, Table: job.Split.Columns() != nil}
+	reduce := job.Reduce != nil
+	return result.Layout{Outputs: len(job.Outputs) > 0 || reduce, Logs: true, Flat: flat, Table: job.Split.Columns() != nil, Reduce: reduce}
 }
 
 // checkResultDir returns an error if a result cannot be written to dir, or would replace the user's files there.

@@ -17,6 +17,7 @@ type Layout struct {
 	Logs    bool // see Source.Partitions
 	Flat    bool
 	Table   bool
+	Reduce  bool
 }
 
 // Check returns an error of class Conflict if a foreign file in dir has a name that every result of this layout needs.
@@ -39,6 +40,7 @@ func Check(dir string, l Layout) error {
 	}{
 		{staging, true, true}, {listName, true, false}, {outputsDir, l.Outputs, true}, {partitionsDir, l.Logs && !l.Flat, true},
 		{streams[0], l.Logs, false}, {streams[1], l.Logs, false}, {tableName, l.Logs && l.Flat, false}, {outcomesName, l.Table, false},
+		{reduceLogs[0], l.Reduce, false}, {reduceLogs[1], l.Reduce, false},
 	} {
 		info, err := lstat(root, need.name)
 		if err != nil {

@@ -30,7 +30,7 @@ const (
 )
 
 // topLevel has the names that a result may have in its folder, except for its list.
-var topLevel = []string{outputsDir, partitionsDir, streams[0], streams[1], tableName, outcomesName}
+var topLevel = []string{outputsDir, partitionsDir, streams[0], streams[1], tableName, outcomesName, reduceLogs[0], reduceLogs[1]}
 
 // destination is a locked folder. Each step of its commit can be repeated, so the next writer can finish an interrupted one.
 type destination struct {

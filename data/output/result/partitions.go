@@ -17,6 +17,9 @@ import (
 // streams are the names of the logs.
 var streams = [2]string{"stdout", "stderr"}
 
+// reduceLogs are the names of the reduce's logs.
+var reduceLogs = [2]string{"reduce.stdout", "reduce.stderr"}
+
 // tableName is the file about all partitions that replaces a folder for each.
 const tableName = "partitions.jsonl"
 
@@ -109,6 +112,23 @@ func (w *writer) partitions(ctx context.Context) (err error) {
 	}
 	if table != nil {
 		return w.complete(table, tableName, 0)
+	}
+	return nil
+}
+
+// reduce writes the logs of the reduce.
+func (w *writer) reduce(ctx context.Context) error {
+	if w.src.Reduce == nil {
+		return nil
+	}
+	for i, name := range reduceLogs {
+		s, err := newSink(w.root, name, 0)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(w.src.Reduce(ctx, s, i == 1), w.complete(s, name, 0)); err != nil {
+			return fmt.Errorf("write %s: %w", name, err)
+		}
 	}
 	return nil
 }

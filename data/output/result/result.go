@@ -5,6 +5,7 @@
 //	partitions/<index>/{stdout,stderr,exit_code}
 //	partitions.jsonl                             instead, if the layout is flat
 //	results.csv                                  if the run has rows or a sweep
+//	reduce.stdout  reduce.stderr                 if the run has a reduce
 //	manifest.json                                every file: size, sha256, partition, attempt
 //
 // A result is built in a hidden staging directory, where each file is verified against its digest, and is then committed.
@@ -65,6 +66,8 @@ type Source struct {
 	Flat func(output string) bool
 	// Table, if not nil, writes results.csv while Partitions is read.
 	Table Table
+	// Reduce, if not nil, copies a log of the run's reduce to w.
+	Reduce func(ctx context.Context, w io.Writer, stderr bool) error
 	// Incomplete says that this is not the whole result of a successful run, so that it must not delete an earlier one.
 	Incomplete bool
 	// Progress, if not nil, is called for each completed file. Calls do not overlap.
@@ -203,6 +206,9 @@ func (w *writer) stage(ctx context.Context, is *rules) (err error) {
 		return err
 	}
 	if err := w.partitions(ctx); err != nil {
+		return err
+	}
+	if err := w.reduce(ctx); err != nil {
 		return err
 	}
 	if err := errors.Join(w.list.finish(), w.list.f.Close(), w.spool.Close()); err != nil {
