@@ -109,18 +109,20 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Who
 
 // search finds the block's partitions in the sources. If both manifests have stamps, these must be equal, too.
 func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped bool, sources []*state.Run) error {
+	if !stamped {
+		return b.searchUnstamped(ctx, m, r, nil, sources)
+	}
 	var withStamps, without []*state.Run
 	for _, source := range sources {
-		if b.begin(source); stamped || m.trusted(source) {
-			if b.same(r, source); b.left == 0 {
-				return nil
-			}
+		b.begin(source)
+		if b.same(r, source); b.left == 0 {
+			return nil
 		}
 		id, err := m.id(ctx, source, 0)
 		if err != nil {
 			return err
 		}
-		if !stamped || id.Stamp == 0 {
+		if id.Stamp == 0 {
 			without = append(without, source)
 			continue
 		}
@@ -137,6 +139,11 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 	if len(without) == 0 {
 		return nil
 	}
+	return b.searchUnstamped(ctx, m, r, withStamps, without)
+}
+
+// searchUnstamped finds partitions in the sources by their fingerprints alone, except those that one of withStamps has.
+func (b *block) searchUnstamped(ctx context.Context, m manifests, r *state.Run, withStamps, sources []*state.Run) error {
 	if err := m.loadPrograms(r); err != nil {
 		return err
 	}
@@ -150,7 +157,7 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 			return err
 		}
 	}
-	for _, source := range without {
+	for _, source := range sources {
 		if !m.trusted(source) {
 			continue
 		}

@@ -30,6 +30,7 @@ func TestRules(t *testing.T) {
 		{"stamp changed back", "", []run{{files: "a1"}, {files: "a2"}, {files: "a1"}}, "0", ""},
 		{"upgraded client", "", []run{{files: "a1 b1", unstamped: true}, {files: "b1 c1"}}, "0-", "new: /c"},
 		{"old client", "", []run{{files: "a1 b1"}, {files: "b1 c1", unstamped: true}}, "0-", "new: /c"},
+		{"old client after a change", "", []run{{files: "a1", unstamped: true}, {files: "a1"}, {files: "a1", unstamped: true}}, "1", ""},
 		{"changed after upgrade", "", []run{{files: "a1 b1", unstamped: true}, {files: "a1"}, {files: "a2 b1"}}, "-0", "the content, mode or URL"},
 		{"rebuilt during upgrade", "", []run{{files: "a1", unstamped: true}, {files: "a1", rebuilt: true}}, "-", ""},
 		{"other URL", "", []run{{files: "a1", source: north}, {files: "a1", source: south}}, "-", "URL"},
