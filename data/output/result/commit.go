@@ -9,6 +9,9 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -235,8 +238,14 @@ func (d *destination) step() error {
 // legacyStaged matches the names of the files in legacyStaging.
 var legacyStaged = regexp.MustCompile(`^([0-9a-f]{32}|manifest\.json|stdout|stderr|partitions\.jsonl)$`)
 
-// openStaging opens the staging directory, and creates it if needed. It adopts that of an interrupted earlier version.
-func (d *destination) openStaging() (*os.Root, error) {
+// openStaging opens the staging directory, and creates it if needed. It frees the space that another run's
+// download took, and adopts the directory of an interrupted earlier version.
+func (d *destination) openStaging(run sheaf.RunID) (*os.Root, error) {
+	if tag, err := d.root.ReadFile(staging + "/" + tagName); err == nil && !strings.HasPrefix(string(tag), string(run)+" ") {
+		if err := d.root.RemoveAll(staging); err != nil {
+			return nil, err
+		}
+	}
 	if isRealDir(d.root, legacyStaging) && !d.occupied(staging) {
 		entries, _ := fs.ReadDir(d.root.FS(), legacyStaging) // if it cannot be read, it is not ours
 		foreign := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !legacyStaged.MatchString(e.Name()) })

@@ -341,6 +341,22 @@ func TestFoldersOfEarlierVersions(t *testing.T) {
 	}
 }
 
+// TestAbandonedDownloadFreesItsSpace guards against the rest of a result that did not fit, which kept a smaller one from being written.
+func TestAbandonedDownloadFreesItsSpace(t *testing.T) {
+	dir, w := t.TempDir(), &world{}
+	w.file("small", "x")
+	put(t, filepath.Join(dir, staging, tagName), "other-run digest flat=false\n")
+	rest := filepath.Join(dir, staging, strings.Repeat("0", 32))
+	put(t, rest, "large")
+	src := w.source()
+	src.Progress = func(Summary) {
+		if _, err := os.Stat(rest); err == nil {
+			t.Error("got the incomplete file of another run, want it deleted first")
+		}
+	}
+	write(t, dir, src)
+}
+
 func TestConcurrentWritersTakeTurns(t *testing.T) {
 	dir := t.TempDir()
 	var writers sync.WaitGroup

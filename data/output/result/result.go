@@ -106,7 +106,7 @@ const Workers = 8
 const (
 	// spoolName is a temporary copy of the merged manifest, which may be too large for memory.
 	spoolName = "result"
-	// tagName identifies the merged manifest and the layout of the staged outputs.
+	// tagName identifies the run, the merged manifest and the layout of the staged outputs.
 	tagName = "tag"
 )
 
@@ -170,7 +170,7 @@ type writer struct {
 
 // stage builds the result in the staging directory, and marks it as ready for the commit.
 func (w *writer) stage(ctx context.Context, is *rules) (err error) {
-	if w.root, err = w.dest.openStaging(); err != nil {
+	if w.root, err = w.dest.openStaging(w.src.Run); err != nil {
 		return err
 	}
 	defer func() { _ = w.root.Close() }()
@@ -195,7 +195,7 @@ func (w *writer) stage(ctx context.Context, is *rules) (err error) {
 		return err
 	}
 	defer func() { _ = w.spool.Close() }()
-	if err := w.reset(fmt.Sprintf("%s flat=%t\n", digest, w.src.Flat != nil)); err != nil {
+	if err := w.reset(fmt.Sprintf("%s %s flat=%t\n", w.src.Run, digest, w.src.Flat != nil)); err != nil {
 		return err
 	}
 	if w.list, err = newList(w.root, head); err != nil {
