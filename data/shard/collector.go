@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -96,8 +97,10 @@ func (c *collector) inside(e *sheaf.Entry) {
 		if matched, _ := c.matcher.match(e.Path); matched && c.takes(e.Kind) {
 			c.seen.nested(e.Path, dir.path)
 		}
-	case sheaf.EntryDirLink:
-		c.seen.dirLinks.add(e.Path)
+	case sheaf.EntryDirLink: // staging keeps it if its target is in the same atom
+		if e.Link == "" || !sheaf.PathWithin(path.Join(c.rule.inputs[e.Input].Mount, e.Link), dir.path) {
+			c.seen.dirLinks.add(e.Path)
+		}
 	default:
 		c.err = c.rule.badEntry(e, dir.path)
 	}

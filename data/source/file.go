@@ -77,7 +77,18 @@ func (s *fileSource) fill(e *sheaf.Entry, name string, st fileStat) {
 	}
 	if e.Kind == sheaf.EntryFile {
 		e.Size, e.MTime = st.size, st.mtime
+	} else if e.Kind == sheaf.EntryDirLink {
+		e.Link = s.linkTarget(name)
 	}
+}
+
+// linkTarget returns the Link of an entry that is a link to a directory, or "" if it has vanished.
+func (s *fileSource) linkTarget(name string) string {
+	target, err := s.resolve(name)
+	if err != nil {
+		return ""
+	}
+	return pathpkg.Clean(target)
 }
 
 // Open opens a file below the root and checks its identity.

@@ -217,6 +217,8 @@ func (w *walker) put(ctx context.Context, dir, name string, st *fileStat) error 
 	e := sheaf.Entry{Kind: st.kind}
 	if st.kind == sheaf.EntryFile {
 		e.Size, e.MTime = st.size, st.mtime
+	} else if st.kind == sheaf.EntryDirLink {
+		e.Link = w.source.linkTarget(join(dir, name))
 	}
 	w.batch = append(w.batch, e)
 	if w.stamp != nil {

@@ -155,12 +155,8 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 					dir := filepath.Join(t.TempDir(), "x", "tree")
 					tree, err := st.Stage(context.Background(), dir, sh, inputs)
 					must(t, err)
-					want := c.want[i]
-					if k == 1 { // this source does not report the targets of links
-						want = strings.Replace(want, "/in/one/d1/dirlink->../d0 ", "", 1)
-					}
-					if got := seen(t, tree); got != want {
-						t.Errorf("%s links=%v shard %d: got %q, want %q", c.split.Glob, links, i, got, want)
+					if got := seen(t, tree); got != c.want[i] {
+						t.Errorf("%s links=%v shard %d: got %q, want %q", c.split.Glob, links, i, got, c.want[i])
 					}
 					if len(tree.Mounts) != 2 {
 						t.Errorf("mounts: %v", tree.Mounts)
