@@ -25,7 +25,7 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	for _, rule := range selections(job, job.Inputs[i]) {
 		one := &sheaf.Job{Inputs: job.Inputs[i : i+1], Split: &rule}
 		prints := shard.NewFingerprinter(one)
-		stats, err := List(ctx, one, nil, sources, func(v *shard.View) error {
+		stats, err := listWatched(ctx, job, one, sources, func(v *shard.View) error {
 			print := prints.Of(v)
 			_, _ = sum.Write(print[:]) // never fails
 			return nil

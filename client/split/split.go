@@ -42,6 +42,13 @@ func list(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink func(*sha
 	if err != nil {
 		return shard.Stats{}, err
 	}
+	return listByRule(ctx, job, rule, tree, newPublishedFilter(job, rule.Encloses), sink)
+}
+
+// listByRule applies a job's compiled split to the entries of its inputs that pass a filter, which may be nil.
+func listByRule(
+	ctx context.Context, job *sheaf.Job, rule *shard.Rule, tree *source.Tree, filter *publishedFilter, sink func(*shard.View) error,
+) (shard.Stats, error) {
 	if job.Reuse {
 		tree.Stamp = rule.Reads
 	}
@@ -51,8 +58,11 @@ func list(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink func(*sha
 		}
 		return sink(v)
 	})
-	if err := walkAhead(ctx, tree, rule.Descend, s.Add); err != nil {
+	descend, yield := filter.wrap(rule.Descend, s.Add)
+	if err := walkAhead(ctx, tree, descend, yield); err != nil {
 		return shard.Stats{}, err
 	}
-	return s.Finish()
+	stats, err := s.Finish()
+	stats.Warnings = append(stats.Warnings, filter.warnings()...)
+	return stats, err
 }
