@@ -23,6 +23,8 @@ import (
 type fileFlags struct {
 	paths   []string
 	collect bool
+
+	resultDir string // of -o
 }
 
 func (f *fileFlags) bind(flags *pflag.FlagSet) {
@@ -46,7 +48,7 @@ func (f *fileFlags) change(e *env, j *sheaf.Job, oneLiner, local bool) error {
 		if p == "" {
 			return usage("-file is empty: name a file or folder, or . for this one")
 		}
-		if err := sendPath(&sent, dir, inHome(p)); err != nil {
+		if err := sendPath(&sent, dir, inHome(p), f.resultDir); err != nil {
 			return usage("-file %s: %s", p, withHint(err))
 		}
 	}
@@ -79,8 +81,8 @@ func (f *fileFlags) change(e *env, j *sheaf.Job, oneLiner, local bool) error {
 }
 
 // sendPath adds a file, or all files of a folder. One in dir keeps its relative path; of others the task sees only the
-// last part.
-func sendPath(t *sheaf.Task, dir, p string) error {
+// last part. If the folder contains resultDir, the earlier result there stays behind.
+func sendPath(t *sheaf.Task, dir, p, resultDir string) error {
 	if !filepath.IsAbs(p) {
 		p = filepath.Join(dir, p)
 	}
@@ -88,7 +90,7 @@ func sendPath(t *sheaf.Task, dir, p string) error {
 	if err != nil || !filepath.IsLocal(as) {
 		as = filepath.Base(p)
 	}
-	files, err := readFiles(p, filepath.ToSlash(as))
+	files, err := readFiles(p, filepath.ToSlash(as), resultFilesBelow(p, resultDir)...)
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func TestSendPath(t *testing.T) {
 		{"/dev/null", "", "neither a file nor a folder"},
 	} {
 		var task sheaf.Task
-		err := sendPath(&task, dir, tt.path)
+		err := sendPath(&task, dir, tt.path, "")
 		if tt.wrong != "" {
 			if err == nil || !strings.Contains(err.Error(), tt.wrong) {
 				t.Errorf("%s: %v, want %q", tt.path, err, tt.wrong)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/data/shard"
@@ -86,6 +87,20 @@ func (e *env) checkResultAsInput(job *sheaf.Job, dir string) error {
 		}
 	}
 	return nil
+}
+
+// resultFilesBelow returns the sorted paths of the files that the result in dir has, if dir is within a folder.
+func resultFilesBelow(folder, dir string) (files []string) {
+	rel, ok := pathBelow(folder, dir)
+	if dir == "" || !ok {
+		return nil
+	}
+	_ = result.Walk(dir, func(name string) error { // checkRunDir reports errors
+		files = append(files, filepath.Join(folder, rel, name))
+		return nil
+	})
+	slices.Sort(files)
+	return files
 }
 
 // warnPublishedInput warns if tasks see what their job has published. A split leaves it out, except within a matched directory.

@@ -15,8 +15,9 @@ import (
 )
 
 // readFiles reads a file, or all files of a folder, that travel with a job as the given path. It reads through links.
-func readFiles(host, as string) ([]sheaf.JobFile, error) {
-	r := &fileReader{}
+// Of a folder it leaves out the files in skip, which is sorted.
+func readFiles(host, as string, skip ...string) ([]sheaf.JobFile, error) {
+	r := &fileReader{skip: skip}
 	info, err := os.Stat(host)
 	if err != nil {
 		return nil, cause(err)
@@ -41,6 +42,7 @@ func readFiles(host, as string) ([]sheaf.JobFile, error) {
 // fileReader lists files before they are read.
 type fileReader struct {
 	above      []fs.FileInfo // the folders around the current one
+	skip       []string
 	folders    int
 	sizes      []jobspec.FileSize
 	hosts      []string
@@ -77,7 +79,7 @@ func (r *fileReader) find(host, as string, info fs.FileInfo) error {
 		return cause(err)
 	}
 	for _, e := range entries {
-		if e.IsDir() && slices.Contains(versions, e.Name()) {
+		if _, skipped := slices.BinarySearch(r.skip, filepath.Join(host, e.Name())); skipped || e.IsDir() && slices.Contains(versions, e.Name()) {
 			continue
 		}
 		info, err := os.Stat(filepath.Join(host, e.Name()))
