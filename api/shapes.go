@@ -27,7 +27,8 @@ type ChangeRequest struct {
 type SubmitReply struct {
 	Run     sheaf.RunStub `json:"run"`
 	Created bool          `json:"created"`
-	Index   uint64        `json:"index"` // of its log entry
+	Index   uint64        `json:"index"`             // of its log entry
+	Warning string        `json:"warning,omitempty"` // a likely mistake that does not prevent the run
 }
 
 // ParseRequest contains a jobspec to parse.

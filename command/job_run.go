@@ -262,6 +262,9 @@ func (e *env) run(ctx context.Context, c *api.Client, job *sheaf.Job, f runFlags
 // followRun shows the progress of a submitted run, and ends with its outcome.
 func (e *env) followRun(ctx context.Context, c *api.Client, got api.SubmitReply, f runFlags) error {
 	e.rememberLast(got.Run.ID)
+	if got.Warning != "" {
+		e.warn(printable(got.Warning))
+	}
 	if f.detach {
 		if ok, err := e.shaped(got.Run, string(got.Run.ID)); ok {
 			return err

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -53,8 +54,25 @@ func (e *env) namespaceApply() *cobra.Command {
 }
 
 func (e *env) namespaceDelete() *cobra.Command {
-	return e.deletes("delete NAME", "Delete a namespace", "Deletes a namespace with its secrets and finished runs. It fails if the namespace has unfinished runs.", "one namespace",
+	const long = "Deletes a namespace with its standing jobs, secrets and finished runs. It fails if the namespace has unfinished runs."
+	return e.deletes("delete NAME", "Delete a namespace", long, "one namespace",
 		func(c *cobra.Command, client *api.Client, name string) error {
-			return client.DeleteNamespace(c.Context(), name)
+			jobs, listErr := pages(e, pageFlags{}, nil, func(r api.Read) ([]sheaf.Standing, api.Meta, error) {
+				return client.AllStanding(c.Context(), name, r)
+			})
+			if err := client.DeleteNamespace(c.Context(), name); err != nil {
+				return err
+			}
+			var names []string
+			for _, x := range jobs {
+				names = append(names, x.Name)
+			}
+			switch {
+			case listErr != nil && sheaf.ClassOf(listErr) != sheaf.NotFound: // the first release has no standing jobs
+				e.warn("any standing jobs of the namespace were deleted too; they could not be listed: " + listErr.Error())
+			case len(names) > 0:
+				e.warn(fmt.Sprintf("deleted %s with the namespace: %s", counted(len(names), "standing job"), strings.Join(names, ", ")))
+			}
+			return nil
 		})
 }

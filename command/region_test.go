@@ -16,6 +16,12 @@ import (
 // startRegions runs an agent in each of the regions eu and us, and points the environment at us.
 func startRegions(t *testing.T) (stopEU func()) {
 	t.Helper()
+	return startRegionsWith(t, nil)
+}
+
+// startRegionsWith is startRegions with a further file of configuration, by region.
+func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
+	t.Helper()
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	meeting := 0
 	start := func(t *testing.T, region, more string) string {
@@ -33,7 +39,8 @@ func startRegions(t *testing.T) (stopEU func()) {
 		dir := t.TempDir()
 		text := fmt.Sprintf("name = \"%s1\"\ndata_dir = %q\nlog_level = \"error\"\nports {\n  http = %d\n  rpc = %d\n  gossip = %d\n  federation = %d\n}\n", append([]any{region, dir}, ports[:]...)...) +
 			"server {\n  enabled = true\n}\nclient {\n  enabled = true\n  drivers = [\"exec\"]\n}\nfederation {\n  name = \"" + region + "\"\n" + more + "}\n"
-		return started(t, "start", "-config", write(t, filepath.Join(dir, "agent.hcl"), text))
+		extra := write(t, filepath.Join(dir, "extra.hcl"), config[region])
+		return started(t, "start", "-config", write(t, filepath.Join(dir, "agent.hcl"), text), "-config", extra)
 	}
 	us := start(t, "us", "")
 	t.Setenv("SHEAF_ADDR", us)

@@ -1,8 +1,10 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +20,8 @@ const standingNamespaceHelp = "the job's `NAMESPACE`; SHEAF_NAMESPACE, else defa
 // keepStanding has the cluster keep a job with a schedule. With -now it also starts a run and waits for it.
 func (e *env) keepStanding(c *cobra.Command, job *sheaf.Job, f *runFlags) error {
 	if f.local {
-		return usage("-local ends with its run, so nobody could keep the job's schedule\nsubmit it to a cluster, or leave the periodic block out")
+		return usage("-local ends with its run, so nobody could keep the job's schedule\n" +
+			"submit it to a cluster, or leave periodic and trigger out")
 	}
 	if len(f.params.set) > 0 {
 		if !f.now {
@@ -28,7 +31,8 @@ func (e *env) keepStanding(c *cobra.Command, job *sheaf.Job, f *runFlags) error 
 			return err
 		}
 	}
-	client, err := e.client()
+	named := e.apiConfig().Region
+	client, err := e.homeOf(c.Context(), job)
 	if err != nil {
 		return err
 	}
@@ -36,16 +40,48 @@ func (e *env) keepStanding(c *cobra.Command, job *sheaf.Job, f *runFlags) error 
 	if err != nil {
 		return err
 	}
+	if e.apiConfig().Region != named {
+		e.warnOfTwin(c.Context(), job)
+	}
 	if f.now {
 		return e.startStanding(c.Context(), client, x, *f)
 	}
-	e.idle(c, "with a schedule", "detach", "o", "flat", "id", "timeout", "hold", "rerun")
+	e.idle(c, "for a standing job without -now", "detach", "o", "flat", "id", "timeout", "hold", "rerun", "unordered")
 	if ok, err := e.shaped(x, x.Name); ok {
 		return err
 	}
 	_, err = fmt.Fprintf(e.out, "%s version %d: %s\n", x.Name, x.Version, nextStart(x))
-	e.hint("start a run now: agent standing start %s · its runs: agent job list -filter 'name == %q'", x.Name, x.Name)
+	scope := e.scopeFlags()
+	e.hint("start a run now: agent standing start %s%s · its runs: agent job list %s-filter 'name == %q'", scope, x.Name, scope, x.Name)
 	return err
+}
+
+// scopeFlags returns the flags with which the next command reaches the same namespace and region, each followed by a space.
+func (e *env) scopeFlags() (flags string) {
+	outer := api.FromEnvironment()
+	if namespace := e.connect.Namespace; namespace != "" && namespace != outer.Namespace {
+		flags += "-namespace " + namespace + " "
+	}
+	if region := e.connect.Region; region != "" && region != outer.Region {
+		flags += "-region " + region + " "
+	}
+	return flags
+}
+
+// warnOfTwin warns if the agent's own region also keeps a job that was just submitted to the region that it names.
+func (e *env) warnOfTwin(ctx context.Context, job *sheaf.Job) {
+	here, err := e.clientIn("")
+	if err != nil {
+		return
+	}
+	health, err := here.Health(ctx)
+	if err != nil || health.Region == job.Region {
+		return
+	}
+	if _, err := here.Standing(ctx, job.Namespace, job.Name); err == nil {
+		e.warn(fmt.Sprintf("region %s also keeps a standing job %q, and both start runs\nagent standing delete -region %s -namespace %s %s",
+			health.Region, job.Name, health.Region, job.Namespace, job.Name))
+	}
 }
 
 // nextStarts returns the next n starts of a schedule after now.
@@ -95,11 +131,27 @@ func (e *env) startStanding(ctx context.Context, client *api.Client, x sheaf.Sta
 	if id == "" {
 		id = sheaf.NewRunID(x.Name)
 	}
-	got, err := client.StartStanding(ctx, x.Namespace, x.Name, api.StandingStart{ID: id, Params: params})
+	got, err := client.StartStanding(ctx, x.Namespace, x.Name, api.StandingStart{ID: id, Params: params, Hold: f.hold, Rerun: f.rerun})
 	if err != nil {
 		return err
 	}
+	if !got.Created {
+		e.hint("run %s exists, so nothing new starts; for a new run, choose another -id", id)
+	}
+	if run, _, err := client.Run(ctx, string(id), api.Read{}); err == nil { // following the run reports errors
+		e.hintStartValues(&run.Job)
+	}
 	return e.followRun(ctx, client, got, f)
+}
+
+// hintStartValues shows the values of a start that its user has not typed.
+func (e *env) hintStartValues(job *sheaf.Job) {
+	if slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.SetBy == sheaf.SetByDefault }) {
+		e.hint("parameters: %s", parametersText(job.Parameters))
+	}
+	if job.ScheduledAt != nil {
+		e.hint("${schedule.…} refer to this start, at %s", sheaf.FormatScheduled(*job.ScheduledAt))
+	}
 }
 
 // standingCommand makes a command on one standing job.
@@ -138,6 +190,9 @@ func (e *env) standing(x sheaf.Standing) error {
 	}
 	if x.Run != nil {
 		fmt.Fprintf(e.out, "latest run: %s %s%s\n", x.Run.ID, statusText(*x.Run), startedText(x.StartedBy))
+	}
+	if len(x.Unread) > 0 {
+		fmt.Fprintf(e.out, "waiting to be read: %s, first that of run %s\n", counted(len(x.Unread), "result"), x.Unread[0])
 	}
 	for _, s := range x.Skipped {
 		fmt.Fprintf(e.out, "skipped %s: %s\n", s.Due.Local().Format("2006-01-02 15:04"), printable(s.Reason))
@@ -183,6 +238,11 @@ func (e *env) standingStart() *cobra.Command {
 		Use: "start NAME", Short: "Start a run of a standing job",
 		Long: "Starts a run now, independently of the schedule and even if it is paused, and shows its progress.\n\n" + exitHelp, Args: args(1, "the job's name"),
 		RunE: func(c *cobra.Command, given []string) error {
+			f.detach = f.detach || f.hold
+			if err := e.checkFlags(c, &f); err != nil {
+				return err
+			}
+			e.connect.Namespace = cmp.Or(namespace, e.connect.Namespace) // the run is followed there
 			client, err := e.client()
 			if err != nil {
 				return err
@@ -193,7 +253,9 @@ func (e *env) standingStart() *cobra.Command {
 	f.params.bind(c)
 	c.Flags().StringVar(&namespace, "namespace", "", standingNamespaceHelp)
 	c.Flags().BoolVar(&f.detach, "detach", false, "print the run's ID, and exit")
-	c.Flags().StringVar(&f.dir, "o", "", "write the result to this `DIR`")
+	c.Flags().BoolVar(&f.hold, "hold", false, "start the run paused; agent job release starts it; implies -detach")
+	c.Flags().BoolVar(&f.rerun, "rerun", false, "reuse no outputs of earlier runs")
+	c.Flags().Var((*homePath)(&f.dir), "o", "write the result to this `DIR`")
 	c.Flags().StringVar(&f.id, "id", "", "the run's `ID`; repeated starts with the same ID make only one run")
 	c.Flags().DurationVar(&f.timeout, "timeout", 0, "stop waiting after this time")
 	return c

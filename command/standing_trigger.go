@@ -13,6 +13,9 @@ func startsOn(x sheaf.Standing) string {
 	if len(x.OnChange) == 0 {
 		return ""
 	}
+	if x.When != "" {
+		return "when " + printable(x.When) + " is written in " + strings.Join(x.OnChange, ", ")
+	}
 	return "on change of " + strings.Join(x.OnChange, ", ")
 }
 

@@ -208,6 +208,7 @@ func evaluate(src Source, opts Options) (*sheaf.Job, Warnings, Diagnostics) {
 	d.judge(job)
 	d.warnSpellings(src)
 	d.warnNumerals()
+	d.warnSchedule(job)
 	if len(d.diags) > 0 {
 		return nil, nil, d.diags.cut()
 	}

@@ -2,9 +2,12 @@ package jobspec
 
 import (
 	"fmt"
+	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/schedule"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -16,6 +19,7 @@ func (b *block) trigger(t *sheaf.Trigger) {
 	b.texts("on_change", &t.OnChange)
 	b.duration("poll", &t.Poll)
 	b.duration("settle", &t.Settle)
+	b.text("when", &t.When)
 	b.end()
 }
 
@@ -38,6 +42,34 @@ func (c *checker) trigger(t *sheaf.Trigger, inputs []sheaf.Input) {
 	}
 	c.duration("trigger.poll", "poll", t.Poll, time.Second, MaxDelay)
 	c.duration("trigger.settle", "settle", t.Settle, 0, maxSettle)
+	if t.When == "" {
+		return
+	}
+	c.text("trigger.when", "when", t.When)
+	if !fs.ValidPath(t.When) || t.When == "." || strings.ContainsAny(t.When, "*?[") || strings.Contains(t.When, "${") {
+		c.bad("trigger.when", fmt.Sprintf("when %s is not the plain path of a file within the input", quoted(t.When)), "",
+			`write when = "_SUCCESS"`)
+	}
+	results := 0
+	for _, in := range inputs {
+		if _, _, result := sheaf.CutResult(in.Source); result && slices.Contains(t.OnChange, in.Name) {
+			results++
+		}
+	}
+	if results > 0 && results == len(t.OnChange) {
+		c.bad("trigger.when", "when has no effect: results of other jobs start a run only when they are complete", "", "leave when out")
+	}
+}
+
+// warnSchedule warns about a schedule that other crons read differently.
+func (d *decoder) warnSchedule(job *sheaf.Job) {
+	if job.Periodic == nil {
+		return
+	}
+	if warning := schedule.Ambiguity(job.Periodic.Cron); warning != nil {
+		rng, _ := d.locate(warning.Field)
+		d.warnings = append(d.warnings, d.pointAt(rng, warning))
+	}
 }
 
 func (w *writer) trigger(t *sheaf.Trigger) {
@@ -45,5 +77,6 @@ func (w *writer) trigger(t *sheaf.Trigger) {
 	w.texts("on_change", t.OnChange)
 	w.duration("poll", t.Poll, defaultPoll)
 	w.duration("settle", t.Settle, 0)
+	w.text("when", t.When, "")
 	w.close()
 }

@@ -52,7 +52,7 @@ func (s *Server) postNotice(ctx context.Context, n *state.Notice) error {
 			return err
 		}
 	}
-	if err := s.poster.Post(ctx, receiver, key, notify.Message(snap.Cluster(), n), time.Now()); err != nil {
+	if err := s.poster.Post(ctx, receiver, key, notify.Message(snap.Cluster(), s.home(), n), time.Now()); err != nil {
 		return fmt.Errorf("the receiver in secret %q: %w", n.URLSecret, err)
 	}
 	return nil

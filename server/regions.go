@@ -61,7 +61,7 @@ func (s *Server) links(t *leader.Term) *link.Links {
 	}
 	l := link.New(link.Config{Federation: s.regions.federation, Log: t, Store: s.store, Capacity: t.Capacity, Unable: t.Unable, Waits: t.Waits, Logger: s.config.Logger})
 	t.Shares = l
-	t.ListIn, t.Home = s.listIn, s.home()
+	t.ListIn, t.SurveyIn, t.Home = s.listIn, s.surveyIn, s.home()
 	return l
 }
 

@@ -86,6 +86,8 @@ func (s *Server) writeStanding(ctx context.Context, c *fsm.WriteStanding) (sheaf
 type StandingStart struct {
 	ID     sheaf.RunID
 	Params map[string]string          // values of the job's parameters
+	Hold   bool                       // start the run paused
+	Rerun  bool                       // reuse no outputs of earlier runs
 	Check  func(job *sheaf.Job) error // of the run; nil checks nothing
 }
 
@@ -125,6 +127,7 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, with
 	}
 	reply, done, err := s.change(ctx, id, &fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: &fsm.StartStanding{
 		Namespace: namespace, Name: name, Version: x.Version, Run: string(id), JobJson: b, Home: s.home(), Data: data,
+		Held: with.Hold, Rerun: with.Rerun,
 	}}})
 	done.Created = err == nil && !reply.Existing
 	return done, err

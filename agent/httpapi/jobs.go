@@ -103,7 +103,9 @@ func (a *API) submit(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: a.visible(ctx, got.Run), Created: got.Created, Index: got.Index}}, nil
+	reply := api.SubmitReply{Run: a.visible(ctx, got.Run), Created: got.Created, Index: got.Index}
+	reply.Warning = stillStanding(a.Server.Snapshot(), job)
+	return &Body[api.SubmitReply]{Body: reply}, nil
 }
 
 func (a *API) parse(ctx context.Context, in *struct{ Body api.ParseRequest }) (*Body[*sheaf.Job], error) {
@@ -125,13 +127,19 @@ func (a *API) plan(ctx context.Context, in *struct {
 	if job, err = a.fillNow(job); err != nil {
 		return nil, err
 	}
+	warnings := standingWarnings(a.Server.Snapshot(), job)
 	if job.Multiregion != nil {
-		return a.planRegions(ctx, job)
+		out, err := a.planRegions(ctx, job)
+		if err == nil {
+			out.Body.Warnings = append(out.Body.Warnings, warnings...)
+		}
+		return out, err
 	}
 	out, err := a.planHere(job)
 	if err != nil {
 		return nil, err
 	}
+	out.Warnings = append(out.Warnings, warnings...)
 	if from := accessOf(ctx).region; from != "" {
 		out.Refuses = a.refuses(from, job)
 	}

@@ -53,7 +53,7 @@ func (a *API) listStanding(ctx context.Context, in *struct {
 		key: func(x *state.Standing) string { return x.Namespace + "\x00" + x.Name },
 		troubled: func(x *state.Standing) bool {
 			r := snap.Run(x.Run)
-			return r != nil && r.Status == sheaf.RunFailed
+			return x.FailedMs > 0 || r != nil && r.Status == sheaf.RunFailed
 		},
 		describe: func(x *state.Standing) sheaf.Standing { return a.describe(ctx, snap, x) },
 	}.page(ctx, in.TroubledParams, headers)
@@ -149,7 +149,8 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 		}
 		return jobspec.Check(job, nil)
 	}
-	got, err := a.Server.StartStanding(ctx, namespace, in.Name, server.StandingStart{ID: id, Params: in.Body.Params, Check: check})
+	with := server.StandingStart{ID: id, Params: in.Body.Params, Hold: in.Body.Hold, Rerun: in.Body.Rerun, Check: check}
+	got, err := a.Server.StartStanding(ctx, namespace, in.Name, with)
 	return &Body[api.SubmitReply]{Body: api.SubmitReply{Run: a.visible(ctx, got.Run), Created: got.Created, Index: got.Index}}, err
 }
 

@@ -28,7 +28,7 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 	ctx = grantedBy(ctx, req)
 	reply := &wire.SurveyReply{}
 	for _, name := range req.GetInputs() {
-		digest, matched, err := split.Digest(ctx, job, name, s.Sources)
+		digest, matched, err := split.TriggerDigest(ctx, job, name, s.Sources)
 		if err != nil {
 			return nil, toStatus(err)
 		}

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata" // zones do not depend on the machine
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -77,7 +76,7 @@ func Parse(cron, zone string) (*Schedule, error) {
 	s.elapsed = strings.ContainsAny(parts[1], "*?/")
 	s.either = !free(parts[2]) && !free(parts[4])
 	var err error
-	if s.zone, err = time.LoadLocation(zone); err != nil || zone == "Local" {
+	if s.zone, err = timeZones().load(zone); err != nil {
 		return nil, wrong("time_zone", fmt.Sprintf("there is no time zone %q", zone), `write a name of the IANA database, as in "Europe/Berlin" or "UTC"`)
 	}
 	if s.never() {

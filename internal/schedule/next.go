@@ -5,6 +5,9 @@ import "time"
 // horizon is how many days Next looks ahead. 29 February is missing for up to eight years, and with a weekday for up to 40.
 const horizon = 41 * 366
 
+// Zone returns the time zone of the schedule.
+func (s *Schedule) Zone() *time.Location { return s.zone }
+
 // Next returns the first start after t, or the zero time if there is none within 40 years.
 func (s *Schedule) Next(t time.Time) time.Time {
 	if s.elapsed {

@@ -22,6 +22,7 @@ const (
 
 // noticeEnd queues the notices about the end of a run. A run that belongs to another region notifies from there.
 func (s *step) noticeEnd(r *state.RunTxn) {
+	afterFailedStart := s.clearFailedStart(r)
 	if len(r.Job.Notify) == 0 || r.Share != nil || s.Level() < level.Starts {
 		return
 	}
@@ -37,7 +38,8 @@ func (s *step) noticeEnd(r *state.RunTxn) {
 		n.Message = short(r.PlainError(r.Counts()), maxMessage)
 		events = append(events, sheaf.NotifyFailed)
 	case sheaf.RunSucceeded:
-		if s.recovers(r) {
+		// While its trigger cannot read the inputs, a job does not work, however an earlier run ends.
+		if x := s.Standing(r.Job.Namespace, r.Job.Name); (x == nil || !x.Unreadable) && (afterFailedStart || s.recovers(r)) {
 			events = append(events, sheaf.NotifyRecovered)
 		}
 		events = append(events, sheaf.NotifySucceeded)
@@ -45,9 +47,33 @@ func (s *step) noticeEnd(r *state.RunTxn) {
 	s.notice(r.Job, n, events...)
 }
 
+// clearFailedStart reports whether a run that ends was started after a failed start of its standing job. From now on the run
+// tells whether the job works.
+func (s *step) clearFailedStart(r *state.RunTxn) bool {
+	if r.Standing == nil || r.Status == sheaf.RunCancelled {
+		return false
+	}
+	old := s.Standing(r.Job.Namespace, r.Job.Name)
+	if old == nil || old.FailedMs == 0 || old.Unreadable || r.SubmittedMs < old.FailedMs {
+		return false
+	}
+	x := *old
+	x.FailedMs = 0
+	s.PutStanding(&x)
+	return true
+}
+
+// noticeReadable queues the notices about a trigger that can read its inputs again and has nothing to start. If the latest run
+// has failed, only a successful one recovers the job.
+func (s *step) noticeReadable(x *state.Standing) {
+	if last := s.EndedLast(x.Namespace, x.Name, ""); last == nil || last.Status != sheaf.RunFailed {
+		s.notice(x.Job(), state.Notice{Message: "its inputs can be read again"}, sheaf.NotifyRecovered)
+	}
+}
+
 // noticeLate queues the notices about a start that was skipped, and a scheduled one that was late or found an earlier run
-// unfinished. before is the standing job as it was before the start.
-func (s *step) noticeLate(before, after *state.Standing, c *StartStanding) {
+// unfinished. before is the standing job as it was before the start. A start that failed is also a failure of the job.
+func (s *step) noticeLate(before, after *state.Standing, c *StartStanding, failed bool) {
 	if c.DueMs == 0 && !c.Changed || s.Level() < level.Starts {
 		return
 	}
@@ -73,7 +99,11 @@ func (s *step) noticeLate(before, after *state.Standing, c *StartStanding) {
 	}
 	if len(why) > 0 {
 		n.Message = short(strings.Join(why, "; "), maxMessage)
-		s.notice(job, n, sheaf.NotifyLate)
+		events := []string{sheaf.NotifyLate}
+		if failed {
+			events = []string{sheaf.NotifyFailed, sheaf.NotifyLate}
+		}
+		s.notice(job, n, events...)
 	}
 }
 

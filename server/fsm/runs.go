@@ -136,6 +136,7 @@ func (s *step) bury(r *state.RunTxn) error {
 			stone.Regions = append(stone.Regions, n.Number)
 		}
 	}
+	s.withdrawResult(r.Run)
 	s.Txn.DeleteRun(r, stone)
 	if err := s.Chunks().Delete(r.ID); err != nil {
 		return fmt.Errorf("delete its manifest: %w", err)
@@ -244,6 +245,7 @@ func (s *step) finish(r *state.RunTxn, status sheaf.RunStatus, why string) {
 	row.Reduce.Drop()
 	s.dropBackups(r)
 	s.noticeEnd(r)
+	s.offerResult(r.Run)
 	s.letGo(r)
 }
 

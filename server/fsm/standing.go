@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
@@ -35,12 +36,18 @@ func (s *step) writeStanding(c *WriteStanding) error {
 	x := *old
 	switch c.What {
 	case WriteStanding_WHAT_PAUSE:
+		if s.Level() >= level.Recovery && !x.Paused {
+			x.PausedNextMs = x.NextMs
+		}
 		x.Paused, x.NextMs = true, 0
 	case WriteStanding_WHAT_RESUME:
 		if !x.Paused {
 			return nil
 		}
-		x.Paused, x.NextMs = false, c.NextMs
+		if x.PausedNextMs > 0 && x.PausedNextMs < c.NextMs {
+			x.Skip(x.PausedNextMs, "the job was paused at this start and all later ones until it was resumed")
+		}
+		x.Paused, x.NextMs, x.PausedNextMs = false, c.NextMs, 0
 	case WriteStanding_WHAT_DELETE:
 		s.DeleteStanding(old)
 		return nil
@@ -89,8 +96,36 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 	if s.Level() >= level.Starts && stillDue(old, job, x.NextMs) {
 		x.NextMs = old.NextMs
 	}
+	if old != nil && s.Level() >= level.Recovery {
+		s.carryOver(old, x, job, c.NextMs)
+	}
 	s.PutStanding(x)
 	return nil
+}
+
+// carryOver keeps what still applies to x, the new version of a standing job, and records the starts that no longer do. nextMs is
+// the next start by the new schedule.
+func (s *step) carryOver(old, x *state.Standing, job *sheaf.Job, nextMs int64) {
+	x.FailedMs, x.Unreadable = old.FailedMs, old.Unreadable && job.Trigger != nil
+	x.Unread, x.Read = s.runsOfJobs(old.Unread, job.Follows()), s.runsOfJobs(old.Read, job.Follows())
+	for _, id := range old.Unread {
+		if !slices.Contains(x.Unread, id) {
+			s.skipResult(x, id, "the job no longer starts on such results")
+		} else if output := missingOutput(job, s.Peek(id)); output != "" {
+			s.skipResult(x, id, fmt.Sprintf("it has no output %q", output))
+		}
+	}
+	x.Read = slices.DeleteFunc(x.Read, func(id sheaf.RunID) bool { return missingOutput(job, s.Peek(id)) != "" })
+	switch {
+	case old.PausedNextMs > 0 && old.PausedNextMs <= s.TimeMs() && nextMs > 0:
+		x.PausedNextMs = old.PausedNextMs
+	case old.PausedNextMs > 0 && old.PausedNextMs <= s.TimeMs():
+		x.Skip(old.PausedNextMs, "the job was paused, and then its schedule was removed")
+	case x.Paused:
+		x.PausedNextMs = nextMs
+	case old.NextMs > 0 && old.NextMs <= s.TimeMs() && x.NextMs != old.NextMs:
+		x.Skip(old.NextMs, "the schedule was changed before this start and later ones were made up for")
+	}
 }
 
 // stillDue reports whether a job that changes keeps its next start: the schedule is the same, and the start is due but not made
@@ -120,11 +155,16 @@ func (s *step) startStanding(c *StartStanding) error {
 		return refuse(sheaf.Conflict, "standing job %q has made this start, or is paused", c.Name)
 	case (c.Changed || len(c.Data) > 0) && s.Level() < level.Starts:
 		return refuse(sheaf.Conflict, "triggers need level %d of the log, and it is at level %d", level.Starts, s.Level())
+	case (c.Held || c.Rerun || c.Failed || len(c.Reads) > 0) && s.Level() < level.Recovery:
+		return refuse(sheaf.Conflict, "this start needs level %d of the log, and it is at level %d", level.Recovery, s.Level())
 	case c.Changed && (scheduled || old.Paused):
 		return refuse(sheaf.Conflict, "standing job %q is paused", c.Name)
 	}
-	x := *old
-	if c.Skip != "" {
+	x, failed := *old, c.Failed
+	switch {
+	case len(c.Reads) > 0:
+		s.passResults(&x, c)
+	case c.Skip != "":
 		s.skip(&x, c, c.DueMs, c.Skip)
 	}
 	if c.Run != "" {
@@ -134,7 +174,7 @@ func (s *step) startStanding(c *StartStanding) error {
 		case err != nil && (!scheduled && !c.Changed || !errors.As(err, &mistake) || mistake == errWaits || mistake == errSameData):
 			return err
 		case err != nil:
-			skip = mistake.Error()
+			skip, failed = mistake.Error(), s.Level() >= level.Recovery
 		}
 		if skip != "" {
 			s.skip(&x, c, max(c.DueMs, c.LateMs), short(skip, maxMessage))
@@ -143,9 +183,35 @@ func (s *step) startStanding(c *StartStanding) error {
 	if scheduled {
 		x.NextMs = c.NextMs
 	}
-	s.noticeLate(old, &x, c)
+	switch {
+	case failed:
+		x.FailedMs, x.Unreadable = s.TimeMs(), c.Changed && c.Failed
+	case x.Unreadable && c.Changed && c.Run == "":
+		s.noticeReadable(&x)
+		x.FailedMs, x.Unreadable = 0, false
+	case x.Run != old.Run:
+		x.Unreadable = false // the end of the run tells whether the job has recovered
+	}
+	s.noticeLate(old, &x, c, failed)
 	s.PutStanding(&x)
 	return nil
+}
+
+// passResults applies a change that starts no run on the results in c.Reads: they have the same files as those before, or c.Skip
+// says why not.
+func (s *step) passResults(x *state.Standing, c *StartStanding) {
+	var runs []sheaf.RunID
+	for _, id := range c.Reads {
+		runs = append(runs, sheaf.RunID(id))
+		if c.Skip != "" && slices.Contains(x.Unread, sheaf.RunID(id)) {
+			s.skipResult(x, sheaf.RunID(id), c.Skip)
+		}
+	}
+	if c.Skip == "" {
+		s.markRead(x, runs)
+	} else {
+		x.Read = without(x.Read, runs...)
+	}
 }
 
 // skip records a start that made no run. A start because of a change is tried again and again, so that its reason is recorded
@@ -153,7 +219,8 @@ func (s *step) startStanding(c *StartStanding) error {
 func (s *step) skip(x *state.Standing, c *StartStanding, dueMs int64, why string) {
 	if c.Changed {
 		dueMs = s.TimeMs()
-		if n := len(x.Skipped); n > 0 && x.Skipped[n-1].Reason == why {
+		recovered := s.Level() >= level.Recovery && x.FailedMs == 0
+		if n := len(x.Skipped); n > 0 && x.Skipped[n-1].Reason == why && !recovered {
 			if r := s.Peek(x.Run); r == nil || r.SubmittedMs <= x.Skipped[n-1].DueMs {
 				return
 			}
@@ -197,11 +264,12 @@ func (s *step) startRun(x *state.Standing, c *StartStanding) (skip string, err e
 	if s.Peek(sheaf.RunID(c.Run)) != nil {
 		return "", &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: "run " + c.Run + " exists already"}
 	}
-	if err := s.registerJob(&RegisterJob{Run: c.Run, JobJson: c.JobJson, Home: c.Home}); err != nil {
+	if err := s.registerJob(&RegisterJob{Run: c.Run, JobJson: c.JobJson, Home: c.Home, Held: c.Held, Rerun: c.Rerun}); err != nil {
 		return "", err
 	}
 	s.Run(sheaf.RunID(c.Run)).Change().Standing = started
 	x.Run = sheaf.RunID(c.Run)
+	s.markRead(x, s.Run(x.Run).Reads)
 	if len(data) > 0 {
 		x.Data = data
 	}

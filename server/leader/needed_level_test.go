@@ -33,7 +33,7 @@ func TestLevelIsCheckedFirst(t *testing.T) {
 		}
 	}
 	items := &fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{JobJson: []byte(`{"split":{"each":true}}`)}}}
-	for is, want := range []uint32{level.First: level.Items, level.Regions: level.Items, level.Items: level.Items, level.Newest: level.First} {
+	for is, want := range []uint32{level.First: level.Items, level.Regions: level.Items, level.Items: level.Items, level.Starts: level.Items, level.Newest: level.First} {
 		if needs, _ := neededBy(items, uint32(is)); needs != want {
 			t.Errorf("at level %d, a job with items needs level %d, want %d", is, needs, want)
 		}
@@ -44,6 +44,24 @@ func TestLevelIsCheckedFirst(t *testing.T) {
 	} {
 		if needs, _ := neededBy(c, level.Items); needs != level.Starts {
 			t.Errorf("%v needs level %d", c, needs)
+		}
+	}
+}
+
+// TestStandingNeedsRecovery: servers of version 0.2 would halt at these commands, or could not start these jobs as leaders.
+func TestStandingNeedsRecovery(t *testing.T) {
+	var commands []*fsm.Command
+	for _, job := range []string{`{"trigger":{"when":"_SUCCESS"}}`, `{"periodic":{"cron":"0 0 L * *"},"keep":1}`} {
+		commands = append(commands, &fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{JobJson: []byte(job)}}})
+	}
+	for _, c := range []*fsm.StartStanding{
+		{Held: true, JobJson: []byte(`{"keep":1}`)}, {Rerun: true}, {Failed: true}, {Reads: []string{"r"}},
+	} {
+		commands = append(commands, &fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: c}})
+	}
+	for _, c := range commands {
+		if got, _ := neededBy(c, level.Starts); got != level.Recovery {
+			t.Errorf("%v: got level %d, want %d", c, got, level.Recovery)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (d *delivery) try(ctx context.Context, n *state.Notice) {
 	if err == nil {
 		d.queue.Taken(n)
 	} else {
-		d.queue.Failed(n, err.Error(), d.term.clock.nowMs())
+		d.queue.Failed(n, err, d.term.clock.nowMs())
 	}
 	d.mu.Unlock()
 	if err != nil {

@@ -68,12 +68,13 @@ func (t *Term) retain(ctx context.Context) (next time.Duration, err error) {
 	}
 }
 
-// withoutFailing puts aside the runs that tell whether a standing job recovers, until another run of theirs ends.
+// withoutFailing puts aside the runs that tell whether a standing job recovers, until another run of theirs ends, and
+// those whose results wait for a standing job.
 func (t *Term) withoutFailing(runs []sheaf.RunID) []sheaf.RunID {
 	snap := t.Store.Snapshot()
 	return slices.DeleteFunc(runs, func(id sheaf.RunID) bool {
 		r := snap.Run(id)
-		if r == nil || !snap.AwaitsRecovery(r) {
+		if r == nil || !snap.AwaitsRecovery(r) && !snap.AwaitsReader(r) {
 			return false
 		}
 		t.history.hold([]sheaf.RunID{id}, func(sheaf.RunID) int64 { return r.EndedMs })

@@ -58,9 +58,10 @@ type Config struct {
 	Post func(ctx context.Context, n *state.Notice) error
 	// Shares takes part in runs of other regions; nil outside of a federation. It may be set before Run.
 	Shares Shares
-	// ListIn and Home, the name of this region in its federation, are set together with Shares.
-	ListIn ListIn
-	Home   string
+	// ListIn, SurveyIn and Home, the name of this region in its federation, are set together with Shares.
+	ListIn   ListIn
+	SurveyIn SurveyIn
+	Home     string
 	// Supported returns the highest level of the log that all servers support, and a channel that is closed when it may
 	// have changed. If nil, the level stays as it is.
 	Supported func(context.Context) (uint32, <-chan struct{})

@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/periodic"
 	"github.com/sheaf-run/agent/server/scheduler"
@@ -196,77 +198,119 @@ func (t *Term) keepTriggers(ctx context.Context) error {
 
 // lookAtData starts a run of a standing job if its data changed.
 func (t *Term) lookAtData(ctx context.Context, name jobName, w *watchedJob) {
-	x := t.Store.Snapshot().Standing(name.namespace, name.name)
-	if x == nil {
+	snap := t.Store.Snapshot()
+	x := snap.Standing(name.namespace, name.name)
+	if x == nil { // deleted with its namespace
+		t.triggers.changed(t.Store.Snapshot(), name.namespace, name.name)
 		return
 	}
-	if x.Paused {
+	if x.Paused || x.Job().Trigger == nil {
 		t.triggers.mu.Lock()
 		defer t.triggers.mu.Unlock()
 		w.Rest()
 		return
 	}
-	var seen survey
-	job, err := periodic.RunOf(x.Job(), time.UnixMilli(t.accessMs()))
-	if err == nil {
-		seen, err = t.survey(ctx, x, job, w)
-	}
-	if ctx.Err() != nil {
+	c, err := t.pollData(ctx, snap, x, w)
+	if c == nil && err == nil || ctx.Err() != nil {
 		return
-	}
-	c := &fsm.StartStanding{Namespace: x.Namespace, Name: x.Name, Version: x.Version, Changed: true}
-	if start := t.decide(x, w, seen, err, c); !start {
-		return
-	}
-	if c.Skip == "" {
-		c.Run, c.Home, c.Data = string(sheaf.NewRunID(x.Name)), t.Home, logged(seen.data)
-		if c.JobJson, err = json.Marshal(job); err != nil {
-			err = fmt.Errorf("encode the job: %w", err)
-		}
 	}
 	var reply fsm.Reply
-	if err == nil || c.Skip != "" {
+	if err == nil {
 		reply, err = t.Apply(ctx, &fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: c}})
+	}
+	if err == nil && reply.Err != nil && sheaf.ClassOf(reply.Err) != sheaf.Conflict {
+		err = reply.Err
 	}
 	t.triggers.mu.Lock()
 	defer t.triggers.mu.Unlock()
-	after := t.Store.Snapshot().Standing(x.Namespace, x.Name)
+	snap = t.Store.Snapshot()
+	after := snap.Standing(x.Namespace, x.Name)
 	switch {
-	case err == nil && reply.Err != nil && sheaf.ClassOf(reply.Err) != sheaf.Conflict:
-		err = reply.Err
-	case err == nil && reply.Err == nil && c.Skip == "" && after != nil && string(after.Run) != c.Run && len(after.Skipped) > 0:
-		w.Failed(after.Skipped[len(after.Skipped)-1].Reason, time.Now())
-		return
-	}
-	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil || after == nil:
 	case err != nil:
 		t.Logger.Warn("cannot start a standing job whose data changed", "namespace", x.Namespace, "job", x.Name, "error", err)
 		w.Failed(err.Error(), time.Now())
-	case c.Skip == "":
+	case c.Run != "" && reply.Err == nil && snap.Run(sheaf.RunID(c.Run)) == nil && len(after.Skipped) > 0:
+		w.Failed(after.Skipped[len(after.Skipped)-1].Reason, time.Now())
+	case c.Run != "" || len(c.Reads) > 0:
 		w.Started()
+		// Further results may wait. After a conflict, another start came first, perhaps on other data.
+		w.again = w.again || snap.HasUnread(after) || reply.Err != nil || c.Skip != ""
 	}
 }
 
-// decide reports whether the log must learn about a look: to start a run, or to record why there is none.
-func (t *Term) decide(x *state.Standing, w *watchedJob, seen survey, err error, c *fsm.StartStanding) bool {
+// pollData surveys the data of a standing job. It returns the command that starts a run or records why there is none, or nil if
+// the log need not know.
+func (t *Term) pollData(ctx context.Context, snap *state.Snapshot, x *state.Standing, w *watchedJob) (*fsm.StartStanding, error) {
+	c := &fsm.StartStanding{Namespace: x.Namespace, Name: x.Name, Version: x.Version, Changed: true}
+	newest, err := periodic.RunOf(x.Job(), time.UnixMilli(t.accessMs()))
+	if err != nil {
+		return t.pollFailed(x, w, err, c), nil
+	}
+	job, pinned := snap.PinNext(x, newest)
+	var reads []string
+	unread := false
+	for _, id := range pinned {
+		reads, unread = append(reads, string(id)), unread || slices.Contains(x.Unread, id)
+	}
+	seen, err := t.survey(ctx, x, job, w)
+	if err != nil {
+		t.triggers.mu.Lock()
+		failing := w.Failing(time.Now())
+		t.triggers.mu.Unlock()
+		if failing && len(pinned) > 0 { // a result that is lost must not block newer ones that can be read
+			if _, newestErr := t.survey(ctx, x, newest, w); newestErr == nil && !sameResults(snap, job, newest) {
+				c.Reads, c.Skip = reads, err.Error()
+				return c, nil
+			}
+		}
+		return t.pollFailed(x, w, err, c), nil
+	}
 	busy := t.Store.Snapshot().GoesOn(x)
 	t.triggers.mu.Lock()
 	defer t.triggers.mu.Unlock()
-	now := time.Now()
 	switch {
-	case err != nil:
-		t.Logger.Debug("cannot look at the data of a standing job", "namespace", x.Namespace, "job", x.Name, "error", err)
-		if w.node = ""; !w.Failed(err.Error(), now) {
-			return false
-		}
-		c.Skip = err.Error()
-		return true
 	case seen.waits != "":
-		w.Waits(seen.waits, now)
-		return false
+		w.Waits(seen.waits, time.Now())
+		if unread && seen.empty && !sameResults(snap, job, newest) { // nor must an empty one
+			c.Reads, c.Skip = reads, "no file matches the split"
+			return c, nil
+		}
+	case w.Saw(x, seen.data, busy, time.Now()):
+		c.Run, c.Home, c.Data = string(sheaf.NewRunID(x.Name)), t.Home, logged(seen.data)
+		if c.JobJson, err = json.Marshal(job); err != nil {
+			return nil, fmt.Errorf("encode the job: %w", err)
+		}
+		return c, nil
+	case w.Pending():
+		return nil, nil
+	case unread: // they have the same files as the results before them
+		c.Reads = reads
+		return c, nil
 	}
-	return w.Saw(x, seen.data, busy, now)
+	if x.Unreadable {
+		return c, nil
+	}
+	return nil, nil
+}
+
+// sameResults reports whether two jobs would read the same results if they started now.
+func sameResults(snap *state.Snapshot, a, b *sheaf.Job) bool {
+	_, first, _ := snap.Pinned(*a) // a job that misses a result reads none
+	_, second, _ := snap.Pinned(*b)
+	return slices.Equal(first, second)
+}
+
+// pollFailed notes a failed survey. It completes and returns c if the log must record the failure.
+func (t *Term) pollFailed(x *state.Standing, w *watchedJob, err error, c *fsm.StartStanding) *fsm.StartStanding {
+	t.Logger.Debug("cannot look at the data of a standing job", "namespace", x.Namespace, "job", x.Name, "error", err)
+	t.triggers.mu.Lock()
+	defer t.triggers.mu.Unlock()
+	if w.node = ""; !w.Failed(err.Error(), time.Now()) {
+		return nil
+	}
+	c.Skip, c.Failed = err.Error(), t.Store.Snapshot().Level() >= level.Recovery
+	return c
 }
 
 func logged(data []state.InputDigest) []*fsm.InputDigest {

@@ -23,25 +23,36 @@ const (
 	headerSignature = "Webhook-Signature"
 )
 
-// base64Key begins a key in base64, as Standard Webhooks writes it. Other keys are taken as they are.
+// base64Key begins a key in base64, with or without padding, as Standard Webhooks writes it. Other keys are taken as they are.
 const base64Key = "whsec_"
 
 // Message returns the notification of a notice. Its ID depends only on the event and the receiver, so that repeated
-// deliveries have the same ID, whoever makes them.
-func Message(cluster state.Cluster, n *state.Notice) sheaf.Notification {
+// deliveries have the same ID, whoever makes them. home is the name of this region in its federation, or "".
+func Message(cluster state.Cluster, home string, n *state.Notice) sheaf.Notification {
 	m := sheaf.Notification{
 		ID: id(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run, Status: n.Status, Message: n.Message,
-		Scheduled: at(n.ScheduledMs), Started: at(n.StartedMs), Ended: at(n.EndedMs),
+		Scheduled: at(n.ScheduledMs), Started: at(n.StartedMs), Ended: at(n.EndedMs), Path: apiPath(home, n),
 	}
 	if n.Counts.Total > 0 {
 		m.Counts = &n.Counts
 	}
-	if n.Run != "" {
-		m.Path = "/v1/job/" + url.PathEscape(string(n.Run))
-	} else {
-		m.Path = "/v1/standing/" + url.PathEscape(n.Job) + "?" + url.Values{"namespace": {n.Namespace}}.Encode()
-	}
 	return m
+}
+
+// apiPath returns the path at which any agent of the federation serves the subject of a notice.
+func apiPath(home string, n *state.Notice) string {
+	u, query := url.URL{Path: "/v1/job/" + string(n.Run)}, url.Values{}
+	if n.Run == "" {
+		u.Path = "/v1/standing/" + n.Job
+	}
+	if n.Run == "" || n.Namespace != sheaf.DefaultNamespace {
+		query.Set("namespace", n.Namespace)
+	}
+	if home != "" {
+		query.Set("region", home)
+	}
+	u.RawQuery = query.Encode()
+	return u.String()
 }
 
 func at(ms int64) *time.Time {
@@ -57,12 +68,21 @@ func id(cluster string, n *state.Notice) string {
 	for _, part := range []string{cluster, n.Event, n.Namespace, n.Job, n.URLSecret, string(n.Run), strconv.Itoa(int(n.Generation)), strconv.FormatInt(n.ScheduledMs, 10)} {
 		fmt.Fprintf(h, "%d %s", len(part), part)
 	}
+	if n.Run == "" && n.ScheduledMs == 0 { // nothing else tells two events of a trigger apart
+		fmt.Fprintf(h, "%d %d", n.Number, n.QueuedMs)
+	}
 	return "ntf_" + hex.EncodeToString(h.Sum(nil)[:16])
 }
 
 // encode returns the body of a request.
 func encode(m sheaf.Notification) ([]byte, error) {
-	b, err := json.Marshal(m)
+	text := chatText(m)
+	b, err := json.Marshal(struct {
+		sheaf.Notification
+		Text     string          `json:"text"`             // for Slack, Mattermost and Teams
+		Content  string          `json:"content"`          // for Discord
+		Mentions json.RawMessage `json:"allowed_mentions"` // Discord pings nobody
+	}{m, text, text, json.RawMessage(`{"parse":[]}`)})
 	if err != nil {
 		return nil, fmt.Errorf("encode a notification: %w", err)
 	}
@@ -73,7 +93,7 @@ func encode(m sheaf.Notification) ([]byte, error) {
 // dots.
 func Sign(key []byte, id string, seconds int64, body []byte) string {
 	if text, ok := strings.CutPrefix(string(key), base64Key); ok {
-		if raw, err := base64.StdEncoding.DecodeString(text); err == nil {
+		if raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "=")); err == nil {
 			key = raw
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -19,12 +18,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const (
-	// postTimeout is how long a receiver may take, from its name to its answer.
-	postTimeout = 10 * time.Second
-	// maxAnswer is how much of an answer is read, so that the connection can be used again.
-	maxAnswer = 4 << 10
-)
+// postTimeout is how long a receiver may take, from its name to its answer. Standard Webhooks recommends 15 to 30 seconds.
+const postTimeout = 30 * time.Second
 
 // Poster posts notifications to the receivers that its configuration allows.
 type Poster struct {
@@ -126,14 +121,7 @@ func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.N
 		return plain(err)
 	}
 	defer resp.Body.Close()
-	_, _ = io.CopyN(io.Discard, resp.Body, maxAnswer) // the status says everything
-	switch {
-	case resp.StatusCode >= 200 && resp.StatusCode < 300:
-		return nil
-	case resp.StatusCode >= 300 && resp.StatusCode < 400:
-		return fmt.Errorf("it answered with status %d, and redirects are not followed", resp.StatusCode)
-	}
-	return fmt.Errorf("it answered with status %d", resp.StatusCode)
+	return responseError(resp, to, now)
 }
 
 // plain describes an error without the URL, the names and the addresses in it: they are secret, and addresses would make each

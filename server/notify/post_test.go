@@ -31,7 +31,7 @@ func TestPost(t *testing.T) {
 	}))
 	defer receiver.Close()
 	p := poster(t, "http://127.0.0.1:*")
-	message := Message(state.Cluster{ID: "c", Region: "here"}, notice)
+	message := Message(state.Cluster{ID: "c", Region: "here"}, "", notice)
 	if err := p.Post(t.Context(), secret(receiver.URL+"/T0/x\n"), secret("s3cret\n"), message, time.Unix(1700000000, 0)); err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestPost(t *testing.T) {
 	again.Number, again.Problem = 99, "status 500"
 	other := *notice
 	other.Generation = 2
-	if Message(state.Cluster{ID: "c"}, &again).ID != m.ID || Message(state.Cluster{ID: "c"}, &other).ID == m.ID {
+	if Message(state.Cluster{ID: "c"}, "", &again).ID != m.ID || Message(state.Cluster{ID: "c"}, "", &other).ID == m.ID {
 		t.Error("the ID does not follow the event")
 	}
 }
@@ -101,7 +101,7 @@ func TestPostIsBounded(t *testing.T) {
 		"http://" + closed.Addr().String():       "it refused the connection",
 		"http://none.example.com/":               errHost.Msg,
 	} {
-		err := p.Post(t.Context(), secret(url), sheaf.Secret{}, Message(state.Cluster{}, notice), time.Now())
+		err := p.Post(t.Context(), secret(url), sheaf.Secret{}, Message(state.Cluster{}, "", notice), time.Now())
 		got := ""
 		if err != nil {
 			got = err.Error()

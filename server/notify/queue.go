@@ -4,7 +4,9 @@
 package notify
 
 import (
+	"errors"
 	"iter"
+	"net/http"
 	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
@@ -19,7 +21,11 @@ const (
 	// giveUpAfter is how long a notice is tried. Later, somebody has noticed in another way.
 	giveUpAfter = 24 * time.Hour
 
-	// maxDelivered and maxProblems keep a command well below its maximum size: numbers have up to 10 bytes, problems 400.
+	// maxRejections is how often a receiver may reject the body of a notice while later ones of its job wait for it. With the
+	// backoff, this takes some minutes.
+	maxRejections = 8
+
+	// maxDelivered and maxProblems keep a command well below its maximum size: numbers have up to 10 bytes, problems 1 KiB.
 	maxDelivered = 2000
 	maxProblems  = 100
 )
@@ -37,14 +43,21 @@ type Queue struct {
 // waiting is a notice that the log still holds.
 type waiting struct {
 	attempts
-	notice  *state.Notice
-	to      *attempts // at any notice for its receiver
-	problem string    // as the log knows it, or soon will
-	settled bool      // it was taken or given up, and the log will hear of it
+	notice     *state.Notice
+	to         *attempts // at any notice for its receiver
+	problem    string    // as the log knows it, or soon will
+	rejections int       // responses that blame this notice, not the receiver
+	settled    bool      // it was taken or given up, and the log will hear of it
 }
 
 // receiver identifies the receiver of notices: everything in the same secret goes to the same place.
 type receiver struct{ namespace, secret string }
+
+// stream identifies the notices that arrive in order: those of one job for one receiver.
+type stream struct {
+	receiver
+	job string
+}
 
 // attempts remembers tries that failed, one after another.
 type attempts struct {
@@ -53,8 +66,8 @@ type attempts struct {
 	busy     bool // a try is under way
 }
 
-func (a *attempts) failed(nowMs int64) {
-	pause := min(firstPause<<min(a.failures, 16), maxPause)
+func (a *attempts) failed(nowMs int64, retryAfter time.Duration) {
+	pause := max(min(firstPause<<min(a.failures, 16), maxPause), retryAfter)
 	a.failures++
 	a.nextMs, a.busy = nowMs+pause.Milliseconds(), false
 }
@@ -97,23 +110,16 @@ func (q *Queue) Update(notices iter.Seq[*state.Notice]) {
 }
 
 // Next returns a notice to post now, or nil and how long to wait before asking again; 0 means until something changes. Each
-// receiver gets one notice at a time. After a failure it gets another one next, so that a notice that it refuses does not
-// delay the others.
+// receiver gets one notice at a time, and those of a job in order. After a failure it gets one of another job next, so that a
+// notice that it rejects does not delay other jobs.
 func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
 	var best *waiting
 	var next int64
-	for _, w := range q.order {
-		if w.settled || w.busy {
+	for _, w := range q.heads(nowMs) {
+		if w.busy || w.to.busy {
 			continue
 		}
-		if nowMs-w.notice.QueuedMs >= giveUpAfter.Milliseconds() {
-			q.giveUp(w)
-			continue
-		}
-		if w.to.busy {
-			continue
-		}
-		if at := max(w.nextMs, w.to.nextMs); at > nowMs {
+		if at := min(max(w.nextMs, w.to.nextMs), w.expiresMs()); at > nowMs {
 			if next == 0 || at < next {
 				next = at
 			}
@@ -131,6 +137,31 @@ func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
 		return nil, 0
 	}
 	return nil, time.Duration(next-nowMs) * time.Millisecond
+}
+
+func (w *waiting) expiresMs() int64 { return w.notice.QueuedMs + giveUpAfter.Milliseconds() }
+
+// heads returns the first notice of each stream, oldest first. It gives up those that have expired, and those that were
+// rejected too often and delay others.
+func (q *Queue) heads(nowMs int64) []*waiting {
+	var heads []*waiting
+	index := map[stream]int{}
+	for _, w := range q.order {
+		if !w.settled && !w.busy && nowMs >= w.expiresMs() {
+			q.giveUp(w)
+		}
+		if w.settled {
+			continue
+		}
+		s := stream{to(w.notice), w.notice.Job}
+		if i, found := index[s]; !found {
+			index[s], heads = len(heads), append(heads, w)
+		} else if head := heads[i]; !head.busy && head.rejections >= maxRejections {
+			q.giveUp(head)
+			heads[i] = w
+		}
+	}
+	return heads
 }
 
 func (q *Queue) giveUp(w *waiting) {
@@ -153,16 +184,25 @@ func (q *Queue) Taken(n *state.Notice) {
 }
 
 // Failed records that a try failed. The log hears of it only if it does not know the problem yet.
-func (q *Queue) Failed(n *state.Notice, problem string, nowMs int64) {
+func (q *Queue) Failed(n *state.Notice, err error, nowMs int64) {
+	response := &StatusError{}
+	errors.As(err, &response)
 	if r := q.receivers[to(n)]; r != nil {
-		r.failed(nowMs)
+		r.failed(nowMs, response.RetryAfter)
 	}
 	w := q.waiting[n.Number]
 	if w == nil {
 		return // dropped meanwhile, because too many wait
 	}
-	w.failed(nowMs)
-	if w.problem != problem {
+	w.failed(nowMs, 0)
+	switch response.Status {
+	case http.StatusGone:
+		w.problem = err.Error()
+		q.giveUp(w)
+	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
+		w.rejections++
+	}
+	if problem := err.Error(); w.problem != problem {
 		w.problem = problem
 		q.problems = append(q.problems, &fsm.NoticeProblem{Notice: n.Number, Problem: problem})
 	}

@@ -18,10 +18,12 @@ func queued(secret string, numbers ...uint64) iter.Seq[*state.Notice] {
 	return slices.Values(all)
 }
 
-// TestRefusedNotice: a notice that its receiver always refuses must not hold up the others, nor be tried all the time.
+// TestRefusedNotice: a notice that its receiver always refuses must not hold up other jobs, nor be tried all the time.
 func TestRefusedNotice(t *testing.T) {
 	q := NewQueue()
-	q.Update(queued("hook", 1, 2, 3))
+	notices := slices.Collect(queued("hook", 1, 2, 3))
+	notices[0].Job = "another"
+	q.Update(slices.Values(notices))
 	tries, taken := 0, []uint64{}
 	day := (25 * time.Hour).Milliseconds()
 	for now := int64(0); now < day; {
@@ -33,14 +35,14 @@ func TestRefusedNotice(t *testing.T) {
 			now += wait.Milliseconds()
 		case n.Number == 1:
 			tries++
-			q.Failed(n, "it answered with status 400", now)
+			q.Failed(n, &StatusError{Status: 400}, now)
 		default:
 			if now > time.Minute.Milliseconds() {
 				t.Errorf("notice %d waited for %v", n.Number, time.Duration(now)*time.Millisecond)
 			}
 			taken = append(taken, n.Number)
 			q.Taken(n)
-			q.Update(queued("hook", 1, 2, 3)) // the log has not heard of it yet
+			q.Update(slices.Values(notices)) // the log has not heard of it yet
 		}
 	}
 	if !slices.Equal(taken, []uint64{2, 3}) || tries < 100 || tries > 400 {
@@ -76,5 +78,38 @@ func TestOneAtATime(t *testing.T) {
 	q.Taken(fast)
 	if n, _ := q.Next(0); n == nil || n.Number != 4 {
 		t.Errorf("%v follows", n)
+	}
+}
+
+// TestRetries: the response decides when the first of two notices is posted again, and when the second follows.
+func TestRetries(t *testing.T) {
+	for name, c := range map[string]struct {
+		response       StatusError
+		attempts       int           // at the first notice
+		secondNotAfter time.Duration // from the first attempt
+	}{
+		"gone":        {StatusError{Status: 410}, 1, firstPause},
+		"rejected":    {StatusError{Status: 400}, maxRejections, 10 * time.Minute},
+		"retry after": {StatusError{Status: 429, RetryAfter: 5 * time.Hour}, 5, 25 * time.Hour},
+	} {
+		q := NewQueue()
+		notices := slices.Collect(queued("hook", 1, 2))
+		notices[1].QueuedMs = (2 * time.Hour).Milliseconds()
+		q.Update(slices.Values(notices))
+		attempts, now := 0, int64(0)
+		for n, wait := q.Next(now); n != notices[1]; n, wait = q.Next(now) {
+			if now += wait.Milliseconds(); n != nil {
+				attempts++
+				q.Failed(n, &c.response, now)
+			} else if wait == 0 {
+				t.Fatalf("%s: got no second notice, want one", name)
+			}
+		}
+		if attempts != c.attempts || now > c.secondNotAfter.Milliseconds() {
+			t.Errorf("%s: got %d attempts in %d ms, want %d within %v", name, attempts, now, c.attempts, c.secondNotAfter)
+		}
+		if problems := q.Confirm().Problems; !problems[len(problems)-1].GaveUp {
+			t.Errorf("%s: got records %v, want the first notice given up", name, problems)
+		}
 	}
 }

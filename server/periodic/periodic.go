@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/schedule"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -62,7 +63,10 @@ func Due(snap *state.Snapshot, x *state.Standing, now time.Time) (*fsm.StartStan
 	}
 	run, err := RunOf(job, start)
 	if err != nil { // the job was checked with other values when it was submitted
-		c.Skip = err.Error()
+		if c.Skip != "" {
+			c.Skip += "; "
+		}
+		c.Skip, c.Failed = c.Skip+err.Error(), snap.Level() >= level.Recovery
 		return c, nil
 	}
 	c.JobJson, err = json.Marshal(run)

@@ -24,26 +24,32 @@ func RunOf(job *sheaf.Job, at time.Time) (*sheaf.Job, error) {
 func Fill(job *sheaf.Job, at time.Time) (*sheaf.Job, error) {
 	start := sheaf.StartTime{At: at.UTC().Truncate(time.Second)}
 	if p := job.Periodic; p != nil && (job.Templated || len(job.Parameters) > 0) {
-		zone, err := time.LoadLocation(p.TimeZone)
-		if err != nil {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "periodic.time_zone", Msg: "the time zone cannot be loaded", Err: err}
-		}
-		start.At = start.At.In(zone)
-		previous, err := previousStart(p, at)
+		s, err := schedule.Parse(p.Cron, p.TimeZone)
 		if err != nil {
 			return nil, err
 		}
-		start.Previous = previous.In(zone)
+		start.At, start.Previous = start.At.In(s.Zone()), previousStart(s, at).In(s.Zone())
 	}
 	return job.Fill(start)
 }
 
-// previousStart returns the last scheduled time before at.
-func previousStart(p *sheaf.Periodic, at time.Time) (time.Time, error) {
-	s, err := schedule.Parse(p.Cron, p.TimeZone)
-	if err != nil {
-		return time.Time{}, err
+// previousStart returns the scheduled time before a start at a time. A start by request that follows the only scheduled start of
+// its date repeats that start, and has the same previous one: "the day before" must not become today.
+func previousStart(s *schedule.Schedule, at time.Time) time.Time {
+	sameDate := func(t time.Time) bool {
+		return t.In(s.Zone()).Format(time.DateOnly) == at.In(s.Zone()).Format(time.DateOnly)
 	}
+	last := startBefore(s, at)
+	if sameDate(last) && !sameDate(s.Next(last)) {
+		if before := startBefore(s, last); !sameDate(before) {
+			return before
+		}
+	}
+	return last
+}
+
+// startBefore returns the last scheduled time before at.
+func startBefore(s *schedule.Schedule, at time.Time) time.Time {
 	// The steps back double, so that both a start each minute and one in a leap year are found soon.
 	const longest = 40 * 366 * 24 * time.Hour
 	for back := time.Minute; back < longest; back *= 2 {
@@ -54,7 +60,7 @@ func previousStart(p *sheaf.Periodic, at time.Time) (time.Time, error) {
 		for next := s.Next(t); !next.IsZero() && next.Before(at); next = s.Next(t) {
 			t = next
 		}
-		return t, nil
+		return t
 	}
-	return at, nil // only a schedule that Parse refuses has none
+	return at // only a schedule that Parse refuses has none
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/schedule"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -33,6 +34,13 @@ func TestPreviousStart(t *testing.T) {
 		{"*/15 * * * *", "", "2026-12-22T10:16:07Z", "2026-12-22T10:15:00Z"}, // by request
 		{"30 2 * * *", "Europe/Berlin", "2026-12-22T01:30:00Z", "2026-12-21T01:30:00Z"},
 		{"30 2 * * *", "Europe/Berlin", "2026-03-30T00:30:00Z", "2026-03-29T01:00:00Z"}, // at the end of the gap
+		{"0 3 * * *", "", "2026-12-22T10:00:00Z", "2026-12-21T03:00:00Z"},               // by request, after today's start
+		{"0 3 * * *", "", "2026-12-22T01:00:00Z", "2026-12-21T03:00:00Z"},               // and before it
+		{"0 0 * * *", "Asia/Tokyo", "2026-12-22T16:00:00Z", "2026-12-21T15:00:00Z"},
+		{"0 9 * * mon", "", "2026-12-21T17:00:00Z", "2026-12-14T09:00:00Z"},
+		{"0 9 * * mon", "", "2026-12-22T17:00:00Z", "2026-12-21T09:00:00Z"},
+		{"0 3,15 * * *", "", "2026-12-22T15:00:00Z", "2026-12-22T03:00:00Z"},
+		{"0 3,15 * * *", "", "2026-12-22T17:00:00Z", "2026-12-22T15:00:00Z"},
 		{"0 9 * * mon", "", "2026-12-21T09:00:00Z", "2026-12-14T09:00:00Z"},
 		{"0 0 29 2 *", "", "2028-02-29T00:00:00Z", "2024-02-29T00:00:00Z"},
 		{"* * 1 1 *", "", "2026-12-22T10:00:00Z", "2026-01-01T23:59:00Z"},
@@ -41,9 +49,12 @@ func TestPreviousStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := previousStart(&sheaf.Periodic{Cron: tt.cron, TimeZone: tt.zone}, at)
-		if err != nil || sheaf.FormatScheduled(got) != tt.want {
-			t.Errorf("before %s, %s starts at %v, %v, want %s", tt.at, tt.cron, got, err, tt.want)
+		s, err := schedule.Parse(tt.cron, tt.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := sheaf.FormatScheduled(previousStart(s, at)); got != tt.want {
+			t.Errorf("%s, before %s: got %s, want %s", tt.cron, tt.at, got, tt.want)
 		}
 	}
 }

@@ -121,6 +121,7 @@ func newDB() *memdb.MemDB {
 			index(byNext, keyOf[*Standing](func(x *Standing) ([]byte, bool) {
 				return append(binary.BigEndian.AppendUint64(nil, uint64(x.NextMs)), jobKey(x.Namespace, x.Name)...), x.NextMs > 0
 			}), true),
+			index(byFollowed, followedIndex{}, true),
 		),
 		tableNotices: table(tableNotices,
 			index(byID, keyOf[*Notice](func(n *Notice) ([]byte, bool) { return noticeKey(n.Number), true }), false),

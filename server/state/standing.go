@@ -22,6 +22,13 @@ type Standing struct {
 	Skipped   []Skipped       `json:"skipped,omitempty"`
 	Data      []InputDigest   `json:"data,omitempty"` // that the latest run with a trigger was started on
 	Modified  uint64          `json:"modified"`
+
+	// The fields below are set from level 4 on.
+	Unread       []sheaf.RunID `json:"unread,omitempty"`     // runs of the jobs that it follows whose results wait for a run, oldest first
+	Read         []sheaf.RunID `json:"read,omitempty"`       // those whose results were handled last, at most one of each job
+	FailedMs     int64         `json:"failed,omitempty"`     // when a start failed, in cluster time; 0 once the job has recovered
+	Unreadable   bool          `json:"unreadable,omitempty"` // that start failed because its trigger could not read the inputs
+	PausedNextMs int64         `json:"pausedNext,omitempty"` // while paused: the first start on schedule that is not made
 }
 
 // InputDigest identifies the data of an input.
@@ -85,7 +92,7 @@ func (s *Snapshot) Describe(x *Standing) sheaf.Standing {
 		}
 	}
 	if job.Trigger != nil {
-		out.OnChange = job.Trigger.OnChange
+		out.OnChange, out.When, out.Unread = job.Trigger.OnChange, job.Trigger.When, x.Unread
 	}
 	for _, k := range x.Skipped {
 		out.Skipped = append(out.Skipped, sheaf.Skipped{Due: time.UnixMilli(k.DueMs).UTC(), Reason: k.Reason})

@@ -167,12 +167,15 @@ func (j *Job) Failed(why string, now time.Time) (record bool) {
 	j.looked, j.problem = now, why
 	j.retry = min(max(2*j.retry, firstRetry), max(j.poll, longestRetry))
 	j.next = now.Add(j.retry)
-	if now.Sub(j.failed) < toRecord || j.told == why {
+	if !j.Failing(now) || j.told == why {
 		return false
 	}
 	j.told = why
 	return true
 }
+
+// Failing reports whether the looks have failed for so long that it is no passing outage.
+func (j *Job) Failing(now time.Time) bool { return !j.failed.IsZero() && now.Sub(j.failed) >= toRecord }
 
 // Watch describes the memory for people.
 func (j *Job) Watch() *sheaf.Watch {

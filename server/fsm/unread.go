@@ -1,0 +1,164 @@
+package fsm
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxUnread is how many results wait for a standing job, like the starts that a schedule makes up for. Retention keeps
+	// their runs, so that a paused job must not collect them without end.
+	maxUnread = 100
+	// maxCompared is how many pairs of runs [step.sameWork] compares on its way up a pipeline.
+	maxCompared = 64
+)
+
+// offerResult queues the result of a run that has just ended for the standing jobs that follow its job. Of two runs that did
+// the same work, only the later one is read: it has seen newer data. Each result that is left out is recorded.
+func (s *step) offerResult(r *state.Run) {
+	if s.Level() < level.Recovery || !r.Complete() {
+		return
+	}
+	followers := s.Followers(r.Job.Namespace, r.Job.Name)
+	if named := s.Peek(sheaf.RunID(r.Job.Name)); len(followers) == 0 || named != nil && named.Job.Namespace == r.Job.Namespace {
+		return // their inputs name that run, not the job
+	}
+	later := s.RunsAfter(r)
+	newer := slices.IndexFunc(later, func(other *state.Run) bool { return other.Complete() && s.sameWork(r, other) })
+	for _, old := range followers {
+		x := *old
+		x.Unread = without(x.Unread, r.ID) // it may have been retried
+		if output := missingOutput(x.Job(), r); output != "" {
+			s.skipResult(&x, r.ID, fmt.Sprintf("it has no output %q", output))
+		} else if newer >= 0 {
+			s.skipResult(&x, r.ID, fmt.Sprintf("run %s superseded it", later[newer].ID))
+		} else {
+			s.queueResult(&x, r)
+		}
+		s.PutStanding(&x)
+	}
+}
+
+func (s *step) queueResult(x *state.Standing, r *state.Run) {
+	for _, id := range x.Unread {
+		if other := s.Peek(id); other != nil && s.sameWork(r, other) {
+			s.skipResult(x, id, fmt.Sprintf("run %s superseded it", r.ID))
+		}
+	}
+	if len(x.Unread) >= maxUnread {
+		s.skipResult(x, x.Unread[0], fmt.Sprintf("more than %d results were waiting", maxUnread))
+	}
+	x.Unread = append(slices.Clip(x.Unread), r.ID)
+}
+
+// withdrawResult records that a run is deleted whose result still waits.
+func (s *step) withdrawResult(r *state.Run) {
+	if s.Level() < level.Recovery {
+		return
+	}
+	for _, old := range s.Followers(r.Job.Namespace, r.Job.Name) {
+		if x := *old; slices.Contains(x.Unread, r.ID) {
+			s.skipResult(&x, r.ID, "the run was deleted")
+			s.PutStanding(&x)
+		}
+	}
+}
+
+// skipResult records that no run of x reads a result. It changes x, which must be a copy.
+func (s *step) skipResult(x *state.Standing, run sheaf.RunID, why string) {
+	x.Unread = without(x.Unread, run)
+	x.Skip(s.TimeMs(), short(fmt.Sprintf("the result of run %s was not read: %s", run, why), maxMessage))
+}
+
+// markRead notes that the results of these runs are handled.
+func (s *step) markRead(x *state.Standing, runs []sheaf.RunID) {
+	if s.Level() < level.Recovery || len(runs) == 0 {
+		return
+	}
+	x.Unread, x.Read = without(x.Unread, runs...), s.runsOfJobs(slices.Compact(slices.Sorted(slices.Values(runs))), x.Job().Follows())
+}
+
+// runsOfJobs returns those of the runs that belong to one of the jobs.
+func (s *step) runsOfJobs(runs []sheaf.RunID, jobs []string) (kept []sheaf.RunID) {
+	for _, id := range runs {
+		if r := s.Peek(id); r != nil && slices.Contains(jobs, r.Job.Name) {
+			kept = append(kept, id)
+		}
+	}
+	return kept
+}
+
+// without returns a copy of list without some runs.
+func without(list []sheaf.RunID, runs ...sheaf.RunID) (kept []sheaf.RunID) {
+	for _, id := range list {
+		if !slices.Contains(runs, id) {
+			kept = append(kept, id)
+		}
+	}
+	return kept
+}
+
+// missingOutput returns an output of r's job that job reads and r does not have, or "".
+func missingOutput(job *sheaf.Job, r *state.Run) string {
+	for _, in := range job.Inputs {
+		name, output, ok := sheaf.CutResult(in.Source)
+		if ok && name == r.Job.Name && !slices.ContainsFunc(r.Job.Results(), func(o sheaf.Output) bool { return o.Name == output }) {
+			return output
+		}
+	}
+	return ""
+}
+
+// sameWork reports whether two runs did the same work, at most on data of different age: they have the same parameters, inputs
+// and tasks, and so have the runs whose results they read. If that cannot be shown, they differ.
+func (s *step) sameWork(a, b *state.Run) bool {
+	budget := maxCompared
+	var same func(a, b *state.Run) bool
+	same = func(a, b *state.Run) bool {
+		if budget--; budget < 0 || a == nil || b == nil || !reflect.DeepEqual(workOf(a.Job), workOf(b.Job)) {
+			return false
+		}
+		return slices.EqualFunc(a.Reads, b.Reads, func(x, y sheaf.RunID) bool { return x == y || same(s.Peek(x), s.Peek(y)) })
+	}
+	return same(a, b)
+}
+
+// work has the parts of a run's job that a start can vary. Changing this list changes how entries apply, and needs a level.
+type work struct {
+	name       string
+	parameters map[string]string
+	sources    []string // without the runs that they are pinned to
+	split      *sheaf.Split
+	tasks      []sheaf.Task
+}
+
+func workOf(job *sheaf.Job) work {
+	w := work{name: job.Name, parameters: map[string]string{}, split: job.Split, tasks: []sheaf.Task{job.Task}}
+	for _, p := range job.Parameters {
+		if p.Value != nil {
+			w.parameters[p.Name] = *p.Value
+		}
+	}
+	for _, in := range job.Inputs {
+		if _, output, ok := sheaf.CutResult(in.Source); ok {
+			in.Source = output
+		}
+		w.sources = append(w.sources, in.Source)
+	}
+	if job.Reduce != nil {
+		w.tasks = append(w.tasks, job.Reduce.Task)
+	}
+	for i, t := range w.tasks {
+		env := map[string]string{}
+		maps.Copy(env, t.Env)
+		delete(env, sheaf.ScheduledAtVariable) // each start of a standing job sets it
+		w.tasks[i] = sheaf.Task{Config: t.Config, Env: env, Files: t.Files}
+	}
+	return w
+}

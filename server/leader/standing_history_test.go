@@ -1,0 +1,412 @@
+package leader
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/notify"
+	"github.com/sheaf-run/agent/server/periodic"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// tickEvery is the interval of the job with a schedule.
+const tickEvery = 10 * time.Minute
+
+// standingWorld runs the loops for standing jobs on a state machine, and plays the node, the receiver and the user. Job "down"
+// follows the results of "up", "watch" polls a directory, and "tick" has a schedule.
+type standingWorld struct {
+	wire.NodesClient
+	lockedLog // its mutex guards the fields below
+
+	t     *testing.T
+	rand  *rand.Rand
+	store *state.Store
+	term  *Term
+	stop  func()
+	steps []string
+
+	files        int // version of the directory
+	unreadable   bool
+	receiverDown bool
+	content      map[sheaf.RunID]string // of the results of up
+	lost         map[sheaf.RunID]bool
+
+	runs      map[sheaf.RunID]*state.Run // as the log had them last
+	skips     map[string][]state.Skipped // all records ever, by job
+	queued    map[string][]*state.Notice // by job
+	delivered map[string][]*state.Notice
+}
+
+// Apply applies an entry, and notes what the state keeps only for a while.
+func (w *standingWorld) Apply(ctx context.Context, command []byte) (any, uint64, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	reply, index, err := w.plainLog.Apply(ctx, command)
+	snap := w.store.Snapshot()
+	for x := range snap.AllStanding() {
+		for _, k := range x.Skipped {
+			if !slices.Contains(w.skips[x.Name], k) {
+				w.skips[x.Name] = append(w.skips[x.Name], k)
+			}
+		}
+	}
+	for _, name := range []string{"up", "down", "watch", "tick"} {
+		for r := range snap.RunsOfJob("default", name) {
+			w.runs[r.ID] = r
+		}
+	}
+	for n := range snap.Notices() {
+		if all := w.queued[n.Job]; len(all) == 0 || all[len(all)-1].Number < n.Number {
+			w.queued[n.Job] = append(all, n)
+		}
+	}
+	return reply, index, err
+}
+
+// Survey plays the node.
+func (w *standingWorld) Survey(_ context.Context, req *wire.SurveyRequest, _ ...grpc.CallOption) (*wire.SurveyReply, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	digest := fmt.Sprint(w.files)
+	switch {
+	case len(req.Reads) > 0 && w.lost[sheaf.RunID(req.Reads[0])]:
+		return nil, errors.New("the result is lost")
+	case len(req.Reads) > 0:
+		digest = w.content[sheaf.RunID(req.Reads[0])]
+	case w.unreadable:
+		return nil, errors.New("permission denied")
+	}
+	return &wire.SurveyReply{Digest: [][]byte{[]byte(digest)}, Matched: []uint64{1}}, nil
+}
+
+// post plays the receiver.
+func (w *standingWorld) post(_ context.Context, n *state.Notice) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.receiverDown {
+		return &notify.StatusError{Status: 503}
+	}
+	w.delivered[n.Job] = append(w.delivered[n.Job], n)
+	return nil
+}
+
+func (w *standingWorld) set(change func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change()
+}
+
+// lead begins a term.
+func (w *standingWorld) lead() {
+	w.term = New(Config{
+		Log: w, Store: w.store, Logger: slog.New(slog.DiscardHandler), Post: w.post,
+		Node: func(sheaf.NodeID) (wire.NodesClient, error) { return w, nil },
+	})
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var loops sync.WaitGroup
+	for _, loop := range []func(context.Context) error{w.term.keepTriggers, w.term.keepStanding, w.term.keepNotices} {
+		loops.Go(func() { _ = loop(ctx) }) // ends only with ctx
+	}
+	w.stop = func() {
+		cancel()
+		loops.Wait()
+	}
+}
+
+func (w *standingWorld) apply(c *fsm.Command) {
+	w.t.Helper()
+	if _, err := w.term.propose(w.t.Context(), c); err != nil {
+		w.t.Fatalf("%v: %v", c, err)
+	}
+}
+
+func (w *standingWorld) encode(job sheaf.Job) []byte {
+	job.Namespace, job.Count, job.Retry.Attempts, job.Task.Driver = "default", 1, 1, "mock"
+	b, err := json.Marshal(job)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return b
+}
+
+func (w *standingWorld) write(what fsm.WriteStanding_What, job sheaf.Job) {
+	c := &fsm.WriteStanding{What: what, Namespace: "default", Name: job.Name}
+	if what == fsm.WriteStanding_WHAT_PUT {
+		c.JobJson = w.encode(job)
+	}
+	if job.Periodic != nil {
+		next, err := periodic.Next(&job, time.Now())
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		c.NextMs = next.UnixMilli()
+	}
+	w.apply(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: c}})
+}
+
+// finish runs the only partition of a run, and its merge.
+func (w *standingWorld) finish(r *state.Run, succeed bool) {
+	place := func(p *fsm.Placement) {
+		p.Run, p.Node, p.Session = string(r.ID), "n", 1
+		w.apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{p}}}})
+	}
+	if !succeed {
+		failed := &fsm.NodePrepareFailed{Run: string(r.ID), Node: "n", Session: 1, Invalid: true, Error: "no such image"}
+		w.apply(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: failed}})
+		return
+	}
+	digest := sha256.Sum256([]byte(r.ID))
+	place(&fsm.Placement{First: []uint32{0}, Count: []uint32{1}})
+	w.apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
+		Run: string(r.ID), Node: "n", Session: 1, Partition: []uint32{0}, Attempt: []uint32{1}, Outcome: []byte{byte(sheaf.OutcomeSucceeded)},
+		Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{1}, DurationMs: []uint32{1}, CpuMs: []uint32{0},
+		PeakMemoryKib: []uint32{0}, Digest: digest[:],
+	}}}}})
+	if len(r.Job.Outputs) > 0 {
+		place(&fsm.Placement{Kind: wire.Kind_KIND_MERGE})
+		seal := &wire.SealResultRequest{Run: string(r.ID), Node: "n", Session: 1, MergeAttempt: 1, Digest: digest[:], Files: 1, Bytes: 1}
+		w.apply(&fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: seal}}})
+	}
+	if got := w.store.Snapshot().Run(r.ID).Status; got != sheaf.RunSucceeded {
+		w.t.Fatalf("run %s: got %s, want succeeded", r.ID, got)
+	}
+}
+
+func (w *standingWorld) pass(d time.Duration) {
+	time.Sleep(d) // the bubble's clock
+	synctest.Wait()
+}
+
+// step makes one random change, and describes it.
+func (w *standingWorld) step(jobs []sheaf.Job) string {
+	snap := w.store.Snapshot()
+	results := slices.DeleteFunc(slices.Collect(snap.RunsOfJob("default", "up")), func(r *state.Run) bool { return !r.Complete() })
+	switch n := w.rand.IntN(40); {
+	case n < 9:
+		id, day := sheaf.RunID(fmt.Sprintf("up-%03d", len(w.steps))), fmt.Sprint(w.rand.IntN(5))
+		w.set(func() { w.content[id] = fmt.Sprint(day, " ", w.rand.IntN(4)) })
+		up := sheaf.Job{Name: "up", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}}}
+		up.Parameters = []sheaf.JobParameter{{Name: "day", Value: &day}}
+		w.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: string(id), JobJson: w.encode(up)}}})
+		return fmt.Sprintf("submit %s for day %s", id, day)
+	case n < 23:
+		if live := slices.Collect(snap.LiveRuns()); len(live) > 0 {
+			r, succeed := live[w.rand.IntN(len(live))], w.rand.IntN(4) > 0
+			w.finish(r, succeed)
+			return fmt.Sprintf("finish %s, success %v", r.ID, succeed)
+		}
+	case n < 28:
+		d := []time.Duration{time.Second, 20 * time.Second, 3 * time.Minute}[w.rand.IntN(3)]
+		w.pass(d)
+		return fmt.Sprint("wait ", d)
+	case n < 30:
+		d := []time.Duration{0, 25 * time.Minute}[w.rand.IntN(2)]
+		w.stop()
+		w.pass(d)
+		w.lead()
+		return fmt.Sprint("new leader after ", d)
+	case n < 32:
+		w.set(func() { w.receiverDown = !w.receiverDown })
+		return "toggle the receiver"
+	case n < 34:
+		w.set(func() { w.files++ })
+		return "change the directory"
+	case n < 35:
+		w.set(func() { w.unreadable = true })
+		w.pass(4 * time.Minute)
+		w.set(func() {
+			w.unreadable = false
+			if all := w.queued["watch"]; !snap.Standing("default", "watch").Paused && (len(all) == 0 || all[len(all)-1].Event != "failed") {
+				w.t.Errorf("after 4 minutes with an unreadable input: got notices %v, want failed last", describeNotices(all))
+			}
+		})
+		return "make the directory unreadable for a while"
+	case n < 38:
+		job, what := jobs[w.rand.IntN(len(jobs))], fsm.WriteStanding_WHAT_PAUSE
+		if snap.Standing("default", job.Name).Paused {
+			what = fsm.WriteStanding_WHAT_RESUME
+		}
+		w.write(what, job)
+		return fmt.Sprint(what, " ", job.Name)
+	case len(results) == 0:
+	case n < 39:
+		id := results[w.rand.IntN(len(results))].ID
+		w.set(func() { w.lost[id] = true })
+		return "lose the result of " + string(id)
+	default:
+		id := results[w.rand.IntN(len(results))].ID
+		_, err := w.term.propose(w.t.Context(), &fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: string(id)}}})
+		return fmt.Sprint("delete ", id, ": ", err) // a run may read it
+	}
+	return "nothing"
+}
+
+func describeNotices(all []*state.Notice) (list []string) {
+	for _, n := range all {
+		list = append(list, fmt.Sprint(n.Number, ":", n.Event))
+	}
+	return list
+}
+
+// TestStandingHistories: after any history of starts, results, failures and leader changes, every result and every scheduled time
+// has a run or a record, and each job's notifications have arrived in order.
+func TestStandingHistories(t *testing.T) {
+	seeds := []uint64{786, 1078} // a run succeeds while the input cannot be read
+	for seed := range uint64(40) {
+		seeds = append(seeds, seed)
+	}
+	for _, seed := range seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { standingHistory(t, seed) }) })
+	}
+}
+
+func standingHistory(t *testing.T, seed uint64) {
+	w := &standingWorld{
+		t: t, rand: rand.New(rand.NewPCG(seed, 0)), store: state.New(new(state.MemoryChunks)),
+		content: map[sheaf.RunID]string{}, lost: map[sheaf.RunID]bool{}, runs: map[sheaf.RunID]*state.Run{},
+		skips: map[string][]state.Skipped{}, queued: map[string][]*state.Notice{}, delivered: map[string][]*state.Notice{},
+	}
+	w.machine = fsm.New(w.store)
+	w.lead()
+	defer func() { w.stop() }()
+	node := fmt.Appendf(nil, `{"id":"n","name":"n","attributes":{%q:"%d"},"drivers":[{"name":"mock","healthy":true}],
+		"sources":[{"scheme":"job"},{"scheme":"s3","root":"*"}]}`, level.Attribute, level.Newest)
+	w.apply(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: "c"}}})
+	w.apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}})
+	hook := &fsm.WriteSecret{Namespace: "default", Name: "hook", Sealed: []byte("x")}
+	w.apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: hook}})
+	w.apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: node, BootId: "1"}}})
+	trigger := &sheaf.Trigger{OnChange: []string{"in"}, Poll: sheaf.Duration(time.Minute)}
+	schedule := &sheaf.Periodic{Cron: "*/10 * * * *", Overlap: []string{"allow", "skip"}[seed%2]}
+	schedule.CatchUp = []string{"none", "last", "all"}[seed%3]
+	on := func(events ...string) []sheaf.Notify { return []sheaf.Notify{{URLSecret: "hook", On: events}} }
+	from := func(source string) []sheaf.Input { return []sheaf.Input{{Name: "in", Source: source, Mount: "/in"}} }
+	jobs := []sheaf.Job{
+		{Name: "down", Inputs: from("job://up/o"), Trigger: trigger, Notify: on("failed", "succeeded")},
+		{Name: "watch", Inputs: from("s3://b/"), Trigger: trigger, Notify: on("failed", "recovered")},
+		{Name: "tick", Periodic: schedule, Notify: on("failed", "recovered", "late")},
+	}
+	begin := time.Now()
+	for _, job := range jobs {
+		w.write(fsm.WriteStanding_WHAT_PUT, job)
+	}
+	for range 80 {
+		w.steps = append(w.steps, w.step(jobs))
+		w.pass(100 * time.Millisecond)
+	}
+
+	// Everything works again, and the last result is intact.
+	w.set(func() { w.receiverDown, w.content["up-last"] = false, "last" })
+	last := w.encode(sheaf.Job{Name: "up", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}}})
+	w.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "up-last", JobJson: last}}})
+	for _, job := range jobs {
+		w.write(fsm.WriteStanding_WHAT_RESUME, job)
+	}
+	for range 40 {
+		w.pass(time.Minute)
+		for r := range w.store.Snapshot().LiveRuns() {
+			w.finish(r, true)
+		}
+	}
+	w.pass(5 * time.Second)
+	w.set(func() {
+		w.checkResults()
+		w.checkSchedule(begin)
+		w.checkNotices()
+		if got := w.store.Snapshot().Standing("default", "watch").Data; len(got) != 1 || string(got[0].Digest) != fmt.Sprint(w.files) {
+			t.Errorf("the last run of watch: got data %q, want version %d", got, w.files)
+		}
+	})
+	if t.Failed() {
+		t.Logf("records: %v\nhistory:\n%s", w.skips, strings.Join(w.steps, "\n"))
+	}
+}
+
+// checkResults: a run has read the files of each result, or a record names it. The newest result of a day is left out only if it
+// is gone.
+func (w *standingWorld) checkResults() {
+	read, newest := map[string]bool{}, map[string]*state.Run{}
+	day := func(r *state.Run) string { return w.content[r.ID][:1] }
+	for _, r := range w.runs {
+		if r.Job.Name == "down" {
+			read[w.content[r.Reads[0]]] = true
+		}
+		if r.Job.Name == "up" && r.Complete() && (newest[day(r)] == nil || newest[day(r)].Created < r.Created) {
+			newest[day(r)] = r
+		}
+	}
+	for id, r := range w.runs {
+		if r.Job.Name != "up" || !r.Complete() || read[w.content[id]] {
+			continue
+		}
+		named := func(k state.Skipped) bool { return strings.Contains(k.Reason, "result of run "+string(id)) }
+		if !slices.ContainsFunc(w.skips["down"], named) {
+			w.t.Errorf("result of %s: got no run and no record, want one of them", id)
+		}
+		if newest[day(r)].ID == id && !w.lost[id] && w.store.Snapshot().Run(id) != nil {
+			w.t.Errorf("result of %s, the newest of its day: got no run, want one", id)
+		}
+	}
+}
+
+// checkSchedule: each scheduled time has one run, or is among those that follow a record.
+func (w *standingWorld) checkSchedule(begin time.Time) {
+	runs := map[int64]int{}
+	for _, r := range w.runs {
+		if r.Job.Name == "tick" {
+			runs[r.Standing.DueMs]++
+		}
+	}
+	recorded := false
+	for due := begin.Truncate(tickEvery).Add(tickEvery); due.Before(time.Now()); due = due.Add(tickEvery) {
+		n := runs[due.UnixMilli()]
+		recorded = n == 0 && (recorded || slices.ContainsFunc(w.skips["tick"], func(k state.Skipped) bool { return k.DueMs == due.UnixMilli() }))
+		if n != 1 && !recorded {
+			w.t.Errorf("start at %s: got %d runs and no record, want one run or a record", due.UTC().Format(time.TimeOnly), n)
+		}
+	}
+}
+
+// checkNotices: a receiver that ignores IDs which it has seen gets each notice in order, and one that does not hears the same
+// last word.
+func (w *standingWorld) checkNotices() {
+	for job, queued := range w.queued {
+		seen := map[string]bool{}
+		all := w.delivered[job]
+		fresh := slices.DeleteFunc(slices.Clone(all), func(n *state.Notice) bool {
+			id := notify.Message(state.Cluster{}, "", n).ID
+			repeated := seen[id]
+			seen[id] = true
+			return repeated
+		})
+		if got, want := describeNotices(fresh), describeNotices(queued); !slices.Equal(got, want) {
+			w.t.Errorf("notifications of %s: got %v, want %v", job, got, want)
+		} else if last := all[len(all)-1]; last.Number != queued[len(queued)-1].Number {
+			w.t.Errorf("last notification of %s: got %d, want %d", job, last.Number, queued[len(queued)-1].Number)
+		}
+	}
+	var last *state.Run
+	for r := range w.store.Snapshot().RunsOfJob("default", "watch") {
+		last = r
+	}
+	if all := w.queued["watch"]; len(all) > 0 && last != nil && (all[len(all)-1].Event == "failed") != (last.Status == sheaf.RunFailed) {
+		w.t.Errorf("watch: got notices %v, want the last to agree with its last run, which %s", describeNotices(all), last.Status)
+	}
+}

@@ -1,0 +1,61 @@
+package notify
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxChatMessage is how many bytes of a notification's message a chat shows. With the names, the text stays below the
+// lowest limit of the services: Discord's 2,000 characters.
+const maxChatMessage = 1200
+
+// chatText describes a notification for people, in the markup that Slack, Discord, Mattermost and Teams share.
+func chatText(m sheaf.Notification) string {
+	event := m.Event
+	switch {
+	case event == sheaf.NotifyLate:
+		event = "is late"
+	case event == sheaf.NotifyFailed && m.Run == "":
+		event = "cannot start"
+	}
+	text := fmt.Sprintf("Job %s %s", codeSpan(m.Job), event)
+	if m.Namespace != sheaf.DefaultNamespace {
+		text += " in namespace " + codeSpan(m.Namespace)
+	}
+	if m.Run != "" {
+		text += ", run " + codeSpan(string(m.Run))
+	}
+	if oneLine(m.Message) != "" {
+		text += ": " + codeSpan(m.Message)
+	}
+	return text
+}
+
+// inert replaces what is active even in a code span. No escape works in all services: Slack decodes entities there, and the
+// others show them. So these characters become look-alikes, or are followed by a space without width.
+var inert = strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "@\u200b", "&", "&\u200b")
+
+// codeSpan returns s as inline code, in which no service finds markup or mentions.
+func codeSpan(s string) string {
+	s = truncate(inert.Replace(oneLine(s)), maxChatMessage)
+	if strings.HasSuffix(s, `\`) { // some services would take the closing backtick as escaped
+		s += "\u200b"
+	}
+	return "`" + s + "`"
+}
+
+// oneLine replaces each run of spaces and characters that cannot be printed with one space.
+func oneLine(s string) string {
+	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(s, "?"), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
+}
+
+// truncate cuts s after limit bytes.
+func truncate(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	return strings.ToValidUTF8(s[:limit], "") + "…"
+}

@@ -1,0 +1,93 @@
+package notify
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// maxResponse is how much of a response is read, so that the connection can be used again.
+	maxResponse = 4 << 10
+	// maxReason is how many bytes of a response the status of a job quotes.
+	maxReason = 160
+	// minSecretPart is the length from which a part of a URL is hidden in a response. Shorter ones, such as "v1", are no
+	// secrets, and occur in ordinary words.
+	minSecretPart = 4
+)
+
+// StatusError is the response of a receiver that has not accepted a notification.
+type StatusError struct {
+	Status     int
+	Reason     string        // from the body, without any part of the URL
+	RetryAfter time.Duration // 0 if the receiver asks for no delay
+}
+
+func (e *StatusError) Error() string {
+	text := fmt.Sprintf("it answered with status %d", e.Status)
+	switch {
+	case e.Status >= 300 && e.Status < 400:
+		return text + ", and redirects are not followed"
+	case e.Reason != "":
+		return text + ": " + e.Reason
+	}
+	return text
+}
+
+// responseError returns nil if a receiver has accepted the notification, or else a [StatusError].
+func responseError(resp *http.Response, receiver *url.URL, now time.Time) error {
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponse)) // the status decides
+	if resp.StatusCode >= 200 && resp.StatusCode < 300 {
+		return nil
+	}
+	return &StatusError{Status: resp.StatusCode, Reason: reason(body, receiver), RetryAfter: retryAfter(resp.Header.Get("Retry-After"), now)}
+}
+
+// retryAfter reads the header Retry-After: a number of seconds, or a date.
+func retryAfter(value string, now time.Time) time.Duration {
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 {
+		return time.Duration(min(seconds, giveUpAfter.Seconds()) * float64(time.Second))
+	}
+	if date, err := http.ParseTime(value); err == nil {
+		return min(max(date.Sub(now), 0), giveUpAfter)
+	}
+	return 0
+}
+
+// reason returns the explanation in the body of a response: plain text, or the message of a JSON object. Web frameworks
+// quote the path of the request, which is secret, so all parts of the URL are hidden.
+func reason(body []byte, receiver *url.URL) string {
+	text := strings.TrimSpace(string(body))
+	if strings.HasPrefix(text, "<") { // a whole page
+		return ""
+	}
+	if strings.HasPrefix(text, "{") {
+		var object struct{ Message, Error any }
+		_ = json.Unmarshal(body, &object) // otherwise it has no message
+		if nested, ok := object.Error.(map[string]any); ok {
+			object.Error = nested["message"]
+		}
+		message, _ := object.Message.(string)
+		other, _ := object.Error.(string)
+		text = cmp.Or(message, other)
+	}
+	password, _ := receiver.User.Password()
+	query, _ := url.QueryUnescape(receiver.RawQuery) // if it cannot be decoded, the receiver cannot quote it decoded
+	all := []string{receiver.Hostname(), receiver.User.Username(), password, receiver.Path, receiver.EscapedPath(), receiver.RawQuery, query}
+	parts := strings.FieldsFunc(oneLine(strings.Join(all, " ")), func(r rune) bool { return strings.ContainsRune(" /&=", r) })
+	parts = slices.DeleteFunc(parts, func(part string) bool { return len(part) < minSecretPart })
+	slices.SortFunc(parts, func(a, b string) int { return len(b) - len(a) })
+	text = oneLine(text)
+	for _, part := range parts {
+		text = regexp.MustCompile("(?i)"+regexp.QuoteMeta(part)).ReplaceAllLiteralString(text, "…")
+	}
+	return truncate(text, maxReason)
+}

@@ -1,0 +1,46 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/rpc"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// surveyIn has another region survey inputs that only it can read.
+func (s *Server) surveyIn(ctx context.Context, region string, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
+	conn, err := s.regions.federation.Connect(region)
+	if err != nil {
+		return nil, err
+	}
+	return wire.NewRegionsClient(conn).SurveyInputs(ctx, req)
+}
+
+// SurveyInputs returns the digests of inputs for a trigger of the calling region, if this region would work for its runs.
+func (r regionService) SurveyInputs(ctx context.Context, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
+	region, _ := federation.Caller(ctx)
+	reply, err := r.server.surveyFor(ctx, region, req)
+	return reply, rpc.Status(ctx, err)
+}
+
+func (s *Server) surveyFor(ctx context.Context, region string, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
+	t, err := s.leads()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.RegionRefused(region); err != nil {
+		return nil, &sheaf.Error{Class: sheaf.Conflict, Msg: err.Error()}
+	}
+	job := new(sheaf.Job)
+	if err := json.Unmarshal(req.JobJson, job); err != nil {
+		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "the job cannot be read", Err: err}
+	}
+	if n := s.store.Snapshot().Namespace(job.Namespace); n == nil || n.Closed {
+		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "namespace", Msg: fmt.Sprintf("there is no namespace %q", job.Namespace)}
+	}
+	return t.SurveyFor(ctx, job, req)
+}
