@@ -48,6 +48,8 @@ type Options struct {
 	// Job is the only job that the agent will run, if not nil: the agent starts no other drivers than the job's, and
 	// keeps their processes for it. The client runs at most as many executions at once as the job's parallelism says.
 	Job *sheaf.Job
+	// ServerDir is where the server of an agent without a data directory keeps its state. If empty, that is in memory.
+	ServerDir string
 }
 
 // Agent is one process of a cluster.
@@ -207,8 +209,9 @@ func (a *Agent) buildParts() error {
 		}
 		if a.server, err = server.New(server.Config{
 			Heartbeat: heartbeat, Retention: retention, Notify: receivers,
-			ID: self.Server, Region: a.conf.Region, DataDir: below(a.conf.DataDir, "server"), Address: rpc, Expect: self.Expect,
-			Raft: a.mux.Raft(), Dialer: a.dialer, Gossip: pool, Logger: a.log.With("part", "server"),
+			ID: self.Server, Region: a.conf.Region, Address: rpc, Expect: self.Expect,
+			DataDir: cmp.Or(below(a.conf.DataDir, "server"), a.opts.ServerDir),
+			Raft:    a.mux.Raft(), Dialer: a.dialer, Gossip: pool, Logger: a.log.With("part", "server"),
 			Keys: keys, MaxLevel: a.conf.Server.MaxLevel, ACL: a.conf.ACL != nil && a.conf.ACL.Enabled,
 		}); err != nil {
 			return err

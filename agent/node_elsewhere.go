@@ -8,3 +8,8 @@ func (a *Agent) buildClients(string) error { return errNeedsLinux }
 
 // AdoptNode needs a client's data directory, so it works only on Linux.
 func AdoptNode(string) (sheaf.NodeID, error) { return "", errNeedsLinux }
+
+// TempDir creates nothing on this system, where no local run can start.
+func TempDir() (path string, remove func() error, err error) {
+	return "", func() error { return nil }, nil
+}

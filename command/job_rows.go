@@ -14,6 +14,26 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+const (
+	// largeTable is the size in bytes from which a local run keeps its server's state on disk. In memory, the log, the
+	// manifests and a snapshot would each hold the table twice.
+	largeTable = 32 << 20
+	// largeTableGCPercent is the GOGC value of such a run. Its heap is mostly the table, which has no pointers.
+	largeTableGCPercent = 25
+)
+
+// hasLargeTable reports whether a job's rows are larger than largeTable.
+func hasLargeTable(job *sheaf.Job) bool {
+	if job == nil || job.Split == nil || job.Split.Rows == nil {
+		return false
+	}
+	size := 0
+	for _, block := range job.Split.Rows.Packed {
+		size += len(block)
+	}
+	return size > largeTable
+}
+
 // rowFlags choose a table with a row for each partition, and the dialect of tables.
 type rowFlags struct {
 	file     string

@@ -196,13 +196,22 @@ var resetServer, recoverServer, inspectSnapshot, adoptNode = agent.ResetServer, 
 
 // withLocal runs an agent for a job while do runs, and passes do a client for it.
 func (e *env) withLocal(ctx context.Context, job *sheaf.Job, do func(context.Context, *api.Client) error) error {
-	paceCollector(usualGCPercent)
+	percent, serverDir := usualGCPercent, ""
+	if hasLargeTable(job) {
+		dir, remove, err := agent.TempDir()
+		if err != nil {
+			return fmt.Errorf("start the local agent: %w", err)
+		}
+		defer func() { _ = remove() }() // or the next local run does
+		percent, serverDir = largeTableGCPercent, dir
+	}
+	paceCollector(percent)
 	conf := agent.DevConfig("", agent.Ports{})
 	log, err := logger(e.err, "error")
 	if err != nil {
 		return err
 	}
-	a, err := agent.New(conf, agent.Options{Version: e.version, Dev: true, Clients: 1, Logger: log, Job: job})
+	a, err := agent.New(conf, agent.Options{Version: e.version, Dev: true, Clients: 1, Logger: log, Job: job, ServerDir: serverDir})
 	if err != nil {
 		return err
 	}
