@@ -24,7 +24,8 @@ var streamFormats = map[string][]string{
 // reportIdleFlags makes every command warn about flags that have no effect for a reason that all commands share.
 func (e *env) reportIdleFlags(root *cobra.Command) {
 	recordValues(root)
-	root.PersistentPreRun = func(c *cobra.Command, _ []string) {
+	next := root.PersistentPreRunE
+	root.PersistentPreRunE = func(c *cobra.Command, args []string) error {
 		c.Flags().Visit(func(f *pflag.Flag) { e.checkValues(c, f) })
 		if formats, ok := streamFormats[c.CommandPath()]; ok {
 			e.usedFormat = true
@@ -34,6 +35,7 @@ func (e *env) reportIdleFlags(root *cobra.Command) {
 				}
 			}
 		}
+		return next(c, args)
 	}
 	root.PersistentPostRun = func(c *cobra.Command, _ []string) {
 		if !e.usedFormat {
@@ -48,6 +50,16 @@ func (e *env) reportIdleFlags(root *cobra.Command) {
 			}
 		case strings.HasPrefix(e.apiConfig().Address, "http://") && !strings.Contains(e.apiConfig().Address, "https://"):
 			e.idle(c, "with an http:// address", tlsFlags...)
+		}
+	}
+}
+
+// idle warns about each of these flags that is set, once.
+func (e *env) idle(c *cobra.Command, where string, names ...string) {
+	for _, name := range names {
+		if c.Flags().Changed(name) && !slices.Contains(e.idleFlags, name) {
+			e.idleFlags = append(e.idleFlags, name)
+			e.warn(fmt.Sprintf("-%s has no effect %s", name, where))
 		}
 	}
 }

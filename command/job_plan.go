@@ -48,6 +48,7 @@ func (e *env) jobPlan() *cobra.Command {
 			if job.Multiregion != nil || len(job.Inputs) == 0 && job.Split.Columns() == nil {
 				e.idle(c, "on this job: the plan lists no partitions", "partitions")
 			}
+			e.checkNamespace(c, job)
 			if job, err = params.apply(job); err != nil {
 				return err
 			}

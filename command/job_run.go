@@ -58,19 +58,29 @@ func (e *env) jobRun() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := f.rows.change(job); err != nil {
+				return err
+			}
 			if err := f.files.change(e, job, f.quick.given(), f.local); err != nil {
 				return err
 			}
 			if err := e.checkFlags(c, &f); err != nil {
 				return err
 			}
+			e.checkJobFlags(c, job, &f)
+			e.warnAboutJob(job, f.quick.given(), f.params)
+			defer e.warnUnreadStdin(&f) // by then a program that writes to it has started
 			if !f.local {
 				e.inNamespace(job)
 				e.follow(job)
 			}
 			if f.quick.print {
-				_, err := e.out.Write(jobspec.Write(job))
-				return err
+				return e.printJob(job, &f, args)
+			}
+			if f.local {
+				inheritPath(job)
+			} else if f.quick.given() {
+				e.warnOtherProgram(&job.Task)
 			}
 			if job.Stands() {
 				return e.keepStanding(c, job, &f)
@@ -79,7 +89,7 @@ func (e *env) jobRun() *cobra.Command {
 				return err
 			}
 			if f.local {
-				return e.withLocal(c.Context(), job, func(ctx context.Context, client *api.Client) error { return e.runLocal(ctx, client, job, f) })
+				return runWithLocal(e, c.Context(), job, func(ctx context.Context, client *api.Client) error { return e.runLocal(ctx, client, job, f) })
 			}
 			client, err := e.homeOf(c.Context(), job)
 			if err != nil {
@@ -106,6 +116,9 @@ func (e *env) jobRun() *cobra.Command {
 	return c
 }
 
+// runWithLocal is a variable so that tests can see what -local submits.
+var runWithLocal = (*env).withLocal
+
 // jobOf returns the job that the file or the flags define.
 func (e *env) jobOf(c *cobra.Command, args []string, f *runFlags) (*sheaf.Job, error) {
 	f.detach = f.detach || f.hold
@@ -126,11 +139,11 @@ func (e *env) jobOf(c *cobra.Command, args []string, f *runFlags) (*sheaf.Job, e
 	if dash == 0 && !f.quick.given() && !isJobspec(args) {
 		f.quick.exec = true
 	}
+	f.quick.warn = e.warn
 	if f.quick.given() {
 		if len(args) > 0 && dash != 0 {
-			return nil, usage("unexpected argument %q: the command goes after --", args[0])
+			return nil, usage("unexpected argument %q: the command goes after --, and -image, -wasm and -exec take no jobspec", args[0])
 		}
-		f.quick.warn = e.warn
 		return f.quick.job(args, c.Flags())
 	}
 	if dash > 0 || len(args) != 1 {
@@ -155,44 +168,6 @@ func isJobspec(args []string) bool {
 	}
 	info, err := os.Stat(args[0])
 	return args[0] == "-" || err == nil && info.Mode().IsRegular() && info.Mode()&0o111 == 0 && !isScript(args[0])
-}
-
-// checkFlags warns of flags that have no effect, and checks early that -o can be written.
-func (e *env) checkFlags(c *cobra.Command, f *runFlags) error {
-	if f.quick.given() {
-		e.idle(c, "without a jobspec", "var", "var-file")
-	}
-	if f.quick.print {
-		e.idle(c, "with -print", "o", "flat", "timeout", "id", "detach", "hold", "rerun", "unordered")
-		return nil
-	}
-	if f.detach {
-		with := "with -detach"
-		if f.hold {
-			with = "with -hold"
-		}
-		e.idle(c, with, "o", "flat", "timeout", "unordered")
-		return nil
-	}
-	if e.forPrograms() {
-		e.idle(c, "with -json, -t or -q", "unordered")
-	}
-	if f.local {
-		e.idle(c, "with -local", "address", "namespace", "region")
-		if f.dir == "" {
-			e.idle(c, "with -local and without -o", "collect")
-		}
-	}
-	return checkFolder(f.dir)
-}
-
-// idle warns of each of these flags that is set.
-func (e *env) idle(c *cobra.Command, where string, names ...string) {
-	for _, name := range names {
-		if c.Flags().Changed(name) {
-			e.warn(fmt.Sprintf("-%s has no effect %s", name, where))
-		}
-	}
 }
 
 // checkFolder returns an error if no result can be written to dir, which need not exist yet.
@@ -247,7 +222,7 @@ func (f *runFlags) request(job *sheaf.Job) api.SubmitRequest {
 
 // run submits a job to a cluster and waits until it ends.
 func (e *env) run(ctx context.Context, c *api.Client, job *sheaf.Job, f runFlags) error {
-	if len(jobspec.NamedMounts(job)) > 0 {
+	if len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0 {
 		if plan, err := c.Plan(ctx, *job); err == nil { // the submission reports errors
 			e.warnings(plan)
 		}
@@ -355,6 +330,7 @@ func (e *env) watchRun(ctx context.Context, c *api.Client, run string, f runFlag
 	if e.forPrograms() || !f.unordered && (!f.local || f.dir != "") {
 		return e.watch(ctx, c, run)
 	}
+	e.printsOutput = true
 	return e.watchOutput(ctx, c, run, f.unordered)
 }
 
@@ -386,6 +362,9 @@ func (e *env) finish(ctx context.Context, c *api.Client, s sheaf.RunSummary, dir
 		if err = errors.Join(err, failedErr); sum.Files > 0 {
 			e.hint("%s: %s of failed attempts", folder, counted(int(sum.Files), "file"))
 		}
+	}
+	if e.printsOutput || e.ephemeral && dir == "" {
+		err = errors.Join(err, e.printReduce(ctx, c, s))
 	}
 	findGaps(ctx, c, &s)
 	if ok, printErr := e.shaped(s, string(s.ID)); ok {

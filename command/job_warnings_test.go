@@ -1,0 +1,263 @@
+package command
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// splitFlags has the flags for each kind of split.
+var splitFlags = map[string]string{
+	"count": "-count 2", "glob": "-input data:/in -glob /*", "each": "-input data:/in -each", "groups": "-input data:/in -each -group-by (.)",
+	"records": "-input data:/in -records lines", "lines": "-rows list.txt", "column": "-sweep name=a", "table": "-rows t.csv",
+	"sweep": "-sweep name=a -sweep city=b",
+}
+
+func warningFiles() map[string]string {
+	job := func(args, more string) string {
+		return `{"name": "j", "task": {"name": "t", "driver": "exec", "config": {"command": "env", "args": ` + args + `}}` + more + "}"
+	}
+	const rows = `, "split": {"rows": {"columns": ["name"], "values": [["$(x)"]]}}`
+	return map[string]string{
+		"data/a": "", "list.txt": "a b\n", "t.csv": "name,city\n$(x),Paris\n", "a/conf": "1", "b/conf": "2", "a/run*": "a", "here/run*": "b",
+		"script.json":    job(`["sh", "-c", "echo ${row.name}"]`, rows),
+		"braces.json":    job(`["echo", "{name}"]`, rows),
+		"param.json":     job(`["sh", "-c", "echo ${param.p}"]`, `, "parameters": [{"name": "p", "default": "${schedule.date}"}]`),
+		"range.json":     job(`[]`, `, "split": {"sweep": [{"name": "n", "values": ["a..e"]}]}`),
+		"outputs.json":   job(`[]`, `, "outputs": [{"name": "o", "path": "/o"}]`),
+		"reuse.json":     job(`[]`, `, "reuse": true, "keep": 2`),
+		"key.json":       job(`["${item.key}"]`, `, "inputs": [{"name": "i", "source": "data", "mount": "/in"}], "split": {"glob": "/*", "each": true}`),
+		"attribute.json": job(`["${node.attr.cpu.cores}", "${node.attr.rack}"]`, ""),
+		"twice.hcl":      strings.Replace(countedJob, "count = 3", `meta = { a = 1, "a" = 2 }`, 1),
+		"caf\xe9/j.hcl":  strings.Replace(changedJob, "file:///srv/texts", ".", 1),
+		"unused.hcl":     "variable \"v\" { default = 1 }\n" + countedJob,
+	}
+}
+
+// TestEveryPlaceholderIsReplacedOrReported: placeholders that a split does not have reached the program as text.
+func TestEveryPlaceholderIsReplacedOrReported(t *testing.T) {
+	t.Chdir(folder(t, warningFiles()))
+	everywhere := []string{"{}", "{#}", "${item.path}", "${row.name}", "${partition.index}", "${param.p}"}
+	for modifier := range itemPlaceholders {
+		everywhere = append(everywhere, "{"+modifier+"}")
+	}
+	withItems := []string{"{1}", "{3}", "{key}", "{%}", "{1/.}", "{2/}", "{1//}", "{name.}", "{+/}", "{= s/a/b/ =}"}
+	withColumns := []string{"{name}", "{city}", "{nme}", "{sample}", "{sample/.}"}
+	for split, flags := range splitFlags {
+		texts := everywhere
+		if split != "count" && split != "glob" {
+			texts = slices.Concat(texts, withItems)
+		}
+		if !strings.Contains(flags, "-input") && split != "count" {
+			texts = slices.Concat(texts, withColumns)
+		}
+		for _, text := range texts {
+			for _, place := range [][]string{{"--", "echo", text}, {"--", "echo", "--x=" + text}, {"-env", "X=" + text, "--", "echo"}} {
+				args := slices.Concat(strings.Fields("job run -print "+flags), place)
+				got := command(t.Context(), args...)
+				if got.code != 0 {
+					t.Fatalf("%q: got %s, want a job", args, got.err)
+				}
+				stays := strings.Contains(got.out, sheaf.EscapeTemplate(text)+`"`)
+				if warned := strings.Contains(got.diagnostics(), text+" stays"); stays != warned {
+					t.Errorf("%q: got text that stays %t and a warning %t, want both or neither\n%s", args, stays, warned, got.err)
+				}
+			}
+		}
+	}
+}
+
+// TestEveryReferenceIsFilledOrRejected: a reference is valid exactly for the splits that have a value for it.
+func TestEveryReferenceIsFilledOrRejected(t *testing.T) {
+	t.Chdir(folder(t, warningFiles()))
+	for split, flags := range splitFlags {
+		template := command(t.Context(), strings.Fields("job run -print "+flags+" -env X=ENV -output o:/PATH -- echo ARG")...).out
+		job, err := readBack(template)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, ref := range slices.Concat(sheaf.References, sheaf.ItemReferences, []string{"row.name", "row.1", "param.p"}) {
+			for _, place := range []string{"ARG", "ENV", "PATH"} {
+				_, err := readBack(strings.Replace(template, place, "${"+ref+"}", 1))
+				if want := place != "PATH" && slices.Contains(job.References(), ref); (err == nil) != want {
+					t.Errorf("${%s} in %s with %s: got %v, want accepted %t", ref, place, split, err, want)
+				}
+			}
+		}
+	}
+}
+
+// TestWarnings: each command line does something else than it seems to, and must report that. Those without a want are right,
+// and must be left alone.
+func TestWarnings(t *testing.T) {
+	r := startRecorder(t, warningFiles())
+	const table, each, records = "-rows t.csv ", "-input data:/in -each ", "-input data:/in -records lines "
+	for _, tt := range []struct{ args, want string }{ // arguments are separated by spaces, and _ is a space within one
+		{table + "-- sh -c echo_{name}", "{name} becomes a part of the shell's script"},
+		{table + "-- timeout 5 sh -c echo_{name}", "shell's script"},
+		{table + "-- env A=1 /bin/bash -ce echo_{name}", "shell's script"},
+		{table + "-- bash -o pipefail -c -- echo_{name}", "shell's script"},
+		{table + "-- bash -c -eo pipefail echo_{name}", "shell's script"},
+		{table + "-image alpine -- -c echo_{name}", "shell's script"},
+		{table + "-- python3 -u -c print('{name}')", "script of python3"},
+		{table + "-- perl -ne print_{name}", "script of perl"},
+		{table + "-- awk -F , /{name}/", "script of awk"},
+		{table + "-- flock lock -c echo_{name}", "script of flock"},
+		{each + "-- sh -c wc_{}", "{} becomes a part"},
+		{"script.json", "${row.name} becomes a part"},
+		{"-param p=a;b param.json", "${param.p} becomes a part"},
+		{"-param p=a param.json", ""},
+		{"param.json", ""},
+		{table + "-- sh -c echo_{city}", ""},
+		{table + "-- sh -c {name}", ""},
+		{table + `-- sh -c echo_"$1" sh {name}`, ""},
+		{table + "-- sh script.sh -c {name}x", ""},
+		{table + "-- awk -v x={name} {print}", ""},
+		{each + "-- awk {print_$1}", ""},
+		{each + "-- grep -E [0-9]{2}", ""},
+		{each + `-- sh -c wc_"$0"`, ""},
+		{each + `-- sh -c wc_"$1"`, "becomes $0"},
+		{each + `-- sh -c wc_"$1" {}`, "becomes $0"},
+		{records + "-- sh -c grep_7|wc", "standard input is empty"},
+		{records + "-- python3 filter.py", "standard input is empty"},
+		{records + "-image alpine -- wc", "standard input is empty"},
+		{records + "-- wc {}", ""},
+		{"-input data:/in -glob /* -- wc -l", "does not name the files"},
+		{"-input data:/in -glob /* -- /opt/count", ""},
+		{"-input data:/in -each key.json", "${item.key} is empty"},
+		{"twice.hcl", `key "a" is set twice`},
+		{"-count 2 -- find . -exec cat {} +", ""},
+		{"-count 2 -- sh -c f()_{_:;_};_echo_${HOME}", ""},
+		{table + "-- sh -c echo_${city} sh {name}", "${city} stays"},
+		{table + "-- grep {name}[0-9]{2}", "write {2,2}"},
+		{table + "-- grep A{2}", "write {2,2}"},
+		{"-rows t.csv -no-header -- grep {1}\\d{2}", "write {2,2}"},
+		{table + "-- echo {1}.{2}", ""},
+		{"-rows t.csv -no-header -- echo run{1}-{2}", ""},
+		{table + "-o out/{name} -- echo {name}", "{name} in -o stays"},
+		{table + "-output o:/{name} -- echo {name}", "{name} in -output stays"},
+		{"-env X={nme} script.json", "did you mean {name}"},
+		{"braces.json", "write ${row.name}"},
+		{"-sweep n=0..8:4 -- echo", "not a range"},
+		{"-sweep n=2024-01-01..2024-01-03 -- echo", "not a range"},
+		{"-sweep n={1..5} -- echo", "not a range"},
+		{"-sweep n=1-20%5 -- echo", "not a range"},
+		{"range.json", "not a range"},
+		{"-sweep n=../a,a/../b,2024-01,1..3,-1,1e-3 -- echo", ""},
+		{"-sweep n=a,_b -- echo", "keeps its spaces"},
+		{`-sweep n="a"_b,c -- echo`, "quotes"},
+		{"-local outputs.json", "add -o DIR"},
+		{"-local -o kept outputs.json", ""},
+		{"-local reuse.json", "reuse has no effect"},
+		{"-local reuse.json", "keep in the jobspec has no effect"},
+		{"-file a/conf -file ./a/conf -- true", ""},
+		{"-name a -name b -- true", "-name is set 2 times"},
+		{"-o= -- true", "-o has no effect"},
+		{"-env A=1 -env A=2 -- true", "-env sets A more than once"},
+		{"-input a:/x -input b:/x/ outputs.json", "-input sets /x more than once"},
+		{"-var v=2 unused.hcl", "never reads var.v"},
+		{"-- cat caf\xe9", "not valid UTF-8"},
+		{"-input data:/in -glob /caf\xe9* -- true", "UTF-8"},
+	} {
+		args := strings.Fields("job run " + tt.args)
+		for i := range args {
+			args[i] = strings.ReplaceAll(args[i], "_", " ")
+		}
+		got := r.observe(t, "", args...).diagnostics()
+		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+			t.Errorf("%q: got %q, want %q", args, got, tt.want)
+		}
+	}
+
+	if got := command(t.Context(), "job", "run", "-print", "caf\xe9/j.hcl"); !strings.Contains(got.out, "/caf%E9") {
+		t.Errorf("got %+v, want a source in the jobspec's directory", got)
+	}
+	t.Setenv("SHEAF_ADDR", r.agent.String())
+	if got := command(t.Context(), "job", "run", "-detach", "attribute.json").diagnostics(); strings.Count(got, "is empty on node") != 1 {
+		t.Errorf("got %q, want a warning about ${node.attr.rack} alone", got)
+	}
+
+	t.Chdir("here")
+	for _, args := range []string{"-file ../a/conf -file ../b/conf -- true", "-file ../a/run -- ./run", "-file run -- ../a/run"} {
+		if got := r.observe(t, "", strings.Fields("job run "+args)...); got.code != ExitUsage || !strings.Contains(got.err, "rename one") {
+			t.Errorf("%s: got %+v, want an error about two files of one name", args, got.ended)
+		}
+	}
+	in, err := os.Open("../t.csv")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	t.Setenv("SHEAF_ADDR", r.agent.String())
+	if got := commandWithInput(t.Context(), in, "job", "run", "-detach", "--", "true"); !strings.Contains(got.err, "standard input has data") {
+		t.Errorf("got %q, want a warning about standard input", got.err)
+	}
+}
+
+func TestSweepValues(t *testing.T) {
+	for text, want := range map[string][]string{
+		"1..2, 5..6": {"1..2", "5..6"}, `"a" b,c`: {`"a" b`, "c"}, `"a,b","c""d",`: {"a,b", `c"d`, ""}, "\"a\r\nb\"": {"a\r\nb"}, "a\n": {"a"},
+	} {
+		if got, _, err := sweepValues("n", text); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
+		}
+	}
+}
+
+func FuzzSweepValues(f *testing.F) {
+	f.Add(`a"b`, "c,\n")
+	f.Fuzz(func(t *testing.T, a, b string) {
+		_, _, _ = sweepValues("n", a+b)
+		if got, _, err := sweepValues("n", csvQuote(a)+","+csvQuote(b)); err != nil || !slices.Equal(got, []string{a, b}) {
+			t.Errorf("got %q, %v, want %q and %q", got, err, a, b)
+		}
+	})
+}
+
+func csvQuote(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) + `"` }
+
+// TestLocalRunsTheShellsPrograms: -local ran the system's program in place of that of the active environment, and a copy of
+// an environment's interpreter, which then lost its packages.
+func TestLocalRunsTheShellsPrograms(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	dir := folder(t, map[string]string{
+		"bin/uname*": "#!/bin/sh\necho mine\n", "interpreter*": "#!/bin/sh\necho $0\n", ".venv/pyvenv.cfg": "", ".venv/bin/python": "-> ../../interpreter",
+	})
+	t.Chdir(dir)
+	t.Setenv("PATH", filepath.Join(dir, "bin")+":"+os.Getenv("PATH"))
+	for args, want := range map[string]string{"uname": "mine\n", "sh -c uname": "mine\n", ".venv/bin/python": dir + "/.venv/bin/python\n"} {
+		if got := command(t.Context(), strings.Fields("job run -local -- "+args)...); got.out != want {
+			t.Errorf("%s: got %q, %s, want %q", args, got.out, got.err, want)
+		}
+	}
+	if got := command(t.Context(), "job", "run", "-region", "*", "--", "uname"); !strings.Contains(got.err, dir+"/bin/uname") {
+		t.Errorf("on a cluster: got %q, want a warning that names the shell's program", got.err)
+	}
+}
+
+// TestLocalPrintsTheReduce: what a reduce printed ended with the temporary agent.
+func TestLocalPrintsTheReduce(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Chdir(t.TempDir())
+	task := func(script string) string {
+		return fmt.Sprintf(`{"name": "t", "driver": "exec", "config": {"command": "sh", "args": ["-c", %q]}}`, script)
+	}
+	write(t, "job.json", `{"name": "j", "task": `+task("echo part; echo 1 > f")+`, "outputs": [{"name": "o", "path": "."}],
+		"reduce": {"name": "r", "task": `+task("echo sum; echo note >&2")+`}}`)
+	if got := command(t.Context(), "job", "run", "-local", "job.json"); got.out != "part\nsum\n" || !strings.Contains(got.err, "note\n") {
+		t.Errorf("got %q and %q, want the output of the partition and of the reduce", got.out, got.err)
+	}
+	for range 2 { // the second result replaces the first
+		got := command(t.Context(), "job", "run", "-local", "job.json", "-o", "result")
+		for name, want := range map[string]string{"stdout": "part\n", "reduce.stdout": "sum\n", "reduce.stderr": "note\n"} {
+			if text, err := os.ReadFile("result/" + name); string(text) != want || got.code != 0 {
+				t.Errorf("%s: got %q, %v, want %q\n%s", name, text, err, want, got.err)
+			}
+		}
+	}
+}
