@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -114,18 +112,7 @@ func (e *env) plan(ctx context.Context, client *api.Client, job *sheaf.Job, n in
 		return err
 	}
 	fmt.Fprintf(e.out, "job %q would run %s\n", job.Name, counted(p.Partitions, "partition"))
-	if job.Trigger != nil {
-		fmt.Fprintf(e.out, "  it starts when the data of %s change\n", strings.Join(job.Trigger.OnChange, ", "))
-	}
-	if job.Periodic != nil {
-		fmt.Fprintf(e.out, "  it starts %s, and so on\n", strings.Join(nextStarts(job.Periodic, time.Now(), 3), ", "))
-	}
-	for i, line := range p.Changes {
-		if i == 0 {
-			fmt.Fprintln(e.out, "  submitting it changes the job that the cluster keeps:")
-		}
-		fmt.Fprintln(e.out, "    "+printable(line))
-	}
+	e.planStarts(job, p.Changes)
 	e.planParameters(job.Parameters)
 	if s := p.Split; s != nil && job.Split == nil {
 		fmt.Fprintf(e.out, "  without a split, each of them gets all files of %s\n", counted(len(job.Inputs), "input"))

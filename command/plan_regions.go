@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 
@@ -13,10 +14,15 @@ import (
 
 // planRegions shows what each region would run of a job over several.
 func (e *env) planRegions(ctx context.Context, client *api.Client, job *sheaf.Job) error {
-	p := plan{Job: job.Name, Partitions: job.Count}
+	p := plan{Job: job.Name, Partitions: job.Count, Parameters: job.Parameters}
 	var err error
 	if p.Placement, err = client.Plan(ctx, *job); err != nil {
 		return err
+	}
+	if job.Stands() {
+		if p.Changes, err = standingChanges(ctx, client, job); err != nil {
+			return err
+		}
 	}
 	anywhere := 0
 	if job.Split != nil {
@@ -35,6 +41,8 @@ func (e *env) planRegions(ctx context.Context, client *api.Client, job *sheaf.Jo
 		return err
 	}
 	fmt.Fprintf(e.out, "job %q would run %s over %s\n", job.Name, counted(p.Partitions, "partition"), counted(len(p.Placement.Regions), "region"))
+	e.planStarts(job, p.Changes)
+	e.planParameters(job.Parameters)
 	for _, r := range p.Placement.Regions {
 		fmt.Fprintln(e.out, " ", planLine(r))
 		for _, why := range r.Obstacles {
@@ -75,7 +83,7 @@ func planLine(r api.PlanRegion) string {
 func (e *env) splitOver(ctx context.Context, job *sheaf.Job, regions []api.PlanRegion) (anywhere int, err error) {
 	count := func(region, home string) (int, error) {
 		own := *job
-		own.Multiregion, own.Inputs = nil, nil
+		own.Multiregion, own.Inputs, own.Trigger = nil, nil, nil // a trigger may name inputs of other regions
 		for _, in := range job.Inputs {
 			if in.Region == region {
 				in.Region = ""
@@ -84,6 +92,13 @@ func (e *env) splitOver(ctx context.Context, job *sheaf.Job, regions []api.PlanR
 		}
 		if len(own.Inputs) == 0 {
 			return 0, nil
+		}
+		if len(own.Inputs) < len(job.Inputs) { // the split applies to all inputs together, as in a run
+			split := *job.Split
+			split.AllowEmpty, own.Split = true, &split
+			if split.BasePath == "" {
+				split.BasePath = "/"
+			}
 		}
 		client, err := e.clientIn(home)
 		if err != nil {
@@ -107,5 +122,9 @@ func (e *env) splitOver(ctx context.Context, job *sheaf.Job, regions []api.PlanR
 		}
 	}
 	anywhere, err = count("", home)
+	found := anywhere > 0 || slices.ContainsFunc(regions, func(r api.PlanRegion) bool { return r.Partitions > 0 || !r.Answers })
+	if err == nil && !found && !job.Split.AllowEmpty {
+		return 0, usage("the split matches no file in any region\ncorrect glob or base_path, or set allow_empty = true")
+	}
 	return anywhere, previewError(err)
 }

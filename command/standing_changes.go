@@ -2,7 +2,9 @@ package command
 
 import (
 	"context"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/jobspec"
@@ -11,6 +13,24 @@ import (
 
 // maxCompared bounds the table in which two jobspecs are compared: some 2,000 changed lines in each.
 const maxCompared = 4 << 20
+
+// planStarts prints when a standing job would start, and how submitting it would change the stored job.
+func (e *env) planStarts(job *sheaf.Job, changes []string) {
+	if t := job.Trigger; t != nil && t.When != "" {
+		fmt.Fprintf(e.out, "  it starts %s\n", startsOn(sheaf.Standing{OnChange: t.OnChange, When: t.When}))
+	} else if t != nil {
+		fmt.Fprintf(e.out, "  it starts when the data of %s change\n", strings.Join(t.OnChange, ", "))
+	}
+	if job.Periodic != nil {
+		fmt.Fprintf(e.out, "  it starts %s, and so on\n", strings.Join(nextStarts(job.Periodic, time.Now(), 3), ", "))
+	}
+	for i, line := range changes {
+		if i == 0 {
+			fmt.Fprintln(e.out, "  submitting it changes the job that the cluster keeps:")
+		}
+		fmt.Fprintln(e.out, "    "+printable(line))
+	}
+}
 
 // standingChanges returns how a job would change the standing job with its name: lines that begin with - or +. It returns
 // none if they are the same, or if the cluster does not keep such a job.

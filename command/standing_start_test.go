@@ -107,10 +107,13 @@ func TestMarkerFile(t *testing.T) {
 // TestStandingAcrossRegions: a trigger sees an input that only another region can read, its notification has a path that works
 // in every region, and a job that names a region stands there.
 func TestStandingAcrossRegions(t *testing.T) {
-	dir := t.TempDir()
+	dir, usDir := t.TempDir(), t.TempDir()
+	reading := func(dir string) string {
+		return fmt.Sprintf("client {\nenabled = true\ndrivers = [\"exec\"]\nfile_root %q {\n}\n}\n", dir)
+	}
 	stopEU := startRegionsWith(t, map[string]string{
-		"eu": fmt.Sprintf("client {\nenabled = true\ndrivers = [\"exec\"]\nfile_root %q {\n}\n}\n", dir),
-		"us": "server {\nenabled = true\nnotify {\nhosts = [\"http://127.0.0.1:*\"]\n}\n}\n",
+		"eu": reading(dir),
+		"us": reading(usDir) + "server {\nenabled = true\nnotify {\nhosts = [\"http://127.0.0.1:*\"]\n}\n}\n",
 	})
 	defer stopEU()
 	paths := make(chan string, 10)
@@ -130,7 +133,7 @@ func TestStandingAcrossRegions(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, filepath.Join(dir, "log"), "first")
-	wantOutput(t, "on change of eu", "job", "run", scriptJob(t, "count", fmt.Sprintf(`namespace = "team"
+	blocks := fmt.Sprintf(`namespace = "team"
 keep = 5
 parameter "file" {
   default = "log"
@@ -140,11 +143,16 @@ input "eu" {
   mount  = "/in"
   region = "eu"
 }
+input "us" {
+  source = "file://%s"
+  mount  = "/us"
+  region = "us"
+}
 split {
-  glob = "/${param.file}"
+  glob = "/*/${param.file}"
 }
 trigger {
-  on_change = ["eu"]
+  on_change = ["eu", "us"]
   poll      = "1s"
 }
 notify {
@@ -154,7 +162,16 @@ notify {
 multiregion {
   region "eu" {
   }
-}`, dir), "cat $SHEAF_INPUT_EU/$SHEAF_PARAM_FILE"))
+  region "us" {
+  }
+}`, dir, usDir)
+	wantOutput(t, "on change of eu", "job", "run", scriptJob(t, "count", blocks, "cat $SHEAF_INPUT_EU/$SHEAF_PARAM_FILE"))
+	for _, want := range []string{"changes the job that the cluster keeps", `parameter file is "log"`, "half-written", "1 partition"} {
+		wantOutput(t, want, "job", "plan", scriptJob(t, "count", blocks, "true"))
+	}
+	if got := command(t.Context(), "job", "plan", "-param", "file=none", scriptJob(t, "count", blocks, "true")); got.code != 2 {
+		t.Errorf("plan without a matching file: got %+v, want exit code 2", got)
+	}
 	awaitOutput(t, "first", "job", "logs", "-namespace", "team", "count")
 	write(t, filepath.Join(dir, "log"), "the second")
 	awaitOutput(t, "the second", "job", "logs", "-namespace", "team", "count")
