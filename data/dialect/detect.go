@@ -129,7 +129,7 @@ func hasLoneReturn(text []byte) bool {
 
 // width returns the number of values in the first record, as far as it was read.
 func (s *Scanner) width() int {
-	if s.Separator == '|' && s.ragged > 0 && s.quoted.Count == 0 { // bars in a list of commands or patterns
+	if s.Separator == '|' && s.ragged > 0 && (s.quoted.Count == 0 || s.minColumns == 1) { // bars in a list of commands or patterns
 		return 1
 	}
 	if s.records == 0 {

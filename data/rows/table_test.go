@@ -68,6 +68,7 @@ func TestRead(t *testing.T) {
 		"not Parquet":              {"t.csv", "PAR1,BZh9\n1,2\n", Options{}, []string{"PAR1", "BZh9"}, [][]string{{"1", "2"}}},
 		"a surrogate pair":         {"t.jsonl", `{"a":"\ud83d\ude00","b":"\\udce9"}`, Options{}, ab, [][]string{{"😀", `\udce9`}}},
 		"spaces after commas":      {"t.csv", "a, b\n1, \"x, y\"\n2, z\n  \n", Options{}, ab, [][]string{{"1", "x, y"}, {"2", "z"}}},
+		"a bar in one value":       {"t.csv", "p|q\n\"x, y\"\n", Options{NoHeader: true}, []string{"1"}, [][]string{{"p|q"}, {"x, y"}}},
 		"find -print0":             {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
 	} {
 		got, _, err := Read(t.Context(), tc.file, iotest.HalfReader(strings.NewReader(tc.text)), tc.o)
