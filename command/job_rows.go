@@ -22,16 +22,17 @@ const (
 	largeTableGCPercent = 25
 )
 
-// hasLargeTable reports whether a job's rows are larger than largeTable.
-func hasLargeTable(job *sheaf.Job) bool {
-	if job == nil || job.Split == nil || job.Split.Rows == nil {
-		return false
-	}
-	size := 0
-	for _, block := range job.Split.Rows.Packed {
+// packedSize returns the size of a table that was read from a file, in bytes.
+func packedSize(t *sheaf.Rows) (size int) {
+	for _, block := range t.Packed {
 		size += len(block)
 	}
-	return size > largeTable
+	return size
+}
+
+// hasLargeTable reports whether a job's rows are larger than largeTable.
+func hasLargeTable(job *sheaf.Job) bool {
+	return job != nil && job.Split != nil && job.Split.Rows != nil && packedSize(job.Split.Rows) > largeTable
 }
 
 // rowFlags choose a table with a row for each partition, and the dialect of tables.
@@ -84,11 +85,11 @@ func (f *rowFlags) change(job *sheaf.Job) error {
 }
 
 // rowsOf reads the table that the flags name; nil if they name none.
-func (e *env) rowsOf(f rowFlags) (*sheaf.Rows, error) {
+func (e *env) rowsOf(ctx context.Context, f rowFlags) (*sheaf.Rows, error) {
 	if e.dialect = f.dialect; f.file == "" {
 		return nil, nil
 	}
-	t, err := e.readTable(e.commands.Context(), f.file, inHome(f.file), rows.Options{Settings: f.dialect, NoHeader: f.noHeader, Null: f.null})
+	t, err := e.readTable(ctx, f.file, inHome(f.file), rows.Options{Settings: f.dialect, NoHeader: f.noHeader, Null: f.null})
 	if err == nil && (f.noHeader || f.null) {
 		t.File = "" // a jobspec would read the file differently, so -print writes the rows themselves
 	}

@@ -133,7 +133,7 @@ func (e *env) jobOf(c *cobra.Command, args []string, f *runFlags) (*sheaf.Job, e
 		return nil, err
 	}
 	var err error
-	if f.quick.rows, err = e.rowsOf(f.rows); err != nil {
+	if f.quick.rows, err = e.rowsOf(c.Context(), f.rows); err != nil {
 		return nil, err
 	}
 	if dash == 0 && !f.quick.given() && !isJobspec(args) {

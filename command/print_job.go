@@ -49,6 +49,9 @@ func printableRows(s *sheaf.Split, f rowFlags, jobspecDir string) error {
 	if err == nil && info.Mode().IsRegular() && utf8.ValidString(t.File) && t.File != "-" && t.File != "/dev/stdin" {
 		return nil
 	}
+	if packedSize(t) > jobspec.MaxJob { // printed, they would take a hundred times their size in memory
+		return usage("-print: the rows do not fit into a jobspec (limit %d KiB)\nsave them as a CSV file with a header", jobspec.MaxJob>>10)
+	}
 	t.File, s.Separator, s.Quotes = "", "", ""
 	return nil
 }
