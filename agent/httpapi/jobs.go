@@ -267,7 +267,7 @@ func (a *API) getRun(ctx context.Context, in *RunRead) (*Body[api.Run], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.Run]{headers, api.Run{RunStub: a.stub(ctx, r), Job: *r.Job, Image: r.Image, Warnings: r.Manifest.Warnings, Regions: a.Server.RunRegions(snap, r)}}, nil
+	return &Body[api.Run]{headers, api.Run{RunStub: a.stub(ctx, r), Job: *r.Job, Image: r.Image, Warnings: r.Warnings(), Regions: a.Server.RunRegions(snap, r)}}, nil
 }
 
 func (a *API) summary(ctx context.Context, in *struct {
@@ -281,7 +281,7 @@ func (a *API) summary(ctx context.Context, in *struct {
 	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: snap.Unreached(r), Conflict: snap.Conflict(r)}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Backups
-	out.Warnings = slices.Concat(r.Manifest.Warnings, p.Warnings)
+	out.Warnings = slices.Concat(r.Warnings(), p.Warnings)
 	if len(r.Job.Notify) > 0 {
 		if problem := snap.UndeliveredNotices(r.Job.Namespace, r.Job.Name); problem != "" {
 			out.Warnings = append(out.Warnings, problem)
