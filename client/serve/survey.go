@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 
 	"github.com/sheaf-run/agent/client/results"
@@ -32,7 +33,9 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 		if err != nil {
 			return nil, toStatus(err)
 		}
-		reply.Digest, reply.Matched = append(reply.Digest, digest), append(reply.Matched, uint64(matched))
+		n := min(len(digest), sha256.Size)
+		reply.Digest, reply.Stamp = append(reply.Digest, digest[:n]), append(reply.Stamp, digest[n:])
+		reply.Matched = append(reply.Matched, uint64(matched))
 	}
 	return reply, nil
 }

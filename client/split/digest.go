@@ -3,6 +3,7 @@ package split
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -16,18 +17,20 @@ const digestBatch = 1024
 
 // Digest returns a digest of the data in one input of a job, and the number of files and directories that the job's split
 // matches there. Files that the split leaves out do not count, except in an input that every partition reads whole.
+// The digest is a SHA-256 of the fingerprints, followed by one of the stamps.
 func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Config) (digest []byte, matched int64, err error) {
 	i := slices.IndexFunc(job.Inputs, func(in sheaf.Input) bool { return in.Name == input })
 	if i < 0 {
 		return nil, 0, &sheaf.Error{Class: sheaf.Invalid, Field: "trigger.on_change", Msg: fmt.Sprintf("the job has no input %q", input)}
 	}
-	sum := sha256.New()
+	sum, stamps := sha256.New(), sha256.New()
 	for _, rule := range selections(job, job.Inputs[i]) {
-		one := &sheaf.Job{Inputs: job.Inputs[i : i+1], Split: &rule}
+		one := &sheaf.Job{Inputs: job.Inputs[i : i+1], Split: &rule, Reuse: true}
 		prints := shard.NewFingerprinter(one)
 		stats, err := listWatched(ctx, job, one, sources, func(v *shard.View) error {
 			print := prints.Of(v)
 			_, _ = sum.Write(print[:]) // never fails
+			_, _ = stamps.Write(binary.BigEndian.AppendUint64(nil, prints.Stamp(v)))
 			return nil
 		})
 		if err != nil {
@@ -35,7 +38,7 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 		}
 		matched += stats.Atoms
 	}
-	return sum.Sum(nil), matched, nil
+	return stamps.Sum(sum.Sum(nil)), matched, nil
 }
 
 // selections returns splits that match the files of an input which the job's split uses, and nothing else.

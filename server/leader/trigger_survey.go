@@ -59,7 +59,11 @@ func (t *Term) survey(ctx context.Context, x *state.Standing, job *sheaf.Job, w 
 			return survey{}, err
 		}
 		for i, name := range part.inputs {
-			found.data = append(found.data, state.InputDigest{Input: name, Digest: reply.Digest[i]})
+			digest := reply.Digest[i]
+			if i < len(reply.Stamp) && t.Store.Snapshot().Level() >= level.Recovery { // an earlier leader would see a change
+				digest = slices.Concat(digest, reply.Stamp[i])
+			}
+			found.data = append(found.data, state.InputDigest{Input: name, Digest: digest})
 			matched += reply.Matched[i]
 			if len(reply.Digest[i]) == 0 {
 				return survey{waits: fmt.Sprintf("input %q has no marker file %q yet", name, trigger.When)}, nil

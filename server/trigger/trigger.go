@@ -44,13 +44,15 @@ type Job struct {
 	failed  time.Time           // when the looks began to fail
 	retry   time.Duration
 	told    string // the reason that the log has recorded since then
+
+	firstStamped map[string][]byte // by input: see differs
 }
 
 // New returns the memory of a job that was just submitted, or of one that a new leader finds.
 func New(x *state.Standing, job *sheaf.Job, submitted bool, now time.Time) *Job {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(x.Namespace + "\x00" + x.Name)) // never fails
-	j := &Job{phase: h.Sum64()}
+	j := &Job{phase: h.Sum64(), firstStamped: map[string][]byte{}}
 	j.Change(x, job)
 	switch {
 	case submitted:
@@ -109,7 +111,7 @@ func (j *Job) regularly(now time.Time) {
 func (j *Job) Saw(x *state.Standing, data []state.InputDigest, busy bool, now time.Time) (start bool) {
 	j.looked = now
 	j.regularly(now)
-	if len(x.Changed(data)) == 0 {
+	if !j.differs(x, data) {
 		j.Started()
 		return false
 	}
