@@ -147,3 +147,14 @@ func (s *step) giveUp(r *state.RunTxn, i int, row table.Row) {
 		}
 	}
 }
+
+// releaseMakers ends the hold of finished runs on the runs whose outputs they reused. Those outputs count as lost from then on. It
+// skips runs that were retried or are being read.
+func (s *step) releaseMakers(ids []string) {
+	readers := s.Readers()
+	for _, id := range ids {
+		if r := s.Run(sheaf.RunID(id)); r != nil && r.Status.Terminal() && readers[r.ID] == "" {
+			r.Change().Reuse.Makers = make([]sheaf.RunID, len(r.Reuse.Makers))
+		}
+	}
+}

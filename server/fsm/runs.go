@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
@@ -100,6 +101,10 @@ func (s *step) cancelRun(c *CancelRun) error {
 }
 
 func (s *step) deleteRun(c *DeleteRun) error {
+	if len(c.Release) > 0 && s.Level() >= level.Recovery {
+		s.releaseMakers(c.Release)
+		return nil
+	}
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil && s.Tombstone(sheaf.RunID(c.Run)) != nil:
@@ -120,7 +125,10 @@ func (s *step) deleteRun(c *DeleteRun) error {
 		return err
 	}
 	for _, id := range c.More {
-		if r := s.Run(sheaf.RunID(id)); r != nil && r.Status.Terminal() && s.HeldBy(r.Run) == nil && readers[r.ID] == "" {
+		if s.Peek(sheaf.RunID(id)) == nil {
+			continue // unknown, or named twice
+		}
+		if r := s.Run(sheaf.RunID(id)); r.Status.Terminal() && s.HeldBy(r.Run) == nil && readers[r.ID] == "" {
 			if err := s.bury(r); err != nil {
 				return err
 			}

@@ -77,6 +77,11 @@ func (h *history) put(f finished) {
 	for at > 0 && h.order[at-1].endedMs > f.endedMs {
 		at--
 	}
+	for i := at - 1; i >= 0 && h.order[i].endedMs == f.endedMs; i-- {
+		if h.order[i] == f {
+			return // left from before it was taken; a second entry would count it twice
+		}
+	}
 	h.order = slices.Insert(h.order, at, f)
 }
 

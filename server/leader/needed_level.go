@@ -70,6 +70,9 @@ func neededBy(c *fsm.Command, is uint32) (needs uint32, what string) {
 	if is >= level.Newest {
 		return level.First, ""
 	}
+	if len(c.GetDeleteRun().GetRelease()) > 0 {
+		return level.Recovery, "releases of reused outputs"
+	}
 	if c.GetConfirmNotices() != nil {
 		return level.Starts, "notifications"
 	}

@@ -46,7 +46,14 @@ func (t *Term) retain(ctx context.Context) (next time.Duration, err error) {
 	for {
 		var runs []sheaf.RunID
 		if runs, next = t.runsDue(); len(runs) == 0 {
-			break
+			released, err := t.releaseExpired(ctx)
+			if err != nil {
+				return 0, err
+			}
+			if !released {
+				break
+			}
+			continue
 		}
 		if err := t.deleteRuns(ctx, t.withoutFailing(runs), "retention"); err != nil {
 			return 0, err

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/sheaf-run/agent/server/state/table"
@@ -24,7 +25,7 @@ type Reuse struct {
 	// Waits says that the run was not compared with earlier ones yet. Nothing of it is placed until then.
 	Waits bool `json:"waits,omitempty"`
 	// Makers lists the runs that made the outputs. They exist as long as this run does, and made those outputs
-	// themselves rather than taking them over.
+	// themselves rather than taking them over. All are "" once the run has released them: see [Snapshot.Releasable].
 	Makers []sheaf.RunID `json:"makers,omitempty"`
 	// Taken lists the partitions that were taken over, ascending by First and without overlaps. It does not change
 	// when an output is lost and made here: the state of the partition decides.
@@ -272,4 +273,37 @@ func (s *Snapshot) heldBesides(r *Run, gone map[sheaf.RunID]bool) bool {
 		}
 	}
 	return false
+}
+
+// Releasable returns those of the expired runs that hold another expired run, whose outputs no run needs that has not expired.
+// Expired runs are finished and past their retention. A run whose result is being read does not count as expired.
+func (s *Snapshot) Releasable(expired []sheaf.RunID) []sheaf.RunID {
+	if len(expired) == 0 {
+		return nil
+	}
+	type job struct{ namespace, name string }
+	jobs, isExpired, read := map[job]bool{}, map[sheaf.RunID]bool{}, s.read()
+	var runs []*Run
+	for _, id := range expired {
+		if r := s.Run(id); r != nil && r.Status.Terminal() && !read[id] {
+			runs, isExpired[id], jobs[job{r.Job.Namespace, r.Job.Name}] = append(runs, r), true, true
+		}
+	}
+	unneeded := maps.Clone(isExpired)
+	for j := range jobs {
+		for r := range s.RunsOfJob(j.namespace, j.name) {
+			if !isExpired[r.ID] {
+				for _, id := range r.Reuse.Makers {
+					delete(unneeded, id)
+				}
+			}
+		}
+	}
+	var ids []sheaf.RunID
+	for _, r := range runs {
+		if slices.ContainsFunc(r.Reuse.Makers, func(id sheaf.RunID) bool { return unneeded[id] }) {
+			ids = append(ids, r.ID)
+		}
+	}
+	return ids
 }
