@@ -43,7 +43,7 @@ type agent struct {
 // start starts the process and does not wait until it is ready.
 func (a *agent) start() {
 	a.t.Helper()
-	text, version := a.config, "the first release"
+	text, version := a.config, a.c.from.version
 	if a.program == current {
 		version = "this version"
 		text = strings.Replace(text, "\nserver {", "\nserver {\n"+a.limit, 1)

@@ -19,9 +19,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// cluster is three servers and two clients with certificates, a gossip key, ACLs and secrets.
+// cluster is servers and clients with certificates, a gossip key, ACLs and secrets.
 type cluster struct {
 	t       *testing.T
+	from    *release // that it starts with
 	dir     string
 	shared  string // directory that jobs may read
 	ca      string
@@ -31,18 +32,18 @@ type cluster struct {
 	clients []*agent
 }
 
-// found starts a cluster of the first release and waits until it takes work.
-func found(t *testing.T) *cluster {
+// found starts a cluster of a release and waits until it takes work.
+func found(t *testing.T, from *release, servers, clients int) *cluster {
 	t.Helper()
-	c := newCluster(t)
-	for i := range 3 {
-		c.servers = append(c.servers, c.agent(fmt.Sprint("server-", i+1), "bootstrap_expect = 3"))
+	c := newCluster(t, from)
+	for i := range servers {
+		c.servers = append(c.servers, c.agent(fmt.Sprint("server-", i+1), fmt.Sprint("bootstrap_expect = ", servers)))
 	}
-	for i := range 2 {
+	for i := range clients {
 		c.clients = append(c.clients, c.agent(fmt.Sprint("client-", i+1), ""))
 	}
 	for _, a := range c.all() {
-		a.program = former
+		a.program = c.from.agent
 		a.start()
 	}
 	for _, a := range c.servers {
@@ -53,13 +54,16 @@ func found(t *testing.T) *cluster {
 		a.await()
 	}
 	c.healthy()
+	if from.level > 0 {
+		c.atLevel(from.level)
+	}
 	return c
 }
 
 // beside starts another cluster with the same certificates and keys: one server of this version.
 func (c *cluster) beside() *cluster {
 	c.t.Helper()
-	other := &cluster{t: c.t, dir: c.dir, shared: c.shared, ca: c.ca}
+	other := &cluster{t: c.t, from: c.from, dir: c.dir, shared: c.shared, ca: c.ca}
 	other.servers = []*agent{other.agent("server-elsewhere", "bootstrap_expect = 1")}
 	other.servers[0].program = current
 	other.servers[0].start()
@@ -68,17 +72,17 @@ func (c *cluster) beside() *cluster {
 	return other
 }
 
-// newCluster creates the certificates and keys of a cluster with the commands of the first release.
-func newCluster(t *testing.T) *cluster {
+// newCluster creates the certificates and keys of a cluster with the commands of a release.
+func newCluster(t *testing.T, from *release) *cluster {
 	t.Helper()
-	c := &cluster{t: t, dir: t.TempDir()}
+	c := &cluster{t: t, from: from, dir: t.TempDir()}
 	c.shared, c.ca = filepath.Join(c.dir, "shared"), filepath.Join(c.dir, "ca.pem")
 	if err := os.Mkdir(c.shared, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	c.offline(former, "tls", "init", "-dir", c.dir)
-	trial.Write(t, filepath.Join(c.dir, "gossip.key"), c.offline(former, "gossip", "keygen"))
-	trial.Write(t, filepath.Join(c.dir, "secrets.key"), c.offline(former, "secret", "keygen"))
+	c.offline(c.from.agent, "tls", "init", "-dir", c.dir)
+	trial.Write(t, filepath.Join(c.dir, "gossip.key"), c.offline(c.from.agent, "gossip", "keygen"))
+	trial.Write(t, filepath.Join(c.dir, "secrets.key"), c.offline(c.from.agent, "secret", "keygen"))
 	return c
 }
 
@@ -120,7 +124,7 @@ server {
   %s
 }`, filepath.Join(c.dir, "secrets.key"), server)
 	}
-	c.offline(former, "tls", "cert", "-dir", c.dir, "-"+role, "-name", name, "-ip", "127.0.0.1")
+	c.offline(c.from.agent, "tls", "cert", "-dir", c.dir, "-"+role, "-name", name, "-ip", "127.0.0.1")
 	cert := filepath.Join(c.dir, "global-"+role+"-"+name)
 	a.config = fmt.Sprintf(`name     = %q
 data_dir = %q

@@ -12,7 +12,7 @@ import (
 )
 
 // digests compares the states of all servers at every index at which they report them. It also checks that the log stays
-// at the first level until it may rise.
+// at the release's level until it may rise.
 type digests struct {
 	c       *cluster
 	mayRise atomic.Bool
@@ -42,7 +42,7 @@ func watchDigests(t *testing.T, c *cluster) *digests {
 				if st, err := ask(s.api.State); err == nil {
 					d.add(t, s.name, st)
 				}
-				if l, err := ask(s.stale.Levels); err == nil && l.Level > 0 && !d.mayRise.Load() { // earlier versions do not know levels
+				if l, err := ask(s.stale.Levels); err == nil && l.Level > c.from.level && !d.mayRise.Load() { // 0.1.0 does not know levels
 					t.Errorf("%s is at level %d before all servers support it", s.name, l.Level)
 					return
 				}

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/port"
 	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -24,11 +25,11 @@ const (
 )
 
 // joinFederation connects the upgraded cluster to another one while it works, and runs a job in both. old lists runs of
-// the first release.
+// the earlier release.
 func (u *campaign) joinFederation(old []finished) {
 	u.t.Helper()
 	began := time.Now()
-	far := newCluster(u.t)
+	far := newCluster(u.t, u.from)
 	s := far.agent("server-far", "bootstrap_expect = 1")
 	s.config += clientBlock(far.shared)
 	s.program = current
@@ -66,7 +67,7 @@ func (u *campaign) joinFederation(old []finished) {
 	}
 }
 
-// asks checks that a client's agent gives access to the other region, also if it is of the first release.
+// asks checks that a client's agent gives access to the other region, also if it is of the earlier release.
 func (u *campaign) asks(a *agent, far *cluster) {
 	u.t.Helper()
 	in, err := api.New(api.Config{Address: a.address, CACert: a.c.ca, Token: far.token, Region: distant})
@@ -118,7 +119,7 @@ federation {
 	}
 }
 
-// readFrom checks that results of the first release can be read through the other region: one of each kind, or all in
+// readFrom checks that results of the earlier release can be read through the other region: one of each kind, or all in
 // the long form.
 func (u *campaign) readFrom(far *cluster, old []finished) {
 	u.t.Helper()
@@ -131,7 +132,7 @@ func (u *campaign) readFrom(far *cluster, old []finished) {
 		u.same(d.run, d.kind, func(run string) (map[string]string, error) { return far.download(current, run, "-region", upgraded) })
 	}
 	if len(seen) != len(kinds) {
-		u.t.Errorf("the first release ended runs of %d kinds", len(seen))
+		u.t.Errorf("the earlier release ended runs of %d kinds", len(seen))
 	}
 }
 
@@ -255,7 +256,7 @@ func (u *campaign) runInBoth(far *cluster) {
 func (u *campaign) supports(node string) {
 	u.t.Helper()
 	for _, a := range u.clients {
-		if a.name == node && a.program == former {
+		if a.name == node && a.program != current && u.from.level < level.Regions {
 			u.t.Errorf("%s is of the first release, and got work of a run over two regions", node)
 		}
 	}
@@ -264,21 +265,7 @@ func (u *campaign) supports(node string) {
 // succeeds submits a run and waits until it has succeeded.
 func (u *campaign) succeeds(run, text string) {
 	u.t.Helper()
-	anyone(u.cluster, "submit "+run, func(ctx context.Context, a *agent) (api.SubmitReply, error) {
-		job, err := a.api.Parse(ctx, api.ParseRequest{HCL: text})
-		if err != nil {
-			return api.SubmitReply{}, err
-		}
-		return a.api.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(run), Job: job})
-	})
-	var s sheaf.RunSummary
-	trial.Await(u.t, run+" ends", func() bool {
-		var err error
-		s, err = u.summary(run)
-		return err == nil && s.Status.Terminal()
-	})
-	if s.Status != sheaf.RunSucceeded || s.Partitions.Succeeded != s.Partitions.Total {
-		why, err := u.servers[0].cli(current, "job", "status", run)
-		u.t.Fatalf("%s ended as %+v:\n%s%v", run, s, why, err)
+	if p := u.finish(run, text).Partitions; p.Succeeded != p.Total {
+		u.t.Fatalf("%s: got %+v, want all succeeded", run, p)
 	}
 }

@@ -14,13 +14,10 @@ import (
 	"github.com/sheaf-run/agent/e2e/trial"
 )
 
-// The programs under test.
+// The programs of this version.
 var (
-	former  string // agent of the first release
-	current string // agent of this version
-
-	formerReplay  string // testdata/replay with the state machine of the first release
-	currentReplay string
+	current       string // the agent
+	currentReplay string // testdata/replay
 )
 
 func TestMain(m *testing.M) {
@@ -37,9 +34,11 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
-		if former, formerReplay, err = buildFirstRelease(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
+		for _, r := range releases {
+			if r.agent, r.replay, err = r.build(); err != nil {
+				fmt.Fprintln(os.Stderr, err)
+				return 1
+			}
 		}
 		return m.Run()
 	}())

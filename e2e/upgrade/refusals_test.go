@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,7 +31,7 @@ func (c *cluster) refuses(snapshot []byte) {
 	}
 }
 
-// restore replaces the state of this cluster with a snapshot of one of the first release. This cluster then knows its
+// restore replaces the state of this cluster with a snapshot of one of the earlier release. This cluster then knows its
 // runs, tokens and secrets, and rises to the newest level again.
 func (c *cluster) restore(snapshot []byte, of *cluster) {
 	c.t.Helper()
@@ -38,7 +39,7 @@ func (c *cluster) restore(snapshot []byte, of *cluster) {
 	if _, err := ask(func(ctx context.Context) (api.RestoredSnapshot, error) {
 		return s.api.RestoreSnapshot(ctx, bytes.NewReader(snapshot), true)
 	}); err != nil {
-		c.t.Fatalf("restore a snapshot of the first release: %v", err)
+		c.t.Fatalf("restore a snapshot of the earlier release: %v", err)
 	}
 	c.token = of.token
 	s.connect()
@@ -53,10 +54,10 @@ func (c *cluster) restore(snapshot []byte, of *cluster) {
 		secret, _, err := a.api.Secret(ctx, "default", "word", api.Read{})
 		return secret, err
 	})
-	c.atNewestLevel()
+	c.atLevel(level.Newest)
 }
 
-// refusedByFormer checks that the first release refuses the data directory of a newer level, and changes nothing in it.
+// refusedByFormer checks that the earlier release refuses the data directory of a newer level, and changes nothing in it.
 func refusedByFormer(t *testing.T, s *agent) {
 	t.Helper()
 	s.stop()
@@ -64,19 +65,19 @@ func refusedByFormer(t *testing.T, s *agent) {
 	before := contents(t, s.dir)
 	ctx, stop := context.WithTimeout(t.Context(), askFor)
 	defer stop()
-	out, err := exec.CommandContext(ctx, former, "start", "-config", s.file).CombinedOutput()
+	out, err := exec.CommandContext(ctx, s.c.from.agent, "start", "-config", s.file).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), s.dir) || !strings.Contains(string(out), "newer version") {
-		t.Errorf("the first release starts with the data of a newer level: %v\n%s", err, out)
+		t.Errorf("the earlier release starts with the data of a newer level: %v\n%s", err, out)
 	}
 	if after := contents(t, s.dir); !maps.Equal(before, after) {
 		for name := range after {
 			if before[name] != after[name] {
-				t.Errorf("the first release changed %s", name)
+				t.Errorf("the earlier release changed %s", name)
 			}
 		}
 		for name := range before {
 			if after[name] == "" {
-				t.Errorf("the first release removed %s", name)
+				t.Errorf("the earlier release removed %s", name)
 			}
 		}
 	}
@@ -100,12 +101,12 @@ func contents(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// newcomerRefused checks that the cluster does not take in a new server of the first release, and that the leader says
+// newcomerRefused checks that the cluster does not take in a new server of the earlier release, and that the leader says
 // why.
 func newcomerRefused(c *cluster) {
 	c.t.Helper()
 	s := c.agent("server-late", "bootstrap_expect = 3")
-	s.program = former
+	s.program = c.from.agent
 	s.start()
 	leader := c.leader()
 	trial.Await(c.t, "the leader refuses the old server", func() bool {

@@ -10,14 +10,36 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/internal/level"
 )
 
-// firstRelease is the commit of the first release.
-const firstRelease = "b77c3661ca659ce4a14a7aaeb3035d0a99b1b030"
+// release is a released version.
+type release struct {
+	version, commit string
+	level           int    // the highest that it supports
+	agent, replay   string // its programs
+}
 
-// buildFirstRelease builds the agent of the first release, and replay with its state machine. Later calls find the
-// programs in the user's cache directory.
-func buildFirstRelease() (agent, replay string, err error) {
+var releases = []*release{
+	{version: "0.1.0", commit: "b77c3661ca659ce4a14a7aaeb3035d0a99b1b030", level: level.First},
+	{version: "0.2.0", commit: "97760dd8427e5598bf232025a64e44323c728013", level: level.Starts},
+}
+
+// eachRelease runs a subtest for each release, concurrently.
+func eachRelease(t *testing.T, test func(*testing.T, *release)) {
+	for _, r := range releases {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
+	}
+}
+
+// build builds the agent of the release, and replay with its state machine. Later calls find the programs in the user's
+// cache directory.
+func (r *release) build() (agent, replay string, err error) {
 	source, err := os.ReadFile(filepath.Join("testdata", "replay", "main.go"))
 	if err != nil {
 		return "", "", err
@@ -27,20 +49,20 @@ func buildFirstRelease() (agent, replay string, err error) {
 		cache = os.TempDir()
 	}
 	cache = filepath.Join(cache, "sheaf-releases")
-	dir := filepath.Join(cache, fmt.Sprintf("%.12s-%x", firstRelease, sha256.Sum256(source))[:21])
+	dir := filepath.Join(cache, fmt.Sprintf("%.12s-%x", r.commit, sha256.Sum256(source))[:21])
 	agent, replay = filepath.Join(dir, "agent"), filepath.Join(dir, "replay")
 	if _, err := os.Stat(dir); err == nil {
 		return agent, replay, nil
 	}
-	if said, err := exec.Command("git", "cat-file", "-e", firstRelease+"^{commit}").CombinedOutput(); err != nil {
-		return "", "", fmt.Errorf("this test builds the first release, commit %.12s, from the git history, which lacks it: %w\n%sclone the repository with its whole history, or run `git fetch --unshallow`", firstRelease, err, said)
+	if said, err := exec.Command("git", "cat-file", "-e", r.commit+"^{commit}").CombinedOutput(); err != nil {
+		return "", "", fmt.Errorf("this test builds commit %.12s, which is missing from the git history: %w\n%sclone the repository with its whole history, or run `git fetch --unshallow`", r.commit, err, said)
 	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", "", fmt.Errorf("create the cache for earlier releases: %w", err)
 	}
 	work, err := os.MkdirTemp(cache, "build-")
 	if err != nil {
-		return "", "", fmt.Errorf("create a directory for the first release: %w", err)
+		return "", "", fmt.Errorf("create a directory for a release: %w", err)
 	}
 	defer os.RemoveAll(work)
 	files, built := filepath.Join(work, "files"), filepath.Join(work, "built")
@@ -49,22 +71,22 @@ func buildFirstRelease() (agent, replay string, err error) {
 			return "", "", err
 		}
 	}
-	if err := checkOut(firstRelease, files); err != nil {
+	if err := checkOut(r.commit, files); err != nil {
 		return "", "", err
 	}
 	if err := os.WriteFile(filepath.Join(files, "replay", "main.go"), source, 0o644); err != nil {
 		return "", "", err
 	}
 	for name, pkg := range map[string]string{"agent": ".", "replay": "./replay"} {
-		build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "hashicorpmetrics", "-ldflags", "-X main.version=first-release", "-o", filepath.Join(built, name), pkg)
+		build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "hashicorpmetrics", "-ldflags", "-w -X main.version="+r.version, "-o", filepath.Join(built, name), pkg)
 		build.Dir, build.Env = files, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "PWD="+files)
 		if said, err := build.CombinedOutput(); err != nil {
-			return "", "", fmt.Errorf("build %s of the first release: %w\n%s", name, err, said)
+			return "", "", fmt.Errorf("build %s of release %s: %w\n%s", name, r.version, err, said)
 		}
 	}
 	// Renaming makes both programs appear at once, also if another test builds them at the same time.
 	if err := os.Rename(built, dir); err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", "", fmt.Errorf("keep the first release: %w", err)
+		return "", "", fmt.Errorf("keep release %s: %w", r.version, err)
 	}
 	return agent, replay, nil
 }

@@ -4,54 +4,67 @@ import (
 	"bytes"
 	"encoding/binary"
 	"os/exec"
+	"slices"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/simtest"
 )
 
-// TestLogsApplyAlike: both versions derive the same state from each entry of a log at the first level, and write the
-// same snapshot. The logs come from simulations that use all parts of the protocol, with crashes and lost messages.
+// TestLogsApplyAlike: a release and this version derive the same state from each entry of a log at the release's level, and
+// write the same snapshot. The logs come from simulations that use all parts of the protocol, with crashes and lost messages.
 func TestLogsApplyAlike(t *testing.T) {
-	seeds := uint64(30)
-	if *trial.Long {
-		seeds = 500
-	}
-	var logs bytes.Buffer
-	entries := 0
-	for seed := range seeds {
+	var logs [][][]byte
+	for seed := range trial.Either[uint64](30, 500) {
 		out, err := simtest.Run(seed)
 		if err != nil {
 			t.Fatal(err)
 		}
-		number(&logs, len(out.Log))
-		for _, entry := range out.Log {
-			number(&logs, len(entry))
-			logs.Write(entry)
-		}
-		entries += len(out.Log)
+		logs = append(logs, out.Log)
 	}
-	replay := func(program string) [][]byte {
-		t.Helper()
-		var said bytes.Buffer
-		cmd := exec.Command(program)
-		cmd.Stdin, cmd.Stderr = bytes.NewReader(logs.Bytes()), &said
-		out, err := cmd.Output()
+	eachRelease(t, func(t *testing.T, r *release) {
+		raise, err := fsm.Encode(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: uint32(r.level)}}})
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", program, err, said.Bytes())
+			t.Fatal(err)
 		}
-		return bytes.Split(out, []byte("\n"))
-	}
-	old, now := replay(formerReplay), replay(currentReplay)
-	if len(old) != len(now) || len(old) < entries {
-		t.Fatalf("%d entries gave %d and %d lines", entries, len(old), len(now))
-	}
-	for i := range old {
-		if !bytes.Equal(old[i], now[i]) {
-			t.Fatalf("the first release says %q where this version says %q", old[i], now[i])
+		var input bytes.Buffer
+		entries := 0
+		for _, log := range logs {
+			if r.level > level.First {
+				log = slices.Insert(slices.Clone(log), 1, raise)
+			}
+			number(&input, len(log))
+			for _, entry := range log {
+				number(&input, len(entry))
+				input.Write(entry)
+			}
+			entries += len(log)
 		}
+		old, now := replay(t, r.replay, input.Bytes()), replay(t, currentReplay, input.Bytes())
+		if len(old) != len(now) || len(old) < entries {
+			t.Fatalf("%d entries gave %d and %d lines", entries, len(old), len(now))
+		}
+		for i := range old {
+			if !bytes.Equal(old[i], now[i]) {
+				t.Fatalf("got %q, want %q as in the release", now[i], old[i])
+			}
+		}
+		t.Logf("%d entries of %d logs apply alike", entries, len(logs))
+	})
+}
+
+func replay(t *testing.T, program string, logs []byte) [][]byte {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.Command(program)
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(logs), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", program, err, stderr.Bytes())
 	}
-	t.Logf("%d entries of %d logs apply alike", entries, seeds)
+	return bytes.Split(out, []byte("\n"))
 }
 
 func number(to *bytes.Buffer, n int) {

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,7 @@ type order struct {
 	leaderLast   bool // upgrade the servers that follow before the one that leads
 }
 
-// TestUpgrade: a cluster of the first release is upgraded machine by machine while it works. No run is lost or fails.
+// TestUpgrade: a cluster of each release is upgraded machine by machine while it works. No run is lost or fails.
 // The level of the log stays until all servers support the next one, and until then each can go back. Afterwards the
 // cluster joins a federation.
 func TestUpgrade(t *testing.T) {
@@ -33,9 +34,11 @@ func TestUpgrade(t *testing.T) {
 	if !*trial.Long {
 		orders = orders[1:2]
 	}
-	for _, o := range orders {
-		t.Run(o.name, func(t *testing.T) { upgradeAll(t, o) })
-	}
+	eachRelease(t, func(t *testing.T, from *release) {
+		for _, o := range orders {
+			t.Run(o.name, func(t *testing.T) { upgradeAll(t, from, o) })
+		}
+	})
 }
 
 // campaign is an upgrade in progress.
@@ -48,11 +51,11 @@ type campaign struct {
 	member string // token that may only use jobs
 }
 
-func upgradeAll(t *testing.T, o order) {
-	c := found(t)
+func upgradeAll(t *testing.T, from *release, o order) {
+	c := found(t, from, 3, 2)
 	u := &campaign{t: t, cluster: c, digests: watchDigests(t, c), work: beginWork(t, c), member: c.newMember()}
 	elsewhere := c.beside()
-	elsewhere.atNewestLevel()
+	elsewhere.atLevel(level.Newest)
 	u.newer = elsewhere.save()
 	before := c.save()
 	u.goesOn()
@@ -64,17 +67,20 @@ func upgradeAll(t *testing.T, o order) {
 	first := u.next(o)
 	first.run(current)
 	if *trial.Long {
-		first.run(former)
+		first.run(u.from.agent)
 		u.settled()
 		first.run(current)
 	}
 	u.underEither(first)
 	u.next(o).run(current)
 	u.lastServer(u.next(o), first)
-	if o.clientsFirst {
+	switch {
+	case o.clientsFirst:
 		u.joinFederation(old)
-	} else {
+	case from.level < level.Regions || *trial.Long:
 		u.upgradeClients(func() { u.joinFederation(old) })
+	default:
+		u.upgradeClients(func() { refusedByFormer(t, u.servers[0]) })
 	}
 
 	u.settled()
@@ -85,17 +91,17 @@ func upgradeAll(t *testing.T, o order) {
 	elsewhere.restore(before, c)
 }
 
-// next returns the server to upgrade next: among those of the first release, the leader or one that follows.
+// next returns the server to upgrade next: among those of the earlier release, the leader or one that follows.
 func (u *campaign) next(o order) *agent {
 	u.t.Helper()
 	leader := u.leader()
 	var left []*agent
 	for _, s := range u.servers {
-		if s.program == former && s != leader {
+		if s.program == u.from.agent && s != leader {
 			left = append(left, s)
 		}
 	}
-	if leader.program == former && (!o.leaderLast || len(left) == 0) {
+	if leader.program == u.from.agent && (!o.leaderLast || len(left) == 0) {
 		return leader
 	}
 	return left[0]
@@ -121,7 +127,8 @@ func (u *campaign) underEither(upgraded *agent) {
 	u.refuses(u.newer)
 	trial.Await(u.t, "the leader is named as the server to upgrade", func() bool {
 		l, err := ask(upgraded.api.Levels)
-		return err == nil && l.Level == 0 && len(l.Waits) == 1 && l.Waits[0].Leader
+		named := len(l.Waits) == 1 && l.Waits[0].Leader
+		return err == nil && l.Level == u.from.level && (named || u.from.level > level.First) // later leaders reply themselves
 	})
 	u.settled()
 	u.lead(upgraded)
@@ -138,16 +145,16 @@ func (u *campaign) lastServer(last, away *agent) {
 		t.Helper()
 		trial.Await(t, "the level waits for "+last.name, func() bool {
 			l, err := someone(u.cluster, func(ctx context.Context, a *agent) (api.Levels, error) { return a.api.Levels(ctx) })
-			return err == nil && l.Level == 0 && len(l.Waits) == 1 && strings.HasPrefix(l.Waits[0].ID, last.name) && l.Waits[0].Alive == alive
+			return err == nil && l.Level == u.from.level && len(l.Waits) == 1 && strings.HasPrefix(l.Waits[0].ID, last.name) && l.Waits[0].Alive == alive
 		})
 	}
 	last.stop()
 	waits(false)
 	u.settled()
-	last.limit = "max_level = 0"
+	last.limit = fmt.Sprint("max_level = ", u.from.level)
 	last.run(current)
 	waits(true)
-	last.run(former)
+	last.run(u.from.agent)
 	u.compare()
 	last.limit = ""
 	u.mayRise.Store(true)
@@ -156,12 +163,12 @@ func (u *campaign) lastServer(last, away *agent) {
 	}
 	last.run(current)
 	began := time.Now()
-	u.atNewestLevel()
+	u.atLevel(level.Newest)
 	t.Logf("all servers reached the next level %s after the last one was healthy", time.Since(began).Round(time.Millisecond))
 }
 
 // riseWithout upgrades the last server while another one is down, which had reported that it supports the next level. That
-// one can no longer go back: the first release ends when it reads the new level in the log. This version then continues
+// one can no longer go back: the earlier release ends when it reads the new level in the log. This version then continues
 // with the same data.
 func (u *campaign) riseWithout(away, last *agent) {
 	u.t.Helper()
@@ -185,22 +192,22 @@ func (u *campaign) riseWithout(away, last *agent) {
 		l, err := ask(last.stale.Levels)
 		return err == nil && l.Level == level.Newest
 	})
-	away.program = former
+	away.program = u.from.agent
 	away.start()
 	select {
 	case <-away.exited:
 	case <-time.After(trial.Patience):
-		u.t.Errorf("the first release goes on with a log of a newer level:\n%s", tail(away.log))
+		u.t.Errorf("the earlier release goes on with a log of a newer level:\n%s", tail(away.log))
 	}
 	if said := tail(away.log); !strings.Contains(said, "start a newer one") {
-		u.t.Errorf("the first release does not say why it ends:\n%s", said)
+		u.t.Errorf("the earlier release does not say why it ends:\n%s", said)
 	}
 	away.run(current)
 	u.settled()
 }
 
 // upgradeClients upgrades the clients. Outputs move between clients of different versions, and a client can go back.
-// halfway is called while one client is still of the first release.
+// halfway is called while one client is still of the earlier release.
 func (u *campaign) upgradeClients(halfway func()) {
 	u.t.Helper()
 	u.clients[0].run(current)
@@ -209,7 +216,7 @@ func (u *campaign) upgradeClients(halfway func()) {
 	u.drain(u.clients[1])
 	if *trial.Long {
 		u.settled()
-		u.clients[0].run(former)
+		u.clients[0].run(u.from.agent)
 		u.settled()
 		u.clients[0].run(current)
 	}
@@ -234,13 +241,13 @@ func (c *cluster) drain(a *agent) {
 	})
 }
 
-// atNewestLevel waits until all servers are at the newest level.
-func (c *cluster) atNewestLevel() {
+// atLevel waits until all servers are at a level.
+func (c *cluster) atLevel(want int) {
 	c.t.Helper()
 	for _, s := range c.servers {
-		trial.Await(c.t, s.name+" reaches the newest level", func() bool {
+		trial.Await(c.t, fmt.Sprint(s.name, " reaches level ", want), func() bool {
 			l, err := ask(s.stale.Levels)
-			return err == nil && l.Level == level.Newest
+			return err == nil && l.Level == want
 		})
 	}
 }

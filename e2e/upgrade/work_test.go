@@ -215,7 +215,7 @@ func (w *work) one(run string, kind, n int) bool {
 		w.t.Errorf("%s does not end: %+v", run, s)
 		return false
 	}
-	if w.t.Failed() || !w.check(run, kind, s, version(n+1)) {
+	if w.t.Failed() || !w.check(run, kind, s, w.version(n+1)) {
 		return false
 	}
 	w.mu.Lock()
@@ -227,7 +227,7 @@ func (w *work) one(run string, kind, n int) bool {
 // submit submits a run. Every other ledger uses the command line, of one version or the other.
 func (w *work) submit(run string, kind, n int) error {
 	_, err := someone(w.c, func(ctx context.Context, a *agent) (struct{}, error) {
-		if program := version(n); kind == 0 && program != "" {
+		if program := w.version(n); kind == 0 && program != "" {
 			_, err := a.cli(program, "job", "run", "-detach", "-id", run, w.specs[kind])
 			return struct{}{}, err
 		}
@@ -237,8 +237,8 @@ func (w *work) submit(run string, kind, n int) error {
 	return err
 }
 
-// version returns the command line to use for the nth run: of the first release, of this version, or "" for the API.
-func version(n int) string { return []string{former, "", current, ""}[n%4] }
+// version returns the command line to use for the nth run: of the earlier release, of this version, or "" for the API.
+func (w *work) version(n int) string { return []string{w.c.from.agent, "", current, ""}[n%4] }
 
 func (w *work) summary(run string) (sheaf.RunSummary, error) {
 	return someone(w.c, func(ctx context.Context, a *agent) (sheaf.RunSummary, error) {
@@ -371,7 +371,7 @@ func (w *work) whole() {
 				w.t.Errorf("%s had succeeded: %v", d.run, err)
 				return
 			}
-			w.check(d.run, d.kind, s, version(i))
+			w.check(d.run, d.kind, s, w.version(i))
 		})
 	}
 	checking.Wait()

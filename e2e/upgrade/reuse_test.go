@@ -1,0 +1,180 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// incremental copies its files to its output. It takes the job's name, the source and further blocks.
+const incremental = `job %q {
+  reuse = true
+  input "in" {
+    source = %q
+    mount  = "/in"
+  }
+  %s
+  task "copy" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["-c", "cat $(find -L $SHEAF_INPUT_IN -type f | sort) >$SHEAF_OUTPUT_OUT/all"]
+    }
+  }
+  output "out" {
+    path  = "/out"
+    merge = "concat"
+  }
+}`
+
+// splits has a job for each form of a fingerprint, with the level that it needs.
+var splits = []struct {
+	name, block string
+	level       int
+}{
+	{"files", `split { glob = "/*/*" }`, level.First},
+	{"directories", `split { glob = "/*/" }`, level.First},
+	{"whole", "count = 1", level.First},
+	{"rows", `split { sweep = { n = [1] } }`, level.Items},
+	{"records", "split {\nglob = \"/*/*\"\nrecords = \"csv\"\nmax_bytes = \"1KiB\"\n}", level.Items},
+}
+
+// TestOutputsStayReusable: the outputs of a release are reused with each mix of versions, and no upgrade fires a trigger. Once all
+// agents are upgraded, both notice an edit that keeps a file's size and time.
+func TestOutputsStayReusable(t *testing.T) {
+	eachRelease(t, func(t *testing.T, from *release) {
+		c := found(t, from, 1, 1)
+		server, client, dir := c.servers[0], c.clients[0], filepath.Join(c.shared, "in")
+		files := map[string]string{}
+		put := func(name, text string) {
+			path := filepath.Join(dir, name, "t.csv")
+			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			files[name] = text
+			trial.Write(t, path, text)
+			if err := os.Chtimes(path, time.Unix(1, 0), time.Unix(1, 0)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		put("a", "a,1\n")
+		put("b", strings.Repeat("b,\"1\"\n", 500))
+
+		runs := 0
+		runAll := func(when string, unchanged bool) {
+			t.Helper()
+			for _, s := range splits {
+				if s.level > from.level {
+					continue
+				}
+				runs++
+				id := fmt.Sprint(s.name, "-", runs)
+				p := c.finish(id, fmt.Sprintf(incremental, s.name, dir, s.block)).Partitions
+				if (p.Reused == p.Total) != unchanged {
+					t.Errorf("%s, %s: got %+v, want all reused: %v", when, id, p, unchanged)
+				}
+				if got, err := c.download(current, id); err != nil || got["out/all"] != files["a"]+files["b"] {
+					t.Errorf("%s, %s: got %.20q, %v, want %.20q", when, id, got["out/all"], err, files["a"]+files["b"])
+				}
+			}
+		}
+		runAll("in the release", false)
+		triggered := func(string, int) {}
+		if from.level >= level.Starts {
+			triggered = c.trigger(fmt.Sprintf(incremental, "watch", dir, "trigger {\non_change = [\"in\"]\npoll = \"1s\"\n}"))
+			triggered("in the release", 1)
+		}
+
+		client.run(current)
+		runAll("with the old server", true)
+		triggered("with the old server", 1)
+		server.run(current)
+		c.atLevel(level.Newest)
+		if *trial.Long {
+			client.run(from.agent)
+			runAll("with the old client", true)
+			triggered("with the old client", 1)
+			client.run(current)
+		}
+		runAll("after the upgrade", true)
+		triggered("after the upgrade", 1)
+
+		put("a", "a,2\n")
+		runAll("after an edit", false)
+		triggered("after an edit", 2)
+		client.run(from.agent)
+		runAll("with the old client again", true)
+		triggered("with the old client again", 2)
+	})
+}
+
+// finish submits a run and returns it once it has succeeded.
+func (c *cluster) finish(run, text string) (s sheaf.RunSummary) {
+	c.t.Helper()
+	anyone(c, "submit "+run, func(ctx context.Context, a *agent) (api.SubmitReply, error) {
+		job, err := a.api.Parse(ctx, api.ParseRequest{HCL: text})
+		if err != nil {
+			return api.SubmitReply{}, err
+		}
+		return a.api.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(run), Job: job})
+	})
+	trial.Await(c.t, run+" ends", func() bool {
+		var err error
+		s, err = someone(c, func(ctx context.Context, a *agent) (sheaf.RunSummary, error) {
+			s, _, err := a.api.Summary(ctx, run, api.Read{})
+			return s, err
+		})
+		return err == nil && s.Status.Terminal()
+	})
+	if s.Status != sheaf.RunSucceeded {
+		why, err := c.servers[0].cli(current, "job", "status", run)
+		c.t.Fatalf("%s ended as %+v:\n%s%v", run, s, why, err)
+	}
+	return s
+}
+
+// trigger submits the standing job "watch". The function that it returns waits for the job's next poll that finds no change, and
+// checks how many runs it has started.
+func (c *cluster) trigger(text string) func(when string, want int) {
+	c.t.Helper()
+	anyone(c, "submit a standing job", func(ctx context.Context, a *agent) (sheaf.Standing, error) {
+		job, err := a.api.Parse(ctx, api.ParseRequest{HCL: text})
+		if err != nil {
+			return sheaf.Standing{}, err
+		}
+		return a.api.PutStanding(ctx, job)
+	})
+	return func(when string, want int) {
+		c.t.Helper()
+		began := time.Now()
+		trial.Await(c.t, "the trigger has polled "+when, func() bool {
+			x, err := ask(func(ctx context.Context) (sheaf.Standing, error) {
+				return c.servers[0].api.Standing(ctx, "default", "watch")
+			})
+			w := x.Watch
+			return err == nil && w != nil && w.Looked != nil && w.Looked.After(began) && w.Changed == nil && w.Problem == "" &&
+				x.Run != nil && x.Run.Status.Terminal()
+		})
+		got := 0
+		for _, r := range anyone(c, "list the runs", func(ctx context.Context, a *agent) ([]sheaf.RunStub, error) {
+			runs, _, err := a.api.Runs(ctx, api.Read{})
+			return runs, err
+		}) {
+			if strings.HasPrefix(string(r.ID), "watch") {
+				got++
+			}
+		}
+		if got != want {
+			c.t.Errorf("%s: got %d runs of the trigger, want %d", when, got, want)
+		}
+	}
+}
