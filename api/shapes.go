@@ -155,6 +155,9 @@ type Record struct {
 	// more than the limit. Only the first line of a record has them.
 	StdoutMissing int64 `json:"stdout_missing,omitempty"`
 	StderrMissing int64 `json:"stderr_missing,omitempty"`
+
+	// LogsLost says that the partition failed, and that its node no longer provides the logs. Stderr has a line that says so.
+	LogsLost bool `json:"logs_lost,omitempty"`
 }
 
 // TriesReply lists the ended attempts at a partition, as recorded by the nodes, latest first.

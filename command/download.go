@@ -36,12 +36,13 @@ func (e *env) download(ctx context.Context, c *api.Client, run, dir string, o do
 		return err
 	}
 	defer manifest.Close()
+	var lostLogs sheaf.Ranges
 	src := result.Source{
 		Run: s.ID, Manifest: manifest, Incomplete: o.partial || s.Status != sheaf.RunSucceeded,
 		Fetch: func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
 			return c.File(ctx, id, p, f.Output, pathOf(f, p), offset)
 		},
-		Partitions: partitionsOf(ctx, c, id, o.partitions),
+		Partitions: partitionsOf(ctx, c, id, o.partitions, &lostLogs),
 	}
 	e.fromHere(&src)
 	if o.partitions == nil && reduceEnded(s) {
@@ -84,6 +85,10 @@ func (e *env) download(ctx context.Context, c *api.Client, run, dir string, o do
 	}
 	if sum.Renamed > 0 && src.Flat == nil {
 		e.hint("%s renamed, because this system cannot store all names: manifest.json has the original ones", counted(int(sum.Renamed), "file"))
+	}
+	if len(lostLogs) > 0 {
+		e.warn(fmt.Sprintf("the logs of %s are missing (%s): the nodes that kept them are unavailable",
+			counted(lostLogs.Len(), "failed partition"), shorten(lostLogs.String(), 60)))
 	}
 	if sum.Unlinked > 0 {
 		e.warn(counted(int(sum.Unlinked), "link") + " missing: this system or your rights do not allow symbolic links; manifest.json lists them")
@@ -167,8 +172,8 @@ func unmerged(ctx context.Context, c *api.Client, run string, o downloadOptions,
 }
 
 // partitionsOf streams the partitions' logs and exit codes. It passes on records with long logs in pieces as they
-// arrive, stdout first.
-func partitionsOf(ctx context.Context, c *api.Client, run string, of sheaf.Ranges) iter.Seq2[result.Partition, error] {
+// arrive, stdout first. It adds the partitions whose logs are lost to lost.
+func partitionsOf(ctx context.Context, c *api.Client, run string, of sheaf.Ranges, lost *sheaf.Ranges) iter.Seq2[result.Partition, error] {
 	return func(yield func(result.Partition, error) bool) {
 		ctx, stop := context.WithCancel(ctx)
 		pieces := make(chan api.Record)
@@ -190,6 +195,11 @@ func partitionsOf(ctx context.Context, c *api.Client, run string, of sheaf.Range
 			}
 		}()
 		for first := range pieces {
+			if n := len(*lost); first.LogsLost && n > 0 && (*lost)[n-1].Last == first.Partition-1 {
+				(*lost)[n-1].Last++
+			} else if first.LogsLost {
+				*lost = append(*lost, sheaf.Range{First: first.Partition, Last: first.Partition})
+			}
 			rec := &recordReader{pieces: pieces, out: first.Stdout, err: first.Stderr, more: first.More}
 			p := result.Partition{Index: first.Partition, Attempt: first.Attempt, ExitCode: first.ExitCode, Stdout: stdoutOf{rec}, Stderr: stderrOf{rec},
 				Missing: [2]int64{first.StdoutMissing, first.StderrMissing}}

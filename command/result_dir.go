@@ -1,12 +1,14 @@
 package command
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
 	"slices"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -41,6 +43,18 @@ func (e *env) checkRunDir(job *sheaf.Job, f *runFlags) error {
 		}
 	}
 	return e.checkResultAsInput(job, f.dir)
+}
+
+// checkStandingDir is checkRunDir for a job that the cluster keeps.
+func (e *env) checkStandingDir(ctx context.Context, c *api.Client, x sheaf.Standing, f *runFlags) error {
+	if f.dir == "" || f.detach {
+		return nil
+	}
+	x, err := c.Standing(ctx, x.Namespace, x.Name)
+	if err != nil || x.Job == nil {
+		return err
+	}
+	return e.checkRunDir(x.Job, f)
 }
 
 // inputRule returns the rule that selects a job's input files, or nil if every task sees all of them.

@@ -31,6 +31,11 @@ func (e *env) keepStanding(c *cobra.Command, job *sheaf.Job, f *runFlags) error 
 			return err
 		}
 	}
+	if f.now {
+		if err := e.checkRunDir(job, f); err != nil {
+			return err
+		}
+	}
 	named := e.apiConfig().Region
 	client, err := e.homeOf(c.Context(), job)
 	if err != nil {
@@ -247,7 +252,11 @@ func (e *env) standingStart() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return e.startStanding(c.Context(), client, sheaf.Standing{Namespace: namespace, Name: given[0]}, f)
+			x := sheaf.Standing{Namespace: namespace, Name: given[0]}
+			if err := e.checkStandingDir(c.Context(), client, x, &f); err != nil {
+				return err
+			}
+			return e.startStanding(c.Context(), client, x, f)
 		},
 	}
 	f.params.bind(c)

@@ -39,6 +39,16 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 		}
 		return out.write(rec)
 	}}
+	read.Lost = func(i records.Item) error { // a failed partition is not run again when its node is lost
+		rec := api.Record{Partition: i.Tag, Attempt: i.Attempt, ExitCode: -1, LogsLost: true}
+		if code := snap.Partition(run, i.Tag).ExitCode; code != nil {
+			rec.ExitCode = *code
+		}
+		if in.Logs {
+			rec.Stderr = fmt.Appendf(nil, "[… the logs of partition %d are unavailable: they were on node %s …]\n", i.Tag, i.Node)
+		}
+		return out.write(rec)
+	}
 	for _, x := range of {
 		for i := x.First; i <= x.Last; i++ {
 			p := snap.Partition(run, i)
@@ -46,7 +56,8 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 				continue
 			}
 			maker, as := madeBy(run, p)
-			if err := read.Add(r.Context(), records.Item{Node: p.Node, Run: maker, Partition: as, Attempt: p.Attempt, Tag: i}); err != nil {
+			item := records.Item{Node: p.Node, Run: maker, Partition: as, Attempt: p.Attempt, Tag: i, Optional: p.State == sheaf.PartitionFailed}
+			if err := read.Add(r.Context(), item); err != nil {
 				return out.end(err)
 			}
 		}
