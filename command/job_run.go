@@ -61,6 +61,7 @@ func (e *env) jobRun() *cobra.Command {
 			if err := f.rows.change(job); err != nil {
 				return err
 			}
+			f.files.resultDir = f.dir
 			if err := f.files.change(e, job, f.quick.given(), f.local); err != nil {
 				return err
 			}
@@ -86,6 +87,9 @@ func (e *env) jobRun() *cobra.Command {
 				return e.keepStanding(c, job, &f)
 			}
 			if job, err = f.params.apply(job); err != nil {
+				return err
+			}
+			if err := e.checkRunDir(job, &f); err != nil {
 				return err
 			}
 			if f.local {
@@ -408,7 +412,8 @@ func (e *env) conclude(w io.Writer, s sheaf.RunSummary) {
 	}
 	e.gaps(w, s)
 	if s.LeftFiles && s.Status == sheaf.RunSucceeded {
-		e.hint("files that tasks leave in their working directory are not kept: add -collect, or write to an output")
+		e.hint("files that tasks leave in their working directory are not kept, nor those that they write to their inputs: " +
+			"write to an output, or to the working directory with -collect")
 	}
 	e.failures(w, s)
 	if len(s.Failures) > 0 && !e.ephemeral {

@@ -178,6 +178,7 @@ func isItemReference(ref string) bool {
 
 // warnAboutJob warns about texts of a complete job that probably do not do what the user means.
 func (e *env) warnAboutJob(job *sheaf.Job, oneLiner bool, params paramFlags) {
+	e.warnPublishedInput(job)
 	warnings := sweepWarnings(job.Split)
 	values, _ := params.values() // errors are reported when the values are set
 	spell := func(ref string) string { return "${" + ref + "}" }
