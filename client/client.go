@@ -213,8 +213,8 @@ func (c *Client) Ready() <-chan struct{} { return c.ready }
 // and after it every call answers Unavailable.
 func (c *Client) Nodes() wire.NodesServer { return &c.nodes }
 
-// Run runs the client until ctx ends, and is called once. Before it returns it ends programs and WASM.
-// Containers go on, and the next Run on the same data directory re-attaches to them. An error is a failure of
+// Run runs the client until ctx ends, and is called once. Before it returns it hands its queue back to the leader, and
+// ends programs and WASM. Containers go on, and the next Run on the same data directory re-attaches to them. An error is a failure of
 // the node itself, such as a disk that fails to sync.
 func (c *Client) Run(ctx context.Context) (err error) {
 	if c.ran.Swap(true) {
@@ -268,9 +268,27 @@ func (c *Client) Run(ctx context.Context) (err error) {
 
 	c.nodes.Open(serve.Source{Store: st, Sources: sources, Follow: w.Follow, Keys: keys, Lacks: w.Lacks, LacksResult: w.LacksResult})
 	defer c.nodes.Close()
+	// The worker and the session outlive ctx until the queue is returned.
+	interrupted := ctx.Done()
+	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
 	ready := make(chan struct{})
 	var once sync.Once
+	g.Go(func() error {
+		defer stop()
+		select {
+		case <-interrupted:
+		case <-ctx.Done():
+			return nil
+		}
+		select {
+		case <-c.ready:
+			w.ReturnQueue(ctx)
+		default:
+		}
+		return nil
+	})
 	g.Go(func() error {
 		return w.Run(ctx, func(drivers []sheaf.NodeDriver) {
 			h.setDrivers(drivers)

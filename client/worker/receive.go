@@ -39,6 +39,7 @@ func (w *Worker) Closed(ctx context.Context, out *session.Outbox) {
 	_ = w.ask(ctx, func() { // an error means that the loop has ended, and the stream with it
 		if w.up.out == out {
 			w.up.out, w.up.welcomed = nil, false
+			w.stopping.ack(w.up.sequence)
 		}
 	})
 }
@@ -92,6 +93,7 @@ func (w *Worker) receive(m *wire.FromServer) {
 	case *wire.FromServer_Lease:
 		w.up.lease = time.Duration(b.Lease.GetLeaseMs()) * time.Millisecond
 		w.core.Lease(w.now.Add(w.up.lease))
+		w.stopping.ack(b.Lease.GetSequence())
 		w.settleUnknown()
 		w.core.Gather(time.Duration(b.Lease.GetGatherMs()) * time.Millisecond)
 	case *wire.FromServer_Fetch:

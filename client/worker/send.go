@@ -99,6 +99,9 @@ func (w *Worker) report(list []*execution.Execution) {
 
 // refuse reports that the node takes no work at present, or with nil that it does again.
 func (w *Worker) refuse(err error) {
+	if w.stopping != nil {
+		return
+	}
 	w.core.Refuse(err != nil)
 	w.up.refused = ""
 	if err != nil {

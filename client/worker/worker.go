@@ -124,6 +124,8 @@ type Worker struct {
 
 	announce func([]sheaf.NodeDriver)
 
+	stopping *stopping // nil until ReturnQueue
+
 	deleting int // runs that are being deleted or wait for deletion
 }
 

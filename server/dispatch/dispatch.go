@@ -190,13 +190,16 @@ func (c *Core) TakeBack(node sheaf.NodeID, run sheaf.RunID, generation uint32, m
 }
 
 // TakenBack handles the client's answer to a TakeBack. The returned commands free the executions that the client
-// dropped. There are none if it dropped none, or if it answers a question of another stream.
+// dropped. There are none if it dropped none, or if it answers a question of another stream. A client that is stopping
+// returns its queue unasked, with ID 0.
 func (c *Core) TakenBack(node sheaf.NodeID, t *wire.TakenBack) []*fsm.Release {
 	b := c.nodes[node]
-	if b == nil || !b.open || t.Dropped == nil || t.Id == 0 || b.asked[t.Dropped.Run] != t.Id {
+	if b == nil || !b.open || t.Dropped == nil || t.Id != 0 && b.asked[t.Dropped.Run] != t.Id {
 		return nil
 	}
-	delete(b.asked, t.Dropped.Run)
+	if t.Id != 0 {
+		delete(b.asked, t.Dropped.Run)
+	}
 	each(t.Dropped, func(x item) { b.drop(t.Dropped.Run, x) })
 	if count(t.Dropped) == 0 {
 		return nil
