@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -41,6 +42,7 @@ type logReader struct {
 	mu      sync.Mutex     // guards the fields below, and keeps lines in one piece
 	begun   map[int]uint32 // partition: the latest attempt whose log is or was printed
 	printed bool
+	lost    map[int]bool // partitions that have an output, and whose logs no node has
 }
 
 // logLine is a log line in the output of -json.
@@ -71,7 +73,7 @@ func (e *env) jobLogs() *cobra.Command {
 				return err
 			}
 			o.Stderr = o.Stderr || failed
-			r := &logReader{env: e, client: client, run: run, failed: failed, options: o, begun: map[int]uint32{}}
+			r := &logReader{env: e, client: client, run: run, failed: failed, options: o, begun: map[int]uint32{}, lost: map[int]bool{}}
 			switch {
 			case n >= 0 && (partitions != "" || reduce):
 				return usage("%s names a partition: remove -partition and -reduce", given[0])
@@ -108,11 +110,37 @@ func (r *logReader) reduce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.Reduce == nil || s.Reduce.Node == "" {
+	if s.Reduce == nil || s.Reduce.Node == "" && s.Reduce.State != sheaf.PartitionSucceeded {
 		return &sheaf.Error{Class: sheaf.NotFound, Field: "job", Msg: fmt.Sprintf("the reduce of run %s has not started: the run is %s", s.ID, s.Status)}
 	}
 	r.run = string(s.ID)
-	return r.one(ctx, *s.Reduce)
+	return errors.Join(r.one(ctx, *s.Reduce), r.lostLogs())
+}
+
+// noteLost records whether the log of a partition is missing although it has an output.
+func (r *logReader) noteLost(p sheaf.Partition, missing bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if missing && r.options.Attempt == 0 && (p.State == sheaf.PartitionSucceeded || p.State == sheaf.PartitionReused) {
+		r.lost[p.Index] = true
+	} else {
+		delete(r.lost, p.Index)
+	}
+}
+
+// lostLogs returns an error if logs were left out because they are lost.
+func (r *logReader) lostLogs() error {
+	if len(r.lost) == 0 {
+		return nil
+	}
+	var lost sheaf.Ranges
+	for _, i := range slices.Sorted(maps.Keys(r.lost)) {
+		lost = lost.Add(i)
+	}
+	return &sheaf.Error{
+		Class: sheaf.Unavailable, Msg: fmt.Sprintf("the logs of partition %s are lost with their outputs", shorten(lost.String(), 60)),
+		Hint: fmt.Sprintf("`agent job retry -lost %s` makes them again", r.named(sheaf.RunID(r.run))),
+	}
 }
 
 // print prints the logs of all partitions that have one, in order. With -f, it follows them concurrently and adds
@@ -141,7 +169,10 @@ func (r *logReader) print(ctx context.Context) error {
 			return errors.Join(ctx.Err(), g.Wait())
 		}
 	}
-	if err := g.Wait(); err != nil || r.printed {
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if err := r.lostLogs(); err != nil || r.printed {
 		return err
 	}
 	r.hint("%s", silence(r.options, r.run))
@@ -161,6 +192,9 @@ func (r *logReader) begin(ctx context.Context, g *errgroup.Group) error {
 		page, m, err := r.client.Partitions(ctx, r.run, api.Read{Params: params})
 		if err != nil {
 			return err
+		}
+		for _, p := range page {
+			r.noteLost(p, p.Node == "")
 		}
 		page = slices.DeleteFunc(page, func(p sheaf.Partition) bool { return p.Node == "" || r.options.Attempt > p.Attempt || !r.take(p) })
 		var ended, others []sheaf.Partition
@@ -237,6 +271,7 @@ func (r *logReader) read(ctx context.Context, p sheaf.Partition, o *api.LogOptio
 	body, err := r.client.Log(ctx, r.run, p.Index, *o)
 	if sheaf.ClassOf(err) == sheaf.NotFound {
 		r.giveBack(p)
+		r.noteLost(p, true)
 		return false, nil
 	}
 	if err != nil {

@@ -3,6 +3,8 @@ package command
 import (
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -80,6 +82,10 @@ func (e *env) jobStatus() *cobra.Command {
 				fmt.Fprintln(e.out, "conflict:", printable(s.Conflict.Message))
 				fmt.Fprintln(e.out, e.next(fmt.Sprintf("the run will fail when its outputs are merged; `agent job stop %s` ends it now", e.named(s.ID))))
 			}
+			if s.Unreached > 0 && s.Status == sheaf.RunRunning { // while it merges, it says that it waits for them
+				fmt.Fprintf(e.out, "%s on nodes that are down: the run waits for them before it merges, or makes them again\n",
+					counted(s.Unreached, "output"))
+			}
 			e.gaps(e.out, s)
 			e.failures(e.out, s)
 			for _, w := range s.Warnings {
@@ -90,4 +96,21 @@ func (e *env) jobStatus() *cobra.Command {
 	}
 	c.Flags().BoolVar(&watch, "watch", false, "follow the run until it ends, and exit with its outcome")
 	return c
+}
+
+// lostOutputs prints how many outputs of a finished run cannot be read, and the remedy.
+func (e *env) lostOutputs(w io.Writer, s sheaf.RunSummary) {
+	if s.Unreached == 0 {
+		return
+	}
+	fmt.Fprintf(w, "warning: the result is incomplete: %s lost or on nodes that are down\n", counted(s.Unreached, "output"))
+	fmt.Fprintf(w, "  start those nodes, or make the outputs again: agent job retry -lost %s\n", e.named(s.ID))
+}
+
+// readsResults reports whether a job reads the result of another run.
+func readsResults(job *sheaf.Job) bool {
+	return slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool {
+		_, _, ok := sheaf.CutResult(in.Source)
+		return ok
+	})
 }

@@ -69,6 +69,9 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 		p := snap.Partition(r, partition)
 		e.Partition = &p
 		e.Summary = append(e.Summary, aboutPartition(snap, r, p)...)
+		if lost := s.OutputLoss(snap, r, partition); lost != nil {
+			e.Summary = append(e.Summary, lost.Msg+"; "+lost.Hint)
+		}
 		if t := s.term.Load(); t != nil {
 			if why := t.WhyBackedUp(id, partition); why != "" {
 				e.Summary = append(e.Summary, "it got a second attempt since "+why)
@@ -144,7 +147,9 @@ func aboutPartition(snap *state.Snapshot, r *state.Run, p sheaf.Partition) []str
 			}
 		}
 	case sheaf.PartitionSucceeded:
-		say = append(say, fmt.Sprintf("attempt %d on %s was committed", p.Attempt, sheaf.OnNode(p.Node)))
+		if p.Node != "" {
+			say = append(say, fmt.Sprintf("attempt %d on %s was committed", p.Attempt, sheaf.OnNode(p.Node)))
+		}
 	case sheaf.PartitionFailed:
 		if p.Reason == sheaf.FailExit.String() && p.ExitCode != nil {
 			say = append(say, fmt.Sprintf("attempt %d exited with code %d, and is not retried", p.Attempt, *p.ExitCode))

@@ -25,6 +25,7 @@ type region struct {
 	authority  string
 	open       bool // without ACLs
 	limit      *int // see server.Config.MaxLevel
+	with       []func(*server.Config)
 	federation *federation.Federation
 	leave      func()
 }
@@ -39,7 +40,12 @@ func join(t *testing.T, name string, others ...*region) *region {
 
 func (r *region) start(others ...*region) {
 	r.t.Helper()
-	r.host = startPrepared(r.t, nil, r.dir, "", func(s *server.Server) { r.enter(s, others...) }, func(c *server.Config) { c.Region, c.ACL, c.MaxLevel = "global", !r.open, r.limit })
+	r.host = startPrepared(r.t, nil, r.dir, "", func(s *server.Server) { r.enter(s, others...) }, func(c *server.Config) {
+		c.Region, c.ACL, c.MaxLevel = "global", !r.open, r.limit
+		for _, change := range r.with {
+			change(c)
+		}
+	})
 	if r.limit == nil {
 		await(r.t, "the log has the newest level", func() bool { return r.Snapshot().Level() == level.Newest })
 	}

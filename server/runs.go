@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/server/events"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/gaps"
+	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/provenance"
 	"github.com/sheaf-run/agent/server/reuse"
 	"github.com/sheaf-run/agent/server/scheduler"
@@ -79,13 +80,20 @@ const writeTimeout = 15 * time.Second
 
 // change applies a command and returns the resulting state of the run.
 func (s *Server) change(ctx context.Context, id sheaf.RunID, c *fsm.Command) (fsm.Reply, Submitted, error) {
+	return s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Apply(ctx, c) })
+}
+
+// changeWith is like change, for a function that applies the commands.
+func (s *Server) changeWith(
+	ctx context.Context, id sheaf.RunID, apply func(context.Context, *leader.Term) (fsm.Reply, error),
+) (fsm.Reply, Submitted, error) {
 	t, err := s.leads()
 	if err != nil {
 		return fsm.Reply{}, Submitted{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	reply, err := t.Apply(ctx, c)
+	reply, err := apply(ctx, t)
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}
@@ -212,12 +220,7 @@ func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, part
 	default:
 		return Submitted{}, &sheaf.Error{Class: sheaf.Invalid, Field: "retry", Msg: fmt.Sprintf("unknown kind of retry %q", kind), Hint: "failed, lost, or a list of partitions"}
 	}
-	if t := s.term.Load(); t != nil && kind == RetryLost {
-		if err := t.ResultLost(ctx, id); err != nil {
-			return Submitted{}, err
-		}
-	}
-	_, done, err := s.change(ctx, id, &fsm.Command{Body: &fsm.Command_RetryRun{RetryRun: c}})
+	_, done, err := s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Retry(ctx, c) })
 	return done, err
 }
 

@@ -110,7 +110,7 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 	}
 	stream, first, err := open()
 	if err != nil {
-		return err
+		return a.orLoss(run, p.Index, err)
 	}
 	// A committed file never changes. Without its digest, its run, partition and attempt identify it just as well.
 	tag := fmt.Sprintf("%s.%d.%d", maker, as, attempt)

@@ -155,6 +155,7 @@ func (a *API) planHere(job *sheaf.Job) (api.PlanReply, error) {
 	got := a.Server.Obstacles(*job)
 	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Room(*job), Reads: reads, Warnings: missingMounts(job, a.Server.Snapshot())}
 	out.Warnings = append(out.Warnings, missingAttributes(job, a.Server.Snapshot())...)
+	out.Warnings = append(out.Warnings, a.Server.InputWarnings(a.Server.Snapshot(), reads, true)...)
 	if got.Nodes == 0 {
 		out.Obstacles = append(out.Obstacles, api.Reason{What: "the cluster has no nodes yet"})
 	}
@@ -278,10 +279,10 @@ func (a *API) summary(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: snap.Unreached(r), Conflict: snap.Conflict(r)}
+	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: a.Server.Unreached(snap, r), Conflict: snap.Conflict(r)}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Backups
-	out.Warnings = slices.Concat(r.Warnings(), p.Warnings)
+	out.Warnings = slices.Concat(r.Warnings(), p.Warnings, a.Server.InputWarnings(snap, r.Reads, r.Status != sheaf.RunSucceeded))
 	if len(r.Job.Notify) > 0 {
 		if problem := snap.UndeliveredNotices(r.Job.Namespace, r.Job.Name); problem != "" {
 			out.Warnings = append(out.Warnings, problem)

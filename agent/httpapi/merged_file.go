@@ -72,7 +72,7 @@ func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, r
 		path = part.Path
 	}
 	body, err := part.Open(0, 0, func(offset, length int64) (io.ReadCloser, error) {
-		conn, err := a.Server.Node(p.Node)
+		conn, err := a.nodeOf(snap, run, p)
 		if err != nil {
 			return nil, err
 		}

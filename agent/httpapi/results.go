@@ -33,11 +33,37 @@ func (a *API) located(ctx context.Context, in ExecutionRead) (*state.Run, sheaf.
 		return nil, sheaf.Partition{}, nil, err
 	}
 	p := snap.Partition(run, n)
-	if p.Node == "" {
-		return nil, p, nil, &sheaf.Error{Class: sheaf.NotFound, Field: "partition", Msg: fmt.Sprintf("partition %d has not run yet: it is %s", n, p.State), Hint: fmt.Sprintf("`agent job explain %s/%d` explains why", run.ID, n)}
-	}
-	conn, err := a.Server.Node(p.Node)
+	conn, err := a.nodeOf(snap, run, p)
 	return run, p, conn, err
+}
+
+// nodeOf connects to the node of a partition's latest execution, or returns why there is none to ask.
+func (a *API) nodeOf(snap *state.Snapshot, run *state.Run, p sheaf.Partition) (wire.NodesClient, error) {
+	// A node that has reported an output as missing may still have its logs and other files.
+	if lost := a.Server.OutputLoss(snap, run, p.Index); lost != nil && (p.Node == "" || lost.Class == sheaf.Unavailable) {
+		return nil, lost
+	}
+	if p.Node != "" {
+		return a.Server.Node(p.Node)
+	}
+	msg := fmt.Sprintf("partition %d has not run yet", p.Index)
+	if p.ExitCode != nil || p.Failures > 0 {
+		msg = fmt.Sprintf("no node has the latest attempt of partition %d", p.Index)
+	}
+	return nil, &sheaf.Error{
+		Class: sheaf.NotFound, Field: "partition", Msg: msg, Hint: fmt.Sprintf("`agent job explain %s/%d` explains why", run.Arguments(), p.Index),
+	}
+}
+
+// orLoss replaces the error of a node that does not find an output, if that output is known to be lost.
+func (a *API) orLoss(run *state.Run, partition int, err error) error {
+	if sheaf.ClassOf(err) != sheaf.NotFound {
+		return err
+	}
+	if lost := a.Server.OutputLoss(a.Server.Snapshot(), run, partition); lost != nil {
+		return lost
+	}
+	return err
 }
 
 // madeBy returns the run that executed a partition and the partition's number there: another run if the output was
@@ -80,7 +106,7 @@ func (a *API) results(w http.ResponseWriter, r *http.Request, in *struct {
 func lostResult(run *state.Run, err error) error {
 	var said *sheaf.Error
 	if errors.As(err, &said) && said.Class == sheaf.NotFound && said.Hint == "" {
-		said.Hint = fmt.Sprintf("`agent job retry -lost %s` makes it again", run.ID)
+		said.Hint = run.LossError(said.Class, said.Msg).Hint
 	}
 	return err
 }
@@ -91,10 +117,10 @@ func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run, 
 	if !run.Result.Sealed {
 		return nil, "", &sheaf.Error{Class: sheaf.Conflict, Field: "job", Msg: fmt.Sprintf("run %s has no merged result: it is %s", run.ID, run.Status), Hint: "`agent job wait` waits until it ends; `agent job results -partial` downloads the committed outputs"}
 	}
-	node := snap.NodeByNumber(run.Result.Node)
-	if node == nil {
-		return nil, "", &sheaf.Error{Class: sheaf.Unavailable, Msg: "the node that holds the result's manifest is gone", Hint: fmt.Sprintf("`agent job retry -lost %s` makes it again", run.ID)}
+	if lost := snap.ManifestLoss(run); lost != nil {
+		return nil, "", lost
 	}
+	node := snap.NodeByNumber(run.Result.Node)
 	conn, err := a.Server.Node(node.ID)
 	if err != nil {
 		return nil, "", err
@@ -169,7 +195,7 @@ func (a *API) logs(w http.ResponseWriter, r *http.Request, in *struct {
 		return nodeError(p.Node, err)
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	return pieces(w, p.Node, stream.Recv, marked)
+	return a.orLoss(run, p.Index, pieces(w, p.Node, stream.Recv, marked))
 }
 
 // marked returns a piece of a log, preceded by a note if rotation dropped bytes before it.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
@@ -140,6 +141,9 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 		s.settle(r)
 	case remake:
 		s.regather(r)
+	}
+	if s.reply.Partitions > 0 && r.Spread != nil && s.Level() >= level.Recovery {
+		s.failUnpreparable(r)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -81,12 +82,19 @@ func (s *step) markPrepare(r *state.RunTxn, n *state.Node, why string, invalid b
 
 // preparable reports whether some node may still be able to prepare the run.
 func (s *step) preparable(r *state.RunTxn) bool {
+	// A reduce runs at home. Earlier levels wait for other regions nevertheless.
+	elsewhere := r.Spread != nil && (r.Status != sheaf.RunReducing || s.Level() < level.Recovery)
+	if elsewhere && slices.ContainsFunc(s.Regions(), func(n *state.Node) bool { return !r.GaveUp(n.Number) && r.Excludes(n) == "" }) {
+		return true
+	}
+	return s.preparableHere(r)
+}
+
+// preparableHere is like preparable, for the nodes of this region.
+func (s *step) preparableHere(r *state.RunTxn) bool {
 	exhausted := map[uint32]bool{}
 	for _, m := range r.Prepare {
 		exhausted[m.Node] = m.Exhausted
-	}
-	if r.Spread != nil && slices.ContainsFunc(s.Regions(), func(n *state.Node) bool { return !exhausted[n.Number] && r.Excludes(n) == "" }) {
-		return true
 	}
 	return slices.ContainsFunc(s.Nodes(), func(n *state.Node) bool {
 		return r.Excludes(n) == "" && n.Status == sheaf.NodeReady && n.Eligible && !exhausted[n.Number] &&

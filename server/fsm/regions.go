@@ -84,16 +84,35 @@ func (s *step) distribute(r *state.Run, home string) error {
 	return nil
 }
 
-// regionSilent applies the job's choice for a region that has not answered for too long.
+// regionSilent applies the job's choice for a region that has not answered for too long. A region that never registered
+// is silent too. No run waits for a region that was removed.
 func (s *step) regionSilent(c *RegionSilent) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	n := s.Node(sheaf.RegionNode(c.Region))
+	recovery := s.Level() >= level.Recovery
+	if n == nil && recovery {
+		n = &state.Node{Remote: c.Region} // with number 0, which holds nothing
+	}
 	switch {
 	case r == nil:
 		return s.noRun(c.Run)
 	case r.Spread == nil || n == nil:
 		return refuse(sheaf.NotFound, "run %s does not use region %s", c.Run, c.Region)
-	case n.Session != c.Session || r.Status.Terminal() || r.Result.Publishing || r.Stopping() || slices.Contains(r.Spread.Silent, n.Number):
+	case n.Session != c.Session || r.Status.Terminal() || r.Result.Publishing:
+		return nil
+	case !recovery && (r.Stopping() || slices.Contains(r.Spread.Silent, n.Number)):
+		return nil
+	case r.Stopping(): // it merges the outputs that it can reach
+		if !r.OutwaitsSilence() && r.Partitions != nil {
+			s.runAgain(r, s.invalidateOn(r, n))
+		}
+		return nil
+	case r.WasRemoved(s, c.Region):
+		why := "region " + c.Region + " was removed"
+		s.moveFrom(r, n, why, true)
+		if r.NoRegionLeft(s) && r.Counts().Pending > 0 {
+			s.stopFor(r, n, why)
+		}
 		return nil
 	}
 	why := fmt.Sprintf("region %s did not answer for %s", c.Region, r.Job.Multiregion.Grace)
@@ -103,13 +122,13 @@ func (s *step) regionSilent(c *RegionSilent) error {
 	case sheaf.UnreachableSkip:
 		s.skipRegion(r, n, why)
 	case sheaf.UnreachableFail:
-		if s.needs(r, n) {
+		if s.needs(r, n) || s.lastResort(r, n) {
 			s.stopFor(r, n, why)
 		}
 	default:
 		return nil
 	}
-	if !r.Status.Terminal() {
+	if !r.Status.Terminal() && n.Number != 0 && !slices.Contains(r.Spread.Silent, n.Number) {
 		x := s.spread(r)
 		x.Silent = append(slices.Clone(x.Silent), n.Number)
 		slices.Sort(x.Silent)
@@ -119,22 +138,20 @@ func (s *step) regionSilent(c *RegionSilent) error {
 
 // needs reports whether a run cannot end without a region: the region has partitions of it or their outputs, or only
 // that region may run some.
-func (s *step) needs(r *state.RunTxn, n *state.Node) bool {
-	if r.Partitions == nil {
-		return slices.Contains(r.Unlisted(), n.Remote)
+func (s *step) needs(r *state.RunTxn, n *state.Node) bool { return r.Holds(n) || r.Awaits(n.Remote) }
+
+// lastResort reports whether a region is the only one left for the partitions that any region may run.
+func (s *step) lastResort(r *state.RunTxn, n *state.Node) bool {
+	return s.Level() >= level.Recovery && r.LastResort(s, n.Remote)
+}
+
+// invalidateOn invalidates the outputs that a region stores, and returns their number.
+func (s *step) invalidateOn(r *state.RunTxn, n *state.Node) (count int) {
+	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
+		s.giveUp(r, i, row)
+		count++
 	}
-	if c := r.Partitions.OnNode(n.Number); c.Assigned+c.Committed > 0 {
-		return true
-	}
-	for _, p := range r.Spread.Parts {
-		if p.Region != n.Remote {
-			continue
-		}
-		if left := r.Partitions.Ranges(unfinished, int(p.First), 1); len(left) > 0 && left[0].First < int(p.First+p.Count) {
-			return true
-		}
-	}
-	return false
+	return count
 }
 
 // moveFrom lets other regions run everything that a region has of a run. Partitions whose inputs only that region can
@@ -186,7 +203,7 @@ func (s *step) skipRegion(r *state.RunTxn, n *state.Node, why string) {
 		}
 		return
 	}
-	again := 0
+	again, last := 0, s.lastResort(r, n)
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
 		s.giveUp(r, i, row)
 		again++
@@ -197,7 +214,7 @@ func (s *step) skipRegion(r *state.RunTxn, n *state.Node, why string) {
 		s.failFor(r, i, why)
 	}
 	for _, p := range r.Spread.Parts {
-		if p.Region == n.Remote {
+		if p.Region == n.Remote || p.Region == "" && last {
 			s.failPart(r, p, why)
 		}
 	}
@@ -207,9 +224,7 @@ func (s *step) skipRegion(r *state.RunTxn, n *state.Node, why string) {
 // stopFor fails a run because of a region. Outputs that lie there are given up, so that the others can be merged.
 func (s *step) stopFor(r *state.RunTxn, n *state.Node, why string) {
 	if r.Partitions != nil {
-		for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
-			s.giveUp(r, i, row)
-		}
+		s.invalidateOn(r, n)
 	}
 	s.stop(r, state.StopRegion, why)
 }
@@ -255,22 +270,36 @@ func (s *step) failFor(r *state.RunTxn, i int, why string) {
 	s.heed(r, "")
 }
 
-// giveUpRegion lets other regions run a run's share of a region that cannot prepare it.
+// giveUpRegion lets other regions run a run's share of a region that cannot prepare it. n is the row of that region, or
+// the last node of the home that has failed to.
 func (s *step) giveUpRegion(r *state.RunTxn, n *state.Node, why string) {
-	if r.Spread == nil || n.Remote == "" || r.Partitions == nil {
+	if r.Spread == nil || r.Partitions == nil {
 		return
 	}
-	x := s.spread(r)
+	if n.Remote == "" && (s.Level() < level.Recovery || r.Status == sheaf.RunReducing || s.preparableHere(r)) {
+		return
+	}
+	x, region := s.spread(r), r.Spread.RegionOf(n)
 	x.Parts = slices.Clone(x.Parts)
 	for i := range x.Parts {
 		switch p := &x.Parts[i]; {
-		case p.Region != n.Remote:
+		case p.Region != region:
 		case p.Bound:
-			s.failPart(r, *p, fmt.Sprintf("region %s cannot run it: %s", n.Remote, why))
+			s.failPart(r, *p, fmt.Sprintf("region %s cannot run it: %s", region, why))
 		default:
 			p.Region = ""
 		}
 	}
+}
+
+// failUnpreparable fails partitions that are pending again although their only region cannot prepare the run.
+func (s *step) failUnpreparable(r *state.RunTxn) {
+	for _, m := range r.Prepare {
+		if n := s.NodeByNumber(m.Node); n != nil && m.Exhausted {
+			s.giveUpRegion(r, n, m.Error)
+		}
+	}
+	s.settle(r)
 }
 
 // removeRegion ends all claims of a region. Committed outputs that lie there are lost.
@@ -286,11 +315,18 @@ func (s *step) removeRegion(c *RemoveRegion) error {
 		}
 		s.DeleteNode(n)
 	}
-	var shares []sheaf.RunID
+	var shares, own []sheaf.RunID
 	for r := range s.Runs() {
 		if r.Share != nil && r.Share.Home == c.Region {
 			shares = append(shares, r.ID)
 		}
+		if r.Spread != nil && s.Level() >= level.Recovery && r.Names(c.Region) && !slices.Contains(r.Spread.Removed, c.Region) {
+			own = append(own, r.ID)
+		}
+	}
+	for _, id := range own { // finished runs too, since a retry must not wait for the region
+		x := s.spread(s.Run(id))
+		x.Removed = append(slices.Clip(x.Removed), c.Region)
 	}
 	for _, id := range shares {
 		r := s.Run(id)

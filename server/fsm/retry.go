@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
@@ -56,7 +57,7 @@ func (s *step) retryRun(c *RetryRun) error {
 	remerge, reduced := false, r.Reduce
 	if s.reply.Partitions == 0 {
 		remerge = c.Which == RetryRun_WHICH_FAILED && r.Status.Terminal() && r.Status != sheaf.RunSucceeded && r.HasOutputs() && (!r.Result.Sealed || r.Reduce.Error != "" || r.Job.Publish != nil && !r.Result.Published) ||
-			c.Which == RetryRun_WHICH_LOST && r.Status.Terminal() && s.reduceLost(r)
+			c.Which == RetryRun_WHICH_LOST && r.Status.Terminal() && (s.reduceLost(r) || s.manifestLost(r))
 		if !remerge {
 			return nothingAgain(r, c)
 		}
@@ -81,8 +82,28 @@ func (s *step) retryRun(c *RetryRun) error {
 		}
 		s.gather(r)
 	}
+	s.failPurged(r)
 	s.reply.Status = row.Status
 	return nil
+}
+
+// manifestLost reports whether the merged manifest is on a node that is down or purged.
+func (s *step) manifestLost(r *state.RunTxn) bool {
+	n := s.NodeByNumber(r.Result.Node)
+	return s.Level() >= level.Recovery && r.Result.Sealed && (n == nil || n.Status != sheaf.NodeReady)
+}
+
+// failPurged fails the pending partitions of an ops run whose nodes were purged: no other node may run them.
+func (s *step) failPurged(r *state.RunTxn) {
+	if r.Nodes == nil || s.Level() < level.Recovery {
+		return
+	}
+	for _, number := range r.Nodes {
+		if s.NodeByNumber(number) == nil {
+			s.failBound(r, &state.Node{Number: number}, sheaf.FailLosses, "its node was purged")
+		}
+	}
+	s.settle(r)
 }
 
 // nothingAgain returns the error for a retry that has nothing to run.
@@ -207,7 +228,7 @@ func (s *step) retrySplit(r *state.RunTxn, c *RetryRun) error {
 	row.Split = state.Exec{Fence: row.Split.Fence}
 	row.Manifest = state.Manifest{}
 	if row.Spread != nil {
-		row.Spread = &state.Spread{Home: row.Spread.Home, Silent: row.Spread.Silent}
+		row.Spread = &state.Spread{Home: row.Spread.Home, Silent: row.Spread.Silent, Removed: row.Spread.Removed}
 	}
 	r.ForgetErrors()
 	s.reply.Status = row.Status
@@ -223,5 +244,8 @@ func (s *step) begin(r *state.RunTxn) *state.Run {
 	row.Prepare, row.Lost, row.Conflict = nil, nil, nil
 	row.Result = row.Result.Kept()
 	row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Again()
+	if row.Spread != nil && s.Level() >= level.Recovery {
+		s.spread(r).Silent = nil // a region that came back while the run was over has not cleared its mark
+	}
 	return row
 }

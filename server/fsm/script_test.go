@@ -233,7 +233,11 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		w.Jobs = rest
 		return &fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: w}}
 	case "prepare-failed":
-		return &fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{Run: arg(1), Node: arg(2), Session: s.session(arg(2)), Error: "no such image", Invalid: arg(3) == "invalid"}}}
+		c := &fsm.NodePrepareFailed{Run: arg(1), Node: arg(2), Session: s.session(arg(2)), Error: "no such image", Invalid: arg(3) == "invalid"}
+		if arg(3) == "kind=reduce" {
+			c.Kind = wire.Kind_KIND_REDUCE
+		}
+		return &fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: c}}
 	case "image":
 		return &fsm.Command{Body: &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: arg(1), Digest: arg(2)}}}
 	case "delete":

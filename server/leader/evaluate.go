@@ -107,12 +107,12 @@ func (t *Term) request(snap *state.Snapshot, r *state.Run, need state.Need, nowM
 				req.Wrote = n.ID
 			}
 		}
-		if (snap.Unreached(r) > 0 || len(t.cutOff(snap, r)) > 0) && !r.Result.Publishing {
+		if (t.Unreached(snap, r) > 0 || len(t.cutOff(snap, r)) > 0) && !r.Result.Publishing {
 			return req, kind, false // keepOutputs decides: the node comes back, or the outputs are made again
 		}
 	case need.Reduce:
 		req.Job, req.Kind, kind = r.Job.Reducing(), scheduler.Reduce, wire.Kind_KIND_REDUCE
-		if snap.Unreached(r) > 0 || len(t.cutOff(snap, r)) > 0 {
+		if t.Unreached(snap, r) > 0 || len(t.cutOff(snap, r)) > 0 {
 			return req, kind, false // as for a merge
 		}
 	case need.Ready > 0:

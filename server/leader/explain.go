@@ -77,7 +77,7 @@ func (t *Term) Explain(snap *state.Snapshot, r *state.Run) (scheduler.Explanatio
 		waits = append(waits, fmt.Sprintf("a failed execution waits %v before it is tried again", t.clock.until(need.NextMs).Round(time.Second)))
 	}
 	if r.Status == sheaf.RunMerging && !r.Merge.Active || r.Status == sheaf.RunReducing && !r.Reduce.Active {
-		if n := snap.Unreached(r); n > 0 && !r.Result.Publishing {
+		if n := t.Unreached(snap, r); n > 0 && !r.Result.Publishing {
 			waits = append(waits, fmt.Sprintf("%d outputs lie on nodes that are down: the run waits for these nodes, and after %v it makes the outputs again", n, t.OutputsGrace))
 		}
 	}

@@ -179,6 +179,9 @@ func (t *Term) nodesChanged() {
 		t.look(r)
 	}
 	poke(t.outputs)
+	if t.Shares != nil {
+		t.Shares.NodesChanged()
+	}
 }
 
 func (t *Term) look(r *state.Run) {
@@ -197,6 +200,7 @@ func (t *Term) look(r *state.Run) {
 		return
 	}
 	t.history.again(r.ID)
+	t.noteSilence(r)
 	if t.tails.fewer(r) || r.Stopping() {
 		t.hub.CheckKills()
 	}

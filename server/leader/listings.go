@@ -118,6 +118,12 @@ func (t *Term) listOnce(ctx context.Context, run sheaf.RunID, x *listing) error 
 	if r == nil {
 		return nil
 	}
+	if !t.hub.Connected(sheaf.RegionNode(x.region)) {
+		return errors.New("it has no session")
+	}
+	if why := t.hub.Unsupported(sheaf.RegionNode(x.region), r); why != "" {
+		return status.Error(codes.InvalidArgument, why)
+	}
 	req := &wire.ListInputsRequest{
 		Run: string(run), Created: r.Created, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), SplitAttempt: x.attempt, JobJson: r.ListingJSON(x.region),
 		FirstPartition: r.FirstListed(),

@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/dispatch"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -147,6 +149,10 @@ func (t *Term) noteLost(ctx context.Context, l lack, e *wire.Executions) error {
 	if len(e.First) == 0 {
 		return nil
 	}
+	if r := t.Store.Snapshot().Run(sheaf.RunID(e.Run)); r != nil && r.Share != nil && t.Shares != nil {
+		t.Logger.Warn("a node lacks outputs of a share", "node", l.node, "run", e.Run, "home", r.Share.Home, "reason", l.Reason)
+		return t.Shares.DropLost(ctx, r, e)
+	}
 	reply, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e, Reason: l.Reason, Note: true}}})
 	if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Conflict || class == sheaf.NotFound) {
 		return nil // gone meanwhile
@@ -175,12 +181,41 @@ func remerge(r *state.Run) *wire.Executions {
 	return e
 }
 
-// ResultLost prepares a retry of lost outputs for a run whose merged manifest lies on a node that is gone. The log
-// counts outputs only: without this, a retry would find nothing lost if all outputs lie on other nodes.
-func (t *Term) ResultLost(ctx context.Context, id sheaf.RunID) error {
+// Retry runs partitions of a run again. For lost outputs it first logs the losses that only the leader knows.
+func (t *Term) Retry(ctx context.Context, c *fsm.RetryRun) (fsm.Reply, error) {
+	id, lost := sheaf.RunID(c.Run), c.Which == fsm.RetryRun_WHICH_LOST
 	snap := t.Store.Snapshot()
 	r := snap.Run(id)
-	if r == nil || r.Partitions == nil || !r.Result.Sealed || snap.Unreached(r) > 0 {
+	if r != nil && lost {
+		remote := len(t.Outages(snap, r)) > 0
+		if _, err := t.remakeRemote(ctx, snap, r, 0); err != nil {
+			return fsm.Reply{}, err
+		}
+		if err := t.resultLost(ctx, id); err != nil {
+			return fsm.Reply{}, err
+		}
+		if snap = t.Store.Snapshot(); remote && !r.Status.Terminal() && snap.Unreached(r) == 0 {
+			return fsm.Reply{Index: snap.Index()}, nil // they are pending already
+		}
+		r = snap.Run(id)
+	}
+	reply, err := t.Apply(ctx, &fsm.Command{Body: &fsm.Command_RetryRun{RetryRun: c}})
+	if err == nil && reply.Err == nil && r != nil && dispatch.NeedsResync(r, lost) {
+		for _, n := range snap.Regions() {
+			if r.Holds(n) {
+				t.hub.Resync(n.ID)
+			}
+		}
+	}
+	return reply, err
+}
+
+// resultLost prepares a retry of lost outputs for a run whose merged manifest lies on a node that is gone. Below
+// [level.Recovery] a retry counts outputs only, and would find nothing lost if all of them lie on other nodes.
+func (t *Term) resultLost(ctx context.Context, id sheaf.RunID) error {
+	snap := t.Store.Snapshot()
+	r := snap.Run(id)
+	if r == nil || r.Partitions == nil || !r.Result.Sealed || snap.Unreached(r) > 0 || snap.Level() >= level.Recovery {
 		return nil
 	}
 	n := snap.NodeByNumber(r.Result.Node)

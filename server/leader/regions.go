@@ -1,7 +1,9 @@
 package leader
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,6 +26,10 @@ type Shares interface {
 	Changed()
 	// Started reports that executions of a share have started; home is the region of its run.
 	Started(home string, e *wire.Executions)
+	// NodesChanged reports that a node has come, gone or changed.
+	NodesChanged()
+	// DropLost drops outputs of a share that their node no longer has. It waits for the log.
+	DropLost(ctx context.Context, r *state.Run, lost *wire.Executions) error
 }
 
 // regions tracks which other regions answer. The silence of a region counts from the beginning of this term at the
@@ -33,6 +39,14 @@ type regions struct {
 	since map[string]time.Time // of regions without a session: when they were last heard from
 	told  map[string]bool      // an event has said that the region is lost
 	wake  chan struct{}        // of size 1
+
+	seen map[generation]time.Time // when this term first saw each unfinished run; used by keepRegions alone
+}
+
+// generation identifies a generation of a run.
+type generation struct {
+	run    sheaf.RunID
+	number uint32
 }
 
 func newRegions(snap *state.Snapshot) *regions {
@@ -115,21 +129,54 @@ func (t *Term) mindRegions(ctx context.Context) (next time.Duration, err error) 
 				return 0, err
 			}
 		}
-		for r := range snap.LiveRuns() {
-			if r.Spread == nil || r.Job.Multiregion.Unreachable == sheaf.UnreachableWait || r.Excludes(n) != "" {
-				continue
-			}
-			if left := time.Duration(r.Job.Multiregion.Grace) - silent; left > 0 {
-				next = scheduler.Sooner(next, left)
-				continue
-			}
-			c := &fsm.RegionSilent{Run: string(r.ID), Region: n.Remote, Session: n.Session}
-			if _, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_RegionSilent{RegionSilent: c}}); err != nil && sheaf.ClassOf(err) != sheaf.NotFound {
-				return 0, err
-			}
+	}
+	seen := map[generation]time.Time{}
+	defer func() { t.regions.seen = seen }()
+	for r := range snap.LiveRuns() {
+		if r.Spread == nil {
+			continue
+		}
+		g := generation{r.ID, r.Generation}
+		seen[g] = cmp.Or(t.regions.seen[g], time.Now())
+		for _, x := range r.Job.Multiregion.Regions {
+			left, merr := t.mindRegion(ctx, snap, r, x.Name, time.Since(seen[g]))
+			next, err = scheduler.Sooner(next, left), errors.Join(err, merr)
 		}
 	}
-	return next, nil
+	return next, err
+}
+
+// mindRegion applies the choice of a run's job if a region has been silent for too long, or returns the time until then.
+// Each generation of a run gets the whole grace: age is how long this term has known it.
+func (t *Term) mindRegion(ctx context.Context, snap *state.Snapshot, r *state.Run, region string, age time.Duration) (time.Duration, error) {
+	c, silent := &fsm.RegionSilent{Run: string(r.ID), Region: region}, age
+	if n := snap.Node(sheaf.RegionNode(region)); n != nil {
+		away := t.regions.silence(region)
+		if away == 0 {
+			return 0, nil
+		}
+		c.Session, silent = n.Session, min(age, away)
+	}
+	if !snap.SilenceMatters(r, region) {
+		return 0, nil
+	}
+	if left := time.Duration(r.Job.Multiregion.Grace) - silent; left > 0 && !r.WasRemoved(snap, region) {
+		return left, nil
+	}
+	_, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_RegionSilent{RegionSilent: c}})
+	if sheaf.ClassOf(err) == sheaf.NotFound {
+		return 0, nil // deleted meanwhile
+	}
+	return 0, err
+}
+
+// noteSilence wakes keepRegions if a run has changed while one of its regions has no session.
+func (t *Term) noteSilence(r *state.Run) {
+	if r.Spread != nil && slices.ContainsFunc(r.Job.Multiregion.Regions, func(x sheaf.RegionCount) bool {
+		return x.Name != r.Spread.Home && !t.hub.Connected(sheaf.RegionNode(x.Name))
+	}) {
+		poke(t.regions.wake)
+	}
 }
 
 // cutOff returns the regions that have committed outputs of a run and do not answer.

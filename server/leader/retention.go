@@ -183,6 +183,11 @@ func (t *Term) remake(ctx context.Context) (next time.Duration, err error) {
 		if err != nil {
 			return 0, err
 		}
+		left, err := t.remakeRemote(ctx, snap, r, t.OutputsGrace)
+		if err != nil {
+			return 0, err
+		}
+		next = scheduler.Sooner(next, left)
 		holds := r.NodeCounts()
 		if r.Reduce.Done { // no partition's count includes it
 			holds = append(slices.Clone(holds), table.NodeCount{Node: r.Reduce.Node, Committed: 1})

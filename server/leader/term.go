@@ -96,6 +96,7 @@ type Term struct {
 	conflicts *conflicts
 	loads     loads
 	regions   *regions
+	outages   outages
 	listings  *listings
 	triggers  *triggers
 
@@ -219,6 +220,10 @@ func (t *Term) lost(ctx context.Context, id sheaf.NodeID) error {
 		return nil
 	}
 	t.Logger.Warn("node is lost: no message from it", "node", id, "for", t.Lease+t.Grace)
+	t.suspects.add(id) // so that it gets none of the freed partitions
+	if err := t.freeUnstarted(ctx, n); err != nil {
+		t.Logger.Warn("cannot free the queue of a lost node", "node", id, "error", err)
+	}
 	_, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{
 		Node: string(id), Session: n.Session, Reason: fmt.Sprintf("not heard from for %v", t.Lease+t.Grace),
 	}}})
@@ -229,6 +234,7 @@ func (t *Term) lost(ctx context.Context, id sheaf.NodeID) error {
 	if now := t.Store.Snapshot().Node(id); now != nil && now.Status == sheaf.NodeDown {
 		t.hub.Lost(id)
 		t.track.lost(id)
+		t.suspects.clear(id)
 		t.track.gone(id, time.Now())
 		poke(t.blames)
 	}
@@ -301,6 +307,10 @@ func (t *Term) Pulse(node sheaf.NodeID, p *wire.Pulse) {
 	anew, runs := t.track.pulse(node, p, time.Now())
 	for _, x := range p.Runs {
 		t.live(sheaf.RunID(x.Run))
+	}
+	if region, ok := sheaf.RegionOfNode(node); ok && p.Outages != nil {
+		t.outages.replace(region, p.Outages, time.Now())
+		anew = true
 	}
 	if t.suspects.clear(node) || anew {
 		t.nodesChanged()

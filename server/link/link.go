@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/share"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -101,7 +102,7 @@ func (l *Links) keep(ctx context.Context, region string) error {
 			return ctx.Err()
 		}
 		l.note(region, err)
-		if time.Since(began) > maxPause {
+		if time.Since(began) > maxPause || errors.Is(err, errResync) {
 			pause = firstPause
 		}
 		timer := time.NewTimer(pause)
@@ -146,6 +147,35 @@ func (l *Links) Changed() {
 	defer l.mu.Unlock()
 	for _, s := range l.sessions {
 		s.wake()
+	}
+}
+
+// NodesChanged reports that a node has come, gone or changed.
+func (l *Links) NodesChanged() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.sessions {
+		poke(s.urgent)
+	}
+}
+
+// DropLost drops outputs of a share that their node no longer has, and reports the loss to the home.
+func (l *Links) DropLost(ctx context.Context, r *state.Run, lost *wire.Executions) error {
+	defer l.resync(r.Share.Home)
+	for _, c := range share.DropLost(r, lost) {
+		if err := l.apply(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resync ends the session with a home, if there is one.
+func (l *Links) resync(home string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.sessions[home]; s != nil {
+		s.end(errResync)
 	}
 }
 

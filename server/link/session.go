@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -28,14 +29,20 @@ const (
 	pulseEvery = 2 * time.Second
 )
 
+// errResync ends a session so that the next one tells the home which outputs are left.
+var errResync = errors.New("outputs were lost")
+
 // session is one session with a home region.
 type session struct {
 	*Links
 	home   string
+	end    context.CancelCauseFunc
 	stream grpc.BidiStreamingClient[wire.FromClient, wire.FromServer]
 	woken  chan struct{} // of size 1: something may have to be reported
 	urgent chan struct{} // of size 1: the home should learn the capacity at once
 	opened chan struct{} // of size 1: a new share may lack its list of files
+
+	outages *wire.Outages // as last reported; used by report alone
 
 	sending sync.Mutex // a stream has one sender at a time
 
@@ -67,18 +74,32 @@ func (l *Links) serve(ctx context.Context, region string) error {
 	if snap = l.Store.Snapshot(); !share.Accepted(snap, is) {
 		return fmt.Errorf("region %s continues from a restored snapshot, or is another cluster than before: %w; if that is intended, run `agent region accept %s` here", region, &NotAccepted{is}, region)
 	}
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	err = l.attend(ctx, end, home, is, share.NewBook(region, node, resp.Session))
+	if errors.Is(context.Cause(ctx), errResync) {
+		return errResync
+	}
+	return err
+}
+
+// attend opens the stream of a session, and serves it until it ends.
+func (l *Links) attend(ctx context.Context, end context.CancelCauseFunc, home wire.RegionsClient, accepted state.Home, book *share.Book) error {
+	region := accepted.Region
 	g, ctx := errgroup.WithContext(ctx)
 	stream, err := home.Session(ctx)
 	if err != nil {
 		return fmt.Errorf("open a session with region %s: %w", region, err)
 	}
 	s := &session{
-		Links: l, home: region, stream: stream, woken: make(chan struct{}, 1), urgent: make(chan struct{}, 1), opened: make(chan struct{}, 1),
-		book: share.NewBook(region, node, resp.Session), deleted: map[sheaf.RunID]bool{},
+		Links: l, home: region, end: end, stream: stream,
+		woken: make(chan struct{}, 1), urgent: make(chan struct{}, 1), opened: make(chan struct{}, 1),
+		book: book, deleted: map[sheaf.RunID]bool{},
 	}
 	l.add(region, s) // before the state is read, so that no change is missed
 	defer l.remove(region)
-	if err := s.send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: s.book.Hello(l.Store.Snapshot(), snap.Cluster().ID)}}); err != nil {
+	snap := l.Store.Snapshot()
+	if err := s.send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: s.book.Hello(snap, snap.Cluster().ID)}}); err != nil {
 		return err
 	}
 	first, err := stream.Recv()
@@ -94,7 +115,8 @@ func (l *Links) serve(ctx context.Context, region string) error {
 	}
 	l.Logger.Info("taking part in the runs of another region", "region", region)
 	s.wake()
-	g.Go(func() error { return s.receive(ctx, is) })
+	poke(s.urgent)
+	g.Go(func() error { return s.receive(ctx, accepted) })
 	g.Go(func() error { return s.report(ctx) })
 	g.Go(func() error { return s.copyManifests(ctx, home) })
 	return g.Wait()
@@ -141,7 +163,10 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 		return s.open(ctx, home, b.Run)
 	case *wire.FromServer_Assign:
 		defer s.wake()
-		return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Assign(snap, b.Assign) })
+		if err := s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Assign(snap, b.Assign) }); err != nil {
+			return err
+		}
+		return s.adjust(ctx, b.Assign.Run)
 	case *wire.FromServer_Kill:
 		return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Drop(snap, b.Kill) })
 	case *wire.FromServer_Answers:
@@ -181,6 +206,9 @@ func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec)
 	c := s.book.Open(spec, of)
 	s.mu.Unlock()
 	reply, err := s.Log.Apply(ctx, c)
+	if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Conflict || class == sheaf.TooLarge) {
+		reply.Err, err = err, nil // rejected before it was logged, for example because the level is too low
+	}
 	if err != nil {
 		return fmt.Errorf("begin a share of run %s: %w", spec.Run, err)
 	}
@@ -190,7 +218,12 @@ func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec)
 	s.wake()
 	poke(s.urgent)
 	poke(s.opened)
-	return nil
+	return s.adjust(ctx, spec.Run)
+}
+
+// adjust gives a share the priority of its run, and pauses or continues it.
+func (s *session) adjust(ctx context.Context, run string) error {
+	return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Adjust(snap, sheaf.RunID(run)) })
 }
 
 // started queues a report about executions that have started, with the attempts of the home.
@@ -214,12 +247,12 @@ func (s *session) report(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick.C:
-			if err := s.pulse(sequence); err != nil {
+			if err := s.pulse(ctx, sequence); err != nil {
 				return err
 			}
 			sequence++
 		case <-s.urgent:
-			if err := s.pulse(sequence); err != nil {
+			if err := s.pulse(ctx, sequence); err != nil {
 				return err
 			}
 			sequence++
@@ -277,10 +310,21 @@ func (s *session) reportEnded() error {
 	return nil
 }
 
-// pulse reports how much of each share this region can run.
-func (s *session) pulse(sequence uint64) error {
+// pulse reports how much of each share this region can run, and which outputs it cannot reach.
+func (s *session) pulse(ctx context.Context, sequence uint64) error {
+	snap := s.Store.Snapshot()
+	if lost := s.book.Lost(snap); len(lost) > 0 {
+		if err := s.do(ctx, func(*state.Snapshot) []*fsm.Command { return lost }); err != nil {
+			return err
+		}
+		s.end(errResync)
+		return errResync
+	}
 	p := &wire.Pulse{Sequence: sequence}
-	for r := range s.Store.Snapshot().LiveRuns() {
+	if outages := s.book.Outages(snap); s.outages == nil || !proto.Equal(outages, s.outages) {
+		p.Outages, s.outages = outages, outages
+	}
+	for r := range snap.LiveRuns() {
 		if r.Share != nil && r.Share.Home == s.home && r.Share.Lists == "" {
 			slots, rate := s.Capacity(r.ID)
 			p.Runs = append(p.Runs, &wire.RunRate{Run: string(r.ID), Rate: rate, Slots: uint32(slots)})

@@ -34,6 +34,9 @@ func (h *Hub) sendResult(st grpc.ServerStreamingServer[wire.Outputs], snap *stat
 	if !r.Complete() {
 		return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("run %s has no complete result: it is %s", r.ID, r.Status)}
 	}
+	if lost := snap.ManifestLoss(r); lost != nil && snap.NodeByNumber(r.Result.Node) == nil { // a reader waits for a node that is down
+		return &sheaf.Error{Class: sheaf.NotFound, Msg: lost.Msg + "; " + lost.Hint} // clients report only the message
+	}
 	return st.Send(h.sealed(snap, reader, r))
 }
 

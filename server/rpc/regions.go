@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -34,6 +36,41 @@ func (h *Hub) RegisterRegion(ctx context.Context, region string, req *wire.Regis
 // ServeRegion handles the session of a region until the stream or the term ends.
 func (h *Hub) ServeRegion(st stream, region string) error { return h.serve(st, region) }
 
+// errResync ends the session of a region so that the next one lists its outputs.
+var errResync = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the home needs the list of outputs again", Hint: "register again"}
+
+// Resync ends the session of a region. The next one begins with the list of its outputs.
+func (h *Hub) Resync(region sheaf.NodeID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s := h.sessions[region]; s != nil {
+		s.end(errResync)
+	}
+}
+
+// Unsupported returns why the leader of a region must not get the share of a run, or "". An earlier version would ignore
+// the settings that it does not know. If only the level of its log is too low, the region rejects the share itself.
+func (h *Hub) Unsupported(region sheaf.NodeID, r *state.Run) string {
+	h.mu.Lock()
+	s := h.sessions[region]
+	h.mu.Unlock()
+	if s == nil {
+		return ""
+	}
+	return s.unsupported(r)
+}
+
+func (s *session) unsupported(r *state.Run) string {
+	if s.region == "" || r == nil {
+		return ""
+	}
+	// Regions report their level from level.Recovery on.
+	if needs, what := level.OfJob(r.Job.ShareOf(s.region, 1)); needs > max(int(s.level), level.Starts) {
+		return fmt.Sprintf("its servers do not support %s: upgrade them", what)
+	}
+	return ""
+}
+
 // speaksForRegion refuses a caller that acts for another region, and a client that acts for any.
 func speaksForRegion(region string, id sheaf.NodeID) error {
 	if region != "" && id == sheaf.RegionNode(region) {
@@ -53,7 +90,7 @@ func (s *session) giveUp(ctx context.Context, lost []*wire.Executions) error {
 			}
 			part := &wire.Executions{Run: e.Run, Generation: e.Generation, First: e.First[lo:hi], Count: e.Count[lo:hi], Attempt: e.Attempt[lo:hi]}
 			_, err := s.hub.propose(ctx, &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{
-				Outputs: part, Reason: fmt.Sprintf("region %s no longer has it", s.region), Note: r.Status.Terminal(),
+				Outputs: part, Reason: fmt.Sprintf("region %s no longer has it", s.region), Note: true,
 			}}})
 			if class := sheaf.ClassOf(err); err != nil && class != sheaf.Conflict && class != sheaf.NotFound {
 				return fmt.Errorf("give up lost outputs of run %s: %w", e.Run, err)

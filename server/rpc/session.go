@@ -34,6 +34,7 @@ type session struct {
 	hub    *Hub
 	node   sheaf.NodeID
 	region string // the region that the node stands for; empty for a client
+	level  uint32 // the highest that a region supports
 	number uint64
 	boot   string
 	cancel context.CancelCauseFunc
@@ -68,6 +69,7 @@ type session struct {
 type version struct {
 	generation uint32
 	priority   int
+	paused     bool // only for regions
 }
 
 // stream is the part of a gRPC stream that a session uses.
@@ -106,7 +108,7 @@ func (h *Hub) serve(st stream, region string) error {
 	defer h.serving.Done()
 
 	s := &session{
-		hub: h, region: region, node: sheaf.NodeID(hello.Node), number: hello.Session, boot: hello.BootId, cancel: cancel, over: make(chan struct{}), work: true,
+		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node), number: hello.Session, boot: hello.BootId, cancel: cancel, over: make(chan struct{}), work: true,
 		woken: make(chan struct{}, 1), room: make(chan struct{}, 1), specs: map[sheaf.RunID]version{}, known: map[sheaf.RunID]bool{}, ended: map[sheaf.RunID]bool{}, anew: map[sheaf.RunID]bool{}, again: map[sheaf.RunID]bool{},
 	}
 	if err := h.begin(ctx, s); err != nil {
@@ -372,7 +374,7 @@ func (s *session) send(ctx context.Context, st stream) error {
 			}
 		}
 		if work {
-			if err := s.sendWork(st); err != nil {
+			if err := s.sendWork(ctx, st); err != nil {
 				return err
 			}
 		}
@@ -426,7 +428,7 @@ func (s *session) sendKills(st stream) error {
 }
 
 // sendWork sends the executions to start.
-func (s *session) sendWork(st stream) error {
+func (s *session) sendWork(ctx context.Context, st stream) error {
 	h := s.hub
 	for {
 		h.mu.Lock()
@@ -437,6 +439,12 @@ func (s *session) sendWork(st stream) error {
 			return nil
 		}
 		for _, e := range work {
+			if why := s.unsupported(snap.Run(sheaf.RunID(e.Run))); why != "" {
+				if err := s.prepared(ctx, &wire.PrepareResult{Run: e.Run, Error: why}); err != nil {
+					return err
+				}
+				continue
+			}
 			if err := s.sendSpec(st, snap, sheaf.RunID(e.Run)); err != nil {
 				return err
 			}
@@ -453,7 +461,7 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	if r == nil {
 		return nil
 	}
-	is := version{r.Generation, r.Priority()}
+	is := version{r.Generation, r.Priority(), s.region != "" && r.Paused()}
 	if s.specs[run] == is {
 		return nil
 	}
@@ -464,6 +472,7 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	}
 	if s.region != "" {
 		spec.JobJson, spec.Created, spec.Epoch = r.ShareJSON(s.region), r.Created, snap.Epoch()
+		spec.Paused = r.Paused()
 	}
 	if r.Manifest.Sealed {
 		spec.SplitAttempt, spec.ManifestDigest = r.Manifest.Attempt, r.Manifest.Root[:]

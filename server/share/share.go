@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -30,11 +31,16 @@ type Book struct {
 	shares  map[sheaf.RunID]uint64            // runs that the home has introduced, with their index there
 	refused map[sheaf.RunID]string            // runs that this region cannot run, and why
 	tell    map[sheaf.RunID]bool              // refused runs of which the home has to learn it, perhaps again
+
+	adjusted map[sheaf.RunID]state.Adjusted // how the home schedules the runs in shares
 }
 
 // NewBook starts a session with a home region. node is the row of this region there.
 func NewBook(home string, node sheaf.NodeID, session uint64) *Book {
-	return &Book{home: home, node: node, session: session, due: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{}, refused: map[sheaf.RunID]string{}, tell: map[sheaf.RunID]bool{}}
+	return &Book{
+		home: home, node: node, session: session, due: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{},
+		refused: map[sheaf.RunID]string{}, tell: map[sheaf.RunID]bool{}, adjusted: map[sheaf.RunID]state.Adjusted{},
+	}
 }
 
 // Accepted reports whether this region works for a home in its present state. After a restore there, or if another
@@ -50,7 +56,7 @@ func Accepted(snap *state.Snapshot, home state.Home) bool {
 
 // Hello returns the first message of the session: everything that the home has assigned to this region.
 func (b *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
-	h := &wire.Hello{Node: string(b.node), Session: b.session, BootId: boot}
+	h := &wire.Hello{Node: string(b.node), Session: b.session, BootId: boot, Level: level.Newest}
 	for r := range snap.Runs() {
 		if r.Share == nil || r.Share.Home != b.home {
 			continue
@@ -88,6 +94,14 @@ func (b *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
 		h.Queued, h.Executing, h.Finished = add(h.Queued, queued), add(h.Executing, executing), add(h.Finished, finished)
 	}
 	return h
+}
+
+// share returns the share of the home's run, or nil. Another region may have a run with the same ID.
+func (b *Book) share(snap *state.Snapshot, run sheaf.RunID) *state.Run {
+	if r := snap.Run(run); r != nil && r.Share != nil && r.Share.Home == b.home {
+		return r
+	}
+	return nil
 }
 
 func like(r *state.Run) *wire.Executions {
@@ -139,15 +153,26 @@ func (b *Book) Opened(spec *wire.RunSpec, s *fsm.Share, err error) {
 		b.refused[run], b.tell[run] = err.Error(), true
 		return
 	}
-	b.shares[run] = s.Created
+	b.shares[run], b.adjusted[run] = s.Created, state.Adjusted{Priority: int(spec.Priority), Paused: spec.Paused}
 	delete(b.refused, run)
 	delete(b.tell, run)
+}
+
+// Adjust returns the command that schedules a share as the home schedules its run, if they differ. Call it after Opened, and
+// after the commands of Assign, which may continue a share that had ended.
+func (b *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
+	r, want := b.share(snap, run), b.adjusted[run]
+	if r == nil || r.Status.Terminal() || want.Priority == 0 || want.Priority == r.Priority() && want.Paused == r.Paused() {
+		return nil
+	}
+	priority := uint32(want.Priority)
+	return []*fsm.Command{{Body: &fsm.Command_ChangeRun{ChangeRun: &fsm.ChangeRun{Run: string(run), Priority: &priority, Held: &want.Paused}}}}
 }
 
 // Assign returns the commands for partitions that the home assigns.
 func (b *Book) Assign(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 	run := sheaf.RunID(e.Run)
-	if r := snap.Run(run); r == nil || r.Share == nil || r.Share.Created != b.shares[run] {
+	if r := b.share(snap, run); r == nil || r.Share.Created != b.shares[run] {
 		if b.refused[run] == "" {
 			b.refused[run] = "the region no longer has the run"
 		}
@@ -170,13 +195,17 @@ func (b *Book) Drop(snap *state.Snapshot, e *wire.Executions) []*fsm.Command {
 
 // change returns commands for the partitions in e, with at most rangesAtOnce ranges each.
 func (b *Book) change(snap *state.Snapshot, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
-	r := snap.Run(sheaf.RunID(e.Run))
-	if r == nil || r.Share == nil || e.Kind != wire.Kind_KIND_PARTITION {
+	r := b.share(snap, sheaf.RunID(e.Run))
+	if r == nil || e.Kind != wire.Kind_KIND_PARTITION {
 		return nil
 	}
 	if len(e.First) != len(e.Count) || len(e.First) != len(e.Attempt) {
 		return nil
 	}
+	return changes(r, e, set)
+}
+
+func changes(r *state.Run, e *wire.Executions, set func(*fsm.ChangeShare, *wire.Executions)) []*fsm.Command {
 	var all []*fsm.Command
 	for lo := 0; lo < len(e.First); lo += rangesAtOnce {
 		hi := min(lo+rangesAtOnce, len(e.First))
@@ -191,7 +220,7 @@ func (b *Book) change(snap *state.Snapshot, e *wire.Executions, set func(*fsm.Ch
 // commands are applied.
 func (b *Book) TakeBack(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack, []*fsm.Command) {
 	back := &wire.Executions{Run: t.Run, Generation: t.Generation}
-	if r := snap.Run(sheaf.RunID(t.Run)); r != nil && r.Share != nil {
+	if r := b.share(snap, sheaf.RunID(t.Run)); r != nil {
 		left := int(t.Most)
 		var chosen []int
 		waiting := r.Ranges(sheaf.PartitionPending)
@@ -218,8 +247,9 @@ func (b *Book) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunStatu
 			all = append(all, Finish(r, sheaf.RunCancelled, true)...)
 		}
 	}
-	if r := snap.Run(sheaf.RunID(end.Run)); r != nil && r.Share != nil && r.Share.Home == b.home && r.Share.Lists == "" {
+	if r := b.share(snap, sheaf.RunID(end.Run)); r != nil && r.Share.Lists == "" {
 		delete(b.shares, r.ID)
+		delete(b.adjusted, r.ID)
 		delete(b.due, r.ID)
 		all = append(all, Finish(r, status, end.Delete || end.Unknown)...)
 	}
@@ -243,8 +273,8 @@ func (b *Book) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(b.due)) }
 
 // Ended returns results of a run that have not been reported, at most ResultsAtOnce, and counts them as reported.
 func (b *Book) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
-	r, due := snap.Run(run), b.due[run]
-	if r == nil || r.Share == nil || len(due) == 0 {
+	r, due := b.share(snap, run), b.due[run]
+	if r == nil || len(due) == 0 {
 		return nil
 	}
 	res := &wire.Results{Run: string(run), Generation: r.Generation, Node: string(b.node), Session: b.session}
@@ -275,7 +305,7 @@ func (b *Book) Refuse(run sheaf.RunID, why string) { b.refused[run], b.tell[run]
 // Unprepared returns a report for each run that this region cannot run, by ID.
 func (b *Book) Unprepared(snap *state.Snapshot) []*wire.PrepareResult {
 	for run := range b.due {
-		if r := snap.Run(run); r != nil && r.Stop == state.StopPrepare && len(b.due[run]) > 0 {
+		if r := b.share(snap, run); r != nil && r.Stop == state.StopPrepare && len(b.due[run]) > 0 {
 			delete(b.due, run)
 			b.refused[run], b.tell[run] = r.Error, true
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,7 +47,7 @@ func (t *Txn) Pin(r *Run) error {
 	for _, id := range r.After {
 		after = append(after, t.Peek(id))
 	}
-	reads, err := pins(t.mem, r.Job, after)
+	reads, err := pins(t.mem, r.Job, after, t.Level())
 	if err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 			after = append(after, before)
 		}
 	}
-	reads, err := pins(mem, &job, after)
+	reads, err := pins(mem, &job, after, level.Newest)
 	if err != nil || len(reads) == 0 {
 		return job, nil, err
 	}
@@ -78,7 +79,7 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 }
 
 // pins returns the runs whose results a job reads, in the order of its inputs.
-func pins(mem *memdb.Txn, job *sheaf.Job, after []*Run) ([]sheaf.RunID, error) {
+func pins(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32) ([]sheaf.RunID, error) {
 	var reads []sheaf.RunID
 	for i, in := range job.Inputs {
 		of, output, ok := sheaf.CutResult(in.Source)
@@ -86,6 +87,12 @@ func pins(mem *memdb.Txn, job *sheaf.Job, after []*Run) ([]sheaf.RunID, error) {
 			continue
 		}
 		r, err := resultOf(mem, job.Namespace, of, after)
+		if r != nil && r.Share != nil && logLevel >= level.Recovery {
+			err = &sheaf.Error{
+				Class: sheaf.Invalid, Msg: fmt.Sprintf("cannot read the result of run %s here: only its home, region %s, has it", r.ID, r.Share.Home),
+				Hint: fmt.Sprintf("submit this job with -region %s, or publish that result and read it from there", r.Share.Home),
+			}
+		}
 		if err == nil {
 			err = hasOutput(r, output)
 		}
@@ -99,7 +106,7 @@ func pins(mem *memdb.Txn, job *sheaf.Job, after []*Run) ([]sheaf.RunID, error) {
 }
 
 // resultOf finds the run that a name refers to: a run that the job comes after, or else the run with that ID, or else
-// the newest complete run of the job with that name.
+// the newest complete run of the job with that name. With an error it returns the run that the error is about.
 func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.Error) {
 	for _, r := range after {
 		if r != nil && (string(r.ID) == of || r.Job.Name == of) {
@@ -110,7 +117,7 @@ func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.
 	must(err)
 	if r, _ := row.(*Run); r != nil && r.Job.Namespace == namespace {
 		if !r.Complete() && len(r.Job.Results()) > 0 {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("run %s has no complete result: it is %s", r.ID, r.Status), Hint: "wait for it, or name it in after"}
+			return r, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("run %s has no complete result: it is %s", r.ID, r.Status), Hint: "wait for it, or name it in after"}
 		}
 		return r, nil
 	}
@@ -130,7 +137,7 @@ func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.
 		return latest, nil // it has no outputs to read
 	}
 	if latest != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("job %q has no complete result yet: its latest run, %s, is %s", of, latest.ID, latest.Status), Hint: fmt.Sprintf("wait for it, or write after = [%q]", of)}
+		return latest, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("job %q has no complete result yet: its latest run, %s, is %s", of, latest.ID, latest.Status), Hint: fmt.Sprintf("wait for it, or write after = [%q]", of)}
 	}
 	return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("there is no run or job %q in namespace %q to read a result from", of, namespace), Hint: "run that job first"}
 }

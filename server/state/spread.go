@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sort"
-
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Spread distributes a run of this region, its home, over several regions. The home places partitions on a region like
@@ -18,6 +16,9 @@ type Spread struct {
 	// Silent lists the numbers of regions that get nothing until they answer again, ascending: they were silent for
 	// longer than the job allows.
 	Silent []uint32 `json:"silent,omitempty"`
+	// Removed lists the regions of the job that an operator has removed. An entry counts until a region of that name
+	// registers again.
+	Removed []string `json:"removed,omitempty"`
 
 	// While inputs are being listed, Listed is the number of complete groups, Chunks the number of their chunks in the
 	// manifest, and Writer the split attempt that wrote the latest chunk. Lister is the number of the node of this region
@@ -57,7 +58,7 @@ func (r *Run) Excludes(n *Node) string {
 		return "the run belongs to one region"
 	case r.Spread == nil:
 		return ""
-	case !slices.ContainsFunc(r.Job.Multiregion.Regions, func(x sheaf.RegionCount) bool { return x.Name == r.Spread.RegionOf(n) }):
+	case !r.Names(r.Spread.RegionOf(n)):
 		return "the job does not name region " + r.Spread.RegionOf(n)
 	case slices.Contains(r.Spread.Silent, n.Number):
 		return "region " + n.Remote + " was silent for too long"

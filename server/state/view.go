@@ -174,7 +174,14 @@ func (r *Run) OutputsOn(node uint32) int {
 
 // Unreached returns the number of committed outputs that lie on nodes that are down, or are known to be lost.
 func (s *Snapshot) Unreached(r *Run) int {
-	lost := r.Lost.Len()
+	lost := 0
+	for _, l := range r.Lost {
+		for i := l.First; i <= l.Last; i++ {
+			if n := s.NodeByNumber(r.Partitions.Row(i).Node); n != nil && n.Status != sheaf.NodeDown { // the others count below
+				lost++
+			}
+		}
+	}
 	for _, c := range r.NodeCounts() {
 		if c.Committed == 0 {
 			continue

@@ -19,7 +19,7 @@ func (w *world) files(j *sheaf.Job) {
 	for i := range 1 + w.rng.IntN(4) {
 		in := sheaf.Input{Name: fmt.Sprint("in", i), Source: "s3://b/p", Mount: fmt.Sprint("/in", i)}
 		if !w.chance(3) {
-			in.Region = w.regions[w.rng.IntN(len(w.regions))].name
+			in.Region = j.Multiregion.Regions[w.rng.IntN(len(j.Multiregion.Regions))].Name
 		}
 		j.Inputs = append(j.Inputs, in)
 	}

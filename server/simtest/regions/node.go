@@ -21,6 +21,7 @@ type node struct {
 	running map[execution]bool
 	results []*wire.Results
 	sending bool
+	gone    bool
 }
 
 // execution is an attempt at a partition.
@@ -38,6 +39,9 @@ func (n *node) register() {
 		BootId:   fmt.Sprint(n.boot),
 		NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"drivers":[{"name":"mock","healthy":true}]}`, n.id, n.id),
 	}}}, func(r fsm.Reply) {
+		if n.gone {
+			return
+		}
 		n.session = r.Session
 		for _, x := range n.results {
 			x.Session = n.session
@@ -81,7 +85,7 @@ func (r *region) loseNode() {
 	clear(n.running)
 	r.leader.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.id), Session: n.session, Reason: "silent"}}}, nil)
 	r.w.after(r.w.between(200, 1000), func() {
-		if r.leader != nil {
+		if r.leader != nil && !n.gone {
 			n.register()
 		}
 	})
@@ -163,6 +167,10 @@ func (n *node) merge(run string, generation, attempt uint32, tries int) {
 			row := r.Row(i)
 			at := n.region.snap().NodeByNumber(row.Node)
 			if at == nil || at.Remote == "" {
+				if !n.region.readable(r, i, row) {
+					n.mergeLater(run, generation, attempt, tries)
+					return
+				}
 				continue
 			}
 			other := w.find(at.Remote)
@@ -175,6 +183,10 @@ func (n *node) merge(run string, generation, attempt uint32, tries int) {
 					w.fail("%s", why)
 				}
 				n.mergeLater(run, generation, attempt, tries+1)
+				return
+			}
+			if !n.region.readable(r, i, row) {
+				n.mergeLater(run, generation, attempt, tries)
 				return
 			}
 		}

@@ -23,6 +23,7 @@ type region struct {
 	leader *leader
 	nodes  []*node
 	saved  []byte // a snapshot that an operator may restore
+	dead   bool
 }
 
 // leader is one term of a region's leader. Its state is lost with it.
@@ -35,6 +36,7 @@ type leader struct {
 	homes    map[string]*session   // regions for which this one runs partitions
 	away     map[string]int64      // since when a region has no session here
 	asked    map[sheaf.RunID]int64 // when a region was asked for its files
+	outages  map[string]outage
 	inflight []*proposal
 }
 
@@ -76,8 +78,11 @@ func (r *region) apply(c *fsm.Command) fsm.Reply {
 
 // elect starts a term.
 func (r *region) elect() {
+	if r.dead {
+		return
+	}
 	l := &leader{region: r, alive: true, since: r.w.now, core: dispatch.New(), workers: map[string]*session{}, homes: map[string]*session{}, away: map[string]int64{}, asked: map[sheaf.RunID]int64{}}
-	r.leader = l
+	r.leader, l.outages = l, map[string]outage{}
 	for _, n := range r.snap().Regions() {
 		l.away[n.Remote] = r.w.now
 	}
@@ -149,7 +154,7 @@ func (r *region) restore() {
 // accept has an operator accept the present state of another region.
 func (r *region) accept(home *region) {
 	is := state.Home{Region: home.name, Cluster: home.snap().Cluster().ID, Epoch: home.snap().Epoch()}
-	if share.Accepted(r.snap(), is) {
+	if r.dead || home.dead || share.Accepted(r.snap(), is) {
 		return
 	}
 	if r.leader != nil {
@@ -194,7 +199,9 @@ func (l *leader) tick() {
 	l.w.after(l.w.between(40, 120), l.tick)
 	for _, name := range names(l.homes) {
 		l.homes[name].copyFiles()
+		l.homes[name].pulse()
 	}
+	l.expireLeases()
 	snap := l.snap()
 	plan := &fsm.ApplyPlan{}
 	for r := range snap.LiveRuns() {
@@ -202,6 +209,9 @@ func (l *leader) tick() {
 		if r.Spread != nil {
 			l.silent(r)
 			l.list(r)
+		}
+		if r.Status == sheaf.RunMerging {
+			l.remake(r, outputsMs)
 		}
 	}
 	if len(plan.Placements) > 0 {
@@ -306,15 +316,24 @@ func (l *leader) placed(id sheaf.NodeID, e *wire.Executions) {
 // silent tells the log about regions that a run needs and that have not answered for longer than the grace. The time
 // counts from the beginning of this leader's term at the earliest.
 func (l *leader) silent(r *state.Run) {
-	for _, n := range l.snap().Regions() {
-		since, away := l.away[n.Remote]
-		if faultEarly {
-			since = l.w.contact[pair(l.name, n.Remote)]
-		}
-		if !away || l.w.now-since < graceMs || r.Excludes(n) != "" {
+	for _, x := range r.Job.Multiregion.Regions {
+		if !l.snap().SilenceMatters(r, x.Name) {
 			continue
 		}
-		l.w.checkSilence(l, n.Remote)
-		l.propose(&fsm.Command{Body: &fsm.Command_RegionSilent{RegionSilent: &fsm.RegionSilent{Run: string(r.ID), Region: n.Remote, Session: n.Session}}}, nil)
+		c := &fsm.RegionSilent{Run: string(r.ID), Region: x.Name}
+		if n := l.snap().Node(sheaf.RegionNode(x.Name)); n != nil {
+			since, away := l.away[n.Remote]
+			if faultEarly {
+				since = l.w.contact[pair(l.name, n.Remote)]
+			}
+			if !away || l.w.now-since < graceMs {
+				continue
+			}
+			l.w.checkSilence(l, n.Remote)
+			c.Session = n.Session
+		} else if !r.WasRemoved(l.snap(), x.Name) && l.w.now-max(l.since, r.SubmittedMs) < graceMs {
+			continue
+		}
+		l.propose(&fsm.Command{Body: &fsm.Command_RegionSilent{RegionSilent: c}}, nil)
 	}
 }

@@ -34,10 +34,26 @@ func TestSeeds(t *testing.T) {
 		all.Moved += out.Moved
 		all.Again += out.Again
 		all.Listed += out.Listed
+		all.Retries += out.Retries
+		all.Replaced += out.Replaced
+		all.Corrupted += out.Corrupted
+		all.Destroyed += out.Destroyed
 	}
 	t.Logf("%d seeds: %+v", n, all)
-	if *seed < 0 && (all.Commits == 0 || all.Silent == 0 || all.Moved == 0 || all.Restores == 0 || all.Again == 0 || all.Listed == 0) {
+	if *seed < 0 && min(all.Commits, all.Silent, all.Moved, all.Restores, all.Again, all.Listed, all.Retries, all.Replaced, all.Corrupted, all.Destroyed) == 0 {
 		t.Error("the seeds prove too little")
+	}
+}
+
+// TestFormerFailures runs seeds beyond those of TestSeeds that have found faults.
+func TestFormerFailures(t *testing.T) {
+	for seed, fault := range map[uint64]string{
+		245: "a home killed attempts in the share of another home's run with the same ID",
+		664: "a run waited for ever after the last region that could prepare it was removed",
+	} {
+		if _, err := Run(seed); err != nil {
+			t.Errorf("%s: got %v, want no violation", fault, err)
+		}
 	}
 }
 

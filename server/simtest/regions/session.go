@@ -31,6 +31,7 @@ type session struct {
 	keeps   map[sheaf.RunID]bool   // runs of which the worker may have something, at home
 	inbox   []func(done func())    // messages of the home that wait for the worker's log
 	busy    bool
+	outages *wire.Outages        // as last reported
 	copying bool                 // a list of files
 	reaped  map[sheaf.RunID]bool // deletions that the worker has to confirm
 }
@@ -97,8 +98,7 @@ func (l *leader) welcome(s *session, h *wire.Hello) {
 		l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: x}}, nil)
 	}
 	for _, e := range rec.Lost {
-		over := l.snap().Run(sheaf.RunID(e.Run)).Status.Terminal()
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e, Reason: "region " + s.worker.name + " no longer has them", Note: over}}}, nil)
+		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e, Reason: "region " + s.worker.name + " no longer has them", Note: true}}}, nil)
 	}
 	for i, run := range h.Kept {
 		s.keeps[sheaf.RunID(run)] = true

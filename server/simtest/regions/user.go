@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// user submits jobs to all regions, and deletes finished runs. Sometimes another run gets the ID of a deleted one.
+// user submits jobs to all regions, and retries and deletes finished runs. Sometimes another run gets the ID of a deleted one.
 type user struct {
 	w    *world
 	runs int
@@ -36,7 +36,11 @@ func (u *user) submit(id string) {
 	}
 	j.Multiregion.Unreachable = []string{sheaf.UnreachableMove, sheaf.UnreachableMove, sheaf.UnreachableWait, sheaf.UnreachableSkip, sheaf.UnreachableFail}[w.rng.IntN(5)]
 	fixed := w.chance(2)
-	for _, r := range w.regions {
+	regions := w.regions
+	if w.chance(4) { // the home only coordinates
+		regions = slices.DeleteFunc(slices.Clone(regions), func(r *region) bool { return r == home })[:1+w.rng.IntN(2)]
+	}
+	for _, r := range regions {
 		x := sheaf.RegionCount{Name: r.name}
 		if fixed {
 			x.Count = 1 + w.rng.IntN(20)
@@ -56,6 +60,9 @@ func (u *user) submit(id string) {
 	}
 	var ask func()
 	ask = func() {
+		if home.dead || slices.ContainsFunc(regions, func(r *region) bool { return r.dead }) {
+			return // a job must name known regions
+		}
 		if home.leader == nil {
 			w.after(200, ask)
 			return
@@ -79,9 +86,16 @@ func (u *user) watch(home *region, id string) {
 	w.after(w.between(500, 3000), func() {
 		r := home.snap().Run(sheaf.RunID(id))
 		switch {
-		case w.calm || r == nil || r.Share != nil:
+		case w.calm || home.dead || r == nil || r.Share != nil:
 		case !r.Status.Terminal() || home.leader == nil:
 			u.watch(home, id)
+		case w.chance(2):
+			w.after(w.between(0, 3*graceMs), func() { // a region that was away may be back by then
+				if home.leader != nil && !w.calm {
+					home.leader.retry(r.ID, []fsm.RetryRun_Which{fsm.RetryRun_WHICH_FAILED, fsm.RetryRun_WHICH_LOST}[w.rng.IntN(2)])
+				}
+				u.watch(home, id)
+			})
 		case w.chance(2):
 			home.leader.propose(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: id}}}, nil)
 			w.after(w.between(100, 4000), func() {
@@ -115,6 +129,10 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 		if len(is.Spread.Silent) > len(was.Spread.Silent) {
 			r.w.out.Silent++
 		}
+		if n := after.Node(sheaf.RegionNode(b.Region)); (n == nil && b.Session == 0 || n != nil && n.Session == b.Session) &&
+			!is.Status.Terminal() && after.SilenceMatters(is, b.Region) && is.Stop == was.Stop {
+			r.w.fail("the silence of region %s still matters for run %s: the leader would log it for ever", b.Region, b.Run)
+		}
 	}
 	for run := range after.Runs() {
 		if run.Modified != after.Index() || run.Spread == nil || run.Partitions == nil {
@@ -145,7 +163,7 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 
 // final checks how the runs ended.
 func (u *user) final() {
-	for _, home := range u.w.regions {
+	for _, home := range u.w.living() {
 		for r := range home.snap().Runs() {
 			if r.Share != nil {
 				continue
@@ -166,14 +184,56 @@ func (u *user) final() {
 			}
 			c := r.Counts()
 			c.Succeeded, c.Failed = c.Succeeded+unable(r), c.Failed-unable(r)
+			if r.Generation > 1 { // a retry of lost outputs leaves cancelled partitions, which the job tolerates
+				c.Succeeded += c.Cancelled
+			}
 			choice := r.Job.Multiregion.Unreachable
 			whole := r.Status == sheaf.RunSucceeded && c.Succeeded == c.Total
-			if whole || choice == sheaf.UnreachableSkip && r.Status == sheaf.RunSucceeded && c.Succeeded+c.Failed == c.Total || choice == sheaf.UnreachableFail && r.Status == sheaf.RunFailed && r.Stop == state.StopRegion {
+			if whole || clashed(r) || len(r.Spread.Removed) > 0 || choice == sheaf.UnreachableSkip && r.Status == sheaf.RunSucceeded && c.Succeeded+c.Failed == c.Total || choice == sheaf.UnreachableFail && r.Status == sheaf.RunFailed && r.Stop == state.StopRegion {
 				continue
 			}
 			u.w.fail("run %s of region %s with unreachable %q is %s with %+v: %s", r.ID, home.name, choice, r.Status, c, r.Error)
 		}
 	}
+}
+
+// recover follows the advice for every run. Unless a region is gone, that makes its result complete. A result is readable
+// in any case.
+func (u *user) recover() {
+	w := u.w
+	for _, which := range []fsm.RetryRun_Which{fsm.RetryRun_WHICH_FAILED, fsm.RetryRun_WHICH_LOST} {
+		for _, home := range w.living() {
+			for r := range home.snap().Runs() {
+				home.leader.retry(r.ID, which)
+			}
+		}
+		w.pass(100)
+		w.finish()
+	}
+	for _, home := range w.living() {
+		for r := range home.snap().Runs() {
+			if r.Share != nil {
+				continue
+			}
+			if c := r.Counts(); w.out.Destroyed == 0 && !clashed(r) && (r.Status != sheaf.RunSucceeded || c.Succeeded+unable(r) != c.Total) {
+				w.fail("after a retry run %s of region %s is %s with %+v: %s", r.ID, home.name, r.Status, c, r.Error)
+			}
+			for _, x := range r.Committed(0, 0) {
+				for i := x.First; i <= x.Last; i++ {
+					if !home.readable(r, i, r.Row(i)) {
+						w.fail("after a retry of lost outputs, partition %d of run %s of region %s cannot be read", i, r.ID, home.name)
+					}
+				}
+			}
+		}
+	}
+}
+
+// clashed reports whether a run has failed because all its regions have or had another run with its ID.
+func clashed(r *state.Run) bool { return r.Stop == state.StopPrepare && isClash(r.Error) }
+
+func isClash(message string) bool {
+	return strings.Contains(message, "another run") || strings.Contains(message, "was deleted")
 }
 
 // unable returns how many partitions have failed because the only region that has their files cannot run them: it has or had
@@ -183,7 +243,7 @@ func unable(r *state.Run) int {
 	for _, x := range r.Ranges(sheaf.PartitionFailed) {
 		for i := x.First; i <= x.Last; i++ {
 			if r.Spread.PartOf(i).Bound && r.Errors != nil && slices.ContainsFunc(r.Errors.Groups, func(g state.ErrorEntry) bool {
-				return g.Group.Partitions.Contains(i) && (strings.Contains(g.Group.Message, "another run") || strings.Contains(g.Group.Message, "was deleted"))
+				return g.Group.Partitions.Contains(i) && isClash(g.Group.Message)
 			}) {
 				n++
 			}

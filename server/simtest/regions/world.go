@@ -1,7 +1,8 @@
 // Package regions simulates runs over several regions. The state machine, the dispatch core and package share are real.
 // The rest is modelled: leaders, clients, and the network between regions. A seed determines everything. The simulation
-// cuts regions off, crashes leaders and nodes, restores old snapshots, and deletes runs and submits others under their
-// IDs. It compares every output that a home commits with the run and the partition that made it.
+// cuts regions off, crashes leaders and nodes, loses clients, outputs and whole regions, restores old snapshots, retries
+// runs, and deletes runs and submits others under their IDs. It compares every output that a home commits with the run and
+// the partition that made it. Once the faults stop, every run must end, and retries must make every result readable.
 package regions
 
 import (
@@ -9,6 +10,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/sheaf-run/agent/server/simtest/timeline"
 	"github.com/sheaf-run/agent/server/state/table"
@@ -16,10 +18,11 @@ import (
 
 // Durations in simulated milliseconds.
 const (
-	chaosMs  = 60_000
-	calmMs   = 400_000 // after this time without faults everything must have ended
-	graceMs  = 3_000   // of every job
-	acceptMs = 2_000   // until an operator accepts a restored region
+	chaosMs   = 60_000
+	calmMs    = 400_000 // after this time without faults everything must have ended
+	graceMs   = 3_000   // of every job
+	outputsMs = 2_000   // until outputs on a node that is down are made again
+	acceptMs  = 2_000   // until an operator accepts a restored region
 )
 
 // Outcome counts the events of one simulation.
@@ -34,6 +37,11 @@ type Outcome struct {
 	Moved    int // partitions that needed more than one attempt
 	Listed   int // partitions of files
 	Again    int // IDs that were used for another run
+
+	Retries   int
+	Replaced  int // clients that were lost permanently
+	Corrupted int // outputs
+	Destroyed int // regions
 }
 
 // Violation is the error for a broken guarantee.
@@ -93,14 +101,25 @@ func Run(seed uint64) (out Outcome, err error) {
 	w.pass(chaosMs)
 	w.calm = true
 	clear(w.cut)
-	w.pass(10_000) // all regions meet again
-	for most := w.now + calmMs; w.unfinished() != ""; w.pass(500) {
-		if w.now > most {
+	w.pass(10_000 + 2*graceMs) // all regions meet again, or are removed
+	w.finish()
+	u.final()
+	u.recover()
+	return w.out, nil
+}
+
+// finish checks liveness: without further faults every run ends.
+func (w *world) finish() {
+	for limit := w.now + calmMs; w.unfinished() != ""; w.pass(500) {
+		if w.now > limit {
 			w.fail("%s after %d s without faults", w.unfinished(), calmMs/1000)
 		}
 	}
-	u.final()
-	return w.out, nil
+}
+
+// living returns the regions that still exist.
+func (w *world) living() []*region {
+	return slices.DeleteFunc(slices.Clone(w.regions), func(r *region) bool { return r.dead })
 }
 
 // fault injects one fault and schedules the next one.
@@ -110,7 +129,7 @@ func (w *world) fault() {
 	}
 	w.after(w.between(300, 4000), w.fault)
 	r := w.regions[w.rng.IntN(len(w.regions))]
-	switch w.rng.IntN(8) {
+	switch w.rng.IntN(11) {
 	case 0, 1, 2: // a region is cut off from another, or from both
 		w.out.Cuts++
 		for _, other := range w.regions {
@@ -133,12 +152,20 @@ func (w *world) fault() {
 		if w.chance(2) {
 			r.restore()
 		}
+	case 8:
+		r.replaceNode()
+	case 9:
+		r.corruptOutput()
+	case 10:
+		if w.chance(5) {
+			r.destroy()
+		}
 	}
 }
 
 // unfinished returns something that has not ended, or "".
 func (w *world) unfinished() string {
-	for _, r := range w.regions {
+	for _, r := range w.living() {
 		if r.leader == nil {
 			return "region " + r.name + " has no leader"
 		}

@@ -1,0 +1,56 @@
+package server
+
+import (
+	"fmt"
+
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Unreached returns how many committed outputs of a run are lost or on nodes that are down, in any region. The merged
+// manifest counts as one if nothing else is missing. Only the leader knows about nodes of other regions that are down.
+func (s *Server) Unreached(snap *state.Snapshot, r *state.Run) int {
+	var count int
+	if t := s.term.Load(); t != nil {
+		count = t.Unreached(snap, r)
+	} else {
+		count = snap.Unreached(r)
+	}
+	if count == 0 && r.Status.Terminal() && snap.ManifestLoss(r) != nil {
+		return 1
+	}
+	return count
+}
+
+// OutputLoss is like [state.Snapshot.OutputLoss], including the nodes of other regions.
+func (s *Server) OutputLoss(snap *state.Snapshot, r *state.Run, partition int) *sheaf.Error {
+	if t := s.term.Load(); t != nil {
+		if x, ok := t.OutageOf(snap, r, partition); ok {
+			return r.LossError(sheaf.Unavailable, fmt.Sprintf("the output of partition %d is unavailable: node %s of region %s is down",
+				partition, x.Node, x.Region))
+		}
+	}
+	return snap.OutputLoss(r, partition)
+}
+
+// InputWarnings reports what is missing from the results of runs that a job reads. Lost outputs matter only to a job that
+// has yet to read them.
+func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfinished bool) (warnings []string) {
+	seen := map[sheaf.RunID]bool{}
+	for _, id := range reads {
+		r := snap.Run(id)
+		if r == nil || !r.Complete() || seen[id] {
+			continue
+		}
+		seen[id] = true
+		if c := r.Counts(); c.Failed+c.Cancelled > 0 {
+			warnings = append(warnings, fmt.Sprintf("the input from run %s is incomplete: %d of its %d partitions failed, which its job tolerates; "+
+				"to complete it: agent job retry %s", id, c.Failed+c.Cancelled, c.Total, r.Arguments()))
+		}
+		if unfinished && s.Unreached(snap, r) > 0 {
+			warnings = append(warnings, fmt.Sprintf("the input from run %s has outputs that are lost or on nodes that are down; "+
+				"to make them again: agent job retry -lost %s", id, r.Arguments()))
+		}
+	}
+	return warnings
+}

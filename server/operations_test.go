@@ -1,0 +1,306 @@
+package server_test
+
+import (
+	"crypto/sha256"
+	"reflect"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// site is a region with one client, and the home of the runs whose partitions that client gets. Both may be the same.
+type site struct {
+	t          *testing.T
+	home, work *region
+	client     *fake
+	outcome    atomic.Uint32 // of executions; 0 means that they never end
+}
+
+// shortLeases lets a test lose clients. Fake clients send a pulse every two seconds.
+func shortLeases(c *server.Config) {
+	c.Heartbeat = server.Heartbeat{Lease: 4 * time.Second, Grace: time.Second, Outputs: 100 * time.Millisecond}
+}
+
+func newSite(t *testing.T, remote bool, with ...func(*server.Config)) *site {
+	s := &site{t: t, home: &region{t: t, name: "eu", dir: tempDir(t), authority: "eu", with: with}}
+	s.home.start()
+	s.work = s.home
+	if remote {
+		s.work = &region{t: t, name: "us", dir: tempDir(t), authority: "eu", with: with}
+		s.work.start(s.home)
+		await(t, "us takes part", func() bool { return s.home.Snapshot().Node(sheaf.RegionNode("us")) != nil })
+	}
+	s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
+	s.client = s.connect(s.work, "first")
+	return s
+}
+
+// connect starts a client that merges, too. Its executions that never end count as queued.
+func (s *site) connect(r *region, id string) *fake {
+	f := newFake(s.t, r.host, id, func(work) sheaf.Outcome { return sheaf.Outcome(s.outcome.Load()) })
+	f.region, f.queues = "global", func(work) bool { return true }
+	f.conduct = func(f *fake, w work) {
+		sum := sha256.Sum256([]byte("merged"))
+		_, _ = f.servers.SealResult(s.t.Context(), &wire.SealResultRequest{ // the status of the run shows a failure
+			Run: string(w.run), Generation: w.generation, MergeAttempt: w.attempt, Digest: sum[:], Node: f.id, Session: f.session,
+		})
+	}
+	s.t.Cleanup(f.conducting.Wait)
+	return f.connect(nil)
+}
+
+func (s *site) job(change ...func(*sheaf.Job)) sheaf.Job {
+	return job(append(change, over(sheaf.UnreachableFail, time.Minute, map[string]int{s.work.name: 4}))...)
+}
+
+// run submits the run "r", and waits until it has a status.
+func (s *site) run(status sheaf.RunStatus, change ...func(*sheaf.Job)) {
+	s.t.Helper()
+	s.home.submit(s.t, "r", s.job(change...))
+	s.await(status)
+}
+
+func (s *site) await(status sheaf.RunStatus) {
+	s.t.Helper()
+	s.home.awaitRun(s.t, "r", "it is "+string(status), func(r *state.Run) bool { return r.Status == status })
+}
+
+// hang submits the run "r", and waits until the client has partitions of it that never end.
+func (s *site) hang() {
+	s.t.Helper()
+	s.outcome.Store(0)
+	s.run(sheaf.RunRunning)
+	s.client.await("it has all partitions", func() bool { return len(s.client.begun) == 4 })
+}
+
+func (s *site) must(_ any, err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) loseClient() {
+	s.client.vanish()
+	await(s.t, "the client is down", func() bool { return s.work.Snapshot().Node("first").Status == sheaf.NodeDown })
+}
+
+// retry expects that a retry makes the run succeed with all outputs.
+func (s *site) retry(kind server.RetryKind, partitions sheaf.Ranges) {
+	s.t.Helper()
+	s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
+	s.must(s.home.Retry(s.t.Context(), "r", kind, partitions))
+	s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
+	s.awaitLost(0, "")
+}
+
+// awaitLost waits until the status, the readers of the result and the jobs that read it agree on what is lost.
+func (s *site) awaitLost(want int, why string) {
+	s.t.Helper()
+	await(s.t, "the home knows what is lost: "+why, func() bool {
+		snap := s.home.Snapshot()
+		r, got := snap.Run("r"), 0
+		for i := range 4 {
+			if err := s.home.OutputLoss(snap, r, i); err != nil && strings.Contains(err.Msg, why) && strings.Contains(err.Hint, "retry -lost r") {
+				got++
+			}
+		}
+		return got == want && s.home.Unreached(snap, r) == want
+	})
+}
+
+func withOutputs(j *sheaf.Job) {
+	j.Outputs = []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion}}
+}
+
+// runOperations has a test for everything that users or faults do to a run. Fields of server.RunChange have their names.
+var runOperations = map[string]func(*site){
+	"Priority": func(s *site) {
+		s.hang()
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Priority: is(90)}))
+		s.client.await("it has the priority", func() bool { return s.client.specs["r"].Priority == 90 })
+	},
+	"Paused": func(s *site) {
+		s.hang()
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: is(true)}))
+		s.work.awaitRun(s.t, "r", "the queue is back", func(r *state.Run) bool { return r.Paused() && r.Counts().Assigned == 0 })
+		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: is(false)}))
+		s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
+	},
+	"Parallelism": func(s *site) {
+		s.outcome.Store(0)
+		s.must(s.home.SubmitWith(s.t.Context(), "r", s.job(), server.SubmitOptions{Paused: true}))
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Parallelism: is(1), Paused: is(false)}))
+		s.client.await("it has a partition", func() bool { return len(s.client.begun) > 0 })
+		if got := s.home.Snapshot().Run("r").UnderWay(); got != 1 {
+			s.t.Errorf("got %d executions, want 1", got)
+		}
+	},
+	"pause, cancel, retry and release": func(s *site) {
+		s.hang()
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: is(true)}))
+		s.work.awaitRun(s.t, "r", "it is paused", (*state.Run).Paused)
+		s.must(s.home.Cancel(s.t.Context(), "r"))
+		s.work.awaitStatus(s.t, "r", sheaf.RunCancelled)
+		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
+		s.must(s.home.Retry(s.t.Context(), "r", server.RetryFailed, nil))
+		s.must(s.home.Change(s.t.Context(), "r", server.RunChange{Paused: is(false)}))
+		s.await(sheaf.RunSucceeded)
+	},
+	"cancel and retry": func(s *site) {
+		s.hang()
+		s.must(s.home.Cancel(s.t.Context(), "r"))
+		s.client.await("it is told to kill them", func() bool { return len(s.client.kills) == 4 })
+		s.retry(server.RetryFailed, nil)
+	},
+	"retry partitions": func(s *site) {
+		s.outcome.Store(uint32(sheaf.OutcomeFailed))
+		s.run(sheaf.RunFailed, func(j *sheaf.Job) { j.Retry.Attempts = 1 })
+		s.retry(server.RetryPartitions, sheaf.Ranges{{First: 0, Last: 3}})
+	},
+	"delete": func(s *site) {
+		s.run(sheaf.RunSucceeded)
+		s.must(s.home.Delete(s.t.Context(), "r"))
+		s.client.await("it is told to delete the outputs", func() bool { return s.client.ended["r"] })
+	},
+	"outputs missing on a client": func(s *site) {
+		s.run(sheaf.RunSucceeded)
+		s.client.lacks = true
+		row := s.work.Snapshot().Run("r").Row(0)
+		one := &wire.Executions{Run: "r", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{row.Attempt}}
+		s.client.out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: one}}}
+		s.awaitLost(4, "no longer has it")
+		s.retry(server.RetryLost, nil)
+	},
+	"client down after the run": func(s *site) {
+		s.run(sheaf.RunSucceeded)
+		s.loseClient()
+		s.awaitLost(4, "first")
+		s.client = s.connect(s.work, "first")
+		s.awaitLost(0, "")
+		s.loseClient()
+		s.awaitLost(4, "is down")
+		s.connect(s.work, "second")
+		s.retry(server.RetryLost, nil)
+	},
+	"client purged after the run": func(s *site) {
+		s.run(sheaf.RunSucceeded)
+		s.loseClient()
+		s.must(s.work.Purge(s.t.Context(), "first", true))
+		s.awaitLost(4, "is lost")
+		s.connect(s.work, "second")
+		s.retry(server.RetryLost, nil)
+	},
+	"client down before the merge": func(s *site) {
+		s.client.conduct = nil
+		s.run(sheaf.RunMerging, withOutputs)
+		s.loseClient()
+		s.await(sheaf.RunRunning)
+		s.connect(s.work, "second")
+		s.connect(s.home, "merger")
+		s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
+		s.awaitLost(0, "")
+	},
+	"client down with a queue": func(s *site) {
+		s.hang()
+		running := &wire.Executions{Run: "r", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{s.work.Snapshot().Run("r").Row(0).Attempt}}
+		s.client.out <- &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Runs: []*wire.RunRate{{Run: "r", Slots: 1}}}}}
+		s.client.out <- &wire.FromClient{Body: &wire.FromClient_Running{Running: running}}
+		await(s.t, "one runs", func() bool { return s.work.Progress("r").Running.Len() == 1 })
+		s.loseClient()
+		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
+		s.connect(s.work, "second")
+		r := s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
+		for i, want := range []int{1, 0, 0, 0} {
+			if got := int(r.Row(i).Losses); got != want {
+				s.t.Errorf("partition %d: got %d losses, want %d", i, got, want)
+			}
+		}
+	},
+}
+
+// TestOperationsInEveryRegion: an operation has the same effect whether the partitions run at home or in another region.
+func TestOperationsInEveryRegion(t *testing.T) {
+	t.Parallel()
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[server.RunChange]()) {
+		if runOperations[f.Name] == nil {
+			t.Errorf("got no test of RunChange.%s, want one in runOperations", f.Name)
+		}
+	}
+	// Most of their time is spent waiting for leases, so they all run concurrently, whatever -parallel says.
+	var all sync.WaitGroup
+	for name, test := range runOperations {
+		var with []func(*server.Config)
+		if strings.HasPrefix(name, "client ") {
+			with = append(with, shortLeases)
+		}
+		all.Go(func() { t.Run(name+" at home", func(t *testing.T) { test(newSite(t, false, with...)) }) })
+		all.Go(func() { t.Run(name+" in another region", func(t *testing.T) { test(newSite(t, true, with...)) }) })
+	}
+	all.Wait()
+}
+
+// Runs waited for ever if they came to need a region that was silent already, or that had never registered.
+func TestRunsEndWithoutTheirRegion(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, true)
+	first := level.First
+	ap := &region{t: t, name: "ap", dir: tempDir(t), authority: "eu", limit: &first}
+	ap.start(s.home)
+	await(t, "eu knows ap", func() bool { return len(s.home.federation.List()) == 3 })
+	s.work.end()
+	for _, region := range []string{"us", "ap"} {
+		id := sheaf.RunID("in-" + region)
+		s.home.submit(t, id, job(over(sheaf.UnreachableFail, 50*time.Millisecond, map[string]int{region: 2})))
+		for range 2 {
+			if r := s.home.awaitStatus(t, id, sheaf.RunFailed); !strings.Contains(r.Error, "region "+region+" did not answer") {
+				t.Errorf("got error %q, want one about region %s", r.Error, region)
+			}
+			s.must(s.home.Retry(t.Context(), id, server.RetryFailed, nil))
+		}
+	}
+}
+
+// A region whose level was too low for a job ended its session again and again, which also stalled all other runs.
+func TestShareNeedsAHigherLevel(t *testing.T) {
+	t.Parallel()
+	eu := join(t, "eu")
+	us := &region{t: t, name: "us", dir: tempDir(t), authority: "eu", limit: is(level.Regions)}
+	us.start(eu)
+	await(t, "us takes part", func() bool { return eu.Snapshot().Node(sheaf.RegionNode("us")) != nil })
+	us.client("a")
+	eu.submit(t, "r", job(over(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 2}), func(j *sheaf.Job) { j.Failure.KeepOutput = true }))
+	if r := eu.awaitStatus(t, "r", sheaf.RunFailed); !strings.Contains(r.Error, "jobs with keep_output need level 2") {
+		t.Errorf("got error %q, want one about the level", r.Error)
+	}
+}
+
+// A job that read a result without its tolerated failed partitions got no warning.
+func TestIncompleteInputIsReported(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, false)
+	s.client.decide = func(w work) sheaf.Outcome {
+		if w.partition == 1 && w.generation == 1 {
+			return sheaf.OutcomeFailed
+		}
+		return sheaf.OutcomeSucceeded
+	}
+	s.run(sheaf.RunSucceeded, withOutputs, func(j *sheaf.Job) { j.Retry.Attempts, j.Failure.Tolerate = 1, sheaf.Threshold{Percent: 50} })
+	got := s.home.InputWarnings(s.home.Snapshot(), []sheaf.RunID{"r", "r"}, true)
+	if len(got) != 1 || !strings.Contains(got[0], "1 of its 4 partitions failed") || !strings.HasSuffix(got[0], "agent job retry r") {
+		t.Errorf("got warnings %q, want one about the failed partition", got)
+	}
+	s.retry(server.RetryFailed, nil)
+	if got := s.home.InputWarnings(s.home.Snapshot(), []sheaf.RunID{"r"}, true); got != nil {
+		t.Errorf("got warnings %q after the retry, want none", got)
+	}
+}

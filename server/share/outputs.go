@@ -1,0 +1,78 @@
+package share
+
+import (
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxOutageRanges limits the ranges in one report of outages, which then stays below 1 MiB. The home learns of further
+// outputs once it has made the first ones again.
+const maxOutageRanges = 1 << 16
+
+// Outages lists the outputs of the home's runs that are on nodes that are down. The home decides how long to wait for them.
+func (b *Book) Outages(snap *state.Snapshot) *wire.Outages {
+	all, ranges := &wire.Outages{}, 0
+	for r := range snap.Runs() {
+		if r.Share == nil || r.Share.Home != b.home {
+			continue
+		}
+		for _, c := range r.NodeCounts() {
+			n := snap.NodeByNumber(c.Node)
+			if c.Committed == 0 || n == nil || n.Status != sheaf.NodeDown {
+				continue
+			}
+			e := &wire.Executions{Run: string(r.ID)}
+			all.List = append(all.List, &wire.Outage{Node: n.Name, Outputs: e})
+			for i, row := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
+				state.AppendExecution(e, i, wire.AtHome(row.Attempt))
+				if ranges+len(e.First) == maxOutageRanges {
+					return all
+				}
+			}
+			ranges += len(e.First)
+		}
+	}
+	return all
+}
+
+// Lost returns the commands that drop outputs that are permanently lost: their node was purged, or reported them missing
+// to an earlier version. If there are any, the session must end once they are applied; see [DropLost].
+func (b *Book) Lost(snap *state.Snapshot) []*fsm.Command {
+	var all []*fsm.Command
+	for r := range snap.Runs() {
+		if r.Share == nil || r.Share.Home != b.home {
+			continue
+		}
+		e := like(r)
+		for _, c := range r.NodeCounts() {
+			if c.Committed == 0 || snap.NodeByNumber(c.Node) != nil {
+				continue
+			}
+			for i, row := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
+				state.AppendExecution(e, i, row.Attempt)
+			}
+		}
+		for _, l := range r.Lost {
+			for i := l.First; i <= l.Last; i++ {
+				if row := r.Partitions.Row(i); row.State == sheaf.PartitionSucceeded {
+					state.AppendExecution(e, i, row.Attempt)
+				}
+			}
+		}
+		all = append(all, DropLost(r, e)...)
+	}
+	return all
+}
+
+// DropLost returns the commands that drop lost outputs of a share. lost has the attempts of this region. A share must not
+// make them again by itself, because the home has committed their digests. The home learns of the loss from the Hello of
+// the next session, which no longer lists them.
+func DropLost(r *state.Run, lost *wire.Executions) []*fsm.Command {
+	e := &wire.Executions{Run: lost.Run, Generation: lost.Generation, First: lost.First, Count: lost.Count}
+	for _, attempt := range lost.Attempt {
+		e.Attempt = append(e.Attempt, wire.AtHome(attempt))
+	}
+	return changes(r, e, func(c *fsm.ChangeShare, part *wire.Executions) { c.Drop = part })
+}

@@ -1,0 +1,68 @@
+package state
+
+import (
+	"fmt"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Arguments returns the arguments that name the run on the command line.
+func (r *Run) Arguments() string {
+	if ns := r.Job.Namespace; ns != "" && ns != sheaf.DefaultNamespace {
+		return "-namespace " + ns + " " + string(r.ID)
+	}
+	return string(r.ID)
+}
+
+// LossError returns an error about a lost part of the run's result, with the remedy.
+func (r *Run) LossError(class sheaf.Class, msg string) *sheaf.Error {
+	return &sheaf.Error{Class: class, Msg: msg, Hint: "`agent job retry -lost " + r.Arguments() + "` makes it again"}
+}
+
+// OutputLoss returns why the committed output of a partition, or of the reduce, cannot be read, or nil. It finds the outputs
+// that [Snapshot.Unreached] counts. The class is Unavailable while the output may come back, and NotFound otherwise.
+func (s *Snapshot) OutputLoss(r *Run, i int) *sheaf.Error {
+	what, node, missing := fmt.Sprintf("the output of partition %d", i), uint32(0), false
+	switch {
+	case r.IsReduce(i) && r.Reduce.Done:
+		what, node, missing = "the output of the reduce", r.Reduce.Node, r.Reduce.Lost
+	case r.Partitions == nil || i >= r.Partitions.Len():
+		return nil
+	default:
+		m, ok := s.Origin(r, i)
+		if !ok && r.Partitions.Row(i).State == sheaf.PartitionReused {
+			return r.LossError(sheaf.NotFound, what+" is lost: the run that made it no longer has it")
+		}
+		if !ok {
+			return nil
+		}
+		node, missing = m.Row.Node, m.Run.Lost.Contains(m.Partition)
+	}
+	switch n := s.NodeByNumber(node); {
+	case n == nil && r.Spread != nil && len(r.Spread.Removed) > 0:
+		return r.LossError(sheaf.NotFound, what+" is lost: its node was purged, or its region removed")
+	case n == nil:
+		return r.LossError(sheaf.NotFound, what+" is lost: its node was purged")
+	case n.Status == sheaf.NodeDown:
+		return r.LossError(sheaf.Unavailable, fmt.Sprintf("%s is unavailable: node %s is down", what, n.Name))
+	case missing && n.Remote != "":
+		return r.LossError(sheaf.NotFound, fmt.Sprintf("%s is lost: region %s no longer has it", what, n.Remote))
+	case missing:
+		return r.LossError(sheaf.NotFound, fmt.Sprintf("%s is lost: node %s no longer has it", what, n.Name))
+	}
+	return nil
+}
+
+// ManifestLoss returns why the manifest of a run's merged result cannot be read, or nil.
+func (s *Snapshot) ManifestLoss(r *Run) *sheaf.Error {
+	if !r.Result.Sealed {
+		return nil
+	}
+	switch n := s.NodeByNumber(r.Result.Node); {
+	case n == nil:
+		return r.LossError(sheaf.Unavailable, "the node that holds the result's manifest is gone")
+	case n.Status == sheaf.NodeDown:
+		return r.LossError(sheaf.Unavailable, fmt.Sprintf("the result's manifest is unavailable: node %s is down", n.Name))
+	}
+	return nil
+}
