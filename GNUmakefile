@@ -15,7 +15,7 @@ export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -tr
 # `make lint` vets the tests.
 TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 30m
 
-.PHONY: help build demo test check bench bench-peers bench-scale simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test power-test vm-test windows-test command-lines generate lint pictures system-packages packages packages-test
+.PHONY: help build demo test check bench bench-peers bench-scale simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test power-test vm-test windows-test command-lines generate time-zones lint pictures system-packages packages packages-test
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -61,6 +61,10 @@ system-packages: ## Debian packages that the tests use
 generate: $(TOOLS)/protoc-gen-go ## regenerate what is generated
 	$(GO) generate ./...
 
+time-zones: ## take the time zone database of this Go toolchain; do it before a release
+	cat $$($(GO) env GOROOT)/lib/time/zoneinfo.zip > internal/schedule/zoneinfo.zip
+	sed -n 's/^DATA=//p' $$($(GO) env GOROOT)/lib/time/update.bash > internal/schedule/zoneinfo.version
+
 $(TOOLS)/protoc-gen-go: go.mod
 	GOBIN=$(TOOLS) $(GO) install google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc
 
@@ -84,7 +88,7 @@ $(PAGE_TOOLS): e2e/page/package-lock.json | system-packages
 pictures: build $(PAGE_TOOLS) ## take the pictures of docs/page.md again
 	SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e
 
-check: system-packages generate lint ## format, lint, wording, regenerate, tidy; fail on a dirty tree
+check: system-packages generate time-zones lint ## format, lint, wording, regenerate, tidy; fail on a dirty tree
 	$(GO) test $(TEST_FLAGS) ./internal/archtest ./command -run 'TestPlainEnglish|TestSummaries'
 	$(GO) mod tidy
 	@# Programs are not linked here: lint checks them, and the tests build and run them.

@@ -13,8 +13,7 @@ import (
 )
 
 // Go's own copy of the database, time/tzdata, serves only machines that have none, however old theirs is.
-//
-//go:generate sh -c "cat $GOROOT/lib/time/zoneinfo.zip > zoneinfo.zip && sed -n s/^DATA=//p $GOROOT/lib/time/update.bash > zoneinfo.version"
+// `make time-zones` refreshes this one.
 var (
 	//go:embed zoneinfo.zip
 	builtInZones string
