@@ -12,7 +12,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
@@ -197,25 +196,6 @@ func checkFolder(dir string) error {
 	}
 }
 
-// submitAttempts bounds how often a submission is sent while no leader answers. The run's ID makes repeated submissions
-// harmless.
-const submitAttempts = 8
-
-// submit sends the job until an agent accepts it.
-func submit(ctx context.Context, c *api.Client, req api.SubmitRequest) (api.SubmitReply, error) {
-	return backoff.Retry(ctx, func() (api.SubmitReply, error) {
-		got, err := c.Submit(ctx, req)
-		var ours *sheaf.Error
-		if errors.As(err, &ours) && ours.Class == sheaf.Unavailable && ours.Hint == "try again" {
-			return got, err
-		}
-		if err != nil {
-			return got, backoff.Permanent(err)
-		}
-		return got, nil
-	}, backoff.WithBackOff(backoff.NewExponentialBackOff()), backoff.WithMaxTries(submitAttempts))
-}
-
 func (f *runFlags) request(job *sheaf.Job) api.SubmitRequest {
 	id := sheaf.RunID(f.id)
 	if id == "" {
@@ -231,7 +211,7 @@ func (e *env) run(ctx context.Context, c *api.Client, job *sheaf.Job, f runFlags
 			e.warnings(plan)
 		}
 	}
-	got, err := submit(ctx, c, f.request(job))
+	got, err := e.submit(ctx, c, f.request(job))
 	if err != nil {
 		return err
 	}
@@ -294,7 +274,7 @@ func (e *env) runLocal(ctx context.Context, c *api.Client, job *sheaf.Job, f run
 	}
 	e.warnings(plan)
 	e.untune = launcher.Tune() // before any task starts
-	got, err := submit(ctx, c, f.request(job))
+	got, err := e.submit(ctx, c, f.request(job))
 	if err != nil {
 		return err
 	}
@@ -421,26 +401,9 @@ func (e *env) conclude(w io.Writer, s sheaf.RunSummary) {
 		if !slices.ContainsFunc(s.Failures, func(g sheaf.ErrorGroup) bool { return !g.InputChanged() }) {
 			again = "to read the current files, submit the job again with agent job run"
 		}
-		e.hint("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %s/%d\n%s", e.named(s.ID), e.named(s.ID), s.Failures[0].Partitions[0].First, again)
+		e.hint("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %s/%d\n%s", e.named(s.ID), e.named(s.ID), firstFailed(s.Failures), again)
 		if s.KeepOutput {
 			e.hint("their outputs:   agent job results %s -failed -o DIR", e.named(s.ID))
-		}
-	}
-}
-
-// failures prints the groups of failures, each with the stderr of one example.
-func (e *env) failures(w io.Writer, s sheaf.RunSummary) {
-	for _, g := range s.Failures {
-		first := ""
-		if g.Row != nil {
-			first = " (" + shorten(printable(g.Row.String()), maxShownRow) + ")"
-			if g.Count > 1 {
-				first = " (the first: " + first[2:]
-			}
-		}
-		fmt.Fprintf(w, "  %s × partition %s%s: %s\n", humanize.Comma(int64(g.Count)), shorten(g.Partitions.String(), 60), first, printable(g.Message))
-		if g.Example != "" {
-			fmt.Fprintln(w, block(g.Example, "    | "))
 		}
 	}
 }

@@ -136,7 +136,9 @@ func (e *env) startStanding(ctx context.Context, client *api.Client, x sheaf.Sta
 	if id == "" {
 		id = sheaf.NewRunID(x.Name)
 	}
-	got, err := client.StartStanding(ctx, x.Namespace, x.Name, api.StandingStart{ID: id, Params: params, Hold: f.hold, Rerun: f.rerun})
+	got, err := e.createRun(ctx, id, func() (api.SubmitReply, error) {
+		return client.StartStanding(ctx, x.Namespace, x.Name, api.StandingStart{ID: id, Params: params, Hold: f.hold, Rerun: f.rerun})
+	})
 	if err != nil {
 		return err
 	}
