@@ -28,7 +28,8 @@ func wantExit(t *testing.T, code int, text string, args ...string) {
 // TestCommandsKeepTheUsersFiles guards against commands that replaced the user's files, erased a result, or read their own.
 func TestCommandsKeepTheUsersFiles(t *testing.T) {
 	startDev(t)
-	t.Chdir(folder(t, map[string]string{"mine/results.csv": "x\n1\n", "mine/notes": "mine", "p/data/a.txt": "1", "own/manifest.json": "{}"}))
+	dir := folder(t, map[string]string{"mine/results.csv": "x\n1\n", "mine/notes": "mine", "p/data/a.txt": "1", "own/manifest.json": "{}"})
+	t.Chdir(dir)
 
 	wantExit(t, ExitUsage, "would replace", "job", "run", "-id", "never", "-rows", "mine/results.csv", "-o", "mine", "--", "true")
 	wantExit(t, ExitUsage, "never", "job", "status", "never")
@@ -77,7 +78,7 @@ func TestCommandsKeepTheUsersFiles(t *testing.T) {
     config { command = "true" }
   }
   output "o" { path = "/o" }
-  publish { to = "p/published" }
+  publish { to = "file://`+dir+`/p/published" }
 }`)
 	wantExit(t, ExitDone, "tasks see the results of earlier runs", "job", "plan", spec)
 	wantExit(t, ExitDone, "", "job", "run", "-file", "p", "-o", "p/r", "--", "find", "p", "-type", "f")
