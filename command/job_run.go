@@ -206,7 +206,7 @@ func (f *runFlags) request(job *sheaf.Job) api.SubmitRequest {
 
 // run submits a job to a cluster and waits until it ends.
 func (e *env) run(ctx context.Context, c *api.Client, job *sheaf.Job, f runFlags) error {
-	if len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0 {
+	if len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0 || f.detach && readsResults(job) {
 		if plan, err := c.Plan(ctx, *job); err == nil { // the submission reports errors
 			e.warnings(plan)
 		}
@@ -390,6 +390,7 @@ func (e *env) conclude(w io.Writer, s sheaf.RunSummary) {
 	for _, text := range s.Warnings {
 		fmt.Fprintln(w, "warning:", printable(text))
 	}
+	e.lostOutputs(w, s)
 	e.gaps(w, s)
 	if s.LeftFiles && s.Status == sheaf.RunSucceeded {
 		e.hint("files that tasks leave in their working directory are not kept, nor those that they write to their inputs: " +
