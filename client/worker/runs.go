@@ -159,6 +159,7 @@ func (w *Worker) prepare(r *execution.Run) {
 	req := &driverpb.PrepareRequest{
 		Run: string(r.Of()), ConfigJson: d.task.Raw(), PinnedDigest: d.spec.GetImageDigest(),
 		MemoryBytes: int64(d.job.Task.Resources.Memory), Network: d.job.Task.Network,
+		ReportsWarning: d.spec.GetLevel() >= level.Recovery && !d.spec.GetShare(), // a share's warnings stay in its region
 	}
 	ctx, asked, job := w.ctx, d.asked, d.job
 	w.jobs.Go(func() {

@@ -186,6 +186,7 @@ func (s *step) setImageDigest(c *SetImageDigest) error {
 	if is != c.Digest {
 		return refuse(sheaf.Conflict, "run %s uses %s, and %s was resolved", c.Run, is, c.Digest)
 	}
+	recordImageWarning(r, c)
 	return nil
 }
 
