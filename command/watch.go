@@ -129,8 +129,8 @@ func (l *lineView) close() {}
 func progressLine(s sheaf.RunSummary) string {
 	p := s.Partitions
 	text := statusText(s.RunStub)
-	if p.Total > 0 {
-		text += fmt.Sprintf("  %s of %s done", humanize.Comma(int64(done(p))), humanize.Comma(int64(p.Total)))
+	if p.Total > 0 { // failed ones count here, because the line names them: scripts wait for this number
+		text += fmt.Sprintf("  %s of %s done", humanize.Comma(int64(done(p)+p.Failed)), humanize.Comma(int64(p.Total)))
 	}
 	for _, part := range []struct {
 		n    int
