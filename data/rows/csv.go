@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -66,8 +67,9 @@ type csvReader struct {
 	*reader
 	scanner  *dialect.Scanner
 	noHeader bool
-	unnamed  int    // columns at the end without a name: spreadsheets keep columns that once had a value
-	wide     []byte // a separator of several bytes, for which the text has standIn
+	names    []string // as the header has them, until the first row
+	unnamed  int      // columns at the end without a name: spreadsheets keep columns that once had a value
+	wide     []byte   // a separator of several bytes, for which the text has standIn
 	row      [][]byte
 }
 
@@ -136,6 +138,7 @@ func (t *csvReader) record() error {
 				names, t.unnamed = append(append(names, make([]string, t.unnamed-1)...), string(name)), 0
 			}
 		}
+		t.names = slices.Clone(names)
 		return t.header(line, names)
 	}
 	if t.out.Columns == nil {
@@ -144,6 +147,13 @@ func (t *csvReader) record() error {
 		}
 		t.out.Columns = numbered(len(row))
 	}
+	if t.hasRowNames(row) {
+		t.warn("the first line has one name too few, so the first column is read as row names, as R writes them")
+		if err := t.header(line, slices.Insert(t.names, 0, "")); err != nil {
+			return err
+		}
+	}
+	t.names = nil
 	n := len(t.out.Columns)
 	if len(row) < n || len(row) > n+t.unnamed {
 		return t.wrong(line, fmt.Sprintf("the table has %d columns, and this row has %d", n, len(row)), t.raggedHint(len(row)))
@@ -154,6 +164,13 @@ func (t *csvReader) record() error {
 		}
 	}
 	return t.add(line, row[:n])
+}
+
+// hasRowNames reports whether the first row has one more value than the header, as from write.table of R. With other
+// separators than blanks, that is more likely an unquoted separator in a value.
+func (t *csvReader) hasRowNames(row [][]byte) bool {
+	blank := t.scanner.Separator == '\t' || t.scanner.Separator == ' '
+	return blank && len(t.names) > 1 && t.unnamed == 0 && len(row) == len(t.names)+1 && len(row[len(row)-1]) > 0
 }
 
 // raggedHint returns the remedy for a row with the wrong number of values.

@@ -69,6 +69,7 @@ func TestRead(t *testing.T) {
 		"a surrogate pair":         {"t.jsonl", `{"a":"\ud83d\ude00","b":"\\udce9"}`, Options{}, ab, [][]string{{"😀", `\udce9`}}},
 		"spaces after commas":      {"t.csv", "a, b\n1, \"x, y\"\n2, z\n  \n", Options{}, ab, [][]string{{"1", "x, y"}, {"2", "z"}}},
 		"a bar in one value":       {"t.csv", "p|q\n\"x, y\"\n", Options{NoHeader: true}, []string{"1"}, [][]string{{"p|q"}, {"x, y"}}},
+		"write.table":              {"t.tsv", "\"a\"\t\"b\"\n\"r1\"\t\"x\"\t2\n", Options{}, []string{"1", "a", "b"}, [][]string{{"r1", "x", "2"}}},
 		"find -print0":             {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
 	} {
 		got, _, err := Read(t.Context(), tc.file, iotest.HalfReader(strings.NewReader(tc.text)), tc.o)
