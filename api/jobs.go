@@ -38,6 +38,7 @@ func (c *Client) Plan(ctx context.Context, job sheaf.Job) (PlanReply, error) {
 	if s := job.Split; s != nil && s.Rows != nil { // where a job can run does not depend on its rows
 		split, table := *s, *s.Rows
 		table.Values = nil
+		clearDialect(&split)
 		split.Rows, job.Split = &table, &split
 	}
 	var out PlanReply

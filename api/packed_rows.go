@@ -17,6 +17,7 @@ func encodeBody(body any) ([][]byte, error) {
 			return
 		}
 		split, table := *job.Split, *job.Split.Rows
+		clearDialect(&split)
 		packed, marker = table.Packed, rand.Text()
 		table.Values, table.Count = [][]string{{marker}}, 0
 		split.Rows, job.Split = &table, &split
@@ -39,4 +40,11 @@ func encodeBody(body any) ([][]byte, error) {
 		parts = append(parts, []byte(","), block)
 	}
 	return append(parts, after), nil
+}
+
+// clearDialect removes the settings with which packed rows were read. Servers do not need them, and earlier ones reject them.
+func clearDialect(s *sheaf.Split) {
+	if len(s.Rows.Packed) > 0 {
+		s.Separator, s.Quotes = "", ""
+	}
 }

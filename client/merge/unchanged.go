@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -18,6 +19,9 @@ import (
 func (m *Merge) unchanged(ctx context.Context, first *wire.Outputs) (*wire.SealResultRequest, error) {
 	if first.GetUnchanged() == "" || len(first.GetSealedDigest()) != sha256.Size {
 		return nil, nil
+	}
+	if slices.ContainsFunc(m.Job.Results(), func(o sheaf.Output) bool { return o.Header > 0 }) {
+		return nil, nil // a node of an earlier version may have cut the headers in the wrong place
 	}
 	if err := m.takeManifest(ctx, first); err != nil {
 		if ctx.Err() != nil {

@@ -48,13 +48,15 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 	merged := []byte(`{"output":"out","path":"as it was merged before"}` + "\n")
 	digest := sha256.Sum256(merged)
 	for name, c := range map[string]struct {
-		node  string // the node that has it according to the servers
-		here  []byte // the local copy; nil for none
-		there []byte // the other node's copy
-		taken bool
+		node   string // the node that has it according to the servers
+		here   []byte // the local copy; nil for none
+		there  []byte // the other node's copy
+		taken  bool
+		header int
 	}{
 		"here":               {node: "here", here: merged, taken: true},
 		"elsewhere":          {node: "other", there: merged, taken: true},
+		"with a header":      {node: "here", here: merged, header: 1},
 		"gone here":          {node: "here"},
 		"damaged here":       {node: "here", here: []byte("damaged")},
 		"damaged elsewhere":  {node: "other", there: []byte("damaged")},
@@ -87,7 +89,7 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 		}
 		m := &Merge{
 			Run: "r", Generation: 1, Attempt: 2, Node: "here", Store: own, Stores: s.Run, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
-			Job:    &sheaf.Job{Reuse: true, Outputs: []sheaf.Output{{Name: "out", Path: "/out"}}},
+			Job:    &sheaf.Job{Reuse: true, Outputs: []sheaf.Output{{Name: "out", Path: "/out"}, {Name: "t", Path: "/t", Header: c.header}}},
 			Leader: func(context.Context) (wire.ServersClient, uint64, error) { return servers, 1, nil },
 			Peer: func(sheaf.NodeID) (wire.NodesClient, func(), error) {
 				return &keeper{manifest: manifest, merged: c.there}, func() {}, nil
