@@ -211,21 +211,37 @@ var runOperations = map[string]func(*site){
 		s.awaitLost(0, "")
 	},
 	"client down with a queue": func(s *site) {
-		s.hang()
-		running := &wire.Executions{Run: "r", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{s.work.Snapshot().Run("r").Row(0).Attempt}}
-		s.client.out <- &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Runs: []*wire.RunRate{{Run: "r", Slots: 1}}}}}
-		s.client.out <- &wire.FromClient{Body: &wire.FromClient_Running{Running: running}}
-		await(s.t, "one runs", func() bool { return s.work.Progress("r").Running.Len() == 1 })
-		s.loseClient()
-		s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
-		s.connect(s.work, "second")
-		r := s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
-		for i, want := range []int{1, 0, 0, 0} {
-			if got := int(r.Row(i).Losses); got != want {
-				s.t.Errorf("partition %d: got %d losses, want %d", i, got, want)
-			}
-		}
+		s.interruptQueue(func() {
+			s.loseClient()
+			s.connect(s.work, "second")
+		})
 	},
+	"restart of a client with a queue": func(s *site) {
+		s.interruptQueue(func() {
+			s.client.vanish()
+			again := newFake(s.t, s.work.host, "first", succeed)
+			again.region, again.boot = "global", "second boot"
+			again.connect(nil)
+		})
+	},
+}
+
+// interruptQueue interrupts a client on which one partition runs and three wait. Only that one must count a loss.
+func (s *site) interruptQueue(interrupt func()) {
+	s.hang()
+	running := &wire.Executions{Run: "r"}
+	state.AppendExecution(running, 0, s.work.Snapshot().Run("r").Row(0).Attempt)
+	s.client.out <- &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Runs: []*wire.RunRate{{Run: "r", Slots: 1}}}}}
+	s.client.out <- &wire.FromClient{Body: &wire.FromClient_Running{Running: running}}
+	await(s.t, "one runs", func() bool { return s.work.Progress("r").Running.Len() == 1 })
+	s.outcome.Store(uint32(sheaf.OutcomeSucceeded))
+	interrupt()
+	r := s.home.awaitStatus(s.t, "r", sheaf.RunSucceeded)
+	for i, want := range []int{1, 0, 0, 0} {
+		if got := int(r.Row(i).Losses); got != want {
+			s.t.Errorf("partition %d: got %d losses, want %d", i, got, want)
+		}
+	}
 }
 
 // TestOperationsInEveryRegion: an operation has the same effect whether the partitions run at home or in another region.
@@ -278,7 +294,8 @@ func TestShareNeedsAHigherLevel(t *testing.T) {
 	us.start(eu)
 	await(t, "us takes part", func() bool { return eu.Snapshot().Node(sheaf.RegionNode("us")) != nil })
 	us.client("a")
-	eu.submit(t, "r", job(over(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 2}), func(j *sheaf.Job) { j.Failure.KeepOutput = true }))
+	keepOutput := func(j *sheaf.Job) { j.Failure.KeepOutput = true }
+	eu.submit(t, "r", job(over(sheaf.UnreachableWait, time.Minute, map[string]int{"us": 2}), keepOutput))
 	if r := eu.awaitStatus(t, "r", sheaf.RunFailed); !strings.Contains(r.Error, "jobs with keep_output need level 2") {
 		t.Errorf("got error %q, want one about the level", r.Error)
 	}

@@ -51,7 +51,8 @@ func (a *API) nodeOf(snap *state.Snapshot, run *state.Run, p sheaf.Partition) (w
 		msg = fmt.Sprintf("no node has the latest attempt of partition %d", p.Index)
 	}
 	return nil, &sheaf.Error{
-		Class: sheaf.NotFound, Field: "partition", Msg: msg, Hint: fmt.Sprintf("`agent job explain %s/%d` explains why", run.Arguments(), p.Index),
+		Class: sheaf.NotFound, Field: "partition", Msg: msg,
+		Hint: fmt.Sprintf("`agent job explain %s/%d` explains why", run.Arguments(), p.Index),
 	}
 }
 

@@ -54,8 +54,8 @@ func (o *outages) replace(region string, report *wire.Outages, now time.Time) {
 	o.runs = runs
 }
 
-// of returns the reported outages of a run.
-func (o *outages) of(run sheaf.RunID) []Outage {
+// forRun returns the reported outages of a run.
+func (o *outages) forRun(run sheaf.RunID) []Outage {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.runs[run]
@@ -67,7 +67,7 @@ func (t *Term) Outages(snap *state.Snapshot, r *state.Run) []Outage {
 		return nil
 	}
 	var list []Outage
-	for _, x := range t.outages.of(r.ID) {
+	for _, x := range t.outages.forRun(r.ID) {
 		if n := snap.Node(sheaf.RegionNode(x.Region)); n != nil {
 			if x.Outputs = dispatch.CommittedOn(r, n, x.Outputs); len(x.Outputs.First) > 0 {
 				list = append(list, x)
@@ -83,7 +83,7 @@ func (t *Term) OutageOf(snap *state.Snapshot, r *state.Run, partition int) (Outa
 		return Outage{}, false
 	}
 	row := r.Partitions.Row(partition)
-	for _, x := range t.outages.of(r.ID) {
+	for _, x := range t.outages.forRun(r.ID) {
 		k := sort.Search(len(x.Outputs.First), func(k int) bool { return int(x.Outputs.First[k]) > partition }) - 1
 		n := snap.Node(sheaf.RegionNode(x.Region))
 		if k >= 0 && partition < int(x.Outputs.First[k]+x.Outputs.Count[k]) &&

@@ -148,7 +148,9 @@ func (t *Term) mindRegions(ctx context.Context) (next time.Duration, err error) 
 
 // mindRegion applies the choice of a run's job if a region has been silent for too long, or returns the time until then.
 // Each generation of a run gets the whole grace: age is how long this term has known it.
-func (t *Term) mindRegion(ctx context.Context, snap *state.Snapshot, r *state.Run, region string, age time.Duration) (time.Duration, error) {
+func (t *Term) mindRegion(
+	ctx context.Context, snap *state.Snapshot, r *state.Run, region string, age time.Duration,
+) (time.Duration, error) {
 	c, silent := &fsm.RegionSilent{Run: string(r.ID), Region: region}, age
 	if n := snap.Node(sheaf.RegionNode(region)); n != nil {
 		away := t.regions.silence(region)

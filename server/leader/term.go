@@ -140,7 +140,7 @@ func New(c Config) *Term {
 	t.watch = liveness.NewWatch(alive, c.Lease+c.Grace)
 	t.hub = rpc.NewHub(rpc.HubConfig{
 		Term: c.Number, Lease: c.Lease, Log: t, Snapshot: c.Store.Snapshot, Verify: c.Log.VerifyLeader, Barrier: c.Log.Barrier,
-		Renew: t.renew, NowMs: t.clock.nowMs, Observer: t, Logger: c.Logger, Restored: c.Restored,
+		Renew: t.renew, NowMs: t.clock.nowMs, Observer: t, Unstarted: t.unstarted, Logger: c.Logger, Restored: c.Restored,
 	})
 	t.planner = planner.New(t, c.Store.Snapshot, t.placed)
 	return t

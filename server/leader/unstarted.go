@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"maps"
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/dispatch"
@@ -24,10 +25,7 @@ func (t *Term) freeUnstarted(ctx context.Context, n *state.Node) error {
 	var free []*wire.Executions
 	for r := range snap.LiveRuns() {
 		for _, e := range snap.ValidOn(r, n.Number) {
-			if e.Kind != wire.Kind_KIND_PARTITION {
-				continue
-			}
-			if waiting := t.track.unstarted(n.ID, e); len(waiting.First) > 0 {
+			if waiting := t.unstarted(n.ID, e); len(waiting.First) > 0 {
 				free = append(free, waiting)
 			}
 		}
@@ -40,26 +38,47 @@ func (t *Term) freeUnstarted(ctx context.Context, n *state.Node) error {
 	return nil
 }
 
-// unstarted returns the partitions in e that a node cannot have started, because the others fill its slots.
-func (t *tracker) unstarted(node sheaf.NodeID, e *wire.Executions) *wire.Executions {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	r := t.runs[sheaf.RunID(e.Run)]
-	if r == nil || r.nodes[node] == nil || r.nodes[node].slots == 0 {
-		return &wire.Executions{}
+// unstarted returns the partitions in e that a node cannot have started, because others of their run fill its slots.
+func (t *Term) unstarted(node sheaf.NodeID, e *wire.Executions) *wire.Executions {
+	waiting := &wire.Executions{Run: e.Run, Generation: e.Generation}
+	snap := t.Store.Snapshot()
+	r, n := snap.Run(sheaf.RunID(e.Run)), snap.Node(node)
+	if r == nil || n == nil || e.Kind != wire.Kind_KIND_PARTITION {
+		return waiting
 	}
-	waiting, free := &wire.Executions{Run: e.Run, Generation: e.Generation}, r.nodes[node].slots
+	running, slots := t.track.runningOn(r.ID, node)
+	maps.DeleteFunc(running, func(p, attempt uint32) bool { return !snap.Valid(r, e.Kind, int(p), attempt, n.Number) })
+	if slots == 0 || len(running) < slots {
+		return waiting
+	}
 	for k, first := range e.First {
 		for p := first; p < first+e.Count[k]; p++ {
-			if x := r.running[p]; x.node == node && x.attempt == e.Attempt[k] {
-				free--
-			} else {
+			if running[p] != e.Attempt[k] {
 				state.AppendExecution(waiting, int(p), e.Attempt[k])
 			}
 		}
 	}
-	if free > 0 {
-		return &wire.Executions{}
-	}
 	return waiting
+}
+
+// runningOn returns the attempts that a node has reported as running, by partition, and its slots for the run; 0 if unknown.
+func (t *tracker) runningOn(run sheaf.RunID, node sheaf.NodeID) (attempts map[uint32]uint32, slots int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.runs[run]
+	if r == nil || r.nodes[node] == nil {
+		return nil, 0
+	}
+	attempts = map[uint32]uint32{}
+	for p, x := range r.running {
+		if x.node == node {
+			attempts[p] = x.attempt
+		}
+	}
+	for p, pair := range r.tail.pairs {
+		if pair.node == node && !pair.since.IsZero() {
+			attempts[p] = pair.attempt
+		}
+	}
+	return attempts, r.nodes[node].slots
 }

@@ -84,7 +84,9 @@ func (l *Links) serve(ctx context.Context, region string) error {
 }
 
 // attend opens the stream of a session, and serves it until it ends.
-func (l *Links) attend(ctx context.Context, end context.CancelCauseFunc, home wire.RegionsClient, accepted state.Home, book *share.Book) error {
+func (l *Links) attend(
+	ctx context.Context, end context.CancelCauseFunc, home wire.RegionsClient, accepted state.Home, book *share.Book,
+) error {
 	region := accepted.Region
 	g, ctx := errgroup.WithContext(ctx)
 	stream, err := home.Session(ctx)

@@ -53,7 +53,9 @@ type HubConfig struct {
 	// Renew records that a node was heard from at a time and got a lease.
 	Renew    func(node sheaf.NodeID, at time.Time)
 	Observer Observer
-	Logger   *slog.Logger
+	// Unstarted returns the executions in lost that a node cannot have started before it restarted. It may be nil.
+	Unstarted func(node sheaf.NodeID, lost *wire.Executions) *wire.Executions
+	Logger    *slog.Logger
 	// NowMs returns the cluster time.
 	NowMs func() int64
 	// Restored is set if an operator restored a snapshot just before this term. Nodes may lack outputs that it names.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -108,7 +109,8 @@ func (h *Hub) serve(st stream, region string) error {
 	defer h.serving.Done()
 
 	s := &session{
-		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node), number: hello.Session, boot: hello.BootId, cancel: cancel, over: make(chan struct{}), work: true,
+		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node), number: hello.Session,
+		boot: hello.BootId, cancel: cancel, over: make(chan struct{}), work: true,
 		woken: make(chan struct{}, 1), room: make(chan struct{}, 1), specs: map[sheaf.RunID]version{}, known: map[sheaf.RunID]bool{}, ended: map[sheaf.RunID]bool{}, anew: map[sheaf.RunID]bool{}, again: map[sheaf.RunID]bool{},
 	}
 	if err := h.begin(ctx, s); err != nil {
@@ -179,7 +181,7 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	}}}); err != nil {
 		return err
 	}
-	for _, r := range rec.Release {
+	for _, r := range slices.Concat(s.freeUnstarted(rec.Release), rec.Release) {
 		if _, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: r}}); err != nil {
 			return fmt.Errorf("reconcile with node %s: %w", s.node, err)
 		}
@@ -217,6 +219,23 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	s.handling.Lock()
 	defer s.handling.Unlock()
 	return err
+}
+
+// freeUnstarted returns commands that free the executions which releases count as lost although they only waited. Applied
+// first, they leave nothing of those executions for the releases to end.
+func (s *session) freeUnstarted(releases []*fsm.Release) []*fsm.Release {
+	if s.hub.Unstarted == nil {
+		return nil
+	}
+	var free []*wire.Executions
+	for _, r := range releases {
+		for _, lost := range r.Lost {
+			if e := s.hub.Unstarted(s.node, lost); len(e.First) > 0 {
+				free = append(free, e)
+			}
+		}
+	}
+	return dispatch.Free(s.node, s.number, free)
 }
 
 // end ends the session. Only the first cause counts.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -107,7 +106,8 @@ type outage struct {
 func (l *leader) remake(r *state.Run, graceMs int64) {
 	invalidate := func(e *wire.Executions) {
 		if len(e.First) > 0 {
-			l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e, Note: true}}}, nil)
+			c := &fsm.InvalidateOutput{Outputs: e, Note: true}
+			l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: c}}, nil)
 		}
 	}
 	for _, region := range slices.Sorted(maps.Keys(l.outages)) {
@@ -185,7 +185,7 @@ func (r *region) destroy() {
 
 // remove has an operator remove a region, and again after a restore.
 func (r *region) remove(gone *region) {
-	_, isHome := slices.BinarySearchFunc(r.snap().Homes(), gone.name, func(h state.Home, name string) int { return strings.Compare(h.Region, name) })
+	isHome := slices.ContainsFunc(r.snap().Homes(), func(h state.Home) bool { return h.Region == gone.name })
 	if r.leader != nil && (isHome || r.snap().Node(sheaf.RegionNode(gone.name)) != nil) {
 		r.leader.propose(&fsm.Command{Body: &fsm.Command_RemoveRegion{RemoveRegion: &fsm.RemoveRegion{Region: gone.name}}}, nil)
 	}

@@ -40,7 +40,8 @@ func TestSeeds(t *testing.T) {
 		all.Destroyed += out.Destroyed
 	}
 	t.Logf("%d seeds: %+v", n, all)
-	if *seed < 0 && min(all.Commits, all.Silent, all.Moved, all.Restores, all.Again, all.Listed, all.Retries, all.Replaced, all.Corrupted, all.Destroyed) == 0 {
+	if *seed < 0 && min(all.Commits, all.Silent, all.Moved, all.Restores, all.Again, all.Listed,
+		all.Retries, all.Replaced, all.Corrupted, all.Destroyed) == 0 {
 		t.Error("the seeds prove too little")
 	}
 }

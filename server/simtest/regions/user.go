@@ -189,7 +189,9 @@ func (u *user) final() {
 			}
 			choice := r.Job.Multiregion.Unreachable
 			whole := r.Status == sheaf.RunSucceeded && c.Succeeded == c.Total
-			if whole || clashed(r) || len(r.Spread.Removed) > 0 || choice == sheaf.UnreachableSkip && r.Status == sheaf.RunSucceeded && c.Succeeded+c.Failed == c.Total || choice == sheaf.UnreachableFail && r.Status == sheaf.RunFailed && r.Stop == state.StopRegion {
+			if whole || clashed(r) || len(r.Spread.Removed) > 0 ||
+				choice == sheaf.UnreachableSkip && r.Status == sheaf.RunSucceeded && c.Succeeded+c.Failed == c.Total ||
+				choice == sheaf.UnreachableFail && r.Status == sheaf.RunFailed && r.Stop == state.StopRegion {
 				continue
 			}
 			u.w.fail("run %s of region %s with unreachable %q is %s with %+v: %s", r.ID, home.name, choice, r.Status, c, r.Error)
