@@ -29,7 +29,8 @@ func TestReuseEqualsRerun(t *testing.T) {
 	t.Cleanup(s.Close)
 	root := t.TempDir()
 	write(t, filepath.Join(root, "ca.pem"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})))
-	a := startReader(t, fmt.Sprintf("file_root %q {}\nhttps \"127.0.0.1\" {\nprivate = true\nca_file = %q\n}", root, filepath.Join(root, "ca.pem")))
+	const sources = "file_root %q {}\nhttps \"127.0.0.1\" {\nprivate = true\nca_file = %q\n}"
+	a := startReader(t, fmt.Sprintf(sources, root, filepath.Join(root, "ca.pem")))
 	for n, c := range []struct {
 		name, split string
 		edits       [][]edit

@@ -44,7 +44,8 @@ var (
 	systemDirs = []string{"/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/libexec", "/dev", "/proc", "/sys"}
 	shells     = []string{"sh", "bash", "dash", "env"}
 	scriptExts = []string{
-		".awk", ".bash", ".cjs", ".jar", ".jl", ".jq", ".js", ".lua", ".mjs", ".php", ".pl", ".py", ".pyz", ".r", ".rb", ".sed", ".sh", ".sql", ".ts",
+		".awk", ".bash", ".cjs", ".jar", ".jl", ".jq", ".js", ".lua", ".mjs",
+		".php", ".pl", ".py", ".pyz", ".r", ".rb", ".sed", ".sh", ".sql", ".ts",
 	}
 	interpreter    = regexp.MustCompile(`^(\.|source|(ba|da|k|z)?sh|python[0-9.]*|perl|ruby|node|php|lua|julia|Rscript)$`)
 	outputOption   = regexp.MustCompile(`(?i)^(-o|-.*(log|out).*)$`)

@@ -12,7 +12,8 @@ import (
 // TestPrograms: an edit of a program on the node went unnoticed by reuse. An edit of a log must stay so.
 func TestPrograms(t *testing.T) {
 	files := map[string]string{
-		"tool": "#!/bin/sh\n", "bin/helper": "\x7fELF\x00", "plain": "echo\n", "main.py": "import util\nfrom pkg.deep import x\n", "util.py": "\n",
+		"tool": "#!/bin/sh\n", "bin/helper": "\x7fELF\x00", "plain": "echo\n",
+		"main.py": "import util\nfrom pkg.deep import x\n", "util.py": "\n",
 		"pkg/deep.py": "\n", "with space.sh": "\n", "outer.sh": ". $(dirname $0)/inner.sh\necho >>DIR/log\n", "inner.sh": "\n", "log": "\n",
 		"large": strings.Repeat("x", maxScriptBytes+1), "day.sh": "echo $SHEAF_PARAM_DAY\n", "count.sh": "echo $SHEAF_PARTITION_COUNT\n",
 	}

@@ -55,7 +55,8 @@ func (r *release) build() (agent, replay string, err error) {
 		return agent, replay, nil
 	}
 	if said, err := exec.Command("git", "cat-file", "-e", r.commit+"^{commit}").CombinedOutput(); err != nil {
-		return "", "", fmt.Errorf("this test builds commit %.12s, which is missing from the git history: %w\n%sclone the repository with its whole history, or run `git fetch --unshallow`", r.commit, err, said)
+		return "", "", fmt.Errorf("this test builds commit %.12s, which is missing from the git history: %w\n%s"+
+			"clone the repository with its whole history, or run `git fetch --unshallow`", r.commit, err, said)
 	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", "", fmt.Errorf("create the cache for earlier releases: %w", err)
@@ -78,7 +79,8 @@ func (r *release) build() (agent, replay string, err error) {
 		return "", "", err
 	}
 	for name, pkg := range map[string]string{"agent": ".", "replay": "./replay"} {
-		build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "hashicorpmetrics", "-ldflags", "-w -X main.version="+r.version, "-o", filepath.Join(built, name), pkg)
+		build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "hashicorpmetrics",
+			"-ldflags", "-w -X main.version="+r.version, "-o", filepath.Join(built, name), pkg)
 		build.Dir, build.Env = files, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "PWD="+files)
 		if said, err := build.CombinedOutput(); err != nil {
 			return "", "", fmt.Errorf("build %s of release %s: %w\n%s", name, r.version, err, said)

@@ -145,7 +145,8 @@ func (u *campaign) lastServer(last, away *agent) {
 		t.Helper()
 		trial.Await(t, "the level waits for "+last.name, func() bool {
 			l, err := someone(u.cluster, func(ctx context.Context, a *agent) (api.Levels, error) { return a.api.Levels(ctx) })
-			return err == nil && l.Level == u.from.level && len(l.Waits) == 1 && strings.HasPrefix(l.Waits[0].ID, last.name) && l.Waits[0].Alive == alive
+			return err == nil && l.Level == u.from.level && len(l.Waits) == 1 &&
+				strings.HasPrefix(l.Waits[0].ID, last.name) && l.Waits[0].Alive == alive
 		})
 	}
 	last.stop()

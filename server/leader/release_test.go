@@ -40,7 +40,9 @@ func TestRetentionWithReuse(t *testing.T) {
 		upgrade := rapid.IntRange(0, total-1).Draw(t, "upgrade")
 		for n := range total {
 			id := sheaf.RunID(fmt.Sprint("r", n))
-			r := &state.Run{ID: id, Job: job, JobJSON: []byte("{}"), Status: sheaf.RunSucceeded, EndedMs: began + int64(n), Partitions: table.New(files)}
+			r := &state.Run{
+				ID: id, Job: job, JobJSON: []byte("{}"), Status: sheaf.RunSucceeded, EndedMs: began + int64(n), Partitions: table.New(files),
+			}
 			log.index++
 			txn := store.Begin(log.index, term.NowMs())
 			if n == upgrade {

@@ -142,7 +142,7 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 	return b.searchUnstamped(ctx, m, r, withStamps, without)
 }
 
-// searchUnstamped finds partitions in the sources by their fingerprints alone, except those that one of withStamps has.
+// searchUnstamped finds partitions in the sources by their fingerprints alone. It skips fingerprints found in withStamps.
 func (b *block) searchUnstamped(ctx context.Context, m manifests, r *state.Run, withStamps, sources []*state.Run) error {
 	if err := m.loadPrograms(r); err != nil {
 		return err

@@ -198,7 +198,8 @@ func TestCompareChunks(t *testing.T) {
 				got += int(m.Count)
 				for i := range m.Count {
 					p, q := int(m.First+i), int(m.MadeAs+i)
-					if c.reads[p] != all[q] || (m.Source.ID == "newest") == (q%1000 == 7) || !newOutputs(snap, printedWhole, m.Source.Job).available(m.Source, q) {
+					if c.reads[p] != all[q] || (m.Source.ID == "newest") == (q%1000 == 7) ||
+						!newOutputs(snap, printedWhole, m.Source.Job).available(m.Source, q) {
 						t.Fatalf("%s: partition %d reads %s and is %d of %s", c.run, p, c.reads[p], q, m.Source.ID)
 					}
 				}

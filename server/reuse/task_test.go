@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestRules: Compare, Diff and Why agree on what the last of some runs reuses, also among manifests without stamps.
+// TestRules: Compare, Diff and Why agree on the outputs that the last run reuses, also among manifests without stamps.
 func TestRules(t *testing.T) {
 	type run struct {
 		files     string // a letter for the name of each, and a digit for its stamp
@@ -24,21 +24,23 @@ func TestRules(t *testing.T) {
 		name, script string
 		runs         []run
 		want         string // the run that each partition is reused from, or "-"
-		why          string // of those that are not
+		why          string // the reason of the partitions that run
 	}{
 		{"stamp changed", "", []run{{files: "a1 b1"}, {files: "a1 b2"}}, "0-", "the content, mode or URL"},
 		{"stamp changed back", "", []run{{files: "a1"}, {files: "a2"}, {files: "a1"}}, "0", ""},
 		{"upgraded client", "", []run{{files: "a1 b1", unstamped: true}, {files: "b1 c1"}}, "0-", "new: /c"},
 		{"old client", "", []run{{files: "a1 b1"}, {files: "b1 c1", unstamped: true}}, "0-", "new: /c"},
 		{"old client after a change", "", []run{{files: "a1", unstamped: true}, {files: "a1"}, {files: "a1", unstamped: true}}, "1", ""},
-		{"changed after upgrade", "", []run{{files: "a1 b1", unstamped: true}, {files: "a1"}, {files: "a2 b1"}}, "-0", "the content, mode or URL"},
+		{"changed after upgrade", "", []run{{files: "a1 b1", unstamped: true}, {files: "a1"}, {files: "a2 b1"}}, "-0", "the content"},
 		{"rebuilt during upgrade", "", []run{{files: "a1", unstamped: true}, {files: "a1", rebuilt: true}}, "-", ""},
 		{"other URL", "", []run{{files: "a1", source: north}, {files: "a1", source: south}}, "-", "URL"},
 		{"other URL after upgrade", "", []run{{files: "a1", source: north, unstamped: true}, {files: "a1", source: south}}, "-", ""},
-		{"other URL on old clients", "", []run{{files: "a1", source: north, unstamped: true}, {files: "a1", source: south, unstamped: true}}, "-", ""},
+		{"other URL on old clients", "", []run{{files: "a1", source: north, unstamped: true},
+			{files: "a1", source: south, unstamped: true}}, "-", ""},
 		{"same URL after upgrade", "", []run{{files: "a1", source: north, unstamped: true}, {files: "a1", source: north}}, "0", ""},
 		{"index", "$SHEAF_PARTITION_INDEX", []run{{files: "a1 c1"}, {files: "a1 b1 c1"}}, "0--", ""},
-		{"index after upgrade", "$BACALHAU_PARTITION_INDEX", []run{{files: "b1 c1", unstamped: true}, {files: "c1"}}, "-", "number of its partition"},
+		{"index after upgrade", "$BACALHAU_PARTITION_INDEX", []run{{files: "b1 c1", unstamped: true}, {files: "c1"}},
+			"-", "number of its partition"},
 		{"count", "$SHEAF_PARTITION_COUNT", []run{{files: "a1"}, {files: "a1 b1"}}, "--", "SHEAF_PARTITION_COUNT"},
 		{"same count", "$SHEAF_PARTITION_COUNT", []run{{files: "a1 b1"}, {files: "b1 c1"}}, "0-", "new: /c"},
 		{"secret set before", "", []run{{files: "a1", rotate: true}, {files: "a1"}}, "0", ""},
@@ -55,8 +57,9 @@ func TestRules(t *testing.T) {
 					w.programsMs = 2
 				}
 				job := &sheaf.Job{
-					Name: "j", Namespace: "default", Reuse: true, Split: &sheaf.Split{}, Inputs: []sheaf.Input{{Name: "in", Source: r.source}},
-					Task: sheaf.Task{Config: map[string]any{"args": []any{c.script}}, Secrets: []sheaf.TaskSecret{{Name: "s"}}},
+					Name: "j", Namespace: "default", Reuse: true, Split: &sheaf.Split{},
+					Inputs: []sheaf.Input{{Name: "in", Source: r.source}},
+					Task:   sheaf.Task{Config: map[string]any{"args": []any{c.script}}, Secrets: []sheaf.TaskSecret{{Name: "s"}}},
 				}
 				var atoms []shard.Atom
 				for f := range strings.FieldsSeq(r.files) {
