@@ -55,7 +55,7 @@ var (
 	hiddenVariable = regexp.MustCompile(`SHEAF_PARAM_[A-Z0-9_]+|` + sheaf.ScheduledAtVariable + `|SHEAF_PARTITION_COUNT`)
 )
 
-// Fingerprinter returns the fingerprinter of a job on this node, with warnings about what reuse cannot compare.
+// Fingerprinter returns the fingerprinter of a job on this node, with warnings about changes that reuse would miss.
 func Fingerprinter(ctx context.Context, job *sheaf.Job) (f *shard.Fingerprinter, warnings []string, err error) {
 	f = shard.NewFingerprinter(job)
 	if job.Task.Driver != "exec" {
@@ -215,7 +215,7 @@ func (p *programs) search(ctx context.Context, s script) error {
 	return nil
 }
 
-// role is what a text shows about the use of a file.
+// role is the use of a file, as far as a text shows it.
 type role int
 
 const (
@@ -250,7 +250,7 @@ func (p *programs) add(ctx context.Context, name string, use role) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		// Others may be allowed to run what the agent cannot read.
+		// Others may be allowed to run a file that the agent cannot read.
 		_, _ = fmt.Fprintln(p.sum, info.ModTime().UnixNano()) // never fails
 	}
 	return nil
