@@ -42,7 +42,8 @@ func matrixFiles() map[string]string {
 	}
 	const input = `, "inputs": [{"name": "input", "source": "data", "mount": "/in"}]`
 	return map[string]string{
-		"data/a.txt": "a\n", "data/b.txt": "b\n", "more/c.txt": "c\n", "t.csv": "a,b\n1,2\n", "other.csv": "a,b\n3,4\n", "v.vars": "v = 3\n",
+		"data/a.txt": "a\n", "data/b.txt": "b\n", "more/c.txt": "c\n",
+		"t.csv": "a,b\n1,2\n", "other.csv": "a,b\n3,4\n", "v.vars": "v = 3\n",
 		"plain.json":    job(`, "parameters": [{"name": "p", "default": "1"}]`),
 		"glob.json":     job(input + `, "split": {"glob": "/*"}`),
 		"reuse.json":    job(input + `, "reuse": true, "backups": false, "namespace": "own", "split": {"glob": "/*"}`),
@@ -55,11 +56,14 @@ func matrixFiles() map[string]string {
 
 // runModes are the ways to use `job run`. The flag under test goes first.
 var runModes = []string{
-	"plain.json", "-detach glob.json", "reuse.json", "-detach sweep.json", "region.json", "-detach regions.json", "standing.json", "-now standing.json",
-	"-now -detach standing.json", "-local plain.json", "-local reuse.json", "-local -o kept glob.json", "-detach plain.json", "-hold plain.json",
+	"plain.json", "-detach glob.json", "reuse.json", "-detach sweep.json", "region.json", "-detach regions.json",
+	"standing.json", "-now standing.json",
+	"-now -detach standing.json", "-local plain.json", "-local reuse.json", "-local -o kept glob.json",
+	"-detach plain.json", "-hold plain.json",
 	"-print plain.json", "-print standing.json", "-json plain.json",
 	"-- true", "-local -- true", "-print -- true", "-detach -image busybox -- true", "-detach -count 3 -- true",
-	"-detach -input data:/in -glob /* -- /bin/true", "-detach -input data:/in -each -- true {}", "-detach -input data:/in -records lines -- true {}",
+	"-detach -input data:/in -glob /* -- /bin/true", "-detach -input data:/in -each -- true {}",
+	"-detach -input data:/in -records lines -- true {}",
 	"-detach -rows t.csv -- true {a}", "-detach -rows - -- true {}", "-detach -sweep a=1,2 -- true {a}",
 }
 
@@ -75,25 +79,34 @@ var otherModes = map[string][]string{
 	"job update":     {"-priority 1 " + finishedRun},
 	"job explain":    {finishedRun},
 	"partition list": {finishedRun},
+	"job status":     {finishedRun},
+	"job wait":       {finishedRun},
+	"job hold":       {finishedRun},
+	"job release":    {finishedRun},
+	"job history":    {finishedRun},
+	"job timeline":   {finishedRun},
+	"job list":       {""},
 	"job init":       {"-"},
 	"gossip keygen":  {""},
 }
 
-// satisfied lists the cells in which a flag asks for what happens anyway, or for something that the finished run cannot show.
-var satisfied = []*regexp.Regexp{
-	regexp.MustCompile(`^job run -exec .*-- `), // the default driver
-	regexp.MustCompile(`^job inspect -json `),  // the default format
-	regexp.MustCompile(`^job retry -failed `),  // the default selection
-	regexp.MustCompile(`-q .*-json |^job run -q .*(-detach|-hold)|^standing start -q -detach|^job results -q -(o|failed) |^(job init|gossip keygen) -q`), // it silences hints
-	regexp.MustCompile(`^job run -unordered -local [^-]|^job run -unordered -local -- `),                                                                 // all partitions have ended
-	regexp.MustCompile(`^job run -no-header -detach -rows - `),                                                                                           // lines have no header
-	regexp.MustCompile(`^partition list -sort `),                                                                                                         // the order may be that of the numbers
-	regexp.MustCompile(`^job logs -f `),                                                                                                                  // the run has ended
-	regexp.MustCompile(`^job results -(partial|partition) .*-failed `),                                                                                   // there are no failed attempts
-	regexp.MustCompile(`^(job plan|input preview|job retry|job update|standing start) -stale `),                                                          // it permits, and does not demand
-}
+// satisfied lists the cells in which a flag selects the default, or has an effect that the finished run cannot show.
+var satisfied = regexp.MustCompile(strings.Join([]string{
+	`^job run -exec .*-- `,                   // the default driver
+	`^job inspect -json `,                    // the default format
+	`^job retry -failed `,                    // the default selection
+	`^job run -unordered -local ([^-]|-- )`,  // all partitions have ended
+	`^job run -no-header -detach -rows - `,   // lines have no header
+	`^partition list -sort `,                 // the order may be that of the numbers
+	`^job (logs -f|status -watch) `,          // the run has ended
+	`^job results -parti(al|tion) .*-failed`, // there are no failed attempts
+	// -q only silences hints here.
+	`-q .*-json |^(job run|standing start) -q .*(-detach|-hold)|^job results -q -(o|failed) |^(job init|gossip keygen) -q`,
+	// -stale permits stale reads, and these commands need no read.
+	`^(job (plan|retry|update|hold|release)|input preview|standing start) -stale `,
+}, "|"))
 
-// effect returns what a command line did, apart from its messages.
+// effect returns the exit code, output, requests and files of a command line.
 func effect(t *testing.T, o observation) string {
 	t.Helper()
 	var written []string
@@ -113,7 +126,7 @@ func effect(t *testing.T, o observation) string {
 }
 
 // TestEveryFlagTakesEffectOrIsReported: flags were accepted and ignored in some modes, such as -param with -print. In each
-// mode, each flag must change what the command does, or a warning or an error must name it.
+// mode, each flag must change the command's behaviour, or a warning or an error must name it.
 func TestEveryFlagTakesEffectOrIsReported(t *testing.T) {
 	r := startRecorder(t, matrixFiles())
 	modes := map[string][]string{"job run": runModes}
@@ -173,7 +186,7 @@ func (r *recorder) checkCell(t *testing.T, name, mode string, f *pflag.Flag, bas
 	case strings.Contains(text, "-"+f.Name+" has no effect"):
 	case got.code == ExitUsage && !named && (value == "" || !strings.Contains(text, value)) && f.Name != "client-key":
 		t.Errorf("%s: got %q, want an error that names the flag or its value", line, got.diagnostics())
-	case !changed && !named && !slices.ContainsFunc(satisfied, func(re *regexp.Regexp) bool { return re.MatchString(line) }):
+	case !changed && !named && !satisfied.MatchString(line):
 		t.Errorf("%s: got no effect and no warning, want one of them", line)
 	}
 	if name == "job run" && got.code == 0 && got.job != nil && slices.Contains(args, "-detach") {
@@ -238,7 +251,8 @@ func TestFlagsMeanTheSameBesideAJobspec(t *testing.T) {
 		}
 		return job
 	}
-	for _, flags := range []string{"-max-bytes 1KiB", "-group-by (.)", "-group-by (.) -batch-size 2", "-each -group-by (.)", "-records csv -header 1"} {
+	for _, flags := range []string{"-max-bytes 1KiB", "-group-by (.)",
+		"-group-by (.) -batch-size 2", "-each -group-by (.)", "-records csv -header 1"} {
 		got, want := printed(flags+" glob.json").Split, printed(flags+" -input data:/in -glob /* -- true").Split
 		if fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%s: got %+v, want %+v", flags, got, want)

@@ -72,7 +72,9 @@ func (f *fileFlags) change(e *env, j *sheaf.Job, oneLiner, local bool) error {
 		return usage("command %q does not exist: there is neither such a file beside the job nor a program in PATH", name)
 	}
 	if f.collect && !slices.ContainsFunc(j.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }) {
-		j.Outputs = append(j.Outputs, sheaf.Output{Name: collected, Path: sheaf.WorkingDir, Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError})
+		j.Outputs = append(j.Outputs, sheaf.Output{
+			Name: collected, Path: sheaf.WorkingDir, Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError,
+		})
 	}
 	if err := jobspec.Check(j, nil); err != nil {
 		return mistakes(err)
@@ -188,7 +190,8 @@ func (e *env) sendCommand(t *sheaf.Task, dir string) error {
 	}
 	if inVirtualEnv(host) {
 		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(host))
-		e.advice = append(e.advice, host+" belongs to an environment, which does not travel with the job: each node runs its own file at this path")
+		e.advice = append(e.advice, host+" belongs to an environment, which does not travel with the job: "+
+			"each node runs its own file at this path")
 		return nil
 	}
 	if info.Size() > jobspec.MaxFileBytes {

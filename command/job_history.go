@@ -43,6 +43,9 @@ func (e *env) jobHistory() *cobra.Command {
 			if ok, err := e.shaped(runs, ids...); ok {
 				return err
 			}
+			if len(runs) == 0 && p.filter != "" {
+				return usage("no run of job %q matches -filter %s", given[0], shellWord(p.filter))
+			}
 			if len(runs) == 0 {
 				return &sheaf.Error{Class: sheaf.NotFound, Field: "job", Msg: "there are no runs of job " + strconv.Quote(given[0]), Hint: "`agent job list` lists the runs"}
 			}

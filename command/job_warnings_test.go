@@ -13,7 +13,8 @@ import (
 
 // splitFlags has the flags for each kind of split.
 var splitFlags = map[string]string{
-	"count": "-count 2", "glob": "-input data:/in -glob /*", "each": "-input data:/in -each", "groups": "-input data:/in -each -group-by (.)",
+	"count": "-count 2", "glob": "-input data:/in -glob /*", "each": "-input data:/in -each",
+	"groups":  "-input data:/in -each -group-by (.)",
 	"records": "-input data:/in -records lines", "lines": "-rows list.txt", "column": "-sweep name=a", "table": "-rows t.csv",
 	"sweep": "-sweep name=a -sweep city=b",
 }
@@ -24,14 +25,16 @@ func warningFiles() map[string]string {
 	}
 	const rows = `, "split": {"rows": {"columns": ["name"], "values": [["$(x)"]]}}`
 	return map[string]string{
-		"data/a": "", "list.txt": "a b\n", "t.csv": "name,city\n$(x),Paris\n", "a/conf": "1", "b/conf": "2", "a/run*": "a", "here/run*": "b",
-		"script.json":    job(`["sh", "-c", "echo ${row.name}"]`, rows),
-		"braces.json":    job(`["echo", "{name}"]`, rows),
-		"param.json":     job(`["sh", "-c", "echo ${param.p}"]`, `, "parameters": [{"name": "p", "default": "${schedule.date}"}]`),
-		"range.json":     job(`[]`, `, "split": {"sweep": [{"name": "n", "values": ["a..e"]}]}`),
-		"outputs.json":   job(`[]`, `, "outputs": [{"name": "o", "path": "/o"}]`),
-		"reuse.json":     job(`[]`, `, "reuse": true, "keep": 2`),
-		"key.json":       job(`["${item.key}"]`, `, "inputs": [{"name": "i", "source": "data", "mount": "/in"}], "split": {"glob": "/*", "each": true}`),
+		"data/a": "", "list.txt": "a b\n", "t.csv": "name,city\n$(x),Paris\n",
+		"a/conf": "1", "b/conf": "2", "a/run*": "a", "here/run*": "b",
+		"script.json":  job(`["sh", "-c", "echo ${row.name}"]`, rows),
+		"braces.json":  job(`["echo", "{name}"]`, rows),
+		"param.json":   job(`["sh", "-c", "echo ${param.p}"]`, `, "parameters": [{"name": "p", "default": "${schedule.date}"}]`),
+		"range.json":   job(`[]`, `, "split": {"sweep": [{"name": "n", "values": ["a..e"]}]}`),
+		"outputs.json": job(`[]`, `, "outputs": [{"name": "o", "path": "/o"}]`),
+		"reuse.json":   job(`[]`, `, "reuse": true, "keep": 2`),
+		"key.json": job(`["${item.key}"]`, `, "inputs": [{"name": "i", "source": "data", "mount": "/in"}],
+"split": {"glob": "/*", "each": true}`),
 		"attribute.json": job(`["${node.attr.cpu.cores}", "${node.attr.rack}"]`, ""),
 		"twice.hcl":      strings.Replace(countedJob, "count = 3", `meta = { a = 1, "a" = 2 }`, 1),
 		"caf\xe9/j.hcl":  strings.Replace(changedJob, "file:///srv/texts", ".", 1),
@@ -194,14 +197,16 @@ func TestWarnings(t *testing.T) {
 	}
 	defer in.Close()
 	t.Setenv("SHEAF_ADDR", r.agent.String())
-	if got := commandWithInput(t.Context(), in, "job", "run", "-detach", "--", "true"); !strings.Contains(got.err, "standard input has data") {
+	got := commandWithInput(t.Context(), in, "job", "run", "-detach", "--", "true")
+	if !strings.Contains(got.err, "standard input has data") {
 		t.Errorf("got %q, want a warning about standard input", got.err)
 	}
 }
 
 func TestSweepValues(t *testing.T) {
 	for text, want := range map[string][]string{
-		"1..2, 5..6": {"1..2", "5..6"}, `"a" b,c`: {`"a" b`, "c"}, `"a,b","c""d",`: {"a,b", `c"d`, ""}, "\"a\r\nb\"": {"a\r\nb"}, "a\n": {"a"},
+		"1..2, 5..6": {"1..2", "5..6"}, `"a" b,c`: {`"a" b`, "c"}, `"a,b","c""d",`: {"a,b", `c"d`, ""},
+		"\"a\r\nb\"": {"a\r\nb"}, "a\n": {"a"},
 	} {
 		if got, _, err := sweepValues("n", text); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
@@ -226,7 +231,8 @@ func csvQuote(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) +
 func TestLocalRunsTheShellsPrograms(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	dir := folder(t, map[string]string{
-		"bin/uname*": "#!/bin/sh\necho mine\n", "interpreter*": "#!/bin/sh\necho $0\n", ".venv/pyvenv.cfg": "", ".venv/bin/python": "-> ../../interpreter",
+		"bin/uname*": "#!/bin/sh\necho mine\n", "interpreter*": "#!/bin/sh\necho $0\n",
+		".venv/pyvenv.cfg": "", ".venv/bin/python": "-> ../../interpreter",
 	})
 	t.Chdir(dir)
 	t.Setenv("PATH", filepath.Join(dir, "bin")+":"+os.Getenv("PATH"))
@@ -240,7 +246,7 @@ func TestLocalRunsTheShellsPrograms(t *testing.T) {
 	}
 }
 
-// TestLocalPrintsTheReduce: what a reduce printed ended with the temporary agent.
+// TestLocalPrintsTheReduce: the logs of a reduce ended with the temporary agent.
 func TestLocalPrintsTheReduce(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Chdir(t.TempDir())

@@ -49,7 +49,7 @@ type env struct {
 
 	printsOutput bool // of the run's tasks
 
-	// What the command has used, and so which flags had an effect.
+	// These record which kinds of global flags had an effect.
 	usedCluster, usedNamespace, usedFormat bool
 	idleFlags                              []string // already reported
 

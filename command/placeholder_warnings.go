@@ -31,7 +31,7 @@ var (
 // awkStatements are whole awk programs that look like the name of a column.
 var awkStatements = []string{"print", "next", "nextfile", "exit", "getline"}
 
-// warnings returns a warning for each text in braces that probably does not do what the user means. args are the texts in
+// warnings returns a warning for each text in braces that is probably a mistake. args are the texts in
 // which placeholders are replaced.
 func (p *placeholders) warnings(args []string) []string {
 	list := slices.Clone(p.missed)
@@ -63,7 +63,8 @@ func (p *placeholders) dollarWarning(name, command string) string {
 		return fmt.Sprintf("${%s} stays as it is: only a jobspec has such references\n"+
 			"write a placeholder such as {} or {#}, or use a variable such as $SHEAF_PARTITION_INDEX", name)
 	case slices.Contains(p.columns, name) && columnName.MatchString(name) && !strings.Contains(command, name+"="):
-		return fmt.Sprintf("${%s} stays as it is, and is not the value of %s\nwrite {%s}, or $%s in a shell's script", name, name, name, sheaf.RowVariable(name))
+		return fmt.Sprintf("${%s} stays as it is, and is not the value of %s\n"+
+			"write {%s}, or $%s in a shell's script", name, name, name, sheaf.RowVariable(name))
 	}
 	return ""
 }
@@ -75,7 +76,8 @@ func (p *placeholders) inactiveWarning(name, arg, command string) string {
 		w = strings.Trim(w, `"';`)
 		return w == "{}" || strings.HasPrefix(w, "{}.") || strings.HasSuffix(w, "/{}") || strings.HasSuffix(w, "={}")
 	})
-	if !modifier && name != "#" && (name != "" || !word) && (name != "key" || p.split == nil || p.split.GroupBy == "") || ownBraces.MatchString(command) {
+	meant := modifier || name == "#" || name == "" && word || name == "key" && p.split != nil && p.split.GroupBy != ""
+	if !meant || ownBraces.MatchString(command) {
 		return ""
 	}
 	return fmt.Sprintf("{%s} stays as it is: the partitions have no single file or value\n"+
@@ -96,7 +98,8 @@ func (p *placeholders) activeWarning(name, before, command string) string {
 		if !mixed && !regexAtom.MatchString(before) && (!named || !wordEnd.MatchString(before)) {
 			return ""
 		}
-		return fmt.Sprintf("{%s} becomes the value of column %s\nfor a count in a regular expression, write {%s,%s}", name, p.columns[n-1], name, name)
+		return fmt.Sprintf("{%s} becomes the value of column %s\n"+
+			"for a count in a regular expression, write {%s,%s}", name, p.columns[n-1], name, name)
 	case replaced, number && (regexAtom.MatchString(before) || wordEnd.MatchString(before)):
 		return ""
 	case modified && column != "":
@@ -115,7 +118,8 @@ func (p *placeholders) activeWarning(name, before, command string) string {
 			return fmt.Sprintf("{%s} stays as it is: the rows have a single column without a name, {}\n"+
 				"for columns, save the table as .csv or .tsv, with their names in its first line", name)
 		}
-		return fmt.Sprintf("{%s} stays as it is: the columns are {%s}", name, shorten(printable(strings.Join(p.columns, "}, {")), maxShownRow))
+		return fmt.Sprintf("{%s} stays as it is: the columns are {%s}", name,
+			shorten(printable(strings.Join(p.columns, "}, {")), maxShownRow))
 	}
 	return ""
 }
@@ -128,7 +132,8 @@ func (p *placeholders) elsewhere(flag string, values ...string) (warnings []stri
 	for _, v := range values {
 		for _, m := range braces.FindAllStringSubmatch(v, -1) {
 			if _, ok := p.reference(m[2]); ok {
-				warnings = append(warnings, fmt.Sprintf("%s in -%s stays as it is: placeholders work only in the command and in -env", m[0], flag))
+				warnings = append(warnings, fmt.Sprintf("%s in -%s stays as it is: "+
+					"placeholders work only in the command and in -env", m[0], flag))
 			}
 		}
 	}
@@ -164,7 +169,7 @@ func (p *placeholders) stdinWarning(job *sheaf.Job) []string {
 	}
 	if p.split.Records == "" {
 		// A script or a program with a path may read the task's variables.
-		if p.active() || job.Task.Driver != "exec" || strings.Contains(strings.Join(argv, " "), "/") || slices.ContainsFunc(argv, isScript) {
+		if p.active() || job.Task.Driver != "exec" || strings.ContainsAny(strings.Join(argv, " "), "/.") {
 			return nil
 		}
 		return []string{"the command does not name the files of -glob, and standard input is empty\n" +

@@ -58,7 +58,8 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 	}
 	original := runWithLocal
 	t.Cleanup(func() { runWithLocal = original })
-	runWithLocal = func(_ *env, ctx context.Context, job *sheaf.Job, do func(context.Context, *api.Client) error) error { //nolint:revive // a method's form
+	//nolint:revive // the receiver comes before the context
+	runWithLocal = func(_ *env, ctx context.Context, job *sheaf.Job, do func(context.Context, *api.Client) error) error {
 		address := ctx.Value(localAddressKey{}).(string) + "/local"
 		if job.Parallelism != nil { // the agent keeps this limit, and the submission has none
 			address += fmt.Sprint(job.Parallelism.Constant)
@@ -73,7 +74,7 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 	return r
 }
 
-// volatile matches what differs between two executions of one command line.
+// volatile matches the values that differ between two executions of one command line.
 var volatile = regexp.MustCompile(`"id":"[A-Za-z0-9_.-]+-[0-9a-z]{10}"|127\.0\.0\.1:\d+`)
 
 var routePrefix = regexp.MustCompile(`^.*?/v1/(region/[^/]+/)?`)
@@ -97,7 +98,8 @@ func (r *recorder) observe(t *testing.T, stdin string, args ...string) observati
 		shown.Del("wait")
 		var submitted struct{ Job *sheaf.Job }
 		mu.Lock()
-		o.requests = append(o.requests, fmt.Sprint(req.Method, " ", req.URL.Path, "?", shown.Encode(), " ", req.Header.Get(api.HeaderToken), " ",
+		o.requests = append(o.requests, fmt.Sprint(req.Method, " ", req.URL.Path, "?", shown.Encode(), " ",
+			req.Header.Get(api.HeaderToken), " ",
 			volatile.ReplaceAllString(string(body), "")))
 		if req.Method == http.MethodPut && json.Unmarshal(body, &submitted) == nil && submitted.Job != nil {
 			o.job = submitted.Job

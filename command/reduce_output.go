@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// printReduce prints what the reduce of a finished run printed. With -json, -t or -q, its stdout goes to stderr.
+// printReduce prints the logs of a finished run's reduce. With -json, -t or -q, its stdout goes to stderr.
 func (e *env) printReduce(ctx context.Context, c *api.Client, s sheaf.RunSummary) error {
 	if !reduceEnded(s) {
 		return nil

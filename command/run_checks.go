@@ -126,7 +126,8 @@ func (e *env) warnUnreadStdin(f *runFlags) {
 	if !ok || !f.quick.given() || f.rows.file != "" || f.quick.print {
 		return
 	}
-	if info, err := in.Stat(); err == nil && (info.Mode().IsRegular() && info.Size() > 0 || info.Mode()&os.ModeNamedPipe != 0 && readable(in)) {
+	info, err := in.Stat()
+	if err == nil && (info.Mode().IsRegular() && info.Size() > 0 || info.Mode()&os.ModeNamedPipe != 0 && readable(in)) {
 		e.warn("standard input has data, but tasks do not get it\nadd -rows - for a partition per line, or redirect it from /dev/null")
 	}
 }

@@ -41,9 +41,11 @@ func sweepValues(name, text string) (values, warnings []string, err error) {
 		case m != nil:
 			value = m[1] + ".." + m[2]
 		case strings.HasPrefix(value, `"`):
-			warnings = append(warnings, fmt.Sprintf("-sweep %s: the quotes in %s stay, because they do not enclose the whole value", name, printable(value)))
+			warnings = append(warnings, fmt.Sprintf("-sweep %s: the quotes in %s stay, "+
+				"because they do not enclose the whole value", name, printable(value)))
 		case strings.TrimSpace(value) != value:
-			warnings = append(warnings, fmt.Sprintf("-sweep %s: the value %q keeps its spaces\nremove them, or put the value in double quotes", name, value))
+			warnings = append(warnings, fmt.Sprintf("-sweep %s: the value %q keeps its spaces\n"+
+				"remove them, or put the value in double quotes", name, value))
 		}
 		values = append(values, value)
 	}

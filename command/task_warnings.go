@@ -149,7 +149,8 @@ func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, spe
 		if i := slices.IndexFunc(refs, func(ref string) bool { return !commandList && mayBeCode(job, ref, params) }); i >= 0 {
 			name := spell(refs[i])
 			if s.shell {
-				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the shell's script, where spaces, quotes and $ in its value are code\n"+
+				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the shell's script, "+
+					"where spaces, quotes and $ in its value are code\n"+
 					"pass it as an argument instead: sh -c '… \"$1\" …' sh %s", name, name))
 			} else {
 				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the script of %s, where quotes in its value are code\n"+
@@ -176,7 +177,7 @@ func isItemReference(ref string) bool {
 	return strings.HasPrefix(ref, "item.") || strings.HasPrefix(ref, "row.")
 }
 
-// warnAboutJob warns about texts of a complete job that probably do not do what the user means.
+// warnAboutJob warns about texts of a complete job that are probably mistakes.
 func (e *env) warnAboutJob(job *sheaf.Job, oneLiner bool, params paramFlags) {
 	e.warnPublishedInput(job)
 	warnings := sweepWarnings(job.Split)

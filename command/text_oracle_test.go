@@ -15,7 +15,8 @@ import (
 
 // hostilePieces have a meaning in a shell, in HCL, in JSON, in a table or in a template, or look like another text.
 var hostilePieces = []string{
-	"a", "7", " ", "\t", "\n", "\r\n", `"`, "'", `\`, `\n`, ",", ";", "=", "-", "--", "#", "//", "~", "*", "<", "&", "`x`", "$(x)", "$", "$$", "${", "$${",
+	"a", "7", " ", "\t", "\n", "\r\n", `"`, "'", `\`, `\n`, ",", ";", "=", "-", "--", "#", "//", "~", "*", "<", "&",
+	"`x`", "$(x)", "$", "$$", "${", "$${",
 	"%", "%{", "%%{", "{", "}", "${HOME}", "${partition.index}", "${param.p}", "007", "1.10", "1e5", "2024-03-04", "null", "true",
 	"é", "e\u0301", "\u2028", "\ufeff", "\ufffd", "\x01", "\x7f", "😀", "\xe9",
 }
@@ -93,7 +94,8 @@ func TestTextReachesTheTask(t *testing.T) {
 		quoted = append(quoted, csvQuote(text))
 	}
 	spec := func(name string, before, blocks, refs []string) string {
-		return write(t, name, fmt.Sprintf("%sjob \"j\" {\n%stask \"t\" {\ndriver = \"exec\"\nconfig {\ncommand = \"printf\"\nargs = [\"%%s\\\\0\", %s]\n}\n}\n}\n",
+		return write(t, name, fmt.Sprintf("%sjob \"j\" {\n%stask \"t\" {\ndriver = \"exec\"\n"+
+			"config {\ncommand = \"printf\"\nargs = [\"%%s\\\\0\", %s]\n}\n}\n}\n",
 			strings.Join(before, ""), strings.Join(blocks, ""), strings.Join(refs, ", ")))
 	}
 	var lines []string
@@ -101,7 +103,8 @@ func TestTextReachesTheTask(t *testing.T) {
 		line, _ := json.Marshal(map[string]string{"x": text})
 		lines = append(lines, string(line))
 	}
-	fileNames := slices.Compact(slices.Sorted(slices.Values(slices.DeleteFunc(slices.Clone(all), func(s string) bool { return strings.Contains(s, "/") }))))
+	fileNames := slices.Compact(slices.Sorted(slices.Values(all)))
+	fileNames = slices.DeleteFunc(fileNames, func(s string) bool { return strings.Contains(s, "/") })
 	if err := os.Mkdir("files", 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,8 @@ func TestUnquotedTextIsKeptOrReported(t *testing.T) {
 			if source.variable != "" {
 				text += "variable \"v\" { " + source.variable + " }\n"
 			}
-			job, warnings, err := Eval(Source{Name: "j.hcl", Data: []byte(text)}, Options{VarFiles: []Source{{Name: "v", Data: []byte(source.file)}}})
+			job, warnings, err := Eval(Source{Name: "j.hcl", Data: []byte(text)},
+				Options{VarFiles: []Source{{Name: "v", Data: []byte(source.file)}}})
 			if err != nil {
 				t.Errorf("%s in %s: got %v, want a job", tt.written, place, err)
 			} else if got := job.Task.Env["X"]; got != tt.want || len(warnings) > 0 != tt.warns {

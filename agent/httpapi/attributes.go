@@ -15,7 +15,8 @@ func missingAttributes(job *sheaf.Job, now *state.Snapshot) (warnings []string) 
 	for _, ref := range jobspec.NodeAttributes(job) {
 		for n := range now.Nodes() {
 			if _, ok := n.Property(ref); !ok && len(needs.Able([]*sheaf.Node{&n.Node}, now.Level())) > 0 {
-				warnings = append(warnings, fmt.Sprintf("${%s} is empty on node %s, which has no such attribute: check its name, or add a constraint", ref, n.Name))
+				warnings = append(warnings, fmt.Sprintf("${%s} is empty on node %s, which has no such attribute: "+
+					"check its name, or add a constraint", ref, n.Name))
 				break
 			}
 		}
