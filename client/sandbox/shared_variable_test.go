@@ -15,7 +15,8 @@ func TestSharedVariableIsNotSet(t *testing.T) {
 		j.Task.Config = map[string]any{"args": []any{"${row.n}", "${row.N}"}}
 	})
 	args, env := expand(t, j, &sheaf.Shard{Key: sheaf.RowKey([]string{"1", "2", "a"})})
-	if !slices.Equal(args, []string{"1", "2"}) || !slices.Contains(env, "SHEAF_ROW_ID=a") || strings.Contains(strings.Join(env, " "), "SHEAF_ROW_N=") {
+	shared := strings.Contains(strings.Join(env, " "), "SHEAF_ROW_N=")
+	if !slices.Equal(args, []string{"1", "2"}) || !slices.Contains(env, "SHEAF_ROW_ID=a") || shared {
 		t.Errorf("got %q with %q, want 1 and 2, with SHEAF_ROW_ID and without SHEAF_ROW_N", args, env)
 	}
 }

@@ -255,7 +255,8 @@ func (p *pieces) warnings() []string {
 	if p.coarse > 1 {
 		files = fmt.Sprintf("%d compressed files", p.coarse)
 	}
-	return append(p.doubts, fmt.Sprintf("%s such as %q can be cut only where a gzip member or zstd frame begins, so the largest piece has %s; compress with bgzip or pzstd for pieces of %s",
+	return append(p.doubts, fmt.Sprintf("%s such as %q can be cut only where a gzip member or zstd frame begins, "+
+		"so the largest piece has %s; compress with bgzip or pzstd for pieces of %s",
 		files, p.example, humanize.IBytes(uint64(p.largest)), humanize.IBytes(uint64(p.rule.MaxBytes))))
 }
 

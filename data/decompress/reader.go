@@ -151,8 +151,9 @@ func (z *Reader) failed(err error) error {
 		err = errors.New("the file is truncated")
 	}
 	return &sheaf.Error{
-		Class: sheaf.Invalid, Msg: fmt.Sprintf("its compressed data is damaged near byte %d, in the part that begins at byte %d", z.in.pos(), z.from),
-		Err: err, Hint: "copy or compress the file again",
+		Class: sheaf.Invalid,
+		Msg:   fmt.Sprintf("its compressed data is damaged near byte %d, in the part that begins at byte %d", z.in.pos(), z.from),
+		Err:   err, Hint: "copy or compress the file again",
 	}
 }
 

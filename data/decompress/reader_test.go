@@ -82,7 +82,8 @@ func TestLargeWindows(t *testing.T) {
 		"too much of it": {frame([]byte{0, 19 << 3}, 9999), 0, "expands too much"},
 	} {
 		n, err := contentSize(t.Context(), tc.data)
-		if tc.want == "" && (err != nil || n != tc.size) || tc.want != "" && (sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), tc.want)) {
+		if tc.want == "" && (err != nil || n != tc.size) ||
+			tc.want != "" && (sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), tc.want)) {
 			t.Errorf("%s: got %d bytes and %v, want %d and %q", name, n, err, tc.size, tc.want)
 		}
 	}

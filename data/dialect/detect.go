@@ -100,7 +100,8 @@ func sniff(name string, sample []byte, whole bool, set Settings) (*readings, Res
 		}
 	}
 	for _, r := range all {
-		if other := r.best(); r != chosen && other.minColumns > 1 && (other.flaws() <= best.flaws() || other.Malformed.Count == 0 && best.quoted.Count == 0) {
+		if other := r.best(); r != chosen && other.minColumns > 1 &&
+			(other.flaws() <= best.flaws() || other.Malformed.Count == 0 && best.quoted.Count == 0) {
 			result.Doubts = append(result.Doubts, separatorDoubt(best, other))
 		}
 	}

@@ -40,7 +40,9 @@ func TestTablesReadBack(t *testing.T) {
 			plain.encoding = "UTF-8"
 			t.Fatalf("seed %d, %s, %+v:\n%q\n%s", seed, way, s, plain.text(table), problem)
 		}
-		for way, read := range map[string]func(*testing.T, style, [][]string, dialect.Settings) (string, string){"rows": asRows, "records": asRecords} {
+		for way, read := range map[string]func(*testing.T, style, [][]string, dialect.Settings) (string, string){
+			"rows": asRows, "records": asRecords,
+		} {
 			problem, message := read(t, s, table, dialect.Settings{})
 			standard := s.quotes == sheaf.QuotesDouble && s.separator == "," && !slices.Contains(table[0], "a;b")
 			if problem != "" && (standard || !namesSetting.MatchString(message)) {
@@ -93,7 +95,8 @@ func asRecords(t *testing.T, s style, table [][]string, set dialect.Settings) (p
 	}
 	data := s.compress(text)
 	file := records.File{Name: s.name(), Size: int64(len(data)), Open: func() io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }}
-	pieces, doubts, err := records.Cut(t.Context(), file, records.Rule{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: ends[1] + 1, Settings: set})
+	rule := records.Rule{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: ends[1] + 1, Settings: set}
+	pieces, doubts, err := records.Cut(t.Context(), file, rule)
 	if !strings.HasPrefix(s.encoding, "UTF-8") {
 		if err == nil || !strings.Contains(explained(err), "iconv -f "+s.encoding[:6]) {
 			return fmt.Sprintf("got %v, want the encoding with a remedy", err), ""
@@ -106,7 +109,8 @@ func asRecords(t *testing.T, s style, table [][]string, set dialect.Settings) (p
 	at := ends[1]
 	for _, p := range pieces {
 		if at += p.Length; p.Header != ends[1] || p.Offset+p.Length != at || !slices.Contains(ends, at) {
-			return fmt.Sprintf("got the piece %q after the header %q, want whole records", text[p.Offset:][:p.Length], text[:p.Header]), strings.Join(doubts, "\n")
+			return fmt.Sprintf("got the piece %q after the header %q, want whole records", text[p.Offset:][:p.Length], text[:p.Header]),
+				strings.Join(doubts, "\n")
 		}
 	}
 	if at != int64(len(text)) {
@@ -120,7 +124,8 @@ func asOutput(t *testing.T, s style, table [][]string) string {
 	half := len(table) / 2
 	texts := [][]byte{s.compress(s.text(table[:half])), s.compress(s.text(slices.Concat(table[:1], table[half:])))}
 	var manifest bytes.Buffer
-	_, err := merge.Merge(t.Context(), []sheaf.Output{{Name: "o", Merge: sheaf.MergeConcat, Header: 1}}, func(yield func(merge.Partition, error) bool) {
+	outputs := []sheaf.Output{{Name: "o", Merge: sheaf.MergeConcat, Header: 1}}
+	_, err := merge.Merge(t.Context(), outputs, func(yield func(merge.Partition, error) bool) {
 		for i, text := range texts {
 			f := sheaf.File{Output: "o", Path: s.name(), Size: int64(len(text)), Header: output.Header(text, int64(len(text)), 1, s.name())}
 			f.NoNewline = output.Unended(f.Header, text)

@@ -87,7 +87,8 @@ func (r *readings) best() *Scanner {
 		return r.all[0]
 	}
 	// If every line is a whole row, quotes that join lines are far more likely to be text.
-	if raw := r.find(sheaf.QuotesNone, false); raw != nil && raw.ragged == 0 && raw.columns > 1 && raw.records > best.records && !best.provesQuoting() {
+	raw := r.find(sheaf.QuotesNone, false)
+	if raw != nil && raw.ragged == 0 && raw.columns > 1 && raw.records > best.records && !best.provesQuoting() {
 		return raw
 	}
 	return best
@@ -106,7 +107,8 @@ func (r *readings) find(quotes string, padded bool) *Scanner {
 // doubts returns the warnings about a reading.
 func (r *readings) doubts(best *Scanner) (list []Doubt) {
 	if best.Malformed.Count > 0 {
-		return []Doubt{{Ends: true, Text: fmt.Sprintf("text follows the quoted value that begins in line %d, so records may be cut within values\n"+
+		return []Doubt{{Ends: true, Text: fmt.Sprintf("text follows the quoted value that begins in line %d, "+
+			"so records may be cut within values\n"+
 			"correct its quotes; or if quotes are text in this file, %s", best.Malformed.Line, setting("quotes", sheaf.QuotesNone))}}
 	}
 	if best.stray.Count > 0 {

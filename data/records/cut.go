@@ -146,7 +146,8 @@ func (w *watcher) check(b []byte, final bool) error {
 			if err := checkBegin(w.begin); err != nil {
 				return err
 			}
-			irregular = dialect.LineEnd(w.begin) != '\n' || csv && dialect.PlainLines(w.begin, max(rule.Header, 1)) < 0 && bytes.ContainsAny(w.begin, "\"\r")
+			irregular = dialect.LineEnd(w.begin) != '\n' ||
+				csv && dialect.PlainLines(w.begin, max(rule.Header, 1)) < 0 && bytes.ContainsAny(w.begin, "\"\r")
 		}
 	}
 	if q := w.cutter.quotes; csv && len(b) > 0 {

@@ -32,7 +32,8 @@ func (r *reader) csv(name string, o Options) error {
 		return found
 	}
 	found := detect(o.Settings)
-	if o.NoHeader && found.Separator == '|' && o.Separator == "" && found.Preamble <= len(dialect.ByteOrderMark) && !bytes.ContainsAny(blocks[0], `,"`) {
+	if o.NoHeader && found.Separator == '|' && o.Separator == "" &&
+		found.Preamble <= len(dialect.ByteOrderMark) && !bytes.ContainsAny(blocks[0], `,"`) {
 		found = detect(dialect.Settings{Separator: ",", Quotes: o.Quotes}) // a list of commands or patterns looks the same
 		r.warn(`each line is read as one value` + "\n" + `if "|" is the separator, set separator = "|" (-separator '|')`)
 	}

@@ -45,17 +45,19 @@ func TestRead(t *testing.T) {
 		"an empty row in between":   {"runs.csv", "a,b\n1,2\n,\n3,4\n\n\n", Options{}, ab, [][]string{{"1", "2"}, {"", ""}, {"3", "4"}}},
 		"objects": {"runs.jsonl", `{"a": 1.10, "b": "x\ty"}` + "\n\n" + `{"b": null, "a": 1e5}` + "\r\n" + `{"a": true, "b": [1, {"c": 2}]}`, Options{}, ab,
 			[][]string{{"1.10", "x\ty"}, {"1e5", ""}, {"true", `[1,{"c":2}]`}}},
-		"lines":                    {"-", "1\n2 x,y\n\n\"3\"\r\n\n", Options{}, []string{"1"}, [][]string{{"1"}, {"2 x,y"}, {""}, {`"3"`}}},
-		"no newline at last":       {"names.txt", "x\ny", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
-		"quotes in TSV are text":   {"t.tsv", "a\tb\n1\t{\"x\":1}\n2\t\"Big\" disk\n", Options{}, ab, [][]string{{"1", `{"x":1}`}, {"2", `"Big" disk`}}},
-		"quotes join no TSV rows":  {"t.tsv", "a\tb\n1\t\"x\n2\ty\"\n", Options{}, ab, [][]string{{"1", `"x`}, {"2", `y"`}}},
-		"inches":                   {"t.csv", "a,b\n5\" disk,2\n", Options{}, ab, [][]string{{`5" disk`, "2"}}},
-		"CRLF within quotes":       {"t.csv", "a,b\r\n\"x\r\ny\",2\r\n", Options{}, ab, [][]string{{"x\r\ny", "2"}}},
-		"Python on Windows":        {"t.csv", "a,b\r\r\n1,2\r\r\n", Options{}, ab, [][]string{{"1", "2"}}},
-		"Excel on a Mac":           {"t.csv", "a,b\r1,\"x\ny\"\r2,z", Options{}, ab, [][]string{{"1", "x\ny"}, {"2", "z"}}},
-		"a list with CR":           {"t.txt", "x\ry\r", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
-		"Windows paths":            {"t.csv", "a,b\n\"C:\\x\\\",\\\\y\\\n1,2\n", Options{}, ab, [][]string{{`C:\x\`, `\\y\`}, {"1", "2"}}},
-		"decimal commas":           {"t.csv", "0,1;0,5\n0,2;0,7\n", Options{NoHeader: true}, []string{"1", "2"}, [][]string{{"0,1", "0,5"}, {"0,2", "0,7"}}},
+		"lines":              {"-", "1\n2 x,y\n\n\"3\"\r\n\n", Options{}, []string{"1"}, [][]string{{"1"}, {"2 x,y"}, {""}, {`"3"`}}},
+		"no newline at last": {"names.txt", "x\ny", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
+		"quotes in TSV are text": {"t.tsv", "a\tb\n1\t{\"x\":1}\n2\t\"Big\" disk\n", Options{}, ab,
+			[][]string{{"1", `{"x":1}`}, {"2", `"Big" disk`}}},
+		"quotes join no TSV rows": {"t.tsv", "a\tb\n1\t\"x\n2\ty\"\n", Options{}, ab, [][]string{{"1", `"x`}, {"2", `y"`}}},
+		"inches":                  {"t.csv", "a,b\n5\" disk,2\n", Options{}, ab, [][]string{{`5" disk`, "2"}}},
+		"CRLF within quotes":      {"t.csv", "a,b\r\n\"x\r\ny\",2\r\n", Options{}, ab, [][]string{{"x\r\ny", "2"}}},
+		"Python on Windows":       {"t.csv", "a,b\r\r\n1,2\r\r\n", Options{}, ab, [][]string{{"1", "2"}}},
+		"Excel on a Mac":          {"t.csv", "a,b\r1,\"x\ny\"\r2,z", Options{}, ab, [][]string{{"1", "x\ny"}, {"2", "z"}}},
+		"a list with CR":          {"t.txt", "x\ry\r", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
+		"Windows paths":           {"t.csv", "a,b\n\"C:\\x\\\",\\\\y\\\n1,2\n", Options{}, ab, [][]string{{`C:\x\`, `\\y\`}, {"1", "2"}}},
+		"decimal commas": {"t.csv", "0,1;0,5\n0,2;0,7\n", Options{NoHeader: true}, []string{"1", "2"},
+			[][]string{{"0,1", "0,5"}, {"0,2", "0,7"}}},
 		"a comma in a name":        {"t.csv", "a;b, c\nx;1,50\n", Options{}, []string{"a", "b, c"}, [][]string{{"x", "1,50"}}},
 		"an empty first line":      {"t.csv", "\na;b\n1;2\n", Options{}, ab, [][]string{{"1", "2"}}},
 		"a separator of two bytes": {"t.csv", "sep=§\na§b\n\"§\"§2\n", Options{}, ab, [][]string{{"§", "2"}}},
@@ -69,8 +71,9 @@ func TestRead(t *testing.T) {
 		"a surrogate pair":         {"t.jsonl", `{"a":"\ud83d\ude00","b":"\\udce9"}`, Options{}, ab, [][]string{{"😀", `\udce9`}}},
 		"spaces after commas":      {"t.csv", "a, b\n1, \"x, y\"\n2, z\n  \n", Options{}, ab, [][]string{{"1", "x, y"}, {"2", "z"}}},
 		"a bar in one value":       {"t.csv", "p|q\n\"x, y\"\n", Options{NoHeader: true}, []string{"1"}, [][]string{{"p|q"}, {"x, y"}}},
-		"write.table":              {"t.tsv", "\"a\"\t\"b\"\n\"r1\"\t\"x\"\t2\n", Options{}, []string{"1", "a", "b"}, [][]string{{"r1", "x", "2"}}},
-		"find -print0":             {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
+		"write.table": {"t.tsv", "\"a\"\t\"b\"\n\"r1\"\t\"x\"\t2\n", Options{}, []string{"1", "a", "b"},
+			[][]string{{"r1", "x", "2"}}},
+		"find -print0": {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
 	} {
 		got, _, err := Read(t.Context(), tc.file, iotest.HalfReader(strings.NewReader(tc.text)), tc.o)
 		if err != nil {
@@ -171,7 +174,8 @@ func TestReadRefuses(t *testing.T) {
 		"a name twice":       {"r.jsonl", "{\"a\":1,\"a\":2}\n", `r.jsonl:1: "a" is given twice`},
 		"two objects a line": {"r.jsonl", "{\"a\":1} {\"a\":2}\n", "r.jsonl:1: there is more than one value"},
 	} {
-		if got, _, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{}); err == nil || !strings.Contains(err.Error(), tc.want) {
+		got, _, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{})
+		if err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %v, %v, want %q", name, got, err, tc.want)
 		}
 	}
