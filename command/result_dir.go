@@ -94,7 +94,8 @@ func (e *env) checkResultAsInput(job *sheaf.Job, dir string) error {
 				return fmt.Errorf("read the earlier result in %s: %w", dir, err)
 			}
 		case rule == nil:
-			e.warn(fmt.Sprintf("%q is within input %q: tasks see the earlier result there; name a folder outside of the input with -o", dir, in.Name))
+			e.warn(fmt.Sprintf("%q is within input %q: tasks see the earlier result there; name a folder outside of the input with -o",
+				dir, in.Name))
 		default:
 			return usage("the job would read its earlier result as input: %q is within input %q, and the glob matches it\n"+
 				"name a folder outside of the input with -o and remove the earlier result, or narrow the glob", filepath.Join(dir, file), in.Name)
@@ -125,7 +126,8 @@ func (e *env) warnPublishedInput(job *sheaf.Job) {
 	rule := inputRule(job)
 	for _, in := range job.Inputs {
 		if at, ok := source.TreePath(in, job.Publish.To); ok && (rule == nil || rule.Encloses(at)) {
-			e.warn(fmt.Sprintf("publish.to is within input %q: tasks see the results of earlier runs in %s; publish outside of the input", in.Name, at))
+			e.warn(fmt.Sprintf("publish.to is within input %q: tasks see the results of earlier runs in %s; publish outside of the input",
+				in.Name, at))
 		}
 	}
 }

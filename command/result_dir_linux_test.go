@@ -84,7 +84,9 @@ func TestCommandsKeepTheUsersFiles(t *testing.T) {
 	wantExit(t, ExitDone, "", "job", "run", "-file", "p", "-o", "p/r", "--", "find", "p", "-type", "f")
 	wantContent(t, "p/r/stdout", "p/data/a.txt\n")
 
-	for _, args := range [][]string{{"operator", "snapshot", "save"}, {"operator", "debug", "-duration", "1s", "-o"}, {"input", "pack", "p/data", "-o"}} {
+	for _, args := range [][]string{
+		{"operator", "snapshot", "save"}, {"operator", "debug", "-duration", "1s", "-o"}, {"input", "pack", "p/data", "-o"},
+	} {
 		wantExit(t, ExitUsage, "the file exists", append(args, "mine/notes")...)
 		wantContent(t, "mine/notes", "mine")
 		own := write(t, filepath.Join("p/data", args[1]), "")

@@ -45,7 +45,8 @@ func newPublishedFilter(job *sheaf.Job, enclosed func(dir string) bool) *publish
 // excludes reports whether a directory of the tree is left out. It is safe for concurrent use.
 func (f *publishedFilter) excludes(dir string) bool {
 	parent := path.Dir(dir)
-	return isRunOf(f.job, path.Base(dir)) && slices.ContainsFunc(f.mounts, func(mount string) bool { return sheaf.PathWithin(parent, mount) }) &&
+	return isRunOf(f.job, path.Base(dir)) &&
+		slices.ContainsFunc(f.mounts, func(mount string) bool { return sheaf.PathWithin(parent, mount) }) &&
 		(f.enclosed == nil || !f.enclosed(parent))
 }
 

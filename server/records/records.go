@@ -78,7 +78,7 @@ func (r *Reader) Add(ctx context.Context, i Item) error {
 func (r *Reader) Flush(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	streams := map[source]func() (*wire.ReadRecordsReply, error){}
+	streams := map[source]receiver{}
 	for from, ask := range r.asks {
 		recv, err := r.open(ctx, from.node, ask)
 		if err != nil && !from.optional {
@@ -117,7 +117,10 @@ func (r *Reader) Flush(ctx context.Context) error {
 	return nil
 }
 
-func (r *Reader) open(ctx context.Context, node sheaf.NodeID, req *wire.ReadRecordsRequest) (func() (*wire.ReadRecordsReply, error), error) {
+// receiver returns the next message of a stream.
+type receiver func() (*wire.ReadRecordsReply, error)
+
+func (r *Reader) open(ctx context.Context, node sheaf.NodeID, req *wire.ReadRecordsRequest) (receiver, error) {
 	conn, err := r.Node(node)
 	if err != nil {
 		return nil, err

@@ -50,8 +50,9 @@ func Check(dir string, l Layout) error {
 			continue
 		}
 		return &sheaf.Error{
-			Class: sheaf.Conflict, Msg: fmt.Sprintf("the result would replace %q, which is not part of an earlier result", filepath.Join(dir, need.name)),
-			Hint: "name another folder with -o, or move the file away",
+			Class: sheaf.Conflict,
+			Msg:   fmt.Sprintf("the result would replace %q, which is not part of an earlier result", filepath.Join(dir, need.name)),
+			Hint:  "name another folder with -o, or move the file away",
 		}
 	}
 	return nil

@@ -178,7 +178,8 @@ func (m *folderModel) check(t *rapid.T) {
 func (m *folderModel) write(t *rapid.T, r *modelRun) {
 	before := snapshot(t, m.dir)
 	if err := Check(m.dir, r.layout); err != nil {
-		if !slices.ContainsFunc(append([]string{listName}, topLevel...), func(name string) bool { return strings.HasPrefix(before[name], "user") }) {
+		isUsers := func(name string) bool { return strings.HasPrefix(before[name], "user") }
+		if !isUsers(listName) && !slices.ContainsFunc(topLevel, isUsers) {
 			t.Fatalf("got %v, want no error for %q", err, before)
 		}
 		if rapid.Bool().Draw(t, "rejected") { // otherwise the file appeared during the run
@@ -235,7 +236,8 @@ func (m *folderModel) edit(t *rapid.T) {
 	file, content := filepath.Join(m.dir, name), fmt.Sprintf("user%d.", len(m.user))
 	old, isOld := snapshot(t, m.dir)[name]
 	info, err := os.Lstat(file)
-	if strings.HasPrefix(old, "user") || isOld && name == listName || err == nil && info.IsDir() || os.MkdirAll(filepath.Dir(file), 0o755) != nil {
+	if strings.HasPrefix(old, "user") || isOld && name == listName || err == nil && info.IsDir() ||
+		os.MkdirAll(filepath.Dir(file), 0o755) != nil {
 		return
 	}
 	if isOld && (!info.Mode().IsRegular() || rapid.Bool().Draw(t, "replace")) {
@@ -304,7 +306,8 @@ func TestCheckRejectsForeignFiles(t *testing.T) {
 // TestFoldersOfEarlierVersions has the files as 0.2 leaves them, when it has finished and when it was interrupted.
 func TestFoldersOfEarlierVersions(t *testing.T) {
 	list := `{"run":"old","files":[
-{"path":"outputs/o/gone","size":3,"sha256":"` + sum("old") + `","parts":[{"partition":0,"attempt":1,"size":3,"sha256":"` + sum("old") + `"}]},
+{"path":"outputs/o/gone","size":3,"sha256":"` + sum("old") + `","parts":[{"partition":0,"attempt":1,"size":3,"sha256":"` +
+		sum("old") + `"}]},
 {"path":"stdout","size":3,"sha256":"` + sum("old") + `"}
 ]}
 `
