@@ -76,7 +76,7 @@ func (f *publishedFilter) wrap(descend func(string) bool, yield func([]sheaf.Ent
 	}
 }
 
-// warnings reports what was left out.
+// warnings reports the skipped directories.
 func (f *publishedFilter) warnings() []string {
 	if f == nil || f.skipped == 0 {
 		return nil

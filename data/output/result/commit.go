@@ -208,7 +208,7 @@ func (d *destination) obstacle(name string) string {
 	return ""
 }
 
-// move renames a file. It creates the parents of the new name, and sets aside whatever is in the way.
+// move renames a file. It creates the parents of the new name, and sets aside any obstacle.
 func (d *destination) move(from, to string) error {
 	if obstacle := d.obstacle(to); obstacle != "" {
 		if err := d.setAside(obstacle); err != nil {

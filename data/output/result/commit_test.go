@@ -106,7 +106,7 @@ func snapshot(t rapid.TB, dir string) map[string]string {
 	return all
 }
 
-// folderModel is what the folder must hold after any history.
+// folderModel predicts the content of the folder after any history.
 type folderModel struct {
 	dir      string
 	runs     []*modelRun

@@ -217,7 +217,7 @@ func (w *writer) stage(ctx context.Context, is *rules) (err error) {
 	return w.dest.rename(staging+"/"+listName, readyList)
 }
 
-// reset removes what an interrupted writer staged, except outputs with the same tag and incomplete files.
+// reset removes the files of an interrupted writer, except outputs with the same tag and incomplete files.
 func (w *writer) reset(tag string) error {
 	old, _ := w.root.ReadFile(tagName) // without a tag nothing is kept
 	for _, name := range topLevel {
