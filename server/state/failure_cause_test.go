@@ -47,6 +47,9 @@ func TestOneTalkativeCauseLeavesGroupsForOthers(t *testing.T) {
 	}
 	r.Failed(30, ErrorItem{Kind: sheaf.FailExit, ExitCode: 137, Message: "exit code 137"})
 	groups := r.Errors.Groups
+	if got := r.Errors.commonest(); got.mixed() {
+		t.Errorf("got %q as the main cause, want a group with one cause", got.Group.Message)
+	}
 	if got := groups[len(groups)-1].Group.Message; len(groups) != maxCauses+2 || got != "exit code 137" {
 		t.Errorf("got %d groups, the last for %q, want %d and the last for exit code 137", len(groups), got, maxCauses+2)
 	}

@@ -33,17 +33,28 @@ func (r *Run) FailureSummary(c sheaf.PartitionCounts, quote bool) string {
 	return why + "; " + where + Quoting(e.Group.Message, line)
 }
 
-// commonest returns the largest group, preferring those with a partition that failed permanently. It may return nil.
+// commonest returns the largest group of the highest rank. It may return nil.
 func (l *ErrorLog) commonest() (best *ErrorEntry) {
 	if l == nil {
 		return nil
 	}
 	for i := range l.Groups {
-		if e := &l.Groups[i]; best == nil || e.Final && !best.Final || e.Final == best.Final && e.Group.Count > best.Group.Count {
+		if e := &l.Groups[i]; best == nil || e.rank() > best.rank() || e.rank() == best.rank() && e.Group.Count > best.Group.Count {
 			best = e
 		}
 	}
 	return best
+}
+
+// rank prefers groups with a partition that failed permanently, and among them those with one cause.
+func (e *ErrorEntry) rank() int {
+	switch {
+	case !e.Final:
+		return 0
+	case e.mixed():
+		return 1
+	}
+	return 2
 }
 
 // PlainError returns why a run failed without any text that a task printed. Error may quote stderr, which is only for
