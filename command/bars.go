@@ -153,7 +153,7 @@ func (e *env) bar(s sheaf.RunSummary, width int) string {
 	if p.Total == 0 {
 		return cut(strings.TrimSpace(fmt.Sprintf("%s  %s", s.ID, s.Status)), width)
 	}
-	count := fmt.Sprintf("  %s of %s", humanize.Comma(int64(done(p))), humanize.Comma(int64(p.Total)))
+	count := fmt.Sprintf("  %s of %s", humanize.Comma(int64(done(p)+p.Failed)), humanize.Comma(int64(p.Total)))
 	if s.Status != sheaf.RunRunning {
 		count += "  " + string(s.Status)
 	}

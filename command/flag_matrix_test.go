@@ -93,6 +93,7 @@ var otherModes = map[string][]string{
 // satisfied lists the cells in which a flag selects the default, or has an effect that the finished run cannot show.
 var satisfied = regexp.MustCompile(strings.Join([]string{
 	`^job run -exec .*-- `,                   // the default driver
+	`^job run -quotes .*-rows t.csv`,         // the table has no quotes
 	`^job inspect -json `,                    // the default format
 	`^job retry -failed `,                    // the default selection
 	`^job run -unordered -local ([^-]|-- )`,  // all partitions have ended
@@ -233,6 +234,7 @@ func comparableJob(job *sheaf.Job) string {
 	if j.Split != nil && j.Split.Rows != nil {
 		split := *j.Split
 		split.Rows = &sheaf.Rows{Columns: split.Rows.Columns, Values: slices.Collect(split.Rows.All())}
+		split.Separator, split.Quotes = "", "" // they have been applied to the rows
 		j.Split = &split
 	}
 	b, _ := json.Marshal(j)

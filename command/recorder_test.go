@@ -40,7 +40,7 @@ type observation struct {
 
 type localAddressKey struct{}
 
-// startRecorder starts an agent with one finished run, in a new working directory with these files.
+// startRecorder starts an agent with a finished run and a standing job, in a new working directory with these files.
 func startRecorder(t *testing.T, files map[string]string) *recorder {
 	t.Helper()
 	startDev(t)
@@ -51,6 +51,11 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 	r := &recorder{}
 	if err := json.Unmarshal([]byte(got.out), &r.run); err != nil || got.code != 0 {
 		t.Fatalf("got %+v, %v, want a finished run", got, err)
+	}
+	standing := write(t, "kept.json", `{"name": "standing", "periodic": {"cron": "0 3 29 2 *"},
+		"task": {"name": "t", "driver": "exec", "config": {"command": "true"}}}`)
+	if got := command(t.Context(), "job", "run", standing); got.code != 0 {
+		t.Fatalf("got %+v, want a standing job", got)
 	}
 	var err error
 	if r.agent, err = url.Parse(os.Getenv("SHEAF_ADDR")); err != nil {

@@ -85,8 +85,8 @@ func (m *topModel) content() (head, body []string) {
 		return []string{m.nodesTitle()}, m.nodeLines()
 	case q.view == topRun:
 		var text strings.Builder
-		e := *m.e // its hints go to the screen, too
-		e.err = &text
+		// Hints go to the screen, too.
+		e := env{out: m.e.out, err: &text, quiet: m.e.quiet, noColor: m.e.noColor, connect: m.e.connect, commands: m.e.commands}
 		e.follow(&sheaf.Job{Namespace: q.namespace})
 		e.conclude(&text, a.summary)
 		return append(m.e.live(a.summary, m.width, a.at), ""), m.wrapped(text.String())
