@@ -28,6 +28,9 @@ func chatText(m sheaf.Notification) string {
 	if m.Run != "" {
 		text += ", run " + codeSpan(string(m.Run))
 	}
+	if p := m.Counts; p != nil && p.Failed > 0 && m.Event != sheaf.NotifyFailed {
+		text += fmt.Sprintf(" (%d of %d partitions failed)", p.Failed, p.Total)
+	}
 	if oneLine(m.Message) != "" {
 		text += ": " + codeSpan(m.Message)
 	}

@@ -165,3 +165,11 @@ func TestUnpaddedKey(t *testing.T) {
 		}
 	}
 }
+
+// Chats show only the text, so a success with tolerated failures looked complete.
+func TestChatTextCountsToleratedFailures(t *testing.T) {
+	m := sheaf.Notification{Event: sheaf.NotifySucceeded, Job: "j", Run: "r", Counts: &sheaf.PartitionCounts{Total: 2, Failed: 1}}
+	if got, want := chatText(m), "(1 of 2 partitions failed)"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q in it", got, want)
+	}
+}
