@@ -303,6 +303,10 @@ func (a *API) summary(ctx context.Context, in *struct {
 		if c := r.Result.Car; c.Root != "" {
 			out.Published, out.PublishedCID = fmt.Sprintf("%s/%d/result.car", folder, c.Attempt), c.Root
 		}
+		if r.Result.Superseded {
+			out.Warnings = append(out.Warnings, "the published copy is the result from before the retry: a run publishes once; "+
+				"`agent job results` has the current one, and a new run publishes again")
+		}
 	}
 	out.KeepOutput = r.Job.Failure.KeepOutput
 	if out.Failures, err = a.failureGroups(ctx, r); err != nil {

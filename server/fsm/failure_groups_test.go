@@ -109,3 +109,23 @@ func checkGroups(t *testing.T, r *state.Run, failed map[int]int) {
 		t.Errorf("got the plain error %q, want %q without its quote", plain, r.Error)
 	}
 }
+
+// A retry completed a run whose published copy lacked a tolerated failure, and nothing said that the copy was older.
+func TestRetryAfterPublishingIsRecorded(t *testing.T) {
+	s := newScript(t)
+	for _, line := range []string{
+		"level 4", "node n1 boot=a", "job r count=2 outputs publish attempts=1 tolerate=1", "place r n1 0-1",
+		"result r n1 0@1=ok 1@1=exit:1", "merge r n1", "sealed r n1 1 x", "published r n1 1 x",
+	} {
+		s.line(line)
+	}
+	if got := s.snap().Run("r").Result; !got.Published || got.Superseded {
+		t.Fatalf("before the retry: got %+v, want a published result", got)
+	}
+	for _, line := range []string{"retry r failed", "place r n1 1", "result r n1 1@2=ok", "merge r n1", "sealed r n1 2 y"} {
+		s.line(line)
+	}
+	if got := s.snap().Run("r"); got.Status != sheaf.RunSucceeded || !got.Result.Superseded {
+		t.Errorf("after the retry: got %s with %+v, want success and a superseded copy", got.Status, got.Result)
+	}
+}

@@ -53,7 +53,8 @@ func (s *step) sealResult(c *SealResult) error {
 	row := r.Change()
 	kept := r.Result.Kept()
 	row.Result = state.Result{
-		Sealed: true, Attempt: k.MergeAttempt, Node: n.Number, Digest: table.Digest(k.Digest), Files: k.Files, Bytes: k.Bytes, Published: kept.Published, Car: kept.Car,
+		Sealed: true, Attempt: k.MergeAttempt, Node: n.Number, Digest: table.Digest(k.Digest), Files: k.Files, Bytes: k.Bytes,
+		Published: kept.Published, Car: kept.Car, Superseded: kept.Superseded,
 	}
 	s.reply.Verdict = wire.Verdict_VERDICT_COMMITTED
 	if r.Publishes() {

@@ -243,6 +243,7 @@ func (s *step) begin(r *state.RunTxn) *state.Run {
 	row.Stop, row.Error, row.EndedMs, row.DeadlineMs = state.StopNone, "", 0, 0
 	row.Prepare, row.Lost, row.Conflict = nil, nil, nil
 	row.Result = row.Result.Kept()
+	row.Result.Superseded = row.Result.Published && s.Level() >= level.Recovery
 	row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Again()
 	if row.Spread != nil && s.Level() >= level.Recovery {
 		s.spread(r).Silent = nil // a region that came back while the run was over has not cleared its mark

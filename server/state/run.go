@@ -195,6 +195,8 @@ type Result struct {
 	// Car is the CAR file that was published, if the result is published as one. Like Published, it may be of an
 	// earlier generation.
 	Car Car `json:"car,omitzero"`
+	// Superseded says that the run was retried after it was published.
+	Superseded bool `json:"superseded,omitempty"`
 }
 
 // Kept returns the parts of a result that remain when the run gets another one: a run is published only once.
@@ -202,7 +204,7 @@ func (r Result) Kept() Result {
 	if !r.Published {
 		return Result{}
 	}
-	return Result{Published: true, Car: r.Car}
+	return Result{Published: true, Car: r.Car, Superseded: r.Superseded}
 }
 
 // Car is a published CAR file.
