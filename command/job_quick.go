@@ -167,7 +167,8 @@ func (q *quickJob) task(j *sheaf.Job, command []any) error {
 	first := ""
 	switch {
 	case q.image != "":
-		j.Task = sheaf.Task{Driver: "containerd", Config: map[string]any{"image": sheaf.EscapeTemplate(q.image), "args": command}}
+		image := absoluteImage(q.image)
+		j.Task = sheaf.Task{Driver: "containerd", Config: map[string]any{"image": sheaf.EscapeTemplate(image), "args": command}}
 		first = q.image[strings.LastIndex(q.image, "/")+1:]
 	case q.wasm != "":
 		module, err := quickURL(q.wasm)
@@ -239,4 +240,16 @@ func quickInput(text string, i, n int) (sheaf.Input, error) {
 		name += strconv.Itoa(i + 1)
 	}
 	return sheaf.Input{Name: name, Source: source, Mount: mount}, nil
+}
+
+// absoluteImage resolves the relative path of an image archive. It returns any other image unchanged.
+func absoluteImage(image string) string {
+	for _, prefix := range sheaf.ImageArchives {
+		if location, ok := strings.CutPrefix(image, prefix); ok && location != "" && location[0] != '/' {
+			if resolved, err := quickURL(location); err == nil { // the job's check reports an error
+				return prefix + resolved
+			}
+		}
+	}
+	return image
 }

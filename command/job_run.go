@@ -251,6 +251,9 @@ func (e *env) followRun(ctx context.Context, c *api.Client, got api.SubmitReply,
 		return &outcome{code: exitInterrupts}
 	}
 	if err != nil && !closedOutput(err) {
+		if !s.Status.Terminal() {
+			e.warn(fmt.Sprintf("run %s was submitted, but cannot be followed", got.Run.ID))
+		}
 		return err
 	}
 	return e.finish(ctx, c, s, f.dir, f.flat)
