@@ -63,7 +63,6 @@ func startRecorder(t *testing.T, files map[string]string) *recorder {
 	}
 	original := runWithLocal
 	t.Cleanup(func() { runWithLocal = original })
-	//nolint:revive // the receiver comes before the context
 	runWithLocal = func(_ *env, ctx context.Context, job *sheaf.Job, do func(context.Context, *api.Client) error) error {
 		address := ctx.Value(localAddressKey{}).(string) + "/local"
 		if job.Parallelism != nil { // the agent keeps this limit, and the submission has none

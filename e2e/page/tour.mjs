@@ -254,7 +254,7 @@ const steps = {
     await page.keyboard.press('Escape');
     await press(button(page, 'dot.svg'));
     await page.waitForFunction(() => document.querySelector('.picture')?.naturalWidth === 9);
-    const tab = await page.context().newPage(); // as "open image in new tab" does
+    const tab = await page.context().browser().newPage(); // a URL of the page's origin would not open there
     await tab.goto(await page.locator('.picture').getAttribute('src'));
     assert.equal(await tab.evaluate(() => window.origin), 'null');
     await tab.close();
