@@ -72,6 +72,9 @@ func TestOutputsStayReusable(t *testing.T) {
 		runs := 0
 		runAll := func(when string, unchanged bool) {
 			t.Helper()
+			if runs > 0 {
+				c.awaitOutputs("files-1")
+			}
 			for _, s := range splits {
 				if s.level > from.level {
 					continue
@@ -114,6 +117,19 @@ func TestOutputsStayReusable(t *testing.T) {
 		client.run(from.agent)
 		runAll("with the old client again", true)
 		triggered("with the old client again", 2)
+	})
+}
+
+// awaitOutputs waits until the leader reaches the nodes that store a run's outputs. After a restart it needs a moment to
+// reconnect, and does not reuse the outputs of a node that does not respond.
+func (c *cluster) awaitOutputs(run string) {
+	c.t.Helper()
+	trial.Await(c.t, "the nodes of "+run+" respond", func() bool {
+		s, err := someone(c, func(ctx context.Context, a *agent) (sheaf.RunSummary, error) {
+			s, _, err := a.api.Summary(ctx, run, api.Read{Params: map[string][]string{"gaps": {"true"}}})
+			return s, err
+		})
+		return err == nil && s.GapsUnknown == ""
 	})
 }
 
