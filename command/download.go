@@ -38,7 +38,7 @@ func (e *env) download(ctx context.Context, c *api.Client, run, dir string, o do
 	defer manifest.Close()
 	var lostLogs sheaf.Ranges
 	src := result.Source{
-		Run: s.ID, Manifest: manifest, Incomplete: o.partial || s.Status != sheaf.RunSucceeded,
+		Run: s.ID, Manifest: manifest, Incomplete: o.partial || s.Status != sheaf.RunSucceeded, NoneSucceeded: s.Partitions.Succeeded == 0,
 		Fetch: func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
 			return c.File(ctx, id, p, f.Output, pathOf(f, p), offset)
 		},

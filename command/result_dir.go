@@ -42,6 +42,9 @@ func (e *env) checkRunDir(job *sheaf.Job, f *runFlags) error {
 			return err
 		}
 	}
+	if err := checkInputInResult(job, f.dir); err != nil {
+		return err
+	}
 	return e.checkResultAsInput(job, f.dir)
 }
 
@@ -68,6 +71,34 @@ func inputRule(job *sheaf.Job) *shard.Rule {
 
 // errFound ends a walk at the first hit.
 var errFound = errors.New("found")
+
+// checkInputInResult rejects a job with an input below dir that has files of the earlier result, which the new one deletes.
+func checkInputInResult(job *sheaf.Job, dir string) error {
+	abs, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	for _, in := range job.Inputs {
+		at, ok := source.TreePath(sheaf.Input{Source: abs, Mount: "/"}, in.Source)
+		if !ok || at == "/" { // for dir itself, see checkResultAsInput
+			continue
+		}
+		var file string
+		err := result.Walk(dir, func(name string) error {
+			if file = name; sheaf.PathWithin("/"+name, at) {
+				return errFound
+			}
+			return nil
+		})
+		if errors.Is(err, errFound) {
+			return usage("the job would replace its own input: %q of input %q is part of the earlier result in %q\n"+
+				"name another folder with -o", filepath.Join(dir, file), in.Name, dir)
+		} else if err != nil {
+			return fmt.Errorf("read the earlier result in %s: %w", dir, err)
+		}
+	}
+	return nil
+}
 
 // checkResultAsInput rejects a job whose split would take the earlier result in dir for data. It warns if tasks can see it.
 func (e *env) checkResultAsInput(job *sheaf.Job, dir string) error {
@@ -146,7 +177,11 @@ func (e *env) reportEarlier(dir string, sum result.Summary) {
 		e.hint("%s: replaced the incomplete result of %s", dir, printable(string(sum.Replaced)))
 	}
 	if sum.Previous != "" {
-		e.warn(fmt.Sprintf("this result is incomplete: the earlier one of %s is kept in %s until the next complete one",
-			sum.Previous, filepath.Join(dir, result.PreviousDir)))
+		until := "the next complete one"
+		if sum.Transient {
+			until = "the next run"
+		}
+		e.warn(fmt.Sprintf("this result is incomplete: the earlier one of %s is kept in %s until %s",
+			sum.Previous, filepath.Join(dir, result.PreviousDir), until))
 	}
 }

@@ -126,3 +126,41 @@ func TestFullDiskKeepsTheFile(t *testing.T) {
 	}
 	wantContent(t, file, "short")
 }
+
+// TestInputWithinResult guards against a result that deleted the input of its own run.
+func TestInputWithinResult(t *testing.T) {
+	startDev(t)
+	t.Chdir(folder(t, map[string]string{"p/data/a.txt": "1", "p/outputs/files-of-mine/a.txt": "2"}))
+	wantExit(t, ExitDone, "", "job", "run", "-collect", "-o", "p", "--", "sh", "-c", "echo precious > a.txt")
+	if err := os.Symlink("p/outputs/files", "link"); err != nil {
+		t.Fatal(err)
+	}
+	for _, input := range []string{"p/outputs/files", "p/outputs", "p/outputs/files/a.txt", "p/partitions", "p/stdout", "link"} {
+		wantExit(t, ExitUsage, "would replace its own input", "job", "run", "-local", "-input", input+":/in", "-each", "-o", "p", "--", "wc")
+		wantContent(t, "p/outputs/files/a.txt", "precious\n")
+	}
+	for _, input := range []string{"p/outputs/files-of-mine", "p/data"} {
+		wantExit(t, ExitDone, "", "job", "run", "-input", input+":/in", "-each", "-o", "p", "--", "wc")
+	}
+}
+
+// TestPartialResultOutlastsFailedRuns guards against a failed run that deleted what an earlier warning had promised to keep.
+func TestPartialResultOutlastsFailedRuns(t *testing.T) {
+	startDev(t)
+	t.Chdir(t.TempDir())
+	const partial = "[ $SHEAF_PARTITION_INDEX = 0 ] && echo precious > a"
+	for _, c := range []struct{ id, script, want string }{
+		{"first", "false", ""},
+		{"partial", partial, "of first is kept in r/.sheaf-previous until the next run"},
+		{"third", "false", "of partial is kept in r/.sheaf-previous until the next complete one"},
+		{"fourth", "false", "of partial is kept in r/.sheaf-previous until the next complete one"},
+	} {
+		wantExit(t, ExitRunFailed, c.want, "job", "run", "-id", c.id, "-count", "2", "-retries", "0", "-collect", "-o", "r",
+			"--", "sh", "-c", c.script)
+	}
+	wantContent(t, "r/.sheaf-previous/outputs/files/a", "precious\n")
+	wantExit(t, ExitDone, "", "job", "run", "-o", "r", "--", "true")
+	if _, err := os.Stat("r/.sheaf-previous"); err == nil {
+		t.Error("got .sheaf-previous beside a complete result, want none")
+	}
+}

@@ -73,7 +73,7 @@ func (d *destination) commit(ctx context.Context) error {
 }
 
 // results returns the folder's result and that in PreviousDir, either of which may be nil. keep says that the former must
-// become the latter when next is committed. Of the two, a complete result is preferred, then the later one.
+// become the latter when next is committed. The latter stays, unless the former is complete or the latter has no success.
 func (d *destination) results(next header) (current, previous *earlier, keep bool, err error) {
 	if current, err = findEarlier(d.root, "."); err == nil {
 		previous, err = findEarlier(d.root, PreviousDir)
@@ -81,7 +81,7 @@ func (d *destination) results(next header) (current, previous *earlier, keep boo
 	if err != nil || current == nil || !next.Incomplete {
 		return current, previous, false, err
 	}
-	return current, previous, !current.Incomplete || current.Run != next.Run && (previous == nil || previous.Incomplete), nil
+	return current, previous, !current.Incomplete || current.Run != next.Run && (previous == nil || previous.NoneSucceeded), nil
 }
 
 // clear removes the earlier results, or moves one to PreviousDir.
@@ -93,7 +93,7 @@ func (d *destination) clear(ctx context.Context, next header) error {
 	switch {
 	case previous == nil:
 	case next.Incomplete && !keep:
-		d.sum.Previous = previous.Run
+		d.sum.Previous, d.sum.Transient = previous.Run, previous.NoneSucceeded
 	default:
 		if err := d.retire(ctx, previous, "", true); err != nil {
 			return err
@@ -106,7 +106,7 @@ func (d *destination) clear(ctx context.Context, next header) error {
 	case current == nil:
 		return nil
 	case keep:
-		d.sum.Previous = current.Run
+		d.sum.Previous, d.sum.Transient = current.Run, current.NoneSucceeded
 		return d.retire(ctx, current, PreviousDir, current.Run != next.Run)
 	case next.Incomplete && current.Run != next.Run:
 		d.sum.Replaced = current.Run

@@ -15,8 +15,9 @@ const listName = "manifest.json"
 
 // header is the first line of manifest.json, without the key of the files.
 type header struct {
-	Run        sheaf.RunID `json:"run"`
-	Incomplete bool        `json:"incomplete,omitempty"` // see [Source]
+	Run           sheaf.RunID `json:"run"`
+	Incomplete    bool        `json:"incomplete,omitempty"` // see [Source], like the next one
+	NoneSucceeded bool        `json:"none_succeeded,omitempty"`
 }
 
 const (

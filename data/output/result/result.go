@@ -14,7 +14,7 @@
 //
 // A commit deletes only files that the earlier manifest.json lists and that still have their digest. Edited files, and
 // foreign files whose names the result needs, move to a directory kept-<n>. An incomplete result moves the earlier one to
-// [PreviousDir], where it stays until the next complete one.
+// [PreviousDir], where it stays until the next complete one, unless none of its partitions succeeded.
 //
 // Names come from tasks and are untrusted: nothing is written outside the folder. Links are created last, and only if
 // they stay within their output. A file that the file system cannot store under its path gets another name; see naming.
@@ -70,6 +70,8 @@ type Source struct {
 	Reduce func(ctx context.Context, w io.Writer, stderr bool) error
 	// Incomplete says that this is not the whole result of a successful run, so that it must not delete an earlier one.
 	Incomplete bool
+	// NoneSucceeded says that an incomplete result has no successful partition. In [PreviousDir], it gives way to a later one.
+	NoneSucceeded bool
 	// Progress, if not nil, is called for each completed file. Calls do not overlap.
 	Progress func(Summary)
 }
@@ -96,6 +98,7 @@ type Summary struct {
 	FirstMoved string      // the path of one of them
 	MovedTo    string      // the directory in the folder that has them now
 	Previous   sheaf.RunID // the run whose result is in PreviousDir, if this one is incomplete
+	Transient  bool        // no partition of Previous succeeded, so the next run replaces it
 	Replaced   sheaf.RunID // the other run whose result was deleted, if this one is incomplete
 }
 
@@ -186,7 +189,7 @@ func (w *writer) stage(ctx context.Context, is *rules) (err error) {
 		is = &found
 	}
 	w.names = newNaming(*is)
-	head := header{Run: w.src.Run, Incomplete: w.src.Incomplete}
+	head := header{Run: w.src.Run, Incomplete: w.src.Incomplete, NoneSucceeded: w.src.Incomplete && w.src.NoneSucceeded}
 	if w.reuse, err = w.dest.reusable(head); err != nil {
 		return err
 	}
