@@ -114,6 +114,12 @@ func separatorDoubt(best, other *Scanner) Doubt {
 		string(best.Separator), string(other.Separator), setting("separator", string(other.Separator)))}
 }
 
+// HasSeparatorLine reports whether a text begins with the line "sep=;" of Excel.
+func HasSeparatorLine(text []byte) bool {
+	separator, _ := cutSeparatorLine(bytes.TrimPrefix(text, []byte(ByteOrderMark)))
+	return separator != ""
+}
+
 // cutSeparatorLine removes the line "sep=;" from the beginning of a text.
 func cutSeparatorLine(text []byte) (separator string, rest []byte) {
 	rest, ok := bytes.CutPrefix(text, []byte("sep="))

@@ -53,6 +53,10 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces []sheaf.Piece, doubts [
 	}
 	rule.detected = &found.Dialect
 	pieces, err = f.cut(ctx, rule)
+	if rule.Header == 1 && found.Preamble > len(dialect.ByteOrderMark) && len(pieces) > 1 {
+		doubts = append(doubts, `the "sep=" line is taken as the header, so only the first piece has the column names`+
+			"\nset header = 2, or -header 2, to repeat both lines")
+	}
 	return pieces, doubts, err
 }
 
@@ -146,7 +150,7 @@ func (w *watcher) check(b []byte, final bool) error {
 			if err := checkBegin(w.begin); err != nil {
 				return err
 			}
-			irregular = dialect.LineEnd(w.begin) != '\n' ||
+			irregular = dialect.LineEnd(w.begin) != '\n' || csv && rule.Header == 1 && dialect.HasSeparatorLine(w.begin) ||
 				csv && dialect.PlainLines(w.begin, max(rule.Header, 1)) < 0 && bytes.ContainsAny(w.begin, "\"\r")
 		}
 	}

@@ -1,0 +1,25 @@
+package records
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// TestSeparatorLine: a header that is only the line "sep=;" gets a warning, and the remedy in it works.
+func TestSeparatorLine(t *testing.T) {
+	for _, header := range []string{"sep=;\r\nid;v\r\n", byteOrderMark + "sep=;\nid;v\n"} {
+		text := header + strings.Repeat("1;10\r\n", 9)
+		f := File{Name: "t.csv", Size: int64(len(text)), Open: func() io.ReadCloser { return io.NopCloser(strings.NewReader(text)) }}
+		_, doubts, err := Cut(t.Context(), f, Rule{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: 26})
+		if err != nil || len(doubts) != 1 || !strings.Contains(doubts[0], "header = 2") {
+			t.Errorf("%q, header 1: got the warnings %q, %v, want one that names header = 2", header, doubts, err)
+		}
+		pieces, doubts, err := Cut(t.Context(), f, Rule{Kind: sheaf.RecordsCSV, Header: 2, MaxBytes: 26})
+		if err != nil || len(doubts) != 0 || len(pieces) < 2 || pieces[1].Header != int64(len(header)) {
+			t.Errorf("%q, header 2: got %v, %q, %v, want pieces with both lines and no warning", header, pieces, doubts, err)
+		}
+	}
+}
