@@ -35,8 +35,12 @@ const (
 	maxSearchDirs = 16
 	// maxProgramWarnings keeps the warnings about one job readable.
 	maxProgramWarnings = 5
+	// unnoticedWarning is the format of the warning about a path that is not compared.
+	unnoticedWarning = "reuse does not notice changes to %q; if the task reads it, make it an input or a file of the job"
 	// defaultPath is the driver's PATH for a task that sets none.
 	defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+	// wordCharacter matches a character that does not end a path in a shell or an option.
+	wordCharacter = "[^ \t\r\n;|&()<>'\"`=:,!]"
 )
 
 var (
@@ -51,6 +55,9 @@ var (
 	outputOption   = regexp.MustCompile(`(?i)^(-o|-.*(log|out).*)$`)
 	assignedPath   = regexp.MustCompile(`(?:^|[\s;])\w+=["']?(/[^\s;"']+)`)
 	quotedPath     = regexp.MustCompile(`"(/[^"\n]* [^"\n]*)"|'(/[^'\n]* [^'\n]*)'`)
+	attachedPath   = regexp.MustCompile(`^(-[A-Za-z]+)(/.+)$`)
+	wordPattern    = regexp.MustCompile(`>|(?:-[A-Za-z]+)?/(?:\\[ ()&]|` + wordCharacter + `)*|` + wordCharacter + `+`)
+	unescaper      = strings.NewReplacer(`\ `, " ", `\(`, "(", `\)`, ")", `\&`, "&")
 	leadingVar     = regexp.MustCompile(`^\$+(\w+|\{[^}]*\})/`)
 	hiddenVariable = regexp.MustCompile(`SHEAF_PARAM_[A-Z0-9_]+|` + sheaf.ScheduledAtVariable + `|SHEAF_PARTITION_COUNT`)
 )
@@ -124,6 +131,8 @@ func (p *programs) find(ctx context.Context) error {
 	for _, text := range texts {
 		if path.IsAbs(text) && strings.Contains(text, " ") {
 			own.words = append(own.words, text)
+		} else if m := attachedPath.FindStringSubmatch(text); m != nil && strings.Contains(text, " ") {
+			own.words = append(own.words, m[1], m[2])
 		}
 		own.words = append(own.words, words(text)...)
 		for _, m := range assignedPath.FindAllStringSubmatch(text, -1) {
@@ -207,12 +216,59 @@ func (p *programs) search(ctx context.Context, s script) error {
 			if err := p.add(ctx, name, use); err != nil {
 				return err
 			}
+			if use == roleData || use == roleMayWrite || use == roleProgram && s.path == "" && path.IsAbs(word) {
+				p.warnGlob(name)
+			}
 			if p.checked[name] && path.IsAbs(word) && name != "/" && len(dirs) < maxSearchDirs && !slices.Contains(dirs, name) {
 				dirs = append(dirs, name)
 			}
 		}
 	}
 	return nil
+}
+
+// warnGlob warns if a path is a glob in a directory of the node. It is not expanded, because it may match any number of files.
+func (p *programs) warnGlob(name string) {
+	i := strings.IndexAny(name, "*?[")
+	if i < 0 || isMounted(p.job, name) {
+		return
+	}
+	if _, err := os.Stat(name); err == nil { // the characters are part of a name
+		return
+	}
+	dir := path.Dir(name[:i])
+	if info, err := os.Stat(dir); err == nil && info.IsDir() && dir != "/" { // /[0-9]/ is more likely a regular expression
+		p.warn(unnoticedWarning, name)
+	}
+}
+
+// rowFiles warns about the first file of the node that a row names, if the job reuses results: only the path is compared.
+type rowFiles struct {
+	job      *sheaf.Job
+	lookups  int
+	warnings []string
+}
+
+func (r *rowFiles) check(row []string) {
+	if !r.job.Reuse || r.job.Task.Driver != "exec" {
+		return
+	}
+	for _, value := range row {
+		if r.warnings != nil || r.lookups >= maxLookups || !path.IsAbs(value) || isMounted(r.job, value) {
+			continue
+		}
+		r.lookups++
+		if info, err := os.Stat(value); err == nil && info.Mode().IsRegular() {
+			r.warnings = []string{fmt.Sprintf(
+				"reuse does not notice changes to files that rows name, such as %q; if the task reads them, make them an input", value)}
+		}
+	}
+}
+
+// isMounted reports whether a path is within an input or an output of a job.
+func isMounted(job *sheaf.Job, name string) bool {
+	return slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return sheaf.PathWithin(name, in.Mount) }) ||
+		slices.ContainsFunc(job.Outputs, func(out sheaf.Output) bool { return path.IsAbs(out.Path) && sheaf.PathWithin(name, out.Path) })
 }
 
 // role is the use of a file, as far as a text shows it.
@@ -240,7 +296,7 @@ func (p *programs) add(ctx context.Context, name string, use role) error {
 	executable := info.Mode()&0o111 != 0
 	if use < roleData && !executable {
 		if use == roleMayWrite {
-			p.warn("reuse does not notice changes to %q; if the task reads it, make it an input or a file of the job", name)
+			p.warn(unnoticedWarning, name)
 		}
 		return nil
 	}
@@ -315,10 +371,16 @@ func (p *programs) warn(format string, args ...any) {
 }
 
 // words splits a text at the characters that end a path in a shell or an option. ">" stays, as a word. Quoted absolute paths with
-// spaces follow the other words.
+// spaces follow the other words. An absolute path loses its shell escapes, and is split from a short option as in -f/a.awk.
 func words(text string) []string {
-	separates := func(r rune) bool { return strings.ContainsRune(" \t\r\n;|&()<'\"`=:,!", r) }
-	split := strings.FieldsFunc(strings.ReplaceAll(text, ">", " > "), separates)
+	var split []string
+	for _, word := range wordPattern.FindAllString(text, -1) {
+		word = unescaper.Replace(word)
+		if m := attachedPath.FindStringSubmatch(word); m != nil {
+			split, word = append(split, m[1]), m[2]
+		}
+		split = append(split, word)
+	}
 	for _, m := range quotedPath.FindAllStringSubmatch(text, -1) {
 		split = append(split, m[1]+m[2])
 	}

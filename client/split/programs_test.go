@@ -35,6 +35,15 @@ func TestPrograms(t *testing.T) {
 		{line: []string{"sh", "DIR/with space.sh"}, edited: "with space.sh", noticed: true},
 		{line: []string{"sh", "DIR/outer.sh"}, edited: "inner.sh", noticed: true},
 		{line: []string{"sh", "DIR/outer.sh"}, edited: "log"},
+		{line: []string{"sh", "-c", `sh DIR/with\ space.sh`}, edited: "with space.sh", noticed: true},
+		{line: []string{"sh", "-c", `echo >>DIR/with\ space.sh`}, edited: "with space.sh"},
+		{line: []string{"sh", "-c", "awk -fDIR/plain"}, edited: "plain", noticed: true},
+		{line: []string{"sh", "-c", `awk -fDIR/with\ space.sh`}, edited: "with space.sh", noticed: true},
+		{line: []string{"DIR/tool", "-fDIR/with space.sh"}, edited: "with space.sh", noticed: true},
+		{line: []string{"DIR/tool", "-oDIR/log"}, edited: "log", warning: "does not notice"},
+		{line: []string{"sh", "-c", "cat DIR/pl*"}, edited: "plain", warning: "does not notice"},
+		{line: []string{"sh", "-c", "sh DIR/*/deep.p?"}, edited: "pkg/deep.py", warning: "does not notice"},
+		{line: []string{"sh", "-c", "awk '/[0-9]/' DIR/bin/* DIR/missing/*"}, edited: "plain"},
 		{line: []string{"python3", "DIR/main.py"}, edited: "util.py", noticed: true},
 		{line: []string{"python3", "DIR/main.py"}, edited: "pkg/deep.py", noticed: true},
 		{line: []string{"DIR/tool", "--model=DIR/large"}, edited: "large", noticed: true},
@@ -70,7 +79,7 @@ func TestPrograms(t *testing.T) {
 			line = append(line, strings.ReplaceAll(word, "DIR", dir))
 		}
 		job := &sheaf.Job{
-			Split: &sheaf.Split{}, Parameters: []sheaf.JobParameter{{Name: "day"}},
+			Split: &sheaf.Split{}, Parameters: []sheaf.JobParameter{{Name: "day"}}, Inputs: []sheaf.Input{{Mount: dir + "/bin"}},
 			Task: sheaf.Task{Driver: "exec", Config: map[string]any{"command": line[0], "args": line[1:]}, Env: map[string]string{}},
 		}
 		for name, value := range c.env {
@@ -91,12 +100,12 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// FuzzWords: no word is empty, and each is a part of the text.
+// FuzzWords: no word is empty, and each is a part of the text, with or without its escapes.
 func FuzzWords(f *testing.F) {
 	f.Add(`cd "/a b" && ./tool --x=/y 2>>'/l'`)
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, word := range words(text) {
-			if word == "" || !strings.Contains(text, word) {
+			if word == "" || !strings.Contains(text, word) && !strings.Contains(unescaper.Replace(text), word) {
 				t.Errorf("got the word %q, want a part of %q", word, text)
 			}
 		}

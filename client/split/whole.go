@@ -40,6 +40,7 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		v.Atoms = noInput()
 	}
 	columns, n := len(job.Split.Columns()), 0
+	files := rowFiles{job: job}
 	err = rows(ctx, func(row []string) error {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -54,11 +55,13 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		if n++; n > sheaf.MaxPartitions {
 			return &sheaf.Error{Class: sheaf.TooLarge, Field: "split", Msg: "the split makes more partitions than a run may have", Limit: fmt.Sprintf("%d partitions", sheaf.MaxPartitions), Hint: "divide the rows among several runs"}
 		}
+		files.check(row)
 		return sink(v)
 	})
 	if err != nil {
 		return shard.Stats{}, err
 	}
+	stats.Warnings = append(stats.Warnings, files.warnings...)
 	if n == 0 && !job.Split.AllowEmpty {
 		return shard.Stats{}, &sheaf.Error{Class: sheaf.Invalid, Field: "split.rows", Msg: "the table has no rows", Hint: "add one, or set allow_empty = true"}
 	}
