@@ -127,6 +127,9 @@ func (c *cluster) awaitOutputs(run string) {
 	trial.Await(c.t, "the nodes of "+run+" respond", func() bool {
 		s, err := someone(c, func(ctx context.Context, a *agent) (sheaf.RunSummary, error) {
 			s, _, err := a.api.Summary(ctx, run, api.Read{Params: map[string][]string{"gaps": {"true"}}})
+			if sheaf.ClassOf(err) == sheaf.Invalid { // 0.1.0 has no such parameter, and does not ask the nodes
+				return s, nil
+			}
 			return s, err
 		})
 		return err == nil && s.GapsUnknown == ""
