@@ -292,8 +292,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	g.Go(func() error {
 		return w.Run(ctx, func(drivers []sheaf.NodeDriver) {
 			h.setDrivers(drivers)
+			s.Renew() // before the first session may start, which has these drivers already
 			once.Do(func() { close(ready) })
-			s.Renew()
 		})
 	})
 	g.Go(func() error {
