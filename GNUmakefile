@@ -88,7 +88,7 @@ $(PAGE_TOOLS): e2e/page/package-lock.json | system-packages
 pictures: build $(PAGE_TOOLS) ## take the pictures of docs/page.md again
 	SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e
 
-check: system-packages generate time-zones lint ## format, lint, wording, regenerate, tidy; fail on a dirty tree
+check: system-packages generate lint ## format, lint, wording, regenerate, tidy; fail on a dirty tree
 	$(GO) test $(TEST_FLAGS) ./internal/archtest ./command -run 'TestPlainEnglish|TestSummaries'
 	$(GO) mod tidy
 	@# Programs are not linked here: lint checks them, and the tests build and run them.
