@@ -56,7 +56,7 @@ linters:
           deny:
             - {pkg: github.com/sheaf-run/agent/data/source, desc: "splitting is pure: the listing comes as a value"}
         server:
-          files: ["**/server/**/*.go", "!**/server/simtest/*.go", "!**/server/conflict/*_test.go"] # the last compare it with the merge
+          files: ["**/server/**/*.go", "!**/server/simtest/*.go", "!**/server/leader/conflict/*_test.go"] # the last compare it with the merge
           list-mode: lax
           allow: [github.com/sheaf-run/agent/data/shard] # pure: the form of manifests, which runs are compared by
           deny:

@@ -62,8 +62,8 @@ generate: $(TOOLS)/protoc-gen-go ## regenerate what is generated
 	$(GO) generate ./...
 
 time-zones: ## take the time zone database of this Go toolchain; do it before a release
-	cat $$($(GO) env GOROOT)/lib/time/zoneinfo.zip > internal/schedule/zoneinfo.zip
-	sed -n 's/^DATA=//p' $$($(GO) env GOROOT)/lib/time/update.bash > internal/schedule/zoneinfo.version
+	cat $$($(GO) env GOROOT)/lib/time/zoneinfo.zip > internal/cron/zoneinfo.zip
+	sed -n 's/^DATA=//p' $$($(GO) env GOROOT)/lib/time/update.bash > internal/cron/zoneinfo.version
 
 $(TOOLS)/protoc-gen-go: go.mod
 	GOBIN=$(TOOLS) $(GO) install google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc
@@ -99,7 +99,7 @@ check: system-packages generate lint ## format, lint, wording, regenerate, tidy;
 simtest: ## the protocol under 10,000 seeds, the three planted faults, and a year of schedules in all time zones
 	$(GO) test ./server/simtest -count 1 -v -run 'TestSeeds$$' -seeds 10000
 	$(GO) test ./server/simtest -count 1 -v -run TestPlantedFaultsAreFound
-	$(GO) test ./server/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
+	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 
 e2e-single: system-packages ## the drivers against each other with a partition for every file; takes minutes
 	SHEAF_BATCH_SIZES=1 $(GO) test -tags $(TAGS) -timeout 60m -count 1 -v -run TestDriversAgree ./e2e

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sheaf-run/agent/client/room"
+	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/internal/level"
 )
 
@@ -60,7 +60,7 @@ func (c agentCollector) Collect(out chan<- prometheus.Metric) {
 	if a.diskUsage == nil {
 		return
 	}
-	if u, err := room.Measure(a.diskUsage.dir); err == nil {
+	if u, err := diskgc.Measure(a.diskUsage.dir); err == nil {
 		gauge(metricDiskSize, float64(u.Bytes+u.FreeBytes))
 		gauge(metricDiskFree, float64(u.FreeBytes))
 		if u.Files+u.FreeFiles > 0 {

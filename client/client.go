@@ -33,8 +33,8 @@ import (
 	"github.com/sheaf-run/agent/client/serve"
 	"github.com/sheaf-run/agent/client/session"
 	"github.com/sheaf-run/agent/client/worker"
-	"github.com/sheaf-run/agent/data/discard"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/source/throttle"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/exec"
@@ -146,7 +146,7 @@ func (c *Client) scratch() string { return filepath.Join(c.dir, "tmp") }
 // clearScratch removes the files of a killed agent. The checkpoint is open by now, so nobody else uses the
 // directory.
 func (c *Client) clearScratch() error {
-	if err := discard.Tree(c.scratch()); err != nil {
+	if err := rmtree.Tree(c.scratch()); err != nil {
 		return fmt.Errorf("clear the directory of temporary files: %w", err)
 	}
 	if err := os.Mkdir(c.scratch(), 0o711); err != nil {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/sheaf-run/agent/client/room"
+	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -93,7 +93,7 @@ type Config struct {
 
 	// Room sets how full the disk of DataDir may get before the client frees space; zero fields are
 	// DefaultRoom. LookEvery is the interval between checks; 0 is DefaultLook.
-	Room      room.Limits
+	Room      diskgc.Limits
 	LookEvery time.Duration
 
 	Discovery Discovery
@@ -110,7 +110,7 @@ type Config struct {
 const DefaultCache = 20 << 30
 
 // DefaultRoom leaves a tenth of the disk to running work.
-var DefaultRoom = room.Limits{Disk: 90, Inodes: 90}
+var DefaultRoom = diskgc.Limits{Disk: 90, Inodes: 90}
 
 // DefaultLook is short beside the time in which a tenth of a disk fills, and long beside the time that
 // measuring all runs takes on a full one.

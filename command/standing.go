@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/schedule"
+	"github.com/sheaf-run/agent/internal/cron"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -91,7 +91,7 @@ func (e *env) warnOfTwin(ctx context.Context, job *sheaf.Job) {
 
 // nextStarts returns the next n starts of a schedule after now.
 func nextStarts(p *sheaf.Periodic, now time.Time, n int) (list []string) {
-	s, err := schedule.Parse(p.Cron, p.TimeZone)
+	s, err := cron.Parse(p.Cron, p.TimeZone)
 	if err != nil {
 		return nil // the jobspec was checked
 	}

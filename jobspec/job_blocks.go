@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/schedule"
+	"github.com/sheaf-run/agent/internal/cron"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -107,7 +107,7 @@ func keyLen(to string) int {
 
 func (c *checker) periodic(p *sheaf.Periodic) {
 	var wrong *sheaf.Error
-	if _, err := schedule.Parse(p.Cron, p.TimeZone); errors.As(err, &wrong) {
+	if _, err := cron.Parse(p.Cron, p.TimeZone); errors.As(err, &wrong) {
 		c.found = append(c.found, wrong)
 	}
 	if p.Overlap != "" {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/schedule"
+	"github.com/sheaf-run/agent/internal/cron"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -66,7 +66,7 @@ func (d *decoder) warnSchedule(job *sheaf.Job) {
 	if job.Periodic == nil {
 		return
 	}
-	if warning := schedule.Ambiguity(job.Periodic.Cron); warning != nil {
+	if warning := cron.Ambiguity(job.Periodic.Cron); warning != nil {
 		rng, _ := d.locate(warning.Field)
 		d.warnings = append(d.warnings, d.pointAt(rng, warning))
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/link"
+	"github.com/sheaf-run/agent/server/multiregion/link"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )

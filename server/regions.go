@@ -12,12 +12,12 @@ import (
 
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/aclsync"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader"
-	"github.com/sheaf-run/agent/server/link"
-	"github.com/sheaf-run/agent/server/relay"
+	"github.com/sheaf-run/agent/server/multiregion/link"
+	"github.com/sheaf-run/agent/server/multiregion/relay"
 	"github.com/sheaf-run/agent/server/rpc"
-	"github.com/sheaf-run/agent/server/rules"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,8 +30,8 @@ type regions struct {
 	federation *federation.Federation // nil without one
 
 	// One of these is set while this server leads a region of a federation.
-	publisher atomic.Pointer[rules.Publisher]
-	follower  atomic.Pointer[rules.Follower]
+	publisher atomic.Pointer[aclsync.Publisher]
+	follower  atomic.Pointer[aclsync.Follower]
 	links     atomic.Pointer[link.Links]
 }
 
@@ -169,7 +169,7 @@ func (s *Server) shareRules(ctx context.Context, t *leader.Term) {
 	}
 	f := s.regions.federation
 	if f != nil && f.Authoritative() != f.Name() {
-		follower := &rules.Follower{
+		follower := &aclsync.Follower{
 			Region: f.Authoritative(), ACL: s.config.ACL, Snapshot: s.store.Snapshot, Apply: apply,
 			Connect: f.Connect, Changed: f.Changed, Level: s.node.Changed, Logger: s.config.Logger,
 		}
@@ -195,7 +195,7 @@ func (s *Server) shareRules(ctx context.Context, t *leader.Term) {
 		}
 	}
 	if f != nil {
-		s.regions.publisher.Store(rules.NewPublisher(ctx, s.store.Snapshot, s.config.ACL))
+		s.regions.publisher.Store(aclsync.NewPublisher(ctx, s.store.Snapshot, s.config.ACL))
 		defer s.regions.publisher.Store(nil)
 		<-ctx.Done()
 	}
@@ -244,9 +244,9 @@ func (s *Server) RulesRegion() string {
 }
 
 // RulesProblem returns why this region does not follow the authoritative one. Only the leader knows it.
-func (s *Server) RulesProblem() rules.Problem {
+func (s *Server) RulesProblem() aclsync.Problem {
 	if f := s.regions.follower.Load(); f != nil {
 		return f.Problem()
 	}
-	return rules.Problem{}
+	return aclsync.Problem{}
 }

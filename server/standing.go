@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/periodic"
+	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/server"
-	"github.com/sheaf-run/agent/server/periodic"
+	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

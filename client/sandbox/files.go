@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -36,7 +36,7 @@ func (r *Root) WriteFiles(run sheaf.RunID, files []sheaf.JobFile) ([]*driverpb.M
 
 // RemoveFiles removes the files of a run. None of its executions is running.
 func (r *Root) RemoveFiles(run sheaf.RunID) error {
-	err := discard.Tree(r.filesOf(run))
+	err := rmtree.Tree(r.filesOf(run))
 	r.ForgetRun(run)
 	return err
 }

@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/sheaf-run/agent/data/discard"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
@@ -64,7 +64,7 @@ func (r *Root) Clean(keep func(run sheaf.RunID, attempt string) bool) error {
 		}
 		for _, a := range attempts {
 			if !keep(sheaf.RunID(run.Name()), a.Name()) {
-				errs = append(errs, discard.Tree(filepath.Join(path, a.Name())))
+				errs = append(errs, rmtree.Tree(filepath.Join(path, a.Name())))
 			}
 		}
 		_ = os.Remove(path) // fails if one is kept
@@ -98,7 +98,7 @@ type Space struct {
 	Scratch string // "" if there is none
 
 	run      sheaf.RunID
-	skeleton discard.Skeleton // stays for the next execution; nil if nothing does
+	skeleton rmtree.Skeleton // stays for the next execution; nil if nothing does
 	dir      string
 	copies   uint64      // state of the inputs if they are writable copies; see inputState
 	tree     *stage.Tree // nil if nothing was staged, or by an earlier process
@@ -123,7 +123,7 @@ func (r *Root) Make(ctx context.Context, q Request) (*Space, error) {
 		if s.tree != nil {
 			parts = append(parts, s.tree.Skeleton...)
 		}
-		s.skeleton, _ = discard.NewSkeleton(s.dir, parts) // without one the space is not used again
+		s.skeleton, _ = rmtree.NewSkeleton(s.dir, parts) // without one the space is not used again
 	}
 	return s, nil
 }
@@ -196,7 +196,7 @@ func (s *Space) Verify() error {
 // remove removes everything except the output directories, which belong to the store.
 func (s *Space) remove() error {
 	s.tree = nil // its files are below dir
-	return discard.Tree(s.dir)
+	return rmtree.Tree(s.dir)
 }
 
 // Used returns the bytes on disk below the outputs and the scratch directory. Files that vanish meanwhile

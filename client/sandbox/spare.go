@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -22,7 +22,7 @@ const maxSpares = 64
 type spare struct {
 	run      sheaf.RunID
 	dir      string
-	skeleton discard.Skeleton
+	skeleton rmtree.Skeleton
 }
 
 // Release removes the files of an ended execution, except its outputs, which belong to the store. settled says that
@@ -43,7 +43,7 @@ func (r *Root) Release(s *Space, settled bool) error {
 	}
 	r.mu.Unlock()
 	if full {
-		return discard.Tree(oldest.dir)
+		return rmtree.Tree(oldest.dir)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (r *Root) reuse(s *Space) error {
 		return nil
 	}
 	if unix.Rename(x.dir, s.dir) != nil {
-		return discard.Tree(x.dir)
+		return rmtree.Tree(x.dir)
 	}
 	s.skeleton = x.skeleton
 	return nil
@@ -77,7 +77,7 @@ func (r *Root) reuse(s *Space) error {
 // DropSpares removes the spare spaces of a run.
 func (r *Root) DropSpares(run sheaf.RunID) (err error) {
 	for x, ok := r.takeSpare(run); ok; x, ok = r.takeSpare(run) {
-		err = errors.Join(err, discard.Tree(x.dir))
+		err = errors.Join(err, rmtree.Tree(x.dir))
 	}
 	return err
 }

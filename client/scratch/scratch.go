@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 )
 
 const (
@@ -121,7 +121,7 @@ var errTaken = errors.New("the directory is in use")
 
 // Remove deletes the directory.
 func (d *Dir) Remove() error {
-	err := discard.Tree(d.Path)
+	err := rmtree.Tree(d.Path)
 	if d.lock != nil {
 		err = errors.Join(err, d.lock.Close())
 	}

@@ -27,7 +27,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -108,7 +108,7 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 	}
 	l.close()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("stage inputs of partition %d: %w", shard.Index, err), discard.Tree(dir))
+		return nil, errors.Join(fmt.Errorf("stage inputs of partition %d: %w", shard.Index, err), rmtree.Tree(dir))
 	}
 	return l.tree, nil
 }

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -99,7 +99,7 @@ func (t *Tree) Remove() error {
 	if t.dir == "" {
 		return nil
 	}
-	err := discard.Tree(t.dir)
+	err := rmtree.Tree(t.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mount"
 )
@@ -163,7 +163,7 @@ func (s *scratch) untouched() bool {
 	if n, err := unix.Flistxattr(s.dir, nil); n > 0 || err != nil && !errors.Is(err, unix.ENOTSUP) {
 		return false
 	}
-	empty, err := discard.Empty(s.dir)
+	empty, err := rmtree.Empty(s.dir)
 	return err == nil && empty
 }
 

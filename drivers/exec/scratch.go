@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 )
 
 // An execution has its own writable directories: one for temporary files and, unless the client provides one,
@@ -81,9 +81,9 @@ func (r *roots) remove() error {
 	}
 	var err error
 	if r.tmp != "" {
-		err = discard.Tree(r.tmp)
+		err = rmtree.Tree(r.tmp)
 	}
-	return errors.Join(err, discard.Tree(r.work+linkSuffix), discard.Tree(r.work))
+	return errors.Join(err, rmtree.Tree(r.work+linkSuffix), rmtree.Tree(r.work))
 }
 
 // clearRoots deletes the roots of killed drivers with this state directory, and ends the processes that still
@@ -108,7 +108,7 @@ func clearRoots(state string) error {
 		}
 	}
 	for _, path := range made { // those without a link
-		errs = append(errs, discard.Tree(path))
+		errs = append(errs, rmtree.Tree(path))
 	}
 	return errors.Join(errs...)
 }
@@ -170,7 +170,7 @@ func (s *scratch) check(began time.Time) bool {
 	if is.Mode != s.was.Mode || is.Uid != s.was.Uid || is.Gid != s.was.Gid || !s.there(&is) {
 		return false
 	}
-	empty, err := discard.Empty(s.dir)
+	empty, err := rmtree.Empty(s.dir)
 	return err == nil && empty && unix.Fstat(s.dir, &s.was) == nil
 }
 
@@ -198,7 +198,7 @@ func (s *scratch) remove() error {
 		closeFD(s.dir)
 		s.dir = -1
 	}
-	if err := discard.Tree(s.path); err != nil {
+	if err := rmtree.Tree(s.path); err != nil {
 		return fmt.Errorf("delete %s: %w", s.path, err)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/mount"
 )
@@ -111,7 +111,7 @@ func leftFiles(dir string, files []*driverpb.Mount) bool {
 	}
 	if len(files) == 0 {
 		defer closeFD(fd)
-		empty, err := discard.Empty(fd)
+		empty, err := rmtree.Empty(fd)
 		return err == nil && !empty
 	}
 	d := os.NewFile(uintptr(fd), dir)

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 )
 
 // LeftConnections is the Left of an [End] if TCP connections are open in the container's network or still
@@ -52,7 +52,7 @@ func (t *traces) found() string {
 		}
 	}
 	if t.queues >= 0 {
-		if empty, err := discard.Empty(t.queues); err != nil || !empty {
+		if empty, err := rmtree.Empty(t.queues); err != nil || !empty {
 			return "message queues"
 		}
 	}

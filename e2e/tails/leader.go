@@ -5,8 +5,8 @@ import (
 	"sort"
 	"time"
 
+	"github.com/sheaf-run/agent/server/leader/straggler"
 	"github.com/sheaf-run/agent/server/scheduler"
-	"github.com/sheaf-run/agent/server/straggler"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/server/leader/straggler"
 	"github.com/sheaf-run/agent/server/scheduler"
-	"github.com/sheaf-run/agent/server/straggler"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/leader/straggler"
 	"github.com/sheaf-run/agent/server/state"
-	"github.com/sheaf-run/agent/server/straggler"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

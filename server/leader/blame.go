@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/blame"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/leader/nodehealth"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -60,7 +60,7 @@ func (t *tracker) gone(node sheaf.NodeID, now time.Time) {
 }
 
 // avoided returns the nodes that stand out by their failures.
-func (t *tracker) avoided(now time.Time) map[sheaf.NodeID]blame.Record {
+func (t *tracker) avoided(now time.Time) map[sheaf.NodeID]nodehealth.Record {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.blame.Avoided(now)

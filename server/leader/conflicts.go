@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/server/conflict"
+	"github.com/sheaf-run/agent/server/leader/conflict"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/server/leader/straggler"
 	"github.com/sheaf-run/agent/server/state"
-	"github.com/sheaf-run/agent/server/straggler"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

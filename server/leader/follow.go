@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/broker"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/leader/broker"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )

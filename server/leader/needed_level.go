@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/cron"
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/schedule"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -84,7 +84,7 @@ func neededBy(c *fsm.Command, is uint32) (needs uint32, what string) {
 	if body := jobIn(c); len(body) > 0 {
 		var job sheaf.Job
 		if json.Unmarshal(body, &job) == nil { // the state machine reports the error
-			if job.Periodic != nil && schedule.Extended(job.Periodic.Cron) {
+			if job.Periodic != nil && cron.Extended(job.Periodic.Cron) {
 				return level.Recovery, "schedules with L, */24 or */60"
 			}
 			if needs, what := level.OfJob(&job); needs > level.Regions {

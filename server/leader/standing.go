@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/periodic"
+	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )

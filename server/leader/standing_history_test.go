@@ -21,7 +21,7 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/notify"
-	"github.com/sheaf-run/agent/server/periodic"
+	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/planner"
+	"github.com/sheaf-run/agent/server/leader/planner"
+	"github.com/sheaf-run/agent/server/leader/straggler"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
-	"github.com/sheaf-run/agent/server/straggler"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

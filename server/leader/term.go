@@ -15,10 +15,10 @@ import (
 
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/broker"
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/liveness"
-	"github.com/sheaf-run/agent/server/planner"
+	"github.com/sheaf-run/agent/server/leader/broker"
+	"github.com/sheaf-run/agent/server/leader/liveness"
+	"github.com/sheaf-run/agent/server/leader/planner"
 	"github.com/sheaf-run/agent/server/rpc"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
-	"github.com/sheaf-run/agent/server/blame"
+	"github.com/sheaf-run/agent/server/leader/nodehealth"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -34,7 +34,7 @@ type tracker struct {
 	pauses map[sheaf.NodeID][]hostPause
 	// committed and failed count the results answered in this term.
 	committed, failed uint64
-	blame             *blame.Ledger
+	blame             *nodehealth.Ledger
 }
 
 type runTrack struct {
@@ -64,7 +64,7 @@ type running struct {
 func newTracker() *tracker {
 	return &tracker{
 		runs: map[sheaf.RunID]*runTrack{}, refuses: map[sheaf.NodeID]string{}, cachedBytes: map[sheaf.NodeID]map[string]int64{},
-		pauses: map[sheaf.NodeID][]hostPause{}, blame: blame.New(),
+		pauses: map[sheaf.NodeID][]hostPause{}, blame: nodehealth.New(),
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
-	"github.com/sheaf-run/agent/server/periodic"
 	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/standing/periodic"
+	"github.com/sheaf-run/agent/server/standing/trigger"
 	"github.com/sheaf-run/agent/server/state"
-	"github.com/sheaf-run/agent/server/trigger"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/data/link"
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/symlink"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -40,7 +40,7 @@ func aimsOf(files []sheaf.File) *aims {
 	}
 	a := &aims{of: make(map[string]string, len(links)), goals: make(map[string]bool, len(links))}
 	for from := range links {
-		goal, err := link.Resolve(from, func(p string) (string, error) { return links[p], nil })
+		goal, err := symlink.Resolve(from, func(p string) (string, error) { return links[p], nil })
 		if err == nil { // Harvest never lists such a link, and package result refuses it
 			a.of[from], a.goals[goal] = goal, true
 		}

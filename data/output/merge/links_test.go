@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/sheaf-run/agent/data/link"
+	"github.com/sheaf-run/agent/data/symlink"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -111,7 +111,7 @@ func TestLinksProperty(t *testing.T) {
 					if !inside || f.Link != "" || below != "" && below[0] != '/' {
 						continue
 					}
-					to, err := link.Resolve(at+below, read)
+					to, err := symlink.Resolve(at+below, read)
 					if err != nil || result[to].SHA256 != f.SHA256 {
 						r.Fatalf("%s: %q of partition %d leads to %q with %q, %v, want %q\n%s", conflict, at+below, i, to, result[to].SHA256, err, f.SHA256, show(files))
 					}

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/data/discard"
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -78,7 +78,7 @@ func (r *Run) deleteFailed(k Key) error {
 	if err := os.Remove(dir + manifestType); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return discard.Tree(dir)
+	return rmtree.Tree(dir)
 }
 
 // failedOutput is a kept output of any run.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,7 +39,7 @@ func (r *Run) OutputDirs(k Key, outputs []string) ([]output.Dir, error) {
 		}
 	}
 	if errors.Is(err, fs.ErrExist) {
-		if err = discard.Tree(base); err == nil {
+		if err = rmtree.Tree(base); err == nil {
 			err = os.Mkdir(base, 0o755)
 		}
 	}
@@ -66,7 +66,7 @@ func (r *Run) OutputDirs(k Key, outputs []string) ([]output.Dir, error) {
 // DeleteOutput deletes the output files of a superseded or canceled attempt; its record and logs stay. Missing files
 // are not an error.
 func (r *Run) DeleteOutput(k Key) error {
-	if err := errors.Join(discard.Tree(r.attemptDir("out", k)), r.deleteFailed(k)); err != nil {
+	if err := errors.Join(rmtree.Tree(r.attemptDir("out", k)), r.deleteFailed(k)); err != nil {
 		return fmt.Errorf("delete output of %s: %w", sheaf.NewExecutionID(r.id, k.Partition, k.Attempt), err)
 	}
 	return nil

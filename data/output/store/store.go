@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/data/discard"
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -111,7 +111,7 @@ func Open(dir string, opts Options) (*Store, error) {
 		return nil, err
 	}
 	for _, e := range left {
-		if err := discard.Tree(filepath.Join(s.path("trash"), e.Name())); err != nil {
+		if err := rmtree.Tree(filepath.Join(s.path("trash"), e.Name())); err != nil {
 			s.log.Warn("cannot remove deleted data", "path", e.Name(), "error", err)
 		}
 	}
@@ -371,7 +371,7 @@ func (s *Store) DeleteRun(id sheaf.RunID) error {
 		}
 		return fmt.Errorf("delete run %s: %w", id, err)
 	}
-	if err := discard.Tree(trash); err != nil {
+	if err := rmtree.Tree(trash); err != nil {
 		return fmt.Errorf("delete run %s: %w", id, err)
 	}
 	return nil

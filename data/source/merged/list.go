@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/data/link"
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/data/symlink"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -52,7 +52,7 @@ func missing(rel string) error {
 func (x *index) entry(f *os.File, v *sheaf.File) (*sheaf.File, sheaf.Entry, error) {
 	e := sheaf.Entry{Path: v.Path, Kind: sheaf.EntryFile}
 	if v.Link != "" {
-		goal, err := link.Resolve(v.Path, func(p string) (string, error) {
+		goal, err := symlink.Resolve(v.Path, func(p string) (string, error) {
 			at, err := x.find(f, p)
 			if at == nil {
 				return "", err
@@ -60,10 +60,10 @@ func (x *index) entry(f *os.File, v *sheaf.File) (*sheaf.File, sheaf.Entry, erro
 			return at.Link, nil
 		})
 		switch {
-		case errors.Is(err, link.ErrOutside):
+		case errors.Is(err, symlink.ErrOutside):
 			e.Kind = sheaf.EntryEscape
 			return nil, e, nil
-		case errors.Is(err, link.ErrCircle):
+		case errors.Is(err, symlink.ErrCircle):
 			e.Kind = sheaf.EntryDangling
 			return nil, e, nil
 		case err != nil:

@@ -11,7 +11,7 @@ import (
 	"github.com/ipfs/go-unixfsnode/data"
 	"golang.org/x/sync/errgroup"
 
-	links "github.com/sheaf-run/agent/data/link"
+	links "github.com/sheaf-run/agent/data/symlink"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -1,0 +1,208 @@
+package cron
+
+import (
+	"fmt"
+	"math/bits"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Schedule is a parsed cron expression in a time zone. It is safe for concurrent use.
+type Schedule struct {
+	minutes, hours, days, months, weekdays uint64 // a bit for each value
+
+	elapsed  bool // the hour has a * or steps: the schedule follows the time that passes
+	either   bool // days and weekdays are both restricted: a date needs only one of them
+	lastDay  bool // the day has L: the last day of each month
+	extended bool // see [Extended]
+	zone     *time.Location
+}
+
+// field is one of the five fields of an expression.
+type field struct {
+	name     string
+	min, max int
+	maxStep  int      // the number of values: a longer step would suggest an interval that cron cannot express
+	names    []string // for the values from min on
+}
+
+var fields = [5]field{
+	{name: "minute", max: 59, maxStep: 60},
+	{name: "hour", max: 23, maxStep: 24},
+	{name: "day", min: 1, max: 31, maxStep: 31},
+	{name: "month", min: 1, max: 12, maxStep: 12, names: []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}},
+	{name: "weekday", max: 7, maxStep: 7, names: []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}}, // 7 is Sunday, too
+}
+
+// macros are names for common expressions.
+var macros = map[string]string{
+	"@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0",
+	"@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
+}
+
+// maxExpression is the longest cron expression in bytes: a list of all minutes and much more.
+const maxExpression = 1024
+
+// Parse reads a cron expression and the name of a time zone; "" is UTC. An error names the argument in a jobspec's periodic
+// block.
+func Parse(cron, zone string) (*Schedule, error) {
+	s := &Schedule{}
+	if len(cron) > maxExpression {
+		return nil, wrong("cron", fmt.Sprintf("cron is %d bytes long", len(cron)), fmt.Sprintf("write at most %d bytes", maxExpression))
+	}
+	text := strings.ToLower(strings.TrimSpace(cron))
+	if strings.HasPrefix(text, "@") {
+		full, ok := macros[text]
+		if !ok {
+			return nil, wrong("cron", fmt.Sprintf("there is no schedule %q", cron), `write @hourly, @daily, @weekly, @monthly or @yearly, or five fields as in "*/10 * * * *"`)
+		}
+		text = full
+	}
+	parts := strings.Fields(text)
+	if len(parts) != len(fields) {
+		return nil, wrong("cron", fmt.Sprintf("cron %q has %d fields instead of 5", cron, len(parts)), `write minute, hour, day, month and weekday, as in "0 4 * * *", or "@daily"`)
+	}
+	for i, to := range []*uint64{&s.minutes, &s.hours, &s.days, &s.months, &s.weekdays} {
+		set, err := fields[i].parse(parts[i], s)
+		if err != nil {
+			return nil, wrong("cron", fmt.Sprintf("%s of cron %q: %v", fields[i].name, cron, err), fmt.Sprintf("write numbers from %d to %d, lists 1,2, ranges 1-5, steps */2, or *", fields[i].min, fields[i].max))
+		}
+		*to = set
+	}
+	s.weekdays |= s.weekdays >> 7 & 1
+	s.elapsed = strings.ContainsAny(parts[1], "*?/")
+	s.either = !free(parts[2]) && !free(parts[4])
+	var err error
+	if s.zone, err = timeZones().load(zone); err != nil {
+		return nil, wrong("time_zone", fmt.Sprintf("there is no time zone %q", zone), `write a name of the IANA database, as in "Europe/Berlin" or "UTC"`)
+	}
+	if s.never() {
+		return nil, wrong("cron", fmt.Sprintf("cron %q names a date that does not exist", cron), "correct the day or the month")
+	}
+	return s, nil
+}
+
+func wrong(argument, msg, hint string) error {
+	return &sheaf.Error{Class: sheaf.Invalid, Field: "periodic." + argument, Msg: msg, Hint: hint}
+}
+
+// Extended reports whether a valid expression has L, or a step that spans all minutes or hours. Version 0.2 rejects these.
+func Extended(cron string) bool {
+	s, err := Parse(cron, "")
+	return err == nil && s.extended
+}
+
+// Ambiguity returns a warning if other crons start a valid expression on other dates, or nil. When a field of days begins
+// with a step, as in */2, cronie requires both fields to match. Kubernetes and Nomad require only one.
+func Ambiguity(cron string) *sheaf.Error {
+	s, err := Parse(cron, "")
+	if err != nil || s.either {
+		return nil
+	}
+	parts := strings.Fields(cron)
+	unrestricted := func(text string) bool { return text == "*" || text == "?" || text == "*/1" }
+	if len(parts) != len(fields) || unrestricted(parts[2]) || unrestricted(parts[4]) {
+		return nil
+	}
+	day, weekday := parts[2], parts[4]
+	if free(day) {
+		parts[2] = "1-31" + day[1:]
+	}
+	if free(weekday) {
+		parts[4] = "0-6" + weekday[1:]
+	}
+	return &sheaf.Error{
+		Field: "periodic.cron",
+		Msg: fmt.Sprintf("cron %q starts only on dates that match both day %s and weekday %s; in Kubernetes and Nomad either is enough",
+			cron, day, weekday),
+		Hint: fmt.Sprintf("to start when either matches, write %q", strings.Join(parts, " ")),
+	}
+}
+
+// free reports whether a field of days does not restrict them. As in cronie, */2 does not make the other field an
+// alternative.
+func free(text string) bool { return text[0] == '*' || text[0] == '?' }
+
+// parse returns a bit for each value that the text of a field selects. It notes in s what bits cannot express.
+func (f field) parse(text string, s *Schedule) (set uint64, err error) {
+	for item := range strings.SplitSeq(text, ",") {
+		if item == "l" && f.name == "day" {
+			s.lastDay, s.extended = true, true
+			continue
+		}
+		span, step, stepped := strings.Cut(item, "/")
+		every := 1
+		if stepped {
+			if every, err = strconv.Atoi(step); err != nil || every < 1 || every > f.maxStep {
+				return 0, fmt.Errorf("step %q is not a number from 1 to %d", step, f.maxStep)
+			}
+			s.extended = s.extended || every > f.max
+		}
+		first, last := f.min, f.max
+		if f.max == 7 {
+			last = 6 // with * the Sunday counts once
+		}
+		if span != "*" && span != "?" {
+			from, to, ranged := strings.Cut(span, "-")
+			if first, err = f.value(from); err != nil {
+				return 0, err
+			}
+			switch {
+			case ranged:
+				if last, err = f.value(to); err != nil {
+					return 0, err
+				}
+				if last == 0 && f.max == 7 && first > 0 {
+					last = 7 // fri-sun
+				}
+			case !stepped:
+				last = first
+			}
+			if first > last {
+				return 0, fmt.Errorf("range %q ends before it begins", span)
+			}
+		}
+		for v := first; v <= last; v += every {
+			set |= 1 << v
+		}
+	}
+	return set, nil
+}
+
+// value returns the number of a value, which may have a name.
+func (f field) value(text string) (int, error) {
+	for i, name := range f.names {
+		if text == name {
+			return f.min + i, nil
+		}
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < f.min || n > f.max || text[0] == '+' || text[0] == '-' {
+		return 0, fmt.Errorf("%q is not a value from %d to %d", text, f.min, f.max)
+	}
+	return n, nil
+}
+
+// never reports whether no date has a selected day and month, as in "0 0 30 2 *".
+func (s *Schedule) never() bool {
+	if s.either || s.lastDay {
+		return false // every week has the weekday, and every month a last day
+	}
+	first := bits.TrailingZeros64(s.days)
+	for m := 1; m <= 12; m++ {
+		if has(s.months, m) && first <= longest(m) {
+			return false
+		}
+	}
+	return true
+}
+
+// longest returns the number of days that a month has at most.
+func longest(month int) int {
+	return time.Date(2000, time.Month(month)+1, 0, 0, 0, 0, 0, time.UTC).Day()
+}
+
+func has(set uint64, v int) bool { return set>>v&1 == 1 }

@@ -1,0 +1,82 @@
+package cron
+
+import (
+	"io/fs"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+)
+
+// TestOtherCrons: expressions that cronie, Kubernetes or Nomad accept mean the same here.
+func TestOtherCrons(t *testing.T) {
+	for cron, want := range map[string]string{
+		"0 */24 * * *": "2028-01-31 00:00, 2028-02-01 00:00, 2028-02-02 00:00",
+		"*/60 * * * *": "2028-01-30 13:00, 2028-01-30 14:00, 2028-01-30 15:00",
+		"0 0 L * *":    "2028-01-31 00:00, 2028-02-29 00:00, 2028-03-31 00:00",
+		"0 0 15,l * *": "2028-01-31 00:00, 2028-02-15 00:00, 2028-02-29 00:00",
+		"0 0 L 2 *":    "2028-02-29 00:00, 2029-02-28 00:00, 2030-02-28 00:00",
+		"0 */12 L * *": "2028-01-31 00:00, 2028-01-31 12:00, 2028-02-29 00:00",
+		"0 0 L * thu":  "2028-01-31 00:00, 2028-02-03 00:00, 2028-02-10 00:00",
+	} {
+		s, err := Parse(cron, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var starts []string
+		for at := time.Date(2028, 1, 30, 12, 0, 0, 0, time.UTC); len(starts) < 3; {
+			at = s.Next(at)
+			starts = append(starts, at.Format("2006-01-02 15:04"))
+		}
+		if got := strings.Join(starts, ", "); got != want || !Extended(cron) {
+			t.Errorf("%s: got %s, extended %v, want %s, extended", cron, got, Extended(cron), want)
+		}
+	}
+	for _, cron := range []string{"*/61 * * * *", "0 */25 * * *", "L * * * *", "0 0 * * L", "0 0 L-1 * *", "0 0 L/2 * *"} {
+		if _, err := Parse(cron, ""); err == nil {
+			t.Errorf("%s: got a schedule, want an error", cron)
+		}
+	}
+	if Extended("*/59 */23 */31 jul */7") {
+		t.Error("got an extended expression, want one that version 0.2 accepts")
+	}
+}
+
+// TestAmbiguity: there is a warning where Kubernetes and Nomad start on other dates, and its remedy has their meaning.
+func TestAmbiguity(t *testing.T) {
+	for cron, remedy := range map[string]string{
+		"0 0 */2 * 1": "0 0 1-31/2 * 1", "0 0 1 * */2": "0 0 1 * 0-6/2", "0 0 */2 * */3": "0 0 1-31/2 * 0-6/3",
+		"0 0 */2 * *": "", "0 0 * * 1": "", "0 0 1 * 1": "", "0 0 */1 * 1": "", "@weekly": "", "nonsense": "",
+	} {
+		got := Ambiguity(cron)
+		if (got == nil) != (remedy == "") || got != nil && !strings.Contains(got.Hint, `"`+remedy+`"`) {
+			t.Errorf("%s: got %#v, want the remedy %q", cron, got, remedy)
+		}
+		if s, err := Parse(remedy, ""); remedy != "" && (err != nil || !s.either) {
+			t.Errorf("%s: got %v, want a schedule for which either field is enough", remedy, err)
+		}
+	}
+}
+
+// TestNewerZonesWin: a machine with old time zone rules does not shift schedules, and one with newer rules is heeded.
+func TestNewerZonesWin(t *testing.T) {
+	tokyo, err := fs.ReadFile(newZoneDatabase(fstest.MapFS{}).sources[0], "Asia/Tokyo")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for version, want := range map[string]string{"# version 2019a\n": "CET", "": "CET", "# version 2999a\n# more": "JST"} {
+		d := newZoneDatabase(fstest.MapFS{"tzdata.zi": {Data: []byte(version)}, "Europe/Berlin": {Data: tokyo}})
+		zone, err := d.load("Europe/Berlin")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := time.Date(2026, 1, 1, 0, 0, 0, 0, zone).Zone(); got != want {
+			t.Errorf("machine with %q: got %s, want %s", version, got, want)
+		}
+		for _, name := range []string{"Europe", "../etc/passwd", "tzdata.zi", "Local"} {
+			if _, err := d.load(name); err == nil {
+				t.Errorf("%s: got a zone, want an error", name)
+			}
+		}
+	}
+}

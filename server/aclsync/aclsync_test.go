@@ -1,0 +1,166 @@
+package aclsync
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/sheaf-run/agent/internal/acl"
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
+)
+
+// cluster is a state machine without servers.
+type cluster struct {
+	t     *testing.T
+	m     *fsm.Machine
+	index uint64
+}
+
+func newCluster(t *testing.T, id string) *cluster {
+	c := &cluster{t: t, m: fsm.New(state.New(&state.MemoryChunks{}))}
+	c.apply(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: id}}})
+	c.apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}})
+	return c
+}
+
+func (c *cluster) snap() *state.Snapshot { return c.m.Store().Snapshot() }
+
+func (c *cluster) apply(x *fsm.Command) {
+	c.t.Helper()
+	b, err := fsm.Encode(x)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.index++
+	if r, err := c.m.Apply(c.index, b); err != nil || r.Err != nil {
+		c.t.Fatal(err, r.Err)
+	}
+}
+
+func (c *cluster) write(w *fsm.WriteACL) {
+	c.t.Helper()
+	c.apply(&fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: w}})
+}
+
+func (c *cluster) token(accessor string, global bool) {
+	c.t.Helper()
+	d := sha256.Sum256([]byte(accessor))
+	c.write(&fsm.WriteACL{PutTokens: []*fsm.ACLToken{{Accessor: accessor, SecretSha256: d[:], Policies: []string{"p0"}, Global: global}}})
+}
+
+// TestChangesFitIntoTheLog: rules of any size and number are copied in entries of the log, tokens behind their policies.
+func TestChangesFitIntoTheLog(t *testing.T) {
+	there, here := newCluster(t, "there"), newCluster(t, "here")
+	long := "node {}" + strings.Repeat(" ", acl.MaxRules-7)
+	for i := range 20 {
+		rules := long
+		if i%2 == 0 {
+			rules = "node {}"
+		}
+		there.write(&fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{{Name: fmt.Sprint("p", i), Rules: rules}}})
+	}
+	for i := range 500 {
+		there.token(fmt.Sprintf("t%03d", i), i != 7)
+	}
+	follow := func(changes *wire.AccessChanges) {
+		t.Helper()
+		here.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: &fsm.FollowAccess{Cluster: "there", Changes: changes}}})
+	}
+	follow(nil)
+	known, err := read(have(here.snap()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := known.advance(there.snap())
+	for _, changes := range all {
+		if len(changes.PutTokens) > 0 && here.snap().Policy("p0") == nil {
+			t.Error("a token comes before its policy")
+		}
+		follow(changes)
+	}
+	if len(all) < 12 || len(all) > 40 {
+		t.Errorf("%d entries", len(all))
+	}
+	if n := len(slices.Collect(here.snap().Tokens())); n != 499 || here.snap().Token("t007") != nil || len(here.snap().Policy("p1").Rules) != len(long) {
+		t.Errorf("%d tokens were copied", n)
+	}
+
+	// A follower that begins again gets only the differences.
+	there.write(&fsm.WriteACL{DeletePolicies: []string{"p1"}, DeleteTokens: []string{"t001"}})
+	there.token("new", true)
+	if known, err = read(have(here.snap())); err != nil {
+		t.Fatal(err)
+	}
+	all = known.advance(there.snap())
+	if len(all) != 1 || !slices.Equal(all[0].DeletePolicies, []string{"p1"}) || !slices.Equal(all[0].DeleteTokens, []string{"t001"}) || len(all[0].PutTokens) != 1 || len(all[0].PutPolicies) != 0 {
+		t.Errorf("changes %v", all)
+	}
+	if all = known.advance(there.snap()); len(all) != 0 {
+		t.Errorf("the same again: %v", all)
+	}
+	if _, err := read(&wire.AccessFollower{Names: []string{"policy/x"}, Digests: []byte("short")}); err == nil {
+		t.Error("a wrong number of digests is accepted")
+	}
+}
+
+// TestClosedNamespaces: a namespace that was deleted in the authoritative region goes once nothing here uses it.
+func TestClosedNamespaces(t *testing.T) {
+	c := newCluster(t, "here")
+	f := &Follower{Snapshot: c.snap, Apply: func(_ context.Context, x *fsm.FollowAccess) error {
+		c.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: x}})
+		return nil
+	}}
+	secret := func(what fsm.WriteSecret_What) {
+		c.apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{What: what, Namespace: "lab", Name: "key", Sealed: []byte("x")}}})
+	}
+	for _, x := range []*fsm.FollowAccess{
+		{Cluster: "there"},
+		{Cluster: "there", Changes: &wire.AccessChanges{PutNamespaces: []*wire.SharedNamespace{{Name: "lab"}}}},
+	} {
+		if err := f.Apply(t.Context(), x); err != nil {
+			t.Fatal(err)
+		}
+	}
+	secret(fsm.WriteSecret_WHAT_PUT)
+	if err := f.Apply(t.Context(), &fsm.FollowAccess{Cluster: "there", Changes: &wire.AccessChanges{DeleteNamespaces: []string{"lab"}}}); err != nil {
+		t.Fatal(err)
+	}
+	was := c.index
+	if err := f.deleteEmpty(t.Context()); err != nil || c.index != was || !c.snap().Namespace("lab").Closed {
+		t.Errorf("%v, and the namespace is %+v", err, c.snap().Namespace("lab"))
+	}
+	secret(fsm.WriteSecret_WHAT_DELETE)
+	if err := f.deleteEmpty(t.Context()); err != nil || c.snap().Namespace("lab") != nil {
+		t.Errorf("%v, and the namespace is %+v", err, c.snap().Namespace("lab"))
+	}
+}
+
+// TestLaterVersions: fields that only later versions know do not get into the log, where they would halt every server.
+func TestLaterVersions(t *testing.T) {
+	c := newCluster(t, "here")
+	follow := func(changes *wire.AccessChanges) {
+		c.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: &fsm.FollowAccess{Cluster: "there", Changes: changes}}})
+	}
+	follow(nil)
+	later := protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1)
+	p := &wire.SharedPolicy{Name: "p", Rules: "node {}"}
+	p.ProtoReflect().SetUnknown(later)
+	changes := &wire.AccessChanges{PutPolicies: []*wire.SharedPolicy{p}}
+	changes.ProtoReflect().SetUnknown(later)
+	changes, err := known(changes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	follow(changes)
+	if c.snap().Policy("p") == nil {
+		t.Error("the policy is missing")
+	}
+}

@@ -1,0 +1,294 @@
+package aclsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// retryPause is the pause before the next attempt, after a stream broke.
+	retryPause = time.Second
+	// againPause is the pause after something has changed. More changes may follow.
+	againPause = 50 * time.Millisecond
+	// maxDifferences is how many differences are kept for people to read.
+	maxDifferences = 100
+	// closedEvery is how often to check whether closed namespaces can be deleted.
+	closedEvery = time.Minute
+	// maxDeleted is how many closed namespaces are deleted at once.
+	maxDeleted = 100
+)
+
+// Follower copies the rules of the authoritative region into the log of this one. It belongs to one term of the leader.
+type Follower struct {
+	Region   string // the authoritative region's name in the federation
+	ACL      bool   // this region checks tokens
+	Snapshot func() *state.Snapshot
+	Apply    func(context.Context, *fsm.FollowAccess) error
+	Connect  func(region string) (*grpc.ClientConn, error)
+	Changed  func() <-chan struct{} // closed when Connect may give another answer
+	Level    func() <-chan struct{} // closed when the level of the log may have changed
+	Logger   *slog.Logger
+
+	mu      sync.Mutex
+	problem Problem
+}
+
+// Problem is the reason why a region does not follow the rules of the authoritative one.
+type Problem struct {
+	Err         error // nil if there is none
+	Differences []Difference
+}
+
+// errAgain ends a stream that must begin again, for what it began with has changed.
+var errAgain = errors.New("the rules or the level of the log have changed")
+
+// Problem returns the current problem.
+func (f *Follower) Problem() Problem {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.problem
+}
+
+// note records a problem, or that there is none. It logs what needs a decision by people, once.
+func (f *Follower) note(p Problem) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	was := f.problem
+	f.problem = p
+	switch {
+	case sheaf.ClassOf(p.Err) != sheaf.Conflict:
+		f.Logger.Debug("follow the access rules of the authoritative region", "region", f.Region, "error", p.Err)
+	case was.Err == nil || was.Err.Error() != p.Err.Error() || !slices.Equal(was.Differences, p.Differences):
+		f.Logger.Warn("this region keeps its own access rules, and does not follow the authoritative region", "region", f.Region, "error", p.Err, "differences", p.Differences)
+	}
+}
+
+// Run follows the authoritative region until ctx ends.
+func (f *Follower) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return f.follow(ctx) })
+	g.Go(func() error { return f.deleteClosed(ctx) })
+	return g.Wait()
+}
+
+func (f *Follower) follow(ctx context.Context) error {
+	for {
+		changed := f.Changed()
+		conn, err := f.Connect(f.Region)
+		var pause <-chan time.Time
+		if err == nil {
+			err, pause = f.session(ctx, conn), time.After(retryPause)
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if errors.Is(err, errAgain) {
+			changed, pause = nil, time.After(againPause)
+		} else {
+			f.note(Problem{Err: err})
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-pause:
+		}
+	}
+}
+
+// deleteClosed deletes closed namespaces once their last run and secret are gone.
+func (f *Follower) deleteClosed(ctx context.Context) error {
+	tick := time.NewTicker(closedEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+			if err := f.deleteEmpty(ctx); err != nil {
+				f.Logger.Warn("cannot delete namespaces that the authoritative region has deleted", "error", err)
+			}
+		}
+	}
+}
+
+func (f *Follower) deleteEmpty(ctx context.Context) error {
+	snap, gone := f.Snapshot(), new(wire.AccessChanges)
+	for n := range snap.Namespaces() {
+		if n.Closed && n.From == snap.Authority() && !snap.InUse(n.Name) && len(gone.DeleteNamespaces) < maxDeleted {
+			gone.DeleteNamespaces = append(gone.DeleteNamespaces, n.Name)
+		}
+	}
+	if len(gone.DeleteNamespaces) == 0 {
+		return nil
+	}
+	return f.Apply(ctx, &fsm.FollowAccess{Cluster: snap.Authority(), Changes: gone})
+}
+
+// session follows the rules over one stream.
+func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	raised := f.Level() // before the snapshot, so that no change is missed
+	snap := f.Snapshot()
+	follows := snap.Authority() != ""
+	if follows {
+		raised = nil
+	}
+	go watch(ctx, snap, raised, cancel)
+	stream, err := wire.NewRegionsClient(conn).FollowAccess(ctx)
+	if err != nil {
+		return err
+	}
+	if err := stream.Send(have(snap)); err != nil {
+		return err
+	}
+	differ := []Difference{}
+	for {
+		u, err := stream.Recv()
+		switch {
+		case errors.Is(context.Cause(ctx), errAgain):
+			return errAgain
+		case err != nil:
+			return fmt.Errorf("follow the access rules of region %q: %w", f.Region, err)
+		case f.ACL && !u.Acl:
+			err = f.refuse(stream, Problem{Err: &sheaf.Error{
+				Class: sheaf.Conflict, Field: "acl", Msg: fmt.Sprintf("region %q is authoritative and has ACLs disabled, so anyone there could grant rights here", f.Region),
+				Hint: "set acl { enabled = true } on its agents",
+			}})
+		case !follows:
+			differ = append(differ, differences(snap, u.Cluster, u.GetChanges(), f.ACL)...)
+			if u.Index != 0 {
+				err = f.begin(ctx, stream, snap, u, differ)
+			}
+		case snap.Authority() != u.Cluster: // the region has another cluster now, or another region is authoritative
+			next := new(fsm.FollowAccess)
+			if snap.Authority() == u.Predecessor {
+				next.Cluster, next.Continues = u.Cluster, true
+			}
+			if err = f.Apply(ctx, next); err == nil {
+				err = errAgain
+			}
+		default:
+			err = f.advance(ctx, stream, u)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// watch cancels a session when its snapshot no longer serves. raised is closed when the level of the log may have changed;
+// it is nil if the region follows already, so that its own rules do not matter either.
+func watch(ctx context.Context, snap *state.Snapshot, raised <-chan struct{}, cancel context.CancelCauseFunc) {
+	var policies, namespaces <-chan struct{}
+	if raised != nil {
+		policies, namespaces = snap.WatchPolicies(), snap.WatchNamespaces()
+	}
+	select {
+	case <-ctx.Done():
+	case <-policies:
+	case <-namespaces:
+	case <-raised:
+	case <-snap.Abandoned():
+	}
+	cancel(errAgain)
+}
+
+// have lists the rules of a snapshot that the authoritative region need not send: those copied from there or, before this
+// region follows it, all.
+func have(snap *state.Snapshot) *wire.AccessFollower {
+	m := &wire.AccessFollower{Level: snap.Level()}
+	for name, row := range of(snap) {
+		if snap.Authority() != "" && from(row) != snap.Authority() || snap.Authority() == "" && strings.HasPrefix(name, kindToken) {
+			continue
+		}
+		d := digestOf(row)
+		m.Names, m.Digests = append(m.Names, name), append(m.Digests, d[:]...)
+	}
+	return m
+}
+
+// refuse records why this region does not follow the authoritative one. It keeps the stream open, so that nobody there
+// waits for this region, and returns when something may have changed.
+func (f *Follower) refuse(stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], p Problem) error {
+	f.note(p)
+	if err := stream.Send(&wire.AccessFollower{Applied: math.MaxUint64}); err != nil {
+		return err
+	}
+	for {
+		u, err := stream.Recv()
+		if err != nil || u.Changes != nil {
+			return errAgain
+		}
+	}
+}
+
+// begin makes this region follow the other one, if no rules differ.
+func (f *Follower) begin(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], snap *state.Snapshot, u *wire.AccessUpdate, differ []Difference) error {
+	switch {
+	case len(differ) > 0:
+		return f.refuse(stream, Problem{Differences: differ[:min(len(differ), maxDifferences)], Err: &sheaf.Error{
+			Class: sheaf.Conflict, Field: "federation", Msg: fmt.Sprintf("region %q has other policies or namespaces with the same names", f.Region),
+			Hint: "make each the same in both regions, or give it another name in one of them; until then this region keeps its own rules",
+		}})
+	case snap.Level() < level.Regions:
+		return f.refuse(stream, Problem{Err: &sheaf.Error{
+			Class: sheaf.Conflict, Msg: fmt.Sprintf("shared access rules need level %d of the log, and it is at level %d", level.Regions, snap.Level()),
+			Hint: "upgrade all servers of this region: `agent operator level` shows which ones it waits for",
+		}})
+	}
+	err := f.Apply(ctx, &fsm.FollowAccess{Cluster: u.Cluster, IfIndex: snap.Index(), Continues: u.Predecessor == snap.Cluster().ID})
+	if err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // a conflict: somebody has written rules meanwhile
+		return err
+	}
+	if err == nil {
+		f.Logger.Info("policies, namespaces and global tokens are written in the authoritative region from now on", "region", f.Region)
+	}
+	return errAgain
+}
+
+// advance takes over changes.
+func (f *Follower) advance(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], u *wire.AccessUpdate) error {
+	if u.Changes != nil {
+		changes, err := known(u.Changes)
+		if err == nil {
+			err = f.Apply(ctx, &fsm.FollowAccess{Cluster: u.Cluster, Changes: changes})
+		}
+		if err != nil {
+			return fmt.Errorf("take over access rules of region %q: %w", f.Region, err)
+		}
+	}
+	if u.Index == 0 {
+		return nil
+	}
+	f.note(Problem{})
+	return stream.Send(&wire.AccessFollower{Applied: u.Index})
+}
+
+// known returns changes without the fields that only later versions know. In the log, they would halt this version.
+func known(changes *wire.AccessChanges) (*wire.AccessChanges, error) {
+	b, err := proto.Marshal(changes)
+	if err != nil {
+		return nil, err
+	}
+	out := new(wire.AccessChanges)
+	return out, proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(b, out)
+}

@@ -1,0 +1,213 @@
+package aclsync
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxChanges is the size at which a message is sent. With one more rule it still fits into an entry of the log.
+const maxChanges = 8 << 10
+
+// Publisher sends the rules of the authoritative region to the regions that follow it. It belongs to one term of the
+// leader.
+type Publisher struct {
+	snapshot func() *state.Snapshot
+	acl      bool
+	over     context.Context //nolint:containedctx // of the term: the streams must end with it
+
+	mu      sync.Mutex
+	streams map[string]*progress // by region
+	changed chan struct{}        // closed and replaced when a region has come further
+}
+
+// progress is how far a region has come.
+type progress struct{ applied uint64 }
+
+// NewPublisher returns the publisher of a term, which ends with ctx. acl says whether this region checks tokens.
+func NewPublisher(ctx context.Context, snapshot func() *state.Snapshot, acl bool) *Publisher {
+	return &Publisher{snapshot: snapshot, acl: acl, over: ctx, streams: map[string]*progress{}, changed: make(chan struct{})}
+}
+
+// Applied reports whether all rules up to an index are in force in a region, or the region does not take them over.
+func (p *Publisher) Applied(region string, index uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.streams[region]
+	return s != nil && s.applied >= index
+}
+
+// Changed returns a channel that is closed when Applied may have changed.
+func (p *Publisher) Changed() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.changed
+}
+
+func (p *Publisher) update(change func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change()
+	close(p.changed)
+	p.changed = make(chan struct{})
+}
+
+// Serve sends the rules to a region, and then all their changes, until the stream or the term ends.
+func (p *Publisher) Serve(region string, stream grpc.BidiStreamingServer[wire.AccessFollower, wire.AccessUpdate]) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	known, err := read(first)
+	if err != nil {
+		return err
+	}
+	is := new(progress)
+	p.update(func() { p.streams[region] = is })
+	defer p.update(func() {
+		if p.streams[region] == is {
+			delete(p.streams, region)
+		}
+	})
+	left := make(chan error, 1)
+	go func() { // ends with the stream
+		for {
+			m, err := stream.Recv()
+			if err != nil {
+				left <- err
+				return
+			}
+			p.update(func() { is.applied = m.Applied })
+		}
+	}()
+	for {
+		snap := p.snapshot()
+		for _, changes := range known.advance(snap) {
+			if err := stream.Send(p.message(snap, changes, 0)); err != nil {
+				return err
+			}
+		}
+		if err := stream.Send(p.message(snap, nil, snap.Index())); err != nil {
+			return err
+		}
+		select {
+		case <-snap.WatchPolicies():
+		case <-snap.WatchNamespaces():
+		case <-snap.WatchTokens():
+		case <-snap.Abandoned():
+		case err := <-left:
+			return err
+		case <-p.over.Done():
+			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server no longer leads the authoritative region", Hint: "try again"}
+		}
+	}
+}
+
+func (p *Publisher) message(snap *state.Snapshot, changes *wire.AccessChanges, index uint64) *wire.AccessUpdate {
+	return &wire.AccessUpdate{Cluster: snap.Cluster().ID, Predecessor: snap.Predecessor(), Acl: p.acl, Changes: changes, Index: index}
+}
+
+// copies are the rules that a region has, by kind and name.
+type copies map[string]rule
+
+type rule struct {
+	row    any // nil if only the digest is known
+	digest digest
+}
+
+// read returns the rules that a region says it has.
+func read(m *wire.AccessFollower) (copies, error) {
+	if len(m.Digests) != len(m.Names)*len(digest{}) {
+		return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: "the digests do not match the names of the rules"}
+	}
+	known := make(copies, len(m.Names))
+	for i, name := range m.Names {
+		known[name] = rule{digest: digest(m.Digests[i*len(digest{}):])}
+	}
+	return known, nil
+}
+
+// advance returns the changes that lead from the known rules to those of a snapshot, and records them as known.
+func (c copies) advance(snap *state.Snapshot) []*wire.AccessChanges {
+	changed, gone := map[string]any{}, maps.Clone(c)
+	for name, row := range of(snap) {
+		delete(gone, name)
+		was, known := c[name]
+		if known && was.row == row {
+			continue // rows never change
+		}
+		is := rule{row, digestOf(row)}
+		if !known || was.digest != is.digest {
+			changed[name] = row
+		}
+		c[name] = is
+	}
+	for name := range gone {
+		changed[name] = nil
+		delete(c, name)
+	}
+	names := slices.SortedFunc(maps.Keys(changed), func(a, b string) int {
+		return cmp.Or(cmp.Compare(rank(a, changed[a] == nil), rank(b, changed[b] == nil)), strings.Compare(a, b))
+	})
+	return pack(names, changed)
+}
+
+// order has the kinds of changes in the order of the fields of AccessChanges; - means deletions.
+var order = []string{"-token", "policy", "namespace", "token", "-policy", "-namespace"}
+
+func rank(name string, deleted bool) int {
+	kind, _, _ := strings.Cut(name, "/")
+	if deleted {
+		kind = "-" + kind
+	}
+	return slices.Index(order, kind)
+}
+
+// pack divides changes into messages that fit into an entry of the log.
+func pack(names []string, changed map[string]any) []*wire.AccessChanges {
+	var all []*wire.AccessChanges
+	size := maxChanges
+	for _, name := range names {
+		if size >= maxChanges {
+			all, size = append(all, new(wire.AccessChanges)), 0
+		}
+		size += add(all[len(all)-1], name, changed[name])
+	}
+	return all
+}
+
+// add adds a change to a message, and returns its size. The row is nil if the rule was deleted.
+func add(to *wire.AccessChanges, name string, row any) int {
+	if row != nil {
+		m := message(row)
+		switch x := m.(type) {
+		case *wire.SharedPolicy:
+			to.PutPolicies = append(to.PutPolicies, x)
+		case *wire.SharedNamespace:
+			to.PutNamespaces = append(to.PutNamespaces, x)
+		case *wire.SharedToken:
+			to.PutTokens = append(to.PutTokens, x)
+		}
+		return proto.Size(m)
+	}
+	kind, name, _ := strings.Cut(name, "/")
+	switch kind + "/" {
+	case kindPolicy:
+		to.DeletePolicies = append(to.DeletePolicies, name)
+	case kindNamespace:
+		to.DeleteNamespaces = append(to.DeleteNamespaces, name)
+	case kindToken:
+		to.DeleteTokens = append(to.DeleteTokens, name)
+	}
+	return len(name)
+}

@@ -1,0 +1,221 @@
+// Package link connects the leader of this region to the leaders of the others, for runs in which this region takes
+// part. Towards a home region it acts like a client towards its leader: it registers, keeps a session open, takes
+// partitions and reports results. Package share makes all decisions; this package has the connections, the order of
+// messages and the clock. It belongs to one term.
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+
+	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/multiregion/share"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// firstPause and maxPause are the shortest and longest pause between attempts to open a session.
+	firstPause = 500 * time.Millisecond
+	maxPause   = 10 * time.Second
+)
+
+// Federation is the part of the federation that links use.
+type Federation interface {
+	Name() string
+	List() []federation.Region
+	Changed() <-chan struct{}
+	Connect(region string) (*grpc.ClientConn, error)
+}
+
+// Applier appends a command to this region's log.
+type Applier interface {
+	Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error)
+}
+
+// Config configures the links of a term.
+type Config struct {
+	Federation Federation
+	Log        Applier
+	Store      *state.Store
+	// Capacity returns how many executions of a share the nodes of this region run at once, and how many end per second.
+	Capacity func(run sheaf.RunID) (slots int, rate float64)
+	// Unable returns why no node of this region can run a share, or "".
+	Unable func(run sheaf.RunID) string
+	// Waits returns why a run of this region waits, if it does.
+	Waits  func(run sheaf.RunID) []string
+	Logger *slog.Logger
+}
+
+// Links are the sessions with all home regions.
+type Links struct {
+	Config
+	mu       sync.Mutex
+	sessions map[string]*session       // by region
+	asked    map[sheaf.RunID]time.Time // when a home last asked for a listing
+	refused  map[string]error          // why this region takes no work of a home, by region
+}
+
+// New returns the links of a new term. Nothing runs yet.
+func New(c Config) *Links {
+	return &Links{Config: c, sessions: map[string]*session{}, refused: map[string]error{}, asked: map[sheaf.RunID]time.Time{}}
+}
+
+// Run keeps a session open with every other region until ctx ends.
+func (l *Links) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return l.sweep(ctx) })
+	kept := map[string]bool{}
+	for {
+		changed := l.Federation.Changed()
+		for _, r := range l.Federation.List() {
+			if !r.Self && !kept[r.Name] {
+				kept[r.Name] = true
+				g.Go(func() error { return l.keep(ctx, r.Name) })
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return g.Wait()
+		case <-changed:
+		}
+	}
+}
+
+// keep opens one session with a region after the other.
+func (l *Links) keep(ctx context.Context, region string) error {
+	pause := firstPause
+	for {
+		changed := l.Federation.Changed()
+		began := time.Now()
+		err := l.serve(ctx, region)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		l.note(region, err)
+		if time.Since(began) > maxPause || errors.Is(err, errResync) {
+			pause = firstPause
+		}
+		timer := time.NewTimer(pause)
+		pause = min(2*pause, maxPause)
+		select {
+		case <-ctx.Done():
+		case <-changed:
+			// The region may be back, or have its next leader. It must hear from here within the grace of its runs.
+			pause = firstPause
+		case <-timer.C:
+		}
+		timer.Stop()
+	}
+}
+
+// note records why a region gets no session. It logs a decision that an operator has to make, once.
+func (l *Links) note(region string, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var refusal *NotAccepted
+	if !errors.As(err, &refusal) {
+		delete(l.refused, region)
+		l.Logger.Debug("session with another region", "region", region, "error", err)
+		return
+	}
+	if l.refused[region] == nil {
+		l.Logger.Error("taking no work of a region: an operator must accept its state", "region", region, "error", err)
+	}
+	l.refused[region] = err
+}
+
+// Refused returns why this region takes no work of another one, or nil. The error wraps a [NotAccepted].
+func (l *Links) Refused(region string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.refused[region]
+}
+
+// Changed reports a command in this region's log that may concern shares.
+func (l *Links) Changed() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.sessions {
+		s.wake()
+	}
+}
+
+// NodesChanged reports that a node has come, gone or changed.
+func (l *Links) NodesChanged() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.sessions {
+		poke(s.urgent)
+	}
+}
+
+// DropLost drops outputs of a share that their node no longer has, and reports the loss to the home.
+func (l *Links) DropLost(ctx context.Context, r *state.Run, lost *wire.Executions) error {
+	defer l.resync(r.Share.Home)
+	for _, c := range share.DropLost(r, lost) {
+		if err := l.apply(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resync ends the session with a home, if there is one.
+func (l *Links) resync(home string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.sessions[home]; s != nil {
+		s.end(errResync)
+	}
+}
+
+// Started reports that executions of a share have started on a node.
+func (l *Links) Started(home string, e *wire.Executions) {
+	l.mu.Lock()
+	s := l.sessions[home]
+	l.mu.Unlock()
+	if s != nil {
+		s.started(e)
+	}
+}
+
+func (l *Links) add(region string, s *session) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sessions[region] = s
+	delete(l.refused, region)
+}
+
+func (l *Links) remove(region string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.sessions, region)
+}
+
+// NotAccepted is the error if this region takes no work of a home in its present state.
+type NotAccepted struct{ Home state.Home }
+
+// Error implements error.
+func (*NotAccepted) Error() string { return "its state is not accepted here" }
+
+// apply applies a command and returns a refusal as an error.
+func (l *Links) apply(ctx context.Context, c *fsm.Command) error {
+	reply, err := l.Log.Apply(ctx, c)
+	if err == nil {
+		err = reply.Err
+	}
+	if err != nil {
+		return fmt.Errorf("change a share: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,346 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/multiregion/share"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// gather is how long results are gathered before they are sent. Between regions, a message costs more than its
+	// contents.
+	gather = 100 * time.Millisecond
+	// registerTimeout limits the registration. It is far below any sensible grace of a job.
+	registerTimeout = 10 * time.Second
+	// pulseEvery is the interval of reports about capacity. The home hears from this region at least that often.
+	pulseEvery = 2 * time.Second
+)
+
+// errResync ends a session so that the next one tells the home which outputs are left.
+var errResync = errors.New("outputs were lost")
+
+// session is one session with a home region.
+type session struct {
+	*Links
+	home   string
+	end    context.CancelCauseFunc
+	stream grpc.BidiStreamingClient[wire.FromClient, wire.FromServer]
+	woken  chan struct{} // of size 1: something may have to be reported
+	urgent chan struct{} // of size 1: the home should learn the capacity at once
+	opened chan struct{} // of size 1: a new share may lack its list of files
+
+	outages *wire.Outages // as last reported; used by report alone
+
+	sending sync.Mutex // a stream has one sender at a time
+
+	mu      sync.Mutex // guards the fields below
+	book    *share.Book
+	running []*wire.Executions
+	deleted map[sheaf.RunID]bool // runs whose deletion is to be confirmed
+}
+
+// serve registers with a region and takes part in its runs until the session ends.
+func (l *Links) serve(ctx context.Context, region string) error {
+	snap := l.Store.Snapshot()
+	if snap.Level() < level.Regions {
+		return fmt.Errorf("the log is at level %d", snap.Level())
+	}
+	conn, err := l.Federation.Connect(region)
+	if err != nil {
+		return err
+	}
+	home := wire.NewRegionsClient(conn)
+	node := sheaf.RegionNode(l.Federation.Name())
+	short, cancel := context.WithTimeout(ctx, registerTimeout)
+	defer cancel()
+	resp, err := home.Register(short, &wire.RegisterRequest{BootId: snap.Cluster().ID})
+	if err != nil {
+		return fmt.Errorf("register with region %s: %w", region, err)
+	}
+	is := state.Home{Region: region, Cluster: resp.ClusterId, Epoch: resp.Epoch}
+	if snap = l.Store.Snapshot(); !share.Accepted(snap, is) {
+		return fmt.Errorf("region %s continues from a restored snapshot, or is another cluster than before: %w; if that is intended, run `agent region accept %s` here", region, &NotAccepted{is}, region)
+	}
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	err = l.attend(ctx, end, home, is, share.NewBook(region, node, resp.Session))
+	if errors.Is(context.Cause(ctx), errResync) {
+		return errResync
+	}
+	return err
+}
+
+// attend opens the stream of a session, and serves it until it ends.
+func (l *Links) attend(
+	ctx context.Context, end context.CancelCauseFunc, home wire.RegionsClient, accepted state.Home, book *share.Book,
+) error {
+	region := accepted.Region
+	g, ctx := errgroup.WithContext(ctx)
+	stream, err := home.Session(ctx)
+	if err != nil {
+		return fmt.Errorf("open a session with region %s: %w", region, err)
+	}
+	s := &session{
+		Links: l, home: region, end: end, stream: stream,
+		woken: make(chan struct{}, 1), urgent: make(chan struct{}, 1), opened: make(chan struct{}, 1),
+		book: book, deleted: map[sheaf.RunID]bool{},
+	}
+	l.add(region, s) // before the state is read, so that no change is missed
+	defer l.remove(region)
+	snap := l.Store.Snapshot()
+	if err := s.send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: s.book.Hello(snap, snap.Cluster().ID)}}); err != nil {
+		return err
+	}
+	first, err := stream.Recv()
+	if err != nil {
+		return fmt.Errorf("open a session with region %s: %w", region, err)
+	}
+	w := first.GetWelcome()
+	if w == nil {
+		return fmt.Errorf("region %s did not begin its session with a welcome", region)
+	}
+	if err := s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Welcome(snap, w) }); err != nil {
+		return err
+	}
+	l.Logger.Info("taking part in the runs of another region", "region", region)
+	s.wake()
+	poke(s.urgent)
+	g.Go(func() error { return s.receive(ctx, accepted) })
+	g.Go(func() error { return s.report(ctx) })
+	g.Go(func() error { return s.copyManifests(ctx, home) })
+	return g.Wait()
+}
+
+func (s *session) wake() { poke(s.woken) }
+
+func (s *session) send(m *wire.FromClient) error {
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	return s.stream.Send(m)
+}
+
+// do applies the commands that the book returns for the present state.
+func (s *session) do(ctx context.Context, decide func(*state.Snapshot) []*fsm.Command) error {
+	s.mu.Lock()
+	commands := decide(s.Store.Snapshot())
+	s.mu.Unlock()
+	for _, c := range commands {
+		err := s.apply(ctx, c)
+		if class := sheaf.ClassOf(err); err != nil && class != sheaf.NotFound && class != sheaf.Conflict { // the run has gone meanwhile
+			return err
+		}
+	}
+	return nil
+}
+
+// receive handles the messages of the home in order.
+func (s *session) receive(ctx context.Context, home state.Home) error {
+	for {
+		m, err := s.stream.Recv()
+		if err != nil {
+			return fmt.Errorf("session with region %s: %w", s.home, err)
+		}
+		if err := s.handle(ctx, home, m); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServer) error {
+	switch b := m.Body.(type) {
+	case *wire.FromServer_Run:
+		return s.open(ctx, home, b.Run)
+	case *wire.FromServer_Assign:
+		defer s.wake()
+		if err := s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Assign(snap, b.Assign) }); err != nil {
+			return err
+		}
+		return s.adjust(ctx, b.Assign.Run)
+	case *wire.FromServer_Kill:
+		return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Drop(snap, b.Kill) })
+	case *wire.FromServer_Answers:
+		return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Answered(snap, b.Answers) })
+	case *wire.FromServer_TakeBack:
+		var back *wire.TakenBack
+		if err := s.do(ctx, func(snap *state.Snapshot) (all []*fsm.Command) {
+			back, all = s.book.TakeBack(snap, b.TakeBack)
+			return all
+		}); err != nil {
+			return err
+		}
+		return s.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: back}})
+	case *wire.FromServer_End:
+		if err := s.do(ctx, func(snap *state.Snapshot) []*fsm.Command {
+			return s.book.End(snap, b.End, sheaf.RunStatus(b.End.Status))
+		}); err != nil {
+			return err
+		}
+		if b.End.Delete || b.End.Unknown {
+			s.mu.Lock()
+			s.deleted[sheaf.RunID(b.End.Run)] = true
+			s.mu.Unlock()
+			s.wake()
+		}
+	}
+	return nil // leases and requests to copy outputs are for clients
+}
+
+// open makes a run of the home a share.
+func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec) error {
+	of := &fsm.Share{Home: home.Region, Cluster: home.Cluster, Epoch: home.Epoch, Created: spec.Created}
+	if spec.SplitAttempt > 0 {
+		of.Partitions, of.Manifest = spec.Partitions, spec.ManifestDigest
+	}
+	s.mu.Lock()
+	c := s.book.Open(spec, of)
+	s.mu.Unlock()
+	reply, err := s.Log.Apply(ctx, c)
+	if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Conflict || class == sheaf.TooLarge) {
+		reply.Err, err = err, nil // rejected before it was logged, for example because the level is too low
+	}
+	if err != nil {
+		return fmt.Errorf("begin a share of run %s: %w", spec.Run, err)
+	}
+	s.mu.Lock()
+	s.book.Opened(spec, of, reply.Err)
+	s.mu.Unlock()
+	s.wake()
+	poke(s.urgent)
+	poke(s.opened)
+	return s.adjust(ctx, spec.Run)
+}
+
+// adjust gives a share the priority of its run, and pauses or continues it.
+func (s *session) adjust(ctx context.Context, run string) error {
+	return s.do(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.book.Adjust(snap, sheaf.RunID(run)) })
+}
+
+// started queues a report about executions that have started, with the attempts of the home.
+func (s *session) started(e *wire.Executions) {
+	at := &wire.Executions{Run: e.Run, Generation: e.Generation}
+	for i, first := range e.First {
+		at.First, at.Count, at.Attempt = append(at.First, first), append(at.Count, e.Count[i]), append(at.Attempt, wire.AtHome(e.Attempt[i]))
+	}
+	s.mu.Lock()
+	s.running = append(s.running, at)
+	s.mu.Unlock()
+	s.wake()
+}
+
+// report sends what has ended, and regularly how much this region can take.
+func (s *session) report(ctx context.Context) error {
+	tick := time.NewTicker(pulseEvery)
+	defer tick.Stop()
+	for sequence := uint64(1); ; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+			if err := s.pulse(ctx, sequence); err != nil {
+				return err
+			}
+			sequence++
+		case <-s.urgent:
+			if err := s.pulse(ctx, sequence); err != nil {
+				return err
+			}
+			sequence++
+		case <-s.woken:
+			if err := s.reportEnded(); err != nil {
+				return err
+			}
+			timer := time.NewTimer(gather)
+			select {
+			case <-ctx.Done():
+				timer.Stop()
+				return ctx.Err()
+			case <-timer.C:
+			}
+		}
+	}
+}
+
+// reportEnded sends everything that the home does not know yet.
+func (s *session) reportEnded() error {
+	snap := s.Store.Snapshot()
+	var out []*wire.FromClient
+	s.mu.Lock()
+	for _, e := range s.running {
+		out = append(out, &wire.FromClient{Body: &wire.FromClient_Running{Running: e}})
+	}
+	s.running = nil
+	for _, p := range s.book.Unprepared(snap) {
+		out = append(out, &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: p}})
+	}
+	for _, run := range s.book.Runs() {
+		if x := s.book.Ended(snap, run); x != nil {
+			out = append(out, &wire.FromClient{Body: &wire.FromClient_Results{Results: x}})
+			if len(x.Partition) == share.ResultsAtOnce {
+				s.wake() // there may be more
+			}
+		}
+	}
+	var gone []string
+	for run := range s.deleted {
+		if snap.Run(run) == nil && snap.Tombstone(run) == nil {
+			gone = append(gone, string(run))
+			delete(s.deleted, run)
+		}
+	}
+	s.mu.Unlock()
+	if len(gone) > 0 {
+		out = append(out, &wire.FromClient{Body: &wire.FromClient_Deleted{Deleted: &wire.Deleted{Runs: gone}}})
+	}
+	for _, m := range out {
+		if err := s.send(m); err != nil {
+			return errors.Join(errors.New("report to region "+s.home), err)
+		}
+	}
+	return nil
+}
+
+// pulse reports how much of each share this region can run, and which outputs it cannot reach.
+func (s *session) pulse(ctx context.Context, sequence uint64) error {
+	snap := s.Store.Snapshot()
+	if lost := s.book.Lost(snap); len(lost) > 0 {
+		if err := s.do(ctx, func(*state.Snapshot) []*fsm.Command { return lost }); err != nil {
+			return err
+		}
+		s.end(errResync)
+		return errResync
+	}
+	p := &wire.Pulse{Sequence: sequence}
+	if outages := s.book.Outages(snap); s.outages == nil || !proto.Equal(outages, s.outages) {
+		p.Outages, s.outages = outages, outages
+	}
+	for r := range snap.LiveRuns() {
+		if r.Share != nil && r.Share.Home == s.home && r.Share.Lists == "" {
+			slots, rate := s.Capacity(r.ID)
+			p.Runs = append(p.Runs, &wire.RunRate{Run: string(r.ID), Rate: rate, Slots: uint32(slots)})
+			p.Rate += rate
+			if slots > 0 {
+				continue
+			}
+			if why := s.Unable(r.ID); why != "" {
+				s.mu.Lock()
+				s.book.Refuse(r.ID, why)
+				s.mu.Unlock()
+				s.wake()
+			}
+		}
+	}
+	return s.send(&wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: p}})
+}

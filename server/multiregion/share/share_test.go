@@ -1,0 +1,120 @@
+package share_test
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/multiregion/share"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// region is the log of a region that takes part in a run of region us.
+type region struct {
+	t     *testing.T
+	m     *fsm.Machine
+	index uint64
+	book  *share.Book
+}
+
+func newRegion(t *testing.T) *region {
+	r := &region{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), book: share.NewBook("us", "region.eu", 7)}
+	r.apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}})
+	r.apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`), BootId: "b"}}})
+	r.apply(&fsm.Command{Body: &fsm.Command_Release{Release: &fsm.Release{Node: "n", Session: 1, Reconciled: true}}})
+	return r
+}
+
+func (r *region) snap() *state.Snapshot { return r.m.Store().Snapshot() }
+
+func (r *region) apply(commands ...*fsm.Command) (last fsm.Reply) {
+	r.t.Helper()
+	for _, c := range commands {
+		b, err := fsm.Encode(c)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.index++
+		if last, err = r.m.Apply(r.index, b); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	return last
+}
+
+// open begins a share of a run with that many partitions.
+func (r *region) open(run string, partitions int) error {
+	r.t.Helper()
+	job := sheaf.Job{Name: "j", Type: sheaf.JobBatch, Namespace: sheaf.DefaultNamespace, Count: partitions, Retry: sheaf.Retry{Attempts: 1}}
+	b, err := json.Marshal(job)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	spec, of := &wire.RunSpec{Run: run, JobJson: b}, &fsm.Share{Home: "us", Cluster: "c", Created: 5}
+	reply := r.apply(r.book.Open(spec, of))
+	r.book.Opened(spec, of, reply.Err)
+	return reply.Err
+}
+
+func all(run string, partitions int) *wire.Executions {
+	return &wire.Executions{Run: run, First: []uint32{0}, Count: []uint32{uint32(partitions)}, Attempt: []uint32{1}}
+}
+
+// TestResultsGoInBatches: many results share one message to the home.
+func TestResultsGoInBatches(t *testing.T) {
+	const partitions = 2*share.ResultsAtOnce + 100
+	r := newRegion(t)
+	if err := r.open("r", partitions); err != nil {
+		t.Fatal(err)
+	}
+	r.apply(r.book.Assign(r.snap(), all("r", partitions))...)
+	placed := r.apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n", Session: 1, First: []uint32{0}, Count: []uint32{partitions}}}}}}).Placed[0]
+	if placed.Executions == nil {
+		t.Fatal(placed.Reason)
+	}
+	for first := 0; first < partitions; first += 500 {
+		x := &wire.Results{Run: "r", Generation: 1, Node: "n", Session: 1}
+		for i := first; i < min(first+500, partitions); i++ {
+			x.Partition, x.Attempt = append(x.Partition, uint32(i)), append(x.Attempt, placed.Executions.Attempt[0])
+			x.Outcome, x.Failure = append(x.Outcome, byte(sheaf.OutcomeSucceeded)), append(x.Failure, 0)
+			x.ExitCode, x.StartedMs, x.DurationMs = append(x.ExitCode, 0), append(x.StartedMs, 1), append(x.DurationMs, 1)
+			x.CpuMs, x.PeakMemoryKib, x.Digest = append(x.CpuMs, 1), append(x.PeakMemoryKib, 1), append(x.Digest, make([]byte, 32)...)
+		}
+		r.apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}})
+	}
+	messages, results := 0, 0
+	for x := r.book.Ended(r.snap(), "r"); x != nil; x = r.book.Ended(r.snap(), "r") {
+		messages++
+		results += len(x.Partition)
+		if x.Attempt[0] != 1 || x.Session != 7 || x.Node != "region.eu" {
+			t.Fatalf("attempt %d of node %s in session %d", x.Attempt[0], x.Node, x.Session)
+		}
+	}
+	if messages != 3 || results != partitions {
+		t.Errorf("%d messages with %d results, want 3 with %d", messages, results, partitions)
+	}
+}
+
+// TestRefusedShare: the home learns why a region cannot run its share, and again if it assigns more.
+func TestRefusedShare(t *testing.T) {
+	r := newRegion(t)
+	r.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r", JobJson: []byte(`{"name":"j","type":"batch","namespace":"default","count":1,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`)}}})
+	if err := r.open("r", 3); sheaf.ClassOf(err) != sheaf.Conflict {
+		t.Fatalf("another run has this ID, and the share is %v", err)
+	}
+	for range 2 {
+		told := r.book.Unprepared(r.snap())
+		if len(told) != 1 || told[0].Run != "r" || told[0].Error != "run r exists in this region as another run" {
+			t.Fatalf("the home hears %v", told)
+		}
+		if again := r.book.Unprepared(r.snap()); len(again) > 0 {
+			t.Fatalf("it hears it twice: %v", again)
+		}
+		if c := r.book.Assign(r.snap(), all("r", 3)); len(c) > 0 {
+			t.Fatalf("%d commands for a run that is not a share", len(c))
+		}
+	}
+}
