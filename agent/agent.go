@@ -137,7 +137,7 @@ func (a *Agent) listen(what string, port int) (net.Listener, error) {
 		if a.opts.Dev {
 			way = fmt.Sprintf("set another port with -%s-port; 0 picks a free one", what)
 		}
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Field: "ports." + what, Msg: fmt.Sprintf("port %d for %s is already in use", port, what), Hint: "stop the other program, or " + way}
+		return nil, sheaf.Unavailable.Errorf("port %d for %s is already in use", port, what).WithField("ports." + what).WithHint("stop the other program, or " + way)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen for %s: %w", what, err)

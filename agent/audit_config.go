@@ -28,11 +28,11 @@ func (a *AuditConfig) config(dataDir string) (*audit.Config, error) {
 			return nil, fmt.Errorf("audit.max_size: %w", err)
 		}
 		if conf.MaxSize = int64(size); conf.MaxSize < audit.LeastSize {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "audit.max_size", Msg: fmt.Sprintf("max_size is %q", a.MaxSize), Limit: "at least 1MiB"}
+			return nil, sheaf.Invalid.Errorf("max_size is %q", a.MaxSize).WithField("audit.max_size").WithLimit("at least 1MiB")
 		}
 	}
 	if a.File != "" && !filepath.IsAbs(a.File) {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "audit.file", Msg: fmt.Sprintf("file %q is not absolute", a.File), Hint: "write an absolute path"}
+		return nil, sheaf.Invalid.Errorf("file %q is not absolute", a.File).WithField("audit.file").WithHint("write an absolute path")
 	}
 	if a.Enabled != nil && !*a.Enabled {
 		return nil, nil

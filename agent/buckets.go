@@ -36,7 +36,7 @@ func (c *ClientConfig) sources(to *client.Config) error {
 	}
 	size, err := sheaf.ParseSize(c.Cache)
 	if err != nil || size <= 0 {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "client.cache", Msg: fmt.Sprintf("invalid cache size %q", c.Cache), Hint: `write a size with its unit, for example "20GiB"`}
+		return sheaf.Invalid.Errorf("invalid cache size %q", c.Cache).WithField("client.cache").WithHint(`write a size with its unit, for example "20GiB"`)
 	}
 	to.CacheBytes = int64(size)
 	return nil
@@ -46,7 +46,7 @@ func (c *ClientConfig) sources(to *client.Config) error {
 func (c S3Config) bucket() (s3.Bucket, error) {
 	field := fmt.Sprintf("client.s3 %q", c.Pattern)
 	invalid := func(msg, hint string) error {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: msg, Hint: hint}
+		return sheaf.Invalid.New(msg).WithField(field).WithHint(hint)
 	}
 	b := s3.Bucket{Pattern: c.Pattern, Endpoint: c.Endpoint, Region: c.Region, PathStyle: c.PathStyle, Anonymous: c.Anonymous, Writable: c.Writable}
 	b.RequesterPays, b.Encryption, b.KMSKey = c.RequesterPays, c.ServerSideEncryption, c.KMSKeyID
@@ -83,7 +83,7 @@ func (c S3Config) bucket() (s3.Bucket, error) {
 	}
 	// The service that provides a profile's role may be reachable later.
 	if _, err := b.Credentials.GetWithContext(nil); err != nil && !unreachable(err) {
-		return b, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: "read credentials", Err: err, Hint: "check the file that the block names"}
+		return b, sheaf.Invalid.New("read credentials").WithCause(err).WithField(field).WithHint("check the file that the block names")
 	}
 	return b, nil
 }

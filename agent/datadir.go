@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"fmt"
 	"os"
 
 	"github.com/sheaf-run/agent/internal/durable"
@@ -23,7 +22,7 @@ func checkDataDir(dir string) error {
 		}
 	}
 	if err != nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "data_dir", Msg: fmt.Sprintf("data directory %s cannot be used", dir), Err: err, Hint: "name a directory that the agent's user can write to"}
+		return sheaf.Invalid.Errorf("data directory %s cannot be used", dir).WithCause(err).WithField("data_dir").WithHint("name a directory that the agent's user can write to")
 	}
 	return nil
 }

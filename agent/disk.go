@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -24,7 +23,7 @@ func (c *GCConfig) set(disk, inodes *int, interval *time.Duration) error {
 		to      *int
 	}{"disk_usage": {c.DiskUsage, disk}, "inode_usage": {c.InodeUsage, inodes}} {
 		if p.percent < 0 || p.percent > 100 {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "client.gc." + name, Msg: fmt.Sprintf("%s is %d", name, p.percent), Limit: "1 to 100", Hint: "write a percentage; 100 means no limit"}
+			return sheaf.Invalid.Errorf("%s is %d", name, p.percent).WithField("client.gc." + name).WithLimit("1 to 100").WithHint("write a percentage; 100 means no limit")
 		}
 		*p.to = p.percent
 	}

@@ -36,16 +36,16 @@ func (c Config) checkFederation() error {
 		return nil
 	}
 	if !c.Server.Enabled {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "federation", Msg: "only servers take part in a federation, and this agent is a client", Hint: "remove the federation block"}
+		return sheaf.Invalid.New("only servers take part in a federation, and this agent is a client").WithField("federation").WithHint("remove the federation block")
 	}
 	if f.CA != "" && !c.TLS.on() {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "federation.ca", Msg: "the agent has no certificate of its own to show to other regions", Hint: "add a tls block, or remove ca"}
+		return sheaf.Invalid.New("the agent has no certificate of its own to show to other regions").WithField("federation.ca").WithHint("add a tls block, or remove ca")
 	}
 	if err := sheaf.CheckName("federation", f.Name); err != nil {
 		return err
 	}
 	if f.Name == defaultRegion {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "federation.name", Msg: fmt.Sprintf("federation name %q is ambiguous: every cluster calls itself that by default", f.Name), Hint: "choose a name that no other region has"}
+		return sheaf.Invalid.Errorf("federation name %q is ambiguous: every cluster calls itself that by default", f.Name).WithField("federation.name").WithHint("choose a name that no other region has")
 	}
 	_, err := f.keys()
 	return err
@@ -57,7 +57,7 @@ func (f *FederationConfig) keys() ([][]byte, error) {
 		return nil, nil
 	}
 	wrong := func(msg string, err error) error {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "federation.key_file", Msg: msg, Err: err, Hint: "`agent gossip keygen` prints a key"}
+		return sheaf.Invalid.New(msg).WithCause(err).WithField("federation.key_file").WithHint("`agent gossip keygen` prints a key")
 	}
 	b, err := os.ReadFile(f.KeyFile)
 	if err != nil {
@@ -97,7 +97,7 @@ func (a *Agent) buildFederation() error {
 	port := a.conf.Ports.Federation
 	sockets, err := federation.Listen(a.conf.Bind, port)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return &sheaf.Error{Class: sheaf.Unavailable, Field: "ports.federation", Msg: fmt.Sprintf("port %d for the federation is already in use", port), Hint: "stop the other program, or set another port in the configuration: ports { federation = … }"}
+		return sheaf.Unavailable.Errorf("port %d for the federation is already in use", port).WithField("ports.federation").WithHint("stop the other program, or set another port in the configuration: ports { federation = … }")
 	} else if err != nil {
 		return fmt.Errorf("listen for other regions: %w", err)
 	}

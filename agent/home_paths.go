@@ -39,7 +39,7 @@ func expandHome(v reflect.Value) error {
 		}
 		home, err := os.UserHomeDir()
 		if err != nil {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "config", Msg: "expand ~ in " + path, Err: err, Hint: "write an absolute path"}
+			return sheaf.Invalid.New("expand ~ in " + path).WithCause(err).WithField("config").WithHint("write an absolute path")
 		}
 		v.SetString(filepath.Join(home, path[1:]))
 	}

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/sheaf-run/agent/agent/httpapi"
@@ -29,7 +28,7 @@ func (h *HTTPConfig) limits() (httpapi.Limits, error) {
 		value int
 	}{{"max_connections", h.MaxConnections}, {"max_connections_per_address", h.MaxPerAddress}, {"max_waits", h.MaxWaits}} {
 		if n.value < 0 || n.value > 1_000_000 {
-			return l, &sheaf.Error{Class: sheaf.Invalid, Field: "http." + n.name, Msg: fmt.Sprintf("http.%s is %d", n.name, n.value), Limit: "1 to 1000000"}
+			return l, sheaf.Invalid.Errorf("http.%s is %d", n.name, n.value).WithField("http." + n.name).WithLimit("1 to 1000000")
 		}
 	}
 	for _, d := range []struct {
@@ -41,7 +40,7 @@ func (h *HTTPConfig) limits() (httpapi.Limits, error) {
 		}
 		v, err := time.ParseDuration(d.text)
 		if err != nil || v < 10*time.Millisecond || v > 10*time.Minute {
-			return l, &sheaf.Error{Class: sheaf.Invalid, Field: "http." + d.name, Msg: fmt.Sprintf("http.%s is %q", d.name, d.text), Limit: "10ms to 10m", Hint: `write a duration, for example "10s"`}
+			return l, sheaf.Invalid.Errorf("http.%s is %q", d.name, d.text).WithField("http." + d.name).WithLimit("10ms to 10m").WithHint(`write a duration, for example "10s"`)
 		}
 		*d.into = v
 	}

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"encoding/hex"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,7 +19,7 @@ type PluginConfig struct {
 }
 
 func wrongPlugin(name, msg, hint string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "client.plugin." + name, Msg: fmt.Sprintf("plugin %q: %s", name, msg), Hint: hint}
+	return sheaf.Invalid.Errorf("plugin %q: %s", name, msg).WithField("client.plugin." + name).WithHint(hint)
 }
 
 // sum returns the checksum as bytes.
@@ -35,7 +34,7 @@ func (p PluginConfig) sum() ([]byte, error) {
 // checkPlugins checks the configuration of the plugins, but not yet their files.
 func (c *ClientConfig) checkPlugins() error {
 	if len(c.Plugins) > 0 && !filepath.IsAbs(c.PluginDir) {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "client.plugin_dir", Msg: fmt.Sprintf("plugin_dir %q is not absolute", c.PluginDir), Hint: "write an absolute path, for example /usr/lib/sheaf/plugins"}
+		return sheaf.Invalid.Errorf("plugin_dir %q is not absolute", c.PluginDir).WithField("client.plugin_dir").WithHint("write an absolute path, for example /usr/lib/sheaf/plugins")
 	}
 	seen := map[string]bool{}
 	for _, p := range c.Plugins {

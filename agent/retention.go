@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/sheaf-run/agent/server"
@@ -41,7 +40,7 @@ func (r *RetentionConfig) retention() (server.Retention, error) {
 	}
 	out := server.Retention{Runs: r.Runs}
 	if r.Runs < 0 {
-		return out, &sheaf.Error{Class: sheaf.Invalid, Field: "server.retention.runs", Msg: fmt.Sprintf("runs is %d", r.Runs), Limit: "at least 1", Hint: "set how many finished runs to keep"}
+		return out, sheaf.Invalid.Errorf("runs is %d", r.Runs).WithField("server.retention.runs").WithLimit("at least 1").WithHint("set how many finished runs to keep")
 	}
 	return out, durations("server.retention", time.Millisecond, map[string]duration{"age": {r.Age, &out.Age}, "least": {r.Least, &out.Least}})
 }
@@ -59,7 +58,7 @@ func durations(block string, least time.Duration, of map[string]duration) error 
 		}
 		v, err := time.ParseDuration(d.text)
 		if err != nil || v < least {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: block + "." + name, Msg: fmt.Sprintf("invalid duration %q", d.text), Limit: "at least " + least.String(), Hint: `write a duration, for example "9s" or "5m"`}
+			return sheaf.Invalid.Errorf("invalid duration %q", d.text).WithField(block + "." + name).WithLimit("at least " + least.String()).WithHint(`write a duration, for example "9s" or "5m"`)
 		}
 		*d.to = v
 	}

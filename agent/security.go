@@ -61,10 +61,7 @@ func (t *TLSConfig) check() error {
 			missing = append(missing, f.name)
 		}
 	}
-	return &sheaf.Error{
-		Class: sheaf.Invalid, Field: "tls", Msg: "the tls block lacks " + strings.Join(missing, ", "),
-		Hint: "it names three files: ca, cert and key; `agent tls init` and `agent tls cert` make them",
-	}
+	return sheaf.Invalid.New("the tls block lacks " + strings.Join(missing, ", ")).WithField("tls").WithHint("it names three files: ca, cert and key; `agent tls init` and `agent tls cert` make them")
 }
 
 // key returns the configured gossip key, or nil.
@@ -75,21 +72,21 @@ func (g *GossipConfig) key() ([]byte, error) {
 	text, field := g.Key, "gossip.key"
 	if g.KeyFile != "" {
 		if g.Key != "" {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "gossip", Msg: "the gossip block has both key and key_file", Hint: "give one of them"}
+			return nil, sheaf.Invalid.New("the gossip block has both key and key_file").WithField("gossip").WithHint("give one of them")
 		}
 		field = "gossip.key_file"
 		b, err := os.ReadFile(g.KeyFile)
 		if err != nil {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: "read the gossip key", Err: err, Hint: "`agent gossip keygen` prints one"}
+			return nil, sheaf.Invalid.New("read the gossip key").WithCause(err).WithField(field).WithHint("`agent gossip keygen` prints one")
 		}
 		if len(b) > maxKeyFile {
-			return nil, &sheaf.Error{Class: sheaf.TooLarge, Field: field, Msg: g.KeyFile + " is too long for a gossip key", Limit: fmt.Sprintf("%d bytes", maxKeyFile)}
+			return nil, sheaf.TooLarge.New(g.KeyFile+" is too long for a gossip key").WithField(field).WithLimitf("%d bytes", maxKeyFile)
 		}
 		text = strings.TrimSpace(string(b))
 	}
 	key, err := gossip.ParseKey(text)
 	if err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: "the gossip key cannot be used", Err: err, Hint: "`agent gossip keygen` prints one"}
+		return nil, sheaf.Invalid.New("the gossip key cannot be used").WithCause(err).WithField(field).WithHint("`agent gossip keygen` prints one")
 	}
 	return key, nil
 }
@@ -120,17 +117,14 @@ func (c Config) missing() []string {
 func (c Config) checkExposure() error {
 	for _, f := range []struct{ name, address string }{{"bind", c.Bind}, {"advertise", c.Advertise}} {
 		if net.ParseIP(f.address) == nil {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: f.name, Msg: fmt.Sprintf("%q is not an IP address", f.address), Hint: "for example: 127.0.0.1 or 10.0.0.5"}
+			return sheaf.Invalid.Errorf("%q is not an IP address", f.address).WithField(f.name).WithHint("for example: 127.0.0.1 or 10.0.0.5")
 		}
 	}
 	if missing := c.missing(); len(missing) > 0 && !c.loopback() && !c.Insecure {
-		return &sheaf.Error{
-			Class: sheaf.Invalid, Field: "bind", Msg: fmt.Sprintf("%s can be reached by others, but the configuration lacks\n  %s", c.Bind, strings.Join(missing, "\n  ")),
-			Hint: "add the missing settings, or bind a loopback address, or use -insecure on a network you trust",
-		}
+		return sheaf.Invalid.Errorf("%s can be reached by others, but the configuration lacks\n  %s", c.Bind, strings.Join(missing, "\n  ")).WithField("bind").WithHint("add the missing settings, or bind a loopback address, or use -insecure on a network you trust")
 	}
 	if net.ParseIP(c.Advertise).IsUnspecified() {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "advertise", Msg: fmt.Sprintf("others cannot dial %s", c.Advertise), Hint: "set advertise to this machine's own address"}
+		return sheaf.Invalid.Errorf("others cannot dial %s", c.Advertise).WithField("advertise").WithHint("set advertise to this machine's own address")
 	}
 	return nil
 }
@@ -154,10 +148,7 @@ func loadKeys(c Config) (*pki.Keys, error) {
 		if c.Server.Enabled {
 			role = pki.Server
 		}
-		return &sheaf.Error{
-			Class: sheaf.Invalid, Field: "tls.cert", Msg: fmt.Sprintf("%s is for %s, but ", c.TLS.Cert, id) + fmt.Sprintf(format, args...),
-			Hint: fmt.Sprintf("create one with `agent tls cert -%s -region %s -name %s`", role, c.Region, c.Name),
-		}
+		return sheaf.Invalid.New(fmt.Sprintf("%s is for %s, but ", c.TLS.Cert, id)+fmt.Sprintf(format, args...)).WithField("tls.cert").WithHintf("create one with `agent tls cert -%s -region %s -name %s`", role, c.Region, c.Name)
 	}
 	switch {
 	case id.Region != c.Region:

@@ -204,7 +204,7 @@ func problem(resp *http.Response) error {
 		return &sheaf.Error{Class: sheaf.Unavailable, Unsent: true, Msg: "the agent requires HTTPS, but the request used plain HTTP", Hint: "write SHEAF_ADDR with https://, and set SHEAF_CACERT or -ca-cert to the cluster's ca.pem"}
 	}
 	if json.Unmarshal(b, e) != nil || e.Msg == "" {
-		return &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("the agent answered %s: %s", resp.Status, strings.TrimSpace(string(b)))}
+		return sheaf.Internal.Errorf("the agent answered %s: %s", resp.Status, strings.TrimSpace(string(b)))
 	}
 	if e.Class == "" {
 		e.Class = sheaf.Internal

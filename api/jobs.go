@@ -198,7 +198,7 @@ func (c *Client) preview(ctx context.Context, req PreviewRequest, each func(Prev
 		return each(line)
 	})
 	if err == nil && total == nil {
-		err = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the preview ended early"}
+		err = sheaf.Unavailable.New("the preview ended early")
 	}
 	if err != nil {
 		return PreviewTotal{}, err

@@ -99,7 +99,7 @@ func (c *Client) Provenance(ctx context.Context, run, path string, o ProvenanceO
 		return nil
 	})
 	if err == nil && file == nil {
-		err = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the reply is empty"}
+		err = sheaf.Unavailable.New("the reply is empty")
 	}
 	if err != nil {
 		return ProvenanceFile{}, err

@@ -132,10 +132,7 @@ func unknownPath(err error) bool {
 // sameRegion returns an error unless the agent, of an earlier version, is in the client's region.
 func (c *Client) sameRegion(ctx context.Context) error {
 	fail := func(class sheaf.Class, why string) error {
-		return &sheaf.Error{
-			Class: class, Field: "region", Msg: fmt.Sprintf("the agent at %s cannot pass requests on to region %q: %s", c.base().Host, c.conf.Region, why),
-			Hint: fmt.Sprintf("upgrade it, or connect to an agent of region %s with -address or SHEAF_ADDR", c.conf.Region),
-		}
+		return class.Errorf("the agent at %s cannot pass requests on to region %q: %s", c.base().Host, c.conf.Region, why).WithField("region").WithHintf("upgrade it, or connect to an agent of region %s with -address or SHEAF_ADDR", c.conf.Region)
 	}
 	resp, err := c.request(ctx, http.MethodGet, "/v1/agent/self", nil, nil, nil)
 	if class := sheaf.ClassOf(err); err != nil && class != sheaf.NoIdentity && class != sheaf.Denied {

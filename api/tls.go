@@ -18,22 +18,22 @@ func (c Config) secured() (*tls.Config, error) {
 	if c.CACert != "" {
 		pem, err := os.ReadFile(c.CACert)
 		if err != nil {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "SHEAF_CACERT", Msg: "read the authority's certificate", Err: err}
+			return nil, sheaf.Invalid.New("read the authority's certificate").WithCause(err).WithField("SHEAF_CACERT")
 		}
 		conf.RootCAs = x509.NewCertPool()
 		if !conf.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "SHEAF_CACERT", Msg: c.CACert + " contains no PEM certificate", Hint: "use the ca.pem that `agent tls init` created"}
+			return nil, sheaf.Invalid.New(c.CACert + " contains no PEM certificate").WithField("SHEAF_CACERT").WithHint("use the ca.pem that `agent tls init` created")
 		}
 	}
 	if c.ClientCert == "" && c.ClientKey == "" {
 		return conf, nil
 	}
 	if c.ClientCert == "" || c.ClientKey == "" {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY", Msg: "a client certificate and its key must be set together", Hint: "set both"}
+		return nil, sheaf.Invalid.New("a client certificate and its key must be set together").WithField("SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY").WithHint("set both")
 	}
 	pair, err := tls.LoadX509KeyPair(c.ClientCert, c.ClientKey)
 	if err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY", Msg: "read the client certificate", Err: err, Hint: "make one with `agent tls cert -cli`"}
+		return nil, sheaf.Invalid.New("read the client certificate").WithCause(err).WithField("SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY").WithHint("make one with `agent tls cert -cli`")
 	}
 	conf.Certificates = []tls.Certificate{pair}
 	return conf, nil

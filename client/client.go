@@ -218,7 +218,7 @@ func (c *Client) Nodes() wire.NodesServer { return &c.nodes }
 // the node itself, such as a disk that fails to sync.
 func (c *Client) Run(ctx context.Context) (err error) {
 	if c.ran.Swap(true) {
-		return &sheaf.Error{Class: sheaf.Internal, Msg: "the client's Run was already called"}
+		return sheaf.Internal.New("the client's Run was already called")
 	}
 	defer func() { err = errors.Join(err, c.release()) }()
 	if c.own != nil {

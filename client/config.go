@@ -135,22 +135,22 @@ func (c Config) filled() (Config, error) {
 		return c, err
 	}
 	if c.Discovery == nil {
-		return c, &sheaf.Error{Class: sheaf.Internal, Msg: "client has no way to find or reach its servers"}
+		return c, sheaf.Internal.New("client has no way to find or reach its servers")
 	}
 	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
-		return c, &sheaf.Error{Class: sheaf.Invalid, Field: "data_dir", Msg: fmt.Sprintf("data directory %q is not absolute", c.DataDir), Hint: "write it from the root, as in /var/lib/sheaf"}
+		return c, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").WithHint("write it from the root, as in /var/lib/sheaf")
 	}
 	for _, d := range c.Drivers {
 		if err := sheaf.CheckName("driver", d.Name); err != nil {
 			return c, err
 		}
 		if len(d.Command) == 0 {
-			return c, &sheaf.Error{Class: sheaf.Invalid, Field: "driver", Msg: fmt.Sprintf("driver %q has no command", d.Name)}
+			return c, sheaf.Invalid.Errorf("driver %q has no command", d.Name).WithField("driver")
 		}
 	}
 	for _, r := range c.FileRoots {
 		if !filepath.IsAbs(r.Path) {
-			return c, &sheaf.Error{Class: sheaf.Invalid, Field: "file_root", Msg: fmt.Sprintf("directory %q that jobs may read is not absolute", r.Path), Hint: "write it from the root, as in /data/photos"}
+			return c, sheaf.Invalid.Errorf("directory %q that jobs may read is not absolute", r.Path).WithField("file_root").WithHint("write it from the root, as in /data/photos")
 		}
 	}
 	if c.CacheBytes == 0 {

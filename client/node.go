@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"fmt"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -63,7 +62,7 @@ func (p *peers) node(id sheaf.NodeID) (wire.NodesClient, func(), error) {
 	}
 	address, ok := p.cfg.Discovery.NodeAddress(id)
 	if !ok {
-		return nil, nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("node %s is not reachable: no member of the region answers for it", id)}
+		return nil, nil, sheaf.Unavailable.Errorf("node %s is not reachable: no member of the region answers for it", id)
 	}
 	client, err := p.at(address)
 	return client, func() {}, err
@@ -73,7 +72,7 @@ func (p *peers) node(id sheaf.NodeID) (wire.NodesClient, func(), error) {
 func (p *peers) region(region string) (wire.NodesClient, func(), error) {
 	servers := p.cfg.Discovery.Servers()
 	if len(servers) == 0 {
-		return nil, nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("outputs lie in region %s, and no server is known that can read them", region)}
+		return nil, nil, sheaf.Unavailable.Errorf("outputs lie in region %s, and no server is known that can read them", region)
 	}
 	conn, err := p.dial(servers[0], p.cfg.Dialer.Server)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 func (c *Client) OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error) {
 	w := c.working.Load()
 	if w == nil {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "the client is not running"}
+		return nil, sheaf.Unavailable.New("the client is not running")
 	}
 	st, err := w.store.Run(run)
 	if err != nil {

@@ -38,7 +38,7 @@ const spyNeeds = "SPY_NEEDS"
 func (s *spy) runtime() error {
 	if path := os.Getenv(spyNeeds); path != "" {
 		if _, err := os.Stat(path); err != nil {
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "the spy's runtime is away"}
+			return sheaf.Unavailable.New("the spy's runtime is away")
 		}
 	}
 	return nil

@@ -43,7 +43,7 @@ func (e *env) apiConfig() api.Config {
 func (e *env) client() (*api.Client, error) {
 	region := e.apiConfig().Region
 	if region == allRegions {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "region", Msg: "-region '*' works only with commands that list things of a region, such as `agent job list`", Hint: "name one region; `agent region list` lists them"}
+		return nil, sheaf.Invalid.New("-region '*' works only with commands that list things of a region, such as `agent job list`").WithField("region").WithHint("name one region; `agent region list` lists them")
 	}
 	return e.clientIn(region)
 }

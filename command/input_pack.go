@@ -25,7 +25,7 @@ func (e *env) inputPack() *cobra.Command {
 		Args: args(1, "one directory"),
 		RunE: func(c *cobra.Command, given []string) error {
 			if out == "" {
-				return &sheaf.Error{Class: sheaf.Invalid, Field: "-o", Msg: "no output file is set", Hint: "add -o FILE.car"}
+				return sheaf.Invalid.New("no output file is set").WithField("-o").WithHint("add -o FILE.car")
 			}
 			cid, err := pack(c.Context(), given[0], out)
 			if err != nil {

@@ -47,7 +47,7 @@ func (e *env) jobHistory() *cobra.Command {
 				return usage("no run of job %q matches -filter %s", given[0], shellWord(p.filter))
 			}
 			if len(runs) == 0 {
-				return &sheaf.Error{Class: sheaf.NotFound, Field: "job", Msg: "there are no runs of job " + strconv.Quote(given[0]), Hint: "`agent job list` lists the runs"}
+				return sheaf.NotFound.New("there are no runs of job " + strconv.Quote(given[0])).WithField("job").WithHint("`agent job list` lists the runs")
 			}
 			return e.table(rows)
 		},

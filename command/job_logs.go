@@ -111,7 +111,7 @@ func (r *logReader) reduce(ctx context.Context) error {
 		return err
 	}
 	if s.Reduce == nil || s.Reduce.Node == "" && s.Reduce.State != sheaf.PartitionSucceeded {
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "job", Msg: fmt.Sprintf("the reduce of run %s has not started: the run is %s", s.ID, s.Status)}
+		return sheaf.NotFound.Errorf("the reduce of run %s has not started: the run is %s", s.ID, s.Status).WithField("job")
 	}
 	r.run = string(s.ID)
 	return errors.Join(r.one(ctx, *s.Reduce), r.lostLogs())
@@ -137,10 +137,7 @@ func (r *logReader) lostLogs() error {
 	for _, i := range slices.Sorted(maps.Keys(r.lost)) {
 		lost = lost.Add(i)
 	}
-	return &sheaf.Error{
-		Class: sheaf.Unavailable, Msg: fmt.Sprintf("the logs of partition %s are lost with their outputs", shorten(lost.String(), 60)),
-		Hint: fmt.Sprintf("`agent job retry -lost %s` makes them again", r.named(sheaf.RunID(r.run))),
-	}
+	return sheaf.Unavailable.Errorf("the logs of partition %s are lost with their outputs", shorten(lost.String(), 60)).WithHintf("`agent job retry -lost %s` makes them again", r.named(sheaf.RunID(r.run)))
 }
 
 // print prints the logs of all partitions that have one, in order. With -f, it follows them concurrently and adds

@@ -134,7 +134,7 @@ func (m *matching) changeAll(ctx context.Context, client *api.Client, runs []she
 		}
 	}
 	if len(failed) > 0 {
-		return changed, &sheaf.Error{Class: sheaf.ClassOf(failed[0]), Msg: fmt.Sprintf("%s could not be %s", counted(len(failed), "run"), m.past), Err: errors.Join(failed...)}
+		return changed, sheaf.ClassOf(failed[0]).Errorf("%s could not be %s", counted(len(failed), "run"), m.past).WithCause(errors.Join(failed...))
 	}
 	return changed, ctx.Err()
 }

@@ -52,7 +52,7 @@ func (e *env) monitorCommand() *cobra.Command {
 			if c.Context().Err() != nil {
 				return nil
 			}
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "the agent ended the stream", Hint: "it may have stopped: `agent server members` lists the running agents"}
+			return sheaf.Unavailable.New("the agent ended the stream").WithHint("it may have stopped: `agent server members` lists the running agents")
 		},
 	}
 	c.Flags().StringVar(&o.Level, "level", "info", "show records of this `LEVEL` and above: debug, info, warn or error")

@@ -69,7 +69,7 @@ func (e *env) watchDrain(ctx context.Context, client *api.Client, p sheaf.DrainP
 	for {
 		switch d := p.Node.Drain; {
 		case d == nil:
-			return p, &sheaf.Error{Class: sheaf.Conflict, Msg: "draining node " + string(p.Node.ID) + " was cancelled"}
+			return p, sheaf.Conflict.New("draining node " + string(p.Node.ID) + " was cancelled")
 		case d.Done != nil:
 			return p, nil
 		}

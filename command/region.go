@@ -24,7 +24,7 @@ func (e *env) regionList() *cobra.Command {
 			}
 			regions, err := client.RegionStatus(c.Context())
 			if sheaf.ClassOf(err) == sheaf.NotFound && strings.Contains(err.Error(), "there is nothing at") {
-				return &sheaf.Error{Class: sheaf.Unsupported, Msg: "the servers are of an earlier version, which knows no other regions", Hint: "upgrade them"}
+				return sheaf.Unsupported.New("the servers are of an earlier version, which knows no other regions").WithHint("upgrade them")
 			}
 			if err != nil {
 				return err

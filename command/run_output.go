@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"syscall"
@@ -236,7 +235,7 @@ func (p *outputPrinter) log(ctx context.Context, o api.LogOptions, each func(tex
 		if errors.Is(err, io.EOF) {
 			return each(nil, false)
 		} else if err != nil {
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("read the log of partition %d", p.begun.partition), Err: err}
+			return sheaf.Unavailable.Errorf("read the log of partition %d", p.begun.partition).WithCause(err)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func (e *env) secretValue(file string) ([]byte, error) {
 		return nil, fmt.Errorf("read the value: %w", err)
 	}
 	if len(value) > sheaf.MaxSecret {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "value", Msg: "the value is too long for a secret", Limit: fmt.Sprintf("%d KiB", sheaf.MaxSecret>>10), Hint: "store large data where the task can fetch it, and only the access key as a secret"}
+		return nil, sheaf.Invalid.New("the value is too long for a secret").WithField("value").WithLimitf("%d KiB", sheaf.MaxSecret>>10).WithHint("store large data where the task can fetch it, and only the access key as a secret")
 	}
 	return value, nil
 }

@@ -238,7 +238,7 @@ func (e *env) withLocal(ctx context.Context, job *sheaf.Job, do func(context.Con
 	}
 	stop()
 	if failed := <-ended; failed != nil && err == nil {
-		err = &sheaf.Error{Class: sheaf.Internal, Msg: "the local agent failed", Err: failed}
+		err = sheaf.Internal.New("the local agent failed").WithCause(failed)
 	}
 	return err
 }

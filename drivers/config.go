@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"unicode/utf8"
 
@@ -37,9 +36,5 @@ func DecodeConfig(driver string, config []byte, into any) error {
 	if t, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && t.Field != "" {
 		field += "." + t.Field
 	}
-	return &sheaf.Error{
-		Class: sheaf.Invalid, Field: field, Err: err,
-		Msg:  fmt.Sprintf("config of driver %q cannot be read", driver),
-		Hint: "see the driver's arguments in the jobspec reference",
-	}
+	return sheaf.Invalid.Errorf("config of driver %q cannot be read", driver).WithCause(err).WithField(field).WithHint("see the driver's arguments in the jobspec reference")
 }

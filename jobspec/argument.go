@@ -70,13 +70,11 @@ func (b *block) wholeOf(name, path string, v cty.Value, to *int) {
 func wholeNumber(name, path, shown string, f *big.Float) (int, *sheaf.Error) {
 	s := spanOf(path)
 	if f == nil || !f.IsInt() {
-		return 0, &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("%s is %s, not a whole number", name, shown),
-			Limit: s.String(), Hint: "write a whole number without quotes"}
+		return 0, sheaf.Invalid.Errorf("%s is %s, not a whole number", name, shown).WithField(path).WithLimit(s.String()).WithHint("write a whole number without quotes")
 	}
 	n, accuracy := f.Int64()
 	if accuracy != big.Exact || n > math.MaxInt32 || n < math.MinInt32 {
-		return 0, &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("%s is %s", name, shown), Limit: s.String(),
-			Hint: fmt.Sprintf("write a whole number from %s", s)}
+		return 0, sheaf.Invalid.Errorf("%s is %s", name, shown).WithField(path).WithLimit(s.String()).WithHintf("write a whole number from %s", s)
 	}
 	return int(n), nil
 }

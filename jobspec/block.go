@@ -75,7 +75,7 @@ func (b *block) valueBy(name string, eval func(string, hclsyntax.Expression) (ct
 // wrong reports a mistake in the value of an argument.
 func (b *block) wrong(name, msg, limit, hint string) {
 	field := b.field(name)
-	b.report(b.at[field], &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: msg, Limit: limit, Hint: hint})
+	b.report(b.at[field], sheaf.Invalid.New(msg).WithField(field).WithLimit(limit).WithHint(hint))
 }
 
 // each calls read for every inner block of a kind, in order. Blocks of a list have the path field[i]. labels is 0 or
@@ -103,8 +103,7 @@ func (b *block) one(kind string, labels int, read func(in *block)) (found bool) 
 			continue
 		}
 		if found {
-			b.report(x.DefRange(), &sheaf.Error{Class: sheaf.Invalid, Field: b.field(kind) + "[1]",
-				Msg: fmt.Sprintf("there is a second %s block", kind), Limit: "1", Hint: "keep one of them"})
+			b.report(x.DefRange(), sheaf.Invalid.Errorf("there is a second %s block", kind).WithField(b.field(kind)+"[1]").WithLimit("1").WithHint("keep one of them"))
 			continue
 		}
 		found = true
@@ -126,15 +125,12 @@ func (b *block) labelled(x *hclsyntax.Block, labels int) bool {
 		}
 		return true
 	case labels == 0:
-		b.report(x.LabelRanges[0], &sheaf.Error{Class: sheaf.Invalid, Field: b.path,
-			Msg: fmt.Sprintf("a %s block has no name", b.kind), Hint: fmt.Sprintf("write %s { … }", b.kind)})
+		b.report(x.LabelRanges[0], sheaf.Invalid.Errorf("a %s block has no name", b.kind).WithField(b.path).WithHintf("write %s { … }", b.kind))
 		return false
 	case len(x.Labels) == 0:
-		b.report(x.TypeRange, &sheaf.Error{Class: sheaf.Invalid, Field: b.field("name"),
-			Msg: fmt.Sprintf("the %s block needs a name", b.kind), Hint: fmt.Sprintf(`write %s "NAME" { … }`, b.kind)})
+		b.report(x.TypeRange, sheaf.Invalid.Errorf("the %s block needs a name", b.kind).WithField(b.field("name")).WithHintf(`write %s "NAME" { … }`, b.kind))
 	default:
-		b.report(x.LabelRanges[1], &sheaf.Error{Class: sheaf.Invalid, Field: b.field("name"),
-			Msg: fmt.Sprintf("the %s block has %d names", b.kind, len(x.Labels)), Limit: "1", Hint: fmt.Sprintf(`write %s "NAME" { … }`, b.kind)})
+		b.report(x.LabelRanges[1], sheaf.Invalid.Errorf("the %s block has %d names", b.kind, len(x.Labels)).WithField(b.field("name")).WithLimit("1").WithHintf(`write %s "NAME" { … }`, b.kind))
 	}
 	b.label = "unnamed"
 	return true

@@ -63,7 +63,7 @@ func rank(c sheaf.Class) int {
 
 // bad records a mistake at a JSON path.
 func (c *checker) bad(path, msg, limit, hint string) {
-	c.found = append(c.found, &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: msg, Limit: limit, Hint: hint})
+	c.found = append(c.found, sheaf.Invalid.New(msg).WithField(path).WithLimit(limit).WithHint(hint))
 }
 
 // name checks a name in the sense of [sheaf.CheckName].
@@ -166,7 +166,7 @@ func (c *checker) text(path, name, s string) {
 func placed(path string, err error) *sheaf.Error {
 	var found *sheaf.Error
 	if !errors.As(err, &found) {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: err.Error()}
+		return sheaf.Invalid.New(err.Error()).WithField(path)
 	}
 	p := *found
 	p.Field = path

@@ -140,8 +140,7 @@ func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnin
 }
 
 func tooMuch(src Source, msg, limit string) Diagnostic {
-	return Diagnostic{File: src.Name, Problem: &sheaf.Error{Class: sheaf.Invalid, Msg: msg, Limit: limit,
-		Hint: "look for for-expressions and functions that multiply lists or text, and write out what they make"}}
+	return Diagnostic{File: src.Name, Problem: sheaf.Invalid.New(msg).WithLimit(limit).WithHint("look for for-expressions and functions that multiply lists or text, and write out what they make")}
 }
 
 // errTooLong is the error of [bounded] for a write beyond its limit.

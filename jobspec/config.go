@@ -31,7 +31,7 @@ func (b *block) config(driver string, to *map[string]any) {
 		(*to)[a.Name] = b.floats(path, v)
 	}
 	for _, x := range b.body.Blocks {
-		b.report(x.TypeRange, &sheaf.Error{Class: sheaf.Invalid, Field: b.field(x.Type), Msg: "config holds arguments only, no blocks", Hint: fmt.Sprintf("write %s = …", x.Type)})
+		b.report(x.TypeRange, sheaf.Invalid.New("config holds arguments only, no blocks").WithField(b.field(x.Type)).WithHintf("write %s = …", x.Type))
 	}
 }
 
@@ -95,7 +95,7 @@ func (d *decoder) objectOf(path string, e *hclsyntax.ObjectConsExpr) (any, bool)
 		}
 		item := path + "." + key
 		if _, twice := m[key]; twice {
-			d.report(x.KeyExpr.Range(), &sheaf.Error{Class: sheaf.Invalid, Field: item, Msg: fmt.Sprintf("key %s is given twice", quoted(key)), Hint: "give it once"})
+			d.report(x.KeyExpr.Range(), sheaf.Invalid.Errorf("key %s is given twice", quoted(key)).WithField(item).WithHint("give it once"))
 			continue
 		}
 		d.at[item] = x.ValueExpr.Range()
@@ -151,8 +151,7 @@ func exactFloat(n *big.Float) (f float64, ok bool) {
 }
 
 func inexact(path, text string) *sheaf.Error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("number %s has too many digits to be stored exactly", shorten(text)),
-		Hint: "write it in quotes"}
+	return sheaf.Invalid.Errorf("number %s has too many digits to be stored exactly", shorten(text)).WithField(path).WithHint("write it in quotes")
 }
 
 // plainAny converts an evaluated value to the form of a config. It escapes text, because an evaluated value contains
@@ -172,7 +171,7 @@ func plainAny(v cty.Value, around *numerals) (any, *sheaf.Error) {
 		return v.True(), nil
 	case t == cty.Number:
 		if f, _ := v.AsBigFloat().Float64(); math.IsInf(f, 0) {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("number %s is out of range", show(v)), Limit: "1e308", Hint: "write a smaller number"}
+			return nil, sheaf.Invalid.Errorf("number %s is out of range", show(v)).WithLimit("1e308").WithHint("write a smaller number")
 		}
 		return anyNumber{v, here}, nil
 	case t.IsListType() || t.IsTupleType() || t.IsSetType():
@@ -196,7 +195,7 @@ func plainAny(v cty.Value, around *numerals) (any, *sheaf.Error) {
 		}
 		return m, nil
 	}
-	return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: "this kind of value is not allowed here", Hint: "write a string, number, bool, list or map"}
+	return nil, sheaf.Invalid.New("this kind of value is not allowed here").WithHint("write a string, number, bool, list or map")
 }
 
 // scalarText returns a scalar as a string. Strings are already in template form.

@@ -116,8 +116,7 @@ func (ds Diagnostics) cut() Diagnostics {
 		return ds
 	}
 	rest := len(ds) - maxDiagnostics
-	return append(ds[:maxDiagnostics:maxDiagnostics], Diagnostic{File: ds[0].File, Problem: &sheaf.Error{
-		Class: sheaf.Invalid, Msg: fmt.Sprintf("and %d more mistakes", rest), Limit: fmt.Sprint(maxDiagnostics)}})
+	return append(ds[:maxDiagnostics:maxDiagnostics], Diagnostic{File: ds[0].File, Problem: sheaf.Invalid.Errorf("and %d more mistakes", rest).WithLimit(fmt.Sprint(maxDiagnostics))})
 }
 
 // lineAt returns the 1-based line and column of a byte offset, and the text of the line.

@@ -150,10 +150,7 @@ func CheckFileSizes(files []FileSize) error {
 	for _, f := range sorted[:min(named, len(sorted))] {
 		largest = append(largest, fmt.Sprintf("%s with %s", quoted(f.Path), grouped(f.Bytes)))
 	}
-	return &sheaf.Error{
-		Class: sheaf.Invalid, Msg: fmt.Sprintf("the files that travel with the job have %s bytes, the largest of them %s", grouped(total), strings.Join(largest, ", ")),
-		Limit: grouped(MaxFileBytes) + " bytes in all", Hint: "make large files an input, as in -input ./data:/in",
-	}
+	return sheaf.Invalid.Errorf("the files that travel with the job have %s bytes, the largest of them %s", grouped(total), strings.Join(largest, ", ")).WithLimit(grouped(MaxFileBytes) + " bytes in all").WithHint("make large files an input, as in -input ./data:/in")
 }
 
 // outputPath checks the path of an output after the others.

@@ -30,18 +30,17 @@ func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
 		return nil, Diagnostics{{File: name, Problem: p}}
 	}
 	if len(data) > maxJSON || len(data)-packedLen(data) > limit {
-		return refuse(&sheaf.Error{Class: sheaf.TooLarge, Msg: fmt.Sprintf("%s is %s bytes long", what, grouped(int64(len(data)))),
-			Limit: grouped(int64(limit)) + " bytes", Hint: "name many files by a glob instead of listing them"})
+		return refuse(sheaf.TooLarge.Errorf("%s is %s bytes long", what, grouped(int64(len(data)))).WithLimit(grouped(int64(limit)) + " bytes").WithHint("name many files by a glob instead of listing them"))
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
-		return refuse(&sheaf.Error{Class: sheaf.Invalid, Msg: what + " is empty", Hint: `begin with job "NAME" { … }; "agent job init" writes an example`})
+		return refuse(sheaf.Invalid.New(what + " is empty").WithHint(`begin with job "NAME" { … }; "agent job init" writes an example`))
 	}
 	if i := bytes.IndexByte(data, 0); i >= 0 {
-		return nil, Diagnostics{pointAt(name, data, i, i+1, &sheaf.Error{Class: sheaf.Invalid, Msg: "a jobspec cannot contain a NUL byte", Hint: "save the file as UTF-8 text"})}
+		return nil, Diagnostics{pointAt(name, data, i, i+1, sheaf.Invalid.New("a jobspec cannot contain a NUL byte").WithHint("save the file as UTF-8 text"))}
 	}
 	if !utf8.Valid(data) {
 		i := firstBadUTF8(data)
-		return nil, Diagnostics{pointAt(name, data, i, i+1, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("byte 0x%02x is not valid UTF-8", data[i]), Hint: "save the file as UTF-8 text"})}
+		return nil, Diagnostics{pointAt(name, data, i, i+1, sheaf.Invalid.Errorf("byte 0x%02x is not valid UTF-8", data[i]).WithHint("save the file as UTF-8 text"))}
 	}
 	if isJSON(data) {
 		return data, nil
@@ -74,7 +73,7 @@ func measure(name string, src []byte) Diagnostics {
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos)
 	refuse := func(t hclsyntax.Token, msg, limit, hint string) Diagnostics {
 		return Diagnostics{pointAt(name, src, t.Range.Start.Byte, t.Range.End.Byte,
-			&sheaf.Error{Class: sheaf.Invalid, Msg: msg, Limit: limit, Hint: hint})}
+			sheaf.Invalid.New(msg).WithLimit(limit).WithHint(hint))}
 	}
 	stack := []frame{{}}
 	tooLong := func(t hclsyntax.Token) Diagnostics {
@@ -187,7 +186,7 @@ func measureVariables(opts Options) Diagnostics {
 	check := func(place, value string) {
 		total += len(value)
 		if !utf8.ValidString(value) || strings.IndexByte(value, 0) >= 0 {
-			ds = append(ds, Diagnostic{File: place, Problem: &sheaf.Error{Class: sheaf.Invalid, Msg: "the value is not text", Hint: "give it in UTF-8, without NUL"}})
+			ds = append(ds, Diagnostic{File: place, Problem: sheaf.Invalid.New("the value is not text").WithHint("give it in UTF-8, without NUL")})
 		}
 	}
 	for name, value := range opts.Vars {
@@ -198,7 +197,7 @@ func measureVariables(opts Options) Diagnostics {
 		check(name, value)
 	}
 	if total > maxVariables {
-		ds = append(ds, Diagnostic{File: "-var", Problem: &sheaf.Error{Class: sheaf.TooLarge, Msg: "the values of variables are too large", Limit: grouped(maxVariables) + " bytes"}})
+		ds = append(ds, Diagnostic{File: "-var", Problem: sheaf.TooLarge.New("the values of variables are too large").WithLimit(grouped(maxVariables) + " bytes")})
 	}
 	return ds
 }

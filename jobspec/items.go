@@ -69,8 +69,7 @@ func (b *block) addParameter(s *sheaf.Split, path, name string, v cty.Value) {
 		if !ok {
 			at := fmt.Sprintf("%s[%d]", path, len(s.Sweep))
 			rng, _ := b.locate(at)
-			b.report(rng, &sheaf.Error{Class: sheaf.Invalid, Field: at, Msg: fmt.Sprintf("a value of parameter %s is %s", quoted(name), kindOf(x)),
-				Hint: fmt.Sprintf(`write strings or numbers, as in %s = [0.1, 0.01] or %s = "1..20"`, mapKey(name), mapKey(name))})
+			b.report(rng, sheaf.Invalid.Errorf("a value of parameter %s is %s", quoted(name), kindOf(x)).WithField(at).WithHintf(`write strings or numbers, as in %s = [0.1, 0.01] or %s = "1..20"`, mapKey(name), mapKey(name)))
 			text = "" // keeps the parameter, so that references to it are no mistakes
 		}
 		p.Values = append(p.Values, text)

@@ -22,7 +22,7 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
 		switch {
 		case x.Type != "job":
 		case first != nil:
-			d.report(x.DefRange(), &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "there is a second job block", Limit: "1", Hint: "write each job into a file of its own"})
+			d.report(x.DefRange(), sheaf.Invalid.New("there is a second job block").WithField("job").WithLimit("1").WithHint("write each job into a file of its own"))
 		default:
 			first = x
 			b := d.block(x, "")
@@ -34,7 +34,7 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
 	file.end()
 	d.warnUnused(body, opts)
 	if first == nil && len(d.broken) == 0 {
-		d.diags = append(d.diags, Diagnostic{File: d.file, Problem: &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "there is no job block", Hint: `write job "NAME" { … }; "agent job init" writes an example`}})
+		d.diags = append(d.diags, Diagnostic{File: d.file, Problem: sheaf.Invalid.New("there is no job block").WithField("job").WithHint(`write job "NAME" { … }; "agent job init" writes an example`)})
 	}
 	if first == nil {
 		d.spoiled["name"], d.spoiled["task"] = true, true

@@ -135,7 +135,7 @@ func (r *jsonReader) value(s *scanner, path string, v reflect.Value) {
 				start := s.at
 				s.skip()
 				r.at[at] = [2]int{start, s.at}
-				r.report(at, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("unknown key %s", quoted(key)), Hint: didYouMean(key, keysOf(fields))})
+				r.report(at, sheaf.Invalid.Errorf("unknown key %s", quoted(key)).WithHint(didYouMean(key, keysOf(fields))))
 				return
 			}
 			r.value(s, at, f)
@@ -203,7 +203,7 @@ func (r *jsonReader) object(s *scanner, path string, read func(key, at string)) 
 		if seen[key] {
 			s.skip()
 			r.at[at] = keyAt
-			r.report(at, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("key %s is given twice", quoted(key)), Hint: "give it once"})
+			r.report(at, sheaf.Invalid.Errorf("key %s is given twice", quoted(key)).WithHint("give it once"))
 			continue
 		}
 		seen[key] = true

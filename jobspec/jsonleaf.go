@@ -3,7 +3,6 @@ package jobspec
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"math/big"
 	"reflect"
 	"strings"
@@ -35,7 +34,7 @@ func (r *jsonReader) leaf(s *scanner, path string, v reflect.Value) {
 		f, _, _ := big.ParseFloat(string(raw), 10, 200, big.ToNearestEven)
 		_, p = wholeNumber(name, path, printable(string(raw)), f)
 		if p == nil {
-			p = &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%s is %s", name, raw), Limit: spanOf(path).String(), Hint: "write it without a fraction or exponent"}
+			p = sheaf.Invalid.Errorf("%s is %s", name, raw).WithLimit(spanOf(path).String()).WithHint("write it without a fraction or exponent")
 		}
 	case v.Type() == reflect.TypeFor[int]():
 		_, p = wholeNumber(name, path, printable(shorten(string(raw))), nil)
@@ -56,7 +55,7 @@ func (r *jsonReader) leaf(s *scanner, path string, v reflect.Value) {
 		p = &c
 	}
 	if p == nil {
-		p = &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%s is %s", name, printable(shorten(string(raw)))), Hint: "write a " + jsonKind(v.Type())}
+		p = sheaf.Invalid.Errorf("%s is %s", name, printable(shorten(string(raw)))).WithHint("write a " + jsonKind(v.Type()))
 	}
 	r.report(path, p)
 }

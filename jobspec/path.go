@@ -258,7 +258,7 @@ func (d *decoder) absolute(field string, p *string) bool {
 			return true
 		}
 		rng, _ := d.locate(field)
-		d.report(rng, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: msg, Hint: hint})
+		d.report(rng, sheaf.Invalid.New(msg).WithField(field).WithHint(hint))
 		return false
 	}
 	*p = path.Clean(*p)

@@ -1,7 +1,6 @@
 package jobspec
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -65,8 +64,7 @@ func (d *decoder) template(path string, e hclsyntax.Expression, t *templated) bo
 		return ok
 	case *hclsyntax.ScopeTraversalExpr:
 		if runtimeRoots[e.Traversal.RootName()] {
-			d.report(e.Range(), &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("run-time reference %s is outside a string", d.textOf(e.Range())),
-				Hint: fmt.Sprintf(`write "${%s}"`, d.textOf(e.Range()))})
+			d.report(e.Range(), sheaf.Invalid.Errorf("run-time reference %s is outside a string", d.textOf(e.Range())).WithField(path).WithHintf(`write "${%s}"`, d.textOf(e.Range())))
 			return false
 		}
 	}
@@ -76,7 +74,7 @@ func (d *decoder) template(path string, e hclsyntax.Expression, t *templated) bo
 	}
 	s, ok := asString(v)
 	if !ok {
-		d.report(e.Range(), &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("%s cannot be used in a string", kindOf(v)), Hint: "write a string in quotes; join makes one of a list"})
+		d.report(e.Range(), sheaf.Invalid.Errorf("%s cannot be used in a string", kindOf(v)).WithField(path).WithHint("write a string in quotes; join makes one of a list"))
 		return false
 	}
 	t.text.WriteString(s)
@@ -106,17 +104,15 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 	}
 	if t.ofStart && !sheaf.IsStartReference(name) {
 		msg, hint := d.unknownName(d.textOf(e.Range()))
-		d.report(e.Range(), &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: msg, Hint: hint})
+		d.report(e.Range(), sheaf.Invalid.New(msg).WithField(path).WithHint(hint))
 		return false
 	}
 	if !dotted || !ok {
-		d.report(e.Range(), &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("unknown run-time reference ${%s}", d.textOf(e.Range())),
-			Hint: didYouMean(name, known)})
+		d.report(e.Range(), sheaf.Invalid.Errorf("unknown run-time reference ${%s}", d.textOf(e.Range())).WithField(path).WithHint(didYouMean(name, known)))
 		return false
 	}
 	if strings.HasSuffix(t.text.String(), "$") {
-		d.report(e.Range(), &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("there is a $ directly before ${%s}", name),
-			Hint: "put something between them, or write $${ for a plain ${"})
+		d.report(e.Range(), sheaf.Invalid.Errorf("there is a $ directly before ${%s}", name).WithField(path).WithHint("put something between them, or write $${ for a plain ${"))
 		return false
 	}
 	t.flush()
@@ -136,7 +132,7 @@ func (d *decoder) branch(path string, e *hclsyntax.ConditionalExpr) hclsyntax.Ex
 		return nil
 	}
 	if v.IsNull() || v.Type() != cty.Bool {
-		d.report(e.Condition.Range(), &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("the condition is %s, neither true nor false", show(v)), Hint: "compare with == or another operator"})
+		d.report(e.Condition.Range(), sheaf.Invalid.Errorf("the condition is %s, neither true nor false", show(v)).WithField(path).WithHint("compare with == or another operator"))
 		return nil
 	}
 	if v.True() {
@@ -179,7 +175,7 @@ func (b *block) templateMap(name string, to *map[string]string) {
 		if !ok {
 			path := b.field(name) + "." + key
 			rng, _ := b.locate(path)
-			b.report(rng, &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("%s of %s is not a string", quoted(key), name), Hint: `write a string in quotes`})
+			b.report(rng, sheaf.Invalid.Errorf("%s of %s is not a string", quoted(key), name).WithField(path).WithHint(`write a string in quotes`))
 			continue
 		}
 		(*to)[key] = s

@@ -41,7 +41,7 @@ func (b *block) rows(s *sheaf.Split) {
 			b.locateItems("rows")
 			at := fmt.Sprintf("%s[%d]", b.field("rows"), i)
 			rng, _ := b.locate(at)
-			b.report(rng, &sheaf.Error{Class: sheaf.Invalid, Field: b.field("rows"), Msg: fmt.Sprintf("row %d %s", i+1, err), Hint: rowsHint})
+			b.report(rng, sheaf.Invalid.Errorf("row %d %s", i+1, err).WithField(b.field("rows")).WithHint(rowsHint))
 			return
 		}
 		table.Values = append(table.Values, row)

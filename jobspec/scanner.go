@@ -93,7 +93,7 @@ func measureJSON(src []byte) (p *sheaf.Error, at int) {
 		case inText:
 		case ch == '{' || ch == '[':
 			if depth++; depth > maxNesting {
-				return &sheaf.Error{Class: sheaf.Invalid, Msg: "brackets are nested too deeply", Limit: strconv.Itoa(maxNesting), Hint: "a job needs six levels"}, i
+				return sheaf.Invalid.New("brackets are nested too deeply").WithLimit(strconv.Itoa(maxNesting)).WithHint("a job needs six levels"), i
 			}
 		case ch == '}' || ch == ']':
 			depth--
@@ -108,5 +108,5 @@ func measureJSON(src []byte) (p *sheaf.Error, at int) {
 	if errors.As(err, &syntax) {
 		at = max(0, int(syntax.Offset)-1)
 	}
-	return &sheaf.Error{Class: sheaf.Invalid, Msg: "malformed JSON: " + err.Error(), Hint: "correct it here or shortly before"}, at
+	return sheaf.Invalid.New("malformed JSON: " + err.Error()).WithHint("correct it here or shortly before"), at
 }

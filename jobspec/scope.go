@@ -47,7 +47,7 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 		b.path = "variable." + b.label
 		v := b.variable()
 		if vars[v.name] != nil {
-			b.report(x.DefRange(), &sheaf.Error{Class: sheaf.Invalid, Field: b.path, Msg: fmt.Sprintf("variable %s is declared twice", quoted(v.name)), Hint: "keep one of them"})
+			b.report(x.DefRange(), sheaf.Invalid.Errorf("variable %s is declared twice", quoted(v.name)).WithField(b.path).WithHint("keep one of them"))
 			continue
 		}
 		vars[v.name] = v
@@ -57,8 +57,7 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 	values := map[string]cty.Value{}
 	for name, v := range vars {
 		if v.value == cty.NilVal {
-			d.report(v.rng, &sheaf.Error{Class: sheaf.Invalid, Field: "variable." + name, Msg: fmt.Sprintf("variable %s has no value", quoted(name)),
-				Hint: fmt.Sprintf("give it with -var %s=…, in a -var-file, as %s%s, or as default", name, envPrefix, name)})
+			d.report(v.rng, sheaf.Invalid.Errorf("variable %s has no value", quoted(name)).WithField("variable."+name).WithHintf("give it with -var %s=…, in a -var-file, as %s%s, or as default", name, envPrefix, name))
 			v.value = cty.DynamicVal
 		}
 		if v.sensitive {
@@ -79,7 +78,7 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 func (b *block) variable() *variable {
 	v := &variable{name: b.label, typ: cty.DynamicPseudoType, fallback: cty.NilVal, rng: b.header}
 	if !hclsyntax.ValidIdentifier(v.name) {
-		b.report(b.at[b.field("name")], &sheaf.Error{Class: sheaf.Invalid, Field: b.field("name"), Msg: fmt.Sprintf("%s cannot be a variable's name", quoted(v.name)), Hint: "begin with a letter and go on with letters, digits, - and _"})
+		b.report(b.at[b.field("name")], sheaf.Invalid.Errorf("%s cannot be a variable's name", quoted(v.name)).WithField(b.field("name")).WithHint("begin with a letter and go on with letters, digits, - and _"))
 	}
 	b.ctx = &hcl.EvalContext{Functions: functions}
 	if e := b.expr("type"); e != nil {
@@ -128,7 +127,7 @@ func (d *decoder) assign(vars map[string]*variable, opts Options) {
 			continue
 		}
 		for _, x := range body.Blocks {
-			d.report(x.TypeRange, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("a file of variables holds no block %s", quoted(x.Type)), Hint: "write NAME = VALUE, one a line"})
+			d.report(x.TypeRange, sheaf.Invalid.Errorf("a file of variables holds no block %s", quoted(x.Type)).WithHint("write NAME = VALUE, one a line"))
 		}
 		for _, a := range sorted(body.Attributes) {
 			v := vars[a.Name]
@@ -157,7 +156,7 @@ func (d *decoder) assign(vars map[string]*variable, opts Options) {
 // undeclared returns the error for setting a variable that the jobspec does not declare. If its name looks misspelled,
 // the variable that was probably meant is not reported as missing.
 func (d *decoder) undeclared(name string, vars map[string]*variable) *sheaf.Error {
-	p := &sheaf.Error{Class: sheaf.Invalid, Field: "variable." + name, Msg: fmt.Sprintf("the jobspec declares no variable %s", quoted(name))}
+	p := sheaf.Invalid.Errorf("the jobspec declares no variable %s", quoted(name)).WithField("variable." + name)
 	known := slices.Collect(maps.Keys(vars))
 	if meant := vars[nearest(name, known)]; meant != nil {
 		meant.excuse()
@@ -195,8 +194,7 @@ func (d *decoder) set(v *variable, place, text string) {
 			return
 		}
 	}
-	d.report(rng, &sheaf.Error{Class: sheaf.Invalid, Field: "variable." + v.name, Msg: fmt.Sprintf("%s is not a value of type %s", quoted(text), typeexpr.TypeString(v.typ)),
-		Hint: `write it in HCL syntax, as in '["a", "b"]'`})
+	d.report(rng, sheaf.Invalid.Errorf("%s is not a value of type %s", quoted(text), typeexpr.TypeString(v.typ)).WithField("variable."+v.name).WithHint(`write it in HCL syntax, as in '["a", "b"]'`))
 	v.value = cty.DynamicVal
 }
 
@@ -204,7 +202,7 @@ func (d *decoder) set(v *variable, place, text string) {
 func (d *decoder) fit(v *variable, value cty.Value, rng hcl.Range) {
 	x, err := convert.Convert(value, v.typ)
 	if err != nil {
-		d.report(rng, &sheaf.Error{Class: sheaf.Invalid, Field: "variable." + v.name, Msg: fmt.Sprintf("variable %s: %s", quoted(v.name), err), Hint: "give it a " + typeexpr.TypeString(v.typ)})
+		d.report(rng, sheaf.Invalid.Errorf("variable %s: %s", quoted(v.name), err).WithField("variable."+v.name).WithHint("give it a "+typeexpr.TypeString(v.typ)))
 		x = cty.DynamicVal
 	}
 	v.value = x

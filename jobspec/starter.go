@@ -2,7 +2,6 @@ package jobspec
 
 import (
 	"embed"
-	"fmt"
 	"slices"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -15,7 +14,7 @@ var templates embed.FS
 // name lists the names.
 func Template(name string) ([]byte, error) {
 	if !slices.Contains(TemplateNames(), name) {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "template", Msg: fmt.Sprintf("there is no template %s", quoted(name)), Hint: didYouMean(name, TemplateNames())}
+		return nil, sheaf.Invalid.Errorf("there is no template %s", quoted(name)).WithField("template").WithHint(didYouMean(name, TemplateNames()))
 	}
 	return templates.ReadFile("templates/" + name + ".hcl")
 }

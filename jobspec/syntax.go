@@ -32,7 +32,7 @@ func (d *decoder) adopt(path string, diags hcl.Diagnostics) {
 		if h.Severity != hcl.DiagError {
 			continue
 		}
-		p := &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: lowerFirst(strings.TrimSuffix(h.Summary, ".")), Hint: hints[h.Summary]}
+		p := sheaf.Invalid.New(lowerFirst(strings.TrimSuffix(h.Summary, "."))).WithField(path).WithHint(hints[h.Summary])
 		rng := hcl.Range{Filename: d.file, Start: hcl.InitialPos, End: hcl.InitialPos}
 		if h.Subject != nil {
 			rng = *h.Subject

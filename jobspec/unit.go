@@ -36,7 +36,7 @@ func parseDuration(name, s string) (sheaf.Duration, *sheaf.Error) {
 	if err == nil {
 		return sheaf.Duration(d), nil
 	}
-	p := &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%s is %s, which is not a duration", name, quoted(s)), Hint: `write a number and a unit, as in "90s", "10m" or "2h"`}
+	p := sheaf.Invalid.Errorf("%s is %s, which is not a duration", name, quoted(s)).WithHint(`write a number and a unit, as in "90s", "10m" or "2h"`)
 	t := strings.ToLower(strings.TrimSpace(s))
 	switch digits := strings.TrimLeft(t, "0123456789. "); {
 	case t != "" && digits == "":

@@ -19,7 +19,7 @@ var refusals = []refusal{
 func (c *checker) refuse(j *sheaf.Job) {
 	for _, r := range refusals {
 		for _, path := range r.in(j) {
-			c.found = append(c.found, &sheaf.Error{Class: sheaf.Unsupported, Field: path, Msg: r.what + " is not supported in this version", Hint: unsupportedHint(path)})
+			c.found = append(c.found, sheaf.Unsupported.New(r.what+" is not supported in this version").WithField(path).WithHint(unsupportedHint(path)))
 		}
 	}
 }

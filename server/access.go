@@ -74,11 +74,11 @@ func (s *Server) BootstrapACL(ctx context.Context, secret string) (sheaf.Token, 
 
 func checkSecret(secret string) error {
 	if len(secret) < minSecret || len(secret) > maxSecret {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "secret", Msg: fmt.Sprintf("the secret has %d characters", len(secret)), Limit: fmt.Sprintf("%d to %d characters", minSecret, maxSecret), Hint: "leave it out to generate one"}
+		return sheaf.Invalid.Errorf("the secret has %d characters", len(secret)).WithField("secret").WithLimitf("%d to %d characters", minSecret, maxSecret).WithHint("leave it out to generate one")
 	}
 	for _, c := range []byte(secret) {
 		if c <= ' ' || c > '~' {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "secret", Msg: "the secret has characters that are not allowed in a header", Hint: "use ASCII letters, digits and punctuation"}
+			return sheaf.Invalid.New("the secret has characters that are not allowed in a header").WithField("secret").WithHint("use ASCII letters, digits and punctuation")
 		}
 	}
 	return nil
@@ -103,7 +103,7 @@ func (s *Server) resetIndex() (uint64, error) {
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
 	if err != nil {
-		return 0, &sheaf.Error{Class: sheaf.Conflict, Field: resetFile, Msg: fmt.Sprintf("%s must contain only the reset index", f.Name()), Hint: "write the number from the error of `agent acl bootstrap` into it"}
+		return 0, sheaf.Conflict.Errorf("%s must contain only the reset index", f.Name()).WithField(resetFile).WithHint("write the number from the error of `agent acl bootstrap` into it")
 	}
 	return n, nil
 }
@@ -118,7 +118,7 @@ func (s *Server) makeToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken
 	}
 	got := s.store.Snapshot().Token(t.Accessor)
 	if got == nil {
-		return sheaf.Token{}, &sheaf.Error{Class: sheaf.Conflict, Msg: "the token was deleted as soon as it was made"}
+		return sheaf.Token{}, sheaf.Conflict.New("the token was deleted as soon as it was made")
 	}
 	return got.Show(), nil
 }
@@ -128,13 +128,13 @@ func (s *Server) makeToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken
 // cannot be reached or are slow.
 func (s *Server) CreateToken(ctx context.Context, t sheaf.Token, ttl time.Duration) (made sheaf.Token, secret string, behind []string, err error) {
 	if t.Type != sheaf.TokenClient && t.Type != sheaf.TokenManagement {
-		return made, "", nil, &sheaf.Error{Class: sheaf.Invalid, Field: "type", Msg: fmt.Sprintf("unknown token type %q", t.Type), Limit: "client or management"}
+		return made, "", nil, sheaf.Invalid.Errorf("unknown token type %q", t.Type).WithField("type").WithLimit("client or management")
 	}
 	if ttl < 0 || ttl > MaxTokenTTL || ttl > 0 && ttl < time.Second {
-		return made, "", nil, &sheaf.Error{Class: sheaf.Invalid, Field: "ttl", Msg: fmt.Sprintf("the token's TTL is %v", ttl), Limit: fmt.Sprintf("1s to %v", MaxTokenTTL), Hint: "leave it out for a token that does not expire"}
+		return made, "", nil, sheaf.Invalid.Errorf("the token's TTL is %v", ttl).WithField("ttl").WithLimitf("1s to %v", MaxTokenTTL).WithHint("leave it out for a token that does not expire")
 	}
 	if t.Global && s.regions.federation == nil {
-		return made, "", nil, &sheaf.Error{Class: sheaf.Invalid, Field: "global", Msg: "this region is not in a federation, so no token is valid in others", Hint: "leave out -global, or add a federation block to the configuration of its servers"}
+		return made, "", nil, sheaf.Invalid.New("this region is not in a federation, so no token is valid in others").WithField("global").WithHint("leave out -global, or add a federation block to the configuration of its servers")
 	}
 	c := &fsm.ACLToken{Name: t.Name, Management: t.Type == sheaf.TokenManagement, Policies: t.Policies, Global: t.Global}
 	if ttl > 0 {

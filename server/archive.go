@@ -54,15 +54,12 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 	}
 	archive := got.Archive
 	if most, _ := s.supported(ctx); got.State.Level > max(most, s.store.Snapshot().Level()) {
-		return got.State, &sheaf.Error{
-			Class: sheaf.Conflict, Field: "snapshot", Msg: fmt.Sprintf("the snapshot is at level %d, but not all servers support more than level %d", got.State.Level, most),
-			Hint: "`agent operator level` shows which servers to upgrade first",
-		}
+		return got.State, sheaf.Conflict.Errorf("the snapshot is at level %d, but not all servers support more than level %d", got.State.Level, most).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
 	}
 	now := s.store.Snapshot()
 	own := now.Cluster()
 	if own.ID != got.State.Cluster.ID && !force {
-		return got.State, &sheaf.Error{Class: sheaf.Conflict, Field: "snapshot", Msg: fmt.Sprintf("the snapshot is from cluster %s, but this is cluster %s", got.State.Cluster.ID, own.ID), Hint: "use -force to restore it in this cluster"}
+		return got.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s", got.State.Cluster.ID, own.ID).WithField("snapshot").WithHint("use -force to restore it in this cluster")
 	}
 	if path, archive.Size, err = adopt(dir, path, own, now.Epoch()); err != nil {
 		return got.State, err
@@ -140,7 +137,7 @@ func Inspect(path string) (Inspected, error) {
 	defer body.Close()
 	s, err := state.Inspect(body)
 	if err != nil {
-		err = &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("%s contains no state", path), Err: err}
+		err = sheaf.Invalid.Errorf("%s contains no state", path).WithCause(err).WithField(path)
 	}
 	return Inspected{a, s}, err
 }
@@ -150,7 +147,7 @@ func receive(path string, r io.Reader) error {
 	head := make([]byte, len(consensus.ArchivePrefix))
 	switch _, err := io.ReadFull(r, head); {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), err == nil && string(head) != consensus.ArchivePrefix:
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "snapshot", Msg: "the file sent is not a complete snapshot", Hint: "send a file that `agent operator snapshot save` wrote"}
+		return sheaf.Invalid.New("the file sent is not a complete snapshot").WithField("snapshot").WithHint("send a file that `agent operator snapshot save` wrote")
 	case err != nil:
 		return fmt.Errorf("receive the snapshot: %w", err)
 	}

@@ -36,10 +36,7 @@ func ownLevel(limit *int) (uint32, error) {
 	case limit == nil:
 		return level.Newest, nil
 	case *limit < level.First || *limit > level.Newest:
-		return 0, &sheaf.Error{
-			Class: sheaf.Invalid, Field: "server.max_level", Msg: fmt.Sprintf("max_level is %d", *limit), Limit: fmt.Sprintf("%d to %d", level.First, level.Newest),
-			Hint: "remove max_level to use every level that all servers support",
-		}
+		return 0, sheaf.Invalid.Errorf("max_level is %d", *limit).WithField("server.max_level").WithLimitf("%d to %d", level.First, level.Newest).WithHint("remove max_level to use every level that all servers support")
 	}
 	return uint32(*limit), nil
 }
@@ -185,10 +182,7 @@ func (s *Server) tooLow(what string, needs uint32) error {
 			names = append(names, cmp.Or(w.Name, w.ID))
 		}
 	}
-	e := &sheaf.Error{
-		Class: sheaf.Conflict, Msg: fmt.Sprintf("%s need level %d of the log, and it is at level %d", what, needs, is.Level),
-		Hint: "all servers support that level, and it rises in a moment: try again",
-	}
+	e := sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", what, needs, is.Level).WithHint("all servers support that level, and it rises in a moment: try again")
 	if len(names) > 0 {
 		e.Msg += ", held back by " + strings.Join(names, ", ")
 		e.Hint = "`agent operator level` says what to do about these servers"

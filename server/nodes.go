@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
@@ -76,7 +75,7 @@ func (s *Server) DrainProgress(id sheaf.NodeID) (sheaf.DrainProgress, error) {
 	snap := s.store.Snapshot()
 	n := snap.Node(id)
 	if n == nil {
-		return sheaf.DrainProgress{}, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("there is no node %s", id)}
+		return sheaf.DrainProgress{}, sheaf.NotFound.Errorf("there is no node %s", id)
 	}
 	p := sheaf.DrainProgress{Node: n.Node, Waiting: []string{}}
 	for r := range snap.LiveRuns() {

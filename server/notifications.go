@@ -62,7 +62,7 @@ func (s *Server) postNotice(ctx context.Context, n *state.Notice) error {
 func (s *Server) secretFor(snap *state.Snapshot, namespace, job, name string) (sheaf.Secret, error) {
 	x := snap.Secret(namespace, name)
 	if x == nil || !sheaf.GrantedTo(x.Jobs, job) {
-		return sheaf.Secret{}, &sheaf.Error{Class: sheaf.NotFound, Field: "notify", Msg: fmt.Sprintf("namespace %q has no secret %q for job %q", namespace, name, job)}
+		return sheaf.Secret{}, sheaf.NotFound.Errorf("namespace %q has no secret %q for job %q", namespace, name, job).WithField("notify")
 	}
 	keys, err := s.keys()
 	if err != nil {
@@ -70,7 +70,7 @@ func (s *Server) secretFor(snap *state.Snapshot, namespace, job, name string) (s
 	}
 	value, err := keys.Open(rpc.SecretLabel(x.Namespace, x.Name), x.Sealed)
 	if err != nil {
-		return sheaf.Secret{}, &sheaf.Error{Class: sheaf.Unavailable, Field: "server.secrets_key_file", Msg: fmt.Sprintf("this server cannot open secret %q", name), Err: err, Hint: "give every server the same keys"}
+		return sheaf.Secret{}, sheaf.Unavailable.Errorf("this server cannot open secret %q", name).WithCause(err).WithField("server.secrets_key_file").WithHint("give every server the same keys")
 	}
 	return sheaf.NewSecret(value), nil
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/sheaf"
@@ -38,7 +37,7 @@ func (s *Server) RemovePeer(ctx context.Context, id string, force bool) error {
 	if s.config.Gossip != nil && !force && id != s.config.ID {
 		for _, m := range s.config.Gossip.Servers() {
 			if m.Server == id && !m.Leaving {
-				return &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: fmt.Sprintf("server %s is alive at %s and would be added again", id, m.Address), Hint: "run `agent server leave` there, or stop it first"}
+				return sheaf.Conflict.Errorf("server %s is alive at %s and would be added again", id, m.Address).WithField("id").WithHint("run `agent server leave` there, or stop it first")
 			}
 		}
 	}

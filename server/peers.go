@@ -44,7 +44,7 @@ func (p *peers) client(address string) (wire.PeersClient, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server is stopping"}
+		return nil, sheaf.Unavailable.New("this server is stopping")
 	}
 	c := p.conns[address]
 	if c == nil {
@@ -128,7 +128,7 @@ func (s *Server) Leave(ctx context.Context) error {
 		}
 	}
 	if others == 0 {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: "this server is the only voter: the state would be lost", Hint: "stop it instead: it keeps the state for its next start"}
+		return sheaf.Conflict.New("this server is the only voter: the state would be lost").WithHint("stop it instead: it keeps the state for its next start")
 	}
 	s.tellLeaving(true)
 	for {
@@ -141,7 +141,7 @@ func (s *Server) Leave(ctx context.Context) error {
 		case <-time.After(leaveRetry):
 		case <-ctx.Done():
 			s.tellLeaving(false)
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server could not leave", Err: err, Hint: "it is still a member: try again when the servers have a leader"}
+			return sheaf.Unavailable.New("this server could not leave").WithCause(err).WithHint("it is still a member: try again when the servers have a leader")
 		}
 	}
 }

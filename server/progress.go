@@ -59,12 +59,12 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 	snap := s.store.Snapshot()
 	r := snap.Run(id)
 	if r == nil {
-		return Explanation{}, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("there is no run %s", id)}
+		return Explanation{}, sheaf.NotFound.Errorf("there is no run %s", id)
 	}
 	e := Explanation{Run: id, Status: r.Status, Error: r.Error}
 	if partition >= 0 {
 		if r.Partitions == nil || partition >= r.Partitions.Len() && !r.IsReduce(partition) {
-			return Explanation{}, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("run %s has no partition %d", id, partition)}
+			return Explanation{}, sheaf.NotFound.Errorf("run %s has no partition %d", id, partition)
 		}
 		p := snap.Partition(r, partition)
 		e.Partition = &p

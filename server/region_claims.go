@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/multiregion/link"
@@ -25,7 +24,7 @@ func (s *Server) RegionRefused(region string) error {
 func (s *Server) AcceptRegion(ctx context.Context, region string) error {
 	var refusal *link.NotAccepted
 	if !errors.As(s.RegionRefused(region), &refusal) {
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "region", Msg: fmt.Sprintf("region %q waits for no operator to accept its state", region), Hint: "`agent region list` shows which regions do"}
+		return sheaf.Conflict.Errorf("region %q waits for no operator to accept its state", region).WithField("region").WithHint("`agent region list` shows which regions do")
 	}
 	is := refusal.Home
 	c := &fsm.AcceptRegion{Region: is.Region, Cluster: is.Cluster, Epoch: is.Epoch}

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -33,14 +32,14 @@ func (s *Server) surveyFor(ctx context.Context, region string, req *wire.SurveyR
 		return nil, err
 	}
 	if err := s.RegionRefused(region); err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Conflict, Msg: err.Error()}
+		return nil, sheaf.Conflict.New(err.Error())
 	}
 	job := new(sheaf.Job)
 	if err := json.Unmarshal(req.JobJson, job); err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "the job cannot be read", Err: err}
+		return nil, sheaf.Invalid.New("the job cannot be read").WithCause(err).WithField("job")
 	}
 	if n := s.store.Snapshot().Namespace(job.Namespace); n == nil || n.Closed {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "namespace", Msg: fmt.Sprintf("there is no namespace %q", job.Namespace)}
+		return nil, sheaf.Invalid.Errorf("there is no namespace %q", job.Namespace).WithField("namespace")
 	}
 	return t.SurveyFor(ctx, job, req)
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"sync/atomic"
 	"time"
@@ -45,7 +44,7 @@ func (s *Server) Federate(f *federation.Federation) {
 // outputsOf returns the connection to the outputs of another region.
 func (s *Server) outputsOf(region string) (wire.NodesClient, error) {
 	if s.regions.federation == nil {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("outputs lie in region %q, and this server belongs to no federation", region), Hint: "add the federation block to its configuration again"}
+		return nil, sheaf.Unavailable.Errorf("outputs lie in region %q, and this server belongs to no federation", region).WithHint("add the federation block to its configuration again")
 	}
 	conn, err := s.regions.federation.Connect(region)
 	if err != nil {
@@ -106,7 +105,7 @@ func (r regionService) FollowAccess(stream grpc.BidiStreamingServer[wire.AccessF
 		if p := r.server.regions.publisher.Load(); p != nil {
 			err = p.Serve(region, stream)
 		} else {
-			err = &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server does not lead the authoritative region", Hint: "try again"}
+			err = sheaf.Unavailable.New("this server does not lead the authoritative region").WithHint("try again")
 		}
 	}
 	return rpc.Status(ctx, err)
@@ -139,7 +138,7 @@ func (r regionService) CopyManifest(req *wire.CopyManifestRequest, st grpc.Serve
 	if err == nil {
 		run := r.server.store.Snapshot().Run(sheaf.RunID(req.Run))
 		if run == nil || run.Spread == nil || run.Created != req.Created {
-			err = &sheaf.Error{Class: sheaf.NotFound, Msg: "there is no run " + req.Run + " over several regions"}
+			err = sheaf.NotFound.New("there is no run " + req.Run + " over several regions")
 		} else {
 			err = link.SendManifest(r.server.store, run, int(req.First), st.Send)
 		}

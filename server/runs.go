@@ -153,7 +153,7 @@ func (s *Server) Grant(node sheaf.NodeID, run sheaf.RunID) ([]byte, error) {
 	}
 	n := s.store.Snapshot().Node(node)
 	if n == nil {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("there is no node %s", node)}
+		return nil, sheaf.NotFound.Errorf("there is no node %s", node)
 	}
 	return t.Hub().Grant(&n.Node, run), nil
 }
@@ -194,7 +194,7 @@ func (s *Server) Change(ctx context.Context, id sheaf.RunID, change RunChange) (
 			continue
 		}
 		if *x.is < 0 || *x.is > sheaf.MaxPartitions {
-			return Submitted{}, &sheaf.Error{Class: sheaf.Invalid, Field: x.name, Msg: fmt.Sprintf("%s is %d", x.name, *x.is), Limit: fmt.Sprintf("0 to %d", sheaf.MaxPartitions)}
+			return Submitted{}, sheaf.Invalid.Errorf("%s is %d", x.name, *x.is).WithField(x.name).WithLimitf("0 to %d", sheaf.MaxPartitions)
 		}
 		n := uint32(*x.is)
 		*x.to = &n
@@ -218,7 +218,7 @@ func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, part
 			c.Count = append(c.Count, uint32(r.Last-r.First+1))
 		}
 	default:
-		return Submitted{}, &sheaf.Error{Class: sheaf.Invalid, Field: "retry", Msg: fmt.Sprintf("unknown kind of retry %q", kind), Hint: "failed, lost, or a list of partitions"}
+		return Submitted{}, sheaf.Invalid.Errorf("unknown kind of retry %q", kind).WithField("retry").WithHint("failed, lost, or a list of partitions")
 	}
 	_, done, err := s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Retry(ctx, c) })
 	return done, err
@@ -237,7 +237,7 @@ func (s *Server) Node(id sheaf.NodeID) (wire.NodesClient, error) {
 	}
 	n := s.store.Snapshot().Node(id)
 	if n == nil {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("there is no node %s", id)}
+		return nil, sheaf.NotFound.Errorf("there is no node %s", id)
 	}
 	return s.nodes.Client(&n.Node)
 }

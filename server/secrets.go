@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sheaf-run/agent/internal/seal"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -23,7 +22,7 @@ func (s *Server) keys() (*seal.Keys, error) {
 // It seals the value before sending it anywhere.
 func (s *Server) PutSecret(ctx context.Context, namespace, name string, jobs []string, value sheaf.Secret) (sheaf.SecretStub, uint64, error) {
 	if n := len(value.Reveal()); n == 0 || n > sheaf.MaxSecret {
-		return sheaf.SecretStub{}, 0, &sheaf.Error{Class: sheaf.Invalid, Field: "value", Msg: fmt.Sprintf("the value of secret %q has %d bytes", name, n), Limit: fmt.Sprintf("1 to %d bytes", sheaf.MaxSecret), Hint: "store large data where the task can fetch it, and only the credentials for it here"}
+		return sheaf.SecretStub{}, 0, sheaf.Invalid.Errorf("the value of secret %q has %d bytes", name, n).WithField("value").WithLimitf("1 to %d bytes", sheaf.MaxSecret).WithHint("store large data where the task can fetch it, and only the credentials for it here")
 	}
 	if _, err := s.leads(); err != nil { // only the leader's key matters
 		return sheaf.SecretStub{}, 0, err
@@ -76,7 +75,7 @@ func (s *Server) ResealSecrets(ctx context.Context) (resealed int, err error) {
 		label := rpc.SecretLabel(x.Namespace, x.Name)
 		value, err := keys.Open(label, x.Sealed)
 		if err != nil {
-			return resealed, &sheaf.Error{Class: sheaf.Conflict, Field: "server.secrets_key_file", Msg: fmt.Sprintf("secret %q of namespace %q cannot be opened", x.Name, x.Namespace), Err: err, Hint: "add the key that sealed it to the key file, or store the secret again"}
+			return resealed, sheaf.Conflict.Errorf("secret %q of namespace %q cannot be opened", x.Name, x.Namespace).WithCause(err).WithField("server.secrets_key_file").WithHint("add the key that sealed it to the key file, or store the secret again")
 		}
 		c := &fsm.WriteSecret{What: fsm.WriteSecret_WHAT_RESEAL, Namespace: x.Namespace, Name: x.Name, Version: x.Version, Sealed: keys.Seal(label, value)}
 		switch _, _, err := s.writeSecret(ctx, c); sheaf.ClassOf(err) {

@@ -136,7 +136,7 @@ func New(c Config) (*Server, error) {
 	}
 	c.Heartbeat.fill()
 	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "data_dir", Msg: fmt.Sprintf("data directory %q is not absolute", c.DataDir), Hint: "write an absolute path, such as /var/lib/sheaf"}
+		return nil, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").WithHint("write an absolute path, such as /var/lib/sheaf")
 	}
 	s := &Server{config: c, nodes: rpc.NewNodes(c.Dialer), peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(), asked: newAsked(), poster: notify.NewPoster(c.Notify), renamed: make(chan struct{}, 1), ready: make(chan struct{})}
 	own, err := ownLevel(c.MaxLevel)

@@ -15,7 +15,7 @@ import (
 func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing, error) {
 	if job.Multiregion != nil {
 		if s.home() == "" {
-			return sheaf.Standing{}, &sheaf.Error{Class: sheaf.Invalid, Field: "multiregion", Msg: "this region belongs to no federation", Hint: "remove the multiregion block, or submit the job to a region of a federation"}
+			return sheaf.Standing{}, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").WithHint("remove the multiregion block, or submit the job to a region of a federation")
 		}
 		if err := s.knowsRegions("", job.Multiregion); err != nil {
 			return sheaf.Standing{}, err
@@ -104,7 +104,7 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, with
 	}
 	x := snap.Standing(namespace, name)
 	if x == nil {
-		return Submitted{}, &sheaf.Error{Class: sheaf.NotFound, Field: "name", Msg: fmt.Sprintf("namespace %q has no standing job %q", namespace, name), Hint: "`agent standing list` lists them"}
+		return Submitted{}, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").WithHint("`agent standing list` lists them")
 	}
 	job, err := x.Job().SetParameters(with.Params)
 	if err != nil {

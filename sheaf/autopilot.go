@@ -51,14 +51,14 @@ func (a Autopilot) Check() error {
 		{"server_stabilization_time", a.ServerStabilizationTime, 0},
 	} {
 		if v := time.Duration(d.value); v < d.least || v > maxAutopilotTime {
-			return &Error{Class: Invalid, Field: d.field, Msg: fmt.Sprintf("%s is %v", d.field, v), Limit: fmt.Sprintf("%v to %v", d.least, maxAutopilotTime)}
+			return Invalid.Errorf("%s is %v", d.field, v).WithField(d.field).WithLimitf("%v to %v", d.least, maxAutopilotTime)
 		}
 	}
 	if a.MaxTrailingLogs == 0 {
-		return &Error{Class: Invalid, Field: "max_trailing_logs", Msg: "max_trailing_logs is 0", Limit: "from 1", Hint: "a server is always a few entries behind"}
+		return Invalid.New("max_trailing_logs is 0").WithField("max_trailing_logs").WithLimit("from 1").WithHint("a server is always a few entries behind")
 	}
 	if a.MinQuorum > maxMinQuorum {
-		return &Error{Class: Invalid, Field: "min_quorum", Msg: fmt.Sprintf("min_quorum is %d", a.MinQuorum), Limit: fmt.Sprint("0 to ", maxMinQuorum)}
+		return Invalid.Errorf("min_quorum is %d", a.MinQuorum).WithField("min_quorum").WithLimit(fmt.Sprint("0 to ", maxMinQuorum))
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package sheaf
 
 import (
 	"encoding/json"
-	"fmt"
 	"time"
 )
 
@@ -19,11 +18,11 @@ func (d Duration) MarshalJSON() ([]byte, error) { return json.Marshal(d.String()
 func (d *Duration) UnmarshalJSON(b []byte) error {
 	var s string
 	if err := json.Unmarshal(b, &s); err != nil {
-		return &Error{Class: Invalid, Msg: fmt.Sprintf("duration %s has no unit", b), Hint: `write it with its unit, as in "10m"`}
+		return Invalid.Errorf("duration %s has no unit", b).WithHint(`write it with its unit, as in "10m"`)
 	}
 	v, err := time.ParseDuration(s)
 	if err != nil {
-		return &Error{Class: Invalid, Msg: fmt.Sprintf("invalid duration %q", s), Hint: `write a number and a unit, as in "90s" or "10m"`}
+		return Invalid.Errorf("invalid duration %q", s).WithHint(`write a number and a unit, as in "90s" or "10m"`)
 	}
 	*d = Duration(v)
 	return nil

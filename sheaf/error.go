@@ -1,6 +1,9 @@
 package sheaf
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Class is the kind of an error. It alone determines the HTTP status and the exit code.
 type Class string
@@ -31,6 +34,50 @@ type Error struct {
 	Err   error  `json:"-"`               // the cause, if any
 	// Unsent is set by package api if a request reached no agent, and so has changed nothing.
 	Unsent bool `json:"-"`
+}
+
+// New returns an error of class c.
+func (c Class) New(msg string) *Error { return &Error{Class: c, Msg: msg} }
+
+// Errorf returns an error of class c with a formatted message. Use [Error.WithCause] in place of %w.
+func (c Class) Errorf(format string, args ...any) *Error { return c.New(fmt.Sprintf(format, args...)) }
+
+// WithCause returns a copy of e that wraps err.
+func (e *Error) WithCause(err error) *Error {
+	c := *e
+	c.Err = err
+	return &c
+}
+
+// WithField returns a copy of e that names the option, argument or JSON path at fault.
+func (e *Error) WithField(field string) *Error {
+	c := *e
+	c.Field = field
+	return &c
+}
+
+// WithLimit returns a copy of e that names the exceeded limit.
+func (e *Error) WithLimit(limit string) *Error {
+	c := *e
+	c.Limit = limit
+	return &c
+}
+
+// WithLimitf is [Error.WithLimit] with formatting.
+func (e *Error) WithLimitf(format string, args ...any) *Error {
+	return e.WithLimit(fmt.Sprintf(format, args...))
+}
+
+// WithHint returns a copy of e with a remedy.
+func (e *Error) WithHint(hint string) *Error {
+	c := *e
+	c.Hint = hint
+	return &c
+}
+
+// WithHintf is [Error.WithHint] with formatting.
+func (e *Error) WithHintf(format string, args ...any) *Error {
+	return e.WithHint(fmt.Sprintf(format, args...))
 }
 
 // Error returns the message, followed by the cause and the limit.

@@ -3,7 +3,6 @@ package sheaf
 import (
 	"crypto/rand"
 	"encoding/hex"
-	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -38,9 +37,9 @@ func NewExecutionID(run RunID, partition int, attempt uint32) ExecutionID {
 func CheckName(what, s string) error {
 	switch {
 	case s == "":
-		return &Error{Class: Invalid, Field: what, Msg: what + " name is empty", Hint: "give it a name that begins with a letter or digit"}
+		return Invalid.New(what + " name is empty").WithField(what).WithHint("give it a name that begins with a letter or digit")
 	case len(s) > MaxNameLen:
-		return &Error{Class: Invalid, Field: what, Msg: fmt.Sprintf("%s name %q is %d bytes long", what, s[:24]+"…", len(s)), Limit: strconv.Itoa(MaxNameLen), Hint: "shorten it"}
+		return Invalid.Errorf("%s name %q is %d bytes long", what, s[:24]+"…", len(s)).WithField(what).WithLimit(strconv.Itoa(MaxNameLen)).WithHint("shorten it")
 	}
 	for i := 0; i < len(s); i++ {
 		c := s[i]
@@ -49,7 +48,7 @@ func CheckName(what, s string) error {
 			continue
 		}
 		r, _ := utf8.DecodeRuneInString(s[i:])
-		return &Error{Class: Invalid, Field: what, Msg: fmt.Sprintf("%s name %q may not hold %+q at byte %d", what, s, r, i), Hint: "names begin with a letter or digit and go on with [a-zA-Z0-9._-]"}
+		return Invalid.Errorf("%s name %q may not hold %+q at byte %d", what, s, r, i).WithField(what).WithHint("names begin with a letter or digit and go on with [a-zA-Z0-9._-]")
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (s *PartitionState) UnmarshalText(b []byte) error {
 			return nil
 		}
 	}
-	return &Error{Class: Invalid, Msg: "unknown partition state " + string(b)}
+	return Invalid.New("unknown partition state " + string(b))
 }
 
 // Terminal reports whether the state is final within a generation.

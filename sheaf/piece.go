@@ -63,7 +63,7 @@ func IsPiece(identity string) bool { return strings.HasPrefix(identity, piecePre
 // ParsePiece returns the piece with the given identity.
 func ParsePiece(identity string) (Piece, error) {
 	bad := func() (Piece, error) {
-		return Piece{}, &Error{Class: Internal, Msg: "the identity " + strconv.Quote(identity) + " of a piece is malformed"}
+		return Piece{}, Internal.New("the identity " + strconv.Quote(identity) + " of a piece is malformed")
 	}
 	rest, ok := strings.CutPrefix(identity, piecePrefix)
 	name, query, has := strings.Cut(rest, "?")

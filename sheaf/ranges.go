@@ -82,7 +82,7 @@ func ParseRanges(s string) (Ranges, error) {
 			last, err = strconv.Atoi(b)
 		}
 		if err != nil || first < 0 || last < first || last >= MaxPartitions {
-			return nil, &Error{Class: Invalid, Msg: fmt.Sprintf("invalid list of partitions %q", s), Hint: `write numbers and ranges, as in "3,7-9"`}
+			return nil, Invalid.Errorf("invalid list of partitions %q", s).WithHint(`write numbers and ranges, as in "3,7-9"`)
 		}
 		r = append(r, Range{first, last})
 	}

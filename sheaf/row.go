@@ -2,7 +2,6 @@ package sheaf
 
 import (
 	"encoding/json"
-	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -165,16 +164,10 @@ func (t *Rows) All() iter.Seq[[]string] {
 // CheckDialect validates the values of Split.Separator and Split.Quotes.
 func CheckDialect(separator, quotes string) *Error {
 	if separator != "" && (len(separator) > 1 || separator[0] >= utf8.RuneSelf || strings.ContainsAny(separator, "\"\\\r\n\x00")) {
-		return &Error{
-			Class: Invalid, Field: "split.separator", Msg: fmt.Sprintf("invalid separator %q", separator),
-			Hint: `use one ASCII character, such as ";" or "\t", that is not a quote, a backslash or a line end`,
-		}
+		return Invalid.Errorf("invalid separator %q", separator).WithField("split.separator").WithHint(`use one ASCII character, such as ";" or "\t", that is not a quote, a backslash or a line end`)
 	}
 	if !slices.Contains([]string{"", QuotesDouble, QuotesBackslash, QuotesEscape, QuotesNone}, quotes) {
-		return &Error{
-			Class: Invalid, Field: "split.quotes", Msg: fmt.Sprintf("invalid quotes %q", quotes),
-			Hint: `use "double", "backslash", "escape" or "none"`,
-		}
+		return Invalid.Errorf("invalid quotes %q", quotes).WithField("split.quotes").WithHint(`use "double", "backslash", "escape" or "none"`)
 	}
 	return nil
 }

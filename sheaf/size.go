@@ -2,7 +2,6 @@ package sheaf
 
 import (
 	"encoding/json"
-	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -33,14 +32,14 @@ func ParseSize(s string) (Size, error) {
 			break
 		}
 		if v < 0 {
-			return 0, &Error{Class: Invalid, Msg: fmt.Sprintf("size %q is negative", s)}
+			return 0, Invalid.Errorf("size %q is negative", s)
 		}
 		if v*u.factor >= math.MaxInt64 {
-			return 0, &Error{Class: Invalid, Msg: fmt.Sprintf("size %q is too large", s), Limit: "8EiB"}
+			return 0, Invalid.Errorf("size %q is too large", s).WithLimit("8EiB")
 		}
 		return Size(v * u.factor), nil
 	}
-	return 0, &Error{Class: Invalid, Msg: fmt.Sprintf("invalid size %q", s), Hint: `write a number and a unit, as in "512MiB" or "1GB"`}
+	return 0, Invalid.Errorf("invalid size %q", s).WithHint(`write a number and a unit, as in "512MiB" or "1GB"`)
 }
 
 // String returns the shortest exact form in binary units.
@@ -71,7 +70,7 @@ func (s Size) MarshalJSON() ([]byte, error) { return json.Marshal(s.String()) }
 func (s *Size) UnmarshalJSON(b []byte) error {
 	var t string
 	if err := json.Unmarshal(b, &t); err != nil {
-		return &Error{Class: Invalid, Msg: fmt.Sprintf("size %s has no unit", b), Hint: `write it as a string with its unit, as in "512MiB"`}
+		return Invalid.Errorf("size %s has no unit", b).WithHint(`write it as a string with its unit, as in "512MiB"`)
 	}
 	v, err := ParseSize(t)
 	if err != nil {

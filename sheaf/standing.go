@@ -1,7 +1,6 @@
 package sheaf
 
 import (
-	"fmt"
 	"maps"
 	"time"
 )
@@ -80,7 +79,7 @@ func (j *Job) GivenParameters() map[string]string {
 
 // AnotherStart returns the error for a start whose ID belongs to another run.
 func AnotherStart(id RunID) error {
-	return &Error{Class: Conflict, Field: "id", Msg: fmt.Sprintf("run %s exists, and another job or other values started it", id), Hint: "choose another ID"}
+	return Conflict.Errorf("run %s exists, and another job or other values started it", id).WithField("id").WithHint("choose another ID")
 }
 
 // Values of Notify.On: what a receiver is told about.

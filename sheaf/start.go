@@ -77,7 +77,7 @@ func (j *Job) SetParameters(values map[string]string) (*Job, error) {
 	for name, value := range values {
 		i := slices.IndexFunc(is.Parameters, func(p JobParameter) bool { return p.Name == name })
 		if i < 0 {
-			return nil, &Error{Class: Invalid, Field: "params", Msg: fmt.Sprintf("job %q has no parameter %q", j.Name, name), Hint: j.knownParameters()}
+			return nil, Invalid.Errorf("job %q has no parameter %q", j.Name, name).WithField("params").WithHint(j.knownParameters())
 		}
 		is.Parameters[i].Value = &value
 	}
@@ -95,10 +95,7 @@ func (j *Job) MissingParameters() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return &Error{
-		Class: Invalid, Field: "parameters", Msg: fmt.Sprintf("job %q needs values for its parameters: %s", j.Name, strings.Join(missing, ", ")),
-		Hint: "add " + strings.Join(sets, " "),
-	}
+	return Invalid.Errorf("job %q needs values for its parameters: %s", j.Name, strings.Join(missing, ", ")).WithField("parameters").WithHint("add " + strings.Join(sets, " "))
 }
 
 // knownParameters lists the parameters for a hint.
@@ -228,7 +225,7 @@ type filler struct {
 
 func (f *filler) fail(path, msg, hint string) {
 	if f.err == nil && !f.sample {
-		f.err = &Error{Class: Invalid, Field: path, Msg: msg, Hint: hint}
+		f.err = Invalid.New(msg).WithField(path).WithHint(hint)
 	}
 }
 

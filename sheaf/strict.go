@@ -17,7 +17,7 @@ const maxJSONDepth = 64
 // UTF-8, nesting beyond 64 levels and trailing data. Errors are Invalid and name the key.
 func DecodeStrict(data []byte, v any) error {
 	if !utf8.Valid(data) {
-		return &Error{Class: Invalid, Msg: "the JSON is not valid UTF-8"}
+		return Invalid.New("the JSON is not valid UTF-8")
 	}
 	if err := checkKeys(data); err != nil {
 		return err
@@ -51,7 +51,7 @@ func checkKeys(data []byte) error {
 		if top := len(stack) - 1; top >= 0 && stack[top].keys != nil && stack[top].next {
 			if key, ok := tok.(string); ok {
 				if stack[top].keys[key] {
-					return &Error{Class: Invalid, Field: key, Msg: fmt.Sprintf("key %q is given twice", key), Hint: "give it once"}
+					return Invalid.Errorf("key %q is given twice", key).WithField(key).WithHint("give it once")
 				}
 				stack[top].keys[key], stack[top].key, stack[top].next = true, key, false
 				continue
@@ -66,12 +66,12 @@ func checkKeys(data []byte) error {
 			stack = stack[:len(stack)-1]
 		}
 		if len(stack) > maxJSONDepth {
-			return &Error{Class: Invalid, Msg: "the JSON is nested too deeply", Limit: fmt.Sprint(maxJSONDepth)}
+			return Invalid.New("the JSON is nested too deeply").WithLimit(fmt.Sprint(maxJSONDepth))
 		}
 		if d, ok := tok.(json.Delim); !ok || d == '}' || d == ']' {
 			if len(stack) == 0 {
 				if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-					return &Error{Class: Invalid, Msg: "there is other data after the JSON value"}
+					return Invalid.New("there is other data after the JSON value")
 				}
 				return nil
 			}
@@ -87,11 +87,11 @@ func decodeError(err error) error {
 	}
 	var kind *json.UnmarshalTypeError
 	if errors.As(err, &kind) {
-		return &Error{Class: Invalid, Field: kind.Field, Msg: fmt.Sprintf("%s: a %s is not allowed here", kind.Field, kind.Value), Hint: "give a " + kind.Type.String()}
+		return Invalid.Errorf("%s: a %s is not allowed here", kind.Field, kind.Value).WithField(kind.Field).WithHint("give a " + kind.Type.String())
 	}
 	if key, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		key = strings.Trim(key, `"`)
-		return &Error{Class: Invalid, Field: key, Msg: fmt.Sprintf("key %q is unknown", key)}
+		return Invalid.Errorf("key %q is unknown", key).WithField(key)
 	}
-	return &Error{Class: Invalid, Msg: "malformed JSON", Err: err}
+	return Invalid.New("malformed JSON").WithCause(err)
 }

@@ -1,7 +1,6 @@
 package sheaf
 
 import (
-	"fmt"
 	"strings"
 )
 
@@ -103,11 +102,11 @@ func Expand(s string, lookup func(name string) (string, bool)) (string, error) {
 		b.WriteString(s[:i])
 		name, rest, ok := strings.Cut(s[i+2:], "}")
 		if !ok {
-			return "", &Error{Class: Invalid, Msg: fmt.Sprintf("reference %q is not closed", s[i:]), Hint: "close it with }, or write $${ for a plain ${"}
+			return "", Invalid.Errorf("reference %q is not closed", s[i:]).WithHint("close it with }, or write $${ for a plain ${")
 		}
 		v, ok := lookup(name)
 		if !ok {
-			return "", &Error{Class: Invalid, Msg: fmt.Sprintf("unknown reference ${%s}", name), Hint: "known: " + strings.Join(References, ", ") + ", node.attr.…; write $${ for a plain ${"}
+			return "", Invalid.Errorf("unknown reference ${%s}", name).WithHint("known: " + strings.Join(References, ", ") + ", node.attr.…; write $${ for a plain ${")
 		}
 		b.WriteString(v)
 		s = rest

@@ -2,7 +2,6 @@ package sheaf
 
 import (
 	"encoding/json"
-	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -25,7 +24,7 @@ func (t Threshold) Of(n int) int {
 
 // ParseThreshold parses "12" or "2.5%".
 func ParseThreshold(s string) (Threshold, error) {
-	bad := &Error{Class: Invalid, Msg: fmt.Sprintf("%q is neither a count nor a share", s), Hint: `write a whole number of partitions, or a share such as "1%"`}
+	bad := Invalid.Errorf("%q is neither a count nor a share", s).WithHint(`write a whole number of partitions, or a share such as "1%"`)
 	if p, ok := strings.CutSuffix(strings.TrimSpace(s), "%"); ok {
 		v, err := strconv.ParseFloat(strings.TrimSpace(p), 64)
 		if err != nil || !(v >= 0 && v <= 100) {

@@ -69,7 +69,7 @@ func Open(conf Config) (*Log, error) {
 		err = l.open()
 	}
 	if err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "audit.file", Msg: "open the audit log", Err: err, Hint: "name a file in a directory that the agent's user can write to, or set audit { enabled = false }"}
+		return nil, sheaf.Invalid.New("open the audit log").WithCause(err).WithField("audit.file").WithHint("name a file in a directory that the agent's user can write to, or set audit { enabled = false }")
 	}
 	return l, nil
 }

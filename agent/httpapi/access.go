@@ -106,15 +106,9 @@ func (c *caller) lacks(needs Capability, namespace string) error {
 		where = fmt.Sprintf(" in namespace %q", namespace)
 	}
 	if c.anonymous {
-		return &sheaf.Error{
-			Class: sheaf.NoIdentity, Field: api.HeaderToken, Msg: fmt.Sprintf("the request needs a token with %s%s", needs, where),
-			Hint: "set SHEAF_TOKEN or -token; an administrator can create a token with `agent acl token create`",
-		}
+		return sheaf.NoIdentity.Errorf("the request needs a token with %s%s", needs, where).WithField(api.HeaderToken).WithHint("set SHEAF_TOKEN or -token; an administrator can create a token with `agent acl token create`")
 	}
-	return &sheaf.Error{
-		Class: sheaf.Denied, Field: api.HeaderToken, Msg: fmt.Sprintf("the token lacks %s%s", needs, where),
-		Hint: "`agent acl token self` shows what it may do",
-	}
+	return sheaf.Denied.Errorf("the token lacks %s%s", needs, where).WithField(api.HeaderToken).WithHint("`agent acl token self` shows what it may do")
 }
 
 // allow returns an error if the caller lacks the endpoint's capability in a namespace.
@@ -142,7 +136,7 @@ func (a *API) recheck(ctx context.Context, secret string, was *caller, cancel co
 			cancel(err)
 			return
 		case now.rights != was.rights:
-			cancel(&sheaf.Error{Class: sheaf.Denied, Field: api.HeaderToken, Msg: "the token's policies have changed", Hint: "send the request again"})
+			cancel(sheaf.Denied.New("the token's policies have changed").WithField(api.HeaderToken).WithHint("send the request again"))
 			return
 		default:
 			was = now
@@ -189,10 +183,10 @@ func (a *API) off() error {
 	if a.ACL {
 		return nil
 	}
-	return &sheaf.Error{Class: sheaf.Conflict, Field: "acl", Msg: "ACLs are disabled on this agent: everyone has all rights", Hint: "set acl { enabled = true } in the configuration of every agent"}
+	return sheaf.Conflict.New("ACLs are disabled on this agent: everyone has all rights").WithField("acl").WithHint("set acl { enabled = true } in the configuration of every agent")
 }
 
 // hidden returns the error for something that does not exist or that this caller may not see.
 func hidden(what, name, hint string) error {
-	return &sheaf.Error{Class: sheaf.NotFound, Field: what, Msg: fmt.Sprintf("there is no %s %q", what, name), Hint: hint}
+	return sheaf.NotFound.Errorf("there is no %s %q", what, name).WithField(what).WithHint(hint)
 }

@@ -116,7 +116,7 @@ func New(conf Config) *API {
 			})
 			return
 		}
-		writeProblem(w, a.log, &sheaf.Error{Class: sheaf.NotFound, Msg: "there is nothing at " + r.Method + " " + r.URL.Path, Hint: "/v1/openapi.json lists the endpoints"})
+		writeProblem(w, a.log, sheaf.NotFound.New("there is nothing at "+r.Method+" "+r.URL.Path).WithHint("/v1/openapi.json lists the endpoints"))
 	})
 	return a
 }

@@ -50,7 +50,7 @@ func (a *API) ask(ctx context.Context, region, method, path, secret string, head
 func saidBy(region string, status int, answer []byte) *sheaf.Error {
 	said := new(Problem)
 	if err := json.Unmarshal(answer, said); err != nil || said.Code == "" {
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("region %q answered %s", region, http.StatusText(status)), Hint: "try again"}
+		return sheaf.Unavailable.Errorf("region %q answered %s", region, http.StatusText(status)).WithHint("try again")
 	}
-	return &sheaf.Error{Class: said.Code, Field: said.Field, Msg: fmt.Sprintf("region %q: %s", region, said.Detail), Limit: said.Limit, Hint: said.Hint}
+	return said.Code.Errorf("region %q: %s", region, said.Detail).WithField(said.Field).WithLimit(said.Limit).WithHint(said.Hint)
 }

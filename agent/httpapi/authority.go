@@ -43,15 +43,10 @@ func (a *API) tokenElsewhere(accessor string) bool {
 func (a *API) inAuthority(ctx context.Context, method, path string, body, out any) error {
 	who, region := accessOf(ctx), a.Server.RulesRegion()
 	if who.region != "" {
-		return &sheaf.Error{
-			Class: sheaf.Invalid, Field: "region", Msg: fmt.Sprintf("policies, namespaces and global tokens are written in region %q", region),
-			Hint: "send the request there: -region " + region,
-		}
+		return sheaf.Invalid.Errorf("policies, namespaces and global tokens are written in region %q", region).WithField("region").WithHint("send the request there: -region " + region)
 	}
 	away := func(err error, hint string) error {
-		return &sheaf.Error{
-			Class: sheaf.Unavailable, Field: "region", Msg: fmt.Sprintf("policies, namespaces and global tokens are written in region %q", region), Err: err, Hint: hint,
-		}
+		return sheaf.Unavailable.Errorf("policies, namespaces and global tokens are written in region %q", region).WithCause(err).WithField("region").WithHint(hint)
 	}
 	if _, err := a.Regions.To(region); err != nil {
 		return away(err, "try again when that region can be reached; local tokens can always be created and deleted")

@@ -15,7 +15,7 @@ func (a *API) changeRun(ctx context.Context, in *struct {
 }) (*Body[sheaf.RunStub], error) {
 	c := server.RunChange{Paused: in.Body.Held, Priority: in.Body.Priority, Parallelism: in.Body.Parallelism}
 	if c == (server.RunChange{}) {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "priority, parallelism, held", Msg: "the request changes nothing", Hint: "set priority, parallelism or held"}
+		return nil, sheaf.Invalid.New("the request changes nothing").WithField("priority, parallelism, held").WithHint("set priority, parallelism or held")
 	}
 	return a.change(ctx, in.RunParams, c)
 }

@@ -98,7 +98,7 @@ func (*API) livez(w http.ResponseWriter, _ *http.Request, _ *struct{}) error {
 // readyz answers 200 once the agent can do its work, else 503 with the reasons.
 func (a *API) readyz(w http.ResponseWriter, _ *http.Request, _ *struct{}) error {
 	if h := a.Health(); !h.Ready {
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: "not ready: " + strings.Join(h.Reasons, "; ")}
+		return sheaf.Unavailable.New("not ready: " + strings.Join(h.Reasons, "; "))
 	}
 	_, _ = w.Write([]byte("ok\n"))
 	return nil

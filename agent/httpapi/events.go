@@ -138,9 +138,9 @@ func eventFilterOf(ctx context.Context, in *eventParams) (eventFilter, error) {
 		t := sheaf.Topic(strings.TrimSpace(name))
 		switch need, known := topicNeeds[t]; {
 		case !known:
-			return f, &sheaf.Error{Class: sheaf.Invalid, Field: "topic", Msg: fmt.Sprintf("there is no topic %q", name), Limit: topicList()}
+			return f, sheaf.Invalid.Errorf("there is no topic %q", name).WithField("topic").WithLimit(topicList())
 		case !who.AllowsSomewhere(need):
-			return f, &sheaf.Error{Class: sheaf.Denied, Field: "topic", Msg: fmt.Sprintf("the token lacks %s, which topic %q needs", need, t), Hint: "`agent acl token self` shows what it may do"}
+			return f, sheaf.Denied.Errorf("the token lacks %s, which topic %q needs", need, t).WithField("topic").WithHint("`agent acl token self` shows what it may do")
 		}
 		f.topics = append(f.topics, t)
 	}
@@ -229,6 +229,6 @@ func (e *eventWriter) fail(err error) error {
 		return err
 	}
 	p := problemOf(err)
-	_ = e.write(api.StreamError{Error: &sheaf.Error{Class: p.Code, Msg: p.Detail, Field: p.Field, Limit: p.Limit, Hint: p.Hint}})
+	_ = e.write(api.StreamError{Error: p.Code.New(p.Detail).WithField(p.Field).WithLimit(p.Limit).WithHint(p.Hint)})
 	return nil
 }

@@ -60,7 +60,7 @@ func spanOf(text string) (span, error) {
 		ok = ok && end >= s.from
 	}
 	if err != nil || err2 != nil || !ok || !dash {
-		return span{}, &sheaf.Error{Class: sheaf.Invalid, Field: "Range", Msg: fmt.Sprintf("malformed range %q", text), Hint: `write a range such as "bytes=1000-", "bytes=0-99" or "bytes=-100"`}
+		return span{}, sheaf.Invalid.Errorf("malformed range %q", text).WithField("Range").WithHint(`write a range such as "bytes=1000-", "bytes=0-99" or "bytes=-100"`)
 	}
 	return s, nil
 }

@@ -21,17 +21,14 @@ const (
 )
 
 func tooComplex(what, limit string) error {
-	return &sheaf.Error{
-		Class: sheaf.Invalid, Field: "filter", Msg: "the filter is too complex: " + what, Limit: limit,
-		Hint: `write a simple expression such as status == "failed"`,
-	}
+	return sheaf.Invalid.New("the filter is too complex: " + what).WithField("filter").WithLimit(limit).WithHint(`write a simple expression such as status == "failed"`)
 }
 
 // checkFilterSize applies the limits that must hold before the parser runs. It uses the parser's own lexer, so brackets
 // inside strings do not count.
 func checkFilterSize(src string) error {
 	if len(src) > maxFilterLen {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "filter", Msg: "the filter is too long", Limit: fmt.Sprintf("%d bytes", maxFilterLen)}
+		return sheaf.Invalid.New("the filter is too long").WithField("filter").WithLimitf("%d bytes", maxFilterLen)
 	}
 	tokens, _ := hclsyntax.LexExpression([]byte(src), "filter", hcl.InitialPos) // the parser reports the errors
 	depth, prefixes := 0, 0

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"crypto/tls"
-	"fmt"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -49,7 +48,7 @@ func (a *API) forward(next http.Handler) http.Handler {
 			}
 		}
 		if len(r.Header.Values(forwardedBy)) >= maxPassed {
-			writeProblem(w, a.log, &sheaf.Error{Class: sheaf.Unavailable, Msg: "the leader is changing", Hint: "try again"})
+			writeProblem(w, a.log, sheaf.Unavailable.New("the leader is changing").WithHint("try again"))
 			return
 		}
 		a.pass(w, r, &upstream{api: a})
@@ -99,7 +98,7 @@ func newToLeader(secured *tls.Config) *http.Transport {
 func (a *API) urlOf(m gossip.Member) (*url.URL, error) {
 	switch {
 	case (m.HTTPS || a.HTTPS) && a.LeaderTLS == nil:
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("agent %s requires HTTPS, but this agent has no certificate", m.Name), Hint: "add a tls block to this agent's configuration"}
+		return nil, sheaf.Unavailable.Errorf("agent %s requires HTTPS, but this agent has no certificate", m.Name).WithHint("add a tls block to this agent's configuration")
 	case m.HTTPS || a.HTTPS:
 		return &url.URL{Scheme: "https", Host: m.HTTP}, nil
 	}

@@ -43,12 +43,12 @@ func (a *API) guard(next http.Handler) http.Handler {
 
 func (a *API) admit(r *http.Request) error {
 	if !a.knownHost(r.Host) {
-		return &sheaf.Error{Class: sheaf.Denied, Field: "Host", Msg: fmt.Sprintf("host %q is not allowed", r.Host), Hint: "use the agent's IP address, or a DNS name in its certificate"}
+		return sheaf.Denied.Errorf("host %q is not allowed", r.Host).WithField("Host").WithHint("use the agent's IP address, or a DNS name in its certificate")
 	}
 	if origin := r.Header.Get("Origin"); origin != "" {
 		u, err := url.Parse(origin)
 		if err != nil || u.Host != r.Host {
-			return &sheaf.Error{Class: sheaf.Denied, Field: "Origin", Msg: fmt.Sprintf("requests from origin %q are not allowed", origin)}
+			return sheaf.Denied.Errorf("requests from origin %q are not allowed", origin).WithField("Origin")
 		}
 	}
 	if r.ContentLength != 0 && r.Method != http.MethodGet {

@@ -70,10 +70,7 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 		return nil, unknownToken()
 	}
 	if t.Expired(a.Server.AccessMs()) {
-		return nil, &sheaf.Error{
-			Class: sheaf.NoIdentity, Field: api.HeaderToken, Msg: "the token expired at " + time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339),
-			Hint: "an administrator can create a new one with `agent acl token create`",
-		}
+		return nil, sheaf.NoIdentity.New("the token expired at " + time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)).WithField(api.HeaderToken).WithHint("an administrator can create a new one with `agent acl token create`")
 	}
 	show := t.Show()
 	if t.Management {
@@ -83,7 +80,7 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 }
 
 func unknownToken() error {
-	return &sheaf.Error{Class: sheaf.NoIdentity, Field: api.HeaderToken, Msg: "the token is not known", Hint: "it may be deleted or belong to another cluster: check SHEAF_TOKEN, -token and the token file in the configuration folder"}
+	return sheaf.NoIdentity.New("the token is not known").WithField(api.HeaderToken).WithHint("it may be deleted or belong to another cluster: check SHEAF_TOKEN, -token and the token file in the configuration folder")
 }
 
 // withPolicies sets the caller's rights from the policies with these names, ignoring those that do not exist.
@@ -115,7 +112,7 @@ func (x *identities) join(policies []sheaf.Policy) (*acl.ACL, string, error) {
 	for _, p := range policies {
 		one, err := acl.Parse(p.Name, []byte(p.Rules))
 		if err != nil {
-			return nil, "", &sheaf.Error{Class: sheaf.Denied, Field: api.HeaderToken, Msg: fmt.Sprintf("policy %q of this token cannot be read by this version", p.Name), Err: err, Hint: "correct it with `agent acl policy apply`"}
+			return nil, "", sheaf.Denied.Errorf("policy %q of this token cannot be read by this version", p.Name).WithCause(err).WithField(api.HeaderToken).WithHint("correct it with `agent acl policy apply`")
 		}
 		parsed = append(parsed, one)
 	}
@@ -169,7 +166,7 @@ func (a *API) identifyAfar(ctx context.Context, secret string) (*caller, error) 
 
 func (a *API) askSelf(ctx context.Context, secret string) (*api.ACLSelf, error) {
 	refuse := func(err error) (*api.ACLSelf, error) {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "no server can verify the token", Err: err, Hint: "try again; agents refuse all requests until a server answers"}
+		return nil, sheaf.Unavailable.New("no server can verify the token").WithCause(err).WithHint("try again; agents refuse all requests until a server answers")
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

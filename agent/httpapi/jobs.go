@@ -58,7 +58,7 @@ type InNamespace struct {
 // readJob parses a job's JSON form, which is required, and checks the caller's permission in the job's namespace.
 func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace) (*sheaf.Job, error) {
 	if len(raw) == 0 || string(raw) == "null" {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "the request has no job", Hint: `send {"job": {…}} with a job in the format that POST /v1/jobs/parse returns`}
+		return nil, sheaf.Invalid.New("the request has no job").WithField("job").WithHint(`send {"job": {…}} with a job in the format that POST /v1/jobs/parse returns`)
 	}
 	job, err := a.ReadJob(raw)
 	if err != nil {
@@ -82,7 +82,7 @@ func (a *API) submit(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if job.Stands() {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "periodic", Msg: "the job has a schedule, so it is not a single run", Hint: "send it to PUT /v1/standing, or leave periodic out"}
+		return nil, sheaf.Invalid.New("the job has a schedule, so it is not a single run").WithField("periodic").WithHint("send it to PUT /v1/standing, or leave periodic out")
 	}
 	table, err := tableOf(ctx, job)
 	if err != nil {
@@ -252,7 +252,7 @@ func (a *API) lookup(ctx context.Context, p ReadParams, in RunParams) (*state.Sn
 		return nil, nil, headers, err
 	}
 	if r = snap.Run(r.ID); r == nil {
-		return nil, nil, headers, &sheaf.Error{Class: sheaf.NotFound, Field: "job", Msg: fmt.Sprintf("the run of %q has been deleted", in.Job)}
+		return nil, nil, headers, sheaf.NotFound.Errorf("the run of %q has been deleted", in.Job).WithField("job")
 	}
 	return snap, r, headers, nil
 }
@@ -349,7 +349,7 @@ func (a *API) retry(ctx context.Context, in *struct {
 		}
 	}
 	if kinds != 1 {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "failed, lost, partitions", Msg: fmt.Sprintf("%d of these are given", kinds), Hint: "set exactly one"}
+		return nil, sheaf.Invalid.Errorf("%d of these are given", kinds).WithField("failed, lost, partitions").WithHint("set exactly one")
 	}
 	got, err := a.Server.Retry(ctx, r.ID, kind, in.Body.Partitions)
 	return &Body[sheaf.RunStub]{Body: a.visible(ctx, got.Run)}, err

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"encoding/hex"
-	"fmt"
 	"io"
 	"net/http"
 	"strconv"
@@ -25,7 +24,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 		return err
 	}
 	output, path, _ := strings.Cut(in.Path, "/")
-	missing := &sheaf.Error{Class: sheaf.NotFound, Field: "path", Msg: fmt.Sprintf("the result of run %s has no file %q", run.ID, in.Path), Hint: fmt.Sprintf("`agent job results %s` lists them", run.ID)}
+	missing := sheaf.NotFound.Errorf("the result of run %s has no file %q", run.ID, in.Path).WithField("path").WithHintf("`agent job results %s` lists them", run.ID)
 	if len(run.Job.Results()) == 0 {
 		return missing
 	}
@@ -94,7 +93,7 @@ func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, r
 		return err
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != part.SHA256 {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("file %q of partition %d does not match its digest", path, part.Partition), Hint: "it was changed on its node; run the job again with -rerun"}
+		return sheaf.Conflict.Errorf("file %q of partition %d does not match its digest", path, part.Partition).WithHint("it was changed on its node; run the job again with -rerun")
 	}
 	return nil
 }

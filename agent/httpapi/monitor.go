@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"fmt"
 	"log/slog"
 	"net/http"
 	"time"
@@ -21,7 +20,7 @@ type monitorParams struct {
 func (a *API) monitor(w http.ResponseWriter, r *http.Request, in *monitorParams) error {
 	level := slog.LevelInfo
 	if in.Level != "" && level.UnmarshalText([]byte(in.Level)) != nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "level", Msg: fmt.Sprintf("unknown log level %q", in.Level), Limit: "debug, info, warn or error"}
+		return sheaf.Invalid.Errorf("unknown log level %q", in.Level).WithField("level").WithLimit("debug, info, warn or error")
 	}
 	if in.Agent != "" && in.Agent != a.Self().Name {
 		return a.passToAgent(w, r, in.Agent)
@@ -32,7 +31,7 @@ func (a *API) monitor(w http.ResponseWriter, r *http.Request, in *monitorParams)
 	}
 	defer release()
 	if a.Log == nil {
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: "this agent's log cannot be followed"}
+		return sheaf.Unavailable.New("this agent's log cannot be followed")
 	}
 	f := a.Log.Follow(level)
 	defer f.Close()
@@ -59,14 +58,14 @@ func (a *API) monitor(w http.ResponseWriter, r *http.Request, in *monitorParams)
 // passToAgent forwards a request about another agent to that agent.
 func (a *API) passToAgent(w http.ResponseWriter, r *http.Request, name string) error {
 	if r.Header.Get(forwardedBy) != "" {
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "agent", Msg: fmt.Sprintf("this agent is not %q", name)}
+		return sheaf.NotFound.Errorf("this agent is not %q", name).WithField("agent")
 	}
 	for _, m := range a.Gossip.Members() {
 		if m.HTTP == "" || !called(m, name) {
 			continue
 		}
 		if m.Name == a.Self().Name {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "agent", Msg: fmt.Sprintf("%q is this agent", name), Hint: "leave it out"}
+			return sheaf.Invalid.Errorf("%q is this agent", name).WithField("agent").WithHint("leave it out")
 		}
 		q := r.URL.Query()
 		q.Set("agent", m.Name)
@@ -75,7 +74,7 @@ func (a *API) passToAgent(w http.ResponseWriter, r *http.Request, name string) e
 		a.pass(w, r, &upstream{api: a, to: &m})
 		return nil
 	}
-	return &sheaf.Error{Class: sheaf.NotFound, Field: "agent", Msg: fmt.Sprintf("there is no agent %q", name), Hint: "`agent server members` and `agent node list` list the agents"}
+	return sheaf.NotFound.Errorf("there is no agent %q", name).WithField("agent").WithHint("`agent server members` and `agent node list` list the agents")
 }
 
 func called(m gossip.Member, name string) bool {

@@ -67,7 +67,7 @@ func (a *API) readRuns(ctx context.Context, p RunsParams, prefix, expression str
 	}
 	err = a.runs.Read(ctx, a.Server.Snapshot, q, match, read)
 	if err != nil && errors.Is(err, ctx.Err()) {
-		return &sheaf.Error{Class: sheaf.TimedOut, Msg: "filtering took too long", Err: err, Hint: "select fewer runs with name or prefix"}
+		return sheaf.TimedOut.New("filtering took too long").WithCause(err).WithHint("select fewer runs with name or prefix")
 	}
 	return err
 }

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -37,7 +36,7 @@ func findNode(snap *state.Snapshot, name string) (*state.Node, error) {
 	case len(found) == 1:
 		return found[0], nil
 	}
-	return nil, &sheaf.Error{Class: sheaf.NotFound, Field: "node", Msg: fmt.Sprintf("%d nodes have an ID that begins with %q", len(found), name), Hint: "`agent node list` lists the nodes"}
+	return nil, sheaf.NotFound.Errorf("%d nodes have an ID that begins with %q", len(found), name).WithField("node").WithHint("`agent node list` lists the nodes")
 }
 
 func (a *API) getNode(ctx context.Context, in *struct {
@@ -91,7 +90,7 @@ func (a *API) drainNode(ctx context.Context, in *struct {
 			deadline = 0
 		case in.Body.Deadline != "":
 			if deadline, err = time.ParseDuration(in.Body.Deadline); err != nil || deadline < 0 || deadline > maxDeadline {
-				return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "deadline", Msg: fmt.Sprintf("invalid deadline %q", in.Body.Deadline), Limit: "0 to 720h", Hint: `write a duration, for example "1h"`}
+				return nil, sheaf.Invalid.Errorf("invalid deadline %q", in.Body.Deadline).WithField("deadline").WithLimit("0 to 720h").WithHint(`write a duration, for example "1h"`)
 			}
 		}
 		_, err = a.Server.Drain(ctx, n.ID, deadline)

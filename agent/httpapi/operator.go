@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"runtime"
 	"runtime/pprof"
@@ -65,7 +64,7 @@ func (a *API) raftPeers(context.Context, *struct{}) (*Body[[]api.Server], error)
 // needsServer returns an error if this agent is not a server.
 func (a *API) needsServer() error {
 	if a.Server == nil {
-		return &sheaf.Error{Class: sheaf.NotFound, Msg: "this agent is not a server", Hint: "`agent server members` lists the servers"}
+		return sheaf.NotFound.New("this agent is not a server").WithHint("`agent server members` lists the servers")
 	}
 	return nil
 }
@@ -105,7 +104,7 @@ func (a *API) setAutopilotConfig(ctx context.Context, in *struct{ Body api.Autop
 func (a *API) autopilotState(context.Context, *struct{}) (*Body[api.AutopilotState], error) {
 	s := api.AutopilotState{Healthy: true, FailureTolerance: a.Server.Tolerance(), Servers: a.servers()}
 	if s.FailureTolerance < 0 {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "the leader does not know the servers' health yet", Hint: "try again in a moment"}
+		return nil, sheaf.Unavailable.New("the leader does not know the servers' health yet").WithHint("try again in a moment")
 	}
 	for _, x := range s.Servers {
 		if x.Leader {
@@ -148,7 +147,7 @@ func (a *API) profile(w http.ResponseWriter, r *http.Request, in *struct {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if in.Profile == "cpu" {
 		if err := pprof.StartCPUProfile(w); err != nil {
-			return &sheaf.Error{Class: sheaf.Conflict, Msg: "another CPU profile is in progress", Err: err, Hint: "try again later"}
+			return sheaf.Conflict.New("another CPU profile is in progress").WithCause(err).WithHint("try again later")
 		}
 		defer pprof.StopCPUProfile()
 		select {
@@ -159,7 +158,7 @@ func (a *API) profile(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	p := pprof.Lookup(in.Profile)
 	if p == nil {
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "profile", Msg: fmt.Sprintf("unknown profile %q", in.Profile), Hint: "cpu, goroutine, heap, allocs, mutex, block, threadcreate"}
+		return sheaf.NotFound.Errorf("unknown profile %q", in.Profile).WithField("profile").WithHint("cpu, goroutine, heap, allocs, mutex, block, threadcreate")
 	}
 	if in.Profile == "heap" {
 		runtime.GC() // so that the profile shows live memory, not garbage

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"fmt"
 	"iter"
 	"slices"
 	"strconv"
@@ -38,12 +37,12 @@ func (p PageParams) from() (key string, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(p.NextToken)
 	key, ok := strings.CutPrefix(string(b), "k:")
 	if err != nil || !ok {
-		return "", &sheaf.Error{Class: sheaf.Invalid, Field: "next_token", Msg: fmt.Sprintf("invalid page token %q", p.NextToken), Hint: "use the value of the X-Sheaf-NextToken header, or none for the first page"}
+		return "", sheaf.Invalid.Errorf("invalid page token %q", p.NextToken).WithField("next_token").WithHint("use the value of the X-Sheaf-NextToken header, or none for the first page")
 	}
 	return key, nil
 }
 
-var errOtherList = &sheaf.Error{Class: sheaf.Invalid, Field: "next_token", Msg: "this page token belongs to another list"}
+var errOtherList = sheaf.Invalid.New("this page token belongs to another list").WithField("next_token")
 
 // number returns where the page begins, in a list whose keys are numbers.
 func (p PageParams) number() (int, error) {
@@ -123,7 +122,7 @@ func PageFrom[T any](ctx context.Context, p PageParams, items func(from string) 
 		page = append(page, item)
 	}
 	if err := ctx.Err(); err != nil {
-		return nil, "", &sheaf.Error{Class: sheaf.TimedOut, Msg: "listing took too long", Err: err, Hint: "request fewer items with per_page and prefix"}
+		return nil, "", sheaf.TimedOut.New("listing took too long").WithCause(err).WithHint("request fewer items with per_page and prefix")
 	}
 	return page, "", nil
 }

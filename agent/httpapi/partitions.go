@@ -55,7 +55,7 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	if in.State != "" {
 		var want sheaf.PartitionState
 		if err := want.UnmarshalText([]byte(in.State)); err != nil {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "state", Msg: fmt.Sprintf("unknown partition state %q", in.State), Limit: "pending, assigned, running, succeeded, failed, cancelled or reused"}
+			return nil, sheaf.Invalid.Errorf("unknown partition state %q", in.State).WithField("state").WithLimit("pending, assigned, running, succeeded, failed, cancelled or reused")
 		}
 		if want == sheaf.PartitionRunning {
 			want = sheaf.PartitionAssigned
@@ -99,10 +99,10 @@ func rangesOf(r *state.Run, text string) (sheaf.Ranges, error) {
 	}
 	of, err := sheaf.ParseRanges(text)
 	if err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "partitions", Msg: fmt.Sprintf("invalid list of partitions %q", text), Hint: `write numbers and ranges, for example "3,7-9"`}
+		return nil, sheaf.Invalid.Errorf("invalid list of partitions %q", text).WithField("partitions").WithHint(`write numbers and ranges, for example "3,7-9"`)
 	}
 	if last := of[len(of)-1].Last; last >= total {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Field: "partitions", Msg: fmt.Sprintf("run %s has no partition %d", r.ID, last), Limit: fmt.Sprintf("%d partitions, from 0", total)}
+		return nil, sheaf.NotFound.Errorf("run %s has no partition %d", r.ID, last).WithField("partitions").WithLimitf("%d partitions, from 0", total)
 	}
 	return of, nil
 }
@@ -118,7 +118,7 @@ func partitionOf(r *state.Run, text string) (int, error) {
 		return n, nil
 	}
 	if err != nil || n < 0 || n >= r.Counts().Total {
-		return 0, &sheaf.Error{Class: sheaf.NotFound, Field: "partition", Msg: fmt.Sprintf("run %s has no partition %q", r.ID, text), Limit: fmt.Sprintf("%d partitions, from 0", r.Counts().Total)}
+		return 0, sheaf.NotFound.Errorf("run %s has no partition %q", r.ID, text).WithField("partition").WithLimitf("%d partitions, from 0", r.Counts().Total)
 	}
 	return n, nil
 }

@@ -20,9 +20,7 @@ const planTimeout = 4 * time.Second
 // planRegions plans a job over several regions. Each region plans its own share, with the caller's token.
 func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanReply], error) {
 	if a.Regions == nil {
-		return nil, &sheaf.Error{
-			Class: sheaf.Invalid, Field: "multiregion", Msg: "this region belongs to no federation", Hint: "remove the multiregion block, or send the job to a region of a federation",
-		}
+		return nil, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").WithHint("remove the multiregion block, or send the job to a region of a federation")
 	}
 	if err := a.Server.SpansRegions(); err != nil {
 		return nil, err

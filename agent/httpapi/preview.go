@@ -90,7 +90,7 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 		}
 		if chunk := reply.GetChunk(); chunk != nil {
 			if size += len(chunk); size > maxDiff {
-				return out.end(&sheaf.Error{Class: sheaf.TooLarge, Field: "diff", Msg: "the manifest is too large to compare", Limit: fmt.Sprintf("%d bytes", maxDiff), Hint: "plan without -diff"})
+				return out.end(sheaf.TooLarge.New("the manifest is too large to compare").WithField("diff").WithLimitf("%d bytes", maxDiff).WithHint("plan without -diff"))
 			}
 			manifest = append(manifest, chunk)
 			continue

@@ -81,10 +81,10 @@ func problemOf(err error) *Problem {
 		return p
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		err = &sheaf.Error{Class: sheaf.TimedOut, Msg: "the request was cancelled or timed out", Err: err}
+		err = sheaf.TimedOut.New("the request was cancelled or timed out").WithCause(err)
 	}
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		err = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the agent is out of file descriptors", Err: err, Hint: "try again later, or raise the agent's limit on open files"}
+		err = sheaf.Unavailable.New("the agent is out of file descriptors").WithCause(err).WithHint("try again later, or raise the agent's limit on open files")
 	}
 	p = &Problem{Code: sheaf.Internal, Detail: err.Error()}
 	var ours *sheaf.Error

@@ -75,7 +75,7 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 		return lostResult(run, err)
 	}
 	if o.files == 0 {
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "path", Msg: fmt.Sprintf("the result of run %s has no file %q", run.ID, in.Path), Hint: fmt.Sprintf("`agent job results %s` lists them", run.ID)}
+		return sheaf.NotFound.Errorf("the result of run %s has no file %q", run.ID, in.Path).WithField("path").WithHintf("`agent job results %s` lists them", run.ID)
 	}
 	headers.write(w)
 	out := newLines(w)
@@ -94,7 +94,7 @@ func countParam(name, text string, otherwise, most int64) (int64, error) {
 	case text == "":
 		return otherwise, nil
 	case n > most:
-		return 0, &sheaf.Error{Class: sheaf.Invalid, Field: name, Msg: fmt.Sprintf("%s is %d", name, n), Limit: fmt.Sprint(most)}
+		return 0, sheaf.Invalid.Errorf("%s is %d", name, n).WithField(name).WithLimit(fmt.Sprint(most))
 	}
 	return n, nil
 }
@@ -127,7 +127,7 @@ func (o *origins) begin(name, path string) error {
 		for _, x := range outputs {
 			names = append(names, x.Name)
 		}
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "path", Msg: fmt.Sprintf("run %s has no output %q", o.run.ID, name), Limit: strings.Join(names, ", "), Hint: "a path begins with the name of its output"}
+		return sheaf.NotFound.Errorf("run %s has no output %q", o.run.ID, name).WithField("path").WithLimit(strings.Join(names, ", ")).WithHint("a path begins with the name of its output")
 	}
 	t, image := o.run.Job.Task, o.run.Image
 	if i >= len(o.run.Job.Outputs) {
@@ -155,7 +155,7 @@ func (o *origins) found(f sheaf.File) error {
 
 func (o *origins) part(p sheaf.Part) error {
 	if p.Partition < 0 || p.Partition/64 >= len(o.made) {
-		return &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("the manifest of run %s names a partition %d", o.run.ID, p.Partition)}
+		return sheaf.Internal.Errorf("the manifest of run %s names a partition %d", o.run.ID, p.Partition)
 	}
 	o.made[p.Partition/64] |= 1 << (p.Partition % 64)
 	at := o.at

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,5 +61,5 @@ func (o *origins) printed(x printed) error {
 			return nil
 		}
 	}
-	return &sheaf.Error{Class: sheaf.NotFound, Field: "path", Msg: fmt.Sprintf("run %s has no ended partition %d", o.run.ID, x.of), Hint: fmt.Sprintf("`agent partition list %s` lists the partitions", o.run.ID)}
+	return sheaf.NotFound.Errorf("run %s has no ended partition %d", o.run.ID, x.of).WithField("path").WithHintf("`agent partition list %s` lists the partitions", o.run.ID)
 }

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -37,12 +36,12 @@ func (p ReadParams) parse() (index uint64, wait time.Duration, err error) {
 	wait = defaultWait
 	if p.Index != "" {
 		if index, err = strconv.ParseUint(p.Index, 10, 64); err != nil {
-			return 0, 0, &sheaf.Error{Class: sheaf.Invalid, Field: "index", Msg: fmt.Sprintf("index %q must be a non-negative integer", p.Index), Limit: "18446744073709551615"}
+			return 0, 0, sheaf.Invalid.Errorf("index %q must be a non-negative integer", p.Index).WithField("index").WithLimit("18446744073709551615")
 		}
 	}
 	if p.Wait != "" {
 		if wait, err = time.ParseDuration(p.Wait); err != nil || wait < 0 || wait > maxWait {
-			return 0, 0, &sheaf.Error{Class: sheaf.Invalid, Field: "wait", Msg: fmt.Sprintf("wait %q is out of range", p.Wait), Limit: maxWait.String(), Hint: `write a duration, for example "60s"`}
+			return 0, 0, sheaf.Invalid.Errorf("wait %q is out of range", p.Wait).WithField("wait").WithLimit(maxWait.String()).WithHint(`write a duration, for example "60s"`)
 		}
 	}
 	return index, wait, nil
@@ -121,7 +120,7 @@ func ofRun(id sheaf.RunID) func(*state.Snapshot) (uint64, <-chan struct{}) {
 // that the caller may not read as missing.
 func findRun(s *state.Snapshot, namespace, ref string, who *acl.ACL) (*state.Run, error) {
 	namespace = orDefault(namespace)
-	missing := &sheaf.Error{Class: sheaf.NotFound, Field: "job", Msg: fmt.Sprintf("no run or job is called %q", ref), Hint: "`agent job list` lists the runs"}
+	missing := sheaf.NotFound.Errorf("no run or job is called %q", ref).WithField("job").WithHint("`agent job list` lists the runs")
 	if !who.Allows(acl.ReadJobs, namespace) {
 		return nil, missing
 	}
@@ -148,10 +147,7 @@ func findRun(s *state.Snapshot, namespace, ref string, who *acl.ACL) (*state.Run
 	case 0:
 		// A tombstone does not say which namespace its run was in.
 		if who.IsManagement() && s.Tombstone(sheaf.RunID(ref)) != nil {
-			return nil, &sheaf.Error{
-				Class: sheaf.NotFound, Field: "job", Msg: fmt.Sprintf("run %q was deleted, and its outputs with it", ref),
-				Hint: "the servers keep as many runs as `server { retention { … } }` says; submit the job again",
-			}
+			return nil, sheaf.NotFound.Errorf("run %q was deleted, and its outputs with it", ref).WithField("job").WithHint("the servers keep as many runs as `server { retention { … } }` says; submit the job again")
 		}
 		return nil, missing
 	}
@@ -159,5 +155,5 @@ func findRun(s *state.Snapshot, namespace, ref string, who *acl.ACL) (*state.Run
 	for _, r := range found {
 		ids = append(ids, string(r.ID))
 	}
-	return nil, &sheaf.Error{Class: sheaf.Conflict, Field: "job", Msg: fmt.Sprintf("%q matches more than one run: %s", ref, strings.Join(ids, ", ")), Hint: "use a longer prefix of the ID"}
+	return nil, sheaf.Conflict.Errorf("%q matches more than one run: %s", ref, strings.Join(ids, ", ")).WithField("job").WithHint("use a longer prefix of the ID")
 }

@@ -68,7 +68,7 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 // recordError converts the error of a node that was asked for records.
 func recordError(node sheaf.NodeID, err error) error {
 	if errors.Is(err, records.ErrMissing) {
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("node %s keeps fewer records than it committed", node)}
+		return sheaf.Unavailable.Errorf("node %s keeps fewer records than it committed", node)
 	}
 	return nodeError(node, err)
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -34,7 +33,7 @@ func (a *API) otherRegion(name string) (federation.Region, error) {
 		return federation.Region{}, err
 	}
 	if a.isOwn(name) {
-		return federation.Region{}, &sheaf.Error{Class: sheaf.Conflict, Field: "region", Msg: fmt.Sprintf("region %q is this one", name), Hint: "send the request to another region, with -region"}
+		return federation.Region{}, sheaf.Conflict.Errorf("region %q is this one", name).WithField("region").WithHint("send the request to another region, with -region")
 	}
 	var names []string
 	if a.Regions != nil {
@@ -48,7 +47,7 @@ func (a *API) otherRegion(name string) (federation.Region, error) {
 	if _, known := a.Server.RegionClaims(name); known {
 		return federation.Region{Name: name}, nil
 	}
-	return federation.Region{}, &sheaf.Error{Class: sheaf.NotFound, Field: "region", Msg: fmt.Sprintf("region %q is not known", name), Hint: "known: " + strings.Join(names, ", ")}
+	return federation.Region{}, sheaf.NotFound.Errorf("region %q is not known", name).WithField("region").WithHint("known: " + strings.Join(names, ", "))
 }
 
 // removeRegion ends all claims of a region for good, and makes the servers of this one forget it.
@@ -58,10 +57,7 @@ func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemov
 		return nil, err
 	}
 	if x.Reachable {
-		return nil, &sheaf.Error{
-			Class: sheaf.Conflict, Field: "region", Msg: fmt.Sprintf("region %q can still be reached", x.Name),
-			Hint: "stop its servers, or remove the federation block from their configuration",
-		}
+		return nil, sheaf.Conflict.Errorf("region %q can still be reached", x.Name).WithField("region").WithHint("stop its servers, or remove the federation block from their configuration")
 	}
 	has, _ := a.Server.RegionClaims(x.Name)
 	out := api.RegionClaims{Runs: has.Runs, Assigned: has.Assigned, Outputs: has.Outputs, Shares: has.Shares, ShareOutputs: has.Kept}
@@ -125,7 +121,7 @@ func (a *API) askServer(ctx context.Context, by *upstream, method, path string, 
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: "a server answered " + resp.Status}
+		return sheaf.Unavailable.New("a server answered " + resp.Status)
 	}
 	if out == nil {
 		return nil

@@ -50,10 +50,7 @@ func (a *API) nodeOf(snap *state.Snapshot, run *state.Run, p sheaf.Partition) (w
 	if p.ExitCode != nil || p.Failures > 0 {
 		msg = fmt.Sprintf("no node has the latest attempt of partition %d", p.Index)
 	}
-	return nil, &sheaf.Error{
-		Class: sheaf.NotFound, Field: "partition", Msg: msg,
-		Hint: fmt.Sprintf("`agent job explain %s/%d` explains why", run.Arguments(), p.Index),
-	}
+	return nil, sheaf.NotFound.New(msg).WithField("partition").WithHintf("`agent job explain %s/%d` explains why", run.Arguments(), p.Index)
 }
 
 // orLoss replaces the error of a node that does not find an output, if that output is known to be lost.
@@ -116,7 +113,7 @@ func lostResult(run *state.Run, err error) error {
 // a node of an earlier version sends all.
 func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run, paths *wire.ResultPaths) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
 	if !run.Result.Sealed {
-		return nil, "", &sheaf.Error{Class: sheaf.Conflict, Field: "job", Msg: fmt.Sprintf("run %s has no merged result: it is %s", run.ID, run.Status), Hint: "`agent job wait` waits until it ends; `agent job results -partial` downloads the committed outputs"}
+		return nil, "", sheaf.Conflict.Errorf("run %s has no merged result: it is %s", run.ID, run.Status).WithField("job").WithHint("`agent job wait` waits until it ends; `agent job results -partial` downloads the committed outputs")
 	}
 	if lost := snap.ManifestLoss(run); lost != nil {
 		return nil, "", lost

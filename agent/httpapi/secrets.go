@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/server/state"
@@ -56,7 +55,7 @@ func (a *API) getSecret(ctx context.Context, in *struct {
 	}
 	x := snap.Secret(namespace, in.Secret)
 	if x == nil || !aclOf(ctx).Allows(ReadSecrets, namespace) {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Field: "secret", Msg: fmt.Sprintf("namespace %q has no secret %q", namespace, in.Secret), Hint: "`agent secret list` lists the secrets"}
+		return nil, sheaf.NotFound.Errorf("namespace %q has no secret %q", namespace, in.Secret).WithField("secret").WithHint("`agent secret list` lists the secrets")
 	}
 	return &Body[sheaf.SecretStub]{headers, x.Stub()}, nil
 }
@@ -83,7 +82,7 @@ func (a *API) putSecret(ctx context.Context, in *struct {
 	case len(in.Body.Jobs) > 0:
 		stub, _, err = a.Server.GrantSecret(ctx, namespace, in.Secret, in.Body.Jobs)
 	default:
-		err = &sheaf.Error{Class: sheaf.Invalid, Field: "value", Msg: "the request has neither a value nor jobs", Hint: `send {"value": "…"} in base64, {"jobs": ["…"]}, or both`}
+		err = sheaf.Invalid.New("the request has neither a value nor jobs").WithField("value").WithHint(`send {"value": "…"} in base64, {"jobs": ["…"]}, or both`)
 	}
 	if err != nil {
 		return nil, err

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"strconv"
@@ -28,7 +27,7 @@ func intParam(name, text string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 63)
 	if err != nil || n < 0 {
-		return 0, &sheaf.Error{Class: sheaf.Invalid, Field: name, Msg: fmt.Sprintf("%s %q must be a non-negative integer", name, text)}
+		return 0, sheaf.Invalid.Errorf("%s %q must be a non-negative integer", name, text).WithField(name)
 	}
 	return n, nil
 }
@@ -93,7 +92,7 @@ func (l *lines) end(err error) error {
 		return err
 	}
 	p := problemOf(err)
-	return l.enc.Encode(api.StreamError{Error: &sheaf.Error{Class: p.Code, Msg: p.Detail, Field: p.Field, Limit: p.Limit, Hint: p.Hint}})
+	return l.enc.Encode(api.StreamError{Error: p.Code.New(p.Detail).WithField(p.Field).WithLimit(p.Limit).WithHint(p.Hint)})
 }
 
 // nodeError converts a node's gRPC error to a sheaf.Error.
@@ -107,11 +106,11 @@ func nodeError(node sheaf.NodeID, err error) error {
 	case codes.NotFound:
 		class = sheaf.NotFound
 	case codes.InvalidArgument:
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: s.Message()}
+		return sheaf.Invalid.New(s.Message())
 	case codes.PermissionDenied:
-		return &sheaf.Error{Class: sheaf.Denied, Msg: s.Message()}
+		return sheaf.Denied.New(s.Message())
 	case codes.DataLoss:
 		class = sheaf.Internal
 	}
-	return &sheaf.Error{Class: class, Msg: fmt.Sprintf("ask node %s: %s", node, s.Message())}
+	return class.Errorf("ask node %s: %s", node, s.Message())
 }

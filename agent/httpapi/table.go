@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net/http"
 	"reflect"
@@ -172,7 +171,7 @@ func (a *API) refuseUnknown(hc huma.Context, next func(huma.Context)) {
 		if len(known) > 0 {
 			takes = strings.Join(known, ", ")
 		}
-		writeProblem(w, a.log, &sheaf.Error{Class: sheaf.Invalid, Field: name, Msg: fmt.Sprintf("%s has no query parameter %q", u.Path, name), Hint: "it takes: " + takes})
+		writeProblem(w, a.log, sheaf.Invalid.Errorf("%s has no query parameter %q", u.Path, name).WithField(name).WithHint("it takes: "+takes))
 		return
 	}
 	next(hc)

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptrace"
@@ -71,7 +70,7 @@ func (u *upstream) transport() *http.Transport {
 }
 
 func lost(m gossip.Member, sent bool, err error) error {
-	said := &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("forward the request to %s at %s", m.Name, m.HTTP), Err: err, Hint: "try again"}
+	said := sheaf.Unavailable.Errorf("forward the request to %s at %s", m.Name, m.HTTP).WithCause(err).WithHint("try again")
 	if sent {
 		said.Hint = "it may have been done: asking again is safe"
 	}
@@ -104,7 +103,7 @@ func (u *upstream) next(ctx context.Context, late <-chan time.Time, tried []stri
 		if len(servers) > 0 {
 			break
 		}
-		none := &sheaf.Error{Class: sheaf.Unavailable, Msg: "no server is known", Hint: "check `join` in the configuration"}
+		none := sheaf.Unavailable.New("no server is known").WithHint("check `join` in the configuration")
 		if len(tried) > 0 {
 			return gossip.Member{}, none
 		}
@@ -149,11 +148,11 @@ func (a *API) awaitLeader(ctx context.Context, late <-chan time.Time, not string
 		case <-late:
 			switch {
 			case address == "" || self:
-				err = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the servers have no leader at present", Hint: "wait for an election, or ask with ?stale=true (-stale)"}
+				err = sheaf.Unavailable.New("the servers have no leader at present").WithHint("wait for an election, or ask with ?stale=true (-stale)")
 			case address == not:
-				err = &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the leader at %s does not answer", address), Hint: "try again"}
+				err = sheaf.Unavailable.Errorf("the leader at %s does not answer", address).WithHint("try again")
 			default:
-				err = &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the leader at %s is not in the gossip pool", address), Hint: "check `join` in the configuration"}
+				err = sheaf.Unavailable.Errorf("the leader at %s is not in the gossip pool", address).WithHint("check `join` in the configuration")
 			}
 			return m, false, err
 		}

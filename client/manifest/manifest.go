@@ -60,7 +60,7 @@ func New(leader Leader) *Reader { return &Reader{leader: leader, kept: map[name]
 // partitions.
 func (r *Reader) Shards(ctx context.Context, run sheaf.RunID, attempt, total, first, count uint32) ([]*sheaf.Shard, error) {
 	if count == 0 || uint64(first)+uint64(count) > uint64(total) {
-		return nil, &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("run %s has %d partitions, and %d+%d were assigned", run, total, first, count)}
+		return nil, sheaf.Internal.Errorf("run %s has %d partitions, and %d+%d were assigned", run, total, first, count)
 	}
 	key := name{run, attempt}
 	r.mu.Lock()
@@ -140,7 +140,7 @@ func (r *Reader) fetch(ctx context.Context, key name, total, first, count uint32
 		}
 	}
 	if !p.holds(first, count) {
-		return nil, &sheaf.Error{Class: sheaf.Internal, Msg: "the manifest does not contain them"}
+		return nil, sheaf.Internal.New("the manifest does not contain them")
 	}
 	return p, nil
 }

@@ -84,7 +84,7 @@ func (x *result) locate(ctx context.Context, partition int, again bool) (place, 
 }
 
 func (x *result) gone(partition int) error {
-	return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("run %s no longer has the output of partition %d", x.run, partition), Hint: fmt.Sprintf("`agent job retry -lost %s` makes it again", x.run)}
+	return sheaf.Unavailable.Errorf("run %s no longer has the output of partition %d", x.run, partition).WithHintf("`agent job retry -lost %s` makes it again", x.run)
 }
 
 // in returns the location of a partition from a list that may contain it.
@@ -132,7 +132,7 @@ func (x *result) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offs
 
 func (x *result) read(ctx context.Context, at place, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
 	if at.attempt != p.Attempt {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("partition %d of run %s was made again, and its result has changed", p.Partition, x.run), Hint: "submit the job again: it reads the newest result"}
+		return nil, sheaf.Unavailable.Errorf("partition %d of run %s was made again, and its result has changed", p.Partition, x.run).WithHint("submit the job again: it reads the newest result")
 	}
 	name := cmp.Or(p.Path, f.Path)
 	if at.node == x.reader.Node {

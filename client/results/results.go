@@ -48,7 +48,7 @@ func Granted(ctx context.Context, grants map[sheaf.RunID][]byte) context.Context
 func (r *Reader) Open(rawURL string) (source.Source, error) {
 	run, name, ok := sheaf.CutResult(rawURL)
 	if !ok || sheaf.CheckName("run", run) != nil || sheaf.CheckName("output", name) != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("source %q does not name an output of a job", rawURL), Hint: "write job://NAME/OUTPUT"}
+		return nil, sheaf.Invalid.Errorf("source %q does not name an output of a job", rawURL).WithField("source").WithHint("write job://NAME/OUTPUT")
 	}
 	x := &result{reader: r, run: sheaf.RunID(run)}
 	return merged.New(merged.Config{Output: name, Manifest: x.manifest, Open: x.open}), nil
@@ -108,7 +108,7 @@ func (x *result) cached(ctx context.Context) (path string, release func(), err e
 			return fmt.Errorf("fetch the manifest of the result of run %s: %w", x.run, err)
 		}
 		if got := hex.EncodeToString(sum.Sum(nil)); got != digest {
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the manifest of the result of run %s has the digest %s, not %s", x.run, got, digest)}
+			return sheaf.Unavailable.Errorf("the manifest of the result of run %s has the digest %s, not %s", x.run, got, digest)
 		}
 		return nil
 	})
@@ -163,5 +163,5 @@ func failed(step string, err error) error {
 	case codes.PermissionDenied:
 		class = sheaf.Denied
 	}
-	return &sheaf.Error{Class: class, Msg: step + ": " + status.Convert(err).Message()}
+	return class.New(step + ": " + status.Convert(err).Message())
 }

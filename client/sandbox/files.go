@@ -23,7 +23,7 @@ func (r *Root) WriteFiles(run sheaf.RunID, files []sheaf.JobFile) ([]*driverpb.M
 	var mounts []*driverpb.Mount
 	for _, f := range files {
 		if !filepath.IsLocal(f.Path) {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "task.files", Msg: fmt.Sprintf("file %q leads out of the working directory", f.Path)}
+			return nil, sheaf.Invalid.Errorf("file %q leads out of the working directory", f.Path).WithField("task.files")
 		}
 		to := filepath.Join(r.filesOf(run), f.Path)
 		if err := put(to, f); err != nil {

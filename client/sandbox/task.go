@@ -148,7 +148,7 @@ var bacalhau = map[string]string{
 func addPath(vars map[string]string, prefix, what, name, p string) error {
 	v := prefix + sheaf.VariableName(name)
 	if _, there := vars[v]; there {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: what, Msg: fmt.Sprintf("two %ss share the variable %s", what, v), Hint: "rename one of them"}
+		return sheaf.Invalid.Errorf("two %ss share the variable %s", what, v).WithField(what).WithHint("rename one of them")
 	}
 	vars[v] = sheaf.EscapeTemplate(p)
 	return nil
@@ -162,7 +162,7 @@ func (t *Task) setEnv(vars map[string]string, refs *resolver) error {
 	slices.Sort(names)
 	for _, name := range names {
 		if name == "" || strings.ContainsAny(name, "=\x00") {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "env", Msg: fmt.Sprintf("%q is not a valid variable name", name)}
+			return sheaf.Invalid.Errorf("%q is not a valid variable name", name).WithField("env")
 		}
 		c, err := refs.compile(name + "=" + vars[name])
 		if err != nil {

@@ -2,7 +2,6 @@ package sandbox
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -95,7 +94,7 @@ func (r *resolver) compileJSON(text []byte) (template, error) { return r.parse(s
 
 func (r *resolver) parse(s string, isJSON bool) (template, error) {
 	if strings.Contains(s, mark) {
-		return template{}, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("text %q contains a NUL byte", s)}
+		return template{}, sheaf.Invalid.Errorf("text %q contains a NUL byte", s)
 	}
 	var found []part
 	expanded, err := sheaf.Expand(s, func(name string) (string, bool) {

@@ -4,7 +4,6 @@ package secret
 
 import (
 	"bytes"
-	"fmt"
 	"path"
 	"slices"
 
@@ -30,7 +29,7 @@ func NewSet(job *sheaf.Job, given []*wire.SecretValue) (*Set, error) {
 	}
 	for _, name := range job.SecretNames() {
 		if _, ok := s.values[name]; !ok {
-			return nil, &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("the server did not send secret %q", name)}
+			return nil, sheaf.Internal.Errorf("the server did not send secret %q", name)
 		}
 	}
 	for _, t := range job.Task.Secrets {
@@ -39,7 +38,7 @@ func NewSet(job *sheaf.Job, given []*wire.SecretValue) (*Set, error) {
 		}
 		v := s.values[t.Name].Reveal()
 		if bytes.IndexByte(v, 0) >= 0 {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "task.secrets", Msg: fmt.Sprintf("secret %q contains a NUL character, which a variable cannot hold", t.Name), Hint: "make it a file"}
+			return nil, sheaf.Invalid.Errorf("secret %q contains a NUL character, which a variable cannot hold", t.Name).WithField("task.secrets").WithHint("make it a file")
 		}
 		s.env = append(s.env, t.Env+"="+string(v))
 	}

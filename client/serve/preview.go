@@ -2,7 +2,6 @@ package serve
 
 import (
 	"encoding/json"
-	"fmt"
 
 	"google.golang.org/grpc"
 
@@ -28,7 +27,7 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 	}
 	job := &sheaf.Job{}
 	if err := json.Unmarshal(req.GetJobJson(), job); err != nil {
-		return toStatus(&sheaf.Error{Class: sheaf.Invalid, Msg: "the job cannot be read", Err: err})
+		return toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
 	}
 	ctx = grantedBy(ctx, req)
 	var sent uint32
@@ -63,7 +62,7 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 			}
 		}
 		if len(rest) > wire.MaxMessage-(1<<10) { // for a server that does not accept pieces
-			return &sheaf.Error{Class: sheaf.TooLarge, Msg: fmt.Sprintf("the list of partition %d has %d bytes", v.Index, len(line)), Limit: fmt.Sprintf("%d bytes", wire.MaxMessage), Hint: "preview with a smaller batch_size"}
+			return sheaf.TooLarge.Errorf("the list of partition %d has %d bytes", v.Index, len(line)).WithLimitf("%d bytes", wire.MaxMessage).WithHint("preview with a smaller batch_size")
 		}
 		return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_PartitionJson{PartitionJson: rest}})
 	})

@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -189,7 +188,7 @@ func openPart(st *store.Run, k store.Key, req *wire.ReadFileRequest) (io.ReadClo
 // serversOnly refuses clients: no token covers these calls.
 func (s *Source) serversOnly(ctx context.Context) error {
 	if id, proven := wire.PeerOf(ctx); proven && id.Role != pki.Server {
-		return &sheaf.Error{Class: sheaf.Denied, Msg: fmt.Sprintf("only servers may make this call, not %s", id)}
+		return sheaf.Denied.Errorf("only servers may make this call, not %s", id)
 	}
 	return nil
 }
@@ -208,7 +207,7 @@ func (s *Source) may(ctx context.Context, run sheaf.RunID, outputs *wire.Executi
 		return err
 	}
 	if proven && id.Role != pki.Server && id.Name != c.HolderName {
-		return &sheaf.Error{Class: sheaf.Denied, Msg: fmt.Sprintf("the data token is for node %s, not for %s", c.HolderName, id)}
+		return sheaf.Denied.Errorf("the data token is for node %s, not for %s", c.HolderName, id)
 	}
 	return datatoken.Allows(c, run, outputs)
 }

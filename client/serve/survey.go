@@ -24,7 +24,7 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 	}
 	job := &sheaf.Job{}
 	if err := json.Unmarshal(req.GetJobJson(), job); err != nil {
-		return nil, toStatus(&sheaf.Error{Class: sheaf.Invalid, Msg: "the job cannot be read", Err: err})
+		return nil, toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
 	}
 	ctx = grantedBy(ctx, req)
 	reply := &wire.SurveyReply{}

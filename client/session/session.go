@@ -304,7 +304,7 @@ func (s *Session) register(ctx context.Context, servers wire.ServersClient) (num
 }
 
 func sheafError(err error, trailer metadata.MD) error {
-	return &sheaf.Error{Class: sheaf.Denied, Msg: status.Convert(err).Message(), Hint: trailerValue(trailer, hintTrailer)}
+	return sheaf.Denied.New(status.Convert(err).Message()).WithHint(trailerValue(trailer, hintTrailer))
 }
 
 // awaitWelcome receives the first message, with a timeout: a server that lost its leadership meanwhile may

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/sheaf-run/agent/data/shard"
@@ -21,7 +20,7 @@ const digestBatch = 1024
 func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Config) (digest []byte, matched int64, err error) {
 	i := slices.IndexFunc(job.Inputs, func(in sheaf.Input) bool { return in.Name == input })
 	if i < 0 {
-		return nil, 0, &sheaf.Error{Class: sheaf.Invalid, Field: "trigger.on_change", Msg: fmt.Sprintf("the job has no input %q", input)}
+		return nil, 0, sheaf.Invalid.Errorf("the job has no input %q", input).WithField("trigger.on_change")
 	}
 	sum, stamps := sha256.New(), sha256.New()
 	for _, rule := range selections(job, job.Inputs[i]) {

@@ -39,7 +39,7 @@ func TriggerDigest(ctx context.Context, job *sheaf.Job, input string, sources so
 		return nil, 0, fmt.Errorf("input %q: %w", input, err)
 	case marker.Kind != sheaf.EntryFile:
 		msg := fmt.Sprintf("marker %q in input %q is not a file", job.Trigger.When, input)
-		return nil, 0, &sheaf.Error{Class: sheaf.Invalid, Field: "trigger.when", Msg: msg}
+		return nil, 0, sheaf.Invalid.New(msg).WithField("trigger.when")
 	}
 	if dated, ok := src.(datedSource); ok {
 		modified, err := dated.Modified(ctx, job.Trigger.When)

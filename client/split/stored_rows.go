@@ -69,7 +69,7 @@ func readRows(ctx context.Context, run sheaf.RunID, table *sheaf.Rows, leader fu
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			if c.Next() == before {
-				return &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("the servers have %d of %d rows", before, table.Count)}
+				return sheaf.Internal.Errorf("the servers have %d of %d rows", before, table.Count)
 			}
 			return nil
 		}

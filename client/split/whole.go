@@ -2,7 +2,6 @@ package split
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -46,14 +45,14 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 			return err
 		}
 		if len(row) != columns {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "split.rows", Msg: fmt.Sprintf("row %d has %d values, and the table has %d columns", n+1, len(row), columns)}
+			return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", n+1, len(row), columns).WithField("split.rows")
 		}
 		v.Index, v.Key = n, sheaf.RowKey(row)
 		if len(v.Key) > sheaf.MaxRowKey {
-			return &sheaf.Error{Class: sheaf.TooLarge, Field: "split.rows", Msg: fmt.Sprintf("row %d is %d bytes long", n+1, len(v.Key)), Limit: fmt.Sprintf("%d bytes", sheaf.MaxRowKey), Hint: "put long values into files, and their names into the row"}
+			return sheaf.TooLarge.Errorf("row %d is %d bytes long", n+1, len(v.Key)).WithField("split.rows").WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the row")
 		}
 		if n++; n > sheaf.MaxPartitions {
-			return &sheaf.Error{Class: sheaf.TooLarge, Field: "split", Msg: "the split makes more partitions than a run may have", Limit: fmt.Sprintf("%d partitions", sheaf.MaxPartitions), Hint: "divide the rows among several runs"}
+			return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("divide the rows among several runs")
 		}
 		files.check(row)
 		return sink(v)
@@ -63,7 +62,7 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 	}
 	stats.Warnings = append(stats.Warnings, files.warnings...)
 	if n == 0 && !job.Split.AllowEmpty {
-		return shard.Stats{}, &sheaf.Error{Class: sheaf.Invalid, Field: "split.rows", Msg: "the table has no rows", Hint: "add one, or set allow_empty = true"}
+		return shard.Stats{}, sheaf.Invalid.New("the table has no rows").WithField("split.rows").WithHint("add one, or set allow_empty = true")
 	}
 	return wholeStats(stats, v, n), nil
 }

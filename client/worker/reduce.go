@@ -44,7 +44,7 @@ func (w *Worker) addReduce(id sheaf.RunID) *execution.Run {
 	d.spec, d.job, d.engine = spec, job, w.engines[job.Task.Driver]
 	d.task, d.taskErr = sandbox.Compile(id, job, 1, w.cfg.Place)
 	if d.engine == nil {
-		d.taskErr = &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("this node has no driver %q", job.Task.Driver)}
+		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
 	}
 	return r
 }

@@ -90,7 +90,7 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 	d.share = shareOf(job)
 	d.task, d.taskErr = sandbox.Compile(id, job, int(spec.GetPartitions()), w.cfg.Place)
 	if d.engine == nil {
-		d.taskErr = &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("this node has no driver %q", job.Task.Driver)}
+		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
 	}
 	again := d.digest != "" && spec.GetImageDigest() != "" && spec.GetImageDigest() != d.digest
 	return w.core.AddRun(specOf(spec, job), again), nil

@@ -69,7 +69,7 @@ func (w *Worker) askSecrets(ctx context.Context, run sheaf.RunID, job *sheaf.Job
 		case codes.Internal, codes.InvalidArgument:
 			class = sheaf.Internal
 		}
-		return nil, &sheaf.Error{Class: class, Field: "task.secrets", Msg: "read the secrets of the job: " + status.Convert(err).Message()}
+		return nil, class.New("read the secrets of the job: " + status.Convert(err).Message()).WithField("task.secrets")
 	}
 	return secret.NewSet(job, resp.GetSecrets())
 }
@@ -190,7 +190,7 @@ func (s secrets) maskError(err error) error {
 	}
 	text := err.Error()
 	if clean := s.set.Mask(text); clean != text {
-		return fmt.Errorf("%w", &sheaf.Error{Class: sheaf.ClassOf(err), Msg: clean})
+		return fmt.Errorf("%w", sheaf.ClassOf(err).New(clean))
 	}
 	return err
 }

@@ -72,7 +72,7 @@ func (w *Worker) runChore(ctx context.Context, cancel context.CancelFunc, x *exe
 		run = m.Do
 	default:
 		run = func(context.Context) error {
-			return &sheaf.Error{Class: sheaf.Unsupported, Msg: "this client does not know executions of kind " + x.Kind.String()}
+			return sheaf.Unsupported.New("this client does not know executions of kind " + x.Kind.String())
 		}
 	}
 	w.jobs.Go(func() {

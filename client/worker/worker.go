@@ -216,7 +216,7 @@ func (w *Worker) ask(ctx context.Context, f func()) error {
 }
 
 // errEnded is the answer after the loop has ended.
-var errEnded = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the client is shutting down"}
+var errEnded = sheaf.Unavailable.New("the client is shutting down")
 
 func (w *Worker) loop(ctx context.Context) error {
 	every := tickEvery

@@ -112,7 +112,7 @@ func (h *harvester) walk(fd int, prefix string, depth int) error {
 	dir := os.NewFile(uintptr(fd), prefix)
 	defer dir.Close()
 	if depth > MaxDepth {
-		return &sheaf.Error{Class: sheaf.TooLarge, Msg: fmt.Sprintf("directory %q is nested too deep", Clip(prefix)), Limit: strconv.Itoa(MaxDepth) + " levels", Hint: "nest directories less deeply"}
+		return sheaf.TooLarge.Errorf("directory %q is nested too deep", Clip(prefix)).WithLimit(strconv.Itoa(MaxDepth) + " levels").WithHint("nest directories less deeply")
 	}
 	for {
 		if err := h.ctx.Err(); err != nil {
@@ -141,7 +141,7 @@ func (h *harvester) leavesOut(err error) bool {
 
 func (h *harvester) entry(dirfd int, p string, e fs.DirEntry, depth int) error {
 	if len(p) > MaxPath {
-		return &sheaf.Error{Class: sheaf.TooLarge, Msg: fmt.Sprintf("path %q is %d bytes long", Clip(p), len(p)), Limit: strconv.Itoa(MaxPath) + " bytes", Hint: "shorten the names"}
+		return sheaf.TooLarge.Errorf("path %q is %d bytes long", Clip(p), len(p)).WithLimit(strconv.Itoa(MaxPath) + " bytes").WithHint("shorten the names")
 	}
 	switch e.Type() {
 	case fs.ModeDir:
@@ -155,17 +155,17 @@ func (h *harvester) entry(dirfd int, p string, e fs.DirEntry, depth int) error {
 	case fs.ModeSymlink:
 		return h.link(dirfd, p, e.Name())
 	}
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "output", Msg: fmt.Sprintf("%q is a %s", Clip(p), kindName(e.Type())), Hint: "an output may hold files, directories and links inside it"}
+	return sheaf.Invalid.Errorf("%q is a %s", Clip(p), kindName(e.Type())).WithField("output").WithHint("an output may hold files, directories and links inside it")
 }
 
 // count adds a file that takes allocated bytes on the disk.
 func (h *harvester) count(p string, size, allocated int64) error {
 	if len(h.found.Files) >= h.limits.Files {
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "output", Msg: fmt.Sprintf("the outputs have more than %d files; %q exceeds the limit", h.limits.Files, Clip(p)), Limit: strconv.Itoa(h.limits.Files) + " files", Hint: "pack small files into one, or make smaller partitions"}
+		return sheaf.TooLarge.Errorf("the outputs have more than %d files; %q exceeds the limit", h.limits.Files, Clip(p)).WithField("output").WithLimit(strconv.Itoa(h.limits.Files) + " files").WithHint("pack small files into one, or make smaller partitions")
 	}
 	holes, used := min(max(0, size-allocated), MaxHoles-h.holes), h.found.Bytes-h.holes
 	if h.limits.Bytes > 0 && size-holes > h.limits.Bytes-used {
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "output", Msg: fmt.Sprintf("the outputs are too large: %q has %d bytes on top of %d", Clip(p), size, used), Limit: sheaf.Size(h.limits.Bytes).String(), Hint: "raise task.resources.disk or write less"}
+		return sheaf.TooLarge.Errorf("the outputs are too large: %q has %d bytes on top of %d", Clip(p), size, used).WithField("output").WithLimit(sheaf.Size(h.limits.Bytes).String()).WithHint("raise task.resources.disk or write less")
 	}
 	h.found.Bytes += size
 	h.holes += holes
@@ -184,7 +184,7 @@ func (h *harvester) file(dirfd int, p, name string) error {
 		return fmt.Errorf("stat %q: %w", Clip(p), err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%q changed its kind while it was harvested", Clip(p))}
+		return sheaf.Invalid.Errorf("%q changed its kind while it was harvested", Clip(p))
 	}
 	if err := h.count(p, st.Size, allocated(fd, &st)); err != nil {
 		return err
@@ -194,7 +194,7 @@ func (h *harvester) file(dirfd int, p, name string) error {
 		return fmt.Errorf("read %q: %w", Clip(p), err)
 	}
 	if n != st.Size {
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%q was written to while it was harvested", Clip(p)), Hint: "let the task wait for all processes that it starts"}
+		return sheaf.Invalid.Errorf("%q was written to while it was harvested", Clip(p)).WithHint("let the task wait for all processes that it starts")
 	}
 	f := sheaf.File{Output: h.dir.Name, Path: p, Size: n, SHA256: sum, Mode: st.Mode & 0o777, Modified: modified(&st)}
 	if h.dir.Header > 0 && n > 0 {
@@ -274,7 +274,7 @@ func (h *harvester) link(dirfd int, p, name string) error {
 	}
 	target := string(buf[:n])
 	bad := func(why string) error {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "output", Msg: fmt.Sprintf("link %q leads to %q, %s", Clip(p), Clip(target), why), Hint: "write the file itself, or a link to a file of the same output"}
+		return sheaf.Invalid.Errorf("link %q leads to %q, %s", Clip(p), Clip(target), why).WithField("output").WithHint("write the file itself, or a link to a file of the same output")
 	}
 	rel := target
 	if path.IsAbs(target) {
@@ -335,5 +335,5 @@ func kindName(m fs.FileMode) string {
 }
 
 func taskFault(class sheaf.Class, msg string, err error) error {
-	return &sheaf.Error{Class: class, Field: "output", Msg: msg, Err: err}
+	return class.New(msg).WithCause(err).WithField("output")
 }

@@ -72,7 +72,7 @@ func Decode(encoded []byte) (Manifest, error) {
 // most [MaxPath] bytes long.
 func CheckPath(p string) error {
 	bad := func(why string) error {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "path", Msg: fmt.Sprintf("output path %q %s", Clip(p), why)}
+		return sheaf.Invalid.Errorf("output path %q %s", Clip(p), why).WithField("path")
 	}
 	switch {
 	case p == "" || p == ".":

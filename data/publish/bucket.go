@@ -99,10 +99,10 @@ func (b *bucketPlace) Replace(ctx context.Context, name string, data []byte, ver
 		case r.StatusCode == http.StatusPreconditionFailed || r.Code == "PreconditionFailed":
 			return ErrStands
 		case r.StatusCode == http.StatusConflict: // a concurrent writer won
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "write " + name, Err: err}
+			return sheaf.Unavailable.New("write " + name).WithCause(err)
 		case r.StatusCode == http.StatusNotImplemented || r.Code == "NotImplemented":
 			conditional = false
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "write " + name, Err: err}
+			return sheaf.Unavailable.New("write " + name).WithCause(err)
 		}
 		return err
 	})

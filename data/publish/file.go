@@ -53,10 +53,7 @@ func (c Config) openDir(p string, packed bool) (Place, error) {
 		}
 		return &dirPlace{root: root, packed: packed, dirs: map[string]bool{".": true}}, nil
 	}
-	return nil, &sheaf.Error{
-		Class: sheaf.Denied, Field: "publish.to", Msg: fmt.Sprintf("the configuration of this client does not allow writing to %s", p),
-		Hint: fmt.Sprintf("add file_root %q { writable = true } to its client block", p),
-	}
+	return nil, sheaf.Denied.Errorf("the configuration of this client does not allow writing to %s", p).WithField("publish.to").WithHintf("add file_root %q { writable = true } to its client block", p)
 }
 
 // makeDurably creates a directory with its parents below top, and syncs their names.
@@ -253,7 +250,7 @@ func failedFile(step string, err error) error {
 	if errors.As(err, &own) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s: %w", step, err)
 	}
-	e := &sheaf.Error{Class: sheaf.Unavailable, Field: "publish.to", Msg: step, Err: err}
+	e := sheaf.Unavailable.New(step).WithCause(err).WithField("publish.to")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		e.Class = sheaf.NotFound
@@ -269,7 +266,7 @@ func failedFile(step string, err error) error {
 func small(r io.Reader) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, maxSmall+1))
 	if err == nil && len(data) > maxSmall {
-		err = &sheaf.Error{Class: sheaf.Invalid, Msg: "it is not a manifest of Sheaf", Limit: fmt.Sprintf("%d bytes", maxSmall)}
+		err = sheaf.Invalid.New("it is not a manifest of Sheaf").WithLimitf("%d bytes", maxSmall)
 	}
 	return data, err
 }

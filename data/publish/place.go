@@ -3,7 +3,6 @@ package publish
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"net/url"
@@ -81,9 +80,9 @@ func (c Config) Open(rawURL string) (Place, error) {
 	case "file", "car":
 		u, err := url.Parse(rawURL)
 		if err != nil || u.Host != "" && u.Host != "localhost" || !path.IsAbs(u.Path) {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "publish.to", Msg: fmt.Sprintf("%q names no directory", rawURL), Hint: "write " + scheme + ":///DIRECTORY"}
+			return nil, sheaf.Invalid.Errorf("%q names no directory", rawURL).WithField("publish.to").WithHint("write " + scheme + ":///DIRECTORY")
 		}
 		return c.openDir(path.Clean(u.Path), scheme == "car")
 	}
-	return nil, &sheaf.Error{Class: sheaf.Unsupported, Field: "publish.to", Msg: fmt.Sprintf("results cannot be published to %q", rawURL), Hint: "write s3://BUCKET/PREFIX, file:///DIRECTORY or car:///DIRECTORY"}
+	return nil, sheaf.Unsupported.Errorf("results cannot be published to %q", rawURL).WithField("publish.to").WithHint("write s3://BUCKET/PREFIX, file:///DIRECTORY or car:///DIRECTORY")
 }

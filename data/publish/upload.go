@@ -6,7 +6,6 @@ import (
 	"crypto/md5"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -33,10 +32,7 @@ func (b *bucketPlace) Put(ctx context.Context, o Object, open func() (io.ReadClo
 		return nil
 	}
 	if len(o.Name) > b.MaxName() {
-		return &sheaf.Error{
-			Class: sheaf.Invalid, Field: "publish.to", Limit: fmt.Sprintf("%d bytes", sheaf.MaxKeyLen), Hint: "publish below a shorter prefix",
-			Msg: fmt.Sprintf("the key of %s in s3://%s/%s is %d bytes long", clip(o.Name), b.bucket, clip(b.prefix), len(b.prefix)+len(o.Name)),
-		}
+		return sheaf.Invalid.Errorf("the key of %s in s3://%s/%s is %d bytes long", clip(o.Name), b.bucket, clip(b.prefix), len(b.prefix)+len(o.Name)).WithField("publish.to").WithLimitf("%d bytes", sheaf.MaxKeyLen).WithHint("publish below a shorter prefix")
 	}
 	return b.again(ctx, "write "+o.Name, mayWrite, func() error {
 		body, err := open()

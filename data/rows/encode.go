@@ -50,13 +50,13 @@ func (e *Encoder) Add(row []string) error {
 	field := fmt.Sprintf("split.rows.values[%d]", e.out.Count)
 	switch {
 	case len(row) == 0 || len(row) != e.out.Columns:
-		return &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: fmt.Sprintf("row %d has %d values, and the table has %d columns", n, len(row), e.out.Columns), Hint: "give each row a value for every column"}
+		return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", n, len(row), e.out.Columns).WithField(field).WithHint("give each row a value for every column")
 	case n > sheaf.MaxPartitions:
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "split.rows", Msg: "the table has more rows than a run may have partitions", Limit: fmt.Sprintf("%d rows", sheaf.MaxPartitions), Hint: "divide them among several runs"}
+		return sheaf.TooLarge.New("the table has more rows than a run may have partitions").WithField("split.rows").WithLimitf("%d rows", sheaf.MaxPartitions).WithHint("divide them among several runs")
 	}
 	e.line = sheaf.AppendRowKey(e.line[:0], row)
 	if len(e.line) > sheaf.MaxRowKey {
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: field, Msg: fmt.Sprintf("row %d is %d bytes long", n, len(e.line)), Limit: fmt.Sprintf("%d bytes", sheaf.MaxRowKey), Hint: "put long values into files, and their names into the table"}
+		return sheaf.TooLarge.Errorf("row %d is %d bytes long", n, len(e.line)).WithField(field).WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the table")
 	}
 	e.view.Index, e.view.Key = e.out.Count, string(e.line)
 	if err := e.writer.Add(&e.view); err != nil {
@@ -108,7 +108,7 @@ func (c *Checker) Chunk(data []byte, first, count int, yield func(row []string) 
 // Chunks passes the rows of consecutive chunks to yield. It skips rows that it has passed on before.
 func (c *Checker) Chunks(data [][]byte, first, count int, yield func(row []string) error) error {
 	if first > c.next {
-		return &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("the table continues with row %d, and row %d is next", first, c.next)}
+		return sheaf.Internal.Errorf("the table continues with row %d, and row %d is next", first, c.next)
 	}
 	if first+count <= c.next {
 		return nil
@@ -124,7 +124,7 @@ func (c *Checker) Chunks(data [][]byte, first, count int, yield func(row []strin
 // End returns an error unless these were all rows of the table.
 func (c *Checker) End(t *sheaf.Rows) error {
 	if c.next != t.Count || hex.EncodeToString(c.sum.Sum(nil)) != t.Digest {
-		return &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("the %d stored rows are not the %d that were submitted", c.next, t.Count)}
+		return sheaf.Internal.Errorf("the %d stored rows are not the %d that were submitted", c.next, t.Count)
 	}
 	return nil
 }

@@ -149,7 +149,7 @@ func (r *reader) wrong(line int64, what, hint string) *sheaf.Error {
 	if line > 0 {
 		at += ":" + strconv.FormatInt(line, 10) + ":"
 	}
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "split.rows", Msg: at + " " + what, Hint: hint}
+	return sheaf.Invalid.New(at + " " + what).WithField("split.rows").WithHint(hint)
 }
 
 func (r *reader) tooLarge(how string) error {

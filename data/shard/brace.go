@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,7 +38,7 @@ func expandAcross(text string, parts []string) ([][]string, error) {
 }
 
 func tooMany(text string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "split.glob", Msg: fmt.Sprintf("the braces of glob %q expand to too many patterns", text), Limit: strconv.Itoa(maxAlternatives), Hint: "use * or a class instead"}
+	return sheaf.Invalid.Errorf("the braces of glob %q expand to too many patterns", text).WithField("split.glob").WithLimit(strconv.Itoa(maxAlternatives)).WithHint("use * or a class instead")
 }
 
 // expand returns the alternatives of a well-formed part of a glob.

@@ -202,5 +202,5 @@ func (r *Rule) badEntry(e *sheaf.Entry, dir string) error {
 	if e.Kind == sheaf.EntryEscape {
 		hint = "put the file itself there, or widen the source; or " + hint
 	}
-	return &sheaf.Error{Class: sheaf.Invalid, Field: r.field + ".glob", Msg: msg, Hint: hint}
+	return sheaf.Invalid.New(msg).WithField(r.field + ".glob").WithHint(hint)
 }

@@ -34,7 +34,7 @@ type glob struct {
 func (g *glob) whole() bool { return len(g.patterns) == 1 && len(g.patterns[0]) == 0 }
 
 func globError(text, msg, hint string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "split.glob", Msg: fmt.Sprintf("glob %q %s", text, msg), Hint: hint}
+	return sheaf.Invalid.Errorf("glob %q %s", text, msg).WithField("split.glob").WithHint(hint)
 }
 
 // parseGlob checks and parses a glob.
@@ -43,7 +43,7 @@ func parseGlob(text string) (*glob, error) {
 	case text == "":
 		return nil, globError(text, "is empty", `write "/*" for each top-level file and directory, "/**" for every file, or "/" for the whole tree as one`)
 	case len(text) > maxGlob:
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "split.glob", Msg: fmt.Sprintf("the glob is %d bytes long", len(text)), Limit: strconv.Itoa(maxGlob) + " bytes", Hint: "shorten it"}
+		return nil, sheaf.Invalid.Errorf("the glob is %d bytes long", len(text)).WithField("split.glob").WithLimit(strconv.Itoa(maxGlob) + " bytes").WithHint("shorten it")
 	case !utf8.ValidString(text), strings.IndexByte(text, 0) >= 0:
 		return nil, globError(text, "is not text", "leave out NUL and bytes that are not UTF-8; match them with ?")
 	}
@@ -76,7 +76,7 @@ func parseGlob(text string) (*glob, error) {
 			p = append(p, seg)
 		}
 		if len(p) > maxSegments {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "split.glob", Msg: fmt.Sprintf("the glob has %d segments", len(p)), Limit: strconv.Itoa(maxSegments), Hint: "use ** for many levels"}
+			return nil, sheaf.Invalid.Errorf("the glob has %d segments", len(p)).WithField("split.glob").WithLimit(strconv.Itoa(maxSegments)).WithHint("use ** for many levels")
 		}
 		g.patterns = append(g.patterns, p)
 	}

@@ -103,11 +103,7 @@ func capture(re *regexp.Regexp, path string, dst []byte) (key []byte, ok bool) {
 
 func (o *grouped) finish() (dropped int64, err error) {
 	if o.strays.n > 0 && o.rule.rest == sheaf.GroupRestError {
-		return 0, &sheaf.Error{
-			Class: sheaf.Invalid, Field: "split.group_by",
-			Msg:  fmt.Sprintf("group_by %q puts %s into no group: %s", o.rule.groupBy, count(o.strays.n, "matched path", "matched paths"), &o.strays),
-			Hint: fmt.Sprintf(`it sees paths below the base, as in %q; correct it, or set group_rest = "keep" or "drop"`, o.rule.belowBase(o.strays.first[0])),
-		}
+		return 0, sheaf.Invalid.Errorf("group_by %q puts %s into no group: %s", o.rule.groupBy, count(o.strays.n, "matched path", "matched paths"), &o.strays).WithField("split.group_by").WithHintf(`it sees paths below the base, as in %q; correct it, or set group_rest = "keep" or "drop"`, o.rule.belowBase(o.strays.first[0]))
 	}
 	keys := make([]string, 0, len(o.groups)+1)
 	for k := range o.groups {

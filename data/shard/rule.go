@@ -113,7 +113,7 @@ func (r *Rule) setGlob(base, text, match string) (err error) {
 }
 
 func invalid(field, msg, hint string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: msg, Hint: hint}
+	return sheaf.Invalid.New(msg).WithField(field).WithHint(hint)
 }
 
 // setBase sets the base path, or its default.
@@ -163,7 +163,7 @@ func (r *Rule) setPatterns() error {
 	for _, p := range r.glob.patterns {
 		p = append(slices.Clone(base), p...)
 		if len(p) > maxSegments {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "split.glob", Msg: fmt.Sprintf("base_path and glob have %d segments together", len(p)), Limit: strconv.Itoa(maxSegments), Hint: "use ** for many levels"}
+			return sheaf.Invalid.Errorf("base_path and glob have %d segments together", len(p)).WithField("split.glob").WithLimit(strconv.Itoa(maxSegments)).WithHint("use ** for many levels")
 		}
 		r.patterns = append(r.patterns, p)
 	}
@@ -208,7 +208,7 @@ func (r *Rule) setMatch(match string) error {
 func (r *Rule) checkBatching() error {
 	atLeastOne := func(field string, n int64) error {
 		if n < 0 {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "split." + field, Msg: fmt.Sprintf("%s is %d", field, n), Limit: "at least 1", Hint: "write 1 or more, or leave it out"}
+			return sheaf.Invalid.Errorf("%s is %d", field, n).WithField("split." + field).WithLimit("at least 1").WithHint("write 1 or more, or leave it out")
 		}
 		return nil
 	}
@@ -243,7 +243,7 @@ func (r *Rule) checkStable() error {
 }
 
 func tooManyPartitions(field, msg string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: msg, Limit: fmt.Sprintf("%d partitions", sheaf.MaxPartitions), Hint: "put more into each partition: raise batch_size or max_bytes, or match directories"}
+	return sheaf.Invalid.New(msg).WithField(field).WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("put more into each partition: raise batch_size or max_bytes, or match directories")
 }
 
 // setGroups sets the expression whose captures are the key.
@@ -275,11 +275,11 @@ const maxPattern = 1024
 // captures compiles an expression whose captures are a key.
 func captures(field, name, expr string) (*regexp.Regexp, error) {
 	if len(expr) > maxPattern {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: fmt.Sprintf("%s is %d bytes long", name, len(expr)), Limit: strconv.Itoa(maxPattern) + " bytes", Hint: "shorten it"}
+		return nil, sheaf.Invalid.Errorf("%s is %d bytes long", name, len(expr)).WithField(field).WithLimit(strconv.Itoa(maxPattern) + " bytes").WithHint("shorten it")
 	}
 	re, err := regexp.Compile(expr)
 	if err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: fmt.Sprintf("%s %q is not a valid regular expression", name, expr), Err: err, Hint: "write it in RE2's syntax, without look-around and back-references"}
+		return nil, sheaf.Invalid.Errorf("%s %q is not a valid regular expression", name, expr).WithCause(err).WithField(field).WithHint("write it in RE2's syntax, without look-around and back-references")
 	}
 	if re.NumSubexp() == 0 {
 		return nil, invalid(field, fmt.Sprintf("%s %q has no capture, which is needed for the key", name, expr), "put ( ) around the part of the path that is the key")

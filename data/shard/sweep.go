@@ -74,8 +74,7 @@ func (s *Sweep) tooMany() error {
 		}
 		counts = append(counts, n)
 	}
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "split.sweep", Msg: fmt.Sprintf("the sweep has too many combinations: %s", strings.Join(counts, " × ")),
-		Limit: fmt.Sprintf("%d partitions", sheaf.MaxPartitions), Hint: "sweep fewer values, or let each task go through one of the parameters itself"}
+	return sheaf.Invalid.Errorf("the sweep has too many combinations: %s", strings.Join(counts, " × ")).WithField("split.sweep").WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("sweep fewer values, or let each task go through one of the parameters itself")
 }
 
 // valuesOf returns the values of a parameter.

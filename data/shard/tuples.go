@@ -72,11 +72,7 @@ func (s *side) put(a *Atom) error {
 func (t *tuples) finish() (dropped int64, err error) {
 	for _, s := range t.sides {
 		if s.strays.n > 0 {
-			return 0, &sheaf.Error{
-				Class: sheaf.Invalid, Field: s.rule.field + ".key",
-				Msg:  fmt.Sprintf("key %q does not match: %s of %s", s.key, &s.strays, count(s.strays.n, "path", "paths")),
-				Hint: fmt.Sprintf("it sees paths below the mount, as in %q; correct it, or narrow the glob", s.rule.belowBase(s.strays.first[0])),
-			}
+			return 0, sheaf.Invalid.Errorf("key %q does not match: %s of %s", s.key, &s.strays, count(s.strays.n, "path", "paths")).WithField(s.rule.field+".key").WithHintf("it sees paths below the mount, as in %q; correct it, or narrow the glob", s.rule.belowBase(s.strays.first[0]))
 		}
 	}
 	n := t.count(t.root, "")
@@ -110,7 +106,7 @@ func (t *tuples) bounded(n uint64) error {
 		return tooManyPartitions("split.combine", fmt.Sprintf("%s makes %s, %d per partition", kind, amount(n), batch))
 	}
 	if n > maxData {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "split.combine", Msg: fmt.Sprintf("%s makes %s", kind, amount(n)), Limit: fmt.Sprintf("%d data", maxData), Hint: "narrow the globs, or match directories"}
+		return sheaf.Invalid.Errorf("%s makes %s", kind, amount(n)).WithField("split.combine").WithLimitf("%d data", maxData).WithHint("narrow the globs, or match directories")
 	}
 	return nil
 }
@@ -309,7 +305,7 @@ func (t *tuples) addKeys(x *expr, to map[string]struct{}) {
 
 // nothing returns the error for an empty combination whose parts all have atoms.
 func (t *tuples) nothing() error {
-	e := &sheaf.Error{Class: sheaf.Invalid, Field: "split.combine", Msg: fmt.Sprintf("%s makes nothing, though every glob matched", t.root.kind), Hint: "correct the keys, or set allow_empty = true"}
+	e := sheaf.Invalid.Errorf("%s makes nothing, though every glob matched", t.root.kind).WithField("split.combine").WithHint("correct the keys, or set allow_empty = true")
 	var seen []string
 	for i, s := range t.sides {
 		if len(s.byKey) > 0 {

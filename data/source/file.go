@@ -3,7 +3,6 @@ package source
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	pathpkg "path"
@@ -112,9 +111,9 @@ func (s *fileSource) Open(_ context.Context, path, identity string) (File, error
 	switch {
 	case err != nil:
 	case st.kind != sheaf.EntryFile:
-		err = &sheaf.Error{Class: sheaf.Invalid, Msg: "it is a " + st.kind.String() + ", not a file"}
+		err = sheaf.Invalid.New("it is a " + st.kind.String() + ", not a file")
 	case identity != "" && identity != sheaf.StatIdentity(st.size, st.mtime):
-		err = &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("it was %s and is %s", identity, sheaf.StatIdentity(st.size, st.mtime)), Err: ErrChanged}
+		err = sheaf.Conflict.Errorf("it was %s and is %s", identity, sheaf.StatIdentity(st.size, st.mtime)).WithCause(ErrChanged)
 	}
 	if err != nil {
 		f.Close()
@@ -156,13 +155,13 @@ func (s *fileSource) name(path string) (string, error) {
 // CheckPath returns an error of class Invalid for paths that no listing contains: empty, absolute or not clean.
 func CheckPath(path string) error {
 	if path == "" || path[0] == '/' || strings.IndexByte(path, 0) >= 0 || pathpkg.Clean(path) != path || path == "." || path == ".." || strings.HasPrefix(path, "../") {
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: "path " + quote(path) + " is not a clean path below the source"}
+		return sheaf.Invalid.New("path " + quote(path) + " is not a clean path below the source")
 	}
 	return nil
 }
 
 func notFound(path string) error {
-	return &sheaf.Error{Class: sheaf.NotFound, Msg: "the source holds no " + quote(path)}
+	return sheaf.NotFound.New("the source holds no " + quote(path))
 }
 
 // hostFile is an open local file.
@@ -186,7 +185,7 @@ func (f *hostFile) Check() error {
 		return stepError("look again at "+quote(f.entry.Path), "", err)
 	}
 	if st.size != f.entry.Size || st.mtime != f.entry.MTime {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("%s was %s and is %s", quote(f.entry.Path), f.entry.Identity(), sheaf.StatIdentity(st.size, st.mtime)), Err: ErrChanged}
+		return sheaf.Conflict.Errorf("%s was %s and is %s", quote(f.entry.Path), f.entry.Identity(), sheaf.StatIdentity(st.size, st.mtime)).WithCause(ErrChanged)
 	}
 	return nil
 }

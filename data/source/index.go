@@ -2,7 +2,6 @@ package source
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -27,7 +26,7 @@ func NewIndex(entries []sheaf.Entry) (*Index, error) {
 		}
 		had, twice := kinds[e.Path]
 		if twice && (had != sheaf.EntryDir || e.Kind != sheaf.EntryDir) {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: quote(e.Path) + " is in the source twice", Hint: "give each file a path of its own"}
+			return nil, sheaf.Invalid.New(quote(e.Path) + " is in the source twice").WithField("source").WithHint("give each file a path of its own")
 		}
 		if !twice {
 			kinds[e.Path] = e.Kind
@@ -39,7 +38,7 @@ func NewIndex(entries []sheaf.Entry) (*Index, error) {
 			dir = dir[:strings.LastIndexByte(dir, '/')]
 			kind, known := kinds[dir]
 			if known && kind != sheaf.EntryDir {
-				return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("%s is a %s in the source, and %s lies below it", quote(dir), kind, quote(e.Path)), Hint: "rename one of the two"}
+				return nil, sheaf.Invalid.Errorf("%s is a %s in the source, and %s lies below it", quote(dir), kind, quote(e.Path)).WithField("source").WithHint("rename one of the two")
 			}
 			if known {
 				break // its parents are listed too, or will be

@@ -13,9 +13,9 @@ const maxLinks = 40
 
 var (
 	// resolve returns errEscape for a path that leads out of the source.
-	errEscape = &sheaf.Error{Class: sheaf.Invalid, Msg: "the link leads out of the source", Hint: "put the file itself there, or widen the source"}
+	errEscape = sheaf.Invalid.New("the link leads out of the source").WithHint("put the file itself there, or widen the source")
 	// resolve returns errLoop after maxLinks links.
-	errLoop = &sheaf.Error{Class: sheaf.Invalid, Msg: "the link is part of a loop"}
+	errLoop = sheaf.Invalid.New("the link is part of a loop")
 )
 
 // follow returns the state of a link's target, without looking outside the root.

@@ -48,13 +48,13 @@ func OpenLocal(path string) (Source, error) {
 // filePath returns the clean path of a file URL or a plain path.
 func filePath(rawURL string) (string, error) {
 	invalid := func(msg, hint string) error {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("source %q %s", rawURL, msg), Hint: hint}
+		return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
 	}
 	path := rawURL
 	if scheme, rest, ok := strings.Cut(rawURL, "://"); ok && !strings.Contains(scheme, "/") {
 		if scheme != "file" {
 			if slices.Contains(others, scheme) {
-				return "", &sheaf.Error{Class: sheaf.Unsupported, Field: "source", Msg: fmt.Sprintf("source %q: this client does not read %s:// sources", rawURL, scheme), Hint: "name one in its configuration, or copy the files to where it can read them: file:///…"}
+				return "", sheaf.Unsupported.Errorf("source %q: this client does not read %s:// sources", rawURL, scheme).WithField("source").WithHint("name one in its configuration, or copy the files to where it can read them: file:///…")
 			}
 			return "", invalid("has the unknown scheme "+scheme, "write file:///path")
 		}
@@ -108,7 +108,7 @@ func openFile(path string, roots []Root) (Source, error) {
 		s.real, s.only, s.target = filepath.Dir(real), filepath.Base(path), filepath.Base(real)
 		s.given = s.real
 	default:
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("source %s is neither a directory nor a file", quote(path)), Hint: "name a directory, or one file"}
+		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", quote(path)).WithField("source").WithHint("name a directory, or one file")
 	}
 	if s.dir, err = openRoot(s.real); err != nil {
 		return nil, stepError("open source "+quote(path), "source", err)
@@ -145,11 +145,7 @@ func below(dir, path string) (rel string, ok bool) {
 }
 
 func denied(path string) error {
-	return &sheaf.Error{
-		Class: sheaf.Denied, Field: "source",
-		Msg:  fmt.Sprintf("source %s is not in a directory that jobs may read on this client", quote(path)),
-		Hint: fmt.Sprintf("add file_root %q {} to the client block of the agent's configuration", path),
-	}
+	return sheaf.Denied.Errorf("source %s is not in a directory that jobs may read on this client", quote(path)).WithField("source").WithHintf("add file_root %q {} to the client block of the agent's configuration", path)
 }
 
 // stepError adds a class and the failed step to a file system error.
@@ -170,7 +166,7 @@ func stepError(step, field string, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		class, hint = sheaf.Denied, "let the agent's user read it"
 	}
-	return &sheaf.Error{Class: class, Field: field, Msg: step, Err: msg, Hint: hint}
+	return class.New(step).WithCause(msg).WithField(field).WithHint(hint)
 }
 
 // quote quotes a name for messages and escapes control characters and invalid bytes.

@@ -103,7 +103,7 @@ func dirents(dir *os.File, scratch []byte) (names []byte, items []item, err erro
 			items = append(items, item{off: int32(len(names)), len: int32(len(name)), fileStat: fileStat{kind: kindOfDirent(kind)}})
 			names = append(append(names, name...), 0)
 			if len(names) > maxNames {
-				return nil, nil, &sheaf.Error{Class: sheaf.TooLarge, Msg: "the names of the directory " + quote(dir.Name()) + " do not fit in memory", Limit: "1 GiB", Hint: "spread the files over more directories"}
+				return nil, nil, sheaf.TooLarge.New("the names of the directory " + quote(dir.Name()) + " do not fit in memory").WithLimit("1 GiB").WithHint("spread the files over more directories")
 			}
 		}
 	}

@@ -57,11 +57,11 @@ func (t *Tree) plan() error {
 	holds := map[string]int{} // the input below each directory, -1 for several
 	for i, in := range t.inputs {
 		if !strings.HasPrefix(in.Mount, "/") {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "mount", Msg: fmt.Sprintf("mount %q of input %q is not absolute", in.Mount, in.Name), Hint: "begin it with /"}
+			return sheaf.Invalid.Errorf("mount %q of input %q is not absolute", in.Mount, in.Name).WithField("mount").WithHint("begin it with /")
 		}
 		for j := range i {
 			if overlap(in.Mount, t.inputs[j].Mount) {
-				return &sheaf.Error{Class: sheaf.Invalid, Field: "mount", Msg: fmt.Sprintf("the mounts of inputs %q and %q overlap", t.inputs[j].Name, in.Name), Hint: "mount them in separate directories"}
+				return sheaf.Invalid.Errorf("the mounts of inputs %q and %q overlap", t.inputs[j].Name, in.Name).WithField("mount").WithHint("mount them in separate directories")
 			}
 		}
 		for at := in.Mount; ; at = parent(at) {
@@ -191,7 +191,7 @@ func (t *Tree) find(path string) (input int, rel string, ok bool) {
 }
 
 func notInTree(path string) error {
-	return &sheaf.Error{Class: sheaf.NotFound, Msg: quote(path) + " is not in the mount of any input"}
+	return sheaf.NotFound.New(quote(path) + " is not in the mount of any input")
 }
 
 // Open opens the file at an absolute path of the tree, like [Source.Open].

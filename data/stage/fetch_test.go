@@ -14,7 +14,7 @@ import (
 
 // TestNotFetched checks that a missing file counts as changed, but a missing block of fixed content does not.
 func TestNotFetched(t *testing.T) {
-	missing := &sheaf.Error{Class: sheaf.NotFound, Msg: "the CAR file has no block bafy"}
+	missing := sheaf.NotFound.New("the CAR file has no block bafy")
 	for _, c := range []struct {
 		identity string
 		err      error

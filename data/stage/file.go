@@ -257,13 +257,13 @@ func check(path, identity string, st *unix.Stat_t) (stat, error) {
 }
 
 func changed(path string, was, is stat) error {
-	return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("file %q changed since the split: it had %s, now %s", path, was, is), Hint: "run the job again on files that do not change"}
+	return sheaf.Conflict.Errorf("file %q changed since the split: it had %s, now %s", path, was, is).WithHint("run the job again on files that do not change")
 }
 
 // asChanged converts the error for a missing file to one for a changed file, and adds the path to any other error.
 func asChanged(path string, err error) error {
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("file %q changed since the split: it is gone", path), Err: err}
+		return sheaf.Conflict.Errorf("file %q changed since the split: it is gone", path).WithCause(err)
 	}
 	return &os.PathError{Op: "stage", Path: path, Err: err}
 }
@@ -274,11 +274,11 @@ func notFetched(path, identity string, err error) error {
 	if sheaf.ClassOf(err) != sheaf.NotFound || strings.HasPrefix(identity, "cid:") {
 		return err
 	}
-	return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("file %q changed since the split: it is gone", path), Err: err, Hint: "run the job again on files that do not change"}
+	return sheaf.Conflict.Errorf("file %q changed since the split: it is gone", path).WithCause(err).WithHint("run the job again on files that do not change")
 }
 
 func notStageable(path, what string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%q is a %s", path, what), Hint: "inputs may hold files, directories, and links to files inside the source"}
+	return sheaf.Invalid.Errorf("%q is a %s", path, what).WithHint("inputs may hold files, directories, and links to files inside the source")
 }
 
 func kindOf(mode uint32) sheaf.EntryKind {

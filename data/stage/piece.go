@@ -27,7 +27,7 @@ func (l *layout) piece(p *place, rel string, a *sheaf.Atom) error {
 	}
 	src, ok := p.in.Source.(opener)
 	if !ok {
-		return &sheaf.Error{Class: sheaf.Unavailable, Field: "input." + p.in.Name, Msg: fmt.Sprintf("the files of input %q cannot be read in part", p.in.Name)}
+		return sheaf.Unavailable.Errorf("the files of input %q cannot be read in part", p.in.Name).WithField("input." + p.in.Name)
 	}
 	dir, name := split(rel)
 	if err := p.enter(dir); err != nil {

@@ -205,7 +205,7 @@ type lister interface {
 func (l *layout) listed(p *place, rel string, h *hasher) error {
 	src, ok := p.in.Source.(lister)
 	if !ok {
-		return &sheaf.Error{Class: sheaf.Unavailable, Field: "input." + p.in.Name, Msg: fmt.Sprintf("the files of input %q are not on this host", p.in.Name)}
+		return sheaf.Unavailable.Errorf("the files of input %q are not on this host", p.in.Name).WithField("input." + p.in.Name)
 	}
 	if rel != "" {
 		if err := p.makeDir(rel); err != nil {

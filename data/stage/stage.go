@@ -121,7 +121,7 @@ func (s *Stager) Whole(inputs []Input) (*Tree, error) {
 	for _, in := range inputs {
 		root, ok := in.Source.Local("")
 		if !ok || !s.Links {
-			return nil, &sheaf.Error{Class: sheaf.Unsupported, Field: "input." + in.Name, Msg: fmt.Sprintf("input %q cannot be mounted directly", in.Name)}
+			return nil, sheaf.Unsupported.Errorf("input %q cannot be mounted directly", in.Name).WithField("input." + in.Name)
 		}
 		t.Mounts = append(t.Mounts, Mount{Host: root, Target: in.Mount, ReadOnly: true})
 	}
@@ -250,7 +250,7 @@ func (l *layout) close() {
 func (l *layout) atom(inputs []sheaf.Input, a *sheaf.Atom) error {
 	places := shard.Places(inputs, a)
 	if len(places) == 0 {
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%q is not in any input", a.Path)}
+		return sheaf.Invalid.Errorf("%q is not in any input", a.Path)
 	}
 	if sheaf.IsPiece(a.Identity) {
 		return l.piece(l.inputs[places[0].Input], places[0].Rel, a)

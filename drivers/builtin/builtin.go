@@ -42,11 +42,7 @@ const (
 func New(name string) (drivers.Driver, error) {
 	construct, ok := constructors[name]
 	if !ok {
-		return nil, &sheaf.Error{
-			Class: sheaf.Invalid, Field: "driver",
-			Msg:  fmt.Sprintf("unknown driver %q", name),
-			Hint: "drivers are " + strings.Join(schema.Names(), ", "),
-		}
+		return nil, sheaf.Invalid.Errorf("unknown driver %q", name).WithField("driver").WithHint("drivers are " + strings.Join(schema.Names(), ", "))
 	}
 	return construct(), nil
 }

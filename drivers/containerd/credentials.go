@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -30,7 +29,7 @@ type dockerConfig struct {
 
 // errCredentials describes a mistake in credentials without quoting them.
 func errCredentials(msg string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "config." + sheaf.RegistrySecret, Msg: msg, Hint: "store user:password, or the JSON of a docker config that has the registry"}
+	return sheaf.Invalid.New(msg).WithField("config." + sheaf.RegistrySecret).WithHint("store user:password, or the JSON of a docker config that has the registry")
 }
 
 // parseCredentials returns the credentials in a secret for the registry of a domain.
@@ -54,11 +53,7 @@ func parseCredentials(text []byte, domain string) (credentials, error) {
 		return found, nil
 	}
 	if helper := cmp.Or(conf.helper(domain), conf.CredsStore); helper != "" {
-		return credentials{}, &sheaf.Error{
-			Class: sheaf.Invalid, Field: "config." + sheaf.RegistrySecret,
-			Msg:  fmt.Sprintf("the registry's secret leaves %s to the credential helper %q, which a job cannot run", domain, helperPrefix+helper),
-			Hint: "store user:password, or remove " + sheaf.RegistrySecret + " and set client.containerd.docker_config on the nodes",
-		}
+		return credentials{}, sheaf.Invalid.Errorf("the registry's secret leaves %s to the credential helper %q, which a job cannot run", domain, helperPrefix+helper).WithField("config." + sheaf.RegistrySecret).WithHint("store user:password, or remove " + sheaf.RegistrySecret + " and set client.containerd.docker_config on the nodes")
 	}
 	return credentials{}, errCredentials("the registry's secret has no credentials for " + domain)
 }

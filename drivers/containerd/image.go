@@ -99,7 +99,7 @@ func (d *Driver) prepare(ctx context.Context, conn *client.Client, conf config, 
 }
 
 func invalid(msg, hint string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "config.image", Msg: msg, Hint: hint}
+	return sheaf.Invalid.New(msg).WithField("config.image").WithHint(hint)
 }
 
 // resolved is the image that a task's config names.

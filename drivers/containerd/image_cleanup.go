@@ -132,5 +132,5 @@ func (d *Driver) ready(handle string) (*template, error) {
 	if p := d.prepared[handle]; p != nil {
 		return p.template, nil
 	}
-	return nil, &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("image %s is not prepared", handle)}
+	return nil, sheaf.Internal.Errorf("image %s is not prepared", handle)
 }

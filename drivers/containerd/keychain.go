@@ -50,10 +50,10 @@ func newKeychain(domain string, secret []byte, nodeFile string) (*keychain, erro
 	var text []byte
 	if nodeFile != "" {
 		if text, err = os.ReadFile(nodeFile); err != nil {
-			return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "read the node's client.containerd.docker_config", Err: err}
+			return nil, sheaf.Unavailable.New("read the node's client.containerd.docker_config").WithCause(err)
 		}
 		if json.Unmarshal(text, &k.node) != nil { // the error may quote a password
-			return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the node's %s is not the JSON of a docker config", nodeFile)}
+			return nil, sheaf.Unavailable.Errorf("the node's %s is not the JSON of a docker config", nodeFile)
 		}
 	}
 	k.id = access(slices.Concat(secret, text))
@@ -69,7 +69,7 @@ func (k *keychain) lookup(ctx context.Context, host string) (credentials, error)
 		found, err := runHelper(ctx, name, host)
 		if err != nil {
 			msg := fmt.Sprintf("the node's credential helper %q failed for %s", helperPrefix+name, host)
-			return credentials{}, &sheaf.Error{Class: sheaf.Unavailable, Msg: msg, Err: err}
+			return credentials{}, sheaf.Unavailable.New(msg).WithCause(err)
 		}
 		if found != (credentials{}) {
 			return found, nil
@@ -77,7 +77,7 @@ func (k *keychain) lookup(ctx context.Context, host string) (credentials, error)
 	}
 	found, err := k.node.stored(host)
 	if err != nil {
-		return credentials{}, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the node's docker config for %s %v", host, err)}
+		return credentials{}, sheaf.Unavailable.Errorf("the node's docker config for %s %v", host, err)
 	}
 	return found, nil
 }

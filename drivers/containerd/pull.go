@@ -98,7 +98,7 @@ func (d *Driver) fromRegistry(
 			return resolved{image: cached, digest: used, warning: fmt.Sprintf("it may be out of date: %v; using the node's copy of %s, %s",
 				down, cached.Labels()[labelPulled], used)}, nil
 		}
-		failure := &sheaf.Error{Class: sheaf.Unavailable, Msg: down.Error() + "; " + down.remedy()}
+		failure := sheaf.Unavailable.New(down.Error() + "; " + down.remedy())
 		delay := max(backoff, time.Until(down.until))
 		if down.permanent {
 			return resolved{}, failure
@@ -201,5 +201,5 @@ func (r *resolver) classify(err error, route *route) error {
 	case status.StatusCode == http.StatusUnauthorized, status.StatusCode == http.StatusForbidden:
 		return invalid("the registry refuses the credentials for it", giveSecret+" a secret that may read it"+route.keys.hint())
 	}
-	return &sheaf.Error{Class: sheaf.Unavailable, Msg: "pull it", Err: err}
+	return sheaf.Unavailable.New("pull it").WithCause(err)
 }

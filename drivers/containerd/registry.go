@@ -47,7 +47,7 @@ func refused(_, address string, _ syscall.RawConn) error {
 	}
 	ip := at.Addr().Unmap()
 	if ip.IsLinkLocalUnicast() || ip.IsMulticast() || ip.IsUnspecified() || ip == metadataIPv6 {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "config.image", Msg: fmt.Sprintf("%s is no address of a registry", ip), Hint: "name a registry by its host"}
+		return sheaf.Invalid.Errorf("%s is no address of a registry", ip).WithField("config.image").WithHint("name a registry by its host")
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (r *registries) route(ctx context.Context, domain string, secret []byte) (*
 	}
 	dir := cmp.Or(r.hostsDir, defaultHostsDir)
 	if _, err := os.Stat(dir); err != nil && r.hostsDir != "" {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "read the node's client.containerd.hosts_dir", Err: err}
+		return nil, sheaf.Unavailable.New("read the node's client.containerd.hosts_dir").WithCause(err)
 	}
 	rt := &route{keys: keys, pauses: &r.pauses}
 	options := hostsfile.HostOptions{
@@ -110,7 +110,7 @@ func (r *registries) route(ctx context.Context, domain string, secret []byte) (*
 	logger.AddHook(&logged)
 	rt.hosts, err = hostsfile.ConfigureHosts(log.WithLogger(ctx, logrus.NewEntry(logger)), options)(domain)
 	if err = cmp.Or(err, logged.err); err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("read the node's settings for %s in %s", domain, dir), Err: err}
+		return nil, sheaf.Unavailable.Errorf("read the node's settings for %s in %s", domain, dir).WithCause(err)
 	}
 	for _, h := range rt.hosts { // hosts may share a client, and its authorizer uses it too
 		if _, done := h.Client.Transport.(*transport); !done {

@@ -47,8 +47,7 @@ func (t *template) make(conf config, e *execution, dir string) (*specs.Spec, err
 func onlyText(all []string) error {
 	for _, s := range all {
 		if !utf8.ValidString(s) {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "config", Msg: fmt.Sprintf("a container of its own cannot be given %q, which is not UTF-8", s),
-				Hint: `set isolation = "run" in the job, or rename the file`}
+			return sheaf.Invalid.Errorf("a container of its own cannot be given %q, which is not UTF-8", s).WithField("config").WithHint(`set isolation = "run" in the job, or rename the file`)
 		}
 	}
 	return nil

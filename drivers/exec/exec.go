@@ -35,7 +35,7 @@ func parse(data []byte) (*config, error) {
 		return nil, err
 	}
 	if c.Command == "" {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "config.command", Msg: "driver \"exec\" has no command", Hint: `set command = "…", a path or a name in PATH`}
+		return nil, sheaf.Invalid.New("driver \"exec\" has no command").WithField("config.command").WithHint(`set command = "…", a path or a name in PATH`)
 	}
 	for i, s := range append([]string{c.Command}, c.Args...) {
 		if strings.IndexByte(s, 0) >= 0 {
@@ -43,7 +43,7 @@ func parse(data []byte) (*config, error) {
 			if i > 0 {
 				field = fmt.Sprintf("config.args[%d]", i-1)
 			}
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: fmt.Sprintf("%q contains a NUL byte", s), Hint: "no program can be given one"}
+			return nil, sheaf.Invalid.Errorf("%q contains a NUL byte", s).WithField(field).WithHint("no program can be given one")
 		}
 	}
 	return c, nil

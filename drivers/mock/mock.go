@@ -66,7 +66,7 @@ func parse(data []byte) (*config, error) {
 }
 
 func invalid(field, msg, hint string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "config." + field, Msg: msg, Hint: hint}
+	return sheaf.Invalid.New(msg).WithField("config." + field).WithHint(hint)
 }
 
 // fails reports whether this attempt at this partition should fail.

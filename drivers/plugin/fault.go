@@ -47,7 +47,7 @@ func fromStatus(err error) (error, bool) {
 	}
 	for _, d := range st.Details() {
 		if f, ok := d.(*driverpb.Fault); ok {
-			fault := &sheaf.Error{Class: sheaf.Class(f.GetClass()), Msg: f.GetMsg(), Field: f.GetField(), Limit: f.GetLimit(), Hint: f.GetHint()}
+			fault := sheaf.Class(f.GetClass()).New(f.GetMsg()).WithField(f.GetField()).WithLimit(f.GetLimit()).WithHint(f.GetHint())
 			if ms := f.GetRetryAfterMs(); ms > 0 {
 				return &drivers.RetryError{Err: fault, After: time.Duration(ms) * time.Millisecond}, true
 			}
@@ -60,7 +60,7 @@ func fromStatus(err error) (error, bool) {
 	case codes.DeadlineExceeded:
 		return context.DeadlineExceeded, true
 	case codes.Unimplemented:
-		return &sheaf.Error{Class: sheaf.Unsupported, Msg: "driver: " + st.Message()}, true
+		return sheaf.Unsupported.New("driver: " + st.Message()), true
 	}
 	return err, false
 }

@@ -97,7 +97,7 @@ func (faulty) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driverp
 	if req.GetRun() == "plain" {
 		return nil, errors.New("something broke")
 	}
-	return nil, fmt.Errorf("pull image: %w", &sheaf.Error{Class: sheaf.TooLarge, Msg: "image is 9GiB", Field: "config.image", Limit: "8GiB", Hint: "slim it"})
+	return nil, fmt.Errorf("pull image: %w", sheaf.TooLarge.New("image is 9GiB").WithField("config.image").WithLimit("8GiB").WithHint("slim it"))
 }
 
 func (faulty) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {

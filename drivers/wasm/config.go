@@ -23,7 +23,7 @@ func parseConfig(raw []byte) (taskConfig, error) {
 		return c, err
 	}
 	if c.Module == "" {
-		return c, &sheaf.Error{Class: sheaf.Invalid, Field: "config.module", Msg: "no module is set", Hint: `write module = "program.wasm"`}
+		return c, sheaf.Invalid.New("no module is set").WithField("config.module").WithHint(`write module = "program.wasm"`)
 	}
 	return c, nil
 }
@@ -47,11 +47,7 @@ func modulePath(location string) (string, error) {
 		return "", fmt.Errorf("read the module's location: %w", err)
 	}
 	if len(refs) > 0 {
-		return "", &sheaf.Error{
-			Class: sheaf.Invalid, Field: "config.module",
-			Msg:  fmt.Sprintf("the module's location refers to ${%s}, but one module serves the whole run", refs[0]),
-			Hint: "pass what differs between partitions in args or env",
-		}
+		return "", sheaf.Invalid.Errorf("the module's location refers to ${%s}, but one module serves the whole run", refs[0]).WithField("config.module").WithHint("pass what differs between partitions in args or env")
 	}
 	location, _ = sheaf.Expand(location, nil)
 	if filepath.IsAbs(location) {
@@ -60,26 +56,13 @@ func modulePath(location string) (string, error) {
 	u, err := url.Parse(location)
 	switch {
 	case err != nil:
-		return "", &sheaf.Error{
-			Class: sheaf.Invalid, Field: "config.module", Msg: fmt.Sprintf("%q is no URL", location), Err: err,
-			Hint: "give an absolute path, or write a literal % as %25",
-		}
+		return "", sheaf.Invalid.Errorf("%q is no URL", location).WithCause(err).WithField("config.module").WithHint("give an absolute path, or write a literal % as %25")
 	case u.Scheme == "":
-		return "", &sheaf.Error{
-			Class: sheaf.Invalid, Field: "config.module", Msg: fmt.Sprintf("the module's path %q is not absolute", location),
-			Hint: "give an absolute path or a file:// URL",
-		}
+		return "", sheaf.Invalid.Errorf("the module's path %q is not absolute", location).WithField("config.module").WithHint("give an absolute path or a file:// URL")
 	case !strings.EqualFold(u.Scheme, "file"):
-		return "", &sheaf.Error{
-			Class: sheaf.Unsupported, Field: "config.module",
-			Msg:  fmt.Sprintf("modules cannot come from %s://", u.Scheme),
-			Hint: "name one by file://, https://, s3://, ipfs:// or car://",
-		}
+		return "", sheaf.Unsupported.Errorf("modules cannot come from %s://", u.Scheme).WithField("config.module").WithHint("name one by file://, https://, s3://, ipfs:// or car://")
 	case u.Host != "" && u.Host != "localhost", !path.IsAbs(u.Path):
-		return "", &sheaf.Error{
-			Class: sheaf.Invalid, Field: "config.module", Msg: fmt.Sprintf("%q names no file on this node", location),
-			Hint: "a file URL has three slashes: file:///path/program.wasm",
-		}
+		return "", sheaf.Invalid.Errorf("%q names no file on this node", location).WithField("config.module").WithHint("a file URL has three slashes: file:///path/program.wasm")
 	}
 	return path.Clean(u.Path), nil
 }

@@ -23,7 +23,7 @@ func invalidModule(format string, args ...any) *fault {
 }
 
 func (f *fault) err() error {
-	return &sheaf.Error{Class: sheaf.Class(f.class), Field: "config.module", Msg: f.msg, Hint: f.hint, Limit: f.limit}
+	return sheaf.Class(f.class).New(f.msg).WithField("config.module").WithLimit(f.limit).WithHint(f.hint)
 }
 
 // headerBytes is enough to identify a file.

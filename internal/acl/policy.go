@@ -50,10 +50,10 @@ var blocks = []string{"namespace", "node", "agent", "operator"}
 //	node { policy = "read" }
 func Parse(name string, src []byte) (*Policy, error) {
 	if len(src) > MaxRules {
-		return nil, &sheaf.Error{Class: sheaf.TooLarge, Field: "rules", Msg: fmt.Sprintf("policy %q has %d bytes", name, len(src)), Limit: fmt.Sprintf("%d bytes", MaxRules), Hint: "split it into several policies; a token can have many"}
+		return nil, sheaf.TooLarge.Errorf("policy %q has %d bytes", name, len(src)).WithField("rules").WithLimitf("%d bytes", MaxRules).WithHint("split it into several policies; a token can have many")
 	}
 	if i := bytes.IndexByte(src, 0); i >= 0 || !utf8.Valid(src) {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "rules", Msg: fmt.Sprintf("policy %q is not valid UTF-8", name)}
+		return nil, sheaf.Invalid.Errorf("policy %q is not valid UTF-8", name).WithField("rules")
 	}
 	src = bytes.TrimPrefix(src, []byte("\ufeff"))
 	src = bytes.ReplaceAll(src, []byte("\r\n"), []byte("\n"))
@@ -100,7 +100,7 @@ func mistake(at *hcl.Range, name, what, hint string) *sheaf.Error {
 	if at != nil {
 		place = fmt.Sprintf("%s:%d:%d", name, at.Start.Line, at.Start.Column)
 	}
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "rules", Msg: place + ": " + what, Hint: hint}
+	return sheaf.Invalid.New(place + ": " + what).WithField("rules").WithHint(hint)
 }
 
 func read(name string, body *hclsyntax.Body) (*Policy, error) {

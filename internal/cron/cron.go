@@ -86,7 +86,7 @@ func Parse(cron, zone string) (*Schedule, error) {
 }
 
 func wrong(argument, msg, hint string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "periodic." + argument, Msg: msg, Hint: hint}
+	return sheaf.Invalid.New(msg).WithField("periodic." + argument).WithHint(hint)
 }
 
 // Extended reports whether a valid expression has L, or a step that spans all minutes or hours. Version 0.2 rejects these.

@@ -106,7 +106,7 @@ func (k *Keys) Check(token []byte) (*wire.DataClaims, error) {
 }
 
 func denied(why, hint string) error {
-	return &sheaf.Error{Class: sheaf.Denied, Field: "data token", Msg: "the data token is refused: " + why, Hint: hint}
+	return sheaf.Denied.New("the data token is refused: " + why).WithField("data token").WithHint(hint)
 }
 
 // Allows returns an error if the claims do not cover a request for outputs of a run. nil outputs stand for all outputs

@@ -87,7 +87,7 @@ func (f *Federation) accept(c card, h pki.Holder) (*region, error) {
 	}
 	if r == nil {
 		if len(f.regions) >= maxRegions {
-			return nil, &sheaf.Error{Class: sheaf.TooMany, Msg: "there are too many regions", Limit: fmt.Sprint(maxRegions)}
+			return nil, sheaf.TooMany.New("there are too many regions").WithLimit(fmt.Sprint(maxRegions))
 		}
 		r = &region{name: c.Name, servers: map[string]*server{}}
 		f.regions[c.Name] = r
@@ -130,7 +130,7 @@ func keyIDs(ids []string) string {
 }
 
 func conflict(hint, format string, args ...any) error {
-	return &sheaf.Error{Class: sheaf.Conflict, Field: "federation", Msg: fmt.Sprintf(format, args...), Hint: hint}
+	return sheaf.Conflict.Errorf(format, args...).WithField("federation").WithHint(hint)
 }
 
 // maxLogged limits the conflicts that are remembered because they were logged. Then they are logged again.

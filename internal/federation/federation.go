@@ -129,7 +129,7 @@ func New(c Config) (*Federation, error) {
 func checkJoin(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || port == "" {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "federation.join", Msg: "invalid address \"" + address + "\"", Hint: `write it as "host:7613"`}
+		return sheaf.Invalid.New("invalid address \"" + address + "\"").WithField("federation.join").WithHint(`write it as "host:7613"`)
 	}
 	return nil
 }
@@ -211,9 +211,9 @@ func (f *Federation) Forget(name string) error {
 	case r == nil:
 		return f.unknown(name)
 	case r.self:
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: "region \"" + name + "\" is this one", Hint: "remove the federation block from its configuration"}
+		return sheaf.Conflict.New("region \"" + name + "\" is this one").WithHint("remove the federation block from its configuration")
 	case r.reachable:
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: "region \"" + name + "\" can still be reached", Hint: "stop its servers, or remove the federation block from their configuration"}
+		return sheaf.Conflict.New("region \"" + name + "\" can still be reached").WithHint("stop its servers, or remove the federation block from their configuration")
 	}
 	f.remove(r)
 	return nil
@@ -233,7 +233,7 @@ func (f *Federation) remove(r *region) {
 
 // unknown returns the error for a region that is not known. The caller must hold f.mu.
 func (f *Federation) unknown(name string) error {
-	err := &sheaf.Error{Class: sheaf.NotFound, Field: "region", Msg: "region \"" + name + "\" is not known", Hint: "known: " + strings.Join(slices.Sorted(maps.Keys(f.regions)), ", ")}
+	err := sheaf.NotFound.New("region \"" + name + "\" is not known").WithField("region").WithHint("known: " + strings.Join(slices.Sorted(maps.Keys(f.regions)), ", "))
 	if problem := f.regions[f.conf.Name].trouble(); problem != nil {
 		err.Err = problem
 	}

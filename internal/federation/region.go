@@ -255,8 +255,5 @@ func (f *Federation) reach(name string, tried ...*server) (*region, *server, err
 		heard = fmt.Sprintf("last heard of %s ago, at %s", time.Since(r.heard).Round(time.Second), r.heard.UTC().Format(time.RFC3339))
 	}
 	_, port, _ := net.SplitHostPort(f.address)
-	return nil, nil, &sheaf.Error{
-		Class: sheaf.Unavailable, Field: "region", Msg: fmt.Sprintf("region %q cannot be reached: %s", name, heard), Err: r.trouble(),
-		Hint: "check its servers and the network between the regions: port " + port + ", TCP and UDP",
-	}
+	return nil, nil, sheaf.Unavailable.Errorf("region %q cannot be reached: %s", name, heard).WithCause(r.trouble()).WithField("region").WithHint("check its servers and the network between the regions: port " + port + ", TCP and UDP")
 }

@@ -108,7 +108,7 @@ func (t *requests) send(r *http.Request) (*http.Response, error) {
 			if sent {
 				hint = "it may have been done: asking again is safe"
 			}
-			return nil, &sheaf.Error{Class: sheaf.Unavailable, Field: "region", Msg: fmt.Sprintf("send the request to region %q", t.region), Err: err, Hint: hint}
+			return nil, sheaf.Unavailable.Errorf("send the request to region %q", t.region).WithCause(err).WithField("region").WithHint(hint)
 		}
 		tried, last = append(tried, s), err
 	}
@@ -207,7 +207,7 @@ func (f *Federation) callerOf(name string, h pki.Holder) error {
 	defer f.mu.Unlock()
 	r := f.regions[name]
 	if r == nil || f.conf.Trust != nil && !r.has(h) {
-		return &sheaf.Error{Class: sheaf.Denied, Msg: fmt.Sprintf("region %q does not accept requests from region %q", f.conf.Name, name), Hint: "see the log of its servers"}
+		return sheaf.Denied.Errorf("region %q does not accept requests from region %q", f.conf.Name, name).WithHint("see the log of its servers")
 	}
 	return nil
 }
@@ -229,12 +229,12 @@ func (f *Federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if rest, ok := strings.CutPrefix(r.URL.Path, regionPaths); ok {
 		if to, _, _ := strings.Cut(rest, "/"); to != f.conf.Name {
-			writeError(w, http.StatusBadRequest, &sheaf.Error{Class: sheaf.Invalid, Field: "region", Msg: fmt.Sprintf("region %q does not forward requests of region %q to region %q", f.conf.Name, name, to), Hint: "ask that region directly"})
+			writeError(w, http.StatusBadRequest, sheaf.Invalid.Errorf("region %q does not forward requests of region %q to region %q", f.conf.Name, name, to).WithField("region").WithHint("ask that region directly"))
 			return
 		}
 	}
 	if f.api == nil {
-		writeError(w, http.StatusNotFound, &sheaf.Error{Class: sheaf.NotFound, Msg: "this server has no API for other regions"})
+		writeError(w, http.StatusNotFound, sheaf.NotFound.New("this server has no API for other regions"))
 		return
 	}
 	f.api.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, name)))
@@ -244,7 +244,7 @@ func (f *Federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func writeError(w http.ResponseWriter, code int, err error) {
 	var e *sheaf.Error
 	if !errors.As(err, &e) {
-		e = &sheaf.Error{Class: sheaf.Denied, Msg: err.Error()}
+		e = sheaf.Denied.New(err.Error())
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(code)

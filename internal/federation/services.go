@@ -58,7 +58,7 @@ func (f *Federation) Connect(region string) (*grpc.ClientConn, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.over {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Field: "region", Msg: "this server is stopping"}
+		return nil, sheaf.Unavailable.New("this server is stopping").WithField("region")
 	}
 	r, _, err := f.reach(region)
 	if err != nil {

@@ -23,7 +23,7 @@ func unreached(address string, err error) error {
 	if sheaf.ClassOf(err) == sheaf.Conflict {
 		return err
 	}
-	e := &sheaf.Error{Class: sheaf.Unavailable, Field: "federation", Msg: "cannot connect to " + address, Err: err, Hint: "check that this is its federation port, 7613 by default"}
+	e := sheaf.Unavailable.New("cannot connect to " + address).WithCause(err).WithField("federation").WithHint("check that this is its federation port, 7613 by default")
 	var (
 		unknown x509.UnknownAuthorityError
 		invalid x509.CertificateInvalidError

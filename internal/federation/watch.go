@@ -159,7 +159,7 @@ func (f *Federation) meet(ctx context.Context, address string) error {
 		f.drop(r, old)
 	}
 	if len(r.servers) >= maxServers {
-		return &sheaf.Error{Class: sheaf.TooMany, Msg: "region \"" + c.Name + "\" has too many servers"}
+		return sheaf.TooMany.New("region \"" + c.Name + "\" has too many servers")
 	}
 	f.dropAt(c.Address)
 	s := newServer(c.Server, c.Address)

@@ -83,7 +83,7 @@ func New(c Config) (*Pool, error) {
 		return nil, errors.New("gossip: the member has no name")
 	}
 	if len(c.Self.encode()) > memberlist.MetaMaxSize {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "name", Msg: "the agent's names and addresses are too long for gossip", Limit: strconv.Itoa(memberlist.MetaMaxSize) + " bytes"}
+		return nil, sheaf.Invalid.New("the agent's names and addresses are too long for gossip").WithField("name").WithLimit(strconv.Itoa(memberlist.MetaMaxSize) + " bytes")
 	}
 	host, port, err := splitHostPort("gossip.bind", c.Bind)
 	if err != nil {
@@ -105,7 +105,7 @@ func New(c Config) (*Pool, error) {
 	// The label separates pools of different regions that reach each other by mistake.
 	conf.Label = "sheaf/" + c.Self.Region
 	if len(conf.Label) > memberlist.LabelMaxSize {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "region", Msg: fmt.Sprintf("region name %q is too long", c.Self.Region)}
+		return nil, sheaf.Invalid.Errorf("region name %q is too long", c.Self.Region).WithField("region")
 	}
 	if conf.Keyring, err = loadKeys(c); err != nil {
 		return nil, err
@@ -202,7 +202,7 @@ func splitHostPort(field, address string) (string, int, error) {
 	host, portText, err := net.SplitHostPort(address)
 	port, convErr := strconv.Atoi(portText)
 	if err != nil || convErr != nil || port < 0 || port > 65535 {
-		return "", 0, &sheaf.Error{Class: sheaf.Invalid, Field: field, Msg: fmt.Sprintf("invalid address %q", address), Hint: `write it as "host:port"`}
+		return "", 0, sheaf.Invalid.Errorf("invalid address %q", address).WithField(field).WithHint(`write it as "host:port"`)
 	}
 	if host == "" {
 		host = "0.0.0.0"

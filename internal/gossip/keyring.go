@@ -79,7 +79,7 @@ func (p *Pool) KeyIDs() (ids []string, primary string) {
 func (p *Pool) InstallKey(key []byte) error {
 	return p.changeKeys(func(ring *memberlist.Keyring) error {
 		if p.key(KeyID(key)) == nil && len(ring.GetKeys()) >= maxKeys {
-			return &sheaf.Error{Class: sheaf.Conflict, Msg: "the keyring is full", Limit: fmt.Sprintf("%d keys", maxKeys), Hint: "remove old ones first"}
+			return sheaf.Conflict.New("the keyring is full").WithLimitf("%d keys", maxKeys).WithHint("remove old ones first")
 		}
 		return ring.AddKey(key)
 	})
@@ -90,7 +90,7 @@ func (p *Pool) UseKey(id string) error {
 	return p.changeKeys(func(ring *memberlist.Keyring) error {
 		key := p.key(id)
 		if key == nil {
-			return &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("key %s is not installed", id), Hint: "install it first"}
+			return sheaf.NotFound.Errorf("key %s is not installed", id).WithHint("install it first")
 		}
 		return ring.UseKey(key)
 	})
@@ -104,7 +104,7 @@ func (p *Pool) RemoveKey(id string) error {
 			return nil
 		}
 		if bytes.Equal(key, ring.GetPrimaryKey()) {
-			return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("key %s is in use", id), Hint: "use another one first"}
+			return sheaf.Conflict.Errorf("key %s is in use", id).WithHint("use another one first")
 		}
 		return ring.RemoveKey(key)
 	})
@@ -127,7 +127,7 @@ func (p *Pool) changeKeys(change func(*memberlist.Keyring) error) error {
 	defer p.keyring.Unlock()
 	ring := p.conf.Keyring
 	if ring == nil {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: "gossip is not encrypted, so there are no keys to change", Hint: "set gossip { key } in the configuration of every agent and restart them"}
+		return sheaf.Conflict.New("gossip is not encrypted, so there are no keys to change").WithHint("set gossip { key } in the configuration of every agent and restart them")
 	}
 	before, primary := slices.Clone(ring.GetKeys()), ring.GetPrimaryKey()
 	if err := change(ring); err != nil {
@@ -183,13 +183,13 @@ func loadKeys(c Config) (*memberlist.Keyring, error) {
 		return nil, nil
 	}
 	if err := memberlist.ValidateKey(c.Key); err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "gossip.key", Msg: fmt.Sprintf("the gossip key is %d bytes long", len(c.Key)), Limit: "16, 24 or 32 bytes", Hint: "make one with `agent gossip keygen`"}
+		return nil, sheaf.Invalid.Errorf("the gossip key is %d bytes long", len(c.Key)).WithField("gossip.key").WithLimit("16, 24 or 32 bytes").WithHint("make one with `agent gossip keygen`")
 	}
 	keys := [][]byte{c.Key}
 	if c.KeyringFile != "" {
 		kept, err := readKeys(c.KeyringFile)
 		if err != nil {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "gossip", Msg: "the gossip keyring cannot be used", Err: err, Hint: "remove the file to start from the configured key"}
+			return nil, sheaf.Invalid.New("the gossip keyring cannot be used").WithCause(err).WithField("gossip").WithHint("remove the file to start from the configured key")
 		}
 		if len(kept) > 0 {
 			keys = kept

@@ -47,7 +47,7 @@ func (id Identity) group() string { return string(id.Role) + "." + id.Region + s
 // Check returns an error if the identity is not valid for a new certificate.
 func (id Identity) Check() error {
 	if !slices.Contains(roles, id.Role) {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "role", Msg: fmt.Sprintf("role %q is unknown", id.Role), Hint: "known: server, client, cli"}
+		return sheaf.Invalid.Errorf("role %q is unknown", id.Role).WithField("role").WithHint("known: server, client, cli")
 	}
 	if err := sheaf.CheckName("region", id.Region); err != nil {
 		return err

@@ -62,22 +62,19 @@ func Issue(authority Pair, r Request, now time.Time) (Pair, error) {
 	}
 	for _, name := range r.DNS {
 		if strings.HasSuffix(strings.ToLower(name), suffix) {
-			return Pair{}, &sheaf.Error{Class: sheaf.Invalid, Field: "dns", Msg: fmt.Sprintf("DNS name %q ends in %s", name, suffix), Hint: "these names identify agents, and are derived from role, region and name"}
+			return Pair{}, sheaf.Invalid.Errorf("DNS name %q ends in %s", name, suffix).WithField("dns").WithHint("these names identify agents, and are derived from role, region and name")
 		}
 		if err := checkDNS(name); err != nil {
 			return Pair{}, err
 		}
 	}
 	if n := len(r.DNS) + len(r.IPs); n > maxNames {
-		return Pair{}, &sheaf.Error{Class: sheaf.Invalid, Field: "dns, ip", Msg: fmt.Sprintf("the certificate has %d additional names", n), Limit: fmt.Sprint(maxNames)}
+		return Pair{}, sheaf.Invalid.Errorf("the certificate has %d additional names", n).WithField("dns, ip").WithLimit(fmt.Sprint(maxNames))
 	}
 	// A certificate with as many days as its authority was asked for a moment later: it ends with the authority.
 	over := max(0, now.Add(r.Lasts).Sub(ca.NotAfter))
 	if over > 0 && over >= min(24*time.Hour, r.Lasts) {
-		return Pair{}, &sheaf.Error{
-			Class: sheaf.Invalid, Field: "days", Msg: "the certificate would outlive its authority, which ends on " + ca.NotAfter.Format(time.DateOnly),
-			Hint: "ask for fewer days",
-		}
+		return Pair{}, sheaf.Invalid.New("the certificate would outlive its authority, which ends on " + ca.NotAfter.Format(time.DateOnly)).WithField("days").WithHint("ask for fewer days")
 	}
 	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if r.Role != CLI {
@@ -98,7 +95,7 @@ func checkDNS(name string) error {
 	rest := strings.TrimPrefix(name, "*.")
 	for label := range strings.SplitSeq(rest, ".") {
 		if label == "" || len(label) > 63 || strings.Trim(label, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_") != "" {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "dns", Msg: fmt.Sprintf("invalid DNS name %q", name), Hint: "write it like agent1.example.com; use -ip for addresses"}
+			return sheaf.Invalid.Errorf("invalid DNS name %q", name).WithField("dns").WithHint("write it like agent1.example.com; use -ip for addresses")
 		}
 	}
 	return nil
@@ -107,7 +104,7 @@ func checkDNS(name string) error {
 // issue signs the template with a new key. The signer is the parent, or the certificate itself without one.
 func issue(template *x509.Certificate, now time.Time, lasts time.Duration, parent *x509.Certificate, parentKey crypto.Signer) (Pair, error) {
 	if lasts <= 0 {
-		return Pair{}, &sheaf.Error{Class: sheaf.Invalid, Field: "days", Msg: "a certificate must be valid for at least a day"}
+		return Pair{}, sheaf.Invalid.New("a certificate must be valid for at least a day").WithField("days")
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -146,11 +143,11 @@ func readAuthority(p Pair) (*x509.Certificate, crypto.Signer, error) {
 	}
 	ca := certs[0]
 	if !ca.IsCA {
-		return nil, nil, &sheaf.Error{Class: sheaf.Invalid, Field: "ca", Msg: "the certificate is not an authority's", Hint: "make one with `agent tls init`"}
+		return nil, nil, sheaf.Invalid.New("the certificate is not an authority's").WithField("ca").WithHint("make one with `agent tls init`")
 	}
 	block, _ := pem.Decode(p.Key)
 	if block == nil {
-		return nil, nil, &sheaf.Error{Class: sheaf.Invalid, Field: "ca key", Msg: "the authority's key is not in PEM"}
+		return nil, nil, sheaf.Invalid.New("the authority's key is not in PEM").WithField("ca key")
 	}
 	var key any
 	switch block.Type {
@@ -162,14 +159,14 @@ func readAuthority(p Pair) (*x509.Certificate, crypto.Signer, error) {
 		err = fmt.Errorf("a %s is not a private key", block.Type)
 	}
 	if err != nil {
-		return nil, nil, &sheaf.Error{Class: sheaf.Invalid, Field: "ca key", Msg: "the authority's key cannot be read", Err: err}
+		return nil, nil, sheaf.Invalid.New("the authority's key cannot be read").WithCause(err).WithField("ca key")
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, nil, &sheaf.Error{Class: sheaf.Invalid, Field: "ca key", Msg: "the authority's key cannot sign"}
+		return nil, nil, sheaf.Invalid.New("the authority's key cannot sign").WithField("ca key")
 	}
 	if public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !public.Equal(ca.PublicKey) {
-		return nil, nil, &sheaf.Error{Class: sheaf.Invalid, Field: "ca key", Msg: "the key does not match the authority's certificate"}
+		return nil, nil, sheaf.Invalid.New("the key does not match the authority's certificate").WithField("ca key")
 	}
 	return ca, signer, nil
 }

@@ -58,7 +58,7 @@ func (k *Keys) Reload() (changed bool, err error) {
 	h := &held{}
 	for i, path := range []string{k.files.CA, k.files.Cert, k.files.Key} {
 		if h.texts[i], err = readFile(path); err != nil {
-			return false, &sheaf.Error{Class: sheaf.Invalid, Field: "tls", Msg: "read TLS keys", Err: err, Hint: "make them with `agent tls init` and `agent tls cert`"}
+			return false, sheaf.Invalid.New("read TLS keys").WithCause(err).WithField("tls").WithHint("make them with `agent tls init` and `agent tls cert`")
 		}
 	}
 	old := k.held.Load()
@@ -69,10 +69,7 @@ func (k *Keys) Reload() (changed bool, err error) {
 		return false, err
 	}
 	if old != nil && old.identity != h.identity {
-		return false, &sheaf.Error{
-			Class: sheaf.Conflict, Field: "tls.cert", Msg: fmt.Sprintf("%s is now for %s, but this agent runs as %s", k.files.Cert, h.identity, old.identity),
-			Hint: "restart the agent to change its identity",
-		}
+		return false, sheaf.Conflict.Errorf("%s is now for %s, but this agent runs as %s", k.files.Cert, h.identity, old.identity).WithField("tls.cert").WithHint("restart the agent to change its identity")
 	}
 	k.held.Store(h)
 	return true, nil
@@ -91,7 +88,7 @@ func readFile(path string) ([]byte, error) {
 
 func (h *held) parse(files Files, now time.Time) error {
 	wrong := func(path, msg string, err error) error {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "tls", Msg: path + ": " + msg, Err: err, Hint: "make one with `agent tls cert`"}
+		return sheaf.Invalid.New(path + ": " + msg).WithCause(err).WithField("tls").WithHint("make one with `agent tls cert`")
 	}
 	authorities, err := ReadCertificates(h.texts[0])
 	if err != nil {
@@ -119,10 +116,7 @@ func (h *held) parse(files Files, now time.Time) error {
 	var invalid x509.CertificateInvalidError
 	if _, err := verify(chain, h.roots, now, x509.ExtKeyUsageClientAuth); errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 		// This is not a configuration error: the files may be valid once the clock is correct.
-		return &sheaf.Error{
-			Class: sheaf.Unavailable, Field: "tls", Msg: files.Cert + " is not valid now", Err: err,
-			Hint: "set the clock of this machine, or make a new certificate with `agent tls cert`",
-		}
+		return sheaf.Unavailable.New(files.Cert + " is not valid now").WithCause(err).WithField("tls").WithHint("set the clock of this machine, or make a new certificate with `agent tls cert`")
 	} else if err != nil {
 		return wrong(files.Cert, "not valid for the authority in "+files.CA, err)
 	}

@@ -27,7 +27,7 @@ func Records(ctx context.Context, node NodesClient, req *ReadRecordsRequest, mos
 		}
 		for last := first; ; {
 			if len(first.ManifestJson) > most {
-				return nil, &sheaf.Error{Class: sheaf.TooLarge, Msg: fmt.Sprintf("the output manifest of partition %d is too long", first.Partition), Limit: sheaf.Size(most).String()}
+				return nil, sheaf.TooLarge.Errorf("the output manifest of partition %d is too long", first.Partition).WithLimit(sheaf.Size(most).String())
 			}
 			if !last.ManifestMore {
 				first.More, first.Stdout, first.Stderr = last.More, last.Stdout, last.Stderr

@@ -30,7 +30,7 @@ func (n Note) String() string { return fmt.Sprintf("line %d, %s: %s", n.Line, n.
 // has none. If the file cannot be converted, the error is Invalid or Unsupported and names the line.
 func Convert(src []byte, fallback string) (*sheaf.Job, []Note, error) {
 	if len(src) > MaxSize {
-		return nil, nil, &sheaf.Error{Class: sheaf.TooLarge, Msg: "the job file is too long", Limit: fmt.Sprintf("%d bytes", MaxSize)}
+		return nil, nil, sheaf.TooLarge.New("the job file is too long").WithLimitf("%d bytes", MaxSize)
 	}
 	root, err := parse(src)
 	if err != nil {
@@ -73,7 +73,7 @@ func line(s string) string {
 
 func (c *converter) fail(at *value, class sheaf.Class, hint, format string, args ...any) {
 	if c.err == nil {
-		c.err = &sheaf.Error{Class: class, Field: at.path, Msg: fmt.Sprintf("line %d: ", at.line) + fmt.Sprintf(format, args...), Hint: hint}
+		c.err = class.New(fmt.Sprintf("line %d: ", at.line) + fmt.Sprintf(format, args...)).WithField(at.path).WithHint(hint)
 	}
 }
 

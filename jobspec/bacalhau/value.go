@@ -33,12 +33,12 @@ func parse(src []byte) (*value, error) {
 	var doc, second yaml.Node
 	switch err := d.Decode(&doc); {
 	case errors.Is(err, io.EOF):
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: "the file is empty", Hint: "name a Bacalhau job file, YAML or JSON"}
+		return nil, sheaf.Invalid.New("the file is empty").WithHint("name a Bacalhau job file, YAML or JSON")
 	case err != nil:
 		return nil, template(strings.TrimPrefix(err.Error(), "yaml: "))
 	}
 	if err := d.Decode(&second); !errors.Is(err, io.EOF) {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: "the file holds more than one document", Hint: "write each job into a file of its own"}
+		return nil, sheaf.Invalid.New("the file holds more than one document").WithHint("write each job into a file of its own")
 	}
 	if err := plain(&doc, 0); err != nil {
 		return nil, err
@@ -48,13 +48,13 @@ func parse(src []byte) (*value, error) {
 
 // template returns the error for a file that is probably a template of a YAML file.
 func template(msg string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Msg: msg, Hint: "fix the YAML; a file with {{…}} in it is a template, which `bacalhau job run --dry-run` fills in"}
+	return sheaf.Invalid.New(msg).WithHint("fix the YAML; a file with {{…}} in it is a template, which `bacalhau job run --dry-run` fills in")
 }
 
 // plain refuses aliases, deep nesting and duplicate keys, so that the file contains only what its text shows.
 func plain(n *yaml.Node, depth int) error {
 	if n.Kind == yaml.AliasNode || depth > maxDepth {
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("line %d: an alias, or nesting beyond %d", n.Line, maxDepth), Hint: "write in full what the alias stands for"}
+		return sheaf.Invalid.Errorf("line %d: an alias, or nesting beyond %d", n.Line, maxDepth).WithHint("write in full what the alias stands for")
 	}
 	keys := map[string]bool{}
 	for i, child := range n.Content {
@@ -64,7 +64,7 @@ func plain(n *yaml.Node, depth int) error {
 			}
 			lower := strings.ToLower(child.Value)
 			if keys[lower] {
-				return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("line %d: the key %q occurs twice", child.Line, child.Value), Hint: "leave one of them out"}
+				return sheaf.Invalid.Errorf("line %d: the key %q occurs twice", child.Line, child.Value).WithHint("leave one of them out")
 			}
 			keys[lower] = true
 		}

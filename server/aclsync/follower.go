@@ -169,10 +169,7 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 		case err != nil:
 			return fmt.Errorf("follow the access rules of region %q: %w", f.Region, err)
 		case f.ACL && !u.Acl:
-			err = f.refuse(stream, Problem{Err: &sheaf.Error{
-				Class: sheaf.Conflict, Field: "acl", Msg: fmt.Sprintf("region %q is authoritative and has ACLs disabled, so anyone there could grant rights here", f.Region),
-				Hint: "set acl { enabled = true } on its agents",
-			}})
+			err = f.refuse(stream, Problem{Err: sheaf.Conflict.Errorf("region %q is authoritative and has ACLs disabled, so anyone there could grant rights here", f.Region).WithField("acl").WithHint("set acl { enabled = true } on its agents")})
 		case !follows:
 			differ = append(differ, differences(snap, u.Cluster, u.GetChanges(), f.ACL)...)
 			if u.Index != 0 {
@@ -245,15 +242,9 @@ func (f *Follower) refuse(stream grpc.BidiStreamingClient[wire.AccessFollower, w
 func (f *Follower) begin(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], snap *state.Snapshot, u *wire.AccessUpdate, differ []Difference) error {
 	switch {
 	case len(differ) > 0:
-		return f.refuse(stream, Problem{Differences: differ[:min(len(differ), maxDifferences)], Err: &sheaf.Error{
-			Class: sheaf.Conflict, Field: "federation", Msg: fmt.Sprintf("region %q has other policies or namespaces with the same names", f.Region),
-			Hint: "make each the same in both regions, or give it another name in one of them; until then this region keeps its own rules",
-		}})
+		return f.refuse(stream, Problem{Differences: differ[:min(len(differ), maxDifferences)], Err: sheaf.Conflict.Errorf("region %q has other policies or namespaces with the same names", f.Region).WithField("federation").WithHint("make each the same in both regions, or give it another name in one of them; until then this region keeps its own rules")})
 	case snap.Level() < level.Regions:
-		return f.refuse(stream, Problem{Err: &sheaf.Error{
-			Class: sheaf.Conflict, Msg: fmt.Sprintf("shared access rules need level %d of the log, and it is at level %d", level.Regions, snap.Level()),
-			Hint: "upgrade all servers of this region: `agent operator level` shows which ones it waits for",
-		}})
+		return f.refuse(stream, Problem{Err: sheaf.Conflict.Errorf("shared access rules need level %d of the log, and it is at level %d", level.Regions, snap.Level()).WithHint("upgrade all servers of this region: `agent operator level` shows which ones it waits for")})
 	}
 	err := f.Apply(ctx, &fsm.FollowAccess{Cluster: u.Cluster, IfIndex: snap.Index(), Continues: u.Predecessor == snap.Cluster().ID})
 	if err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // a conflict: somebody has written rules meanwhile

@@ -108,7 +108,7 @@ func (p *Publisher) Serve(region string, stream grpc.BidiStreamingServer[wire.Ac
 		case err := <-left:
 			return err
 		case <-p.over.Done():
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server no longer leads the authoritative region", Hint: "try again"}
+			return sheaf.Unavailable.New("this server no longer leads the authoritative region").WithHint("try again")
 		}
 	}
 }
@@ -128,7 +128,7 @@ type rule struct {
 // read returns the rules that a region says it has.
 func read(m *wire.AccessFollower) (copies, error) {
 	if len(m.Digests) != len(m.Names)*len(digest{}) {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: "the digests do not match the names of the rules"}
+		return nil, sheaf.Invalid.New("the digests do not match the names of the rules")
 	}
 	known := make(copies, len(m.Names))
 	for i, name := range m.Names {

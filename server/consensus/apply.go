@@ -40,7 +40,7 @@ func (n *Node) Apply(ctx context.Context, command []byte) (reply any, index uint
 	}
 	reply = f.Response()
 	if h, ok := reply.(haltedReply); ok {
-		return nil, 0, &sheaf.Error{Class: sheaf.Internal, Msg: "this server has halted", Err: h.err}
+		return nil, 0, sheaf.Internal.New("this server has halted").WithCause(h.err)
 	}
 	return reply, f.Index(), nil
 }
@@ -66,7 +66,7 @@ func (n *Node) VerifyLeader(ctx context.Context) error {
 func (n *Node) leading() (*raft.Raft, error) {
 	r := n.raft.Load()
 	if r == nil {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server is starting"}
+		return nil, sheaf.Unavailable.New("this server is starting")
 	}
 	if r.State() != raft.Leader {
 		return nil, n.NotLeader()
@@ -85,7 +85,7 @@ func (n *Node) NotLeader() error {
 	if address == "" {
 		class, msg = sheaf.Unavailable, "the servers have no leader"
 	}
-	return &sheaf.Error{Class: class, Msg: msg, Err: &LeaderError{address}, Hint: "try again in a moment"}
+	return class.New(msg).WithCause(&LeaderError{address}).WithHint("try again in a moment")
 }
 
 // await waits for the result of a raft operation, until ctx ends.
@@ -112,11 +112,11 @@ func (n *Node) await(ctx context.Context, f raft.Future) error {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, raft.ErrEnqueueTimeout):
 		return tookTooLong(err)
 	}
-	return &sheaf.Error{Class: sheaf.Unavailable, Msg: "the servers could not agree", Err: err, Hint: "it may have been done: asking again is safe"}
+	return sheaf.Unavailable.New("the servers could not agree").WithCause(err).WithHint("it may have been done: asking again is safe")
 }
 
 func tookTooLong(err error) error {
-	return &sheaf.Error{Class: sheaf.TimedOut, Msg: "the servers did not answer in time", Err: err, Hint: "it may have been done: asking again is safe"}
+	return sheaf.TimedOut.New("the servers did not answer in time").WithCause(err).WithHint("it may have been done: asking again is safe")
 }
 
 // Leader returns the RPC address of the leader, or "" if none is known, and whether this server leads.

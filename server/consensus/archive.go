@@ -45,9 +45,9 @@ func OpenArchive(path string) (Archive, io.ReadCloser, error) {
 	var damage *sheaf.Error
 	switch {
 	case errors.Is(err, ErrForeign):
-		return Archive{}, nil, &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("%s was written by a newer version", path), Err: ErrForeign, Hint: "use an agent of that version"}
+		return Archive{}, nil, sheaf.Invalid.Errorf("%s was written by a newer version", path).WithCause(ErrForeign).WithField(path).WithHint("use an agent of that version")
 	case errors.Is(err, ErrDamaged) && errors.As(err, &damage):
-		return Archive{}, nil, &sheaf.Error{Class: sheaf.Invalid, Field: path, Msg: fmt.Sprintf("%s is not a complete snapshot", path), Err: damage.Err, Hint: "take another: agent operator snapshot save FILE"}
+		return Archive{}, nil, sheaf.Invalid.Errorf("%s is not a complete snapshot", path).WithCause(damage.Err).WithField(path).WithHint("take another: agent operator snapshot save FILE")
 	case err != nil:
 		return Archive{}, nil, err
 	}
@@ -58,7 +58,7 @@ func OpenArchive(path string) (Archive, io.ReadCloser, error) {
 func (n *Node) Save(ctx context.Context, w io.Writer) (Archive, error) {
 	r := n.raft.Load()
 	if r == nil {
-		return Archive{}, &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server is starting"}
+		return Archive{}, sheaf.Unavailable.New("this server is starting")
 	}
 	meta, rc, err := n.take(ctx, r)
 	if err != nil {
@@ -92,7 +92,7 @@ func (n *Node) take(ctx context.Context, r *raft.Raft) (*raft.SnapshotMeta, io.R
 		return nil, nil, err
 	}
 	if len(metas) == 0 {
-		return nil, nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "there is nothing to save yet", Hint: "wait until the servers have a leader"}
+		return nil, nil, sheaf.Unavailable.New("there is nothing to save yet").WithHint("wait until the servers have a leader")
 	}
 	return n.snaps.Open(metas[0].ID)
 }

@@ -39,14 +39,11 @@ func (n *Node) AwaitCatchUp(ctx context.Context) error {
 			return nil
 		}
 		if leader, _ := n.Leader(); committed == 0 && leader == "" {
-			return &sheaf.Error{
-				Class: sheaf.Unavailable, Hint: "start the other servers; if they are lost for good, see `agent operator raft recover`",
-				Msg: "this server has heard from no leader since it started, so it does not know which entries of its log were committed",
-			}
+			return sheaf.Unavailable.New("this server has heard from no leader since it started, so it does not know which entries of its log were committed").WithHint("start the other servers; if they are lost for good, see `agent operator raft recover`")
 		}
 		select {
 		case <-ctx.Done():
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server is still catching up with the leader", Hint: "try again in a moment"}
+			return sheaf.Unavailable.New("this server is still catching up with the leader").WithHint("try again in a moment")
 		case <-tick.C:
 		}
 	}

@@ -3,7 +3,6 @@ package consensus
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,10 +45,7 @@ func MarkCopy(dataDir, original string) error {
 
 func copied(dataDir, original string) error {
 	parent := filepath.Dir(dataDir)
-	return &sheaf.Error{
-		Class: sheaf.Conflict, Field: "data_dir", Msg: fmt.Sprintf("data directory %s is a copy of that of server %s, which is alive", parent, original), Err: ErrForeign,
-		Hint: "to make this a new server, run `agent operator raft reset -data-dir " + parent + "` and start it: it gets the state from the others",
-	}
+	return sheaf.Conflict.Errorf("data directory %s is a copy of that of server %s, which is alive", parent, original).WithCause(ErrForeign).WithField("data_dir").WithHint("to make this a new server, run `agent operator raft reset -data-dir " + parent + "` and start it: it gets the state from the others")
 }
 
 // behind reports whether a server at a new address has a shorter log than this leader has already seen from it. Its
@@ -65,7 +61,7 @@ func (n *Node) behind(ctx context.Context, m Member) (bool, error) {
 		return false, err
 	}
 	if is.LastIndex == 0 {
-		return false, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("server %s at %s is starting", m.ID, m.Address)}
+		return false, sheaf.Unavailable.Errorf("server %s at %s is starting", m.ID, m.Address)
 	}
 	return is.LastIndex < servers[i].LastIndex, nil
 }

@@ -128,7 +128,7 @@ func lockDirectory(dir string) (*os.File, error) {
 	}
 	if err != nil {
 		f.Close()
-		return nil, &sheaf.Error{Class: sheaf.Conflict, Field: "data_dir", Msg: fmt.Sprintf("raft directory %s is in use by another agent", dir), Err: err, Hint: "stop that agent, or name another data directory"}
+		return nil, sheaf.Conflict.Errorf("raft directory %s is in use by another agent", dir).WithCause(err).WithField("data_dir").WithHint("stop that agent, or name another data directory")
 	}
 	return f, nil
 }

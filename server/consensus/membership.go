@@ -77,11 +77,11 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 		return err
 	}
 	if id == n.config.Identity.Server {
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: "the leader cannot remove itself", Hint: "transfer leadership first: agent operator raft transfer-leadership"}
+		return sheaf.Conflict.New("the leader cannot remove itself").WithField("id").WithHint("transfer leadership first: agent operator raft transfer-leadership")
 	}
 	peers := n.Peers()
 	if !slices.ContainsFunc(peers, func(p Peer) bool { return p.ID == id }) {
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "id", Msg: fmt.Sprintf("there is no server %q", id), Hint: "`agent operator raft list-peers` shows the servers' IDs"}
+		return sheaf.NotFound.Errorf("there is no server %q", id).WithField("id").WithHint("`agent operator raft list-peers` shows the servers' IDs")
 	}
 	return n.await(ctx, r.RemoveServer(raft.ServerID(id), 0, changeTimeout))
 }
@@ -101,7 +101,7 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 		if id != "" {
 			msg = fmt.Sprintf("no other voter is called %q", id)
 		}
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: msg, Hint: "`agent operator raft list-peers` shows the voters"}
+		return sheaf.Conflict.New(msg).WithField("id").WithHint("`agent operator raft list-peers` shows the voters")
 	}
 	handOn := func() error {
 		if id != "" {
@@ -123,7 +123,7 @@ func (n *Node) between(ctx context.Context, f func() error) error {
 	select {
 	case err := <-failed:
 		if err != nil {
-			return &sheaf.Error{Class: sheaf.Unavailable, Msg: "the servers could not agree", Err: err, Hint: "try again in a moment"}
+			return sheaf.Unavailable.New("the servers could not agree").WithCause(err).WithHint("try again in a moment")
 		}
 		return nil
 	case <-ctx.Done():

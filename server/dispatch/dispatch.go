@@ -8,8 +8,6 @@
 package dispatch
 
 import (
-	"fmt"
-
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -246,5 +244,5 @@ func (b *book) drop(run string, x item) bool {
 
 // wrongSession returns the error for a Hello of an outdated session.
 func wrongSession(h *wire.Hello, is uint64) error {
-	return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("session %d of node %s is outdated: session %d is registered", h.Session, h.Node, is), Hint: "register again"}
+	return sheaf.Conflict.Errorf("session %d of node %s is outdated: session %d is registered", h.Session, h.Node, is).WithHint("register again")
 }

@@ -66,10 +66,7 @@ func (s *step) mayBootstrap(c *WriteACL) error {
 		return refuse(sheaf.Invalid, "the first token must be a single management token that does not expire")
 	}
 	if at := s.ACLBootstrap(); at != 0 && at != c.ResetIndex {
-		return &sheaf.Error{
-			Class: sheaf.Conflict, Msg: fmt.Sprintf("ACLs are bootstrapped already (reset index %d)", at),
-			Hint: fmt.Sprintf("if the first token is lost, write %d into the file server/acl-bootstrap-reset in the leader's data directory, and bootstrap again", at),
-		}
+		return sheaf.Conflict.Errorf("ACLs are bootstrapped already (reset index %d)", at).WithHintf("if the first token is lost, write %d into the file server/acl-bootstrap-reset in the leader's data directory, and bootstrap again", at)
 	}
 	return nil
 }
@@ -85,7 +82,7 @@ func (s *step) putPolicy(c *ACLPolicy) error {
 		return err
 	}
 	if s.Policy(c.Name) == nil && s.Policies() >= maxPolicies {
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "policy", Msg: "there are too many policies", Limit: fmt.Sprint(maxPolicies), Hint: "delete or combine some"}
+		return sheaf.TooLarge.New("there are too many policies").WithField("policy").WithLimit(fmt.Sprint(maxPolicies)).WithHint("delete or combine some")
 	}
 	s.PutPolicy(&state.Policy{Name: c.Name, Description: c.Description, Rules: c.Rules})
 	return nil
@@ -114,19 +111,19 @@ func (s *step) putToken(c *ACLToken) error {
 	case s.Token(t.Accessor) != nil || s.TokenBySecret(t.Secret) != nil:
 		return refuse(sheaf.Conflict, "this token exists")
 	case t.Expired(s.TimeMs()):
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "expires", Msg: "the token's expiry time is in the past", Hint: "give a time in the future"}
+		return sheaf.Invalid.New("the token's expiry time is in the past").WithField("expires").WithHint("give a time in the future")
 	case t.Management && len(t.Policies) > 0:
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "policies", Msg: "a management token has no policies: it may do everything"}
+		return sheaf.Invalid.New("a management token has no policies: it may do everything").WithField("policies")
 	case !t.Management && len(t.Policies) == 0:
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "policies", Msg: "a token without policies may do nothing", Hint: "name its policies, or make it of type management"}
+		return sheaf.Invalid.New("a token without policies may do nothing").WithField("policies").WithHint("name its policies, or make it of type management")
 	case len(t.Policies) > maxPerToken:
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "policies", Msg: fmt.Sprintf("the token has %d policies", len(t.Policies)), Limit: fmt.Sprint(maxPerToken)}
+		return sheaf.TooLarge.Errorf("the token has %d policies", len(t.Policies)).WithField("policies").WithLimit(fmt.Sprint(maxPerToken))
 	case s.ownTokens() >= maxTokens:
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "token", Msg: "there are too many tokens", Limit: fmt.Sprint(maxTokens), Hint: "delete some, or let new ones expire"}
+		return sheaf.TooLarge.New("there are too many tokens").WithField("token").WithLimit(fmt.Sprint(maxTokens)).WithHint("delete some, or let new ones expire")
 	}
 	for _, name := range t.Policies {
 		if s.Policy(name) == nil {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "policies", Msg: fmt.Sprintf("there is no policy %q", name), Hint: "`agent acl policy list` lists the existing ones"}
+			return sheaf.Invalid.Errorf("there is no policy %q", name).WithField("policies").WithHint("`agent acl policy list` lists the existing ones")
 		}
 	}
 	s.PutToken(t)
@@ -170,13 +167,13 @@ func (s *step) writeNamespace(c *WriteNamespace) error {
 	}
 	switch {
 	case c.Delete && c.Name == sheaf.DefaultNamespace:
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "namespace", Msg: "the default namespace cannot be deleted"}
+		return sheaf.Conflict.New("the default namespace cannot be deleted").WithField("namespace")
 	case c.Delete && old == nil:
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "namespace", Msg: fmt.Sprintf("there is no namespace %q", c.Name)}
+		return sheaf.NotFound.Errorf("there is no namespace %q", c.Name).WithField("namespace")
 	case c.Delete:
 		return s.deleteNamespace(old)
 	case old == nil && s.Namespaces() >= maxNamespaces:
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "namespace", Msg: "there are too many namespaces", Limit: fmt.Sprint(maxNamespaces)}
+		return sheaf.TooLarge.New("there are too many namespaces").WithField("namespace").WithLimit(fmt.Sprint(maxNamespaces))
 	}
 	s.PutNamespace(&state.Namespace{Name: c.Name, Description: c.Description})
 	return nil
@@ -188,7 +185,7 @@ func (s *step) deleteNamespace(n *state.Namespace) error {
 	runs := s.RunsIn(n.Name)
 	for _, id := range runs {
 		if r := s.Peek(id); !r.Status.Terminal() {
-			return &sheaf.Error{Class: sheaf.Conflict, Field: "namespace", Msg: fmt.Sprintf("run %s in namespace %q is %s", id, n.Name, r.Status), Hint: "stop its runs first"}
+			return sheaf.Conflict.Errorf("run %s in namespace %q is %s", id, n.Name, r.Status).WithField("namespace").WithHint("stop its runs first")
 		}
 	}
 	for _, id := range runs {
@@ -217,11 +214,11 @@ func namespaceOf(j *sheaf.Job) string {
 // checkDescription checks for a single line of text that terminals and pages can show.
 func checkDescription(text string) error {
 	if len(text) > maxDescription {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "description", Msg: fmt.Sprintf("the description has %d bytes", len(text)), Limit: fmt.Sprintf("%d bytes", maxDescription)}
+		return sheaf.Invalid.Errorf("the description has %d bytes", len(text)).WithField("description").WithLimitf("%d bytes", maxDescription)
 	}
 	for i, r := range text {
 		if r == utf8.RuneError || unicode.IsControl(r) {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "description", Msg: fmt.Sprintf("the description contains %+q at byte %d", r, i)}
+			return sheaf.Invalid.Errorf("the description contains %+q at byte %d", r, i).WithField("description")
 		}
 	}
 	return nil

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"fmt"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -13,11 +11,11 @@ func (s *step) changeRun(c *ChangeRun) error {
 	case r == nil:
 		return s.noRun(c.Run)
 	case r.Status.Terminal():
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("run %s is over: %s", c.Run, r.Status), Hint: "only an unfinished run can be changed"}
+		return sheaf.Conflict.Errorf("run %s is over: %s", c.Run, r.Status).WithHint("only an unfinished run can be changed")
 	case c.Priority != nil && (*c.Priority < 1 || *c.Priority > 100):
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "priority", Msg: fmt.Sprintf("priority is %d", *c.Priority), Limit: "1 to 100"}
+		return sheaf.Invalid.Errorf("priority is %d", *c.Priority).WithField("priority").WithLimit("1 to 100")
 	case c.Parallelism != nil && *c.Parallelism > sheaf.MaxPartitions:
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "parallelism", Msg: fmt.Sprintf("parallelism is %d", *c.Parallelism), Limit: fmt.Sprintf("0 (no limit) to %d", sheaf.MaxPartitions)}
+		return sheaf.Invalid.Errorf("parallelism is %d", *c.Parallelism).WithField("parallelism").WithLimitf("0 (no limit) to %d", sheaf.MaxPartitions)
 	}
 	to := r.Adjusted
 	if c.Held != nil {

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -32,7 +31,7 @@ func (s *step) changeNode(c *ChangeNode) error {
 // drain starts to drain a node, or changes the deadline of a drain under way.
 func (s *step) drain(n *state.Node, c *ChangeNode_Drain) error {
 	if n.Status == sheaf.NodeDown {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("node %s is down: nothing runs there, and its outputs cannot be read", n.ID), Hint: "start its agent and drain it, or forget it: agent node purge " + string(n.ID)}
+		return sheaf.Conflict.Errorf("node %s is down: nothing runs there, and its outputs cannot be read", n.ID).WithHint("start its agent and drain it, or forget it: agent node purge " + string(n.ID))
 	}
 	d := sheaf.NodeDrain{Began: time.UnixMilli(s.TimeMs()).UTC()}
 	if n.Drain != nil && n.Drain.Done == nil {
@@ -80,10 +79,10 @@ func (s *step) outputsOn(node uint32) int {
 // purge forgets a node. Rows still refer to its number, which reads as a node that is down for good.
 func (s *step) purge(n *state.Node, c *ChangeNode_Purge) error {
 	if n.Status != sheaf.NodeDown {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("node %s is %s", n.ID, n.Status), Hint: "only a node that is down can be forgotten: drain it, stop its agent, and wait until it is down"}
+		return sheaf.Conflict.Errorf("node %s is %s", n.ID, n.Status).WithHint("only a node that is down can be forgotten: drain it, stop its agent, and wait until it is down")
 	}
 	if left := s.outputsOn(n.Number); left > 0 && !c.Force {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("%d outputs lie only on node %s", left, n.ID), Hint: "start its agent and drain it, or give them up with -force"}
+		return sheaf.Conflict.Errorf("%d outputs lie only on node %s", left, n.ID).WithHint("start its agent and drain it, or give them up with -force")
 	}
 	s.DeleteNode(n)
 	return nil

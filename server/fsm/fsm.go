@@ -165,7 +165,7 @@ type Placed struct {
 
 // refuse returns the error for a command that changes nothing.
 func refuse(class sheaf.Class, format string, args ...any) *sheaf.Error {
-	return &sheaf.Error{Class: class, Msg: fmt.Sprintf(format, args...)}
+	return class.Errorf(format, args...)
 }
 
 // noRun returns the error for a command about a run that does not exist.

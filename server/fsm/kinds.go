@@ -158,7 +158,7 @@ func Encode(c *Command) ([]byte, error) {
 		return nil, fmt.Errorf("encode a command: %w", err)
 	}
 	if len(b) > limit {
-		return nil, &sheaf.Error{Class: sheaf.TooLarge, Msg: fmt.Sprintf("the command has %d bytes", len(b)), Limit: fmt.Sprintf("%d KiB", limit>>10)}
+		return nil, sheaf.TooLarge.Errorf("the command has %d bytes", len(b)).WithLimitf("%d KiB", limit>>10)
 	}
 	return b, nil
 }

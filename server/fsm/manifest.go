@@ -27,7 +27,7 @@ func (s *step) putChunk(c *PutChunk) error {
 		return s.noRun(k.Run)
 	}
 	if len(k.Data) == 0 || len(k.Data) > state.MaxChunk {
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("a chunk has %d bytes", len(k.Data)), Limit: fmt.Sprintf("1 to %d", state.MaxChunk)}
+		return sheaf.Invalid.Errorf("a chunk has %d bytes", len(k.Data)).WithLimitf("1 to %d", state.MaxChunk)
 	}
 	if k.SplitAttempt == state.RowsAttempt {
 		return s.putRows(r, k)

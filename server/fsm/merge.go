@@ -109,7 +109,7 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 		s.noteLost(r, o)
 		return nil
 	case r.Status.Terminal():
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: "run " + o.Run + " is " + string(r.Status), Hint: "agent job retry -lost " + o.Run}
+		return sheaf.Conflict.New("run " + o.Run + " is " + string(r.Status)).WithHint("agent job retry -lost " + o.Run)
 	case r.Partitions == nil:
 		return refuse(sheaf.Conflict, "run %s has no partitions yet", o.Run)
 	case r.Result.Publishing:

@@ -15,14 +15,14 @@ import (
 // bind creates the partitions of an ops run.
 func (s *step) bind(r *state.Run) error {
 	if r.Job.Split != nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "split", Msg: `a job of type "ops" has no split: it runs once on every node`}
+		return sheaf.Invalid.New(`a job of type "ops" has no split: it runs once on every node`).WithField("split")
 	}
 	able := s.ableNodes(r.Job)
 	if len(able) == 0 {
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "type", Msg: `no node can run the job now, and a job of type "ops" runs on the nodes that can when it is submitted`, Hint: "agent job plan says what each node lacks"}
+		return sheaf.Conflict.New(`no node can run the job now, and a job of type "ops" runs on the nodes that can when it is submitted`).WithField("type").WithHint("agent job plan says what each node lacks")
 	}
 	if len(able) > sheaf.MaxPartitions {
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "type", Msg: fmt.Sprintf("%d nodes can run it", len(able)), Limit: fmt.Sprint(sheaf.MaxPartitions)}
+		return sheaf.TooLarge.Errorf("%d nodes can run it", len(able)).WithField("type").WithLimit(fmt.Sprint(sheaf.MaxPartitions))
 	}
 	for _, n := range able {
 		r.Nodes = append(r.Nodes, s.Node(n.ID).Number)

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -27,7 +26,7 @@ func (s *step) bootstrap(c *Bootstrap) error {
 func (s *step) registerNode(c *RegisterNode) error {
 	n := &state.Node{}
 	if err := json.Unmarshal(c.NodeJson, &n.Node); err != nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "node", Msg: "the node cannot be read", Err: err}
+		return sheaf.Invalid.New("the node cannot be read").WithCause(err).WithField("node")
 	}
 	if err := sheaf.CheckName("node", string(n.ID)); err != nil {
 		return err
@@ -42,8 +41,7 @@ func (s *step) registerNode(c *RegisterNode) error {
 	n.Joined = true
 	n.Drain, n.Avoided, n.Refuses, n.Load = nil, "", "", 0
 	if other := s.sameName(n); other != nil {
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "name", Msg: fmt.Sprintf("another node is called %s: %s at %s", n.Name, other.ID, other.Address),
-			Hint: "give this node another name, or stop the other one and wait until it is down"}
+		return sheaf.Conflict.Errorf("another node is called %s: %s at %s", n.Name, other.ID, other.Address).WithField("name").WithHint("give this node another name, or stop the other one and wait until it is down")
 	}
 	if old := s.Node(n.ID); old != nil {
 		n.Number, n.Session, n.Eligible, n.Registered, n.Drain = old.Number, old.Session+1, old.Eligible, old.Registered, old.Drain
@@ -104,7 +102,7 @@ func (s *step) setNodeEligibility(c *SetNodeEligibility) error {
 		return refuse(sheaf.NotFound, "there is no node %s", c.Node)
 	}
 	if c.Eligible && old.Drain != nil && old.Drain.Done == nil {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("node %s is being drained", c.Node), Hint: "agent node drain -cancel " + c.Node}
+		return sheaf.Conflict.Errorf("node %s is being drained", c.Node).WithHint("agent node drain -cancel " + c.Node)
 	}
 	n := *old
 	n.Eligible = c.Eligible

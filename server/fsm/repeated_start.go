@@ -11,7 +11,7 @@ import (
 func (s *step) repeatStart(old *state.Run, c *StartStanding) error {
 	job := new(sheaf.Job)
 	if err := json.Unmarshal(c.JobJson, job); err != nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "the job cannot be read", Err: err}
+		return sheaf.Invalid.New("the job cannot be read").WithCause(err).WithField("job")
 	}
 	if !old.Standing.Repeats(old.Job, c.Namespace, c.Name, job.GivenParameters()) {
 		return sheaf.AnotherStart(old.ID)

@@ -22,11 +22,11 @@ func (s *step) retryRun(c *RetryRun) error {
 	case r == nil:
 		return s.noRun(c.Run)
 	case r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing:
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: "run " + c.Run + " is " + string(r.Status) + " its outputs", Hint: "wait until it is over, then retry"}
+		return sheaf.Conflict.New("run " + c.Run + " is " + string(r.Status) + " its outputs").WithHint("wait until it is over, then retry")
 	}
 	for _, id := range r.Reads {
 		if s.Peek(id) == nil {
-			return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("run %s, whose result it reads, was deleted", id), Hint: "submit the job again: it reads the newest result"}
+			return sheaf.Conflict.Errorf("run %s, whose result it reads, was deleted", id).WithHint("submit the job again: it reads the newest result")
 		}
 	}
 	if err := s.waitAgain(r); err != nil {
@@ -108,7 +108,7 @@ func (s *step) failPurged(r *state.RunTxn) {
 
 // nothingAgain returns the error for a retry that has nothing to run.
 func nothingAgain(r *state.RunTxn, c *RetryRun) error {
-	e := &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("run %s is %s, and none of its partitions has failed or was cancelled", c.Run, r.Status), Hint: "see: agent job status " + c.Run}
+	e := sheaf.Conflict.Errorf("run %s is %s, and none of its partitions has failed or was cancelled", c.Run, r.Status).WithHint("see: agent job status " + c.Run)
 	switch c.Which {
 	case RetryRun_WHICH_LOST:
 		e.Msg = fmt.Sprintf("run %s is %s, and none of its outputs is lost", c.Run, r.Status)
@@ -135,16 +135,16 @@ func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 		last := uint64(first) + uint64(c.Count[i]) - 1
 		limit := sheaf.Ranges{{First: 0, Last: n - 1}}.String()
 		if c.Count[i] == 0 || i > 0 && int(first) <= wanted[len(wanted)-1].Last {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "partition", Msg: "the partitions are not in ascending order", Limit: limit}
+			return nil, sheaf.Invalid.New("the partitions are not in ascending order").WithField("partition").WithLimit(limit)
 		}
 		if last >= uint64(n) {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "partition", Msg: fmt.Sprintf("run %s has no partition %d: it has %d", c.Run, max(uint64(first), uint64(n)), n), Limit: limit}
+			return nil, sheaf.Invalid.Errorf("run %s has no partition %d: it has %d", c.Run, max(uint64(first), uint64(n)), n).WithField("partition").WithLimit(limit)
 		}
 		wanted = wanted.AddRange(int(first), int(last))
 	}
 	for _, w := range wanted {
 		if done := r.Partitions.Ranges(kept, w.First, 1); len(done) > 0 && done[0].First <= w.Last {
-			return nil, &sheaf.Error{Class: sheaf.Conflict, Field: "partition", Msg: "partition " + done[:1].String() + " of run " + string(r.ID) + " has succeeded", Hint: "name only partitions that failed or were cancelled"}
+			return nil, sheaf.Conflict.New("partition " + done[:1].String() + " of run " + string(r.ID) + " has succeeded").WithField("partition").WithHint("name only partitions that failed or were cancelled")
 		}
 	}
 	return wanted, nil
@@ -221,7 +221,7 @@ func (s *step) retrySplit(r *state.RunTxn, c *RetryRun) error {
 		return refuse(sheaf.Conflict, "run %s has no partitions yet", c.Run)
 	}
 	if r.WaitsForRows() {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: "run " + c.Run + " cannot be split: " + rowsMissing(r.Run)}
+		return sheaf.Conflict.New("run " + c.Run + " cannot be split: " + rowsMissing(r.Run))
 	}
 	row := s.begin(r)
 	row.Status = sheaf.RunPending

@@ -20,7 +20,7 @@ func (s *step) awaitRows(r *state.Run) error {
 		return nil
 	}
 	if n := r.Job.Split.Rows.Count; n < 1 || n > sheaf.MaxPartitions || len(r.Job.Split.Rows.Values) > 0 {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "split.rows", Msg: fmt.Sprintf("the table has %d rows", n), Limit: fmt.Sprintf("1 to %d", sheaf.MaxPartitions)}
+		return sheaf.Invalid.Errorf("the table has %d rows", n).WithField("split.rows").WithLimitf("1 to %d", sheaf.MaxPartitions)
 	}
 	r.DeadlineMs = s.TimeMs() + rowsPatience.Milliseconds()
 	return nil
@@ -38,12 +38,12 @@ func (s *step) putRows(r *state.RunTxn, k *wire.ManifestChunk) error {
 		return refuse(sheaf.Invalid, "the job of run %s has no rows", k.Run)
 	case r.Manifest.Sealed || int(k.Sequence) < len(r.Rows):
 		if !r.Manifest.Sealed && r.Rows[k.Sequence].Digest != sha256.Sum256(k.Data) {
-			return &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: fmt.Sprintf("run %s has other rows", k.Run), Hint: "choose another ID"}
+			return sheaf.Conflict.Errorf("run %s has other rows", k.Run).WithField("id").WithHint("choose another ID")
 		}
 		s.reply.Contiguous, s.reply.Sealed = uint32(len(r.Rows)), !r.WaitsForRows()
 		return nil
 	case r.Status.Terminal():
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: fmt.Sprintf("run %s is %s, and takes no more rows", k.Run, r.Status), Hint: "submit the job again with another ID"}
+		return sheaf.Conflict.Errorf("run %s is %s, and takes no more rows", k.Run, r.Status).WithField("id").WithHint("submit the job again with another ID")
 	case int(k.Sequence) > len(r.Rows):
 		s.reply.Contiguous = uint32(len(r.Rows))
 		return nil

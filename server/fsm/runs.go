@@ -22,31 +22,31 @@ func (s *step) registerJob(c *RegisterJob) error {
 			return s.sameShare(old, c.Share)
 		}
 		if !bytes.Equal(old.JobJSON, c.JobJson) {
-			return &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: "run " + c.Run + " exists with another job", Hint: "choose another ID"}
+			return sheaf.Conflict.New("run " + c.Run + " exists with another job").WithField("id").WithHint("choose another ID")
 		}
 		s.reply.Existing, s.reply.Status = true, old.Status
 		return nil
 	}
 	if s.Tombstone(id) != nil {
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: "run " + c.Run + " was deleted", Hint: "choose another ID"}
+		return sheaf.Conflict.New("run " + c.Run + " was deleted").WithField("id").WithHint("choose another ID")
 	}
 	job := new(sheaf.Job)
 	if err := json.Unmarshal(c.JobJson, job); err != nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "the job cannot be read", Err: err}
+		return sheaf.Invalid.New("the job cannot be read").WithCause(err).WithField("job")
 	}
 	if job.Type != sheaf.JobOps && job.Split == nil && (job.Count < 1 || job.Count > sheaf.MaxPartitions) {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "count", Msg: fmt.Sprintf("count is %d", job.Count), Limit: fmt.Sprintf("1 to %d", sheaf.MaxPartitions)}
+		return sheaf.Invalid.Errorf("count is %d", job.Count).WithField("count").WithLimitf("1 to %d", sheaf.MaxPartitions)
 	}
 	if job.Retry.Attempts < 1 || job.Retry.Attempts > 100 {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "retry.attempts", Msg: fmt.Sprintf("retry.attempts is %d", job.Retry.Attempts), Limit: "1 to 100"}
+		return sheaf.Invalid.Errorf("retry.attempts is %d", job.Retry.Attempts).WithField("retry.attempts").WithLimit("1 to 100")
 	}
 	if name := s.MissingSecret(job); name != "" {
 		return noSecret(job.Namespace, name, job.Name)
 	}
 	if n := s.Namespace(namespaceOf(job)); n == nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "namespace", Msg: fmt.Sprintf("there is no namespace %q", job.Namespace), Hint: "`agent namespace list` lists the existing ones"}
+		return sheaf.Invalid.Errorf("there is no namespace %q", job.Namespace).WithField("namespace").WithHint("`agent namespace list` lists the existing ones")
 	} else if n.Closed {
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "namespace", Msg: fmt.Sprintf("namespace %q was deleted in the authoritative region, and takes no new jobs", job.Namespace), Hint: "`agent namespace apply` creates it again, with the runs and secrets that it still has here"}
+		return sheaf.Conflict.Errorf("namespace %q was deleted in the authoritative region, and takes no new jobs", job.Namespace).WithField("namespace").WithHint("`agent namespace apply` creates it again, with the runs and secrets that it still has here")
 	}
 	r := &state.Run{ID: id, Job: job, JobJSON: c.JobJson, Status: sheaf.RunPending, Generation: 1, SubmittedMs: s.TimeMs()}
 	switch {
@@ -112,14 +112,14 @@ func (s *step) deleteRun(c *DeleteRun) error {
 	case r == nil:
 		return s.noRun(c.Run)
 	case !r.Status.Terminal():
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("run %s is %s", c.Run, r.Status), Hint: "stop it first"}
+		return sheaf.Conflict.Errorf("run %s is %s", c.Run, r.Status).WithHint("stop it first")
 	}
 	if other := s.HeldBy(r.Run); other != nil {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("run %s has taken over outputs of run %s", other.ID, c.Run), Hint: "delete that run first"}
+		return sheaf.Conflict.Errorf("run %s has taken over outputs of run %s", other.ID, c.Run).WithHint("delete that run first")
 	}
 	readers := s.Readers()
 	if other := readers[r.ID]; other != "" {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("run %s reads the result of run %s", other, c.Run), Hint: "wait until it is over, or stop it"}
+		return sheaf.Conflict.Errorf("run %s reads the result of run %s", other, c.Run).WithHint("wait until it is over, or stop it")
 	}
 	if err := s.bury(r); err != nil {
 		return err

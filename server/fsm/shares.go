@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"fmt"
-
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
@@ -19,7 +17,7 @@ import (
 // sameShare answers the registration of a run that exists, if one of the two is a share.
 func (s *step) sameShare(old *state.Run, c *Share) error {
 	if old.Share == nil || c == nil || old.Share.Home != c.Home || old.Share.Cluster != c.Cluster || old.Share.Created != c.Created || string(old.Share.Manifest[:]) != string(c.manifest()) {
-		return &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: fmt.Sprintf("run %s exists in this region as another run", old.ID), Hint: "choose another ID"}
+		return sheaf.Conflict.Errorf("run %s exists in this region as another run", old.ID).WithField("id").WithHint("choose another ID")
 	}
 	if err := s.acceptHome(c); err != nil {
 		return err
@@ -115,10 +113,7 @@ func (s *step) acceptHome(c *Share) error {
 		if is.Cluster != now.Cluster {
 			why = "it is another cluster than before"
 		}
-		return &sheaf.Error{
-			Class: sheaf.Conflict, Field: "region", Msg: fmt.Sprintf("region %s is not accepted: %s", c.Home, why),
-			Hint: fmt.Sprintf("if that is intended, run `agent region accept %s` in this region", c.Home),
-		}
+		return sheaf.Conflict.Errorf("region %s is not accepted: %s", c.Home, why).WithField("region").WithHintf("if that is intended, run `agent region accept %s` in this region", c.Home)
 	}
 	return nil
 }

@@ -59,22 +59,22 @@ func (s *step) writeStanding(c *WriteStanding) error {
 }
 
 func noStanding(namespace, name string) error {
-	return &sheaf.Error{Class: sheaf.NotFound, Field: "name", Msg: fmt.Sprintf("namespace %q has no standing job %q", namespace, name), Hint: "`agent standing list` lists them"}
+	return sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").WithHint("`agent standing list` lists them")
 }
 
 func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 	job := new(sheaf.Job)
 	if err := json.Unmarshal(c.JobJson, job); err != nil {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "job", Msg: "the job cannot be read", Err: err}
+		return sheaf.Invalid.New("the job cannot be read").WithCause(err).WithField("job")
 	}
 	triggered := job.Trigger != nil && s.Level() >= level.Starts
 	switch n := s.Namespace(c.Namespace); {
 	case namespaceOf(job) != c.Namespace || job.Name != c.Name || (job.Periodic != nil) != (c.NextMs > 0) || job.Periodic == nil && !triggered:
 		return refuse(sheaf.Invalid, "job %q of namespace %q has no schedule", job.Name, namespaceOf(job))
 	case n == nil || n.Closed:
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "namespace", Msg: fmt.Sprintf("there is no namespace %q", c.Namespace), Hint: "`agent namespace list` lists the existing ones"}
+		return sheaf.Invalid.Errorf("there is no namespace %q", c.Namespace).WithField("namespace").WithHint("`agent namespace list` lists the existing ones")
 	case old == nil && s.CountStanding() >= maxStanding:
-		return &sheaf.Error{Class: sheaf.TooLarge, Field: "name", Msg: "there are too many standing jobs", Limit: fmt.Sprint(maxStanding)}
+		return sheaf.TooLarge.New("there are too many standing jobs").WithField("name").WithLimit(fmt.Sprint(maxStanding))
 	}
 	if name := s.MissingSecret(job); name != "" {
 		return noSecret(c.Namespace, name, job.Name)
@@ -231,9 +231,9 @@ func (s *step) skip(x *state.Standing, c *StartStanding, dueMs int64, why string
 
 var (
 	// errWaits refuses a start that waits for earlier runs: a late one, or one because of a change.
-	errWaits = &sheaf.Error{Class: sheaf.Conflict, Msg: "an earlier run goes on, and this start waits for it"}
+	errWaits = sheaf.Conflict.New("an earlier run goes on, and this start waits for it")
 	// errSameData refuses a start because of a change that another start has already taken along.
-	errSameData = &sheaf.Error{Class: sheaf.Conflict, Msg: "the latest run was started on the same data"}
+	errSameData = sheaf.Conflict.New("the latest run was started on the same data")
 )
 
 // startRun registers the run of a start, or returns why the rule for overlaps skips it.
@@ -262,7 +262,7 @@ func (s *step) startRun(x *state.Standing, c *StartStanding) (skip string, err e
 		}
 	}
 	if s.Peek(sheaf.RunID(c.Run)) != nil {
-		return "", &sheaf.Error{Class: sheaf.Conflict, Field: "id", Msg: "run " + c.Run + " exists already"}
+		return "", sheaf.Conflict.New("run " + c.Run + " exists already").WithField("id")
 	}
 	if err := s.registerJob(&RegisterJob{Run: c.Run, JobJson: c.JobJson, Home: c.Home, Held: c.Held, Rerun: c.Rerun}); err != nil {
 		return "", err

@@ -34,7 +34,7 @@ func (t *Term) Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 		return fsm.Reply{}, gone(err)
 	}
 	if t.over.Load() { // the next term may have started, on this very server
-		return fsm.Reply{}, &sheaf.Error{Class: sheaf.Unavailable, Msg: "the leader is changing", Hint: "try again"}
+		return fsm.Reply{}, sheaf.Unavailable.New("the leader is changing").WithHint("try again")
 	}
 	type answer struct {
 		reply fsm.Reply
@@ -73,7 +73,7 @@ func (t *Term) append(ctx context.Context, command []byte) (fsm.Reply, error) {
 
 // gone is the error for a caller that stopped waiting for the answer.
 func gone(cause error) error {
-	return &sheaf.Error{Class: sheaf.TimedOut, Msg: "the servers did not answer in time", Err: cause, Hint: "it may have been done: asking again is safe"}
+	return sheaf.TimedOut.New("the servers did not answer in time").WithCause(cause).WithHint("it may have been done: asking again is safe")
 }
 
 // propose is like Apply, but returns a refusal as an error too.

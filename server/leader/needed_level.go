@@ -2,7 +2,6 @@ package leader
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/cron"
@@ -49,7 +48,7 @@ func (t *Term) checkLevel(c *fsm.Command) error {
 	case t.TooLow != nil:
 		return t.TooLow(what, needs)
 	}
-	return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("%s need level %d of the log, and it is at level %d", what, needs, is)}
+	return sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", what, needs, is)
 }
 
 // jobIn returns the JSON of the job that a command brings, or nil.

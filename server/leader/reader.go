@@ -28,10 +28,7 @@ func (t *Term) Reader(job *sheaf.Job, needs int) (sheaf.NodeID, error) {
 		return n.ID, nil
 	}
 	if denied == "" {
-		return "", &sheaf.Error{Class: sheaf.Unavailable, Msg: "no node can read the inputs: no node is up", Hint: "`agent node list` lists the nodes"}
+		return "", sheaf.Unavailable.New("no node can read the inputs: no node is up").WithHint("`agent node list` lists the nodes")
 	}
-	return "", &sheaf.Error{
-		Class: sheaf.Denied, Field: "input.source", Msg: "no node can read the inputs: " + denied,
-		Hint: "list the directory as a file_root in the client block of a node's configuration",
-	}
+	return "", sheaf.Denied.New("no node can read the inputs: " + denied).WithField("input.source").WithHint("list the directory as a file_root in the client block of a node's configuration")
 }

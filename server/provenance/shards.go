@@ -2,7 +2,6 @@ package provenance
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/server/state"
@@ -36,7 +35,7 @@ func Shards(ctx context.Context, chunks Chunks, r *state.Run, first, count, most
 		return nil
 	}
 	if end := first + count; !r.Manifest.Sealed || first < 0 || count < 1 || end > int(r.Manifest.Partitions) {
-		return &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("the manifest of run %s has %d partitions, and %d+%d were requested", r.ID, r.Manifest.Partitions, first, count)}
+		return sheaf.Internal.Errorf("the manifest of run %s has %d partitions, and %d+%d were requested", r.ID, r.Manifest.Partitions, first, count)
 	}
 	index := r.Manifest.Chunks
 	from, to := shard.SelectFunc(len(index), func(i int) shard.Extent {

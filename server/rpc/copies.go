@@ -29,11 +29,7 @@ func mayReplace(old *state.Node, n *sheaf.Node, req *wire.RegisterRequest) error
 	if !older(old, req) || !elsewhere(old, n) || req.Adopted {
 		return nil
 	}
-	return &sheaf.Error{
-		Class: sheaf.Denied, Field: "data_dir",
-		Msg:  fmt.Sprintf("the data directory is an older copy of that of node %s, which is %s at %s", n.ID, old.Name, old.Address),
-		Hint: "give this agent an empty data directory; if the other machine is gone for good, run `agent node adopt` here",
-	}
+	return sheaf.Denied.Errorf("the data directory is an older copy of that of node %s, which is %s at %s", n.ID, old.Name, old.Address).WithField("data_dir").WithHint("give this agent an empty data directory; if the other machine is gone for good, run `agent node adopt` here")
 }
 
 // copied records that an agent elsewhere uses the node's current session. Either somebody copied the directory of the

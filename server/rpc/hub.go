@@ -79,10 +79,10 @@ type Hub struct {
 }
 
 // errTermOver ends sessions when the server steps down.
-var errTermOver = &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server no longer leads", Hint: "connect again"}
+var errTermOver = sheaf.Unavailable.New("this server no longer leads").WithHint("connect again")
 
 // errReplaced ends a session when the node opens another.
-var errReplaced = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the node has opened another session"}
+var errReplaced = sheaf.Unavailable.New("the node has opened another session")
 
 // NewHub returns the hub of a new term.
 func NewHub(c HubConfig) *Hub {
@@ -140,7 +140,7 @@ func (h *Hub) Lost(node sheaf.NodeID) {
 	defer h.mu.Unlock()
 	h.core.Lost(node)
 	if s := h.sessions[node]; s != nil {
-		s.end(&sheaf.Error{Class: sheaf.Unavailable, Msg: "the node was declared lost", Hint: "register again"})
+		s.end(sheaf.Unavailable.New("the node was declared lost").WithHint("register again"))
 	}
 }
 

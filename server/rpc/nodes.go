@@ -37,12 +37,12 @@ func (p *Nodes) Client(n *sheaf.Node) (wire.NodesClient, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: "this server is stopping"}
+		return nil, sheaf.Unavailable.New("this server is stopping")
 	}
 	c := p.conns[n.ID]
 	if c == nil || c.address != n.Address {
 		if n.Address == "" {
-			return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("node %s has no known address", n.ID)}
+			return nil, sheaf.Unavailable.Errorf("node %s has no known address", n.ID)
 		}
 		conn, err := p.dialer.Node(n.Address, n.Name)
 		if err != nil {

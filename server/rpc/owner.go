@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 	"hash/maphash"
 	"sync"
 
@@ -21,7 +20,7 @@ func speaksFor(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error
 	}
 	n := snap.Node(id)
 	if n == nil {
-		return &sheaf.Error{Class: sheaf.Denied, Field: "node", Msg: fmt.Sprintf("%s acts for node %s, which is not registered", caller, id)}
+		return sheaf.Denied.Errorf("%s acts for node %s, which is not registered", caller, id).WithField("node")
 	}
 	return ownName(caller, n.Name, id)
 }
@@ -40,7 +39,7 @@ func worksOn(ctx context.Context, snap *state.Snapshot, r *state.Run) error {
 			}
 		}
 	}
-	return &sheaf.Error{Class: sheaf.Denied, Field: "run", Msg: fmt.Sprintf("%s has no execution of this run", caller)}
+	return sheaf.Denied.Errorf("%s has no execution of this run", caller).WithField("run")
 }
 
 // ownReader refuses a client that acts for another node, or for none.
@@ -58,17 +57,14 @@ func merges(ctx context.Context, reader *state.Node, r *state.Run, merge, reduce
 	if !secured || caller.Role == pki.Server || merge != 0 && r.Merge.Node == reader.Number || reduce != 0 && r.Reduce.Node == reader.Number {
 		return nil
 	}
-	return &sheaf.Error{Class: sheaf.Denied, Field: "run", Msg: fmt.Sprintf("%s does not merge run %s", caller, r.ID)}
+	return sheaf.Denied.Errorf("%s does not merge run %s", caller, r.ID).WithField("run")
 }
 
 func ownName(caller pki.Identity, name string, id sheaf.NodeID) error {
 	if caller.Name == name {
 		return nil
 	}
-	return &sheaf.Error{
-		Class: sheaf.Denied, Field: "node", Msg: fmt.Sprintf("%s may not act for node %s, whose name is %q", caller, id, name),
-		Hint: "give the agent a certificate with its own name",
-	}
+	return sheaf.Denied.Errorf("%s may not act for node %s, whose name is %q", caller, id, name).WithField("node").WithHint("give the agent a certificate with its own name")
 }
 
 // mayRegister refuses a registration under a different name than the certificate's, and one with an ID that belongs to
@@ -83,10 +79,7 @@ func mayRegister(ctx context.Context, snap *state.Snapshot, n *sheaf.Node) error
 		return err
 	}
 	if old := snap.Node(n.ID); old != nil && old.Name != n.Name {
-		return &sheaf.Error{
-			Class: sheaf.Denied, Field: "name", Msg: fmt.Sprintf("node %s is called %q, and %s may not take it over as %q", n.ID, old.Name, caller, n.Name),
-			Hint: "a node cannot change its name; use an empty data directory for a new name",
-		}
+		return sheaf.Denied.Errorf("node %s is called %q, and %s may not take it over as %q", n.ID, old.Name, caller, n.Name).WithField("name").WithHint("a node cannot change its name; use an empty data directory for a new name")
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 
 	"google.golang.org/grpc"
 
@@ -32,10 +31,10 @@ func (h *Hub) reads(ctx context.Context, snap *state.Snapshot, reader *state.Nod
 // sendResult sends the location of a run's merged manifest, if it is complete.
 func (h *Hub) sendResult(st grpc.ServerStreamingServer[wire.Outputs], snap *state.Snapshot, reader *state.Node, r *state.Run) error {
 	if !r.Complete() {
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("run %s has no complete result: it is %s", r.ID, r.Status)}
+		return sheaf.Unavailable.Errorf("run %s has no complete result: it is %s", r.ID, r.Status)
 	}
 	if lost := snap.ManifestLoss(r); lost != nil && snap.NodeByNumber(r.Result.Node) == nil { // a reader waits for a node that is down
-		return &sheaf.Error{Class: sheaf.NotFound, Msg: lost.Msg + "; " + lost.Hint} // clients report only the message
+		return sheaf.NotFound.New(lost.Msg + "; " + lost.Hint) // clients report only the message
 	}
 	return st.Send(h.sealed(snap, reader, r))
 }

@@ -55,9 +55,9 @@ func (s *session) handle(ctx context.Context, m *wire.FromClient) error {
 	case *wire.FromClient_Crowded:
 		s.hub.Observer.Crowded(s.node, b.Crowded)
 	case *wire.FromClient_Hello:
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: "the session sent a second hello"}
+		return sheaf.Invalid.New("the session sent a second hello")
 	default:
-		return &sheaf.Error{Class: sheaf.Unsupported, Msg: fmt.Sprintf("unknown message %T", m.Body)}
+		return sheaf.Unsupported.Errorf("unknown message %T", m.Body)
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (s *session) handle(ctx context.Context, m *wire.FromClient) error {
 // takeResults queues results to be committed. A node may report only its own.
 func (s *session) takeResults(ctx context.Context, r *wire.Results) error {
 	if sheaf.NodeID(r.Node) != s.node {
-		return &sheaf.Error{Class: sheaf.Denied, Msg: fmt.Sprintf("node %s reports results of node %q", s.node, r.Node)}
+		return sheaf.Denied.Errorf("node %s reports results of node %q", s.node, r.Node)
 	}
 	if err := fsm.CheckResults(r); err != nil {
 		return err

@@ -37,7 +37,7 @@ func (h *Hub) RegisterRegion(ctx context.Context, region string, req *wire.Regis
 func (h *Hub) ServeRegion(st stream, region string) error { return h.serve(st, region) }
 
 // errResync ends the session of a region so that the next one lists its outputs.
-var errResync = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the home needs the list of outputs again", Hint: "register again"}
+var errResync = sheaf.Unavailable.New("the home needs the list of outputs again").WithHint("register again")
 
 // Resync ends the session of a region. The next one begins with the list of its outputs.
 func (h *Hub) Resync(region sheaf.NodeID) {
@@ -76,7 +76,7 @@ func speaksForRegion(region string, id sheaf.NodeID) error {
 	if region != "" && id == sheaf.RegionNode(region) {
 		return nil
 	}
-	return &sheaf.Error{Class: sheaf.Denied, Field: "node", Msg: fmt.Sprintf("only the region itself may act as node %s", id)}
+	return sheaf.Denied.Errorf("only the region itself may act as node %s", id).WithField("node")
 }
 
 // giveUp has committed outputs made again that a region no longer has. For a finished run it records the loss.

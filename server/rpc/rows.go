@@ -1,8 +1,6 @@
 package rpc
 
 import (
-	"fmt"
-
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -13,7 +11,7 @@ import (
 // readRows returns the chunks of a run's table from the row req.First on. Only a run that is being split still has them.
 func (s *Service) readRows(r *state.Run, req *wire.ReadManifestRequest, st grpc.ServerStreamingServer[wire.ManifestChunk]) error {
 	if r == nil || r.WaitsForRows() {
-		return &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("the rows of run %s are incomplete", req.Run)}
+		return sheaf.NotFound.Errorf("the rows of run %s are incomplete", req.Run)
 	}
 	for seq, k := range r.Rows {
 		if k.First+k.Count <= req.First {

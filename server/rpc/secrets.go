@@ -15,10 +15,7 @@ import (
 type Keys func() (*seal.Keys, error)
 
 // ErrNoKeys is the error of servers without a key for secrets.
-var ErrNoKeys = &sheaf.Error{
-	Class: sheaf.Unavailable, Field: "server.secrets_key_file", Msg: "this server has no key for secrets",
-	Hint: `create one with "agent secret keygen", store it in a file of mode 0600 on every server, and set server { secrets_key_file = "…" }`,
-}
+var ErrNoKeys = sheaf.Unavailable.New("this server has no key for secrets").WithField("server.secrets_key_file").WithHint(`create one with "agent secret keygen", store it in a file of mode 0600 on every server, and set server { secrets_key_file = "…" }`)
 
 // SecretLabel returns the label under which a secret is sealed: a value sealed for one name does not open under
 // another.
@@ -45,7 +42,7 @@ func (s *Service) readSecrets(ctx context.Context, req *wire.ReadSecretsRequest)
 		return nil, err
 	}
 	if name := snap.MissingSecret(r.Job); name != "" {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("namespace %q has no secret %q for job %q any more", r.Job.Namespace, name, r.Job.Name)}
+		return nil, sheaf.NotFound.Errorf("namespace %q has no secret %q for job %q any more", r.Job.Namespace, name, r.Job.Name)
 	}
 	keys, err := s.keys()
 	if err != nil {
@@ -56,7 +53,7 @@ func (s *Service) readSecrets(ctx context.Context, req *wire.ReadSecretsRequest)
 		x := snap.Secret(r.Job.Namespace, name)
 		value, err := keys.Open(SecretLabel(x.Namespace, x.Name), x.Sealed)
 		if errors.Is(err, seal.ErrNoKey) {
-			return nil, &sheaf.Error{Class: sheaf.Unavailable, Field: "server.secrets_key_file", Msg: fmt.Sprintf("this server cannot open secret %q", name), Err: err, Hint: "give every server the same keys"}
+			return nil, sheaf.Unavailable.Errorf("this server cannot open secret %q", name).WithCause(err).WithField("server.secrets_key_file").WithHint("give every server the same keys")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("open secret %q: %w", name, err)
@@ -74,11 +71,11 @@ func heldRun(ctx context.Context, snap *state.Snapshot, req *wire.ReadSecretsReq
 	}
 	n := snap.Node(sheaf.NodeID(req.GetNode()))
 	if n == nil || n.Session != req.GetSession() || n.Status == sheaf.NodeDown {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("session %d of node %s is over", req.GetSession(), req.GetNode())}
+		return nil, sheaf.Unavailable.Errorf("session %d of node %s is over", req.GetSession(), req.GetNode())
 	}
 	r := snap.Run(sheaf.RunID(req.GetRun()))
 	if r == nil || snap.AssignedOn(r, n.Number) == 0 {
-		return nil, &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("node %s has no executions of run %s", n.Name, req.GetRun())}
+		return nil, sheaf.Unavailable.Errorf("node %s has no executions of run %s", n.Name, req.GetRun())
 	}
 	return r, nil
 }

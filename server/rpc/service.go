@@ -55,21 +55,21 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 		return nil, err
 	}
 	if len(req.NodeJson) > maxNodeJSON {
-		return nil, &sheaf.Error{Class: sheaf.TooLarge, Field: "node", Msg: fmt.Sprintf("the node's description has %d bytes", len(req.NodeJson)), Limit: fmt.Sprintf("%d bytes", maxNodeJSON), Hint: "give it fewer attributes"}
+		return nil, sheaf.TooLarge.Errorf("the node's description has %d bytes", len(req.NodeJson)).WithField("node").WithLimitf("%d bytes", maxNodeJSON).WithHint("give it fewer attributes")
 	}
 	var n sheaf.Node
 	if err := json.Unmarshal(req.NodeJson, &n); err != nil {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "node", Msg: "the node's description cannot be read", Err: err}
+		return nil, sheaf.Invalid.New("the node's description cannot be read").WithCause(err).WithField("node")
 	}
 	if err := sheaf.CheckName("node", string(n.ID)); err != nil {
 		return nil, err
 	}
 	cluster := h.Snapshot().Cluster()
 	if req.ClusterId != "" && req.ClusterId != cluster.ID {
-		return nil, &sheaf.Error{Class: sheaf.Denied, Field: "data_dir", Msg: fmt.Sprintf("the node belongs to cluster %s, but this is cluster %s", req.ClusterId, cluster.ID), Hint: "use a separate data directory for this cluster"}
+		return nil, sheaf.Denied.Errorf("the node belongs to cluster %s, but this is cluster %s", req.ClusterId, cluster.ID).WithField("data_dir").WithHint("use a separate data directory for this cluster")
 	}
 	if n.Region != s.region {
-		return nil, &sheaf.Error{Class: sheaf.Denied, Field: "region", Msg: fmt.Sprintf("the node is in region %q, but this server is in region %q", n.Region, s.region)}
+		return nil, sheaf.Denied.Errorf("the node is in region %q, but this server is in region %q", n.Region, s.region).WithField("region")
 	}
 	defer s.registering.hold(n.ID)()
 	if err := mayRegister(ctx, h.Snapshot(), &n); err != nil {
@@ -80,7 +80,7 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 		if elsewhere(old, &n) && req.LastSession == old.Session {
 			h.copied(n.ID)
 		}
-		return nil, &sheaf.Error{Class: sheaf.Conflict, Field: "data_dir", Msg: fmt.Sprintf("another agent runs with this node's identity, %s: was the data directory copied?", n.ID), Hint: "give this agent an empty data directory"}
+		return nil, sheaf.Conflict.Errorf("another agent runs with this node's identity, %s: was the data directory copied?", n.ID).WithField("data_dir").WithHint("give this agent an empty data directory")
 	}
 	if err := mayReplace(old, &n, req); err != nil {
 		return nil, err
@@ -131,10 +131,10 @@ func (s *Service) putManifest(st grpc.BidiStreamingServer[wire.PutManifestReques
 		switch b := req.Body.(type) {
 		case *wire.PutManifestRequest_Chunk:
 			if len(b.Chunk.GetData()) > state.MaxChunk {
-				return &sheaf.Error{Class: sheaf.TooLarge, Msg: fmt.Sprintf("a chunk has %d bytes", len(b.Chunk.GetData())), Limit: fmt.Sprintf("%d bytes", state.MaxChunk)}
+				return sheaf.TooLarge.Errorf("a chunk has %d bytes", len(b.Chunk.GetData())).WithLimitf("%d bytes", state.MaxChunk)
 			}
 			if b.Chunk.GetSplitAttempt() == state.RowsAttempt {
-				return &sheaf.Error{Class: sheaf.Denied, Msg: "only servers write the rows of a run"}
+				return sheaf.Denied.New("only servers write the rows of a run")
 			}
 			if err := speaksFor(st.Context(), h.Snapshot(), sheaf.NodeID(b.Chunk.GetNode())); err != nil {
 				return err
@@ -146,7 +146,7 @@ func (s *Service) putManifest(st grpc.BidiStreamingServer[wire.PutManifestReques
 			}
 			c.Body = &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: b.Seal}}
 		default:
-			return &sheaf.Error{Class: sheaf.Unsupported, Msg: fmt.Sprintf("unknown part of a manifest %T", req.Body)}
+			return sheaf.Unsupported.Errorf("unknown part of a manifest %T", req.Body)
 		}
 		reply, err := h.propose(st.Context(), c)
 		switch reply.Verdict {
@@ -183,11 +183,11 @@ func (s *Service) readManifest(req *wire.ReadManifestRequest, st grpc.ServerStre
 		return s.readRows(r, req, st)
 	}
 	if r == nil || !r.Manifest.Sealed || r.Manifest.Attempt != req.SplitAttempt {
-		return &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("run %s has no sealed manifest of split attempt %d", req.Run, req.SplitAttempt)}
+		return sheaf.NotFound.Errorf("run %s has no sealed manifest of split attempt %d", req.Run, req.SplitAttempt)
 	}
 	end := uint64(req.First) + uint64(req.Count)
 	if req.Count == 0 || end > uint64(r.Manifest.Partitions) {
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("partitions %d+%d of run %s, which has %d", req.First, req.Count, req.Run, r.Manifest.Partitions)}
+		return sheaf.Invalid.Errorf("partitions %d+%d of run %s, which has %d", req.First, req.Count, req.Run, r.Manifest.Partitions)
 	}
 	for seq := r.ChunkOf(int(req.First)); seq < len(r.Manifest.Chunks); seq++ {
 		k := r.Manifest.Chunks[seq]
@@ -221,7 +221,7 @@ func (s *Service) readOutputs(req *wire.ReadOutputsRequest, st grpc.ServerStream
 	}
 	frozen := func(r *state.Run) error {
 		if r == nil {
-			return &sheaf.Error{Class: sheaf.NotFound, Msg: "there is no run " + req.Run}
+			return sheaf.NotFound.New("there is no run " + req.Run)
 		}
 		if req.MergeAttempt != 0 && (r.Generation != req.Generation || r.Merge.Attempt != req.MergeAttempt || !r.Merge.Active && !r.Merge.Done) {
 			return status.Errorf(codes.Aborted, "merge attempt %d of run %s is not valid any more", req.MergeAttempt, req.Run)
@@ -284,7 +284,7 @@ func (s *Service) readOutputs(req *wire.ReadOutputsRequest, st grpc.ServerStream
 		for i = ranges[0].First; i <= ranges[0].Last; i++ {
 			m, ok := origins.Of(r, i)
 			if !ok {
-				return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the output of partition %d of run %s was reused from a run that no longer has it", i, r.ID)}
+				return sheaf.Unavailable.Errorf("the output of partition %d of run %s was reused from a run that no longer has it", i, r.ID)
 			}
 			out.Partition = append(out.Partition, uint32(i))
 			out.Attempt = append(out.Attempt, m.Row.Attempt)

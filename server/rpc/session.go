@@ -130,7 +130,7 @@ func (h *Hub) serve(st stream, region string) error {
 
 // awaitHello receives the first message, with a timeout.
 func awaitHello(ctx context.Context, cancel context.CancelCauseFunc, st stream) (*wire.Hello, error) {
-	late := &sheaf.Error{Class: sheaf.Invalid, Msg: "the session sent no hello", Limit: helloTimeout.String()}
+	late := sheaf.Invalid.New("the session sent no hello").WithLimit(helloTimeout.String())
 	timer := time.AfterFunc(helloTimeout, func() { cancel(late) })
 	defer timer.Stop()
 	type first struct {
@@ -152,7 +152,7 @@ func awaitHello(ctx context.Context, cancel context.CancelCauseFunc, st stream) 
 		if h := f.m.GetHello(); h != nil {
 			return h, nil
 		}
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: "a session must begin with hello"}
+		return nil, sheaf.Invalid.New("a session must begin with hello")
 	}
 }
 

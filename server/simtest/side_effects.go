@@ -38,7 +38,7 @@ type ask struct {
 // tries is the maximum number of tries of a request, as in the product.
 const tries = 3
 
-var errUnanswered = &sheaf.Error{Class: sheaf.Unavailable, Msg: "the bucket did not answer"}
+var errUnanswered = sheaf.Unavailable.New("the bucket did not answer")
 
 // do runs f until the client crashes. The context of f ends when its work is no longer wanted. When f returns, do
 // calls done, unless the client has crashed.
@@ -179,7 +179,7 @@ func (d *deed) Get(_ context.Context, name string) (data []byte, version string,
 	err = d.request(func() error {
 		x, ok := d.w.bucket.objects[name]
 		if !ok {
-			return &sheaf.Error{Class: sheaf.NotFound, Msg: "no object " + name}
+			return sheaf.NotFound.New("no object " + name)
 		}
 		data, version = []byte(x.data), x.version
 		return nil

@@ -30,7 +30,7 @@ type ChunkStore interface {
 // Chunk reads chunk seq of a run's manifest and checks it against the index.
 func (s *Store) Chunk(r *Run, seq int) ([]byte, error) {
 	if seq < 0 || seq >= len(r.Manifest.Chunks) {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("the manifest of run %s has no chunk %d: it has %d chunks", r.ID, seq, len(r.Manifest.Chunks))}
+		return nil, sheaf.NotFound.Errorf("the manifest of run %s has no chunk %d: it has %d chunks", r.ID, seq, len(r.Manifest.Chunks))
 	}
 	return s.chunk(r.ID, r.Manifest.Attempt, seq, r.Manifest.Chunks[seq])
 }
@@ -41,8 +41,7 @@ func (s *Store) chunk(run sheaf.RunID, attempt uint32, seq int, c Chunk) ([]byte
 		return nil, fmt.Errorf("read chunk %d of the manifest of %s: %w", seq, run, err)
 	}
 	if sha256.Sum256(b) != c.Digest {
-		return nil, &sheaf.Error{Class: sheaf.Internal, Msg: fmt.Sprintf("chunk %d of the manifest of run %s, split attempt %d, is damaged on disk", seq, run, attempt),
-			Hint: "stop this server, move its data directory away and let it join again"}
+		return nil, sheaf.Internal.Errorf("chunk %d of the manifest of run %s, split attempt %d, is damaged on disk", seq, run, attempt).WithHint("stop this server, move its data directory away and let it join again")
 	}
 	return b, nil
 }

@@ -109,7 +109,7 @@ func Adopt(w io.Writer, r io.Reader, c Cluster, after uint32) error {
 				return fmt.Errorf("read the snapshot: %w", err)
 			}
 			if m.Cluster.Region != c.Region {
-				return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("the snapshot is of region %q, and this is %q", m.Cluster.Region, c.Region)}
+				return sheaf.Conflict.Errorf("the snapshot is of region %q, and this is %q", m.Cluster.Region, c.Region)
 			}
 			if m.Level >= level.Regions && m.Cluster.ID != c.ID && m.Authority == "" {
 				m.Predecessor = m.Cluster.ID

@@ -16,7 +16,7 @@ func (r *Run) Arguments() string {
 
 // LossError returns an error about a lost part of the run's result, with the remedy.
 func (r *Run) LossError(class sheaf.Class, msg string) *sheaf.Error {
-	return &sheaf.Error{Class: class, Msg: msg, Hint: "`agent job retry -lost " + r.Arguments() + "` makes it again"}
+	return class.New(msg).WithHint("`agent job retry -lost " + r.Arguments() + "` makes it again")
 }
 
 // OutputLoss returns why the committed output of a partition, or of the reduce, cannot be read, or nil. It finds the outputs

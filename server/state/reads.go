@@ -88,10 +88,7 @@ func pins(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32) ([]shea
 		}
 		r, err := resultOf(mem, job.Namespace, of, after)
 		if r != nil && r.Share != nil && logLevel >= level.Recovery {
-			err = &sheaf.Error{
-				Class: sheaf.Invalid, Msg: fmt.Sprintf("cannot read the result of run %s here: only its home, region %s, has it", r.ID, r.Share.Home),
-				Hint: fmt.Sprintf("submit this job with -region %s, or publish that result and read it from there", r.Share.Home),
-			}
+			err = sheaf.Invalid.Errorf("cannot read the result of run %s here: only its home, region %s, has it", r.ID, r.Share.Home).WithHintf("submit this job with -region %s, or publish that result and read it from there", r.Share.Home)
 		}
 		if err == nil {
 			err = hasOutput(r, output)
@@ -117,7 +114,7 @@ func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.
 	must(err)
 	if r, _ := row.(*Run); r != nil && r.Job.Namespace == namespace {
 		if !r.Complete() && len(r.Job.Results()) > 0 {
-			return r, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("run %s has no complete result: it is %s", r.ID, r.Status), Hint: "wait for it, or name it in after"}
+			return r, sheaf.Invalid.Errorf("run %s has no complete result: it is %s", r.ID, r.Status).WithHint("wait for it, or name it in after")
 		}
 		return r, nil
 	}
@@ -137,9 +134,9 @@ func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.
 		return latest, nil // it has no outputs to read
 	}
 	if latest != nil {
-		return latest, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("job %q has no complete result yet: its latest run, %s, is %s", of, latest.ID, latest.Status), Hint: fmt.Sprintf("wait for it, or write after = [%q]", of)}
+		return latest, sheaf.Invalid.Errorf("job %q has no complete result yet: its latest run, %s, is %s", of, latest.ID, latest.Status).WithHintf("wait for it, or write after = [%q]", of)
 	}
-	return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("there is no run or job %q in namespace %q to read a result from", of, namespace), Hint: "run that job first"}
+	return nil, sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to read a result from", of, namespace).WithHint("run that job first")
 }
 
 func hasOutput(r *Run, output string) *sheaf.Error {
@@ -150,7 +147,7 @@ func hasOutput(r *Run, output string) *sheaf.Error {
 		}
 		names = append(names, fmt.Sprintf("%q", o.Name))
 	}
-	e := &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("run %s of job %q has no output %q", r.ID, r.Job.Name, output), Hint: "it has " + strings.Join(names, ", ")}
+	e := sheaf.Invalid.Errorf("run %s of job %q has no output %q", r.ID, r.Job.Name, output).WithHint("it has " + strings.Join(names, ", "))
 	if len(names) == 0 {
 		e.Hint = "it has no outputs: add an output block to that job"
 	}

@@ -25,7 +25,7 @@ func (r *Run) WaitsForRows() bool {
 // RowsChunk reads chunk seq of the run's rows and checks it against the index.
 func (s *Store) RowsChunk(r *Run, seq int) ([]byte, error) {
 	if seq < 0 || seq >= len(r.Rows) {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Msg: "the rows of run " + string(r.ID) + " are complete in its manifest, or were never sent"}
+		return nil, sheaf.NotFound.New("the rows of run " + string(r.ID) + " are complete in its manifest, or were never sent")
 	}
 	return s.chunk(r.ID, RowsAttempt, seq, r.Rows[seq])
 }

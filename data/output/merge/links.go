@@ -207,6 +207,5 @@ func (r *relinker) point(l *item, to string) {
 
 func (r *relinker) refuse(l *item, why string) error {
 	name := r.rules[l.output].name
-	return &sheaf.Error{Class: sheaf.Conflict, Field: "output." + name, Hint: "link to files instead, or give the directories of each partition unique names",
-		Msg: fmt.Sprintf("merge output %q: link %q of partition %d %s", name, output.Clip(l.own()), l.partition, why)}
+	return sheaf.Conflict.Errorf("merge output %q: link %q of partition %d %s", name, output.Clip(l.own()), l.partition, why).WithField("output." + name).WithHint("link to files instead, or give the directories of each partition unique names")
 }

@@ -166,7 +166,7 @@ func (m *merger) partition(byName map[string]int, p *Partition, into *sorter) er
 		}
 		o, ok := byName[files[0].Output]
 		if !ok {
-			return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("the output manifest of partition %d names an output %q, which the job does not have", p.Index, files[0].Output)}
+			return sheaf.Invalid.Errorf("the output manifest of partition %d names an output %q, which the job does not have", p.Index, files[0].Output)
 		}
 		var links *aims
 		if m.rules[o].merge == sheaf.MergeUnion && m.rules[o].conflict != sheaf.ConflictError {

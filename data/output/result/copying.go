@@ -64,7 +64,7 @@ func (c *copying) do(ctx context.Context) (string, error) {
 			c.missed = true
 			return "", nil
 		}
-		return "", &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("the file has the digest %s, not %s", sum, c.line.SHA256)}
+		return "", sheaf.Conflict.Errorf("the file has the digest %s, not %s", sum, c.line.SHA256)
 	}
 	if c.to != nil && (c.had > c.at || c.short) {
 		return sum, c.to.Truncate(c.at)
@@ -106,7 +106,7 @@ func (c *copying) part(ctx context.Context, p sheaf.Part) error {
 		got = hex.EncodeToString(sum.Sum(nil))
 	}
 	if got != p.SHA256 {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("partition %d, attempt %d: the bytes have the digest %s, not %s", p.Partition, p.Attempt, got, p.SHA256), Hint: "try again, or run the partition again with agent job retry -partition"}
+		return sheaf.Conflict.Errorf("partition %d, attempt %d: the bytes have the digest %s, not %s", p.Partition, p.Attempt, got, p.SHA256).WithHint("try again, or run the partition again with agent job retry -partition")
 	}
 	c.at += p.Size
 	return nil

@@ -17,7 +17,7 @@ import (
 // link creates a link to a path in its own output. If the merge gave that name to another file, the link leads
 // nowhere.
 func (w *writer) link(f *sheaf.File, name string) error {
-	bad := &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("link %q of output %q leads to %q, outside of the output", output.Clip(f.Path), f.Output, output.Clip(f.Link))}
+	bad := sheaf.Invalid.Errorf("link %q of output %q leads to %q, outside of the output", output.Clip(f.Path), f.Output, output.Clip(f.Link))
 	inside := path.Join("/-", path.Dir(f.Path), f.Link)
 	if path.IsAbs(f.Link) || inside != "/-" && !strings.HasPrefix(inside, "/-/") {
 		return bad

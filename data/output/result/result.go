@@ -254,7 +254,7 @@ func (w *writer) takeManifest() (string, error) {
 	}
 	got := hex.EncodeToString(sum.Sum(nil))
 	if w.src.SHA256 != "" && got != w.src.SHA256 {
-		err := &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("the merged manifest has the digest %s, the run's result %s", got, w.src.SHA256)}
+		err := sheaf.Conflict.Errorf("the merged manifest has the digest %s, the run's result %s", got, w.src.SHA256)
 		return "", errors.Join(err, f.Close())
 	}
 	return got, nil
@@ -301,7 +301,7 @@ func ownDir(root *os.Root, name string) error {
 
 func noRoom(dir string, err error) error {
 	if errors.Is(err, errFull) || errors.Is(err, errQuota) {
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: "no room in " + dir, Err: err, Hint: "free space there and write the result again; complete files are kept"}
+		return sheaf.Unavailable.New("no room in " + dir).WithCause(err).WithHint("free space there and write the result again; complete files are kept")
 	}
 	return err
 }

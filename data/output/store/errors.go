@@ -67,9 +67,9 @@ func noRoom(step, dir string, err error) error {
 	switch {
 	case errors.As(err, &lost):
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: step + ": no room in " + dir, Err: err, Hint: "free space on the file system of " + dir}
+		return sheaf.Unavailable.New(step + ": no room in " + dir).WithCause(err).WithHint("free space on the file system of " + dir)
 	case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE), errors.Is(err, unix.ENOMEM):
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: step, Err: err}
+		return sheaf.Unavailable.New(step).WithCause(err)
 	}
 	return fmt.Errorf("%s: %w", step, err)
 }

@@ -95,7 +95,7 @@ func (w *MergedWriter) Close() error {
 func (r *Run) OpenMerged(attempt uint32) (*os.File, error) {
 	f, err := os.Open(r.mergedName(attempt))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("the merged manifest of attempt %d of run %s is not here", attempt, r.id)}
+		return nil, sheaf.NotFound.Errorf("the merged manifest of attempt %d of run %s is not here", attempt, r.id)
 	}
 	return f, err
 }
@@ -114,7 +114,7 @@ func (r *Run) TakeMerged(attempt uint32, from *Run, fromAttempt uint32, digest [
 		return fmt.Errorf("read merged manifest of run %s: %w", from.id, err)
 	}
 	if got := [32]byte(sum.Sum(nil)); got != digest {
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("the merged manifest of attempt %d of run %s has the digest %x, not %x", fromAttempt, from.id, got, digest)}
+		return sheaf.Conflict.Errorf("the merged manifest of attempt %d of run %s has the digest %x, not %x", fromAttempt, from.id, got, digest)
 	}
 	// This creates the directories and replaces a file left by an earlier try.
 	w, err := r.CreateMerged(attempt)

@@ -26,7 +26,7 @@ func (r *Run) Missing(spans []Span, digests []byte, fn func(k Key, reason string
 			}
 			for _, e := range page {
 				if len(digests) < sha256.Size {
-					return &sheaf.Error{Class: sheaf.Invalid, Msg: "the list of outputs has fewer digests than outputs"}
+					return sheaf.Invalid.New("the list of outputs has fewer digests than outputs")
 				}
 				why, err := r.missing(rd, e, Key{p, span.Attempt}, [sha256.Size]byte(digests))
 				if err != nil {

@@ -126,7 +126,7 @@ func parseKey(name string) (Key, bool) {
 // inside the output, but never opens a file outside it.
 func (r *Run) OpenFile(k Key, outputName, path string, offset, length int64) (io.ReadCloser, error) {
 	if offset < 0 || length < 0 {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("offset %d and length %d", offset, length), Hint: "neither may be negative"}
+		return nil, sheaf.Invalid.Errorf("offset %d and length %d", offset, length).WithHint("neither may be negative")
 	}
 	f, _, err := r.OpenSized(k, outputName, path)
 	if err != nil {
@@ -176,7 +176,7 @@ func (r *Run) OpenSized(k Key, outputName, path string) (*os.File, int64, error)
 	}
 	st, err := f.Stat()
 	if err == nil && !st.Mode().IsRegular() {
-		err = &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%q of output %q is not a file", output.Clip(path), outputName)}
+		err = sheaf.Invalid.Errorf("%q of output %q is not a file", output.Clip(path), outputName)
 	}
 	if err != nil {
 		_ = f.Close()
@@ -195,5 +195,5 @@ func (r *Run) openError(k Key, outputName, path string, err error) error {
 		class = sheaf.Internal
 	}
 	id := sheaf.NewExecutionID(r.id, k.Partition, k.Attempt)
-	return &sheaf.Error{Class: class, Msg: fmt.Sprintf("open %q of output %q of %s", output.Clip(path), outputName, id), Err: err}
+	return class.Errorf("open %q of output %q of %s", output.Clip(path), outputName, id).WithCause(err)
 }

@@ -79,7 +79,7 @@ func (r *Run) attemptDir(kind string, k Key) string {
 
 func (k Key) check() error {
 	if k.Partition < 0 || k.Partition >= sheaf.MaxPartitions || k.Attempt == 0 {
-		return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("there is no attempt %d at a partition %d", k.Attempt, k.Partition)}
+		return sheaf.Invalid.Errorf("there is no attempt %d at a partition %d", k.Attempt, k.Partition)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (r *Run) notFound(k Key) error {
 	if k.Attempt > 0 {
 		what = fmt.Sprintf("attempt %d at partition %d", k.Attempt, k.Partition)
 	}
-	return &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("nothing is kept here of %s of run %s", what, r.id)}
+	return sheaf.NotFound.Errorf("nothing is kept here of %s of run %s", what, r.id)
 }
 
 // lock opens the run's files if needed and locks r.mu. If the run has no files and create is false, it returns
@@ -157,7 +157,7 @@ func (r *Run) Append(rec Record, logs *Logs) error {
 	}
 	if len(r.buf) > maxPending {
 		r.mu.Unlock()
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: "too many results wait to be written to " + r.dir, Limit: sheaf.Size(maxPending).String()}
+		return sheaf.Unavailable.New("too many results wait to be written to " + r.dir).WithLimit(sheaf.Size(maxPending).String())
 	}
 	off := len(r.buf)
 	r.buf = appendRecord(r.buf, &rec, &parts[0], &parts[1])

@@ -94,7 +94,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	}
 	if err := unix.Flock(int(s.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		s.lock.Close()
-		return nil, &sheaf.Error{Class: sheaf.Conflict, Msg: "store " + dir + " is in use by another process", Err: err}
+		return nil, sheaf.Conflict.New("store " + dir + " is in use by another process").WithCause(err)
 	}
 	if err := s.checkFormat(); err != nil {
 		s.lock.Close()
@@ -131,7 +131,7 @@ func (s *Store) checkFormat() error {
 	case err != nil:
 		return err
 	case string(b) != format:
-		return &sheaf.Error{Class: sheaf.Conflict, Msg: fmt.Sprintf("store %s has the format %q, which this version does not know", s.dir, b), Hint: "use the version that wrote it, or another data directory"}
+		return sheaf.Conflict.Errorf("store %s has the format %q, which this version does not know", s.dir, b).WithHint("use the version that wrote it, or another data directory")
 	}
 	return nil
 }

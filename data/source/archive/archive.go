@@ -67,11 +67,11 @@ func (l Limits) exceeded(format string, args ...any) error {
 }
 
 func invalid(hint, format string, args ...any) *sheaf.Error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf(format, args...), Hint: hint}
+	return sheaf.Invalid.Errorf(format, args...).WithField("source").WithHint(hint)
 }
 
 func tooLarge(limit, format string, args ...any) error {
-	return &sheaf.Error{Class: sheaf.TooLarge, Field: "source", Msg: fmt.Sprintf(format, args...), Limit: limit, Hint: "unpack it by hand, or make smaller archives"}
+	return sheaf.TooLarge.Errorf(format, args...).WithField("source").WithLimit(limit).WithHint("unpack it by hand, or make smaller archives")
 }
 
 // Version is part of the cache key of packs. Increase it when Pack's output for the same archive changes.

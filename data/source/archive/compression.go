@@ -9,7 +9,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 
@@ -120,10 +119,7 @@ func (s named) Read(b []byte) (int, error) {
 	switch {
 	case err == nil || errors.Is(err, io.EOF):
 	case errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.As(err, &window):
-		err = &sheaf.Error{
-			Class: sheaf.TooLarge, Field: "source", Msg: "unpacking it takes too large a window", Err: err, Limit: fmt.Sprintf("%d MiB", maxWindow>>20),
-			Hint: "compress it again without --long, or with a smaller dictionary",
-		}
+		err = sheaf.TooLarge.New("unpacking it takes too large a window").WithCause(err).WithField("source").WithLimitf("%d MiB", maxWindow>>20).WithHint("compress it again without --long, or with a smaller dictionary")
 	case strings.HasPrefix(err.Error(), "xz: unsupported"): // the package has no error value for it
 		err = invalid("compress it again without --x86, --delta and the like", "its xz filters are not supported")
 	}

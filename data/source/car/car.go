@@ -36,7 +36,7 @@ const maxHeader = 1 << 20
 func Opener(roots []source.Root) source.Opener {
 	return func(rawURL string) (source.Source, error) {
 		invalid := func(msg, hint string) error {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("source %q %s", rawURL, msg), Hint: hint}
+			return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
 		}
 		u, err := url.Parse(rawURL)
 		if err != nil || u.Scheme != "car" || u.Host != "" && u.Host != "localhost" || u.RawQuery != "" || !strings.HasPrefix(u.Path, "/") {
@@ -126,7 +126,7 @@ func (f *file) look(ctx context.Context) (*unixfs.Source, error) {
 
 func (f *file) index(opened source.File) (*unixfs.Source, error) {
 	damaged := func(err error) error {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("%q cannot be read as a CAR file", f.name), Err: err, Hint: "make it again, as with ipfs dag export"}
+		return sheaf.Invalid.Errorf("%q cannot be read as a CAR file", f.name).WithCause(err).WithField("source").WithHint("make it again, as with ipfs dag export")
 	}
 	blocks, err := indexed(opened)
 	if err != nil {
@@ -136,7 +136,7 @@ func (f *file) index(opened source.File) (*unixfs.Source, error) {
 	if !root.Defined() {
 		roots := blocks.car.Roots()
 		if len(roots) != 1 {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("%q has %d roots", f.name, len(roots)), Hint: "name one of them: car:///path/file.car#CID"}
+			return nil, sheaf.Invalid.Errorf("%q has %d roots", f.name, len(roots)).WithField("source").WithHint("name one of them: car:///path/file.car#CID")
 		}
 		root = roots[0]
 	}
@@ -164,18 +164,18 @@ func indexed(opened source.File) (b *blocks, err error) {
 func (b *blocks) Get(ctx context.Context, c cid.Cid) (block []byte, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			block, err = nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("block %s of the CAR file cannot be read: its length is invalid", c)}
+			block, err = nil, sheaf.Invalid.Errorf("block %s of the CAR file cannot be read: its length is invalid", c).WithField("source")
 		}
 	}()
 	block, err = b.car.Get(ctx, c.KeyString())
 	var missing storage.ErrNotFound
 	switch {
 	case errors.As(err, &missing):
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Field: "source", Msg: fmt.Sprintf("the CAR file has no block %s", c), Hint: "make it again, with all blocks below its root"}
+		return nil, sheaf.NotFound.Errorf("the CAR file has no block %s", c).WithField("source").WithHint("make it again, with all blocks below its root")
 	case err != nil:
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("block %s of the CAR file cannot be read", c), Err: err, Hint: "make it again"}
+		return nil, sheaf.Invalid.Errorf("block %s of the CAR file cannot be read", c).WithCause(err).WithField("source").WithHint("make it again")
 	case len(block) > unixfs.MaxBlock:
-		return nil, &sheaf.Error{Class: sheaf.TooLarge, Field: "source", Msg: fmt.Sprintf("block %s has %d bytes", c, len(block)), Limit: fmt.Sprintf("%d bytes", unixfs.MaxBlock)}
+		return nil, sheaf.TooLarge.Errorf("block %s has %d bytes", c, len(block)).WithField("source").WithLimitf("%d bytes", unixfs.MaxBlock)
 	}
 	return block, nil
 }

@@ -206,7 +206,7 @@ func (w *Writer) directory(dir frame) (ipld.Link, uint64, error) {
 }
 
 func twice(name string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("the name %q is repeated", name)}
+	return sheaf.Invalid.Errorf("the name %q is repeated", name)
 }
 
 // Finish writes the remaining directories and the header, and returns the root. The file is not a valid CAR file

@@ -60,7 +60,7 @@ func WriteFiles(ctx context.Context, files Files, w io.Writer) (cid.Cid, error) 
 	}
 	again, err := t.write(func(c cid.Cid, block []byte) error { return car.Put(ctx, c.KeyString(), block) })
 	if err == nil && again != root {
-		err = &sheaf.Error{Class: sheaf.Conflict, Msg: "the files changed while they were read", Err: source.ErrChanged, Hint: "try again when nobody writes to them"}
+		err = sheaf.Conflict.New("the files changed while they were read").WithCause(source.ErrChanged).WithHint("try again when nobody writes to them")
 	}
 	if err := errors.Join(err, car.Finalize()); err != nil {
 		return cid.Undef, fmt.Errorf("write a CAR: %w", err)
@@ -83,7 +83,7 @@ func (t *tree) add(entries []sheaf.Entry) error {
 			t.dirs[e.Path] = nil
 		case sheaf.EntryFile:
 		default:
-			return &sheaf.Error{Class: sheaf.Invalid, Msg: fmt.Sprintf("%q is a %s", e.Path, e.Kind), Hint: "leave it out: a CAR file holds files and directories"}
+			return sheaf.Invalid.Errorf("%q is a %s", e.Path, e.Kind).WithHint("leave it out: a CAR file holds files and directories")
 		}
 		dir := above(e.Path)
 		t.dirs[dir] = append(t.dirs[dir], e)

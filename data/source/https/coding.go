@@ -63,10 +63,7 @@ func (w *web) toUndo(ctx context.Context, u *url.URL, encoding string) (string, 
 			return "", err
 		}
 	case c.magic == "":
-		return "", &sheaf.Error{
-			Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("%s is sent with Content-Encoding %q, which is not supported", plain(u), encoding),
-			Hint: "store the file without it, or with gzip",
-		}
+		return "", sheaf.Invalid.Errorf("%s is sent with Content-Encoding %q, which is not supported", plain(u), encoding).WithField("source").WithHint("store the file without it, or with gzip")
 	}
 	return encoding, nil
 }

@@ -76,9 +76,9 @@ func mayDial(a netip.Addr, privateToo bool) error {
 	v4 := inner(a)
 	switch {
 	case in(never, v4) || in(never, a) || in(teredo, a):
-		return &sheaf.Error{Class: sheaf.Denied, Field: "source", Msg: fmt.Sprintf("address %s is never allowed", a), Hint: "link-local addresses, which metadata services use, and addresses of more than one machine are blocked"}
+		return sheaf.Denied.Errorf("address %s is never allowed", a).WithField("source").WithHint("link-local addresses, which metadata services use, and addresses of more than one machine are blocked")
 	case !privateToo && (in(private, v4) || in(private, a)):
-		return &sheaf.Error{Class: sheaf.Denied, Field: "source", Msg: fmt.Sprintf("address %s is private", a), Hint: "if that is intended, set private = true in the host's https block of the client's configuration"}
+		return sheaf.Denied.Errorf("address %s is private", a).WithField("source").WithHint("if that is intended, set private = true in the host's https block of the client's configuration")
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func checkHost(host string) error {
 	last = strings.ToLower(last[strings.LastIndexByte(last, '.')+1:])
 	hex, isHex := strings.CutPrefix(last, "0x")
 	if last == "" || strings.Trim(last, "0123456789") == "" || isHex && strings.Trim(hex, "0123456789abcdef") == "" || strings.ContainsAny(host, "%:[]") {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("host %q is neither a name nor an address", host), Hint: "write an address as in 192.0.2.1 or [2001:db8::1]"}
+		return sheaf.Invalid.Errorf("host %q is neither a name nor an address", host).WithField("source").WithHint("write an address as in 192.0.2.1 or [2001:db8::1]")
 	}
 	return nil
 }

@@ -28,9 +28,9 @@ func (s *site) known(ctx context.Context, r resource) (version, error) {
 	const hint = "add its digest: …#sha256=HEX"
 	switch {
 	case v.validator == "":
-		err = &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: plain(r.url) + " has neither ETag nor Last-Modified, so a change would go unnoticed", Hint: hint}
+		err = sheaf.Invalid.New(plain(r.url) + " has neither ETag nor Last-Modified, so a change would go unnoticed").WithField("source").WithHint(hint)
 	case v.unending:
-		err = &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: plain(r.url) + " is sent without its length and without an end marker, so a truncated transfer would go unnoticed", Hint: hint}
+		err = sheaf.Invalid.New(plain(r.url) + " is sent without its length and without an end marker, so a truncated transfer would go unnoticed").WithField("source").WithHint(hint)
 	}
 	return v, err
 }
@@ -285,7 +285,7 @@ func (s *fileSource) holds(path string) error {
 		return err
 	}
 	if path != s.asked.name {
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "source", Msg: fmt.Sprintf("%q is not in the source, which is the one file %q", path, s.asked.name)}
+		return sheaf.NotFound.Errorf("%q is not in the source, which is the one file %q", path, s.asked.name).WithField("source")
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ type resource struct {
 }
 
 func invalid(rawURL, msg, hint string) error {
-	return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("source %q %s", rawURL, msg), Hint: hint}
+	return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
 }
 
 // parse splits a URL and its fragment.
@@ -171,7 +171,7 @@ func plain(u *url.URL) string {
 
 // statusError returns the error for an unexpected response.
 func statusError(u *url.URL, resp *http.Response) error {
-	e := &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("%s answers %q", plain(u), resp.Status), Hint: "check the URL"}
+	e := sheaf.Invalid.Errorf("%s answers %q", plain(u), resp.Status).WithField("source").WithHint("check the URL")
 	switch s := resp.StatusCode; {
 	case s == http.StatusNotFound || s == http.StatusGone:
 		e.Class = sheaf.NotFound

@@ -166,8 +166,5 @@ func replaced(u *url.URL, was, is string) error {
 	if was != "" && is != "" {
 		msg = fmt.Sprintf("%s was %s and is %s", plain(u), was, is)
 	}
-	return &sheaf.Error{
-		Class: sheaf.Conflict, Field: "source", Msg: msg, Err: source.ErrChanged,
-		Hint: "run the job again on files that do not change; where several servers share the name, add the digest: …#sha256=HEX",
-	}
+	return sheaf.Conflict.New(msg).WithCause(source.ErrChanged).WithField("source").WithHint("run the job again on files that do not change; where several servers share the name, add the digest: …#sha256=HEX")
 }

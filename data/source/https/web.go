@@ -55,13 +55,13 @@ func newWeb(hosts []Host, shared *throttle.Hosts) (*web, error) {
 	w := &web{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(shared, &throttle.Hosts{})}
 	for _, h := range hosts {
 		if _, err := path.Match(h.Pattern, "x"); err != nil || h.Pattern == "" {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: fmt.Sprintf("client.https %q", h.Pattern), Msg: "the pattern of hosts is malformed", Hint: `write a name, "*.example.org", or "*" for any`}
+			return nil, sheaf.Invalid.New("the pattern of hosts is malformed").WithField(fmt.Sprintf("client.https %q", h.Pattern)).WithHint(`write a name, "*.example.org", or "*" for any`)
 		}
 		conf := &tls.Config{MinVersion: tls.VersionTLS12}
 		if h.CAs != nil {
 			conf.RootCAs = x509.NewCertPool()
 			if !conf.RootCAs.AppendCertsFromPEM(h.CAs) {
-				return nil, &sheaf.Error{Class: sheaf.Invalid, Field: fmt.Sprintf("client.https %q.ca_file", h.Pattern), Msg: "it has no certificate", Hint: "use a PEM file"}
+				return nil, sheaf.Invalid.New("it has no certificate").WithField(fmt.Sprintf("client.https %q.ca_file", h.Pattern)).WithHint("use a PEM file")
 			}
 		}
 		d := dialer{private: h.Private, resolve: func(ctx context.Context, network, host string) ([]netip.Addr, error) {
@@ -79,7 +79,7 @@ func newWeb(hosts []Host, shared *throttle.Hosts) (*web, error) {
 // hostOf returns the configuration block for a URL, or an error that says why there is none.
 func (w *web) hostOf(u *url.URL) (*host, error) {
 	if u.Scheme != "https" {
-		return nil, &sheaf.Error{Class: sheaf.Denied, Field: "source", Msg: plain(u) + " is not https", Hint: "use an https URL of the same file"}
+		return nil, sheaf.Denied.New(plain(u) + " is not https").WithField("source").WithHint("use an https URL of the same file")
 	}
 	name := strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
 	if err := checkHost(name); err != nil {
@@ -90,10 +90,7 @@ func (w *web) hostOf(u *url.URL) (*host, error) {
 			return h, nil
 		}
 	}
-	return nil, &sheaf.Error{
-		Class: sheaf.Denied, Field: "source", Msg: fmt.Sprintf("the configuration of this client does not let jobs read from host %q", name),
-		Hint: fmt.Sprintf("add https %q { } to its client block", name),
-	}
+	return nil, sheaf.Denied.Errorf("the configuration of this client does not let jobs read from host %q", name).WithField("source").WithHintf("add https %q { } to its client block", name)
 }
 
 // again reports whether a request with this status should be retried.
@@ -149,7 +146,7 @@ func classed(u *url.URL, err error) error {
 	if errors.As(err, &named) {
 		err = named.Err
 	}
-	return &sheaf.Error{Class: sheaf.Unavailable, Field: "source", Msg: "read " + plain(u), Err: err, Hint: "check the host's name, and that it can be reached from the client"}
+	return sheaf.Unavailable.New("read " + plain(u)).WithCause(err).WithField("source").WithHint("check the host's name, and that it can be reached from the client")
 }
 
 // once sends a request and follows redirects. If a host asks for a pause, once waits and sends the request again.
@@ -176,7 +173,7 @@ func (w *web) once(ctx context.Context, u *url.URL, header http.Header) (*http.R
 		case err != nil:
 			return nil, statusError(u, resp)
 		case hop == maxRedirects:
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: plain(u) + " redirects too often", Limit: fmt.Sprintf("%d redirects", maxRedirects), Hint: "use the URL where the redirects end"}
+			return nil, sheaf.Invalid.New(plain(u)+" redirects too often").WithField("source").WithLimitf("%d redirects", maxRedirects).WithHint("use the URL where the redirects end")
 		}
 		next.User = nil
 		u = next

@@ -116,10 +116,10 @@ func (g *gateways) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
 			}
 		}
 		if missing == len(g.urls) {
-			return nil, &sheaf.Error{Class: sheaf.NotFound, Field: "source", Msg: fmt.Sprintf("no gateway has block %s", c), Hint: "check the CID, and that a node provides it"}
+			return nil, sheaf.NotFound.Errorf("no gateway has block %s", c).WithField("source").WithHint("check the CID, and that a node provides it")
 		}
 		if round == rounds {
-			return nil, &sheaf.Error{Class: sheaf.Unavailable, Field: "source", Msg: fmt.Sprintf("get block %s", c), Err: errors.Join(errs...), Hint: "check the gateways in the client's configuration"}
+			return nil, sheaf.Unavailable.Errorf("get block %s", c).WithCause(errors.Join(errs...)).WithField("source").WithHint("check the gateways in the client's configuration")
 		}
 		select {
 		case <-time.After(pause/2 + rand.N(pause)):
@@ -170,7 +170,7 @@ func (g *gateways) send(ctx context.Context, turn *throttle.Turn, u *url.URL) (b
 	}
 	switch s := resp.StatusCode; {
 	case s == http.StatusNotFound || s == http.StatusGone:
-		return nil, false, &sheaf.Error{Class: sheaf.NotFound, Msg: "it has no such block"}
+		return nil, false, sheaf.NotFound.New("it has no such block")
 	case s >= 300 && s < 400:
 		return nil, false, fmt.Errorf("it answers %q and leads to another host", resp.Status)
 	case s != http.StatusOK:

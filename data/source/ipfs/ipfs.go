@@ -5,7 +5,6 @@ package ipfs
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 	"strings"
 
@@ -24,7 +23,7 @@ func Opener(gatewayURLs []string, hosts *throttle.Hosts) (source.Opener, error) 
 	for _, text := range gatewayURLs {
 		u, err := url.Parse(text)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-			return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "client.ipfs.gateways", Msg: fmt.Sprintf("gateway %q is not a valid URL", text), Hint: "write https://HOST or http://127.0.0.1:8080"}
+			return nil, sheaf.Invalid.Errorf("gateway %q is not a valid URL", text).WithField("client.ipfs.gateways").WithHint("write https://HOST or http://127.0.0.1:8080")
 		}
 		u.Path = strings.TrimSuffix(u.Path, "/")
 		g.urls = append(g.urls, u)
@@ -35,7 +34,7 @@ func Opener(gatewayURLs []string, hosts *throttle.Hosts) (source.Opener, error) 
 			return nil, err
 		}
 		if len(g.urls) == 0 {
-			return nil, &sheaf.Error{Class: sheaf.Denied, Field: "source", Msg: "the configuration of this client names no gateway to IPFS", Hint: `add ipfs { gateways = ["http://127.0.0.1:8080"] } to its client block`}
+			return nil, sheaf.Denied.New("the configuration of this client names no gateway to IPFS").WithField("source").WithHint(`add ipfs { gateways = ["http://127.0.0.1:8080"] } to its client block`)
 		}
 		return unixfs.New(g, root, below)
 	}, nil
@@ -46,13 +45,13 @@ func parse(rawURL string) (root cid.Cid, below string, err error) {
 	rest, ok := strings.CutPrefix(rawURL, "ipfs://")
 	text, escaped, _ := strings.Cut(rest, "/")
 	if !ok || strings.ContainsAny(rest, "?#") {
-		return cid.Undef, "", &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("source %q is not an ipfs URL", rawURL), Hint: "write ipfs://CID or ipfs://CID/path, with ? as %3F and # as %23"}
+		return cid.Undef, "", sheaf.Invalid.Errorf("source %q is not an ipfs URL", rawURL).WithField("source").WithHint("write ipfs://CID or ipfs://CID/path, with ? as %3F and # as %23")
 	}
 	if root, err = unixfs.Parse(text); err != nil {
 		return cid.Undef, "", err
 	}
 	if below, err = url.PathUnescape(strings.TrimSuffix(escaped, "/")); err != nil {
-		return cid.Undef, "", &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("source %q has a malformed %%-escape", rawURL), Hint: "write a literal % as %25"}
+		return cid.Undef, "", sheaf.Invalid.Errorf("source %q has a malformed %%-escape", rawURL).WithField("source").WithHint("write a literal % as %25")
 	}
 	return root, below, nil
 }

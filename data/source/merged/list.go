@@ -45,7 +45,7 @@ func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
 }
 
 func missing(rel string) error {
-	return &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("the result holds no %q", rel)}
+	return sheaf.NotFound.Errorf("the result holds no %q", rel)
 }
 
 // entry returns the listing entry of v and the file that holds its content: for a link, the target.

@@ -33,7 +33,7 @@ func isGoogle(endpoint *url.URL) bool {
 
 // Check rejects options that cannot take effect.
 func (b Bucket) Check() *sheaf.Error {
-	invalid := func(msg, hint string) *sheaf.Error { return &sheaf.Error{Class: sheaf.Invalid, Msg: msg, Hint: hint} }
+	invalid := func(msg, hint string) *sheaf.Error { return sheaf.Invalid.New(msg).WithHint(hint) }
 	algorithms := []string{"AES256", "aws:kms", "aws:kms:dsse"}
 	endpoint, err := url.Parse(b.Endpoint)
 	switch {
@@ -65,10 +65,7 @@ func expressRegion(bucket string) (string, error) {
 	if region := expressRegions[prefix]; region != "" {
 		return region, nil
 	}
-	return "", &sheaf.Error{
-		Class: sheaf.Unsupported, Field: "source", Msg: fmt.Sprintf("directory bucket %q: zone %s is not supported", bucket, zone),
-		Hint: "use a general purpose bucket in that region",
-	}
+	return "", sheaf.Unsupported.Errorf("directory bucket %q: zone %s is not supported", bucket, zone).WithField("source").WithHint("use a general purpose bucket in that region")
 }
 
 // connect creates the client for a bucket. It sends no request.
@@ -76,10 +73,7 @@ func connect(b Bucket, bucket string) (*Client, error) {
 	endpoint := cmp.Or(b.Endpoint, defaultEndpoint)
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" {
-		return nil, &sheaf.Error{
-			Class: sheaf.Invalid, Field: "client.s3.endpoint", Msg: fmt.Sprintf("endpoint %q is not a valid URL", endpoint),
-			Hint: "write https://HOST:PORT",
-		}
+		return nil, sheaf.Invalid.Errorf("endpoint %q is not a valid URL", endpoint).WithField("client.s3.endpoint").WithHint("write https://HOST:PORT")
 	}
 	c := &Client{Bucket: bucket, config: b, google: isGoogle(u), express: s3utils.IsS3ExpressBucket(bucket) && s3utils.IsAmazonEndpoint(*u)}
 	opts := &minio.Options{

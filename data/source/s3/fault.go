@@ -16,7 +16,7 @@ import (
 // Fault converts the error of a request to one with a class and a remedy. right is the S3 permission that the request
 // needs.
 func (c *Client) Fault(field, step, right string, err error) *sheaf.Error {
-	e := &sheaf.Error{Class: sheaf.Unavailable, Field: field, Msg: step, Err: err, Hint: "check the endpoint, and that the service runs"}
+	e := sheaf.Unavailable.New(step).WithCause(err).WithField(field).WithHint("check the endpoint, and that the service runs")
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == minio.NoSuchBucket:
 		e.Class, e.Hint = sheaf.NotFound, "check the name of the bucket, and region and endpoint in the client's configuration"

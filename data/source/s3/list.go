@@ -28,7 +28,7 @@ func (s *bucketSource) List(ctx context.Context, scope source.Scope, yield func(
 	}
 	if s.only != "" {
 		if scope.Below != "" {
-			return &sheaf.Error{Class: sheaf.NotFound, Field: "source", Msg: "the source is one object, with nothing below it"}
+			return sheaf.NotFound.New("the source is one object, with nothing below it").WithField("source")
 		}
 		e, err := s.Stat(ctx, s.only)
 		if err != nil {
@@ -74,7 +74,7 @@ func (l *listing) run() error {
 	if errors.Is(err, errUnsorted) {
 		l.s.unsorted.Store(true)
 		if l.last != "" { // yield already got some entries
-			return &sheaf.Error{Class: sheaf.Unavailable, Field: "source", Msg: "list s3://" + l.s.bucket + "/" + l.root, Err: err, Hint: "run the job again: this client now sorts the listings of that bucket"}
+			return sheaf.Unavailable.New("list s3://" + l.s.bucket + "/" + l.root).WithCause(err).WithField("source").WithHint("run the job again: this client now sorts the listings of that bucket")
 		}
 		err = l.sorted()
 	}
@@ -82,7 +82,7 @@ func (l *listing) run() error {
 		return err
 	}
 	if below := l.scope.Below; below != "" && l.last == "" {
-		return &sheaf.Error{Class: sheaf.NotFound, Field: "source", Msg: fmt.Sprintf("no object lies below %q", below)}
+		return sheaf.NotFound.Errorf("no object lies below %q", below).WithField("source")
 	}
 	return l.ctx.Err()
 }
@@ -203,7 +203,7 @@ func (l *listing) hand(n int) error {
 		entries = l.dirs(entries, path, marker && !skip)
 		if !marker && !skip {
 			if o.etag == "" {
-				return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: "in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to notice changes", Hint: "upload it again through the service, which adds one"}
+				return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to notice changes").WithField("source").WithHint("upload it again through the service, which adds one")
 			}
 			e := fileEntry(path, o.etag, o.size)
 			e.Archived = o.archived
@@ -220,7 +220,7 @@ func (l *listing) hand(n int) error {
 	slices.SortFunc(entries, func(a, b sheaf.Entry) int { return strings.Compare(a.Path, b.Path) })
 	for i := 1; i < len(entries); i++ {
 		if entries[i].Path == entries[i-1].Path {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: "in s3://" + l.s.bucket + ", " + entries[i].Path + " is an object and has objects below it", Hint: "rename one: a path is a file or a directory"}
+			return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + entries[i].Path + " is an object and has objects below it").WithField("source").WithHint("rename one: a path is a file or a directory")
 		}
 	}
 	for batch := range slices.Chunk(entries, source.BatchEntries) {

@@ -25,7 +25,7 @@ func (s *bucketSource) Open(ctx context.Context, rel, identity string) (source.F
 		return nil, err
 	}
 	if identity == "" && e.Kind != sheaf.EntryFile {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("open %q: it is a directory, not a file", rel)}
+		return nil, sheaf.Invalid.Errorf("open %q: it is a directory, not a file", rel).WithField("source")
 	}
 	o := &object{s: s, ctx: ctx, key: s.prefix + rel, entry: e, version: s.version}
 	if identity == "" || identity == e.Tag {

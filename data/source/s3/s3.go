@@ -64,17 +64,14 @@ func Opener(buckets []Bucket) source.Opener {
 				return open(b, &bucketSource{bucket: bucket, version: version, unsorted: seen.(*atomic.Bool)}, key)
 			}
 		}
-		return nil, &sheaf.Error{
-			Class: sheaf.Denied, Field: "source", Msg: fmt.Sprintf("the configuration of this client gives no access to bucket %q", bucket),
-			Hint: fmt.Sprintf("add s3 %q { … } to its client block, with credentials or anonymous = true", bucket),
-		}
+		return nil, sheaf.Denied.Errorf("the configuration of this client gives no access to bucket %q", bucket).WithField("source").WithHintf("add s3 %q { … } to its client block, with credentials or anonymous = true", bucket)
 	}
 }
 
 // parse splits a URL.
 func parse(rawURL string) (bucket, key, version string, err error) {
 	invalid := func(msg, hint string) error {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("source %q %s", rawURL, msg), Hint: hint}
+		return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
 	}
 	rest, ok := strings.CutPrefix(rawURL, "s3://")
 	if !ok {
@@ -105,7 +102,7 @@ func parse(rawURL string) (bucket, key, version string, err error) {
 func checkKey(key string) error {
 	for name := range strings.SplitSeq(key, "/") {
 		if name == "" || name == "." || name == ".." || strings.IndexByte(name, 0) >= 0 {
-			return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("object key %q cannot be the path of a file", key), Hint: "rename the object, or name a prefix without it"}
+			return sheaf.Invalid.Errorf("object key %q cannot be the path of a file", key).WithField("source").WithHint("rename the object, or name a prefix without it")
 		}
 	}
 	return nil
@@ -206,7 +203,7 @@ func (s *bucketSource) key(rel string) (string, error) {
 		return "", err
 	}
 	if s.only != "" && rel != s.only {
-		return "", &sheaf.Error{Class: sheaf.NotFound, Field: "source", Msg: fmt.Sprintf("%q is not in the source, which is the one object %q", rel, s.only)}
+		return "", sheaf.NotFound.Errorf("%q is not in the source, which is the one object %q", rel, s.only).WithField("source")
 	}
 	return s.prefix + rel, nil
 }

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"fmt"
 	"path"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -12,7 +11,7 @@ import (
 func Writable(buckets []Bucket, rawURL string) (client *Client, key string, err error) {
 	bucket, key, version, err := parse(rawURL)
 	if err == nil && version != "" {
-		err = &sheaf.Error{Class: sheaf.Invalid, Field: "publish.to", Msg: fmt.Sprintf("%q names a version, which can only be read", rawURL), Hint: "write s3://BUCKET/PREFIX, and a literal ? as %3F"}
+		err = sheaf.Invalid.Errorf("%q names a version, which can only be read", rawURL).WithField("publish.to").WithHint("write s3://BUCKET/PREFIX, and a literal ? as %3F")
 	}
 	if err != nil {
 		return nil, "", err
@@ -24,8 +23,5 @@ func Writable(buckets []Bucket, rawURL string) (client *Client, key string, err 
 		client, err = connect(b, bucket)
 		return client, key, err
 	}
-	return nil, "", &sheaf.Error{
-		Class: sheaf.Denied, Field: "publish.to", Msg: fmt.Sprintf("the configuration of this client does not allow writing to bucket %q", bucket),
-		Hint: fmt.Sprintf("add writable = true to s3 %q in its client block", bucket),
-	}
+	return nil, "", sheaf.Denied.Errorf("the configuration of this client does not allow writing to bucket %q", bucket).WithField("publish.to").WithHintf("add writable = true to s3 %q in its client block", bucket)
 }

@@ -101,7 +101,7 @@ func (s *Source) top(ctx context.Context) (*found, error) {
 		}
 	}
 	if begin == nil || begin.kind != sheaf.EntryFile && begin.kind != sheaf.EntryDir {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Field: "source", Msg: fmt.Sprintf("below %s there is no file or directory %q", s.root, s.below), Hint: "check the path"}
+		return nil, sheaf.NotFound.Errorf("below %s there is no file or directory %q", s.root, s.below).WithField("source").WithHint("check the path")
 	}
 	if s.begin = begin; !begin.isDir() {
 		s.only = only
@@ -150,7 +150,7 @@ func (s *Source) at(ctx context.Context, rel string) (sheaf.Entry, *found, error
 }
 
 func (s *Source) nothing(rel string) error {
-	return &sheaf.Error{Class: sheaf.NotFound, Field: "source", Msg: fmt.Sprintf("the source holds no %q", rel)}
+	return sheaf.NotFound.Errorf("the source holds no %q", rel).WithField("source")
 }
 
 // Stat returns the entry at a path.
@@ -166,10 +166,10 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 		return nil, err
 	}
 	if e.Kind != sheaf.EntryFile {
-		return nil, &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("open %q: it is a %s, not a file", rel, e.Kind)}
+		return nil, sheaf.Invalid.Errorf("open %q: it is a %s, not a file", rel, e.Kind).WithField("source")
 	}
 	if identity != "" && identity != e.Tag {
-		return nil, &sheaf.Error{Class: sheaf.Conflict, Field: "source", Msg: fmt.Sprintf("open %q: it was %s and is %s", rel, identity, e.Tag), Err: source.ErrChanged, Hint: "run the job again"}
+		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", rel, identity, e.Tag).WithCause(source.ErrChanged).WithField("source").WithHint("run the job again")
 	}
 	n := f.node
 	if n == nil {
@@ -250,7 +250,7 @@ type held struct {
 // dir lists a directory.
 func (l *lister) dir(rel string, f *found, depth int) error {
 	if depth > maxDepth {
-		return &sheaf.Error{Class: sheaf.Invalid, Field: "source", Msg: fmt.Sprintf("directories nest too deep at %q", rel), Limit: fmt.Sprintf("%d levels", maxDepth)}
+		return sheaf.Invalid.Errorf("directories nest too deep at %q", rel).WithField("source").WithLimitf("%d levels", maxDepth)
 	}
 	all, err := l.s.children(l.ctx, f.cid, f.node)
 	if err != nil {

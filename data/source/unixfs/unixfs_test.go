@@ -30,7 +30,7 @@ type store map[cid.Cid][]byte
 func (s store) Get(_ context.Context, c cid.Cid) ([]byte, error) {
 	b, ok := s[c]
 	if !ok {
-		return nil, &sheaf.Error{Class: sheaf.NotFound, Msg: "no block " + c.String()}
+		return nil, sheaf.NotFound.New("no block " + c.String())
 	}
 	return b, nil
 }

@@ -51,10 +51,10 @@ func parse(text []byte) (config, error) {
 		return c, err
 	}
 	if c.Exit < 0 || c.Exit > 255 {
-		return c, &sheaf.Error{Class: sheaf.Invalid, Field: "config.exit", Msg: fmt.Sprintf("exit is %d", c.Exit), Limit: "0 to 255"}
+		return c, sheaf.Invalid.Errorf("exit is %d", c.Exit).WithField("config.exit").WithLimit("0 to 255")
 	}
 	if c.Sleep < 0 {
-		return c, &sheaf.Error{Class: sheaf.Invalid, Field: "config.sleep", Msg: "sleep is negative", Hint: `write it as in "100ms"`}
+		return c, sheaf.Invalid.New("sleep is negative").WithField("config.sleep").WithHint(`write it as in "100ms"`)
 	}
 	return c, nil
 }

@@ -129,7 +129,7 @@ func (m *member) beginOwn(x *execution.Execution) {
 
 func (m *member) merge(ctx context.Context, kind wire.Kind, job *sheaf.Job, run sheaf.RunID, generation, attempt uint32) error {
 	if kind != wire.Kind_KIND_MERGE {
-		return &sheaf.Error{Class: sheaf.Unsupported, Msg: "a simulated client has no files to split"}
+		return sheaf.Unsupported.New("a simulated client has no files to split")
 	}
 	s, err := openStore(m.dir)
 	if err != nil {
@@ -143,7 +143,7 @@ func (m *member) merge(ctx context.Context, kind wire.Kind, job *sheaf.Job, run 
 	merging := merge.Merge{
 		Run: run, Generation: generation, Attempt: attempt, Node: m.id, Job: job, Dir: s.dir, Store: st, Leader: m.session.Leader, Logger: m.log,
 		Peer: func(id sheaf.NodeID) (wire.NodesClient, func(), error) {
-			return nil, nil, &sheaf.Error{Class: sheaf.NotFound, Msg: fmt.Sprintf("node %s is simulated and keeps nothing", id)}
+			return nil, nil, sheaf.NotFound.Errorf("node %s is simulated and keeps nothing", id)
 		},
 	}
 	return merging.Do(ctx)

@@ -23,7 +23,7 @@ import (
 func SendManifest(store *state.Store, r *state.Run, from int, send func(*wire.PutManifestRequest) error) error {
 	m := &r.Manifest
 	if !m.Sealed {
-		return &sheaf.Error{Class: sheaf.Unavailable, Msg: fmt.Sprintf("the files of run %s are not listed yet", r.ID)}
+		return sheaf.Unavailable.Errorf("the files of run %s are not listed yet", r.ID)
 	}
 	for i := from; i < len(m.Chunks); i++ {
 		data, err := store.Chunk(r, i)
@@ -119,7 +119,7 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 		case r.Manifest.Sealed:
 			return SendManifest(l.Store, r, 0, send)
 		case r.Status.Terminal():
-			return &sheaf.Error{Class: sheaf.Invalid, Msg: r.Error}
+			return sheaf.Invalid.New(r.Error)
 		}
 		select {
 		case <-ctx.Done():
@@ -128,7 +128,7 @@ func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsReque
 		case <-waits.C:
 			l.ask(r.ID)
 			if why := l.Waits(r.ID); !r.Split.Active && len(why) > 0 { // the home shows it, and asks again
-				return &sheaf.Error{Class: sheaf.Unavailable, Msg: strings.Join(why, "; ")}
+				return sheaf.Unavailable.New(strings.Join(why, "; "))
 			}
 		}
 	}
