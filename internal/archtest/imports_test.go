@@ -15,7 +15,8 @@ import (
 const module = "github.com/sheaf-run/agent/"
 
 // mayImport lists, for each part of the tree, the parts that its product code may import. The longest matching prefix
-// counts. Imports always point downwards: a part defines interfaces for its needs from the parts above it.
+// counts. Imports always point downwards: a part defines interfaces for its needs from the parts above it. Every part may import
+// internal/wait.
 var mayImport = map[string][]string{
 	"sheaf":                    {},
 	"api":                      {"sheaf"},
@@ -123,7 +124,7 @@ func TestImportsPointDownwards(t *testing.T) {
 		seen++
 		for _, imp := range p.Imports {
 			to, ours := strings.CutPrefix(imp, module)
-			if !ours || within(to, part) && part != "drivers" {
+			if !ours || to == "internal/wait" || within(to, part) && part != "drivers" {
 				continue
 			}
 			allowed := false
