@@ -94,10 +94,12 @@ func New(conf Config, opts Options) (_ *Agent, err error) {
 	if err := checkDataDir(conf.DataDir); err != nil {
 		return nil, err
 	}
-	a := &Agent{conf: conf, opts: opts, started: time.Now(), ready: make(chan struct{}), left: make(chan struct{}), registry: prometheus.NewRegistry()}
+	a := &Agent{conf: conf, opts: opts, started: time.Now(), ready: make(chan struct{}), left: make(chan struct{}),
+		registry: prometheus.NewRegistry()}
 	a.monitor = monitor.New(opts.Logger.Handler())
 	a.log = slog.New(a.monitor)
-	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), agentCollector{a})
+	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		agentCollector{a})
 	if conf.DataDir != "" {
 		a.diskUsage = newDiskUsage(conf.DataDir, a.log)
 	}
@@ -137,7 +139,8 @@ func (a *Agent) listen(what string, port int) (net.Listener, error) {
 		if a.opts.Dev {
 			way = fmt.Sprintf("set another port with -%s-port; 0 picks a free one", what)
 		}
-		return nil, sheaf.Unavailable.Errorf("port %d for %s is already in use", port, what).WithField("ports." + what).WithHint("stop the other program, or " + way)
+		return nil, sheaf.Unavailable.Errorf("port %d for %s is already in use", port, what).WithField("ports." + what).
+			WithHint("stop the other program, or " + way)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen for %s: %w", what, err)
@@ -166,7 +169,8 @@ func (a *Agent) advertised(l net.Listener) string {
 // buildParts creates gossip, server, clients and the HTTP API, in this order: each depends on the ones before it.
 func (a *Agent) buildParts() error {
 	rpc := a.advertised(a.rpcListener)
-	self := gossip.Member{Name: a.conf.Name, Region: a.conf.Region, Address: rpc, HTTP: a.advertised(a.httpListener), HTTPS: a.conf.TLS.https(), Version: a.opts.Version}
+	self := gossip.Member{Name: a.conf.Name, Region: a.conf.Region, Address: rpc, HTTP: a.advertised(a.httpListener),
+		HTTPS: a.conf.TLS.https(), Version: a.opts.Version}
 	if a.conf.Server.Enabled {
 		id, err := serverID(a.conf)
 		if err != nil {
@@ -246,7 +250,8 @@ func (a *Agent) buildHTTP() (*http.Server, error) {
 	}
 	conf := httpapi.Config{
 		Gossip: a.pool, Self: a.self, Health: a.health, Parse: a.parseJob, ReadJob: a.readJob, Metrics: a.registry,
-		Logger: a.log.With("part", "http"), Keyring: a.keyring, Leave: a.leave, Settings: a.conf.Show, LeaderTLS: a.dialer.ServerTLS(), AgentTLS: a.dialer.AgentTLS, HTTPS: a.conf.TLS.https(),
+		Logger: a.log.With("part", "http"), Keyring: a.keyring, Leave: a.leave, Settings: a.conf.Show, LeaderTLS: a.dialer.ServerTLS(),
+		AgentTLS: a.dialer.AgentTLS, HTTPS: a.conf.TLS.https(),
 		Log: a.monitor, Limits: limits, Hosts: a.hosts(),
 		ACL: a.conf.ACL != nil && a.conf.ACL.Enabled, Server: a.server,
 	}

@@ -13,14 +13,22 @@ import (
 
 // Metrics of every agent, whatever its roles.
 var (
-	metricBuild     = prometheus.NewDesc("sheaf_build_info", "1; the labels name this program's version, the highest level of the log's format that it supports, and its Go version.", []string{"version", "level", "goversion"}, nil)
-	metricExpiry    = prometheus.NewDesc("sheaf_certificate_expiry_timestamp_seconds", "When the agent's certificate expires, and the first of the authorities that it trusts in this region and in others.", []string{"certificate"}, nil)
-	metricDiskSize  = prometheus.NewDesc("sheaf_data_dir_size_bytes", "Size of the data directory's disk, without the space that only root may use.", nil, nil)
-	metricDiskFree  = prometheus.NewDesc("sheaf_data_dir_free_bytes", "Free space on the data directory's disk.", nil, nil)
-	metricInodes    = prometheus.NewDesc("sheaf_data_dir_inodes", "Inodes of the data directory's disk; absent if it has no fixed number.", nil, nil)
+	metricBuild = prometheus.NewDesc("sheaf_build_info",
+		"1; the labels name this program's version, the highest level of the log's format that it supports, and its Go version.",
+		[]string{"version", "level", "goversion"}, nil)
+	metricExpiry = prometheus.NewDesc("sheaf_certificate_expiry_timestamp_seconds",
+		"When the agent's certificate expires, and the first of the authorities that it trusts in this region and in others.",
+		[]string{"certificate"}, nil)
+	metricDiskSize = prometheus.NewDesc("sheaf_data_dir_size_bytes",
+		"Size of the data directory's disk, without the space that only root may use.", nil, nil)
+	metricDiskFree = prometheus.NewDesc("sheaf_data_dir_free_bytes", "Free space on the data directory's disk.", nil, nil)
+	metricInodes   = prometheus.NewDesc("sheaf_data_dir_inodes", "Inodes of the data directory's disk; absent if it has no fixed number.",
+		nil, nil)
 	metricInodeFree = prometheus.NewDesc("sheaf_data_dir_free_inodes", "Free inodes on the data directory's disk.", nil, nil)
-	metricAudit     = prometheus.NewDesc("sheaf_audit_records_total", "Records of the audit log: written, or lost because its disk did not take them.", []string{"result"}, nil)
-	metricDiskUse   = prometheus.NewDesc("sheaf_data_dir_used_bytes", "Bytes used by the parts of the data directory. Measured every few minutes.", []string{"part"}, nil)
+	metricAudit     = prometheus.NewDesc("sheaf_audit_records_total",
+		"Records of the audit log: written, or lost because its disk did not take them.", []string{"result"}, nil)
+	metricDiskUse = prometheus.NewDesc("sheaf_data_dir_used_bytes",
+		"Bytes used by the parts of the data directory. Measured every few minutes.", []string{"part"}, nil)
 )
 
 // agentCollector reads the metrics of the agent itself.
@@ -28,7 +36,8 @@ type agentCollector struct{ agent *Agent }
 
 // Describe implements prometheus.Collector.
 func (agentCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{metricBuild, metricExpiry, metricDiskSize, metricDiskFree, metricInodes, metricInodeFree, metricDiskUse, metricAudit} {
+	for _, d := range []*prometheus.Desc{metricBuild, metricExpiry, metricDiskSize, metricDiskFree, metricInodes, metricInodeFree,
+		metricDiskUse, metricAudit} {
 		out <- d
 	}
 }

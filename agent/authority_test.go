@@ -62,7 +62,8 @@ func TestAccessInTwoRegions(t *testing.T) {
 		time.Sleep(20 * time.Millisecond) // polls: us hears of it over the network
 	}
 	const rules = `namespace "*" { policy = "write" }`
-	check("a local token writes a policy elsewhere", in("us", first["us"]).PutPolicy(ctx, "team", api.PolicyRequest{Rules: rules}), sheaf.NoIdentity, "use a global token")
+	check("a local token writes a policy elsewhere", in("us", first["us"]).PutPolicy(ctx, "team", api.PolicyRequest{Rules: rules}),
+		sheaf.NoIdentity, "use a global token")
 
 	global, err := in("eu", first["eu"]).CreateToken(ctx, api.TokenRequest{Type: sheaf.TokenManagement, Global: true})
 	if err != nil || !global.Global || len(global.Missing) > 0 { // a region that can be reached has it within seconds
@@ -78,7 +79,8 @@ func TestAccessInTwoRegions(t *testing.T) {
 			t.Errorf("%s has %+v, %v", region, p, err)
 		}
 	}
-	through, err := api.New(api.Config{Address: agents["eu"].HTTPAddress(), CACert: authorities["eu"].CA(), Token: global.Secret, Region: "us"})
+	through, err := api.New(api.Config{Address: agents["eu"].HTTPAddress(), CACert: authorities["eu"].CA(), Token: global.Secret,
+		Region: "us"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +115,8 @@ func TestAccessInTwoRegions(t *testing.T) {
 		}
 	}
 	began := time.Now()
-	check("a policy while eu is away", root.PutPolicy(ctx, "team", api.PolicyRequest{Rules: rules}), sheaf.Unavailable, `written in region "eu"`)
+	check("a policy while eu is away", root.PutPolicy(ctx, "team", api.PolicyRequest{Rules: rules}), sheaf.Unavailable,
+		`written in region "eu"`)
 	check("a token is deleted meanwhile", root.DeleteToken(ctx, everywhere.Accessor), sheaf.Unavailable, `written in region "eu"`)
 	if took := time.Since(began); took > 6*time.Second {
 		t.Errorf("it took %v to fail", took)

@@ -36,7 +36,8 @@ func (c *ClientConfig) sources(to *client.Config) error {
 	}
 	size, err := sheaf.ParseSize(c.Cache)
 	if err != nil || size <= 0 {
-		return sheaf.Invalid.Errorf("invalid cache size %q", c.Cache).WithField("client.cache").WithHint(`write a size with its unit, for example "20GiB"`)
+		return sheaf.Invalid.Errorf("invalid cache size %q", c.Cache).WithField("client.cache").
+			WithHint(`write a size with its unit, for example "20GiB"`)
 	}
 	to.CacheBytes = int64(size)
 	return nil
@@ -48,7 +49,8 @@ func (c S3Config) bucket() (s3.Bucket, error) {
 	invalid := func(msg, hint string) error {
 		return sheaf.Invalid.New(msg).WithField(field).WithHint(hint)
 	}
-	b := s3.Bucket{Pattern: c.Pattern, Endpoint: c.Endpoint, Region: c.Region, PathStyle: c.PathStyle, Anonymous: c.Anonymous, Writable: c.Writable}
+	b := s3.Bucket{Pattern: c.Pattern, Endpoint: c.Endpoint, Region: c.Region, PathStyle: c.PathStyle, Anonymous: c.Anonymous,
+		Writable: c.Writable}
 	b.RequesterPays, b.Encryption, b.KMSKey = c.RequesterPays, c.ServerSideEncryption, c.KMSKeyID
 	if err := b.Check(); err != nil {
 		return b, invalid(err.Msg, err.Hint)
@@ -63,7 +65,8 @@ func (c S3Config) bucket() (s3.Bucket, error) {
 		}
 	}
 	if sources != 1 {
-		return b, invalid(fmt.Sprintf("%d credential sources are set", sources), "set one: access_key with secret_key_file, credentials_file, credentials, or anonymous = true")
+		return b, invalid(fmt.Sprintf("%d credential sources are set", sources),
+			"set one: access_key with secret_key_file, credentials_file, credentials, or anonymous = true")
 	}
 	switch {
 	case c.Anonymous:

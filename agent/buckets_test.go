@@ -12,7 +12,8 @@ import (
 
 func TestCredentialSources(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"secret": "s\n", "empty": "", "file": "[p]\naws_access_key_id = of-p\naws_secret_access_key = s\n"} {
+	for name, text := range map[string]string{"secret": "s\n", "empty": "",
+		"file": "[p]\naws_access_key_id = of-p\naws_secret_access_key = s\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

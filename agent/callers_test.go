@@ -32,18 +32,23 @@ import (
 func worst(victim string) map[string]proto.Message {
 	node := fmt.Appendf(nil, `{"id":%q,"name":"c1","region":"eu"}`, victim)
 	return map[string]proto.Message{
-		wire.Servers_Register_FullMethodName:    &wire.RegisterRequest{NodeJson: node, BootId: "b"},
-		wire.Servers_Session_FullMethodName:     &wire.FromClient{Body: &wire.FromClient_Hello{Hello: &wire.Hello{Node: victim, Session: 1, BootId: "b"}}},
-		wire.Servers_PutManifest_FullMethodName: &wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: &wire.ManifestSeal{Run: "r", Node: victim, Session: 1, SplitAttempt: 1}}},
+		wire.Servers_Register_FullMethodName: &wire.RegisterRequest{NodeJson: node, BootId: "b"},
+		wire.Servers_Session_FullMethodName: &wire.FromClient{Body: &wire.FromClient_Hello{Hello: &wire.Hello{Node: victim, Session: 1,
+			BootId: "b"}}},
+		wire.Servers_PutManifest_FullMethodName: &wire.PutManifestRequest{
+			Body: &wire.PutManifestRequest_Seal{Seal: &wire.ManifestSeal{Run: "r", Node: victim, Session: 1, SplitAttempt: 1}},
+		},
 		wire.Servers_ReadManifest_FullMethodName: &wire.ReadManifestRequest{
 			Run: "r", SplitAttempt: 1, Count: 1,
 		},
 		wire.Servers_ReadOutputs_FullMethodName: &wire.ReadOutputsRequest{Run: "r", Generation: 1, MergeAttempt: 1, Node: victim},
-		wire.Servers_SealResult_FullMethodName:  &wire.SealResultRequest{Run: "r", Generation: 1, MergeAttempt: 1, Node: victim, Session: 1, Digest: make([]byte, 32)},
+		wire.Servers_SealResult_FullMethodName: &wire.SealResultRequest{Run: "r", Generation: 1, MergeAttempt: 1, Node: victim, Session: 1,
+			Digest: make([]byte, 32)},
 		wire.Servers_ReadSecrets_FullMethodName: &wire.ReadSecretsRequest{Run: "r", Node: victim, Session: 1},
-		wire.Nodes_ReadRecords_FullMethodName:   &wire.ReadRecordsRequest{Run: "r", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{1}},
-		wire.Nodes_ReadFile_FullMethodName:      &wire.ReadFileRequest{Run: "r", Attempt: 1, Output: "out", Path: []byte("a")},
-		wire.Nodes_ReadResult_FullMethodName:    &wire.ReadResultRequest{Run: "r", MergeAttempt: 1},
+		wire.Nodes_ReadRecords_FullMethodName: &wire.ReadRecordsRequest{Run: "r", First: []uint32{0}, Count: []uint32{1},
+			Attempt: []uint32{1}},
+		wire.Nodes_ReadFile_FullMethodName:   &wire.ReadFileRequest{Run: "r", Attempt: 1, Output: "out", Path: []byte("a")},
+		wire.Nodes_ReadResult_FullMethodName: &wire.ReadResultRequest{Run: "r", MergeAttempt: 1},
 	}
 }
 
@@ -102,7 +107,8 @@ func TestEveryMethodOfAnAgent(t *testing.T) {
 		{"a server of another cluster", showing(foreign.Certificate(peer, now)), codes.Unavailable},
 		{"a server whose certificate has ended", showing(authority.Certificate(peer, now.AddDate(-2, 0, 0))), codes.Unavailable},
 		{"a person", showing(authority.Certificate(person, now)), codes.PermissionDenied},
-		{"another client", showing(authority.Certificate(pki.Identity{Role: pki.Client, Region: "eu", Name: "thief"}, now)), codes.PermissionDenied},
+		{"another client", showing(authority.Certificate(pki.Identity{Role: pki.Client, Region: "eu", Name: "thief"}, now)),
+			codes.PermissionDenied},
 	}
 	seen := map[string]bool{}
 	for _, a := range []*Agent{server, client} {
@@ -202,9 +208,10 @@ func TestEveryEndpointByCertificateAndToken(t *testing.T) {
 			at := method + " " + path
 			filled := strings.NewReplacer("{n}", "0", "{", "", "}", "").Replace(path)
 			for name, certs := range map[string][]tls.Certificate{
-				"without a certificate":            nil,
-				"with another region's":            {authority.Certificate(pki.Identity{Role: pki.CLI, Region: "us", Name: "jane"}, now)},
-				"with a certificate that is ended": {authority.Certificate(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}, now.AddDate(-2, 0, 0))},
+				"without a certificate": nil,
+				"with another region's": {authority.Certificate(pki.Identity{Role: pki.CLI, Region: "us", Name: "jane"}, now)},
+				"with a certificate that is ended": {authority.Certificate(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"},
+					now.AddDate(-2, 0, 0))},
 			} {
 				if code, err := try(certs, method, filled); err == nil {
 					t.Errorf("%s %s is answered %d", at, name, code)
@@ -221,7 +228,8 @@ func TestEveryEndpointByCertificateAndToken(t *testing.T) {
 		}
 	}
 	slices.Sort(open)
-	if want := []string{"get /livez", "get /readyz", "get /v1/acl/self", "get /v1/agent/health", "get /v1/openapi.json", "get /v1/regions", "post /v1/acl/bootstrap"}; !slices.Equal(open, want) {
+	if want := []string{"get /livez", "get /readyz", "get /v1/acl/self", "get /v1/agent/health", "get /v1/openapi.json", "get /v1/regions",
+		"post /v1/acl/bootstrap"}; !slices.Equal(open, want) {
 		t.Errorf("anyone may use %v; want %v", open, want)
 	}
 	if len(described.Paths) < 40 {

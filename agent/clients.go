@@ -159,7 +159,8 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		if a.opts.Job != nil && !uses(a.opts.Job, d) {
 			continue
 		}
-		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d), Socket: cc.driverSocket(d), Within: a.opts.Job != nil && d == "exec"})
+		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d),
+			Socket: cc.driverSocket(d), Within: a.opts.Job != nil && d == "exec"})
 	}
 	plugins, err := cc.plugins()
 	if err != nil {
@@ -208,7 +209,8 @@ func (c *ClientConfig) driverEnv(driver string) []string {
 	}
 	var env []string
 	for name, value := range map[string]string{
-		schema.ContainerdVariable: c.Containerd.Address, "CONTAINERD_SNAPSHOTTER": c.Containerd.Snapshotter, "SHEAF_CONTAINERD_IMAGES": c.Containerd.Images,
+		schema.ContainerdVariable: c.Containerd.Address, "CONTAINERD_SNAPSHOTTER": c.Containerd.Snapshotter,
+		"SHEAF_CONTAINERD_IMAGES":    c.Containerd.Images,
 		"SHEAF_CONTAINERD_HOSTS_DIR": c.Containerd.HostsDir, "SHEAF_CONTAINERD_DOCKER_CONFIG": c.Containerd.DockerConfig,
 	} {
 		if value != "" {

@@ -66,7 +66,8 @@ type Ports struct {
 
 // fill sets the defaults of ports that a file leaves out.
 func (p *Ports) fill() {
-	for port, usual := range map[*int]int{&p.HTTP: DefaultHTTPPort, &p.RPC: DefaultRPCPort, &p.Gossip: DefaultGossipPort, &p.Federation: DefaultFederationPort} {
+	for port, usual := range map[*int]int{&p.HTTP: DefaultHTTPPort, &p.RPC: DefaultRPCPort, &p.Gossip: DefaultGossipPort,
+		&p.Federation: DefaultFederationPort} {
 		if *port == 0 {
 			*port = usual
 		}
@@ -225,7 +226,8 @@ func LoadConfig(paths []string) (Config, error) {
 func configFiles(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, sheaf.Invalid.New("read configuration").WithCause(err).WithField("config").WithHint("name a file or a folder with *.hcl files")
+		return nil, sheaf.Invalid.New("read configuration").WithCause(err).WithField("config").
+			WithHint("name a file or a folder with *.hcl files")
 	}
 	if !info.IsDir() {
 		return []string{path}, nil
@@ -346,13 +348,15 @@ func (c Config) check() error {
 		return err
 	}
 	if !c.Server.Enabled && !c.Client.Enabled {
-		return sheaf.Invalid.New("the agent has no role").WithField("server, client").WithHint("set -server, -client or both, or enable them in the configuration")
+		return sheaf.Invalid.New("the agent has no role").WithField("server, client").
+			WithHint("set -server, -client or both, or enable them in the configuration")
 	}
 	if c.Client.Enabled && runtime.GOOS != "linux" {
 		return errNeedsLinux
 	}
 	if c.Server.Enabled && runtime.GOOS == "windows" {
-		return sheaf.Unsupported.New("servers do not run on Windows").WithField("server").WithHint("run them on Linux, or on macOS to try them")
+		return sheaf.Unsupported.New("servers do not run on Windows").WithField("server").
+			WithHint("run them on Linux, or on macOS to try them")
 	}
 	if _, err := c.Server.Heartbeat.heartbeat(); err != nil {
 		return err
@@ -364,11 +368,13 @@ func (c Config) check() error {
 		return err
 	}
 	if n := c.Server.BootstrapExpect; n < 0 || n > maxExpect {
-		return sheaf.Invalid.Errorf("bootstrap_expect is %d", n).WithField("server.bootstrap_expect").WithLimitf("1 to %d", maxExpect).WithHint("3 servers survive the loss of one, 5 of two")
+		return sheaf.Invalid.Errorf("bootstrap_expect is %d", n).WithField("server.bootstrap_expect").WithLimitf("1 to %d", maxExpect).
+			WithHint("3 servers survive the loss of one, 5 of two")
 	}
 	for _, d := range c.Client.Drivers {
 		if !slices.Contains(schema.Names(), d) {
-			return sheaf.Invalid.Errorf("driver %q is unknown", d).WithField("client.drivers").WithHint("known: " + strings.Join(schema.Names(), ", "))
+			return sheaf.Invalid.Errorf("driver %q is unknown", d).WithField("client.drivers").
+				WithHint("known: " + strings.Join(schema.Names(), ", "))
 		}
 	}
 	if err := c.Client.checkPlugins(); err != nil {
@@ -382,7 +388,8 @@ func (c Config) check() error {
 	}
 	for _, r := range c.Client.FileRoots {
 		if !filepath.IsAbs(r.Path) {
-			return sheaf.Invalid.Errorf("file_root %q is not absolute", r.Path).WithField("client.file_root").WithHint("write an absolute path")
+			return sheaf.Invalid.Errorf("file_root %q is not absolute", r.Path).WithField("client.file_root").
+				WithHint("write an absolute path")
 		}
 	}
 	if err := c.TLS.check(); err != nil {
@@ -425,7 +432,8 @@ func (c *ContainerdConfig) check() error {
 	}
 	for _, p := range [][2]string{{"hosts_dir", c.HostsDir}, {"docker_config", c.DockerConfig}} {
 		if name, path := p[0], p[1]; path != "" && !filepath.IsAbs(path) {
-			return sheaf.Invalid.Errorf("%s %q is not absolute", name, path).WithField("client.containerd." + name).WithHint("write an absolute path")
+			return sheaf.Invalid.Errorf("%s %q is not absolute", name, path).WithField("client.containerd." + name).
+				WithHint("write an absolute path")
 		}
 	}
 	var kept time.Duration

@@ -22,7 +22,8 @@ func load(t *testing.T, files ...string) (Config, error) {
 }
 
 func TestLaterFilesAreLaidOver(t *testing.T) {
-	got, err := load(t, "name = \"one\"\nregion = \"r\"\njoin = [\"a:1\"]\nclient {\n enabled = true\n file_root \"/a\" {}\n}\n", "name = \"two\"\njoin = [\"b:1\"]\nports {\n http = 7000\n}\nclient {\n enabled = true\n file_root \"/b\" {}\n}\n")
+	got, err := load(t, "name = \"one\"\nregion = \"r\"\njoin = [\"a:1\"]\nclient {\n enabled = true\n file_root \"/a\" {}\n}\n",
+		"name = \"two\"\njoin = [\"b:1\"]\nports {\n http = 7000\n}\nclient {\n enabled = true\n file_root \"/b\" {}\n}\n")
 	if err != nil {
 		t.Fatal(err)
 	}

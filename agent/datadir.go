@@ -22,7 +22,8 @@ func checkDataDir(dir string) error {
 		}
 	}
 	if err != nil {
-		return sheaf.Invalid.Errorf("data directory %s cannot be used", dir).WithCause(err).WithField("data_dir").WithHint("name a directory that the agent's user can write to")
+		return sheaf.Invalid.Errorf("data directory %s cannot be used", dir).WithCause(err).WithField("data_dir").
+			WithHint("name a directory that the agent's user can write to")
 	}
 	return nil
 }

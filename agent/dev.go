@@ -86,9 +86,12 @@ func admitOwner(c net.Conn) error {
 		owners = userName(self) + " and root"
 	}
 	if err != nil {
-		return sheaf.Denied.Errorf("this agent answers only %s, and cannot tell who sent the request", owners).WithCause(err).WithHint("send it directly from this machine, not from a container or another machine; or start the agent with -acl or -open")
+		return sheaf.Denied.Errorf("this agent answers only %s, and cannot tell who sent the request", owners).WithCause(err).
+			WithHint("send it directly from this machine, not from a container or another machine; or start the agent with -acl or -open")
 	}
-	return sheaf.Denied.Errorf("this agent answers only %s, not %s", owners, userName(uid)).WithHint("start your own with `agent dev`, or use sudo; to let others use this one, start it with -acl (with tokens) or -open (everyone)")
+	return sheaf.Denied.Errorf("this agent answers only %s, not %s", owners, userName(uid)).
+		WithHint(
+			"start your own with `agent dev`, or use sudo; to let others use this one, start it with -acl (with tokens) or -open (everyone)")
 }
 
 // userName returns a user's name, or the ID if the user has none.

@@ -167,7 +167,8 @@ func TestOpenDev(t *testing.T) {
 	if err := ping(t, a); err != nil {
 		t.Errorf("gossip without a key: %v", err)
 	}
-	begin(t, Config{Name: "other", Ports: &Ports{}, Join: []string{a.pool.Address()}, Client: &ClientConfig{Enabled: true, Drivers: []string{}}})
+	begin(t,
+		Config{Name: "other", Ports: &Ports{}, Join: []string{a.pool.Address()}, Client: &ClientConfig{Enabled: true, Drivers: []string{}}})
 }
 
 // TestDevKeepsItsData: the keys are new at each start, and the data directory works with all of them, also with and

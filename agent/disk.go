@@ -23,7 +23,8 @@ func (c *GCConfig) set(disk, inodes *int, interval *time.Duration) error {
 		to      *int
 	}{"disk_usage": {c.DiskUsage, disk}, "inode_usage": {c.InodeUsage, inodes}} {
 		if p.percent < 0 || p.percent > 100 {
-			return sheaf.Invalid.Errorf("%s is %d", name, p.percent).WithField("client.gc." + name).WithLimit("1 to 100").WithHint("write a percentage; 100 means no limit")
+			return sheaf.Invalid.Errorf("%s is %d", name, p.percent).WithField("client.gc." + name).WithLimit("1 to 100").
+				WithHint("write a percentage; 100 means no limit")
 		}
 		*p.to = p.percent
 	}

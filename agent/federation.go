@@ -36,16 +36,19 @@ func (c Config) checkFederation() error {
 		return nil
 	}
 	if !c.Server.Enabled {
-		return sheaf.Invalid.New("only servers take part in a federation, and this agent is a client").WithField("federation").WithHint("remove the federation block")
+		return sheaf.Invalid.New("only servers take part in a federation, and this agent is a client").WithField("federation").
+			WithHint("remove the federation block")
 	}
 	if f.CA != "" && !c.TLS.on() {
-		return sheaf.Invalid.New("the agent has no certificate of its own to show to other regions").WithField("federation.ca").WithHint("add a tls block, or remove ca")
+		return sheaf.Invalid.New("the agent has no certificate of its own to show to other regions").WithField("federation.ca").
+			WithHint("add a tls block, or remove ca")
 	}
 	if err := sheaf.CheckName("federation", f.Name); err != nil {
 		return err
 	}
 	if f.Name == defaultRegion {
-		return sheaf.Invalid.Errorf("federation name %q is ambiguous: every cluster calls itself that by default", f.Name).WithField("federation.name").WithHint("choose a name that no other region has")
+		return sheaf.Invalid.Errorf("federation name %q is ambiguous: every cluster calls itself that by default", f.Name).
+			WithField("federation.name").WithHint("choose a name that no other region has")
 	}
 	_, err := f.keys()
 	return err
@@ -97,7 +100,8 @@ func (a *Agent) buildFederation() error {
 	port := a.conf.Ports.Federation
 	sockets, err := federation.Listen(a.conf.Bind, port)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return sheaf.Unavailable.Errorf("port %d for the federation is already in use", port).WithField("ports.federation").WithHint("stop the other program, or set another port in the configuration: ports { federation = … }")
+		return sheaf.Unavailable.Errorf("port %d for the federation is already in use", port).WithField("ports.federation").
+			WithHint("stop the other program, or set another port in the configuration: ports { federation = … }")
 	} else if err != nil {
 		return fmt.Errorf("listen for other regions: %w", err)
 	}

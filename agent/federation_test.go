@@ -63,7 +63,8 @@ func TestFederationMistakes(t *testing.T) {
 		{FederationConfig{Name: "eu", Join: []string{"us1.example.com"}}, "host:7613"},
 		{FederationConfig{Name: "eu", Authoritative: "e/u"}, `"e/u"`},
 	} {
-		if _, err := New(Config{Name: "s1", Ports: &Ports{}, Server: &ServerConfig{Enabled: true}, Federation: &c.conf}, Options{Logger: slog.New(slog.DiscardHandler)}); !strings.Contains(said(err), c.says) {
+		if _, err := New(Config{Name: "s1", Ports: &Ports{}, Server: &ServerConfig{Enabled: true}, Federation: &c.conf},
+			Options{Logger: slog.New(slog.DiscardHandler)}); !strings.Contains(said(err), c.says) {
 			t.Errorf("%+v: %v; want %q", c.conf, said(err), c.says)
 		}
 	}
@@ -73,7 +74,8 @@ func TestFederationMistakes(t *testing.T) {
 	}
 	defer l.Close()
 	port := l.Addr().(*net.TCPAddr).Port
-	_, err = New(Config{Name: "s1", Ports: &Ports{Federation: port}, Server: &ServerConfig{Enabled: true}, Federation: &FederationConfig{Name: "eu"}}, Options{Logger: slog.New(slog.DiscardHandler)})
+	_, err = New(Config{Name: "s1", Ports: &Ports{Federation: port}, Server: &ServerConfig{Enabled: true},
+		Federation: &FederationConfig{Name: "eu"}}, Options{Logger: slog.New(slog.DiscardHandler)})
 	if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(said(err), strconv.Itoa(port)) {
 		t.Errorf("with a port in use: %v", said(err))
 	}
@@ -129,7 +131,8 @@ func TestFederation(t *testing.T) {
 	}
 	// Also callers that ignore the certificate of the port are refused.
 	careless := func(address string, protocol string) error {
-		conn, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*paris.keys.Certificate()}, NextProtos: []string{protocol}})
+		conn, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true,
+			Certificates: []tls.Certificate{*paris.keys.Certificate()}, NextProtos: []string{protocol}})
 		if err != nil {
 			return err
 		}

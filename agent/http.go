@@ -40,7 +40,8 @@ func (h *HTTPConfig) limits() (httpapi.Limits, error) {
 		}
 		v, err := time.ParseDuration(d.text)
 		if err != nil || v < 10*time.Millisecond || v > 10*time.Minute {
-			return l, sheaf.Invalid.Errorf("http.%s is %q", d.name, d.text).WithField("http." + d.name).WithLimit("10ms to 10m").WithHint(`write a duration, for example "10s"`)
+			return l, sheaf.Invalid.Errorf("http.%s is %q", d.name, d.text).WithField("http." + d.name).WithLimit("10ms to 10m").
+				WithHint(`write a duration, for example "10s"`)
 		}
 		*d.into = v
 	}

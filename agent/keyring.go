@@ -70,7 +70,8 @@ func (a *Agent) keyring(ctx context.Context, change *api.KeyringChange) (api.Key
 		return api.Keyring{}, err
 	}
 	if _, primary := a.pool.KeyIDs(); primary == "" {
-		return api.Keyring{}, sheaf.Conflict.New("gossip is not encrypted, so there are no keys").WithHint("set gossip { key } in the configuration of every agent and restart them")
+		return api.Keyring{}, sheaf.Conflict.New("gossip is not encrypted, so there are no keys").
+			WithHint("set gossip { key } in the configuration of every agent and restart them")
 	}
 	if request.Operation == api.KeyUse {
 		// Agents without the key would be cut off from those that start to use it.
@@ -82,7 +83,8 @@ func (a *Agent) keyring(ctx context.Context, change *api.KeyringChange) (api.Key
 			}
 		}
 		if has < report.Answered || has == 0 {
-			return report, sheaf.Conflict.Errorf("key %s is installed on %d of %d agents, and the others would be cut off", request.Id, has, report.Members).WithField("key").WithHint("install it first: agent operator keyring install KEY")
+			return report, sheaf.Conflict.Errorf("key %s is installed on %d of %d agents, and the others would be cut off",
+				request.Id, has, report.Members).WithField("key").WithHint("install it first: agent operator keyring install KEY")
 		}
 	}
 	return a.askKeyring(ctx, request), nil
@@ -94,7 +96,8 @@ func keyringRequest(change *api.KeyringChange) (*wire.KeyringRequest, error) {
 	}
 	r := &wire.KeyringRequest{Operation: change.Operation}
 	if _, ok := keyringChanges[change.Operation]; !ok || change.Operation == listKeys {
-		return nil, sheaf.Invalid.Errorf("unknown operation %q", change.Operation).WithField("operation").WithHint("known: install, use, remove")
+		return nil, sheaf.Invalid.Errorf("unknown operation %q", change.Operation).WithField("operation").
+			WithHint("known: install, use, remove")
 	}
 	key, err := gossip.ParseKey(change.Key)
 	switch {
@@ -105,7 +108,8 @@ func keyringRequest(change *api.KeyringChange) (*wire.KeyringRequest, error) {
 	case change.Operation != api.KeyInstall && gossip.IsKeyID(change.Key):
 		r.Id = change.Key
 	default:
-		return nil, sheaf.Invalid.New("invalid gossip key").WithCause(err).WithField("key").WithHint("`agent gossip keygen` creates one; use and remove also accept a key's ID")
+		return nil, sheaf.Invalid.New("invalid gossip key").WithCause(err).WithField("key").
+			WithHint("`agent gossip keygen` creates one; use and remove also accept a key's ID")
 	}
 	return r, nil
 }

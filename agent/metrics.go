@@ -16,10 +16,14 @@ import (
 // add no series.
 var (
 	metricRuns       = prometheus.NewDesc("sheaf_runs", "Number of runs by status.", []string{"status"}, nil)
-	metricPartitions = prometheus.NewDesc("sheaf_partitions", "Number of partitions by state. Running partitions count as assigned.", []string{"state"}, nil)
-	metricRunning    = prometheus.NewDesc("sheaf_partitions_running", "Number of partitions that clients report running. Only on the leader.", nil, nil)
-	metricReady      = prometheus.NewDesc("sheaf_partitions_ready", "Number of pending partitions, splits, reduces and merges of runs that are neither paused nor waiting for other runs.", nil, nil)
-	metricRate       = prometheus.NewDesc("sheaf_partitions_per_second", "Recent number of partitions that end per second, over all runs. Only on the leader.", nil, nil)
+	metricPartitions = prometheus.NewDesc("sheaf_partitions", "Number of partitions by state. Running partitions count as assigned.",
+		[]string{"state"}, nil)
+	metricRunning = prometheus.NewDesc("sheaf_partitions_running",
+		"Number of partitions that clients report running. Only on the leader.", nil, nil)
+	metricReady = prometheus.NewDesc("sheaf_partitions_ready",
+		"Number of pending partitions, splits, reduces and merges of runs that are neither paused nor waiting for other runs.", nil, nil)
+	metricRate = prometheus.NewDesc("sheaf_partitions_per_second",
+		"Recent number of partitions that end per second, over all runs. Only on the leader.", nil, nil)
 )
 
 // stateServer is the part of a server that the collector uses.
@@ -41,7 +45,8 @@ func (stateCollector) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	runs := map[sheaf.RunStatus]int{
-		sheaf.RunPending: 0, sheaf.RunSplitting: 0, sheaf.RunRunning: 0, sheaf.RunReducing: 0, sheaf.RunMerging: 0, sheaf.RunSucceeded: 0, sheaf.RunFailed: 0, sheaf.RunCancelled: 0,
+		sheaf.RunPending: 0, sheaf.RunSplitting: 0, sheaf.RunRunning: 0, sheaf.RunReducing: 0, sheaf.RunMerging: 0, sheaf.RunSucceeded: 0,
+		sheaf.RunFailed: 0, sheaf.RunCancelled: 0,
 	}
 	var all sheaf.PartitionCounts
 	running, ready, rate := 0, 0, 0.0

@@ -19,4 +19,5 @@ type node interface {
 }
 
 // errNeedsLinux is the answer to running tasks on another system.
-var errNeedsLinux = sheaf.Unsupported.New("this system cannot run tasks: clients need Linux").WithField("client").WithHint("use a cluster: set SHEAF_ADDR or -address to one of its agents")
+var errNeedsLinux = sheaf.Unsupported.New("this system cannot run tasks: clients need Linux").WithField("client").
+	WithHint("use a cluster: set SHEAF_ADDR or -address to one of its agents")

@@ -20,7 +20,8 @@ func (c *ClientConfig) plugins() ([]client.Driver, error) {
 	for _, p := range c.Plugins {
 		path := filepath.Join(c.PluginDir, p.Name)
 		if err := trusted(path); err != nil {
-			return nil, wrongPlugin(p.Name, err.Error(), "make root the owner of the file and its directories, and the only one who can write to them: chown root, chmod go-w")
+			return nil, wrongPlugin(p.Name, err.Error(),
+				"make root the owner of the file and its directories, and the only one who can write to them: chown root, chmod go-w")
 		}
 		sum, err := p.sum()
 		if err != nil {

@@ -34,7 +34,8 @@ func (p PluginConfig) sum() ([]byte, error) {
 // checkPlugins checks the configuration of the plugins, but not yet their files.
 func (c *ClientConfig) checkPlugins() error {
 	if len(c.Plugins) > 0 && !filepath.IsAbs(c.PluginDir) {
-		return sheaf.Invalid.Errorf("plugin_dir %q is not absolute", c.PluginDir).WithField("client.plugin_dir").WithHint("write an absolute path, for example /usr/lib/sheaf/plugins")
+		return sheaf.Invalid.Errorf("plugin_dir %q is not absolute", c.PluginDir).WithField("client.plugin_dir").
+			WithHint("write an absolute path, for example /usr/lib/sheaf/plugins")
 	}
 	seen := map[string]bool{}
 	for _, p := range c.Plugins {
@@ -42,7 +43,8 @@ func (c *ClientConfig) checkPlugins() error {
 			return err
 		}
 		if slices.Contains(schema.Names(), p.Name) {
-			return wrongPlugin(p.Name, "the name belongs to a built-in driver", "rename the plugin; the built-in drivers are "+strings.Join(schema.Names(), ", "))
+			return wrongPlugin(p.Name, "the name belongs to a built-in driver",
+				"rename the plugin; the built-in drivers are "+strings.Join(schema.Names(), ", "))
 		}
 		if seen[p.Name] {
 			return wrongPlugin(p.Name, "it is listed twice", "keep one of the blocks")

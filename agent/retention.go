@@ -40,9 +40,11 @@ func (r *RetentionConfig) retention() (server.Retention, error) {
 	}
 	out := server.Retention{Runs: r.Runs}
 	if r.Runs < 0 {
-		return out, sheaf.Invalid.Errorf("runs is %d", r.Runs).WithField("server.retention.runs").WithLimit("at least 1").WithHint("set how many finished runs to keep")
+		return out, sheaf.Invalid.Errorf("runs is %d", r.Runs).WithField("server.retention.runs").WithLimit("at least 1").
+			WithHint("set how many finished runs to keep")
 	}
-	return out, durations("server.retention", time.Millisecond, map[string]duration{"age": {r.Age, &out.Age}, "least": {r.Least, &out.Least}})
+	return out, durations("server.retention", time.Millisecond,
+		map[string]duration{"age": {r.Age, &out.Age}, "least": {r.Least, &out.Least}})
 }
 
 type duration struct {
@@ -58,7 +60,8 @@ func durations(block string, least time.Duration, of map[string]duration) error 
 		}
 		v, err := time.ParseDuration(d.text)
 		if err != nil || v < least {
-			return sheaf.Invalid.Errorf("invalid duration %q", d.text).WithField(block + "." + name).WithLimit("at least " + least.String()).WithHint(`write a duration, for example "9s" or "5m"`)
+			return sheaf.Invalid.Errorf("invalid duration %q", d.text).WithField(block + "." + name).
+				WithLimit("at least " + least.String()).WithHint(`write a duration, for example "9s" or "5m"`)
 		}
 		*d.to = v
 	}

@@ -61,7 +61,8 @@ func (t *TLSConfig) check() error {
 			missing = append(missing, f.name)
 		}
 	}
-	return sheaf.Invalid.New("the tls block lacks " + strings.Join(missing, ", ")).WithField("tls").WithHint("it names three files: ca, cert and key; `agent tls init` and `agent tls cert` make them")
+	return sheaf.Invalid.New("the tls block lacks " + strings.Join(missing, ", ")).WithField("tls").
+		WithHint("it names three files: ca, cert and key; `agent tls init` and `agent tls cert` make them")
 }
 
 // key returns the configured gossip key, or nil.
@@ -77,7 +78,8 @@ func (g *GossipConfig) key() ([]byte, error) {
 		field = "gossip.key_file"
 		b, err := os.ReadFile(g.KeyFile)
 		if err != nil {
-			return nil, sheaf.Invalid.New("read the gossip key").WithCause(err).WithField(field).WithHint("`agent gossip keygen` prints one")
+			return nil, sheaf.Invalid.New("read the gossip key").WithCause(err).WithField(field).
+				WithHint("`agent gossip keygen` prints one")
 		}
 		if len(b) > maxKeyFile {
 			return nil, sheaf.TooLarge.New(g.KeyFile+" is too long for a gossip key").WithField(field).WithLimitf("%d bytes", maxKeyFile)
@@ -86,7 +88,8 @@ func (g *GossipConfig) key() ([]byte, error) {
 	}
 	key, err := gossip.ParseKey(text)
 	if err != nil {
-		return nil, sheaf.Invalid.New("the gossip key cannot be used").WithCause(err).WithField(field).WithHint("`agent gossip keygen` prints one")
+		return nil, sheaf.Invalid.New("the gossip key cannot be used").WithCause(err).WithField(field).
+			WithHint("`agent gossip keygen` prints one")
 	}
 	return key, nil
 }
@@ -99,7 +102,8 @@ func (c Config) missing() []string {
 		if c.Server.Enabled {
 			role = "-server"
 		}
-		list = append(list, fmt.Sprintf("tls { ca cert key }: run `agent tls init`, then `agent tls cert %s -region %s -name %s`", role, c.Region, c.Name))
+		list = append(list, fmt.Sprintf("tls { ca cert key }: run `agent tls init`, then `agent tls cert %s -region %s -name %s`",
+			role, c.Region, c.Name))
 	}
 	if c.Gossip == nil || c.Gossip.Key == "" && c.Gossip.KeyFile == "" {
 		list = append(list, "gossip { key }: run `agent gossip keygen` once, and use the same key on every agent")
@@ -117,14 +121,18 @@ func (c Config) missing() []string {
 func (c Config) checkExposure() error {
 	for _, f := range []struct{ name, address string }{{"bind", c.Bind}, {"advertise", c.Advertise}} {
 		if net.ParseIP(f.address) == nil {
-			return sheaf.Invalid.Errorf("%q is not an IP address", f.address).WithField(f.name).WithHint("for example: 127.0.0.1 or 10.0.0.5")
+			return sheaf.Invalid.Errorf("%q is not an IP address", f.address).WithField(f.name).
+				WithHint("for example: 127.0.0.1 or 10.0.0.5")
 		}
 	}
 	if missing := c.missing(); len(missing) > 0 && !c.loopback() && !c.Insecure {
-		return sheaf.Invalid.Errorf("%s can be reached by others, but the configuration lacks\n  %s", c.Bind, strings.Join(missing, "\n  ")).WithField("bind").WithHint("add the missing settings, or bind a loopback address, or use -insecure on a network you trust")
+		return sheaf.Invalid.Errorf("%s can be reached by others, but the configuration lacks\n  %s",
+			c.Bind, strings.Join(missing, "\n  ")).WithField("bind").
+			WithHint("add the missing settings, or bind a loopback address, or use -insecure on a network you trust")
 	}
 	if net.ParseIP(c.Advertise).IsUnspecified() {
-		return sheaf.Invalid.Errorf("others cannot dial %s", c.Advertise).WithField("advertise").WithHint("set advertise to this machine's own address")
+		return sheaf.Invalid.Errorf("others cannot dial %s", c.Advertise).WithField("advertise").
+			WithHint("set advertise to this machine's own address")
 	}
 	return nil
 }
@@ -148,7 +156,8 @@ func loadKeys(c Config) (*pki.Keys, error) {
 		if c.Server.Enabled {
 			role = pki.Server
 		}
-		return sheaf.Invalid.New(fmt.Sprintf("%s is for %s, but ", c.TLS.Cert, id)+fmt.Sprintf(format, args...)).WithField("tls.cert").WithHintf("create one with `agent tls cert -%s -region %s -name %s`", role, c.Region, c.Name)
+		return sheaf.Invalid.New(fmt.Sprintf("%s is for %s, but ", c.TLS.Cert, id)+fmt.Sprintf(format, args...)).WithField("tls.cert").
+			WithHintf("create one with `agent tls cert -%s -region %s -name %s`", role, c.Region, c.Name)
 	}
 	switch {
 	case id.Region != c.Region:
@@ -163,8 +172,8 @@ func loadKeys(c Config) (*pki.Keys, error) {
 	return keys, nil
 }
 
-// secure loads the TLS keys, or creates those of a private agent. At every start, it logs warnings about missing protection, readable keys and expiring
-// certificates.
+// secure loads the TLS keys, or creates those of a private agent. At every start, it logs warnings about missing protection, readable keys
+// and expiring certificates.
 func (a *Agent) secure() error {
 	if a.opts.Dev && !a.opts.Open {
 		return a.makePrivate()
@@ -178,12 +187,14 @@ func (a *Agent) secure() error {
 		if a.conf.loopback() {
 			a.log.Warn("every user of this machine can run programs through this agent", "missing", missing)
 		} else {
-			a.log.Warn("INSECURE: others can reach this agent, and `insecure` disables the check for missing protection", "bind", a.conf.Bind, "missing", missing)
+			a.log.Warn("INSECURE: others can reach this agent, and `insecure` disables the check for missing protection",
+				"bind", a.conf.Bind, "missing", missing)
 		}
 	}
 	if keys != nil {
 		if info, err := os.Stat(keys.Files().Key); err == nil && info.Mode().Perm()&0o077 != 0 {
-			a.log.Warn("others on this machine can read the private key; run chmod 600", "file", keys.Files().Key, "mode", info.Mode().Perm())
+			a.log.Warn("others on this machine can read the private key; run chmod 600", "file", keys.Files().Key,
+				"mode", info.Mode().Perm())
 		}
 		a.warnOfEnd()
 	}
@@ -192,7 +203,8 @@ func (a *Agent) secure() error {
 
 func (a *Agent) warnOfEnd() {
 	if end := a.keys.Expires(); time.Until(end) < endsSoon {
-		a.log.Warn("the certificate expires soon: replace the file; the agent loads it without a restart", "file", a.keys.Files().Cert, "ends", end)
+		a.log.Warn("the certificate expires soon: replace the file; the agent loads it without a restart", "file", a.keys.Files().Cert,
+			"ends", end)
 	}
 }
 

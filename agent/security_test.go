@@ -80,7 +80,8 @@ func TestExposure(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
-		for what, way := range map[string]string{"tls": "agent tls cert -client -region global -name n1", "gossip": "agent gossip keygen", "acl": "agent acl bootstrap"} {
+		for what, way := range map[string]string{"tls": "agent tls cert -client -region global -name n1", "gossip": "agent gossip keygen",
+			"acl": "agent acl bootstrap"} {
 			if lacks := slices.Contains(strings.Fields(c.lacks), what); lacks != strings.Contains(said(err), way) {
 				t.Errorf("%s: the error speaks of %q: %v\n%s", c.name, way, !lacks, said(err))
 			}
@@ -135,7 +136,8 @@ func TestKeysAreTheAgentsOwn(t *testing.T) {
 		{pki.Identity{Role: pki.Client, Region: "eu", Name: "n2"}, false, `called "n1"`},
 	} {
 		f := authority.Files(c.id)
-		conf := Config{Name: "n1", Region: "eu", Server: &ServerConfig{Enabled: c.server}, TLS: &TLSConfig{CA: f.CA, Cert: f.Cert, Key: f.Key}}
+		conf := Config{Name: "n1", Region: "eu", Server: &ServerConfig{Enabled: c.server},
+			TLS: &TLSConfig{CA: f.CA, Cert: f.Cert, Key: f.Key}}
 		_, err := loadKeys(conf)
 		if c.says == "" && err != nil || c.says != "" && !strings.Contains(said(err), c.says) {
 			t.Errorf("%s on a server (%v): %q; want %q", c.id, c.server, said(err), c.says)
@@ -223,7 +225,8 @@ func TestHTTPS(t *testing.T) {
 		{"no authority", api.Config{Address: address}, "SHEAF_CACERT"},
 		{"another authority", api.Config{Address: address, CACert: foreign.CA()}, "is this the right cluster?"},
 		{"another name", api.Config{Address: address, CACert: authority.CA(), TLSServerName: "c1.client.eu.sheaf"}, "127.0.0.1"},
-		{"HTTPS to plain HTTP", api.Config{Address: "https://" + strings.TrimPrefix(plain, "http://"), CACert: authority.CA()}, "set SHEAF_ADDR=http://"},
+		{"HTTPS to plain HTTP", api.Config{Address: "https://" + strings.TrimPrefix(plain, "http://"), CACert: authority.CA()},
+			"set SHEAF_ADDR=http://"},
 		{"no such file", api.Config{Address: address, CACert: "/nowhere"}, "no such file"},
 		{"half a client certificate", api.Config{Address: address, CACert: authority.CA(), ClientCert: "x"}, "set both"},
 	} {
@@ -240,7 +243,8 @@ func TestHTTPSUnderItsNames(t *testing.T) {
 	a := begin(t, secured(pkitest.New(t), pki.Server, "s1", gossip.NewKey()))
 	c := &http.Client{Transport: &http.Transport{TLSClientConfig: a.dialer.ServerTLS()}}
 	defer c.CloseIdleConnections()
-	for host, want := range map[string]int{"s1.server.eu.sheaf": 200, "S1.server.eu.sheaf:7610": 200, "localhost": 200, "10.1.2.3": 200, "evil.example.com": 403} {
+	for host, want := range map[string]int{"s1.server.eu.sheaf": 200, "S1.server.eu.sheaf:7610": 200, "localhost": 200, "10.1.2.3": 200,
+		"evil.example.com": 403} {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, a.HTTPAddress()+"/livez", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -352,7 +356,8 @@ func TestForeignCluster(t *testing.T) {
 	key := gossip.NewKey()
 	server := begin(t, secured(authority, pki.Server, "s1", key))
 	log := newHeard()
-	a, err := New(secured(foreign, pki.Client, "c1", key, server.pool.Address()), Options{Version: "test", Logger: slog.New(slog.NewTextHandler(log, nil))})
+	a, err := New(secured(foreign, pki.Client, "c1", key, server.pool.Address()),
+		Options{Version: "test", Logger: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -375,7 +380,8 @@ func TestInsecureIsLoggedAtEveryStart(t *testing.T) {
 		{"192.0.2.1", "INSECURE"}, {"192.0.2.1", "INSECURE"}, {"127.0.0.1", "every user of this machine can run programs"},
 	} {
 		log := newHeard()
-		a, err := New(Config{Name: "n1", Bind: "127.0.0.1", Advertise: c.advertise, Insecure: true, Ports: &Ports{}, Server: &ServerConfig{Enabled: true}}, Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
+		a, err := New(Config{Name: "n1", Bind: "127.0.0.1", Advertise: c.advertise, Insecure: true, Ports: &Ports{},
+			Server: &ServerConfig{Enabled: true}}, Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
 		if err != nil {
 			t.Fatal(err)
 		}

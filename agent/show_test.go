@@ -10,7 +10,8 @@ import (
 func TestShowHidesSecrets(t *testing.T) {
 	c := Config{
 		Name: "n", Join: []string{"a:1"}, Gossip: &GossipConfig{Key: "precious-1"},
-		Client: &ClientConfig{S3: []S3Config{{Pattern: "logs-*", AccessKey: "precious-2", SecretKeyFile: "/k"}}, Plugins: []PluginConfig{{Name: "p", Config: map[string]string{"password": "precious-3"}}}},
+		Client: &ClientConfig{S3: []S3Config{{Pattern: "logs-*", AccessKey: "precious-2", SecretKeyFile: "/k"}},
+			Plugins: []PluginConfig{{Name: "p", Config: map[string]string{"password": "precious-3"}}}},
 	}
 	b, err := json.Marshal(c.Show())
 	if err != nil {

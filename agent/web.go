@@ -41,7 +41,8 @@ func (c HTTPSConfig) host() (https.Host, error) {
 		name, value, ok := strings.Cut(line, ":")
 		value = strings.TrimSpace(value)
 		if !ok || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) { // do not reveal the value
-			return h, sheaf.Invalid.Errorf("line %d of %s is not a header", n, c.HeaderFile).WithField(field + ".header_file").WithHint("write one header per line, as Name: value")
+			return h, sheaf.Invalid.Errorf("line %d of %s is not a header", n, c.HeaderFile).WithField(field + ".header_file").
+				WithHint("write one header per line, as Name: value")
 		}
 		h.Headers[name] = value
 	}

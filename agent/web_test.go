@@ -21,11 +21,13 @@ func TestHeaderFile(t *testing.T) {
 	}
 	write("\ufeffAuthorization: Bearer x:y\r\n\r\nUser-Agent: crawler (me@example.org)\r\n")
 	h, err := c.host()
-	if want := map[string]string{"Authorization": "Bearer x:y", "User-Agent": "crawler (me@example.org)"}; err != nil || !maps.Equal(h.Headers, want) {
+	if want := map[string]string{"Authorization": "Bearer x:y", "User-Agent": "crawler (me@example.org)"}; err != nil ||
+		!maps.Equal(h.Headers, want) {
 		t.Errorf("%q, %v", h.Headers, err)
 	}
 	write("A: b\nsecret")
-	if _, err := c.host(); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "line 2") || strings.Contains(err.Error(), "secret") {
+	if _, err := c.host(); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "line 2") ||
+		strings.Contains(err.Error(), "secret") {
 		t.Errorf("%v", err)
 	}
 }

@@ -42,12 +42,14 @@ func (c Config) parseAddresses() ([]*url.URL, error) {
 		}
 		u, err := url.Parse(address)
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, sheaf.Invalid.Errorf("invalid agent address %q", part).WithField("SHEAF_ADDR").WithHint("write it like http://127.0.0.1:7610; separate several with commas")
+			return nil, sheaf.Invalid.Errorf("invalid agent address %q", part).WithField("SHEAF_ADDR").
+				WithHint("write it like http://127.0.0.1:7610; separate several with commas")
 		}
 		list = append(list, u)
 	}
 	if len(list) == 0 {
-		return nil, sheaf.Invalid.Errorf("no agent address in %q", text).WithField("SHEAF_ADDR").WithHint("write it like http://127.0.0.1:7610")
+		return nil, sheaf.Invalid.Errorf("no agent address in %q", text).WithField("SHEAF_ADDR").
+			WithHint("write it like http://127.0.0.1:7610")
 	}
 	return list, nil
 }

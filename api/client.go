@@ -152,7 +152,8 @@ func (c *Client) do(ctx context.Context, method, path string, q url.Values, body
 }
 
 // ask sends a request to one agent. An error that the agent answered is a *sheaf.Error.
-func (c *Client) ask(ctx context.Context, agent *url.URL, method, path string, q url.Values, body io.Reader, header http.Header) (*http.Response, error) {
+func (c *Client) ask(ctx context.Context, agent *url.URL, method, path string, q url.Values, body io.Reader,
+	header http.Header) (*http.Response, error) {
 	u := *agent
 	u.RawPath = strings.TrimSuffix(u.EscapedPath(), "/") + path
 	var err error
@@ -201,7 +202,8 @@ func problem(resp *http.Response) error {
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody))
 	e := &sheaf.Error{}
 	if resp.TLS == nil && strings.TrimSpace(string(b)) == plainToTLS {
-		return &sheaf.Error{Class: sheaf.Unavailable, Unsent: true, Msg: "the agent requires HTTPS, but the request used plain HTTP", Hint: "write SHEAF_ADDR with https://, and set SHEAF_CACERT or -ca-cert to the cluster's ca.pem"}
+		return &sheaf.Error{Class: sheaf.Unavailable, Unsent: true, Msg: "the agent requires HTTPS, but the request used plain HTTP",
+			Hint: "write SHEAF_ADDR with https://, and set SHEAF_CACERT or -ca-cert to the cluster's ca.pem"}
 	}
 	if json.Unmarshal(b, e) != nil || e.Msg == "" {
 		return sheaf.Internal.Errorf("the agent answered %s: %s", resp.Status, strings.TrimSpace(string(b)))
@@ -265,7 +267,8 @@ func (c *Client) stream(ctx context.Context, method, path string, q url.Values, 
 	return c.streamWith(ctx, method, path, q, body, nil, each)
 }
 
-func (c *Client) streamWith(ctx context.Context, method, path string, q url.Values, body any, header http.Header, each func(json.RawMessage) error) error {
+func (c *Client) streamWith(ctx context.Context, method, path string, q url.Values, body any, header http.Header,
+	each func(json.RawMessage) error) error {
 	resp, err := c.do(ctx, method, path, q, body, header)
 	if err != nil {
 		return err

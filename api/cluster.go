@@ -74,7 +74,8 @@ func (c *Client) DrainProgress(ctx context.Context, node string, r Read) (sheaf.
 // SetEligibility sets whether a node gets new work.
 func (c *Client) SetEligibility(ctx context.Context, node string, eligible bool) (sheaf.Node, error) {
 	var out sheaf.Node
-	return out, c.send(ctx, http.MethodPost, "/v1/node/"+url.PathEscape(node)+"/eligibility", url.Values{}, EligibilityRequest{eligible}, &out)
+	return out, c.send(ctx, http.MethodPost, "/v1/node/"+url.PathEscape(node)+"/eligibility", url.Values{}, EligibilityRequest{eligible},
+		&out)
 }
 
 // PurgeNode removes a node that is down. force removes it even if it has the only copy of some outputs.

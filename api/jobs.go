@@ -268,7 +268,8 @@ func (c *Client) FailedFile(ctx context.Context, run string, part sheaf.Part, ou
 	return c.file(ctx, run, part.Node, part, output, path, offset)
 }
 
-func (c *Client) file(ctx context.Context, run string, node sheaf.NodeID, part sheaf.Part, output, path string, offset int64) (io.ReadCloser, error) {
+func (c *Client) file(ctx context.Context, run string, node sheaf.NodeID, part sheaf.Part, output, path string,
+	offset int64) (io.ReadCloser, error) {
 	q := url.Values{
 		"partition": {strconv.Itoa(part.Partition)}, "attempt": {strconv.FormatUint(uint64(part.Attempt), 10)},
 		"output": {output}, "path": {path},

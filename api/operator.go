@@ -113,7 +113,8 @@ func (c *Client) Levels(ctx context.Context) (Levels, error) {
 	peers, err := c.RaftPeers(ctx, false)
 	for _, p := range peers {
 		if p.Leader {
-			out.Waits = append(out.Waits, LevelWait{Server: p, Reason: "it leads and is of the first release: upgrade it to see what the others support"})
+			out.Waits = append(out.Waits,
+				LevelWait{Server: p, Reason: "it leads and is of the first release: upgrade it to see what the others support"})
 		}
 	}
 	return out, err
@@ -194,7 +195,8 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 // unless force is set.
 func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (RestoredSnapshot, error) {
 	var out RestoredSnapshot
-	resp, err := c.do(ctx, http.MethodPut, "/v1/operator/snapshot", url.Values{"force": {strconv.FormatBool(force)}}, r, http.Header{"Content-Type": {"application/octet-stream"}})
+	resp, err := c.do(ctx, http.MethodPut, "/v1/operator/snapshot", url.Values{"force": {strconv.FormatBool(force)}}, r,
+		http.Header{"Content-Type": {"application/octet-stream"}})
 	if err != nil {
 		return out, err
 	}
@@ -208,7 +210,8 @@ func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 // Profile writes a profile of the agent that answers to w. name is goroutine, heap or cpu; cpu takes the given number
 // of seconds.
 func (c *Client) Profile(ctx context.Context, name string, seconds int, w io.Writer) error {
-	resp, err := c.do(ctx, http.MethodGet, "/v1/agent/pprof/"+url.PathEscape(name), url.Values{"seconds": {strconv.Itoa(seconds)}}, nil, nil)
+	resp, err := c.do(ctx, http.MethodGet, "/v1/agent/pprof/"+url.PathEscape(name), url.Values{"seconds": {strconv.Itoa(seconds)}}, nil,
+		nil)
 	if err != nil {
 		return err
 	}

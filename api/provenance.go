@@ -76,7 +76,8 @@ type ProvenanceOptions struct {
 
 // Provenance returns the origin of a file of a run's result. The path begins with the name of the output. For a
 // directory, it returns the partitions that wrote below it. It calls part for each of them.
-func (c *Client) Provenance(ctx context.Context, run, path string, o ProvenanceOptions, part func(ProvenancePart) error) (ProvenanceFile, error) {
+func (c *Client) Provenance(ctx context.Context, run, path string, o ProvenanceOptions,
+	part func(ProvenancePart) error) (ProvenanceFile, error) {
 	q := url.Values{"path": {path}}
 	if o.Parts > 0 {
 		q.Set("parts", strconv.Itoa(o.Parts))

@@ -126,13 +126,15 @@ func (c *Client) inRegion(ctx context.Context, method, path string, q url.Values
 // unknownPath reports whether an agent of an earlier version answered, which lacks the paths below /v1/region/.
 func unknownPath(err error) bool {
 	var e *sheaf.Error
-	return errors.As(err, &e) && e.Class == sheaf.NotFound && strings.HasPrefix(e.Msg, "there is nothing at ") && strings.Contains(e.Msg, " /v1/region/")
+	return errors.As(err, &e) && e.Class == sheaf.NotFound && strings.HasPrefix(e.Msg, "there is nothing at ") &&
+		strings.Contains(e.Msg, " /v1/region/")
 }
 
 // sameRegion returns an error unless the agent, of an earlier version, is in the client's region.
 func (c *Client) sameRegion(ctx context.Context) error {
 	fail := func(class sheaf.Class, why string) error {
-		return class.Errorf("the agent at %s cannot pass requests on to region %q: %s", c.base().Host, c.conf.Region, why).WithField("region").WithHintf("upgrade it, or connect to an agent of region %s with -address or SHEAF_ADDR", c.conf.Region)
+		return class.Errorf("the agent at %s cannot pass requests on to region %q: %s", c.base().Host, c.conf.Region, why).
+			WithField("region").WithHintf("upgrade it, or connect to an agent of region %s with -address or SHEAF_ADDR", c.conf.Region)
 	}
 	resp, err := c.request(ctx, http.MethodGet, "/v1/agent/self", nil, nil, nil)
 	if class := sheaf.ClassOf(err); err != nil && class != sheaf.NoIdentity && class != sheaf.Denied {

@@ -109,7 +109,8 @@ func TestOwnRegionOfAnEarlierAgent(t *testing.T) {
 	if names, err := c.Regions(t.Context()); err != nil || len(names) != 1 {
 		t.Error(names, err)
 	}
-	if got, want := a.requests(), "GET /v1/region/global/livez, GET /v1/agent/self, GET /livez, PUT /v1/operator/snapshot state, GET /v1/regions"; got != want {
+	if got, want := a.requests(),
+		"GET /v1/region/global/livez, GET /v1/agent/self, GET /livez, PUT /v1/operator/snapshot state, GET /v1/regions"; got != want {
 		t.Errorf("sent %s\nwant %s", got, want)
 	}
 }
@@ -123,7 +124,8 @@ func TestOtherRegionOfAnEarlierAgent(t *testing.T) {
 	for range 2 {
 		_, err := c.Stop(t.Context(), "r")
 		var e *sheaf.Error
-		if !errors.As(err, &e) || e.Class != sheaf.Unsupported || !strings.Contains(e.Msg, `its version 1.0 knows only its own region, "global"`) || e.Hint == "" {
+		if !errors.As(err, &e) || e.Class != sheaf.Unsupported ||
+			!strings.Contains(e.Msg, `its version 1.0 knows only its own region, "global"`) || e.Hint == "" {
 			t.Errorf("%v", err)
 		}
 		if got, want := a.requests(), "POST /v1/region/eu/job/r/stop {}, GET /v1/agent/self"; got != want {

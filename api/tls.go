@@ -22,18 +22,21 @@ func (c Config) secured() (*tls.Config, error) {
 		}
 		conf.RootCAs = x509.NewCertPool()
 		if !conf.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, sheaf.Invalid.New(c.CACert + " contains no PEM certificate").WithField("SHEAF_CACERT").WithHint("use the ca.pem that `agent tls init` created")
+			return nil, sheaf.Invalid.New(c.CACert + " contains no PEM certificate").WithField("SHEAF_CACERT").
+				WithHint("use the ca.pem that `agent tls init` created")
 		}
 	}
 	if c.ClientCert == "" && c.ClientKey == "" {
 		return conf, nil
 	}
 	if c.ClientCert == "" || c.ClientKey == "" {
-		return nil, sheaf.Invalid.New("a client certificate and its key must be set together").WithField("SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY").WithHint("set both")
+		return nil, sheaf.Invalid.New("a client certificate and its key must be set together").
+			WithField("SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY").WithHint("set both")
 	}
 	pair, err := tls.LoadX509KeyPair(c.ClientCert, c.ClientKey)
 	if err != nil {
-		return nil, sheaf.Invalid.New("read the client certificate").WithCause(err).WithField("SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY").WithHint("make one with `agent tls cert -cli`")
+		return nil, sheaf.Invalid.New("read the client certificate").WithCause(err).WithField("SHEAF_CLIENT_CERT, SHEAF_CLIENT_KEY").
+			WithHint("make one with `agent tls cert -cli`")
 	}
 	conf.Certificates = []tls.Certificate{pair}
 	return conf, nil
@@ -62,7 +65,8 @@ func (c *Client) explain(host string, err error) error {
 			e.Hint = c.conf.CACert + " is from another authority: is this the right cluster?"
 		}
 	case errors.As(err, &name):
-		e.Msg, e.Err = fmt.Sprintf("the certificate of the agent at %s is not valid for that address, only for %s", host, strings.Join(namesOf(name.Certificate), ", ")), nil
+		e.Msg, e.Err = fmt.Sprintf("the certificate of the agent at %s is not valid for that address, only for %s",
+			host, strings.Join(namesOf(name.Certificate), ", ")), nil
 		e.Hint = "use one of these names, create a certificate with -ip or -dns, or set SHEAF_TLS_SERVER_NAME"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		e.Msg, e.Err = fmt.Sprintf("the certificate of the agent at %s has expired, or this machine's clock is wrong", host), nil

@@ -80,7 +80,8 @@ func New(cfg Config) (*Client, error) {
 		}
 		c.dir, c.disk = c.own.Path, durable.Temporary()
 		if c.own.InRAM {
-			cfg.Logger.Warn("the data of tasks fills the machine's memory: no disk has a place for it; set TMPDIR to a directory on a disk", "directory", c.dir)
+			cfg.Logger.Warn("the data of tasks fills the machine's memory: no disk has a place for it; set TMPDIR to a directory on a disk",
+				"directory", c.dir)
 		}
 	}
 	if err := c.open(); err != nil {
@@ -225,7 +226,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		go c.clearLeftovers()
 	}
 	if err := oomscore.MakeRoom(); err != nil {
-		c.cfg.Logger.Warn("the kernel may kill the agent before its tasks when memory runs out", "error", err, "remedy", "start the agent with an OOM score of at most 500")
+		c.cfg.Logger.Warn("the kernel may kill the agent before its tasks when memory runs out", "error", err,
+			"remedy", "start the agent with an OOM score of at most 500")
 	}
 	st, err := store.Open(filepath.Join(c.dir, "store"), store.Options{Log: c.cfg.Logger, Disk: c.disk})
 	if err != nil {
@@ -237,7 +239,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		return err
 	}
 	limits := c.enforceLimits(ctx)
-	fp, err := fingerprint.Measure(fingerprint.Options{DataDir: c.dir, Override: c.cfg.Resources, Reserve: c.cfg.Reserve, Limits: limits, Extra: c.cfg.Attributes})
+	fp, err := fingerprint.Measure(fingerprint.Options{DataDir: c.dir, Override: c.cfg.Resources, Reserve: c.cfg.Reserve, Limits: limits,
+		Extra: c.cfg.Attributes})
 	if err != nil {
 		return err
 	}
@@ -253,14 +256,18 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	}
 	keys := &datatoken.Keys{}
 	w := worker.New(worker.Config{
-		Place:     sandbox.Place{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter, Attributes: fp.Attributes},
-		Resources: fp.Resources, Slots: c.cfg.Slots, AtMost: c.cfg.AtMost, Devices: found, Drivers: c.plugins(), KeepDrivers: c.cfg.KeepDrivers, Within: c.within(limits), Sockets: c.sockets(),
+		Place: sandbox.Place{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
+			Attributes: fp.Attributes},
+		Resources: fp.Resources, Slots: c.cfg.Slots, AtMost: c.cfg.AtMost, Devices: found, Drivers: c.plugins(),
+		KeepDrivers: c.cfg.KeepDrivers, Within: c.within(limits), Sockets: c.sockets(),
 		DriverDir: filepath.Join(c.dir, "drivers"),
-		Store:     st, Checkpoint: c.file, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources, Places: c.places(hosts), TempDir: c.scratch(), Ahead: c.cfg.CacheBytes / 4, Held: kept.Held, Paused: hosts.Paused,
+		Store:     st, Checkpoint: c.file, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
+		Places: c.places(hosts), TempDir: c.scratch(), Ahead: c.cfg.CacheBytes / 4, Held: kept.Held, Paused: hosts.Paused,
 		Peer: peers.node, PeerAt: peers.at, Keys: keys, Logger: c.cfg.Logger,
 	})
 	h := &handler{Worker: w, client: c, fingerprint: fp, devices: found}
-	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.Dialer.Server, BootID: randomID(), Handler: h, Logger: c.cfg.Logger})
+	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.Dialer.Server, BootID: randomID(), Handler: h,
+		Logger: c.cfg.Logger})
 	w.Attach(s)
 	chain.Leader = s.Leader
 	c.working.Store(&working{w, kept, st})
@@ -306,7 +313,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	})
 	g.Go(func() error {
 		reader.Follow(ctx, func(v *devices.Inventory) {
-			c.cfg.Logger.Info("the node's devices have changed", "devices", v.Attributes()[sheaf.DevicesAttribute], "unhealthy", v.Attributes()[sheaf.UnhealthyDevicesAttribute])
+			c.cfg.Logger.Info("the node's devices have changed", "devices", v.Attributes()[sheaf.DevicesAttribute],
+				"unhealthy", v.Attributes()[sheaf.UnhealthyDevicesAttribute])
 			w.SetDevices(v)
 			h.setDevices(v)
 			s.Renew()
@@ -363,7 +371,8 @@ func (c *Client) plugins() []plugin.Config {
 		if d.Options != nil {
 			env = append(env, plugin.Setting(d.Options))
 		}
-		list = append(list, plugin.Config{Name: d.Name, Command: d.Command, Env: env, SocketDir: c.scratch(), Checksum: d.Checksum, MTLS: d.Checksum != nil, Log: c.cfg.Logger})
+		list = append(list, plugin.Config{Name: d.Name, Command: d.Command, Env: env, SocketDir: c.scratch(), Checksum: d.Checksum,
+			MTLS: d.Checksum != nil, Log: c.cfg.Logger})
 	}
 	return list
 }

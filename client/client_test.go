@@ -167,7 +167,8 @@ func TestUnansweredSurviveRestart(t *testing.T) {
 	}
 	l.until("all results again", func() bool { return len(l.results) == n })
 	again := l.result("r.7.1")
-	if again.session != 2 || again.text.GetStderr() != "it broke\n" || again.text.GetMessage() != before.text.GetMessage() || again.digest != before.digest {
+	if again.session != 2 || again.text.GetStderr() != "it broke\n" || again.text.GetMessage() != before.text.GetMessage() ||
+		again.digest != before.digest {
 		t.Errorf("sent again as %+v %v, was %+v %v", again, again.text, before, before.text)
 	}
 }
@@ -232,7 +233,9 @@ func TestLeaseExpiry(t *testing.T) {
 func TestTimeoutAndExit(t *testing.T) {
 	l := newLeader(t)
 	l.start(l.config())
-	l.run("slow", mockJob(map[string]any{"duration": "1h", "stderr": "working\n"}, func(j *sheaf.Job) { j.Task.Timeout = sheaf.Duration(300 * time.Millisecond) }), 1)
+	l.run("slow", mockJob(map[string]any{"duration": "1h", "stderr": "working\n"}, func(j *sheaf.Job) {
+		j.Task.Timeout = sheaf.Duration(300 * time.Millisecond)
+	}), 1)
 	l.run("exit", mockJob(map[string]any{"exit_code": 9.0}), 1)
 	l.run("ignore", mockJob(map[string]any{"exit_code": 9.0}, func(j *sheaf.Job) {
 		j.Failure.OnExit = []sheaf.ExitPolicy{{Codes: []int{9}, Action: sheaf.ActionIgnore}}
@@ -240,7 +243,8 @@ func TestTimeoutAndExit(t *testing.T) {
 	for _, run := range []string{"slow", "exit", "ignore"} {
 		l.assign(run, 0, 1, 1)
 	}
-	if r := l.result("slow.0.1"); r.failure != sheaf.FailTimeout || r.text.GetMessage() != "killed: over its timeout of 300ms" || r.text.GetStderr() != "working\n" {
+	if r := l.result("slow.0.1"); r.failure != sheaf.FailTimeout || r.text.GetMessage() != "killed: over its timeout of 300ms" ||
+		r.text.GetStderr() != "working\n" {
 		t.Errorf("slow: %v %v", r.failure, r.text)
 	}
 	if r := l.result("exit.0.1"); r.failure != sheaf.FailExit || r.exit != 9 || r.text.GetMessage() != "exit code 9" {

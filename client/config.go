@@ -138,7 +138,8 @@ func (c Config) filled() (Config, error) {
 		return c, sheaf.Internal.New("client has no way to find or reach its servers")
 	}
 	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
-		return c, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").WithHint("write it from the root, as in /var/lib/sheaf")
+		return c, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").
+			WithHint("write it from the root, as in /var/lib/sheaf")
 	}
 	for _, d := range c.Drivers {
 		if err := sheaf.CheckName("driver", d.Name); err != nil {
@@ -150,7 +151,8 @@ func (c Config) filled() (Config, error) {
 	}
 	for _, r := range c.FileRoots {
 		if !filepath.IsAbs(r.Path) {
-			return c, sheaf.Invalid.Errorf("directory %q that jobs may read is not absolute", r.Path).WithField("file_root").WithHint("write it from the root, as in /data/photos")
+			return c, sheaf.Invalid.Errorf("directory %q that jobs may read is not absolute", r.Path).WithField("file_root").
+				WithHint("write it from the root, as in /data/photos")
 		}
 	}
 	if c.CacheBytes == 0 {

@@ -150,7 +150,8 @@ func TestSplitRunMerge(t *testing.T) {
 	if len(file.Parts) != 3 || file.Path != "out.txt" || file.Parts[2].Node != c.ID() {
 		t.Fatalf("merged as %+v", file)
 	}
-	stream, err := n.ReadFile(t.Context(), &wire.ReadFileRequest{Run: "r", Partition: 2, Attempt: 1, Output: "res", Path: []byte("out.txt")})
+	stream, err := n.ReadFile(t.Context(),
+		&wire.ReadFileRequest{Run: "r", Partition: 2, Attempt: 1, Output: "res", Path: []byte("out.txt")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,13 +159,15 @@ func TestSplitRunMerge(t *testing.T) {
 	if err != nil || string(piece.GetData()) != "partition 2 of 3\n" {
 		t.Errorf("part of partition 2: %q, %v", piece.GetData(), err)
 	}
-	records, err := n.ReadRecords(t.Context(), &wire.ReadRecordsRequest{Run: "r", First: []uint32{0}, Count: []uint32{3}, Attempt: []uint32{0}, Logs: true})
+	records, err := n.ReadRecords(t.Context(),
+		&wire.ReadRecordsRequest{Run: "r", First: []uint32{0}, Count: []uint32{3}, Attempt: []uint32{0}, Logs: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for p := range uint32(3) {
 		r, err := records.Recv()
-		if err != nil || r.GetPartition() != p || r.GetAttempt() != 1 || !strings.Contains(string(r.GetStdout()), fmt.Sprintf("SHEAF_PARTITION_INDEX=%d\n", p)) || len(r.GetManifestJson()) == 0 {
+		if err != nil || r.GetPartition() != p || r.GetAttempt() != 1 ||
+			!strings.Contains(string(r.GetStdout()), fmt.Sprintf("SHEAF_PARTITION_INDEX=%d\n", p)) || len(r.GetManifestJson()) == 0 {
 			t.Errorf("record %d: %v, %v", p, r, err)
 		}
 	}
@@ -254,12 +257,14 @@ func TestReattach(t *testing.T) {
 	l.mu.Lock()
 	hello := l.hello
 	l.mu.Unlock()
-	if e := hello.GetExecuting(); len(e) != 1 || len(e[0].First) != 1 || e[0].Count[0] != 4 || len(hello.GetFinished())+len(hello.GetQueued()) != 0 {
+	if e := hello.GetExecuting(); len(e) != 1 || len(e[0].First) != 1 || e[0].Count[0] != 4 ||
+		len(hello.GetFinished())+len(hello.GetQueued()) != 0 {
 		t.Fatalf("after the restart it lists %v, want four executing", hello)
 	}
 
 	n := nodes(t, second)
-	for deadline := time.Now().Add(patience); !strings.Contains(logOf(t, n, &wire.ReadLogRequest{Run: "r", Partition: 2, Attempt: 1}), "found again\n"); {
+	for deadline := time.Now().Add(patience); !strings.Contains(logOf(t, n, &wire.ReadLogRequest{Run: "r", Partition: 2, Attempt: 1}),
+		"found again\n"); {
 		if time.Now().After(deadline) {
 			t.Fatal("nothing is heard of what was re-attached")
 		}
@@ -353,7 +358,8 @@ func TestOverDisk(t *testing.T) {
 		j.Outputs = []sheaf.Output{{Name: "res", Path: "/out", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}
 	}), 2)
 	l.assign("r", 0, 1, 1)
-	if r := l.result("r.0.1"); r.failure != sheaf.FailDisk || r.text.GetMessage() != "killed: over its disk limit of 64KiB (raise resources.disk)" {
+	if r := l.result("r.0.1"); r.failure != sheaf.FailDisk ||
+		r.text.GetMessage() != "killed: over its disk limit of 64KiB (raise resources.disk)" {
 		t.Errorf("%v: %v", r.failure, r.text)
 	}
 }

@@ -89,7 +89,8 @@ type result struct {
 
 func newLeader(t testing.TB) *leader {
 	t.Helper()
-	l := &leader{t: t, change: make(chan struct{}), results: map[string]*result{}, leaseMs: 60_000, verdict: wire.Verdict_VERDICT_COMMITTED, specs: map[string]*wire.RunSpec{}}
+	l := &leader{t: t, change: make(chan struct{}), results: map[string]*result{}, leaseMs: 60_000, verdict: wire.Verdict_VERDICT_COMMITTED,
+		specs: map[string]*wire.RunSpec{}}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +146,8 @@ func (l *leader) Session(stream wire.Servers_SessionServer) error {
 	l.streams++
 	l.hello, l.stream, l.cut = hello, stream, cancel
 	l.sent = map[string]bool{}
-	err = stream.Send(&wire.FromServer{Body: &wire.FromServer_Welcome{Welcome: &wire.Welcome{Term: 1, LeaseMs: l.leaseMs, Start: hello.GetQueued()}}})
+	err = stream.Send(&wire.FromServer{Body: &wire.FromServer_Welcome{Welcome: &wire.Welcome{Term: 1, LeaseMs: l.leaseMs,
+		Start: hello.GetQueued()}}})
 	l.changed()
 	l.mu.Unlock()
 	if err != nil {
@@ -193,7 +195,8 @@ func (l *leader) receive(stream wire.Servers_SessionServer, m *wire.FromClient) 
 	case *wire.FromClient_Pulse:
 		l.pulse = b.Pulse
 		if !l.silent {
-			_ = stream.Send(&wire.FromServer{Body: &wire.FromServer_Lease{Lease: &wire.Lease{Sequence: b.Pulse.GetSequence(), LeaseMs: l.leaseMs}}})
+			_ = stream.Send(&wire.FromServer{Body: &wire.FromServer_Lease{Lease: &wire.Lease{Sequence: b.Pulse.GetSequence(),
+				LeaseMs: l.leaseMs}}})
 		}
 	}
 	l.changed()
@@ -201,7 +204,8 @@ func (l *leader) receive(stream wire.Servers_SessionServer, m *wire.FromClient) 
 
 func (l *leader) take(stream wire.Servers_SessionServer, r *wire.Results) {
 	n := len(r.Partition)
-	if len(r.Attempt) != n || len(r.Outcome) != n || len(r.Failure) != n || len(r.ExitCode) != n || len(r.StartedMs) != n || len(r.DurationMs) != n || len(r.CpuMs) != n || len(r.PeakMemoryKib) != n || len(r.Digest) != 32*n {
+	if len(r.Attempt) != n || len(r.Outcome) != n || len(r.Failure) != n || len(r.ExitCode) != n || len(r.StartedMs) != n ||
+		len(r.DurationMs) != n || len(r.CpuMs) != n || len(r.PeakMemoryKib) != n || len(r.Digest) != 32*n {
 		l.t.Errorf("results with columns of different lengths")
 		return
 	}
@@ -223,7 +227,8 @@ func (l *leader) take(stream wire.Servers_SessionServer, r *wire.Results) {
 			if l.results[id] != nil {
 				l.repeats++
 			}
-			x := &result{partition: r.Partition[i], attempt: r.Attempt[i], outcome: sheaf.Outcome(r.Outcome[i]), failure: sheaf.FailureKind(r.Failure[i]), exit: r.ExitCode[i], digest: [32]byte(r.Digest[32*i:]), session: r.Session}
+			x := &result{partition: r.Partition[i], attempt: r.Attempt[i], outcome: sheaf.Outcome(r.Outcome[i]),
+				failure: sheaf.FailureKind(r.Failure[i]), exit: r.ExitCode[i], digest: [32]byte(r.Digest[32*i:]), session: r.Session}
 			for _, text := range r.Text {
 				if int(text.Item) == i {
 					x.text = text

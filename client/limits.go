@@ -19,6 +19,8 @@ func (c *Client) enforceLimits(ctx context.Context) bool {
 	if os.Geteuid() != 0 {
 		level = slog.LevelInfo // as on any laptop
 	}
-	c.cfg.Logger.Log(ctx, level, "programs run without limits of memory and processes: start the agent by a systemd unit with Delegate=yes, or in a privileged container", "error", err)
+	c.cfg.Logger.Log(ctx, level,
+		"programs run without limits of memory and processes: start the agent by a systemd unit with Delegate=yes, or in a privileged container",
+		"error", err)
 	return false
 }

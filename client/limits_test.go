@@ -28,7 +28,8 @@ func TestLimitsOfTasks(t *testing.T) {
 	if hidden {
 		return
 	}
-	cmd := exec.Command("unshare", "--mount", "sh", "-c", `mount -t tmpfs none /sys/fs/cgroup && exec "$@"`, "sh", os.Args[0], "-test.run", "^"+t.Name()+"$")
+	cmd := exec.Command("unshare", "--mount", "sh", "-c", `mount -t tmpfs none /sys/fs/cgroup && exec "$@"`, "sh", os.Args[0], "-test.run",
+		"^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), variable+"=1")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("without cgroups: %v\n%s", err, out)

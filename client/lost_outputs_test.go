@@ -24,7 +24,8 @@ func TestExpectedOutputs(t *testing.T) {
 	}
 	expect := func(e *wire.Expected) { l.send(&wire.FromServer{Body: &wire.FromServer_Expected{Expected: e}}) }
 	digest := l.result("r.0.1").digest
-	expect(&wire.Expected{Outputs: executions("r", wire.Kind_KIND_PARTITION, 0, 1, 1), Digests: digest[:]}) // it is here: the next report answers another question
+	// it is here: the next report answers another question
+	expect(&wire.Expected{Outputs: executions("r", wire.Kind_KIND_PARTITION, 0, 1, 1), Digests: digest[:]})
 	expect(&wire.Expected{Outputs: &wire.Executions{Run: "r"}, MergeAttempt: 1})
 	l.until("the merged manifest is missing", func() bool { return len(l.lacking) == 1 })
 	if got := l.lacking[0]; got.GetMergeAttempt() != 1 || len(got.GetOutputs().GetFirst()) != 0 {
@@ -37,7 +38,8 @@ func TestExpectedOutputs(t *testing.T) {
 	}
 	expect(e)
 	l.until("outputs are missing", func() bool { return len(l.lacking) == 2 })
-	if o := l.lacking[1].GetOutputs(); len(o.GetFirst()) != 1 || o.First[0] != 1 || o.Count[0] != 2 || o.Attempt[0] != 1 || l.lacking[1].GetReason() == "" {
+	if o := l.lacking[1].GetOutputs(); len(o.GetFirst()) != 1 || o.First[0] != 1 || o.Count[0] != 2 || o.Attempt[0] != 1 ||
+		l.lacking[1].GetReason() == "" {
 		t.Errorf("reports %v, want partitions 1 and 2", l.lacking[1])
 	}
 }

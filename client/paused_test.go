@@ -25,7 +25,8 @@ func TestPausedHost(t *testing.T) {
 	l := newLeader(t)
 	l.start(l.config(withSpy, func(c *Config) {
 		c.Slots, c.Resources.CPU = 0, 100*(waiting+1)
-		c.Web = []https.Host{{Pattern: "127.0.0.1", Private: true, CAs: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})}}
+		c.Web = []https.Host{{Pattern: "127.0.0.1", Private: true,
+			CAs: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})}}
 	}))
 	l.run("far", spyJob(nil, func(j *sheaf.Job) {
 		j.Inputs = []sheaf.Input{{Name: "in", Source: s.URL + "/a.csv", Mount: "/in"}}
@@ -36,7 +37,8 @@ func TestPausedHost(t *testing.T) {
 	l.run("all", spyJob(nil, func(j *sheaf.Job) { j.Task.Resources.CPU = 100 * (waiting + 1) }), 1)
 	l.assign("far", 0, uint32(waiting), 1)
 	l.until("the leader hears of the pause", func() bool { return len(l.pulse.GetPauses()) == 1 })
-	if p := l.pulse.Pauses[0]; p.Host != strings.TrimPrefix(s.URL, "https://") || p.WaitMs < 3000_000 || p.Reason != "429 Too Many Requests" {
+	if p := l.pulse.Pauses[0]; p.Host != strings.TrimPrefix(s.URL, "https://") || p.WaitMs < 3000_000 ||
+		p.Reason != "429 Too Many Requests" {
 		t.Errorf("it hears of %v", p)
 	}
 	l.assign("near", 0, 1, 1)

@@ -35,7 +35,8 @@ func (h *handler) Registration() (*wire.RegisterRequest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read whether the data directory was adopted: %w", err)
 	}
-	return &wire.RegisterRequest{NodeJson: node, ClusterId: h.client.Cluster(), LastSession: h.client.lastSession, Adopted: adopted != ""}, nil
+	return &wire.RegisterRequest{NodeJson: node, ClusterId: h.client.Cluster(), LastSession: h.client.lastSession, Adopted: adopted != ""},
+		nil
 }
 
 // describe encodes the node's description for the servers.
@@ -64,9 +65,11 @@ func (h *handler) Registered(r *wire.RegisterResponse) error {
 	c := h.client
 	old, id := c.Cluster(), r.GetClusterId()
 	if old != "" && old != id {
-		return sheaf.Conflict.Errorf("the data directory %s belongs to cluster %s, and the servers are of cluster %s", c.dir, old, id).WithHint("use the servers of its cluster, or an empty data directory")
+		return sheaf.Conflict.Errorf("the data directory %s belongs to cluster %s, and the servers are of cluster %s", c.dir, old, id).
+			WithHint("use the servers of its cluster, or an empty data directory")
 	}
-	if err := c.file.SetValues(map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10), adoptedKey: ""}); err != nil {
+	if err := c.file.SetValues(map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10),
+		adoptedKey: ""}); err != nil {
 		return fmt.Errorf("record the number of the session: %w", err)
 	}
 	c.lastSession = r.GetSession()
@@ -112,7 +115,8 @@ func (c *Client) recall() error {
 func Adopt(dataDir string) (sheaf.NodeID, error) {
 	path := filepath.Join(dataDir, checkpointName)
 	if _, err := os.Stat(path); err != nil {
-		return "", sheaf.NotFound.Errorf("there is no client in data directory %q", filepath.Dir(dataDir)).WithCause(err).WithField("data-dir").WithHint("name the data_dir of the configuration")
+		return "", sheaf.NotFound.Errorf("there is no client in data directory %q", filepath.Dir(dataDir)).WithCause(err).
+			WithField("data-dir").WithHint("name the data_dir of the configuration")
 	}
 	damaged, file, err := checkpoint.Open(path)
 	if err != nil {

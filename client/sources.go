@@ -28,7 +28,8 @@ func (c *Client) sources(results *results.Reader, hosts *throttle.Hosts) (source
 	if err != nil {
 		return s, nil, err
 	}
-	web, err := https.Opener(https.Options{Hosts: c.cfg.Web, Keep: kept, Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: filepath.Join(c.dir, "cache")}, Throttle: hosts})
+	web, err := https.Opener(https.Options{Hosts: c.cfg.Web, Keep: kept,
+		Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: filepath.Join(c.dir, "cache")}, Throttle: hosts})
 	if err != nil {
 		return s, nil, err
 	}

@@ -145,7 +145,8 @@ func TestSupersededFailure(t *testing.T) {
 	l.mu.Unlock()
 	l.disconnect()
 	untilGone(t, outputFile(cfg, "0.1"))
-	if log := logOf(t, nodes(t, c), &wire.ReadLogRequest{Run: "r", Partition: 0, Attempt: 1}); !strings.Contains(log, "env SHEAF_PARTITION_INDEX=0\n") {
+	if log := logOf(t, nodes(t, c), &wire.ReadLogRequest{Run: "r", Partition: 0, Attempt: 1}); !strings.Contains(log,
+		"env SHEAF_PARTITION_INDEX=0\n") {
 		t.Errorf("its log is %q", log)
 	}
 }

@@ -30,7 +30,8 @@ func (e *env) policyApply() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := client.PutPolicy(c.Context(), given[0], api.PolicyRequest{Description: description, Rules: string(rules)}); err != nil {
+			if err := client.PutPolicy(c.Context(), given[0],
+				api.PolicyRequest{Description: description, Rules: string(rules)}); err != nil {
 				return err
 			}
 			e.hint("policy %s is in effect", given[0])
@@ -62,7 +63,8 @@ func (e *env) policyList() *cobra.Command {
 
 func (e *env) policyShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Show a policy with its rules", Long: "Prints a policy's rules.\n\n" + exitHelp, Args: args(1, "one policy"),
+		Use: "show NAME", Short: "Show a policy with its rules", Long: "Prints a policy's rules.\n\n" + exitHelp,
+		Args: args(1, "one policy"),
 		RunE: func(c *cobra.Command, given []string) error {
 			client, err := e.client()
 			if err != nil {
@@ -82,7 +84,8 @@ func (e *env) policyShow() *cobra.Command {
 }
 
 func (e *env) policyDelete() *cobra.Command {
-	return e.deletes("delete NAME", "Delete a policy", "Deletes a policy. Tokens with this policy lose the rights that it granted.", "one policy",
+	return e.deletes("delete NAME", "Delete a policy", "Deletes a policy. Tokens with this policy lose the rights that it granted.",
+		"one policy",
 		func(c *cobra.Command, client *api.Client, name string) error {
 			return client.DeletePolicy(c.Context(), name)
 		})

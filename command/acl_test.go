@@ -25,9 +25,11 @@ func TestWhoMayDoWhat(t *testing.T) {
 	rules := write(t, filepath.Join(dir, "team.hcl"), "namespace \"team-*\" { policy = \"write\" }\nnode { policy = \"read\" }\n")
 	wrong := write(t, filepath.Join(dir, "wrong.hcl"), "namespace \"team-*\" {\n  policy = \"reed\"\n}\n")
 	hugeRules := write(t, filepath.Join(dir, "huge.hcl"), strings.Repeat("# rules\n", 10_000))
-	job := write(t, filepath.Join(dir, "job.hcl"), "job \"there\" {\n  count = 1\n  task \"t\" {\n    driver = \"mock\"\n    config {}\n  }\n}\n")
+	job := write(t, filepath.Join(dir, "job.hcl"),
+		"job \"there\" {\n  count = 1\n  task \"t\" {\n    driver = \"mock\"\n    config {}\n  }\n}\n")
 
-	belongs := write(t, filepath.Join(dir, "belongs.hcl"), "job \"there\" {\n  namespace = \"team-a\"\n  count     = 1\n  task \"t\" {\n    driver = \"mock\"\n    config {}\n  }\n}\n")
+	belongs := write(t, filepath.Join(dir, "belongs.hcl"),
+		"job \"there\" {\n  namespace = \"team-a\"\n  count     = 1\n  task \"t\" {\n    driver = \"mock\"\n    config {}\n  }\n}\n")
 
 	type step struct {
 		name, token string
@@ -44,7 +46,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 			}
 			got := command(ctx, args...)
 			if got.code != c.code || !strings.Contains(got.out, c.out) || !strings.Contains(got.err, c.err) {
-				t.Errorf("%s: exit %d, want %d\nstdout: %s\n  want: %s\nstderr: %s\n  want: %s", c.name, got.code, c.code, got.out, c.out, got.err, c.err)
+				t.Errorf("%s: exit %d, want %d\nstdout: %s\n  want: %s\nstderr: %s\n  want: %s",
+					c.name, got.code, c.code, got.out, c.out, got.err, c.err)
 			}
 		}
 	}
@@ -62,14 +65,17 @@ func TestWhoMayDoWhat(t *testing.T) {
 		step{"policies", first, []string{"acl", "policy", "list"}, 0, "team  the team", ""},
 		step{"one policy", first, []string{"acl", "policy", "show", "team"}, 0, "namespace \"team-*\" { policy = \"write\" }\n", ""},
 		step{"no such policy", first, []string{"acl", "policy", "show", "nope"}, 2, "", "agent acl policy list"},
-		step{"a token of no policy that is there", first, []string{"acl", "token", "create", "-policy", "nope"}, 2, "", "no policy \"nope\""},
+		step{"a token of no policy that is there", first, []string{"acl", "token", "create", "-policy", "nope"}, 2, "",
+			"no policy \"nope\""},
 		step{"where rules are written", first, []string{"acl", "authority"}, 0, "in this region", ""},
-		step{"a global token without a federation", first, []string{"acl", "token", "create", "-global", "-management"}, 2, "", "not in a federation"},
+		step{"a global token without a federation", first, []string{"acl", "token", "create", "-global", "-management"}, 2, "",
+			"not in a federation"},
 		step{"a namespace", first, []string{"namespace", "apply", "-description", "ours", "team-a"}, 0, "", ""},
 		step{"namespaces", first, []string{"namespace", "list", "-q"}, 0, "default\nteam-a\n", ""},
 		step{"a name that is none", first, []string{"namespace", "apply", "../x"}, 2, "", "name"},
 	)
-	made := command(ctx, "-token", first, "acl", "token", "create", "-name", "ci", "-policy", "team", "-ttl", "1h", "-t", "{{.accessor}} {{.secret}}")
+	made := command(ctx, "-token", first, "acl", "token", "create", "-name", "ci", "-policy", "team", "-ttl", "1h", "-t",
+		"{{.accessor}} {{.secret}}")
 	accessor, ours, ok := strings.Cut(strings.TrimSpace(made.out), " ")
 	if made.code != 0 || !ok {
 		t.Fatalf("made %q: exit %d, %s", made.out, made.code, made.err)
@@ -80,7 +86,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 		step{"a token that is too weak", ours, []string{"acl", "token", "list"}, 1, "", "lacks manage-acl"},
 		step{"the wrong namespace", ours, []string{"job", "run", job}, 1, "", "lacks submit-jobs in namespace \"default\""},
 		step{"the right one", ours, []string{"-namespace", "team-a", "job", "run", "-id", "one", job}, 0, "", "one succeeded"},
-		step{"a job that says where it belongs", ours, []string{"job", "run", "-id", "inside", belongs}, 0, "", "agent job logs -namespace team-a inside"},
+		step{"a job that says where it belongs", ours, []string{"job", "run", "-id", "inside", belongs}, 0, "",
+			"agent job logs -namespace team-a inside"},
 		step{"a plan for it", ours, []string{"-namespace", "team-a", "job", "plan", job}, 0, "would run 1 partition", ""},
 		step{"its list", ours, []string{"-namespace", "team-a", "job", "list", "-q"}, 0, "one\n", ""},
 		step{"all lists", ours, []string{"-namespace", "*", "job", "list", "-q"}, 0, "one\n", ""},
@@ -90,7 +97,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 		step{"tokens", first, []string{"acl", "token", "list"}, 0, accessor + "  ci ", ""},
 		step{"one token", first, []string{"acl", "token", "show", accessor}, 0, "policies  team\n", ""},
 	)
-	if all := command(ctx, "-token", first, "acl", "token", "list", "-json"); strings.Contains(all.out, ours) || strings.Contains(all.out, first) {
+	if all := command(ctx, "-token", first, "acl", "token", "list", "-json"); strings.Contains(all.out, ours) ||
+		strings.Contains(all.out, first) {
 		t.Errorf("the list of tokens has secrets: %s", all.out)
 	}
 	// The environment takes precedence over the user's token file.

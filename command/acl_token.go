@@ -28,7 +28,8 @@ func (e *env) newToken(t api.NewToken) error {
 }
 
 func tokenRows(t sheaf.Token) [][]string {
-	return [][]string{{"accessor", t.Accessor}, {"name", t.Name}, {"type", typeOf(t)}, {"policies", strings.Join(t.Policies, ", ")}, {"created", t.Created.Format(time.RFC3339)}, {"expires", expiry(t)}}
+	return [][]string{{"accessor", t.Accessor}, {"name", t.Name}, {"type", typeOf(t)}, {"policies", strings.Join(t.Policies, ", ")},
+		{"created", t.Created.Format(time.RFC3339)}, {"expires", expiry(t)}}
 }
 
 func typeOf(t sheaf.Token) string {
@@ -53,7 +54,8 @@ func (e *env) tokenCreate() *cobra.Command {
 	c := &cobra.Command{
 		Use: "create", Short: "Create a token", Args: args(0, "no arguments"),
 		Long: "Creates a token and prints its secret, which cannot be shown again.\n\n  agent acl token create -name ci -policy team-write -ttl 720h\n\n" +
-			"The token works only in this region, unless you set -global. Global tokens are created in the authoritative region of the federation, which must be reachable.\n\n" + exitHelp,
+			"The token works only in this region, unless you set -global. Global tokens are created in the authoritative region of the federation, which must be reachable.\n\n" +
+			exitHelp,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if management == (len(policies) > 0) {
 				return usage("set either -policy, once or more, or -management")
@@ -66,7 +68,8 @@ func (e *env) tokenCreate() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			made, err := client.CreateToken(c.Context(), api.TokenRequest{Name: name, Type: kind, Policies: policies, TTL: sheaf.Duration(ttl), Global: global})
+			made, err := client.CreateToken(c.Context(),
+				api.TokenRequest{Name: name, Type: kind, Policies: policies, TTL: sheaf.Duration(ttl), Global: global})
 			if err != nil {
 				return err
 			}
@@ -84,7 +87,8 @@ func (e *env) tokenCreate() *cobra.Command {
 func (e *env) tokenList() *cobra.Command {
 	var p pageFlags
 	c := &cobra.Command{
-		Use: "list", Short: "List tokens", Long: "Lists the tokens by accessor, without their secrets.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Use: "list", Short: "List tokens", Long: "Lists the tokens by accessor, without their secrets.\n\n" + exitHelp,
+		Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return list[sheaf.Token]{
 				page: &p, heading: []string{"ACCESSOR", "NAME", "TYPE", "POLICIES", "EXPIRES"},
@@ -104,7 +108,8 @@ func (e *env) tokenList() *cobra.Command {
 
 func (e *env) tokenShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show ACCESSOR", Short: "Show a token", Long: "Shows a token without its secret.\n\n" + exitHelp, Args: args(1, "one accessor"),
+		Use: "show ACCESSOR", Short: "Show a token", Long: "Shows a token without its secret.\n\n" + exitHelp,
+		Args: args(1, "one accessor"),
 		RunE: func(c *cobra.Command, given []string) error {
 			client, err := e.client()
 			if err != nil {
@@ -124,8 +129,10 @@ func (e *env) tokenShow() *cobra.Command {
 
 func (e *env) tokenDelete() *cobra.Command {
 	var local bool
-	c := e.deletes("delete ACCESSOR", "Delete a token", "Deletes a token. Requests with it are refused from then on, and its open streams end. A global token is deleted in all regions; "+
-		"one that cannot be reached honours it until it can. With -local, a region deletes it at once, and only for itself.", "one accessor",
+	c := e.deletes("delete ACCESSOR", "Delete a token",
+		"Deletes a token. Requests with it are refused from then on, and its open streams end. A global token is deleted in all regions; "+
+			"one that cannot be reached honours it until it can. With -local, a region deletes it at once, and only for itself.",
+		"one accessor",
 		func(c *cobra.Command, client *api.Client, name string) error {
 			if local {
 				return client.RevokeHere(c.Context(), name)
@@ -138,7 +145,8 @@ func (e *env) tokenDelete() *cobra.Command {
 
 func (e *env) tokenSelf() *cobra.Command {
 	return &cobra.Command{
-		Use: "self", Short: "Show the current token and its policies", Long: "Shows the token that the agent gets from you, with the rules of its policies.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Use: "self", Short: "Show the current token and its policies",
+		Long: "Shows the token that the agent gets from you, with the rules of its policies.\n\n" + exitHelp, Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			client, err := e.client()
 			if err != nil {

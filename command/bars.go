@@ -111,8 +111,8 @@ func width(w io.Writer) int {
 	return defaultWidth
 }
 
-// live describes a run's progress in one to liveLines lines, and one for each region. All are narrower than the terminal, and only the first may
-// be empty.
+// live describes a run's progress in one to liveLines lines, and one for each region. All are narrower than the terminal, and only the
+// first may be empty.
 func (e *env) live(s sheaf.RunSummary, width int, now time.Time) []string {
 	lines := []string{e.bar(s, width-1)}
 	regions := regionLines(s, maxRegionLines, now)

@@ -23,13 +23,16 @@ func TestLiveLinesFit(t *testing.T) {
 	}
 	full := sheaf.RunSummary{
 		RunStub: sheaf.RunStub{ID: sheaf.RunID(strings.Repeat("x", 64)), Status: sheaf.RunRunning, Partitions: sheaf.PartitionCounts{
-			Total: 10_000_000, Running: 3_000_000, Succeeded: 2_000_000, Failed: 1_000_000, Reused: 1_000_000, Cancelled: 500_000, Pending: 2_500_000,
+			Total: 10_000_000, Running: 3_000_000, Succeeded: 2_000_000, Failed: 1_000_000, Reused: 1_000_000, Cancelled: 500_000,
+			Pending: 2_500_000,
 		}},
-		Rate: 12345.6, Bytes: 1 << 50, ETALow: &low, ETAHigh: &high, Slowest: slow, Waiting: []string{strings.Repeat("no node can take it\x1b ", 20)},
+		Rate: 12345.6, Bytes: 1 << 50, ETALow: &low, ETAHigh: &high, Slowest: slow,
+		Waiting: []string{strings.Repeat("no node can take it\x1b ", 20)},
 	}
 	spread := full
 	for i := range 2 * maxRegionLines {
-		spread.Regions = append(spread.Regions, sheaf.RunRegion{Name: fmt.Sprintf("region-%d", i), Partitions: full.Partitions, SilentSince: &begun, GivenUp: true, Problem: strings.Repeat("no image\x1b ", 20)})
+		spread.Regions = append(spread.Regions, sheaf.RunRegion{Name: fmt.Sprintf("region-%d", i), Partitions: full.Partitions,
+			SilentSince: &begun, GivenUp: true, Problem: strings.Repeat("no image\x1b ", 20)})
 	}
 	for name, s := range map[string]sheaf.RunSummary{
 		"nothing yet": {},
@@ -55,8 +58,10 @@ func TestLiveLinesFit(t *testing.T) {
 // TestBarShares: a bar shows the shares, and is never wider than its columns.
 func TestBarShares(t *testing.T) {
 	e := &env{err: &strings.Builder{}, noColor: true}
-	got := e.bar(sheaf.RunSummary{RunStub: sheaf.RunStub{ID: "a", Status: sheaf.RunMerging, Partitions: sheaf.PartitionCounts{Total: 8, Succeeded: 2, Reused: 1, Failed: 1, Running: 2, Pending: 2}}}, 79)
-	want := "a  " + strings.Repeat("█", 10) + strings.Repeat("▓", 5) + strings.Repeat("▒", 5) + strings.Repeat("░", 10) + strings.Repeat("·", 10) + "  4 of 8  merging"
+	got := e.bar(sheaf.RunSummary{RunStub: sheaf.RunStub{ID: "a", Status: sheaf.RunMerging,
+		Partitions: sheaf.PartitionCounts{Total: 8, Succeeded: 2, Reused: 1, Failed: 1, Running: 2, Pending: 2}}}, 79)
+	want := "a  " + strings.Repeat("█", 10) + strings.Repeat("▓", 5) + strings.Repeat("▒", 5) + strings.Repeat("░", 10) +
+		strings.Repeat("·", 10) + "  4 of 8  merging"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -36,7 +36,8 @@ func TestMain(m *testing.M) {
 func startDev(t *testing.T, flags ...string) {
 	t.Helper()
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv("SHEAF_ADDR", started(t, append([]string{"dev", "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0", "-log-level", "error"}, flags...)...))
+	t.Setenv("SHEAF_ADDR",
+		started(t, append([]string{"dev", "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0", "-log-level", "error"}, flags...)...))
 }
 
 // started runs an agent with this command line until the test ends, and returns its address.
@@ -109,8 +110,10 @@ func TestACluster(t *testing.T) {
 	}
 	texts := "  input \"texts\" {\n    source = \"file://" + dir + "\"\n    mount  = \"/texts\"\n  }\n"
 	task := "  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"cat $SHEAF_INPUT_TEXTS/*.txt > $SHEAF_OUTPUT_ALL/all.txt\"]\n    }\n  }\n"
-	job := write(t, filepath.Join(dir, "job.hcl"), "job \"words\" {\n"+texts+"  split {\n    glob = \"/*.txt\"\n  }\n"+task+"  output \"all\" {\n    path  = \"/all\"\n    merge = \"concat\"\n  }\n}\n")
-	none := write(t, filepath.Join(dir, "none.hcl"), "job \"none\" {\n"+texts+"  split {\n    glob = \"/*.nope\"\n  }\n"+strings.Replace(task, "> $SHEAF_OUTPUT_ALL/all.txt", "", 1)+"}\n")
+	job := write(t, filepath.Join(dir, "job.hcl"), "job \"words\" {\n"+texts+"  split {\n    glob = \"/*.txt\"\n  }\n"+task+
+		"  output \"all\" {\n    path  = \"/all\"\n    merge = \"concat\"\n  }\n}\n")
+	none := write(t, filepath.Join(dir, "none.hcl"), "job \"none\" {\n"+texts+"  split {\n    glob = \"/*.nope\"\n  }\n"+
+		strings.Replace(task, "> $SHEAF_OUTPUT_ALL/all.txt", "", 1)+"}\n")
 	folder := filepath.Join(dir, "result")
 	t.Chdir(filepath.Dir(dir))
 	relative := "./" + filepath.Base(dir) + ":/in"
@@ -122,7 +125,8 @@ func TestACluster(t *testing.T) {
 		out  string // part of stdout
 		err  string // part of stderr
 	}{
-		{"preview", []string{"input", "preview", "-json", job}, 0, `{"index":1,"key":"","bytes":4,"atoms":[{"path":"/texts/b.txt","size":4,"dir":false,"input":"texts"}]}`, ""},
+		{"preview", []string{"input", "preview", "-json", job}, 0,
+			`{"index":1,"key":"","bytes":4,"atoms":[{"path":"/texts/b.txt","size":4,"dir":false,"input":"texts"}]}`, ""},
 		{"preview of nothing", []string{"input", "preview", "-json", none}, 2, "", `glob "/*.nope" below "/texts" matched nothing`},
 		{"plan", []string{"job", "plan", job}, 0, `would run 2 partitions`, ""},
 		{"plan of nothing", []string{"job", "plan", none}, 2, "", "matched nothing"},
@@ -130,21 +134,25 @@ func TestACluster(t *testing.T) {
 		{"the same again is the same run", []string{"job", "run", "-id", "first", job, "-q"}, 0, "first\n", ""},
 		{"another under its ID", []string{"job", "run", "-id", "first", none}, 2, "", "first exists with another job"},
 		{"nothing matched", []string{"job", "run", none}, 3, "", `files such as "/texts/a.txt"`},
-		{"one line, relative", []string{"job", "run", "-input", relative, "-glob", "/*.txt", "-name", "line", "-exec", "--", "true"}, 0, "", "line-"},
+		{"one line, relative", []string{"job", "run", "-input", relative, "-glob", "/*.txt", "-name", "line", "-exec", "--", "true"}, 0, "",
+			"line-"},
 		{"its partitions", []string{"partition", "list", "line", "-q"}, 0, "0\n1\n", ""},
-		{"flags behind arguments", []string{"job", "status", "words", "-t", "{{.status}} {{.partitions.succeeded}}"}, 0, "succeeded 2\n", ""},
+		{"flags behind arguments", []string{"job", "status", "words", "-t", "{{.status}} {{.partitions.succeeded}}"}, 0, "succeeded 2\n",
+			""},
 		{"a prefix", []string{"job", "status", "fir", "-q"}, 0, "first\n", ""},
 		{"results", []string{"job", "results", "first", "-q"}, 0, "all/all.txt\n", ""},
 		{"results of some", []string{"job", "results", "first", "-partition", "1", "-o", folder + "-1"}, 0, "", "1 file"},
 		{"results of none", []string{"job", "results", "first", "-partition", "2", "-o", folder + "-2"}, 2, "", "no partition 2"},
-		{"a failure", []string{"job", "run", "-exec", "-name", "flaky", "-count", "3", "--", "sh", "-c", "[ $SHEAF_PARTITION_INDEX != 1 ] || { echo 'no \x1bluck' >&2; exit 9; }"}, 3, "", `    | no \x1bluck`},
+		{"a failure", []string{"job", "run", "-exec", "-name", "flaky", "-count", "3", "--", "sh", "-c",
+			"[ $SHEAF_PARTITION_INDEX != 1 ] || { echo 'no \x1bluck' >&2; exit 9; }"}, 3, "", `    | no \x1bluck`},
 		{"its log", []string{"job", "logs", "last", "-failed"}, 0, `| no \x1bluck`, ""},
 		{"a log that is not there", []string{"job", "logs", "last", "-partition", "7"}, 2, "", "no partition 7"},
 		{"a log as JSON", []string{"job", "logs", "last", "-failed", "-json"}, 0, `{"partition":1,"attempt":3,"node":"`, ""},
 		{"an empty log", []string{"job", "logs", "last", "-partition", "0"}, 0, "", "nothing on stdout"},
 		{"why", []string{"job", "explain", "last/1"}, 0, "exit code 9", ""},
 		{"its outcome, watched", []string{"job", "status", "-watch", "last"}, 3, "failed", ""},
-		{"a second try that succeeds", []string{"job", "run", "-exec", "-name", "second", "--", "sh", "-c", "[ $SHEAF_ATTEMPT != 1 ] || { echo reset by db7 >&2; exit 7; }"}, 0, "", "succeeded"},
+		{"a second try that succeeds", []string{"job", "run", "-exec", "-name", "second", "--", "sh", "-c",
+			"[ $SHEAF_ATTEMPT != 1 ] || { echo reset by db7 >&2; exit 7; }"}, 0, "", "succeeded"},
 		{"why its first try failed", []string{"job", "explain", "second/0"}, 0, "attempt 1 failed with exit code 7: reset by db7", ""},
 		{"its tries", []string{"partition", "status", "second/0"}, 0, "reset by db7", "-attempt N"},
 		{"the log of its first try", []string{"job", "logs", "second", "-stderr", "-attempt", "1"}, 0, "| reset by db7\n", ""},
@@ -163,9 +171,11 @@ func TestACluster(t *testing.T) {
 		{"stop", []string{"job", "stop", "long"}, 0, "long cancelled", ""},
 		{"wait for what was cancelled", []string{"job", "wait", "long"}, 4, "", "long cancelled"},
 		{"detach", []string{"job", "run", "-detach", "-id", "later", "-exec", "--", "true"}, 0, "later\n", "follow it"},
-		{"detach without a result", []string{"job", "run", "-detach", "-id", "later", "-o", folder, "-exec", "--", "true"}, 0, "later\n", "warning: -o has no effect with -detach"},
+		{"detach without a result", []string{"job", "run", "-detach", "-id", "later", "-o", folder, "-exec", "--", "true"}, 0, "later\n",
+			"warning: -o has no effect with -detach"},
 		{"wait for it", []string{"job", "wait", "last", "-q"}, 0, "later\n", ""},
-		{"a run to follow", []string{"job", "run", "-detach", "-id", "talks", "-exec", "-count", "2", "--", "sh", "-c", "echo begun; sleep 0.2; echo over"}, 0, "talks\n", ""},
+		{"a run to follow", []string{"job", "run", "-detach", "-id", "talks", "-exec", "-count", "2", "--", "sh", "-c",
+			"echo begun; sleep 0.2; echo over"}, 0, "talks\n", ""},
 		{"follow it", []string{"job", "logs", "-f", "talks"}, 0, "| over\n", ""},
 		{"delete", []string{"job", "delete", "later"}, 0, "later deleted\n", ""},
 		{"what was deleted", []string{"job", "status", "later"}, 2, "", `run "later" was deleted`},
@@ -176,7 +186,8 @@ func TestACluster(t *testing.T) {
 	} {
 		got := command(ctx, c.args...)
 		if got.code != c.code || !strings.Contains(got.out, c.out) || !strings.Contains(got.err, c.err) {
-			t.Errorf("%s: exit %d, want %d\nstdout: %s\n  want: %s\nstderr: %s\n  want: %s", c.name, got.code, c.code, got.out, c.out, got.err, c.err)
+			t.Errorf("%s: exit %d, want %d\nstdout: %s\n  want: %s\nstderr: %s\n  want: %s",
+				c.name, got.code, c.code, got.out, c.out, got.err, c.err)
 		}
 	}
 
@@ -192,14 +203,16 @@ func TestACluster(t *testing.T) {
 // testInspected: the output of `agent job inspect` is a valid job file.
 func testInspected(t *testing.T) {
 	file := write(t, filepath.Join(t.TempDir(), "run.json"), command(context.Background(), "job", "inspect", "first").out)
-	if got := command(context.Background(), "job", "run", "-id", "again", file); got.code != 0 || !strings.Contains(got.err, "again succeeded") {
+	if got := command(context.Background(), "job", "run", "-id", "again", file); got.code != 0 ||
+		!strings.Contains(got.err, "again succeeded") {
 		t.Errorf("exit %d: %s", got.code, got.err)
 	}
 }
 
 // testNewestFirst: people see the newest run first, programs get the order of the API's pages.
 func testNewestFirst(t *testing.T) {
-	if _, older, ok := strings.Cut(command(context.Background(), "job", "list").out, "\nagain "); !ok || !strings.Contains(older, "\nfirst ") {
+	if _, older, ok := strings.Cut(command(context.Background(), "job", "list").out, "\nagain "); !ok ||
+		!strings.Contains(older, "\nfirst ") {
 		t.Errorf("the older run does not stand behind the newer one:\n%s", older)
 	}
 	if got := command(context.Background(), "job", "list", "-q").out; !strings.HasPrefix(got, "again\nfirst\n") {
@@ -232,7 +245,8 @@ func testStatusShape(t *testing.T) {
 	if s.Name != "flaky" || s.Status != "failed" || !strings.HasPrefix(s.ID, "flaky-") || !strings.Contains(s.Error, "exit code 9") {
 		t.Errorf("got %+v", s)
 	}
-	for state, want := range map[string]int{"total": 3, "succeeded": 2, "failed": 1, "pending": 0, "assigned": 0, "running": 0, "cancelled": 0, "reused": 0} {
+	for state, want := range map[string]int{"total": 3, "succeeded": 2, "failed": 1, "pending": 0, "assigned": 0, "running": 0,
+		"cancelled": 0, "reused": 0} {
 		if n, ok := s.Partitions[state]; !ok || n != want {
 			t.Errorf("%d partitions are %s, want %d (there: %v)", n, state, want, ok)
 		}
@@ -267,7 +281,8 @@ func TestDetachAndInterrupt(t *testing.T) {
 		local bool
 		code  int
 		says  string
-	}{"a cluster's": {false, exitInterrupts, "follow it:  agent job status -watch gone"}, "a local": {true, ExitCancelled, "the run was stopped"}} {
+	}{"a cluster's": {false, exitInterrupts, "follow it:  agent job status -watch gone"},
+		"a local": {true, ExitCancelled, "the run was stopped"}} {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"job", "run", "-exec", "-id", "gone", "--", "sleep", "60"}
 			if c.local {
@@ -294,7 +309,8 @@ func TestDetachAndInterrupt(t *testing.T) {
 				t.Errorf("said %s, want %s", text, c.says)
 			}
 			if !c.local {
-				if got := command(context.Background(), "job", "stop", "gone"); got.code != 0 || !strings.Contains(got.out, "gone cancelled") {
+				if got := command(context.Background(), "job", "stop", "gone"); got.code != 0 ||
+					!strings.Contains(got.out, "gone cancelled") {
 					t.Errorf("it did not go on: %+v", got)
 				}
 			}
@@ -309,12 +325,15 @@ func (w writes) Write(p []byte) (int, error) { w(p); return len(p), nil }
 // TestLocal: one command runs a job without a cluster, and explains why an impossible one cannot be placed.
 func TestLocal(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	got := command(context.Background(), "job", "run", "-local", "-exec", "-count", "3", "--", "sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX")
+	got := command(context.Background(), "job", "run", "-local", "-exec", "-count", "3", "--", "sh", "-c",
+		"echo Partition=$SHEAF_PARTITION_INDEX")
 	if got.code != 0 || got.out != "Partition=0\nPartition=1\nPartition=2\n" {
 		t.Errorf("exit %d, stdout %q, stderr %s", got.code, got.out, got.err)
 	}
-	huge := write(t, filepath.Join(t.TempDir(), "huge.hcl"), "job \"huge\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n    }\n    resources {\n      memory = \"60TiB\"\n    }\n  }\n}\n")
-	if got := command(context.Background(), "job", "run", "-local", huge); got.code != ExitUnplaced || !strings.Contains(got.err, "memory") {
+	huge := write(t, filepath.Join(t.TempDir(), "huge.hcl"),
+		"job \"huge\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n    }\n    resources {\n      memory = \"60TiB\"\n    }\n  }\n}\n")
+	if got := command(context.Background(), "job", "run", "-local", huge); got.code != ExitUnplaced ||
+		!strings.Contains(got.err, "memory") {
 		t.Errorf("exit %d, stderr %s", got.code, got.err)
 	}
 }

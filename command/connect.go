@@ -10,9 +10,11 @@ import (
 // connection adds the flags that select the agent to connect to and the credentials.
 func (e *env) connection(f *pflag.FlagSet) {
 	f.StringVar(&e.connect.Address, "address", "", "`URL` of the agent, or several separated by commas, tried in turn; SHEAF_ADDR")
-	f.StringVar(&e.connect.Token, "token", "", "`SECRET` of the token to use; SHEAF_TOKEN, else the file sheaf/token in the user's configuration directory")
+	f.StringVar(&e.connect.Token, "token", "",
+		"`SECRET` of the token to use; SHEAF_TOKEN, else the file sheaf/token in the user's configuration directory")
 	f.StringVar(&e.connect.Namespace, "namespace", "", "`NAMESPACE` to read, and for jobs that set none; SHEAF_NAMESPACE, else default")
-	f.StringVar(&e.connect.Region, "region", "", "`REGION` to use, through any agent of the federation; '*' lists over all regions; SHEAF_REGION, else the agent's own")
+	f.StringVar(&e.connect.Region, "region", "",
+		"`REGION` to use, through any agent of the federation; '*' lists over all regions; SHEAF_REGION, else the agent's own")
 	f.BoolVar(&e.connect.Stale, "stale", false, "accept stale reads, which any server can answer, even without a leader")
 	f.StringVar(&e.connect.CACert, "ca-cert", "", "`FILE` with the cluster's certificate authority, for HTTPS; SHEAF_CACERT")
 	f.StringVar(&e.connect.ClientCert, "client-cert", "", "`FILE` with the client certificate; SHEAF_CLIENT_CERT")
@@ -27,7 +29,8 @@ func (e *env) apiConfig() api.Config {
 		dst  *string
 		flag string
 	}{
-		{&conf.Address, e.connect.Address}, {&conf.Token, e.connect.Token}, {&conf.Namespace, e.connect.Namespace}, {&conf.Region, e.connect.Region},
+		{&conf.Address, e.connect.Address}, {&conf.Token, e.connect.Token}, {&conf.Namespace, e.connect.Namespace},
+		{&conf.Region, e.connect.Region},
 		{&conf.CACert, e.connect.CACert}, {&conf.ClientCert, e.connect.ClientCert},
 		{&conf.ClientKey, e.connect.ClientKey}, {&conf.TLSServerName, e.connect.TLSServerName},
 	} {
@@ -43,7 +46,8 @@ func (e *env) apiConfig() api.Config {
 func (e *env) client() (*api.Client, error) {
 	region := e.apiConfig().Region
 	if region == allRegions {
-		return nil, sheaf.Invalid.New("-region '*' works only with commands that list things of a region, such as `agent job list`").WithField("region").WithHint("name one region; `agent region list` lists them")
+		return nil, sheaf.Invalid.New("-region '*' works only with commands that list things of a region, such as `agent job list`").
+			WithField("region").WithHint("name one region; `agent region list` lists them")
 	}
 	return e.clientIn(region)
 }

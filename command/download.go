@@ -84,14 +84,16 @@ func (e *env) download(ctx context.Context, c *api.Client, run, dir string, o do
 		return fmt.Errorf("write result to %s: %w", dir, err)
 	}
 	if sum.Renamed > 0 && src.Flat == nil {
-		e.hint("%s renamed, because this system cannot store all names: manifest.json has the original ones", counted(int(sum.Renamed), "file"))
+		e.hint("%s renamed, because this system cannot store all names: manifest.json has the original ones",
+			counted(int(sum.Renamed), "file"))
 	}
 	if len(lostLogs) > 0 {
 		e.warn(fmt.Sprintf("the logs of %s are missing (%s): the nodes that kept them are unavailable",
 			counted(lostLogs.Len(), "failed partition"), shorten(lostLogs.String(), 60)))
 	}
 	if sum.Unlinked > 0 {
-		e.warn(counted(int(sum.Unlinked), "link") + " missing: this system or your rights do not allow symbolic links; manifest.json lists them")
+		e.warn(counted(int(sum.Unlinked), "link") +
+			" missing: this system or your rights do not allow symbolic links; manifest.json lists them")
 	}
 	e.hint("%s: %s of output, %s, plus the logs", dir, counted(int(sum.Files), "file"), humanize.IBytes(uint64(sum.Bytes)))
 	return nil
@@ -201,7 +203,8 @@ func partitionsOf(ctx context.Context, c *api.Client, run string, of sheaf.Range
 				*lost = append(*lost, sheaf.Range{First: first.Partition, Last: first.Partition})
 			}
 			rec := &recordReader{pieces: pieces, out: first.Stdout, err: first.Stderr, more: first.More}
-			p := result.Partition{Index: first.Partition, Attempt: first.Attempt, ExitCode: first.ExitCode, Stdout: stdoutOf{rec}, Stderr: stderrOf{rec},
+			p := result.Partition{Index: first.Partition, Attempt: first.Attempt, ExitCode: first.ExitCode, Stdout: stdoutOf{rec},
+				Stderr:  stderrOf{rec},
 				Missing: [2]int64{first.StdoutMissing, first.StderrMissing}}
 			if !yield(p, nil) {
 				return

@@ -31,7 +31,8 @@ func (e *env) evalList() *cobra.Command {
 					if x.Due != nil {
 						due = "in " + max(0, roundDuration(time.Until(*x.Due))).String()
 					}
-					return []string{string(x.Run), x.Namespace, fmt.Sprint(x.Priority), string(x.Status), due, fmt.Sprint(x.Failures), x.Cause}
+					return []string{string(x.Run), x.Namespace, fmt.Sprint(x.Priority), string(x.Status), due, fmt.Sprint(x.Failures),
+						x.Cause}
 				},
 			}.run(c.Context(), e)
 		},

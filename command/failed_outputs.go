@@ -28,7 +28,8 @@ func (e *env) failedOutputs(ctx context.Context, c *api.Client, run, dir string,
 		silent, err := c.FailedOutputs(ctx, id, of, func(f api.FailedOutput) error {
 			for _, x := range f.Files {
 				name := fmt.Sprintf("%d/%d/%s/%s", f.Partition, f.Attempt, x.Output, x.Path)
-				if err := table.add(x, name, fmt.Sprint(f.Partition), fmt.Sprint(f.Attempt), x.Output, fmt.Sprint(x.Size), x.Path); err != nil {
+				if err := table.add(x, name, fmt.Sprint(f.Partition), fmt.Sprint(f.Attempt), x.Output, fmt.Sprint(x.Size),
+					x.Path); err != nil {
 					return err
 				}
 			}
@@ -48,7 +49,8 @@ func (e *env) failedOutputs(ctx context.Context, c *api.Client, run, dir string,
 		e.hint("%s", none)
 		return nil
 	}
-	e.hint("%s: %s of failed attempts, %s, in folders by partition and attempt", dir, counted(int(sum.Files), "file"), humanize.IBytes(uint64(sum.Bytes)))
+	e.hint("%s: %s of failed attempts, %s, in folders by partition and attempt",
+		dir, counted(int(sum.Files), "file"), humanize.IBytes(uint64(sum.Bytes)))
 	return nil
 }
 
@@ -64,7 +66,8 @@ func (e *env) downloadFailed(ctx context.Context, c *api.Client, run, dir string
 		silent, err = c.FailedOutputs(ctx, run, of, func(f api.FailedOutput) error {
 			var lines []byte
 			for _, x := range f.Files {
-				x.Parts = []sheaf.Part{{Partition: f.Partition, Attempt: f.Attempt, Node: f.Node, Path: x.Path, Size: x.Size, SHA256: x.SHA256}}
+				x.Parts = []sheaf.Part{{Partition: f.Partition, Attempt: f.Attempt, Node: f.Node, Path: x.Path, Size: x.Size,
+					SHA256: x.SHA256}}
 				if x.Link != "" {
 					x.Parts = nil
 				}

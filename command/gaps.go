@@ -31,7 +31,8 @@ func (e *env) gaps(w io.Writer, s sheaf.RunSummary) {
 		if g.Partitions.Len() > 1 {
 			of = "partitions"
 		}
-		text := fmt.Sprintf("%s bytes are missing in the %s of %s %s: the output exceeded the limit", humanize.Comma(g.Missing), g.Log, of, shorten(g.Partitions.String(), 60))
+		text := fmt.Sprintf("%s bytes are missing in the %s of %s %s: the output exceeded the limit",
+			humanize.Comma(g.Missing), g.Log, of, shorten(g.Partitions.String(), 60))
 		if g.Log == "stdout" {
 			text += "; write large data to an output instead"
 		}

@@ -38,7 +38,8 @@ job://gone/out
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		`  "source s3://a\"b\\N/" [shape=folder, label="s3://a\"b\\N/"]`, `  "job thumbs" -> "job index" [label="t"]`, `  "job words" -> "job index" [label="w", style=dashed]`,
+		`  "source s3://a\"b\\N/" [shape=folder, label="s3://a\"b\\N/"]`, `  "job thumbs" -> "job index" [label="t"]`,
+		`  "job words" -> "job index" [label="w", style=dashed]`,
 	} {
 		if !strings.Contains(dot.String(), want+"\n") {
 			t.Errorf("no %s in\n%s", want, dot.String())

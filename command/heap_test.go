@@ -11,7 +11,8 @@ func TestGCPercent(t *testing.T) {
 	for _, tc := range []struct {
 		live          uint64
 		percent, want int
-	}{{0, 100, 800}, {1 << 20, 100, 800}, {8 << 20, 100, 300}, {16 << 20, 50, 100}, {24 << 20, 50, 50}, {24 << 20, 100, 100}, {1 << 40, 50, 50}} {
+	}{{0, 100, 800}, {1 << 20, 100, 800}, {8 << 20, 100, 300}, {16 << 20, 50, 100}, {24 << 20, 50, 50}, {24 << 20, 100, 100},
+		{1 << 40, 50, 50}} {
 		if got := gcPercent(tc.live, tc.percent); got != tc.want {
 			t.Errorf("%d live bytes at %d %%: %d, want %d", tc.live, tc.percent, got, tc.want)
 		}

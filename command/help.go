@@ -36,7 +36,8 @@ func oneDash(usages string) string {
 // oneDashUsage rewrites cobra's usage template to show flags with a single dash.
 func oneDashUsage(usage string) string {
 	return strings.NewReplacer(
-		".LocalFlags.FlagUsages", "oneDash .LocalFlags.FlagUsages", ".InheritedFlags.FlagUsages", "oneDash .InheritedFlags.FlagUsages", "--help", "-help",
+		".LocalFlags.FlagUsages", "oneDash .LocalFlags.FlagUsages", ".InheritedFlags.FlagUsages", "oneDash .InheritedFlags.FlagUsages",
+		"--help", "-help",
 	).Replace(usage)
 }
 

@@ -29,7 +29,9 @@ func (e *env) inputPreview() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return e.reachOrLocal(c.Context(), job, func(ctx context.Context, client *api.Client) error { return e.preview(ctx, client, job, n) })
+			return e.reachOrLocal(c.Context(), job, func(ctx context.Context, client *api.Client) error {
+				return e.preview(ctx, client, job, n)
+			})
 		},
 	}
 	vars.bind(c)
@@ -105,7 +107,8 @@ func (e *env) preview(ctx context.Context, client *api.Client, job *sheaf.Job, n
 	if total.Partitions > limit && limit > 0 {
 		fmt.Fprintf(e.out, "… and %s more\n", humanize.Comma(int64(total.Partitions-limit)))
 	}
-	fmt.Fprintf(e.out, "%s, %s, %s; the smallest %s, the largest %s\n", counted(total.Partitions, "partition"), counted(int(total.Atoms), "atom"),
+	fmt.Fprintf(e.out, "%s, %s, %s; the smallest %s, the largest %s\n",
+		counted(total.Partitions, "partition"), counted(int(total.Atoms), "atom"),
 		humanize.IBytes(uint64(total.Bytes)), humanize.IBytes(uint64(total.SmallestBytes)), humanize.IBytes(uint64(total.LargestBytes)))
 	return nil
 }

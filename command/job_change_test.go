@@ -55,7 +55,8 @@ func TestFlagsBesideAJobspec(t *testing.T) {
 	}{
 		{words, "-input /data:/texts", 0, []string{`source = "file:///data"`, `input "texts"`}, []string{"/srv/texts"}},
 		{words, "-input /data:/texts/", 0, []string{`source = "file:///data"`}, []string{"/srv/texts"}},
-		{words, "-memory 2GiB -j 3 -task-timeout 90s -retries 0", 0, []string{`memory = "2GiB"`, `constant = 3`, `timeout = "1m30s"`, `attempts = 1`}, nil},
+		{words, "-memory 2GiB -j 3 -task-timeout 90s -retries 0", 0,
+			[]string{`memory = "2GiB"`, `constant = 3`, `timeout = "1m30s"`, `attempts = 1`}, nil},
 		{words, "-j 0", 2, []string{"-j 0: must be at least 1"}, nil},
 		{words, "-memory much", 2, []string{`-memory "much": write a size`}, nil},
 		{words, "-retries 100", 2, []string{"attempts"}, nil},
@@ -102,7 +103,8 @@ func TestResultFolderIsCheckedFirst(t *testing.T) {
 	t.Setenv("SHEAF_ADDR", "http://127.0.0.1:1")
 	job := write(t, filepath.Join(t.TempDir(), "job.hcl"), countedJob)
 	for _, dir := range []string{job, filepath.Join(job, "below"), filepath.Join(job, "far", "below")} {
-		if _, code, err := run(t, "job", "run", "-o", dir, job); code != ExitUsage || !strings.Contains(err.Error(), job+" is not a folder") {
+		if _, code, err := run(t, "job", "run", "-o", dir, job); code != ExitUsage ||
+			!strings.Contains(err.Error(), job+" is not a folder") {
 			t.Errorf("-o %s: exit %d, %v", dir, code, err)
 		}
 	}

@@ -39,7 +39,8 @@ func (e *env) planDiff(ctx context.Context, client *api.Client, job *sheaf.Job) 
 	if ok, err := e.shaped(p, job.Name); ok {
 		return err
 	}
-	fmt.Fprintf(e.out, "job %q would run %s of %s, and reuse the outputs of %d\n", job.Name, humanize.Comma(int64(p.Run)), counted(p.Partitions, "partition"), p.TakenOver)
+	fmt.Fprintf(e.out, "job %q would run %s of %s, and reuse the outputs of %d\n",
+		job.Name, humanize.Comma(int64(p.Run)), counted(p.Partitions, "partition"), p.TakenOver)
 	for _, l := range p.Diff {
 		which := sheaf.Ranges{{First: l.First, Last: l.Last}}.String()
 		if l.From != "" {

@@ -28,7 +28,8 @@ type fileFlags struct {
 }
 
 func (f *fileFlags) bind(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&f.paths, "file", nil, "send a file or folder along: the task finds `PATH` in its working directory; 512 KiB in all")
+	flags.StringArrayVar(&f.paths, "file", nil,
+		"send a file or folder along: the task finds `PATH` in its working directory; 512 KiB in all")
 	flags.BoolVar(&f.collect, "collect", false, "keep the files that tasks leave in their working directory, as the output files")
 }
 
@@ -178,7 +179,9 @@ func (e *env) sendCommand(t *sheaf.Task, dir string) error {
 			return nil
 		}
 		if !isExecutable(host, info) { // the nodes may have a program of this name
-			e.advice = append(e.advice, fmt.Sprintf("the file %s here did not travel with the job, because it is not executable; run: chmod +x %s", name, shellWord(name)))
+			e.advice = append(e.advice,
+				fmt.Sprintf("the file %s here did not travel with the job, because it is not executable; run: chmod +x %s",
+					name, shellWord(name)))
 			return nil
 		}
 	}
@@ -208,7 +211,8 @@ func (e *env) sendCommand(t *sheaf.Task, dir string) error {
 		return usage("command %q: %s", name, withHint(err))
 	}
 	if first, _, _ := strings.Cut(string(files[0].Data), "\n"); strings.HasPrefix(first, "#!") && strings.HasSuffix(first, "\r") {
-		return usage("command %q has Windows line endings, with which its interpreter is not found\nrun: sed -i 's/\\r$//' %s", name, shellWord(name))
+		return usage("command %q has Windows line endings, with which its interpreter is not found\nrun: sed -i 's/\\r$//' %s",
+			name, shellWord(name))
 	}
 	if err := addTaskFile(t, files[0]); err != nil {
 		return usage("command %q: %v", name, err)
@@ -281,7 +285,8 @@ func namedFiles(t *sheaf.Task, dir string) []string {
 		if text, err := sheaf.Expand(text, func(string) (string, bool) { return "", false }); err == nil {
 			for _, word := range append(strings.Fields(text), text) {
 				name := path.Clean(filepath.ToSlash(strings.Trim(word, `'";`)))
-				if len(name) > 255 || !filepath.IsLocal(name) || slices.Contains(found, name) || slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
+				if len(name) > 255 || !filepath.IsLocal(name) || slices.Contains(found, name) ||
+					slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
 					continue
 				}
 				if info, err := os.Stat(filepath.Join(dir, name)); err == nil && info.Mode().IsRegular() {

@@ -83,8 +83,9 @@ func TestSendPath(t *testing.T) {
 
 func TestSendBeside(t *testing.T) {
 	dir := folder(t, map[string]string{
-		"train.py*": "t", "bin/x*": "x", "sort*": "mine", "tool-of-mine*": "m", "plain.sh": "p", "crlf.sh*": "#!/bin/sh\r\n", "data.csv": "d",
-		"large*": strings.Repeat("x", jobspec.MaxFileBytes+1), "sub/job.hcl": "",
+		"train.py*": "t", "bin/x*": "x", "sort*": "mine", "tool-of-mine*": "m", "plain.sh": "p", "crlf.sh*": "#!/bin/sh\r\n",
+		"data.csv": "d",
+		"large*":   strings.Repeat("x", jobspec.MaxFileBytes+1), "sub/job.hcl": "",
 	})
 	for _, tt := range []struct {
 		dir, driver, command string
@@ -121,7 +122,8 @@ func TestSendBeside(t *testing.T) {
 		if tt.runs == "" {
 			tt.runs = tt.command
 		}
-		if got := sent(job.Task.Files); err != nil || got != tt.want || job.Task.Config["command"] != tt.runs || !slices.Equal(e.lying, tt.lying) {
+		if got := sent(job.Task.Files); err != nil || got != tt.want || job.Task.Config["command"] != tt.runs ||
+			!slices.Equal(e.lying, tt.lying) {
 			t.Errorf("%s: sends %q, runs %v, names %q, %v; want %+v", tt.command, got, job.Task.Config["command"], e.lying, err, tt)
 		}
 	}

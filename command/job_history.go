@@ -25,7 +25,9 @@ func (e *env) jobHistory() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			runs, err := pages(e, p, url.Values{"name": {given[0]}}, func(r api.Read) ([]sheaf.RunStub, api.Meta, error) { return client.Runs(c.Context(), r) })
+			runs, err := pages(e, p, url.Values{"name": {given[0]}}, func(r api.Read) ([]sheaf.RunStub, api.Meta, error) {
+				return client.Runs(c.Context(), r)
+			})
 			if err != nil {
 				return err
 			}
@@ -38,7 +40,8 @@ func (e *env) jobHistory() *cobra.Command {
 				if r.Started != nil && r.Ended != nil {
 					took = roundDuration(r.Ended.Sub(*r.Started)).String()
 				}
-				rows = append(rows, []string{ids[i], string(r.Status), strconv.Itoa(done(r.Partitions)), strconv.Itoa(r.Partitions.Total), strconv.Itoa(r.Partitions.Failed), r.Submitted.Local().Format(time.DateTime), took, r.Error})
+				rows = append(rows, []string{ids[i], string(r.Status), strconv.Itoa(done(r.Partitions)), strconv.Itoa(r.Partitions.Total),
+					strconv.Itoa(r.Partitions.Failed), r.Submitted.Local().Format(time.DateTime), took, r.Error})
 			}
 			if ok, err := e.shaped(runs, ids...); ok {
 				return err
@@ -47,7 +50,8 @@ func (e *env) jobHistory() *cobra.Command {
 				return usage("no run of job %q matches -filter %s", given[0], shellWord(p.filter))
 			}
 			if len(runs) == 0 {
-				return sheaf.NotFound.New("there are no runs of job " + strconv.Quote(given[0])).WithField("job").WithHint("`agent job list` lists the runs")
+				return sheaf.NotFound.New("there are no runs of job " + strconv.Quote(given[0])).WithField("job").
+					WithHint("`agent job list` lists the runs")
 			}
 			return e.table(rows)
 		},

@@ -11,7 +11,8 @@ import (
 func (e *env) jobHold() *cobra.Command {
 	return &cobra.Command{
 		Use: "hold JOB", Short: "Pause scheduling for a run",
-		Long: "Pauses a run: no more partitions start, including those that wait on nodes. Running partitions continue. `agent job release` resumes the run.\n\n" + exitHelp,
+		Long: "Pauses a run: no more partitions start, including those that wait on nodes. Running partitions continue. `agent job release` resumes the run.\n\n" +
+			exitHelp,
 		Args: args(1, "one run"),
 		RunE: e.withRun(func(ctx context.Context, client *api.Client, run string) error {
 			got, err := client.Hold(ctx, run)

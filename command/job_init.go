@@ -14,7 +14,8 @@ import (
 func (e *env) jobInit() *cobra.Command {
 	var template string
 	c := &cobra.Command{
-		Use: "init [FILE]", Short: "Write an example jobspec", Long: "Writes a commented example of a jobspec to FILE (default: job.hcl), which must not exist; - is stdout.\n\n" + exitHelp,
+		Use: "init [FILE]", Short: "Write an example jobspec",
+		Long: "Writes a commented example of a jobspec to FILE (default: job.hcl), which must not exist; - is stdout.\n\n" + exitHelp,
 		Args: atMostOne("one file"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			path := "job.hcl"

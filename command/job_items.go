@@ -23,8 +23,10 @@ type itemFlags struct {
 
 func (f *itemFlags) bind(c *cobra.Command) {
 	c.Flags().BoolVar(&f.each, "each", false, "run a partition for each file; -glob chooses them")
-	c.Flags().StringVar(&f.groupBy, "group-by", "", "`REGEX` whose captures in a file's path are its group; one partition per group, or with -each, {key}")
-	c.Flags().StringArrayVar(&f.sweeps, "sweep", nil, "run a partition for each combination of values, `NAME=VALUE,VALUE`; 1..20 is a range")
+	c.Flags().StringVar(&f.groupBy, "group-by", "",
+		"`REGEX` whose captures in a file's path are its group; one partition per group, or with -each, {key}")
+	c.Flags().StringArrayVar(&f.sweeps, "sweep", nil,
+		"run a partition for each combination of values, `NAME=VALUE,VALUE`; 1..20 is a range")
 }
 
 // parameters reads the values of -sweep.

@@ -20,7 +20,8 @@ type pageFlags struct {
 }
 
 func (p *pageFlags) bind(c *cobra.Command) {
-	c.Flags().StringVar(&p.filter, "filter", "", "only items that match this `EXPRESSION` over their JSON fields, for example 'status == \"failed\"'")
+	c.Flags().StringVar(&p.filter, "filter", "",
+		"only items that match this `EXPRESSION` over their JSON fields, for example 'status == \"failed\"'")
 	c.Flags().IntVar(&p.perPage, "per-page", 0, "print one page of `N` items; default: all pages")
 	c.Flags().StringVar(&p.token, "page-token", "", "the `TOKEN` that an earlier page printed")
 }
@@ -83,16 +84,19 @@ func eachPage[T any](e *env, p pageFlags, more url.Values, list func(api.Read) (
 func (e *env) jobList() *cobra.Command {
 	var p pageFlags
 	c := &cobra.Command{
-		Use: "list", Short: "List runs", Long: "Lists runs, newest first; with -json, -t, -q or -per-page, in the order of their IDs.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Use: "list", Short: "List runs", Long: "Lists runs, newest first; with -json, -t, -q or -per-page, in the order of their IDs.\n\n" +
+			exitHelp, Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			l := list[sheaf.RunStub]{
-				page: &p, heading: []string{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED"}, empty: "no runs yet; start one: agent job run FILE",
+				page: &p, heading: []string{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED"},
+				empty: "no runs yet; start one: agent job run FILE",
 				read: func(ctx context.Context, client *api.Client) ([]sheaf.RunStub, error) {
 					return pages(e, p, nil, func(r api.Read) ([]sheaf.RunStub, api.Meta, error) { return client.Runs(ctx, r) })
 				},
 				id: func(r sheaf.RunStub) string { return string(r.ID) },
 				row: func(r sheaf.RunStub) []string {
-					return []string{string(r.ID), statusText(r), strconv.Itoa(done(r.Partitions)), strconv.Itoa(r.Partitions.Total), strconv.Itoa(r.Partitions.Failed), roundDuration(time.Since(r.Submitted)).String() + " ago"}
+					return []string{string(r.ID), statusText(r), strconv.Itoa(done(r.Partitions)), strconv.Itoa(r.Partitions.Total),
+						strconv.Itoa(r.Partitions.Failed), roundDuration(time.Since(r.Submitted)).String() + " ago"}
 				},
 			}
 			if p.perPage == 0 {
@@ -107,7 +111,8 @@ func (e *env) jobList() *cobra.Command {
 
 func (e *env) jobInspect() *cobra.Command {
 	return &cobra.Command{
-		Use: "inspect JOB", Short: "Show a run and its job as JSON", Long: "Prints a run and its complete job as JSON.\n\n" + exitHelp, Args: args(1, "one run"),
+		Use: "inspect JOB", Short: "Show a run and its job as JSON", Long: "Prints a run and its complete job as JSON.\n\n" + exitHelp,
+		Args: args(1, "one run"),
 		RunE: e.withRun(func(ctx context.Context, client *api.Client, run string) error {
 			got, _, err := client.Run(ctx, run, api.Read{})
 			if err != nil {

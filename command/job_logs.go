@@ -137,7 +137,8 @@ func (r *logReader) lostLogs() error {
 	for _, i := range slices.Sorted(maps.Keys(r.lost)) {
 		lost = lost.Add(i)
 	}
-	return sheaf.Unavailable.Errorf("the logs of partition %s are lost with their outputs", shorten(lost.String(), 60)).WithHintf("`agent job retry -lost %s` makes them again", r.named(sheaf.RunID(r.run)))
+	return sheaf.Unavailable.Errorf("the logs of partition %s are lost with their outputs", shorten(lost.String(), 60)).
+		WithHintf("`agent job retry -lost %s` makes them again", r.named(sheaf.RunID(r.run)))
 }
 
 // print prints the logs of all partitions that have one, in order. With -f, it follows them concurrently and adds

@@ -80,7 +80,8 @@ func TestLogsOfManyPartitions(t *testing.T) {
 					if i%100 == 7 {
 						text = fmt.Sprintf("a %d\nb\n\nlast %d", i, i)
 					}
-					_ = json.NewEncoder(w).Encode(api.Record{Partition: i, Attempt: 1, Stdout: []byte(text), Stderr: []byte("no"), More: i == long})
+					_ = json.NewEncoder(w).
+						Encode(api.Record{Partition: i, Attempt: 1, Stdout: []byte(text), Stderr: []byte("no"), More: i == long})
 				}
 			}
 		case strings.HasSuffix(r.URL.Path, "/logs"):

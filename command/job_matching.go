@@ -36,7 +36,8 @@ type matching struct {
 // bind adds the flags, and allows the command without a run if there is a filter.
 func (m *matching) bind(e *env, c *cobra.Command) {
 	one := c.RunE
-	c.Flags().StringVar(&m.filter, "filter", "", m.verb+" all runs that match this `EXPRESSION` over the fields of `agent job list -json`, for example 'name == \"resize\"'")
+	c.Flags().StringVar(&m.filter, "filter", "",
+		m.verb+" all runs that match this `EXPRESSION` over the fields of `agent job list -json`, for example 'name == \"resize\"'")
 	c.Flags().BoolVar(&m.yes, "yes", false, "do not ask, with -filter")
 	c.Args = func(c *cobra.Command, given []string) error {
 		if !c.Flags().Changed("filter") {
@@ -64,7 +65,9 @@ func (m *matching) all(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	runs, err := pages(e, pageFlags{filter: m.filter}, nil, func(r api.Read) ([]sheaf.RunStub, api.Meta, error) { return client.Runs(ctx, r) })
+	runs, err := pages(e, pageFlags{filter: m.filter}, nil, func(r api.Read) ([]sheaf.RunStub, api.Meta, error) {
+		return client.Runs(ctx, r)
+	})
 	if err != nil {
 		return err
 	}
@@ -134,7 +137,8 @@ func (m *matching) changeAll(ctx context.Context, client *api.Client, runs []she
 		}
 	}
 	if len(failed) > 0 {
-		return changed, sheaf.ClassOf(failed[0]).Errorf("%s could not be %s", counted(len(failed), "run"), m.past).WithCause(errors.Join(failed...))
+		return changed, sheaf.ClassOf(failed[0]).Errorf("%s could not be %s", counted(len(failed), "run"), m.past).
+			WithCause(errors.Join(failed...))
 	}
 	return changed, ctx.Err()
 }

@@ -20,7 +20,8 @@ func TestManyRuns(t *testing.T) {
 			if got := r.URL.Query().Get("filter"); got != `name == "a"` {
 				t.Errorf("filter is %q", got)
 			}
-			_, _ = io.WriteString(w, `[{"id":"a-1","status":"running"},{"id":"a-2","status":"failed"},{"id":"a-3","status":"pending"},{"id":"a-4","status":"running"}]`)
+			_, _ = io.WriteString(w,
+				`[{"id":"a-1","status":"running"},{"id":"a-2","status":"failed"},{"id":"a-3","status":"pending"},{"id":"a-4","status":"running"}]`)
 			return
 		}
 		id := strings.Split(r.URL.Path, "/")[3]
@@ -41,7 +42,8 @@ func TestManyRuns(t *testing.T) {
 		t.Errorf("without an answer: code %d, %v, changed %v", code, err, changed)
 	}
 	out, _, err := run(t, "job", "stop", "-address", s.URL, "-filter", `name == "a"`, "-yes")
-	if err == nil || !strings.Contains(err.Error(), "a-3: the token lacks submit-job") || out != "2 runs stopped\n" || len(changed) != 3 || changed["POST a-2"] {
+	if err == nil || !strings.Contains(err.Error(), "a-3: the token lacks submit-job") || out != "2 runs stopped\n" || len(changed) != 3 ||
+		changed["POST a-2"] {
 		t.Errorf("printed %q, %v, changed %v", out, err, changed)
 	}
 	clear(changed)

@@ -55,15 +55,20 @@ func (e *env) jobPlan() *cobra.Command {
 			}
 			if diff {
 				e.idle(c, "with -diff", "partitions")
-				return e.reachOrLocal(c.Context(), job, func(ctx context.Context, client *api.Client) error { return e.planDiff(ctx, client, job) })
+				return e.reachOrLocal(c.Context(), job, func(ctx context.Context, client *api.Client) error {
+					return e.planDiff(ctx, client, job)
+				})
 			}
-			return e.reachOrLocal(c.Context(), job, func(ctx context.Context, client *api.Client) error { return e.plan(ctx, client, job, n) })
+			return e.reachOrLocal(c.Context(), job, func(ctx context.Context, client *api.Client) error {
+				return e.plan(ctx, client, job, n)
+			})
 		},
 	}
 	vars.bind(c)
 	params.bind(c)
 	c.Flags().IntVar(&n, "partitions", 5, "show `N` partitions")
-	c.Flags().BoolVar(&diff, "diff", false, "show which partitions would run, with the reasons, and which would be reused from earlier runs")
+	c.Flags().BoolVar(&diff, "diff", false,
+		"show which partitions would run, with the reasons, and which would be reused from earlier runs")
 	return c
 }
 
@@ -81,10 +86,11 @@ func (e *env) plan(ctx context.Context, client *api.Client, job *sheaf.Job, n in
 	p := plan{Job: job.Name, Partitions: job.Count, Parameters: job.Parameters}
 	if len(job.Inputs) > 0 || job.Split.Columns() != nil {
 		shown, rows := firstRows(job, max(n, 1))
-		total, err := client.Preview(ctx, api.PreviewRequest{Job: *shown, Limit: max(n, 1), Brief: !e.json && e.template == ""}, func(raw json.RawMessage) error {
-			p.First = append(p.First, raw)
-			return nil
-		})
+		total, err := client.Preview(ctx, api.PreviewRequest{Job: *shown, Limit: max(n, 1), Brief: !e.json && e.template == ""},
+			func(raw json.RawMessage) error {
+				p.First = append(p.First, raw)
+				return nil
+			})
 		if err != nil {
 			return previewError(err)
 		}
@@ -124,9 +130,11 @@ func (e *env) plan(ctx context.Context, client *api.Client, job *sheaf.Job, n in
 			return err
 		}
 	} else if s != nil {
-		fmt.Fprintf(e.out, "  %s of %s listed, %s in all", counted(int(s.Atoms), "atom"), humanize.Comma(s.Listed), humanize.IBytes(uint64(s.Bytes)))
+		fmt.Fprintf(e.out, "  %s of %s listed, %s in all",
+			counted(int(s.Atoms), "atom"), humanize.Comma(s.Listed), humanize.IBytes(uint64(s.Bytes)))
 		if s.Partitions > 0 && s.Bytes > 0 {
-			fmt.Fprintf(e.out, "; partitions of %s to %s, the largest %.1f times the mean", humanize.IBytes(uint64(s.SmallestBytes)), humanize.IBytes(uint64(s.LargestBytes)),
+			fmt.Fprintf(e.out, "; partitions of %s to %s, the largest %.1f times the mean",
+				humanize.IBytes(uint64(s.SmallestBytes)), humanize.IBytes(uint64(s.LargestBytes)),
 				float64(s.LargestBytes)*float64(s.Partitions)/float64(s.Bytes))
 		}
 		fmt.Fprintln(e.out)

@@ -56,7 +56,8 @@ func (e *env) provenance(ctx context.Context, client *api.Client, run, path stri
 	}
 	about = append(about,
 		[2]string{"run", fmt.Sprintf("%s of job %q", f.Run, f.Job)}, [2]string{"output", output},
-		[2]string{"partitions", made}, [2]string{"task", fmt.Sprintf("%s, by driver %s", f.Task, f.Driver)}, [2]string{"config", strings.TrimSuffix(config.String(), "\n")}, [2]string{"image", f.Image},
+		[2]string{"partitions", made}, [2]string{"task", fmt.Sprintf("%s, by driver %s", f.Task, f.Driver)},
+		[2]string{"config", strings.TrimSuffix(config.String(), "\n")}, [2]string{"image", f.Image},
 	)
 	for _, x := range about {
 		if x[1] != "" {

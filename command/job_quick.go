@@ -41,7 +41,8 @@ func (q *quickJob) bind(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&q.image, "image", "", "run the command in this container `IMAGE`")
 	f.StringVar(&q.wasm, "wasm", "", "run this WebAssembly `MODULE`")
-	f.BoolVar(&q.exec, "exec", false, "run the command as a normal program, if the agents allow it; default for a command without -image or -wasm")
+	f.BoolVar(&q.exec, "exec", false,
+		"run the command as a normal program, if the agents allow it; default for a command without -image or -wasm")
 	f.StringVar(&q.name, "name", "", "the job's `NAME`")
 	f.IntVar(&q.count, "count", 0, "run `N` partitions; not with -glob")
 	f.StringArrayVar(&q.inputs, "input", nil, "`SOURCE:MOUNT`, a folder or URL, and its path for the task")
@@ -137,7 +138,8 @@ func (q *quickJob) warnAll(warnings []string) {
 
 // split sets how the job is divided.
 func (q *quickJob) split(j *sheaf.Job) error {
-	s := &sheaf.Split{Glob: q.glob, BasePath: q.basePath, BatchSize: q.batchSize, Each: q.items.each, GroupBy: q.items.groupBy, Rows: q.rows}
+	s := &sheaf.Split{Glob: q.glob, BasePath: q.basePath, BatchSize: q.batchSize, Each: q.items.each, GroupBy: q.items.groupBy,
+		Rows: q.rows}
 	if err := errors.Join(q.items.change(s), q.records.change(s)); err != nil {
 		return err
 	}
@@ -220,7 +222,10 @@ func quickURL(location string) (string, error) {
 		}
 	}
 	if !strings.HasPrefix(location, "/") { // on Windows
-		return "", fmt.Errorf("%s is on this machine, but clients run on Linux: write a URL, or a path that the clients can read, such as /srv/data", location)
+		return "",
+			fmt.Errorf(
+				"%s is on this machine, but clients run on Linux: write a URL, or a path that the clients can read, such as /srv/data",
+				location)
 	}
 	return sheaf.FileURL(path.Clean(location)), nil
 }

@@ -60,7 +60,8 @@ func TestCommandOrJobspec(t *testing.T) {
 			t.Errorf("%s: code %d, %v, printed %s", args, code, err, out)
 		}
 	}
-	if _, code, err := run(t, "job", "run", "-print", "--", "missing.hcl"); code != ExitUsage || !strings.Contains(err.Error(), "missing.hcl") {
+	if _, code, err := run(t, "job", "run", "-print", "--", "missing.hcl"); code != ExitUsage ||
+		!strings.Contains(err.Error(), "missing.hcl") {
 		t.Errorf("a missing jobspec: code %d, %v", code, err)
 	}
 }

@@ -15,7 +15,8 @@ type recordFlags struct {
 
 func (f *recordFlags) bind(c *cobra.Command) {
 	c.Flags().StringVar(&f.kind, "records", "", "cut large files between records of this `KIND`: csv, lines or jsonl")
-	c.Flags().StringVar(&f.maxBytes, "max-bytes", "", "`SIZE` of a partition's files, or with -records, of a piece; default for pieces: 64MiB")
+	c.Flags().StringVar(&f.maxBytes, "max-bytes", "",
+		"`SIZE` of a partition's files, or with -records, of a piece; default for pieces: 64MiB")
 	c.Flags().IntVar(&f.header, "header", 0, "with -records, begin each piece with the first `N` lines of its file")
 }
 

@@ -26,7 +26,8 @@ func (e *env) jobResults() *cobra.Command {
 		Use: "results JOB", Short: "Download the result of a run",
 		Long: "Downloads the result of a run to a folder: outputs, stdout and stderr of all partitions, and a manifest.\n" +
 			"It verifies the files' digests, and continues earlier downloads, even in the middle of a file. Without -o, it lists the files.\n" +
-			"With -provenance, it shows which partitions made a file, or all files below a directory, on which nodes, from which inputs, and with which task.\n\n" + exitHelp,
+			"With -provenance, it shows which partitions made a file, or all files below a directory, on which nodes, from which inputs, and with which task.\n\n" +
+			exitHelp,
 		Args: args(1, "one run"),
 		RunE: e.withRun(func(ctx context.Context, client *api.Client, run string) error {
 			if partitions != "" {
@@ -86,9 +87,11 @@ func (e *env) jobResults() *cobra.Command {
 	c.Flags().Var((*homePath)(&dir), "o", "write the result to this `DIR`")
 	c.Flags().BoolVar(&o.flat, "flat", false, flatHelp)
 	c.Flags().StringVar(&partitions, "partition", "", "only the unmerged outputs of the partitions in `LIST`, for example 3,7-9")
-	c.Flags().StringVar(&provenance, "provenance", "", "show the origin of a file: a `PATH` from the list, which begins with the output's name, or stdout, stderr, or a path below partitions/")
+	c.Flags().StringVar(&provenance, "provenance", "",
+		"show the origin of a file: a `PATH` from the list, which begins with the output's name, or stdout, stderr, or a path below partitions/")
 	c.Flags().IntVar(&most, "n", 0, "with -provenance, show at most `N` partitions; default: 100")
-	c.Flags().BoolVar(&failed, "failed", false, "the outputs of failed attempts, if the job keeps them, in folders by partition and attempt")
+	c.Flags().BoolVar(&failed, "failed", false,
+		"the outputs of failed attempts, if the job keeps them, in folders by partition and attempt")
 	c.Flags().BoolVar(&o.partial, "partial", false, "download the unmerged outputs committed so far, one folder per partition")
 	return c
 }

@@ -44,7 +44,8 @@ type rowFlags struct {
 }
 
 func (f *rowFlags) bind(c *cobra.Command) {
-	c.Flags().StringVar(&f.file, "rows", "", "run a partition for each row of this `FILE`: CSV, TSV or JSON Lines, or one value per line in any other file and in - (stdin)")
+	c.Flags().StringVar(&f.file, "rows", "",
+		"run a partition for each row of this `FILE`: CSV, TSV or JSON Lines, or one value per line in any other file and in - (stdin)")
 	c.Flags().BoolVar(&f.noHeader, "no-header", false, "with -rows, the first line has no names: the columns are called 1, 2 and so on")
 	c.Flags().BoolVar(&f.null, "null", false, "with -rows, values end with NUL bytes instead of newlines")
 	c.Flags().StringVar(&f.dialect.Separator, "separator", "",

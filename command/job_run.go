@@ -46,7 +46,8 @@ func (e *env) jobRun() *cobra.Command {
 		Use: "run FILE | run [-image IMG|-wasm FILE] [flags] -- CMD...", Short: "Run a job",
 		Long: "Submits a jobspec (- reads stdin), shows the run's progress, and exits with its outcome. Ctrl-C detaches: the run continues.\n" +
 			"-local needs no cluster: it starts a temporary agent for the run. Without a file, flags and a command define the job.\n" +
-			"With a file, flags override it: -input replaces the input with the same mount, -output and -env those with the same name.\n\n" + placeholderHelp + "\n\n" + exitHelp,
+			"With a file, flags override it: -input replaces the input with the same mount, -output and -env those with the same name.\n\n" +
+			placeholderHelp + "\n\n" + exitHelp,
 		Example: "  agent job run job.hcl -o result\n" +
 			"  agent job run -local -count 3 -- sh -c 'echo Partition=$SHEAF_PARTITION_INDEX'\n" +
 			"  agent job run -local -input ./logs:/in -glob '/**/*.log' -each -- sha256sum {}\n" +
@@ -92,7 +93,9 @@ func (e *env) jobRun() *cobra.Command {
 				return err
 			}
 			if f.local {
-				return runWithLocal(e, c.Context(), job, func(ctx context.Context, client *api.Client) error { return e.runLocal(ctx, client, job, f) })
+				return runWithLocal(e, c.Context(), job, func(ctx context.Context, client *api.Client) error {
+					return e.runLocal(ctx, client, job, f)
+				})
 			}
 			client, err := e.homeOf(c.Context(), job)
 			if err != nil {
@@ -244,7 +247,9 @@ func (e *env) followRun(ctx context.Context, c *api.Client, got api.SubmitReply,
 	}
 	s, err := e.watchRun(ctx, c, string(got.Run.ID), f)
 	if !s.Status.Terminal() && (ctx.Err() != nil || closedOutput(err)) {
-		fmt.Fprintf(e.err, "%s continues.\n%s\n", got.Run.ID, e.next(fmt.Sprintf("  follow it:  agent job status -watch %s\n  stop it:    agent job stop %s", e.named(got.Run.ID), e.named(got.Run.ID))))
+		fmt.Fprintf(e.err, "%s continues.\n%s\n",
+			got.Run.ID, e.next(fmt.Sprintf("  follow it:  agent job status -watch %s\n  stop it:    agent job stop %s",
+				e.named(got.Run.ID), e.named(got.Run.ID))))
 		if timedOut(ctx) {
 			return &outcome{code: ExitTimedOut, text: fmt.Sprintf("%s has not ended within %s", got.Run.ID, f.timeout)}
 		}
@@ -405,7 +410,8 @@ func (e *env) conclude(w io.Writer, s sheaf.RunSummary) {
 		if !slices.ContainsFunc(s.Failures, func(g sheaf.ErrorGroup) bool { return !g.InputChanged() }) {
 			again = "to read the current files, submit the job again with agent job run"
 		}
-		e.hint("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %s/%d\n%s", e.named(s.ID), e.named(s.ID), firstFailed(s.Failures), again)
+		e.hint("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %s/%d\n%s",
+			e.named(s.ID), e.named(s.ID), firstFailed(s.Failures), again)
 		if s.KeepOutput {
 			e.hint("their outputs:   agent job results %s -failed -o DIR", e.named(s.ID))
 		}
@@ -434,7 +440,8 @@ func countsText(p sheaf.PartitionCounts) string {
 	for _, part := range []struct {
 		n    int
 		what string
-	}{{p.Pending, "pending"}, {p.Assigned, "assigned"}, {p.Running, "running"}, {p.Succeeded, "succeeded"}, {p.Reused, "reused"}, {p.Failed, "failed"}, {p.Cancelled, "cancelled"}} {
+	}{{p.Pending, "pending"}, {p.Assigned, "assigned"}, {p.Running, "running"}, {p.Succeeded, "succeeded"}, {p.Reused, "reused"},
+		{p.Failed, "failed"}, {p.Cancelled, "cancelled"}} {
 		if part.n > 0 {
 			if text != "" {
 				text += ", "

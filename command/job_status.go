@@ -17,7 +17,8 @@ func (e *env) jobStatus() *cobra.Command {
 	var watch bool
 	c := &cobra.Command{
 		Use: "status [JOB]", Short: "Show a run's progress",
-		Long: "Shows a run's progress. JOB is an ID, a unique prefix of one, a job's name (its latest run), or last (default): the run that you submitted last.\n\n" + exitHelp,
+		Long: "Shows a run's progress. JOB is an ID, a unique prefix of one, a job's name (its latest run), or last (default): the run that you submitted last.\n\n" +
+			exitHelp,
 		Args: atMostOne("one run"),
 		RunE: func(c *cobra.Command, args []string) error {
 			ref := "last"
@@ -55,14 +56,16 @@ func (e *env) jobStatus() *cobra.Command {
 				return outcome
 			}
 			fmt.Fprintf(e.out, "%s  %s\n", s.ID, progressLine(s))
-			fmt.Fprintf(e.out, "submitted %s ago, priority %d, %s\n", roundDuration(time.Since(s.Submitted)), s.Priority, countsText(s.Partitions))
+			fmt.Fprintf(e.out, "submitted %s ago, priority %d, %s\n",
+				roundDuration(time.Since(s.Submitted)), s.Priority, countsText(s.Partitions))
 			e.parameters(s)
 			for _, line := range regionLines(s, len(s.Regions), time.Now()) {
 				fmt.Fprintln(e.out, line)
 			}
 			for _, p := range s.Slowest {
 				if p.Started != nil {
-					fmt.Fprintf(e.out, "slow: %s/%d running for %s on %s\n", s.ID, p.Index, roundDuration(time.Since(*p.Started)), sheaf.NameOfNode(p.Node))
+					fmt.Fprintf(e.out, "slow: %s/%d running for %s on %s\n",
+						s.ID, p.Index, roundDuration(time.Since(*p.Started)), sheaf.NameOfNode(p.Node))
 				}
 			}
 			if r := s.Reduce; r != nil {
@@ -80,7 +83,8 @@ func (e *env) jobStatus() *cobra.Command {
 			}
 			if s.Conflict != nil {
 				fmt.Fprintln(e.out, "conflict:", printable(s.Conflict.Message))
-				fmt.Fprintln(e.out, e.next(fmt.Sprintf("the run will fail when its outputs are merged; `agent job stop %s` ends it now", e.named(s.ID))))
+				fmt.Fprintln(e.out,
+					e.next(fmt.Sprintf("the run will fail when its outputs are merged; `agent job stop %s` ends it now", e.named(s.ID))))
 			}
 			if s.Unreached > 0 && s.Status == sheaf.RunRunning { // while it merges, it says that it waits for them
 				fmt.Fprintf(e.out, "%s on nodes that are down: the run waits for them before it merges, or makes them again\n",

@@ -41,10 +41,12 @@ func (e *env) jobTimeline() *cobra.Command {
 				drawn[i] = busy(got, l)
 				most = max(most, slices.Max(drawn[i]))
 			}
-			fmt.Fprintf(e.out, "%s to %s, %s; a full bar means %s at once\n", got.Start.Local().Format(time.DateTime), got.End.Local().Format(time.TimeOnly), roundDuration(span), counted(most, "partition"))
+			fmt.Fprintf(e.out, "%s to %s, %s; a full bar means %s at once\n", got.Start.Local().Format(time.DateTime),
+				got.End.Local().Format(time.TimeOnly), roundDuration(span), counted(most, "partition"))
 			rows := [][]string{{"NODE", "ENDED", "FAILED", "NOW", ""}}
 			for i, l := range got.Lanes {
-				rows = append(rows, []string{orID(l.Name, l.Node), strconv.Itoa(l.Ended), strconv.Itoa(l.Failed), strconv.Itoa(l.Now), "|" + heights(drawn[i], most) + "|"})
+				rows = append(rows, []string{orID(l.Name, l.Node), strconv.Itoa(l.Ended), strconv.Itoa(l.Failed), strconv.Itoa(l.Now),
+					"|" + heights(drawn[i], most) + "|"})
 			}
 			if err := e.table(rows); err != nil {
 				return err

@@ -34,7 +34,8 @@ func (e *env) jobValidate() *cobra.Command {
 func (e *env) fmtCommand() *cobra.Command {
 	var check bool
 	c := &cobra.Command{
-		Use: "fmt FILE...", Short: "Format jobspecs", Long: "Formats jobspecs in place and prints the names of changed files; - formats stdin to stdout.\n\n" + exitHelp,
+		Use: "fmt FILE...", Short: "Format jobspecs",
+		Long: "Formats jobspecs in place and prints the names of changed files; - formats stdin to stdout.\n\n" + exitHelp,
 		Args: func(c *cobra.Command, given []string) error {
 			if len(given) == 0 {
 				return usage("`agent fmt` takes files\nusage: %s", c.UseLine())

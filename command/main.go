@@ -110,22 +110,28 @@ func (e *env) root() *cobra.Command {
 		return usage("%s\nsee `%s -help`", flagError(err), c.CommandPath())
 	})
 	root.AddCommand(
-		e.devCommand(), e.startCommand(), e.fmtCommand(), e.versionCommand(), e.completionCommand(), e.manualCommand(), e.eventsCommand(), e.monitorCommand(), e.topCommand(),
-		grouped("job", "Manage jobs and their runs", e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.jobList(), e.jobInspect(),
-			e.jobStop(), e.jobHold(), e.jobRelease(), e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.jobWait(), e.jobResults(), e.jobLogs(), e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
+		e.devCommand(), e.startCommand(), e.fmtCommand(), e.versionCommand(), e.completionCommand(), e.manualCommand(), e.eventsCommand(),
+		e.monitorCommand(), e.topCommand(),
+		grouped("job", "Manage jobs and their runs", e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.jobList(),
+			e.jobInspect(),
+			e.jobStop(), e.jobHold(), e.jobRelease(), e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.jobWait(), e.jobResults(), e.jobLogs(),
+			e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
 		grouped("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus()),
 		grouped("eval", "Inspect evaluations", e.evalList()),
 		grouped("input", "Preview and pack inputs", e.inputPreview(), e.inputPack()),
 		grouped("node", "Manage clients", e.nodeList(), e.nodeStatus(), e.nodeDrain(), e.nodeEligibility(), e.nodePurge(), e.nodeAdopt()),
 		grouped("region", "Manage the regions of the federation", e.regionList(), e.regionAccept(), e.regionRemove()),
 		grouped("server", "Manage servers", e.serverMembers(), e.serverLeave()),
-		grouped("standing", "Manage jobs that the cluster runs on a schedule or when data change", e.standingList(), e.standingStatus(), e.standingStart(), e.standingPause(), e.standingResume(), e.standingDelete()),
-		grouped("secret", "Manage the secrets that tasks use", e.secretPut(), e.secretList(), e.secretDelete(), e.secretKeygen(), e.secretReseal()),
+		grouped("standing", "Manage jobs that the cluster runs on a schedule or when data change", e.standingList(), e.standingStatus(),
+			e.standingStart(), e.standingPause(), e.standingResume(), e.standingDelete()),
+		grouped("secret", "Manage the secrets that tasks use", e.secretPut(), e.secretList(), e.secretDelete(), e.secretKeygen(),
+			e.secretReseal()),
 		grouped("namespace", "Manage namespaces", e.namespaceList(), e.namespaceApply(), e.namespaceDelete()),
 		e.aclCommand(),
 		grouped("tls", "Create and inspect certificates", e.tlsInit(), e.tlsCert(), e.tlsShow()),
 		grouped("gossip", "Create gossip encryption keys", e.gossipKeygen()),
-		grouped("operator", "Maintain the cluster", e.operatorRaft(), e.operatorAutopilot(), e.operatorLevel(), e.operatorSnapshot(), e.operatorKeyring(), e.operatorDebug()),
+		grouped("operator", "Maintain the cluster", e.operatorRaft(), e.operatorAutopilot(), e.operatorLevel(), e.operatorSnapshot(),
+			e.operatorKeyring(), e.operatorDebug()),
 	)
 	e.reportIdleFlags(root)
 	return root

@@ -105,7 +105,8 @@ func TestEveryCommandNamesTheExitCodes(t *testing.T) {
 
 func TestExitCodes(t *testing.T) {
 	for class, want := range map[sheaf.Class]int{
-		sheaf.Invalid: 2, sheaf.NotFound: 2, sheaf.Conflict: 2, sheaf.Unavailable: 1, sheaf.Internal: 1, sheaf.Denied: 1, sheaf.TimedOut: 124, sheaf.Unsupported: 2,
+		sheaf.Invalid: 2, sheaf.NotFound: 2, sheaf.Conflict: 2, sheaf.Unavailable: 1, sheaf.Internal: 1, sheaf.Denied: 1,
+		sheaf.TimedOut: 124, sheaf.Unsupported: 2,
 	} {
 		if got := exitCode(&sheaf.Error{Class: class}); got != want {
 			t.Errorf("%s: exit %d, want %d", class, got, want)

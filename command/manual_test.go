@@ -13,9 +13,10 @@ func TestManual(t *testing.T) {
 		t.Fatal(err)
 	}
 	for page, has := range map[string][]string{
-		"agent.1":            {".BR agent\\-job (1)\n", "\n\\fB\\-address\\fR \\fIURL\\fR\n"},
-		"agent-job.1":        {".SH SYNOPSIS\n.B agent job COMMAND\n", ".BR agent\\-job\\-run (1)\n"},
-		"agent-job-run.1":    {".SH NAME\nagent\\-job\\-run \\- run a job", "\n\\fB\\-o\\fR \\fIDIR\\fR\n", ".SH EXAMPLES\n.nf\n  agent job run job.hcl"},
+		"agent.1":     {".BR agent\\-job (1)\n", "\n\\fB\\-address\\fR \\fIURL\\fR\n"},
+		"agent-job.1": {".SH SYNOPSIS\n.B agent job COMMAND\n", ".BR agent\\-job\\-run (1)\n"},
+		"agent-job-run.1": {".SH NAME\nagent\\-job\\-run \\- run a job", "\n\\fB\\-o\\fR \\fIDIR\\fR\n",
+			".SH EXAMPLES\n.nf\n  agent job run job.hcl"},
 		"agent-acl-policy.1": {".SH SEE ALSO\n.BR agent\\-acl (1)\n"},
 	} {
 		b, err := os.ReadFile(filepath.Join(dir, page))

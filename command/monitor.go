@@ -20,7 +20,8 @@ func (e *env) monitorCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "monitor", Short: "Follow an agent's log", Args: args(0, "no arguments"),
 		Long: "Follows the log of the connected agent, or of another one, until interrupted.\n" +
-			"The level is independent of the agent's own: -level debug also shows records that the agent does not write to its log.\n\n" + exitHelp,
+			"The level is independent of the agent's own: -level debug also shows records that the agent does not write to its log.\n\n" +
+			exitHelp,
 		Example: "  agent monitor -level debug\n  agent monitor -node worker-3",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if node != "" && server != "" {
@@ -52,7 +53,8 @@ func (e *env) monitorCommand() *cobra.Command {
 			if c.Context().Err() != nil {
 				return nil
 			}
-			return sheaf.Unavailable.New("the agent ended the stream").WithHint("it may have stopped: `agent server members` lists the running agents")
+			return sheaf.Unavailable.New("the agent ended the stream").
+				WithHint("it may have stopped: `agent server members` lists the running agents")
 		},
 	}
 	c.Flags().StringVar(&o.Level, "level", "info", "show records of this `LEVEL` and above: debug, info, warn or error")

@@ -14,7 +14,8 @@ import (
 func (e *env) namespaceList() *cobra.Command {
 	var p pageFlags
 	c := &cobra.Command{
-		Use: "list", Short: "List namespaces", Long: "Lists the namespaces that your token can see.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Use: "list", Short: "List namespaces", Long: "Lists the namespaces that your token can see.\n\n" + exitHelp,
+		Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return list[sheaf.Namespace]{
 				page: &p, heading: []string{"NAME", "DESCRIPTION"},
@@ -40,7 +41,8 @@ func describeNamespace(n sheaf.Namespace) []string {
 func (e *env) namespaceApply() *cobra.Command {
 	var description string
 	c := &cobra.Command{
-		Use: "apply NAME", Short: "Create or change a namespace", Long: "Creates a namespace, or changes its description.\n\n" + exitHelp, Args: args(1, "one name"),
+		Use: "apply NAME", Short: "Create or change a namespace", Long: "Creates a namespace, or changes its description.\n\n" + exitHelp,
+		Args: args(1, "one name"),
 		RunE: func(c *cobra.Command, given []string) error {
 			client, err := e.client()
 			if err != nil {

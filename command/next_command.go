@@ -15,7 +15,8 @@ var commandLine = regexp.MustCompile(`\bagent( [a-z][a-z-]*)+`)
 
 // atHome are the commands, or groups of them, that use no agent, or always the connected one.
 var atHome = []string{
-	"completion", "dev", "fmt", "gossip", "help", "manual", "start", "tls", "job convert", "job init", "node adopt", "operator raft recover", "operator raft reset",
+	"completion", "dev", "fmt", "gossip", "help", "manual", "start", "tls", "job convert", "job init", "node adopt",
+	"operator raft recover", "operator raft reset",
 	"operator snapshot inspect", "secret keygen", "server leave",
 }
 
@@ -37,7 +38,8 @@ func (e *env) next(text string) string {
 			at = at.Commands()[sub]
 		}
 		name := strings.Join(words[:n], " ")
-		if n == 0 || at.HasSubCommands() || slices.ContainsFunc(atHome, func(c string) bool { return c == name || strings.HasPrefix(name, c+" ") }) {
+		if n == 0 || at.HasSubCommands() ||
+			slices.ContainsFunc(atHome, func(c string) bool { return c == name || strings.HasPrefix(name, c+" ") }) {
 			return line
 		}
 		return strings.Join(append([]string{"agent", name, "-region", region}, words[n:]...), " ")

@@ -26,7 +26,8 @@ func (e *env) nodeList() *cobra.Command {
 				},
 				id: func(n sheaf.Node) string { return string(n.ID) },
 				row: func(n sheaf.Node) []string {
-					return []string{fmt.Sprintf("%.8s", n.ID), n.Name, nodeStatus(n), fmt.Sprintf("%d MHz", n.Resources.CPU), mib(n.Resources.Memory), healthy(n)}
+					return []string{fmt.Sprintf("%.8s", n.ID), n.Name, nodeStatus(n), fmt.Sprintf("%d MHz", n.Resources.CPU),
+						mib(n.Resources.Memory), healthy(n)}
 				},
 			}.run(c.Context(), e)
 		},
@@ -67,7 +68,8 @@ func healthy(n sheaf.Node) string {
 
 func (e *env) nodeStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status NODE", Short: "Show a node", Long: "Shows a client. NODE is an ID, a unique prefix of one, or a name.\n\n" + exitHelp, Args: args(1, "one node"),
+		Use: "status NODE", Short: "Show a node", Long: "Shows a client. NODE is an ID, a unique prefix of one, or a name.\n\n" + exitHelp,
+		Args: args(1, "one node"),
 		RunE: func(c *cobra.Command, given []string) error {
 			client, err := e.client()
 			if err != nil {
@@ -83,7 +85,8 @@ func (e *env) nodeStatus() *cobra.Command {
 			rows := [][]string{
 				{"id", string(n.ID)}, {"name", n.Name}, {"status", string(n.Status)}, {"eligible", fmt.Sprint(n.Eligible)},
 				{"datacenter", n.Datacenter}, {"class", n.Class}, {"address", n.Address}, {"session", fmt.Sprint(n.Session)},
-				{"cpu", fmt.Sprintf("%d MHz", n.Resources.CPU)}, {"memory", mib(n.Resources.Memory)}, {"disk", mib(n.Resources.Disk)}, {"pids", fmt.Sprint(n.Resources.Pids)},
+				{"cpu", fmt.Sprintf("%d MHz", n.Resources.CPU)}, {"memory", mib(n.Resources.Memory)}, {"disk", mib(n.Resources.Disk)},
+				{"pids", fmt.Sprint(n.Resources.Pids)},
 			}
 			if n.Refuses != "" {
 				rows = append(rows, []string{"refusing", n.Refuses})

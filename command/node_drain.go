@@ -137,7 +137,8 @@ func (e *env) nodePurge() *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "purge NODE", Short: "Remove a node that is down",
-		Long: "Removes a node that is down from the cluster. If it holds the only copies of outputs, this needs -force, and the outputs are lost.\n\n" + exitHelp, Args: args(1, "one node"),
+		Long: "Removes a node that is down from the cluster. If it holds the only copies of outputs, this needs -force, and the outputs are lost.\n\n" +
+			exitHelp, Args: args(1, "one node"),
 		RunE: func(c *cobra.Command, given []string) error {
 			client, err := e.client()
 			if err != nil {

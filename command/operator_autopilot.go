@@ -11,7 +11,8 @@ import (
 )
 
 func (e *env) operatorAutopilot() *cobra.Command {
-	return grouped("autopilot", "Configure how servers become voters and are removed", e.autopilotGet(), e.autopilotSet(), e.autopilotState())
+	return grouped("autopilot", "Configure how servers become voters and are removed", e.autopilotGet(), e.autopilotSet(),
+		e.autopilotState())
 }
 
 func (e *env) printAutopilot(a api.AutopilotConfig) error {
@@ -111,7 +112,8 @@ func (e *env) autopilotState() *cobra.Command {
 			if ok, err := e.shaped(s, s.Leader); ok {
 				return err
 			}
-			fmt.Fprintf(e.out, "healthy            %v\nfailure tolerance  %d\nleader             %s\n\n", s.Healthy, s.FailureTolerance, s.Leader)
+			fmt.Fprintf(e.out, "healthy            %v\nfailure tolerance  %d\nleader             %s\n\n",
+				s.Healthy, s.FailureTolerance, s.Leader)
 			rows := [][]string{serverHeading}
 			for _, x := range s.Servers {
 				rows = append(rows, serverRow(x))

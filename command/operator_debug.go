@@ -29,7 +29,8 @@ func (e *env) operatorDebug() *cobra.Command {
 		Use: "debug", Short: "Collect diagnostics in a file", Args: args(0, "no arguments"),
 		Long: "Writes a bundle with diagnostics of the connected agent: its configuration, members, servers, raft, metrics, health, its log\n" +
 			"during the collection, and profiles of heap, goroutines and CPU.\n" +
-			"The bundle contains no secrets, tokens or outputs, but names of jobs and nodes. errors.txt lists missing parts.\n\n" + exitHelp,
+			"The bundle contains no secrets, tokens or outputs, but names of jobs and nodes. errors.txt lists missing parts.\n\n" +
+			exitHelp,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if duration < time.Second || duration > maxDebugDuration {
 				return usage("-duration %v: must be 1s to %v", duration, maxDebugDuration)

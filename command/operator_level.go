@@ -10,7 +10,8 @@ func (e *env) operatorLevel() *cobra.Command {
 	return &cobra.Command{
 		Use: "level", Short: "Show the level of the log's format, and the servers that hold it back", Args: args(0, "no arguments"),
 		Long: "Prints the level of the log's format. New features need a higher level, which the leader sets as soon as all servers support it.\n" +
-			"Until then every server can go back to its earlier version; afterwards earlier versions refuse its data directory.\n\n" + exitHelp,
+			"Until then every server can go back to its earlier version; afterwards earlier versions refuse its data directory.\n\n" +
+			exitHelp,
 		RunE: func(c *cobra.Command, _ []string) error {
 			client, err := e.client()
 			if err != nil {

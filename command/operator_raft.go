@@ -12,7 +12,8 @@ import (
 )
 
 func (e *env) operatorRaft() *cobra.Command {
-	return grouped("raft", "Manage the servers of the raft configuration", e.raftListPeers(), e.raftRemovePeer(), e.raftTransfer(), e.raftReset(), e.raftRecover())
+	return grouped("raft", "Manage the servers of the raft configuration", e.raftListPeers(), e.raftRemovePeer(), e.raftTransfer(),
+		e.raftReset(), e.raftRecover())
 }
 
 // contact formats the time since the leader's last contact with a server.
@@ -82,7 +83,8 @@ func (e *env) raftTransfer() *cobra.Command {
 	var id string
 	c := &cobra.Command{
 		Use: "transfer-leadership", Short: "Transfer leadership to another server", Args: args(0, "no arguments"),
-		Long: "Transfers leadership to the given voter, or to the one with the most complete log. Work continues, and clients find the new leader automatically.\n\n" + exitHelp,
+		Long: "Transfers leadership to the given voter, or to the one with the most complete log. Work continues, and clients find the new leader automatically.\n\n" +
+			exitHelp,
 		RunE: func(c *cobra.Command, _ []string) error {
 			client, err := e.client()
 			if err != nil {
@@ -101,7 +103,8 @@ func (e *env) raftReset() *cobra.Command {
 	c := &cobra.Command{
 		Use: "reset", Short: "Reset a server with a damaged store", Args: args(0, "no arguments"),
 		Long: "Moves the raft directory of a stopped server aside, and gives the server a new ID in the same cluster. When it starts,\n" +
-			"it replaces the old server and gets the state from the leader. The reset fails if no other server has the state.\n\n" + exitHelp,
+			"it replaces the old server and gets the state from the leader. The reset fails if no other server has the state.\n\n" +
+			exitHelp,
 		RunE: func(_ *cobra.Command, _ []string) error {
 			dir, err := dataDir(dir)
 			if err != nil {
@@ -169,7 +172,8 @@ func (e *env) raftRecover() *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&dir, "data-dir", "", "the agent's data `DIR`, as in its configuration")
-	c.Flags().StringArrayVar(&peers, "peer", nil, "a remaining server, as `ID=HOST:PORT` with its RPC port; repeat it for each one, including this server")
+	c.Flags().StringArrayVar(&peers, "peer", nil,
+		"a remaining server, as `ID=HOST:PORT` with its RPC port; repeat it for each one, including this server")
 	return c
 }
 

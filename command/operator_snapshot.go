@@ -77,7 +77,8 @@ func (e *env) snapshotRestore() *cobra.Command {
 	c := &cobra.Command{
 		Use: "restore FILE", Short: "Restore the state from a snapshot", Args: args(1, "one file"),
 		Long: "Replaces the state of all servers with a snapshot. Clients end the tasks of runs that are not in it, and keep those runs' results for a week.\n" +
-			"The file is verified first: a damaged one changes nothing. The leader saves the old state to server/replaced in its data directory.\n\n" + exitHelp,
+			"The file is verified first: a damaged one changes nothing. The leader saves the old state to server/replaced in its data directory.\n\n" +
+			exitHelp,
 		RunE: func(c *cobra.Command, given []string) error {
 			if _, err := inspectSnapshot(given[0]); err != nil {
 				return err

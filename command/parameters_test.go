@@ -30,7 +30,8 @@ func TestParameters(t *testing.T) {
 	startDev(t)
 	dir := t.TempDir()
 	single := write(t, filepath.Join(dir, "single.hcl"), "job \"single\" {\n"+parameterTask)
-	standing := write(t, filepath.Join(dir, "standing.hcl"), "job \"standing\" {\n  periodic {\n    cron = \"@yearly\"\n  }\n"+strings.Replace(parameterTask, "\"unit\" {\n", "\"unit\" {\n    default = \"EUR\"\n", 1))
+	standing := write(t, filepath.Join(dir, "standing.hcl"), "job \"standing\" {\n  periodic {\n    cron = \"@yearly\"\n  }\n"+
+		strings.Replace(parameterTask, "\"unit\" {\n", "\"unit\" {\n    default = \"EUR\"\n", 1))
 	for _, c := range []struct {
 		name string
 		args []string
@@ -44,7 +45,8 @@ func TestParameters(t *testing.T) {
 		{"run", []string{"job", "run", single, "-id", "one", "-param", "unit=${job.id}*", "-param", "day=1"}, 0, "", "one succeeded"},
 		{"its output", []string{"job", "logs", "one"}, 0, "1|${job.id}*", ""},
 		{"its status", []string{"job", "status", "one"}, 0, "parameters: day=1 unit=${job.id}*", ""},
-		{"a second later it is the same run", []string{"job", "run", single, "-id", "one", "-param", "unit=${job.id}*", "-param", "day=1", "-q"}, 0, "one\n", ""},
+		{"a second later it is the same run",
+			[]string{"job", "run", single, "-id", "one", "-param", "unit=${job.id}*", "-param", "day=1", "-q"}, 0, "one\n", ""},
 		{"with other values it is not", []string{"job", "run", single, "-id", "one", "-param", "unit=x"}, 2, "", "exists with another job"},
 		{"a schedule has no use for values", []string{"job", "run", standing, "-param", "unit=x"}, 2, "", "add -now"},
 		{"a schedule and a start", []string{"job", "run", standing, "-now", "-id", "two", "-param", "unit=x"}, 0, "", "two succeeded"},
@@ -53,9 +55,11 @@ func TestParameters(t *testing.T) {
 		{"the output of the start", []string{"job", "logs", "three"}, 0, "3|EUR", ""},
 		{"the same start", []string{"standing", "start", "standing", "-id", "three", "-param", "day=3", "-q"}, 0, "three\n", ""},
 		{"another start", []string{"standing", "start", "standing", "-id", "three"}, 2, "", "other values started it"},
-		{"a start with an unknown parameter", []string{"standing", "start", "standing", "-param", "dya=3"}, 2, "", "its parameters: day, unit"},
+		{"a start with an unknown parameter", []string{"standing", "start", "standing", "-param", "dya=3"}, 2, "",
+			"its parameters: day, unit"},
 	} {
-		if got := command(t.Context(), c.args...); got.code != c.code || !strings.Contains(got.out, c.out) || !strings.Contains(got.err, c.err) {
+		if got := command(t.Context(), c.args...); got.code != c.code || !strings.Contains(got.out, c.out) ||
+			!strings.Contains(got.err, c.err) {
 			t.Errorf("%s: code %d\n%s\n%s", c.name, got.code, got.out, got.err)
 		}
 	}

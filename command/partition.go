@@ -68,7 +68,8 @@ func (e *env) partitionList() *cobra.Command {
 	}
 	p.bind(c)
 	c.Flags().StringVar(&state, "state", "", "only partitions in this `STATE`")
-	c.Flags().StringVar(&order, "sort", "index", "sort by this `KEY`: index, duration, attempt or memory; all but index show the largest first")
+	c.Flags().StringVar(&order, "sort", "index",
+		"sort by this `KEY`: index, duration, attempt or memory; all but index show the largest first")
 	return c
 }
 
@@ -102,7 +103,8 @@ func partitionTook(p sheaf.Partition) time.Duration {
 
 func (e *env) partitionStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status JOB/PARTITION", Short: "Show a partition", Long: "Shows a partition and, if any failed, its attempts.\n\n" + exitHelp, Args: args(1, "one partition"),
+		Use: "status JOB/PARTITION", Short: "Show a partition", Long: "Shows a partition and, if any failed, its attempts.\n\n" + exitHelp,
+		Args: args(1, "one partition"),
 		RunE: func(c *cobra.Command, given []string) error {
 			run, n, err := e.partitionRef(given[0], true)
 			if err != nil {
@@ -123,7 +125,8 @@ func (e *env) partitionStatus() *cobra.Command {
 			for _, v := range p.Row {
 				rows = append(rows, []string{v.Name, v.Value})
 			}
-			rows = append(rows, [][]string{{"state", p.State.String()}, {"attempt", fmt.Sprint(p.Attempt)}, {"failures", strconv.Itoa(p.Failures)}, {"losses", strconv.Itoa(p.Losses)}}...)
+			rows = append(rows, [][]string{{"state", p.State.String()}, {"attempt", fmt.Sprint(p.Attempt)},
+				{"failures", strconv.Itoa(p.Failures)}, {"losses", strconv.Itoa(p.Losses)}}...)
 			if p.Node != "" {
 				rows = append(rows, []string{"node", sheaf.NameOfNode(p.Node)})
 			}
@@ -137,7 +140,8 @@ func (e *env) partitionStatus() *cobra.Command {
 				rows = append(rows, []string{"took", roundDuration(d).String()})
 			}
 			if m := p.MadeBy; m != nil {
-				rows = append(rows, []string{"output of", fmt.Sprintf("partition %d of run %s, reused because its task and shard are the same", m.Partition, m.Run)})
+				rows = append(rows, []string{"output of",
+					fmt.Sprintf("partition %d of run %s, reused because its task and shard are the same", m.Partition, m.Run)})
 			}
 			if p.Output != "" {
 				rows = append(rows, []string{"output", "sha256:" + p.Output})
@@ -168,7 +172,8 @@ func (e *env) tries(ctx context.Context, client *api.Client, run string, n int) 
 		}
 		lines := strings.TrimSpace(t.Stderr)
 		last := lines[strings.LastIndexByte(lines, '\n')+1:]
-		rows = append(rows, []string{fmt.Sprint(t.Attempt), t.Outcome, code, roundDuration(time.Duration(t.DurationMs) * time.Millisecond).String(), t.NodeName, last})
+		rows = append(rows, []string{fmt.Sprint(t.Attempt), t.Outcome, code,
+			roundDuration(time.Duration(t.DurationMs) * time.Millisecond).String(), t.NodeName, last})
 	}
 	if slices.ContainsFunc(got.Tries, func(t api.Try) bool { return t.KeptFiles > 0 }) {
 		e.hint("outputs of failed attempts: agent job results %s -failed -partition %d -o DIR", e.named(sheaf.RunID(run)), n)

@@ -82,8 +82,11 @@ func TestSweepFlag(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []sheaf.Parameter{{Name: "lr", Values: []string{"0.10", "1e-3"}}, {Name: "city", Values: []string{"New York, NY", "Paris"}}, {Name: "seed", Values: []string{"1..3"}}}
-	if !slices.EqualFunc(job.Split.Sweep, want, func(a, b sheaf.Parameter) bool { return a.Name == b.Name && slices.Equal(a.Values, b.Values) }) {
+	want := []sheaf.Parameter{{Name: "lr", Values: []string{"0.10", "1e-3"}}, {Name: "city", Values: []string{"New York, NY", "Paris"}},
+		{Name: "seed", Values: []string{"1..3"}}}
+	if !slices.EqualFunc(job.Split.Sweep, want, func(a, b sheaf.Parameter) bool {
+		return a.Name == b.Name && slices.Equal(a.Values, b.Values)
+	}) {
 		t.Errorf("the sweep is %q", job.Split.Sweep)
 	}
 	for _, wrong := range []string{"lr", "=1", "lr=", "lr=1\n2", "lr=0.1..0.5", "lr=1..99999999"} {

@@ -40,7 +40,8 @@ func (e *env) planRegions(ctx context.Context, client *api.Client, job *sheaf.Jo
 		}
 		return err
 	}
-	fmt.Fprintf(e.out, "job %q would run %s over %s\n", job.Name, counted(p.Partitions, "partition"), counted(len(p.Placement.Regions), "region"))
+	fmt.Fprintf(e.out, "job %q would run %s over %s\n",
+		job.Name, counted(p.Partitions, "partition"), counted(len(p.Placement.Regions), "region"))
 	e.planStarts(job, p.Changes)
 	e.planParameters(job.Parameters)
 	for _, r := range p.Placement.Regions {

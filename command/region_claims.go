@@ -18,7 +18,8 @@ func (e *env) regionAccept() *cobra.Command {
 	return &cobra.Command{
 		Use: "accept REGION", Short: "Take work again of a region that was restored", Args: args(1, "one region"),
 		Long: "After a region was restored from a snapshot, or rebuilt as another cluster, it may have forgotten runs whose outputs lie here.\n" +
-			"So this region takes no work of it until you accept its state. Then it deletes the outputs of runs that the other one no longer knows.\n\n" + exitHelp,
+			"So this region takes no work of it until you accept its state. Then it deletes the outputs of runs that the other one no longer knows.\n\n" +
+			exitHelp,
 		RunE: func(c *cobra.Command, given []string) error {
 			client, err := e.client()
 			if err != nil {
@@ -61,7 +62,8 @@ func (e *env) regionRemove() *cobra.Command {
 				return err
 			}
 			if len(has.Remember) > 0 {
-				e.warn(fmt.Sprintf("these servers did not answer and still know region %s: %s; repeat the command when they are back", given[0], strings.Join(has.Remember, ", ")))
+				e.warn(fmt.Sprintf("these servers did not answer and still know region %s: %s; repeat the command when they are back",
+					given[0], strings.Join(has.Remember, ", ")))
 			}
 			if ok, err := e.shaped(has, given[0]); ok {
 				return err
@@ -81,13 +83,15 @@ func lossOf(region string, c api.RegionClaims) []string {
 		lines = append(lines, fmt.Sprintf("%s of this region have partitions in region %s", counted(c.Runs, "unfinished run"), region))
 	}
 	if c.Assigned > 0 {
-		lines = append(lines, fmt.Sprintf("%s that it has will run elsewhere, or fail if only region %s can read their inputs", counted(c.Assigned, "partition"), region))
+		lines = append(lines, fmt.Sprintf("%s that it has will run elsewhere, or fail if only region %s can read their inputs",
+			counted(c.Assigned, "partition"), region))
 	}
 	if c.Outputs > 0 {
 		lines = append(lines, counted(c.Outputs, "output")+" of this region's runs will be lost")
 	}
 	if c.Shares > 0 {
-		lines = append(lines, fmt.Sprintf("%s of region %s will be deleted here, with %s", counted(c.Shares, "run"), region, counted(c.ShareOutputs, "output")))
+		lines = append(lines, fmt.Sprintf("%s of region %s will be deleted here, with %s",
+			counted(c.Shares, "run"), region, counted(c.ShareOutputs, "output")))
 	}
 	if lines == nil {
 		lines = append(lines, fmt.Sprintf("region %s has no runs or outputs in common with this region", region))

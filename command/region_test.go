@@ -37,8 +37,11 @@ func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
 			meeting = ports[3].(int)
 		}
 		dir := t.TempDir()
-		text := fmt.Sprintf("name = \"%s1\"\ndata_dir = %q\nlog_level = \"error\"\nports {\n  http = %d\n  rpc = %d\n  gossip = %d\n  federation = %d\n}\n", append([]any{region, dir}, ports[:]...)...) +
-			"server {\n  enabled = true\n}\nclient {\n  enabled = true\n  drivers = [\"exec\"]\n}\nfederation {\n  name = \"" + region + "\"\n" + more + "}\n"
+		text := fmt.Sprintf(
+			"name = \"%s1\"\ndata_dir = %q\nlog_level = \"error\"\nports {\n  http = %d\n  rpc = %d\n  gossip = %d\n  federation = %d\n}\n",
+			append([]any{region, dir}, ports[:]...)...) +
+			"server {\n  enabled = true\n}\nclient {\n  enabled = true\n  drivers = [\"exec\"]\n}\nfederation {\n  name = \"" + region +
+			"\"\n" + more + "}\n"
 		extra := write(t, filepath.Join(dir, "extra.hcl"), config[region])
 		return started(t, "start", "-config", write(t, filepath.Join(dir, "agent.hcl"), text), "-config", extra)
 	}
@@ -60,7 +63,8 @@ func startRegionsWith(t *testing.T, config map[string]string) (stopEU func()) {
 		t.FailNow()
 	}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // polls: the regions meet over the network
-		if got := command(t.Context(), "region", "list", "-t", "{{range .}}{{.name}}={{.reachable}} {{end}}"); got.out == "eu=true us=true \n" {
+		if got := command(t.Context(), "region", "list", "-t",
+			"{{range .}}{{.name}}={{.reachable}} {{end}}"); got.out == "eu=true us=true \n" {
 			break
 		} else if time.Now().After(deadline) {
 			t.Fatalf("the regions do not meet: %+v", got)
@@ -76,7 +80,8 @@ func TestRegions(t *testing.T) {
 	stopEU := startRegions(t)
 	ctx := context.Background()
 	dir := t.TempDir()
-	job := write(t, filepath.Join(dir, "job.hcl"), "job \"words\" {\n  count = 2\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"echo $SHEAF_REGION > $SHEAF_OUTPUT_ALL/$SHEAF_PARTITION_INDEX\"]\n    }\n  }\n  output \"all\" {\n    path = \"/all\"\n  }\n}\n")
+	job := write(t, filepath.Join(dir, "job.hcl"),
+		"job \"words\" {\n  count = 2\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"echo $SHEAF_REGION > $SHEAF_OUTPUT_ALL/$SHEAF_PARTITION_INDEX\"]\n    }\n  }\n  output \"all\" {\n    path = \"/all\"\n  }\n}\n")
 	check := func(args string, code int, out, says string) {
 		t.Helper()
 		got := command(ctx, strings.Fields(args)...)
@@ -111,9 +116,13 @@ func TestRegions(t *testing.T) {
 		}
 	}
 	over := func(name, region, regions string) string {
-		return write(t, filepath.Join(dir, name+".hcl"), "job \""+name+"\" {\n"+region+"  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"echo ran\"]\n    }\n  }\n"+regions+"}\n")
+		return write(t, filepath.Join(dir, name+".hcl"),
+			"job \""+name+"\" {\n"+region+
+				"  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"sh\"\n      args = [\"-c\", \"echo ran\"]\n    }\n  }\n"+
+				regions+"}\n")
 	}
-	both := over("both", "", "  multiregion {\n    region \"eu\" {\n      count = 2\n    }\n    region \"us\" {\n      count = 1\n    }\n  }\n")
+	both := over("both", "",
+		"  multiregion {\n    region \"eu\" {\n      count = 2\n    }\n    region \"us\" {\n      count = 1\n    }\n  }\n")
 	check("job plan "+both, 0, "region us, the home of the run: 1 partition; 1 node can run it, with room for ", "")
 	check("job run -id both "+both, 0, "", "  region eu: 2 succeeded\n  region us: 1 succeeded\n")
 	check("job run -region eu -detach -id both "+both, 0, "both", "")
@@ -135,7 +144,8 @@ func TestRegions(t *testing.T) {
 	}
 
 	var rows []map[string]any
-	if got := command(ctx, "job", "list", "-region", "*", "-json"); json.Unmarshal([]byte(got.out), &rows) != nil || len(rows) != 3 || rows[0]["region"] != "eu" || rows[2]["region"] != "us" || rows[2]["id"] != "here" {
+	if got := command(ctx, "job", "list", "-region", "*", "-json"); json.Unmarshal([]byte(got.out), &rows) != nil || len(rows) != 3 ||
+		rows[0]["region"] != "eu" || rows[2]["region"] != "us" || rows[2]["id"] != "here" {
 		t.Errorf("as JSON: %s", got.out)
 	}
 	t.Run("environment", func(t *testing.T) {

@@ -129,7 +129,8 @@ func (e *env) checkResultAsInput(job *sheaf.Job, dir string) error {
 				dir, in.Name))
 		default:
 			return usage("the job would read its earlier result as input: %q is within input %q, and the glob matches it\n"+
-				"name a folder outside of the input with -o and remove the earlier result, or narrow the glob", filepath.Join(dir, file), in.Name)
+				"name a folder outside of the input with -o and remove the earlier result, or narrow the glob", filepath.Join(dir, file),
+				in.Name)
 		}
 	}
 	return nil

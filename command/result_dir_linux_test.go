@@ -46,7 +46,8 @@ func TestCommandsKeepTheUsersFiles(t *testing.T) {
   }
 }`)
 	wantExit(t, ExitDone, "", "job", "run", "-id", "good", "-sweep", "x=1", "-collect", "-o", "r", image)
-	if info, err := os.Stat("r/outputs/files/disk.img"); err != nil || info.Size() != 8<<20+2 || info.Sys().(*syscall.Stat_t).Blocks > 2048 {
+	if info, err := os.Stat("r/outputs/files/disk.img"); err != nil || info.Size() != 8<<20+2 ||
+		info.Sys().(*syscall.Stat_t).Blocks > 2048 {
 		t.Errorf("got %+v, %v; want a sparse file of 8 MiB", info, err)
 	}
 	wantExit(t, ExitUsage, "would replace", "job", "results", "good", "-o", "own")
@@ -116,7 +117,10 @@ func TestFullDiskKeepsTheFile(t *testing.T) {
 	if err := rewriteFile(file, large); err == nil {
 		t.Error("got no error from rewriteFile")
 	}
-	err := replaceFile(file, 0o644, "file", func([]byte) bool { return true }, func(f *os.File) error { _, err := f.Write(large); return err })
+	err := replaceFile(file, 0o644, "file", func([]byte) bool { return true }, func(f *os.File) error {
+		_, err := f.Write(large)
+		return err
+	})
 	if left, _ := os.ReadDir(dir); err == nil || len(left) != 1 {
 		t.Errorf("got %v and the files %v, want an error and no temporary file", err, left)
 	}
@@ -136,7 +140,8 @@ func TestInputWithinResult(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, input := range []string{"p/outputs/files", "p/outputs", "p/outputs/files/a.txt", "p/partitions", "p/stdout", "link"} {
-		wantExit(t, ExitUsage, "would replace its own input", "job", "run", "-local", "-input", input+":/in", "-each", "-o", "p", "--", "wc")
+		wantExit(t, ExitUsage, "would replace its own input", "job", "run", "-local", "-input", input+":/in", "-each", "-o", "p", "--",
+			"wc")
 		wantContent(t, "p/outputs/files/a.txt", "precious\n")
 	}
 	for _, input := range []string{"p/outputs/files-of-mine", "p/data"} {

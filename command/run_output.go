@@ -60,7 +60,8 @@ func (e *env) watchOutput(caller context.Context, c *api.Client, run string, uno
 	defer over()
 	v, every := e.view()
 	live, _ := v.(*bars)
-	p := &outputPrinter{env: e, client: c, run: run, unordered: unordered, stdout: taskStream{to: e.out, bars: live}, stderr: taskStream{to: e.err, bars: live}}
+	p := &outputPrinter{env: e, client: c, run: run, unordered: unordered, stdout: taskStream{to: e.out, bars: live},
+		stderr: taskStream{to: e.err, bars: live}}
 	ended := make(chan error, 1)
 	go func() {
 		err := p.follow(ctx, running)

@@ -39,7 +39,9 @@ func TestOutputOfEndedPartitions(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			read := filepath.Join(t.TempDir(), "read")
-			script := fmt.Sprintf("if [ $SHEAF_PARTITION_INDEX != %d ]; then until [ -e %s ]; do sleep 0.02; done; fi; echo of $SHEAF_PARTITION_INDEX", c.first, read)
+			script := fmt.Sprintf(
+				"if [ $SHEAF_PARTITION_INDEX != %d ]; then until [ -e %s ]; do sleep 0.02; done; fi; echo of $SHEAF_PARTITION_INDEX",
+				c.first, read)
 			out, in := io.Pipe()
 			code := make(chan int, 1)
 			go func() {
@@ -67,7 +69,8 @@ func (closedPipe) Write([]byte) (int, error) { return 0, syscall.EPIPE }
 
 // TestClosedOutput: a local run whose output nobody reads is stopped, as with `| head`.
 func TestClosedOutput(t *testing.T) {
-	if code := printing(closedPipe{}, "job", "run", "-local", "-count", "2", "--", "sh", "-c", "echo $SHEAF_PARTITION_INDEX; [ $SHEAF_PARTITION_INDEX = 0 ] || sleep 1000"); code != ExitCancelled {
+	if code := printing(closedPipe{}, "job", "run", "-local", "-count", "2", "--", "sh", "-c",
+		"echo $SHEAF_PARTITION_INDEX; [ $SHEAF_PARTITION_INDEX = 0 ] || sleep 1000"); code != ExitCancelled {
 		t.Errorf("exit %d, want %d", code, ExitCancelled)
 	}
 }
@@ -111,7 +114,8 @@ func TestLongOutputGoesOn(t *testing.T) {
 	defer agent.Close()
 	t.Setenv("SHEAF_TOKEN", "none")
 	var out strings.Builder
-	if code := printing(&out, "job", "run", "-unordered", "-address", agent.URL, "--", "true"); code != ExitDone || out.String() != "one\n"+log {
+	if code := printing(&out, "job", "run", "-unordered", "-address", agent.URL, "--", "true"); code != ExitDone ||
+		out.String() != "one\n"+log {
 		t.Errorf("exit %d, printed %q", code, out.String())
 	}
 }

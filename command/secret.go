@@ -25,7 +25,8 @@ func (e *env) secretPut() *cobra.Command {
 		Long: "Stores a secret, which jobs in its namespace use with a secret block in their task. The value comes from -from-file or stdin, " +
 			"not from an argument, which other users of the machine could see. It cannot be read back.\n\n" +
 			"After an update, runs that already have the old value on a node keep it there; others get the new one.\n\n" +
-			"  printf %s \"$PASSWORD\" | agent secret put db-password -job 'load-*'\n  agent secret put tls-key -from-file key.pem\n  agent secret put db-password -grant -job load -job report\n\n" + exitHelp,
+			"  printf %s \"$PASSWORD\" | agent secret put db-password -job 'load-*'\n  agent secret put tls-key -from-file key.pem\n  agent secret put db-password -grant -job load -job report\n\n" +
+			exitHelp,
 		Args: args(1, "the secret's name"),
 		RunE: func(c *cobra.Command, given []string) error {
 			if err := sheaf.CheckName("secret", given[0]); err != nil {
@@ -61,13 +62,15 @@ func (e *env) secretPut() *cobra.Command {
 			if ok, err := e.shaped(stub, stub.Name); ok {
 				return err
 			}
-			_, err = fmt.Fprintf(e.out, "secret %s of namespace %s, version %d, for %s\n", stub.Name, stub.Namespace, stub.Version, jobsText(stub.Jobs))
+			_, err = fmt.Fprintf(e.out, "secret %s of namespace %s, version %d, for %s\n",
+				stub.Name, stub.Namespace, stub.Version, jobsText(stub.Jobs))
 			return err
 		},
 	}
 	c.Flags().StringVar(&namespace, "namespace", "", secretNamespaceHelp)
 	c.Flags().StringVar(&file, "from-file", "", "read the value from `FILE`; - is stdin")
-	c.Flags().StringArrayVar(&jobs, "job", nil, "a `PATTERN` for the names of jobs that may use it, for example train-*; may be repeated; default: keep the current patterns, or allow all jobs for a new secret")
+	c.Flags().StringArrayVar(&jobs, "job", nil,
+		"a `PATTERN` for the names of jobs that may use it, for example train-*; may be repeated; default: keep the current patterns, or allow all jobs for a new secret")
 	c.Flags().BoolVar(&grant, "grant", false, "change only which jobs may use it, not the value")
 	c.Flags().BoolVar(&trim, "trim", false, "remove line breaks at the end of the value")
 	return c
@@ -92,7 +95,8 @@ func (e *env) secretValue(file string) ([]byte, error) {
 		return nil, fmt.Errorf("read the value: %w", err)
 	}
 	if len(value) > sheaf.MaxSecret {
-		return nil, sheaf.Invalid.New("the value is too long for a secret").WithField("value").WithLimitf("%d KiB", sheaf.MaxSecret>>10).WithHint("store large data where the task can fetch it, and only the access key as a secret")
+		return nil, sheaf.Invalid.New("the value is too long for a secret").WithField("value").WithLimitf("%d KiB", sheaf.MaxSecret>>10).
+			WithHint("store large data where the task can fetch it, and only the access key as a secret")
 	}
 	return value, nil
 }
@@ -109,16 +113,20 @@ func (e *env) secretList() *cobra.Command {
 	var p pageFlags
 	c := &cobra.Command{
 		Use: "list", Short: "List secrets, without their values",
-		Long: "Lists the secrets of a namespace, or with -namespace '*', of all namespaces that the token can read.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Long: "Lists the secrets of a namespace, or with -namespace '*', of all namespaces that the token can read.\n\n" + exitHelp,
+		Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return list[sheaf.SecretStub]{
 				page: &p, heading: []string{"NAMESPACE", "NAME", "VERSION", "UPDATED", "JOBS"},
 				read: func(ctx context.Context, client *api.Client) ([]sheaf.SecretStub, error) {
-					return pages(e, p, nil, func(r api.Read) ([]sheaf.SecretStub, api.Meta, error) { return client.Secrets(ctx, namespace, r) })
+					return pages(e, p, nil, func(r api.Read) ([]sheaf.SecretStub, api.Meta, error) {
+						return client.Secrets(ctx, namespace, r)
+					})
 				},
 				id: func(s sheaf.SecretStub) string { return s.Name },
 				row: func(s sheaf.SecretStub) []string {
-					return []string{s.Namespace, s.Name, fmt.Sprint(s.Version), s.Updated.Local().Format("2006-01-02 15:04:05"), jobsText(s.Jobs)}
+					return []string{s.Namespace, s.Name, fmt.Sprint(s.Version), s.Updated.Local().Format("2006-01-02 15:04:05"),
+						jobsText(s.Jobs)}
 				},
 			}.run(c.Context(), e)
 		},
@@ -132,7 +140,8 @@ func (e *env) secretDelete() *cobra.Command {
 	var namespace string
 	c := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a secret",
-		Long: "Deletes a secret. Runs that already have it on a node keep it there; on other nodes, they fail.\n\n" + exitHelp, Args: args(1, "the secret's name"),
+		Long: "Deletes a secret. Runs that already have it on a node keep it there; on other nodes, they fail.\n\n" + exitHelp,
+		Args: args(1, "the secret's name"),
 		RunE: func(c *cobra.Command, given []string) error {
 			client, err := e.client()
 			if err != nil {
@@ -163,7 +172,8 @@ func (e *env) secretKeygen() *cobra.Command {
 func (e *env) secretReseal() *cobra.Command {
 	return &cobra.Command{
 		Use: "reseal", Short: "Re-encrypt all secrets with the newest key",
-		Long: "Makes the leader re-encrypt all secrets that are not sealed with the first key in its file.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Long: "Makes the leader re-encrypt all secrets that are not sealed with the first key in its file.\n\n" + exitHelp,
+		Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			client, err := e.client()
 			if err != nil {

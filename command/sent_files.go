@@ -79,7 +79,8 @@ func (r *fileReader) find(host, as string, info fs.FileInfo) error {
 		return cause(err)
 	}
 	for _, e := range entries {
-		if _, skipped := slices.BinarySearch(r.skip, filepath.Join(host, e.Name())); skipped || e.IsDir() && slices.Contains(versions, e.Name()) {
+		if _, skipped := slices.BinarySearch(r.skip, filepath.Join(host, e.Name())); skipped ||
+			e.IsDir() && slices.Contains(versions, e.Name()) {
 			continue
 		}
 		info, err := os.Stat(filepath.Join(host, e.Name()))

@@ -13,7 +13,8 @@ import (
 
 func (e *env) serverMembers() *cobra.Command {
 	return &cobra.Command{
-		Use: "members", Short: "List the agents of the cluster", Long: "Lists the agents in the gossip pool, and marks the leader.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Use: "members", Short: "List the agents of the cluster",
+		Long: "Lists the agents in the gossip pool, and marks the leader.\n\n" + exitHelp, Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return list[api.Member]{
 				heading: []string{"NAME", "ROLE", "STATUS", "RPC", "LEADER"},
@@ -82,7 +83,8 @@ func (e *env) connected(ctx context.Context) (*api.Client, error) {
 	}
 	if here.Name != meant.Name || !here.Started.Equal(meant.Started) {
 		region := e.apiConfig().Region
-		return nil, usage("the connected agent, %s, is not in region %s: use -address to connect to the agent that you mean", here.Name, region)
+		return nil, usage("the connected agent, %s, is not in region %s: use -address to connect to the agent that you mean",
+			here.Name, region)
 	}
 	return client, nil
 }

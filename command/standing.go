@@ -162,7 +162,8 @@ func (e *env) hintStartValues(job *sheaf.Job) {
 }
 
 // standingCommand makes a command on one standing job.
-func (e *env) standingCommand(use, short, long string, do func(ctx context.Context, client *api.Client, namespace, name string) (sheaf.Standing, error)) *cobra.Command {
+func (e *env) standingCommand(use, short, long string,
+	do func(ctx context.Context, client *api.Client, namespace, name string) (sheaf.Standing, error)) *cobra.Command {
 	var namespace string
 	c := &cobra.Command{
 		Use: use + " NAME", Short: short, Long: long + "\n\n" + exitHelp, Args: args(1, "the job's name"),
@@ -218,7 +219,8 @@ func (e *env) standingStatus() *cobra.Command {
 }
 
 func (e *env) standingPause() *cobra.Command {
-	return e.standingCommand("pause", "Pause the schedule of a standing job", "Starts no runs until the job is resumed. Running ones go on, and starts that are due meanwhile are not made up for.",
+	return e.standingCommand("pause", "Pause the schedule of a standing job",
+		"Starts no runs until the job is resumed. Running ones go on, and starts that are due meanwhile are not made up for.",
 		func(ctx context.Context, client *api.Client, namespace, name string) (sheaf.Standing, error) {
 			return client.PauseStanding(ctx, namespace, name, true)
 		})
@@ -243,7 +245,8 @@ func (e *env) standingStart() *cobra.Command {
 	var f runFlags
 	c := &cobra.Command{
 		Use: "start NAME", Short: "Start a run of a standing job",
-		Long: "Starts a run now, independently of the schedule and even if it is paused, and shows its progress.\n\n" + exitHelp, Args: args(1, "the job's name"),
+		Long: "Starts a run now, independently of the schedule and even if it is paused, and shows its progress.\n\n" + exitHelp,
+		Args: args(1, "the job's name"),
 		RunE: func(c *cobra.Command, given []string) error {
 			f.detach = f.detach || f.hold
 			if err := e.checkFlags(c, &f); err != nil {
@@ -277,12 +280,15 @@ func (e *env) standingList() *cobra.Command {
 	var p pageFlags
 	c := &cobra.Command{
 		Use: "list", Short: "List standing jobs",
-		Long: "Lists the jobs of a namespace that the cluster runs on a schedule, or with -namespace '*', of all namespaces that the token can read.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Long: "Lists the jobs of a namespace that the cluster runs on a schedule, or with -namespace '*', of all namespaces that the token can read.\n\n" +
+			exitHelp, Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return list[sheaf.Standing]{
 				page: &p, heading: []string{"NAMESPACE", "NAME", "SCHEDULE", "NEXT START", "LATEST RUN", "STATUS"},
 				read: func(ctx context.Context, client *api.Client) ([]sheaf.Standing, error) {
-					return pages(e, p, nil, func(r api.Read) ([]sheaf.Standing, api.Meta, error) { return client.AllStanding(ctx, namespace, r) })
+					return pages(e, p, nil, func(r api.Read) ([]sheaf.Standing, api.Meta, error) {
+						return client.AllStanding(ctx, namespace, r)
+					})
 				},
 				id: func(x sheaf.Standing) string { return x.Name },
 				row: func(x sheaf.Standing) []string {

@@ -78,7 +78,8 @@ func TestMarkerFile(t *testing.T) {
 	startDev(t)
 	dir := t.TempDir()
 	job := func(more string) string {
-		blocks := fmt.Sprintf("input \"in\" {\nsource = %q\nmount = \"/in\"\n}\ntrigger {\non_change = [\"in\"]\npoll = \"1s\"\n%s\n}", dir, more)
+		blocks := fmt.Sprintf("input \"in\" {\nsource = %q\nmount = \"/in\"\n}\ntrigger {\non_change = [\"in\"]\npoll = \"1s\"\n%s\n}",
+			dir, more)
 		return scriptJob(t, "marked", blocks, "cat $SHEAF_INPUT_IN/data")
 	}
 	write(t, filepath.Join(dir, "data"), "ha")

@@ -85,7 +85,8 @@ func (e *env) startCommand() *cobra.Command {
 			}
 			conf.Insecure = conf.Insecure || insecure
 			if conf.DataDir == "" {
-				return usage("the agent has no data directory: set data_dir in the configuration, for example \"/var/lib/sheaf\", or use `agent dev`")
+				return usage(
+					"the agent has no data directory: set data_dir in the configuration, for example \"/var/lib/sheaf\", or use `agent dev`")
 			}
 			if conf.Server != nil && conf.Server.Enabled {
 				paceCollector(serverGCPercent)

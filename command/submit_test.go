@@ -21,7 +21,8 @@ func TestLostSubmissionIsRepeatedOnce(t *testing.T) {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status); io.WriteString(w, body) }
 	}
 	for name, lose := range map[string]http.HandlerFunc{
-		"leader":     problem(503, `{"code":"unavailable","detail":"forward the request","hint":"it may have been done: asking again is safe"}`),
+		"leader": problem(503,
+			`{"code":"unavailable","detail":"forward the request","hint":"it may have been done: asking again is safe"}`),
 		"timeout":    problem(504, `{"code":"timed_out","detail":"the servers did not answer in time"}`),
 		"connection": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
 	} {

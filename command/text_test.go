@@ -16,7 +16,8 @@ func TestFilesOfPowerShell(t *testing.T) {
 		return out
 	}
 	dir := t.TempDir()
-	file := write(t, filepath.Join(dir, "job.hcl"), wide("job \"j\" {\r\n  task \"t\" {\r\n    driver = \"exec\"\r\n    config {\r\n      command = \"true\"\r\n    }\r\n  }\r\n}\r\n"))
+	file := write(t, filepath.Join(dir, "job.hcl"),
+		wide("job \"j\" {\r\n  task \"t\" {\r\n    driver = \"exec\"\r\n    config {\r\n      command = \"true\"\r\n    }\r\n  }\r\n}\r\n"))
 	if out, _, err := run(t, "job", "validate", file); err != nil {
 		t.Errorf("%s, %v", out, err)
 	}

@@ -60,7 +60,8 @@ func (e *env) tlsCert() *cobra.Command {
 		Use: "cert", Short: "Create a certificate for an agent or a user", Args: args(0, "no arguments"),
 		Long: "Creates a certificate and its key, signed by the authority from `agent tls init`. It contains the role, region and name, so a\n" +
 			"client cannot pose as a server, or as another node. An agent that is both server and client needs -server.\n" +
-			"Agents also use their certificate for HTTPS: it is valid for localhost, 127.0.0.1, and the values of -dns and -ip.\n\n" + exitHelp,
+			"Agents also use their certificate for HTTPS: it is valid for localhost, 127.0.0.1, and the values of -dns and -ip.\n\n" +
+			exitHelp,
 		RunE: func(*cobra.Command, []string) error {
 			role, err := oneRole(is.server, is.client, is.cli)
 			if err != nil {
@@ -130,7 +131,8 @@ func (e *env) tlsShow() *cobra.Command {
 			var all []shownCertificate
 			var names []string
 			for _, cert := range certs {
-				s := shownCertificate{Subject: cert.Subject.CommonName, Authority: cert.IsCA, DNS: cert.DNSNames, From: cert.NotBefore, Until: cert.NotAfter}
+				s := shownCertificate{Subject: cert.Subject.CommonName, Authority: cert.IsCA, DNS: cert.DNSNames, From: cert.NotBefore,
+					Until: cert.NotAfter}
 				for _, ip := range cert.IPAddresses {
 					s.IPs = append(s.IPs, ip.String())
 				}
@@ -148,7 +150,8 @@ func (e *env) tlsShow() *cobra.Command {
 				if s.Authority {
 					role = "authority"
 				}
-				rows = append(rows, []string{s.Subject, role, s.Region, s.Name, s.Until.Format(time.DateOnly), strings.Join(append(s.DNS, s.IPs...), " ")})
+				rows = append(rows,
+					[]string{s.Subject, role, s.Region, s.Name, s.Until.Format(time.DateOnly), strings.Join(append(s.DNS, s.IPs...), " ")})
 			}
 			return e.table(rows)
 		},

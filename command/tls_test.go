@@ -33,7 +33,8 @@ func TestTLSFilesOfACluster(t *testing.T) {
 		want pki.Identity
 		base string
 	}{
-		{"-server -name s1 -ip 10.0.0.1,10.0.0.2 -dns s1.example.com", pki.Identity{Role: pki.Server, Region: "global", Name: "s1"}, "global-server-s1"},
+		{"-server -name s1 -ip 10.0.0.1,10.0.0.2 -dns s1.example.com", pki.Identity{Role: pki.Server, Region: "global", Name: "s1"},
+			"global-server-s1"},
 		{"-client -region eu -name c1 -days 30", pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}, "eu-client-c1"},
 		{"-cli", pki.Identity{Role: pki.CLI, Region: "global", Name: "operator"}, "global-cli-operator"},
 	} {
@@ -55,7 +56,8 @@ func TestTLSFilesOfACluster(t *testing.T) {
 		t.Fatalf("tls show: %s, %v", out, err)
 	}
 	s := shown[0]
-	if s.Role != pki.Server || s.Name != "s1" || strings.Join(s.IPs, " ") != "10.0.0.1 10.0.0.2 127.0.0.1 ::1" || strings.Join(s.DNS, " ") != "server.global.sheaf s1.server.global.sheaf s1.example.com localhost" {
+	if s.Role != pki.Server || s.Name != "s1" || strings.Join(s.IPs, " ") != "10.0.0.1 10.0.0.2 127.0.0.1 ::1" ||
+		strings.Join(s.DNS, " ") != "server.global.sheaf s1.server.global.sheaf s1.example.com localhost" {
 		t.Errorf("shown as %+v", s)
 	}
 	if days := time.Until(s.Until).Hours() / 24; days < 364 || days > 366 {

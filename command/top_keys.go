@@ -131,7 +131,8 @@ func (m *topModel) move(by int) {
 }
 
 func (m *topModel) press(key string) {
-	steps := map[string]int{"j": 1, "down": 1, "k": -1, "up": -1, "pgdown": m.height / 2, "pgup": -m.height / 2, "end": 1 << 24, "home": -1 << 24}
+	steps := map[string]int{"j": 1, "down": 1, "k": -1, "up": -1, "pgdown": m.height / 2, "pgup": -m.height / 2, "end": 1 << 24,
+		"home": -1 << 24}
 	switch q := &m.question; {
 	case steps[key] != 0:
 		m.move(steps[key])

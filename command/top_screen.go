@@ -72,7 +72,8 @@ func (m *topModel) foot() []string {
 func (m *topModel) content() (head, body []string) {
 	a, q := &m.answer, m.question
 	if q.view == topLog {
-		head = []string{fmt.Sprintf("%s/%d: the last %d lines of %s", printable(q.run), q.partition, topLogLines, map[bool]string{false: "stdout", true: "stderr"}[q.stderr]), ""}
+		head = []string{fmt.Sprintf("%s/%d: the last %d lines of %s",
+			printable(q.run), q.partition, topLogLines, map[bool]string{false: "stdout", true: "stderr"}[q.stderr]), ""}
 	}
 	switch {
 	case !m.current() && m.problem != nil:
@@ -110,7 +111,8 @@ func (m *topModel) overview() []string {
 		return m.paint(humanize.Comma(int64(n))+" "+text, style)
 	}
 	lines := []string{fmt.Sprintf("Last 24 h: %s, %s · %s · %s", count(a.totals.LastDay[sheaf.RunFailed], "failed", red),
-		count(a.totals.LastDay[sheaf.RunSucceeded], "succeeded", green), count(unfinished, "unfinished", yellow), a.at.Format(time.TimeOnly))}
+		count(a.totals.LastDay[sheaf.RunSucceeded], "succeeded", green), count(unfinished, "unfinished", yellow),
+		a.at.Format(time.TimeOnly))}
 	if a.standingMeta.Total > 0 {
 		lines = append(lines, counted(a.standingMeta.Total, "standing job")+", "+count(a.standingMeta.Troubled, "failed last time", red))
 		lines = append(lines, m.standingLines()...)
@@ -172,7 +174,8 @@ func (m *topModel) nodeLines() []string {
 		load := min(n.Load, 1)
 		filled := int(math.Ceil(load * topBar))
 		bar := strings.Repeat("█", filled) + m.paint(strings.Repeat("·", topBar-filled), dim)
-		rows = append(rows, []string{"  " + printable(n.Name), printable(nodeStatus(n)), fmt.Sprintf("%s %3.0f %%", bar, 100*load), printable(cmp.Or(n.Refuses, n.Avoided))})
+		rows = append(rows, []string{"  " + printable(n.Name), printable(nodeStatus(n)), fmt.Sprintf("%s %3.0f %%", bar, 100*load),
+			printable(cmp.Or(n.Refuses, n.Avoided))})
 	}
 	return aligned(rows)
 }

@@ -30,7 +30,8 @@ func (e *env) showVersion() error {
 
 func (e *env) versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Show the versions of this program and of the agent", Long: "Prints the version of this program and, if an agent answers, of that agent.\n\n" + exitHelp, Args: args(0, "no arguments"),
+		Use: "version", Short: "Show the versions of this program and of the agent",
+		Long: "Prints the version of this program and, if an agent answers, of that agent.\n\n" + exitHelp, Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			got := map[string]string{"client": e.version}
 			client, err := e.client()

@@ -30,7 +30,8 @@ func TestProgramVersion(t *testing.T) {
 // TestVersionFlag: -version shows what `agent version` shows where no agent answers.
 func TestVersionFlag(t *testing.T) {
 	for args, want := range map[string]string{
-		"-version": "client test\n", "--version": "client test\n", "-version -q": "test\n", "-version -json": "{\n  \"client\": \"test\"\n}\n",
+		"-version": "client test\n", "--version": "client test\n", "-version -q": "test\n",
+		"-version -json": "{\n  \"client\": \"test\"\n}\n",
 	} {
 		if out, _, err := run(t, strings.Fields(args)...); err != nil || out != want {
 			t.Errorf("agent %s printed %q (%v), want %q", args, out, err, want)

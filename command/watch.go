@@ -185,7 +185,8 @@ func ratesText(s sheaf.RunSummary) string {
 	for _, part := range []struct {
 		n    int
 		what string
-	}{{s.Partitions.Running, "running"}, {s.Partitions.Failed, "failed"}, {s.Partitions.Reused, "reused"}, {s.Partitions.Cancelled, "cancelled"}} {
+	}{{s.Partitions.Running, "running"}, {s.Partitions.Failed, "failed"}, {s.Partitions.Reused, "reused"},
+		{s.Partitions.Cancelled, "cancelled"}} {
 		if part.n > 0 {
 			parts = append(parts, humanize.Comma(int64(part.n))+" "+part.what)
 		}

@@ -36,5 +36,6 @@ func DecodeConfig(driver string, config []byte, into any) error {
 	if t, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && t.Field != "" {
 		field += "." + t.Field
 	}
-	return sheaf.Invalid.Errorf("config of driver %q cannot be read", driver).WithCause(err).WithField(field).WithHint("see the driver's arguments in the jobspec reference")
+	return sheaf.Invalid.Errorf("config of driver %q cannot be read", driver).WithCause(err).WithField(field).
+		WithHint("see the driver's arguments in the jobspec reference")
 }

@@ -70,7 +70,8 @@ func TestDecodeConfigNamesTheArgument(t *testing.T) {
 	for _, tt := range tests {
 		err := drivers.DecodeConfig("exec", []byte(tt.config), &c)
 		e, ok := errors.AsType[*sheaf.Error](err)
-		if !ok || e.Class != sheaf.Invalid || e.Field != tt.field || !strings.Contains(e.Error(), tt.says) || !strings.Contains(e.Error(), `"exec"`) {
+		if !ok || e.Class != sheaf.Invalid || e.Field != tt.field || !strings.Contains(e.Error(), tt.says) ||
+			!strings.Contains(e.Error(), `"exec"`) {
 			t.Errorf("%s: %#v (%v), want field %s and %q", tt.config, err, err, tt.field, tt.says)
 		}
 	}
@@ -91,7 +92,8 @@ func TestDecodeConfigKeepsBytes(t *testing.T) {
 	if err := drivers.DecodeConfig("exec", []byte(config), &c); err != nil {
 		t.Fatal(err)
 	}
-	if c.Command != "caf\xe9\n" || !slices.Equal(c.Args, []string{"\U000f00e9", "\xff\xfe\ufffd", "plain"}) || c.Labels["k\xe9"] != "v\xe8" || c.Any != "\xe7" {
+	if c.Command != "caf\xe9\n" || !slices.Equal(c.Args, []string{"\U000f00e9", "\xff\xfe\ufffd", "plain"}) ||
+		c.Labels["k\xe9"] != "v\xe8" || c.Any != "\xe7" {
 		t.Errorf("got %q", c)
 	}
 }

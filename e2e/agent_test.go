@@ -121,7 +121,8 @@ func (l *lockedBuffer) String() string {
 func startAgent(t *testing.T, extra ...string) *agent {
 	t.Helper()
 	a := &agent{t: t, dataDir: t.TempDir(), home: t.TempDir()}
-	a.args = append([]string{"dev", "-data-dir", a.dataDir, "-http-port", freePort(t), "-rpc-port", freePort(t), "-gossip-port", freePort(t)}, extra...)
+	a.args = append([]string{"dev", "-data-dir", a.dataDir, "-http-port", freePort(t), "-rpc-port", freePort(t), "-gossip-port",
+		freePort(t)}, extra...)
 	a.start()
 	t.Cleanup(a.stop)
 	return a

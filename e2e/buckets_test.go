@@ -22,7 +22,8 @@ func TestBuckets(t *testing.T) {
 	}
 	put := func(key, content string) {
 		t.Helper()
-		if _, err := backend.PutObject("data", key, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"}, strings.NewReader(content), int64(len(content)), nil); err != nil {
+		if _, err := backend.PutObject("data", key, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"},
+			strings.NewReader(content), int64(len(content)), nil); err != nil {
 			t.Fatal(err)
 		}
 	}

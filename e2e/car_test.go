@@ -61,7 +61,8 @@ func TestContentAddressed(t *testing.T) {
   }
 }`, source, glob))
 	}
-	for _, c := range [][2]string{{"car://" + good, "/in/*/*.txt"}, {"car://" + good + "#/in", "/*"}, {"ipfs://" + root, "/*/*"}, {"ipfs://" + root + "/in", "/*/*.txt"}} {
+	for _, c := range [][2]string{{"car://" + good, "/in/*/*.txt"}, {"car://" + good + "#/in", "/*"}, {"ipfs://" + root, "/*/*"},
+		{"ipfs://" + root + "/in", "/*/*.txt"}} {
 		out := filepath.Join(t.TempDir(), "result")
 		a.ok("job", "run", "-o", out, job(c[0], c[1]))
 		if got := read(t, out, "stdout"); got != want.String() {

@@ -40,7 +40,9 @@ job "first" {
     merge = "concat"
   }
 }
-`, in, task("shout", `for f in $SHEAF_INPUT_IN/*; do b=${f##*/}; mkdir -p $SHEAF_OUTPUT_OUT/d; tr a-z A-Z < $f > $SHEAF_OUTPUT_OUT/d/$b; echo "$b was $(cat $f)" > $SHEAF_OUTPUT_JOINED/all; done`))
+`, in,
+		task("shout",
+			`for f in $SHEAF_INPUT_IN/*; do b=${f##*/}; mkdir -p $SHEAF_OUTPUT_OUT/d; tr a-z A-Z < $f > $SHEAF_OUTPUT_OUT/d/$b; echo "$b was $(cat $f)" > $SHEAF_OUTPUT_JOINED/all; done`))
 	second = fmt.Sprintf(`
 job "second" {
   reuse = true
@@ -75,10 +77,12 @@ func TestChain(t *testing.T) {
 		t.Errorf("before there is a result: exit %d\n%s", r.code, r.stderr)
 	}
 	a.ok("job", "run", "-id", "first-1", first)
-	if r := a.cli("job", "plan", jobspec(t, strings.Replace(text2, "first/out", "first/outs", 1))); r.code != 2 || !strings.Contains(r.stderr, `it has "out", "joined"`) {
+	if r := a.cli("job", "plan", jobspec(t, strings.Replace(text2, "first/out", "first/outs", 1))); r.code != 2 ||
+		!strings.Contains(r.stderr, `it has "out", "joined"`) {
 		t.Errorf("an output that is not there: exit %d\n%s", r.code, r.stderr)
 	}
-	if got := a.ok("job", "plan", second); !strings.Contains(got, "result of run first-1") || !strings.Contains(got, fmt.Sprintf("%d partitions", n)) {
+	if got := a.ok("job", "plan", second); !strings.Contains(got, "result of run first-1") ||
+		!strings.Contains(got, fmt.Sprintf("%d partitions", n)) {
 		t.Errorf("the plan says:\n%s", got)
 	}
 	want := func(word7 string) (text string) {
@@ -137,7 +141,8 @@ func TestChain(t *testing.T) {
     mount  = "/all"
   }`))
 	a.ok("job", "run", "-detach", "-id", "held", held)
-	if r := a.cli("job", "delete", "first-1"); r.code == 0 || !strings.Contains(r.stderr, "held reads the result") && !strings.Contains(r.stderr, "taken over") {
+	if r := a.cli("job", "delete", "first-1"); r.code == 0 || !strings.Contains(r.stderr, "held reads the result") &&
+		!strings.Contains(r.stderr, "taken over") {
 		t.Errorf("what is read was deleted: exit %d\n%s", r.code, r.stderr)
 	}
 	a.ok("job", "stop", "held")

@@ -60,10 +60,12 @@ func TestCombine(t *testing.T) {
 	script := `cat $SHEAF_SHARD_FILE; find /models /samples -type f -exec cat {} +; echo`
 	a := startAgent(t)
 	for driver, config := range map[string]string{
-		"exec":       `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
-		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" + `args = ["sh", "-c", "` + script + `"]`,
+		"exec": `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
+		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
+			`args = ["sh", "-c", "` + script + `"]`,
 	} {
-		spec := jobspec(t, fmt.Sprintf(combined, samples, models, fmt.Sprintf("task \"t\" {\n driver = %q\n config {\n %s\n }\n }", driver, config)))
+		spec := jobspec(t,
+			fmt.Sprintf(combined, samples, models, fmt.Sprintf("task \"t\" {\n driver = %q\n config {\n %s\n }\n }", driver, config)))
 		var got []int
 		for line := range strings.Lines(a.ok("input", "preview", "-json", spec)) {
 			var s shardJSON

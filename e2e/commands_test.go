@@ -26,7 +26,8 @@ func TestFileChanges(t *testing.T) {
 		write(t, filepath.Join(in, fmt.Sprint(i)), "as it was listed\n")
 	}
 	// The first partition to run changes another's file, which the split has already recorded.
-	script := "if [ $SHEAF_PARTITION_INDEX = 0 ]; then echo more >> " + in + "/2; fi; if [ $SHEAF_PARTITION_INDEX = 2 ]; then while [ $(wc -c < " + in + "/2) = 17 ]; do sleep 0.02; done; fi"
+	script := "if [ $SHEAF_PARTITION_INDEX = 0 ]; then echo more >> " + in +
+		"/2; fi; if [ $SHEAF_PARTITION_INDEX = 2 ]; then while [ $(wc -c < " + in + "/2) = 17 ]; do sleep 0.02; done; fi"
 	r := a.cli("job", "run", "-id", "changes", jobspec(t, fmt.Sprintf(`
 job "changes" {
   input "in" {
@@ -67,7 +68,8 @@ func TestStop(t *testing.T) {
 	held := filepath.Join(in, "held")
 	write(t, held, "")
 	w := watch(t, held)
-	a.ok("job", "run", "-detach", "-id", "stopped", jobspec(t, shell("stopped", 2, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; sleep 1000; fi`, "")))
+	a.ok("job", "run", "-detach", "-id", "stopped",
+		jobspec(t, shell("stopped", 2, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; sleep 1000; fi`, "")))
 	a.until("stopped", "one is committed and one runs", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == 1 && len(w.running()) == 1
 	})
@@ -96,7 +98,9 @@ func TestJobTimeout(t *testing.T) {
 func TestStopAfter(t *testing.T) {
 	a := startAgent(t)
 	begun := t.TempDir()
-	r := a.cli("job", "run", "-id", "hopeless", jobspec(t, shell("hopeless", 2000, `: > `+begun+`/$SHEAF_PARTITION_INDEX; exit 9`, "failure {\n stop_after = 5\n }\n retry {\n attempts = 1\n }")))
+	r := a.cli("job", "run", "-id", "hopeless",
+		jobspec(t, shell("hopeless", 2000, `: > `+begun+`/$SHEAF_PARTITION_INDEX; exit 9`,
+			"failure {\n stop_after = 5\n }\n retry {\n attempts = 1\n }")))
 	s := a.status("hopeless")
 	if r.code != 3 || s.Status != sheaf.RunFailed {
 		t.Fatalf("exit %d, %+v", r.code, s.RunStub)
@@ -116,7 +120,8 @@ func TestNames(t *testing.T) {
 	spec := jobspec(t, shell("named", 1, "true", ""))
 	a.ok("job", "run", "-id", "first-1", spec)
 	a.ok("job", "run", "-id", "second-2", spec)
-	for ref, want := range map[string]sheaf.RunID{"first-1": "first-1", "first": "first-1", "f": "first-1", "named": "second-2", "last": "second-2", "sec": "second-2"} {
+	for ref, want := range map[string]sheaf.RunID{"first-1": "first-1", "first": "first-1", "f": "first-1", "named": "second-2",
+		"last": "second-2", "sec": "second-2"} {
 		if got := a.status(ref).ID; got != want {
 			t.Errorf("%q means %s, want %s", ref, got, want)
 		}
@@ -217,10 +222,12 @@ func TestPartial(t *testing.T) {
 			t.Errorf("%s: what is not committed is in the result", flag)
 		}
 	}
-	if got := a.ok("job", "logs", "-failed", "partial"); !strings.HasPrefix(got, "1@") || !strings.HasSuffix(got, "| bad luck\n") || strings.Count(got, "\n") != 1 {
+	if got := a.ok("job", "logs", "-failed", "partial"); !strings.HasPrefix(got, "1@") || !strings.HasSuffix(got, "| bad luck\n") ||
+		strings.Count(got, "\n") != 1 {
 		t.Errorf("the log of what failed is %q", got)
 	}
-	if got := a.ok("job", "logs", "-partition", "0", "-tail", "2", "partial"); strings.Count(got, "\n") != 2 || !strings.Contains(got, "| third\n") || !strings.HasSuffix(got, "| last\n") {
+	if got := a.ok("job", "logs", "-partition", "0", "-tail", "2", "partial"); strings.Count(got, "\n") != 2 ||
+		!strings.Contains(got, "| third\n") || !strings.HasSuffix(got, "| last\n") {
 		t.Errorf("the tail is %q", got)
 	}
 	followed := a.follow("job", "logs", "-f", "-partition", "2", "partial")

@@ -43,7 +43,8 @@ func TestConflictNamed(t *testing.T) {
 	write(t, second, "")
 	s := a.until("m", "the conflict is named", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
 	const text = `output "out": "d/same" was written by both partitions 0 and 1`
-	if c := s.Conflict; c.Output != "out" || c.Path != "d/same" || c.Partitions != [2]int{0, 1} || c.Directory || !strings.HasPrefix(c.Message, text) || s.Partitions.Succeeded != 2 || s.Status != sheaf.RunRunning {
+	if c := s.Conflict; c.Output != "out" || c.Path != "d/same" || c.Partitions != [2]int{0, 1} || c.Directory ||
+		!strings.HasPrefix(c.Message, text) || s.Partitions.Succeeded != 2 || s.Status != sheaf.RunRunning {
 		t.Errorf("%+v of %+v", c, s)
 	}
 	for _, shown := range []struct {
@@ -93,7 +94,8 @@ func TestConflictEndsRun(t *testing.T) {
 	if r.code != 3 || !strings.Contains(r.stdout+r.stderr, `"d/same" was written by both partitions 0 and 1`) {
 		t.Errorf("exit %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
-	if s := a.status("m"); s.Status != sheaf.RunFailed || s.Partitions.Succeeded != 2 || s.Partitions.Cancelled != 2 || s.Partitions.Failed != 0 {
+	if s := a.status("m"); s.Status != sheaf.RunFailed || s.Partitions.Succeeded != 2 || s.Partitions.Cancelled != 2 ||
+		s.Partitions.Failed != 0 {
 		t.Errorf("%+v", s)
 	}
 }
@@ -131,7 +133,8 @@ job "named" {
 	write(t, filepath.Join(in, "4"), "y")
 	a.ok("job", "run", "-detach", "-id", "second", spec)
 	s := a.until("second", "the conflict is named", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
-	if s.Conflict.Path != "y" || !slices.Equal(s.Conflict.Partitions[:], []int{1, 3}) || s.Partitions.Reused != 2 || s.Partitions.Succeeded != 1 {
+	if s.Conflict.Path != "y" || !slices.Equal(s.Conflict.Partitions[:], []int{1, 3}) || s.Partitions.Reused != 2 ||
+		s.Partitions.Succeeded != 1 {
 		t.Errorf("%+v of %+v", s.Conflict, s)
 	}
 	a.ok("job", "stop", "second")

@@ -16,8 +16,10 @@ func TestCount(t *testing.T) {
 	for _, c := range []struct{ driver, isolation, config string }{
 		{"exec", "partition", `command = "sh"` + "\n" + `args = ["-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
 		{"exec", "run", `command = "sh"` + "\n" + `args = ["-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
-		{"containerd", "partition", `image = "docker-archive:` + image + `"` + "\n" + `args = ["sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
-		{"containerd", "run", `image = "docker-archive:` + image + `"` + "\n" + `args = ["sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
+		{"containerd", "partition",
+			`image = "docker-archive:` + image + `"` + "\n" + `args = ["sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
+		{"containerd", "run",
+			`image = "docker-archive:` + image + `"` + "\n" + `args = ["sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
 	} {
 		t.Run(c.driver+" "+c.isolation, func(t *testing.T) {
 			spec := jobspec(t, `
@@ -50,7 +52,8 @@ job "count" {
 	t.Run("tasks keep the usual timer slack", func(t *testing.T) {
 		want := strings.Repeat(read(t, "/proc/self", "timerslack_ns"), 8)
 		for _, where := range []string{"-local", "-unordered"} {
-			if r := a.cli("job", "run", where, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.code != 0 || r.stdout != want {
+			if r := a.cli("job", "run", where, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.code != 0 ||
+				r.stdout != want {
 				t.Errorf("%s: exit %d, stdout %q, stderr %q", where, r.code, r.stdout, r.stderr)
 			}
 		}

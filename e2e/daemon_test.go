@@ -109,7 +109,8 @@ func TestServerAndClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	for dir, want := range map[string]string{
-		forbidden: "file_root", filepath.Dir(allowed): "file_root", allowed + "/../" + filepath.Base(forbidden): "without ..", allowed + "/link": "link",
+		forbidden: "file_root", filepath.Dir(allowed): "file_root", allowed + "/../" + filepath.Base(forbidden): "without ..",
+		allowed + "/link": "link",
 	} {
 		for name, r := range map[string]ran{
 			"preview": client.cli("input", "preview", "-json", jobspec(t, listing("denied", dir))),
@@ -130,7 +131,8 @@ func TestServerKilled(t *testing.T) {
 	server, client := startPair(t, in)
 	w := watch(t, held)
 	gate := filepath.Join(in, "gate")
-	client.ok("job", "run", "-detach", "-id", "orphan", jobspec(t, shell("orphan", 3, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; `+waiting(gate)+`; fi; echo done`, "")))
+	client.ok("job", "run", "-detach", "-id", "orphan",
+		jobspec(t, shell("orphan", 3, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; `+waiting(gate)+`; fi; echo done`, "")))
 	server.until("orphan", "two are committed and one runs", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == 2 && len(w.running()) == 1
 	})

@@ -101,7 +101,8 @@ func TestDataDirectories(t *testing.T) {
 	gossip := freePort(t)
 	startDaemon(t, "name = \"second\"\nregion = \"here\"\n"+portsBlock(t, gossip)+server)
 	before = contents(t, a.dataDir)
-	if r := try(a.dataDir, fmt.Sprintf("join = [\"127.0.0.1:%s\"]\n%s", gossip, daemon("here", client))); r.code != 1 || !strings.Contains(r.stderr, "the node belongs to cluster") {
+	if r := try(a.dataDir, fmt.Sprintf("join = [\"127.0.0.1:%s\"]\n%s", gossip, daemon("here", client))); r.code != 1 ||
+		!strings.Contains(r.stderr, "the node belongs to cluster") {
 		t.Errorf("of another cluster, by a client: exit %d, %s", r.code, r.stderr)
 	}
 	if diff := same(before, contents(t, a.dataDir)); diff != "" {
@@ -110,9 +111,11 @@ func TestDataDirectories(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "file")
 	write(t, file, "precious")
-	for what, dir := range map[string]string{"a file": file, "below a file": filepath.Join(file, "x"), "where nothing can be made": "/proc/sheaf"} {
+	for what, dir := range map[string]string{"a file": file, "below a file": filepath.Join(file, "x"),
+		"where nothing can be made": "/proc/sheaf"} {
 		for _, role := range []string{server, client} {
-			if r := try(dir, daemon("here", role)); r.code == 0 || r.code == 124 || !strings.Contains(r.stderr, "data directory") || !strings.Contains(r.stderr, dir) {
+			if r := try(dir, daemon("here", role)); r.code == 0 || r.code == 124 || !strings.Contains(r.stderr, "data directory") ||
+				!strings.Contains(r.stderr, dir) {
 				t.Errorf("%s as data directory of a %.6s: exit %d, %s", what, role, r.code, r.stderr)
 			}
 		}

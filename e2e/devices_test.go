@@ -70,7 +70,8 @@ job %q {
 	run("second", 4)
 	a.until("second", "it has used the other card", done)
 	for i := range 4 {
-		if got := a.ok("job", "logs", fmt.Sprint("second/", i)); !strings.HasSuffix(strings.TrimSpace(got), fmt.Sprint(1-int(card("first")[0]-'0'))) {
+		if got := a.ok("job", "logs", fmt.Sprint("second/", i)); !strings.HasSuffix(strings.TrimSpace(got),
+			fmt.Sprint(1-int(card("first")[0]-'0'))) {
 			t.Errorf("partition %d printed %q, and card %s is in use", i, got, card("first"))
 		}
 	}
@@ -80,7 +81,8 @@ job %q {
 	}
 	await(t, "the cards are gone", func() bool { return !strings.Contains(a.ok("node", "list", "-json"), "example.com/card") })
 	run("third", 1)
-	if got := a.ok("job", "explain", "third"); !strings.Contains(got, `needs 1 example.com/card of model "example" with 1GiB, the node has none`) {
+	if got := a.ok("job", "explain", "third"); !strings.Contains(got,
+		`needs 1 example.com/card of model "example" with 1GiB, the node has none`) {
 		t.Errorf("explained as %s", got)
 	}
 	write(t, filepath.Join(shared, "open-first"), "")

@@ -57,7 +57,9 @@ client {
 `, full))
 	gate := filepath.Join(t.TempDir(), "gate")
 	writing := func(name string, n int) string {
-		script := fmt.Sprintf("if [ $SHEAF_PARTITION_INDEX = 1 ]; then %s; fi; head -c %d /dev/zero > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX", waiting(gate), each<<20)
+		script := fmt.Sprintf(
+			"if [ $SHEAF_PARTITION_INDEX = 1 ]; then %s; fi; head -c %d /dev/zero > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX",
+			waiting(gate), each<<20)
 		return jobspec(t, shell(name, n, script, "output \"out\" {\n path = \"/out\"\n }\n"))
 	}
 	server.ok("job", "run", "-q", "-detach", "-id", "live", writing("live", 2))

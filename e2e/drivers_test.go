@@ -30,7 +30,8 @@ func TestDriversAgree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	linecount := containerdtest.Image{Ref: "sheaf.test/linecount:1", Files: map[string][]byte{"bin/linecount": program}, Entrypoint: []string{"/bin/linecount"}}
+	linecount := containerdtest.Image{Ref: "sheaf.test/linecount:1", Files: map[string][]byte{"bin/linecount": program},
+		Entrypoint: []string{"/bin/linecount"}}
 	configs := []struct{ driver, sizes, config string }{
 		{"exec", "7,1000", `command = "` + native + `"`},
 		{"wasm", "7,1000", `module = "` + goModule(t, "./demo/linecount") + `"`},

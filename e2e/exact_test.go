@@ -27,7 +27,8 @@ import (
 // pieces are the parts of random names: everything that Linux allows, including characters that are special in shells,
 // globs, URLs, templates and archives.
 var pieces = []string{
-	"a", "B", "7", " ", "  ", ".", "..x", "-", "_", "%", "%41", "%%", "#", "?", "*", "[a]", "{b,c}", "\\", "\\n", "'", `"`, "`", "$HOME", "${x}", "&", ";", "|", "<", ">", "~", "!", "=", ":", ",", "+", "@",
+	"a", "B", "7", " ", "  ", ".", "..x", "-", "_", "%", "%41", "%%", "#", "?", "*", "[a]", "{b,c}", "\\", "\\n", "'", `"`, "`", "$HOME",
+	"${x}", "&", ";", "|", "<", ">", "~", "!", "=", ":", ",", "+", "@",
 	"ä", "a\u0308", "한", "日本", "😀", "\u200b", "\u202e", "ſ", "\xff", "\xc3", "\n", "\t", "\x1b[31m", "\x7f", strings.Repeat("long", 40),
 }
 
@@ -96,7 +97,8 @@ func TestExact(t *testing.T) {
 	const files = 40
 	digester := goBuild(t, "./testdata/digester")
 	program := []byte(read(t, digester))
-	image := containerdtest.Image{Ref: "sheaf.test/digester:1", Files: map[string][]byte{"bin/digester": program}, Entrypoint: []string{"/bin/digester"}}
+	image := containerdtest.Image{Ref: "sheaf.test/digester:1", Files: map[string][]byte{"bin/digester": program},
+		Entrypoint: []string{"/bin/digester"}}
 	drivers := [][2]string{
 		{"exec", fmt.Sprintf("command = %q", digester)},
 		{"wasm", fmt.Sprintf("module = %q", goModule(t, "./testdata/digester"))},
@@ -171,7 +173,8 @@ func TestExact(t *testing.T) {
 		}},
 		{"bucket", printable, func(t *testing.T, id, dir string) string {
 			for path := range sums(t, dir) {
-				if _, err := client.FPutObject(t.Context(), "data", id+"/"+path, filepath.Join(dir, path), minio.PutObjectOptions{}); err != nil {
+				if _, err := client.FPutObject(t.Context(), "data", id+"/"+path, filepath.Join(dir, path),
+					minio.PutObjectOptions{}); err != nil {
 					t.Fatalf("%q: %v", path, err)
 				}
 			}

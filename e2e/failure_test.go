@@ -46,7 +46,8 @@ func TestRetries(t *testing.T) {
 		if p.Index == 3 {
 			want = 3
 		}
-		if got := strings.Count(read(t, tries, fmt.Sprint(p.Index)), "try"); got != want || p.State != sheaf.PartitionSucceeded || p.Attempt != uint32(want) {
+		if got := strings.Count(read(t, tries, fmt.Sprint(p.Index)), "try"); got != want || p.State != sheaf.PartitionSucceeded ||
+			p.Attempt != uint32(want) {
 			t.Errorf("partition %d ran %d times, is %s at attempt %d; want %d", p.Index, got, p.State, p.Attempt, want)
 		}
 	}
@@ -73,7 +74,8 @@ func TestPoison(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			out := filepath.Join(t.TempDir(), "result")
-			r := a.cli("job", "run", "-id", c.name, "-o", out, jobspec(t, shell(c.name, 10, poison, quickRetry+"\n"+outBlock+"\n"+c.failure)))
+			r := a.cli("job", "run", "-id", c.name, "-o", out,
+				jobspec(t, shell(c.name, 10, poison, quickRetry+"\n"+outBlock+"\n"+c.failure)))
 			if r.code != c.code {
 				t.Fatalf("exit %d, want %d:\n%s", r.code, c.code, r.stderr)
 			}

@@ -69,7 +69,8 @@ func collectFromContainer(t *testing.T, a *agent) {
 	folder := t.TempDir()
 	write(t, filepath.Join(folder, "lib/words.txt"), "hello\n")
 	image, out := "docker-archive:"+containerdtest.DockerArchive(t, containerdtest.Busybox(t)), filepath.Join(folder, "out")
-	a.ok("job", "run", "-image", image, "-file", filepath.Join(folder, "lib"), "-collect", "-o", out, "--", "sh", "-c", "cp lib/words.txt made.txt; ls /bin/busybox >>made.txt; echo x >>lib/words.txt; true")
+	a.ok("job", "run", "-image", image, "-file", filepath.Join(folder, "lib"), "-collect", "-o", out, "--", "sh", "-c",
+		"cp lib/words.txt made.txt; ls /bin/busybox >>made.txt; echo x >>lib/words.txt; true")
 	if text := read(t, out, "outputs/files/made.txt"); text != "hello\n/bin/busybox\n" {
 		t.Errorf("the container made %q", text)
 	}

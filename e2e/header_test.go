@@ -47,7 +47,8 @@ func TestOneHeader(t *testing.T) {
 	a.ok("job", "run", jobspec(t, tablesJob(in, "", "")))
 	write(t, filepath.Join(in, "e"), "name,n\n\"new\nline\",4")
 
-	a.ok("job", "run", "-id", "once", "-o", dir, jobspec(t, tablesJob(in, "header = 1", fmt.Sprintf("publish {\n to = \"file://%s\"\n }", to))))
+	a.ok("job", "run", "-id", "once", "-o", dir,
+		jobspec(t, tablesJob(in, "header = 1", fmt.Sprintf("publish {\n to = \"file://%s\"\n }", to))))
 	if p := a.status("once").Partitions; p.Reused != 4 || p.Succeeded != 1 {
 		t.Errorf("partitions: %+v", p)
 	}

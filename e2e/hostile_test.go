@@ -52,7 +52,8 @@ func TestHostileTasks(t *testing.T) {
 	write(t, filepath.Join(dir, "text.wasm"), "no module at all")
 	// A module with only a header has no _start; the other one imports a function that no host provides.
 	write(t, filepath.Join(dir, "startless.wasm"), "\x00asm\x01\x00\x00\x00")
-	write(t, filepath.Join(dir, "imports.wasm"), "\x00asm\x01\x00\x00\x00"+"\x01\x04\x01\x60\x00\x00"+"\x02\x0a\x01\x03env\x02no\x00\x00"+"\x03\x02\x01\x00"+"\x07\x0a\x01\x06_start\x00\x01"+"\x0a\x04\x01\x02\x00\x0b")
+	write(t, filepath.Join(dir, "imports.wasm"), "\x00asm\x01\x00\x00\x00"+"\x01\x04\x01\x60\x00\x00"+"\x02\x0a\x01\x03env\x02no\x00\x00"+
+		"\x03\x02\x01\x00"+"\x07\x0a\x01\x06_start\x00\x01"+"\x0a\x04\x01\x02\x00\x0b")
 	busybox := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
 	foreign := containerdtest.Busybox(t)
 	foreign.Arch = "s390x"
@@ -61,7 +62,8 @@ func TestHostileTasks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	grower := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/hostile:1", Files: map[string][]byte{"bin/hostile": program}, Entrypoint: []string{"/bin/hostile"}})
+	grower := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/hostile:1",
+		Files: map[string][]byte{"bin/hostile": program}, Entrypoint: []string{"/bin/hostile"}})
 	write(t, filepath.Join(dir, "broken.tar"), read(t, busybox)[:100000])
 	wasm := func(file, arg string) string {
 		return `module = "` + filepath.Join(dir, file) + `"` + "\n" + `args = ["` + arg + `"]`
@@ -90,21 +92,25 @@ func TestHostileTasks(t *testing.T) {
 		{"missing-program", "exec", `command = "/no/such/program"`, "", 1, `/no/such/program`},
 		{"wasm-loops", "wasm", wasm("hostile.wasm", "loop"), `timeout = "1s"`, 1, `timeout|timed out|1s`},
 		{"exec-hangs", "exec", shellConfig("sleep 1000"), `timeout = "300ms"`, 1, `timeout|timed out|300ms`},
-		{"container-hangs", "containerd", container("sleep 1000"), "timeout = \"300ms\"\nkill_timeout = \"200ms\"", 1, `timeout|timed out|300ms`},
+		{"container-hangs", "containerd", container("sleep 1000"), "timeout = \"300ms\"\nkill_timeout = \"200ms\"", 1,
+			`timeout|timed out|300ms`},
 		{"wasm-memory", "wasm", wasm("hostile.wasm", "grow"), "resources {\n memory = 64\n }", 1, `memory`},
 		{"exec-memory", "exec", `command = "` + native + `"` + "\n" + `args = ["grow"]`, "resources {\n memory = 64\n }", 1, `memory`},
-		{"container-memory", "containerd", `image = "docker-archive:` + grower + `"` + "\n" + `args = ["grow"]`, "resources {\n memory = 64\n }", 1, `memory`},
+		{"container-memory", "containerd", `image = "docker-archive:` + grower + `"` + "\n" + `args = ["grow"]`,
+			"resources {\n memory = 64\n }", 1, `memory`},
 		{"exec-pids", "exec", shellConfig(fork), "resources {\n pids = 16\n }", 1, `pids|process`},
 		{"container-pids", "containerd", container(fork), "resources {\n pids = 16\n }", 1, `pids|process`},
 		{"exec-links-out", "exec", shellConfig("ln -s /etc/passwd $SHEAF_OUTPUT_OUT/link"), "", 1, `link`},
 		{"container-links-out", "containerd", container("ln -s /etc/passwd /out/link"), "", 1, `link`},
 		{"wasm-links-out", "wasm", wasm("hostile.wasm", "link"), "", 1, `link`},
-		{"exec-over-disk", "exec", shellConfig("head -c 3000000 /dev/zero > $SHEAF_OUTPUT_OUT/big"), "resources {\n disk = 1\n }", 1, `disk|1 ?MiB`},
+		{"exec-over-disk", "exec", shellConfig("head -c 3000000 /dev/zero > $SHEAF_OUTPUT_OUT/big"), "resources {\n disk = 1\n }", 1,
+			`disk|1 ?MiB`},
 		{"one-path-twice", "exec", shellConfig("echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/same"), "", 3, `same.*0.*1`},
 		{"fifo", "exec", shellConfig("mkfifo $SHEAF_OUTPUT_OUT/pipe"), "", 1, `pipe`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := a.cli("job", "run", "-id", c.name, "-timeout", patience.String(), jobspec(t, oneTry(c.name, c.count, c.driver, c.config, c.task, "")))
+			r := a.cli("job", "run", "-id", c.name, "-timeout", patience.String(),
+				jobspec(t, oneTry(c.name, c.count, c.driver, c.config, c.task, "")))
 			if r.code != 3 {
 				t.Fatalf("exit %d, want 3:\n%s%s", r.code, r.stdout, r.stderr)
 			}

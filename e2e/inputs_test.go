@@ -121,7 +121,8 @@ func TestPreview(t *testing.T) {
     }
   }`, ""), "image*.jpg", "image[.jpg"),
 	} {
-		if r := a.cli("input", "preview", "-json", jobspec(t, text)); r.code != 2 || r.stdout != "" || !strings.Contains(r.stderr, "glob") && !strings.Contains(r.stderr, ".gif") {
+		if r := a.cli("input", "preview", "-json", jobspec(t, text)); r.code != 2 || r.stdout != "" ||
+			!strings.Contains(r.stderr, "glob") && !strings.Contains(r.stderr, ".gif") {
 			t.Errorf("%s: exit %d\n%s%s", what, r.code, r.stdout, r.stderr)
 		}
 	}
@@ -133,9 +134,10 @@ func TestTasksSeeTheirOwnFiles(t *testing.T) {
 	script := `find /input_images -type f; for f in $(find /input_images -type f); do if echo changed 2>/dev/null > $f; then echo WROTE $f; fi; done; if touch /input_images/volume1/new 2>/dev/null; then echo MADE; fi`
 	a := startAgent(t)
 	for driver, config := range map[string]string{
-		"exec":       `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
-		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" + `args = ["sh", "-c", "` + script + `"]`,
-		"wasm":       `module = "` + goModule(t, "./testdata/lister") + `"`,
+		"exec": `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
+		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
+			`args = ["sh", "-c", "` + script + `"]`,
+		"wasm": `module = "` + goModule(t, "./testdata/lister") + `"`,
 	} {
 		t.Run(driver, func(t *testing.T) {
 			task := fmt.Sprintf("task \"list\" {\n driver = %q\n config {\n %s\n }\n }", driver, config)

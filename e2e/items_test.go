@@ -31,7 +31,8 @@ func TestItems(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	command := []string{"-input", filepath.Join(dir, "in") + ":/in", "-each", "--", "sh", "-c", `printf "$(cat "$1")=%s[%s]\n" "$2" "$3"`, "sh", "{}", "{#}", "{/}"}
+	command := []string{"-input", filepath.Join(dir, "in") + ":/in", "-each", "--", "sh", "-c", `printf "$(cat "$1")=%s[%s]\n" "$2" "$3"`,
+		"sh", "{}", "{#}", "{/}"}
 
 	a := startAgent(t)
 	image := "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Busybox(t))

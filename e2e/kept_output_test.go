@@ -10,7 +10,10 @@ import (
 // the run is deleted. The run says how, and that files in working directories are not kept.
 func TestOutputsOfFailedTries(t *testing.T) {
 	a, dir := startAgent(t), filepath.Join(t.TempDir(), "failed")
-	spec := jobspec(t, shell("half", 2, `echo $SHEAF_PARTITION_INDEX.$SHEAF_ATTEMPT > "$SHEAF_OUTPUT_OUT/a b$SHEAF_PARTITION_INDEX"; echo rest > rest; [ $SHEAF_PARTITION_INDEX.$SHEAF_ATTEMPT != 1.1 ]`, `
+	spec := jobspec(t,
+		shell("half", 2,
+			`echo $SHEAF_PARTITION_INDEX.$SHEAF_ATTEMPT > "$SHEAF_OUTPUT_OUT/a b$SHEAF_PARTITION_INDEX"; echo rest > rest; [ $SHEAF_PARTITION_INDEX.$SHEAF_ATTEMPT != 1.1 ]`,
+			`
   retry {
     attempts = 2
     delay    = "1ms"

@@ -22,8 +22,10 @@ func TestShardLargerThanAChunk(t *testing.T) {
 	}
 	a := startAgent(t)
 	out := filepath.Join(t.TempDir(), "result")
-	a.ok("job", "run", "-input", dir+":/in", "-glob", "/*.txt", "-batch-size", fmt.Sprint(files*2/3), "-o", out, "-exec", "--", "sh", "-c", "wc -l < $SHEAF_SHARD_FILE; ls /in | wc -l")
-	if got, want := strings.Fields(read(t, out, "stdout")), fmt.Sprint([]int{files * 2 / 3, files * 2 / 3, files / 3, files / 3}); fmt.Sprint(got) != want {
+	a.ok("job", "run", "-input", dir+":/in", "-glob", "/*.txt", "-batch-size", fmt.Sprint(files*2/3), "-o", out, "-exec", "--", "sh", "-c",
+		"wc -l < $SHEAF_SHARD_FILE; ls /in | wc -l")
+	if got, want := strings.Fields(read(t, out, "stdout")),
+		fmt.Sprint([]int{files * 2 / 3, files * 2 / 3, files / 3, files / 3}); fmt.Sprint(got) != want {
 		t.Errorf("the tasks saw %v, want %s", got, want)
 	}
 }

@@ -16,7 +16,8 @@ func TestLogReaderEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := &agent{t: t, home: t.TempDir(), stderr: &lockedBuffer{}, exited: make(chan struct{})}
-	a.cmd = exec.Command(binary, "dev", "-log-level", "debug", "-http-port", freePort(t), "-rpc-port", freePort(t), "-gossip-port", freePort(t))
+	a.cmd = exec.Command(binary, "dev", "-log-level", "debug", "-http-port", freePort(t), "-rpc-port", freePort(t), "-gossip-port",
+		freePort(t))
 	a.cmd.Stdout, a.cmd.Stderr = w, w
 	if err := a.cmd.Start(); err != nil {
 		t.Fatal(err)

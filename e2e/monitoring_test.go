@@ -49,7 +49,8 @@ func TestAlerts(t *testing.T) {
 				t.Errorf("alerts_test.yml has no time at which %s %s", a[1], what)
 			}
 		}
-		if !strings.Contains(manual, "\n### "+a[1]+"\n") || !strings.Contains(read(t, monitoringDir+"/alerts.yml"), "/docs/monitoring.md#"+strings.ToLower(a[1])+"\n") {
+		if !strings.Contains(manual, "\n### "+a[1]+"\n") ||
+			!strings.Contains(read(t, monitoringDir+"/alerts.yml"), "/docs/monitoring.md#"+strings.ToLower(a[1])+"\n") {
 			t.Errorf("%s has no section in docs/monitoring.md, or no link to it", a[1])
 		}
 	}
@@ -80,7 +81,8 @@ func startPrometheus(t *testing.T, authority string, targets ...string) *prometh
 	}
 	at := "127.0.0.1:" + freePort(t)
 	said := &lockedBuffer{}
-	cmd := exec.Command(tool(t, "prometheus"), "--config.file="+dir+"/prometheus.yml", "--storage.tsdb.path="+dir+"/data", "--web.listen-address="+at, "--log.level=warn")
+	cmd := exec.Command(tool(t, "prometheus"), "--config.file="+dir+"/prometheus.yml", "--storage.tsdb.path="+dir+"/data",
+		"--web.listen-address="+at, "--log.level=warn")
 	cmd.Stderr = said
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -140,7 +142,8 @@ func TestMonitoring(t *testing.T) {
 	}
 	tls("init")
 	ports := map[string]string{"eu": freePort(t), "us": freePort(t)}
-	p := startPrometheus(t, keys+"/ca.pem", "127.0.0.1:"+ports["eu"], "127.0.0.1:"+ports["us"]) // first, since it looks at targets after 5 s
+	// first, since it looks at targets after 5 s
+	p := startPrometheus(t, keys+"/ca.pem", "127.0.0.1:"+ports["eu"], "127.0.0.1:"+ports["us"])
 	home := freePort(t)
 	region := func(name, federation, more string) *agent {
 		tls("cert", "-server", "-region", name, "-name", name)

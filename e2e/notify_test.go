@@ -22,7 +22,8 @@ func TestNotifications(t *testing.T) {
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
 		var n sheaf.Notification
-		if err := json.Unmarshal(b, &n); err != nil || strings.Contains(string(b), "printed by the task") || r.Header.Get("Webhook-Signature") == "" {
+		if err := json.Unmarshal(b, &n); err != nil || strings.Contains(string(b), "printed by the task") ||
+			r.Header.Get("Webhook-Signature") == "" {
 			t.Errorf("%v: the request is %v %s", err, r.Header, b)
 		}
 		mu.Lock()
@@ -77,7 +78,8 @@ job "notify" {
 	}
 	store("hook", "https://hooks.example.com"+path)
 	store("key", "key")
-	if r := a.cli("job", "run", "-detach", bad); r.code == 0 || !strings.Contains(r.stderr, "may not post") || strings.Contains(r.stderr, "very-secret") {
+	if r := a.cli("job", "run", "-detach", bad); r.code == 0 || !strings.Contains(r.stderr, "may not post") ||
+		strings.Contains(r.stderr, "very-secret") {
 		t.Errorf("a host that nobody has allowed: %+v", r)
 	}
 	store("hook", receiver.URL+path)
@@ -100,5 +102,7 @@ job "notify" {
 	if len(ids) != 2 || len(ids["failed first"]) != 2 || len(ids["recovered second"]) != 2 || refused == 0 {
 		t.Errorf("after %d refusals, the IDs are %v", refused, ids)
 	}
-	await(t, "the log knows that they were taken", func() bool { return !strings.Contains(a.ok("job", "status", "second"), "notification") })
+	await(t, "the log knows that they were taken", func() bool {
+		return !strings.Contains(a.ok("job", "status", "second"), "notification")
+	})
 }

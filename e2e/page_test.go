@@ -32,7 +32,8 @@ func TestPage(t *testing.T) {
 	runsForPage(c, mended)
 
 	cmd := exec.CommandContext(t.Context(), "node", "page/tour.mjs")
-	cmd.Env = append(os.Environ(), "AGENT="+binary, "PAGE="+c.servers[1].address, "TOKEN="+token.Secret, "READER="+reader.Secret, "MENDED="+mended, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "LOOKS="+os.Getenv("SHEAF_LOOKS"))
+	cmd.Env = append(os.Environ(), "AGENT="+binary, "PAGE="+c.servers[1].address, "TOKEN="+token.Secret, "READER="+reader.Secret,
+		"MENDED="+mended, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "LOOKS="+os.Getenv("SHEAF_LOOKS"))
 	out, err := cmd.CombinedOutput()
 	t.Log(strings.TrimSpace(string(out)))
 	if err != nil {
@@ -49,10 +50,12 @@ func runsForPage(c *trio, mended string) {
 		return fmt.Sprintf("input %q {\n source = \"job://%[1]s/out\"\n mount = \"/%[1]s\"\n}\n", job)
 	}
 	for _, job := range []string{
-		shell("photos", 1, `for i in $(seq 0 119); do head -c $((i*i)) /dev/zero > $SHEAF_OUTPUT_OUT/$(printf IMG_%04d.heic $i); done`, yearly+out),
+		shell("photos", 1, `for i in $(seq 0 119); do head -c $((i*i)) /dev/zero > $SHEAF_OUTPUT_OUT/$(printf IMG_%04d.heic $i); done`,
+			yearly+out),
 		shell("index", 1, "ls /photos > /out/names", reads("photos")+out+"trigger {\n on_change = [\"photos\"]\n}\n"),
 		shell("album", 1, "true", reads("index")+reads("photos")+yearly),
-		shell("backup", 1, "[ -e "+mended+" ] || { echo the disk is not mounted >&2; exit 1; }", yearly+once+"parameter \"disk\" {\n default = \"a\"\n}\n"),
+		shell("backup", 1, "[ -e "+mended+" ] || { echo the disk is not mounted >&2; exit 1; }",
+			yearly+once+"parameter \"disk\" {\n default = \"a\"\n}\n"),
 	} {
 		c.ok(a, "job", "run", jobspec(t, job))
 	}
@@ -71,7 +74,8 @@ func runsForPage(c *trio, mended string) {
 	thumbnails := shell("thumbnails", 1, `f=$(ls /photos); [ -e `+mended+` ] || case $SHEAF_PARTITION_INDEX in
 		3) echo "cannot decode <i>$f</i>" >&2; exit 3;; 4[012]) echo "$f is truncated" >&2; exit 4;; 7) sleep 2;; *) sleep 0.03;; esac`,
 		reads("photos")+once+"split {\n glob = \"/*.heic\"\n batch_size = 1\n}\n")
-	if r := a.cli("job", "run", "-id", "thumbnails-1", jobspec(t, strings.Replace(thumbnails, "count = 1", "", 1))); !strings.Contains(r.stderr, "116 succeeded, 4 failed") {
+	if r := a.cli("job", "run", "-id", "thumbnails-1",
+		jobspec(t, strings.Replace(thumbnails, "count = 1", "", 1))); !strings.Contains(r.stderr, "116 succeeded, 4 failed") {
 		t.Fatal(r.stderr)
 	}
 }

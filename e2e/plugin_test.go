@@ -56,7 +56,8 @@ func TestPlugins(t *testing.T) {
 	a := pluginAgent(t, dir, blocks)
 	status := a.ok("node", "status", nodeName(t, a))
 	for name, says := range map[string]string{
-		"example": "healthy", "mock": "healthy", "changed": "does not have the sha256", "crash": "the disk is on fire", "future": "version", "silent": "timeout",
+		"example": "healthy", "mock": "healthy", "changed": "does not have the sha256", "crash": "the disk is on fire", "future": "version",
+		"silent": "timeout",
 	} {
 		line := ""
 		for l := range strings.Lines(status) {
@@ -148,7 +149,8 @@ func TestPluginConfiguration(t *testing.T) {
 		"no sum":                     {plain, "  plugin \"p\" {\n  }\n", "sha256"},
 	} {
 		file := filepath.Join(t.TempDir(), "agent.hcl")
-		write(t, file, fmt.Sprintf("data_dir = %q\nclient {\n  enabled = true\n  plugin_dir = %q\n%s}\n%s", t.TempDir(), c.dir, c.plugins, portsBlock(t, freePort(t))))
+		write(t, file, fmt.Sprintf("data_dir = %q\nclient {\n  enabled = true\n  plugin_dir = %q\n%s}\n%s",
+			t.TempDir(), c.dir, c.plugins, portsBlock(t, freePort(t))))
 		r := runCLI(t, nil, "start", "-config", file)
 		if r.code == 0 || !strings.Contains(r.stderr, c.says) {
 			t.Errorf("%s: exit %d, %s; want %q", name, r.code, r.stderr, c.says)

@@ -80,12 +80,14 @@ func TestProvenance(t *testing.T) {
 
 	check := func(run string, got traced, made string, parts ...int) {
 		t.Helper()
-		if string(got.Run) != run || got.Job != "trace" || got.Task != "copy" || got.Driver != "exec" || got.Config["command"] != "/bin/sh" || len(got.MadeOf) != len(parts) || got.Parts != len(parts) {
+		if string(got.Run) != run || got.Job != "trace" || got.Task != "copy" || got.Driver != "exec" ||
+			got.Config["command"] != "/bin/sh" || len(got.MadeOf) != len(parts) || got.Parts != len(parts) {
 			t.Fatalf("%s: %+v", got.Path, got)
 		}
 		at := int64(0)
 		for i, p := range got.MadeOf {
-			if p.Partition != parts[i] || p.Attempt != 1 || p.Node != node || p.NodeName == "" || p.Started == nil || p.Offset != at && got.Files == 0 {
+			if p.Partition != parts[i] || p.Attempt != 1 || p.Node != node || p.NodeName == "" || p.Started == nil ||
+				p.Offset != at && got.Files == 0 {
 				t.Errorf("%s: part %d is %+v", got.Path, i, p)
 			}
 			at += p.Size
@@ -126,7 +128,8 @@ func TestProvenance(t *testing.T) {
 	a.ok("job", "run", "-id", "second", spec)
 	check("second", a.traced("second", "each/d/b/copy"), "first", 0)
 	check("second", a.traced("second", "partitions/0/stdout"), "first", 0)
-	if got := a.traced("second", "each/d/e/copy"); got.MadeOf[0].MadeBy != nil || got.MadeOf[0].Partition != 2 || got.MadeOf[0].Atoms[0].Identity == identity["/in/e"] {
+	if got := a.traced("second", "each/d/e/copy"); got.MadeOf[0].MadeBy != nil || got.MadeOf[0].Partition != 2 ||
+		got.MadeOf[0].Atoms[0].Identity == identity["/in/e"] {
 		t.Errorf("what ran anew: %+v", got)
 	}
 	text := a.ok("job", "results", "-provenance", "each/d/b/copy", "second")
@@ -135,7 +138,8 @@ func TestProvenance(t *testing.T) {
 			t.Errorf("%q is not in\n%s", want, text)
 		}
 	}
-	for path, want := range map[string]string{"each/nothing": "no file", "nope/x": "no output", "each/d/": "", "partitions/9/stdout": "no ended partition 9", "partitions/x": "no output", "stdout": ""} {
+	for path, want := range map[string]string{"each/nothing": "no file", "nope/x": "no output", "each/d/": "",
+		"partitions/9/stdout": "no ended partition 9", "partitions/x": "no output", "stdout": ""} {
 		if r := a.cli("job", "results", "-provenance", path, "second"); (r.code == 0) != (want == "") || !strings.Contains(r.stderr, want) {
 			t.Errorf("%s: exit %d\n%s", path, r.code, r.stderr)
 		}

@@ -41,7 +41,8 @@ func TestPublishAsCar(t *testing.T) {
   }`, to, blockGateway(t, car)))
 	script := `mkdir $SHEAF_OUTPUT_OUT/d; for i in 0 1 2 3 4; do echo $SHEAF_PARTITION_INDEX-$i > "$SHEAF_OUTPUT_OUT/d/part $SHEAF_PARTITION_INDEX$i.txt"; done; : > $SHEAF_OUTPUT_OUT/empty-$SHEAF_PARTITION_INDEX`
 	spec, out := carJob(t, "make", script, to, ""), filepath.Join(t.TempDir(), "result")
-	if r := a.cli("job", "plan", carJob(t, "make", script, "/elsewhere", "")); r.code != 5 || !strings.Contains(r.stdout+r.stderr, "may not write to car:///elsewhere") {
+	if r := a.cli("job", "plan", carJob(t, "make", script, "/elsewhere", "")); r.code != 5 ||
+		!strings.Contains(r.stdout+r.stderr, "may not write to car:///elsewhere") {
 		t.Errorf("a place that nobody may write to: exit %d, %s%s", r.code, r.stdout, r.stderr)
 	}
 	r := a.cli("job", "run", "-id", "one", "-o", out, spec)
@@ -60,7 +61,9 @@ func TestPublishAsCar(t *testing.T) {
 	checkCar(t, to, "one", cid)
 	checkCar(t, to, "two", cid)
 	reads := func(name, source string) string {
-		return jobspec(t, strings.ReplaceAll(shell(name, 1, "cd /in; find . -type f | sort | while read -r f; do echo \"$f:\"; cat \"$f\"; done", fmt.Sprintf(`
+		return jobspec(t,
+			strings.ReplaceAll(shell(name, 1, "cd /in; find . -type f | sort | while read -r f; do echo \"$f:\"; cat \"$f\"; done",
+				fmt.Sprintf(`
   input "in" {
     source = %q
     mount  = "/in"
@@ -90,11 +93,13 @@ func checkCar(t *testing.T, dir, run, cid string) {
 	if err := json.Unmarshal([]byte(read(t, dir, run, "manifest.json")), &m); err != nil {
 		t.Fatal(err)
 	}
-	if list := read(t, dir, run, m.List); m.Run != run || m.Root != cid || digestOf(list) != m.ListSHA256 || strings.Count(list, `"cid":"ba`) != strings.Count(list, "\n") {
+	if list := read(t, dir, run, m.List); m.Run != run || m.Root != cid || digestOf(list) != m.ListSHA256 ||
+		strings.Count(list, `"cid":"ba`) != strings.Count(list, "\n") {
 		t.Errorf("the manifest is %+v for %s, and the list:\n%s", m, cid, list)
 	}
 	folder := filepath.Dir(m.List)
-	if got, want := filesIn(t, filepath.Join(dir, run)), []string{m.List, m.Car, folder + "/result.json", "manifest.json"}; !slices.Equal(got, want) {
+	if got, want := filesIn(t, filepath.Join(dir, run)),
+		[]string{m.List, m.Car, folder + "/result.json", "manifest.json"}; !slices.Equal(got, want) {
 		t.Errorf("of %s there is %q, not %q", run, got, want)
 	}
 }
@@ -116,7 +121,8 @@ client {
   drivers = ["exec"]
 }`)
 	publisher := func(name string) *agent {
-		return startDaemon(t, fmt.Sprintf("name = %q\njoin = [\"127.0.0.1:%s\"]\n", name, gossip)+portsBlock(t, freePort(t))+fmt.Sprintf(`client {
+		return startDaemon(t, fmt.Sprintf("name = %q\njoin = [\"127.0.0.1:%s\"]\n",
+			name, gossip)+portsBlock(t, freePort(t))+fmt.Sprintf(`client {
   enabled = true
   drivers = ["wasm"]
   file_root %q {

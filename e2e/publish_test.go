@@ -113,7 +113,8 @@ func failing() func(http.ResponseWriter, *http.Request) bool {
 // client returns a client that bypasses any proxy.
 func (g *gateway) client(t *testing.T) *minio.Client {
 	t.Helper()
-	c, err := minio.New(g.url.Host, &minio.Options{Creds: credentials.NewStaticV4(s3Key, s3Secret, ""), Region: "us-east-1", BucketLookup: minio.BucketLookupPath})
+	c, err := minio.New(g.url.Host,
+		&minio.Options{Creds: credentials.NewStaticV4(s3Key, s3Secret, ""), Region: "us-east-1", BucketLookup: minio.BucketLookupPath})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +132,8 @@ func (g *gateway) fill(t *testing.T, bucket string, n int) map[string]string {
 		name, content := fmt.Sprintf("%03d/object-%05d.txt", i/100, i), fmt.Sprintf("content of %d\n", i)
 		want[name] = digestOf(content)
 		puts.Go(func() error {
-			_, err := c.PutObject(ctx, bucket, "in/"+name, strings.NewReader(content), int64(len(content)), minio.PutObjectOptions{DisableMultipart: true})
+			_, err := c.PutObject(ctx, bucket, "in/"+name, strings.NewReader(content), int64(len(content)),
+				minio.PutObjectOptions{DisableMultipart: true})
 			return err
 		})
 	}
@@ -280,7 +282,8 @@ func TestPublishToBucket(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		image := containerdtest.Image{Ref: "sheaf.test/copier:1", Files: map[string][]byte{"bin/copier": program}, Entrypoint: []string{"/bin/copier"}}
+		image := containerdtest.Image{Ref: "sheaf.test/copier:1", Files: map[string][]byte{"bin/copier": program},
+			Entrypoint: []string{"/bin/copier"}}
 		configs = append(configs,
 			[2]string{"wasm", `module = "` + goModule(t, "./testdata/copier") + `"`},
 			[2]string{"containerd", `image = "docker-archive:` + containerdtest.DockerArchive(t, image) + `"`})
@@ -318,7 +321,8 @@ func TestPublisherIsKilled(t *testing.T) {
 	want := g.fill(t, "data", n)
 	large := strings.Repeat("0123456789abcde\n", 33<<20/16) // uploaded in three parts, and the first to be published
 	want["00/large.txt"] = digestOf(large)
-	if _, err := g.client(t).PutObject(t.Context(), "data", "in/00/large.txt", strings.NewReader(large), int64(len(large)), minio.PutObjectOptions{}); err != nil {
+	if _, err := g.client(t).PutObject(t.Context(), "data", "in/00/large.txt", strings.NewReader(large), int64(len(large)),
+		minio.PutObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	gossip := freePort(t)
@@ -371,7 +375,8 @@ func TestPublisherIsKilled(t *testing.T) {
 			return true
 		})
 		t.Cleanup(release) // before the proxy closes
-		clients[name] = startDaemon(t, fmt.Sprintf("name = %q\njoin = [\"127.0.0.1:%s\"]\n", name, gossip)+portsBlock(t, freePort(t))+`client {
+		clients[name] = startDaemon(t, fmt.Sprintf("name = %q\njoin = [\"127.0.0.1:%s\"]\n",
+			name, gossip)+portsBlock(t, freePort(t))+`client {
   enabled = true
   drivers = ["exec"]`+buckets(t, endpoint)+`
 }`)
@@ -382,7 +387,8 @@ func TestPublisherIsKilled(t *testing.T) {
 		return err == nil && len(nodes) == 2
 	})
 	began := time.Now()
-	server.ok("job", "run", "-detach", "-id", "killed", jobspec(t, copyJob("exec", `command = "`+goBuild(t, "./testdata/copier")+`"`, 40, "")))
+	server.ok("job", "run", "-detach", "-id", "killed",
+		jobspec(t, copyJob("exec", `command = "`+goBuild(t, "./testdata/copier")+`"`, 40, "")))
 	var publisher string
 	select {
 	case publisher = <-reached:
@@ -425,7 +431,8 @@ func TestPublishToDirectory(t *testing.T) {
     to = "file://%s"
   }`, to)))
 	}
-	if r := a.cli("job", "run", "-id", "bad", publishing("bad", "echo x > $SHEAF_OUTPUT_OUT/all; exit $SHEAF_PARTITION_INDEX")); r.code != 3 {
+	if r := a.cli("job", "run", "-id", "bad",
+		publishing("bad", "echo x > $SHEAF_OUTPUT_OUT/all; exit $SHEAF_PARTITION_INDEX")); r.code != 3 {
 		t.Errorf("exit %d: %s", r.code, r.stderr)
 	}
 	if left := filesIn(t, to); len(left) > 0 {

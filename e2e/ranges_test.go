@@ -21,7 +21,8 @@ import (
 // refused.
 func TestRanges(t *testing.T) {
 	a := startAgent(t)
-	a.ok("job", "run", "-id", "file", jobspec(t, shell("file", 1, `printf 0123456789 > $SHEAF_OUTPUT_OUT/f; : > $SHEAF_OUTPUT_OUT/empty`, outBlock)))
+	a.ok("job", "run", "-id", "file",
+		jobspec(t, shell("file", 1, `printf 0123456789 > $SHEAF_OUTPUT_OUT/f; : > $SHEAF_OUTPUT_OUT/empty`, outBlock)))
 	sum := sha256.Sum256([]byte("0123456789"))
 	tag := fmt.Sprintf("\"%x\"", sum)
 	get := func(path string, header map[string]string) (*http.Response, string) {
@@ -79,10 +80,13 @@ func TestRanges(t *testing.T) {
 			header["If-Range"] = c.ifRange
 		}
 		resp, body := get(file+c.path, header)
-		if resp.StatusCode != c.status || resp.Header.Get("Content-Range") != c.content || c.status < 300 && (body != c.body || resp.ContentLength != int64(len(c.body))) {
-			t.Errorf("%s with %v: %d, %q, %q of %d bytes; want %d, %q, %q", c.path, header, resp.StatusCode, resp.Header.Get("Content-Range"), body, resp.ContentLength, c.status, c.content, c.body)
+		if resp.StatusCode != c.status || resp.Header.Get("Content-Range") != c.content ||
+			c.status < 300 && (body != c.body || resp.ContentLength != int64(len(c.body))) {
+			t.Errorf("%s with %v: %d, %q, %q of %d bytes; want %d, %q, %q",
+				c.path, header, resp.StatusCode, resp.Header.Get("Content-Range"), body, resp.ContentLength, c.status, c.content, c.body)
 		}
-		if c.path == "f" && c.status < 300 && (resp.Header.Get("ETag") != tag || resp.Header.Get("Repr-Digest") != "sha-256=:"+base64.StdEncoding.EncodeToString(sum[:])+":") {
+		if c.path == "f" && c.status < 300 && (resp.Header.Get("ETag") != tag ||
+			resp.Header.Get("Repr-Digest") != "sha-256=:"+base64.StdEncoding.EncodeToString(sum[:])+":") {
 			t.Errorf("%s with %v has tag %s and digest %s", c.path, header, resp.Header.Get("ETag"), resp.Header.Get("Repr-Digest"))
 		}
 		if c.status >= 400 && !strings.HasPrefix(body, "{") {
@@ -111,7 +115,8 @@ func TestRanges(t *testing.T) {
 	}
 	if resp, body := get("/v1/job/file/results", nil); resp.Header.Get("ETag") != fmt.Sprintf("\"%x\"", sha256.Sum256([]byte(body))) {
 		t.Errorf("the result's manifest has the tag %s", resp.Header.Get("ETag"))
-	} else if resp, _ := get("/v1/job/file/results", map[string]string{"If-None-Match": resp.Header.Get("ETag")}); resp.StatusCode != http.StatusNotModified {
+	} else if resp, _ := get("/v1/job/file/results",
+		map[string]string{"If-None-Match": resp.Header.Get("ETag")}); resp.StatusCode != http.StatusNotModified {
 		t.Errorf("the same manifest again: %d", resp.StatusCode)
 	}
 }

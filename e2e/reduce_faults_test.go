@@ -22,8 +22,9 @@ func TestReduceOfDrivers(t *testing.T) {
 	}
 	a := startAgent(t)
 	for driver, config := range map[string]string{
-		"wasm":       `module = "` + goModule(t, "./testdata/adder") + `"`,
-		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/adder:1", Files: map[string][]byte{"bin/adder": program}, Entrypoint: []string{"/bin/adder"}}) + `"`,
+		"wasm": `module = "` + goModule(t, "./testdata/adder") + `"`,
+		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/adder:1",
+			Files: map[string][]byte{"bin/adder": program}, Entrypoint: []string{"/bin/adder"}}) + `"`,
 	} {
 		out := filepath.Join(t.TempDir(), driver)
 		a.ok("job", "run", "-id", driver, "-o", out, jobspec(t, fmt.Sprintf(`

@@ -72,13 +72,16 @@ func TestReduce(t *testing.T) {
 		t.Errorf("the reduce printed %q", got)
 	}
 	s := a.status("sum")
-	if r := s.Reduce; r == nil || r.State != sheaf.PartitionSucceeded || r.Attempt != 2 || r.Failures != 1 || r.Index != 30 || s.Partitions.Total != 30 {
+	if r := s.Reduce; r == nil || r.State != sheaf.PartitionSucceeded || r.Attempt != 2 || r.Failures != 1 || r.Index != 30 ||
+		s.Partitions.Total != 30 {
 		t.Errorf("the reduce is %+v", s.Reduce)
 	}
-	if got := a.traced("sum", "total/sum"); got.Task != "add" || len(got.MadeOf) != 1 || got.MadeOf[0].Partition != 30 || got.MadeOf[0].Attempt != 2 || len(got.MadeOf[0].Atoms) != 2 {
+	if got := a.traced("sum", "total/sum"); got.Task != "add" || len(got.MadeOf) != 1 || got.MadeOf[0].Partition != 30 ||
+		got.MadeOf[0].Attempt != 2 || len(got.MadeOf[0].Atoms) != 2 {
 		t.Errorf("the sum comes from %+v", got)
 	}
-	if got := a.traced("sum", "partitions/30/stdout"); got.Task != "add" || len(got.MadeOf) != 1 || got.MadeOf[0].Partition != 30 || len(got.MadeOf[0].Atoms) != 2 {
+	if got := a.traced("sum", "partitions/30/stdout"); got.Task != "add" || len(got.MadeOf) != 1 || got.MadeOf[0].Partition != 30 ||
+		len(got.MadeOf[0].Atoms) != 2 {
 		t.Errorf("what the reduce printed comes from %+v", got)
 	}
 	if got := a.traced("sum", "all/numbers"); got.Task != "number" || got.Parts != 30 {

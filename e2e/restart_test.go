@@ -195,7 +195,8 @@ func (g *gated) finish(before []sheaf.Partition) []sheaf.Partition {
 			t.Errorf("partition %d lost what it printed last, and its stderr does not say so: %q", i, said)
 		}
 		stdout += got
-		if b := before[i]; b.State == sheaf.PartitionSucceeded && (p.Attempt != b.Attempt || !p.Ended.Equal(*b.Ended) || p.Output != b.Output || len(started[name]) != 1) {
+		if b := before[i]; b.State == sheaf.PartitionSucceeded &&
+			(p.Attempt != b.Attempt || !p.Ended.Equal(*b.Ended) || p.Output != b.Output || len(started[name]) != 1) {
 			t.Errorf("partition %d was committed, and is run again: before %+v, after %+v, begun by %v", i, b, p, started[name])
 		}
 		if p.State != sheaf.PartitionSucceeded || p.Failures != 0 {
@@ -238,7 +239,8 @@ func gatedConfigs(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	archive := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/gated:1", Files: map[string][]byte{"bin/gated": program}, Entrypoint: []string{"/bin/gated"}})
+	archive := containerdtest.DockerArchive(t,
+		containerdtest.Image{Ref: "sheaf.test/gated:1", Files: map[string][]byte{"bin/gated": program}, Entrypoint: []string{"/bin/gated"}})
 	return map[string]string{
 		"exec":       `command = "` + native + `"`,
 		"wasm":       `module = "` + goModule(t, "./testdata/gated") + `"`,

@@ -14,8 +14,9 @@ import (
 // TestResultTree lists a result's directories a page at a time, and reads a joined file. A damaged part is an error.
 func TestResultTree(t *testing.T) {
 	a := startAgent(t)
-	a.ok("job", "run", "-id", "tree", jobspec(t, shell("tree", 3, `cd /out; n=$SHEAF_PARTITION_INDEX; mkdir a; echo $n | tee a/$n a.txt a-$n > a0`,
-		"output \"out\" {\n path = \"/out\"\n merge = \"concat\"\n}\n")))
+	a.ok("job", "run", "-id", "tree",
+		jobspec(t, shell("tree", 3, `cd /out; n=$SHEAF_PARTITION_INDEX; mkdir a; echo $n | tee a/$n a.txt a-$n > a0`,
+			"output \"out\" {\n path = \"/out\"\n merge = \"concat\"\n}\n")))
 	c, listed := a.client(), ""
 	for r := (api.Read{Params: url.Values{"per_page": {"2"}}}); ; {
 		f, m, err := c.Folder(t.Context(), "tree", "out", r)

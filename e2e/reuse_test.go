@@ -86,7 +86,8 @@ func TestReuse(t *testing.T) {
 	}
 	write(t, filepath.Join(in, "05000"), "this one has changed\n")
 	write(t, filepath.Join(in, "07500a"), "this one is new\n")
-	if got := a.ok("job", "plan", "-diff", spec); !strings.Contains(got, "new: /in/07500a") || !strings.Contains(got, "changed: /in/05000") || !strings.Contains(got, "reused from run anew") {
+	if got := a.ok("job", "plan", "-diff", spec); !strings.Contains(got, "new: /in/07500a") ||
+		!strings.Contains(got, "changed: /in/05000") || !strings.Contains(got, "reused from run anew") {
 		t.Errorf("the plan does not say what runs, and why:\n%s", got)
 	}
 	second, p := run("second")
@@ -113,7 +114,8 @@ func TestReuse(t *testing.T) {
 		t.Errorf("nothing has changed, and the results are %q and %q", a.status("anew2").ResultSHA, a.status("third").ResultSHA)
 	}
 	for _, x := range a.partitions("third") {
-		if x.MadeBy == nil || x.MadeBy.Run == "second" && x.MadeBy.Partition != x.Index || x.State != sheaf.PartitionReused || x.Node == "" {
+		if x.MadeBy == nil || x.MadeBy.Run == "second" && x.MadeBy.Partition != x.Index || x.State != sheaf.PartitionReused ||
+			x.Node == "" {
 			t.Fatalf("partition %d is %+v, made by %+v", x.Index, x, x.MadeBy)
 		}
 	}
@@ -205,7 +207,8 @@ func TestReuseOfCounts(t *testing.T) {
 	job := func(count int, inputs string) string {
 		return jobspec(t, shell("counted", count, `echo $SHEAF_PARTITION_INDEX >> `+said+`
 [ $SHEAF_PARTITION_INDEX != 2 ] || [ -e `+said+`.may ] || exit 1
-echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/dev}/word 2> /dev/null)" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, `
+echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/dev}/word 2> /dev/null)" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`,
+			`
   reuse = true
   retry {
     attempts = 1

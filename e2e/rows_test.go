@@ -47,14 +47,16 @@ job "simulate" {
 		t.Errorf("results.csv is\n%s, want\n%s", got, want)
 	}
 	write(t, table, "name;temp (C);note\nnew;3;x\na;-1,5;\"two\nlines\"\nb;007;=1+1\n")
-	if got := results("two"); !strings.Contains(got, "new,3,x,succeeded,0,3|x|\n") || !strings.Contains(got, "b,007,'=1+1,reused,0,007|=1+1|\n") {
+	if got := results("two"); !strings.Contains(got, "new,3,x,succeeded,0,3|x|\n") ||
+		!strings.Contains(got, "b,007,'=1+1,reused,0,007|=1+1|\n") {
 		t.Errorf("with a new row, results.csv is\n%s", got)
 	}
 	if got := a.ok("partition", "list", "two"); !strings.Contains(got, `name=new temp (C)=3 note=x`) {
 		t.Errorf("the list of partitions is\n%s", got)
 	}
 	write(t, table, "name;temp (C);note\na;1\n")
-	if r := a.cli("job", "run", spec); r.code != 2 || !strings.Contains(r.stderr, "runs.csv:2: the table has 3 columns, and this row has 2") {
+	if r := a.cli("job", "run", spec); r.code != 2 ||
+		!strings.Contains(r.stderr, "runs.csv:2: the table has 3 columns, and this row has 2") {
 		t.Errorf("exit code %d:\n%s", r.code, r.stderr)
 	}
 }

@@ -67,8 +67,10 @@ job %q {
 	if err != nil {
 		t.Fatal(err)
 	}
-	archive := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/secrets:1", Files: map[string][]byte{"bin/secrets": program}, Entrypoint: []string{"/bin/secrets"}})
-	user := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/secrets-user:1", Files: map[string][]byte{"bin/secrets": program}, Entrypoint: []string{"/bin/secrets"}, User: "1234:1234"})
+	archive := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/secrets:1",
+		Files: map[string][]byte{"bin/secrets": program}, Entrypoint: []string{"/bin/secrets"}})
+	user := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/secrets-user:1",
+		Files: map[string][]byte{"bin/secrets": program}, Entrypoint: []string{"/bin/secrets"}, User: "1234:1234"})
 	configs := map[string]struct{ driver, config string }{
 		"exec":       {"exec", `command = "` + native + `"`},
 		"wasm":       {"wasm", `module = "` + goModule(t, "./testdata/secrets") + `"`},
@@ -111,13 +113,15 @@ job %q {
 	if failed.code != 3 || !strings.Contains(failed.stdout+failed.stderr, "it failed with ***") {
 		t.Errorf("a failure: exit %d\n%s%s", failed.code, failed.stdout, failed.stderr)
 	}
-	shown.WriteString(failed.stdout + failed.stderr + a.ok("job", "status", "failed") + a.ok("job", "status", "-json", "failed") + a.ok("secret", "list") + a.ok("secret", "list", "-json"))
+	shown.WriteString(failed.stdout + failed.stderr + a.ok("job", "status", "failed") + a.ok("job", "status", "-json", "failed") +
+		a.ok("secret", "list") + a.ok("secret", "list", "-json"))
 	if list := a.ok("secret", "list"); !strings.Contains(list, "token") || !strings.Contains(list, "*-1") {
 		t.Errorf("the list is\n%s", list)
 	}
 
 	a.ok("secret", "delete", "key")
-	if gone := a.cli("job", "run", job("exec-1", "exec", configs["exec"].config, "")); gone.code == 0 || !strings.Contains(gone.stderr, `has no secret "key"`) {
+	if gone := a.cli("job", "run", job("exec-1", "exec", configs["exec"].config, "")); gone.code == 0 ||
+		!strings.Contains(gone.stderr, `has no secret "key"`) {
 		t.Errorf("after it was deleted: exit %d, %s", gone.code, gone.stderr)
 	}
 	shown.WriteString(said(t, a))

@@ -31,7 +31,8 @@ func startTrio(t *testing.T, settings ...string) *trio {
 	daemon := func(name, gossip, role string) *agent {
 		a := &agent{t: t, dataDir: t.TempDir(), home: t.TempDir()}
 		file := filepath.Join(t.TempDir(), "agent.hcl")
-		write(t, file, fmt.Sprintf("name = %q\ndata_dir = %q\njoin = [\"127.0.0.1:%s\"]\n%s%s", name, a.dataDir, first, portsBlock(t, gossip), role+strings.Join(settings, "")))
+		write(t, file, fmt.Sprintf("name = %q\ndata_dir = %q\njoin = [\"127.0.0.1:%s\"]\n%s%s",
+			name, a.dataDir, first, portsBlock(t, gossip), role+strings.Join(settings, "")))
 		a.args = []string{"start", "-config", file}
 		ready = append(ready, a.begin())
 		t.Cleanup(a.stop)
@@ -48,7 +49,8 @@ func startTrio(t *testing.T, settings ...string) *trio {
 		if i > 0 {
 			gossip = freePort(t)
 		}
-		c.servers = append(c.servers, daemon(fmt.Sprintf("server-%d", i+1), gossip, fmt.Sprintf("server {\n enabled = true\n bootstrap_expect = 3\n secrets_key_file = %q\n }\n", keys)))
+		c.servers = append(c.servers, daemon(fmt.Sprintf("server-%d", i+1), gossip,
+			fmt.Sprintf("server {\n enabled = true\n bootstrap_expect = 3\n secrets_key_file = %q\n }\n", keys)))
 	}
 	c.client = daemon("worker", freePort(t), "client {\n enabled = true\n drivers = [\"exec\"]\n }\n")
 	for i, a := range append(c.servers[:3:3], c.client) {
@@ -120,7 +122,8 @@ func (c *trio) ok(a *agent, args ...string) {
 	var last ran
 	await(c.t, fmt.Sprintf("agent %s succeeds", strings.Join(args, " ")), func() bool {
 		if last = a.cli(args...); last.code != 0 && !unavailable(last) {
-			c.t.Fatalf("agent %s: exit %d\n%s%s\nthe agent's log:\n%s", strings.Join(args, " "), last.code, last.stdout, last.stderr, a.stderr)
+			c.t.Fatalf("agent %s: exit %d\n%s%s\nthe agent's log:\n%s",
+				strings.Join(args, " "), last.code, last.stdout, last.stderr, a.stderr)
 		}
 		return last.code == 0
 	})
@@ -128,7 +131,8 @@ func (c *trio) ok(a *agent, args ...string) {
 
 // unavailable reports whether a command failed because there was no leader.
 func unavailable(r ran) bool {
-	return r.code == 1 && (strings.Contains(r.stderr, "leader") || strings.Contains(r.stderr, "try again") || strings.Contains(r.stderr, "asking again is safe"))
+	return r.code == 1 && (strings.Contains(r.stderr, "leader") || strings.Contains(r.stderr, "try again") ||
+		strings.Contains(r.stderr, "asking again is safe"))
 }
 
 // TestOperatingServers performs an operator's tasks on three servers, with only the command line.
@@ -168,7 +172,8 @@ func TestOperatingServers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"inspect", saved + ".broken"}, {"restore", saved + ".broken"}, {"inspect", c.job}} {
-		if r := c.client.cli(append([]string{"operator", "snapshot"}, args...)...); r.code != 2 || !strings.Contains(r.stderr, "not a complete snapshot") {
+		if r := c.client.cli(append([]string{"operator", "snapshot"}, args...)...); r.code != 2 ||
+			!strings.Contains(r.stderr, "not a complete snapshot") {
 			t.Errorf("%v: exit %d, %s", args, r.code, r.stderr)
 		}
 	}

@@ -18,7 +18,8 @@ import (
 )
 
 // tableTexts are fields of a table that are hard to cut: some have newlines, or look like the end of a record.
-var tableTexts = []string{"short", "with, comma", `said ""yes""`, "two lines,\nand 7", "a much longer text that fills the row, as descriptions do", ""}
+var tableTexts = []string{"short", "with, comma", `said ""yes""`, "two lines,\nand 7",
+	"a much longer text that fills the row, as descriptions do", ""}
 
 // writeTable writes a table of about size bytes, plain or compressed in parts of 1 MiB. It returns the number of rows
 // and the sum of their last column.
@@ -144,13 +145,15 @@ func TestHugeTable(t *testing.T) {
 				gotRows, gotSum = gotRows+n, gotSum+s
 			}
 			if gotRows != rows || gotSum != sum || int64(len(lines)) < size/64 || len(lines) < 5 {
-				t.Errorf("%s%s: %d pieces have %d rows with the sum %d, want %d and %d", source, suffix, len(lines), gotRows, gotSum, rows, sum)
+				t.Errorf("%s%s: %d pieces have %d rows with the sum %d, want %d and %d",
+					source, suffix, len(lines), gotRows, gotSum, rows, sum)
 			}
 			// Each piece also reads the beginning of the table, for the header.
 			if most := 2*object.Size + int64(len(lines))*(1<<20); requested.Load() > most {
 				t.Errorf("%s%s: %d bytes were requested of an object of %d", source, suffix, requested.Load(), object.Size)
 			}
-			t.Logf("%s%s: %d bytes, %d pieces, %d bytes requested, %s", source, suffix, object.Size, len(lines), requested.Load(), peak(t, a))
+			t.Logf("%s%s: %d bytes, %d pieces, %d bytes requested, %s",
+				source, suffix, object.Size, len(lines), requested.Load(), peak(t, a))
 		}
 		if err := os.Remove(filepath.Join(dir, "table.csv"+suffix)); err != nil {
 			t.Fatal(err)

@@ -13,7 +13,8 @@ import (
 func TestBackup(t *testing.T) {
 	f := startFleet(t, 2)
 	const n, slow = 12, 5
-	f.server.ok("job", "run", "-q", "-id", "r", jobspec(t, shell("tail", n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = %d ] && [ $SHEAF_ATTEMPT = 1 ]; then sleep 1000; fi
+	f.server.ok("job", "run", "-q", "-id", "r",
+		jobspec(t, shell("tail", n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = %d ] && [ $SHEAF_ATTEMPT = 1 ]; then sleep 1000; fi
 echo "said by $SHEAF_PARTITION_INDEX"
 echo "attempt $SHEAF_ATTEMPT" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, slow), `
   backups = true

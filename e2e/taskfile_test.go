@@ -31,7 +31,8 @@ func TestTaskFiles(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(site, name), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := backend.PutObject("data", "bin/"+name, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"}, strings.NewReader(string(content)), int64(len(content)), nil); err != nil {
+		if _, err := backend.PutObject("data", "bin/"+name, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"},
+			strings.NewReader(string(content)), int64(len(content)), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -116,7 +117,8 @@ func TestTaskFiles(t *testing.T) {
 		}
 	}
 	// Only nodes with access to a module's source can run it.
-	if r := a.cli("job", "plan", wasm("https://elsewhere.example/copier.wasm")); r.code != 5 || !strings.Contains(r.stdout+r.stderr, "cannot fetch the module by https://") {
+	if r := a.cli("job", "plan", wasm("https://elsewhere.example/copier.wasm")); r.code != 5 ||
+		!strings.Contains(r.stdout+r.stderr, "cannot fetch the module by https://") {
 		t.Errorf("a module that no node can fetch: exit %d, %s%s", r.code, r.stdout, r.stderr)
 	}
 }

@@ -12,9 +12,11 @@ import (
 // TestTop uses `agent top` in a real terminal.
 func TestTop(t *testing.T) {
 	a := startAgent(t)
-	a.cli("job", "run", "-id", "broken", "-count", "3", "-q", "--", "sh", "-c", `[ $SHEAF_PARTITION_INDEX != 1 ] || { echo fine; printf 'no \033[2Jgood\n' >&2; exit 3; }`)
+	a.cli("job", "run", "-id", "broken", "-count", "3", "-q", "--", "sh", "-c",
+		`[ $SHEAF_PARTITION_INDEX != 1 ] || { echo fine; printf 'no \033[2Jgood\n' >&2; exit 3; }`)
 	a.ok("job", "run", "-id", "working", "-q", "--", "true")
-	if once := a.ok("top"); !strings.Contains(once, "1 failed, 1 succeeded") || !strings.Contains(once, "broken") || strings.Contains(once, "\x1b") {
+	if once := a.ok("top"); !strings.Contains(once, "1 failed, 1 succeeded") || !strings.Contains(once, "broken") ||
+		strings.Contains(once, "\x1b") {
 		t.Errorf("without a terminal:\n%s", once)
 	}
 

@@ -49,7 +49,8 @@ func TestChainOfTriggers(t *testing.T) {
 	g := startGateway(t, "photos")
 	put := func(name, content string) {
 		t.Helper()
-		if _, err := g.client(t).PutObject(t.Context(), "photos", name, strings.NewReader(content), int64(len(content)), minio.PutObjectOptions{}); err != nil {
+		if _, err := g.client(t).PutObject(t.Context(), "photos", name, strings.NewReader(content), int64(len(content)),
+			minio.PutObjectOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -66,7 +67,8 @@ client {
 	// The last jobs come first: they wait for results.
 	a.ok("job", "run", jobspec(t, triggered("report", "job://index/out", "")))
 	a.ok("job", "run", jobspec(t, triggered("index", "job://thumbs/out", each)))
-	if r := a.cli("job", "run", jobspec(t, triggered("thumbs", "job://report/out", each))); r.code != 2 || !strings.Contains(r.stderr, "start each other without end") {
+	if r := a.cli("job", "run", jobspec(t, triggered("thumbs", "job://report/out", each))); r.code != 2 ||
+		!strings.Contains(r.stderr, "start each other without end") {
 		t.Errorf("a circle: exit %d\n%s", r.code, r.stderr)
 	}
 	a.ok("job", "run", jobspec(t, triggered("thumbs", "s3://photos/", each)))
@@ -89,7 +91,9 @@ client {
 		await(t, fmt.Sprintf("each job has ended %d runs", n), func() bool {
 			of = runs()
 			return !slices.ContainsFunc(names, func(name string) bool {
-				return len(of[name]) < n || slices.ContainsFunc(of[name], func(r sheaf.RunStub) bool { return r.Status != sheaf.RunSucceeded })
+				return len(of[name]) < n || slices.ContainsFunc(of[name], func(r sheaf.RunStub) bool {
+					return r.Status != sheaf.RunSucceeded
+				})
 			})
 		})
 		return of

@@ -47,7 +47,8 @@ client {
 		name, err := fmt.Sprintf("in/000/object-%05d.txt", i), error(nil)
 		switch i % 3 {
 		case 0:
-			_, err = c.PutObject(t.Context(), "data", name, strings.NewReader("another\n"), 8, minio.PutObjectOptions{DisableMultipart: true})
+			_, err = c.PutObject(t.Context(), "data", name, strings.NewReader("another\n"), 8,
+				minio.PutObjectOptions{DisableMultipart: true})
 		case 1:
 			err = c.RemoveObject(t.Context(), "data", name, minio.RemoveObjectOptions{})
 		}
@@ -62,7 +63,8 @@ client {
 	for i, kind := range []string{"replaced", "deleted"} {
 		name := fmt.Sprintf("object-%05d.txt", i)
 		var version string
-		for v := range c.ListObjects(t.Context(), "data", minio.ListObjectsOptions{Prefix: "in/000/" + name, Recursive: true, WithVersions: true}) {
+		for v := range c.ListObjects(t.Context(), "data",
+			minio.ListObjectsOptions{Prefix: "in/000/" + name, Recursive: true, WithVersions: true}) {
 			if v.Err != nil {
 				t.Fatal(v.Err)
 			}
@@ -70,7 +72,8 @@ client {
 				version = v.VersionID
 			}
 		}
-		spec := strings.NewReplacer("s3://data/in/", "s3://data/in/000/"+name+"?versionId="+version, "/*/*.txt", "/*.txt").Replace(copyJob("exec", copier, 1, kind))
+		spec := strings.NewReplacer("s3://data/in/", "s3://data/in/000/"+name+"?versionId="+version, "/*/*.txt",
+			"/*.txt").Replace(copyJob("exec", copier, 1, kind))
 		a.ok("job", "run", "-id", kind, jobspec(t, spec))
 		checkPublished(t, filepath.Join(g.dir, "results", kind), kind, map[string]string{name: want["000/"+name]})
 	}

@@ -69,7 +69,8 @@ func TestWeb(t *testing.T) {
 		want.WriteString(text)
 		write(t, filepath.Join(dir, fmt.Sprintf("%d.dat", i)), text)
 		fmt.Fprintf(&list, "%d.dat  %d/part%%20%02d.txt\n", i, i/10, i)
-		if err := tw.WriteHeader(&tar.Header{Name: fmt.Sprintf("./%d/part %02d.txt", i/10, i), Typeflag: tar.TypeReg, Mode: 0o644, Size: int64(len(text))}); err != nil {
+		if err := tw.WriteHeader(&tar.Header{Name: fmt.Sprintf("./%d/part %02d.txt", i/10, i), Typeflag: tar.TypeReg, Mode: 0o644,
+			Size: int64(len(text))}); err != nil {
 			t.Fatal(err)
 		}
 		fmt.Fprint(tw, text)
@@ -124,7 +125,8 @@ func TestWeb(t *testing.T) {
 			t.Errorf("%s %s: the tasks read %q", c[0], c[1], got)
 		}
 	}
-	wrong := jobspec(t, strings.Replace(read(t, job(site+"/one.txt#sha256="+strings.Repeat("ab", 32), "/*")), `split {`, "retry {\n    attempts = 1\n  }\n  split {", 1))
+	wrong := jobspec(t, strings.Replace(read(t, job(site+"/one.txt#sha256="+strings.Repeat("ab", 32), "/*")), `split {`,
+		"retry {\n    attempts = 1\n  }\n  split {", 1))
 	if r := a.cli("job", "run", wrong); r.code != 3 || !strings.Contains(r.stderr, hex.EncodeToString(sum[:])) {
 		t.Errorf("a file of another digest: exit %d, %s", r.code, r.stderr)
 	}

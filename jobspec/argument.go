@@ -70,11 +70,13 @@ func (b *block) wholeOf(name, path string, v cty.Value, to *int) {
 func wholeNumber(name, path, shown string, f *big.Float) (int, *sheaf.Error) {
 	s := spanOf(path)
 	if f == nil || !f.IsInt() {
-		return 0, sheaf.Invalid.Errorf("%s is %s, not a whole number", name, shown).WithField(path).WithLimit(s.String()).WithHint("write a whole number without quotes")
+		return 0, sheaf.Invalid.Errorf("%s is %s, not a whole number", name, shown).WithField(path).WithLimit(s.String()).
+			WithHint("write a whole number without quotes")
 	}
 	n, accuracy := f.Int64()
 	if accuracy != big.Exact || n > math.MaxInt32 || n < math.MinInt32 {
-		return 0, sheaf.Invalid.Errorf("%s is %s", name, shown).WithField(path).WithLimit(s.String()).WithHintf("write a whole number from %s", s)
+		return 0, sheaf.Invalid.Errorf("%s is %s", name, shown).WithField(path).WithLimit(s.String()).
+			WithHintf("write a whole number from %s", s)
 	}
 	return int(n), nil
 }
@@ -139,7 +141,8 @@ func (b *block) wholes(name string, to *[]int) {
 		return
 	}
 	if !v.CanIterateElements() || v.Type().IsMapType() || v.Type().IsObjectType() {
-		b.wrong(name, fmt.Sprintf("%s is %s, not a list of whole numbers", name, kindOf(v)), spanOf(b.field(name)).String(), name+" = [1, 2]")
+		b.wrong(name, fmt.Sprintf("%s is %s, not a list of whole numbers", name, kindOf(v)), spanOf(b.field(name)).String(),
+			name+" = [1, 2]")
 		return
 	}
 	b.locateItems(name)

@@ -103,7 +103,8 @@ func (b *block) one(kind string, labels int, read func(in *block)) (found bool) 
 			continue
 		}
 		if found {
-			b.report(x.DefRange(), sheaf.Invalid.Errorf("there is a second %s block", kind).WithField(b.field(kind)+"[1]").WithLimit("1").WithHint("keep one of them"))
+			b.report(x.DefRange(), sheaf.Invalid.Errorf("there is a second %s block", kind).WithField(b.field(kind)+"[1]").WithLimit("1").
+				WithHint("keep one of them"))
 			continue
 		}
 		found = true
@@ -125,12 +126,15 @@ func (b *block) labelled(x *hclsyntax.Block, labels int) bool {
 		}
 		return true
 	case labels == 0:
-		b.report(x.LabelRanges[0], sheaf.Invalid.Errorf("a %s block has no name", b.kind).WithField(b.path).WithHintf("write %s { … }", b.kind))
+		b.report(x.LabelRanges[0], sheaf.Invalid.Errorf("a %s block has no name", b.kind).WithField(b.path).
+			WithHintf("write %s { … }", b.kind))
 		return false
 	case len(x.Labels) == 0:
-		b.report(x.TypeRange, sheaf.Invalid.Errorf("the %s block needs a name", b.kind).WithField(b.field("name")).WithHintf(`write %s "NAME" { … }`, b.kind))
+		b.report(x.TypeRange, sheaf.Invalid.Errorf("the %s block needs a name", b.kind).WithField(b.field("name")).
+			WithHintf(`write %s "NAME" { … }`, b.kind))
 	default:
-		b.report(x.LabelRanges[1], sheaf.Invalid.Errorf("the %s block has %d names", b.kind, len(x.Labels)).WithField(b.field("name")).WithLimit("1").WithHintf(`write %s "NAME" { … }`, b.kind))
+		b.report(x.LabelRanges[1], sheaf.Invalid.Errorf("the %s block has %d names", b.kind, len(x.Labels)).WithField(b.field("name")).
+			WithLimit("1").WithHintf(`write %s "NAME" { … }`, b.kind))
 	}
 	b.label = "unnamed"
 	return true

@@ -46,7 +46,8 @@ func problems(job *sheaf.Job, drivers map[string]sheaf.ConfigSchema, unread bool
 	if b, err := json.Marshal(withoutTable(job)); err != nil {
 		c.bad("", "the job has no JSON form", "", "leave out values that are no text or number")
 	} else if len(b) > MaxJob {
-		c.bad("", fmt.Sprintf("the job is %s bytes long in its JSON form", grouped(int64(len(b)))), grouped(MaxJob)+" bytes", "move long scripts and lists into files and name these as inputs")
+		c.bad("", fmt.Sprintf("the job is %s bytes long in its JSON form", grouped(int64(len(b)))), grouped(MaxJob)+" bytes",
+			"move long scripts and lists into files and name these as inputs")
 	}
 	slices.SortStableFunc(c.found, func(a, b *sheaf.Error) int {
 		return cmp.Compare(rank(a.Class), rank(b.Class))
@@ -78,7 +79,8 @@ func (c *checker) unique(path, what string, names []string) {
 	seen := map[string]bool{}
 	for i, n := range names {
 		if seen[n] {
-			c.bad(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("there are two %ss named %s", what, quoted(n)), "", "give one of them another name")
+			c.bad(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("there are two %ss named %s", what, quoted(n)), "",
+				"give one of them another name")
 		}
 		seen[n] = true
 	}

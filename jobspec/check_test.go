@@ -102,7 +102,8 @@ func TestWithoutSchemas(t *testing.T) {
 func TestDefaultsOfRetry(t *testing.T) {
 	var j sheaf.Job
 	Defaults(&j)
-	if want := (sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(time.Second), Backoff: "exponential", MaxDelay: sheaf.Duration(time.Minute), OtherNode: true}); j.Retry != want {
+	if want := (sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(time.Second), Backoff: "exponential", MaxDelay: sheaf.Duration(time.Minute),
+		OtherNode: true}); j.Retry != want {
 		t.Errorf("got %+v", j.Retry)
 	}
 	j.Retry = sheaf.Retry{Attempts: 2, Backoff: "constant"}

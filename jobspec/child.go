@@ -119,7 +119,8 @@ func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnin
 	case stdout.full:
 		return nil, nil, Diagnostics{tooMuch(src, "the jobspec makes a job that is too large", fmt.Sprintf("%d bytes", MaxJob))}
 	case errors.As(err, &exit):
-		return nil, nil, Diagnostics{tooMuch(src, "evaluating the jobspec takes too much memory or recursion", fmt.Sprintf("%d MiB", childData>>20))}
+		return nil, nil,
+			Diagnostics{tooMuch(src, "evaluating the jobspec takes too much memory or recursion", fmt.Sprintf("%d MiB", childData>>20))}
 	case err != nil:
 		return nil, nil, fmt.Errorf("start the process that evaluates jobspecs: %w", err)
 	}
@@ -140,7 +141,8 @@ func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnin
 }
 
 func tooMuch(src Source, msg, limit string) Diagnostic {
-	return Diagnostic{File: src.Name, Problem: sheaf.Invalid.New(msg).WithLimit(limit).WithHint("look for for-expressions and functions that multiply lists or text, and write out what they make")}
+	return Diagnostic{File: src.Name, Problem: sheaf.Invalid.New(msg).WithLimit(limit).
+		WithHint("look for for-expressions and functions that multiply lists or text, and write out what they make")}
 }
 
 // errTooLong is the error of [bounded] for a write beyond its limit.

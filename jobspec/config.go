@@ -31,7 +31,8 @@ func (b *block) config(driver string, to *map[string]any) {
 		(*to)[a.Name] = b.floats(path, v)
 	}
 	for _, x := range b.body.Blocks {
-		b.report(x.TypeRange, sheaf.Invalid.New("config holds arguments only, no blocks").WithField(b.field(x.Type)).WithHintf("write %s = …", x.Type))
+		b.report(x.TypeRange, sheaf.Invalid.New("config holds arguments only, no blocks").WithField(b.field(x.Type)).
+			WithHintf("write %s = …", x.Type))
 	}
 }
 
@@ -151,7 +152,8 @@ func exactFloat(n *big.Float) (f float64, ok bool) {
 }
 
 func inexact(path, text string) *sheaf.Error {
-	return sheaf.Invalid.Errorf("number %s has too many digits to be stored exactly", shorten(text)).WithField(path).WithHint("write it in quotes")
+	return sheaf.Invalid.Errorf("number %s has too many digits to be stored exactly", shorten(text)).WithField(path).
+		WithHint("write it in quotes")
 }
 
 // plainAny converts an evaluated value to the form of a config. It escapes text, because an evaluated value contains

@@ -148,7 +148,8 @@ func zeros(j *sheaf.Job, written func(path string) bool) []*sheaf.Error {
 	var found []*sheaf.Error
 	check := func(path, name string, zero bool, limit string) {
 		if zero && written(path) {
-			found = append(found, sheaf.Invalid.New(name+" is 0").WithField(path).WithLimit(limit).WithHint("write a value within the limit, or leave it out"))
+			found = append(found, sheaf.Invalid.New(name+" is 0").WithField(path).WithLimit(limit).
+				WithHint("write a value within the limit, or leave it out"))
 		}
 	}
 	timeouts := "1ms to " + hours(MaxTimeout)

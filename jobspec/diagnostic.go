@@ -57,7 +57,8 @@ func (d Diagnostic) Text() string {
 			after = printable(string(runes[at+width : to]))
 		}
 		fmt.Fprintf(&b, "%5d | %s%s%s\n", d.Line, before, marked, after)
-		fmt.Fprintf(&b, "      | %s%s\n", strings.Repeat(" ", utf8.RuneCountInString(before)), strings.Repeat("^", max(1, utf8.RuneCountInString(marked))))
+		fmt.Fprintf(&b, "      | %s%s\n",
+			strings.Repeat(" ", utf8.RuneCountInString(before)), strings.Repeat("^", max(1, utf8.RuneCountInString(marked))))
 	}
 	if d.Problem.Hint != "" {
 		fmt.Fprintf(&b, "      = %s\n", printable(d.Problem.Hint))
@@ -116,7 +117,8 @@ func (ds Diagnostics) cut() Diagnostics {
 		return ds
 	}
 	rest := len(ds) - maxDiagnostics
-	return append(ds[:maxDiagnostics:maxDiagnostics], Diagnostic{File: ds[0].File, Problem: sheaf.Invalid.Errorf("and %d more mistakes", rest).WithLimit(fmt.Sprint(maxDiagnostics))})
+	return append(ds[:maxDiagnostics:maxDiagnostics],
+		Diagnostic{File: ds[0].File, Problem: sheaf.Invalid.Errorf("and %d more mistakes", rest).WithLimit(fmt.Sprint(maxDiagnostics))})
 }
 
 // lineAt returns the 1-based line and column of a byte offset, and the text of the line.
@@ -127,7 +129,8 @@ func lineAt(src []byte, offset int) (line, column int, text string) {
 	if i := bytes.IndexByte(src[start:], '\n'); i >= 0 {
 		end = start + i
 	}
-	return bytes.Count(src[:start], []byte{'\n'}) + 1, utf8.RuneCount(src[start:offset]) + 1, strings.TrimSuffix(string(src[start:end]), "\r")
+	return bytes.Count(src[:start], []byte{'\n'}) + 1, utf8.RuneCount(src[start:offset]) + 1, strings.TrimSuffix(string(src[start:end]),
+		"\r")
 }
 
 // pointAt returns a diagnostic for a range of bytes of src.

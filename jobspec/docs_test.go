@@ -119,7 +119,8 @@ func asJob(text string) string {
 		has[a.Name] = true
 	}
 	for name := range has {
-		if !slices.Contains([]string{"input", "split", "task", "output", "retry", "failure", "count", "priority", "timeout", "meta"}, name) {
+		if !slices.Contains([]string{"input", "split", "task", "output", "retry", "failure", "count", "priority", "timeout", "meta"},
+			name) {
 			return ""
 		}
 	}

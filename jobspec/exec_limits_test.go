@@ -16,11 +16,15 @@ func TestExecLimits(t *testing.T) {
 		field string // "" if the job is valid
 		says  string
 	}{
-		"the longest argument":   {func(t *sheaf.Task) { t.Config["args"] = []any{text(131_071)} }, "", ""},
-		"a longer one":           {func(t *sheaf.Task) { t.Config["args"] = []any{"-c", text(131_072)} }, "task.config.args[1]", "args[1] is 131,072 bytes long"},
-		"a long command":         {func(t *sheaf.Task) { t.Config["command"] = text(131_072) }, "task.config.command", "131,071 bytes"},
-		"the longest variable":   {func(t *sheaf.Task) { t.Env = map[string]string{"A": text(131_069)} }, "", ""},
-		"a longer variable":      {func(t *sheaf.Task) { t.Env = map[string]string{"A": text(131_070)} }, "task.env.A", `variable "A" is 131,072 bytes long`},
+		"the longest argument": {func(t *sheaf.Task) { t.Config["args"] = []any{text(131_071)} }, "", ""},
+		"a longer one": {func(t *sheaf.Task) {
+			t.Config["args"] = []any{"-c", text(131_072)}
+		}, "task.config.args[1]", "args[1] is 131,072 bytes long"},
+		"a long command":       {func(t *sheaf.Task) { t.Config["command"] = text(131_072) }, "task.config.command", "131,071 bytes"},
+		"the longest variable": {func(t *sheaf.Task) { t.Env = map[string]string{"A": text(131_069)} }, "", ""},
+		"a longer variable": {func(t *sheaf.Task) {
+			t.Env = map[string]string{"A": text(131_070)}
+		}, "task.env.A", `variable "A" is 131,072 bytes long`},
 		"escapes as they arrive": {func(t *sheaf.Task) { t.Config["args"] = []any{text(131_069) + "$${"} }, "", ""},
 		"too many together": {func(t *sheaf.Task) {
 			t.Config["args"] = make([]any, 240_000)

@@ -49,7 +49,8 @@ func (c *checker) failure(f *sheaf.Failure) {
 
 func (c *checker) threshold(path, name string, t sheaf.Threshold) {
 	if t.Count < 0 || t.Count > sheaf.MaxPartitions || t.Percent < 0 || t.Percent > 100 {
-		c.bad(path, fmt.Sprintf("%s is %s", name, t), fmt.Sprintf("0 to %s, or 0%% to 100%%", grouped(sheaf.MaxPartitions)), `write a whole number of partitions, or a share such as "1%"`)
+		c.bad(path, fmt.Sprintf("%s is %s", name, t), fmt.Sprintf("0 to %s, or 0%% to 100%%", grouped(sheaf.MaxPartitions)),
+			`write a whole number of partitions, or a share such as "1%"`)
 	}
 }
 

@@ -79,7 +79,8 @@ func (b *block) anyText(name string) (string, bool) {
 
 func (c *checker) files(field string, files []sheaf.JobFile) {
 	if len(files) > MaxFiles {
-		c.bad(field, fmt.Sprintf("the task has %s files", grouped(int64(len(files)))), grouped(MaxFiles), "pack them into an archive, or make their directory an input")
+		c.bad(field, fmt.Sprintf("the task has %s files", grouped(int64(len(files)))), grouped(MaxFiles),
+			"pack them into an archive, or make their directory an input")
 		return
 	}
 	seen := map[string]bool{}
@@ -97,7 +98,8 @@ func (c *checker) files(field string, files []sheaf.JobFile) {
 	for i, f := range files {
 		for dir := path.Dir(f.Path); dir != "." && dir != "/"; dir = path.Dir(dir) {
 			if seen[dir] {
-				c.bad(fmt.Sprintf("%s[%d].path", field, i), fmt.Sprintf("file %s needs a directory where the file %s is", quoted(f.Path), quoted(dir)), "", "give one of them another name")
+				c.bad(fmt.Sprintf("%s[%d].path", field, i), fmt.Sprintf("file %s needs a directory where the file %s is",
+					quoted(f.Path), quoted(dir)), "", "give one of them another name")
 				break
 			}
 		}
@@ -115,9 +117,11 @@ func (c *checker) filePath(at, p string) {
 	case p == "" || p == ".":
 		c.bad(at, "the file has no name", "", `write file "NAME" { }`)
 	case path.IsAbs(p):
-		c.bad(at, fmt.Sprintf("path %s of a file is absolute", quoted(p)), "", "write where the task finds it, relative to its working directory")
+		c.bad(at, fmt.Sprintf("path %s of a file is absolute", quoted(p)), "",
+			"write where the task finds it, relative to its working directory")
 	case climbs(p):
-		c.bad(at, fmt.Sprintf("path %s of a file climbs with ..", quoted(p)), "", "write a path in the working directory; agent job run -file also takes files from elsewhere")
+		c.bad(at, fmt.Sprintf("path %s of a file climbs with ..", quoted(p)), "",
+			"write a path in the working directory; agent job run -file also takes files from elsewhere")
 	case path.Clean(p) != p:
 		c.bad(at, fmt.Sprintf("path %s of a file is not in its shortest form", quoted(p)), "", "write "+quoted(path.Clean(p)))
 	case strings.IndexByte(p, 0) >= 0 || !utf8.ValidString(p):
@@ -150,7 +154,9 @@ func CheckFileSizes(files []FileSize) error {
 	for _, f := range sorted[:min(named, len(sorted))] {
 		largest = append(largest, fmt.Sprintf("%s with %s", quoted(f.Path), grouped(f.Bytes)))
 	}
-	return sheaf.Invalid.Errorf("the files that travel with the job have %s bytes, the largest of them %s", grouped(total), strings.Join(largest, ", ")).WithLimit(grouped(MaxFileBytes) + " bytes in all").WithHint("make large files an input, as in -input ./data:/in")
+	return sheaf.Invalid.Errorf("the files that travel with the job have %s bytes, the largest of them %s",
+		grouped(total), strings.Join(largest, ", ")).WithLimit(grouped(MaxFileBytes) + " bytes in all").
+		WithHint("make large files an input, as in -input ./data:/in")
 }
 
 // outputPath checks the path of an output after the others.
@@ -196,7 +202,8 @@ const endOfText = "EOT"
 // document returns text as HCL: several plain lines as a heredoc.
 func document(s string) string {
 	plain := func(r rune) bool { return r == '\n' || r == '\t' || unicode.IsPrint(r) }
-	if !strings.HasSuffix(s, "\n") || strings.Count(s, "\n") < 2 || strings.Contains(s, endOfText) || strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }) {
+	if !strings.HasSuffix(s, "\n") || strings.Count(s, "\n") < 2 || strings.Contains(s, endOfText) ||
+		strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }) {
 		return quote(s)
 	}
 	return "<<" + endOfText + "\n" + inDocument(s) + endOfText

@@ -15,7 +15,8 @@ import (
 func drawFiles(r *rapid.T) []sheaf.JobFile {
 	var files []sheaf.JobFile
 	for i := range rapid.IntRange(0, 3).Draw(r, "files") {
-		f := sheaf.JobFile{Path: strings.ReplaceAll(drawText.Draw(r, "file"), "/", "") + string(rune('a'+i)), Executable: rapid.Bool().Draw(r, "executable")}
+		f := sheaf.JobFile{Path: strings.ReplaceAll(drawText.Draw(r, "file"), "/", "") + string(rune('a'+i)),
+			Executable: rapid.Bool().Draw(r, "executable")}
 		if i > 0 {
 			f.Path = "lib/" + f.Path
 		}
@@ -46,7 +47,8 @@ func TestTaskFiles(t *testing.T) {
 		{`file "lib/a b.json" {}`, []sheaf.JobFile{{Path: "lib/a b.json"}}, ""},
 		{"file \"u\u0308$\U000E01EFu\u0308\" {}", []sheaf.JobFile{{Path: "u\u0308$\U000E01EFu\u0308"}}, ""}, // names are bytes
 		{"file \"x\" {\n content = \"\"\n}", []sheaf.JobFile{{Path: "x", Data: []byte{}}}, ""},
-		{"file \"x\" {\n content = <<E\n#!/bin/sh\necho $${A} %%{B} \\n\nE\nexecutable = true\n}", []sheaf.JobFile{{Path: "x", Data: []byte("#!/bin/sh\necho ${A} %{B} \\n\n"), Executable: true}}, ""},
+		{"file \"x\" {\n content = <<E\n#!/bin/sh\necho $${A} %%{B} \\n\nE\nexecutable = true\n}",
+			[]sheaf.JobFile{{Path: "x", Data: []byte("#!/bin/sh\necho ${A} %{B} \\n\n"), Executable: true}}, ""},
 		{"file \"x\" {\n base64 = \"AAE=\"\n}", []sheaf.JobFile{{Path: "x", Data: []byte{0, 1}}}, ""},
 		{"file \"x\" {\n base64 = \"AAE\"\n}", nil, "base64 cannot be decoded"},
 		{"file \"x\" {\n base64 = \"\"\n content = \"\"\n}", nil, "both content and base64"},
@@ -58,7 +60,8 @@ func TestTaskFiles(t *testing.T) {
 		{"file \"x\" {}\nfile \"x\" {}", nil, `two files "x"`},
 		{"file \"x/y/z\" {}\nfile \"x\" {}", nil, `file "x/y/z" needs a directory where the file "x" is`},
 	} {
-		job, _, err := Eval(Source{Name: "job.hcl", Dir: "/srv", Data: []byte(strings.Replace(withFiles, "FILES", tt.files, 1))}, Options{Drivers: drivers})
+		job, _, err := Eval(Source{Name: "job.hcl", Dir: "/srv", Data: []byte(strings.Replace(withFiles, "FILES", tt.files, 1))},
+			Options{Drivers: drivers})
 		if tt.wrong != "" {
 			if err == nil || !strings.Contains(err.Error(), tt.wrong) {
 				t.Errorf("%s: %v, want %q", tt.files, err, tt.wrong)
@@ -87,7 +90,8 @@ func TestUnreadFiles(t *testing.T) {
 	if _, err := ParseJSON(text, drivers); err == nil || !strings.Contains(err.Error(), `"x" has no data`) {
 		t.Errorf("ParseJSON: %v", err)
 	}
-	if _, _, err := Eval(Source{Name: "job.hcl", Data: []byte(strings.Replace(withFiles, "FILES", `file "x" {}`, 1))}, Options{}); err == nil {
+	if _, _, err := Eval(Source{Name: "job.hcl", Data: []byte(strings.Replace(withFiles, "FILES", `file "x" {}`, 1))},
+		Options{}); err == nil {
 		t.Error("Eval accepts a file without a directory to read it from")
 	}
 }
@@ -98,7 +102,8 @@ func TestLargestFiles(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{})
 	_, _ = source.Read(random)
 	half := MaxFileBytes / 2
-	job := &sheaf.Job{Name: "j", Task: sheaf.Task{Name: "t", Driver: "mock", Files: []sheaf.JobFile{{Path: "a", Data: random[:half]}, {Path: "b", Data: random[half:]}}}}
+	job := &sheaf.Job{Name: "j", Task: sheaf.Task{Name: "t", Driver: "mock",
+		Files: []sheaf.JobFile{{Path: "a", Data: random[:half]}, {Path: "b", Data: random[half:]}}}}
 	Defaults(job)
 	if err := Check(job, drivers); err != nil {
 		t.Fatal(err)

@@ -25,7 +25,8 @@ func seeds(f *testing.F) {
 		text, _, _ := strings.Cut(string(data), divider)
 		f.Add([]byte(text))
 	}
-	for _, s := range []string{"", "{", "}", "job", "job \"a\" {", "a = [for x in [1] : x]", "\ufeff{\"name\":1}", "x = <<EOT\n${a}\nEOT\n", `{"a":"\ud800"}`, "a = \"%{if\""} {
+	for _, s := range []string{"", "{", "}", "job", "job \"a\" {", "a = [for x in [1] : x]", "\ufeff{\"name\":1}", "x = <<EOT\n${a}\nEOT\n",
+		`{"a":"\ud800"}`, "a = \"%{if\""} {
 		f.Add([]byte(s))
 	}
 }

@@ -30,17 +30,20 @@ func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
 		return nil, Diagnostics{{File: name, Problem: p}}
 	}
 	if len(data) > maxJSON || len(data)-packedLen(data) > limit {
-		return refuse(sheaf.TooLarge.Errorf("%s is %s bytes long", what, grouped(int64(len(data)))).WithLimit(grouped(int64(limit)) + " bytes").WithHint("name many files by a glob instead of listing them"))
+		return refuse(sheaf.TooLarge.Errorf("%s is %s bytes long", what, grouped(int64(len(data)))).
+			WithLimit(grouped(int64(limit)) + " bytes").WithHint("name many files by a glob instead of listing them"))
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
 		return refuse(sheaf.Invalid.New(what + " is empty").WithHint(`begin with job "NAME" { … }; "agent job init" writes an example`))
 	}
 	if i := bytes.IndexByte(data, 0); i >= 0 {
-		return nil, Diagnostics{pointAt(name, data, i, i+1, sheaf.Invalid.New("a jobspec cannot contain a NUL byte").WithHint("save the file as UTF-8 text"))}
+		return nil, Diagnostics{pointAt(name, data, i, i+1, sheaf.Invalid.New("a jobspec cannot contain a NUL byte").
+			WithHint("save the file as UTF-8 text"))}
 	}
 	if !utf8.Valid(data) {
 		i := firstBadUTF8(data)
-		return nil, Diagnostics{pointAt(name, data, i, i+1, sheaf.Invalid.Errorf("byte 0x%02x is not valid UTF-8", data[i]).WithHint("save the file as UTF-8 text"))}
+		return nil, Diagnostics{pointAt(name, data, i, i+1, sheaf.Invalid.Errorf("byte 0x%02x is not valid UTF-8", data[i]).
+			WithHint("save the file as UTF-8 text"))}
 	}
 	if isJSON(data) {
 		return data, nil
@@ -100,9 +103,11 @@ func measure(name string, src []byte) Diagnostics {
 				return refuse(t, "brackets are nested too deeply", strconv.Itoa(maxNesting), "give inner parts names in a locals block")
 			}
 			if loops > maxFor {
-				return refuse(t, "for-expressions are nested too deeply", strconv.Itoa(maxFor), "each level multiplies the work; give inner lists names in a locals block")
+				return refuse(t, "for-expressions are nested too deeply", strconv.Itoa(maxFor),
+					"each level multiplies the work; give inner lists names in a locals block")
 			}
-		case hclsyntax.TokenCBrace, hclsyntax.TokenCBrack, hclsyntax.TokenCParen, hclsyntax.TokenCQuote, hclsyntax.TokenCHeredoc, hclsyntax.TokenTemplateSeqEnd:
+		case hclsyntax.TokenCBrace, hclsyntax.TokenCBrack, hclsyntax.TokenCParen, hclsyntax.TokenCQuote, hclsyntax.TokenCHeredoc,
+			hclsyntax.TokenTemplateSeqEnd:
 			if len(stack) > 1 {
 				stack = stack[:len(stack)-1]
 			}
@@ -114,7 +119,8 @@ func measure(name string, src []byte) Diagnostics {
 			}
 		case hclsyntax.TokenNumberLit:
 			if exponentOf(string(t.Bytes)) > maxExponent {
-				return refuse(t, fmt.Sprintf("number %s is out of range", t.Bytes), fmt.Sprintf("1e%d", maxExponent), "write a smaller exponent")
+				return refuse(t, fmt.Sprintf("number %s is out of range", t.Bytes), fmt.Sprintf("1e%d", maxExponent),
+					"write a smaller exponent")
 			}
 		case hclsyntax.TokenIdent, hclsyntax.TokenEqual, hclsyntax.TokenColon, hclsyntax.TokenQuotedLit, hclsyntax.TokenStringLit,
 			hclsyntax.TokenComment, hclsyntax.TokenFatArrow, hclsyntax.TokenEOF:
@@ -186,7 +192,8 @@ func measureVariables(opts Options) Diagnostics {
 	check := func(place, value string) {
 		total += len(value)
 		if !utf8.ValidString(value) || strings.IndexByte(value, 0) >= 0 {
-			ds = append(ds, Diagnostic{File: place, Problem: sheaf.Invalid.New("the value is not text").WithHint("give it in UTF-8, without NUL")})
+			ds = append(ds, Diagnostic{File: place, Problem: sheaf.Invalid.New("the value is not text").
+				WithHint("give it in UTF-8, without NUL")})
 		}
 	}
 	for name, value := range opts.Vars {
@@ -197,7 +204,8 @@ func measureVariables(opts Options) Diagnostics {
 		check(name, value)
 	}
 	if total > maxVariables {
-		ds = append(ds, Diagnostic{File: "-var", Problem: sheaf.TooLarge.New("the values of variables are too large").WithLimit(grouped(maxVariables) + " bytes")})
+		ds = append(ds, Diagnostic{File: "-var", Problem: sheaf.TooLarge.New("the values of variables are too large").
+			WithLimit(grouped(maxVariables) + " bytes")})
 	}
 	return ds
 }

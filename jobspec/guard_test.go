@@ -45,11 +45,13 @@ func TestHostile(t *testing.T) {
 		{"invalid UTF-8 in JSON", "{\"name\": \"a\xff\"}", "UTF-8", sheaf.Invalid, false},
 		{"5 MB", strings.Repeat("# comment\n", 500_000), "262,144 bytes", sheaf.TooLarge, false},
 		{"5 MB of JSON", "{" + strings.Repeat(" ", 5_000_000) + "}", "786,432 bytes", sheaf.TooLarge, false},
-		{"100,000 parentheses", meta(strings.Repeat("(", 100_000) + "1" + strings.Repeat(")", 100_000)), "nested too deeply", sheaf.Invalid, false},
+		{"100,000 parentheses", meta(strings.Repeat("(", 100_000) + "1" + strings.Repeat(")", 100_000)), "nested too deeply", sheaf.Invalid,
+			false},
 		{"open brackets", strings.Repeat("[", 200_000), "nested too deeply", sheaf.Invalid, false},
 		{"open blocks", strings.Repeat("a {\n", 50_000), "nested too deeply", sheaf.Invalid, false},
 		{"nested templates", meta(strings.Repeat(`"${`, 200) + "1" + strings.Repeat(`}"`, 200)), "nested too deeply", sheaf.Invalid, false},
-		{"template if", meta(`"` + strings.Repeat("%{if true}", 100) + strings.Repeat("%{endif}", 100) + `"`), "nested too deeply", sheaf.Invalid, false},
+		{"template if", meta(`"` + strings.Repeat("%{if true}", 100) + strings.Repeat("%{endif}", 100) + `"`), "nested too deeply",
+			sheaf.Invalid, false},
 		{"JSON 20,000 deep", strings.Repeat(`{"task":`, 20_000), "nested too deeply", sheaf.Invalid, false},
 		{"minus signs", meta(strings.Repeat("-", 200_000) + "1"), "too many operators", sheaf.Invalid, false},
 		{"sums", meta("1" + strings.Repeat("+1", 100_000)), "too many operators", sheaf.Invalid, false},
@@ -58,14 +60,17 @@ func TestHostile(t *testing.T) {
 		{"attributes", meta("local" + strings.Repeat(".a", 50_000)), "too many operators", sheaf.Invalid, false},
 		{"three for", meta(loops(3)), "for-expressions are nested too deeply", sheaf.Invalid, false},
 		{"seven for", meta(loops(7)), "for-expressions are nested too deeply", sheaf.Invalid, false},
-		{"three for over a comment", meta(strings.ReplaceAll(loops(3), "[for", "[ # x\n for")), "for-expressions are nested too deeply", sheaf.Invalid, false},
+		{"three for over a comment", meta(strings.ReplaceAll(loops(3), "[for", "[ # x\n for")), "for-expressions are nested too deeply",
+			sheaf.Invalid, false},
 		{"three for in a template", meta(inTemplate), "for-expressions are nested too deeply", sheaf.Invalid, false},
 		{"exponent", meta("1e999999999"), "out of range", sheaf.Invalid, false},
 		{"exponent beyond int", meta("1e99999999999999999999"), "out of range", sheaf.Invalid, false},
 		{"million products", meta("length(setproduct(range(1000), range(1000), range(1000)))"), "", sheaf.Invalid, true},
 		{"text of a gigabyte", meta(`format("%1000000000s", "x")`), "", sheaf.Invalid, true},
-		{"number of half a gigabyte", "locals {\n  a0 = 1e1000\n" + repeated(19, "*") + "}\njob \"j\" {\n  meta = { a = \"${local.a40}\" }\n  " + plainTask + "\n}\n", "", sheaf.Invalid, true},
-		{"text that doubles", "locals {\n  a0 = \"xxxxxxxxxxxxxxxx\"\n" + repeated(40, "") + "}\njob \"j\" {\n  meta = { a = local.a40 }\n  " + plainTask + "\n}\n", "", sheaf.Invalid, true},
+		{"number of half a gigabyte", "locals {\n  a0 = 1e1000\n" + repeated(19, "*") +
+			"}\njob \"j\" {\n  meta = { a = \"${local.a40}\" }\n  " + plainTask + "\n}\n", "", sheaf.Invalid, true},
+		{"text that doubles", "locals {\n  a0 = \"xxxxxxxxxxxxxxxx\"\n" + repeated(40, "") +
+			"}\njob \"j\" {\n  meta = { a = local.a40 }\n  " + plainTask + "\n}\n", "", sheaf.Invalid, true},
 		{"job of megabytes", meta(`join("", [for a in range(1000) : format("%2000s", a)])`), "JSON form", sheaf.Invalid, true},
 		{"reads a file", meta(`file("/etc/shadow")`), "reads no files", sheaf.Invalid, true},
 	}
@@ -128,12 +133,14 @@ func repeated(n int, operator string) string {
 func TestAccepted(t *testing.T) {
 	plain := "job \"j\" {\n  meta = { a = <<EOT\nx\ny\nEOT\n }\n  " + plainTask + "\n}\n"
 	for name, text := range map[string]string{
-		"byte order mark":     "\ufeff" + plain,
-		"CRLF":                strings.ReplaceAll(plain, "\n", "\r\n"),
-		"both":                "\ufeff" + strings.ReplaceAll(plain, "\n", "\r\n"),
-		"JSON with both":      "\ufeff\r\n{\"name\":\"j\",\"meta\":{\"a\":\"x\\ny\\n\"},\r\n\"task\":{\"name\":\"t\",\"driver\":\"exec\",\"config\":{\"command\":\"true\"}}}",
-		"two nested for":      "job \"j\" {\n  meta = { a = <<EOT\nx\ny\nEOT\n }\n  priority = length([for a in range(10) : [for b in range(10) : a]]) * 5\n" + plainTask + "\n}\n",
-		"brackets in strings": "job \"j\" { # " + strings.Repeat("(", 300) + "\n  meta = { a = replace(\"x\\ny\\n\", \"" + strings.Repeat("([{", 100) + "\", \"\") }\n  " + plainTask + "\n}\n",
+		"byte order mark": "\ufeff" + plain,
+		"CRLF":            strings.ReplaceAll(plain, "\n", "\r\n"),
+		"both":            "\ufeff" + strings.ReplaceAll(plain, "\n", "\r\n"),
+		"JSON with both":  "\ufeff\r\n{\"name\":\"j\",\"meta\":{\"a\":\"x\\ny\\n\"},\r\n\"task\":{\"name\":\"t\",\"driver\":\"exec\",\"config\":{\"command\":\"true\"}}}",
+		"two nested for": "job \"j\" {\n  meta = { a = <<EOT\nx\ny\nEOT\n }\n  priority = length([for a in range(10) : [for b in range(10) : a]]) * 5\n" +
+			plainTask + "\n}\n",
+		"brackets in strings": "job \"j\" { # " + strings.Repeat("(", 300) + "\n  meta = { a = replace(\"x\\ny\\n\", \"" +
+			strings.Repeat("([{", 100) + "\", \"\") }\n  " + plainTask + "\n}\n",
 	} {
 		job, _, err := Parse(context.Background(), source(text), Options{Drivers: drivers})
 		if err != nil {
@@ -157,11 +164,13 @@ func TestChildFaults(t *testing.T) {
 	} {
 		_, _, err := Parse(context.Background(), src, Options{Drivers: drivers, Exec: argv})
 		var ds Diagnostics
-		if !errors.As(err, &ds) || ds[0].Problem.Limit == "" || strings.Contains(err.Error(), "takes too long") != (name == "computes for ever") {
+		if !errors.As(err, &ds) || ds[0].Problem.Limit == "" ||
+			strings.Contains(err.Error(), "takes too long") != (name == "computes for ever") {
 			t.Errorf("a child that %s gives %v", name, err)
 		}
 	}
-	if _, _, err := Parse(context.Background(), src, Options{Exec: []string{"/nonexistent"}}); err == nil || sheaf.ClassOf(err) != sheaf.Internal {
+	if _, _, err := Parse(context.Background(), src, Options{Exec: []string{"/nonexistent"}}); err == nil ||
+		sheaf.ClassOf(err) != sheaf.Internal {
 		t.Errorf("a child that is not there gives %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())

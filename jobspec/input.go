@@ -19,7 +19,8 @@ func (b *block) input() sheaf.Input {
 
 func (c *checker) inputs(inputs []sheaf.Input) {
 	if len(inputs) > maxBlocks {
-		c.bad("inputs", fmt.Sprintf("there are %d inputs", len(inputs)), fmt.Sprint(maxBlocks), "put files that belong together below one source")
+		c.bad("inputs", fmt.Sprintf("there are %d inputs", len(inputs)), fmt.Sprint(maxBlocks),
+			"put files that belong together below one source")
 	}
 	var names []string
 	for i, in := range inputs {
@@ -51,7 +52,8 @@ func (c *checker) variables(path, what string, names []string) {
 	for i, n := range names {
 		v := variableName("SHEAF_"+strings.ToUpper(what)+"_", n)
 		if other, ok := seen[v]; ok && other != n {
-			c.bad(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("%ss %s and %s use the same variable %s", what, quoted(other), quoted(n), v), "", "give one of them another name")
+			c.bad(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("%ss %s and %s use the same variable %s",
+				what, quoted(other), quoted(n), v), "", "give one of them another name")
 		}
 		seen[v] = n
 	}

@@ -69,7 +69,8 @@ func (b *block) addParameter(s *sheaf.Split, path, name string, v cty.Value) {
 		if !ok {
 			at := fmt.Sprintf("%s[%d]", path, len(s.Sweep))
 			rng, _ := b.locate(at)
-			b.report(rng, sheaf.Invalid.Errorf("a value of parameter %s is %s", quoted(name), kindOf(x)).WithField(at).WithHintf(`write strings or numbers, as in %s = [0.1, 0.01] or %s = "1..20"`, mapKey(name), mapKey(name)))
+			b.report(rng, sheaf.Invalid.Errorf("a value of parameter %s is %s", quoted(name), kindOf(x)).WithField(at).
+				WithHintf(`write strings or numbers, as in %s = [0.1, 0.01] or %s = "1..20"`, mapKey(name), mapKey(name)))
 			text = "" // keeps the parameter, so that references to it are no mistakes
 		}
 		p.Values = append(p.Values, text)
@@ -135,7 +136,9 @@ func (c *checker) itemReference(path, name string) {
 
 // isItemVariable reports whether the job's tasks have a variable with that name for their item.
 func (c *checker) isItemVariable(name string) bool {
-	return c.splits.HasItem() && name == "SHEAF_ITEM" || slices.ContainsFunc(c.splits.Columns(), func(column string) bool { return sheaf.RowVariable(column) == name })
+	return c.splits.HasItem() && name == "SHEAF_ITEM" || slices.ContainsFunc(c.splits.Columns(), func(column string) bool {
+		return sheaf.RowVariable(column) == name
+	})
 }
 
 // writtenReference returns a reference as it is written in HCL: a column whose name is no identifier stands in

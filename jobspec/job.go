@@ -14,7 +14,8 @@ import (
 
 // document reads an entire jobspec: variables, locals and the job.
 func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
-	file := &block{decoder: d, kind: "a jobspec", body: body, args: map[string]bool{}, blocks: map[string]bool{"variable": true, "locals": true, "job": true}}
+	file := &block{decoder: d, kind: "a jobspec", body: body, args: map[string]bool{},
+		blocks: map[string]bool{"variable": true, "locals": true, "job": true}}
 	d.ctx = d.scope(body, opts)
 	job := &sheaf.Job{}
 	var first *hclsyntax.Block
@@ -22,7 +23,8 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
 		switch {
 		case x.Type != "job":
 		case first != nil:
-			d.report(x.DefRange(), sheaf.Invalid.New("there is a second job block").WithField("job").WithLimit("1").WithHint("write each job into a file of its own"))
+			d.report(x.DefRange(), sheaf.Invalid.New("there is a second job block").WithField("job").WithLimit("1").
+				WithHint("write each job into a file of its own"))
 		default:
 			first = x
 			b := d.block(x, "")
@@ -34,7 +36,8 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options) *sheaf.Job {
 	file.end()
 	d.warnUnused(body, opts)
 	if first == nil && len(d.broken) == 0 {
-		d.diags = append(d.diags, Diagnostic{File: d.file, Problem: sheaf.Invalid.New("there is no job block").WithField("job").WithHint(`write job "NAME" { … }; "agent job init" writes an example`)})
+		d.diags = append(d.diags, Diagnostic{File: d.file, Problem: sheaf.Invalid.New("there is no job block").WithField("job").
+			WithHint(`write job "NAME" { … }; "agent job init" writes an example`)})
 	}
 	if first == nil {
 		d.spoiled["name"], d.spoiled["task"] = true, true
@@ -118,7 +121,8 @@ func (c *checker) job(j *sheaf.Job) {
 	c.splits = j.Split
 	c.name("name", "job", j.Name)
 	if j.Type == "service" {
-		c.bad("type", `type "service" is not a kind of job here: a job ends`, "", `write type = "batch"; for a task without an end another scheduler is the right place`)
+		c.bad("type", `type "service" is not a kind of job here: a job ends`, "",
+			`write type = "batch"; for a task without an end another scheduler is the right place`)
 	} else {
 		c.oneOf("type", "type", j.Type, sheaf.JobBatch, sheaf.JobOps)
 	}
@@ -183,7 +187,8 @@ func (c *checker) datacenters(names []string) {
 func (c *checker) datacenterGlob(at, pattern string) {
 	_, err := path.Match(pattern, "")
 	if err != nil || len(pattern) > maxGlobName || strings.ContainsAny(pattern, "/\x00") {
-		c.bad(at, fmt.Sprintf("datacenter %s is not a valid glob", quoted(pattern)), "", `write a name in which * stands for any characters, as in "eu-*"`)
+		c.bad(at, fmt.Sprintf("datacenter %s is not a valid glob", quoted(pattern)), "",
+			`write a name in which * stands for any characters, as in "eu-*"`)
 	}
 }
 

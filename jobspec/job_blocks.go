@@ -43,7 +43,8 @@ func (c *checker) reduce(j *sheaf.Job) {
 				c.bad(at+".name", "the job also has an output "+quoted(o.Name)+", and the result contains both", "", "give it another name")
 			}
 			if sheaf.PathWithin(x.Mount, o.Path) || sheaf.PathWithin(o.Path, x.Mount) {
-				c.bad(at+".path", quoted(o.Path)+" overlaps "+quoted(x.Mount)+", where the reduce reads the job's output "+quoted(x.Name), "", "choose another path")
+				c.bad(at+".path", quoted(o.Path)+" overlaps "+quoted(x.Mount)+", where the reduce reads the job's output "+quoted(x.Name),
+					"", "choose another path")
 			}
 		}
 	}
@@ -77,13 +78,16 @@ func (c *checker) publish(j *sheaf.Job) {
 	switch kind := scheme(to); {
 	case otherClouds[kind] != (otherCloud{}): // reported above
 	case kind != "" && kind != "s3" && kind != "file" && kind != "car":
-		c.bad("publish.to", fmt.Sprintf("results cannot be published to %s://", kind), "s3://, file:// or car://", `write to = "s3://BUCKET/PREFIX"`)
+		c.bad("publish.to", fmt.Sprintf("results cannot be published to %s://", kind), "s3://, file:// or car://",
+			`write to = "s3://BUCKET/PREFIX"`)
 	case kind == "car" && strings.Contains(to, "#"):
 		c.bad("publish.to", fmt.Sprintf("to %s holds a #", quoted(to)), "a directory", "write # as %23")
 	case kind == "car" && strings.HasSuffix(strings.TrimSuffix(to, "/"), ".car"):
-		c.bad("publish.to", fmt.Sprintf("to is %s, but each run writes its own CAR file", quoted(to)), "a directory", "write the directory for these files")
+		c.bad("publish.to", fmt.Sprintf("to is %s, but each run writes its own CAR file", quoted(to)), "a directory",
+			"write the directory for these files")
 	case kind == "s3" && keyLen(to) > longestPrefix(j):
-		c.bad("publish.to", fmt.Sprintf("the prefix in to is %d bytes long, and the names of the result's objects follow it", keyLen(to)), fmt.Sprintf("%d bytes", longestPrefix(j)), "shorten it")
+		c.bad("publish.to", fmt.Sprintf("the prefix in to is %d bytes long, and the names of the result's objects follow it", keyLen(to)),
+			fmt.Sprintf("%d bytes", longestPrefix(j)), "shorten it")
 	case len(j.Outputs) == 0:
 		c.bad("publish", "there is no output to publish", "", "add an output block, or leave publish out")
 	}
@@ -114,7 +118,8 @@ func (c *checker) periodic(p *sheaf.Periodic) {
 		c.oneOf("periodic.overlap", "overlap", p.Overlap, sheaf.OverlapAllow, sheaf.OverlapSkip, sheaf.OverlapReplace)
 	}
 	if p.ProhibitOverlap && p.Overlap != "" && p.Overlap != sheaf.OverlapSkip {
-		c.bad("periodic.overlap", fmt.Sprintf("overlap is %s, and prohibit_overlap is true", quoted(p.Overlap)), "", "leave prohibit_overlap out")
+		c.bad("periodic.overlap", fmt.Sprintf("overlap is %s, and prohibit_overlap is true", quoted(p.Overlap)), "",
+			"leave prohibit_overlap out")
 	}
 	if p.CatchUp != "" {
 		c.oneOf("periodic.catch_up", "catch_up", p.CatchUp, sheaf.CatchUpNone, sheaf.CatchUpLast, sheaf.CatchUpAll)

@@ -115,7 +115,8 @@ func (r *jsonReader) value(s *scanner, path string, v reflect.Value) {
 	first := s.src[s.at]
 	r.at[path] = [2]int{start, start + 1}
 	defer func() { r.at[path] = [2]int{start, s.at} }()
-	if first == 'n' && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Slice || v.Kind() == reflect.Map || v.Kind() == reflect.Interface) {
+	if first == 'n' && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Slice || v.Kind() == reflect.Map ||
+		v.Kind() == reflect.Interface) {
 		s.skip()
 		return
 	}

@@ -10,7 +10,10 @@ import (
 // TestParametersInJSON: a program that sends a job with values expects them in each text, but the job of a run that is sent
 // again has them already, and a value that looks like a reference stays text.
 func TestParametersInJSON(t *testing.T) {
-	job, err := ParseJSON([]byte(`{"name":"j","parameters":[{"name":"x","value":"${param.x}"}],"meta":{"m":"<${param.x}>"},"task":{"name":"t","driver":"exec","config":{"command":"true"}}}`), drivers)
+	job, err := ParseJSON(
+		[]byte(
+			`{"name":"j","parameters":[{"name":"x","value":"${param.x}"}],"meta":{"m":"<${param.x}>"},"task":{"name":"t","driver":"exec","config":{"command":"true"}}}`),
+		drivers)
 	if err != nil {
 		t.Fatal(err)
 	}

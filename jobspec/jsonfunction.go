@@ -13,8 +13,9 @@ import (
 // jsonEncode is the library's jsonencode, but preserves the spelling of numbers: 1.10 stays 1.10. If the spelling is
 // not valid in JSON, as for 08001, it uses the value, with a warning.
 var jsonEncode = function.New(&function.Spec{
-	Params: []function.Parameter{{Name: "val", Type: cty.DynamicPseudoType, AllowNull: true, AllowUnknown: true, AllowDynamicType: true, AllowMarked: true}},
-	Type:   function.StaticReturnType(cty.String),
+	Params: []function.Parameter{{Name: "val", Type: cty.DynamicPseudoType, AllowNull: true, AllowUnknown: true, AllowDynamicType: true,
+		AllowMarked: true}},
+	Type: function.StaticReturnType(cty.String),
 	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
 		v := replaceNumerals(args[0], nil, func(n *numeral, v cty.Value) cty.Value {
 			switch {

@@ -34,7 +34,8 @@ func (r *jsonReader) leaf(s *scanner, path string, v reflect.Value) {
 		f, _, _ := big.ParseFloat(string(raw), 10, 200, big.ToNearestEven)
 		_, p = wholeNumber(name, path, printable(string(raw)), f)
 		if p == nil {
-			p = sheaf.Invalid.Errorf("%s is %s", name, raw).WithLimit(spanOf(path).String()).WithHint("write it without a fraction or exponent")
+			p = sheaf.Invalid.Errorf("%s is %s", name, raw).WithLimit(spanOf(path).String()).
+				WithHint("write it without a fraction or exponent")
 		}
 	case v.Type() == reflect.TypeFor[int]():
 		_, p = wholeNumber(name, path, printable(shorten(string(raw))), nil)

@@ -26,11 +26,13 @@ func (d *decoder) locals(body *hclsyntax.Body, ctx *hcl.EvalContext) {
 			continue
 		}
 		for _, in := range x.Body.Blocks {
-			d.report(in.TypeRange, sheaf.Invalid.New("locals holds arguments only, no blocks").WithField("locals."+in.Type).WithHint("write NAME = VALUE, one a line"))
+			d.report(in.TypeRange, sheaf.Invalid.New("locals holds arguments only, no blocks").WithField("locals."+in.Type).
+				WithHint("write NAME = VALUE, one a line"))
 		}
 		for _, a := range sorted(x.Body.Attributes) {
 			if l.attrs[a.Name] != nil {
-				d.report(a.NameRange, sheaf.Invalid.Errorf("local %s is defined twice", quoted(a.Name)).WithField("locals."+a.Name).WithHint("keep one of them"))
+				d.report(a.NameRange, sheaf.Invalid.Errorf("local %s is defined twice", quoted(a.Name)).WithField("locals."+a.Name).
+					WithHint("keep one of them"))
 				continue
 			}
 			l.attrs[a.Name] = a
@@ -60,13 +62,15 @@ func (l *localSet) need(name string) {
 	for i, u := range l.under {
 		if u == name {
 			cycle := append(append([]string(nil), l.under[i:]...), name)
-			l.report(a.NameRange, sheaf.Invalid.New("locals refer to each other in a circle: "+strings.Join(cycle, " → ")).WithField("locals."+name).WithHint("give one of them a value of its own"))
+			l.report(a.NameRange, sheaf.Invalid.New("locals refer to each other in a circle: "+strings.Join(cycle, " → ")).
+				WithField("locals."+name).WithHint("give one of them a value of its own"))
 			l.values[name] = cty.DynamicVal
 			return
 		}
 	}
 	if len(l.under) >= maxLocalChain {
-		l.report(a.NameRange, sheaf.Invalid.New("locals refer to each other in a chain that is too long").WithField("locals."+name).WithLimit(fmt.Sprint(maxLocalChain)).WithHint("shorten it"))
+		l.report(a.NameRange, sheaf.Invalid.New("locals refer to each other in a chain that is too long").WithField("locals."+name).
+			WithLimit(fmt.Sprint(maxLocalChain)).WithHint("shorten it"))
 		l.values[name] = cty.DynamicVal
 		return
 	}

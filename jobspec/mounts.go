@@ -27,7 +27,8 @@ func NamedMounts(job *sheaf.Job) []NamedMount {
 	for _, j := range jobs {
 		text := textOfTask(&j.Task)
 		add := func(prefix, name, path string) {
-			if path != "" && path != "/" && path != sheaf.WorkingDir && slices.ContainsFunc(text, func(s string) bool { return namesPath(s, path) }) {
+			if path != "" && path != "/" && path != sheaf.WorkingDir &&
+				slices.ContainsFunc(text, func(s string) bool { return namesPath(s, path) }) {
 				found = append(found, NamedMount{j.Task.Name, j.Task.Driver, path, variableName(prefix, name)})
 			}
 		}

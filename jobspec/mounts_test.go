@@ -9,9 +9,11 @@ import (
 func TestNamedMounts(t *testing.T) {
 	for text, want := range map[string]bool{
 		"/in": true, "wc /in/*": true, "find /in -type f": true, "--from=/in": true, `cat "/in"`: true, "/out /in": true,
-		"/input": false, "/data/in": false, "$DIR/in": false, "${X}/in": false, "/in-2": false, "~/in": false, "in": false, "/input /in": true,
+		"/input": false, "/data/in": false, "$DIR/in": false, "${X}/in": false, "/in-2": false, "~/in": false, "in": false,
+		"/input /in": true,
 	} {
-		job := &sheaf.Job{Inputs: []sheaf.Input{{Name: "my-in", Mount: "/in"}}, Task: sheaf.Task{Name: "t", Driver: "exec", Config: map[string]any{"args": []any{"-c", text}}}}
+		job := &sheaf.Job{Inputs: []sheaf.Input{{Name: "my-in", Mount: "/in"}},
+			Task: sheaf.Task{Name: "t", Driver: "exec", Config: map[string]any{"args": []any{"-c", text}}}}
 		got := NamedMounts(job)
 		if (len(got) == 1) != want || want && got[0] != (NamedMount{"t", "exec", "/in", "SHEAF_INPUT_MY_IN"}) {
 			t.Errorf("%q: %+v, want %v", text, got, want)
@@ -20,9 +22,11 @@ func TestNamedMounts(t *testing.T) {
 	reducing := &sheaf.Job{
 		Outputs: []sheaf.Output{{Name: "parts", Path: "/parts"}},
 		Task:    sheaf.Task{Name: "t", Env: map[string]string{"TO": "/parts"}},
-		Reduce:  &sheaf.Reduce{Task: sheaf.Task{Name: "sum", Config: map[string]any{"command": "cat /parts/x > /sum/x"}}, Outputs: []sheaf.Output{{Name: "sum", Path: "/sum"}}},
+		Reduce: &sheaf.Reduce{Task: sheaf.Task{Name: "sum", Config: map[string]any{"command": "cat /parts/x > /sum/x"}},
+			Outputs: []sheaf.Output{{Name: "sum", Path: "/sum"}}},
 	}
-	if got := NamedMounts(reducing); len(got) != 3 || got[0].Variable != "SHEAF_OUTPUT_PARTS" || got[1].Variable != "SHEAF_INPUT_PARTS" || got[2].Variable != "SHEAF_OUTPUT_SUM" {
+	if got := NamedMounts(reducing); len(got) != 3 || got[0].Variable != "SHEAF_OUTPUT_PARTS" || got[1].Variable != "SHEAF_INPUT_PARTS" ||
+		got[2].Variable != "SHEAF_OUTPUT_SUM" {
 		t.Errorf("a job with a reduce: %+v", got)
 	}
 }

@@ -48,10 +48,12 @@ func (c *checker) multiregion(j *sheaf.Job) {
 		at := fmt.Sprintf("multiregion.regions[%d]", i)
 		c.name(at+".name", "region", r.Name)
 		if r.Name == "global" {
-			c.bad(at+".name", `region "global" is ambiguous: every cluster calls itself that by default`, "", "write its name in the federation: `agent region list` shows it")
+			c.bad(at+".name", `region "global" is ambiguous: every cluster calls itself that by default`, "",
+				"write its name in the federation: `agent region list` shows it")
 		}
 		if m.HasShares() && r.Count == 0 {
-			c.bad(at+".count", fmt.Sprintf("region %s has no count, and others have", quoted(r.Name)), "", "give every region a count, or only the job")
+			c.bad(at+".count", fmt.Sprintf("region %s has no count, and others have", quoted(r.Name)), "",
+				"give every region a count, or only the job")
 		} else if r.Count != 0 {
 			c.whole(at+".count", "count", r.Count)
 		}
@@ -59,25 +61,30 @@ func (c *checker) multiregion(j *sheaf.Job) {
 		names = append(names, r.Name)
 	}
 	c.unique("multiregion.regions", "region", names)
-	c.oneOf("multiregion.unreachable", "unreachable", m.Unreachable, sheaf.UnreachableFail, sheaf.UnreachableWait, sheaf.UnreachableMove, sheaf.UnreachableSkip)
+	c.oneOf("multiregion.unreachable", "unreachable", m.Unreachable, sheaf.UnreachableFail, sheaf.UnreachableWait, sheaf.UnreachableMove,
+		sheaf.UnreachableSkip)
 	c.duration("multiregion.grace", "grace", m.Grace, minGrace, maxGrace)
 	switch {
 	case j.Type == sheaf.JobOps:
 		c.bad("multiregion", `a job of type "ops" runs in one region`, "", "submit it to each region: agent job run -region NAME")
 	case j.Split != nil && m.HasShares():
-		c.bad("multiregion.regions", "regions have a count, and the job has a split, which makes the partitions from the files", "", "leave count out of the regions")
+		c.bad("multiregion.regions", "regions have a count, and the job has a split, which makes the partitions from the files", "",
+			"leave count out of the regions")
 	case m.HasShares() && j.Count != total:
-		c.bad("count", fmt.Sprintf("count is %d, and the regions have %d partitions together", j.Count, total), "", "leave count out of the job")
+		c.bad("count", fmt.Sprintf("count is %d, and the regions have %d partitions together", j.Count, total), "",
+			"leave count out of the job")
 	}
 	if j.Split != nil && j.Split.Combine != nil && len(j.Inputs) > len(j.InputsIn(j.Inputs[0].Region)) {
-		c.bad("split.combine", "combine does not work for inputs of different regions yet", "", "give all inputs the same region, or leave region out of all of them")
+		c.bad("split.combine", "combine does not work for inputs of different regions yet", "",
+			"give all inputs the same region, or leave region out of all of them")
 	}
 	if j.Reuse {
 		c.bad("reuse", "reuse does not work over several regions yet", "", "leave out reuse or multiregion")
 	}
 	for i, in := range j.Inputs {
 		if _, _, result := sheaf.CutResult(in.Source); result {
-			c.bad(fmt.Sprintf("inputs[%d].source", i), "a run over several regions cannot read the result of another run yet", "", "publish that result, and read it from there")
+			c.bad(fmt.Sprintf("inputs[%d].source", i), "a run over several regions cannot read the result of another run yet", "",
+				"publish that result, and read it from there")
 		}
 	}
 }
@@ -89,11 +96,14 @@ func (c *checker) inputRegions(j *sheaf.Job) {
 		switch {
 		case in.Region == "":
 		case j.Multiregion == nil:
-			c.bad(at, fmt.Sprintf("input %s names a region, and the job has no multiregion block", quoted(in.Name)), "", fmt.Sprintf("add a multiregion block with region %s { }", quoted(in.Region)))
+			c.bad(at, fmt.Sprintf("input %s names a region, and the job has no multiregion block", quoted(in.Name)), "",
+				fmt.Sprintf("add a multiregion block with region %s { }", quoted(in.Region)))
 		case !slices.ContainsFunc(j.Multiregion.Regions, func(r sheaf.RegionCount) bool { return r.Name == in.Region }):
-			c.bad(at, fmt.Sprintf("the multiregion block does not list region %s", quoted(in.Region)), "", fmt.Sprintf("add region %s { } to it", quoted(in.Region)))
+			c.bad(at, fmt.Sprintf("the multiregion block does not list region %s", quoted(in.Region)), "",
+				fmt.Sprintf("add region %s { } to it", quoted(in.Region)))
 		case j.Split == nil:
-			c.bad(at, fmt.Sprintf("every partition of a job with count reads input %s, in every region", quoted(in.Name)), "", "add a split, or leave out region")
+			c.bad(at, fmt.Sprintf("every partition of a job with count reads input %s, in every region", quoted(in.Name)), "",
+				"add a split, or leave out region")
 		case j.Split.Columns() != nil:
 			c.bad(at, fmt.Sprintf("every row and combination reads input %s, in every region", quoted(in.Name)), "", "leave out region")
 		}

@@ -126,7 +126,8 @@ func TestRejectedOverRegions(t *testing.T) {
 		"of a job with count reads": func(j *sheaf.Job) { j.Inputs = []sheaf.Input{input("a", "s3://b/a", "eu")} },
 		"and the job has a split":   func(j *sheaf.Job) { j.Split, j.Multiregion.Regions[0].Count = &sheaf.Split{Glob: "/*"}, 1 },
 		"inputs of different regions": func(j *sheaf.Job) {
-			j.Split, j.Inputs = &sheaf.Split{Combine: &sheaf.Combine{}}, []sheaf.Input{input("a", "s3://b/a", "eu"), input("b", "s3://b/b", "us")}
+			j.Split, j.Inputs = &sheaf.Split{Combine: &sheaf.Combine{}},
+				[]sheaf.Input{input("a", "s3://b/a", "eu"), input("b", "s3://b/b", "us")}
 		},
 	} {
 		job := &sheaf.Job{

@@ -29,7 +29,8 @@ func (c *checker) notify(list []sheaf.Notify) {
 	for i, n := range list {
 		at := fmt.Sprintf("notify[%d]", i)
 		if n.URLSecret == "" {
-			c.bad(at+".url_secret", "url_secret names no secret", "", `store the receiver's URL with "agent secret put NAME", and write url_secret = "NAME"`)
+			c.bad(at+".url_secret", "url_secret names no secret", "",
+				`store the receiver's URL with "agent secret put NAME", and write url_secret = "NAME"`)
 		} else {
 			c.name(at+".url_secret", "secret", n.URLSecret)
 		}
@@ -44,7 +45,8 @@ func (c *checker) notify(list []sheaf.Notify) {
 			c.bad(at+".on", "on names no event", "1 or more", `write on = ["failed", "recovered"]`)
 		}
 		for k, event := range n.On {
-			c.oneOf(fmt.Sprintf("%s.on[%d]", at, k), "the event", event, sheaf.NotifySucceeded, sheaf.NotifyFailed, sheaf.NotifyRecovered, sheaf.NotifyLate)
+			c.oneOf(fmt.Sprintf("%s.on[%d]", at, k), "the event", event, sheaf.NotifySucceeded, sheaf.NotifyFailed, sheaf.NotifyRecovered,
+				sheaf.NotifyLate)
 		}
 	}
 }

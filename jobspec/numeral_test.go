@@ -18,7 +18,8 @@ func argsOf(t interface {
 	Fatalf(string, ...any)
 }, before, args string, opts Options) ([]any, Warnings) {
 	t.Helper()
-	text := before + "\njob \"j\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n      args    = " + args + "\n    }\n  }\n}\n"
+	text := before + "\njob \"j\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n      args    = " +
+		args + "\n    }\n  }\n}\n"
 	opts.Drivers = drivers
 	job, warnings, err := Eval(source(text), opts)
 	if err != nil {
@@ -146,7 +147,8 @@ func TestChangedNumbersAreNamed(t *testing.T) {
 		}
 	}
 	const secret = "variable \"key\" {\n  type      = string\n  sensitive = true\n}"
-	if got, warnings := argsOf(t, secret, "[var.key]", Options{VarFiles: []Source{{Name: "vars.hcl", Data: []byte("key = 12e5")}}}); len(warnings) > 0 || got[0] != "1200000" {
+	if got, warnings := argsOf(t, secret, "[var.key]",
+		Options{VarFiles: []Source{{Name: "vars.hcl", Data: []byte("key = 12e5")}}}); len(warnings) > 0 || got[0] != "1200000" {
 		t.Errorf("a sensitive value gives %v and %v", got, warnings)
 	}
 }
@@ -185,11 +187,13 @@ func TestNumbersOfOtherPlaces(t *testing.T) {
 	if string(got) != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
-	if _, _, err := Eval(source(fmt.Sprintf(text, "1234567890123456789")), Options{Drivers: open}); err == nil || !strings.Contains(err.Error(), "in quotes") {
+	if _, _, err := Eval(source(fmt.Sprintf(text, "1234567890123456789")), Options{Drivers: open}); err == nil ||
+		!strings.Contains(err.Error(), "in quotes") {
 		t.Errorf("a number that cannot be kept: %v", err)
 	}
 	asJSON, _ := json.Marshal(job)
-	if _, err := ParseJSON([]byte(strings.Replace(string(asJSON), "9007199254740992", "1234567890123456789", 1)), open); err == nil || !strings.Contains(err.Error(), "1234567890123456789") {
+	if _, err := ParseJSON([]byte(strings.Replace(string(asJSON), "9007199254740992", "1234567890123456789", 1)), open); err == nil ||
+		!strings.Contains(err.Error(), "1234567890123456789") {
 		t.Errorf("the same in JSON: %v", err)
 	}
 }
@@ -198,7 +202,8 @@ func TestNumbersOfOtherPlaces(t *testing.T) {
 func TestNumbersArriveAsWritten(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		number := rapid.StringMatching(`-?[0-9]{1,25}(\.[0-9]{1,25})?`).Draw(r, "number")
-		way := rapid.SampledFrom([]string{"%s", `"${%s}"`, `"x${%s}"`, "local.a", `"${local.a}"`, `format("%%s", %s)`, `join("", [%s])`, "element([%s], 0)",
+		way := rapid.SampledFrom([]string{"%s", `"${%s}"`, `"x${%s}"`, "local.a", `"${local.a}"`, `format("%%s", %s)`, `join("", [%s])`,
+			"element([%s], 0)",
 			`{ a = %s }.a`, `{ a = [%s] }["a"][0]`, "true ? %s : 0", `[for x in [%s] : x][0]`, `coalesce(null, %s)`}).Draw(r, "way")
 		expression := strings.Replace(strings.ReplaceAll(way, "%%", "%"), "%s", number, 1)
 		if strings.HasPrefix(way, "format") {

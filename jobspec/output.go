@@ -19,7 +19,8 @@ func (b *block) output() sheaf.Output {
 
 func (c *checker) outputs(path string, outputs []sheaf.Output) {
 	if len(outputs) > maxBlocks {
-		c.bad(path, fmt.Sprintf("there are %d outputs", len(outputs)), fmt.Sprint(maxBlocks), "put files that belong together below one output")
+		c.bad(path, fmt.Sprintf("there are %d outputs", len(outputs)), fmt.Sprint(maxBlocks),
+			"put files that belong together below one output")
 	}
 	var names []string
 	for i, out := range outputs {
@@ -29,13 +30,15 @@ func (c *checker) outputs(path string, outputs []sheaf.Output) {
 		c.oneOf(at+".merge", "merge", out.Merge, sheaf.MergeUnion, sheaf.MergeConcat, sheaf.MergeNone)
 		c.oneOf(at+".on_conflict", "on_conflict", out.OnConflict, sheaf.ConflictError, sheaf.ConflictRename, sheaf.ConflictLast)
 		if out.OnConflict != sheaf.ConflictError && out.Merge != sheaf.MergeUnion && out.Merge != "" {
-			c.bad(at+".on_conflict", fmt.Sprintf("on_conflict has no effect with merge %s, which has no conflicts", quoted(out.Merge)), "", `leave it out, or write merge = "union"`)
+			c.bad(at+".on_conflict", fmt.Sprintf("on_conflict has no effect with merge %s, which has no conflicts", quoted(out.Merge)), "",
+				`leave it out, or write merge = "union"`)
 		}
 		if out.Header != 0 {
 			c.whole(at+".header", "header", out.Header)
 		}
 		if out.Header != 0 && out.Merge != sheaf.MergeConcat {
-			c.bad(at+".header", fmt.Sprintf("header has no effect with merge %s, which joins no files", quoted(out.Merge)), "", `leave it out, or write merge = "concat"`)
+			c.bad(at+".header", fmt.Sprintf("header has no effect with merge %s, which joins no files", quoted(out.Merge)), "",
+				`leave it out, or write merge = "concat"`)
 		}
 		names = append(names, out.Name)
 	}

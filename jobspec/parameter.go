@@ -41,7 +41,8 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 		return j
 	}
 	if len(j.Parameters) > maxParameters {
-		c.bad("parameters", fmt.Sprintf("there are %d parameters", len(j.Parameters)), fmt.Sprint(maxParameters), "put values that belong together into one of them")
+		c.bad("parameters", fmt.Sprintf("there are %d parameters", len(j.Parameters)), fmt.Sprint(maxParameters),
+			"put values that belong together into one of them")
 	}
 	known := sheaf.ScheduleReferences()
 	seen := map[string]string{}
@@ -51,7 +52,8 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 		c.parameter(at, p, j.Stands())
 		variable := sheaf.ParameterVariable(p.Name)
 		if other, twice := seen[variable]; twice {
-			c.bad(at+".name", fmt.Sprintf("parameters %s and %s use the same variable %s", quoted(other), quoted(p.Name), variable), "", "give one of them another name")
+			c.bad(at+".name", fmt.Sprintf("parameters %s and %s use the same variable %s", quoted(other), quoted(p.Name), variable), "",
+				"give one of them another name")
 		}
 		seen[variable] = p.Name
 		known = append(known, sheaf.ParameterReference(p.Name))
@@ -66,7 +68,8 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 	}
 	for i, in := range j.Inputs {
 		if _, name, _ := sheaf.CutStartReference(in.Source); j.Templated && name != "" && scheme(in.Source) == "job" {
-			c.bad(fmt.Sprintf("inputs[%d].source", i), fmt.Sprintf("the job that source names depends on ${%s}", name), "", "write the name of the job and its output")
+			c.bad(fmt.Sprintf("inputs[%d].source", i), fmt.Sprintf("the job that source names depends on ${%s}", name), "",
+				"write the name of the job and its output")
 		}
 	}
 	start := sheaf.StartTime{At: sampleStart}
@@ -89,9 +92,11 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 func (c *checker) parameter(at string, p sheaf.JobParameter, stands bool) {
 	switch {
 	case !hclsyntax.ValidIdentifier(p.Name) || len(p.Name) > sheaf.MaxNameLen:
-		c.bad(at+".name", fmt.Sprintf("%s cannot be the name of a parameter", quoted(p.Name)), fmt.Sprintf("%d characters", sheaf.MaxNameLen), "begin with a letter and go on with letters, digits, - and _")
+		c.bad(at+".name", fmt.Sprintf("%s cannot be the name of a parameter", quoted(p.Name)),
+			fmt.Sprintf("%d characters", sheaf.MaxNameLen), "begin with a letter and go on with letters, digits, - and _")
 	case stands && p.Default == nil:
-		c.bad(at, fmt.Sprintf("parameter %s has no default, and a start on schedule sets no values", quoted(p.Name)), "", `write default = "VALUE"`)
+		c.bad(at, fmt.Sprintf("parameter %s has no default, and a start on schedule sets no values", quoted(p.Name)), "",
+			`write default = "VALUE"`)
 	}
 	c.text(at+".description", "description", p.Description)
 }

@@ -144,7 +144,8 @@ func TestMistakesInVariables(t *testing.T) {
 		"color = [\"red\"]": "variable \"color\": string required",
 	} {
 		_, _, err := Eval(text, Options{VarFiles: []Source{{Name: "vars.hcl", Data: []byte(file)}}, Drivers: drivers})
-		if err == nil || !strings.HasPrefix(err.Error(), "vars.hcl:1:") || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "no value") {
+		if err == nil || !strings.HasPrefix(err.Error(), "vars.hcl:1:") || !strings.Contains(err.Error(), want) ||
+			strings.Contains(err.Error(), "no value") {
 			t.Errorf("%s gives\n%v", file, err)
 		}
 	}
@@ -158,7 +159,8 @@ func TestMistakesInVariables(t *testing.T) {
 
 // plainText returns a jobspec whose task has this argument.
 func plainText(arg string) string {
-	return "job \"j\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n      args    = [" + arg + "]\n    }\n  }\n}\n"
+	return "job \"j\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n      args    = [" + arg +
+		"]\n    }\n  }\n}\n"
 }
 
 // TestRunAsJobFile: the output of `agent job inspect` is a valid job file, and mistakes in it have positions.
@@ -195,7 +197,8 @@ func TestPathsOfWindows(t *testing.T) {
 		{`C:\jobs`, `/srv/data`, ``},
 		{`/jobs`, `C:/data`, ``},
 	} {
-		text := "job \"j\" {\n  input \"i\" {\n    source = \"" + c.path + "\"\n    mount = \"/i\"\n  }\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n    }\n  }\n}\n"
+		text := "job \"j\" {\n  input \"i\" {\n    source = \"" + c.path +
+			"\"\n    mount = \"/i\"\n  }\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n    }\n  }\n}\n"
 		_, _, err := Eval(Source{Name: "job.hcl", Dir: c.dir, Data: []byte(text)}, Options{Drivers: drivers})
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s in %s: %v, want %q", c.path, c.dir, err, c.want)

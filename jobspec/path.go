@@ -45,8 +45,11 @@ func (c *checker) mountPath(field, name, p, example string) bool {
 		c.bad(field, fmt.Sprintf("%s %s is not in its shortest form", name, quoted(p)), "", "write "+quoted(path.Clean(p)))
 	case len(p) > maxPath:
 		c.bad(field, fmt.Sprintf("%s is %d bytes long", name, len(p)), fmt.Sprintf("%d bytes", maxPath), "shorten it")
-	case p == "/" || slices.Contains(systemDirs, p) || slices.ContainsFunc(closedDirs, func(d string) bool { return sheaf.PathWithin(p, d) }):
-		c.bad(field, fmt.Sprintf("%s %s is a directory of the system", name, quoted(p)), "", fmt.Sprintf(`use a separate directory, as in "%s"`, example))
+	case p == "/" || slices.Contains(systemDirs, p) || slices.ContainsFunc(closedDirs, func(d string) bool {
+		return sheaf.PathWithin(p, d)
+	}):
+		c.bad(field, fmt.Sprintf("%s %s is a directory of the system", name, quoted(p)), "",
+			fmt.Sprintf(`use a separate directory, as in "%s"`, example))
 	default:
 		return true
 	}
@@ -79,7 +82,8 @@ func (c *checker) overlap(job *sheaf.Job) {
 	for i, b := range places {
 		for _, a := range places[:i] {
 			if sheaf.PathWithin(a.path, b.path) || sheaf.PathWithin(b.path, a.path) {
-				c.bad(b.field, fmt.Sprintf("%s of %s overlaps %s of %s", quoted(b.path), b.what, quoted(a.path), a.what), "", "give each a directory of its own, none within another")
+				c.bad(b.field, fmt.Sprintf("%s of %s overlaps %s of %s", quoted(b.path), b.what, quoted(a.path), a.what), "",
+					"give each a directory of its own, none within another")
 			}
 		}
 	}
@@ -121,7 +125,8 @@ func scheme(s string) string {
 // fileURL checks the URL of a file for a driver.
 func (c *checker) fileURL(field, name, s string) {
 	if kind := scheme(s); kind == "job" {
-		c.bad(field, fmt.Sprintf("%s %s is the result of a job", name, quoted(s)), "", "publish the file, and name it by file://, https://, s3://, ipfs:// or car://")
+		c.bad(field, fmt.Sprintf("%s %s is the result of a job", name, quoted(s)), "",
+			"publish the file, and name it by file://, https://, s3://, ipfs:// or car://")
 		return
 	}
 	c.locationURL(field, name, s)
@@ -157,10 +162,12 @@ func (c *checker) locationURL(field, name, s string) {
 		case kind == "job":
 			of, output, ok := sheaf.CutResult(s)
 			if !ok || sheaf.CheckName("job", of) != nil || sheaf.CheckName("output", output) != nil {
-				c.bad(field, fmt.Sprintf("%s %s names no output of a job", name, quoted(s)), "", "write it as in "+schemes[i].example+"; what lies below is chosen by the glob")
+				c.bad(field, fmt.Sprintf("%s %s names no output of a job", name, quoted(s)), "",
+					"write it as in "+schemes[i].example+"; what lies below is chosen by the glob")
 			}
 		case onClients && u.Host != "" && u.Host != "localhost":
-			c.bad(field, fmt.Sprintf("%s %s names a host", name, quoted(s)), "", "write three slashes and an absolute path, as in "+schemes[i].example)
+			c.bad(field, fmt.Sprintf("%s %s names a host", name, quoted(s)), "",
+				"write three slashes and an absolute path, as in "+schemes[i].example)
 		case onClients && (u.RawQuery != "" || kind == "file" && u.Fragment != "" || u.ForceQuery):
 			c.bad(field, fmt.Sprintf("%s %s holds a ? or #", name, quoted(s)), "", "write ? as %3F and # as %23")
 		case onClients && (!strings.HasPrefix(u.Path, "/") || climbs(u.Path)):
@@ -235,7 +242,8 @@ func (d *decoder) resolveURL(field string, s *string) {
 			*s = sheaf.FileURL(*s)
 		}
 	case kind == "file":
-		if u, err := url.Parse(*s); err == nil && (u.Host == "" || u.Host == "localhost") && u.RawQuery == "" && u.Fragment == "" && !u.ForceQuery && u.User == nil && strings.HasPrefix(u.Path, "/") && !climbs(u.Path) {
+		if u, err := url.Parse(*s); err == nil && (u.Host == "" || u.Host == "localhost") && u.RawQuery == "" && u.Fragment == "" &&
+			!u.ForceQuery && u.User == nil && strings.HasPrefix(u.Path, "/") && !climbs(u.Path) {
 			*s = sheaf.FileURL(path.Clean(u.Path))
 		}
 	}

@@ -18,11 +18,13 @@ func (b *block) parallelism(p *sheaf.Parallelism) {
 func (c *checker) parallelism(p *sheaf.Parallelism) {
 	switch {
 	case (p.Constant != 0) == (p.Coefficient != 0):
-		c.bad("parallelism", "parallelism takes exactly one of constant and coefficient", "", "write constant = 10, or coefficient = 0.5 (above 0)")
+		c.bad("parallelism", "parallelism takes exactly one of constant and coefficient", "",
+			"write constant = 10, or coefficient = 0.5 (above 0)")
 	case p.Constant != 0:
 		c.whole("parallelism.constant", "constant", p.Constant)
 	case !(p.Coefficient > 0 && p.Coefficient <= maxCoefficient):
-		c.bad("parallelism.coefficient", fmt.Sprintf("coefficient is %g", p.Coefficient), fmt.Sprintf("above 0, to %g", maxCoefficient), "write how many partitions there may be for each node")
+		c.bad("parallelism.coefficient", fmt.Sprintf("coefficient is %g", p.Coefficient), fmt.Sprintf("above 0, to %g", maxCoefficient),
+			"write how many partitions there may be for each node")
 	}
 }
 
@@ -74,7 +76,8 @@ func (c *checker) condition(at string, x *sheaf.Constraint) {
 	c.oneOf(at+".operator", "operator", x.Operator, operators...)
 	c.text(at+".value", "value", x.Value)
 	if _, err := sheaf.Expand(x.Value, func(name string) (string, bool) { return "", sheaf.IsNodeProperty(name) }); err != nil {
-		c.bad(at+".value", fmt.Sprintf("value %s refers to more than the node", quoted(x.Value)), "", "only ${node.…} is known before a partition is placed")
+		c.bad(at+".value", fmt.Sprintf("value %s refers to more than the node", quoted(x.Value)), "",
+			"only ${node.…} is known before a partition is placed")
 	}
 	if x.Operator == "regexp" {
 		c.pattern(at+".value", "value", x.Value)
@@ -84,13 +87,15 @@ func (c *checker) condition(at string, x *sheaf.Constraint) {
 // ops refuses settings that make no sense for a job that runs once on every node.
 func (c *checker) ops(j *sheaf.Job) {
 	if j.Split != nil {
-		c.bad("split", `a job of type "ops" has no split: it runs once on every node that matches`, "", "leave split out, or write type = \"batch\"")
+		c.bad("split", `a job of type "ops" has no split: it runs once on every node that matches`, "",
+			"leave split out, or write type = \"batch\"")
 	}
 	if j.Reuse {
 		c.bad("reuse", `a job of type "ops" cannot reuse results of earlier runs: its tasks depend on the nodes`, "", "leave reuse out")
 	}
 	if j.Count > 1 {
-		c.bad("count", fmt.Sprintf(`count is %d in a job of type "ops", which runs once on every node that matches`, j.Count), "", "leave count out")
+		c.bad("count", fmt.Sprintf(`count is %d in a job of type "ops", which runs once on every node that matches`, j.Count), "",
+			"leave count out")
 	}
 }
 
@@ -105,7 +110,8 @@ func (c *checker) pattern(path, name, s string) *regexp.Regexp {
 	}
 	re, err := regexp.Compile(s)
 	if err != nil {
-		c.bad(path, fmt.Sprintf("%s %s is not a valid regular expression: %s", name, quoted(s), err), "", "write it in RE2's syntax, without look-around and back references")
+		c.bad(path, fmt.Sprintf("%s %s is not a valid regular expression: %s", name, quoted(s), err), "",
+			"write it in RE2's syntax, without look-around and back references")
 		return nil
 	}
 	return re

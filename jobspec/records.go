@@ -25,7 +25,8 @@ func (c *checker) dialect(s *sheaf.Split) {
 	}
 	for _, arg := range [][2]string{{"separator", s.Separator}, {"quotes", s.Quotes}} {
 		if arg[1] != "" {
-			c.bad("split."+arg[0], arg[0]+" is set, but the split reads no table", "", `add records = "csv" or rows = "FILE", or leave it out`)
+			c.bad("split."+arg[0], arg[0]+" is set, but the split reads no table", "",
+				`add records = "csv" or rows = "FILE", or leave it out`)
 		}
 	}
 }
@@ -56,7 +57,8 @@ func (c *checker) records(s *sheaf.Split) {
 		}
 	}
 	if s.Match != "" && s.Match != sheaf.MatchFiles {
-		c.bad("split.match", fmt.Sprintf("match is %s, and records cuts only files", quoted(s.Match)), "", `leave it out, or write match = "files"`)
+		c.bad("split.match", fmt.Sprintf("match is %s, and records cuts only files", quoted(s.Match)), "",
+			`leave it out, or write match = "files"`)
 	}
 }
 

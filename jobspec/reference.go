@@ -15,7 +15,8 @@ import (
 // text, so a value that happens to contain "${partition.index}" does not change.
 
 // runtimeRoots has the first part of each run-time reference.
-var runtimeRoots = map[string]bool{"partition": true, "job": true, "execution": true, "attempt": true, "node": true, "item": true, "row": true, "param": true, "schedule": true}
+var runtimeRoots = map[string]bool{"partition": true, "job": true, "execution": true, "attempt": true, "node": true, "item": true,
+	"row": true, "param": true, "schedule": true}
 
 // templated builds a string for [sheaf.Expand]: it keeps references and escapes the text around them. It collects the
 // text up to the next reference, because "$" and "{" in adjacent parts have a meaning together.
@@ -64,7 +65,8 @@ func (d *decoder) template(path string, e hclsyntax.Expression, t *templated) bo
 		return ok
 	case *hclsyntax.ScopeTraversalExpr:
 		if runtimeRoots[e.Traversal.RootName()] {
-			d.report(e.Range(), sheaf.Invalid.Errorf("run-time reference %s is outside a string", d.textOf(e.Range())).WithField(path).WithHintf(`write "${%s}"`, d.textOf(e.Range())))
+			d.report(e.Range(), sheaf.Invalid.Errorf("run-time reference %s is outside a string", d.textOf(e.Range())).WithField(path).
+				WithHintf(`write "${%s}"`, d.textOf(e.Range())))
 			return false
 		}
 	}
@@ -74,7 +76,8 @@ func (d *decoder) template(path string, e hclsyntax.Expression, t *templated) bo
 	}
 	s, ok := asString(v)
 	if !ok {
-		d.report(e.Range(), sheaf.Invalid.Errorf("%s cannot be used in a string", kindOf(v)).WithField(path).WithHint("write a string in quotes; join makes one of a list"))
+		d.report(e.Range(), sheaf.Invalid.Errorf("%s cannot be used in a string", kindOf(v)).WithField(path).
+			WithHint("write a string in quotes; join makes one of a list"))
 		return false
 	}
 	t.text.WriteString(s)
@@ -93,7 +96,8 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 	if row, isRow := rowReference(ref.Traversal); isRow {
 		name, dotted, ok = row, true, true
 	} else if strings.HasPrefix(name, "item.") {
-		known, ok = sheaf.ItemReferences, slices.Contains(sheaf.ItemReferences, name) || strings.Count(name, ".") > 1 && strings.HasSuffix(name, ".path")
+		known, ok = sheaf.ItemReferences, slices.Contains(sheaf.ItemReferences, name) ||
+			strings.Count(name, ".") > 1 && strings.HasSuffix(name, ".path")
 	}
 	if start := sheaf.IsStartReference(name); start || t.ofStart {
 		known = d.startReferences(path)
@@ -108,11 +112,13 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 		return false
 	}
 	if !dotted || !ok {
-		d.report(e.Range(), sheaf.Invalid.Errorf("unknown run-time reference ${%s}", d.textOf(e.Range())).WithField(path).WithHint(didYouMean(name, known)))
+		d.report(e.Range(), sheaf.Invalid.Errorf("unknown run-time reference ${%s}", d.textOf(e.Range())).WithField(path).
+			WithHint(didYouMean(name, known)))
 		return false
 	}
 	if strings.HasSuffix(t.text.String(), "$") {
-		d.report(e.Range(), sheaf.Invalid.Errorf("there is a $ directly before ${%s}", name).WithField(path).WithHint("put something between them, or write $${ for a plain ${"))
+		d.report(e.Range(), sheaf.Invalid.Errorf("there is a $ directly before ${%s}", name).WithField(path).
+			WithHint("put something between them, or write $${ for a plain ${"))
 		return false
 	}
 	t.flush()
@@ -132,7 +138,8 @@ func (d *decoder) branch(path string, e *hclsyntax.ConditionalExpr) hclsyntax.Ex
 		return nil
 	}
 	if v.IsNull() || v.Type() != cty.Bool {
-		d.report(e.Condition.Range(), sheaf.Invalid.Errorf("the condition is %s, neither true nor false", show(v)).WithField(path).WithHint("compare with == or another operator"))
+		d.report(e.Condition.Range(), sheaf.Invalid.Errorf("the condition is %s, neither true nor false", show(v)).WithField(path).
+			WithHint("compare with == or another operator"))
 		return nil
 	}
 	if v.True() {
@@ -175,7 +182,8 @@ func (b *block) templateMap(name string, to *map[string]string) {
 		if !ok {
 			path := b.field(name) + "." + key
 			rng, _ := b.locate(path)
-			b.report(rng, sheaf.Invalid.Errorf("%s of %s is not a string", quoted(key), name).WithField(path).WithHint(`write a string in quotes`))
+			b.report(rng, sheaf.Invalid.Errorf("%s of %s is not a string", quoted(key), name).WithField(path).
+				WithHint(`write a string in quotes`))
 			continue
 		}
 		(*to)[key] = s

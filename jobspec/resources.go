@@ -41,7 +41,8 @@ func (c *checker) resources(path string, r *sheaf.Resources) {
 	for i, d := range r.Devices {
 		c.device(fmt.Sprintf("%s.devices[%d]", path, i), d)
 		if slices.ContainsFunc(r.Devices[:i], func(x sheaf.Device) bool { return x.Kind() == d.Kind() }) {
-			c.bad(fmt.Sprintf("%s.devices[%d].name", path, i), fmt.Sprintf("there is a second device block for %s", quoted(d.Kind())), "1", "raise count in the first one; mixed = true allows different models")
+			c.bad(fmt.Sprintf("%s.devices[%d].name", path, i), fmt.Sprintf("there is a second device block for %s", quoted(d.Kind())), "1",
+				"raise count in the first one; mixed = true allows different models")
 		}
 	}
 }
@@ -52,13 +53,16 @@ var deviceKind = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*/[A-Za-z0-9][A-Za
 func (c *checker) device(at string, d sheaf.Device) {
 	switch {
 	case len(d.Name) > sheaf.MaxNameLen:
-		c.bad(at+".name", fmt.Sprintf("device %s has a long name", quoted(d.Name)), fmt.Sprintf("%d bytes", sheaf.MaxNameLen), `write its vendor and class, as in "nvidia.com/gpu"`)
+		c.bad(at+".name", fmt.Sprintf("device %s has a long name", quoted(d.Name)), fmt.Sprintf("%d bytes", sheaf.MaxNameLen),
+			`write its vendor and class, as in "nvidia.com/gpu"`)
 	case !deviceKind.MatchString(d.Name):
-		c.bad(at+".name", fmt.Sprintf("device %s is not a kind of device", quoted(d.Name)), "", `write its vendor and class, as in "nvidia.com/gpu"`)
+		c.bad(at+".name", fmt.Sprintf("device %s is not a kind of device", quoted(d.Name)), "",
+			`write its vendor and class, as in "nvidia.com/gpu"`)
 	}
 	c.whole(at+".count", "count", d.Count)
 	if least, err := d.LeastMemory(); err != nil || least < 0 {
-		c.bad(at+".memory", fmt.Sprintf("memory %s is not a condition", quoted(d.Memory)), "", `write the least that each device needs, as in ">= 40GiB"`)
+		c.bad(at+".memory", fmt.Sprintf("memory %s is not a condition", quoted(d.Memory)), "",
+			`write the least that each device needs, as in ">= 40GiB"`)
 	}
 	c.text(at+".model", "model", d.Model)
 }

@@ -133,7 +133,8 @@ func (c *checker) rows(s *sheaf.Split) {
 	}
 	for i, row := range t.Values {
 		if len(row) != len(t.Columns) {
-			c.bad(fmt.Sprintf("split.rows.values[%d]", i), fmt.Sprintf("row %d has %d values, and the table has %d columns", i+1, len(row), len(t.Columns)), "", "give each row a value for every column")
+			c.bad(fmt.Sprintf("split.rows.values[%d]", i), fmt.Sprintf("row %d has %d values, and the table has %d columns",
+				i+1, len(row), len(t.Columns)), "", "give each row a value for every column")
 			return
 		}
 	}

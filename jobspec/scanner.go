@@ -93,7 +93,8 @@ func measureJSON(src []byte) (p *sheaf.Error, at int) {
 		case inText:
 		case ch == '{' || ch == '[':
 			if depth++; depth > maxNesting {
-				return sheaf.Invalid.New("brackets are nested too deeply").WithLimit(strconv.Itoa(maxNesting)).WithHint("a job needs six levels"), i
+				return sheaf.Invalid.New("brackets are nested too deeply").WithLimit(strconv.Itoa(maxNesting)).
+					WithHint("a job needs six levels"), i
 			}
 		case ch == '}' || ch == ']':
 			depth--

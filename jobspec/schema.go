@@ -37,7 +37,8 @@ func (c *checker) config(path, driver string, config map[string]any) {
 		case given:
 			c.configValue(path+"."+a.Name, a, v)
 		case a.Required:
-			c.bad(path, fmt.Sprintf("driver %s needs %s in config", quoted(driver), quoted(a.Name)), "", fmt.Sprintf("%s is a %s: %s", a.Name, a.Kind, a.Doc))
+			c.bad(path, fmt.Sprintf("driver %s needs %s in config", quoted(driver), quoted(a.Name)), "",
+				fmt.Sprintf("%s is a %s: %s", a.Name, a.Kind, a.Doc))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(config)) {
@@ -88,7 +89,8 @@ func (c *checker) configValue(path string, a sheaf.ConfigAttribute, v any) {
 		_, fits = v.(bool)
 	}
 	if !fits {
-		c.bad(path, fmt.Sprintf("%s is not a %s", a.Name, a.Kind), "", fmt.Sprintf("write %s = %s (%s)", a.Name, kindExamples[a.Kind], a.Doc))
+		c.bad(path, fmt.Sprintf("%s is not a %s", a.Name, a.Kind), "",
+			fmt.Sprintf("write %s = %s (%s)", a.Name, kindExamples[a.Kind], a.Doc))
 		return
 	}
 	c.templates(path, v)

@@ -47,7 +47,8 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 		b.path = "variable." + b.label
 		v := b.variable()
 		if vars[v.name] != nil {
-			b.report(x.DefRange(), sheaf.Invalid.Errorf("variable %s is declared twice", quoted(v.name)).WithField(b.path).WithHint("keep one of them"))
+			b.report(x.DefRange(), sheaf.Invalid.Errorf("variable %s is declared twice", quoted(v.name)).WithField(b.path).
+				WithHint("keep one of them"))
 			continue
 		}
 		vars[v.name] = v
@@ -57,7 +58,8 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 	values := map[string]cty.Value{}
 	for name, v := range vars {
 		if v.value == cty.NilVal {
-			d.report(v.rng, sheaf.Invalid.Errorf("variable %s has no value", quoted(name)).WithField("variable."+name).WithHintf("give it with -var %s=…, in a -var-file, as %s%s, or as default", name, envPrefix, name))
+			d.report(v.rng, sheaf.Invalid.Errorf("variable %s has no value", quoted(name)).WithField("variable."+name).
+				WithHintf("give it with -var %s=…, in a -var-file, as %s%s, or as default", name, envPrefix, name))
 			v.value = cty.DynamicVal
 		}
 		if v.sensitive {
@@ -78,13 +80,15 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 func (b *block) variable() *variable {
 	v := &variable{name: b.label, typ: cty.DynamicPseudoType, fallback: cty.NilVal, rng: b.header}
 	if !hclsyntax.ValidIdentifier(v.name) {
-		b.report(b.at[b.field("name")], sheaf.Invalid.Errorf("%s cannot be a variable's name", quoted(v.name)).WithField(b.field("name")).WithHint("begin with a letter and go on with letters, digits, - and _"))
+		b.report(b.at[b.field("name")], sheaf.Invalid.Errorf("%s cannot be a variable's name", quoted(v.name)).WithField(b.field("name")).
+			WithHint("begin with a letter and go on with letters, digits, - and _"))
 	}
 	b.ctx = &hcl.EvalContext{Functions: functions}
 	if e := b.expr("type"); e != nil {
 		t, diags := typeexpr.TypeConstraint(e)
 		if diags.HasErrors() {
-			b.wrong("type", fmt.Sprintf("%s is not a type", quoted(b.textOf(e.Range()))), "", "write string, number, bool, list(string), map(string) or any, without quotes")
+			b.wrong("type", fmt.Sprintf("%s is not a type", quoted(b.textOf(e.Range()))), "",
+				"write string, number, bool, list(string), map(string) or any, without quotes")
 		} else {
 			v.typ = t
 		}
@@ -127,7 +131,8 @@ func (d *decoder) assign(vars map[string]*variable, opts Options) {
 			continue
 		}
 		for _, x := range body.Blocks {
-			d.report(x.TypeRange, sheaf.Invalid.Errorf("a file of variables holds no block %s", quoted(x.Type)).WithHint("write NAME = VALUE, one a line"))
+			d.report(x.TypeRange, sheaf.Invalid.Errorf("a file of variables holds no block %s", quoted(x.Type)).
+				WithHint("write NAME = VALUE, one a line"))
 		}
 		for _, a := range sorted(body.Attributes) {
 			v := vars[a.Name]
@@ -194,7 +199,8 @@ func (d *decoder) set(v *variable, place, text string) {
 			return
 		}
 	}
-	d.report(rng, sheaf.Invalid.Errorf("%s is not a value of type %s", quoted(text), typeexpr.TypeString(v.typ)).WithField("variable."+v.name).WithHint(`write it in HCL syntax, as in '["a", "b"]'`))
+	d.report(rng, sheaf.Invalid.Errorf("%s is not a value of type %s", quoted(text), typeexpr.TypeString(v.typ)).
+		WithField("variable."+v.name).WithHint(`write it in HCL syntax, as in '["a", "b"]'`))
 	v.value = cty.DynamicVal
 }
 
@@ -202,7 +208,8 @@ func (d *decoder) set(v *variable, place, text string) {
 func (d *decoder) fit(v *variable, value cty.Value, rng hcl.Range) {
 	x, err := convert.Convert(value, v.typ)
 	if err != nil {
-		d.report(rng, sheaf.Invalid.Errorf("variable %s: %s", quoted(v.name), err).WithField("variable."+v.name).WithHint("give it a "+typeexpr.TypeString(v.typ)))
+		d.report(rng, sheaf.Invalid.Errorf("variable %s: %s", quoted(v.name), err).WithField("variable."+v.name).
+			WithHint("give it a "+typeexpr.TypeString(v.typ)))
 		x = cty.DynamicVal
 	}
 	v.value = x

@@ -35,7 +35,8 @@ func secretDefaults(field string, list []sheaf.TaskSecret, written func(string) 
 // the job may use them.
 func (c *checker) secrets(field string, t *sheaf.Task) {
 	if len(t.Secrets) > sheaf.MaxTaskSecrets {
-		c.bad(field, fmt.Sprintf("there are %d secrets", len(t.Secrets)), fmt.Sprint(sheaf.MaxTaskSecrets), "put what belongs together into one secret")
+		c.bad(field, fmt.Sprintf("there are %d secrets", len(t.Secrets)), fmt.Sprint(sheaf.MaxTaskSecrets),
+			"put what belongs together into one secret")
 	}
 	vars, files, shown := map[string]string{}, map[string]string{}, map[string]string{}
 	for i, s := range t.Secrets {
@@ -43,16 +44,19 @@ func (c *checker) secrets(field string, t *sheaf.Task) {
 		c.name(at+".name", "secret", s.Name)
 		switch {
 		case s.Env != "" && s.File != "":
-			c.bad(at, fmt.Sprintf("secret %s is a variable and a file at once", quoted(s.Name)), "", "write a block for each, with the same name")
+			c.bad(at, fmt.Sprintf("secret %s is a variable and a file at once", quoted(s.Name)), "",
+				"write a block for each, with the same name")
 		case s.Env == "" && s.File == "":
-			c.bad(at, fmt.Sprintf("secret %s is neither a variable nor a file", quoted(s.Name)), "", `write env = "TOKEN" or file = "/secrets/token"`)
+			c.bad(at, fmt.Sprintf("secret %s is neither a variable nor a file", quoted(s.Name)), "",
+				`write env = "TOKEN" or file = "/secrets/token"`)
 		case s.Env != "":
 			c.secretEnv(at+".env", s, t.Env, vars)
 		default:
 			c.secretFile(at+".file", s, files)
 			v := variableName("SHEAF_SECRET_", s.Name)
 			if other, ok := shown[v]; ok {
-				c.bad(at+".name", fmt.Sprintf("the files of secrets %s and %s use the same variable %s", quoted(other), quoted(s.Name), v), "", "give one of them another name, or make it a variable")
+				c.bad(at+".name", fmt.Sprintf("the files of secrets %s and %s use the same variable %s", quoted(other), quoted(s.Name), v),
+					"", "give one of them another name, or make it a variable")
 			}
 			shown[v] = s.Name
 		}
@@ -65,7 +69,8 @@ func (c *checker) secrets(field string, t *sheaf.Task) {
 func (c *checker) secretEnv(at string, s sheaf.TaskSecret, env, vars map[string]string) {
 	c.envName(at, s.Env)
 	if other, ok := vars[s.Env]; ok {
-		c.bad(at, fmt.Sprintf("secrets %s and %s are the same variable %s", quoted(other), quoted(s.Name), quoted(s.Env)), "", "give one of them another")
+		c.bad(at, fmt.Sprintf("secrets %s and %s are the same variable %s", quoted(other), quoted(s.Name), quoted(s.Env)), "",
+			"give one of them another")
 	}
 	vars[s.Env] = s.Name
 	if _, ok := env[s.Env]; ok {
@@ -78,11 +83,13 @@ func (c *checker) secretFile(at string, s sheaf.TaskSecret, files map[string]str
 		return
 	}
 	if dir := path.Dir(s.File); dir == "/" || slices.Contains(systemDirs, dir) {
-		c.bad(at, fmt.Sprintf("file %s is in %s, which would then contain only secrets", quoted(s.File), quoted(dir)), "", fmt.Sprintf(`use a separate directory, as in "%s/%s"`, secretDir, s.Name))
+		c.bad(at, fmt.Sprintf("file %s is in %s, which would then contain only secrets", quoted(s.File), quoted(dir)), "",
+			fmt.Sprintf(`use a separate directory, as in "%s/%s"`, secretDir, s.Name))
 		return
 	}
 	if other, ok := files[s.File]; ok {
-		c.bad(at, fmt.Sprintf("secrets %s and %s are the same file %s", quoted(other), quoted(s.Name), quoted(s.File)), "", "give one of them another")
+		c.bad(at, fmt.Sprintf("secrets %s and %s are the same file %s", quoted(other), quoted(s.Name), quoted(s.File)), "",
+			"give one of them another")
 	}
 	files[s.File] = s.Name
 }
@@ -113,5 +120,6 @@ func (w *writer) secret(s sheaf.TaskSecret) {
 
 // isTaskVariable reports whether every task has a variable with that name.
 func isTaskVariable(name string) bool {
-	return slices.Contains(reserved, name) || slices.ContainsFunc([]string{"SHEAF_INPUT_", "SHEAF_OUTPUT_", "SHEAF_SECRET_"}, func(p string) bool { return strings.HasPrefix(name, p) })
+	return slices.Contains(reserved, name) || slices.ContainsFunc([]string{"SHEAF_INPUT_", "SHEAF_OUTPUT_", "SHEAF_SECRET_"},
+		func(p string) bool { return strings.HasPrefix(name, p) })
 }

@@ -135,7 +135,8 @@ func isLabel(tokens hclsyntax.Tokens, i int) bool {
 	for i > 0 && tokens[i-1].Type == hclsyntax.TokenQuotedLit {
 		i--
 	}
-	return i > 1 && tokens[i-1].Type == hclsyntax.TokenOQuote && (tokens[i-2].Type == hclsyntax.TokenIdent || tokens[i-2].Type == hclsyntax.TokenCQuote)
+	return i > 1 && tokens[i-1].Type == hclsyntax.TokenOQuote &&
+		(tokens[i-2].Type == hclsyntax.TokenIdent || tokens[i-2].Type == hclsyntax.TokenCQuote)
 }
 
 // offset converts a byte offset of the evaluated text to one of the original text.
@@ -165,7 +166,8 @@ func (d *decoder) warnSpellings(src Source) {
 			if !norm.NFC.IsNormal(word) && bytes.Contains(src.Data, norm.NFC.Bytes(word)) {
 				at := offset + bytes.Index(line, word)
 				d.warnings = append(d.warnings, pointAt(src.Name, src.Data, at, at+len(word), &sheaf.Error{
-					Msg: quoted(string(word)) + " is written in two encodings that look the same", Hint: "copy one over the other: they name different files"}))
+					Msg:  quoted(string(word)) + " is written in two encodings that look the same",
+					Hint: "copy one over the other: they name different files"}))
 				return
 			}
 		}

@@ -55,14 +55,16 @@ locals {
 // evaluation.
 func TestMistakesBehindRespelledText(t *testing.T) {
 	_, _, err := Eval(source(`job "j" { meta = { a = "`+decomposed+`", b = nope } }`), Options{})
-	if want := "job.hcl:1:39: unknown name \"nope\""; err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), decomposed) {
+	if want := "job.hcl:1:39: unknown name \"nope\""; err == nil || !strings.Contains(err.Error(), want) ||
+		!strings.Contains(err.Error(), decomposed) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
 
 // TestSpellingSurvives passes arbitrary text through the library's strings.
 func TestSpellingSurvives(t *testing.T) {
-	pieces := rapid.SampledFrom([]string{"a", "e", "\u0301", "\u0308", "\u0323", "é", "\u212b", "\ufa19", "가", "\u1100", "\u1161", "\u11a8", "❤\ufe0f",
+	pieces := rapid.SampledFrom([]string{"a", "e", "\u0301", "\u0308", "\u0323", "é", "\u212b", "\ufa19", "가", "\u1100", "\u1161", "\u11a8",
+		"❤\ufe0f",
 		spellingMark, string(spellingDigit), "\n", `"`, "$", "{", "\u034f", strings.Repeat("\u0301", 40)})
 	rapid.Check(t, func(r *rapid.T) {
 		text := strings.Join(rapid.SliceOf(pieces).Draw(r, "text"), "") + rapid.String().Draw(r, "more")

@@ -28,7 +28,8 @@ func (b *block) split(s *sheaf.Split) {
 		s.Combine = &combined[0]
 	}
 	if len(combined) > 1 {
-		b.report(b.header, sheaf.Invalid.New("split holds more than one of cross, union, join and group").WithField(b.field("combine")).WithLimit("1").WithHint("put one into the other"))
+		b.report(b.header, sheaf.Invalid.New("split holds more than one of cross, union, join and group").WithField(b.field("combine")).
+			WithLimit("1").WithHint("put one into the other"))
 	}
 	b.end()
 }

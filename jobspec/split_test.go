@@ -12,7 +12,8 @@ import (
 
 // TestValidSplitsRun tests random splits, valid and invalid: a split passes the validation exactly if it can run.
 func TestValidSplitsRun(t *testing.T) {
-	pieces := rapid.SampledFrom([]string{"/", "a", "é", "e\u0301", "*", "**", "?", "[", "]", "[ab]", "[^a]", "[z-a]", "[]", "{", "}", ",", "{a,b}", "{0,1}{0,1}{0,1}{0,1}",
+	pieces := rapid.SampledFrom([]string{"/", "a", "é", "e\u0301", "*", "**", "?", "[", "]", "[ab]", "[^a]", "[z-a]", "[]", "{", "}", ",",
+		"{a,b}", "{0,1}{0,1}{0,1}{0,1}",
 		"..", ".", `\`, `\\`, `\/`, `\*`, "-", "!", "(", ")", "(.)", " "})
 	text := rapid.Custom(func(r *rapid.T) string { return strings.Join(rapid.SliceOfN(pieces, 0, 8).Draw(r, "pieces"), "") })
 	maybe := func(r *rapid.T, label string, values ...string) string {
@@ -24,9 +25,11 @@ func TestValidSplitsRun(t *testing.T) {
 	valid := 0
 	rapid.Check(t, func(r *rapid.T) {
 		s := &sheaf.Split{
-			Glob: text.Draw(r, "glob"), BasePath: maybe(r, "base_path", "/in", "/in/x", "/", "/other"), Match: maybe(r, "match", "any", "files", "dirs"),
+			Glob: text.Draw(r, "glob"), BasePath: maybe(r, "base_path", "/in", "/in/x", "/", "/other"),
+			Match:   maybe(r, "match", "any", "files", "dirs"),
 			GroupBy: maybe(r, "group_by", "(a)", "a"), GroupRest: maybe(r, "group_rest", "keep", "drop", "error"),
-			BatchSize: rapid.IntRange(0, 3).Draw(r, "batch_size"), Partitions: rapid.IntRange(0, 1).Draw(r, "partitions"), Stable: rapid.Bool().Draw(r, "stable"),
+			BatchSize: rapid.IntRange(0, 3).Draw(r, "batch_size"), Partitions: rapid.IntRange(0, 1).Draw(r, "partitions"),
+			Stable: rapid.Bool().Draw(r, "stable"),
 		}
 		job := plainJob(func(j *sheaf.Job) {
 			j.Count, j.Split = 0, s

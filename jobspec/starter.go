@@ -14,7 +14,8 @@ var templates embed.FS
 // name lists the names.
 func Template(name string) ([]byte, error) {
 	if !slices.Contains(TemplateNames(), name) {
-		return nil, sheaf.Invalid.Errorf("there is no template %s", quoted(name)).WithField("template").WithHint(didYouMean(name, TemplateNames()))
+		return nil, sheaf.Invalid.Errorf("there is no template %s", quoted(name)).WithField("template").
+			WithHint(didYouMean(name, TemplateNames()))
 	}
 	return templates.ReadFile("templates/" + name + ".hcl")
 }

@@ -79,14 +79,16 @@ func (d *decoder) unknownName(name string) (msg, hint string) {
 	if known := d.known(root); known != "" {
 		return fmt.Sprintf("%s is not defined", quoted(name)), known + escape
 	}
-	return fmt.Sprintf("unknown name %s", quoted(name)), "known are var.NAME, local.NAME and run-time references such as ${partition.index}" + escape
+	return fmt.Sprintf("unknown name %s",
+		quoted(name)), "known are var.NAME, local.NAME and run-time references such as ${partition.index}" + escape
 }
 
 // wholeName extends a range to the entire dotted name around it.
 func (d *decoder) wholeName(rng hcl.Range) hcl.Range {
 	src := d.sources[rng.Filename]
 	part := func(i int) bool {
-		return i >= 0 && i < len(src) && (src[i] == '.' || src[i] == '_' || src[i] == '-' || src[i] >= '0' && src[i] <= '9' || src[i]|0x20 >= 'a' && src[i]|0x20 <= 'z')
+		return i >= 0 && i < len(src) && (src[i] == '.' || src[i] == '_' || src[i] == '-' || src[i] >= '0' && src[i] <= '9' ||
+			src[i]|0x20 >= 'a' && src[i]|0x20 <= 'z')
 	}
 	for part(rng.Start.Byte - 1) {
 		rng.Start.Byte--

@@ -48,7 +48,8 @@ func (c *checker) task(path string, t *sheaf.Task) {
 	c.oneOf(path+".network", "network", t.Network, sheaf.NetworkNone, sheaf.NetworkHost, sheaf.NetworkBridge)
 	c.resources(path+".resources", &t.Resources)
 	if t.Driver == "wasm" && len(t.Resources.Devices) > 0 {
-		c.bad(path+".resources.devices[0]", "driver \"wasm\" gives its modules no devices", "", "use exec or containerd, or leave out the device block")
+		c.bad(path+".resources.devices[0]", "driver \"wasm\" gives its modules no devices", "",
+			"use exec or containerd, or leave out the device block")
 	}
 }
 

@@ -36,13 +36,15 @@ func parseDuration(name, s string) (sheaf.Duration, *sheaf.Error) {
 	if err == nil {
 		return sheaf.Duration(d), nil
 	}
-	p := sheaf.Invalid.Errorf("%s is %s, which is not a duration", name, quoted(s)).WithHint(`write a number and a unit, as in "90s", "10m" or "2h"`)
+	p := sheaf.Invalid.Errorf("%s is %s, which is not a duration", name, quoted(s)).
+		WithHint(`write a number and a unit, as in "90s", "10m" or "2h"`)
 	t := strings.ToLower(strings.TrimSpace(s))
 	switch digits := strings.TrimLeft(t, "0123456789. "); {
 	case t != "" && digits == "":
 		p.Msg = fmt.Sprintf("%s is %s, which has no unit", name, quoted(s))
 		p.Hint = fmt.Sprintf("write \"%ss\" for seconds, \"%sm\" for minutes or \"%sh\" for hours", t, t, t)
-	case t != digits && (strings.HasPrefix(digits, "d") || strings.HasPrefix(digits, "w") || strings.HasPrefix(digits, "y") || strings.HasPrefix(digits, "mo")):
+	case t != digits && (strings.HasPrefix(digits, "d") || strings.HasPrefix(digits, "w") || strings.HasPrefix(digits, "y") ||
+		strings.HasPrefix(digits, "mo")):
 		p.Limit = hours(MaxTimeout)
 		p.Hint = `the units are h, m, s and ms; a day is "24h"`
 	}

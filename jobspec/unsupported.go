@@ -11,7 +11,8 @@ type refusal struct {
 // refusals lists all of them. When a version adds support for a feature, only its row is removed.
 var refusals = []refusal{
 	{`network = "bridge"`, func(j *sheaf.Job) []string {
-		return append(at(j.Task.Network == sheaf.NetworkBridge, "task.network"), at(j.Reduce != nil && j.Reduce.Task.Network == sheaf.NetworkBridge, "reduce.task.network")...)
+		return append(at(j.Task.Network == sheaf.NetworkBridge, "task.network"),
+			at(j.Reduce != nil && j.Reduce.Task.Network == sheaf.NetworkBridge, "reduce.task.network")...)
 	}},
 }
 
@@ -19,7 +20,8 @@ var refusals = []refusal{
 func (c *checker) refuse(j *sheaf.Job) {
 	for _, r := range refusals {
 		for _, path := range r.in(j) {
-			c.found = append(c.found, sheaf.Unsupported.New(r.what+" is not supported in this version").WithField(path).WithHint(unsupportedHint(path)))
+			c.found = append(c.found, sheaf.Unsupported.New(r.what+" is not supported in this version").WithField(path).
+				WithHint(unsupportedHint(path)))
 		}
 	}
 }

@@ -39,7 +39,8 @@ var (
 	drawName = rapid.StringMatching(`[a-zA-Z0-9][a-zA-Z0-9._-]{0,8}`)
 	// Include text that has a special meaning in HCL and templates.
 	drawText = rapid.Map(rapid.SliceOf(rapid.OneOf(
-		rapid.SampledFrom([]string{"$", "%", "{", "}", "${", "%{", "$${", `\`, `"`, "\n", "\t", "é", "e\u0301", "\u0308", "\u212b", "~", "EOT", "\x7f", "\u200b", "𝄞"}),
+		rapid.SampledFrom([]string{"$", "%", "{", "}", "${", "%{",
+			"$${", `\`, `"`, "\n", "\t", "é", "e\u0301", "\u0308", "\u212b", "~", "EOT", "\x7f", "\u200b", "𝄞"}),
 		rapid.StringN(0, 3, 12))), func(parts []string) string {
 		s := ""
 		for _, p := range parts {
@@ -80,8 +81,9 @@ func drawJob(r *rapid.T) *sheaf.Job {
 				"run_for": drawTemplate(r, "run_for"), "exit": rapid.Float64Range(-1e300, 1e300).Draw(r, "exit"), "fail": flag("fail"),
 				"labels": map[string]any{drawText.Draw(r, "label"): drawTemplate(r, "label value")},
 			},
-			Network:   rapid.SampledFrom([]string{"", "none", "host"}).Draw(r, "network"),
-			Resources: sheaf.Resources{CPU: whole("cpu", 0, 1000), Memory: sheaf.Size(rapid.Int64Range(4<<20, 1<<40).Draw(r, "memory")), Pids: whole("pids", 0, 9)},
+			Network: rapid.SampledFrom([]string{"", "none", "host"}).Draw(r, "network"),
+			Resources: sheaf.Resources{CPU: whole("cpu", 0, 1000), Memory: sheaf.Size(rapid.Int64Range(4<<20, 1<<40).Draw(r, "memory")),
+				Pids: whole("pids", 0, 9)},
 		},
 	}
 	j.Task.Files = drawFiles(r)
@@ -92,7 +94,8 @@ func drawJob(r *rapid.T) *sheaf.Job {
 		j.Meta = map[string]string{"k" + drawText.Draw(r, "meta key"): drawText.Draw(r, "meta")}
 	}
 	if flag("timeouts") {
-		j.Timeout, j.Task.Timeout = duration("timeout", time.Millisecond, MaxTimeout), duration("task timeout", time.Millisecond, MaxTimeout)
+		j.Timeout, j.Task.Timeout = duration("timeout", time.Millisecond, MaxTimeout),
+			duration("task timeout", time.Millisecond, MaxTimeout)
 		j.Task.KillTimeout, j.Task.KillSignal = duration("kill", time.Millisecond, MaxDelay), "SIGINT"
 	}
 	if flag("split") {
@@ -119,7 +122,8 @@ func drawJob(r *rapid.T) *sheaf.Job {
 		case 5:
 			j.Split = &sheaf.Split{}
 			for i := range whole("parameters", 1, 3) {
-				p := sheaf.Parameter{Name: string(rune('a'+i)) + drawText.Draw(r, "parameter"), Values: []string{"1..3", drawText.Draw(r, "value")}}
+				p := sheaf.Parameter{Name: string(rune('a'+i)) + drawText.Draw(r, "parameter"),
+					Values: []string{"1..3", drawText.Draw(r, "value")}}
 				j.Split.Sweep = append(j.Split.Sweep, p)
 				j.Task.Config["run_for"] = "x ${" + sheaf.RowReference(p.Name) + "}"
 			}
@@ -128,7 +132,8 @@ func drawJob(r *rapid.T) *sheaf.Job {
 		j.Count = whole("count", 0, sheaf.MaxPartitions)
 	}
 	for i := range whole("outputs", 0, 2) {
-		out := sheaf.Output{Name: "o" + string(rune('a'+i)), Path: "/out/" + string(rune('a'+i)), Merge: rapid.SampledFrom([]string{"", "union", "concat", "none"}).Draw(r, "merge")}
+		out := sheaf.Output{Name: "o" + string(rune('a'+i)), Path: "/out/" + string(rune('a'+i)),
+			Merge: rapid.SampledFrom([]string{"", "union", "concat", "none"}).Draw(r, "merge")}
 		if out.Merge == "union" {
 			out.OnConflict = rapid.SampledFrom([]string{"", "error", "rename", "last"}).Draw(r, "conflict")
 		}
@@ -136,7 +141,8 @@ func drawJob(r *rapid.T) *sheaf.Job {
 	}
 	if flag("retry") {
 		delay := duration("delay", 0, MaxDelay/2)
-		j.Retry = sheaf.Retry{Attempts: whole("attempts", 1, 100), Delay: delay, MaxDelay: delay + duration("more", 0, MaxDelay/2), OtherNode: flag("other")}
+		j.Retry = sheaf.Retry{Attempts: whole("attempts", 1, 100), Delay: delay, MaxDelay: delay + duration("more", 0, MaxDelay/2),
+			OtherNode: flag("other")}
 	}
 	if flag("parameters") {
 		drawStart(r, j)
@@ -155,7 +161,8 @@ func drawJob(r *rapid.T) *sheaf.Job {
 // drawStart adds references to values of a start.
 func drawStart(r *rapid.T, j *sheaf.Job) {
 	text := func(label string) string {
-		return sheaf.EscapeStart(drawText.Draw(r, label)+"${param.x}") + " ${param.a} ${schedule.date}" + sheaf.EscapeStart(drawText.Draw(r, label))
+		return sheaf.EscapeStart(drawText.Draw(r, label)+"${param.x}") + " ${param.a} ${schedule.date}" +
+			sheaf.EscapeStart(drawText.Draw(r, label))
 	}
 	fallback := sheaf.EscapeStart(drawText.Draw(r, "default")) + " ${schedule.time}"
 	j.Parameters = []sheaf.JobParameter{{Name: "a", Default: &fallback, Description: "d" + drawText.Draw(r, "description")}, {Name: "b-c"}}

@@ -74,11 +74,13 @@ func (s *Server) BootstrapACL(ctx context.Context, secret string) (sheaf.Token, 
 
 func checkSecret(secret string) error {
 	if len(secret) < minSecret || len(secret) > maxSecret {
-		return sheaf.Invalid.Errorf("the secret has %d characters", len(secret)).WithField("secret").WithLimitf("%d to %d characters", minSecret, maxSecret).WithHint("leave it out to generate one")
+		return sheaf.Invalid.Errorf("the secret has %d characters", len(secret)).WithField("secret").
+			WithLimitf("%d to %d characters", minSecret, maxSecret).WithHint("leave it out to generate one")
 	}
 	for _, c := range []byte(secret) {
 		if c <= ' ' || c > '~' {
-			return sheaf.Invalid.New("the secret has characters that are not allowed in a header").WithField("secret").WithHint("use ASCII letters, digits and punctuation")
+			return sheaf.Invalid.New("the secret has characters that are not allowed in a header").WithField("secret").
+				WithHint("use ASCII letters, digits and punctuation")
 		}
 	}
 	return nil
@@ -103,7 +105,8 @@ func (s *Server) resetIndex() (uint64, error) {
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
 	if err != nil {
-		return 0, sheaf.Conflict.Errorf("%s must contain only the reset index", f.Name()).WithField(resetFile).WithHint("write the number from the error of `agent acl bootstrap` into it")
+		return 0, sheaf.Conflict.Errorf("%s must contain only the reset index", f.Name()).WithField(resetFile).
+			WithHint("write the number from the error of `agent acl bootstrap` into it")
 	}
 	return n, nil
 }
@@ -126,15 +129,18 @@ func (s *Server) makeToken(ctx context.Context, w *fsm.WriteACL, t *fsm.ACLToken
 // CreateToken creates a token with t's name, type and policies. It expires after ttl; 0 means never. CreateToken
 // returns the secret, which cannot be read again, and for a global token the regions that do not have it yet: those that
 // cannot be reached or are slow.
-func (s *Server) CreateToken(ctx context.Context, t sheaf.Token, ttl time.Duration) (made sheaf.Token, secret string, behind []string, err error) {
+func (s *Server) CreateToken(ctx context.Context, t sheaf.Token,
+	ttl time.Duration) (made sheaf.Token, secret string, behind []string, err error) {
 	if t.Type != sheaf.TokenClient && t.Type != sheaf.TokenManagement {
 		return made, "", nil, sheaf.Invalid.Errorf("unknown token type %q", t.Type).WithField("type").WithLimit("client or management")
 	}
 	if ttl < 0 || ttl > MaxTokenTTL || ttl > 0 && ttl < time.Second {
-		return made, "", nil, sheaf.Invalid.Errorf("the token's TTL is %v", ttl).WithField("ttl").WithLimitf("1s to %v", MaxTokenTTL).WithHint("leave it out for a token that does not expire")
+		return made, "", nil, sheaf.Invalid.Errorf("the token's TTL is %v", ttl).WithField("ttl").WithLimitf("1s to %v", MaxTokenTTL).
+			WithHint("leave it out for a token that does not expire")
 	}
 	if t.Global && s.regions.federation == nil {
-		return made, "", nil, sheaf.Invalid.New("this region is not in a federation, so no token is valid in others").WithField("global").WithHint("leave out -global, or add a federation block to the configuration of its servers")
+		return made, "", nil, sheaf.Invalid.New("this region is not in a federation, so no token is valid in others").WithField("global").
+			WithHint("leave out -global, or add a federation block to the configuration of its servers")
 	}
 	c := &fsm.ACLToken{Name: t.Name, Management: t.Type == sheaf.TokenManagement, Policies: t.Policies, Global: t.Global}
 	if ttl > 0 {
@@ -144,7 +150,8 @@ func (s *Server) CreateToken(ctx context.Context, t sheaf.Token, ttl time.Durati
 	if made, err = s.makeToken(ctx, &fsm.WriteACL{}, c, secret); err != nil {
 		return made, "", nil, err
 	}
-	s.config.Logger.Info("made a token", "accessor", made.Accessor, "name", made.Name, "type", made.Type, "policies", made.Policies, "global", made.Global)
+	s.config.Logger.Info("made a token", "accessor", made.Accessor, "name", made.Name, "type", made.Type, "policies", made.Policies,
+		"global", made.Global)
 	if made.Global {
 		behind = s.awaitRegions(ctx)
 	}
@@ -177,7 +184,8 @@ func (s *Server) DeletePolicy(ctx context.Context, name string) (uint64, error) 
 
 // PutNamespace creates or replaces a namespace.
 func (s *Server) PutNamespace(ctx context.Context, n sheaf.Namespace) (uint64, error) {
-	return s.writeRules(ctx, &fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: n.Name, Description: n.Description}}})
+	return s.writeRules(ctx,
+		&fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: n.Name, Description: n.Description}}})
 }
 
 // DeleteNamespace deletes a namespace with its secrets and finished runs. If a run is still active, it returns a

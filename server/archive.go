@@ -54,12 +54,14 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 	}
 	archive := got.Archive
 	if most, _ := s.supported(ctx); got.State.Level > max(most, s.store.Snapshot().Level()) {
-		return got.State, sheaf.Conflict.Errorf("the snapshot is at level %d, but not all servers support more than level %d", got.State.Level, most).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
+		return got.State, sheaf.Conflict.Errorf("the snapshot is at level %d, but not all servers support more than level %d",
+			got.State.Level, most).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
 	}
 	now := s.store.Snapshot()
 	own := now.Cluster()
 	if own.ID != got.State.Cluster.ID && !force {
-		return got.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s", got.State.Cluster.ID, own.ID).WithField("snapshot").WithHint("use -force to restore it in this cluster")
+		return got.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s", got.State.Cluster.ID, own.ID).
+			WithField("snapshot").WithHint("use -force to restore it in this cluster")
 	}
 	if path, archive.Size, err = adopt(dir, path, own, now.Epoch()); err != nil {
 		return got.State, err
@@ -73,7 +75,8 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 	if err != nil { // a full or broken disk must not prevent a restore, which may be the remedy
 		s.config.Logger.Warn("cannot save the state that a restore replaces", "error", err)
 	}
-	s.config.Logger.Warn("restoring a snapshot", "index", got.State.Index, "runs", got.State.Runs, "nodes", got.State.Nodes, "replaced", replaced)
+	s.config.Logger.Warn("restoring a snapshot", "index", got.State.Index, "runs", got.State.Runs, "nodes", got.State.Nodes,
+		"replaced", replaced)
 	s.restored.Store(true) // set before the term that begins with the restore
 	if err := s.node.Restore(ctx, archive, body); err != nil {
 		return got.State, err
@@ -147,7 +150,8 @@ func receive(path string, r io.Reader) error {
 	head := make([]byte, len(consensus.ArchivePrefix))
 	switch _, err := io.ReadFull(r, head); {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), err == nil && string(head) != consensus.ArchivePrefix:
-		return sheaf.Invalid.New("the file sent is not a complete snapshot").WithField("snapshot").WithHint("send a file that `agent operator snapshot save` wrote")
+		return sheaf.Invalid.New("the file sent is not a complete snapshot").WithField("snapshot").
+			WithHint("send a file that `agent operator snapshot save` wrote")
 	case err != nil:
 		return fmt.Errorf("receive the snapshot: %w", err)
 	}

@@ -53,7 +53,8 @@ func (s *Server) founders(ctx context.Context) ([]consensus.Peer, error) {
 		if why := state.String(); why != said {
 			said = why
 			s.waiting.Store(&why)
-			s.config.Logger.Info("waiting for a cluster", "because", why, "servers", len(s.config.Gossip.Servers()), "bootstrap_expect", s.config.Expect)
+			s.config.Logger.Info("waiting for a cluster", "because", why, "servers", len(s.config.Gossip.Servers()),
+				"bootstrap_expect", s.config.Expect)
 		}
 		var again <-chan time.Time
 		if state.step == silence {

@@ -24,7 +24,8 @@ func TestWhoFoundsTheCluster(t *testing.T) {
 		{"not the others", []gossip.Member{at("a", 3), at("b", 3), at("c", 3)}, "b", 3, leftToThem},
 		{"not two of three", []gossip.Member{at("a", 3), at("b", 3)}, "a", 3, waits},
 		{"not four of three", []gossip.Member{at("a", 3), at("b", 3), at("c", 3), at("d", 3)}, "a", 3, tooMany},
-		{"a server without the setting counts as one too many", []gossip.Member{at("a", 3), at("b", 3), at("c", 3), at("d", 0)}, "a", 3, tooMany},
+		{"a server without the setting counts as one too many", []gossip.Member{at("a", 3), at("b", 3), at("c", 3), at("d", 0)}, "a", 3,
+			tooMany},
 		{"not with differing numbers", []gossip.Member{at("a", 3), at("b", 3), at("c", 5)}, "a", 3, disagrees},
 		{"never where there is a cluster", []gossip.Member{at("a", 3), at("b", 3), in}, "a", 3, joins},
 		{"never where there is a cluster, alone with it", []gossip.Member{at("a", 1), in}, "a", 1, joins},
@@ -41,7 +42,8 @@ func TestWhoFoundsTheCluster(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
-	if got := mayFound(three, "a", 3, []string{"h4:7612"}); got.step != silence || !strings.Contains(got.String(), "no answer from h4:7612") {
+	if got := mayFound(three, "a", 3, []string{"h4:7612"}); got.step != silence ||
+		!strings.Contains(got.String(), "no answer from h4:7612") {
 		t.Errorf("one that may have a cluster's state does not answer: %q", got)
 	}
 }

@@ -69,7 +69,8 @@ func sit(t *testing.T, at seat) (*host, *gossip.Pool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := server.New(server.Config{ID: at.id, Region: "test", DataDir: at.dir, Address: l.Addr().String(), Expect: at.expect, Raft: mux.Raft(), Gossip: pool, Logger: logger, Election: steady,
+	s, err := server.New(server.Config{ID: at.id, Region: "test", DataDir: at.dir, Address: l.Addr().String(), Expect: at.expect,
+		Raft: mux.Raft(), Gossip: pool, Logger: logger, Election: steady,
 		MaxLevel: at.limit, Heartbeat: server.Heartbeat{Lease: patience}})
 	if err != nil {
 		t.Fatal(err)
@@ -166,7 +167,8 @@ func TestThreeServersLoseTheirLeader(t *testing.T) {
 		t.Errorf("the new leader's cluster is %s, it was %s", got, cluster)
 	}
 	back := newFake(t, next, "a", succeed)
-	back.connect(&wire.Hello{Queued: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{4}, Attempt: []uint32{1}}}})
+	back.connect(&wire.Hello{Queued: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{4},
+		Attempt: []uint32{1}}}})
 	r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: back.session}
 	for p := range uint32(4) {
 		add(r, work{"r", 0, 1, p, 1}, sheaf.OutcomeSucceeded)

@@ -29,7 +29,8 @@ func TestCopiedNode(t *testing.T) {
 	servers := wire.NewServersClient(conn)
 	copied := func(name string, last uint64, adopted bool) (hint string, err error) {
 		var trailer metadata.MD
-		_, err = servers.Register(t.Context(), &wire.RegisterRequest{NodeJson: f.describe(name, "127.0.0.1:2"), BootId: "copy", LastSession: last, Adopted: adopted}, grpc.Trailer(&trailer))
+		_, err = servers.Register(t.Context(), &wire.RegisterRequest{NodeJson: f.describe(name, "127.0.0.1:2"), BootId: "copy",
+			LastSession: last, Adopted: adopted}, grpc.Trailer(&trailer))
 		return strings.Join(trailer.Get("sheaf-hint-bin"), ""), err
 	}
 	session := func() uint64 { return h.Snapshot().Node("a").Session }
@@ -54,7 +55,8 @@ func TestCopiedNode(t *testing.T) {
 	f.boot, f.last = "restored", 1
 	f.connect(nil)
 	f.await("it is asked for its outputs", func() bool { return len(f.expected) == 1 })
-	if o := f.expected[0]; o.Outputs.Run != "r" || len(o.Outputs.First) != 1 || o.Outputs.Count[0] != 3 || len(o.Digests) != 3*32 || o.MergeAttempt != 0 {
+	if o := f.expected[0]; o.Outputs.Run != "r" || len(o.Outputs.First) != 1 || o.Outputs.Count[0] != 3 || len(o.Digests) != 3*32 ||
+		o.MergeAttempt != 0 {
 		t.Errorf("it is asked for %v", o)
 	}
 	f.vanish()

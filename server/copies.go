@@ -92,7 +92,10 @@ func (s *Server) watchTwin(ctx context.Context) error {
 			continue
 		}
 		if m, is, ok := s.twin(ctx); ok && is.LastContact >= 0 && is.LastContact < aloneFor {
-			return sheaf.Conflict.Errorf("server %s at %s has this server's identity, %s, and the cluster uses that one", m.Name, m.Address, s.config.ID).WithField("data_dir").WithHint("one of the two data directories is a copy: stop the other server if it is the wrong one; to make this a new server, run `agent operator raft reset` here")
+			return sheaf.Conflict.Errorf("server %s at %s has this server's identity, %s, and the cluster uses that one",
+				m.Name, m.Address, s.config.ID).WithField("data_dir").
+				WithHint(
+					"one of the two data directories is a copy: stop the other server if it is the wrong one; to make this a new server, run `agent operator raft reset` here")
 		}
 	}
 }

@@ -181,8 +181,10 @@ type fake struct {
 func succeed(work) sheaf.Outcome { return sheaf.OutcomeSucceeded }
 
 func newFake(t testing.TB, h *host, id string, decide func(work) sheaf.Outcome) *fake {
-	return &fake{t: t, id: id, boot: "boot-" + id, address: h.address, decide: decide, begun: map[work]int{}, kills: map[work]bool{}, given: map[work]bool{},
-		answered: map[wire.Verdict]int{}, ended: map[sheaf.RunID]bool{}, specs: map[sheaf.RunID]*wire.RunSpec{}, events: make(chan struct{}, 1)}
+	return &fake{t: t, id: id, boot: "boot-" + id, address: h.address, decide: decide, begun: map[work]int{}, kills: map[work]bool{},
+		given:    map[work]bool{},
+		answered: map[wire.Verdict]int{}, ended: map[sheaf.RunID]bool{}, specs: map[sheaf.RunID]*wire.RunSpec{},
+		events: make(chan struct{}, 1)}
 }
 
 // connect registers and opens a session that lists hello's executions.
@@ -271,7 +273,8 @@ func (f *fake) describe(name, address string) []byte {
 	b, err := json.Marshal(sheaf.Node{
 		ID: sheaf.NodeID(f.id), Name: name, Region: cmp.Or(f.region, "test"), Datacenter: "dc1", Address: address, Attributes: attributes,
 		Resources: sheaf.Resources{CPU: 1000, Memory: 1 << 30, Disk: 1 << 30, Pids: 1000},
-		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}}, Sources: []sheaf.NodeSource{{Scheme: "file", Root: "/", Shared: true}, {Scheme: "job", Shared: true}, {Scheme: "https", Root: "*", Shared: true}},
+		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}}, Sources: []sheaf.NodeSource{{Scheme: "file", Root: "/", Shared: true},
+			{Scheme: "job", Shared: true}, {Scheme: "https", Root: "*", Shared: true}},
 	})
 	if err != nil {
 		f.t.Fatal(err)
@@ -340,9 +343,11 @@ func (f *fake) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 		back := &wire.Executions{Run: b.TakeBack.Run, Generation: b.TakeBack.Generation}
 		f.note(func() {
 			for w := range f.begun {
-				if f.queues != nil && f.queues(w) && string(w.run) == b.TakeBack.Run && !f.given[w] && len(back.First) < int(b.TakeBack.Most) {
+				if f.queues != nil && f.queues(w) && string(w.run) == b.TakeBack.Run && !f.given[w] &&
+					len(back.First) < int(b.TakeBack.Most) {
 					f.given[w] = true
-					back.First, back.Count, back.Attempt = append(back.First, w.partition), append(back.Count, 1), append(back.Attempt, w.attempt)
+					back.First, back.Count, back.Attempt = append(back.First, w.partition), append(back.Count, 1),
+						append(back.Attempt, w.attempt)
 				}
 			}
 		})
@@ -356,7 +361,8 @@ func (f *fake) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 	case *wire.FromServer_Expected:
 		f.note(func() { f.expected = append(f.expected, b.Expected) })
 		if f.lacks {
-			out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: b.Expected.Outputs, MergeAttempt: b.Expected.MergeAttempt, Reason: "the disk is empty"}}}
+			out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: b.Expected.Outputs,
+				MergeAttempt: b.Expected.MergeAttempt, Reason: "the disk is empty"}}}
 		}
 	case *wire.FromServer_End:
 		f.note(func() { f.ended[sheaf.RunID(b.End.Run)] = b.End.Delete })
@@ -406,9 +412,10 @@ func (f *fake) await(what string, ok func() bool) {
 
 func job(change ...func(*sheaf.Job)) sheaf.Job {
 	j := sheaf.Job{
-		Name: "test", Type: sheaf.JobBatch, Namespace: "default", Datacenters: []string{"*"}, Priority: 50, Count: 1, Isolation: sheaf.IsolationPartition,
-		Task:  sheaf.Task{Name: "t", Driver: "mock", Resources: sheaf.Resources{CPU: 100, Memory: 1 << 20, Disk: 1 << 20, Pids: 10}},
-		Retry: sheaf.Retry{Attempts: 3, Backoff: sheaf.BackoffConstant, OtherNode: true},
+		Name: "test", Type: sheaf.JobBatch, Namespace: "default", Datacenters: []string{"*"}, Priority: 50, Count: 1,
+		Isolation: sheaf.IsolationPartition,
+		Task:      sheaf.Task{Name: "t", Driver: "mock", Resources: sheaf.Resources{CPU: 100, Memory: 1 << 20, Disk: 1 << 20, Pids: 10}},
+		Retry:     sheaf.Retry{Attempts: 3, Backoff: sheaf.BackoffConstant, OtherNode: true},
 	}
 	for _, c := range change {
 		c(&j)

@@ -36,7 +36,8 @@ func ownLevel(limit *int) (uint32, error) {
 	case limit == nil:
 		return level.Newest, nil
 	case *limit < level.First || *limit > level.Newest:
-		return 0, sheaf.Invalid.Errorf("max_level is %d", *limit).WithField("server.max_level").WithLimitf("%d to %d", level.First, level.Newest).WithHint("remove max_level to use every level that all servers support")
+		return 0, sheaf.Invalid.Errorf("max_level is %d", *limit).WithField("server.max_level").
+			WithLimitf("%d to %d", level.First, level.Newest).WithHint("remove max_level to use every level that all servers support")
 	}
 	return uint32(*limit), nil
 }
@@ -105,7 +106,8 @@ const confirmLevel = 2 * time.Second
 
 // confirmed returns the highest level that this server and the others support. If that is higher than the level of the
 // log, it asks them again first: since its last report, a server may have gone back to an earlier version.
-func (l *levels) confirmed(ctx context.Context, is uint32, others []string, ask func(ctx context.Context, address string)) (uint32, <-chan struct{}) {
+func (l *levels) confirmed(ctx context.Context, is uint32, others []string,
+	ask func(ctx context.Context, address string)) (uint32, <-chan struct{}) {
 	most, changed := l.reported(others)
 	if most <= is {
 		return most, changed
@@ -182,7 +184,8 @@ func (s *Server) tooLow(what string, needs uint32) error {
 			names = append(names, cmp.Or(w.Name, w.ID))
 		}
 	}
-	e := sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", what, needs, is.Level).WithHint("all servers support that level, and it rises in a moment: try again")
+	e := sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", what, needs, is.Level).
+		WithHint("all servers support that level, and it rises in a moment: try again")
 	if len(names) > 0 {
 		e.Msg += ", held back by " + strings.Join(names, ", ")
 		e.Hint = "`agent operator level` says what to do about these servers"

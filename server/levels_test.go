@@ -98,7 +98,8 @@ func TestDirectoryOfANewerLevel(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := consensus.ReadIdentity(dir, "a", "test")
-	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), fmt.Sprint("was written by a newer version: its format is 99, and this version reads up to ", 1+level.Newest)) {
+	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(),
+		fmt.Sprint("was written by a newer version: its format is 99, and this version reads up to ", 1+level.Newest)) {
 		t.Errorf("a directory of level 98: %v", err)
 	}
 }

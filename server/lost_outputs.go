@@ -44,8 +44,9 @@ func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfini
 		}
 		seen[id] = true
 		if c := r.Counts(); c.Failed+c.Cancelled > 0 {
-			warnings = append(warnings, fmt.Sprintf("the input from run %s is incomplete: %d of its %d partitions failed, which its job tolerates; "+
-				"to complete it: agent job retry %s", id, c.Failed+c.Cancelled, c.Total, r.Arguments()))
+			warnings = append(warnings,
+				fmt.Sprintf("the input from run %s is incomplete: %d of its %d partitions failed, which its job tolerates; "+
+					"to complete it: agent job retry %s", id, c.Failed+c.Cancelled, c.Total, r.Arguments()))
 		}
 		if unfinished && s.Unreached(snap, r) > 0 {
 			warnings = append(warnings, fmt.Sprintf("the input from run %s has outputs that are lost or on nodes that are down; "+

@@ -17,7 +17,8 @@ func TestLostMergedManifest(t *testing.T) {
 	h := startHost(t, "", "", func(c *server.Config) { c.Heartbeat = server.Heartbeat{} })
 	merge := func(f *fake, w work) {
 		sum := sha256.Sum256([]byte("merged"))
-		if _, err := f.servers.SealResult(t.Context(), &wire.SealResultRequest{Run: string(w.run), Generation: w.generation, MergeAttempt: w.attempt, Digest: sum[:], Node: f.id, Session: f.session}); err != nil {
+		if _, err := f.servers.SealResult(t.Context(), &wire.SealResultRequest{Run: string(w.run), Generation: w.generation,
+			MergeAttempt: w.attempt, Digest: sum[:], Node: f.id, Session: f.session}); err != nil {
 			t.Errorf("seal: %v", err)
 		}
 	}
@@ -50,7 +51,8 @@ func TestLostMergedManifest(t *testing.T) {
 	if _, err := h.Retry(t.Context(), "r", server.RetryLost, nil); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("a retry where nothing is lost: %v", err)
 	}
-	a.out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: &wire.Executions{Run: "r"}, MergeAttempt: 1, Reason: "it is gone"}}}
+	a.out <- &wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{Outputs: &wire.Executions{Run: "r"}, MergeAttempt: 1,
+		Reason: "it is gone"}}}
 	h.awaitRun(t, "r", "the loss is noted", func(r *state.Run) bool { return r.Lost.Len() == 1 })
 	retry("r")
 

@@ -246,17 +246,20 @@ func TestSnapshotsGoBack(t *testing.T) {
 
 	broken := bytes.Clone(saved.Bytes())
 	broken[len(broken)/2] ^= 1
-	for name, b := range map[string][]byte{"damaged": broken, "cut off": saved.Bytes()[:saved.Len()-1], "empty": nil, "no snapshot": []byte("{}")} {
+	for name, b := range map[string][]byte{"damaged": broken, "cut off": saved.Bytes()[:saved.Len()-1], "empty": nil,
+		"no snapshot": []byte("{}")} {
 		if _, err := first.RestoreSnapshot(t.Context(), bytes.NewReader(b), true); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	endless := &zeros{}
-	if _, err := first.RestoreSnapshot(t.Context(), io.LimitReader(endless, 1<<30), true); sheaf.ClassOf(err) != sheaf.Invalid || endless.taken > 1<<20 {
+	if _, err := first.RestoreSnapshot(t.Context(), io.LimitReader(endless, 1<<30), true); sheaf.ClassOf(err) != sheaf.Invalid ||
+		endless.taken > 1<<20 {
 		t.Errorf("%d bytes of no snapshot were taken: %v", endless.taken, err)
 	}
 	newer := bytes.Replace(saved.Bytes(), []byte("sheaf-raft-snapshot 1"), []byte("sheaf-raft-snapshot 9"), 1)
-	if _, err := first.RestoreSnapshot(t.Context(), bytes.NewReader(newer), true); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "the file sent was written by a newer version") {
+	if _, err := first.RestoreSnapshot(t.Context(), bytes.NewReader(newer), true); sheaf.ClassOf(err) != sheaf.Invalid ||
+		!strings.Contains(err.Error(), "the file sent was written by a newer version") {
 		t.Errorf("of a newer version: %v", err)
 	}
 	if first.Snapshot().Run("after") == nil {
@@ -267,7 +270,8 @@ func TestSnapshotsGoBack(t *testing.T) {
 		t.Fatalf("restored %+v, %v", got, err)
 	}
 	await(t, "the state of before, on both", func() bool {
-		return first.VerifyRead(t.Context()) == nil && first.Snapshot().Run("after") == nil && first.Snapshot().Run("before") != nil && same(first, second)
+		return first.VerifyRead(t.Context()) == nil && first.Snapshot().Run("after") == nil && first.Snapshot().Run("before") != nil &&
+			same(first, second)
 	})
 	first.submit(t, "later", job(count(1)))
 	await(t, "what came later, on both", func() bool { return second.Snapshot().Run("later") != nil })
@@ -276,7 +280,8 @@ func TestSnapshotsGoBack(t *testing.T) {
 	}
 
 	// Its log now begins after a gap. The other voter is gone for good, and this one continues alone.
-	if _, err := server.Recover(dir, []consensus.Peer{{ID: "a", Address: first.address, Voter: true}}, slog.New(slog.DiscardHandler)); err != nil {
+	if _, err := server.Recover(dir, []consensus.Peer{{ID: "a", Address: first.address, Voter: true}},
+		slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	again, _ := sit(t, seat{name: "a", id: "a", expect: 1, dir: dir, address: first.address})
@@ -330,7 +335,8 @@ func TestDamagedServerBeginsAnew(t *testing.T) {
 	err = <-broken.done
 	broken.done <- err
 	var named *sheaf.Error
-	if !errors.As(err, &named) || !strings.Contains(named.Hint, "agent operator raft reset -data-dir") || !strings.Contains(named.Msg, path) {
+	if !errors.As(err, &named) || !strings.Contains(named.Hint, "agent operator raft reset -data-dir") ||
+		!strings.Contains(named.Msg, path) {
 		t.Fatalf("the damage is told as %v", err)
 	}
 	if _, err := consensus.Reset(dir, "b2", false); err != nil {

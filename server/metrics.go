@@ -15,15 +15,22 @@ var (
 	metricIndex   = prometheus.NewDesc("sheaf_server_applied_index", "Raft index of the newest entry applied here.", nil, nil)
 	metricNodes   = prometheus.NewDesc("sheaf_server_nodes", "Nodes by status.", []string{"status"}, nil)
 	metricRuns    = prometheus.NewDesc("sheaf_server_live_runs", "Runs that have not ended.", nil, nil)
-	metricAvoided = prometheus.NewDesc("sheaf_server_nodes_avoided", "Nodes that the scheduler avoids because too many executions fail there; on the leader.", nil, nil)
-	metricAside   = prometheus.NewDesc("sheaf_server_evaluations_laid_aside", "Evaluations that failed too often; on the leader.", nil, nil)
-	metricFails   = prometheus.NewDesc("sheaf_server_failure_tolerance", "How many servers may fail before the others lose the quorum; on the leader.", nil, nil)
+	metricAvoided = prometheus.NewDesc("sheaf_server_nodes_avoided",
+		"Nodes that the scheduler avoids because too many executions fail there; on the leader.", nil, nil)
+	metricAside = prometheus.NewDesc("sheaf_server_evaluations_laid_aside", "Evaluations that failed too often; on the leader.", nil, nil)
+	metricFails = prometheus.NewDesc("sheaf_server_failure_tolerance",
+		"How many servers may fail before the others lose the quorum; on the leader.", nil, nil)
 	metricVoters  = prometheus.NewDesc("sheaf_server_voters", "Servers that vote in the raft cluster; on the leader.", nil, nil)
-	metricContact = prometheus.NewDesc("sheaf_server_last_contact_seconds", "Time since this server last heard from the leader; 0 on the leader.", nil, nil)
-	metricDrivers = prometheus.NewDesc("sheaf_server_node_drivers", "Drivers of the nodes that are ready, by name and health.", []string{"driver", "healthy"}, nil)
-	metricNotices = prometheus.NewDesc("sheaf_server_notifications_waiting", "Notifications of jobs that their receivers have not taken.", nil, nil)
-	metricDropped = prometheus.NewDesc("sheaf_server_notifications_dropped_total", "Notifications that were never delivered: after a day, or because too many waited.", nil, nil)
-	metricResults = prometheus.NewDesc("sheaf_server_results_total", "Results answered in this term by outcome; on the leader.", []string{"outcome"}, nil)
+	metricContact = prometheus.NewDesc("sheaf_server_last_contact_seconds",
+		"Time since this server last heard from the leader; 0 on the leader.", nil, nil)
+	metricDrivers = prometheus.NewDesc("sheaf_server_node_drivers", "Drivers of the nodes that are ready, by name and health.",
+		[]string{"driver", "healthy"}, nil)
+	metricNotices = prometheus.NewDesc("sheaf_server_notifications_waiting", "Notifications of jobs that their receivers have not taken.",
+		nil, nil)
+	metricDropped = prometheus.NewDesc("sheaf_server_notifications_dropped_total",
+		"Notifications that were never delivered: after a day, or because too many waited.", nil, nil)
+	metricResults = prometheus.NewDesc("sheaf_server_results_total", "Results answered in this term by outcome; on the leader.",
+		[]string{"outcome"}, nil)
 )
 
 // Metrics collects the server's own metrics.
@@ -34,7 +41,8 @@ type collector struct{ s *Server }
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	c.s.timings.Describe(out)
-	for _, d := range []*prometheus.Desc{metricLeader, metricIndex, metricLevel, metricNodes, metricRuns, metricAvoided, metricAside, metricResults, metricFails, metricVoters, metricContact, metricDrivers, metricNotices, metricDropped} {
+	for _, d := range []*prometheus.Desc{metricLeader, metricIndex, metricLevel, metricNodes, metricRuns, metricAvoided, metricAside,
+		metricResults, metricFails, metricVoters, metricContact, metricDrivers, metricNotices, metricDropped} {
 		out <- d
 	}
 }

@@ -12,7 +12,9 @@ import (
 
 // SetEligible sets whether a node gets new work.
 func (s *Server) SetEligible(ctx context.Context, id sheaf.NodeID, eligible bool) (uint64, error) {
-	_, done, err := s.change(ctx, "", &fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: string(id), Eligible: eligible}}})
+	_, done, err := s.change(ctx, "",
+		&fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: string(id),
+			Eligible: eligible}}})
 	return done.Index, err
 }
 
@@ -32,7 +34,8 @@ func (s *Server) Drain(ctx context.Context, id sheaf.NodeID, deadline time.Durat
 
 // CancelDrain makes a drained or draining node eligible again.
 func (s *Server) CancelDrain(ctx context.Context, id sheaf.NodeID) (uint64, error) {
-	return s.changeNode(ctx, &fsm.ChangeNode{Node: string(id), Change: &fsm.ChangeNode_EndDrain_{EndDrain: &fsm.ChangeNode_EndDrain{Cancel: true}}})
+	return s.changeNode(ctx,
+		&fsm.ChangeNode{Node: string(id), Change: &fsm.ChangeNode_EndDrain_{EndDrain: &fsm.ChangeNode_EndDrain{Cancel: true}}})
 }
 
 // Purge removes a node that is down. force removes it even if it has the only copy of some outputs.

@@ -70,7 +70,8 @@ func (s *Server) secretFor(snap *state.Snapshot, namespace, job, name string) (s
 	}
 	value, err := keys.Open(rpc.SecretLabel(x.Namespace, x.Name), x.Sealed)
 	if err != nil {
-		return sheaf.Secret{}, sheaf.Unavailable.Errorf("this server cannot open secret %q", name).WithCause(err).WithField("server.secrets_key_file").WithHint("give every server the same keys")
+		return sheaf.Secret{}, sheaf.Unavailable.Errorf("this server cannot open secret %q", name).WithCause(err).
+			WithField("server.secrets_key_file").WithHint("give every server the same keys")
 	}
 	return sheaf.NewSecret(value), nil
 }

@@ -109,7 +109,8 @@ func (s *site) awaitLost(want int, why string) {
 		snap := s.home.Snapshot()
 		r, got := snap.Run("r"), 0
 		for i := range 4 {
-			if err := s.home.OutputLoss(snap, r, i); err != nil && strings.Contains(err.Msg, why) && strings.Contains(err.Hint, "retry -lost r") {
+			if err := s.home.OutputLoss(snap, r, i); err != nil && strings.Contains(err.Msg, why) &&
+				strings.Contains(err.Hint, "retry -lost r") {
 				got++
 			}
 		}

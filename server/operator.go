@@ -37,7 +37,8 @@ func (s *Server) RemovePeer(ctx context.Context, id string, force bool) error {
 	if s.config.Gossip != nil && !force && id != s.config.ID {
 		for _, m := range s.config.Gossip.Servers() {
 			if m.Server == id && !m.Leaving {
-				return sheaf.Conflict.Errorf("server %s is alive at %s and would be added again", id, m.Address).WithField("id").WithHint("run `agent server leave` there, or stop it first")
+				return sheaf.Conflict.Errorf("server %s is alive at %s and would be added again", id, m.Address).WithField("id").
+					WithHint("run `agent server leave` there, or stop it first")
 			}
 		}
 	}
@@ -67,7 +68,8 @@ func (s *Server) withHealth(list []Member) []Member {
 	for _, h := range known {
 		for i := range list {
 			if list[i].ID == h.ID {
-				list[i].Health = &Health{Healthy: h.Healthy, StableSince: h.StableSince.UTC(), LastContact: sheaf.Duration(h.LastContact), LastTerm: h.LastTerm, LastIndex: h.LastIndex}
+				list[i].Health = &Health{Healthy: h.Healthy, StableSince: h.StableSince.UTC(), LastContact: sheaf.Duration(h.LastContact),
+					LastTerm: h.LastTerm, LastIndex: h.LastIndex}
 			}
 		}
 	}

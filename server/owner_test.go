@@ -40,7 +40,8 @@ func TestCertificatesSpeakForTheirOwnNode(t *testing.T) {
 		}
 	}
 	register := func(id, name string) (*wire.RegisterResponse, error) {
-		return c.Register(t.Context(), &wire.RegisterRequest{NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"region":"test"}`, id, name), BootId: "b"})
+		return c.Register(t.Context(),
+			&wire.RegisterRequest{NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q,"region":"test"}`, id, name), BootId: "b"})
 	}
 	// hello opens a session and returns the first answer. With a result, it returns the error that ends the stream.
 	hello := func(node string, session uint64, result *wire.Results) error {
@@ -48,7 +49,8 @@ func TestCertificatesSpeakForTheirOwnNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := st.Send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: &wire.Hello{Node: node, Session: session, BootId: "b"}}}); err != nil {
+		if err := st.Send(&wire.FromClient{Body: &wire.FromClient_Hello{Hello: &wire.Hello{Node: node, Session: session,
+			BootId: "b"}}}); err != nil {
 			t.Fatal(err)
 		}
 		if result != nil {
@@ -90,9 +92,14 @@ func TestCertificatesSpeakForTheirOwnNode(t *testing.T) {
 	done := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: f.session}
 	add(done, work{"r", 0, 1, 0, 1}, sheaf.OutcomeSucceeded)
 	refused("report its results in one's own session", hello("thief", own.Session, done))
-	refused("put a chunk of its manifest", put(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Chunk{Chunk: &wire.ManifestChunk{Run: "r", Node: "a", Session: f.session, SplitAttempt: 1}}}))
-	refused("seal its manifest", put(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: &wire.ManifestSeal{Run: "r", Node: "a", Session: f.session, SplitAttempt: 1}}}))
-	_, err = c.SealResult(t.Context(), &wire.SealResultRequest{Run: "r", Generation: 1, MergeAttempt: 1, Node: "a", Session: f.session, Digest: make([]byte, 32)})
+	refused("put a chunk of its manifest",
+		put(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Chunk{Chunk: &wire.ManifestChunk{Run: "r", Node: "a",
+			Session: f.session, SplitAttempt: 1}}}))
+	refused("seal its manifest",
+		put(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: &wire.ManifestSeal{Run: "r", Node: "a", Session: f.session,
+			SplitAttempt: 1}}}))
+	_, err = c.SealResult(t.Context(),
+		&wire.SealResultRequest{Run: "r", Generation: 1, MergeAttempt: 1, Node: "a", Session: f.session, Digest: make([]byte, 32)})
 	refused("seal its result", err)
 
 	if c := h.Snapshot().Run("r").Counts(); c.Succeeded != 0 {
@@ -139,7 +146,8 @@ func TestRunsAreForWhoWorksOnThem(t *testing.T) {
 		}
 	}
 	outputs("outputs, before it is registered", "thief", 1)
-	if _, err := thief.Register(t.Context(), &wire.RegisterRequest{NodeJson: []byte(`{"id":"thief","name":"thief","region":"test"}`), BootId: "b"}); err != nil {
+	if _, err := thief.Register(t.Context(),
+		&wire.RegisterRequest{NodeJson: []byte(`{"id":"thief","name":"thief","region":"test"}`), BootId: "b"}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -229,7 +237,8 @@ func TestOneIDHasOneName(t *testing.T) {
 		}
 		defer conn.Close()
 		all.Go(func() {
-			_, err := wire.NewServersClient(conn).Register(t.Context(), &wire.RegisterRequest{NodeJson: fmt.Appendf(nil, `{"id":"same","name":%q,"region":"test"}`, name), BootId: "b"})
+			_, err := wire.NewServersClient(conn).Register(t.Context(),
+				&wire.RegisterRequest{NodeJson: fmt.Appendf(nil, `{"id":"same","name":%q,"region":"test"}`, name), BootId: "b"})
 			won[i] = err == nil
 			if err != nil && status.Code(err) != codes.PermissionDenied {
 				t.Errorf("%s: %v", name, err)

@@ -24,7 +24,8 @@ func (s *Server) members() ([]consensus.Member, <-chan struct{}) {
 		if m.Server == "" {
 			continue
 		}
-		list = append(list, consensus.Member{ID: m.Server, Name: m.Name, Address: m.Address, Cluster: m.Cluster, Version: m.Version, Leaving: m.Leaving})
+		list = append(list,
+			consensus.Member{ID: m.Server, Name: m.Name, Address: m.Address, Cluster: m.Cluster, Version: m.Version, Leaving: m.Leaving})
 	}
 	return list, changed
 }
@@ -80,7 +81,8 @@ func (p *peers) stats(ctx context.Context, address string) (is consensus.Stats, 
 	if err != nil {
 		return is, 0, fmt.Errorf("get the state of %s: %w", address, err)
 	}
-	is = consensus.Stats{LastContact: time.Duration(got.LastContactMs) * time.Millisecond, LastTerm: got.LastTerm, LastIndex: got.LastIndex, Server: got.Server}
+	is = consensus.Stats{LastContact: time.Duration(got.LastContactMs) * time.Millisecond, LastTerm: got.LastTerm, LastIndex: got.LastIndex,
+		Server: got.Server}
 	return is, got.Level, nil
 }
 
@@ -93,7 +95,8 @@ type peerService struct {
 // Stats returns the state of this server's log.
 func (p peerService) Stats(context.Context, *wire.StatsRequest) (*wire.StatsResponse, error) {
 	s := p.server.node.Stats()
-	return &wire.StatsResponse{LastContactMs: s.LastContact.Milliseconds(), LastTerm: s.LastTerm, LastIndex: s.LastIndex, Server: s.Server, Level: p.server.levels.own, WallMs: time.Now().UnixMilli()}, nil
+	return &wire.StatsResponse{LastContactMs: s.LastContact.Milliseconds(), LastTerm: s.LastTerm, LastIndex: s.LastIndex, Server: s.Server,
+		Level: p.server.levels.own, WallMs: time.Now().UnixMilli()}, nil
 }
 
 // Leave removes the server that calls it.
@@ -128,7 +131,8 @@ func (s *Server) Leave(ctx context.Context) error {
 		}
 	}
 	if others == 0 {
-		return sheaf.Conflict.New("this server is the only voter: the state would be lost").WithHint("stop it instead: it keeps the state for its next start")
+		return sheaf.Conflict.New("this server is the only voter: the state would be lost").
+			WithHint("stop it instead: it keeps the state for its next start")
 	}
 	s.tellLeaving(true)
 	for {
@@ -141,7 +145,8 @@ func (s *Server) Leave(ctx context.Context) error {
 		case <-time.After(leaveRetry):
 		case <-ctx.Done():
 			s.tellLeaving(false)
-			return sheaf.Unavailable.New("this server could not leave").WithCause(err).WithHint("it is still a member: try again when the servers have a leader")
+			return sheaf.Unavailable.New("this server could not leave").WithCause(err).
+				WithHint("it is still a member: try again when the servers have a leader")
 		}
 	}
 }

@@ -48,7 +48,8 @@ func TestRetryWaitsForItsDelay(t *testing.T) {
 		return sheaf.OutcomeSucceeded
 	}).connect(nil)
 	h.submit(t, "r", job(func(j *sheaf.Job) {
-		j.Retry = sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(30 * time.Millisecond), Backoff: sheaf.BackoffConstant, MaxDelay: sheaf.Duration(time.Second)}
+		j.Retry = sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(30 * time.Millisecond), Backoff: sheaf.BackoffConstant,
+			MaxDelay: sheaf.Duration(time.Second)}
 	}))
 	if r := h.awaitStatus(t, "r", sheaf.RunSucceeded); r.EndedMs-r.SubmittedMs < 60 {
 		t.Errorf("three tries with 30 ms between them took %d ms of cluster time", r.EndedMs-r.SubmittedMs)
@@ -61,7 +62,8 @@ func TestPrepareFails(t *testing.T) {
 	f.connect(nil)
 	h.submit(t, "r", job(count(4)))
 	f.await("work", func() bool { return len(f.begun) == 4 })
-	f.out <- &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: &wire.PrepareResult{Run: "r", Error: "no such image", Invalid: true}}}
+	f.out <- &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: &wire.PrepareResult{Run: "r", Error: "no such image",
+		Invalid: true}}}
 	r := h.awaitStatus(t, "r", sheaf.RunFailed)
 	if !strings.Contains(r.Error, "no such image") {
 		t.Errorf("error %q", r.Error)

@@ -45,7 +45,8 @@ func TestOneImageForARun(t *testing.T) {
 	h := startHost(t, "", "")
 	f := newFake(t, h, "a", never).connect(nil)
 	h.submit(t, "r", job(func(j *sheaf.Job) {
-		j.Retry = sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(time.Millisecond), Backoff: sheaf.BackoffConstant, MaxDelay: sheaf.Duration(time.Second)}
+		j.Retry = sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(time.Millisecond), Backoff: sheaf.BackoffConstant,
+			MaxDelay: sheaf.Duration(time.Second)}
 	}))
 	f.await("work", func() bool { return len(f.begun) == 1 })
 	newFake(t, h, "b", never).connect(nil).prepared(&wire.PrepareResult{Run: "r", Digest: "sha256:new"})

@@ -126,7 +126,8 @@ func aboutRun(snap *state.Snapshot, r *state.Run) string {
 	case r.Merge.Active:
 		return "its outputs are being merged" + where(r.Merge.Node)
 	}
-	return fmt.Sprintf("the run is active: %d partitions are waiting, %d are on nodes, %d have ended", c.Pending, c.Assigned, c.Succeeded+c.Failed+c.Cancelled+c.Reused)
+	return fmt.Sprintf("the run is active: %d partitions are waiting, %d are on nodes, %d have ended",
+		c.Pending, c.Assigned, c.Succeeded+c.Failed+c.Cancelled+c.Reused)
 }
 
 // aboutPartition explains the state of a partition, and why it was retried.

@@ -24,7 +24,8 @@ func (s *Server) RegionRefused(region string) error {
 func (s *Server) AcceptRegion(ctx context.Context, region string) error {
 	var refusal *link.NotAccepted
 	if !errors.As(s.RegionRefused(region), &refusal) {
-		return sheaf.Conflict.Errorf("region %q waits for no operator to accept its state", region).WithField("region").WithHint("`agent region list` shows which regions do")
+		return sheaf.Conflict.Errorf("region %q waits for no operator to accept its state", region).WithField("region").
+			WithHint("`agent region list` shows which regions do")
 	}
 	is := refusal.Home
 	c := &fsm.AcceptRegion{Region: is.Region, Cluster: is.Cluster, Epoch: is.Epoch}

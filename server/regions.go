@@ -44,7 +44,8 @@ func (s *Server) Federate(f *federation.Federation) {
 // outputsOf returns the connection to the outputs of another region.
 func (s *Server) outputsOf(region string) (wire.NodesClient, error) {
 	if s.regions.federation == nil {
-		return nil, sheaf.Unavailable.Errorf("outputs lie in region %q, and this server belongs to no federation", region).WithHint("add the federation block to its configuration again")
+		return nil, sheaf.Unavailable.Errorf("outputs lie in region %q, and this server belongs to no federation", region).
+			WithHint("add the federation block to its configuration again")
 	}
 	conn, err := s.regions.federation.Connect(region)
 	if err != nil {
@@ -58,7 +59,8 @@ func (s *Server) links(t *leader.Term) *link.Links {
 	if s.regions.federation == nil {
 		return nil
 	}
-	l := link.New(link.Config{Federation: s.regions.federation, Log: t, Store: s.store, Capacity: t.Capacity, Unable: t.Unable, Waits: t.Waits, Logger: s.config.Logger})
+	l := link.New(link.Config{Federation: s.regions.federation, Log: t, Store: s.store, Capacity: t.Capacity, Unable: t.Unable,
+		Waits: t.Waits, Logger: s.config.Logger})
 	t.Shares = l
 	t.ListIn, t.SurveyIn, t.Home = s.listIn, s.surveyIn, s.home()
 	return l

@@ -57,7 +57,8 @@ func (r *region) enter(s *server.Server, others ...*region) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	c := federation.Config{Name: r.name, Region: "global", Cluster: s.Cluster, Server: "s1", Authoritative: r.authority, Sockets: sockets, Logger: slog.New(slog.DiscardHandler)}
+	c := federation.Config{Name: r.name, Region: "global", Cluster: s.Cluster, Server: "s1", Authoritative: r.authority, Sockets: sockets,
+		Logger: slog.New(slog.DiscardHandler)}
 	for _, o := range others {
 		c.Join = append(c.Join, o.federation.Address())
 	}
@@ -198,7 +199,8 @@ func TestRunningClustersJoin(t *testing.T) {
 	if _, err := eu.DeletePolicy(t.Context(), "there"); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, behind, err := eu.CreateToken(t.Context(), sheaf.Token{Name: "missed", Type: sheaf.TokenManagement, Global: true}, 0); err != nil || !slices.Equal(behind, []string{"us"}) {
+	if _, _, behind, err := eu.CreateToken(t.Context(), sheaf.Token{Name: "missed", Type: sheaf.TokenManagement, Global: true},
+		0); err != nil || !slices.Equal(behind, []string{"us"}) {
 		t.Errorf("behind are %v, %v", behind, err)
 	}
 	us.start(eu)
@@ -264,7 +266,8 @@ func TestRunOfAbsentRegions(t *testing.T) {
 		})
 	}
 	var wrong *sheaf.Error
-	if _, err := eu.Submit(t.Context(), "typo", in("usa")); !errors.As(err, &wrong) || wrong.Class != sheaf.Invalid || !strings.Contains(wrong.Msg, `"usa"`) || wrong.Hint != "known: eu, us" {
+	if _, err := eu.Submit(t.Context(), "typo", in("usa")); !errors.As(err, &wrong) || wrong.Class != sheaf.Invalid ||
+		!strings.Contains(wrong.Msg, `"usa"`) || wrong.Hint != "known: eu, us" {
 		t.Errorf("a run in an unknown region: %+v", err)
 	}
 	eu.submit(t, "early", in("us"))
@@ -337,7 +340,8 @@ func TestRestoredAuthority(t *testing.T) {
 	if n := us.Snapshot().Namespace("busy"); !n.Closed || us.Snapshot().Run("r").Status.Terminal() {
 		t.Errorf("the namespace of an unfinished run is %+v", n)
 	}
-	if _, err := us.Submit(t.Context(), "r2", job(count(1), func(j *sheaf.Job) { j.Namespace = "busy" })); sheaf.ClassOf(err) != sheaf.Conflict {
+	if _, err := us.Submit(t.Context(), "r2",
+		job(count(1), func(j *sheaf.Job) { j.Namespace = "busy" })); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("submitted to a closed namespace: %v", err)
 	}
 }

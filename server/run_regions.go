@@ -186,7 +186,8 @@ func (s *Server) knowsRegions(id sheaf.RunID, m *sheaf.Multiregion) error {
 	}
 	for _, r := range m.Regions {
 		if !slices.Contains(known, r.Name) && snap.Node(sheaf.RegionNode(r.Name)) == nil {
-			return sheaf.Invalid.Errorf("region %q is not known", r.Name).WithField("multiregion.region").WithHint("known: " + strings.Join(known, ", "))
+			return sheaf.Invalid.Errorf("region %q is not known", r.Name).WithField("multiregion.region").
+				WithHint("known: " + strings.Join(known, ", "))
 		}
 	}
 	return nil

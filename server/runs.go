@@ -218,7 +218,8 @@ func (s *Server) Retry(ctx context.Context, id sheaf.RunID, kind RetryKind, part
 			c.Count = append(c.Count, uint32(r.Last-r.First+1))
 		}
 	default:
-		return Submitted{}, sheaf.Invalid.Errorf("unknown kind of retry %q", kind).WithField("retry").WithHint("failed, lost, or a list of partitions")
+		return Submitted{}, sheaf.Invalid.Errorf("unknown kind of retry %q", kind).WithField("retry").
+			WithHint("failed, lost, or a list of partitions")
 	}
 	_, done, err := s.changeWith(ctx, id, func(ctx context.Context, t *leader.Term) (fsm.Reply, error) { return t.Retry(ctx, c) })
 	return done, err
@@ -230,7 +231,8 @@ func (s *Server) Delete(ctx context.Context, id sheaf.RunID) (uint64, error) {
 	return done.Index, err
 }
 
-// Node returns a connection to a node's own service, or to that of a region, which answers for its nodes. It is shared, so callers must not close it.
+// Node returns a connection to a node's own service, or to that of a region, which answers for its nodes. It is shared, so callers must not
+// close it.
 func (s *Server) Node(id sheaf.NodeID) (wire.NodesClient, error) {
 	if region, ok := sheaf.RegionOfNode(id); ok {
 		return s.outputsOf(region)

@@ -72,7 +72,8 @@ func TestChangesReachClients(t *testing.T) {
 	if got := h.Snapshot().Run("r").Stub().Priority; got != 90 {
 		t.Errorf("the priority is %d", got)
 	}
-	for _, c := range []server.RunChange{{Priority: is(0)}, {Priority: is(101)}, {Parallelism: is(-1)}, {Parallelism: is(sheaf.MaxPartitions + 1)}} {
+	for _, c := range []server.RunChange{{Priority: is(0)}, {Priority: is(101)}, {Parallelism: is(-1)},
+		{Parallelism: is(sheaf.MaxPartitions + 1)}} {
 		if _, err := h.Change(t.Context(), "r", c); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("%+v is taken: %v", c, err)
 		}
@@ -184,7 +185,8 @@ func TestAfterWaitsForSuccess(t *testing.T) {
 	h.awaitStatus(t, "second", sheaf.RunSucceeded)
 	h.submit(t, "bad", job())
 	h.submit(t, "third", job(after("bad")))
-	if r := h.awaitStatus(t, "third", sheaf.RunFailed); !strings.Contains(r.Error, "run bad, which it comes after, failed") || !strings.Contains(r.Error, "it broke") {
+	if r := h.awaitStatus(t, "third", sheaf.RunFailed); !strings.Contains(r.Error, "run bad, which it comes after, failed") ||
+		!strings.Contains(r.Error, "it broke") {
 		t.Errorf("its error is %q", r.Error)
 	}
 	if _, err := h.Submit(t.Context(), "fourth", job(after("nobody"))); sheaf.ClassOf(err) != sheaf.Invalid {
@@ -228,8 +230,12 @@ func TestPendingRunsSayWhy(t *testing.T) {
 		"constraint": {func(j *sheaf.Job) {
 			j.Constraints = []sheaf.Constraint{{Attribute: "${node.attr.cpu.arch}", Operator: "=", Value: "arm64"}}
 		}, `3 nodes: has no node.attr.cpu.arch, and the job asks for = "arm64"`},
-		"size":  {func(j *sheaf.Job) { j.Task.Resources.Memory = 5 << 30 }, "3 nodes: one execution needs 5GiB of memory, the node has 1GiB"},
-		"input": {func(j *sheaf.Job) { j.Inputs = []sheaf.Input{{Name: "in", Source: "s3://b/x", Mount: "/in"}} }, "3 nodes: cannot read s3://"},
+		"size": {func(j *sheaf.Job) {
+			j.Task.Resources.Memory = 5 << 30
+		}, "3 nodes: one execution needs 5GiB of memory, the node has 1GiB"},
+		"input": {func(j *sheaf.Job) {
+			j.Inputs = []sheaf.Input{{Name: "in", Source: "s3://b/x", Mount: "/in"}}
+		}, "3 nodes: cannot read s3://"},
 	} {
 		h.submit(t, id, job(c.job))
 		h.explains(t, id, c.says)
@@ -270,7 +276,8 @@ func TestPausesAreExplained(t *testing.T) {
 	h.submit(t, "near", job(reads("file:///srv")))
 	f.await("both are at the node, and its pulse came", func() bool {
 		e, err := h.Explain("far", -1)
-		return err == nil && len(f.begun) == 2 && strings.Contains(strings.Join(e.Summary, "\n"), `for data.example.org, which answered "429 Too Many Requests"`)
+		return err == nil && len(f.begun) == 2 &&
+			strings.Contains(strings.Join(e.Summary, "\n"), `for data.example.org, which answered "429 Too Many Requests"`)
 	})
 	if e, err := h.Explain("near", -1); err != nil || strings.Contains(strings.Join(e.Summary, "\n"), "data.example.org") {
 		t.Errorf("a run that reads local files waits too: %+v, %v", e, err)

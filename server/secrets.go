@@ -20,9 +20,12 @@ func (s *Server) keys() (*seal.Keys, error) {
 // PutSecret creates a secret or changes its value. If jobs is empty, an existing secret keeps its grants, and a
 // new one is granted to all jobs of its namespace.
 // It seals the value before sending it anywhere.
-func (s *Server) PutSecret(ctx context.Context, namespace, name string, jobs []string, value sheaf.Secret) (sheaf.SecretStub, uint64, error) {
+func (s *Server) PutSecret(ctx context.Context, namespace, name string, jobs []string,
+	value sheaf.Secret) (sheaf.SecretStub, uint64, error) {
 	if n := len(value.Reveal()); n == 0 || n > sheaf.MaxSecret {
-		return sheaf.SecretStub{}, 0, sheaf.Invalid.Errorf("the value of secret %q has %d bytes", name, n).WithField("value").WithLimitf("1 to %d bytes", sheaf.MaxSecret).WithHint("store large data where the task can fetch it, and only the credentials for it here")
+		return sheaf.SecretStub{}, 0, sheaf.Invalid.Errorf("the value of secret %q has %d bytes", name, n).WithField("value").
+			WithLimitf("1 to %d bytes", sheaf.MaxSecret).
+			WithHint("store large data where the task can fetch it, and only the credentials for it here")
 	}
 	if _, err := s.leads(); err != nil { // only the leader's key matters
 		return sheaf.SecretStub{}, 0, err
@@ -32,7 +35,8 @@ func (s *Server) PutSecret(ctx context.Context, namespace, name string, jobs []s
 		return sheaf.SecretStub{}, 0, err
 	}
 	sealed := keys.Seal(rpc.SecretLabel(namespace, name), value.Reveal())
-	return s.writeSecret(ctx, &fsm.WriteSecret{What: fsm.WriteSecret_WHAT_PUT, Namespace: namespace, Name: name, Jobs: jobs, Sealed: sealed})
+	return s.writeSecret(ctx,
+		&fsm.WriteSecret{What: fsm.WriteSecret_WHAT_PUT, Namespace: namespace, Name: name, Jobs: jobs, Sealed: sealed})
 }
 
 // GrantSecret sets the jobs that may use a secret.
@@ -75,9 +79,11 @@ func (s *Server) ResealSecrets(ctx context.Context) (resealed int, err error) {
 		label := rpc.SecretLabel(x.Namespace, x.Name)
 		value, err := keys.Open(label, x.Sealed)
 		if err != nil {
-			return resealed, sheaf.Conflict.Errorf("secret %q of namespace %q cannot be opened", x.Name, x.Namespace).WithCause(err).WithField("server.secrets_key_file").WithHint("add the key that sealed it to the key file, or store the secret again")
+			return resealed, sheaf.Conflict.Errorf("secret %q of namespace %q cannot be opened", x.Name, x.Namespace).WithCause(err).
+				WithField("server.secrets_key_file").WithHint("add the key that sealed it to the key file, or store the secret again")
 		}
-		c := &fsm.WriteSecret{What: fsm.WriteSecret_WHAT_RESEAL, Namespace: x.Namespace, Name: x.Name, Version: x.Version, Sealed: keys.Seal(label, value)}
+		c := &fsm.WriteSecret{What: fsm.WriteSecret_WHAT_RESEAL, Namespace: x.Namespace, Name: x.Name, Version: x.Version,
+			Sealed: keys.Seal(label, value)}
 		switch _, _, err := s.writeSecret(ctx, c); sheaf.ClassOf(err) {
 		case sheaf.Conflict, sheaf.NotFound: // changed or deleted meanwhile
 		default:

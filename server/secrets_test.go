@@ -49,7 +49,8 @@ func TestSecretsReachOnlyTheirNodes(t *testing.T) {
 		return holds.servers.ReadSecrets(t.Context(), &wire.ReadSecretsRequest{Run: run, Node: node, Session: session})
 	}
 	got, err := ask("r", "holds", holds.session)
-	if err != nil || len(got.Secrets) != 1 || !bytes.Equal(got.Secrets[0].Value, value) || got.Secrets[0].Name != "token" || got.Secrets[0].Version != stub.Version {
+	if err != nil || len(got.Secrets) != 1 || !bytes.Equal(got.Secrets[0].Value, value) || got.Secrets[0].Name != "token" ||
+		got.Secrets[0].Version != stub.Version {
 		t.Fatalf("the node that runs it gets %v, %v", got, err)
 	}
 	for what, refused := range map[string]struct {
@@ -71,7 +72,8 @@ func TestSecretsReachOnlyTheirNodes(t *testing.T) {
 	// Keys can change without a restart. After resealing, the old key is no longer needed.
 	old := keys
 	keys = seal.NewKey()
-	if _, err := ask("r", "holds", holds.session); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "cannot open secret") {
+	if _, err := ask("r", "holds", holds.session); status.Code(err) != codes.Unavailable ||
+		!strings.Contains(err.Error(), "cannot open secret") {
 		t.Errorf("with another key: %v", err)
 	}
 	if _, err := h.ResealSecrets(t.Context()); sheaf.ClassOf(err) != sheaf.Conflict {
@@ -83,7 +85,8 @@ func TestSecretsReachOnlyTheirNodes(t *testing.T) {
 		t.Errorf("resealed %d, %v", n, err)
 	}
 	keys = only
-	if got, err := ask("r", "holds", holds.session); err != nil || !bytes.Equal(got.Secrets[0].Value, value) || got.Secrets[0].Version != stub.Version {
+	if got, err := ask("r", "holds", holds.session); err != nil || !bytes.Equal(got.Secrets[0].Value, value) ||
+		got.Secrets[0].Version != stub.Version {
 		t.Errorf("after resealing: %v, %v", got, err)
 	}
 	if n, err := h.ResealSecrets(t.Context()); n != 0 || err != nil {
@@ -140,7 +143,8 @@ func TestSecretsAreBounded(t *testing.T) {
 		}
 	}
 	keyless := startHost(t, "", "")
-	if _, _, err := keyless.PutSecret(t.Context(), "default", "x", nil, sheaf.NewSecret(most)); sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), "no key for secrets") {
+	if _, _, err := keyless.PutSecret(t.Context(), "default", "x", nil, sheaf.NewSecret(most)); sheaf.ClassOf(err) != sheaf.Unavailable ||
+		!strings.Contains(err.Error(), "no key for secrets") {
 		t.Errorf("without a key: %v", err)
 	}
 }

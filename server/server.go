@@ -83,7 +83,8 @@ const (
 )
 
 func (h *Heartbeat) fill() {
-	for field, usual := range map[*time.Duration]time.Duration{&h.Lease: liveness.Lease, &h.Grace: liveness.Grace, &h.Outputs: outputsGrace} {
+	for field, usual := range map[*time.Duration]time.Duration{&h.Lease: liveness.Lease, &h.Grace: liveness.Grace,
+		&h.Outputs: outputsGrace} {
 		if *field == 0 {
 			*field = usual
 		}
@@ -136,9 +137,11 @@ func New(c Config) (*Server, error) {
 	}
 	c.Heartbeat.fill()
 	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
-		return nil, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").WithHint("write an absolute path, such as /var/lib/sheaf")
+		return nil, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").
+			WithHint("write an absolute path, such as /var/lib/sheaf")
 	}
-	s := &Server{config: c, nodes: rpc.NewNodes(c.Dialer), peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(), asked: newAsked(), poster: notify.NewPoster(c.Notify), renamed: make(chan struct{}, 1), ready: make(chan struct{})}
+	s := &Server{config: c, nodes: rpc.NewNodes(c.Dialer), peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(),
+		asked: newAsked(), poster: notify.NewPoster(c.Notify), renamed: make(chan struct{}, 1), ready: make(chan struct{})}
 	own, err := ownLevel(c.MaxLevel)
 	if err != nil {
 		return nil, err
@@ -169,7 +172,9 @@ func New(c Config) (*Server, error) {
 		conf.Founders = s.founders
 	}
 	if c.Gossip != nil {
-		conf.Members, conf.Stats, conf.Unfit, conf.Autopilot = s.members, s.stats, s.unfit, func() sheaf.Autopilot { return s.store.Snapshot().Operator().Autopilot }
+		conf.Members, conf.Stats, conf.Unfit, conf.Autopilot = s.members, s.stats, s.unfit, func() sheaf.Autopilot {
+			return s.store.Snapshot().Operator().Autopilot
+		}
 		s.tellCluster(identity.Cluster)
 		if last := consensus.LastAddress(c.DataDir, identity.Server); last != "" && last != c.Address {
 			s.moved = last
@@ -242,9 +247,12 @@ func (s *Server) tellCluster(id string) {
 // lead does the work of a term.
 func (s *Server) lead(ctx context.Context, number uint64) error {
 	t := leader.New(leader.Config{
-		Number: number, Region: s.config.Region, Log: attributed{s.node, s.asked}, Store: s.store, Gossip: s.config.Gossip, Logger: s.config.Logger,
-		NewCluster: consensus.NewID, Node: s.Node, KeepRuns: s.config.Retention.Runs, KeepFor: s.config.Retention.Age, KeepLeast: s.config.Retention.Least,
-		Lease: s.config.Heartbeat.Lease, Grace: s.config.Heartbeat.Grace, OutputsGrace: s.config.Heartbeat.Outputs, Pace: &s.pace, Supported: s.supported, TooLow: s.tooLow, Clocks: s.clocks, Restored: s.restored.Swap(false),
+		Number: number, Region: s.config.Region, Log: attributed{s.node, s.asked}, Store: s.store, Gossip: s.config.Gossip,
+		Logger:     s.config.Logger,
+		NewCluster: consensus.NewID, Node: s.Node, KeepRuns: s.config.Retention.Runs, KeepFor: s.config.Retention.Age,
+		KeepLeast: s.config.Retention.Least,
+		Lease:     s.config.Heartbeat.Lease, Grace: s.config.Heartbeat.Grace, OutputsGrace: s.config.Heartbeat.Outputs, Pace: &s.pace,
+		Supported: s.supported, TooLow: s.tooLow, Clocks: s.clocks, Restored: s.restored.Swap(false),
 		Post: s.postNotice,
 	})
 	links := s.links(t)

@@ -138,7 +138,8 @@ func TestReconnectLosesNothing(t *testing.T) {
 	// The same start of the agent lists its executions: two are still running. The others never reached it, and are
 	// sent again without counting as losses.
 	again := newFake(t, h, "a", succeed)
-	again.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{2}, Attempt: []uint32{1}}}})
+	again.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{0}, Count: []uint32{2},
+		Attempt: []uint32{1}}}})
 	again.await("the six others", func() bool { return len(again.begun) >= 6 })
 	r := h.awaitRun(t, "r", "the six others", func(r *state.Run) bool { return r.Counts().Succeeded == 6 })
 	for p := range 8 {
@@ -181,7 +182,8 @@ func TestRestartOnTheSameDirectory(t *testing.T) {
 		t.Fatalf("after the restart: %+v", c)
 	}
 	back := newFake(t, h, "a", succeed)
-	back.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{500}, Count: []uint32{5}, Attempt: []uint32{1}}}})
+	back.connect(&wire.Hello{Executing: []*wire.Executions{{Run: "r", Generation: 1, First: []uint32{500}, Count: []uint32{5},
+		Attempt: []uint32{1}}}})
 	// Repeated results have no effect.
 	for range 2 {
 		r := &wire.Results{Run: "r", Generation: 1, Node: "a", Session: back.session}
@@ -274,7 +276,8 @@ func putManifest(t *testing.T, f *fake, w work, chunks [][]byte) {
 		root.Write(sum[:])
 		n := uint32(2 + i)
 		if err := st.Send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Chunk{Chunk: &wire.ManifestChunk{
-			Run: string(w.run), SplitAttempt: w.attempt, Sequence: uint32(i), First: first, Count: n, Data: data, Session: f.session, Node: f.id,
+			Run: string(w.run), SplitAttempt: w.attempt, Sequence: uint32(i), First: first, Count: n, Data: data, Session: f.session,
+			Node: f.id,
 		}}}); err != nil {
 			t.Error(err)
 		}
@@ -285,7 +288,8 @@ func putManifest(t *testing.T, f *fake, w work, chunks [][]byte) {
 		}
 	}
 	stale := &wire.ManifestSeal{Run: string(w.run), SplitAttempt: w.attempt + 1, Session: f.session, Node: f.id}
-	seal := &wire.ManifestSeal{Run: string(w.run), SplitAttempt: w.attempt, Chunks: 2, Partitions: first, Root: root.Sum(nil), Session: f.session, Node: f.id, Largest: []uint32{3}}
+	seal := &wire.ManifestSeal{Run: string(w.run), SplitAttempt: w.attempt, Chunks: 2, Partitions: first, Root: root.Sum(nil),
+		Session: f.session, Node: f.id, Largest: []uint32{3}}
 	if err := st.Send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: seal}}); err != nil {
 		t.Error(err)
 	}
@@ -305,7 +309,8 @@ func explainsLarge(why string) bool { return strings.Contains(why, "much larger 
 // mergeAll reads the outputs to merge, and seals the result.
 func mergeAll(t *testing.T, f *fake, w work) {
 	read := func(attempt uint32) (n int, err error) {
-		st, err := f.servers.ReadOutputs(t.Context(), &wire.ReadOutputsRequest{Run: string(w.run), Generation: w.generation, MergeAttempt: attempt, Node: f.id})
+		st, err := f.servers.ReadOutputs(t.Context(),
+			&wire.ReadOutputsRequest{Run: string(w.run), Generation: w.generation, MergeAttempt: attempt, Node: f.id})
 		if err != nil {
 			return 0, err
 		}
@@ -332,7 +337,8 @@ func mergeAll(t *testing.T, f *fake, w work) {
 		t.Errorf("read for a merge attempt that is not valid: %v", err)
 	}
 	sum := sha256.Sum256([]byte("merged"))
-	resp, err := f.servers.SealResult(t.Context(), &wire.SealResultRequest{Run: string(w.run), Generation: w.generation, MergeAttempt: w.attempt, Digest: sum[:], Node: f.id, Session: f.session})
+	resp, err := f.servers.SealResult(t.Context(), &wire.SealResultRequest{Run: string(w.run), Generation: w.generation,
+		MergeAttempt: w.attempt, Digest: sum[:], Node: f.id, Session: f.session})
 	if err != nil || resp.Verdict != wire.Verdict_VERDICT_COMMITTED {
 		t.Errorf("seal: %v, %v", resp, err)
 	}
@@ -360,7 +366,8 @@ func TestExplainSaysWhatIsMissing(t *testing.T) {
 		t.Errorf("progress waits for %q", p.Waiting)
 	}
 	published := h.Obstacles(job(func(j *sheaf.Job) { j.Publish = &sheaf.Publish{To: "s3://bucket/results/"} }))
-	if published.Placeable() || len(published.Reasons) != 1 || published.Reasons[0].Code != "no_place" || !strings.Contains(published.Text(), "may not write to s3://bucket/results/") {
+	if published.Placeable() || len(published.Reasons) != 1 || published.Reasons[0].Code != "no_place" ||
+		!strings.Contains(published.Text(), "may not write to s3://bucket/results/") {
 		t.Errorf("a job whose result no node may publish: %+v", published)
 	}
 	o := h.Obstacles(job(func(j *sheaf.Job) { j.Task.Resources.CPU = 9999 }))
@@ -419,7 +426,8 @@ func TestSessionsKeepToThemselves(t *testing.T) {
 			t.Errorf("registered %s: %v", m, err)
 		}
 	}
-	if _, err := c.Register(t.Context(), &wire.RegisterRequest{NodeJson: []byte(`{"id":"../x"}`)}); status.Code(err) != codes.InvalidArgument {
+	if _, err := c.Register(t.Context(),
+		&wire.RegisterRequest{NodeJson: []byte(`{"id":"../x"}`)}); status.Code(err) != codes.InvalidArgument {
 		t.Errorf("registered a node of no name: %v", err)
 	}
 }

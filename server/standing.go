@@ -15,7 +15,8 @@ import (
 func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing, error) {
 	if job.Multiregion != nil {
 		if s.home() == "" {
-			return sheaf.Standing{}, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").WithHint("remove the multiregion block, or submit the job to a region of a federation")
+			return sheaf.Standing{}, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
+				WithHint("remove the multiregion block, or submit the job to a region of a federation")
 		}
 		if err := s.knowsRegions("", job.Multiregion); err != nil {
 			return sheaf.Standing{}, err
@@ -32,7 +33,8 @@ func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing
 	if err != nil {
 		return sheaf.Standing{}, fmt.Errorf("encode the job: %w", err)
 	}
-	return s.writeStanding(ctx, &fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next})
+	return s.writeStanding(ctx,
+		&fsm.WriteStanding{What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next})
 }
 
 // Watch describes the leader's latest look at the data of a standing job; nil on followers, and without a trigger.
@@ -104,7 +106,8 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, with
 	}
 	x := snap.Standing(namespace, name)
 	if x == nil {
-		return Submitted{}, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").WithHint("`agent standing list` lists them")
+		return Submitted{}, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").
+			WithHint("`agent standing list` lists them")
 	}
 	job, err := x.Job().SetParameters(with.Params)
 	if err != nil {

@@ -18,7 +18,8 @@ func (f *fake) runs(w work) {
 // TestASlowPartitionGetsABackup: a slow partition gets a second attempt on another node, and the first one to finish
 // counts. A later result of the other attempt is superseded, and its node must kill it.
 func TestASlowPartitionGetsABackup(t *testing.T) {
-	for name, second := range map[string]sheaf.Outcome{"the second wins": sheaf.OutcomeSucceeded, "the first wins": 0, "the second fails": sheaf.OutcomeFailed} {
+	for name, second := range map[string]sheaf.Outcome{"the second wins": sheaf.OutcomeSucceeded, "the first wins": 0,
+		"the second fails": sheaf.OutcomeFailed} {
 		t.Run(name, func(t *testing.T) {
 			h := startHost(t, "", "")
 			decide := func(w work) sheaf.Outcome {
@@ -63,7 +64,8 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 				return
 			case 0:
 				e, err := h.Explain("r", 7)
-				if err != nil || !strings.Contains(strings.Join(e.Summary, "; "), "is a backup on node "+other.id) || !strings.Contains(strings.Join(e.Summary, "; "), "had been running for") {
+				if err != nil || !strings.Contains(strings.Join(e.Summary, "; "), "is a backup on node "+other.id) ||
+					!strings.Contains(strings.Join(e.Summary, "; "), "had been running for") {
 					t.Errorf("the partition is explained by %q, %v", e.Summary, err)
 				}
 				loser, lost = other, backup

@@ -13,10 +13,17 @@ import (
 )
 
 var (
-	metricWait     = prometheus.NewDesc("sheaf_partition_wait_seconds", "How long partitions waited for their first node, since their run was submitted and the runs before it had ended. Counted by the leader.", nil, nil)
-	metricDuration = prometheus.NewDesc("sheaf_run_duration_seconds", "How long runs took until they first ended, since they were submitted and the runs before them had ended. Counted by the leader.", []string{"status"}, nil)
-	metricPlaced   = prometheus.NewDesc("sheaf_partition_placements_total", "Partitions placed on nodes: for the first time, again after a failure or loss, or as a backup of a slow one. Counted by the leader.", []string{"kind"}, nil)
-	metricAttempts = prometheus.NewDesc("sheaf_partition_attempts_total", "Ended attempts at partitions by the outcome that clients reported. Counted by the leader.", []string{"outcome"}, nil)
+	metricWait = prometheus.NewDesc("sheaf_partition_wait_seconds",
+		"How long partitions waited for their first node, since their run was submitted and the runs before it had ended. Counted by the leader.",
+		nil, nil)
+	metricDuration = prometheus.NewDesc("sheaf_run_duration_seconds",
+		"How long runs took until they first ended, since they were submitted and the runs before them had ended. Counted by the leader.",
+		[]string{"status"}, nil)
+	metricPlaced = prometheus.NewDesc("sheaf_partition_placements_total",
+		"Partitions placed on nodes: for the first time, again after a failure or loss, or as a backup of a slow one. Counted by the leader.",
+		[]string{"kind"}, nil)
+	metricAttempts = prometheus.NewDesc("sheaf_partition_attempts_total",
+		"Ended attempts at partitions by the outcome that clients reported. Counted by the leader.", []string{"outcome"}, nil)
 )
 
 // outcomes names the outcomes of attempts in metrics.
@@ -87,7 +94,8 @@ func (t *timings) applied(a fsm.Applied) {
 	for _, c := range a.Changes {
 		before, _ := c.Before.(*state.Run)
 		after, _ := c.After.(*state.Run)
-		if before == nil || after == nil || after.Share != nil || before.Status.Terminal() || !after.Status.Terminal() || after.Generation > 1 {
+		if before == nil || after == nil || after.Share != nil || before.Status.Terminal() || !after.Status.Terminal() ||
+			after.Generation > 1 {
 			continue
 		}
 		if h := t.runs[after.Status]; h != nil {
@@ -123,7 +131,8 @@ func (t *timings) results(snap *state.Snapshot, x *wire.Results, a *wire.Answers
 		return
 	}
 	for i, v := range a.Verdict {
-		if o := int(x.Outcome[i]); o < len(t.ended) && (wire.Verdict(v) == wire.Verdict_VERDICT_COMMITTED || wire.Verdict(v) == wire.Verdict_VERDICT_RECORDED) {
+		if o := int(x.Outcome[i]); o < len(t.ended) &&
+			(wire.Verdict(v) == wire.Verdict_VERDICT_COMMITTED || wire.Verdict(v) == wire.Verdict_VERDICT_RECORDED) {
 			t.ended[o]++
 		}
 	}

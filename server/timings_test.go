@@ -53,8 +53,9 @@ func TestTimings(t *testing.T) {
 	got := metricsOf(t, h.Metrics())
 	for name, want := range map[string]float64{
 		"sheaf_partition_wait_seconds": 41, "sheaf_partition_placements_total new": 41, "sheaf_partition_placements_total again": 11,
-		"sheaf_partition_placements_total backup": 0, "sheaf_partition_attempts_total succeeded": 41, "sheaf_partition_attempts_total failed": 11,
-		"sheaf_run_duration_seconds succeeded": 2, "sheaf_run_duration_seconds failed": 0,
+		"sheaf_partition_placements_total backup": 0, "sheaf_partition_attempts_total succeeded": 41,
+		"sheaf_partition_attempts_total failed": 11,
+		"sheaf_run_duration_seconds succeeded":  2, "sheaf_run_duration_seconds failed": 0,
 		"sheaf_server_leader": 1, "sheaf_server_voters": 1, "sheaf_server_last_contact_seconds": 0,
 	} {
 		if is, ok := got[name]; !ok || is != want {

@@ -55,7 +55,8 @@ func (a Autopilot) Check() error {
 		}
 	}
 	if a.MaxTrailingLogs == 0 {
-		return Invalid.New("max_trailing_logs is 0").WithField("max_trailing_logs").WithLimit("from 1").WithHint("a server is always a few entries behind")
+		return Invalid.New("max_trailing_logs is 0").WithField("max_trailing_logs").WithLimit("from 1").
+			WithHint("a server is always a few entries behind")
 	}
 	if a.MinQuorum > maxMinQuorum {
 		return Invalid.Errorf("min_quorum is %d", a.MinQuorum).WithField("min_quorum").WithLimit(fmt.Sprint("0 to ", maxMinQuorum))

@@ -18,7 +18,8 @@ const (
 	EntryDevice
 )
 
-var entryKindNames = [...]string{"", "file", "directory", "link to a directory", "link out of the source", "dangling link", "FIFO", "socket", "device"}
+var entryKindNames = [...]string{"", "file", "directory", "link to a directory", "link out of the source", "dangling link", "FIFO",
+	"socket", "device"}
 
 // String returns the kind in words.
 func (k EntryKind) String() string {

@@ -30,7 +30,8 @@ const (
 	FailRegion              // its region did not answer for too long, or could not run it
 )
 
-var failureKindNames = [...]string{"", "exit", "signal", "timeout", "memory", "pids", "disk", "prepare", "stage", "output", "driver", "losses", "region"}
+var failureKindNames = [...]string{"", "exit", "signal", "timeout", "memory", "pids", "disk", "prepare", "stage", "output", "driver",
+	"losses", "region"}
 
 // String returns the name of the kind.
 func (k FailureKind) String() string {

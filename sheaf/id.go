@@ -39,7 +39,8 @@ func CheckName(what, s string) error {
 	case s == "":
 		return Invalid.New(what + " name is empty").WithField(what).WithHint("give it a name that begins with a letter or digit")
 	case len(s) > MaxNameLen:
-		return Invalid.Errorf("%s name %q is %d bytes long", what, s[:24]+"…", len(s)).WithField(what).WithLimit(strconv.Itoa(MaxNameLen)).WithHint("shorten it")
+		return Invalid.Errorf("%s name %q is %d bytes long", what, s[:24]+"…", len(s)).WithField(what).WithLimit(strconv.Itoa(MaxNameLen)).
+			WithHint("shorten it")
 	}
 	for i := 0; i < len(s); i++ {
 		c := s[i]
@@ -48,7 +49,8 @@ func CheckName(what, s string) error {
 			continue
 		}
 		r, _ := utf8.DecodeRuneInString(s[i:])
-		return Invalid.Errorf("%s name %q may not hold %+q at byte %d", what, s, r, i).WithField(what).WithHint("names begin with a letter or digit and go on with [a-zA-Z0-9._-]")
+		return Invalid.Errorf("%s name %q may not hold %+q at byte %d", what, s, r, i).WithField(what).
+			WithHint("names begin with a letter or digit and go on with [a-zA-Z0-9._-]")
 	}
 	return nil
 }

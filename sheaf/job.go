@@ -37,8 +37,9 @@ type Job struct {
 	// Templated means that texts outside the tasks may contain ${param.…} and ${schedule.…}, which the next start fills in.
 	Templated   bool       `json:"templated,omitempty"`
 	ScheduledAt *time.Time `json:"scheduled_at,omitempty"` // in the job of a run: the time that ${schedule.…} stood for
-	Keep        int        `json:"keep,omitempty"`         // finished runs of this job that retention leaves; 0: the servers' retention alone decides
-	Notify      []Notify   `json:"notify,omitempty"`
+	// finished runs of this job that retention leaves; 0: the servers' retention alone decides
+	Keep   int      `json:"keep,omitempty"`
+	Notify []Notify `json:"notify,omitempty"`
 }
 
 // Splits reports whether the partitions come from a listing of the inputs. This is the case with a split, and with

@@ -41,7 +41,8 @@ func (v NamedValues) String() string {
 			b.WriteByte(' ')
 		}
 		b.WriteString(x.Name + "=")
-		if x.Value == "" || strings.ContainsFunc(x.Value, func(r rune) bool { return r == '"' || unicode.IsSpace(r) || !unicode.IsPrint(r) }) {
+		if x.Value == "" ||
+			strings.ContainsFunc(x.Value, func(r rune) bool { return r == '"' || unicode.IsSpace(r) || !unicode.IsPrint(r) }) {
 			b.WriteString(strconv.Quote(x.Value))
 		} else {
 			b.WriteString(x.Value)

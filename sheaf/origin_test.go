@@ -16,7 +16,8 @@ func TestOrigin(t *testing.T) {
 			t.Errorf("%s and %s differ", x[0], x[1])
 		}
 	}
-	other := [][2]string{{"s3://photos/", "s3://photo/"}, {"s3://a/", "https://a/"}, {"car:///a.car", "car:///b.car"}, {"s3://a/", "file:///a"}}
+	other := [][2]string{{"s3://photos/", "s3://photo/"}, {"s3://a/", "https://a/"}, {"car:///a.car", "car:///b.car"},
+		{"s3://a/", "file:///a"}}
 	for _, x := range other {
 		if sheaf.Origin(x[0]) == sheaf.Origin(x[1]) {
 			t.Errorf("%s and %s are the same", x[0], x[1])

@@ -7,7 +7,8 @@ func TestPathWithin(t *testing.T) {
 		path, dir string
 		want      bool
 	}{
-		{"/a", "/", true}, {"/", "/", true}, {"/a", "/a", true}, {"/a/b", "/a", true}, {"/ab", "/a", false}, {"/a", "/a/b", false}, {"/", "/a", false},
+		{"/a", "/", true}, {"/", "/", true}, {"/a", "/a", true}, {"/a/b", "/a", true}, {"/ab", "/a", false}, {"/a", "/a/b", false},
+		{"/", "/a", false},
 	} {
 		if PathWithin(c.path, c.dir) != c.want {
 			t.Errorf("%s in %s: want %v", c.path, c.dir, c.want)

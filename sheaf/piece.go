@@ -72,14 +72,16 @@ func ParsePiece(identity string) (Piece, error) {
 	}
 	var p Piece
 	var err error
-	if p.File, err = url.PathUnescape(name); err != nil || p.File == "" || p.File == "." || p.File == ".." || strings.ContainsAny(p.File, "/\x00") {
+	if p.File, err = url.PathUnescape(name); err != nil || p.File == "" || p.File == "." || p.File == ".." ||
+		strings.ContainsAny(p.File, "/\x00") {
 		return bad()
 	}
 	fields, err := url.ParseQuery(query)
 	if err != nil {
 		return bad()
 	}
-	for name, n := range map[string]*int64{"offset": &p.Offset, "length": &p.Length, "header": &p.Header, "from": &p.From, "to": &p.To, "skip": &p.Skip} {
+	for name, n := range map[string]*int64{"offset": &p.Offset, "length": &p.Length, "header": &p.Header, "from": &p.From, "to": &p.To,
+		"skip": &p.Skip} {
 		if text := fields.Get(name); text != "" {
 			if *n, err = strconv.ParseInt(text, 10, 64); err != nil || *n < 0 {
 				return bad()

@@ -5,7 +5,8 @@ import "testing"
 func TestPieceIdentity(t *testing.T) {
 	for _, p := range []Piece{
 		{File: "a.csv", Identity: "stat:5:7", Length: 5},
-		{File: "what? 100%&a=b \xff\n.csv.gz", Identity: `etag:"x&of=y"`, Header: 3, Offset: 10, Length: 20, Compression: Gzip, From: 1, To: 9, Skip: 4, SHA256: "abc"},
+		{File: "what? 100%&a=b \xff\n.csv.gz", Identity: `etag:"x&of=y"`, Header: 3, Offset: 10, Length: 20, Compression: Gzip, From: 1,
+			To: 9, Skip: 4, SHA256: "abc"},
 	} {
 		got, err := ParsePiece(p.String())
 		if err != nil || got != p || !IsPiece(p.String()) {
@@ -15,7 +16,8 @@ func TestPieceIdentity(t *testing.T) {
 			t.Errorf("%s has the content %q, %t", p.String(), content, everywhere)
 		}
 	}
-	for _, bad := range []string{"stat:5:7", "piece:a", "piece:?of=x", "piece:../a?of=x", "piece:%2e%2e?of=x", "piece:a%2fb?of=x", "piece:a?of=x&length=-1", "piece:a?of=x&compression=lzw", "piece:a?length=1"} {
+	for _, bad := range []string{"stat:5:7", "piece:a", "piece:?of=x", "piece:../a?of=x", "piece:%2e%2e?of=x", "piece:a%2fb?of=x",
+		"piece:a?of=x&length=-1", "piece:a?of=x&compression=lzw", "piece:a?length=1"} {
 		if _, err := ParsePiece(bad); ClassOf(err) != Internal {
 			t.Errorf("%s: %v", bad, err)
 		}

@@ -164,10 +164,12 @@ func (t *Rows) All() iter.Seq[[]string] {
 // CheckDialect validates the values of Split.Separator and Split.Quotes.
 func CheckDialect(separator, quotes string) *Error {
 	if separator != "" && (len(separator) > 1 || separator[0] >= utf8.RuneSelf || strings.ContainsAny(separator, "\"\\\r\n\x00")) {
-		return Invalid.Errorf("invalid separator %q", separator).WithField("split.separator").WithHint(`use one ASCII character, such as ";" or "\t", that is not a quote, a backslash or a line end`)
+		return Invalid.Errorf("invalid separator %q", separator).WithField("split.separator").
+			WithHint(`use one ASCII character, such as ";" or "\t", that is not a quote, a backslash or a line end`)
 	}
 	if !slices.Contains([]string{"", QuotesDouble, QuotesBackslash, QuotesEscape, QuotesNone}, quotes) {
-		return Invalid.Errorf("invalid quotes %q", quotes).WithField("split.quotes").WithHint(`use "double", "backslash", "escape" or "none"`)
+		return Invalid.Errorf("invalid quotes %q", quotes).WithField("split.quotes").
+			WithHint(`use "double", "backslash", "escape" or "none"`)
 	}
 	return nil
 }

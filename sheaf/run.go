@@ -61,10 +61,11 @@ type RunSummary struct {
 	Reduce       *Partition      `json:"reduce,omitempty"`        // once the job's partitions have ended; its index is their number
 	Gaps         []LogGap        `json:"gaps,omitempty"`          // in stdout and stderr, if requested
 	GapsUnknown  string          `json:"gaps_unknown,omitempty"`  // why there may be more gaps
-	LeftFiles    bool            `json:"left_files,omitempty"`    // tasks left files in their working directory that are not kept; with the gaps
-	KeepOutput   bool            `json:"keep_output,omitempty"`   // the outputs of failed attempts are kept for a day
-	Regions      []RunRegion     `json:"regions,omitempty"`       // of a run over several regions, as in its job
-	Parameters   []JobParameter  `json:"parameters,omitempty"`    // of the job, with the values of this run
+	// tasks left files in their working directory that are not kept; with the gaps
+	LeftFiles  bool           `json:"left_files,omitempty"`
+	KeepOutput bool           `json:"keep_output,omitempty"` // the outputs of failed attempts are kept for a day
+	Regions    []RunRegion    `json:"regions,omitempty"`     // of a run over several regions, as in its job
+	Parameters []JobParameter `json:"parameters,omitempty"`  // of the job, with the values of this run
 }
 
 // LogGap has the number of bytes missing from a log, over all partitions: they printed more than the limit.

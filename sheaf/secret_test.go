@@ -31,7 +31,8 @@ func TestSecretsDoNotShowThemselves(t *testing.T) {
 	}
 	shown = append(shown, string(b), fmt.Errorf("x: %w", &Error{Msg: s.String()}).Error())
 	for _, text := range shown {
-		for _, form := range []string{"hunter2", fmt.Sprintf("%x", "hunter2"), fmt.Sprintf("%X", "hunter2"), "104 117 110", "aHVudGVy", "0x68, 0x75"} {
+		for _, form := range []string{"hunter2", fmt.Sprintf("%x", "hunter2"), fmt.Sprintf("%X", "hunter2"), "104 117 110", "aHVudGVy",
+			"0x68, 0x75"} {
 			if strings.Contains(text, form) {
 				t.Errorf("%q shows the secret", text)
 			}
@@ -48,8 +49,10 @@ func TestGrants(t *testing.T) {
 		job      string
 		want     bool
 	}{
-		{nil, "a", false}, {[]string{"*"}, "a.b-c_1", true}, {[]string{"train-*"}, "train-7", true}, {[]string{"train-*"}, "retrain-7", false},
-		{[]string{"a", "b"}, "b", true}, {[]string{"a"}, "ab", false}, {[]string{"["}, "[", false}, {[]string{"["}, "a", false}, {[]string{"job-?"}, "job-12", false},
+		{nil, "a", false}, {[]string{"*"}, "a.b-c_1", true}, {[]string{"train-*"}, "train-7", true},
+		{[]string{"train-*"}, "retrain-7", false},
+		{[]string{"a", "b"}, "b", true}, {[]string{"a"}, "ab", false}, {[]string{"["}, "[", false}, {[]string{"["}, "a", false},
+		{[]string{"job-?"}, "job-12", false},
 	} {
 		if got := GrantedTo(c.patterns, c.job); got != c.want {
 			t.Errorf("GrantedTo(%q, %q) = %v", c.patterns, c.job, got)
@@ -59,7 +62,8 @@ func TestGrants(t *testing.T) {
 
 func TestSecretNames(t *testing.T) {
 	j := Job{
-		Task:   Task{Secrets: []TaskSecret{{Name: "b"}, {Name: "a"}, {Name: "b"}}, Config: map[string]any{RegistrySecret: "r", "image": "i"}},
+		Task: Task{Secrets: []TaskSecret{{Name: "b"}, {Name: "a"}, {Name: "b"}},
+			Config: map[string]any{RegistrySecret: "r", "image": "i"}},
 		Reduce: &Reduce{Task: Task{Secrets: []TaskSecret{{Name: "c"}, {Name: "a"}}, Config: map[string]any{RegistrySecret: 1.0}}},
 	}
 	if got := j.SecretNames(); !slices.Equal(got, []string{"b", "a", "r", "c"}) {

@@ -91,7 +91,8 @@ func TestCheckName(t *testing.T) {
 			t.Errorf("%q: %v", good, err)
 		}
 	}
-	for _, bad := range []string{"", "../../x", "<script>", "-a", ".a", "a b", "\x1b[31m", "аbc", strings.Repeat("x", 65), strings.Repeat("x", 300)} {
+	for _, bad := range []string{"", "../../x", "<script>", "-a", ".a", "a b", "\x1b[31m", "аbc", strings.Repeat("x", 65),
+		strings.Repeat("x", 300)} {
 		if err := CheckName("job", bad); ClassOf(err) != Invalid {
 			t.Errorf("%q: %v", bad, err)
 		}
@@ -110,7 +111,8 @@ func TestDecodeStrict(t *testing.T) {
 		t.Fatalf("%+v, %v", f, err)
 	}
 	for _, bad := range []string{
-		`{"a":1,"a":2}`, `{"b":{"c":[],"c":[]}}`, `{"z":1}`, `{"a":"x"}`, `{"a":1} x`, `{"a":1}{"a":2}`, `{`, ``, "{\"a\":1,\"b\":{\"c\":[\"\xff\"]}}",
+		`{"a":1,"a":2}`, `{"b":{"c":[],"c":[]}}`, `{"z":1}`, `{"a":"x"}`, `{"a":1} x`, `{"a":1}{"a":2}`, `{`, ``,
+		"{\"a\":1,\"b\":{\"c\":[\"\xff\"]}}",
 		strings.Repeat("[", 20000) + strings.Repeat("]", 20000),
 	} {
 		if err := DecodeStrict([]byte(bad), &f); ClassOf(err) != Invalid {

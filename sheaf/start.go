@@ -95,7 +95,8 @@ func (j *Job) MissingParameters() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return Invalid.Errorf("job %q needs values for its parameters: %s", j.Name, strings.Join(missing, ", ")).WithField("parameters").WithHint("add " + strings.Join(sets, " "))
+	return Invalid.Errorf("job %q needs values for its parameters: %s", j.Name, strings.Join(missing, ", ")).WithField("parameters").
+		WithHint("add " + strings.Join(sets, " "))
 }
 
 // knownParameters lists the parameters for a hint.
@@ -327,7 +328,8 @@ func (f *filler) expand(path string, kind textKind, s string) string {
 			case value == "":
 				f.fail(path, fmt.Sprintf("the value of ${%s} is empty, so that other files would be meant", name), "set a value")
 			case value[0] == '/' || strings.Contains(value, "//"):
-				f.fail(path, fmt.Sprintf("the value %q of ${%s} is not a relative path", value, name), "set a name, or names with single slashes between them")
+				f.fail(path, fmt.Sprintf("the value %q of ${%s} is not a relative path", value, name),
+					"set a name, or names with single slashes between them")
 			}
 			value = literal(kind, value)
 		}
@@ -351,7 +353,8 @@ func literal(kind textKind, value string) string {
 	for i := range len(value) {
 		c := value[i]
 		switch {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '/', c == '_', c == '.', c == '-' && kind == urlText, c >= utf8.RuneSelf && kind == globText:
+		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '/', c == '_', c == '.', c == '-' && kind == urlText,
+			c >= utf8.RuneSelf && kind == globText:
 			b.WriteByte(c)
 		case kind == urlText:
 			fmt.Fprintf(&b, "%%%02X", c)

@@ -21,7 +21,8 @@ func templated() *Job {
 		Task: Task{
 			Config: map[string]any{"args": []any{"<${param.x}>${partition.index}$${param.x}", 1.5}},
 			Env:    map[string]string{"A": "${schedule.date} ${schedule.previous}"},
-			Files:  []JobFile{{Path: "t", Data: []byte("'${param.x}' $HOME ${HOME}"), Template: true}, {Path: "plain", Data: []byte("${param.x}")}},
+			Files: []JobFile{{Path: "t", Data: []byte("'${param.x}' $HOME ${HOME}"), Template: true},
+				{Path: "plain", Data: []byte("${param.x}")}},
 		},
 		Reduce: &Reduce{Task: Task{Env: map[string]string{"B": "${param.x}"}}},
 	}
@@ -83,7 +84,8 @@ func TestFillKeepsValues(t *testing.T) {
 		if strings.HasSuffix(before, "$") {
 			before += " " // a template cannot express it
 		}
-		job := &Job{Task: Task{Env: map[string]string{"A": EscapeTemplate(before) + "${param.x}" + EscapeTemplate(after)}}, Parameters: []JobParameter{{Name: "x", Value: &value}}}
+		job := &Job{Task: Task{Env: map[string]string{"A": EscapeTemplate(before) + "${param.x}" + EscapeTemplate(after)}},
+			Parameters: []JobParameter{{Name: "x", Value: &value}}}
 		run, err := job.Fill(StartTime{})
 		if err != nil {
 			r.Fatal(err)
@@ -121,14 +123,16 @@ func TestFillRefuses(t *testing.T) {
 			t.Errorf("%.20q: %v, want %s", tt.x, err, tt.want)
 		}
 	}
-	if _, err := templated().SetParameters(map[string]string{"y": "1"}); err == nil || !strings.Contains(err.(*Error).Hint, "x, un-used") { //nolint:errorlint // it is one
+	if _, err := templated().SetParameters(map[string]string{"y": "1"}); err == nil ||
+		!strings.Contains(err.(*Error).Hint, "x, un-used") { //nolint:errorlint // it is one
 		t.Errorf("an unknown parameter: %v", err)
 	}
 	if _, err := templated().Fill(StartTime{}); err == nil || !strings.Contains(err.Error(), "needs values for its parameters: x") {
 		t.Errorf("a missing value: %v", err)
 	}
 	value := strings.Repeat("x", MaxParameterValue)
-	large := &Job{Meta: map[string]string{"m": strings.Repeat("${param.x}", 1000)}, Templated: true, Parameters: []JobParameter{{Name: "x", Value: &value}}}
+	large := &Job{Meta: map[string]string{"m": strings.Repeat("${param.x}", 1000)}, Templated: true,
+		Parameters: []JobParameter{{Name: "x", Value: &value}}}
 	if _, err := large.Fill(StartTime{}); err == nil || !strings.Contains(err.Error(), "too large") {
 		t.Errorf("4 MiB of values: %v", err)
 	}

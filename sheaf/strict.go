@@ -87,7 +87,8 @@ func decodeError(err error) error {
 	}
 	var kind *json.UnmarshalTypeError
 	if errors.As(err, &kind) {
-		return Invalid.Errorf("%s: a %s is not allowed here", kind.Field, kind.Value).WithField(kind.Field).WithHint("give a " + kind.Type.String())
+		return Invalid.Errorf("%s: a %s is not allowed here", kind.Field, kind.Value).WithField(kind.Field).
+			WithHint("give a " + kind.Type.String())
 	}
 	if key, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		key = strings.Trim(key, `"`)

@@ -2,9 +2,10 @@ package sheaf
 
 // Task is the program that runs for each partition.
 type Task struct {
-	Name        string            `json:"name"`
-	Driver      string            `json:"driver"`
-	Config      map[string]any    `json:"config,omitempty"` // according to the driver's ConfigSchema: string, []any of string, map of string, float64, bool
+	Name   string `json:"name"`
+	Driver string `json:"driver"`
+	// according to the driver's ConfigSchema: string, []any of string, map of string, float64, bool
+	Config      map[string]any    `json:"config,omitempty"`
 	Env         map[string]string `json:"env,omitempty"`
 	Secrets     []TaskSecret      `json:"secrets,omitempty"`
 	Files       []JobFile         `json:"files,omitempty"`   // travel with the job

@@ -8,8 +8,9 @@ import (
 func TestTaskFacts(t *testing.T) {
 	job := func(change func(*Job)) *Job {
 		j := &Job{Name: "j", Priority: 50, Inputs: []Input{{Name: "in", Source: "file:///a", Mount: "/in"}},
-			Task: Task{Name: "t", Driver: "exec", Network: NetworkNone, Config: map[string]any{"command": "/bin/cat", "args": []any{"a", "b"}},
-				Env: map[string]string{"X": "1"}, Resources: Resources{CPU: 100}},
+			Task: Task{Name: "t", Driver: "exec", Network: NetworkNone,
+				Config: map[string]any{"command": "/bin/cat", "args": []any{"a", "b"}},
+				Env:    map[string]string{"X": "1"}, Resources: Resources{CPU: 100}},
 			Outputs: []Output{{Name: "out", Path: "/out", Merge: MergeUnion}}}
 		if change != nil {
 			change(j)

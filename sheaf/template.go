@@ -106,7 +106,8 @@ func Expand(s string, lookup func(name string) (string, bool)) (string, error) {
 		}
 		v, ok := lookup(name)
 		if !ok {
-			return "", Invalid.Errorf("unknown reference ${%s}", name).WithHint("known: " + strings.Join(References, ", ") + ", node.attr.…; write $${ for a plain ${")
+			return "", Invalid.Errorf("unknown reference ${%s}", name).
+				WithHint("known: " + strings.Join(References, ", ") + ", node.attr.…; write $${ for a plain ${")
 		}
 		b.WriteString(v)
 		s = rest

@@ -23,7 +23,8 @@ const Root = "/ui/"
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' blob: data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // kinds are the media types of the page's files, whatever types the machine has registered.
-var kinds = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
+var kinds = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8",
+	".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
 // Handler serves the page's files below [Root]. Any other path there gets the page, which shows the view that the
 // path names. A path that ends like one of the page's files is not found, unless a browser navigates to it.

@@ -31,7 +31,8 @@ func TestHandler(t *testing.T) {
 		if got := w.Header().Get("Content-Type"); w.Code != tt.code || tt.kind != "" && got != tt.kind {
 			t.Errorf("%s: %d %s", tt.path, w.Code, got)
 		}
-		if csp := w.Header().Get("Content-Security-Policy"); tt.code == 200 && (strings.Contains(csp, "unsafe") || !strings.HasPrefix(csp, "default-src 'none'")) {
+		if csp := w.Header().Get("Content-Security-Policy"); tt.code == 200 &&
+			(strings.Contains(csp, "unsafe") || !strings.HasPrefix(csp, "default-src 'none'")) {
 			t.Errorf("%s has the policy %q", tt.path, csp)
 		}
 	}

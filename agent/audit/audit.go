@@ -69,7 +69,8 @@ func Open(conf Config) (*Log, error) {
 		err = l.open()
 	}
 	if err != nil {
-		return nil, sheaf.Invalid.New("open the audit log").WithCause(err).WithField("audit.file").WithHint("name a file in a directory that the agent's user can write to, or set audit { enabled = false }")
+		return nil, sheaf.Invalid.New("open the audit log").WithCause(err).WithField("audit.file").
+			WithHint("name a file in a directory that the agent's user can write to, or set audit { enabled = false }")
 	}
 	return l, nil
 }
@@ -126,7 +127,8 @@ func (l *Log) Write(r Record) {
 		l.lost++
 		if !l.failing {
 			l.failing = true
-			l.conf.Logger.Error("the audit log cannot be written: until its disk has room, records go only to this log", "file", l.conf.File, "error", err)
+			l.conf.Logger.Error("the audit log cannot be written: until its disk has room, records go only to this log",
+				"file", l.conf.File, "error", err)
 		}
 	}
 	if l.failing || l.conf.Copy {

@@ -52,7 +52,8 @@ func TestTextStaysInItsLine(t *testing.T) {
 	forged := "x\",\"result\":\"done\"}\n{\"object\":\"y\"}\r\u2028\u009b31m\x1b[2J\u202eevil\x00\xff"
 	l.Write(Record{Result: Done, Object: forged, TokenName: forged, Via: []string{forged}, Code: strings.Repeat("é", maxText)})
 	got := read(t, file)
-	if len(got) != 1 || got[0].Object != strings.ToValidUTF8(forged, "\ufffd") || got[0].TokenName != got[0].Object || len(got[0].Code) > maxText+len("…") {
+	if len(got) != 1 || got[0].Object != strings.ToValidUTF8(forged, "\ufffd") || got[0].TokenName != got[0].Object ||
+		len(got[0].Code) > maxText+len("…") {
 		t.Errorf("read %+v", got)
 	}
 	b, err := os.ReadFile(file)
@@ -116,7 +117,8 @@ func TestRefusedRequestsAreLimited(t *testing.T) {
 	l.Write(Record{Result: Refused})
 	l.Write(Record{Result: Refused})
 	got := read(t, file)
-	if len(got) != refusedBurst+2 || got[refusedBurst].Omitted != 10_000-refusedBurst || got[refusedBurst+1].Result != Refused || got[refusedBurst+1].Omitted != 0 {
+	if len(got) != refusedBurst+2 || got[refusedBurst].Omitted != 10_000-refusedBurst || got[refusedBurst+1].Result != Refused ||
+		got[refusedBurst+1].Omitted != 0 {
 		t.Errorf("%d records, the last two are %+v", len(got), got[len(got)-2:])
 	}
 }

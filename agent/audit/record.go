@@ -54,7 +54,8 @@ const maxText = 512
 
 // line returns the record as a line of JSON that consists of printable characters alone.
 func (r Record) line() ([]byte, error) {
-	for _, s := range []*string{&r.Request, &r.Code, &r.Token, &r.TokenName, &r.Certificate, &r.Address, &r.From, &r.Method, &r.Endpoint, &r.Kind, &r.Object, &r.Namespace} {
+	for _, s := range []*string{&r.Request, &r.Code, &r.Token, &r.TokenName, &r.Certificate, &r.Address, &r.From, &r.Method, &r.Endpoint,
+		&r.Kind, &r.Object, &r.Namespace} {
 		*s = cut(*s)
 	}
 	for i := range r.Via {

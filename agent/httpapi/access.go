@@ -68,7 +68,8 @@ func (a *API) authorized(e endpoint) func(huma.Context, func(huma.Context)) {
 			}
 			defer a.recheck(ctx, secret, who, cancel)()
 		}
-		next(huma.WithContext(hc, context.WithValue(ctx, accessKey{}, access{who.acl, who.anonymous, e.needs, secret, hc.Header(callerRegion), hc.Header(askedAs), hc.Header(forwardedBy) != ""})))
+		next(huma.WithContext(hc, context.WithValue(ctx, accessKey{},
+			access{who.acl, who.anonymous, e.needs, secret, hc.Header(callerRegion), hc.Header(askedAs), hc.Header(forwardedBy) != ""})))
 	}
 }
 
@@ -106,9 +107,11 @@ func (c *caller) lacks(needs Capability, namespace string) error {
 		where = fmt.Sprintf(" in namespace %q", namespace)
 	}
 	if c.anonymous {
-		return sheaf.NoIdentity.Errorf("the request needs a token with %s%s", needs, where).WithField(api.HeaderToken).WithHint("set SHEAF_TOKEN or -token; an administrator can create a token with `agent acl token create`")
+		return sheaf.NoIdentity.Errorf("the request needs a token with %s%s", needs, where).WithField(api.HeaderToken).
+			WithHint("set SHEAF_TOKEN or -token; an administrator can create a token with `agent acl token create`")
 	}
-	return sheaf.Denied.Errorf("the token lacks %s%s", needs, where).WithField(api.HeaderToken).WithHint("`agent acl token self` shows what it may do")
+	return sheaf.Denied.Errorf("the token lacks %s%s", needs, where).WithField(api.HeaderToken).
+		WithHint("`agent acl token self` shows what it may do")
 }
 
 // allow returns an error if the caller lacks the endpoint's capability in a namespace.
@@ -183,7 +186,8 @@ func (a *API) off() error {
 	if a.ACL {
 		return nil
 	}
-	return sheaf.Conflict.New("ACLs are disabled on this agent: everyone has all rights").WithField("acl").WithHint("set acl { enabled = true } in the configuration of every agent")
+	return sheaf.Conflict.New("ACLs are disabled on this agent: everyone has all rights").WithField("acl").
+		WithHint("set acl { enabled = true } in the configuration of every agent")
 }
 
 // hidden returns the error for something that does not exist or that this caller may not see.

@@ -116,7 +116,8 @@ func (s *served) isGuarded(t *testing.T) {
 		}
 	}
 	tokens[acl.ManageACL] = firstSecret
-	short, err := root.CreateToken(ctx, api.TokenRequest{Type: sheaf.TokenClient, Policies: []string{"only-" + string(acl.ReadJobs)}, TTL: sheaf.Duration(time.Second)})
+	short, err := root.CreateToken(ctx,
+		api.TokenRequest{Type: sheaf.TokenClient, Policies: []string{"only-" + string(acl.ReadJobs)}, TTL: sheaf.Duration(time.Second)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +136,8 @@ func (s *served) isGuarded(t *testing.T) {
 	seen := 0
 	var open []string
 	for _, e := range httpapi.Table() {
-		path := strings.NewReplacer("{job}", "nope", "{n}", "0", "{node}", "nope", "{name}", "nope", "{accessor}", "nope", "{namespace}", "nope", "{secret}", "nope", "{profile}", "nope").Replace(e.Path)
+		path := strings.NewReplacer("{job}", "nope", "{n}", "0", "{node}", "nope", "{name}", "nope", "{accessor}", "nope", "{namespace}",
+			"nope", "{secret}", "nope", "{profile}", "nope").Replace(e.Path)
 		if strings.Contains(path, "{") {
 			t.Errorf("%s %s: the test does not know how to fill in its path", e.Method, e.Path)
 		}
@@ -148,9 +150,11 @@ func (s *served) isGuarded(t *testing.T) {
 			continue
 		}
 		seen++
-		for name, secret := range map[string]string{"no token": "", "an unknown token": "sheaf-unknown", "an expired token": short.Secret, "a token of 10,000 letters": strings.Repeat("x", 10_000)} {
+		for name, secret := range map[string]string{"no token": "", "an unknown token": "sheaf-unknown", "an expired token": short.Secret,
+			"a token of 10,000 letters": strings.Repeat("x", 10_000)} {
 			status, header, body := s.try(e.Method, path, "", secret)
-			if status != http.StatusUnauthorized || header.Get("WWW-Authenticate") == "" || header.Get("Content-Type") != "application/problem+json" || !strings.Contains(body, `"hint"`) {
+			if status != http.StatusUnauthorized || header.Get("WWW-Authenticate") == "" ||
+				header.Get("Content-Type") != "application/problem+json" || !strings.Contains(body, `"hint"`) {
 				t.Errorf("%s with %s: %d %s", what, name, status, body)
 			}
 		}
@@ -168,7 +172,8 @@ func (s *served) isGuarded(t *testing.T) {
 		}
 	}
 	slices.Sort(open)
-	if want := []string{"GET /livez", "GET /readyz", "GET /v1/acl/self", "GET /v1/agent/health", "GET /v1/openapi.json", "GET /v1/regions", "POST /v1/acl/bootstrap"}; !slices.Equal(open, want) {
+	if want := []string{"GET /livez", "GET /readyz", "GET /v1/acl/self", "GET /v1/agent/health", "GET /v1/openapi.json", "GET /v1/regions",
+		"POST /v1/acl/bootstrap"}; !slices.Equal(open, want) {
 		t.Errorf("for anyone are %v; want %v", open, want)
 	}
 	if seen < 30 {
@@ -185,7 +190,8 @@ func TestNamespacesAreApart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := root.BootstrapACL(ctx, firstSecret); sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), "reset index") {
+	if _, err := root.BootstrapACL(ctx, firstSecret); sheaf.ClassOf(err) != sheaf.Conflict ||
+		!strings.Contains(err.Error(), "reset index") {
 		t.Errorf("the first token is made twice: %v", err)
 	}
 	if strings.Contains(made.Accessor, made.Secret) || len(made.Secret) < 40 {
@@ -203,7 +209,8 @@ func TestNamespacesAreApart(t *testing.T) {
 		}
 		return tokenOf(t, root, name)
 	}
-	redToken, lookerToken := token("red", `namespace "red" { policy = "write" }`), token("looker", `namespace "red" { capabilities = ["read-jobs"] }`)
+	redToken, lookerToken := token("red", `namespace "red" { policy = "write" }`),
+		token("looker", `namespace "red" { capabilities = ["read-jobs"] }`)
 	red, looker := s.as(redToken), s.as(lookerToken)
 	submit := func(secret, id, namespace string) (int, string) {
 		job := strings.Replace(mockJob("noop", 2), "{", fmt.Sprintf(`{"namespace":%q,`, namespace), 1)
@@ -245,7 +252,8 @@ func TestNamespacesAreApart(t *testing.T) {
 		name, want string
 	}{
 		{root, "*", "blue-1 red-1"}, {root, "red", "red-1"}, {root, "", ""},
-		{red, "*", "red-1"}, {red, "red", "red-1"}, {red, "blue", "denied"}, {red, "green", "denied"}, {red, "", "denied"}, {looker, "*", "red-1"},
+		{red, "*", "red-1"}, {red, "red", "red-1"}, {red, "blue", "denied"}, {red, "green", "denied"}, {red, "", "denied"},
+		{looker, "*", "red-1"},
 		{s.as(""), "*", "no_identity"},
 	} {
 		if got := list(c.who, c.name); got != c.want {

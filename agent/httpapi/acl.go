@@ -42,7 +42,8 @@ func (a *API) selfACL(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.ACLSelf]{Body: api.ACLSelf{Token: who.token, Policies: who.policies, Capabilities: capabilities(who.acl, in.Namespace)}}, nil
+	return &Body[api.ACLSelf]{Body: api.ACLSelf{Token: who.token, Policies: who.policies,
+		Capabilities: capabilities(who.acl, in.Namespace)}}, nil
 }
 
 // capabilities lists the caller's rights in a namespace, or with "*" those in any namespace.
@@ -184,7 +185,8 @@ func (a *API) createToken(ctx context.Context, in *struct{ Body api.TokenRequest
 	if err := a.off(); err != nil {
 		return nil, err
 	}
-	t, secret, behind, err := a.Server.CreateToken(ctx, sheaf.Token{Name: in.Body.Name, Type: in.Body.Type, Policies: in.Body.Policies, Global: in.Body.Global}, time.Duration(in.Body.TTL))
+	t, secret, behind, err := a.Server.CreateToken(ctx,
+		sheaf.Token{Name: in.Body.Name, Type: in.Body.Type, Policies: in.Body.Policies, Global: in.Body.Global}, time.Duration(in.Body.TTL))
 	return &Body[api.NewToken]{Body: api.NewToken{Token: t, Secret: secret, Missing: behind}}, err
 }
 

@@ -95,7 +95,8 @@ type API struct {
 func New(conf Config) *API {
 	huma.NewError = humaProblem
 	conf.Limits = conf.Limits.filled()
-	a := &API{Config: conf, mux: http.NewServeMux(), log: conf.Logger, toLeader: newToLeader(conf.LeaderTLS), waits: make(slots, conf.Limits.Waits), tables: make(chan struct{}, maxTables)}
+	a := &API{Config: conf, mux: http.NewServeMux(), log: conf.Logger, toLeader: newToLeader(conf.LeaderTLS),
+		waits: make(slots, conf.Limits.Waits), tables: make(chan struct{}, maxTables)}
 	if a.Recheck == 0 {
 		a.Recheck = recheckEvery
 	}
@@ -112,11 +113,13 @@ func New(conf Config) *API {
 			w.Header().Set("Allow", strings.Join(allowed, ", "))
 			writeProblem(w, a.log, &Problem{
 				Title: http.StatusText(http.StatusMethodNotAllowed), Status: http.StatusMethodNotAllowed, Code: sheaf.Invalid,
-				Detail: r.URL.Path + " does not support method " + r.Method, Field: "method", Limit: strings.Join(allowed, ", "), Hint: "/v1/openapi.json lists the endpoints",
+				Detail: r.URL.Path + " does not support method " + r.Method, Field: "method", Limit: strings.Join(allowed, ", "),
+				Hint: "/v1/openapi.json lists the endpoints",
 			})
 			return
 		}
-		writeProblem(w, a.log, sheaf.NotFound.New("there is nothing at "+r.Method+" "+r.URL.Path).WithHint("/v1/openapi.json lists the endpoints"))
+		writeProblem(w, a.log, sheaf.NotFound.New("there is nothing at "+r.Method+" "+r.URL.Path).
+			WithHint("/v1/openapi.json lists the endpoints"))
 	})
 	return a
 }

@@ -18,7 +18,8 @@ const maxAnswer = 1 << 20
 
 // ask sends a request of this agent to another region, with the caller's token, and reads the answer. The context must
 // have a deadline.
-func (a *API) ask(ctx context.Context, region, method, path, secret string, header http.Header, body []byte) (status int, answer []byte, err error) {
+func (a *API) ask(ctx context.Context, region, method, path, secret string, header http.Header,
+	body []byte) (status int, answer []byte, err error) {
 	by, err := a.Regions.To(region)
 	if err != nil {
 		return 0, nil, err

@@ -54,7 +54,8 @@ func (l *auditLog) next() (news []audit.Record) {
 func say(all []audit.Record) string {
 	var lines []string
 	for _, r := range all {
-		lines = append(lines, fmt.Sprintf("%s %s %s %s %q %s from=%q %s", r.Result, r.Method, r.Endpoint, r.Kind, r.Object, r.Namespace, r.From, r.Change))
+		lines = append(lines,
+			fmt.Sprintf("%s %s %s %s %q %s from=%q %s", r.Result, r.Method, r.Endpoint, r.Kind, r.Object, r.Namespace, r.From, r.Change))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -93,13 +94,15 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	if got := log.next(); len(got) != 1 || got[0].Kind != "token" || got[0].Object != made.Accessor || got[0].Result != audit.Done {
 		t.Errorf("the first token: %+v", got)
 	}
-	paths := strings.NewReplacer("{job}", "nope", "{n}", "0", "{node}", "nope", "{name}", "nope", "{accessor}", "nope", "{namespace}", "nope", "{secret}", "nope", "{profile}", "heap")
+	paths := strings.NewReplacer("{job}", "nope", "{n}", "0", "{node}", "nope", "{name}", "nope", "{accessor}", "nope", "{namespace}",
+		"nope", "{secret}", "nope", "{profile}", "heap")
 	changing := 0
 	for _, e := range httpapi.Table() {
 		what, path := e.Method+" "+e.Path, paths.Replace(e.Path)
 		if e.Needs != acl.Anyone {
 			status, header, _ := s.try(e.Method, path, "", "")
-			if got := log.next(); len(got) != 1 || got[0].Result != audit.Refused || got[0].Endpoint != e.Path || got[0].Object == "" || got[0].Status != status || got[0].Code != "no_identity" || got[0].Request != header.Get("X-Request-Id") {
+			if got := log.next(); len(got) != 1 || got[0].Result != audit.Refused || got[0].Endpoint != e.Path || got[0].Object == "" ||
+				got[0].Status != status || got[0].Code != "no_identity" || got[0].Request != header.Get("X-Request-Id") {
 				t.Errorf("%s without a token: %+v", what, got)
 			}
 		}
@@ -109,7 +112,8 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		changing++
 		status, _, body := s.try(e.Method, path, "{}", firstSecret)
 		got := log.next()
-		if len(got) != 1 || got[0].Result == audit.Refused || (got[0].Result == audit.Done) != (status < 400) || got[0].Endpoint != e.Path || got[0].Object == "" || e.Needs != acl.Anyone && got[0].Token != made.Accessor {
+		if len(got) != 1 || got[0].Result == audit.Refused || (got[0].Result == audit.Done) != (status < 400) ||
+			got[0].Endpoint != e.Path || got[0].Object == "" || e.Needs != acl.Anyone && got[0].Token != made.Accessor {
 			t.Errorf("%s: %d %s\n%+v", what, status, body, got)
 		}
 	}
@@ -135,12 +139,15 @@ func TestAuditedObjects(t *testing.T) {
 	s.done("r-1", 1)
 	for _, c := range []struct{ method, path, body, want string }{
 		{"PUT", "/v1/jobs", `{"id":"r-1","job":` + mockJob("noop", 1) + `}`, `done PUT /v1/jobs run "r-1" default from="" `},
-		{"POST", "/v1/job/noop/retry", `{"partitions":"0"}`, `failed POST /v1/job/{job}/retry run "r-1" default from="" {"partitions":"0"}`},
+		{"POST", "/v1/job/noop/retry", `{"partitions":"0"}`,
+			`failed POST /v1/job/{job}/retry run "r-1" default from="" {"partitions":"0"}`},
 		{"POST", "/v1/job/r-1/stop", `{}`, `done POST /v1/job/{job}/stop run "r-1" default from="" `},
 		{"DELETE", "/v1/job/none", "", `failed DELETE /v1/job/{job} run "none"  from="" `},
-		{"POST", "/v1/node/a%0Ab/eligibility", `{"eligible":false}`, `failed POST /v1/node/{node}/eligibility node "a\nb"  from="" {"eligible":false}`},
+		{"POST", "/v1/node/a%0Ab/eligibility",
+			`{"eligible":false}`, `failed POST /v1/node/{node}/eligibility node "a\nb"  from="" {"eligible":false}`},
 		{"PUT", "/v1/secret/key", `{"value":"aGlkZGVu"}`, `done PUT /v1/secret/{secret} secret "key"  from="" `},
-		{"PUT", "/v1/operator/autopilot/config", `{`, `failed PUT /v1/operator/autopilot/config setting "operator/autopilot/config"  from="" `},
+		{"PUT", "/v1/operator/autopilot/config", `{`,
+			`failed PUT /v1/operator/autopilot/config setting "operator/autopilot/config"  from="" `},
 		{"POST", "/v1/operator/raft/remove-peer", `{"id":"x"}`, `failed POST /v1/operator/raft/remove-peer server "x"  from="" `},
 	} {
 		log.next()
@@ -167,7 +174,8 @@ func TestAuditedOnce(t *testing.T) {
 	euLog.next()
 	for _, c := range []struct{ method, path, body, want string }{
 		{"DELETE", "/v1/region/eu/job/r-1", "", `done DELETE /v1/job/{job} run "r-1" default from="us" `},
-		{"POST", "/v1/region/eu/node/none/drain", `{"force":true}`, `failed POST /v1/node/{node}/drain node "none"  from="us" {"force":true}`},
+		{"POST", "/v1/region/eu/node/none/drain", `{"force":true}`,
+			`failed POST /v1/node/{node}/drain node "none"  from="us" {"force":true}`},
 	} {
 		resp := us.with("X-Request-Id", "mine-1", c.method, c.path, c.body)
 		there, here := euLog.next(), usLog.next()
@@ -175,7 +183,8 @@ func TestAuditedOnce(t *testing.T) {
 			t.Errorf("%s %s: %d\neu has %s\nus has %s\nwant %s", c.method, c.path, resp.StatusCode, say(there), say(here), c.want)
 			continue
 		}
-		if r := there[0]; r.Request != "mine-1" || r.Address != "127.0.0.1" || r.Region != "eu" || resp.Header.Get("X-Request-Id") != "mine-1" {
+		if r := there[0]; r.Request != "mine-1" || r.Address != "127.0.0.1" || r.Region != "eu" ||
+			resp.Header.Get("X-Request-Id") != "mine-1" {
 			t.Errorf("%+v", r)
 		}
 	}

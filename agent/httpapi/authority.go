@@ -43,10 +43,12 @@ func (a *API) tokenElsewhere(accessor string) bool {
 func (a *API) inAuthority(ctx context.Context, method, path string, body, out any) error {
 	who, region := accessOf(ctx), a.Server.RulesRegion()
 	if who.region != "" {
-		return sheaf.Invalid.Errorf("policies, namespaces and global tokens are written in region %q", region).WithField("region").WithHint("send the request there: -region " + region)
+		return sheaf.Invalid.Errorf("policies, namespaces and global tokens are written in region %q", region).WithField("region").
+			WithHint("send the request there: -region " + region)
 	}
 	away := func(err error, hint string) error {
-		return sheaf.Unavailable.Errorf("policies, namespaces and global tokens are written in region %q", region).WithCause(err).WithField("region").WithHint(hint)
+		return sheaf.Unavailable.Errorf("policies, namespaces and global tokens are written in region %q", region).WithCause(err).
+			WithField("region").WithHint(hint)
 	}
 	if _, err := a.Regions.To(region); err != nil {
 		return away(err, "try again when that region can be reached; local tokens can always be created and deleted")
@@ -68,7 +70,9 @@ func (a *API) inAuthority(ctx context.Context, method, path string, body, out an
 	if status >= http.StatusBadRequest {
 		said := saidBy(region, status, answer)
 		if said.Class == sheaf.NoIdentity {
-			said.Hint = fmt.Sprintf("policies, namespaces and global tokens are written in region %q: use a global token, or add -region %s and use a token of that region", region, region)
+			said.Hint = fmt.Sprintf(
+				"policies, namespaces and global tokens are written in region %q: use a global token, or add -region %s and use a token of that region",
+				region, region)
 		}
 		return said
 	}

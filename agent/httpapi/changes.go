@@ -15,7 +15,8 @@ func (a *API) changeRun(ctx context.Context, in *struct {
 }) (*Body[sheaf.RunStub], error) {
 	c := server.RunChange{Paused: in.Body.Held, Priority: in.Body.Priority, Parallelism: in.Body.Parallelism}
 	if c == (server.RunChange{}) {
-		return nil, sheaf.Invalid.New("the request changes nothing").WithField("priority, parallelism, held").WithHint("set priority, parallelism or held")
+		return nil, sheaf.Invalid.New("the request changes nothing").WithField("priority, parallelism, held").
+			WithHint("set priority, parallelism or held")
 	}
 	return a.change(ctx, in.RunParams, c)
 }
@@ -50,7 +51,8 @@ func (a *API) listEvaluations(ctx context.Context, in *struct {
 	may := aclOf(ctx)
 	items := func(yield func(sheaf.Evaluation) bool) {
 		for _, e := range a.Server.Evaluations() {
-			if (in.Namespace == "*" || e.Namespace == orDefault(in.Namespace)) && may.Allows(ReadJobs, e.Namespace) && hasPrefix(e.Run, in.Prefix) && !yield(e) {
+			if (in.Namespace == "*" || e.Namespace == orDefault(in.Namespace)) && may.Allows(ReadJobs, e.Namespace) &&
+				hasPrefix(e.Run, in.Prefix) && !yield(e) {
 				return
 			}
 		}

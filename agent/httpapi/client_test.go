@@ -52,7 +52,8 @@ func (a *asked) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	for name := range r.URL.Query() {
 		if !slices.Contains(known, name) {
-			a.t.Errorf("Client.%s sends %s ?%s=, which %s does not take (it takes %s)", a.calling, pattern, name, row.Path, strings.Join(known, ", "))
+			a.t.Errorf("Client.%s sends %s ?%s=, which %s does not take (it takes %s)",
+				a.calling, pattern, name, row.Path, strings.Join(known, ", "))
 		}
 	}
 	if _, err := io.Copy(io.Discard, r.Body); err != nil {
@@ -89,7 +90,9 @@ func TestClientHasEveryEndpoint(t *testing.T) {
 	}
 	for _, row := range httpapi.Table() {
 		if pattern := row.Method + " " + row.Path; len(a.by[pattern]) == 0 {
-			t.Errorf("no method of api.Client asks %s: add one in package api, or, if it takes arguments that this test cannot make up, teach sample() to", pattern)
+			t.Errorf(
+				"no method of api.Client asks %s: add one in package api, or, if it takes arguments that this test cannot make up, teach sample() to",
+				pattern)
 		}
 	}
 }

@@ -48,7 +48,8 @@ func (a *API) members(_ context.Context, _ *struct{}) (*Body[[]api.Member], erro
 		}
 		out = append(out, api.Member{
 			Name: m.Name, Address: m.Gossip, RPC: m.Address, Role: strings.Join(roles, ","), Status: "alive",
-			Leader: m.Server != "" && m.Address == leader, Tags: map[string]string{"region": m.Region, "version": m.Version, "http": m.HTTP},
+			Leader: m.Server != "" && m.Address == leader,
+			Tags:   map[string]string{"region": m.Region, "version": m.Version, "http": m.HTTP},
 		})
 	}
 	return &Body[[]api.Member]{Body: out}, nil

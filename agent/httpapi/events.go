@@ -27,7 +27,8 @@ const (
 // capability applies to namespaces. Nobody can read topics that are missing here.
 var topicNeeds = map[sheaf.Topic]Capability{
 	sheaf.TopicRun: ReadJobs, sheaf.TopicPartition: ReadJobs, sheaf.TopicNamespace: ReadJobs, sheaf.TopicSecret: ReadSecrets,
-	sheaf.TopicNode: ReadNodes, sheaf.TopicServer: ReadAgent, sheaf.TopicOperator: ReadOperator, sheaf.TopicACL: ManageACL, sheaf.TopicRegion: ReadAgent,
+	sheaf.TopicNode: ReadNodes, sheaf.TopicServer: ReadAgent, sheaf.TopicOperator: ReadOperator, sheaf.TopicACL: ManageACL,
+	sheaf.TopicRegion: ReadAgent,
 }
 
 // eventParams are the parameters of the stream of events.
@@ -140,7 +141,8 @@ func eventFilterOf(ctx context.Context, in *eventParams) (eventFilter, error) {
 		case !known:
 			return f, sheaf.Invalid.Errorf("there is no topic %q", name).WithField("topic").WithLimit(topicList())
 		case !who.AllowsSomewhere(need):
-			return f, sheaf.Denied.Errorf("the token lacks %s, which topic %q needs", need, t).WithField("topic").WithHint("`agent acl token self` shows what it may do")
+			return f, sheaf.Denied.Errorf("the token lacks %s, which topic %q needs", need, t).WithField("topic").
+				WithHint("`agent acl token self` shows what it may do")
 		}
 		f.topics = append(f.topics, t)
 	}
@@ -161,7 +163,8 @@ func (f eventFilter) take(all []sheaf.Event, visible func(context.Context, sheaf
 	var kept []sheaf.Event
 	for _, e := range all {
 		need, known := topicNeeds[e.Topic]
-		if !known || !who.Allows(need, e.Namespace) || f.namespace != "" && f.namespace != "*" && e.Namespace != "" && e.Namespace != f.namespace {
+		if !known || !who.Allows(need, e.Namespace) || f.namespace != "" && f.namespace != "*" && e.Namespace != "" &&
+			e.Namespace != f.namespace {
 			continue
 		}
 		e = visible(f.ctx, e)

@@ -18,11 +18,14 @@ type Row struct {
 
 // Table returns the table of endpoints with their descriptions in the OpenAPI document.
 func Table() []Row {
-	a := New(Config{Self: func() api.Self { return api.Self{} }, Health: func() api.Health { return api.Health{} }, Logger: slog.New(slog.DiscardHandler)})
+	a := New(Config{Self: func() api.Self { return api.Self{} }, Health: func() api.Health {
+		return api.Health{}
+	}, Logger: slog.New(slog.DiscardHandler)})
 	var rows []Row
 	for _, e := range endpoints {
 		item := a.document().Paths[e.path]
-		op := map[string]*huma.Operation{"GET": item.Get, "PUT": item.Put, "POST": item.Post, "DELETE": item.Delete, "PATCH": item.Patch}[e.method]
+		op := map[string]*huma.Operation{"GET": item.Get, "PUT": item.Put, "POST": item.Post, "DELETE": item.Delete,
+			"PATCH": item.Patch}[e.method]
 		rows = append(rows, Row{e.method, e.path, e.needs, e.where.name, op})
 	}
 	return rows

@@ -60,7 +60,8 @@ func spanOf(text string) (span, error) {
 		ok = ok && end >= s.from
 	}
 	if err != nil || err2 != nil || !ok || !dash {
-		return span{}, sheaf.Invalid.Errorf("malformed range %q", text).WithField("Range").WithHint(`write a range such as "bytes=1000-", "bytes=0-99" or "bytes=-100"`)
+		return span{}, sheaf.Invalid.Errorf("malformed range %q", text).WithField("Range").
+			WithHint(`write a range such as "bytes=1000-", "bytes=0-99" or "bytes=-100"`)
 	}
 	return s, nil
 }
@@ -136,8 +137,10 @@ func (a *API) file(w http.ResponseWriter, r *http.Request, in *FileRead) error {
 		if from >= first.Size && len(first.Data) == 0 {
 			w.Header().Set("Content-Range", fmt.Sprintf("bytes */%d", first.Size))
 			writeProblem(w, a.log, &Problem{
-				Title: http.StatusText(http.StatusRequestedRangeNotSatisfiable), Status: http.StatusRequestedRangeNotSatisfiable, Code: sheaf.Invalid,
-				Detail: fmt.Sprintf("the range %q is outside the file", in.Range), Field: "Range", Limit: fmt.Sprintf("%d bytes", first.Size),
+				Title: http.StatusText(http.StatusRequestedRangeNotSatisfiable), Status: http.StatusRequestedRangeNotSatisfiable,
+				Code:   sheaf.Invalid,
+				Detail: fmt.Sprintf("the range %q is outside the file", in.Range), Field: "Range",
+				Limit: fmt.Sprintf("%d bytes", first.Size),
 			})
 			return nil
 		}

@@ -39,7 +39,8 @@ func ParseFilter(src string) (*Filter, error) {
 	}
 	expr, diags := hclsyntax.ParseExpression([]byte(src), "filter", hcl.InitialPos)
 	if diags.HasErrors() {
-		return nil, sheaf.Invalid.New("malformed filter: " + diags[0].Summary + ": " + diags[0].Detail).WithField("filter").WithHint(`write an expression such as status == "failed"`)
+		return nil, sheaf.Invalid.New("malformed filter: " + diags[0].Summary + ": " + diags[0].Detail).WithField("filter").
+			WithHint(`write an expression such as status == "failed"`)
 	}
 	f := &Filter{expr: expr, src: src, fields: map[string][]string{}}
 	for _, v := range expr.Variables() {
@@ -67,10 +68,12 @@ func (f *Filter) Match(of any) (bool, error) {
 	}
 	got, diags := f.expr.Value(&hcl.EvalContext{Variables: variables})
 	if diags.HasErrors() {
-		return false, sheaf.Invalid.Errorf("filter %q: %s", f.src, diags[0].Detail).WithField("filter").WithHint("the fields are those of the list's items")
+		return false, sheaf.Invalid.Errorf("filter %q: %s", f.src, diags[0].Detail).WithField("filter").
+			WithHint("the fields are those of the list's items")
 	}
 	if got.IsNull() || !got.IsKnown() || got.Type() != cty.Bool {
-		return false, sheaf.Invalid.Errorf("filter %q is neither true nor false", f.src).WithField("filter").WithHint(`write a comparison such as status == "failed"`)
+		return false, sheaf.Invalid.Errorf("filter %q is neither true nor false", f.src).WithField("filter").
+			WithHint(`write a comparison such as status == "failed"`)
 	}
 	return got.True(), nil
 }

@@ -21,7 +21,8 @@ const (
 )
 
 func tooComplex(what, limit string) error {
-	return sheaf.Invalid.New("the filter is too complex: " + what).WithField("filter").WithLimit(limit).WithHint(`write a simple expression such as status == "failed"`)
+	return sheaf.Invalid.New("the filter is too complex: " + what).WithField("filter").WithLimit(limit).
+		WithHint(`write a simple expression such as status == "failed"`)
 }
 
 // checkFilterSize applies the limits that must hold before the parser runs. It uses the parser's own lexer, so brackets
@@ -34,7 +35,8 @@ func checkFilterSize(src string) error {
 	depth, prefixes := 0, 0
 	for _, t := range tokens {
 		switch t.Type {
-		case hclsyntax.TokenOParen, hclsyntax.TokenOBrack, hclsyntax.TokenOBrace, hclsyntax.TokenTemplateInterp, hclsyntax.TokenTemplateControl:
+		case hclsyntax.TokenOParen, hclsyntax.TokenOBrack, hclsyntax.TokenOBrace, hclsyntax.TokenTemplateInterp,
+			hclsyntax.TokenTemplateControl:
 			depth++
 		case hclsyntax.TokenCParen, hclsyntax.TokenCBrack, hclsyntax.TokenCBrace, hclsyntax.TokenTemplateSeqEnd:
 			depth = max(depth-1, 0)

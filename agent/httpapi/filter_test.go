@@ -13,7 +13,8 @@ import (
 )
 
 func TestFilters(t *testing.T) {
-	run := sheaf.RunStub{ID: "a-1", Name: "a", Status: sheaf.RunFailed, Priority: 60, Partitions: sheaf.PartitionCounts{Total: 10, Failed: 2}, Submitted: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
+	run := sheaf.RunStub{ID: "a-1", Name: "a", Status: sheaf.RunFailed, Priority: 60,
+		Partitions: sheaf.PartitionCounts{Total: 10, Failed: 2}, Submitted: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	for src, want := range map[string]bool{
 		``:                      true,
 		`status == "failed"`:    true,
@@ -61,7 +62,8 @@ var costlyFilters = []string{
 	"[for\ta in [1,2] : a] == []", "[for\na in [1,2] : a] == []", "[for/**/a in [1,2] : a] == []", "{for\ta in [1] : a => a} == {}",
 	"\"%{for\ta in [1,2]}x%{endfor}\" == \"\"", "[[1],[1]][*][[[0],[0]][*][0][0]] == []",
 	`1e99999999 == 1`, `1e-99999999 + 1 > 0`, `"x${1e99999999}" == ""`, `"1e99999999" + 1 > 0`, `name + 1 > 0`, `-name == 1`,
-	`name % 7 == 1`, `[1][name] == 1`, `[1]["1e99999999"] == 1`, `[1][1e99999999] == 1`, `1e300 * 1e300 * 1e300 > 0`, `1e999999999 % 7 == 1`,
+	`name % 7 == 1`, `[1][name] == 1`, `[1]["1e99999999"] == 1`, `[1][1e99999999] == 1`, `1e300 * 1e300 * 1e300 > 0`,
+	`1e999999999 % 7 == 1`,
 	strings.Repeat("!", 500) + "true", strings.Repeat("-(", 200) + "1",
 }
 
@@ -126,7 +128,9 @@ func TestPagesCoverAListOnce(t *testing.T) {
 			t.Errorf("reverse %v: got %v", reverse, got)
 		}
 	}
-	if _, _, err := Page(t.Context(), PageParams{NextToken: "forged!"}, slices.Values(all), func(i item) string { return i.ID }); sheaf.ClassOf(err) != sheaf.Invalid {
+	if _, _, err := Page(t.Context(), PageParams{NextToken: "forged!"}, slices.Values(all), func(i item) string {
+		return i.ID
+	}); sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("a forged token passed: %v", err)
 	}
 }

@@ -33,7 +33,8 @@ func TestFolderPages(t *testing.T) {
 				paths := p.paths()
 				for _, line := range manifest {
 					output, path, _ := strings.Cut(line, "/")
-					sent := earlier || paths == nil || output == paths.Output && path >= string(paths.From) && (paths.Before == nil || path < string(paths.Before))
+					sent := earlier || paths == nil || output == paths.Output && path >= string(paths.From) &&
+						(paths.Before == nil || path < string(paths.Before))
 					if sent && !p.add(sheaf.File{Output: output, Path: path}) {
 						break
 					}

@@ -61,12 +61,14 @@ func TestEvents(t *testing.T) {
 	}
 	zero := uint64(0)
 	all, _ := collect(t, c, api.EventOptions{After: &zero}, "RunDeleted")
-	for _, want := range []string{"NodeRegistered", "RunRegistered", "PartitionsPlaced", "PartitionsSucceeded", "RunStatusChanged succeeded"} {
+	for _, want := range []string{"NodeRegistered", "RunRegistered", "PartitionsPlaced", "PartitionsSucceeded",
+		"RunStatusChanged succeeded"} {
 		if !strings.Contains(types(all), want) {
 			t.Errorf("no %s in %s", want, types(all))
 		}
 	}
-	runs, _ := collect(t, c, api.EventOptions{After: &zero, Topics: []sheaf.Topic{sheaf.TopicRun}, Filter: `was == "running" || type == "RunDeleted"`}, "RunDeleted")
+	runs, _ := collect(t, c, api.EventOptions{After: &zero, Topics: []sheaf.Topic{sheaf.TopicRun},
+		Filter: `was == "running" || type == "RunDeleted"`}, "RunDeleted")
 	if got := types(runs); got != "RunStatusChanged succeeded, RunDeleted succeeded" {
 		t.Errorf("filtered: %s", got)
 	}
@@ -74,7 +76,8 @@ func TestEvents(t *testing.T) {
 	if got := types(rest); got != "RunDeleted succeeded" {
 		t.Errorf("resumed: %s", got)
 	}
-	if got, _ := collect(t, c, api.EventOptions{After: &zero, Namespace: "other"}, "NodeRegistered"); slices.ContainsFunc(got, func(e sheaf.Event) bool { return e.Namespace != "" }) {
+	if got, _ := collect(t, c, api.EventOptions{After: &zero, Namespace: "other"}, "NodeRegistered"); slices.ContainsFunc(got,
+		func(e sheaf.Event) bool { return e.Namespace != "" }) {
 		t.Errorf("of another namespace: %s", types(got))
 	}
 
@@ -193,7 +196,8 @@ func TestWaitsAreBounded(t *testing.T) {
 	if status, _, body := s.call("GET", "/v1/jobs", ""); status != http.StatusOK {
 		t.Errorf("a read that does not wait: %d %s", status, body)
 	}
-	if status, header, body := s.call("GET", "/v1/events", ""); status != http.StatusTooManyRequests || header.Get("Retry-After") == "" || !strings.Contains(body, `"limit":"3 at once"`) {
+	if status, header, body := s.call("GET", "/v1/events", ""); status != http.StatusTooManyRequests || header.Get("Retry-After") == "" ||
+		!strings.Contains(body, `"limit":"3 at once"`) {
 		t.Errorf("a stream beyond: %d %s", status, body)
 	}
 	cancel()

@@ -30,7 +30,8 @@ func here(path string) bool {
 // stale answer, read events, which are the same on all servers, or list the regions.
 func (a *API) forward(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if here(r.URL.Path) || a.Regions != nil && ofRegions(r.URL.Path) || a.Server != nil && (a.Server.Leads() || r.URL.Path == "/v1/events" || ofRegions(r.URL.Path) || r.URL.Query().Get("stale") == "true") {
+		if here(r.URL.Path) || a.Regions != nil && ofRegions(r.URL.Path) || a.Server != nil &&
+			(a.Server.Leads() || r.URL.Path == "/v1/events" || ofRegions(r.URL.Path) || r.URL.Query().Get("stale") == "true") {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -98,7 +99,8 @@ func newToLeader(secured *tls.Config) *http.Transport {
 func (a *API) urlOf(m gossip.Member) (*url.URL, error) {
 	switch {
 	case (m.HTTPS || a.HTTPS) && a.LeaderTLS == nil:
-		return nil, sheaf.Unavailable.Errorf("agent %s requires HTTPS, but this agent has no certificate", m.Name).WithHint("add a tls block to this agent's configuration")
+		return nil, sheaf.Unavailable.Errorf("agent %s requires HTTPS, but this agent has no certificate", m.Name).
+			WithHint("add a tls block to this agent's configuration")
 	case m.HTTPS || a.HTTPS:
 		return &url.URL{Scheme: "https", Host: m.HTTP}, nil
 	}

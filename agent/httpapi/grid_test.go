@@ -28,7 +28,8 @@ func TestGridSince(t *testing.T) {
 				edit.Set(first, table.Row{State: sheaf.PartitionAssigned})
 			default:
 				for i := first; i <= last; i++ {
-					edit.Set(i, table.Row{State: sheaf.PartitionSucceeded + sheaf.PartitionState(random.IntN(2)), DurationMs: random.Uint32N(99)})
+					edit.Set(i,
+						table.Row{State: sheaf.PartitionSucceeded + sheaf.PartitionState(random.IntN(2)), DurationMs: random.Uint32N(99)})
 				}
 			}
 			edit.Stamp(index)

@@ -43,7 +43,8 @@ func (a *API) guard(next http.Handler) http.Handler {
 
 func (a *API) admit(r *http.Request) error {
 	if !a.knownHost(r.Host) {
-		return sheaf.Denied.Errorf("host %q is not allowed", r.Host).WithField("Host").WithHint("use the agent's IP address, or a DNS name in its certificate")
+		return sheaf.Denied.Errorf("host %q is not allowed", r.Host).WithField("Host").
+			WithHint("use the agent's IP address, or a DNS name in its certificate")
 	}
 	if origin := r.Header.Get("Origin"); origin != "" {
 		u, err := url.Parse(origin)
@@ -69,7 +70,8 @@ func (a *API) admit(r *http.Request) error {
 // notUnderstood refuses a body because of a header, before reading any of it.
 func notUnderstood(header, value, hint string) error {
 	const status = http.StatusUnsupportedMediaType
-	return &Problem{Title: http.StatusText(status), Status: status, Code: sheaf.Unsupported, Detail: fmt.Sprintf("unsupported %s %q", header, value), Field: header, Hint: hint}
+	return &Problem{Title: http.StatusText(status), Status: status, Code: sheaf.Unsupported,
+		Detail: fmt.Sprintf("unsupported %s %q", header, value), Field: header, Hint: hint}
 }
 
 // knownHost reports whether the API accepts a Host header. It accepts every literal IP address, because a page can make

@@ -14,7 +14,9 @@ import (
 // before any lookup.
 func bare() *API {
 	return New(Config{
-		Self: func() api.Self { return api.Self{Name: "bare", Region: "global"} }, Health: func() api.Health { return api.Health{Live: true} },
+		Self: func() api.Self { return api.Self{Name: "bare", Region: "global"} }, Health: func() api.Health {
+			return api.Health{Live: true}
+		},
 		Logger: slog.New(slog.DiscardHandler),
 	})
 }
@@ -97,8 +99,10 @@ func TestServerHasItsBounds(t *testing.T) {
 	if s.ReadHeaderTimeout != headerTimeout || s.IdleTimeout != idleTimeout || s.MaxHeaderBytes != maxHeaderBytes {
 		t.Errorf("header %s, idle %s, %d bytes", s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes)
 	}
-	for _, c := range []struct{ files, configured, connections, perAddress int }{{0, 0, 8192, 1024}, {1 << 20, 0, 8192, 1024}, {1024, 0, 256, 64}, {2, 0, 1, 1}, {1024, 1000, 1000, 1024}} {
-		if got := (Limits{Files: c.files, Connections: c.configured}).filled(); got.Connections != c.connections || got.PerAddress != c.perAddress {
+	for _, c := range []struct{ files, configured, connections, perAddress int }{{0, 0, 8192, 1024}, {1 << 20, 0, 8192, 1024},
+		{1024, 0, 256, 64}, {2, 0, 1, 1}, {1024, 1000, 1000, 1024}} {
+		if got := (Limits{Files: c.files, Connections: c.configured}).filled(); got.Connections != c.connections ||
+			got.PerAddress != c.perAddress {
 			t.Errorf("%d files, configured %d: %d connections, %d an address", c.files, c.configured, got.Connections, got.PerAddress)
 		}
 	}

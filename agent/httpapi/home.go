@@ -112,7 +112,8 @@ func (a *API) homeOf(r *http.Request, ref string) (sheaf.RunID, string, error) {
 
 // notHome returns the error for a region that is taken for the home of a run, but has only a share of it.
 func notHome(x *state.Run) error {
-	return sheaf.Conflict.Errorf("run %s belongs to region %q, and that region does not know it as its own", x.ID, x.Share.Home).WithField("job").WithHint("that region may have been restored from an older snapshot: see `agent region list`")
+	return sheaf.Conflict.Errorf("run %s belongs to region %q, and that region does not know it as its own", x.ID, x.Share.Home).
+		WithField("job").WithHint("that region may have been restored from an older snapshot: see `agent region list`")
 }
 
 // secretOf returns the token that a request presents, or "".
@@ -146,12 +147,14 @@ func (a *API) mayAskOthers(r *http.Request, ref string) bool {
 // reachHome returns a transport to the home region of a run.
 func (a *API) reachHome(run sheaf.RunID, home string) (http.RoundTripper, error) {
 	if a.Regions == nil {
-		return nil, sheaf.Unavailable.Errorf("run %s belongs to region %q, and this server belongs to no federation", run, home).WithField("region").WithHint("add the federation block to its configuration again")
+		return nil, sheaf.Unavailable.Errorf("run %s belongs to region %q, and this server belongs to no federation", run, home).
+			WithField("region").WithHint("add the federation block to its configuration again")
 	}
 	by, err := a.Regions.To(home)
 	if err != nil {
 		said := problemOf(err)
-		return nil, sheaf.Unavailable.Errorf("run %s belongs to region %q, which does not answer: %s", run, home, said.Detail).WithField("region").WithHint(said.Hint)
+		return nil, sheaf.Unavailable.Errorf("run %s belongs to region %q, which does not answer: %s", run, home, said.Detail).
+			WithField("region").WithHint(said.Hint)
 	}
 	return by, nil
 }
@@ -230,9 +233,11 @@ func (a *API) search(ctx context.Context, q question) (string, error) {
 		a.found.remember(q.run, in[0])
 		return in[0], nil
 	case len(in) > 1:
-		return "", sheaf.Conflict.Errorf("several regions have a run %q: %s", q.run, strings.Join(in, ", ")).WithField("job").WithHint("name one with -region")
+		return "", sheaf.Conflict.Errorf("several regions have a run %q: %s", q.run, strings.Join(in, ", ")).WithField("job").
+			WithHint("name one with -region")
 	case len(silent) > 0:
-		return "", sheaf.NotFound.Errorf("no run or job is called %q, but not all regions have answered: %s", q.run, strings.Join(silent, ", ")).WithField("job").WithHint("`agent job list` lists the runs, and `agent region list` the regions")
+		return "", sheaf.NotFound.Errorf("no run or job is called %q, but not all regions have answered: %s", q.run,
+			strings.Join(silent, ", ")).WithField("job").WithHint("`agent job list` lists the runs, and `agent region list` the regions")
 	}
 	return "", nil
 }

@@ -12,7 +12,8 @@ import (
 
 // overBoth returns a mock job with two partitions in each of the regions eu and us.
 func overBoth(name string) string {
-	return fmt.Sprintf(`{"name":%q,"task":{"name":"t","driver":"mock"},"multiregion":{"regions":[{"name":"eu","count":2},{"name":"us","count":2}]}}`, name)
+	return fmt.Sprintf(
+		`{"name":%q,"task":{"name":"t","driver":"mock"},"multiregion":{"regions":[{"name":"eu","count":2},{"name":"us","count":2}]}}`, name)
 }
 
 // awaitLevel waits until the region's log allows runs over several regions.
@@ -63,7 +64,8 @@ func TestOneRunInAllRegions(t *testing.T) {
 		{"GET", "/v1/job/both?namespace=other", "", 404, "no run or job"},
 		{"GET", "/v1/job/both/summary", "", 200, `"succeeded":4`},
 		{"GET", "/v1/job/both/partitions?partitions=3", "", 200, `[{"index":3,"state":"succeeded"`},
-		{"GET", "/v1/job/both/summary", "", 200, `"regions":[{"name":"eu","home":true,"partitions":{"total":2,"pending":0,"assigned":0,"running":0,"succeeded":2,`},
+		{"GET", "/v1/job/both/summary", "", 200,
+			`"regions":[{"name":"eu","home":true,"partitions":{"total":2,"pending":0,"assigned":0,"running":0,"succeeded":2,`},
 		{"GET", "/v1/job/both", "", 200, `{"name":"us","partitions":{"total":2,`},
 		{"GET", "/v1/partition/both/2/tries", "", 200, `"node_name":"region us"`},
 		{"GET", "/v1/job/both/explain?partition=3", "", 200, "attempt 1 on region us was committed"},
@@ -106,9 +108,11 @@ func TestPlanOverRegions(t *testing.T) {
 	}
 	for body, says := range map[string]string{
 		overBoth("x"): `"regions":[{"name":"eu","home":true,"answers":true,"partitions":2,"eligible_nodes":1,`,
-		job(`{"name":"us"},{"name":"eu"}`, `,"count":100`):                                                  `{"name":"us","answers":true,"partitions":50,"estimated":true,"eligible_nodes":1,`,
-		job(`{"name":"us","count":1},{"name":"mars","count":1}`, ``):                                        `region \"mars\" is not known`,
-		job(`{"name":"us"}`, `,"constraints":[{"attribute":"${node.class}","operator":"=","value":"gpu"}]`): `"problem":"no node can run it: `,
+		job(`{"name":"us"},{"name":"eu"}`,
+			`,"count":100`): `{"name":"us","answers":true,"partitions":50,"estimated":true,"eligible_nodes":1,`,
+		job(`{"name":"us","count":1},{"name":"mars","count":1}`, ``): `region \"mars\" is not known`,
+		job(`{"name":"us"}`,
+			`,"constraints":[{"attribute":"${node.class}","operator":"=","value":"gpu"}]`): `"problem":"no node can run it: `,
 	} {
 		if status, _, got := eu.call("POST", "/v1/jobs/plan", body); status != 200 || !strings.Contains(got, says) {
 			t.Errorf("%s: %d %s\nwant %s", body, status, got, says)

@@ -70,7 +70,8 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 		return nil, unknownToken()
 	}
 	if t.Expired(a.Server.AccessMs()) {
-		return nil, sheaf.NoIdentity.New("the token expired at " + time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)).WithField(api.HeaderToken).WithHint("an administrator can create a new one with `agent acl token create`")
+		return nil, sheaf.NoIdentity.New("the token expired at " + time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)).
+			WithField(api.HeaderToken).WithHint("an administrator can create a new one with `agent acl token create`")
 	}
 	show := t.Show()
 	if t.Management {
@@ -80,7 +81,8 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 }
 
 func unknownToken() error {
-	return sheaf.NoIdentity.New("the token is not known").WithField(api.HeaderToken).WithHint("it may be deleted or belong to another cluster: check SHEAF_TOKEN, -token and the token file in the configuration folder")
+	return sheaf.NoIdentity.New("the token is not known").WithField(api.HeaderToken).
+		WithHint("it may be deleted or belong to another cluster: check SHEAF_TOKEN, -token and the token file in the configuration folder")
 }
 
 // withPolicies sets the caller's rights from the policies with these names, ignoring those that do not exist.
@@ -112,7 +114,8 @@ func (x *identities) join(policies []sheaf.Policy) (*acl.ACL, string, error) {
 	for _, p := range policies {
 		one, err := acl.Parse(p.Name, []byte(p.Rules))
 		if err != nil {
-			return nil, "", sheaf.Denied.Errorf("policy %q of this token cannot be read by this version", p.Name).WithCause(err).WithField(api.HeaderToken).WithHint("correct it with `agent acl policy apply`")
+			return nil, "", sheaf.Denied.Errorf("policy %q of this token cannot be read by this version", p.Name).WithCause(err).
+				WithField(api.HeaderToken).WithHint("correct it with `agent acl policy apply`")
 		}
 		parsed = append(parsed, one)
 	}
@@ -166,7 +169,8 @@ func (a *API) identifyAfar(ctx context.Context, secret string) (*caller, error) 
 
 func (a *API) askSelf(ctx context.Context, secret string) (*api.ACLSelf, error) {
 	refuse := func(err error) (*api.ACLSelf, error) {
-		return nil, sheaf.Unavailable.New("no server can verify the token").WithCause(err).WithHint("try again; agents refuse all requests until a server answers")
+		return nil, sheaf.Unavailable.New("no server can verify the token").WithCause(err).
+			WithHint("try again; agents refuse all requests until a server answers")
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

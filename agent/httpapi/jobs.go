@@ -58,7 +58,8 @@ type InNamespace struct {
 // readJob parses a job's JSON form, which is required, and checks the caller's permission in the job's namespace.
 func (a *API) readJob(ctx context.Context, raw json.RawMessage, in InNamespace) (*sheaf.Job, error) {
 	if len(raw) == 0 || string(raw) == "null" {
-		return nil, sheaf.Invalid.New("the request has no job").WithField("job").WithHint(`send {"job": {…}} with a job in the format that POST /v1/jobs/parse returns`)
+		return nil, sheaf.Invalid.New("the request has no job").WithField("job").
+			WithHint(`send {"job": {…}} with a job in the format that POST /v1/jobs/parse returns`)
 	}
 	job, err := a.ReadJob(raw)
 	if err != nil {
@@ -82,7 +83,8 @@ func (a *API) submit(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if job.Stands() {
-		return nil, sheaf.Invalid.New("the job has a schedule, so it is not a single run").WithField("periodic").WithHint("send it to PUT /v1/standing, or leave periodic out")
+		return nil, sheaf.Invalid.New("the job has a schedule, so it is not a single run").WithField("periodic").
+			WithHint("send it to PUT /v1/standing, or leave periodic out")
 	}
 	table, err := tableOf(ctx, job)
 	if err != nil {
@@ -153,7 +155,8 @@ func (a *API) planHere(job *sheaf.Job) (api.PlanReply, error) {
 		return api.PlanReply{}, err
 	}
 	got := a.Server.Obstacles(*job)
-	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Room(*job), Reads: reads, Warnings: missingMounts(job, a.Server.Snapshot())}
+	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Room(*job), Reads: reads,
+		Warnings: missingMounts(job, a.Server.Snapshot())}
 	out.Warnings = append(out.Warnings, missingAttributes(job, a.Server.Snapshot())...)
 	out.Warnings = append(out.Warnings, a.Server.InputWarnings(a.Server.Snapshot(), reads, true)...)
 	if got.Nodes == 0 {
@@ -268,7 +271,8 @@ func (a *API) getRun(ctx context.Context, in *RunRead) (*Body[api.Run], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Body[api.Run]{headers, api.Run{RunStub: a.stub(ctx, r), Job: *r.Job, Image: r.Image, Warnings: r.Warnings(), Regions: a.Server.RunRegions(snap, r)}}, nil
+	return &Body[api.Run]{headers,
+		api.Run{RunStub: a.stub(ctx, r), Job: *r.Job, Image: r.Image, Warnings: r.Warnings(), Regions: a.Server.RunRegions(snap, r)}}, nil
 }
 
 func (a *API) summary(ctx context.Context, in *struct {
@@ -279,7 +283,8 @@ func (a *API) summary(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: a.Server.Unreached(snap, r), Conflict: snap.Conflict(r)}
+	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: a.Server.Unreached(snap, r),
+		Conflict: snap.Conflict(r)}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Backups
 	out.Warnings = slices.Concat(r.Warnings(), p.Warnings, a.Server.InputWarnings(snap, r.Reads, r.Status != sheaf.RunSucceeded))
@@ -342,7 +347,8 @@ func (a *API) retry(ctx context.Context, in *struct {
 	}
 	var kind server.RetryKind
 	kinds := 0
-	for k, set := range map[server.RetryKind]bool{server.RetryFailed: in.Body.Failed, server.RetryLost: in.Body.Lost, server.RetryPartitions: len(in.Body.Partitions) > 0} {
+	for k, set := range map[server.RetryKind]bool{server.RetryFailed: in.Body.Failed, server.RetryLost: in.Body.Lost,
+		server.RetryPartitions: len(in.Body.Partitions) > 0} {
 		if set {
 			kind = k
 			kinds++

@@ -60,7 +60,8 @@ func (s slots) take() (release func(), err error) {
 	case s <- struct{}{}:
 		return func() { <-s }, nil
 	default:
-		return nil, sheaf.TooMany.New("too many blocking reads").WithLimitf("%d at once", cap(s)).WithHint("try again later, or read without ?index=")
+		return nil, sheaf.TooMany.New("too many blocking reads").WithLimitf("%d at once", cap(s)).
+			WithHint("try again later, or read without ?index=")
 	}
 }
 
@@ -108,9 +109,11 @@ func (l *limited) admit(c *limitedConn) bool {
 	l.all, l.from[c.address] = all, here
 	switch {
 	case here > l.limits.PerAddress:
-		c.over = sheaf.TooMany.New("too many connections from "+c.address).WithLimitf("%d at once", l.limits.PerAddress).WithHint("close some, or raise http.max_connections_per_address")
+		c.over = sheaf.TooMany.New("too many connections from "+c.address).WithLimitf("%d at once", l.limits.PerAddress).
+			WithHint("close some, or raise http.max_connections_per_address")
 	case all > l.limits.Connections:
-		c.over = sheaf.TooMany.New("too many connections").WithLimitf("%d at once", l.limits.Connections).WithHint("try again later, or raise http.max_connections")
+		c.over = sheaf.TooMany.New("too many connections").WithLimitf("%d at once", l.limits.Connections).
+			WithHint("try again later, or raise http.max_connections")
 	}
 	return true
 }

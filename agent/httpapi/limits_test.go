@@ -150,7 +150,8 @@ func TestHeadersForBrowsers(t *testing.T) {
 	for _, path := range []string{"/v1/jobs", "/livez", "/nothing", "/v1/openapi.json"} {
 		_, h, _ := s.call("GET", path, "")
 		for name, want := range map[string]string{
-			"Content-Security-Policy": "default-src 'none'", "X-Content-Type-Options": "nosniff", "X-Frame-Options": "DENY", "Cache-Control": "no-store",
+			"Content-Security-Policy": "default-src 'none'", "X-Content-Type-Options": "nosniff", "X-Frame-Options": "DENY",
+			"Cache-Control": "no-store",
 		} {
 			if !strings.HasPrefix(h.Get(name), want) {
 				t.Errorf("%s: %s is %q", path, name, h.Get(name))

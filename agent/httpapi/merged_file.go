@@ -24,11 +24,13 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 		return err
 	}
 	output, path, _ := strings.Cut(in.Path, "/")
-	missing := sheaf.NotFound.Errorf("the result of run %s has no file %q", run.ID, in.Path).WithField("path").WithHintf("`agent job results %s` lists them", run.ID)
+	missing := sheaf.NotFound.Errorf("the result of run %s has no file %q", run.ID, in.Path).WithField("path").
+		WithHintf("`agent job results %s` lists them", run.ID)
 	if len(run.Job.Results()) == 0 {
 		return missing
 	}
-	stream, node, err := a.merged(r.Context(), snap, run, &wire.ResultPaths{Output: output, From: []byte(path), Before: []byte(path + "\x00")})
+	stream, node, err := a.merged(r.Context(), snap, run,
+		&wire.ResultPaths{Output: output, From: []byte(path), Before: []byte(path + "\x00")})
 	if err != nil {
 		return err
 	}
@@ -77,7 +79,8 @@ func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, r
 		}
 		maker, as := madeBy(run, p)
 		stream, err := conn.ReadFile(ctx, &wire.ReadFileRequest{
-			Run: string(maker), Partition: uint32(as), Attempt: part.Attempt, Output: f.Output, Path: []byte(path), Offset: uint64(offset), Length: uint64(length),
+			Run: string(maker), Partition: uint32(as), Attempt: part.Attempt, Output: f.Output, Path: []byte(path), Offset: uint64(offset),
+			Length: uint64(length),
 		})
 		return io.NopCloser(&pieceReader{node: p.Node, recv: func() (*wire.ResultPiece, error) {
 			piece, err := stream.Recv()
@@ -93,7 +96,8 @@ func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, r
 		return err
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != part.SHA256 {
-		return sheaf.Conflict.Errorf("file %q of partition %d does not match its digest", path, part.Partition).WithHint("it was changed on its node; run the job again with -rerun")
+		return sheaf.Conflict.Errorf("file %q of partition %d does not match its digest", path, part.Partition).
+			WithHint("it was changed on its node; run the job again with -rerun")
 	}
 	return nil
 }

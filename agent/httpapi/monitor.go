@@ -74,7 +74,8 @@ func (a *API) passToAgent(w http.ResponseWriter, r *http.Request, name string) e
 		a.pass(w, r, &upstream{api: a, to: &m})
 		return nil
 	}
-	return sheaf.NotFound.Errorf("there is no agent %q", name).WithField("agent").WithHint("`agent server members` and `agent node list` list the agents")
+	return sheaf.NotFound.Errorf("there is no agent %q", name).WithField("agent").
+		WithHint("`agent server members` and `agent node list` list the agents")
 }
 
 func called(m gossip.Member, name string) bool {

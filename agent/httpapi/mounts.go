@@ -35,8 +35,9 @@ func missingMounts(job *sheaf.Job, now *state.Snapshot) []string {
 			if n > 1 {
 				nodes = fmt.Sprintf("%d nodes have", n)
 			}
-			warnings = append(warnings, fmt.Sprintf("task %q uses the path %s, but %s no mounts: use the variable %s, which holds the right path on every node",
-				m.Task, m.Path, nodes, m.Variable))
+			warnings = append(warnings,
+				fmt.Sprintf("task %q uses the path %s, but %s no mounts: use the variable %s, which holds the right path on every node",
+					m.Task, m.Path, nodes, m.Variable))
 		}
 	}
 	return warnings

@@ -16,8 +16,9 @@ func TestMissingMounts(t *testing.T) {
 	m := fsm.New(state.New(new(state.MemoryChunks)))
 	for i, n := range []struct{ id, mounts string }{{"a", "none"}, {"b", "private"}, {"c", "none"}} {
 		node, err := json.Marshal(sheaf.Node{
-			ID: sheaf.NodeID(n.id), Datacenter: n.id, Eligible: true, Status: sheaf.NodeReady, Resources: sheaf.Resources{CPU: 100, Memory: 1 << 30, Disk: 1 << 30, Pids: 10},
-			Drivers: []sheaf.NodeDriver{{Name: "exec", Healthy: true, Attributes: map[string]string{"driver.exec.mounts": n.mounts}}},
+			ID: sheaf.NodeID(n.id), Datacenter: n.id, Eligible: true, Status: sheaf.NodeReady,
+			Resources: sheaf.Resources{CPU: 100, Memory: 1 << 30, Disk: 1 << 30, Pids: 10},
+			Drivers:   []sheaf.NodeDriver{{Name: "exec", Healthy: true, Attributes: map[string]string{"driver.exec.mounts": n.mounts}}},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -34,8 +35,14 @@ func TestMissingMounts(t *testing.T) {
 		datacenter, arg string
 		want            []string
 	}{
-		{"*", "ls /out", []string{`task "t" uses the path /out, but 2 nodes have no mounts: use the variable SHEAF_OUTPUT_RES, which holds the right path on every node`}},
-		{"a", "ls /out", []string{`task "t" uses the path /out, but 1 node has no mounts: use the variable SHEAF_OUTPUT_RES, which holds the right path on every node`}},
+		{"*", "ls /out",
+			[]string{
+				`task "t" uses the path /out, but 2 nodes have no mounts: use the variable SHEAF_OUTPUT_RES, which holds the right path on every node`,
+			}},
+		{"a", "ls /out",
+			[]string{
+				`task "t" uses the path /out, but 1 node has no mounts: use the variable SHEAF_OUTPUT_RES, which holds the right path on every node`,
+			}},
 		{"b", "ls /out", nil},
 		{"*", "ls $SHEAF_OUTPUT_RES", nil},
 	} {

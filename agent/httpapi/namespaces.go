@@ -101,7 +101,8 @@ func (a *API) noNamespace(ctx context.Context, snap *state.Snapshot, name string
 	if len(known) > listedNamespaces {
 		known = append(known[:listedNamespaces], fmt.Sprintf("and %d more", len(known)-listedNamespaces))
 	}
-	return sheaf.NotFound.Errorf("there is no namespace %q", name).WithField("namespace").WithHint("known: " + strings.Join(known, ", ") + "; `agent namespace apply` creates one")
+	return sheaf.NotFound.Errorf("there is no namespace %q", name).WithField("namespace").
+		WithHint("known: " + strings.Join(known, ", ") + "; `agent namespace apply` creates one")
 }
 
 // namespaceFor checks that a submitted job's namespace exists and that the caller may use the endpoint in it.

@@ -36,7 +36,8 @@ func findNode(snap *state.Snapshot, name string) (*state.Node, error) {
 	case len(found) == 1:
 		return found[0], nil
 	}
-	return nil, sheaf.NotFound.Errorf("%d nodes have an ID that begins with %q", len(found), name).WithField("node").WithHint("`agent node list` lists the nodes")
+	return nil, sheaf.NotFound.Errorf("%d nodes have an ID that begins with %q", len(found), name).WithField("node").
+		WithHint("`agent node list` lists the nodes")
 }
 
 func (a *API) getNode(ctx context.Context, in *struct {
@@ -90,7 +91,8 @@ func (a *API) drainNode(ctx context.Context, in *struct {
 			deadline = 0
 		case in.Body.Deadline != "":
 			if deadline, err = time.ParseDuration(in.Body.Deadline); err != nil || deadline < 0 || deadline > maxDeadline {
-				return nil, sheaf.Invalid.Errorf("invalid deadline %q", in.Body.Deadline).WithField("deadline").WithLimit("0 to 720h").WithHint(`write a duration, for example "1h"`)
+				return nil, sheaf.Invalid.Errorf("invalid deadline %q", in.Body.Deadline).WithField("deadline").WithLimit("0 to 720h").
+					WithHint(`write a duration, for example "1h"`)
 			}
 		}
 		_, err = a.Server.Drain(ctx, n.ID, deadline)

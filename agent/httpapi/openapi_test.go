@@ -263,7 +263,8 @@ func TestRepliesAreAsDescribed(t *testing.T) {
 			reply = op.Responses["default"]
 		}
 		// Endpoints that need a name cannot be called where this agent has nothing to name.
-		missing := strings.Contains(path, "//") || strings.HasSuffix(path, "/") || status == http.StatusNotFound && strings.Contains(row.Path, "{")
+		missing := strings.Contains(path, "//") || strings.HasSuffix(path, "/") ||
+			status == http.StatusNotFound && strings.Contains(row.Path, "{")
 		if status != http.StatusOK && !missing && (!refused || status != want) && !strings.HasPrefix(row.Path, "/v1/acl/") {
 			t.Errorf("GET %s: %d %.300s", path, status, strings.Join(lines, "\n"))
 			continue

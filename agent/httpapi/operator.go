@@ -28,9 +28,11 @@ func (a *API) servers() []api.Server {
 }
 
 func showServer(m server.Member) api.Server {
-	s := api.Server{ID: m.ID, Name: m.Name, Version: m.Version, Address: m.Address, HTTP: m.HTTP, Leader: m.Leader, Voter: m.Voter, Alive: m.Alive}
+	s := api.Server{ID: m.ID, Name: m.Name, Version: m.Version, Address: m.Address, HTTP: m.HTTP, Leader: m.Leader, Voter: m.Voter,
+		Alive: m.Alive}
 	if h := m.Health; h != nil {
-		s.Health = &api.ServerHealth{Healthy: h.Healthy, StableSince: h.StableSince, LastContact: h.LastContact, LastTerm: h.LastTerm, LastIndex: h.LastIndex}
+		s.Health = &api.ServerHealth{Healthy: h.Healthy, StableSince: h.StableSince, LastContact: h.LastContact, LastTerm: h.LastTerm,
+			LastIndex: h.LastIndex}
 	}
 	return s
 }
@@ -158,7 +160,8 @@ func (a *API) profile(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	p := pprof.Lookup(in.Profile)
 	if p == nil {
-		return sheaf.NotFound.Errorf("unknown profile %q", in.Profile).WithField("profile").WithHint("cpu, goroutine, heap, allocs, mutex, block, threadcreate")
+		return sheaf.NotFound.Errorf("unknown profile %q", in.Profile).WithField("profile").
+			WithHint("cpu, goroutine, heap, allocs, mutex, block, threadcreate")
 	}
 	if in.Profile == "heap" {
 		runtime.GC() // so that the profile shows live memory, not garbage

@@ -37,7 +37,8 @@ func (p PageParams) from() (key string, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(p.NextToken)
 	key, ok := strings.CutPrefix(string(b), "k:")
 	if err != nil || !ok {
-		return "", sheaf.Invalid.Errorf("invalid page token %q", p.NextToken).WithField("next_token").WithHint("use the value of the X-Sheaf-NextToken header, or none for the first page")
+		return "", sheaf.Invalid.Errorf("invalid page token %q", p.NextToken).WithField("next_token").
+			WithHint("use the value of the X-Sheaf-NextToken header, or none for the first page")
 	}
 	return key, nil
 }
@@ -95,7 +96,8 @@ func Page[T any](ctx context.Context, p PageParams, items iter.Seq[T], key func(
 
 // PageFrom returns one page of items, and the token of the next page. items returns those with the requested prefix in
 // the requested order, from a key on; "" is the beginning. PageFrom stops when ctx ends.
-func PageFrom[T any](ctx context.Context, p PageParams, items func(from string) iter.Seq[T], key func(T) string) (page []T, next string, err error) {
+func PageFrom[T any](ctx context.Context, p PageParams, items func(from string) iter.Seq[T],
+	key func(T) string) (page []T, next string, err error) {
 	filter, err := ParseFilter(p.Filter)
 	if err != nil {
 		return nil, "", err

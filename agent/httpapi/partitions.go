@@ -55,7 +55,8 @@ func (a *API) listPartitions(ctx context.Context, in *struct {
 	if in.State != "" {
 		var want sheaf.PartitionState
 		if err := want.UnmarshalText([]byte(in.State)); err != nil {
-			return nil, sheaf.Invalid.Errorf("unknown partition state %q", in.State).WithField("state").WithLimit("pending, assigned, running, succeeded, failed, cancelled or reused")
+			return nil, sheaf.Invalid.Errorf("unknown partition state %q", in.State).WithField("state").
+				WithLimit("pending, assigned, running, succeeded, failed, cancelled or reused")
 		}
 		if want == sheaf.PartitionRunning {
 			want = sheaf.PartitionAssigned
@@ -99,10 +100,12 @@ func rangesOf(r *state.Run, text string) (sheaf.Ranges, error) {
 	}
 	of, err := sheaf.ParseRanges(text)
 	if err != nil {
-		return nil, sheaf.Invalid.Errorf("invalid list of partitions %q", text).WithField("partitions").WithHint(`write numbers and ranges, for example "3,7-9"`)
+		return nil, sheaf.Invalid.Errorf("invalid list of partitions %q", text).WithField("partitions").
+			WithHint(`write numbers and ranges, for example "3,7-9"`)
 	}
 	if last := of[len(of)-1].Last; last >= total {
-		return nil, sheaf.NotFound.Errorf("run %s has no partition %d", r.ID, last).WithField("partitions").WithLimitf("%d partitions, from 0", total)
+		return nil, sheaf.NotFound.Errorf("run %s has no partition %d", r.ID, last).WithField("partitions").
+			WithLimitf("%d partitions, from 0", total)
 	}
 	return of, nil
 }
@@ -118,7 +121,8 @@ func partitionOf(r *state.Run, text string) (int, error) {
 		return n, nil
 	}
 	if err != nil || n < 0 || n >= r.Counts().Total {
-		return 0, sheaf.NotFound.Errorf("run %s has no partition %q", r.ID, text).WithField("partition").WithLimitf("%d partitions, from 0", r.Counts().Total)
+		return 0, sheaf.NotFound.Errorf("run %s has no partition %q", r.ID, text).WithField("partition").
+			WithLimitf("%d partitions, from 0", r.Counts().Total)
 	}
 	return n, nil
 }
@@ -183,7 +187,9 @@ func (a *API) explain(ctx context.Context, in *struct {
 		p := asRunning(snap.Partition(r, n), a.runningOf(r))
 		out.Subject, out.State = fmt.Sprintf("partition %d", n), p.State.String()
 		if m := p.MadeBy; m != nil {
-			out.Reasons = append(out.Reasons, api.Reason{What: fmt.Sprintf("its output was reused from partition %d of run %s, which had the same task and shard", m.Partition, m.Run)})
+			out.Reasons = append(out.Reasons,
+				api.Reason{What: fmt.Sprintf("its output was reused from partition %d of run %s, which had the same task and shard",
+					m.Partition, m.Run)})
 		}
 		why, err := a.Server.WhyRan(ctx, r, n)
 		if err != nil {
@@ -206,9 +212,11 @@ func (a *API) explain(ctx context.Context, in *struct {
 	switch c := r.Counts(); {
 	case n >= 0:
 	case r.Reuse.Waits && !r.Status.Terminal():
-		out.Reasons = append(out.Reasons, api.Reason{What: "it is being compared with earlier runs of its job; its partitions start afterwards"})
+		out.Reasons = append(out.Reasons,
+			api.Reason{What: "it is being compared with earlier runs of its job; its partitions start afterwards"})
 	case c.Reused > 0:
-		out.Reasons = append(out.Reasons, api.Reason{What: fmt.Sprintf("%d of its %d partitions were reused from earlier runs", c.Reused, c.Total)})
+		out.Reasons = append(out.Reasons,
+			api.Reason{What: fmt.Sprintf("%d of its %d partitions were reused from earlier runs", c.Reused, c.Total)})
 	}
 	got, err := a.Server.Explain(r.ID, n)
 	if err != nil {
@@ -226,7 +234,8 @@ func (a *API) explain(ctx context.Context, in *struct {
 	for _, reason := range append(got.Placement.Reasons, got.Placement.Preferred[:min(len(got.Placement.Preferred), 8)]...) {
 		for i, id := range reason.Nodes {
 			if i == 8 {
-				out.Reasons = append(out.Reasons, api.Reason{What: fmt.Sprintf("the same on %d more nodes: %s", len(reason.Nodes)-i, reason.Text)})
+				out.Reasons = append(out.Reasons,
+					api.Reason{What: fmt.Sprintf("the same on %d more nodes: %s", len(reason.Nodes)-i, reason.Text)})
 				break
 			}
 			out.Reasons = append(out.Reasons, api.Reason{What: reason.Text, Node: id, Name: nodeName(snap, id)})
@@ -246,7 +255,8 @@ func awaitedRegions(regions []sheaf.RunRegion) []api.Reason {
 		case x.Problem != "":
 			what = x.Problem
 		case x.SilentSince != nil && p.Pending+p.Assigned+p.Running > 0:
-			what = fmt.Sprintf("has not answered since %s, and %d partitions wait for it", x.SilentSince.Format(time.TimeOnly), p.Pending+p.Assigned+p.Running)
+			what = fmt.Sprintf("has not answered since %s, and %d partitions wait for it",
+				x.SilentSince.Format(time.TimeOnly), p.Pending+p.Assigned+p.Running)
 		case p.Pending > 0 && p.Assigned+p.Running > 0:
 			what = fmt.Sprintf("%d partitions wait for room there, and it has %d", p.Pending, p.Assigned+p.Running)
 		default:

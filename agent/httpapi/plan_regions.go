@@ -20,7 +20,8 @@ const planTimeout = 4 * time.Second
 // planRegions plans a job over several regions. Each region plans its own share, with the caller's token.
 func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanReply], error) {
 	if a.Regions == nil {
-		return nil, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").WithHint("remove the multiregion block, or send the job to a region of a federation")
+		return nil, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
+			WithHint("remove the multiregion block, or send the job to a region of a federation")
 	}
 	if err := a.Server.SpansRegions(); err != nil {
 		return nil, err
@@ -59,7 +60,8 @@ func (a *API) planRegions(ctx context.Context, job *sheaf.Job) (*Body[api.PlanRe
 	}
 	if len(slices.Collect(a.Server.Snapshot().Nodes())) == 0 {
 		out.Eligible = 0
-		out.Obstacles = append(out.Obstacles, api.Reason{What: fmt.Sprintf("region %s, the home of the run, has no nodes to merge the outputs", a.Regions.Name())})
+		out.Obstacles = append(out.Obstacles,
+			api.Reason{What: fmt.Sprintf("region %s, the home of the run, has no nodes to merge the outputs", a.Regions.Name())})
 	}
 	return &Body[api.PlanReply]{Body: out}, nil
 }

@@ -18,7 +18,8 @@ func (p *Preconditions) answered(a *API, w http.ResponseWriter) bool {
 	tag := w.Header().Get("ETag")
 	if p.IfMatch != "" && !listed(p.IfMatch, tag, false) {
 		writeProblem(w, a.log, &Problem{
-			Title: http.StatusText(http.StatusPreconditionFailed), Status: http.StatusPreconditionFailed, Code: sheaf.Conflict, Field: "If-Match",
+			Title: http.StatusText(http.StatusPreconditionFailed), Status: http.StatusPreconditionFailed, Code: sheaf.Conflict,
+			Field:  "If-Match",
 			Detail: "the file has the ETag " + tag, Hint: "ask for the file again without If-Match",
 		})
 		return true

@@ -58,7 +58,8 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
-	ask := &wire.PreviewRequest{JobJson: job, Limit: uint32(max(req.Limit, 0)), Manifest: req.Diff, Brief: strings.Contains(in.Prefer, api.PreferMinimal), Pieces: true}
+	ask := &wire.PreviewRequest{JobJson: job, Limit: uint32(max(req.Limit, 0)), Manifest: req.Diff,
+		Brief: strings.Contains(in.Prefer, api.PreferMinimal), Pieces: true}
 	if ask.Rows, err = previewRows(table); err != nil {
 		return err
 	}
@@ -90,7 +91,8 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 		}
 		if chunk := reply.GetChunk(); chunk != nil {
 			if size += len(chunk); size > maxDiff {
-				return out.end(sheaf.TooLarge.New("the manifest is too large to compare").WithField("diff").WithLimitf("%d bytes", maxDiff).WithHint("plan without -diff"))
+				return out.end(sheaf.TooLarge.New("the manifest is too large to compare").WithField("diff").WithLimitf("%d bytes", maxDiff).
+					WithHint("plan without -diff"))
 			}
 			manifest = append(manifest, chunk)
 			continue
@@ -103,7 +105,8 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 		}
 		if reply.GetTotal() != nil && req.Diff {
 			err := a.Server.Diff(r.Context(), *read, manifest, func(l reuse.Line) error {
-				return out.write(api.PreviewLine{Diff: &api.DiffLine{First: l.First, Last: l.Last, From: l.From, MadeAs: l.MadeAs, Reasons: l.Reasons}})
+				return out.write(api.PreviewLine{Diff: &api.DiffLine{First: l.First, Last: l.Last, From: l.From, MadeAs: l.MadeAs,
+					Reasons: l.Reasons}})
 			})
 			if err != nil {
 				return out.end(err)

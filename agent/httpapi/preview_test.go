@@ -44,7 +44,8 @@ func TestPreviewOfLargePartition(t *testing.T) {
 			if err := json.Unmarshal(raw, &line); err != nil {
 				return err
 			}
-			if len(got) == 0 && (line.Atoms[0].Path != "/in/"+name(0) || line.Atoms[len(line.Atoms)-1].Path != "/in/"+name(files-2) || brief && line.Count != files-1) {
+			if len(got) == 0 && (line.Atoms[0].Path != "/in/"+name(0) || line.Atoms[len(line.Atoms)-1].Path != "/in/"+name(files-2) ||
+				brief && line.Count != files-1) {
 				t.Errorf("brief %v: the first partition has %d atoms, from %s", brief, line.Count, line.Atoms[0].Path)
 			}
 			got = append(got, len(line.Atoms))

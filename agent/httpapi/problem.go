@@ -84,7 +84,8 @@ func problemOf(err error) *Problem {
 		err = sheaf.TimedOut.New("the request was cancelled or timed out").WithCause(err)
 	}
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		err = sheaf.Unavailable.New("the agent is out of file descriptors").WithCause(err).WithHint("try again later, or raise the agent's limit on open files")
+		err = sheaf.Unavailable.New("the agent is out of file descriptors").WithCause(err).
+			WithHint("try again later, or raise the agent's limit on open files")
 	}
 	p = &Problem{Code: sheaf.Internal, Detail: err.Error()}
 	var ours *sheaf.Error

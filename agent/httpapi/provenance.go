@@ -75,7 +75,8 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 		return lostResult(run, err)
 	}
 	if o.files == 0 {
-		return sheaf.NotFound.Errorf("the result of run %s has no file %q", run.ID, in.Path).WithField("path").WithHintf("`agent job results %s` lists them", run.ID)
+		return sheaf.NotFound.Errorf("the result of run %s has no file %q", run.ID, in.Path).WithField("path").
+			WithHintf("`agent job results %s` lists them", run.ID)
 	}
 	headers.write(w)
 	out := newLines(w)
@@ -127,7 +128,8 @@ func (o *origins) begin(name, path string) error {
 		for _, x := range outputs {
 			names = append(names, x.Name)
 		}
-		return sheaf.NotFound.Errorf("run %s has no output %q", o.run.ID, name).WithField("path").WithLimit(strings.Join(names, ", ")).WithHint("a path begins with the name of its output")
+		return sheaf.NotFound.Errorf("run %s has no output %q", o.run.ID, name).WithField("path").WithLimit(strings.Join(names, ", ")).
+			WithHint("a path begins with the name of its output")
 	}
 	t, image := o.run.Job.Task, o.run.Image
 	if i >= len(o.run.Job.Outputs) {
@@ -162,7 +164,8 @@ func (o *origins) part(p sheaf.Part) error {
 	o.at += p.Size
 	if !o.dir {
 		if o.file.Parts++; len(o.parts) < o.most {
-			o.parts = append(o.parts, api.ProvenancePart{Partition: p.Partition, Attempt: p.Attempt, Node: p.Node, Offset: at, Path: p.Path, Size: p.Size, SHA256: p.SHA256})
+			o.parts = append(o.parts, api.ProvenancePart{Partition: p.Partition, Attempt: p.Attempt, Node: p.Node, Offset: at, Path: p.Path,
+				Size: p.Size, SHA256: p.SHA256})
 		}
 		return nil
 	}
@@ -257,7 +260,8 @@ func (a *API) writeParts(ctx context.Context, o *origins, atoms int, out *lines)
 		}
 		// Consecutive partitions are read together: the parts of a file are in order.
 		to := from + 1
-		for to < len(o.parts) && to-from < shardsAtOnce && o.parts[to].Partition == o.parts[to-1].Partition+1 && !o.run.IsReduce(o.parts[to].Partition) {
+		for to < len(o.parts) && to-from < shardsAtOnce && o.parts[to].Partition == o.parts[to-1].Partition+1 &&
+			!o.run.IsReduce(o.parts[to].Partition) {
 			to++
 		}
 		batch := o.parts[from:to]

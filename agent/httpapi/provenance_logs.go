@@ -39,7 +39,8 @@ func (o *origins) printed(x printed) error {
 	if o.run.IsReduce(x.of) {
 		t, image = &o.run.Job.Reduce.Task, o.run.Reduce.Image
 	}
-	o.file = api.ProvenanceFile{Run: o.run.ID, Job: o.run.Job.Name, Merge: sheaf.MergeConcat, Path: x.path, Task: t.Name, Driver: t.Driver, Config: t.Config, Image: image}
+	o.file = api.ProvenanceFile{Run: o.run.ID, Job: o.run.Job.Name, Merge: sheaf.MergeConcat, Path: x.path, Task: t.Name, Driver: t.Driver,
+		Config: t.Config, Image: image}
 	add := func(i int) {
 		o.made[i/64] |= 1 << (i % 64)
 		if o.file.Parts++; len(o.parts) < o.most {
@@ -61,5 +62,6 @@ func (o *origins) printed(x printed) error {
 			return nil
 		}
 	}
-	return sheaf.NotFound.Errorf("run %s has no ended partition %d", o.run.ID, x.of).WithField("path").WithHintf("`agent partition list %s` lists the partitions", o.run.ID)
+	return sheaf.NotFound.Errorf("run %s has no ended partition %d", o.run.ID, x.of).WithField("path").
+		WithHintf("`agent partition list %s` lists the partitions", o.run.ID)
 }

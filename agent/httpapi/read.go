@@ -36,12 +36,14 @@ func (p ReadParams) parse() (index uint64, wait time.Duration, err error) {
 	wait = defaultWait
 	if p.Index != "" {
 		if index, err = strconv.ParseUint(p.Index, 10, 64); err != nil {
-			return 0, 0, sheaf.Invalid.Errorf("index %q must be a non-negative integer", p.Index).WithField("index").WithLimit("18446744073709551615")
+			return 0, 0, sheaf.Invalid.Errorf("index %q must be a non-negative integer", p.Index).WithField("index").
+				WithLimit("18446744073709551615")
 		}
 	}
 	if p.Wait != "" {
 		if wait, err = time.ParseDuration(p.Wait); err != nil || wait < 0 || wait > maxWait {
-			return 0, 0, sheaf.Invalid.Errorf("wait %q is out of range", p.Wait).WithField("wait").WithLimit(maxWait.String()).WithHint(`write a duration, for example "60s"`)
+			return 0, 0, sheaf.Invalid.Errorf("wait %q is out of range", p.Wait).WithField("wait").WithLimit(maxWait.String()).
+				WithHint(`write a duration, for example "60s"`)
 		}
 	}
 	return index, wait, nil
@@ -58,7 +60,8 @@ func (a *API) verifyRead(ctx context.Context, stale bool) error {
 // view returns a snapshot for a read: one that holds every acknowledged write or, with stale, the server's current one.
 // With an index, view waits until look reports a higher one; look returns the index of the requested data and a channel
 // that closes when the data changes.
-func (a *API) view(ctx context.Context, p ReadParams, look func(*state.Snapshot) (index uint64, changed <-chan struct{})) (*state.Snapshot, ReadHeaders, error) {
+func (a *API) view(ctx context.Context, p ReadParams,
+	look func(*state.Snapshot) (index uint64, changed <-chan struct{})) (*state.Snapshot, ReadHeaders, error) {
 	after, wait, err := p.parse()
 	if err != nil {
 		return nil, ReadHeaders{}, err
@@ -147,7 +150,8 @@ func findRun(s *state.Snapshot, namespace, ref string, who *acl.ACL) (*state.Run
 	case 0:
 		// A tombstone does not say which namespace its run was in.
 		if who.IsManagement() && s.Tombstone(sheaf.RunID(ref)) != nil {
-			return nil, sheaf.NotFound.Errorf("run %q was deleted, and its outputs with it", ref).WithField("job").WithHint("the servers keep as many runs as `server { retention { … } }` says; submit the job again")
+			return nil, sheaf.NotFound.Errorf("run %q was deleted, and its outputs with it", ref).WithField("job").
+				WithHint("the servers keep as many runs as `server { retention { … } }` says; submit the job again")
 		}
 		return nil, missing
 	}
@@ -155,5 +159,6 @@ func findRun(s *state.Snapshot, namespace, ref string, who *acl.ACL) (*state.Run
 	for _, r := range found {
 		ids = append(ids, string(r.ID))
 	}
-	return nil, sheaf.Conflict.Errorf("%q matches more than one run: %s", ref, strings.Join(ids, ", ")).WithField("job").WithHint("use a longer prefix of the ID")
+	return nil, sheaf.Conflict.Errorf("%q matches more than one run: %s", ref, strings.Join(ids, ", ")).WithField("job").
+		WithHint("use a longer prefix of the ID")
 }

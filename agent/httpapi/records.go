@@ -30,15 +30,17 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	headers.write(w)
 	out := newLines(w)
-	read := records.Reader{Node: a.Server.Node, Logs: in.Logs, Failed: recordError, Each: func(i records.Item, reply *wire.ReadRecordsReply) error {
-		rec := api.Record{Partition: i.Tag, Attempt: reply.Attempt, ExitCode: int(reply.ExitCode), Stdout: reply.Stdout, Stderr: reply.Stderr, More: reply.More || reply.ManifestMore,
-			StdoutMissing: reply.StdoutMissing, StderrMissing: reply.StderrMissing}
-		var err error
-		if rec.Files, err = filesOf(reply.ManifestJson); err != nil {
-			return fmt.Errorf("read manifest of partition %d: %w", i.Tag, err)
-		}
-		return out.write(rec)
-	}}
+	read := records.Reader{Node: a.Server.Node, Logs: in.Logs, Failed: recordError,
+		Each: func(i records.Item, reply *wire.ReadRecordsReply) error {
+			rec := api.Record{Partition: i.Tag, Attempt: reply.Attempt, ExitCode: int(reply.ExitCode), Stdout: reply.Stdout,
+				Stderr: reply.Stderr, More: reply.More || reply.ManifestMore,
+				StdoutMissing: reply.StdoutMissing, StderrMissing: reply.StderrMissing}
+			var err error
+			if rec.Files, err = filesOf(reply.ManifestJson); err != nil {
+				return fmt.Errorf("read manifest of partition %d: %w", i.Tag, err)
+			}
+			return out.write(rec)
+		}}
 	read.Lost = func(i records.Item) error { // a failed partition is not run again when its node is lost
 		rec := api.Record{Partition: i.Tag, Attempt: i.Attempt, ExitCode: -1, LogsLost: true}
 		if code := snap.Partition(run, i.Tag).ExitCode; code != nil {
@@ -56,7 +58,8 @@ func (a *API) records(w http.ResponseWriter, r *http.Request, in *struct {
 				continue
 			}
 			maker, as := madeBy(run, p)
-			item := records.Item{Node: p.Node, Run: maker, Partition: as, Attempt: p.Attempt, Tag: i, Optional: p.State == sheaf.PartitionFailed}
+			item := records.Item{Node: p.Node, Run: maker, Partition: as, Attempt: p.Attempt, Tag: i,
+				Optional: p.State == sheaf.PartitionFailed}
 			if err := read.Add(r.Context(), item); err != nil {
 				return out.end(err)
 			}

@@ -17,7 +17,8 @@ func TestRecordsOfManyFiles(t *testing.T) {
 		outputs = append(outputs, fmt.Sprintf(`"/out/f%04d":""`, i))
 	}
 	s := serve(t)
-	s.finished("many", `{"name":"many","task":{"name":"t","driver":"mock","config":{"outputs":{`+strings.Join(outputs, ",")+`}}},"outputs":[{"name":"out","path":"/out"}]}`)
+	s.finished("many", `{"name":"many","task":{"name":"t","driver":"mock","config":{"outputs":{`+strings.Join(outputs, ",")+
+		`}}},"outputs":[{"name":"out","path":"/out"}]}`)
 	listed, lines := 0, 0
 	err := s.client().Records(t.Context(), "many", nil, true, func(r api.Record) error {
 		for _, f := range r.Files {

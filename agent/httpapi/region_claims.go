@@ -33,7 +33,8 @@ func (a *API) otherRegion(name string) (federation.Region, error) {
 		return federation.Region{}, err
 	}
 	if a.isOwn(name) {
-		return federation.Region{}, sheaf.Conflict.Errorf("region %q is this one", name).WithField("region").WithHint("send the request to another region, with -region")
+		return federation.Region{}, sheaf.Conflict.Errorf("region %q is this one", name).WithField("region").
+			WithHint("send the request to another region, with -region")
 	}
 	var names []string
 	if a.Regions != nil {
@@ -47,7 +48,8 @@ func (a *API) otherRegion(name string) (federation.Region, error) {
 	if _, known := a.Server.RegionClaims(name); known {
 		return federation.Region{Name: name}, nil
 	}
-	return federation.Region{}, sheaf.NotFound.Errorf("region %q is not known", name).WithField("region").WithHint("known: " + strings.Join(names, ", "))
+	return federation.Region{}, sheaf.NotFound.Errorf("region %q is not known", name).WithField("region").
+		WithHint("known: " + strings.Join(names, ", "))
 }
 
 // removeRegion ends all claims of a region for good, and makes the servers of this one forget it.
@@ -57,7 +59,8 @@ func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemov
 		return nil, err
 	}
 	if x.Reachable {
-		return nil, sheaf.Conflict.Errorf("region %q can still be reached", x.Name).WithField("region").WithHint("stop its servers, or remove the federation block from their configuration")
+		return nil, sheaf.Conflict.Errorf("region %q can still be reached", x.Name).WithField("region").
+			WithHint("stop its servers, or remove the federation block from their configuration")
 	}
 	has, _ := a.Server.RegionClaims(x.Name)
 	out := api.RegionClaims{Runs: has.Runs, Assigned: has.Assigned, Outputs: has.Outputs, Shares: has.Shares, ShareOutputs: has.Kept}

@@ -79,11 +79,13 @@ func (a *API) toRegion(w http.ResponseWriter, r, there *http.Request, region str
 	switch clean := there.URL.EscapedPath(); {
 	case strings.HasPrefix(there.URL.Path, "/v1/region/") || path.Clean(clean) != clean:
 		// The other region would redirect to a clean path, which is a path of this region.
-		return sheaf.NotFound.Errorf("region %q has nothing at %s", region, there.URL.Path).WithField("path").WithHint("write /v1/region/NAME/ and the rest of an endpoint's path, for example /v1/region/eu/jobs")
+		return sheaf.NotFound.Errorf("region %q has nothing at %s", region, there.URL.Path).WithField("path").
+			WithHint("write /v1/region/NAME/ and the rest of an endpoint's path, for example /v1/region/eu/jobs")
 	case a.isOwn(region) && here(there.URL.Path) && r.Header.Get(forwardedBy) != "":
 		// An agent of an earlier version passed on a request that concerns itself. The answer is the one that it would give
 		// alone, so that the caller asks it again at the path without a region.
-		return sheaf.NotFound.New("there is nothing at " + r.Method + " " + r.URL.Path).WithHint("the agent is of an earlier version: send the request to " + there.URL.Path)
+		return sheaf.NotFound.New("there is nothing at " + r.Method + " " + r.URL.Path).
+			WithHint("the agent is of an earlier version: send the request to " + there.URL.Path)
 	case a.isOwn(region):
 		if there.Header.Get(askedAs) == "" {
 			there.Header.Set(askedAs, asRegion)
@@ -100,7 +102,9 @@ func (a *API) toRegion(w http.ResponseWriter, r, there *http.Request, region str
 	}
 	by := a.federated(r)
 	if by == nil {
-		return sheaf.NotFound.Errorf("region %q is not known: this agent knows only its own region, %q", region, a.Self().Region).WithField("region").WithHint("to join other regions, add a federation block with name and join to the configuration of every server")
+		return sheaf.NotFound.Errorf("region %q is not known: this agent knows only its own region, %q", region, a.Self().Region).
+			WithField("region").
+			WithHint("to join other regions, add a federation block with name and join to the configuration of every server")
 	}
 	a.pass(w, r, by)
 	return nil
@@ -178,7 +182,8 @@ func (a *API) regionStatus(ctx context.Context, _ *struct{}) (*Body[[]api.Region
 	leader, _ := a.Server.Leader()
 	for _, m := range a.serversNearby() {
 		own.Cluster = m.Cluster
-		own.Servers = append(own.Servers, api.RegionServer{Name: m.Name, Address: m.Address, Version: m.Version, Reachable: true, Leader: m.Address == leader})
+		own.Servers = append(own.Servers,
+			api.RegionServer{Name: m.Name, Address: m.Address, Version: m.Version, Reachable: true, Leader: m.Address == leader})
 	}
 	return &Body[[]api.Region]{Body: append(out, own)}, nil
 }

@@ -118,7 +118,8 @@ func TestWithoutAFederation(t *testing.T) {
 	}{
 		{"/v1/region/global/agent/self", 200, `"region":"global"`},
 		{"/v1/region/global/jobs", 200, "[]"},
-		{"/v1/region/eu/jobs", 404, `knows only its own region, \"global\"","field":"region","hint":"to join other regions, add a federation block`},
+		{"/v1/region/eu/jobs", 404,
+			`knows only its own region, \"global\"","field":"region","hint":"to join other regions, add a federation block`},
 		{"/v1/regions", 200, `["global"]`},
 		{"/v1/regions/status", 200, `"leader":true`},
 	} {
@@ -138,7 +139,8 @@ func TestALostRegion(t *testing.T) {
 	})
 	began := time.Now()
 	status, _, body := us.call("GET", "/v1/region/eu/jobs", "")
-	if took := time.Since(began); status != 503 || took > 5*time.Second || !strings.Contains(body, `region \"eu\" cannot be reached: last heard of`) {
+	if took := time.Since(began); status != 503 || took > 5*time.Second ||
+		!strings.Contains(body, `region \"eu\" cannot be reached: last heard of`) {
 		t.Errorf("%d after %s: %s", status, took, body)
 	}
 }
@@ -163,7 +165,8 @@ func (e everywhere) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestPassedOnAsTheyAre(t *testing.T) {
 	arrived, read := make(chan string), make(chan string)
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		for name, want := range map[string]string{"Range": "bytes=5-", "If-None-Match": `"x"`, "X-Sheaf-Token": "secret", "Accept-Encoding": "", "Origin": ""} {
+		for name, want := range map[string]string{"Range": "bytes=5-", "If-None-Match": `"x"`, "X-Sheaf-Token": "secret",
+			"Accept-Encoding": "", "Origin": ""} {
 			if got := r.Header.Get(name); got != want {
 				t.Errorf("%s: %q, want %q", name, got, want)
 			}
@@ -205,7 +208,8 @@ func TestPassedOnAsTheyAre(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, value := range map[string]string{"Content-Type": "application/octet-stream", "Range": "bytes=5-", "If-None-Match": `"x"`, "X-Sheaf-Token": "secret", "Origin": front.URL} {
+	for name, value := range map[string]string{"Content-Type": "application/octet-stream", "Range": "bytes=5-", "If-None-Match": `"x"`,
+		"X-Sheaf-Token": "secret", "Origin": front.URL} {
 		req.Header.Set(name, value)
 	}
 	req.Header["Accept-Encoding"] = nil
@@ -223,7 +227,8 @@ func TestPassedOnAsTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusPartialContent || resp.Header.Get("ETag") != `"y"` || resp.Header.Get("Content-Range") == "" || len(resp.Header.Values("X-Frame-Options")) != 1 {
+	if resp.StatusCode != http.StatusPartialContent || resp.Header.Get("ETag") != `"y"` || resp.Header.Get("Content-Range") == "" ||
+		len(resp.Header.Values("X-Frame-Options")) != 1 {
 		t.Errorf("%s %v", resp.Status, resp.Header)
 	}
 	b := make([]byte, 8)

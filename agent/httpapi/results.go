@@ -111,9 +111,11 @@ func lostResult(run *state.Run, err error) error {
 
 // merged opens the manifest of a run's merged result on the node that made it. paths, unless nil, names the wanted lines;
 // a node of an earlier version sends all.
-func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run, paths *wire.ResultPaths) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
+func (a *API) merged(ctx context.Context, snap *state.Snapshot, run *state.Run,
+	paths *wire.ResultPaths) (grpc.ServerStreamingClient[wire.ResultPiece], sheaf.NodeID, error) {
 	if !run.Result.Sealed {
-		return nil, "", sheaf.Conflict.Errorf("run %s has no merged result: it is %s", run.ID, run.Status).WithField("job").WithHint("`agent job wait` waits until it ends; `agent job results -partial` downloads the committed outputs")
+		return nil, "", sheaf.Conflict.Errorf("run %s has no merged result: it is %s", run.ID, run.Status).WithField("job").
+			WithHint("`agent job wait` waits until it ends; `agent job results -partial` downloads the committed outputs")
 	}
 	if lost := snap.ManifestLoss(run); lost != nil {
 		return nil, "", lost

@@ -54,14 +54,16 @@ func tableOf(ctx context.Context, job *sheaf.Job) (*rows.Encoded, error) {
 		}
 	}
 	if t == nil || t.Count == 0 {
-		e := sheaf.Invalid.New("the table has no rows").WithField("split.rows.values").WithHint("send them as values: a list of texts for each row")
+		e := sheaf.Invalid.New("the table has no rows").WithField("split.rows.values").
+			WithHint("send them as values: a list of texts for each row")
 		if is.Count > 0 {
 			e.Msg = fmt.Sprintf("the job has only the number of its rows, %d, and not the rows", is.Count)
 		}
 		return nil, e
 	}
 	if t.Columns != len(is.Columns) {
-		return nil, sheaf.Invalid.Errorf("the table has %d columns, and its rows have %d values", len(is.Columns), t.Columns).WithField("split.rows.columns").WithHint("name each column once")
+		return nil, sheaf.Invalid.Errorf("the table has %d columns, and its rows have %d values", len(is.Columns), t.Columns).
+			WithField("split.rows.columns").WithHint("name each column once")
 	}
 	split, table := *job.Split, *is
 	table.Values, table.Count, table.Digest = nil, t.Count, t.Digest
@@ -102,7 +104,8 @@ func previewRows(table *rows.Encoded) ([][]byte, error) {
 	for _, k := range table.Chunks {
 		chunks = append(chunks, k.Data)
 		if size += len(k.Data); size > maxPreviewRows {
-			return nil, sheaf.TooLarge.Errorf("the table has too many rows for a preview: %d", table.Count).WithField("split.rows.values").WithLimitf("%d MiB, compressed", maxPreviewRows>>20).WithHint("preview some of them, or submit the job")
+			return nil, sheaf.TooLarge.Errorf("the table has too many rows for a preview: %d", table.Count).WithField("split.rows.values").
+				WithLimitf("%d MiB, compressed", maxPreviewRows>>20).WithHint("preview some of them, or submit the job")
 		}
 	}
 	return chunks, nil
@@ -114,7 +117,8 @@ func (a *API) takesTable(path ...string) func(huma.Context, func(huma.Context)) 
 		r, w := humago.Unwrap(hc)
 		deadline := http.NewResponseController(w)
 		more := func() { _ = deadline.SetReadDeadline(time.Now().Add(bodyReadTimeout)) } // fails only in tests without a connection
-		c := &cutter{in: bufio.NewReaderSize(http.MaxBytesReader(w, &paced{r.Body, 0, more}, maxRowsBody), 64<<10), max: int(hc.Operation().MaxBodyBytes)}
+		c := &cutter{in: bufio.NewReaderSize(http.MaxBytesReader(w, &paced{r.Body, 0, more}, maxRowsBody), 64<<10),
+			max: int(hc.Operation().MaxBodyBytes)}
 		c.large = func() error {
 			select {
 			case a.tables <- struct{}{}:
@@ -139,7 +143,8 @@ func (a *API) takesTable(path ...string) func(huma.Context, func(huma.Context)) 
 		var refused *sheaf.Error
 		var long *http.MaxBytesError
 		if errors.As(err, &long) {
-			refused = sheaf.TooLarge.New("the job with its rows is too large").WithField("split.rows.values").WithLimitf("%d MiB", maxRowsBody>>20).WithHint("divide the rows among several runs, or put long values into files")
+			refused = sheaf.TooLarge.New("the job with its rows is too large").WithField("split.rows.values").
+				WithLimitf("%d MiB", maxRowsBody>>20).WithHint("divide the rows among several runs, or put long values into files")
 		}
 		if refused != nil || errors.As(err, &refused) {
 			w.Header().Set("Connection", "close") // the rest of the body is not read
@@ -339,11 +344,13 @@ func (c *cutter) rows() error {
 }
 
 func (c *cutter) mistake(row int, what string) error {
-	return sheaf.Invalid.Errorf("row %d %s", row, what).WithField(fmt.Sprintf("split.rows.values[%d]", row-1)).WithHint(`write each row as in ["0.1", "3"]`)
+	return sheaf.Invalid.Errorf("row %d %s", row, what).WithField(fmt.Sprintf("split.rows.values[%d]", row-1)).
+		WithHint(`write each row as in ["0.1", "3"]`)
 }
 
 func longRow(row int) error {
-	return sheaf.TooLarge.Errorf("row %d is too long", row).WithField(fmt.Sprintf("split.rows.values[%d]", row-1)).WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the table")
+	return sheaf.TooLarge.Errorf("row %d is too long", row).WithField(fmt.Sprintf("split.rows.values[%d]", row-1)).
+		WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the table")
 }
 
 // token reads the next byte of the table that is not white space.

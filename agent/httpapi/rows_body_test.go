@@ -30,7 +30,10 @@ func cut(t *testing.T, in io.Reader, most int) (rest string, values [][]string, 
 		}
 		check := rows.NewChecker()
 		for _, k := range table.Chunks {
-			if err := check.Chunk(k.Data, k.First, k.Count, func(row []string) error { values = append(values, row); return nil }); err != nil {
+			if err := check.Chunk(k.Data, k.First, k.Count, func(row []string) error {
+				values = append(values, row)
+				return nil
+			}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -44,17 +47,22 @@ func TestCutter(t *testing.T) {
 		values [][]string
 	}{
 		`{"job": {"name":"x","split": {"rows": {"values": [ ["1","a\"b"], ["\u00e9","é\n"] ] , "columns":["a","b"]}}}, "id":"r"}`: {
-			`{"job": {"name":"x","split": {"rows": {"values": null , "columns":["a","b"]}}}, "id":"r"}`, [][]string{{"1", `a"b`}, {"é", "é\n"}}},
-		`{"job":{"split":{"rows":{"values":[]}}}}`:                            {`{"job":{"split":{"rows":{"values":null}}}}`, nil},
-		`{"values":[["1"]],"job":{"values":[["2"]],"x":[{"split":[]},"]"]}}`:  {`{"values":[["1"]],"job":{"values":[["2"]],"x":[{"split":[]},"]"]}}`, nil},
-		`{"job":{"split":{"rows":{"values":[["1"]],"values":[["2"]]}}}}`:      {`{"job":{"split":{"rows":{"values":null,"values":[["2"]]}}}}`, [][]string{{"1"}}},
-		`{"job":{"split":{"rows":{"values":"text","count":12,"file":null}}}}`: {`{"job":{"split":{"rows":{"values":"text","count":12,"file":null}}}}`, nil},
+			`{"job": {"name":"x","split": {"rows": {"values": null , "columns":["a","b"]}}}, "id":"r"}`,
+			[][]string{{"1", `a"b`}, {"é", "é\n"}}},
+		`{"job":{"split":{"rows":{"values":[]}}}}`: {`{"job":{"split":{"rows":{"values":null}}}}`, nil},
+		`{"values":[["1"]],"job":{"values":[["2"]],"x":[{"split":[]},"]"]}}`: {`{"values":[["1"]],"job":{"values":[["2"]],"x":[{"split":[]},"]"]}}`,
+			nil},
+		`{"job":{"split":{"rows":{"values":[["1"]],"values":[["2"]]}}}}`: {`{"job":{"split":{"rows":{"values":null,"values":[["2"]]}}}}`,
+			[][]string{{"1"}}},
+		`{"job":{"split":{"rows":{"values":"text","count":12,"file":null}}}}`: {`{"job":{"split":{"rows":{"values":"text","count":12,"file":null}}}}`,
+			nil},
 		`{"job":`: {`{"job":`, nil},
 		`]`:       {`]`, nil},
 		``:        {``, nil},
 		` 12 {"job":{"split":{"rows":{"values":[["1"]]}}}}`: {` 12 {"job":{"split":{"rows":{"values":[["1"]]}}}}`, nil},
 	} {
-		for name, in := range map[string]io.Reader{"at once": strings.NewReader(body), "byte by byte": iotest.OneByteReader(strings.NewReader(body))} {
+		for name, in := range map[string]io.Reader{"at once": strings.NewReader(body),
+			"byte by byte": iotest.OneByteReader(strings.NewReader(body))} {
 			rest, values, _ := cut(t, in, 1<<20)
 			if rest != want.rest || !reflect.DeepEqual(values, want.values) {
 				t.Errorf("%s, %s: rest %s, values %q", body, name, rest, values)

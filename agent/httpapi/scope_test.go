@@ -50,7 +50,8 @@ const hiddenRetries = `{"name":"hidden","namespace":"red","count":1,"retry":{"at
 // send sends an endpoint's request about things in namespace red.
 func (s *served) send(row httpapi.Row, namespace, secret string) (int, string) {
 	s.t.Helper()
-	path := strings.NewReplacer("{job}", "hidden-1", "{n}", "0", "{node}", "dev", "{secret}", hiddenName, "{namespace}", "red", "{name}", "nope", "{accessor}", "nope").Replace(row.Path)
+	path := strings.NewReplacer("{job}", "hidden-1", "{n}", "0", "{node}", "dev", "{secret}", hiddenName, "{namespace}", "red", "{name}",
+		"nope", "{accessor}", "nope").Replace(row.Path)
 	sep := "?"
 	for _, p := range row.Operation.Parameters {
 		switch {
@@ -137,7 +138,8 @@ func (s *served) keepsToNamespaces(t *testing.T) {
 		}
 	}
 	for index := uint64(0); ; { // until there is something to hide on the node, too
-		run, m, err := root.Run(ctx, "hidden-1", api.Read{Index: index, Wait: time.Minute, Params: map[string][]string{"namespace": {"red"}}})
+		run, m, err := root.Run(ctx, "hidden-1",
+			api.Read{Index: index, Wait: time.Minute, Params: map[string][]string{"namespace": {"red"}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -175,20 +177,23 @@ func (s *served) keepsToNamespaces(t *testing.T) {
 		case "run", "body":
 			status, body := s.send(row, "red", here[row.Needs])
 			// Unreadable things look missing. Endpoints that read nothing may name the missing capability.
-			if hidden := row.Where == "run" || row.Method == http.MethodGet; hidden && status != http.StatusNotFound || !hidden && status != http.StatusForbidden {
+			if hidden := row.Where == "run" || row.Method == http.MethodGet; hidden && status != http.StatusNotFound ||
+				!hidden && status != http.StatusForbidden {
 				t.Errorf("%s in red, with %s in blue: %d %s", what, row.Needs, status, body)
 			}
 			if row.Needs == acl.ReadJobs {
 				continue
 			}
-			if status, body := s.send(row, "red", looking[row.Needs]); status != http.StatusForbidden && (status != http.StatusNotFound || row.Method != http.MethodGet || row.Where != "body") {
+			if status, body := s.send(row, "red", looking[row.Needs]); status != http.StatusForbidden &&
+				(status != http.StatusNotFound || row.Method != http.MethodGet || row.Where != "body") {
 				t.Errorf("%s in red, with read-jobs there and %s in blue: %d %s", what, row.Needs, status, body)
 			}
 		case "list":
 			if status, body := s.send(row, "red", here[row.Needs]); status != http.StatusForbidden && row.Path != "/v1/events" {
 				t.Errorf("%s in red, with %s in blue: %d %s", what, row.Needs, status, body)
 			}
-			if status, body := s.send(row, "*", here[row.Needs]); row.Method == http.MethodGet && (status != http.StatusOK || strings.Contains(body, hiddenName)) {
+			if status, body := s.send(row, "*", here[row.Needs]); row.Method == http.MethodGet &&
+				(status != http.StatusOK || strings.Contains(body, hiddenName)) {
 				t.Errorf("%s in all namespaces, with %s in blue: %d %s", what, row.Needs, status, body)
 			}
 		default:
@@ -196,7 +201,8 @@ func (s *served) keepsToNamespaces(t *testing.T) {
 			if row.Method != http.MethodGet || row.Path == "/v1/agent/monitor" {
 				continue
 			}
-			if status, body := s.send(row, "*", here[row.Needs]); status == http.StatusForbidden || strings.Contains(body, hiddenName) || strings.Contains(body, `"red"`) {
+			if status, body := s.send(row, "*", here[row.Needs]); status == http.StatusForbidden || strings.Contains(body, hiddenName) ||
+				strings.Contains(body, `"red"`) {
 				t.Errorf("%s tells of namespace red, or is refused: %d %s", what, status, body)
 			}
 		}
@@ -215,7 +221,8 @@ func (s *served) keepsToNamespaces(t *testing.T) {
 			status, body := s.send(row, "red", there[row.Needs])
 			// Reading the outputs gives 404, because the run has none yet.
 			missing := status == http.StatusNotFound && (row.Needs != acl.ReadOutputs || strings.Contains(body, "no run or job"))
-			if status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusBadRequest && !strings.HasSuffix(row.Path, "/file") || missing {
+			if status == http.StatusUnauthorized || status == http.StatusForbidden ||
+				status == http.StatusBadRequest && !strings.HasSuffix(row.Path, "/file") || missing {
 				t.Errorf("%s %s in red, with %s there: %d %s", row.Method, row.Path, row.Needs, status, body)
 			}
 		}

@@ -55,7 +55,8 @@ func (a *API) getSecret(ctx context.Context, in *struct {
 	}
 	x := snap.Secret(namespace, in.Secret)
 	if x == nil || !aclOf(ctx).Allows(ReadSecrets, namespace) {
-		return nil, sheaf.NotFound.Errorf("namespace %q has no secret %q", namespace, in.Secret).WithField("secret").WithHint("`agent secret list` lists the secrets")
+		return nil, sheaf.NotFound.Errorf("namespace %q has no secret %q", namespace, in.Secret).WithField("secret").
+			WithHint("`agent secret list` lists the secrets")
 	}
 	return &Body[sheaf.SecretStub]{headers, x.Stub()}, nil
 }
@@ -82,7 +83,8 @@ func (a *API) putSecret(ctx context.Context, in *struct {
 	case len(in.Body.Jobs) > 0:
 		stub, _, err = a.Server.GrantSecret(ctx, namespace, in.Secret, in.Body.Jobs)
 	default:
-		err = sheaf.Invalid.New("the request has neither a value nor jobs").WithField("value").WithHint(`send {"value": "…"} in base64, {"jobs": ["…"]}, or both`)
+		err = sheaf.Invalid.New("the request has neither a value nor jobs").WithField("value").
+			WithHint(`send {"value": "…"} in base64, {"jobs": ["…"]}, or both`)
 	}
 	if err != nil {
 		return nil, err

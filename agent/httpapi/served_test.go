@@ -55,7 +55,8 @@ func serve(t testing.TB, edits ...func(*agent.Config)) *served {
 	for _, edit := range edits {
 		edit(&conf)
 	}
-	a, err := agent.New(conf, agent.Options{Version: "test", Dev: true, Open: conf.Federation != nil, Clients: 1, Logger: slog.New(slog.DiscardHandler)})
+	a, err := agent.New(conf,
+		agent.Options{Version: "test", Dev: true, Open: conf.Federation != nil, Clients: 1, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -323,7 +324,8 @@ func (s *served) openAPI(t *testing.T) {
 	if err := json.Unmarshal([]byte(body), &doc); err != nil || h.Get("Content-Type") != "application/json" {
 		t.Fatalf("%v, %s", err, h.Get("Content-Type"))
 	}
-	for _, want := range []string{"GET /v1/jobs", "PUT /v1/jobs", "DELETE /v1/job/{job}", "GET /v1/job/{job}/logs", "POST /v1/inputs/preview", "GET /v1/metrics"} {
+	for _, want := range []string{"GET /v1/jobs", "PUT /v1/jobs", "DELETE /v1/job/{job}", "GET /v1/job/{job}/logs",
+		"POST /v1/inputs/preview", "GET /v1/metrics"} {
 		method, path, _ := strings.Cut(want, " ")
 		if _, ok := doc.Paths[path][strings.ToLower(method)]; !ok {
 			t.Errorf("%s is not described", want)

@@ -70,7 +70,8 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 	}
 	x := snap.Standing(namespace, in.Name)
 	if x == nil || !aclOf(ctx).Allows(ReadJobs, namespace) {
-		return nil, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, in.Name).WithField("name").WithHint("`agent standing list` lists them")
+		return nil, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, in.Name).WithField("name").
+			WithHint("`agent standing list` lists them")
 	}
 	out := a.describe(ctx, snap, x)
 	out.Job = x.Job()
@@ -92,15 +93,18 @@ func (a *API) putStanding(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if !job.Stands() {
-		return nil, sheaf.Invalid.New("the job has no schedule and no trigger").WithField("periodic").WithHint("add a periodic or trigger block, or submit it as a run with PUT /v1/jobs")
+		return nil, sheaf.Invalid.New("the job has no schedule and no trigger").WithField("periodic").
+			WithHint("add a periodic or trigger block, or submit it as a run with PUT /v1/jobs")
 	}
 	for i, p := range job.Parameters {
 		if p.Value != nil {
-			return nil, sheaf.Invalid.Errorf("a standing job cannot set the value of parameter %q", p.Name).WithField(fmt.Sprintf("parameters[%d].value", i)).WithHint("each start sets it; write default instead")
+			return nil, sheaf.Invalid.Errorf("a standing job cannot set the value of parameter %q", p.Name).
+				WithField(fmt.Sprintf("parameters[%d].value", i)).WithHint("each start sets it; write default instead")
 		}
 	}
 	if job.Split != nil && job.Split.Rows != nil {
-		return nil, sheaf.Unsupported.New("a standing job cannot have rows in this version").WithField("split.rows").WithHint("use a sweep, or an input with a file for each row")
+		return nil, sheaf.Unsupported.New("a standing job cannot have rows in this version").WithField("split.rows").
+			WithHint("use a sweep, or an input with a file for each row")
 	}
 	job.Namespace = orDefault(job.Namespace)
 	x, err := a.Server.PutStanding(ctx, *job)

@@ -37,6 +37,7 @@ func stillStanding(snap *state.Snapshot, job *sheaf.Job) string {
 	if namespace != sheaf.DefaultNamespace {
 		name = "-namespace " + namespace + " " + name
 	}
-	return fmt.Sprintf("the job has no periodic or trigger block, so it runs once, and standing job %q continues to start its old version; "+
-		"to stop that: agent standing delete %s", job.Name, name)
+	return fmt.Sprintf(
+		"the job has no periodic or trigger block, so it runs once, and standing job %q continues to start its old version; "+
+			"to stop that: agent standing delete %s", job.Name, name)
 }

@@ -80,17 +80,19 @@ func (e endpoint) withTable(path ...string) endpoint {
 }
 
 // typed returns an endpoint whose request and response huma decodes and encodes.
-func typed[I, O any](method, path string, needs Capability, where scope, summary string, maxBody int64, h func(*API, context.Context, *I) (*O, error)) endpoint {
-	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody, bind: func(a *API, router huma.API, e endpoint) {
-		huma.Register(router, a.operation(e), func(ctx context.Context, in *I) (*O, error) {
-			out, err := h(a, server.AskedBy(ctx, journeyOf(ctx).asker()), in)
-			journeyOf(ctx).note(in, out)
-			if err != nil {
-				return nil, problemOf(because(ctx, err))
-			}
-			return out, nil
-		})
-	}}
+func typed[I, O any](method, path string, needs Capability, where scope, summary string, maxBody int64,
+	h func(*API, context.Context, *I) (*O, error)) endpoint {
+	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody,
+		bind: func(a *API, router huma.API, e endpoint) {
+			huma.Register(router, a.operation(e), func(ctx context.Context, in *I) (*O, error) {
+				out, err := h(a, server.AskedBy(ctx, journeyOf(ctx).asker()), in)
+				journeyOf(ctx).note(in, out)
+				if err != nil {
+					return nil, problemOf(because(ctx, err))
+				}
+				return out, nil
+			})
+		}}
 }
 
 // reply describes the response of a raw endpoint: its media type and, for NDJSON, the type of a line.
@@ -107,22 +109,26 @@ func bytesAs(kind string) reply { return reply{kind: kind} }
 
 // raw returns an endpoint that writes its response itself. Its parameters are decoded and documented like those of a
 // typed one. The handler may return an error only if it has written nothing.
-func raw[I any](method, path string, needs Capability, where scope, summary string, maxBody int64, gives reply, h func(*API, http.ResponseWriter, *http.Request, *I) error) endpoint {
-	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody, bind: func(a *API, router huma.API, e endpoint) {
-		op := a.operation(e)
-		op.Responses = map[string]*huma.Response{"200": {Content: map[string]*huma.MediaType{gives.kind: {Schema: gives.schema(router)}}}}
-		huma.Register(router, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
-			return &huma.StreamResponse{Body: func(hc huma.Context) {
-				r, w := humago.Unwrap(hc)
-				// The read deadline applied to the body; the response may take longer. This fails only if there was no
-				// deadline.
-				_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-				if err := h(a, w, r.WithContext(ctx), in); err != nil {
-					writeProblem(w, a.log, because(ctx, err))
-				}
-			}}, nil
-		})
-	}}
+func raw[I any](method, path string, needs Capability, where scope, summary string, maxBody int64, gives reply,
+	h func(*API, http.ResponseWriter, *http.Request, *I) error) endpoint {
+	return endpoint{method: method, path: path, needs: needs, where: where, summary: summary, maxBody: maxBody,
+		bind: func(a *API, router huma.API, e endpoint) {
+			op := a.operation(e)
+			op.Responses = map[string]*huma.Response{
+				"200": {Content: map[string]*huma.MediaType{gives.kind: {Schema: gives.schema(router)}}},
+			}
+			huma.Register(router, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
+				return &huma.StreamResponse{Body: func(hc huma.Context) {
+					r, w := humago.Unwrap(hc)
+					// The read deadline applied to the body; the response may take longer. This fails only if there was no
+					// deadline.
+					_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+					if err := h(a, w, r.WithContext(ctx), in); err != nil {
+						writeProblem(w, a.log, because(ctx, err))
+					}
+				}}, nil
+			})
+		}}
 }
 
 func (g reply) schema(router huma.API) *huma.Schema {
@@ -136,7 +142,8 @@ func (a *API) operation(e endpoint) huma.Operation {
 	op := huma.Operation{
 		OperationID: operationID(e.method, e.path), Method: e.method, Path: e.path, Summary: e.summary,
 		MaxBodyBytes: e.maxBody, BodyReadTimeout: bodyReadTimeout, SkipValidateBody: true,
-		Metadata: map[string]any{"needs": e.needs, "where": e.where.name}, Extensions: map[string]any{"x-sheaf-capability": string(e.needs)},
+		Metadata:    map[string]any{"needs": e.needs, "where": e.where.name},
+		Extensions:  map[string]any{"x-sheaf-capability": string(e.needs)},
 		Middlewares: huma.Middlewares{recorded(e), a.authorized(e), a.refuseUnknown},
 	}
 	if e.table != nil {
@@ -171,7 +178,8 @@ func (a *API) refuseUnknown(hc huma.Context, next func(huma.Context)) {
 		if len(known) > 0 {
 			takes = strings.Join(known, ", ")
 		}
-		writeProblem(w, a.log, sheaf.Invalid.Errorf("%s has no query parameter %q", u.Path, name).WithField(name).WithHint("it takes: "+takes))
+		writeProblem(w, a.log, sheaf.Invalid.Errorf("%s has no query parameter %q", u.Path, name).WithField(name).
+			WithHint("it takes: "+takes))
 		return
 	}
 	next(hc)

@@ -116,7 +116,8 @@ agent { policy = "read" }`)
 				t.Errorf("a filter on the error: got %s, want no run", body)
 			}
 			if name == "after" { // its retry names the run that it comes after
-				if _, body := s.whole("POST", "/v1/job/hidden-1/retry?namespace=red", `{"failed":true}`, watcher); strings.Contains(body, printedText) {
+				if _, body := s.whole("POST", "/v1/job/hidden-1/retry?namespace=red", `{"failed":true}`, watcher); strings.Contains(body,
+					printedText) {
 					t.Errorf("a retry: got %s, want no text of a task", body)
 				}
 			}

@@ -43,7 +43,11 @@ func ran(t *testing.T, n int) (*state.Snapshot, *state.Run) {
 	apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r", JobJson: job}}})
 	for i := range n + 1 { // one more, which does not end
 		node := []string{"a", "b"}[i%2]
-		apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: node, Session: 1, First: []uint32{uint32(i)}, Count: []uint32{1}}}}}})
+		apply(
+			&fsm.Command{
+				Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: node, Session: 1,
+					First: []uint32{uint32(i)}, Count: []uint32{1}}}}},
+			})
 		if i == n {
 			break
 		}
@@ -52,8 +56,10 @@ func ran(t *testing.T, n int) (*state.Snapshot, *state.Run) {
 			outcome = sheaf.OutcomeFailed
 		}
 		apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
-			Run: "r", Generation: 1, Node: node, Session: 1, Partition: []uint32{uint32(i)}, Attempt: []uint32{1}, Outcome: []byte{byte(outcome)},
-			Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{int64(1000 + 10*i)}, DurationMs: []uint32{10}, CpuMs: []uint32{0}, PeakMemoryKib: []uint32{0}, Digest: make([]byte, 32),
+			Run: "r", Generation: 1, Node: node, Session: 1, Partition: []uint32{uint32(i)}, Attempt: []uint32{1},
+			Outcome: []byte{byte(outcome)},
+			Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{int64(1000 + 10*i)}, DurationMs: []uint32{10}, CpuMs: []uint32{0},
+			PeakMemoryKib: []uint32{0}, Digest: make([]byte, 32),
 		}}}}})
 	}
 	s := m.Store().Snapshot()
@@ -67,7 +73,8 @@ func TestTimeline(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 	a, b := got.Lanes[0], got.Lanes[1]
-	if want := "[{0 0 10 false} {2 20 10 false} {4 40 10 true}]"; fmt.Sprint(a.Tries) != want || a.Name != "host-a" || a.Failed != 1 || a.Now != 0 {
+	if want := "[{0 0 10 false} {2 20 10 false} {4 40 10 true}]"; fmt.Sprint(a.Tries) != want || a.Name != "host-a" || a.Failed != 1 ||
+		a.Now != 0 {
 		t.Errorf("%+v, want %s", a, want)
 	}
 	if b.Ended != 2 || b.Now != 1 {
@@ -76,7 +83,8 @@ func TestTimeline(t *testing.T) {
 
 	got = timelineOf(s, r, 4)
 	a, b = got.Lanes[0], got.Lanes[1]
-	if got.BucketMs != 1 || len(a.Busy) != timelineParts || a.Tries != nil || a.Busy[5] != 1 || a.Busy[15] != 0 || b.Busy[15] != 1 || slices.Max(a.Busy) != 1 {
+	if got.BucketMs != 1 || len(a.Busy) != timelineParts || a.Tries != nil || a.Busy[5] != 1 || a.Busy[15] != 0 || b.Busy[15] != 1 ||
+		slices.Max(a.Busy) != 1 {
 		t.Errorf("%+v", got)
 	}
 	if s, r = ran(t, 0); timelineOf(s, r, 4).Start != nil {

@@ -89,7 +89,8 @@ func (a *API) triesAt(ctx context.Context, n *state.Node, req *wire.ReadTriesReq
 
 func tryFrom(n *state.Node, t *wire.Try) api.Try {
 	out := api.Try{
-		Attempt: t.Attempt, Generation: t.Generation, Node: n.ID, NodeName: shownName(n), Outcome: "succeeded", Reason: t.Message, Stderr: t.Stderr,
+		Attempt: t.Attempt, Generation: t.Generation, Node: n.ID, NodeName: shownName(n), Outcome: "succeeded", Reason: t.Message,
+		Stderr:  t.Stderr,
 		Started: time.UnixMilli(t.StartedMs).UTC(), DurationMs: int64(t.DurationMs), KeptFiles: int(t.KeptFiles),
 	}
 	if t.ExitCode >= 0 {
@@ -125,7 +126,9 @@ func (a *API) earlier(ctx context.Context, snap *state.Snapshot, r *state.Run, p
 	}
 	if len(kept) > 0 {
 		slices.Reverse(kept)
-		list = append(list, api.Reason{What: fmt.Sprintf("the output of attempt %s is kept for a day: `agent job results %s -failed -partition %d -o DIR`", strings.Join(kept, ", "), r.ID, p.Index)})
+		list = append(list,
+			api.Reason{What: fmt.Sprintf("the output of attempt %s is kept for a day: `agent job results %s -failed -partition %d -o DIR`",
+				strings.Join(kept, ", "), r.ID, p.Index)})
 	}
 	return list
 }

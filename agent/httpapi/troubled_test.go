@@ -8,7 +8,8 @@ import (
 
 func TestTroubledFirst(t *testing.T) {
 	same := func(s string) string { return s }
-	l := troubledList[string, string]{rows: slices.Values(strings.Split("abcde", "")), key: same, describe: same, troubled: func(s string) bool { return strings.Contains("bde", s) }}
+	l := troubledList[string, string]{rows: slices.Values(strings.Split("abcde", "")), key: same, describe: same,
+		troubled: func(s string) bool { return strings.Contains("bde", s) }}
 	for want, p := range map[string]TroubledParams{
 		"abcde /": {}, "edcba /": {PageParams: PageParams{Reverse: true}},
 		"bdeac 3/5": {TroubledFirst: true}, "d 1/1": {PageParams{Prefix: "d"}, true},

@@ -148,11 +148,13 @@ func (a *API) awaitLeader(ctx context.Context, late <-chan time.Time, not string
 		case <-late:
 			switch {
 			case address == "" || self:
-				err = sheaf.Unavailable.New("the servers have no leader at present").WithHint("wait for an election, or ask with ?stale=true (-stale)")
+				err = sheaf.Unavailable.New("the servers have no leader at present").
+					WithHint("wait for an election, or ask with ?stale=true (-stale)")
 			case address == not:
 				err = sheaf.Unavailable.Errorf("the leader at %s does not answer", address).WithHint("try again")
 			default:
-				err = sheaf.Unavailable.Errorf("the leader at %s is not in the gossip pool", address).WithHint("check `join` in the configuration")
+				err = sheaf.Unavailable.Errorf("the leader at %s is not in the gossip pool", address).
+					WithHint("check `join` in the configuration")
 			}
 			return m, false, err
 		}

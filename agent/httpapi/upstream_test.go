@@ -65,12 +65,15 @@ func TestAClientAsksFederatedServers(t *testing.T) {
 	server := func(name, federation string, handle http.HandlerFunc, join ...string) *gossip.Pool {
 		s := httptest.NewServer(handle)
 		t.Cleanup(s.Close)
-		return pool(t, gossip.Member{Name: name, Server: name, Address: name, HTTP: s.Listener.Addr().String(), Federation: federation}, join...)
+		return pool(t, gossip.Member{Name: name, Server: name, Address: name, HTTP: s.Listener.Addr().String(), Federation: federation},
+			join...)
 	}
 	knows := server("s2", "us", func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "s2 %s %s", r.URL.Path, r.Header.Get(forwardedBy))
 	})
-	earlier := server("s1", "", func(_ http.ResponseWriter, r *http.Request) { t.Errorf("an earlier server is asked %s", r.URL.Path) }, knows.Address())
+	earlier := server("s1", "", func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("an earlier server is asked %s", r.URL.Path)
+	}, knows.Address())
 	client := pool(t, gossip.Member{Name: "client"}, knows.Address(), earlier.Address())
 	for changed := client.Changed(); len(client.Servers()) < 2; changed = client.Changed() {
 		<-changed
@@ -111,7 +114,8 @@ func TestAnEarlierClientInFront(t *testing.T) {
 		}
 		w := httptest.NewRecorder()
 		a.Handler().ServeHTTP(w, r)
-		if w.Code != want || left != (by == "") || by != "" && !strings.Contains(w.Body.String(), "there is nothing at POST /v1/region/global/agent/leave") {
+		if w.Code != want || left != (by == "") ||
+			by != "" && !strings.Contains(w.Body.String(), "there is nothing at POST /v1/region/global/agent/leave") {
 			t.Errorf("passed on by %q: %d %s, left: %t", by, w.Code, w.Body, left)
 		}
 		left = false

@@ -28,7 +28,8 @@ func TestFollow(t *testing.T) {
 	log.Debug("detail", slog.Group("g", "a", "b"))
 	log.WithGroup("run").Warn("careful", "id", "x")
 	got := fmt.Sprint(drain(debug))
-	for _, want := range []string{"INFO before map[n:1 part:http]", "DEBUG detail map[g.a:b part:http]", "WARN careful map[part:http run.id:x]"} {
+	for _, want := range []string{"INFO before map[n:1 part:http]", "DEBUG detail map[g.a:b part:http]",
+		"WARN careful map[part:http run.id:x]"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s is missing in %s", want, got)
 		}

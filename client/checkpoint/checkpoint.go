@@ -71,7 +71,8 @@ func Open(path string) (damaged error, f *File, err error) {
 func open(path string) (*File, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: openTimeout, NoFreelistSync: true})
 	if errors.Is(err, bolterrors.ErrTimeout) {
-		return nil, sheaf.Conflict.Errorf("another process uses %s", filepath.Dir(path)).WithHint("stop it, or give this agent a data directory of its own")
+		return nil, sheaf.Conflict.Errorf("another process uses %s", filepath.Dir(path)).
+			WithHint("stop it, or give this agent a data directory of its own")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open checkpoint %s: %w", path, err)
@@ -140,7 +141,8 @@ func readable(b *bbolt.Bucket) error {
 	}
 	text := string(b.Get(formatKey))
 	if n, err := strconv.Atoi(text); text != "" && (err != nil || n > format) {
-		return sheaf.Conflict.Errorf("the client's data directory was written by a newer version (format %s, this one reads %d)", text, format).WithField("data_dir").WithHint("start that version, or give this one a data directory of its own")
+		return sheaf.Conflict.Errorf("the client's data directory was written by a newer version (format %s, this one reads %d)",
+			text, format).WithField("data_dir").WithHint("start that version, or give this one a data directory of its own")
 	}
 	return nil
 }

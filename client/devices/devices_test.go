@@ -78,7 +78,8 @@ func TestInventory(t *testing.T) {
 		t.Errorf("a program gets %v, want %v", got.Env, want)
 	}
 	var edits specs.ContainerEdits
-	if err := json.Unmarshal(got.EditsJson, &edits); err != nil || len(edits.DeviceNodes) != 2 || edits.DeviceNodes[1].HostPath != "/dev/full" {
+	if err := json.Unmarshal(got.EditsJson, &edits); err != nil || len(edits.DeviceNodes) != 2 ||
+		edits.DeviceNodes[1].HostPath != "/dev/full" {
 		t.Errorf("a container gets %s: %v", got.EditsJson, err)
 	}
 	if _, err := v.Equip([]string{"example.com/gpu=7"}); err == nil {
@@ -90,8 +91,10 @@ func TestInventory(t *testing.T) {
 func TestChanges(t *testing.T) {
 	r, dir, log := reader(t)
 	file, node := filepath.Join(dir, "x.json"), filepath.Join(dir, "node")
-	text := `{"cdiVersion": "0.5.0", "kind": "example.com/card", "devices": [{"name": "a", "containerEdits": {"deviceNodes": [{"path": "` + node + `"}]}}]}`
-	write(t, filepath.Join(dir, "odd.json"), `{"cdiVersion": "0.5.0", "kind": "example.com/x", "devices": [{"name": "a", "containerEdits": {"mounts": [null]}}]}`)
+	text := `{"cdiVersion": "0.5.0", "kind": "example.com/card", "devices": [{"name": "a", "containerEdits": {"deviceNodes": [{"path": "` +
+		node + `"}]}}]}`
+	write(t, filepath.Join(dir, "odd.json"),
+		`{"cdiVersion": "0.5.0", "kind": "example.com/x", "devices": [{"name": "a", "containerEdits": {"mounts": [null]}}]}`)
 	if n := len(r.Read(t.Context()).Working()); n != 0 {
 		t.Fatalf("found %d devices in empty directories", n)
 	}
@@ -138,7 +141,8 @@ const nvidia = `{"cdiVersion": "0.5.0", "kind": "nvidia.com/gpu", "containerEdit
 func TestNVIDIA(t *testing.T) {
 	r, dir, log := reader(t)
 	write(t, filepath.Join(dir, "nvidia.json"), nvidia)
-	write(t, r.root+"/proc/driver/nvidia/gpus/0000:07:00.0/information", "Model: \t\t NVIDIA A100-SXM4-40GB\nIRQ:   \t\t 232\nGPU UUID: \t GPU-aaa\nBus Location: \t 0000:07:00.0\nDevice Minor: \t 0\n")
+	write(t, r.root+"/proc/driver/nvidia/gpus/0000:07:00.0/information",
+		"Model: \t\t NVIDIA A100-SXM4-40GB\nIRQ:   \t\t 232\nGPU UUID: \t GPU-aaa\nBus Location: \t 0000:07:00.0\nDevice Minor: \t 0\n")
 	answers := true
 	r.smi = func(_ context.Context, args ...string) (string, error) {
 		switch {
@@ -159,14 +163,16 @@ func TestNVIDIA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"NVIDIA_VISIBLE_DEVICES=void", "SHEAF_DEVICES=nvidia.com/gpu=0,nvidia.com/gpu=1:1", "CUDA_DEVICE_ORDER=PCI_BUS_ID", "CUDA_VISIBLE_DEVICES=GPU-aaa,MIG-ddd"}; !slices.Equal(got.Env, want) {
+	if want := []string{"NVIDIA_VISIBLE_DEVICES=void", "SHEAF_DEVICES=nvidia.com/gpu=0,nvidia.com/gpu=1:1", "CUDA_DEVICE_ORDER=PCI_BUS_ID",
+		"CUDA_VISIBLE_DEVICES=GPU-aaa,MIG-ddd"}; !slices.Equal(got.Env, want) {
 		t.Errorf("a program gets %v, want %v", got.Env, want)
 	}
 	if _, err := v.Equip([]string{"nvidia.com/gpu=1"}); err == nil {
 		t.Error("a card in MIG mode was given out as a whole")
 	}
 	answers = false
-	if got := r.Read(t.Context()).Attributes()[sheaf.DevicesAttribute]; !strings.Contains(got, "1 nvidia.com/gpu 40GiB NVIDIA A100-SXM4-40GB") {
+	if got := r.Read(t.Context()).Attributes()[sheaf.DevicesAttribute]; !strings.Contains(got,
+		"1 nvidia.com/gpu 40GiB NVIDIA A100-SXM4-40GB") {
 		t.Errorf("while nvidia-smi hangs, devices are %q", got)
 	}
 	if !strings.Contains(log.String(), "timed out") {
@@ -177,7 +183,8 @@ func TestNVIDIA(t *testing.T) {
 // TestKernelDrivers reads the model and memory of cards whose driver is part of the kernel.
 func TestKernelDrivers(t *testing.T) {
 	r, dir, _ := reader(t)
-	write(t, filepath.Join(dir, "amd.json"), `{"cdiVersion": "0.6.0", "kind": "amd.com/gpu", "devices": [{"name": "0", "containerEdits": {"deviceNodes": [{"path": "/dev/dri/renderD128"}]}}]}`)
+	write(t, filepath.Join(dir, "amd.json"),
+		`{"cdiVersion": "0.6.0", "kind": "amd.com/gpu", "devices": [{"name": "0", "containerEdits": {"deviceNodes": [{"path": "/dev/dri/renderD128"}]}}]}`)
 	write(t, r.root+"/sys/class/drm/renderD128/device/product_name", "AMD Instinct MI300X\n")
 	write(t, r.root+"/sys/class/drm/renderD128/device/mem_info_vram_total", "206141652992\n")
 	d := r.Read(t.Context()).devices[0]

@@ -64,7 +64,8 @@ func (r *Reader) learnNVIDIA(ctx context.Context, v *Inventory) {
 	// The tools list a card in MIG mode beside its parts.
 	var whole []*device
 	for _, d := range v.devices {
-		if isNVIDIA(d) && !isPart(d) && slices.ContainsFunc(v.devices, func(p *device) bool { return isNVIDIA(p) && isPart(p) && partOf(p, d) }) {
+		if isNVIDIA(d) && !isPart(d) &&
+			slices.ContainsFunc(v.devices, func(p *device) bool { return isNVIDIA(p) && isPart(p) && partOf(p, d) }) {
 			for _, name := range d.Names {
 				delete(v.byName, name)
 			}

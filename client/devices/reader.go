@@ -71,7 +71,8 @@ func (r *Reader) Read(ctx context.Context) *Inventory {
 // add adds a device, or another name of one.
 func (v *Inventory) add(name string, d *cdi.Device) {
 	spec := d.GetSpec()
-	x := &device{Device: execution.Device{Names: []string{name}, NodeDevice: sheaf.NodeDevice{Kind: spec.Kind, Count: 1}}, spec: spec, edits: &d.ContainerEdits}
+	x := &device{Device: execution.Device{Names: []string{name}, NodeDevice: sheaf.NodeDevice{Kind: spec.Kind, Count: 1}}, spec: spec,
+		edits: &d.ContainerEdits}
 	if i := slices.IndexFunc(v.devices, func(y *device) bool {
 		return y.Kind == x.Kind && (reflect.DeepEqual(*y.edits, *x.edits) || sameCard(x, y))
 	}); i >= 0 {

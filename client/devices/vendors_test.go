@@ -66,7 +66,8 @@ func TestMissingFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			v := r.Look(t.Context())
-			if got := v != nil && working(v) == "" && strings.Contains(v.Attributes()[sheaf.UnhealthyDevicesAttribute], file); got != c.needed {
+			if got := v != nil && working(v) == "" &&
+				strings.Contains(v.Attributes()[sheaf.UnhealthyDevicesAttribute], file); got != c.needed {
 				t.Errorf("%s without the file: got unhealthy = %v, want %v", text, got, c.needed)
 			}
 			write(t, file, "")

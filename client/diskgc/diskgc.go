@@ -1,7 +1,7 @@
 // Package diskgc keeps free space on the disk of a client's data directory. Above a limit it first removes
-// outputs of failed attempts, and files that were fetched from elsewhere, since they can be fetched again. Then it asks the servers to delete
-// finished runs with their data here. It never touches data of a live run. If deleting all finished runs
-// would not be enough, it deletes none: others have filled the disk, and have to clear it.
+// outputs of failed attempts, and files that were fetched from elsewhere, since they can be fetched again. Then it asks the servers to
+// delete finished runs with their data here. It never touches data of a live run. If deleting all finished runs would not be enough, it
+// deletes none: others have filled the disk, and have to clear it.
 package diskgc
 
 import (
@@ -120,7 +120,8 @@ func (k *Keeper) look(ctx context.Context) error {
 		if !helps {
 			level = slog.LevelError // others have filled the disk
 		}
-		k.Logger.Log(ctx, level, "disk usage is over its limit", "used", u.Bytes, "free", u.FreeBytes, "files", u.Files, "of runs", all.Bytes, "deleting finished runs", helps)
+		k.Logger.Log(ctx, level, "disk usage is over its limit", "used", u.Bytes, "free", u.FreeBytes, "files", u.Files, "of runs",
+			all.Bytes, "deleting finished runs", helps)
 	}
 	if helps {
 		k.Ask(bytes, files, runs)

@@ -107,7 +107,8 @@ func TestExactAccounting(t *testing.T) {
 						t.Fatalf("result of killed partition %d was sent", res.Partition)
 					}
 					answered[res.Partition] = true
-					c.Answered(&wire.Answers{Run: "r", Partition: []uint32{res.Partition}, Attempt: []uint32{1}, Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}})
+					c.Answered(&wire.Answers{Run: "r", Partition: []uint32{res.Partition}, Attempt: []uint32{1},
+						Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}})
 				}
 				sent = nil
 			},

@@ -129,7 +129,8 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 			c.fx.Leave = append(c.fx.Leave, w.ahead)
 		}
 		e.Result = newResult(e)
-		e.Result.fail(sheaf.OutcomeFailed, sheaf.FailDisk, "its shard of "+sheaf.Size(w.bytes).String()+" and its disk of "+r.Limits.Disk.String()+" are more than this node has")
+		e.Result.fail(sheaf.OutcomeFailed, sheaf.FailDisk,
+			"its shard of "+sheaf.Size(w.bytes).String()+" and its disk of "+r.Limits.Disk.String()+" are more than this node has")
 		c.store(e)
 		return
 	}
@@ -236,7 +237,8 @@ func (c *Core) assignChore(r *Run, x *wire.Executions, now time.Time) {
 		if r.chores[k] != nil {
 			continue
 		}
-		r.chores[k] = &Execution{Run: r, Kind: x.Kind, Attempt: attempt, Generation: x.Generation, ID: ownID(r.ID, x.Kind, attempt), Begun: now}
+		r.chores[k] = &Execution{Run: r, Kind: x.Kind, Attempt: attempt, Generation: x.Generation, ID: ownID(r.ID, x.Kind, attempt),
+			Begun: now}
 	}
 	c.beginChores(now)
 }

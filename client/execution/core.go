@@ -107,7 +107,8 @@ func (c *Core) Waiting() int {
 func (c *Core) AddRun(spec Spec, prepare bool) *Run {
 	r := c.runs[spec.ID]
 	if r == nil {
-		r = &Run{Spec: spec, live: map[uint64]*Execution{}, going: map[uint32]int{}, ended: map[uint64]*Result{}, chores: map[choreKey]*Execution{}, pass: c.floor}
+		r = &Run{Spec: spec, live: map[uint64]*Execution{}, going: map[uint32]int{}, ended: map[uint64]*Result{},
+			chores: map[choreKey]*Execution{}, pass: c.floor}
 		c.runs[spec.ID] = r
 	}
 	r.Spec = spec

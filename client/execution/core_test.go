@@ -21,7 +21,8 @@ func node(slots int) *Core {
 }
 
 func spec(id string, change ...func(*Spec)) Spec {
-	s := Spec{ID: sheaf.RunID(id), Generation: 1, Driver: "mock", Weight: 50, Limits: sheaf.Resources{Memory: 128 << 20, Disk: 256 << 20, Pids: 256}}
+	s := Spec{ID: sheaf.RunID(id), Generation: 1, Driver: "mock", Weight: 50,
+		Limits: sheaf.Resources{Memory: 128 << 20, Disk: 256 << 20, Pids: 256}}
 	for _, f := range change {
 		f(&s)
 	}
@@ -254,7 +255,8 @@ func TestShardBytesCount(t *testing.T) {
 	if len(fx.Stage) != 1 {
 		t.Fatalf("%d begin after the disk was given back, want 1", len(fx.Stage))
 	}
-	if len(fx.Store) != 1 || fx.Store[0].Result.Failure != sheaf.FailDisk || !strings.Contains(fx.Store[0].Result.Text.Message, "more than this node has") {
+	if len(fx.Store) != 1 || fx.Store[0].Result.Failure != sheaf.FailDisk ||
+		!strings.Contains(fx.Store[0].Result.Text.Message, "more than this node has") {
 		t.Fatalf("a shard larger than the node is not refused: %+v", fx.Store)
 	}
 }
@@ -282,7 +284,8 @@ func TestTimeoutThenKill(t *testing.T) {
 	}
 	x.Run.OnExit, x.Run.Ignore = []int{143}, []int{143} // on_exit covers only exits of the program itself
 	c.Exited(&driverpb.Exited{Execution: x.ID, ExitCode: 143, Signal: "SIGTERM"})
-	if r := effects(c, t0).Store[0].Result; r.Failure != sheaf.FailTimeout || r.Ignored || r.Text.Message != "killed: over its timeout of 1s" {
+	if r := effects(c, t0).Store[0].Result; r.Failure != sheaf.FailTimeout || r.Ignored ||
+		r.Text.Message != "killed: over its timeout of 1s" {
 		t.Fatalf("reported as %v: %q", r.Failure, r.Text.Message)
 	}
 }
@@ -298,10 +301,14 @@ func TestOutcomes(t *testing.T) {
 		{&driverpb.Exited{ExitCode: 7}, sheaf.FailExit, "exit code 7"}, // ignored by the job; the servers say so
 		{&driverpb.Exited{ExitCode: 139, Signal: "SIGSEGV"}, sheaf.FailSignal, "ended by SIGSEGV (exit code 139)"},
 		{&driverpb.Exited{ExitCode: 134, Signal: "SIGABRT"}, sheaf.FailExit, "ended by SIGABRT (exit code 134)"}, // on_exit names it
-		{&driverpb.Exited{ExitCode: -1, Signal: "SIGKILL", OutOfMemory: true}, sheaf.FailMemory, "killed: over its memory limit of 128MiB (raise resources.memory)"},
-		{&driverpb.Exited{ExitCode: 0, OutOfMemory: true}, sheaf.FailMemory, "exit code 0, but one of its processes was killed over the memory limit of 128MiB (raise resources.memory)"},
-		{&driverpb.Exited{ExitCode: 2, OutOfPids: true}, sheaf.FailPids, "failed at its limit of 256 processes (exit code 2; raise resources.pids)"},
-		{&driverpb.Exited{ExitCode: -1, NotStarted: true, Error: "no such program"}, sheaf.FailDriver, "could not be started: no such program"},
+		{&driverpb.Exited{ExitCode: -1, Signal: "SIGKILL", OutOfMemory: true}, sheaf.FailMemory,
+			"killed: over its memory limit of 128MiB (raise resources.memory)"},
+		{&driverpb.Exited{ExitCode: 0, OutOfMemory: true}, sheaf.FailMemory,
+			"exit code 0, but one of its processes was killed over the memory limit of 128MiB (raise resources.memory)"},
+		{&driverpb.Exited{ExitCode: 2, OutOfPids: true}, sheaf.FailPids,
+			"failed at its limit of 256 processes (exit code 2; raise resources.pids)"},
+		{&driverpb.Exited{ExitCode: -1, NotStarted: true, Error: "no such program"}, sheaf.FailDriver,
+			"could not be started: no such program"},
 		{&driverpb.Exited{ExitCode: -1, Error: "lost its pipe"}, sheaf.FailDriver, "lost its pipe"},
 	} {
 		c := node(1)
@@ -317,7 +324,8 @@ func TestOutcomes(t *testing.T) {
 		if tc.kind == sheaf.FailNone {
 			want = sheaf.OutcomeSucceeded
 		}
-		if ignored := tc.exit.ExitCode == 7; r.Ignored != ignored || (r.Digest != [32]byte{}) != (ignored || want == sheaf.OutcomeSucceeded) {
+		if ignored := tc.exit.ExitCode == 7; r.Ignored != ignored ||
+			(r.Digest != [32]byte{}) != (ignored || want == sheaf.OutcomeSucceeded) {
 			t.Errorf("%v: ignored %v, digest %x", tc.exit, r.Ignored, r.Digest)
 		}
 		if r.Outcome != want || r.Failure != tc.kind || msg != tc.msg {
@@ -494,7 +502,8 @@ func TestResultsGoTogether(t *testing.T) {
 					n += len(list)
 					for _, r := range list {
 						if x.answers {
-							c.Answered(&wire.Answers{Run: "r", Partition: []uint32{r.Partition}, Attempt: []uint32{r.Attempt}, Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}})
+							c.Answered(&wire.Answers{Run: "r", Partition: []uint32{r.Partition}, Attempt: []uint32{r.Attempt},
+								Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}})
 						}
 					}
 				}

@@ -16,7 +16,8 @@ import (
 func gpus(models ...string) []Device {
 	var list []Device
 	for i, m := range models {
-		list = append(list, Device{Names: []string{fmt.Sprint("x/gpu=", i), "x/gpu=GPU-" + fmt.Sprint(i)}, NodeDevice: sheaf.NodeDevice{Kind: "x/gpu", Model: m, Memory: sheaf.Size(len(m)) * 10 << 30, Count: 1}})
+		list = append(list, Device{Names: []string{fmt.Sprint("x/gpu=", i), "x/gpu=GPU-" + fmt.Sprint(i)},
+			NodeDevice: sheaf.NodeDevice{Kind: "x/gpu", Model: m, Memory: sheaf.Size(len(m)) * 10 << 30, Count: 1}})
 	}
 	return list
 }

@@ -40,7 +40,8 @@ func (f *Effects) Empty() bool {
 	return len(f.Prepare) == 0 && len(f.Fetch) == 0 && len(f.Stage) == 0 && len(f.Start) == 0 &&
 		len(f.Stop) == 0 && len(f.Harvest) == 0 && len(f.Store) == 0 && len(f.Send) == 0 &&
 		len(f.Keep) == 0 && len(f.Drop) == 0 && len(f.Own) == 0 && len(f.End) == 0 &&
-		len(f.Forget) == 0 && len(f.Reports) == 0 && len(f.Save) == 0 && len(f.Watch) == 0 && len(f.Hung) == 0 && len(f.Unstage) == 0 && len(f.Leave) == 0 && len(f.Ahead) == 0 &&
+		len(f.Forget) == 0 && len(f.Reports) == 0 && len(f.Save) == 0 && len(f.Watch) == 0 && len(f.Hung) == 0 && len(f.Unstage) == 0 &&
+		len(f.Leave) == 0 && len(f.Ahead) == 0 &&
 		len(f.StageAhead) == 0
 }
 

@@ -48,7 +48,8 @@ func cause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) {
 		return sheaf.FailDriver, "could not be started: " + said(x.Error, "the driver gives no reason")
 	case x.ExitCode == 0 && x.Signal == "" && x.Error == "" && x.OutOfMemory:
 		// For example one step of a pipeline, so that the rest of its output is missing.
-		return sheaf.FailMemory, fmt.Sprintf("exit code 0, but one of its processes was killed over the memory limit of %v (raise resources.memory)", l.Memory)
+		return sheaf.FailMemory,
+			fmt.Sprintf("exit code 0, but one of its processes was killed over the memory limit of %v (raise resources.memory)", l.Memory)
 	case x.ExitCode == 0 && x.Signal == "" && x.Error == "":
 		return sheaf.FailNone, ""
 	case x.OutOfMemory:

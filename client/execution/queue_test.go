@@ -45,7 +45,8 @@ func TestQueueAgainstList(t *testing.T) {
 				}
 			},
 			"remove": func(t *rapid.T) {
-				s := span{first: rapid.Uint32Range(0, next).Draw(t, "first"), count: rapid.Uint32Range(0, 20).Draw(t, "count"), attempt: rapid.Uint32Range(1, 2).Draw(t, "attempt")}
+				s := span{first: rapid.Uint32Range(0, next).Draw(t, "first"), count: rapid.Uint32Range(0, 20).Draw(t, "count"),
+					attempt: rapid.Uint32Range(1, 2).Draw(t, "attempt")}
 				var keep []item
 				for _, x := range list {
 					if x.attempt != s.attempt || x.partition < s.first || x.partition >= s.end() {

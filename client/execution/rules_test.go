@@ -16,7 +16,8 @@ func attempt(x *wire.Executions, n uint32) *wire.Executions {
 }
 
 func answer(x *Execution, v wire.Verdict) *wire.Answers {
-	return &wire.Answers{Run: string(x.Run.ID), Generation: 1, Partition: []uint32{x.Partition}, Attempt: []uint32{x.Attempt}, Verdict: []byte{byte(v)}, Index: 9}
+	return &wire.Answers{Run: string(x.Run.ID), Generation: 1, Partition: []uint32{x.Partition}, Attempt: []uint32{x.Attempt},
+		Verdict: []byte{byte(v)}, Index: 9}
 }
 
 // TestOneAttemptAtATime: while an attempt is running, no other attempt at the same partition begins, and
@@ -120,7 +121,8 @@ func TestIgnoredFailure(t *testing.T) {
 		effects(c, t0)
 		c.Stored(x)
 		s := effects(c, t0).Send
-		if len(s) != 1 || s[0].Outcome != sheaf.OutcomeFailed || s[0].Failure != sheaf.FailExit || s[0].ExitCode != 7 || s[0].Digest != [32]byte{1} {
+		if len(s) != 1 || s[0].Outcome != sheaf.OutcomeFailed || s[0].Failure != sheaf.FailExit || s[0].ExitCode != 7 ||
+			s[0].Digest != [32]byte{1} {
 			t.Fatalf("sent as %+v", s)
 		}
 		c.Answered(answer(x, verdict))

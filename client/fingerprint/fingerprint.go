@@ -72,7 +72,8 @@ func resources(o Options, allowed cgroup.Allowance, mhz int) (sheaf.Resources, e
 		memory = min(memory, sheaf.Size(allowed.Memory))
 	}
 	r.Memory = pick(o.Override.Memory, memory, o.Reserve.Memory)
-	r.Pids = pick(o.Override.Pids, pids(readFile("/proc/sys/kernel/pid_max"), readFile("/proc/sys/kernel/threads-max"), allowed.Pids), o.Reserve.Pids)
+	r.Pids = pick(o.Override.Pids, pids(readFile("/proc/sys/kernel/pid_max"), readFile("/proc/sys/kernel/threads-max"), allowed.Pids),
+		o.Reserve.Pids)
 	var st unix.Statfs_t
 	if err := unix.Statfs(o.DataDir, &st); err != nil {
 		return r, fmt.Errorf("measure the disk of %s: %w", o.DataDir, err)

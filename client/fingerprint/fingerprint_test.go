@@ -118,7 +118,8 @@ func TestThisMachine(t *testing.T) {
 	if r.CPU <= 0 || r.Memory <= 1<<20 || r.Disk <= 0 || r.Pids != 77 {
 		t.Errorf("resources are %+v", r)
 	}
-	if fp.Attributes["cpu.arch"] != runtime.GOARCH || fp.Attributes["rack"] != "r1" || fp.Attributes["kernel.version"] == "" || fp.Attributes["cgroup.version"] == "" || fp.Attributes["cgroup.limits"] != "none" {
+	if fp.Attributes["cpu.arch"] != runtime.GOARCH || fp.Attributes["rack"] != "r1" || fp.Attributes["kernel.version"] == "" ||
+		fp.Attributes["cgroup.version"] == "" || fp.Attributes["cgroup.limits"] != "none" {
 		t.Errorf("attributes are %v", fp.Attributes)
 	}
 	if _, err := Measure(Options{DataDir: "/nonexistent"}); err == nil {

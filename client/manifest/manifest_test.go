@@ -37,7 +37,8 @@ func (s *stream) Recv() (*wire.ManifestChunk, error) {
 	return &wire.ManifestChunk{First: uint32(c.First), Count: uint32(c.Count), Data: c.Data}, nil
 }
 
-func (s *servers) ReadManifest(_ context.Context, req *wire.ReadManifestRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[wire.ManifestChunk], error) {
+func (s *servers) ReadManifest(_ context.Context, req *wire.ReadManifestRequest,
+	_ ...grpc.CallOption) (grpc.ServerStreamingClient[wire.ManifestChunk], error) {
 	s.calls++
 	if req.Count == 0 || int(req.First)+int(req.Count) > s.total {
 		s.t.Errorf("asked for %d+%d of %d partitions", req.First, req.Count, s.total)

@@ -26,7 +26,8 @@ const (
 )
 
 // headed adds missing headers to the files of partitions. headers has the number of lines by output.
-func (m *Merge) headed(ctx context.Context, headers map[string]int, recorded iter.Seq2[merge.Partition, error]) iter.Seq2[merge.Partition, error] {
+func (m *Merge) headed(ctx context.Context, headers map[string]int,
+	recorded iter.Seq2[merge.Partition, error]) iter.Seq2[merge.Partition, error] {
 	return func(yield func(merge.Partition, error) bool) {
 		var waiting []merge.Partition
 		files := 0
@@ -71,7 +72,8 @@ func (m *Merge) readHeaders(ctx context.Context, headers map[string]int, of []me
 			g.Go(func() error {
 				part := sheaf.Part{Partition: p.Index, Attempt: p.Attempt, Node: p.Node}
 				if err := m.readHeader(ctx, f, part, lines); err != nil {
-					return fmt.Errorf("read the header of %q in the output of partition %d (attempt %d, node %s): %w", output.Clip(f.Path), p.Index, p.Attempt, p.Node, err)
+					return fmt.Errorf("read the header of %q in the output of partition %d (attempt %d, node %s): %w",
+						output.Clip(f.Path), p.Index, p.Attempt, p.Node, err)
 				}
 				return nil
 			})

@@ -183,7 +183,8 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(datatoken.With(ctx, token))
-	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(run), Partition: uint32(as), Attempt: p.Attempt, Output: f.Output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
+	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(run), Partition: uint32(as), Attempt: p.Attempt, Output: f.Output,
+		Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
 	if err != nil {
 		cancel()
 		done()

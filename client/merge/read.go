@@ -106,7 +106,8 @@ type origin struct{ node, run uint32 } // indexes into the message; run 0 is the
 
 // readBatch reads the manifests of one message, those of each origin in one pass. Done means that the reader
 // has ended.
-func (m *Merge) readBatch(ctx context.Context, outs *wire.Outputs, from *uint32, yield func(merge.Partition, error) bool) (done bool, err error) {
+func (m *Merge) readBatch(ctx context.Context, outs *wire.Outputs, from *uint32,
+	yield func(merge.Partition, error) bool) (done bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	spans := map[origin][]store.Span{}
@@ -114,7 +115,8 @@ func (m *Merge) readBatch(ctx context.Context, outs *wire.Outputs, from *uint32,
 	for i, p := range outs.Partition {
 		o, as := madeAs(outs, i)
 		if int(o.node) >= len(outs.Nodes) || int(o.run) > len(outs.Runs) {
-			return false, status.Errorf(codes.InvalidArgument, "the servers' list of outputs does not name the node or run of partition %d", p)
+			return false, status.Errorf(codes.InvalidArgument, "the servers' list of outputs does not name the node or run of partition %d",
+				p)
 		}
 		if [32]byte(outs.Digest[32*i:]) == noFiles {
 			continue
@@ -217,7 +219,8 @@ func (u *unread) Unwrap() error { return u.error }
 // manifestOf returns the files of an output after comparing its manifest with the committed digest. Another
 // node has already checked its own manifest. If that one differs, the node committed a digest that its output
 // does not have, and a retry cannot help.
-func (m *Merge) manifestOf(next func() (store.Record, error, bool), want merge.Partition, run sheaf.RunID, as int, digest [32]byte) ([]sheaf.File, error) {
+func (m *Merge) manifestOf(next func() (store.Record, error, bool), want merge.Partition, run sheaf.RunID, as int,
+	digest [32]byte) ([]sheaf.File, error) {
 	of := func(err error) error {
 		return fmt.Errorf("output of partition %d (attempt %d, node %s): %w", want.Index, want.Attempt, want.Node, err)
 	}
@@ -260,7 +263,8 @@ func (m *Merge) remote(ctx context.Context, id sheaf.NodeID, run sheaf.RunID, sp
 		defer cancel()
 		req := &wire.ReadRecordsRequest{Run: string(run)}
 		for _, s := range spans {
-			req.First, req.Count, req.Attempt = append(req.First, uint32(s.First)), append(req.Count, uint32(s.Count)), append(req.Attempt, s.Attempt)
+			req.First, req.Count, req.Attempt = append(req.First, uint32(s.First)), append(req.Count, uint32(s.Count)),
+				append(req.Attempt, s.Attempt)
 		}
 		recv, err := wire.Records(ctx, peer, req, wire.MaxManifest)
 		if err != nil {
@@ -276,7 +280,8 @@ func (m *Merge) remote(ctx context.Context, id sheaf.NodeID, run sheaf.RunID, sp
 				yield(store.Record{}, err)
 				return
 			}
-			rec := store.Record{Partition: int(r.GetPartition()), Attempt: r.GetAttempt(), ExitCode: r.GetExitCode(), Manifest: r.GetManifestJson()}
+			rec := store.Record{Partition: int(r.GetPartition()), Attempt: r.GetAttempt(), ExitCode: r.GetExitCode(),
+				Manifest: r.GetManifestJson()}
 			if !yield(rec, nil) {
 				return
 			}

@@ -37,7 +37,8 @@ type committed struct {
 	digest [32]byte
 }
 
-func (c *committed) ReadOutputs(context.Context, *wire.ReadOutputsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
+func (c *committed) ReadOutputs(context.Context, *wire.ReadOutputsRequest,
+	...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
 	return &replies[wire.Outputs]{left: []*wire.Outputs{{
 		Partition: []uint32{0}, Attempt: []uint32{1}, Node: []uint32{0}, Nodes: []string{c.node}, Digest: c.digest[:],
 	}}}, nil
@@ -50,13 +51,15 @@ type keeper struct {
 	merged   []byte
 }
 
-func (k *keeper) ReadRecords(context.Context, *wire.ReadRecordsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[wire.ReadRecordsReply], error) {
+func (k *keeper) ReadRecords(context.Context, *wire.ReadRecordsRequest,
+	...grpc.CallOption) (grpc.ServerStreamingClient[wire.ReadRecordsReply], error) {
 	return &replies[wire.ReadRecordsReply]{left: []*wire.ReadRecordsReply{{Partition: 0, Attempt: 1, ManifestJson: k.manifest}}}, nil
 }
 
 // oneFile returns a manifest of one file.
 func oneFile() []byte {
-	m := output.Manifest{Files: []sheaf.File{{Output: "out", Path: "a/b", Size: 3, SHA256: strings.Repeat("0a", 32), Mode: 0o644}}, Bytes: 3}
+	m := output.Manifest{Files: []sheaf.File{{Output: "out", Path: "a/b", Size: 3, SHA256: strings.Repeat("0a", 32), Mode: 0o644}},
+		Bytes: 3}
 	return m.Encode()
 }
 
@@ -69,7 +72,8 @@ func TestCommittedDigestIsHeldAgainstTheOutput(t *testing.T) {
 		wants  string // expected error; empty for none
 	}{
 		"the committed one": {output.Digest(manifest), ""},
-		"another":           {output.Digest([]byte("made up\n")), "output of partition 0 (attempt 1, node other): its manifest is not the one that was committed"},
+		"another": {output.Digest([]byte("made up\n")),
+			"output of partition 0 (attempt 1, node other): its manifest is not the one that was committed"},
 	} {
 		m := &Merge{
 			Run: "r", Job: &sheaf.Job{}, Node: "here", Logger: slog.New(slog.DiscardHandler),
@@ -111,7 +115,8 @@ func TestOwnOutputThatDiffersIsMadeAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	manifest := oneFile()
-	if err := st.Append(store.Record{Partition: 0, Attempt: 1, Outcome: sheaf.OutcomeSucceeded, Manifest: manifest, Digest: output.Digest(manifest)}, nil); err != nil {
+	if err := st.Append(store.Record{Partition: 0, Attempt: 1, Outcome: sheaf.OutcomeSucceeded, Manifest: manifest,
+		Digest: output.Digest(manifest)}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Sync(); err != nil {

@@ -27,7 +27,8 @@ func (m *Merge) unchanged(ctx context.Context, first *wire.Outputs) (*wire.SealR
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		m.Logger.Warn("cannot reuse the merged manifest of an earlier run; merging the outputs", "run", m.Run, "earlier", first.Unchanged, "error", err)
+		m.Logger.Warn("cannot reuse the merged manifest of an earlier run; merging the outputs", "run", m.Run, "earlier", first.Unchanged,
+			"error", err)
 		return nil, nil
 	}
 	return m.sealing(first.SealedDigest, first.GetFiles(), first.GetBytes()), nil

@@ -24,7 +24,8 @@ type knowing struct {
 	sealed *wire.SealResultRequest
 }
 
-func (k *knowing) ReadOutputs(ctx context.Context, req *wire.ReadOutputsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
+func (k *knowing) ReadOutputs(ctx context.Context, req *wire.ReadOutputsRequest,
+	opts ...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
 	st, err := k.committed.ReadOutputs(ctx, req, opts...)
 	r := st.(*replies[wire.Outputs])
 	r.left = append([]*wire.Outputs{k.before}, r.left...)
@@ -37,7 +38,8 @@ func (k *knowing) SealResult(_ context.Context, req *wire.SealResultRequest, _ .
 }
 
 // ReadResult returns the merged manifest of the other node.
-func (k *keeper) ReadResult(context.Context, *wire.ReadResultRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[wire.ResultPiece], error) {
+func (k *keeper) ReadResult(context.Context, *wire.ReadResultRequest,
+	...grpc.CallOption) (grpc.ServerStreamingClient[wire.ResultPiece], error) {
 	half := len(k.merged) / 2
 	return &replies[wire.ResultPiece]{left: []*wire.ResultPiece{{Data: k.merged[:half]}, {Data: k.merged[half:]}}}, nil
 }
@@ -88,8 +90,10 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 			servers.before = &wire.Outputs{}
 		}
 		m := &Merge{
-			Run: "r", Generation: 1, Attempt: 2, Node: "here", Store: own, Stores: s.Run, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
-			Job:    &sheaf.Job{Reuse: true, Outputs: []sheaf.Output{{Name: "out", Path: "/out"}, {Name: "t", Path: "/t", Header: c.header}}},
+			Run: "r", Generation: 1, Attempt: 2, Node: "here", Store: own, Stores: s.Run, Dir: t.TempDir(),
+			Logger: slog.New(slog.DiscardHandler),
+			Job: &sheaf.Job{Reuse: true,
+				Outputs: []sheaf.Output{{Name: "out", Path: "/out"}, {Name: "t", Path: "/t", Header: c.header}}},
 			Leader: func(context.Context) (wire.ServersClient, uint64, error) { return servers, 1, nil },
 			Peer: func(sheaf.NodeID) (wire.NodesClient, func(), error) {
 				return &keeper{manifest: manifest, merged: c.there}, func() {}, nil
@@ -107,7 +111,8 @@ func TestUnchangedResultIsTakenOver(t *testing.T) {
 		got, err := io.ReadAll(f)
 		f.Close()
 		sum := sha256.Sum256(got)
-		if err != nil || !bytes.Equal(servers.sealed.GetDigest(), sum[:]) || bytes.Equal(got, merged) != c.taken || !c.taken && servers.sealed.GetFiles() != 1 || c.taken && servers.sealed.GetBytes() != 70 {
+		if err != nil || !bytes.Equal(servers.sealed.GetDigest(), sum[:]) || bytes.Equal(got, merged) != c.taken ||
+			!c.taken && servers.sealed.GetFiles() != 1 || c.taken && servers.sealed.GetBytes() != 70 {
 			t.Errorf("%s: %q stands, and sealed is %v; %v", name, got, servers.sealed, err)
 		}
 	}

@@ -23,7 +23,8 @@ type located struct {
 	grpc.ServerStreamingClient[wire.Outputs]
 }
 
-func (servers) ReadOutputs(context.Context, *wire.ReadOutputsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
+func (servers) ReadOutputs(context.Context, *wire.ReadOutputsRequest,
+	...grpc.CallOption) (grpc.ServerStreamingClient[wire.Outputs], error) {
 	return located{}, nil
 }
 
@@ -44,7 +45,8 @@ type pieces struct {
 	sent int
 }
 
-func (n *node) ReadFile(_ context.Context, req *wire.ReadFileRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[wire.FilePiece], error) {
+func (n *node) ReadFile(_ context.Context, req *wire.ReadFileRequest,
+	_ ...grpc.CallOption) (grpc.ServerStreamingClient[wire.FilePiece], error) {
 	rest := text[req.Offset:]
 	if req.Length > 0 {
 		rest = rest[:req.Length]

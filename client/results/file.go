@@ -69,7 +69,8 @@ func (x *result) locate(ctx context.Context, partition int, again bool) (place, 
 		return place{}, err
 	}
 	n := len(outs.Partition)
-	if len(outs.Attempt) != n || len(outs.Node) != n || len(outs.MadeBy) != len(outs.MadeAs) || len(outs.MadeBy) != 0 && len(outs.MadeBy) != n || len(outs.Tokens) != len(outs.Runs) {
+	if len(outs.Attempt) != n || len(outs.Node) != n || len(outs.MadeBy) != len(outs.MadeAs) ||
+		len(outs.MadeBy) != 0 && len(outs.MadeBy) != n || len(outs.Tokens) != len(outs.Runs) {
 		return place{}, fmt.Errorf("the servers' list of outputs of run %s has columns of different lengths", x.run)
 	}
 	if n == 0 {
@@ -84,7 +85,8 @@ func (x *result) locate(ctx context.Context, partition int, again bool) (place, 
 }
 
 func (x *result) gone(partition int) error {
-	return sheaf.Unavailable.Errorf("run %s no longer has the output of partition %d", x.run, partition).WithHintf("`agent job retry -lost %s` makes it again", x.run)
+	return sheaf.Unavailable.Errorf("run %s no longer has the output of partition %d", x.run, partition).
+		WithHintf("`agent job retry -lost %s` makes it again", x.run)
 }
 
 // in returns the location of a partition from a list that may contain it.
@@ -132,7 +134,8 @@ func (x *result) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offs
 
 func (x *result) read(ctx context.Context, at place, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
 	if at.attempt != p.Attempt {
-		return nil, sheaf.Unavailable.Errorf("partition %d of run %s was made again, and its result has changed", p.Partition, x.run).WithHint("submit the job again: it reads the newest result")
+		return nil, sheaf.Unavailable.Errorf("partition %d of run %s was made again, and its result has changed", p.Partition, x.run).
+			WithHint("submit the job again: it reads the newest result")
 	}
 	name := cmp.Or(p.Path, f.Path)
 	if at.node == x.reader.Node {
@@ -148,7 +151,8 @@ func (x *result) read(ctx context.Context, at place, f *sheaf.File, p sheaf.Part
 	}
 	ctx, cancel := context.WithCancel(datatoken.With(ctx, at.token))
 	r := &far{node: at.node, end: func() { cancel(); done() }}
-	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(at.run), Partition: uint32(at.partition), Attempt: at.attempt, Output: f.Output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
+	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(at.run), Partition: uint32(at.partition), Attempt: at.attempt,
+		Output: f.Output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
 	if err != nil {
 		r.end()
 		return nil, nodeFailed(at.node, err)

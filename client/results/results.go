@@ -48,7 +48,8 @@ func Granted(ctx context.Context, grants map[sheaf.RunID][]byte) context.Context
 func (r *Reader) Open(rawURL string) (source.Source, error) {
 	run, name, ok := sheaf.CutResult(rawURL)
 	if !ok || sheaf.CheckName("run", run) != nil || sheaf.CheckName("output", name) != nil {
-		return nil, sheaf.Invalid.Errorf("source %q does not name an output of a job", rawURL).WithField("source").WithHint("write job://NAME/OUTPUT")
+		return nil, sheaf.Invalid.Errorf("source %q does not name an output of a job", rawURL).WithField("source").
+			WithHint("write job://NAME/OUTPUT")
 	}
 	x := &result{reader: r, run: sheaf.RunID(run)}
 	return merged.New(merged.Config{Output: name, Manifest: x.manifest, Open: x.open}), nil

@@ -52,7 +52,8 @@ func TestDropFiles(t *testing.T) {
 		files = append(files, sheaf.JobFile{Path: name, Data: []byte(name)})
 	}
 	dir, outside := t.TempDir(), t.TempDir()
-	for path, content := range map[string]string{dir + "/copied": "copied", dir + "/changed": "CHANGED", dir + "/mounted": "", dir + "/made": "", outside + "/victim": ""} {
+	for path, content := range map[string]string{dir + "/copied": "copied", dir + "/changed": "CHANGED", dir + "/mounted": "",
+		dir + "/made": "", outside + "/victim": ""} {
 		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +65,8 @@ func TestDropFiles(t *testing.T) {
 	if err := s.DropFiles(files); err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]bool{dir + "/copied": false, dir + "/changed": true, dir + "/mounted": false, dir + "/made": true, filepath.Join(outside, "victim"): true} {
+	for path, want := range map[string]bool{dir + "/copied": false, dir + "/changed": true, dir + "/mounted": false, dir + "/made": true,
+		filepath.Join(outside, "victim"): true} {
 		if _, err := os.Lstat(path); (err == nil) != want {
 			t.Errorf("%s is there: %t, want %t", path, err == nil, want)
 		}

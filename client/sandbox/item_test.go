@@ -32,9 +32,11 @@ func fileShard(path string) *sheaf.Shard {
 func TestFileReferences(t *testing.T) {
 	j := job(func(j *sheaf.Job) {
 		j.Split = &sheaf.Split{Each: true}
-		j.Task.Config = map[string]any{"args": []any{"${item.path}", "${item.name}", "${item.dir}", "${item.stem}.png", "${item.name_stem}", "${item.key}", "#${item.number}"}}
+		j.Task.Config = map[string]any{"args": []any{"${item.path}", "${item.name}", "${item.dir}", "${item.stem}.png", "${item.name_stem}",
+			"${item.key}", "#${item.number}"}}
 	})
-	mounts := []*driverpb.Mount{{Source: "/host/0", Target: "/in"}, {Source: "/host/1", Target: "/in/deep"}, {Source: "/host/2", Target: "/input"}}
+	mounts := []*driverpb.Mount{{Source: "/host/0", Target: "/in"}, {Source: "/host/1", Target: "/in/deep"},
+		{Source: "/host/2", Target: "/input"}}
 	for _, tt := range []struct {
 		path   string
 		mounts []*driverpb.Mount
@@ -42,7 +44,8 @@ func TestFileReferences(t *testing.T) {
 	}{
 		{"/in/a/b.tar.gz", nil, []string{"/in/a/b.tar.gz", "b.tar.gz", "/in/a", "/in/a/b.tar.png", "b.tar", "2024", "#5"}},
 		{"/in/a.b/.profile", nil, []string{"/in/a.b/.profile", ".profile", "/in/a.b", "/in/a.b/.profile.png", ".profile", "2024", "#5"}},
-		{"/in/new\nline \"$x\" ${y}\\", nil, []string{"/in/new\nline \"$x\" ${y}\\", "new\nline \"$x\" ${y}\\", "/in", "/in/new\nline \"$x\" ${y}\\.png", "new\nline \"$x\" ${y}\\", "2024", "#5"}},
+		{"/in/new\nline \"$x\" ${y}\\", nil, []string{"/in/new\nline \"$x\" ${y}\\", "new\nline \"$x\" ${y}\\", "/in",
+			"/in/new\nline \"$x\" ${y}\\.png", "new\nline \"$x\" ${y}\\", "2024", "#5"}},
 		{"/in/a.txt", mounts, []string{"/host/0/a.txt", "a.txt", "/host/0", "/host/0/a.png", "a", "2024", "#5"}},
 		{"/in/deep/a.txt", mounts, []string{"/host/1/a.txt", "a.txt", "/host/1", "/host/1/a.png", "a", "2024", "#5"}},
 	} {

@@ -56,8 +56,10 @@ func TestEveryVariable(t *testing.T) {
 	if !slices.Equal(env, want) {
 		t.Errorf("environment is\n%s\nwant\n%s", strings.Join(env, "\n"), strings.Join(want, "\n"))
 	}
-	HostPaths(env, []*driverpb.Mount{{Source: "/h/a", Target: "/in/a"}, {Source: "/h/s", Target: "/run/sheaf"}, {Source: "/h/o", Target: "/out"}})
-	for _, want := range []string{"SHEAF_INPUT_VOL_1_A=/h/a", "SHEAF_SHARD_FILE=/h/s/shard.jsonl", "SHEAF_OUTPUT_RES=/h/o", "SHEAF_JOB_NAME=thumbs"} {
+	HostPaths(env,
+		[]*driverpb.Mount{{Source: "/h/a", Target: "/in/a"}, {Source: "/h/s", Target: "/run/sheaf"}, {Source: "/h/o", Target: "/out"}})
+	for _, want := range []string{"SHEAF_INPUT_VOL_1_A=/h/a", "SHEAF_SHARD_FILE=/h/s/shard.jsonl", "SHEAF_OUTPUT_RES=/h/o",
+		"SHEAF_JOB_NAME=thumbs"} {
 		if !slices.Contains(env, want) {
 			t.Errorf("with the host's paths %q is missing in %q", want, env)
 		}

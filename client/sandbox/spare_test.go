@@ -40,11 +40,15 @@ func TestSpareSpacesAreAsNew(t *testing.T) {
 		}
 		sh(src, "mkdir deep; echo 1 > deep/a; echo 2 > b")
 		root := &Root{dir: work}
-		stager := &stage.Stager{Links: true, ShardFile: func(w io.Writer, s sheaf.Shard) error { _, err := fmt.Fprint(w, s.Atoms()[0].Path); return err }}
+		stager := &stage.Stager{Links: true, ShardFile: func(w io.Writer, s sheaf.Shard) error {
+			_, err := fmt.Fprint(w, s.Atoms()[0].Path)
+			return err
+		}}
 		space := func(partition uint32, path string) *Space {
 			s, err := root.Make(t.Context(), Request{
-				Run: "r", Partition: partition, Attempt: 1, Alike: true, Stager: stager, Inputs: []stage.Input{{Name: "in", Mount: "/in", Source: folderSource(src)}},
-				Shard: sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Input: "in", Path: path}}}}},
+				Run: "r", Partition: partition, Attempt: 1, Alike: true, Stager: stager,
+				Inputs: []stage.Input{{Name: "in", Mount: "/in", Source: folderSource(src)}},
+				Shard:  sheaf.Shard{Data: []sheaf.Datum{{Atoms: []sheaf.Atom{{Input: "in", Path: path}}}}},
 			})
 			if err != nil {
 				t.Fatal(err)

@@ -183,7 +183,8 @@ func (t *Task) setEnv(vars map[string]string, refs *resolver) error {
 func HostPaths(env []string, mounts []*driverpb.Mount) {
 	for i, e := range env {
 		name, value, _ := strings.Cut(e, "=")
-		if name != "SHEAF_SHARD_FILE" && !strings.HasPrefix(name, "SHEAF_INPUT_") && !strings.HasPrefix(name, "SHEAF_OUTPUT_") && !strings.HasPrefix(name, secret.FileVariable) {
+		if name != "SHEAF_SHARD_FILE" && !strings.HasPrefix(name, "SHEAF_INPUT_") && !strings.HasPrefix(name, "SHEAF_OUTPUT_") &&
+			!strings.HasPrefix(name, secret.FileVariable) {
 			continue
 		}
 		for _, m := range mounts {

@@ -31,7 +31,9 @@ func measure(path string) (place, error) {
 // program has locked the directory, or deleted it before the lock.
 func lockDir(path string) (*os.File, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if slices.ContainsFunc([]error{unix.ENOENT, unix.EACCES, unix.ENOTDIR, unix.ELOOP}, func(other error) bool { return errors.Is(err, other) }) {
+	if slices.ContainsFunc([]error{unix.ENOENT, unix.EACCES, unix.ENOTDIR, unix.ELOOP}, func(other error) bool {
+		return errors.Is(err, other)
+	}) {
 		return nil, errTaken // of another user, or not one of these directories
 	} else if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)

@@ -36,10 +36,12 @@ func TestRanked(t *testing.T) {
 		places map[string]place
 		want   []string
 	}{
-		{"the usual place", map[string]place{"/tmp": disk(3), "/var/tmp": disk(90), "/home": disk(9)}, []string{"/tmp", "/var/tmp", "/home"}},
+		{"the usual place", map[string]place{"/tmp": disk(3), "/var/tmp": disk(90), "/home": disk(9)},
+			[]string{"/tmp", "/var/tmp", "/home"}},
 		{"/tmp in RAM", map[string]place{"/tmp": ram(60), "/var/tmp": disk(5), "/home": disk(9)}, []string{"/var/tmp", "/home", "/tmp"}},
 		{"little space", map[string]place{"/tmp": disk(0), "/var/tmp": disk(1), "/home": disk(9)}, []string{"/home", "/var/tmp", "/tmp"}},
-		{"little space everywhere", map[string]place{"/tmp": disk(0), "/var/tmp": ram(9), "/home": disk(1)}, []string{"/home", "/tmp", "/var/tmp"}},
+		{"little space everywhere", map[string]place{"/tmp": disk(0), "/var/tmp": ram(9), "/home": disk(1)},
+			[]string{"/home", "/tmp", "/var/tmp"}},
 		{"only RAM", map[string]place{"/tmp": ram(1), "/var/tmp": ram(2)}, []string{"/var/tmp", "/tmp"}},
 		{"nothing known", nil, []string{"/tmp"}},
 	} {

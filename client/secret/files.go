@@ -58,7 +58,8 @@ func (f *Files) Make(run sheaf.RunID, task *sheaf.Task, set *Set) ([]*driverpb.M
 		return nil, nil
 	}
 	if f.dir == "" {
-		return nil, sheaf.Unavailable.New("this node has no memory file system for the files of secrets").WithField("task.secrets").WithHint("mount a tmpfs at /run, or use the secrets as variables")
+		return nil, sheaf.Unavailable.New("this node has no memory file system for the files of secrets").WithField("task.secrets").
+			WithHint("mount a tmpfs at /run, or use the secrets as variables")
 	}
 	if err := f.ensure(); err != nil {
 		return nil, fmt.Errorf("make the directory of secrets: %w", err)

@@ -38,7 +38,8 @@ func NewSet(job *sheaf.Job, given []*wire.SecretValue) (*Set, error) {
 		}
 		v := s.values[t.Name].Reveal()
 		if bytes.IndexByte(v, 0) >= 0 {
-			return nil, sheaf.Invalid.Errorf("secret %q contains a NUL character, which a variable cannot hold", t.Name).WithField("task.secrets").WithHint("make it a file")
+			return nil, sheaf.Invalid.Errorf("secret %q contains a NUL character, which a variable cannot hold", t.Name).
+				WithField("task.secrets").WithHint("make it a file")
 		}
 		s.env = append(s.env, t.Env+"="+string(v))
 	}

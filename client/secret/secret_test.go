@@ -135,12 +135,14 @@ func FuzzMask(f *testing.F) {
 var marks = regexp.MustCompile(`(\*\*\*)+`)
 
 func TestSetIsChecked(t *testing.T) {
-	job := &sheaf.Job{Task: sheaf.Task{Secrets: []sheaf.TaskSecret{{Name: "a", Env: "Z"}, {Name: "b", Env: "A"}}, Config: map[string]any{sheaf.RegistrySecret: "r"}}}
+	job := &sheaf.Job{Task: sheaf.Task{Secrets: []sheaf.TaskSecret{{Name: "a", Env: "Z"}, {Name: "b", Env: "A"}},
+		Config: map[string]any{sheaf.RegistrySecret: "r"}}}
 	value := func(name, v string) *wire.SecretValue { return &wire.SecretValue{Name: name, Value: []byte(v)} }
 	if _, err := NewSet(job, []*wire.SecretValue{value("a", "x"), value("b", "y")}); err == nil {
 		t.Error("a set without one of its secrets")
 	}
-	if _, err := NewSet(job, []*wire.SecretValue{value("a", "x\x00y"), value("b", "y"), value("r", "u:p")}); sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "y\"") {
+	if _, err := NewSet(job, []*wire.SecretValue{value("a", "x\x00y"), value("b", "y"),
+		value("r", "u:p")}); sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "y\"") {
 		t.Errorf("a NUL in a variable: %v", err)
 	}
 	s, err := NewSet(job, []*wire.SecretValue{value("a", "${x}"), value("b", "y=z"), value("r", "u:p")})
@@ -162,7 +164,8 @@ func TestFiles(t *testing.T) {
 		t.Fatal("this machine has no tmpfs at /run or /dev/shm")
 	}
 	t.Cleanup(func() { os.RemoveAll(f.dir) })
-	task := &sheaf.Task{Secrets: []sheaf.TaskSecret{{Name: "a", File: "/secrets/a"}, {Name: "b", File: "/secrets/b"}, {Name: "a", File: "/etc2/x/a.pem"}, {Name: "b", Env: "B"}}}
+	task := &sheaf.Task{Secrets: []sheaf.TaskSecret{{Name: "a", File: "/secrets/a"}, {Name: "b", File: "/secrets/b"},
+		{Name: "a", File: "/etc2/x/a.pem"}, {Name: "b", Env: "B"}}}
 	s, err := NewSet(&sheaf.Job{Task: *task}, []*wire.SecretValue{{Name: "a", Value: []byte("one")}, {Name: "b", Value: []byte("two")}})
 	if err != nil {
 		t.Fatal(err)
@@ -172,7 +175,8 @@ func TestFiles(t *testing.T) {
 		if err != nil || len(mounts) != 2 || mounts[0].Target != "/etc2/x" || mounts[1].Target != "/secrets" {
 			t.Fatalf("mounts %v, %v", mounts, err)
 		}
-		for path, want := range map[string]string{mounts[0].Source + "/a.pem": "one", mounts[1].Source + "/a": "one", mounts[1].Source + "/b": "two"} {
+		for path, want := range map[string]string{mounts[0].Source + "/a.pem": "one", mounts[1].Source + "/a": "one",
+			mounts[1].Source + "/b": "two"} {
 			b, err := os.ReadFile(path)
 			if err != nil || string(b) != want {
 				t.Errorf("%s holds %q, %v", path, b, err)

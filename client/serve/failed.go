@@ -54,7 +54,8 @@ func (n *Nodes) ReadFailed(req *wire.ReadFailedRequest, stream grpc.ServerStream
 			if end > manifestPiece {
 				end = bytes.LastIndexByte(rest[:manifestPiece], '\n') + 1 // a line is shorter
 			}
-			if err := stream.Send(&wire.FailedOutput{Partition: uint32(k.Partition), Attempt: k.Attempt, ManifestJson: rest[:end]}); err != nil {
+			if err := stream.Send(&wire.FailedOutput{Partition: uint32(k.Partition), Attempt: k.Attempt,
+				ManifestJson: rest[:end]}); err != nil {
 				return err
 			}
 			rest = rest[end:]

@@ -62,7 +62,8 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 			}
 		}
 		if len(rest) > wire.MaxMessage-(1<<10) { // for a server that does not accept pieces
-			return sheaf.TooLarge.Errorf("the list of partition %d has %d bytes", v.Index, len(line)).WithLimitf("%d bytes", wire.MaxMessage).WithHint("preview with a smaller batch_size")
+			return sheaf.TooLarge.Errorf("the list of partition %d has %d bytes", v.Index, len(line)).
+				WithLimitf("%d bytes", wire.MaxMessage).WithHint("preview with a smaller batch_size")
 		}
 		return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_PartitionJson{PartitionJson: rest}})
 	})
@@ -76,6 +77,7 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 	}
 	return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Total{Total: &wire.PreviewTotal{
 		Partitions: uint32(stats.Partitions), Atoms: uint64(stats.Atoms), Bytes: uint64(stats.Bytes),
-		SmallestBytes: uint64(max(stats.Smallest, 0)), LargestBytes: uint64(stats.Largest), Listed: uint64(stats.Listed), Warnings: stats.Warnings,
+		SmallestBytes: uint64(max(stats.Smallest, 0)), LargestBytes: uint64(stats.Largest), Listed: uint64(stats.Listed),
+		Warnings: stats.Warnings,
 	}}})
 }

@@ -57,11 +57,14 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 			return toStatus(ctx.Err())
 		}
 		if len(rec.Manifest) > maxManifest && !req.GetPieces() {
-			return status.Errorf(codes.OutOfRange, "the manifest of partition %d has %d bytes, more than one message holds; update the agent that asks for it", rec.Partition, len(rec.Manifest))
+			return status.Errorf(codes.OutOfRange,
+				"the manifest of partition %d has %d bytes, more than one message holds; update the agent that asks for it",
+				rec.Partition, len(rec.Manifest))
 		}
 		m := &wire.ReadRecordsReply{Partition: uint32(rec.Partition), Attempt: rec.Attempt, ExitCode: rec.ExitCode,
 			Generation: rec.Generation, Outcome: uint32(rec.Outcome), Failure: uint32(rec.Failure), StartedMs: rec.Started.UnixMilli(),
-			DurationMs: uint32(rec.Duration.Milliseconds()), CpuMs: uint32(rec.CPU.Milliseconds()), PeakMemory: uint64(rec.PeakMemory), Message: rec.Message,
+			DurationMs: uint32(rec.Duration.Milliseconds()), CpuMs: uint32(rec.CPU.Milliseconds()), PeakMemory: uint64(rec.PeakMemory),
+			Message:       rec.Message,
 			StdoutMissing: rec.Stdout.Dropped, StderrMissing: rec.Stderr.Dropped}
 		if req.GetPieces() {
 			m, err = sendManifest(stream, rec.Manifest, m)
@@ -84,7 +87,8 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 
 // sendManifest sends all pieces of a manifest except the last, and returns the message with the last one. m
 // is the first message.
-func sendManifest(stream grpc.ServerStreamingServer[wire.ReadRecordsReply], manifest []byte, m *wire.ReadRecordsReply) (*wire.ReadRecordsReply, error) {
+func sendManifest(stream grpc.ServerStreamingServer[wire.ReadRecordsReply], manifest []byte,
+	m *wire.ReadRecordsReply) (*wire.ReadRecordsReply, error) {
 	for len(manifest) > manifestPiece {
 		end := bytes.LastIndexByte(manifest[:manifestPiece], '\n') + 1 // a line is far shorter
 		m.ManifestJson, m.ManifestMore = manifest[:end], true
@@ -99,7 +103,8 @@ func sendManifest(stream grpc.ServerStreamingServer[wire.ReadRecordsReply], mani
 
 // sendLogs sends a record with its logs, one piece a message. Each message but the last says that more
 // follow.
-func (s *Source) sendLogs(stream grpc.ServerStreamingServer[wire.ReadRecordsReply], st *store.Run, rec store.Record, m *wire.ReadRecordsReply) error {
+func (s *Source) sendLogs(stream grpc.ServerStreamingServer[wire.ReadRecordsReply], st *store.Run, rec store.Record,
+	m *wire.ReadRecordsReply) error {
 	for _, stderr := range []bool{false, true} {
 		if rec.Stdout.Size == 0 && !stderr || rec.Stderr.Size == 0 && stderr {
 			continue

@@ -53,7 +53,8 @@ func TestLongManifests(t *testing.T) {
 			err = errors.Join(out, said)
 		}
 		if err == nil {
-			err = run.Append(store.Record{Partition: i, Attempt: 1, Outcome: sheaf.OutcomeSucceeded, ExitCode: int32(i), Started: time.UnixMilli(1), Manifest: manifest, Digest: sha256.Sum256(manifest)}, logs)
+			err = run.Append(store.Record{Partition: i, Attempt: 1, Outcome: sheaf.OutcomeSucceeded, ExitCode: int32(i),
+				Started: time.UnixMilli(1), Manifest: manifest, Digest: sha256.Sum256(manifest)}, logs)
 		}
 		if err != nil {
 			t.Fatal(err)

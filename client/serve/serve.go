@@ -113,7 +113,8 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 	}
 	defer done()
 	run := sheaf.RunID(req.GetRun())
-	if err := s.may(stream.Context(), run, &wire.Executions{First: []uint32{req.GetPartition()}, Count: []uint32{1}, Attempt: []uint32{req.GetAttempt()}}); err != nil {
+	if err := s.may(stream.Context(), run,
+		&wire.Executions{First: []uint32{req.GetPartition()}, Count: []uint32{1}, Attempt: []uint32{req.GetAttempt()}}); err != nil {
 		return toStatus(err)
 	}
 	st, err := s.run(run)
@@ -156,7 +157,8 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 	}
 	if listed != nil && listed.SHA256 != "" && listed.SHA256 != hex.EncodeToString(sum.Sum(nil)) {
 		s.Lacks(run, k.Partition, k.Attempt, "a file of its output is damaged")
-		return status.Errorf(codes.DataLoss, "file %q of output %q of %s is damaged: it differs from the committed file", output.Clip(listed.Path), listed.Output, sheaf.NewExecutionID(run, k.Partition, k.Attempt))
+		return status.Errorf(codes.DataLoss, "file %q of output %q of %s is damaged: it differs from the committed file",
+			output.Clip(listed.Path), listed.Output, sheaf.NewExecutionID(run, k.Partition, k.Attempt))
 	}
 	return nil
 }

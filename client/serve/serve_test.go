@@ -46,7 +46,8 @@ func filled(t *testing.T) *store.Store {
 	_, err = merged.Write([]byte("{}\n"))
 	for _, err := range []error{
 		err, merged.Commit(), os.WriteFile(filepath.Join(dirs[0].Host, "f"), []byte("mine"), 0o600),
-		r.Append(store.Record{Partition: 3, Attempt: 7, Generation: 1, Outcome: sheaf.OutcomeSucceeded, Started: time.UnixMilli(1)}, nil), st.Sync(),
+		r.Append(store.Record{Partition: 3, Attempt: 7, Generation: 1, Outcome: sheaf.OutcomeSucceeded, Started: time.UnixMilli(1)}, nil),
+		st.Sync(),
 	} {
 		if err != nil {
 			t.Fatal(err)
@@ -119,7 +120,8 @@ func TestTokens(t *testing.T) {
 	reader, thief, server := dial(pki.Client, "reader"), dial(pki.Client, "thief"), dial(pki.Server, "s1")
 	calls := map[string]func(context.Context, wire.NodesClient) error{
 		"records": func(ctx context.Context, c wire.NodesClient) error {
-			return drain(c.ReadRecords(ctx, &wire.ReadRecordsRequest{Run: "r", First: []uint32{3}, Count: []uint32{1}, Attempt: []uint32{7}}))
+			return drain(c.ReadRecords(ctx,
+				&wire.ReadRecordsRequest{Run: "r", First: []uint32{3}, Count: []uint32{1}, Attempt: []uint32{7}}))
 		},
 		"file": func(ctx context.Context, c wire.NodesClient) error {
 			return drain(c.ReadFile(ctx, &wire.ReadFileRequest{Run: "r", Partition: 3, Attempt: 7, Output: "out", Path: []byte("f")}))
@@ -155,11 +157,16 @@ func TestTokens(t *testing.T) {
 
 	with := datatoken.With(t.Context(), good)
 	for what, err := range map[string]error{
-		"another partition's file":     drain(reader.ReadFile(with, &wire.ReadFileRequest{Run: "r", Partition: 4, Attempt: 7, Output: "out", Path: []byte("f")})),
-		"another attempt's file":       drain(reader.ReadFile(with, &wire.ReadFileRequest{Run: "r", Partition: 3, Attempt: 8, Output: "out", Path: []byte("f")})),
-		"the last partition there is":  drain(reader.ReadFile(with, &wire.ReadFileRequest{Run: "r", Partition: 1<<32 - 1, Attempt: 7, Output: "out", Path: []byte("f")})),
-		"more records":                 drain(reader.ReadRecords(with, &wire.ReadRecordsRequest{Run: "r", First: []uint32{3}, Count: []uint32{2}, Attempt: []uint32{7}})),
-		"records beyond all":           drain(reader.ReadRecords(with, &wire.ReadRecordsRequest{Run: "r", First: []uint32{1<<32 - 2}, Count: []uint32{2}, Attempt: []uint32{7}})),
+		"another partition's file": drain(reader.ReadFile(with,
+			&wire.ReadFileRequest{Run: "r", Partition: 4, Attempt: 7, Output: "out", Path: []byte("f")})),
+		"another attempt's file": drain(reader.ReadFile(with,
+			&wire.ReadFileRequest{Run: "r", Partition: 3, Attempt: 8, Output: "out", Path: []byte("f")})),
+		"the last partition there is": drain(reader.ReadFile(with,
+			&wire.ReadFileRequest{Run: "r", Partition: 1<<32 - 1, Attempt: 7, Output: "out", Path: []byte("f")})),
+		"more records": drain(reader.ReadRecords(with,
+			&wire.ReadRecordsRequest{Run: "r", First: []uint32{3}, Count: []uint32{2}, Attempt: []uint32{7}})),
+		"records beyond all": drain(reader.ReadRecords(with,
+			&wire.ReadRecordsRequest{Run: "r", First: []uint32{1<<32 - 2}, Count: []uint32{2}, Attempt: []uint32{7}})),
 		"a log":                        drain(reader.ReadLog(with, &wire.ReadLogRequest{Run: "r", Partition: 3})),
 		"a preview of any job's input": drain(reader.Preview(with, &wire.PreviewRequest{JobJson: []byte("{}")})),
 	} {
@@ -167,7 +174,8 @@ func TestTokens(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if err := drain(reader.ReadRecords(with, &wire.ReadRecordsRequest{Run: "r", First: []uint32{3, 4}, Count: []uint32{1}, Attempt: []uint32{7}})); status.Code(err) != codes.InvalidArgument {
+	if err := drain(reader.ReadRecords(with, &wire.ReadRecordsRequest{Run: "r", First: []uint32{3, 4}, Count: []uint32{1},
+		Attempt: []uint32{7}})); status.Code(err) != codes.InvalidArgument {
 		t.Errorf("columns of different lengths: %v", err)
 	}
 }

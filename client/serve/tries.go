@@ -31,7 +31,8 @@ func (n *Nodes) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wir
 	reply := &wire.ReadTriesReply{}
 	for _, rec := range records {
 		t := &wire.Try{
-			Attempt: rec.Attempt, Generation: rec.Generation, Outcome: uint32(rec.Outcome), Failure: uint32(rec.Failure), ExitCode: rec.ExitCode,
+			Attempt: rec.Attempt, Generation: rec.Generation, Outcome: uint32(rec.Outcome), Failure: uint32(rec.Failure),
+			ExitCode:  rec.ExitCode,
 			StartedMs: rec.Started.UnixMilli(), DurationMs: uint32(rec.Duration.Milliseconds()), Message: rec.Message,
 		}
 		if rec.Outcome != sheaf.OutcomeSucceeded {

@@ -110,7 +110,9 @@ func (r *recorder) await(t *testing.T, want string) {
 
 func run(t *testing.T, r *recorder, addresses ...string) (s *Session, result <-chan error) {
 	t.Helper()
-	s = New(Config{Servers: func() []string { return addresses }, Dial: wire.Dialer{}.Server, BootID: "b", Handler: r, Logger: slog.New(slog.DiscardHandler)})
+	s = New(Config{Servers: func() []string {
+		return addresses
+	}, Dial: wire.Dialer{}.Server, BootID: "b", Handler: r, Logger: slog.New(slog.DiscardHandler)})
 	s.callTimeout = time.Minute // so that only the test ends a stream
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -202,7 +204,8 @@ func TestRegistersAnew(t *testing.T) {
 	}})
 	r := newRecorder()
 	run(t, r, address)
-	for _, want := range []string{"hello", "welcome", "closed", "hello", "welcome", "end", "closed", "hello", "closed", "hello", "welcome"} {
+	for _, want := range []string{"hello", "welcome", "closed", "hello", "welcome", "end", "closed", "hello", "closed", "hello",
+		"welcome"} {
 		r.await(t, want)
 	}
 }

@@ -21,8 +21,10 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	inputs := []sheaf.Input{{Name: "photos", Source: "file://" + dir + "/photos", Mount: "/photos"}, {Name: "model", Source: "file://" + dir + "/model", Mount: "/model"}}
-	cross := &sheaf.Combine{Kind: "cross", Of: []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "photos", Glob: "/*.jpg"}}, {Kind: "over", Over: &sheaf.Over{Input: "model", Glob: "/*.bin"}}}}
+	inputs := []sheaf.Input{{Name: "photos", Source: "file://" + dir + "/photos", Mount: "/photos"},
+		{Name: "model", Source: "file://" + dir + "/model", Mount: "/model"}}
+	cross := &sheaf.Combine{Kind: "cross", Of: []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "photos", Glob: "/*.jpg"}},
+		{Kind: "over", Over: &sheaf.Over{Input: "model", Glob: "/*.bin"}}}}
 	for name, x := range map[string]struct {
 		split *sheaf.Split
 		every bool // each file of photos counts

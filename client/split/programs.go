@@ -351,7 +351,9 @@ func (p *programs) variables(name string, text []byte) {
 	p.readIndex = p.readIndex || bytes.Contains(text, []byte("SHEAF_PARTITION_INDEX"))
 	for _, found := range hiddenVariable.FindAll(text, -1) {
 		v := string(found)
-		isParameter := slices.ContainsFunc(p.job.Parameters, func(x sheaf.JobParameter) bool { return sheaf.ParameterVariable(x.Name) == v })
+		isParameter := slices.ContainsFunc(p.job.Parameters, func(x sheaf.JobParameter) bool {
+			return sheaf.ParameterVariable(x.Name) == v
+		})
 		switch _, set := p.job.Task.Env[v]; {
 		case set || p.job.Task.Mentions(v):
 		case v == "SHEAF_PARTITION_COUNT":

@@ -40,7 +40,8 @@ func TestOwnResultsAreNotInput(t *testing.T) {
 		if err := os.Symlink(dir, dir+"-link"); err != nil {
 			t.Fatal(err)
 		}
-		job := &sheaf.Job{Name: "count", Count: 1, Split: c.split, Inputs: []sheaf.Input{{Name: "in", Source: "file://" + dir, Mount: "/in"}}}
+		job := &sheaf.Job{Name: "count", Count: 1, Split: c.split,
+			Inputs: []sheaf.Input{{Name: "in", Source: "file://" + dir, Mount: "/in"}}}
 		job.Publish = &sheaf.Publish{To: string(bytes.Replace([]byte(c.to), []byte("DIR"), []byte(dir), 1))}
 		sources := source.Config{Files: []source.Root{{Path: "/"}}}
 		before, _, err := Digest(t.Context(), job, "in", sources)
@@ -54,7 +55,8 @@ func TestOwnResultsAreNotInput(t *testing.T) {
 		if c.split == nil {
 			continue
 		}
-		if stats, err := List(t.Context(), job, nil, sources, func(*shard.View) error { return nil }); err != nil || stats.Atoms != c.atoms {
+		if stats, err := List(t.Context(), job, nil, sources, func(*shard.View) error { return nil }); err != nil ||
+			stats.Atoms != c.atoms {
 			t.Errorf("%s: got %d atoms, %v; want %d", name, stats.Atoms, err, c.atoms)
 		}
 	}

@@ -158,7 +158,8 @@ func (p *pieces) next() error {
 	stem, ext := pieceName(f.atom.Path)
 	for i := range f.pieces {
 		x := &f.pieces[i]
-		if err := p.put(f.key, shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: x.Size(), Tag: x.String()}); err != nil {
+		if err := p.put(f.key,
+			shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: x.Size(), Tag: x.String()}); err != nil {
 			return err
 		}
 	}
@@ -185,7 +186,8 @@ func (p *pieces) close() error {
 		return nil
 	}
 	if s.Partitions == sheaf.MaxPartitions {
-		return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("raise max_bytes")
+		return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").
+			WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("raise max_bytes")
 	}
 	v.Index = s.Partitions
 	if s.Partitions == 0 || v.Bytes < s.Smallest {
@@ -209,7 +211,8 @@ func (p *pieces) read(f *file) error {
 	}
 	defer func() { _ = in.Close() }() // only read
 	if r, ok := in.(interface{ Ranges() bool }); ok && !r.Ranges() && f.atom.Size > p.rule.MaxBytes {
-		return sheaf.Unsupported.New("its server sends only whole files, and each piece would transfer it again").WithField("split.records").WithHint("copy it to a directory or a bucket, or leave records out")
+		return sheaf.Unsupported.New("its server sends only whole files, and each piece would transfer it again").
+			WithField("split.records").WithHint("copy it to a directory or a bucket, or leave records out")
 	}
 	err = records.ErrIrregular
 	if p.rule.Kind != sheaf.RecordsCSV && !p.rule.Digests && decompress.TrimSuffix(f.atom.Path) == f.atom.Path {
@@ -271,7 +274,8 @@ func (p *pieces) reserve(f *file) error {
 	other, taken := p.numbered[hash]
 	p.numbered[hash] = f.cut || other
 	if taken && (f.cut || other) {
-		return sheaf.Invalid.Errorf("%q and another matched file would both give %q", f.atom.Path, stem+".000000"+ext).WithField("split.glob").WithHint("match only one of them with the glob")
+		return sheaf.Invalid.Errorf("%q and another matched file would both give %q", f.atom.Path, stem+".000000"+ext).
+			WithField("split.glob").WithHint("match only one of them with the glob")
 	}
 	return nil
 }

@@ -99,12 +99,14 @@ func inBucket(t *testing.T, name, content string) *place {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { inner.ServeHTTP(sending{w, &p.sent}, r) }))
 	t.Cleanup(server.Close)
 	p.replace = func(content string) {
-		if _, err := backend.PutObject("data", "in/"+name, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"}, strings.NewReader(content), int64(len(content)), nil); err != nil {
+		if _, err := backend.PutObject("data", "in/"+name, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"},
+			strings.NewReader(content), int64(len(content)), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	p.replace(content)
-	open := s3.Opener([]s3.Bucket{{Pattern: "data", Endpoint: server.URL, Region: "us-east-1", PathStyle: true, Credentials: credentials.NewStaticV4("key", "secret", "")}})
+	open := s3.Opener([]s3.Bucket{{Pattern: "data", Endpoint: server.URL, Region: "us-east-1", PathStyle: true,
+		Credentials: credentials.NewStaticV4("key", "secret", "")}})
 	p.sources.Others = map[string]source.Opener{"s3": open}
 	return p
 }
@@ -120,7 +122,8 @@ func onWeb(t *testing.T, name, content string) *place {
 	}))
 	t.Cleanup(server.Close)
 	p.url = server.URL + "/" + name
-	open, err := https.Opener(https.Options{Hosts: []https.Host{{Pattern: "127.0.0.1", Private: true, CAs: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})}}})
+	open, err := https.Opener(https.Options{Hosts: []https.Host{{Pattern: "127.0.0.1", Private: true,
+		CAs: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +154,8 @@ func read(t *testing.T, job *sheaf.Job, from source.Config, sh sheaf.Shard) (str
 		t.Fatal(err)
 	}
 	defer func() { _ = src.Close() }()
-	tree, err := (&stage.Stager{}).Stage(t.Context(), filepath.Join(t.TempDir(), "tree"), sh, []stage.Input{{Name: "in", Mount: "/in", Source: src}})
+	tree, err := (&stage.Stager{}).Stage(t.Context(), filepath.Join(t.TempDir(), "tree"), sh,
+		[]stage.Input{{Name: "in", Mount: "/in", Source: src}})
 	if err != nil {
 		return "", err
 	}
@@ -232,7 +236,10 @@ func TestGrownFile(t *testing.T) {
 	job.Reuse = true
 	prints := func() (all []shard.Fingerprint) {
 		f := shard.NewFingerprinter(job)
-		if _, err := List(t.Context(), job, nil, p.sources, func(v *shard.View) error { all = append(all, f.Of(v)); return nil }); err != nil {
+		if _, err := List(t.Context(), job, nil, p.sources, func(v *shard.View) error {
+			all = append(all, f.Of(v))
+			return nil
+		}); err != nil {
 			t.Fatal(err)
 		}
 		return all
@@ -253,9 +260,12 @@ func TestNamesOfPieces(t *testing.T) {
 		batch int
 		want  string // partitions, or the error
 	}{
-		"small files stay":      {map[string]string{"a.csv": "1\n", "b": long, "c.000001.csv": "1\n"}, 1, "a.csv|b.000000|b.000001|c.000001.csv"},
-		"batches":               {map[string]string{"a.csv": "1\n", "b.csv": long, "c.csv": "1\n"}, 2, "a.csv b.000000.csv|b.000001.csv c.csv"},
-		"no extension":          {map[string]string{".profile": long, "d.x/y": long}, 1, ".profile.000000|.profile.000001|d.x/y.000000|d.x/y.000001"},
+		"small files stay": {map[string]string{"a.csv": "1\n", "b": long, "c.000001.csv": "1\n"}, 1,
+			"a.csv|b.000000|b.000001|c.000001.csv"},
+		"batches": {map[string]string{"a.csv": "1\n", "b.csv": long, "c.csv": "1\n"}, 2,
+			"a.csv b.000000.csv|b.000001.csv c.csv"},
+		"no extension": {map[string]string{".profile": long, "d.x/y": long}, 1,
+			".profile.000000|.profile.000001|d.x/y.000000|d.x/y.000001"},
 		"empty":                 {map[string]string{"a.csv": "", "b.csv.gz": ""}, 1, "a.csv|b.000000.csv"},
 		"a numbered file":       {map[string]string{"a.csv": long, "a.000001.csv": "1\n"}, 1, `would both give "/in/a.000000.csv"`},
 		"the file, also packed": {map[string]string{"a.csv": long, "a.csv.gz": ""}, 1, `would both give "/in/a.000000.csv"`},
@@ -265,11 +275,13 @@ func TestNamesOfPieces(t *testing.T) {
 			dir := strings.TrimPrefix(p.url, "file://")
 			_ = os.Remove(filepath.Join(dir, "x"))
 			for file, content := range x.files {
-				if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, file)), 0o755), os.WriteFile(filepath.Join(dir, file), []byte(content), 0o644)); err != nil {
+				if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, file)), 0o755),
+					os.WriteFile(filepath.Join(dir, file), []byte(content), 0o644)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			all, _, err := shards(t, recordsJob(p.url, sheaf.Split{Records: sheaf.RecordsLines, MaxBytes: 20, BatchSize: x.batch}), p.sources)
+			all, _, err := shards(t, recordsJob(p.url, sheaf.Split{Records: sheaf.RecordsLines, MaxBytes: 20, BatchSize: x.batch}),
+				p.sources)
 			if err != nil {
 				if !strings.Contains(err.Error(), x.want) {
 					t.Error(err)

@@ -54,7 +54,8 @@ func listByRule(
 	}
 	s := shard.NewSplitter(rule, func(v *shard.View) error {
 		if v.Index >= sheaf.MaxPartitions {
-			return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").WithLimit("10000000 partitions").WithHint("raise batch_size")
+			return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").
+				WithLimit("10000000 partitions").WithHint("raise batch_size")
 		}
 		return sink(v)
 	})

@@ -53,14 +53,16 @@ func GivenRows(job *sheaf.Job, chunks [][]byte) Rows {
 }
 
 // readRows reads rows until the stream ends.
-func readRows(ctx context.Context, run sheaf.RunID, table *sheaf.Rows, leader func(context.Context) (wire.ServersClient, uint64, error), c *rows.Checker, yield func([]string) error) error {
+func readRows(ctx context.Context, run sheaf.RunID, table *sheaf.Rows, leader func(context.Context) (wire.ServersClient, uint64, error),
+	c *rows.Checker, yield func([]string) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the stream if reading stops early
 	servers, _, err := leader(ctx)
 	if err != nil {
 		return err
 	}
-	stream, err := servers.ReadManifest(ctx, &wire.ReadManifestRequest{Run: string(run), First: uint32(c.Next()), Count: uint32(table.Count - c.Next())})
+	stream, err := servers.ReadManifest(ctx,
+		&wire.ReadManifestRequest{Run: string(run), First: uint32(c.Next()), Count: uint32(table.Count - c.Next())})
 	if err != nil {
 		return fmt.Errorf("read the rows of run %s: %w", run, err)
 	}

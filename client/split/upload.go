@@ -167,7 +167,8 @@ func (u *Upload) sendOnce(ctx context.Context, sp *spool, seal *wire.ManifestSea
 			if !ok {
 				break
 			}
-			m := &wire.ManifestChunk{Run: string(u.Run), SplitAttempt: u.Attempt, Sequence: uint32(i), First: e.first, Count: e.count, Data: data, Session: session, Node: string(u.Node)}
+			m := &wire.ManifestChunk{Run: string(u.Run), SplitAttempt: u.Attempt, Sequence: uint32(i), First: e.first, Count: e.count,
+				Data: data, Session: session, Node: string(u.Node)}
 			if err := stream.Send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Chunk{Chunk: m}}); err != nil {
 				return nil // the receiving side reports the reason
 			}

@@ -38,11 +38,13 @@ type servers struct {
 	fail func(stream, message int) error
 }
 
-func (s *servers) PutManifest(ctx context.Context, _ ...grpc.CallOption) (grpc.BidiStreamingClient[wire.PutManifestRequest, wire.PutManifestResponse], error) {
+func (s *servers) PutManifest(ctx context.Context,
+	_ ...grpc.CallOption) (grpc.BidiStreamingClient[wire.PutManifestRequest, wire.PutManifestResponse], error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.streams++
-	return &putStream{servers: s, ctx: ctx, number: s.streams, replies: make(chan *wire.PutManifestResponse, 1000), broken: make(chan struct{})}, nil
+	return &putStream{servers: s, ctx: ctx, number: s.streams, replies: make(chan *wire.PutManifestResponse, 1000),
+		broken: make(chan struct{})}, nil
 }
 
 type putStream struct {
@@ -114,12 +116,14 @@ func upload(t *testing.T, s *servers, files int, change ...func(*sheaf.Job)) err
 			t.Fatal(err)
 		}
 	}
-	job := &sheaf.Job{Name: "j", Inputs: []sheaf.Input{{Name: "in", Source: "file://" + in, Mount: "/in"}}, Split: &sheaf.Split{Glob: "/*", BatchSize: 1}}
+	job := &sheaf.Job{Name: "j", Inputs: []sheaf.Input{{Name: "in", Source: "file://" + in, Mount: "/in"}},
+		Split: &sheaf.Split{Glob: "/*", BatchSize: 1}}
 	for _, f := range change {
 		f(job)
 	}
 	u := &Upload{
-		Run: "r", Attempt: 4, Node: "n", Job: job, Image: "sha256:image", Sources: source.Config{Files: []source.Root{{Path: "/"}}}, Dir: t.TempDir(),
+		Run: "r", Attempt: 4, Node: "n", Job: job, Image: "sha256:image", Sources: source.Config{Files: []source.Root{{Path: "/"}}},
+		Dir:    t.TempDir(),
 		Leader: func(context.Context) (wire.ServersClient, uint64, error) { return s, 9, nil },
 	}
 	err := u.Do(t.Context())
@@ -145,7 +149,8 @@ func TestUpload(t *testing.T) {
 		sum := sha256.Sum256(c.Data)
 		root.Write(sum[:])
 	}
-	if s.seal.Partitions != 2000 || s.seal.Bytes != 2000 || int(s.seal.Chunks) != len(s.chunks) || string(s.seal.Root) != string(root.Sum(nil)) || s.seal.Session != 9 {
+	if s.seal.Partitions != 2000 || s.seal.Bytes != 2000 || int(s.seal.Chunks) != len(s.chunks) ||
+		string(s.seal.Root) != string(root.Sum(nil)) || s.seal.Session != 9 {
 		t.Errorf("seal is %v", s.seal)
 	}
 }

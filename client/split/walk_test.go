@@ -21,7 +21,8 @@ func TestWalkAhead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	tree, err := source.OpenTree([]sheaf.Input{{Name: "in", Source: sheaf.FileURL(dir), Mount: "/in"}}, source.Config{Files: []source.Root{{Path: dir}}})
+	tree, err := source.OpenTree([]sheaf.Input{{Name: "in", Source: sheaf.FileURL(dir), Mount: "/in"}},
+		source.Config{Files: []source.Root{{Path: dir}}})
 	if err != nil {
 		t.Fatal(err)
 	}

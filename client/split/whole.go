@@ -45,14 +45,17 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 			return err
 		}
 		if len(row) != columns {
-			return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", n+1, len(row), columns).WithField("split.rows")
+			return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", n+1, len(row), columns).
+				WithField("split.rows")
 		}
 		v.Index, v.Key = n, sheaf.RowKey(row)
 		if len(v.Key) > sheaf.MaxRowKey {
-			return sheaf.TooLarge.Errorf("row %d is %d bytes long", n+1, len(v.Key)).WithField("split.rows").WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the row")
+			return sheaf.TooLarge.Errorf("row %d is %d bytes long", n+1, len(v.Key)).WithField("split.rows").
+				WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the row")
 		}
 		if n++; n > sheaf.MaxPartitions {
-			return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("divide the rows among several runs")
+			return sheaf.TooLarge.New("the split makes more partitions than a run may have").WithField("split").
+				WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("divide the rows among several runs")
 		}
 		files.check(row)
 		return sink(v)
@@ -62,7 +65,8 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 	}
 	stats.Warnings = append(stats.Warnings, files.warnings...)
 	if n == 0 && !job.Split.AllowEmpty {
-		return shard.Stats{}, sheaf.Invalid.New("the table has no rows").WithField("split.rows").WithHint("add one, or set allow_empty = true")
+		return shard.Stats{}, sheaf.Invalid.New("the table has no rows").WithField("split.rows").
+			WithHint("add one, or set allow_empty = true")
 	}
 	return wholeStats(stats, v, n), nil
 }

@@ -136,7 +136,8 @@ func TestRowsWithMistakes(t *testing.T) {
 		"no rows": func(context.Context, func([]string) error) error { return nil },
 		"broken":  func(context.Context, func([]string) error) error { return broken },
 	} {
-		_, err := List(t.Context(), tableJob(t.TempDir(), []string{"a", "b"}), rows, source.Config{Files: []source.Root{{Path: "/"}}}, func(*shard.View) error { return nil })
+		_, err := List(t.Context(), tableJob(t.TempDir(), []string{"a", "b"}), rows, source.Config{Files: []source.Root{{Path: "/"}}},
+			func(*shard.View) error { return nil })
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}

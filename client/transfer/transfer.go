@@ -161,7 +161,8 @@ func (t *Transfer) records(ctx context.Context, st *store.Run, peer wire.NodesCl
 			continue
 		}
 		asked = append(asked, w)
-		req.First, req.Count, req.Attempt = append(req.First, uint32(w.key.Partition)), append(req.Count, 1), append(req.Attempt, w.key.Attempt)
+		req.First, req.Count, req.Attempt = append(req.First, uint32(w.key.Partition)), append(req.Count, 1),
+			append(req.Attempt, w.key.Attempt)
 	}
 	if len(asked) == 0 {
 		return kept, nil
@@ -182,7 +183,8 @@ func (t *Transfer) records(ctx context.Context, st *store.Run, peer wire.NodesCl
 }
 
 // record copies one attempt: its record and logs, which recv returns in pieces, and its files.
-func (t *Transfer) record(ctx context.Context, st *store.Run, peer wire.NodesClient, recv func() (*wire.ReadRecordsReply, error), w wanted) (err error) {
+func (t *Transfer) record(ctx context.Context, st *store.Run, peer wire.NodesClient, recv func() (*wire.ReadRecordsReply, error),
+	w wanted) (err error) {
 	first, err := recv()
 	if err != nil {
 		return fmt.Errorf("read its record: %w", err)
@@ -286,7 +288,8 @@ func (t *Transfer) file(ctx context.Context, root *os.Root, peer wire.NodesClien
 		return err
 	}
 	defer to.Close()
-	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: t.Fetch.Outputs.Run, Partition: uint32(k.Partition), Attempt: k.Attempt, Output: f.Output, Path: []byte(f.Path)})
+	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: t.Fetch.Outputs.Run, Partition: uint32(k.Partition), Attempt: k.Attempt,
+		Output: f.Output, Path: []byte(f.Path)})
 	if err != nil {
 		return err
 	}

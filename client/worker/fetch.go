@@ -82,7 +82,8 @@ func fetchOne(ctx context.Context, rawURL string, from source.Config) (host stri
 	})
 	switch {
 	case errors.Is(err, errSecond) || err == nil && file == nil:
-		return "", nil, sheaf.Invalid.Errorf("%q is a directory, not a file", rawURL).WithField("task.config").WithHint("name the file itself")
+		return "", nil, sheaf.Invalid.Errorf("%q is a directory, not a file", rawURL).WithField("task.config").
+			WithHint("name the file itself")
 	case err != nil:
 		return "", nil, err
 	}

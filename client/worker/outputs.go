@@ -36,7 +36,8 @@ func (w *Worker) transfer(f *wire.Fetch) {
 // Lacks tells the servers that a local output is missing or damaged. Without a session it tells them nothing:
 // the next reader will notice again.
 func (w *Worker) Lacks(run sheaf.RunID, partition int, attempt uint32, reason string) {
-	w.log.Error("cannot read a committed output; reporting it to the servers", "run", run, "partition", partition, "attempt", attempt, "reason", reason)
+	w.log.Error("cannot read a committed output; reporting it to the servers", "run", run, "partition", partition, "attempt", attempt,
+		"reason", reason)
 	w.post(func() {
 		w.send(&wire.FromClient{Body: &wire.FromClient_Lacking{Lacking: &wire.Lacking{
 			Outputs: &wire.Executions{Run: string(run), First: []uint32{uint32(partition)}, Count: []uint32{1}, Attempt: []uint32{attempt}},

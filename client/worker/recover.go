@@ -53,7 +53,9 @@ func (w *Worker) recover(ctx context.Context) error {
 	if err := w.cfg.Spaces.Clean(func(run sheaf.RunID, attempt string) bool { return adopted[string(run)+"."+attempt] }); err != nil {
 		w.log.Warn("directories of earlier executions not removed", "error", err)
 	}
-	if err := w.cfg.Secrets.Clean(func(run sheaf.RunID) bool { return w.core.Run(run) != nil && dataOf(w.core.Run(run)).spec != nil }); err != nil {
+	if err := w.cfg.Secrets.Clean(func(run sheaf.RunID) bool {
+		return w.core.Run(run) != nil && dataOf(w.core.Run(run)).spec != nil
+	}); err != nil {
 		w.log.Warn("files of earlier secrets not removed", "error", err)
 	}
 	w.saver.add(func() error { return w.saver.file.Remove(stale) })
@@ -77,7 +79,8 @@ func (w *Worker) recorded(e checkpoint.Execution) bool {
 }
 
 // recoverDrivers fingerprints every driver and has it re-attach to its executions.
-func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoint.Execution, specs map[sheaf.RunID][]byte) (adopted map[string]bool, gone []string) {
+func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoint.Execution,
+	specs map[sheaf.RunID][]byte) (adopted map[string]bool, gone []string) {
 	type answer struct {
 		engine  *engine
 		running []string
@@ -92,7 +95,8 @@ func (w *Worker) recoverDrivers(ctx context.Context, saved map[string][]checkpoi
 			e.learn(e.driver.Fingerprint(ctx))
 			var known []*driverpb.Known
 			for _, x := range saved[name] {
-				known = append(known, &driverpb.Known{Execution: string(sheaf.NewExecutionID(x.Run, int(x.Partition), x.Attempt)), State: x.State})
+				known = append(known,
+					&driverpb.Known{Execution: string(sheaf.NewExecutionID(x.Run, int(x.Partition), x.Attempt)), State: x.State})
 			}
 			a.running, a.err = e.driver.Recover(w.ctx, known)
 			if a.err == nil && len(a.running) == 0 && !w.cfg.KeepDrivers {

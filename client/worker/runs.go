@@ -115,7 +115,8 @@ func specOf(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 	s := execution.Spec{
 		ID: sheaf.RunID(spec.GetRun()), Generation: spec.GetGeneration(), Driver: job.Task.Driver,
 		Need: execution.NeedOf(job.Task.Resources), Weight: weightOf(spec, job), Timeout: time.Duration(job.Task.Timeout),
-		Shards: job.Split != nil || job.Splits() && len(job.Inputs) > 0, Stages: len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task), Limits: job.Task.Resources,
+		Shards: job.Split != nil || job.Splits() && len(job.Inputs) > 0, Stages: len(job.Inputs) > 0 || len(job.Outputs) > 0 ||
+			secret.HasFiles(&job.Task), Limits: job.Task.Resources,
 	}
 	s.DeviceRule = level.DeviceRule(spec.GetLevel(), level.Newest)
 	s.Remote = s.Shards && (job.Split == nil || job.Split.Records == "") && farInputs(job) // of records, only a part of a file is read
@@ -191,7 +192,8 @@ func (w *Worker) prepare(r *execution.Run) {
 }
 
 // makeReady fetches the files that the driver needs, and has it prepare the run.
-func (w *Worker) makeReady(ctx context.Context, e *engine, job *sheaf.Job, req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
+func (w *Worker) makeReady(ctx context.Context, e *engine, job *sheaf.Job,
+	req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
 	files, err := w.bring(ctx, job, req.ConfigJson)
 	if err != nil {
 		return nil, err

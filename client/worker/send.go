@@ -75,7 +75,8 @@ func (w *Worker) repeatPrepared() {
 	}
 	for r := range w.core.Runs {
 		if d := dataOf(r); d.digest != "" && d.spec.GetImageDigest() == "" && r.Active() && !told[string(r.ID)] {
-			w.up.prepared = append(w.up.prepared, &wire.PrepareResult{Run: string(r.Of()), Digest: d.digest, Warning: d.warning, Kind: r.Kind()})
+			w.up.prepared = append(w.up.prepared,
+				&wire.PrepareResult{Run: string(r.Of()), Digest: d.digest, Warning: d.warning, Kind: r.Kind()})
 		}
 	}
 }

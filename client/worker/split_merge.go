@@ -23,7 +23,8 @@ func (w *Worker) beginChore(x *execution.Execution) {
 		d.resolving = append(d.resolving, func(err error) {
 			if err != nil {
 				cancel()
-				w.core.ChoreFailed(x, sheaf.OutcomeFailed, sheaf.FailPrepare, "cannot prepare it: "+execution.Clip(err.Error(), execution.MaxMessage), w.now)
+				w.core.ChoreFailed(x, sheaf.OutcomeFailed, sheaf.FailPrepare,
+					"cannot prepare it: "+execution.Clip(err.Error(), execution.MaxMessage), w.now)
 				return
 			}
 			w.runChore(ctx, cancel, x)
@@ -83,7 +84,8 @@ func (w *Worker) runChore(ctx context.Context, cancel context.CancelFunc, x *exe
 }
 
 func (w *Worker) choreEnded(x *execution.Execution, err error, cancelled bool) {
-	if err == nil || errors.Is(err, split.ErrSuperseded) || errors.Is(err, merge.ErrSuperseded) || cancelled && errors.Is(err, context.Canceled) {
+	if err == nil || errors.Is(err, split.ErrSuperseded) || errors.Is(err, merge.ErrSuperseded) ||
+		cancelled && errors.Is(err, context.Canceled) {
 		w.core.ChoreSealed(x)
 		return
 	}

@@ -56,7 +56,8 @@ func (w *Worker) findStrays() error {
 		w.log.Info("found outputs without a record; asking the servers which are committed", "attempts", n)
 	}
 	if damage := w.cfg.Store.Damaged(); len(damage) > 0 {
-		w.log.Error("the store is damaged: unreadable results are lost, committed outputs are kept", "places", len(damage), "first", damage[0].Error())
+		w.log.Error("the store is damaged: unreadable results are lost, committed outputs are kept", "places", len(damage),
+			"first", damage[0].Error())
 	}
 	return w.askStrays()
 }
@@ -89,7 +90,8 @@ func (w *Worker) straysAnswered(keep, drop []*execution.Result) {
 	for _, r := range keep {
 		if r.Stray {
 			w.strays.asked--
-			w.log.Error("a committed output has no readable record: its files are kept, but cannot be listed or merged; make it again with job retry -lost",
+			w.log.Error(
+				"a committed output has no readable record: its files are kept, but cannot be listed or merged; make it again with job retry -lost",
 				"run", r.Run.ID, "partition", r.Partition, "attempt", r.Attempt)
 		}
 	}

@@ -324,7 +324,8 @@ func (c *Cache) Shrink(bytes int64) (gained int64, err error) {
 
 // Make returns the path of a file and calls make to create it if needed; name must describe the content completely.
 // An unused file may be evicted, and is then created again. The file stays until release is called, once.
-func (c *Cache) Make(ctx context.Context, name string, make func(ctx context.Context, w io.Writer) error) (path string, release func(), err error) {
+func (c *Cache) Make(ctx context.Context, name string,
+	make func(ctx context.Context, w io.Writer) error) (path string, release func(), err error) {
 	return c.Get(ctx, Key{Source: "made", Identity: name, Size: Unknown}, make)
 }
 

@@ -84,7 +84,8 @@ func TestShrink(t *testing.T) {
 	for _, step := range []struct{ bytes, gained, left int64 }{{0, 0, 40}, {11, 20, 20}, {1000, 10, 10}} {
 		gained, err := c.Shrink(step.bytes)
 		if err != nil || gained != step.gained || c.Stats().Bytes != step.left {
-			t.Errorf("shrunk by %d: gained %d, %v, %d are left; want %d and %d", step.bytes, gained, err, c.Stats().Bytes, step.gained, step.left)
+			t.Errorf("shrunk by %d: gained %d, %v, %d are left; want %d and %d",
+				step.bytes, gained, err, c.Stats().Bytes, step.gained, step.left)
 		}
 	}
 	c.mustGet(t, key("used", 10), never)

@@ -75,7 +75,8 @@ func (s *Source) Fetch(ctx context.Context, rel, identity string) (host string, 
 	return s.get(ctx, rel, &e, f, f.Check)
 }
 
-func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Reader, check func() error) (host string, release func(), err error) {
+func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Reader,
+	check func() error) (host string, release func(), err error) {
 	location := s.URL + "\x00" + rel
 	if l, ok := s.Source.(locator); ok {
 		if location, err = l.Locate(ctx, rel); err != nil {

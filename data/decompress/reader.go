@@ -35,7 +35,8 @@ func Detect(begin []byte) string {
 	switch {
 	case bytes.HasPrefix(begin, []byte{0x1f, 0x8b, 8}):
 		return sheaf.Gzip
-	case bytes.HasPrefix(begin, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(begin) >= 4 && begin[0]&0xf0 == 0x50 && bytes.Equal(begin[1:4], []byte{0x2a, 0x4d, 0x18}):
+	case bytes.HasPrefix(begin, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(begin) >= 4 && begin[0]&0xf0 == 0x50 &&
+		bytes.Equal(begin[1:4], []byte{0x2a, 0x4d, 0x18}):
 		return sheaf.Zstd // pzstd begins its files with a skippable frame
 	}
 	return ""
@@ -141,13 +142,15 @@ func (z *Reader) failed(err error) error {
 	case z.in.err != nil:
 		return z.in.err
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		return sheaf.TooLarge.New("decompressing it takes too large a window").WithLimitf("%d GiB", maxWindow>>30).WithHint("compress it again with --long=31 or less")
+		return sheaf.TooLarge.New("decompressing it takes too large a window").WithLimitf("%d GiB", maxWindow>>30).
+			WithHint("compress it again with --long=31 or less")
 	case errors.As(err, new(*sheaf.Error)), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the file is truncated")
 	}
-	return sheaf.Invalid.Errorf("its compressed data is damaged near byte %d, in the part that begins at byte %d", z.in.pos(), z.from).WithCause(err).WithHint("copy or compress the file again")
+	return sheaf.Invalid.Errorf("its compressed data is damaged near byte %d, in the part that begins at byte %d", z.in.pos(), z.from).
+		WithCause(err).WithHint("copy or compress the file again")
 }
 
 // Member returns where in the file the member of the content read last begins, and how much of the file gave the
@@ -180,7 +183,8 @@ func (g *gzipMember) end() error {
 	if !g.unfinished {
 		return io.EOF
 	}
-	return sheaf.Invalid.New("it is truncated: the end-of-file marker of bgzip is missing").WithHint("copy it again; if it is complete, add the marker: bgzip < /dev/null >> FILE")
+	return sheaf.Invalid.New("it is truncated: the end-of-file marker of bgzip is missing").
+		WithHint("copy it again; if it is complete, add the marker: bgzip < /dev/null >> FILE")
 }
 
 // errPadding ends a file that is padded with zeros, as tapes and some tools do.

@@ -50,7 +50,8 @@ const (
 func (z *zstdFrame) Read(p []byte) (int, error) {
 	n, err := z.d.Read(p)
 	if z.content += int64(n); z.large && z.content > 2*usualWindow+maxRatio*(z.in.pos()-z.from) {
-		return 0, sheaf.TooLarge.New("it has a large window and expands too much").WithLimitf("%d times its size", maxRatio).WithHint("compress it again without --long")
+		return 0, sheaf.TooLarge.New("it has a large window and expands too much").WithLimitf("%d times its size", maxRatio).
+			WithHint("compress it again without --long")
 	}
 	return n, err
 }

@@ -112,8 +112,9 @@ func (r *readings) doubts(best *Scanner) (list []Doubt) {
 			"correct its quotes; or if quotes are text in this file, %s", best.Malformed.Line, setting("quotes", sheaf.QuotesNone))}}
 	}
 	if best.stray.Count > 0 {
-		list = append(list, Doubt{Values: true, Text: fmt.Sprintf("line %d has an unquoted carriage return or newline, which is read as text\n"+
-			"if it ends a row, save the file with one kind of line end", best.stray.Line)})
+		list = append(list,
+			Doubt{Values: true, Text: fmt.Sprintf("line %d has an unquoted carriage return or newline, which is read as text\n"+
+				"if it ends a row, save the file with one kind of line end", best.stray.Line)})
 	}
 	if best.columns == 1 && best.ragged == 0 && best.bare.Count > 0 {
 		list = append(list, Doubt{Ends: true, Text: fmt.Sprintf("no separator was found, so the quote in line %d is read as text\n"+

@@ -112,7 +112,8 @@ func (h *harvester) walk(fd int, prefix string, depth int) error {
 	dir := os.NewFile(uintptr(fd), prefix)
 	defer dir.Close()
 	if depth > MaxDepth {
-		return sheaf.TooLarge.Errorf("directory %q is nested too deep", Clip(prefix)).WithLimit(strconv.Itoa(MaxDepth) + " levels").WithHint("nest directories less deeply")
+		return sheaf.TooLarge.Errorf("directory %q is nested too deep", Clip(prefix)).WithLimit(strconv.Itoa(MaxDepth) + " levels").
+			WithHint("nest directories less deeply")
 	}
 	for {
 		if err := h.ctx.Err(); err != nil {
@@ -141,7 +142,8 @@ func (h *harvester) leavesOut(err error) bool {
 
 func (h *harvester) entry(dirfd int, p string, e fs.DirEntry, depth int) error {
 	if len(p) > MaxPath {
-		return sheaf.TooLarge.Errorf("path %q is %d bytes long", Clip(p), len(p)).WithLimit(strconv.Itoa(MaxPath) + " bytes").WithHint("shorten the names")
+		return sheaf.TooLarge.Errorf("path %q is %d bytes long", Clip(p), len(p)).WithLimit(strconv.Itoa(MaxPath) + " bytes").
+			WithHint("shorten the names")
 	}
 	switch e.Type() {
 	case fs.ModeDir:
@@ -155,17 +157,21 @@ func (h *harvester) entry(dirfd int, p string, e fs.DirEntry, depth int) error {
 	case fs.ModeSymlink:
 		return h.link(dirfd, p, e.Name())
 	}
-	return sheaf.Invalid.Errorf("%q is a %s", Clip(p), kindName(e.Type())).WithField("output").WithHint("an output may hold files, directories and links inside it")
+	return sheaf.Invalid.Errorf("%q is a %s", Clip(p), kindName(e.Type())).WithField("output").
+		WithHint("an output may hold files, directories and links inside it")
 }
 
 // count adds a file that takes allocated bytes on the disk.
 func (h *harvester) count(p string, size, allocated int64) error {
 	if len(h.found.Files) >= h.limits.Files {
-		return sheaf.TooLarge.Errorf("the outputs have more than %d files; %q exceeds the limit", h.limits.Files, Clip(p)).WithField("output").WithLimit(strconv.Itoa(h.limits.Files) + " files").WithHint("pack small files into one, or make smaller partitions")
+		return sheaf.TooLarge.Errorf("the outputs have more than %d files; %q exceeds the limit", h.limits.Files, Clip(p)).
+			WithField("output").WithLimit(strconv.Itoa(h.limits.Files) + " files").
+			WithHint("pack small files into one, or make smaller partitions")
 	}
 	holes, used := min(max(0, size-allocated), MaxHoles-h.holes), h.found.Bytes-h.holes
 	if h.limits.Bytes > 0 && size-holes > h.limits.Bytes-used {
-		return sheaf.TooLarge.Errorf("the outputs are too large: %q has %d bytes on top of %d", Clip(p), size, used).WithField("output").WithLimit(sheaf.Size(h.limits.Bytes).String()).WithHint("raise task.resources.disk or write less")
+		return sheaf.TooLarge.Errorf("the outputs are too large: %q has %d bytes on top of %d", Clip(p), size, used).WithField("output").
+			WithLimit(sheaf.Size(h.limits.Bytes).String()).WithHint("raise task.resources.disk or write less")
 	}
 	h.found.Bytes += size
 	h.holes += holes
@@ -194,7 +200,8 @@ func (h *harvester) file(dirfd int, p, name string) error {
 		return fmt.Errorf("read %q: %w", Clip(p), err)
 	}
 	if n != st.Size {
-		return sheaf.Invalid.Errorf("%q was written to while it was harvested", Clip(p)).WithHint("let the task wait for all processes that it starts")
+		return sheaf.Invalid.Errorf("%q was written to while it was harvested", Clip(p)).
+			WithHint("let the task wait for all processes that it starts")
 	}
 	f := sheaf.File{Output: h.dir.Name, Path: p, Size: n, SHA256: sum, Mode: st.Mode & 0o777, Modified: modified(&st)}
 	if h.dir.Header > 0 && n > 0 {
@@ -274,7 +281,8 @@ func (h *harvester) link(dirfd int, p, name string) error {
 	}
 	target := string(buf[:n])
 	bad := func(why string) error {
-		return sheaf.Invalid.Errorf("link %q leads to %q, %s", Clip(p), Clip(target), why).WithField("output").WithHint("write the file itself, or a link to a file of the same output")
+		return sheaf.Invalid.Errorf("link %q leads to %q, %s", Clip(p), Clip(target), why).WithField("output").
+			WithHint("write the file itself, or a link to a file of the same output")
 	}
 	rel := target
 	if path.IsAbs(target) {

@@ -51,7 +51,8 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 		}
 	}
 	write(t, b, "only", "b")
-	times := map[string]time.Time{"z": time.Unix(0, 0), "d/x": time.Unix(1_700_000_000, 123_456_789), "d.txt": time.Unix(-1, 0), "bad\xff\n": time.Unix(1_700_000_001, 0), "only": time.Unix(5, 0)}
+	times := map[string]time.Time{"z": time.Unix(0, 0), "d/x": time.Unix(1_700_000_000, 123_456_789), "d.txt": time.Unix(-1, 0),
+		"bad\xff\n": time.Unix(1_700_000_001, 0), "only": time.Unix(5, 0)}
 	for name, at := range times {
 		dir := a
 		if name == "only" {
@@ -61,7 +62,8 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m, err := Harvest(context.Background(), []Dir{{Name: "second", Host: a, Target: "/out"}, {Name: "first", Host: b, Target: "/b"}}, Limits{})
+	m, err := Harvest(context.Background(), []Dir{{Name: "second", Host: a, Target: "/out"}, {Name: "first", Host: b, Target: "/b"}},
+		Limits{})
 	if err != nil {
 		t.Fatal(err)
 	}

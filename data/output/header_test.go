@@ -47,7 +47,8 @@ func TestHarvestRecordsHeaders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]sheaf.File{"big": {Header: "h\n"}, "open": {Header: "h\n", NoNewline: true}, "empty": {}, "short": {Header: "h", NoNewline: true}}
+	want := map[string]sheaf.File{"big": {Header: "h\n"}, "open": {Header: "h\n", NoNewline: true}, "empty": {},
+		"short": {Header: "h", NoNewline: true}}
 	for _, f := range m.Files {
 		if w := want[f.Path]; f.Header != w.Header || f.NoNewline != w.NoNewline {
 			t.Errorf("%s: header %q, no newline: %t", f.Path, f.Header, f.NoNewline)

@@ -117,7 +117,8 @@ func (b *bucketPlace) Clear(ctx context.Context, dir string, keep func(string, b
 		listed := make(chan error, 1)
 		go func() {
 			defer close(doomed)
-			for o := range b.client.ListObjects(listing, b.bucket, minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true}) {
+			for o := range b.client.ListObjects(listing, b.bucket,
+				minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true}) {
 				if o.Err != nil {
 					listed <- request{o.Err, mayList}
 					return
@@ -163,7 +164,8 @@ func (b *bucketPlace) endUploads(ctx context.Context, dir string, keep func(stri
 		case keep(strings.TrimPrefix(u.Key, b.prefix), false):
 			continue
 		}
-		if err := core.AbortMultipartUpload(ctx, b.bucket, u.Key, u.UploadID); err != nil && minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
+		if err := core.AbortMultipartUpload(ctx, b.bucket, u.Key, u.UploadID); err != nil &&
+			minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
 			return request{err, mayEnd}
 		}
 	}
@@ -195,7 +197,8 @@ func (b *bucketPlace) failed(step, right string, err error) error {
 	switch x := minio.ToErrorResponse(err); {
 	case x.Code == minio.NoSuchBucket: // NotFound means a missing object
 		e.Class = sheaf.Invalid
-	case e.Class == sheaf.Unavailable && (x.StatusCode == http.StatusBadRequest || x.StatusCode == http.StatusMethodNotAllowed) && !passing(x.Code):
+	case e.Class == sheaf.Unavailable && (x.StatusCode == http.StatusBadRequest || x.StatusCode == http.StatusMethodNotAllowed) &&
+		!passing(x.Code):
 		e.Class, e.Hint = sheaf.Invalid, "check what the service allows"
 	}
 	return e

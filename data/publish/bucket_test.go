@@ -37,7 +37,8 @@ func strict(t *testing.T, prefix string, google bool, refuse func(*http.Request)
 			inner.ServeHTTP(w, r)
 			return
 		case r.URL.Query().Has("delete"): // the response has a result for each object
-			_, _ = fmt.Fprintf(w, `<DeleteResult><Error><Key>x</Key><Code>%s</Code><Message>Access Denied</Message></Error></DeleteResult>`, code)
+			_, _ = fmt.Fprintf(w, `<DeleteResult><Error><Key>x</Key><Code>%s</Code><Message>Access Denied</Message></Error></DeleteResult>`,
+				code)
 			return
 		case code == minio.AccessDenied:
 			w.WriteHeader(http.StatusForbidden)
@@ -47,7 +48,8 @@ func strict(t *testing.T, prefix string, google bool, refuse func(*http.Request)
 		_, _ = fmt.Fprintf(w, `<Error><Code>%s</Code><Message>refused</Message></Error>`, code)
 	}))
 	t.Cleanup(service.Close)
-	b := s3.Bucket{Pattern: "out", Endpoint: service.URL, Region: "us-east-1", PathStyle: true, Credentials: credentials.NewStaticV4("key", "secret", ""), Writable: true}
+	b := s3.Bucket{Pattern: "out", Endpoint: service.URL, Region: "us-east-1", PathStyle: true,
+		Credentials: credentials.NewStaticV4("key", "secret", ""), Writable: true}
 	if google {
 		b.Endpoint = "http://storage.googleapis.com"
 		b.Transport = &http.Transport{DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -134,7 +136,8 @@ func action(r *http.Request) string {
 func TestPermissions(t *testing.T) {
 	docs, err := os.ReadFile("../../docs/agent.md")
 	must(t, err)
-	rights := []string{"s3:GetObject", "s3:PutObject", "s3:ListBucket", "s3:DeleteObject", "s3:ListBucketMultipartUploads", "s3:AbortMultipartUpload"}
+	rights := []string{"s3:GetObject", "s3:PutObject", "s3:ListBucket", "s3:DeleteObject", "s3:ListBucketMultipartUploads",
+		"s3:AbortMultipartUpload"}
 	for _, lacks := range append(rights, "") {
 		if !strings.Contains(string(docs), "`"+lacks) {
 			t.Errorf("docs/agent.md does not name %s", lacks)
@@ -147,7 +150,9 @@ func TestPermissions(t *testing.T) {
 			return ""
 		})
 		// A killed attempt left an object and an unfinished upload.
-		must(t, p.Put(t.Context(), publish.Object{Name: "r/1/outputs/o/half", Size: 1}, func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("x")), nil }))
+		must(t, p.Put(t.Context(), publish.Object{Name: "r/1/outputs/o/half", Size: 1}, func() (io.ReadCloser, error) {
+			return io.NopCloser(strings.NewReader("x")), nil
+		}))
 		_, err := minio.Core{Client: client}.NewMultipartUpload(t.Context(), "out", "r/1/outputs/o/huge", minio.PutObjectOptions{})
 		must(t, err)
 		denied = true

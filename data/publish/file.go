@@ -53,7 +53,8 @@ func (c Config) openDir(p string, packed bool) (Place, error) {
 		}
 		return &dirPlace{root: root, packed: packed, dirs: map[string]bool{".": true}}, nil
 	}
-	return nil, sheaf.Denied.Errorf("the configuration of this client does not allow writing to %s", p).WithField("publish.to").WithHintf("add file_root %q { writable = true } to its client block", p)
+	return nil, sheaf.Denied.Errorf("the configuration of this client does not allow writing to %s", p).WithField("publish.to").
+		WithHintf("add file_root %q { writable = true } to its client block", p)
 }
 
 // makeDurably creates a directory with its parents below top, and syncs their names.

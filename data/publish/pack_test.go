@@ -87,7 +87,8 @@ func TestNothingToPack(t *testing.T) {
 		t.Errorf("the root is %s", root)
 	}
 	must(t, publish.Finish(t.Context(), p, "r", 1, "digest1"))
-	if got, want := names(tree(t, dir)), []string{"r/1/files.jsonl", "r/1/result.car", "r/1/result.json", "r/manifest.json"}; !slices.Equal(got, want) {
+	if got, want := names(tree(t, dir)),
+		[]string{"r/1/files.jsonl", "r/1/result.car", "r/1/result.json", "r/manifest.json"}; !slices.Equal(got, want) {
 		t.Errorf("there is %q", got)
 	}
 }

@@ -80,9 +80,11 @@ func (c Config) Open(rawURL string) (Place, error) {
 	case "file", "car":
 		u, err := url.Parse(rawURL)
 		if err != nil || u.Host != "" && u.Host != "localhost" || !path.IsAbs(u.Path) {
-			return nil, sheaf.Invalid.Errorf("%q names no directory", rawURL).WithField("publish.to").WithHint("write " + scheme + ":///DIRECTORY")
+			return nil, sheaf.Invalid.Errorf("%q names no directory", rawURL).WithField("publish.to").
+				WithHint("write " + scheme + ":///DIRECTORY")
 		}
 		return c.openDir(path.Clean(u.Path), scheme == "car")
 	}
-	return nil, sheaf.Unsupported.Errorf("results cannot be published to %q", rawURL).WithField("publish.to").WithHint("write s3://BUCKET/PREFIX, file:///DIRECTORY or car:///DIRECTORY")
+	return nil, sheaf.Unsupported.Errorf("results cannot be published to %q", rawURL).WithField("publish.to").
+		WithHint("write s3://BUCKET/PREFIX, file:///DIRECTORY or car:///DIRECTORY")
 }

@@ -97,7 +97,8 @@ func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, resul
 		return fmt.Errorf("read the result of merge attempt %d: %w", attempt, err)
 	}
 	if m.Result != result || m.Run != run || m.Attempt != attempt {
-		return sheaf.Conflict.Errorf("merge attempt %d wrote a different result", attempt).WithField("publish.to").WithHint("another program may write there: publish to a separate location")
+		return sheaf.Conflict.Errorf("merge attempt %d wrote a different result", attempt).WithField("publish.to").
+			WithHint("another program may write there: publish to a separate location")
 	}
 	name := path.Join(string(run), ManifestName)
 	for pause := firstPause / 8; ; pause *= 2 {
@@ -106,7 +107,8 @@ func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, resul
 		case err == nil && string(stands) == string(mine):
 			return sweep(ctx, p, run, attempt)
 		case err == nil:
-			if other, err := decode(stands); err == nil && (other.Generation > m.Generation || other.Generation == m.Generation && other.Attempt > attempt) {
+			if other, err := decode(stands); err == nil &&
+				(other.Generation > m.Generation || other.Generation == m.Generation && other.Attempt > attempt) {
 				return ErrStale
 			}
 		case sheaf.ClassOf(err) != sheaf.NotFound:
@@ -120,7 +122,8 @@ func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, resul
 			return fmt.Errorf("write the manifest: %w", err)
 		}
 		if pause > longestPause {
-			return sheaf.Unavailable.New("write the manifest: other programs keep changing " + name).WithCause(err).WithField("publish.to").WithHint("publish to a separate location")
+			return sheaf.Unavailable.New("write the manifest: other programs keep changing " + name).WithCause(err).WithField("publish.to").
+				WithHint("publish to a separate location")
 		}
 		select {
 		case <-ctx.Done():
@@ -266,10 +269,12 @@ func published(ctx context.Context, p Place, run sheaf.RunID) (string, error) {
 func decode(data []byte) (Manifest, error) {
 	var m Manifest
 	if err := json.Unmarshal(data, &m); err != nil {
-		return m, sheaf.Conflict.New("the existing manifest is not from Sheaf").WithCause(err).WithField("publish.to").WithHint("publish to a separate location")
+		return m, sheaf.Conflict.New("the existing manifest is not from Sheaf").WithCause(err).WithField("publish.to").
+			WithHint("publish to a separate location")
 	}
 	if m.Format != format {
-		return m, sheaf.Conflict.Errorf("the existing manifest has the unknown format %d", m.Format).WithField("publish.to").WithHint("use the version that wrote it, or publish elsewhere")
+		return m, sheaf.Conflict.Errorf("the existing manifest has the unknown format %d", m.Format).WithField("publish.to").
+			WithHint("use the version that wrote it, or publish elsewhere")
 	}
 	return m, nil
 }

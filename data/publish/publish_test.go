@@ -81,7 +81,8 @@ func bucket(t *testing.T, n int64) (publish.Place, *minio.Client) {
 	t.Cleanup(service.Close)
 	buckets := []s3.Bucket{
 		{Pattern: "*", Endpoint: "http://127.0.0.1:1"}, // not writable, so it must be skipped
-		{Pattern: "out", Endpoint: service.URL, Region: "us-east-1", PathStyle: true, Credentials: credentials.NewStaticV4("key", "secret", ""), Writable: true},
+		{Pattern: "out", Endpoint: service.URL, Region: "us-east-1", PathStyle: true,
+			Credentials: credentials.NewStaticV4("key", "secret", ""), Writable: true},
 	}
 	p, err := publish.Config{Buckets: buckets}.Open("s3://out/results/here/")
 	if err != nil {
@@ -241,7 +242,8 @@ func (r *result) check(t *testing.T, found map[string]string, attempt uint32) {
 		t.Fatalf("the manifest: %v", err)
 	}
 	list := found["r/"+m.List]
-	if sum := sha256.Sum256([]byte(list)); m.ListSHA256 != hex.EncodeToString(sum[:]) || m.Attempt != attempt || int(m.Files) != len(r.files) {
+	if sum := sha256.Sum256([]byte(list)); m.ListSHA256 != hex.EncodeToString(sum[:]) || m.Attempt != attempt ||
+		int(m.Files) != len(r.files) {
 		t.Errorf("the manifest is %+v", m)
 	}
 	named := map[string]bool{"r/manifest.json": true, "r/" + m.List: true, fmt.Sprintf("r/%d/result.json", attempt): true}
@@ -258,7 +260,8 @@ func (r *result) check(t *testing.T, found map[string]string, attempt uint32) {
 			b, _ := base64.StdEncoding.DecodeString(x.B64)
 			x.Path = string(b)
 		}
-		if x.Path != f.Path || x.Output != "o" || x.Size != f.Size || x.Mode != f.Mode || !x.Modified.Equal(f.Modified) || x.Link != f.Link {
+		if x.Path != f.Path || x.Output != "o" || x.Size != f.Size || x.Mode != f.Mode || !x.Modified.Equal(f.Modified) ||
+			x.Link != f.Link {
 			t.Errorf("line %d is %+v for %q", i, x, f.Path)
 		}
 		if m.Car != "" {
@@ -307,7 +310,9 @@ func TestPublish(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			r, ctx := whole(), t.Context()
 			// A killed attempt, with an unfinished upload and some objects.
-			must(t, w.Put(ctx, publish.Object{Name: "r/1/outputs/o/half", Size: 1}, func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("x")), nil }))
+			must(t, w.Put(ctx, publish.Object{Name: "r/1/outputs/o/half", Size: 1}, func() (io.ReadCloser, error) {
+				return io.NopCloser(strings.NewReader("x")), nil
+			}))
 			must(t, put(ctx, w, r.input(t, 2)))
 			found := w.read(t)
 			if found["r/manifest.json"] != "" {
@@ -371,7 +376,9 @@ func TestSweepWithoutManifest(t *testing.T) {
 			r := &result{}
 			r.add(sheaf.File{Path: "a"}, "a")
 			must(t, put(t.Context(), w, r.input(t, 4)))
-			must(t, w.Put(t.Context(), publish.Object{Name: "r2/x", Size: 1}, func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("x")), nil }))
+			must(t, w.Put(t.Context(), publish.Object{Name: "r2/x", Size: 1}, func() (io.ReadCloser, error) {
+				return io.NopCloser(strings.NewReader("x")), nil
+			}))
 			must(t, publish.Sweep(t.Context(), w, "r"))
 			if got := names(w.read(t)); !slices.Equal(got, []string{"r2/x"}) {
 				t.Errorf("left: %q", got)
@@ -387,7 +394,8 @@ func TestUnfinishedUploads(t *testing.T) {
 	core := minio.Core{Client: client}
 	id, err := core.NewMultipartUpload(t.Context(), "out", "results/here/r/1/outputs/o/huge", minio.PutObjectOptions{})
 	must(t, err)
-	_, err = core.PutObjectPart(t.Context(), "out", "results/here/r/1/outputs/o/huge", id, 1, strings.NewReader("part"), 4, minio.PutObjectPartOptions{})
+	_, err = core.PutObjectPart(t.Context(), "out", "results/here/r/1/outputs/o/huge", id, 1, strings.NewReader("part"), 4,
+		minio.PutObjectPartOptions{})
 	must(t, err)
 	if len(objects(t, client, "results/here/")) != 1 {
 		t.Fatal("there is no unfinished upload")

@@ -29,7 +29,8 @@ func TestWithoutLocks(t *testing.T) {
 	var all sync.WaitGroup
 	for range processes {
 		all.Go(func() {
-			cmd := exec.Command("strace", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "trace=flock", "-e", "inject=flock:retval=0", os.Args[0], "-test.run=^TestWithoutLocks$")
+			cmd := exec.Command("strace", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "trace=flock", "-e",
+				"inject=flock:retval=0", os.Args[0], "-test.run=^TestWithoutLocks$")
 			cmd.Env = append(os.Environ(), counting+"="+dir)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("%v\n%s", err, out)

@@ -278,7 +278,9 @@ func (w *writer) relative(name string) string { return strings.TrimPrefix(name, 
 func (w *writer) name(f *sheaf.File) string {
 	dir := path.Join(w.dir, outputsName, f.Output) + "/"
 	p := f.Path
-	odd := len(p) > min(maxPath, w.place.MaxName()-len(dir)) || !utf8.ValidString(p) || strings.IndexFunc(p, func(r rune) bool { return r < ' ' || r == 0x7f || r == 0xfffe || r == 0xffff }) >= 0
+	odd := len(p) > min(maxPath, w.place.MaxName()-len(dir)) || !utf8.ValidString(p) || strings.IndexFunc(p, func(r rune) bool {
+		return r < ' ' || r == 0x7f || r == 0xfffe || r == 0xffff
+	}) >= 0
 	if !odd {
 		return path.Join(dir, p)
 	}

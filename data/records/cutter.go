@@ -284,7 +284,8 @@ func (c *Cutter) cut(m mark, b []byte) error {
 // Close passes on the last piece. read is the length of a compressed file.
 func (c *Cutter) Close(read int64) error {
 	if c.quotes.inside || c.scanner != nil && c.scanner.InQuotes() {
-		return sheaf.Invalid.Errorf("it ends within a quoted field, in the record at line %d", c.line).WithField("split.records").WithHint(`add the missing quote; or write records = "lines" if quotes have no meaning in this file`)
+		return sheaf.Invalid.Errorf("it ends within a quoted field, in the record at line %d", c.line).WithField("split.records").
+			WithHint(`add the missing quote; or write records = "lines" if quotes have no meaning in this file`)
 	}
 	if c.headers > 0 || c.pos == 0 { // the file is shorter than the header
 		c.headers = 0

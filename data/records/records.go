@@ -45,11 +45,14 @@ func (r *Rule) room(header int64) (int64, error) {
 	if header < r.MaxBytes {
 		return r.MaxBytes - header, nil
 	}
-	return 0, sheaf.Invalid.Errorf("its header of %d bytes leaves no room for records", header).WithField("split.max_bytes").WithLimitf("max_bytes of %d bytes", r.MaxBytes).WithHint("raise max_bytes, or correct header, the number of lines that each piece begins with")
+	return 0, sheaf.Invalid.Errorf("its header of %d bytes leaves no room for records", header).WithField("split.max_bytes").
+		WithLimitf("max_bytes of %d bytes", r.MaxBytes).
+		WithHint("raise max_bytes, or correct header, the number of lines that each piece begins with")
 }
 
 func (r *Rule) longHeader() error {
-	return sheaf.Invalid.Errorf("the first %d lines are too long for a header", r.Header).WithField("split.header").WithLimitf("%d MiB", MaxHeader>>20).WithHint("correct header, the number of lines that each piece begins with")
+	return sheaf.Invalid.Errorf("the first %d lines are too long for a header", r.Header).WithField("split.header").
+		WithLimitf("%d MiB", MaxHeader>>20).WithHint("correct header, the number of lines that each piece begins with")
 }
 
 // longRecord returns the error for a record that begins at a place such as "line 7".
@@ -58,7 +61,8 @@ func (r *Rule) longRecord(place string) error {
 	if r.Kind == sheaf.RecordsCSV {
 		hint = `close the quoted field in it; or write records = "lines" if quotes have no meaning in this file`
 	}
-	return sheaf.Invalid.New("the record at "+place+" is too long").WithField("split.records").WithLimitf("%d MiB", MaxRecord>>20).WithHint(hint)
+	return sheaf.Invalid.New("the record at "+place+" is too long").WithField("split.records").WithLimitf("%d MiB", MaxRecord>>20).
+		WithHint(hint)
 }
 
 // checkBegin returns an error if a file begins like one whose newlines do not end records.
@@ -84,5 +88,6 @@ func (r *Rule) checkLine(b []byte, end int64) error {
 	if line := bytes.TrimSpace(b[from+1:]); from < 0 || len(line) == 0 || json.Valid(line) {
 		return nil
 	}
-	return sheaf.Invalid.Errorf("the line that ends at byte %d is not a JSON value", end).WithField("split.records").WithHint(`write each value on a line of its own, as jq -c does, or write records = "lines"`)
+	return sheaf.Invalid.Errorf("the line that ends at byte %d is not a JSON value", end).WithField("split.records").
+		WithHint(`write each value on a line of its own, as jq -c does, or write records = "lines"`)
 }

@@ -78,7 +78,8 @@ func table(r *rand.Rand) string {
 	if r.IntN(4) == 0 {
 		b.WriteString(byteOrderMark)
 	}
-	words := []string{"", "a", "1.5", `"x"`, `"a,b"`, "\"two\nlines\"", "\"\r\n\n\"", `"say ""hi"""`, `""`, `""""`, `5" pipe`, `the "big" one`, "é", `"""` + "\n" + `"""`}
+	words := []string{"", "a", "1.5", `"x"`, `"a,b"`, "\"two\nlines\"", "\"\r\n\n\"", `"say ""hi"""`, `""`, `""""`, `5" pipe`,
+		`the "big" one`, "é", `"""` + "\n" + `"""`}
 	newline := []string{"\n", "\r\n"}[r.IntN(2)]
 	separator := ",;\t|"[r.IntN(4)]
 	for range r.IntN(60) {
@@ -355,8 +356,9 @@ func TestMistakes(t *testing.T) {
 		rule       Rule
 		text, want string
 	}{
-		"open quote":  {Rule{Kind: sheaf.RecordsCSV, MaxBytes: 9}, "a,b\n1,2\n\"3,4\n5,6\n", "in the record at line 3"},
-		"header":      {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9, Header: 2}, "12345\n12345\n1\n", "its header of 12 bytes leaves no room"},
+		"open quote": {Rule{Kind: sheaf.RecordsCSV, MaxBytes: 9}, "a,b\n1,2\n\"3,4\n5,6\n", "in the record at line 3"},
+		"header": {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9, Header: 2}, "12345\n12345\n1\n",
+			"its header of 12 bytes leaves no room"},
 		"UTF-16":      {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xff\xfea\x00\n\x00a\x00\n\x00", "UTF-16"},
 		"xz":          {Rule{Kind: sheaf.RecordsLines, MaxBytes: 9}, "\xfd7zXZ\x00 and so on", "compressed by xz"},
 		"pretty JSON": {Rule{Kind: sheaf.RecordsJSONL, MaxBytes: 9}, "{}\n{\n \"a\":\n  1\n}\n", "is not a JSON value"},

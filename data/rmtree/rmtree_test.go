@@ -67,7 +67,8 @@ func TestTreeOfReadOnlyFolders(t *testing.T) {
 		}
 		cmd.Path = program
 	}
-	for dir, mode := range map[string]fs.FileMode{outside: 0o555, tree + "/mod/deep": 0o555, tree + "/mod": 0o555, tree + "/closed/in": 0, tree + "/closed": 0o111} {
+	for dir, mode := range map[string]fs.FileMode{outside: 0o555, tree + "/mod/deep": 0o555, tree + "/mod": 0o555, tree + "/closed/in": 0,
+		tree + "/closed": 0o111} {
 		if err := os.Chmod(dir, mode); err != nil {
 			t.Fatal(err)
 		}

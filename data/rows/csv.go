@@ -182,9 +182,11 @@ func (t *csvReader) raggedHint(values int) string {
 	case first && values == len(t.out.Columns)+1:
 		return "name every column in the first line, also one with row names; or quote values with separators; or set separator (-separator)"
 	case t.scanner.Quotes == sheaf.QuotesNone:
-		return fmt.Sprintf(`give each row the same number of %q; or if values are quoted, set quotes = "double" (-quotes double)`, t.separator())
+		return fmt.Sprintf(`give each row the same number of %q; or if values are quoted, set quotes = "double" (-quotes double)`,
+			t.separator())
 	}
-	return fmt.Sprintf("write a value with %q in quotes, and keep the separator of an empty one; or set separator (-separator)", t.separator())
+	return fmt.Sprintf("write a value with %q in quotes, and keep the separator of an empty one; or set separator (-separator)",
+		t.separator())
 }
 
 func (t *csvReader) separator() string {

@@ -50,13 +50,16 @@ func (e *Encoder) Add(row []string) error {
 	field := fmt.Sprintf("split.rows.values[%d]", e.out.Count)
 	switch {
 	case len(row) == 0 || len(row) != e.out.Columns:
-		return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", n, len(row), e.out.Columns).WithField(field).WithHint("give each row a value for every column")
+		return sheaf.Invalid.Errorf("row %d has %d values, and the table has %d columns", n, len(row), e.out.Columns).WithField(field).
+			WithHint("give each row a value for every column")
 	case n > sheaf.MaxPartitions:
-		return sheaf.TooLarge.New("the table has more rows than a run may have partitions").WithField("split.rows").WithLimitf("%d rows", sheaf.MaxPartitions).WithHint("divide them among several runs")
+		return sheaf.TooLarge.New("the table has more rows than a run may have partitions").WithField("split.rows").
+			WithLimitf("%d rows", sheaf.MaxPartitions).WithHint("divide them among several runs")
 	}
 	e.line = sheaf.AppendRowKey(e.line[:0], row)
 	if len(e.line) > sheaf.MaxRowKey {
-		return sheaf.TooLarge.Errorf("row %d is %d bytes long", n, len(e.line)).WithField(field).WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the table")
+		return sheaf.TooLarge.Errorf("row %d is %d bytes long", n, len(e.line)).WithField(field).WithLimitf("%d bytes", sheaf.MaxRowKey).
+			WithHint("put long values into files, and their names into the table")
 	}
 	e.view.Index, e.view.Key = e.out.Count, string(e.line)
 	if err := e.writer.Add(&e.view); err != nil {

@@ -48,7 +48,8 @@ func TestEncode(t *testing.T) {
 }
 
 func TestEncodeRefuses(t *testing.T) {
-	for name, row := range map[string][]string{"fewer values": {"x"}, "more values": {"x", "y", "z"}, "no values": {}, "a long row": {"x", strings.Repeat("y", sheaf.MaxRowKey)}} {
+	for name, row := range map[string][]string{"fewer values": {"x"}, "more values": {"x", "y", "z"}, "no values": {},
+		"a long row": {"x", strings.Repeat("y", sheaf.MaxRowKey)}} {
 		_, err := Encode(&sheaf.Rows{Columns: []string{"a", "b"}, Values: [][]string{{"1", "2"}, row}})
 		if err == nil || !strings.Contains(err.Error(), "row 2") {
 			t.Errorf("%s: %v", name, err)

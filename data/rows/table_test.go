@@ -33,17 +33,20 @@ func TestRead(t *testing.T) {
 		columns    []string
 		values     [][]string
 	}{
-		"values stay text":          {"runs.csv", "a,b\n007,1e5\n1.10, x \n", Options{}, ab, [][]string{{"007", "1e5"}, {"1.10", " x "}}},
-		"Excel":                     {"Runs.CSV", "\ufeffa,b\r\n1,\"x\ny\"\r\n2,\"say \"\"hi\"\"\"\r\n,\r\n,\r\n", Options{}, ab, [][]string{{"1", "x\ny"}, {"2", `say "hi"`}}},
+		"values stay text": {"runs.csv", "a,b\n007,1e5\n1.10, x \n", Options{}, ab, [][]string{{"007", "1e5"}, {"1.10", " x "}}},
+		"Excel": {"Runs.CSV", "\ufeffa,b\r\n1,\"x\ny\"\r\n2,\"say \"\"hi\"\"\"\r\n,\r\n,\r\n", Options{}, ab,
+			[][]string{{"1", "x\ny"}, {"2", `say "hi"`}}},
 		"Excel in Germany":          {"runs.csv", "a;b\r\n0,5;x\r\n", Options{}, ab, [][]string{{"0,5", "x"}}},
 		"Excel with its separator":  {"runs.csv", "sep=|\r\na|b\r\n1|2\r\n", Options{}, ab, [][]string{{"1", "2"}}},
 		"Excel as Unicode text":     {"runs.tsv", inUTF16(t, "a\tb\r\nä\t2\r\n"), Options{}, ab, [][]string{{"ä", "2"}}},
 		"tabs in a CSV file":        {"runs.csv", "a\tb\n1,5\t2\n", Options{}, ab, [][]string{{"1,5", "2"}}},
 		"a column that was emptied": {"runs.csv", "a,b,,\n1,2,,\n3,4,,\n", Options{}, ab, [][]string{{"1", "2"}, {"3", "4"}}},
 		"spaces in the header":      {"runs.csv", "a, b\n1,2", Options{}, ab, [][]string{{"1", "2"}}},
-		"no header":                 {"runs.csv", "x,1\ny,2\n", Options{NoHeader: true}, []string{"1", "2"}, [][]string{{"x", "1"}, {"y", "2"}}},
-		"an empty row in between":   {"runs.csv", "a,b\n1,2\n,\n3,4\n\n\n", Options{}, ab, [][]string{{"1", "2"}, {"", ""}, {"3", "4"}}},
-		"objects": {"runs.jsonl", `{"a": 1.10, "b": "x\ty"}` + "\n\n" + `{"b": null, "a": 1e5}` + "\r\n" + `{"a": true, "b": [1, {"c": 2}]}`, Options{}, ab,
+		"no header": {"runs.csv", "x,1\ny,2\n", Options{NoHeader: true}, []string{"1", "2"},
+			[][]string{{"x", "1"}, {"y", "2"}}},
+		"an empty row in between": {"runs.csv", "a,b\n1,2\n,\n3,4\n\n\n", Options{}, ab, [][]string{{"1", "2"}, {"", ""}, {"3", "4"}}},
+		"objects": {"runs.jsonl",
+			`{"a": 1.10, "b": "x\ty"}` + "\n\n" + `{"b": null, "a": 1e5}` + "\r\n" + `{"a": true, "b": [1, {"c": 2}]}`, Options{}, ab,
 			[][]string{{"1.10", "x\ty"}, {"1e5", ""}, {"true", `[1,{"c":2}]`}}},
 		"lines":              {"-", "1\n2 x,y\n\n\"3\"\r\n\n", Options{}, []string{"1"}, [][]string{{"1"}, {"2 x,y"}, {""}, {`"3"`}}},
 		"no newline at last": {"names.txt", "x\ny", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
@@ -61,16 +64,17 @@ func TestRead(t *testing.T) {
 		"a comma in a name":        {"t.csv", "a;b, c\nx;1,50\n", Options{}, []string{"a", "b, c"}, [][]string{{"x", "1,50"}}},
 		"an empty first line":      {"t.csv", "\na;b\n1;2\n", Options{}, ab, [][]string{{"1", "2"}}},
 		"a separator of two bytes": {"t.csv", "sep=§\na§b\n\"§\"§2\n", Options{}, ab, [][]string{{"§", "2"}}},
-		"commands with bars":       {"t.csv", "ls | wc\ndf | wc\n", Options{NoHeader: true}, []string{"1"}, [][]string{{"ls | wc"}, {"df | wc"}}},
-		"R with spaces":            {"t.csv", "\"a\" \"b\"\n\"x y\" 2\n", Options{}, ab, [][]string{{"x y", "2"}}},
-		"pandas":                   {"t.csv", ",a\n0,x\n", Options{}, []string{"1", "a"}, [][]string{{"0", "x"}}},
-		"pandas without names":     {"t.csv", ",0,1\n0,x,y\n", Options{}, []string{"_1", "0", "1"}, [][]string{{"0", "x", "y"}}},
-		"a join":                   {"t.csv", "a,b, a\n1,2,3\n", Options{}, []string{"a", "b", "3"}, [][]string{{"1", "2", "3"}}},
-		"n and N":                  {"t.csv", "n,N\n1,2\n", Options{}, []string{"n", "N"}, [][]string{{"1", "2"}}},
-		"not Parquet":              {"t.csv", "PAR1,BZh9\n1,2\n", Options{}, []string{"PAR1", "BZh9"}, [][]string{{"1", "2"}}},
-		"a surrogate pair":         {"t.jsonl", `{"a":"\ud83d\ude00","b":"\\udce9"}`, Options{}, ab, [][]string{{"😀", `\udce9`}}},
-		"spaces after commas":      {"t.csv", "a, b\n1, \"x, y\"\n2, z\n  \n", Options{}, ab, [][]string{{"1", "x, y"}, {"2", "z"}}},
-		"a bar in one value":       {"t.csv", "p|q\n\"x, y\"\n", Options{NoHeader: true}, []string{"1"}, [][]string{{"p|q"}, {"x, y"}}},
+		"commands with bars": {"t.csv", "ls | wc\ndf | wc\n", Options{NoHeader: true}, []string{"1"},
+			[][]string{{"ls | wc"}, {"df | wc"}}},
+		"R with spaces":        {"t.csv", "\"a\" \"b\"\n\"x y\" 2\n", Options{}, ab, [][]string{{"x y", "2"}}},
+		"pandas":               {"t.csv", ",a\n0,x\n", Options{}, []string{"1", "a"}, [][]string{{"0", "x"}}},
+		"pandas without names": {"t.csv", ",0,1\n0,x,y\n", Options{}, []string{"_1", "0", "1"}, [][]string{{"0", "x", "y"}}},
+		"a join":               {"t.csv", "a,b, a\n1,2,3\n", Options{}, []string{"a", "b", "3"}, [][]string{{"1", "2", "3"}}},
+		"n and N":              {"t.csv", "n,N\n1,2\n", Options{}, []string{"n", "N"}, [][]string{{"1", "2"}}},
+		"not Parquet":          {"t.csv", "PAR1,BZh9\n1,2\n", Options{}, []string{"PAR1", "BZh9"}, [][]string{{"1", "2"}}},
+		"a surrogate pair":     {"t.jsonl", `{"a":"\ud83d\ude00","b":"\\udce9"}`, Options{}, ab, [][]string{{"😀", `\udce9`}}},
+		"spaces after commas":  {"t.csv", "a, b\n1, \"x, y\"\n2, z\n  \n", Options{}, ab, [][]string{{"1", "x, y"}, {"2", "z"}}},
+		"a bar in one value":   {"t.csv", "p|q\n\"x, y\"\n", Options{NoHeader: true}, []string{"1"}, [][]string{{"p|q"}, {"x, y"}}},
 		"write.table": {"t.tsv", "\"a\"\t\"b\"\n\"r1\"\t\"x\"\t2\n", Options{}, []string{"1", "a", "b"},
 			[][]string{{"r1", "x", "2"}}},
 		"find -print0": {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
@@ -81,7 +85,8 @@ func TestRead(t *testing.T) {
 			continue
 		}
 		values := slices.Collect(got.All())
-		if got.File != tc.file || got.Len() != len(values) || !slices.Equal(got.Columns, tc.columns) || !reflect.DeepEqual(values, tc.values) {
+		if got.File != tc.file || got.Len() != len(values) || !slices.Equal(got.Columns, tc.columns) ||
+			!reflect.DeepEqual(values, tc.values) {
 			t.Errorf("%s: got %q %q, want %q %q", name, got.Columns, values, tc.columns, tc.values)
 		}
 	}
@@ -183,7 +188,8 @@ func TestReadRefuses(t *testing.T) {
 
 // FuzzRead: every table that is read has a value for each column, and can be sent to the servers.
 func FuzzRead(f *testing.F) {
-	for _, s := range []string{"a,b\n1,2\n", "sep=;\r\na;b\r\n\"1\n\";2\r\n", "{\"a\":1}\n{\"a\":null}", "\xff\xfea\x00\n\x001\x00", "a,b,\n1,2,\n"} {
+	for _, s := range []string{"a,b\n1,2\n", "sep=;\r\na;b\r\n\"1\n\";2\r\n", "{\"a\":1}\n{\"a\":null}", "\xff\xfea\x00\n\x001\x00",
+		"a,b,\n1,2,\n"} {
 		f.Add(uint8(0), []byte(s))
 		f.Add(uint8(2), []byte(s))
 	}

@@ -38,7 +38,8 @@ func expandAcross(text string, parts []string) ([][]string, error) {
 }
 
 func tooMany(text string) error {
-	return sheaf.Invalid.Errorf("the braces of glob %q expand to too many patterns", text).WithField("split.glob").WithLimit(strconv.Itoa(maxAlternatives)).WithHint("use * or a class instead")
+	return sheaf.Invalid.Errorf("the braces of glob %q expand to too many patterns", text).WithField("split.glob").
+		WithLimit(strconv.Itoa(maxAlternatives)).WithHint("use * or a class instead")
 }
 
 // expand returns the alternatives of a well-formed part of a glob.

@@ -74,7 +74,8 @@ func drawViews(t *rapid.T) []View {
 		v := &views[i]
 		v.Index, v.Key = i, rapid.SampledFrom([]string{"", "k", "key", "\xff"}).Draw(t, "key")
 		for range rapid.IntRange(1, 6).Draw(t, "atoms") {
-			a := Atom{Path: name.Draw(t, "path"), Input: rapid.SampledFrom([]string{"", "one", "two"}).Draw(t, "input"), Size: rapid.Int64Min(0).Draw(t, "size") >> 8}
+			a := Atom{Path: name.Draw(t, "path"), Input: rapid.SampledFrom([]string{"", "one", "two"}).Draw(t, "input"),
+				Size: rapid.Int64Min(0).Draw(t, "size") >> 8}
 			if long {
 				a.Path += noise(rapid.IntRange(0, maxPath-100).Draw(t, "length"), len(v.Atoms)+7*i)
 			}
@@ -136,7 +137,8 @@ func TestLargeShards(t *testing.T) {
 	for i, atoms := range []int{1, 20_000, 1, 1, 9_000, 9_000, 2} {
 		v := View{Index: i, Key: fmt.Sprint("group", i)}
 		for n := range atoms {
-			v.Atoms = append(v.Atoms, Atom{Path: fmt.Sprintf("/in/%d/%s", i, noise(12, n)), Input: "in", Size: int64(n), MTime: int64(n * n)})
+			v.Atoms = append(v.Atoms,
+				Atom{Path: fmt.Sprintf("/in/%d/%s", i, noise(12, n)), Input: "in", Size: int64(n), MTime: int64(n * n)})
 			v.Bytes += int64(n)
 		}
 		views = append(views, v)
@@ -209,7 +211,8 @@ func TestExpansionIsBounded(t *testing.T) {
 }
 
 func TestFlippedBytesAreFound(t *testing.T) {
-	chunk := write(t, []View{{Atoms: []Atom{{Path: "/in/" + strings.Repeat("a", 300), Input: "in", Size: 5, MTime: math.MaxInt64}}}}).chunks[0]
+	chunk := write(t, []View{{Atoms: []Atom{{Path: "/in/" + strings.Repeat("a", 300), Input: "in", Size: 5, MTime: math.MaxInt64}}}}).
+		chunks[0]
 	for i := range chunk {
 		bad := bytes.Clone(chunk)
 		bad[i] ^= 0x10
@@ -231,7 +234,8 @@ func mustDecode(t *testing.T, chunk []byte) []sheaf.Shard {
 func FuzzDecode(f *testing.F) {
 	views := []View{
 		{Key: "a", Atoms: []Atom{{Path: "/in/a1", Input: "in", Size: 1, MTime: 5}, {Path: "/in/a2", Input: "in", Tag: "etag:x"}}},
-		{Index: 1, Key: "ab", Ends: []int32{2}, Atoms: []Atom{{Path: "/in/d", Dir: true, Tag: unpackTree(make([]byte, 32))}, {Path: "/x/\xff", Input: "two"}}},
+		{Index: 1, Key: "ab", Ends: []int32{2},
+			Atoms: []Atom{{Path: "/in/d", Dir: true, Tag: unpackTree(make([]byte, 32))}, {Path: "/x/\xff", Input: "two"}}},
 	}
 	for _, c := range write(f, views).chunks {
 		raw, err := decoder().DecodeAll(c[1:], nil)
@@ -322,7 +326,8 @@ func TestFingerprints(t *testing.T) {
 
 // TestFingerprintsNeverMove checks fixed values: fingerprints must stay comparable with those of earlier runs.
 func TestFingerprintsNeverMove(t *testing.T) {
-	v := &View{Index: 3, Atoms: []Atom{{Path: "/in/a", Input: "in", Size: 5, MTime: 7}, {Path: "/in/b", Input: "in", Size: 5, Tag: "sha256:00"}}}
+	v := &View{Index: 3,
+		Atoms: []Atom{{Path: "/in/a", Input: "in", Size: 5, MTime: 7}, {Path: "/in/b", Input: "in", Size: 5, Tag: "sha256:00"}}}
 	job := &sheaf.Job{Split: &sheaf.Split{}, Inputs: []sheaf.Input{{Name: "in", Source: "file:///a"}}}
 	first := NewFingerprinter(job).Of(v)
 	if got := fmt.Sprintf("%x", first); got != "b9451701755b9b0ce754d6b42100d477" {
@@ -391,7 +396,8 @@ func TestFingerprintsOfResults(t *testing.T) {
 	if of("job://run-2/out", "sha256:00") != first {
 		t.Error("the same files of another run have another fingerprint")
 	}
-	for _, other := range []Fingerprint{of("job://run-1/out", "sha256:01"), of("job://run-1/other", "sha256:00"), of("file:///out", "sha256:00")} {
+	for _, other := range []Fingerprint{of("job://run-1/out", "sha256:01"), of("job://run-1/other", "sha256:00"),
+		of("file:///out", "sha256:00")} {
 		if other == first {
 			t.Error("other files have the same fingerprint")
 		}

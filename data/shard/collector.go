@@ -197,7 +197,8 @@ func (c *collector) finish() error {
 func (r *Rule) badEntry(e *sheaf.Entry, dir string) error {
 	msg, hint := fmt.Sprintf("%q is a %s", e.Path, e.Kind), "write a glob that does not match it, or remove it"
 	if dir != "" {
-		msg, hint = msg+fmt.Sprintf(", and goes with the matched directory %q", dir), "remove it, or match files instead of directories, with a glob that excludes it"
+		msg, hint = msg+fmt.Sprintf(", and goes with the matched directory %q", dir),
+			"remove it, or match files instead of directories, with a glob that excludes it"
 	}
 	if e.Kind == sheaf.EntryEscape {
 		hint = "put the file itself there, or widen the source; or " + hint

@@ -47,11 +47,13 @@ func (r *Rule) combine(s *sheaf.Split) error {
 	var errs []error
 	for _, x := range []struct{ name, value string }{{"glob", s.Glob}, {"base_path", s.BasePath}, {"match", s.Match}} {
 		if x.value != "" {
-			errs = append(errs, invalid("split."+x.name, fmt.Sprintf("%s cannot be used together with %s", x.name, s.Combine.Kind), "give each over block its own glob and match"))
+			errs = append(errs, invalid("split."+x.name, fmt.Sprintf("%s cannot be used together with %s", x.name, s.Combine.Kind),
+				"give each over block its own glob and match"))
 		}
 	}
 	if s.GroupBy != "" {
-		errs = append(errs, invalid("split.group_by", fmt.Sprintf("group_by sees one path, and %s makes tuples of several", s.Combine.Kind), "write key in a join or group"))
+		errs = append(errs, invalid("split.group_by", fmt.Sprintf("group_by sees one path, and %s makes tuples of several", s.Combine.Kind),
+			"write key in a join or group"))
 	}
 	r.combination = &combination{}
 	root, err := r.combination.compile(r, s.Combine, "split.combine", false)
@@ -73,7 +75,8 @@ func (c *combination) compile(r *Rule, x *sheaf.Combine, path string, byKey bool
 	}
 	var errs []error
 	if len(x.Of) < 2 {
-		errs = append(errs, invalid(path+".of", fmt.Sprintf("%s combines %d", x.Kind, len(x.Of)), `give it two or more over "INPUT" { … } blocks`))
+		errs = append(errs,
+			invalid(path+".of", fmt.Sprintf("%s combines %d", x.Kind, len(x.Of)), `give it two or more over "INPUT" { … } blocks`))
 	}
 	keyed := 0
 	for i := range x.Of {
@@ -82,7 +85,8 @@ func (c *combination) compile(r *Rule, x *sheaf.Combine, path string, byKey bool
 		}
 	}
 	if x.Kind == kindCross && byKey && keyed != 1 {
-		return nil, invalid(path+".kind", fmt.Sprintf("%d parts of a cross within a join or group have a key", keyed), "give a key to exactly one of them: it is the tuple's")
+		return nil, invalid(path+".kind", fmt.Sprintf("%d parts of a cross within a join or group have a key", keyed),
+			"give a key to exactly one of them: it is the tuple's")
 	}
 	for i := range x.Of {
 		wants := true // the parts of a join or group need keys
@@ -108,7 +112,8 @@ func (c *combination) compile(r *Rule, x *sheaf.Combine, path string, byKey bool
 	if x.Kind == kindUnion {
 		e.outer = e.of[0].outer
 		if i := slices.IndexFunc(e.of, func(p *expr) bool { return p.outer != e.outer }); i >= 0 {
-			return nil, invalid(path+".of", "some parts of a union are outer and some are not", "write outer = true in all of them or in none")
+			return nil, invalid(path+".of", "some parts of a union are outer and some are not",
+				"write outer = true in all of them or in none")
 		}
 	}
 	return e, nil
@@ -138,7 +143,8 @@ func (c *combination) compileOver(r *Rule, o *sheaf.Over, path string, byKey boo
 	leaf.rule.inputs = r.inputs
 	switch {
 	case byKey && o.Key == "":
-		err = errors.Join(err, invalid(path+".key", fmt.Sprintf("input %q has no key, which join and group need", o.Input), `write key = "…(…)…"`))
+		err = errors.Join(err,
+			invalid(path+".key", fmt.Sprintf("input %q has no key, which join and group need", o.Input), `write key = "…(…)…"`))
 	case !byKey && o.Key != "":
 		err = errors.Join(err, invalid(path+".key", "key only applies in join and group", "leave it out, or write join"))
 	case byKey:

@@ -68,7 +68,8 @@ func TestCombinations(t *testing.T) {
 		{"group", of("group", a, b), 1, "1(/a/1.x) | 2(/a/2.x /a/2.y /b/2) | 3(/b/3)"},
 		{"a directory", of("cross", leaf("a", "/d", ""), plainB), 2, "(/a/d /b/2) (/a/d /b/3)"},
 		{"a whole input", of("cross", leaf("a", "/", ""), plainB), 2, "(/a /b/2) (/a /b/3)"},
-		{"union of crosses", of("union", of("cross", plainA, plainB), plainB), 9, "(/a/1.x /b/2) (/a/1.x /b/3) (/a/2.x /b/2) (/a/2.x /b/3) (/b/2) (/b/3)"},
+		{"union of crosses", of("union", of("cross", plainA, plainB), plainB), 9,
+			"(/a/1.x /b/2) (/a/1.x /b/3) (/a/2.x /b/2) (/a/2.x /b/3) (/b/2) (/b/3)"},
 		{"cross of a join", of("cross", leaf("a", "/1.x", ""), of("join", a, b)), 9, "(/a/1.x /a/2.x /b/2) (/a/1.x /a/2.y /b/2)"},
 		{"join of a union", of("join", of("union", a, b), b), 9, "2(/a/2.x /b/2) 2(/a/2.y /b/2) 2(/b/2 /b/2) 3(/b/3 /b/3)"},
 		{"join of a cross", of("join", of("cross", leaf("a", "/1.x", ""), b), a), 9, "2(/a/1.x /b/2 /a/2.x) 2(/a/1.x /b/2 /a/2.y)"},
@@ -161,7 +162,8 @@ func TestProductsAreRefusedUnbuilt(t *testing.T) {
 	list := slices.Concat(tree(0, paths...), tree(1, "/b/1"))
 	all := leaf("a", "/*", "")
 	for batch, says := range map[int]string{1: "10000 partitions", 100: "10000000000000000 data", 0: "100000000 data"} {
-		_, _, err := split(twoInputs, sheaf.Split{Combine: &sheaf.Combine{Kind: "cross", Of: []sheaf.Combine{all, all, all, all}}, BatchSize: batch}, list, 999)
+		_, _, err := split(twoInputs,
+			sheaf.Split{Combine: &sheaf.Combine{Kind: "cross", Of: []sheaf.Combine{all, all, all, all}}, BatchSize: batch}, list, 999)
 		if e := userError(err); e == nil || e.Class != sheaf.Invalid || e.Limit == "" {
 			t.Errorf("batches of %d: %v, want an error of %s", batch, err, says)
 		}
@@ -343,7 +345,8 @@ func TestCombinationsFollowTheModel(t *testing.T) {
 		if len(want) > modelMost {
 			return
 		}
-		rule := sheaf.Split{Combine: &c, BatchSize: rapid.IntRange(1, 9).Draw(t, "batch"), AllowEmpty: true, Stable: rapid.Bool().Draw(t, "stable")}
+		rule := sheaf.Split{Combine: &c, BatchSize: rapid.IntRange(1, 9).Draw(t, "batch"), AllowEmpty: true,
+			Stable: rapid.Bool().Draw(t, "stable")}
 		compiled, err := Compile(&sheaf.Job{Inputs: twoInputs, Split: &rule})
 		if err != nil {
 			t.Fatal(err)

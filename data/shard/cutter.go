@@ -129,7 +129,8 @@ func (c *cutter) close() error {
 	s.Partitions++
 	s.Atoms += int64(len(c.view.Atoms))
 	if s.Bytes > math.MaxInt64-c.view.Bytes {
-		return sheaf.Invalid.New("the sizes of all files together are too large").WithField("split").WithLimit("8 EiB").WithHint("narrow the glob")
+		return sheaf.Invalid.New("the sizes of all files together are too large").WithField("split").WithLimit("8 EiB").
+			WithHint("narrow the glob")
 	}
 	s.Bytes += c.view.Bytes
 	if c.view.Ends != nil {

@@ -35,7 +35,8 @@ type Fingerprinter struct {
 
 // NewFingerprinter returns a Fingerprinter for a job.
 func NewFingerprinter(job *sheaf.Job) *Fingerprinter {
-	f := &Fingerprinter{indexed: sheaf.RefersTo(&job.Task, "partition.index") || sheaf.RefersTo(&job.Task, "item.number"), sources: map[string]string{}, sum: sha256.New()}
+	f := &Fingerprinter{indexed: sheaf.RefersTo(&job.Task, "partition.index") || sheaf.RefersTo(&job.Task, "item.number"),
+		sources: map[string]string{}, sum: sha256.New()}
 	if job.Split == nil {
 		f.indexed, f.count = true, job.Count
 	}

@@ -41,9 +41,11 @@ func globError(text, msg, hint string) error {
 func parseGlob(text string) (*glob, error) {
 	switch {
 	case text == "":
-		return nil, globError(text, "is empty", `write "/*" for each top-level file and directory, "/**" for every file, or "/" for the whole tree as one`)
+		return nil, globError(text, "is empty",
+			`write "/*" for each top-level file and directory, "/**" for every file, or "/" for the whole tree as one`)
 	case len(text) > maxGlob:
-		return nil, sheaf.Invalid.Errorf("the glob is %d bytes long", len(text)).WithField("split.glob").WithLimit(strconv.Itoa(maxGlob) + " bytes").WithHint("shorten it")
+		return nil, sheaf.Invalid.Errorf("the glob is %d bytes long", len(text)).WithField("split.glob").
+			WithLimit(strconv.Itoa(maxGlob) + " bytes").WithHint("shorten it")
 	case !utf8.ValidString(text), strings.IndexByte(text, 0) >= 0:
 		return nil, globError(text, "is not text", "leave out NUL and bytes that are not UTF-8; match them with ?")
 	}
@@ -76,7 +78,8 @@ func parseGlob(text string) (*glob, error) {
 			p = append(p, seg)
 		}
 		if len(p) > maxSegments {
-			return nil, sheaf.Invalid.Errorf("the glob has %d segments", len(p)).WithField("split.glob").WithLimit(strconv.Itoa(maxSegments)).WithHint("use ** for many levels")
+			return nil, sheaf.Invalid.Errorf("the glob has %d segments", len(p)).WithField("split.glob").
+				WithLimit(strconv.Itoa(maxSegments)).WithHint("use ** for many levels")
 		}
 		g.patterns = append(g.patterns, p)
 	}

@@ -168,7 +168,8 @@ func TestGlobIsDoublestar(t *testing.T) {
 }
 
 func FuzzGlob(f *testing.F) {
-	for _, s := range []string{"/*", "/**/*.jpg", "{a,b/c}[x-z]", `\[`, "/{[,],{a,b}}", "//./a", "/[^", "/{{{{", "a**", strings.Repeat("{a,", 50)} {
+	for _, s := range []string{"/*", "/**/*.jpg", "{a,b/c}[x-z]", `\[`, "/{[,],{a,b}}", "//./a", "/[^", "/{{{{", "a**",
+		strings.Repeat("{a,", 50)} {
 		f.Add(s, "a/b.jpg")
 	}
 	f.Fuzz(func(t *testing.T, text, path string) {

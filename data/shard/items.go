@@ -54,7 +54,8 @@ func checkColumns(field, what string, names []string) error {
 		case seen[n]:
 			return invalid("split."+field, fmt.Sprintf("there are two %ss %q", what, n), "rename one of them")
 		case variables[v] != "" && field != "rows":
-			return invalid("split."+field, fmt.Sprintf("%ss %q and %q share the variable %s", what, variables[v], n, v), "rename one of them")
+			return invalid("split."+field, fmt.Sprintf("%ss %q and %q share the variable %s", what, variables[v], n, v),
+				"rename one of them")
 		default:
 			variables[v], seen[n] = n, true
 		}
@@ -78,7 +79,8 @@ func checkEach(s *sheaf.Split) error {
 		{"records", s.Records != ""},
 	} {
 		if x.set {
-			return invalid("split."+x.name, x.name+" cannot be used together with each, which makes one partition per file", "keep one of them")
+			return invalid("split."+x.name, x.name+" cannot be used together with each, which makes one partition per file",
+				"keep one of them")
 		}
 	}
 	return nil

@@ -9,7 +9,8 @@ import (
 
 func TestJSONForms(t *testing.T) {
 	s := sheaf.Shard{Index: 3, Key: "20\"22", Data: []sheaf.Datum{
-		{Key: "20\"22", Atoms: []sheaf.Atom{{Path: "/in/a b.txt", Input: "in", Size: 5, Identity: "stat:5:7"}, {Path: "/in/d", Size: 2, Dir: true, Identity: "tree:00"}}},
+		{Key: "20\"22", Atoms: []sheaf.Atom{{Path: "/in/a b.txt", Input: "in", Size: 5, Identity: "stat:5:7"},
+			{Path: "/in/d", Size: 2, Dir: true, Identity: "tree:00"}}},
 		{Key: "20\"22", Atoms: []sheaf.Atom{{Path: "/in/\xff\n", Input: "in", Size: 1, Identity: "stat:1:7"}}},
 		{Key: "20\"22", Atoms: []sheaf.Atom{{Path: "/in/é\n\x7f", Input: "in"}}},
 	}}
@@ -31,7 +32,8 @@ func TestJSONForms(t *testing.T) {
 		t.Errorf("brief:\n got %s\nwant %s", got, want)
 	}
 	file := AppendShardFile(nil, &s)
-	want = `{"key":"20\"22","atoms":[{"path":"/in/a b.txt","size":5,"dir":false,"digest":"stat:5:7","input":"in"},{"path":"/in/d","size":2,"dir":true,"digest":"tree:00","input":""}]}` + "\n" +
+	want = `{"key":"20\"22","atoms":[{"path":"/in/a b.txt","size":5,"dir":false,"digest":"stat:5:7","input":"in"},{"path":"/in/d","size":2,"dir":true,"digest":"tree:00","input":""}]}` +
+		"\n" +
 		`{"key":"20\"22","atoms":[{"path_b64":"L2luL/8K","size":1,"dir":false,"digest":"stat:1:7","input":"in"}]}` + "\n" +
 		`{"key":"20\"22","atoms":[{"path":"/in/é\n` + "\x7f" + `","size":0,"dir":false,"digest":"","input":"in"}]}` + "\n"
 	if string(file) != want {

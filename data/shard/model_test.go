@@ -40,7 +40,8 @@ func drawTree(t *rapid.T) []sheaf.Entry {
 
 func drawRule(t *rapid.T) sheaf.Split {
 	rule := sheaf.Split{
-		Glob:       rapid.SampledFrom([]string{"/*", "/*/*", "/**/*", "/a/**/*", "/a*", "/**/a*", "/{a,b}/*", "/*/", "/[ab]*/?", "/a", "/*/*/*"}).Draw(t, "glob"),
+		Glob: rapid.SampledFrom([]string{"/*", "/*/*", "/**/*", "/a/**/*", "/a*", "/**/a*", "/{a,b}/*", "/*/", "/[ab]*/?", "/a",
+			"/*/*/*"}).Draw(t, "glob"),
 		Match:      rapid.SampledFrom([]string{"", "any", "dirs"}).Draw(t, "match"),
 		AllowEmpty: true,
 	}
@@ -145,7 +146,8 @@ func TestSplitFollowsTheModel(t *testing.T) {
 				s := shards[0]
 				for _, d := range s.Data {
 					a := d.Atoms[0]
-					if n == len(g) || a.Path != g[n].Path || a.Size != g[n].Size || a.Dir != g[n].Dir || len(d.Atoms) != 1 || d.Key != s.Key {
+					if n == len(g) || a.Path != g[n].Path || a.Size != g[n].Size || a.Dir != g[n].Dir || len(d.Atoms) != 1 ||
+						d.Key != s.Key {
 						t.Fatalf("shard %d of group %q holds %+v behind %v", s.Index, keys[i], a, g[:n])
 					}
 					n++
@@ -182,7 +184,8 @@ func checkBatches(t *rapid.T, rule sheaf.Split, shards []sheaf.Shard, atoms []At
 		at += n
 		if rule.Partitions > 0 {
 			if fair := total/int64(len(shards)) + largest; s.Bytes() > fair {
-				t.Fatalf("shard %d has %d bytes of %d, in %d shards, the largest atom having %d", s.Index, s.Bytes(), total, len(shards), largest)
+				t.Fatalf("shard %d has %d bytes of %d, in %d shards, the largest atom having %d",
+					s.Index, s.Bytes(), total, len(shards), largest)
 			}
 			continue
 		}

@@ -103,7 +103,10 @@ func capture(re *regexp.Regexp, path string, dst []byte) (key []byte, ok bool) {
 
 func (o *grouped) finish() (dropped int64, err error) {
 	if o.strays.n > 0 && o.rule.rest == sheaf.GroupRestError {
-		return 0, sheaf.Invalid.Errorf("group_by %q puts %s into no group: %s", o.rule.groupBy, count(o.strays.n, "matched path", "matched paths"), &o.strays).WithField("split.group_by").WithHintf(`it sees paths below the base, as in %q; correct it, or set group_rest = "keep" or "drop"`, o.rule.belowBase(o.strays.first[0]))
+		return 0, sheaf.Invalid.Errorf("group_by %q puts %s into no group: %s",
+			o.rule.groupBy, count(o.strays.n, "matched path", "matched paths"), &o.strays).WithField("split.group_by").
+			WithHintf(`it sees paths below the base, as in %q; correct it, or set group_rest = "keep" or "drop"`,
+				o.rule.belowBase(o.strays.first[0]))
 	}
 	keys := make([]string, 0, len(o.groups)+1)
 	for k := range o.groups {
@@ -148,7 +151,9 @@ const keyJoin = "/"
 // apportion distributes partitions to groups by size: at least one to each, and never more than it has atoms.
 func apportion(partitions int, groups []*held) ([]int, error) {
 	if len(groups) > partitions {
-		return nil, invalid("split.partitions", fmt.Sprintf("group_by makes %d groups, and a partition never crosses a group, but partitions is %d", len(groups), partitions), fmt.Sprintf("set partitions to %d or more, or leave it out", len(groups)))
+		return nil,
+			invalid("split.partitions", fmt.Sprintf("group_by makes %d groups, and a partition never crosses a group, but partitions is %d",
+				len(groups), partitions), fmt.Sprintf("set partitions to %d or more, or leave it out", len(groups)))
 	}
 	h := make(shares, len(groups))
 	parts := make([]int, len(groups))

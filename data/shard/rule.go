@@ -76,7 +76,8 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	switch {
 	case len(job.Inputs) == 0:
 		return r, mistakes(invalid("split", "split has nothing to split: the job has no input",
-			`add an input "NAME" { source = "…", mount = "…" } with each argument on a line of its own, or write count instead of split`), err)
+			`add an input "NAME" { source = "…", mount = "…" } with each argument on a line of its own, or write count instead of split`),
+			err)
 	case s.Combine != nil:
 		return r, mistakes(err, r.combine(s))
 	}
@@ -147,7 +148,8 @@ func (r *Rule) setBase(base string) error {
 		for _, in := range r.inputs {
 			mounts = append(mounts, in.Mount)
 		}
-		return invalid("split.base_path", fmt.Sprintf("no input is mounted at base_path %q, above it or below it", base), "the mounts are "+strings.Join(mounts, ", "))
+		return invalid("split.base_path", fmt.Sprintf("no input is mounted at base_path %q, above it or below it", base),
+			"the mounts are "+strings.Join(mounts, ", "))
 	}
 	return nil
 }
@@ -163,7 +165,8 @@ func (r *Rule) setPatterns() error {
 	for _, p := range r.glob.patterns {
 		p = append(slices.Clone(base), p...)
 		if len(p) > maxSegments {
-			return sheaf.Invalid.Errorf("base_path and glob have %d segments together", len(p)).WithField("split.glob").WithLimit(strconv.Itoa(maxSegments)).WithHint("use ** for many levels")
+			return sheaf.Invalid.Errorf("base_path and glob have %d segments together", len(p)).WithField("split.glob").
+				WithLimit(strconv.Itoa(maxSegments)).WithHint("use ** for many levels")
 		}
 		r.patterns = append(r.patterns, p)
 	}
@@ -186,9 +189,11 @@ func (r *Rule) setMatch(match string) error {
 	whole := r.glob.whole()
 	switch {
 	case match == sheaf.MatchFiles && whole:
-		return invalid("split.match", fmt.Sprintf("glob %q is the whole tree, a directory, and match is \"files\"", r.text), `write glob = "/**" for every file`)
+		return invalid("split.match", fmt.Sprintf("glob %q is the whole tree, a directory, and match is \"files\"", r.text),
+			`write glob = "/**" for every file`)
 	case match == sheaf.MatchFiles && r.glob.dirsOnly:
-		return invalid("split.match", fmt.Sprintf("glob %q ends in a slash, which means directories, and match is \"files\"", r.text), "leave out the slash")
+		return invalid("split.match", fmt.Sprintf("glob %q ends in a slash, which means directories, and match is \"files\"", r.text),
+			"leave out the slash")
 	case match == sheaf.MatchFiles:
 		r.files = true
 	case match == sheaf.MatchDirs:
@@ -208,7 +213,8 @@ func (r *Rule) setMatch(match string) error {
 func (r *Rule) checkBatching() error {
 	atLeastOne := func(field string, n int64) error {
 		if n < 0 {
-			return sheaf.Invalid.Errorf("%s is %d", field, n).WithField("split." + field).WithLimit("at least 1").WithHint("write 1 or more, or leave it out")
+			return sheaf.Invalid.Errorf("%s is %d", field, n).WithField("split." + field).WithLimit("at least 1").
+				WithHint("write 1 or more, or leave it out")
 		}
 		return nil
 	}
@@ -225,7 +231,8 @@ func (r *Rule) checkBatching() error {
 		return tooManyPartitions("split.partitions", fmt.Sprintf("partitions is %d", r.partitions))
 	}
 	if r.partitions > 0 && (r.batch > 0 || r.maxBytes > 0) {
-		return invalid("split.partitions", "partitions cannot be used together with batch_size or max_bytes", "keep one: partitions fixes how many there are, the others how large they are")
+		return invalid("split.partitions", "partitions cannot be used together with batch_size or max_bytes",
+			"keep one: partitions fixes how many there are, the others how large they are")
 	}
 	return r.checkStable()
 }
@@ -235,7 +242,8 @@ func (r *Rule) checkStable() error {
 	switch {
 	case !r.stable:
 	case r.partitions > 0:
-		return invalid("split.stable", "stable cannot be used together with partitions, which moves every cut when one file is added", "keep one: give batch_size, the average, to stable batches")
+		return invalid("split.stable", "stable cannot be used together with partitions, which moves every cut when one file is added",
+			"keep one: give batch_size, the average, to stable batches")
 	case r.batch == 0:
 		return invalid("split.stable", "stable batches have no average size", "set batch_size")
 	}
@@ -243,7 +251,8 @@ func (r *Rule) checkStable() error {
 }
 
 func tooManyPartitions(field, msg string) error {
-	return sheaf.Invalid.New(msg).WithField(field).WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("put more into each partition: raise batch_size or max_bytes, or match directories")
+	return sheaf.Invalid.New(msg).WithField(field).WithLimitf("%d partitions", sheaf.MaxPartitions).
+		WithHint("put more into each partition: raise batch_size or max_bytes, or match directories")
 }
 
 // setGroups sets the expression whose captures are the key.
@@ -275,14 +284,17 @@ const maxPattern = 1024
 // captures compiles an expression whose captures are a key.
 func captures(field, name, expr string) (*regexp.Regexp, error) {
 	if len(expr) > maxPattern {
-		return nil, sheaf.Invalid.Errorf("%s is %d bytes long", name, len(expr)).WithField(field).WithLimit(strconv.Itoa(maxPattern) + " bytes").WithHint("shorten it")
+		return nil, sheaf.Invalid.Errorf("%s is %d bytes long", name, len(expr)).WithField(field).
+			WithLimit(strconv.Itoa(maxPattern) + " bytes").WithHint("shorten it")
 	}
 	re, err := regexp.Compile(expr)
 	if err != nil {
-		return nil, sheaf.Invalid.Errorf("%s %q is not a valid regular expression", name, expr).WithCause(err).WithField(field).WithHint("write it in RE2's syntax, without look-around and back-references")
+		return nil, sheaf.Invalid.Errorf("%s %q is not a valid regular expression", name, expr).WithCause(err).WithField(field).
+			WithHint("write it in RE2's syntax, without look-around and back-references")
 	}
 	if re.NumSubexp() == 0 {
-		return nil, invalid(field, fmt.Sprintf("%s %q has no capture, which is needed for the key", name, expr), "put ( ) around the part of the path that is the key")
+		return nil, invalid(field, fmt.Sprintf("%s %q has no capture, which is needed for the key", name, expr),
+			"put ( ) around the part of the path that is the key")
 	}
 	return re, nil
 }

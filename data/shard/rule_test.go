@@ -22,7 +22,8 @@ func TestCompileRefuses(t *testing.T) {
 		{nil, &sheaf.Split{Glob: "/*"}, sheaf.Invalid, "split", "no input"},
 		{one, &sheaf.Split{Combine: &sheaf.Combine{Kind: "cross"}}, sheaf.Invalid, "split.combine.of", "cross combines 0"},
 		{one, &sheaf.Split{Combine: &sheaf.Combine{Kind: "zip"}}, sheaf.Invalid, "split.combine.kind", "zip"},
-		{one, &sheaf.Split{Combine: &sheaf.Combine{Kind: "over", Over: &sheaf.Over{Input: "in", Glob: "/*"}}}, sheaf.Invalid, "split.combine.kind", "combines nothing"},
+		{one, &sheaf.Split{Combine: &sheaf.Combine{Kind: "over", Over: &sheaf.Over{Input: "in", Glob: "/*"}}}, sheaf.Invalid,
+			"split.combine.kind", "combines nothing"},
 		{one, &sheaf.Split{Glob: "/*", Stable: true}, sheaf.Invalid, "split.stable", "average"},
 		{one, &sheaf.Split{Glob: "/*", Stable: true, Partitions: 3}, sheaf.Invalid, "split.stable", "partitions"},
 		{one, &sheaf.Split{Glob: "/*", BasePath: "in"}, sheaf.Invalid, "split.base_path", "not absolute"},
@@ -51,7 +52,8 @@ func TestCompileRefuses(t *testing.T) {
 			continue
 		}
 		if e.Class != c.class || e.Field != c.field || e.Hint == "" || !strings.Contains(e.Error(), c.says) {
-			t.Errorf("%+v: %s error %q at %q, hint %q; want %s at %q saying %q", c.split, e.Class, e, e.Field, e.Hint, c.class, c.field, c.says)
+			t.Errorf("%+v: %s error %q at %q, hint %q; want %s at %q saying %q",
+				c.split, e.Class, e, e.Field, e.Hint, c.class, c.field, c.says)
 		}
 	}
 }
@@ -71,7 +73,8 @@ func TestDescend(t *testing.T) {
 		{sheaf.Split{Glob: "/a/b", BasePath: "/in/x"}, "/in", []string{"/in/x", "/in/x/a", "/in/x/a/b"}, []string{"/in/y", "/in/x/b"}},
 		{sheaf.Split{Glob: "/"}, "/in", []string{"/", "/in", "/in/a"}, []string{"/out"}},
 		{sheaf.Split{Glob: "/", BasePath: "/"}, "/in", []string{"/", "/in", "/in/a"}, nil},
-		{sheaf.Split{Glob: "/{a/b,c}/*", Match: "files"}, "/in", []string{"/in/a", "/in/a/b", "/in/c"}, []string{"/in/b", "/in/a/c", "/in/c/d"}},
+		{sheaf.Split{Glob: "/{a/b,c}/*", Match: "files"}, "/in", []string{"/in/a", "/in/a/b", "/in/c"},
+			[]string{"/in/b", "/in/a/c", "/in/c/d"}},
 	} {
 		r, err := Compile(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Mount: c.mount}}, Split: &c.split})
 		if err != nil {

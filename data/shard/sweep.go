@@ -74,7 +74,9 @@ func (s *Sweep) tooMany() error {
 		}
 		counts = append(counts, n)
 	}
-	return sheaf.Invalid.Errorf("the sweep has too many combinations: %s", strings.Join(counts, " × ")).WithField("split.sweep").WithLimitf("%d partitions", sheaf.MaxPartitions).WithHint("sweep fewer values, or let each task go through one of the parameters itself")
+	return sheaf.Invalid.Errorf("the sweep has too many combinations: %s", strings.Join(counts, " × ")).WithField("split.sweep").
+		WithLimitf("%d partitions", sheaf.MaxPartitions).
+		WithHint("sweep fewer values, or let each task go through one of the parameters itself")
 }
 
 // valuesOf returns the values of a parameter.
@@ -100,7 +102,8 @@ var rangeForm = regexp.MustCompile(`^([+-]?[0-9][0-9.eE_]*?)?\.\.([+-]?[0-9][0-9
 // runOf reads a value: "a..b" is a range of integers, anything else a text.
 func runOf(name, text string) (run, error) {
 	if strings.IndexByte(text, 0) >= 0 {
-		return run{}, invalid("split.sweep", fmt.Sprintf("a value of parameter %q contains a NUL byte", name), "no program can be given one")
+		return run{}, invalid("split.sweep", fmt.Sprintf("a value of parameter %q contains a NUL byte", name),
+			"no program can be given one")
 	}
 	m := rangeForm.FindStringSubmatch(text)
 	if m == nil || text == ".." {
@@ -110,7 +113,8 @@ func runOf(name, text string) (run, error) {
 	last, err2 := strconv.ParseInt(m[2], 10, 64)
 	switch {
 	case err != nil || err2 != nil:
-		return run{}, invalid("split.sweep", fmt.Sprintf("%q of parameter %q is not a range of whole numbers", text, name), `write it as in "1..20", or list the values`)
+		return run{}, invalid("split.sweep", fmt.Sprintf("%q of parameter %q is not a range of whole numbers", text, name),
+			`write it as in "1..20", or list the values`)
 	case padded(m[1]) || padded(m[2]):
 		return newRun(first, last, max(len(m[1]), len(m[2]))), nil
 	}

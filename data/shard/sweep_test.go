@@ -80,7 +80,8 @@ func TestItemsExclude(t *testing.T) {
 		}
 	}
 	for _, s := range []sheaf.Split{
-		{Glob: "/*", Each: true}, {Glob: "/*", Each: true, GroupBy: "(.)"}, {Sweep: sweep, BatchSize: 1}, {Rows: &sheaf.Rows{File: "runs.csv"}},
+		{Glob: "/*", Each: true}, {Glob: "/*", Each: true, GroupBy: "(.)"}, {Sweep: sweep, BatchSize: 1},
+		{Rows: &sheaf.Rows{File: "runs.csv"}},
 	} {
 		if found := Check(&sheaf.Job{Inputs: inputs, Split: &s}); len(found) > 0 {
 			t.Errorf("%+v: %v", s, found[0])

@@ -72,7 +72,9 @@ func (s *side) put(a *Atom) error {
 func (t *tuples) finish() (dropped int64, err error) {
 	for _, s := range t.sides {
 		if s.strays.n > 0 {
-			return 0, sheaf.Invalid.Errorf("key %q does not match: %s of %s", s.key, &s.strays, count(s.strays.n, "path", "paths")).WithField(s.rule.field+".key").WithHintf("it sees paths below the mount, as in %q; correct it, or narrow the glob", s.rule.belowBase(s.strays.first[0]))
+			return 0, sheaf.Invalid.Errorf("key %q does not match: %s of %s", s.key, &s.strays, count(s.strays.n, "path", "paths")).
+				WithField(s.rule.field+".key").WithHintf("it sees paths below the mount, as in %q; correct it, or narrow the glob",
+				s.rule.belowBase(s.strays.first[0]))
 		}
 	}
 	n := t.count(t.root, "")
@@ -106,7 +108,8 @@ func (t *tuples) bounded(n uint64) error {
 		return tooManyPartitions("split.combine", fmt.Sprintf("%s makes %s, %d per partition", kind, amount(n), batch))
 	}
 	if n > maxData {
-		return sheaf.Invalid.Errorf("%s makes %s", kind, amount(n)).WithField("split.combine").WithLimitf("%d data", maxData).WithHint("narrow the globs, or match directories")
+		return sheaf.Invalid.Errorf("%s makes %s", kind, amount(n)).WithField("split.combine").WithLimitf("%d data", maxData).
+			WithHint("narrow the globs, or match directories")
 	}
 	return nil
 }
@@ -305,12 +308,14 @@ func (t *tuples) addKeys(x *expr, to map[string]struct{}) {
 
 // nothing returns the error for an empty combination whose parts all have atoms.
 func (t *tuples) nothing() error {
-	e := sheaf.Invalid.Errorf("%s makes nothing, though every glob matched", t.root.kind).WithField("split.combine").WithHint("correct the keys, or set allow_empty = true")
+	e := sheaf.Invalid.Errorf("%s makes nothing, though every glob matched", t.root.kind).WithField("split.combine").
+		WithHint("correct the keys, or set allow_empty = true")
 	var seen []string
 	for i, s := range t.sides {
 		if len(s.byKey) > 0 {
 			first := slices.Min(slices.Collect(maps.Keys(s.byKey)))
-			seen = append(seen, fmt.Sprintf("input %q has %s such as %q", t.cut.rule.inputs[t.over[i].rule.only].Name, count(int64(len(s.byKey)), "key", "keys"), strings.ReplaceAll(first, "\x00", keyJoin)))
+			seen = append(seen, fmt.Sprintf("input %q has %s such as %q", t.cut.rule.inputs[t.over[i].rule.only].Name,
+				count(int64(len(s.byKey)), "key", "keys"), strings.ReplaceAll(first, "\x00", keyJoin)))
 		}
 	}
 	if len(seen) > 0 {

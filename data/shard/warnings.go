@@ -101,11 +101,15 @@ func (s *seen) warnings(dropped int64) []string {
 		}
 	}
 	add(int64(len(s.rule.outside)), "base_path %q leaves out all files of %s", s.rule.base, strings.Join(s.rule.outside, ", "))
-	add(s.inner.n, "%s inside matched directories and go with them: %s in %q", count(s.inner.n, "match lies", "matches lie"), &s.inner, s.outer)
+	add(s.inner.n, "%s inside matched directories and go with them: %s in %q",
+		count(s.inner.n, "match lies", "matches lie"), &s.inner, s.outer)
 	add(s.dirLinks.n, "%s not followed: %s", count(s.dirLinks.n, "link to a directory was", "links to directories were"), &s.dirLinks)
-	add(s.away.n, "%s not followed: %s; make the target an input of its own, or copy it into this one", count(s.away.n, "link out of the source was", "links out of the source were"), &s.away)
-	add(s.normalised.n, "%s by the composed (NFC) form of the name, not byte for byte: %s", count(s.normalised.n, "path was matched", "paths were matched"), &s.normalised)
-	add(s.macOS.n, "%s macOS metadata, not data: %s; a glob such as /**/[!.]* excludes them", count(s.macOS.n, "matched file is", "matched files are"), &s.macOS)
+	add(s.away.n, "%s not followed: %s; make the target an input of its own, or copy it into this one",
+		count(s.away.n, "link out of the source was", "links out of the source were"), &s.away)
+	add(s.normalised.n, "%s by the composed (NFC) form of the name, not byte for byte: %s",
+		count(s.normalised.n, "path was matched", "paths were matched"), &s.normalised)
+	add(s.macOS.n, "%s macOS metadata, not data: %s; a glob such as /**/[!.]* excludes them",
+		count(s.macOS.n, "matched file is", "matched files are"), &s.macOS)
 	add(s.archived.n, "%s archived and cannot be read unless restored: %s; use aws s3api restore-object, or a glob that excludes them",
 		count(s.archived.n, "object is", "objects are"), &s.archived)
 	add(dropped, "%s no group and dropped", count(dropped, "matched path was in", "matched paths were in"))
@@ -129,7 +133,8 @@ func (s *seen) nothing(dropped int64) error {
 	switch {
 	case dropped > 0:
 		e.Field = "split.group_by"
-		e.Msg = fmt.Sprintf("%s matched %s, and group_by %q put none of them into a group", s.pattern(), count(dropped, "path", "paths"), s.rule.groupBy)
+		e.Msg = fmt.Sprintf("%s matched %s, and group_by %q put none of them into a group",
+			s.pattern(), count(dropped, "path", "paths"), s.rule.groupBy)
 		e.Hint = `correct group_by, which sees paths below the base as in "/2022/a.jpg", or set group_rest = "keep"`
 	case s.otherKind.n > 0:
 		kind, other := "files", "directories"
@@ -137,13 +142,15 @@ func (s *seen) nothing(dropped int64) error {
 			kind, other = other, kind
 		}
 		e.Field = s.rule.field + ".match"
-		e.Msg = fmt.Sprintf("%s takes %s only and matched none, but %s: %s", s.pattern(), kind, count(s.otherKind.n, "other path", "other paths"), &s.otherKind)
+		e.Msg = fmt.Sprintf("%s takes %s only and matched none, but %s: %s",
+			s.pattern(), kind, count(s.otherKind.n, "other path", "other paths"), &s.otherKind)
 		e.Hint = fmt.Sprintf(`set match = %q to take %s`, sheaf.MatchAny, other)
 		if s.rule.glob.dirsOnly {
 			e.Hint = "leave out the slash at the end of the glob to take " + other
 		}
 	case s.dirLinks.n > 0:
-		e.Msg = fmt.Sprintf("%s matched nothing but %s, which %s not followed: %s", s.pattern(), count(s.dirLinks.n, "link to a directory", "links to directories"), isAre(s.dirLinks.n), &s.dirLinks)
+		e.Msg = fmt.Sprintf("%s matched nothing but %s, which %s not followed: %s",
+			s.pattern(), count(s.dirLinks.n, "link to a directory", "links to directories"), isAre(s.dirLinks.n), &s.dirLinks)
 		e.Hint = "add the linked directory as an input of its own"
 	default:
 		e.Msg = fmt.Sprintf("%s matched nothing: %s", s.pattern(), was)

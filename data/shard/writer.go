@@ -149,7 +149,8 @@ func checkLength(what, s string, limit int) error {
 	if len(s) <= limit {
 		return nil
 	}
-	return sheaf.Invalid.Errorf("the %s that begins with %q is %d bytes long", what, s[:64], len(s)).WithField("split").WithLimit(strconv.Itoa(limit) + " bytes").WithHint("rename it, or exclude it with the glob")
+	return sheaf.Invalid.Errorf("the %s that begins with %q is %d bytes long", what, s[:64], len(s)).WithField("split").
+		WithLimit(strconv.Itoa(limit) + " bytes").WithHint("rename it, or exclude it with the glob")
 }
 
 // begin writes the fields that a shard has once.

@@ -154,7 +154,8 @@ func (s *fileSource) name(path string) (string, error) {
 
 // CheckPath returns an error of class Invalid for paths that no listing contains: empty, absolute or not clean.
 func CheckPath(path string) error {
-	if path == "" || path[0] == '/' || strings.IndexByte(path, 0) >= 0 || pathpkg.Clean(path) != path || path == "." || path == ".." || strings.HasPrefix(path, "../") {
+	if path == "" || path[0] == '/' || strings.IndexByte(path, 0) >= 0 || pathpkg.Clean(path) != path || path == "." || path == ".." ||
+		strings.HasPrefix(path, "../") {
 		return sheaf.Invalid.New("path " + quote(path) + " is not a clean path below the source")
 	}
 	return nil
@@ -185,7 +186,8 @@ func (f *hostFile) Check() error {
 		return stepError("look again at "+quote(f.entry.Path), "", err)
 	}
 	if st.size != f.entry.Size || st.mtime != f.entry.MTime {
-		return sheaf.Conflict.Errorf("%s was %s and is %s", quote(f.entry.Path), f.entry.Identity(), sheaf.StatIdentity(st.size, st.mtime)).WithCause(ErrChanged)
+		return sheaf.Conflict.Errorf("%s was %s and is %s", quote(f.entry.Path), f.entry.Identity(), sheaf.StatIdentity(st.size, st.mtime)).
+			WithCause(ErrChanged)
 	}
 	return nil
 }

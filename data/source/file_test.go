@@ -105,11 +105,14 @@ func TestLinks(t *testing.T) {
 	}
 	want := map[string]sheaf.EntryKind{
 		"d": sheaf.EntryDir, "d/file": sheaf.EntryFile,
-		"inside": sheaf.EntryFile, "through": sheaf.EntryFile, "d/up": sheaf.EntryFile, "absolute": sheaf.EntryFile, "around": sheaf.EntryFile,
+		"inside": sheaf.EntryFile, "through": sheaf.EntryFile, "d/up": sheaf.EntryFile, "absolute": sheaf.EntryFile,
+		"around":  sheaf.EntryFile,
 		"dirlink": sheaf.EntryDirLink, "absdir": sheaf.EntryDirLink, "self": sheaf.EntryDirLink,
-		"parent": sheaf.EntryEscape, "escape": sheaf.EntryEscape, "absolute-out": sheaf.EntryEscape, "passwd": sheaf.EntryEscape, "out-by-dir": sheaf.EntryEscape, "out-to-nothing": sheaf.EntryEscape, "proc": sheaf.EntryEscape,
+		"parent": sheaf.EntryEscape, "escape": sheaf.EntryEscape, "absolute-out": sheaf.EntryEscape, "passwd": sheaf.EntryEscape,
+		"out-by-dir": sheaf.EntryEscape, "out-to-nothing": sheaf.EntryEscape, "proc": sheaf.EntryEscape,
 		"out-and-round": sheaf.EntryEscape,
-		"dangling":      sheaf.EntryDangling, "loop": sheaf.EntryDangling, "loop1": sheaf.EntryDangling, "loop2": sheaf.EntryDangling, "below-file": sheaf.EntryDangling,
+		"dangling":      sheaf.EntryDangling, "loop": sheaf.EntryDangling, "loop1": sheaf.EntryDangling, "loop2": sheaf.EntryDangling,
+		"below-file": sheaf.EntryDangling,
 	}
 	openBoth(t, dir, func(t *testing.T, s Source) {
 		got := kinds(t, s)
@@ -162,7 +165,8 @@ func TestSpecialFiles(t *testing.T) {
 	must(t, os.Symlink("fifo", filepath.Join(dir, "to-fifo")))
 	put(t, filepath.Join(dir, "names\n\xff\"'/\x01"), "")
 	openBoth(t, dir, func(t *testing.T, s Source) {
-		want := map[string]sheaf.EntryKind{"fifo": sheaf.EntryFIFO, "socket": sheaf.EntrySocket, "to-fifo": sheaf.EntryFIFO, "names\n\xff\"'": sheaf.EntryDir, "names\n\xff\"'/\x01": sheaf.EntryFile}
+		want := map[string]sheaf.EntryKind{"fifo": sheaf.EntryFIFO, "socket": sheaf.EntrySocket, "to-fifo": sheaf.EntryFIFO,
+			"names\n\xff\"'": sheaf.EntryDir, "names\n\xff\"'/\x01": sheaf.EntryFile}
 		got := kinds(t, s)
 		for path, kind := range want {
 			if got[path] != kind {
@@ -234,7 +238,8 @@ func TestOpenRefuses(t *testing.T) {
 	put(t, filepath.Join(top, "allowed-not/a"), "")
 	must(t, os.Symlink("../allowed-not", filepath.Join(top, "allowed/link")))
 	must(t, unix.Mkfifo(filepath.Join(top, "allowed/fifo"), 0o644))
-	cfg := Config{Files: []Root{{Path: filepath.Join(top, "allowed")}, {Path: filepath.Join(top, "allowed/in"), Shared: true}, {Path: filepath.Join(top, "gone")}}}
+	cfg := Config{Files: []Root{{Path: filepath.Join(top, "allowed")}, {Path: filepath.Join(top, "allowed/in"), Shared: true},
+		{Path: filepath.Join(top, "gone")}}}
 	for _, c := range []struct {
 		url    string
 		class  sheaf.Class

@@ -26,7 +26,8 @@ func NewIndex(entries []sheaf.Entry) (*Index, error) {
 		}
 		had, twice := kinds[e.Path]
 		if twice && (had != sheaf.EntryDir || e.Kind != sheaf.EntryDir) {
-			return nil, sheaf.Invalid.New(quote(e.Path) + " is in the source twice").WithField("source").WithHint("give each file a path of its own")
+			return nil, sheaf.Invalid.New(quote(e.Path) + " is in the source twice").WithField("source").
+				WithHint("give each file a path of its own")
 		}
 		if !twice {
 			kinds[e.Path] = e.Kind
@@ -38,7 +39,8 @@ func NewIndex(entries []sheaf.Entry) (*Index, error) {
 			dir = dir[:strings.LastIndexByte(dir, '/')]
 			kind, known := kinds[dir]
 			if known && kind != sheaf.EntryDir {
-				return nil, sheaf.Invalid.Errorf("%s is a %s in the source, and %s lies below it", quote(dir), kind, quote(e.Path)).WithField("source").WithHint("rename one of the two")
+				return nil, sheaf.Invalid.Errorf("%s is a %s in the source, and %s lies below it", quote(dir), kind, quote(e.Path)).
+					WithField("source").WithHint("rename one of the two")
 			}
 			if known {
 				break // its parents are listed too, or will be

@@ -54,7 +54,8 @@ func filePath(rawURL string) (string, error) {
 	if scheme, rest, ok := strings.Cut(rawURL, "://"); ok && !strings.Contains(scheme, "/") {
 		if scheme != "file" {
 			if slices.Contains(others, scheme) {
-				return "", sheaf.Unsupported.Errorf("source %q: this client does not read %s:// sources", rawURL, scheme).WithField("source").WithHint("name one in its configuration, or copy the files to where it can read them: file:///…")
+				return "", sheaf.Unsupported.Errorf("source %q: this client does not read %s:// sources", rawURL, scheme).
+					WithField("source").WithHint("name one in its configuration, or copy the files to where it can read them: file:///…")
 			}
 			return "", invalid("has the unknown scheme "+scheme, "write file:///path")
 		}
@@ -108,7 +109,8 @@ func openFile(path string, roots []Root) (Source, error) {
 		s.real, s.only, s.target = filepath.Dir(real), filepath.Base(path), filepath.Base(real)
 		s.given = s.real
 	default:
-		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", quote(path)).WithField("source").WithHint("name a directory, or one file")
+		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", quote(path)).WithField("source").
+			WithHint("name a directory, or one file")
 	}
 	if s.dir, err = openRoot(s.real); err != nil {
 		return nil, stepError("open source "+quote(path), "source", err)
@@ -145,7 +147,8 @@ func below(dir, path string) (rel string, ok bool) {
 }
 
 func denied(path string) error {
-	return sheaf.Denied.Errorf("source %s is not in a directory that jobs may read on this client", quote(path)).WithField("source").WithHintf("add file_root %q {} to the client block of the agent's configuration", path)
+	return sheaf.Denied.Errorf("source %s is not in a directory that jobs may read on this client", quote(path)).WithField("source").
+		WithHintf("add file_root %q {} to the client block of the agent's configuration", path)
 }
 
 // stepError adds a class and the failed step to a file system error.

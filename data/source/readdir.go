@@ -103,7 +103,8 @@ func dirents(dir *os.File, scratch []byte) (names []byte, items []item, err erro
 			items = append(items, item{off: int32(len(names)), len: int32(len(name)), fileStat: fileStat{kind: kindOfDirent(kind)}})
 			names = append(append(names, name...), 0)
 			if len(names) > maxNames {
-				return nil, nil, sheaf.TooLarge.New("the names of the directory " + quote(dir.Name()) + " do not fit in memory").WithLimit("1 GiB").WithHint("spread the files over more directories")
+				return nil, nil, sheaf.TooLarge.New("the names of the directory " + quote(dir.Name()) + " do not fit in memory").
+					WithLimit("1 GiB").WithHint("spread the files over more directories")
 			}
 		}
 	}
@@ -150,11 +151,13 @@ func (s *fileSource) statAll(dir *os.File, path string, names []byte, items []it
 func statAt(fd int, name *byte) (fileStat, error) {
 	var st unix.Statx_t
 	for {
-		_, _, errno := unix.Syscall6(unix.SYS_STATX, uintptr(fd), uintptr(unsafe.Pointer(name)), unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT,
+		_, _, errno := unix.Syscall6(unix.SYS_STATX, uintptr(fd), uintptr(unsafe.Pointer(name)),
+			unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT,
 			statxFields, uintptr(unsafe.Pointer(&st)), 0)
 		switch errno {
 		case 0:
-			state := inodeState{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino, int64(st.Size), nanoseconds(st.Mtime), nanoseconds(st.Ctime)}
+			state := inodeState{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino, int64(st.Size), nanoseconds(st.Mtime),
+				nanoseconds(st.Ctime)}
 			return fileStat{kind: kindOfMode(uint32(st.Mode)), size: state.size, mtime: state.mtime, state: state.key()}, nil
 		case unix.EINTR:
 			continue

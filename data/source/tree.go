@@ -57,11 +57,13 @@ func (t *Tree) plan() error {
 	holds := map[string]int{} // the input below each directory, -1 for several
 	for i, in := range t.inputs {
 		if !strings.HasPrefix(in.Mount, "/") {
-			return sheaf.Invalid.Errorf("mount %q of input %q is not absolute", in.Mount, in.Name).WithField("mount").WithHint("begin it with /")
+			return sheaf.Invalid.Errorf("mount %q of input %q is not absolute", in.Mount, in.Name).WithField("mount").
+				WithHint("begin it with /")
 		}
 		for j := range i {
 			if overlap(in.Mount, t.inputs[j].Mount) {
-				return sheaf.Invalid.Errorf("the mounts of inputs %q and %q overlap", t.inputs[j].Name, in.Name).WithField("mount").WithHint("mount them in separate directories")
+				return sheaf.Invalid.Errorf("the mounts of inputs %q and %q overlap", t.inputs[j].Name, in.Name).WithField("mount").
+					WithHint("mount them in separate directories")
 			}
 		}
 		for at := in.Mount; ; at = parent(at) {

@@ -68,7 +68,8 @@ func TestTreeIsInOrder(t *testing.T) {
 	inputs := volumes(t, map[string][]string{"/in/a": {"x", "b/c"}, "/in/a-b": {"y"}, "/in/a.c/d": {"z"}, "/other": nil})
 	tree := openTree(t, inputs)
 	got := sourcetest.Paths(walk(t, tree, "/"))
-	want := []string{"/in/", "/in/a/", "/in/a-b/", "/in/a-b/y", "/in/a.c/", "/in/a.c/d/", "/in/a.c/d/z", "/in/a/b/", "/in/a/b/c", "/in/a/x", "/other/"}
+	want := []string{"/in/", "/in/a/", "/in/a-b/", "/in/a-b/y", "/in/a.c/", "/in/a.c/d/", "/in/a.c/d/z", "/in/a/b/", "/in/a/b/c", "/in/a/x",
+		"/other/"}
 	if !slices.Equal(got, want) {
 		t.Errorf("tree:\n got %q\nwant %q", got, want)
 	}
@@ -198,7 +199,8 @@ func TestPrunedWalkGivesTheSameShards(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		seg := rapid.SampledFrom([]string{"*", "a", "a*", "**", "c", "*.txt", "{a,c}", "[a-c]"})
 		rule := sheaf.Split{
-			Glob:       "/" + strings.Join(rapid.SliceOfN(seg, 1, 4).Draw(t, "glob"), "/") + rapid.SampledFrom([]string{"", "/"}).Draw(t, "slash"),
+			Glob: "/" + strings.Join(rapid.SliceOfN(seg, 1, 4).Draw(t, "glob"), "/") + rapid.SampledFrom([]string{"", "/"}).Draw(t,
+				"slash"),
 			Match:      rapid.SampledFrom([]string{"", "any", "dirs"}).Draw(t, "match"),
 			BasePath:   rapid.SampledFrom([]string{"", "/in", "/in/a", "/in/a/c", "/in/a-b/c"}).Draw(t, "base"),
 			BatchSize:  1,
@@ -231,7 +233,8 @@ func TestPrunedWalkGivesTheSameShards(t *testing.T) {
 func TestHostileTree(t *testing.T) {
 	inputs := volumes(t, map[string][]string{"/in": {"good.txt", "new\nline.txt", "quo\"te'.txt", "\xff\xfe.txt", "d/x.txt"}})
 	dir := strings.TrimPrefix(inputs[0].Source, "file://")
-	for name, target := range map[string]string{"escape": "/etc/passwd", "dangling": "nothing", "loop": "loop", "d/round": "..", "link.txt": "d/x.txt"} {
+	for name, target := range map[string]string{"escape": "/etc/passwd", "dangling": "nothing", "loop": "loop", "d/round": "..",
+		"link.txt": "d/x.txt"} {
 		if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}

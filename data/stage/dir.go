@@ -107,7 +107,8 @@ func target(p *place, rel string) (sheaf.EntryKind, stat, error) {
 func walk(fd int, dir string, depth int, fn func(dirFD int, dir string, e os.DirEntry) error, enter func(dir string) error) error {
 	if depth > maxDepth {
 		closeDir(fd)
-		return sheaf.TooLarge.Errorf("directories are nested too deep at %q", dir).WithLimit(fmt.Sprint(maxDepth) + " levels").WithHint("split by files instead of directories")
+		return sheaf.TooLarge.Errorf("directories are nested too deep at %q", dir).WithLimit(fmt.Sprint(maxDepth) + " levels").
+			WithHint("split by files instead of directories")
 	}
 	// fd was opened with O_PATH, so reading needs another descriptor.
 	rd, err := unix.Openat(fd, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -247,5 +248,6 @@ func (h *hasher) check() error {
 	if size != h.atom.Size {
 		what = fmt.Sprintf("its files had %d bytes, now %d", h.atom.Size, size)
 	}
-	return sheaf.Conflict.Errorf("directory %q changed since the split: %s", h.atom.Path, what).WithHint("run the job again on files that do not change")
+	return sheaf.Conflict.Errorf("directory %q changed since the split: %s", h.atom.Path, what).
+		WithHint("run the job again on files that do not change")
 }

@@ -234,7 +234,8 @@ func (l *layout) bytes(dst, src *os.File, size int64, holes bool) error {
 
 // noLinks reports whether a copy can replace a failed link.
 func noLinks(err error) bool {
-	return errors.Is(err, unix.EXDEV) || errors.Is(err, unix.EMLINK) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EACCES)
+	return errors.Is(err, unix.EXDEV) || errors.Is(err, unix.EMLINK) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) ||
+		errors.Is(err, unix.EACCES)
 }
 
 // check compares a file with its identity from the split.
@@ -257,7 +258,8 @@ func check(path, identity string, st *unix.Stat_t) (stat, error) {
 }
 
 func changed(path string, was, is stat) error {
-	return sheaf.Conflict.Errorf("file %q changed since the split: it had %s, now %s", path, was, is).WithHint("run the job again on files that do not change")
+	return sheaf.Conflict.Errorf("file %q changed since the split: it had %s, now %s", path, was, is).
+		WithHint("run the job again on files that do not change")
 }
 
 // asChanged converts the error for a missing file to one for a changed file, and adds the path to any other error.
@@ -274,11 +276,13 @@ func notFetched(path, identity string, err error) error {
 	if sheaf.ClassOf(err) != sheaf.NotFound || strings.HasPrefix(identity, "cid:") {
 		return err
 	}
-	return sheaf.Conflict.Errorf("file %q changed since the split: it is gone", path).WithCause(err).WithHint("run the job again on files that do not change")
+	return sheaf.Conflict.Errorf("file %q changed since the split: it is gone", path).WithCause(err).
+		WithHint("run the job again on files that do not change")
 }
 
 func notStageable(path, what string) error {
-	return sheaf.Invalid.Errorf("%q is a %s", path, what).WithHint("inputs may hold files, directories, and links to files inside the source")
+	return sheaf.Invalid.Errorf("%q is a %s", path, what).
+		WithHint("inputs may hold files, directories, and links to files inside the source")
 }
 
 func kindOf(mode uint32) sheaf.EntryKind {

@@ -101,7 +101,8 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 	if len(shard.Data) == 0 {
 		return &Tree{}, nil
 	}
-	l := &layout{ctx: ctx, links: s.Links, tree: &Tree{dir: dir}, inputs: make([]*place, len(inputs)), nearFD: noDir, come: map[string]fetched{}}
+	l := &layout{ctx: ctx, links: s.Links, tree: &Tree{dir: dir}, inputs: make([]*place, len(inputs)), nearFD: noDir,
+		come: map[string]fetched{}}
 	err := l.stage(shard, inputs)
 	if err == nil && s.ShardFile != nil {
 		err = s.writeShard(l.tree, shard)

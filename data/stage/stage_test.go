@@ -127,7 +127,8 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 	must(t, os.Symlink(one+"/d0", one+"/d1/dirlink"))
 	write(t, two+"/bad\xff\nname", "b")
 	inputs := []Input{{"one", "/in/one", openRooted(t, one)}, {"two", "/in/two", openRooted(t, two)}}
-	rootless := []Input{{"one", "/in/one", noRoot{inputs[0].Source.(source.Source)}}, {"two", "/in/two", noRoot{inputs[1].Source.(source.Source)}}}
+	rootless := []Input{{"one", "/in/one", noRoot{inputs[0].Source.(source.Source)}},
+		{"two", "/in/two", noRoot{inputs[1].Source.(source.Source)}}}
 	split := func(base, glob string, batch int) sheaf.Split {
 		return sheaf.Split{BasePath: base, Glob: glob, BatchSize: batch}
 	}
@@ -136,10 +137,14 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 		want  []string
 	}{
 		{split("/in", "/*/f*", 3), []string{"/in/two/f0=two0 /in/two/f1=two1 /in/two/f2=two2", "/in/two/f3=two3"}},
-		{split("/in/one", "/*", 1), []string{"/in/one/d0/f0=one0 /in/one/d0/f1=one1", "/in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0"}},
+		{split("/in/one", "/*", 1),
+			[]string{"/in/one/d0/f0=one0 /in/one/d0/f1=one1", "/in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0"}},
 		{split("/in/one", "/d1/l*", 1), []string{"/in/one/d1/link=one0"}},
 		{split("/in/two", "/bad*", 1), []string{"/in/two/bad\xff\nname=b"}},
-		{split("/in/one", "/", 1), []string{"/in/one/d0/f0=one0 /in/one/d0/f1=one1 /in/one/d1/dirlink->../d0 /in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0"}},
+		{split("/in/one", "/", 1),
+			[]string{
+				"/in/one/d0/f0=one0 /in/one/d0/f1=one1 /in/one/d1/dirlink->../d0 /in/one/d1/f2=one2 /in/one/d1/f3=one3 /in/one/d1/link=one0",
+			}},
 	} {
 		for _, links := range []bool{true, false} {
 			all := shards(t, inputs, c.split)
@@ -223,7 +228,8 @@ func TestWholeTreeIsOneMount(t *testing.T) {
 	}
 	must(t, tree.Verify())
 	write(t, one+"/a/new", "x")
-	if err := tree.Verify(); sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), `directory "/" changed since the split`) {
+	if err := tree.Verify(); sheaf.ClassOf(err) != sheaf.Conflict ||
+		!strings.Contains(err.Error(), `directory "/" changed since the split`) {
 		t.Errorf("verify: %v", err)
 	}
 	must(t, tree.Remove())
@@ -300,8 +306,10 @@ func TestChangesAreNamed(t *testing.T) {
 		change func(t *testing.T, file string)
 		says   string
 	}{
-		"longer":   {func(t *testing.T, f string) { write(t, f, "longer") }, "it had 3 bytes"},
-		"touched":  {func(t *testing.T, f string) { must(t, os.Chtimes(f, time.Time{}, time.Unix(1, 5))) }, "1970-01-01T00:00:01.000000005Z"},
+		"longer": {func(t *testing.T, f string) { write(t, f, "longer") }, "it had 3 bytes"},
+		"touched": {func(t *testing.T, f string) {
+			must(t, os.Chtimes(f, time.Time{}, time.Unix(1, 5)))
+		}, "1970-01-01T00:00:01.000000005Z"},
 		"gone":     {func(t *testing.T, f string) { must(t, os.Remove(f)) }, "it is gone"},
 		"dir gone": {func(t *testing.T, f string) { must(t, os.RemoveAll(filepath.Dir(f))) }, "it is gone"},
 	} {
@@ -323,7 +331,8 @@ func TestChangesAreNamed(t *testing.T) {
 				}
 				must(t, tree.Remove())
 				_, err = (&Stager{Links: links}).Stage(context.Background(), dir, all[0], inputs)
-				if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), `"/in/sub/f" changed since the split`) || !strings.Contains(err.Error(), c.says) {
+				if sheaf.ClassOf(err) != sheaf.Conflict || !strings.Contains(err.Error(), `"/in/sub/f" changed since the split`) ||
+					!strings.Contains(err.Error(), c.says) {
 					t.Errorf("stage: %v", err)
 				}
 				if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
@@ -351,8 +360,9 @@ func TestRefusals(t *testing.T) {
 	must(t, os.Symlink(d, in+"/away"))
 	inputs := []Input{{"i", "/in", openRooted(t, in)}}
 	for path, says := range map[string]string{
-		"/in/x/up": "link that leads out", "/in/x/abs": "link that leads out", "/in/x/loop": "link that leads out", "/in/x/dangling": "link",
-		"/in/x/fifo": "is a FIFO", "/in/x/null": "is a device", "/in/x/socket": "is a socket",
+		"/in/x/up": "link that leads out", "/in/x/abs": "link that leads out", "/in/x/loop": "link that leads out",
+		"/in/x/dangling": "link",
+		"/in/x/fifo":     "is a FIFO", "/in/x/null": "is a device", "/in/x/socket": "is a socket",
 		"/in/away/secret": "", "/elsewhere/f": "is not in any input", "/in/x": "is a directory",
 	} {
 		for _, links := range []bool{true, false} {
@@ -415,7 +425,8 @@ func TestShardFile(t *testing.T) {
 	}
 	st.ShardFile = func(io.Writer, sheaf.Shard) error { return errors.New("no luck") }
 	dir := filepath.Join(t.TempDir(), "t")
-	if _, err := st.Stage(context.Background(), dir, sh, []Input{{"i", "/in", openRooted(t, d)}}); err == nil || !strings.Contains(err.Error(), "no luck") {
+	if _, err := st.Stage(context.Background(), dir, sh, []Input{{"i", "/in", openRooted(t, d)}}); err == nil ||
+		!strings.Contains(err.Error(), "no luck") {
 		t.Errorf("got %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -425,7 +436,8 @@ func TestShardFile(t *testing.T) {
 		write(t, fmt.Sprintf("%s/n%d", d, i), "")
 		many = append(many, fmt.Sprintf("/in/n%d", i))
 	}
-	if _, err := (&Stager{Links: true}).Stage(ctx, dir, atoms(many...), []Input{{"i", "/in", openRooted(t, d)}}); !errors.Is(err, context.Canceled) {
+	if _, err := (&Stager{Links: true}).Stage(ctx, dir, atoms(many...), []Input{{"i", "/in", openRooted(t, d)}}); !errors.Is(err,
+		context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
 }
@@ -438,7 +450,10 @@ func BenchmarkStage1000(b *testing.B) {
 		write(b, d+"/"+name, strings.Repeat("x", 2000))
 		st, err := os.Stat(d + "/" + name)
 		must(b, err)
-		sh.Data = append(sh.Data, sheaf.Datum{Atoms: []sheaf.Atom{{Path: "/in/" + name, Size: 2000, Identity: sheaf.StatIdentity(2000, st.ModTime().UnixNano())}}})
+		sh.Data = append(sh.Data,
+			sheaf.Datum{
+				Atoms: []sheaf.Atom{{Path: "/in/" + name, Size: 2000, Identity: sheaf.StatIdentity(2000, st.ModTime().UnixNano())}},
+			})
 	}
 	inputs := []Input{{"i", "/in", openRooted(b, d)}}
 	dir := b.TempDir() + "/t"

@@ -14,7 +14,8 @@ func TestResolve(t *testing.T) {
 	}
 	read := func(path string) (string, error) { return links[path], nil }
 	for path, want := range map[string]string{
-		"f": "f", "l": "d/f", "d/up": "d/f", "dir/f": "d/f", "dir/up": "d/f", "root": ".", "root/f": "f", "nothing/f": "nothing/f", "./d//f": "d/f",
+		"f": "f", "l": "d/f", "d/up": "d/f", "dir/f": "d/f", "dir/up": "d/f", "root": ".", "root/f": "f", "nothing/f": "nothing/f",
+		"./d//f":  "d/f",
 		"deep":    "e", // the parent of d/sub's target, not of the name d/sub
 		"dir/sub": "e/f", "dir/..": ".",
 	} {
@@ -22,7 +23,8 @@ func TestResolve(t *testing.T) {
 			t.Errorf("%q leads to %q, %v; want %q", path, got, err, want)
 		}
 	}
-	for path, want := range map[string]error{"self": symlink.ErrCircle, "a/f": symlink.ErrCircle, "out": symlink.ErrOutside, "dir/out": symlink.ErrOutside, "abs": symlink.ErrOutside, "..": symlink.ErrOutside} {
+	for path, want := range map[string]error{"self": symlink.ErrCircle, "a/f": symlink.ErrCircle, "out": symlink.ErrOutside,
+		"dir/out": symlink.ErrOutside, "abs": symlink.ErrOutside, "..": symlink.ErrOutside} {
 		if got, err := symlink.Resolve(path, read); !errors.Is(err, want) {
 			t.Errorf("%q leads to %q, %v; want %v", path, got, err, want)
 		}

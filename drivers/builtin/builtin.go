@@ -42,7 +42,8 @@ const (
 func New(name string) (drivers.Driver, error) {
 	construct, ok := constructors[name]
 	if !ok {
-		return nil, sheaf.Invalid.Errorf("unknown driver %q", name).WithField("driver").WithHint("drivers are " + strings.Join(schema.Names(), ", "))
+		return nil, sheaf.Invalid.Errorf("unknown driver %q", name).WithField("driver").
+			WithHint("drivers are " + strings.Join(schema.Names(), ", "))
 	}
 	return construct(), nil
 }

@@ -50,7 +50,8 @@ type limitFile struct{ controller, file string }
 // unitLimits lists the files with the limits that a unit may have, in the order in which they can be set.
 func (t *Tree) unitLimits() []limitFile {
 	if t.v2 {
-		return []limitFile{{"memory", "memory.max"}, {"memory", "memory.high"}, {"memory", "memory.swap.max"}, {"pids", "pids.max"}, {"cpu", "cpu.max"}}
+		return []limitFile{{"memory", "memory.max"}, {"memory", "memory.high"}, {"memory", "memory.swap.max"}, {"pids", "pids.max"},
+			{"cpu", "cpu.max"}}
 	}
 	return []limitFile{
 		{"memory", "memory.limit_in_bytes"}, {"pids", "pids.max"}, {"cpu", "cpu.cfs_period_us"}, {"cpu", "cpu.cfs_quota_us"},

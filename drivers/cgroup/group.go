@@ -85,9 +85,11 @@ func (t *Tree) Existing(path string, slack int64) (*Group, error) {
 func (g *Group) open() error {
 	names := map[**os.File]string{&g.current: g.file("pids", "pids.current"), &g.pids: g.file("pids", "pids.events")}
 	if g.tree.v2 {
-		names[&g.peak], names[&g.usage], names[&g.oom] = g.file("memory", "memory.peak"), g.file("memory", "memory.current"), g.file("memory", "memory.events")
+		names[&g.peak], names[&g.usage], names[&g.oom] = g.file("memory", "memory.peak"), g.file("memory", "memory.current"),
+			g.file("memory", "memory.events")
 	} else {
-		names[&g.peak], names[&g.usage], names[&g.oom] = g.file("memory", "memory.max_usage_in_bytes"), g.file("memory", "memory.usage_in_bytes"), g.file("memory", "memory.oom_control")
+		names[&g.peak], names[&g.usage], names[&g.oom] = g.file("memory", "memory.max_usage_in_bytes"),
+			g.file("memory", "memory.usage_in_bytes"), g.file("memory", "memory.oom_control")
 	}
 	for f, path := range names {
 		var err error
@@ -139,7 +141,8 @@ func (g *Group) limitV1(l Limits) error {
 	}
 	// Older kernels may not count swap, and lack its file. There, limited programs get no swap.
 	if _, err := os.Stat(swap); errors.Is(err, fs.ErrNotExist) {
-		if err := write(g.file("memory", "memory.swappiness"), map[bool]string{true: "0", false: usualSwappiness}[l.Memory > 0], ""); err != nil {
+		if err := write(g.file("memory", "memory.swappiness"), map[bool]string{true: "0", false: usualSwappiness}[l.Memory > 0],
+			""); err != nil {
 			return err
 		}
 	}

@@ -96,7 +96,8 @@ func TestContainersAreBesideTheUnit(t *testing.T) {
 	const unit = "/batch.slice/sheaf.service"
 	mount := unifiedFiles(t, unit)
 	delegate(t, mount+unit)
-	limits := map[string]string{"memory.max": "1073741824", "memory.high": "max", "memory.swap.max": "0", "pids.max": "500", "cpu.max": "200000 100000"}
+	limits := map[string]string{"memory.max": "1073741824", "memory.high": "max", "memory.swap.max": "0", "pids.max": "500",
+		"cpu.max": "200000 100000"}
 	makeDir(t, mount, "batch.slice", containers)
 	for name, value := range limits {
 		writeFile(t, mount+unit, name, value+"\n")
@@ -159,7 +160,8 @@ func TestUnit(t *testing.T) {
 	if err := tree.handDown(unit); err != nil {
 		t.Fatal(err)
 	}
-	limits := []struct{ controller, file, value string }{{"memory", "memory.limit_in_bytes", "1073741824"}, {"cpu", "cpu.cfs_quota_us", "150000"}}
+	limits := []struct{ controller, file, value string }{{"memory", "memory.limit_in_bytes", "1073741824"},
+		{"cpu", "cpu.cfs_quota_us", "150000"}}
 	if tree.v2 {
 		limits[0].file, limits[1].file, limits[1].value = "memory.max", "cpu.max", "150000 100000"
 	}

@@ -87,7 +87,8 @@ func ociArchive(t *testing.T, index v1.ImageIndex, absent ...v1.Image) string {
 }
 
 func tagged(tag string, what mutate.Appendable) mutate.IndexAddendum {
-	return mutate.IndexAddendum{Add: what, Descriptor: v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": tag}}}
+	return mutate.IndexAddendum{Add: what,
+		Descriptor: v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": tag}}}
 }
 
 func forPlatform(system, arch string, img v1.Image) mutate.IndexAddendum {

@@ -127,7 +127,8 @@ func raw(b *testing.B, digest string, first, atOnce, count int) {
 	number.Store(int64(first))
 	each(atOnce, count, func() {
 		id := fmt.Sprintf("raw-%d", number.Add(1))
-		c, err := conn.NewContainer(ctx, id, client.WithNewSnapshot(id, img), client.WithNewSpec(oci.WithImageConfig(img), oci.WithProcessArgs("/bin/true")))
+		c, err := conn.NewContainer(ctx, id, client.WithNewSnapshot(id, img),
+			client.WithNewSpec(oci.WithImageConfig(img), oci.WithProcessArgs("/bin/true")))
 		if err != nil {
 			b.Error(err)
 			return

@@ -56,7 +56,9 @@ func (d *daemon) sees(path string) (bool, error) {
 	}
 	var peer *unix.Ucred
 	var sockErr error
-	if err := raw.Control(func(fd uintptr) { peer, sockErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil || sockErr != nil {
+	if err := raw.Control(func(fd uintptr) {
+		peer, sockErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	}); err != nil || sockErr != nil {
 		return false, errors.Join(err, sockErr)
 	}
 	there, err := os.Stat(fmt.Sprintf("/proc/%d/root%s", peer.Pid, path))

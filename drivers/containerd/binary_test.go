@@ -24,7 +24,8 @@ func TestAgentInPod(t *testing.T) {
 	}
 	// A containerd with a mount namespace of its own, in which another file system hides the program's directory.
 	bin := t.TempDir()
-	script := fmt.Sprintf("#!/bin/sh\nexec unshare -m sh -c 'mount -t tmpfs none %q && exec %q \"$@\"' containerd \"$@\"\n", filepath.Dir(self), program)
+	script := fmt.Sprintf("#!/bin/sh\nexec unshare -m sh -c 'mount -t tmpfs none %q && exec %q \"$@\"' containerd \"$@\"\n",
+		filepath.Dir(self), program)
 	if err := os.WriteFile(filepath.Join(bin, "containerd"), []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -66,7 +66,8 @@ func TestDecompress(t *testing.T) {
 // TestCompressedArchive: like docker load, the driver reads the output of `docker save IMAGE | gzip`. The
 // compression does not change the image, and a truncated archive is refused.
 func TestCompressedArchive(t *testing.T) {
-	plain := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/small:1", Files: map[string][]byte{"bin/true": []byte("#!/bin/sh\n")}})
+	plain := containerdtest.DockerArchive(t,
+		containerdtest.Image{Ref: "sheaf.test/small:1", Files: map[string][]byte{"bin/true": []byte("#!/bin/sh\n")}})
 	want, err := prepare(t, "docker-archive:"+plain)
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,8 @@ type dockerConfig struct {
 
 // errCredentials describes a mistake in credentials without quoting them.
 func errCredentials(msg string) error {
-	return sheaf.Invalid.New(msg).WithField("config." + sheaf.RegistrySecret).WithHint("store user:password, or the JSON of a docker config that has the registry")
+	return sheaf.Invalid.New(msg).WithField("config." + sheaf.RegistrySecret).
+		WithHint("store user:password, or the JSON of a docker config that has the registry")
 }
 
 // parseCredentials returns the credentials in a secret for the registry of a domain.
@@ -53,7 +54,9 @@ func parseCredentials(text []byte, domain string) (credentials, error) {
 		return found, nil
 	}
 	if helper := cmp.Or(conf.helper(domain), conf.CredsStore); helper != "" {
-		return credentials{}, sheaf.Invalid.Errorf("the registry's secret leaves %s to the credential helper %q, which a job cannot run", domain, helperPrefix+helper).WithField("config." + sheaf.RegistrySecret).WithHint("store user:password, or remove " + sheaf.RegistrySecret + " and set client.containerd.docker_config on the nodes")
+		return credentials{}, sheaf.Invalid.Errorf("the registry's secret leaves %s to the credential helper %q, which a job cannot run",
+			domain, helperPrefix+helper).WithField("config." + sheaf.RegistrySecret).
+			WithHint("store user:password, or remove " + sheaf.RegistrySecret + " and set client.containerd.docker_config on the nodes")
 	}
 	return credentials{}, errCredentials("the registry's secret has no credentials for " + domain)
 }

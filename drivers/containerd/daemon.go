@@ -55,13 +55,17 @@ func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, 
 		dial := net.Dialer{Timeout: dialTime}
 		probe, err := dial.DialContext(ctx, "unix", d.address)
 		if err != nil {
-			return nil, ctx, sheaf.Unavailable.New("cannot connect to containerd").WithCause(err).WithHint("start containerd, or say where its socket is: client.containerd.address, or " + AddressVariable)
+			return nil, ctx, sheaf.Unavailable.New("cannot connect to containerd").WithCause(err).
+				WithHint("start containerd, or say where its socket is: client.containerd.address, or " + AddressVariable)
 		}
 		_ = probe.Close() // nothing was written
 		conn, err := client.New(d.address, client.WithDialOpts([]grpc.DialOption{
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial.DialContext(ctx, "unix", d.address) }),
-			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTime, Backoff: backoff.Config{BaseDelay: reconnect, Multiplier: 2, MaxDelay: slowest}}),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+				return dial.DialContext(ctx, "unix", d.address)
+			}),
+			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTime,
+				Backoff: backoff.Config{BaseDelay: reconnect, Multiplier: 2, MaxDelay: slowest}}),
 		}))
 		if err != nil {
 			return nil, ctx, sheaf.Unavailable.New("connect to containerd at " + d.address).WithCause(err)

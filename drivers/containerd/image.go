@@ -49,7 +49,8 @@ func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*dr
 	return resp, nil
 }
 
-func (d *Driver) prepare(ctx context.Context, conn *client.Client, conf config, req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
+func (d *Driver) prepare(ctx context.Context, conn *client.Client, conf config,
+	req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
 	d.preparing.RLock()
 	defer d.preparing.RUnlock()
 	// Without a lease, the pulled layers could be collected before they are unpacked.
@@ -71,7 +72,8 @@ func (d *Driver) prepare(ctx context.Context, conn *client.Client, conf config, 
 		return nil, err
 	}
 	if want := req.GetPinnedDigest(); want != "" && found.digest != want {
-		return nil, invalid(fmt.Sprintf("image %s is %s now, and the run began with %s", conf.Image, found.digest, want), "submit the job again")
+		return nil, invalid(fmt.Sprintf("image %s is %s now, and the run began with %s", conf.Image, found.digest, want),
+			"submit the job again")
 	}
 	if err := usable(ctx, img); err != nil {
 		return nil, fmt.Errorf("image %s: %w", conf.Image, err)
@@ -118,7 +120,8 @@ func (d *Driver) image(ctx context.Context, conn *client.Client, snapshotter, re
 }
 
 func wrongPlatform() error {
-	return invalid("the image has nothing for this machine, "+platforms.DefaultString(), "build it for this platform, or run the job where its platform is")
+	return invalid("the image has nothing for this machine, "+platforms.DefaultString(),
+		"build it for this platform, or run the job where its platform is")
 }
 
 // usable refuses images that can never run here, before any other work.
@@ -156,7 +159,8 @@ func imageConfig(ctx context.Context, img client.Image) (v1.Image, error) {
 		return v1.Image{}, err
 	}
 	if desc.Size > maxConfigBlob {
-		return v1.Image{}, invalid(fmt.Sprintf("its config is %d bytes long, more than %d", desc.Size, maxConfigBlob), "build the image again")
+		return v1.Image{}, invalid(fmt.Sprintf("its config is %d bytes long, more than %d", desc.Size, maxConfigBlob),
+			"build the image again")
 	}
 	var spec v1.Image
 	b, err := content.ReadBlob(ctx, img.ContentStore(), desc)

@@ -114,7 +114,8 @@ func TestHostileImages(t *testing.T) {
 	} {
 		got, err := prepare(t, image)
 		var said *sheaf.Error
-		if !errors.As(err, &said) || said.Class != sheaf.Invalid || said.Field != "config.image" || said.Hint == "" || !strings.Contains(err.Error(), image) && !strings.Contains(err.Error(), "archive") {
+		if !errors.As(err, &said) || said.Class != sheaf.Invalid || said.Field != "config.image" || said.Hint == "" ||
+			!strings.Contains(err.Error(), image) && !strings.Contains(err.Error(), "archive") {
 			t.Errorf("%s: %v, %v", what, got, err)
 		}
 	}
@@ -126,7 +127,8 @@ func TestLinkLocalRegistry(t *testing.T) {
 	defer elsewhere.Close()
 	for _, image := range []string{"169.254.7.7/x:1", strings.TrimPrefix(elsewhere.URL, "http://") + "/x:1"} {
 		_, err := prepare(t, image)
-		if said, ok := errors.AsType[*sheaf.Error](err); !ok || said.Class != sheaf.Invalid || said.Field != "config.image" || said.Hint == "" {
+		if said, ok := errors.AsType[*sheaf.Error](err); !ok || said.Class != sheaf.Invalid || said.Field != "config.image" ||
+			said.Hint == "" {
 			t.Errorf("%s: got %v, want an invalid config.image", image, err)
 		}
 	}
@@ -188,7 +190,8 @@ func TestRegistryCredentials(t *testing.T) {
 		if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir()}); err != nil {
 			t.Fatal(err)
 		}
-		_, err := d.Prepare(t.Context(), &driverpb.PrepareRequest{Run: "r", ConfigJson: config(t, ref, "true"), RegistryCredentials: []byte(credentials)})
+		_, err := d.Prepare(t.Context(),
+			&driverpb.PrepareRequest{Run: "r", ConfigJson: config(t, ref, "true"), RegistryCredentials: []byte(credentials)})
 		return err
 	}
 	for _, bad := range []string{"", "ann:hunter2", "bob:hunter2hunter2", `{"auths":{"elsewhere":{"auth":"YW5uOmh1bnRlcjJodW50ZXIy"}}}`} {

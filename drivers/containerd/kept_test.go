@@ -137,7 +137,8 @@ func TestKeptConfinement(t *testing.T) {
 					t.Errorf("%s is missing in\n%s", want, out)
 				}
 			}
-			if found := regexp.MustCompile(`(?m)^(wrote|made|mounted|unmounted|changed|entered|read|signalled|/.*(agent|sheaf)) ?.*$`).FindAllString(out, -1); found != nil {
+			if found := regexp.MustCompile(`(?m)^(wrote|made|mounted|unmounted|changed|entered|read|signalled|/.*(agent|sheaf)) ?.*$`).
+				FindAllString(out, -1); found != nil {
 				t.Errorf("it could do what it must not: %q", found)
 			}
 			if !regexp.MustCompile(`processes: [1-9]\n`).MatchString(out) {
@@ -156,7 +157,8 @@ var hostile = []struct {
 	name, script string
 	reused       bool
 }{
-	{"files in memory", `for d in /tmp /run /dev/shm; do echo x > $d/x; mkdir $d/d; busybox chmod 700 $d/d; done; ln -s /etc /tmp/etc`, true},
+	{"files in memory", `for d in /tmp /run /dev/shm; do echo x > $d/x; mkdir $d/d; busybox chmod 700 $d/d; done; ln -s /etc /tmp/etc`,
+		true},
 	{"rights of its directories", `busybox chmod 700 /tmp /run /dev/shm`, true},
 	{"a process", `sleep 1000 &`, false},
 	{"a process that got away", `busybox setsid sh -c 'trap "" TERM HUP; sleep 1000' >/dev/null 2>&1 &`, false},
@@ -322,9 +324,11 @@ func TestKeptUser(t *testing.T) {
 		if err := errors.Join(os.Chmod(secret, 0o500), os.Chmod(filepath.Join(in, "a"), 0o444)); err != nil {
 			t.Fatal(err)
 		}
-		start := n.kept("id -u; id -g; echo $HOME; ls -A /tmp; cat /in/a /tmp/s/a /file > /out/a && echo x > /tmp/x; echo y > /in/y; echo z > /z; true")
+		start := n.kept(
+			"id -u; id -g; echo $HOME; ls -A /tmp; cat /in/a /tmp/s/a /file > /out/a && echo x > /tmp/x; echo y > /in/y; echo z > /z; true")
 		start.Mounts = []*driverpb.Mount{
-			{Source: in, Target: "/in", ReadOnly: true}, {Source: out, Target: "/out"}, {Source: filepath.Join(in, "a"), Target: "/file", ReadOnly: true},
+			{Source: in, Target: "/in", ReadOnly: true}, {Source: out, Target: "/out"},
+			{Source: filepath.Join(in, "a"), Target: "/file", ReadOnly: true},
 			{Source: secret, Target: "/tmp/s", ReadOnly: true, Secret: true},
 		}
 		if i > 0 { // the first one's /tmp is in memory

@@ -79,7 +79,8 @@ func (s *session) create(ctx context.Context, e *execution) (pipes, error) {
 		if err == nil {
 			return p, nil
 		}
-		if !away(err) && !errdefs.IsAlreadyExists(err) || s.ctx.Err() != nil || time.Now().After(until) || e.stop.asked() != 0 || !pause(ctx) {
+		if !away(err) && !errdefs.IsAlreadyExists(err) || s.ctx.Err() != nil || time.Now().After(until) || e.stop.asked() != 0 ||
+			!pause(ctx) {
 			return pipes{}, err
 		}
 		if err := s.driver.remove(ctx, conn, e.container); err != nil {
@@ -146,7 +147,8 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 }
 
 // record creates a container's record and its root, and returns how to mount the root.
-func record(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id string, labels map[string]string) ([]*types.Mount, error) {
+func record(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id string,
+	labels map[string]string) ([]*types.Mount, error) {
 	text, err := json.Marshal(spec)
 	if err != nil {
 		return nil, fmt.Errorf("write the container's spec: %w", err)

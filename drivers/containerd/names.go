@@ -82,7 +82,8 @@ func namesOf(start *driverpb.Start) (names, error) {
 func withHost(hosts []byte, name, address string) (text []byte, same bool) {
 	for line := range bytes.Lines(hosts) {
 		line, _, _ = bytes.Cut(line, []byte("#"))
-		if f := strings.Fields(string(line)); len(f) > 1 && slices.ContainsFunc(f[1:], func(n string) bool { return strings.EqualFold(n, name) }) {
+		if f := strings.Fields(string(line)); len(f) > 1 &&
+			slices.ContainsFunc(f[1:], func(n string) bool { return strings.EqualFold(n, name) }) {
 			return hosts, true
 		}
 	}

@@ -116,8 +116,10 @@ func TestKilledDriver(t *testing.T) {
 	}
 	await(t, "the end of the second", func() bool { return dead(pids[1]) })
 
-	known := []*driverpb.Known{{Execution: on.GetExecution()}, {Execution: ended.GetExecution(), State: []byte("garbage")}, {Execution: "never.0.1"}}
-	second, running := open(t, drivertest.Hosted(t, containerd.Name, containerd.AddressVariable+"="+daemon.Address), n.stateDir, n.image, known...)
+	known := []*driverpb.Known{{Execution: on.GetExecution()}, {Execution: ended.GetExecution(), State: []byte("garbage")},
+		{Execution: "never.0.1"}}
+	second, running := open(t, drivertest.Hosted(t, containerd.Name, containerd.AddressVariable+"="+daemon.Address), n.stateDir, n.image,
+		known...)
 	slices.Sort(running)
 	if want := []string{on.GetExecution(), ended.GetExecution()}; !slices.Equal(running, want) {
 		t.Fatalf("running = %q, want %q", running, want)
@@ -157,13 +159,15 @@ func TestNoDaemon(t *testing.T) {
 		if err != nil || fp.GetHealthy() || !strings.Contains(fp.GetReason(), address) {
 			t.Errorf("%s: fingerprint = %v, %v", address, fp, err)
 		}
-		if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir(), Known: []*driverpb.Known{{Execution: "x.0.1"}}}); sheaf.ClassOf(err) != sheaf.Unavailable {
+		if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir(),
+			Known: []*driverpb.Known{{Execution: "x.0.1"}}}); sheaf.ClassOf(err) != sheaf.Unavailable {
 			t.Errorf("%s: recover of something = %v", address, err)
 		}
 		if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir()}); err != nil {
 			t.Errorf("%s: recover of nothing = %v", address, err)
 		}
-		if _, err := d.Prepare(t.Context(), &driverpb.PrepareRequest{ConfigJson: config(t, "docker.io/library/x")}); sheaf.ClassOf(err) != sheaf.Unavailable {
+		if _, err := d.Prepare(t.Context(),
+			&driverpb.PrepareRequest{ConfigJson: config(t, "docker.io/library/x")}); sheaf.ClassOf(err) != sheaf.Unavailable {
 			t.Errorf("%s: prepare = %v", address, err)
 		}
 	}

@@ -98,7 +98,8 @@ func (s *session) forward(ctx context.Context, e *execution, p pipes) *sync.Wait
 				n, err := f.Read(buf[:])
 				e.window.Ack(int64(drivers.MaxLog - n))
 				if n > 0 {
-					s.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: e.id, Stderr: i == 1, Data: append([]byte(nil), buf[:n]...)}}})
+					s.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: e.id, Stderr: i == 1,
+						Data: append([]byte(nil), buf[:n]...)}}})
 				}
 				if err != nil {
 					return

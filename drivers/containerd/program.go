@@ -212,7 +212,8 @@ func (f *following) pass(i int) int {
 	if f.e.window.Take(s.client, int64(n)) != nil {
 		return n // nobody receives events any more
 	}
-	s.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: f.e.id, Stderr: i == 1, Data: append([]byte(nil), f.w.buf[:n]...)}}})
+	s.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: f.e.id, Stderr: i == 1,
+		Data: append([]byte(nil), f.w.buf[:n]...)}}})
 	return n
 }
 

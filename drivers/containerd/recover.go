@@ -90,7 +90,8 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 			if err != nil {
 				slog.Warn("the use of a container cannot be measured", "execution", k.GetExecution(), "error", err)
 			}
-			found = append(found, &execution{id: k.GetExecution(), container: c.ID, group: group, pid: p.GetPid(), began: begin(k, c), stop: newStop()})
+			found = append(found,
+				&execution{id: k.GetExecution(), container: c.ID, group: group, pid: p.GetPid(), began: begin(k, c), stop: newStop()})
 			continue
 		}
 		g.Go(func() error {

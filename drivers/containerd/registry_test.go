@@ -174,7 +174,8 @@ func TestRegistryOutage(t *testing.T) {
 			m.set("ann:pass", c.fail)
 
 			got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: secret, ReportsWarning: true})
-			if got.entrypoint != "old" || !strings.Contains(got.GetWarning(), first.GetDigest()) || !strings.Contains(got.GetWarning(), m.host) {
+			if got.entrypoint != "old" || !strings.Contains(got.GetWarning(), first.GetDigest()) ||
+				!strings.Contains(got.GetWarning(), m.host) {
 				t.Errorf("got image %q, warning %q, %v, want the old image with a warning", got.entrypoint, got.GetWarning(), got.err)
 			}
 			if n := m.set("ann:pass", c.fail); n > 3 {

@@ -32,7 +32,8 @@ func TestConfinement(t *testing.T) {
 	`))
 	out := string(r.Stdout)
 	for _, want := range []string{
-		`(?m)^CapInh:\s0+$`, `(?m)^CapPrm:\s0+a80425fb$`, `(?m)^CapEff:\s0+a80425fb$`, `(?m)^CapBnd:\s0+a80425fb$`, `(?m)^CapAmb:\s0+$`, // Docker's
+		// Docker's
+		`(?m)^CapInh:\s0+$`, `(?m)^CapPrm:\s0+a80425fb$`, `(?m)^CapEff:\s0+a80425fb$`, `(?m)^CapBnd:\s0+a80425fb$`, `(?m)^CapAmb:\s0+$`,
 		`(?m)^NoNewPrivs:\s1$`, `(?m)^Seccomp:\s2$`, `(?m)^interfaces: lo$`, `(?m)^x$`,
 	} {
 		if !regexp.MustCompile(want).MatchString(out) {

@@ -65,7 +65,8 @@ func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
 		}
 	}
 	// With cgroup v1 runc leaves the directory of the hierarchies writable for root.
-	if err := unix.Mount("", cgroups, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
+	if err := unix.Mount("", cgroups, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC,
+		""); err != nil {
 		return fmt.Errorf("mount %s read-only: %w", cgroups, err)
 	}
 	for _, m := range tmpfs {

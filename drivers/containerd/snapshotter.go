@@ -81,7 +81,8 @@ func choose(ctx context.Context, conn *client.Client, configured string) (string
 		reasons = append(reasons, fmt.Sprintf("%q: %v", name, err))
 	}
 	slices.Sort(names)
-	return "", sheaf.Unavailable.Errorf("no snapshotter works: %s; containerd has loaded %s", strings.Join(reasons, "; "), strings.Join(names, ", ")).WithHint("set client.containerd.snapshotter to one that works here, or leave it out")
+	return "", sheaf.Unavailable.Errorf("no snapshotter works: %s; containerd has loaded %s", strings.Join(reasons, "; "),
+		strings.Join(names, ", ")).WithHint("set client.containerd.snapshotter to one that works here, or leave it out")
 }
 
 // try mounts an empty container's root on an empty image. containerd may load a snapshotter that its file system does

@@ -62,7 +62,8 @@ func TestSnapshotter(t *testing.T) {
 	}
 
 	t.Setenv(containerd.SnapshotterVariable, "nosuch")
-	if name, reason := snapshotterOf(t); name != "" || !strings.Contains(reason, `"nosuch": containerd has none of this name`) || !strings.Contains(reason, "native, overlayfs") {
+	if name, reason := snapshotterOf(t); name != "" || !strings.Contains(reason, `"nosuch": containerd has none of this name`) ||
+		!strings.Contains(reason, "native, overlayfs") {
 		t.Errorf("with an unknown snapshotter the fingerprint has %q, %s", name, reason)
 	}
 }
@@ -86,7 +87,8 @@ func TestSnapshotterFallback(t *testing.T) {
 		}
 	}
 	merged := filepath.Join(base, "merged")
-	if err := unix.Mount("overlay", merged, "overlay", 0, fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper/files,workdir=%[1]s/upper/work", base)); err != nil {
+	if err := unix.Mount("overlay", merged, "overlay", 0,
+		fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper/files,workdir=%[1]s/upper/work", base)); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(merged, 0) })

@@ -47,7 +47,8 @@ func (t *template) make(conf config, e *execution, dir string) (*specs.Spec, err
 func onlyText(all []string) error {
 	for _, s := range all {
 		if !utf8.ValidString(s) {
-			return sheaf.Invalid.Errorf("a container of its own cannot be given %q, which is not UTF-8", s).WithField("config").WithHint(`set isolation = "run" in the job, or rename the file`)
+			return sheaf.Invalid.Errorf("a container of its own cannot be given %q, which is not UTF-8", s).WithField("config").
+				WithHint(`set isolation = "run" in the job, or rename the file`)
 		}
 	}
 	return nil
@@ -72,7 +73,9 @@ func (t *template) base(start *driverpb.Start, group, dir string, mounts []specs
 	spec.Hostname = names.hostname
 	spec.Mounts = slices.Concat(spec.Mounts, named, mounts) // the task's mounts may hide the name files
 	if start.GetNetwork() == sheaf.NetworkHost {
-		linux.Namespaces = slices.DeleteFunc(slices.Clone(linux.Namespaces), func(n specs.LinuxNamespace) bool { return n.Type == specs.NetworkNamespace })
+		linux.Namespaces = slices.DeleteFunc(slices.Clone(linux.Namespaces), func(n specs.LinuxNamespace) bool {
+			return n.Type == specs.NetworkNamespace
+		})
 	} else {
 		linux.Sysctl = ownNetwork
 	}

@@ -132,7 +132,8 @@ func (d *delivery) endedBy(code uint32) string {
 // fatal reports whether a signal ends a program that does not handle it.
 func fatal(s syscall.Signal) bool {
 	switch s {
-	case syscall.SIGCHLD, syscall.SIGCONT, syscall.SIGURG, syscall.SIGWINCH, syscall.SIGSTOP, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU:
+	case syscall.SIGCHLD, syscall.SIGCONT, syscall.SIGURG, syscall.SIGWINCH, syscall.SIGSTOP, syscall.SIGTSTP, syscall.SIGTTIN,
+		syscall.SIGTTOU:
 		return false
 	}
 	return true

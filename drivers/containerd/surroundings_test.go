@@ -34,8 +34,9 @@ func TestSurroundings(t *testing.T) {
 			want: "0\n0\t2147483647\n",
 		},
 		"directories": {
-			dir: "/tmp/work/a", script: `pwd; busybox stat -c %a /tmp; busybox df -k /dev/shm | tail -n 1 | busybox tr -s ' ' | cut -d ' ' -f 2`,
-			want: "/tmp/work/a\n1777\n102400\n",
+			dir:    "/tmp/work/a",
+			script: `pwd; busybox stat -c %a /tmp; busybox df -k /dev/shm | tail -n 1 | busybox tr -s ' ' | cut -d ' ' -f 2`,
+			want:   "/tmp/work/a\n1777\n102400\n",
 		},
 		"a working directory that is not in the image": {dir: "/srv/none", script: `pwd`, want: "/srv/none\n"},
 		"a user": {

@@ -39,7 +39,8 @@ func describe(ctx context.Context, conn *client.Client, img client.Image, snapsh
 	if err != nil {
 		return nil, fmt.Errorf("list its layers: %w", err)
 	}
-	t := &template{image: img.Name(), snapshotter: snapshotter, layers: identity.ChainID(diffs).String(), entrypoint: conf.Entrypoint, cmd: conf.Cmd}
+	t := &template{image: img.Name(), snapshotter: snapshotter, layers: identity.ChainID(diffs).String(), entrypoint: conf.Entrypoint,
+		cmd: conf.Cmd}
 	// The image's user may be a name: the image's files have its numbers.
 	view := "sheaf-view-" + rand.Text()
 	snapshots := conn.SnapshotService(snapshotter)

@@ -157,7 +157,8 @@ func (s *session) newWorker(pool string, start *driverpb.Start, held []held) (_ 
 
 // launchKept creates and starts a container, and returns the pid of its process 1. The supervisor's messages go to a
 // file, which is removed with the container.
-func launchKept(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id, dir string, labels map[string]string) (pid int, err error) {
+func launchKept(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id, dir string,
+	labels map[string]string) (pid int, err error) {
 	root, err := record(ctx, conn, t, spec, id, labels)
 	if err != nil {
 		return 0, err
@@ -197,7 +198,8 @@ func (w *worker) limit(start *driverpb.Start) error {
 }
 
 // kept returns the spec of a kept container with that cgroup, and its file systems that programs may write to.
-func (t *template) kept(start *driverpb.Start, held []held, group, binary, socket, dir string) (_ *specs.Spec, tmpfs []specs.Mount, err error) {
+func (t *template) kept(start *driverpb.Start, held []held,
+	group, binary, socket, dir string) (_ *specs.Spec, tmpfs []specs.Mount, err error) {
 	emptyDir, emptyFile, err := empties(dir)
 	if err != nil {
 		return nil, nil, err

@@ -200,7 +200,8 @@ func environment(t *testing.T, b *bench) {
 }
 
 func arguments(t *testing.T, b *bench) {
-	args := []string{"", " ", "a b", `"`, `'`, "$HOME", "`id`", "$(id)", "a\nb", "*", "-rf", "--", "\\", "é世", "\x1b[2J", strings.Repeat("l", 10000)}
+	args := []string{"", " ", "a b", `"`, `'`, "$HOME", "`id`", "$(id)", "a\nb", "*", "-rf", "--", "\\", "é世", "\x1b[2J",
+		strings.Repeat("l", 10000)}
 	r := b.succeed(t, b.start(t, append([]string{"args"}, args...)...))
 	var want strings.Builder
 	for _, a := range args {

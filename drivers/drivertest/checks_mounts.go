@@ -76,7 +76,8 @@ func inputs(t *testing.T, b *bench) {
 		list := b.start(t, "list", "/sheaf-suite")
 		list.Mounts = at
 		// A sandbox may list the parent directories or only the mounts; the tree is the same.
-		wantOut(t, b.succeed(t, list), listing("in/", "in/left/", "in/left/"+who+".txt", "in/left/sub/", "in/left/sub/"+who, "in/right/", "in/right/b-"+who))
+		wantOut(t, b.succeed(t, list),
+			listing("in/", "in/left/", "in/left/"+who+".txt", "in/left/sub/", "in/left/sub/"+who, "in/right/", "in/right/b-"+who))
 
 		tamper := b.start(t, "tamper", "/sheaf-suite/in/left", who+".txt")
 		tamper.Mounts = at
@@ -91,7 +92,8 @@ func inputs(t *testing.T, b *bench) {
 }
 
 func hostileNames(t *testing.T, b *bench) {
-	names := []string{"new\nline", `quote"s'`, "-rf", " lead", "tab\t", "\xff\xfe not utf-8", "$HOME", "*", "é", strings.Repeat("n", 250), ".hidden", "c:\\d"}
+	names := []string{"new\nline", `quote"s'`, "-rf", " lead", "tab\t", "\xff\xfe not utf-8", "$HOME", "*", "é", strings.Repeat("n", 250),
+		".hidden", "c:\\d"}
 	files := map[string]string{}
 	for _, n := range names {
 		files[n] = "content of " + n

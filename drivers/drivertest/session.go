@@ -54,7 +54,8 @@ type run struct {
 func Open(t testing.TB, d drivers.Driver, adopted ...string) *Session {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Session{t: t, commands: make(chan *driverpb.Command), cancel: cancel, returned: make(chan struct{}), drained: make(chan struct{}), runs: map[string]*run{}}
+	s := &Session{t: t, commands: make(chan *driverpb.Command), cancel: cancel, returned: make(chan struct{}), drained: make(chan struct{}),
+		runs: map[string]*run{}}
 	for _, id := range adopted {
 		s.runs[id] = &run{change: make(chan struct{}), done: make(chan struct{})}
 	}
@@ -132,7 +133,8 @@ func (s *Session) begin(start *driverpb.Start, hold bool) {
 
 // Stop ends an execution.
 func (s *Session) Stop(id, signal string, grace time.Duration) {
-	s.send(&driverpb.Command{Body: &driverpb.Command_Stop{Stop: &driverpb.Stop{Execution: id, Signal: signal, GraceMs: grace.Milliseconds()}}})
+	s.send(&driverpb.Command{Body: &driverpb.Command_Stop{Stop: &driverpb.Stop{Execution: id, Signal: signal,
+		GraceMs: grace.Milliseconds()}}})
 }
 
 // Wait waits for the Exited of an execution.

@@ -64,7 +64,8 @@ func TestWhatCannotStartSaysWhy(t *testing.T) {
 		{command: "true", mounts: []*driverpb.Mount{{Source: dir, Target: "/etc/hostname/x"}}, says: []string{"/etc/hostname"}},
 	}
 	for i, tt := range tests {
-		x := s.Run(&driverpb.Start{Execution: fmt.Sprint("r.0.", i), ConfigJson: config(t, tt.command), WorkDir: tt.workDir, Mounts: tt.mounts}).Exited
+		x := s.Run(&driverpb.Start{Execution: fmt.Sprint("r.0.", i), ConfigJson: config(t, tt.command), WorkDir: tt.workDir,
+			Mounts: tt.mounts}).Exited
 		if !x.GetNotStarted() || x.GetExitCode() != -1 {
 			t.Errorf("%v: %v, want not started", tt, x)
 		}

@@ -1,6 +1,6 @@
 // Package exec is the task driver for plain programs. As root it runs each execution in a cgroup with its
-// limits, and in a mount namespace (view.go) with its inputs and outputs at their paths. An unprivileged driver has neither, and its programs find their files through
-// variables.
+// limits, and in a mount namespace (view.go) with its inputs and outputs at their paths. An unprivileged driver has neither, and its
+// programs find their files through variables.
 //
 // An execution's processes end with it, whatever they do to escape: they are killed through their cgroup or,
 // unprivileged, as descendants of this process (strays.go). They also end with the driver, and Recover ends
@@ -35,7 +35,8 @@ func parse(data []byte) (*config, error) {
 		return nil, err
 	}
 	if c.Command == "" {
-		return nil, sheaf.Invalid.New("driver \"exec\" has no command").WithField("config.command").WithHint(`set command = "…", a path or a name in PATH`)
+		return nil, sheaf.Invalid.New("driver \"exec\" has no command").WithField("config.command").
+			WithHint(`set command = "…", a path or a name in PATH`)
 	}
 	for i, s := range append([]string{c.Command}, c.Args...) {
 		if strings.IndexByte(s, 0) >= 0 {

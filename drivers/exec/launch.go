@@ -79,7 +79,8 @@ func (t *slot) start(e *execution) (*child, error) {
 		return nil, err
 	}
 	if t.group != nil {
-		if err := t.group.Limit(cgroup.Limits{Memory: e.start.GetMemoryBytes(), Pids: e.start.GetPids(), CPUMHz: e.start.GetCpuMhz()}); err != nil {
+		if err := t.group.Limit(cgroup.Limits{Memory: e.start.GetMemoryBytes(), Pids: e.start.GetPids(),
+			CPUMHz: e.start.GetCpuMhz()}); err != nil {
 			return nil, err
 		}
 		t.group.Reset()

@@ -78,7 +78,9 @@ func startError(command, program, dir string, err error) error {
 		interpreter, isScript := strings.CutPrefix(string(line), "#!")
 		switch {
 		case isScript && strings.HasSuffix(interpreter, "\r"):
-			return fmt.Errorf("command %q has Windows line endings, so that its interpreter %q does not exist: save it with Unix line endings", command, strings.TrimSpace(interpreter)+"\r")
+			return fmt.Errorf(
+				"command %q has Windows line endings, so that its interpreter %q does not exist: save it with Unix line endings",
+				command, strings.TrimSpace(interpreter)+"\r")
 		case isScript:
 			return fmt.Errorf("command %q needs the interpreter %q, which does not exist here", command, strings.TrimSpace(interpreter))
 		}
@@ -88,7 +90,8 @@ func startError(command, program, dir string, err error) error {
 	case errors.Is(err, syscall.ENOEXEC):
 		return fmt.Errorf("command %q is neither a program for this machine nor a script: %w", command, err)
 	case errors.Is(err, syscall.E2BIG):
-		return fmt.Errorf("start command %q: args and env are longer than this machine passes to a program: put long text into a file", command)
+		return fmt.Errorf("start command %q: args and env are longer than this machine passes to a program: put long text into a file",
+			command)
 	}
 	return fmt.Errorf("start command %q: %w", command, err)
 }

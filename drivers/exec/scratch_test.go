@@ -55,7 +55,8 @@ func TestDirectoriesThatWereTakenAway(t *testing.T) {
 		`cd /; rmdir "$OLDPWD" "$TMPDIR"`, `mv "$PWD" ` + kept + `/moved`, `cd /; rmdir "$OLDPWD"; ln -s ` + kept + ` "$OLDPWD"`,
 		`chmod 500 . "$TMPDIR"`, `cd "$TMPDIR"; touch -- -rf "a b" "$(printf '\377\n')"`, "true",
 	} {
-		if r := s.Run(shell(t, fmt.Sprintf("r.%d.1", i), `[ -z "$(ls -A . "$TMPDIR" | grep -v :)" ] && [ -w . ] && [ -k "$TMPDIR" ] && `+script)); r.Exited.GetExitCode() != 0 {
+		if r := s.Run(shell(t, fmt.Sprintf("r.%d.1", i),
+			`[ -z "$(ls -A . "$TMPDIR" | grep -v :)" ] && [ -w . ] && [ -k "$TMPDIR" ] && `+script)); r.Exited.GetExitCode() != 0 {
 			t.Errorf("before %s: %v, stderr %q", script, r.Exited, r.Stderr)
 		}
 	}
@@ -87,7 +88,8 @@ func TestMountsOverTheDirectories(t *testing.T) {
 // git, ssh, R and a shell's ~ need HOME.
 func TestWhatShellsSet(t *testing.T) {
 	s := open(t)
-	r := s.Run(shell(t, "r.0.1", `cd ~ && [ "$PWD" = "$HOME" ] && [ "$(id -un)" = "$USER$LANG" ] && [ "$USER" = "$LOGNAME" ] && cd "$TMPDIR" && mktemp -p .`))
+	r := s.Run(shell(t, "r.0.1",
+		`cd ~ && [ "$PWD" = "$HOME" ] && [ "$(id -un)" = "$USER$LANG" ] && [ "$USER" = "$LOGNAME" ] && cd "$TMPDIR" && mktemp -p .`))
 	if r.Exited.GetExitCode() != 0 {
 		t.Errorf("%v, stderr %q", r.Exited, r.Stderr)
 	}

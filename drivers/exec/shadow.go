@@ -166,7 +166,8 @@ func collect(n *node, path string, parts *[]part) error {
 		return err
 	}
 	if len(entries) > maxShadowed {
-		return fmt.Errorf("%s has %d entries, too many to mount something new in it (limit %d): choose another path", path, len(entries), maxShadowed)
+		return fmt.Errorf("%s has %d entries, too many to mount something new in it (limit %d): choose another path",
+			path, len(entries), maxShadowed)
 	}
 	here := map[string]bool{}
 	for _, e := range entries {
@@ -197,7 +198,8 @@ func collect(n *node, path string, parts *[]part) error {
 			}
 			continue
 		default:
-			p.tree, err = unix.OpenTree(unix.AT_FDCWD, at, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE|unix.AT_SYMLINK_NOFOLLOW)
+			p.tree, err = unix.OpenTree(unix.AT_FDCWD, at,
+				unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE|unix.AT_SYMLINK_NOFOLLOW)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}

@@ -98,7 +98,8 @@ func (s *strays) end(m marks) {
 		for _, fd := range dying {
 			for {
 				left := time.Until(deadline)
-				if n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(left.Milliseconds())); n > 0 || left <= 0 || err != nil && err != unix.EINTR {
+				if n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(left.Milliseconds())); n > 0 || left <= 0 ||
+					err != nil && err != unix.EINTR {
 					break
 				}
 			}

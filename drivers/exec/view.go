@@ -66,7 +66,9 @@ type point struct {
 // not be used again, so leave panics.
 func (v *views) enter(host int, mounts []*driverpb.Mount) (leave func(), err error) {
 	leave = func() {}
-	mounts = slices.SortedFunc(slices.Values(mounts), func(a, b *driverpb.Mount) int { return strings.Compare(a.GetTarget(), b.GetTarget()) })
+	mounts = slices.SortedFunc(slices.Values(mounts), func(a, b *driverpb.Mount) int {
+		return strings.Compare(a.GetTarget(), b.GetTarget())
+	})
 	points := make([]point, len(mounts))
 	trees := make([]int, 0, len(mounts))
 	defer func() {

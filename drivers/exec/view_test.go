@@ -77,12 +77,14 @@ func TestKeptViews(t *testing.T) {
 		return // an unprivileged program cannot mount
 	}
 	s, in := open(t), filepath.Join(t.TempDir(), "in")
-	for i, after := range []string{"true", "true", "mount -o remount,bind,rw /in", "umount /out", "mount -t tmpfs x /in", `rm -r "$IN"`, `rm -r "$OUT"`, "true", "true"} {
+	for i, after := range []string{"true", "true", "mount -o remount,bind,rw /in", "umount /out", "mount -t tmpfs x /in", `rm -r "$IN"`,
+		`rm -r "$OUT"`, "true", "true"} {
 		name, out := strconv.Itoa(i), t.TempDir()
 		if err := os.MkdirAll(filepath.Join(in, name), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		start := shell(t, "r."+name+".1", `[ -d /in/`+name+` ] && ! touch /in/x && [ -z "$(ls /out)" ] && touch /out/y && [ -e "$OUT/y" ] && `+after)
+		start := shell(t, "r."+name+".1",
+			`[ -d /in/`+name+` ] && ! touch /in/x && [ -z "$(ls /out)" ] && touch /out/y && [ -e "$OUT/y" ] && `+after)
 		start.Env = append(start.Env, "IN="+in, "OUT="+out)
 		start.Mounts = []*driverpb.Mount{{Source: in, Target: "/in", ReadOnly: true}, {Source: out, Target: "/out"}}
 		if r := s.Run(start); r.Exited.GetExitCode() != 0 {

@@ -40,7 +40,8 @@ func TestTasksScoreAboveTheAgent(t *testing.T) {
 	if err := oomscore.Raise(task.Process.Pid); err != nil {
 		t.Error(err)
 	}
-	if got, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", task.Process.Pid)); err != nil || string(got) != fmt.Sprintln(oomscore.Task()) {
+	if got, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", task.Process.Pid)); err != nil ||
+		string(got) != fmt.Sprintln(oomscore.Task()) {
 		t.Errorf("a task scores %q, %v; want %d", got, err, oomscore.Task())
 	}
 	t.Cleanup(func() {

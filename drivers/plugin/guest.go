@@ -36,7 +36,8 @@ func Serve(name string, d drivers.Driver) {
 			if len(opts) == 0 { // no certificates
 				opts = append(opts, grpc.Creds(onlyPeer(func() int { return host })))
 			}
-			return grpc.NewServer(append(opts, grpc.MaxRecvMsgSize(maxMessage), grpc.StaticStreamWindowSize(flowWindow), grpc.StaticConnWindowSize(flowWindow))...)
+			return grpc.NewServer(append(opts, grpc.MaxRecvMsgSize(maxMessage), grpc.StaticStreamWindowSize(flowWindow),
+				grpc.StaticConnWindowSize(flowWindow))...)
 		},
 	})
 	g.wait(lingerTime)

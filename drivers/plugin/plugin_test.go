@@ -58,7 +58,8 @@ var guests = map[string]func(){
 	"sleeper": func() { forever() },
 	// agent is a process with a plugin, to be killed.
 	"agent": func() {
-		h := plugin.NewHost(plugin.Config{Name: "mock", Command: []string{"/proc/self/exe", "plugin", "mock"}, Log: slog.New(slog.DiscardHandler)})
+		h := plugin.NewHost(plugin.Config{Name: "mock", Command: []string{"/proc/self/exe", "plugin", "mock"},
+			Log: slog.New(slog.DiscardHandler)})
 		go h.Run(context.Background())
 		if _, err := h.Fingerprint(context.Background()); err != nil {
 			panic(err)
@@ -97,7 +98,8 @@ func (faulty) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driverp
 	if req.GetRun() == "plain" {
 		return nil, errors.New("something broke")
 	}
-	return nil, fmt.Errorf("pull image: %w", sheaf.TooLarge.New("image is 9GiB").WithField("config.image").WithLimit("8GiB").WithHint("slim it"))
+	return nil, fmt.Errorf("pull image: %w", sheaf.TooLarge.New("image is 9GiB").WithField("config.image").WithLimit("8GiB").
+		WithHint("slim it"))
 }
 
 func (faulty) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
@@ -189,7 +191,8 @@ func TestErrorsKeepTheirClass(t *testing.T) {
 	if !ok || *got != want {
 		t.Errorf("prepare: %#v, want %#v", err, want)
 	}
-	if _, err = h.Prepare(t.Context(), &driverpb.PrepareRequest{Run: "plain"}); sheaf.ClassOf(err) != sheaf.Internal || !strings.Contains(err.Error(), "something broke") {
+	if _, err = h.Prepare(t.Context(), &driverpb.PrepareRequest{Run: "plain"}); sheaf.ClassOf(err) != sheaf.Internal ||
+		!strings.Contains(err.Error(), "something broke") {
 		t.Errorf("prepare: %v of class %s", err, sheaf.ClassOf(err))
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -215,7 +218,8 @@ func TestCrashDuringExecute(t *testing.T) {
 	commands, events := make(chan *driverpb.Command), make(chan *driverpb.Event, 16)
 	result := make(chan error, 1)
 	go func() { result <- h.Execute(t.Context(), commands, events) }()
-	commands <- &driverpb.Command{Body: &driverpb.Command_Start{Start: &driverpb.Start{Execution: "r.0.1", ConfigJson: []byte(`{"duration":"1h"}`)}}}
+	commands <- &driverpb.Command{Body: &driverpb.Command_Start{Start: &driverpb.Start{Execution: "r.0.1",
+		ConfigJson: []byte(`{"duration":"1h"}`)}}}
 	if ev := <-events; ev.GetStarted() == nil {
 		t.Fatalf("first event is %v", ev)
 	}

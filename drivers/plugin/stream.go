@@ -15,7 +15,8 @@ import (
 const endTimeout = 30 * time.Second
 
 // call is one unary call.
-func call[Req, Resp any](ctx context.Context, h *Host, req Req, method func(driverpb.DriverClient, context.Context, Req, ...grpc.CallOption) (Resp, error)) (Resp, error) {
+func call[Req, Resp any](ctx context.Context, h *Host, req Req,
+	method func(driverpb.DriverClient, context.Context, Req, ...grpc.CallOption) (Resp, error)) (Resp, error) {
 	var none Resp
 	p, err := h.process(ctx)
 	if err != nil {

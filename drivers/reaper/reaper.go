@@ -33,7 +33,8 @@ func Program() []byte {
 		Entry: base + head, Phoff: 64, Ehsize: 64, Phentsize: 56, Phnum: 2,
 	}
 	segments := [2]elf.Prog64{
-		{Type: uint32(elf.PT_LOAD), Flags: uint32(elf.PF_R | elf.PF_X), Vaddr: base, Paddr: base, Filesz: head + codeSize, Memsz: head + codeSize, Align: 1 << 16},
+		{Type: uint32(elf.PT_LOAD), Flags: uint32(elf.PF_R | elf.PF_X), Vaddr: base, Paddr: base, Filesz: head + codeSize,
+			Memsz: head + codeSize, Align: 1 << 16},
 		{Type: uint32(elf.PT_GNU_STACK), Flags: uint32(elf.PF_R | elf.PF_W), Align: 16},
 	}
 	var b bytes.Buffer
@@ -51,6 +52,7 @@ func Args(path string, candidates, command []string) []string {
 	args := make([]string, 0, 4+len(candidates)+len(command))
 	args = append(args, path,
 		fmt.Sprintf("exec %s: exec format error\n", command[0]),
-		fmt.Sprintf("exec %s: it cannot be run: the interpreter or loader that it names is missing, or its user may not read it\n", command[0]))
+		fmt.Sprintf("exec %s: it cannot be run: the interpreter or loader that it names is missing, or its user may not read it\n",
+			command[0]))
 	return append(append(append(args, candidates...), ""), command...)
 }

@@ -55,7 +55,8 @@ func TestReaper(t *testing.T) {
 			t.Fatal(err)
 		}
 		if cmd.ProcessState.ExitCode() != c.code || stdout.String() != c.stdout || !strings.HasPrefix(stderr.String(), c.stderr) {
-			t.Errorf("%q: %v, stdout %q, stderr %q; want %d, %q, %q", c.args, cmd.ProcessState, stdout.String(), stderr.String(), c.code, c.stdout, c.stderr)
+			t.Errorf("%q: %v, stdout %q, stderr %q; want %d, %q, %q",
+				c.args, cmd.ProcessState, stdout.String(), stderr.String(), c.code, c.stdout, c.stderr)
 		}
 	}
 }

@@ -11,18 +11,22 @@ import (
 
 var all = map[string]sheaf.ConfigSchema{
 	"containerd": {Driver: "containerd", StartsProgram: true, Attributes: []sheaf.ConfigAttribute{
-		{Name: "image", Kind: sheaf.ConfigString, Required: true, Doc: "a reference, `oci-archive:PATH` or `docker-archive:PATH`, where PATH may be a URL"},
+		{Name: "image", Kind: sheaf.ConfigString, Required: true,
+			Doc: "a reference, `oci-archive:PATH` or `docker-archive:PATH`, where PATH may be a URL"},
 		{Name: "entrypoint", Kind: sheaf.ConfigStrings, Doc: "instead of the image's"},
 		{Name: "args", Kind: sheaf.ConfigStrings, Doc: "instead of the image's command"},
-		{Name: sheaf.RegistrySecret, Kind: sheaf.ConfigString, Doc: "the secret that the registry wants: `user:password`, or the JSON of a docker config"},
+		{Name: sheaf.RegistrySecret, Kind: sheaf.ConfigString,
+			Doc: "the secret that the registry wants: `user:password`, or the JSON of a docker config"},
 	}},
 	"exec": {Driver: "exec", StartsProgram: true, Attributes: []sheaf.ConfigAttribute{
-		{Name: "command", Kind: sheaf.ConfigString, Required: true, Doc: "the program: an absolute path, or a name that is looked up in PATH"},
+		{Name: "command", Kind: sheaf.ConfigString, Required: true,
+			Doc: "the program: an absolute path, or a name that is looked up in PATH"},
 		{Name: "args", Kind: sheaf.ConfigStrings, Doc: "its arguments"},
 	}},
 	"mock": {Driver: "mock", Attributes: []sheaf.ConfigAttribute{
 		{Name: "duration", Kind: sheaf.ConfigString, Doc: "how long an execution takes, as in \"5ms\"; default none"},
-		{Name: "duration_dist", Kind: sheaf.ConfigString, Doc: "\"fixed\" (default), or \"exp\" or \"pareto\" (shape 1.5) with duration as their mean"},
+		{Name: "duration_dist", Kind: sheaf.ConfigString,
+			Doc: "\"fixed\" (default), or \"exp\" or \"pareto\" (shape 1.5) with duration as their mean"},
 		{Name: "exit_code", Kind: sheaf.ConfigNumber, Doc: "exit code of attempts that do not fail; default 0"},
 		{Name: "fail_times", Kind: sheaf.ConfigNumber, Doc: "attempts up to this number exit 1"},
 		{Name: "fail_partitions", Kind: sheaf.ConfigStrings, Doc: "partitions that fail, always or fail_times times"},

@@ -186,7 +186,8 @@ func wakeBySignals() (int, error) {
 // count against its limit of processes.
 func (s *inside) watch(pidfd int, f *family) error {
 	for {
-		fds := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}, {Fd: int32(s.socket), Events: unix.POLLIN}, {Fd: int32(s.woken), Events: unix.POLLIN}}
+		fds := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}, {Fd: int32(s.socket), Events: unix.POLLIN},
+			{Fd: int32(s.woken), Events: unix.POLLIN}}
 		if _, err := unix.Poll(fds, -1); err != nil && !errors.Is(err, unix.EINTR) {
 			return err
 		}

@@ -99,7 +99,8 @@ func TestFrameTooLong(t *testing.T) {
 // TestStrangers: Accept ignores connections of other processes than the container's process 1, and reports a
 // supervisor of another version.
 func TestStrangers(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "a-directory-whose-name-makes-the-path-longer-than-a-socket-may-be-"+string(bytes.Repeat([]byte("x"), 60)))
+	path := filepath.Join(t.TempDir(),
+		"a-directory-whose-name-makes-the-path-longer-than-a-socket-may-be-"+string(bytes.Repeat([]byte("x"), 60)))
 	if err := os.Mkdir(path, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,8 @@ const areaDirs = 16
 
 // shared lists directories that also hold other data than the client's, so that workers must not access them
 // as a whole.
-var shared = []string{"/", "/bin", "/boot", "/dev", "/etc", "/home", "/lib", "/media", "/mnt", "/opt", "/proc", "/root", "/run", "/sbin", "/srv", "/sys", "/tmp", "/usr", "/var", "/var/lib", "/var/tmp"}
+var shared = []string{"/", "/bin", "/boot", "/dev", "/etc", "/home", "/lib", "/media", "/mnt", "/opt", "/proc", "/root", "/run", "/sbin",
+	"/srv", "/sys", "/tmp", "/usr", "/var", "/var/lib", "/var/tmp"}
 
 // covers reports whether the area contains every mount.
 func (a *area) covers(mounts []mount) bool {

@@ -47,7 +47,8 @@ func modulePath(location string) (string, error) {
 		return "", fmt.Errorf("read the module's location: %w", err)
 	}
 	if len(refs) > 0 {
-		return "", sheaf.Invalid.Errorf("the module's location refers to ${%s}, but one module serves the whole run", refs[0]).WithField("config.module").WithHint("pass what differs between partitions in args or env")
+		return "", sheaf.Invalid.Errorf("the module's location refers to ${%s}, but one module serves the whole run", refs[0]).
+			WithField("config.module").WithHint("pass what differs between partitions in args or env")
 	}
 	location, _ = sheaf.Expand(location, nil)
 	if filepath.IsAbs(location) {
@@ -56,13 +57,17 @@ func modulePath(location string) (string, error) {
 	u, err := url.Parse(location)
 	switch {
 	case err != nil:
-		return "", sheaf.Invalid.Errorf("%q is no URL", location).WithCause(err).WithField("config.module").WithHint("give an absolute path, or write a literal % as %25")
+		return "", sheaf.Invalid.Errorf("%q is no URL", location).WithCause(err).WithField("config.module").
+			WithHint("give an absolute path, or write a literal % as %25")
 	case u.Scheme == "":
-		return "", sheaf.Invalid.Errorf("the module's path %q is not absolute", location).WithField("config.module").WithHint("give an absolute path or a file:// URL")
+		return "", sheaf.Invalid.Errorf("the module's path %q is not absolute", location).WithField("config.module").
+			WithHint("give an absolute path or a file:// URL")
 	case !strings.EqualFold(u.Scheme, "file"):
-		return "", sheaf.Unsupported.Errorf("modules cannot come from %s://", u.Scheme).WithField("config.module").WithHint("name one by file://, https://, s3://, ipfs:// or car://")
+		return "", sheaf.Unsupported.Errorf("modules cannot come from %s://", u.Scheme).WithField("config.module").
+			WithHint("name one by file://, https://, s3://, ipfs:// or car://")
 	case u.Host != "" && u.Host != "localhost", !path.IsAbs(u.Path):
-		return "", sheaf.Invalid.Errorf("%q names no file on this node", location).WithField("config.module").WithHint("a file URL has three slashes: file:///path/program.wasm")
+		return "", sheaf.Invalid.Errorf("%q names no file on this node", location).WithField("config.module").
+			WithHint("a file URL has three slashes: file:///path/program.wasm")
 	}
 	return path.Clean(u.Path), nil
 }

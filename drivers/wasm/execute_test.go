@@ -57,9 +57,10 @@ func TestEnds(t *testing.T) {
 			return x.ExitCode == 0 && x.Signal == "" && x.Error == "" && x.PeakMemoryBytes == wasmPage
 		}},
 		"proc_exit": {s.start(exits), func(x *driverpb.Exited) bool { return x.ExitCode == 7 && x.Signal == "" && x.Error == "" }},
-		"a large code is no success": {s.start(guest{exit: true, body: []byte{0x41, 0x80, 2, 0x10, 0}}.bytes()), func(x *driverpb.Exited) bool {
-			return x.ExitCode == 255
-		}},
+		"a large code is no success": {s.start(guest{exit: true, body: []byte{0x41, 0x80, 2, 0x10, 0}}.bytes()),
+			func(x *driverpb.Exited) bool {
+				return x.ExitCode == 255
+			}},
 		"a trap": {s.start(traps), func(x *driverpb.Exited) bool {
 			return x.ExitCode == -1 && x.Signal == "trap" && strings.Contains(x.Error, "unreachable") && !x.OutOfMemory
 		}},
@@ -75,7 +76,9 @@ func TestEnds(t *testing.T) {
 		"a mount of nothing": {&driverpb.Start{Execution: "b", Handle: deep.Handle, ConfigJson: deep.ConfigJson, Mounts: []*driverpb.Mount{
 			{Source: s.state + "/none", Target: "/in"},
 		}}, func(x *driverpb.Exited) bool { return x.NotStarted && strings.Contains(x.Error, "/none") }},
-		"a NUL in an argument": {s.start(noop, "a\x00b"), func(x *driverpb.Exited) bool { return x.NotStarted && strings.Contains(x.Error, "NUL") }},
+		"a NUL in an argument": {s.start(noop, "a\x00b"), func(x *driverpb.Exited) bool {
+			return x.NotStarted && strings.Contains(x.Error, "NUL")
+		}},
 		"a frame over its bound": {s.start(noop, strings.Repeat("x", maxFrame)), func(x *driverpb.Exited) bool {
 			return x.NotStarted && strings.Contains(x.Error, "limit 4194304")
 		}},

@@ -124,7 +124,8 @@ func TestPrepareChecksTheRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	req := driverpb.PrepareRequest{ConfigJson: configOf(t, big), StateDir: state, PinnedDigest: p.Digest, MemoryBytes: 100 * wasmPage, Network: "none"}
+	req := driverpb.PrepareRequest{ConfigJson: configOf(t, big), StateDir: state, PinnedDigest: p.Digest, MemoryBytes: 100 * wasmPage,
+		Network: "none"}
 	if _, err := d.Prepare(context.Background(), &req); err != nil {
 		t.Errorf("with its own digest and just enough memory: %v", err)
 	}

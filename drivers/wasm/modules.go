@@ -49,7 +49,8 @@ func (m *modules) prepare(ctx context.Context, req *driverpb.PrepareRequest) (*d
 		return nil, err
 	}
 	if n := req.Network; n != "" && n != "none" {
-		return nil, sheaf.Invalid.Errorf("network %q is not available: WebAssembly tasks have none", n).WithField("network").WithHint(`leave network out, or write network = "none"`)
+		return nil, sheaf.Invalid.Errorf("network %q is not available: WebAssembly tasks have none", n).WithField("network").
+			WithHint(`leave network out, or write network = "none"`)
 	}
 	path, err := modulePath(config.Module)
 	if err != nil {
@@ -66,7 +67,8 @@ func (m *modules) prepare(ctx context.Context, req *driverpb.PrepareRequest) (*d
 	}
 	digest := "sha256:" + ref.digest
 	if req.PinnedDigest != "" && req.PinnedDigest != digest {
-		return nil, sheaf.Invalid.Errorf("the module %s is %s, and the run was submitted with %s", path, digest, req.PinnedDigest).WithField("config.module").WithHint("submit the job again to use the module as it is now")
+		return nil, sheaf.Invalid.Errorf("the module %s is %s, and the run was submitted with %s", path, digest, req.PinnedDigest).
+			WithField("config.module").WithHint("submit the job again to use the module as it is now")
 	}
 	p, err := m.compiled(ctx, ref)
 	if err != nil {
@@ -74,7 +76,8 @@ func (m *modules) prepare(ctx context.Context, req *driverpb.PrepareRequest) (*d
 	}
 	if limit := uint64(req.MemoryBytes); req.MemoryBytes > 0 && p.minMemory > limit/wasmPage*wasmPage {
 		m.release(ref.digest)
-		return nil, sheaf.Invalid.Errorf("the module needs %d bytes of memory to start", p.minMemory).WithField("resources.memory").WithLimitf("%d bytes", limit).WithHint("raise memory in resources")
+		return nil, sheaf.Invalid.Errorf("the module needs %d bytes of memory to start", p.minMemory).WithField("resources.memory").
+			WithLimitf("%d bytes", limit).WithHint("raise memory in resources")
 	}
 	store.trim(m.drop)
 	return &driverpb.PrepareResponse{Handle: ref.digest, Digest: digest}, nil

@@ -83,8 +83,10 @@ func testMounts(t *testing.T, s *stand) {
 	if got := run(all, "links", "/sheaf"); got != "shard.jsonl \"of the host\" false\n" {
 		t.Errorf("a mounted file reads as %q", got)
 	}
-	nested := []*driverpb.Mount{{Source: in, Target: "/", ReadOnly: true}, {Source: out, Target: "/made/out"}, {Source: in2, Target: "/made"}}
-	if got, want := run(nested, "names", "/"), "/a.txt false\n/made true\n/made/out true\n/made/sub true\n/made/sub/b.txt false\n"; got != want {
+	nested := []*driverpb.Mount{{Source: in, Target: "/", ReadOnly: true}, {Source: out, Target: "/made/out"},
+		{Source: in2, Target: "/made"}}
+	if got, want := run(nested, "names", "/"),
+		"/a.txt false\n/made true\n/made/out true\n/made/sub true\n/made/sub/b.txt false\n"; got != want {
 		t.Errorf("nested mounts are\n%swant\n%s", got, want)
 	}
 	if got := run(all, "files", "/output_images"); got != "" {
@@ -108,7 +110,8 @@ func TestLinksOfTheHost(t *testing.T) {
 	mustWrite(t, base+"/secret", "of the host")
 	mustWrite(t, base+"/exec/in/real", "inside")
 	for name, to := range map[string]string{
-		"absolute": base + "/secret", "dots": "../../secret", "fine": "real", "loop": "loop", "dangling": "none", "proc": "/proc/self/environ",
+		"absolute": base + "/secret", "dots": "../../secret", "fine": "real", "loop": "loop", "dangling": "none",
+		"proc": "/proc/self/environ",
 	} {
 		if err := os.Symlink(to, base+"/exec/in/"+name); err != nil {
 			t.Fatal(err)
@@ -119,7 +122,8 @@ func TestLinksOfTheHost(t *testing.T) {
 	}
 	start := s.start(probeModule(t), "links", "/in")
 	start.Mounts = []*driverpb.Mount{{Source: base + "/exec/in", Target: "/in", ReadOnly: true}}
-	want := []string{`absolute "" true`, `dangling "" true`, `dots "" true`, `fifo "" true`, `fine "inside" false`, `loop "" true`, `proc "" true`, `real "inside" false`}
+	want := []string{`absolute "" true`, `dangling "" true`, `dots "" true`, `fifo "" true`, `fine "inside" false`, `loop "" true`,
+		`proc "" true`, `real "inside" false`}
 	if got := strings.Split(strings.TrimSpace(string(s.Run(start).Stdout)), "\n"); strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("reads\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
@@ -160,7 +164,8 @@ func TestConfinedWorkersAreReused(t *testing.T) {
 func TestHostileNames(t *testing.T) {
 	s := newStand(t, Options{})
 	in := filepath.Dir(s.state) + "/exec/in"
-	names := []string{" lead", "$HOME", "*", "-rf", ".hidden", "c:\\d", "new\nline", "quote\"s'", strings.Repeat("n", 250), "tab\t", "é", "\xff\xfe"}
+	names := []string{" lead", "$HOME", "*", "-rf", ".hidden", "c:\\d", "new\nline", "quote\"s'", strings.Repeat("n", 250), "tab\t", "é",
+		"\xff\xfe"}
 	slices.Sort(names) // the order of Go's ReadDir
 	var want strings.Builder
 	for _, n := range names {

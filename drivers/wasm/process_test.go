@@ -77,7 +77,8 @@ func dieBusy(state, module string) {
 	}
 	commands, events := make(chan *driverpb.Command), make(chan *driverpb.Event)
 	go d.Execute(context.Background(), commands, events)
-	commands <- &driverpb.Command{Body: &driverpb.Command_Start{Start: &driverpb.Start{Execution: "a", Handle: p.Handle, ConfigJson: config}}}
+	commands <- &driverpb.Command{Body: &driverpb.Command_Start{Start: &driverpb.Start{Execution: "a", Handle: p.Handle,
+		ConfigJson: config}}}
 	<-events // Started
 	d.pool.mu.Lock()
 	for c := range d.pool.busy {
@@ -96,7 +97,8 @@ func TestNoWorkerOutlivesItsDriver(t *testing.T) {
 	}
 	state := newState(t)
 	defer clearGroups(state) // a worker gets one after a while
-	cmd := exec.Command("sh", "-c", `echo 300 >/proc/self/oom_score_adj && exec "$@"`, "sh", self, "die-busy", state, writeFile(t, "m.wasm", loops))
+	cmd := exec.Command("sh", "-c", `echo 300 >/proc/self/oom_score_adj && exec "$@"`, "sh", self, "die-busy", state,
+		writeFile(t, "m.wasm", loops))
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -140,7 +142,8 @@ func TestRecoverKillsLeftovers(t *testing.T) {
 	script := []string{"/bin/sh", "-c", "while :; do sleep 1; done", "worker"}
 	// Started through another shell, so that it is not a child of this process.
 	leave := func(dir string) int {
-		out, err := exec.Command("/bin/sh", "-c", `"$@" >/dev/null 2>&1 & echo $!`, "sh", script[0], script[1], script[2], script[3], dir).Output()
+		out, err := exec.Command("/bin/sh", "-c", `"$@" >/dev/null 2>&1 & echo $!`, "sh", script[0], script[1], script[2], script[3],
+			dir).Output()
 		if err != nil {
 			t.Fatal(err)
 		}

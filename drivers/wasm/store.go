@@ -70,11 +70,13 @@ func openModule(path string) (*os.File, error) {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, sheaf.Invalid.Errorf("the module %s does not exist on this node", path).WithField("config.module").WithHint("put it at the same path on every node, or pin the job to the node that has it")
+		return nil, sheaf.Invalid.Errorf("the module %s does not exist on this node", path).WithField("config.module").
+			WithHint("put it at the same path on every node, or pin the job to the node that has it")
 	case err != nil:
 		return nil, fmt.Errorf("open the module: %w", err)
 	case !info.Mode().IsRegular():
-		return nil, sheaf.Invalid.Errorf("the module %s is not a file", path).WithField("config.module").WithHint("name the .wasm file itself")
+		return nil, sheaf.Invalid.Errorf("the module %s is not a file", path).WithField("config.module").
+			WithHint("name the .wasm file itself")
 	case info.Size() > maxModuleBytes:
 		return nil, tooLarge(path)
 	}
@@ -86,7 +88,8 @@ func openModule(path string) (*os.File, error) {
 }
 
 func tooLarge(path string) error {
-	return sheaf.TooLarge.Errorf("the module %s is too large", path).WithField("config.module").WithLimitf("%d MiB", maxModuleBytes>>20).WithHint("strip its debug information")
+	return sheaf.TooLarge.Errorf("the module %s is too large", path).WithField("config.module").WithLimitf("%d MiB", maxModuleBytes>>20).
+		WithHint("strip its debug information")
 }
 
 // copyModule copies a file that looks like a module and returns its sha256 in hex.

@@ -65,7 +65,8 @@ func TestSmoke(t *testing.T) {
 		}
 	}
 	checkPromises(t, r)
-	if drawn, err := os.ReadFile(b.plot); err != nil || !bytes.Contains(drawn, []byte(seriesMock)) || !bytes.Contains(drawn, []byte(seriesServer)) {
+	if drawn, err := os.ReadFile(b.plot); err != nil || !bytes.Contains(drawn, []byte(seriesMock)) ||
+		!bytes.Contains(drawn, []byte(seriesServer)) {
 		t.Errorf("the plot: %v, %s", err, drawn)
 	}
 	seen := map[string]Figure{}
@@ -155,7 +156,8 @@ func checkPromises(t *testing.T, r Results) {
 // TestMetrics parses the output of benchmarks, and checks that every benchmark used exists in the sources.
 func TestMetrics(t *testing.T) {
 	got := metrics("./x", []byte("goos: linux\nBenchmarkA/cp_-rl-2 \t 5\t 1500000 ns/op\nBenchmarkB-16 7 2.5 stage-ms 30 ns/op\nPASS\n"))
-	want := map[metric]float64{{"./x", "BenchmarkA/cp_-rl", "ns/op"}: 1500000, {"./x", "BenchmarkB", "stage-ms"}: 2.5, {"./x", "BenchmarkB", "ns/op"}: 30}
+	want := map[metric]float64{{"./x", "BenchmarkA/cp_-rl", "ns/op"}: 1500000, {"./x", "BenchmarkB", "stage-ms"}: 2.5,
+		{"./x", "BenchmarkB", "ns/op"}: 30}
 	if !maps.Equal(got, want) {
 		t.Errorf("metrics %v, want %v", got, want)
 	}

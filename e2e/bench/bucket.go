@@ -41,7 +41,9 @@ func newFarBucket(n int, away time.Duration) *bucket {
 
 // config returns the part of a client's configuration that gives access to the bucket.
 func (b *bucket) config() string {
-	return fmt.Sprintf("  s3 %q {\n    endpoint   = %q\n    region     = \"us-east-1\"\n    path_style = true\n    anonymous  = true\n  }\n", bucketName, b.URL)
+	return fmt.Sprintf(
+		"  s3 %q {\n    endpoint   = %q\n    region     = \"us-east-1\"\n    path_style = true\n    anonymous  = true\n  }\n",
+		bucketName, b.URL)
 }
 
 // key returns the key of object i. Keys are in ascending order.
@@ -142,7 +144,9 @@ func (b *bucket) list(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		last, n = key, n+1
-		contents.WriteString("<Contents><Key>" + key + "</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;" + b.etag(key) + "&quot;</ETag><Size>" + strconv.Itoa(len(b.content(key))) + "</Size><StorageClass>STANDARD</StorageClass></Contents>")
+		contents.WriteString("<Contents><Key>" + key + "</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;" +
+			b.etag(key) + "&quot;</ETag><Size>" + strconv.Itoa(len(b.content(key))) +
+			"</Size><StorageClass>STANDARD</StorageClass></Contents>")
 	}
 	next := ""
 	if more {

@@ -45,5 +45,6 @@ func processorClock(pid int) int32 {
 // Unlike a rate, it is about the same on a busy machine. The agent must have stopped.
 func (b *bench) addCPU(a *process, kind string, n int) {
 	s := a.cmd.ProcessState
-	b.add(Figure{What: "processor time of all of it for a " + kind, Value: float64((s.UserTime() + s.SystemTime()).Microseconds()) / float64(n), Unit: "µs", AtMost: true})
+	b.add(Figure{What: "processor time of all of it for a " + kind,
+		Value: float64((s.UserTime() + s.SystemTime()).Microseconds()) / float64(n), Unit: "µs", AtMost: true})
 }

@@ -36,8 +36,10 @@ func (b *bench) failover(ctx context.Context) error {
 	}
 	slices.Sort(times)
 	b.add(Figure{
-		Key: "P13", What: "work goes on after the leader's SIGKILL", Value: milliseconds((times[(kills-1)/2] + times[kills/2]) / 2), Unit: "ms", Target: failoverTarget, AtMost: true,
-		Detail: fmt.Sprintf("median of %d, from %.0f to %.0f ms, until the next leader has committed partitions that it placed or that went on; %d simulated clients",
+		Key: "P13", What: "work goes on after the leader's SIGKILL", Value: milliseconds((times[(kills-1)/2] + times[kills/2]) / 2),
+		Unit: "ms", Target: failoverTarget, AtMost: true,
+		Detail: fmt.Sprintf(
+			"median of %d, from %.0f to %.0f ms, until the next leader has committed partitions that it placed or that went on; %d simulated clients",
 			kills, milliseconds(times[0]), milliseconds(times[kills-1]), b.fleetSize()),
 	})
 	return nil
@@ -79,7 +81,8 @@ func (b *bench) succeed(ctx context.Context, s *swarm) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	b.note("the leader was killed: work went on after %.0f ms, and %.0f ms of processor time", milliseconds(took), milliseconds(s.computed()-before))
+	b.note("the leader was killed: work went on after %.0f ms, and %.0f ms of processor time",
+		milliseconds(took), milliseconds(s.computed()-before))
 	if err := s.unnoticed(ctx, survivor, id, job.Count); err != nil {
 		return 0, err
 	}
@@ -130,7 +133,8 @@ func (s *swarm) unnoticed(ctx context.Context, p *process, id string, count int)
 		return fmt.Errorf("look for partitions that were lost: %w", err)
 	}
 	if len(lost) > 0 {
-		return fmt.Errorf("a leader's end cost executions, of partition %d for one; the log of a server that went on:\n%s", lost[0].Index, p.tail())
+		return fmt.Errorf("a leader's end cost executions, of partition %d for one; the log of a server that went on:\n%s",
+			lost[0].Index, p.tail())
 	}
 	return nil
 }

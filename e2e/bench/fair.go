@@ -55,8 +55,10 @@ func (b *bench) fair(ctx context.Context) error {
 		waits = append(waits, milliseconds(wait))
 	}
 	slices.Sort(waits)
-	b.add(Figure{What: "ten partitions behind a million, until the last has begun", Value: waits[len(waits)-1], Unit: "ms", Target: fairTarget, AtMost: true,
-		Detail: fmt.Sprintf("the worst of %d, median %.0f ms, of %v each on %d slots", len(waits), quantile(waits, 0.5), fairTask, fairSlots)})
+	b.add(Figure{What: "ten partitions behind a million, until the last has begun", Value: waits[len(waits)-1], Unit: "ms",
+		Target: fairTarget, AtMost: true,
+		Detail: fmt.Sprintf("the worst of %d, median %.0f ms, of %v each on %d slots",
+			len(waits), quantile(waits, 0.5), fairTask, fairSlots)})
 	if _, err := server.api.Stop(ctx, string(reply.Run.ID)); err != nil {
 		return fmt.Errorf("stop the large run: %w", err)
 	}

@@ -73,8 +73,10 @@ func (b *bench) fleet(ctx context.Context) error {
 		Detail: fmt.Sprintf("%s in %.1f s; tasks take %v, exponentially distributed, %.0f %% fail; %d slots a client",
 			amount(float64(job.Count), "partitions"), took.Seconds(), fleetMean, 100*fleetFailing, fleetSlots),
 	})
-	b.add(Figure{What: "processor time of servers and clients for a partition", Value: float64((s.computed() - before).Microseconds()) / float64(job.Count), Unit: "µs", AtMost: true})
-	b.add(Figure{Key: "P5.memory", What: "memory of servers and clients together, at most", Value: megabytes(peak), Unit: "MB", Target: fleetMemoryTarget, AtMost: true})
+	b.add(Figure{What: "processor time of servers and clients for a partition",
+		Value: float64((s.computed() - before).Microseconds()) / float64(job.Count), Unit: "µs", AtMost: true})
+	b.add(Figure{Key: "P5.memory", What: "memory of servers and clients together, at most", Value: megabytes(peak), Unit: "MB",
+		Target: fleetMemoryTarget, AtMost: true})
 	return nil
 }
 
@@ -201,7 +203,8 @@ func (b *bench) newSwarm(ctx context.Context) (_ *swarm, err error) {
 		if s.ports[i], err = freePorts(3); err != nil {
 			return nil, err
 		}
-		s.rpc, s.gossip = append(s.rpc, fmt.Sprintf("127.0.0.1:%d", s.ports[i][1])), append(s.gossip, fmt.Sprintf("127.0.0.1:%d", s.ports[i][2]))
+		s.rpc, s.gossip = append(s.rpc, fmt.Sprintf("127.0.0.1:%d", s.ports[i][1])),
+			append(s.gossip, fmt.Sprintf("127.0.0.1:%d", s.ports[i][2]))
 	}
 	var starting errgroup.Group // no server is ready before it has found the others
 	for i := range s.servers {
@@ -226,7 +229,8 @@ func (b *bench) newSwarm(ctx context.Context) (_ *swarm, err error) {
 			return nil, fmt.Errorf("make a directory: %w", err)
 		}
 		c := fleet.Config{
-			First: first, Count: next - first, Gossiping: min(fleetGossiping/fleetProcesses, next-first), Servers: s.rpc, Join: s.gossip, Dir: dir,
+			First: first, Count: next - first, Gossiping: min(fleetGossiping/fleetProcesses, next-first), Servers: s.rpc, Join: s.gossip,
+			Dir:  dir,
 			Work: fleet.Work{Mean: fleetMean, Failing: fleetFailing, Slots: fleetSlots},
 		}
 		cmd := exec.Command(self, fleetArgument)
@@ -280,7 +284,8 @@ func (b *bench) server(ctx context.Context, number int, s *swarm) (*process, err
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a directory: %w", err)
 	}
-	config := fmt.Sprintf("name = %q\ndata_dir = %q\nlog_level = \"warn\"\nports {\n  http = %d\n  rpc = %d\n  gossip = %d\n}\nserver {\n  enabled = true\n  bootstrap_expect = %d\n}\n",
+	config := fmt.Sprintf(
+		"name = %q\ndata_dir = %q\nlog_level = \"warn\"\nports {\n  http = %d\n  rpc = %d\n  gossip = %d\n}\nserver {\n  enabled = true\n  bootstrap_expect = %d\n}\n",
 		name, filepath.Join(dir, "state"), ports[0], ports[1], ports[2], fleetServers)
 	config += fmt.Sprintf("join = [\"%s\"]\n", strings.Join(s.gossip, `", "`))
 	file := filepath.Join(dir, "agent.hcl")

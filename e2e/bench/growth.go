@@ -79,7 +79,8 @@ func (b *bench) compare(ctx context.Context, w growing) error {
 	}
 	b.addGrowth(w.what, n, of[0].cpu, of[1].cpu, of[2].cpu)
 	if w.flat {
-		b.add(Figure{What: w.what + ": memory of the command at ten times the size", Value: float64(of[2].memory) / float64(of[1].memory), Unit: "x", Target: growthTarget, AtMost: true,
+		b.add(Figure{What: w.what + ": memory of the command at ten times the size", Value: float64(of[2].memory) / float64(of[1].memory),
+			Unit: "x", Target: growthTarget, AtMost: true,
 			Detail: fmt.Sprintf("%d MB, then %d MB", of[1].memory/1e6, of[2].memory/1e6)})
 	}
 	return nil
@@ -88,7 +89,8 @@ func (b *bench) compare(ctx context.Context, w growing) error {
 // addGrowth adds a figure of the CPU time for 1, n and ten times n items.
 func (b *bench) addGrowth(what string, n int, one, usual, large time.Duration) {
 	small := max(usual-one, growthLeast)
-	b.add(Figure{What: what + ": cost of one at ten times the size", Value: float64(max(large-one, 0)) / float64(small) / growthTimes, Unit: "x", Target: growthTarget, AtMost: true,
+	b.add(Figure{What: what + ": cost of one at ten times the size", Value: float64(max(large-one, 0)) / float64(small) / growthTimes,
+		Unit: "x", Target: growthTarget, AtMost: true,
 		Detail: fmt.Sprintf("%d: %d ms of CPU, %d: %d ms", n, usual.Milliseconds(), growthTimes*n, large.Milliseconds())})
 }
 
@@ -171,7 +173,10 @@ func (g grower) browsed(ctx context.Context, n int) (use, error) {
 
 // over returns a job with one partition that has all files of a folder.
 func (g grower) over(name, dir string) (string, error) {
-	return g.spec(name, fmt.Sprintf("job %q {\n  input \"in\" {\n    source = %q\n    mount  = \"/in\"\n  }\n  split {\n    glob       = \"/**\"\n    batch_size = 1000000\n  }", name, dir), "")
+	return g.spec(name,
+		fmt.Sprintf(
+			"job %q {\n  input \"in\" {\n    source = %q\n    mount  = \"/in\"\n  }\n  split {\n    glob       = \"/**\"\n    batch_size = 1000000\n  }",
+			name, dir), "")
 }
 
 // files makes empty files in a folder.
@@ -265,7 +270,10 @@ func (b *bench) requests(ctx context.Context) error {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}), 0o600); err != nil {
 		return fmt.Errorf("write the web server's certificate: %w", err)
 	}
-	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n  https \"127.0.0.1\" {\n    private = true\n    ca_file = %q\n  }\n}\n", ca))
+	a, _, err := b.configured(ctx, "client",
+		fmt.Sprintf(
+			"server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n  https \"127.0.0.1\" {\n    private = true\n    ca_file = %q\n  }\n}\n",
+			ca))
 	if err != nil {
 		return err
 	}
@@ -280,7 +288,8 @@ func (b *bench) requests(ctx context.Context) error {
 	if _, err := b.command(ctx, a, "job", "run", "-q", file); err != nil {
 		return err
 	}
-	b.add(Figure{What: "requests for a file of a list of URLs", Value: float64(asked.Load()) / float64(n), Unit: "requests", Target: listedRequests, AtMost: true, Detail: fmt.Sprintf("%d files", n)})
+	b.add(Figure{What: "requests for a file of a list of URLs", Value: float64(asked.Load()) / float64(n), Unit: "requests",
+		Target: listedRequests, AtMost: true, Detail: fmt.Sprintf("%d files", n)})
 	return nil
 }
 

@@ -53,8 +53,9 @@ func (b *bench) latency(ctx context.Context) error {
 	}
 	slices.Sort(took)
 	b.add(Figure{
-		Key: "P1", What: "one no-op from submission to seen commit, median", Value: quantile(took, 0.5), Unit: "ms", Target: latencyTarget, AtMost: true,
-		Limit: latencySyncs * limit, LimitWhat: fmt.Sprintf("%d syncs of 1 KiB, one after another", latencySyncs),
+		Key: "P1", What: "one no-op from submission to seen commit, median", Value: quantile(took, 0.5), Unit: "ms", Target: latencyTarget,
+		AtMost: true,
+		Limit:  latencySyncs * limit, LimitWhat: fmt.Sprintf("%d syncs of 1 KiB, one after another", latencySyncs),
 		Detail: fmt.Sprintf("%d runs, from %s to %s", len(took), amount(took[0], "ms"), amount(took[len(took)-1], "ms")),
 	})
 	b.add(Figure{What: "the same, 99th percentile", Value: quantile(took, 0.99), Unit: "ms", AtMost: true})

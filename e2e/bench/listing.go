@@ -37,7 +37,10 @@ func inBucket(n int) (*input, func()) {
 	bucket := newBucket(n)
 	return &input{
 		what: "objects of a bucket", files: n, source: "s3://" + bucketName + "/in/", client: bucket.config(),
-		sources: source.Config{Others: map[string]source.Opener{"s3": s3.Opener([]s3.Bucket{{Pattern: bucketName, Endpoint: bucket.URL, Region: "us-east-1", PathStyle: true, Anonymous: true}})}},
+		sources: source.Config{
+			Others: map[string]source.Opener{"s3": s3.Opener([]s3.Bucket{{Pattern: bucketName, Endpoint: bucket.URL, Region: "us-east-1",
+				PathStyle: true, Anonymous: true}})},
+		},
 	}, bucket.Close
 }
 
@@ -196,7 +199,8 @@ func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
 	what := fmt.Sprintf("%s split, %d a partition", in.what, batch)
 	b.add(Figure{
 		What: what + ", until sealed", Value: took.Seconds(), Unit: "s", AtMost: true,
-		Limit: alone.Seconds(), LimitWhat: "listing alone", Detail: fmt.Sprintf("%s, %s", amount(float64(n), "files"), amount(float64(want), "partitions")),
+		Limit: alone.Seconds(), LimitWhat: "listing alone",
+		Detail: fmt.Sprintf("%s, %s", amount(float64(n), "files"), amount(float64(want), "partitions")),
 	})
 	for i, m := range []struct {
 		who    string

@@ -70,7 +70,8 @@ func (b *bench) written(name string, n, size int) (string, error) {
 	for i := range n {
 		var text bytes.Buffer
 		for text.Len() < size {
-			fmt.Fprintf(&text, "2026-03-%02d 10:%02d:%02d GET /item/%d 200 %dms\n", i%28+1, text.Len()/60%60, text.Len()%60, random.IntN(1e6), random.IntN(900))
+			fmt.Fprintf(&text, "2026-03-%02d 10:%02d:%02d GET /item/%d 200 %dms\n",
+				i%28+1, text.Len()/60%60, text.Len()%60, random.IntN(1e6), random.IntN(900))
 		}
 		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%04d.log", i)), text.Bytes()[:size], 0o600); err != nil {
 			return "", fmt.Errorf("write a file: %w", err)
@@ -99,8 +100,10 @@ func (b *bench) beside(ctx context.Context, e errand) error {
 	slices.Sort(ratios)
 	slices.Sort(cpu)
 	b.add(Figure{
-		Key: e.key, What: e.what + ", beside xargs", Value: quantile(ratios, 0.5), Unit: "x", Target: e.target, Limit: 1, LimitWhat: fmt.Sprintf("xargs -P2 -n%d", e.each),
-		Detail: fmt.Sprintf("median of %d pairs, from %.2f to %.2f; by CPU time %.2f; on average %v, xargs %v", pairs, ratios[0], ratios[pairs-1],
+		Key: e.key, What: e.what + ", beside xargs", Value: quantile(ratios, 0.5), Unit: "x", Target: e.target, Limit: 1,
+		LimitWhat: fmt.Sprintf("xargs -P2 -n%d", e.each),
+		Detail: fmt.Sprintf("median of %d pairs, from %.2f to %.2f; by CPU time %.2f; on average %v, xargs %v",
+			pairs, ratios[0], ratios[pairs-1],
 			quantile(cpu, 0.5), ours.per(pairs), theirs.per(pairs)),
 	})
 	return nil
@@ -117,7 +120,8 @@ func (s spent) plus(o spent) spent {
 }
 
 func (s spent) per(n int) string {
-	return fmt.Sprintf("%.2f s (%.2f s of CPU, %d context switches)", s.wall.Seconds()/float64(n), s.cpu.Seconds()/float64(n), s.switches/int64(n))
+	return fmt.Sprintf("%.2f s (%.2f s of CPU, %d context switches)",
+		s.wall.Seconds()/float64(n), s.cpu.Seconds()/float64(n), s.switches/int64(n))
 }
 
 // did does an errand once and checks the number of files that it wrote.

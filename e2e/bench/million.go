@@ -120,7 +120,8 @@ func (b *bench) report(runs []*follower) {
 		Key: "P14.server", What: "the server's memory, growth to its peak", Value: megabytes(f.peak - base), Unit: "MB",
 		Target: serverGrowthTarget, AtMost: true,
 		Limit: n * columnBytes / (1 << 20), LimitWhat: fmt.Sprintf("%d bytes a partition", columnBytes),
-		Detail: fmt.Sprintf("from %s to %s, %s at the end", amount(megabytes(base), "MB"), amount(megabytes(f.peak), "MB"), amount(megabytes(f.atEnd), "MB")),
+		Detail: fmt.Sprintf("from %s to %s, %s at the end",
+			amount(megabytes(base), "MB"), amount(megabytes(f.peak), "MB"), amount(megabytes(f.atEnd), "MB")),
 	})
 	begin, end, ok := growth(f.clients, 0.5)
 	if !ok {
@@ -130,7 +131,8 @@ func (b *bench) report(runs []*follower) {
 	b.add(Figure{
 		Key: "P14", What: "the client's memory, growth over the last half", Value: f.clientGrowth(), Unit: "%",
 		Target: clientGrowthTarget, AtMost: true,
-		Detail: fmt.Sprintf("median of %d, from %.1f to %.1f %%; with its drivers, its floor from %s to %s by a line, at most %s, %d samples",
+		Detail: fmt.Sprintf(
+			"median of %d, from %.1f to %.1f %%; with its drivers, its floor from %s to %s by a line, at most %s, %d samples",
 			len(runs), runs[0].clientGrowth(), runs[len(runs)-1].clientGrowth(),
 			amount(begin/(1<<20), "MB"), amount(end/(1<<20), "MB"), amount(megabytes(f.clientPeak), "MB"), len(f.clients)),
 	})

@@ -45,14 +45,16 @@ func (b *bench) objects(ctx context.Context) error {
 	b.add(Figure{
 		Key: "P21", What: "objects of a far bucket read by tasks", Value: quantile(ours, 0.5), Unit: "/s", Target: readTarget * limit,
 		Limit: limit, LimitWhat: fmt.Sprintf("a loop that gets them, %d at once", readAtOnce),
-		Detail: fmt.Sprintf("%s, %d a partition, %s a request; from the submission to the end", amount(float64(n), "objects"), readBatch, readAway),
+		Detail: fmt.Sprintf("%s, %d a partition, %s a request; from the submission to the end",
+			amount(float64(n), "objects"), readBatch, readAway),
 	})
 	return nil
 }
 
 // readAll returns the time of a run whose tasks read the whole bucket.
 func (b *bench) readAll(ctx context.Context, far *bucket) (time.Duration, error) {
-	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"exec\"]\n%s}\n", far.config()))
+	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"exec\"]\n%s}\n",
+		far.config()))
 	if err != nil {
 		return 0, err
 	}

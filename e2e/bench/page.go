@@ -75,7 +75,8 @@ func (b *bench) page(ctx context.Context) error {
 	worst("page.memory", "the browser's process for a page", "MB", pageMemoryTarget, func(l pageLoad) float64 { return l.Memory })
 	b.add(Figure{
 		Key: "page.server", What: "a server with ten open pages, of a core", Value: with, Unit: "%", Target: pagesCPUTarget, AtMost: true,
-		Limit: without, LimitWhat: "the same without pages", Detail: fmt.Sprintf("%d runs, and one of %d partitions that changes every second", runs, partitions),
+		Limit: without, LimitWhat: "the same without pages",
+		Detail: fmt.Sprintf("%d runs, and one of %d partitions that changes every second", runs, partitions),
 	})
 	return nil
 }
@@ -92,7 +93,8 @@ func (p *process) fillForPage(ctx context.Context, runs, partitions int) (string
 	if err := p.settled(ctx); err != nil {
 		return "", err
 	}
-	large, err := p.job(ctx, "mock", partitions, fmt.Sprintf("duration = \"2ms\"\nduration_dist = \"exp\"\nfail_partitions = [\"7\", \"%d\", \"%d\"]", partitions/3, partitions*4/5))
+	large, err := p.job(ctx, "mock", partitions,
+		fmt.Sprintf("duration = \"2ms\"\nduration_dist = \"exp\"\nfail_partitions = [\"7\", \"%d\", \"%d\"]", partitions/3, partitions*4/5))
 	if err != nil {
 		return "", err
 	}

@@ -20,7 +20,8 @@ func (b *bench) apart(ctx context.Context, serverConfig string, slots int, clien
 
 // joined starts a client with the mock driver, and waits until the server can place work on it.
 func (b *bench) joined(ctx context.Context, server *process, gossip string, slots int, config string) (*process, error) {
-	client, _, err := b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n%s}\n", gossip, slots, config))
+	client, _, err := b.configured(ctx, "client", fmt.Sprintf("join = [%q]\nclient {\n  drivers = [\"mock\"]\n  slots = %d\n%s}\n",
+		gossip, slots, config))
 	if err != nil {
 		return nil, err
 	}

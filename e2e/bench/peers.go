@@ -39,7 +39,8 @@ func present(programs []needed, find func(string) (string, error)) error {
 	var all error
 	for _, p := range programs {
 		if _, err := find(p.program); err != nil {
-			all = errors.Join(all, fmt.Errorf("%s is not there: install Debian's package %s, as e2e/bench/install-peers does: %w", p.program, p.debian, err))
+			all = errors.Join(all, fmt.Errorf("%s is not there: install Debian's package %s, as e2e/bench/install-peers does: %w",
+				p.program, p.debian, err))
 		}
 	}
 	return all
@@ -56,10 +57,18 @@ func (b *bench) peers(ctx context.Context) error {
 		return err
 	}
 	for _, p := range []peer{
-		{"/bin/true", "GNU parallel -j2 --joblog --results", programs, func(ctx context.Context) (float64, error) { return b.parallel(ctx, b.scaled(parallelTasks)) }},
-		{"/bin/true", "an array of Slurm's, tuned", programs, func(ctx context.Context) (float64, error) { return b.slurm(ctx, b.scaled(slurmTasks)) }},
-		{"/bin/true", "Dask with a subprocess each", programs, func(ctx context.Context) (float64, error) { return b.dask(ctx, "program", b.scaled(daskTasks)) }},
-		{"partitions that do nothing", "Dask's functions that do nothing", functions, func(ctx context.Context) (float64, error) { return b.dask(ctx, "function", b.scaled(daskTasks)) }},
+		{"/bin/true", "GNU parallel -j2 --joblog --results", programs, func(ctx context.Context) (float64, error) {
+			return b.parallel(ctx, b.scaled(parallelTasks))
+		}},
+		{"/bin/true", "an array of Slurm's, tuned", programs, func(ctx context.Context) (float64, error) {
+			return b.slurm(ctx, b.scaled(slurmTasks))
+		}},
+		{"/bin/true", "Dask with a subprocess each", programs, func(ctx context.Context) (float64, error) {
+			return b.dask(ctx, "program", b.scaled(daskTasks))
+		}},
+		{"partitions that do nothing", "Dask's functions that do nothing", functions, func(ctx context.Context) (float64, error) {
+			return b.dask(ctx, "function", b.scaled(daskTasks))
+		}},
 		{"partitions that do nothing", "entries of 1 KiB in raft alone, one voter, 64 at once", functions, b.rawRaft},
 	} {
 		theirs, err := p.within(ctx)
@@ -117,7 +126,8 @@ func (b *bench) parallel(ctx context.Context, n int) (float64, error) {
 		return 0, fmt.Errorf("make a directory: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	cmd := exec.CommandContext(ctx, "parallel", "--will-cite", "-j2", "--joblog", filepath.Join(dir, "log"), "--results", filepath.Join(dir, "results"), "/bin/true")
+	cmd := exec.CommandContext(ctx, "parallel", "--will-cite", "-j2", "--joblog", filepath.Join(dir, "log"), "--results",
+		filepath.Join(dir, "results"), "/bin/true")
 	cmd.Env = append(os.Environ(), "PARALLEL_HOME="+dir) // it caches facts about the machine there
 	cmd.WaitDelay = time.Second
 	var input strings.Builder

@@ -35,7 +35,8 @@ func (b *bench) prefixes(ctx context.Context) error {
 
 // splitFar measures one split on a new node.
 func (b *bench) splitFar(ctx context.Context, objects *bucket) (time.Duration, error) {
-	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n%s}\n", objects.config()))
+	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n%s}\n",
+		objects.config()))
 	if err != nil {
 		return 0, err
 	}

@@ -47,7 +47,8 @@ func (b *bench) rawRaft(ctx context.Context) (rate float64, err error) {
 	config.SnapshotThreshold = 1 << 40
 	address, transport := raft.NewInmemTransport("")
 	snapshots := raft.NewDiscardSnapshotStore()
-	if err := raft.BootstrapCluster(config, store, store, snapshots, transport, raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: address}}}); err != nil {
+	if err := raft.BootstrapCluster(config, store, store, snapshots, transport,
+		raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: address}}}); err != nil {
 		return 0, fmt.Errorf("begin raft: %w", err)
 	}
 	node, err := raft.NewRaft(config, nothing{}, store, store, snapshots, transport)

@@ -43,8 +43,10 @@ func (b *bench) remote(ctx context.Context) error {
 			return fmt.Errorf("over %s: %w", in.over, err)
 		}
 		b.add(Figure{
-			Key: "P18", What: "partitions with a second of work on a file that takes a second to come over " + in.over, Value: took.Seconds(), Unit: "s", Target: remoteTarget, AtMost: true,
-			Limit: (second * remoteFiles / remoteSlots).Seconds(), LimitWhat: "the work alone", Detail: fmt.Sprintf("%d files, %d slots", remoteFiles, remoteSlots),
+			Key: "P18", What: "partitions with a second of work on a file that takes a second to come over " + in.over,
+			Value: took.Seconds(), Unit: "s", Target: remoteTarget, AtMost: true,
+			Limit: (second * remoteFiles / remoteSlots).Seconds(), LimitWhat: "the work alone",
+			Detail: fmt.Sprintf("%d files, %d slots", remoteFiles, remoteSlots),
 		})
 	}
 	return nil
@@ -83,7 +85,8 @@ func farObjects(away time.Duration) (*farInput, func(), error) {
 
 // remoteRun measures one run on a new node.
 func (b *bench) remoteRun(ctx context.Context, in *farInput, second time.Duration) (time.Duration, error) {
-	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n  slots   = %d\n%s}\n", remoteSlots, in.client))
+	a, _, err := b.configured(ctx, "client",
+		fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n  slots   = %d\n%s}\n", remoteSlots, in.client))
 	if err != nil {
 		return 0, err
 	}

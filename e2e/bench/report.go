@@ -117,7 +117,8 @@ func writeTable(w io.Writer, figures []Figure) {
 		if r := f.ratio(); r != 0 {
 			share = strconv.FormatFloat(r, 'f', 2, 64)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", f.Key, f.What, amount(f.Value, f.Unit), f.target(), f.verdict(), limit, share, f.LimitWhat)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", f.Key, f.What, amount(f.Value, f.Unit), f.target(), f.verdict(), limit, share,
+			f.LimitWhat)
 	}
 	_ = t.Flush()
 	fmt.Fprintln(w)

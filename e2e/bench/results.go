@@ -60,8 +60,10 @@ job "results" {
 		}
 	}
 	b.add(Figure{
-		Key: "P19", What: "-o for two large outputs of a local run", Value: (median(took[1]) - median(took[0])).Seconds(), Unit: "s", Target: resultTarget, AtMost: true,
-		Limit: renamed.Seconds(), LimitWhat: "a rename", Detail: fmt.Sprintf("two files of %s, %.1f s without -o; %d ms of CPU more", amount(float64(size)/1e6, "MB"), median(took[0]).Seconds(), (median(cpu[1]) - median(cpu[0])).Milliseconds()),
+		Key: "P19", What: "-o for two large outputs of a local run", Value: (median(took[1]) - median(took[0])).Seconds(), Unit: "s",
+		Target: resultTarget, AtMost: true,
+		Limit: renamed.Seconds(), LimitWhat: "a rename", Detail: fmt.Sprintf("two files of %s, %.1f s without -o; %d ms of CPU more",
+			amount(float64(size)/1e6, "MB"), median(took[0]).Seconds(), (median(cpu[1]) - median(cpu[0])).Milliseconds()),
 	})
 	return nil
 }

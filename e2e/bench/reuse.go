@@ -59,7 +59,8 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 	n := in.files
 	want := (n + batch - 1) / batch
 	whole := func(s sheaf.RunSummary, p sheaf.PartitionCounts) error {
-		if s.Status != sheaf.RunSucceeded || s.Partitions.Total != want || s.Partitions.Succeeded != p.Succeeded || s.Partitions.Reused != p.Reused {
+		if s.Status != sheaf.RunSucceeded || s.Partitions.Total != want || s.Partitions.Succeeded != p.Succeeded ||
+			s.Partitions.Reused != p.Reused {
 			return fmt.Errorf("run %s is %s with %+v of %d partitions: %s", s.ID, s.Status, s.Partitions, want, s.Error)
 		}
 		return nil
@@ -93,16 +94,19 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 	}
 	limit := quantile(alone, 0.5)
 	b.add(Figure{
-		Key: key, What: fmt.Sprintf("an unchanged run with reuse, %s, %d a partition", in.what, batch), Value: quantile(took, 0.5), Unit: "s",
+		Key: key, What: fmt.Sprintf("an unchanged run with reuse, %s, %d a partition", in.what, batch), Value: quantile(took, 0.5),
+		Unit:   "s",
 		Target: reuseTarget * limit, AtMost: true, Limit: limit, LimitWhat: "listing alone",
-		Detail: fmt.Sprintf("%s, %s; split and sealed after %.3f s", amount(float64(n), "files"), amount(float64(want), "partitions"), quantile(sealed, 0.5)),
+		Detail: fmt.Sprintf("%s, %s; split and sealed after %.3f s",
+			amount(float64(n), "files"), amount(float64(want), "partitions"), quantile(sealed, 0.5)),
 	})
 	return nil
 }
 
 // over submits a run, waits until it ends, and returns the total time and the time until it was split. It pauses
 // between two reads.
-func (p *process) over(ctx context.Context, job sheaf.Job, pause time.Duration) (took time.Duration, s sheaf.RunSummary, sealed time.Duration, err error) {
+func (p *process) over(ctx context.Context, job sheaf.Job,
+	pause time.Duration) (took time.Duration, s sheaf.RunSummary, sealed time.Duration, err error) {
 	began := time.Now()
 	reply, err := p.api.Submit(ctx, api.SubmitRequest{Job: job})
 	if err != nil {

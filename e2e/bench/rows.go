@@ -54,7 +54,8 @@ job "rows" {
 	}
 	slices.Sort(took)
 	b.add(Figure{
-		Key: "P8.rows", What: fmt.Sprintf("%d rows of a table become partitions, median", n), Value: quantile(took, 0.5), Unit: "ms", Target: tableTarget, AtMost: true,
+		Key: "P8.rows", What: fmt.Sprintf("%d rows of a table become partitions, median", n), Value: quantile(took, 0.5), Unit: "ms",
+		Target: tableTarget, AtMost: true,
 		Detail: fmt.Sprintf("%d rounds; from the submission to the partitions", tableRounds),
 	})
 	return nil

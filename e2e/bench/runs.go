@@ -45,7 +45,8 @@ func (b *bench) runs(ctx context.Context) error {
 	if err := server.settled(ctx); err != nil {
 		return err
 	}
-	b.add(Figure{What: fmt.Sprintf("%d waiting runs when a node comes", n), Value: float64(n) / time.Since(began).Seconds(), Unit: "/s", Target: waitingTarget})
+	b.add(Figure{What: fmt.Sprintf("%d waiting runs when a node comes", n), Value: float64(n) / time.Since(began).Seconds(), Unit: "/s",
+		Target: waitingTarget})
 
 	more := b.scaled(smallRuns)
 	began = time.Now()
@@ -56,7 +57,8 @@ func (b *bench) runs(ctx context.Context) error {
 	if err := server.settled(ctx); err != nil {
 		return err
 	}
-	b.add(Figure{What: fmt.Sprintf("%d runs of one partition, submitted to ended", more), Value: float64(more) / time.Since(began).Seconds(), Unit: "/s", Target: smallTarget,
+	b.add(Figure{What: fmt.Sprintf("%d runs of one partition, submitted to ended", more),
+		Value: float64(more) / time.Since(began).Seconds(), Unit: "/s", Target: smallTarget,
 		Detail: fmt.Sprintf("acknowledged at %.0f/s, %d asked for at once", float64(more)/asked.Seconds(), smallAsked)})
 	return nil
 }
@@ -82,7 +84,8 @@ func (p *process) settled(ctx context.Context) error {
 	look := time.NewTicker(smallLook)
 	defer look.Stop()
 	for {
-		open, _, err := p.api.Runs(ctx, api.Read{Params: map[string][]string{"filter": {`status != "succeeded"`}, "newest": {"true"}, "per_page": {"1"}}})
+		open, _, err := p.api.Runs(ctx,
+			api.Read{Params: map[string][]string{"filter": {`status != "succeeded"`}, "newest": {"true"}, "per_page": {"1"}}})
 		switch {
 		case err != nil:
 			return fmt.Errorf("list the runs: %w", err)

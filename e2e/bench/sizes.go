@@ -103,7 +103,8 @@ func pauseFor(n int) time.Duration {
 }
 
 func point(series string, size int, value float64, unit string) Figure {
-	return Figure{What: fmt.Sprintf("%s, a run of %s", series, strings.TrimSpace(amount(float64(size), ""))), Value: value, Unit: unit, AtMost: unit != perSecond, Series: series, Size: size}
+	return Figure{What: fmt.Sprintf("%s, a run of %s", series, strings.TrimSpace(amount(float64(size), ""))), Value: value, Unit: unit,
+		AtMost: unit != perSecond, Series: series, Size: size}
 }
 
 // draw plots the figures that belong to a series: rates next to memory, both by size.

@@ -123,7 +123,8 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 		}
 	}()
 	for _, command := range [][]string{
-		{"munged", "--foreground", "--force", "--socket=" + dir + "/munge.socket", "--key-file=" + dir + "/munge.key", "--pid-file=" + dir + "/munge.pid", "--seed-file=" + dir + "/munge.seed", "--log-file=" + dir + "/munge.log"},
+		{"munged", "--foreground", "--force", "--socket=" + dir + "/munge.socket", "--key-file=" + dir + "/munge.key",
+			"--pid-file=" + dir + "/munge.pid", "--seed-file=" + dir + "/munge.seed", "--log-file=" + dir + "/munge.log"},
 		{"slurmctld", "-D"},
 		{"slurmd", "-D"},
 	} {
@@ -155,7 +156,8 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 		}
 	}
 	began := time.Now()
-	if _, err := ask("sbatch", fmt.Sprintf("--array=0-%d", n-1), "--output=/dev/null", "--error=/dev/null", "--chdir=/", "--wrap=/bin/true"); err != nil {
+	if _, err := ask("sbatch", fmt.Sprintf("--array=0-%d", n-1), "--output=/dev/null", "--error=/dev/null", "--chdir=/",
+		"--wrap=/bin/true"); err != nil {
 		return 0, err
 	}
 	for {

@@ -86,11 +86,14 @@ job "split" {
 	slices.Sort(ours)
 	slices.Sort(finds)
 	b.add(Figure{
-		Key: "P8", What: fmt.Sprintf("%d files on disk split, median", n), Value: quantile(ours, 0.5), Unit: "ms", Target: quantile(finds, 0.5) / splitAtLeast, AtMost: true,
-		Limit: quantile(finds, 0.5), LimitWhat: "find -printf '%s %T@ %p'", Detail: fmt.Sprintf("%d rounds, each beside find; from the submission to the partitions", splitRounds),
+		Key: "P8", What: fmt.Sprintf("%d files on disk split, median", n), Value: quantile(ours, 0.5), Unit: "ms",
+		Target: quantile(finds, 0.5) / splitAtLeast, AtMost: true,
+		Limit: quantile(finds, 0.5), LimitWhat: "find -printf '%s %T@ %p'",
+		Detail: fmt.Sprintf("%d rounds, each beside find; from the submission to the partitions", splitRounds),
 	})
 	b.add(Figure{
-		Key: "P8.state", What: "the state on disk for it, a file", Value: float64(manifest) / float64(n), Unit: "B", Target: splitBytes, AtMost: true,
+		Key: "P8.state", What: "the state on disk for it, a file", Value: float64(manifest) / float64(n), Unit: "B", Target: splitBytes,
+		AtMost: true,
 		Detail: "all that the agent's directory grew by",
 	})
 	return nil

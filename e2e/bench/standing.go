@@ -62,7 +62,8 @@ func (b *bench) standing(ctx context.Context) error {
 	}
 	what := fmt.Sprintf("%d standing jobs wait, ", n)
 	b.add(Figure{Key: "standing", What: what + "share of a core", Value: share, Unit: "%", Target: standingCoreTarget, AtMost: true})
-	b.add(Figure{Key: "standing.memory", What: what + "growth of the server's memory", Value: megabytes(after - before), Unit: "MB", Target: standingMemory, AtMost: true})
+	b.add(Figure{Key: "standing.memory", What: what + "growth of the server's memory", Value: megabytes(after - before), Unit: "MB",
+		Target: standingMemory, AtMost: true})
 	if b.scale < 1 {
 		return nil // a small run does not wait for the minute
 	}
@@ -94,9 +95,11 @@ func (b *bench) dueAtOnce(ctx context.Context, server *process, other sheaf.Job,
 		looked = time.Now()
 	}
 	slices.Sort(waits)
-	b.add(Figure{Key: "standing.due", What: fmt.Sprintf("%d standing jobs due at once, until the last has begun", n), Value: last.Sub(due).Seconds(), Unit: "s", AtMost: true})
+	b.add(Figure{Key: "standing.due", What: fmt.Sprintf("%d standing jobs due at once, until the last has begun", n),
+		Value: last.Sub(due).Seconds(), Unit: "s", AtMost: true})
 	b.add(Figure{
-		Key: "standing.others", What: "another run meanwhile, until it has begun", Value: waits[len(waits)-1], Unit: "ms", Target: standingAside, AtMost: true,
+		Key: "standing.others", What: "another run meanwhile, until it has begun", Value: waits[len(waits)-1], Unit: "ms",
+		Target: standingAside, AtMost: true,
 		Detail: fmt.Sprintf("the worst of %d, median %.0f ms", len(waits), quantile(waits, 0.5)),
 	})
 	return nil
@@ -109,7 +112,8 @@ func (p *process) keepJobs(ctx context.Context, job sheaf.Job, n int, due time.T
 		g.Go(func() error {
 			for i := s; i < n; i += smallAsked {
 				job := job
-				job.Name, job.Periodic = fmt.Sprintf("standing-%d", i), &sheaf.Periodic{Cron: fmt.Sprintf("%d %d * * *", due.Minute(), due.Hour())}
+				job.Name, job.Periodic = fmt.Sprintf("standing-%d", i),
+					&sheaf.Periodic{Cron: fmt.Sprintf("%d %d * * *", due.Minute(), due.Hour())}
 				if _, err := p.api.PutStanding(ctx, job); err != nil {
 					return fmt.Errorf("submit a standing job: %w", err)
 				}

@@ -52,7 +52,8 @@ func (b *bench) start(ctx context.Context) error {
 		Key: "P11", What: "agent dev until ready", Value: quantile(ready, 0.5), Unit: "ms", Target: startTarget, AtMost: true,
 		Limit: quantile(bare, 0.5), LimitWhat: "agent version",
 	})
-	b.add(Figure{Key: "P11.memory", What: "agent dev idle, whole process tree (PSS)", Value: quantile(idle, 0.5), Unit: "MB", Target: idleTarget, AtMost: true})
+	b.add(Figure{Key: "P11.memory", What: "agent dev idle, whole process tree (PSS)", Value: quantile(idle, 0.5), Unit: "MB",
+		Target: idleTarget, AtMost: true})
 	return b.waiting(ctx)
 }
 
@@ -92,7 +93,8 @@ job "waits" {
 			continue // gives the agent time to become idle
 		}
 		share := 100 * float64(computed(a.cmd.Process.Pid)-before) / float64(time.Since(began))
-		b.add(Figure{Key: "P11.waiting", What: "a million partitions wait, share of a core", Value: share, Unit: "%", Target: waitingCoreTarget, AtMost: true})
+		b.add(Figure{Key: "P11.waiting", What: "a million partitions wait, share of a core", Value: share, Unit: "%",
+			Target: waitingCoreTarget, AtMost: true})
 		break
 	}
 	s, _, err := a.api.Summary(ctx, string(reply.Run.ID), api.Read{})

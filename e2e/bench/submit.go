@@ -40,7 +40,8 @@ func (b *bench) submit(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	b.add(Figure{Key: "P7", What: fmt.Sprintf("submit count = %d until acknowledged", n), Value: milliseconds(time.Since(began)), Unit: "ms", Target: submitTarget, AtMost: true})
+	b.add(Figure{Key: "P7", What: fmt.Sprintf("submit count = %d until acknowledged", n), Value: milliseconds(time.Since(began)),
+		Unit: "ms", Target: submitTarget, AtMost: true})
 	after, err := anonymous(server.cmd.Process.Pid)
 	if err != nil {
 		return err
@@ -58,8 +59,10 @@ func (b *bench) submit(ctx context.Context) error {
 		reads = append(reads, milliseconds(time.Since(began)))
 	}
 	slices.Sort(reads)
-	b.add(Figure{Key: "P7.status", What: "its status, 99th percentile", Value: quantile(reads, 0.99), Unit: "ms", Target: statusTarget, AtMost: true,
+	b.add(Figure{Key: "P7.status", What: "its status, 99th percentile", Value: quantile(reads, 0.99), Unit: "ms", Target: statusTarget,
+		AtMost: true,
 		Detail: fmt.Sprintf("%d reads, median %.2f ms", len(reads), quantile(reads, 0.5))})
-	b.add(Figure{Key: "P7.memory", What: "the server's memory for it, growth", Value: megabytes(after - base), Unit: "MB", Target: submitMemoryTarget, AtMost: true})
+	b.add(Figure{Key: "P7.memory", What: "the server's memory for it, growth", Value: megabytes(after - base), Unit: "MB",
+		Target: submitMemoryTarget, AtMost: true})
 	return nil
 }

@@ -40,25 +40,36 @@ const (
 
 // units are in the order in which they are measured. Each target applies to a whole machine.
 var units = []unit{
-	{part: "placement", key: "P6", what: "1,000,000 partitions planned over 1,000 nodes", measured: metric{scheduling, "BenchmarkThousandNodes", "ns/op"}, unit: "ms", factor: 1e-6, target: 50, atMost: true},
-	{part: "table", key: "P7.committed", what: "10,000,000 partitions committed in random order, heap", measured: metric{machine, "BenchmarkTenMillionInRandomOrder", "heap-MB"}, unit: "MB", factor: 1, target: 1000, atMost: true, once: true},
-	{part: "files", key: "P10", what: "a shard of 1,000 files staged by links", measured: metric{staging, "BenchmarkStage1000/link", "stage-ms"}, unit: "ms", factor: 1, target: 20, atMost: true,
+	{part: "placement", key: "P6", what: "1,000,000 partitions planned over 1,000 nodes",
+		measured: metric{scheduling, "BenchmarkThousandNodes", "ns/op"}, unit: "ms", factor: 1e-6, target: 50, atMost: true},
+	{part: "table", key: "P7.committed", what: "10,000,000 partitions committed in random order, heap", measured: metric{machine,
+		"BenchmarkTenMillionInRandomOrder", "heap-MB"}, unit: "MB", factor: 1, target: 1000, atMost: true, once: true},
+	{part: "files", key: "P10", what: "a shard of 1,000 files staged by links",
+		measured: metric{staging, "BenchmarkStage1000/link", "stage-ms"}, unit: "ms", factor: 1, target: 20, atMost: true,
 		limit: metric{staging, "BenchmarkStage1000/linkat", "ns/op"}, limitWhat: "the links alone"},
-	{part: "files", what: "a shard of 1,000 files staged by links, beside a peer", measured: metric{staging, "BenchmarkStage1000/link", "stage-ms"}, unit: "ms", factor: 1, atMost: true,
+	{part: "files", what: "a shard of 1,000 files staged by links, beside a peer",
+		measured: metric{staging, "BenchmarkStage1000/link", "stage-ms"}, unit: "ms", factor: 1, atMost: true,
 		limit: metric{staging, "BenchmarkStage1000/cp_-rl", "ns/op"}, limitWhat: "cp -rl"},
-	{part: "files", key: "P10.merge", what: "100,000 outputs merged", measured: metric{merging, "BenchmarkMerge/memory", "files/s"}, unit: "/s", factor: 1, target: 0.8,
+	{part: "files", key: "P10.merge", what: "100,000 outputs merged", measured: metric{merging, "BenchmarkMerge/memory", "files/s"},
+		unit: "/s", factor: 1, target: 0.8,
 		limit: metric{results, "BenchmarkWrite", "cp-files/s"}, limitWhat: "cp -r"},
-	{part: "files", key: "P10.result", what: "the folder of a result of 10,000 files", measured: metric{results, "BenchmarkWrite", "files/s"}, unit: "/s", factor: 1, target: 0.8,
+	{part: "files", key: "P10.result", what: "the folder of a result of 10,000 files",
+		measured: metric{results, "BenchmarkWrite", "files/s"}, unit: "/s", factor: 1, target: 0.8,
 		limit: metric{results, "BenchmarkWrite", "cp-files/s"}, limitWhat: "cp -r"},
-	{part: "containers", key: "P4", what: "containers that do nothing", measured: metric{containers, "BenchmarkCold", "containers/s"}, unit: "/s", factor: 1, target: 0.9,
+	{part: "containers", key: "P4", what: "containers that do nothing", measured: metric{containers, "BenchmarkCold", "containers/s"},
+		unit: "/s", factor: 1, target: 0.9,
 		limit: metric{containers, "BenchmarkCold", "raw/s"}, limitWhat: "containerd alone, as many at once as is best"},
-	{part: "containers", key: "P4.warm", what: "programs that do nothing in kept containers", measured: metric{containers, "BenchmarkKept", "programs/s"}, unit: "/s", factor: 1, target: 0.4,
+	{part: "containers", key: "P4.warm", what: "programs that do nothing in kept containers",
+		measured: metric{containers, "BenchmarkKept", "programs/s"}, unit: "/s", factor: 1, target: 0.4,
 		limit: metric{containers, "BenchmarkKept", "forks/s"}, limitWhat: "fork and exec by a shell in one of them"},
-	{part: "tails", key: "P12", what: "10,000 partitions of very unequal length on 100 nodes, times the ideal schedule, median of 40", measured: metric{tails, "BenchmarkTarget", "with"}, unit: "x", factor: 1, target: 1.15, atMost: true, once: true,
+	{part: "tails", key: "P12", what: "10,000 partitions of very unequal length on 100 nodes, times the ideal schedule, median of 40",
+		measured: metric{tails, "BenchmarkTarget", "with"}, unit: "x", factor: 1, target: 1.15, atMost: true, once: true,
 		limit: metric{tails, "BenchmarkTarget", "without"}, limitWhat: "nothing done about tails"},
-	{part: "tails", what: "the same, the worst of 40", measured: metric{tails, "BenchmarkTarget", "with-at-most"}, unit: "x", factor: 1, atMost: true, once: true,
+	{part: "tails", what: "the same, the worst of 40", measured: metric{tails, "BenchmarkTarget", "with-at-most"}, unit: "x", factor: 1,
+		atMost: true, once: true,
 		limit: metric{tails, "BenchmarkTarget", "without-at-most"}, limitWhat: "nothing done about tails"},
-	{part: "tails", key: "P12.extra", what: "the same, work of attempts that do not count, median of 40", measured: metric{tails, "BenchmarkTarget", "in-vain-%"}, unit: "%", factor: 1, target: 5, atMost: true, once: true},
+	{part: "tails", key: "P12.extra", what: "the same, work of attempts that do not count, median of 40",
+		measured: metric{tails, "BenchmarkTarget", "in-vain-%"}, unit: "%", factor: 1, target: 5, atMost: true, once: true},
 }
 
 // unitsOf returns a function that measures the units of a part.
@@ -73,7 +84,8 @@ func unitsOf(part string) func(*bench, context.Context) error {
 			if err != nil {
 				return err
 			}
-			f := Figure{Key: u.key, What: u.what, Value: v * u.factor, Unit: u.unit, Target: u.target, AtMost: u.atMost, LimitWhat: u.limitWhat}
+			f := Figure{Key: u.key, What: u.what, Value: v * u.factor, Unit: u.unit, Target: u.target, AtMost: u.atMost,
+				LimitWhat: u.limitWhat}
 			if u.limit != (metric{}) {
 				if f.Limit, err = value(ctx, known, u.limit, u.once); err != nil {
 					return err
@@ -99,7 +111,8 @@ func value(ctx context.Context, known map[string]map[metric]float64, m metric, o
 		if once {
 			rounds = "1x"
 		}
-		cmd := exec.CommandContext(ctx, "go", "test", "-tags", "hashicorpmetrics", "-run", "^$", "-bench", "^"+top+"$", "-benchtime", rounds, m.pkg)
+		cmd := exec.CommandContext(ctx, "go", "test", "-tags", "hashicorpmetrics", "-run", "^$", "-bench", "^"+top+"$", "-benchtime",
+			rounds, m.pkg)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		out, err := cmd.CombinedOutput()
 		if err != nil {

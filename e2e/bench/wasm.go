@@ -128,8 +128,9 @@ func (b *bench) wasm(ctx context.Context) error {
 		}
 		limit := (before + after) / 2
 		b.add(Figure{
-			Key: "P2", What: "no-op WASM partitions of one run, one agent", Value: float64(n) / took.Seconds(), Unit: "/s", Target: wasmShare * limit,
-			Limit: limit, LimitWhat: "wazero alone, all processors",
+			Key: "P2", What: "no-op WASM partitions of one run, one agent", Value: float64(n) / took.Seconds(), Unit: "/s",
+			Target: wasmShare * limit,
+			Limit:  limit, LimitWhat: "wazero alone, all processors",
 			Detail: fmt.Sprintf("%s in %.2f s", amount(float64(n), "partitions"), took.Seconds()),
 		})
 		b.addCPU(a, "no-op WebAssembly partition", n+min(n, wasmWarmup))

@@ -159,7 +159,8 @@ func serverCut(c *cluster, t *testing.T) {
 	}
 	for _, cut := range trial.Either(
 		[]cut{{"leader-unheard", true, machine.Outbound}},
-		[]cut{{"leader-unheard", true, machine.Outbound}, {"leader-deaf", true, machine.Inbound}, {"follower-unheard", false, machine.Outbound}, {"follower-deaf", false, machine.Inbound}},
+		[]cut{{"leader-unheard", true, machine.Outbound}, {"leader-deaf", true, machine.Inbound},
+			{"follower-unheard", false, machine.Outbound}, {"follower-deaf", false, machine.Inbound}},
 	) {
 		l := newLedger(c, t, cut.name, records(), 800*time.Millisecond)
 		l.midway()

@@ -22,7 +22,8 @@ func clocksJump(c *cluster, t *testing.T) {
 	l.midway()
 	leader := c.leader()
 	// The certificates of the test are valid since an hour ago.
-	jumps := map[*agent]time.Duration{leader: days, c.besides(leader)[0]: -hour * 9 / 10, c.besides(leader)[1]: days, c.clients[0]: days, c.clients[1]: -hour * 9 / 10}
+	jumps := map[*agent]time.Duration{leader: days, c.besides(leader)[0]: -hour * 9 / 10, c.besides(leader)[1]: days, c.clients[0]: days,
+		c.clients[1]: -hour * 9 / 10}
 	for a, by := range jumps {
 		a.SetClock(by)
 	}

@@ -81,7 +81,8 @@ func begin(t *testing.T, s shape) *cluster {
 	c.net = machine.NewNetwork(c.t, machine.ClaimSubnet(c.t))
 	c.trust = newTrust(c)
 	for i := range s.servers {
-		c.servers = append(c.servers, c.agent(fmt.Sprint("s", i+1), 11+i, fmt.Sprintf("server {\n enabled = true\n bootstrap_expect = %d\n%s\n}\n", s.servers, s.server)))
+		c.servers = append(c.servers, c.agent(fmt.Sprint("s", i+1), 11+i,
+			fmt.Sprintf("server {\n enabled = true\n bootstrap_expect = %d\n%s\n}\n", s.servers, s.server)))
 	}
 	for i := range s.clients {
 		c.clients = append(c.clients, c.agent(fmt.Sprint("c", i+1), 101+i, fmt.Sprintf(`
@@ -152,7 +153,8 @@ func (c *cluster) agent(name string, number int, role string) *agent {
 		dir: filepath.Join(c.dir, name), file: filepath.Join(c.dir, name+".hcl"), log: filepath.Join(c.logs, name+".log"),
 	}
 	write(c.t, a.file, fmt.Sprintf("name = %q\ndata_dir = %q\nbind = %q\njoin = [\"%s:%d\", \"%s:%d\"]\nlog_level = \"debug\"\n%s%s",
-		name, a.dir, a.Address, c.net.Address(11), gossipPort, c.net.Address(12), gossipPort, c.trust.config(a, strings.HasPrefix(name, "s")), role))
+		name, a.dir, a.Address, c.net.Address(11), gossipPort, c.net.Address(12), gossipPort,
+		c.trust.config(a, strings.HasPrefix(name, "s")), role))
 	c.connect(a)
 	return a
 }

@@ -33,7 +33,8 @@ type ledger struct {
 // release, so that the run is still in progress when the test's faults happen, however slow the machine.
 func newLedger(c *cluster, t *testing.T, name string, records int, hold time.Duration) *ledger {
 	t.Helper()
-	l := &ledger{c: c, t: t, run: name, witness: filepath.Join(c.dir, name+".witness"), gate: filepath.Join(c.dir, name+".gate"), free: records / 2}
+	l := &ledger{c: c, t: t, run: name, witness: filepath.Join(c.dir, name+".witness"), gate: filepath.Join(c.dir, name+".gate"),
+		free: records / 2}
 	in := filepath.Join(c.shared, name)
 	if err := os.Mkdir(in, 0o755); err != nil {
 		t.Fatal(err)

@@ -54,7 +54,8 @@ func (c *cluster) lose(l *ledger, victim *agent, leaderToo bool) time.Duration {
 	await(l.t, "others have begun what the killed client held", func() bool {
 		begun := map[int]time.Time{}
 		for _, t := range l.heard() {
-			if attempt, was := held[t.partition]; was && !t.ended && t.node != victim.name && t.attempt > attempt && begun[t.partition].IsZero() {
+			if attempt, was := held[t.partition]; was && !t.ended && t.node != victim.name && t.attempt > attempt &&
+				begun[t.partition].IsZero() {
 				begun[t.partition] = t.at
 			}
 		}

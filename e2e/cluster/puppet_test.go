@@ -44,7 +44,8 @@ func newPuppet(c *cluster, name string) *puppet {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return &puppet{c: c, name: name, dialer: wire.Dialer{Keys: keys}, reported: map[execution][]sheaf.Outcome{}, verdicts: map[execution][]wire.Verdict{}}
+	return &puppet{c: c, name: name, dialer: wire.Dialer{Keys: keys}, reported: map[execution][]sheaf.Outcome{},
+		verdicts: map[execution][]wire.Verdict{}}
 }
 
 // start opens sessions one after another, and repeats all earlier reports in each.
@@ -236,7 +237,8 @@ func (p *puppet) begun() int {
 }
 
 func (x execution) named() *wire.Executions {
-	return &wire.Executions{Run: x.run, Generation: x.generation, First: []uint32{x.partition}, Count: []uint32{1}, Attempt: []uint32{x.attempt}}
+	return &wire.Executions{Run: x.run, Generation: x.generation, First: []uint32{x.partition}, Count: []uint32{1},
+		Attempt: []uint32{x.attempt}}
 }
 
 // tell reports that an execution runs and how it ended, in the order of outcomes.
@@ -245,7 +247,8 @@ func (p *puppet) tell(out chan<- *wire.FromClient, x execution, session uint64, 
 		r := &wire.Results{
 			Run: x.run, Generation: x.generation, Node: p.name, Session: session,
 			Partition: []uint32{x.partition}, Attempt: []uint32{x.attempt}, Outcome: []byte{byte(o)}, Failure: []byte{byte(sheaf.FailNone)},
-			ExitCode: []int32{0}, StartedMs: []int64{1}, DurationMs: []uint32{1}, CpuMs: []uint32{1}, PeakMemoryKib: []uint32{1}, Digest: make([]byte, 32),
+			ExitCode: []int32{0}, StartedMs: []int64{1}, DurationMs: []uint32{1}, CpuMs: []uint32{1}, PeakMemoryKib: []uint32{1},
+			Digest: make([]byte, 32),
 		}
 		if o == sheaf.OutcomeFailed {
 			r.Failure[0], r.ExitCode[0] = byte(sheaf.FailExit), 7
@@ -306,7 +309,8 @@ func replayed(c *cluster, t *testing.T) {
 			failures = 1
 		}
 		// Executions that the old leader placed but never sent are placed again, without counting as failures.
-		if got.Index != i || got.Failures != failures || got.Losses != 0 || int(got.Attempt) <= failures || got.State != sheaf.PartitionSucceeded {
+		if got.Index != i || got.Failures != failures || got.Losses != 0 || int(got.Attempt) <= failures ||
+			got.State != sheaf.PartitionSucceeded {
 			t.Errorf("partition %d, of which each report was sent thrice, is %+v", i, got)
 		}
 		x := execution{"replayed", 1, uint32(i), got.Attempt}
@@ -355,7 +359,9 @@ func oldAttempt(c *cluster, t *testing.T) {
 	p.react = func(execution) []sheaf.Outcome { return []sheaf.Outcome{sheaf.OutcomeSucceeded} }
 	old := p.change(sheaf.OutcomeSucceeded)
 	for _, x := range old {
-		await(t, fmt.Sprintf("partition %d is tried anew", x.partition), func() bool { return c.partition(x.run, int(x.partition)).Attempt > x.attempt })
+		await(t, fmt.Sprintf("partition %d is tried anew", x.partition), func() bool {
+			return c.partition(x.run, int(x.partition)).Attempt > x.attempt
+		})
 	}
 	p.start()
 	defer p.stop()

@@ -32,7 +32,9 @@ func tail(path string, lines int) string {
 	if err != nil {
 		return err.Error()
 	}
-	all := slices.DeleteFunc(strings.Split(strings.TrimSpace(string(b)), "\n"), func(line string) bool { return strings.Contains(line, "level=DEBUG") })
+	all := slices.DeleteFunc(strings.Split(strings.TrimSpace(string(b)), "\n"), func(line string) bool {
+		return strings.Contains(line, "level=DEBUG")
+	})
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
 }
 

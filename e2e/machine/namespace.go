@@ -66,7 +66,8 @@ const (
 // Filter applies rules of nft(8), separated by semicolons, to packets. It replaces the rules at this hook.
 func (n Namespace) Filter(at Hook, rules string) {
 	n.t.Helper()
-	text := fmt.Sprintf("table inet sheaf_%[1]s\ndelete table inet sheaf_%[1]s\ntable inet sheaf_%[1]s {\n chain c {\n type filter hook %[1]s priority 0\n %[2]s\n }\n}\n",
+	text := fmt.Sprintf(
+		"table inet sheaf_%[1]s\ndelete table inet sheaf_%[1]s\ntable inet sheaf_%[1]s {\n chain c {\n type filter hook %[1]s priority 0\n %[2]s\n }\n}\n",
 		at, strings.ReplaceAll(rules, "; ", "\n "))
 	nft := n.Command("nft", "-f", "-")
 	nft.Stdin = strings.NewReader(text)

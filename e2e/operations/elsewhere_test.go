@@ -38,7 +38,8 @@ func furnish(s *site, car string) {
 		return image
 	}
 	// As in -resize 100x100 -path /thumbs /photos/*.jpg, where the program itself expands the pattern.
-	s.world.put(s.t, "dpokidov/imagemagick:7", program(`[ "$1 $2 $3" = "-resize 100x100 -path" ]; for f in $5; do head -c 100 $f > $4/${f##*/}; done`))
+	s.world.put(s.t, "dpokidov/imagemagick:7",
+		program(`[ "$1 $2 $3" = "-resize 100x100 -path" ]; for f in $5; do head -c 100 $f > $4/${f##*/}; done`))
 	s.world.put(s.t, "team/loader:3", program(`[ -n "$PGPASSWORD" ]; cat /secrets/key.pem > /dev/null; echo loaded`))
 	s.world.others["registry.example"] = closed("team:drowssap", s.world.handler)
 	s.world.others["data.example.org"] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -46,10 +47,12 @@ func furnish(s *site, car string) {
 			http.NotFound(w, r)
 			return
 		}
-		http.ServeContent(w, r, "2024.tar.gz", time.Unix(1700000000, 0), bytes.NewReader(archive(s.t, "north/a.csv", "south/b.csv", "south/readme.txt")))
+		http.ServeContent(w, r, "2024.tar.gz", time.Unix(1700000000, 0),
+			bytes.NewReader(archive(s.t, "north/a.csv", "south/b.csv", "south/readme.txt")))
 	})
 	s.world.others["ipfs.example.org"] = blocks(car)
-	s.write("splitting/srv/images/align.tar", string(ociArchive(s.t, program(`[ $1 = --shard-file ]; cat $SHEAF_SHARD_FILE > /sam/$SHEAF_PARTITION_INDEX`))))
+	s.write("splitting/srv/images/align.tar",
+		string(ociArchive(s.t, program(`[ $1 = --shard-file ]; cat $SHEAF_SHARD_FILE > /sam/$SHEAF_PARTITION_INDEX`))))
 	serveBuckets(s, map[string][]string{"photos": {"2024/may/a.jpg", "2024/may/b.jpg", "2024/june/c.jpg"}, "results": nil, "texts": nil})
 }
 
@@ -190,7 +193,8 @@ func serveBuckets(s *site, buckets map[string][]string) {
 			s.t.Fatal(err)
 		}
 		for _, o := range objects {
-			if _, err := client.PutObject(s.t.Context(), bucket, o, strings.NewReader(o), int64(len(o)), minio.PutObjectOptions{}); err != nil {
+			if _, err := client.PutObject(s.t.Context(), bucket, o, strings.NewReader(o), int64(len(o)),
+				minio.PutObjectOptions{}); err != nil {
 				s.t.Fatal(err)
 			}
 		}

@@ -79,22 +79,25 @@ func eventually(s *site, command string, good func(out string) bool) {
 // servers waits until the cluster has exactly these servers, all alive, and each considers itself a server.
 func servers(s *site, names ...string) {
 	s.t.Helper()
-	eventually(s, "agent operator raft list-peers -t '{{range .}}{{.id}} {{.name}} {{.alive}}\n{{end}}' | sort -k 2", func(out string) bool {
-		want := ""
-		for _, name := range names {
-			id, err := os.ReadFile(s.path(name + "/var/lib/sheaf/server/id"))
-			if err != nil {
-				return false // it has only just started
+	eventually(s, "agent operator raft list-peers -t '{{range .}}{{.id}} {{.name}} {{.alive}}\n{{end}}' | sort -k 2",
+		func(out string) bool {
+			want := ""
+			for _, name := range names {
+				id, err := os.ReadFile(s.path(name + "/var/lib/sheaf/server/id"))
+				if err != nil {
+					return false // it has only just started
+				}
+				want += strings.TrimSpace(string(id)) + " " + name + " true\n"
 			}
-			want += strings.TrimSpace(string(id)) + " " + name + " true\n"
-		}
-		return out+"\n" == want
-	})
+			return out+"\n" == want
+		})
 }
 
 func foundedByThree(s *site) {
 	servers(s, "server-1", "server-2", "server-3")
-	eventually(s, "agent operator raft list-peers -t '{{range .}}{{.voter}} {{end}}'", func(out string) bool { return out == "true true true" })
+	eventually(s, "agent operator raft list-peers -t '{{range .}}{{.voter}} {{end}}'", func(out string) bool {
+		return out == "true true true"
+	})
 	if out, err := s.try(desk, "agent acl bootstrap"); err == nil {
 		s.t.Errorf("the first token can be made twice: %s", out)
 	}
@@ -219,7 +222,9 @@ func newCertificates(s *site) {
 }
 
 func oneGossipKey(s *site) {
-	eventually(s, "agent operator keyring list -t '{{len .keys}} {{(index .keys 0).primary}}'", func(out string) bool { return out == "1 5" })
+	eventually(s, "agent operator keyring list -t '{{len .keys}} {{(index .keys 0).primary}}'", func(out string) bool {
+		return out == "1 5"
+	})
 }
 
 func secretsUseNewKey(s *site) {
@@ -278,7 +283,8 @@ func loseTwo(s *site) {
 
 func nothingWasLost(s *site) {
 	servers(s, "server-2", "server-3", "server-4")
-	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list, " succeeded") != 2 {
+	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list,
+		" succeeded") != 2 {
 		s.t.Errorf("after the loss the runs are %s", list)
 	}
 	s.run(desk, "agent job run hello.hcl -o once-more")
@@ -294,7 +300,8 @@ func loseAll(s *site) {
 
 func runsAreBack(s *site) {
 	servers(s, "server-2", "server-3", "server-4")
-	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list, "hello-") == 0 {
+	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list,
+		"hello-") == 0 {
 		s.t.Errorf("after the restore the runs are %q", list)
 	}
 }

@@ -60,15 +60,19 @@ var around = map[string]page{
 				await 'agent job results -o /tmp/sums summary 2>/dev/null && grep "one.txt 5" /tmp/sums/outputs/summary/all.txt || { rm -rf /tmp/sums; false; }'
 				agent job list | grep counts`,
 		}},
-	"acl":      {after: map[string]string{"Policies": "agent acl token list | grep -w ci", "Namespaces": "agent -namespace team-a job status job"}},
+	"acl": {after: map[string]string{"Policies": "agent acl token list | grep -w ci",
+		"Namespaces": "agent -namespace team-a job status job"}},
 	"bacalhau": {agent: "agent dev", after: map[string]string{"Coming from Bacalhau": "[ $(cat result/outputs/sums/*/* | wc -l) = 6 ]"}},
 	"devices":  {agent: "agent dev"},
 	"drivers": {example: true, swap: func(s *site) [2]string {
-		return [2]string{"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae", strings.Fields(s.run("drivers", "sha256sum example"))[0]}
+		return [2]string{"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae",
+			strings.Fields(s.run("drivers", "sha256sum example"))[0]}
 	}},
-	"install":  {after: map[string]string{"A single machine": "[ $(wc -l < ~/result/outputs/counts/lines) = 25 ]"}},
-	"secrets":  {agent: "agent dev", before: map[string]string{"Secrets": "PASSWORD=drowssap; export PASSWORD"}},
-	"security": {before: map[string]string{"HTTPS": "export SHEAF_ADDR=https://10.0.0.1:7610 SHEAF_CACERT=ca.pem; (umask 077; mkdir -p ~/.config/sheaf; agent acl bootstrap -q > ~/.config/sheaf/token)"}},
+	"install": {after: map[string]string{"A single machine": "[ $(wc -l < ~/result/outputs/counts/lines) = 25 ]"}},
+	"secrets": {agent: "agent dev", before: map[string]string{"Secrets": "PASSWORD=drowssap; export PASSWORD"}},
+	"security": {before: map[string]string{
+		"HTTPS": "export SHEAF_ADDR=https://10.0.0.1:7610 SHEAF_CACERT=ca.pem; (umask 077; mkdir -p ~/.config/sheaf; agent acl bootstrap -q > ~/.config/sheaf/token)",
+	}},
 }
 
 // builds are the programs that machines get: the Go package to build, by machine and path.

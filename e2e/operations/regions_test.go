@@ -52,7 +52,8 @@ job "gated" {
 
 // by makes a command use the agent of a region, with the token in a file.
 func by(region, token, command string) string {
-	return fmt.Sprintf("(cd ~/regions; export SHEAF_ADDR=https://%s:7610 SHEAF_CACERT=%s/ca.pem SHEAF_TOKEN=$(cat %s); %s)", regionMachines[region].address, region, token, command)
+	return fmt.Sprintf("(cd ~/regions; export SHEAF_ADDR=https://%s:7610 SHEAF_CACERT=%s/ca.pem SHEAF_TOKEN=$(cat %s); %s)",
+		regionMachines[region].address, region, token, command)
 }
 
 // workInBoth finishes a run in each cluster, and begins another one that is under way while they are connected.
@@ -65,7 +66,9 @@ func workInBoth(s *site) {
 		}
 		s.run(desk, by(region, own, "agent job run -name earlier -exec -- echo earlier in "+region))
 		s.run(desk, by(region, own, "agent job run -detach gated.hcl"))
-		eventually(s, by(region, own, "agent job status gated -t '{{.status}} {{.partitions.succeeded}}'"), func(out string) bool { return out == "running 10" })
+		eventually(s, by(region, own, "agent job status gated -t '{{.status}} {{.partitions.succeeded}}'"), func(out string) bool {
+			return out == "running 10"
+		})
 	}
 }
 
@@ -73,7 +76,8 @@ func workInBoth(s *site) {
 // failure of a partition.
 func nothingLostInBoth(s *site) {
 	for region, m := range regionMachines {
-		if status := s.run(desk, by(region, region+"/token", "agent job status gated -t '{{.status}}'")); strings.TrimSpace(status) != "running" {
+		if status := s.run(desk,
+			by(region, region+"/token", "agent job status gated -t '{{.status}}'")); strings.TrimSpace(status) != "running" {
 			s.t.Errorf("after the regions were connected, the run in %s is %s", region, status)
 		}
 		s.run(m.name, "touch /srv/go")
@@ -93,10 +97,12 @@ func nothingLostInBoth(s *site) {
 			if here == region {
 				continue
 			}
-			if out := s.run(desk, by(here, "token", "agent job logs earlier -region "+region)); !strings.Contains(out, "earlier in "+region) {
+			if out := s.run(desk, by(here, "token", "agent job logs earlier -region "+region)); !strings.Contains(out,
+				"earlier in "+region) {
 				s.t.Errorf("the log of the finished run in %s is, read from %s, %q", region, here, out)
 			}
-			if out := s.run(desk, by(here, "token", "agent partition list gated -t '{{range .}}{{.failures}}{{end}}' -region "+region)); strings.Trim(out, "0\n") != "" {
+			if out := s.run(desk, by(here, "token",
+				"agent partition list gated -t '{{range .}}{{.failures}}{{end}}' -region "+region)); strings.Trim(out, "0\n") != "" {
 				s.t.Errorf("the partitions of the run in %s have failed: %s", region, out)
 			}
 		}

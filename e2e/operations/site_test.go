@@ -73,7 +73,8 @@ func newSite(t *testing.T, machines []machine) *site {
 // start starts the process that holds everything, and waits until it has created the machines.
 func (s *site) start(cmd *exec.Cmd) {
 	s.t.Helper()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET |
+		syscall.CLONE_NEWUTS}
 	hold, err := cmd.StdinPipe() // closes when this process ends, for whatever reason
 	if err != nil {
 		s.t.Fatal(err)

@@ -79,7 +79,8 @@ type result struct {
 }
 
 func (r result) String() string {
-	return fmt.Sprintf("  failed: %v\n  printed: %.2000q\n  files: %.2000q\n  %s", r.failed, strings.Join(r.printed, ""), strings.Join(r.files, ""), strings.ReplaceAll(r.errors, "\n", "\n  "))
+	return fmt.Sprintf("  failed: %v\n  printed: %.2000q\n  files: %.2000q\n  %s",
+		r.failed, strings.Join(r.printed, ""), strings.Join(r.files, ""), strings.ReplaceAll(r.errors, "\n", "\n  "))
 }
 
 // logs are files with what tasks printed: of sbatch, of hq, and of the agent with -o.
@@ -92,7 +93,8 @@ func run(t *testing.T, command string) result {
 	if err := os.CopyFS(dir, os.DirFS("testdata/folder")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "flaky"), fmt.Appendf(nil, "#!/bin/sh\nmkdir %s-$1 2> /dev/null && exit 1\necho $1 works\n", tried), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "flaky"), fmt.Appendf(nil, "#!/bin/sh\nmkdir %s-$1 2> /dev/null && exit 1\necho $1 works\n",
+		tried), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	before := filesIn(t, dir)

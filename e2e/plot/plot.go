@@ -47,7 +47,8 @@ type Panel struct {
 func SVG(panels []Panel) []byte {
 	var b bytes.Buffer
 	width, height := left+apart*float64(len(panels))-30, top+panelHeight+below
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" font-family="sans-serif" font-size="11">`+"\n", width, height)
+	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" font-family="sans-serif" font-size="11">`+"\n", width,
+		height)
 	fmt.Fprintf(&b, `<rect width="%.0f" height="%.0f" fill="#fff"/>`+"\n", width, height)
 	named := map[string]string{}
 	x := left
@@ -57,7 +58,8 @@ func SVG(panels []Panel) []byte {
 				continue
 			}
 			named[l.Name] = colours[len(named)%len(colours)]
-			fmt.Fprintf(&b, `<rect x="%.0f" y="12" width="10" height="10" fill="%s"/><text x="%.0f" y="21">%s</text>`+"\n", x, named[l.Name], x+15, html.EscapeString(l.Name))
+			fmt.Fprintf(&b, `<rect x="%.0f" y="12" width="10" height="10" fill="%s"/><text x="%.0f" y="21">%s</text>`+"\n", x,
+				named[l.Name], x+15, html.EscapeString(l.Name))
 			x += 35 + letter*float64(len(l.Name))
 		}
 		p.draw(&b, left+apart*float64(i), named)
@@ -69,7 +71,8 @@ func SVG(panels []Panel) []byte {
 func (p *Panel) draw(b *bytes.Buffer, x0 float64, named map[string]string) {
 	fmt.Fprintf(b, `<path d="M%.0f %.0fV%.0fH%.0f" fill="none" stroke="#444"/>`+"\n", x0, top, top+panelHeight, x0+panelWidth)
 	fmt.Fprintf(b, `<text x="%.0f" y="%.0f" font-weight="bold">%s</text>`+"\n", x0, top-8, html.EscapeString(p.Title))
-	fmt.Fprintf(b, `<text x="%.0f" y="%.0f" text-anchor="middle">%s</text>`+"\n", x0+panelWidth/2, top+panelHeight+34, html.EscapeString(p.Below))
+	fmt.Fprintf(b, `<text x="%.0f" y="%.0f" text-anchor="middle">%s</text>`+"\n", x0+panelWidth/2, top+panelHeight+34,
+		html.EscapeString(p.Below))
 	x := func(v float64) float64 { return x0 + panelWidth*p.X.share(v) }
 	y := func(v float64) float64 { return top + panelHeight*(1-p.Y.share(v)) }
 	for _, v := range p.X.Ticks {

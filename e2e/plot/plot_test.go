@@ -16,7 +16,8 @@ func TestSVG(t *testing.T) {
 	linear := Scale{From: 0, To: 10, Ticks: []float64{0, 10}}
 	got := SVG([]Panel{
 		{Title: "<up>", X: linear, Y: linear, Lines: []Line{{"a & b", [][2]float64{{0, 0}, {5, 5}, {20, -3}}}}, Level: 5},
-		{Title: "again", X: linear, Y: Scale{From: 1, To: 100, Log: true}, Lines: []Line{{"a & b", [][2]float64{{0, 1}, {10, 10}}}, {"c", [][2]float64{{0, 0}, {1, 1}}}}},
+		{Title: "again", X: linear, Y: Scale{From: 1, To: 100, Log: true},
+			Lines: []Line{{"a & b", [][2]float64{{0, 1}, {10, 10}}}, {"c", [][2]float64{{0, 0}, {1, 1}}}}},
 	})
 	for d := xml.NewDecoder(bytes.NewReader(got)); ; {
 		if _, err := d.Token(); errors.Is(err, io.EOF) {
@@ -45,7 +46,8 @@ func TestDecades(t *testing.T) {
 		{[]float64{0, 100}, []float64{100, 1000}},
 		{nil, []float64{1, 10}},
 	} {
-		if got := Decades(c.values); !slices.Equal(got.Ticks, c.ticks) || !got.Log || got.From != c.ticks[0] || got.To != c.ticks[len(c.ticks)-1] {
+		if got := Decades(c.values); !slices.Equal(got.Ticks, c.ticks) || !got.Log || got.From != c.ticks[0] ||
+			got.To != c.ticks[len(c.ticks)-1] {
 			t.Errorf("for %v: %+v, want ticks %v", c.values, got, c.ticks)
 		}
 	}

@@ -27,7 +27,8 @@ func TestPowerLoss(t *testing.T) {
 			}
 			w.check(true)
 			n := w.tally(false)
-			t.Logf("power failures: %d; acknowledged: %d runs, %d outputs, %d results, %d publications", rounds, n.runs, n.outputs, n.results, n.published)
+			t.Logf("power failures: %d; acknowledged: %d runs, %d outputs, %d results, %d publications",
+				rounds, n.runs, n.outputs, n.results, n.published)
 		})
 	}
 }

@@ -34,7 +34,9 @@ func withoutAuthority(f *federation, t *testing.T) {
 			}); err != nil {
 				t.Errorf("from %s, a global token may not read runs in region %q: %v", from.name, region, err)
 			}
-			if _, err := demand(func(ctx context.Context) (sheaf.RunStub, error) { return c.Stop(ctx, "none") }); sheaf.ClassOf(err) != sheaf.Denied && sheaf.ClassOf(err) != sheaf.NotFound {
+			if _, err := demand(func(ctx context.Context) (sheaf.RunStub, error) {
+				return c.Stop(ctx, "none")
+			}); sheaf.ClassOf(err) != sheaf.Denied && sheaf.ClassOf(err) != sheaf.NotFound {
 				t.Errorf("from %s, a global token that may only read stops a run in region %q: %v", from.name, region, err)
 			}
 			if _, err := demand(from.clients[0].client(region, f.root).ACLAuthority); err != nil {
@@ -48,7 +50,8 @@ func withoutAuthority(f *federation, t *testing.T) {
 		if took := time.Since(began); sheaf.ClassOf(err) != sheaf.Unavailable || took > noticed {
 			t.Errorf("a policy written in %s without the authoritative region is answered after %s: %v", from.name, took, err)
 		}
-		if _, err := from.clients[0].client("", from.token).CreateToken(ctx, api.TokenRequest{Name: "local", Type: sheaf.TokenManagement}); err != nil {
+		if _, err := from.clients[0].client("", from.token).CreateToken(ctx,
+			api.TokenRequest{Name: "local", Type: sheaf.TokenManagement}); err != nil {
 			t.Errorf("create a local token in %s: %v", from.name, err)
 		}
 	}

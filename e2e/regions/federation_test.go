@@ -59,7 +59,8 @@ func begin(t *testing.T) *federation {
 			}
 		}
 		trial.Write(t, filepath.Join(r.dir, "regions.pem"), others)
-		block := fmt.Sprintf("federation {\n  name          = %q\n  authoritative = \"us\"\n  join          = [%s]\n  ca            = %q\n  key_file      = %q\n}\n",
+		block := fmt.Sprintf(
+			"federation {\n  name          = %q\n  authoritative = \"us\"\n  join          = [%s]\n  ca            = %q\n  key_file      = %q\n}\n",
 			r.name, strings.Join(join, ", "), filepath.Join(r.dir, "regions.pem"), key)
 		starting.Go(func() {
 			r.start(block)
@@ -72,7 +73,8 @@ func begin(t *testing.T) *federation {
 	}
 	f.connected()
 	made, err := demand(func(ctx context.Context) (api.NewToken, error) {
-		return f.us.leader().client("", f.us.token).CreateToken(ctx, api.TokenRequest{Name: "root", Type: sheaf.TokenManagement, Global: true})
+		return f.us.leader().client("", f.us.token).CreateToken(ctx,
+			api.TokenRequest{Name: "root", Type: sheaf.TokenManagement, Global: true})
 	})
 	if err != nil || len(made.Missing) > 0 {
 		t.Fatalf("create a global token: %v, not known in %v", err, made.Missing)

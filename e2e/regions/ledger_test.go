@@ -201,7 +201,8 @@ func (l *ledger) check(by *region) (executions int) {
 	}
 	for i := range min(len(lines), len(want)) {
 		if index, _, _ := strings.Cut(lines[i], " "); index != strconv.Itoa(want[i]) || times[lines[i]] != 1 {
-			l.t.Fatalf("line %d of the book of %s is %q, want partition %d; it was executed %d times", i, l.run, lines[i], want[i], times[lines[i]])
+			l.t.Fatalf("line %d of the book of %s is %q, want partition %d; it was executed %d times",
+				i, l.run, lines[i], want[i], times[lines[i]])
 		}
 	}
 	return executions

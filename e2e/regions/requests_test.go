@@ -150,13 +150,15 @@ func restored(f *federation, t *testing.T) {
 		t.Fatal(err)
 	}
 	put(after)
-	if _, err := c.RestoreSnapshot(ctx, bytes.NewReader(saved.Bytes()[:saved.Len()-1]), false); sheaf.ClassOf(err) != sheaf.Invalid || !has(after) {
+	if _, err := c.RestoreSnapshot(ctx, bytes.NewReader(saved.Bytes()[:saved.Len()-1]), false); sheaf.ClassOf(err) != sheaf.Invalid ||
+		!has(after) {
 		t.Errorf("a snapshot without its last byte is answered %v, and the state is the same: %v", err, has(after))
 	}
 	if _, err := c.RestoreSnapshot(ctx, &saved, false); err != nil {
 		t.Fatal(err)
 	}
 	if !has(before) || has(after) {
-		t.Errorf("after the snapshot was restored, there is a secret from before it: %v, and one from after it: %v", has(before), has(after))
+		t.Errorf("after the snapshot was restored, there is a secret from before it: %v, and one from after it: %v",
+			has(before), has(after))
 	}
 }

@@ -71,7 +71,8 @@ type choices struct {
 func (f *federation) choices(t *testing.T) choices {
 	t.Helper()
 	begin := func(choice string) *ledger { return f.newLedger(t, "silent-"+choice, f.us, share(), choice) }
-	c := choices{f, t, begin(sheaf.UnreachableFail), begin(sheaf.UnreachableSkip), begin(sheaf.UnreachableMove), begin(sheaf.UnreachableWait)}
+	c := choices{f, t, begin(sheaf.UnreachableFail), begin(sheaf.UnreachableSkip), begin(sheaf.UnreachableMove),
+		begin(sheaf.UnreachableWait)}
 	for _, l := range c.all() {
 		l.midway()
 	}
@@ -89,7 +90,8 @@ func (c choices) whileSilent(cut time.Time) {
 	if s := c.fails.ended(); s.Status != sheaf.RunFailed || time.Since(cut) < grace {
 		c.t.Errorf("with fail, the run ended after %s as %+v", time.Since(cut), s)
 	}
-	if s := c.skips.ended(); s.Status != sheaf.RunSucceeded || s.Partitions.Failed < held || s.Partitions.Succeeded+s.Partitions.Failed != c.skips.size {
+	if s := c.skips.ended(); s.Status != sheaf.RunSucceeded || s.Partitions.Failed < held ||
+		s.Partitions.Succeeded+s.Partitions.Failed != c.skips.size {
 		c.t.Errorf("with skip, the run ended as %+v", s)
 	}
 	if n := c.moves.whole(c.f.ap); n < c.moves.size+held {

@@ -66,14 +66,17 @@ job "spread" {
 			t.Errorf("region %s has standing jobs %+v (%v)", r.name, jobs, err)
 		}
 		runs, err := demand(func(ctx context.Context) ([]sheaf.RunStub, error) {
-			runs, _, err := c.Runs(ctx, api.Read{Params: map[string][]string{"filter": {fmt.Sprintf(`name == "spread" && id != %q`, run.ID)}}})
+			runs, _, err := c.Runs(ctx,
+				api.Read{Params: map[string][]string{"filter": {fmt.Sprintf(`name == "spread" && id != %q`, run.ID)}}})
 			return runs, err
 		})
 		if err != nil || len(runs) > 0 {
 			t.Errorf("region %s has other runs of the job: %+v (%v)", r.name, runs, err)
 		}
 	}
-	if _, err := demand(func(ctx context.Context) (struct{}, error) { return struct{}{}, far.DeleteStanding(ctx, "", "spread") }); err != nil {
+	if _, err := demand(func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, far.DeleteStanding(ctx, "", "spread")
+	}); err != nil {
 		t.Error(err)
 	}
 	server.SetClock(0)

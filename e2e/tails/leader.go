@@ -134,7 +134,8 @@ func (w *world) running() (list []straggler.Running, under, doubles int, extra f
 				Age: time.Duration(w.now-a.began) * time.Millisecond, Doubled: len(w.tasks[a.task].attempts) > 1}
 			for _, other := range w.tasks[a.task].attempts {
 				if other.spare && other.began >= 0 {
-					x.Second = straggler.Second{Node: w.list[other.node].ID, Age: time.Duration(w.now-other.began) * time.Millisecond, Tried: w.tasks[a.task].tried}
+					x.Second = straggler.Second{Node: w.list[other.node].ID, Age: time.Duration(w.now-other.began) * time.Millisecond,
+						Tried: w.tasks[a.task].tried}
 				}
 			}
 			list = append(list, x)
@@ -156,7 +157,8 @@ func (w *world) forTails() (list []straggler.Node) {
 	for i := range w.nodes {
 		n := &w.nodes[i]
 		assigned := len(n.running) + len(n.queued)
-		list = append(list, straggler.Node{ID: w.list[i].ID, Able: true, Slots: w.slots, Assigned: assigned, Load: float64(assigned) / float64(w.slots)})
+		list = append(list,
+			straggler.Node{ID: w.list[i].ID, Able: true, Slots: w.slots, Assigned: assigned, Load: float64(assigned) / float64(w.slots)})
 	}
 	return list
 }

@@ -42,7 +42,9 @@ var loads = []load{
 		}
 		return 1000 * slow * (0.8 + 0.4*r.Float64())
 	}, nil},
-	{"by size", func(r *rand.Rand, _ int) float64 { return 1000 * (0.8 + 0.4*r.Float64()) }, func(r *rand.Rand) float64 { return math.Exp(r.NormFloat64()) }},
+	{"by size", func(r *rand.Rand, _ int) float64 { return 1000 * (0.8 + 0.4*r.Float64()) }, func(r *rand.Rand) float64 {
+		return math.Exp(r.NormFloat64())
+	}},
 }
 
 // measures names the measures against tails.
@@ -60,7 +62,8 @@ func main() {
 
 func run(out io.Writer, seeds int, plot string) error {
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "LOAD\tMEASURES\tTIMES THE IDEAL\tWORST\tIN VAIN\tWORST\tSIDE BY SIDE\tWORST\tIN ALL\tWORST\tBACKUPS\tFIRST\tGIVEN UP\tTAKEN BACK\tETA RIGHT AT 25 %\t50 %\t75 %\t90 %\tITS RANGE")
+	fmt.Fprintln(t,
+		"LOAD\tMEASURES\tTIMES THE IDEAL\tWORST\tIN VAIN\tWORST\tSIDE BY SIDE\tWORST\tIN ALL\tWORST\tBACKUPS\tFIRST\tGIVEN UP\tTAKEN BACK\tETA RIGHT AT 25 %\t50 %\t75 %\t90 %\tITS RANGE")
 	for _, l := range loads {
 		var all [][]outcome
 		for m := range measures {
@@ -120,7 +123,8 @@ func row(list []outcome) string {
 	vain, most := middle(list, (*outcome).inVain)
 	side, sideMost := middle(list, (*outcome).side)
 	all, allMost := middle(list, (*outcome).inAll)
-	s := fmt.Sprintf("%.3f\t%.3f\t%.1f %%\t%.1f %%\t%.2f %%\t%.2f %%\t%.3f\t%.3f\t%.0f\t%.0f\t%.0f\t%.0f", ratio, worst, vain*100, most*100, side*100, sideMost*100, all, allMost, made, won, given, taken)
+	s := fmt.Sprintf("%.3f\t%.3f\t%.1f %%\t%.1f %%\t%.2f %%\t%.2f %%\t%.3f\t%.3f\t%.0f\t%.0f\t%.0f\t%.0f",
+		ratio, worst, vain*100, most*100, side*100, sideMost*100, all, allMost, made, won, given, taken)
 	for _, share := range etaAt {
 		s += fmt.Sprintf("\t%.0f %%", counts[share]/n*100)
 	}

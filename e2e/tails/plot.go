@@ -16,7 +16,8 @@ func draw(all [][]outcome) []byte {
 
 // busy plots the number of busy slots over the time of the first simulation, relative to the ideal schedule.
 func busy(all [][]outcome) plot.Panel {
-	p := plot.Panel{Title: "Busy slots, seed 1", Below: "time, in times of the ideal schedule", Y: plot.Scale{To: nodes, Ticks: []float64{0, nodes / 2, nodes}}}
+	p := plot.Panel{Title: "Busy slots, seed 1", Below: "time, in times of the ideal schedule",
+		Y: plot.Scale{To: nodes, Ticks: []float64{0, nodes / 2, nodes}}}
 	for m := range all {
 		p.X.To = max(p.X.To, min(all[m][0].ratio(), mostShown))
 	}

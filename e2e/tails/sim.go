@@ -133,7 +133,8 @@ func simulate(s setup) outcome {
 	}
 	for i := range w.nodes {
 		n := &sheaf.Node{ID: sheaf.NodeID(fmt.Sprintf("n%03d", i)), Session: 1, Status: sheaf.NodeReady, Eligible: true, Datacenter: "dc1",
-			Resources: sheaf.Resources{CPU: 1 << 20, Memory: 1 << 40, Disk: 1 << 40, Pids: 1 << 20}, Drivers: []sheaf.NodeDriver{{Name: "mock", Healthy: true}}}
+			Resources: sheaf.Resources{CPU: 1 << 20, Memory: 1 << 40, Disk: 1 << 40, Pids: 1 << 20},
+			Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}}}
 		w.list = append(w.list, scheduler.Node{Node: n, Joined: true, Slots: s.slots})
 	}
 	w.sizes()

@@ -25,7 +25,8 @@ func TestTarget(t *testing.T) {
 		for i := range list {
 			o := &list[i]
 			if o.backups > 0 != (m == backups) || o.ratio() < 1 || len(o.etas) == 0 {
-				t.Errorf("with %s, simulation %d: %d backups, %.3f times the ideal, %d ETAs", measures[m], i+1, o.backups, o.ratio(), len(o.etas))
+				t.Errorf("with %s, simulation %d: %d backups, %.3f times the ideal, %d ETAs",
+					measures[m], i+1, o.backups, o.ratio(), len(o.etas))
 			}
 		}
 	}
@@ -34,7 +35,8 @@ func TestTarget(t *testing.T) {
 	_, inAll := middle(all[backups], (*outcome).inAll)
 	_, extra := middle(all[backups], (*outcome).side)
 	if with > atMost || extra > atMostTwo || inAll > 1+atMostTwo || with > without {
-		t.Errorf("%.3f times the ideal schedule with %.1f %% of the work done twice and %.3f times the work in all, %.3f without backups", with, extra*100, inAll, without)
+		t.Errorf("%.3f times the ideal schedule with %.1f %% of the work done twice and %.3f times the work in all, %.3f without backups",
+			with, extra*100, inAll, without)
 	}
 	for d := xml.NewDecoder(bytes.NewReader(draw(all))); ; {
 		if _, err := d.Token(); errors.Is(err, io.EOF) {

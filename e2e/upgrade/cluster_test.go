@@ -103,7 +103,8 @@ func (c *cluster) offline(program string, args ...string) string {
 // agent creates a server with additional lines in its server block, or a client if the name says so.
 func (c *cluster) agent(name, server string) *agent {
 	c.t.Helper()
-	a := &agent{t: c.t, c: c, name: name, dir: filepath.Join(c.dir, name), file: filepath.Join(c.dir, name+".hcl"), log: filepath.Join(c.dir, name+".log"), server: strings.HasPrefix(name, "server")}
+	a := &agent{t: c.t, c: c, name: name, dir: filepath.Join(c.dir, name), file: filepath.Join(c.dir, name+".hcl"),
+		log: filepath.Join(c.dir, name+".log"), server: strings.HasPrefix(name, "server")}
 	var ports [3]int
 	for i := range ports {
 		var err error
@@ -288,7 +289,8 @@ func someone[T any](c *cluster, question func(context.Context, *agent) (T, error
 				return answer, nil
 			}
 			err = fmt.Errorf("%s: %w", a.name, err)
-			if class := sheaf.ClassOf(err); class == sheaf.NotFound || class == sheaf.Denied || class == sheaf.Invalid || class == sheaf.Conflict {
+			if class := sheaf.ClassOf(err); class == sheaf.NotFound || class == sheaf.Denied || class == sheaf.Invalid ||
+				class == sheaf.Conflict {
 				return answer, err
 			}
 		}

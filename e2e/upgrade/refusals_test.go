@@ -111,7 +111,8 @@ func newcomerRefused(c *cluster) {
 	leader := c.leader()
 	trial.Await(c.t, "the leader refuses the old server", func() bool {
 		b, err := os.ReadFile(leader.log)
-		return err == nil && strings.Contains(string(b), "refusing a new server: upgrade it") && strings.Contains(string(b), "server=server-late")
+		return err == nil && strings.Contains(string(b), "refusing a new server: upgrade it") &&
+			strings.Contains(string(b), "server=server-late")
 	})
 	if at := c.serverOf(func(p api.Server) bool { return p.Name == s.name }); at != nil {
 		c.t.Errorf("%s was taken in", s.name)

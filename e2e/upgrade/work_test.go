@@ -271,7 +271,8 @@ func (w *work) same(run string, kind int, read func(run string) (map[string]stri
 			want["book/book"] += page(i)
 		}
 	case 1:
-		want["lines/lines"], want["sum/sum"] = strings.Repeat(fmt.Sprintln(pages), kinds[kind].partitions), fmt.Sprintln(kinds[kind].partitions*pages)
+		want["lines/lines"], want["sum/sum"] = strings.Repeat(fmt.Sprintln(pages), kinds[kind].partitions),
+			fmt.Sprintln(kinds[kind].partitions*pages)
 	default:
 		return true // it has no outputs
 	}

@@ -63,7 +63,8 @@ func image(ctx context.Context) (string, error) {
 	fmt.Fprintln(os.Stderr, "making a virtual machine for the cache; this takes minutes")
 	made := filepath.Join(work, "image")
 	// Mounts below the root disk must end with the script, or a deletion of the folder would reach this host's files.
-	cmd := exec.CommandContext(ctx, "unshare", "--mount", "bash", "-c", makeDisks, "image.sh", made, filepath.Join(cache, "packages"), guest)
+	cmd := exec.CommandContext(ctx, "unshare", "--mount", "bash", "-c", makeDisks, "image.sh", made, filepath.Join(cache, "packages"),
+		guest)
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("make the machine's disks: %w", err)
@@ -78,7 +79,8 @@ func image(ctx context.Context) (string, error) {
 // under emulation.
 func bootOnce(ctx context.Context, dir string) error {
 	for _, disk := range []string{"root", "swap"} {
-		cmd := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", disk+".img", filepath.Join(dir, disk+".qcow2"))
+		cmd := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", disk+".img",
+			filepath.Join(dir, disk+".qcow2"))
 		if said, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("qemu-img: %w\n%s", err, said)
 		}

@@ -38,7 +38,8 @@ func (m *Machine) Test(ctx context.Context, out io.Writer, properties []string, 
 	}
 	defer func() { _ = os.RemoveAll(work) }()
 	binary := filepath.Join(work, "tests")
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-s -w", "-o", binary, module+pkg)
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-s -w", "-o", binary,
+		module+pkg)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("build the tests of %s: %w\n%s", pkg, err, said)
@@ -54,7 +55,8 @@ func (m *Machine) Test(ctx context.Context, out io.Writer, properties []string, 
 	if err := m.copyTestdata(ctx, pkg, dir); err != nil {
 		return 0, err
 	}
-	properties = append([]string{"Delegate=yes", "WorkingDirectory=" + dir, "Environment=" + drivertest.ProgramsVariable + "=" + programs}, properties...)
+	properties = append([]string{"Delegate=yes", "WorkingDirectory=" + dir, "Environment=" + drivertest.ProgramsVariable + "=" + programs},
+		properties...)
 	return m.RunUnit(out, properties, append([]string{"/bin/sh", "-c", enterLeaf, "sh", inMachine}, flags...)...)
 }
 

@@ -39,7 +39,8 @@ func TestContainerd(t *testing.T) {
 			n := &node{t, startMachine(t)}
 			if version != "1.6" {
 				for _, program := range []string{"containerd", "containerd-shim-runc-v2"} { // they precede Debian's in PATH
-					if err := n.m.Copy(filepath.Join("../../bin/tools", "containerd-"+version, program), "/usr/local/bin/"+program); err != nil {
+					if err := n.m.Copy(filepath.Join("../../bin/tools", "containerd-"+version, program),
+						"/usr/local/bin/"+program); err != nil {
 						t.Fatal(err)
 					}
 				}

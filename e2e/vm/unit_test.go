@@ -212,7 +212,9 @@ job "gated" {
 		}
 	}
 	// Another attempt would have written another number.
-	if got := n.sh("agent job results -o /root/result/container container >&2; cat /root/result/container/outputs/out/0"); !strings.HasSuffix(got, "0.1") {
+	if got := n.sh(
+		"agent job results -o /root/result/container container >&2; cat /root/result/container/outputs/out/0"); !strings.HasSuffix(got,
+		"0.1") {
 		n.t.Errorf("the container's output is %q, want that of its first attempt", got)
 	}
 }

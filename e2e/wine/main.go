@@ -45,7 +45,8 @@ func run(ctx context.Context, agent string) error {
 	defer os.RemoveAll(dir)
 	w := &world{dir: dir, program: filepath.Join(dir, "agent.exe")}
 	fmt.Println("building the program for Windows …")
-	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags", "-s -w -checklinkname=0", "-o", w.program, "./e2e/wine/agent")
+	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags", "-s -w -checklinkname=0", "-o",
+		w.program, "./e2e/wine/agent")
 	build.Env = append(os.Environ(), "GOOS=windows", "GOARCH=amd64", "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
@@ -64,7 +65,8 @@ func run(ctx context.Context, agent string) error {
 		out, code := w.command(ctx, s.args...)
 		fmt.Printf("%d  agent %s\n", code, strings.Join(s.args, " "))
 		if code != s.code || !strings.Contains(out, s.want) {
-			failed = append(failed, fmt.Errorf("agent %s: exit code %d, want %d with %q\n%s", strings.Join(s.args, " "), code, s.code, s.want, out))
+			failed = append(failed, fmt.Errorf("agent %s: exit code %d, want %d with %q\n%s",
+				strings.Join(s.args, " "), code, s.code, s.want, out))
 		}
 	}
 	for _, result := range []string{"run", "prefix/drive_c/" + long} {

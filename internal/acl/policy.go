@@ -50,7 +50,8 @@ var blocks = []string{"namespace", "node", "agent", "operator"}
 //	node { policy = "read" }
 func Parse(name string, src []byte) (*Policy, error) {
 	if len(src) > MaxRules {
-		return nil, sheaf.TooLarge.Errorf("policy %q has %d bytes", name, len(src)).WithField("rules").WithLimitf("%d bytes", MaxRules).WithHint("split it into several policies; a token can have many")
+		return nil, sheaf.TooLarge.Errorf("policy %q has %d bytes", name, len(src)).WithField("rules").WithLimitf("%d bytes", MaxRules).
+			WithHint("split it into several policies; a token can have many")
 	}
 	if i := bytes.IndexByte(src, 0); i >= 0 || !utf8.Valid(src) {
 		return nil, sheaf.Invalid.Errorf("policy %q is not valid UTF-8", name).WithField("rules")
@@ -88,7 +89,8 @@ func literal(name string, src []byte) error {
 		case t.Type == hclsyntax.TokenCBrace || t.Type == hclsyntax.TokenCBrack:
 			depth--
 		case !slices.Contains(allowed, t.Type):
-			return mistake(&t.Range, name, fmt.Sprintf("%.20q is not allowed in a policy", t.Bytes), `a policy consists of blocks, names and strings in double quotes, such as: namespace "team-*" { policy = "read" }`)
+			return mistake(&t.Range, name, fmt.Sprintf("%.20q is not allowed in a policy", t.Bytes),
+				`a policy consists of blocks, names and strings in double quotes, such as: namespace "team-*" { policy = "read" }`)
 		}
 	}
 	return nil
@@ -125,14 +127,16 @@ func read(name string, body *hclsyntax.Body) (*Policy, error) {
 		pattern := ""
 		if b.Type == "namespace" {
 			if len(b.Labels) != 1 {
-				return nil, mistake(&b.TypeRange, name, fmt.Sprintf("a namespace block has one label, this has %d", len(b.Labels)), `name the namespace, or a pattern: namespace "team-*" { … }`)
+				return nil, mistake(&b.TypeRange, name, fmt.Sprintf("a namespace block has one label, this has %d", len(b.Labels)),
+					`name the namespace, or a pattern: namespace "team-*" { … }`)
 			}
 			pattern = b.Labels[0]
 			if err := checkPattern(pattern); err != "" {
 				return nil, mistake(&b.LabelRanges[0], name, err, `names have [a-zA-Z0-9._-], and * stands for any of these`)
 			}
 		} else if len(b.Labels) > 0 {
-			return nil, mistake(&b.LabelRanges[0], name, fmt.Sprintf("block %s has no label", b.Type), fmt.Sprintf(`write %s { policy = "read" }`, b.Type))
+			return nil, mistake(&b.LabelRanges[0], name, fmt.Sprintf("block %s has no label", b.Type),
+				fmt.Sprintf(`write %s { policy = "read" }`, b.Type))
 		}
 		if key := b.Type + " " + pattern; seen[key] {
 			return nil, mistake(&b.TypeRange, name, fmt.Sprintf("duplicate block %s", strings.TrimSpace(key)), "merge the two")
@@ -209,11 +213,13 @@ func readBlock(name string, b *hclsyntax.Block, known map[string][]Capability) (
 				case slices.Contains(known["write"], c):
 					r.grants[c] = true
 				default:
-					return r, mistake(&at, name, fmt.Sprintf("block %s has no capability %q", b.Type, c), suggest(string(c), append(texts(known["write"]), "deny")))
+					return r, mistake(&at, name, fmt.Sprintf("block %s has no capability %q", b.Type, c),
+						suggest(string(c), append(texts(known["write"]), "deny")))
 				}
 			}
 		default:
-			return r, mistake(&a.NameRange, name, fmt.Sprintf("block %s has no argument %q", b.Type, a.Name), suggest(a.Name, []string{"policy", "capabilities"}))
+			return r, mistake(&a.NameRange, name, fmt.Sprintf("block %s has no argument %q", b.Type, a.Name),
+				suggest(a.Name, []string{"policy", "capabilities"}))
 		}
 	}
 	return r, nil

@@ -68,7 +68,8 @@ node { policy = "read" }`
 		}
 	}
 	var nobody *acl.ACL
-	if nobody.Allows(acl.ReadJobs, "default") || nobody.AllowsSomewhere(acl.ReadJobs) || nobody.Sees("default") || !nobody.Allows(acl.Anyone, "") {
+	if nobody.Allows(acl.ReadJobs, "default") || nobody.AllowsSomewhere(acl.ReadJobs) || nobody.Sees("default") ||
+		!nobody.Allows(acl.Anyone, "") {
 		t.Error("no ACL is not one that allows nothing")
 	}
 	a := acl.Join(parse(t, team))
@@ -131,7 +132,8 @@ func TestMistakes(t *testing.T) {
 			t.Errorf("%.60q: %v", c.src, err)
 			continue
 		}
-		if hint := strings.Replace(c.hint, "literal", "a policy consists of", 1); !strings.Contains(ours.Error(), c.says) || !strings.Contains(ours.Hint, hint) {
+		if hint := strings.Replace(c.hint, "literal", "a policy consists of", 1); !strings.Contains(ours.Error(), c.says) ||
+			!strings.Contains(ours.Hint, hint) {
 			t.Errorf("%.60q:\n got %.300s\n   %s\nwant %s\n   %s", c.src, ours.Error(), ours.Hint, c.says, hint)
 		}
 	}

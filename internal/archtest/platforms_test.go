@@ -41,7 +41,8 @@ type source struct {
 func typeErrors(t *testing.T, platform string) []error {
 	t.Helper()
 	system, arch, _ := strings.Cut(platform, "/")
-	list := exec.Command("go", "list", "-e", "-deps", "-tags", "hashicorpmetrics", "-json=ImportPath,Dir,GoFiles,ImportMap,Error", module[:len(module)-1])
+	list := exec.Command("go", "list", "-e", "-deps", "-tags", "hashicorpmetrics", "-json=ImportPath,Dir,GoFiles,ImportMap,Error",
+		module[:len(module)-1])
 	list.Env = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0")
 	list.Stderr = os.Stderr
 	out, err := list.Output()

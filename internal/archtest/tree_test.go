@@ -46,7 +46,8 @@ func TestFilesStayShort(t *testing.T) {
 
 // TestNoDrawers fails on packages with a name that does not describe their contents.
 func TestNoDrawers(t *testing.T) {
-	drawers := map[string]bool{"util": true, "utils": true, "helper": true, "helpers": true, "common": true, "misc": true, "types": true, "shared": true}
+	drawers := map[string]bool{"util": true, "utils": true, "helper": true, "helpers": true, "common": true, "misc": true, "types": true,
+		"shared": true}
 	_, files := tracked(t)
 	for _, f := range files {
 		for _, dir := range strings.Split(filepath.Dir(f), "/") {

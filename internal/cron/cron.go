@@ -33,7 +33,8 @@ var fields = [5]field{
 	{name: "minute", max: 59, maxStep: 60},
 	{name: "hour", max: 23, maxStep: 24},
 	{name: "day", min: 1, max: 31, maxStep: 31},
-	{name: "month", min: 1, max: 12, maxStep: 12, names: []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}},
+	{name: "month", min: 1, max: 12, maxStep: 12,
+		names: []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}},
 	{name: "weekday", max: 7, maxStep: 7, names: []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}}, // 7 is Sunday, too
 }
 
@@ -57,18 +58,21 @@ func Parse(cron, zone string) (*Schedule, error) {
 	if strings.HasPrefix(text, "@") {
 		full, ok := macros[text]
 		if !ok {
-			return nil, wrong("cron", fmt.Sprintf("there is no schedule %q", cron), `write @hourly, @daily, @weekly, @monthly or @yearly, or five fields as in "*/10 * * * *"`)
+			return nil, wrong("cron", fmt.Sprintf("there is no schedule %q", cron),
+				`write @hourly, @daily, @weekly, @monthly or @yearly, or five fields as in "*/10 * * * *"`)
 		}
 		text = full
 	}
 	parts := strings.Fields(text)
 	if len(parts) != len(fields) {
-		return nil, wrong("cron", fmt.Sprintf("cron %q has %d fields instead of 5", cron, len(parts)), `write minute, hour, day, month and weekday, as in "0 4 * * *", or "@daily"`)
+		return nil, wrong("cron", fmt.Sprintf("cron %q has %d fields instead of 5", cron, len(parts)),
+			`write minute, hour, day, month and weekday, as in "0 4 * * *", or "@daily"`)
 	}
 	for i, to := range []*uint64{&s.minutes, &s.hours, &s.days, &s.months, &s.weekdays} {
 		set, err := fields[i].parse(parts[i], s)
 		if err != nil {
-			return nil, wrong("cron", fmt.Sprintf("%s of cron %q: %v", fields[i].name, cron, err), fmt.Sprintf("write numbers from %d to %d, lists 1,2, ranges 1-5, steps */2, or *", fields[i].min, fields[i].max))
+			return nil, wrong("cron", fmt.Sprintf("%s of cron %q: %v", fields[i].name, cron, err),
+				fmt.Sprintf("write numbers from %d to %d, lists 1,2, ranges 1-5, steps */2, or *", fields[i].min, fields[i].max))
 		}
 		*to = set
 	}
@@ -77,7 +81,8 @@ func Parse(cron, zone string) (*Schedule, error) {
 	s.either = !free(parts[2]) && !free(parts[4])
 	var err error
 	if s.zone, err = timeZones().load(zone); err != nil {
-		return nil, wrong("time_zone", fmt.Sprintf("there is no time zone %q", zone), `write a name of the IANA database, as in "Europe/Berlin" or "UTC"`)
+		return nil, wrong("time_zone", fmt.Sprintf("there is no time zone %q", zone),
+			`write a name of the IANA database, as in "Europe/Berlin" or "UTC"`)
 	}
 	if s.never() {
 		return nil, wrong("cron", fmt.Sprintf("cron %q names a date that does not exist", cron), "correct the day or the month")

@@ -29,7 +29,8 @@ func TestNext(t *testing.T) {
 		{"@daily", "Europe/Berlin", "2026-12-22 09:00", "23 00:00 +01"},
 		{"*/20 9 * * *", "UTC", "2026-12-22 09:10", "22 09:20 +00, 22 09:40 +00, 23 09:00 +00"},
 		{"0 12 13 * fri", "UTC", "2026-12-01 00:00", "04 12:00 +00, 11 12:00 +00, 13 12:00 +00"}, // the 13th, and every Friday
-		{"0 0 */10 * 7", "UTC", "2026-12-01 12:00", "31 00:00 +00"},                              // only a Sunday among those days: 31 January
+		// only a Sunday among those days: 31 January
+		{"0 0 */10 * 7", "UTC", "2026-12-01 12:00", "31 00:00 +00"},
 		{"5 0 * * fri-sun", "UTC", "2026-12-22 00:00", "25 00:05 +00, 26 00:05 +00, 27 00:05 +00, 01 00:05 +00"},
 		{"0 0 29 2 *", "UTC", "2097-01-01 00:00", "29 00:00 +00"}, // in 2104: 2100 is no leap year
 
@@ -87,7 +88,8 @@ func TestMistakes(t *testing.T) {
 // zones change their clocks by an hour, by half an hour, at midnight, in the south, or never; one has skipped a day.
 var zones = []string{
 	"UTC", "Europe/Berlin", "Europe/Dublin", "America/New_York", "America/St_Johns", "America/Havana", "America/Santiago", "Asia/Kolkata",
-	"Asia/Kathmandu", "Asia/Beirut", "Africa/Casablanca", "Africa/Cairo", "Australia/Lord_Howe", "Pacific/Apia", "Pacific/Chatham", "Antarctica/Troll",
+	"Asia/Kathmandu", "Asia/Beirut", "Africa/Casablanca", "Africa/Cairo", "Australia/Lord_Howe", "Pacific/Apia", "Pacific/Chatham",
+	"Antarctica/Troll",
 }
 
 // TestClockChanges compares the starts around each change of the clocks in a year with the clock of every minute.

@@ -30,8 +30,9 @@ type card struct {
 // card returns this server's card. The caller must hold f.mu.
 func (f *Federation) card() card {
 	c := card{
-		Name: f.conf.Name, Region: f.conf.Region, Cluster: f.conf.Cluster(), Server: f.conf.Server, Address: f.address, Version: f.conf.Version,
-		Leader: f.leads, Authoritative: f.conf.Authoritative,
+		Name: f.conf.Name, Region: f.conf.Region, Cluster: f.conf.Cluster(), Server: f.conf.Server, Address: f.address,
+		Version: f.conf.Version,
+		Leader:  f.leads, Authoritative: f.conf.Authoritative,
 	}
 	for _, key := range f.conf.Keys {
 		c.Keys = append(c.Keys, gossip.KeyID(key))
@@ -51,10 +52,12 @@ func (f *Federation) accept(c card, h pki.Holder) (*region, error) {
 	own, home := f.card(), f.regions[f.conf.Name]
 	home.cluster, home.authorities = own.Cluster, own.Authorities
 	if c.Authoritative != own.Authoritative {
-		return nil, conflict("set authoritative to the same region everywhere", "region %q has authoritative = %q, and region %q has %q", c.Name, c.Authoritative, own.Name, own.Authoritative)
+		return nil, conflict("set authoritative to the same region everywhere", "region %q has authoritative = %q, and region %q has %q",
+			c.Name, c.Authoritative, own.Name, own.Authoritative)
 	}
 	if !sameKeys(c.Keys, own.Keys) {
-		return nil, conflict("use the same key_file in all regions", "region %q encrypts the federation's gossip with %s, and region %q with %s", c.Name, keyIDs(c.Keys), own.Name, keyIDs(own.Keys))
+		return nil, conflict("use the same key_file in all regions",
+			"region %q encrypts the federation's gossip with %s, and region %q with %s", c.Name, keyIDs(c.Keys), own.Name, keyIDs(own.Keys))
 	}
 	r := f.regions[c.Name]
 	if r != nil && r.cluster != "" && c.Cluster != "" && r.cluster != c.Cluster {
@@ -62,7 +65,8 @@ func (f *Federation) accept(c card, h pki.Holder) (*region, error) {
 		if !r.self && !r.reachable {
 			hint += " or, if the first one is gone for good, run `agent region remove " + c.Name + "` in the other regions"
 		}
-		return nil, conflict(hint, "two clusters use the federation name %q: it belongs to cluster %s, and server %s is in cluster %s", c.Name, r.cluster, c.Server, c.Cluster)
+		return nil, conflict(hint, "two clusters use the federation name %q: it belongs to cluster %s, and server %s is in cluster %s",
+			c.Name, r.cluster, c.Server, c.Cluster)
 	}
 	for _, other := range f.regions {
 		if other != r && f.renamed(other, c, h) {
@@ -71,18 +75,24 @@ func (f *Federation) accept(c card, h pki.Holder) (*region, error) {
 			continue
 		}
 		if other != r && c.Cluster != "" && other.cluster == c.Cluster {
-			return nil, conflict("set the same name on all servers of a cluster", "cluster %s uses two federation names, %q and %q", c.Cluster, other.name, c.Name)
+			return nil, conflict("set the same name on all servers of a cluster", "cluster %s uses two federation names, %q and %q",
+				c.Cluster, other.name, c.Name)
 		}
 		if other != r && f.conf.Trust != nil && other.shares(h) {
-			return nil, conflict("create an authority for each region: agent tls init", "regions %q and %q share an authority and the region %s in their certificates, so each could enter the other's cluster", other.name, c.Name, h.Region)
+			return nil, conflict("create an authority for each region: agent tls init",
+				"regions %q and %q share an authority and the region %s in their certificates, so each could enter the other's cluster",
+				other.name, c.Name, h.Region)
 		}
 	}
 	if f.conf.Trust != nil {
 		if h.Region != c.Region || h.Name != c.Server {
-			return nil, conflict("create its own with `agent tls cert`", "server %s of region %s has a certificate for %s", c.Server, c.Region, h)
+			return nil, conflict("create its own with `agent tls cert`", "server %s of region %s has a certificate for %s",
+				c.Server, c.Region, h)
 		}
 		if r != nil && r.region != "" && !r.has(h) {
-			return nil, conflict("create one with the authority of that region", "the certificate of server %s, %s, comes from another authority or region than those of the other servers of %q", c.Server, h, c.Name)
+			return nil, conflict("create one with the authority of that region",
+				"the certificate of server %s, %s, comes from another authority or region than those of the other servers of %q",
+				c.Server, h, c.Name)
 		}
 	}
 	if r == nil {

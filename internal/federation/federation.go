@@ -117,7 +117,8 @@ func New(c Config) (*Federation, error) {
 	if c.Trust != nil {
 		own.authorities = c.Trust.Own()
 	}
-	own.servers[c.Server] = &server{name: c.Server, address: f.address, version: c.Version, self: true, answers: true, down: make(chan struct{})}
+	own.servers[c.Server] = &server{name: c.Server, address: f.address, version: c.Version, self: true, answers: true,
+		down: make(chan struct{})}
 	f.regions[c.Name] = own
 	if err := f.recall(); err != nil {
 		return nil, err
@@ -213,7 +214,8 @@ func (f *Federation) Forget(name string) error {
 	case r.self:
 		return sheaf.Conflict.New("region \"" + name + "\" is this one").WithHint("remove the federation block from its configuration")
 	case r.reachable:
-		return sheaf.Conflict.New("region \"" + name + "\" can still be reached").WithHint("stop its servers, or remove the federation block from their configuration")
+		return sheaf.Conflict.New("region \"" + name + "\" can still be reached").
+			WithHint("stop its servers, or remove the federation block from their configuration")
 	}
 	f.remove(r)
 	return nil
@@ -233,7 +235,8 @@ func (f *Federation) remove(r *region) {
 
 // unknown returns the error for a region that is not known. The caller must hold f.mu.
 func (f *Federation) unknown(name string) error {
-	err := sheaf.NotFound.New("region \"" + name + "\" is not known").WithField("region").WithHint("known: " + strings.Join(slices.Sorted(maps.Keys(f.regions)), ", "))
+	err := sheaf.NotFound.New("region \"" + name + "\" is not known").WithField("region").
+		WithHint("known: " + strings.Join(slices.Sorted(maps.Keys(f.regions)), ", "))
 	if problem := f.regions[f.conf.Name].trouble(); problem != nil {
 		err.Err = problem
 	}

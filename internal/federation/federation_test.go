@@ -89,8 +89,11 @@ func (w *world) config(name string, join ...string) federation.Config {
 		w.t.Fatal(err)
 	}
 	c := federation.Config{
-		Name: name, Region: "global", Cluster: func() string { return "cluster-of-" + name }, Server: "s1", Version: "1.0", Authoritative: "eu",
-		Join: join, Keys: [][]byte{w.key}, Sockets: sockets, Logger: slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
+		Name: name, Region: "global", Cluster: func() string {
+			return "cluster-of-" + name
+		}, Server: "s1", Version: "1.0", Authoritative: "eu",
+		Join: join, Keys: [][]byte{w.key}, Sockets: sockets,
+		Logger: slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 	}
 	if a := w.authorities[name]; a != nil {
 		c.Trust = w.trust(a, "global", "s1")
@@ -187,7 +190,8 @@ func TestRegionsFindEachOther(t *testing.T) {
 			for _, m := range []*member{eu, us, ap} {
 				m.awaitReachable("eu", "us", "ap")
 				r := m.region("us")
-				if r.Cluster != "cluster-of-us" || r.Region != "global" || len(r.Servers) != 1 || r.Servers[0].Address != us.Address() || r.Err != nil || r.Self != (m == us) || r.Heard.IsZero() {
+				if r.Cluster != "cluster-of-us" || r.Region != "global" || len(r.Servers) != 1 || r.Servers[0].Address != us.Address() ||
+					r.Err != nil || r.Self != (m == us) || r.Heard.IsZero() {
 					t.Errorf("%s sees %+v", m.Name(), r)
 				}
 			}

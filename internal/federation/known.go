@@ -43,7 +43,8 @@ func (f *Federation) recall() error {
 		}
 	}
 	if err != nil {
-		return sheaf.Invalid.Errorf("read the known regions in %q", f.conf.KnownFile).WithCause(err).WithField("federation").WithHint("remove the file; the regions in join are found again")
+		return sheaf.Invalid.Errorf("read the known regions in %q", f.conf.KnownFile).WithCause(err).WithField("federation").
+			WithHint("remove the file; the regions in join are found again")
 	}
 	for _, k := range list[:min(len(list), maxRegions)] {
 		if sheaf.CheckName("region", k.Name) != nil || f.regions[k.Name] != nil && k.Name != f.conf.Name {

@@ -3,8 +3,10 @@ package federation
 import "github.com/prometheus/client_golang/prometheus"
 
 var (
-	metricReachable = prometheus.NewDesc("sheaf_region_reachable", "1 if requests from here get through to the region.", []string{"region"}, nil)
-	metricTrip      = prometheus.NewDesc("sheaf_region_round_trip_seconds", "Round trip to the region's leader, or to its nearest server. Only while it can be reached.", []string{"region"}, nil)
+	metricReachable = prometheus.NewDesc("sheaf_region_reachable", "1 if requests from here get through to the region.", []string{"region"},
+		nil)
+	metricTrip = prometheus.NewDesc("sheaf_region_round_trip_seconds",
+		"Round trip to the region's leader, or to its nearest server. Only while it can be reached.", []string{"region"}, nil)
 )
 
 // Metrics returns the metrics of the other regions.

@@ -92,7 +92,8 @@ func TestForeignServer(t *testing.T) {
 	eu := w.start(w.config("eu"))
 	us := w.start(w.config("us", eu.Address()))
 	eu.awaitReachable("us")
-	for region, trust := range map[string]*pki.Trust{"global": w.trust(w.authorities["ap"], "global", "s2"), "other": w.trust(w.authorities["us"], "other", "s2")} {
+	for region, trust := range map[string]*pki.Trust{"global": w.trust(w.authorities["ap"], "global", "s2"),
+		"other": w.trust(w.authorities["us"], "other", "s2")} {
 		c := w.config("us", eu.Address())
 		c.Server, c.Region, c.Trust = "s2", region, trust
 		foreign := w.start(c)
@@ -117,7 +118,8 @@ func TestUnknownAuthority(t *testing.T) {
 		}
 		return trust
 	}
-	for name, trust := range map[string]*pki.Trust{"another authority": keys(pkitest.New(t), pki.Server), "a client": keys(w.authorities["us"], pki.Client)} {
+	for name, trust := range map[string]*pki.Trust{"another authority": keys(pkitest.New(t), pki.Server),
+		"a client": keys(w.authorities["us"], pki.Client)} {
 		c := w.config("us", eu.Address())
 		c.Trust = trust
 		stranger := w.start(c)

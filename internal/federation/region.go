@@ -81,7 +81,8 @@ type server struct {
 
 // newServer returns a server that has not answered yet.
 func newServer(name, address string) *server {
-	s := &server{name: name, address: address, since: time.Now(), down: make(chan struct{}), recheck: make(chan struct{}, 1), stop: func() {}}
+	s := &server{name: name, address: address, since: time.Now(), down: make(chan struct{}), recheck: make(chan struct{}, 1),
+		stop: func() {}}
 	close(s.down)
 	return s
 }
@@ -187,7 +188,8 @@ func (f *Federation) List() []Region {
 		}
 		for _, name := range slices.Sorted(maps.Keys(r.servers)) {
 			s := r.servers[name]
-			x.Servers = append(x.Servers, Server{Name: name, Address: s.address, Version: s.version, Leader: s.leader, Reachable: s.answers})
+			x.Servers = append(x.Servers,
+				Server{Name: name, Address: s.address, Version: s.version, Leader: s.leader, Reachable: s.answers})
 		}
 		list = append(list, x)
 	}
@@ -209,7 +211,8 @@ func (f *Federation) refresh() {
 			if r.reachable = reachable; reachable {
 				f.log.Info("found a region", "region", r.name, "cluster", r.cluster)
 			} else {
-				f.log.Warn("lost a region: none of its servers answers", "region", r.name, "cluster", r.cluster, "heard", r.heard, "error", withRemedy(r.why()))
+				f.log.Warn("lost a region: none of its servers answers", "region", r.name, "cluster", r.cluster, "heard", r.heard,
+					"error", withRemedy(r.why()))
 			}
 		}
 		r.reachable = reachable
@@ -255,5 +258,6 @@ func (f *Federation) reach(name string, tried ...*server) (*region, *server, err
 		heard = fmt.Sprintf("last heard of %s ago, at %s", time.Since(r.heard).Round(time.Second), r.heard.UTC().Format(time.RFC3339))
 	}
 	_, port, _ := net.SplitHostPort(f.address)
-	return nil, nil, sheaf.Unavailable.Errorf("region %q cannot be reached: %s", name, heard).WithCause(r.trouble()).WithField("region").WithHint("check its servers and the network between the regions: port " + port + ", TCP and UDP")
+	return nil, nil, sheaf.Unavailable.Errorf("region %q cannot be reached: %s", name, heard).WithCause(r.trouble()).WithField("region").
+		WithHint("check its servers and the network between the regions: port " + port + ", TCP and UDP")
 }

@@ -108,7 +108,8 @@ func (t *requests) send(r *http.Request) (*http.Response, error) {
 			if sent {
 				hint = "it may have been done: asking again is safe"
 			}
-			return nil, sheaf.Unavailable.Errorf("send the request to region %q", t.region).WithCause(err).WithField("region").WithHint(hint)
+			return nil, sheaf.Unavailable.Errorf("send the request to region %q", t.region).WithCause(err).WithField("region").
+				WithHint(hint)
 		}
 		tried, last = append(tried, s), err
 	}
@@ -207,7 +208,8 @@ func (f *Federation) callerOf(name string, h pki.Holder) error {
 	defer f.mu.Unlock()
 	r := f.regions[name]
 	if r == nil || f.conf.Trust != nil && !r.has(h) {
-		return sheaf.Denied.Errorf("region %q does not accept requests from region %q", f.conf.Name, name).WithHint("see the log of its servers")
+		return sheaf.Denied.Errorf("region %q does not accept requests from region %q", f.conf.Name, name).
+			WithHint("see the log of its servers")
 	}
 	return nil
 }
@@ -229,7 +231,8 @@ func (f *Federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if rest, ok := strings.CutPrefix(r.URL.Path, regionPaths); ok {
 		if to, _, _ := strings.Cut(rest, "/"); to != f.conf.Name {
-			writeError(w, http.StatusBadRequest, sheaf.Invalid.Errorf("region %q does not forward requests of region %q to region %q", f.conf.Name, name, to).WithField("region").WithHint("ask that region directly"))
+			writeError(w, http.StatusBadRequest, sheaf.Invalid.Errorf("region %q does not forward requests of region %q to region %q",
+				f.conf.Name, name, to).WithField("region").WithHint("ask that region directly"))
 			return
 		}
 	}
@@ -265,7 +268,9 @@ func (f *Federation) serveHTTP(ctx context.Context) error {
 			if !ok {
 				return ctx
 			}
-			return context.WithValue(ctx, holderKey{}, sync.OnceValues(func() (pki.Holder, error) { return f.serverIn(secured.ConnectionState(), usageOfCallers) }))
+			return context.WithValue(ctx, holderKey{}, sync.OnceValues(func() (pki.Holder, error) {
+				return f.serverIn(secured.ConnectionState(), usageOfCallers)
+			}))
 		},
 	}
 	stopped := make(chan struct{})

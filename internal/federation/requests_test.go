@@ -133,9 +133,10 @@ func TestLeaderFirst(t *testing.T) {
 			c.Join = []string{servers[0].Address()}
 		}
 		c.Server, c.Trust = name, w.trust(w.authorities["us"], "global", name)
-		servers = append(servers, w.start(c, serving(func(http.ResponseWriter, *http.Request) { answered.Store(name) }), func(f *federation.Federation) {
-			grpc_health_v1.RegisterHealthServer(f, &health{name: name})
-		}))
+		servers = append(servers,
+			w.start(c, serving(func(http.ResponseWriter, *http.Request) { answered.Store(name) }), func(f *federation.Federation) {
+				grpc_health_v1.RegisterHealthServer(f, &health{name: name})
+			}))
 	}
 	eu := w.start(w.config("eu", servers[1].Address()))
 	eu.await("three servers", func() bool { return len(eu.region("us").Servers) == 3 })

@@ -69,10 +69,12 @@ func (f *Federation) Connect(region string) (*grpc.ClientConn, error) {
 	}
 	r.services.links = map[net.Conn]*server{}
 	r.services.conn, err = wire.DialThrough(region, func(ctx context.Context) (net.Conn, error) { return f.link(ctx, r) },
-		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
+			call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 			return call(f.signed(ctx), method, req, reply, conn, opts...)
 		}),
-		grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, stream grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+		grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+			stream grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 			return stream(f.signed(ctx), desc, conn, method, opts...)
 		}))
 	return r.services.conn, err

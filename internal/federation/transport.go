@@ -26,7 +26,8 @@ type transport struct {
 const maxPacket = 64 << 10
 
 func newTransport(f *Federation, ip netip.Addr, port int) *transport {
-	return &transport{f: f, ip: ip.AsSlice(), port: port, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{})}
+	return &transport{f: f, ip: ip.AsSlice(), port: port, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
+		closed: make(chan struct{})}
 }
 
 // FinalAdvertiseAddr returns the address for others to dial.

@@ -23,7 +23,8 @@ func unreached(address string, err error) error {
 	if sheaf.ClassOf(err) == sheaf.Conflict {
 		return err
 	}
-	e := sheaf.Unavailable.New("cannot connect to " + address).WithCause(err).WithField("federation").WithHint("check that this is its federation port, 7613 by default")
+	e := sheaf.Unavailable.New("cannot connect to " + address).WithCause(err).WithField("federation").
+		WithHint("check that this is its federation port, 7613 by default")
 	var (
 		unknown x509.UnknownAuthorityError
 		invalid x509.CertificateInvalidError
@@ -33,15 +34,18 @@ func unreached(address string, err error) error {
 	)
 	switch {
 	case errors.As(err, &unknown):
-		e.Err, e.Hint = errors.New("its certificate comes from an unknown authority"), "add the ca.pem of its region to the file that federation { ca } names here"
+		e.Err, e.Hint = errors.New("its certificate comes from an unknown authority"),
+			"add the ca.pem of its region to the file that federation { ca } names here"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		c := invalid.Cert
-		e.Err = fmt.Errorf("its certificate is valid from %s to %s", c.NotBefore.UTC().Format(time.RFC3339), c.NotAfter.UTC().Format(time.RFC3339))
+		e.Err = fmt.Errorf("its certificate is valid from %s to %s",
+			c.NotBefore.UTC().Format(time.RFC3339), c.NotAfter.UTC().Format(time.RFC3339))
 		e.Hint = "check the clocks of both servers, and renew the certificate if it has expired"
 	case errors.As(err, &refused) && refused.Op == "remote error": // an alert of TLS
 		e.Hint = "it refuses the certificate of this server: its log says why"
 	case errors.As(err, &plain), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		e.Err, e.Hint = errors.New("it closes the connection"), "check that this is its federation port, 7613 by default, and use TLS in all regions or in none"
+		e.Err, e.Hint = errors.New("it closes the connection"),
+			"check that this is its federation port, 7613 by default, and use TLS in all regions or in none"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		e.Hint = "start a server with a federation block there"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &slow) && slow.Timeout():

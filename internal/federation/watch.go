@@ -132,7 +132,8 @@ func (f *Federation) meet(ctx context.Context, address string) error {
 	}
 	if c.Address != address && c.Address != f.address {
 		if !dialable(c.Address) {
-			return conflict("correct advertise in its configuration", "server %s at %s asks others to dial %q", c.Server, address, c.Address)
+			return conflict("correct advertise in its configuration", "server %s at %s asks others to dial %q",
+				c.Server, address, c.Address)
 		}
 		if c, h, trip, err = f.hello(ctx, by, c.Address); err != nil {
 			return err
@@ -152,7 +153,8 @@ func (f *Federation) meet(ctx context.Context, address string) error {
 			return nil
 		}
 		if old.answers {
-			err := conflict("give each agent its own name", "two servers of region %q are called %s: %s and %s", c.Name, c.Server, old.address, c.Address)
+			err := conflict("give each agent its own name", "two servers of region %q are called %s: %s and %s",
+				c.Name, c.Server, old.address, c.Address)
 			f.conflicts(c.Name, c.Address, err)
 			return err
 		}
@@ -257,7 +259,8 @@ func (f *Federation) check(ctx context.Context, by *http.Transport, r *region, s
 	}
 	if err != nil {
 		if s.answers {
-			f.log.Debug("a server of the federation does not answer", "region", r.name, "server", s.name, "address", s.address, "error", err)
+			f.log.Debug("a server of the federation does not answer", "region", r.name, "server", s.name, "address", s.address,
+				"error", err)
 		}
 		s.failure = unreached(s.address, err)
 		s.setAnswers(false)

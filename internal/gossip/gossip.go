@@ -83,7 +83,8 @@ func New(c Config) (*Pool, error) {
 		return nil, errors.New("gossip: the member has no name")
 	}
 	if len(c.Self.encode()) > memberlist.MetaMaxSize {
-		return nil, sheaf.Invalid.New("the agent's names and addresses are too long for gossip").WithField("name").WithLimit(strconv.Itoa(memberlist.MetaMaxSize) + " bytes")
+		return nil, sheaf.Invalid.New("the agent's names and addresses are too long for gossip").WithField("name").
+			WithLimit(strconv.Itoa(memberlist.MetaMaxSize) + " bytes")
 	}
 	host, port, err := splitHostPort("gossip.bind", c.Bind)
 	if err != nil {

@@ -124,7 +124,8 @@ func TestPoolsKeepApart(t *testing.T) {
 	key := []byte("0123456789abcdef")
 	server := start(t, gossip.Config{Self: gossip.Member{Name: "s", Region: "eu", Server: "s"}, Key: key})
 	other := start(t, gossip.Config{Self: gossip.Member{Name: "x", Region: "us"}, Key: key, Join: []string{server.Address()}})
-	wrongKey := start(t, gossip.Config{Self: gossip.Member{Name: "y", Region: "eu"}, Key: []byte("fedcba9876543210"), Join: []string{server.Address()}})
+	wrongKey := start(t,
+		gossip.Config{Self: gossip.Member{Name: "y", Region: "eu"}, Key: []byte("fedcba9876543210"), Join: []string{server.Address()}})
 	same := start(t, gossip.Config{Self: gossip.Member{Name: "z", Region: "eu"}, Key: key, Join: []string{server.Address()}})
 	await(t, same, "the right key joins", func(m []gossip.Member) bool { return len(m) == 2 })
 	if n := len(other.Members()) + len(wrongKey.Members()); n != 2 {

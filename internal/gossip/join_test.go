@@ -9,7 +9,8 @@ import (
 
 // TestAbsent: the agent looks for missing members, with one address for each.
 func TestAbsent(t *testing.T) {
-	p, err := New(Config{Self: Member{Name: "self"}, Bind: "127.0.0.1:1", Join: []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "no port"}, Logger: slog.New(slog.DiscardHandler)})
+	p, err := New(Config{Self: Member{Name: "self"}, Bind: "127.0.0.1:1",
+		Join: []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "no port"}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

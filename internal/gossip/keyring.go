@@ -127,7 +127,8 @@ func (p *Pool) changeKeys(change func(*memberlist.Keyring) error) error {
 	defer p.keyring.Unlock()
 	ring := p.conf.Keyring
 	if ring == nil {
-		return sheaf.Conflict.New("gossip is not encrypted, so there are no keys to change").WithHint("set gossip { key } in the configuration of every agent and restart them")
+		return sheaf.Conflict.New("gossip is not encrypted, so there are no keys to change").
+			WithHint("set gossip { key } in the configuration of every agent and restart them")
 	}
 	before, primary := slices.Clone(ring.GetKeys()), ring.GetPrimaryKey()
 	if err := change(ring); err != nil {
@@ -183,19 +184,22 @@ func loadKeys(c Config) (*memberlist.Keyring, error) {
 		return nil, nil
 	}
 	if err := memberlist.ValidateKey(c.Key); err != nil {
-		return nil, sheaf.Invalid.Errorf("the gossip key is %d bytes long", len(c.Key)).WithField("gossip.key").WithLimit("16, 24 or 32 bytes").WithHint("make one with `agent gossip keygen`")
+		return nil, sheaf.Invalid.Errorf("the gossip key is %d bytes long", len(c.Key)).WithField("gossip.key").
+			WithLimit("16, 24 or 32 bytes").WithHint("make one with `agent gossip keygen`")
 	}
 	keys := [][]byte{c.Key}
 	if c.KeyringFile != "" {
 		kept, err := readKeys(c.KeyringFile)
 		if err != nil {
-			return nil, sheaf.Invalid.New("the gossip keyring cannot be used").WithCause(err).WithField("gossip").WithHint("remove the file to start from the configured key")
+			return nil, sheaf.Invalid.New("the gossip keyring cannot be used").WithCause(err).WithField("gossip").
+				WithHint("remove the file to start from the configured key")
 		}
 		if len(kept) > 0 {
 			keys = kept
 		}
 		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, c.Key) }) {
-			c.Logger.Warn("ignoring the configured gossip key: it is not in the keyring file, which takes precedence; was the key rotated?", "keyring", c.KeyringFile, "configured", KeyID(c.Key), "primary", KeyID(keys[0]))
+			c.Logger.Warn("ignoring the configured gossip key: it is not in the keyring file, which takes precedence; was the key rotated?",
+				"keyring", c.KeyringFile, "configured", KeyID(c.Key), "primary", KeyID(keys[0]))
 		}
 	}
 	ring, err := memberlist.NewKeyring(keys[1:], keys[0])

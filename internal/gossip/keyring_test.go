@@ -79,7 +79,8 @@ func TestRotation(t *testing.T) {
 	must(t, "stat", err)
 	text, err := os.ReadFile(file)
 	must(t, "read", err)
-	if info.Mode().Perm() != 0o600 || !strings.Contains(string(text), base64.StdEncoding.EncodeToString(newer)) || strings.Contains(string(text), base64.StdEncoding.EncodeToString(older)) {
+	if info.Mode().Perm() != 0o600 || !strings.Contains(string(text), base64.StdEncoding.EncodeToString(newer)) ||
+		strings.Contains(string(text), base64.StdEncoding.EncodeToString(older)) {
 		t.Errorf("the keyring is kept as %v\n%s", info.Mode(), text)
 	}
 }
@@ -89,7 +90,8 @@ func TestKeyringThatCannotBeKept(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "gossip")
 	first, second, third := newKey(t), newKey(t), newKey(t)
 	p, err := gossip.New(gossip.Config{
-		Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:0", Key: first, Logger: slog.New(slog.DiscardHandler), KeyringFile: filepath.Join(dir, "keyring.json"),
+		Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:0", Key: first, Logger: slog.New(slog.DiscardHandler),
+		KeyringFile: filepath.Join(dir, "keyring.json"),
 	})
 	must(t, "new", err)
 	must(t, "install", p.InstallKey(second))
@@ -117,7 +119,8 @@ func TestKeyringRefuses(t *testing.T) {
 	} {
 		file := filepath.Join(dir, "keyring.json")
 		must(t, "write", os.WriteFile(file, []byte(text), 0o600))
-		_, err := gossip.New(gossip.Config{Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:0", Key: newKey(t), KeyringFile: file, Logger: quiet})
+		_, err := gossip.New(gossip.Config{Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:0", Key: newKey(t), KeyringFile: file,
+			Logger: quiet})
 		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), file) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -179,7 +182,8 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 	} {
 		log := &heard{more: make(chan struct{}, 1)}
 		startLogged(t, gossip.Config{
-			Self: gossip.Member{Name: c.name, Region: "eu"}, Key: c.key, Join: []string{c.address}, Logger: slog.New(slog.NewTextHandler(log, nil)),
+			Self: gossip.Member{Name: c.name, Region: "eu"}, Key: c.key, Join: []string{c.address},
+			Logger: slog.New(slog.NewTextHandler(log, nil)),
 		})
 		deadline := time.After(found)
 		for !log.has(c.says) {

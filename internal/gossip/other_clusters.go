@@ -62,7 +62,8 @@ func (p *Pool) turnAway(m Member) {
 		known = known || o.Cluster == m.Cluster
 	}
 	if !known {
-		p.log.Warn("turning away the agents of another cluster; compare join in the configurations", "agent", m.Name, "address", m.Gossip, "cluster", m.Cluster, "ours", p.self.Cluster)
+		p.log.Warn("turning away the agents of another cluster; compare join in the configurations", "agent", m.Name, "address", m.Gossip,
+			"cluster", m.Cluster, "ours", p.self.Cluster)
 	}
 	if _, there := p.others[m.Name]; there || len(p.others) < maxStrangers {
 		p.others[m.Name] = stranger{m, time.Now()}

@@ -29,7 +29,8 @@ func TestTune(t *testing.T) {
 	setAll(usual)
 	processors := runtime.GOMAXPROCS(0)
 	undo := Tune()
-	if tuned, reset := ofProgram(t, false), ofProgram(t, true); tuned != "1000001\n" || reset != "50000\n" || runtime.GOMAXPROCS(0) != 2*processors {
+	if tuned, reset := ofProgram(t, false), ofProgram(t, true); tuned != "1000001\n" || reset != "50000\n" ||
+		runtime.GOMAXPROCS(0) != 2*processors {
 		t.Errorf("slack %q, %q after a reset, %d processors", tuned, reset, runtime.GOMAXPROCS(0))
 	}
 	undo()

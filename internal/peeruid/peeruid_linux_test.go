@@ -131,7 +131,9 @@ func TestOf(t *testing.T) {
 	}{
 		{"IPv4", "127.0.0.1:0", direct(t), self},
 		{"IPv6", "[::1]:0", direct(t), self},
-		{"IPv4 to a listener for both", "[::]:0", func(at *net.TCPAddr) { direct(t)(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: at.Port}) }, self},
+		{"IPv4 to a listener for both", "[::]:0", func(at *net.TCPAddr) {
+			direct(t)(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: at.Port})
+		}, self},
 		{"IPv4 from an IPv6 socket", "127.0.0.1:0", mapped(t), self},
 		{"another user", "127.0.0.1:0", as(t, stranger), stranger},
 		{"another user, IPv6", "[::1]:0", as(t, stranger), stranger},
@@ -214,7 +216,8 @@ func TestInUserNamespace(t *testing.T) {
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = []string{accepted + "=1"}
 	only := []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER, UidMappings: only, GidMappings: only, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER, UidMappings: only, GidMappings: only,
+		Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -56,7 +56,8 @@ func (id Identity) Check() error {
 }
 
 // errNoIdentity is the error for a certificate without an identity.
-var errNoIdentity = errors.New("the certificate names no agent: it needs exactly the two DNS names ROLE.REGION.sheaf and NAME.ROLE.REGION.sheaf")
+var errNoIdentity = errors.New(
+	"the certificate names no agent: it needs exactly the two DNS names ROLE.REGION.sheaf and NAME.ROLE.REGION.sheaf")
 
 // IdentityOf reads the identity from a certificate. [Keys.Verify] checks whether the certificate can be trusted.
 // Exactly two of its DNS names must end in ".sheaf", and the longer one must be the shorter one with a name in front.

@@ -62,19 +62,22 @@ func Issue(authority Pair, r Request, now time.Time) (Pair, error) {
 	}
 	for _, name := range r.DNS {
 		if strings.HasSuffix(strings.ToLower(name), suffix) {
-			return Pair{}, sheaf.Invalid.Errorf("DNS name %q ends in %s", name, suffix).WithField("dns").WithHint("these names identify agents, and are derived from role, region and name")
+			return Pair{}, sheaf.Invalid.Errorf("DNS name %q ends in %s", name, suffix).WithField("dns").
+				WithHint("these names identify agents, and are derived from role, region and name")
 		}
 		if err := checkDNS(name); err != nil {
 			return Pair{}, err
 		}
 	}
 	if n := len(r.DNS) + len(r.IPs); n > maxNames {
-		return Pair{}, sheaf.Invalid.Errorf("the certificate has %d additional names", n).WithField("dns, ip").WithLimit(fmt.Sprint(maxNames))
+		return Pair{}, sheaf.Invalid.Errorf("the certificate has %d additional names", n).WithField("dns, ip").
+			WithLimit(fmt.Sprint(maxNames))
 	}
 	// A certificate with as many days as its authority was asked for a moment later: it ends with the authority.
 	over := max(0, now.Add(r.Lasts).Sub(ca.NotAfter))
 	if over > 0 && over >= min(24*time.Hour, r.Lasts) {
-		return Pair{}, sheaf.Invalid.New("the certificate would outlive its authority, which ends on " + ca.NotAfter.Format(time.DateOnly)).WithField("days").WithHint("ask for fewer days")
+		return Pair{}, sheaf.Invalid.New("the certificate would outlive its authority, which ends on " + ca.NotAfter.Format(time.DateOnly)).
+			WithField("days").WithHint("ask for fewer days")
 	}
 	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if r.Role != CLI {
@@ -95,14 +98,16 @@ func checkDNS(name string) error {
 	rest := strings.TrimPrefix(name, "*.")
 	for label := range strings.SplitSeq(rest, ".") {
 		if label == "" || len(label) > 63 || strings.Trim(label, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_") != "" {
-			return sheaf.Invalid.Errorf("invalid DNS name %q", name).WithField("dns").WithHint("write it like agent1.example.com; use -ip for addresses")
+			return sheaf.Invalid.Errorf("invalid DNS name %q", name).WithField("dns").
+				WithHint("write it like agent1.example.com; use -ip for addresses")
 		}
 	}
 	return nil
 }
 
 // issue signs the template with a new key. The signer is the parent, or the certificate itself without one.
-func issue(template *x509.Certificate, now time.Time, lasts time.Duration, parent *x509.Certificate, parentKey crypto.Signer) (Pair, error) {
+func issue(template *x509.Certificate, now time.Time, lasts time.Duration, parent *x509.Certificate,
+	parentKey crypto.Signer) (Pair, error) {
 	if lasts <= 0 {
 		return Pair{}, sheaf.Invalid.New("a certificate must be valid for at least a day").WithField("days")
 	}
@@ -143,7 +148,8 @@ func readAuthority(p Pair) (*x509.Certificate, crypto.Signer, error) {
 	}
 	ca := certs[0]
 	if !ca.IsCA {
-		return nil, nil, sheaf.Invalid.New("the certificate is not an authority's").WithField("ca").WithHint("make one with `agent tls init`")
+		return nil, nil, sheaf.Invalid.New("the certificate is not an authority's").WithField("ca").
+			WithHint("make one with `agent tls init`")
 	}
 	block, _ := pem.Decode(p.Key)
 	if block == nil {

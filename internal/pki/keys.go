@@ -58,18 +58,21 @@ func (k *Keys) Reload() (changed bool, err error) {
 	h := &held{}
 	for i, path := range []string{k.files.CA, k.files.Cert, k.files.Key} {
 		if h.texts[i], err = readFile(path); err != nil {
-			return false, sheaf.Invalid.New("read TLS keys").WithCause(err).WithField("tls").WithHint("make them with `agent tls init` and `agent tls cert`")
+			return false, sheaf.Invalid.New("read TLS keys").WithCause(err).WithField("tls").
+				WithHint("make them with `agent tls init` and `agent tls cert`")
 		}
 	}
 	old := k.held.Load()
-	if old != nil && bytes.Equal(old.texts[0], h.texts[0]) && bytes.Equal(old.texts[1], h.texts[1]) && bytes.Equal(old.texts[2], h.texts[2]) {
+	if old != nil && bytes.Equal(old.texts[0], h.texts[0]) && bytes.Equal(old.texts[1], h.texts[1]) &&
+		bytes.Equal(old.texts[2], h.texts[2]) {
 		return false, nil
 	}
 	if err := h.parse(k.files, k.now()); err != nil {
 		return false, err
 	}
 	if old != nil && old.identity != h.identity {
-		return false, sheaf.Conflict.Errorf("%s is now for %s, but this agent runs as %s", k.files.Cert, h.identity, old.identity).WithField("tls.cert").WithHint("restart the agent to change its identity")
+		return false, sheaf.Conflict.Errorf("%s is now for %s, but this agent runs as %s", k.files.Cert, h.identity, old.identity).
+			WithField("tls.cert").WithHint("restart the agent to change its identity")
 	}
 	k.held.Store(h)
 	return true, nil
@@ -116,7 +119,8 @@ func (h *held) parse(files Files, now time.Time) error {
 	var invalid x509.CertificateInvalidError
 	if _, err := verify(chain, h.roots, now, x509.ExtKeyUsageClientAuth); errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 		// This is not a configuration error: the files may be valid once the clock is correct.
-		return sheaf.Unavailable.New(files.Cert + " is not valid now").WithCause(err).WithField("tls").WithHint("set the clock of this machine, or make a new certificate with `agent tls cert`")
+		return sheaf.Unavailable.New(files.Cert + " is not valid now").WithCause(err).WithField("tls").
+			WithHint("set the clock of this machine, or make a new certificate with `agent tls cert`")
 	} else if err != nil {
 		return wrong(files.Cert, "not valid for the authority in "+files.CA, err)
 	}

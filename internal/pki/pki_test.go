@@ -93,7 +93,8 @@ func TestSameDays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := pki.Issue(authority, pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Lasts: year}, now.Add(time.Minute))
+	cert, err := pki.Issue(authority, pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Lasts: year},
+		now.Add(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,8 @@ func (t *Trust) Reload() (changed bool, err error) {
 		return false, nil
 	}
 	wrong := func(msg string, err error) error {
-		return sheaf.Invalid.New(msg).WithCause(err).WithField("ca").WithHint("put the certificates of the regions' authorities into it, in PEM")
+		return sheaf.Invalid.New(msg).WithCause(err).WithField("ca").
+			WithHint("put the certificates of the regions' authorities into it, in PEM")
 	}
 	text, err := readFile(t.path)
 	if err != nil {

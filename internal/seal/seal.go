@@ -103,7 +103,8 @@ func Parse(text []byte) (*Keys, error) {
 // Load reads a key file. It refuses a file that other users can read.
 func Load(path string) (*Keys, error) {
 	wrong := func(err error) error {
-		return sheaf.Invalid.New("read the key file for secrets, " + path).WithCause(err).WithField("server.secrets_key_file").WithHint("make the file with: agent secret keygen > " + path + " && chmod 600 " + path)
+		return sheaf.Invalid.New("read the key file for secrets, " + path).WithCause(err).WithField("server.secrets_key_file").
+			WithHint("make the file with: agent secret keygen > " + path + " && chmod 600 " + path)
 	}
 	info, err := os.Stat(path)
 	if err != nil {

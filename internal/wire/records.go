@@ -27,7 +27,8 @@ func Records(ctx context.Context, node NodesClient, req *ReadRecordsRequest, mos
 		}
 		for last := first; ; {
 			if len(first.ManifestJson) > most {
-				return nil, sheaf.TooLarge.Errorf("the output manifest of partition %d is too long", first.Partition).WithLimit(sheaf.Size(most).String())
+				return nil, sheaf.TooLarge.Errorf("the output manifest of partition %d is too long", first.Partition).
+					WithLimit(sheaf.Size(most).String())
 			}
 			if !last.ManifestMore {
 				first.More, first.Stdout, first.Stderr = last.More, last.Stdout, last.Stderr

@@ -15,11 +15,13 @@ type RegionOutputs struct {
 }
 
 // ReadRecords implements NodesClient.
-func (r *RegionOutputs) ReadRecords(ctx context.Context, req *ReadRecordsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadRecordsReply], error) {
+func (r *RegionOutputs) ReadRecords(ctx context.Context, req *ReadRecordsRequest,
+	opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadRecordsReply], error) {
 	return r.Relays.ReadRecords(ctx, &RelayedRecords{Region: r.Region, Request: req}, opts...)
 }
 
 // ReadFile implements NodesClient.
-func (r *RegionOutputs) ReadFile(ctx context.Context, req *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error) {
+func (r *RegionOutputs) ReadFile(ctx context.Context, req *ReadFileRequest,
+	opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error) {
 	return r.Relays.ReadFile(ctx, &RelayedFile{Region: r.Region, Request: req}, opts...)
 }

@@ -103,7 +103,8 @@ func TestEveryMethodRefusesTheWrongCaller(t *testing.T) {
 	// The methods for clients. They check themselves that a client acts for its own node.
 	clients := map[string]bool{}
 	for _, m := range []string{
-		"Servers/Register", "Servers/Session", "Servers/PutManifest", "Servers/ReadManifest", "Servers/ReadOutputs", "Servers/SealResult", "Servers/ReadSecrets",
+		"Servers/Register", "Servers/Session", "Servers/PutManifest", "Servers/ReadManifest", "Servers/ReadOutputs", "Servers/SealResult",
+		"Servers/ReadSecrets",
 		"Nodes/ReadRecords", "Nodes/ReadFile", "Nodes/ReadResult", "Relays/ReadRecords", "Relays/ReadFile",
 	} {
 		clients["/sheaf.wire.v1."+m] = true
@@ -119,11 +120,14 @@ func TestEveryMethodRefusesTheWrongCaller(t *testing.T) {
 		refusal codes.Code
 	}{
 		{"a server", wire.Dialer{Keys: a.Keys(pki.Server, "eu", "s2")}.Server, always, codes.OK},
-		{"a client", wire.Dialer{Keys: a.Keys(pki.Client, "eu", "c1")}.Server, func(m string) bool { return clients[m] }, codes.PermissionDenied},
+		{"a client", wire.Dialer{Keys: a.Keys(pki.Client, "eu", "c1")}.Server, func(m string) bool {
+			return clients[m]
+		}, codes.PermissionDenied},
 		{"a person", with(a.Certificate(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}, now)), never, codes.PermissionDenied},
 		{"nobody", with(), never, codes.Unavailable},
 		{"plain text", wire.Dialer{}.Server, never, codes.Unavailable},
-		{"a server of another region", with(a.Certificate(pki.Identity{Role: pki.Server, Region: "us", Name: "s2"}, now)), never, codes.Unavailable},
+		{"a server of another region", with(a.Certificate(pki.Identity{Role: pki.Server, Region: "us", Name: "s2"}, now)), never,
+			codes.Unavailable},
 		{"a server of another cluster", with(foreign.Certificate(server, now)), never, codes.Unavailable},
 		{"a server that has expired", with(a.Certificate(server, now.AddDate(-2, 0, 0))), never, codes.Unavailable},
 		{"a client that has expired", with(a.Certificate(client, now.AddDate(-2, 0, 0))), never, codes.Unavailable},
@@ -211,10 +215,11 @@ func TestPeerOf(t *testing.T) {
 	mux, _ := startSecure(t, a.Keys(pki.Server, "eu", "s1"))
 	var caller pki.Identity
 	var known bool
-	g := grpc.NewServer(append(wire.ServerOptions(), grpc.ChainUnaryInterceptor(func(ctx context.Context, _ any, _ *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
-		caller, known = wire.PeerOf(ctx)
-		return &wire.RegisterResponse{}, nil
-	}))...)
+	g := grpc.NewServer(append(wire.ServerOptions(),
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, _ any, _ *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
+			caller, known = wire.PeerOf(ctx)
+			return &wire.RegisterResponse{}, nil
+		}))...)
 	wire.RegisterServersServer(g, wire.UnimplementedServersServer{})
 	served := make(chan error, 1)
 	go func() { served <- g.Serve(mux.GRPC()) }()
@@ -251,7 +256,9 @@ func TestDialersInsistOnTheirPeer(t *testing.T) {
 		{"server of another cluster", foreign.Keys(pki.Server, "eu", "s1"), dialer.Server, false},
 		{"node by name", a.Keys(pki.Client, "eu", "c2"), func(s string) (*grpc.ClientConn, error) { return dialer.Node(s, "c2") }, true},
 		{"any node", a.Keys(pki.Server, "eu", "c2"), func(s string) (*grpc.ClientConn, error) { return dialer.Node(s, "") }, true},
-		{"node of another name", a.Keys(pki.Client, "eu", "c3"), func(s string) (*grpc.ClientConn, error) { return dialer.Node(s, "c2") }, false},
+		{"node of another name", a.Keys(pki.Client, "eu", "c3"), func(s string) (*grpc.ClientConn, error) {
+			return dialer.Node(s, "c2")
+		}, false},
 	} {
 		mux, _ := startSecure(t, c.keys)
 		serveAll(t, mux.GRPC())
@@ -281,7 +288,8 @@ func TestServerTLSInsistsOnAServer(t *testing.T) {
 		keys *pki.Keys
 		good bool
 	}{
-		{a.Keys(pki.Server, "eu", "s1"), true}, {a.Keys(pki.Client, "eu", "c2"), false}, {a.Keys(pki.Server, "us", "s1"), false}, {pkitest.New(t).Keys(pki.Server, "eu", "s1"), false},
+		{a.Keys(pki.Server, "eu", "s1"), true}, {a.Keys(pki.Client, "eu", "c2"), false}, {a.Keys(pki.Server, "us", "s1"), false},
+		{pkitest.New(t).Keys(pki.Server, "eu", "s1"), false},
 	} {
 		l, err := tls.Listen("tcp", "127.0.0.1:0", wire.AcceptHTTPS(c.keys, false))
 		if err != nil {
@@ -372,7 +380,9 @@ func TestSecureMuxClosesStrangers(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, Certificates: []tls.Certificate{a.Certificate(pki.Identity{Role: pki.Server, Region: "eu", Name: "s2"}, time.Now())}, NextProtos: []string{"h2"}}
+	old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12,
+		Certificates: []tls.Certificate{a.Certificate(pki.Identity{Role: pki.Server, Region: "eu", Name: "s2"}, time.Now())},
+		NextProtos:   []string{"h2"}}
 	if c, err := tls.Dial("tcp", mux.Addr().String(), old); err == nil {
 		c.Close()
 		t.Error("TLS 1.2 was spoken")
@@ -417,7 +427,8 @@ func TestReloadedKeysCount(t *testing.T) {
 	}
 	mux, _ := startSecure(t, keys)
 	serial := func() string {
-		conf := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}, Certificates: []tls.Certificate{a.Certificate(id, time.Now())}}
+		conf := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"},
+			Certificates: []tls.Certificate{a.Certificate(id, time.Now())}}
 		c, err := tls.Dial("tcp", mux.Addr().String(), conf)
 		if err != nil {
 			t.Fatal(err)

@@ -94,7 +94,8 @@ func (c *converter) file(root *value, fallback string) {
 		return
 	}
 	if root.get("APIVersion").there() || root.get("Spec").there() {
-		c.fail(root, sheaf.Unsupported, "convert it with `bacalhau` 1.4 or later", "this is a job file of the old format, with APIVersion and Spec")
+		c.fail(root, sheaf.Unsupported, "convert it with `bacalhau` 1.4 or later",
+			"this is a job file of the old format, with APIVersion and Spec")
 		return
 	}
 	c.name(root.get("Name"), root, fallback)
@@ -199,7 +200,8 @@ func (c *converter) split(at *value, count int) {
 		return
 	}
 	if len(j.Inputs) > 1 {
-		c.fail(at, sheaf.Unsupported, "remove the Partition or the wildcard, and write the split block yourself afterwards", "several inputs cannot be partitioned automatically")
+		c.fail(at, sheaf.Unsupported, "remove the Partition or the wildcard, and write the split block yourself afterwards",
+			"several inputs cannot be partitioned automatically")
 		return
 	}
 	j.Split = &sheaf.Split{Glob: "/**", Partitions: count}

@@ -61,7 +61,8 @@ func (c *converter) source(v *value) string {
 		if rw := p.get("ReadWrite"); oneOf(rw.text("false"), "true") {
 			c.note(rw, "inputs are read-only here: write into an output")
 		}
-		c.note(dir, "the clients' configuration lists the directories that jobs may read: `client { file_root %q { } }`", path.Clean(dir.text("/")))
+		c.note(dir, "the clients' configuration lists the directories that jobs may read: `client { file_root %q { } }`",
+			path.Clean(dir.text("/")))
 		return sheaf.FileURL(path.Clean(dir.text("/")))
 	default:
 		c.fail(kind, sheaf.Unsupported, "s3, ipfs, urlDownload and local can be converted", "the source is %q", name)
@@ -117,7 +118,8 @@ func bucketURL(bucket, key string) string {
 func (c *converter) reached(p *value, bucket string) {
 	for _, x := range []string{"Endpoint", "Region"} {
 		if v := p.get(x); v.text("") != "" {
-			c.note(v, "set this in the configuration of the clients: `client { s3 %q { %s = %q } }`", bucket, strings.ToLower(x), v.text(""))
+			c.note(v, "set this in the configuration of the clients: `client { s3 %q { %s = %q } }`",
+				bucket, strings.ToLower(x), v.text(""))
 		}
 	}
 }
@@ -243,8 +245,10 @@ func (c *converter) publisher(v *value) {
 		return
 	case oneOf(name, "ipfs"):
 		c.job.Publish = &sheaf.Publish{To: carFiles}
-		c.note(v, "the merged result becomes a CAR file and has a CID, which `agent job status` shows; `ipfs dag import FILE` takes it to a node. "+
-			"%q is a directory of your choice, which a client's configuration allows: `client { file_root %q { writable = true } }`", carFiles, strings.TrimPrefix(carFiles, "car://"))
+		c.note(v,
+			"the merged result becomes a CAR file and has a CID, which `agent job status` shows; `ipfs dag import FILE` takes it to a node. "+
+				"%q is a directory of your choice, which a client's configuration allows: `client { file_root %q { writable = true } }`",
+			carFiles, strings.TrimPrefix(carFiles, "car://"))
 	case oneOf(name, "s3"):
 		bucket, key := p.get("Bucket").text(""), p.get("Key")
 		c.reached(p, bucket)
@@ -267,7 +271,8 @@ func (c *converter) prefix(key *value) string {
 	s := key.text("")
 	if i := strings.IndexByte(s, '{'); i >= 0 {
 		s = s[:strings.LastIndexByte(s[:i], '/')+1]
-		c.note(key, "the template in %q is not filled in: the merged result is published to %q, with a manifest that names its run", key.text(""), s)
+		c.note(key, "the template in %q is not filled in: the merged result is published to %q, with a manifest that names its run",
+			key.text(""), s)
 	}
 	return s
 }

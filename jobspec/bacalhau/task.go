@@ -106,7 +106,8 @@ func (c *converter) env(v *value) {
 
 func (c *converter) variable(at *value, name, s string) {
 	if host, ok := strings.CutPrefix(s, "env:"); ok {
-		c.note(at, "%s was to come from the node's variable %s: write a `secret` block instead, and store it with `agent secret put`", name, host)
+		c.note(at, "%s was to come from the node's variable %s: write a `secret` block instead, and store it with `agent secret put`",
+			name, host)
 		return
 	}
 	if strings.HasPrefix(strings.ToUpper(name), "BACALHAU_") {
@@ -172,7 +173,8 @@ func (c *converter) network(v *value) {
 	switch name := kind.text(""); {
 	case oneOf(name, "", "Default") && c.job.Task.Driver == "containerd":
 		c.job.Task.Network = sheaf.NetworkHost
-		c.note(kind, "no type means a bridge to the network there: the task gets the host's network; set `network = \"none\"` if it needs none")
+		c.note(kind,
+			"no type means a bridge to the network there: the task gets the host's network; set `network = \"none\"` if it needs none")
 	case oneOf(name, "", "None", "Default"):
 		c.job.Task.Network = sheaf.NetworkNone
 	case oneOf(name, "Host", "Full"):

@@ -48,13 +48,15 @@ func parse(src []byte) (*value, error) {
 
 // template returns the error for a file that is probably a template of a YAML file.
 func template(msg string) error {
-	return sheaf.Invalid.New(msg).WithHint("fix the YAML; a file with {{…}} in it is a template, which `bacalhau job run --dry-run` fills in")
+	return sheaf.Invalid.New(msg).
+		WithHint("fix the YAML; a file with {{…}} in it is a template, which `bacalhau job run --dry-run` fills in")
 }
 
 // plain refuses aliases, deep nesting and duplicate keys, so that the file contains only what its text shows.
 func plain(n *yaml.Node, depth int) error {
 	if n.Kind == yaml.AliasNode || depth > maxDepth {
-		return sheaf.Invalid.Errorf("line %d: an alias, or nesting beyond %d", n.Line, maxDepth).WithHint("write in full what the alias stands for")
+		return sheaf.Invalid.Errorf("line %d: an alias, or nesting beyond %d", n.Line, maxDepth).
+			WithHint("write in full what the alias stands for")
 	}
 	keys := map[string]bool{}
 	for i, child := range n.Content {

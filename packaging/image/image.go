@@ -96,7 +96,8 @@ func (i image) archive(w io.Writer) error {
 	}
 	all := a.blob(v1.MediaTypeImageIndex, asJSON(index))
 	all.Annotations = map[string]string{"io.containerd.image.name": i.name + ":" + i.tag, v1.AnnotationRefName: i.tag}
-	a.file(v1.ImageIndexFile, asJSON(v1.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: v1.MediaTypeImageIndex, Manifests: []v1.Descriptor{all}}))
+	a.file(v1.ImageIndexFile,
+		asJSON(v1.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: v1.MediaTypeImageIndex, Manifests: []v1.Descriptor{all}}))
 	a.file("manifest.json", asJSON(docker))
 	if a.err != nil {
 		return a.err

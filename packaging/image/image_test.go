@@ -127,7 +127,8 @@ func TestDocker(t *testing.T) {
 			t.Fatal(err)
 		}
 		config, err := i.ConfigFile()
-		if err != nil || config.Config.Labels["org.opencontainers.image.version"] != "v1.2.3" || config.Config.Entrypoint[0] != "/usr/bin/agent" {
+		if err != nil || config.Config.Labels["org.opencontainers.image.version"] != "v1.2.3" ||
+			config.Config.Entrypoint[0] != "/usr/bin/agent" {
 			t.Errorf("%s has the configuration %+v (%v)", reference, config, err)
 		}
 		if got := program(t, i); got != want {

@@ -22,7 +22,8 @@ func TestConfigurations(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	keys := t.TempDir()
-	if err := os.WriteFile(filepath.Join(keys, "gossip.key"), []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(keys, "gossip.key"), []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	manifests, err := os.ReadFile("sheaf.yaml")

@@ -71,7 +71,8 @@ func message(row any) proto.Message {
 		return &wire.SharedNamespace{Name: x.Name, Description: x.Description}
 	case *state.Token:
 		return &wire.SharedToken{
-			Accessor: x.Accessor, Name: x.Name, Management: x.Management, Policies: x.Policies, CreatedMs: x.CreatedMs, ExpiresMs: x.ExpiresMs,
+			Accessor: x.Accessor, Name: x.Name, Management: x.Management, Policies: x.Policies, CreatedMs: x.CreatedMs,
+			ExpiresMs:    x.ExpiresMs,
 			SecretSha256: x.Secret[:],
 		}
 	}
@@ -104,15 +105,18 @@ func differences(snap *state.Snapshot, cluster string, there *wire.AccessChanges
 		here := snap.Policy(p.Name)
 		switch {
 		case here == nil && acl && p.Name == sheaf.AnonymousPolicy:
-			list = append(list, Difference{"policy", p.Name, "only the authoritative region has it, and it would give rights to requests without a token here"})
+			list = append(list, Difference{"policy", p.Name,
+				"only the authoritative region has it, and it would give rights to requests without a token here"})
 		case here != nil && here.From != cluster && here.Rules != p.Rules:
 			list = append(list, Difference{"policy", p.Name, "the rules differ"})
 		}
 	}
 	for _, n := range there.GetPutNamespaces() {
 		here := snap.Namespace(n.Name)
-		if here != nil && here.From != cluster && n.Name != sheaf.DefaultNamespace && here.Description != "" && n.Description != "" && here.Description != n.Description {
-			list = append(list, Difference{"namespace", n.Name, fmt.Sprintf("it is %q here, and %q in the authoritative region", here.Description, n.Description)})
+		if here != nil && here.From != cluster && n.Name != sheaf.DefaultNamespace && here.Description != "" && n.Description != "" &&
+			here.Description != n.Description {
+			list = append(list, Difference{"namespace", n.Name, fmt.Sprintf("it is %q here, and %q in the authoritative region",
+				here.Description, n.Description)})
 		}
 	}
 	return list

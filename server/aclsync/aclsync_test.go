@@ -89,7 +89,8 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 	if len(all) < 12 || len(all) > 40 {
 		t.Errorf("%d entries", len(all))
 	}
-	if n := len(slices.Collect(here.snap().Tokens())); n != 499 || here.snap().Token("t007") != nil || len(here.snap().Policy("p1").Rules) != len(long) {
+	if n := len(slices.Collect(here.snap().Tokens())); n != 499 || here.snap().Token("t007") != nil ||
+		len(here.snap().Policy("p1").Rules) != len(long) {
 		t.Errorf("%d tokens were copied", n)
 	}
 
@@ -100,7 +101,8 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	all = known.advance(there.snap())
-	if len(all) != 1 || !slices.Equal(all[0].DeletePolicies, []string{"p1"}) || !slices.Equal(all[0].DeleteTokens, []string{"t001"}) || len(all[0].PutTokens) != 1 || len(all[0].PutPolicies) != 0 {
+	if len(all) != 1 || !slices.Equal(all[0].DeletePolicies, []string{"p1"}) || !slices.Equal(all[0].DeleteTokens, []string{"t001"}) ||
+		len(all[0].PutTokens) != 1 || len(all[0].PutPolicies) != 0 {
 		t.Errorf("changes %v", all)
 	}
 	if all = known.advance(there.snap()); len(all) != 0 {
@@ -119,7 +121,8 @@ func TestClosedNamespaces(t *testing.T) {
 		return nil
 	}}
 	secret := func(what fsm.WriteSecret_What) {
-		c.apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{What: what, Namespace: "lab", Name: "key", Sealed: []byte("x")}}})
+		c.apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{What: what, Namespace: "lab", Name: "key",
+			Sealed: []byte("x")}}})
 	}
 	for _, x := range []*fsm.FollowAccess{
 		{Cluster: "there"},
@@ -130,7 +133,8 @@ func TestClosedNamespaces(t *testing.T) {
 		}
 	}
 	secret(fsm.WriteSecret_WHAT_PUT)
-	if err := f.Apply(t.Context(), &fsm.FollowAccess{Cluster: "there", Changes: &wire.AccessChanges{DeleteNamespaces: []string{"lab"}}}); err != nil {
+	if err := f.Apply(t.Context(),
+		&fsm.FollowAccess{Cluster: "there", Changes: &wire.AccessChanges{DeleteNamespaces: []string{"lab"}}}); err != nil {
 		t.Fatal(err)
 	}
 	was := c.index

@@ -76,7 +76,8 @@ func (f *Follower) note(p Problem) {
 	case sheaf.ClassOf(p.Err) != sheaf.Conflict:
 		f.Logger.Debug("follow the access rules of the authoritative region", "region", f.Region, "error", p.Err)
 	case was.Err == nil || was.Err.Error() != p.Err.Error() || !slices.Equal(was.Differences, p.Differences):
-		f.Logger.Warn("this region keeps its own access rules, and does not follow the authoritative region", "region", f.Region, "error", p.Err, "differences", p.Differences)
+		f.Logger.Warn("this region keeps its own access rules, and does not follow the authoritative region", "region", f.Region,
+			"error", p.Err, "differences", p.Differences)
 	}
 }
 
@@ -169,7 +170,11 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 		case err != nil:
 			return fmt.Errorf("follow the access rules of region %q: %w", f.Region, err)
 		case f.ACL && !u.Acl:
-			err = f.refuse(stream, Problem{Err: sheaf.Conflict.Errorf("region %q is authoritative and has ACLs disabled, so anyone there could grant rights here", f.Region).WithField("acl").WithHint("set acl { enabled = true } on its agents")})
+			err = f.refuse(stream,
+				Problem{
+					Err: sheaf.Conflict.Errorf("region %q is authoritative and has ACLs disabled, so anyone there could grant rights here",
+						f.Region).WithField("acl").WithHint("set acl { enabled = true } on its agents"),
+				})
 		case !follows:
 			differ = append(differ, differences(snap, u.Cluster, u.GetChanges(), f.ACL)...)
 			if u.Index != 0 {
@@ -239,12 +244,20 @@ func (f *Follower) refuse(stream grpc.BidiStreamingClient[wire.AccessFollower, w
 }
 
 // begin makes this region follow the other one, if no rules differ.
-func (f *Follower) begin(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], snap *state.Snapshot, u *wire.AccessUpdate, differ []Difference) error {
+func (f *Follower) begin(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], snap *state.Snapshot,
+	u *wire.AccessUpdate, differ []Difference) error {
 	switch {
 	case len(differ) > 0:
-		return f.refuse(stream, Problem{Differences: differ[:min(len(differ), maxDifferences)], Err: sheaf.Conflict.Errorf("region %q has other policies or namespaces with the same names", f.Region).WithField("federation").WithHint("make each the same in both regions, or give it another name in one of them; until then this region keeps its own rules")})
+		return f.refuse(stream,
+			Problem{Differences: differ[:min(len(differ), maxDifferences)],
+				Err: sheaf.Conflict.Errorf("region %q has other policies or namespaces with the same names", f.Region).
+					WithField("federation").
+					WithHint(
+						"make each the same in both regions, or give it another name in one of them; until then this region keeps its own rules")})
 	case snap.Level() < level.Regions:
-		return f.refuse(stream, Problem{Err: sheaf.Conflict.Errorf("shared access rules need level %d of the log, and it is at level %d", level.Regions, snap.Level()).WithHint("upgrade all servers of this region: `agent operator level` shows which ones it waits for")})
+		return f.refuse(stream,
+			Problem{Err: sheaf.Conflict.Errorf("shared access rules need level %d of the log, and it is at level %d", level.Regions,
+				snap.Level()).WithHint("upgrade all servers of this region: `agent operator level` shows which ones it waits for")})
 	}
 	err := f.Apply(ctx, &fsm.FollowAccess{Cluster: u.Cluster, IfIndex: snap.Index(), Continues: u.Predecessor == snap.Cluster().ID})
 	if err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // a conflict: somebody has written rules meanwhile
@@ -257,7 +270,8 @@ func (f *Follower) begin(ctx context.Context, stream grpc.BidiStreamingClient[wi
 }
 
 // advance takes over changes.
-func (f *Follower) advance(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], u *wire.AccessUpdate) error {
+func (f *Follower) advance(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate],
+	u *wire.AccessUpdate) error {
 	if u.Changes != nil {
 		changes, err := known(u.Changes)
 		if err == nil {

@@ -45,9 +45,11 @@ func OpenArchive(path string) (Archive, io.ReadCloser, error) {
 	var damage *sheaf.Error
 	switch {
 	case errors.Is(err, ErrForeign):
-		return Archive{}, nil, sheaf.Invalid.Errorf("%s was written by a newer version", path).WithCause(ErrForeign).WithField(path).WithHint("use an agent of that version")
+		return Archive{}, nil, sheaf.Invalid.Errorf("%s was written by a newer version", path).WithCause(ErrForeign).WithField(path).
+			WithHint("use an agent of that version")
 	case errors.Is(err, ErrDamaged) && errors.As(err, &damage):
-		return Archive{}, nil, sheaf.Invalid.Errorf("%s is not a complete snapshot", path).WithCause(damage.Err).WithField(path).WithHint("take another: agent operator snapshot save FILE")
+		return Archive{}, nil, sheaf.Invalid.Errorf("%s is not a complete snapshot", path).WithCause(damage.Err).WithField(path).
+			WithHint("take another: agent operator snapshot save FILE")
 	case err != nil:
 		return Archive{}, nil, err
 	}

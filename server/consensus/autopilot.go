@@ -110,7 +110,8 @@ func (s *steward) KnownServers() map[raft.ServerID]*autopilot.Server {
 	known := map[raft.ServerID]*autopilot.Server{}
 	for _, p := range s.node.Peers() {
 		id := raft.ServerID(p.ID)
-		x := &autopilot.Server{ID: id, Name: p.ID, Address: raft.ServerAddress(p.Address), RaftVersion: int(raft.ProtocolVersionMax), NodeType: autopilot.NodeVoter}
+		x := &autopilot.Server{ID: id, Name: p.ID, Address: raft.ServerAddress(p.Address), RaftVersion: int(raft.ProtocolVersionMax),
+			NodeType: autopilot.NodeVoter}
 		m, alive := live[id]
 		x.Name, x.Version, x.IsLeader = cmp.Or(m.Name, p.ID), m.Version, p.ID == s.node.config.Identity.Server
 		switch {
@@ -149,7 +150,8 @@ func standing(its, ours string, voter bool) autopilot.NodeStatus {
 }
 
 // FetchServerStats implements autopilot.ApplicationIntegration.
-func (s *steward) FetchServerStats(ctx context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
+func (s *steward) FetchServerStats(ctx context.Context,
+	servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	var mu sync.Mutex
 	out := map[raft.ServerID]*autopilot.ServerStats{}
 	var all sync.WaitGroup

@@ -39,7 +39,9 @@ func (n *Node) AwaitCatchUp(ctx context.Context) error {
 			return nil
 		}
 		if leader, _ := n.Leader(); committed == 0 && leader == "" {
-			return sheaf.Unavailable.New("this server has heard from no leader since it started, so it does not know which entries of its log were committed").WithHint("start the other servers; if they are lost for good, see `agent operator raft recover`")
+			return sheaf.Unavailable.New(
+				"this server has heard from no leader since it started, so it does not know which entries of its log were committed").
+				WithHint("start the other servers; if they are lost for good, see `agent operator raft recover`")
 		}
 		select {
 		case <-ctx.Done():

@@ -98,7 +98,8 @@ func New(c Config) (*Node, error) {
 	if c.Dial == nil {
 		c.Dial = wire.Dialer{}.Raft
 	}
-	n := &Node{config: c, failed: make(chan error, 1), grown: make(chan struct{}, 1), changed: make(chan struct{}), pauses: make(chan func())}
+	n := &Node{config: c, failed: make(chan error, 1), grown: make(chan struct{}, 1), changed: make(chan struct{}),
+		pauses: make(chan func())}
 	n.cluster.Store(&c.Identity.Cluster)
 	return n, nil
 }
@@ -114,7 +115,8 @@ func (n *Node) Run(ctx context.Context) error {
 	alone := n.config.Founders == nil && configuration == nil || n.votesAlone(configuration, false)
 	link := &streams{
 		Listener: n.config.Listener, address: advertised(n.config.Address), dial: n.config.Dial,
-		cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: n.config.Logger, broken: make(chan struct{}, 1), ended: make(chan struct{}),
+		cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: n.config.Logger, broken: make(chan struct{}, 1),
+		ended: make(chan struct{}),
 	}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  link,
@@ -221,7 +223,8 @@ func (n *Node) sayWhereItStands(c *raft.Configuration) {
 	if c == nil || slices.ContainsFunc(c.Servers, func(s raft.Server) bool { return s.ID == raft.ServerID(n.config.Identity.Server) }) {
 		return
 	}
-	n.config.Logger.Warn("this server was removed from its cluster, or left it: it has no vote until the leader adds it again, which happens once gossip finds this server",
+	n.config.Logger.Warn(
+		"this server was removed from its cluster, or left it: it has no vote until the leader adds it again, which happens once gossip finds this server",
 		"server", n.config.Identity.Server, "cluster", n.config.Identity.Cluster, "servers", len(c.Servers))
 }
 
@@ -294,7 +297,8 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 		}
 	}
 	if first > covered+1 {
-		return nil, nil, damaged(snaps.dir, "the newest snapshot", fmt.Errorf("it is missing: the log begins at entry %d and snapshots end at %d", first, covered))
+		return nil, nil, damaged(snaps.dir, "the newest snapshot",
+			fmt.Errorf("it is missing: the log begins at entry %d and snapshots end at %d", first, covered))
 	}
 	if configuration != nil {
 		n.writeServers(*configuration)

@@ -134,7 +134,8 @@ func start(t *testing.T, o options) *member {
 		o.id = "one"
 	}
 	mux := wire.NewMux(o.listener)
-	m := &member{ledger: &ledger{gate: o.gate}, id: o.id, dir: o.dir, address: o.listener.Addr().String(), leads: make(chan uint64, 16), done: make(chan error, 1)}
+	m := &member{ledger: &ledger{gate: o.gate}, id: o.id, dir: o.dir, address: o.listener.Addr().String(), leads: make(chan uint64, 16),
+		done: make(chan error, 1)}
 	if o.haltAt != "" {
 		m.ledger.haltAt = []byte(o.haltAt)
 	}
@@ -320,7 +321,8 @@ func three(t *testing.T) []*member {
 	}
 	var members []*member
 	for i, l := range listeners {
-		members = append(members, start(t, options{dir: t.TempDir(), listener: l, id: fmt.Sprint("s", i), founders: founders, election: steady}))
+		members = append(members,
+			start(t, options{dir: t.TempDir(), listener: l, id: fmt.Sprint("s", i), founders: founders, election: steady}))
 	}
 	return members
 }

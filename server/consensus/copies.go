@@ -45,7 +45,10 @@ func MarkCopy(dataDir, original string) error {
 
 func copied(dataDir, original string) error {
 	parent := filepath.Dir(dataDir)
-	return sheaf.Conflict.Errorf("data directory %s is a copy of that of server %s, which is alive", parent, original).WithCause(ErrForeign).WithField("data_dir").WithHint("to make this a new server, run `agent operator raft reset -data-dir " + parent + "` and start it: it gets the state from the others")
+	return sheaf.Conflict.Errorf("data directory %s is a copy of that of server %s, which is alive", parent, original).
+		WithCause(ErrForeign).WithField("data_dir").
+		WithHint("to make this a new server, run `agent operator raft reset -data-dir " + parent +
+			"` and start it: it gets the state from the others")
 }
 
 // behind reports whether a server at a new address has a shorter log than this leader has already seen from it. Its

@@ -20,7 +20,11 @@ var errSum = errors.New("it does not match its checksum")
 
 // damaged returns an error with the damaged part, its file and a remedy.
 func damaged(file, what string, cause error) error {
-	return sheaf.Internal.Errorf("the raft store is damaged: %s in %s", what, file).WithCause(fmt.Errorf("%w: %w", ErrDamaged, cause)).WithField(file).WithHint("if other servers are alive, run `agent operator raft reset -data-dir " + dataDirOf(file) + "` and start this server: it gets the state from them; otherwise restore " + filepath.Join(dataDirOf(file), "server") + " from a backup")
+	return sheaf.Internal.Errorf("the raft store is damaged: %s in %s", what, file).WithCause(fmt.Errorf("%w: %w", ErrDamaged, cause)).
+		WithField(file).
+		WithHint("if other servers are alive, run `agent operator raft reset -data-dir " + dataDirOf(file) +
+			"` and start this server: it gets the state from them; otherwise restore " + filepath.Join(dataDirOf(file), "server") +
+			" from a backup")
 }
 
 // dataDirOf returns the agent's data directory for a file in server/raft.
@@ -35,9 +39,12 @@ func dataDirOf(file string) string {
 
 // newer returns the error for a data directory whose log is at a level that this version does not support.
 func newer(dir string, format int) error {
-	return sheaf.Invalid.Errorf("data directory %s was written by a newer version: its format is %d, and this version reads up to %d", dir, format, formatOf(level.Newest)).WithCause(ErrForeign).WithField("data_dir").WithHint("start the newer version; nothing in the directory was changed")
+	return sheaf.Invalid.Errorf("data directory %s was written by a newer version: its format is %d, and this version reads up to %d",
+		dir, format, formatOf(level.Newest)).WithCause(ErrForeign).WithField("data_dir").
+		WithHint("start the newer version; nothing in the directory was changed")
 }
 
 func foreign(dir, why string) error {
-	return sheaf.Invalid.Errorf("data directory %s cannot be used: %s", dir, why).WithCause(ErrForeign).WithField("data_dir").WithHint("name another data directory; nothing in this one was changed")
+	return sheaf.Invalid.Errorf("data directory %s cannot be used: %s", dir, why).WithCause(ErrForeign).WithField("data_dir").
+		WithHint("name another data directory; nothing in this one was changed")
 }

@@ -128,7 +128,8 @@ func lockDirectory(dir string) (*os.File, error) {
 	}
 	if err != nil {
 		f.Close()
-		return nil, sheaf.Conflict.Errorf("raft directory %s is in use by another agent", dir).WithCause(err).WithField("data_dir").WithHint("stop that agent, or name another data directory")
+		return nil, sheaf.Conflict.Errorf("raft directory %s is in use by another agent", dir).WithCause(err).WithField("data_dir").
+			WithHint("stop that agent, or name another data directory")
 	}
 	return f, nil
 }
@@ -158,7 +159,8 @@ func openLog(path string) (s store, err error) {
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path: path,
 		// The list of free pages is rebuilt when the file is opened, instead of being written with every entry.
-		BoltOptions: &bbolt.Options{Timeout: lockWait, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, InitialMmapSize: initialMmap},
+		BoltOptions: &bbolt.Options{Timeout: lockWait, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
+			InitialMmapSize: initialMmap},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open the raft log %s: %w", path, err)

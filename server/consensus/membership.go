@@ -77,11 +77,13 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 		return err
 	}
 	if id == n.config.Identity.Server {
-		return sheaf.Conflict.New("the leader cannot remove itself").WithField("id").WithHint("transfer leadership first: agent operator raft transfer-leadership")
+		return sheaf.Conflict.New("the leader cannot remove itself").WithField("id").
+			WithHint("transfer leadership first: agent operator raft transfer-leadership")
 	}
 	peers := n.Peers()
 	if !slices.ContainsFunc(peers, func(p Peer) bool { return p.ID == id }) {
-		return sheaf.NotFound.Errorf("there is no server %q", id).WithField("id").WithHint("`agent operator raft list-peers` shows the servers' IDs")
+		return sheaf.NotFound.Errorf("there is no server %q", id).WithField("id").
+			WithHint("`agent operator raft list-peers` shows the servers' IDs")
 	}
 	return n.await(ctx, r.RemoveServer(raft.ServerID(id), 0, changeTimeout))
 }
@@ -170,7 +172,8 @@ func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warne
 		}
 		if ours := *n.cluster.Load(); m.Cluster != "" && ours != "" && m.Cluster != ours {
 			if !warned[m.ID] {
-				n.config.Logger.Warn("ignoring a server of another cluster in the gossip pool", "server", m.Name, "address", m.Address, "cluster", m.Cluster, "ours", ours)
+				n.config.Logger.Warn("ignoring a server of another cluster in the gossip pool", "server", m.Name, "address", m.Address,
+					"cluster", m.Cluster, "ours", ours)
 				warned[m.ID] = true
 			}
 			continue
@@ -190,7 +193,8 @@ func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warne
 			}
 			if why != "" {
 				if !warned[m.Address] {
-					n.config.Logger.Error("ignoring a server that runs on a copy of another server's data directory", "because", why, "server", m.ID, "address", where, "copy", m.Name, "copy's address", m.Address)
+					n.config.Logger.Error("ignoring a server that runs on a copy of another server's data directory", "because", why,
+						"server", m.ID, "address", where, "copy", m.Name, "copy's address", m.Address)
 					warned[m.Address] = true
 				}
 				continue
@@ -252,13 +256,17 @@ type change struct {
 func changesFor(peers []Peer, m Member, alive map[string][]string) []change {
 	id, address := raft.ServerID(m.ID), raft.ServerAddress(m.Address)
 	var out []change
-	add := change{"adding a server as a nonvoter", m.ID, func(r *raft.Raft) raft.Future { return r.AddNonvoter(id, address, 0, changeTimeout) }}
+	add := change{"adding a server as a nonvoter", m.ID, func(r *raft.Raft) raft.Future {
+		return r.AddNonvoter(id, address, 0, changeTimeout)
+	}}
 	for _, p := range peers {
 		switch {
 		case p.ID == m.ID && p.Address == m.Address:
 			return nil
 		case p.ID == m.ID && p.Voter:
-			add = change{"updating the address of a voter", m.ID, func(r *raft.Raft) raft.Future { return r.AddVoter(id, address, 0, changeTimeout) }}
+			add = change{"updating the address of a voter", m.ID, func(r *raft.Raft) raft.Future {
+				return r.AddVoter(id, address, 0, changeTimeout)
+			}}
 		case p.ID == m.ID:
 			add.say = "updating the address of a nonvoter"
 		case p.Address == m.Address && slices.Contains(alive[p.ID], canonical(p.Address)):

@@ -26,7 +26,8 @@ func TestWhoIsTakenIn(t *testing.T) {
 		{"a new one", Member{ID: "d", Address: "h4:1"}, []string{"a", "b", "c", "d"}, "adding a server as a nonvoter d"},
 		{"a voter that moved", Member{ID: "b", Address: "h9:1"}, []string{"a", "b", "c"}, "updating the address of a voter b"},
 		{"a nonvoter that moved", Member{ID: "c", Address: "h9:1"}, []string{"a", "b", "c"}, "updating the address of a nonvoter c"},
-		{"in the place of one that is gone", Member{ID: "d", Address: "h2:1"}, []string{"a", "c", "d"}, "removing a server that was replaced b, adding a server as a nonvoter d"},
+		{"in the place of one that is gone", Member{ID: "d", Address: "h2:1"}, []string{"a", "c", "d"},
+			"removing a server that was replaced b, adding a server as a nonvoter d"},
 		{"in the place of one that is alive", Member{ID: "d", Address: "h2:1"}, []string{"a", "b", "c", "d"}, ""},
 		{"in the leader's place", Member{ID: "d", Address: "h1:1"}, []string{"b", "c", "d"}, ""},
 		{

@@ -45,7 +45,8 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 	dir := filepath.Join(dataDir, "raft")
 	lock, err := lockDirectory(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", sheaf.NotFound.Errorf("%s contains no server data", dataDir).WithField("data-dir").WithHint("use the data_dir of the configuration")
+		return "", sheaf.NotFound.Errorf("%s contains no server data", dataDir).WithField("data-dir").
+			WithHint("use the data_dir of the configuration")
 	}
 	if err != nil {
 		return "", err
@@ -69,7 +70,8 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 		}
 	}
 	if others <= 0 && !force {
-		return "", sheaf.Conflict.New("no other server is known to have this state: a reset would lose it").WithField("data-dir").WithHint("restore the directory from a backup, or use -force to start empty")
+		return "", sheaf.Conflict.New("no other server is known to have this state: a reset would lose it").WithField("data-dir").
+			WithHint("restore the directory from a backup, or use -force to start empty")
 	}
 	moved = fmt.Sprintf("%s.reset-%s", dir, time.Now().UTC().Format("20060102T150405Z"))
 	if err := durable.Rename(dir, moved); err != nil {
@@ -113,7 +115,8 @@ func peekIdentity(dir string) (Identity, error) {
 func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (Archive, error) {
 	it, err := peekIdentity(filepath.Join(dataDir, "raft"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return Archive{}, sheaf.NotFound.Errorf("%s contains no server data", dataDir).WithField("data-dir").WithHint("use the data_dir of the configuration")
+		return Archive{}, sheaf.NotFound.Errorf("%s contains no server data", dataDir).WithField("data-dir").
+			WithHint("use the data_dir of the configuration")
 	}
 	if err != nil {
 		return Archive{}, err
@@ -129,7 +132,8 @@ func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (A
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Address), Suffrage: suffrage})
 	}
 	if !self {
-		return Archive{}, sheaf.Invalid.Errorf("the list does not include this server, %s", it.Server).WithField("peers").WithHint("list all remaining servers, including this one, and use the same list on each")
+		return Archive{}, sheaf.Invalid.Errorf("the list does not include this server, %s", it.Server).WithField("peers").
+			WithHint("list all remaining servers, including this one, and use the same list on each")
 	}
 	n := &Node{config: Config{Identity: it, DataDir: dataDir, Logger: log}, failed: make(chan error, 1), grown: make(chan struct{}, 1)}
 	n.cluster.Store(&it.Cluster)

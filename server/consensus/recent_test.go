@@ -51,13 +51,15 @@ func TestRecentIsTheLog(t *testing.T) {
 				bytes += entryBytes(l)
 			}
 			if len(r.logs) > recentEntries || bytes > recentBytes || bytes != r.bytes {
-				t.Fatalf("%d entries of %d bytes are kept, counted as %d; want at most %d of %d", len(r.logs), bytes, r.bytes, recentEntries, recentBytes)
+				t.Fatalf("%d entries of %d bytes are kept, counted as %d; want at most %d of %d",
+					len(r.logs), bytes, r.bytes, recentEntries, recentBytes)
 			}
 		}
 		for i := uint64(0); i <= last+1; i++ {
 			var got, want raft.Log
 			errGot, errWant := r.GetLog(i, &got), store.GetLog(i, &want)
-			if fmt.Sprint(errGot) != fmt.Sprint(errWant) || got.Index != want.Index || got.Term != want.Term || len(got.Data) != len(want.Data) {
+			if fmt.Sprint(errGot) != fmt.Sprint(errWant) || got.Index != want.Index || got.Term != want.Term ||
+				len(got.Data) != len(want.Data) {
 				t.Fatalf("entry %d of term %d, %v; want term %d, %v", i, got.Term, errGot, want.Term, errWant)
 			}
 		}

@@ -147,7 +147,9 @@ func (t *router) call(id raft.ServerID, recorded raft.ServerAddress, response *r
 func (t *router) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	return t.call(id, target, &resp.RPCHeader, func(a raft.ServerAddress) error { return t.NetworkTransport.AppendEntries(id, a, req, resp) })
+	return t.call(id, target, &resp.RPCHeader, func(a raft.ServerAddress) error {
+		return t.NetworkTransport.AppendEntries(id, a, req, resp)
+	})
 }
 
 // AppendEntriesPipeline implements raft.Transport. Raft opens a pipeline only after AppendEntries has succeeded.
@@ -170,7 +172,9 @@ func (t *router) RequestVote(
 func (t *router) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	return t.call(id, target, &resp.RPCHeader, func(a raft.ServerAddress) error { return t.NetworkTransport.RequestPreVote(id, a, req, resp) })
+	return t.call(id, target, &resp.RPCHeader, func(a raft.ServerAddress) error {
+		return t.NetworkTransport.RequestPreVote(id, a, req, resp)
+	})
 }
 
 // InstallSnapshot implements raft.Transport.

@@ -233,7 +233,8 @@ func writeHead(w io.Writer, meta raft.SnapshotMeta) error {
 }
 
 // Create begins a snapshot. It becomes the latest one when the sink is closed.
-func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	id := fmt.Sprintf("%020d-%020d-%d", index, term, time.Now().UnixMilli())
 	f, err := os.OpenFile(s.path(id)+".tmp", os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -241,7 +242,8 @@ func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64,
 	}
 	sink := &snapshotSink{store: s, id: id, f: f, sum: sha256.New()}
 	sink.w = bufio.NewWriterSize(io.MultiWriter(f, sink.sum), snapshotBuffer)
-	if err := writeHead(sink.w, raft.SnapshotMeta{Version: version, ID: id, Index: index, Term: term, Configuration: configuration, ConfigurationIndex: configurationIndex}); err != nil {
+	if err := writeHead(sink.w, raft.SnapshotMeta{Version: version, ID: id, Index: index, Term: term, Configuration: configuration,
+		ConfigurationIndex: configurationIndex}); err != nil {
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), sink.Cancel())
 	}
 	return sink, nil

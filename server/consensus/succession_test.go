@@ -71,7 +71,8 @@ func TestKilledLeaderIsReplacedAtOnce(t *testing.T) {
 	var members, rest []*member
 	for _, f := range founders {
 		b := boxes[f.ID]
-		members = append(members, start(t, options{dir: t.TempDir(), listener: b, dial: b.dial, id: f.ID, founders: founders, election: steady, log: taking}))
+		members = append(members,
+			start(t, options{dir: t.TempDir(), listener: b, dial: b.dial, id: f.ID, founders: founders, election: steady, log: taking}))
 	}
 	leader := awaitLeader(t, members)
 	leader.apply(t, "first")

@@ -155,7 +155,8 @@ func (n *Node) keepSnapshots(ctx context.Context, r *raft.Raft) error {
 			continue
 		}
 		if err := n.snapshot(r); err != nil && ctx.Err() == nil {
-			n.config.Logger.Log(ctx, level, "cannot take a snapshot of the state: the log grows until one succeeds", "error", err, "retry", snapshotRetry)
+			n.config.Logger.Log(ctx, level, "cannot take a snapshot of the state: the log grows until one succeeds", "error", err, "retry",
+				snapshotRetry)
 			level = slog.LevelError
 			select {
 			case <-ctx.Done():

@@ -28,14 +28,16 @@ func newBallot(t *router, voters func() int, log *slog.Logger) *ballot {
 }
 
 // RequestVote implements raft.Transport.
-func (b *ballot) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (b *ballot) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest,
+	resp *raft.RequestVoteResponse) error {
 	err := retryClosed(func() error { return b.router.RequestVote(id, target, args, resp) })
 	resp.Granted = err == nil && resp.Granted && b.counts(id, string(resp.ID), target, args.Term, false)
 	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (b *ballot) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (b *ballot) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest,
+	resp *raft.RequestPreVoteResponse) error {
 	err := retryClosed(func() error { return b.router.RequestPreVote(id, target, args, resp) })
 	resp.Granted = err == nil && resp.Granted && b.counts(id, string(resp.ID), target, args.Term, true)
 	return err
@@ -68,7 +70,9 @@ func (b *ballot) counts(id raft.ServerID, voter string, target raft.ServerAddres
 	}
 	if !b.told[voter] {
 		b.told[voter] = true
-		b.log.Warn("ignoring the vote of a server that replaced another; if too many voters are gone for good, see agent operator raft recover", "server", voter, "place of", id, "address", target)
+		b.log.Warn(
+			"ignoring the vote of a server that replaced another; if too many voters are gone for good, see agent operator raft recover",
+			"server", voter, "place of", id, "address", target)
 	}
 	return false
 }

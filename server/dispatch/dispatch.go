@@ -244,5 +244,6 @@ func (b *book) drop(run string, x item) bool {
 
 // wrongSession returns the error for a Hello of an outdated session.
 func wrongSession(h *wire.Hello, is uint64) error {
-	return sheaf.Conflict.Errorf("session %d of node %s is outdated: session %d is registered", h.Session, h.Node, is).WithHint("register again")
+	return sheaf.Conflict.Errorf("session %d of node %s is outdated: session %d is registered", h.Session, h.Node, is).
+		WithHint("register again")
 }

@@ -23,7 +23,8 @@ func newBench(t *testing.T) *bench {
 	b := &bench{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), core: dispatch.New()}
 	b.register("boot1")
 	b.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r",
-		JobJson: []byte(`{"name":"j","count":20,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
+		JobJson: []byte(
+			`{"name":"j","count":20,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
 	return b
 }
 
@@ -44,7 +45,8 @@ func (b *bench) apply(c *fsm.Command) fsm.Reply {
 }
 
 func (b *bench) register(boot string) uint64 {
-	return b.apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`), BootId: boot}}}).Session
+	return b.apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`),
+		BootId: boot}}}).Session
 }
 
 // place puts partitions first..first+count-1 on the node. It queues them only if known is set.
@@ -69,7 +71,8 @@ func (b *bench) release(all []*fsm.Release) {
 
 func (b *bench) hello(boot string, queued, executing, finished []*wire.Executions) dispatch.Reconciliation {
 	b.t.Helper()
-	rec, err := b.core.Hello(&wire.Hello{Node: "n", Session: b.snap().Node("n").Session, BootId: boot, Queued: queued, Executing: executing, Finished: finished}, b.snap())
+	rec, err := b.core.Hello(&wire.Hello{Node: "n", Session: b.snap().Node("n").Session, BootId: boot, Queued: queued, Executing: executing,
+		Finished: finished}, b.snap())
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -107,7 +110,8 @@ func TestNothingIsSentTwice(t *testing.T) {
 	if n := b.core.Delivered("n"); n != 5 {
 		t.Errorf("%d are delivered", n)
 	}
-	b.core.Answered("n", &wire.Answers{Run: "r", Partition: []uint32{0, 1}, Attempt: []uint32{1, 1}, Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED), byte(wire.Verdict_VERDICT_RESEND)}})
+	b.core.Answered("n", &wire.Answers{Run: "r", Partition: []uint32{0, 1}, Attempt: []uint32{1, 1},
+		Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED), byte(wire.Verdict_VERDICT_RESEND)}})
 	if n := b.core.Delivered("n"); n != 4 {
 		t.Errorf("%d are delivered behind an answer and a resend", n)
 	}
@@ -180,7 +184,8 @@ func TestNewLeaderFreesWhatTheClientNeverGot(t *testing.T) {
 func TestWhatIsNotValidIsKilled(t *testing.T) {
 	b := newBench(t)
 	b.place(0, 2, true)
-	rec := b.hello("boot1", list(0, 3, 1), []*wire.Executions{{Run: "gone", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{1}}, list(1, 1, 7)[0]}, list(5, 1, 1))
+	rec := b.hello("boot1", list(0, 3, 1),
+		[]*wire.Executions{{Run: "gone", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{1}}, list(1, 1, 7)[0]}, list(5, 1, 1))
 	b.want("kill", rec.Kill, "2@1 0@1 1@7")
 	b.want("start", rec.Start, "0-1@1")
 	b.want("sent", b.core.Next("n", 9, b.snap()), "")
@@ -199,7 +204,8 @@ func TestRecordedResultsAreNotKilled(t *testing.T) {
 	b.apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
 		Run: "r", Generation: 1, Node: "n", Session: b.snap().Node("n").Session, Partition: []uint32{0, 1}, Attempt: []uint32{1, 1},
 		Outcome: []byte{byte(sheaf.OutcomeSucceeded), byte(sheaf.OutcomeSucceeded)}, Failure: []byte{0, 0}, ExitCode: []int32{0, 0},
-		StartedMs: []int64{1, 1}, DurationMs: []uint32{1, 1}, CpuMs: []uint32{1, 1}, PeakMemoryKib: []uint32{1, 1}, Digest: make([]byte, 64),
+		StartedMs: []int64{1, 1}, DurationMs: []uint32{1, 1}, CpuMs: []uint32{1, 1}, PeakMemoryKib: []uint32{1, 1},
+		Digest: make([]byte, 64),
 	}}}}})
 	b.apply(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "r"}}})
 	b.want("kills", b.core.Kills("n", b.snap()), "2@1")
@@ -246,7 +252,8 @@ func TestTakingBack(t *testing.T) {
 func TestHelloOfAnOldSession(t *testing.T) {
 	b := newBench(t)
 	b.register("boot1")
-	for _, h := range []*wire.Hello{{Node: "n", Session: 1, BootId: "boot1"}, {Node: "n", Session: 2, BootId: "boot9"}, {Node: "x", Session: 1}} {
+	for _, h := range []*wire.Hello{{Node: "n", Session: 1, BootId: "boot1"}, {Node: "n", Session: 2, BootId: "boot9"},
+		{Node: "x", Session: 1}} {
 		if _, err := b.core.Hello(h, b.snap()); sheaf.ClassOf(err) != sheaf.Conflict {
 			t.Errorf("%v: %v", h, err)
 		}
@@ -263,7 +270,8 @@ func TestReleasesFitCommands(t *testing.T) {
 	b := newBench(t)
 	const n = 5000
 	b.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "wide",
-		JobJson: []byte(`{"name":"j","count":20000,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
+		JobJson: []byte(
+			`{"name":"j","count":20000,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
 	p := &fsm.Placement{Run: "wide", Node: "n", Session: 1}
 	for i := range uint32(n) {
 		p.First, p.Count = append(p.First, 2*i), append(p.Count, 1)

@@ -270,7 +270,8 @@ func Stranger(h *wire.Hello, i int, snap *state.Snapshot) bool {
 	if r == nil {
 		return false
 	}
-	return i >= len(h.Created) || h.Created[i] != r.Created || i < len(h.Manifest) && len(h.Manifest[i]) > 0 && string(h.Manifest[i]) != string(r.Manifest.Root[:])
+	return i >= len(h.Created) || h.Created[i] != r.Created || i < len(h.Manifest) && len(h.Manifest[i]) > 0 &&
+		string(h.Manifest[i]) != string(r.Manifest.Root[:])
 }
 
 // withoutStrangers returns the Hello of a region without executions of strangers.
@@ -282,7 +283,8 @@ func withoutStrangers(h *wire.Hello, snap *state.Snapshot) *wire.Hello {
 	known := func(list []*wire.Executions) []*wire.Executions {
 		return slices.DeleteFunc(slices.Clone(list), func(e *wire.Executions) bool { return strange[e.Run] })
 	}
-	return &wire.Hello{Node: h.Node, Session: h.Session, BootId: h.BootId, Queued: known(h.Queued), Executing: known(h.Executing), Finished: known(h.Finished)}
+	return &wire.Hello{Node: h.Node, Session: h.Session, BootId: h.BootId, Queued: known(h.Queued), Executing: known(h.Executing),
+		Finished: known(h.Finished)}
 }
 
 // lostIn returns the outputs that a region has committed and does not list. The region may continue from an older

@@ -57,7 +57,11 @@ func (c *cluster) run(id string, count int) {
 }
 
 func (c *cluster) place(run, node string, first, count uint32) {
-	c.do(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: run, Node: node, Session: 1, First: []uint32{first}, Count: []uint32{count}}}}}})
+	c.do(
+		&fsm.Command{
+			Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: run, Node: node, Session: 1,
+				First: []uint32{first}, Count: []uint32{count}}}}},
+		})
 }
 
 // results commits one outcome for each partition.
@@ -70,7 +74,8 @@ func (c *cluster) results(run, node string, of map[uint32]sheaf.Outcome) {
 		}
 		r.Partition, r.Attempt, r.Outcome = append(r.Partition, p), append(r.Attempt, 1), append(r.Outcome, byte(o))
 		r.Failure, r.ExitCode = append(r.Failure, 0), append(r.ExitCode, -1)
-		r.StartedMs, r.DurationMs, r.CpuMs, r.PeakMemoryKib = append(r.StartedMs, 0), append(r.DurationMs, 0), append(r.CpuMs, 0), append(r.PeakMemoryKib, 0)
+		r.StartedMs, r.DurationMs, r.CpuMs, r.PeakMemoryKib = append(r.StartedMs, 0), append(r.DurationMs, 0), append(r.CpuMs, 0),
+			append(r.PeakMemoryKib, 0)
 		r.Digest = append(r.Digest, make([]byte, 32)...)
 		if o == sheaf.OutcomeFailed {
 			r.Text = append(r.Text, &wire.Text{Item: uint32(len(r.Partition) - 1), Message: "it broke"})
@@ -95,7 +100,8 @@ func trace(events []sheaf.Event) string {
 	var b strings.Builder
 	for _, e := range events {
 		fmt.Fprintf(&b, "%d %s %s %s", e.Index, e.Topic, e.Type, e.Key)
-		for _, part := range []struct{ name, text string }{{"node", string(e.Node)}, {"was", e.Was}, {"status", e.Status}, {"partitions", e.Partitions.String()}, {"reason", e.Reason}} {
+		for _, part := range []struct{ name, text string }{{"node", string(e.Node)}, {"was", e.Was}, {"status", e.Status},
+			{"partitions", e.Partitions.String()}, {"reason", e.Reason}} {
 			if part.text != "" && part.text != e.Key {
 				fmt.Fprintf(&b, " %s=%s", part.name, part.text)
 			}
@@ -202,14 +208,17 @@ func TestEmptiedNode(t *testing.T) {
 // byRows lists the commands whose changed rows tell everything. The method command reports the effects of other
 // commands on partitions.
 var byRows = []string{
-	"bootstrap", "register_node", "set_node_eligibility", "node_lost", "register_job", "put_chunk", "seal_manifest", "cancel_run", "retry_run", "seal_result",
-	"set_image_digest", "advance_time", "delete_run", "reap_runs", "change_run", "write_secret", "change_node", "write_acl", "write_namespace", "note_conflict",
+	"bootstrap", "register_node", "set_node_eligibility", "node_lost", "register_job", "put_chunk", "seal_manifest", "cancel_run",
+	"retry_run", "seal_result",
+	"set_image_digest", "advance_time", "delete_run", "reap_runs", "change_run", "write_secret", "change_node", "write_acl",
+	"write_namespace", "note_conflict",
 	"change_share", "region_silent", "remove_region", "accept_region",
 	"follow_access", "write_standing", "start_standing", "confirm_notices",
 }
 
 // byCommand lists the commands that the method command has a case for.
-var byCommand = []string{"apply_plan", "commit_partitions", "release", "invalidate_output", "node_prepare_failed", "set_operator", "move_outputs", "adopt_outputs", "raise_level"}
+var byCommand = []string{"apply_plan", "commit_partitions", "release", "invalidate_output", "node_prepare_failed", "set_operator",
+	"move_outputs", "adopt_outputs", "raise_level"}
 
 // TestEveryCommandIsThoughtOf fails if a kind of command is in none of these lists, or in both.
 func TestEveryCommandIsThoughtOf(t *testing.T) {
@@ -217,7 +226,9 @@ func TestEveryCommandIsThoughtOf(t *testing.T) {
 	for i := range kinds.Len() {
 		name := string(kinds.Get(i).Name())
 		if slices.Contains(byRows, name) == slices.Contains(byCommand, name) {
-			t.Errorf("command %s is in none of byRows and byCommand, or in both: give command() a case, or say that the rows tell everything", name)
+			t.Errorf(
+				"command %s is in none of byRows and byCommand, or in both: give command() a case, or say that the rows tell everything",
+				name)
 		}
 	}
 }
@@ -295,7 +306,8 @@ func TestSince(t *testing.T) {
 	} {
 		events, until, gap := l.Since(c.after, c.topics, c.most)
 		if got := indexes(events); got != c.want || until != c.until || !reflect.DeepEqual(gap, c.gap) {
-			t.Errorf("%v after %d: %s until %d, gap %v; want %s until %d, gap %v", c.topics, c.after, got, until, gap, c.want, c.until, c.gap)
+			t.Errorf("%v after %d: %s until %d, gap %v; want %s until %d, gap %v",
+				c.topics, c.after, got, until, gap, c.want, c.until, c.gap)
 		}
 	}
 	if r := l.rings[sheaf.TopicPartition]; r.bytes > r.most {

@@ -75,7 +75,8 @@ func (d *derived) told(c *fsm.ChangeNode) {
 		d.add(sheaf.Event{Topic: sheaf.TopicRegion, Type: "RegionLost", Key: n.Remote, Reason: tell.Reason})
 		return
 	}
-	e := sheaf.Event{Topic: sheaf.TopicNode, Type: "NodeRecovered", Key: string(n.ID), Node: n.ID, Status: string(n.Status), Reason: tell.Reason}
+	e := sheaf.Event{Topic: sheaf.TopicNode, Type: "NodeRecovered", Key: string(n.ID), Node: n.ID, Status: string(n.Status),
+		Reason: tell.Reason}
 	if tell.Avoided {
 		e.Type = "NodeAvoided"
 	}

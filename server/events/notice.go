@@ -16,5 +16,6 @@ func (d *derived) notice(before, after *state.Notice) {
 	if after.GaveUp {
 		what = "NotificationDropped"
 	}
-	d.add(sheaf.Event{Topic: sheaf.TopicRun, Type: what, Key: cmp.Or(string(after.Run), after.Job), Job: after.Job, Namespace: after.Namespace, Reason: after.Problem})
+	d.add(sheaf.Event{Topic: sheaf.TopicRun, Type: what, Key: cmp.Or(string(after.Run), after.Job), Job: after.Job,
+		Namespace: after.Namespace, Reason: after.Problem})
 }

@@ -12,11 +12,14 @@ import (
 func TestNotices(t *testing.T) {
 	c := newCluster(t)
 	c.do(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: 3}}})
-	c.do(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{Namespace: "default", Name: "hook", Sealed: []byte("x")}}})
+	c.do(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{Namespace: "default", Name: "hook",
+		Sealed: []byte("x")}}})
 	const job = `{"name":"daily","namespace":"default","periodic":{"cron":"@daily"},"notify":[{"url_secret":"hook","on":["late"]}]}`
-	c.do(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{Namespace: "default", Name: "daily", JobJson: []byte(job), NextMs: 100}}})
+	c.do(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{Namespace: "default", Name: "daily",
+		JobJson: []byte(job), NextMs: 100}}})
 	version := c.m.Store().Snapshot().Standing("default", "daily").Version
-	c.do(&fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: &fsm.StartStanding{Namespace: "default", Name: "daily", Version: version, DueMs: 100, NextMs: 200, Skip: "missed"}}})
+	c.do(&fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: &fsm.StartStanding{Namespace: "default", Name: "daily",
+		Version: version, DueMs: 100, NextMs: 200, Skip: "missed"}}})
 	problem := func(p *fsm.NoticeProblem) {
 		c.do(&fsm.Command{Body: &fsm.Command_ConfirmNotices{ConfirmNotices: &fsm.ConfirmNotices{Problems: []*fsm.NoticeProblem{p}}}})
 	}

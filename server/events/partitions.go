@@ -64,10 +64,13 @@ func (d *derived) command(a fsm.Applied) {
 
 // wholes maps types of events of partitions to those of splits, merges and reduces.
 var wholes = map[wire.Kind]map[string]string{
-	wire.Kind_KIND_SPLIT: {"PartitionsPlaced": "SplitPlaced", "PartitionsReleased": "SplitReleased", "AttemptsFailed": "SplitFailed", "AttemptsLost": "SplitLost"},
-	wire.Kind_KIND_MERGE: {"PartitionsPlaced": "MergePlaced", "PartitionsReleased": "MergeReleased", "AttemptsFailed": "MergeFailed", "AttemptsLost": "MergeLost"},
+	wire.Kind_KIND_SPLIT: {"PartitionsPlaced": "SplitPlaced", "PartitionsReleased": "SplitReleased", "AttemptsFailed": "SplitFailed",
+		"AttemptsLost": "SplitLost"},
+	wire.Kind_KIND_MERGE: {"PartitionsPlaced": "MergePlaced", "PartitionsReleased": "MergeReleased", "AttemptsFailed": "MergeFailed",
+		"AttemptsLost": "MergeLost"},
 	wire.Kind_KIND_REDUCE: {
-		"PartitionsPlaced": "ReducePlaced", "PartitionsReleased": "ReduceReleased", "AttemptsFailed": "ReduceFailed", "AttemptsLost": "ReduceLost",
+		"PartitionsPlaced": "ReducePlaced", "PartitionsReleased": "ReduceReleased", "AttemptsFailed": "ReduceFailed",
+		"AttemptsLost":        "ReduceLost",
 		"PartitionsSucceeded": "ReduceSucceeded",
 	},
 }

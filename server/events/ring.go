@@ -18,7 +18,8 @@ type ring struct {
 
 // sizeOf returns about how many bytes an event takes.
 func sizeOf(e *sheaf.Event) int {
-	return int(unsafe.Sizeof(*e)) + len(e.Type) + len(e.Key) + len(e.Namespace) + len(e.Job) + len(e.Node) + len(e.Was) + len(e.Status) + len(e.Reason) + len(e.By) +
+	return int(unsafe.Sizeof(*e)) + len(e.Type) + len(e.Key) + len(e.Namespace) + len(e.Job) + len(e.Node) + len(e.Was) + len(e.Status) +
+		len(e.Reason) + len(e.By) +
 		len(e.Partitions)*int(unsafe.Sizeof(sheaf.Range{}))
 }
 

@@ -34,7 +34,8 @@ func (l *Log) Configured(index uint64, now []Server) {
 	l.mu.Unlock()
 	var events []sheaf.Event
 	event := func(s Server, what, was, is string) {
-		events = append(events, sheaf.Event{Index: index, Time: at, Topic: sheaf.TopicServer, Type: what, Key: s.ID, Was: was, Status: is, Reason: s.Address})
+		events = append(events,
+			sheaf.Event{Index: index, Time: at, Topic: sheaf.TopicServer, Type: what, Key: s.ID, Was: was, Status: is, Reason: s.Address})
 	}
 	for _, id := range slices.Sorted(maps.Keys(after)) {
 		s := after[id]

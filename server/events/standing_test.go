@@ -13,13 +13,15 @@ func TestStandingJobs(t *testing.T) {
 	c := newCluster(t)
 	c.do(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: 2}}})
 	write := func(what fsm.WriteStanding_What, job string) {
-		c.do(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{What: what, Namespace: "default", Name: "daily", JobJson: []byte(job), NextMs: 100}}})
+		c.do(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{What: what, Namespace: "default",
+			Name: "daily", JobJson: []byte(job), NextMs: 100}}})
 	}
 	const job = `{"name":"daily","namespace":"default","periodic":{"cron":"@daily"}}`
 	write(fsm.WriteStanding_WHAT_PUT, job)
 	write(fsm.WriteStanding_WHAT_PUT, `{"name":"daily","namespace":"default","priority":60,"periodic":{"cron":"@daily"}}`)
 	version := c.m.Store().Snapshot().Standing("default", "daily").Version
-	c.do(&fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: &fsm.StartStanding{Namespace: "default", Name: "daily", Version: version, DueMs: 100, NextMs: 200, Skip: "missed"}}})
+	c.do(&fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: &fsm.StartStanding{Namespace: "default", Name: "daily",
+		Version: version, DueMs: 100, NextMs: 200, Skip: "missed"}}})
 	write(fsm.WriteStanding_WHAT_PAUSE, "")
 	write(fsm.WriteStanding_WHAT_RESUME, "")
 	write(fsm.WriteStanding_WHAT_DELETE, "")

@@ -66,7 +66,10 @@ func (s *step) mayBootstrap(c *WriteACL) error {
 		return refuse(sheaf.Invalid, "the first token must be a single management token that does not expire")
 	}
 	if at := s.ACLBootstrap(); at != 0 && at != c.ResetIndex {
-		return sheaf.Conflict.Errorf("ACLs are bootstrapped already (reset index %d)", at).WithHintf("if the first token is lost, write %d into the file server/acl-bootstrap-reset in the leader's data directory, and bootstrap again", at)
+		return sheaf.Conflict.Errorf("ACLs are bootstrapped already (reset index %d)", at).
+			WithHintf(
+				"if the first token is lost, write %d into the file server/acl-bootstrap-reset in the leader's data directory, and bootstrap again",
+				at)
 	}
 	return nil
 }
@@ -82,7 +85,8 @@ func (s *step) putPolicy(c *ACLPolicy) error {
 		return err
 	}
 	if s.Policy(c.Name) == nil && s.Policies() >= maxPolicies {
-		return sheaf.TooLarge.New("there are too many policies").WithField("policy").WithLimit(fmt.Sprint(maxPolicies)).WithHint("delete or combine some")
+		return sheaf.TooLarge.New("there are too many policies").WithField("policy").WithLimit(fmt.Sprint(maxPolicies)).
+			WithHint("delete or combine some")
 	}
 	s.PutPolicy(&state.Policy{Name: c.Name, Description: c.Description, Rules: c.Rules})
 	return nil
@@ -103,7 +107,8 @@ func (s *step) putToken(c *ACLToken) error {
 			return refuse(sheaf.Conflict, "global tokens are created in the authoritative region of the federation")
 		}
 	}
-	t := &state.Token{Accessor: c.Accessor, Name: c.Name, Management: c.Management, Policies: c.Policies, CreatedMs: s.TimeMs(), ExpiresMs: c.ExpiresMs, Global: c.Global}
+	t := &state.Token{Accessor: c.Accessor, Name: c.Name, Management: c.Management, Policies: c.Policies, CreatedMs: s.TimeMs(),
+		ExpiresMs: c.ExpiresMs, Global: c.Global}
 	if n := copy(t.Secret[:], c.SecretSha256); n != len(t.Secret) || len(c.SecretSha256) != n {
 		return refuse(sheaf.Invalid, "the digest of a token's secret has %d bytes", len(c.SecretSha256))
 	}
@@ -115,15 +120,18 @@ func (s *step) putToken(c *ACLToken) error {
 	case t.Management && len(t.Policies) > 0:
 		return sheaf.Invalid.New("a management token has no policies: it may do everything").WithField("policies")
 	case !t.Management && len(t.Policies) == 0:
-		return sheaf.Invalid.New("a token without policies may do nothing").WithField("policies").WithHint("name its policies, or make it of type management")
+		return sheaf.Invalid.New("a token without policies may do nothing").WithField("policies").
+			WithHint("name its policies, or make it of type management")
 	case len(t.Policies) > maxPerToken:
 		return sheaf.TooLarge.Errorf("the token has %d policies", len(t.Policies)).WithField("policies").WithLimit(fmt.Sprint(maxPerToken))
 	case s.ownTokens() >= maxTokens:
-		return sheaf.TooLarge.New("there are too many tokens").WithField("token").WithLimit(fmt.Sprint(maxTokens)).WithHint("delete some, or let new ones expire")
+		return sheaf.TooLarge.New("there are too many tokens").WithField("token").WithLimit(fmt.Sprint(maxTokens)).
+			WithHint("delete some, or let new ones expire")
 	}
 	for _, name := range t.Policies {
 		if s.Policy(name) == nil {
-			return sheaf.Invalid.Errorf("there is no policy %q", name).WithField("policies").WithHint("`agent acl policy list` lists the existing ones")
+			return sheaf.Invalid.Errorf("there is no policy %q", name).WithField("policies").
+				WithHint("`agent acl policy list` lists the existing ones")
 		}
 	}
 	s.PutToken(t)
@@ -185,7 +193,8 @@ func (s *step) deleteNamespace(n *state.Namespace) error {
 	runs := s.RunsIn(n.Name)
 	for _, id := range runs {
 		if r := s.Peek(id); !r.Status.Terminal() {
-			return sheaf.Conflict.Errorf("run %s in namespace %q is %s", id, n.Name, r.Status).WithField("namespace").WithHint("stop its runs first")
+			return sheaf.Conflict.Errorf("run %s in namespace %q is %s", id, n.Name, r.Status).WithField("namespace").
+				WithHint("stop its runs first")
 		}
 	}
 	for _, id := range runs {
@@ -214,7 +223,8 @@ func namespaceOf(j *sheaf.Job) string {
 // checkDescription checks for a single line of text that terminals and pages can show.
 func checkDescription(text string) error {
 	if len(text) > maxDescription {
-		return sheaf.Invalid.Errorf("the description has %d bytes", len(text)).WithField("description").WithLimitf("%d bytes", maxDescription)
+		return sheaf.Invalid.Errorf("the description has %d bytes", len(text)).WithField("description").
+			WithLimitf("%d bytes", maxDescription)
 	}
 	for i, r := range text {
 		if r == utf8.RuneError || unicode.IsControl(r) {

@@ -65,7 +65,8 @@ func (s *script) access() string {
 		fmt.Fprintf(&b, "policy %s: %s%s\n", p.Name, p.Rules, from(p.From))
 	}
 	for t := range snap.Tokens() {
-		fmt.Fprintf(&b, "token %s management=%v policies=%v expired=%v%s\n", t.Accessor, t.Management, t.Policies, t.Expired(s.ms), from(t.From))
+		fmt.Fprintf(&b, "token %s management=%v policies=%v expired=%v%s\n",
+			t.Accessor, t.Management, t.Policies, t.Expired(s.ms), from(t.From))
 	}
 	for n := range snap.Namespaces() {
 		fmt.Fprintf(&b, "namespace %s: %s%s", n.Name, n.Description, from(n.From))

@@ -76,8 +76,12 @@ func placedMachine(b *testing.B, total int) (*fsm.Machine, uint64) {
 	m := fsm.New(state.New(&state.MemoryChunks{}))
 	for i, c := range []*fsm.Command{
 		{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n1","drivers":[]}`), BootId: "a"}}},
-		{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r", JobJson: fmt.Appendf(nil, `{"name":"j","count":%d,"retry":{"attempts":3,"delay":"1s","max_delay":"1m","backoff":"constant"},"task":{"kill_timeout":"5s"},"failure":{"tolerate":0}}`, total)}}},
-		{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n1", Session: 1, First: []uint32{0}, Count: []uint32{uint32(total)}}}}}},
+		{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r",
+			JobJson: fmt.Appendf(nil,
+				`{"name":"j","count":%d,"retry":{"attempts":3,"delay":"1s","max_delay":"1m","backoff":"constant"},"task":{"kill_timeout":"5s"},"failure":{"tolerate":0}}`,
+				total)}}},
+		{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n1", Session: 1,
+			First: []uint32{0}, Count: []uint32{uint32(total)}}}}}},
 	} {
 		r, err := m.Apply(uint64(i+1), encoded(b, c))
 		if err != nil || r.Err != nil {
@@ -94,7 +98,10 @@ func BenchmarkCommitPartitions(b *testing.B) {
 			m, index := placedMachine(b, total)
 			entries := make([][]byte, total/batch)
 			for i := range min(len(entries), 2000) {
-				entries[i] = encoded(b, &fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{commitBatch(batch, i*batch)}}}})
+				entries[i] = encoded(b,
+					&fsm.Command{Body: &fsm.Command_CommitPartitions{
+						CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{commitBatch(batch, i*batch)}},
+					}})
 			}
 			entries = entries[:min(len(entries), 2000)]
 			done := 0

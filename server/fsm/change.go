@@ -15,7 +15,8 @@ func (s *step) changeRun(c *ChangeRun) error {
 	case c.Priority != nil && (*c.Priority < 1 || *c.Priority > 100):
 		return sheaf.Invalid.Errorf("priority is %d", *c.Priority).WithField("priority").WithLimit("1 to 100")
 	case c.Parallelism != nil && *c.Parallelism > sheaf.MaxPartitions:
-		return sheaf.Invalid.Errorf("parallelism is %d", *c.Parallelism).WithField("parallelism").WithLimitf("0 (no limit) to %d", sheaf.MaxPartitions)
+		return sheaf.Invalid.Errorf("parallelism is %d", *c.Parallelism).WithField("parallelism").
+			WithLimitf("0 (no limit) to %d", sheaf.MaxPartitions)
 	}
 	to := r.Adjusted
 	if c.Held != nil {

@@ -35,7 +35,8 @@ func (s *step) circle(job *sheaf.Job) []string {
 
 // startsItself refuses a circle of jobs.
 func startsItself(circle []string) error {
-	e := &sheaf.Error{Class: sheaf.Invalid, Field: "trigger.on_change", Hint: "leave one of these inputs out of on_change: it is still read"}
+	e := &sheaf.Error{Class: sheaf.Invalid, Field: "trigger.on_change",
+		Hint: "leave one of these inputs out of on_change: it is still read"}
 	if len(circle) == 2 {
 		e.Msg = fmt.Sprintf("job %q would start itself without end: its own result is an input that triggers it", circle[0])
 		return e

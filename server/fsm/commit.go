@@ -99,7 +99,8 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 		return over(r)
 	}
 	outcome := sheaf.Outcome(b.Outcome[i])
-	if row.State != sheaf.PartitionAssigned && row.Attempt == attempt && row.State != sheaf.PartitionSucceeded && outcome == sheaf.OutcomeFailed && row.Failures > 0 {
+	if row.State != sheaf.PartitionAssigned && row.Attempt == attempt && row.State != sheaf.PartitionSucceeded &&
+		outcome == sheaf.OutcomeFailed && row.Failures > 0 {
 		if faultDoubleCount {
 			row.Failures++
 			t.Set(p, row)
@@ -185,7 +186,8 @@ func (s *step) endOne(b *batch, kind wire.Kind, i int) wire.Verdict {
 	case !b.fresh:
 		return wire.Verdict_VERDICT_RESEND
 	}
-	if kind == wire.Kind_KIND_REDUCE && (outcome == sheaf.OutcomeSucceeded || outcome == sheaf.OutcomeFailed && onExit(r.Job, b.failed(i)) == sheaf.ActionIgnore) {
+	if kind == wire.Kind_KIND_REDUCE &&
+		(outcome == sheaf.OutcomeSucceeded || outcome == sheaf.OutcomeFailed && onExit(r.Job, b.failed(i)) == sheaf.ActionIgnore) {
 		s.commitReduce(b, i)
 		return wire.Verdict_VERDICT_COMMITTED
 	}

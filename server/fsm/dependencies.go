@@ -19,7 +19,8 @@ func (s *step) comesAfter(r *state.Run) error {
 			before = s.LatestRun(r.Job.Namespace, name)
 		}
 		if before == nil {
-			return sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to come after", name, r.Job.Namespace).WithField(fmt.Sprintf("after[%d]", i)).WithHint("submit that job first")
+			return sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to come after", name, r.Job.Namespace).
+				WithField(fmt.Sprintf("after[%d]", i)).WithHint("submit that job first")
 		}
 		if slices.Contains(r.After, before.ID) {
 			continue
@@ -84,6 +85,8 @@ func (s *step) waitAgain(r *state.RunTxn) error {
 		why, _, _ = strings.Cut(why, ": ") // without that run's error: it quotes stderr, which the caller may not read
 		return sheaf.Conflict.New(why).WithHint("retry that run first, or submit this job again")
 	}
-	r.Change().Waits = slices.DeleteFunc(slices.Clone(r.Waits), func(id sheaf.RunID) bool { return s.Peek(id).Status == sheaf.RunSucceeded })
+	r.Change().Waits = slices.DeleteFunc(slices.Clone(r.Waits), func(id sheaf.RunID) bool {
+		return s.Peek(id).Status == sheaf.RunSucceeded
+	})
 	return nil
 }

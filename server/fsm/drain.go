@@ -31,7 +31,8 @@ func (s *step) changeNode(c *ChangeNode) error {
 // drain starts to drain a node, or changes the deadline of a drain under way.
 func (s *step) drain(n *state.Node, c *ChangeNode_Drain) error {
 	if n.Status == sheaf.NodeDown {
-		return sheaf.Conflict.Errorf("node %s is down: nothing runs there, and its outputs cannot be read", n.ID).WithHint("start its agent and drain it, or forget it: agent node purge " + string(n.ID))
+		return sheaf.Conflict.Errorf("node %s is down: nothing runs there, and its outputs cannot be read", n.ID).
+			WithHint("start its agent and drain it, or forget it: agent node purge " + string(n.ID))
 	}
 	d := sheaf.NodeDrain{Began: time.UnixMilli(s.TimeMs()).UTC()}
 	if n.Drain != nil && n.Drain.Done == nil {
@@ -79,10 +80,12 @@ func (s *step) outputsOn(node uint32) int {
 // purge forgets a node. Rows still refer to its number, which reads as a node that is down for good.
 func (s *step) purge(n *state.Node, c *ChangeNode_Purge) error {
 	if n.Status != sheaf.NodeDown {
-		return sheaf.Conflict.Errorf("node %s is %s", n.ID, n.Status).WithHint("only a node that is down can be forgotten: drain it, stop its agent, and wait until it is down")
+		return sheaf.Conflict.Errorf("node %s is %s", n.ID, n.Status).
+			WithHint("only a node that is down can be forgotten: drain it, stop its agent, and wait until it is down")
 	}
 	if left := s.outputsOn(n.Number); left > 0 && !c.Force {
-		return sheaf.Conflict.Errorf("%d outputs lie only on node %s", left, n.ID).WithHint("start its agent and drain it, or give them up with -force")
+		return sheaf.Conflict.Errorf("%d outputs lie only on node %s", left, n.ID).
+			WithHint("start its agent and drain it, or give them up with -force")
 	}
 	s.DeleteNode(n)
 	return nil
@@ -124,7 +127,8 @@ func (s *step) moveOutputs(c *MoveOutputs) error {
 		end := min(int(first)+int(o.Count[i]), t.Len())
 		for p := int(first); p < end; p++ {
 			row := t.Row(p)
-			if (row.State == sheaf.PartitionSucceeded || row.State == sheaf.PartitionFailed) && row.Attempt == o.Attempt[i] && row.Node == from.Number {
+			if (row.State == sheaf.PartitionSucceeded || row.State == sheaf.PartitionFailed) && row.Attempt == o.Attempt[i] &&
+				row.Node == from.Number {
 				row.Node = to.Number
 				t.Set(p, row)
 				s.reply.Moved++

@@ -60,7 +60,8 @@ func TestFailuresAreReportedWithTheirOwnCause(t *testing.T) {
 				}
 				slices.Sort(plan.First)
 				apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{plan}}}})
-				apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}})
+				apply(
+					&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}})
 			}
 			pending = again
 		}

@@ -58,7 +58,8 @@ func (s *step) needsRegions(what string) error {
 	if s.Level() >= level.Regions {
 		return nil
 	}
-	return sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", what, level.Regions, s.Level()).WithHint("upgrade all servers of this region: `agent operator level` shows which ones it waits for")
+	return sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", what, level.Regions, s.Level()).
+		WithHint("upgrade all servers of this region: `agent operator level` shows which ones it waits for")
 }
 
 // follow changes whose rules this cluster follows. All rows stay. Those that are from the cluster that it follows count
@@ -174,5 +175,6 @@ func (s *step) ownRule(field, name, from string, deletes bool) error {
 	if s.Authority() == "" || deletes && from != s.Authority() {
 		return nil
 	}
-	return sheaf.Conflict.Errorf("%s %q is written in the authoritative region of the federation, not here", field, name).WithField(field).WithHint("try again: the request then goes there")
+	return sheaf.Conflict.Errorf("%s %q is written in the authoritative region of the federation, not here", field, name).WithField(field).
+		WithHint("try again: the request then goes there")
 }

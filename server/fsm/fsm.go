@@ -146,13 +146,14 @@ type Reply struct {
 	Answers    []*wire.Answers    // CommitPartitions: one for each Results, in order
 	Verdict    wire.Verdict       // PutChunk, SealManifest, SealResult; set with Err too
 	Ended      []*wire.Executions // NodePrepareFailed, Release: the executions that the command ended
-	Freed      []sheaf.RunID      // any: runs that waited for a run which the command ended, and now run or have failed; runs that were replaced
-	Status     sheaf.RunStatus    // RegisterJob, CancelRun, RetryRun: the run's status after the command
-	Partitions int                // RetryRun, InvalidateOutput: number of partitions that run again
-	Adopted    int                // AdoptOutputs: number of partitions taken over
-	Digest     string             // SetImageDigest: the digest in force
-	Moved      int                // MoveOutputs: number of outputs that moved
-	Lost       int                // InvalidateOutput with note: number of outputs newly known to be lost
+	// any: runs that waited for a run which the command ended, and now run or have failed; runs that were replaced
+	Freed      []sheaf.RunID
+	Status     sheaf.RunStatus // RegisterJob, CancelRun, RetryRun: the run's status after the command
+	Partitions int             // RetryRun, InvalidateOutput: number of partitions that run again
+	Adopted    int             // AdoptOutputs: number of partitions taken over
+	Digest     string          // SetImageDigest: the digest in force
+	Moved      int             // MoveOutputs: number of outputs that moved
+	Lost       int             // InvalidateOutput with note: number of outputs newly known to be lost
 }
 
 // Placed is the outcome of one placement.

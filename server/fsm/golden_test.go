@@ -24,10 +24,12 @@ import (
 var firstScript = []string{
 	"bootstrap c1 here", "node n1 boot=a", "node n2 boot=a", "eligible n2 false", "eligible n2 true",
 	"job r count=6 attempts=2 tolerate=1 outputs", "job s split", "job slow count=1 timeout=1s", "job gone count=1",
-	"image r sha256:1", "place r n1 0-3", "place r n2 4-5", "place r n2 0 backup", "split s n1", "place slow n1 0", "cancel gone", "delete gone", "job gone2 count=1", "cancel gone2", "delete gone2", "reap gone",
+	"image r sha256:1", "place r n1 0-3", "place r n2 4-5", "place r n2 0 backup", "split s n1", "place slow n1 0", "cancel gone",
+	"delete gone", "job gone2 count=1", "cancel gone2", "delete gone2", "reap gone",
 	"chunk s n1 1 0 0 2", "chunk s n1 1 1 2 1", "seal s n1 1 2 3", "place s n1 0-2", "result s n1 0@1=ok 1@1=exit:3", "prepare-failed s n1",
 	"result r n1 0@1=ok 1@1=exit:5 2@1=lost", "free n1 r 3@1", "place r n2 1-3", "result r n2 1@2=ok 2@2=ok 3@2=exit:4 4@1=ok",
-	"lost n2", "node n2 boot=b", "time +2s", "place r n1 3,5", "result r n1 3@3=exit:4 5@2=ok", "invalidate r 0@1", "place r n1 0", "result r n1 0@3=ok",
+	"lost n2", "node n2 boot=b", "time +2s", "place r n1 3,5", "result r n1 3@3=exit:4 5@2=ok", "invalidate r 0@1", "place r n1 0",
+	"result r n1 0@3=ok",
 	"merge r n1", "sealed r n1 1 x", "retry r 3", "place r n1 3 ",
 }
 
@@ -37,15 +39,18 @@ var laterScript = []string{
 	"secret put team db sealed-1 train-* eval", "secret grant team db eval", "job user namespace=team name=eval secret=db count=1",
 	"autopilot 3",
 	"drain n1 60s", "move r n1 n2 0@3 5@2",
-	"namespace put team the team's", "acl policy reader namespace:*:read", "acl bootstrap first", "acl token second reader +1h", "acl token third reader +1ms",
-	"node n3 boot=a", "job a reuse split rerun", "split a n3", "chunk a n3 1 0 0 2", "seal a n3 1 1 2", "place a n3 0-1", "result a n3 0@1=ok 1@1=ok",
+	"namespace put team the team's", "acl policy reader namespace:*:read", "acl bootstrap first", "acl token second reader +1h",
+	"acl token third reader +1ms",
+	"node n3 boot=a", "job a reuse split rerun", "split a n3", "chunk a n3 1 0 0 2", "seal a n3 1 1 2", "place a n3 0-1",
+	"result a n3 0@1=ok 1@1=ok",
 	"job b reuse split", "split b n3", "chunk b n3 1 0 0 2", "seal b n3 1 1 2", "adopt b 1 a:0-1=0",
 	"job k count=3 outputs", "place k n3 0-2", "result k n3 0@1=ok 1@1=ok", "conflict k out same.txt 0 1",
 	"level 1",
 	"share c2 policy:reader=rules namespace:team=shared token:g1=management -token:g0 -policy:old -namespace:old",
 	"follow c2", "share c2 policy:reader=rules namespace:team=shared token:g1=management -token:g0 -policy:old -namespace:old",
 	"region eu c-eu", "job m count=4 regions=eu:2,us:2 home=us unreachable=move", "place m region.eu 0-1", "silent m eu",
-	"accept ap cluster-ap 0", "job x share=ap:7 count=3 attempts=1", "assign x 7 0@1 1@1", "drop x 7 0@1", "end x 7 succeeded", "remove-region eu",
+	"accept ap cluster-ap 0", "job x share=ap:7 count=3 attempts=1", "assign x 7 0@1 1@1", "drop x 7 0@1", "end x 7 succeeded",
+	"remove-region eu",
 	"level 2", "standing put nightly 5000000", "start nightly nightly-1 due=5000000 next=9000000",
 	"level 3", "secret put default hook sealed-2", "job n1 count=1 notify=failed,recovered", "place n1 n3 0", "result n1 n3 0@1=exit:7",
 	"confirm 2 1=refused",
@@ -236,7 +241,9 @@ func TestLevels(t *testing.T) {
 }
 
 func TestCommandsAreBounded(t *testing.T) {
-	big := fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{Run: "r", Digest: make([]byte, fsm.MaxCommand)}}}}}
+	big := fsm.Command{Body: &fsm.Command_CommitPartitions{
+		CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{Run: "r", Digest: make([]byte, fsm.MaxCommand)}}},
+	}}
 	if _, err := fsm.Encode(&big); sheaf.ClassOf(err) != sheaf.TooLarge {
 		t.Errorf("64 KiB and more are taken: %v", err)
 	}

@@ -9,7 +9,8 @@ import (
 // raiseLevel changes the log to a higher level. A level is never lowered, and repeating the command changes nothing.
 func (s *step) raiseLevel(c *RaiseLevel) error {
 	if c.Level > level.Newest {
-		return fmt.Errorf("%w: the log is at level %d, and this version supports levels up to %d: start a newer one", ErrUnknownCommand, c.Level, level.Newest)
+		return fmt.Errorf("%w: the log is at level %d, and this version supports levels up to %d: start a newer one",
+			ErrUnknownCommand, c.Level, level.Newest)
 	}
 	if c.Level > s.Level() {
 		s.SetLevel(c.Level)

@@ -34,7 +34,8 @@ func (s *step) putChunk(c *PutChunk) error {
 	}
 	if of := draftOf(r.Run); of.writer == k.SplitAttempt && of.before+int(k.Sequence) < len(r.Manifest.Chunks) {
 		if r.Manifest.Chunks[of.before+int(k.Sequence)].Digest != sha256.Sum256(k.Data) {
-			return refuse(sheaf.Conflict, "chunk %d of run %s, split attempt %d, exists with other content", k.Sequence, k.Run, k.SplitAttempt)
+			return refuse(sheaf.Conflict, "chunk %d of run %s, split attempt %d, exists with other content",
+				k.Sequence, k.Run, k.SplitAttempt)
 		}
 		s.reply.Contiguous, s.reply.Sealed = uint32(len(r.Manifest.Chunks)-of.before), r.Manifest.Sealed
 		return nil
@@ -88,7 +89,8 @@ func (s *step) addChunk(r *state.RunTxn, k *wire.ManifestChunk) error {
 		next.Offset, next.First = last.Offset+int64(last.Length), last.First+last.Count
 	}
 	if next.First != k.First || uint64(next.First)+uint64(next.Count) > sheaf.MaxPartitions {
-		return refuse(sheaf.Invalid, "chunk %d of run %s holds partitions %d+%d, where %d is next and %d the most", k.Sequence, k.Run, k.First, k.Count, next.First, sheaf.MaxPartitions)
+		return refuse(sheaf.Invalid, "chunk %d of run %s holds partitions %d+%d, where %d is next and %d the most",
+			k.Sequence, k.Run, k.First, k.Count, next.First, sheaf.MaxPartitions)
 	}
 	if err := s.Chunks().Put(r.ID, m.Attempt, next.Offset, k.Data); err != nil {
 		return fmt.Errorf("store a chunk of a manifest: %w", err)
@@ -175,7 +177,9 @@ func (s *step) sealDraft(r *state.RunTxn, k *wire.ManifestSeal) error {
 	}
 	root, parts := rootOf(m.Chunks[d.before:])
 	if int(k.Chunks) != len(m.Chunks)-d.before || k.Partitions != parts || string(k.Root) != string(root[:]) {
-		return refuse(sheaf.Invalid, "the seal of run %s, split attempt %d, is for %d chunks and %d partitions with root %x; stored are %d and %d with %s", k.Run, k.SplitAttempt, k.Chunks, k.Partitions, k.Root, len(m.Chunks)-d.before, parts, root)
+		return refuse(sheaf.Invalid,
+			"the seal of run %s, split attempt %d, is for %d chunks and %d partitions with root %x; stored are %d and %d with %s",
+			k.Run, k.SplitAttempt, k.Chunks, k.Partitions, k.Root, len(m.Chunks)-d.before, parts, root)
 	}
 	if r.Job.Split == nil && int(parts) != r.Job.Count {
 		return refuse(sheaf.Invalid, "the manifest of run %s has %d partitions, and its count is %d", k.Run, parts, r.Job.Count)
@@ -202,7 +206,8 @@ func (s *step) listed(r *state.RunTxn, k *wire.ManifestSeal) bool {
 	region, last := r.Listing()
 	x := s.spread(r)
 	if k.Partitions > 0 {
-		x.Parts = append(slices.Clip(x.Parts), state.Part{First: r.Manifest.Partitions - k.Partitions, Count: k.Partitions, Region: region, Bound: region != ""})
+		x.Parts = append(slices.Clip(x.Parts),
+			state.Part{First: r.Manifest.Partitions - k.Partitions, Count: k.Partitions, Region: region, Bound: region != ""})
 	}
 	x.Listed, x.Chunks, x.Writer = x.Listed+1, uint32(len(r.Manifest.Chunks)), k.SplitAttempt
 	if n := s.Node(sheaf.NodeID(k.Node)); n.Remote == "" && (x.Lister == 0 || region != "") {
@@ -234,11 +239,13 @@ func rootOf(chunks []state.Chunk) (root table.Digest, parts uint32) {
 // largestOf refuses a seal whose largest partitions do not exist or are listed twice.
 func largestOf(k *wire.ManifestSeal, first uint32) error {
 	if len(k.Largest) > sheaf.MaxLargest {
-		return refuse(sheaf.Invalid, "the seal of run %s names %d large partitions; at most %d may be", k.Run, len(k.Largest), sheaf.MaxLargest)
+		return refuse(sheaf.Invalid, "the seal of run %s names %d large partitions; at most %d may be",
+			k.Run, len(k.Largest), sheaf.MaxLargest)
 	}
 	for i, p := range k.Largest {
 		if p < first || p-first >= k.Partitions || i > 0 && p <= k.Largest[i-1] {
-			return refuse(sheaf.Invalid, "the seal of run %s names large partitions that are not ascending below %d", k.Run, first+k.Partitions)
+			return refuse(sheaf.Invalid, "the seal of run %s names large partitions that are not ascending below %d",
+				k.Run, first+k.Partitions)
 		}
 	}
 	return nil

@@ -25,7 +25,8 @@ func BenchmarkTenMillionInRandomOrder(b *testing.B) {
 				x.Partition[j] = uint32(order[first+j])
 			}
 			index++
-			r, err := m.Apply(index, encoded(b, &fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}}))
+			r, err := m.Apply(index, encoded(b,
+				&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}}))
 			if err != nil || r.Answers[0].Verdict[0] != byte(wire.Verdict_VERDICT_COMMITTED) {
 				b.Fatal(err, r)
 			}

@@ -118,12 +118,14 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 	t := r.Table()
 	remake := false
 	for i, first := range o.First {
-		remake = remake || r.IsReduce(int(first)+int(o.Count[i])-1) && r.Reduce.Done && r.Reduce.Attempt == o.Attempt[i] && r.Status == sheaf.RunMerging
+		remake = remake || r.IsReduce(int(first)+int(o.Count[i])-1) && r.Reduce.Done && r.Reduce.Attempt == o.Attempt[i] &&
+			r.Status == sheaf.RunMerging
 		end := min(int(first)+int(o.Count[i]), t.Len())
 		for p := int(first); p < end; p++ {
 			row := t.Row(p)
 			// Outputs that were taken over have no attempt here. Once given up, they are never taken over again.
-			if row.State == sheaf.PartitionSucceeded && row.Attempt == o.Attempt[i] || row.State == sheaf.PartitionReused && o.Attempt[i] == 0 {
+			if row.State == sheaf.PartitionSucceeded && row.Attempt == o.Attempt[i] || row.State == sheaf.PartitionReused &&
+				o.Attempt[i] == 0 {
 				s.giveUp(r, p, row)
 				s.reply.Partitions++
 				if r.Nodes != nil {

@@ -19,7 +19,8 @@ func (s *step) bind(r *state.Run) error {
 	}
 	able := s.ableNodes(r.Job)
 	if len(able) == 0 {
-		return sheaf.Conflict.New(`no node can run the job now, and a job of type "ops" runs on the nodes that can when it is submitted`).WithField("type").WithHint("agent job plan says what each node lacks")
+		return sheaf.Conflict.New(`no node can run the job now, and a job of type "ops" runs on the nodes that can when it is submitted`).
+			WithField("type").WithHint("agent job plan says what each node lacks")
 	}
 	if len(able) > sheaf.MaxPartitions {
 		return sheaf.TooLarge.Errorf("%d nodes can run it", len(able)).WithField("type").WithLimit(fmt.Sprint(sheaf.MaxPartitions))

@@ -12,7 +12,8 @@ import (
 func (s *step) bootstrap(c *Bootstrap) error {
 	is := s.Cluster()
 	if is.ID != "" && (is.ID != c.ClusterId || is.Region != c.Region) {
-		return refuse(sheaf.Conflict, "this is cluster %s, region %s, and cannot become cluster %s, region %s", is.ID, is.Region, c.ClusterId, c.Region)
+		return refuse(sheaf.Conflict, "this is cluster %s, region %s, and cannot become cluster %s, region %s",
+			is.ID, is.Region, c.ClusterId, c.Region)
 	}
 	if c.ClusterId == "" {
 		return refuse(sheaf.Invalid, "a cluster's ID must not be empty")
@@ -41,7 +42,8 @@ func (s *step) registerNode(c *RegisterNode) error {
 	n.Joined = true
 	n.Drain, n.Avoided, n.Refuses, n.Load = nil, "", "", 0
 	if other := s.sameName(n); other != nil {
-		return sheaf.Conflict.Errorf("another node is called %s: %s at %s", n.Name, other.ID, other.Address).WithField("name").WithHint("give this node another name, or stop the other one and wait until it is down")
+		return sheaf.Conflict.Errorf("another node is called %s: %s at %s", n.Name, other.ID, other.Address).WithField("name").
+			WithHint("give this node another name, or stop the other one and wait until it is down")
 	}
 	if old := s.Node(n.ID); old != nil {
 		n.Number, n.Session, n.Eligible, n.Registered, n.Drain = old.Number, old.Session+1, old.Eligible, old.Registered, old.Drain

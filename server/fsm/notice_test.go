@@ -29,7 +29,8 @@ func (s *script) notices() string {
 	var b strings.Builder
 	for n := range s.snap().Notices() {
 		fmt.Fprintf(&b, "%d %s %s", n.Number, n.Event, n.Job)
-		for _, x := range []struct{ name, value string }{{"run", string(n.Run)}, {"status", string(n.Status)}, {"message", n.Message}, {"problem", n.Problem}} {
+		for _, x := range []struct{ name, value string }{{"run", string(n.Run)}, {"status", string(n.Status)}, {"message", n.Message},
+			{"problem", n.Problem}} {
 			if x.value != "" {
 				fmt.Fprintf(&b, " %s=%q", x.name, x.value)
 			}

@@ -14,7 +14,8 @@ func (s *step) gather(r *state.RunTxn) {
 	row := r.Change()
 	row.Merge = state.Exec{Fence: row.Merge.Fence}
 	row.Status = sheaf.RunMerging
-	if row.Job.Reduce == nil || row.Reduce.Done || row.Reduce.Error != "" || r.Stop != state.StopNone || c.Failed+c.Cancelled > row.Job.Failure.Tolerate.Of(c.Total) {
+	if row.Job.Reduce == nil || row.Reduce.Done || row.Reduce.Error != "" || r.Stop != state.StopNone ||
+		c.Failed+c.Cancelled > row.Job.Failure.Tolerate.Of(c.Total) {
 		return
 	}
 	row.Status = sheaf.RunReducing

@@ -30,7 +30,8 @@ func (s *step) checkRegion(n *state.Node, region string) error {
 	case region != "" && n.ID != sheaf.RegionNode(region):
 		return refuse(sheaf.Invalid, "region %s registers as node %s", region, n.ID)
 	case region == "" && sheaf.IsRegionNode(n.ID):
-		return sheaf.Invalid.Errorf("node ID %q is reserved for regions", n.ID).WithField("node").WithHint("give this agent an empty data directory")
+		return sheaf.Invalid.Errorf("node ID %q is reserved for regions", n.ID).WithField("node").
+			WithHint("give this agent an empty data directory")
 	}
 	return nil
 }
@@ -56,9 +57,11 @@ func (s *step) distribute(r *state.Run, home string) error {
 	m := r.Job.Multiregion
 	switch {
 	case s.Level() < level.Regions:
-		return sheaf.Conflict.Errorf("runs over several regions need level %d of the log, and it is at level %d", level.Regions, s.Level()).WithField("multiregion").WithHint("`agent operator level` shows which servers to upgrade")
+		return sheaf.Conflict.Errorf("runs over several regions need level %d of the log, and it is at level %d", level.Regions, s.Level()).
+			WithField("multiregion").WithHint("`agent operator level` shows which servers to upgrade")
 	case home == "":
-		return sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").WithHint("remove the multiregion block, or submit the job to a region of a federation")
+		return sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
+			WithHint("remove the multiregion block, or submit the job to a region of a federation")
 	}
 	r.Spread = &state.Spread{Home: home}
 	if r.Partitions == nil {
@@ -76,7 +79,8 @@ func (s *step) distribute(r *state.Run, home string) error {
 		}
 	}
 	if int(first) != r.Partitions.Len() {
-		return sheaf.Invalid.Errorf("the regions have %d partitions together, and the job has %d", first, r.Partitions.Len()).WithField("multiregion.regions").WithHint("leave out count of the job")
+		return sheaf.Invalid.Errorf("the regions have %d partitions together, and the job has %d", first, r.Partitions.Len()).
+			WithField("multiregion.regions").WithHint("leave out count of the job")
 	}
 	return nil
 }
@@ -302,7 +306,8 @@ func (s *step) failUnpreparable(r *state.RunTxn) {
 // removeRegion ends all claims of a region. Committed outputs that lie there are lost.
 func (s *step) removeRegion(c *RemoveRegion) error {
 	if _, known := s.Home(c.Region); !known && s.Node(sheaf.RegionNode(c.Region)) == nil {
-		return sheaf.NotFound.Errorf("region %q has no claims here", c.Region).WithField("region").WithHint("`agent region list` shows the regions")
+		return sheaf.NotFound.Errorf("region %q has no claims here", c.Region).WithField("region").
+			WithHint("`agent region list` shows the regions")
 	}
 	if n := s.Node(sheaf.RegionNode(c.Region)); n != nil {
 		for _, id := range s.LiveRuns() {

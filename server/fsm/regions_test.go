@@ -38,13 +38,16 @@ func (s *script) regionCommand(f []string, arg func(int) string) *fsm.Command {
 	switch f[0] {
 	case "region":
 		id := sheaf.RegionNode(arg(1))
-		return &fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{Region: arg(1), BootId: arg(2), NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q}`, id, id)}}}
+		return &fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{Region: arg(1), BootId: arg(2),
+			NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q}`, id, id)}}}
 	case "silent":
-		return &fsm.Command{Body: &fsm.Command_RegionSilent{RegionSilent: &fsm.RegionSilent{Run: arg(1), Region: arg(2), Session: s.session(string(sheaf.RegionNode(arg(2))))}}}
+		return &fsm.Command{Body: &fsm.Command_RegionSilent{RegionSilent: &fsm.RegionSilent{Run: arg(1), Region: arg(2),
+			Session: s.session(string(sheaf.RegionNode(arg(2))))}}}
 	case "remove-region":
 		return &fsm.Command{Body: &fsm.Command_RemoveRegion{RemoveRegion: &fsm.RemoveRegion{Region: arg(1)}}}
 	case "accept":
-		return &fsm.Command{Body: &fsm.Command_AcceptRegion{AcceptRegion: &fsm.AcceptRegion{Region: arg(1), Cluster: arg(2), Epoch: number(arg(3))}}}
+		return &fsm.Command{Body: &fsm.Command_AcceptRegion{AcceptRegion: &fsm.AcceptRegion{Region: arg(1), Cluster: arg(2),
+			Epoch: number(arg(3))}}}
 	}
 	c := &fsm.ChangeShare{Run: arg(1), Created: uint64(number(arg(2)))}
 	switch f[0] {
@@ -55,7 +58,8 @@ func (s *script) regionCommand(f []string, arg func(int) string) *fsm.Command {
 	case "end":
 		c.Status = arg(3)
 	case "copy":
-		c.Chunk = &wire.ManifestChunk{Run: arg(1), SplitAttempt: 7, Sequence: number(arg(3)), First: number(arg(4)), Count: number(arg(5)), Data: text("", arg(3))}
+		c.Chunk = &wire.ManifestChunk{Run: arg(1), SplitAttempt: 7, Sequence: number(arg(3)), First: number(arg(4)), Count: number(arg(5)),
+			Data: text("", arg(3))}
 	case "copied":
 		c.Seal = &wire.ManifestSeal{Run: arg(1), SplitAttempt: 7, Chunks: number(arg(3)), Partitions: number(arg(4)), Root: s.root(arg(3))}
 	}

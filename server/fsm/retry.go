@@ -26,7 +26,8 @@ func (s *step) retryRun(c *RetryRun) error {
 	}
 	for _, id := range r.Reads {
 		if s.Peek(id) == nil {
-			return sheaf.Conflict.Errorf("run %s, whose result it reads, was deleted", id).WithHint("submit the job again: it reads the newest result")
+			return sheaf.Conflict.Errorf("run %s, whose result it reads, was deleted", id).
+				WithHint("submit the job again: it reads the newest result")
 		}
 	}
 	if err := s.waitAgain(r); err != nil {
@@ -56,7 +57,8 @@ func (s *step) retryRun(c *RetryRun) error {
 	}
 	remerge, reduced := false, r.Reduce
 	if s.reply.Partitions == 0 {
-		remerge = c.Which == RetryRun_WHICH_FAILED && r.Status.Terminal() && r.Status != sheaf.RunSucceeded && r.HasOutputs() && (!r.Result.Sealed || r.Reduce.Error != "" || r.Job.Publish != nil && !r.Result.Published) ||
+		remerge = c.Which == RetryRun_WHICH_FAILED && r.Status.Terminal() && r.Status != sheaf.RunSucceeded && r.HasOutputs() &&
+			(!r.Result.Sealed || r.Reduce.Error != "" || r.Job.Publish != nil && !r.Result.Published) ||
 			c.Which == RetryRun_WHICH_LOST && r.Status.Terminal() && (s.reduceLost(r) || s.manifestLost(r))
 		if !remerge {
 			return nothingAgain(r, c)
@@ -108,7 +110,8 @@ func (s *step) failPurged(r *state.RunTxn) {
 
 // nothingAgain returns the error for a retry that has nothing to run.
 func nothingAgain(r *state.RunTxn, c *RetryRun) error {
-	e := sheaf.Conflict.Errorf("run %s is %s, and none of its partitions has failed or was cancelled", c.Run, r.Status).WithHint("see: agent job status " + c.Run)
+	e := sheaf.Conflict.Errorf("run %s is %s, and none of its partitions has failed or was cancelled", c.Run, r.Status).
+		WithHint("see: agent job status " + c.Run)
 	switch c.Which {
 	case RetryRun_WHICH_LOST:
 		e.Msg = fmt.Sprintf("run %s is %s, and none of its outputs is lost", c.Run, r.Status)
@@ -138,13 +141,15 @@ func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 			return nil, sheaf.Invalid.New("the partitions are not in ascending order").WithField("partition").WithLimit(limit)
 		}
 		if last >= uint64(n) {
-			return nil, sheaf.Invalid.Errorf("run %s has no partition %d: it has %d", c.Run, max(uint64(first), uint64(n)), n).WithField("partition").WithLimit(limit)
+			return nil, sheaf.Invalid.Errorf("run %s has no partition %d: it has %d", c.Run, max(uint64(first), uint64(n)), n).
+				WithField("partition").WithLimit(limit)
 		}
 		wanted = wanted.AddRange(int(first), int(last))
 	}
 	for _, w := range wanted {
 		if done := r.Partitions.Ranges(kept, w.First, 1); len(done) > 0 && done[0].First <= w.Last {
-			return nil, sheaf.Conflict.New("partition " + done[:1].String() + " of run " + string(r.ID) + " has succeeded").WithField("partition").WithHint("name only partitions that failed or were cancelled")
+			return nil, sheaf.Conflict.New("partition " + done[:1].String() + " of run " + string(r.ID) + " has succeeded").
+				WithField("partition").WithHint("name only partitions that failed or were cancelled")
 		}
 	}
 	return wanted, nil

@@ -142,7 +142,8 @@ func (s *step) giveUp(r *state.RunTxn, i int, row table.Row) {
 	}
 	s.gaveUp = r
 	for _, id := range s.LiveRuns() {
-		if x := s.Peek(id); (x.Status == sheaf.RunMerging || x.Status == sheaf.RunReducing) && !x.Result.Publishing && slices.Contains(x.Reuse.Makers, r.ID) {
+		if x := s.Peek(id); (x.Status == sheaf.RunMerging || x.Status == sheaf.RunReducing) && !x.Result.Publishing &&
+			slices.Contains(x.Reuse.Makers, r.ID) {
 			s.regather(s.Run(id))
 		}
 	}

@@ -43,7 +43,8 @@ func (s *step) putRows(r *state.RunTxn, k *wire.ManifestChunk) error {
 		s.reply.Contiguous, s.reply.Sealed = uint32(len(r.Rows)), !r.WaitsForRows()
 		return nil
 	case r.Status.Terminal():
-		return sheaf.Conflict.Errorf("run %s is %s, and takes no more rows", k.Run, r.Status).WithField("id").WithHint("submit the job again with another ID")
+		return sheaf.Conflict.Errorf("run %s is %s, and takes no more rows", k.Run, r.Status).WithField("id").
+			WithHint("submit the job again with another ID")
 	case int(k.Sequence) > len(r.Rows):
 		s.reply.Contiguous = uint32(len(r.Rows))
 		return nil

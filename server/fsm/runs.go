@@ -44,9 +44,11 @@ func (s *step) registerJob(c *RegisterJob) error {
 		return noSecret(job.Namespace, name, job.Name)
 	}
 	if n := s.Namespace(namespaceOf(job)); n == nil {
-		return sheaf.Invalid.Errorf("there is no namespace %q", job.Namespace).WithField("namespace").WithHint("`agent namespace list` lists the existing ones")
+		return sheaf.Invalid.Errorf("there is no namespace %q", job.Namespace).WithField("namespace").
+			WithHint("`agent namespace list` lists the existing ones")
 	} else if n.Closed {
-		return sheaf.Conflict.Errorf("namespace %q was deleted in the authoritative region, and takes no new jobs", job.Namespace).WithField("namespace").WithHint("`agent namespace apply` creates it again, with the runs and secrets that it still has here")
+		return sheaf.Conflict.Errorf("namespace %q was deleted in the authoritative region, and takes no new jobs", job.Namespace).
+			WithField("namespace").WithHint("`agent namespace apply` creates it again, with the runs and secrets that it still has here")
 	}
 	r := &state.Run{ID: id, Job: job, JobJSON: c.JobJson, Status: sheaf.RunPending, Generation: 1, SubmittedMs: s.TimeMs()}
 	switch {

@@ -161,12 +161,14 @@ func (s *script) show(id string) string {
 		fmt.Fprintf(&b, "conflict: %s\n", c.Text())
 	}
 	for _, x := range r.Reuse.Taken {
-		fmt.Fprintf(&b, "%s of %s as %d\n", sheaf.Ranges{{First: int(x.First), Last: int(x.First + x.Count - 1)}}, r.Reuse.Makers[x.Maker], x.MadeAs)
+		fmt.Fprintf(&b, "%s of %s as %d\n", sheaf.Ranges{{First: int(x.First), Last: int(x.First + x.Count - 1)}}, r.Reuse.Makers[x.Maker],
+			x.MadeAs)
 	}
 	if r.Partitions != nil {
 		for i := range r.Partitions.Len() {
 			if row := r.Row(i); row.Failures+row.Losses > 0 || row.Generation > 0 || row.NotBeforeMs() > 0 {
-				fmt.Fprintf(&b, "%d: attempt %d, failures %d, losses %d, made again %d", i, row.Fence, row.Failures, row.Losses, row.Generation)
+				fmt.Fprintf(&b, "%d: attempt %d, failures %d, losses %d, made again %d",
+					i, row.Fence, row.Failures, row.Losses, row.Generation)
 				if row.NotBeforeMs() > 0 {
 					fmt.Fprintf(&b, ", waits %v", time.Duration(row.NotBeforeMs()-s.ms)*time.Millisecond)
 				}
@@ -204,7 +206,8 @@ func (s *script) show(id string) string {
 		fmt.Fprintf(&b, "unreached: %d\n", n)
 	}
 	if e := r.Reduce; e.Fence > 0 {
-		fmt.Fprintf(&b, "    reduce: attempt %d of %d, valid %v, done %v, failures %d, losses %d %s\n", e.Attempt, e.Fence, e.Active, e.Done, e.Failures, e.Losses, e.Error)
+		fmt.Fprintf(&b, "    reduce: attempt %d of %d, valid %v, done %v, failures %d, losses %d %s\n",
+			e.Attempt, e.Fence, e.Active, e.Done, e.Failures, e.Losses, e.Error)
 	}
 	return b.String()
 }
@@ -214,8 +217,9 @@ func jobJSON(t *testing.T, options []string) []byte {
 	t.Helper()
 	retry := map[string]any{"attempts": 3, "delay": "0s", "backoff": sheaf.BackoffExponential, "max_delay": "1m", "other_node": true}
 	failure := map[string]any{"tolerate": 0}
-	job := map[string]any{"name": "job", "type": sheaf.JobBatch, "namespace": "default", "priority": 50, "count": 3, "retry": retry, "failure": failure,
-		"task": map[string]any{"name": "t", "driver": "mock", "kill_timeout": "5s"}}
+	job := map[string]any{"name": "job", "type": sheaf.JobBatch, "namespace": "default", "priority": 50, "count": 3, "retry": retry,
+		"failure": failure,
+		"task":    map[string]any{"name": "t", "driver": "mock", "kill_timeout": "5s"}}
 	var exits, outputs []any
 	for _, o := range options {
 		k, v, _ := strings.Cut(o, "=")
@@ -258,7 +262,8 @@ func jobJSON(t *testing.T, options []string) []byte {
 		case "reuse":
 			job[k] = true
 		case "reduce":
-			job[k] = map[string]any{"name": "sum", "task": map[string]any{"name": "s", "driver": "mock"}, "outputs": []any{map[string]any{"name": "p", "path": "/p"}}}
+			job[k] = map[string]any{"name": "sum", "task": map[string]any{"name": "s", "driver": "mock"},
+				"outputs": []any{map[string]any{"name": "p", "path": "/p"}}}
 		case "regions":
 			regions := []any{}
 			for _, x := range strings.Split(v, ",") {
@@ -273,7 +278,8 @@ func jobJSON(t *testing.T, options []string) []byte {
 		case "from": // a region for each input; "" for any
 			var inputs []any
 			for i, region := range strings.Split(v, ",") {
-				inputs = append(inputs, map[string]any{"name": fmt.Sprint("in", i), "source": "/data", "mount": fmt.Sprint("/in", i), "region": region})
+				inputs = append(inputs,
+					map[string]any{"name": fmt.Sprint("in", i), "source": "/data", "mount": fmt.Sprint("/in", i), "region": region})
 			}
 			job["inputs"] = inputs
 		case "unreachable":
@@ -293,7 +299,8 @@ func jobJSON(t *testing.T, options []string) []byte {
 		case "publish":
 			job["publish"] = map[string]any{"to": "s3://b/p"}
 		case "outputs":
-			outputs = append(outputs, map[string]any{"name": "out", "path": "/out", "merge": sheaf.MergeUnion, "on_conflict": sheaf.ConflictError})
+			outputs = append(outputs,
+				map[string]any{"name": "out", "path": "/out", "merge": sheaf.MergeUnion, "on_conflict": sheaf.ConflictError})
 		default:
 			t.Fatalf("no option %q", k)
 		}

@@ -153,18 +153,22 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 	case "lost":
 		return &fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: arg(1), Session: s.session(arg(1))}}}
 	case "eligible":
-		return &fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: arg(1), Eligible: arg(2) == "true"}}}
+		return &fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: arg(1),
+			Eligible: arg(2) == "true"}}}
 	case "job":
 		return &fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: s.registerJob(f)}}
 	case "place", "split", "merge", "reduce":
 		p := &fsm.Placement{Run: arg(1), Node: arg(2), Session: s.session(arg(2)), Backup: arg(4) == "backup"}
-		p.Kind = map[string]wire.Kind{"place": wire.Kind_KIND_PARTITION, "split": wire.Kind_KIND_SPLIT, "merge": wire.Kind_KIND_MERGE, "reduce": wire.Kind_KIND_REDUCE}[f[0]]
+		p.Kind = map[string]wire.Kind{"place": wire.Kind_KIND_PARTITION, "split": wire.Kind_KIND_SPLIT, "merge": wire.Kind_KIND_MERGE,
+			"reduce": wire.Kind_KIND_REDUCE}[f[0]]
 		if f[0] == "place" {
 			p.First, p.Count = ranges(s.t, arg(3))
 		}
 		return &fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{p}}}}
 	case "result":
-		return &fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{s.results(f[1:])}}}}
+		return &fsm.Command{
+			Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{s.results(f[1:])}}},
+		}
 	case "cancel":
 		return &fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: arg(1)}}}
 	case "retry":
@@ -191,22 +195,29 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 	case "conflict":
 		return &fsm.Command{Body: &fsm.Command_NoteConflict{NoteConflict: s.conflict(f)}}
 	case "invalidate":
-		return &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: executions(arg(1), f[2:])[0]}}}
+		return &fsm.Command{
+			Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: executions(arg(1), f[2:])[0]}},
+		}
 	case "lacking":
-		return &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Note: true, Outputs: executions(arg(1), f[2:])[0]}}}
+		return &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Note: true,
+			Outputs: executions(arg(1), f[2:])[0]}}}
 	case "chunk":
-		return &fsm.Command{Body: &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: &wire.ManifestChunk{Run: arg(1), Node: arg(2), Session: s.session(arg(2)),
-			SplitAttempt: number(arg(3)), Sequence: number(arg(4)), First: number(arg(5)), Count: number(arg(6)), Data: text(arg(7), arg(4))}}}}
+		return &fsm.Command{Body: &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: &wire.ManifestChunk{Run: arg(1), Node: arg(2),
+			Session:      s.session(arg(2)),
+			SplitAttempt: number(arg(3)), Sequence: number(arg(4)), First: number(arg(5)), Count: number(arg(6)),
+			Data: text(arg(7), arg(4))}}}}
 	case "seal": // numbers after the partitions name the large ones
 		var large []uint32
 		for i := range f[min(len(f), 6):] {
 			large = append(large, number(arg(6+i)))
 		}
-		return &fsm.Command{Body: &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: &wire.ManifestSeal{Run: arg(1), Node: arg(2), Session: s.session(arg(2)),
+		return &fsm.Command{Body: &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: &wire.ManifestSeal{Run: arg(1),
+			Node: arg(2), Session: s.session(arg(2)),
 			SplitAttempt: number(arg(3)), Chunks: number(arg(4)), Partitions: number(arg(5)), Root: s.root(arg(4)), Largest: large}}}}
 	case "sealed", "published":
 		d := sha256.Sum256([]byte(arg(4)))
-		k := &wire.SealResultRequest{Run: arg(1), Node: arg(2), Session: s.session(arg(2)), MergeAttempt: number(arg(3)), Digest: d[:], Files: 1, Bytes: 2, Root: arg(5)}
+		k := &wire.SealResultRequest{Run: arg(1), Node: arg(2), Session: s.session(arg(2)), MergeAttempt: number(arg(3)), Digest: d[:],
+			Files: 1, Bytes: 2, Root: arg(5)}
 		if r := s.snap().Run(sheaf.RunID(arg(1))); f[0] == "published" && r != nil {
 			k.Published, k.Generation = true, r.Generation
 		}
@@ -216,9 +227,11 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 	case "follow", "share":
 		return &fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: s.followAccess(f)}}
 	case "namespace":
-		return &fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: arg(2), Description: strings.Join(f[min(len(f), 3):], " "), Delete: arg(1) == "delete"}}}
+		return &fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: arg(2),
+			Description: strings.Join(f[min(len(f), 3):], " "), Delete: arg(1) == "delete"}}}
 	case "secret":
-		what := map[string]fsm.WriteSecret_What{"put": fsm.WriteSecret_WHAT_PUT, "grant": fsm.WriteSecret_WHAT_GRANT, "reseal": fsm.WriteSecret_WHAT_RESEAL, "delete": fsm.WriteSecret_WHAT_DELETE}[arg(1)]
+		what := map[string]fsm.WriteSecret_What{"put": fsm.WriteSecret_WHAT_PUT, "grant": fsm.WriteSecret_WHAT_GRANT,
+			"reseal": fsm.WriteSecret_WHAT_RESEAL, "delete": fsm.WriteSecret_WHAT_DELETE}[arg(1)]
 		w := &fsm.WriteSecret{What: what, Namespace: arg(2), Name: arg(3)}
 		rest := f[4:]
 		if what == fsm.WriteSecret_WHAT_PUT || what == fsm.WriteSecret_WHAT_RESEAL {
@@ -233,7 +246,8 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		w.Jobs = rest
 		return &fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: w}}
 	case "prepare-failed":
-		c := &fsm.NodePrepareFailed{Run: arg(1), Node: arg(2), Session: s.session(arg(2)), Error: "no such image", Invalid: arg(3) == "invalid"}
+		c := &fsm.NodePrepareFailed{Run: arg(1), Node: arg(2), Session: s.session(arg(2)), Error: "no such image",
+			Invalid: arg(3) == "invalid"}
 		if arg(3) == "kind=reduce" {
 			c.Kind = wire.Kind_KIND_REDUCE
 		}
@@ -281,16 +295,20 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 			}
 			c.DeadlineMs = s.ms + d.Milliseconds()
 		}
-		return &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: arg(1), Change: &fsm.ChangeNode_Drain_{Drain: c}}}}
+		return &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: arg(1),
+			Change: &fsm.ChangeNode_Drain_{Drain: c}}}}
 	case "drained", "undrain":
 		c := &fsm.ChangeNode_EndDrain{Cancel: f[0] == "undrain"}
-		return &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: arg(1), Change: &fsm.ChangeNode_EndDrain_{EndDrain: c}}}}
+		return &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: arg(1),
+			Change: &fsm.ChangeNode_EndDrain_{EndDrain: c}}}}
 	case "tell":
 		c := &fsm.ChangeNode_Tell{Avoided: true, Reason: "too much fails there"}
-		return &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: arg(1), Change: &fsm.ChangeNode_Tell_{Tell: c}}}}
+		return &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: arg(1),
+			Change: &fsm.ChangeNode_Tell_{Tell: c}}}}
 	case "purge":
 		c := &fsm.ChangeNode_Purge{Force: arg(2) == "force"}
-		return &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: arg(1), Change: &fsm.ChangeNode_Purge_{Purge: c}}}}
+		return &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: arg(1),
+			Change: &fsm.ChangeNode_Purge_{Purge: c}}}}
 	case "move":
 		m := &fsm.MoveOutputs{From: arg(2), To: arg(3), Outputs: &wire.Executions{Run: arg(1)}}
 		for _, x := range f[4:] {

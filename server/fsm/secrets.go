@@ -11,7 +11,8 @@ import (
 // noSecret returns the error for a job that uses a secret which it has no grant for, or which does not exist. The
 // error does not say which of the two, and other namespaces are not searched.
 func noSecret(namespace, name, job string) *sheaf.Error {
-	return sheaf.NotFound.Errorf("namespace %q has no secret %q for job %q", namespace, name, job).WithField("task.secrets").WithHintf("agent secret put %s -namespace %s -job %s", name, namespace, job)
+	return sheaf.NotFound.Errorf("namespace %q has no secret %q for job %q", namespace, name, job).WithField("task.secrets").
+		WithHintf("agent secret put %s -namespace %s -job %s", name, namespace, job)
 }
 
 // writeSecret puts, grants, reseals or deletes a secret. Runs keep the values they have received already.
@@ -63,14 +64,17 @@ func (s *step) writeSecret(c *WriteSecret) error {
 
 func checkGrants(patterns []string) error {
 	if len(patterns) > sheaf.MaxSecretGrants {
-		return sheaf.Invalid.Errorf("a secret is granted to %d patterns of jobs", len(patterns)).WithField("jobs").WithLimit(fmt.Sprint(sheaf.MaxSecretGrants)).WithHint("write patterns that match more jobs")
+		return sheaf.Invalid.Errorf("a secret is granted to %d patterns of jobs", len(patterns)).WithField("jobs").
+			WithLimit(fmt.Sprint(sheaf.MaxSecretGrants)).WithHint("write patterns that match more jobs")
 	}
 	for _, p := range patterns {
 		if len(p) == 0 || len(p) > sheaf.MaxNameLen {
-			return sheaf.Invalid.Errorf("pattern of job names %.24q is %d bytes long", p, len(p)).WithField("jobs").WithLimitf("1 to %d", sheaf.MaxNameLen).WithHint(`write a job's name, or a pattern as in "train-*"`)
+			return sheaf.Invalid.Errorf("pattern of job names %.24q is %d bytes long", p, len(p)).WithField("jobs").
+				WithLimitf("1 to %d", sheaf.MaxNameLen).WithHint(`write a job's name, or a pattern as in "train-*"`)
 		}
 		if _, err := path.Match(p, ""); err != nil {
-			return sheaf.Invalid.Errorf("%q is not a pattern of job names", p).WithField("jobs").WithHint(`write a job's name, or a pattern as in "train-*"`)
+			return sheaf.Invalid.Errorf("%q is not a pattern of job names", p).WithField("jobs").
+				WithHint(`write a job's name, or a pattern as in "train-*"`)
 		}
 	}
 	return nil

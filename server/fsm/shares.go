@@ -16,7 +16,8 @@ import (
 
 // sameShare answers the registration of a run that exists, if one of the two is a share.
 func (s *step) sameShare(old *state.Run, c *Share) error {
-	if old.Share == nil || c == nil || old.Share.Home != c.Home || old.Share.Cluster != c.Cluster || old.Share.Created != c.Created || string(old.Share.Manifest[:]) != string(c.manifest()) {
+	if old.Share == nil || c == nil || old.Share.Home != c.Home || old.Share.Cluster != c.Cluster || old.Share.Created != c.Created ||
+		string(old.Share.Manifest[:]) != string(c.manifest()) {
 		return sheaf.Conflict.Errorf("run %s exists in this region as another run", old.ID).WithField("id").WithHint("choose another ID")
 	}
 	if err := s.acceptHome(c); err != nil {
@@ -31,13 +32,15 @@ func (s *step) openShare(r *state.Run, c *Share) error {
 	if s.Level() < level.Regions {
 		return refuse(sheaf.Conflict, "runs of other regions need level %d of the log, and it is at level %d", level.Regions, s.Level())
 	}
-	if r.Spread != nil || r.Nodes != nil || c.Partitions > sheaf.MaxPartitions || (r.Partitions == nil) != (c.Partitions > 0 || c.Lists != "") {
+	if r.Spread != nil || r.Nodes != nil || c.Partitions > sheaf.MaxPartitions ||
+		(r.Partitions == nil) != (c.Partitions > 0 || c.Lists != "") {
 		return refuse(sheaf.Invalid, "the job of run %s cannot be a share", r.ID)
 	}
 	if err := s.acceptHome(c); err != nil {
 		return err
 	}
-	r.Share = &state.Share{Home: c.Home, Cluster: c.Cluster, Epoch: c.Epoch, Created: c.Created, Lists: sheaf.RunID(c.Lists), First: c.First, Manifest: table.Digest(c.manifest())}
+	r.Share = &state.Share{Home: c.Home, Cluster: c.Cluster, Epoch: c.Epoch, Created: c.Created, Lists: sheaf.RunID(c.Lists),
+		First: c.First, Manifest: table.Digest(c.manifest())}
 	if c.Lists != "" {
 		return nil
 	}
@@ -113,7 +116,8 @@ func (s *step) acceptHome(c *Share) error {
 		if is.Cluster != now.Cluster {
 			why = "it is another cluster than before"
 		}
-		return sheaf.Conflict.Errorf("region %s is not accepted: %s", c.Home, why).WithField("region").WithHintf("if that is intended, run `agent region accept %s` in this region", c.Home)
+		return sheaf.Conflict.Errorf("region %s is not accepted: %s", c.Home, why).WithField("region").
+			WithHintf("if that is intended, run `agent region accept %s` in this region", c.Home)
 	}
 	return nil
 }

@@ -59,7 +59,8 @@ func (s *step) writeStanding(c *WriteStanding) error {
 }
 
 func noStanding(namespace, name string) error {
-	return sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").WithHint("`agent standing list` lists them")
+	return sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").
+		WithHint("`agent standing list` lists them")
 }
 
 func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
@@ -69,10 +70,12 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 	}
 	triggered := job.Trigger != nil && s.Level() >= level.Starts
 	switch n := s.Namespace(c.Namespace); {
-	case namespaceOf(job) != c.Namespace || job.Name != c.Name || (job.Periodic != nil) != (c.NextMs > 0) || job.Periodic == nil && !triggered:
+	case namespaceOf(job) != c.Namespace || job.Name != c.Name || (job.Periodic != nil) != (c.NextMs > 0) ||
+		job.Periodic == nil && !triggered:
 		return refuse(sheaf.Invalid, "job %q of namespace %q has no schedule", job.Name, namespaceOf(job))
 	case n == nil || n.Closed:
-		return sheaf.Invalid.Errorf("there is no namespace %q", c.Namespace).WithField("namespace").WithHint("`agent namespace list` lists the existing ones")
+		return sheaf.Invalid.Errorf("there is no namespace %q", c.Namespace).WithField("namespace").
+			WithHint("`agent namespace list` lists the existing ones")
 	case old == nil && s.CountStanding() >= maxStanding:
 		return sheaf.TooLarge.New("there are too many standing jobs").WithField("name").WithLimit(fmt.Sprint(maxStanding))
 	}

@@ -79,7 +79,8 @@ func (s *script) startedJob(name, day string) []byte {
 
 // periodicJob returns a job that notifies of the events on, separated by commas.
 func (s *script) periodicJob(name string, p *sheaf.Periodic, on string) []byte {
-	job := sheaf.Job{Name: name, Namespace: sheaf.DefaultNamespace, Count: 1, Retry: sheaf.Retry{Attempts: 1}, Task: sheaf.Task{Driver: "mock"}, Periodic: p}
+	job := sheaf.Job{Name: name, Namespace: sheaf.DefaultNamespace, Count: 1, Retry: sheaf.Retry{Attempts: 1},
+		Task: sheaf.Task{Driver: "mock"}, Periodic: p}
 	if on != "" {
 		job.Notify = []sheaf.Notify{{URLSecret: "hook", On: strings.Split(on, ",")}}
 	}
@@ -92,7 +93,8 @@ func (s *script) periodicJob(name string, p *sheaf.Periodic, on string) []byte {
 
 // watchingJob returns a job whose trigger watches one input for each job in of, or a directory if there is none.
 func (s *script) watchingJob(name, of string) []byte {
-	job := sheaf.Job{Name: name, Namespace: sheaf.DefaultNamespace, Count: 1, Retry: sheaf.Retry{Attempts: 1}, Task: sheaf.Task{Driver: "mock"}, Trigger: &sheaf.Trigger{}}
+	job := sheaf.Job{Name: name, Namespace: sheaf.DefaultNamespace, Count: 1, Retry: sheaf.Retry{Attempts: 1},
+		Task: sheaf.Task{Driver: "mock"}, Trigger: &sheaf.Trigger{}}
 	for _, before := range strings.Split(of, ",") {
 		in := sheaf.Input{Name: "of-" + before, Source: sheaf.ResultURL(before, "out"), Mount: "/" + before}
 		if before == "" {

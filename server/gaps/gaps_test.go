@@ -70,7 +70,8 @@ func TestFinder(t *testing.T) {
 		stderr  int64
 		unknown string
 	}{
-		"both answer":        {&node{gaps: []*wire.Gaps{{Partition: []uint32{2}, Attempt: []uint32{1}, Stdout: []uint64{0}, Stderr: []uint64{7}}}}, "nyyy", 7, ""},
+		"both answer": {&node{gaps: []*wire.Gaps{{Partition: []uint32{2}, Attempt: []uint32{1}, Stdout: []uint64{0},
+			Stderr: []uint64{7}}}}, "nyyy", 7, ""},
 		"an earlier version": {&node{err: status.Error(codes.Unimplemented, "unknown method")}, "nyyy", 0, ""},
 		"one is silent":      {&node{err: errors.New("connection refused")}, "nynn", 0, "connection refused"},
 		"nonsense":           {&node{gaps: []*wire.Gaps{{Partition: []uint32{2}}}}, "nynn", 0, "different lengths"},

@@ -56,7 +56,8 @@ func TestOrderForgetsWhatEnded(t *testing.T) {
 	for p := range uint32(10_000) {
 		tr.started("a", &wire.Executions{Run: "r", First: []uint32{p}, Count: []uint32{1}, Attempt: []uint32{1}}, t0)
 		if p%100 != 0 {
-			tr.ended(&wire.Results{Run: "r", Node: "a", Partition: []uint32{p}, Attempt: []uint32{1}}, &wire.Answers{Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}}, t0)
+			tr.ended(&wire.Results{Run: "r", Node: "a", Partition: []uint32{p}, Attempt: []uint32{1}},
+				&wire.Answers{Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}}, t0)
 		}
 	}
 	if r := tr.runs["r"]; len(r.running) != 100 || len(r.tail.order) > 300 {
@@ -101,7 +102,8 @@ func TestSecondsAreGivenUp(t *testing.T) {
 	}
 	tr.ended(&wire.Results{Run: "r", Node: "c", Partition: []uint32{4}, Attempt: []uint32{3}, DurationMs: []uint32{5000}},
 		&wire.Answers{Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED)}}, at(35))
-	if got := tr.runs["r"].side(at(40)); got != 15*time.Second || tail.made != 2 || tail.won != 1 || len(tail.gaveUp)+len(tail.pairs)+len(tr.runs["r"].running) != 0 {
+	if got := tr.runs["r"].side(at(40)); got != 15*time.Second || tail.made != 2 || tail.won != 1 ||
+		len(tail.gaveUp)+len(tail.pairs)+len(tr.runs["r"].running) != 0 {
 		t.Errorf("over, side by side for %v, %d made, %d won: %+v", got, tail.made, tail.won, tail)
 	}
 }

@@ -55,7 +55,8 @@ func TestFailuresOutlastTheirRun(t *testing.T) {
 		tr.unprepared("s", "d", now)
 		tr.forget("s")
 	}
-	if got := tr.avoided(now.Add(time.Second)); len(got) != 3 || !strings.Contains(got["a"].Why, "was lost") || !strings.Contains(got["d"].Why, "could not be prepared") {
+	if got := tr.avoided(now.Add(time.Second)); len(got) != 3 || !strings.Contains(got["a"].Why, "was lost") ||
+		!strings.Contains(got["d"].Why, "could not be prepared") {
 		t.Errorf("%+v", got)
 	}
 }

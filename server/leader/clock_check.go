@@ -81,7 +81,8 @@ func (t *Term) clockOff(ctx context.Context) time.Duration {
 	wrong := off.Abs() > trustedSkew
 	if t.clockWrong.Swap(wrong) != wrong {
 		if wrong {
-			t.Logger.Error("no job starts on schedule: "+describeOff(off), "remedy", "correct this machine's clock, or run `agent operator raft transfer-leadership`")
+			t.Logger.Error("no job starts on schedule: "+describeOff(off),
+				"remedy", "correct this machine's clock, or run `agent operator raft transfer-leadership`")
 		} else {
 			t.Logger.Info("jobs start on schedule again: this server's clock agrees with the others")
 		}

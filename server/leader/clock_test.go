@@ -33,8 +33,9 @@ func TestClockThatJumped(t *testing.T) {
 			logMs: 100 * hour, now: at(103*hour, 4*time.Hour), base: 103 * hour,
 		},
 		{
-			name: "its clock jumped meanwhile", applied: []entry{{100 * hour, at(100*hour, time.Hour)}, {101 * hour, at(317*hour, 2*time.Hour)}},
-			logMs: 101 * hour, now: at(318*hour, 3*time.Hour), base: 102 * hour, off: 216 * time.Hour,
+			name:    "its clock jumped meanwhile",
+			applied: []entry{{100 * hour, at(100*hour, time.Hour)}, {101 * hour, at(317*hour, 2*time.Hour)}},
+			logMs:   101 * hour, now: at(318*hour, 3*time.Hour), base: 102 * hour, off: 216 * time.Hour,
 		},
 		{
 			name: "its clock fell behind", applied: []entry{{100 * hour, at(100*hour, time.Hour)}},
@@ -48,7 +49,8 @@ func TestClockThatJumped(t *testing.T) {
 			name: "it caught up on old entries, and the clock is right", applied: []entry{{90 * hour, at(100*hour, time.Second)}},
 			logMs: 90 * hour, now: at(101*hour, time.Hour), base: 101 * hour, gap: 11 * time.Hour,
 		},
-		{name: "all servers were down over night, or the clock is wrong", logMs: 100 * hour, now: at(112*hour, 0), base: 112 * hour, gap: 12 * time.Hour},
+		{name: "all servers were down over night, or the clock is wrong", logMs: 100 * hour, now: at(112*hour, 0), base: 112 * hour,
+			gap: 12 * time.Hour},
 		{name: "a restart", logMs: 100 * hour, now: at(100*hour+5000, 0), base: 100*hour + 5000},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -58,7 +60,8 @@ func TestClockThatJumped(t *testing.T) {
 			}
 			base, gap, off := p.begin(c.logMs, c.now)
 			if base != c.base || gap.long != c.gap || off != c.off {
-				t.Errorf("the term begins at %d with a gap of %v and a clock off by %v, want %d, %v and %v", base, gap.long, off, c.base, c.gap, c.off)
+				t.Errorf("the term begins at %d with a gap of %v and a clock off by %v, want %d, %v and %v",
+					base, gap.long, off, c.base, c.gap, c.off)
 			}
 		})
 	}

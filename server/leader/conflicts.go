@@ -165,7 +165,8 @@ func (t *Term) keepConflicts(ctx context.Context) error {
 func (t *Term) compareOutputs(ctx context.Context, id sheaf.RunID) (more bool, err error) {
 	snap := t.Store.Snapshot()
 	r := snap.Run(id)
-	if r == nil || r.Partitions == nil || r.Status != sheaf.RunRunning && r.Status != sheaf.RunPending || r.Stopping() || snap.Conflict(r) != nil {
+	if r == nil || r.Partitions == nil || r.Status != sheaf.RunRunning && r.Status != sheaf.RunPending || r.Stopping() ||
+		snap.Conflict(r) != nil {
 		t.conflicts.over(id)
 		return false, nil
 	}

@@ -49,9 +49,12 @@ func (t *Term) relieve(ctx context.Context) error {
 		if c.Bytes == 0 && c.Files == 0 {
 			continue
 		}
-		runs := t.history.relief(t.clock.nowMs(), t.KeepLeast, c, deleteAtOnce, func(id sheaf.RunID) bool { return leftOn(snap.Run(id), n) })
+		runs := t.history.relief(t.clock.nowMs(), t.KeepLeast, c, deleteAtOnce, func(id sheaf.RunID) bool {
+			return leftOn(snap.Run(id), n)
+		})
 		if len(runs) == 0 {
-			t.Logger.Error("a node's disk is too full, and no finished run can be deleted there", "node", n.Name, "bytes", c.Bytes, "files", c.Files)
+			t.Logger.Error("a node's disk is too full, and no finished run can be deleted there", "node", n.Name, "bytes", c.Bytes,
+				"files", c.Files)
 			continue
 		}
 		if err := t.deleteRuns(ctx, runs, "the disk of node "+n.Name+" is too full"); err != nil {

@@ -82,7 +82,8 @@ func (t *Term) evaluateRun(ctx context.Context, id sheaf.RunID) (placed int, err
 		t.Logger.Debug("part of a plan was refused", "run", id, "partitions", result.Refused, "reason", result.Reason)
 		t.broker.EnqueueAfter(id, shareOf(r), refusedPause)
 	}
-	if asked := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && asked > 0 && plan.Left == 0 && need.Ready > asked && (asked == maxReady || asked < room(snap, r) && r.Nodes == nil) {
+	if asked := req.Ready.Len(); kind == wire.Kind_KIND_PARTITION && asked > 0 && plan.Left == 0 && need.Ready > asked &&
+		(asked == maxReady || asked < room(snap, r) && r.Nodes == nil) {
 		// More partitions are ready than one evaluation considers, or these were only the large ones.
 		t.broker.Enqueue(id, shareOf(r))
 	}

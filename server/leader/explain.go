@@ -32,7 +32,8 @@ func (t *Term) Obstacles(job *sheaf.Job) scheduler.Explanation {
 	}).Explanation
 	if job.Reduce != nil && first.Placeable() {
 		after := job.Reducing()
-		last := scheduler.Schedule(scheduler.Request{Job: after, Kind: scheduler.Reduce, Nodes: t.nodes(snap, after, nil, t.clock.nowMs())}).Explanation
+		last := scheduler.Schedule(scheduler.Request{Job: after, Kind: scheduler.Reduce,
+			Nodes: t.nodes(snap, after, nil, t.clock.nowMs())}).Explanation
 		if !last.Placeable() {
 			for i := range last.Reasons {
 				last.Reasons[i].Text = "for the reduce: " + last.Reasons[i].Text
@@ -49,7 +50,8 @@ func (t *Term) unpublished(snap *state.Snapshot, job *sheaf.Job, found scheduler
 	if job.Publish == nil {
 		return found
 	}
-	end := scheduler.Schedule(scheduler.Request{Job: job, Kind: scheduler.Merge, Publish: job.Publish.To, Nodes: t.nodes(snap, job, nil, t.clock.nowMs())}).Explanation
+	end := scheduler.Schedule(scheduler.Request{Job: job, Kind: scheduler.Merge, Publish: job.Publish.To,
+		Nodes: t.nodes(snap, job, nil, t.clock.nowMs())}).Explanation
 	if end.Placeable() {
 		return found
 	}
@@ -74,11 +76,14 @@ func (t *Term) Explain(snap *state.Snapshot, r *state.Run) (scheduler.Explanatio
 		waits = append(waits, "placing it failed, and is tried again: "+why)
 	}
 	if need.NextMs > now {
-		waits = append(waits, fmt.Sprintf("a failed execution waits %v before it is tried again", t.clock.until(need.NextMs).Round(time.Second)))
+		waits = append(waits, fmt.Sprintf("a failed execution waits %v before it is tried again",
+			t.clock.until(need.NextMs).Round(time.Second)))
 	}
 	if r.Status == sheaf.RunMerging && !r.Merge.Active || r.Status == sheaf.RunReducing && !r.Reduce.Active {
 		if n := t.Unreached(snap, r); n > 0 && !r.Result.Publishing {
-			waits = append(waits, fmt.Sprintf("%d outputs lie on nodes that are down: the run waits for these nodes, and after %v it makes the outputs again", n, t.OutputsGrace))
+			waits = append(waits,
+				fmt.Sprintf("%d outputs lie on nodes that are down: the run waits for these nodes, and after %v it makes the outputs again",
+					n, t.OutputsGrace))
 		}
 	}
 	if b := bound(snap, r); b > 0 && need.Ready > 0 && r.UnderWay() >= b {
@@ -96,7 +101,10 @@ func (t *Term) Explain(snap *state.Snapshot, r *state.Run) (scheduler.Explanatio
 		explanation.Preferred = scheduler.Schedule(req).Explanation.Preferred
 	}
 	if n := r.UnderWay(); n > 0 && now-r.StartedMs > quietMs && t.track.measures(r.ID, time.Now()).Running.Len() == 0 {
-		waits = append(waits, fmt.Sprintf("%d of its executions are on nodes, and none has been running for long: they wait for other work to end, are being prepared, or are short", n))
+		waits = append(waits,
+			fmt.Sprintf(
+				"%d of its executions are on nodes, and none has been running for long: they wait for other work to end, are being prepared, or are short",
+				n))
 	}
 	return explanation, waits
 }

@@ -118,7 +118,8 @@ func (h *history) due(nowMs int64, keep int, age, least time.Duration, most int)
 	return runs, 0
 }
 
-// hold puts aside runs that are due but needed: other runs use their outputs, or their job has not recovered. They do not count among the runs to keep.
+// hold puts aside runs that are due but needed: other runs use their outputs, or their job has not recovered. They do not count among the
+// runs to keep.
 func (h *history) hold(runs []sheaf.RunID, endedMs func(sheaf.RunID) int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

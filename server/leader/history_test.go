@@ -134,9 +134,10 @@ func TestRelief(t *testing.T) {
 		"what it says it has":   {ask: &wire.Crowded{Bytes: 10, Runs: kept(10, 0, 1)}, most: 9, not: []sheaf.RunID{"r0"}, want: "[r1]"},
 		"inodes":                {ask: &wire.Crowded{Files: 3, Runs: kept(0, 0, 1, 2)}, most: 9, want: "[r0 r1]"},
 		"bytes, and they weigh": {ask: &wire.Crowded{Bytes: 5, Runs: append(kept(0, 0, 1), kept(5, 2)...)}, most: 9, want: "[r2]"},
-		"the young stay":        {ask: &wire.Crowded{Bytes: 99, Runs: kept(10, 0, 1, 2, 3, 4)}, least: 8 * time.Second, most: 9, want: "[r0 r1 r2]"},
-		"not all at once":       {ask: &wire.Crowded{Bytes: 99, Runs: kept(10, 0, 1, 2, 3, 4)}, most: 2, want: "[r0 r1]"},
-		"unknown":               {ask: &wire.Crowded{Bytes: 99, Runs: kept(10, 7, 8)}, most: 9, want: "[]"},
+		"the young stay": {ask: &wire.Crowded{Bytes: 99, Runs: kept(10, 0, 1, 2, 3, 4)}, least: 8 * time.Second, most: 9,
+			want: "[r0 r1 r2]"},
+		"not all at once": {ask: &wire.Crowded{Bytes: 99, Runs: kept(10, 0, 1, 2, 3, 4)}, most: 2, want: "[r0 r1]"},
+		"unknown":         {ask: &wire.Crowded{Bytes: 99, Runs: kept(10, 7, 8)}, most: 9, want: "[]"},
 	} {
 		h := ended(5)
 		got := h.relief(10_000, c.least, c.ask, c.most, func(id sheaf.RunID) bool { return !slices.Contains(c.not, id) })
@@ -151,7 +152,9 @@ func TestRelief(t *testing.T) {
 	}
 	h := ended(2)
 	h.again("r0")
-	if got := h.relief(10_000, 0, &wire.Crowded{Bytes: 20, Runs: kept(10, 0, 1)}, 9, func(sheaf.RunID) bool { return true }); fmt.Sprint(got) != "[r1]" {
+	if got := h.relief(10_000, 0, &wire.Crowded{Bytes: 20, Runs: kept(10, 0, 1)}, 9, func(sheaf.RunID) bool {
+		return true
+	}); fmt.Sprint(got) != "[r1]" {
 		t.Errorf("a run that is under way again was deleted: %v", got)
 	}
 }

@@ -66,7 +66,8 @@ func (t *Term) runsDue() ([]sheaf.RunID, time.Duration) {
 
 // dueWithin is like due when some jobs have keep: of such a job, the newest runs stay however old they are, and the others go.
 // They do not count among the runs of other jobs. of returns the job of a run, and how many of its runs stay.
-func (h *history) dueWithin(nowMs int64, keep int, age, least time.Duration, most int, of func(sheaf.RunID) (jobName, int)) (runs []sheaf.RunID, next time.Duration) {
+func (h *history) dueWithin(nowMs int64, keep int, age, least time.Duration, most int,
+	of func(sheaf.RunID) (jobName, int)) (runs []sheaf.RunID, next time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.order = slices.DeleteFunc(h.order, func(f finished) bool {

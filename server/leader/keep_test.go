@@ -49,10 +49,12 @@ func TestKeepOfNone(t *testing.T) {
 		n := rapid.IntRange(0, 9).Draw(t, "runs")
 		a, b := ended(n), ended(n)
 		for range 3 {
-			at, keep, most := rapid.Int64Range(0, 20).Draw(t, "at")*1000, rapid.IntRange(0, 9).Draw(t, "keep"), rapid.IntRange(1, 9).Draw(t, "most")
+			at, keep, most := rapid.Int64Range(0, 20).Draw(t, "at")*1000, rapid.IntRange(0, 9).Draw(t, "keep"),
+				rapid.IntRange(1, 9).Draw(t, "most")
 			age, least := rapid.IntRange(0, 20).Draw(t, "age"), rapid.IntRange(0, 20).Draw(t, "least")
 			one, next := a.due(at, keep, time.Duration(age)*time.Second, time.Duration(least)*time.Second, most)
-			two, again := b.dueWithin(at, keep, time.Duration(age)*time.Second, time.Duration(least)*time.Second, most, func(sheaf.RunID) (jobName, int) { return jobName{}, 0 })
+			two, again := b.dueWithin(at, keep, time.Duration(age)*time.Second, time.Duration(least)*time.Second, most,
+				func(sheaf.RunID) (jobName, int) { return jobName{}, 0 })
 			if fmt.Sprint(one) != fmt.Sprint(two) || len(one) < most && next != again {
 				t.Fatalf("%v and %v; %v and %v", one, two, next, again)
 			}

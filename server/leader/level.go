@@ -21,7 +21,8 @@ func (t *Term) keepLevel(ctx context.Context) error {
 				}
 				continue
 			}
-			t.Logger.Info("raised the level of the log: all servers support it, and older versions can no longer join", "from", is, "to", most)
+			t.Logger.Info("raised the level of the log: all servers support it, and older versions can no longer join", "from", is,
+				"to", most)
 		}
 		select {
 		case <-ctx.Done():

@@ -125,7 +125,8 @@ func (t *Term) listOnce(ctx context.Context, run sheaf.RunID, x *listing) error 
 		return status.Error(codes.InvalidArgument, why)
 	}
 	req := &wire.ListInputsRequest{
-		Run: string(run), Created: r.Created, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), SplitAttempt: x.attempt, JobJson: r.ListingJSON(x.region),
+		Run: string(run), Created: r.Created, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), SplitAttempt: x.attempt,
+		JobJson:        r.ListingJSON(x.region),
 		FirstPartition: r.FirstListed(),
 	}
 	sealed := false
@@ -160,12 +161,13 @@ func (t *Term) listingEnded(ctx context.Context, run sheaf.RunID, x *listing, ou
 		return nil
 	}
 	why = fmt.Sprintf("region %s: %s", x.region, strings.TrimPrefix(why, "splitting failed: "))
-	_, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
-		Run: string(run), Kind: wire.Kind_KIND_SPLIT, Node: string(n.ID), Session: n.Session,
-		Partition: []uint32{0}, Attempt: []uint32{x.attempt}, Outcome: []byte{byte(outcome)}, Failure: []byte{byte(sheaf.FailStage)},
-		ExitCode: []int32{-1}, StartedMs: []int64{0}, DurationMs: []uint32{0}, CpuMs: []uint32{0}, PeakMemoryKib: []uint32{0},
-		Digest: make([]byte, len(table.Digest{})), Text: []*wire.Text{{Message: why}},
-	}}}}})
+	_, err := t.propose(ctx,
+		&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
+			Run: string(run), Kind: wire.Kind_KIND_SPLIT, Node: string(n.ID), Session: n.Session,
+			Partition: []uint32{0}, Attempt: []uint32{x.attempt}, Outcome: []byte{byte(outcome)}, Failure: []byte{byte(sheaf.FailStage)},
+			ExitCode: []int32{-1}, StartedMs: []int64{0}, DurationMs: []uint32{0}, CpuMs: []uint32{0}, PeakMemoryKib: []uint32{0},
+			Digest: make([]byte, len(table.Digest{})), Text: []*wire.Text{{Message: why}},
+		}}}}})
 	return err
 }
 
@@ -188,5 +190,7 @@ func placeListing(snap *state.Snapshot, region string, req scheduler.Request) sc
 		}
 		return scheduler.Plan{Explanation: e}
 	}
-	return scheduler.Plan{Explanation: scheduler.Explanation{Nodes: 1, Reasons: []scheduler.Reason{{Code: scheduler.Elsewhere, Text: "has not joined this region's work yet", Nodes: []sheaf.NodeID{node}}}}}
+	return scheduler.Plan{Explanation: scheduler.Explanation{Nodes: 1,
+		Reasons: []scheduler.Reason{{Code: scheduler.Elsewhere, Text: "has not joined this region's work yet",
+			Nodes: []sheaf.NodeID{node}}}}}
 }

@@ -12,7 +12,8 @@ const retryPause = time.Second
 
 // again calls do at once, whenever woken fires, and after the delay that do returned; a delay of 0 means to wait for
 // woken alone. It logs a failure under the name what and soon retries. It returns when ctx ends.
-func (t *Term) again(ctx context.Context, what string, woken <-chan struct{}, do func(context.Context) (next time.Duration, err error)) error {
+func (t *Term) again(ctx context.Context, what string, woken <-chan struct{},
+	do func(context.Context) (next time.Duration, err error)) error {
 	for {
 		next, err := do(ctx)
 		if ctx.Err() != nil {

@@ -153,12 +153,15 @@ func (t *Term) noteLost(ctx context.Context, l lack, e *wire.Executions) error {
 		t.Logger.Warn("a node lacks outputs of a share", "node", l.node, "run", e.Run, "home", r.Share.Home, "reason", l.Reason)
 		return t.Shares.DropLost(ctx, r, e)
 	}
-	reply, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e, Reason: l.Reason, Note: true}}})
+	reply, err := t.propose(ctx,
+		&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e, Reason: l.Reason,
+			Note: true}}})
 	if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Conflict || class == sheaf.NotFound) {
 		return nil // gone meanwhile
 	}
 	if err == nil && reply.Partitions+reply.Lost > 0 {
-		t.Logger.Warn("a node lacks committed outputs", "node", l.node, "run", e.Run, "made again", reply.Partitions, "noted", reply.Lost, "reason", l.Reason)
+		t.Logger.Warn("a node lacks committed outputs", "node", l.node, "run", e.Run, "made again", reply.Partitions, "noted", reply.Lost,
+			"reason", l.Reason)
 	}
 	return err
 }

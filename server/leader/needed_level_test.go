@@ -25,15 +25,18 @@ func TestLevelIsCheckedFirst(t *testing.T) {
 		}
 	}
 	for _, c := range []*fsm.Command{
-		{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{}}}, {Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{}}},
-		{Body: &fsm.Command_WriteAcl{WriteAcl: &fsm.WriteACL{PutTokens: []*fsm.ACLToken{{}}}}}, {Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{}}},
+		{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{}}},
+		{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{}}},
+		{Body: &fsm.Command_WriteAcl{WriteAcl: &fsm.WriteACL{PutTokens: []*fsm.ACLToken{{}}}}},
+		{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{}}},
 	} {
 		if needs, what := neededBy(c, level.First); needs != level.First {
 			t.Errorf("%v waits for %s", c, what)
 		}
 	}
 	items := &fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{JobJson: []byte(`{"split":{"each":true}}`)}}}
-	for is, want := range []uint32{level.First: level.Items, level.Regions: level.Items, level.Items: level.Items, level.Starts: level.Items, level.Newest: level.First} {
+	for is, want := range []uint32{level.First: level.Items, level.Regions: level.Items, level.Items: level.Items,
+		level.Starts: level.Items, level.Newest: level.First} {
 		if needs, _ := neededBy(items, uint32(is)); needs != want {
 			t.Errorf("at level %d, a job with items needs level %d, want %d", is, needs, want)
 		}

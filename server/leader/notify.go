@@ -91,7 +91,8 @@ func (d *delivery) try(ctx context.Context, n *state.Notice) {
 	}
 	d.mu.Unlock()
 	if err != nil {
-		d.term.Logger.Warn("cannot deliver a notification", "namespace", n.Namespace, "job", n.Job, "event", n.Event, "secret", n.URLSecret, "error", err)
+		d.term.Logger.Warn("cannot deliver a notification", "namespace", n.Namespace, "job", n.Job, "event", n.Event, "secret", n.URLSecret,
+			"error", err)
 	}
 	poke(d.settled)
 	poke(d.freed)

@@ -57,8 +57,10 @@ func TestNoticesSurvive(t *testing.T) {
 		}
 		apply(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: "c"}}})
 		apply(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: 3}}})
-		apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{Namespace: "default", Name: "hook", Sealed: []byte("x")}}})
-		apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n","name":"n"}`), BootId: "1"}}})
+		apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{Namespace: "default", Name: "hook",
+			Sealed: []byte("x")}}})
+		apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n","name":"n"}`),
+			BootId: "1"}}})
 		lead := func(d time.Duration) {
 			ctx, stop := context.WithTimeout(t.Context(), d)
 			defer stop()
@@ -70,10 +72,12 @@ func TestNoticesSurvive(t *testing.T) {
 			id := fmt.Sprint("r", i)
 			apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: []byte(
 				`{"name":"j","namespace":"default","count":1,"retry":{"attempts":1},"notify":[{"url_secret":"hook","on":["failed"]}]}`)}}})
-			apply(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{Run: id, Node: "n", Session: 1, Invalid: true, Error: "no such image"}}})
+			apply(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{Run: id, Node: "n",
+				Session: 1, Invalid: true, Error: "no such image"}}})
 		}
 		lead(20 * time.Minute)
-		if got, want := store.Snapshot().UndeliveredNotices("default", "j"), "50 notifications wait: it answered with status 503"; got != want {
+		if got, want := store.Snapshot().UndeliveredNotices("default", "j"),
+			"50 notifications wait: it answered with status 503"; got != want {
 			t.Errorf("the status says %q, not %q", got, want)
 		}
 		for range 3 {

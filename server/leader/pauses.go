@@ -69,7 +69,8 @@ func (t *Term) pauses(snap *state.Snapshot, r *state.Run) []string {
 			if len(waits) == maxNamed {
 				return append(waits, "and it waits for more hosts")
 			}
-			waits = append(waits, fmt.Sprintf("node %s waits %v for %s, which answered %q: the host asks for fewer requests", n.ID, p.until.Sub(now).Round(time.Second), p.host, p.reason))
+			waits = append(waits, fmt.Sprintf("node %s waits %v for %s, which answered %q: the host asks for fewer requests",
+				n.ID, p.until.Sub(now).Round(time.Second), p.host, p.reason))
 		}
 	}
 	return waits

@@ -30,5 +30,6 @@ func (t *Term) Reader(job *sheaf.Job, needs int) (sheaf.NodeID, error) {
 	if denied == "" {
 		return "", sheaf.Unavailable.New("no node can read the inputs: no node is up").WithHint("`agent node list` lists the nodes")
 	}
-	return "", sheaf.Denied.New("no node can read the inputs: " + denied).WithField("input.source").WithHint("list the directory as a file_root in the client block of a node's configuration")
+	return "", sheaf.Denied.New("no node can read the inputs: " + denied).WithField("input.source").
+		WithHint("list the directory as a file_root in the client block of a node's configuration")
 }

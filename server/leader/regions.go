@@ -125,7 +125,9 @@ func (t *Term) mindRegions(ctx context.Context) (next time.Duration, err error) 
 		} else if t.regions.tell(n.Remote) {
 			t.Logger.Warn("a region does not answer", "region", n.Remote, "for", silent.Round(time.Second))
 			tell := &fsm.ChangeNode_Tell{Avoided: true, Reason: "it does not answer"}
-			if _, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: string(n.ID), Change: &fsm.ChangeNode_Tell_{Tell: tell}}}}); err != nil {
+			if _, err := t.propose(ctx,
+				&fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: &fsm.ChangeNode{Node: string(n.ID),
+					Change: &fsm.ChangeNode_Tell_{Tell: tell}}}}); err != nil {
 				return 0, err
 			}
 		}
@@ -284,7 +286,8 @@ func (t *Term) waitsForRegions(snap *state.Snapshot, r *state.Run) []string {
 	}
 	for _, n := range snap.Regions() {
 		if silent := t.regions.silence(n.Remote); silent > lostAfter && snap.AssignedOn(r, n.Number) > 0 {
-			waits = append(waits, fmt.Sprintf("region %s has %d partitions of it and has not answered for %s", n.Remote, snap.AssignedOn(r, n.Number), silent.Round(time.Second)))
+			waits = append(waits, fmt.Sprintf("region %s has %d partitions of it and has not answered for %s",
+				n.Remote, snap.AssignedOn(r, n.Number), silent.Round(time.Second)))
 		}
 	}
 	for _, name := range absent(snap, r) {
@@ -332,7 +335,8 @@ func (t *Term) Waits(run sheaf.RunID) []string {
 
 // passing lists reasons against a node that may soon be gone.
 var passing = []scheduler.Code{
-	scheduler.Down, scheduler.Ineligible, scheduler.Joining, scheduler.Outdated, scheduler.Unhealthy, scheduler.Refusing, scheduler.Prepare, scheduler.Full, scheduler.Pinned,
+	scheduler.Down, scheduler.Ineligible, scheduler.Joining, scheduler.Outdated, scheduler.Unhealthy, scheduler.Refusing, scheduler.Prepare,
+	scheduler.Full, scheduler.Pinned,
 }
 
 // Unable returns why no node of this region can run the pending partitions of a share, or "" if one can or soon may.

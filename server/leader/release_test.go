@@ -41,7 +41,8 @@ func TestRetentionWithReuse(t *testing.T) {
 		for n := range total {
 			id := sheaf.RunID(fmt.Sprint("r", n))
 			r := &state.Run{
-				ID: id, Job: job, JobJSON: []byte("{}"), Status: sheaf.RunSucceeded, EndedMs: began + int64(n), Partitions: table.New(files),
+				ID: id, Job: job, JobJSON: []byte("{}"), Status: sheaf.RunSucceeded, EndedMs: began + int64(n),
+				Partitions: table.New(files),
 			}
 			log.index++
 			txn := store.Begin(log.index, term.NowMs())

@@ -43,12 +43,14 @@ func TestRefusedDeletion(t *testing.T) {
 		}
 	}
 	for _, id := range []string{"old", "new"} {
-		apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: []byte(`{"name":"j","count":1,"retry":{"attempts":1}}`)}}})
+		apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id,
+			JobJson: []byte(`{"name":"j","count":1,"retry":{"attempts":1}}`)}}})
 		apply(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: id}}})
 	}
 	log.before = func([]byte) {
 		log.before = nil
-		if _, err := term.append(t.Context(), encoded(t, &fsm.Command{TimeMs: term.NowMs(), Body: &fsm.Command_RetryRun{RetryRun: &fsm.RetryRun{Run: "new"}}})); err != nil {
+		if _, err := term.append(t.Context(),
+			encoded(t, &fsm.Command{TimeMs: term.NowMs(), Body: &fsm.Command_RetryRun{RetryRun: &fsm.RetryRun{Run: "new"}}})); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -76,7 +78,8 @@ func TestReportsAfterTheEnd(t *testing.T) {
 		}
 	}
 	for _, id := range []string{"live", "over"} {
-		apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: []byte(`{"name":"j","count":9,"retry":{"attempts":1}}`)}}})
+		apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id,
+			JobJson: []byte(`{"name":"j","count":9,"retry":{"attempts":1}}`)}}})
 	}
 	apply(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "over"}}})
 	reports := map[string]func(run string){
@@ -84,7 +87,8 @@ func TestReportsAfterTheEnd(t *testing.T) {
 			term.Started("n", &wire.Executions{Run: run, First: []uint32{3}, Count: []uint32{1}, Attempt: []uint32{1}})
 		},
 		"ended": func(run string) {
-			term.Ended(&wire.Results{Run: run, Node: "n", Partition: []uint32{3}, Attempt: []uint32{1}, Failure: []byte{byte(sheaf.FailExit)}},
+			term.Ended(&wire.Results{Run: run, Node: "n", Partition: []uint32{3}, Attempt: []uint32{1},
+				Failure: []byte{byte(sheaf.FailExit)}},
 				&wire.Answers{Verdict: []byte{byte(wire.Verdict_VERDICT_RECORDED)}})
 		},
 		"pulse": func(run string) {

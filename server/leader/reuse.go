@@ -155,7 +155,9 @@ func (t *Term) remakeReused(ctx context.Context, snap *state.Snapshot, r *state.
 	if len(e.First) == 0 {
 		return nil
 	}
-	_, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e, Reason: "the run that made them no longer has them"}}})
+	_, err := t.propose(ctx,
+		&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e,
+			Reason: "the run that made them no longer has them"}}})
 	if class := sheaf.ClassOf(err); err != nil && (class == sheaf.Conflict || class == sheaf.NotFound) {
 		return nil // sealed or gone meanwhile
 	}

@@ -175,7 +175,8 @@ func (w *standingWorld) finish(r *state.Run, succeed bool) {
 	digest := sha256.Sum256([]byte(r.ID))
 	place(&fsm.Placement{First: []uint32{0}, Count: []uint32{1}})
 	w.apply(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
-		Run: string(r.ID), Node: "n", Session: 1, Partition: []uint32{0}, Attempt: []uint32{1}, Outcome: []byte{byte(sheaf.OutcomeSucceeded)},
+		Run: string(r.ID), Node: "n", Session: 1, Partition: []uint32{0}, Attempt: []uint32{1},
+		Outcome: []byte{byte(sheaf.OutcomeSucceeded)},
 		Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{1}, DurationMs: []uint32{1}, CpuMs: []uint32{0},
 		PeakMemoryKib: []uint32{0}, Digest: digest[:],
 	}}}}})
@@ -377,7 +378,8 @@ func (w *standingWorld) checkSchedule(begin time.Time) {
 	recorded := false
 	for due := begin.Truncate(tickEvery).Add(tickEvery); due.Before(time.Now()); due = due.Add(tickEvery) {
 		n := runs[due.UnixMilli()]
-		recorded = n == 0 && (recorded || slices.ContainsFunc(w.skips["tick"], func(k state.Skipped) bool { return k.DueMs == due.UnixMilli() }))
+		recorded = n == 0 &&
+			(recorded || slices.ContainsFunc(w.skips["tick"], func(k state.Skipped) bool { return k.DueMs == due.UnixMilli() }))
 		if n != 1 && !recorded {
 			w.t.Errorf("start at %s: got %d runs and no record, want one run or a record", due.UTC().Format(time.TimeOnly), n)
 		}

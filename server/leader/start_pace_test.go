@@ -30,7 +30,8 @@ func TestStartsArePaced(t *testing.T) {
 			for range runs {
 				pace.wait(t.Context())
 				id := fmt.Sprint("run-", n)
-				apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: []byte(`{"name":"j","count":1,"retry":{"attempts":1}}`)}}})
+				apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id,
+					JobJson: []byte(`{"name":"j","count":1,"retry":{"attempts":1}}`)}}})
 				pace.started(sheaf.RunID(id))
 				n++
 			}

@@ -229,7 +229,8 @@ func (t *Term) tailNodes(snap *state.Snapshot, r *state.Run) []straggler.Node {
 		if !ok {
 			slots = n.Slots
 		}
-		list[i] = straggler.Node{ID: n.ID, Able: ok, Slots: slots, Assigned: n.Assigned, Load: n.Load, Failed: n.Failed, Slowness: slowness[n.ID]}
+		list[i] = straggler.Node{ID: n.ID, Able: ok, Slots: slots, Assigned: n.Assigned, Load: n.Load, Failed: n.Failed,
+			Slowness: slowness[n.ID]}
 	}
 	return list
 }

@@ -121,7 +121,8 @@ func New(c Config) *Term {
 		tails:   newTails(snap),
 		regions: newRegions(snap), listings: newListings(), triggers: newTriggers(snap),
 		history: newHistory(snap, clock.gap), drains: newDrains(), lacking: newLacking(),
-		deadlines: make(chan struct{}, 1), outputs: make(chan struct{}, 1), reap: make(chan struct{}, 1), compares: make(chan struct{}, 1), blames: make(chan struct{}, 1),
+		deadlines: make(chan struct{}, 1), outputs: make(chan struct{}, 1), reap: make(chan struct{}, 1), compares: make(chan struct{}, 1),
+		blames: make(chan struct{}, 1),
 	}
 	t.keeps.Store(someKeep(snap))
 	for r := range snap.LiveRuns() {
@@ -170,7 +171,9 @@ func (t *Term) Hub() *rpc.Hub { return t.hub }
 // work.
 func (t *Term) Run(ctx context.Context, begun func()) error {
 	if t.Store.Snapshot().Cluster().ID == "" {
-		if _, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: t.NewCluster(), Region: t.Region}}}); err != nil {
+		if _, err := t.propose(ctx,
+			&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: t.NewCluster(),
+				Region: t.Region}}}); err != nil {
 			return fmt.Errorf("name the cluster: %w", err)
 		}
 	}

@@ -25,7 +25,8 @@ func (t *Term) keepTokens(ctx context.Context) error {
 		if wait, some := t.tokensDue(snap.Tokens(), t.accessMs()); some {
 			if wait > 0 {
 				due = time.After(min(wait, tokensLookedAt))
-			} else if _, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: &fsm.WriteACL{ReapExpired: true}}}); ctx.Err() != nil {
+			} else if _, err := t.propose(ctx,
+				&fsm.Command{Body: &fsm.Command_WriteAcl{WriteAcl: &fsm.WriteACL{ReapExpired: true}}}); ctx.Err() != nil {
 				return ctx.Err()
 			} else if err != nil {
 				t.Logger.Warn("cannot delete expired tokens", "error", err)

@@ -226,7 +226,9 @@ func (t *tracker) measures(run sheaf.RunID, now time.Time) Measures {
 	for p, x := range r.running {
 		at = append(at, p)
 		s := Slow{int(p), x.attempt, x.node, x.since}
-		i, _ := slices.BinarySearchFunc(m.Slowest, s, func(a, b Slow) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Partition, b.Partition)) })
+		i, _ := slices.BinarySearchFunc(m.Slowest, s, func(a, b Slow) int {
+			return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Partition, b.Partition))
+		})
 		if i < slowest {
 			m.Slowest = slices.Insert(m.Slowest, i, s)
 			m.Slowest = m.Slowest[:min(len(m.Slowest), slowest)]

@@ -41,7 +41,8 @@ func TestTrackerFollowsWhatRuns(t *testing.T) {
 	start("a", 20, t0.Add(time.Second))
 	// The first result is of an older attempt, and does not affect the running one.
 	end := func(p, attempt uint32, v wire.Verdict) {
-		tr.ended(&wire.Results{Run: "r", Node: "a", Partition: []uint32{p}, Attempt: []uint32{attempt}}, &wire.Answers{Verdict: []byte{byte(v)}}, t0)
+		tr.ended(&wire.Results{Run: "r", Node: "a", Partition: []uint32{p}, Attempt: []uint32{attempt}},
+			&wire.Answers{Verdict: []byte{byte(v)}}, t0)
 	}
 	end(10, 0, wire.Verdict_VERDICT_SUPERSEDED)
 	end(11, 1, wire.Verdict_VERDICT_COMMITTED)

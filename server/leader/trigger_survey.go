@@ -120,7 +120,8 @@ func (t *Term) surveyPart(ctx context.Context, part surveyPart, reads []sheaf.Ru
 	req := &wire.SurveyRequest{JobJson: jobJSON, Inputs: part.inputs}
 	if part.region != "" {
 		if t.SurveyIn == nil {
-			return nil, fmt.Errorf("only region %s can read input %q, and this server belongs to no federation", part.region, part.inputs[0])
+			return nil, fmt.Errorf("only region %s can read input %q, and this server belongs to no federation",
+				part.region, part.inputs[0])
 		}
 		reply, err := t.SurveyIn(ctx, part.region, req)
 		if status.Code(err) == codes.Unimplemented {

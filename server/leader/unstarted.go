@@ -31,7 +31,8 @@ func (t *Term) freeUnstarted(ctx context.Context, n *state.Node) error {
 		}
 	}
 	for _, c := range dispatch.Free(n.ID, n.Session, free) {
-		if _, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: c}}); err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
+		if _, err := t.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: c}}); err != nil &&
+			sheaf.ClassOf(err) != sheaf.Conflict {
 			return err
 		}
 	}

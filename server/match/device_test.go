@@ -24,10 +24,14 @@ func TestLacksDevices(t *testing.T) {
 	}{
 		{"one", sheaf.Resources{Devices: []sheaf.Device{{Name: "nvidia/gpu", Count: 1}}}, "", "", 3},
 		{"two of a model", sheaf.Resources{Devices: []sheaf.Device{{Name: "nvidia.com/gpu", Count: 2, Model: "h100"}}}, "", "", 1},
-		{"a model that is missing", sheaf.Resources{Devices: []sheaf.Device{{Name: "nvidia.com/gpu", Count: 1, Model: "A100"}}}, match.Devices, `needs 1 nvidia.com/gpu of model "A100", the node has 2 nvidia.com/gpu (NVIDIA H100, 79.6GiB) and 1`, 1},
-		{"a broken one", sheaf.Resources{Devices: []sheaf.Device{{Name: "nvidia.com/gpu", Count: 4}}}, match.Devices, "/dev/nvidia3 does not exist", 1},
-		{"different models", sheaf.Resources{Devices: []sheaf.Device{{Name: "nvidia.com/gpu", Count: 3}}}, match.Devices, "mixed = true allows them", 1},
-		{"another kind", sheaf.Resources{Devices: []sheaf.Device{{Name: "amd.com/gpu", Count: 1}}}, match.Devices, "needs 1 amd.com/gpu, the node has none", 1},
+		{"a model that is missing", sheaf.Resources{Devices: []sheaf.Device{{Name: "nvidia.com/gpu", Count: 1, Model: "A100"}}},
+			match.Devices, `needs 1 nvidia.com/gpu of model "A100", the node has 2 nvidia.com/gpu (NVIDIA H100, 79.6GiB) and 1`, 1},
+		{"a broken one", sheaf.Resources{Devices: []sheaf.Device{{Name: "nvidia.com/gpu", Count: 4}}}, match.Devices,
+			"/dev/nvidia3 does not exist", 1},
+		{"different models", sheaf.Resources{Devices: []sheaf.Device{{Name: "nvidia.com/gpu", Count: 3}}}, match.Devices,
+			"mixed = true allows them", 1},
+		{"another kind", sheaf.Resources{Devices: []sheaf.Device{{Name: "amd.com/gpu", Count: 1}}}, match.Devices,
+			"needs 1 amd.com/gpu, the node has none", 1},
 		{"cores", sheaf.Resources{CPU: 100, Cores: 2}, "", "", 2},
 		{"too many cores", sheaf.Resources{CPU: 100, Cores: 5}, match.CPU, "needs 5 cores, the node has 4", 1},
 	} {

@@ -12,9 +12,10 @@ import (
 func node(change ...func(*sheaf.Node)) *sheaf.Node {
 	n := &sheaf.Node{
 		ID: "n1", Name: "alpha", Region: "here", Datacenter: "eu-1", Class: "gpu", Status: sheaf.NodeReady, Eligible: true,
-		Resources:  sheaf.Resources{CPU: 4000, Memory: 24684092 << 10, Disk: 1 << 40, Pids: 100},
-		Attributes: map[string]string{"cpu.arch": "amd64", "cpu.cores": "16", "kernel.version": "6.10.0-28-amd64", "memory.bytes": "17179869184", "zones": "a, b,c", "release": "1.2.0-rc1"},
-		Drivers:    []sheaf.NodeDriver{{Name: "exec", Healthy: true, Attributes: map[string]string{"version": "2.0"}}, {Name: "sick"}},
+		Resources: sheaf.Resources{CPU: 4000, Memory: 24684092 << 10, Disk: 1 << 40, Pids: 100},
+		Attributes: map[string]string{"cpu.arch": "amd64", "cpu.cores": "16", "kernel.version": "6.10.0-28-amd64",
+			"memory.bytes": "17179869184", "zones": "a, b,c", "release": "1.2.0-rc1"},
+		Drivers: []sheaf.NodeDriver{{Name: "exec", Healthy: true, Attributes: map[string]string{"version": "2.0"}}, {Name: "sick"}},
 	}
 	for _, c := range change {
 		c(n)
@@ -98,12 +99,17 @@ func TestLacks(t *testing.T) {
 		{"another datacenter", func(j *sheaf.Job) { j.Datacenters = []string{"us-*", "eu"} }, match.Datacenter, `"eu-1"`},
 		{"no driver", func(j *sheaf.Job) { j.Task.Driver = "x" }, match.NoDriver, `"x"`},
 		{"a driver that is not well", func(j *sheaf.Job) { j.Task.Driver = "sick" }, match.Unhealthy, "no reason"},
-		{"no module", func(j *sheaf.Job) { j.Task.Config = map[string]any{"module": "https://elsewhere/m.wasm"} }, match.NoFile, "cannot fetch the module by https://"},
-		{"no archive", func(j *sheaf.Job) { j.Task.Config = map[string]any{"image": "oci-archive:car:///far/i.car#/i.tar"} }, match.NoFile, "/far/i.car for the image"},
+		{"no module", func(j *sheaf.Job) {
+			j.Task.Config = map[string]any{"module": "https://elsewhere/m.wasm"}
+		}, match.NoFile, "cannot fetch the module by https://"},
+		{"no archive", func(j *sheaf.Job) { j.Task.Config = map[string]any{"image": "oci-archive:car:///far/i.car#/i.tar"} }, match.NoFile,
+			"/far/i.car for the image"},
 		{"a module of the node's", func(j *sheaf.Job) { j.Task.Config = map[string]any{"module": "file:///far/m.wasm"} }, "", ""},
 		{"an image of a registry", func(j *sheaf.Job) { j.Task.Config = map[string]any{"image": "example.org/x:1"} }, "", ""},
 		{"no source", reads("file:///data/x"), match.NoSource, `/data/x of input "in"`},
-		{"sizes for people", func(j *sheaf.Job) { j.Task.Resources.Memory = 1000 << 30 }, match.Memory, "needs 1000GiB of memory, the node has 23.5GiB"},
+		{"sizes for people", func(j *sheaf.Job) {
+			j.Task.Resources.Memory = 1000 << 30
+		}, match.Memory, "needs 1000GiB of memory, the node has 23.5GiB"},
 		{"pids", func(j *sheaf.Job) { j.Task.Resources.Pids = 101 }, match.Pids, "the node has 100"},
 	} {
 		code, text := match.Of(job(c.job)).Lacks(node(), level.Newest)
@@ -119,7 +125,8 @@ func TestPreference(t *testing.T) {
 			value  string
 			weight int
 		}{{"gpu", 50}, {"cpu", 100}, {"gpu", -50}} {
-			j.Affinities = append(j.Affinities, sheaf.Affinity{Constraint: sheaf.Constraint{Attribute: "${node.class}", Operator: "=", Value: a.value}, Weight: a.weight})
+			j.Affinities = append(j.Affinities,
+				sheaf.Affinity{Constraint: sheaf.Constraint{Attribute: "${node.class}", Operator: "=", Value: a.value}, Weight: a.weight})
 		}
 	}))
 	if got := r.Preference(node()); got != 0 {
@@ -134,7 +141,8 @@ func TestPreference(t *testing.T) {
 }
 
 func TestAble(t *testing.T) {
-	nodes := []*sheaf.Node{node(), node(func(n *sheaf.Node) { n.Status = sheaf.NodeDown }), node(func(n *sheaf.Node) { n.Eligible = false }), node(func(n *sheaf.Node) { n.Drivers = nil })}
+	nodes := []*sheaf.Node{node(), node(func(n *sheaf.Node) { n.Status = sheaf.NodeDown }),
+		node(func(n *sheaf.Node) { n.Eligible = false }), node(func(n *sheaf.Node) { n.Drivers = nil })}
 	if got := match.Of(job()).Able(nodes, level.Newest); len(got) != 1 || got[0] != nodes[0] {
 		t.Errorf("%d nodes are able", len(got))
 	}
@@ -150,7 +158,8 @@ func FuzzConditions(f *testing.F) {
 			met := map[string]bool{}
 			for _, op := range []string{"<", "=", ">", "!=", "regexp", "set_contains"} {
 				r := match.Of(job(func(j *sheaf.Job) {
-					j.Constraints = []sheaf.Constraint{{Attribute: "${node.attr." + name + "}", Operator: op, Value: sheaf.EscapeTemplate(wants)}}
+					j.Constraints = []sheaf.Constraint{{Attribute: "${node.attr." + name + "}", Operator: op,
+						Value: sheaf.EscapeTemplate(wants)}}
 				}))
 				code, _ := r.Lacks(n, level.Newest)
 				met[op] = code == ""
@@ -177,11 +186,14 @@ func FuzzConditions(f *testing.F) {
 // TestRemoteInputs: patterns in a node's configuration decide which remote inputs it may read.
 func TestRemoteInputs(t *testing.T) {
 	n := &sheaf.Node{Sources: []sheaf.NodeSource{
-		{Scheme: "s3", Root: "logs-*", Shared: true}, {Scheme: "file", Root: "/data"}, {Scheme: "https", Root: "*.Example.org", Shared: true}, {Scheme: "https", Root: "127.0.0.1", Shared: true},
+		{Scheme: "s3", Root: "logs-*", Shared: true}, {Scheme: "file", Root: "/data"},
+		{Scheme: "https", Root: "*.Example.org", Shared: true}, {Scheme: "https", Root: "127.0.0.1", Shared: true},
 	}}
 	for url, want := range map[string]bool{
-		"s3://logs-1/x": true, "s3://other/x": false, "https://a.example.org/x": true, "https://A.EXAMPLE.org:8443/x#unpack": true, "https://a.example.org./x": true,
-		"https://example.org/x": false, "https://127.0.0.1:1234/x": true, "https://127.0.0.2/x": false, "ipfs://logs-1/x": false, "car:///data/x.car#/d": true, "car:///other/x.car": false,
+		"s3://logs-1/x": true, "s3://other/x": false, "https://a.example.org/x": true, "https://A.EXAMPLE.org:8443/x#unpack": true,
+		"https://a.example.org./x": true,
+		"https://example.org/x":    false, "https://127.0.0.1:1234/x": true, "https://127.0.0.2/x": false, "ipfs://logs-1/x": false,
+		"car:///data/x.car#/d": true, "car:///other/x.car": false,
 	} {
 		in := match.Inputs(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Source: url}}})
 		if _, got := in[0].SourceOf(n); got != want {

@@ -27,8 +27,9 @@ type chatService struct {
 }
 
 var chatServices = map[string]chatService{
-	"slack":      {"text", 4000, "no_text", regexp.MustCompile(`[<>]|&(amp|lt|gt);`)},
-	"discord":    {"content", 2000, `{"message": "Cannot send an empty message", "code": 50006}`, regexp.MustCompile(`@everyone|@here|<[@#]`)},
+	"slack": {"text", 4000, "no_text", regexp.MustCompile(`[<>]|&(amp|lt|gt);`)},
+	"discord": {"content", 2000, `{"message": "Cannot send an empty message", "code": 50006}`,
+		regexp.MustCompile(`@everyone|@here|<[@#]`)},
 	"mattermost": {"text", 4000, `{"message":"No text specified."}`, regexp.MustCompile(`<.*>|@\w`)},
 	"teams":      {"text", 28_000 / 3, "Summary or Text is required.", regexp.MustCompile(`<|&#?\w+;`)},
 }

@@ -29,7 +29,8 @@ func ParseHosts(entries []string) (Hosts, error) {
 	for _, text := range entries {
 		x, err := parseHost(text)
 		if err != nil {
-			return Hosts{}, sheaf.Invalid.Errorf("host %q: %v", text, err).WithField("server.notify.hosts").WithHint(`write a host as in "hooks.example.com", "*.example.com:8443" or "http://10.0.0.7:9000"`)
+			return Hosts{}, sheaf.Invalid.Errorf("host %q: %v", text, err).WithField("server.notify.hosts").
+				WithHint(`write a host as in "hooks.example.com", "*.example.com:8443" or "http://10.0.0.7:9000"`)
 		}
 		h.allowed = append(h.allowed, x)
 	}
@@ -74,14 +75,16 @@ func portOf(u *url.URL) string {
 }
 
 // errHost is the error for a URL that the configuration does not allow. It does not show the URL, which is a secret.
-var errHost = sheaf.Denied.New("the servers may not post to the host in its URL").WithField("notify.url_secret").WithHint("an operator can allow it: server { notify { hosts = [\"HOST\"] } } in the configuration of every server")
+var errHost = sheaf.Denied.New("the servers may not post to the host in its URL").WithField("notify.url_secret").
+	WithHint("an operator can allow it: server { notify { hosts = [\"HOST\"] } } in the configuration of every server")
 
 // Check parses the URL of a receiver, and refuses it if the configuration does not allow its host. The error never shows the
 // URL.
 func (h Hosts) Check(text string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
-		return nil, sheaf.Invalid.New("it does not hold the URL of a receiver").WithField("notify.url_secret").WithHint(`store a URL that begins with https://`)
+		return nil, sheaf.Invalid.New("it does not hold the URL of a receiver").WithField("notify.url_secret").
+			WithHint(`store a URL that begins with https://`)
 	}
 	if _, ok := h.match(u); !ok {
 		return nil, errHost

@@ -30,7 +30,8 @@ const base64Key = "whsec_"
 // deliveries have the same ID, whoever makes them. home is the name of this region in its federation, or "".
 func Message(cluster state.Cluster, home string, n *state.Notice) sheaf.Notification {
 	m := sheaf.Notification{
-		ID: id(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run, Status: n.Status, Message: n.Message,
+		ID: id(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run, Status: n.Status,
+		Message:   n.Message,
 		Scheduled: at(n.ScheduledMs), Started: at(n.StartedMs), Ended: at(n.EndedMs), Path: apiPath(home, n),
 	}
 	if n.Counts.Total > 0 {
@@ -65,7 +66,8 @@ func at(ms int64) *time.Time {
 
 func id(cluster string, n *state.Notice) string {
 	h := sha256.New()
-	for _, part := range []string{cluster, n.Event, n.Namespace, n.Job, n.URLSecret, string(n.Run), strconv.Itoa(int(n.Generation)), strconv.FormatInt(n.ScheduledMs, 10)} {
+	for _, part := range []string{cluster, n.Event, n.Namespace, n.Job, n.URLSecret, string(n.Run), strconv.Itoa(int(n.Generation)),
+		strconv.FormatInt(n.ScheduledMs, 10)} {
 		fmt.Fprintf(h, "%d %s", len(part), part)
 	}
 	if n.Run == "" && n.ScheduledMs == 0 { // nothing else tells two events of a trigger apart

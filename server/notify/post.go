@@ -37,7 +37,8 @@ func NewPoster(hosts Hosts) *Poster {
 	p.client = http.Client{
 		Timeout: postTimeout,
 		Transport: &http.Transport{
-			DialContext: p.dial, ForceAttemptHTTP2: true, TLSHandshakeTimeout: postTimeout, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 1,
+			DialContext: p.dial, ForceAttemptHTTP2: true, TLSHandshakeTimeout: postTimeout, IdleConnTimeout: time.Minute,
+			MaxIdleConnsPerHost:    1,
 			MaxResponseHeaderBytes: 64 << 10,
 		},
 		// A redirect would send the notification to a place that nobody has allowed.
@@ -105,7 +106,8 @@ func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.N
 		return err
 	}
 	entry, _ := p.hosts.match(to)
-	req, err := http.NewRequestWithContext(context.WithValue(ctx, fromOperator{}, entry.local()), http.MethodPost, to.String(), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(context.WithValue(ctx, fromOperator{}, entry.local()), http.MethodPost, to.String(),
+		bytes.NewReader(body))
 	if err != nil {
 		return errors.New("its URL cannot be used")
 	}

@@ -17,8 +17,10 @@ import (
 )
 
 var notice = &state.Notice{
-	Number: 7, Event: sheaf.NotifyFailed, Namespace: "default", Job: "thumbs", URLSecret: "hook", Run: "thumbs-1", Generation: 1, Status: sheaf.RunFailed,
-	Message: "1 of 2 partitions failed", Counts: sheaf.PartitionCounts{Total: 2, Succeeded: 1, Failed: 1}, StartedMs: 1_000, EndedMs: 61_000,
+	Number: 7, Event: sheaf.NotifyFailed, Namespace: "default", Job: "thumbs", URLSecret: "hook", Run: "thumbs-1", Generation: 1,
+	Status:  sheaf.RunFailed,
+	Message: "1 of 2 partitions failed", Counts: sheaf.PartitionCounts{Total: 2, Succeeded: 1, Failed: 1}, StartedMs: 1_000,
+	EndedMs: 61_000,
 }
 
 // TestPost: the request has the notification, a stable ID, and a signature that the receiver can check.
@@ -39,10 +41,12 @@ func TestPost(t *testing.T) {
 	if err := json.Unmarshal(body, &m); err != nil {
 		t.Fatal(err)
 	}
-	if m.ID != message.ID || m.Run != "thumbs-1" || m.Counts.Failed != 1 || m.Path != "/v1/job/thumbs-1" || !m.Ended.Equal(time.UnixMilli(61_000)) || m.Scheduled != nil {
+	if m.ID != message.ID || m.Run != "thumbs-1" || m.Counts.Failed != 1 || m.Path != "/v1/job/thumbs-1" ||
+		!m.Ended.Equal(time.UnixMilli(61_000)) || m.Scheduled != nil {
 		t.Errorf("the body is %s", body)
 	}
-	if h := got.Header; got.URL.Path != "/T0/x" || h.Get("webhook-id") != m.ID || h.Get("webhook-timestamp") != "1700000000" || h.Get("webhook-signature") != Sign([]byte("s3cret"), m.ID, 1700000000, body) {
+	if h := got.Header; got.URL.Path != "/T0/x" || h.Get("webhook-id") != m.ID || h.Get("webhook-timestamp") != "1700000000" ||
+		h.Get("webhook-signature") != Sign([]byte("s3cret"), m.ID, 1700000000, body) {
 		t.Errorf("the request is %s with %v", got.URL, h)
 	}
 	again := *notice
@@ -56,7 +60,8 @@ func TestPost(t *testing.T) {
 
 // TestSign compares with the example of Standard Webhooks, whose libraries receivers use.
 func TestSign(t *testing.T) {
-	got := Sign([]byte("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"), "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330, []byte(`{"test": 2432232314}`))
+	got := Sign([]byte("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"), "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330,
+		[]byte(`{"test": 2432232314}`))
 	if want := "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="; got != want {
 		t.Errorf("%s, not %s", got, want)
 	}

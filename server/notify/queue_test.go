@@ -49,7 +49,8 @@ func TestRefusedNotice(t *testing.T) {
 		t.Errorf("taken %v, %d tries of the other", taken, tries)
 	}
 	c := q.Confirm()
-	if c == nil || !slices.Equal(c.Delivered, []uint64{2, 3}) || len(c.Problems) != 2 || c.Problems[0].GaveUp || !c.Problems[1].GaveUp || c.Problems[1].Problem != "it answered with status 400" {
+	if c == nil || !slices.Equal(c.Delivered, []uint64{2, 3}) || len(c.Problems) != 2 || c.Problems[0].GaveUp || !c.Problems[1].GaveUp ||
+		c.Problems[1].Problem != "it answered with status 400" {
 		t.Errorf("the log hears %v", c)
 	}
 	if c := q.Confirm(); c != nil {

@@ -48,7 +48,8 @@ func responseError(resp *http.Response, receiver *url.URL, now time.Time) error 
 	if resp.StatusCode >= 200 && resp.StatusCode < 300 {
 		return nil
 	}
-	return &StatusError{Status: resp.StatusCode, Reason: reason(body, receiver), RetryAfter: retryAfter(resp.Header.Get("Retry-After"), now)}
+	return &StatusError{Status: resp.StatusCode, Reason: reason(body, receiver),
+		RetryAfter: retryAfter(resp.Header.Get("Retry-After"), now)}
 }
 
 // retryAfter reads the header Retry-After: a number of seconds, or a date.
@@ -81,7 +82,8 @@ func reason(body []byte, receiver *url.URL) string {
 	}
 	password, _ := receiver.User.Password()
 	query, _ := url.QueryUnescape(receiver.RawQuery) // if it cannot be decoded, the receiver cannot quote it decoded
-	all := []string{receiver.Hostname(), receiver.User.Username(), password, receiver.Path, receiver.EscapedPath(), receiver.RawQuery, query}
+	all := []string{receiver.Hostname(), receiver.User.Username(), password, receiver.Path, receiver.EscapedPath(), receiver.RawQuery,
+		query}
 	parts := strings.FieldsFunc(oneLine(strings.Join(all, " ")), func(r rune) bool { return strings.ContainsRune(" /&=", r) })
 	parts = slices.DeleteFunc(parts, func(part string) bool { return len(part) < minSecretPart })
 	slices.SortFunc(parts, func(a, b string) int { return len(b) - len(a) })

@@ -48,7 +48,9 @@ func Find(manifest io.Reader, output, path string, found Found) error {
 			}
 		} else {
 			rest := &line{in: in, ended: whole}
-			err = read(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(p string) bool { return one || isBelow(p, path) }, found)
+			err = read(io.MultiReader(bytes.NewReader(bytes.Clone(begin)), rest), func(p string) bool {
+				return one || isBelow(p, path)
+			}, found)
 			if err == nil {
 				err = rest.skip()
 			}

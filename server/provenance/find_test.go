@@ -61,7 +61,9 @@ func TestFind(t *testing.T) {
 		{"out", "d", ""},
 		{"ou", "a", ""},
 	} {
-		for name, in := range map[string]io.Reader{"whole": bytes.NewReader(manifest()), "by byte": iotest.OneByteReader(bytes.NewReader(manifest())), "without its last end": bytes.NewReader(bytes.TrimSuffix(manifest(), []byte("\n")))} {
+		for name, in := range map[string]io.Reader{"whole": bytes.NewReader(manifest()),
+			"by byte":              iotest.OneByteReader(bytes.NewReader(manifest())),
+			"without its last end": bytes.NewReader(bytes.TrimSuffix(manifest(), []byte("\n")))} {
 			var got strings.Builder
 			n := 0
 			end := func() {
@@ -96,7 +98,8 @@ func TestFind(t *testing.T) {
 
 func TestFindBroken(t *testing.T) {
 	found := provenance.Found{File: func(sheaf.File) error { return nil }, Part: func(sheaf.Part) error { return nil }}
-	for _, text := range []string{`{"output":"out","path":"c","size":`, `{"output":"out","path":"c","size":1,"parts":[{]}`, `{"output":"out","path":"c","parts":[{"partition":"x"}]}`} {
+	for _, text := range []string{`{"output":"out","path":"c","size":`, `{"output":"out","path":"c","size":1,"parts":[{]}`,
+		`{"output":"out","path":"c","parts":[{"partition":"x"}]}`} {
 		if err := provenance.Find(strings.NewReader(text), "out", "c", found); err == nil {
 			t.Errorf("%s is read as a manifest", text)
 		}

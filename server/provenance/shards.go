@@ -35,7 +35,8 @@ func Shards(ctx context.Context, chunks Chunks, r *state.Run, first, count, most
 		return nil
 	}
 	if end := first + count; !r.Manifest.Sealed || first < 0 || count < 1 || end > int(r.Manifest.Partitions) {
-		return sheaf.Internal.Errorf("the manifest of run %s has %d partitions, and %d+%d were requested", r.ID, r.Manifest.Partitions, first, count)
+		return sheaf.Internal.Errorf("the manifest of run %s has %d partitions, and %d+%d were requested",
+			r.ID, r.Manifest.Partitions, first, count)
 	}
 	index := r.Manifest.Chunks
 	from, to := shard.SelectFunc(len(index), func(i int) shard.Extent {

@@ -51,7 +51,8 @@ func plainSize(line []byte) (sheaf.File, bool) {
 	rest, sized := bytes.CutPrefix(rest, []byte(`,"size":`))
 	digits, rest, _ := bytes.Cut(rest, []byte(`,`))
 	size, err := strconv.ParseInt(string(digits), 10, 64)
-	if !ok || !named || !sized || err != nil || bytes.IndexByte(line[:len(line)-len(rest)], '\\') >= 0 || bytes.Contains(rest, []byte(`,"link`)) {
+	if !ok || !named || !sized || err != nil || bytes.IndexByte(line[:len(line)-len(rest)], '\\') >= 0 ||
+		bytes.Contains(rest, []byte(`,"link`)) {
 		return sheaf.File{}, false
 	}
 	return sheaf.File{Output: string(output), Path: string(path), Size: size}, true

@@ -85,7 +85,8 @@ func Compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Who
 }
 
 // compare is [Compare] with given sources.
-func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Whole, r *state.Run, sources []*state.Run, yield func([]Match) error) error {
+func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Whole, r *state.Run, sources []*state.Run,
+	yield func([]Match) error) error {
 	if len(sources) == 0 {
 		return nil
 	}

@@ -60,7 +60,8 @@ func (w *world) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stamped 
 		if n := len(m.Chunks); n > 0 {
 			at = m.Chunks[n-1].Offset + int64(m.Chunks[n-1].Length)
 		}
-		m.Chunks = append(m.Chunks, state.Chunk{First: uint32(c.First), Count: uint32(c.Count), Offset: at, Length: uint32(len(c.Data)), Digest: sha256.Sum256(c.Data)})
+		m.Chunks = append(m.Chunks, state.Chunk{First: uint32(c.First), Count: uint32(c.Count), Offset: at, Length: uint32(len(c.Data)),
+			Digest: sha256.Sum256(c.Data)})
 		return w.chunks.Put(id, 1, at, c.Data)
 	})
 	enc.Prints = shard.NewFingerprinter(job)
@@ -74,7 +75,8 @@ func (w *world) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stamped 
 		panic(err)
 	}
 	w.change(func(txn *state.Txn) {
-		r := txn.InsertRun(&state.Run{ID: id, Job: job, JobJSON: []byte("{}"), Status: sheaf.RunRunning, Manifest: m, Partitions: table.New(len(reads))})
+		r := txn.InsertRun(&state.Run{ID: id, Job: job, JobJSON: []byte("{}"), Status: sheaf.RunRunning, Manifest: m,
+			Partitions: table.New(len(reads))})
 		for i := range reads {
 			if done(i) {
 				r.Table().Set(i, table.Row{State: sheaf.PartitionSucceeded, Attempt: 1, Node: 1})
@@ -122,7 +124,9 @@ func TestCompare(t *testing.T) {
 		snap := w.store.Snapshot()
 		found := map[int]made{}
 		last := -1
-		err := Compare(t.Context(), w.store, snap, func(m state.Made) bool { return !cut[made{m.Run.ID, m.Partition}] }, snap.Run("new"), func(some []Match) error {
+		err := Compare(t.Context(), w.store, snap, func(m state.Made) bool {
+			return !cut[made{m.Run.ID, m.Partition}]
+		}, snap.Run("new"), func(some []Match) error {
 			for _, m := range some {
 				for i := range m.Count {
 					p := int(m.First + i)
@@ -215,7 +219,10 @@ func TestCompareChunks(t *testing.T) {
 	w.run("again", "same", all, func(int) bool { return false })
 	snap = w.store.Snapshot()
 	var found []Match
-	if err := Compare(t.Context(), whole, snap, printedWhole, snap.Run("again"), func(some []Match) error { found = append(found, some...); return nil }); err != nil {
+	if err := Compare(t.Context(), whole, snap, printedWhole, snap.Run("again"), func(some []Match) error {
+		found = append(found, some...)
+		return nil
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if len(found) != 1 || found[0].Count != n || whole.read > 1 {

@@ -30,7 +30,8 @@ type Line struct {
 // Diff says for each partition of a planned job whether it would run, and why. manifest holds the chunks that a split
 // makes now, with fingerprints. An image or module is resolved only when the job runs, so Diff assumes that it has
 // not changed.
-func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, job *sheaf.Job, manifest [][]byte, yield func(Line) error) error {
+func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, job *sheaf.Job, manifest [][]byte,
+	yield func(Line) error) error {
 	d := &differ{yield: yield, made: map[shard.ID]place{}, tried: map[shard.ID]string{}, stamped: map[shard.Fingerprint]*state.Run{}}
 	m := newManifests(store, job)
 	d.indexed = m.indexed && job.Split != nil
@@ -142,7 +143,8 @@ func (d *differ) look(p int, f shard.ID) {
 		f.Stamp = 0
 	}
 	if m, ok := d.made[f]; ok {
-		if n := len(d.lines) - 1; n >= 0 && d.lines[n].From == m.run.ID && d.lines[n].Last == p-1 && d.lines[n].MadeAs+p-d.lines[n].First == m.at {
+		if n := len(d.lines) - 1; n >= 0 && d.lines[n].From == m.run.ID && d.lines[n].Last == p-1 &&
+			d.lines[n].MadeAs+p-d.lines[n].First == m.at {
 			d.lines[n].Last = p
 			return
 		}

@@ -85,7 +85,9 @@ func triedBefore(ctx context.Context, m manifests, origins outputs, r *state.Run
 			if why = origins.unmade(x, q); origins.available(x, q) {
 				why = fmt.Sprintf("partition %d of run %s made the same output later, or was unreachable then", q, x.ID)
 				if most := r.Job.Keep; most > 0 && len(r.Reuse.Makers) >= most {
-					why = fmt.Sprintf("partition %d of run %s made the same output, but with keep = %d a run uses outputs of at most %d runs", q, x.ID, most, most)
+					why = fmt.Sprintf(
+						"partition %d of run %s made the same output, but with keep = %d a run uses outputs of at most %d runs",
+						q, x.ID, most, most)
 				}
 			}
 			return false

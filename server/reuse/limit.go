@@ -14,7 +14,8 @@ import (
 
 // makers chooses the runs whose outputs r may take over: those that made most of its partitions. It returns nil if there is no
 // need to choose.
-func makers(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Whole, r *state.Run, sources []*state.Run) (map[sheaf.RunID]bool, error) {
+func makers(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Whole, r *state.Run,
+	sources []*state.Run) (map[sheaf.RunID]bool, error) {
 	most := r.Job.Keep
 	if most == 0 || !exceeds(sources, most) {
 		return nil, nil

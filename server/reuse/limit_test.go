@@ -19,7 +19,10 @@ func (w *world) adopt(t interface{ Fatal(...any) }, id sheaf.RunID, keep int) []
 	r := snap.Run(id)
 	r.Job.Keep = keep
 	var found []Match
-	if err := Compare(context.Background(), w.store, snap, printedWhole, r, func(some []Match) error { found = append(found, some...); return nil }); err != nil {
+	if err := Compare(context.Background(), w.store, snap, printedWhole, r, func(some []Match) error {
+		found = append(found, some...)
+		return nil
+	}); err != nil {
 		t.Fatal(err)
 	}
 	return found

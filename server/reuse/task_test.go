@@ -98,7 +98,8 @@ func TestRules(t *testing.T) {
 			}
 
 			if p := strings.Index(c.want, "-"); p >= 0 {
-				if why, err := Why(t.Context(), w.store, snap, printedWhole, r, p); err != nil || !strings.Contains(fmt.Sprint(why), c.why) {
+				if why, err := Why(t.Context(), w.store, snap, printedWhole, r, p); err != nil ||
+					!strings.Contains(fmt.Sprint(why), c.why) {
 					t.Errorf("Why: got %q, %v, want %q", why, err, c.why)
 				}
 			}

@@ -32,7 +32,8 @@ func results(first, n, textEvery, textSize int) *wire.Results {
 		r.PeakMemoryKib = append(r.PeakMemoryKib, 1<<31)
 		r.Digest = append(r.Digest, bytes.Repeat([]byte{byte(i)}, 32)...)
 		if textEvery > 0 && i%textEvery == 0 {
-			r.Text = append(r.Text, &wire.Text{Item: uint32(i), Message: string(bytes.Repeat([]byte("m"), textSize/2)), Stderr: string(bytes.Repeat([]byte("e"), textSize/2))})
+			r.Text = append(r.Text, &wire.Text{Item: uint32(i), Message: string(bytes.Repeat([]byte("m"), textSize/2)),
+				Stderr: string(bytes.Repeat([]byte("e"), textSize/2))})
 		}
 	}
 	return r
@@ -178,7 +179,8 @@ type instantLog struct{}
 func (instantLog) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 	var reply fsm.Reply
 	for _, r := range c.GetCommitPartitions().Results {
-		reply.Answers = append(reply.Answers, &wire.Answers{Partition: r.Partition, Attempt: r.Attempt, Verdict: make([]byte, len(r.Partition))})
+		reply.Answers = append(reply.Answers,
+			&wire.Answers{Partition: r.Partition, Attempt: r.Attempt, Verdict: make([]byte, len(r.Partition))})
 	}
 	return reply, nil
 }

@@ -29,7 +29,9 @@ func mayReplace(old *state.Node, n *sheaf.Node, req *wire.RegisterRequest) error
 	if !older(old, req) || !elsewhere(old, n) || req.Adopted {
 		return nil
 	}
-	return sheaf.Denied.Errorf("the data directory is an older copy of that of node %s, which is %s at %s", n.ID, old.Name, old.Address).WithField("data_dir").WithHint("give this agent an empty data directory; if the other machine is gone for good, run `agent node adopt` here")
+	return sheaf.Denied.Errorf("the data directory is an older copy of that of node %s, which is %s at %s", n.ID, old.Name, old.Address).
+		WithField("data_dir").
+		WithHint("give this agent an empty data directory; if the other machine is gone for good, run `agent node adopt` here")
 }
 
 // copied records that an agent elsewhere uses the node's current session. Either somebody copied the directory of the
@@ -59,7 +61,8 @@ func (s *session) outdateCopy(ctx context.Context) error {
 		return fmt.Errorf("describe node %s: %w", s.node, err)
 	}
 	h.Logger.Warn("refusing a copy of a node's data directory that is in use elsewhere", "node", n.ID, "name", n.Name, "address", n.Address)
-	if _, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: text, BootId: s.boot}}}); err != nil {
+	if _, err := h.propose(ctx,
+		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: text, BootId: s.boot}}}); err != nil {
 		return fmt.Errorf("register node %s again: %w", s.node, err)
 	}
 	h.Outdate(s.node)

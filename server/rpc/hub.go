@@ -86,7 +86,8 @@ var errReplaced = sheaf.Unavailable.New("the node has opened another session")
 
 // NewHub returns the hub of a new term.
 func NewHub(c HubConfig) *Hub {
-	h := &Hub{HubConfig: c, core: dispatch.New(), sessions: map[sheaf.NodeID]*session{}, doubted: map[sheaf.NodeID]bool{}, tokens: datatoken.NewSigner()}
+	h := &Hub{HubConfig: c, core: dispatch.New(), sessions: map[sheaf.NodeID]*session{}, doubted: map[sheaf.NodeID]bool{},
+		tokens: datatoken.NewSigner()}
 	h.results = newCollector(c.Log, c.Observer.Ended, h.answered)
 	h.verify, h.barrier = newVerifier("confirm the leadership", c.Verify), newVerifier("wait for what is committed", c.Barrier)
 	return h

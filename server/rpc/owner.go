@@ -54,7 +54,8 @@ func ownReader(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error
 // read them all.
 func merges(ctx context.Context, reader *state.Node, r *state.Run, merge, reduce uint32) error {
 	caller, secured := wire.PeerOf(ctx)
-	if !secured || caller.Role == pki.Server || merge != 0 && r.Merge.Node == reader.Number || reduce != 0 && r.Reduce.Node == reader.Number {
+	if !secured || caller.Role == pki.Server || merge != 0 && r.Merge.Node == reader.Number ||
+		reduce != 0 && r.Reduce.Node == reader.Number {
 		return nil
 	}
 	return sheaf.Denied.Errorf("%s does not merge run %s", caller, r.ID).WithField("run")
@@ -64,7 +65,8 @@ func ownName(caller pki.Identity, name string, id sheaf.NodeID) error {
 	if caller.Name == name {
 		return nil
 	}
-	return sheaf.Denied.Errorf("%s may not act for node %s, whose name is %q", caller, id, name).WithField("node").WithHint("give the agent a certificate with its own name")
+	return sheaf.Denied.Errorf("%s may not act for node %s, whose name is %q", caller, id, name).WithField("node").
+		WithHint("give the agent a certificate with its own name")
 }
 
 // mayRegister refuses a registration under a different name than the certificate's, and one with an ID that belongs to
@@ -79,7 +81,8 @@ func mayRegister(ctx context.Context, snap *state.Snapshot, n *sheaf.Node) error
 		return err
 	}
 	if old := snap.Node(n.ID); old != nil && old.Name != n.Name {
-		return sheaf.Denied.Errorf("node %s is called %q, and %s may not take it over as %q", n.ID, old.Name, caller, n.Name).WithField("name").WithHint("a node cannot change its name; use an empty data directory for a new name")
+		return sheaf.Denied.Errorf("node %s is called %q, and %s may not take it over as %q", n.ID, old.Name, caller, n.Name).
+			WithField("name").WithHint("a node cannot change its name; use an empty data directory for a new name")
 	}
 	return nil
 }

@@ -101,7 +101,8 @@ func (s *session) pulse(ctx context.Context, p *wire.Pulse) error {
 	sessions := len(s.hub.sessions)
 	s.hub.mu.Unlock()
 	s.mu.Lock()
-	s.lease = &wire.Lease{Sequence: p.Sequence, LeaseMs: uint32(s.hub.Lease.Milliseconds()), GatherMs: uint32(gather(sessions).Milliseconds())}
+	s.lease = &wire.Lease{Sequence: p.Sequence, LeaseMs: uint32(s.hub.Lease.Milliseconds()),
+		GatherMs: uint32(gather(sessions).Milliseconds())}
 	s.mu.Unlock()
 	s.wake()
 	return s.outdateCopy(ctx)

@@ -23,7 +23,8 @@ func (h *Hub) RegisterRegion(ctx context.Context, region string, req *wire.Regis
 		return nil, fmt.Errorf("describe region %s: %w", region, err)
 	}
 	at := time.Now()
-	reply, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: b, BootId: req.BootId, Region: region}}})
+	reply, err := h.propose(ctx,
+		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: b, BootId: req.BootId, Region: region}}})
 	if err != nil {
 		return nil, fmt.Errorf("register region %s: %w", region, err)
 	}
@@ -88,7 +89,8 @@ func (s *session) giveUp(ctx context.Context, lost []*wire.Executions) error {
 			if r == nil {
 				break
 			}
-			part := &wire.Executions{Run: e.Run, Generation: e.Generation, First: e.First[lo:hi], Count: e.Count[lo:hi], Attempt: e.Attempt[lo:hi]}
+			part := &wire.Executions{Run: e.Run, Generation: e.Generation, First: e.First[lo:hi], Count: e.Count[lo:hi],
+				Attempt: e.Attempt[lo:hi]}
 			_, err := s.hub.propose(ctx, &fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{
 				Outputs: part, Reason: fmt.Sprintf("region %s no longer has it", s.region), Note: true,
 			}}})

@@ -21,7 +21,8 @@ func (s *Service) readRows(r *state.Run, req *wire.ReadManifestRequest, st grpc.
 		if err != nil {
 			return err
 		}
-		if err := st.Send(&wire.ManifestChunk{Run: req.Run, Sequence: uint32(seq), First: k.First, Count: k.Count, Data: data}); err != nil {
+		if err := st.Send(&wire.ManifestChunk{Run: req.Run, Sequence: uint32(seq), First: k.First, Count: k.Count,
+			Data: data}); err != nil {
 			return err
 		}
 	}

@@ -15,7 +15,9 @@ import (
 type Keys func() (*seal.Keys, error)
 
 // ErrNoKeys is the error of servers without a key for secrets.
-var ErrNoKeys = sheaf.Unavailable.New("this server has no key for secrets").WithField("server.secrets_key_file").WithHint(`create one with "agent secret keygen", store it in a file of mode 0600 on every server, and set server { secrets_key_file = "…" }`)
+var ErrNoKeys = sheaf.Unavailable.New("this server has no key for secrets").WithField("server.secrets_key_file").
+	WithHint(
+		`create one with "agent secret keygen", store it in a file of mode 0600 on every server, and set server { secrets_key_file = "…" }`)
 
 // SecretLabel returns the label under which a secret is sealed: a value sealed for one name does not open under
 // another.
@@ -53,7 +55,8 @@ func (s *Service) readSecrets(ctx context.Context, req *wire.ReadSecretsRequest)
 		x := snap.Secret(r.Job.Namespace, name)
 		value, err := keys.Open(SecretLabel(x.Namespace, x.Name), x.Sealed)
 		if errors.Is(err, seal.ErrNoKey) {
-			return nil, sheaf.Unavailable.Errorf("this server cannot open secret %q", name).WithCause(err).WithField("server.secrets_key_file").WithHint("give every server the same keys")
+			return nil, sheaf.Unavailable.Errorf("this server cannot open secret %q", name).WithCause(err).
+				WithField("server.secrets_key_file").WithHint("give every server the same keys")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("open secret %q: %w", name, err)

@@ -55,7 +55,8 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 		return nil, err
 	}
 	if len(req.NodeJson) > maxNodeJSON {
-		return nil, sheaf.TooLarge.Errorf("the node's description has %d bytes", len(req.NodeJson)).WithField("node").WithLimitf("%d bytes", maxNodeJSON).WithHint("give it fewer attributes")
+		return nil, sheaf.TooLarge.Errorf("the node's description has %d bytes", len(req.NodeJson)).WithField("node").
+			WithLimitf("%d bytes", maxNodeJSON).WithHint("give it fewer attributes")
 	}
 	var n sheaf.Node
 	if err := json.Unmarshal(req.NodeJson, &n); err != nil {
@@ -66,7 +67,8 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	}
 	cluster := h.Snapshot().Cluster()
 	if req.ClusterId != "" && req.ClusterId != cluster.ID {
-		return nil, sheaf.Denied.Errorf("the node belongs to cluster %s, but this is cluster %s", req.ClusterId, cluster.ID).WithField("data_dir").WithHint("use a separate data directory for this cluster")
+		return nil, sheaf.Denied.Errorf("the node belongs to cluster %s, but this is cluster %s", req.ClusterId, cluster.ID).
+			WithField("data_dir").WithHint("use a separate data directory for this cluster")
 	}
 	if n.Region != s.region {
 		return nil, sheaf.Denied.Errorf("the node is in region %q, but this server is in region %q", n.Region, s.region).WithField("region")
@@ -80,18 +82,21 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 		if elsewhere(old, &n) && req.LastSession == old.Session {
 			h.copied(n.ID)
 		}
-		return nil, sheaf.Conflict.Errorf("another agent runs with this node's identity, %s: was the data directory copied?", n.ID).WithField("data_dir").WithHint("give this agent an empty data directory")
+		return nil, sheaf.Conflict.Errorf("another agent runs with this node's identity, %s: was the data directory copied?", n.ID).
+			WithField("data_dir").WithHint("give this agent an empty data directory")
 	}
 	if err := mayReplace(old, &n, req); err != nil {
 		return nil, err
 	}
 	at := time.Now()
-	reply, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: req.NodeJson, BootId: req.BootId}}})
+	reply, err := h.propose(ctx,
+		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: req.NodeJson, BootId: req.BootId}}})
 	if err != nil {
 		return nil, fmt.Errorf("register node %s: %w", n.ID, err)
 	}
 	if older(old, req) {
-		h.Logger.Warn("a node runs from an older copy of its data directory: looking for outputs that the copy lacks", "node", n.ID, "name", n.Name)
+		h.Logger.Warn("a node runs from an older copy of its data directory: looking for outputs that the copy lacks", "node", n.ID,
+			"name", n.Name)
 		h.doubt(n.ID)
 	}
 	h.Renew(n.ID, at)
@@ -198,7 +203,8 @@ func (s *Service) readManifest(req *wire.ReadManifestRequest, st grpc.ServerStre
 		if err != nil {
 			return err
 		}
-		if err := st.Send(&wire.ManifestChunk{Run: req.Run, SplitAttempt: req.SplitAttempt, Sequence: uint32(seq), First: k.First, Count: k.Count, Data: data}); err != nil {
+		if err := st.Send(&wire.ManifestChunk{Run: req.Run, SplitAttempt: req.SplitAttempt, Sequence: uint32(seq), First: k.First,
+			Count: k.Count, Data: data}); err != nil {
 			return err
 		}
 	}
@@ -223,7 +229,8 @@ func (s *Service) readOutputs(req *wire.ReadOutputsRequest, st grpc.ServerStream
 		if r == nil {
 			return sheaf.NotFound.New("there is no run " + req.Run)
 		}
-		if req.MergeAttempt != 0 && (r.Generation != req.Generation || r.Merge.Attempt != req.MergeAttempt || !r.Merge.Active && !r.Merge.Done) {
+		if req.MergeAttempt != 0 &&
+			(r.Generation != req.Generation || r.Merge.Attempt != req.MergeAttempt || !r.Merge.Active && !r.Merge.Done) {
 			return status.Errorf(codes.Aborted, "merge attempt %d of run %s is not valid any more", req.MergeAttempt, req.Run)
 		}
 		if req.ReduceAttempt != 0 && (r.Generation != req.Generation || r.Reduce.Attempt != req.ReduceAttempt || !r.Reduce.Active) {

@@ -111,7 +111,8 @@ func (h *Hub) serve(st stream, region string) error {
 	s := &session{
 		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node), number: hello.Session,
 		boot: hello.BootId, cancel: cancel, over: make(chan struct{}), work: true,
-		woken: make(chan struct{}, 1), room: make(chan struct{}, 1), specs: map[sheaf.RunID]version{}, known: map[sheaf.RunID]bool{}, ended: map[sheaf.RunID]bool{}, anew: map[sheaf.RunID]bool{}, again: map[sheaf.RunID]bool{},
+		woken: make(chan struct{}, 1), room: make(chan struct{}, 1), specs: map[sheaf.RunID]version{}, known: map[sheaf.RunID]bool{},
+		ended: map[sheaf.RunID]bool{}, anew: map[sheaf.RunID]bool{}, again: map[sheaf.RunID]bool{},
 	}
 	if err := h.begin(ctx, s); err != nil {
 		return err
@@ -486,7 +487,8 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	}
 	s.known[run] = true
 	spec := &wire.RunSpec{
-		Run: string(run), Generation: r.Generation, JobJson: r.SpecJSON(), Partitions: uint32(r.Counts().Total), ImageDigest: r.Image, Priority: uint32(r.Priority()),
+		Run: string(run), Generation: r.Generation, JobJson: r.SpecJSON(), Partitions: uint32(r.Counts().Total), ImageDigest: r.Image,
+		Priority:     uint32(r.Priority()),
 		ReduceDigest: r.Reduce.Image, Share: r.Share != nil, FirstPartition: r.FirstListed(), Level: snap.Level(),
 	}
 	if s.region != "" {

@@ -18,7 +18,8 @@ func change(s *state.Store, random *rand.Rand, runs int) {
 	id := sheaf.RunID(fmt.Sprintf("r%d", random.IntN(runs)))
 	switch r := t.Run(id); {
 	case r == nil:
-		t.InsertRun(&state.Run{ID: id, Status: sheaf.RunPending, Job: &sheaf.Job{Name: "job", Namespace: []string{"a", "b"}[random.IntN(2)]}})
+		t.InsertRun(&state.Run{ID: id, Status: sheaf.RunPending,
+			Job: &sheaf.Job{Name: "job", Namespace: []string{"a", "b"}[random.IntN(2)]}})
 	case random.IntN(4) == 0:
 		t.DeleteRun(r, &state.Tombstone{Run: id})
 	default:
@@ -35,7 +36,8 @@ func TestListsEqualAScan(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	s := state.New(new(state.MemoryChunks))
 	var lists Lists
-	queries := []Query{{Namespace: "*"}, {Namespace: "a", Prefix: "r1"}, {Namespace: "*", Filter: "failed"}, {Namespace: "b", Name: "other"}}
+	queries := []Query{{Namespace: "*"}, {Namespace: "a", Prefix: "r1"}, {Namespace: "*", Filter: "failed"},
+		{Namespace: "b", Name: "other"}}
 	for round := range 600 {
 		changes := random.IntN(12)
 		if round == 300 {
@@ -47,7 +49,9 @@ func TestListsEqualAScan(t *testing.T) {
 		q := queries[random.IntN(len(queries))]
 		passes := func(r *state.Run) bool { return q.Filter == "" || r.Status == sheaf.RunFailed }
 		if round%7 == 0 { // a read that fails must not make the list skip changes
-			_ = lists.Read(t.Context(), s.Snapshot, q, func(*state.Run) (bool, error) { return false, errors.New("no") }, func(*state.Snapshot, []Entry) {})
+			_ = lists.Read(t.Context(), s.Snapshot, q, func(*state.Run) (bool, error) {
+				return false, errors.New("no")
+			}, func(*state.Snapshot, []Entry) {})
 		}
 		var got, want []string
 		for _, r := range slices.SortedFunc(s.Snapshot().Runs(), func(a, b *state.Run) int { return cmp.Compare(a.Created, b.Created) }) {
@@ -55,7 +59,9 @@ func TestListsEqualAScan(t *testing.T) {
 				want = append(want, fmt.Sprint(r.ID, r.Job.Namespace, r.Status))
 			}
 		}
-		err := lists.Read(t.Context(), s.Snapshot, q, func(r *state.Run) (bool, error) { return passes(r), nil }, func(_ *state.Snapshot, all []Entry) {
+		err := lists.Read(t.Context(), s.Snapshot, q, func(r *state.Run) (bool, error) {
+			return passes(r), nil
+		}, func(_ *state.Snapshot, all []Entry) {
 			for _, e := range all {
 				got = append(got, fmt.Sprint(e.ID, e.Namespace.Value(), e.Status.Value()))
 			}
@@ -75,7 +81,10 @@ func TestOnlyChangedRunsAreMatched(t *testing.T) {
 			change(s, random, 1000)
 		}
 		matched := 0
-		err := lists.Read(t.Context(), s.Snapshot, Query{Namespace: "*", Filter: "x"}, func(*state.Run) (bool, error) { matched++; return true, nil }, func(*state.Snapshot, []Entry) {})
+		err := lists.Read(t.Context(), s.Snapshot, Query{Namespace: "*", Filter: "x"}, func(*state.Run) (bool, error) {
+			matched++
+			return true, nil
+		}, func(*state.Snapshot, []Entry) {})
 		if err != nil || matched > changes {
 			t.Errorf("%d runs were matched after %d changes: %v", matched, changes, err)
 		}

@@ -21,7 +21,8 @@ func devicesInUse(r *Request, kept []candidate) []Reason {
 			}
 			if used > 0 && total-used < d.Count {
 				c.preference -= aversion
-				list.add(Full, fmt.Sprintf("%d of its %d %s are in use by other runs: work waits there for its turn", min(used, total), total, d.Kind()), c.ID)
+				list.add(Full, fmt.Sprintf("%d of its %d %s are in use by other runs: work waits there for its turn",
+					min(used, total), total, d.Kind()), c.ID)
 				break
 			}
 		}

@@ -27,7 +27,8 @@ func TestDevicesInUse(t *testing.T) {
 	if e.Feasible != 2 || len(e.Reasons) != 1 || e.Reasons[0].Code != scheduler.Devices || e.Reasons[0].Nodes[0] != "none" {
 		t.Errorf("refused %+v", e.Reasons)
 	}
-	if len(e.Preferred) != 1 || e.Preferred[0].Code != scheduler.Full || !strings.Contains(e.Preferred[0].Text, "3 of its 4 x/gpu are in use") {
+	if len(e.Preferred) != 1 || e.Preferred[0].Code != scheduler.Full ||
+		!strings.Contains(e.Preferred[0].Text, "3 of its 4 x/gpu are in use") {
 		t.Errorf("preferred %+v", e.Preferred)
 	}
 	plan = scheduler.Schedule(scheduler.Request{Job: need, Ready: upTo(100), Nodes: nodes[1:]})

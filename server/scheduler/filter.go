@@ -62,7 +62,8 @@ func filter(r *Request) ([]candidate, Explanation) {
 	}
 	kept = pin(r, kept, in, &refused)
 	slices.SortFunc(kept, func(a, b candidate) int { return cmp.Compare(a.ID, b.ID) })
-	return kept, Explanation{Nodes: len(r.Nodes), Feasible: len(kept), Reasons: refused.reasons(), Preferred: slices.Concat(avoided(kept), devicesInUse(r, kept), near(r, kept))}
+	return kept, Explanation{Nodes: len(r.Nodes), Feasible: len(kept), Reasons: refused.reasons(),
+		Preferred: slices.Concat(avoided(kept), devicesInUse(r, kept), near(r, kept))}
 }
 
 // nearness is the weight of the run's data on a node, next to the job's own affinities. It is small: work should go
@@ -85,7 +86,9 @@ func near(r *Request, kept []candidate) []Reason {
 			continue
 		}
 		c.preference += nearness * float64(c.CachedBytes) / float64(most)
-		list = append(list, Reason{Code: Near, Text: "is preferred: it has " + sheaf.Size(c.CachedBytes).String() + " from the origins of the run's inputs", Nodes: []sheaf.NodeID{c.ID}})
+		list = append(list,
+			Reason{Code: Near, Text: "is preferred: it has " + sheaf.Size(c.CachedBytes).String() + " from the origins of the run's inputs",
+				Nodes: []sheaf.NodeID{c.ID}})
 	}
 	return list
 }
@@ -157,7 +160,8 @@ func private(n *Node, in []match.Input) bool {
 // pin keeps a run on one view of its files. After a node has listed them (the pin), only that node may work on the
 // run. If it read only shared directories, all nodes that share them may.
 func pin(r *Request, kept []candidate, in []match.Input, refused *collector) []candidate {
-	if r.Kind == Merge || r.Kind == Reduce || r.Bound != nil || !slices.ContainsFunc(in, func(x match.Input) bool { return x.Scheme == "file" }) {
+	if r.Kind == Merge || r.Kind == Reduce || r.Bound != nil ||
+		!slices.ContainsFunc(in, func(x match.Input) bool { return x.Scheme == "file" }) {
 		return kept
 	}
 	var regions []candidate // each looks after its own files

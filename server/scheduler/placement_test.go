@@ -67,7 +67,8 @@ func TestAffinitiesAreFilledFirst(t *testing.T) {
 		}
 	}
 	for _, k := range []scheduler.Kind{scheduler.Split, scheduler.Merge} {
-		if p := scheduler.Schedule(scheduler.Request{Job: j, Kind: k, Nodes: nodes}).Placements; len(p) != 1 || p[0].Node != "c" && k == scheduler.Split {
+		if p := scheduler.Schedule(scheduler.Request{Job: j, Kind: k, Nodes: nodes}).Placements; len(p) != 1 ||
+			p[0].Node != "c" && k == scheduler.Split {
 			t.Errorf("kind %d goes to %v", k, p)
 		}
 	}
@@ -76,7 +77,8 @@ func TestAffinitiesAreFilledFirst(t *testing.T) {
 // TestBoundPartitions: each partition goes to its own node or waits, however busy the others are.
 func TestBoundPartitions(t *testing.T) {
 	nodes := []scheduler.Node{node("a"), node("b", func(n *scheduler.Node) { n.Joined = false }), node("c")}
-	plan := scheduler.Schedule(scheduler.Request{Job: job(reads("file:///data/x")), Ready: sheaf.Ranges{{First: 2, Last: 3}, {First: 7, Last: 7}}, Bound: []sheaf.NodeID{"c", "b", "a"}, Nodes: nodes})
+	plan := scheduler.Schedule(scheduler.Request{Job: job(reads("file:///data/x")),
+		Ready: sheaf.Ranges{{First: 2, Last: 3}, {First: 7, Last: 7}}, Bound: []sheaf.NodeID{"c", "b", "a"}, Nodes: nodes})
 	if plan.Left != 1 || fmt.Sprint(plan.Placements) != "[{c 1 2} {a 1 7}]" {
 		t.Errorf("%v, %d left", plan.Placements, plan.Left)
 	}
@@ -88,14 +90,17 @@ func BenchmarkThousandNodes(b *testing.B) {
 	var nodes []scheduler.Node
 	for i := range 1000 {
 		n := node(fmt.Sprintf("n%04d", i), class([]string{"cpu", "gpu"}[i%2]), shared)
-		n.Attributes = map[string]string{"cpu.arch": "amd64", "kernel.version": fmt.Sprintf("6.%d.0", i%20), "cpu.cores": fmt.Sprint(8 << (i % 3))}
+		n.Attributes = map[string]string{"cpu.arch": "amd64", "kernel.version": fmt.Sprintf("6.%d.0", i%20),
+			"cpu.cores": fmt.Sprint(8 << (i % 3))}
 		n.Rate, n.Slots, n.Failed, n.Succeeded = 1000, 32, i%3, 64
 		nodes = append(nodes, n)
 	}
-	j := job(reads("file:///data/x"), asks("node.attr.cpu.arch", "=", "amd64"), asks("node.attr.kernel.version", ">=", "6.2"), asks("node.attr.cpu.cores", ">=", "8"), func(j *sheaf.Job) {
-		j.Retry.OtherNode = true
-		j.Affinities = []sheaf.Affinity{{Constraint: sheaf.Constraint{Attribute: "${node.class}", Operator: "=", Value: "gpu"}, Weight: 50}}
-	})
+	j := job(reads("file:///data/x"), asks("node.attr.cpu.arch", "=", "amd64"), asks("node.attr.kernel.version", ">=", "6.2"),
+		asks("node.attr.cpu.cores", ">=", "8"), func(j *sheaf.Job) {
+			j.Retry.OtherNode = true
+			j.Affinities = []sheaf.Affinity{{Constraint: sheaf.Constraint{Attribute: "${node.class}", Operator: "=", Value: "gpu"},
+				Weight: 50}}
+		})
 	r := scheduler.Request{Job: j, Nodes: nodes, Pin: "n0002"}
 	for p := 0; p < 1_000_000; p += 1000 {
 		r.Ready = append(r.Ready, sheaf.Range{First: p, Last: p + 998})

@@ -216,7 +216,8 @@ func pick(k Kind, candidates []candidate) *candidate {
 		if k != Split && a.Committed != b.Committed {
 			return cmp.Compare(b.Committed, a.Committed)
 		}
-		return cmp.Or(cmp.Compare(a.avoid(), b.avoid()), cmp.Compare(a.Failed, b.Failed), cmp.Compare(b.preference, a.preference), cmp.Compare(a.Load, b.Load), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(a.avoid(), b.avoid()), cmp.Compare(a.Failed, b.Failed), cmp.Compare(b.preference, a.preference),
+			cmp.Compare(a.Load, b.Load), cmp.Compare(a.ID, b.ID))
 	})
 	return &best
 }

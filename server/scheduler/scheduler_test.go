@@ -27,7 +27,8 @@ func node(id string, change ...func(*scheduler.Node)) scheduler.Node {
 }
 
 func job(change ...func(*sheaf.Job)) *sheaf.Job {
-	j := &sheaf.Job{Name: "j", Count: 1, Task: sheaf.Task{Driver: "wasm", Resources: sheaf.Resources{CPU: 100, Memory: 1 << 30, Disk: 1 << 30, Pids: 100}}}
+	j := &sheaf.Job{Name: "j", Count: 1,
+		Task: sheaf.Task{Driver: "wasm", Resources: sheaf.Resources{CPU: 100, Memory: 1 << 30, Disk: 1 << 30, Pids: 100}}}
 	for _, c := range change {
 		c(j)
 	}
@@ -59,7 +60,9 @@ func TestFilterSaysWhy(t *testing.T) {
 		{"joining", func(n *scheduler.Node) { n.Joined = false }, nil, scheduler.Joining, "not connected"},
 		{"outdated", func(n *scheduler.Node) { n.Outdated = true }, nil, scheduler.Outdated, "upgrade it"},
 		{"driver", nil, func(j *sheaf.Job) { j.Task.Driver = "nope" }, scheduler.NoDriver, `"nope"`},
-		{"sick driver", func(n *scheduler.Node) { n.Drivers[0].Healthy, n.Drivers[0].Reason = false, "no socket" }, nil, scheduler.Unhealthy, "no socket"},
+		{"sick driver", func(n *scheduler.Node) {
+			n.Drivers[0].Healthy, n.Drivers[0].Reason = false, "no socket"
+		}, nil, scheduler.Unhealthy, "no socket"},
 		{"source", nil, reads("s3://bucket/x"), scheduler.NoSource, "s3://"},
 		{"directory", nil, reads("file:///database"), scheduler.NoSource, "/database"},
 		{"cpu", nil, func(j *sheaf.Job) { j.Task.Resources.CPU = 4000 }, scheduler.CPU, "needs 4000 MHz of cpu, the node has 1000 MHz"},
@@ -113,8 +116,10 @@ func TestSpread(t *testing.T) {
 		{"then both", 15, []scheduler.Node{node("a", busy(1)), node("b")}, "map[a:3 b:12]"},
 		{"many fill slots and lookahead", 1000, []scheduler.Node{node("a"), node("b")}, "map[a:20 b:20]"},
 		{"a fast node gets a second's work", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Rate = 300 })}, "map[a:310]"},
-		{"one that has enough waits", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Assigned = 15 }), node("b")}, "map[b:20]"},
-		{"one that fails everything gets a trickle", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Failed = 40 }), node("b")}, "map[a:1 b:20]"},
+		{"one that has enough waits", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Assigned = 15 }), node("b")},
+			"map[b:20]"},
+		{"one that fails everything gets a trickle", 1000,
+			[]scheduler.Node{node("a", func(n *scheduler.Node) { n.Failed = 40 }), node("b")}, "map[a:1 b:20]"},
 		{"the one with the data first", 2, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[b:2]"},
 		{"as much as is worth fetching less", 5, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[a:1 b:4]"},
 		{"less of the data, less of the work", 10, []scheduler.Node{node("a", held(1<<20)), node("b", held(1<<30))}, "map[a:4 b:6]"},
@@ -125,8 +130,11 @@ func TestSpread(t *testing.T) {
 		{"one that mostly fails, a trickle", 1000, []scheduler.Node{node("a", avoided(0.97, 0)), node("b")}, "map[a:1 b:20]"},
 		{"and not before it has rested", 1000, []scheduler.Node{node("a", avoided(0.97, time.Second)), node("b")}, "map[b:20]"},
 		{"unless there is no other", 1000, []scheduler.Node{node("a", avoided(0.97, time.Second))}, "map[a:1]"},
-		{"nor any that does better", 1000, []scheduler.Node{node("a", avoided(0.97, time.Second)), node("b", avoided(0.97, time.Minute))}, "map[a:1 b:1]"},
-		{"where the run itself goes well it is as good as any", 1000, []scheduler.Node{node("a", avoided(0.97, time.Second), func(n *scheduler.Node) { n.Succeeded = 20 }), node("b")}, "map[a:20 b:20]"},
+		{"nor any that does better", 1000, []scheduler.Node{node("a", avoided(0.97, time.Second)), node("b", avoided(0.97, time.Minute))},
+			"map[a:1 b:1]"},
+		{"where the run itself goes well it is as good as any", 1000,
+			[]scheduler.Node{node("a", avoided(0.97, time.Second), func(n *scheduler.Node) { n.Succeeded = 20 }), node("b")},
+			"map[a:20 b:20]"},
 		{"measured slots count", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Slots = 3 })}, "map[a:6]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -146,12 +154,14 @@ func avoided(share float64, rests time.Duration) func(*scheduler.Node) {
 // TestAvoidedNodes: the plan says why a node gets nothing and when it may get more. A split or a second attempt does
 // not go to a node on which most executions fail.
 func TestAvoidedNodes(t *testing.T) {
-	r := scheduler.Request{Job: job(), Ready: upTo(100), Nodes: []scheduler.Node{node("a", avoided(0.9, 3*time.Second)), node("b", avoided(0.9, 2*time.Second)), node("c")}}
+	r := scheduler.Request{Job: job(), Ready: upTo(100),
+		Nodes: []scheduler.Node{node("a", avoided(0.9, 3*time.Second)), node("b", avoided(0.9, 2*time.Second)), node("c")}}
 	plan := scheduler.Schedule(r)
 	if plan.Again != 2*time.Second || !strings.Contains(plan.Explanation.Text(), "2 nodes: rests after a failure") {
 		t.Errorf("again after %v: %s", plan.Again, plan.Explanation.Text())
 	}
-	if p := plan.Explanation.Preferred; len(p) != 1 || p[0].Code != scheduler.Failing || len(p[0].Nodes) != 2 || p[0].Text != "other nodes are preferred: 9 of 10 failed" {
+	if p := plan.Explanation.Preferred; len(p) != 1 || p[0].Code != scheduler.Failing || len(p[0].Nodes) != 2 ||
+		p[0].Text != "other nodes are preferred: 9 of 10 failed" {
 		t.Errorf("%+v", p)
 	}
 	if able := scheduler.Able(r); len(able) != 1 || able["c"] == 0 {
@@ -170,9 +180,11 @@ func TestAvoidedNodes(t *testing.T) {
 
 func TestExplainSaysWhoHasTheData(t *testing.T) {
 	nodes := []scheduler.Node{node("a"), node("b", func(n *scheduler.Node) { n.CachedBytes = 3 << 30 })}
-	for kind, want := range map[scheduler.Kind]string{scheduler.Partitions: "near [b] is preferred: it has 3GiB from", scheduler.Merge: ""} {
+	for kind, want := range map[scheduler.Kind]string{scheduler.Partitions: "near [b] is preferred: it has 3GiB from",
+		scheduler.Merge: ""} {
 		var got string
-		for _, r := range scheduler.Schedule(scheduler.Request{Job: job(), Kind: kind, Ready: upTo(1), Nodes: nodes}).Explanation.Preferred {
+		for _, r := range scheduler.Schedule(scheduler.Request{Job: job(), Kind: kind, Ready: upTo(1), Nodes: nodes}).
+			Explanation.Preferred {
 			got += fmt.Sprint(r.Code, " ", r.Nodes, " ", r.Text)
 		}
 		if !strings.HasPrefix(got, want) || want == "" && got != "" {
@@ -227,7 +239,9 @@ func TestFilesPinTheWork(t *testing.T) {
 }
 
 func TestSplitAndMerge(t *testing.T) {
-	nodes := []scheduler.Node{node("a", func(n *scheduler.Node) { n.Load = 1 }), node("b"), node("c", func(n *scheduler.Node) { n.Committed, n.Load, n.Drivers = 7, 9, nil })}
+	nodes := []scheduler.Node{node("a", func(n *scheduler.Node) { n.Load = 1 }), node("b"), node("c", func(n *scheduler.Node) {
+		n.Committed, n.Load, n.Drivers = 7, 9, nil
+	})}
 	place := func(k scheduler.Kind, j *sheaf.Job) sheaf.NodeID {
 		p := scheduler.Schedule(scheduler.Request{Job: j, Kind: k, Nodes: nodes}).Placements
 		if len(p) == 0 {
@@ -272,7 +286,8 @@ func TestScheduleProperties(t *testing.T) {
 			last := first + rapid.IntRange(0, 30).Draw(t, "length")
 			ready = ready.AddRange(first, last)
 			if rapid.Bool().Draw(t, "retry") {
-				retries = append(retries, scheduler.Retry{Range: sheaf.Range{First: first, Last: first + (last-first)/2}, Node: sheaf.NodeID(fmt.Sprint("n", rapid.IntRange(0, 12).Draw(t, "failed on")))})
+				retries = append(retries, scheduler.Retry{Range: sheaf.Range{First: first, Last: first + (last-first)/2},
+					Node: sheaf.NodeID(fmt.Sprint("n", rapid.IntRange(0, 12).Draw(t, "failed on")))})
 			}
 			at = last + 1
 		}
@@ -337,7 +352,8 @@ func BenchmarkMillionOverThousand(b *testing.B) {
 	for i := 0; i < 1_000_000; i += 100 {
 		retries = append(retries, scheduler.Retry{Range: sheaf.Range{First: i, Last: i}, Node: nodes[i/100%1000].ID})
 	}
-	r := scheduler.Request{Job: job(reads("file:///data/x"), func(j *sheaf.Job) { j.Retry.OtherNode = true }), Ready: upTo(1_000_000), Retries: retries, Nodes: nodes, Pin: "n0001"}
+	r := scheduler.Request{Job: job(reads("file:///data/x"), func(j *sheaf.Job) { j.Retry.OtherNode = true }), Ready: upTo(1_000_000),
+		Retries: retries, Nodes: nodes, Pin: "n0001"}
 	b.ReportAllocs()
 	for b.Loop() {
 		if plan := scheduler.Schedule(r); plan.Left > 0 {

@@ -19,7 +19,8 @@ func TestSplitWithReusePrefersNewClients(t *testing.T) {
 		{false, []scheduler.Node{node("a"), node("b", upgraded)}, "a"},
 		{true, []scheduler.Node{node("a")}, "a"},
 	} {
-		plan := scheduler.Schedule(scheduler.Request{Kind: scheduler.Split, Job: job(func(j *sheaf.Job) { j.Reuse = c.reuse }), Nodes: c.nodes})
+		plan := scheduler.Schedule(scheduler.Request{Kind: scheduler.Split, Job: job(func(j *sheaf.Job) { j.Reuse = c.reuse }),
+			Nodes: c.nodes})
 		if len(plan.Placements) != 1 || plan.Placements[0].Node != c.want {
 			t.Errorf("reuse %v: got %+v, want node %s", c.reuse, plan.Placements, c.want)
 		}

@@ -177,7 +177,8 @@ func (b *bucket) final() {
 	snap := b.w.snap()
 	left := func(name, what string, by *client, boot int) {
 		run, rest, _ := strings.Cut(name, "/")
-		if m, ok := b.published(run); ok && (rest == publish.ManifestName || what == "" && strings.HasPrefix(rest, strconv.Itoa(int(m.Attempt))+"/")) {
+		if m, ok := b.published(run); ok &&
+			(rest == publish.ManifestName || what == "" && strings.HasPrefix(rest, strconv.Itoa(int(m.Attempt))+"/")) {
 			return
 		}
 		switch r := snap.Run(sheaf.RunID(run)); {

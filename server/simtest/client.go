@@ -61,7 +61,8 @@ type client struct {
 }
 
 func newClient(w *world, i int) *client {
-	return &client{w: w, id: sheaf.NodeID(fmt.Sprintf("node%d", i)), alive: true, boot: 1, outputs: map[execution]bool{}, wiped: map[execution]bool{}, seen: map[execution]bool{}, publishing: map[execution]bool{}}
+	return &client{w: w, id: sheaf.NodeID(fmt.Sprintf("node%d", i)), alive: true, boot: 1, outputs: map[execution]bool{},
+		wiped: map[execution]bool{}, seen: map[execution]bool{}, publishing: map[execution]bool{}}
 }
 
 func (c *client) bootID() string { return fmt.Sprintf("%s-%d", c.id, c.boot) }
@@ -100,14 +101,15 @@ func (c *client) register() {
 	}
 	boot := c.bootID()
 	c.w.call(c, func(l *leader) {
-		l.propose(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: node, BootId: boot}}}, func(r fsm.Reply) {
-			c.w.back(c, func() {
-				if c.asked == asked && c.stream == nil && r.Session > c.session {
-					c.session = r.Session
-					c.hello()
-				}
+		l.propose(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: node, BootId: boot}}},
+			func(r fsm.Reply) {
+				c.w.back(c, func() {
+					if c.asked == asked && c.stream == nil && r.Session > c.session {
+						c.session = r.Session
+						c.hello()
+					}
+				})
 			})
-		})
 	})
 }
 
@@ -223,7 +225,8 @@ func named(list []execution) []*wire.Executions {
 
 func sortExecutions(list []execution) {
 	slices.SortFunc(list, func(a, b execution) int {
-		return cmp.Or(cmp.Compare(a.run, b.run), cmp.Compare(a.kind, b.kind), cmp.Compare(a.partition, b.partition), cmp.Compare(a.attempt, b.attempt))
+		return cmp.Or(cmp.Compare(a.run, b.run), cmp.Compare(a.kind, b.kind), cmp.Compare(a.partition, b.partition),
+			cmp.Compare(a.attempt, b.attempt))
 	})
 }
 

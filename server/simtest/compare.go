@@ -122,7 +122,8 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 }
 
 func asCounts(n int, c table.Counts) sheaf.PartitionCounts {
-	return sheaf.PartitionCounts{Total: n, Pending: c[0], Assigned: c[1], Running: c[2], Succeeded: c[3], Failed: c[4], Cancelled: c[5], Reused: c[6]}
+	return sheaf.PartitionCounts{Total: n, Pending: c[0], Assigned: c[1], Running: c[2], Succeeded: c[3], Failed: c[4], Cancelled: c[5],
+		Reused: c[6]}
 }
 
 // compareRow compares one partition with the book, and returns its number of backups.

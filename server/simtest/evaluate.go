@@ -156,7 +156,8 @@ func (l *leader) mergeable(r *state.Run) bool {
 		}
 	}
 	if len(gone.First) > 0 {
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone, Reason: "whoever made it lacks it"}}}, nil)
+		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone,
+			Reason: "whoever made it lacks it"}}}, nil)
 		return false
 	}
 	for _, c := range r.NodeCounts() {
@@ -172,7 +173,8 @@ func (l *leader) mergeable(r *state.Run) bool {
 		for i, row := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
 			state.AppendExecution(gone, i, row.Attempt)
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone, Reason: "its node is gone"}}}, nil)
+		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone,
+			Reason: "its node is gone"}}}, nil)
 	}
 	if e := r.Reduce; e.Done {
 		if n := snap.NodeByNumber(e.Node); n.Status != sheaf.NodeReady {
@@ -180,7 +182,8 @@ func (l *leader) mergeable(r *state.Run) bool {
 			if snap.TimeMs()-n.LostMs >= graceMs {
 				gone := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
 				state.AppendExecution(gone, r.Partitions.Len(), e.Attempt)
-				l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone, Reason: "its node is gone"}}}, nil)
+				l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone,
+					Reason: "its node is gone"}}}, nil)
 			}
 		}
 	}
@@ -203,7 +206,8 @@ func (l *leader) mitigate(snap *state.Snapshot) {
 			}
 			to := snap.Node(w.clients[w.rng.IntN(len(w.clients))].id)
 			if to != nil && to.Number != row.Node && to.Placeable() {
-				l.place([]*fsm.Placement{{Run: string(r.ID), Node: string(to.ID), Session: to.Session, First: []uint32{uint32(i)}, Count: []uint32{1}, Backup: true}}, func(n int) { w.out.Backups += n })
+				l.place([]*fsm.Placement{{Run: string(r.ID), Node: string(to.ID), Session: to.Session, First: []uint32{uint32(i)},
+					Count: []uint32{1}, Backup: true}}, func(n int) { w.out.Backups += n })
 			}
 			break
 		}

@@ -141,7 +141,8 @@ func (c *client) flush() {
 
 func add(x *wire.Results, r result, now int64) {
 	if r.outcome == sheaf.OutcomeFailed {
-		x.Text = append(x.Text, &wire.Text{Item: uint32(len(x.Partition)), Message: fmt.Sprintf("exit code %d", r.code), Stderr: fmt.Sprintf("partition %d\ncannot go on\n", r.partition)})
+		x.Text = append(x.Text, &wire.Text{Item: uint32(len(x.Partition)), Message: fmt.Sprintf("exit code %d", r.code),
+			Stderr: fmt.Sprintf("partition %d\ncannot go on\n", r.partition)})
 	}
 	x.Partition = append(x.Partition, r.partition)
 	x.Attempt = append(x.Attempt, r.attempt)

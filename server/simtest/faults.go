@@ -153,7 +153,8 @@ func (w *world) unfinished() string {
 	}
 	for r := range w.snap().LiveRuns() {
 		c := r.Counts()
-		return fmt.Sprintf("run %s is %s with %d pending and %d assigned (split %+v, merge %+v, reduce %+v)", r.ID, r.Status, c.Pending, c.Assigned, r.Split, r.Merge, r.Reduce)
+		return fmt.Sprintf("run %s is %s with %d pending and %d assigned (split %+v, merge %+v, reduce %+v)",
+			r.ID, r.Status, c.Pending, c.Assigned, r.Split, r.Merge, r.Reduce)
 	}
 	if len(w.deeds)+w.bucket.sweeps > 0 {
 		return fmt.Sprintf("%d clients are busy at the bucket, with %d sweeps to do", len(w.deeds), w.bucket.sweeps)

@@ -35,7 +35,8 @@ type step struct {
 }
 
 func newHistory(seed uint64) *history {
-	return &history{on: seed%sampleEvery == 0, sends: map[*wire.Results]int64{}, last: map[*wire.Results][]*porcupine.Operation{}, ops: map[execution][]*porcupine.Operation{}}
+	return &history{on: seed%sampleEvery == 0, sends: map[*wire.Results]int64{}, last: map[*wire.Results][]*porcupine.Operation{},
+		ops: map[execution][]*porcupine.Operation{}}
 }
 
 func (h *history) tick() int64 {
@@ -83,8 +84,9 @@ func (h *history) applied(c *fsm.CommitPartitions, answers []*wire.Answers) {
 		h.last[x] = nil
 		for k, p := range x.Partition {
 			op := &porcupine.Operation{
-				Input: step{what: "commit", attempt: x.Attempt[k], outcome: sheaf.Outcome(x.Outcome[k]), prepare: sheaf.FailureKind(x.Failure[k]) == sheaf.FailPrepare},
-				Call:  h.sends[x], Output: wire.Verdict(answers[i].Verdict[k]), Return: math.MaxInt64,
+				Input: step{what: "commit", attempt: x.Attempt[k], outcome: sheaf.Outcome(x.Outcome[k]),
+					prepare: sheaf.FailureKind(x.Failure[k]) == sheaf.FailPrepare},
+				Call: h.sends[x], Output: wire.Verdict(answers[i].Verdict[k]), Return: math.MaxInt64,
 			}
 			h.last[x] = append(h.last[x], op)
 			key := execution{run: x.Run, partition: p}

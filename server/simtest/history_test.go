@@ -19,7 +19,8 @@ func TestModelRefusesWhatMayNotBe(t *testing.T) {
 		return porcupine.Operation{Input: step{what: "end", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: at, Return: at}
 	}
 	commit := func(call, ret int64, attempt uint32, v wire.Verdict) porcupine.Operation {
-		return porcupine.Operation{Input: step{what: "commit", attempt: attempt, outcome: sheaf.OutcomeSucceeded}, Output: v, Call: call, Return: ret}
+		return porcupine.Operation{Input: step{what: "commit", attempt: attempt, outcome: sheaf.OutcomeSucceeded}, Output: v, Call: call,
+			Return: ret}
 	}
 	const (
 		committed  = wire.Verdict_VERDICT_COMMITTED
@@ -32,8 +33,10 @@ func TestModelRefusesWhatMayNotBe(t *testing.T) {
 		ok   bool
 	}{
 		{"once", []porcupine.Operation{place(1, 1), commit(2, 4, 1, committed), commit(3, 6, 1, already)}, true},
-		{"already before it was committed", []porcupine.Operation{place(1, 1), commit(2, 3, 1, already), commit(4, 5, 1, committed)}, false},
-		{"both, of a partition and its backup", []porcupine.Operation{place(1, 1), place(2, 2), commit(3, 5, 1, committed), commit(4, 6, 2, committed)}, false},
+		{"already before it was committed", []porcupine.Operation{place(1, 1), commit(2, 3, 1, already), commit(4, 5, 1, committed)},
+			false},
+		{"both, of a partition and its backup",
+			[]porcupine.Operation{place(1, 1), place(2, 2), commit(3, 5, 1, committed), commit(4, 6, 2, committed)}, false},
 		{"the backup only", []porcupine.Operation{place(1, 1), place(2, 2), commit(3, 5, 1, superseded), commit(3, 6, 2, committed)}, true},
 		{"an attempt that has ended", []porcupine.Operation{place(1, 1), end(2, 1), place(3, 2), commit(4, 5, 1, committed)}, false},
 		{"an attempt that ends meanwhile", []porcupine.Operation{place(1, 1), commit(2, 9, 1, superseded), end(5, 1), place(6, 2)}, true},

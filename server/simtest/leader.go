@@ -39,7 +39,8 @@ type proposal struct {
 // entries after it, and checks that the state is the same.
 func (w *world) elect() {
 	w.rebuild()
-	l := &leader{w: w, alive: true, began: w.now, base: w.snap().TimeMs(), core: dispatch.New(), queue: broker.NewQueue(), heard: map[sheaf.NodeID]int64{}}
+	l := &leader{w: w, alive: true, began: w.now, base: w.snap().TimeMs(), core: dispatch.New(), queue: broker.NewQueue(),
+		heard: map[sheaf.NodeID]int64{}}
 	if l.base == 0 {
 		l.base = w.now
 	}
@@ -231,7 +232,8 @@ func (l *leader) tick() {
 	for n := range snap.Nodes() {
 		if n.Status == sheaf.NodeReady && w.now-l.heard[n.ID] > leaseMs {
 			l.heard[n.ID] = w.now
-			l.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.ID), Session: n.Session, Reason: "silent"}}}, func(r fsm.Reply) {
+			l.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.ID), Session: n.Session,
+				Reason: "silent"}}}, func(r fsm.Reply) {
 				if is := w.snap().Node(n.ID); is.Status == sheaf.NodeDown {
 					l.core.Lost(n.ID)
 					if s := l.streamOf(n.ID); s != nil {
@@ -264,18 +266,19 @@ func (l *leader) commit(x *wire.Results, from *stream) {
 		}
 		results, answer := l.results, l.answer
 		l.results, l.answer, l.flushing = nil, nil, false
-		l.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: results}}}, func(r fsm.Reply) {
-			for i, a := range r.Answers {
-				if s := answer[i]; s != nil {
-					l.core.Answered(s.node, a)
-					seen := l.w.book.history.seen(results[i])
-					s.down(func(c *client) {
-						seen()
-						c.answered(a)
-					})
+		l.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: results}}},
+			func(r fsm.Reply) {
+				for i, a := range r.Answers {
+					if s := answer[i]; s != nil {
+						l.core.Answered(s.node, a)
+						seen := l.w.book.history.seen(results[i])
+						s.down(func(c *client) {
+							seen()
+							c.answered(a)
+						})
+					}
 				}
-			}
-		})
+			})
 	})
 }
 

@@ -50,7 +50,8 @@ type placed struct {
 }
 
 func newOracle(w *world) *oracle {
-	return &oracle{succeeded: map[string]bool{}, nodes: map[string]map[string]uint32{}, w: w, runs: map[string]*shadowRun{}, sessions: map[string]uint64{}, history: newHistory(w.out.Seed)}
+	return &oracle{succeeded: map[string]bool{}, nodes: map[string]map[string]uint32{}, w: w, runs: map[string]*shadowRun{},
+		sessions: map[string]uint64{}, history: newHistory(w.out.Seed)}
 }
 
 // shadow returns the book's entry for an execution, or nil if the partition does not exist.
@@ -231,7 +232,8 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			wrong = "must have a verdict"
 		}
 		if wrong != "" {
-			o.w.fail("%v on attempt %d at partition %d of %s (%v) by %s, session %d: it %s; valid %v, committed %d", v, x.Attempt[i], p, x.Run, x.Kind, x.Node, x.Session, wrong, s.valid, s.committed)
+			o.w.fail("%v on attempt %d at partition %d of %s (%v) by %s, session %d: it %s; valid %v, committed %d",
+				v, x.Attempt[i], p, x.Run, x.Kind, x.Node, x.Session, wrong, s.valid, s.committed)
 		}
 	}
 }

@@ -15,7 +15,8 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 		{"planted_lostrelease", "after 300 s without faults"},
 	} {
 		t.Run(c.tag, func(t *testing.T) {
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", c.tag, "-run", "^TestSeeds$", "-seeds", "200", ".").CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", c.tag, "-run", "^TestSeeds$",
+				"-seeds", "200", ".").CombinedOutput()
 			if err == nil {
 				t.Fatalf("200 seeds do not find it:\n%s", out)
 			}

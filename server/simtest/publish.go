@@ -24,13 +24,15 @@ func (c *client) publish(x execution, r *state.Run, result [32]byte) {
 	c.publishing[x] = true
 	id, generation := r.ID, r.Generation
 	text := content(x.run, x.attempt, hex.EncodeToString(result[:]))
-	line, err := json.Marshal(sheaf.File{Output: "o", Path: "f", Size: int64(len(text)), Parts: []sheaf.Part{{Size: int64(len(text)), SHA256: digest(text)}}})
+	line, err := json.Marshal(sheaf.File{Output: "o", Path: "f", Size: int64(len(text)),
+		Parts: []sheaf.Part{{Size: int64(len(text)), SHA256: digest(text)}}})
 	if err != nil {
 		panic(err)
 	}
 	write := func(ctx context.Context, p publish.Place) error {
 		_, err := publish.Write(ctx, p, publish.Input{
-			Run: id, Job: r.Job.Name, Generation: generation, Attempt: x.attempt, Result: hex.EncodeToString(result[:]), Manifest: bytes.NewReader(line),
+			Run: id, Job: r.Job.Name, Generation: generation, Attempt: x.attempt, Result: hex.EncodeToString(result[:]),
+			Manifest: bytes.NewReader(line),
 			Open: func(context.Context, *sheaf.File, sheaf.Part) (io.ReadCloser, error) {
 				return io.NopCloser(strings.NewReader(text)), nil
 			},
@@ -74,7 +76,8 @@ func (c *client) putManifest(x execution, generation, attempt uint32, result [32
 		case err != nil:
 			c.end(x, resultOf(x, sheaf.OutcomeFailed))
 		default:
-			c.seal(x, &wire.SealResultRequest{Run: x.run, Generation: generation, MergeAttempt: x.attempt, Digest: result[:], Published: true}, func() {
+			c.seal(x, &wire.SealResultRequest{Run: x.run, Generation: generation, MergeAttempt: x.attempt, Digest: result[:],
+				Published: true}, func() {
 				c.end(x, resultOf(x, sheaf.OutcomeSucceeded))
 			}, func() {})
 		}
@@ -102,7 +105,8 @@ func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, supersed
 			return
 		}
 		c.later(w.between(200, 600), again)
-		k := &wire.SealResultRequest{Run: req.Run, Generation: req.Generation, MergeAttempt: req.MergeAttempt, Digest: req.Digest, Published: req.Published, Node: string(c.id), Session: c.session}
+		k := &wire.SealResultRequest{Run: req.Run, Generation: req.Generation, MergeAttempt: req.MergeAttempt, Digest: req.Digest,
+			Published: req.Published, Node: string(c.id), Session: c.session}
 		w.call(c, func(l *leader) {
 			l.propose(&fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: k}}}, func(r fsm.Reply) {
 				w.back(c, func() {

@@ -14,7 +14,8 @@ func TestSeedReplaysExactly(t *testing.T) {
 			t.Fatal(err)
 		}
 		if a.Hash != b.Hash || a.Digest != b.Digest || a.Commands != b.Commands {
-			t.Errorf("seed %d: %x with %d commands and state %s, then %x with %d and %s", s, a.Hash, a.Commands, a.Digest, b.Hash, b.Commands, b.Digest)
+			t.Errorf("seed %d: %x with %d commands and state %s, then %x with %d and %s",
+				s, a.Hash, a.Commands, a.Digest, b.Hash, b.Commands, b.Digest)
 		}
 	}
 	a, _ := Run(1)

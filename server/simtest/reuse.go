@@ -80,7 +80,8 @@ func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 			w.fail("partition %d of %s is taken over from partition %d of %s, which has no output", i, c.Run, as, maker.ID)
 		case maker.Job.Name != run.Job.Name || maker.Job.Namespace != run.Job.Namespace || !maker.Job.Reuse || maker.Created >= run.Created:
 			w.fail("run %s takes over from %s, which is none of its job before it", c.Run, maker.ID)
-		case !slices.Equal(sheaf.TaskFacts(maker.Job, maker.Image, maker.Partitions.Len()), sheaf.TaskFacts(run.Job, run.Image, run.Partitions.Len())):
+		case !slices.Equal(sheaf.TaskFacts(maker.Job, maker.Image, maker.Partitions.Len()),
+			sheaf.TaskFacts(run.Job, run.Image, run.Partitions.Len())):
 			w.fail("run %s takes over from %s, whose task is another", c.Run, maker.ID)
 		case w.content(run.ID, i) != w.content(maker.ID, as):
 			w.fail("partition %d of %s is taken over from partition %d of %s, which read something else", i, c.Run, as, maker.ID)
@@ -118,5 +119,6 @@ func (w *world) origin(snap *state.Snapshot, r *state.Run, i int) (execution, *c
 	if !ok {
 		return execution{}, nil
 	}
-	return execution{string(m.Run.ID), wire.Kind_KIND_PARTITION, uint32(m.Partition), m.Row.Attempt}, w.client(snap.NodeByNumber(m.Row.Node).ID)
+	return execution{string(m.Run.ID), wire.Kind_KIND_PARTITION, uint32(m.Partition), m.Row.Attempt},
+		w.client(snap.NodeByNumber(m.Row.Node).ID)
 }

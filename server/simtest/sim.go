@@ -63,7 +63,8 @@ type Violation struct {
 
 // Error returns a message with the seed, which reproduces the violation.
 func (v *Violation) Error() string {
-	return fmt.Sprintf("seed %d, command %d: %s\nrun it alone with: go test ./server/simtest -run TestSeeds -seed %d", v.Seed, v.Command, v.What, v.Seed)
+	return fmt.Sprintf("seed %d, command %d: %s\nrun it alone with: go test ./server/simtest -run TestSeeds -seed %d",
+		v.Seed, v.Command, v.What, v.Seed)
 }
 
 // world is a simulation.

@@ -17,8 +17,9 @@ func chunksOf(run string, attempt uint32, partitions int) []*wire.ManifestChunk 
 	var all []*wire.ManifestChunk
 	for first := 0; first < partitions; first += each {
 		n := min(each, partitions-first)
-		all = append(all, &wire.ManifestChunk{Run: run, SplitAttempt: attempt, Sequence: uint32(len(all)), First: uint32(first), Count: uint32(n),
-			Data: fmt.Appendf(nil, "%s/%d: %d-%d", run, attempt, first, first+n-1)})
+		all = append(all,
+			&wire.ManifestChunk{Run: run, SplitAttempt: attempt, Sequence: uint32(len(all)), First: uint32(first), Count: uint32(n),
+				Data: fmt.Appendf(nil, "%s/%d: %d-%d", run, attempt, first, first+n-1)})
 	}
 	return all
 }
@@ -73,7 +74,8 @@ func (c *client) split(x execution) {
 }
 
 func chunkFrom(k *wire.ManifestChunk, c *client) *wire.ManifestChunk {
-	return &wire.ManifestChunk{Run: k.Run, SplitAttempt: k.SplitAttempt, Sequence: k.Sequence, First: k.First, Count: k.Count, Data: k.Data, Node: string(c.id), Session: c.session}
+	return &wire.ManifestChunk{Run: k.Run, SplitAttempt: k.SplitAttempt, Sequence: k.Sequence, First: k.First, Count: k.Count, Data: k.Data,
+		Node: string(c.id), Session: c.session}
 }
 
 func sealOf(x execution, chunks []*wire.ManifestChunk, c *client) *wire.ManifestSeal {
@@ -139,7 +141,8 @@ func (c *client) merge(x execution) {
 			}
 		}
 		if len(gone.First) > 0 { // a node reports missing outputs
-			l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone, Reason: "gone"}}}, nil)
+			l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone,
+				Reason: "gone"}}}, nil)
 			return
 		}
 		digest := ledger(snap, r)

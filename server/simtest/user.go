@@ -76,7 +76,8 @@ func (u *user) act() {
 		c.GetSetNodeEligibility().Eligible = w.chance(2)
 		u.ask(c)
 	case 13:
-		u.ask(&fsm.Command{Body: &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: r.id, Digest: fmt.Sprintf("sha256:%d", w.rng.IntN(2))}}})
+		u.ask(&fsm.Command{Body: &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: r.id,
+			Digest: fmt.Sprintf("sha256:%d", w.rng.IntN(2))}}})
 	case 14:
 		node := w.clients[w.rng.IntN(len(w.clients))]
 		c := &fsm.NodePrepareFailed{Run: r.id, Node: string(node.id), Session: node.session, Error: "no such image", Invalid: w.chance(8)}
@@ -156,8 +157,10 @@ func (u *user) submit() {
 	}
 	job := sheaf.Job{Name: fmt.Sprintf("job%d", w.rng.IntN(3)), Type: sheaf.JobBatch, Namespace: namespace, Datacenters: []string{"*"},
 		Priority: 1 + w.rng.IntN(100), Isolation: sheaf.IsolationPartition,
-		Task:    sheaf.Task{Name: "t", Driver: "mock", Network: sheaf.NetworkNone, Resources: sheaf.Resources{CPU: 100, Memory: 1 << 20, Disk: 1 << 20, Pids: 4}},
-		Retry:   sheaf.Retry{Attempts: 1 + w.rng.IntN(4), Delay: sheaf.Duration(time.Duration(w.rng.IntN(3)) * 200 * time.Millisecond), Backoff: sheaf.BackoffExponential, MaxDelay: sheaf.Duration(time.Second), OtherNode: w.chance(2)},
+		Task: sheaf.Task{Name: "t", Driver: "mock", Network: sheaf.NetworkNone,
+			Resources: sheaf.Resources{CPU: 100, Memory: 1 << 20, Disk: 1 << 20, Pids: 4}},
+		Retry: sheaf.Retry{Attempts: 1 + w.rng.IntN(4), Delay: sheaf.Duration(time.Duration(w.rng.IntN(3)) * 200 * time.Millisecond),
+			Backoff: sheaf.BackoffExponential, MaxDelay: sheaf.Duration(time.Second), OtherNode: w.chance(2)},
 		Failure: sheaf.Failure{Tolerate: sheaf.Threshold{Count: w.rng.IntN(3)}},
 	}
 	again := w.out.Seed%3 == 0 // most runs of these seeds are of one job
@@ -198,7 +201,8 @@ func (u *user) submit() {
 		job.Outputs = []sheaf.Output{{Name: "o", Path: "/o", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}
 	}
 	if len(job.Outputs) > 0 && w.fate("reduce %s", made.id)%3 == 0 {
-		job.Reduce = &sheaf.Reduce{Name: "r", Task: job.Task, Outputs: []sheaf.Output{{Name: "p", Path: "/p", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}}
+		job.Reduce = &sheaf.Reduce{Name: "r", Task: job.Task,
+			Outputs: []sheaf.Output{{Name: "p", Path: "/p", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}}
 	}
 	if len(job.Outputs) > 0 && w.fate("publish %s", made.id)%2 == 0 {
 		job.Publish = &sheaf.Publish{To: "s3://results"}
@@ -240,7 +244,8 @@ func (u *user) put(r *submitted, other bool) {
 		return
 	}
 	answered := false
-	l.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: body, Held: r.held, Rerun: r.rerun}}}, func(rep fsm.Reply) {
+	l.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: body, Held: r.held,
+		Rerun: r.rerun}}}, func(rep fsm.Reply) {
 		answered = true
 		r := u.find(id)
 		if other && r.known && rep.Err == nil {
@@ -272,5 +277,6 @@ func (u *user) find(id string) *submitted {
 }
 
 func eligible(node sheaf.NodeID) *fsm.Command {
-	return &fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: string(node), Eligible: true}}}
+	return &fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: string(node),
+		Eligible: true}}}
 }

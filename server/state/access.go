@@ -55,7 +55,8 @@ func (t *Token) Expired(nowMs int64) bool { return t.ExpiresMs > 0 && t.ExpiresM
 
 // Show returns the token as the API shows it.
 func (t *Token) Show() sheaf.Token {
-	out := sheaf.Token{Accessor: t.Accessor, Name: t.Name, Type: sheaf.TokenClient, Policies: t.Policies, Global: t.Global, Created: time.UnixMilli(t.CreatedMs).UTC(), Expires: maybe(t.ExpiresMs)}
+	out := sheaf.Token{Accessor: t.Accessor, Name: t.Name, Type: sheaf.TokenClient, Policies: t.Policies, Global: t.Global,
+		Created: time.UnixMilli(t.CreatedMs).UTC(), Expires: maybe(t.ExpiresMs)}
 	if t.Management {
 		out.Type = sheaf.TokenManagement
 	}
@@ -176,7 +177,8 @@ func (s *Snapshot) Namespaces() iter.Seq[*Namespace] {
 
 // InUse reports whether a namespace has runs, secrets or standing jobs.
 func (s *Snapshot) InUse(namespace string) bool {
-	return first[*Run](s, tableRuns, byJob+"_prefix", nameKey(namespace)) != nil || first[*Standing](s, tableStanding, byID+"_prefix", nameKey(namespace)) != nil ||
+	return first[*Run](s, tableRuns, byJob+"_prefix", nameKey(namespace)) != nil ||
+		first[*Standing](s, tableStanding, byID+"_prefix", nameKey(namespace)) != nil ||
 		first[*Secret](s, tableSecrets, byID+"_prefix", nameKey(namespace)) != nil
 }
 

@@ -41,7 +41,8 @@ func (s *Store) chunk(run sheaf.RunID, attempt uint32, seq int, c Chunk) ([]byte
 		return nil, fmt.Errorf("read chunk %d of the manifest of %s: %w", seq, run, err)
 	}
 	if sha256.Sum256(b) != c.Digest {
-		return nil, sheaf.Internal.Errorf("chunk %d of the manifest of run %s, split attempt %d, is damaged on disk", seq, run, attempt).WithHint("stop this server, move its data directory away and let it join again")
+		return nil, sheaf.Internal.Errorf("chunk %d of the manifest of run %s, split attempt %d, is damaged on disk", seq, run, attempt).
+			WithHint("stop this server, move its data directory away and let it join again")
 	}
 	return b, nil
 }

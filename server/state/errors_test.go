@@ -42,7 +42,8 @@ func TestFailuresAreGroupedByCause(t *testing.T) {
 	if len(groups) != 2 {
 		t.Fatalf("%d groups: %+v", len(groups), groups)
 	}
-	if g := groups[0].Group; g.Count != 8 || g.Partitions.String() != "0-2,4,6-9" || *g.ExitCode != 1 || g.Message != "cannot read part-0000" || g.Example == "" {
+	if g := groups[0].Group; g.Count != 8 || g.Partitions.String() != "0-2,4,6-9" || *g.ExitCode != 1 ||
+		g.Message != "cannot read part-0000" || g.Example == "" {
 		t.Errorf("%+v", g)
 	}
 	if g := groups[1].Group; g.Count != 2 || g.Partitions.String() != "3,20" {

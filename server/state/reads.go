@@ -88,7 +88,8 @@ func pins(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32) ([]shea
 		}
 		r, err := resultOf(mem, job.Namespace, of, after)
 		if r != nil && r.Share != nil && logLevel >= level.Recovery {
-			err = sheaf.Invalid.Errorf("cannot read the result of run %s here: only its home, region %s, has it", r.ID, r.Share.Home).WithHintf("submit this job with -region %s, or publish that result and read it from there", r.Share.Home)
+			err = sheaf.Invalid.Errorf("cannot read the result of run %s here: only its home, region %s, has it", r.ID, r.Share.Home).
+				WithHintf("submit this job with -region %s, or publish that result and read it from there", r.Share.Home)
 		}
 		if err == nil {
 			err = hasOutput(r, output)
@@ -114,7 +115,8 @@ func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.
 	must(err)
 	if r, _ := row.(*Run); r != nil && r.Job.Namespace == namespace {
 		if !r.Complete() && len(r.Job.Results()) > 0 {
-			return r, sheaf.Invalid.Errorf("run %s has no complete result: it is %s", r.ID, r.Status).WithHint("wait for it, or name it in after")
+			return r, sheaf.Invalid.Errorf("run %s has no complete result: it is %s", r.ID, r.Status).
+				WithHint("wait for it, or name it in after")
 		}
 		return r, nil
 	}
@@ -134,9 +136,11 @@ func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.
 		return latest, nil // it has no outputs to read
 	}
 	if latest != nil {
-		return latest, sheaf.Invalid.Errorf("job %q has no complete result yet: its latest run, %s, is %s", of, latest.ID, latest.Status).WithHintf("wait for it, or write after = [%q]", of)
+		return latest, sheaf.Invalid.Errorf("job %q has no complete result yet: its latest run, %s, is %s", of, latest.ID, latest.Status).
+			WithHintf("wait for it, or write after = [%q]", of)
 	}
-	return nil, sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to read a result from", of, namespace).WithHint("run that job first")
+	return nil, sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to read a result from", of, namespace).
+		WithHint("run that job first")
 }
 
 func hasOutput(r *Run, output string) *sheaf.Error {

@@ -77,7 +77,8 @@ func (r *Reuse) Take(more []Taken) {
 	slices.SortFunc(all, func(a, b Taken) int { return cmp.Compare(a.First, b.First) })
 	kept := all[:0]
 	for _, t := range all {
-		if n := len(kept) - 1; n >= 0 && kept[n].Maker == t.Maker && kept[n].First+kept[n].Count == t.First && kept[n].MadeAs+kept[n].Count == t.MadeAs {
+		if n := len(kept) - 1; n >= 0 && kept[n].Maker == t.Maker && kept[n].First+kept[n].Count == t.First &&
+			kept[n].MadeAs+kept[n].Count == t.MadeAs {
 			kept[n].Count += t.Count
 			continue
 		}

@@ -14,7 +14,8 @@ import (
 func TestRunsShareTheirJob(t *testing.T) {
 	s := state.New(&state.MemoryChunks{})
 	for i := range 3 {
-		job := &sheaf.Job{Name: "j", Namespace: "default", Task: sheaf.Task{Files: []sheaf.JobFile{{Path: "tool", Data: bytes.Repeat([]byte("x"), 1000)}}}}
+		job := &sheaf.Job{Name: "j", Namespace: "default",
+			Task: sheaf.Task{Files: []sheaf.JobFile{{Path: "tool", Data: bytes.Repeat([]byte("x"), 1000)}}}}
 		b, err := json.Marshal(job)
 		if err != nil {
 			t.Fatal(err)

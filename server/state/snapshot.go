@@ -92,7 +92,9 @@ func (s *Snapshot) Nodes() iter.Seq[*Node] {
 
 // NodesNamed is like Nodes, for the nodes with a name.
 func (s *Snapshot) NodesNamed(name string) []*Node {
-	return slices.DeleteFunc(slices.Collect(scan[*Node](s, tableNodes, byName, nameKey(name))), func(n *Node) bool { return n.Name != name })
+	return slices.DeleteFunc(slices.Collect(scan[*Node](s, tableNodes, byName, nameKey(name))), func(n *Node) bool {
+		return n.Name != name
+	})
 }
 
 func (s *Snapshot) allNodes() iter.Seq[*Node] { return scan[*Node](s, tableNodes, byID, nil) }

@@ -21,7 +21,10 @@ import (
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
 func job(name string) (*sheaf.Job, []byte) {
-	return &sheaf.Job{Name: name, Namespace: "default", Count: 300}, fmt.Appendf(nil, `{"name":%q,"namespace":"default","count":300,"retry":{"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`, name)
+	return &sheaf.Job{Name: name, Namespace: "default", Count: 300},
+		fmt.Appendf(nil,
+			`{"name":%q,"namespace":"default","count":300,"retry":{"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`,
+			name)
 }
 
 // filled returns a store with runs of one job, a node, a manifest, a backup and a tombstone.
@@ -35,7 +38,8 @@ func filled(t *testing.T, chunks state.ChunkStore, runs int) *state.Store {
 	for i := range runs {
 		j, body := job("j")
 		x := s.Begin(uint64(i+2), int64(1001+i))
-		r := x.InsertRun(&state.Run{ID: sheaf.RunID(fmt.Sprintf("r%d", i)), Job: j, JobJSON: body, Status: sheaf.RunRunning, Generation: 1, Partitions: table.New(300)})
+		r := x.InsertRun(&state.Run{ID: sheaf.RunID(fmt.Sprintf("r%d", i)), Job: j, JobJSON: body, Status: sheaf.RunRunning, Generation: 1,
+			Partitions: table.New(300)})
 		row := r.Table().Row(270)
 		row.State, row.Fence, row.Attempt, row.Node = sheaf.PartitionAssigned, 2, 1, 1
 		r.Table().Set(270, row)
@@ -45,7 +49,8 @@ func filled(t *testing.T, chunks state.ChunkStore, runs int) *state.Store {
 		if err := chunks.Put(r.ID, 1, 0, data); err != nil {
 			t.Fatal(err)
 		}
-		r.Change().Manifest = state.Manifest{Attempt: 1, Chunks: []state.Chunk{{Count: 300, Length: uint32(len(data)), Digest: digest(data)}}}
+		r.Change().Manifest = state.Manifest{Attempt: 1,
+			Chunks: []state.Chunk{{Count: 300, Length: uint32(len(data)), Digest: digest(data)}}}
 		x.Commit()
 	}
 	return s

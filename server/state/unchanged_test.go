@@ -22,8 +22,10 @@ func TestUnchanged(t *testing.T) {
 		last   func(r *Run) // the run in question
 		want   sheaf.RunID
 	}{
-		"the run that made all":                {want: "first"},
-		"one that took over all as well":       {second: func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Taken: whole} }, want: "second"},
+		"the run that made all": {want: "first"},
+		"one that took over all as well": {second: func(r *Run) {
+			r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Taken: whole}
+		}, want: "second"},
 		"one that made all, and nobody has it": {second: func(*Run) {}, want: "first"},
 		"one that took over some, as the last": {
 			second: func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Taken: mixed} },
@@ -68,8 +70,9 @@ func TestUnchanged(t *testing.T) {
 				return
 			}
 			r := &Run{
-				ID: id, Job: &sheaf.Job{Name: "j", Namespace: "default", Reuse: true, Outputs: outputs(sheaf.MergeUnion)}, JobJSON: []byte("{}"),
-				Status: sheaf.RunSucceeded, Partitions: table.New(n), Result: Result{Sealed: true, Attempt: 1, Node: 1},
+				ID: id, Job: &sheaf.Job{Name: "j", Namespace: "default", Reuse: true, Outputs: outputs(sheaf.MergeUnion)},
+				JobJSON: []byte("{}"),
+				Status:  sheaf.RunSucceeded, Partitions: table.New(n), Result: Result{Sealed: true, Attempt: 1, Node: 1},
 			}
 			e := r.Partitions.Edit()
 			for i := range n {

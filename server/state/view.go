@@ -26,7 +26,8 @@ func (r *Run) Priority() int {
 // merged too, but not published, since nobody should mistake them for the whole result.
 func (r *Run) Publishes() bool {
 	c := r.Counts()
-	return r.Job.Publish != nil && !r.Result.Published && r.Stop == StopNone && r.Reduce.Error == "" && c.Failed+c.Cancelled <= r.Job.Failure.Tolerate.Of(c.Total)
+	return r.Job.Publish != nil && !r.Result.Published && r.Stop == StopNone && r.Reduce.Error == "" &&
+		c.Failed+c.Cancelled <= r.Job.Failure.Tolerate.Of(c.Total)
 }
 
 // Unpublished returns the URL below which merges of the run may have left files that do not belong to its published

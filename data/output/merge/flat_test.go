@@ -54,7 +54,8 @@ func TestMergeIsFlat(t *testing.T) {
 	} {
 		live := func(n int) uint64 {
 			w := &heapWriter{}
-			_, err := Merge(context.Background(), []sheaf.Output{{Name: "o", Merge: c.rule}}, onTheWay(n, c.name), w, Options{Dir: t.TempDir(), Memory: 128 << 10})
+			_, err := Merge(context.Background(), []sheaf.Output{{Name: "o", Merge: c.rule}}, onTheWay(n, c.name), w,
+				Options{Dir: t.TempDir(), Memory: 128 << 10})
 			if err != nil || w.lines != c.lines(n) {
 				t.Fatalf("%s of %d: %d lines, %v", c.rule, n, w.lines, err)
 			}

@@ -20,7 +20,9 @@ import (
 func (r rule) sameHeader(g *group, it *item) error {
 	own, known := it.file.Header, &g.item.file.Header
 	if what := cmp.Or(dialect.BinaryFormat([]byte(own)), dialect.BinaryFormat([]byte(*known))); what != "" {
-		return sheaf.Conflict.Errorf("merge output %q: %q is %s, so its header cannot be removed", r.name, output.Clip(it.file.Path), what).WithField("output." + r.name).WithHint("write it as plain text; or remove header from the output, and write the header only in partition 0")
+		return sheaf.Conflict.Errorf("merge output %q: %q is %s, so its header cannot be removed", r.name, output.Clip(it.file.Path), what).
+			WithField("output." + r.name).
+			WithHint("write it as plain text; or remove header from the output, and write the header only in partition 0")
 	}
 	switch {
 	case it.file.Size == 0:
@@ -44,7 +46,9 @@ func (r rule) sameHeader(g *group, it *item) error {
 	if g.headed > 0 {
 		first = g.headed - 1
 	}
-	return sheaf.Conflict.Errorf("merge output %q: %q begins with %s in partition %d, and with %s in partition %d", r.name, output.Clip(it.file.Path), shown(*known), first, shown(own), it.partition).WithField("output." + r.name).WithHint("write the same header in every partition, or remove header from the output")
+	return sheaf.Conflict.Errorf("merge output %q: %q begins with %s in partition %d, and with %s in partition %d",
+		r.name, output.Clip(it.file.Path), shown(*known), first, shown(own), it.partition).WithField("output." + r.name).
+		WithHint("write the same header in every partition, or remove header from the output")
 }
 
 // shown returns a header for a message.
@@ -100,8 +104,10 @@ func (w *writer) join(f, own *sheaf.File, p sheaf.Part) error {
 
 // unendedError is the error for a file whose missing line end is not the one byte that a part can add.
 func unendedError(f *sheaf.File, partition int, e dialect.Encoding, lineEnd byte) error {
-	return sheaf.Conflict.Errorf("merge output %q: the last line of %q in partition %d does not end, and the file is %s with %q at the end of lines",
-		f.Output, output.Clip(f.Path), partition, e, string(rune(lineEnd))).WithField("output." + f.Output).WithHint(`end its last line, or write UTF-8 with "\n" at the end of lines`)
+	return sheaf.Conflict.Errorf(
+		"merge output %q: the last line of %q in partition %d does not end, and the file is %s with %q at the end of lines",
+		f.Output, output.Clip(f.Path), partition, e, string(rune(lineEnd))).WithField("output." + f.Output).
+		WithHint(`end its last line, or write UTF-8 with "\n" at the end of lines`)
 }
 
 // endJoined adds the last part.

@@ -128,7 +128,8 @@ func TestDifferentHeaders(t *testing.T) {
 		{[]string{"\uFEFF\"a\nb\",c\n1\n", "\uFEFF\"a\nb\",c\n2\n"}, ""},
 	} {
 		_, _, err := merged(t, tables, written(c.texts...), 0)
-		if got := fmt.Sprint(err); c.want == "" && err != nil || !strings.Contains(got, c.want) || err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
+		if got := fmt.Sprint(err); c.want == "" && err != nil || !strings.Contains(got, c.want) ||
+			err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
 			t.Errorf("%.40q: %s, want %s", c.texts, got, c.want)
 		}
 	}

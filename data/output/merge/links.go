@@ -164,12 +164,15 @@ func (r *relinker) link(l *item) error {
 	}
 	for _, it := range inside {
 		if r.unfolded++; r.unfolded > maxUnfolded {
-			return r.refuse(l, fmt.Sprintf("leads to a directory with renamed or replaced files, and such links lead to more than %d files in total", maxUnfolded))
+			return r.refuse(l,
+				fmt.Sprintf("leads to a directory with renamed or replaced files, and such links lead to more than %d files in total",
+					maxUnfolded))
 		}
 		to, way := it, l.file.Path+"/"+strings.TrimPrefix(it.own(), strings.TrimPrefix(l.goal+"/", "./"))
 		if it.gone && it.goal != "" {
 			if to = r.find(it.goal); to == nil {
-				return r.refuse(l, fmt.Sprintf("leads to a directory in which %q, a link to another one, was replaced", output.Clip(it.own())))
+				return r.refuse(l, fmt.Sprintf("leads to a directory in which %q, a link to another one, was replaced",
+					output.Clip(it.own())))
 			}
 		}
 		if err := r.keep(r.lead(l, way, to)); err != nil {
@@ -207,5 +210,6 @@ func (r *relinker) point(l *item, to string) {
 
 func (r *relinker) refuse(l *item, why string) error {
 	name := r.rules[l.output].name
-	return sheaf.Conflict.Errorf("merge output %q: link %q of partition %d %s", name, output.Clip(l.own()), l.partition, why).WithField("output." + name).WithHint("link to files instead, or give the directories of each partition unique names")
+	return sheaf.Conflict.Errorf("merge output %q: link %q of partition %d %s", name, output.Clip(l.own()), l.partition, why).
+		WithField("output." + name).WithHint("link to files instead, or give the directories of each partition unique names")
 }

@@ -20,9 +20,11 @@ func TestLinksLeadToTheirPartition(t *testing.T) {
 		in       []Partition
 		want     string
 	}{
-		{"rename", []Partition{made(0, "latest->run", "run"), made(1, "latest->run", "run")}, "latest->run; latest.p1->run.p1; run 0; run.p1 1:run"},
+		{"rename", []Partition{made(0, "latest->run", "run"), made(1, "latest->run", "run")},
+			"latest->run; latest.p1->run.p1; run 0; run.p1 1:run"},
 		{"rename", []Partition{made(0, "a"), made(1, "a", "d/l->../a", "k->d/l")}, "a 0; a.p1 1:a; d/l->../a.p1; k->a.p1"},
-		{"rename", []Partition{made(0, "k->x", "x"), made(1, "k/y"), made(2, "k->d", "d/f", "l->k/f")}, "d/f 2; k.p0->x; k.p2->d; k/y 1; l->d/f; x 0"},
+		{"rename", []Partition{made(0, "k->x", "x"), made(1, "k/y"), made(2, "k->d", "d/f", "l->k/f")},
+			"d/f 2; k.p0->x; k.p2->d; k/y 1; l->d/f; x 0"},
 		{"rename", []Partition{made(0, "d/f"), made(1, "d/f", "d/g", "l->d")}, "d/f 0; d/f.p1 1:d/f; d/g 1; l/f->../d/f.p1; l/g->../d/g"},
 		{"rename", []Partition{made(0, "d/f"), made(1, "d/g", "l->d")}, "d/f 0; d/g 1; l->d"},
 		{"rename", []Partition{made(0, "a"), made(1, "b/c", "l->b", "m->.//b/c")}, "a 0; b/c 1; l->b; m->.//b/c"},
@@ -30,7 +32,8 @@ func TestLinksLeadToTheirPartition(t *testing.T) {
 		{"last", []Partition{made(0, "latest->run", "run"), made(1, "run")}, "latest 0:run; run 1"},
 		{"last", []Partition{made(0, "d/f", "d/g", "l->d"), made(1, "d/f")}, "d/f 1; d/g 0; l/f 0:d/f; l/g->../d/g"},
 		{"last", []Partition{made(0, "d/f", "l->d/f"), made(1, "d")}, "d 1; l 0:d/f"},
-		{"last", []Partition{made(0, "e/f", "d/k->../e", "l->d"), made(1, "d/k", "e/f")}, `! link "l" of partition 0 leads to a directory in which "d/k", a link to another one, was replaced`},
+		{"last", []Partition{made(0, "e/f", "d/k->../e", "l->d"), made(1, "d/k", "e/f")},
+			`! link "l" of partition 0 leads to a directory in which "d/k", a link to another one, was replaced`},
 		{"error", []Partition{made(0, "l->x", "x"), made(1, "y")}, "l->x; x 0; y 1"},
 	} {
 		for _, memory := range []int64{0, 1} { // 1 spills every item to disk
@@ -113,7 +116,8 @@ func TestLinksProperty(t *testing.T) {
 					}
 					to, err := symlink.Resolve(at+below, read)
 					if err != nil || result[to].SHA256 != f.SHA256 {
-						r.Fatalf("%s: %q of partition %d leads to %q with %q, %v, want %q\n%s", conflict, at+below, i, to, result[to].SHA256, err, f.SHA256, show(files))
+						r.Fatalf("%s: %q of partition %d leads to %q with %q, %v, want %q\n%s",
+							conflict, at+below, i, to, result[to].SHA256, err, f.SHA256, show(files))
 					}
 				}
 			}

@@ -62,7 +62,8 @@ type Summary struct {
 // Merge reads the partitions in ascending order and writes the merged manifest to w: JSON lines of sheaf.File, sorted
 // by output, then path. A conflict is an error of class Conflict that names the path and both partitions. After an
 // error the written data is invalid.
-func Merge(ctx context.Context, outputs []sheaf.Output, partitions iter.Seq2[Partition, error], w io.Writer, opts Options) (Summary, error) {
+func Merge(ctx context.Context, outputs []sheaf.Output, partitions iter.Seq2[Partition, error], w io.Writer,
+	opts Options) (Summary, error) {
 	if opts.Memory == 0 {
 		opts.Memory = DefaultMemory
 	}
@@ -166,7 +167,8 @@ func (m *merger) partition(byName map[string]int, p *Partition, into *sorter) er
 		}
 		o, ok := byName[files[0].Output]
 		if !ok {
-			return sheaf.Invalid.Errorf("the output manifest of partition %d names an output %q, which the job does not have", p.Index, files[0].Output)
+			return sheaf.Invalid.Errorf("the output manifest of partition %d names an output %q, which the job does not have",
+				p.Index, files[0].Output)
 		}
 		var links *aims
 		if m.rules[o].merge == sheaf.MergeUnion && m.rules[o].conflict != sheaf.ConflictError {
@@ -216,7 +218,8 @@ func (m *merger) emit(from *sorter, w io.Writer) (Summary, error) {
 			}
 		}
 		begun, at = true, it.output
-		cur = sheaf.File{Output: m.rules[it.output].name, Path: it.file.Path, Mode: it.file.Mode, Modified: it.file.Modified, Link: it.file.Link}
+		cur = sheaf.File{Output: m.rules[it.output].name, Path: it.file.Path, Mode: it.file.Mode, Modified: it.file.Modified,
+			Link: it.file.Link}
 		return m.addPart(&cur, it, &out)
 	})
 	if err == nil && begun {

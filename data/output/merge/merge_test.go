@@ -98,7 +98,8 @@ func TestMerge(t *testing.T) {
 	}{
 		{"union", "error", []Partition{made(0, "a", "d/x"), made(3, "b", "d/y")}, "a 0; b 3; d/x 0; d/y 3"},
 		{"union", "error", []Partition{made(0, "a"), made(2, "b"), made(5, "a")}, `! "a" was written by both partitions 0 and 5`},
-		{"union", "error", []Partition{made(0, "a", "a!"), made(1, "a-/x"), made(2, "a/b/c")}, `! "a" is a file in one and a directory in the other of partitions 0 and 2`},
+		{"union", "error", []Partition{made(0, "a", "a!"), made(1, "a-/x"), made(2, "a/b/c")},
+			`! "a" is a file in one and a directory in the other of partitions 0 and 2`},
 		{"union", "error", []Partition{made(1, "a/b/c"), made(4, "a")}, `partitions 1 and 4`},
 		{"union", "error", []Partition{made(0, "l->x"), made(1, "l->x")}, `! "l" was written by both partitions 0 and 1`},
 		{"union", "rename", []Partition{made(0, "a"), made(2, "a", "b"), made(3, "a")}, "a 0; a.p2 2:a; a.p3 3:a; b 2"},
@@ -156,7 +157,8 @@ func TestMergeRefuses(t *testing.T) {
 		"unknown output":   {o, Partition{Files: []sheaf.File{{Output: "p", Path: "a"}}}},
 		"path that leaves": {o, Partition{Files: []sheaf.File{{Output: "o", Path: "../a"}}}},
 	} {
-		if _, err := Merge(context.Background(), []sheaf.Output{c.out}, partitions([]Partition{c.in}), io.Discard, Options{}); sheaf.ClassOf(err) != sheaf.Invalid {
+		if _, err := Merge(context.Background(), []sheaf.Output{c.out}, partitions([]Partition{c.in}), io.Discard,
+			Options{}); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -273,9 +275,11 @@ func TestAgainstModel(t *testing.T) {
 func FuzzSpilledItem(f *testing.F) {
 	f.Add(uint32(1), uint32(2), int64(3), "p", "o", "l", "s")
 	f.Fuzz(func(t *testing.T, out, part uint32, size int64, path, origin, link, sum string) {
-		in := item{output: out, partition: part, attempt: part, node: out, origin: origin, file: sheaf.File{Path: path, Link: link, SHA256: sum, Size: size}}
+		in := item{output: out, partition: part, attempt: part, node: out, origin: origin,
+			file: sheaf.File{Path: path, Link: link, SHA256: sum, Size: size}}
 		got := decodeItem(in.encode(nil))
-		if got.file.Path != path || got.origin != origin || got.file.Link != link || got.file.SHA256 != sum || got.file.Size != size || got.partition != part || got.output != out {
+		if got.file.Path != path || got.origin != origin || got.file.Link != link || got.file.SHA256 != sum || got.file.Size != size ||
+			got.partition != part || got.output != out {
 			t.Fatalf("%+v came back as %+v", in, got)
 		}
 	})
@@ -291,7 +295,8 @@ func BenchmarkMerge(b *testing.B) {
 	for name, memory := range map[string]int64{"memory": 0, "spilled": 4 << 20} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if _, err := Merge(context.Background(), []sheaf.Output{{Name: "o", Merge: "union"}}, partitions(list), io.Discard, Options{Memory: memory}); err != nil {
+				if _, err := Merge(context.Background(), []sheaf.Output{{Name: "o", Merge: "union"}}, partitions(list), io.Discard,
+					Options{Memory: memory}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -29,12 +29,14 @@ func newRule(o sheaf.Output) (rule, error) {
 	switch r.merge {
 	case sheaf.MergeUnion, sheaf.MergeConcat, sheaf.MergeNone:
 	default:
-		return r, sheaf.Invalid.Errorf("output %q cannot be merged by %q", o.Name, o.Merge).WithField("merge").WithHint(`use "union", "concat" or "none"`)
+		return r, sheaf.Invalid.Errorf("output %q cannot be merged by %q", o.Name, o.Merge).WithField("merge").
+			WithHint(`use "union", "concat" or "none"`)
 	}
 	switch r.conflict {
 	case sheaf.ConflictError, sheaf.ConflictRename, sheaf.ConflictLast:
 	default:
-		return r, sheaf.Invalid.Errorf("output %q has the unknown on_conflict %q", o.Name, o.OnConflict).WithField("on_conflict").WithHint(`use "error", "rename" or "last"`)
+		return r, sheaf.Invalid.Errorf("output %q has the unknown on_conflict %q", o.Name, o.OnConflict).WithField("on_conflict").
+			WithHint(`use "error", "rename" or "last"`)
 	}
 	return r, nil
 }
@@ -45,7 +47,8 @@ func (r rule) conflictOf(path string, a, b uint32, how string) error {
 	if a == b { // a renamed file collides with another of the same partition
 		who = fmt.Sprintf("is the new name for a file of partition %d, but already exists", a)
 	}
-	return sheaf.Conflict.Errorf("merge output %q: %q %s", r.name, output.Clip(path), who).WithField("output." + r.name).WithHint(sheaf.OutputConflict{}.Hint(r.merge))
+	return sheaf.Conflict.Errorf("merge output %q: %q %s", r.name, output.Clip(path), who).WithField("output." + r.name).
+		WithHint(sheaf.OutputConflict{}.Hint(r.merge))
 }
 
 // group has the items of one path. One of them waits until all items below the path are known.

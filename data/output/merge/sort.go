@@ -253,7 +253,8 @@ func (r *spilled) next() (bool, error) {
 }
 
 func (it *item) encode(b []byte) []byte {
-	for _, v := range [...]uint64{uint64(it.output), uint64(it.partition), uint64(it.attempt), uint64(it.node), uint64(it.file.Size), uint64(it.file.Mode)} {
+	for _, v := range [...]uint64{uint64(it.output), uint64(it.partition), uint64(it.attempt), uint64(it.node), uint64(it.file.Size),
+		uint64(it.file.Mode)} {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = binary.AppendVarint(b, it.file.Modified.Unix())

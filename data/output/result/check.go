@@ -48,7 +48,8 @@ func Check(dir string, l Layout) error {
 		if info == nil || !need.needed || need.isDir && info.IsDir() || owned[need.name] && !info.IsDir() {
 			continue
 		}
-		return sheaf.Conflict.Errorf("the result would replace %q, which is not part of an earlier result", filepath.Join(dir, need.name)).WithHint("name another folder with -o, or move the file away")
+		return sheaf.Conflict.Errorf("the result would replace %q, which is not part of an earlier result", filepath.Join(dir, need.name)).
+			WithHint("name another folder with -o, or move the file away")
 	}
 	return nil
 }

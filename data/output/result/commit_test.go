@@ -60,7 +60,8 @@ func drawRun(t *rapid.T, n int) *modelRun {
 	index := rapid.IntRange(0, 1).Draw(t, "partition")
 	r.world.parts = []Partition{{Index: index, Attempt: uint32(n)}}
 	if r.layout.Flat {
-		r.want[tableName] = fmt.Sprintf(`{"partition":%d,"attempt":%d,"exit_code":0,"stdout_offset":0,"stdout_size":%d,`, index, n, len(r.id)) +
+		r.want[tableName] = fmt.Sprintf(`{"partition":%d,"attempt":%d,"exit_code":0,"stdout_offset":0,"stdout_size":%d,`,
+			index, n, len(r.id)) +
 			`"stderr_offset":0,"stderr_size":0}` + "\n"
 	} else {
 		dir := fmt.Sprintf("partitions/%d/", index)
@@ -221,7 +222,8 @@ func (m *folderModel) write(t *rapid.T, r *modelRun) {
 		t.Fatalf("got %q, want %q", got, r.want)
 	}
 	for name, content := range after {
-		if strings.HasPrefix(name, ".sheaf-") && !strings.HasPrefix(content, "user") && !(r.incomplete && strings.HasPrefix(name, PreviousDir)) {
+		if strings.HasPrefix(name, ".sheaf-") && !strings.HasPrefix(content, "user") &&
+			!(r.incomplete && strings.HasPrefix(name, PreviousDir)) {
 			t.Fatalf("got the leftover %s", name)
 		}
 	}
@@ -292,7 +294,8 @@ func TestCheckRejectsForeignFiles(t *testing.T) {
 	}{
 		{listName, Layout{}, true}, {"stdout", all, true}, {"stdout/x", all, true}, {"stderr", Layout{}, false},
 		{outcomesName, all, true}, {outcomesName, flat, false}, {tableName, flat, true}, {tableName, all, false},
-		{"outputs", all, true}, {"outputs", flat, false}, {"outputs/mine", all, false}, {"partitions", all, true}, {"partitions", flat, false},
+		{"outputs", all, true}, {"outputs", flat, false}, {"outputs/mine", all, false}, {"partitions", all, true},
+		{"partitions", flat, false},
 		{".partial/x", all, false}, {legacyList, all, false}, {staging, all, true},
 	} {
 		dir := t.TempDir()
@@ -318,7 +321,8 @@ func TestFoldersOfEarlierVersions(t *testing.T) {
 	}{
 		"finished":     {files: map[string]string{listName: list, outcomesName: table, "failed/" + listName: list, "failed/stdout": "old"}},
 		"edited table": {files: map[string]string{listName: list, outcomesName: table}, edited: true},
-		"interrupted":  {files: map[string]string{legacyList: list, ".partial/" + listName: "", ".partial/stdout": "", "outputs/o/f": "new"}},
+		"interrupted": {files: map[string]string{legacyList: list, ".partial/" + listName: "", ".partial/stdout": "",
+			"outputs/o/f": "new"}},
 	} {
 		dir, written := t.TempDir(), time.Now().Add(-time.Hour)
 		c.files["outputs/o/gone"], c.files["stdout"] = "old", "old"

@@ -106,7 +106,8 @@ func (c *copying) part(ctx context.Context, p sheaf.Part) error {
 		got = hex.EncodeToString(sum.Sum(nil))
 	}
 	if got != p.SHA256 {
-		return sheaf.Conflict.Errorf("partition %d, attempt %d: the bytes have the digest %s, not %s", p.Partition, p.Attempt, got, p.SHA256).WithHint("try again, or run the partition again with agent job retry -partition")
+		return sheaf.Conflict.Errorf("partition %d, attempt %d: the bytes have the digest %s, not %s",
+			p.Partition, p.Attempt, got, p.SHA256).WithHint("try again, or run the partition again with agent job retry -partition")
 	}
 	c.at += p.Size
 	return nil
@@ -160,7 +161,8 @@ func (c *copying) stream(ctx context.Context, p sheaf.Part, from int64, sum hash
 		switch left := p.Size - from - n; {
 		case left == 0:
 		case errors.Is(err, io.EOF):
-			return n, fmt.Errorf("partition %d, attempt %d: the transfer ended %d bytes early: %w", p.Partition, p.Attempt, left, io.ErrUnexpectedEOF)
+			return n, fmt.Errorf("partition %d, attempt %d: the transfer ended %d bytes early: %w",
+				p.Partition, p.Attempt, left, io.ErrUnexpectedEOF)
 		case err != nil:
 			return n, err
 		}

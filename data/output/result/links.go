@@ -17,7 +17,8 @@ import (
 // link creates a link to a path in its own output. If the merge gave that name to another file, the link leads
 // nowhere.
 func (w *writer) link(f *sheaf.File, name string) error {
-	bad := sheaf.Invalid.Errorf("link %q of output %q leads to %q, outside of the output", output.Clip(f.Path), f.Output, output.Clip(f.Link))
+	bad := sheaf.Invalid.Errorf("link %q of output %q leads to %q, outside of the output",
+		output.Clip(f.Path), f.Output, output.Clip(f.Link))
 	inside := path.Join("/-", path.Dir(f.Path), f.Link)
 	if path.IsAbs(f.Link) || inside != "/-" && !strings.HasPrefix(inside, "/-/") {
 		return bad
@@ -56,7 +57,8 @@ func (w *writer) link(f *sheaf.File, name string) error {
 
 // cannotLink reports whether the file system has no symbolic links, or the user may not make them, as on Windows.
 func cannotLink(err error) bool {
-	return errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, errNoPrivilege) || errors.Is(err, errNoLinks)
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, errNoPrivilege) ||
+		errors.Is(err, errNoLinks)
 }
 
 // standIn puts the target itself in the place of a link: as another name of the file, or as a copy. It counts links that

@@ -22,7 +22,8 @@ type rules struct {
 // rulesOf returns the rules of an operating system. folds says that the folder does not distinguish cases. On Linux it is
 // then a disk for Windows.
 func rulesOf(system string, folds bool) rules {
-	return rules{windows: system == "windows" || system == "linux" && folds, unicode: system != "linux" || folds, folds: folds || system == "windows"}
+	return rules{windows: system == "windows" || system == "linux" && folds, unicode: system != "linux" || folds, folds: folds ||
+		system == "windows"}
 }
 
 // ruling finds the rules of the folder's file system by creating a file in the directory for incomplete files.

@@ -20,7 +20,8 @@ func TestNames(t *testing.T) {
 		want  string
 	}{
 		{linux, "o/A o/a o/aux.txt o/a:b o/x. o/\xff", "o/A o/a o/aux.txt o/a:b o/x. o/\xff"},
-		{windows, "o/aux.txt o/a:b o/x. o/a\\b o/\xff o/100% o/com10 o/lpt1 o/Nul.tar.gz", "o/%61ux.txt o/a%3Ab o/x%2E o/a%5Cb o/%FF o/100% o/com10 o/%6Cpt1 o/%4Eul.tar.gz"},
+		{windows, "o/aux.txt o/a:b o/x. o/a\\b o/\xff o/100% o/com10 o/lpt1 o/Nul.tar.gz",
+			"o/%61ux.txt o/a%3Ab o/x%2E o/a%5Cb o/%FF o/100% o/com10 o/%6Cpt1 o/%4Eul.tar.gz"},
 		{windows, "o/con/a.txt o/con/b. o/end./c", "o/%63on/a.txt o/%63on/b%2E o/end%2E/c"},
 		{windows, "o/A o/a o/%61 o/ä o/Ä", "o/A o/%61 o/%2561 o/ä o/%C3%84"},
 		{mac, "o/aux.txt o/a:b o/x. o/\xff", "o/aux.txt o/a:b o/x. o/%FF"},
@@ -47,7 +48,9 @@ func TestNames(t *testing.T) {
 
 // TestNoNameIsLost checks with arbitrary names that no file gets the name of another, or of a directory.
 func TestNoNameIsLost(t *testing.T) {
-	component := rapid.StringOfN(rapid.RuneFrom([]rune("aAbB%6142:.é-")), 1, 3, -1).Filter(func(s string) bool { return s != "." && s != ".." })
+	component := rapid.StringOfN(rapid.RuneFrom([]rune("aAbB%6142:.é-")), 1, 3, -1).Filter(func(s string) bool {
+		return s != "." && s != ".."
+	})
 	rapid.Check(t, func(t *rapid.T) {
 		n := newNaming(rulesOf(rapid.SampledFrom([]string{"windows", "darwin"}).Draw(t, "system"), true))
 		inUse := map[string]string{} // folded name: "file" or "dir"
@@ -104,7 +107,8 @@ func TestFolderOnWindows(t *testing.T) {
 
 func TestFlat(t *testing.T) {
 	for p, want := range map[string]string{
-		"7/b.txt": "7-b.txt", "7/a/b.txt": "a/7-b.txt", "10/1-a/x": "-1-a/10-x", "10/-1-a/x": "--1-a/10-x", "3/1a/x-y": "1a/3-x-y", "top": "top",
+		"7/b.txt": "7-b.txt", "7/a/b.txt": "a/7-b.txt", "10/1-a/x": "-1-a/10-x", "10/-1-a/x": "--1-a/10-x", "3/1a/x-y": "1a/3-x-y",
+		"top": "top",
 	} {
 		if got := flat(p); got != want {
 			t.Errorf("%s becomes %s, want %s", p, got, want)
@@ -136,7 +140,8 @@ func TestFlatFolder(t *testing.T) {
 	w.link("5/l", "a/x")
 	dir := t.TempDir()
 	write(t, dir, w.source()) // the other layout disappears
-	w.parts[0].Stdout, w.parts[0].Stderr, w.parts[1].Stdout = strings.NewReader("zero\n"), strings.NewReader("0!"), strings.NewReader("five\n")
+	w.parts[0].Stdout, w.parts[0].Stderr, w.parts[1].Stdout = strings.NewReader("zero\n"), strings.NewReader("0!"),
+		strings.NewReader("five\n")
 	src := w.source()
 	src.Flat = func(output string) bool { return output == "o" }
 	write(t, dir, src)

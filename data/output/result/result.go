@@ -301,7 +301,8 @@ func ownDir(root *os.Root, name string) error {
 
 func noRoom(dir string, err error) error {
 	if errors.Is(err, errFull) || errors.Is(err, errQuota) {
-		return sheaf.Unavailable.New("no room in " + dir).WithCause(err).WithHint("free space there and write the result again; complete files are kept")
+		return sheaf.Unavailable.New("no room in " + dir).WithCause(err).
+			WithHint("free space there and write the result again; complete files are kept")
 	}
 	return err
 }

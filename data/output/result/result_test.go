@@ -138,7 +138,8 @@ func TestFolder(t *testing.T) {
 		t.Errorf("summary %+v", s)
 	}
 	want := []string{
-		"outputs/o/a/b.txt=one", "outputs/o/a/link->../all.txt", "outputs/o/all.txt=first\nsecond\n", "outputs/o/bad\xff=x", "outputs/o/empty=",
+		"outputs/o/a/b.txt=one", "outputs/o/a/link->../all.txt", "outputs/o/all.txt=first\nsecond\n", "outputs/o/bad\xff=x",
+		"outputs/o/empty=",
 		"partitions/0/exit_code=0\n", "partitions/0/stderr=err0\n", "partitions/0/stdout=out0\n",
 		"partitions/10/exit_code=-1\n", "partitions/10/stderr=", "partitions/10/stdout=",
 		"partitions/2/exit_code=3\n", "partitions/2/stderr=", "partitions/2/stdout=out2\n",
@@ -176,7 +177,8 @@ func TestFolder(t *testing.T) {
 	if e := listed["partitions/2/stdout"]; *e.Partition != 2 || *e.Attempt != 3 {
 		t.Errorf("stdout of 2: %+v", e)
 	}
-	if e := listed["outputs/o/all.txt"]; len(e.Parts) != 2 || e.Parts[1] != (piece{Partition: 1, Attempt: 2, Size: 7, SHA256: sum("second\n")}) {
+	if e := listed["outputs/o/all.txt"]; len(e.Parts) != 2 ||
+		e.Parts[1] != (piece{Partition: 1, Attempt: 2, Size: 7, SHA256: sum("second\n")}) {
 		t.Errorf("joined: %+v", e)
 	}
 	if e := listed["outputs/o/a/b.txt"]; *e.Partition != 0 || *e.Attempt != 1 {
@@ -230,7 +232,8 @@ func TestWritingAgainFetchesWhatIsMissing(t *testing.T) {
 		}
 		return fetch(ctx, f, p, offset)
 	}
-	if _, err := Write(context.Background(), dir, src); err == nil || !strings.Contains(err.Error(), `"joined"`) || !strings.Contains(err.Error(), "connection lost") {
+	if _, err := Write(context.Background(), dir, src); err == nil || !strings.Contains(err.Error(), `"joined"`) ||
+		!strings.Contains(err.Error(), "connection lost") {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := os.Stat(dir + "/manifest.json"); !errors.Is(err, fs.ErrNotExist) {
@@ -267,7 +270,8 @@ func TestAnotherResultLeavesNothingOfTheFirst(t *testing.T) {
 	b.file("turns/inner", "in a directory")
 	b.file("l/x", "where a link was")
 	write(t, dir, b.source())
-	want := []string{"outputs/o/becomes=a file", "outputs/o/keep=k", "outputs/o/l/x=where a link was", "outputs/o/turns/inner=in a directory", "stderr=", "stdout="}
+	want := []string{"outputs/o/becomes=a file", "outputs/o/keep=k", "outputs/o/l/x=where a link was",
+		"outputs/o/turns/inner=in a directory", "stderr=", "stdout="}
 	if got := tree(t, dir); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}

@@ -38,7 +38,9 @@ func TestFilesAreMoved(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
-		{name: "changed since", copied: true, prepare: func(_ *testing.T, _, _ string, f *sheaf.File) { f.Modified = changed.Add(time.Nanosecond) }},
+		{name: "changed since", copied: true, prepare: func(_ *testing.T, _, _ string, f *sheaf.File) {
+			f.Modified = changed.Add(time.Nanosecond)
+		}},
 		{name: "with attributes", copied: true, prepare: func(t *testing.T, kept, _ string, _ *sheaf.File) {
 			err := syscall.Setxattr(kept, "user.x", []byte("1"), 0)
 			if errors.Is(err, syscall.ENOTSUP) { // old kernels have none in memory: another reason to copy

@@ -121,7 +121,8 @@ func appendRecord(b []byte, r *Record, stdout, stderr *logPart) []byte {
 		flags |= flagStderrFile
 	}
 	b = append(b, flags, byte(r.Outcome), byte(r.Failure))
-	for _, v := range [...]uint64{uint64(r.Partition), uint64(r.Attempt), uint64(r.Generation), uint64(r.Duration.Milliseconds()), uint64(r.CPU.Milliseconds()), uint64(r.PeakMemory >> 10)} {
+	for _, v := range [...]uint64{uint64(r.Partition), uint64(r.Attempt), uint64(r.Generation), uint64(r.Duration.Milliseconds()),
+		uint64(r.CPU.Milliseconds()), uint64(r.PeakMemory >> 10)} {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = binary.AppendVarint(b, int64(r.ExitCode))
@@ -206,7 +207,8 @@ func decodePayload(b []byte) (d decoded, err error) {
 	if flags&flagStderr != 0 {
 		d.stderr = c.log(flags&flagStderrFile != 0)
 	}
-	impossible := flags >= flagsEnd || flags&flagStdoutFile != 0 && flags&flagStdout == 0 || flags&flagStderrFile != 0 && flags&flagStderr == 0 ||
+	impossible := flags >= flagsEnd || flags&flagStdoutFile != 0 && flags&flagStdout == 0 ||
+		flags&flagStderrFile != 0 && flags&flagStderr == 0 ||
 		flags&flagManifest != 0 && len(r.Manifest) == 0 || len(r.Message) > MaxMessage || r.Attempt == 0 || int64(r.ExitCode) != exit
 	if c.bad || impossible || len(c.b) != 0 {
 		return decoded{}, errPayload

@@ -62,7 +62,8 @@ func intact(t *testing.T, s *Store, what string) (n int) {
 				}
 				continue
 			}
-			if got.Message != record(p, attempt).Message || got.Digest != record(p, attempt).Digest || string(got.Manifest) != "not empty\n" {
+			if got.Message != record(p, attempt).Message || got.Digest != record(p, attempt).Digest ||
+				string(got.Manifest) != "not empty\n" {
 				t.Fatalf("%s: record %d.%d came back as %+v", what, p, attempt, got)
 			}
 			lr, err := r.OpenLog(nil, p, attempt, false, false) //nolint:staticcheck // nothing waits without follow
@@ -218,7 +219,8 @@ func TestCutFilesAreNamed(t *testing.T) {
 
 func FuzzDecodePayload(f *testing.F) {
 	rec := record(3, 2)
-	b := appendRecord(nil, &rec, &logPart{size: 5, inline: []byte("hello")}, &logPart{size: 1 << 20, dropped: 1 << 10, head: 9, file: true, crc: 7})
+	b := appendRecord(nil, &rec, &logPart{size: 5, inline: []byte("hello")},
+		&logPart{size: 1 << 20, dropped: 1 << 10, head: 9, file: true, crc: 7})
 	f.Add(b[headLen:])
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {

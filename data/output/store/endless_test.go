@@ -38,7 +38,8 @@ func TestOneEndlessLine(t *testing.T) {
 		defer lr.Close()
 		off, data, dropped := keptOf(t, lr)
 		all := bytes.Join(data, nil)
-		if dropped != total-limit || len(all) != limit || !bytes.HasPrefix(all, []byte("firstx")) || !bytes.HasSuffix(all, []byte("xlast")) {
+		if dropped != total-limit || len(all) != limit || !bytes.HasPrefix(all, []byte("firstx")) ||
+			!bytes.HasSuffix(all, []byte("xlast")) {
 			t.Errorf("%s %d bytes are kept and %d dropped, from %.8q to %q", when, len(all), dropped, all, all[max(0, len(all)-8):])
 		}
 		cuts, at := 0, int64(0)

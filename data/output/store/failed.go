@@ -130,7 +130,8 @@ func (s *Store) DropFailed(ctx context.Context, before time.Time, bytes int64) (
 			}
 		}
 		if err := o.run.deleteFailed(o.key); err != nil {
-			return freed, fmt.Errorf("delete the output of failed attempt %s: %w", sheaf.NewExecutionID(o.run.id, o.key.Partition, o.key.Attempt), err)
+			return freed, fmt.Errorf("delete the output of failed attempt %s: %w",
+				sheaf.NewExecutionID(o.run.id, o.key.Partition, o.key.Attempt), err)
 		}
 	}
 	return freed, nil

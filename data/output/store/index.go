@@ -182,5 +182,6 @@ func (x *index) end() (int, error) {
 }
 
 func (x *index) damage(partition int) *Damage {
-	return &Damage{File: x.f.Name(), Offset: entryOffset(partition), What: fmt.Sprintf("the index entry of partition %d fails its check", partition)}
+	return &Damage{File: x.f.Name(), Offset: entryOffset(partition), What: fmt.Sprintf("the index entry of partition %d fails its check",
+		partition)}
 }

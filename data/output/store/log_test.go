@@ -114,7 +114,8 @@ func TestLogModel(t *testing.T) {
 			must(t, err)
 			from := int64(rapid.IntRange(0, written+1).Draw(t, "from"))
 			lr.SeekTo(from)
-			if p, err := lr.Next(); err == nil && (p.Offset < from || p.Dropped != p.Offset-from || !bytes.Equal(p.Data, stream(int(p.Offset), len(p.Data)))) {
+			if p, err := lr.Next(); err == nil &&
+				(p.Offset < from || p.Dropped != p.Offset-from || !bytes.Equal(p.Data, stream(int(p.Offset), len(p.Data)))) {
 				t.Fatalf("from %d: a piece at %d, dropped %d", from, p.Offset, p.Dropped)
 			}
 			lr.SeekTo(0)

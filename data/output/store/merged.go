@@ -114,7 +114,8 @@ func (r *Run) TakeMerged(attempt uint32, from *Run, fromAttempt uint32, digest [
 		return fmt.Errorf("read merged manifest of run %s: %w", from.id, err)
 	}
 	if got := [32]byte(sum.Sum(nil)); got != digest {
-		return sheaf.Conflict.Errorf("the merged manifest of attempt %d of run %s has the digest %x, not %x", fromAttempt, from.id, got, digest)
+		return sheaf.Conflict.Errorf("the merged manifest of attempt %d of run %s has the digest %x, not %x",
+			fromAttempt, from.id, got, digest)
 	}
 	// This creates the directories and replaces a file left by an earlier try.
 	w, err := r.CreateMerged(attempt)

@@ -226,7 +226,8 @@ func (s *scan) segment(n uint32, fn func(placed) error) error {
 		}
 		s.batch, s.ended, read = h.batch, h.last, true
 		r.batchNo = max(r.batchNo, h.batch)
-		p := placed{partition: d.rec.Partition, attempt: d.rec.Attempt, at: loc{n, uint32(s.at)}, answered: h.mark == answered, whole: d.stdout.dropped+d.stderr.dropped == 0}
+		p := placed{partition: d.rec.Partition, attempt: d.rec.Attempt, at: loc{n, uint32(s.at)}, answered: h.mark == answered,
+			whole: d.stdout.dropped+d.stderr.dropped == 0}
 		if err := fn(p); err != nil {
 			return err
 		}
@@ -236,7 +237,8 @@ func (s *scan) segment(n uint32, fn func(placed) error) error {
 		return nil
 	}
 	if !clean {
-		r.store.log.Warn("truncating an incomplete write at the end of a segment", "file", seg.f.Name(), "offset", s.at, "bytes", seg.size-s.at)
+		r.store.log.Warn("truncating an incomplete write at the end of a segment", "file", seg.f.Name(), "offset", s.at,
+			"bytes", seg.size-s.at)
 		if err := seg.f.Truncate(s.at); err != nil {
 			return err
 		}

@@ -185,7 +185,8 @@ func openRing(f *os.File) (ring, error) {
 		return ring{}, err
 	}
 	le := binary.LittleEndian
-	g := ring{f: f, headCap: int64(le.Uint64(b[8:])), tailCap: int64(le.Uint64(b[16:])), slack: int64(le.Uint64(b[24:])), end: int64(le.Uint64(b[32:]))}
+	g := ring{f: f, headCap: int64(le.Uint64(b[8:])), tailCap: int64(le.Uint64(b[16:])), slack: int64(le.Uint64(b[24:])),
+		end: int64(le.Uint64(b[32:]))}
 	st, err := f.Stat()
 	if err != nil {
 		return ring{}, err

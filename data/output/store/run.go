@@ -161,7 +161,8 @@ func (r *Run) Append(rec Record, logs *Logs) error {
 	}
 	off := len(r.buf)
 	r.buf = appendRecord(r.buf, &rec, &parts[0], &parts[1])
-	r.waiting = append(r.waiting, pending{key: k, off: off, len: len(r.buf) - off, files: files, logs: logs, whole: parts[0].dropped+parts[1].dropped == 0})
+	r.waiting = append(r.waiting,
+		pending{key: k, off: off, len: len(r.buf) - off, files: files, logs: logs, whole: parts[0].dropped+parts[1].dropped == 0})
 	r.mu.Unlock()
 
 	r.store.mu.Lock()

@@ -131,7 +131,8 @@ func (s *Store) checkFormat() error {
 	case err != nil:
 		return err
 	case string(b) != format:
-		return sheaf.Conflict.Errorf("store %s has the format %q, which this version does not know", s.dir, b).WithHint("use the version that wrote it, or another data directory")
+		return sheaf.Conflict.Errorf("store %s has the format %q, which this version does not know", s.dir, b).
+			WithHint("use the version that wrote it, or another data directory")
 	}
 	return nil
 }

@@ -226,7 +226,8 @@ func TestModel(t *testing.T) {
 		model := map[Key]*item{}
 		waiting := map[Key]bool{}
 		key := rapid.Custom(func(t *rapid.T) Key {
-			return Key{rapid.SampledFrom([]int{0, 1, 255, 256, 257, 9000}).Draw(t, "partition"), uint32(rapid.IntRange(1, 4).Draw(t, "attempt"))}
+			return Key{rapid.SampledFrom([]int{0, 1, 255, 256, 257, 9000}).Draw(t, "partition"),
+				uint32(rapid.IntRange(1, 4).Draw(t, "attempt"))}
 		})
 		reopen := func() {
 			clear(waiting)
@@ -426,7 +427,8 @@ func TestOutputFiles(t *testing.T) {
 		want       string
 	}{
 		{"a", "sub/f", 0, 0, "a0"}, {"b", "sub/f", 1, 0, "0"}, {"b", "sub/f", 0, 1, "b"}, {"a", "in", 0, 0, "a0"},
-		{"a", "out", 0, 0, "invalid"}, {"a", "../b/sub/f", 0, 0, "invalid"}, {"a", "sub", 0, 0, "invalid"}, {"a", "gone", 0, 0, "not_found"},
+		{"a", "out", 0, 0, "invalid"}, {"a", "../b/sub/f", 0, 0, "invalid"}, {"a", "sub", 0, 0, "invalid"},
+		{"a", "gone", 0, 0, "not_found"},
 		{"..", "x", 0, 0, "invalid"}, {"c", "passwd", 0, 0, "invalid"}, {"a", "sub/f/x", 0, 0, "invalid"}, {"a", "sub/f", -1, 0, "invalid"},
 	} {
 		if got := read(Key{0, 1}, c.name, c.path, c.off, c.n); got != c.want {

@@ -72,7 +72,8 @@ func TestManyRunsNeedOneSync(t *testing.T) {
 		s.syncer.syncfs = func(*os.File) error { whole++; return nil }
 		must(t, s.Unanswered(func(sheaf.RunID, Record) error { found++; return nil }))
 		if each != c.each || whole != c.whole || found != c.runs {
-			t.Errorf("%d runs: %d syncs of files and %d of the file system; want %d and %d; %d records", c.runs, each, whole, c.each, c.whole, found)
+			t.Errorf("%d runs: %d syncs of files and %d of the file system; want %d and %d; %d records",
+				c.runs, each, whole, c.each, c.whole, found)
 		}
 	}
 }

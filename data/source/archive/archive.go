@@ -71,7 +71,8 @@ func invalid(hint, format string, args ...any) *sheaf.Error {
 }
 
 func tooLarge(limit, format string, args ...any) error {
-	return sheaf.TooLarge.Errorf(format, args...).WithField("source").WithLimit(limit).WithHint("unpack it by hand, or make smaller archives")
+	return sheaf.TooLarge.Errorf(format, args...).WithField("source").WithLimit(limit).
+		WithHint("unpack it by hand, or make smaller archives")
 }
 
 // Version is part of the cache key of packs. Increase it when Pack's output for the same archive changes.

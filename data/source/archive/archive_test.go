@@ -171,8 +171,10 @@ func TestLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]sheaf.EntryKind{
-		"d": sheaf.EntryDir, "before": sheaf.EntryFile, "d/file": sheaf.EntryFile, "d/hard": sheaf.EntryFile, "d/up": sheaf.EntryFile, "dir": sheaf.EntryDirLink,
-		"through": sheaf.EntryFile, "out": sheaf.EntryEscape, "abs": sheaf.EntryEscape, "gone": sheaf.EntryDangling, "loop": sheaf.EntryDangling,
+		"d": sheaf.EntryDir, "before": sheaf.EntryFile, "d/file": sheaf.EntryFile, "d/hard": sheaf.EntryFile, "d/up": sheaf.EntryFile,
+		"dir":     sheaf.EntryDirLink,
+		"through": sheaf.EntryFile, "out": sheaf.EntryEscape, "abs": sheaf.EntryEscape, "gone": sheaf.EntryDangling,
+		"loop": sheaf.EntryDangling,
 		"fifo": sheaf.EntryFIFO, "dev": sheaf.EntryDevice,
 	}
 	for _, e := range sourcetest.List(t, x, source.Scope{}) {
@@ -216,23 +218,27 @@ func TestHostile(t *testing.T) {
 		class   sheaf.Class
 		says    string
 	}{
-		"climbs":               {content: reg("a/../../etc/passwd"), class: sheaf.Invalid, says: "leads out of the archive"},
-		"climbs in a zip":      {content: kinds["zip"](t, map[string]string{"../../x": ""}), class: sheaf.Invalid, says: `"../../x"`},
-		"long name":            {content: reg(strings.Repeat("x/", 3000) + "x"), class: sheaf.TooLarge, says: "6001 bytes"},
-		"file and directory":   {content: reg("a", "a/b"), class: sheaf.Invalid, says: "lies below it"},
-		"hard link out":        {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "/etc/shadow"}), class: sheaf.Invalid, says: "hard link"},
-		"hard link to no file": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "a"}), class: sheaf.Invalid, says: "hard link"},
-		"link under a file":    {content: link(tar.Header{Name: "a", Typeflag: tar.TypeSymlink, Linkname: "/tmp"}), class: sheaf.Invalid, says: "twice"},
-		"empty":                {class: sheaf.Invalid, says: "not an archive"},
-		"a program":            {content: []byte("\x7fELF" + strings.Repeat("x", 600)), class: sheaf.Invalid, says: "not an archive"},
-		"cut tar":              {content: kinds["tar"](t, zeros)[:4<<20], class: sheaf.Invalid, says: "damaged"},
-		"cut gzip":             {content: cut(kinds["tar.gz"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
-		"cut zstd":             {content: cut(kinds["tar.zst"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
-		"cut zip":              {content: cut(kinds["zip"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
-		"no tar, no name":      {content: gz(t, "no tar"), class: sheaf.Invalid, says: "without a name"},
-		"more members":         {content: reg("a", "b", "c"), limits: Limits{Members: 2}, class: sheaf.TooLarge, says: "too many members"},
-		"more bytes":           {content: kinds["tar.zst"](t, zeros), limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge, says: `member "zeros"`},
-		"a zip of more bytes":  {content: nested, limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge, says: `member "zeros"`},
+		"climbs":             {content: reg("a/../../etc/passwd"), class: sheaf.Invalid, says: "leads out of the archive"},
+		"climbs in a zip":    {content: kinds["zip"](t, map[string]string{"../../x": ""}), class: sheaf.Invalid, says: `"../../x"`},
+		"long name":          {content: reg(strings.Repeat("x/", 3000) + "x"), class: sheaf.TooLarge, says: "6001 bytes"},
+		"file and directory": {content: reg("a", "a/b"), class: sheaf.Invalid, says: "lies below it"},
+		"hard link out": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "/etc/shadow"}),
+			class: sheaf.Invalid, says: "hard link"},
+		"hard link to no file": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "a"}), class: sheaf.Invalid,
+			says: "hard link"},
+		"link under a file": {content: link(tar.Header{Name: "a", Typeflag: tar.TypeSymlink, Linkname: "/tmp"}), class: sheaf.Invalid,
+			says: "twice"},
+		"empty":           {class: sheaf.Invalid, says: "not an archive"},
+		"a program":       {content: []byte("\x7fELF" + strings.Repeat("x", 600)), class: sheaf.Invalid, says: "not an archive"},
+		"cut tar":         {content: kinds["tar"](t, zeros)[:4<<20], class: sheaf.Invalid, says: "damaged"},
+		"cut gzip":        {content: cut(kinds["tar.gz"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
+		"cut zstd":        {content: cut(kinds["tar.zst"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
+		"cut zip":         {content: cut(kinds["zip"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
+		"no tar, no name": {content: gz(t, "no tar"), class: sheaf.Invalid, says: "without a name"},
+		"more members":    {content: reg("a", "b", "c"), limits: Limits{Members: 2}, class: sheaf.TooLarge, says: "too many members"},
+		"more bytes": {content: kinds["tar.zst"](t, zeros), limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge,
+			says: `member "zeros"`},
+		"a zip of more bytes": {content: nested, limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge, says: `member "zeros"`},
 	} {
 		if _, err := packed(t, c.content, c.limits); sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want it %s and to say %q", name, err, c.class, c.says)
@@ -305,7 +311,8 @@ func (f failing) Read([]byte) (int, error) { return 0, f.err }
 
 func TestDamagedPack(t *testing.T) {
 	var b bytes.Buffer
-	if err := Pack(t.Context(), bytes.NewReader(kinds["tar"](t, map[string]string{"a": "content", "b": "more"})), &b, Limits{}); err != nil {
+	if err := Pack(t.Context(), bytes.NewReader(kinds["tar"](t, map[string]string{"a": "content", "b": "more"})), &b,
+		Limits{}); err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "pack")

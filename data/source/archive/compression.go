@@ -43,7 +43,8 @@ func compressionOf(begin []byte) *compression {
 	switch {
 	case bytes.HasPrefix(begin, []byte{0x1f, 0x8b}):
 		return gzipped
-	case bytes.HasPrefix(begin, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(begin) > 4 && begin[0]&0xf0 == 0x50 && bytes.Equal(begin[1:4], []byte{0x2a, 0x4d, 0x18}):
+	case bytes.HasPrefix(begin, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(begin) > 4 && begin[0]&0xf0 == 0x50 &&
+		bytes.Equal(begin[1:4], []byte{0x2a, 0x4d, 0x18}):
 		return zstandard // a skippable frame, with which the output of pzstd begins
 	case len(begin) > 4 && bytes.HasPrefix(begin, []byte("BZh")) && begin[3] >= '1' && begin[3] <= '9':
 		return bzipped
@@ -119,7 +120,8 @@ func (s named) Read(b []byte) (int, error) {
 	switch {
 	case err == nil || errors.Is(err, io.EOF):
 	case errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.As(err, &window):
-		err = sheaf.TooLarge.New("unpacking it takes too large a window").WithCause(err).WithField("source").WithLimitf("%d MiB", maxWindow>>20).WithHint("compress it again without --long, or with a smaller dictionary")
+		err = sheaf.TooLarge.New("unpacking it takes too large a window").WithCause(err).WithField("source").
+			WithLimitf("%d MiB", maxWindow>>20).WithHint("compress it again without --long, or with a smaller dictionary")
 	case strings.HasPrefix(err.Error(), "xz: unsupported"): // the package has no error value for it
 		err = invalid("compress it again without --x86, --delta and the like", "its xz filters are not supported")
 	}

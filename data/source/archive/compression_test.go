@@ -140,7 +140,8 @@ func TestWindow(t *testing.T) {
 // TestOthersAreNamed checks that the error for an unsupported format names the format.
 func TestOthersAreNamed(t *testing.T) {
 	for begin, says := range map[string]string{
-		"7z\xbc\xaf\x27\x1c": "7-Zip", "Rar!\x1a\x07\x01\x00": "RAR", "\x1f\x9d\x90": "(.Z)", "LZIP\x01": "lzip", "\x04\x22\x4d\x18": "lz4", "070701": "cpio", "id,v\n": "not an archive",
+		"7z\xbc\xaf\x27\x1c": "7-Zip", "Rar!\x1a\x07\x01\x00": "RAR", "\x1f\x9d\x90": "(.Z)", "LZIP\x01": "lzip", "\x04\x22\x4d\x18": "lz4",
+		"070701": "cpio", "id,v\n": "not an archive",
 	} {
 		err := Pack(t.Context(), strings.NewReader(begin+strings.Repeat("x", 999)), io.Discard, Limits{Name: "x"})
 		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "damaged") {

@@ -19,9 +19,12 @@ const (
 
 // others are unsupported formats that users take for archives, with their first bytes.
 var others = []struct{ begin, name string }{
-	{"7z\xbc\xaf\x27\x1c", "a 7-Zip archive"}, {"Rar!\x1a\x07", "a RAR archive"}, {"MSCF", "a cabinet (CAB)"}, {"!<arch>\n", "an ar archive, as .deb and .a are"},
-	{"\xed\xab\xee\xdb", "an RPM package"}, {"070701", "a cpio archive"}, {"070702", "a cpio archive"}, {"070707", "a cpio archive"}, {"\xc7\x71", "a cpio archive"},
-	{"\x1f\x9d", "compressed by compress (.Z)"}, {"\x1f\xa0", "compressed by compress (.Z)"}, {"LZIP", "compressed by lzip"}, {"\x89LZO", "compressed by lzop"},
+	{"7z\xbc\xaf\x27\x1c", "a 7-Zip archive"}, {"Rar!\x1a\x07", "a RAR archive"}, {"MSCF", "a cabinet (CAB)"},
+	{"!<arch>\n", "an ar archive, as .deb and .a are"},
+	{"\xed\xab\xee\xdb", "an RPM package"}, {"070701", "a cpio archive"}, {"070702", "a cpio archive"}, {"070707", "a cpio archive"},
+	{"\xc7\x71", "a cpio archive"},
+	{"\x1f\x9d", "compressed by compress (.Z)"}, {"\x1f\xa0", "compressed by compress (.Z)"}, {"LZIP", "compressed by lzip"},
+	{"\x89LZO", "compressed by lzop"},
 	{"\x04\x22\x4d\x18", "compressed by lz4"}, {"\x02\x21\x4c\x18", "compressed by lz4"}, {"\x5d\x00\x00", "compressed by lzma"},
 }
 

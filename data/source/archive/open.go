@@ -128,11 +128,13 @@ func (x *Files) Open(_ context.Context, path, identity string) (source.File, err
 		return nil, sheaf.Invalid.Errorf("open %q: it is a %s, not a file", path, e.Kind).WithField("source")
 	}
 	if identity != "" && identity != e.Tag {
-		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", path, identity, e.Tag).WithCause(source.ErrChanged).WithHint("run the job again on an archive that does not change")
+		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", path, identity, e.Tag).WithCause(source.ErrChanged).
+			WithHint("run the job again on an archive that does not change")
 	}
 	at := x.places[path]
 	x.pack.holders.Add(1)
-	return &file{SectionReader: io.NewSectionReader(x.pack, at.offset, at.size), entry: e, hash: sha256.New(), close: sync.OnceValue(x.pack.drop)}, nil
+	return &file{SectionReader: io.NewSectionReader(x.pack, at.offset, at.size), entry: e, hash: sha256.New(),
+		close: sync.OnceValue(x.pack.drop)}, nil
 }
 
 // Local reports that members are not local files.
@@ -169,7 +171,8 @@ func (f *file) Read(b []byte) (int, error) {
 	n, err := f.SectionReader.Read(b)
 	f.hash.Write(b[:n])
 	if errors.Is(err, io.EOF) && "sha256:"+hex.EncodeToString(f.hash.Sum(nil)) != f.entry.Tag {
-		return n, sheaf.Unavailable.Errorf("%q was damaged on this machine's disk", f.entry.Path).WithHint("empty the cache in the client's data directory")
+		return n, sheaf.Unavailable.Errorf("%q was damaged on this machine's disk", f.entry.Path).
+			WithHint("empty the cache in the client's data directory")
 	}
 	return n, err
 }

@@ -83,7 +83,8 @@ func TestKindsOfTar(t *testing.T) {
 			}
 			text += fmt.Sprintf("%d %s\n", n, r)
 		}
-		return append(sum(append(header("PaxHeaders/x", 'x', len(text), "")[:257], append([]byte("ustar\x0000"), make([]byte, blockSize-265)...)...)), blocks(text)...)
+		return append(sum(append(header("PaxHeaders/x", 'x', len(text), "")[:257],
+			append([]byte("ustar\x0000"), make([]byte, blockSize-265)...)...)), blocks(text)...)
 	}
 	marked := func(h []byte) []byte {
 		copy(h[257:], "ustar\x0000")
@@ -99,15 +100,22 @@ func TestKindsOfTar(t *testing.T) {
 		"of an incremental backup":    {[][]byte{header("d/", 'D', 9, ""), blocks("Ya.csv\x00\x00\x00"), file, end}, both},
 		"with a contiguous file":      {[][]byte{header("d/a.csv", '7', 5, ""), blocks("old a"), end}, both},
 		"of a type that nobody knows": {[][]byte{header("d/a.csv", 'Q', 5, ""), blocks("old a"), end}, both},
-		"appended to":                 {[][]byte{file, header("d/a.csv", '0', 3, ""), blocks("new"), end}, map[string]string{"d": "(directory)", "d/a.csv": "new"}},
-		"appended to by a link":       {[][]byte{file, header("b", '0', 1, ""), blocks("b"), header("d/a.csv", '2', 0, "../b"), end}, map[string]string{"d": "(directory)", "b": "b", "d/a.csv": "b"}},
-		"with another name of what went": {[][]byte{file, header("b", '1', 0, "d/a.csv"), header("d/a.csv", '0', 3, ""), blocks("new"), end},
+		"appended to": {[][]byte{file, header("d/a.csv", '0', 3, ""), blocks("new"), end},
+			map[string]string{"d": "(directory)", "d/a.csv": "new"}},
+		"appended to by a link": {[][]byte{file, header("b", '0', 1, ""), blocks("b"), header("d/a.csv", '2', 0, "../b"), end},
+			map[string]string{"d": "(directory)", "b": "b", "d/a.csv": "b"}},
+		"with another name of what went": {[][]byte{file, header("b", '1', 0, "d/a.csv"), header("d/a.csv", '0', 3, ""), blocks("new"),
+			end},
 			map[string]string{"d": "(directory)", "b": "old a", "d/a.csv": "new"}},
-		"with another name of a link": {[][]byte{file, header("d/l", '2', 0, "a.csv"), header("d/m", '1', 0, "d/l"), end}, map[string]string{"d": "(directory)", "d/a.csv": "old a", "d/l": "old a", "d/m": "old a"}},
-		"with holes, of GNU tar":      {[][]byte{sum(sparse), blocks("abc"), end}, map[string]string{"d": "(directory)", "d/a.csv": "\x00\x00\x00\x00abc\x00\x00"}},
+		"with another name of a link": {[][]byte{file, header("d/l", '2', 0, "a.csv"), header("d/m", '1', 0, "d/l"), end},
+			map[string]string{"d": "(directory)", "d/a.csv": "old a", "d/l": "old a", "d/m": "old a"}},
+		"with holes, of GNU tar": {[][]byte{sum(sparse), blocks("abc"), end},
+			map[string]string{"d": "(directory)", "d/a.csv": "\x00\x00\x00\x00abc\x00\x00"}},
 		"with holes, of pax": {[][]byte{pax("GNU.sparse.major=1", "GNU.sparse.minor=0", "GNU.sparse.name=d/a.csv", "GNU.sparse.realsize=9"),
-			marked(header("d/GNUSparseFile.1/a.csv", '0', blockSize+3, "")), blocks("1\n4\n3\n"), blocks("abc"), end}, map[string]string{"d": "(directory)", "d/a.csv": "\x00\x00\x00\x00abc\x00\x00"}},
-		"with a name beyond the header": {[][]byte{pax("path=d/"+strings.Repeat("ü", 200), "mtime=1.5", "LIBARCHIVE.xattr.user.x=eA"), marked(header("x", '0', 1, "")), blocks("x"), end},
+			marked(header("d/GNUSparseFile.1/a.csv", '0', blockSize+3, "")), blocks("1\n4\n3\n"), blocks("abc"), end},
+			map[string]string{"d": "(directory)", "d/a.csv": "\x00\x00\x00\x00abc\x00\x00"}},
+		"with a name beyond the header": {[][]byte{pax("path=d/"+strings.Repeat("ü", 200), "mtime=1.5", "LIBARCHIVE.xattr.user.x=eA"),
+			marked(header("x", '0', 1, "")), blocks("x"), end},
 			map[string]string{"d": "(directory)", "d/" + strings.Repeat("ü", 200): "x"}},
 		"without members": {[][]byte{end, make([]byte, 18*blockSize)}, map[string]string{}},
 	} {
@@ -127,7 +135,8 @@ func TestKindsOfTar(t *testing.T) {
 		"of which another part is needed": {[][]byte{header("a", 'M', 1, ""), blocks("x")}, "another volume"},
 		"that begins with zeros":          {[][]byte{end, blocks("data")}, "begins with zeros"},
 	} {
-		if _, err := packed(t, bytes.Join(c.content, nil), Limits{}); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), c.says) {
+		if _, err := packed(t, bytes.Join(c.content, nil), Limits{}); sheaf.ClassOf(err) != sheaf.Invalid ||
+			!strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

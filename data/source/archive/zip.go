@@ -31,7 +31,8 @@ var (
 	// lzmaMethod is registered for each member, since its reader needs the member's size.
 	lzmaMethod  uint16 = 14
 	methodNames        = map[uint16]string{
-		1: "Shrink", 2: "Reduce", 3: "Reduce", 4: "Reduce", 5: "Reduce", 6: "Implode", 10: "PKWARE Implode", 16: "CMPSC", 18: "TERSE", 19: "LZ77",
+		1: "Shrink", 2: "Reduce", 3: "Reduce", 4: "Reduce", 5: "Reduce", 6: "Implode", 10: "PKWARE Implode", 16: "CMPSC", 18: "TERSE",
+		19: "LZ77",
 		94: "MP3", 96: "JPEG", 97: "WavPack", 98: "PPMd", 99: "AES",
 	}
 )
@@ -122,7 +123,8 @@ func (p *packer) zipped(m *zip.File) error {
 		if known := methodNames[m.Method]; known != "" {
 			method += " (" + known + ")"
 		}
-		return invalid("make it again with Deflate, the default of zip", "member %q is compressed by %s, which is not supported", name, method)
+		return invalid("make it again with Deflate, the default of zip", "member %q is compressed by %s, which is not supported",
+			name, method)
 	}
 	if err != nil {
 		return damaged(fmt.Errorf("%q: %w", name, err))

@@ -126,7 +126,8 @@ func (f *file) look(ctx context.Context) (*unixfs.Source, error) {
 
 func (f *file) index(opened source.File) (*unixfs.Source, error) {
 	damaged := func(err error) error {
-		return sheaf.Invalid.Errorf("%q cannot be read as a CAR file", f.name).WithCause(err).WithField("source").WithHint("make it again, as with ipfs dag export")
+		return sheaf.Invalid.Errorf("%q cannot be read as a CAR file", f.name).WithCause(err).WithField("source").
+			WithHint("make it again, as with ipfs dag export")
 	}
 	blocks, err := indexed(opened)
 	if err != nil {
@@ -136,7 +137,8 @@ func (f *file) index(opened source.File) (*unixfs.Source, error) {
 	if !root.Defined() {
 		roots := blocks.car.Roots()
 		if len(roots) != 1 {
-			return nil, sheaf.Invalid.Errorf("%q has %d roots", f.name, len(roots)).WithField("source").WithHint("name one of them: car:///path/file.car#CID")
+			return nil, sheaf.Invalid.Errorf("%q has %d roots", f.name, len(roots)).WithField("source").
+				WithHint("name one of them: car:///path/file.car#CID")
 		}
 		root = roots[0]
 	}
@@ -153,7 +155,8 @@ func indexed(opened source.File) (b *blocks, err error) {
 			b, err = nil, fmt.Errorf("it has invalid lengths: %v", r)
 		}
 	}()
-	car, err := storage.OpenReadable(opened, carv2.MaxAllowedHeaderSize(maxHeader), carv2.MaxAllowedSectionSize(unixfs.MaxBlock+(1<<10)), carv2.ZeroLengthSectionAsEOF(true))
+	car, err := storage.OpenReadable(opened, carv2.MaxAllowedHeaderSize(maxHeader), carv2.MaxAllowedSectionSize(unixfs.MaxBlock+(1<<10)),
+		carv2.ZeroLengthSectionAsEOF(true))
 	if err != nil {
 		return nil, err
 	}
@@ -171,11 +174,14 @@ func (b *blocks) Get(ctx context.Context, c cid.Cid) (block []byte, err error) {
 	var missing storage.ErrNotFound
 	switch {
 	case errors.As(err, &missing):
-		return nil, sheaf.NotFound.Errorf("the CAR file has no block %s", c).WithField("source").WithHint("make it again, with all blocks below its root")
+		return nil, sheaf.NotFound.Errorf("the CAR file has no block %s", c).WithField("source").
+			WithHint("make it again, with all blocks below its root")
 	case err != nil:
-		return nil, sheaf.Invalid.Errorf("block %s of the CAR file cannot be read", c).WithCause(err).WithField("source").WithHint("make it again")
+		return nil, sheaf.Invalid.Errorf("block %s of the CAR file cannot be read", c).WithCause(err).WithField("source").
+			WithHint("make it again")
 	case len(block) > unixfs.MaxBlock:
-		return nil, sheaf.TooLarge.Errorf("block %s has %d bytes", c, len(block)).WithField("source").WithLimitf("%d bytes", unixfs.MaxBlock)
+		return nil, sheaf.TooLarge.Errorf("block %s has %d bytes", c, len(block)).WithField("source").
+			WithLimitf("%d bytes", unixfs.MaxBlock)
 	}
 	return block, nil
 }

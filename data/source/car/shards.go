@@ -153,7 +153,8 @@ func (w *Writer) child(at int, group []placed, level int) (entry, error) {
 		if group[0].name == group[1].name {
 			return entry{}, twice(group[0].name)
 		}
-		return entry{}, sheaf.Invalid.Errorf("the names %q and %q have the same hash, and cannot be in one directory of a CAR", group[0].name, group[1].name).WithHint("give one of the files another name")
+		return entry{}, sheaf.Invalid.Errorf("the names %q and %q have the same hash, and cannot be in one directory of a CAR",
+			group[0].name, group[1].name).WithHint("give one of the files another name")
 	}
 	var children []entry
 	for len(group) > 0 {

@@ -63,7 +63,8 @@ func NewWriter(ctx context.Context, file *os.File, dir string) (*Writer, error) 
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{ctx: ctx, file: file, buf: bufio.NewWriterSize(file, writeBuffer), head: int64(len(head)), links: cidlink.DefaultLinkSystem(), open: []frame{{}}}
+	w := &Writer{ctx: ctx, file: file, buf: bufio.NewWriterSize(file, writeBuffer), head: int64(len(head)),
+		links: cidlink.DefaultLinkSystem(), open: []frame{{}}}
 	w.links.StorageWriteOpener = func(linking.LinkContext) (io.Writer, linking.BlockWriteCommitter, error) {
 		var b bytes.Buffer
 		return &b, func(l ipld.Link) error { return w.put(l.(cidlink.Link).Cid, b.Bytes()) }, nil

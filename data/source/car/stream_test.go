@@ -111,13 +111,15 @@ func numbered(dir string, n int) map[string]string {
 func TestStreamsTheSame(t *testing.T) {
 	full := 256 << 10 / (6 + 36) // the largest directory in one block: names of six bytes and their CIDs
 	for name, files := range map[string]map[string]string{
-		"nothing":         nil,
-		"order":           {"a": "1", "a-b": "2", "a/b": "3", "a/b-c": "4", "a.b": "5", "b/c/d": "6", "b/c.d": "7", "b/c0/d": "8"}, // "a" is removed below
-		"large":           {"big": strings.Repeat("0123456789abcdef", 200_000), "d/empty": ""},
-		"just one block":  numbered("d/", full),
-		"just in shards":  numbered("d/", full+1),
-		"root in shards":  numbered("", 20_000),
-		"more than held":  numbered("some directory with a long name, so that its files do not fit/and another file name that is long ", 60_000),
+		"nothing": nil,
+		// "a" is removed below
+		"order":          {"a": "1", "a-b": "2", "a/b": "3", "a/b-c": "4", "a.b": "5", "b/c/d": "6", "b/c.d": "7", "b/c0/d": "8"},
+		"large":          {"big": strings.Repeat("0123456789abcdef", 200_000), "d/empty": ""},
+		"just one block": numbered("d/", full),
+		"just in shards": numbered("d/", full+1),
+		"root in shards": numbered("", 20_000),
+		"more than held": numbered("some directory with a long name, so that its files do not fit/and another file name that is long ",
+			60_000),
 		"shards, and not": {"a/x": "1", "z/x": "2"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -60,7 +60,8 @@ func WriteFiles(ctx context.Context, files Files, w io.Writer) (cid.Cid, error) 
 	}
 	again, err := t.write(func(c cid.Cid, block []byte) error { return car.Put(ctx, c.KeyString(), block) })
 	if err == nil && again != root {
-		err = sheaf.Conflict.New("the files changed while they were read").WithCause(source.ErrChanged).WithHint("try again when nobody writes to them")
+		err = sheaf.Conflict.New("the files changed while they were read").WithCause(source.ErrChanged).
+			WithHint("try again when nobody writes to them")
 	}
 	if err := errors.Join(err, car.Finalize()); err != nil {
 		return cid.Undef, fmt.Errorf("write a CAR: %w", err)

@@ -63,7 +63,8 @@ func (w *web) toUndo(ctx context.Context, u *url.URL, encoding string) (string, 
 			return "", err
 		}
 	case c.magic == "":
-		return "", sheaf.Invalid.Errorf("%s is sent with Content-Encoding %q, which is not supported", plain(u), encoding).WithField("source").WithHint("store the file without it, or with gzip")
+		return "", sheaf.Invalid.Errorf("%s is sent with Content-Encoding %q, which is not supported", plain(u), encoding).
+			WithField("source").WithHint("store the file without it, or with gzip")
 	}
 	return encoding, nil
 }

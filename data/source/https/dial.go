@@ -25,7 +25,8 @@ var never = prefixes("0.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4"
 
 // private are address ranges that are not reachable from the internet.
 var private = prefixes("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.0.0.0/24", "192.0.2.0/24", "192.88.99.0/24",
-	"192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "::1/128", "64:ff9b:1::/48", "100::/64", "2001:db8::/32", "fc00::/7")
+	"192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "::1/128", "64:ff9b:1::/48", "100::/64", "2001:db8::/32",
+	"fc00::/7")
 
 func prefixes(all ...string) []netip.Prefix {
 	var p []netip.Prefix
@@ -76,9 +77,11 @@ func mayDial(a netip.Addr, privateToo bool) error {
 	v4 := inner(a)
 	switch {
 	case in(never, v4) || in(never, a) || in(teredo, a):
-		return sheaf.Denied.Errorf("address %s is never allowed", a).WithField("source").WithHint("link-local addresses, which metadata services use, and addresses of more than one machine are blocked")
+		return sheaf.Denied.Errorf("address %s is never allowed", a).WithField("source").
+			WithHint("link-local addresses, which metadata services use, and addresses of more than one machine are blocked")
 	case !privateToo && (in(private, v4) || in(private, a)):
-		return sheaf.Denied.Errorf("address %s is private", a).WithField("source").WithHint("if that is intended, set private = true in the host's https block of the client's configuration")
+		return sheaf.Denied.Errorf("address %s is private", a).WithField("source").
+			WithHint("if that is intended, set private = true in the host's https block of the client's configuration")
 	}
 	return nil
 }
@@ -92,8 +95,10 @@ func checkHost(host string) error {
 	last := strings.TrimSuffix(host, ".")
 	last = strings.ToLower(last[strings.LastIndexByte(last, '.')+1:])
 	hex, isHex := strings.CutPrefix(last, "0x")
-	if last == "" || strings.Trim(last, "0123456789") == "" || isHex && strings.Trim(hex, "0123456789abcdef") == "" || strings.ContainsAny(host, "%:[]") {
-		return sheaf.Invalid.Errorf("host %q is neither a name nor an address", host).WithField("source").WithHint("write an address as in 192.0.2.1 or [2001:db8::1]")
+	if last == "" || strings.Trim(last, "0123456789") == "" || isHex && strings.Trim(hex, "0123456789abcdef") == "" ||
+		strings.ContainsAny(host, "%:[]") {
+		return sheaf.Invalid.Errorf("host %q is neither a name nor an address", host).WithField("source").
+			WithHint("write an address as in 192.0.2.1 or [2001:db8::1]")
 	}
 	return nil
 }

@@ -90,12 +90,15 @@ func sumOf(h hash.Hash) string { return "sha256:" + hex.EncodeToString(h.Sum(nil
 
 // otherDigest returns the error for a file with the wrong digest. A retry would give the same result.
 func otherDigest(u *url.URL, is, want string) error {
-	return sheaf.Invalid.Errorf("%s has the digest %s, not %s: correct the digest after #sha256= if this is the right file, or else find out who changed it", plain(u), is, want).WithField("source")
+	return sheaf.Invalid.Errorf(
+		"%s has the digest %s, not %s: correct the digest after #sha256= if this is the right file, or else find out who changed it",
+		plain(u), is, want).WithField("source")
 }
 
 // pack creates the pack of a resource, once per node, and opens it. If a transfer breaks and cannot resume, it starts
 // again.
-func (s *site) pack(ctx context.Context, v version, name []string, make func(ctx context.Context, w io.Writer) error) (*archive.Files, error) {
+func (s *site) pack(ctx context.Context, v version, name []string,
+	make func(ctx context.Context, w io.Writer) error) (*archive.Files, error) {
 	for breaks := 0; ; breaks++ {
 		path, release, err := s.keep.Make(ctx, strings.Join(name, "\x00"), make)
 		if err == nil {

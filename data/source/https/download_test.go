@@ -111,10 +111,12 @@ func TestContentEncoding(t *testing.T) {
 		"gzip/a.csv.gz":     {sent: gz, want: gz},                             // as many servers send such files
 		"gzip/twice.csv.gz": {sent: packedBy(t, "gzip", gz), want: gz},
 		"br/a.br":           {sent: "packed", want: "packed"},
-		"gzip/all.tar":      {sent: packedBy(t, "gzip", tarOf(t, map[string]string{"a": table})), fragment: "#unpack", name: "a", want: table},
-		"gzip/all.tar.gz":   {sent: packedBy(t, "gzip", tarOf(t, map[string]string{"a": table})), fragment: "#unpack", name: "a", want: table},
-		"gzip/one.csv.gz":   {sent: gz, fragment: "#unpack", name: "one.csv", want: table},
-		"gzip/list":         {sent: packedBy(t, "gzip", "/identity/a.csv"), fragment: "#list", name: "a.csv", want: table},
+		"gzip/all.tar": {sent: packedBy(t, "gzip", tarOf(t, map[string]string{"a": table})), fragment: "#unpack", name: "a",
+			want: table},
+		"gzip/all.tar.gz": {sent: packedBy(t, "gzip", tarOf(t, map[string]string{"a": table})), fragment: "#unpack", name: "a",
+			want: table},
+		"gzip/one.csv.gz": {sent: gz, fragment: "#unpack", name: "one.csv", want: table},
+		"gzip/list":       {sent: packedBy(t, "gzip", "/identity/a.csv"), fragment: "#list", name: "a.csv", want: table},
 	} {
 		got, err := read(t, s.open(t, s.put(path, c.sent)+c.fragment))
 		name := c.name
@@ -131,7 +133,8 @@ func TestContentEncoding(t *testing.T) {
 		"gzip/damaged.csv": {gz[:len(gz)-5], "", "is damaged"},
 		"gzip/other.csv":   {gz, "#" + digest("other"), "has the digest"},
 	} {
-		if _, err := read(t, s.open(t, s.put(path, c.sent)+c.fragment)); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), c.says) {
+		if _, err := read(t, s.open(t, s.put(path, c.sent)+c.fragment)); sheaf.ClassOf(err) != sheaf.Invalid ||
+			!strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
@@ -200,7 +203,8 @@ func TestWithoutLength(t *testing.T) {
 		_ = errors.Join(out.Flush(), conn.Close())
 		return true
 	}
-	if _, err := read(t, s.open(t, s.URL+"/a.csv")); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "a truncated transfer would go unnoticed") {
+	if _, err := read(t, s.open(t, s.URL+"/a.csv")); sheaf.ClassOf(err) != sheaf.Invalid ||
+		!strings.Contains(err.Error(), "a truncated transfer would go unnoticed") {
 		t.Errorf("%v", err)
 	}
 	if got, err := read(t, s.open(t, s.URL+"/a.csv#"+digest(table))); err != nil || !maps.Equal(got, want) {
@@ -220,18 +224,22 @@ func TestLists(t *testing.T) {
 		return string(b)
 	}
 	for name, text := range map[string]string{
-		"plain": u, "a mark": "\ufeff" + u, "a mark and a comment": "\ufeff# files\r\n" + u, "UTF-16": utf(binary.LittleEndian, "\ufeff"+u), "UTF-16, the other way": utf(binary.BigEndian, "\ufeff"+u),
+		"plain": u, "a mark": "\ufeff" + u, "a mark and a comment": "\ufeff# files\r\n" + u, "UTF-16": utf(binary.LittleEndian, "\ufeff"+u),
+		"UTF-16, the other way": utf(binary.BigEndian, "\ufeff"+u),
 	} {
-		if got, err := read(t, s.open(t, s.put("list", text)+"#list&"+digest(text))); err != nil || !maps.Equal(got, map[string]string{"a.csv": table}) {
+		if got, err := read(t, s.open(t, s.put("list", text)+"#list&"+digest(text))); err != nil ||
+			!maps.Equal(got, map[string]string{"a.csv": table}) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
 	for text, says := range map[string]string{utf(binary.LittleEndian, u): "not text"} {
-		if _, err := read(t, s.open(t, s.put("list", text)+"#list")); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), says) {
+		if _, err := read(t, s.open(t, s.put("list", text)+"#list")); sheaf.ClassOf(err) != sheaf.Invalid ||
+			!strings.Contains(err.Error(), says) {
 			t.Errorf("%v, want it to say %q", err, says)
 		}
 	}
-	if _, err := read(t, s.open(t, s.put("list", u)+"#list&"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), digest(u)[len("sha256="):]) {
+	if _, err := read(t, s.open(t, s.put("list", u)+"#list&"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid ||
+		!strings.Contains(err.Error(), digest(u)[len("sha256="):]) {
 		t.Errorf("a list with another digest is read: %v", err)
 	}
 }

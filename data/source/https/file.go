@@ -28,9 +28,12 @@ func (s *site) known(ctx context.Context, r resource) (version, error) {
 	const hint = "add its digest: …#sha256=HEX"
 	switch {
 	case v.validator == "":
-		err = sheaf.Invalid.New(plain(r.url) + " has neither ETag nor Last-Modified, so a change would go unnoticed").WithField("source").WithHint(hint)
+		err = sheaf.Invalid.New(plain(r.url) + " has neither ETag nor Last-Modified, so a change would go unnoticed").WithField("source").
+			WithHint(hint)
 	case v.unending:
-		err = sheaf.Invalid.New(plain(r.url) + " is sent without its length and without an end marker, so a truncated transfer would go unnoticed").WithField("source").WithHint(hint)
+		err = sheaf.Invalid.New(plain(r.url) +
+			" is sent without its length and without an end marker, so a truncated transfer would go unnoticed").WithField("source").
+			WithHint(hint)
 	}
 	return v, err
 }

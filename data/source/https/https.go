@@ -129,7 +129,8 @@ func parse(rawURL string) (resource, error) {
 			}
 			r.digest = "sha256:" + strings.ToLower(v)
 		default:
-			return resource{}, invalid(rawURL, fmt.Sprintf("has the unknown option %q after #", key), "after # write unpack, list, name=… or sha256=…, joined by &")
+			return resource{}, invalid(rawURL, fmt.Sprintf("has the unknown option %q after #", key),
+				"after # write unpack, list, name=… or sha256=…, joined by &")
 		}
 	}
 	if r.list && r.unpack {

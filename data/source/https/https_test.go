@@ -223,7 +223,8 @@ func TestOneFile(t *testing.T) {
 	const text = "0123456789"
 	u := s.put("d/a b.txt", text)
 	sum := sha256.Sum256([]byte(text))
-	for fragment, want := range map[string]string{"": "a b.txt", "#name=x": "x", "#sha256=" + hex.EncodeToString(sum[:]): "a b.txt", "#name=y%2Fz": ""} {
+	for fragment, want := range map[string]string{"": "a b.txt", "#name=x": "x", "#sha256=" + hex.EncodeToString(sum[:]): "a b.txt",
+		"#name=y%2Fz": ""} {
 		src, err := opener(t, s.host())(u + fragment)
 		if want == "" {
 			if sheaf.ClassOf(err) != sheaf.Invalid {
@@ -235,7 +236,8 @@ func TestOneFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		all := sourcetest.List(t, src, source.Scope{})
-		if len(all) != 1 || all[0].Path != want || all[0].Size != 10 || strings.HasPrefix(all[0].Tag, "sha256:") != strings.Contains(fragment, "sha256") {
+		if len(all) != 1 || all[0].Path != want || all[0].Size != 10 ||
+			strings.HasPrefix(all[0].Tag, "sha256:") != strings.Contains(fragment, "sha256") {
 			t.Errorf("%s lists %+v", fragment, all)
 		}
 		if got, err := content(t, src, want, all[0].Identity()); err != nil || got != text {
@@ -246,7 +248,8 @@ func TestOneFile(t *testing.T) {
 		}
 	}
 	src := s.open(t, u+"#sha256="+strings.Repeat("ab", 32))
-	if _, err := content(t, src, "a b.txt", ""); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), hex.EncodeToString(sum[:])) {
+	if _, err := content(t, src, "a b.txt", ""); sheaf.ClassOf(err) != sheaf.Invalid ||
+		!strings.Contains(err.Error(), hex.EncodeToString(sum[:])) {
 		t.Errorf("another digest: %v", err)
 	}
 }
@@ -297,7 +300,9 @@ func TestMistakes(t *testing.T) {
 		}
 	}
 	s.no = "etag modified"
-	if err := s.open(t, s.URL+"/a").List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.Invalid {
+	if err := s.open(t, s.URL+"/a").List(t.Context(), source.Scope{}, func([]sheaf.Entry) error {
+		return nil
+	}); sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("without %s: %v", s.no, err)
 	}
 	s.no = ""
@@ -483,7 +488,8 @@ func TestPrivateAddressesNeedLeave(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.Denied || !strings.Contains(err.Error(), "private") {
+	if err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.Denied ||
+		!strings.Contains(err.Error(), "private") {
 		t.Errorf("%v", err)
 	}
 	if n := s.asked.Load(); n != 0 {

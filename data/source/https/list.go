@@ -87,13 +87,15 @@ func (s *listSource) text(ctx context.Context) (string, error) {
 	// Windows editors write UTF-16, or UTF-8 with a byte order mark.
 	text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text)
 	if err != nil || bytes.IndexByte(text, 0) >= 0 {
-		return "", sheaf.Invalid.New("the list at " + plain(s.asked.url) + " is not text").WithCause(err).WithField("source").WithHint("save it as UTF-8")
+		return "", sheaf.Invalid.New("the list at " + plain(s.asked.url) + " is not text").WithCause(err).WithField("source").
+			WithHint("save it as UTF-8")
 	}
 	return string(text), nil
 }
 
 func (s *listSource) tooLong(limit string) error {
-	return sheaf.TooLarge.New("the list at " + plain(s.asked.url) + " is too long").WithField("source").WithLimit(limit).WithHint("split it into several lists, each an input of its own")
+	return sheaf.TooLarge.New("the list at " + plain(s.asked.url) + " is too long").WithField("source").WithLimit(limit).
+		WithHint("split it into several lists, each an input of its own")
 }
 
 // parse reads the lines: a URL, absolute or relative to the list's, optionally followed by the path to list the file
@@ -113,7 +115,8 @@ func (s *listSource) parse(text string) (map[string]resource, error) {
 			return nil, fmt.Errorf("line %d of %s: %w", n, plain(s.asked.url), err)
 		}
 		if _, twice := named[at]; twice {
-			return nil, sheaf.Invalid.Errorf("line %d of %s names %q, as an earlier line does", n, plain(s.asked.url), at).WithField("source").WithHint("write another path for the file after the URL and a space")
+			return nil, sheaf.Invalid.Errorf("line %d of %s names %q, as an earlier line does", n, plain(s.asked.url), at).
+				WithField("source").WithHint("write another path for the file after the URL and a space")
 		}
 		if len(named) == maxListed {
 			return nil, s.tooLong(fmt.Sprintf("%d URLs", maxListed))
@@ -125,7 +128,8 @@ func (s *listSource) parse(text string) (map[string]resource, error) {
 
 func (s *listSource) line(fields []string) (r resource, at string, err error) {
 	if len(fields) > 2 {
-		return r, "", sheaf.Invalid.Errorf("it has %d words", len(fields)).WithField("source").WithHint("write a URL and, after a space, a path, with spaces in them as %20")
+		return r, "", sheaf.Invalid.Errorf("it has %d words", len(fields)).WithField("source").
+			WithHint("write a URL and, after a space, a path, with spaces in them as %20")
 	}
 	u, err := url.Parse(fields[0])
 	if err != nil {

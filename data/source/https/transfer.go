@@ -23,7 +23,8 @@ func (s *site) listed(ctx context.Context, r resource, path, identity string) (b
 		return nil, 0, false
 	}
 	v := version{validator: identity[:at], size: size, listed: true}
-	return &listedFile{file{web: s.web, ctx: ctx, url: r.url, version: v, entry: sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: size, Tag: identity}}}, size, true
+	return &listedFile{file{web: s.web, ctx: ctx, url: r.url, version: v,
+		entry: sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: size, Tag: identity}}}, size, true
 }
 
 // listedFile is a file that is read once, from the beginning to the end.

@@ -79,7 +79,8 @@ func (v version) of(r resource) version {
 
 // same reports whether a response has this version, as far as both are known.
 func (v version) same(now version) bool {
-	return (v.validator == "" || now.validator == v.validator) && (now.size < 0 || now.size == v.size) && (v.listed || now.encoding == v.encoding)
+	return (v.validator == "" || now.validator == v.validator) && (now.size < 0 || now.size == v.size) &&
+		(v.listed || now.encoding == v.encoding)
 }
 
 // look requests the first byte to learn the version, since some servers do not support HEAD.
@@ -140,7 +141,8 @@ func (w *web) all(ctx context.Context, u *url.URL, v version) (io.ReadCloser, er
 	if err != nil {
 		return nil, err
 	}
-	if now := versionOf(resp); resp.StatusCode != http.StatusOK || v.validator != "" && now.validator != v.validator || now.encoding != v.encoding {
+	if now := versionOf(resp); resp.StatusCode != http.StatusOK || v.validator != "" && now.validator != v.validator ||
+		now.encoding != v.encoding {
 		_ = resp.Body.Close()
 		return nil, replaced(u, v.tag(), now.tag())
 	}
@@ -166,5 +168,6 @@ func replaced(u *url.URL, was, is string) error {
 	if was != "" && is != "" {
 		msg = fmt.Sprintf("%s was %s and is %s", plain(u), was, is)
 	}
-	return sheaf.Conflict.New(msg).WithCause(source.ErrChanged).WithField("source").WithHint("run the job again on files that do not change; where several servers share the name, add the digest: …#sha256=HEX")
+	return sheaf.Conflict.New(msg).WithCause(source.ErrChanged).WithField("source").
+		WithHint("run the job again on files that do not change; where several servers share the name, add the digest: …#sha256=HEX")
 }

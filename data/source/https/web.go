@@ -55,13 +55,15 @@ func newWeb(hosts []Host, shared *throttle.Hosts) (*web, error) {
 	w := &web{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(shared, &throttle.Hosts{})}
 	for _, h := range hosts {
 		if _, err := path.Match(h.Pattern, "x"); err != nil || h.Pattern == "" {
-			return nil, sheaf.Invalid.New("the pattern of hosts is malformed").WithField(fmt.Sprintf("client.https %q", h.Pattern)).WithHint(`write a name, "*.example.org", or "*" for any`)
+			return nil, sheaf.Invalid.New("the pattern of hosts is malformed").WithField(fmt.Sprintf("client.https %q", h.Pattern)).
+				WithHint(`write a name, "*.example.org", or "*" for any`)
 		}
 		conf := &tls.Config{MinVersion: tls.VersionTLS12}
 		if h.CAs != nil {
 			conf.RootCAs = x509.NewCertPool()
 			if !conf.RootCAs.AppendCertsFromPEM(h.CAs) {
-				return nil, sheaf.Invalid.New("it has no certificate").WithField(fmt.Sprintf("client.https %q.ca_file", h.Pattern)).WithHint("use a PEM file")
+				return nil, sheaf.Invalid.New("it has no certificate").WithField(fmt.Sprintf("client.https %q.ca_file", h.Pattern)).
+					WithHint("use a PEM file")
 			}
 		}
 		d := dialer{private: h.Private, resolve: func(ctx context.Context, network, host string) ([]netip.Addr, error) {
@@ -69,7 +71,8 @@ func newWeb(hosts []Host, shared *throttle.Hosts) (*web, error) {
 		}}
 		w.hosts = append(w.hosts, &host{h, &http.Transport{
 			DialContext: d.dial, TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, ForceAttemptHTTP2: true, DisableCompression: true,
-			ResponseHeaderTimeout: headTimeout, IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: hostConnections, MaxIdleConnsPerHost: hostConnections,
+			ResponseHeaderTimeout: headTimeout, IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: hostConnections,
+			MaxIdleConnsPerHost:    hostConnections,
 			MaxResponseHeaderBytes: maxHeader,
 		}})
 	}
@@ -90,12 +93,14 @@ func (w *web) hostOf(u *url.URL) (*host, error) {
 			return h, nil
 		}
 	}
-	return nil, sheaf.Denied.Errorf("the configuration of this client does not let jobs read from host %q", name).WithField("source").WithHintf("add https %q { } to its client block", name)
+	return nil, sheaf.Denied.Errorf("the configuration of this client does not let jobs read from host %q", name).WithField("source").
+		WithHintf("add https %q { } to its client block", name)
 }
 
 // again reports whether a request with this status should be retried.
 func again(status int) bool {
-	return status == http.StatusTooManyRequests || status == http.StatusRequestTimeout || status >= 500 && status != http.StatusNotImplemented
+	return status == http.StatusTooManyRequests || status == http.StatusRequestTimeout ||
+		status >= 500 && status != http.StatusNotImplemented
 }
 
 // get retries a request until it gets a final response: 200, 206, 412 or 416. The caller closes the body.
@@ -146,7 +151,8 @@ func classed(u *url.URL, err error) error {
 	if errors.As(err, &named) {
 		err = named.Err
 	}
-	return sheaf.Unavailable.New("read " + plain(u)).WithCause(err).WithField("source").WithHint("check the host's name, and that it can be reached from the client")
+	return sheaf.Unavailable.New("read " + plain(u)).WithCause(err).WithField("source").
+		WithHint("check the host's name, and that it can be reached from the client")
 }
 
 // once sends a request and follows redirects. If a host asks for a pause, once waits and sends the request again.
@@ -173,7 +179,8 @@ func (w *web) once(ctx context.Context, u *url.URL, header http.Header) (*http.R
 		case err != nil:
 			return nil, statusError(u, resp)
 		case hop == maxRedirects:
-			return nil, sheaf.Invalid.New(plain(u)+" redirects too often").WithField("source").WithLimitf("%d redirects", maxRedirects).WithHint("use the URL where the redirects end")
+			return nil, sheaf.Invalid.New(plain(u)+" redirects too often").WithField("source").WithLimitf("%d redirects", maxRedirects).
+				WithHint("use the URL where the redirects end")
 		}
 		next.User = nil
 		u = next

@@ -54,7 +54,8 @@ func newClient() *http.Client {
 				return dialer.DialContext(ctx, network, addr)
 			},
 			// A subdomain gateway has another host name for each block, so MaxIdleConns limits the idle connections.
-			IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: connections, MaxIdleConnsPerHost: connections, MaxIdleConns: 2 * connections,
+			IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: connections, MaxIdleConnsPerHost: connections,
+			MaxIdleConns: 2 * connections,
 		},
 	}
 }
@@ -116,10 +117,12 @@ func (g *gateways) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
 			}
 		}
 		if missing == len(g.urls) {
-			return nil, sheaf.NotFound.Errorf("no gateway has block %s", c).WithField("source").WithHint("check the CID, and that a node provides it")
+			return nil, sheaf.NotFound.Errorf("no gateway has block %s", c).WithField("source").
+				WithHint("check the CID, and that a node provides it")
 		}
 		if round == rounds {
-			return nil, sheaf.Unavailable.Errorf("get block %s", c).WithCause(errors.Join(errs...)).WithField("source").WithHint("check the gateways in the client's configuration")
+			return nil, sheaf.Unavailable.Errorf("get block %s", c).WithCause(errors.Join(errs...)).WithField("source").
+				WithHint("check the gateways in the client's configuration")
 		}
 		select {
 		case <-time.After(pause/2 + rand.N(pause)):

@@ -22,8 +22,10 @@ func Opener(gatewayURLs []string, hosts *throttle.Hosts) (source.Opener, error) 
 	g := &gateways{client: newClient(), hosts: cmp.Or(hosts, &throttle.Hosts{})}
 	for _, text := range gatewayURLs {
 		u, err := url.Parse(text)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-			return nil, sheaf.Invalid.Errorf("gateway %q is not a valid URL", text).WithField("client.ipfs.gateways").WithHint("write https://HOST or http://127.0.0.1:8080")
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" ||
+			u.Fragment != "" {
+			return nil, sheaf.Invalid.Errorf("gateway %q is not a valid URL", text).WithField("client.ipfs.gateways").
+				WithHint("write https://HOST or http://127.0.0.1:8080")
 		}
 		u.Path = strings.TrimSuffix(u.Path, "/")
 		g.urls = append(g.urls, u)
@@ -34,7 +36,8 @@ func Opener(gatewayURLs []string, hosts *throttle.Hosts) (source.Opener, error) 
 			return nil, err
 		}
 		if len(g.urls) == 0 {
-			return nil, sheaf.Denied.New("the configuration of this client names no gateway to IPFS").WithField("source").WithHint(`add ipfs { gateways = ["http://127.0.0.1:8080"] } to its client block`)
+			return nil, sheaf.Denied.New("the configuration of this client names no gateway to IPFS").WithField("source").
+				WithHint(`add ipfs { gateways = ["http://127.0.0.1:8080"] } to its client block`)
 		}
 		return unixfs.New(g, root, below)
 	}, nil
@@ -45,13 +48,15 @@ func parse(rawURL string) (root cid.Cid, below string, err error) {
 	rest, ok := strings.CutPrefix(rawURL, "ipfs://")
 	text, escaped, _ := strings.Cut(rest, "/")
 	if !ok || strings.ContainsAny(rest, "?#") {
-		return cid.Undef, "", sheaf.Invalid.Errorf("source %q is not an ipfs URL", rawURL).WithField("source").WithHint("write ipfs://CID or ipfs://CID/path, with ? as %3F and # as %23")
+		return cid.Undef, "", sheaf.Invalid.Errorf("source %q is not an ipfs URL", rawURL).WithField("source").
+			WithHint("write ipfs://CID or ipfs://CID/path, with ? as %3F and # as %23")
 	}
 	if root, err = unixfs.Parse(text); err != nil {
 		return cid.Undef, "", err
 	}
 	if below, err = url.PathUnescape(strings.TrimSuffix(escaped, "/")); err != nil {
-		return cid.Undef, "", sheaf.Invalid.Errorf("source %q has a malformed %%-escape", rawURL).WithField("source").WithHint("write a literal % as %25")
+		return cid.Undef, "", sheaf.Invalid.Errorf("source %q has a malformed %%-escape", rawURL).WithField("source").
+			WithHint("write a literal % as %25")
 	}
 	return root, below, nil
 }

@@ -137,7 +137,9 @@ func TestGateways(t *testing.T) {
 			}
 		}
 	})
-	elsewhere := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("another host was asked for %s", r.URL) }))
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("another host was asked for %s", r.URL)
+	}))
 	defer elsewhere.Close()
 	leads, _ := serve(t, files, func(w http.ResponseWriter, _ []byte) bool {
 		w.Header().Set("Location", elsewhere.URL)
@@ -153,13 +155,15 @@ func TestGateways(t *testing.T) {
 			}
 		}
 	}
-	if _, err := content(t, open(t, "ipfs://"+root.String(), liar), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), "is damaged") {
+	if _, err := content(t, open(t, "ipfs://"+root.String(), liar), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
+		!strings.Contains(err.Error(), "is damaged") {
 		t.Errorf("a gateway that lies: %v", err)
 	}
 	if _, err := content(t, open(t, "ipfs://"+root.String(), empty, empty), "d/small"); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("gateways that have nothing: %v", err)
 	}
-	if _, err := content(t, open(t, "ipfs://"+root.String(), leads), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), "302") {
+	if _, err := content(t, open(t, "ipfs://"+root.String(), leads), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
+		!strings.Contains(err.Error(), "302") {
 		t.Errorf("a gateway that leads on: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -245,7 +249,8 @@ func TestRetryAfter(t *testing.T) {
 		}
 		return false
 	})
-	if got, err := content(t, open(t, "ipfs://"+root.String(), busy), "a"); err != nil || got != "1" || refused.Load() != 1 || early.Load() != 0 {
+	if got, err := content(t, open(t, "ipfs://"+root.String(), busy), "a"); err != nil || got != "1" || refused.Load() != 1 ||
+		early.Load() != 0 {
 		t.Errorf("%q, %v; %d refusals, %d requests too early", got, err, refused.Load(), early.Load())
 	}
 
@@ -285,7 +290,8 @@ func TestRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, u := range []string{"ipfs://", "ipfs://example.org/x", "ipfs://not-a-cid", "ipfs://" + good[:40], "ipfs://" + good + "/../x", "ipfs://" + good + "/a%zz",
+	for _, u := range []string{"ipfs://", "ipfs://example.org/x", "ipfs://not-a-cid", "ipfs://" + good[:40], "ipfs://" + good + "/../x",
+		"ipfs://" + good + "/a%zz",
 		"ipfs://" + good + "?format=car", "ipfs://" + good + "#x", "ipfs://bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy"} {
 		if _, err := with(u); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("%s: %v", u, err)
@@ -298,7 +304,8 @@ func TestRefusals(t *testing.T) {
 	if _, err := without("ipfs://" + good); sheaf.ClassOf(err) != sheaf.Denied {
 		t.Errorf("no gateway: %v", err)
 	}
-	for _, g := range []string{"", "127.0.0.1:8080", "ftp://x", (&url.URL{Scheme: "https", User: url.User("me"), Host: "x"}).String(), "https://x/?a"} {
+	for _, g := range []string{"", "127.0.0.1:8080", "ftp://x", (&url.URL{Scheme: "https", User: url.User("me"), Host: "x"}).String(),
+		"https://x/?a"} {
 		if _, err := Opener([]string{g}, nil); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("gateway %q: %v", g, err)
 		}

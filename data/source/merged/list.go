@@ -131,7 +131,8 @@ func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]shea
 			return err
 		}
 	}
-	l := &listing{ctx: ctx, index: x, below: len(prefix), scope: scope, yield: yield, batch: make([]sheaf.Entry, 0, source.BatchEntries), decided: map[string]bool{}}
+	l := &listing{ctx: ctx, index: x, below: len(prefix), scope: scope, yield: yield, batch: make([]sheaf.Entry, 0, source.BatchEntries),
+		decided: map[string]bool{}}
 	l.late, _ = slices.BinarySearch(x.late, prefix)
 	err = x.from(f, prefix, func(v *sheaf.File) (bool, error) {
 		if !strings.HasPrefix(v.Path, prefix) {

@@ -136,12 +136,14 @@ func TestTimesAndModes(t *testing.T) {
 func TestLinks(t *testing.T) {
 	r := &result{parts: map[string]string{}}
 	r.add("o", "d/a", "content")
-	for name, to := range map[string]string{"ok": "d/a", "d/chain": "../ok", "dir": "d", "far": "dir/a", "gone": "d/b", "out": "../x", "abs": "/etc/passwd", "round": "round"} {
+	for name, to := range map[string]string{"ok": "d/a", "d/chain": "../ok", "dir": "d", "far": "dir/a", "gone": "d/b", "out": "../x",
+		"abs": "/etc/passwd", "round": "round"} {
 		r.files = append(r.files, sheaf.File{Output: "o", Path: name, Link: to})
 	}
 	s := r.open(t, "o")
 	want := map[string]sheaf.EntryKind{
-		"d": sheaf.EntryDir, "d/a": sheaf.EntryFile, "ok": sheaf.EntryFile, "d/chain": sheaf.EntryFile, "dir": sheaf.EntryDirLink, "far": sheaf.EntryFile,
+		"d": sheaf.EntryDir, "d/a": sheaf.EntryFile, "ok": sheaf.EntryFile, "d/chain": sheaf.EntryFile, "dir": sheaf.EntryDirLink,
+		"far":  sheaf.EntryFile,
 		"gone": sheaf.EntryDangling, "out": sheaf.EntryEscape, "abs": sheaf.EntryEscape, "round": sheaf.EntryDangling,
 	}
 	got := map[string]sheaf.EntryKind{}

@@ -23,7 +23,8 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 		return nil, sheaf.Invalid.Errorf("open %q: it is a %s, not a file", rel, e.Kind).WithField("source")
 	}
 	if identity != "" && identity != e.Tag {
-		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", rel, identity, e.Tag).WithCause(source.ErrChanged).WithHint("run the job again")
+		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", rel, identity, e.Tag).WithCause(source.ErrChanged).
+			WithHint("run the job again")
 	}
 	f, x, err := s.open(ctx)
 	if err != nil {
@@ -103,7 +104,8 @@ func (f *file) failed(p sheaf.Part, err error) error {
 }
 
 func damaged(f *sheaf.File, p sheaf.Part) error {
-	return sheaf.Unavailable.Errorf("%q is damaged: the output of partition %d differs from the committed one", f.Path, p.Partition).WithHint("run `agent job retry -lost` for that run")
+	return sheaf.Unavailable.Errorf("%q is damaged: the output of partition %d differs from the committed one", f.Path, p.Partition).
+		WithHint("run `agent job retry -lost` for that run")
 }
 
 func (f *file) drop() error {

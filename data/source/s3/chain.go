@@ -58,7 +58,8 @@ func FindCredentials(places []string, profile string) (*credentials.Credentials,
 	known := []string{Environment, Profile, WebIdentity, InstanceRole}
 	for _, p := range places {
 		if !slices.Contains(known, p) {
-			return nil, sheaf.Invalid.Errorf("unknown place %q for credentials", p).WithField("credentials").WithHint("known: " + strings.Join(known, ", "))
+			return nil, sheaf.Invalid.Errorf("unknown place %q for credentials", p).WithField("credentials").
+				WithHint("known: " + strings.Join(known, ", "))
 		}
 	}
 	return (&chain{places: places, profile: sharedProfile(profile)}).credentials(), nil
@@ -108,12 +109,14 @@ func (c *chain) read(with *credentials.CredContext) (credentials.Value, error) {
 		}
 		return v, nil
 	}
-	return credentials.Value{}, sheaf.Denied.New("no credentials found: " + strings.Join(skipped, "; ")).WithField("client.s3.credentials").WithHint("provide them in one of these places, or name another in the client's s3 block")
+	return credentials.Value{}, sheaf.Denied.New("no credentials found: " + strings.Join(skipped, "; ")).WithField("client.s3.credentials").
+		WithHint("provide them in one of these places, or name another in the client's s3 block")
 }
 
 // failedPlace returns the error for a place that is configured but fails to provide credentials.
 func failedPlace(place string, err error) error {
-	e := sheaf.Denied.New("get credentials from " + place).WithCause(err).WithField("client.s3.credentials").WithHint("repair them, or remove " + place + " from credentials in the client's s3 block")
+	e := sheaf.Denied.New("get credentials from " + place).WithCause(err).WithField("client.s3.credentials").
+		WithHint("repair them, or remove " + place + " from credentials in the client's s3 block")
 	_, unreachable := errors.AsType[*url.Error](err)
 	response, responded := errors.AsType[*awshttp.ResponseError](err)
 	if unreachable || errors.Is(err, context.DeadlineExceeded) || responded && response.HTTPStatusCode() >= http.StatusInternalServerError {

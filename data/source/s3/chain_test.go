@@ -160,7 +160,8 @@ func TestCredentialPlaces(t *testing.T) {
 			places: fall, env: "PATH=~", config: "[default]\ncredential_process = ~/helper -a", want: "process-a",
 		},
 		"role by process": {
-			places: fall, config: "[profile p]\ncredential_process = ~/helper\n[default]\nrole_arn = arn:a\nsource_profile = p", want: "a-by-process",
+			places: fall, config: "[profile p]\ncredential_process = ~/helper\n[default]\nrole_arn = arn:a\nsource_profile = p",
+			want: "a-by-process",
 		},
 
 		"half a pair of variables": {places: all, env: "AWS_SECRET_ACCESS_KEY=s", wantErr: "must both be set"},

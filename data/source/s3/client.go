@@ -65,7 +65,8 @@ func expressRegion(bucket string) (string, error) {
 	if region := expressRegions[prefix]; region != "" {
 		return region, nil
 	}
-	return "", sheaf.Unsupported.Errorf("directory bucket %q: zone %s is not supported", bucket, zone).WithField("source").WithHint("use a general purpose bucket in that region")
+	return "", sheaf.Unsupported.Errorf("directory bucket %q: zone %s is not supported", bucket, zone).WithField("source").
+		WithHint("use a general purpose bucket in that region")
 }
 
 // connect creates the client for a bucket. It sends no request.
@@ -73,7 +74,8 @@ func connect(b Bucket, bucket string) (*Client, error) {
 	endpoint := cmp.Or(b.Endpoint, defaultEndpoint)
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" {
-		return nil, sheaf.Invalid.Errorf("endpoint %q is not a valid URL", endpoint).WithField("client.s3.endpoint").WithHint("write https://HOST:PORT")
+		return nil, sheaf.Invalid.Errorf("endpoint %q is not a valid URL", endpoint).WithField("client.s3.endpoint").
+			WithHint("write https://HOST:PORT")
 	}
 	c := &Client{Bucket: bucket, config: b, google: isGoogle(u), express: s3utils.IsS3ExpressBucket(bucket) && s3utils.IsAmazonEndpoint(*u)}
 	opts := &minio.Options{

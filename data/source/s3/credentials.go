@@ -29,7 +29,8 @@ type keys struct {
 func SecretKeyFile(accessKey, path string) *credentials.Credentials {
 	return credentials.New(&keys{files: []string{path}, read: func(*credentials.CredContext) (credentials.Value, error) {
 		text, err := os.ReadFile(path)
-		return credentials.Value{AccessKeyID: accessKey, SecretAccessKey: strings.TrimSpace(string(text)), SignerType: credentials.SignatureV4}, err
+		return credentials.Value{AccessKeyID: accessKey, SecretAccessKey: strings.TrimSpace(string(text)),
+			SignerType: credentials.SignatureV4}, err
 	}})
 }
 

@@ -43,7 +43,8 @@ func TestCredentialsChange(t *testing.T) {
 	}
 	profile("one")
 	for name, creds := range map[string]*credentials.Credentials{"file": CredentialsFile(file, "p"), "key": SecretKeyFile("k", secret)} {
-		src, err := Opener([]Bucket{{Pattern: "*", Endpoint: s.URL, Region: "us-east-1", PathStyle: true, Credentials: creds}})("s3://data/")
+		src, err := Opener([]Bucket{{Pattern: "*", Endpoint: s.URL, Region: "us-east-1", PathStyle: true,
+			Credentials: creds}})("s3://data/")
 		if err != nil {
 			t.Fatal(err)
 		}

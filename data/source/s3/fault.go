@@ -76,7 +76,8 @@ var lacking = regexp.MustCompile(`(?:not authorized to perform:|does not have) (
 // elsewhere reports whether the bucket is in another region.
 func elsewhere(r minio.ErrorResponse) bool {
 	switch r.Code {
-	case minio.AuthorizationHeaderMalformed, minio.InvalidRegion, "PermanentRedirect", "TemporaryRedirect", "IllegalLocationConstraintException":
+	case minio.AuthorizationHeaderMalformed, minio.InvalidRegion, "PermanentRedirect", "TemporaryRedirect",
+		"IllegalLocationConstraintException":
 		return true
 	}
 	return r.StatusCode == http.StatusMovedPermanently || r.StatusCode == http.StatusTemporaryRedirect

@@ -74,7 +74,8 @@ func (l *listing) run() error {
 	if errors.Is(err, errUnsorted) {
 		l.s.unsorted.Store(true)
 		if l.last != "" { // yield already got some entries
-			return sheaf.Unavailable.New("list s3://" + l.s.bucket + "/" + l.root).WithCause(err).WithField("source").WithHint("run the job again: this client now sorts the listings of that bucket")
+			return sheaf.Unavailable.New("list s3://" + l.s.bucket + "/" + l.root).WithCause(err).WithField("source").
+				WithHint("run the job again: this client now sorts the listings of that bucket")
 		}
 		err = l.sorted()
 	}
@@ -203,7 +204,8 @@ func (l *listing) hand(n int) error {
 		entries = l.dirs(entries, path, marker && !skip)
 		if !marker && !skip {
 			if o.etag == "" {
-				return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to notice changes").WithField("source").WithHint("upload it again through the service, which adds one")
+				return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to notice changes").
+					WithField("source").WithHint("upload it again through the service, which adds one")
 			}
 			e := fileEntry(path, o.etag, o.size)
 			e.Archived = o.archived
@@ -220,7 +222,8 @@ func (l *listing) hand(n int) error {
 	slices.SortFunc(entries, func(a, b sheaf.Entry) int { return strings.Compare(a.Path, b.Path) })
 	for i := 1; i < len(entries); i++ {
 		if entries[i].Path == entries[i-1].Path {
-			return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + entries[i].Path + " is an object and has objects below it").WithField("source").WithHint("rename one: a path is a file or a directory")
+			return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + entries[i].Path + " is an object and has objects below it").
+				WithField("source").WithHint("rename one: a path is a file or a directory")
 		}
 	}
 	for batch := range slices.Chunk(entries, source.BatchEntries) {

@@ -14,7 +14,8 @@ func TestPages(t *testing.T) {
 	object := `<Contents><Key>a/%sb</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;e&quot;</ETag><Owner><ID>Key</ID><Key>not this</Key></Owner><Size>%d</Size></Contents>`
 	body := `<?xml version="1.0" encoding="UTF-8"?>
 <ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Name>x</Name><Prefix/><EncodingType>url</EncodingType><IsTruncated>true</IsTruncated>
- <NextContinuationToken>1&amp;2==</NextContinuationToken>` + fmt.Sprintf(object, "%2B+", 1) + fmt.Sprintf(object, "%C3%A9", 12) + `<CommonPrefixes><Prefix>A/</Prefix></CommonPrefixes><CommonPrefixes><Prefix>a/c/</Prefix></CommonPrefixes>
+ <NextContinuationToken>1&amp;2==</NextContinuationToken>` + fmt.Sprintf(object, "%2B+", 1) + fmt.Sprintf(object, "%C3%A9",
+		12) + `<CommonPrefixes><Prefix>A/</Prefix></CommonPrefixes><CommonPrefixes><Prefix>a/c/</Prefix></CommonPrefixes>
 </ListBucketResult>`
 	x, ok := scanPage([]byte(body))
 	if !ok || len(x.Contents) != 2 || len(x.CommonPrefixes) != 2 {
@@ -22,7 +23,8 @@ func TestPages(t *testing.T) {
 	}
 	var p page
 	rest := string(p.read([]byte(body)))
-	if want := (found{key: "a/+ b", etag: "e", size: 1}); !p.more || len(p.found) != 4 || p.found[0].key != "A/" || p.found[1] != want || !p.found[2].group {
+	if want := (found{key: "a/+ b", etag: "e", size: 1}); !p.more || len(p.found) != 4 || p.found[0].key != "A/" || p.found[1] != want ||
+		!p.found[2].group {
 		t.Errorf("it has %+v", p)
 	}
 	if strings.Count(rest, "<Key>") != 1 || !strings.Contains(rest, "<NextContinuationToken>1&amp;2==</NextContinuationToken>") {
@@ -30,7 +32,8 @@ func TestPages(t *testing.T) {
 	}
 	quick := 0
 	r := rand.New(rand.NewPCG(1, 2))
-	pieces := []string{"<", ">", "/", "&amp;", "&#13;", "&x;", "\r\n", "\x01", "\xff", "<!-- <Key> -->", "<![CDATA[a<b]]>", "<Key>", "</Key>", "<Key/>", "</Contents>", "<Contents>", `a="<"`, "é", " ", "<s3:Key>", "%", "true"}
+	pieces := []string{"<", ">", "/", "&amp;", "&#13;", "&x;", "\r\n", "\x01", "\xff", "<!-- <Key> -->", "<![CDATA[a<b]]>", "<Key>",
+		"</Key>", "<Key/>", "</Contents>", "<Contents>", `a="<"`, "é", " ", "<s3:Key>", "%", "true"}
 	for range 20_000 {
 		changed := body
 		for range 1 + r.IntN(3) {

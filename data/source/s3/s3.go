@@ -64,7 +64,8 @@ func Opener(buckets []Bucket) source.Opener {
 				return open(b, &bucketSource{bucket: bucket, version: version, unsorted: seen.(*atomic.Bool)}, key)
 			}
 		}
-		return nil, sheaf.Denied.Errorf("the configuration of this client gives no access to bucket %q", bucket).WithField("source").WithHintf("add s3 %q { … } to its client block, with credentials or anonymous = true", bucket)
+		return nil, sheaf.Denied.Errorf("the configuration of this client gives no access to bucket %q", bucket).WithField("source").
+			WithHintf("add s3 %q { … } to its client block, with credentials or anonymous = true", bucket)
 	}
 }
 
@@ -79,7 +80,8 @@ func parse(rawURL string) (bucket, key, version string, err error) {
 	}
 	bucket, key, _ = strings.Cut(rest, "/")
 	if bucket == "" || strings.ContainsAny(bucket, ":@?#%") {
-		return "", "", "", invalid("names no bucket", "write s3://bucket/prefix/; endpoint and credentials belong to the client's configuration")
+		return "", "", "",
+			invalid("names no bucket", "write s3://bucket/prefix/; endpoint and credentials belong to the client's configuration")
 	}
 	key, version, ok = cutVersion(key)
 	if !ok {
@@ -102,7 +104,8 @@ func parse(rawURL string) (bucket, key, version string, err error) {
 func checkKey(key string) error {
 	for name := range strings.SplitSeq(key, "/") {
 		if name == "" || name == "." || name == ".." || strings.IndexByte(name, 0) >= 0 {
-			return sheaf.Invalid.Errorf("object key %q cannot be the path of a file", key).WithField("source").WithHint("rename the object, or name a prefix without it")
+			return sheaf.Invalid.Errorf("object key %q cannot be the path of a file", key).WithField("source").
+				WithHint("rename the object, or name a prefix without it")
 		}
 	}
 	return nil

@@ -57,12 +57,14 @@ type headOnly struct{ http.ResponseWriter }
 func (headOnly) Write(p []byte) (int, error) { return len(p), nil }
 
 func (s *service) open(url string) (source.Source, error) {
-	return Opener([]Bucket{{Pattern: "data", Endpoint: s.URL, Region: "us-east-1", PathStyle: true, Credentials: credentials.NewStaticV4("key", "secret", "")}})(url)
+	return Opener([]Bucket{{Pattern: "data", Endpoint: s.URL, Region: "us-east-1", PathStyle: true,
+		Credentials: credentials.NewStaticV4("key", "secret", "")}})(url)
 }
 
 func (s *service) put(t *testing.T, key, content string) {
 	t.Helper()
-	if _, err := s.backend.PutObject("data", key, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"}, strings.NewReader(content), int64(len(content)), nil); err != nil {
+	if _, err := s.backend.PutObject("data", key, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"},
+		strings.NewReader(content), int64(len(content)), nil); err != nil {
 		t.Fatalf("put %q: %v", key, err)
 	}
 }
@@ -180,7 +182,8 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %v, want it %s", url, err, class)
 		}
 	}
-	wrong := Opener([]Bucket{{Pattern: "*", Endpoint: s.URL, Region: "us-east-1", PathStyle: true, Credentials: credentials.NewStaticV4("k", "s", "")}})
+	wrong := Opener([]Bucket{{Pattern: "*", Endpoint: s.URL, Region: "us-east-1", PathStyle: true,
+		Credentials: credentials.NewStaticV4("k", "s", "")}})
 	src, err := wrong("s3://nothere/x/")
 	if err == nil {
 		err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
@@ -263,7 +266,8 @@ func TestWhoAsks(t *testing.T) {
 			t.Errorf("%+v is %s: %v", r, sheaf.ClassOf(err), err)
 		}
 	}
-	if err := s.failed("list it", mayList, minio.ErrorResponse{StatusCode: http.StatusBadRequest, Code: "SlowDown"}); sheaf.ClassOf(err) != sheaf.Unavailable {
+	if err := s.failed("list it", mayList,
+		minio.ErrorResponse{StatusCode: http.StatusBadRequest, Code: "SlowDown"}); sheaf.ClassOf(err) != sheaf.Unavailable {
 		t.Errorf("a busy service is %v", err)
 	}
 }
@@ -272,7 +276,8 @@ func TestWhoAsks(t *testing.T) {
 func TestNoETag(t *testing.T) {
 	s := start(t)
 	answer := func(w http.ResponseWriter, r *http.Request) bool {
-		_, _ = io.WriteString(w, `<ListBucketResult><Name>data</Name><Contents><Key>in/a</Key><Size>3</Size><LastModified>2026-01-02T03:04:05Z</LastModified></Contents></ListBucketResult>`)
+		_, _ = io.WriteString(w,
+			`<ListBucketResult><Name>data</Name><Contents><Key>in/a</Key><Size>3</Size><LastModified>2026-01-02T03:04:05Z</LastModified></Contents></ListBucketResult>`)
 		return true
 	}
 	s.fail.Store(&answer)

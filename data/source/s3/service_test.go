@@ -117,7 +117,8 @@ func TestLateUnsorted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), `"1200" follows "2499"`) {
+	if err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.Unavailable ||
+		!strings.Contains(err.Error(), `"1200" follows "2499"`) {
 		t.Errorf("it lists with %v", err)
 	}
 	if src, err = open("s3://data/"); err != nil {
@@ -228,13 +229,16 @@ func TestCauses(t *testing.T) {
 		hint   string
 	}{
 		{http.StatusForbidden, "<Code>RequestTimeTooSkewed</Code>", sheaf.Denied, "clock"},
-		{http.StatusBadRequest, "<Code>AuthorizationHeaderMalformed</Code><Region>eu-central-1</Region>", sheaf.Invalid, `region = "eu-central-1"`},
+		{http.StatusBadRequest, "<Code>AuthorizationHeaderMalformed</Code><Region>eu-central-1</Region>", sheaf.Invalid,
+			`region = "eu-central-1"`},
 		{http.StatusMovedPermanently, "<Code>PermanentRedirect</Code>", sheaf.Invalid, "region"},
 		{http.StatusForbidden, "<Code>InvalidAccessKeyId</Code>", sheaf.Denied, "access key"},
 		{http.StatusForbidden, "<Code>SignatureDoesNotMatch</Code>", sheaf.Denied, "secret key"},
 		{http.StatusBadRequest, "<Code>TokenRefreshRequired</Code>", sheaf.Denied, "expired"},
-		{http.StatusForbidden, "<Code>AccessDenied</Code><Message>User: x is not authorized to perform: kms:Decrypt on it</Message>", sheaf.Denied, "kms:Decrypt"},
-		{http.StatusForbidden, "<Code>AccessDenied</Code><Message>x does not have storage.objects.get access to it.</Message>", sheaf.Denied, "storage.objects.get"},
+		{http.StatusForbidden, "<Code>AccessDenied</Code><Message>User: x is not authorized to perform: kms:Decrypt on it</Message>",
+			sheaf.Denied, "kms:Decrypt"},
+		{http.StatusForbidden, "<Code>AccessDenied</Code><Message>x does not have storage.objects.get access to it.</Message>",
+			sheaf.Denied, "storage.objects.get"},
 		{http.StatusForbidden, "<Code>AccessDenied</Code>", sheaf.Denied, "s3:GetObject"},
 	} {
 		refuse := func(w http.ResponseWriter, r *http.Request) bool {
@@ -264,7 +268,8 @@ func TestCauses(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = io.ReadAll(f)
-	if own, ok := errors.AsType[*sheaf.Error](err); !ok || own.Class != sheaf.Invalid || !strings.Contains(err.Error(), "must be restored") {
+	if own, ok := errors.AsType[*sheaf.Error](err); !ok || own.Class != sheaf.Invalid ||
+		!strings.Contains(err.Error(), "must be restored") {
 		t.Errorf("an archived object: %v (%+v)", err, own)
 	}
 }
@@ -274,7 +279,8 @@ type asked struct{ url string }
 
 func (a *asked) RoundTrip(r *http.Request) (*http.Response, error) {
 	a.url = r.URL.String()
-	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader("<ListBucketResult/>"))}, nil
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader("<ListBucketResult/>"))},
+		nil
 }
 
 // TestDotsInNames checks that a bucket with dots in its name is addressed by path, since Amazon's certificate does
@@ -286,7 +292,8 @@ func TestDotsInNames(t *testing.T) {
 		"logs.plain":   {"http://s3.example.org", "http://logs.plain.s3.example.org/"},
 	} {
 		var a asked
-		src, err := Opener([]Bucket{{Pattern: "*", Endpoint: c.endpoint, Region: "eu-central-1", Anonymous: true, Transport: &a}})("s3://" + bucket + "/")
+		src, err := Opener([]Bucket{{Pattern: "*", Endpoint: c.endpoint, Region: "eu-central-1", Anonymous: true, Transport: &a}})("s3://" +
+			bucket + "/")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -33,7 +33,8 @@ func (c *computed) RoundTrip(r *http.Request) (*http.Response, error) {
 		c.change()
 	}
 	q := r.URL.Query()
-	p := c.list(c.keys, q.Get("prefix"), q.Get("delimiter"), q.Get("start-after"), strings.TrimPrefix(q.Get("continuation-token"), "after "))
+	p := c.list(c.keys, q.Get("prefix"), q.Get("delimiter"), q.Get("start-after"),
+		strings.TrimPrefix(q.Get("continuation-token"), "after "))
 	x := pageXML{IsTruncated: fmt.Sprint(p.more)}
 	for _, o := range p.found {
 		if o.group {
@@ -51,7 +52,8 @@ func (c *computed) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func (c *computed) open(t *testing.T, url string) source.Source {
 	t.Helper()
-	s, err := Opener([]Bucket{{Pattern: "*", Endpoint: "http://s3.example.org", Region: "us-east-1", PathStyle: true, Anonymous: true, Transport: c}})(url)
+	s, err := Opener([]Bucket{{Pattern: "*", Endpoint: "http://s3.example.org", Region: "us-east-1", PathStyle: true, Anonymous: true,
+		Transport: c}})(url)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +105,8 @@ func TestTogether(t *testing.T) {
 			for i < min(len(got), len(want)) && got[i] == want[i] {
 				i++
 			}
-			t.Fatalf("seed %d, %+v: %d entries, want %d; entry %d is %q, want %q", seed, c.quirks, len(got), len(want), i, got[i:min(i+3, len(got))], want[i:min(i+3, len(want))])
+			t.Fatalf("seed %d, %+v: %d entries, want %d; entry %d is %q, want %q",
+				seed, c.quirks, len(got), len(want), i, got[i:min(i+3, len(got))], want[i:min(i+3, len(want))])
 		}
 	}
 }

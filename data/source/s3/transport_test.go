@@ -55,7 +55,8 @@ func TestRetryAfter(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			service := &quota{most: 10, pause: pause}
 			src, err := Opener([]Bucket{{
-				Pattern: "*", Endpoint: "http://s3.example.org", Region: "us-east-1", Credentials: credentials.NewStaticV4("k", "s", ""), Transport: service, Throttle: &throttle.Hosts{},
+				Pattern: "*", Endpoint: "http://s3.example.org", Region: "us-east-1", Credentials: credentials.NewStaticV4("k", "s", ""),
+				Transport: service, Throttle: &throttle.Hosts{},
 			}})("s3://data/")
 			if err != nil {
 				t.Fatal(err)

@@ -28,9 +28,11 @@ func (l *listing) sorted() error {
 		case err != nil:
 			return l.fault(err)
 		case o.key == first:
-			return sheaf.Invalid.Errorf("list s3://%s/%s: the service repeats its listing from %q on", l.s.bucket, l.root, first).WithField("source").WithHint("update the service: it ignores the continuation-token of S3's ListObjectsV2")
+			return sheaf.Invalid.Errorf("list s3://%s/%s: the service repeats its listing from %q on", l.s.bucket, l.root, first).
+				WithField("source").WithHint("update the service: it ignores the continuation-token of S3's ListObjectsV2")
 		case len(all) == maxSorted:
-			return sheaf.TooLarge.Errorf("list s3://%s/%s", l.s.bucket, l.root).WithCause(errUnsorted).WithField("source").WithLimitf("%d objects", maxSorted).WithHint("name a prefix with fewer objects, or several as inputs of their own")
+			return sheaf.TooLarge.Errorf("list s3://%s/%s", l.s.bucket, l.root).WithCause(errUnsorted).WithField("source").
+				WithLimitf("%d objects", maxSorted).WithHint("name a prefix with fewer objects, or several as inputs of their own")
 		case first == "":
 			first = o.key
 		}

@@ -76,5 +76,6 @@ func temporary(err error) bool {
 
 // replaced returns the error for an object that changed since it was listed.
 func replaced(what string) error {
-	return sheaf.Conflict.New(what).WithCause(source.ErrChanged).WithHint("run the job again on objects that do not change, or in a bucket with versions that the credentials may list and read")
+	return sheaf.Conflict.New(what).WithCause(source.ErrChanged).
+		WithHint("run the job again on objects that do not change, or in a bucket with versions that the credentials may list and read")
 }

@@ -19,7 +19,8 @@ import (
 // keepVersions enables versions for the bucket.
 func (s *service) keepVersions(t *testing.T) {
 	t.Helper()
-	if err := s.backend.(gofakes3.VersionedBackend).SetVersioningConfiguration("data", gofakes3.VersioningConfiguration{Status: gofakes3.VersioningEnabled}); err != nil {
+	if err := s.backend.(gofakes3.VersionedBackend).SetVersioningConfiguration("data",
+		gofakes3.VersioningConfiguration{Status: gofakes3.VersioningEnabled}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -115,7 +116,8 @@ func TestVersionThatWasListed(t *testing.T) {
 	reads(t, src, "a", "", "third!")
 	reads(t, src, "old", listed["old"], "before versions")
 	reads(t, src, "b", listed["b"], "stays")
-	for path, identity := range map[string]string{"a": "etag:0123456789abcdef0123456789abcdef:5", "b": "etag:0123456789abcdef0123456789abcdef:5"} {
+	for path, identity := range map[string]string{"a": "etag:0123456789abcdef0123456789abcdef:5",
+		"b": "etag:0123456789abcdef0123456789abcdef:5"} {
 		if _, err := src.Open(t.Context(), path, identity); !errors.Is(err, source.ErrChanged) {
 			t.Errorf("%s as what it never was: %v", path, err)
 		}
@@ -211,7 +213,8 @@ func TestOneVersion(t *testing.T) {
 	s := start(t)
 	s.keepVersions(t)
 	s.put(t, "in/a", "first")
-	versions, err := s.backend.(gofakes3.VersionedBackend).ListBucketVersions("data", &gofakes3.Prefix{HasPrefix: true, Prefix: "in/a"}, &gofakes3.ListBucketVersionsPage{})
+	versions, err := s.backend.(gofakes3.VersionedBackend).ListBucketVersions("data", &gofakes3.Prefix{HasPrefix: true, Prefix: "in/a"},
+		&gofakes3.ListBucketVersionsPage{})
 	if err != nil || len(versions.Versions) != 1 {
 		t.Fatalf("%+v: %v", versions, err)
 	}

@@ -11,7 +11,8 @@ import (
 func Writable(buckets []Bucket, rawURL string) (client *Client, key string, err error) {
 	bucket, key, version, err := parse(rawURL)
 	if err == nil && version != "" {
-		err = sheaf.Invalid.Errorf("%q names a version, which can only be read", rawURL).WithField("publish.to").WithHint("write s3://BUCKET/PREFIX, and a literal ? as %3F")
+		err = sheaf.Invalid.Errorf("%q names a version, which can only be read", rawURL).WithField("publish.to").
+			WithHint("write s3://BUCKET/PREFIX, and a literal ? as %3F")
 	}
 	if err != nil {
 		return nil, "", err
@@ -23,5 +24,6 @@ func Writable(buckets []Bucket, rawURL string) (client *Client, key string, err 
 		client, err = connect(b, bucket)
 		return client, key, err
 	}
-	return nil, "", sheaf.Denied.Errorf("the configuration of this client does not allow writing to bucket %q", bucket).WithField("publish.to").WithHintf("add writable = true to s3 %q in its client block", bucket)
+	return nil, "", sheaf.Denied.Errorf("the configuration of this client does not allow writing to bucket %q", bucket).
+		WithField("publish.to").WithHintf("add writable = true to s3 %q in its client block", bucket)
 }

@@ -288,7 +288,9 @@ func (h Harness) refuse(t *testing.T) {
 	if _, err := s.Open(t.Context(), "d", ""); sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("open a directory: %v", err)
 	}
-	if err := s.List(t.Context(), source.Scope{Below: "nowhere"}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.NotFound {
+	if err := s.List(t.Context(), source.Scope{Below: "nowhere"}, func([]sheaf.Entry) error {
+		return nil
+	}); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("list what is not there: %v", err)
 	}
 }

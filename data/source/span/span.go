@@ -31,7 +31,8 @@ func Cut(body io.ReadCloser, header http.Header, length, from, to, size int64) (
 	}
 	if first > from || last < from || length >= 0 && length != last-first+1 {
 		_ = body.Close() // nothing was read
-		return nil, sheaf.Unavailable.Errorf("asked for bytes %d-%d of %d, got %d bytes with Content-Range %q", from, to-1, size, length, header.Get("Content-Range")).WithField("source").WithHint("check proxies between this client and the service")
+		return nil, sheaf.Unavailable.Errorf("asked for bytes %d-%d of %d, got %d bytes with Content-Range %q", from, to-1, size, length,
+			header.Get("Content-Range")).WithField("source").WithHint("check proxies between this client and the service")
 	}
 	return &span{ReadCloser: body, skip: from - first, left: to - from}, nil
 }

@@ -30,7 +30,8 @@ type service struct {
 }
 
 func answer(status int, retryAfter string) *http.Response {
-	resp := &http.Response{StatusCode: status, Status: strconv.Itoa(status) + " " + http.StatusText(status), Header: http.Header{}, Body: io.NopCloser(strings.NewReader(""))}
+	resp := &http.Response{StatusCode: status, Status: strconv.Itoa(status) + " " + http.StatusText(status), Header: http.Header{},
+		Body: io.NopCloser(strings.NewReader(""))}
 	if retryAfter != "" {
 		resp.Header.Set("Retry-After", retryAfter)
 	}
@@ -123,7 +124,8 @@ func TestOneGoesFirst(t *testing.T) {
 		if !turn.Leave(answer(http.StatusServiceUnavailable, "30")) {
 			t.Fatal("a pause is not waited for")
 		}
-		if p := hosts.Paused(); len(p) != 1 || p[0].Host != "h" || time.Until(p[0].Until) != 30*time.Second || p[0].Why != "503 Service Unavailable" {
+		if p := hosts.Paused(); len(p) != 1 || p[0].Host != "h" || time.Until(p[0].Until) != 30*time.Second ||
+			p[0].Why != "503 Service Unavailable" {
 			t.Errorf("paused: %+v", p)
 		}
 		turns := make(chan *Turn, 10)

@@ -36,7 +36,8 @@ const maxInline = 128
 func Parse(text string) (cid.Cid, error) {
 	c, err := cid.Decode(text)
 	if err != nil {
-		return cid.Undef, sheaf.Invalid.Errorf("%q is not a CID", text).WithCause(err).WithField("source").WithHint("write it as ipfs prints it, as in bafybei… or Qm…")
+		return cid.Undef, sheaf.Invalid.Errorf("%q is not a CID", text).WithCause(err).WithField("source").
+			WithHint("write it as ipfs prints it, as in bafybei… or Qm…")
 	}
 	return c, check(c)
 }
@@ -46,11 +47,13 @@ func check(c cid.Cid) error {
 	p := c.Prefix()
 	switch {
 	case p.Codec != cid.DagProtobuf && p.Codec != cid.Raw:
-		return sheaf.Invalid.Errorf("%s names no file or directory", c).WithField("source").WithHint("the CID of a file or directory is of the codec dag-pb or raw")
+		return sheaf.Invalid.Errorf("%s names no file or directory", c).WithField("source").
+			WithHint("the CID of a file or directory is of the codec dag-pb or raw")
 	case p.MhType == multihash.IDENTITY && p.MhLength <= maxInline:
 		return nil
 	case !hashes[p.MhType] || p.MhLength < 32:
-		return sheaf.Invalid.Errorf("%s identifies its block by %s of %d bytes, which is not secure", c, multihash.Codes[p.MhType], p.MhLength).WithField("source").WithHint("add the files again with sha2-256")
+		return sheaf.Invalid.Errorf("%s identifies its block by %s of %d bytes, which is not secure",
+			c, multihash.Codes[p.MhType], p.MhLength).WithField("source").WithHint("add the files again with sha2-256")
 	}
 	return nil
 }
@@ -62,7 +65,8 @@ func verify(c cid.Cid, block []byte) error {
 		return fmt.Errorf("verify block %s: %w", c, err)
 	}
 	if !got.Equals(c) {
-		return sheaf.Unavailable.Errorf("block %s is damaged: the received data has the CID %s", c, got).WithField("source").WithHint("get it from somewhere else")
+		return sheaf.Unavailable.Errorf("block %s is damaged: the received data has the CID %s", c, got).WithField("source").
+			WithHint("get it from somewhere else")
 	}
 	return nil
 }
@@ -88,7 +92,8 @@ type node struct {
 }
 
 func damaged(c cid.Cid, format string, args ...any) error {
-	return sheaf.Invalid.Errorf("block %s %s", c, fmt.Sprintf(format, args...)).WithField("source").WithHint("create it again, with another tool or version")
+	return sheaf.Invalid.Errorf("block %s %s", c, fmt.Sprintf(format, args...)).WithField("source").
+		WithHint("create it again, with another tool or version")
 }
 
 // decode decodes a verified block.

@@ -88,7 +88,8 @@ func (s *Source) shards(ctx context.Context, root cid.Cid, n *node) ([]child, er
 			}
 		}
 		if len(all)+len(next) > maxChildren {
-			return nil, sheaf.TooLarge.Errorf("directory %s has too many names", root).WithField("source").WithLimitf("%d names", maxChildren).WithHint("spread the files over several directories")
+			return nil, sheaf.TooLarge.Errorf("directory %s has too many names", root).WithField("source").
+				WithLimitf("%d names", maxChildren).WithHint("spread the files over several directories")
 		}
 		var err error
 		if level, err = s.nodes(ctx, next); err != nil {

@@ -101,7 +101,8 @@ func (s *Source) top(ctx context.Context) (*found, error) {
 		}
 	}
 	if begin == nil || begin.kind != sheaf.EntryFile && begin.kind != sheaf.EntryDir {
-		return nil, sheaf.NotFound.Errorf("below %s there is no file or directory %q", s.root, s.below).WithField("source").WithHint("check the path")
+		return nil, sheaf.NotFound.Errorf("below %s there is no file or directory %q", s.root, s.below).WithField("source").
+			WithHint("check the path")
 	}
 	if s.begin = begin; !begin.isDir() {
 		s.only = only
@@ -169,7 +170,8 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 		return nil, sheaf.Invalid.Errorf("open %q: it is a %s, not a file", rel, e.Kind).WithField("source")
 	}
 	if identity != "" && identity != e.Tag {
-		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", rel, identity, e.Tag).WithCause(source.ErrChanged).WithField("source").WithHint("run the job again")
+		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", rel, identity, e.Tag).WithCause(source.ErrChanged).
+			WithField("source").WithHint("run the job again")
 	}
 	n := f.node
 	if n == nil {

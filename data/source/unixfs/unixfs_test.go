@@ -117,7 +117,8 @@ func TestKnownCIDs(t *testing.T) {
 		if got, err := read(t, s, text); err != nil || got != "hello world\n" {
 			t.Errorf("%s holds %q, %v", text, got, err)
 		}
-		if all := sourcetest.List(t, s, source.Scope{}); len(all) != 1 || all[0].Path != text || all[0].Tag != "cid:"+text || all[0].Size != 12 {
+		if all := sourcetest.List(t, s, source.Scope{}); len(all) != 1 || all[0].Path != text || all[0].Tag != "cid:"+text ||
+			all[0].Size != 12 {
 			t.Errorf("%s lists %+v", text, all)
 		}
 	}
@@ -247,15 +248,17 @@ func TestLinks(t *testing.T) {
 	symlink := func(to string) cid.Cid { return blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Symlink, to, 0))) }
 	inner := blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Directory, "", 0), pbLink(leaf, "file", 7), pbLink(symlink("../top"), "up", 9)))
 	root := blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Directory, "", 0),
-		pbLink(symlink("/etc/shadow"), "abs", 9), pbLink(inner, "d", 50), pbLink(symlink("d"), "dir", 9), pbLink(symlink("dir/file"), "far", 9), pbLink(symlink("nothing"), "gone", 9), pbLink(symlink("loop"), "loop", 9),
+		pbLink(symlink("/etc/shadow"), "abs", 9), pbLink(inner, "d", 50), pbLink(symlink("d"), "dir", 9),
+		pbLink(symlink("dir/file"), "far", 9), pbLink(symlink("nothing"), "gone", 9), pbLink(symlink("loop"), "loop", 9),
 		pbLink(symlink("../../x"), "out", 9), pbLink(symlink("d/file"), "top", 9)))
 	s, err := New(blocks, root, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := map[string]sheaf.EntryKind{
-		"abs": sheaf.EntryEscape, "d": sheaf.EntryDir, "d/file": sheaf.EntryFile, "d/up": sheaf.EntryFile, "dir": sheaf.EntryDirLink, "gone": sheaf.EntryDangling,
-		"far": sheaf.EntryFile, "loop": sheaf.EntryDangling, "out": sheaf.EntryEscape, "top": sheaf.EntryFile,
+		"abs": sheaf.EntryEscape, "d": sheaf.EntryDir, "d/file": sheaf.EntryFile, "d/up": sheaf.EntryFile, "dir": sheaf.EntryDirLink,
+		"gone": sheaf.EntryDangling,
+		"far":  sheaf.EntryFile, "loop": sheaf.EntryDangling, "out": sheaf.EntryEscape, "top": sheaf.EntryFile,
 	}
 	for _, e := range sourcetest.List(t, s, source.Scope{}) {
 		if e.Kind != want[e.Path] || (e.Link == "d") != (e.Path == "dir") {
@@ -298,22 +301,24 @@ func TestHostileBlocks(t *testing.T) {
 		return blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Directory, "", 0), links...))
 	}
 	for name, root := range map[string]cid.Cid{
-		"no node":               blocks.put(t, cid.DagProtobuf, []byte("\xff\xff\xff\xff")),
-		"no data":               blocks.put(t, cid.DagProtobuf, nil),
-		"no UnixFS":             blocks.put(t, cid.DagProtobuf, pb([]byte("\xff\xff\xff"))),
-		"unknown kind":          blocks.put(t, cid.DagProtobuf, pb(fs(77, "", 0))),
-		"metadata":              blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Metadata, "", 0))),
-		"size of its own":       blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "abc", 1<<40))),
-		"size of parts":         blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 8, 8), pbLink(leaf, "", 7))),
-		"sizes without parts":   blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 7, 7))),
-		"parts without sizes":   blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 0), pbLink(leaf, "", 7))),
-		"sizes past the end":    blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 6, 1<<63, 1<<63), pbLink(leaf, "", 7), pbLink(leaf, "", 7))),
+		"no node":             blocks.put(t, cid.DagProtobuf, []byte("\xff\xff\xff\xff")),
+		"no data":             blocks.put(t, cid.DagProtobuf, nil),
+		"no UnixFS":           blocks.put(t, cid.DagProtobuf, pb([]byte("\xff\xff\xff"))),
+		"unknown kind":        blocks.put(t, cid.DagProtobuf, pb(fs(77, "", 0))),
+		"metadata":            blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Metadata, "", 0))),
+		"size of its own":     blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "abc", 1<<40))),
+		"size of parts":       blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 8, 8), pbLink(leaf, "", 7))),
+		"sizes without parts": blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 7, 7))),
+		"parts without sizes": blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 0), pbLink(leaf, "", 7))),
+		"sizes past the end": blocks.put(t, cid.DagProtobuf,
+			pb(fs(data.Data_File, "", 6, 1<<63, 1<<63), pbLink(leaf, "", 7), pbLink(leaf, "", 7))),
 		"climbing name":         dir(pbLink(leaf, "..", 7)),
 		"name with a slash":     dir(pbLink(leaf, "../../etc/passwd", 7)),
 		"no name":               dir(pbLink(leaf, "", 7)),
 		"name twice":            dir(pbLink(leaf, "a", 7), pbLink(leaf, "a", 7)),
 		"shards without number": blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_HAMTShard, "", 0), pbLink(leaf, "00a", 7))),
-		"a shard that is none":  blocks.put(t, cid.DagProtobuf, pb(append(fs(data.Data_HAMTShard, "", 0), 0x30, 0x80, 0x02), pbLink(leaf, "00", 7))),
+		"a shard that is none": blocks.put(t, cid.DagProtobuf,
+			pb(append(fs(data.Data_HAMTShard, "", 0), 0x30, 0x80, 0x02), pbLink(leaf, "00", 7))),
 	} {
 		s, err := New(blocks, root, "")
 		if err == nil {
@@ -330,7 +335,8 @@ func TestHostileBlocks(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	for _, text := range []string{"", "x", "bafy", "Qm", "QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5", "bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy" /* dag-cbor */, weak(t)} {
+	for _, text := range []string{"", "x", "bafy", "Qm", "QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5",
+		"bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy" /* dag-cbor */, weak(t)} {
 		if _, err := Parse(text); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("CID %q: %v", text, err)
 		}

@@ -41,7 +41,9 @@ func Busybox(t testing.TB) Image {
 		t.Fatalf("the tests need Debian's busybox-static (make system-packages): %v", err)
 	}
 	img := Image{Ref: "sheaf.test/busybox:1", Files: map[string][]byte{"bin/busybox": program}, Links: map[string]string{}}
-	for _, applet := range []string{"sh", "echo", "ls", "cat", "sleep", "touch", "find", "env", "head", "sha256sum", "expr", "test", "true", "false", "id", "mkdir", "ln", "rm", "wc", "date", "kill", "dd", "grep", "tail", "cut", "mount", "mknod", "chroot", "unshare", "readlink"} {
+	for _, applet := range []string{"sh", "echo", "ls", "cat", "sleep", "touch", "find", "env", "head", "sha256sum", "expr", "test", "true",
+		"false", "id", "mkdir", "ln", "rm", "wc", "date", "kill", "dd", "grep", "tail", "cut", "mount", "mknod", "chroot", "unshare",
+		"readlink"} {
 		img.Links["bin/"+applet] = "busybox"
 	}
 	return img

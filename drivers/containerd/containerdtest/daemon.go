@@ -41,7 +41,8 @@ func Start() (*Daemon, error) {
 		return nil, err
 	}
 	d := &Daemon{Address: filepath.Join(dir, "c.sock"), dir: dir}
-	conf := fmt.Sprintf("version = 2\nroot = %q\nstate = %q\ndisabled_plugins = [\"io.containerd.grpc.v1.cri\", \"io.containerd.snapshotter.v1.aufs\", \"io.containerd.snapshotter.v1.btrfs\", \"io.containerd.snapshotter.v1.zfs\", \"io.containerd.snapshotter.v1.devmapper\", \"io.containerd.internal.v1.opt\"]\n[grpc]\n  address = %q\n[timeouts]\n",
+	conf := fmt.Sprintf(
+		"version = 2\nroot = %q\nstate = %q\ndisabled_plugins = [\"io.containerd.grpc.v1.cri\", \"io.containerd.snapshotter.v1.aufs\", \"io.containerd.snapshotter.v1.btrfs\", \"io.containerd.snapshotter.v1.zfs\", \"io.containerd.snapshotter.v1.devmapper\", \"io.containerd.internal.v1.opt\"]\n[grpc]\n  address = %q\n[timeouts]\n",
 		filepath.Join(dir, "root"), filepath.Join(dir, "state"), d.Address)
 	// The default timeouts for shims suit idle machines: on a busy one containerd would kill a slow shim, or
 	// report its state as unknown.

@@ -68,7 +68,8 @@ var _ drivers.Driver = (*driver)(nil)
 
 // Fingerprint reports that the driver works here, and its attributes.
 func (d *driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
-	return &driverpb.FingerprintResponse{Name: name, Healthy: true, Attributes: map[string]string{"driver." + name + ".signals": "none"}}, nil
+	return &driverpb.FingerprintResponse{Name: name, Healthy: true, Attributes: map[string]string{"driver." + name + ".signals": "none"}},
+		nil
 }
 
 // Prepare is called once for a run, so that mistakes are found before anything runs.
@@ -180,7 +181,9 @@ func (d *driver) run(ctx context.Context, start *driverpb.Start, e *execution, e
 			if e.window.Take(ctx, int64(n)) != nil {
 				break
 			}
-			send(ctx, events, &driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: start.GetExecution(), Stderr: out.stderr, Data: []byte(text[:n])}}})
+			send(ctx, events,
+				&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: start.GetExecution(), Stderr: out.stderr,
+					Data: []byte(text[:n])}}})
 			text = text[n:]
 		}
 	}

@@ -85,7 +85,8 @@ func (m *member) receive(x *wire.FromServer) error {
 		m.core.Lease(m.now.Add(m.lease))
 		m.core.Gather(time.Duration(b.Lease.GetGatherMs()) * time.Millisecond)
 	case *wire.FromServer_Fetch:
-		m.send(&wire.FromClient{Body: &wire.FromClient_Fetched{Fetched: &wire.Fetched{Id: b.Fetch.GetId(), Error: "a simulated client keeps nothing"}}})
+		m.send(&wire.FromClient{Body: &wire.FromClient_Fetched{Fetched: &wire.Fetched{Id: b.Fetch.GetId(),
+			Error: "a simulated client keeps nothing"}}})
 	case *wire.FromServer_End:
 		m.core.RunEnd(sheaf.RunID(b.End.GetRun()), b.End.GetDelete(), m.now)
 		if b.End.GetDelete() {
@@ -141,7 +142,8 @@ func (m *member) merge(ctx context.Context, kind wire.Kind, job *sheaf.Job, run 
 		return fmt.Errorf("keep what is merged: %w", err)
 	}
 	merging := merge.Merge{
-		Run: run, Generation: generation, Attempt: attempt, Node: m.id, Job: job, Dir: s.dir, Store: st, Leader: m.session.Leader, Logger: m.log,
+		Run: run, Generation: generation, Attempt: attempt, Node: m.id, Job: job, Dir: s.dir, Store: st, Leader: m.session.Leader,
+		Logger: m.log,
 		Peer: func(id sheaf.NodeID) (wire.NodesClient, func(), error) {
 			return nil, nil, sheaf.NotFound.Errorf("node %s is simulated and keeps nothing", id)
 		},

@@ -21,7 +21,8 @@ func TestCommands(t *testing.T) {
 		exit        int
 		fails       string
 	}{
-		{name: "output of both streams, and an exit code", args: []string{"sh", "-c", "echo out; echo err >&2; exit 3"}, output: "out\nerr\n", exit: 3},
+		{name: "output of both streams, and an exit code", args: []string{"sh", "-c", "echo out; echo err >&2; exit 3"},
+			output: "out\nerr\n", exit: 3},
 		{name: "input that comes back while it is sent", args: []string{"cat"}, input: long, output: long},
 		{name: "input that nobody reads", args: []string{"true"}, input: long},
 		{name: "a missing program", args: []string{"/nonexistent/program"}, fails: "no such file"},

@@ -71,5 +71,6 @@ func run(properties, files, args []string) (code int, err error) {
 	if err := m.Copy(args[0], inRoot(args[0])); err != nil {
 		return 0, err
 	}
-	return m.RunUnit(os.Stdout, append([]string{"WorkingDirectory=/root"}, properties...), append([]string{inRoot(args[0])}, args[1:]...)...)
+	return m.RunUnit(os.Stdout, append([]string{"WorkingDirectory=/root"}, properties...),
+		append([]string{inRoot(args[0])}, args[1:]...)...)
 }

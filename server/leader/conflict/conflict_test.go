@@ -46,14 +46,18 @@ func TestBetween(t *testing.T) {
 		{"other paths", files("u:a", "u:b/c"), files("u:ab", "u:b/d"), ""},
 		{"the same path", files("u:x", "u:z"), files("u:x", "u:y"), `output "u": "x" was written by both partitions 3 and 7`},
 		{"the first of several", files("u:b", "u:a/1"), files("u:b", "u:a/1"), `output "u": "a/1" was written by both partitions 3 and 7`},
-		{"a file and a directory", files("u:a/b/c"), files("u:a/b"), `output "u": "a/b" is a file in one and a directory in the other of partitions 3 and 7`},
-		{"the other way round", files("u:a"), files("u:a/b/c"), `output "u": "a" is a file in one and a directory in the other of partitions 3 and 7`},
+		{"a file and a directory", files("u:a/b/c"), files("u:a/b"),
+			`output "u": "a/b" is a file in one and a directory in the other of partitions 3 and 7`},
+		{"the other way round", files("u:a"), files("u:a/b/c"),
+			`output "u": "a" is a file in one and a directory in the other of partitions 3 and 7`},
 		{"a path of another output", files("u:x"), files("c:x"), ""},
 		{"joined", files("c:x"), files("c:x"), ""},
-		{"joined, and not a file in both", files("c:x"), files("c:x/y"), `output "c": "x" is a file in one and a directory in the other of partitions 3 and 7`},
+		{"joined, and not a file in both", files("c:x"), files("c:x/y"),
+			`output "c": "x" is a file in one and a directory in the other of partitions 3 and 7`},
 		{"renamed, overlaid, kept apart", files("r:x", "l:x", "n:x"), files("r:x", "l:x/y", "n:x/y"), ""},
 		{"a name that is no text", files("u:\xff"), files("u:\xff"), `output "u": "\xff" was written by both partitions 3 and 7`},
-		{"a long name", files("u:" + strings.Repeat("n", 300)), files("u:" + strings.Repeat("n", 300)), `output "u": "` + strings.Repeat("n", 200) + `…" was written by both partitions 3 and 7`},
+		{"a long name", files("u:" + strings.Repeat("n", 300)), files("u:" + strings.Repeat("n", 300)),
+			`output "u": "` + strings.Repeat("n", 200) + `…" was written by both partitions 3 and 7`},
 	} {
 		got, ok := conflict.Between(all, 7, 3, c.a, c.b)
 		if ok != (c.want != "") || ok && got.Text() != c.want {
@@ -118,7 +122,8 @@ func TestAgreesWithTheMerge(t *testing.T) {
 			if _, err := fmt.Sscanf(text[strings.LastIndex(text, "partitions "):], "partitions %d and %d", &a, &b); err != nil {
 				t.Fatal(err)
 			}
-			_, err := merge.Merge(t.Context(), []sheaf.Output{strict, concat, last, apart, {Name: "r", Merge: sheaf.MergeNone}}, each([]merge.Partition{parts[a], parts[b]}), &bytes.Buffer{}, merge.Options{})
+			_, err := merge.Merge(t.Context(), []sheaf.Output{strict, concat, last, apart, {Name: "r", Merge: sheaf.MergeNone}},
+				each([]merge.Partition{parts[a], parts[b]}), &bytes.Buffer{}, merge.Options{})
 			if sheaf.ClassOf(err) != sheaf.Conflict {
 				t.Fatalf("%s: the merge of these two says %v", text, err)
 			}

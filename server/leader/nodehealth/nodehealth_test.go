@@ -126,17 +126,22 @@ func TestWhoStandsOut(t *testing.T) {
 		{"exit codes where it succeeds there too", all + fails("r", "a", 0, 12, "exit") + succeed("r", "a", 0, 12), ""},
 		{"exit codes of which nothing is known", all + fails("r", "a", 0, 200, "exit"), ""},
 		{"nor is when the run is over", all + fails("r", "a", 0, 12, "memory") + "over r\n" + succeed("r", "b", 0, 12), ""},
-		{"a run that fails everywhere", fails("x", "a", 0, 50, "stage") + fails("x", "b", 50, 50, "stage") + fails("x", "c", 100, 50, "stage"), ""},
+		{"a run that fails everywhere",
+			fails("x", "a", 0, 50, "stage") + fails("x", "b", 50, 50, "stage") + fails("x", "c", 100, 50, "stage"), ""},
 		{"a run that was on one node alone", all + fails("x", "a", 0, 50, "driver"), ""},
-		{"four such runs", all + fails("v", "a", 0, 9, "driver") + fails("w", "a", 0, 9, "driver") + fails("x", "a", 0, 9, "driver") + fails("y", "a", 0, 9, "driver"), "a 20"},
+		{"four such runs", all + fails("v", "a", 0, 9, "driver") + fails("w", "a", 0, 9, "driver") + fails("x", "a", 0, 9, "driver") +
+			fails("y", "a", 0, 9, "driver"), "a 20"},
 		{"a run that turns out to do well elsewhere", all + fails("x", "a", 0, 50, "driver") + "ok x b 1\n", "a 70"},
 		{"and before that on the same node alone", all + fails("x", "a", 0, 50, "driver") + "ok x a 1\n", ""},
-		{"a task that fails by chance, everywhere", all + fails("r", "a", 0, 6, "exit") + fails("r", "b", 6, 5, "exit") + fails("r", "c", 11, 7, "exit") + fails("r", "d", 18, 6, "exit") +
+		{"a task that fails by chance, everywhere", all + fails("r", "a", 0, 6, "exit") + fails("r", "b", 6, 5, "exit") +
+			fails("r", "c", 11, 7, "exit") + fails("r", "d", 18, 6, "exit") +
 			succeed("r", "d", 0, 18) + succeed("r", "a", 18, 6), ""},
 		{"one of two nodes", "ok r b 20\n" + fails("r", "a", 0, 20, "stage"), "a 100"},
 		{"a node that is alone", "ok r a 5\n" + fails("r", "a", 0, 20, "stage"), ""},
-		{"not most nodes", "ok r d 20\n" + fails("r", "a", 0, 20, "stage") + fails("r", "b", 0, 20, "stage") + fails("r", "c", 0, 20, "stage"), ""},
-		{"half of them at most", "ok r c 20\nok r d 20\n" + fails("r", "a", 0, 20, "stage") + fails("r", "b", 0, 20, "stage"), "a 100, b 100"},
+		{"not most nodes",
+			"ok r d 20\n" + fails("r", "a", 0, 20, "stage") + fails("r", "b", 0, 20, "stage") + fails("r", "c", 0, 20, "stage"), ""},
+		{"half of them at most", "ok r c 20\nok r d 20\n" + fails("r", "a", 0, 20, "stage") + fails("r", "b", 0, 20, "stage"),
+			"a 100, b 100"},
 		{"a restart", all + "lost a\n", ""},
 		{"three restarts in a row", all + "lost a\nlost a\nlost a\n", "a 20"},
 		{"restarts that are hours apart", all + "lost a\nwait 2h\nlost a\nwait 2h\nlost a\n", ""},
@@ -176,8 +181,10 @@ func TestOneThatStoodOutDoesNotGoToAndFro(t *testing.T) {
 
 func TestRecordSaysWhy(t *testing.T) {
 	for _, c := range []struct{ steps, want string }{
-		{fails("r", "a", 0, 30, "stage"), "of about 50 recent executions there, 30 failed through its fault, against 0 % on most nodes; the last time, inputs could not be staged there"},
-		{fails("r", "a", 0, 12, "exit") + succeed("r", "b", 0, 12), "12 failed through its fault, against 0 % on most nodes; the last time, a task that failed there (exit) succeeded elsewhere"},
+		{fails("r", "a", 0, 30, "stage"),
+			"of about 50 recent executions there, 30 failed through its fault, against 0 % on most nodes; the last time, inputs could not be staged there"},
+		{fails("r", "a", 0, 12, "exit") + succeed("r", "b", 0, 12),
+			"12 failed through its fault, against 0 % on most nodes; the last time, a task that failed there (exit) succeeded elsewhere"},
 		{"lost a\nlost a\n", "it was lost, or came back without its executions"},
 	} {
 		s := script{t, nodehealth.New(), t0}

@@ -82,6 +82,7 @@ func (r *Record) text() string {
 	if last == "" {
 		last = "a task that failed there (" + r.Last.String() + ") succeeded elsewhere"
 	}
-	return fmt.Sprintf("of about %.0f recent executions there, %.0f failed through its fault, against %.0f %% on most nodes; the last time, %s",
+	return fmt.Sprintf(
+		"of about %.0f recent executions there, %.0f failed through its fault, against %.0f %% on most nodes; the last time, %s",
 		max(r.Ended, 1), max(r.Failed, 1), 100*r.Usual, last)
 }

@@ -47,8 +47,9 @@ func (h *history) play(t *testing.T, runs int) {
 		id := sheaf.RunID(fmt.Sprint("run", run))
 		list := make([]scheduler.Node, simNodes)
 		for i := range list {
-			list[i] = scheduler.Node{Joined: true, Slots: simSlots, Node: &sheaf.Node{ID: sheaf.NodeID(fmt.Sprint("n", i)), Session: 1, Status: sheaf.NodeReady, Eligible: true,
-				Drivers: []sheaf.NodeDriver{{Name: "mock", Healthy: true}}}}
+			list[i] = scheduler.Node{Joined: true, Slots: simSlots,
+				Node: &sheaf.Node{ID: sheaf.NodeID(fmt.Sprint("n", i)), Session: 1, Status: sheaf.NodeReady, Eligible: true,
+					Drivers: []sheaf.NodeDriver{{Name: "mock", Healthy: true}}}}
 		}
 		ready := sheaf.Ranges{{First: 0, Last: h.partitions - 1}}
 		failedOn := map[int]sheaf.NodeID{}
@@ -174,7 +175,8 @@ func TestFewerFailuresWithAMemory(t *testing.T) {
 			with.play(t, runs)
 			before, after := sum(without.failures), sum(with.failures[:bad])
 			slow, fast := sum(with.took[:bad]), sum(without.took)
-			t.Logf("%d executions failed with a memory and %d without; the runs took %v and %v; mended, the node did %v of each run", after, before, slow, fast, with.bad[bad:])
+			t.Logf("%d executions failed with a memory and %d without; the runs took %v and %v; mended, the node did %v of each run",
+				after, before, slow, fast, with.bad[bad:])
 			if after*3 > before || slow > fast+fast/10 {
 				t.Errorf("%d executions failed with a memory, %d without; the runs took %v and %v", after, before, slow, fast)
 			}

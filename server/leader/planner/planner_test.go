@@ -56,7 +56,8 @@ func (l *log) must(c *fsm.Command) fsm.Reply {
 }
 
 func (l *log) node(id string) uint64 {
-	return l.must(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"` + id + `"}`), BootId: "b"}}}).Session
+	return l.must(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"` + id + `"}`),
+		BootId: "b"}}}).Session
 }
 
 func (l *log) run(id string, partitions int) {
@@ -134,7 +135,8 @@ func TestStalePlacementsAreRefused(t *testing.T) {
 		{"r", "a", a, 10},
 		{"r", "a", a, 0}, // again: nothing is pending any more
 	} {
-		got, err := p.Submit(t.Context(), planner.Plan{Run: c.run, Placements: []scheduler.Placement{{Node: c.node, Session: c.n, Partitions: all}}})
+		got, err := p.Submit(t.Context(),
+			planner.Plan{Run: c.run, Placements: []scheduler.Placement{{Node: c.node, Session: c.n, Partitions: all}}})
 		if err != nil || got.Placed != c.want || got.Placed+got.Refused != 10 || c.want == 0 && got.Reason == "" {
 			t.Errorf("%+v: %+v, %v", c, got, err)
 		}
@@ -156,7 +158,8 @@ func TestPlansAreFolded(t *testing.T) {
 	l.mu.Lock() // the first plan is being applied while the others arrive
 	for i := range 200 {
 		all.Go(func() {
-			got, err := p.Submit(t.Context(), planner.Plan{Run: sheaf.RunID(fmt.Sprint("r", i)), Placements: []scheduler.Placement{{Node: "a", Session: a, Partitions: sheaf.Ranges{{}}}}})
+			got, err := p.Submit(t.Context(), planner.Plan{Run: sheaf.RunID(fmt.Sprint("r", i)),
+				Placements: []scheduler.Placement{{Node: "a", Session: a, Partitions: sheaf.Ranges{{}}}}})
 			if err != nil || got.Placed != 1 {
 				t.Errorf("plan %d: %+v, %v", i, got, err)
 			}
@@ -178,7 +181,8 @@ func BenchmarkMillionPlaced(b *testing.B) {
 		plan.Run = "r"
 		for i := range 1000 {
 			id := fmt.Sprintf("n%04d", i)
-			plan.Placements = append(plan.Placements, scheduler.Placement{Node: sheaf.NodeID(id), Session: l.node(id), Partitions: sheaf.Ranges{{First: i * 1000, Last: i*1000 + 999}}})
+			plan.Placements = append(plan.Placements, scheduler.Placement{Node: sheaf.NodeID(id), Session: l.node(id),
+				Partitions: sheaf.Ranges{{First: i * 1000, Last: i*1000 + 999}}})
 		}
 		p, _ := start(b, l)
 		b.StartTimer()

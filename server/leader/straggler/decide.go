@@ -332,7 +332,8 @@ func because(x slow) string {
 	if x.Doubled {
 		what, node, age = "the previous backup", x.Second.Node, x.Second.Age
 	}
-	return fmt.Sprintf("%s had been running for %v on node %s, and half of the similar partitions took under %v", what, rounded(float64(age.Milliseconds())), node, rounded(x.anew))
+	return fmt.Sprintf("%s had been running for %v on node %s, and half of the similar partitions took under %v",
+		what, rounded(float64(age.Milliseconds())), node, rounded(x.anew))
 }
 
 // rounded rounds a duration in ms for people.

@@ -61,28 +61,52 @@ func TestWhatIsSlowGetsABackup(t *testing.T) {
 		nodes []straggler.Node
 		want  string
 	}{
-		{"nothing is slow", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, 11*time.Second)}}, idle("b"), ""},
-		{"far beyond all others", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, 50*time.Second)}}, idle("b"), "1@b"},
-		{"not on its own node", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, 50*time.Second)}}, idle("a"), ""},
-		{"its second is slow too", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 0)}, Doubles: 1}, idle("a", "b", "c"), "1@c instead"},
-		{"its second is not slow yet", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{paired(20*time.Minute, 15*time.Second, 0)}, Doubles: 1}, idle("c"), ""},
-		{"its second is not known to run", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{paired(20*time.Minute, 0, 0)}, Doubles: 1}, idle("c"), ""},
-		{"three nodes were slow with it", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 2)}, Doubles: 1}, idle("c"), ""},
-		{"no third node", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 0)}, Doubles: 1}, idle("a", "b"), ""},
-		{"a second is given up within the bound only", straggler.Request{Durations: took(times(20, 10_000)...), Running: []straggler.Running{paired(3*time.Minute, 2*time.Minute, 0)}, Doubles: 1, Extra: 2 * time.Minute}, idle("c"), ""},
-		{"it has one", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{{Partition: 1, Node: "a", Age: time.Minute, Doubled: true}}, Doubles: 1}, idle("b"), ""},
-		{"no slot is free", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Minute)}}, busy("b"), ""},
-		{"hopeless, and no slot is free", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Hour)}}, busy("a", "b"), "1@b"},
-		{"there is other work", straggler.Request{Durations: tenSeconds, Pending: 5, Running: []straggler.Running{running("a", 1, time.Minute)}}, idle("b"), ""},
-		{"hopeless, and there is other work", straggler.Request{Durations: tenSeconds, Pending: 5, Running: []straggler.Running{running("a", 1, time.Hour)}}, busy("a", "b"), "1@b"},
-		{"among those that are known to be long", straggler.Request{Durations: longTail, Running: []straggler.Running{running("a", 1, 3*time.Second)}}, idle("b"), "1@b"},
-		{"the slowest first", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Minute), running("b", 2, 2*time.Minute)}}, idle("c"), "2@c"},
-		{"most of the run still runs", straggler.Request{Durations: took(times(4, 1000)...), Under: 4, Running: []straggler.Running{running("a", 1, time.Minute)}}, idle("b"), ""},
-		{"a larger shard takes longer", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{{Partition: 1, Node: "a", Age: 50 * time.Second, Class: straggler.Class(1 << 20)}}}, idle("b"), "1@b"},
-		{"nothing ended yet", straggler.Request{Durations: took(), Running: []straggler.Running{running("a", 1, time.Hour)}}, idle("b"), ""},
-		{"too short to matter", straggler.Request{Durations: took(times(100, 3)...), Running: []straggler.Running{running("a", 1, 600*time.Millisecond)}}, idle("b"), ""},
-		{"a node that failed is the last choice", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Minute)}},
-			[]straggler.Node{{ID: "b", Able: true, Slots: 1, Failed: 1}, {ID: "c", Able: true, Slots: 1, Slowness: 3}, {ID: "d", Able: true, Slots: 1, Load: 0}}, "1@d"},
+		{"nothing is slow", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, 11*time.Second)}},
+			idle("b"), ""},
+		{"far beyond all others", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, 50*time.Second)}},
+			idle("b"), "1@b"},
+		{"not on its own node", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, 50*time.Second)}},
+			idle("a"), ""},
+		{"its second is slow too", straggler.Request{Durations: tenSeconds,
+			Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 0)}, Doubles: 1}, idle("a", "b", "c"), "1@c instead"},
+		{"its second is not slow yet", straggler.Request{Durations: tenSeconds,
+			Running: []straggler.Running{paired(20*time.Minute, 15*time.Second, 0)}, Doubles: 1}, idle("c"), ""},
+		{"its second is not known to run", straggler.Request{Durations: tenSeconds,
+			Running: []straggler.Running{paired(20*time.Minute, 0, 0)}, Doubles: 1}, idle("c"), ""},
+		{"three nodes were slow with it", straggler.Request{Durations: tenSeconds,
+			Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 2)}, Doubles: 1}, idle("c"), ""},
+		{"no third node", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{paired(20*time.Minute, 2*time.Minute, 0)},
+			Doubles: 1}, idle("a", "b"), ""},
+		{"a second is given up within the bound only", straggler.Request{Durations: took(times(20, 10_000)...),
+			Running: []straggler.Running{paired(3*time.Minute, 2*time.Minute, 0)}, Doubles: 1, Extra: 2 * time.Minute}, idle("c"), ""},
+		{"it has one", straggler.Request{Durations: tenSeconds,
+			Running: []straggler.Running{{Partition: 1, Node: "a", Age: time.Minute, Doubled: true}}, Doubles: 1}, idle("b"), ""},
+		{"no slot is free", straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Minute)}}, busy("b"),
+			""},
+		{"hopeless, and no slot is free",
+			straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Hour)}}, busy("a", "b"), "1@b"},
+		{"there is other work", straggler.Request{Durations: tenSeconds, Pending: 5,
+			Running: []straggler.Running{running("a", 1, time.Minute)}}, idle("b"), ""},
+		{"hopeless, and there is other work", straggler.Request{Durations: tenSeconds, Pending: 5,
+			Running: []straggler.Running{running("a", 1, time.Hour)}}, busy("a", "b"), "1@b"},
+		{"among those that are known to be long",
+			straggler.Request{Durations: longTail, Running: []straggler.Running{running("a", 1, 3*time.Second)}}, idle("b"), "1@b"},
+		{"the slowest first", straggler.Request{Durations: tenSeconds,
+			Running: []straggler.Running{running("a", 1, time.Minute), running("b", 2, 2*time.Minute)}}, idle("c"), "2@c"},
+		{"most of the run still runs", straggler.Request{Durations: took(times(4, 1000)...), Under: 4,
+			Running: []straggler.Running{running("a", 1, time.Minute)}}, idle("b"), ""},
+		{"a larger shard takes longer",
+			straggler.Request{Durations: tenSeconds,
+				Running: []straggler.Running{{Partition: 1, Node: "a", Age: 50 * time.Second, Class: straggler.Class(1 << 20)}}}, idle("b"),
+			"1@b"},
+		{"nothing ended yet", straggler.Request{Durations: took(), Running: []straggler.Running{running("a", 1, time.Hour)}}, idle("b"),
+			""},
+		{"too short to matter", straggler.Request{Durations: took(times(100, 3)...),
+			Running: []straggler.Running{running("a", 1, 600*time.Millisecond)}}, idle("b"), ""},
+		{"a node that failed is the last choice",
+			straggler.Request{Durations: tenSeconds, Running: []straggler.Running{running("a", 1, time.Minute)}},
+			[]straggler.Node{{ID: "b", Able: true, Slots: 1, Failed: 1}, {ID: "c", Able: true, Slots: 1, Slowness: 3},
+				{ID: "d", Able: true, Slots: 1, Load: 0}}, "1@d"},
 	} {
 		c.r.Backups = true
 		c.r.Under = max(c.r.Under, len(c.r.Running)+c.r.Doubles)
@@ -124,7 +148,8 @@ func TestSizeIsHeeded(t *testing.T) {
 			t.Errorf("class %d: %+v, want %d backups", class, p.Backups, want)
 		}
 	}
-	if straggler.Class(0) != 0 || straggler.Class(1) != 1 || straggler.Class(4<<10) != 1 || straggler.Class(4<<10+1) != 2 || straggler.Class(16<<10) != 2 || straggler.Class(1<<62) != 17 {
+	if straggler.Class(0) != 0 || straggler.Class(1) != 1 || straggler.Class(4<<10) != 1 || straggler.Class(4<<10+1) != 2 ||
+		straggler.Class(16<<10) != 2 || straggler.Class(1<<62) != 17 {
 		t.Error("classes are not factors of four from 4 KiB")
 	}
 }
@@ -148,9 +173,12 @@ func TestWaitingWorkGoesToIdleNodes(t *testing.T) {
 		{"from both", 0, durations, append(slower, idle("b", "c", "d", "e", "f")...), "[{slow 4} {quick 1}]"},
 		{"it is short", 0, took(times(50, 5)...), append(busy("a"), idle("b")...), "[]"},
 		{"an idle node that may not", 0, durations, append(busy("a"), straggler.Node{ID: "b", Slots: 4}), "[]"},
-		{"an idle node with work of other runs", 0, durations, append(busy("a"), straggler.Node{ID: "b", Able: true, Slots: 4, Load: 1}), "[]"},
+		{"an idle node with work of other runs", 0, durations, append(busy("a"), straggler.Node{ID: "b", Able: true, Slots: 4, Load: 1}),
+			"[]"},
 	} {
-		p := straggler.Decide(straggler.Request{Pending: c.pending, Durations: c.took, Under: 2, Nodes: func() []straggler.Node { return c.nodes }})
+		p := straggler.Decide(straggler.Request{Pending: c.pending, Durations: c.took, Under: 2, Nodes: func() []straggler.Node {
+			return c.nodes
+		}})
 		if got := fmt.Sprint(p.TakeBack); got != c.want {
 			t.Errorf("%s: taken back %s, want %s", c.name, got, c.want)
 		}
@@ -163,23 +191,28 @@ func TestDecisionsKeepTheirBounds(t *testing.T) {
 		var nodes []straggler.Node
 		free := 0
 		for i := range rapid.IntRange(0, 12).Draw(t, "nodes") {
-			n := straggler.Node{ID: sheaf.NodeID(fmt.Sprint("n", i)), Able: rapid.Bool().Draw(t, "able"), Slots: rapid.IntRange(0, 4).Draw(t, "slots"),
-				Assigned: rapid.IntRange(0, 8).Draw(t, "assigned"), Failed: rapid.IntRange(0, 2).Draw(t, "failed"), Slowness: rapid.Float64Range(0, 4).Draw(t, "slowness")}
+			n := straggler.Node{ID: sheaf.NodeID(fmt.Sprint("n", i)), Able: rapid.Bool().Draw(t, "able"),
+				Slots:    rapid.IntRange(0, 4).Draw(t, "slots"),
+				Assigned: rapid.IntRange(0, 8).Draw(t, "assigned"), Failed: rapid.IntRange(0, 2).Draw(t, "failed"),
+				Slowness: rapid.Float64Range(0, 4).Draw(t, "slowness")}
 			if n.Able {
 				free += max(0, n.Slots-n.Assigned)
 			}
 			nodes = append(nodes, n)
 		}
 		s := took(rapid.SliceOfN(rapid.Uint32Range(0, 1<<20), 0, 200).Draw(t, "durations")...)
-		r := straggler.Request{Backups: true, Pending: rapid.IntRange(0, 2).Draw(t, "pending"), Durations: s, Nodes: func() []straggler.Node { return nodes },
+		r := straggler.Request{Backups: true, Pending: rapid.IntRange(0, 2).Draw(t, "pending"), Durations: s,
+			Nodes: func() []straggler.Node { return nodes },
 			Extra: time.Duration(rapid.IntRange(0, 1<<20).Draw(t, "extra")) * time.Millisecond}
 		work := s.SumMs()
 		for i := range rapid.IntRange(0, 20).Draw(t, "running") {
-			x := running(fmt.Sprint("n", rapid.IntRange(0, 12).Draw(t, "at")), i, time.Duration(rapid.IntRange(0, 1<<24).Draw(t, "age"))*time.Millisecond)
+			x := running(fmt.Sprint("n", rapid.IntRange(0, 12).Draw(t, "at")), i,
+				time.Duration(rapid.IntRange(0, 1<<24).Draw(t, "age"))*time.Millisecond)
 			if x.Doubled = rapid.IntRange(0, 9).Draw(t, "doubled") == 0; x.Doubled {
 				r.Doubles++
 				x.Second = straggler.Second{Node: sheaf.NodeID(fmt.Sprint("n", rapid.IntRange(0, 12).Draw(t, "second at"))),
-					Age: time.Duration(rapid.IntRange(0, 1<<24).Draw(t, "second age")) * time.Millisecond, Tried: rapid.IntRange(0, 3).Draw(t, "tried")}
+					Age:   time.Duration(rapid.IntRange(0, 1<<24).Draw(t, "second age")) * time.Millisecond,
+					Tried: rapid.IntRange(0, 3).Draw(t, "tried")}
 			}
 			work += float64(x.Age.Milliseconds())
 			r.Running = append(r.Running, x)
@@ -227,10 +260,14 @@ func TestETA(t *testing.T) {
 		none      bool
 	}{
 		{"nothing is known", straggler.Ahead{Durations: took(), Waiting: 5}, 0, 0, true},
-		{"a thousand of ten seconds on ten slots", straggler.Ahead{Durations: even, Waiting: 1000, Slots: 10, Ends: 9, Within: 10 * time.Second}, 900 * time.Second, 1200 * time.Second, false},
-		{"a thousand a second", straggler.Ahead{Durations: took(times(5000, 1)...), Waiting: 10_000, Ends: 10_000, Within: 10 * time.Second}, 9 * time.Second, 11 * time.Second, false},
-		{"the last one runs", straggler.Ahead{Durations: even, Running: []straggler.Running{running("a", 1, 2*time.Second)}}, time.Second, 13 * time.Second, false},
-		{"the last one hangs", straggler.Ahead{Durations: even, Running: []straggler.Running{running("a", 1, 100*time.Second)}}, 5 * time.Second, 700 * time.Second, false},
+		{"a thousand of ten seconds on ten slots", straggler.Ahead{Durations: even, Waiting: 1000, Slots: 10, Ends: 9,
+			Within: 10 * time.Second}, 900 * time.Second, 1200 * time.Second, false},
+		{"a thousand a second", straggler.Ahead{Durations: took(times(5000, 1)...), Waiting: 10_000, Ends: 10_000,
+			Within: 10 * time.Second}, 9 * time.Second, 11 * time.Second, false},
+		{"the last one runs", straggler.Ahead{Durations: even, Running: []straggler.Running{running("a", 1, 2*time.Second)}}, time.Second,
+			13 * time.Second, false},
+		{"the last one hangs", straggler.Ahead{Durations: even, Running: []straggler.Running{running("a", 1, 100*time.Second)}},
+			5 * time.Second, 700 * time.Second, false},
 	} {
 		low, high, ok := straggler.ETA(c.a)
 		if ok == c.none || low < c.low || high > c.high || low > high {

@@ -30,13 +30,15 @@ func SendManifest(store *state.Store, r *state.Run, from int, send func(*wire.Pu
 		if err != nil {
 			return err
 		}
-		k := &wire.ManifestChunk{Run: string(r.ID), SplitAttempt: m.Attempt, Sequence: uint32(i), First: m.Chunks[i].First, Count: m.Chunks[i].Count, Data: data}
+		k := &wire.ManifestChunk{Run: string(r.ID), SplitAttempt: m.Attempt, Sequence: uint32(i), First: m.Chunks[i].First,
+			Count: m.Chunks[i].Count, Data: data}
 		if err := send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Chunk{Chunk: k}}); err != nil {
 			return err
 		}
 	}
 	return send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: &wire.ManifestSeal{
-		Run: string(r.ID), SplitAttempt: m.Attempt, Chunks: uint32(len(m.Chunks)), Partitions: m.Partitions, Root: m.Root[:], Bytes: m.Bytes,
+		Run: string(r.ID), SplitAttempt: m.Attempt, Chunks: uint32(len(m.Chunks)), Partitions: m.Partitions, Root: m.Root[:],
+		Bytes:    m.Bytes,
 		Warnings: m.Warnings, ImageDigest: r.Image, Largest: m.Largest,
 	}}})
 }
@@ -60,7 +62,8 @@ func (s *session) copyManifests(ctx context.Context, home wire.RegionsClient) er
 }
 
 func (s *session) copyManifest(ctx context.Context, home wire.RegionsClient, r *state.Run) error {
-	stream, err := home.CopyManifest(ctx, &wire.CopyManifestRequest{Run: string(r.ID), Created: r.Share.Created, First: uint32(len(r.Manifest.Chunks))})
+	stream, err := home.CopyManifest(ctx,
+		&wire.CopyManifestRequest{Run: string(r.ID), Created: r.Share.Created, First: uint32(len(r.Manifest.Chunks))})
 	if err != nil {
 		return err
 	}
@@ -101,7 +104,8 @@ var errListingGone = status.Error(codes.Aborted, "the region has ended the listi
 func (l *Links) List(ctx context.Context, home string, req *wire.ListInputsRequest, send func(*wire.PutManifestRequest) error) error {
 	id := listingID(home, req)
 	of := &fsm.Share{Home: home, Cluster: req.Cluster, Epoch: req.Epoch, Created: req.Created, Lists: req.Run, First: req.FirstPartition}
-	if err := l.apply(ctx, &fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: of}}}); err != nil {
+	if err := l.apply(ctx,
+		&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: req.JobJson, Share: of}}}); err != nil {
 		if l.Store.Snapshot().Tombstone(sheaf.RunID(id)) != nil {
 			return errListingGone
 		}

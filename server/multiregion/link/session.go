@@ -72,7 +72,9 @@ func (l *Links) serve(ctx context.Context, region string) error {
 	}
 	is := state.Home{Region: region, Cluster: resp.ClusterId, Epoch: resp.Epoch}
 	if snap = l.Store.Snapshot(); !share.Accepted(snap, is) {
-		return fmt.Errorf("region %s continues from a restored snapshot, or is another cluster than before: %w; if that is intended, run `agent region accept %s` here", region, &NotAccepted{is}, region)
+		return fmt.Errorf(
+			"region %s continues from a restored snapshot, or is another cluster than before: %w; if that is intended, run `agent region accept %s` here",
+			region, &NotAccepted{is}, region)
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
@@ -232,7 +234,8 @@ func (s *session) adjust(ctx context.Context, run string) error {
 func (s *session) started(e *wire.Executions) {
 	at := &wire.Executions{Run: e.Run, Generation: e.Generation}
 	for i, first := range e.First {
-		at.First, at.Count, at.Attempt = append(at.First, first), append(at.Count, e.Count[i]), append(at.Attempt, wire.AtHome(e.Attempt[i]))
+		at.First, at.Count, at.Attempt = append(at.First, first), append(at.Count, e.Count[i]),
+			append(at.Attempt, wire.AtHome(e.Attempt[i]))
 	}
 	s.mu.Lock()
 	s.running = append(s.running, at)

@@ -32,7 +32,9 @@ func TestAbandonedListing(t *testing.T) {
 	for _, c := range []*fsm.Command{
 		{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest}}},
 		{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{
-			Run: "listing", JobJson: []byte(`{"name":"j","type":"batch","namespace":"default","split":{"glob":"/*"},"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`),
+			Run: "listing",
+			JobJson: []byte(
+				`{"name":"j","type":"batch","namespace":"default","split":{"glob":"/*"},"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`),
 			Share: &fsm.Share{Home: "us", Cluster: "c", Created: 5, Lists: "r"},
 		}}},
 	} {

@@ -57,7 +57,8 @@ func mayRead(ctx context.Context, snap *state.Snapshot, run string) error {
 		if n.Name != caller.Name {
 			continue
 		}
-		if r != nil && (r.Merge.Active && r.Merge.Node == n.Number || r.Reduce.Active && r.Reduce.Node == n.Number) || snap.MayRead(n.Number, sheaf.RunID(run)) {
+		if r != nil && (r.Merge.Active && r.Merge.Node == n.Number || r.Reduce.Active && r.Reduce.Node == n.Number) ||
+			snap.MayRead(n.Number, sheaf.RunID(run)) {
 			return nil
 		}
 	}

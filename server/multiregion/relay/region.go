@@ -134,7 +134,8 @@ func (r *Region) find(ctx context.Context, run string, partition, attempt uint32
 }
 
 // pass copies the stream of a node.
-func pass[T any](node sheaf.NodeID, to grpc.ServerStreamingServer[T], open func(wire.NodesClient) (grpc.ServerStreamingClient[T], error), connect func(sheaf.NodeID) (wire.NodesClient, error)) error {
+func pass[T any](node sheaf.NodeID, to grpc.ServerStreamingServer[T], open func(wire.NodesClient) (grpc.ServerStreamingClient[T], error),
+	connect func(sheaf.NodeID) (wire.NodesClient, error)) error {
 	conn, err := connect(node)
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())

@@ -74,7 +74,8 @@ func (b *Book) Hello(snap *state.Snapshot, boot string) *wire.Hello {
 			continue
 		}
 		queued, executing, finished := like(r), like(r), like(r)
-		for _, x := range r.Partitions.Ranges(table.Set(sheaf.PartitionPending, sheaf.PartitionAssigned, sheaf.PartitionSucceeded, sheaf.PartitionFailed), 0, 0) {
+		for _, x := range r.Partitions.Ranges(table.Set(sheaf.PartitionPending, sheaf.PartitionAssigned, sheaf.PartitionSucceeded,
+			sheaf.PartitionFailed), 0, 0) {
 			for i := x.First; i <= x.Last; i++ {
 				row := r.Row(i)
 				switch row.State {
@@ -166,7 +167,9 @@ func (b *Book) Adjust(snap *state.Snapshot, run sheaf.RunID) []*fsm.Command {
 		return nil
 	}
 	priority := uint32(want.Priority)
-	return []*fsm.Command{{Body: &fsm.Command_ChangeRun{ChangeRun: &fsm.ChangeRun{Run: string(run), Priority: &priority, Held: &want.Paused}}}}
+	return []*fsm.Command{
+		{Body: &fsm.Command_ChangeRun{ChangeRun: &fsm.ChangeRun{Run: string(run), Priority: &priority, Held: &want.Paused}}},
+	}
 }
 
 // Assign returns the commands for partitions that the home assigns.
@@ -210,7 +213,8 @@ func changes(r *state.Run, e *wire.Executions, set func(*fsm.ChangeShare, *wire.
 	for lo := 0; lo < len(e.First); lo += rangesAtOnce {
 		hi := min(lo+rangesAtOnce, len(e.First))
 		c := &fsm.ChangeShare{Run: e.Run, Created: r.Share.Created}
-		set(c, &wire.Executions{Run: e.Run, Generation: e.Generation, First: e.First[lo:hi], Count: e.Count[lo:hi], Attempt: e.Attempt[lo:hi]})
+		set(c,
+			&wire.Executions{Run: e.Run, Generation: e.Generation, First: e.First[lo:hi], Count: e.Count[lo:hi], Attempt: e.Attempt[lo:hi]})
 		all = append(all, &fsm.Command{Body: &fsm.Command_ChangeShare{ChangeShare: c}})
 	}
 	return all
@@ -260,7 +264,9 @@ func (b *Book) End(snap *state.Snapshot, end *wire.RunEnd, status sheaf.RunStatu
 func Finish(r *state.Run, status sheaf.RunStatus, remove bool) []*fsm.Command {
 	var all []*fsm.Command
 	if !r.Status.Terminal() {
-		all = append(all, &fsm.Command{Body: &fsm.Command_ChangeShare{ChangeShare: &fsm.ChangeShare{Run: string(r.ID), Created: r.Share.Created, Status: string(status)}}})
+		all = append(all,
+			&fsm.Command{Body: &fsm.Command_ChangeShare{ChangeShare: &fsm.ChangeShare{Run: string(r.ID), Created: r.Share.Created,
+				Status: string(status)}}})
 	}
 	if remove {
 		all = append(all, &fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: string(r.ID)}}})

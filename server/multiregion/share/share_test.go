@@ -71,7 +71,11 @@ func TestResultsGoInBatches(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.apply(r.book.Assign(r.snap(), all("r", partitions))...)
-	placed := r.apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n", Session: 1, First: []uint32{0}, Count: []uint32{partitions}}}}}}).Placed[0]
+	placed := r.apply(
+		&fsm.Command{
+			Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n", Session: 1,
+				First: []uint32{0}, Count: []uint32{partitions}}}}},
+		}).Placed[0]
 	if placed.Executions == nil {
 		t.Fatal(placed.Reason)
 	}
@@ -101,7 +105,10 @@ func TestResultsGoInBatches(t *testing.T) {
 // TestRefusedShare: the home learns why a region cannot run its share, and again if it assigns more.
 func TestRefusedShare(t *testing.T) {
 	r := newRegion(t)
-	r.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r", JobJson: []byte(`{"name":"j","type":"batch","namespace":"default","count":1,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`)}}})
+	r.apply(
+		&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r",
+			JobJson: []byte(
+				`{"name":"j","type":"batch","namespace":"default","count":1,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"}}`)}}})
 	if err := r.open("r", 3); sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Fatalf("another run has this ID, and the share is %v", err)
 	}

@@ -34,8 +34,10 @@ func (l *leader) list(r *state.Run) {
 	l.asked[r.ID] = l.w.now
 	other, attempt := l.w.find(n.Remote), r.Split.Attempt
 	c := &fsm.RegisterJob{
-		Run: fmt.Sprint("listing-", l.name, "-", r.ID, "-", r.Created, "-", l.snap().Epoch(), "-", attempt), JobJson: r.ListingJSON(n.Remote),
-		Share: &fsm.Share{Home: l.name, Cluster: l.snap().Cluster().ID, Epoch: l.snap().Epoch(), Created: r.Created, Lists: string(r.ID), First: r.FirstListed()},
+		Run:     fmt.Sprint("listing-", l.name, "-", r.ID, "-", r.Created, "-", l.snap().Epoch(), "-", attempt),
+		JobJson: r.ListingJSON(n.Remote),
+		Share: &fsm.Share{Home: l.name, Cluster: l.snap().Cluster().ID, Epoch: l.snap().Epoch(), Created: r.Created, Lists: string(r.ID),
+			First: r.FirstListed()},
 	}
 	if s := l.workers[n.Remote]; s != nil {
 		s.keeps[r.ID] = true
@@ -75,10 +77,13 @@ func (r *region) answer(home *leader, run, listing string, attempt uint32, refus
 	if x == nil || x.Status == sheaf.RunCancelled {
 		r.between(home.region, func() {
 			if home.alive {
-				home.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
-					Run: run, Kind: wire.Kind_KIND_SPLIT, Node: string(node), Session: home.snap().Node(node).Session, Partition: []uint32{0}, Attempt: []uint32{attempt},
-					Outcome: []byte{byte(sheaf.OutcomeLost)}, Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{0}, DurationMs: []uint32{0}, CpuMs: []uint32{0}, PeakMemoryKib: []uint32{0}, Digest: make([]byte, 32),
-				}}}}}, nil)
+				home.propose(
+					&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
+						Run: run, Kind: wire.Kind_KIND_SPLIT, Node: string(node), Session: home.snap().Node(node).Session,
+						Partition: []uint32{0}, Attempt: []uint32{attempt},
+						Outcome: []byte{byte(sheaf.OutcomeLost)}, Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{0},
+						DurationMs: []uint32{0}, CpuMs: []uint32{0}, PeakMemoryKib: []uint32{0}, Digest: make([]byte, 32),
+					}}}}}, nil)
 			}
 		})
 		return
@@ -138,7 +143,8 @@ func (n *node) split(run string, attempt uint32) {
 	var all []*fsm.Command
 	total := uint32(0)
 	for i := range uint32(1 + w.rng.IntN(3)) {
-		k := &wire.ManifestChunk{Run: run, SplitAttempt: attempt, Sequence: i, First: first + total, Count: uint32(1 + w.rng.IntN(6)), Data: fmt.Appendf(nil, "%s %d", run, w.rng.Uint64())}
+		k := &wire.ManifestChunk{Run: run, SplitAttempt: attempt, Sequence: i, First: first + total, Count: uint32(1 + w.rng.IntN(6)),
+			Data: fmt.Appendf(nil, "%s %d", run, w.rng.Uint64())}
 		total += k.Count
 		sum := sha256.Sum256(k.Data)
 		root.Write(sum[:])

@@ -51,7 +51,9 @@ func (n *node) register() {
 			return r != nil && l.snap().Valid(r, e.kind, int(e.partition), e.attempt, l.snap().Node(n.id).Number)
 		}
 		maps.DeleteFunc(n.running, func(e execution, _ bool) bool { return !valid(e) })
-		n.results = slices.DeleteFunc(n.results, func(x *wire.Results) bool { return !valid(execution{x.Run, x.Kind, x.Partition[0], x.Attempt[0]}) })
+		n.results = slices.DeleteFunc(n.results, func(x *wire.Results) bool {
+			return !valid(execution{x.Run, x.Kind, x.Partition[0], x.Attempt[0]})
+		})
 		free := &fsm.Release{Node: string(n.id), Session: n.session, Reconciled: true}
 		snap := l.snap()
 		for run := range snap.LiveRuns() {
@@ -83,7 +85,8 @@ func (r *region) loseNode() {
 	n.boot++
 	n.results = nil
 	clear(n.running)
-	r.leader.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.id), Session: n.session, Reason: "silent"}}}, nil)
+	r.leader.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.id), Session: n.session,
+		Reason: "silent"}}}, nil)
 	r.w.after(r.w.between(200, 1000), func() {
 		if r.leader != nil && !n.gone {
 			n.register()
@@ -122,7 +125,8 @@ func (n *node) end(run string, generation, partition, attempt uint32) {
 	}
 	d := n.region.w.output(r.Job.Meta["token"], int(partition))
 	n.results = append(n.results, &wire.Results{
-		Run: run, Generation: generation, Node: string(n.id), Session: n.session, Partition: []uint32{partition}, Attempt: []uint32{attempt},
+		Run: run, Generation: generation, Node: string(n.id), Session: n.session, Partition: []uint32{partition},
+		Attempt: []uint32{attempt},
 		Outcome: []byte{byte(sheaf.OutcomeSucceeded)}, Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{n.region.w.now},
 		DurationMs: []uint32{1}, CpuMs: []uint32{1}, PeakMemoryKib: []uint32{1}, Digest: d[:],
 	})
@@ -142,15 +146,16 @@ func (n *node) send() {
 		if n.region.leader != l || len(sent) == 0 {
 			return
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: sent}}}, func(r fsm.Reply) {
-			for i, a := range r.Answers {
-				if wire.Verdict(a.Verdict[0]) != wire.Verdict_VERDICT_RESEND {
-					delete(n.running, execution{a.Run, a.Kind, a.Partition[0], a.Attempt[0]})
-					n.results = slices.DeleteFunc(n.results, func(x *wire.Results) bool { return x == sent[i] })
+		l.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: sent}}},
+			func(r fsm.Reply) {
+				for i, a := range r.Answers {
+					if wire.Verdict(a.Verdict[0]) != wire.Verdict_VERDICT_RESEND {
+						delete(n.running, execution{a.Run, a.Kind, a.Partition[0], a.Attempt[0]})
+						n.results = slices.DeleteFunc(n.results, func(x *wire.Results) bool { return x == sent[i] })
+					}
 				}
-			}
-			n.region.w.after(100, n.send)
-		})
+				n.region.w.after(100, n.send)
+			})
 	})
 }
 
@@ -215,8 +220,10 @@ func (r *region) lacks(run *state.Run, i int, row table.Row) string {
 	if has == nil || has.Share == nil || has.Share.Created != run.Created {
 		return fmt.Sprintf("region %s has no share of run %s, whose partition %d it has committed", r.name, run.ID, i)
 	}
-	if mine := has.Partitions.Row(i); mine.State != sheaf.PartitionSucceeded || mine.Output != row.Output || wire.AtHome(mine.Fence) != row.Attempt {
-		return fmt.Sprintf("region %s has partition %d of run %s as %s with output %.8s, but its home has committed attempt %d with %.8s", r.name, i, run.ID, mine.State, mine.Output, row.Attempt, row.Output)
+	if mine := has.Partitions.Row(i); mine.State != sheaf.PartitionSucceeded || mine.Output != row.Output ||
+		wire.AtHome(mine.Fence) != row.Attempt {
+		return fmt.Sprintf("region %s has partition %d of run %s as %s with output %.8s, but its home has committed attempt %d with %.8s",
+			r.name, i, run.ID, mine.State, mine.Output, row.Attempt, row.Output)
 	}
 	return ""
 }

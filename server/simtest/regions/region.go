@@ -81,7 +81,8 @@ func (r *region) elect() {
 	if r.dead {
 		return
 	}
-	l := &leader{region: r, alive: true, since: r.w.now, core: dispatch.New(), workers: map[string]*session{}, homes: map[string]*session{}, away: map[string]int64{}, asked: map[sheaf.RunID]int64{}}
+	l := &leader{region: r, alive: true, since: r.w.now, core: dispatch.New(), workers: map[string]*session{}, homes: map[string]*session{},
+		away: map[string]int64{}, asked: map[sheaf.RunID]int64{}}
 	r.leader, l.outages = l, map[string]outage{}
 	for _, n := range r.snap().Regions() {
 		l.away[n.Remote] = r.w.now
@@ -158,7 +159,8 @@ func (r *region) accept(home *region) {
 		return
 	}
 	if r.leader != nil {
-		r.leader.propose(&fsm.Command{Body: &fsm.Command_AcceptRegion{AcceptRegion: &fsm.AcceptRegion{Region: is.Region, Cluster: is.Cluster, Epoch: is.Epoch}}}, nil)
+		r.leader.propose(&fsm.Command{Body: &fsm.Command_AcceptRegion{AcceptRegion: &fsm.AcceptRegion{Region: is.Region,
+			Cluster: is.Cluster, Epoch: is.Epoch}}}, nil)
 	}
 	r.w.after(500, func() { r.accept(home) })
 }
@@ -254,7 +256,8 @@ func (l *leader) place(plan *fsm.ApplyPlan, r *state.Run) {
 	need := r.Need(l.w.now)
 	if need.Merge {
 		n := l.nodes[l.w.rng.IntN(len(l.nodes))]
-		plan.Placements = append(plan.Placements, &fsm.Placement{Run: string(r.ID), Kind: wire.Kind_KIND_MERGE, Node: string(n.id), Session: n.session})
+		plan.Placements = append(plan.Placements,
+			&fsm.Placement{Run: string(r.ID), Kind: wire.Kind_KIND_MERGE, Node: string(n.id), Session: n.session})
 		return
 	}
 	if need.Split {
@@ -289,7 +292,8 @@ func (l *leader) place(plan *fsm.ApplyPlan, r *state.Run) {
 			if n == nil || r.Excludes(n) != "" || r.Elsewhere(i, n) != "" || l.snap().AssignedOn(r, n.Number) > 8 {
 				continue
 			}
-			plan.Placements = append(plan.Placements, &fsm.Placement{Run: string(r.ID), Node: string(n.ID), Session: n.Session, First: []uint32{uint32(i)}, Count: []uint32{1}})
+			plan.Placements = append(plan.Placements,
+				&fsm.Placement{Run: string(r.ID), Node: string(n.ID), Session: n.Session, First: []uint32{uint32(i)}, Count: []uint32{1}})
 		}
 	}
 }

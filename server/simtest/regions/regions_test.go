@@ -67,7 +67,8 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 		{"planted_early", "0", "counts as silent"},
 	} {
 		t.Run(c.tag, func(t *testing.T) {
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", c.tag, "-run", "^TestSeeds$", "-from", c.from, "-seeds", "300", ".").CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", c.tag, "-run", "^TestSeeds$",
+				"-from", c.from, "-seeds", "300", ".").CombinedOutput()
 			if err == nil {
 				t.Fatalf("300 seeds do not find it:\n%s", out)
 			}

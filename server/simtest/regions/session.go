@@ -45,7 +45,8 @@ func (l *leader) seek(home *region) {
 	if l.homes[home.name] != nil || !l.alive {
 		return
 	}
-	s := &session{w: l.w, worker: l, node: sheaf.RegionNode(l.name), specs: map[sheaf.RunID]uint32{}, keeps: map[sheaf.RunID]bool{}, reaped: map[sheaf.RunID]bool{}}
+	s := &session{w: l.w, worker: l, node: sheaf.RegionNode(l.name), specs: map[sheaf.RunID]uint32{}, keeps: map[sheaf.RunID]bool{},
+		reaped: map[sheaf.RunID]bool{}}
 	l.homes[home.name] = s
 	l.w.after(l.w.latency(), func() {
 		s.home = home.leader
@@ -98,7 +99,8 @@ func (l *leader) welcome(s *session, h *wire.Hello) {
 		l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: x}}, nil)
 	}
 	for _, e := range rec.Lost {
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e, Reason: "region " + s.worker.name + " no longer has them", Note: true}}}, nil)
+		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: e,
+			Reason: "region " + s.worker.name + " no longer has them", Note: true}}}, nil)
 	}
 	for i, run := range h.Kept {
 		s.keeps[sheaf.RunID(run)] = true
@@ -175,7 +177,8 @@ func (s *session) unprepared(p *wire.PrepareResult) {
 	s.up(func() {
 		delete(s.specs, sheaf.RunID(p.Run)) // it gets the job again with the next try
 		n := s.home.snap().Node(s.node)
-		s.home.propose(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{Run: p.Run, Node: string(s.node), Session: n.Session, Error: p.Error}}}, func(r fsm.Reply) {
+		s.home.propose(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{Run: p.Run,
+			Node: string(s.node), Session: n.Session, Error: p.Error}}}, func(r fsm.Reply) {
 			for _, e := range s.home.core.Ended(s.node, r.Ended) {
 				s.down(func() { s.handle(s.book.Drop(s.worker.snap(), e)) })
 			}
@@ -248,16 +251,17 @@ func (s *session) report() {
 }
 
 func (s *session) commit(x *wire.Results) {
-	s.home.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}}, func(r fsm.Reply) {
-		a := r.Answers[0]
-		s.home.core.Answered(s.node, a)
-		for _, v := range a.Verdict {
-			if v == byte(wire.Verdict_VERDICT_COMMITTED) {
-				s.w.out.Commits++
+	s.home.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}},
+		func(r fsm.Reply) {
+			a := r.Answers[0]
+			s.home.core.Answered(s.node, a)
+			for _, v := range a.Verdict {
+				if v == byte(wire.Verdict_VERDICT_COMMITTED) {
+					s.w.out.Commits++
+				}
 			}
-		}
-		s.down(func() { s.handle(s.book.Answered(s.worker.snap(), a)) })
-	})
+			s.down(func() { s.handle(s.book.Answered(s.worker.snap(), a)) })
+		})
 }
 
 // up delivers f at the home.

@@ -30,11 +30,14 @@ func (u *user) submit(id string) {
 	home := w.regions[w.rng.IntN(len(w.regions))]
 	j := sheaf.Job{
 		Name: "job", Type: sheaf.JobBatch, Namespace: sheaf.DefaultNamespace, Priority: 50, Task: sheaf.Task{Driver: "mock"},
-		Meta: map[string]string{"token": fmt.Sprint(id, " ", w.rng.Uint64())}, Outputs: []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion}},
-		Retry: sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(100 * time.Millisecond)}, Failure: sheaf.Failure{Tolerate: sheaf.Threshold{Percent: 100}},
+		Meta:        map[string]string{"token": fmt.Sprint(id, " ", w.rng.Uint64())},
+		Outputs:     []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion}},
+		Retry:       sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(100 * time.Millisecond)},
+		Failure:     sheaf.Failure{Tolerate: sheaf.Threshold{Percent: 100}},
 		Multiregion: &sheaf.Multiregion{Grace: sheaf.Duration(graceMs * time.Millisecond)},
 	}
-	j.Multiregion.Unreachable = []string{sheaf.UnreachableMove, sheaf.UnreachableMove, sheaf.UnreachableWait, sheaf.UnreachableSkip, sheaf.UnreachableFail}[w.rng.IntN(5)]
+	j.Multiregion.Unreachable = []string{sheaf.UnreachableMove, sheaf.UnreachableMove, sheaf.UnreachableWait, sheaf.UnreachableSkip,
+		sheaf.UnreachableFail}[w.rng.IntN(5)]
 	fixed := w.chance(2)
 	regions := w.regions
 	if w.chance(4) { // the home only coordinates
@@ -67,7 +70,8 @@ func (u *user) submit(id string) {
 			w.after(200, ask)
 			return
 		}
-		home.leader.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: b, Home: home.name}}}, nil)
+		home.leader.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: b,
+			Home: home.name}}}, nil)
 		w.after(700, func() {
 			switch r := home.snap().Run(sheaf.RunID(id)); {
 			case (r == nil || r.Share != nil) && !w.calm:
@@ -151,7 +155,8 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 					continue
 				}
 				if made, ok := r.w.made[row.Output]; !ok || made != (output{run.Job.Meta["token"], i}) {
-					r.w.fail("%s commits for partition %d of run %s (%s) the output of partition %d of %q", r.name, i, run.ID, run.Job.Meta["token"], made.partition, made.token)
+					r.w.fail("%s commits for partition %d of run %s (%s) the output of partition %d of %q",
+						r.name, i, run.ID, run.Job.Meta["token"], made.partition, made.token)
 				}
 				if row.Fence%(1<<16) > 1 {
 					r.w.out.Moved++
@@ -217,7 +222,8 @@ func (u *user) recover() {
 			if r.Share != nil {
 				continue
 			}
-			if c := r.Counts(); w.out.Destroyed == 0 && !clashed(r) && (r.Status != sheaf.RunSucceeded || c.Succeeded+unable(r) != c.Total) {
+			if c := r.Counts(); w.out.Destroyed == 0 && !clashed(r) &&
+				(r.Status != sheaf.RunSucceeded || c.Succeeded+unable(r) != c.Total) {
 				w.fail("after a retry run %s of region %s is %s with %+v: %s", r.ID, home.name, r.Status, c, r.Error)
 			}
 			for _, x := range r.Committed(0, 0) {

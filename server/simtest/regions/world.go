@@ -77,8 +77,9 @@ type output struct {
 // Run simulates one seed. The error is a *Violation.
 func Run(seed uint64) (out Outcome, err error) {
 	w := &world{
-		rng: rand.New(rand.NewPCG(seed, 0x4e6)), now: 1_000_000, cut: map[[2]string]bool{}, contact: map[[2]string]int64{}, made: map[table.Digest]output{},
-		out: Outcome{Seed: seed},
+		rng: rand.New(rand.NewPCG(seed, 0x4e6)), now: 1_000_000, cut: map[[2]string]bool{}, contact: map[[2]string]int64{},
+		made: map[table.Digest]output{},
+		out:  Outcome{Seed: seed},
 	}
 	defer func() {
 		if r := recover(); r != nil {
@@ -172,10 +173,12 @@ func (w *world) unfinished() string {
 		for x := range r.snap().LiveRuns() {
 			c := x.Counts()
 			if x.Share == nil {
-				return fmt.Sprintf("run %s of region %s is %s with %d pending and %d assigned, spread %+v, merge %+v", x.ID, r.name, x.Status, c.Pending, c.Assigned, x.Spread, x.Merge)
+				return fmt.Sprintf("run %s of region %s is %s with %d pending and %d assigned, spread %+v, merge %+v",
+					x.ID, r.name, x.Status, c.Pending, c.Assigned, x.Spread, x.Merge)
 			}
 			if c.Pending+c.Assigned > 0 {
-				return fmt.Sprintf("region %s still has %d pending and %d assigned partitions of run %s of region %s", r.name, c.Pending, c.Assigned, x.ID, x.Share.Home)
+				return fmt.Sprintf("region %s still has %d pending and %d assigned partitions of run %s of region %s",
+					r.name, c.Pending, c.Assigned, x.ID, x.Share.Home)
 			}
 		}
 	}

@@ -29,7 +29,8 @@ func Next(job *sheaf.Job, t time.Time) (time.Time, error) {
 	}
 	next := s.Next(t)
 	if next.IsZero() {
-		return next, sheaf.Invalid.Errorf("cron %q has no start in the next 40 years", job.Periodic.Cron).WithField("periodic.cron").WithHint("correct the day or the month")
+		return next, sheaf.Invalid.Errorf("cron %q has no start in the next 40 years", job.Periodic.Cron).WithField("periodic.cron").
+			WithHint("correct the day or the month")
 	}
 	return next, nil
 }

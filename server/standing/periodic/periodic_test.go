@@ -50,7 +50,8 @@ func (c *cluster) apply(cmd *fsm.Command) error {
 
 func (c *cluster) put(name string, p sheaf.Periodic) {
 	c.t.Helper()
-	job := sheaf.Job{Name: name, Namespace: sheaf.DefaultNamespace, Count: 1, Retry: sheaf.Retry{Attempts: 1}, Task: sheaf.Task{Driver: "mock"}, Periodic: &p}
+	job := sheaf.Job{Name: name, Namespace: sheaf.DefaultNamespace, Count: 1, Retry: sheaf.Retry{Attempts: 1},
+		Task: sheaf.Task{Driver: "mock"}, Periodic: &p}
 	next, err := Next(&job, c.now)
 	if err != nil {
 		c.t.Fatal(err)
@@ -59,7 +60,8 @@ func (c *cluster) put(name string, p sheaf.Periodic) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	if err := c.apply(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{Namespace: job.Namespace, Name: name, JobJson: b, NextMs: next.UnixMilli()}}}); err != nil {
+	if err := c.apply(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{Namespace: job.Namespace, Name: name,
+		JobJson: b, NextMs: next.UnixMilli()}}}); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -14,7 +14,8 @@ func TestScheduledTime(t *testing.T) {
 	at := time.Date(2026, 12, 1, 2, 30, 0, 0, time.UTC)
 	job := &sheaf.Job{Periodic: &sheaf.Periodic{Cron: "@daily"}, Task: sheaf.Task{Env: map[string]string{"A": "b"}}}
 	run, err := RunOf(job, at)
-	if err != nil || run.Periodic != nil || run.Task.Env[sheaf.ScheduledAtVariable] != "2026-12-01T02:30:00Z" || run.Task.Env["A"] != "b" || len(job.Task.Env) != 1 {
+	if err != nil || run.Periodic != nil || run.Task.Env[sheaf.ScheduledAtVariable] != "2026-12-01T02:30:00Z" || run.Task.Env["A"] != "b" ||
+		len(job.Task.Env) != 1 {
 		t.Errorf("the run's job is %+v, %v, and the standing job's variables are %v", run, err, job.Task.Env)
 	}
 	job.Reuse = true
@@ -61,7 +62,8 @@ func TestPreviousStart(t *testing.T) {
 
 // TestLocalDate: a start at 2:30 in Berlin is for its date there, also where that is another date in UTC.
 func TestLocalDate(t *testing.T) {
-	job := &sheaf.Job{Templated: true, Meta: map[string]string{"day": "${schedule.date} ${schedule.previous_date}"}, Periodic: &sheaf.Periodic{Cron: "30 0 * * *", TimeZone: "Europe/Berlin"}}
+	job := &sheaf.Job{Templated: true, Meta: map[string]string{"day": "${schedule.date} ${schedule.previous_date}"},
+		Periodic: &sheaf.Periodic{Cron: "30 0 * * *", TimeZone: "Europe/Berlin"}}
 	run, err := RunOf(job, time.Date(2026, 12, 21, 23, 30, 0, 0, time.UTC))
 	if err != nil || run.Meta["day"] != "2026-12-22 2026-12-21" {
 		t.Errorf("the run is for %q, %v", run.Meta["day"], err)

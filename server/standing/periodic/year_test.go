@@ -27,7 +27,9 @@ var yearly = []struct {
 	shows      func(clock time.Time) bool // whether a clock shows a selected time
 }{
 	{"monthly", "@monthly", false, true, func(c time.Time) bool { return c.Day() == 1 && c.Hour() == 0 && c.Minute() == 0 }},
-	{"sundays", "30 2 * * sun", false, true, func(c time.Time) bool { return c.Weekday() == time.Sunday && c.Hour() == 2 && c.Minute() == 30 }},
+	{"sundays", "30 2 * * sun", false, true, func(c time.Time) bool {
+		return c.Weekday() == time.Sunday && c.Hour() == 2 && c.Minute() == 30
+	}},
 	{"saturdays", "0,45 0 * * 6", false, true, func(c time.Time) bool {
 		return c.Weekday() == time.Saturday && c.Hour() == 0 && (c.Minute() == 0 || c.Minute() == 45)
 	}},
