@@ -2,7 +2,6 @@ package jobspec
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -34,23 +33,11 @@ func (c *checker) inputs(inputs []sheaf.Input) {
 	c.variables("inputs", "input", names)
 }
 
-// variableName returns the name of the variable with which a task finds a path: upper case, with _ for all characters
-// except letters and digits.
-func variableName(prefix, name string) string {
-	b := []byte(prefix + strings.ToUpper(name))
-	for i, x := range b {
-		if (x < 'A' || x > 'Z') && (x < '0' || x > '9') {
-			b[i] = '_'
-		}
-	}
-	return string(b)
-}
-
 // variables checks that no two names lead to the same variable of the task.
 func (c *checker) variables(path, what string, names []string) {
 	seen := map[string]string{}
 	for i, n := range names {
-		v := variableName("SHEAF_"+strings.ToUpper(what)+"_", n)
+		v := sheaf.VariableName("SHEAF_" + what + "_" + n)
 		if other, ok := seen[v]; ok && other != n {
 			c.bad(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("%ss %s and %s use the same variable %s",
 				what, quoted(other), quoted(n), v), "", "give one of them another name")

@@ -29,7 +29,7 @@ func NamedMounts(job *sheaf.Job) []NamedMount {
 		add := func(prefix, name, path string) {
 			if path != "" && path != "/" && path != sheaf.WorkingDir &&
 				slices.ContainsFunc(text, func(s string) bool { return namesPath(s, path) }) {
-				found = append(found, NamedMount{j.Task.Name, j.Task.Driver, path, variableName(prefix, name)})
+				found = append(found, NamedMount{j.Task.Name, j.Task.Driver, path, prefix + sheaf.VariableName(name)})
 			}
 		}
 		for _, in := range j.Inputs {

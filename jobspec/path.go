@@ -207,28 +207,16 @@ func (d *decoder) resolveConfig(field string, task *sheaf.Task) {
 		}
 		// Use the literal path, because a URL escapes braces. A path with a reference that differs between partitions
 		// has no literal form.
-		escape := func(s string) string { return s }
-		word, references := "sheafreference", []string{} // stand for values that a start fills in
-		for strings.Contains(s, word) {
-			word += "x"
-		}
-		literal, err := sheaf.Expand(s, func(name string) (string, bool) {
-			stand := fmt.Sprintf("%s%dz", word, len(references)/2)
-			references = append(references, stand, "${"+name+"}")
-			return stand, sheaf.IsStartReference(name)
-		})
-		if err == nil {
-			s, escape = literal, func(s string) string { return strings.NewReplacer(references...).Replace(sheaf.EscapeTemplate(s)) }
-		}
+		s, restore := sheaf.ShieldTemplate(s)
 		if archive, p, ok := sheaf.CutArchive(s); ok {
 			if scheme(p) == "" && d.absolute(field+"."+a.Name, &p) {
-				task.Config[a.Name] = escape(archive + p)
+				task.Config[a.Name] = restore(archive + p)
 			}
 			continue
 		}
 		if a.URL && !isImage(a, s) {
 			d.resolveURL(field+"."+a.Name, &s)
-			task.Config[a.Name] = escape(s)
+			task.Config[a.Name] = restore(s)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (c *checker) secrets(field string, t *sheaf.Task) {
 			c.secretEnv(at+".env", s, t.Env, vars)
 		default:
 			c.secretFile(at+".file", s, files)
-			v := variableName("SHEAF_SECRET_", s.Name)
+			v := "SHEAF_SECRET_" + sheaf.VariableName(s.Name)
 			if other, ok := shown[v]; ok {
 				c.bad(at+".name", fmt.Sprintf("the files of secrets %s and %s use the same variable %s", quoted(other), quoted(s.Name), v),
 					"", "give one of them another name, or make it a variable")

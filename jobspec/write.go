@@ -178,35 +178,13 @@ func mapKey(s string) string {
 // quoteTemplate returns a string in the form of [sheaf.Expand] as HCL. It keeps the references; everything else is
 // literal.
 func quoteTemplate(s string) string {
-	var b, text strings.Builder
-	flush := func() {
-		q := quote(text.String())
-		b.WriteString(q[1 : len(q)-1])
-		text.Reset()
-	}
-	b.WriteByte('"')
+	var b strings.Builder
 	for {
-		i := strings.Index(s, "${")
-		if i < 0 {
-			text.WriteString(s)
-			break
+		literal, name, rest, found := sheaf.CutReference(s)
+		if !found {
+			return `"` + b.String() + escape(literal+rest) + `"`
 		}
-		if i > 0 && s[i-1] == '$' {
-			text.WriteString(s[:i-1] + "${")
-			s = s[i+2:]
-			continue
-		}
-		name, rest, closed := strings.Cut(s[i+2:], "}")
-		if !closed {
-			text.WriteString(s)
-			break
-		}
-		text.WriteString(s[:i])
-		flush()
-		b.WriteString("${" + writtenReference(name) + "}")
+		b.WriteString(escape(literal) + "${" + writtenReference(name) + "}")
 		s = rest
 	}
-	flush()
-	b.WriteByte('"')
-	return b.String()
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 )
 
@@ -240,14 +239,4 @@ func SharedVariables(columns []string) map[string][]string {
 	}
 	maps.DeleteFunc(shared, func(_ string, names []string) bool { return len(names) == 1 })
 	return shared
-}
-
-// VariableName converts a name for use in a variable: upper case, with '_' for everything but letters and digits.
-func VariableName(name string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsLetter(r) || unicode.IsDigit(r) {
-			return unicode.ToUpper(r)
-		}
-		return '_'
-	}, name)
 }

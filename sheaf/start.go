@@ -19,16 +19,6 @@ const (
 // ScheduledAtVariable is the variable that tells a task the time for which its run was started.
 const ScheduledAtVariable = "SHEAF_SCHEDULED_AT"
 
-// ParameterVariable returns the variable that tells a task the value of a parameter.
-func ParameterVariable(name string) string {
-	return "SHEAF_PARAM_" + strings.Map(func(r rune) rune {
-		if r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
-			return r
-		}
-		return '_'
-	}, strings.ToUpper(name))
-}
-
 // StartTime is the time of a start, in the time zone of the job.
 type StartTime struct {
 	At       time.Time
@@ -304,7 +294,7 @@ func (f *filler) lookup(path, name string) string {
 
 // change is a [textChange].
 func (f *filler) change(path string, kind textKind, s string) string {
-	if startReference(s) < 0 || f.err != nil {
+	if indexStartReference(s) < 0 || f.err != nil {
 		return s
 	}
 	if kind == taskText {
@@ -366,36 +356,28 @@ func literal(kind textKind, value string) string {
 	return b.String()
 }
 
-// template fills in a text of a task. Its other references stay, for the time when the task runs.
+// template fills in a string of a task. It keeps the other references, which are expanded when the task runs.
 func (f *filler) template(path, s string) string {
-	var out, text strings.Builder // text is literal, and not escaped yet: "$" and "{" of adjacent parts have a meaning together
+	var out, pending strings.Builder // pending is escaped as a whole, because a "$" and a "{" of adjacent parts would form a "${"
 	for {
-		i := strings.Index(s, "${")
-		if i < 0 {
-			text.WriteString(s)
-			break
-		}
-		if i > 0 && s[i-1] == '$' {
-			text.WriteString(s[:i-1] + "${")
-			s = s[i+2:]
-			continue
-		}
-		name, rest, closed := strings.Cut(s[i+2:], "}")
-		if !closed {
-			f.fail(path, fmt.Sprintf("reference %q is not closed", s[i:]), "close it with }, or write $${ for a plain ${")
+		literal, name, rest, found := CutReference(s)
+		pending.WriteString(literal)
+		switch {
+		case !found && rest != "":
+			err := unclosedReference(rest)
+			f.fail(path, err.Msg, err.Hint)
 			return s
+		case !found:
+			return out.String() + EscapeTemplate(pending.String())
+		case IsStartReference(name):
+			pending.WriteString(f.lookup(path, name))
+		default:
+			if strings.HasSuffix(pending.String(), "$") {
+				f.fail(path, fmt.Sprintf("a value ends in $ directly before ${%s}", name), "put something between them")
+			}
+			out.WriteString(EscapeTemplate(pending.String()) + "${" + name + "}")
+			pending.Reset()
 		}
-		text.WriteString(s[:i])
 		s = rest
-		if IsStartReference(name) {
-			text.WriteString(f.lookup(path, name))
-			continue
-		}
-		if strings.HasSuffix(text.String(), "$") {
-			f.fail(path, fmt.Sprintf("a value ends in $ directly before ${%s}", name), "put something between them")
-		}
-		out.WriteString(EscapeTemplate(text.String()) + "${" + name + "}")
-		text.Reset()
 	}
-	return out.String() + EscapeTemplate(text.String())
 }

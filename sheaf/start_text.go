@@ -29,34 +29,8 @@ func EscapeStart(s string) string {
 	return s
 }
 
-// CutStartReference returns the plain text before the first reference to a value of a start, its name, and the rest. The
-// name is "" if there is none.
-func CutStartReference(s string) (text, name, rest string) {
-	var b strings.Builder
-	for {
-		i := startReference(s)
-		if i < 0 {
-			b.WriteString(s)
-			return b.String(), "", ""
-		}
-		inner, after, closed := strings.Cut(s[i+2:], "}")
-		switch {
-		case i > 0 && s[i-1] == '$':
-			b.WriteString(s[:i-1])
-			b.WriteString("${")
-			s = s[i+2:]
-		case !closed:
-			b.WriteString(s)
-			return b.String(), "", ""
-		default:
-			b.WriteString(s[:i])
-			return b.String(), inner, after
-		}
-	}
-}
-
-// startReference returns the index of the first "${param." or "${schedule.", or -1.
-func startReference(s string) int {
+// indexStartReference returns the index of the first "${param." or "${schedule.", or -1.
+func indexStartReference(s string) int {
 	first := -1
 	for _, root := range startRoots {
 		if i := strings.Index(s, "${"+root); i >= 0 && (first < 0 || i < first) {
@@ -64,30 +38,6 @@ func startReference(s string) int {
 		}
 	}
 	return first
-}
-
-// ShieldReferences replaces the references to values of a start by words without special characters. restore puts them
-// back, after the text has been changed into a URL.
-func ShieldReferences(s string) (shielded string, restore func(string) string) {
-	word := "sheafreference"
-	for strings.Contains(s, word) {
-		word += "x"
-	}
-	var b strings.Builder
-	var back []string
-	for {
-		text, name, rest := CutStartReference(s)
-		b.WriteString(text)
-		if name == "" {
-			break
-		}
-		stand := fmt.Sprintf("%s%dz", word, len(back)/2)
-		b.WriteString(stand)
-		back = append(back, stand, "${"+name+"}")
-		s = rest
-	}
-	r := strings.NewReplacer(back...)
-	return b.String(), func(s string) string { return r.Replace(EscapeStart(s)) }
 }
 
 // textKind says what surrounds a value that a start fills in.
@@ -200,7 +150,7 @@ type StartReference struct{ Path, Name string }
 func (j *Job) StartReferences() []StartReference {
 	var found []StartReference
 	j.mapTexts(func(path string, kind textKind, s string) string {
-		if startReference(s) < 0 {
+		if indexStartReference(s) < 0 {
 			return s
 		}
 		if kind == taskText {
@@ -222,7 +172,7 @@ func (j *Job) SettleTemplates() {
 	isTemplate := func(f JobFile) bool { return f.Template }
 	refers := slices.ContainsFunc(j.Task.Files, isTemplate) || j.Reduce != nil && slices.ContainsFunc(j.Reduce.Task.Files, isTemplate)
 	j.mapTexts(func(_ string, kind textKind, s string) string {
-		refers = refers || startReference(s) >= 0 && (kind != taskText || len(startReferencesIn(s)) > 0)
+		refers = refers || indexStartReference(s) >= 0 && (kind != taskText || len(startReferencesIn(s)) > 0)
 		return s
 	})
 	if refers && !j.Templated {

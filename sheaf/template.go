@@ -88,28 +88,19 @@ func Expand(s string, lookup func(name string) (string, bool)) (string, error) {
 	}
 	var b strings.Builder
 	for {
-		i := strings.Index(s, "${")
-		if i < 0 {
-			b.WriteString(s)
+		literal, name, rest, found := CutReference(s)
+		b.WriteString(literal)
+		if !found && rest != "" {
+			return "", unclosedReference(rest)
+		} else if !found {
 			return b.String(), nil
 		}
-		if i > 0 && s[i-1] == '$' {
-			b.WriteString(s[:i-1])
-			b.WriteString("${")
-			s = s[i+2:]
-			continue
-		}
-		b.WriteString(s[:i])
-		name, rest, ok := strings.Cut(s[i+2:], "}")
-		if !ok {
-			return "", Invalid.Errorf("reference %q is not closed", s[i:]).WithHint("close it with }, or write $${ for a plain ${")
-		}
-		v, ok := lookup(name)
+		value, ok := lookup(name)
 		if !ok {
 			return "", Invalid.Errorf("unknown reference ${%s}", name).
 				WithHint("known: " + strings.Join(References, ", ") + ", node.attr.…; write $${ for a plain ${")
 		}
-		b.WriteString(v)
+		b.WriteString(value)
 		s = rest
 	}
 }
