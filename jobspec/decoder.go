@@ -180,7 +180,7 @@ func (d *decoder) marked(path string, e hclsyntax.Expression) (v cty.Value, ok b
 	return v, true
 }
 
-// evaluate reads HCL that [measure] has accepted.
+// evaluate reads HCL that [measure] has accepted. The job is valid only if there are no diagnostics.
 func evaluate(src Source, opts Options) (*sheaf.Job, Warnings, Diagnostics) {
 	d := &decoder{
 		file: src.Name, dir: src.Dir, home: src.Home, schemas: opts.Drivers,
@@ -209,8 +209,5 @@ func evaluate(src Source, opts Options) (*sheaf.Job, Warnings, Diagnostics) {
 	d.warnSpellings(src)
 	d.warnNumerals()
 	d.warnSchedule(job)
-	if len(d.diags) > 0 {
-		return nil, nil, d.diags.cut()
-	}
-	return job, d.warnings, nil
+	return job, d.warnings, d.diags.cut()
 }

@@ -83,7 +83,10 @@ func Eval(src Source, opts Options) (*sheaf.Job, Warnings, error) {
 		return nil, nil, ds
 	}
 	job, warnings, ds := evaluate(src, opts)
-	return job, warnings, errorOf(job, ds)
+	if err := errorOf(job, ds); err != nil {
+		return nil, nil, err
+	}
+	return job, warnings, nil
 }
 
 // ParseJSON parses the JSON form of a job strictly, sets the defaults and checks the job. The error has the type

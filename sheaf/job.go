@@ -4,6 +4,8 @@ import "time"
 
 // Job is a complete job: its creator, normally package jobspec, has filled in the defaults. The API uses its JSON
 // form.
+//
+// A new field, at any depth, needs a row in jobspec/fields_table_test.go.
 type Job struct {
 	Name        string            `json:"name"`
 	Type        string            `json:"type"` // JobBatch or JobOps

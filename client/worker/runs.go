@@ -2,8 +2,6 @@ package worker
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -87,27 +85,13 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 	d := dataOf(r)
 	d.spec, d.job, d.specSaved = spec, job, false
 	d.engine = w.engines[job.Task.Driver]
-	d.share = shareOf(job)
+	d.share = sandbox.PoolKey(job)
 	d.task, d.taskErr = sandbox.Compile(id, job, int(spec.GetPartitions()), w.cfg.Place)
 	if d.engine == nil {
 		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
 	}
 	again := d.digest != "" && spec.GetImageDigest() != "" && spec.GetImageDigest() != d.digest
 	return w.core.AddRun(specOf(spec, job), again), nil
-}
-
-// shareOf returns a value that is equal for the runs of one task: same namespace, job name and task
-// definition.
-func shareOf(job *sheaf.Job) string {
-	if job.Isolation != sheaf.IsolationRun {
-		return ""
-	}
-	text, err := json.Marshal([]any{job.Namespace, job.Name, job.Task})
-	if err != nil {
-		panic("a task that was read from JSON cannot be written: " + err.Error())
-	}
-	sum := sha256.Sum256(text)
-	return hex.EncodeToString(sum[:])
 }
 
 // specOf returns the core's spec of a run.

@@ -37,8 +37,7 @@ type given struct {
 // poolKey identifies the kind of a container. Executions with the same key may use the same container.
 func poolKey(start *driverpb.Start, names names, held []held) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %q %q %q %d %d %d", names.key(), start.GetShare(), start.GetHandle(), start.GetNetwork(), start.GetCpuMhz(),
-		start.GetMemoryBytes(), start.GetPids())
+	b.WriteString(names.key() + " " + start.PoolKey())
 	for _, h := range held {
 		if !inScratch(h.target) {
 			fmt.Fprintf(&b, " %q %t", h.target, h.file)

@@ -1,0 +1,241 @@
+package jobspec
+
+import (
+	"time"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// decision says how each feature that walks over a job treats one field. TestEveryFieldHasADecision checks it against the code.
+type decision struct {
+	level     int // that a job with the field needs
+	reuse     reuseRule
+	templates bool // a start fills in ${param.…} and ${schedule.…}
+	poolKey   bool // a kept sandbox is reused only for the same value
+	regions   regionRule
+	print     bool // Write prints the field, and the parser reads it back
+}
+
+const (
+	filledIn, verbatim      = true, false
+	inPoolKey, notInPoolKey = true, false
+	printed, notPrinted     = true, false
+)
+
+// reuseRule says why outputs are not reused after a change of the field, or why they may be.
+type reuseRule string
+
+const (
+	inTaskKey reuseRule = "part of the task key"
+	inShards  reuseRule = "determines the shards, whose fingerprints and stamps are compared"
+	viaTask   reuseRule = "reaches the task's config, env or files when the run starts"
+	inScope   reuseRule = "only runs with the same value are compared"
+	afterRun  reuseRule = "applies after the partitions, in every run"
+	placement reuseRule = "determines where, when or how often a partition runs, not its output"
+)
+
+// observable returns the part of the rule that the task key shows. All other rules are reasons for leaving the key unchanged.
+func (r reuseRule) observable() reuseRule {
+	if r == inTaskKey {
+		return r
+	}
+	return ""
+}
+
+// regionRule says what becomes of the field in the regions that run shares of the job.
+type regionRule string
+
+const (
+	copied   regionRule = "copied"    // the share has the same value
+	homeOnly regionRule = "home only" // the home applies it, and a share must not
+	filtered regionRule = "filtered"  // the value decides whether a share gets the block; see TestShareFilters
+)
+
+// fieldDecisions has a row for every field of sheaf.Job and driverpb.Start, at any depth.
+var fieldDecisions = map[string]decision{
+	"Name":        {level.First, inScope, verbatim, inPoolKey, copied, printed},
+	"Type":        {level.First, inScope, verbatim, notInPoolKey, copied, printed},
+	"Region":      {level.First, inScope, verbatim, notInPoolKey, copied, printed},
+	"Namespace":   {level.First, inScope, verbatim, inPoolKey, copied, printed},
+	"Datacenters": {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Priority":    {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Count":       {level.First, inShards, verbatim, notInPoolKey, homeOnly, printed}, // the home assigns the number
+	"Timeout":     {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Reuse":       {level.First, inScope, verbatim, notInPoolKey, homeOnly, printed},
+	"Isolation":   {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Backups":     {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Meta":        {level.First, afterRun, filledIn, notInPoolKey, copied, printed},
+	"Compat":      {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"After":       {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Templated":   {level.Starts, viaTask, verbatim, notInPoolKey, copied, notPrinted}, // derived by the parser
+	"ScheduledAt": {level.First, viaTask, verbatim, notInPoolKey, copied, notPrinted},  // set by a start
+	"Keep":        {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+
+	"Inputs.Name":   {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Source": {level.First, inShards, filledIn, notInPoolKey, copied, printed},
+	"Inputs.Mount":  {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Inputs.Region": {level.Regions, placement, verbatim, notInPoolKey, filtered, printed},
+
+	"Split.BasePath":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Glob":               {level.First, inShards, filledIn, notInPoolKey, copied, printed},
+	"Split.Match":              {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.BatchSize":          {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.MaxBytes":           {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Partitions":         {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Stable":             {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.GroupBy":            {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.GroupRest":          {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.AllowEmpty":         {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Combine.Kind":       {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Combine.Of":         {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Combine.Over.Input": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Combine.Over.Glob":  {level.First, inShards, filledIn, notInPoolKey, copied, printed},
+	"Split.Combine.Over.Match": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Combine.Over.Key":   {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Combine.Over.Outer": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Each":               {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Rows.File":          {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Rows.Columns":       {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Rows.Values":        {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Rows.Count":         {level.Items, inShards, verbatim, notInPoolKey, copied, notPrinted}, // derived from the rows
+	"Split.Rows.Digest":        {level.Items, inShards, verbatim, notInPoolKey, copied, notPrinted}, // derived from the rows
+	"Split.Rows.Packed":        {level.Items, inShards, verbatim, notInPoolKey, copied, notPrinted}, // printed as Values
+	"Split.Sweep.Name":         {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Sweep.Values":       {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Records":            {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Header":             {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Separator":          {level.Recovery, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.Quotes":             {level.Recovery, inShards, verbatim, notInPoolKey, copied, printed},
+
+	"Parallelism.Constant":    {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Parallelism.Coefficient": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+
+	"Task.Name":                     {level.First, afterRun, verbatim, inPoolKey, copied, printed},
+	"Task.Driver":                   {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Config":                   {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Env":                      {level.First, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Secrets.Name":             {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Secrets.Env":              {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Secrets.File":             {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Path":               {level.Items, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Data":               {level.Items, inTaskKey, filledIn, inPoolKey, copied, printed},
+	"Task.Files.Executable":         {level.Items, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Template":           {level.Items, viaTask, verbatim, inPoolKey, copied, printed},
+	"Task.Timeout":                  {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.KillSignal":               {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.KillTimeout":              {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Network":                  {level.First, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.CPU":            {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Cores":          {level.Items, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Memory":         {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Disk":           {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Pids":           {level.First, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Name":   {level.Items, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Count":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Memory": {level.Items, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Model":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Devices.Mixed":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
+
+	"Outputs.Name":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Path":       {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Merge":      {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.OnConflict": {level.First, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Outputs.Header":     {level.Items, afterRun, verbatim, notInPoolKey, copied, printed},
+
+	"Retry.Attempts":  {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Retry.Delay":     {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Retry.Backoff":   {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Retry.MaxDelay":  {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Retry.OtherNode": {level.First, placement, verbatim, notInPoolKey, copied, printed},
+
+	"Failure.Tolerate.Count":    {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Failure.Tolerate.Percent":  {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Failure.StopAfter.Count":   {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Failure.StopAfter.Percent": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Failure.OnExit.Codes":      {level.First, inTaskKey, verbatim, notInPoolKey, copied, printed},
+	"Failure.OnExit.Action":     {level.First, inTaskKey, verbatim, notInPoolKey, filtered, printed},
+	"Failure.KeepOutput":        {level.Items, afterRun, verbatim, notInPoolKey, copied, printed},
+
+	"Constraints.Attribute":           {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Constraints.Operator":            {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Constraints.Value":               {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Affinities.Constraint.Attribute": {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Affinities.Constraint.Operator":  {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Affinities.Constraint.Value":     {level.First, placement, verbatim, notInPoolKey, copied, printed},
+	"Affinities.Weight":               {level.First, placement, verbatim, notInPoolKey, copied, printed},
+
+	"Publish.To":  {level.First, afterRun, filledIn, notInPoolKey, homeOnly, printed},
+	"Reduce.Name": {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+
+	"Multiregion.Regions.Name":  {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Multiregion.Regions.Count": {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Multiregion.Unreachable":   {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Multiregion.Grace":         {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
+
+	"Periodic.Cron":            {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Periodic.TimeZone":        {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Periodic.ProhibitOverlap": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Periodic.Overlap":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Periodic.CatchUp":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Trigger.OnChange":         {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Trigger.Poll":             {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Trigger.Settle":           {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"Trigger.When":             {level.Recovery, placement, verbatim, notInPoolKey, homeOnly, printed},
+
+	"Parameters.Name":        {level.Starts, viaTask, verbatim, notInPoolKey, copied, printed},
+	"Parameters.Default":     {level.Starts, viaTask, verbatim, notInPoolKey, copied, printed}, // filled into Value
+	"Parameters.Description": {level.Starts, afterRun, verbatim, notInPoolKey, copied, printed},
+	"Parameters.Value":       {level.Starts, viaTask, verbatim, notInPoolKey, copied, notPrinted},  // printed as the default
+	"Parameters.SetBy":       {level.Starts, afterRun, verbatim, notInPoolKey, copied, notPrinted}, // set by a start
+
+	"Notify.URLSecret": {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Notify.KeySecret": {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Notify.On":        {level.Starts, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+
+	// What a driver gets for an execution. Only the pool key applies.
+	"Start.Execution":         {poolKey: notInPoolKey},
+	"Start.Handle":            {poolKey: inPoolKey},
+	"Start.ConfigJson":        {poolKey: notInPoolKey}, // applied per execution; the image is part of Handle
+	"Start.Env":               {poolKey: notInPoolKey}, // applied per execution
+	"Start.ExactEnv":          {poolKey: notInPoolKey},
+	"Start.Mounts.Source":     {poolKey: notInPoolKey}, // mounted per execution
+	"Start.Mounts.Target":     {poolKey: notInPoolKey}, // containerd adds the mount points to its key
+	"Start.Mounts.ReadOnly":   {poolKey: notInPoolKey},
+	"Start.Mounts.Secret":     {poolKey: notInPoolKey},
+	"Start.WorkDir":           {poolKey: notInPoolKey},
+	"Start.CpuMhz":            {poolKey: inPoolKey},
+	"Start.MemoryBytes":       {poolKey: inPoolKey},
+	"Start.Pids":              {poolKey: inPoolKey},
+	"Start.Network":           {poolKey: inPoolKey},
+	"Start.Share":             {poolKey: inPoolKey},
+	"Start.Devices.Names":     {poolKey: notInPoolKey}, // the client clears Share, so the sandbox is not kept
+	"Start.Devices.EditsJson": {poolKey: notInPoolKey},
+	"Start.Devices.Env":       {poolKey: notInPoolKey},
+}
+
+// fieldSamples has values for the fields where an arbitrary string or number has no meaning.
+var fieldSamples = map[string]any{
+	"ScheduledAt":        new(time.Unix(7, 0)),
+	"Split.Combine.Kind": "union",
+	"Split.Combine.Of":   []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "other"}}},
+	"Split.Rows.Packed":  [][]byte{[]byte(`["sample"]`)},
+}
+
+// fieldSetups has the other settings that a field, or all fields of a block, need to take effect.
+var fieldSetups = map[string]func(*sheaf.Job){
+	"Inputs.Region":   func(j *sheaf.Job) { j.Multiregion = &sheaf.Multiregion{} },
+	"Task.Files.Data": func(j *sheaf.Job) { j.Task.Files = []sheaf.JobFile{{Template: true}} },
+	"Reduce.Task.Files.Data": func(j *sheaf.Job) {
+		j.Reduce = &sheaf.Reduce{Task: sheaf.Task{Files: []sheaf.JobFile{{Template: true}}}}
+	},
+	"Failure.OnExit": func(j *sheaf.Job) { // only this action affects outputs and reaches other regions
+		j.Failure.OnExit = []sheaf.ExitPolicy{{Codes: []int{1}, Action: sheaf.ActionIgnore}}
+	},
+	"Split.Combine": func(j *sheaf.Job) {
+		j.Split = &sheaf.Split{Combine: &sheaf.Combine{Kind: "cross", Of: []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "in"}}}}}
+	},
+	"Split.Rows": func(j *sheaf.Job) {
+		j.Split = &sheaf.Split{Rows: &sheaf.Rows{Columns: []string{"column"}, Values: [][]string{{"value"}}}}
+	},
+}
