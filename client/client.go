@@ -35,7 +35,7 @@ import (
 	"github.com/sheaf-run/agent/client/worker"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/rmtree"
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/drivers/oomscore"
@@ -249,7 +249,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	peers := newPeers(c.cfg)
 	defer peers.close()
 	chain := &results.Reader{Node: c.id, Peer: peers.node, Stores: st.Run}
-	hosts := &throttle.Hosts{}
+	hosts := &httpio.Throttle{}
 	sources, kept, err := c.sources(chain, hosts)
 	if err != nil {
 		return err

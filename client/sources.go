@@ -10,16 +10,16 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/archive"
 	"github.com/sheaf-run/agent/data/source/car"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/ipfs"
 	"github.com/sheaf-run/agent/data/source/s3"
-	"github.com/sheaf-run/agent/data/source/throttle"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // sources configures the sources that jobs may read on this node. Data from other machines goes through the
 // cache. results opens the results of other runs. hosts records hosts that ask for fewer requests.
-func (c *Client) sources(results *results.Reader, hosts *throttle.Hosts) (source.Config, *cache.Cache, error) {
+func (c *Client) sources(results *results.Reader, hosts *httpio.Throttle) (source.Config, *cache.Cache, error) {
 	var s source.Config
 	for _, r := range c.cfg.FileRoots {
 		s.Files = append(s.Files, source.Root{Path: r.Path, Shared: r.Shared})
@@ -49,7 +49,7 @@ func (c *Client) sources(results *results.Reader, hosts *throttle.Hosts) (source
 }
 
 // buckets returns the configured buckets. They record in hosts the services that ask for fewer requests.
-func (c *Client) buckets(hosts *throttle.Hosts) []s3.Bucket {
+func (c *Client) buckets(hosts *httpio.Throttle) []s3.Bucket {
 	all := slices.Clone(c.cfg.Buckets)
 	for i := range all {
 		all[i].Throttle = hosts
@@ -58,7 +58,7 @@ func (c *Client) buckets(hosts *throttle.Hosts) []s3.Bucket {
 }
 
 // places configures where this node may publish results.
-func (c *Client) places(hosts *throttle.Hosts) publish.Config {
+func (c *Client) places(hosts *httpio.Throttle) publish.Config {
 	p := publish.Config{Buckets: c.buckets(hosts)}
 	for _, r := range c.cfg.FileRoots {
 		if r.Writable {

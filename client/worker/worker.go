@@ -25,7 +25,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/plugin"
@@ -76,7 +76,7 @@ type Config struct {
 	// Held returns the cached bytes by origin. It may be nil.
 	Held func() map[string]int64
 	// Paused lists the hosts that asked this node to come back later. It may be nil.
-	Paused func() []throttle.Pause
+	Paused func() []httpio.Pause
 	// Peer connects to the service of another node.
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// PeerAt connects to the service of the node at an address.

@@ -21,7 +21,7 @@ import (
 	"github.com/containerd/log"
 	"github.com/sirupsen/logrus"
 
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -60,14 +60,14 @@ type registries struct {
 	hostsDir     string        // "" for the default
 	dockerConfig string        // file with the node's credentials; "" for none
 	wait         time.Duration // pullWait
-	pauses       throttle.Hosts
+	pauses       httpio.Throttle
 }
 
 // route is the way to one registry for one pull.
 type route struct {
 	hosts  []docker.RegistryHost // the mirrors, and last the registry
 	keys   *keychain
-	pauses *throttle.Hosts
+	pauses *httpio.Throttle
 	down   atomic.Pointer[outage] // of a host other than a mirror
 }
 
@@ -180,20 +180,20 @@ func (t *transport) send(req *http.Request) (*http.Response, error) {
 	limited := func() error {
 		return &outage{host: host, cause: "it limits requests", until: pauses.Until(account)}
 	}
-	var turn *throttle.Turn
+	var permit *httpio.Permit
 	if !pauses.Until(account).After(time.Now()) {
 		waiting, stop := context.WithTimeout(ctx, headerTimeout) // a concurrent request may start a long pause
-		turn, _ = pauses.Enter(waiting, account)
+		permit, _ = pauses.Acquire(waiting, account)
 		stop()
 	}
-	if turn == nil {
+	if permit == nil {
 		if req.Body != nil {
 			_ = req.Body.Close() // as a RoundTripper must
 		}
 		return nil, cmp.Or(ctx.Err(), limited())
 	}
 	resp, err := t.base.RoundTrip(req)
-	paused := turn.Leave(resp)
+	paused := permit.Release(resp)
 	if _, ours := errors.AsType[*sheaf.Error](err); ours || err != nil && ctx.Err() != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/archive"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -35,7 +36,7 @@ func (s *site) download(ctx context.Context, r resource, v version) (*download, 
 	c := &download{url: r.url, want: r.digest, sums: [2]hash.Hash{sha256.New(), sha256.New()}}
 	var body io.ReadCloser
 	if v.size >= 0 {
-		body = &file{web: s.web, ctx: ctx, url: r.url, version: v.of(r), entry: sheaf.Entry{Path: r.name, Size: v.size}}
+		body = s.web.newFile(ctx, r.url, v.of(r), sheaf.Entry{Path: r.name, Size: v.size})
 	} else {
 		var err error
 		if body, err = s.web.all(ctx, r.url, v.of(r)); err != nil {
@@ -108,7 +109,7 @@ func (s *site) pack(ctx context.Context, v version, name []string,
 			}
 			return files, err
 		}
-		if v.size >= 0 || breaks == maxBreaks || sheaf.ClassOf(err) != sheaf.Unavailable || ctx.Err() != nil {
+		if v.size >= 0 || breaks == httpio.MaxResumes || sheaf.ClassOf(err) != sheaf.Unavailable || ctx.Err() != nil {
 			return nil, err
 		}
 	}

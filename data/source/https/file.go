@@ -12,11 +12,9 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// maxBreaks is how many times in a row a transfer may break without progress before it fails.
-const maxBreaks = 5
 
 // known requests the version of a file or archive. The resource needs a digest if a change or a truncated transfer
 // would go unnoticed.
@@ -74,7 +72,7 @@ func (s *site) open(ctx context.Context, r resource, path, identity string) (sou
 	}
 	var f source.File
 	if v.whole() {
-		direct := &file{web: s.web, ctx: ctx, url: r.url, version: v, entry: entryOf(r, v, path)}
+		direct := s.web.newFile(ctx, r.url, v, entryOf(r, v, path))
 		if r.digest != "" {
 			direct.hash = sha256.New()
 		}
@@ -104,15 +102,20 @@ func (s *site) openFetched(ctx context.Context, r resource, v version, path stri
 
 // file is an open file. It resumes broken transfers.
 type file struct {
+	*httpio.Reader
 	web     *web
 	ctx     context.Context // of Open, since Read has none
 	url     *url.URL
 	version version
 	entry   sheaf.Entry
-	at      int64
-	body    io.ReadCloser
 	hash    hash.Hash // of the bytes read so far, from the beginning; nil without a digest
 	sure    bool      // the whole file was read and has the right digest
+}
+
+func (w *web) newFile(ctx context.Context, u *url.URL, v version, e sheaf.Entry) *file {
+	f := &file{web: w, ctx: ctx, url: u, version: v, entry: e}
+	f.Reader = httpio.NewReader(ctx, f, e.Size)
+	return f
 }
 
 // Entry returns the entry as it was when the file was opened.
@@ -124,42 +127,41 @@ func (f *file) Ranges() bool { return f.version.ranges }
 // Host returns nil: the file is remote.
 func (*file) Host() *os.File { return nil }
 
-// Read reads the next bytes. It resumes a broken transfer where it stopped.
+// Read reads the next bytes, and verifies the digest at the end.
 func (f *file) Read(p []byte) (int, error) {
-	for breaks := 0; ; breaks++ {
-		if err := f.ctx.Err(); err != nil { // much data may be buffered already
-			return 0, err
-		}
-		if f.at >= f.entry.Size {
-			f.drop()
-			return 0, f.ended()
-		}
-		if f.body == nil {
-			var err error
-			var met version
-			if f.body, met, err = f.web.from(f.ctx, f.url, f.read(), f.at, f.entry.Size); err != nil {
-				return 0, fmt.Errorf("read %q: %w", f.entry.Path, err)
-			}
-			if f.version.listed {
-				f.version = met
-			}
-		}
-		n, err := f.body.Read(p[:min(int64(len(p)), f.entry.Size-f.at)])
-		f.at += int64(n)
-		if f.hash != nil {
-			f.hash.Write(p[:n])
-		}
-		switch {
-		case n > 0 || err == nil:
-			if err != nil {
-				f.drop()
-			}
-			return n, nil
-		case breaks == maxBreaks || f.ctx.Err() != nil:
-			return 0, f.broken(f.at, err)
-		}
-		f.drop()
+	n, err := f.Reader.Read(p)
+	if f.hash == nil {
+		return n, err
 	}
+	f.hash.Write(p[:n])
+	if errors.Is(err, io.EOF) {
+		if sum := sumOf(f.hash); sum != f.entry.Tag {
+			return n, otherDigest(f.url, sum, f.entry.Tag)
+		}
+		f.sure = true
+	}
+	return n, err
+}
+
+// GetRange implements [httpio.Remote].
+func (f *file) GetRange(from, to int64, sequential bool) (io.ReadCloser, error) {
+	want := f.version
+	if sequential {
+		want = f.read()
+	}
+	body, got, err := f.web.from(f.ctx, f.url, want, from, to)
+	if err != nil {
+		return nil, fmt.Errorf("read %q: %w", f.entry.Path, err)
+	}
+	if sequential && f.version.listed {
+		f.version = got
+	}
+	return body, nil
+}
+
+// WrapError implements [httpio.Remote].
+func (f *file) WrapError(offset int64, err error) error {
+	return fmt.Errorf("at byte %d: %w", offset, classed(f.url, err))
 }
 
 // read returns the version that responses must match during a sequential read.
@@ -168,62 +170,6 @@ func (f *file) read() version {
 		return f.version.of(resource{digest: f.entry.Tag})
 	}
 	return f.version
-}
-
-// ended compares the digest at the end of a sequential read.
-func (f *file) ended() error {
-	if f.hash == nil {
-		return io.EOF
-	}
-	if sum := sumOf(f.hash); sum != f.entry.Tag {
-		return otherDigest(f.url, sum, f.entry.Tag)
-	}
-	f.sure = true
-	return io.EOF
-}
-
-func (f *file) broken(at int64, err error) error {
-	if errors.Is(err, io.EOF) {
-		err = io.ErrUnexpectedEOF
-	}
-	return fmt.Errorf("at byte %d: %w", at, classed(f.url, err))
-}
-
-func (f *file) drop() {
-	if f.body != nil {
-		_ = f.body.Close() // it broke or is no longer needed
-		f.body = nil
-	}
-}
-
-// ReadAt reads a range with a separate request.
-func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	end := min(off+int64(len(p)), f.entry.Size)
-	if off < 0 || off >= end {
-		if len(p) == 0 && off >= 0 {
-			return 0, nil
-		}
-		return 0, io.EOF
-	}
-	n := 0
-	for breaks := 0; int64(n) < end-off; breaks++ {
-		body, _, err := f.web.from(f.ctx, f.url, f.version, off+int64(n), end)
-		if err != nil {
-			return n, fmt.Errorf("read %q: %w", f.entry.Path, err)
-		}
-		m, err := io.ReadFull(body, p[n:end-off])
-		_ = body.Close()
-		if n += m; m > 0 {
-			breaks = 0
-		}
-		if int64(n) < end-off && (breaks == maxBreaks || f.ctx.Err() != nil) {
-			return n, f.broken(off+int64(n), err)
-		}
-	}
-	if n < len(p) {
-		return n, io.EOF
-	}
-	return n, nil
 }
 
 // Check asks the server whether the file is unchanged, unless the digest has already proved it.
@@ -238,12 +184,6 @@ func (f *file) Check() error {
 	if err != nil || !f.read().same(now) {
 		return fmt.Errorf("%q: %w", f.entry.Path, replaced(f.url, f.version.tag(), now.tag()))
 	}
-	return nil
-}
-
-// Close ends the transfer.
-func (f *file) Close() error {
-	f.drop()
 	return nil
 }
 

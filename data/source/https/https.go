@@ -19,7 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/archive"
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -44,7 +44,7 @@ type Options struct {
 	Keep   Keeper
 	Limits archive.Limits
 	// Throttle is shared with the node's other sources; nil creates a new one.
-	Throttle *throttle.Hosts
+	Throttle *httpio.Throttle
 }
 
 // Opener opens https:// URLs. The fragment is not sent to the server; it sets options, joined by "&":

@@ -23,16 +23,15 @@ func (s *site) listed(ctx context.Context, r resource, path, identity string) (b
 		return nil, 0, false
 	}
 	v := version{validator: identity[:at], size: size, listed: true}
-	return &listedFile{file{web: s.web, ctx: ctx, url: r.url, version: v,
-		entry: sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: size, Tag: identity}}}, size, true
+	return listedFile{s.web.newFile(ctx, r.url, v, sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: size, Tag: identity})}, size, true
 }
 
 // listedFile is a file that is read once, from the beginning to the end.
-type listedFile struct{ file }
+type listedFile struct{ *file }
 
 // Read reads the next bytes. At the end it asks the server whether the file is unchanged, unless all responses had a
 // strong ETag: other validators may stay the same while a file is being replaced.
-func (f *listedFile) Read(p []byte) (int, error) {
+func (f listedFile) Read(p []byte) (int, error) {
 	n, err := f.file.Read(p)
 	if errors.Is(err, io.EOF) && f.version.etag == "" && f.entry.Size > 0 {
 		if err := f.Check(); err != nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/data/source/span"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -128,7 +128,7 @@ func (w *web) from(ctx context.Context, u *url.URL, v version, from, to int64) (
 	if v.listed {
 		v.listed, v.etag, v.encoding = false, now.etag, now.encoding
 	}
-	body, err := span.Cut(resp.Body, resp.Header, resp.ContentLength, from, to, v.size)
+	body, err := httpio.ExtractRange(resp.Body, resp.Header, resp.ContentLength, from, to, v.size)
 	if err != nil {
 		return nil, v, fmt.Errorf("read %s: %w", plain(u), err)
 	}

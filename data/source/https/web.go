@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -42,7 +42,7 @@ const (
 type web struct {
 	hosts    []*host
 	resolve  resolve
-	throttle *throttle.Hosts
+	throttle *httpio.Throttle
 }
 
 // host is a configuration block with its connections.
@@ -51,8 +51,8 @@ type host struct {
 	transport *http.Transport
 }
 
-func newWeb(hosts []Host, shared *throttle.Hosts) (*web, error) {
-	w := &web{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(shared, &throttle.Hosts{})}
+func newWeb(hosts []Host, shared *httpio.Throttle) (*web, error) {
+	w := &web{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(shared, &httpio.Throttle{})}
 	for _, h := range hosts {
 		if _, err := path.Match(h.Pattern, "x"); err != nil || h.Pattern == "" {
 			return nil, sheaf.Invalid.New("the pattern of hosts is malformed").WithField(fmt.Sprintf("client.https %q", h.Pattern)).
@@ -191,11 +191,11 @@ func (w *web) once(ctx context.Context, u *url.URL, header http.Header) (*http.R
 // send sends one request when its host allows it. later reports whether the host asked for the request to be
 // repeated.
 func (w *web) send(ctx context.Context, h *host, u *url.URL, header http.Header) (resp *http.Response, later bool, err error) {
-	turn, err := w.throttle.Enter(ctx, u.Host)
+	permit, err := w.throttle.Acquire(ctx, u.Host)
 	if err != nil {
 		return nil, false, err
 	}
-	defer func() { later = turn.Leave(resp) }()
+	defer func() { later = permit.Release(resp) }()
 	ctx, cancel := context.WithCancelCause(ctx)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {

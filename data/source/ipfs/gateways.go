@@ -15,7 +15,7 @@ import (
 
 	"github.com/ipfs/go-cid"
 
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/data/source/unixfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -35,7 +35,7 @@ const (
 // gateways fetches blocks from the configured gateways.
 type gateways struct {
 	client *http.Client
-	hosts  *throttle.Hosts
+	hosts  *httpio.Throttle
 	urls   []*url.URL
 	good   atomic.Uint32 // the gateway that answered last
 }
@@ -74,7 +74,7 @@ func toSubdomain(next *http.Request, via []*http.Request) error {
 	return nil
 }
 
-// Get tries the gateways in turn, starting with the one that answered last.
+// Get tries the gateways in permit, starting with the one that answered last.
 func (g *gateways) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
 	for round, pause := 1, firstPause; ; round, pause = round+1, 2*pause {
 		var errs []error
@@ -138,11 +138,11 @@ func (g *gateways) ask(ctx context.Context, u *url.URL, c cid.Cid) ([]byte, erro
 	ask.Path += "/ipfs/" + c.String()
 	ask.RawQuery = "format=raw"
 	for {
-		turn, err := g.hosts.Enter(ctx, u.Host)
+		permit, err := g.hosts.Acquire(ctx, u.Host)
 		if err != nil {
 			return nil, err
 		}
-		block, later, err := g.send(ctx, turn, &ask)
+		block, later, err := g.send(ctx, permit, &ask)
 		switch {
 		case later:
 		case err != nil:
@@ -154,21 +154,21 @@ func (g *gateways) ask(ctx context.Context, u *url.URL, c cid.Cid) ([]byte, erro
 }
 
 // send uses the turn for one request. It reports whether the gateway wants to be asked again later.
-func (g *gateways) send(ctx context.Context, turn *throttle.Turn, u *url.URL) (block []byte, later bool, err error) {
+func (g *gateways) send(ctx context.Context, permit *httpio.Permit, u *url.URL) (block []byte, later bool, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
-		turn.Leave(nil)
+		permit.Release(nil)
 		return nil, false, err
 	}
 	req.Header.Set("Accept", "application/vnd.ipld.raw")
 	req.Header.Set("User-Agent", "sheaf")
 	resp, err := g.client.Do(req)
 	if err != nil {
-		turn.Leave(nil)
+		permit.Release(nil)
 		return nil, false, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	if turn.Leave(resp) {
+	if permit.Release(resp) {
 		return nil, true, nil
 	}
 	switch s := resp.StatusCode; {

@@ -11,15 +11,15 @@ import (
 	"github.com/ipfs/go-cid"
 
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/data/source/unixfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Opener opens ipfs://CID and ipfs://CID/path through gateways, which are tried in turn. hosts, which may be nil,
 // tracks gateways that ask for fewer requests.
-func Opener(gatewayURLs []string, hosts *throttle.Hosts) (source.Opener, error) {
-	g := &gateways{client: newClient(), hosts: cmp.Or(hosts, &throttle.Hosts{})}
+func Opener(gatewayURLs []string, hosts *httpio.Throttle) (source.Opener, error) {
+	g := &gateways{client: newClient(), hosts: cmp.Or(hosts, &httpio.Throttle{})}
 	for _, text := range gatewayURLs {
 		u, err := url.Parse(text)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" ||

@@ -21,8 +21,8 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/car"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/data/source/sourcetest"
-	"github.com/sheaf-run/agent/data/source/throttle"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -260,7 +260,7 @@ func TestRetryAfter(t *testing.T) {
 		return true
 	})
 	good, _ := serve(t, map[string]string{"a": "1"}, nil)
-	hosts := &throttle.Hosts{}
+	hosts := &httpio.Throttle{}
 	opener, err := Opener([]string{hour, good}, hosts)
 	if err != nil {
 		t.Fatal(err)
@@ -269,11 +269,11 @@ func TestRetryAfter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	turn, err := hosts.Enter(t.Context(), u.Host) // another source of this node was refused
+	permit, err := hosts.Acquire(t.Context(), u.Host) // another source of this node was refused
 	if err != nil {
 		t.Fatal(err)
 	}
-	turn.Leave(&http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"3600"}}})
+	permit.Release(&http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"3600"}}})
 	s, err := opener("ipfs://" + root.String())
 	if err != nil {
 		t.Fatal(err)

@@ -11,12 +11,9 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/data/source/span"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// maxBreaks is how many times in a row a transfer may break without progress before it fails.
-const maxBreaks = 5
 
 // Open opens an object in the version with the given identity. It transfers nothing before the first read.
 func (s *bucketSource) Open(ctx context.Context, rel, identity string) (source.File, error) {
@@ -27,17 +24,16 @@ func (s *bucketSource) Open(ctx context.Context, rel, identity string) (source.F
 	if identity == "" && e.Kind != sheaf.EntryFile {
 		return nil, sheaf.Invalid.Errorf("open %q: it is a directory, not a file", rel).WithField("source")
 	}
-	o := &object{s: s, ctx: ctx, key: s.prefix + rel, entry: e, version: s.version}
+	key := s.prefix + rel
 	if identity == "" || identity == e.Tag {
-		return o, nil
+		return s.newObject(ctx, key, s.version, e), nil
 	}
-	was, version, verr := s.listed(ctx, rel, o.key, identity)
+	was, version, verr := s.listed(ctx, rel, key, identity)
 	switch {
 	case verr != nil:
 		return nil, verr
 	case version != "":
-		o.entry, o.version = was, version
-		return o, nil
+		return s.newObject(ctx, key, version, was), nil
 	case err != nil:
 		return nil, err
 	case e.Kind != sheaf.EntryFile:
@@ -48,15 +44,20 @@ func (s *bucketSource) Open(ctx context.Context, rel, identity string) (source.F
 
 // object is an open object. It resumes broken transfers.
 type object struct {
+	*httpio.Reader
 	s     *bucketSource
 	ctx   context.Context // of Open, since Read has none
 	key   string
 	entry sheaf.Entry
-	at    int64
-	body  io.ReadCloser
 
 	mu      sync.Mutex
 	version string // the version to read; "" is the current one while it is unchanged. Guarded by mu
+}
+
+func (s *bucketSource) newObject(ctx context.Context, key, version string, e sheaf.Entry) *object {
+	o := &object{s: s, ctx: ctx, key: key, entry: e, version: version}
+	o.Reader = httpio.NewReader(ctx, o, e.Size)
+	return o
 }
 
 // Entry returns the entry as it was when the object was opened.
@@ -65,9 +66,9 @@ func (o *object) Entry() sheaf.Entry { return o.entry }
 // Host returns nil: the object is remote.
 func (*object) Host() *os.File { return nil }
 
-// from requests the bytes from..to-1 of the opened object. If the object was replaced or deleted, from switches to
+// GetRange implements [httpio.Remote]. If the object was replaced or deleted, it switches to
 // its old version, if the bucket has one.
-func (o *object) from(from, to int64) (io.ReadCloser, error) {
+func (o *object) GetRange(from, to int64, _ bool) (io.ReadCloser, error) {
 	o.mu.Lock()
 	version := o.version
 	o.mu.Unlock()
@@ -114,78 +115,16 @@ func (o *object) get(version string, from, to int64) (io.ReadCloser, error) {
 		_ = body.Close()
 		return nil, replaced(fmt.Sprintf("%q was replaced while it was read", o.entry.Path))
 	}
-	body, err = span.Cut(body, header, info.Size, from, to, o.entry.Size)
+	body, err = httpio.ExtractRange(body, header, info.Size, from, to, o.entry.Size)
 	if err != nil {
 		return nil, fmt.Errorf("read %q: %w", o.entry.Path, err)
 	}
 	return body, nil
 }
 
-// Read reads the next bytes. It resumes a broken transfer where it stopped.
-func (o *object) Read(p []byte) (int, error) {
-	for breaks := 0; ; breaks++ {
-		if o.at >= o.entry.Size {
-			return 0, io.EOF
-		}
-		if o.body == nil {
-			var err error
-			if o.body, err = o.from(o.at, o.entry.Size); err != nil {
-				return 0, err
-			}
-		}
-		n, err := o.body.Read(p)
-		o.at += int64(n)
-		switch {
-		case n > 0 || err == nil:
-			if err != nil {
-				o.drop()
-			}
-			return n, nil
-		case breaks == maxBreaks || o.ctx.Err() != nil:
-			if errors.Is(err, io.EOF) {
-				err = io.ErrUnexpectedEOF
-			}
-			return 0, o.s.failed(fmt.Sprintf("read %q at byte %d", o.entry.Path, o.at), mayRead, err)
-		}
-		o.drop()
-	}
-}
-
-func (o *object) drop() {
-	if o.body != nil {
-		_ = o.body.Close() // it broke or is no longer needed
-		o.body = nil
-	}
-}
-
-// ReadAt reads a range with a separate request.
-func (o *object) ReadAt(p []byte, off int64) (int, error) {
-	end := min(off+int64(len(p)), o.entry.Size)
-	if off < 0 || off >= end {
-		if len(p) == 0 && off >= 0 {
-			return 0, nil
-		}
-		return 0, io.EOF
-	}
-	n := 0
-	for breaks := 0; int64(n) < end-off; breaks++ {
-		body, err := o.from(off+int64(n), end)
-		if err != nil {
-			return n, err
-		}
-		m, err := io.ReadFull(body, p[n:end-off])
-		_ = body.Close()
-		if n += m; m > 0 {
-			breaks = 0
-		}
-		if int64(n) < end-off && (breaks == maxBreaks || o.ctx.Err() != nil) {
-			return n, o.s.failed(fmt.Sprintf("read %q at byte %d", o.entry.Path, off+int64(n)), mayRead, err)
-		}
-	}
-	if n < len(p) {
-		return n, io.EOF
-	}
-	return n, nil
+// WrapError implements [httpio.Remote].
+func (o *object) WrapError(offset int64, err error) error {
+	return o.s.failed(fmt.Sprintf("read %q at byte %d", o.entry.Path, offset), mayRead, err)
 }
 
 // Check asks the service whether the object is unchanged. Object versions never change.
@@ -204,10 +143,4 @@ func (o *object) Check() error {
 		return err
 	}
 	return replaced(fmt.Sprintf("%q was replaced while it was read", o.entry.Path))
-}
-
-// Close ends the transfer.
-func (o *object) Close() error {
-	o.drop()
-	return nil
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/sheaf-run/agent/data/source"
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -40,7 +40,7 @@ type Bucket struct {
 
 	Credentials *credentials.Credentials // for signing, unless Anonymous
 	Transport   http.RoundTripper        // nil uses the library's default
-	Throttle    *throttle.Hosts          // tracks services that ask for fewer requests; nil retries without it
+	Throttle    *httpio.Throttle         // tracks services that ask for fewer requests; nil retries without it
 	Writable    bool                     // runs may publish results there
 }
 

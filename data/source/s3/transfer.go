@@ -21,8 +21,5 @@ func (s *bucketSource) Transfer(ctx context.Context, rel, identity string) (body
 	if err != nil || size < 0 {
 		return nil, 0, false
 	}
-	return &object{
-		s: s, ctx: ctx, key: key, version: s.version,
-		entry: sheaf.Entry{Path: rel, Kind: sheaf.EntryFile, Size: size, Tag: identity},
-	}, size, true
+	return s.newObject(ctx, key, s.version, sheaf.Entry{Path: rel, Kind: sheaf.EntryFile, Size: size, Tag: identity}), size, true
 }

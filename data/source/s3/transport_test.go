@@ -12,7 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/sheaf-run/agent/data/source/throttle"
+	"github.com/sheaf-run/agent/data/source/httpio"
 )
 
 // quota answers a limited number of requests and asks the others to come back after a pause. It uses the clock of
@@ -56,7 +56,7 @@ func TestRetryAfter(t *testing.T) {
 			service := &quota{most: 10, pause: pause}
 			src, err := Opener([]Bucket{{
 				Pattern: "*", Endpoint: "http://s3.example.org", Region: "us-east-1", Credentials: credentials.NewStaticV4("k", "s", ""),
-				Transport: service, Throttle: &throttle.Hosts{},
+				Transport: service, Throttle: &httpio.Throttle{},
 			}})("s3://data/")
 			if err != nil {
 				t.Fatal(err)

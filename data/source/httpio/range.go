@@ -1,6 +1,4 @@
-// Package span extracts a requested range of bytes from an HTTP response. Servers may ignore a range request, so the
-// response may contain more than the range, or the whole file.
-package span
+package httpio
 
 import (
 	"fmt"
@@ -17,9 +15,10 @@ type span struct {
 	left int64 // bytes left to read
 }
 
-// Cut returns the bytes from..to-1 of a file of size bytes, from the response to a request for them. length is the
-// response's length, or -1 if unknown. If the response lacks these bytes, Cut closes the body and returns an error.
-func Cut(body io.ReadCloser, header http.Header, length, from, to, size int64) (io.ReadCloser, error) {
+// ExtractRange returns the bytes from..to-1 of a file of size bytes, from the response to a request for them. Servers may
+// ignore a range request, so the response may contain more than the range, or the whole file. length is the
+// response's length, or -1 if unknown. If the response lacks these bytes, ExtractRange closes the body and returns an error.
+func ExtractRange(body io.ReadCloser, header http.Header, length, from, to, size int64) (io.ReadCloser, error) {
 	first, last := int64(0), size-1
 	switch given := header.Get("Content-Range"); {
 	case given != "":

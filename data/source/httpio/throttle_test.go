@@ -1,4 +1,4 @@
-package throttle
+package httpio
 
 import (
 	"context"
@@ -68,9 +68,9 @@ func (s *service) RoundTrip(*http.Request) (*http.Response, error) {
 func seconds(left time.Duration) string { return strconv.Itoa(int(math.Ceil(left.Seconds()))) }
 
 // get sends a request until the host does not refuse it.
-func get(ctx context.Context, hosts *Hosts, s http.RoundTripper) (*http.Response, error) {
+func get(ctx context.Context, hosts *Throttle, s http.RoundTripper) (*http.Response, error) {
 	for {
-		turn, err := hosts.Enter(ctx, "data.example.org")
+		permit, err := hosts.Acquire(ctx, "data.example.org")
 		if err != nil {
 			return nil, err
 		}
@@ -78,7 +78,7 @@ func get(ctx context.Context, hosts *Hosts, s http.RoundTripper) (*http.Response
 		if err != nil {
 			return nil, err
 		}
-		if !turn.Leave(resp) {
+		if !permit.Release(resp) {
 			return resp, nil
 		}
 	}
@@ -95,7 +95,7 @@ func TestQuota(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, hosts, begin := &service{most: 20, window: 10 * time.Second, says: says}, &Hosts{}, time.Now()
+				s, hosts, begin := &service{most: 20, window: 10 * time.Second, says: says}, &Throttle{}, time.Now()
 				var all sync.WaitGroup
 				for range 60 {
 					all.Go(func() {
@@ -119,23 +119,23 @@ func TestQuota(t *testing.T) {
 // TestOneGoesFirst checks that after a pause a busy host sees one request, not all that wait.
 func TestOneGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hosts := &Hosts{}
-		turn, _ := hosts.Enter(t.Context(), "h")
-		if !turn.Leave(answer(http.StatusServiceUnavailable, "30")) {
+		hosts := &Throttle{}
+		permit, _ := hosts.Acquire(t.Context(), "h")
+		if !permit.Release(answer(http.StatusServiceUnavailable, "30")) {
 			t.Fatal("a pause is not waited for")
 		}
 		if p := hosts.Paused(); len(p) != 1 || p[0].Host != "h" || time.Until(p[0].Until) != 30*time.Second ||
 			p[0].Why != "503 Service Unavailable" {
 			t.Errorf("paused: %+v", p)
 		}
-		turns := make(chan *Turn, 10)
+		turns := make(chan *Permit, 10)
 		for range 10 {
 			go func() {
-				turn, err := hosts.Enter(t.Context(), "h")
+				permit, err := hosts.Acquire(t.Context(), "h")
 				if err != nil {
 					t.Error(err)
 				}
-				turns <- turn
+				turns <- permit
 			}()
 		}
 		time.Sleep(30*time.Second - 1)
@@ -150,16 +150,16 @@ func TestOneGoesFirst(t *testing.T) {
 				t.Fatalf("round %d: %d went at once, want %d", i, len(turns), want)
 			}
 			for range want {
-				(<-turns).Leave(answer(http.StatusOK, ""))
+				(<-turns).Release(answer(http.StatusOK, ""))
 			}
 		}
-		if other, err := hosts.Enter(t.Context(), "other"); err != nil || other == nil {
+		if other, err := hosts.Acquire(t.Context(), "other"); err != nil || other == nil {
 			t.Errorf("another host: %v", err)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
 		for range 3 {
-			(<-turns).Leave(nil)
+			(<-turns).Release(nil)
 		}
 		if p := hosts.Paused(); len(p) != 0 {
 			t.Errorf("still paused: %+v", p)
@@ -184,7 +184,7 @@ func TestGivesUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				begin := time.Now()
-				resp, err := get(t.Context(), &Hosts{}, always{c.answer})
+				resp, err := get(t.Context(), &Throttle{}, always{c.answer})
 				if took := time.Since(begin); err != nil || resp != c.answer || took > c.within || took < c.within/2 {
 					t.Errorf("%v, %v after %v", resp, err, took)
 				}
@@ -201,7 +201,7 @@ func TestCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := get(ctx, &Hosts{}, always{answer(http.StatusTooManyRequests, "3600")}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := get(ctx, &Throttle{}, always{answer(http.StatusTooManyRequests, "3600")}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -210,7 +210,7 @@ func TestCancel(t *testing.T) {
 // TestTransport checks that a library gets the refusal only after the pause, so that it signs the next request then.
 func TestTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hosts := &Hosts{}
+		hosts := &Throttle{}
 		s := &service{most: 1, window: 10 * time.Second, says: seconds}
 		client := &http.Client{Transport: hosts.Transport(s)}
 		for i, want := range []int{200, 429, 200} {

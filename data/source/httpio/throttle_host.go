@@ -1,8 +1,8 @@
-package throttle
+package httpio
 
 import "time"
 
-// host is a host that has asked for fewer requests. Its methods take the current time and require the lock of Hosts.
+// host is a host that has asked for fewer requests. Its methods take the current time and require the lock of Throttle.
 type host struct {
 	until   time.Time     // send no request before
 	why     string        // status of the last refusal

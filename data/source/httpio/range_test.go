@@ -1,4 +1,4 @@
-package span
+package httpio
 
 import (
 	"io"
@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestCut checks responses that contain the requested range, the whole file, or another range.
-func TestCut(t *testing.T) {
+// TestExtractRange checks responses that contain the requested range, the whole file, or another range.
+func TestExtractRange(t *testing.T) {
 	const file = "0123456789"
 	for _, c := range []struct {
 		body, header string
@@ -33,7 +33,7 @@ func TestCut(t *testing.T) {
 		if c.header != "" {
 			header.Set("Content-Range", c.header)
 		}
-		r, err := Cut(io.NopCloser(strings.NewReader(c.body)), header, c.length, 3, 6, int64(len(file)))
+		r, err := ExtractRange(io.NopCloser(strings.NewReader(c.body)), header, c.length, 3, 6, int64(len(file)))
 		if c.want == "" {
 			if sheaf.ClassOf(err) != sheaf.Unavailable {
 				t.Errorf("%+v: %v", c, err)

@@ -1,13 +1,4 @@
-// Package throttle slows down requests to hosts that ask for it.
-//
-// A host asks with 429 (Too Many Requests), or with 503 and Retry-After. From then on every request of this node to
-// that host waits for the requested pause. After the pause one request goes first, and each response allows one more
-// concurrent request, so a host that is still busy sees one request and not a crowd. For other hosts the only cost is
-// a map lookup.
-//
-// All sources of a node share one [Hosts]. A source with its own retries calls [Hosts.Enter] before each request and
-// [Turn.Leave] with the response; a library that retries by itself gets a [Hosts.Transport].
-package throttle
+package httpio
 
 import (
 	"cmp"
@@ -36,9 +27,15 @@ const (
 	forgetAfter = time.Hour
 )
 
-// Hosts tracks the hosts that have asked for fewer requests. The zero value is ready to use; its methods may be
-// called concurrently.
-type Hosts struct {
+// Throttle delays the requests to hosts that limit their rate. The zero value is ready to use, also concurrently.
+//
+// A host signals its limit with 429 (Too Many Requests), or with 503 and Retry-After. Every request to that host then waits
+// for the pause. After it one request goes first, and each response allows one more concurrent request (slow start), so a
+// host that is still busy sees no thundering herd. For other hosts the only cost is a map lookup.
+//
+// All sources of a node share one Throttle. A source with its own retries calls [Throttle.Acquire] before each request and
+// [Permit.Release] with the response; a library that retries by itself gets a [Throttle.Transport].
+type Throttle struct {
 	mu    sync.Mutex
 	hosts map[string]*host // by name and port
 }
@@ -50,16 +47,16 @@ type Pause struct {
 	Why   string // status of the refusal
 }
 
-// Turn is the permission to send one request.
-type Turn struct {
-	hosts *Hosts
+// Permit is the permission to send one request.
+type Permit struct {
+	hosts *Throttle
 	name  string
 	host  *host // nil if the host has not asked for a pause
 	began time.Time
 }
 
-// Enter waits until a request to the host is allowed. The caller ends the turn with Leave.
-func (h *Hosts) Enter(ctx context.Context, name string) (*Turn, error) {
+// Acquire waits until a request to the host is allowed. The caller ends the turn with Release.
+func (h *Throttle) Acquire(ctx context.Context, name string) (*Permit, error) {
 	for {
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -69,7 +66,7 @@ func (h *Hosts) Enter(ctx context.Context, name string) (*Turn, error) {
 		x := h.hosts[name]
 		if x == nil || x.enter(now) {
 			h.mu.Unlock()
-			return &Turn{hosts: h, name: name, host: x, began: now}, nil
+			return &Permit{hosts: h, name: name, host: x, began: now}, nil
 		}
 		wait, changed := x.until.Sub(now), x.changed
 		h.mu.Unlock()
@@ -86,9 +83,9 @@ func (h *Hosts) Enter(ctx context.Context, name string) (*Turn, error) {
 	}
 }
 
-// Leave ends the turn with the host's response, or nil if there was none. It reports whether the host asked for a
-// pause. In that case the caller calls Enter again, which waits for the pause, and does not count this try.
-func (t *Turn) Leave(resp *http.Response) (again bool) {
+// Release ends the turn with the host's response, or nil if there was none. It reports whether the host asked for a
+// pause. In that case the caller calls Acquire again, which waits for the pause, and does not count this try.
+func (t *Permit) Release(resp *http.Response) (again bool) {
 	h, now := t.hosts, time.Now()
 	pause, refused := asked(resp, now)
 	h.mu.Lock()
@@ -116,7 +113,7 @@ func (t *Turn) Leave(resp *http.Response) (again bool) {
 }
 
 // Until returns the end of the host's pause. A zero or past time means that the host accepts requests now.
-func (h *Hosts) Until(name string) time.Time {
+func (h *Throttle) Until(name string) time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if x := h.hosts[name]; x != nil {
@@ -125,8 +122,8 @@ func (h *Hosts) Until(name string) time.Time {
 	return time.Time{}
 }
 
-// pauseOver waits until the host's pause is over, without taking a turn.
-func (h *Hosts) pauseOver(ctx context.Context, name string) error {
+// pauseOver waits until the host's pause is over, without taking a permit.
+func (h *Throttle) pauseOver(ctx context.Context, name string) error {
 	for {
 		wait := time.Until(h.Until(name))
 		if wait <= 0 {
@@ -141,7 +138,7 @@ func (h *Hosts) pauseOver(ctx context.Context, name string) error {
 }
 
 // Paused lists the hosts that have a pause, by name.
-func (h *Hosts) Paused() []Pause {
+func (h *Throttle) Paused() []Pause {
 	now := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
