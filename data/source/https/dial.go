@@ -106,10 +106,14 @@ func checkHost(host string) error {
 // resolve looks up the addresses of a name.
 type resolve func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
+// connectFunc opens a connection to an IP address.
+type connectFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
 // dialer connects to the hosts of one configuration block.
 type dialer struct {
 	private bool
 	resolve resolve
+	connect connectFunc
 }
 
 // dial resolves the name once, checks each address, and connects to an allowed one.
@@ -132,13 +136,12 @@ func (d dialer) dial(ctx context.Context, network, address string) (net.Conn, er
 		return nil, fmt.Errorf("port %q: %w", port, err)
 	}
 	var errs []error
-	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}
 	for _, a := range addrs {
 		if err := mayDial(a, d.private); err != nil {
 			errs = append(errs, fmt.Errorf("host %q: %w", host, err))
 			continue
 		}
-		conn, err := dialer.DialContext(ctx, network, netip.AddrPortFrom(a.Unmap(), uint16(n)).String())
+		conn, err := d.connect(ctx, network, netip.AddrPortFrom(a.Unmap(), uint16(n)).String())
 		if err == nil {
 			return conn, nil
 		}

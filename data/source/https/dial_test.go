@@ -2,6 +2,7 @@ package https
 
 import (
 	"context"
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -66,6 +67,10 @@ func TestResolvedOnce(t *testing.T) {
 		asked++
 		return []netip.Addr{netip.MustParseAddr("169.254.7.7"), netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("::1")}, nil
 	}}
+	d.connect = func(_ context.Context, _, address string) (net.Conn, error) {
+		t.Errorf("got a connection to %s, want none", address)
+		return nil, net.ErrClosed
+	}
 	_, err := d.dial(t.Context(), "tcp", "rebind.example:443")
 	if sheaf.ClassOf(err) != sheaf.Denied || asked != 1 {
 		t.Errorf("asked %d times: %v", asked, err)

@@ -45,6 +45,8 @@ type Options struct {
 	Limits archive.Limits
 	// Throttle is shared with the node's other sources; nil creates a new one.
 	Throttle *httpio.Throttle
+
+	connect connectFunc // nil is a net.Dialer
 }
 
 // Opener opens https:// URLs. The fragment is not sent to the server; it sets options, joined by "&":
@@ -56,7 +58,7 @@ type Options struct {
 //
 // Hosts that match no pattern are Denied.
 func Opener(o Options) (source.Opener, error) {
-	w, err := newWeb(o.Hosts, o.Throttle)
+	w, err := newWeb(o)
 	if err != nil {
 		return nil, err
 	}

@@ -11,8 +11,10 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -102,9 +104,22 @@ func (s *server) open(t *testing.T, url string) source.Source {
 	return src
 }
 
+// loopbackOnly connects to the test's servers. It fails the test for any other address, without connecting: a broken guard must
+// send nothing.
+func loopbackOnly(t *testing.T) connectFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		if !netip.MustParseAddrPort(address).Addr().IsLoopback() {
+			t.Errorf("got a connection to %s, want none outside the test", address)
+			return nil, net.ErrClosed
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+}
+
 func opener(t *testing.T, hosts ...Host) source.Opener {
 	t.Helper()
-	open, err := Opener(Options{Hosts: hosts, Keep: &folder{dir: t.TempDir()}, Limits: archive.Limits{Dir: t.TempDir()}})
+	open, err := Opener(Options{connect: loopbackOnly(t), Hosts: hosts, Keep: &folder{dir: t.TempDir()},
+		Limits: archive.Limits{Dir: t.TempDir()}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -87,7 +87,7 @@ func TestQuota(t *testing.T) {
 			s.put(fmt.Sprintf("f%d", i), "content")
 			fmt.Fprintf(&list, "f%d\n", i)
 		}
-		w, err := newWeb([]Host{s.host()}, nil)
+		w, err := newWeb(Options{connect: loopbackOnly(t), Hosts: []Host{s.host()}})
 		if err != nil {
 			t.Fatal(err)
 		}

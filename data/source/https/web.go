@@ -51,9 +51,12 @@ type host struct {
 	transport *http.Transport
 }
 
-func newWeb(hosts []Host, shared *httpio.Throttle) (*web, error) {
-	w := &web{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(shared, &httpio.Throttle{})}
-	for _, h := range hosts {
+func newWeb(o Options) (*web, error) {
+	if o.connect == nil {
+		o.connect = (&net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}).DialContext
+	}
+	w := &web{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(o.Throttle, &httpio.Throttle{})}
+	for _, h := range o.Hosts {
 		if _, err := path.Match(h.Pattern, "x"); err != nil || h.Pattern == "" {
 			return nil, sheaf.Invalid.New("the pattern of hosts is malformed").WithField(fmt.Sprintf("client.https %q", h.Pattern)).
 				WithHint(`write a name, "*.example.org", or "*" for any`)
@@ -66,7 +69,7 @@ func newWeb(hosts []Host, shared *httpio.Throttle) (*web, error) {
 					WithHint("use a PEM file")
 			}
 		}
-		d := dialer{private: h.Private, resolve: func(ctx context.Context, network, host string) ([]netip.Addr, error) {
+		d := dialer{private: h.Private, connect: o.connect, resolve: func(ctx context.Context, network, host string) ([]netip.Addr, error) {
 			return w.resolve(ctx, network, host)
 		}}
 		w.hosts = append(w.hosts, &host{h, &http.Transport{
