@@ -20,7 +20,7 @@ import (
 // sources configures the sources that jobs may read on this node. Data from other machines goes through the
 // cache. results opens the results of other runs. hosts records hosts that ask for fewer requests.
 func (c *Client) sources(results *results.Reader, hosts *httpio.Throttle) (source.Config, *cache.Cache, error) {
-	var s source.Config
+	s := source.Config{StagingDir: c.dir}
 	for _, r := range c.cfg.FileRoots {
 		s.Files = append(s.Files, source.Root{Path: r.Path, Shared: r.Shared})
 	}

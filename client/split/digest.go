@@ -22,6 +22,9 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	if i < 0 {
 		return nil, 0, sheaf.Invalid.Errorf("the job has no input %q", input).WithField("trigger.on_change")
 	}
+	// Large files are only sampled: a poll has no time to read them, and with their change time, the hard links of one node would
+	// start the next run.
+	sources.StagingDir = ""
 	sum, stamps := sha256.New(), sha256.New()
 	for _, rule := range selections(job, job.Inputs[i]) {
 		one := &sheaf.Job{Inputs: job.Inputs[i : i+1], Split: &rule, Reuse: true}

@@ -63,12 +63,12 @@ var (
 )
 
 // Fingerprinter returns the fingerprinter of a job on this node, with warnings about changes that reuse would miss.
-func Fingerprinter(ctx context.Context, job *sheaf.Job) (f *shard.Fingerprinter, warnings []string, err error) {
+func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config) (f *shard.Fingerprinter, warnings []string, err error) {
 	f = shard.NewFingerprinter(job)
 	if job.Task.Driver != "exec" {
 		return f, nil, nil
 	}
-	p := &programs{job: job, sum: sha256.New(), checked: map[string]bool{}, mayWrite: map[string]bool{}}
+	p := &programs{job: job, sources: sources, sum: sha256.New(), checked: map[string]bool{}, mayWrite: map[string]bool{}}
 	if err := p.find(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -80,6 +80,7 @@ func Fingerprinter(ctx context.Context, job *sheaf.Job) (f *shard.Fingerprinter,
 // programs finds and hashes the programs of a task.
 type programs struct {
 	job        *sheaf.Job
+	sources    source.Config
 	path       []string // the task's PATH
 	sum        hash.Hash
 	checked    map[string]bool // whether a path is a directory
@@ -324,7 +325,7 @@ func (p *programs) hash(ctx context.Context, name string, use role, modified tim
 	}
 	program := use == roleProgram || bytes.HasPrefix(head, []byte("\x7fELF")) || bytes.HasPrefix(head, []byte("#!"))
 	if !program && len(head) == maxScriptBytes { // it may have any size, so it is identified like a file of an input
-		stamp, err := source.StampFile(f)
+		stamp, err := p.sources.StampFile(ctx, f)
 		_, _ = fmt.Fprintln(p.sum, stamp, modified.UnixNano()) // never fails
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -85,12 +86,12 @@ func TestPrograms(t *testing.T) {
 		for name, value := range c.env {
 			job.Task.Env[name] = strings.ReplaceAll(value, "DIR", dir)
 		}
-		before, warnings, err := Fingerprinter(t.Context(), job)
+		before, warnings, err := Fingerprinter(t.Context(), job, source.Config{})
 		if got := strings.Join(warnings, "\n"); err != nil || !strings.Contains(got, c.warning) || (got == "") != (c.warning == "") {
 			t.Fatalf("%q: got the warnings %q, %v, want %q", c.line, got, err, c.warning)
 		}
 		put(c.edited, "#2")
-		after, _, err := Fingerprinter(t.Context(), job)
+		after, _, err := Fingerprinter(t.Context(), job, source.Config{})
 		if err != nil {
 			t.Fatal(err)
 		}

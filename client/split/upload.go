@@ -73,7 +73,7 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	var warnings []string
 	if u.Job.Reuse {
 		var err error
-		if w.Prints, warnings, err = Fingerprinter(ctx, u.Job); err != nil {
+		if w.Prints, warnings, err = Fingerprinter(ctx, u.Job, u.Sources); err != nil {
 			return err
 		}
 	}

@@ -20,6 +20,7 @@ type fileSource struct {
 	target string // the name of a single file in real
 	shared bool
 	dir    rootDir
+	config Config
 }
 
 // Shared reports whether the configuration marks the directory as shared.

@@ -27,3 +27,10 @@ func birthTime(f *os.File) int64 {
 }
 
 func nanoseconds(t unix.StatxTimestamp) int64 { return t.Sec*1e9 + int64(t.Nsec) }
+
+// sameFileSystem reports whether a file may be hard-linked into dir. It does not compare devices, because on overlayfs those of
+// files and directories differ.
+func sameFileSystem(f *os.File, dir string) bool {
+	var a, b unix.Statfs_t
+	return unix.Fstatfs(int(f.Fd()), &a) == nil && unix.Statfs(dir, &b) == nil && a.Type == b.Type && a.Fsid == b.Fsid
+}

@@ -12,3 +12,5 @@ import (
 func inodeStateOf(fs.FileInfo) inodeState { return inodeState{} }
 
 func birthTime(*os.File) int64 { return 0 }
+
+func sameFileSystem(*os.File, string) bool { return false }

@@ -30,7 +30,7 @@ func Open(rawURL string, cfg Config) (Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return openFile(path, cfg.Files)
+	return openFile(path, cfg)
 }
 
 // OpenLocal opens a directory or file of this machine, wherever it is.
@@ -42,7 +42,7 @@ func OpenLocal(path string) (Source, error) {
 	if err != nil {
 		return nil, stepError("open "+quote(path), "", err)
 	}
-	return openFile(path, []Root{{Path: path}})
+	return openFile(path, Config{Files: []Root{{Path: path}}})
 }
 
 // filePath returns the clean path of a file URL or a plain path.
@@ -80,21 +80,21 @@ func filePath(rawURL string) (string, error) {
 }
 
 // openFile opens the directory or file at path if it lies below one of the roots after links are resolved.
-func openFile(path string, roots []Root) (Source, error) {
+func openFile(path string, cfg Config) (Source, error) {
 	real, err := filepath.EvalSymlinks(path)
 	if composed := norm.NFC.String(path); errors.Is(err, fs.ErrNotExist) && composed != path {
 		// A name is used as written first. Editors and Macs may have decomposed a name that the file system stores
 		// composed.
-		return openFile(composed, roots)
+		return openFile(composed, cfg)
 	}
 	if err != nil {
 		// Reveal whether a path exists only where jobs may read.
-		if _, ok := allowedBy(path, roots); !ok {
+		if _, ok := allowedBy(path, cfg.Files); !ok {
 			return nil, denied(path)
 		}
 		return nil, stepError("open source "+quote(path), "source", err)
 	}
-	root, ok := allowedBy(real, roots)
+	root, ok := allowedBy(real, cfg.Files)
 	if !ok {
 		return nil, denied(path)
 	}
@@ -102,7 +102,7 @@ func openFile(path string, roots []Root) (Source, error) {
 	if err != nil {
 		return nil, stepError("open source "+quote(path), "source", err)
 	}
-	s := &fileSource{given: path, real: real, shared: root.Shared}
+	s := &fileSource{given: path, real: real, shared: root.Shared, config: cfg}
 	switch {
 	case info.IsDir():
 	case info.Mode().IsRegular():

@@ -85,6 +85,10 @@ type File interface {
 type Config struct {
 	Files []Root // for file:// sources
 
+	// StagingDir is where this node may hard-link input files. If it is empty, the stamps of large files miss an edit in place
+	// that keeps their size, modification time and samples.
+	StagingDir string
+
 	// Others has the openers of all other schemes.
 	Others map[string]Opener
 }

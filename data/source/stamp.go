@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -19,8 +20,8 @@ import (
 // stamp of a local file adds its permissions and its content. See "Stamps" in RATIONALE.md.
 
 const (
-	// maxHashed is the size of the largest file that is read whole. Reading all of a large input on one node would take longer
-	// than the run. A larger file is stamped with its inode, its birth time and three samples.
+	// maxHashed is the size of the largest file that is always read whole. Reading all of a large input on one node would take
+	// longer than the run. See stampFile for larger files.
 	maxHashed = 1 << 20
 	// sampleBytes is the size of a sample, and of a read.
 	sampleBytes = 32 << 10
@@ -84,7 +85,7 @@ func (s *fileSource) stampAll(ctx context.Context, entries []sheaf.Entry, states
 		switch e := &entries[i]; e.Kind {
 		case sheaf.EntryFile:
 			var ok bool
-			if e.Stamp, ok = stamps.get(states[i]); !ok {
+			if e.Stamp, ok = stamps.get(s.config.stampKey(states[i], e.Size)); !ok {
 				missing = append(missing, e)
 			}
 		case sheaf.EntryDirLink:
@@ -129,19 +130,28 @@ func (s *fileSource) stamp(ctx context.Context, e *sheaf.Entry, buf []byte) erro
 		return nil // unreadable or gone: only its partition fails, when it is staged
 	}
 	defer func() { _ = f.Close() }() // only read
-	if e.Stamp, err = stampFile(f.Host(), buf, time.Now()); err != nil {
-		return stepError("read "+quote(e.Path), "", err)
+	if e.Stamp, err = s.config.stampFile(ctx, f.Host(), buf, time.Now()); err != nil {
+		return cmp.Or(ctx.Err(), stepError("read "+quote(e.Path), "", err))
 	}
 	return nil
 }
 
 // StampFile returns the stamp of an open local file.
-func StampFile(f *os.File) (uint64, error) {
-	return stampFile(f, make([]byte, sampleBytes), time.Now())
+func (c Config) StampFile(ctx context.Context, f *os.File) (uint64, error) {
+	return c.stampFile(ctx, f, make([]byte, sampleBytes), time.Now())
 }
 
-// stampFile computes the stamp of an open file and caches it.
-func stampFile(f *os.File, buf []byte, now time.Time) (uint64, error) {
+// stampKey returns the cache key of a file's stamp. A large file has two stamps: with and without StagingDir.
+func (c Config) stampKey(state uint64, size int64) uint64 {
+	if size > maxHashed && c.StagingDir != "" {
+		return ^state
+	}
+	return state
+}
+
+// stampFile computes the stamp of an open file and caches it. A large file is stamped with its inode, its birth time, three
+// samples and its change time. Where staging may hard-link it, the change time is useless, and the file is read whole.
+func (c Config) stampFile(ctx context.Context, f *os.File, buf []byte, now time.Time) (uint64, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, err
@@ -150,15 +160,18 @@ func stampFile(f *os.File, buf []byte, now time.Time) (uint64, error) {
 	sum := sha256.New()
 	head := binary.BigEndian.AppendUint32(buf[:0], uint32(info.Mode().Perm()))
 	step := int64(len(buf))
-	if size > maxHashed {
+	if size > maxHashed && !sameFileSystem(f, c.StagingDir) {
 		// Not the device: its number differs between the nodes that mount a file system, and between boots.
 		head = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(head, state.inode), uint64(birthTime(f)))
+		if c.StagingDir != "" {
+			head = binary.BigEndian.AppendUint64(head, uint64(state.ctime))
+		}
 		step = (size - step + 1) / 2
 	}
 	sum.Write(head)
-	for at := int64(0); at < size; at += step {
-		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-at)], at)
-		if err != nil && !errors.Is(err, io.EOF) {
+	for offset := int64(0); offset < size; offset += step {
+		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-offset)], offset)
+		if err = cmp.Or(ctx.Err(), err); err != nil && !errors.Is(err, io.EOF) {
 			return 0, err
 		}
 		sum.Write(buf[:n])
@@ -167,7 +180,7 @@ func stampFile(f *os.File, buf []byte, now time.Time) (uint64, error) {
 	if state.ctime != 0 && now.Sub(time.Unix(0, state.ctime)) > changeTimeTick {
 		stamps.mu.Lock()
 		defer stamps.mu.Unlock()
-		stamps.put(state.key(), stamp)
+		stamps.put(c.stampKey(state.key(), size), stamp)
 	}
 	return stamp, nil
 }

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -44,7 +45,7 @@ func TestStampCache(t *testing.T) {
 		f, err := os.Open(name)
 		must(err)
 		defer f.Close()
-		_, err = stampFile(f, make([]byte, sampleBytes), changeTime().Add(age))
+		_, err = Config{}.stampFile(t.Context(), f, make([]byte, sampleBytes), changeTime().Add(age))
 		must(err)
 	}
 	cacheAt(changeTimeTick / 2)
@@ -68,5 +69,52 @@ func TestStampCache(t *testing.T) {
 	}
 	if got, _ := list(); got == first {
 		t.Errorf("after a write that keeps size and time: got %x, want another stamp", got)
+	}
+}
+
+// TestStampOfLargeFile: an edit in place between the samples went unnoticed if it kept the size and the modification time.
+func TestStampOfLargeFile(t *testing.T) {
+	dir := t.TempDir()
+	f, err := os.Create(filepath.Join(dir, "large"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := f.Truncate(2 * maxHashed); err != nil {
+		t.Fatal(err)
+	}
+	// changes reports whether the stamp changes. It repeats change until the change time has moved.
+	changes := func(c Config, change func() error) bool {
+		state := func() (uint64, int64) {
+			stamp, err := c.StampFile(t.Context(), f)
+			info, statErr := f.Stat()
+			if err := errors.Join(err, statErr); err != nil {
+				t.Fatal(err)
+			}
+			return stamp, inodeStateOf(info).ctime
+		}
+		before, ctime := state()
+		for {
+			if err := change(); err != nil {
+				t.Fatal(err)
+			}
+			if after, now := state(); now != ctime {
+				return after != before
+			}
+		}
+	}
+	var edits byte
+	edit := func() error {
+		edits++
+		_, err := f.WriteAt([]byte{edits}, maxHashed/2)
+		return errors.Join(err, os.Chtimes(f.Name(), time.Unix(1, 0), time.Unix(1, 0)))
+	}
+	for _, staging := range []string{dir, "/proc"} {
+		if !changes(Config{StagingDir: staging}, edit) {
+			t.Errorf("staging in %s: got the same stamp after an edit, want another", staging)
+		}
+	}
+	if changes(Config{StagingDir: dir}, func() error { return os.Link(f.Name(), filepath.Join(t.TempDir(), "staged")) }) {
+		t.Error("got another stamp after a hard link, want the same")
 	}
 }
