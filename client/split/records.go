@@ -1,6 +1,7 @@
 package split
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,11 @@ const (
 	maxWaiting = 1024
 	// magicBytes is how much of a file tells its compression.
 	magicBytes = 4
+	// maxSmallCuts is the most cuts to find one by one in pieces below smallPiece bytes. Each reads 64 KiB, so reading the file once is
+	// faster.
+	maxSmallCuts, smallPiece = 1024, 64 << 10
+	// maxBatchPieces bounds the pieces of one partition, which are in memory together, to some 200 MB.
+	maxBatchPieces = 1 << 19
 )
 
 // listRecords lists the files of a job and cuts the large ones, and the compressed ones, between records.
@@ -33,7 +39,7 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	files, s := *job, *job.Split
 	p := &pieces{ctx: ctx, tree: tree, sink: sink, batch: max(s.BatchSize, 1), numbered: map[uint64]bool{}, seed: maphash.MakeSeed()}
 	p.rule = records.Rule{Kind: s.Records, Header: s.Header, MaxBytes: int64(s.MaxBytes), Digests: job.Reuse}
-	p.rule.Separator, p.rule.Quotes = s.Separator, s.Quotes
+	p.rule.Separator, p.rule.Quotes, p.rule.MaxPieces = s.Separator, s.Quotes, sheaf.MaxPartitions*p.batch
 	if p.rule.MaxBytes == 0 {
 		p.rule.MaxBytes = records.DefaultMaxBytes
 	}
@@ -52,6 +58,7 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	cancel()
 	for _, f := range p.waiting {
 		<-f.done
+		f.close()
 	}
 	if err != nil {
 		return shard.Stats{}, err
@@ -88,14 +95,20 @@ type pieces struct {
 
 // file is a listed file.
 type file struct {
-	key     string
-	atom    shard.Atom
-	cut     bool
-	done    chan struct{} // closed when the file was cut
-	pieces  []sheaf.Piece
-	doubts  []string
-	largest int64
-	err     error
+	key    string
+	atom   shard.Atom
+	cut    bool
+	done   chan struct{} // closed when the file was cut
+	in     source.File   // open until its pieces are passed on
+	pieces records.Pieces
+	doubts []string
+	err    error
+}
+
+func (f *file) close() {
+	if f.in != nil {
+		_ = f.in.Close() // only read
+	}
 }
 
 // add takes the next file.
@@ -139,6 +152,7 @@ func (p *pieces) next() error {
 		return p.put(f.key, f.atom)
 	}
 	p.running--
+	defer f.close()
 	if f.err != nil {
 		return fmt.Errorf("cut %q between records: %w", f.atom.Path, f.err)
 	}
@@ -149,21 +163,31 @@ func (p *pieces) next() error {
 			}
 		}
 	}
-	if f.pieces[0].Compression != "" && f.largest > 2*p.rule.MaxBytes {
+	stem, ext := pieceName(f.atom.Path)
+	i, largest := 0, int64(0) // of compressed pieces
+	err := f.pieces.Each(func(x *sheaf.Piece) error {
+		if len(p.view.Atoms) >= maxBatchPieces && len(p.view.Atoms) < p.batch {
+			return sheaf.TooLarge.New("a partition has too many pieces").WithField("split.batch_size").
+				WithLimitf("%d pieces", maxBatchPieces).WithHint("lower batch_size, and raise max_bytes")
+		}
+		if x.Compression != "" {
+			largest = max(largest, x.Size())
+		}
+		x.File, x.Identity = path.Base(f.atom.Path), f.atom.Identity()
+		a := shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: x.Size(), Tag: x.String()}
+		i++
+		return p.put(f.key, a)
+	})
+	if largest > 2*p.rule.MaxBytes {
 		if p.coarse++; p.coarse == 1 {
 			p.example = f.atom.Path
 		}
-		p.largest = max(p.largest, f.largest)
+		p.largest = max(p.largest, largest)
 	}
-	stem, ext := pieceName(f.atom.Path)
-	for i := range f.pieces {
-		x := &f.pieces[i]
-		if err := p.put(f.key,
-			shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: x.Size(), Tag: x.String()}); err != nil {
-			return err
-		}
+	if err == nil && f.pieces.Count > len(f.pieces.Buffered) { // the file was read again
+		err = f.in.Check()
 	}
-	return nil
+	return err
 }
 
 // put adds the next atom to the current partition, or to a new one.
@@ -209,28 +233,25 @@ func (p *pieces) read(f *file) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = in.Close() }() // only read
+	f.in = in
 	if r, ok := in.(interface{ Ranges() bool }); ok && !r.Ranges() && f.atom.Size > p.rule.MaxBytes {
 		return sheaf.Unsupported.New("its server sends only whole files, and each piece would transfer it again").
 			WithField("split.records").WithHint("copy it to a directory or a bucket, or leave records out")
 	}
 	err = records.ErrIrregular
-	if p.rule.Kind != sheaf.RecordsCSV && !p.rule.Digests && decompress.TrimSuffix(f.atom.Path) == f.atom.Path {
+	dense := p.rule.MaxBytes < smallPiece && f.atom.Size/p.rule.MaxBytes > maxSmallCuts
+	if !dense && p.rule.Kind != sheaf.RecordsCSV && !p.rule.Digests && decompress.TrimSuffix(f.atom.Path) == f.atom.Path {
 		err = p.readNear(f, in)
 	}
 	if errors.Is(err, records.ErrIrregular) {
 		open := func() io.ReadCloser { return source.Range(p.ctx, in, 0, f.atom.Size) }
 		f.pieces, f.doubts, err = records.Cut(p.ctx, records.File{Name: f.atom.Path, Size: f.atom.Size, Open: open}, p.rule)
 	}
-	for i := range f.pieces {
-		x := &f.pieces[i]
-		x.File, x.Identity, f.largest = path.Base(f.atom.Path), f.atom.Identity(), max(f.largest, x.Size())
-	}
 	return errors.Join(err, in.Check())
 }
 
 // readNear finds the pieces of a file of lines without reading all of it, if it is not compressed.
-func (p *pieces) readNear(f *file, in io.ReaderAt) error {
+func (p *pieces) readNear(f *file, in io.ReaderAt) (err error) {
 	begin := make([]byte, magicBytes)
 	if _, err := in.ReadAt(begin, 0); err != nil && !errors.Is(err, io.EOF) {
 		return err
@@ -238,10 +259,10 @@ func (p *pieces) readNear(f *file, in io.ReaderAt) error {
 	if decompress.Detect(begin) != "" {
 		return records.ErrIrregular
 	}
-	return records.Near(in, f.atom.Size, p.rule, func(x *sheaf.Piece) error {
-		f.pieces = append(f.pieces, *x)
-		return p.ctx.Err()
+	f.pieces, err = records.Collect(p.rule, func(yield func(*sheaf.Piece) error) error {
+		return records.Near(in, f.atom.Size, p.rule, func(x *sheaf.Piece) error { return cmp.Or(p.ctx.Err(), yield(x)) })
 	})
+	return err
 }
 
 func (p *pieces) warnings() []string {

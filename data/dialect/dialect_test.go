@@ -107,7 +107,7 @@ func asRecords(t *testing.T, s style, table [][]string, set dialect.Settings) (p
 		return "got an error, want pieces", explained(err)
 	}
 	at := ends[1]
-	for _, p := range pieces {
+	for _, p := range pieces.Buffered {
 		if at += p.Length; p.Header != ends[1] || p.Offset+p.Length != at || !slices.Contains(ends, at) {
 			return fmt.Sprintf("got the piece %q after the header %q, want whole records", text[p.Offset:][:p.Length], text[:p.Header]),
 				strings.Join(doubts, "\n")

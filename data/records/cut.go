@@ -29,9 +29,10 @@ type File struct {
 //
 // It reads a regular file once: one whose lines end with a newline, and whose quotes follow RFC 4180. At the first sign of
 // another dialect it starts over, and reads the file once to detect the dialect and once to cut it.
-func Cut(ctx context.Context, f File, rule Rule) (pieces []sheaf.Piece, doubts []string, err error) {
+func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, doubts []string, err error) {
+	cut := func(yield func(*sheaf.Piece) error) error { return f.cut(ctx, rule, yield) }
 	if rule.Settings == (dialect.Settings{}) {
-		if pieces, err = f.cut(ctx, rule); !errors.Is(err, ErrIrregular) {
+		if pieces, err = Collect(rule, cut); !errors.Is(err, ErrIrregular) {
 			return pieces, nil, err
 		}
 	}
@@ -44,7 +45,7 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces []sheaf.Piece, doubts [
 		}
 		return err
 	}); err != nil {
-		return nil, nil, err
+		return Pieces{}, nil, err
 	}
 	for _, d := range found.Doubts {
 		if d.Ends {
@@ -52,8 +53,8 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces []sheaf.Piece, doubts [
 		}
 	}
 	rule.detected = &found.Dialect
-	pieces, err = f.cut(ctx, rule)
-	if rule.Header == 1 && found.Preamble > len(dialect.ByteOrderMark) && len(pieces) > 1 {
+	pieces, err = Collect(rule, cut)
+	if rule.Header == 1 && found.Preamble > len(dialect.ByteOrderMark) && pieces.Count > 1 {
 		doubts = append(doubts, `the "sep=" line is taken as the header, so only the first piece has the column names`+
 			"\nset header = 2, or -header 2, to repeat both lines")
 	}
@@ -95,12 +96,11 @@ func (f File) read(ctx context.Context, use func(text io.Reader, z *decompress.R
 }
 
 // cut reads the file once.
-func (f File) cut(ctx context.Context, rule Rule) (pieces []sheaf.Piece, err error) {
-	err = f.read(ctx, func(text io.Reader, z *decompress.Reader, compression string) error {
+func (f File) cut(ctx context.Context, rule Rule, yield func(*sheaf.Piece) error) error {
+	return f.read(ctx, func(text io.Reader, z *decompress.Reader, compression string) error {
 		c := NewCutter(rule, func(p *sheaf.Piece) error {
 			p.Compression = compression
-			pieces = append(pieces, *p)
-			return nil
+			return yield(p)
 		})
 		w := watcher{cutter: c}
 		buf := make([]byte, min(cutBuffer, 2*f.Size+nearCut))
@@ -129,7 +129,6 @@ func (f File) cut(ctx context.Context, rule Rule) (pieces []sheaf.Piece, err err
 		}
 		return ctx.Err()
 	})
-	return pieces, err
 }
 
 // watcher watches a cutter for signs that its file is not regular text.

@@ -32,7 +32,7 @@ func TestCut(t *testing.T) {
 			reads++
 			return io.NopCloser(strings.NewReader(text))
 		}}, Rule{Kind: tc.kind, MaxBytes: 1})
-		if got := contents(t, text, pieces, false); err != nil || !slices.Equal(got, tc.records) || reads != tc.reads {
+		if got := contents(t, text, pieces.Buffered, false); err != nil || !slices.Equal(got, tc.records) || reads != tc.reads {
 			t.Errorf("%s: got %.30q and %v after %d reads, want %.30q after %d", name, got, err, reads, tc.records, tc.reads)
 		}
 		if got := strings.Join(doubts, "\n"); !strings.Contains(got, tc.warning) || tc.warning == "" && got != "" {
@@ -41,5 +41,32 @@ func TestCut(t *testing.T) {
 	}
 	if err := checkBegin([]byte("PAR1\x15\x04")); err == nil || !strings.Contains(err.Error(), "Parquet") {
 		t.Errorf("got %v, want it to name Parquet", err)
+	}
+}
+
+// TestManyPieces: all pieces of a file were held in memory, gigabytes of them with a tiny MaxBytes.
+func TestManyPieces(t *testing.T) {
+	const count = maxBuffered + 10
+	f := File{Name: "t", Size: 2 * count, Open: func() io.ReadCloser {
+		return io.NopCloser(strings.NewReader(strings.Repeat("x\n", count)))
+	}}
+	rule := Rule{Kind: sheaf.RecordsLines, MaxBytes: 1, MaxPieces: count}
+	pieces, _, err := Cut(t.Context(), f, rule)
+	if err != nil || pieces.Count != count || len(pieces.Buffered) != maxBuffered {
+		t.Fatalf("got %d pieces, %d in memory, %v, want %d, %d", pieces.Count, len(pieces.Buffered), err, count, maxBuffered)
+	}
+	var end int64
+	err = pieces.Each(func(p *sheaf.Piece) error {
+		if p.Offset == end {
+			end += p.Length
+		}
+		return nil
+	})
+	if err != nil || end != f.Size {
+		t.Errorf("got adjacent pieces up to byte %d, %v, want %d", end, err, f.Size)
+	}
+	rule.MaxPieces--
+	if _, _, err := Cut(t.Context(), f, rule); sheaf.ClassOf(err) != sheaf.TooLarge {
+		t.Errorf("above MaxPieces: got %v, want it too large", err)
 	}
 }

@@ -29,10 +29,11 @@ const (
 
 // Rule says how to cut files.
 type Rule struct {
-	Kind     string // sheaf.RecordsCSV, RecordsLines or RecordsJSONL
-	Header   int    // number of records that each piece begins with
-	MaxBytes int64  // of a piece with its header
-	Digests  bool   // compute the digests of the pieces
+	Kind      string // sheaf.RecordsCSV, RecordsLines or RecordsJSONL
+	Header    int    // number of records that each piece begins with
+	MaxBytes  int64  // of a piece with its header
+	Digests   bool   // compute the digests of the pieces
+	MaxPieces int    // of a file; 0 is unlimited
 
 	dialect.Settings // for CSV
 

@@ -18,8 +18,8 @@ func TestSeparatorLine(t *testing.T) {
 			t.Errorf("%q, header 1: got the warnings %q, %v, want one that names header = 2", header, doubts, err)
 		}
 		pieces, doubts, err := Cut(t.Context(), f, Rule{Kind: sheaf.RecordsCSV, Header: 2, MaxBytes: 26})
-		if err != nil || len(doubts) != 0 || len(pieces) < 2 || pieces[1].Header != int64(len(header)) {
-			t.Errorf("%q, header 2: got %v, %q, %v, want pieces with both lines and no warning", header, pieces, doubts, err)
+		if err != nil || len(doubts) != 0 || pieces.Count < 2 || pieces.Buffered[1].Header != int64(len(header)) {
+			t.Errorf("%q, header 2: got %v, %q, %v, want pieces with both lines and no warning", header, pieces.Buffered, doubts, err)
 		}
 	}
 }
