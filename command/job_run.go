@@ -363,6 +363,12 @@ func (e *env) finish(ctx context.Context, c *api.Client, s sheaf.RunSummary, dir
 		return errors.Join(err, printErr, exitOf(s.RunStub))
 	}
 	e.conclude(e.err, s)
+	if s.Partitions.Reused > 0 {
+		if run, _, err := c.Run(ctx, string(s.ID), api.Read{}); err == nil && run.Job.Task.Driver == "exec" {
+			e.hint("reuse compared the task, its inputs and the programs that it names, but not other files that they open; " +
+				"-rerun runs everything again")
+		}
+	}
 	if len(s.Failures) > 0 {
 		e.adviseFiles()
 	}

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ import (
 )
 
 // A task of the driver exec has no image whose digest could be compared. Instead, the split hashes the programs and scripts on its
-// node that the task names, and those that these scripts name. It also hashes the other files that the task's own texts name, unless
+// node that the task names, and those that these scripts name or import. It also hashes the other files that they name, unless
 // it looks as if the task writes to them: a log would keep the job from ever reusing anything.
 
 const (
@@ -52,6 +53,8 @@ var (
 		".php", ".pl", ".py", ".pyz", ".r", ".rb", ".sed", ".sh", ".sql", ".ts",
 	}
 	interpreter    = regexp.MustCompile(`^(\.|source|(ba|da|k|z)?sh|python[0-9.]*|perl|ruby|node|php|lua|julia|Rscript)$`)
+	readCall       = regexp.MustCompile(`(?i)^(cat|.*(open|read|load).*)$`)
+	writeMode      = regexp.MustCompile(`^([wax][bt+]*|r[bt]?\+)$`)
 	outputOption   = regexp.MustCompile(`(?i)^(-o|-.*(log|out).*)$`)
 	assignedPath   = regexp.MustCompile(`(?:^|[\s;])\w+=["']?(/[^\s;"']+)`)
 	quotedPath     = regexp.MustCompile(`"(/[^"\n]* [^"\n]*)"|'(/[^'\n]* [^'\n]*)'`)
@@ -68,7 +71,8 @@ func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config) (
 	if job.Task.Driver != "exec" {
 		return f, nil, nil
 	}
-	p := &programs{job: job, sources: sources, sum: sha256.New(), checked: map[string]bool{}, mayWrite: map[string]bool{}}
+	p := &programs{job: job, sources: sources, sum: sha256.New(), checked: map[string]bool{}, hashed: map[string]bool{},
+		mayWrite: map[string]bool{}}
 	if err := p.find(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -82,8 +86,10 @@ type programs struct {
 	job        *sheaf.Job
 	sources    source.Config
 	path       []string // the task's PATH
+	moduleDirs []string // where Python finds modules
 	sum        hash.Hash
 	checked    map[string]bool // whether a path is a directory
+	hashed     map[string]bool
 	mayWrite   map[string]bool // paths in variables and output options
 	scripts    []script        // not searched yet
 	readIndex  bool
@@ -93,8 +99,9 @@ type programs struct {
 
 // script is a text that may name programs.
 type script struct {
-	path  string // "" for the texts of the job
-	words []string
+	path    string // "" for the texts of the job
+	content string
+	words   []string
 }
 
 func (p *programs) find(ctx context.Context) error {
@@ -103,7 +110,8 @@ func (p *programs) find(ctx context.Context) error {
 	if !set {
 		search = defaultPath
 	}
-	p.path = slices.DeleteFunc(strings.Split(search, ":"), func(dir string) bool { return !path.IsAbs(dir) })
+	p.path = absoluteDirs(search)
+	p.moduleDirs = absoluteDirs(t.Env["PYTHONPATH"])
 	command, _ := t.Config["command"].(string)
 	if !slices.Contains(shells, path.Base(command)) {
 		if err := p.add(ctx, p.resolve(command), roleProgram); err != nil {
@@ -135,7 +143,7 @@ func (p *programs) find(ctx context.Context) error {
 		} else if m := attachedPath.FindStringSubmatch(text); m != nil && strings.Contains(text, " ") {
 			own.words = append(own.words, m[1], m[2])
 		}
-		own.words = append(own.words, words(text)...)
+		own.words, own.content = append(own.words, words(text)...), own.content+text+"\n"
 		for _, m := range assignedPath.FindAllStringSubmatch(text, -1) {
 			p.mayWrite[m[1]] = true
 		}
@@ -146,6 +154,11 @@ func (p *programs) find(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// absoluteDirs returns the absolute directories in a list such as PATH.
+func absoluteDirs(list string) []string {
+	return slices.DeleteFunc(strings.Split(list, ":"), func(dir string) bool { return !path.IsAbs(dir) })
 }
 
 // resolve returns the path of a command on this node, or "" if it is not there.
@@ -169,7 +182,9 @@ func (p *programs) search(ctx context.Context, s script) error {
 	var dirs []string
 	if s.path != "" {
 		dirs = append(dirs, path.Dir(s.path))
+		p.addModuleDir(dirs[0])
 	}
+	var workDir string // after the last cd
 	for i := 1; i < len(s.words); i++ {
 		switch word, previous := s.words[i], s.words[i-1]; {
 		case previous == ">" || previous == "tee" || previous == "-a" && i > 1 && s.words[i-2] == "tee":
@@ -190,6 +205,20 @@ func (p *programs) search(ctx context.Context, s script) error {
 			use = roleProgram
 		case s.path == "" && path.IsAbs(word):
 			use = roleData
+		case path.IsAbs(word) && readCall.MatchString(previous) &&
+			!slices.ContainsFunc(s.words[i+1:min(i+3, len(s.words))], writeMode.MatchString):
+			use = roleData
+		case path.IsAbs(word):
+			use = roleMayWrite
+		}
+		switch {
+		case previous == "cd" && path.IsAbs(word):
+			workDir = path.Clean(word)
+			p.addModuleDir(workDir)
+		case previous == "-m":
+			if err := p.addModule(ctx, p.moduleDirs, word); err != nil {
+				return err
+			}
 		}
 		var names []string
 		switch word = leadingVar.ReplaceAllString(word, "./"); {
@@ -211,26 +240,48 @@ func (p *programs) search(ctx context.Context, s script) error {
 			}
 		}
 		for _, name := range names {
-			if slices.ContainsFunc(systemDirs, func(dir string) bool { return sheaf.PathWithin(name, dir) }) {
+			if isSystemPath(name) {
 				continue
 			}
 			if err := p.add(ctx, name, use); err != nil {
 				return err
 			}
-			if use == roleData || use == roleMayWrite || use == roleProgram && s.path == "" && path.IsAbs(word) {
-				p.warnGlob(name)
+			if previous != ">" && (use == roleData || use == roleMayWrite || use == roleProgram && s.path == "" && path.IsAbs(word)) {
+				p.warnPattern(name)
 			}
 			if p.checked[name] && path.IsAbs(word) && name != "/" && len(dirs) < maxSearchDirs && !slices.Contains(dirs, name) {
 				dirs = append(dirs, name)
 			}
 		}
+		if s.path == "" && workDir != "" && use == roleUnknown && previous != ">" {
+			p.warnRelative(path.Join(workDir, word))
+		}
 	}
-	return nil
+	return p.addImports(ctx, path.Dir(s.path), s.content)
 }
 
-// warnGlob warns if a path is a glob in a directory of the node. It is not expanded, because it may match any number of files.
-func (p *programs) warnGlob(name string) {
-	i := strings.IndexAny(name, "*?[")
+func (p *programs) addModuleDir(dir string) {
+	if len(p.moduleDirs) < maxSearchDirs && !slices.Contains(p.moduleDirs, dir) && !isSystemPath(dir) {
+		p.moduleDirs = append(p.moduleDirs, dir)
+	}
+}
+
+func isSystemPath(name string) bool {
+	return slices.ContainsFunc(systemDirs, func(dir string) bool { return sheaf.PathWithin(name, dir) })
+}
+
+// warnRelative warns about a file or glob that the task names after a cd, unless it is hashed.
+func (p *programs) warnRelative(name string) {
+	matches, _ := filepath.Glob(name) // none if it is malformed
+	if !isMounted(p.job, name) && slices.ContainsFunc(matches, func(match string) bool { return !p.checked[match] && !p.hashed[match] }) {
+		p.warn(unnoticedWarning, name)
+	}
+}
+
+// warnPattern warns if a path in a directory of the node has a glob or a variable. It is not expanded, because it may match any number of
+// files.
+func (p *programs) warnPattern(name string) {
+	i := strings.IndexAny(name, "*?[$")
 	if i < 0 || isMounted(p.job, name) {
 		return
 	}
@@ -302,6 +353,7 @@ func (p *programs) add(ctx context.Context, name string, use role) error {
 		return nil
 	}
 	_, _ = fmt.Fprintf(p.sum, "%q %d %t\n", name, info.Size(), executable) // never fails
+	p.hashed[name] = true
 	p.modifiedMs = max(p.modifiedMs, info.ModTime().UnixMilli())
 	if err := p.hash(ctx, name, use, info.ModTime()); err != nil {
 		if ctx.Err() != nil {
@@ -341,7 +393,7 @@ func (p *programs) hash(ctx context.Context, name string, use role, modified tim
 	}
 	p.sum.Write(sum.Sum(nil))
 	if program && isScript(head) {
-		p.scripts = append(p.scripts, script{name, words(string(head))})
+		p.scripts = append(p.scripts, script{name, string(head), words(string(head))})
 		p.variables(name, head)
 	}
 	return nil

@@ -1,0 +1,55 @@
+package split
+
+import (
+	"context"
+	"path"
+	"regexp"
+	"strings"
+)
+
+var (
+	// importStatement matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
+	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\([^)]*\)|[\w., \t]+)`)
+	moduleName      = regexp.MustCompile(`[\w.]+`)
+)
+
+// addImports hashes the Python modules that a script in dir imports from there, from the PYTHONPATH, or from the directory of
+// another script. Installed packages are not searched.
+func (p *programs) addImports(ctx context.Context, dir, script string) error {
+	for _, m := range importStatement.FindAllStringSubmatch(script, -1) {
+		roots, parent := p.moduleDirs, strings.TrimLeft(m[1], ".")
+		if dots := len(m[1]) - len(parent); dots > 0 {
+			roots = []string{path.Join(dir, strings.Repeat("../", dots-1))}
+		}
+		for _, name := range moduleName.FindAllString(m[2], -1) {
+			if err := p.addModule(ctx, roots, parent+"."+name); err != nil {
+				return err
+			}
+		}
+		if err := p.addModule(ctx, roots, parent); err != nil { // from a import *
+			return err
+		}
+	}
+	return nil
+}
+
+// addModule hashes a module and the packages above it, below any of the roots.
+func (p *programs) addModule(ctx context.Context, roots []string, module string) error {
+	for _, dir := range roots {
+		for name := range strings.FieldsFuncSeq(module, func(r rune) bool { return r == '.' }) {
+			dir = path.Join(dir, name)
+			for _, file := range []string{dir + ".py", dir + "/__init__.py", dir + "/__main__.py"} {
+				if err := p.add(ctx, file, roleProgram); err != nil {
+					return err
+				}
+			}
+			if err := p.add(ctx, dir, roleUnknown); err != nil {
+				return err
+			}
+			if !p.checked[dir] {
+				break
+			}
+		}
+	}
+	return nil
+}
