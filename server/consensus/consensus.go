@@ -115,7 +115,7 @@ func (n *Node) Run(ctx context.Context) error {
 	alone := n.config.Founders == nil && configuration == nil || n.votesAlone(configuration, false)
 	link := &streams{
 		Listener: n.config.Listener, address: advertised(n.config.Address), dial: n.config.Dial,
-		cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: n.config.Logger, broken: make(chan struct{}, 1),
+		cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: n.config.Logger,
 		ended: make(chan struct{}),
 	}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -130,18 +130,15 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.sayWhereItStands(configuration)
 	routes := &router{NetworkTransport: transport, self: Peer{ID: n.config.Identity.Server, Address: n.config.Address}, peers: n.Peers}
-	in := newInbox(newBallot(routes, n.voters, n.config.Logger))
-	succession := &succession{
-		self: raft.Server{ID: raft.ServerID(n.config.Identity.Server), Address: raft.ServerAddress(n.config.Address)}, raft: &n.raft,
-		inbox: in, streams: link, dial: n.config.Dial, log: n.config.Logger,
-	}
-	in.answer, in.leaderless = succession.answer, succession.leaderless
-	defer in.start()() // raft needs its messages until it has shut down
+	votes := newBallot(routes, n.voters, n.config.Logger)
+	var trans raft.Transport = votes
 	if n.votesAlone(configuration, alone) {
-		in.stand() // a lone voter has nobody to wait for
+		campaign := &campaignTransport{votes, make(chan raft.RPC)}
+		trans = campaign
+		go campaign.forward(link.ended) // raft closes the transport at the end of its shutdown
 	}
 	machine := &adapter{machine: n.config.Machine, fatal: n.fatal, applied: &n.applied}
-	r, err := raft.NewRaft(n.raftConfig(alone), machine, &recent{store: n.store}, n.store, n.snaps, in)
+	r, err := raft.NewRaft(n.raftConfig(alone), machine, &recent{store: n.store}, n.store, n.snaps, trans)
 	if err != nil {
 		transport.Close()
 		return fmt.Errorf("start raft: %w", err)
@@ -159,7 +156,6 @@ func (n *Node) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { return n.keepSnapshots(gctx, r) })
 	g.Go(func() error { return n.observe(gctx, r) })
-	g.Go(func() error { return succession.run(gctx) })
 	if n.config.Members != nil {
 		g.Go(func() error { return n.runRoutes(gctx, routes) })
 	}

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -35,8 +34,6 @@ type streams struct {
 	cluster func() string              // ID of this server's cluster, or empty
 	join    func(cluster string) error // sets the cluster of a server that has none
 	log     *slog.Logger
-	broken  chan struct{} // of size 1: a connection from another server has ended
-	busy    atomic.Int64  // accepted connections with messages that raft has not processed yet
 
 	mu     sync.Mutex
 	open   map[*raftConn]bool // raft leaves its connections to the other side
@@ -59,13 +56,6 @@ func (s *streams) Close() error {
 		c.Conn.Close()
 	}
 	return err
-}
-
-func (s *streams) noteBroken() {
-	select {
-	case s.broken <- struct{}{}:
-	default:
-	}
 }
 
 // track registers a connection, so that Close ends it.
@@ -123,17 +113,15 @@ func (s *streams) Accept() (net.Conn, error) {
 		}
 		return nil, err
 	}
-	return s.track(&raftConn{Conn: conn, streams: s, accepted: true})
+	return s.track(&raftConn{Conn: conn, streams: s})
 }
 
 // raftConn is a raft connection. An accepted one checks its greeting at the first Read. Like all raft connections, it
 // has one reader.
 type raftConn struct {
 	net.Conn
-	streams  *streams
-	accepted bool
-	greeted  bool
-	busy     bool // used only by the reader
+	streams *streams
+	greeted bool
 }
 
 func (c *raftConn) Read(p []byte) (int, error) {
@@ -143,26 +131,7 @@ func (c *raftConn) Read(p []byte) (int, error) {
 		}
 		c.greeted = true
 	}
-	if !c.accepted {
-		return c.Conn.Read(p)
-	}
-	c.note(false) // raft reads on once it has processed a message
-	n, err := c.Conn.Read(p)
-	c.note(n > 0)
-	return n, err
-}
-
-// note counts the connection as busy or not.
-func (c *raftConn) note(busy bool) {
-	if busy == c.busy {
-		return
-	}
-	c.busy = busy
-	if busy {
-		c.streams.busy.Add(1)
-	} else {
-		c.streams.busy.Add(-1)
-	}
+	return c.Conn.Read(p)
 }
 
 // Close may be called more than once.
@@ -170,10 +139,6 @@ func (c *raftConn) Close() error {
 	c.streams.mu.Lock()
 	delete(c.streams.open, c)
 	c.streams.mu.Unlock()
-	if c.accepted { // and raft has stopped reading
-		c.note(false)
-		c.streams.noteBroken()
-	}
 	return c.Conn.Close()
 }
 
