@@ -61,3 +61,19 @@ func TestOtherMachinesPrograms(t *testing.T) {
 		})
 	}
 }
+
+// TestIOUring: containerd 2's default seccomp profile blocks io_uring, which containers of 0.2.0 could use.
+func TestIOUring(t *testing.T) {
+	want, err := exec.Command(drivertest.Build(t, "linux", ""), "io_uring").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, _ := open(t, containerd.New(), t.TempDir(), busyboxWithProgram(t))
+	for _, share := range []string{"", "a task"} {
+		start := n.start("/bin/program", "io_uring")
+		start.Share = share
+		if got := n.session.Run(start).Stdout; string(got) != string(want) {
+			t.Errorf("share %q: got %q, want %q as on the host", share, got, want)
+		}
+	}
+}

@@ -28,6 +28,12 @@ type template struct {
 	cmd         []string
 }
 
+// allowIOUring extends containerd's default seccomp profile: jobs written for 0.2.0 may depend on io_uring.
+var allowIOUring = specs.LinuxSyscall{
+	Names:  []string{"io_uring_enter", "io_uring_register", "io_uring_setup"},
+	Action: specs.ActAllow,
+}
+
 // describe reads an unpacked image. ctx holds a lease.
 func describe(ctx context.Context, conn *client.Client, img client.Image, snapshotter string) (*template, error) {
 	image, err := imageConfig(ctx, img)
@@ -65,6 +71,7 @@ func describe(ctx context.Context, conn *client.Client, img client.Image, snapsh
 		return nil, invalid("its user cannot be found: "+err.Error(), "name one that the image's /etc/passwd has, or give numbers")
 	}
 	narrow(spec.Linux.Seccomp, others)
+	spec.Linux.Seccomp.Syscalls = append(spec.Linux.Seccomp.Syscalls, allowIOUring)
 	t.spec = *spec
 	process := *spec.Process
 	process.Rlimits = descriptors(process.Rlimits)

@@ -135,6 +135,12 @@ func init() {
 			}
 		}
 	}
+	// io_uring makes each io_uring call with invalid arguments and prints its error: EPERM if seccomp blocks it.
+	verbs["io_uring"] = func([]string) {
+		for _, call := range []uintptr{unix.SYS_IO_URING_SETUP, unix.SYS_IO_URING_ENTER, unix.SYS_IO_URING_REGISTER} {
+			fmt.Println(make3(call, 0, 0, 0))
+		}
+	}
 	// pid prints the process's own ID.
 	verbs["pid"] = func([]string) { fmt.Println(os.Getpid()) }
 }
