@@ -63,3 +63,6 @@ func Entrypoint(d *Driver, handle string) ([]string, error) {
 	}
 	return t.entrypoint, nil
 }
+
+// BeforeDial has d call f before it connects to an address that passed the guard. An error prevents the connection.
+func BeforeDial(d *Driver, f func(address string) error) { d.registries.beforeDial = f }

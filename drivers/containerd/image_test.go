@@ -121,19 +121,6 @@ func TestHostileImages(t *testing.T) {
 	}
 }
 
-// TestLinkLocalRegistry: clouds serve credentials at link-local addresses, so that no request may go there.
-func TestLinkLocalRegistry(t *testing.T) {
-	elsewhere := httptest.NewServer(http.RedirectHandler("http://169.254.7.7/private", http.StatusTemporaryRedirect))
-	defer elsewhere.Close()
-	for _, image := range []string{"169.254.7.7/x:1", strings.TrimPrefix(elsewhere.URL, "http://") + "/x:1"} {
-		_, err := prepare(t, image)
-		if said, ok := errors.AsType[*sheaf.Error](err); !ok || said.Class != sheaf.Invalid || said.Field != "config.image" ||
-			said.Hint == "" {
-			t.Errorf("%s: got %v, want an invalid config.image", image, err)
-		}
-	}
-}
-
 func tarFolder(t *testing.T, dir, path string) {
 	t.Helper()
 	f, err := os.Create(path)

@@ -40,7 +40,7 @@ const (
 
 // refused returns an error for addresses that cannot be a registry's: clouds serve credentials at link-local
 // addresses to every caller inside.
-func refused(_, address string, _ syscall.RawConn) error {
+func refused(address string) error {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return fmt.Errorf("address of the registry: %w", err)
@@ -61,6 +61,17 @@ type registries struct {
 	dockerConfig string        // file with the node's credentials; "" for none
 	wait         time.Duration // pullWait
 	pauses       httpio.Throttle
+	beforeDial   func(address string) error // for tests: sees the addresses that pass the guard; may be nil
+}
+
+// dialer checks every address, of redirects too, after names are resolved.
+func (r *registries) dialer() *net.Dialer {
+	return &net.Dialer{Timeout: dialTimeout, Control: func(_, address string, _ syscall.RawConn) error {
+		if err := refused(address); err != nil || r.beforeDial == nil {
+			return err
+		}
+		return r.beforeDial(address)
+	}}
 }
 
 // route is the way to one registry for one pull.
@@ -93,8 +104,7 @@ func (r *registries) route(ctx context.Context, domain string, secret []byte) (*
 		},
 		UpdateClient: func(c *http.Client) error {
 			if base, ok := c.Transport.(*http.Transport); ok {
-				// The dialer checks every address, of redirects too, after names are resolved.
-				base.DialContext = (&net.Dialer{Timeout: dialTimeout, Control: refused}).DialContext
+				base.DialContext = r.dialer().DialContext
 				base.ResponseHeaderTimeout = headerTimeout
 			}
 			return nil

@@ -83,7 +83,7 @@ func TestPrepareRefusesLocations(t *testing.T) {
 		"s3://bucket/program.wasm":  {sheaf.Unsupported, "s3://"},
 		"https://host/program.wasm": {sheaf.Unsupported, "https://"},
 		"ipfs://not-a-cid":          {sheaf.Unsupported, "ipfs://"},
-		"HTTP://169.254.7.7/":       {sheaf.Unsupported, "http://"},
+		"HTTP://host.invalid/":      {sheaf.Unsupported, "http://"},
 		"program.wasm":              {sheaf.Invalid, "not absolute"},
 		"file://host/program.wasm":  {sheaf.Invalid, "no file on this node"},
 		"/none/${partition.index}":  {sheaf.Invalid, "${partition.index}"},
