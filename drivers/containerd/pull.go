@@ -139,9 +139,10 @@ func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, nam
 	if err != nil {
 		return nil, err
 	}
-	r := &resolver{Resolver: docker.NewResolver(docker.ResolverOptions{
+	r := &resolver{external: d.registries.externalClient(), Resolver: docker.NewResolver(docker.ResolverOptions{
 		Hosts: func(string) ([]docker.RegistryHost, error) { return route.hosts, nil },
 	})}
+	defer r.external.CloseIdleConnections()
 	img, err := conn.Pull(ctx, name, client.WithPullUnpack, client.WithPullSnapshotter(snapshotter), client.WithResolver(r),
 		client.WithImageHandler(images.HandlerFunc(r.visit)))
 	if err != nil {
@@ -158,8 +159,9 @@ func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, nam
 // resolver records how far a pull got, because containerd has the same error for everything that is not found.
 type resolver struct {
 	remotes.Resolver
-	index    bool        // the name resolved to an index
-	manifest atomic.Bool // a manifest suits this machine
+	external *http.Client // for the URLs in descriptors
+	index    bool         // the name resolved to an index
+	manifest atomic.Bool  // a manifest suits this machine
 }
 
 // Resolve rejects Docker's format from before 2017, which containerd 2 cannot unpack.
