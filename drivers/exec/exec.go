@@ -12,6 +12,7 @@ package exec
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -144,8 +145,8 @@ func (d *Driver) Release(_ context.Context, handle string) error {
 	return nil
 }
 
-// Recover ends all leftovers of an earlier driver with the same state directory; no execution outlives its
-// driver.
+// Recover ends all leftovers of an earlier driver with the same state directory, and those of this user's
+// killed drivers in TempDir. No execution outlives its driver.
 func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error) {
 	d.mu.Lock()
 	if o := cgroup.Owner("exec", req.GetStateDir()); o != d.areaOwner {
@@ -161,7 +162,7 @@ func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driv
 		}
 	}
 	d.vacate()
-	if err := clearRoots(req.GetStateDir()); err != nil {
+	if err := errors.Join(clearRoots(req.GetStateDir()), removeAbandoned(d.TempDir)); err != nil {
 		slog.Warn("files of earlier executions not removed", "error", err)
 	}
 	return &driverpb.RecoverResponse{}, nil

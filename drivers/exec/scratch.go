@@ -26,11 +26,12 @@ type roots struct {
 	lock int // an open directory
 }
 
-// Names of the directories and of the link.
+// Names of the directories and links.
 const (
 	workPrefix = "work-"
 	tmpPrefix  = "sheaf-exec-"
 	linkSuffix = ".tmp"
+	workLink   = "work" // in the root of temporary files; points to the root of working directories
 )
 
 // makeRoots creates the roots for a state directory. Temporary files go to the usual place: its path is
@@ -58,26 +59,39 @@ func makeRoots(state, temp string) (_ *roots, err error) {
 	} else {
 		r.tmp, err = os.MkdirTemp(state, workPrefix)
 	}
-	for _, dir := range []string{r.work, r.tmp} {
-		err = errors.Join(err, os.Chmod(dir, 0o711)) // programs may change their user
+	if err == nil {
+		// The lock marks the directory as in use, for removeAbandoned and for systemd-tmpfiles.
+		r.lock, err = lockDir(r.tmp, unix.LOCK_SH)
+	}
+	if err == nil { // programs may change their user
+		err = errors.Join(os.Symlink(r.work, filepath.Join(r.tmp, workLink)), os.Chmod(r.work, rootMode), os.Chmod(r.tmp, rootMode))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("make the directory of temporary files: %w", err)
-	}
-	// systemd-tmpfiles keeps locked directories, however old they are.
-	if r.lock, err = unix.Open(r.tmp, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0); err == nil {
-		err = unix.Flock(r.lock, unix.LOCK_SH)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("lock the directory of temporary files: %w", err)
+		return nil, fmt.Errorf("create the directory for temporary files: %w", err)
 	}
 	return r, nil
+}
+
+// rootMode is the mode of a root once it is locked.
+const rootMode = 0o711
+
+// lockDir opens and flocks a directory. The descriptor is -1 on error.
+func lockDir(path string, how int) (int, error) {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, err
+	}
+	if err := unix.Flock(fd, how); err != nil {
+		closeFD(fd)
+		return -1, err
+	}
+	return fd, nil
 }
 
 // remove deletes the roots.
 func (r *roots) remove() error {
 	if r.lock >= 0 {
-		closeFD(r.lock)
+		defer closeFD(r.lock)
 	}
 	var err error
 	if r.tmp != "" {
@@ -103,6 +117,7 @@ func clearRoots(state string) error {
 	for _, path := range made {
 		if tmp, err := os.Readlink(path); err == nil && strings.HasPrefix(filepath.Base(tmp), tmpPrefix) {
 			r := &roots{work: strings.TrimSuffix(path, linkSuffix), tmp: tmp, lock: -1}
+			r.lock, _ = lockDir(tmp, unix.LOCK_SH) // waits for removeAbandoned in another driver; tmp may be gone
 			r.endUsers()
 			errs = append(errs, r.remove())
 		}

@@ -135,7 +135,7 @@ func (m marks) on(orphan int) bool {
 	if slices.ContainsFunc(m.variables, func(v string) bool { return hasVariable(orphan, v, false) }) {
 		return true
 	}
-	if m.dir != "" && worksIn(orphan, m.dir) {
+	if worksIn(orphan, m.dir) {
 		return true
 	}
 	self, born := os.Getpid(), startOf(orphan)
@@ -191,7 +191,7 @@ func startOf(pid int) uint64 {
 // worksIn reports whether the working directory of a process is dir or below it.
 func worksIn(pid int, dir string) bool {
 	at, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/cwd")
-	return err == nil && (at == dir || strings.HasPrefix(at, dir+"/"))
+	return err == nil && dir != "" && (at == dir || strings.HasPrefix(at, dir+"/"))
 }
 
 // endUsers kills leftover processes of a killed driver's programs. They use its directories, which no other

@@ -3,12 +3,15 @@ package exec_test
 import (
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/sheaf-run/agent/drivers/drivertest"
+	"github.com/sheaf-run/agent/drivers/plugin"
 )
 
 // leave starts processes that escape a process group: by a new group, by a new session, and by a new session
@@ -87,5 +90,54 @@ func TestStraysOfAKilledDriver(t *testing.T) {
 	recoverAt(t, drivertest.Hosted(t, "exec"), state)
 	for _, pid := range left {
 		gone(t, pid)
+	}
+}
+
+// After kill -9 of an agent with a temporary data directory, its tasks' files and children stayed for ever.
+func TestStraysOfAnotherStateDirectory(t *testing.T) {
+	tmp := t.TempDir()
+	start := func(state string) (*plugin.Host, *drivertest.Session, []int) {
+		h := drivertest.Hosted(t, "exec", "TMPDIR="+tmp)
+		recoverAt(t, h, state)
+		s := drivertest.Open(t, h)
+		s.Start(shell(t, "r.0.1", leave+"wait"))
+		return h, s, started(t, s, "r.0.1")
+	}
+	_, _, running := start(t.TempDir())
+	// Not the driver's: a similar name, and a root that is not locked yet.
+	for name, mode := range map[string]os.FileMode{"sheaf-exec-mine": 0o711, "sheaf-exec-1": 0o700} {
+		if err := os.Mkdir(filepath.Join(tmp, name), mode); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, _ := filepath.Glob(tmp + "/sheaf-exec-*")
+	for _, stateDeleted := range []bool{false, true} {
+		state := t.TempDir()
+		killed, s, orphans := start(state)
+		pid := killed.Pid()
+		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		_ = s.Cancel()                    // its process has exited
+		for syscall.Kill(pid, 0) == nil { // the lock is held until its last thread is gone
+			time.Sleep(time.Millisecond)
+		}
+		if stateDeleted {
+			if err := os.RemoveAll(state); err != nil {
+				t.Fatal(err)
+			}
+		}
+		recoverAt(t, drivertest.Hosted(t, "exec", "TMPDIR="+tmp), t.TempDir())
+		for _, pid := range orphans {
+			gone(t, pid)
+		}
+		if got, _ := filepath.Glob(tmp + "/sheaf-exec-*"); !slices.Equal(got, want) {
+			t.Errorf("state deleted %t: got %q, want %q", stateDeleted, got, want)
+		}
+	}
+	for _, pid := range running {
+		if err := syscall.Kill(pid, 0); err != nil {
+			t.Errorf("process %d of a live driver: got %v, want it running", pid, err)
+		}
 	}
 }

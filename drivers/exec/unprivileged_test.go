@@ -20,7 +20,7 @@ func TestUnprivileged(t *testing.T) {
 		return // the other tests already run unprivileged
 	}
 	// Every user must be able to reach the test binary, the program and a directory for temporary files.
-	dir, err := os.MkdirTemp("/tmp", "sheaf-exec-test-")
+	dir, err := os.MkdirTemp("/tmp", "sheaf-unprivileged-")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,76 @@
+package exec
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/drivers/cgroup"
+)
+
+// removeAbandoned deletes the temporary directories of this user's killed drivers and kills the processes that their tasks
+// left. A driver with a temporary state directory has no successor that would find them with clearRoots.
+func removeAbandoned(tempDir string) error {
+	tempDir = cmp.Or(tempDir, os.TempDir())
+	dir, err := os.Open(tempDir)
+	if err != nil {
+		return nil // makeRoots falls back to the state directory
+	}
+	defer dir.Close()
+	names, _ := dir.Readdirnames(0) // a shared directory may be unlistable
+	var errs []error
+	for _, name := range names {
+		suffix, ok := strings.CutPrefix(name, tmpPrefix)
+		if _, err := strconv.ParseUint(suffix, 10, 64); ok && err == nil {
+			errs = append(errs, removeIfAbandoned(filepath.Join(tempDir, name)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func removeIfAbandoned(tmp string) error {
+	// With another mode, its driver has not locked it yet.
+	var stat unix.Stat_t
+	if unix.Lstat(tmp, &stat) != nil || int(stat.Uid) != os.Geteuid() || stat.Mode&0o777 != rootMode {
+		return nil
+	}
+	lock, err := lockDir(tmp, unix.LOCK_EX|unix.LOCK_NB)
+	if err != nil {
+		return nil // in use, or just removed
+	}
+	defer closeFD(lock)
+	work, _ := os.Readlink(filepath.Join(tmp, workLink)) // 0.2.0 has no link
+	(&roots{work: work, tmp: tmp}).endUsers()
+	return errors.Join(removeCgroups(work), rmtree.Tree(tmp))
+}
+
+// removeCgroups kills and removes the cgroups of the driver that created work, unless a successor with the same state
+// directory, which deletes work, uses them now.
+func removeCgroups(work string) error {
+	stateDir := filepath.Dir(work)
+	if work == "" || missing(work) && !missing(stateDir) {
+		return nil
+	}
+	tree, err := cgroup.Find()
+	if err != nil {
+		return nil // this user has no cgroups
+	}
+	area, err := tree.Area(cgroup.Owner("exec", stateDir))
+	if err != nil {
+		return err
+	}
+	_, err = area.KillAll()
+	return errors.Join(err, area.Remove())
+}
+
+func missing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
