@@ -9,7 +9,7 @@ import (
 
 var (
 	// importStatement matches "import a.b, c as d" and "from ..a import b, c", also with the names in parentheses.
-	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\([^)]*\)|[\w., \t]+)`)
+	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*(?:from\s+([\w.]+)\s+)?import\s+(\([^)]*\)|[\w.,* \t]+)`)
 	moduleName      = regexp.MustCompile(`[\w.]+`)
 )
 
