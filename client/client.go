@@ -55,7 +55,8 @@ type Client struct {
 	disk *durable.Disk // syncs the data directory, unless that is temporary
 	file *checkpoint.File
 
-	lastSession uint64 // as recorded in the data directory; 0 if it is not
+	nodeSources []sheaf.NodeSource // advertised to the servers; set before the first session
+	lastSession uint64             // as recorded in the data directory; 0 if it is not
 
 	nodes serve.Nodes
 	ran   atomic.Bool

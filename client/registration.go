@@ -51,7 +51,7 @@ func (h *handler) describe() ([]byte, error) {
 		Status: sheaf.NodeReady, Eligible: true, Resources: h.fingerprint.Resources, Attributes: attributes,
 		Drivers: drivers,
 	}
-	n.Sources = c.readable()
+	n.Sources = h.client.nodeSources
 	b, err := json.Marshal(n)
 	if err != nil {
 		return nil, fmt.Errorf("describe the node: %w", err)

@@ -9,41 +9,46 @@ import (
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/archive"
-	"github.com/sheaf-run/agent/data/source/car"
+	"github.com/sheaf-run/agent/data/source/builtin"
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/data/source/https"
-	"github.com/sheaf-run/agent/data/source/ipfs"
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// sources configures the sources that jobs may read on this node. Data from other machines goes through the
-// cache. results opens the results of other runs. hosts records hosts that ask for fewer requests.
+// sources configures the sources that jobs may read on this node, and sets c.nodeSources. Data from other machines goes through
+// the cache. results opens the results of other runs. hosts records hosts that ask for fewer requests.
 func (c *Client) sources(results *results.Reader, hosts *httpio.Throttle) (source.Config, *cache.Cache, error) {
 	s := source.Config{StagingDir: c.dir}
 	for _, r := range c.cfg.FileRoots {
 		s.Files = append(s.Files, source.Root{Path: r.Path, Shared: r.Shared})
+		c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable})
+		if r.Writable {
+			c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "car", Root: r.Path, Shared: r.Shared, Writable: true})
+		}
 	}
-	kept, err := cache.Open(filepath.Join(c.dir, "cache"), c.cfg.CacheBytes)
+	dir := filepath.Join(c.dir, "cache")
+	kept, err := cache.Open(dir, c.cfg.CacheBytes)
 	if err != nil {
 		return s, nil, err
 	}
-	web, err := https.Opener(https.Options{Hosts: c.cfg.Web, Keep: kept,
-		Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: filepath.Join(c.dir, "cache")}, Throttle: hosts})
-	if err != nil {
-		return s, nil, err
+	settings := map[string]any{
+		"s3":    c.buckets(hosts),
+		"https": https.Options{Hosts: c.cfg.Web, Keep: kept, Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: dir}},
+		"ipfs":  c.cfg.Gateways,
 	}
-	gateways, err := ipfs.Opener(c.cfg.Gateways, hosts)
-	if err != nil {
-		return s, nil, err
+	s.Others = map[string]source.Opener{"job": cached(kept, results.Open)}
+	for _, scheme := range schemes.All {
+		if provide := builtin.Providers[scheme.Name]; provide != nil {
+			open, roots, err := provide(source.Env{Files: s.Files, Throttle: hosts, Settings: settings[scheme.Name]})
+			if err != nil {
+				return s, nil, err
+			}
+			s.Others[scheme.Name], c.nodeSources = cached(kept, open), append(c.nodeSources, roots...)
+		}
 	}
-	s.Others = map[string]source.Opener{
-		"s3":    cached(kept, s3.Opener(c.buckets(hosts))),
-		"https": cached(kept, web),
-		"ipfs":  cached(kept, gateways),
-		"car":   cached(kept, car.Opener(s.Files)),
-		"job":   cached(kept, results.Open),
-	}
+	c.nodeSources = append(c.nodeSources, sheaf.NodeSource{Scheme: "job", Shared: true})
 	results.Cache = kept
 	return s, kept, nil
 }
@@ -77,25 +82,4 @@ func cached(c *cache.Cache, open source.Opener) source.Opener {
 		}
 		return &cache.Source{Source: s, URL: rawURL, Cache: c}, nil
 	}
-}
-
-// readable describes the node's sources to the servers.
-func (c Config) readable() []sheaf.NodeSource {
-	var all []sheaf.NodeSource
-	for _, r := range c.FileRoots {
-		all = append(all, sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable})
-		if r.Writable {
-			all = append(all, sheaf.NodeSource{Scheme: "car", Root: r.Path, Shared: r.Shared, Writable: true})
-		}
-	}
-	for _, b := range c.Buckets {
-		all = append(all, sheaf.NodeSource{Scheme: "s3", Root: b.Pattern, Shared: true, Writable: b.Writable})
-	}
-	for _, h := range c.Web {
-		all = append(all, sheaf.NodeSource{Scheme: "https", Root: h.Pattern, Shared: true})
-	}
-	if len(c.Gateways) > 0 {
-		all = append(all, sheaf.NodeSource{Scheme: "ipfs", Shared: true})
-	}
-	return append(all, sheaf.NodeSource{Scheme: "job", Shared: true})
 }

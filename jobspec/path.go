@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -89,26 +90,10 @@ func (c *checker) overlap(job *sheaf.Job) {
 	}
 }
 
-// sourceKind is a URL scheme for sources.
-type sourceKind struct {
-	name    string
-	example string
-}
-
-// schemes lists the kinds of sources.
-var schemes = []sourceKind{
-	{"file", "file:///data/photos"},
-	{"s3", "s3://bucket/prefix/"},
-	{"https", "https://host/path"},
-	{"ipfs", "ipfs://CID"},
-	{"car", "car:///data/photos.car"},
-	{"job", "job://NAME/OUTPUT"},
-}
-
 func schemeNames() []string {
 	var names []string
-	for _, s := range schemes {
-		names = append(names, s.name+"://")
+	for _, s := range schemes.All {
+		names = append(names, s.Name+"://")
 	}
 	return names
 }
@@ -139,13 +124,13 @@ func (c *checker) locationURL(field, name, s string) {
 		return
 	}
 	kind := scheme(s)
-	i := slices.IndexFunc(schemes, func(x sourceKind) bool { return x.name == kind })
+	known := schemes.Lookup(kind)
 	switch {
 	case kind == "":
 		c.bad(field, fmt.Sprintf("%s %s is not a URL", name, quoted(s)), "", "write file:// and the absolute path")
 	case otherClouds[kind] != (otherCloud{}):
 		c.bad(field, fmt.Sprintf("%s %s %s", name, quoted(s), otherClouds[kind].problem), "", otherClouds[kind].hint)
-	case i < 0:
+	case known.Name == "":
 		c.bad(field, fmt.Sprintf("%s %s is of an unknown kind", name, quoted(s)), "", "known: "+strings.Join(schemeNames(), ", "))
 	case strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f }) >= 0:
 		c.bad(field, fmt.Sprintf("%s %s holds a control character", name, quoted(s)), "", "write it as %XX, or leave it out")
@@ -153,29 +138,29 @@ func (c *checker) locationURL(field, name, s string) {
 		c.bad(field, fmt.Sprintf("%s is %d bytes long", name, len(s)), fmt.Sprintf("%d bytes", maxURL), "shorten it")
 	default:
 		u, err := url.Parse(s)
-		onClients := kind == "file" || kind == "car"
+		onClients := known.Root == schemes.Directory
 		switch {
 		case err != nil:
-			c.bad(field, fmt.Sprintf("%s %s is not a valid URL", name, quoted(s)), "", "write % as %25, as in "+schemes[i].example)
+			c.bad(field, fmt.Sprintf("%s %s is not a valid URL", name, quoted(s)), "", "write % as %25, as in "+known.Example)
 		case u.User != nil:
 			c.bad(field, name+" holds a user or password", "", "credentials belong in the clients' configuration")
 		case kind == "job":
 			of, output, ok := sheaf.CutResult(s)
 			if !ok || sheaf.CheckName("job", of) != nil || sheaf.CheckName("output", output) != nil {
 				c.bad(field, fmt.Sprintf("%s %s names no output of a job", name, quoted(s)), "",
-					"write it as in "+schemes[i].example+"; what lies below is chosen by the glob")
+					"write it as in "+known.Example+"; what lies below is chosen by the glob")
 			}
 		case onClients && u.Host != "" && u.Host != "localhost":
 			c.bad(field, fmt.Sprintf("%s %s names a host", name, quoted(s)), "",
-				"write three slashes and an absolute path, as in "+schemes[i].example)
+				"write three slashes and an absolute path, as in "+known.Example)
 		case onClients && (u.RawQuery != "" || kind == "file" && u.Fragment != "" || u.ForceQuery):
 			c.bad(field, fmt.Sprintf("%s %s holds a ? or #", name, quoted(s)), "", "write ? as %3F and # as %23")
 		case onClients && (!strings.HasPrefix(u.Path, "/") || climbs(u.Path)):
-			c.bad(field, fmt.Sprintf("%s %s is not an absolute path without ..", name, quoted(s)), "", "write it as in "+schemes[i].example)
+			c.bad(field, fmt.Sprintf("%s %s is not an absolute path without ..", name, quoted(s)), "", "write it as in "+known.Example)
 		case onClients && strings.IndexByte(u.Path, 0) >= 0:
 			c.bad(field, fmt.Sprintf("%s %s holds a NUL", name, quoted(s)), "", "leave it out")
 		case !onClients && u.Host == "":
-			c.bad(field, fmt.Sprintf("%s %s is incomplete", name, quoted(s)), "", "write it as in "+schemes[i].example)
+			c.bad(field, fmt.Sprintf("%s %s is incomplete", name, quoted(s)), "", "write it as in "+known.Example)
 		}
 	}
 }

@@ -1,8 +1,9 @@
 package sheaf
 
 import (
-	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/schemes"
 )
 
 // TaskFile is a module or image archive that a task's driver needs and that the node fetches.
@@ -11,9 +12,6 @@ type TaskFile struct {
 	Prefix   string // of the argument's value, before the URL: oci-archive: or docker-archive:
 	URL      string // of a source with this one file
 }
-
-// fetched lists the schemes from which nodes fetch such files. The driver itself opens paths and file:// URLs.
-var fetched = []string{"s3", "https", "ipfs", "car"}
 
 // ImageArchives lists the prefixes that mark the value of image as an archive instead of a reference.
 var ImageArchives = []string{"oci-archive:", "docker-archive:"}
@@ -46,7 +44,7 @@ func TaskFiles(t *Task) []TaskFile {
 				continue
 			}
 		}
-		if scheme, _, ok := strings.Cut(f.URL, "://"); ok && slices.Contains(fetched, scheme) {
+		if scheme, _, ok := strings.Cut(f.URL, "://"); ok && schemes.Lookup(scheme).TaskFiles {
 			files = append(files, f)
 		}
 	}

@@ -7,17 +7,14 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// others are the schemes that the jobspec accepts besides file.
-var others = []string{"s3", "https", "ipfs", "car", "job"}
 
 // Open opens the source at a URL or at an absolute local path. The error is Invalid for an unknown scheme,
 // Unsupported for a scheme without an opener in the configuration, Denied for a place that the configuration does not
@@ -53,7 +50,7 @@ func filePath(rawURL string) (string, error) {
 	path := rawURL
 	if scheme, rest, ok := strings.Cut(rawURL, "://"); ok && !strings.Contains(scheme, "/") {
 		if scheme != "file" {
-			if slices.Contains(others, scheme) {
+			if schemes.Lookup(scheme).Name != "" {
 				return "", sheaf.Unsupported.Errorf("source %q: this client does not read %s:// sources", rawURL, scheme).
 					WithField("source").WithHint("name one in its configuration, or copy the files to where it can read them: file:///…")
 			}

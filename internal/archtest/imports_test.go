@@ -18,11 +18,11 @@ const module = "github.com/sheaf-run/agent/"
 // counts. Imports always point downwards: a part defines interfaces for its needs from the parts above it. Every part may import
 // internal/wait.
 var mayImport = map[string][]string{
-	"sheaf":              {"internal/scheme"},
+	"sheaf":              {"internal/schemes"},
 	"api":                {"sheaf"},
-	"jobspec":            {"sheaf", "internal/scheme", "data/shard", "internal/cron"},
+	"jobspec":            {"sheaf", "internal/schemes", "data/shard", "internal/cron"},
 	"jobspec/bacalhau":   {"sheaf", "jobspec"},
-	"data/source":        {"sheaf", "internal/scheme", "internal/wait", "data/source", "data/symlink", "data/decompress"},
+	"data/source":        {"sheaf", "internal/schemes", "internal/wait", "data/source", "data/symlink", "data/decompress"},
 	"data/shard":         {"sheaf"},
 	"data/rows":          {"sheaf", "data/shard", "data/dialect", "data/decompress"},
 	"data/dialect":       {"sheaf"},
@@ -54,7 +54,7 @@ var mayImport = map[string][]string{
 	"drivers/builtin":          {"sheaf", "drivers", "internal/launcher"},
 	"drivers/schema":           {"sheaf"},
 	"server":                   {"sheaf", "server", "internal", "data/rows"},
-	"server/match":             {"sheaf", "internal/scheme", "internal/level"},
+	"server/match":             {"sheaf", "internal/schemes", "internal/level"},
 	"server/scheduler":         {"sheaf", "server/match"},
 	"server/leader/straggler":  {"sheaf"},
 	"server/leader/nodehealth": {"sheaf"},

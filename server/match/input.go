@@ -1,11 +1,12 @@
 package match
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"path"
-	"strings"
 
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,19 +31,14 @@ func Inputs(j *sheaf.Job) []Input {
 // readOf returns the requirement for reading a URL. A node that may read a file may also read it as a CAR file.
 func readOf(what, rawURL string) Input {
 	x := inputOf(what, rawURL)
-	if x.Scheme == "car" {
-		x.Scheme = "file"
-	}
+	x.Scheme = cmp.Or(schemes.Lookup(x.Scheme).ReadAs, x.Scheme)
 	return x
 }
 
 func inputOf(what, rawURL string) Input {
 	x := Input{What: what}
 	if u, err := url.Parse(rawURL); err == nil {
-		x.Scheme, x.Host, x.Path = u.Scheme, u.Host, path.Clean("/"+u.Path)
-		if x.Scheme == "https" { // these hosts may have a port, and ignore case
-			x.Host = strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
-		}
+		x.Scheme, x.Host, x.Path = u.Scheme, schemes.Lookup(u.Scheme).Root.Host(u), path.Clean("/"+u.Path)
 	}
 	return x
 }
@@ -68,7 +64,7 @@ func (x Input) SourceOf(n *sheaf.Node) (best sheaf.NodeSource, ok bool) {
 
 func (x Input) find(n *sheaf.Node, does func(sheaf.NodeSource) bool) (best sheaf.NodeSource, ok bool) {
 	for _, s := range n.Sources {
-		if s.Scheme != x.Scheme || !does(s) || !x.liesIn(s) {
+		if s.Scheme != x.Scheme || !does(s) || !schemes.Lookup(x.Scheme).Root.Contains(s.Root, x.Host, x.Path) {
 			continue
 		}
 		if !ok || s.Shared {
@@ -76,20 +72,4 @@ func (x Input) find(n *sheaf.Node, does func(sheaf.NodeSource) bool) (best sheaf
 		}
 	}
 	return best, ok
-}
-
-// liesIn reports whether a source of the same scheme contains the input: below its directory, or in a bucket or on a
-// host that its pattern matches.
-func (x Input) liesIn(s sheaf.NodeSource) bool {
-	switch s.Scheme {
-	case "file", "car":
-		return sheaf.PathWithin(x.Path, path.Clean("/"+s.Root))
-	case "s3":
-		ok, err := path.Match(s.Root, x.Host)
-		return ok && err == nil
-	case "https":
-		ok, err := path.Match(strings.ToLower(s.Root), x.Host)
-		return ok && err == nil
-	}
-	return true
 }

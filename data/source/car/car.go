@@ -31,6 +31,11 @@ import (
 // maxHeader is the largest header in bytes: enough for thousands of roots.
 const maxHeader = 1 << 20
 
+// Provide is the [source.Provider] of car://. It advertises no roots: those of file:// apply.
+func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
+	return Opener(env.Files), nil, nil
+}
+
 // Opener opens car:///PATH, the files of a CAR file in one of the directories. If the file has several roots, or only
 // a part is wanted, a fragment selects it: #CID, #/path or #CID/path.
 func Opener(roots []source.Root) source.Opener {

@@ -49,6 +49,18 @@ type Options struct {
 	connect connectFunc // nil is a net.Dialer
 }
 
+// Provide is the [source.Provider] of https://. Its settings are [Options].
+func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
+	o, _ := env.Settings.(Options)
+	o.Throttle = env.Throttle
+	var roots []sheaf.NodeSource
+	for _, h := range o.Hosts {
+		roots = append(roots, sheaf.NodeSource{Scheme: "https", Root: h.Pattern, Shared: true})
+	}
+	open, err := Opener(o)
+	return open, roots, err
+}
+
 // Opener opens https:// URLs. The fragment is not sent to the server; it sets options, joined by "&":
 //
 //	#unpack        the members of an archive

@@ -16,6 +16,16 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// Provide is the [source.Provider] of ipfs://. Its settings are the URLs of gateways, a []string.
+func Provide(env source.Env) (open source.Opener, roots []sheaf.NodeSource, err error) {
+	urls, _ := env.Settings.([]string)
+	if len(urls) > 0 {
+		roots = []sheaf.NodeSource{{Scheme: "ipfs", Shared: true}}
+	}
+	open, err = Opener(urls, env.Throttle)
+	return open, roots, err
+}
+
 // Opener opens ipfs://CID and ipfs://CID/path through gateways, which are tried in turn. hosts, which may be nil,
 // tracks gateways that ask for fewer requests.
 func Opener(gatewayURLs []string, hosts *httpio.Throttle) (source.Opener, error) {

@@ -49,6 +49,16 @@ const defaultEndpoint = "https://s3.amazonaws.com"
 // maxRetries is how many times a request is tried if it fails temporarily, with growing pauses between.
 const maxRetries = 10
 
+// Provide is the [source.Provider] of s3://. Its settings are a []Bucket.
+func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
+	buckets, _ := env.Settings.([]Bucket)
+	var roots []sheaf.NodeSource
+	for _, b := range buckets {
+		roots = append(roots, sheaf.NodeSource{Scheme: "s3", Root: b.Pattern, Shared: true, Writable: b.Writable})
+	}
+	return Opener(buckets), roots, nil
+}
+
 // Opener opens s3:// URLs. The first bucket block with a matching pattern applies. A bucket without one is Denied:
 // reading it could give jobs access that nobody granted.
 func Opener(buckets []Bucket) source.Opener {
