@@ -88,10 +88,13 @@ func (r *readings) best() *Scanner {
 	}
 	// If every line is a whole row, quotes that join lines are far more likely to be text.
 	raw := r.find(sheaf.QuotesNone, false)
-	if raw != nil && raw.ragged == 0 && raw.columns > 1 && raw.records > best.records && !best.provesQuoting() {
-		return raw
+	if raw == nil || raw.ragged > 0 || raw.columns < 2 || raw.records <= best.records || best.provesQuoting() {
+		return best
 	}
-	return best
+	if best.crlf > 0 && raw.crlf == best.crlf { // Python and Excel end rows with CRLF, and lines within values with LF
+		return best
+	}
+	return raw
 }
 
 // provesQuoting reports whether the writer of the text evidently quotes values: it quoted a name, or doubled a quote.

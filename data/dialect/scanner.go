@@ -59,6 +59,7 @@ type Scanner struct {
 // evidence is what detection compares. Empty lines are not records here.
 type evidence struct {
 	records    int64
+	crlf       int64 // records that end with CRLF
 	endSum     int64 // sum of the lines where records end: equal for dialects that find the same records
 	columns    int   // of the first record
 	minColumns int
@@ -230,6 +231,7 @@ func (s *Scanner) endRecord() {
 	}
 	s.last, s.minColumns = s.values, min(s.minColumns, s.values)
 	s.endSum += s.Line
+	s.crlf += int64(min(s.returns, 1))
 }
 
 func (s *Scanner) begin() {

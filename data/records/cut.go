@@ -37,11 +37,15 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, doubts []string
 		}
 	}
 	var found dialect.Result
+	var hasSeparatorLine bool
 	if err := f.read(ctx, func(text io.Reader, _ *decompress.Reader, _ string) (err error) {
+		in := bufio.NewReaderSize(text, nearCut)
+		begin, _ := in.Peek(nearCut) // reading reports the error again
+		hasSeparatorLine = dialect.HasSeparatorLine(begin)
 		if rule.Kind == sheaf.RecordsCSV {
-			found, err = dialect.Detect(decompress.TrimSuffix(f.Name), text, rule.Settings)
+			found, err = dialect.Detect(decompress.TrimSuffix(f.Name), in, rule.Settings)
 		} else {
-			found.LineEnd, err = lineEnd(text)
+			found.LineEnd, err = lineEnd(in)
 		}
 		return err
 	}); err != nil {
@@ -54,7 +58,7 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, doubts []string
 	}
 	rule.detected = &found.Dialect
 	pieces, err = Collect(rule, cut)
-	if rule.Header == 1 && found.Preamble > len(dialect.ByteOrderMark) && pieces.Count > 1 {
+	if rule.Header == 1 && hasSeparatorLine && pieces.Count > 1 {
 		doubts = append(doubts, `the "sep=" line is taken as the header, so only the first piece has the column names`+
 			"\nset header = 2, or -header 2, to repeat both lines")
 	}
@@ -62,8 +66,7 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, doubts []string
 }
 
 // lineEnd returns the line end of a text that begins with carriage returns: a progress bar does so too.
-func lineEnd(text io.Reader) (byte, error) {
-	in := bufio.NewReaderSize(text, nearCut)
+func lineEnd(in *bufio.Reader) (byte, error) {
 	for {
 		switch _, err := in.ReadSlice('\n'); {
 		case errors.Is(err, io.EOF):
@@ -149,7 +152,7 @@ func (w *watcher) check(b []byte, final bool) error {
 			if err := checkBegin(w.begin); err != nil {
 				return err
 			}
-			irregular = dialect.LineEnd(w.begin) != '\n' || csv && rule.Header == 1 && dialect.HasSeparatorLine(w.begin) ||
+			irregular = dialect.LineEnd(w.begin) != '\n' || rule.Header == 1 && dialect.HasSeparatorLine(w.begin) ||
 				csv && dialect.PlainLines(w.begin, max(rule.Header, 1)) < 0 && bytes.ContainsAny(w.begin, "\"\r")
 		}
 	}

@@ -116,7 +116,7 @@ func (n *near) header() (int64, error) {
 	for at := int64(0); at < n.size; {
 		b, err := n.read(at, min(at+nearCut, n.size))
 		if err == nil && at == 0 {
-			if err = checkBegin(b); err == nil && dialect.LineEnd(b) != '\n' {
+			if err = checkBegin(b); err == nil && (dialect.LineEnd(b) != '\n' || left == 1 && dialect.HasSeparatorLine(b)) {
 				err = ErrIrregular
 			}
 		}

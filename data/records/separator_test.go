@@ -1,6 +1,7 @@
 package records
 
 import (
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -13,9 +14,15 @@ func TestSeparatorLine(t *testing.T) {
 	for _, header := range []string{"sep=;\r\nid;v\r\n", byteOrderMark + "sep=;\nid;v\n"} {
 		text := header + strings.Repeat("1;10\r\n", 9)
 		f := File{Name: "t.csv", Size: int64(len(text)), Open: func() io.ReadCloser { return io.NopCloser(strings.NewReader(text)) }}
-		_, doubts, err := Cut(t.Context(), f, Rule{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: 26})
-		if err != nil || len(doubts) != 1 || !strings.Contains(doubts[0], "header = 2") {
-			t.Errorf("%q, header 1: got the warnings %q, %v, want one that names header = 2", header, doubts, err)
+		for _, rule := range []Rule{{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: 26},
+			{Kind: sheaf.RecordsLines, Header: 1, MaxBytes: 26}} {
+			_, doubts, err := Cut(t.Context(), f, rule)
+			if err != nil || len(doubts) != 1 || !strings.Contains(doubts[0], "header = 2") {
+				t.Errorf("%q as %s, header 1: got the warnings %q, %v, want one that names header = 2", header, rule.Kind, doubts, err)
+			}
+			if err := Near(strings.NewReader(text), f.Size, rule, nil); !errors.Is(err, ErrIrregular) {
+				t.Errorf("%q, near the cuts: got %v, want %v", header, err, ErrIrregular)
+			}
 		}
 		pieces, doubts, err := Cut(t.Context(), f, Rule{Kind: sheaf.RecordsCSV, Header: 2, MaxBytes: 26})
 		if err != nil || len(doubts) != 0 || pieces.Count < 2 || pieces.Buffered[1].Header != int64(len(header)) {

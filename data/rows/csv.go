@@ -180,7 +180,7 @@ func (t *csvReader) raggedHint(values int) string {
 	case first && len(t.out.Columns) == 1:
 		return "the first line must name the columns: delete any title above it; or set separator (-separator)"
 	case first && values == len(t.out.Columns)+1:
-		return "name every column in the first line, also one with row names; or quote values with separators; or set separator (-separator)"
+		return "name every column in the first line, also that of row names; or quote values with separators; or set separator (-separator)"
 	case t.scanner.Quotes == sheaf.QuotesNone:
 		return fmt.Sprintf(`give each row the same number of %q; or if values are quoted, set quotes = "double" (-quotes double)`,
 			t.separator())
@@ -195,6 +195,8 @@ func (t *csvReader) separator() string {
 	}
 	return string(rune(t.scanner.Separator))
 }
+
+var number = regexp.MustCompile(`^[-+]?[.,]?[0-9][0-9.,]*([eE][-+]?[0-9]+)?$`)
 
 // header takes the names of the columns. pandas and R leave the first one unnamed, and a join repeats names: such a column
 // is called by its number.
@@ -213,6 +215,9 @@ func (r *reader) header(line int64, names []string) error {
 		if _, taken := first[names[i]]; !taken {
 			first[names[i]] = i
 		}
+	}
+	if !slices.ContainsFunc(names, func(name string) bool { return !number.MatchString(name) }) {
+		r.warn(fmt.Sprintf("line %d has only numbers, and is read as the names of the columns\nif it is a row, use -no-header", line))
 	}
 	warned := false
 	for i, name := range names {

@@ -102,6 +102,10 @@ func TestDoubtsAreNamed(t *testing.T) {
 		{"t.csv", "a,b\n1,x\ry\n", "line 2 has an unquoted carriage return"},
 		{"t.csv", "n,N\n1,2\n", "share the variable SHEAF_ROW_N"},
 		{"t.csv", "a,a\n1,2\n", `the second is called "2"`},
+		{"t.csv", "0.1,1\n0.2,2\n", "-no-header"},
+		{"t.csv", "101\n102\n", "-no-header"},
+		{"t.csv", "country,2019\nfr,2\n", ""},
+		{"t.tsv", "id\tcode\r\n1\t\"if x:\n\treturn 1\"\r\n2\ty\r\n", "-quotes none"}, // read with quotes, as Python wrote it
 		{"t.tsv", "\"a\"\t\"b\"\n\"x\"\t1\n", ""},
 		{"t.tsv", "a\tb\n1\t{\"x\":\"\\\"\"}\n", ""},
 		{"t.csv", "a;b\n1,5;5\" disk\n", ""},
