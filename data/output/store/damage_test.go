@@ -271,3 +271,18 @@ func FuzzOpenSegment(f *testing.F) {
 		must(t, s.Close())
 	})
 }
+
+// A power failure left the space of a new index without its header, and that was logged as corruption.
+func TestUnsyncedIndexIsRebuilt(t *testing.T) {
+	dir := small(t, false)
+	for _, name := range files(t, dir) {
+		if strings.HasSuffix(name, "/index") {
+			must(t, os.WriteFile(filepath.Join(dir, name), make([]byte, reserveLen), 0o600))
+		}
+	}
+	s := open(t, dir)
+	defer s.Close()
+	if n := intact(t, s, "without a header"); n != 6 || len(s.Damaged()) > 0 {
+		t.Errorf("got %d records and the corruption %v, want 6 and none", n, s.Damaged())
+	}
+}

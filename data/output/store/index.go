@@ -76,8 +76,9 @@ type index struct {
 	buf      [pageLen]byte
 }
 
-// openIndex opens or creates the index. fresh reports that it is empty.
-func openIndex(name string) (x *index, fresh bool, err error) {
+// openIndex opens or creates the index. fresh reports that it is empty. Until the index was synced, a power failure may
+// leave its allocated space without the header, so that is no corruption.
+func openIndex(name string, synced bool) (x *index, fresh bool, err error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, false, err
@@ -91,6 +92,12 @@ func openIndex(name string) (x *index, fresh bool, err error) {
 	case err != nil && !errors.Is(err, io.EOF):
 		f.Close()
 		return nil, false, err
+	case !synced && b == [entryLen]byte{}:
+		if err := f.Truncate(0); err != nil {
+			f.Close()
+			return nil, false, err
+		}
+		fresh = true
 	case n < entryLen || string(b[:]) != indexMagic+"\x00\x00\x00\x00\x00\x00\x00\x00":
 		f.Close()
 		return nil, false, &Damage{File: name, What: "the index has no valid header"}

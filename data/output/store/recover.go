@@ -26,7 +26,7 @@ func (r *Run) open() error {
 		return err
 	}
 	name := filepath.Join(r.dir, "index")
-	ix, fresh, err := openIndex(name)
+	ix, fresh, err := openIndex(name, m.indexLen > 0)
 	if err != nil {
 		if !r.heal(err) {
 			return err
@@ -34,7 +34,7 @@ func (r *Run) open() error {
 		if err := os.Remove(name); err != nil {
 			return err
 		}
-		if ix, fresh, err = openIndex(name); err != nil {
+		if ix, fresh, err = openIndex(name, false); err != nil {
 			return err
 		}
 	}
