@@ -65,9 +65,9 @@ func (w *Worker) stage(x *execution.Execution) {
 			case noRoom(err) && ctx.Err() == nil && x.Stop != execution.StopKilled:
 				w.stageLater(x, err)
 			case errors.Is(err, sandbox.ErrOutputs):
-				w.core.StageFailed(x, sheaf.FailOutput, err.Error())
+				w.core.StageFailed(x, sheaf.FailOutput, withHint(err))
 			default:
-				w.core.StageFailed(x, sheaf.FailStage, err.Error())
+				w.core.StageFailed(x, sheaf.FailStage, withHint(err))
 			}
 		})
 	})
