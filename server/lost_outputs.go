@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -33,22 +34,29 @@ func (s *Server) OutputLoss(snap *state.Snapshot, r *state.Run, partition int) *
 	return snap.OutputLoss(r, partition)
 }
 
-// InputWarnings reports what is missing from the results of runs that a job reads. Lost outputs matter only to a job that
-// has yet to read them.
+// maxUpstreamRuns bounds the search for incomplete inputs: a job that reads its own last result has a long chain of them.
+const maxUpstreamRuns = 256
+
+// InputWarnings reports what is missing from the results of runs that a job reads, directly or through other runs. Lost
+// outputs matter only to a job that has yet to read them.
 func (s *Server) InputWarnings(snap *state.Snapshot, reads []sheaf.RunID, unfinished bool) (warnings []string) {
-	seen := map[sheaf.RunID]bool{}
-	for _, id := range reads {
+	seen, queue := map[sheaf.RunID]bool{}, slices.Clone(reads)
+	for i := 0; i < len(queue) && len(seen) < maxUpstreamRuns; i++ {
+		id, direct := queue[i], i < len(reads)
 		r := snap.Run(id)
 		if r == nil || !r.Complete() || seen[id] {
 			continue
 		}
-		seen[id] = true
-		if c := r.Counts(); c.Failed+c.Cancelled > 0 {
+		seen[id], queue = true, append(queue, r.Reads...)
+		if c := r.Counts(); c.Failed+c.Cancelled > 0 && !direct {
+			warnings = append(warnings, fmt.Sprintf("the input derives from run %s, which is incomplete: %d of its %d partitions failed, "+
+				"which its job tolerates", id, c.Failed+c.Cancelled, c.Total))
+		} else if c.Failed+c.Cancelled > 0 {
 			warnings = append(warnings,
 				fmt.Sprintf("the input from run %s is incomplete: %d of its %d partitions failed, which its job tolerates; "+
 					"to complete it: agent job retry %s", id, c.Failed+c.Cancelled, c.Total, r.Arguments()))
 		}
-		if unfinished && s.Unreached(snap, r) > 0 {
+		if direct && unfinished && s.Unreached(snap, r) > 0 {
 			warnings = append(warnings, fmt.Sprintf("the input from run %s has outputs that are lost or on nodes that are down; "+
 				"to make them again: agent job retry -lost %s", id, r.Arguments()))
 		}

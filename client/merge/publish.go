@@ -85,7 +85,7 @@ func (m *Merge) publish(ctx context.Context, first *wire.Outputs) error {
 	defer func() { _ = place.Close() }() // nothing is buffered
 	attempt, digest := first.GetSealedAttempt(), first.GetSealedDigest()
 	if attempt == 0 {
-		req, err := m.write(ctx, place)
+		req, err := m.write(ctx, place, first.GetMissing())
 		if err != nil {
 			m.discard(ctx, place)
 			return err
@@ -112,7 +112,7 @@ func (m *Merge) publish(ctx context.Context, first *wire.Outputs) error {
 }
 
 // write merges the outputs and writes the result's files to their destination.
-func (m *Merge) write(ctx context.Context, place publish.Place) (*wire.SealResultRequest, error) {
+func (m *Merge) write(ctx context.Context, place publish.Place, missing uint32) (*wire.SealResultRequest, error) {
 	req, err := m.merge(ctx)
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (m *Merge) write(ctx context.Context, place publish.Place) (*wire.SealResul
 	defer manifest.Close()
 	req.Root, err = publish.Write(ctx, place, publish.Input{
 		Run: m.Run, Job: m.Job.Name, Generation: m.Generation, Attempt: m.Attempt, Result: hex.EncodeToString(req.Digest),
-		Manifest: manifest, Open: m.open, Dir: m.Dir,
+		Missing: missing, Manifest: manifest, Open: m.open, Dir: m.Dir,
 		Damaged: func(p sheaf.Part, reason string) {
 			if p.Node == m.Node {
 				run, as := m.made.by(m.Run, p.Partition)

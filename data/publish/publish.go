@@ -54,14 +54,15 @@ type Manifest struct {
 	Run        sheaf.RunID `json:"run"`
 	Job        string      `json:"job"`
 	Generation uint32      `json:"generation"`
-	Attempt    uint32      `json:"attempt"`        // number of the merge attempt, whose folder has the files
-	Files      int64       `json:"files"`          // number of files
-	Bytes      int64       `json:"bytes"`          // total size
-	List       string      `json:"list"`           // the list of files, relative to the manifest
-	ListSHA256 string      `json:"list_sha256"`    // digest of the list, hex
-	Result     string      `json:"result_sha256"`  // digest that the servers sealed, hex
-	Car        string      `json:"car,omitempty"`  // the CAR file, relative to the manifest
-	Root       string      `json:"root,omitempty"` // root CID of the CAR file
+	Attempt    uint32      `json:"attempt"`                      // number of the merge attempt, whose folder has the files
+	Files      int64       `json:"files"`                        // number of files
+	Bytes      int64       `json:"bytes"`                        // total size
+	Missing    uint32      `json:"missing_partitions,omitempty"` // failed partitions that the job tolerates
+	List       string      `json:"list"`                         // the list of files, relative to the manifest
+	ListSHA256 string      `json:"list_sha256"`                  // digest of the list, hex
+	Result     string      `json:"result_sha256"`                // digest that the servers sealed, hex
+	Car        string      `json:"car,omitempty"`                // the CAR file, relative to the manifest
+	Root       string      `json:"root,omitempty"`               // root CID of the CAR file
 }
 
 // File is a line of the list.

@@ -45,6 +45,7 @@ type Input struct {
 	Job        string
 	Generation uint32
 	Attempt    uint32
+	Missing    uint32    // partitions without an output
 	Result     string    // digest of Manifest, hex
 	Manifest   io.Reader // the merged manifest: JSON lines of sheaf.File
 	// Open returns the content of a part of a merged file.
@@ -103,7 +104,7 @@ func (w *writer) manifest(ctx context.Context, root string, list *os.File) error
 	}
 	m := Manifest{
 		Format: format, Run: in.Run, Job: in.Job, Generation: in.Generation, Attempt: in.Attempt, Files: w.count, Bytes: w.bytes,
-		List: w.relative(name), ListSHA256: hex.EncodeToString(w.hash.Sum(nil)), Result: in.Result,
+		List: w.relative(name), ListSHA256: hex.EncodeToString(w.hash.Sum(nil)), Result: in.Result, Missing: in.Missing,
 	}
 	if root != "" {
 		m.Car, m.Root = w.relative(path.Join(w.dir, carName)), root

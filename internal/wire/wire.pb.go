@@ -3301,8 +3301,9 @@ type Outputs struct {
 	// the result of this merge. The sealed_* fields and the token are of that run. A node that cannot get its manifest
 	// continues to read, and merges.
 	Unchanged     string `protobuf:"bytes,15,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	Files         uint64 `protobuf:"varint,16,opt,name=files,proto3" json:"files,omitempty"` // number of its files
-	Bytes         uint64 `protobuf:"varint,17,opt,name=bytes,proto3" json:"bytes,omitempty"` // total size of its files
+	Files         uint64 `protobuf:"varint,16,opt,name=files,proto3" json:"files,omitempty"`     // number of its files
+	Bytes         uint64 `protobuf:"varint,17,opt,name=bytes,proto3" json:"bytes,omitempty"`     // total size of its files
+	Missing       uint32 `protobuf:"varint,18,opt,name=missing,proto3" json:"missing,omitempty"` // with publish: the failed partitions that the job tolerates
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3452,6 +3453,13 @@ func (x *Outputs) GetFiles() uint64 {
 func (x *Outputs) GetBytes() uint64 {
 	if x != nil {
 		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Outputs) GetMissing() uint32 {
+	if x != nil {
+		return x.Missing
 	}
 	return 0
 }
@@ -6732,7 +6740,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x12\n" +
 	"\x04most\x18\x06 \x01(\rR\x04most\x12\x16\n" +
 	"\x06result\x18\a \x01(\bR\x06result\x12%\n" +
-	"\x0ereduce_attempt\x18\b \x01(\rR\rreduceAttempt\"\xc8\x03\n" +
+	"\x0ereduce_attempt\x18\b \x01(\rR\rreduceAttempt\"\xe2\x03\n" +
 	"\aOutputs\x12\x1c\n" +
 	"\tpartition\x18\x01 \x03(\rR\tpartition\x12\x18\n" +
 	"\aattempt\x18\x02 \x03(\rR\aattempt\x12\x12\n" +
@@ -6752,7 +6760,8 @@ const file_wire_proto_rawDesc = "" +
 	"sealedNode\x12\x1c\n" +
 	"\tunchanged\x18\x0f \x01(\tR\tunchanged\x12\x14\n" +
 	"\x05files\x18\x10 \x01(\x04R\x05files\x12\x14\n" +
-	"\x05bytes\x18\x11 \x01(\x04R\x05bytes\"\x8e\x02\n" +
+	"\x05bytes\x18\x11 \x01(\x04R\x05bytes\x12\x18\n" +
+	"\amissing\x18\x12 \x01(\rR\amissing\"\x8e\x02\n" +
 	"\x11SealResultRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +

@@ -157,7 +157,8 @@ func (o *outputStream) nodeID(number uint32) string {
 // sendDestination sends a merge the URL to publish to. If an earlier attempt has sealed the result, the message identifies
 // it, and the merge needs no outputs.
 func (o *outputStream) sendDestination() error {
-	out := &wire.Outputs{Token: o.token(o.run), Publish: o.run.Job.Publish.To}
+	counts := o.run.Counts()
+	out := &wire.Outputs{Token: o.token(o.run), Publish: o.run.Job.Publish.To, Missing: uint32(counts.Failed + counts.Cancelled)}
 	if result := &o.run.Result; result.Publishing {
 		out.SealedAttempt, out.SealedDigest = result.Attempt, result.Digest[:]
 	}
