@@ -214,8 +214,8 @@ func (a *Agent) buildParts() error {
 		if a.server, err = server.New(server.Config{
 			Heartbeat: heartbeat, Retention: retention, Notify: receivers,
 			ID: self.Server, Region: a.conf.Region, Address: rpc, Expect: self.Expect,
-			DataDir: cmp.Or(below(a.conf.DataDir, "server"), a.opts.ServerDir),
-			Raft:    a.mux.Raft(), Dialer: a.dialer, Gossip: pool, Logger: a.log.With("part", "server"),
+			DataDir: cmp.Or(below(a.conf.DataDir, "server"), a.opts.ServerDir), Temporary: a.conf.DataDir == "",
+			Raft: a.mux.Raft(), Dialer: a.dialer, Gossip: pool, Logger: a.log.With("part", "server"),
 			Keys: keys, MaxLevel: a.conf.Server.MaxLevel, ACL: a.conf.ACL != nil && a.conf.ACL.Enabled,
 		}); err != nil {
 			return err

@@ -44,12 +44,21 @@ func (e *env) devCommand() *cobra.Command {
 			if acls {
 				conf.ACL = &agent.ACLConfig{Enabled: true}
 			}
+			opts := agent.Options{Dev: true, Open: open, Clients: clients}
+			if dataDir == "" { // in memory, the log, the manifests and a snapshot would each hold a large table twice
+				dir, remove, err := agent.TempDir()
+				if err != nil {
+					return fmt.Errorf("create the server's directory: %w", err)
+				}
+				defer func() { _ = remove() }() // or the next agent does
+				opts.ServerDir = dir
+			}
 			return profiled(c.Context(), profile, func(ctx context.Context) error {
-				return e.runAgent(ctx, conf, agent.Options{Dev: true, Open: open, Clients: clients})
+				return e.runAgent(ctx, conf, opts)
 			})
 		},
 	}
-	c.Flags().StringVar(&dataDir, "data-dir", "", "keep the state in this `DIR` across restarts; default: in memory")
+	c.Flags().StringVar(&dataDir, "data-dir", "", "keep the state in this `DIR` across restarts; default: a temporary one")
 	c.Flags().BoolVar(&acls, "acl", false, "require tokens; agent acl bootstrap creates the first one")
 	c.Flags().BoolVar(&open, "open", false, "let every user of this machine use this agent, and other agents join it")
 	c.Flags().IntVar(&clients, "clients", 1, "number of clients")

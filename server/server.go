@@ -34,11 +34,12 @@ import (
 
 // Config configures a server.
 type Config struct {
-	ID      string // unique among the servers; stable across restarts
-	Region  string
-	DataDir string // absolute; empty keeps everything in memory
-	Address string // host:port of the RPC listener, for other agents; raft shares it
-	Expect  int    // number of servers that found a cluster together; 1 founds one alone, 0 waits to be added to one
+	ID        string // unique among the servers; stable across restarts
+	Region    string
+	DataDir   string // absolute; empty keeps everything in memory
+	Temporary bool   // DataDir does not outlive the process
+	Address   string // host:port of the RPC listener, for other agents; raft shares it
+	Expect    int    // number of servers that found a cluster together; 1 founds one alone, 0 waits to be added to one
 
 	Raft   net.Listener // raft's part of the RPC listener: wire.Mux.Raft
 	Dialer wire.Dialer  // to nodes and to other servers; the zero value connects without TLS
@@ -162,7 +163,7 @@ func New(c Config) (*Server, error) {
 	s.config.ID = identity.Server
 	s.store = state.New(chunks)
 	conf := consensus.Config{
-		Identity: identity, DataDir: c.DataDir, Address: c.Address, Listener: c.Raft,
+		Identity: identity, DataDir: c.DataDir, Temporary: c.Temporary, Address: c.Address, Listener: c.Raft,
 		Machine: newMachine(s), Logger: c.Logger, Election: c.Election, Lead: s.lead, Dial: c.Dialer.Raft,
 	}
 	if c.Expect != 1 || c.Gossip != nil && c.Gossip.Joins() {

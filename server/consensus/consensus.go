@@ -30,12 +30,13 @@ import (
 
 // Config configures a member of the cluster.
 type Config struct {
-	Identity Identity     // see ReadIdentity; in memory, Server and Region are enough
-	DataDir  string       // empty keeps everything in memory
-	Address  string       // host:port of this server's raft, for other servers
-	Listener net.Listener // raft's part of the RPC listener
-	Machine  Machine
-	Logger   *slog.Logger
+	Identity  Identity     // see ReadIdentity; in memory, Server and Region are enough
+	DataDir   string       // empty keeps everything in memory
+	Temporary bool         // DataDir does not outlive the process, so the log is not synced
+	Address   string       // host:port of this server's raft, for other servers
+	Listener  net.Listener // raft's part of the RPC listener
+	Machine   Machine
+	Logger    *slog.Logger
 	// Election is how long a follower waits for a silent leader; 0 means 600 ms. A machine that stalls for longer
 	// causes a change of leader.
 	Election time.Duration
@@ -254,7 +255,7 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 	} else if st.Size() == 0 {
 		return nil, nil, damaged(path, "the file", io.ErrUnexpectedEOF)
 	}
-	under, err := openLog(path)
+	under, err := openLog(path, n.config.Temporary)
 	if err != nil {
 		return nil, nil, err
 	}

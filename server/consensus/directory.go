@@ -136,7 +136,7 @@ func lockDirectory(dir string) (*os.File, error) {
 
 // openLog opens the log file after its pages were checked. If bbolt panics anyway, it returns an error that names the
 // file.
-func openLog(path string) (s store, err error) {
+func openLog(path string, noSync bool) (s store, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			s, err = nil, damaged(path, "the file", fmt.Errorf("%v", r))
@@ -157,7 +157,7 @@ func openLog(path string) (s store, err error) {
 		return nil, fmt.Errorf("open the raft log: %w", err)
 	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{
-		Path: path,
+		Path: path, NoSync: noSync,
 		// The list of free pages is rebuilt when the file is opened, instead of being written with every entry.
 		BoltOptions: &bbolt.Options{Timeout: lockWait, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
 			InitialMmapSize: initialMmap},
