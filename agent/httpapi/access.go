@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/acl"
 	"github.com/sheaf-run/agent/server/state"
@@ -30,7 +31,7 @@ type access struct {
 	needs     Capability
 	secret    string // that the caller presents; "" for none
 	region    string // that the request came from; "" for this one
-	asked     string // see askedAs
+	asked     string // see proxy.HeaderRoute
 	forwarded bool   // by another agent
 }
 
@@ -69,7 +70,8 @@ func (a *API) authorized(e endpoint) func(huma.Context, func(huma.Context)) {
 			defer a.recheck(ctx, secret, who, cancel)()
 		}
 		next(huma.WithContext(hc, context.WithValue(ctx, accessKey{},
-			access{who.acl, who.anonymous, e.needs, secret, hc.Header(callerRegion), hc.Header(askedAs), hc.Header(forwardedBy) != ""})))
+			access{who.acl, who.anonymous, e.needs, secret, hc.Header(callerRegion), hc.Header(proxy.HeaderRoute),
+				hc.Header(proxy.HeaderForwardedBy) != ""})))
 	}
 }
 

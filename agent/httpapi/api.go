@@ -1,7 +1,5 @@
-// Package httpapi serves the HTTP API. One table (endpoints.go) lists every endpoint with the capability it needs. An
-// agent forwards requests that it cannot answer itself, because it is not a server or not the leader, to the leader's
-// HTTP address. It passes requests for other regions, at /v1/region/NAME/, to their servers (regions.go), and requests
-// about a run of another region to the run's home (home.go).
+// Package httpapi serves the HTTP API. One table (endpoints.go) lists every endpoint with the capability it needs. Package proxy
+// forwards the requests that belong to the leader or to another region; home.go decides which runs belong to another region.
 //
 // Replies are JSON, streams are NDJSON, errors are application/problem+json.
 // Reads block with ?index= and ?wait=. All handlers may run concurrently.
@@ -16,7 +14,6 @@ import (
 	"reflect"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -24,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sheaf-run/agent/agent/audit"
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/agent/monitor"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/gossip"
@@ -38,7 +36,7 @@ import (
 type Config struct {
 	Server  *server.Server // nil if this agent is not a server
 	Gossip  *gossip.Pool
-	Regions Regions // connects to the other regions; nil if this agent is not in a federation
+	Regions proxy.Regions // connects to the other regions; nil if this agent is not in a federation
 	Self    func() api.Self
 	Health  func() api.Health
 	Parse   func(ctx context.Context, src jobspec.Source, vars map[string]string) (*sheaf.Job, error)
@@ -82,24 +80,23 @@ type API struct {
 	document func() *huma.OpenAPI
 	log      *slog.Logger
 
-	toLeader *http.Transport
-	good     atomic.Pointer[string] // on a client: RPC address of the server that answered last
-	waits    slots
-	tables   chan struct{} // large tables in memory
-	ids      identities
-	found    found
-	runs     runlist.Lists
+	proxy  *proxy.Proxy
+	waits  slots
+	tables chan struct{} // large tables in memory
+	ids    identities
+	runs   runlist.Lists
 }
 
 // New builds the API; Handler serves it.
 func New(conf Config) *API {
 	huma.NewError = humaProblem
 	conf.Limits = conf.Limits.filled()
-	a := &API{Config: conf, mux: http.NewServeMux(), log: conf.Logger, toLeader: newToLeader(conf.LeaderTLS),
-		waits: make(slots, conf.Limits.Waits), tables: make(chan struct{}, maxTables)}
+	a := &API{Config: conf, mux: http.NewServeMux(), log: conf.Logger, waits: make(slots, conf.Limits.Waits),
+		tables: make(chan struct{}, maxTables)}
 	if a.Recheck == 0 {
 		a.Recheck = recheckEvery
 	}
+	a.proxy = a.newProxy()
 	for _, e := range endpoints {
 		// Reflecting on the types of all endpoints would take a fifth of an agent's start, so each waits for its first request.
 		bound := sync.OnceValue(func() http.Handler { return a.bind(e).Adapter() })
@@ -118,10 +115,23 @@ func New(conf Config) *API {
 			})
 			return
 		}
-		writeProblem(w, a.log, sheaf.NotFound.New("there is nothing at "+r.Method+" "+r.URL.Path).
-			WithHint("/v1/openapi.json lists the endpoints"))
+		writeProblem(w, a.log, proxy.NoEndpointError(r, "/v1/openapi.json lists the endpoints"))
 	})
 	return a
+}
+
+func (a *API) newProxy() *proxy.Proxy {
+	conf := proxy.Config{
+		Gossip: a.Gossip, Regions: a.Regions, Self: a.Self, ServerTLS: a.LeaderTLS, AgentTLS: a.AgentTLS, HTTPS: a.HTTPS,
+		WriteError:  func(w http.ResponseWriter, err error) { writeProblem(w, a.log, err) },
+		OnRequest:   func(ctx context.Context, h http.Header) { journeyOf(ctx).tell(h) },
+		OnResponse:  func(ctx context.Context) { journeyOf(ctx).elsewhere = true },
+		AcquireSlot: a.waits.take,
+	}
+	if a.Server != nil { // a nil pointer would make a non-nil interface
+		conf.Server = a.Server
+	}
+	return proxy.New(conf)
 }
 
 // bind returns a router with these endpoints and their descriptions.
@@ -173,16 +183,13 @@ func (a *API) methods(r *http.Request) []string {
 	return allowed
 }
 
-// Limits of the listener. The limits of bodies are in the table of endpoints.
-const (
-	idleTimeout    = 2 * time.Minute
-	maxHeaderBytes = 32 << 10
-)
+// maxHeaderBytes bounds the header of a request. The limits of bodies are in the table of endpoints.
+const maxHeaderBytes = 32 << 10
 
 // HTTPServer returns a server for the API with its limits set; the caller starts and stops it.
 func (a *API) HTTPServer() *http.Server {
 	return &http.Server{
-		Handler: a.Handler(), ReadHeaderTimeout: a.Limits.Header, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		Handler: a.Handler(), ReadHeaderTimeout: a.Limits.Header, IdleTimeout: proxy.IdleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ConnContext: a.connContext, ErrorLog: slog.NewLogLogger(a.log.Handler(), slog.LevelDebug),
 	}
 }
@@ -192,12 +199,12 @@ func (a *API) HTTPServer() *http.Server {
 func (a *API) RegionHandler() http.Handler {
 	next := a.Handler()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Header.Del(forwardedBy)
+		r.Header.Del(proxy.HeaderForwardedBy)
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), abroadKey{}, true)))
 	})
 }
 
 // Handler returns the API behind its guards.
 func (a *API) Handler() http.Handler {
-	return a.audited(a.guard(a.inRegion(a.forward(a.toHome(a.mux)))))
+	return a.audited(a.guard(a.proxy.ToRegion(a.proxy.ToLeader(a.toHome(a.mux)))))
 }

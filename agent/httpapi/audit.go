@@ -18,6 +18,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sheaf-run/agent/agent/audit"
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/pki"
@@ -70,7 +71,7 @@ func (a *API) audited(next http.Handler) http.Handler {
 		}
 		refused := out.status == http.StatusUnauthorized || out.status == http.StatusForbidden
 		if j.endpoint == nil { // answered before it got there
-			_, there := regional(r.URL)
+			_, there := proxy.SplitRegion(r.URL)
 			if j.endpoint = a.endpointAt(r.Method, there); j.endpoint == nil {
 				if !refused {
 					return
@@ -90,7 +91,7 @@ func (a *API) audited(next http.Handler) http.Handler {
 		}
 		from := j.sender()
 		j.Address, j.Certificate, j.Via, j.From = from.address, from.certificate, from.via, from.region
-		j.Agent, j.Region = a.Self().Name, a.regionName()
+		j.Agent, j.Region = a.Self().Name, a.proxy.RegionName()
 		a.Audit(j.Record)
 	})
 }
@@ -122,7 +123,7 @@ func (a *API) senderOf(r *http.Request) (s sender) {
 	}
 	if from := r.Header.Get(origin); from != "" && a.fromAgent(r, s.address) {
 		s.address, s.certificate, _ = strings.Cut(from, " ")
-		s.via, s.region = r.Header.Values(forwardedBy), r.Header.Get(callerRegion)
+		s.via, s.region = r.Header.Values(proxy.HeaderForwardedBy), r.Header.Get(callerRegion)
 	}
 	return s
 }

@@ -3,8 +3,8 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
@@ -62,27 +62,19 @@ func (a *API) inAuthority(ctx context.Context, method, path string, body, out an
 	}
 	ctx, cancel := context.WithTimeout(ctx, authorityTimeout)
 	defer cancel()
-	status, answer, err := a.ask(ctx, region, method, path, who.secret, nil, content)
+	resp, err := a.proxy.CallRegion(ctx, region, method, path, who.secret, nil, content)
 	if err != nil {
 		return away(err, "it may have been done: look before you try again")
 	}
 	journeyOf(ctx).elsewhere = true
-	if status >= http.StatusBadRequest {
-		said := saidBy(region, status, answer)
-		if said.Class == sheaf.NoIdentity {
-			said.Hint = fmt.Sprintf(
-				"policies, namespaces and global tokens are written in region %q: use a global token, or add -region %s and use a token of that region",
-				region, region)
-		}
-		return said
+	err = resp.Decode(out)
+	if remote, ok := errors.AsType[*sheaf.Error](err); ok && remote.Class == sheaf.NoIdentity {
+		remote.Hint = fmt.Sprintf(
+			"policies, namespaces and global tokens are written in region %q: "+
+				"use a global token, or add -region %s and use a token of that region",
+			region, region)
 	}
-	if out == nil {
-		return nil
-	}
-	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("read the answer of region %q: %w", region, err)
-	}
-	return nil
+	return err
 }
 
 // sharedPolicies returns the names of a token's policies that count. A token from another region never gets the rights

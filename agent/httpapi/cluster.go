@@ -61,7 +61,7 @@ func (a *API) self(_ context.Context, _ *struct{}) (*Body[api.Self], error) {
 
 func (a *API) health(_ context.Context, _ *struct{}) (*Body[api.Health], error) {
 	h := a.Health()
-	h.Region, h.ACL = a.regionName(), a.ACL
+	h.Region, h.ACL = a.proxy.RegionName(), a.ACL
 	return &Body[api.Health]{Body: h}, nil
 }
 

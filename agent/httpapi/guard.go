@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -54,7 +55,8 @@ func (a *API) admit(r *http.Request) error {
 	}
 	if r.ContentLength != 0 && r.Method != http.MethodGet {
 		kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
-		if err == nil && kind == "application/octet-stream" && endpointOf(r.URL) == "/v1/operator/snapshot" {
+		_, endpoint := proxy.SplitRegion(r.URL)
+		if err == nil && kind == "application/octet-stream" && endpoint.Path == "/v1/operator/snapshot" {
 			kind = "application/json" // the only body that is not JSON; a form cannot send this type either
 		}
 		if err != nil || kind != "application/json" {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
 )
 
@@ -96,7 +97,7 @@ func TestForeignRequestsByAnyMethod(t *testing.T) {
 // connections leave files for the rest of the agent.
 func TestServerHasItsBounds(t *testing.T) {
 	s := bare().HTTPServer()
-	if s.ReadHeaderTimeout != headerTimeout || s.IdleTimeout != idleTimeout || s.MaxHeaderBytes != maxHeaderBytes {
+	if s.ReadHeaderTimeout != headerTimeout || s.IdleTimeout != proxy.IdleTimeout || s.MaxHeaderBytes != maxHeaderBytes {
 		t.Errorf("header %s, idle %s, %d bytes", s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes)
 	}
 	for _, c := range []struct{ files, configured, connections, perAddress int }{{0, 0, 8192, 1024}, {1 << 20, 0, 8192, 1024},

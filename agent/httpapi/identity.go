@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/acl"
 	"github.com/sheaf-run/agent/server/state"
@@ -174,14 +175,11 @@ func (a *API) askSelf(ctx context.Context, secret string) (*api.ACLSelf, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://server/v1/acl/self", nil)
+	req, err := proxy.NewRequest(ctx, http.MethodGet, "/v1/acl/self", secret, nil)
 	if err != nil {
 		return refuse(err)
 	}
-	if secret != "" {
-		req.Header.Set(api.HeaderToken, secret)
-	}
-	resp, err := (&upstream{api: a}).RoundTrip(req)
+	resp, err := a.proxy.ServerTransport().RoundTrip(req)
 	if err != nil {
 		return refuse(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/sheaf"
@@ -57,7 +58,7 @@ func (a *API) monitor(w http.ResponseWriter, r *http.Request, in *monitorParams)
 
 // passToAgent forwards a request about another agent to that agent.
 func (a *API) passToAgent(w http.ResponseWriter, r *http.Request, name string) error {
-	if r.Header.Get(forwardedBy) != "" {
+	if r.Header.Get(proxy.HeaderForwardedBy) != "" {
 		return sheaf.NotFound.Errorf("this agent is not %q", name).WithField("agent")
 	}
 	for _, m := range a.Gossip.Members() {
@@ -71,7 +72,7 @@ func (a *API) passToAgent(w http.ResponseWriter, r *http.Request, name string) e
 		q.Set("agent", m.Name)
 		r = r.Clone(r.Context())
 		r.URL.RawQuery = q.Encode()
-		a.pass(w, r, &upstream{api: a, to: &m})
+		a.proxy.Forward(w, r, a.proxy.AgentTransport(m))
 		return nil
 	}
 	return sheaf.NotFound.Errorf("there is no agent %q", name).WithField("agent").

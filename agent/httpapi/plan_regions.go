@@ -98,18 +98,13 @@ func (a *API) planIn(ctx context.Context, r *api.PlanRegion, share *sheaf.Job) (
 	if err != nil {
 		return api.PlanReply{}, fmt.Errorf("encode the share of region %q: %w", r.Name, err)
 	}
-	status, answer, err := a.ask(ctx, r.Name, http.MethodPost, "/v1/jobs/plan", accessOf(ctx).secret, nil, body)
+	resp, err := a.proxy.CallRegion(ctx, r.Name, http.MethodPost, "/v1/jobs/plan", accessOf(ctx).secret, nil, body)
 	if err != nil {
 		return api.PlanReply{}, err
 	}
-	if status >= http.StatusBadRequest {
-		return api.PlanReply{}, saidBy(r.Name, status, answer)
-	}
-	var got api.PlanReply
-	if err := json.Unmarshal(answer, &got); err != nil {
-		return got, fmt.Errorf("read the plan of region %q: %w", r.Name, err)
-	}
-	return got, nil
+	var reply api.PlanReply
+	err = resp.Decode(&reply)
+	return reply, err
 }
 
 // estimate spreads partitions over the regions in proportion to their room.

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -10,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/gossip"
@@ -32,7 +32,7 @@ func (a *API) otherRegion(name string) (federation.Region, error) {
 	if err := sheaf.CheckName("region", name); err != nil {
 		return federation.Region{}, err
 	}
-	if a.isOwn(name) {
+	if a.proxy.IsLocalRegion(name) {
 		return federation.Region{}, sheaf.Conflict.Errorf("region %q is this one", name).WithField("region").
 			WithHint("send the request to another region, with -region")
 	}
@@ -88,12 +88,12 @@ func (a *API) forgetEverywhere(ctx context.Context, region string) []string {
 	var mu sync.Mutex
 	var remember []string
 	var all sync.WaitGroup
-	for _, m := range a.serversNearby() {
+	for _, m := range a.proxy.LocalServers() {
 		if m.Name == a.Self().Name {
 			continue
 		}
 		all.Go(func() {
-			if a.askServer(ctx, &upstream{api: a, to: &m}, http.MethodPost, "/v1/agent/forget-region", body, nil) != nil {
+			if a.askServer(ctx, m, http.MethodPost, "/v1/agent/forget-region", body, nil) != nil {
 				mu.Lock()
 				defer mu.Unlock()
 				remember = append(remember, m.Name)
@@ -106,19 +106,13 @@ func (a *API) forgetEverywhere(ctx context.Context, region string) []string {
 }
 
 // askServer sends a request to a server of this region, with the caller's token.
-func (a *API) askServer(ctx context.Context, by *upstream, method, path string, body []byte, out any) error {
-	r, err := http.NewRequestWithContext(ctx, method, "http://server"+path, bytes.NewReader(body))
+func (a *API) askServer(ctx context.Context, m gossip.Member, method, path string, body []byte, out any) error {
+	r, err := proxy.NewRequest(ctx, method, path, accessOf(ctx).secret, body)
 	if err != nil {
 		return err
 	}
-	r.Header.Set(forwardedBy, a.Self().Name)
-	if len(body) > 0 {
-		r.Header.Set("Content-Type", "application/json")
-	}
-	if secret := accessOf(ctx).secret; secret != "" {
-		r.Header.Set(api.HeaderToken, secret)
-	}
-	resp, err := by.RoundTrip(r)
+	r.Header.Set(proxy.HeaderForwardedBy, a.Self().Name)
+	resp, err := a.proxy.AgentTransport(m).RoundTrip(r)
 	if err != nil {
 		return err
 	}
@@ -129,7 +123,7 @@ func (a *API) askServer(ctx context.Context, by *upstream, method, path string, 
 	if out == nil {
 		return nil
 	}
-	return json.NewDecoder(http.MaxBytesReader(nil, resp.Body, maxAnswer)).Decode(out)
+	return json.NewDecoder(http.MaxBytesReader(nil, resp.Body, proxy.MaxResponseBytes)).Decode(out)
 }
 
 // forgetRegion makes this server alone forget a region that cannot be reached.
@@ -156,7 +150,7 @@ func (a *API) notAccepted(ctx context.Context) map[string]string {
 		return why
 	}
 	address, _ := a.Server.Leader()
-	servers := a.serversNearby()
+	servers := a.proxy.LocalServers()
 	i := slices.IndexFunc(servers, func(m gossip.Member) bool { return m.Address == address && m.HTTP != "" })
 	if address == "" || i < 0 || accessOf(ctx).forwarded {
 		return why
@@ -164,7 +158,7 @@ func (a *API) notAccepted(ctx context.Context) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, forgetTimeout)
 	defer cancel()
 	var said []api.Region
-	if a.askServer(ctx, &upstream{api: a, to: &servers[i]}, http.MethodGet, "/v1/regions/status", nil, &said) == nil {
+	if a.askServer(ctx, servers[i], http.MethodGet, "/v1/regions/status", nil, &said) == nil {
 		for _, x := range said {
 			if x.NotAccepted != "" {
 				why[x.Name] = x.NotAccepted

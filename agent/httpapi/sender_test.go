@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 )
 
 // TestSenderIsNotForged: only an agent can say that a request comes from elsewhere.
@@ -11,7 +13,7 @@ func TestSenderIsNotForged(t *testing.T) {
 	r := httptest.NewRequest(http.MethodDelete, "/v1/job/r", nil)
 	r.RemoteAddr = "192.0.2.7:1234"
 	r.Header.Set(origin, "192.0.2.1 ann.cli.global.sheaf")
-	r.Header.Set(forwardedBy, "server-1")
+	r.Header.Set(proxy.HeaderForwardedBy, "server-1")
 	r.Header.Set(callerRegion, "eu")
 	a := &API{}
 	if s := a.senderOf(r); s.address != "192.0.2.7" || s.certificate != "" || s.region != "" || len(s.via) != 0 {

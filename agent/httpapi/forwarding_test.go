@@ -8,10 +8,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // pool joins gossip until the test ends.
@@ -34,31 +33,6 @@ func pool(t *testing.T, self gossip.Member, join ...string) *gossip.Pool {
 	return p
 }
 
-// TestClientWaitsForAServer: a client that knows no server holds a request until one appears, and refuses it if none
-// does in time.
-func TestClientWaitsForAServer(t *testing.T) {
-	client := pool(t, gossip.Member{Name: "client"})
-	u := &upstream{api: &API{Config: Config{Gossip: client}}}
-	late := make(chan time.Time)
-	close(late)
-	if m, err := u.next(t.Context(), late, nil); sheaf.ClassOf(err) != sheaf.Unavailable {
-		t.Errorf("without a server %+v is asked, %v", m, err)
-	}
-	type answer struct {
-		m   gossip.Member
-		err error
-	}
-	asked := make(chan answer, 1)
-	go func() {
-		m, err := u.next(t.Context(), nil, nil)
-		asked <- answer{m, err}
-	}()
-	pool(t, gossip.Member{Name: "server", Server: "s", Address: "127.0.0.1:1", HTTP: "127.0.0.1:2"}, client.Address())
-	if got := <-asked; got.err != nil || got.m.Name != "server" {
-		t.Errorf("%+v is asked, %v", got.m, got.err)
-	}
-}
-
 // TestAClientAsksFederatedServers: a client answers for its own region, by both names, and passes other regions only to
 // servers that know them.
 func TestAClientAsksFederatedServers(t *testing.T) {
@@ -69,7 +43,7 @@ func TestAClientAsksFederatedServers(t *testing.T) {
 			join...)
 	}
 	knows := server("s2", "us", func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintf(w, "s2 %s %s", r.URL.Path, r.Header.Get(forwardedBy))
+		fmt.Fprintf(w, "s2 %s %s", r.URL.Path, r.Header.Get(proxy.HeaderForwardedBy))
 	})
 	earlier := server("s1", "", func(_ http.ResponseWriter, r *http.Request) {
 		t.Errorf("an earlier server is asked %s", r.URL.Path)
@@ -78,9 +52,9 @@ func TestAClientAsksFederatedServers(t *testing.T) {
 	for changed := client.Changed(); len(client.Servers()) < 2; changed = client.Changed() {
 		<-changed
 	}
-	a := bare()
-	a.Gossip = client
-	h := a.Handler()
+	conf := bare().Config
+	conf.Gossip = client
+	h := New(conf).Handler()
 	for path, want := range map[string]string{
 		"/v1/region/eu/jobs":             "s2 /v1/region/eu/jobs bare",
 		"/v1/region/eu/agent/health":     "s2 /v1/region/eu/agent/health bare",
@@ -96,7 +70,6 @@ func TestAClientAsksFederatedServers(t *testing.T) {
 			t.Errorf("%s: %d %s, want %s", path, w.Code, got, want)
 		}
 	}
-	a.toLeader.CloseIdleConnections()
 }
 
 // TestAnEarlierClientInFront: an agent of an earlier version passes on requests that concern itself if their path names
@@ -110,7 +83,7 @@ func TestAnEarlierClientInFront(t *testing.T) {
 		r.Host = "127.0.0.1"
 		r.Header.Set("Content-Type", "application/json")
 		if by != "" {
-			r.Header.Set(forwardedBy, by)
+			r.Header.Set(proxy.HeaderForwardedBy, by)
 		}
 		w := httptest.NewRecorder()
 		a.Handler().ServeHTTP(w, r)

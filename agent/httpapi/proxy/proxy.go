@@ -1,0 +1,127 @@
+// Package proxy forwards HTTP API requests that an agent cannot serve itself: from a client to a server, from a server to the
+// leader, and to other regions of the federation.
+//
+// A request is retried on another server only if it was not sent, or if it is a GET without a body. The proxy checks no
+// permissions: the agent that serves the request does. All methods may be called concurrently.
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"net/http"
+	"net/http/httputil"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// HeaderForwardedBy lists the agents that forwarded a request, one value each.
+	HeaderForwardedBy = "X-Sheaf-Forwarded"
+	// maxHops is how often a request may be forwarded: from a client to a server, and from that server to the leader. It stops
+	// loops between two servers that each consider the other the leader.
+	maxHops = 2
+)
+
+// Leadership is a server's view of who leads its region.
+type Leadership interface {
+	// Leads reports whether this server is the leader and ready to serve.
+	Leads() bool
+	// Leader returns the leader's RPC address, or "", and whether it is this server.
+	Leader() (address string, self bool)
+	// LeaderChanged returns a channel that is closed when one of them changes.
+	LeaderChanged() <-chan struct{}
+}
+
+// Config configures a Proxy.
+type Config struct {
+	Server  Leadership // nil if this agent is not a server
+	Gossip  *gossip.Pool
+	Regions Regions // nil if this agent is not in a federation
+	Self    func() api.Self
+
+	// ServerTLS is the TLS configuration for requests to servers, and AgentTLS returns the one for the agent with a name. Both
+	// are nil without keys. HTTPS restricts forwarding to HTTPS.
+	ServerTLS *tls.Config
+	AgentTLS  func(name string) *tls.Config
+	HTTPS     bool
+
+	// WriteError sends an error response.
+	WriteError func(http.ResponseWriter, error)
+	// OnRequest may add headers to a request before it is forwarded or sent to another region.
+	OnRequest func(context.Context, http.Header)
+	// OnResponse is called when another agent has responded to a forwarded request.
+	OnResponse func(context.Context)
+	// AcquireSlot limits the number of concurrent searches for runs.
+	AcquireSlot func() (release func(), err error)
+}
+
+// Proxy forwards the requests of one agent.
+type Proxy struct {
+	conf      Config
+	transport *http.Transport        // to servers
+	preferred atomic.Pointer[string] // on a client: RPC address of the server to try first
+	homes     homeCache
+}
+
+// New returns a proxy. It opens no connections yet.
+func New(conf Config) *Proxy { return &Proxy{conf: conf, transport: newTransport(conf.ServerTLS)} }
+
+// isAgentLocal reports whether every agent serves this path itself.
+func isAgentLocal(path string) bool {
+	return strings.HasPrefix(path, "/v1/agent/") || path == "/v1/metrics" || path == "/v1/openapi.json" || !strings.HasPrefix(path, "/v1/")
+}
+
+// servesLocally reports whether a request needs no forwarding. Any server serves stale reads, the list of regions, and events,
+// which are the same on all servers.
+func (p *Proxy) servesLocally(r *http.Request) bool {
+	path, server := r.URL.Path, p.conf.Server
+	return isAgentLocal(path) || p.conf.Regions != nil && listsRegions(path) ||
+		server != nil && (server.Leads() || path == "/v1/events" || listsRegions(path) || r.URL.Query().Get("stale") == "true")
+}
+
+// ToLeader is a middleware that forwards requests to the leader, unless this agent can serve them.
+func (p *Proxy) ToLeader(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		local := p.servesLocally(r)
+		var err error
+		if !local && p.conf.Server != nil {
+			_, local, err = p.awaitLeader(r.Context(), time.After(leaderTimeout), "")
+		}
+		switch {
+		case err != nil:
+			p.conf.WriteError(w, err)
+		case local:
+			next.ServeHTTP(w, r)
+		case len(r.Header.Values(HeaderForwardedBy)) >= maxHops:
+			p.conf.WriteError(w, sheaf.Unavailable.New("the leader is changing").WithHint("try again"))
+		default:
+			p.Forward(w, r, p.ServerTransport())
+		}
+	})
+}
+
+// Forward forwards a request through a transport, which chooses the destination, and streams the response back.
+func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, transport http.RoundTripper) {
+	reverse := &httputil.ReverseProxy{
+		Transport: transport, FlushInterval: -1,
+		Rewrite: func(req *httputil.ProxyRequest) {
+			req.Out.Header.Add(HeaderForwardedBy, p.conf.Self().Name)
+			req.Out.Header.Del("Origin")
+			p.conf.OnRequest(r.Context(), req.Out.Header)
+		},
+		ModifyResponse: func(resp *http.Response) error {
+			p.conf.OnResponse(r.Context())
+			for name := range w.Header() { // both agents set the security headers
+				resp.Header.Del(name)
+			}
+			return nil
+		},
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { p.conf.WriteError(w, err) },
+	}
+	reverse.ServeHTTP(w, r)
+}
