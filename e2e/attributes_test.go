@@ -12,7 +12,7 @@ import (
 func TestAttributesOfResults(t *testing.T) {
 	f := startFleet(t, 1)
 	dir := filepath.Join(t.TempDir(), "result")
-	f.server.ok("job", "run", "-o", dir, jobspec(t, `
+	f.server.MustRun("job", "run", "-o", dir, jobspec(t, `
 job "index" {
   task "index" {
     driver = "exec"
@@ -39,7 +39,7 @@ job "index" {
 		}
 	}
 	next := filepath.Join(t.TempDir(), "result")
-	f.server.ok("job", "run", "-o", next, jobspec(t, `
+	f.server.MustRun("job", "run", "-o", next, jobspec(t, `
 job "use" {
   input "in" {
     source = "job://index/out"

@@ -11,6 +11,8 @@ import (
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestBuckets: objects are split, staged, read by tasks and merged like files. Every tenth request fails, and nothing
@@ -48,7 +50,7 @@ func TestBuckets(t *testing.T) {
 	defer service.Close()
 	secret := filepath.Join(t.TempDir(), "secret")
 	write(t, secret, "s3cret\n")
-	a := startReader(t, fmt.Sprintf(`  s3 "da*" {
+	a := startCombined(t, execOnly, fmt.Sprintf(`  s3 "da*" {
     endpoint        = %q
     region          = "us-east-1"
     path_style      = true
@@ -77,7 +79,7 @@ func TestBuckets(t *testing.T) {
 	for i, glob := range []string{"/*/*.txt", "/*"} { // files, and directories
 		out := filepath.Join(t.TempDir(), "result")
 		before := objects.Load()
-		a.ok("job", "run", "-o", out, job("s3://data/in/", glob))
+		a.MustRun("job", "run", "-o", out, job("s3://data/in/", glob))
 		if got := read(t, out, "stdout"); got != want.String() {
 			t.Errorf("%s: the tasks read %d bytes, want %d", glob, len(got), want.Len())
 		}
@@ -87,7 +89,7 @@ func TestBuckets(t *testing.T) {
 	}
 	// A node's cached objects are a reason to place a run there.
 	gate := filepath.Join(t.TempDir(), "gate")
-	run := strings.TrimSpace(a.ok("job", "run", "-detach", "-q", jobspec(t, fmt.Sprintf(`job "gated" {
+	run := strings.TrimSpace(a.MustRun("job", "run", "-detach", "-q", jobspec(t, fmt.Sprintf(`job "gated" {
   input "in" {
     source = "s3://data/in/0/"
     mount  = "/in"
@@ -100,15 +102,17 @@ func TestBuckets(t *testing.T) {
     }
   }
 }`, gate))))
-	await(t, "the node being preferred", func() bool { return strings.Contains(a.ok("job", "explain", run), "is preferred: it has") })
+	harness.WaitFor(t, "the node being preferred", func() bool {
+		return strings.Contains(a.MustRun("job", "explain", run), "is preferred: it has")
+	})
 	write(t, gate, "")
-	a.ok("job", "wait", run)
+	a.MustRun("job", "wait", run)
 	for source, says := range map[string]string{
 		"s3://data/nothing/": "matched nothing",
 		"s3://other/in/":     "s3",
 	} {
-		if r := a.cli("input", "preview", job(source, "/*")); r.code == 0 || !strings.Contains(r.stderr, says) {
-			t.Errorf("%s: exit %d, %s", source, r.code, r.stderr)
+		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, says) {
+			t.Errorf("%s: exit %d, %s", source, r.Code, r.Stderr)
 		}
 	}
 }

@@ -26,13 +26,13 @@ func TestContentAddressed(t *testing.T) {
 	data := t.TempDir()
 	good := filepath.Join(data, "good.car")
 	gateway := blockGateway(t, good)
-	a := startReader(t, fmt.Sprintf(`  file_root %q {
+	a := startCombined(t, execOnly, fmt.Sprintf(`  file_root %q {
   }
   ipfs {
     gateways = ["http://127.0.0.1:1", %q]
   }`, data, gateway))
-	root := strings.TrimSpace(a.ok("input", "pack", dir, "-o", good))
-	if again := strings.TrimSpace(a.ok("input", "pack", dir, "-o", good)); again != root || !strings.HasPrefix(root, "bafybei") {
+	root := strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", good))
+	if again := strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", good)); again != root || !strings.HasPrefix(root, "bafybei") {
 		t.Fatalf("the CID is %q, and then %q", root, again)
 	}
 	bytes := []byte(read(t, good))
@@ -64,7 +64,7 @@ func TestContentAddressed(t *testing.T) {
 	for _, c := range [][2]string{{"car://" + good, "/in/*/*.txt"}, {"car://" + good + "#/in", "/*"}, {"ipfs://" + root, "/*/*"},
 		{"ipfs://" + root + "/in", "/*/*.txt"}} {
 		out := filepath.Join(t.TempDir(), "result")
-		a.ok("job", "run", "-o", out, job(c[0], c[1]))
+		a.MustRun("job", "run", "-o", out, job(c[0], c[1]))
 		if got := read(t, out, "stdout"); got != want.String() {
 			t.Errorf("%s %s: the tasks read %q", c[0], c[1], got)
 		}
@@ -74,19 +74,19 @@ func TestContentAddressed(t *testing.T) {
 		"car://" + good + "#/nothing": "nothing",
 		"car:///etc/passwd":           "no directory in its configuration contains it",
 	} {
-		if r := a.cli("input", "preview", job(source, "/*")); r.code == 0 || !strings.Contains(r.stderr, says) {
-			t.Errorf("%s: exit %d, %s", source, r.code, r.stderr)
+		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, says) {
+			t.Errorf("%s: exit %d, %s", source, r.Code, r.Stderr)
 		}
 	}
 	// Cached blocks are identified by their CIDs; only the corrupted block is read from the corrupted file.
 	other := strings.ReplaceAll(read(t, job("car://"+filepath.Join(data, "flipped.car"), "/in/*/*.txt")), `"content"`, `"flipped"`)
-	fresh := startReader(t, fmt.Sprintf("  file_root %q {\n  }", data))
+	fresh := startCombined(t, execOnly, fmt.Sprintf("  file_root %q {\n  }", data))
 	flipped, err := cid.Prefix{Version: 1, Codec: cid.Raw, MhType: 0x12, MhLength: 32}.Sum([]byte("file 17\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := fresh.cli("job", "run", jobspec(t, other)); r.code != 3 || !strings.Contains(r.stdout+r.stderr, flipped.String()) {
-		t.Errorf("a flipped block: exit %d, %s%s", r.code, r.stdout, r.stderr)
+	if r := fresh.Run("job", "run", jobspec(t, other)); r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, flipped.String()) {
+		t.Errorf("a flipped block: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
 	}
 }
 

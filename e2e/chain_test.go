@@ -67,21 +67,21 @@ func TestChain(t *testing.T) {
 	const n = 12
 	f := startFleet(t, 2)
 	for i := range n {
-		write(t, filepath.Join(f.in, fmt.Sprintf("%02d", i)), fmt.Sprintf("word %d\n", i))
+		write(t, filepath.Join(f.Shared, fmt.Sprintf("%02d", i)), fmt.Sprintf("word %d\n", i))
 	}
-	text1, text2 := chainJobs(f.in)
+	text1, text2 := chainJobs(f.Shared)
 	first, second := jobspec(t, text1), jobspec(t, text2)
 	a := f.server
 
-	if r := a.cli("job", "run", second); r.code != 2 || !strings.Contains(r.stderr, `no run or job "first"`) {
-		t.Errorf("before there is a result: exit %d\n%s", r.code, r.stderr)
+	if r := a.Run("job", "run", second); r.Code != 2 || !strings.Contains(r.Stderr, `no run or job "first"`) {
+		t.Errorf("before there is a result: exit %d\n%s", r.Code, r.Stderr)
 	}
-	a.ok("job", "run", "-id", "first-1", first)
-	if r := a.cli("job", "plan", jobspec(t, strings.Replace(text2, "first/out", "first/outs", 1))); r.code != 2 ||
-		!strings.Contains(r.stderr, `it has "out", "joined"`) {
-		t.Errorf("an output that is not there: exit %d\n%s", r.code, r.stderr)
+	a.MustRun("job", "run", "-id", "first-1", first)
+	if r := a.Run("job", "plan", jobspec(t, strings.Replace(text2, "first/out", "first/outs", 1))); r.Code != 2 ||
+		!strings.Contains(r.Stderr, `it has "out", "joined"`) {
+		t.Errorf("an output that is not there: exit %d\n%s", r.Code, r.Stderr)
 	}
-	if got := a.ok("job", "plan", second); !strings.Contains(got, "result of run first-1") ||
+	if got := a.MustRun("job", "plan", second); !strings.Contains(got, "result of run first-1") ||
 		!strings.Contains(got, fmt.Sprintf("%d partitions", n)) {
 		t.Errorf("the plan says:\n%s", got)
 	}
@@ -98,7 +98,7 @@ func TestChain(t *testing.T) {
 	chain := func(id, word7 string) sheaf.PartitionCounts {
 		t.Helper()
 		dir := filepath.Join(t.TempDir(), "result")
-		a.ok("job", "run", "-id", id, "-o", dir, second)
+		a.MustRun("job", "run", "-id", id, "-o", dir, second)
 		var got strings.Builder
 		for i := range n {
 			got.WriteString(read(t, dir, "outputs", "out", fmt.Sprintf("%02d", i)))
@@ -106,18 +106,18 @@ func TestChain(t *testing.T) {
 		if got.String() != want(word7) {
 			t.Errorf("%s has made %q", id, got.String())
 		}
-		return a.status(id).Partitions
+		return a.Status(id).Partitions
 	}
 	if p := chain("second-1", "WORD 7\n"); p.Succeeded != n {
 		t.Errorf("the first run of the second job: %+v", p)
 	}
-	if got := a.ok("job", "inspect", "second-1"); !strings.Contains(got, "job://first-1/out") {
+	if got := a.MustRun("job", "inspect", "second-1"); !strings.Contains(got, "job://first-1/out") {
 		t.Errorf("the run does not say what it reads:\n%s", got)
 	}
 
-	write(t, filepath.Join(f.in, "07"), "other 7\n")
-	a.ok("job", "run", "-id", "first-2", first)
-	if p := a.status("first-2").Partitions; p.Reused != n-1 || p.Succeeded != 1 {
+	write(t, filepath.Join(f.Shared, "07"), "other 7\n")
+	a.MustRun("job", "run", "-id", "first-2", first)
+	if p := a.Status("first-2").Partitions; p.Reused != n-1 || p.Succeeded != 1 {
 		t.Errorf("one file of the first job's has changed: %+v", p)
 	}
 	if p := chain("second-2", "OTHER 7\n"); p.Reused != n-1 || p.Succeeded != 1 {
@@ -125,12 +125,13 @@ func TestChain(t *testing.T) {
 	}
 
 	// A task without a split reads a file that all partitions have written to from all of them.
-	a.ok("job", "run", "-id", "join", "-o", filepath.Join(t.TempDir(), "join"), jobspec(t, shell("join", 1, `cat $SHEAF_INPUT_ALL/all`, `
+	a.MustRun("job", "run", "-id", "join", "-o", filepath.Join(t.TempDir(), "join"),
+		jobspec(t, shell("join", 1, `cat $SHEAF_INPUT_ALL/all`, `
   input "all" {
     source = "job://first/joined"
     mount  = "/all"
   }`)))
-	if got := a.ok("job", "logs", "join"); strings.Count(got, " was ") != n || !strings.Contains(got, "07 was other 7") {
+	if got := a.MustRun("job", "logs", "join"); strings.Count(got, " was ") != n || !strings.Contains(got, "07 was other 7") {
 		t.Errorf("the joined file is\n%s", got)
 	}
 
@@ -140,10 +141,10 @@ func TestChain(t *testing.T) {
     source = "job://first-1/joined"
     mount  = "/all"
   }`))
-	a.ok("job", "run", "-detach", "-id", "held", held)
-	if r := a.cli("job", "delete", "first-1"); r.code == 0 || !strings.Contains(r.stderr, "held reads the result") &&
-		!strings.Contains(r.stderr, "taken over") {
-		t.Errorf("what is read was deleted: exit %d\n%s", r.code, r.stderr)
+	a.MustRun("job", "run", "-detach", "-id", "held", held)
+	if r := a.Run("job", "delete", "first-1"); r.Code == 0 || !strings.Contains(r.Stderr, "held reads the result") &&
+		!strings.Contains(r.Stderr, "taken over") {
+		t.Errorf("what is read was deleted: exit %d\n%s", r.Code, r.Stderr)
 	}
-	a.ok("job", "stop", "held")
+	a.MustRun("job", "stop", "held")
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // combined joins samples with their references, and adds one model to every tuple.
@@ -58,7 +59,7 @@ func TestCombine(t *testing.T) {
 		"models/small samples/a.txt samples/a.ref", "models/small samples/b.txt samples/b.ref", "models/small samples/c.txt",
 	}
 	script := `cat $SHEAF_SHARD_FILE; find /models /samples -type f -exec cat {} +; echo`
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
 		"exec": `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
 		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
@@ -67,7 +68,7 @@ func TestCombine(t *testing.T) {
 		spec := jobspec(t,
 			fmt.Sprintf(combined, samples, models, fmt.Sprintf("task \"t\" {\n driver = %q\n config {\n %s\n }\n }", driver, config)))
 		var got []int
-		for line := range strings.Lines(a.ok("input", "preview", "-json", spec)) {
+		for line := range strings.Lines(a.MustRun("input", "preview", "-json", spec)) {
 			var s shardJSON
 			if err := json.Unmarshal([]byte(line), &s); err != nil {
 				t.Fatal(err)
@@ -78,7 +79,7 @@ func TestCombine(t *testing.T) {
 			t.Errorf("%s: the partitions have %v atoms", driver, got)
 		}
 		out := filepath.Join(t.TempDir(), "result")
-		a.ok("job", "run", "-o", out, spec)
+		a.MustRun("job", "run", "-o", out, spec)
 		stdout := read(t, out, "stdout")
 		var tuples []string
 		for line := range strings.Lines(stdout) {

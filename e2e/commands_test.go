@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -20,7 +21,7 @@ func waiting(gate string) string { return "while [ ! -e " + gate + " ]; do sleep
 
 // TestFileChanges: a file that changes between split and run fails only its own partition, with the reason.
 func TestFileChanges(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	in := t.TempDir()
 	for i := range 3 {
 		write(t, filepath.Join(in, fmt.Sprint(i)), "as it was listed\n")
@@ -28,7 +29,7 @@ func TestFileChanges(t *testing.T) {
 	// The first partition to run changes another's file, which the split has already recorded.
 	script := "if [ $SHEAF_PARTITION_INDEX = 0 ]; then echo more >> " + in +
 		"/2; fi; if [ $SHEAF_PARTITION_INDEX = 2 ]; then while [ $(wc -c < " + in + "/2) = 17 ]; do sleep 0.02; done; fi"
-	r := a.cli("job", "run", "-id", "changes", jobspec(t, fmt.Sprintf(`
+	r := a.Run("job", "run", "-id", "changes", jobspec(t, fmt.Sprintf(`
 job "changes" {
   input "in" {
     source = "file://%s"
@@ -47,14 +48,14 @@ job "changes" {
     attempts = 1
   }
 }`, in, shellConfig(script))))
-	if r.code != 3 || !strings.Contains(r.stderr, "changed") || !strings.Contains(r.stderr, "/in/2") {
-		t.Errorf("exit %d, want 3 and the file's name:\n%s", r.code, r.stderr)
+	if r.Code != 3 || !strings.Contains(r.Stderr, "changed") || !strings.Contains(r.Stderr, "/in/2") {
+		t.Errorf("exit %d, want 3 and the file's name:\n%s", r.Code, r.Stderr)
 	}
-	if strings.Contains(r.stderr, "job retry") || !strings.Contains(r.stderr, "submit the job again") {
-		t.Errorf("a retry is advised, which would fail again:\n%s", r.stderr)
+	if strings.Contains(r.Stderr, "job retry") || !strings.Contains(r.Stderr, "submit the job again") {
+		t.Errorf("a retry is advised, which would fail again:\n%s", r.Stderr)
 	}
 	for i, want := range []sheaf.PartitionState{sheaf.PartitionSucceeded, sheaf.PartitionSucceeded, sheaf.PartitionFailed} {
-		if p := a.partitions("changes")[i]; p.State != want {
+		if p := a.Partitions("changes")[i]; p.State != want {
 			t.Errorf("partition %d is %+v, want %s", i, p, want)
 		}
 	}
@@ -63,47 +64,47 @@ job "changes" {
 // TestStop: a cancelled run ends its tasks, keeps committed outputs, and exits waiting commands with code 4. Cancelling
 // it again is not an error.
 func TestStop(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	in := t.TempDir()
 	held := filepath.Join(in, "held")
 	write(t, held, "")
 	w := watch(t, held)
-	a.ok("job", "run", "-detach", "-id", "stopped",
+	a.MustRun("job", "run", "-detach", "-id", "stopped",
 		jobspec(t, shell("stopped", 2, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; sleep 1000; fi`, "")))
-	a.until("stopped", "one is committed and one runs", func(s sheaf.RunSummary) bool {
+	a.WaitRun("stopped", "one is committed and one runs", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == 1 && len(w.running()) == 1
 	})
 	for range 2 {
-		a.ok("job", "stop", "stopped")
+		a.MustRun("job", "stop", "stopped")
 	}
-	await(t, "the task is gone", func() bool { return len(w.running()) == 0 })
-	if r := a.cli("job", "wait", "stopped"); r.code != 4 {
-		t.Errorf("waiting for a cancelled run: exit %d, want 4:\n%s", r.code, r.stderr)
+	harness.WaitFor(t, "the task is gone", func() bool { return len(w.running()) == 0 })
+	if r := a.Run("job", "wait", "stopped"); r.Code != 4 {
+		t.Errorf("waiting for a cancelled run: exit %d, want 4:\n%s", r.Code, r.Stderr)
 	}
-	if s := a.status("stopped"); s.Status != sheaf.RunCancelled || s.Partitions.Succeeded != 1 || s.Partitions.Cancelled != 1 {
+	if s := a.Status("stopped"); s.Status != sheaf.RunCancelled || s.Partitions.Succeeded != 1 || s.Partitions.Cancelled != 1 {
 		t.Errorf("the run is %+v", s.RunStub)
 	}
 }
 
 // TestJobTimeout: a run that exceeds its own timeout fails, and says so.
 func TestJobTimeout(t *testing.T) {
-	a := startAgent(t)
-	r := a.cli("job", "run", jobspec(t, shell("late", 3, "sleep 1000", `timeout = "500ms"`)))
-	if s := a.status("late"); r.code != 3 || s.Status != sheaf.RunFailed || !strings.Contains(r.stderr, "500ms") {
-		t.Errorf("exit %d, %+v:\n%s", r.code, s.RunStub, r.stderr)
+	a := harness.StartDev(t)
+	r := a.Run("job", "run", jobspec(t, shell("late", 3, "sleep 1000", `timeout = "500ms"`)))
+	if s := a.Status("late"); r.Code != 3 || s.Status != sheaf.RunFailed || !strings.Contains(r.Stderr, "500ms") {
+		t.Errorf("exit %d, %+v:\n%s", r.Code, s.RunStub, r.Stderr)
 	}
 }
 
 // TestStopAfter: after stop_after failures, the remaining partitions are cancelled without starting.
 func TestStopAfter(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	begun := t.TempDir()
-	r := a.cli("job", "run", "-id", "hopeless",
+	r := a.Run("job", "run", "-id", "hopeless",
 		jobspec(t, shell("hopeless", 2000, `: > `+begun+`/$SHEAF_PARTITION_INDEX; exit 9`,
 			"failure {\n stop_after = 5\n }\n retry {\n attempts = 1\n }")))
-	s := a.status("hopeless")
-	if r.code != 3 || s.Status != sheaf.RunFailed {
-		t.Fatalf("exit %d, %+v", r.code, s.RunStub)
+	s := a.Status("hopeless")
+	if r.Code != 3 || s.Status != sheaf.RunFailed {
+		t.Fatalf("exit %d, %+v", r.Code, s.RunStub)
 	}
 	if p := s.Partitions; p.Failed <= 5 || p.Cancelled == 0 || p.Failed+p.Cancelled != 2000 {
 		t.Errorf("partitions are %+v", p)
@@ -116,48 +117,48 @@ func TestStopAfter(t *testing.T) {
 
 // TestNames: a run is named by its ID, a unique prefix of it, its job's name or `last`; one ID is one run.
 func TestNames(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	spec := jobspec(t, shell("named", 1, "true", ""))
-	a.ok("job", "run", "-id", "first-1", spec)
-	a.ok("job", "run", "-id", "second-2", spec)
+	a.MustRun("job", "run", "-id", "first-1", spec)
+	a.MustRun("job", "run", "-id", "second-2", spec)
 	for ref, want := range map[string]sheaf.RunID{"first-1": "first-1", "first": "first-1", "f": "first-1", "named": "second-2",
 		"last": "second-2", "sec": "second-2"} {
-		if got := a.status(ref).ID; got != want {
+		if got := a.Status(ref).ID; got != want {
 			t.Errorf("%q means %s, want %s", ref, got, want)
 		}
 	}
-	a.ok("job", "run", "-id", "first-2", spec)
+	a.MustRun("job", "run", "-id", "first-2", spec)
 	for _, c := range []struct {
 		ref   string
 		wants []string
 	}{{"first", []string{"first-1", "first-2"}}, {"nobody", []string{"nobody"}}} {
-		r := a.cli("job", "status", c.ref)
+		r := a.Run("job", "status", c.ref)
 		for _, want := range c.wants {
-			if r.code != 2 || !strings.Contains(r.stderr, want) {
-				t.Errorf("status of %q: exit %d:\n%s", c.ref, r.code, r.stderr)
+			if r.Code != 2 || !strings.Contains(r.Stderr, want) {
+				t.Errorf("status of %q: exit %d:\n%s", c.ref, r.Code, r.Stderr)
 			}
 		}
 	}
-	a.ok("job", "run", "-id", "first-1", spec)
-	if got := a.partitions("first-1")[0].Attempt; got != 1 {
+	a.MustRun("job", "run", "-id", "first-1", spec)
+	if got := a.Partitions("first-1")[0].Attempt; got != 1 {
 		t.Errorf("a run submitted twice ran %d times", got)
 	}
-	r := a.cli("job", "run", "-id", "first-1", jobspec(t, shell("named", 2, "true", "")))
-	if r.code != 2 || !strings.Contains(r.stderr, "first-1") {
-		t.Errorf("another job under the same ID: exit %d:\n%s", r.code, r.stderr)
+	r := a.Run("job", "run", "-id", "first-1", jobspec(t, shell("named", 2, "true", "")))
+	if r.Code != 2 || !strings.Contains(r.Stderr, "first-1") {
+		t.Errorf("another job under the same ID: exit %d:\n%s", r.Code, r.Stderr)
 	}
 }
 
 // TestRetryCommand: only the failed or the named partitions run again, in the same run.
 func TestRetryCommand(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	dir := t.TempDir()
 	script := `echo try >> ` + dir + `/$SHEAF_PARTITION_INDEX
         if [ $SHEAF_PARTITION_INDEX -ge 3 ] && [ ! -e ` + dir + `/mended ]; then echo broken >&2; exit 9; fi
         echo result > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`
 	spec := jobspec(t, shell("mend", 6, script, outBlock+"\n retry {\n attempts = 1\n }"))
-	if r := a.cli("job", "run", "-id", "mend", spec); r.code != 3 {
-		t.Fatalf("exit %d, want 3:\n%s", r.code, r.stderr)
+	if r := a.Run("job", "run", "-id", "mend", spec); r.Code != 3 {
+		t.Fatalf("exit %d, want 3:\n%s", r.Code, r.Stderr)
 	}
 	tries := func() (n []int) {
 		for i := range 6 {
@@ -165,24 +166,24 @@ func TestRetryCommand(t *testing.T) {
 		}
 		return n
 	}
-	if r := a.cli("job", "retry", "-partition", "0", "mend"); r.code != 2 {
-		t.Errorf("retrying what succeeded: exit %d, want 2:\n%s", r.code, r.stderr)
+	if r := a.Run("job", "retry", "-partition", "0", "mend"); r.Code != 2 {
+		t.Errorf("retrying what succeeded: exit %d, want 2:\n%s", r.Code, r.Stderr)
 	}
-	a.ok("job", "retry", "-partition", "4", "mend")
-	if r := a.cli("job", "wait", "mend"); r.code != 3 {
-		t.Errorf("the partition fails again: exit %d, want 3:\n%s", r.code, r.stderr)
+	a.MustRun("job", "retry", "-partition", "4", "mend")
+	if r := a.Run("job", "wait", "mend"); r.Code != 3 {
+		t.Errorf("the partition fails again: exit %d, want 3:\n%s", r.Code, r.Stderr)
 	}
 	if got, want := tries(), []int{1, 1, 1, 1, 2, 1}; !slices.Equal(got, want) {
 		t.Errorf("tries are %v, want %v", got, want)
 	}
 	write(t, filepath.Join(dir, "mended"), "")
-	a.ok("job", "retry", "-failed", "mend")
-	a.ok("job", "wait", "mend")
+	a.MustRun("job", "retry", "-failed", "mend")
+	a.MustRun("job", "wait", "mend")
 	if got, want := tries(), []int{1, 1, 1, 2, 3, 2}; !slices.Equal(got, want) {
 		t.Errorf("tries are %v, want %v", got, want)
 	}
 	out := filepath.Join(t.TempDir(), "result")
-	a.ok("job", "results", "-o", out, "mend")
+	a.MustRun("job", "results", "-o", out, "mend")
 	for i := range 6 {
 		if got := read(t, out, "outputs", "out", fmt.Sprint(i)); got != "result\n" {
 			t.Errorf("partition %d wrote %q", i, got)
@@ -193,7 +194,7 @@ func TestRetryCommand(t *testing.T) {
 // TestPartial: committed outputs can be downloaded during the run, all or by partition. A wait that times out exits
 // with 124. Logs of running and failed partitions are readable.
 func TestPartial(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	dir := t.TempDir()
 	gate := filepath.Join(dir, "gate")
 	script := `echo result > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX
@@ -202,19 +203,19 @@ func TestPartial(t *testing.T) {
         1) echo bad luck >&2; exit 9;;
         2) ` + waiting(gate) + `;;
         esac; echo last`
-	a.ok("job", "run", "-detach", "-id", "partial", jobspec(t, shell("partial", 3, script, outBlock+"\n retry {\n attempts = 1\n }")))
-	a.until("partial", "two are done", func(s sheaf.RunSummary) bool {
+	a.MustRun("job", "run", "-detach", "-id", "partial", jobspec(t, shell("partial", 3, script, outBlock+"\n retry {\n attempts = 1\n }")))
+	a.WaitRun("partial", "two are done", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == 1 && s.Partitions.Failed == 1 && s.Partitions.Running == 1
 	})
-	if r := a.cli("job", "wait", "-timeout", "100ms", "partial"); r.code != 124 {
-		t.Errorf("a wait of limited time: exit %d, want 124:\n%s", r.code, r.stderr)
+	if r := a.Run("job", "wait", "-timeout", "100ms", "partial"); r.Code != 124 {
+		t.Errorf("a wait of limited time: exit %d, want 124:\n%s", r.Code, r.Stderr)
 	}
-	if r := a.cli("job", "results", "-o", filepath.Join(dir, "no"), "partial"); r.code != 2 {
-		t.Errorf("the result of a run that goes on: exit %d, want 2:\n%s", r.code, r.stderr)
+	if r := a.Run("job", "results", "-o", filepath.Join(dir, "no"), "partial"); r.Code != 2 {
+		t.Errorf("the result of a run that goes on: exit %d, want 2:\n%s", r.Code, r.Stderr)
 	}
 	for flag, args := range map[string][]string{"partial": {"-partial"}, "partition": {"-partition", "0"}} {
 		out := filepath.Join(dir, flag)
-		a.ok(append(append([]string{"job", "results", "-o", out}, args...), "partial")...)
+		a.MustRun(append(append([]string{"job", "results", "-o", out}, args...), "partial")...)
 		if got := read(t, out, "outputs", "out", "0", "0"); got != "result\n" {
 			t.Errorf("%s: partition 0 wrote %q", flag, got)
 		}
@@ -222,15 +223,15 @@ func TestPartial(t *testing.T) {
 			t.Errorf("%s: what is not committed is in the result", flag)
 		}
 	}
-	if got := a.ok("job", "logs", "-failed", "partial"); !strings.HasPrefix(got, "1@") || !strings.HasSuffix(got, "| bad luck\n") ||
+	if got := a.MustRun("job", "logs", "-failed", "partial"); !strings.HasPrefix(got, "1@") || !strings.HasSuffix(got, "| bad luck\n") ||
 		strings.Count(got, "\n") != 1 {
 		t.Errorf("the log of what failed is %q", got)
 	}
-	if got := a.ok("job", "logs", "-partition", "0", "-tail", "2", "partial"); strings.Count(got, "\n") != 2 ||
+	if got := a.MustRun("job", "logs", "-partition", "0", "-tail", "2", "partial"); strings.Count(got, "\n") != 2 ||
 		!strings.Contains(got, "| third\n") || !strings.HasSuffix(got, "| last\n") {
 		t.Errorf("the tail is %q", got)
 	}
-	followed := a.follow("job", "logs", "-f", "-partition", "2", "partial")
+	followed := follow(a, "job", "logs", "-f", "-partition", "2", "partial")
 	for _, want := range []string{"first", "second", "third"} {
 		if got := <-followed; !strings.HasSuffix(got, "| "+want) {
 			t.Errorf("followed %q, want %q", got, want)
@@ -243,23 +244,23 @@ func TestPartial(t *testing.T) {
 	if got, more := <-followed; more {
 		t.Errorf("followed %q after the end", got)
 	}
-	if r := a.cli("job", "wait", "partial"); r.code != 3 {
-		t.Errorf("exit %d, want 3:\n%s", r.code, r.stderr)
+	if r := a.Run("job", "wait", "partial"); r.Code != 3 {
+		t.Errorf("exit %d, want 3:\n%s", r.Code, r.Stderr)
 	}
 }
 
 // follow runs a command and sends its lines as they are printed; the channel is closed when the command ends.
-func (a *agent) follow(args ...string) <-chan string {
-	a.t.Helper()
-	ctx, stop := context.WithTimeout(context.Background(), patience)
-	cmd := exec.CommandContext(ctx, binary, args...)
-	cmd.Env = append(os.Environ(), "SHEAF_ADDR="+a.address, "XDG_CONFIG_HOME="+a.home)
+func follow(a *harness.Agent, args ...string) <-chan string {
+	a.T.Helper()
+	ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
+	cmd := exec.CommandContext(ctx, harness.Binary, args...)
+	cmd.Env = append(os.Environ(), a.Env()...)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
-		a.t.Fatal(err)
+		a.T.Fatal(err)
 	}
 	if err := cmd.Start(); err != nil {
-		a.t.Fatal(err)
+		a.T.Fatal(err)
 	}
 	lines := make(chan string)
 	go func() {
@@ -268,7 +269,7 @@ func (a *agent) follow(args ...string) <-chan string {
 			lines <- s.Text()
 		}
 	}()
-	a.t.Cleanup(func() {
+	a.T.Cleanup(func() {
 		stop()
 		for range lines {
 		}
@@ -279,7 +280,7 @@ func (a *agent) follow(args ...string) <-chan string {
 
 // TestUnplaceable: a job that fits on no node waits and says what for; -local exits with code 5.
 func TestUnplaceable(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	spec := jobspec(t, `
 job "giant" {
   task "t" {
@@ -292,8 +293,8 @@ job "giant" {
     }
   }
 }`)
-	a.ok("job", "run", "-detach", "-id", "giant", spec)
-	a.until("giant", "it says what it waits for", func(s sheaf.RunSummary) bool {
+	a.MustRun("job", "run", "-detach", "-id", "giant", spec)
+	a.WaitRun("giant", "it says what it waits for", func(s sheaf.RunSummary) bool {
 		return strings.Contains(strings.Join(s.Waiting, "\n"), "memory")
 	})
 	var why struct {
@@ -301,13 +302,13 @@ job "giant" {
 			What string `json:"what"`
 		} `json:"reasons"`
 	}
-	if err := json.Unmarshal([]byte(a.ok("job", "explain", "-json", "giant")), &why); err != nil {
+	if err := json.Unmarshal([]byte(a.MustRun("job", "explain", "-json", "giant")), &why); err != nil {
 		t.Fatal(err)
 	}
 	if len(why.Reasons) == 0 || !strings.Contains(fmt.Sprint(why.Reasons), "memory") {
 		t.Errorf("the explanation is %+v", why)
 	}
-	if r := runCLI(t, nil, "job", "run", "-local", spec); r.code != 5 || !strings.Contains(r.stderr, "memory") {
-		t.Errorf("a job that cannot be placed, run locally: exit %d, want 5:\n%s", r.code, r.stderr)
+	if r := harness.Run("job", "run", "-local", spec); r.Code != 5 || !strings.Contains(r.Stderr, "memory") {
+		t.Errorf("a job that cannot be placed, run locally: exit %d, want 5:\n%s", r.Code, r.Stderr)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -31,17 +32,17 @@ if [ $SHEAF_PARTITION_INDEX -lt 2 ]; then echo $SHEAF_PARTITION_INDEX > $SHEAF_O
 // TestConflictNamed: two partitions have written the same path. This is visible as soon as the second is committed,
 // while others still run. The agent is killed in between, so it must read the first one's manifest again.
 func TestConflictNamed(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	second, gate := filepath.Join(t.TempDir(), "second"), filepath.Join(t.TempDir(), "gate")
-	a.ok("job", "run", "-detach", "-id", "m", jobspec(t, meeting(second, gate, "")))
-	a.until("m", "the first is committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 1 })
-	if s := a.status("m"); s.Conflict != nil {
+	a.MustRun("job", "run", "-detach", "-id", "m", jobspec(t, meeting(second, gate, "")))
+	a.WaitRun("m", "the first is committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 1 })
+	if s := a.Status("m"); s.Conflict != nil {
 		t.Errorf("of one output: %+v", s.Conflict)
 	}
-	a.kill()
-	a.start()
+	a.Kill()
+	a.Start()
 	write(t, second, "")
-	s := a.until("m", "the conflict is named", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
+	s := a.WaitRun("m", "the conflict is named", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
 	const text = `output "out": "d/same" was written by both partitions 0 and 1`
 	if c := s.Conflict; c.Output != "out" || c.Path != "d/same" || c.Partitions != [2]int{0, 1} || c.Directory ||
 		!strings.HasPrefix(c.Message, text) || s.Partitions.Succeeded != 2 || s.Status != sheaf.RunRunning {
@@ -54,11 +55,11 @@ func TestConflictNamed(t *testing.T) {
 		{"status", []string{"job", "status", "m"}}, {"explain of the run", []string{"job", "explain", "m"}},
 		{"explain of a partition", []string{"job", "explain", "m/1"}},
 	} {
-		if got := a.ok(shown.args...); !strings.Contains(got, text) || !strings.Contains(got, "on_conflict") {
+		if got := a.MustRun(shown.args...); !strings.Contains(got, text) || !strings.Contains(got, "on_conflict") {
 			t.Errorf("%s says %s", shown.in, got)
 		}
 	}
-	for line, err := range a.client().Events(t.Context(), api.EventOptions{After: new(uint64), Filter: `type == "RunConflict"`}) {
+	for line, err := range a.API.Events(t.Context(), api.EventOptions{After: new(uint64), Filter: `type == "RunConflict"`}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,30 +72,30 @@ func TestConflictNamed(t *testing.T) {
 		break
 	}
 	// The conflict is in the log, and the run continues to its end.
-	a.kill()
-	a.start()
-	if s := a.status("m"); s.Conflict == nil || s.Status != sheaf.RunRunning {
+	a.Kill()
+	a.Start()
+	if s := a.Status("m"); s.Conflict == nil || s.Status != sheaf.RunRunning {
 		t.Errorf("after a restart: %+v", s)
 	}
 	write(t, gate, "")
-	if r := a.cli("job", "wait", "m"); r.code != 3 {
-		t.Errorf("exit %d\n%s%s", r.code, r.stdout, r.stderr)
+	if r := a.Run("job", "wait", "m"); r.Code != 3 {
+		t.Errorf("exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
-	if s := a.status("m"); s.Partitions.Succeeded != 4 || !strings.Contains(s.Error, `"d/same" was written by both partitions 0 and 1`) {
+	if s := a.Status("m"); s.Partitions.Succeeded != 4 || !strings.Contains(s.Error, `"d/same" was written by both partitions 0 and 1`) {
 		t.Errorf("%+v", s)
 	}
 }
 
 // TestConflictEndsRun: a job configured to stop at a conflict does, and gives the conflict as the reason.
 func TestConflictEndsRun(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	second, gate := filepath.Join(t.TempDir(), "second"), filepath.Join(t.TempDir(), "gate")
 	write(t, second, "")
-	r := a.cli("job", "run", "-id", "m", jobspec(t, meeting(second, gate, "failure {\n stop_after = 2\n }\n")))
-	if r.code != 3 || !strings.Contains(r.stdout+r.stderr, `"d/same" was written by both partitions 0 and 1`) {
-		t.Errorf("exit %d\n%s%s", r.code, r.stdout, r.stderr)
+	r := a.Run("job", "run", "-id", "m", jobspec(t, meeting(second, gate, "failure {\n stop_after = 2\n }\n")))
+	if r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, `"d/same" was written by both partitions 0 and 1`) {
+		t.Errorf("exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
-	if s := a.status("m"); s.Status != sheaf.RunFailed || s.Partitions.Succeeded != 2 || s.Partitions.Cancelled != 2 ||
+	if s := a.Status("m"); s.Status != sheaf.RunFailed || s.Partitions.Succeeded != 2 || s.Partitions.Cancelled != 2 ||
 		s.Partitions.Failed != 0 {
 		t.Errorf("%+v", s)
 	}
@@ -102,7 +103,7 @@ func TestConflictEndsRun(t *testing.T) {
 
 // TestConflictWithReused: a reused output conflicts with a new one, and no other pair is reported.
 func TestConflictWithReused(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	in, gate := t.TempDir(), filepath.Join(t.TempDir(), "gate")
 	write(t, filepath.Join(in, "1"), "x")
 	write(t, filepath.Join(in, "2"), "y")
@@ -128,14 +129,14 @@ job "named" {
   }
 }
 `, in, waiting(gate)))
-	a.ok("job", "run", "-id", "first", spec)
+	a.MustRun("job", "run", "-id", "first", spec)
 	write(t, filepath.Join(in, "3"), "wait")
 	write(t, filepath.Join(in, "4"), "y")
-	a.ok("job", "run", "-detach", "-id", "second", spec)
-	s := a.until("second", "the conflict is named", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
+	a.MustRun("job", "run", "-detach", "-id", "second", spec)
+	s := a.WaitRun("second", "the conflict is named", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
 	if s.Conflict.Path != "y" || !slices.Equal(s.Conflict.Partitions[:], []int{1, 3}) || s.Partitions.Reused != 2 ||
 		s.Partitions.Succeeded != 1 {
 		t.Errorf("%+v of %+v", s.Conflict, s)
 	}
-	a.ok("job", "stop", "second")
+	a.MustRun("job", "stop", "second")
 }

@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestCount: count = 3 with an echo of the partition's index prints 0, 1, 2 in order, with every driver that has a
 // shell, and also with isolation = "run".
 func TestCount(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	image := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
 	for _, c := range []struct{ driver, isolation, config string }{
 		{"exec", "partition", `command = "sh"` + "\n" + `args = ["-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
@@ -34,7 +35,7 @@ job "count" {
   }
 }`)
 			out := filepath.Join(t.TempDir(), "result")
-			a.ok("job", "run", "-o", out, spec)
+			a.MustRun("job", "run", "-o", out, spec)
 			if got := read(t, out, "stdout"); got != "Partition=0\nPartition=1\nPartition=2\n" {
 				t.Errorf("stdout is %q", got)
 			}
@@ -52,16 +53,16 @@ job "count" {
 	t.Run("tasks keep the usual timer slack", func(t *testing.T) {
 		want := strings.Repeat(read(t, "/proc/self", "timerslack_ns"), 8)
 		for _, where := range []string{"-local", "-unordered"} {
-			if r := a.cli("job", "run", where, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.code != 0 ||
-				r.stdout != want {
-				t.Errorf("%s: exit %d, stdout %q, stderr %q", where, r.code, r.stdout, r.stderr)
+			if r := a.Run("job", "run", where, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.Code != 0 ||
+				r.Stdout != want {
+				t.Errorf("%s: exit %d, stdout %q, stderr %q", where, r.Code, r.Stdout, r.Stderr)
 			}
 		}
 	})
 	t.Run("one line", func(t *testing.T) {
-		r := a.cli("job", "run", "-local", "-exec", "-count", "3", "--", "sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX")
-		if r.code != 0 || r.stdout != "Partition=0\nPartition=1\nPartition=2\n" {
-			t.Errorf("exit %d, stdout %q, stderr %q", r.code, r.stdout, r.stderr)
+		r := a.Run("job", "run", "-local", "-exec", "-count", "3", "--", "sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX")
+		if r.Code != 0 || r.Stdout != "Partition=0\nPartition=1\nPartition=2\n" {
+			t.Errorf("exit %d, stdout %q, stderr %q", r.Code, r.Stdout, r.Stderr)
 		}
 	})
 }

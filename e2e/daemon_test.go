@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,30 +8,15 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func portsBlock(t *testing.T, gossip string) string {
+// startPair starts a server and a client that finds it by gossip, as separate agents. The client may read one directory.
+func startPair(t *testing.T, allowed string) (server, client *harness.Agent) {
 	t.Helper()
-	return fmt.Sprintf("ports {\n http = %s\n rpc = %s\n gossip = %s\n }\n", freePort(t), freePort(t), gossip)
-}
-
-// startPair starts a server and a client that finds it by gossip, as separate agents. The client may read one
-// directory.
-func startPair(t *testing.T, allowed string) (server, client *agent) {
-	t.Helper()
-	gossip := freePort(t)
-	server = startDaemon(t, "name = \"server\"\n"+portsBlock(t, gossip)+"server {\n enabled = true\n }\n")
-	client = startDaemon(t, "name = \"worker\"\njoin = [\"127.0.0.1:"+gossip+"\"]\n"+portsBlock(t, freePort(t))+fmt.Sprintf(`
-client {
-  enabled = true
-  drivers = ["exec", "wasm"]
-  file_root %q {
-    shared = true
-  }
-}
-`, allowed))
-	return server, client
+	server = harness.StartAgent(t, harness.Config{Name: "server", Body: harness.ServerBlock()})
+	return server, startClient(t, server, "worker", `drivers = ["exec", "wasm"]`, fmt.Sprintf("file_root %q {\n shared = true\n}", allowed))
 }
 
 // listing is a job that prints the names of the files below a directory.
@@ -69,12 +53,10 @@ func TestServerAndClient(t *testing.T) {
 	write(t, filepath.Join(forbidden, "secret"), "secret\n")
 	server, client := startPair(t, allowed)
 
-	for _, asked := range []*agent{client, server} {
-		await(t, "both are members", func() bool { // on an overloaded machine, gossip may lose a member for a while
+	for _, asked := range []*harness.Agent{client, server} {
+		harness.WaitFor(t, "both are members", func() bool { // on an overloaded machine, gossip may lose a member for a while
 			var members []api.Member
-			if err := json.Unmarshal([]byte(asked.ok("server", "members", "-json")), &members); err != nil {
-				t.Fatal(err)
-			}
+			asked.RunJSON(&members, "server", "members", "-json")
 			roles := map[string]string{}
 			for _, m := range members {
 				roles[m.Name] = fmt.Sprint(m.Role, ", leads ", m.Leader)
@@ -83,10 +65,10 @@ func TestServerAndClient(t *testing.T) {
 		})
 	}
 
-	for _, asked := range []*agent{client, server} {
-		run := "asked-" + filepath.Base(asked.dataDir)
+	for _, asked := range []*harness.Agent{client, server} {
+		run := "asked-" + asked.Name
 		out := filepath.Join(t.TempDir(), "result")
-		asked.ok("job", "run", "-id", run, "-o", out, jobspec(t, listing("list", allowed)))
+		asked.MustRun("job", "run", "-id", run, "-o", out, jobspec(t, listing("list", allowed)))
 		if got := read(t, out, "stdout"); got != "a\nb\nc\n" {
 			t.Errorf("stdout is %q", got)
 		}
@@ -95,11 +77,11 @@ func TestServerAndClient(t *testing.T) {
 				t.Errorf("partition %d wrote %q", i, got)
 			}
 		}
-		for _, reader := range []*agent{client, server} {
-			if got := reader.status(run); got.Status != sheaf.RunSucceeded || got.Partitions.Succeeded != 3 {
+		for _, reader := range []*harness.Agent{client, server} {
+			if got := reader.Status(run); got.Status != sheaf.RunSucceeded || got.Partitions.Succeeded != 3 {
 				t.Errorf("the run is %+v", got.RunStub)
 			}
-			if got := reader.ok("job", "logs", "-partition", "1", run); !strings.HasSuffix(got, "| b\n") {
+			if got := reader.MustRun("job", "logs", "-partition", "1", run); !strings.HasSuffix(got, "| b\n") {
 				t.Errorf("the log of partition 1 is %q", got)
 			}
 		}
@@ -112,12 +94,12 @@ func TestServerAndClient(t *testing.T) {
 		forbidden: "file_root", filepath.Dir(allowed): "file_root", allowed + "/../" + filepath.Base(forbidden): "without ..",
 		allowed + "/link": "link",
 	} {
-		for name, r := range map[string]ran{
-			"preview": client.cli("input", "preview", "-json", jobspec(t, listing("denied", dir))),
-			"plan":    client.cli("job", "plan", jobspec(t, listing("denied", dir))),
+		for name, r := range map[string]harness.Result{
+			"preview": client.Run("input", "preview", "-json", jobspec(t, listing("denied", dir))),
+			"plan":    client.Run("job", "plan", jobspec(t, listing("denied", dir))),
 		} {
-			if r.code != 2 || strings.Contains(r.stdout+r.stderr, "secret") || !strings.Contains(r.stderr, want) {
-				t.Errorf("%s of %s: exit %d, want 2 and %q\n%s%s", name, dir, r.code, want, r.stdout, r.stderr)
+			if r.Code != 2 || strings.Contains(r.Stdout+r.Stderr, "secret") || !strings.Contains(r.Stderr, want) {
+				t.Errorf("%s of %s: exit %d, want 2 and %q\n%s%s", name, dir, r.Code, want, r.Stdout, r.Stderr)
 			}
 		}
 	}
@@ -131,18 +113,18 @@ func TestServerKilled(t *testing.T) {
 	server, client := startPair(t, in)
 	w := watch(t, held)
 	gate := filepath.Join(in, "gate")
-	client.ok("job", "run", "-detach", "-id", "orphan",
+	client.MustRun("job", "run", "-detach", "-id", "orphan",
 		jobspec(t, shell("orphan", 3, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; `+waiting(gate)+`; fi; echo done`, "")))
-	server.until("orphan", "two are committed and one runs", func(s sheaf.RunSummary) bool {
+	server.WaitRun("orphan", "two are committed and one runs", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == 2 && len(w.running()) == 1
 	})
-	server.kill()
+	server.Kill()
 	write(t, gate, "")
-	await(t, "the task has ended", func() bool { return len(w.running()) == 0 })
-	server.start()
-	client.ok("job", "wait", "orphan")
+	harness.WaitFor(t, "the task has ended", func() bool { return len(w.running()) == 0 })
+	server.Start()
+	client.MustRun("job", "wait", "orphan")
 	w.check()
-	for _, p := range server.partitions("orphan") {
+	for _, p := range server.Partitions("orphan") {
 		if p.State != sheaf.PartitionSucceeded || p.Attempt != 1 || p.Losses != 0 {
 			t.Errorf("partition %d is %+v", p.Index, p)
 		}
@@ -161,13 +143,11 @@ func TestConfiguration(t *testing.T) {
 		"unknown driver":   {"client {\n enabled = true\n drivers = [\"docker\"]\n }\n", "containerd"},
 		"relative root":    {"client {\n enabled = true\n file_root \"data\" {\n }\n }\n", "absolute"},
 	} {
-		file := filepath.Join(t.TempDir(), "agent.hcl")
-		write(t, file, fmt.Sprintf("data_dir = %q\n%s", t.TempDir(), c.config))
-		if r := runCLI(t, nil, "start", "-config", file); r.code == 0 || r.code == 124 || !strings.Contains(r.stderr, c.want) {
-			t.Errorf("%s: exit %d\n%s", what, r.code, r.stderr)
+		if r := startRejected(t, harness.Config{Body: c.config}); r.Code == 0 || r.Code == 124 || !strings.Contains(r.Stderr, c.want) {
+			t.Errorf("%s: exit %d\n%s", what, r.Code, r.Stderr)
 		}
 	}
-	if r := runCLI(t, nil, "start", "-server"); r.code != 2 || !strings.Contains(r.stderr, "data_dir") {
-		t.Errorf("no data directory: exit %d\n%s", r.code, r.stderr)
+	if r := harness.Run("start", "-server"); r.Code != 2 || !strings.Contains(r.Stderr, "data_dir") {
+		t.Errorf("no data directory: exit %d\n%s", r.Code, r.Stderr)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // contents returns the bytes of all files below a directory, by path, except for lock files, whose content is
@@ -49,35 +51,31 @@ func same(a, b map[string]string) (diff string) {
 // TestDataDirectories: a data directory that belongs to another agent or is unusable is refused with the reason, and
 // nothing in it changes.
 func TestDataDirectories(t *testing.T) {
-	daemon := func(region, roles string) string {
-		return fmt.Sprintf("region = %q\n%s%s", region, portsBlock(t, freePort(t)), roles)
+	server, client := harness.ServerBlock(), harness.ClientBlock(`drivers = ["mock"]`)
+	inRegion := func(region, roles string) string { return fmt.Sprintf("region = %q\n%s", region, roles) }
+	start := func(dir, body string, join ...string) harness.Result {
+		return startRejected(t, harness.Config{DataDir: dir, Body: body, Join: join})
 	}
-	const server, client = "server {\n enabled = true\n }\n", "client {\n enabled = true\n drivers = [\"mock\"]\n }\n"
-	try := func(dir, config string) ran {
-		file := filepath.Join(t.TempDir(), "agent.hcl")
-		write(t, file, fmt.Sprintf("data_dir = %q\n%s", dir, config))
-		return runCLI(t, nil, "start", "-config", file)
+	a := harness.StartAgent(t, harness.Config{Body: inRegion("here", server+client)})
+	if r := start(a.DataDir, inRegion("here", server)); r.Code == 0 || !strings.Contains(r.Stderr, "in use by another agent") {
+		t.Errorf("in use, by a server: exit %d, %s", r.Code, r.Stderr)
 	}
-	a := startDaemon(t, daemon("here", server+client))
-	if r := try(a.dataDir, daemon("here", server)); r.code == 0 || !strings.Contains(r.stderr, "in use by another agent") {
-		t.Errorf("in use, by a server: exit %d, %s", r.code, r.stderr)
+	if r := start(a.DataDir, inRegion("here", client)); r.Code == 0 || !strings.Contains(r.Stderr, "another process uses") {
+		t.Errorf("in use, by a client: exit %d, %s", r.Code, r.Stderr)
 	}
-	if r := try(a.dataDir, daemon("here", client)); r.code == 0 || !strings.Contains(r.stderr, "another process uses") {
-		t.Errorf("in use, by a client: exit %d, %s", r.code, r.stderr)
-	}
-	a.stop()
-	a.start() // the refused agents have not damaged its directory
-	a.stop()
+	a.Stop()
+	a.Start() // the refused agents have not damaged its directory
+	a.Stop()
 
-	before := contents(t, a.dataDir)
-	if r := try(a.dataDir, daemon("elsewhere", server)); r.code == 0 || !strings.Contains(r.stderr, `belongs to region "here"`) {
-		t.Errorf("of another region: exit %d, %s", r.code, r.stderr)
+	before := contents(t, a.DataDir)
+	if r := start(a.DataDir, inRegion("elsewhere", server)); r.Code == 0 || !strings.Contains(r.Stderr, `belongs to region "here"`) {
+		t.Errorf("of another region: exit %d, %s", r.Code, r.Stderr)
 	}
-	if diff := same(before, contents(t, a.dataDir)); diff != "" {
+	if diff := same(before, contents(t, a.DataDir)); diff != "" {
 		t.Errorf("of another region: touched:\n%s", diff)
 	}
 
-	identity := filepath.Join(a.dataDir, "server", "raft", "identity.json")
+	identity := filepath.Join(a.DataDir, "server", "raft", "identity.json")
 	text, err := os.ReadFile(identity)
 	if err != nil {
 		t.Fatal(err)
@@ -89,23 +87,22 @@ func TestDataDirectories(t *testing.T) {
 	if err := os.WriteFile(identity, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	before = contents(t, a.dataDir)
-	if r := try(a.dataDir, daemon("here", server)); r.code == 0 || !strings.Contains(r.stderr, "written by a newer version") {
-		t.Errorf("of a newer version: exit %d, %s", r.code, r.stderr)
+	before = contents(t, a.DataDir)
+	if r := start(a.DataDir, inRegion("here", server)); r.Code == 0 || !strings.Contains(r.Stderr, "written by a newer version") {
+		t.Errorf("of a newer version: exit %d, %s", r.Code, r.Stderr)
 	}
-	if diff := same(before, contents(t, a.dataDir)); diff != "" {
+	if diff := same(before, contents(t, a.DataDir)); diff != "" {
 		t.Errorf("of a newer version: touched:\n%s", diff)
 	}
 
 	// The client of the first cluster starts next to the server of a second one.
-	gossip := freePort(t)
-	startDaemon(t, "name = \"second\"\nregion = \"here\"\n"+portsBlock(t, gossip)+server)
-	before = contents(t, a.dataDir)
-	if r := try(a.dataDir, fmt.Sprintf("join = [\"127.0.0.1:%s\"]\n%s", gossip, daemon("here", client))); r.code != 1 ||
-		!strings.Contains(r.stderr, "the node belongs to cluster") {
-		t.Errorf("of another cluster, by a client: exit %d, %s", r.code, r.stderr)
+	second := harness.StartAgent(t, harness.Config{Name: "second", Body: inRegion("here", server)})
+	before = contents(t, a.DataDir)
+	if r := start(a.DataDir, inRegion("here", client), second.GossipAddress()); r.Code != 1 ||
+		!strings.Contains(r.Stderr, "the node belongs to cluster") {
+		t.Errorf("of another cluster, by a client: exit %d, %s", r.Code, r.Stderr)
 	}
-	if diff := same(before, contents(t, a.dataDir)); diff != "" {
+	if diff := same(before, contents(t, a.DataDir)); diff != "" {
 		t.Errorf("of another cluster: touched:\n%s", diff)
 	}
 
@@ -114,9 +111,9 @@ func TestDataDirectories(t *testing.T) {
 	for what, dir := range map[string]string{"a file": file, "below a file": filepath.Join(file, "x"),
 		"where nothing can be made": "/proc/sheaf"} {
 		for _, role := range []string{server, client} {
-			if r := try(dir, daemon("here", role)); r.code == 0 || r.code == 124 || !strings.Contains(r.stderr, "data directory") ||
-				!strings.Contains(r.stderr, dir) {
-				t.Errorf("%s as data directory of a %.6s: exit %d, %s", what, role, r.code, r.stderr)
+			if r := start(dir, inRegion("here", role)); r.Code == 0 || r.Code == 124 || !strings.Contains(r.Stderr, "data directory") ||
+				!strings.Contains(r.Stderr, dir) {
+				t.Errorf("%s as data directory of a %.6s: exit %d, %s", what, role, r.Code, r.Stderr)
 			}
 		}
 	}

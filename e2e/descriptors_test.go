@@ -7,18 +7,20 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestOutOfConnections: an agent with a low limit on open files refuses callers early, keeps working, and accepts
 // connections again when they have closed.
 func TestOutOfConnections(t *testing.T) {
-	a := &agent{t: t, dataDir: t.TempDir(), home: t.TempDir(), files: 256}
-	a.args = []string{"dev", "-data-dir", a.dataDir, "-http-port", freePort(t), "-rpc-port", freePort(t), "-gossip-port", freePort(t)}
-	a.start()
-	t.Cleanup(a.stop)
-	a.ok("job", "run", "-detach", "-id", "before", "-exec", "-count", "20", "--", "sleep", "0.2")
+	a := harness.NewDev(t)
+	a.Binary, a.Args = "sh", append([]string{"-c", `ulimit -n 256 && exec "$0" "$@"`, harness.Binary}, a.Args...)
+	a.Start()
+	a.API.Close() // its idle connection counts towards the limit
+	a.MustRun("job", "run", "-detach", "-id", "before", "-exec", "-count", "20", "--", "sleep", "0.2")
 
-	address := strings.TrimPrefix(a.address, "http://")
+	address := strings.TrimPrefix(a.Address, "http://")
 	var open []net.Conn
 	served, refused, cut := 0, 0, 0
 	for range 600 {
@@ -28,7 +30,7 @@ func TestOutOfConnections(t *testing.T) {
 			continue
 		}
 		open = append(open, c)
-		if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+		if err := c.SetDeadline(time.Now().Add(harness.Timeout)); err != nil {
 			t.Fatal(err)
 		}
 		_, err = fmt.Fprintf(c, "GET /livez HTTP/1.1\r\nHost: %s\r\n\r\n", address)
@@ -50,25 +52,25 @@ func TestOutOfConnections(t *testing.T) {
 	if served == 0 || served > 256/4/4 || refused == 0 {
 		t.Errorf("of 600 connections %d were served, %d refused and %d cut off", served, refused, cut)
 	}
-	if got := a.cli("job", "list"); got.code != 1 || !strings.Contains(got.stderr, "too many connections") {
-		t.Errorf("one more: exit %d\n%s", got.code, got.stderr)
+	if got := a.Run("job", "list"); got.Code != 1 || !strings.Contains(got.Stderr, "too many connections") {
+		t.Errorf("one more: exit %d\n%s", got.Code, got.Stderr)
 	}
 	for _, c := range open {
 		c.Close()
 	}
-	var got ran
-	await(t, "it serves again", func() bool { // it may notice the closed connections one after another
-		got = a.cli("job", "wait", "before", "-t", "{{.status}} {{.partitions.succeeded}}")
-		return got.code != 1
+	var got harness.Result
+	harness.WaitFor(t, "it serves again", func() bool { // it may notice the closed connections one after another
+		got = a.Run("job", "wait", "before", "-t", "{{.status}} {{.partitions.succeeded}}")
+		return got.Code != 1
 	})
-	if got.code != 0 || strings.TrimSpace(got.stdout) != "succeeded 20" {
-		t.Errorf("the work from before: exit %d, %s%s", got.code, got.stdout, got.stderr)
+	if got.Code != 0 || strings.TrimSpace(got.Stdout) != "succeeded 20" {
+		t.Errorf("the work from before: exit %d, %s%s", got.Code, got.Stdout, got.Stderr)
 	}
-	await(t, "it takes work again", func() bool {
-		got = a.cli("job", "run", "-id", "after", "-exec", "-count", "3", "--", "true")
-		return got.code != 1
+	harness.WaitFor(t, "it takes work again", func() bool {
+		got = a.Run("job", "run", "-id", "after", "-exec", "-count", "3", "--", "true")
+		return got.Code != 1
 	})
-	if got.code != 0 {
-		t.Errorf("the work from afterwards: exit %d, %s%s", got.code, got.stdout, got.stderr)
+	if got.Code != 0 {
+		t.Errorf("the work from afterwards: exit %d, %s%s", got.Code, got.Stdout, got.Stderr)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/client/checkpoint"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -33,11 +33,11 @@ func TestDevices(t *testing.T) {
 		}
 	}
 	write(t, file, fmt.Sprintf(specification, shared))
-	a := startClient(t, `"containerd"`, fmt.Sprintf("device_dirs = [%q]", filepath.Dir(file)))
+	a := startCombined(t, `drivers = ["containerd"]`, fmt.Sprintf("device_dirs = [%q]", filepath.Dir(file)))
 	image := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
 	run := func(name string, count int) {
 		t.Helper()
-		a.ok("job", "run", "-detach", "-id", name, jobspec(t, fmt.Sprintf(`
+		a.MustRun("job", "run", "-detach", "-id", name, jobspec(t, fmt.Sprintf(`
 job %q {
   count = %d
   task "t" {
@@ -62,15 +62,15 @@ job %q {
 	done := func(s sheaf.RunSummary) bool { return s.Status == sheaf.RunSucceeded }
 
 	run("first", 1)
-	await(t, "a task has a card", func() bool { return card("first") != "" })
-	await(t, "the agent has written down which", func() bool { return savedDevices(t, a) == "example.com/card="+card("first") })
-	a.kill()
-	a.start()
+	harness.WaitFor(t, "a task has a card", func() bool { return card("first") != "" })
+	harness.WaitFor(t, "the agent has written down which", func() bool { return savedDevices(a) == "example.com/card="+card("first") })
+	a.Kill()
+	a.Start()
 	write(t, filepath.Join(shared, "open-second"), "")
 	run("second", 4)
-	a.until("second", "it has used the other card", done)
+	a.WaitRun("second", "it has used the other card", done)
 	for i := range 4 {
-		if got := a.ok("job", "logs", fmt.Sprint("second/", i)); !strings.HasSuffix(strings.TrimSpace(got),
+		if got := a.MustRun("job", "logs", fmt.Sprint("second/", i)); !strings.HasSuffix(strings.TrimSpace(got),
 			fmt.Sprint(1-int(card("first")[0]-'0'))) {
 			t.Errorf("partition %d printed %q, and card %s is in use", i, got, card("first"))
 		}
@@ -79,36 +79,25 @@ job %q {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the cards are gone", func() bool { return !strings.Contains(a.ok("node", "list", "-json"), "example.com/card") })
+	harness.WaitFor(t, "the cards are gone", func() bool {
+		return !strings.Contains(a.MustRun("node", "list", "-json"), "example.com/card")
+	})
 	run("third", 1)
-	if got := a.ok("job", "explain", "third"); !strings.Contains(got,
+	if got := a.MustRun("job", "explain", "third"); !strings.Contains(got,
 		`needs 1 example.com/card of model "example" with 1GiB, the node has none`) {
 		t.Errorf("explained as %s", got)
 	}
 	write(t, filepath.Join(shared, "open-first"), "")
-	a.until("first", "its task has gone on", done)
+	a.WaitRun("first", "its task has gone on", done)
 	write(t, file, fmt.Sprintf(specification, shared))
 	write(t, filepath.Join(shared, "open-third"), "")
-	a.until("third", "the cards have returned", done)
+	a.WaitRun("third", "the cards have returned", done)
 }
 
-// savedDevices returns the devices of the execution that the agent has written down to find it after a restart.
-func savedDevices(t *testing.T, a *agent) string {
-	t.Helper()
-	copied := filepath.Join(t.TempDir(), "client.db")
-	text := read(t, a.dataDir, "client", "client.db")
-	if text != read(t, a.dataDir, "client", "client.db") {
-		return "" // it is being written
+// savedDevices returns the devices of the only execution in the agent's checkpoint.
+func savedDevices(a *harness.Agent) string {
+	if list := a.Checkpoint(); len(list) == 1 {
+		return strings.Join(list[0].Devices, " ")
 	}
-	write(t, copied, text)
-	_, file, err := checkpoint.Open(copied)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	list, _, err := file.Load()
-	if err != nil || len(list) != 1 {
-		return ""
-	}
-	return strings.Join(list[0].Devices, " ")
+	return ""
 }

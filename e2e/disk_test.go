@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -33,28 +34,13 @@ func smallDisk(t *testing.T, mib int) (dir string) {
 func TestDiskOfAClient(t *testing.T) {
 	// All runs together fit on the disk, in case deletion is late. Three of them and the live one fill a third of it.
 	const disk, full, each, runs = 96, 33, 8, 7 // MiB, percent, MiB, and number of runs
-	gossip, dir := freePort(t), smallDisk(t, disk)
-	server := startDaemon(t, "name = \"server\"\n"+portsBlock(t, gossip)+`
-server {
-  enabled = true
-  retention {
-    least = "1ms"
-  }
-}
-`)
-	startDaemonIn(t, dir, fmt.Sprintf("name = \"worker\"\njoin = [\"127.0.0.1:%s\"]\n%s", gossip, portsBlock(t, freePort(t)))+fmt.Sprintf(`
-client {
-  enabled = true
-  drivers = ["exec"]
-  resources {
-    disk = "1GiB"
-  }
-  gc {
-    disk_usage = %d
-    interval   = "200ms"
-  }
-}
-`, full))
+	dir := smallDisk(t, disk)
+	server := harness.StartAgent(t, harness.Config{Name: "server", Body: harness.ServerBlock(`retention { least = "1ms" }`)})
+	gc := fmt.Sprintf("gc {\n disk_usage = %d\n interval = \"200ms\"\n}", full)
+	harness.StartAgent(t, harness.Config{
+		Name: "worker", DataDir: dir, Join: []string{server.GossipAddress()},
+		Body: harness.ClientBlock(execOnly, `resources { disk = "1GiB" }`, gc),
+	})
 	gate := filepath.Join(t.TempDir(), "gate")
 	writing := func(name string, n int) string {
 		script := fmt.Sprintf(
@@ -62,18 +48,18 @@ client {
 			waiting(gate), each<<20)
 		return jobspec(t, shell(name, n, script, "output \"out\" {\n path = \"/out\"\n }\n"))
 	}
-	server.ok("job", "run", "-q", "-detach", "-id", "live", writing("live", 2))
-	await(t, "the live run has an output", func() bool {
-		return len(server.partitions("live")) == 2 && server.partitions("live")[0].State == sheaf.PartitionSucceeded
+	server.MustRun("job", "run", "-q", "-detach", "-id", "live", writing("live", 2))
+	harness.WaitFor(t, "the live run has an output", func() bool {
+		return len(server.Partitions("live")) == 2 && server.Partitions("live")[0].State == sheaf.PartitionSucceeded
 	})
 	var all []string
 	for i := range runs {
 		id := fmt.Sprintf("r%d", i)
 		all = append(all, id)
-		server.ok("job", "run", "-q", "-id", id, writing(id, 1))
+		server.MustRun("job", "run", "-q", "-id", id, writing(id, 1))
 	}
 	left := func() (list []string) {
-		for _, id := range strings.Fields(server.ok("job", "list", "-q")) {
+		for _, id := range strings.Fields(server.MustRun("job", "list", "-q")) {
 			if id != "live" {
 				list = append(list, id)
 			}
@@ -81,7 +67,7 @@ client {
 		slices.Sort(list)
 		return list
 	}
-	await(t, "the disk has room again", func() bool {
+	harness.WaitFor(t, "the disk has room again", func() bool {
 		var st unix.Statfs_t
 		if err := unix.Statfs(dir, &st); err != nil {
 			t.Fatal(err)
@@ -94,21 +80,21 @@ client {
 		t.Errorf("%v are left, want the newest", got)
 	}
 	write(t, gate, "")
-	server.ok("job", "wait", "live")
-	await(t, "no directories of executions are left", func() bool {
+	server.MustRun("job", "wait", "live")
+	harness.WaitFor(t, "no directories of executions are left", func() bool {
 		entries, err := os.ReadDir(filepath.Join(dir, "client", "work"))
 		return err == nil && len(entries) == 0
 	})
 	for run, files := range map[string]int{"live": 2, got[len(got)-1]: 1} {
 		out := filepath.Join(t.TempDir(), "out")
-		server.ok("job", "results", "-o", out, run)
+		server.MustRun("job", "results", "-o", out, run)
 		for i := range files {
 			if info, err := os.Stat(filepath.Join(out, "outputs", "out", fmt.Sprint(i))); err != nil || info.Size() != each<<20 {
 				t.Errorf("output %d of %s is %v, %v", i, run, info, err)
 			}
 		}
 	}
-	if r := server.cli("job", "status", "r0"); r.code == 0 || !strings.Contains(r.stderr, "r0") {
-		t.Errorf("the oldest run: exit %d, %s%s", r.code, r.stdout, r.stderr)
+	if r := server.Run("job", "status", "r0"); r.Code == 0 || !strings.Contains(r.Stderr, "r0") {
+		t.Errorf("the oldest run: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
 	}
 }

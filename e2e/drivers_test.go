@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // minFiles is the minimum number of files for a meaningful comparison.
@@ -38,14 +39,14 @@ func TestDriversAgree(t *testing.T) {
 		// A hundred containers take as long as thousands of programs. `make e2e-single` starts one for each file.
 		{"containerd", "70,1000", `image = "docker-archive:` + containerdtest.DockerArchive(t, linecount) + `"`},
 	}
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	var want [sha256.Size]byte
 	first := ""
 	for _, c := range configs {
 		for _, size := range strings.Split(cmp.Or(os.Getenv("SHEAF_BATCH_SIZES"), c.sizes), ",") {
 			name := c.driver + "-" + size
 			out := filepath.Join(t.TempDir(), name)
-			a.ok("job", "run", "-id", name, "-o", out, jobspec(t, fmt.Sprintf(`
+			a.MustRun("job", "run", "-id", name, "-o", out, jobspec(t, fmt.Sprintf(`
 job "linecount" {
   input "source" {
     source = "file://%s"
@@ -77,9 +78,9 @@ job "linecount" {
 			if got != want {
 				t.Errorf("%s: the table has digest %x, that of %s %x", name, got, first, want)
 			}
-			s := a.status(name)
+			s := a.Status(name)
 			t.Logf("%s: %d partitions in %s", name, s.Partitions.Total, s.Ended.Sub(s.Submitted))
-			a.ok("job", "delete", name)
+			a.MustRun("job", "delete", name)
 		}
 	}
 }

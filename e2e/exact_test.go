@@ -112,7 +112,7 @@ func TestExact(t *testing.T) {
 	service := startGateway(t, "data")
 	client := service.client(t)
 	pack := filepath.Join(data, "tree.car")
-	a := startClient(t, `"exec", "wasm", "containerd"`, fmt.Sprintf(`  file_root %q {
+	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, fmt.Sprintf(`  file_root %q {
   }
   ipfs {
     gateways = [%q]
@@ -139,7 +139,7 @@ func TestExact(t *testing.T) {
 	}{
 		{"file", anyName, func(_ *testing.T, _, dir string) string { return sheaf.FileURL(dir) }},
 		{"job", anyName, func(t *testing.T, id, dir string) string {
-			a.ok("job", "run", jobspec(t, exactJob("copies-"+id, sheaf.FileURL(dir), "exec", copier, 5)))
+			a.MustRun("job", "run", jobspec(t, exactJob("copies-"+id, sheaf.FileURL(dir), "exec", copier, 5)))
 			return "job://copies-" + id + "/out"
 		}},
 		{"tar", anyName, func(t *testing.T, id, dir string) string {
@@ -181,11 +181,11 @@ func TestExact(t *testing.T) {
 			return "s3://data/" + id + "/"
 		}},
 		{"car", anyName, func(_ *testing.T, _, dir string) string {
-			a.ok("input", "pack", dir, "-o", pack)
+			a.MustRun("input", "pack", dir, "-o", pack)
 			return "car://" + pack
 		}},
 		{"ipfs", anyName, func(_ *testing.T, _, dir string) string {
-			return "ipfs://" + strings.TrimSpace(a.ok("input", "pack", dir, "-o", pack))
+			return "ipfs://" + strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", pack))
 		}},
 	} {
 		t.Run(source.name, func(t *testing.T) {
@@ -202,9 +202,9 @@ func TestExact(t *testing.T) {
 				})
 				want := sums(t, dir)
 				from := source.offer(t, id, dir)
-				run := a.cli("job", "run", "-id", id, "-o", out, jobspec(t, exactJob(id, from, d[0], d[1], 1+r.IntN(20))))
-				if run.code != 0 {
-					t.Errorf("%s: exit %d\n%s", id, run.code, run.stderr)
+				run := a.Run("job", "run", "-id", id, "-o", out, jobspec(t, exactJob(id, from, d[0], d[1], 1+r.IntN(20))))
+				if run.Code != 0 {
+					t.Errorf("%s: exit %d\n%s", id, run.Code, run.Stderr)
 					continue
 				}
 				compareDigests(t, id, filepath.Join(out, "outputs", "out"), want)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -36,12 +37,12 @@ const quickRetry = `retry {
 
 // TestRetries: one of five partitions fails twice and succeeds on its third attempt, while the others run once.
 func TestRetries(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	tries := t.TempDir()
 	script := `echo try >> ` + tries + `/$SHEAF_PARTITION_INDEX
         if [ $SHEAF_PARTITION_INDEX = 3 ] && [ $SHEAF_ATTEMPT -lt 3 ]; then echo not yet >&2; exit 7; fi`
-	a.ok("job", "run", "-id", "retries", jobspec(t, shell("retries", 5, script, quickRetry)))
-	for _, p := range a.partitions("retries") {
+	a.MustRun("job", "run", "-id", "retries", jobspec(t, shell("retries", 5, script, quickRetry)))
+	for _, p := range a.Partitions("retries") {
 		want := 1
 		if p.Index == 3 {
 			want = 3
@@ -63,7 +64,7 @@ const outBlock = `output "out" {
 // TestPoison: a partition that always fails ends the run with exit code 3. Its stderr is shown and the others' outputs
 // are kept. With tolerate = 1, the run succeeds.
 func TestPoison(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	for _, c := range []struct {
 		name, failure string
 		code          int
@@ -74,15 +75,15 @@ func TestPoison(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			out := filepath.Join(t.TempDir(), "result")
-			r := a.cli("job", "run", "-id", c.name, "-o", out,
+			r := a.Run("job", "run", "-id", c.name, "-o", out,
 				jobspec(t, shell(c.name, 10, poison, quickRetry+"\n"+outBlock+"\n"+c.failure)))
-			if r.code != c.code {
-				t.Fatalf("exit %d, want %d:\n%s", r.code, c.code, r.stderr)
+			if r.Code != c.code {
+				t.Fatalf("exit %d, want %d:\n%s", r.Code, c.code, r.Stderr)
 			}
-			if !strings.Contains(r.stderr, "the input is poison") {
-				t.Errorf("the partition's stderr is not shown:\n%s", r.stderr)
+			if !strings.Contains(r.Stderr, "the input is poison") {
+				t.Errorf("the partition's stderr is not shown:\n%s", r.Stderr)
 			}
-			s := a.status(c.name)
+			s := a.Status(c.name)
 			if s.Status != c.status || s.Partitions.Succeeded != 9 || s.Partitions.Failed != 1 {
 				t.Errorf("run is %+v", s.RunStub)
 			}
@@ -98,7 +99,7 @@ func TestPoison(t *testing.T) {
 					t.Errorf("partition %d wrote %q", i, got)
 				}
 			}
-			if p := a.partitions(c.name)[4]; p.Attempt != 3 || p.ExitCode == nil || *p.ExitCode != 9 {
+			if p := a.Partitions(c.name)[4]; p.Attempt != 3 || p.ExitCode == nil || *p.ExitCode != 9 {
 				t.Errorf("the poisoned partition is %+v", p)
 			}
 		})

@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 func TestTravellingFiles(t *testing.T) {
-	a := startAgent(t, "-clients", "3")
+	a := harness.StartDev(t, "-clients", "3")
 	t.Run("to three nodes", func(t *testing.T) { toThreeNodes(t, a) })
 	t.Run("into a container", func(t *testing.T) { collectFromContainer(t, a) })
 	t.Run("edited", func(t *testing.T) { editedScript(t, a) })
@@ -18,7 +19,7 @@ func TestTravellingFiles(t *testing.T) {
 
 // toThreeNodes runs a script with its table on three nodes. Both lie only in the person's folder, which is deleted
 // before the partitions run. The files that they leave are the result.
-func toThreeNodes(t *testing.T, a *agent) {
+func toThreeNodes(t *testing.T, a *harness.Agent) {
 	folder := t.TempDir()
 	script := filepath.Join(folder, "greet")
 	write(t, script, "#!/bin/sh\nread word < lib/words.txt\necho $word $1 | tee $SHEAF_PARTITION_INDEX.txt\n")
@@ -42,14 +43,14 @@ job "greet" {
     path = "."
   }
 }`)
-	run := strings.TrimSpace(a.ok("job", "run", "-hold", job))
+	run := strings.TrimSpace(a.MustRun("job", "run", "-hold", job))
 	if err := os.RemoveAll(folder); err != nil {
 		t.Fatal(err)
 	}
-	a.ok("job", "release", run)
-	a.ok("job", "wait", run)
+	a.MustRun("job", "release", run)
+	a.MustRun("job", "wait", run)
 	result := filepath.Join(t.TempDir(), "result")
-	a.ok("job", "results", run, "-o", result)
+	a.MustRun("job", "results", run, "-o", result)
 	nodes := map[string]bool{}
 	for _, name := range []string{"0.txt", "1.txt", "2.txt"} {
 		text := read(t, result, "outputs/files", name)
@@ -65,11 +66,11 @@ job "greet" {
 }
 
 // collectFromContainer collects the working directory of a container, without the files that it came with.
-func collectFromContainer(t *testing.T, a *agent) {
+func collectFromContainer(t *testing.T, a *harness.Agent) {
 	folder := t.TempDir()
 	write(t, filepath.Join(folder, "lib/words.txt"), "hello\n")
 	image, out := "docker-archive:"+containerdtest.DockerArchive(t, containerdtest.Busybox(t)), filepath.Join(folder, "out")
-	a.ok("job", "run", "-image", image, "-file", filepath.Join(folder, "lib"), "-collect", "-o", out, "--", "sh", "-c",
+	a.MustRun("job", "run", "-image", image, "-file", filepath.Join(folder, "lib"), "-collect", "-o", out, "--", "sh", "-c",
 		"cp lib/words.txt made.txt; ls /bin/busybox >>made.txt; echo x >>lib/words.txt; true")
 	if text := read(t, out, "outputs/files/made.txt"); text != "hello\n/bin/busybox\n" {
 		t.Errorf("the container made %q", text)
@@ -80,7 +81,7 @@ func collectFromContainer(t *testing.T, a *agent) {
 }
 
 // editedScript checks that a job with reuse runs again after its script was edited, and that the plan says so.
-func editedScript(t *testing.T, a *agent) {
+func editedScript(t *testing.T, a *harness.Agent) {
 	folder := t.TempDir()
 	script, job := filepath.Join(folder, "greet"), filepath.Join(folder, "job.hcl")
 	write(t, script, "echo one\n")
@@ -102,16 +103,16 @@ job "edited" {
     }
   }
 }`)
-	a.ok("job", "run", job)
-	if text := a.ok("job", "plan", "-diff", job); !strings.Contains(text, "would run 0 of 1") {
+	a.MustRun("job", "run", job)
+	if text := a.MustRun("job", "plan", "-diff", job); !strings.Contains(text, "would run 0 of 1") {
 		t.Errorf("the plan of the same job says %s", text)
 	}
 	write(t, script, "echo two\n")
-	if text := a.ok("job", "plan", "-diff", job); !strings.Contains(text, "file greet") {
+	if text := a.MustRun("job", "plan", "-diff", job); !strings.Contains(text, "file greet") {
 		t.Errorf("the plan after the edit says %s", text)
 	}
-	a.ok("job", "run", job)
-	if text := a.ok("job", "logs", "last"); !strings.Contains(text, "two") {
+	a.MustRun("job", "run", job)
+	if text := a.MustRun("job", "logs", "last"); !strings.Contains(text, "two") {
 		t.Errorf("the edited script printed %s", text)
 	}
 }

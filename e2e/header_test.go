@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // tablesJob copies each table of a folder to one that all partitions write to.
@@ -39,17 +41,17 @@ job "tables" {
 // TestOneHeader: joined tables have their header once, in the result, for the next job and where it is published,
 // although most outputs are reused from a run without a header.
 func TestOneHeader(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	in, dir, to := t.TempDir(), filepath.Join(t.TempDir(), "result"), t.TempDir()
 	for name, text := range map[string]string{"a": "", "b": "name,n\n", "c": "name,n\nx,1", "d": "name,n\ny,2\n", "e": "name,n\nold,3\n"} {
 		write(t, filepath.Join(in, name), text)
 	}
-	a.ok("job", "run", jobspec(t, tablesJob(in, "", "")))
+	a.MustRun("job", "run", jobspec(t, tablesJob(in, "", "")))
 	write(t, filepath.Join(in, "e"), "name,n\n\"new\nline\",4")
 
-	a.ok("job", "run", "-id", "once", "-o", dir,
+	a.MustRun("job", "run", "-id", "once", "-o", dir,
 		jobspec(t, tablesJob(in, "header = 1", fmt.Sprintf("publish {\n to = \"file://%s\"\n }", to))))
-	if p := a.status("once").Partitions; p.Reused != 4 || p.Succeeded != 1 {
+	if p := a.Status("once").Partitions; p.Reused != 4 || p.Succeeded != 1 {
 		t.Errorf("partitions: %+v", p)
 	}
 	want := "name,n\nx,1\ny,2\n\"new\nline\",4"
@@ -73,7 +75,7 @@ job "next" {
   }
 }
 `)
-	a.ok("job", "run", "-o", dir+"2", next)
+	a.MustRun("job", "run", "-o", dir+"2", next)
 	if got := read(t, dir+"2", "stdout"); got != want {
 		t.Errorf("the next job reads %q", got)
 	}

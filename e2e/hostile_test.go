@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -73,7 +74,7 @@ func TestHostileTasks(t *testing.T) {
 		return `image = "docker-archive:` + busybox + `"` + "\n" + `args = ["sh", "-c", "` + script + `"]`
 	}
 	const fork = `i=0; while [ $i -lt 40 ]; do sleep 30 & i=$((i+1)); done; wait`
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	for _, c := range []struct {
 		name, driver, config, task string
 		count                      int
@@ -109,26 +110,26 @@ func TestHostileTasks(t *testing.T) {
 		{"fifo", "exec", shellConfig("mkfifo $SHEAF_OUTPUT_OUT/pipe"), "", 1, `pipe`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := a.cli("job", "run", "-id", c.name, "-timeout", patience.String(),
+			r := a.Run("job", "run", "-id", c.name, "-timeout", harness.Timeout.String(),
 				jobspec(t, oneTry(c.name, c.count, c.driver, c.config, c.task, "")))
-			if r.code != 3 {
-				t.Fatalf("exit %d, want 3:\n%s%s", r.code, r.stdout, r.stderr)
+			if r.Code != 3 {
+				t.Fatalf("exit %d, want 3:\n%s%s", r.Code, r.Stdout, r.Stderr)
 			}
-			s := a.status(c.name)
+			s := a.Status(c.name)
 			if s.Status != sheaf.RunFailed || !regexp.MustCompile(c.want).MatchString(s.Error) {
-				t.Errorf("the run is %s: %q lacks %s\nshown:\n%s", s.Status, s.Error, c.want, r.stderr)
+				t.Errorf("the run is %s: %q lacks %s\nshown:\n%s", s.Status, s.Error, c.want, r.Stderr)
 			}
-			if !regexp.MustCompile(c.want).MatchString(r.stderr) {
-				t.Errorf("what is shown lacks %s:\n%s", c.want, r.stderr)
+			if !regexp.MustCompile(c.want).MatchString(r.Stderr) {
+				t.Errorf("what is shown lacks %s:\n%s", c.want, r.Stderr)
 			}
-			for _, p := range a.partitions(c.name) {
+			for _, p := range a.Partitions(c.name) {
 				if p.Attempt > 1 {
 					t.Errorf("partition %d was tried %d times", p.Index, p.Attempt)
 				}
 			}
 		})
 	}
-	if r := a.cli("job", "run", "-id", "after", jobspec(t, oneTry("after", 1, "exec", shellConfig("true"), "", ""))); r.code != 0 {
-		t.Errorf("the agent does not work after all this: exit %d\n%s", r.code, r.stderr)
+	if r := a.Run("job", "run", "-id", "after", jobspec(t, oneTry("after", 1, "exec", shellConfig("true"), "", ""))); r.Code != 0 {
+		t.Errorf("the agent does not work after all this: exit %d\n%s", r.Code, r.Stderr)
 	}
 }

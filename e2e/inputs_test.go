@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // volumes creates two directories of images and other files, for the jobspec reference's example with two local
@@ -76,18 +77,18 @@ func TestPreview(t *testing.T) {
       command = "true"
     }
   }`, ""))
-	a := startAgent(t)
-	for name, r := range map[string]ran{
-		"by the agent":     a.cli("input", "preview", "-json", spec),
-		"without an agent": runCLI(t, []string{"SHEAF_ADDR="}, "input", "preview", "-json", spec),
+	a := harness.StartDev(t)
+	for name, r := range map[string]harness.Result{
+		"by the agent":     a.Run("input", "preview", "-json", spec),
+		"without an agent": harness.Command{Env: []string{"SHEAF_ADDR="}}.Run("input", "preview", "-json", spec),
 	} {
-		if r.code != 0 {
-			t.Errorf("%s: exit %d: %s", name, r.code, r.stderr)
+		if r.Code != 0 {
+			t.Errorf("%s: exit %d: %s", name, r.Code, r.Stderr)
 			continue
 		}
-		lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
+		lines := strings.Split(strings.TrimSpace(r.Stdout), "\n")
 		if len(lines) != len(wantShards) {
-			t.Errorf("%s: %d partitions, want %d:\n%s", name, len(lines), len(wantShards), r.stdout)
+			t.Errorf("%s: %d partitions, want %d:\n%s", name, len(lines), len(wantShards), r.Stdout)
 			continue
 		}
 		for i, line := range lines {
@@ -121,9 +122,9 @@ func TestPreview(t *testing.T) {
     }
   }`, ""), "image*.jpg", "image[.jpg"),
 	} {
-		if r := a.cli("input", "preview", "-json", jobspec(t, text)); r.code != 2 || r.stdout != "" ||
-			!strings.Contains(r.stderr, "glob") && !strings.Contains(r.stderr, ".gif") {
-			t.Errorf("%s: exit %d\n%s%s", what, r.code, r.stdout, r.stderr)
+		if r := a.Run("input", "preview", "-json", jobspec(t, text)); r.Code != 2 || r.Stdout != "" ||
+			!strings.Contains(r.Stderr, "glob") && !strings.Contains(r.Stderr, ".gif") {
+			t.Errorf("%s: exit %d\n%s%s", what, r.Code, r.Stdout, r.Stderr)
 		}
 	}
 }
@@ -132,7 +133,7 @@ func TestPreview(t *testing.T) {
 func TestTasksSeeTheirOwnFiles(t *testing.T) {
 	one, two := volumes(t)
 	script := `find /input_images -type f; for f in $(find /input_images -type f); do if echo changed 2>/dev/null > $f; then echo WROTE $f; fi; done; if touch /input_images/volume1/new 2>/dev/null; then echo MADE; fi`
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
 		"exec": `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
 		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
@@ -142,7 +143,7 @@ func TestTasksSeeTheirOwnFiles(t *testing.T) {
 		t.Run(driver, func(t *testing.T) {
 			task := fmt.Sprintf("task \"list\" {\n driver = %q\n config {\n %s\n }\n }", driver, config)
 			out := filepath.Join(t.TempDir(), "result")
-			a.ok("job", "run", "-o", out, jobspec(t, twoVolumes(one, two, task, "")))
+			a.MustRun("job", "run", "-o", out, jobspec(t, twoVolumes(one, two, task, "")))
 			for i, want := range wantShards {
 				got := strings.Fields(read(t, out, "partitions", fmt.Sprint(i), "stdout"))
 				slices.Sort(got)

@@ -10,41 +10,34 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestItems: each file of a folder reaches a program of its own, whatever its name is: with root, without, and in a
 // container.
 func TestItems(t *testing.T) {
-	dir, err := os.MkdirTemp("", "sheaf-items-") // another user reads it, unlike the folders of t
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
+	dir := harness.TempDir(t)                                                                          // another user reads it
 	names := []string{"$HOME `id`${x}", "-rf", "a b", "caf\xe9", "it's \"quoted\"", "new\nline", "{}"} // in order
 	want := ""
 	for i, name := range names {
 		write(t, filepath.Join(dir, "in", name), fmt.Sprint(i+1))
 		want += fmt.Sprintf("%d=%d[%s]\n", i+1, i+1, name)
 	}
-	for _, open := range []string{dir, filepath.Dir(binary)} {
-		if err := os.Chmod(open, 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
+
 	command := []string{"-input", filepath.Join(dir, "in") + ":/in", "-each", "--", "sh", "-c", `printf "$(cat "$1")=%s[%s]\n" "$2" "$3"`,
 		"sh", "{}", "{#}", "{/}"}
 
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	image := "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Busybox(t))
 	for id, kind := range map[string][]string{"programs": {"-exec"}, "containers": {"-image", image}} {
 		out := filepath.Join(t.TempDir(), id)
-		a.ok(append(append([]string{"job", "run", "-id", id, "-o", out}, kind...), command...)...)
+		a.MustRun(append(append([]string{"job", "run", "-id", id, "-o", out}, kind...), command...)...)
 		if got := read(t, out, "stdout"); got != want {
 			t.Errorf("%s print %q, want %q", id, got, want)
 		}
 	}
 
-	cmd := exec.Command(binary, append([]string{"job", "run", "-local"}, command...)...)
+	cmd := exec.Command(harness.Binary, append([]string{"job", "run", "-local"}, command...)...)
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=/nonexistent"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	var errs strings.Builder

@@ -4,12 +4,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestOutputsOfFailedTries: a partition fails once and then succeeds. Its first output can be listed and fetched until
 // the run is deleted. The run says how, and that files in working directories are not kept.
 func TestOutputsOfFailedTries(t *testing.T) {
-	a, dir := startAgent(t), filepath.Join(t.TempDir(), "failed")
+	a, dir := harness.StartDev(t), filepath.Join(t.TempDir(), "failed")
 	spec := jobspec(t,
 		shell("half", 2,
 			`echo $SHEAF_PARTITION_INDEX.$SHEAF_ATTEMPT > "$SHEAF_OUTPUT_OUT/a b$SHEAF_PARTITION_INDEX"; echo rest > rest; [ $SHEAF_PARTITION_INDEX.$SHEAF_ATTEMPT != 1.1 ]`,
@@ -24,25 +26,25 @@ func TestOutputsOfFailedTries(t *testing.T) {
   failure {
     keep_output = true
   }`))
-	r := a.cli("job", "run", "-id", "half", spec)
-	if r.code != 0 || strings.Count(r.stderr, "files that tasks leave in their working directory are not kept") != 1 {
-		t.Errorf("exit %d:\n%s", r.code, r.stderr)
+	r := a.Run("job", "run", "-id", "half", spec)
+	if r.Code != 0 || strings.Count(r.Stderr, "files that tasks leave in their working directory are not kept") != 1 {
+		t.Errorf("exit %d:\n%s", r.Code, r.Stderr)
 	}
-	if why := a.ok("job", "explain", "half/1"); !strings.Contains(why, "agent job results half -failed -partition 1") {
+	if why := a.MustRun("job", "explain", "half/1"); !strings.Contains(why, "agent job results half -failed -partition 1") {
 		t.Errorf("it is not explained how to fetch the output:\n%s", why)
 	}
-	if list := strings.Fields(a.ok("job", "results", "half", "-failed")); strings.Join(list[5:], " ") != "1 1 out 4 a b1" {
+	if list := strings.Fields(a.MustRun("job", "results", "half", "-failed")); strings.Join(list[5:], " ") != "1 1 out 4 a b1" {
 		t.Errorf("listed: %q", list)
 	}
-	a.ok("job", "results", "half", "-failed", "-o", dir)
+	a.MustRun("job", "results", "half", "-failed", "-o", dir)
 	if text := read(t, dir, "outputs/out/1/attempt-1/a b1"); text != "1.1\n" {
 		t.Errorf("the first try's output is %q", text)
 	}
 	if files := filesIn(t, dir); len(files) != 2 { // with manifest.json
 		t.Errorf("fetched %q", files)
 	}
-	a.ok("job", "delete", "half")
-	if r := a.cli("job", "results", "half", "-failed"); r.code == 0 {
-		t.Errorf("after the run was deleted: %s", r.stdout)
+	a.MustRun("job", "delete", "half")
+	if r := a.Run("job", "results", "half", "-failed"); r.Code == 0 {
+		t.Errorf("after the run was deleted: %s", r.Stdout)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestShardLargerThanAChunk checks a shard whose list of files spans several chunks of the manifest, also in the run's
@@ -20,9 +22,10 @@ func TestShardLargerThanAChunk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	out := filepath.Join(t.TempDir(), "result")
-	a.ok("job", "run", "-input", dir+":/in", "-glob", "/*.txt", "-batch-size", fmt.Sprint(files*2/3), "-o", out, "-exec", "--", "sh", "-c",
+	a.MustRun("job", "run", "-input", dir+":/in", "-glob", "/*.txt", "-batch-size", fmt.Sprint(files*2/3), "-o", out, "-exec", "--", "sh",
+		"-c",
 		"wc -l < $SHEAF_SHARD_FILE; ls /in | wc -l")
 	if got, want := strings.Fields(read(t, out, "stdout")),
 		fmt.Sprint([]int{files * 2 / 3, files * 2 / 3, files / 3, files / 3}); fmt.Sprint(got) != want {

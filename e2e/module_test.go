@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/build"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // goModule builds a Go program for WebAssembly.
@@ -17,7 +17,7 @@ func goModule(t *testing.T, pkg string) string {
 func goBuild(t *testing.T, pkg string, env ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	if err := build.Program(path, pkg, env...); err != nil {
+	if err := harness.Build(path, pkg, env...); err != nil {
 		t.Fatal(err)
 	}
 	return path

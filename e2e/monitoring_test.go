@@ -6,34 +6,21 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // monitoringDir holds what operators install.
 const monitoringDir = "../packaging/monitoring"
 
-// tool returns the path of a program that e2e/install-packages provides.
-func tool(t *testing.T, name string) string {
-	t.Helper()
-	path, err := filepath.Abs("../bin/tools/" + name)
-	if err == nil {
-		_, err = os.Stat(path)
-	}
-	if err != nil {
-		t.Fatalf("%v: run e2e/install-packages", err)
-	}
-	return path
-}
-
 // TestAlerts: each alert fires when it should and only then, and its link leads to its section.
 func TestAlerts(t *testing.T) {
-	promtool := exec.Command(tool(t, "promtool"), "test", "rules", "alerts_test.yml")
+	promtool := exec.Command(harness.Tool(t, "promtool"), "test", "rules", "alerts_test.yml")
 	promtool.Dir = monitoringDir
 	if out, err := promtool.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
@@ -76,26 +63,15 @@ func startPrometheus(t *testing.T, authority string, targets ...string) *prometh
 	write(t, dir+"/alerts.yml", read(t, monitoringDir+"/alerts.yml"))
 	write(t, dir+"/ca.pem", read(t, authority))
 	write(t, dir+"/token", "none")
-	if out, err := exec.Command(tool(t, "promtool"), "check", "config", dir+"/prometheus.yml").CombinedOutput(); err != nil {
+	if out, err := exec.Command(harness.Tool(t, "promtool"), "check", "config", dir+"/prometheus.yml").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	at := "127.0.0.1:" + freePort(t)
-	said := &lockedBuffer{}
-	cmd := exec.Command(tool(t, "prometheus"), "--config.file="+dir+"/prometheus.yml", "--storage.tsdb.path="+dir+"/data",
-		"--web.listen-address="+at, "--log.level=warn")
-	cmd.Stderr = said
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if t.Failed() {
-			t.Logf("Prometheus says\n%s", said)
-		}
-	})
-	p := &prometheus{t, "http://" + at}
-	await(t, "Prometheus is ready", func() bool {
+	address := fmt.Sprint("127.0.0.1:", harness.FreePort(t))
+	harness.StartDaemon(t,
+		exec.Command(harness.Tool(t, "prometheus"), "--config.file="+dir+"/prometheus.yml", "--storage.tsdb.path="+dir+"/data",
+			"--web.listen-address="+address, "--log.level=warn"))
+	p := &prometheus{t, "http://" + address}
+	harness.WaitFor(t, "Prometheus is ready", func() bool {
 		resp, err := http.Get(p.base + "/-/ready")
 		if err == nil {
 			resp.Body.Close()
@@ -133,44 +109,27 @@ var metricNames = regexp.MustCompile(`\b(sheaf|process)_[a-zA-Z0-9_]+\b`)
 // expression of the dashboard returns data, and each alert can be evaluated.
 func TestMonitoring(t *testing.T) {
 	keys := t.TempDir()
-	tls := func(args ...string) {
-		cmd := exec.Command(binary, append([]string{"tls"}, args...)...)
-		cmd.Dir = keys
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-	}
-	tls("init")
-	ports := map[string]string{"eu": freePort(t), "us": freePort(t)}
-	// first, since it looks at targets after 5 s
-	p := startPrometheus(t, keys+"/ca.pem", "127.0.0.1:"+ports["eu"], "127.0.0.1:"+ports["us"])
-	home := freePort(t)
-	region := func(name, federation, more string) *agent {
-		tls("cert", "-server", "-region", name, "-name", name)
-		dir := filepath.Join(keys, "data-"+name)
-		return startDaemonIn(t, dir, fmt.Sprintf(`
-name   = %[1]q
+	harness.Command{}.MustRun(t, "tls", "init", "-dir", keys)
+	newRegion := func(name, body string) *harness.Agent {
+		harness.Command{}.MustRun(t, "tls", "cert", "-dir", keys, "-server", "-region", name, "-name", name)
+		a := harness.NewAgent(t, harness.Config{Name: name, Body: harness.ServerBlock() + body + fmt.Sprintf(`
 region = %[1]q
-ports {
-  http       = %[2]s
-  rpc        = %[3]s
-  gossip     = %[4]s
-  federation = %[5]s
-}
 tls {
-  ca   = "%[6]s/ca.pem"
-  cert = "%[6]s/%[1]s-server-%[1]s.pem"
-  key  = "%[6]s/%[1]s-server-%[1]s-key.pem"
+  ca   = "%[2]s/ca.pem"
+  cert = "%[2]s/%[1]s-server-%[1]s.pem"
+  key  = "%[2]s/%[1]s-server-%[1]s-key.pem"
   http = false
-}
-server {
-  enabled = true
-}
-%[7]s`, name, ports[name], freePort(t), freePort(t), federation, keys, more))
+}`, name, keys)})
+		a.Ports.Federation = harness.FreePort(t)
+		return a
 	}
-	eu := region("eu", home, "federation {\n name = \"eu\"\n}\nclient {\n enabled = true\n drivers = [\"exec\"]\n}\n")
-	region("us", freePort(t), "federation {\n name = \"us\"\n authoritative = \"eu\"\n join = [\"127.0.0.1:"+home+"\"]\n}\n")
-	eu.ok("job", "run", "-q", "-exec", "-name", "j", "--", "true")
+	eu := newRegion("eu", "federation {\n name = \"eu\"\n}\n"+harness.ClientBlock(execOnly))
+	us := newRegion("us", fmt.Sprintf("federation {\n name = \"us\"\n authoritative = \"eu\"\n join = [%q]\n}\n", eu.FederationAddress()))
+	// Prometheus starts first, since it takes 5 s to discover its targets.
+	p := startPrometheus(t, keys+"/ca.pem", strings.TrimPrefix(eu.Address, "http://"), strings.TrimPrefix(us.Address, "http://"))
+	eu.Start()
+	us.Start()
+	eu.MustRun("job", "run", "-q", "-exec", "-name", "j", "--", "true")
 
 	var dashboard struct {
 		Panels []struct {
@@ -188,7 +147,7 @@ server {
 			expressions++
 			expr := strings.NewReplacer("$__rate_interval", "10s", "$cluster", "global").Replace(x.Expr)
 			used = append(used, metricNames.FindAllString(expr, -1)...)
-			await(t, fmt.Sprintf("panel %q has data for %s", panel.Title, expr), func() bool {
+			harness.WaitFor(t, fmt.Sprintf("panel %q has data for %s", panel.Title, expr), func() bool {
 				var data struct{ Result []any }
 				p.get("/api/v1/query?query="+url.QueryEscape(expr), &data)
 				return len(data.Result) > 0
@@ -204,7 +163,7 @@ server {
 			Rules []struct{ Name, Query, Health, LastError string }
 		}
 	}
-	await(t, "all alerts were evaluated", func() bool {
+	harness.WaitFor(t, "all alerts were evaluated", func() bool {
 		p.get("/api/v1/rules", &rules)
 		return !strings.Contains(fmt.Sprint(rules), "unknown")
 	})
@@ -225,8 +184,8 @@ server {
 		}
 	}
 
-	check := exec.Command(tool(t, "promtool"), "check", "metrics")
-	resp, err := http.Get(eu.address + "/v1/metrics")
+	check := exec.Command(harness.Tool(t, "promtool"), "check", "metrics")
+	resp, err := http.Get(eu.Address + "/v1/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}

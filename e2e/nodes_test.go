@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,77 +11,55 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// fleet is a server and clients, each an agent with its own data directory.
+// fleet is a cluster of one server.
 type fleet struct {
-	t       *testing.T
-	server  *agent
-	clients []*agent
-	gossip  string
-	in      string // all clients may read it
+	*harness.Cluster
+	server *harness.Agent
 }
 
-// startFleet starts a server that soon recreates a lost node's outputs, and n clients named w0, w1, … with two slots
-// each. The lease is the default, because with a shorter one an overloaded machine loses nodes that the tests expect to
-// keep.
+// startFleet starts a server that soon recreates a lost node's outputs, and n clients named w0, w1, … with two slots each. The
+// lease is the default, because with a shorter one an overloaded machine loses nodes that the tests expect to keep.
 func startFleet(t *testing.T, n int) *fleet {
 	t.Helper()
-	f := &fleet{t: t, gossip: freePort(t), in: t.TempDir()}
-	f.server = startDaemon(t, "name = \"server\"\n"+portsBlock(t, f.gossip)+`
-server {
-  enabled = true
-  heartbeat {
-    outputs = "1s"
-  }
-}
-`)
+	c := harness.NewCluster(t, harness.ClusterConfig{
+		Servers: 1, ServerSettings: `heartbeat { outputs = "1s" }`, ClientSettings: execOnly + "\nslots = 2",
+	})
+	c.Start()
 	for i := range n {
-		f.clients = append(f.clients, startDaemon(t, f.config("w"+strconv.Itoa(i))))
+		c.Clients = append(c.Clients, c.NewClient("w"+strconv.Itoa(i)))
 	}
-	for i := range n { // so that every client gets some of the work
-		name := "w" + strconv.Itoa(i)
-		await(t, name+" takes work", func() bool {
-			got := f.node(name)
-			return got.Status == sheaf.NodeReady && !slices.ContainsFunc(got.Drivers, func(d sheaf.NodeDriver) bool { return !d.Healthy })
-		})
-	}
-	return f
-}
-
-func (f *fleet) config(name string) string {
-	return fmt.Sprintf("name = %q\njoin = [\"127.0.0.1:%s\"]\n%s", name, f.gossip, portsBlock(f.t, freePort(f.t))) + fmt.Sprintf(`
-client {
-  enabled = true
-  drivers = ["exec"]
-  slots   = 2
-  file_root %q {
-    shared   = true
-    writable = true
-  }
-}
-`, f.in)
+	c.Start()
+	harness.WaitFor(t, "all drivers are healthy", func() bool { // so that every client gets some of the work
+		for _, node := range c.Nodes() {
+			if slices.ContainsFunc(node.Drivers, func(d sheaf.NodeDriver) bool { return !d.Healthy }) {
+				return false
+			}
+		}
+		return true
+	})
+	return &fleet{c, c.Servers[0]}
 }
 
 // node returns a node as the server sees it, by name.
 func (f *fleet) node(name string) sheaf.Node {
-	f.t.Helper()
+	f.T.Helper()
 	var n sheaf.Node
-	if err := json.Unmarshal([]byte(f.server.ok("node", "status", "-json", name)), &n); err != nil {
-		f.t.Fatal(err)
-	}
+	f.server.RunJSON(&n, "node", "status", "-json", name)
 	return n
 }
 
 // writing is a job of n partitions that each write and print a line; partitions from held on wait for the gate.
 func (f *fleet) writing(name string, n, held int) string {
-	return jobspec(f.t, shell(name, n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX -ge %d ]; then %s; fi
+	return jobspec(f.T, shell(name, n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX -ge %d ]; then %s; fi
 echo "said by $SHEAF_PARTITION_INDEX"
 echo "written by $SHEAF_PARTITION_INDEX" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, held, waiting(f.gate())), `
   backups = false
   input "in" {
-    source = "file://`+f.in+`"
+    source = "file://`+f.Shared+`"
     mount  = "/in"
   }
   output "out" {
@@ -91,30 +68,30 @@ echo "written by $SHEAF_PARTITION_INDEX" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_IN
 `))
 }
 
-func (f *fleet) gate() string { return filepath.Join(f.in, "gate") }
+func (f *fleet) gate() string { return filepath.Join(f.Shared, "gate") }
 
 // check downloads a result and compares it with the partitions' expected output.
 func (f *fleet) check(run string, n int) {
-	f.t.Helper()
-	out := filepath.Join(f.t.TempDir(), "result")
-	f.server.ok("job", "results", "-o", out, run)
+	f.T.Helper()
+	out := filepath.Join(f.T.TempDir(), "result")
+	f.server.MustRun("job", "results", "-o", out, run)
 	var said strings.Builder
 	for i := range n {
-		if got, want := read(f.t, out, "outputs", "out", strconv.Itoa(i)), fmt.Sprintf("written by %d\n", i); got != want {
-			f.t.Errorf("partition %d wrote %q", i, got)
+		if got, want := read(f.T, out, "outputs", "out", strconv.Itoa(i)), fmt.Sprintf("written by %d\n", i); got != want {
+			f.T.Errorf("partition %d wrote %q", i, got)
 		}
 		fmt.Fprintf(&said, "said by %d\n", i)
 	}
-	if got := read(f.t, out, "stdout"); got != said.String() {
-		f.t.Errorf("stdout is %q", got)
+	if got := read(f.T, out, "stdout"); got != said.String() {
+		f.T.Errorf("stdout is %q", got)
 	}
 }
 
 // on returns the partitions whose latest execution is on a node.
 func (f *fleet) on(run, name string) (list []sheaf.Partition) {
-	f.t.Helper()
+	f.T.Helper()
 	id := f.node(name).ID
-	for _, p := range f.server.partitions(run) {
+	for _, p := range f.server.Partitions(run) {
 		if p.Node == id {
 			list = append(list, p)
 		}
@@ -127,11 +104,11 @@ func (f *fleet) on(run, name string) (list []sheaf.Partition) {
 func TestDrain(t *testing.T) {
 	f := startFleet(t, 3)
 	write(t, f.gate(), "")
-	f.server.ok("job", "run", "-q", "-id", "earlier", f.writing("earlier", 12, 12))
+	f.server.MustRun("job", "run", "-q", "-id", "earlier", f.writing("earlier", 12, 12))
 	if err := os.Remove(f.gate()); err != nil {
 		t.Fatal(err)
 	}
-	f.server.ok("job", "run", "-detach", "-id", "live", f.writing("live", 24, 8))
+	f.server.MustRun("job", "run", "-detach", "-id", "live", f.writing("live", 24, 8))
 	busy := func(name string) (n int) {
 		for _, p := range f.on("live", name) {
 			if p.State == sheaf.PartitionAssigned || p.State == sheaf.PartitionRunning {
@@ -141,8 +118,8 @@ func TestDrain(t *testing.T) {
 		return n
 	}
 	victim := -1
-	await(t, "a node runs as much as it can and has more", func() bool {
-		for i := range f.clients {
+	harness.WaitFor(t, "a node runs as much as it can and has more", func() bool {
+		for i := range f.Clients {
 			if name := "w" + strconv.Itoa(i); busy(name) > 2 && len(f.on("earlier", name)) > 0 {
 				victim = i
 			}
@@ -150,37 +127,37 @@ func TestDrain(t *testing.T) {
 		return victim >= 0
 	})
 	name := "w" + strconv.Itoa(victim)
-	f.server.ok("node", "drain", "-no-wait", name)
-	await(t, "what "+name+" has not begun is elsewhere", func() bool { return busy(name) == 2 })
-	if got := f.server.ok("node", "status", name); !strings.Contains(got, "draining: 2 executions") {
+	f.server.MustRun("node", "drain", "-no-wait", name)
+	harness.WaitFor(t, "what "+name+" has not begun is elsewhere", func() bool { return busy(name) == 2 })
+	if got := f.server.MustRun("node", "status", name); !strings.Contains(got, "draining: 2 executions") {
 		t.Errorf("while two run the status is\n%s", got)
 	}
-	if r := f.server.cli("node", "eligibility", "-enable", name); r.code == 0 || !strings.Contains(r.stderr, "-cancel") {
-		t.Errorf("a node that is drained is made eligible: exit %d\n%s", r.code, r.stderr)
+	if r := f.server.Run("node", "eligibility", "-enable", name); r.Code == 0 || !strings.Contains(r.Stderr, "-cancel") {
+		t.Errorf("a node that is drained is made eligible: exit %d\n%s", r.Code, r.Stderr)
 	}
 	write(t, f.gate(), "")
-	f.server.ok("node", "drain", name)
-	f.server.ok("job", "wait", "live")
+	f.server.MustRun("node", "drain", name)
+	f.server.MustRun("job", "wait", "live")
 	for _, run := range []string{"earlier", "live"} {
 		if on := f.on(run, name); len(on) > 0 {
 			t.Errorf("%d outputs of run %s lie on %s still", len(on), run, name)
 		}
 	}
-	for _, p := range f.server.partitions("live") {
+	for _, p := range f.server.Partitions("live") {
 		if p.Failures != 0 || p.Losses != 0 {
 			t.Errorf("partition %d paid for it: %+v", p.Index, p)
 		}
 	}
-	if r := f.server.cli("node", "purge", name); r.code == 0 {
+	if r := f.server.Run("node", "purge", name); r.Code == 0 {
 		t.Error("a node that is ready is forgotten")
 	}
-	f.clients[victim].kill()
-	if err := os.RemoveAll(f.clients[victim].dataDir); err != nil {
+	f.Clients[victim].Kill()
+	if err := os.RemoveAll(f.Clients[victim].DataDir); err != nil {
 		t.Fatal(err)
 	}
-	await(t, name+" is down", func() bool { return f.node(name).Status == sheaf.NodeDown })
-	f.server.ok("node", "purge", name)
-	if r := f.server.cli("node", "status", name); r.code == 0 {
+	harness.WaitFor(t, name+" is down", func() bool { return f.node(name).Status == sheaf.NodeDown })
+	f.server.MustRun("node", "purge", name)
+	if r := f.server.Run("node", "status", name); r.Code == 0 {
 		t.Error("a node that was forgotten is there")
 	}
 	f.check("earlier", 12)
@@ -191,24 +168,24 @@ func TestDrain(t *testing.T) {
 // whose drain is cancelled is used again.
 func TestDrainForced(t *testing.T) {
 	f := startFleet(t, 2)
-	f.server.ok("job", "run", "-detach", "-id", "held", f.writing("held", 4, 0))
-	f.server.until("held", "all slots are full", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
-	f.server.ok("node", "drain", "-force", "w0")
+	f.server.MustRun("job", "run", "-detach", "-id", "held", f.writing("held", 4, 0))
+	f.server.WaitRun("held", "all slots are full", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
+	f.server.MustRun("node", "drain", "-force", "w0")
 	if on := f.on("held", "w0"); len(on) > 0 {
 		t.Errorf("on w0 are %+v", on)
 	}
 	if got := f.node("w0"); got.Eligible || got.Drain == nil || got.Drain.Done == nil {
 		t.Errorf("w0 is %+v", got)
 	}
-	f.server.ok("node", "drain", "-cancel", "w0")
+	f.server.MustRun("node", "drain", "-cancel", "w0")
 	write(t, f.gate(), "")
-	f.server.ok("job", "wait", "held")
-	f.server.ok("job", "run", "-detach", "-id", "again", f.writing("again", 4, 4))
-	f.server.ok("job", "wait", "again")
+	f.server.MustRun("job", "wait", "held")
+	f.server.MustRun("job", "run", "-detach", "-id", "again", f.writing("again", 4, 4))
+	f.server.MustRun("job", "wait", "again")
 	if on := f.on("again", "w0"); len(on) == 0 {
 		t.Error("w0 is not used again")
 	}
-	for _, p := range f.server.partitions("held") {
+	for _, p := range f.server.Partitions("held") {
 		if p.Failures != 0 || p.Losses != 0 {
 			t.Errorf("partition %d paid for it: %+v", p.Index, p)
 		}
@@ -220,13 +197,13 @@ func TestDrainForced(t *testing.T) {
 // found missing after the run are counted, and made again on request.
 func TestLackedOutputs(t *testing.T) {
 	f := startFleet(t, 2)
-	f.server.ok("job", "run", "-detach", "-id", "r", f.writing("r", 8, 7))
-	f.server.until("r", "all but one are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 7 })
-	for i, a := range f.clients {
+	f.server.MustRun("job", "run", "-detach", "-id", "r", f.writing("r", 8, 7))
+	f.server.WaitRun("r", "all but one are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 7 })
+	for i, a := range f.Clients {
 		if len(f.on("r", "w"+strconv.Itoa(i))) == 0 {
 			continue
 		}
-		segments, err := filepath.Glob(filepath.Join(a.dataDir, "client", "store", "runs", "r", "seg-*"))
+		segments, err := filepath.Glob(filepath.Join(a.DataDir, "client", "store", "runs", "r", "seg-*"))
 		if err != nil || len(segments) == 0 {
 			t.Fatalf("no segment: %v", err)
 		}
@@ -241,9 +218,9 @@ func TestLackedOutputs(t *testing.T) {
 		}
 	}
 	write(t, f.gate(), "")
-	f.server.ok("job", "wait", "r")
+	f.server.MustRun("job", "wait", "r")
 	again := 0
-	for _, p := range f.server.partitions("r") {
+	for _, p := range f.server.Partitions("r") {
 		if p.Attempt > 1 {
 			again++
 		}
@@ -256,10 +233,10 @@ func TestLackedOutputs(t *testing.T) {
 	}
 	f.check("r", 8)
 
-	victim := f.server.partitions("r")[3]
+	victim := f.server.Partitions("r")[3]
 	gone := 0
-	for _, a := range f.clients {
-		dir := filepath.Join(a.dataDir, "client", "store", "runs", "r", "out", fmt.Sprintf("3.%d", victim.Attempt))
+	for _, a := range f.Clients {
+		dir := filepath.Join(a.DataDir, "client", "store", "runs", "r", "out", fmt.Sprintf("3.%d", victim.Attempt))
 		if _, err := os.Stat(dir); err == nil {
 			gone++
 			if err := os.RemoveAll(dir); err != nil {
@@ -270,14 +247,14 @@ func TestLackedOutputs(t *testing.T) {
 	if gone != 1 {
 		t.Fatalf("output 3 lay on %d nodes", gone)
 	}
-	if r := f.server.cli("job", "results", "-o", filepath.Join(t.TempDir(), "result"), "r"); r.code == 0 {
+	if r := f.server.Run("job", "results", "-o", filepath.Join(t.TempDir(), "result"), "r"); r.Code == 0 {
 		t.Fatal("a result without one of its outputs is downloaded")
 	}
-	await(t, "the loss is counted", func() bool { return f.server.status("r").Unreached == 1 })
-	f.server.ok("job", "retry", "-lost", "r")
-	f.server.ok("job", "wait", "r")
+	harness.WaitFor(t, "the loss is counted", func() bool { return f.server.Status("r").Unreached == 1 })
+	f.server.MustRun("job", "retry", "-lost", "r")
+	f.server.MustRun("job", "wait", "r")
 	f.check("r", 8)
-	if got := f.server.status("r"); got.Unreached != 0 || got.Generation != 2 {
+	if got := f.server.Status("r"); got.Unreached != 0 || got.Generation != 2 {
 		t.Errorf("afterwards the run is %+v", got)
 	}
 }
@@ -286,17 +263,17 @@ func TestLackedOutputs(t *testing.T) {
 // again.
 func TestLostNodeOutputs(t *testing.T) {
 	f := startFleet(t, 2)
-	f.server.ok("job", "run", "-detach", "-id", "r", f.writing("r", 8, 6))
-	f.server.until("r", "all but two are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 6 })
+	f.server.MustRun("job", "run", "-detach", "-id", "r", f.writing("r", 8, 6))
+	f.server.WaitRun("r", "all but two are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 6 })
 	if len(f.on("r", "w0")) == 0 {
 		t.Fatal("w0 has nothing")
 	}
-	f.clients[0].kill()
-	await(t, "w0 is down", func() bool { return f.node("w0").Status == sheaf.NodeDown })
+	f.Clients[0].Kill()
+	harness.WaitFor(t, "w0 is down", func() bool { return f.node("w0").Status == sheaf.NodeDown })
 	write(t, f.gate(), "")
-	f.server.ok("job", "wait", "r")
+	f.server.MustRun("job", "wait", "r")
 	f.check("r", 8)
-	f.clients[0].start()
+	f.Clients[0].Start()
 }
 
 // TestDeleted: the outputs of deleted runs disappear from every node's disk, even if the node was away at that time.
@@ -304,105 +281,101 @@ func TestDeleted(t *testing.T) {
 	f := startFleet(t, 2)
 	write(t, f.gate(), "")
 	dirs := func() (n int) {
-		for _, a := range f.clients {
-			if _, err := os.Stat(filepath.Join(a.dataDir, "client", "store", "runs", "r")); err == nil {
+		for _, a := range f.Clients {
+			if _, err := os.Stat(filepath.Join(a.DataDir, "client", "store", "runs", "r")); err == nil {
 				n++
 			}
 		}
 		return n
 	}
-	f.server.ok("job", "run", "-q", "-id", "r", f.writing("r", 8, 8))
+	f.server.MustRun("job", "run", "-q", "-id", "r", f.writing("r", 8, 8))
 	if dirs() != 2 {
 		t.Fatalf("%d nodes keep something of the run", dirs())
 	}
-	f.clients[1].kill()
-	f.server.ok("job", "delete", "r")
-	await(t, "the node that is there has deleted it", func() bool { return dirs() == 1 })
-	f.clients[1].start()
-	await(t, "the node that was away has deleted it", func() bool { return dirs() == 0 })
+	f.Clients[1].Kill()
+	f.server.MustRun("job", "delete", "r")
+	harness.WaitFor(t, "the node that is there has deleted it", func() bool { return dirs() == 1 })
+	f.Clients[1].Start()
+	harness.WaitFor(t, "the node that was away has deleted it", func() bool { return dirs() == 0 })
 }
 
 // TestTwoOfOneNode: of two live nodes with the same name, the second is refused and says why. So is a second agent with
 // a copy of the first one's data directory, even while the first is away, until an operator adopts the copy.
 func TestTwoOfOneNode(t *testing.T) {
 	f := startFleet(t, 1)
-	begin := func(config, dataDir string) *agent {
-		a := &agent{t: t, dataDir: dataDir, home: t.TempDir()}
-		file := filepath.Join(t.TempDir(), "agent.hcl")
-		write(t, file, fmt.Sprintf("data_dir = %q\n%s", dataDir, config))
-		a.args = []string{"start", "-config", file}
+	spawn := func(name, dataDir string) *harness.Agent {
+		a := f.NewClient(name)
+		a.DataDir = dataDir
+		a.Spawn()
 		return a
 	}
-	await(t, "w0 is there", func() bool { return f.node("w0").Status == sheaf.NodeReady })
+	harness.WaitFor(t, "w0 is there", func() bool { return f.node("w0").Status == sheaf.NodeReady })
 	copied := t.TempDir()
-	f.clients[0].stop()
-	if err := os.CopyFS(filepath.Join(copied, "client"), os.DirFS(filepath.Join(f.clients[0].dataDir, "client"))); err != nil {
+	f.Clients[0].Stop()
+	if err := os.CopyFS(filepath.Join(copied, "client"), os.DirFS(filepath.Join(f.Clients[0].DataDir, "client"))); err != nil {
 		t.Fatal(err)
 	}
-	f.clients[0].start()
-	f.server.ok("job", "run", "-detach", "-id", "held", f.writing("held", 2, 0))
-	f.server.until("held", "both run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 2 })
+	f.Clients[0].Start()
+	f.server.MustRun("job", "run", "-detach", "-id", "held", f.writing("held", 2, 0))
+	f.server.WaitRun("held", "both run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 2 })
 
 	for what, x := range map[string]struct{ name, dir, want string }{
 		"the same name": {"w0", t.TempDir(), "another node is called w0"},
 		"the same data": {"w1", copied, "another agent runs with this node's identity"},
 	} {
-		a := begin(f.config(x.name), x.dir)
-		a.begin()
-		await(t, what+" is refused", func() bool { return strings.Contains(a.stderr.String(), x.want) })
-		a.stop()
+		a := spawn(x.name, x.dir)
+		harness.WaitFor(t, what+" is refused", func() bool { return strings.Contains(a.Log(), x.want) })
+		a.Stop()
 	}
 	write(t, f.gate(), "")
-	f.server.ok("job", "wait", "held")
-	for _, p := range f.server.partitions("held") {
+	f.server.MustRun("job", "wait", "held")
+	for _, p := range f.server.Partitions("held") {
 		if p.Attempt != 1 {
 			t.Errorf("partition %d was begun again: %+v", p.Index, p)
 		}
 	}
 
 	id := f.node("w0").ID
-	f.clients[0].stop()
-	a := begin(f.config("w1"), copied)
-	a.begin()
-	await(t, "the copy is refused while the original is away", func() bool { return strings.Contains(a.stderr.String(), "older copy") })
-	a.stop()
-	if got := a.stderr.String(); !strings.Contains(got, "agent node adopt") {
+	f.Clients[0].Stop()
+	a := spawn("w1", copied)
+	harness.WaitFor(t, "the copy is refused while the original is away", func() bool { return strings.Contains(a.Log(), "older copy") })
+	a.Stop()
+	if got := a.Log(); !strings.Contains(got, "agent node adopt") {
 		t.Errorf("the copy ends with\n%s", got)
 	}
-	f.server.ok("node", "adopt", "-data-dir", copied)
-	a = begin(f.config("w1"), copied)
-	a.begin()
-	await(t, "the copy takes the node's place", func() bool { return f.node(string(id)).Name == "w1" })
-	a.stop()
+	f.server.MustRun("node", "adopt", "-data-dir", copied)
+	a = spawn("w1", copied)
+	harness.WaitFor(t, "the copy takes the node's place", func() bool { return f.node(string(id)).Name == "w1" })
+	a.Stop()
 }
 
 // TestFrozen: an agent and its children are frozen for longer than the lease, and then continue. By then, its work has
 // run elsewhere: each partition is committed once, and the outputs of the thawed agent are deleted.
 func TestFrozen(t *testing.T) {
 	f := startFleet(t, 2)
-	f.server.ok("job", "run", "-detach", "-id", "r", f.writing("r", 4, 0))
-	f.server.until("r", "all run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
+	f.server.MustRun("job", "run", "-detach", "-id", "r", f.writing("r", 4, 0))
+	f.server.WaitRun("r", "all run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
 	had := f.on("r", "w0")
 	if len(had) == 0 {
 		t.Fatal("w0 runs nothing")
 	}
-	thaw := freeze(t, f.clients[0].cmd.Process.Pid)
-	await(t, "w0 is down", func() bool { return f.node("w0").Status == sheaf.NodeDown })
+	thaw := freeze(t, f.Clients[0].Process().PID())
+	harness.WaitFor(t, "w0 is down", func() bool { return f.node("w0").Status == sheaf.NodeDown })
 	write(t, f.gate(), "")
-	f.server.ok("job", "wait", "r")
+	f.server.MustRun("job", "wait", "r")
 	thaw()
-	await(t, "w0 is back", func() bool { return f.node("w0").Status == sheaf.NodeReady })
-	await(t, "what the thawed made is deleted", func() bool {
-		left, err := filepath.Glob(filepath.Join(f.clients[0].dataDir, "client", "store", "runs", "r", "out", "*"))
+	harness.WaitFor(t, "w0 is back", func() bool { return f.node("w0").Status == sheaf.NodeReady })
+	harness.WaitFor(t, "what the thawed made is deleted", func() bool {
+		left, err := filepath.Glob(filepath.Join(f.Clients[0].DataDir, "client", "store", "runs", "r", "out", "*"))
 		return err == nil && len(left) == 0
 	})
-	for _, p := range f.server.partitions("r") {
+	for _, p := range f.server.Partitions("r") {
 		if p.State != sheaf.PartitionSucceeded || p.Node != f.node("w1").ID {
 			t.Errorf("partition %d is %+v", p.Index, p)
 		}
 	}
 	for _, p := range had {
-		if now := f.server.partitions("r")[p.Index]; now.Attempt < 2 || now.Losses != 1 {
+		if now := f.server.Partitions("r")[p.Index]; now.Attempt < 2 || now.Losses != 1 {
 			t.Errorf("partition %d, which was frozen, is %+v", p.Index, now)
 		}
 	}

@@ -5,12 +5,11 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -41,14 +40,9 @@ func TestNotifications(t *testing.T) {
 		ids[key]["taken"] = true
 	}))
 	defer receiver.Close()
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	store := func(name, value string) {
-		cmd := exec.Command(binary, "secret", "put", name)
-		cmd.Env = append(os.Environ(), "SHEAF_ADDR="+a.address)
-		cmd.Stdin = strings.NewReader(value)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		harness.Command{Env: a.Env(), Stdin: value}.MustRun(t, "secret", "put", name)
 	}
 	const path = "/T0/very-secret"
 	file := func(task string) string {
@@ -73,28 +67,28 @@ job "notify" {
 }`)
 	}
 	bad, good := file("echo printed by the task >&2; exit 1"), file("true")
-	if r := a.cli("job", "run", "-detach", bad); r.code == 0 || !strings.Contains(r.stderr, `"hook"`) {
+	if r := a.Run("job", "run", "-detach", bad); r.Code == 0 || !strings.Contains(r.Stderr, `"hook"`) {
 		t.Errorf("without the secret, the job is taken: %+v", r)
 	}
 	store("hook", "https://hooks.example.com"+path)
 	store("key", "key")
-	if r := a.cli("job", "run", "-detach", bad); r.code == 0 || !strings.Contains(r.stderr, "may not post") ||
-		strings.Contains(r.stderr, "very-secret") {
+	if r := a.Run("job", "run", "-detach", bad); r.Code == 0 || !strings.Contains(r.Stderr, "may not post") ||
+		strings.Contains(r.Stderr, "very-secret") {
 		t.Errorf("a host that nobody has allowed: %+v", r)
 	}
 	store("hook", receiver.URL+path)
-	a.cli("job", "run", "-id", "first", bad)
-	a.ok("job", "run", "-id", "second", good)
-	await(t, "the status names the problem", func() bool {
-		s := a.ok("job", "status", "second")
+	a.Run("job", "run", "-id", "first", bad)
+	a.MustRun("job", "run", "-id", "second", good)
+	harness.WaitFor(t, "the status names the problem", func() bool {
+		s := a.MustRun("job", "status", "second")
 		return strings.Contains(s, "2 notifications wait: ") && strings.Contains(s, "status 503") && !strings.Contains(s, "very-secret")
 	})
-	a.kill()
+	a.Kill()
 	mu.Lock()
 	works = true
 	mu.Unlock()
-	a.start()
-	await(t, "the receiver has both notifications", func() bool {
+	a.Start()
+	harness.WaitFor(t, "the receiver has both notifications", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return ids["failed first"]["taken"] && ids["recovered second"]["taken"]
@@ -102,7 +96,7 @@ job "notify" {
 	if len(ids) != 2 || len(ids["failed first"]) != 2 || len(ids["recovered second"]) != 2 || refused == 0 {
 		t.Errorf("after %d refusals, the IDs are %v", refused, ids)
 	}
-	await(t, "the log knows that they were taken", func() bool {
-		return !strings.Contains(a.ok("job", "status", "second"), "notification")
+	harness.WaitFor(t, "the log knows that they were taken", func() bool {
+		return !strings.Contains(a.MustRun("job", "status", "second"), "notification")
 	})
 }

@@ -8,31 +8,28 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestPage drives the web page in a browser, against three servers that require tokens. e2e/page/tour.mjs has the steps.
 func TestPage(t *testing.T) {
-	c := startTrio(t, "acl {\n enabled = true\n}\n")
-	var token struct{ Secret string }
-	r := c.servers[0].cli("acl", "bootstrap", "-json")
-	if err := json.Unmarshal([]byte(r.stdout), &token); err != nil || token.Secret == "" {
-		t.Fatalf("no first token: %s%s", r.stdout, r.stderr)
-	}
-	t.Setenv("SHEAF_TOKEN", token.Secret)
+	c := startTrio(t, true)
 	policy := filepath.Join(t.TempDir(), "reader.hcl")
 	write(t, policy, "namespace \"default\" {\n policy = \"read\"\n}\n")
-	c.ok(c.servers[0], "acl", "policy", "apply", "reader", policy)
-	r = c.servers[0].cli("acl", "token", "create", "-policy", "reader", "-json")
+	c.mustRetry(c.Servers[0], "acl", "policy", "apply", "reader", policy)
+	r := c.Servers[0].Run("acl", "token", "create", "-policy", "reader", "-json")
 	var reader struct{ Secret string }
-	if err := json.Unmarshal([]byte(r.stdout), &reader); err != nil || reader.Secret == "" {
-		t.Fatalf("no token for reading: %s%s", r.stdout, r.stderr)
+	if err := json.Unmarshal([]byte(r.Stdout), &reader); err != nil || reader.Secret == "" {
+		t.Fatalf("no token for reading: %s%s", r.Stdout, r.Stderr)
 	}
 
 	mended := filepath.Join(t.TempDir(), "mended")
 	runsForPage(c, mended)
 
 	cmd := exec.CommandContext(t.Context(), "node", "page/tour.mjs")
-	cmd.Env = append(os.Environ(), "AGENT="+binary, "PAGE="+c.servers[1].address, "TOKEN="+token.Secret, "READER="+reader.Secret,
+	cmd.Env = append(os.Environ(), "SHEAF_TOKEN="+c.Token, "AGENT="+harness.Binary, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token,
+		"READER="+reader.Secret,
 		"MENDED="+mended, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "LOOKS="+os.Getenv("SHEAF_LOOKS"))
 	out, err := cmd.CombinedOutput()
 	t.Log(strings.TrimSpace(string(out)))
@@ -43,8 +40,8 @@ func TestPage(t *testing.T) {
 
 // runsForPage makes the runs and standing jobs that the tour looks at. Some fail until the file mended exists.
 func runsForPage(c *trio, mended string) {
-	t, a := c.t, c.servers[0]
-	c.ok(a, "namespace", "apply", "lab")
+	t, a := c.T, c.Servers[0]
+	c.mustRetry(a, "namespace", "apply", "lab")
 	const out, yearly, once = "output \"out\" {\n path = \"/out\"\n}\n", "periodic {\n cron = \"30 2 29 2 *\"\n}\n", "retry {\n attempts = 1\n}\n"
 	reads := func(job string) string {
 		return fmt.Sprintf("input %q {\n source = \"job://%[1]s/out\"\n mount = \"/%[1]s\"\n}\n", job)
@@ -57,15 +54,15 @@ func runsForPage(c *trio, mended string) {
 		shell("backup", 1, "[ -e "+mended+" ] || { echo the disk is not mounted >&2; exit 1; }",
 			yearly+once+"parameter \"disk\" {\n default = \"a\"\n}\n"),
 	} {
-		c.ok(a, "job", "run", jobspec(t, job))
+		c.mustRetry(a, "job", "run", jobspec(t, job))
 	}
-	c.ok(a, "standing", "start", "photos")
-	c.ok(a, "job", "wait", "photos")
-	a.cli("standing", "start", "backup")
-	a.cli("job", "wait", "backup")
+	c.mustRetry(a, "standing", "start", "photos")
+	c.mustRetry(a, "job", "wait", "photos")
+	a.Run("standing", "start", "backup")
+	a.Run("job", "wait", "backup")
 
 	// Names and texts with markup must stay text everywhere.
-	c.ok(a, "job", "run", "-id", "tables-1", jobspec(t, shell("tables", 5, `n=$SHEAF_PARTITION_INDEX; cd /files
+	c.mustRetry(a, "job", "run", "-id", "tables-1", jobspec(t, shell("tables", 5, `n=$SHEAF_PARTITION_INDEX; cd /files
 		printf 'name,value\n<img src=x onerror=window.hacked=%d>,"a, b"\n' $n > "<b>$n & 'q\".csv"
 		printf 'n;square\n%d;%d' $n $((n*n)) > /all/all.csv
 		[ $n != 4 ] || { echo >> /all/all.csv; printf 'caf\351 au lait' > "$(printf 'caf\351\n\033%%41+#.txt')"
@@ -74,8 +71,8 @@ func runsForPage(c *trio, mended string) {
 	thumbnails := shell("thumbnails", 1, `f=$(ls /photos); [ -e `+mended+` ] || case $SHEAF_PARTITION_INDEX in
 		3) echo "cannot decode <i>$f</i>" >&2; exit 3;; 4[012]) echo "$f is truncated" >&2; exit 4;; 7) sleep 2;; *) sleep 0.03;; esac`,
 		reads("photos")+once+"split {\n glob = \"/*.heic\"\n batch_size = 1\n}\n")
-	if r := a.cli("job", "run", "-id", "thumbnails-1",
-		jobspec(t, strings.Replace(thumbnails, "count = 1", "", 1))); !strings.Contains(r.stderr, "116 succeeded, 4 failed") {
-		t.Fatal(r.stderr)
+	if r := a.Run("job", "run", "-id", "thumbnails-1",
+		jobspec(t, strings.Replace(thumbnails, "count = 1", "", 1))); !strings.Contains(r.Stderr, "116 succeeded, 4 failed") {
+		t.Fatal(r.Stderr)
 	}
 }

@@ -7,23 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-)
 
-// pluginAgent starts an agent with plugins: their files in a directory, and their configuration.
-func pluginAgent(t *testing.T, dir, plugins string) *agent {
-	t.Helper()
-	return startDaemon(t, fmt.Sprintf(`
-server {
-  enabled = true
-}
-client {
-  enabled    = true
-  drivers    = ["mock"]
-  plugin_dir = %q
-%s
-}
-%s`, dir, plugins, portsBlock(t, freePort(t))))
-}
+	"github.com/sheaf-run/agent/e2e/harness"
+)
 
 func listed(name, sum, more string) string {
 	return fmt.Sprintf("  plugin %q {\n    sha256 = %q\n    %s\n  }\n", name, sum, more)
@@ -53,8 +39,8 @@ func TestPlugins(t *testing.T) {
 	blocks += listed("future", pluginFile(t, dir, "future", []byte("#!/bin/sh\necho '1|99|unix|/nowhere|grpc|'\nexec sleep 600\n")), "")
 	blocks += listed("silent", pluginFile(t, dir, "silent", []byte("#!/bin/sh\nexec sleep 600\n")), "")
 	pluginFile(t, dir, "unlisted", program)
-	a := pluginAgent(t, dir, blocks)
-	status := a.ok("node", "status", nodeName(t, a))
+	a := startCombined(t, `drivers = ["mock"]`, fmt.Sprintf("plugin_dir = %q", dir), blocks)
+	status := a.MustRun("node", "status", nodeName(t, a))
 	for name, says := range map[string]string{
 		"example": "healthy", "mock": "healthy", "changed": "does not have the sha256", "crash": "the disk is on fire", "future": "version",
 		"silent": "timeout",
@@ -84,12 +70,12 @@ job "j" {
   }
 }`, driver))
 	}
-	a.ok("job", "run", "-id", "r", job("example"))
-	if out := a.ok("job", "logs", "-partition", "2", "r"); ofPartition.ReplaceAllString(out, "") != "hello from partition 2\n" {
+	a.MustRun("job", "run", "-id", "r", job("example"))
+	if out := a.MustRun("job", "logs", "-partition", "2", "r"); ofPartition.ReplaceAllString(out, "") != "hello from partition 2\n" {
 		t.Errorf("the plugin printed %q", out)
 	}
-	if r := a.cli("job", "run", job("unlisted")); r.code != 2 || !strings.Contains(r.stderr, `there is no driver "unlisted"`) {
-		t.Errorf("a driver that nobody has: exit %d, %s", r.code, r.stderr)
+	if r := a.Run("job", "run", job("unlisted")); r.Code != 2 || !strings.Contains(r.Stderr, `there is no driver "unlisted"`) {
+		t.Errorf("a driver that nobody has: exit %d, %s", r.Code, r.Stderr)
 	}
 	bad := jobspec(t, `
 job "j" {
@@ -101,15 +87,15 @@ job "j" {
     }
   }
 }`)
-	if r := a.cli("job", "run", bad); r.code != 3 || !strings.Contains(r.stdout+r.stderr, "shout") {
-		t.Errorf("an argument that the plugin does not have: exit %d, %s%s", r.code, r.stdout, r.stderr)
+	if r := a.Run("job", "run", bad); r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, "shout") {
+		t.Errorf("an argument that the plugin does not have: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
 	}
 }
 
 // nodeName returns the name of the only node.
-func nodeName(t *testing.T, a *agent) string {
+func nodeName(t *testing.T, a *harness.Agent) string {
 	t.Helper()
-	return strings.TrimSpace(a.ok("node", "list", "-q"))
+	return strings.TrimSpace(a.MustRun("node", "list", "-q"))
 }
 
 // TestPluginConfiguration: the agent does not start if others could replace its plugins.
@@ -148,12 +134,9 @@ func TestPluginConfiguration(t *testing.T) {
 		"short sum":                  {plain, listed("p", ok[:62], ""), "64 hexadecimal digits"},
 		"no sum":                     {plain, "  plugin \"p\" {\n  }\n", "sha256"},
 	} {
-		file := filepath.Join(t.TempDir(), "agent.hcl")
-		write(t, file, fmt.Sprintf("data_dir = %q\nclient {\n  enabled = true\n  plugin_dir = %q\n%s}\n%s",
-			t.TempDir(), c.dir, c.plugins, portsBlock(t, freePort(t))))
-		r := runCLI(t, nil, "start", "-config", file)
-		if r.code == 0 || !strings.Contains(r.stderr, c.says) {
-			t.Errorf("%s: exit %d, %s; want %q", name, r.code, r.stderr, c.says)
+		r := startRejected(t, harness.Config{Body: harness.ClientBlock(fmt.Sprintf("plugin_dir = %q", c.dir), c.plugins)})
+		if r.Code == 0 || !strings.Contains(r.Stderr, c.says) {
+			t.Errorf("%s: exit %d, %s; want %q", name, r.Code, r.Stderr, c.says)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // provenanceJob copies each file of a partition to its own directory, and concatenates all of them to one file.
@@ -49,20 +49,17 @@ type traced struct {
 	MadeOf []api.ProvenancePart `json:"made_of"`
 }
 
-func (a *agent) traced(run, path string, more ...string) traced {
-	a.t.Helper()
+func provenance(a *harness.Agent, run, path string, more ...string) traced {
+	a.T.Helper()
 	var got traced
-	text := a.ok(append([]string{"job", "results", "-json", "-provenance", path, run}, more...)...)
-	if err := json.Unmarshal([]byte(text), &got); err != nil {
-		a.t.Fatalf("%v: %s", err, text)
-	}
+	a.RunJSON(&got, append([]string{"job", "results", "-json", "-provenance", path, run}, more...)...)
 	return got
 }
 
 // TestProvenance: for every file of a result, the reported partition, attempt, node and inputs are those that made it,
 // also if an earlier run did.
 func TestProvenance(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	in := t.TempDir()
 	names := []string{"a", "b", "c", "d", "e"}
 	identity := map[string]string{}
@@ -75,8 +72,8 @@ func TestProvenance(t *testing.T) {
 		identity["/in/"+name] = fmt.Sprintf("stat:%d:%d", st.Size(), st.ModTime().UnixNano())
 	}
 	spec := jobspec(t, provenanceJob(in))
-	a.ok("job", "run", "-id", "first", spec)
-	node := a.partitions("first")[0].Node
+	a.MustRun("job", "run", "-id", "first", spec)
+	node := a.Partitions("first")[0].Node
 
 	check := func(run string, got traced, made string, parts ...int) {
 		t.Helper()
@@ -105,34 +102,34 @@ func TestProvenance(t *testing.T) {
 		}
 	}
 	for i, name := range names {
-		got := a.traced("first", "each/d/"+name+"/copy")
+		got := provenance(a, "first", "each/d/"+name+"/copy")
 		check("first", got, "", i/2)
 		if want := fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Repeat(name, i+1)))); got.SHA256 != want || got.Size != int64(i+1) {
 			t.Errorf("%s has digest %s, want %s", name, got.SHA256, want)
 		}
 	}
-	check("first", a.traced("first", "all/joined"), "", 0, 1, 2)
-	check("first", a.traced("first", "outputs/each/d"), "", 0, 1, 2)
-	check("first", a.traced("first", "each/d/d"), "", 1)
-	check("first", a.traced("first", "stdout"), "", 0, 1, 2)
-	check("first", a.traced("first", "partitions/1/stderr"), "", 1)
-	if got := a.traced("first", "each"); got.Files != 5 || got.Size != 15 || got.Partitions.String() != "0-2" {
+	check("first", provenance(a, "first", "all/joined"), "", 0, 1, 2)
+	check("first", provenance(a, "first", "outputs/each/d"), "", 0, 1, 2)
+	check("first", provenance(a, "first", "each/d/d"), "", 1)
+	check("first", provenance(a, "first", "stdout"), "", 0, 1, 2)
+	check("first", provenance(a, "first", "partitions/1/stderr"), "", 1)
+	if got := provenance(a, "first", "each"); got.Files != 5 || got.Size != 15 || got.Partitions.String() != "0-2" {
 		t.Errorf("the whole output: %+v", got)
 	}
-	if got := a.traced("first", "all/joined", "-n", "2"); len(got.MadeOf) != 2 || got.Parts != 3 || got.Partitions.String() != "0-2" {
+	if got := provenance(a, "first", "all/joined", "-n", "2"); len(got.MadeOf) != 2 || got.Parts != 3 || got.Partitions.String() != "0-2" {
 		t.Errorf("two of three parts: %+v", got)
 	}
 
 	// Reused outputs name the run that made them; new ones do not.
 	write(t, filepath.Join(in, "e"), "changed")
-	a.ok("job", "run", "-id", "second", spec)
-	check("second", a.traced("second", "each/d/b/copy"), "first", 0)
-	check("second", a.traced("second", "partitions/0/stdout"), "first", 0)
-	if got := a.traced("second", "each/d/e/copy"); got.MadeOf[0].MadeBy != nil || got.MadeOf[0].Partition != 2 ||
+	a.MustRun("job", "run", "-id", "second", spec)
+	check("second", provenance(a, "second", "each/d/b/copy"), "first", 0)
+	check("second", provenance(a, "second", "partitions/0/stdout"), "first", 0)
+	if got := provenance(a, "second", "each/d/e/copy"); got.MadeOf[0].MadeBy != nil || got.MadeOf[0].Partition != 2 ||
 		got.MadeOf[0].Atoms[0].Identity == identity["/in/e"] {
 		t.Errorf("what ran anew: %+v", got)
 	}
-	text := a.ok("job", "results", "-provenance", "each/d/b/copy", "second")
+	text := a.MustRun("job", "results", "-provenance", "each/d/b/copy", "second")
 	for _, want := range []string{"partition 0, attempt 1", "run first", "read /in/a", identity["/in/b"], `merge = "union"`} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
@@ -140,8 +137,8 @@ func TestProvenance(t *testing.T) {
 	}
 	for path, want := range map[string]string{"each/nothing": "no file", "nope/x": "no output", "each/d/": "",
 		"partitions/9/stdout": "no ended partition 9", "partitions/x": "no output", "stdout": ""} {
-		if r := a.cli("job", "results", "-provenance", path, "second"); (r.code == 0) != (want == "") || !strings.Contains(r.stderr, want) {
-			t.Errorf("%s: exit %d\n%s", path, r.code, r.stderr)
+		if r := a.Run("job", "results", "-provenance", path, "second"); (r.Code == 0) != (want == "") || !strings.Contains(r.Stderr, want) {
+			t.Errorf("%s: exit %d\n%s", path, r.Code, r.Stderr)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // carJob returns a job that makes files and publishes them as CAR files in a directory.
@@ -33,7 +34,7 @@ func TestPublishAsCar(t *testing.T) {
 		t.Fatal(err)
 	}
 	car := filepath.Join(to, "one", "1", "result.car")
-	a := startReader(t, fmt.Sprintf(`  file_root %q {
+	a := startCombined(t, execOnly, fmt.Sprintf(`  file_root %q {
     writable = true
   }
   ipfs {
@@ -41,23 +42,23 @@ func TestPublishAsCar(t *testing.T) {
   }`, to, blockGateway(t, car)))
 	script := `mkdir $SHEAF_OUTPUT_OUT/d; for i in 0 1 2 3 4; do echo $SHEAF_PARTITION_INDEX-$i > "$SHEAF_OUTPUT_OUT/d/part $SHEAF_PARTITION_INDEX$i.txt"; done; : > $SHEAF_OUTPUT_OUT/empty-$SHEAF_PARTITION_INDEX`
 	spec, out := carJob(t, "make", script, to, ""), filepath.Join(t.TempDir(), "result")
-	if r := a.cli("job", "plan", carJob(t, "make", script, "/elsewhere", "")); r.code != 5 ||
-		!strings.Contains(r.stdout+r.stderr, "may not write to car:///elsewhere") {
-		t.Errorf("a place that nobody may write to: exit %d, %s%s", r.code, r.stdout, r.stderr)
+	if r := a.Run("job", "plan", carJob(t, "make", script, "/elsewhere", "")); r.Code != 5 ||
+		!strings.Contains(r.Stdout+r.Stderr, "may not write to car:///elsewhere") {
+		t.Errorf("a place that nobody may write to: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
 	}
-	r := a.cli("job", "run", "-id", "one", "-o", out, spec)
-	if r.code != 0 || !strings.Contains(r.stderr, "published: car://"+car) {
-		t.Fatalf("exit %d, without saying where the CAR file is:\n%s", r.code, r.stderr)
+	r := a.Run("job", "run", "-id", "one", "-o", out, spec)
+	if r.Code != 0 || !strings.Contains(r.Stderr, "published: car://"+car) {
+		t.Fatalf("exit %d, without saying where the CAR file is:\n%s", r.Code, r.Stderr)
 	}
-	cid := strings.TrimSpace(a.ok("input", "pack", filepath.Join(out, "outputs"), "-o", filepath.Join(t.TempDir(), "x.car")))
-	if got := a.status("one"); got.PublishedCID != cid || got.Published != "car://"+car || !strings.Contains(r.stderr, "cid: "+cid) {
-		t.Errorf("the CID of the files is %s, and the run's %+v\n%s", cid, got, r.stderr)
+	cid := strings.TrimSpace(a.MustRun("input", "pack", filepath.Join(out, "outputs"), "-o", filepath.Join(t.TempDir(), "x.car")))
+	if got := a.Status("one"); got.PublishedCID != cid || got.Published != "car://"+car || !strings.Contains(r.Stderr, "cid: "+cid) {
+		t.Errorf("the CID of the files is %s, and the run's %+v\n%s", cid, got, r.Stderr)
 	}
-	a.ok("job", "run", "-id", "two", spec)
-	if got := a.status("two").PublishedCID; got != cid {
+	a.MustRun("job", "run", "-id", "two", spec)
+	if got := a.Status("two").PublishedCID; got != cid {
 		t.Errorf("the same job has then the CID %s, not %s", got, cid)
 	}
-	a.ok("job", "delete", "one")
+	a.MustRun("job", "delete", "one")
 	checkCar(t, to, "one", cid)
 	checkCar(t, to, "two", cid)
 	reads := func(name, source string) string {
@@ -72,7 +73,7 @@ func TestPublishAsCar(t *testing.T) {
 	var want string
 	for i, source := range []string{"car://" + car + "#/out", "car://" + car + "#" + cid + "/out", "ipfs://" + cid + "/out"} {
 		dir := filepath.Join(t.TempDir(), "read")
-		a.ok("job", "run", "-o", dir, reads(fmt.Sprint("read-", i), source))
+		a.MustRun("job", "run", "-o", dir, reads(fmt.Sprint("read-", i), source))
 		got := read(t, dir, "stdout")
 		if want == "" {
 			want = got
@@ -107,32 +108,13 @@ func checkCar(t *testing.T, dir, run, cid string) {
 // TestCarPublisherIsKilled: a client is killed while it writes a CAR file. It leaves no file that looks like a result.
 // Another client writes the whole file, and nothing of the first one's remains.
 func TestCarPublisherIsKilled(t *testing.T) {
-	to, gossip := t.TempDir(), freePort(t)
-	worker := startDaemon(t, "name = \"worker\"\n"+portsBlock(t, gossip)+`server {
-  enabled = true
-  heartbeat {
-    lease   = "5s"
-    grace   = "2s"
-    outputs = "1s"
-  }
-}
-client {
-  enabled = true
-  drivers = ["exec"]
-}`)
-	publisher := func(name string) *agent {
-		return startDaemon(t, fmt.Sprintf("name = %q\njoin = [\"127.0.0.1:%s\"]\n",
-			name, gossip)+portsBlock(t, freePort(t))+fmt.Sprintf(`client {
-  enabled = true
-  drivers = ["wasm"]
-  file_root %q {
-    shared   = true
-    writable = true
-  }
-}`, to))
+	to := t.TempDir()
+	worker := harness.StartAgent(t, harness.Config{Name: "worker", Body: harness.ServerBlock(shortLease) + harness.ClientBlock(execOnly)})
+	publisher := func(name string) *harness.Agent {
+		return startClient(t, worker, name, `drivers = ["wasm"]`, fmt.Sprintf("file_root %q {\n shared = true\n writable = true\n}", to))
 	}
-	one, c := publisher("one"), worker.client()
-	await(t, "both clients are ready", func() bool {
+	one, c := publisher("one"), worker.API
+	harness.WaitFor(t, "both clients are ready", func() bool {
 		nodes, _, err := c.Nodes(t.Context(), api.Read{})
 		return err == nil && len(nodes) == 2
 	})
@@ -143,9 +125,9 @@ client {
 			t.Fatal("the publisher ended before it was killed, each time")
 		}
 		run = fmt.Sprint("killed-", try)
-		worker.ok("job", "run", "-detach", "-id", run, carJob(t, "killed", script, to, ""))
+		worker.MustRun("job", "run", "-detach", "-id", run, carJob(t, "killed", script, to, ""))
 		part := filepath.Join(to, run, "1", ".result.car.part")
-		await(t, "a CAR file is being written", func() bool {
+		harness.WaitFor(t, "a CAR file is being written", func() bool {
 			for range 1000 { // checks as often as possible, because writing takes only a moment
 				_, begun := os.Stat(part)
 				_, over := os.Stat(filepath.Join(to, run, "manifest.json"))
@@ -155,21 +137,21 @@ client {
 			}
 			return false
 		})
-		one.kill()
+		one.Kill()
 		if left := filesIn(t, filepath.Join(to, run)); !slices.Equal(left, []string{"1/.result.car.part"}) {
 			t.Logf("too late: there is %q", left)
 			run = ""
-			one.start()
+			one.Start()
 		}
 	}
 	began := time.Now()
 	publisher("two")
-	worker.ok("job", "wait", run)
+	worker.MustRun("job", "wait", run)
 	t.Logf("published by another after %s", time.Since(began).Round(100*time.Millisecond))
 	out := filepath.Join(t.TempDir(), "result")
-	worker.ok("job", "results", "-o", out, run)
-	cid := strings.TrimSpace(worker.ok("input", "pack", filepath.Join(out, "outputs"), "-o", filepath.Join(t.TempDir(), "x.car")))
-	if got := worker.status(run).PublishedCID; got != cid {
+	worker.MustRun("job", "results", "-o", out, run)
+	cid := strings.TrimSpace(worker.MustRun("input", "pack", filepath.Join(out, "outputs"), "-o", filepath.Join(t.TempDir(), "x.car")))
+	if got := worker.Status(run).PublishedCID; got != cid {
 		t.Errorf("the CID is %s, and that of the files %s", got, cid)
 	}
 	checkCar(t, to, run, cid)

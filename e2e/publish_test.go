@@ -18,7 +18,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -28,6 +27,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 const (
@@ -50,30 +50,17 @@ func startGateway(t *testing.T, buckets ...string) *gateway {
 // startGatewayWith is startGateway with options for the storage.
 func startGatewayWith(t *testing.T, options []string, buckets ...string) *gateway {
 	t.Helper()
-	program, err := filepath.Abs("../bin/tools/versitygw")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(program); err != nil {
-		t.Fatalf("%v: make bin/tools/versitygw", err)
-	}
-	address := "127.0.0.1:" + freePort(t)
+	address := fmt.Sprint("127.0.0.1:", harness.FreePort(t))
 	g := &gateway{dir: t.TempDir(), url: &url.URL{Scheme: "http", Host: address}}
 	for _, b := range buckets {
 		if err := os.Mkdir(filepath.Join(g.dir, b), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.Command(program, append(append([]string{"--quiet", "--port", address, "posix"}, options...), g.dir)...)
+	cmd := exec.Command(harness.Tool(t, "versitygw"), append(append([]string{"--quiet", "--port", address, "posix"}, options...), g.dir)...)
 	cmd.Env = append(os.Environ(), "ROOT_ACCESS_KEY="+s3Key, "ROOT_SECRET_KEY="+s3Secret)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGKILL)
-		_ = cmd.Wait()
-	})
-	await(t, "the S3 service listens", func() bool {
+	harness.StartDaemon(t, cmd)
+	harness.WaitFor(t, "the S3 service listens", func() bool {
 		c, err := net.Dial("tcp", address)
 		if err == nil {
 			c.Close()
@@ -290,18 +277,12 @@ func TestPublishToBucket(t *testing.T) {
 	}
 	g := startGateway(t, "data", "results")
 	want := g.fill(t, "data", n)
-	a := startDaemon(t, portsBlock(t, freePort(t))+`server {
-  enabled = true
-}
-client {
-  enabled = true
-  drivers = ["exec", "wasm", "containerd"]`+buckets(t, g.proxy(t, failing()))+`
-}`)
+	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, buckets(t, g.proxy(t, failing())))
 	for _, c := range configs {
 		began := time.Now()
-		a.ok("job", "run", "-id", "copy-"+c[0], jobspec(t, copyJob(c[0], c[1], 100, c[0]+"/")))
+		a.MustRun("job", "run", "-id", "copy-"+c[0], jobspec(t, copyJob(c[0], c[1], 100, c[0]+"/")))
 		t.Logf("%s: %d objects copied and published in %s", c[0], n, time.Since(began).Round(100*time.Millisecond))
-		if got, want := a.status("copy-"+c[0]).Published, "s3://results/"+c[0]+"/copy-"+c[0]+"/manifest.json"; got != want {
+		if got, want := a.Status("copy-"+c[0]).Published, "s3://results/"+c[0]+"/copy-"+c[0]+"/manifest.json"; got != want {
 			t.Errorf("%s: published is %q, not %q", c[0], got, want)
 		}
 		checkPublished(t, filepath.Join(g.dir, "results", c[0]), "copy-"+c[0], want)
@@ -310,6 +291,13 @@ client {
 		}
 	}
 }
+
+// shortLease is the setting of a server that soon declares a killed client lost.
+const shortLease = `heartbeat {
+  lease   = "5s"
+  grace   = "2s"
+  outputs = "1s"
+}`
 
 // TestPublisherIsKilled: a client is killed while it publishes, with some files written and one incomplete. It leaves
 // nothing that looks like a result. Another client publishes everything, and nothing of the first one's remains.
@@ -325,16 +313,8 @@ func TestPublisherIsKilled(t *testing.T) {
 		minio.PutObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	gossip := freePort(t)
-	server := startDaemon(t, "name = \"server\"\n"+portsBlock(t, gossip)+`server {
-  enabled = true
-  heartbeat {
-    lease   = "5s"
-    grace   = "2s"
-    outputs = "1s"
-  }
-}`)
-	clients := map[string]*agent{}
+	server := harness.StartAgent(t, harness.Config{Name: "server", Body: harness.ServerBlock(shortLease)})
+	clients := map[string]*harness.Agent{}
 	gone := make(chan struct{}) // closed when the client that waits for an answer has been killed
 	release := sync.OnceFunc(func() { close(gone) })
 	reached := make(chan string, 2) // the client that has written enough and waits
@@ -375,25 +355,21 @@ func TestPublisherIsKilled(t *testing.T) {
 			return true
 		})
 		t.Cleanup(release) // before the proxy closes
-		clients[name] = startDaemon(t, fmt.Sprintf("name = %q\njoin = [\"127.0.0.1:%s\"]\n",
-			name, gossip)+portsBlock(t, freePort(t))+`client {
-  enabled = true
-  drivers = ["exec"]`+buckets(t, endpoint)+`
-}`)
+		clients[name] = startClient(t, server, name, execOnly, buckets(t, endpoint))
 	}
-	c := server.client()
-	await(t, "both clients are ready", func() bool {
+	c := server.API
+	harness.WaitFor(t, "both clients are ready", func() bool {
 		nodes, _, err := c.Nodes(t.Context(), api.Read{})
 		return err == nil && len(nodes) == 2
 	})
 	began := time.Now()
-	server.ok("job", "run", "-detach", "-id", "killed",
+	server.MustRun("job", "run", "-detach", "-id", "killed",
 		jobspec(t, copyJob("exec", `command = "`+goBuild(t, "./testdata/copier")+`"`, 40, "")))
 	var publisher string
 	select {
 	case publisher = <-reached:
-	case <-time.After(10 * patience):
-		t.Fatalf("nothing is being published: %s", server.cli("job", "explain", "killed").stdout)
+	case <-time.After(10 * harness.Timeout):
+		t.Fatalf("nothing is being published: %s", server.Run("job", "explain", "killed").Stdout)
 	}
 	found := strings.Join(filesIn(t, filepath.Join(g.dir, "results", "killed")), "\n")
 	if strings.Contains(found, "manifest.json") || !strings.Contains(found, "/outputs/out/") {
@@ -402,9 +378,9 @@ func TestPublisherIsKilled(t *testing.T) {
 	if half := g.unfinished(t, "results"); len(half) != 1 {
 		t.Errorf("half-way these uploads in parts are begun, not one: %q", half)
 	}
-	clients[publisher].kill()
+	clients[publisher].Kill()
 	release()
-	server.ok("job", "wait", "killed")
+	server.MustRun("job", "wait", "killed")
 	t.Logf("%d objects copied and published, the publisher killed in between, in %s", n+1, time.Since(began).Round(100*time.Millisecond))
 	if left := g.unfinished(t, "results"); len(left) > 0 {
 		t.Errorf("uploads were left unfinished: %q", left)
@@ -417,7 +393,7 @@ func TestPublisherIsKilled(t *testing.T) {
 
 // TestPublishToDirectory: cancelled and failed runs publish nothing, and deleting a run keeps its publication.
 func TestPublishToDirectory(t *testing.T) {
-	a, to := startAgent(t), t.TempDir()
+	a, to := harness.StartDev(t), t.TempDir()
 	publishing := func(name, script string) string {
 		return jobspec(t, shell(name, 3, script, fmt.Sprintf(`
   retry {
@@ -431,20 +407,20 @@ func TestPublishToDirectory(t *testing.T) {
     to = "file://%s"
   }`, to)))
 	}
-	if r := a.cli("job", "run", "-id", "bad",
-		publishing("bad", "echo x > $SHEAF_OUTPUT_OUT/all; exit $SHEAF_PARTITION_INDEX")); r.code != 3 {
-		t.Errorf("exit %d: %s", r.code, r.stderr)
+	if r := a.Run("job", "run", "-id", "bad",
+		publishing("bad", "echo x > $SHEAF_OUTPUT_OUT/all; exit $SHEAF_PARTITION_INDEX")); r.Code != 3 {
+		t.Errorf("exit %d: %s", r.Code, r.Stderr)
 	}
 	if left := filesIn(t, to); len(left) > 0 {
 		t.Errorf("a run that failed has published %q", left)
 	}
-	r := a.cli("job", "run", "-id", "good", publishing("good", "echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/all"))
-	if r.code != 0 || !strings.Contains(r.stderr, "published: file://"+to+"/good/manifest.json") {
-		t.Errorf("exit %d, without saying where the result is:\n%s", r.code, r.stderr)
+	r := a.Run("job", "run", "-id", "good", publishing("good", "echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/all"))
+	if r.Code != 0 || !strings.Contains(r.Stderr, "published: file://"+to+"/good/manifest.json") {
+		t.Errorf("exit %d, without saying where the result is:\n%s", r.Code, r.Stderr)
 	}
 	want := map[string]string{"all": digestOf("0\n1\n2\n")}
 	checkPublished(t, to, "good", want)
-	a.ok("job", "delete", "good")
-	a.ok("job", "delete", "bad")
+	a.MustRun("job", "delete", "good")
+	a.MustRun("job", "delete", "bad")
 	checkPublished(t, to, "good", want)
 }

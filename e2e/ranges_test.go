@@ -15,19 +15,21 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestRanges: HTTP clients can read parts of a result's file, which its digest identifies. Ranges outside the file are
 // refused.
 func TestRanges(t *testing.T) {
-	a := startAgent(t)
-	a.ok("job", "run", "-id", "file",
+	a := harness.StartDev(t)
+	a.MustRun("job", "run", "-id", "file",
 		jobspec(t, shell("file", 1, `printf 0123456789 > $SHEAF_OUTPUT_OUT/f; : > $SHEAF_OUTPUT_OUT/empty`, outBlock)))
 	sum := sha256.Sum256([]byte("0123456789"))
 	tag := fmt.Sprintf("\"%x\"", sum)
 	get := func(path string, header map[string]string) (*http.Response, string) {
 		t.Helper()
-		req, err := http.NewRequest(http.MethodGet, a.address+path, nil)
+		req, err := http.NewRequest(http.MethodGet, a.Address+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -124,13 +126,13 @@ func TestRanges(t *testing.T) {
 // TestCutDownloads: a result arrives complete through a server that cuts off each transfer of a file.
 func TestCutDownloads(t *testing.T) {
 	const lines, most = 40_000, 100_000 // bytes per transfer
-	a := startAgent(t)
-	a.ok("job", "run", "-id", "cut", jobspec(t, shell("cut", 2, fmt.Sprintf(`seq -f "%%07.0f" %d > $SHEAF_OUTPUT_OUT/all`, lines), `
+	a := harness.StartDev(t)
+	a.MustRun("job", "run", "-id", "cut", jobspec(t, shell("cut", 2, fmt.Sprintf(`seq -f "%%07.0f" %d > $SHEAF_OUTPUT_OUT/all`, lines), `
   output "out" {
     path  = "/out"
     merge = "concat"
   }`)))
-	target, err := url.Parse(a.address)
+	target, err := url.Parse(a.Address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,8 +152,8 @@ func TestCutDownloads(t *testing.T) {
 	server := httptest.NewServer(proxy)
 	defer server.Close()
 	dir := filepath.Join(t.TempDir(), "result")
-	if r := runCLI(t, []string{"SHEAF_ADDR=" + server.URL, "XDG_CONFIG_HOME=" + a.home}, "job", "results", "-o", dir, "cut"); r.code != 0 {
-		t.Fatalf("exit %d\n%s%s", r.code, r.stdout, r.stderr)
+	if r := a.Run("job", "results", "-address", server.URL, "-o", dir, "cut"); r.Code != 0 {
+		t.Fatalf("exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	var want strings.Builder
 	for range 2 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -20,14 +21,14 @@ func TestReduceOfDrivers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
 		"wasm": `module = "` + goModule(t, "./testdata/adder") + `"`,
 		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/adder:1",
 			Files: map[string][]byte{"bin/adder": program}, Entrypoint: []string{"/bin/adder"}}) + `"`,
 	} {
 		out := filepath.Join(t.TempDir(), driver)
-		a.ok("job", "run", "-id", driver, "-o", out, jobspec(t, fmt.Sprintf(`
+		a.MustRun("job", "run", "-id", driver, "-o", out, jobspec(t, fmt.Sprintf(`
 job "adder" {
   count = 5
   task "number" {
@@ -55,7 +56,7 @@ job "adder" {
 		if got := read(t, out, "outputs", "total", "sum"); got != "10" {
 			t.Errorf("by %s the sum is %q", driver, got)
 		}
-		if got := a.ok("job", "logs", "-reduce", driver); !strings.Contains(got, "added up 5") {
+		if got := a.MustRun("job", "logs", "-reduce", driver); !strings.Contains(got, "added up 5") {
 			t.Errorf("by %s the reduce printed %q", driver, got)
 		}
 	}
@@ -64,42 +65,42 @@ job "adder" {
 // reducing submits a job of six partitions and waits until its reduce runs and waits for the gate. It returns the index
 // of the client that runs it.
 func (f *fleet) reducing(run string) (at int) {
-	f.t.Helper()
-	begun := filepath.Join(f.in, "begun-"+run)
-	f.server.ok("job", "run", "-detach", "-id", run, jobspec(f.t, reduceJob(run, 6, "echo > "+begun+"; "+waiting(f.gate()))))
-	await(f.t, "the reduce of "+run+" runs", func() bool {
+	f.T.Helper()
+	begun := filepath.Join(f.Shared, "begun-"+run)
+	f.server.MustRun("job", "run", "-detach", "-id", run, jobspec(f.T, reduceJob(run, 6, "echo > "+begun+"; "+waiting(f.gate()))))
+	harness.WaitFor(f.T, "the reduce of "+run+" runs", func() bool {
 		_, err := os.Stat(begun)
 		return err == nil
 	})
-	r := f.server.status(run).Reduce
-	for i := range f.clients {
+	r := f.server.Status(run).Reduce
+	for i := range f.Clients {
 		if r != nil && f.node("w"+strconv.Itoa(i)).ID == r.Node {
 			return i
 		}
 	}
-	f.t.Fatalf("the reduce of %s is %+v", run, r)
+	f.T.Fatalf("the reduce of %s is %+v", run, r)
 	return 0
 }
 
 // reduced opens the gate, and checks that the run's result is complete and was made once.
 func (f *fleet) reduced(run string) *sheaf.Partition {
-	f.t.Helper()
-	write(f.t, f.gate(), "")
-	f.server.ok("job", "wait", run)
-	out := filepath.Join(f.t.TempDir(), run)
-	f.server.ok("job", "results", "-o", out, run)
-	if got := read(f.t, out, "outputs", "total", "sum"); got != "15\n" {
-		f.t.Errorf("the sum of %s is %q", run, got)
+	f.T.Helper()
+	write(f.T, f.gate(), "")
+	f.server.MustRun("job", "wait", run)
+	out := filepath.Join(f.T.TempDir(), run)
+	f.server.MustRun("job", "results", "-o", out, run)
+	if got := read(f.T, out, "outputs", "total", "sum"); got != "15\n" {
+		f.T.Errorf("the sum of %s is %q", run, got)
 	}
-	if got := f.server.ok("job", "logs", "-reduce", run); strings.Count(got, "reduced 0 of 1") != 1 {
-		f.t.Errorf("the reduce of %s printed %q", run, got)
+	if got := f.server.MustRun("job", "logs", "-reduce", run); strings.Count(got, "reduced 0 of 1") != 1 {
+		f.T.Errorf("the reduce of %s printed %q", run, got)
 	}
 	if err := os.Remove(f.gate()); err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
-	r := f.server.status(run).Reduce
+	r := f.server.Status(run).Reduce
 	if r == nil || r.State != sheaf.PartitionSucceeded || r.Failures != 0 {
-		f.t.Fatalf("the reduce of %s is %+v", run, r)
+		f.T.Fatalf("the reduce of %s is %+v", run, r)
 	}
 	return r
 }
@@ -112,45 +113,45 @@ func TestReduceThroughFaults(t *testing.T) {
 	name := func(i int) string { return "w" + strconv.Itoa(i) }
 
 	at := f.reducing("drained")
-	f.server.ok("node", "drain", "-force", name(at))
+	f.server.MustRun("node", "drain", "-force", name(at))
 	if r := f.reduced("drained"); r.Node == f.node(name(at)).ID || r.Attempt < 2 {
 		t.Errorf("after the drain the reduce is %+v", r)
 	}
-	f.server.ok("node", "drain", "-cancel", name(at))
+	f.server.MustRun("node", "drain", "-cancel", name(at))
 
 	at = f.reducing("restarted")
-	f.clients[at].kill()
-	f.clients[at].start()
+	f.Clients[at].Kill()
+	f.Clients[at].Start()
 	// A slow restart counts as a lost node. The attempts then start anew, with the inputs gathered again.
 	if r := f.reduced("restarted"); r.Attempt < 2 {
 		t.Errorf("after the restart the reduce is %+v", r)
 	}
 
 	at = f.reducing("lost")
-	f.clients[at].kill()
-	await(t, name(at)+" is down", func() bool { return f.node(name(at)).Status == sheaf.NodeDown })
+	f.Clients[at].Kill()
+	harness.WaitFor(t, name(at)+" is down", func() bool { return f.node(name(at)).Status == sheaf.NodeDown })
 	if r := f.reduced("lost"); r.Node == f.node(name(at)).ID || r.Attempt < 2 {
 		t.Errorf("without its node the reduce is %+v", r)
 	}
 	next := func(id string) {
 		t.Helper()
-		f.server.ok("job", "run", "-q", "-id", id, jobspec(t, shell("next", 1, "cat $SHEAF_INPUT_SUM/sum", `
+		f.server.MustRun("job", "run", "-q", "-id", id, jobspec(t, shell("next", 1, "cat $SHEAF_INPUT_SUM/sum", `
   input "sum" {
     source = "job://lost/total"
     mount  = "/sum"
   }`)))
-		if got := f.server.ok("job", "logs", id); !strings.HasSuffix(got, " 15\n") {
+		if got := f.server.MustRun("job", "logs", id); !strings.HasSuffix(got, " 15\n") {
 			t.Errorf("%s has read %q", id, got)
 		}
 	}
 	next("next")
-	f.clients[at].start()
-	await(t, name(at)+" is back", func() bool { return f.node(name(at)).Status == sheaf.NodeReady })
+	f.Clients[at].Start()
+	harness.WaitFor(t, name(at)+" is back", func() bool { return f.node(name(at)).Status == sheaf.NodeReady })
 	for _, run := range []string{"drained", "restarted", "lost"} {
-		await(t, "one output of the reduce of "+run+" is kept", func() bool {
+		harness.WaitFor(t, "one output of the reduce of "+run+" is kept", func() bool {
 			n := 0
-			for _, a := range f.clients {
-				kept, err := filepath.Glob(filepath.Join(a.dataDir, "client", "store", "runs", run, "out", "6.*"))
+			for _, a := range f.Clients {
+				kept, err := filepath.Glob(filepath.Join(a.DataDir, "client", "store", "runs", run, "out", "6.*"))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -59,62 +60,63 @@ echo reduced $WHICH as $SHEAF_ATTEMPT`)
 // TestReduce: a reduce reads the merged outputs of all partitions once they are complete, and the result contains its
 // output. A failing reduce is retried, and finally fails the run without losing the partitions' outputs.
 func TestReduce(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	dir := t.TempDir()
 	out := filepath.Join(dir, "sum")
-	a.ok("job", "run", "-id", "sum", "-o", out, jobspec(t, reduceJob("sum", 30, "[ $SHEAF_ATTEMPT -gt 1 ] || exit 7")))
+	a.MustRun("job", "run", "-id", "sum", "-o", out, jobspec(t, reduceJob("sum", 30, "[ $SHEAF_ATTEMPT -gt 1 ] || exit 7")))
 	for path, want := range map[string]string{"total/sum": "435\n", "total/files": "30\n", "each/d/17": "file\n"} {
 		if got := read(t, out, "outputs", path); strings.TrimLeft(got, " ") != want {
 			t.Errorf("%s is %q, want %q", path, got, want)
 		}
 	}
-	if got := a.ok("job", "logs", "-reduce", "sum"); !strings.Contains(got, "reduced 0 of 1 as 2") || strings.Contains(got, "writable") {
+	if got := a.MustRun("job", "logs", "-reduce", "sum"); !strings.Contains(got, "reduced 0 of 1 as 2") ||
+		strings.Contains(got, "writable") {
 		t.Errorf("the reduce printed %q", got)
 	}
-	s := a.status("sum")
+	s := a.Status("sum")
 	if r := s.Reduce; r == nil || r.State != sheaf.PartitionSucceeded || r.Attempt != 2 || r.Failures != 1 || r.Index != 30 ||
 		s.Partitions.Total != 30 {
 		t.Errorf("the reduce is %+v", s.Reduce)
 	}
-	if got := a.traced("sum", "total/sum"); got.Task != "add" || len(got.MadeOf) != 1 || got.MadeOf[0].Partition != 30 ||
+	if got := provenance(a, "sum", "total/sum"); got.Task != "add" || len(got.MadeOf) != 1 || got.MadeOf[0].Partition != 30 ||
 		got.MadeOf[0].Attempt != 2 || len(got.MadeOf[0].Atoms) != 2 {
 		t.Errorf("the sum comes from %+v", got)
 	}
-	if got := a.traced("sum", "partitions/30/stdout"); got.Task != "add" || len(got.MadeOf) != 1 || got.MadeOf[0].Partition != 30 ||
+	if got := provenance(a, "sum", "partitions/30/stdout"); got.Task != "add" || len(got.MadeOf) != 1 || got.MadeOf[0].Partition != 30 ||
 		len(got.MadeOf[0].Atoms) != 2 {
 		t.Errorf("what the reduce printed comes from %+v", got)
 	}
-	if got := a.traced("sum", "all/numbers"); got.Task != "number" || got.Parts != 30 {
+	if got := provenance(a, "sum", "all/numbers"); got.Task != "number" || got.Parts != 30 {
 		t.Errorf("the numbers come from %+v", got)
 	}
 
 	mended := filepath.Join(dir, "mended")
 	spec := jobspec(t, reduceJob("broken", 3, "[ -e "+mended+" ] || { echo no luck >&2; exit 9; }"))
-	if r := a.cli("job", "run", "-id", "broken", spec); r.code != 3 || !strings.Contains(r.stderr+r.stdout, "no luck") {
-		t.Errorf("a reduce that fails: exit %d\n%s%s", r.code, r.stdout, r.stderr)
+	if r := a.Run("job", "run", "-id", "broken", spec); r.Code != 3 || !strings.Contains(r.Stderr+r.Stdout, "no luck") {
+		t.Errorf("a reduce that fails: exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
-	a.ok("job", "results", "-o", filepath.Join(dir, "broken"), "broken")
+	a.MustRun("job", "results", "-o", filepath.Join(dir, "broken"), "broken")
 	if got := read(t, dir, "broken", "outputs", "all", "numbers"); got != "0\n1\n2\n" {
 		t.Errorf("the numbers of the run whose reduce failed are %q", got)
 	}
 	write(t, mended, "")
-	a.ok("job", "retry", "-failed", "broken")
-	a.ok("job", "wait", "broken")
-	a.ok("job", "results", "-o", filepath.Join(dir, "broken"), "broken")
+	a.MustRun("job", "retry", "-failed", "broken")
+	a.MustRun("job", "wait", "broken")
+	a.MustRun("job", "results", "-o", filepath.Join(dir, "broken"), "broken")
 	if got := read(t, dir, "broken", "outputs", "total", "sum"); got != "3\n" {
 		t.Errorf("after a retry the sum is %q", got)
 	}
-	if s := a.status("broken"); s.Partitions.Succeeded != 3 || a.partitions("broken")[0].Attempt != 1 {
+	if s := a.Status("broken"); s.Partitions.Succeeded != 3 || a.Partitions("broken")[0].Attempt != 1 {
 		t.Errorf("the retry of the reduce has run partitions again: %+v", s.Partitions)
 	}
 
 	gate := filepath.Join(dir, "gate")
-	a.ok("job", "run", "-detach", "-id", "stopped", jobspec(t, reduceJob("stopped", 2, waiting(gate))))
-	a.until("stopped", "the reduce is at the node", func(s sheaf.RunSummary) bool {
+	a.MustRun("job", "run", "-detach", "-id", "stopped", jobspec(t, reduceJob("stopped", 2, waiting(gate))))
+	a.WaitRun("stopped", "the reduce is at the node", func(s sheaf.RunSummary) bool {
 		return s.Status == sheaf.RunReducing && s.Reduce != nil && s.Reduce.State == sheaf.PartitionAssigned
 	})
-	a.ok("job", "stop", "stopped")
-	if s := a.status("stopped"); s.Status != sheaf.RunCancelled {
+	a.MustRun("job", "stop", "stopped")
+	if s := a.Status("stopped"); s.Status != sheaf.RunCancelled {
 		t.Errorf("stopped while it reduces, the run is %s", s.Status)
 	}
 }

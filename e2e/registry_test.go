@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestRegistryLimit: the node's mirror and credential helper are used. At a rate limit a run takes the node's copy with a
@@ -58,7 +59,8 @@ func TestRegistryLimit(t *testing.T) {
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	t.Setenv("AWS_PROFILE", "batch")
-	a := startClient(t, `"containerd"`, fmt.Sprintf("containerd {\n hosts_dir = %q\n docker_config = %q\n}", dir, dir+"/docker.json"))
+	a := startCombined(t, `drivers = ["containerd"]`, fmt.Sprintf("containerd {\n hosts_dir = %q\n docker_config = %q\n}",
+		dir, dir+"/docker.json"))
 	job := func(image string) string {
 		return jobspec(t, fmt.Sprintf(`
 job "j" {
@@ -72,16 +74,18 @@ job "j" {
 }`, host, image))
 	}
 
-	a.ok("job", "run", "-id", "fresh", job("app:1"))
+	a.MustRun("job", "run", "-id", "fresh", job("app:1"))
 	limited.Store(true)
-	a.ok("job", "run", "-id", "cached", job("app:1"))
+	a.MustRun("job", "run", "-id", "cached", job("app:1"))
 	for run, want := range map[string]bool{"fresh": false, "cached": true} {
-		if got := a.ok("job", "status", run); strings.Contains(got, "may be out of date") != want {
+		if got := a.MustRun("job", "status", run); strings.Contains(got, "may be out of date") != want {
 			t.Errorf("got %s, want a warning = %v", got, want)
 		}
 	}
-	a.ok("job", "run", "-detach", "-id", "waits", job("other:1"))
-	await(t, "the run says why it waits", func() bool { return strings.Contains(a.ok("job", "explain", "waits"), "limits requests until") })
+	a.MustRun("job", "run", "-detach", "-id", "waits", job("other:1"))
+	harness.WaitFor(t, "the run says why it waits", func() bool {
+		return strings.Contains(a.MustRun("job", "explain", "waits"), "limits requests until")
+	})
 	if got := rejected.Load(); got != 1 {
 		t.Errorf("got %d requests at the limit, want 1", got)
 	}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,10 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/sheaf-run/agent/client/checkpoint"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -23,7 +21,7 @@ const gatedCount, gatedFree, gatedSlots = 12, 4, 4
 // gated is a run in progress whose tasks are observed.
 type gated struct {
 	*witness
-	a      *agent
+	a      *harness.Agent
 	driver string
 	in     string
 	unread map[string]int32 // containers whose last output nobody could read
@@ -32,7 +30,7 @@ type gated struct {
 // startGated submits the run and waits until some partitions are committed and the slots are full.
 func startGated(t *testing.T, driver, config string) *gated {
 	t.Helper()
-	g := &gated{a: startAgent(t), driver: driver, in: t.TempDir()}
+	g := &gated{a: harness.StartDev(t), driver: driver, in: t.TempDir()}
 	var files []string
 	for i := range gatedCount {
 		path := filepath.Join(g.in, strconv.Itoa(i))
@@ -40,11 +38,9 @@ func startGated(t *testing.T, driver, config string) *gated {
 		files = append(files, path)
 	}
 	var nodes []sheaf.Node
-	if err := json.Unmarshal([]byte(g.a.ok("node", "list", "-json")), &nodes); err != nil {
-		t.Fatal(err)
-	}
+	g.a.RunJSON(&nodes, "node", "list", "-json")
 	g.witness = watch(t, files...)
-	g.a.ok("job", "run", "-detach", "-id", "gated", jobspec(t, fmt.Sprintf(`
+	g.a.MustRun("job", "run", "-detach", "-id", "gated", jobspec(t, fmt.Sprintf(`
 job "gated" {
   count = %d
   input "in" {
@@ -70,44 +66,18 @@ job "gated" {
     attempts = 1
   }
 }`, gatedCount, g.in, driver, config, gatedFree, nodes[0].Resources.CPU/gatedSlots)))
-	g.a.until("gated", "the first partitions are committed and the slots are full", func(s sheaf.RunSummary) bool {
+	g.a.WaitRun("gated", "the first partitions are committed and the slots are full", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == gatedFree && len(g.running()) == gatedSlots
 	})
 	return g
-}
-
-// await polls until good, and fails the test if that takes too long.
-func await(t *testing.T, what string, good func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !good(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %s in vain until %s", patience, what)
-		}
-		<-time.After(20 * time.Millisecond)
-	}
 }
 
 // settle waits until a restart would keep all running executions: the agent has saved them, which it does after they
 // have run for a while.
 func (g *gated) settle() {
 	g.t.Helper()
-	path := filepath.Join(g.a.dataDir, "client", "client.db")
-	copied := filepath.Join(g.t.TempDir(), "client.db")
-	await(g.t, "the agent has written down what runs", func() bool {
-		text := read(g.t, path)
-		if text != read(g.t, path) {
-			return false // the file is being written
-		}
-		write(g.t, copied, text)
-		_, file, err := checkpoint.Open(copied)
-		if err != nil {
-			g.t.Fatal(err)
-		}
-		defer file.Close()
-		list, _, err := file.Load()
-		if err != nil {
-			g.t.Fatal(err)
-		}
+	harness.WaitFor(g.t, "the checkpoint has all running executions", func() bool {
+		list := g.a.Checkpoint()
 		runs, found := g.running(), 0
 		for _, x := range list {
 			if _, ok := runs[strconv.Itoa(int(x.Partition))]; ok {
@@ -118,35 +88,35 @@ func (g *gated) settle() {
 	})
 }
 
-// plugin returns the PID of the agent's driver, or 0 if there is none.
-func (a *agent) plugin(driver string) int {
-	a.t.Helper()
+// pluginPID returns the PID of the agent's driver, or 0 if there is none.
+func pluginPID(a *harness.Agent, driver string) int {
+	a.T.Helper()
 	all, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
-		a.t.Fatal(err)
+		a.T.Fatal(err)
 	}
 	for _, path := range all {
 		command, _ := os.ReadFile(path)
-		if !strings.HasPrefix(string(command), binary+"\x00plugin\x00"+driver+"\x00") {
+		if !strings.HasPrefix(string(command), harness.Binary+"\x00plugin\x00"+driver+"\x00") {
 			continue
 		}
 		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		if parent(pid) == a.cmd.Process.Pid {
+		if parent(pid) == a.Process().PID() {
 			return pid
 		}
 	}
 	return 0
 }
 
-// pipes returns how many of the tasks' named pipes the driver's process has open.
-func (a *agent) pipes(driver string) int {
-	a.t.Helper()
+// openPipes returns how many of the tasks' named pipes the driver's process has open.
+func openPipes(a *harness.Agent, driver string) int {
+	a.T.Helper()
 	n := 0
-	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", a.plugin(driver)))
+	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pluginPID(a, driver)))
 	for _, link := range links {
 		info, err := os.Stat(link)
 		path, linkErr := os.Readlink(link)
-		if err == nil && linkErr == nil && info.Mode()&os.ModeNamedPipe != 0 && strings.HasPrefix(path, a.dataDir) {
+		if err == nil && linkErr == nil && info.Mode()&os.ModeNamedPipe != 0 && strings.HasPrefix(path, a.DataDir) {
 			n++
 		}
 	}
@@ -174,9 +144,9 @@ func (g *gated) finish(before []sheaf.Partition) []sheaf.Partition {
 	t.Helper()
 	g.openGate()
 	out := filepath.Join(t.TempDir(), "result")
-	g.a.ok("job", "wait", "gated")
-	g.a.ok("job", "results", "-o", out, "gated")
-	after := g.a.partitions("gated")
+	g.a.MustRun("job", "wait", "gated")
+	g.a.MustRun("job", "results", "-o", out, "gated")
+	after := g.a.Partitions("gated")
 	started := g.started()
 	g.check()
 	stdout := ""
@@ -264,7 +234,7 @@ func TestKills(t *testing.T) {
 				if survive {
 					g.settle()
 				}
-				before, ran := g.a.partitions("gated"), g.running()
+				before, ran := g.a.Partitions("gated"), g.running()
 				g.killed(victim)
 				if survive {
 					g.stillRun(ran)
@@ -282,30 +252,30 @@ func (g *gated) killed(victim string) {
 	g.t.Helper()
 	switch victim {
 	case "agent":
-		g.a.kill()
-		g.a.start()
+		g.a.Kill()
+		g.a.Start()
 		return
 	case "containerd":
-		daemon.Kill()
-		if err := daemon.Run(); err != nil {
+		harness.Containerd.Kill()
+		if err := harness.Containerd.Run(); err != nil {
 			g.t.Fatal(err)
 		}
 		return
 	}
-	pid := g.a.plugin(g.driver)
+	pid := pluginPID(g.a, g.driver)
 	if pid == 0 {
 		g.t.Fatalf("the agent has no process of driver %s", g.driver)
 	}
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		g.t.Fatal(err)
 	}
-	await(g.t, "the driver's process is gone", func() bool { return parent(pid) == 0 })
+	harness.WaitFor(g.t, "the driver's process is gone", func() bool { return parent(pid) == 0 })
 }
 
 // refilled waits until the killed executions have ended and new ones run in their place.
 func (g *gated) refilled(ran map[string]int32) {
 	g.t.Helper()
-	await(g.t, "the slots are full again", func() bool {
+	harness.WaitFor(g.t, "the slots are full again", func() bool {
 		now := g.running()
 		for name, pid := range ran {
 			if now[name] == pid {
@@ -320,7 +290,7 @@ func (g *gated) refilled(ran map[string]int32) {
 // processes.
 func (g *gated) stillRun(ran map[string]int32) {
 	g.t.Helper()
-	await(g.t, "the driver reads the output of the containers", func() bool { return g.a.pipes(g.driver) >= 2*len(ran) })
+	harness.WaitFor(g.t, "the driver reads the output of the containers", func() bool { return openPipes(g.a, g.driver) >= 2*len(ran) })
 	now := g.running()
 	for name, pid := range ran {
 		if now[name] != pid {
@@ -337,12 +307,12 @@ func (g *gated) stillRun(ran map[string]int32) {
 func TestEndsWhileDead(t *testing.T) {
 	g := startGated(t, "containerd", gatedConfigs(t)["containerd"])
 	g.settle()
-	before, ran := g.a.partitions("gated"), g.running()
+	before, ran := g.a.Partitions("gated"), g.running()
 	g.unread = ran
-	g.a.kill()
+	g.a.Kill()
 	g.openGate()
-	await(t, "the containers have ended", func() bool { return len(g.running()) == 0 })
-	g.a.start()
+	harness.WaitFor(t, "the containers have ended", func() bool { return len(g.running()) == 0 })
+	g.a.Start()
 	g.checkReruns(g.finish(before), ran, true)
 }
 
@@ -350,7 +320,7 @@ func TestEndsWhileDead(t *testing.T) {
 // run next to their successors.
 func TestKillYoungContainers(t *testing.T) {
 	g := startGated(t, "containerd", gatedConfigs(t)["containerd"])
-	before := g.a.partitions("gated")
+	before := g.a.Partitions("gated")
 	g.killed("agent")
 	g.finish(before)
 }

@@ -8,16 +8,17 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestResultTree lists a result's directories a page at a time, and reads a joined file. A damaged part is an error.
 func TestResultTree(t *testing.T) {
-	a := startAgent(t)
-	a.ok("job", "run", "-id", "tree",
+	a := harness.StartDev(t)
+	a.MustRun("job", "run", "-id", "tree",
 		jobspec(t, shell("tree", 3, `cd /out; n=$SHEAF_PARTITION_INDEX; mkdir a; echo $n | tee a/$n a.txt a-$n > a0`,
 			"output \"out\" {\n path = \"/out\"\n merge = \"concat\"\n}\n")))
-	c, listed := a.client(), ""
+	c, listed := a.API, ""
 	for r := (api.Read{Params: url.Values{"per_page": {"2"}}}); ; {
 		f, m, err := c.Folder(t.Context(), "tree", "out", r)
 		if err != nil || f.Names != 6 || f.Files != 8 || f.Size != 24 {
@@ -50,7 +51,7 @@ func TestResultTree(t *testing.T) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
-	last, err := filepath.Glob(filepath.Join(a.dataDir, "client", "store", "runs", "*", "out", "2.1", "out", "a.txt"))
+	last, err := filepath.Glob(filepath.Join(a.DataDir, "client", "store", "runs", "*", "out", "2.1", "out", "a.txt"))
 	if err != nil || len(last) != 1 {
 		t.Fatal(last, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 var historySeed = flag.Uint64("history-seed", 1, "seed of TestReuseEqualsRerun")
@@ -30,7 +31,7 @@ func TestReuseEqualsRerun(t *testing.T) {
 	root := t.TempDir()
 	write(t, filepath.Join(root, "ca.pem"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})))
 	const sources = "file_root %q {}\nhttps \"127.0.0.1\" {\nprivate = true\nca_file = %q\n}"
-	a := startReader(t, fmt.Sprintf(sources, root, filepath.Join(root, "ca.pem")))
+	a := startCombined(t, execOnly, fmt.Sprintf(sources, root, filepath.Join(root, "ca.pem")))
 	for n, c := range []struct {
 		name, split string
 		edits       [][]edit
@@ -45,7 +46,7 @@ func TestReuseEqualsRerun(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			own := *a
-			own.t = t
+			own.T = t
 			h := newHistory(&own, c.name, filepath.Join(root, c.name), c.split)
 			h.web, h.url = web, s.URL
 			if c.name == "web" {
@@ -68,7 +69,7 @@ func TestReuseEqualsRerun(t *testing.T) {
 			}
 			// Staging has changed the files' change times, and the task appends to a file that it names.
 			h.run(h.name)
-			if p := own.status(h.lastRun()).Partitions; p.Reused != p.Total {
+			if p := own.Status(h.lastRun()).Partitions; p.Reused != p.Total {
 				t.Errorf("without a change: got %+v, want all reused", p)
 			}
 		})
@@ -102,7 +103,7 @@ var fileEdits = []edit{
 	{"add a first file", func(h *history) { h.put("current/0"+h.next()+".txt", h.next()) }},
 	{"overwrite the end of a large file", func(h *history) { h.put("current/large.txt", padding+h.next()) }},
 	{"replace a large file", func(h *history) {
-		content := []byte(read(h.a.t, h.path("current/large.txt")))
+		content := []byte(read(h.a.T, h.path("current/large.txt")))
 		copy(content[len(content)/4:], h.next())
 		h.must(os.Remove(h.path("current/large.txt")))
 		h.put("current/large.txt", string(content))
@@ -135,8 +136,8 @@ var taskEdits = []edit{
 	{"fail halfway, then overwrite", func(h *history) {
 		h.put("current/a.txt", "fail")
 		h.put("current/d/b.txt", h.next())
-		if r := h.a.cli(h.arguments(h.name)...); r.code != 3 {
-			h.a.t.Fatalf("got exit code %d, want 3\n%s", r.code, r.stderr)
+		if r := h.a.Run(h.arguments(h.name)...); r.Code != 3 {
+			h.a.T.Fatalf("got exit code %d, want 3\n%s", r.Code, r.Stderr)
 		}
 		h.put("current/a.txt", h.next())
 		h.put("current/d/b.txt", h.next())
@@ -173,7 +174,7 @@ var padding = strings.Repeat("#", 2<<20)
 
 // history is a job with all that its result depends on.
 type history struct {
-	a                        *agent
+	a                        *harness.Agent
 	name, dir, split, source string
 	values                   map[string]string // of the placeholders in the job
 	versions, runs           int
@@ -182,7 +183,7 @@ type history struct {
 	url, served string // the site's, and the content of the file that the job reads there
 }
 
-func newHistory(a *agent, name, dir, split string) *history {
+func newHistory(a *harness.Agent, name, dir, split string) *history {
 	h := &history{a: a, name: name, dir: dir, split: split, source: filepath.Join(dir, "current")}
 	h.values = map[string]string{"CELL": "2", "VARIABLE": "", "PARAMETER": "p", "SENT": "", "SUMMARY": "", "EXTRA": ""}
 	h.release(h.next())
@@ -195,9 +196,9 @@ func newHistory(a *agent, name, dir, split string) *history {
 }
 
 func (h *history) must(err error) {
-	h.a.t.Helper()
+	h.a.T.Helper()
 	if err != nil {
-		h.a.t.Fatal(err)
+		h.a.T.Fatal(err)
 	}
 }
 
@@ -211,7 +212,7 @@ func (h *history) path(name string) string { return filepath.Join(h.dir, name) }
 
 // put writes a file in place, with the time that all files have.
 func (h *history) put(name, content string) {
-	write(h.a.t, h.path(name), content)
+	write(h.a.T, h.path(name), content)
 	h.must(os.Chtimes(h.path(name), time.Unix(1, 0), time.Unix(1, 0)))
 }
 
@@ -255,7 +256,7 @@ done
 }
 
 func (h *history) secret() {
-	_, err := h.a.client().PutSecret(h.a.t.Context(), "default", h.name, api.SecretPut{Value: []byte(h.next()), Jobs: []string{"*"}})
+	_, err := h.a.API.PutSecret(h.a.T.Context(), "default", h.name, api.SecretPut{Value: []byte(h.next()), Jobs: []string{"*"}})
 	h.must(err)
 }
 
@@ -314,17 +315,17 @@ func (h *history) arguments(job string) []string {
 	}
 	text := strings.NewReplacer(pairs...).Replace(strings.NewReplacer("SPLIT", h.split, "REDUCE", reduce).Replace(historyJob))
 	h.runs++
-	return []string{"job", "run", "-id", h.lastRun(), "-param", "day=" + h.values["PARAMETER"], jobspec(h.a.t, text)}
+	return []string{"job", "run", "-id", h.lastRun(), "-param", "day=" + h.values["PARAMETER"], jobspec(h.a.T, text)}
 }
 
 // run runs the job and returns its result. The runs with -rerun have another name, so that the others cannot reuse them.
 func (h *history) run(job string, flags ...string) string {
-	dir := filepath.Join(h.a.t.TempDir(), "result")
-	h.a.ok(append(append(h.arguments(job), "-o", dir), flags...)...)
+	dir := filepath.Join(h.a.T.TempDir(), "result")
+	h.a.MustRun(append(append(h.arguments(job), "-o", dir), flags...)...)
 	if h.values["SUMMARY"] != "" {
-		return read(h.a.t, dir, "stdout") + read(h.a.t, dir, "outputs", "sum", "sum")
+		return read(h.a.T, dir, "stdout") + read(h.a.T, dir, "outputs", "sum", "sum")
 	}
-	return read(h.a.t, dir, "stdout")
+	return read(h.a.T, dir, "stdout")
 }
 
 // etagSite is a web server that makes an ETag of a file's size and time, as nginx does. All its files have one time.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -42,23 +43,23 @@ job "sums" {
 // TestReuse: of 10,000 files, one is added, one changes and one is removed, and only the partitions concerned run. The
 // result is the same as without reuse, byte for byte. Outputs of a cancelled run are reused, too.
 func TestReuse(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	in, gate := t.TempDir(), filepath.Join(t.TempDir(), "gate")
 	for i := range 10_000 {
 		write(t, filepath.Join(in, fmt.Sprintf("%05d", i)), fmt.Sprintf("file %d\n", i))
 	}
 	spec := jobspec(t, reuseJob(in, gate, "03000"))
 
-	a.ok("job", "run", "-detach", "-id", "half", spec)
-	a.until("half", "what does not wait is done", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= 20 })
-	a.ok("job", "stop", "half")
+	a.MustRun("job", "run", "-detach", "-id", "half", spec)
+	a.WaitRun("half", "what does not wait is done", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= 20 })
+	a.MustRun("job", "stop", "half")
 	write(t, gate, "")
-	done := a.status("half").Partitions.Succeeded
+	done := a.Status("half").Partitions.Succeeded
 
 	run := func(id string, args ...string) (result map[string]string, p sheaf.PartitionCounts) {
 		t.Helper()
 		dir := filepath.Join(t.TempDir(), "result")
-		a.ok(append([]string{"job", "run", "-id", id, "-o", dir, spec}, args...)...)
+		a.MustRun(append([]string{"job", "run", "-id", id, "-o", dir, spec}, args...)...)
 		result = map[string]string{"stdout": read(t, dir, "stdout")}
 		for path, text := range contents(t, filepath.Join(dir, "outputs")) {
 			rel, err := filepath.Rel(dir, path)
@@ -67,7 +68,7 @@ func TestReuse(t *testing.T) {
 			}
 			result[rel] = text
 		}
-		return result, a.status(id).Partitions
+		return result, a.Status(id).Partitions
 	}
 	first, p := run("first")
 	if p.Reused < done || p.Reused+p.Succeeded != p.Total || p.Total < 80 {
@@ -86,7 +87,7 @@ func TestReuse(t *testing.T) {
 	}
 	write(t, filepath.Join(in, "05000"), "this one has changed\n")
 	write(t, filepath.Join(in, "07500a"), "this one is new\n")
-	if got := a.ok("job", "plan", "-diff", spec); !strings.Contains(got, "new: /in/07500a") ||
+	if got := a.MustRun("job", "plan", "-diff", spec); !strings.Contains(got, "new: /in/07500a") ||
 		!strings.Contains(got, "changed: /in/05000") || !strings.Contains(got, "reused from run anew") {
 		t.Errorf("the plan does not say what runs, and why:\n%s", got)
 	}
@@ -110,26 +111,26 @@ func TestReuse(t *testing.T) {
 		t.Errorf("nothing has changed but:\n%s", diff)
 	}
 	// It takes over what ran last, the times of the files with it.
-	if a.status("third").ResultSHA == "" || a.status("third").ResultSHA != a.status("anew2").ResultSHA {
-		t.Errorf("nothing has changed, and the results are %q and %q", a.status("anew2").ResultSHA, a.status("third").ResultSHA)
+	if a.Status("third").ResultSHA == "" || a.Status("third").ResultSHA != a.Status("anew2").ResultSHA {
+		t.Errorf("nothing has changed, and the results are %q and %q", a.Status("anew2").ResultSHA, a.Status("third").ResultSHA)
 	}
-	for _, x := range a.partitions("third") {
+	for _, x := range a.Partitions("third") {
 		if x.MadeBy == nil || x.MadeBy.Run == "second" && x.MadeBy.Partition != x.Index || x.State != sheaf.PartitionReused ||
 			x.Node == "" {
 			t.Fatalf("partition %d is %+v, made by %+v", x.Index, x, x.MadeBy)
 		}
 	}
-	if got := a.ok("partition", "status", "third/0"); !strings.Contains(got, "reused because") {
+	if got := a.MustRun("partition", "status", "third/0"); !strings.Contains(got, "reused because") {
 		t.Errorf("partition status does not say where it comes from:\n%s", got)
 	}
 	line, _, _ := strings.Cut(third["stdout"], "\n")
-	if got := a.ok("job", "logs", "-partition", "0", "third"); line == "" || !strings.Contains(got, line) {
+	if got := a.MustRun("job", "logs", "-partition", "0", "third"); line == "" || !strings.Contains(got, line) {
 		t.Errorf("the log of a reused partition is %q", got)
 	}
 	// A run whose outputs are reused cannot be deleted.
-	maker := string(a.partitions("third")[0].MadeBy.Run)
-	if r := a.cli("job", "delete", maker); r.code == 0 || !strings.Contains(r.stderr, "taken over") {
-		t.Errorf("a run that others hold is deleted: exit %d\n%s", r.code, r.stderr)
+	maker := string(a.Partitions("third")[0].MadeBy.Run)
+	if r := a.Run("job", "delete", maker); r.Code == 0 || !strings.Contains(r.Stderr, "taken over") {
+		t.Errorf("a run that others hold is deleted: exit %d\n%s", r.Code, r.Stderr)
 	}
 }
 
@@ -141,11 +142,11 @@ func TestReuseOverNodes(t *testing.T) {
 	want := map[string]string{}
 	for i := range partitions * batch {
 		name, content := fmt.Sprintf("%02d", i), fmt.Sprintf("file %d\n", i)
-		write(t, filepath.Join(f.in, "files", name), content)
+		write(t, filepath.Join(f.Shared, "files", name), content)
 		want[name] = digestOf(content)
 	}
 	job := func(id string) (spec, to string) {
-		to = filepath.Join(f.in, "published-"+id)
+		to = filepath.Join(f.Shared, "published-"+id)
 		return jobspec(t, fmt.Sprintf(`
 job "over" {
   reuse   = true
@@ -172,35 +173,35 @@ job "over" {
     to = "file://%s"
   }
 }
-`, f.in, batch, f.gate(), to)), to
+`, f.Shared, batch, f.gate(), to)), to
 	}
 	spec, to := job("first")
-	f.server.ok("job", "run", "-detach", "-id", "first", spec)
-	await(t, "both nodes have some of it", func() bool { return len(f.on("first", "w0")) > 0 && len(f.on("first", "w1")) > 0 })
+	f.server.MustRun("job", "run", "-detach", "-id", "first", spec)
+	harness.WaitFor(t, "both nodes have some of it", func() bool { return len(f.on("first", "w0")) > 0 && len(f.on("first", "w1")) > 0 })
 	write(t, f.gate(), "")
-	f.server.ok("job", "wait", "first")
+	f.server.MustRun("job", "wait", "first")
 	checkPublished(t, to, "first", want)
 
 	again := func(id string, ran int) {
 		t.Helper()
 		spec, to := job(id)
-		f.server.ok("job", "run", "-id", id, spec)
-		if p := f.server.status(id).Partitions; p.Total != partitions || p.Succeeded != ran || p.Reused != partitions-ran {
+		f.server.MustRun("job", "run", "-id", id, spec)
+		if p := f.server.Status(id).Partitions; p.Total != partitions || p.Succeeded != ran || p.Reused != partitions-ran {
 			t.Errorf("%s: %+v, and %d should have run", id, p, ran)
 		}
 		checkPublished(t, to, id, want)
 	}
 	again("second", 0)
 	lost := len(f.on("first", "w0"))
-	f.clients[0].kill()
-	await(t, "the node is given up", func() bool { return f.node("w0").Status == sheaf.NodeDown })
+	f.Clients[0].Kill()
+	harness.WaitFor(t, "the node is given up", func() bool { return f.node("w0").Status == sheaf.NodeDown })
 	again("third", lost)
 	again("fourth", 0)
 }
 
 // TestReuseOfCounts: without a split, partitions are just numbers, and each reads all inputs.
 func TestReuseOfCounts(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	in := t.TempDir()
 	write(t, filepath.Join(in, "word"), "one\n")
 	said := filepath.Join(t.TempDir(), "said")
@@ -224,22 +225,22 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
   }`, in)
 	run := func(id, spec string, code, reused int) {
 		t.Helper()
-		if r := a.cli("job", "run", "-id", id, spec); r.code != code {
-			t.Fatalf("%s: exit %d\n%s%s", id, r.code, r.stdout, r.stderr)
+		if r := a.Run("job", "run", "-id", id, spec); r.Code != code {
+			t.Fatalf("%s: exit %d\n%s%s", id, r.Code, r.Stdout, r.Stderr)
 		}
-		if p := a.status(id).Partitions; p.Reused != reused || p.Total != p.Reused+p.Succeeded+p.Failed {
+		if p := a.Status(id).Partitions; p.Reused != reused || p.Total != p.Reused+p.Succeeded+p.Failed {
 			t.Errorf("%s has taken over %d, want %d: %+v", id, p.Reused, reused, p)
 		}
 	}
 	run("first", job(5, ""), 3, 0)
 	write(t, said+".may", "")
-	if got := a.ok("job", "plan", "-diff", job(5, "")); !strings.Contains(got, "reused from run first") {
+	if got := a.MustRun("job", "plan", "-diff", job(5, "")); !strings.Contains(got, "reused from run first") {
 		t.Errorf("the plan says:\n%s", got)
 	}
 	run("second", job(5, ""), 0, 4)
 	explains := func(partition, says string) {
 		t.Helper()
-		if got := a.ok("job", "explain", partition); !strings.Contains(got, says) {
+		if got := a.MustRun("job", "explain", partition); !strings.Contains(got, says) {
 			t.Errorf("%s is explained so:\n%s", partition, got)
 		}
 	}
@@ -247,7 +248,7 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
 	explains("second/2", "failed before: partition 2 of run first")
 	explains("second/1", "reused from partition 1 of run first")
 	run("third", job(5, ""), 0, 5)
-	if got := a.ok("job", "plan", "-diff", job(6, "")); !strings.Contains(got, "changed count: it was 5") {
+	if got := a.MustRun("job", "plan", "-diff", job(6, "")); !strings.Contains(got, "changed count: it was 5") {
 		t.Errorf("the plan of one more says:\n%s", got)
 	}
 	run("more", job(6, ""), 0, 0)
@@ -260,11 +261,11 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
 	explains("changed/3", "changed: /in")
 	run("anew", job(6, input), 0, 6)
 	out := filepath.Join(t.TempDir(), "out")
-	a.ok("job", "results", "-o", out, "changed")
+	a.MustRun("job", "results", "-o", out, "changed")
 	if got := read(t, out, "outputs", "out", "5"); got != "5 of 6 other\n" {
 		t.Errorf("partition 5 has made %q", got)
 	}
-	a.ok("job", "results", "-o", out, "third")
+	a.MustRun("job", "results", "-o", out, "third")
 	if got := read(t, out, "outputs", "out", "4"); got != "4 of 5 \n" {
 		t.Errorf("the partition that was taken over has made %q", got)
 	}

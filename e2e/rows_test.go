@@ -5,12 +5,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestRows: each row of a table becomes a partition, whose values reach the program unchanged. The result has a table
 // with what each of them printed. With reuse, only new rows run.
 func TestRows(t *testing.T) {
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	dir := t.TempDir()
 	table := filepath.Join(dir, "runs.csv")
 	write(t, table, "\ufeffname;temp (C);note\r\na;-1,5;\"two\nlines\"\r\nb;007;=1+1\r\n")
@@ -33,7 +35,7 @@ job "simulate" {
 	results := func(id string) string {
 		t.Helper()
 		out := filepath.Join(dir, id)
-		a.ok("job", "run", "-id", id, "-o", out, spec)
+		a.MustRun("job", "run", "-id", id, "-o", out, spec)
 		b, err := os.ReadFile(filepath.Join(out, "results.csv"))
 		if err != nil {
 			t.Fatal(err)
@@ -51,12 +53,12 @@ job "simulate" {
 		!strings.Contains(got, "b,007,'=1+1,reused,0,007|=1+1|\n") {
 		t.Errorf("with a new row, results.csv is\n%s", got)
 	}
-	if got := a.ok("partition", "list", "two"); !strings.Contains(got, `name=new temp (C)=3 note=x`) {
+	if got := a.MustRun("partition", "list", "two"); !strings.Contains(got, `name=new temp (C)=3 note=x`) {
 		t.Errorf("the list of partitions is\n%s", got)
 	}
 	write(t, table, "name;temp (C);note\na;1\n")
-	if r := a.cli("job", "run", spec); r.code != 2 ||
-		!strings.Contains(r.stderr, "runs.csv:2: the table has 3 columns, and this row has 2") {
-		t.Errorf("exit code %d:\n%s", r.code, r.stderr)
+	if r := a.Run("job", "run", spec); r.Code != 2 ||
+		!strings.Contains(r.Stderr, "runs.csv:2: the table has 3 columns, and this row has 2") {
+		t.Errorf("exit code %d:\n%s", r.Code, r.Stderr)
 	}
 }

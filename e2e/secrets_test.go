@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // ofPartition matches the prefix of a log's lines.
@@ -27,16 +27,11 @@ var ofPartition = regexp.MustCompile(`(?m)^\d+@[0-9a-f]+\| `)
 // status or file of the agent.
 func TestSecrets(t *testing.T) {
 	token, key := "tok-4f1e-never-to-be-seen", "-----BEGIN KEY-----\nc2VjcmV0IGxpbmUgb25l\n-----END KEY-----\n"
-	a := startAgent(t)
-	put := func(name, value string, more ...string) ran {
-		cmd := exec.Command(binary, append([]string{"secret", "put", name}, more...)...)
-		cmd.Env = append(os.Environ(), "SHEAF_ADDR="+a.address)
-		cmd.Stdin = strings.NewReader(value)
-		out, err := cmd.CombinedOutput()
-		if cmd.ProcessState == nil {
-			t.Fatal(err)
-		}
-		return ran{stdout: string(out), code: cmd.ProcessState.ExitCode()}
+	a := harness.StartDev(t)
+	put := func(name, value string, more ...string) harness.Result {
+		r := harness.Command{Env: a.Env(), Stdin: value}.Run(append([]string{"secret", "put", name}, more...)...)
+		r.Stdout += r.Stderr
+		return r
 	}
 	job := func(name, driver, config, env string) string {
 		return jobspec(t, fmt.Sprintf(`
@@ -78,51 +73,52 @@ job %q {
 		"user":       {"containerd", `image = "docker-archive:` + user + `"`},
 	}
 
-	early := a.cli("job", "run", job("exec-1", "exec", configs["exec"].config, ""))
-	if early.code == 0 || !strings.Contains(early.stderr, `has no secret "token"`) {
-		t.Errorf("without its secrets: exit %d, %s", early.code, early.stderr)
+	early := a.Run("job", "run", job("exec-1", "exec", configs["exec"].config, ""))
+	if early.Code == 0 || !strings.Contains(early.Stderr, `has no secret "token"`) {
+		t.Errorf("without its secrets: exit %d, %s", early.Code, early.Stderr)
 	}
-	for _, r := range []ran{put("token", token, "-job", "*-1"), put("key", key), put("other", "for another job", "-job", "other")} {
-		if r.code != 0 || strings.Contains(r.stdout, token) {
-			t.Fatalf("put: exit %d, %s", r.code, r.stdout)
+	for _, r := range []harness.Result{put("token", token, "-job", "*-1"), put("key", key),
+		put("other", "for another job", "-job", "other")} {
+		if r.Code != 0 || strings.Contains(r.Stdout, token) {
+			t.Fatalf("put: exit %d, %s", r.Code, r.Stdout)
 		}
 	}
-	if r := put("large", strings.Repeat("x", 40<<10)); r.code != 2 || !strings.Contains(r.stdout, "32 KiB") {
-		t.Errorf("40 KiB: exit %d, %s", r.code, r.stdout)
+	if r := put("large", strings.Repeat("x", 40<<10)); r.Code != 2 || !strings.Contains(r.Stdout, "32 KiB") {
+		t.Errorf("40 KiB: exit %d, %s", r.Code, r.Stdout)
 	}
-	if r := put("../x", "x"); r.code != 2 {
-		t.Errorf("a name that is none: exit %d, %s", r.code, r.stdout)
+	if r := put("../x", "x"); r.Code != 2 {
+		t.Errorf("a name that is none: exit %d, %s", r.Code, r.Stdout)
 	}
-	denied := a.cli("job", "run", job("not-granted", "exec", configs["exec"].config, ""))
-	if denied.code == 0 || !strings.Contains(denied.stderr, `has no secret "token" for job "not-granted"`) {
-		t.Errorf("not granted: exit %d, %s", denied.code, denied.stderr)
+	denied := a.Run("job", "run", job("not-granted", "exec", configs["exec"].config, ""))
+	if denied.Code == 0 || !strings.Contains(denied.Stderr, `has no secret "token" for job "not-granted"`) {
+		t.Errorf("not granted: exit %d, %s", denied.Code, denied.Stderr)
 	}
 
 	var shown strings.Builder
 	sums := fmt.Sprintf("sums %x %x\n", sha256.Sum256([]byte(token)), sha256.Sum256([]byte(key)))
 	for name, c := range configs {
-		a.ok("job", "run", "-id", name, job(name+"-1", c.driver, c.config, ""))
-		out, errs := a.ok("job", "logs", "-partition", "1", name), a.ok("job", "logs", "-partition", "1", "-stderr", name)
+		a.MustRun("job", "run", "-id", name, job(name+"-1", c.driver, c.config, ""))
+		out, errs := a.MustRun("job", "logs", "-partition", "1", name), a.MustRun("job", "logs", "-partition", "1", "-stderr", name)
 		out, errs = ofPartition.ReplaceAllString(out, ""), ofPartition.ReplaceAllString(errs, "")
 		if out != sums+"the token is ***.\n***\n" || errs != "it failed with ***\n" {
 			t.Errorf("%s printed %q and %q", name, out, errs)
 		}
-		shown.WriteString(out + errs + a.ok("job", "inspect", name) + a.ok("job", "explain", name))
+		shown.WriteString(out + errs + a.MustRun("job", "inspect", name) + a.MustRun("job", "explain", name))
 	}
-	failed := a.cli("job", "run", "-id", "failed", job("failed-1", "exec", configs["exec"].config, "yes"))
-	if failed.code != 3 || !strings.Contains(failed.stdout+failed.stderr, "it failed with ***") {
-		t.Errorf("a failure: exit %d\n%s%s", failed.code, failed.stdout, failed.stderr)
+	failed := a.Run("job", "run", "-id", "failed", job("failed-1", "exec", configs["exec"].config, "yes"))
+	if failed.Code != 3 || !strings.Contains(failed.Stdout+failed.Stderr, "it failed with ***") {
+		t.Errorf("a failure: exit %d\n%s%s", failed.Code, failed.Stdout, failed.Stderr)
 	}
-	shown.WriteString(failed.stdout + failed.stderr + a.ok("job", "status", "failed") + a.ok("job", "status", "-json", "failed") +
-		a.ok("secret", "list") + a.ok("secret", "list", "-json"))
-	if list := a.ok("secret", "list"); !strings.Contains(list, "token") || !strings.Contains(list, "*-1") {
+	shown.WriteString(failed.Stdout + failed.Stderr + a.MustRun("job", "status", "failed") + a.MustRun("job", "status", "-json", "failed") +
+		a.MustRun("secret", "list") + a.MustRun("secret", "list", "-json"))
+	if list := a.MustRun("secret", "list"); !strings.Contains(list, "token") || !strings.Contains(list, "*-1") {
 		t.Errorf("the list is\n%s", list)
 	}
 
-	a.ok("secret", "delete", "key")
-	if gone := a.cli("job", "run", job("exec-1", "exec", configs["exec"].config, "")); gone.code == 0 ||
-		!strings.Contains(gone.stderr, `has no secret "key"`) {
-		t.Errorf("after it was deleted: exit %d, %s", gone.code, gone.stderr)
+	a.MustRun("secret", "delete", "key")
+	if gone := a.Run("job", "run", job("exec-1", "exec", configs["exec"].config, "")); gone.Code == 0 ||
+		!strings.Contains(gone.Stderr, `has no secret "key"`) {
+		t.Errorf("after it was deleted: exit %d, %s", gone.Code, gone.Stderr)
 	}
 	shown.WriteString(said(t, a))
 	left := func() []string {
@@ -139,20 +135,20 @@ job %q {
 		}
 		return all
 	}
-	a.stop()
+	a.Stop()
 	for _, path := range left() {
 		if b, err := os.ReadFile(path); err == nil && string(b) == key {
 			t.Errorf("%s is left", path)
 		}
 	}
-	shown.WriteString(a.stderr.String())
+	shown.WriteString(a.Log())
 	for _, s := range []string{token, "c2VjcmV0IGxpbmUgb25l"} {
 		if strings.Contains(shown.String(), s) {
 			t.Errorf("%q is shown in\n%s", s, shown.String())
 		}
 	}
 	files := 0
-	err = filepath.WalkDir(a.dataDir, func(path string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(a.DataDir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
@@ -169,11 +165,11 @@ job %q {
 }
 
 // said returns everything that an agent reveals about itself: its events until a secret is deleted, and a debug bundle.
-func said(t *testing.T, a *agent) string {
+func said(t *testing.T, a *harness.Agent) string {
 	t.Helper()
 	var all strings.Builder
 	deleted := false
-	for line, err := range a.client().Events(t.Context(), api.EventOptions{After: new(uint64), Namespace: "*"}) {
+	for line, err := range a.API.Events(t.Context(), api.EventOptions{After: new(uint64), Namespace: "*"}) {
 		b, marshalErr := json.Marshal(line)
 		if err := errors.Join(err, marshalErr); err != nil {
 			t.Fatal(err)
@@ -187,7 +183,7 @@ func said(t *testing.T, a *agent) string {
 		t.Error("the deletion of a secret is no event")
 	}
 	bundle := filepath.Join(t.TempDir(), "bundle.tar.gz")
-	a.ok("operator", "debug", "-duration", "1s", "-o", bundle)
+	a.MustRun("operator", "debug", "-duration", "1s", "-o", bundle)
 	f, err := os.Open(bundle)
 	if err != nil {
 		t.Fatal(err)

@@ -10,19 +10,21 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestPrinted: 100 MB of stdout from one partition and 70,000 files from another arrive byte for byte. If a stderr
 // exceeds the limit, the status, a warning and the manifest say how much is missing.
 func TestPrinted(t *testing.T) {
 	const lines, files, stderr = 6_250_000, 70_000, 12 << 20 // a line has 16 bytes
-	a := startAgent(t)
+	a := harness.StartDev(t)
 	out := filepath.Join(t.TempDir(), "result")
 	script := fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = 0 ]; then seq -f %%015.0f %d; head -c %d /dev/zero >&2
         else cd $SHEAF_OUTPUT_OUT; seq 1 %d | split -l 1 -a 4 - f; fi`, lines, stderr, files)
-	r := a.cli("job", "run", "-id", "printed", "-o", out, jobspec(t, shell("printed", 2, script, outBlock)))
-	if r.code != 0 {
-		t.Fatalf("exit %d\n%s", r.code, r.stderr)
+	r := a.Run("job", "run", "-id", "printed", "-o", out, jobspec(t, shell("printed", 2, script, outBlock)))
+	if r.Code != 0 {
+		t.Fatalf("exit %d\n%s", r.Code, r.Stderr)
 	}
 	want := sha256.New()
 	w := bufio.NewWriter(want)
@@ -52,7 +54,7 @@ func TestPrinted(t *testing.T) {
 	}
 
 	const missing = stderr - 8<<20
-	for of, text := range map[string]string{"the run": r.stdout + r.stderr, "status": a.ok("job", "status", "printed")} {
+	for of, text := range map[string]string{"the run": r.Stdout + r.Stderr, "status": a.MustRun("job", "status", "printed")} {
 		if !strings.Contains(text, "4,194,304 bytes are missing in the stderr of partition 0") {
 			t.Errorf("%s does not warn of missing bytes:\n%s", of, text)
 		}

@@ -15,6 +15,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 	"github.com/minio/minio-go/v7"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // tableTexts are fields of a table that are hard to cut: some have newlines, or look like the end of a record.
@@ -85,7 +87,7 @@ func TestHugeTable(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	write(t, secret, s3Secret+"\n")
 	dir := filepath.Join(g.dir, "data")
-	a := startReader(t, fmt.Sprintf(`  file_root %q {
+	a := startCombined(t, execOnly, fmt.Sprintf(`  file_root %q {
   }
   s3 "data" {
     endpoint        = %q
@@ -109,7 +111,7 @@ func TestHugeTable(t *testing.T) {
 		for _, source := range []string{"file://" + dir, "s3://data/"} {
 			requested.Store(0)
 			result := filepath.Join(t.TempDir(), "result")
-			a.ok("job", "run", "-o", result, jobspec(t, fmt.Sprintf(`job "sums" {
+			a.MustRun("job", "run", "-o", result, jobspec(t, fmt.Sprintf(`job "sums" {
   input "in" {
     source = %q
     mount  = "/in"
@@ -162,9 +164,9 @@ func TestHugeTable(t *testing.T) {
 }
 
 // peak returns the most memory that an agent has used.
-func peak(t *testing.T, a *agent) string {
+func peak(t *testing.T, a *harness.Agent) string {
 	t.Helper()
-	for line := range strings.Lines(read(t, "/proc", strconv.Itoa(a.cmd.Process.Pid), "status")) {
+	for line := range strings.Lines(read(t, "/proc", strconv.Itoa(a.Process().PID()), "status")) {
 		if strings.HasPrefix(line, "VmHWM") {
 			return strings.Join(strings.Fields(line), " ")
 		}

@@ -13,7 +13,7 @@ import (
 func TestBackup(t *testing.T) {
 	f := startFleet(t, 2)
 	const n, slow = 12, 5
-	f.server.ok("job", "run", "-q", "-id", "r",
+	f.server.MustRun("job", "run", "-q", "-id", "r",
 		jobspec(t, shell("tail", n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = %d ] && [ $SHEAF_ATTEMPT = 1 ]; then sleep 1000; fi
 echo "said by $SHEAF_PARTITION_INDEX"
 echo "attempt $SHEAF_ATTEMPT" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, slow), `
@@ -23,9 +23,9 @@ echo "attempt $SHEAF_ATTEMPT" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, slow)
   }
 `)))
 	out := filepath.Join(t.TempDir(), "result")
-	f.server.ok("job", "results", "-o", out, "r")
+	f.server.MustRun("job", "results", "-o", out, "r")
 	said := ""
-	for _, p := range f.server.partitions("r") {
+	for _, p := range f.server.Partitions("r") {
 		// On an overloaded machine, other partitions may hang long enough, too.
 		if p.State != sheaf.PartitionSucceeded || p.Index == slow && p.Attempt == 1 || p.Failures != 0 || p.Losses != 0 {
 			t.Errorf("partition %d is %+v", p.Index, p)

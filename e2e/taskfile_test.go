@@ -14,6 +14,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestTaskFiles: modules and image archives can come from every source of inputs, and are verified against their
@@ -42,8 +43,8 @@ func TestTaskFiles(t *testing.T) {
 	header := filepath.Join(t.TempDir(), "header")
 	write(t, header, "Authorization: Bearer t0ken\n")
 	packed := filepath.Join(data, "site.car")
-	root := strings.TrimSpace(runCLI(t, nil, "input", "pack", site, "-o", packed).stdout)
-	a := startClient(t, `"wasm", "containerd"`, fmt.Sprintf(`  file_root %q {
+	root := strings.TrimSpace(harness.Run("input", "pack", site, "-o", packed).Stdout)
+	a := startCombined(t, `drivers = ["wasm", "containerd"]`, fmt.Sprintf(`  file_root %q {
   }
   file_root %q {
   }
@@ -95,8 +96,8 @@ func TestTaskFiles(t *testing.T) {
 		"image ipfs":        archive("ipfs://" + root + "/busybox.tar"),
 	} {
 		out := filepath.Join(t.TempDir(), "result")
-		if r := a.cli("job", "run", "-o", out, spec); r.code != 0 {
-			t.Errorf("%s: exit %d, %s%s", name, r.code, r.stdout, r.stderr)
+		if r := a.Run("job", "run", "-o", out, spec); r.Code != 0 {
+			t.Errorf("%s: exit %d, %s%s", name, r.Code, r.Stdout, r.Stderr)
 		} else if got := read(t, out, "outputs", "out", "word"); got != "a word\n" {
 			t.Errorf("%s: it has copied %q", name, got)
 		}
@@ -112,13 +113,13 @@ func TestTaskFiles(t *testing.T) {
 		"nothing there": {wasm(web + "/nothing.wasm"), "nothing.wasm"},
 		"no module":     {wasm("s3://data/bin/busybox.tar"), "not a WebAssembly module"},
 	} {
-		if r := a.cli("job", "run", c.spec); r.code != 3 || !strings.Contains(r.stdout+r.stderr, c.says) {
-			t.Errorf("%s: exit %d, %s%s", name, r.code, r.stdout, r.stderr)
+		if r := a.Run("job", "run", c.spec); r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, c.says) {
+			t.Errorf("%s: exit %d, %s%s", name, r.Code, r.Stdout, r.Stderr)
 		}
 	}
 	// Only nodes with access to a module's source can run it.
-	if r := a.cli("job", "plan", wasm("https://elsewhere.example/copier.wasm")); r.code != 5 ||
-		!strings.Contains(r.stdout+r.stderr, "cannot fetch the module by https://") {
-		t.Errorf("a module that no node can fetch: exit %d, %s%s", r.code, r.stdout, r.stderr)
+	if r := a.Run("job", "plan", wasm("https://elsewhere.example/copier.wasm")); r.Code != 5 ||
+		!strings.Contains(r.Stdout+r.Stderr, "cannot fetch the module by https://") {
+		t.Errorf("a module that no node can fetch: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
 	}
 }

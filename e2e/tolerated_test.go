@@ -6,12 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // A result without its tolerated partitions looked complete where it was published, and two jobs downstream.
 func TestToleratedFailuresAreReportedDownstream(t *testing.T) {
-	a, to := startAgent(t), t.TempDir()
-	a.ok("job", "run", "-id", "first", jobspec(t, shell("first", 3, "echo x > $SHEAF_OUTPUT_OUT/all; test $SHEAF_PARTITION_INDEX != 1",
+	a, to := harness.StartDev(t), t.TempDir()
+	a.MustRun("job", "run", "-id", "first", jobspec(t, shell("first", 3, "echo x > $SHEAF_OUTPUT_OUT/all; test $SHEAF_PARTITION_INDEX != 1",
 		fmt.Sprintf(`
   retry { attempts = 1 }
   failure { tolerate = 1 }
@@ -28,10 +30,10 @@ func TestToleratedFailuresAreReportedDownstream(t *testing.T) {
 		{"second", "first", "the input from run first is incomplete"},
 		{"third", "second", "the input derives from run first, which is incomplete"},
 	} {
-		r := a.cli("job", "run", "-id", step.name, "-exec", "-input", "job://"+step.reads+"/out:/in", "-output", "out:/out",
+		r := a.Run("job", "run", "-id", step.name, "-exec", "-input", "job://"+step.reads+"/out:/in", "-output", "out:/out",
 			"--", "sh", "-c", "echo x > $SHEAF_OUTPUT_OUT/all")
-		if r.code != 0 || !strings.Contains(r.stderr, step.want) {
-			t.Errorf("%s: got exit code %d and %q, want 0 and %q", step.name, r.code, r.stderr, step.want)
+		if r.Code != 0 || !strings.Contains(r.Stderr, step.want) {
+			t.Errorf("%s: got exit code %d and %q, want 0 and %q", step.name, r.Code, r.Stderr, step.want)
 		}
 	}
 }

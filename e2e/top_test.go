@@ -7,15 +7,17 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestTop uses `agent top` in a real terminal.
 func TestTop(t *testing.T) {
-	a := startAgent(t)
-	a.cli("job", "run", "-id", "broken", "-count", "3", "-q", "--", "sh", "-c",
+	a := harness.StartDev(t)
+	a.Run("job", "run", "-id", "broken", "-count", "3", "-q", "--", "sh", "-c",
 		`[ $SHEAF_PARTITION_INDEX != 1 ] || { echo fine; printf 'no \033[2Jgood\n' >&2; exit 3; }`)
-	a.ok("job", "run", "-id", "working", "-q", "--", "true")
-	if once := a.ok("top"); !strings.Contains(once, "1 failed, 1 succeeded") || !strings.Contains(once, "broken") ||
+	a.MustRun("job", "run", "-id", "working", "-q", "--", "true")
+	if once := a.MustRun("top"); !strings.Contains(once, "1 failed, 1 succeeded") || !strings.Contains(once, "broken") ||
 		strings.Contains(once, "\x1b") {
 		t.Errorf("without a terminal:\n%s", once)
 	}
@@ -24,14 +26,14 @@ func TestTop(t *testing.T) {
 	tmux := func(args ...string) string {
 		t.Helper()
 		cmd := exec.Command("tmux", append([]string{"-u", "-f", os.DevNull, "-S", socket}, args...)...)
-		cmd.Env = append(os.Environ(), "SHEAF_ADDR="+a.address, "XDG_CONFIG_HOME="+a.home)
+		cmd.Env = append(os.Environ(), a.Env()...)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("tmux %v: %v: %s", args, err, out)
 		}
 		return string(out)
 	}
-	tmux("new-session", "-d", "-x", "80", "-y", "24", fmt.Sprintf(`%q top; echo "exit code $?"; cat`, binary))
+	tmux("new-session", "-d", "-x", "80", "-y", "24", fmt.Sprintf(`%q top; echo "exit code $?"; cat`, harness.Binary))
 	defer tmux("kill-server")
 	shows := func(want string, keys ...string) {
 		t.Helper()
@@ -40,13 +42,13 @@ func TestTop(t *testing.T) {
 		}
 		screen := ""
 		defer func() { t.Log(keys, "\n"+strings.ReplaceAll(screen, "\n\n", "\n")) }()
-		await(t, "the screen shows "+want, func() bool {
+		harness.WaitFor(t, "the screen shows "+want, func() bool {
 			screen = tmux("capture-pane", "-p")
 			return strings.Contains(screen, want)
 		})
 	}
 	shows("> working")
-	a.ok("job", "run", "-id", "later", "-q", "--", "true")
+	a.MustRun("job", "run", "-id", "later", "-q", "--", "true")
 	shows("3 runs")
 	shows("> broken", "j") // the cursor stayed with its run
 	shows("1 of 3 runs: failed", "f")
@@ -63,7 +65,7 @@ func TestTop(t *testing.T) {
 	tmux("resize-window", "-x", "10", "-y", "2")
 	shows("Esc back", "j")
 	tmux("resize-window", "-x", "80", "-y", "24")
-	a.stop()
+	a.Stop()
 	shows("not updated since")
 	shows("exit code 0", "q")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -57,25 +58,19 @@ func TestChainOfTriggers(t *testing.T) {
 	for i := range objects {
 		put(fmt.Sprintf("%d.txt", i), fmt.Sprintf("photo %d\n", i))
 	}
-	a := startDaemon(t, portsBlock(t, freePort(t))+`server {
-  enabled = true
-}
-client {
-  enabled = true
-  drivers = ["exec"]`+buckets(t, g.url.String())+`
-}`)
+	a := startCombined(t, execOnly, buckets(t, g.url.String()))
 	// The last jobs come first: they wait for results.
-	a.ok("job", "run", jobspec(t, triggered("report", "job://index/out", "")))
-	a.ok("job", "run", jobspec(t, triggered("index", "job://thumbs/out", each)))
-	if r := a.cli("job", "run", jobspec(t, triggered("thumbs", "job://report/out", each))); r.code != 2 ||
-		!strings.Contains(r.stderr, "start each other without end") {
-		t.Errorf("a circle: exit %d\n%s", r.code, r.stderr)
+	a.MustRun("job", "run", jobspec(t, triggered("report", "job://index/out", "")))
+	a.MustRun("job", "run", jobspec(t, triggered("index", "job://thumbs/out", each)))
+	if r := a.Run("job", "run", jobspec(t, triggered("thumbs", "job://report/out", each))); r.Code != 2 ||
+		!strings.Contains(r.Stderr, "start each other without end") {
+		t.Errorf("a circle: exit %d\n%s", r.Code, r.Stderr)
 	}
-	a.ok("job", "run", jobspec(t, triggered("thumbs", "s3://photos/", each)))
+	a.MustRun("job", "run", jobspec(t, triggered("thumbs", "s3://photos/", each)))
 
 	runs := func() map[string][]sheaf.RunStub {
 		t.Helper()
-		all, _, err := a.client().Runs(t.Context(), api.Read{})
+		all, _, err := a.API.Runs(t.Context(), api.Read{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +83,7 @@ client {
 	ended := func(n int) map[string][]sheaf.RunStub {
 		t.Helper()
 		var of map[string][]sheaf.RunStub
-		await(t, fmt.Sprintf("each job has ended %d runs", n), func() bool {
+		harness.WaitFor(t, fmt.Sprintf("each job has ended %d runs", n), func() bool {
 			of = runs()
 			return !slices.ContainsFunc(names, func(name string) bool {
 				return len(of[name]) < n || slices.ContainsFunc(of[name], func(r sheaf.RunStub) bool {
@@ -111,21 +106,21 @@ client {
 	put("notes.md", "no photo")
 	put("3.txt", "another photo\n") // the same content again
 	looked := time.Now()
-	await(t, "the leader has looked at the bucket again", func() bool {
-		x, err := a.client().Standing(t.Context(), "", "thumbs")
+	harness.WaitFor(t, "the leader has looked at the bucket again", func() bool {
+		x, err := a.API.Standing(t.Context(), "", "thumbs")
 		return err == nil && x.Watch != nil && x.Watch.Looked != nil && x.Watch.Looked.After(looked)
 	})
 	looked = time.Now()
-	a.ok("standing", "start", "thumbs") // a new result with the same files
-	await(t, "the next job has looked at the new result", func() bool {
-		x, err := a.client().Standing(t.Context(), "", "index")
+	a.MustRun("standing", "start", "thumbs") // a new result with the same files
+	harness.WaitFor(t, "the next job has looked at the new result", func() bool {
+		x, err := a.API.Standing(t.Context(), "", "index")
 		return err == nil && x.Watch != nil && x.Watch.Looked != nil && x.Watch.Looked.After(looked)
 	})
 	of := runs()
 	if len(of["thumbs"]) != 3 || len(of["index"]) != 2 || len(of["report"]) != 2 {
 		t.Errorf("unchanged data started runs: %d, %d and %d", len(of["thumbs"]), len(of["index"]), len(of["report"]))
 	}
-	if text := a.ok("job", "graph"); text != "s3://photos/\n└─→ thumbs\n   └─→ index\n      └─→ report\n" {
+	if text := a.MustRun("job", "graph"); text != "s3://photos/\n└─→ thumbs\n   └─→ index\n      └─→ report\n" {
 		t.Errorf("the graph is\n%s", text)
 	}
 }

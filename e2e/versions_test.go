@@ -33,15 +33,9 @@ func TestVersionsOfObjects(t *testing.T) {
 		return false
 	})
 	t.Cleanup(release) // before the proxy closes
-	a := startDaemon(t, portsBlock(t, freePort(t))+`server {
-  enabled = true
-}
-client {
-  enabled = true
-  drivers = ["exec"]`+buckets(t, endpoint)+`
-}`)
+	a := startCombined(t, execOnly, buckets(t, endpoint))
 	copier := `command = "` + goBuild(t, "./testdata/copier") + `"`
-	a.ok("job", "run", "-detach", "-id", "listed", jobspec(t, copyJob("exec", copier, 7, "")))
+	a.MustRun("job", "run", "-detach", "-id", "listed", jobspec(t, copyJob("exec", copier, 7, "")))
 	<-reading
 	for i := range n {
 		name, err := fmt.Sprintf("in/000/object-%05d.txt", i), error(nil)
@@ -57,7 +51,7 @@ client {
 		}
 	}
 	release()
-	a.ok("job", "wait", "listed")
+	a.MustRun("job", "wait", "listed")
 	checkPublished(t, filepath.Join(g.dir, "results"), "listed", want)
 
 	for i, kind := range []string{"replaced", "deleted"} {
@@ -74,7 +68,7 @@ client {
 		}
 		spec := strings.NewReplacer("s3://data/in/", "s3://data/in/000/"+name+"?versionId="+version, "/*/*.txt",
 			"/*.txt").Replace(copyJob("exec", copier, 1, kind))
-		a.ok("job", "run", "-id", kind, jobspec(t, spec))
+		a.MustRun("job", "run", "-id", kind, jobspec(t, spec))
 		checkPublished(t, filepath.Join(g.dir, "results", kind), kind, map[string]string{name: want["000/"+name]})
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // witness gets the kernel's events for every opening and closing of some files, by any process, container or sandbox,
@@ -139,7 +141,7 @@ func TestWitness(t *testing.T) {
 			files[0].Close()
 			files = files[1:]
 		}
-		await(t, "the witness has heard of it", func() bool {
+		harness.WaitFor(t, "the witness has heard of it", func() bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			return len(w.starts["file"]) == opened && len(w.holders["file"]) == held

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/build"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 func TestSmoke(t *testing.T) {
 	dir := t.TempDir()
 	agent := filepath.Join(dir, "agent")
-	if err := build.Program(agent, build.Agent); err != nil {
+	if err := harness.Build(agent, harness.Module); err != nil {
 		t.Fatal(err)
 	}
 	state := filepath.Join(dir, "state")

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
@@ -65,7 +67,7 @@ func (b *bucket) content(key string) string {
 
 // ServeHTTP lists the bucket, or sends an object or its headers.
 func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !waited(r, b.away) {
+	if !delayResponse(r, b.away) {
 		return
 	}
 	key, ok := strings.CutPrefix(r.URL.Path, "/"+bucketName+"/")
@@ -85,17 +87,9 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// waited waits as long as an answer takes. It reports whether the client still wants it.
-func waited(r *http.Request, away time.Duration) bool {
-	if away == 0 {
-		return true
-	}
-	select {
-	case <-time.After(away):
-		return true
-	case <-r.Context().Done():
-		return false
-	}
+// delayResponse sleeps for the service's latency, and reports whether the client still wants the response.
+func delayResponse(r *http.Request, latency time.Duration) bool {
+	return latency == 0 || wait.Sleep(r.Context(), latency) == nil
 }
 
 // bucketTime is the modification time of all objects.

@@ -26,7 +26,7 @@ func (b *bench) command(ctx context.Context, a *process, args ...string) (use, e
 	var before time.Duration
 	if a != nil {
 		cmd.Env = append(cmd.Env, "SHEAF_ADDR="+a.address)
-		before = computed(a.cmd.Process.Pid)
+		before = computed(a.PID())
 	}
 	var said bytes.Buffer
 	cmd.Stderr = &said
@@ -36,7 +36,7 @@ func (b *bench) command(ctx context.Context, a *process, args ...string) (use, e
 	}
 	u := use{took: time.Since(began), cpu: cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
 	if a != nil {
-		u.cpu += computed(a.cmd.Process.Pid) - before
+		u.cpu += computed(a.PID()) - before
 	}
 	if r, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
 		u.memory = r.Maxrss << 10

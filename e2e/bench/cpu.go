@@ -44,7 +44,7 @@ func processorClock(pid int) int32 {
 // addCPU adds a figure of the CPU time per partition that the agent and its children used for n partitions of a kind.
 // Unlike a rate, it is about the same on a busy machine. The agent must have stopped.
 func (b *bench) addCPU(a *process, kind string, n int) {
-	s := a.cmd.ProcessState
+	s := a.State()
 	b.add(Figure{What: "processor time of all of it for a " + kind,
 		Value: float64((s.UserTime() + s.SystemTime()).Microseconds()) / float64(n), Unit: "µs", AtMost: true})
 }

@@ -19,7 +19,7 @@ const (
 // exec measures how fast one agent runs a program that does nothing, each time in a new sandbox with its logs kept, and
 // again with isolation = "run". Before and after, it measures xargs with the same program, two at a time.
 func (b *bench) exec(ctx context.Context) error {
-	a, err := b.dev(ctx, "exec")
+	a, err := b.startDev(ctx, "exec")
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (b *bench) exec(ctx context.Context) error {
 	var took [2]time.Duration
 	for i, isolation := range []string{sheaf.IsolationPartition, sheaf.IsolationRun} {
 		job.Isolation = isolation
-		if took[i], err = a.submit(ctx, job, watchPause, nil); err != nil {
+		if took[i], err = a.runJob(ctx, job, watchPause, nil); err != nil {
 			return err
 		}
 	}
@@ -67,7 +67,7 @@ func (p *process) warm(ctx context.Context, driver, config string, most int) err
 	if err != nil {
 		return err
 	}
-	_, err = p.submit(ctx, job, 0, nil)
+	_, err = p.runJob(ctx, job, 0, nil)
 	return err
 }
 

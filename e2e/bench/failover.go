@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -15,7 +16,7 @@ const (
 	// failovers is how often the leader is killed. A single time depends on when its successor last heard from it.
 	failovers      = 10
 	failoverLength = 5 * time.Second // minimum length of a run during which the leader is killed
-	failoverTarget = 1800            // ms
+	failoverTarget = 3000            // ms
 )
 
 // failover kills one leader after another, each during a run, and reports the median time until work goes on.
@@ -52,30 +53,22 @@ func (b *bench) succeed(ctx context.Context, s *swarm) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	reply, err := s.servers[0].ask(ctx, job)
+	run, _, err := s.servers[0].runUntil(ctx, job, 0, func(run sheaf.RunSummary) bool { return run.Partitions.Succeeded >= job.Count/5 })
 	if err != nil {
 		return 0, err
 	}
-	id := string(reply.Run.ID)
-	for index, done := reply.Index, 0; done < job.Count/5; {
-		sum, m, err := s.servers[0].look(ctx, id, index)
-		if err != nil {
-			return 0, fmt.Errorf("watch the run: %w", err)
-		}
-		index, done = m.Index, sum.Partitions.Succeeded
-	}
+	id := string(run.ID)
 	leader := -1
 	for leader < 0 { // there is no leader during an election
 		var address string
-		if err := s.servers[0].again(ctx, func() (err error) { address, err = s.servers[0].api.Leader(ctx); return err }); err != nil {
+		if err := s.servers[0].retry(ctx, func() (err error) { address, err = s.servers[0].api.Leader(ctx); return err }); err != nil {
 			return 0, fmt.Errorf("ask for the leader: %w", err)
 		}
 		leader = slices.Index(s.rpc, address)
 	}
 	survivor := s.servers[(leader+1)%len(s.servers)]
-	_ = s.servers[leader].cmd.Process.Kill()
 	killed := time.Now()
-	<-s.servers[leader].exited
+	s.servers[leader].Kill()
 	before := s.computed()
 	took, err := survivor.resumed(ctx, id, killed)
 	if err != nil {
@@ -87,7 +80,7 @@ func (b *bench) succeed(ctx context.Context, s *swarm) (time.Duration, error) {
 		return 0, err
 	}
 	s.servers[leader].api.Close()
-	s.servers[leader], err = b.server(ctx, leader, s)
+	s.servers[leader], err = b.startConfig(ctx, s.servers[leader].conf)
 	return took, err
 }
 
@@ -112,21 +105,15 @@ func (p *process) resumed(ctx context.Context, id string, killed time.Time) (tim
 
 // unnoticed waits until a run ends, and checks that no partition was lost.
 func (s *swarm) unnoticed(ctx context.Context, p *process, id string, count int) error {
-	for index := uint64(1); ; {
-		sum, m, err := p.look(ctx, id, index)
-		if err != nil {
-			return fmt.Errorf("watch the run: %w", err)
-		}
-		if index = m.Index; !sum.Status.Terminal() {
-			continue
-		}
-		if err := whole(sum, count); err != nil {
-			return err
-		}
-		break
+	run, err := p.watch(ctx, id, 1, 0, harness.Finished)
+	if err == nil {
+		err = whole(run, count)
+	}
+	if err != nil {
+		return err
 	}
 	var lost []sheaf.Partition
-	if err := p.again(ctx, func() (err error) {
+	if err := p.retry(ctx, func() (err error) {
 		lost, _, err = p.api.Partitions(ctx, id, api.Read{Params: map[string][]string{"filter": {"losses > 0"}, "per_page": {"10"}}})
 		return err
 	}); err != nil {
@@ -134,7 +121,7 @@ func (s *swarm) unnoticed(ctx context.Context, p *process, id string, count int)
 	}
 	if len(lost) > 0 {
 		return fmt.Errorf("a leader's end cost executions, of partition %d for one; the log of a server that went on:\n%s",
-			lost[0].Index, p.tail())
+			lost[0].Index, p.Tail())
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 // fair measures how long a run of ten partitions waits behind a run of a million that occupies every slot and its
 // lookahead: until the last of the ten has started.
 func (b *bench) fair(ctx context.Context) error {
-	server, client, err := b.apart(ctx, "", fairSlots, "")
+	server, client, err := b.startPair(ctx, "", fairSlots, "")
 	if err != nil {
 		return err
 	}
@@ -35,31 +37,25 @@ func (b *bench) fair(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	reply, err := server.api.Submit(ctx, api.SubmitRequest{Job: large})
+	// After three rounds the node has its full lookahead.
+	running, _, err := server.runUntil(ctx, large, 0, func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= 3*fairSlots })
 	if err != nil {
-		return fmt.Errorf("submit: %w", err)
-	}
-	for index, done := reply.Index, 0; done < 3*fairSlots; { // by now the node has its full lookahead
-		s, m, err := server.api.Summary(ctx, string(reply.Run.ID), api.Read{Index: index, Wait: blockFor})
-		if err != nil {
-			return fmt.Errorf("watch the large run: %w", err)
-		}
-		index, done = m.Index, s.Partitions.Succeeded
+		return err
 	}
 	var waits []float64
 	for range b.scaled(fairRuns) {
-		wait, err := server.begun(ctx, api.SubmitRequest{Job: small})
+		delay, err := server.begun(ctx, small)
 		if err != nil {
 			return err
 		}
-		waits = append(waits, milliseconds(wait))
+		waits = append(waits, milliseconds(delay))
 	}
 	slices.Sort(waits)
 	b.add(Figure{What: "ten partitions behind a million, until the last has begun", Value: waits[len(waits)-1], Unit: "ms",
 		Target: fairTarget, AtMost: true,
 		Detail: fmt.Sprintf("the worst of %d, median %.0f ms, of %v each on %d slots",
 			len(waits), quantile(waits, 0.5), fairTask, fairSlots)})
-	if _, err := server.api.Stop(ctx, string(reply.Run.ID)); err != nil {
+	if _, err := server.api.Stop(ctx, string(running.ID)); err != nil {
 		return fmt.Errorf("stop the large run: %w", err)
 	}
 	return nil
@@ -67,24 +63,16 @@ func (b *bench) fair(ctx context.Context) error {
 
 // begun submits a run, waits until it ends, and returns the time from the submission to the start of its last
 // partition.
-func (p *process) begun(ctx context.Context, req api.SubmitRequest) (time.Duration, error) {
+func (p *process) begun(ctx context.Context, job sheaf.Job) (time.Duration, error) {
 	at := time.Now()
-	reply, err := p.api.Submit(ctx, req)
+	s, _, err := p.runUntil(ctx, job, 0, harness.Finished)
+	if err == nil {
+		err = whole(s, job.Count)
+	}
 	if err != nil {
-		return 0, fmt.Errorf("submit: %w", err)
+		return 0, err
 	}
-	id := string(reply.Run.ID)
-	for index, over := reply.Index, false; !over; {
-		s, m, err := p.api.Summary(ctx, id, api.Read{Index: index, Wait: blockFor})
-		if err != nil {
-			return 0, fmt.Errorf("watch run %s: %w", id, err)
-		}
-		if index, over = m.Index, s.Status.Terminal(); over {
-			if err := whole(s, req.Job.Count); err != nil {
-				return 0, err
-			}
-		}
-	}
+	id := string(s.ID)
 	all, _, err := p.api.Partitions(ctx, id, api.Read{})
 	if err != nil {
 		return 0, fmt.Errorf("list partitions of %s: %w", id, err)

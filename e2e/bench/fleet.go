@@ -12,7 +12,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime/pprof"
-	"strings"
 	"syscall"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/bench/fleet"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -55,7 +55,7 @@ func (b *bench) fleet(ctx context.Context) error {
 	var last time.Time
 	var failed error
 	before := s.computed()
-	took, err := s.servers[0].submit(ctx, job, watchPause, func(sheaf.RunSummary) {
+	took, err := s.servers[0].runJob(ctx, job, watchPause, func(sheaf.RunSummary) {
 		if time.Since(last) < fleetLook {
 			return
 		}
@@ -93,7 +93,7 @@ job "fleet" {
     delay    = "100ms"
   }
 }`, count)}
-	if err := s.servers[0].again(ctx, func() (err error) { j, err = s.servers[0].api.Parse(ctx, text); return err }); err != nil {
+	if err := s.servers[0].retry(ctx, func() (err error) { j, err = s.servers[0].api.Parse(ctx, text); return err }); err != nil {
 		return j, fmt.Errorf("read the job: %w", err)
 	}
 	return j, nil
@@ -132,9 +132,7 @@ func fleetMain() error {
 
 // swarm is a cluster of servers and simulated clients.
 type swarm struct {
-	dir     string // of the servers
 	servers []*process
-	ports   [][]int  // of each server: HTTP, RPC, gossip
 	rpc     []string // their addresses
 	gossip  []string
 	clients []*exec.Cmd
@@ -161,7 +159,7 @@ func (b *bench) fleetSize() int { return max(fleetLeast, b.scaled(fleetClients))
 func (s *swarm) memory() (int64, error) {
 	var sum int64
 	for _, p := range s.servers {
-		n, err := proportional(p.cmd.Process.Pid)
+		n, err := proportional(p.PID())
 		if err != nil {
 			return 0, err
 		}
@@ -180,7 +178,7 @@ func (s *swarm) memory() (int64, error) {
 // computed returns the CPU time of all processes so far.
 func (s *swarm) computed() (sum time.Duration) {
 	for _, p := range s.servers {
-		sum += computed(p.cmd.Process.Pid)
+		sum += computed(p.PID())
 	}
 	for _, c := range s.clients {
 		sum += computed(c.Process.Pid)
@@ -190,26 +188,25 @@ func (s *swarm) computed() (sum time.Duration) {
 
 // newSwarm starts three servers and the clients, and waits until every client has a session.
 func (b *bench) newSwarm(ctx context.Context) (_ *swarm, err error) {
-	s := &swarm{ports: make([][]int, fleetServers), servers: make([]*process, fleetServers)}
+	s := &swarm{servers: make([]*process, fleetServers)}
 	defer func() {
 		if err != nil {
 			s.stop()
 		}
 	}()
-	if s.dir, err = os.MkdirTemp(b.root, "servers-"); err != nil {
-		return nil, fmt.Errorf("make a directory: %w", err)
-	}
-	for i := range s.ports {
-		if s.ports[i], err = freePorts(3); err != nil {
+	configs := make([]harness.Config, fleetServers)
+	for i := range configs {
+		if configs[i], err = b.newConfig(fmt.Sprint("server-", i+1),
+			harness.ServerBlock(fmt.Sprint("bootstrap_expect = ", fleetServers))); err != nil {
 			return nil, err
 		}
-		s.rpc, s.gossip = append(s.rpc, fmt.Sprintf("127.0.0.1:%d", s.ports[i][1])),
-			append(s.gossip, fmt.Sprintf("127.0.0.1:%d", s.ports[i][2]))
+		s.rpc, s.gossip = append(s.rpc, configs[i].RPCAddress()), append(s.gossip, configs[i].GossipAddress())
 	}
 	var starting errgroup.Group // no server is ready before it has found the others
-	for i := range s.servers {
+	for i, conf := range configs {
+		conf.Join, conf.LogLevel = s.gossip, "warn"
 		starting.Go(func() (err error) {
-			s.servers[i], err = b.server(ctx, i, s)
+			s.servers[i], err = b.startConfig(ctx, conf)
 			return err
 		})
 	}
@@ -275,22 +272,4 @@ func (b *bench) newSwarm(ctx context.Context) (_ *swarm, err error) {
 		}
 	}
 	return s, nil
-}
-
-// server starts one of a swarm's servers, for the first time or again.
-func (b *bench) server(ctx context.Context, number int, s *swarm) (*process, error) {
-	name, ports := fmt.Sprintf("server-%d", number+1), s.ports[number]
-	dir := filepath.Join(s.dir, name)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make a directory: %w", err)
-	}
-	config := fmt.Sprintf(
-		"name = %q\ndata_dir = %q\nlog_level = \"warn\"\nports {\n  http = %d\n  rpc = %d\n  gossip = %d\n}\nserver {\n  enabled = true\n  bootstrap_expect = %d\n}\n",
-		name, filepath.Join(dir, "state"), ports[0], ports[1], ports[2], fleetServers)
-	config += fmt.Sprintf("join = [\"%s\"]\n", strings.Join(s.gossip, `", "`))
-	file := filepath.Join(dir, "agent.hcl")
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		return nil, fmt.Errorf("write the configuration of %s: %w", name, err)
-	}
-	return b.launch(ctx, name, "start", "-config", file)
 }

@@ -37,7 +37,7 @@ func (b *bench) farBlocks(away time.Duration) (*farInput, func(), error) {
 		return nil, nil, fmt.Errorf("read the packed files: %w", err)
 	}
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !waited(r, away) {
+		if !delayResponse(r, away) {
 			return
 		}
 		c, err := cid.Decode(strings.TrimPrefix(r.URL.Path, "/ipfs/"))

@@ -13,10 +13,10 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,7 +39,7 @@ type growing struct {
 // growth compares the cost of an item at the usual size and at ten times that. It counts CPU time, which is about the
 // same on a busy machine, without what a single item takes.
 func (b *bench) growth(ctx context.Context) error {
-	a, err := b.dev(ctx, "growth")
+	a, err := b.startDev(ctx, "growth")
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (g grower) browsed(ctx context.Context, n int) (use, error) {
 	if err := g.made(ctx, name, folders, each); err != nil {
 		return use{}, err
 	}
-	before := computed(g.agent.cmd.Process.Pid)
+	before := computed(g.agent.PID())
 	read := api.Read{Params: url.Values{"per_page": {"1"}}}
 	for i := range folders {
 		page, m, err := g.agent.api.Folder(ctx, name, "out", read)
@@ -168,7 +168,7 @@ func (g grower) browsed(ctx context.Context, n int) (use, error) {
 			return use{}, fmt.Errorf("read a file of page %d: %w", i, err)
 		}
 	}
-	return use{cpu: computed(g.agent.cmd.Process.Pid) - before}, nil
+	return use{cpu: computed(g.agent.PID()) - before}, nil
 }
 
 // over returns a job with one partition that has all files of a folder.
@@ -238,7 +238,7 @@ func (g grower) logs(ctx context.Context, n int) (use, error) {
 		return use{}, err
 	}
 	job.Name = fmt.Sprint("logs", n)
-	if _, err := g.agent.submit(ctx, job, watchPause, nil); err != nil {
+	if _, err := g.agent.runJob(ctx, job, watchPause, nil); err != nil {
 		return use{}, err
 	}
 	return g.repeated(ctx, g.agent, "job", "logs", job.Name)
@@ -270,17 +270,11 @@ func (b *bench) requests(ctx context.Context) error {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}), 0o600); err != nil {
 		return fmt.Errorf("write the web server's certificate: %w", err)
 	}
-	a, _, err := b.configured(ctx, "client",
-		fmt.Sprintf(
-			"server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n  https \"127.0.0.1\" {\n    private = true\n    ca_file = %q\n  }\n}\n",
-			ca))
+	a, err := b.startCombined(ctx, mockOnly, fmt.Sprintf("https \"127.0.0.1\" {\n private = true\n ca_file = %q\n}", ca))
 	if err != nil {
 		return err
 	}
 	defer a.stop()
-	if err := a.clientReady(ctx); err != nil {
-		return err
-	}
 	file, err := grower{b, a}.over("urls", web.URL+"/list#list")
 	if err != nil {
 		return err
@@ -299,34 +293,9 @@ const oldRuns = 300
 // oldRuns measures what runs that are over cost: the list of all runs, and a restart until the next run has ended, after
 // an orderly end and after a kill.
 func (b *bench) oldRuns(ctx context.Context) error {
-	dir, err := os.MkdirTemp(b.root, "old-runs-")
-	if err != nil {
-		return fmt.Errorf("make a directory: %w", err)
-	}
-	ports, err := freePorts(3)
+	conf, err := b.newConfig("old-runs", harness.ServerBlock(smallRetention)+harness.ClientBlock(mockOnly))
 	if err != nil {
 		return err
-	}
-	config := filepath.Join(dir, "agent.hcl")
-	if err := os.WriteFile(config, fmt.Appendf(nil, `
-data_dir  = %q
-log_level = "error"
-ports {
-  http   = %d
-  rpc    = %d
-  gossip = %d
-}
-server {
-  enabled = true
-  retention {
-    runs = 1000000
-  }
-}
-client {
-  enabled = true
-  drivers = ["mock"]
-}`, filepath.Join(dir, "state"), ports[0], ports[1], ports[2]), 0o600); err != nil {
-		return fmt.Errorf("write the configuration: %w", err)
 	}
 	var a *process
 	defer func() {
@@ -337,7 +306,7 @@ client {
 	var job sheaf.Job
 	// next starts the agent, and returns its CPU time until it has run a job.
 	next := func() (time.Duration, error) {
-		if a, err = b.launch(ctx, "old-runs", "start", "-config", config); err != nil {
+		if a, err = b.startConfig(ctx, conf); err != nil {
 			return 0, err
 		}
 		if job.Name == "" {
@@ -345,8 +314,8 @@ client {
 				return 0, err
 			}
 		}
-		_, err := a.submit(ctx, job, 0, nil)
-		return computed(a.cmd.Process.Pid), err
+		_, err := a.runJob(ctx, job, 0, nil)
+		return computed(a.PID()), err
 	}
 	if _, err := next(); err != nil {
 		return err
@@ -359,7 +328,7 @@ client {
 			return err
 		}
 		have = runs
-		if err := a.settled(ctx); err != nil {
+		if err := a.waitAllRuns(ctx); err != nil {
 			return err
 		}
 		u, err := b.repeated(ctx, a, "job", "list")
@@ -371,8 +340,7 @@ client {
 		if orderly[i], err = next(); err != nil {
 			return err
 		}
-		_ = a.cmd.Process.Signal(syscall.SIGKILL)
-		<-a.exited
+		a.Kill()
 		if killed[i], err = next(); err != nil {
 			return err
 		}

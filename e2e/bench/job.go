@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -30,76 +31,77 @@ job "bench" {
 // blockFor is how long a read waits for changes; the agent's own limit is longer.
 const blockFor = 10 * time.Second
 
-// submit submits a run and reads it until each reports that it is done. It pauses between reads, because a run that
-// commits thousands of times a second always has changes. It returns the time from the request to the response that
-// showed the end.
-func (p *process) submit(ctx context.Context, job sheaf.Job, pause time.Duration, each func(sheaf.RunSummary)) (time.Duration, error) {
-	began := time.Now()
-	reply, err := p.ask(ctx, job)
+// runJob submits a job, waits until all its partitions have succeeded, and returns the time from the request to the response
+// that showed the end. interval is that of watch; observe may be nil.
+func (p *process) runJob(ctx context.Context, job sheaf.Job, interval time.Duration,
+	observe func(sheaf.RunSummary)) (time.Duration, error) {
+	s, elapsed, err := p.runUntil(ctx, job, interval, func(s sheaf.RunSummary) bool {
+		if observe != nil {
+			observe(s)
+		}
+		return false
+	})
 	if err != nil {
 		return 0, err
 	}
-	id, index := string(reply.Run.ID), reply.Index
-	for {
-		s, m, err := p.look(ctx, id, index)
-		if err != nil {
-			return 0, fmt.Errorf("watch run %s: %w; the agent's log:\n%s", id, err, p.tail())
-		}
-		if each != nil {
-			each(s)
-		}
-		if s.Status.Terminal() {
-			took := time.Since(began)
-			return took, whole(s, job.Count)
-		}
-		index = m.Index
-		if pause > 0 {
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-				return 0, context.Cause(ctx)
-			}
-		}
-	}
+	return elapsed, whole(s, job.Count)
 }
 
-// leaderPause is the wait before asking servers without a leader again.
-const leaderPause = 50 * time.Millisecond
-
-// again repeats a request until a leader answers. Several servers on one busy machine may change leaders without a
-// fault; that costs time, which is measured, but must not end the benchmark.
-func (p *process) again(ctx context.Context, ask func() error) error {
-	for {
-		err := ask()
-		if class := sheaf.ClassOf(err); err == nil || class != sheaf.Unavailable && class != sheaf.NotLeader {
-			return err
-		}
-		select {
-		case <-p.exited:
-			return err
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(leaderPause):
-		}
+// runUntil submits a job, watches its run, and returns the time since the request.
+func (p *process) runUntil(ctx context.Context, job sheaf.Job, interval time.Duration,
+	cond func(sheaf.RunSummary) bool) (sheaf.RunSummary, time.Duration, error) {
+	start := time.Now()
+	reply, err := p.submit(ctx, job)
+	if err != nil {
+		return sheaf.RunSummary{}, 0, err
 	}
+	s, err := p.watch(ctx, string(reply.Run.ID), reply.Index, interval, cond)
+	return s, time.Since(start), err
 }
 
-// ask submits a run. Repeated requests create only one run, because it has an ID.
-func (p *process) ask(ctx context.Context, job sheaf.Job) (reply api.SubmitReply, err error) {
+// watch reads a run after each change until it satisfies cond or ends. It waits for interval between reads, because a run that
+// commits thousands of times a second always has changes.
+func (p *process) watch(ctx context.Context, id string, index uint64, interval time.Duration,
+	cond func(sheaf.RunSummary) bool) (s sheaf.RunSummary, err error) {
+	if err := harness.Poll(ctx, interval, func() (bool, error) {
+		err := p.retry(ctx, func() (err error) {
+			var m api.Meta
+			s, m, err = p.api.Summary(ctx, id, api.Read{Index: index, Wait: blockFor})
+			index = max(index, m.Index)
+			return err
+		})
+		return err == nil && (cond(s) || s.Status.Terminal()), err
+	}); err != nil {
+		return s, fmt.Errorf("watch run %s: %w; the agent's log:\n%s", id, err, p.Tail())
+	}
+	return s, nil
+}
+
+// isSplit is the condition of watch for a run that has its partitions.
+func isSplit(s sheaf.RunSummary) bool { return s.Partitions.Total > 0 }
+
+// leaderBackoff is the delay before a request is retried while there is no leader.
+const leaderBackoff = 50 * time.Millisecond
+
+// retry repeats a request until a leader responds. Several servers on one busy machine may change leaders without a fault; that
+// costs time, which is measured, but must not fail the benchmark.
+func (p *process) retry(ctx context.Context, request func() error) error {
+	return harness.Poll(ctx, leaderBackoff, func() (bool, error) {
+		err := request()
+		if class := sheaf.ClassOf(err); err != nil && p.Running() && (class == sheaf.Unavailable || class == sheaf.NotLeader) {
+			return false, nil
+		}
+		return true, err
+	})
+}
+
+// submit submits a run. It has an ID, so retries are idempotent.
+func (p *process) submit(ctx context.Context, job sheaf.Job) (reply api.SubmitReply, err error) {
 	req := api.SubmitRequest{ID: api.NewRunID(job.Name), Job: job}
-	if err := p.again(ctx, func() (err error) { reply, err = p.api.Submit(ctx, req); return err }); err != nil {
+	if err := p.retry(ctx, func() (err error) { reply, err = p.api.Submit(ctx, req); return err }); err != nil {
 		return reply, fmt.Errorf("submit: %w", err)
 	}
 	return reply, nil
-}
-
-// look reads a run once it has changed.
-func (p *process) look(ctx context.Context, id string, index uint64) (s sheaf.RunSummary, m api.Meta, err error) {
-	err = p.again(ctx, func() (err error) {
-		s, m, err = p.api.Summary(ctx, id, api.Read{Index: index, Wait: blockFor})
-		return err
-	})
-	return s, m, err
 }
 
 // whole checks that a run did all of its work. Figures of incomplete runs are meaningless.

@@ -28,7 +28,7 @@ func (b *bench) latency(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a, err := b.dev(ctx, "latency")
+	a, err := b.startDev(ctx, "latency")
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (b *bench) latency(ctx context.Context) error {
 	}
 	var took []float64
 	for i := range latencyWarmup + b.scaled(latencyRuns) {
-		d, err := a.submit(ctx, job, 0, nil)
+		d, err := a.runJob(ctx, job, 0, nil)
 		if err != nil {
 			return err
 		}

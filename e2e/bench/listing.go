@@ -156,7 +156,7 @@ func (b *bench) listing(ctx context.Context) error {
 
 // splitInput measures the split of one input on freshly started agents.
 func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
-	server, client, err := b.apart(ctx, "", millionSlots, in.client)
+	server, client, err := b.startPair(ctx, "", millionSlots, in.client)
 	if err != nil {
 		return err
 	}
@@ -175,17 +175,11 @@ func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	reply, err := server.api.Submit(ctx, api.SubmitRequest{Job: job})
-	if err != nil {
-		return fmt.Errorf("submit: %w", err)
-	}
-	id, want := string(reply.Run.ID), (n+batch-1)/batch
-	s, err := server.until(ctx, id, reply.Index, func(s sheaf.RunSummary) bool { return s.Partitions.Total > 0 })
+	s, took, err := server.runUntil(ctx, job, 0, isSplit)
 	if err != nil {
 		return err
 	}
-	took := time.Since(began)
+	id, want := string(s.ID), (n+batch-1)/batch
 	memory, err := peaks(server, client)
 	if err != nil {
 		return err
@@ -214,25 +208,11 @@ func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
 	return nil
 }
 
-// until reads a run until it satisfies wanted, or ends.
-func (p *process) until(ctx context.Context, id string, index uint64, wanted func(sheaf.RunSummary) bool) (sheaf.RunSummary, error) {
-	for {
-		s, m, err := p.look(ctx, id, index)
-		if err != nil {
-			return s, fmt.Errorf("watch run %s: %w; the agent's log:\n%s", id, err, p.tail())
-		}
-		if wanted(s) || s.Status.Terminal() {
-			return s, nil
-		}
-		index = m.Index
-	}
-}
-
 // peaks returns the peak resident memory of each agent and its children, in bytes. Pages shared by several processes
 // count for each.
 func peaks(agents ...*process) (all []int64, err error) {
 	for _, a := range agents {
-		most, err := rollup(a.cmd.Process.Pid, "status", "VmHWM:")
+		most, err := rollup(a.PID(), "status", "VmHWM:")
 		if err != nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -41,7 +42,7 @@ func (b *bench) million(ctx context.Context) error {
 }
 
 func (b *bench) millionOnce(ctx context.Context) (*follower, error) {
-	server, client, err := b.apart(ctx, "", millionSlots, "")
+	server, client, err := b.startPair(ctx, "", millionSlots, "")
 	if err != nil {
 		return nil, err
 	}
@@ -52,17 +53,15 @@ func (b *bench) millionOnce(ctx context.Context) (*follower, error) {
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-time.After(settle):
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := wait.Sleep(ctx, settle); err != nil {
+		return nil, err
 	}
-	base, err := anonymous(server.cmd.Process.Pid)
+	base, err := anonymous(server.PID())
 	if err != nil {
 		return nil, err
 	}
-	f := &follower{n: n, server: server.cmd.Process.Pid, client: client.cmd.Process.Pid, base: base}
-	if f.took, err = server.submit(ctx, job, watchPause, f.look); err != nil {
+	f := &follower{n: n, server: server.PID(), client: client.PID(), base: base}
+	if f.took, err = server.runJob(ctx, job, watchPause, f.look); err != nil {
 		return nil, err
 	}
 	return f, f.err

@@ -53,15 +53,11 @@ func (b *bench) objects(ctx context.Context) error {
 
 // readAll returns the time of a run whose tasks read the whole bucket.
 func (b *bench) readAll(ctx context.Context, far *bucket) (time.Duration, error) {
-	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"exec\"]\n%s}\n",
-		far.config()))
+	a, err := b.startCombined(ctx, `drivers = ["exec"]`, far.config())
 	if err != nil {
 		return 0, err
 	}
 	defer a.stop()
-	if err := a.clientReady(ctx); err != nil {
-		return 0, err
-	}
 	job, err := a.api.Parse(ctx, api.ParseRequest{HCL: fmt.Sprintf(`
 job "objects" {
   input "in" {
@@ -83,7 +79,7 @@ job "objects" {
 	if err != nil {
 		return 0, fmt.Errorf("read the job: %w", err)
 	}
-	return a.ended(ctx, job, (far.n+readBatch-1)/readBatch)
+	return a.runSplitJob(ctx, job, (far.n+readBatch-1)/readBatch)
 }
 
 // getAll gets every object, and returns the time.

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -41,7 +43,7 @@ type pageLoad struct {
 
 // page measures the web page in Chromium, with many runs and one large run that still changes.
 func (b *bench) page(ctx context.Context) error {
-	server, client, err := b.apart(ctx, smallRetention, millionSlots, "")
+	server, client, err := b.startPair(ctx, smallRetention, millionSlots, "")
 	if err != nil {
 		return err
 	}
@@ -90,7 +92,7 @@ func (p *process) fillForPage(ctx context.Context, runs, partitions int) (string
 	if err := p.askFor(ctx, small, runs); err != nil {
 		return "", err
 	}
-	if err := p.settled(ctx); err != nil {
+	if err := p.waitAllRuns(ctx); err != nil {
 		return "", err
 	}
 	large, err := p.job(ctx, "mock", partitions,
@@ -99,41 +101,26 @@ func (p *process) fillForPage(ctx context.Context, runs, partitions int) (string
 		return "", err
 	}
 	large.Retry.Attempts = 1
-	reply, err := p.ask(ctx, large)
-	for id := string(reply.Run.ID); err == nil; err = pause(ctx, watchPause) {
-		s, _, err := p.look(ctx, id, 0)
-		if err == nil && s.Status.Terminal() && s.Partitions.Succeeded != partitions-3 {
-			err = fmt.Errorf("the large run ended with %+v", s.Partitions)
-		}
-		if err != nil || s.Status.Terminal() {
-			return id, err
-		}
+	s, _, err := p.runUntil(ctx, large, watchPause, harness.Finished)
+	if err == nil && s.Partitions.Succeeded != partitions-3 {
+		err = fmt.Errorf("the large run: got %+v, want 3 failed partitions", s.Partitions)
 	}
-	return "", err
+	return string(s.ID), err
 }
 
 // changing retries a run's failed partitions every second, so that pages always find news. It returns the share of a
 // core that the server takes meanwhile, in percent.
 func (b *bench) changing(ctx context.Context, server *process, id string) (float64, error) {
-	began, before := time.Now(), computed(server.cmd.Process.Pid)
+	began, before := time.Now(), computed(server.PID())
 	for range b.scaled(int(pageWatch / time.Second)) {
 		if _, err := server.api.Retry(ctx, id, api.RetryRequest{Failed: true}); err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
 			return 0, fmt.Errorf("retry: %w", err)
 		}
-		if err := pause(ctx, time.Second); err != nil {
+		if err := wait.Sleep(ctx, time.Second); err != nil {
 			return 0, err
 		}
 	}
-	return 100 * (computed(server.cmd.Process.Pid) - before).Seconds() / time.Since(began).Seconds(), nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return 100 * (computed(server.PID()) - before).Seconds() / time.Since(began).Seconds(), nil
 }
 
 // browse runs e2e/page/measure.mjs against an agent, and calls ready when that says so.

@@ -96,7 +96,7 @@ func (p *peer) within(ctx context.Context) (float64, error) {
 
 // ours returns the agent's rates for programs and for partitions that do nothing.
 func (b *bench) ours(ctx context.Context) (programs, functions float64, err error) {
-	a, err := b.dev(ctx, "peers")
+	a, err := b.startDev(ctx, "peers")
 	if err != nil {
 		return 0, 0, err
 	}
@@ -109,7 +109,7 @@ func (b *bench) ours(ctx context.Context) (programs, functions float64, err erro
 		if err != nil {
 			return 0, err
 		}
-		took, err := a.submit(ctx, job, watchPause, nil)
+		took, err := a.runJob(ctx, job, watchPause, nil)
 		return float64(n) / took.Seconds(), err
 	}
 	if programs, err = rate("exec", `command = "/bin/true"`, b.scaled(execPartitions)); err != nil {

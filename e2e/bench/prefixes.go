@@ -35,15 +35,11 @@ func (b *bench) prefixes(ctx context.Context) error {
 
 // splitFar measures one split on a new node.
 func (b *bench) splitFar(ctx context.Context, objects *bucket) (time.Duration, error) {
-	a, _, err := b.configured(ctx, "client", fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n%s}\n",
-		objects.config()))
+	a, err := b.startCombined(ctx, mockOnly, objects.config())
 	if err != nil {
 		return 0, err
 	}
 	defer a.stop()
-	if err := a.clientReady(ctx); err != nil {
-		return 0, err
-	}
 	job, err := a.api.Parse(ctx, api.ParseRequest{HCL: fmt.Sprintf(`
 job "prefixes" {
   input "in" {

@@ -1,154 +1,138 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/port"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
-
-// stopPatience is how long an agent on a busy machine may take to stop. An agent that is killed writes no profile.
-const stopPatience = 2 * time.Minute
-
-// keptLog is how much of the end of an agent's log to keep for errors, in bytes: about a hundred lines.
-const keptLog = 16 << 10
 
 // process is a running agent.
 type process struct {
-	cmd     *exec.Cmd
-	api     *api.Client
-	took    time.Duration // time from the start until it was ready
+	*harness.Process
+	conf    harness.Config
 	address string
-	dataDir string        // only set by dev
-	exited  chan struct{} // closed once it has ended and its log is complete
-
-	mu  sync.Mutex
-	log []byte
+	api     *api.Client
+	startup time.Duration // from exec until it was ready
 }
 
 // launch starts an agent and waits until it is ready. The caller must stop it.
-func (b *bench) launch(ctx context.Context, name string, args ...string) (*process, error) {
+func (b *bench) launch(ctx context.Context, conf harness.Config, args ...string) (p *process, err error) {
 	if b.keep != "" {
 		if err := os.MkdirAll(b.keep, 0o755); err != nil {
-			return nil, fmt.Errorf("make the folder for profiles: %w", err)
+			return nil, fmt.Errorf("create the directory for profiles: %w", err)
 		}
-		args = append(args, "-cpu-profile", filepath.Join(b.keep, name+".prof"))
+		args = append(args, "-cpu-profile", filepath.Join(b.keep, conf.Name+".prof"))
 	}
-	p := &process{cmd: exec.Command(b.agent, args...), exited: make(chan struct{})}
-	stderr, err := p.cmd.StderrPipe()
+	cmd := exec.Command(b.agent, args...)
+	cmd.Env = append(os.Environ(), "TMPDIR="+b.root)
+	p = &process{conf: conf}
+	start := time.Now()
+	if p.Process, err = harness.StartProcess(cmd, conf.DataDir+".log"); err != nil {
+		return nil, err
+	}
+	if p.address, err = p.WaitReady(ctx); err == nil {
+		p.startup = time.Since(start)
+		p.api, err = api.New(api.Config{Address: p.address})
+	}
 	if err != nil {
-		return nil, fmt.Errorf("start %s: %w", name, err)
-	}
-	began := time.Now()
-	if err := p.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start %s: %w", name, err)
-	}
-	ready := make(chan string, 1)
-	go func() {
-		defer close(p.exited)
-		for lines := bufio.NewScanner(stderr); lines.Scan(); {
-			p.keep(lines.Text())
-			if at, ok := strings.CutPrefix(lines.Text(), "ready at "); ok {
-				ready <- at
-			}
-		}
-		_ = p.cmd.Wait()
-	}()
-	select {
-	case p.address = <-ready:
-		p.took = time.Since(began)
-	case <-p.exited:
-		return nil, fmt.Errorf("start %s: it ended:\n%s", name, p.tail())
-	case <-ctx.Done():
 		p.stop()
-		return nil, fmt.Errorf("start %s: %w; its log:\n%s", name, context.Cause(ctx), p.tail())
-	}
-	if p.api, err = api.New(api.Config{Address: p.address}); err != nil {
-		p.stop()
-		return nil, fmt.Errorf("reach %s: %w", name, err)
+		return nil, fmt.Errorf("start %s: %w", conf.Name, err)
 	}
 	return p, nil
 }
 
-// dev starts an agent that is server and client, with its state on disk.
-func (b *bench) dev(ctx context.Context, name string) (*process, error) {
-	dir, err := os.MkdirTemp(b.root, name+"-")
+// newConfig returns a configuration with a new data directory and free ports.
+func (b *bench) newConfig(name, body string) (conf harness.Config, err error) {
+	conf = harness.Config{Name: name, LogLevel: "error", Body: body}
+	if conf.DataDir, err = os.MkdirTemp(b.root, name+"-"); err != nil {
+		return conf, fmt.Errorf("create a directory: %w", err)
+	}
+	conf.Ports, err = harness.FreePorts()
+	return conf, err
+}
+
+// startConfig starts an agent with a configuration, for the first time or again.
+func (b *bench) startConfig(ctx context.Context, conf harness.Config) (*process, error) {
+	file := conf.DataDir + ".hcl"
+	if err := conf.Write(file); err != nil {
+		return nil, err
+	}
+	return b.launch(ctx, conf, "start", "-config", file)
+}
+
+// startAgent starts a new agent with these blocks.
+func (b *bench) startAgent(ctx context.Context, name, body string, join ...string) (*process, error) {
+	conf, err := b.newConfig(name, body)
 	if err != nil {
-		return nil, fmt.Errorf("make a directory: %w", err)
+		return nil, err
 	}
-	p, err := b.launch(ctx, name, "dev", "-data-dir", dir, "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0", "-log-level", "error")
-	if p != nil {
-		p.dataDir = dir
-	}
-	return p, err
+	conf.Join = join
+	return b.startConfig(ctx, conf)
 }
 
-// configured starts an agent in the given role with a configuration file. It also returns the agent's gossip address.
-func (b *bench) configured(ctx context.Context, role, config string) (*process, string, error) {
-	dir, err := os.MkdirTemp(b.root, role+"-")
+// startDev starts `agent dev` with its state on disk.
+func (b *bench) startDev(ctx context.Context, name string) (*process, error) {
+	conf, err := b.newConfig(name, "")
 	if err != nil {
-		return nil, "", fmt.Errorf("make a directory: %w", err)
+		return nil, err
 	}
-	ports, err := freePorts(3)
+	return b.launch(ctx, conf, "dev", "-data-dir", conf.DataDir, "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0", "-log-level",
+		"error")
+}
+
+// mockOnly is the setting of a client that has only the mock driver.
+const mockOnly = `drivers = ["mock"]`
+
+// startCombined starts an agent that is both server and client, with these settings in its client block.
+func (b *bench) startCombined(ctx context.Context, settings ...string) (*process, error) {
+	p, err := b.startAgent(ctx, "client", harness.ServerBlock()+harness.ClientBlock(settings...))
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	config = fmt.Sprintf("name = %q\ndata_dir = %q\nlog_level = \"error\"\nports {\n  http = %d\n  rpc = %d\n  gossip = %d\n}\n%s",
-		role, filepath.Join(dir, "state"), ports[0], ports[1], ports[2], config)
-	file := filepath.Join(dir, "agent.hcl")
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		return nil, "", fmt.Errorf("write the configuration of the %s: %w", role, err)
+	if err := p.clientReady(ctx); err != nil {
+		p.stop()
+		return nil, err
 	}
-	p, err := b.launch(ctx, role, "start", "-"+role, "-config", file)
-	return p, fmt.Sprintf("127.0.0.1:%d", ports[2]), err
+	return p, nil
 }
 
-// freePorts returns ports that nothing else uses.
-func freePorts(n int) ([]int, error) {
-	ports := make([]int, n)
-	for i := range ports {
-		var err error
-		if ports[i], err = port.Free(); err != nil {
-			return nil, fmt.Errorf("find a free port: %w", err)
-		}
+// startPair starts a server and its client as two processes.
+func (b *bench) startPair(ctx context.Context, serverSettings string, slots int,
+	clientSettings string) (server, client *process, err error) {
+	if server, err = b.startAgent(ctx, "server", harness.ServerBlock(serverSettings)); err != nil {
+		return nil, nil, err
 	}
-	return ports, nil
-}
-
-func (p *process) keep(line string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.log = append(append(p.log, line...), '\n')
-	if len(p.log) > 2*keptLog {
-		p.log = append(p.log[:0], p.log[len(p.log)-keptLog:]...)
+	if client, err = b.startClient(ctx, server, slots, clientSettings); err != nil {
+		server.stop()
+		return nil, nil, err
 	}
+	return server, client, nil
 }
 
-func (p *process) tail() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return string(p.log)
+// startClient starts a client with the mock driver, and waits until the server can place work on it.
+func (b *bench) startClient(ctx context.Context, server *process, slots int, settings string) (*process, error) {
+	client, err := b.startAgent(ctx, "client", harness.ClientBlock(mockOnly, fmt.Sprint("slots = ", slots), settings),
+		server.conf.GossipAddress())
+	if err != nil {
+		return nil, err
+	}
+	if err := server.clientReady(ctx); err != nil {
+		client.stop()
+		return nil, err
+	}
+	return client, nil
 }
 
-// stop stops the agent, and kills it if that takes too long.
+// stop stops the agent. One that has to be killed writes no profile.
 func (p *process) stop() {
 	if p.api != nil {
 		p.api.Close()
 	}
-	_ = p.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-p.exited:
-	case <-time.After(stopPatience):
-		_ = p.cmd.Process.Kill()
-		<-p.exited
-	}
+	_ = p.Stop()
 }

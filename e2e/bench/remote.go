@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -61,7 +62,7 @@ func (b *bench) farWeb(away time.Duration) (*farInput, func(), error) {
 			}
 			return
 		}
-		if waited(r, away) {
+		if delayResponse(r, away) {
 			w.Header().Set("ETag", fmt.Sprintf("%q", r.URL.Path))
 			http.ServeContent(w, r, "", bucketTime, strings.NewReader(r.URL.Path))
 		}
@@ -85,15 +86,11 @@ func farObjects(away time.Duration) (*farInput, func(), error) {
 
 // remoteRun measures one run on a new node.
 func (b *bench) remoteRun(ctx context.Context, in *farInput, second time.Duration) (time.Duration, error) {
-	a, _, err := b.configured(ctx, "client",
-		fmt.Sprintf("server {\n  enabled = true\n}\nclient {\n  drivers = [\"mock\"]\n  slots   = %d\n%s}\n", remoteSlots, in.client))
+	a, err := b.startCombined(ctx, mockOnly, fmt.Sprint("slots = ", remoteSlots), in.client)
 	if err != nil {
 		return 0, err
 	}
 	defer a.stop()
-	if err := a.clientReady(ctx); err != nil {
-		return 0, err
-	}
 	job, err := a.api.Parse(ctx, api.ParseRequest{HCL: fmt.Sprintf(`
 job "remote" {
   input "in" {
@@ -114,19 +111,14 @@ job "remote" {
 	if err != nil {
 		return 0, fmt.Errorf("read the job: %w", err)
 	}
-	return a.ended(ctx, job, remoteFiles)
+	return a.runSplitJob(ctx, job, remoteFiles)
 }
 
-// ended submits a job and returns the time until all of its partitions have succeeded.
-func (p *process) ended(ctx context.Context, job sheaf.Job, partitions int) (time.Duration, error) {
-	began := time.Now()
-	reply, err := p.ask(ctx, job)
+// runSplitJob is runJob for a job with a split, which must have this many partitions.
+func (p *process) runSplitJob(ctx context.Context, job sheaf.Job, partitions int) (time.Duration, error) {
+	s, elapsed, err := p.runUntil(ctx, job, 0, harness.Finished)
 	if err != nil {
 		return 0, err
 	}
-	s, err := p.until(ctx, string(reply.Run.ID), reply.Index, func(sheaf.RunSummary) bool { return false })
-	if err != nil {
-		return 0, err
-	}
-	return time.Since(began), whole(s, partitions)
+	return elapsed, whole(s, partitions)
 }

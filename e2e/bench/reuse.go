@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,7 +46,7 @@ func (b *bench) reuse(ctx context.Context) error {
 }
 
 func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int) error {
-	server, client, err := b.apart(ctx, "", millionSlots, in.client)
+	server, client, err := b.startPair(ctx, "", millionSlots, in.client)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 		}
 		return nil
 	}
-	first, s, _, err := server.over(ctx, job, watchPause)
+	s, first, err := server.runUntil(ctx, job, watchPause, harness.Finished)
 	if err == nil {
 		err = whole(s, sheaf.PartitionCounts{Succeeded: want})
 	}
@@ -80,7 +80,15 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 			return err
 		}
 		alone = append(alone, d.Seconds())
-		d, s, split, err := server.over(ctx, job, 0) // it changes seldom, and may be shorter than a pause
+		var split time.Duration
+		start := time.Now()
+		// No interval: the run seldom changes, and may be shorter than one.
+		s, d, err := server.runUntil(ctx, job, 0, func(s sheaf.RunSummary) bool {
+			if split == 0 && isSplit(s) {
+				split = time.Since(start)
+			}
+			return false
+		})
 		if err == nil {
 			err = whole(s, sheaf.PartitionCounts{Reused: want})
 		}
@@ -101,35 +109,4 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 			amount(float64(n), "files"), amount(float64(want), "partitions"), quantile(sealed, 0.5)),
 	})
 	return nil
-}
-
-// over submits a run, waits until it ends, and returns the total time and the time until it was split. It pauses
-// between two reads.
-func (p *process) over(ctx context.Context, job sheaf.Job,
-	pause time.Duration) (took time.Duration, s sheaf.RunSummary, sealed time.Duration, err error) {
-	began := time.Now()
-	reply, err := p.api.Submit(ctx, api.SubmitRequest{Job: job})
-	if err != nil {
-		return 0, s, 0, fmt.Errorf("submit: %w", err)
-	}
-	id, index := string(reply.Run.ID), reply.Index
-	for {
-		var m api.Meta
-		s, m, err = p.api.Summary(ctx, id, api.Read{Index: index, Wait: blockFor})
-		if err != nil {
-			return 0, s, 0, fmt.Errorf("watch run %s: %w; the agent's log:\n%s", id, err, p.tail())
-		}
-		if sealed == 0 && s.Partitions.Total > 0 {
-			sealed = time.Since(began)
-		}
-		if s.Status.Terminal() {
-			return time.Since(began), s, sealed, nil
-		}
-		index = m.Index
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return 0, s, 0, context.Cause(ctx)
-		}
-	}
 }

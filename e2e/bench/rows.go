@@ -18,7 +18,7 @@ const (
 
 // rows measures how long a table takes from its submission, with the rows in the request, until each row is a partition.
 func (b *bench) rows(ctx context.Context) error {
-	a, err := b.dev(ctx, "rows")
+	a, err := b.startDev(ctx, "rows")
 	if err != nil {
 		return err
 	}

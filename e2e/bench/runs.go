@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -17,13 +19,12 @@ const (
 	smallTarget    = 300    // runs per second, from the first submission to the last end
 	waitingRuns    = 10_000 // submitted before a node exists
 	waitingTarget  = 300
-	smallLook      = 50 * time.Millisecond // interval between checks whether all have ended
-	smallRetention = "server {\n  retention {\n    runs = 1000000\n  }\n}\n"
+	smallRetention = "retention { runs = 1000000 }"
 )
 
 // runs measures many runs of one partition each: as they arrive, and after all of them have waited for a node.
 func (b *bench) runs(ctx context.Context) error {
-	server, gossip, err := b.configured(ctx, "server", smallRetention)
+	server, err := b.startAgent(ctx, "server", harness.ServerBlock(smallRetention))
 	if err != nil {
 		return err
 	}
@@ -36,13 +37,13 @@ func (b *bench) runs(ctx context.Context) error {
 	if err := server.askFor(ctx, job, n); err != nil {
 		return err
 	}
-	client, err := b.joined(ctx, server, gossip, millionSlots, "")
+	client, err := b.startClient(ctx, server, millionSlots, "")
 	if err != nil {
 		return err
 	}
 	defer client.stop()
 	began := time.Now()
-	if err := server.settled(ctx); err != nil {
+	if err := server.waitAllRuns(ctx); err != nil {
 		return err
 	}
 	b.add(Figure{What: fmt.Sprintf("%d waiting runs when a node comes", n), Value: float64(n) / time.Since(began).Seconds(), Unit: "/s",
@@ -54,7 +55,7 @@ func (b *bench) runs(ctx context.Context) error {
 		return err
 	}
 	asked := time.Since(began)
-	if err := server.settled(ctx); err != nil {
+	if err := server.waitAllRuns(ctx); err != nil {
 		return err
 	}
 	b.add(Figure{What: fmt.Sprintf("%d runs of one partition, submitted to ended", more),
@@ -79,25 +80,17 @@ func (p *process) askFor(ctx context.Context, job sheaf.Job, n int) error {
 	return g.Wait()
 }
 
-// settled waits until every run has ended, and returns an error if one did not succeed.
-func (p *process) settled(ctx context.Context) error {
-	look := time.NewTicker(smallLook)
-	defer look.Stop()
-	for {
-		open, _, err := p.api.Runs(ctx,
-			api.Read{Params: map[string][]string{"filter": {`status != "succeeded"`}, "newest": {"true"}, "per_page": {"1"}}})
-		switch {
-		case err != nil:
-			return fmt.Errorf("list the runs: %w", err)
-		case len(open) == 0:
-			return nil
-		case open[0].Status.Terminal():
-			return fmt.Errorf("run %s is %s", open[0].ID, open[0].Status)
+// waitAllRuns waits until every run has ended, and returns an error if one did not succeed.
+func (p *process) waitAllRuns(ctx context.Context) error {
+	params := url.Values{"filter": {`status != "succeeded"`}, "newest": {"true"}, "per_page": {"1"}}
+	return harness.Poll(ctx, watchPause, func() (bool, error) {
+		open, _, err := p.api.Runs(ctx, api.Read{Params: params})
+		if err != nil {
+			return false, fmt.Errorf("list the runs: %w", err)
 		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if len(open) > 0 && open[0].Status.Terminal() {
+			return false, fmt.Errorf("run %s: got status %s, want succeeded", open[0].ID, open[0].Status)
 		}
-	}
+		return len(open) == 0, nil
+	})
 }

@@ -47,7 +47,7 @@ func (b *bench) sizes(ctx context.Context) error {
 
 // mockOf runs n partitions that do nothing on a server and a client as separate processes.
 func (b *bench) mockOf(ctx context.Context, n int) error {
-	server, client, err := b.apart(ctx, "", millionSlots, "")
+	server, client, err := b.startPair(ctx, "", millionSlots, "")
 	if err != nil {
 		return err
 	}
@@ -57,8 +57,8 @@ func (b *bench) mockOf(ctx context.Context, n int) error {
 	if err != nil {
 		return err
 	}
-	f := follower{n: n, server: server.cmd.Process.Pid, client: client.cmd.Process.Pid}
-	took, err := server.submit(ctx, job, pauseFor(n), f.look)
+	f := follower{n: n, server: server.PID(), client: client.PID()}
+	took, err := server.runJob(ctx, job, pauseFor(n), f.look)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (b *bench) mockOf(ctx context.Context, n int) error {
 
 // wasmOf runs n WebAssembly partitions that do nothing on a warmed-up agent.
 func (b *bench) wasmOf(ctx context.Context, n int, config string) error {
-	a, err := b.dev(ctx, "sizes")
+	a, err := b.startDev(ctx, "sizes")
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (b *bench) wasmOf(ctx context.Context, n int, config string) error {
 	if err != nil {
 		return err
 	}
-	took, err := a.submit(ctx, job, pauseFor(n), nil)
+	took, err := a.runJob(ctx, job, pauseFor(n), nil)
 	if err != nil {
 		return err
 	}

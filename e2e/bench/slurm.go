@@ -11,6 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 // slurmAtOnce is how many tasks Slurm may run at once. It starts new ones about once a second, so this limit determines
@@ -55,38 +58,6 @@ PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP
 `, dir, host, controller, node, slurmAtOnce)
 }
 
-// daemon is a program that runs until it is stopped.
-type daemon struct {
-	cmd    *exec.Cmd
-	log    bytes.Buffer // may be read once exited is closed
-	exited chan struct{}
-}
-
-func startDaemon(dir, name string, args ...string) (*daemon, error) {
-	d := &daemon{cmd: exec.Command(name, args...), exited: make(chan struct{})}
-	d.cmd.Dir, d.cmd.Stdout, d.cmd.Stderr = dir, &d.log, &d.log
-	d.cmd.Env = append(os.Environ(), "SLURM_CONF="+filepath.Join(dir, "slurm.conf"))
-	d.cmd.WaitDelay = time.Second // its children may hold its output open
-	if err := d.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start %s: %w", name, err)
-	}
-	go func() {
-		_ = d.cmd.Wait()
-		close(d.exited)
-	}()
-	return d, nil
-}
-
-func (d *daemon) stop() {
-	_ = d.cmd.Process.Signal(os.Interrupt)
-	select {
-	case <-d.exited:
-	case <-time.After(stopPatience):
-		_ = d.cmd.Process.Kill()
-		<-d.exited
-	}
-}
-
 // slurm returns how many tasks of an array Slurm runs per second, on its own cluster on this machine.
 func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 	dir, err := os.MkdirTemp(b.root, "slurm-")
@@ -99,7 +70,7 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 		return 0, fmt.Errorf("ask for the machine's name: %w", err)
 	}
 	host, _, _ = strings.Cut(host, ".")
-	ports, err := freePorts(2)
+	ports, err := harness.FreePorts()
 	if err != nil {
 		return 0, err
 	}
@@ -108,17 +79,18 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 	err = errors.Join(
 		os.Mkdir(filepath.Join(dir, "controller"), 0o700), os.Mkdir(filepath.Join(dir, "node"), 0o700),
 		os.WriteFile(filepath.Join(dir, "munge.key"), key, 0o600),
-		os.WriteFile(filepath.Join(dir, "slurm.conf"), []byte(slurmConfig(dir, host, ports[0], ports[1])), 0o600),
+		os.WriteFile(filepath.Join(dir, "slurm.conf"), []byte(slurmConfig(dir, host, ports.HTTP, ports.RPC)), 0o600),
 	)
 	if err != nil {
 		return 0, fmt.Errorf("set up Slurm: %w", err)
 	}
-	var daemons []*daemon
+	env := append(os.Environ(), "SLURM_CONF="+filepath.Join(dir, "slurm.conf"))
+	var daemons []*harness.Process
 	defer func() {
 		for _, d := range daemons {
-			d.stop()
+			_ = d.Stop()
 			if err != nil {
-				err = fmt.Errorf("%w\n%s:\n%s", err, filepath.Base(d.cmd.Path), lastOf(d.log.String()))
+				err = fmt.Errorf("%w\n%s", err, d.Tail())
 			}
 		}
 	}()
@@ -128,15 +100,17 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 		{"slurmctld", "-D"},
 		{"slurmd", "-D"},
 	} {
-		d, err := startDaemon(dir, command[0], command[1:]...)
+		cmd := exec.Command(command[0], command[1:]...)
+		cmd.Dir, cmd.Env = dir, env
+		d, err := harness.StartProcess(cmd, filepath.Join(dir, command[0]+".out"))
 		if err != nil {
 			return 0, err
 		}
-		daemons = append([]*daemon{d}, daemons...) // the last one started is the first to stop
+		daemons = append([]*harness.Process{d}, daemons...) // the last one started is the first to stop
 	}
 	ask := func(name string, args ...string) (string, error) {
 		cmd := exec.CommandContext(ctx, name, args...)
-		cmd.Env = append(os.Environ(), "SLURM_CONF="+filepath.Join(dir, "slurm.conf"))
+		cmd.Env = env
 		var said bytes.Buffer
 		cmd.Stderr = &said
 		out, err := cmd.Output()
@@ -151,7 +125,7 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 		} else if ctx.Err() != nil {
 			return 0, fmt.Errorf("wait for Slurm's node, which is %q: %w", state, errors.Join(err, context.Cause(ctx)))
 		}
-		if err := rest(ctx, slurmPoll); err != nil {
+		if err := wait.Sleep(ctx, slurmPoll); err != nil {
 			return 0, fmt.Errorf("wait for Slurm: %w", err)
 		}
 	}
@@ -168,19 +142,9 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 		if strings.Count(states, "COMPLETED") == n {
 			return float64(n) / time.Since(began).Seconds(), nil
 		}
-		if err := rest(ctx, slurmPoll); err != nil {
+		if err := wait.Sleep(ctx, slurmPoll); err != nil {
 			return 0, fmt.Errorf("wait for Slurm's tasks, of which %d of %d are over: %w", strings.Count(states, "COMPLETED"), n, err)
 		}
-	}
-}
-
-// rest waits for d, or until ctx ends.
-func rest(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 

@@ -36,7 +36,7 @@ func (b *bench) split(ctx context.Context) error {
 	}
 	defer os.RemoveAll(files)
 	unix.Sync() // pending writes would take CPU time from the measurement
-	a, err := b.dev(ctx, "split")
+	a, err := b.startDev(ctx, "split")
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ job "split" {
 		if err != nil {
 			return err
 		}
-		before, err := directorySize(a.dataDir)
+		before, err := directorySize(a.conf.DataDir)
 		if err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ job "split" {
 		if err != nil {
 			return err
 		}
-		after, err := directorySize(a.dataDir)
+		after, err := directorySize(a.conf.DataDir)
 		if err != nil {
 			return err
 		}
@@ -99,32 +99,19 @@ job "split" {
 	return nil
 }
 
-// splitOnce submits a job, waits until it is split, and deletes the run.
+// splitOnce submits a job, returns the time until it is split, and stops the run.
 func (p *process) splitOnce(ctx context.Context, job sheaf.Job, partitions int) (time.Duration, error) {
-	began := time.Now()
-	reply, err := p.api.Submit(ctx, api.SubmitRequest{Job: job})
+	s, elapsed, err := p.runUntil(ctx, job, 0, isSplit)
 	if err != nil {
-		return 0, fmt.Errorf("submit: %w", err)
+		return 0, err
 	}
-	id := string(reply.Run.ID)
-	for index := reply.Index; ; {
-		s, m, err := p.api.Summary(ctx, id, api.Read{Index: index, Wait: blockFor})
-		if err != nil {
-			return 0, fmt.Errorf("watch run %s: %w", id, err)
-		}
-		if s.Partitions.Total == partitions {
-			break
-		}
-		if s.Status.Terminal() {
-			return 0, fmt.Errorf("run %s is %s with %d partitions: %s", id, s.Status, s.Partitions.Total, s.Error)
-		}
-		index = m.Index
+	if s.Partitions.Total != partitions {
+		return 0, fmt.Errorf("run %s (%s): got %d partitions, want %d: %s", s.ID, s.Status, s.Partitions.Total, partitions, s.Error)
 	}
-	took := time.Since(began)
-	if _, err := p.api.Stop(ctx, id); err != nil {
-		return 0, fmt.Errorf("stop run %s: %w", id, err)
+	if _, err := p.api.Stop(ctx, string(s.ID)); err != nil {
+		return 0, fmt.Errorf("stop run %s: %w", s.ID, err)
 	}
-	return took, nil
+	return elapsed, nil
 }
 
 // manyFiles creates n files of a few bytes, a thousand per directory.

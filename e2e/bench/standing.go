@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -24,7 +25,7 @@ const (
 
 // standing measures what jobs with a schedule cost a server while they wait, and how they start when all are due at once.
 func (b *bench) standing(ctx context.Context) error {
-	server, client, err := b.apart(ctx, smallRetention, millionSlots, "")
+	server, client, err := b.startPair(ctx, smallRetention, millionSlots, "")
 	if err != nil {
 		return err
 	}
@@ -34,13 +35,13 @@ func (b *bench) standing(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := server.begun(ctx, api.SubmitRequest{Job: job}); err != nil {
+	if _, err := server.begun(ctx, job); err != nil {
 		return err
 	}
-	if err := rest(ctx, settle); err != nil {
+	if err := wait.Sleep(ctx, settle); err != nil {
 		return err
 	}
-	before, err := proportional(server.cmd.Process.Pid)
+	before, err := proportional(server.PID())
 	if err != nil {
 		return err
 	}
@@ -48,15 +49,15 @@ func (b *bench) standing(ctx context.Context) error {
 	if err := server.keepJobs(ctx, job, n, due); err != nil {
 		return err
 	}
-	if err := rest(ctx, settle); err != nil {
+	if err := wait.Sleep(ctx, settle); err != nil {
 		return err
 	}
-	used, began := computed(server.cmd.Process.Pid), time.Now()
-	if err := rest(ctx, max(settle, time.Duration(b.scale*float64(waitingFor)))); err != nil {
+	used, began := computed(server.PID()), time.Now()
+	if err := wait.Sleep(ctx, max(settle, time.Duration(b.scale*float64(waitingFor)))); err != nil {
 		return err
 	}
-	share := 100 * float64(computed(server.cmd.Process.Pid)-used) / float64(time.Since(began))
-	after, err := proportional(server.cmd.Process.Pid)
+	share := 100 * float64(computed(server.PID())-used) / float64(time.Since(began))
+	after, err := proportional(server.PID())
 	if err != nil {
 		return err
 	}
@@ -75,17 +76,17 @@ func (b *bench) standing(ctx context.Context) error {
 
 // dueAtOnce waits for the start of n standing jobs, and submits other runs meanwhile.
 func (b *bench) dueAtOnce(ctx context.Context, server *process, other sheaf.Job, n int, due time.Time) error {
-	if err := rest(ctx, time.Until(due)); err != nil {
+	if err := wait.Sleep(ctx, time.Until(due)); err != nil {
 		return err
 	}
 	var waits []float64
 	var last time.Time
 	for looked, all := time.Now(), false; !all; {
-		wait, err := server.begun(ctx, api.SubmitRequest{Job: other})
+		delay, err := server.begun(ctx, other)
 		if err != nil {
 			return err
 		}
-		waits = append(waits, milliseconds(wait))
+		waits = append(waits, milliseconds(delay))
 		if time.Since(looked) < standingLook {
 			continue
 		}

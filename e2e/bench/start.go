@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 // starts is how often an agent is started; the median counts.
@@ -29,16 +30,13 @@ func (b *bench) start(ctx context.Context) error {
 			return err
 		}
 		bare = append(bare, milliseconds(time.Since(began)))
-		a, err := b.dev(ctx, "start")
+		a, err := b.startDev(ctx, "start")
 		if err != nil {
 			return err
 		}
-		ready = append(ready, milliseconds(a.took))
-		select {
-		case <-time.After(settle):
-		case <-ctx.Done():
-		}
-		pss, err := proportional(a.cmd.Process.Pid)
+		ready = append(ready, milliseconds(a.startup))
+		_ = wait.Sleep(ctx, settle) // the next start reports a cancellation
+		pss, err := proportional(a.PID())
 		a.stop()
 		if err != nil {
 			return err
@@ -59,7 +57,7 @@ func (b *bench) start(ctx context.Context) error {
 
 // waiting measures an agent's CPU time while a million partitions wait that no node can run.
 func (b *bench) waiting(ctx context.Context) error {
-	a, err := b.dev(ctx, "waiting")
+	a, err := b.startDev(ctx, "waiting")
 	if err != nil {
 		return err
 	}
@@ -83,16 +81,14 @@ job "waits" {
 		return fmt.Errorf("submit: %w", err)
 	}
 	for _, d := range []time.Duration{settle, max(settle, time.Duration(b.scale*float64(waitingFor)))} {
-		before, began := computed(a.cmd.Process.Pid), time.Now()
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		before, began := computed(a.PID()), time.Now()
+		if err := wait.Sleep(ctx, d); err != nil {
+			return err
 		}
 		if d == settle && b.scale == 1 {
 			continue // gives the agent time to become idle
 		}
-		share := 100 * float64(computed(a.cmd.Process.Pid)-before) / float64(time.Since(began))
+		share := 100 * float64(computed(a.PID())-before) / float64(time.Since(began))
 		b.add(Figure{Key: "P11.waiting", What: "a million partitions wait, share of a core", Value: share, Unit: "%",
 			Target: waitingCoreTarget, AtMost: true})
 		break

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 const (
@@ -21,7 +22,7 @@ const (
 // submit measures the cost of submitting ten million partitions that no node can run yet: the time until the submission
 // is acknowledged, the server's memory, and how fast it reports the run's status.
 func (b *bench) submit(ctx context.Context) error {
-	server, _, err := b.configured(ctx, "server", "")
+	server, err := b.startAgent(ctx, "server", harness.ServerBlock())
 	if err != nil {
 		return err
 	}
@@ -31,7 +32,7 @@ func (b *bench) submit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	base, err := anonymous(server.cmd.Process.Pid)
+	base, err := anonymous(server.PID())
 	if err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func (b *bench) submit(ctx context.Context) error {
 	}
 	b.add(Figure{Key: "P7", What: fmt.Sprintf("submit count = %d until acknowledged", n), Value: milliseconds(time.Since(began)),
 		Unit: "ms", Target: submitTarget, AtMost: true})
-	after, err := anonymous(server.cmd.Process.Pid)
+	after, err := anonymous(server.PID())
 	if err != nil {
 		return err
 	}

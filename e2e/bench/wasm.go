@@ -103,7 +103,7 @@ func (b *bench) wasm(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a, err := b.dev(ctx, "wasm")
+	a, err := b.startDev(ctx, "wasm")
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (b *bench) wasm(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		took, err := a.submit(ctx, job, watchPause, nil)
+		took, err := a.runJob(ctx, job, watchPause, nil)
 		if err != nil {
 			return err
 		}

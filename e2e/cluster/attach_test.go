@@ -2,16 +2,14 @@ package cluster
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
 
-	"github.com/sheaf-run/agent/client/checkpoint"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -19,25 +17,26 @@ import (
 // servers do not run their partitions again, neither there nor elsewhere (G12).
 func TestReattach(t *testing.T) {
 	parallel(t)
-	program, err := os.ReadFile(waiter)
+	program, err := os.ReadFile(gatedTask)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// The lease is long, because this test is not about leases and the agent may start slowly on a busy machine.
-	c := begin(t, shape{servers: 3, clients: 2, drivers: `"containerd", "mock"`, server: "heartbeat {\n lease = \"1m\"\n }"})
+	c := startCluster(t, harness.ClusterConfig{Servers: 3, Clients: 2, ClientSettings: `drivers = ["containerd", "mock"]`,
+		ServerSettings: "heartbeat {\n lease = \"1m\"\n }"})
 	archive := containerdtest.DockerArchive(t, containerdtest.Image{
 		Ref: "sheaf.test/waiter:1", Files: map[string][]byte{"bin/waiter": program}, Entrypoint: []string{"/bin/waiter"},
 	})
-	each := trial.Either(slots, 2*slots)
-	total := each * len(c.clients)
-	in := filepath.Join(c.shared, "gate")
+	each := harness.Scale(slots, 2*slots)
+	total := each * len(c.Clients)
+	in := filepath.Join(c.Shared, "gate")
 	if err := os.Mkdir(in, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for i := range total {
-		write(t, filepath.Join(in, strconv.Itoa(i)), "")
+		harness.WriteFile(t, filepath.Join(in, strconv.Itoa(i)), "")
 	}
-	c.take("reattach", c.job(fmt.Sprintf(`job "reattach" {
+	c.Submit("reattach", fmt.Sprintf(`job "reattach" {
   count   = %d
   backups = false
   input "in" {
@@ -62,66 +61,43 @@ func TestReattach(t *testing.T) {
   output "out" {
     path = "/out"
   }
-}`, total, in, archive, c.net.Name, slots*taskCPU/each)))
+}`, total, in, archive, c.Config.Network.Name, slots*taskCPU/each))
 	var before map[string]container
-	await(t, "all containers run", func() bool {
+	harness.WaitFor(t, "all containers run", func() bool {
 		before = c.containers(t)
 		return len(before) == total
 	})
-	victim, held := c.clients[0], 0
+	victim, held := c.Clients[0], 0
 	// A restarted agent does not know containers that started after its last checkpoint.
-	await(t, "the checkpoint has them", func() bool { return victim.checkpointed() == each })
+	harness.WaitFor(t, "the checkpoint has them", func() bool { return len(victim.Checkpoint()) == each })
 	for _, x := range before {
-		if x.node == victim.name {
+		if x.node == victim.Name {
 			held++
 		}
 	}
 	if held != each {
-		t.Fatalf("%d containers run on %s, want %d", held, victim.name, each)
+		t.Fatalf("%d containers run on %s, want %d", held, victim.Name, each)
 	}
 	victim.Kill()
-	victim.start()
-	victim.await()
-	c.awaitNodes()
+	victim.Start()
+	c.WaitNodes()
 	for partition, was := range before {
 		if is := c.containers(t)[partition]; is != was {
 			t.Errorf("the container of partition %s was %+v and is %+v", partition, was, is)
 		}
 	}
-	write(t, filepath.Join(in, "gate"), "")
-	s := c.ended("reattach")
+	harness.WriteFile(t, filepath.Join(in, "gate"), "")
+	s := c.WaitRun("reattach", "it ends", harness.Finished)
 	if s.Status != sheaf.RunSucceeded || s.Partitions != (sheaf.PartitionCounts{Total: total, Succeeded: total}) {
 		t.Errorf("the run ended as %+v", s)
 	}
-	for _, p := range c.partitions("reattach") {
+	for _, p := range c.Partitions("reattach") {
 		if p.Attempt != 1 || p.Losses != 0 || p.Failures != 0 {
 			t.Errorf("partition %d did not go on: %+v", p.Index, p)
 		}
 	}
 	c.compareStates()
 	t.Logf("%d of %d containers went on while their agent was killed and started", held, total)
-}
-
-// checkpointed returns how many executions the agent's client has saved for its successor.
-func (a *agent) checkpointed() int {
-	a.t.Helper()
-	path := filepath.Join(a.dir, "client", "client.db")
-	once, again := read(a.t, path), read(a.t, path)
-	if once != again {
-		return 0 // a file that is being written is inconsistent
-	}
-	// The agent locks the original.
-	copied := filepath.Join(a.c.dir, a.name+".db")
-	write(a.t, copied, again)
-	damaged, f, err := checkpoint.Open(copied)
-	if err := errors.Join(damaged, err); err != nil {
-		a.t.Fatalf("read the checkpoint of %s: %v", a.name, err)
-	}
-	list, _, err := f.Load()
-	if err := errors.Join(err, f.Close()); err != nil {
-		a.t.Fatalf("read the checkpoint of %s: %v", a.name, err)
-	}
-	return len(list)
 }
 
 // container is a process that runs a partition.
@@ -142,7 +118,7 @@ func (c *cluster) containers(t *testing.T) map[string]container {
 	}
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
-		if err != nil || !bytes.Contains(text, []byte("CLUSTER="+c.net.Name+"\x00")) {
+		if err != nil || !bytes.Contains(text, []byte("CLUSTER="+c.Config.Network.Name+"\x00")) {
 			continue
 		}
 		command, _ := os.ReadFile(filepath.Join(filepath.Dir(path), "cmdline"))

@@ -4,79 +4,65 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/machine"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestLedger: a job on all clients produces the right result, both undisturbed and under faults.
 func TestLedger(t *testing.T) {
 	parallel(t)
-	c := begin(t, shape{servers: 3, clients: 5})
-	for _, campaign := range []struct {
-		name string
-		run  func(*cluster, *testing.T)
-	}{
-		{"undisturbed, gossip lossy", undisturbed},
+	c := startCluster(t, harness.ClusterConfig{Servers: 3, Clients: 5})
+	c.runScenarios([]scenario{{"undisturbed, gossip lossy", undisturbed},
 		{"leader killed", leaderKilled},
 		{"client killed", clientKilled},
 		{"client frozen", clientFrozen},
 		{"server cut off one way", serverCut},
-	} {
-		if !t.Run(campaign.name, func(t *testing.T) {
-			c.use(t)
-			campaign.run(c, t)
-			c.whole()
-			c.compareStates()
-		}) {
-			t.FailNow()
-		}
-	}
+	})
 }
 
 // records returns the number of records in a ledger.
-func records() int { return trial.Either(400, 2000) }
+func records() int { return harness.Scale(400, 2000) }
 
 // undisturbed: every client commits some of 2,000 partitions, and the result is complete. Even while 30 % of all gossip
 // is lost, no live agent is taken for dead (G3, G20).
 func undisturbed(c *cluster, t *testing.T) {
-	for _, a := range c.all() {
-		a.Lose(30, gossipPort)
+	for _, a := range c.All() {
+		a.Machine.DropPercent(30, a.Ports.Gossip)
 	}
 	began := time.Now()
 	l := newLedger(c, t, "undisturbed", 2000, 10*time.Millisecond)
 	l.release()
 	const leastLooks = 10
-	for looks, lossy := 0, trial.Either(20*time.Second, 5*time.Minute); looks < leastLooks || time.Since(began) < lossy; looks++ {
-		pause(time.Second)
-		for _, a := range c.all() {
-			members, err := ask(a, a.api.Members)
+	for looks, lossy := 0, harness.Scale(20*time.Second, 5*time.Minute); looks < leastLooks || time.Since(began) < lossy; looks++ {
+		time.Sleep(time.Second)
+		for _, a := range c.All() {
+			members, err := harness.Probe(a.API.Members)
 			if err != nil {
 				continue // only answers matter here
 			}
-			if len(members) != len(c.all()) {
-				t.Fatalf("after %s of lossy gossip %s knows of %d agents alive: %+v", time.Since(began), a.name, len(members), members)
+			if len(members) != len(c.All()) {
+				t.Fatalf("after %s of lossy gossip %s knows of %d agents alive: %+v", time.Since(began), a.Name, len(members), members)
 			}
 		}
-		for name, n := range c.nodes() {
+		for name, n := range c.Nodes() {
 			if n.Status != sheaf.NodeReady {
 				t.Fatalf("after %s of lossy gossip node %s is %s", time.Since(began), name, n.Status)
 			}
 		}
 	}
-	for _, a := range c.all() {
-		if a.Dropped() == 0 {
-			t.Errorf("no gossip to %s was lost", a.name)
+	for _, a := range c.All() {
+		if a.Machine.Dropped() == 0 {
+			t.Errorf("no gossip to %s was lost", a.Name)
 		}
-		a.Heal()
+		a.Machine.Heal()
 	}
 	partitions := l.check()
 	l.fetch(partitions)
 	l.chain()
 	by := l.committers(partitions)
-	for _, a := range c.clients {
-		if by[a.name] == 0 {
-			t.Errorf("%s committed nothing: %v", a.name, by)
+	for _, a := range c.Clients {
+		if by[a.Name] == 0 {
+			t.Errorf("%s committed nothing: %v", a.Name, by)
 		}
 	}
 	for _, p := range partitions {
@@ -93,13 +79,13 @@ func undisturbed(c *cluster, t *testing.T) {
 func leaderKilled(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "leader-killed", records(), 800*time.Millisecond)
 	l.midway()
-	leader := c.leader()
+	leader := c.Leader()
 	leader.Kill()
 	l.release()
-	if next := c.leader(); next == leader {
-		t.Fatalf("%s was killed and leads", leader.name)
+	if next := c.Leader(); next == leader {
+		t.Fatalf("%s was killed and leads", leader.Name)
 	}
-	leader.start()
+	leader.Spawn()
 	for _, p := range l.check() {
 		if p.Losses != 0 || p.Failures != 0 {
 			t.Errorf("the change of leader cost partition %d: %+v", p.Index, p)
@@ -113,7 +99,7 @@ func clientKilled(c *cluster, t *testing.T) {
 	l.midway()
 	victim := l.busiest()
 	t.Logf("what the killed client held ran elsewhere after %s", c.lose(l, victim, false))
-	victim.start() // with its committed outputs
+	victim.Spawn() // with its committed outputs
 	l.check()
 }
 
@@ -122,26 +108,26 @@ func clientKilled(c *cluster, t *testing.T) {
 func clientFrozen(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "client-frozen", records(), 800*time.Millisecond)
 	victim := l.busiest()
-	victim.Freeze()
+	victim.Machine.Freeze()
 	l.release()
-	held := holding(l.heard(), victim.name)
+	held := holding(l.heard(), victim.Name)
 	if len(held) == 0 {
-		t.Fatalf("%s had just ended all that it ran: the fault did not hit", victim.name)
+		t.Fatalf("%s had just ended all that it ran: the fault did not hit", victim.Name)
 	}
-	await(t, "what the frozen client held has begun elsewhere", func() bool {
+	harness.WaitFor(t, "what the frozen client held has begun elsewhere", func() bool {
 		for _, s := range l.heard() {
-			if _, was := held[s.partition]; was && s.node != victim.name {
+			if _, was := held[s.partition]; was && s.node != victim.Name {
 				return true
 			}
 		}
 		return false
 	})
-	victim.Thaw()
+	victim.Machine.Thaw()
 	l.check()
 	begun, ended := 0, 0
-	await(t, "the frozen tasks have ended too", func() bool {
+	harness.WaitFor(t, "the frozen tasks have ended too", func() bool {
 		begun, ended = count(l.heard())
-		return len(holding(l.heard(), victim.name)) == 0 || victim.ready()
+		return len(holding(l.heard(), victim.Name)) == 0 || victim.Healthy()
 	})
 	t.Logf("%d partitions were begun %d times and ended %d times", len(l.nonces), begun, ended)
 	if begun <= len(l.nonces) {
@@ -155,33 +141,33 @@ func serverCut(c *cluster, t *testing.T) {
 	type cut struct {
 		name   string
 		leader bool
-		way    machine.Hook
+		way    harness.Hook
 	}
-	for _, cut := range trial.Either(
-		[]cut{{"leader-unheard", true, machine.Outbound}},
-		[]cut{{"leader-unheard", true, machine.Outbound}, {"leader-deaf", true, machine.Inbound},
-			{"follower-unheard", false, machine.Outbound}, {"follower-deaf", false, machine.Inbound}},
+	for _, cut := range harness.Scale(
+		[]cut{{"leader-unheard", true, harness.Outbound}},
+		[]cut{{"leader-unheard", true, harness.Outbound}, {"leader-deaf", true, harness.Inbound},
+			{"follower-unheard", false, harness.Outbound}, {"follower-deaf", false, harness.Inbound}},
 	) {
 		l := newLedger(c, t, cut.name, records(), 800*time.Millisecond)
 		l.midway()
-		victim := c.leader()
+		victim := c.Leader()
 		if !cut.leader {
-			victim = c.besides(victim)[0]
+			victim = c.OtherServers(victim)[0]
 		}
-		victim.Cut(cut.way)
+		victim.Machine.Cut(cut.way)
 		l.release()
-		rest := c.besides(victim)
-		await(t, "another server leads", func() bool { return c.leads(rest...) != nil })
-		l.until(l.run+" goes on without it", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= len(l.nonces)*3/4 })
-		if victim.Dropped() == 0 {
-			t.Errorf("nothing of %s was dropped", victim.name)
+		rest := c.OtherServers(victim)
+		harness.WaitFor(t, "another server leads", func() bool { return harness.LeaderAmong(rest...) != nil })
+		l.waitFor(l.run+" goes on without it", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= len(l.nonces)*3/4 })
+		if victim.Machine.Dropped() == 0 {
+			t.Errorf("nothing of %s was dropped", victim.Name)
 		}
-		victim.Heal()
+		victim.Machine.Heal()
 		for _, p := range l.check() {
 			if p.Failures != 0 {
 				t.Errorf("%s cost partition %d a try: %+v", cut.name, p.Index, p)
 			}
 		}
-		c.whole()
+		c.Recover()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -15,47 +16,41 @@ import (
 // (G15).
 func clocksJump(c *cluster, t *testing.T) {
 	const hour, days = time.Hour, 9 * 24 * time.Hour
-	token := anyone(c, "a token", func(ctx context.Context, a *agent) (api.NewToken, error) {
-		return a.api.CreateToken(ctx, api.TokenRequest{Name: "short", Type: sheaf.TokenManagement, TTL: sheaf.Duration(hour)})
+	token := harness.Query(c.Cluster, "a token", func(ctx context.Context, a *harness.Agent) (api.NewToken, error) {
+		return a.API.CreateToken(ctx, api.TokenRequest{Name: "short", Type: sheaf.TokenManagement, TTL: sheaf.Duration(hour)})
 	})
 	l := newLedger(c, t, "clocks", 100, 100*time.Millisecond)
 	l.midway()
-	leader := c.leader()
+	leader := c.Leader()
 	// The certificates of the test are valid since an hour ago.
-	jumps := map[*agent]time.Duration{leader: days, c.besides(leader)[0]: -hour * 9 / 10, c.besides(leader)[1]: days, c.clients[0]: days,
-		c.clients[1]: -hour * 9 / 10}
+	jumps := map[*harness.Agent]time.Duration{leader: days, c.OtherServers(leader)[0]: -hour * 9 / 10, c.OtherServers(leader)[1]: days,
+		c.Clients[0]: days,
+		c.Clients[1]: -hour * 9 / 10}
 	for a, by := range jumps {
 		a.SetClock(by)
 	}
-	accepted(t, "after-the-jump", c.servers...)
-	leader.stop()
-	rest := c.besides(leader)
-	await(t, "a server leads and notices that its clock has jumped", func() bool {
-		next := c.leads(rest...)
-		return next != nil && strings.Contains(read(t, next.log), "this machine's clock jumped")
+	c.waitAccepted("after-the-jump", c.Servers...)
+	leader.Stop()
+	rest := c.OtherServers(leader)
+	harness.WaitFor(t, "a server leads and notices that its clock has jumped", func() bool {
+		next := harness.LeaderAmong(rest...)
+		return next != nil && strings.Contains(next.Log(), "this machine's clock jumped")
 	})
-	leader.start()
-	leader.await()
+	leader.Start()
 	l.release()
 	for _, p := range l.check() {
 		if p.Failures != 0 || p.Losses != 0 {
 			t.Errorf("jumping clocks cost partition %d a try: %+v", p.Index, p)
 		}
 	}
-	for _, a := range append(rest, c.clients...) {
-		conf := c.trust.client(a)
-		conf.Token = token.Secret
-		client, err := api.New(conf)
-		if err != nil {
-			t.Fatal(err)
+	for _, a := range append(rest, c.Clients...) {
+		client := a.NewClient(api.Config{Token: token.Secret})
+		if _, err := harness.Probe(client.ACLSelf); err != nil {
+			t.Errorf("%s refuses a token that is valid for an hour: %v", a.Name, err)
 		}
-		if _, err := ask(a, client.ACLSelf); err != nil {
-			t.Errorf("%s refuses a token that is valid for an hour: %v", a.name, err)
-		}
-		client.Close()
 		a.SetClock(0)
 	}
-	accepted(t, "clocks-are-right", c.servers...)
+	c.waitAccepted("clocks-are-right", c.Servers...)
 	c.acknowledged(map[string]bool{"after-the-jump": true, "clocks-are-right": true})
 	l.check()
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -33,19 +34,19 @@ type ledger struct {
 // release, so that the run is still in progress when the test's faults happen, however slow the machine.
 func newLedger(c *cluster, t *testing.T, name string, records int, hold time.Duration) *ledger {
 	t.Helper()
-	l := &ledger{c: c, t: t, run: name, witness: filepath.Join(c.dir, name+".witness"), gate: filepath.Join(c.dir, name+".gate"),
+	l := &ledger{c: c, t: t, run: name, witness: filepath.Join(c.Dir, name+".witness"), gate: filepath.Join(c.Dir, name+".gate"),
 		free: records / 2}
-	in := filepath.Join(c.shared, name)
+	in := filepath.Join(c.Shared, name)
 	if err := os.Mkdir(in, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for i := range records {
 		nonce := rand.Text()
 		l.nonces = append(l.nonces, nonce)
-		write(t, filepath.Join(in, fmt.Sprintf("%06d", i)), fmt.Sprintf("%06d %s\n", i, nonce))
+		harness.WriteFile(t, filepath.Join(in, fmt.Sprintf("%06d", i)), fmt.Sprintf("%06d %s\n", i, nonce))
 	}
-	spec := filepath.Join(c.dir, name+".hcl")
-	write(t, spec, fmt.Sprintf(`
+	spec := filepath.Join(c.Dir, name+".hcl")
+	harness.WriteFile(t, spec, fmt.Sprintf(`
 job "ledger" {
   backups = false
   input "records" {
@@ -79,7 +80,7 @@ job "ledger" {
     path  = "/book"
     merge = "concat"
   }
-}`, in, hasher, l.witness, hold, l.gate, l.free, taskCPU))
+}`, in, ledgerTask, l.witness, hold, l.gate, l.free, taskCPU))
 	c.submit(spec, name)
 	return l
 }
@@ -87,48 +88,38 @@ job "ledger" {
 // release lets the later partitions end.
 func (l *ledger) release() {
 	l.t.Helper()
-	write(l.t, l.gate, "")
+	harness.WriteFile(l.t, l.gate, "")
 }
 
 // submit submits a run to one agent after another until one accepts it. The run has an ID, so repeated requests create
 // only one run.
 func (c *cluster) submit(spec, run string) {
-	c.t.Helper()
-	anyone(c, "to take run "+run, func(_ context.Context, a *agent) (string, error) {
-		return a.try("job", "run", "-detach", "-id", run, spec)
+	c.T.Helper()
+	harness.Query(c.Cluster, "to take run "+run, func(_ context.Context, a *harness.Agent) (string, error) {
+		return a.Run("job", "run", "-detach", "-id", run, spec).Output()
 	})
 }
 
 // results downloads the result of a run with the command line, from one agent after another. Files already downloaded
 // are not fetched again.
 func (c *cluster) results(run, out string) {
-	c.t.Helper()
-	anyone(c, "the result of "+run, func(_ context.Context, a *agent) (string, error) {
-		return a.try("job", "results", "-o", out, run)
+	c.T.Helper()
+	harness.Query(c.Cluster, "the result of "+run, func(_ context.Context, a *harness.Agent) (string, error) {
+		return a.Run("job", "results", "-o", out, run).Output()
 	})
 }
 
-// until waits until the run satisfies good. It does not give up while partitions are being committed.
-func (l *ledger) until(what string, good func(sheaf.RunSummary) bool) (s sheaf.RunSummary) {
+// waitFor waits until the run satisfies cond.
+func (l *ledger) waitFor(desc string, cond func(sheaf.RunSummary) bool) sheaf.RunSummary {
 	l.t.Helper()
-	if !moving(func() (string, bool) {
-		s = l.c.summary(l.run)
-		reached := good(s)
-		if !reached && s.Status.Terminal() {
-			l.t.Fatalf("waiting until %s, the run ended: %+v", what, s)
-		}
-		return fmt.Sprint(s.Status, s.Partitions.Succeeded), reached
-	}) {
-		l.t.Fatalf("waited in vain until %s: for %s nothing was committed of %+v", what, patience, s)
-	}
-	return s
+	return l.c.WaitRun(l.run, desc, cond)
 }
 
 // midway waits until a share of the run is committed. Work is still in progress, because some partitions wait for
 // release.
 func (l *ledger) midway() {
 	l.t.Helper()
-	l.until(l.run+" is under way", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded*10 >= len(l.nonces) })
+	l.waitFor(l.run+" is under way", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded*10 >= len(l.nonces) })
 }
 
 // testimony is a line of the witness file.
@@ -194,13 +185,13 @@ func holding(all []testimony, node string) map[int]uint32 {
 
 // busiest waits until most clients run partitions of the run. It returns the client that runs the most, among those
 // that run an unreleased one, because that client will still be busy when a fault hits it.
-func (l *ledger) busiest() (most *agent) {
+func (l *ledger) busiest() (most *harness.Agent) {
 	l.t.Helper()
-	l.until("most clients run partitions of "+l.run, func(sheaf.RunSummary) bool {
+	l.waitFor("most clients run partitions of "+l.run, func(sheaf.RunSummary) bool {
 		all, n, busy := l.heard(), 0, 0
 		most = nil
-		for _, a := range l.c.clients {
-			held := holding(all, a.name)
+		for _, a := range l.c.Clients {
+			held := holding(all, a.Name)
 			if len(held) > 0 {
 				busy++
 			}
@@ -212,7 +203,7 @@ func (l *ledger) busiest() (most *agent) {
 				most, n = a, len(held)
 			}
 		}
-		return most != nil && busy > len(l.c.clients)/2
+		return most != nil && busy > len(l.c.Clients)/2
 	})
 	return most
 }
@@ -221,12 +212,12 @@ func (l *ledger) busiest() (most *agent) {
 // and digest, the book in order, and for each partition the output of the committed attempt.
 func (l *ledger) check() []sheaf.Partition {
 	l.t.Helper()
-	s := l.until(l.run+" is over", func(s sheaf.RunSummary) bool { return s.Status.Terminal() })
+	s := l.waitFor(l.run+" is over", harness.Finished)
 	n := len(l.nonces)
 	if s.Status != sheaf.RunSucceeded || s.Partitions.Total != n || s.Partitions.Succeeded != n {
 		l.t.Fatalf("the run of %d records ended as %+v", n, s)
 	}
-	partitions := l.c.partitions(l.run)
+	partitions := l.c.Partitions(l.run)
 	if len(partitions) != n {
 		l.t.Fatalf("a run of %d records has %d partitions", n, len(partitions))
 	}
@@ -236,7 +227,7 @@ func (l *ledger) check() []sheaf.Partition {
 		}
 	}
 	entries, book := map[string]bool{}, false
-	for _, f := range anyone(l.c, "the result of "+l.run, l.files) {
+	for _, f := range harness.Query(l.c.Cluster, "the result of "+l.run, l.files) {
 		switch f.Output {
 		case "entries":
 			i, err := strconv.Atoi(f.Path)
@@ -284,10 +275,10 @@ func digest(text string) string {
 }
 
 // files reads the manifest of the merged result.
-func (l *ledger) files(_ context.Context, a *agent) (files []sheaf.File, err error) {
-	ctx, stop := context.WithTimeout(context.Background(), 10*askFor)
+func (l *ledger) files(_ context.Context, a *harness.Agent) (files []sheaf.File, err error) {
+	ctx, stop := context.WithTimeout(context.Background(), 10*probeTimeout)
 	defer stop()
-	err = a.api.Result(ctx, l.run, func(f sheaf.File) error {
+	err = a.API.Result(ctx, l.run, func(f sheaf.File) error {
 		files = append(files, f)
 		return nil
 	})
@@ -297,7 +288,7 @@ func (l *ledger) files(_ context.Context, a *agent) (files []sheaf.File, err err
 // fetch downloads the whole result with the command line, which verifies it, and checks the bytes.
 func (l *ledger) fetch(partitions []sheaf.Partition) {
 	l.t.Helper()
-	out := filepath.Join(l.c.dir, l.run+".result")
+	out := filepath.Join(l.c.Dir, l.run+".result")
 	l.c.results(l.run, out)
 	entries, err := os.ReadDir(filepath.Join(out, "outputs", "entries"))
 	if err != nil || len(entries) != len(l.nonces) {
@@ -306,11 +297,11 @@ func (l *ledger) fetch(partitions []sheaf.Partition) {
 	book := ""
 	for i, p := range partitions {
 		book += l.line(i, p.Attempt)
-		if got := read(l.t, filepath.Join(out, "outputs", "entries", fmt.Sprintf("%06d", i))); got != l.entry(i) {
+		if got := harness.ReadFile(l.t, filepath.Join(out, "outputs", "entries", fmt.Sprintf("%06d", i))); got != l.entry(i) {
 			l.t.Errorf("entry %d is %q", i, got)
 		}
 	}
-	if got := read(l.t, filepath.Join(out, "outputs", "book", "book")); got != book {
+	if got := harness.ReadFile(l.t, filepath.Join(out, "outputs", "book", "book")); got != book {
 		l.t.Errorf("the book is %q", got)
 	}
 }
@@ -318,8 +309,8 @@ func (l *ledger) fetch(partitions []sheaf.Partition) {
 // chain runs another job that reads the entries of the result from all nodes that hold some.
 func (l *ledger) chain() {
 	l.t.Helper()
-	spec := filepath.Join(l.c.dir, l.run+".chain.hcl")
-	write(l.t, spec, `
+	spec := filepath.Join(l.c.Dir, l.run+".chain.hcl")
+	harness.WriteFile(l.t, spec, `
 job "chain" {
   input "entries" {
     source = "job://ledger/entries"
@@ -337,9 +328,9 @@ job "chain" {
     }
   }
 }`)
-	run, out := l.run+"-chain", filepath.Join(l.c.dir, l.run+".chain")
+	run, out := l.run+"-chain", filepath.Join(l.c.Dir, l.run+".chain")
 	l.c.submit(spec, run)
-	if s := l.c.ended(run); s.Status != sheaf.RunSucceeded {
+	if s := l.c.WaitRun(run, "it ends", harness.Finished); s.Status != sheaf.RunSucceeded {
 		l.t.Fatalf("the run that reads the result of %s ended as %+v", l.run, s)
 	}
 	l.c.results(run, out)
@@ -347,7 +338,7 @@ job "chain" {
 	for i := range l.nonces {
 		want.WriteString(l.entry(i))
 	}
-	if got := read(l.t, filepath.Join(out, "stdout")); got != want.String() {
+	if got := harness.ReadFile(l.t, filepath.Join(out, "stdout")); got != want.String() {
 		l.t.Errorf("the entries, as another job reads them, are %d bytes, want %d", len(got), want.Len())
 	}
 }
@@ -356,7 +347,7 @@ job "chain" {
 func (l *ledger) committers(partitions []sheaf.Partition) map[string]int {
 	l.t.Helper()
 	names := map[sheaf.NodeID]string{}
-	for name, n := range l.c.nodes() {
+	for name, n := range l.c.Nodes() {
 		names[n.ID] = name
 	}
 	by := map[string]int{}

@@ -5,28 +5,28 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestLostNodes: other clients start the work of a killed client, even if the leader dies with it (G4).
 func TestLostNodes(t *testing.T) {
 	parallel(t)
-	c := begin(t, shape{servers: 3, clients: 3})
+	c := startCluster(t, harness.ClusterConfig{Servers: 3, Clients: 3})
 	for _, f := range []struct {
 		what      string
 		leaderToo bool
 		rounds    int
 		promised  time.Duration
 	}{
-		{"a killed client's partitions run elsewhere", false, trial.Either(1, 20), 15 * time.Second},
-		{"the same with the leader killed", true, trial.Either(1, 20), 30 * time.Second},
+		{"a killed client's partitions run elsewhere", false, harness.Scale(1, 20), 15 * time.Second},
+		{"the same with the leader killed", true, harness.Scale(1, 20), 30 * time.Second},
 	} {
 		var took []time.Duration
 		for i := range f.rounds {
 			l := newLedger(c, t, fmt.Sprintf("lost-%v-%d", f.leaderToo, i), 120, time.Second)
 			took = append(took, c.lose(l, l.busiest(), f.leaderToo))
-			c.whole()
+			c.Recover()
 			l.check()
 			c.compareStates()
 		}
@@ -36,25 +36,25 @@ func TestLostNodes(t *testing.T) {
 
 // lose kills a client while it runs partitions of the run, and optionally the leader as well. It returns the time until
 // other clients have started all of the client's work.
-func (c *cluster) lose(l *ledger, victim *agent, leaderToo bool) time.Duration {
+func (c *cluster) lose(l *ledger, victim *harness.Agent, leaderToo bool) time.Duration {
 	l.t.Helper()
 	var held map[int]uint32
-	leader := c.leader()
+	leader := c.Leader()
 	killed := time.Now()
 	if leaderToo {
 		leader.Crash()
 	}
 	victim.Crash()
 	l.release()
-	held = holding(l.heard(), victim.name)
+	held = holding(l.heard(), victim.Name)
 	if len(held) == 0 {
-		l.t.Fatalf("%s had just ended all that it ran: the fault did not hit", victim.name)
+		l.t.Fatalf("%s had just ended all that it ran: the fault did not hit", victim.Name)
 	}
 	var last time.Time
-	await(l.t, "others have begun what the killed client held", func() bool {
+	harness.WaitFor(l.t, "others have begun what the killed client held", func() bool {
 		begun := map[int]time.Time{}
 		for _, t := range l.heard() {
-			if attempt, was := held[t.partition]; was && !t.ended && t.node != victim.name && t.attempt > attempt &&
+			if attempt, was := held[t.partition]; was && !t.ended && t.node != victim.Name && t.attempt > attempt &&
 				begun[t.partition].IsZero() {
 				begun[t.partition] = t.at
 			}
@@ -69,7 +69,7 @@ func (c *cluster) lose(l *ledger, victim *agent, leaderToo bool) time.Duration {
 			if !begun[p].IsZero() {
 				continue
 			}
-			if got := c.partition(l.run, p); got.State != sheaf.PartitionSucceeded || got.Attempt != held[p] {
+			if got := c.Partition(l.run, p); got.State != sheaf.PartitionSucceeded || got.Attempt != held[p] {
 				return false
 			}
 		}

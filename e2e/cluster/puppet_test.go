@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -38,11 +40,11 @@ type execution struct {
 
 // newPuppet creates a puppet with a certificate.
 func newPuppet(c *cluster, name string) *puppet {
-	c.t.Helper()
-	cert, key := c.trust.issue(c, "client", name, c.net.Host.String())
-	keys, err := pki.LoadKeys(pki.Files{CA: c.trust.ca(), Cert: cert, Key: key})
+	c.T.Helper()
+	cert, key := c.Config.Keys.Issue("client", name, c.Config.Network.Host.String())
+	keys, err := pki.LoadKeys(pki.Files{CA: c.Config.Keys.CACert, Cert: cert, Key: key})
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	return &puppet{c: c, name: name, dialer: wire.Dialer{Keys: keys}, reported: map[execution][]sheaf.Outcome{},
 		verdicts: map[execution][]wire.Verdict{}}
@@ -56,22 +58,19 @@ func (p *puppet) start() {
 		cancel()
 		<-ended
 	}
-	p.c.t.Cleanup(p.stop)
+	p.c.T.Cleanup(p.stop)
 	go func() {
 		defer close(ended)
 		for i := 0; ctx.Err() == nil; i++ {
-			_ = p.session(ctx, p.c.servers[i%len(p.c.servers)]) // most servers are not the leader
-			select {
-			case <-ctx.Done():
-			case <-time.After(pollEvery):
-			}
+			_ = p.session(ctx, p.c.Servers[i%len(p.c.Servers)]) // most servers are not the leader
+			_ = wait.Sleep(ctx, harness.PollInterval)
 		}
 	}()
 }
 
 // session runs one stream to a server, until it ends.
-func (p *puppet) session(ctx context.Context, server *agent) error {
-	conn, err := p.dialer.Server(server.Address.String() + ":7611")
+func (p *puppet) session(ctx context.Context, server *harness.Agent) error {
+	conn, err := p.dialer.Server(server.RPCAddress())
 	if err != nil {
 		return err
 	}
@@ -80,7 +79,8 @@ func (p *puppet) session(ctx context.Context, server *agent) error {
 	defer stop()
 	servers := wire.NewServersClient(conn)
 	node, err := json.Marshal(sheaf.Node{
-		ID: sheaf.NodeID(p.name), Name: p.name, Class: p.name, Region: "global", Datacenter: "dc1", Address: p.c.net.Host.String() + ":1",
+		ID: sheaf.NodeID(p.name), Name: p.name, Class: p.name, Region: "global", Datacenter: "dc1",
+		Address:   p.c.Config.Network.Host.String() + ":1",
 		Resources: sheaf.Resources{CPU: slots * taskCPU, Memory: 64 << 30, Disk: 64 << 30, Pids: 100000},
 		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}},
 	})
@@ -275,7 +275,7 @@ func replayed(c *cluster, t *testing.T) {
 	}
 	p.start()
 	defer p.stop()
-	job := c.job(fmt.Sprintf(`job "replayed" {
+	c.Submit("replayed", fmt.Sprintf(`job "replayed" {
   count   = %d
   backups = false
   constraint {
@@ -293,17 +293,16 @@ func replayed(c *cluster, t *testing.T) {
     other_node = false
   }
 }`, total, p.name, taskCPU))
-	c.take("replayed", job)
-	await(t, "a quarter of the run is reported", func() bool { return p.held() >= total/4 })
-	leader := c.leader()
+	harness.WaitFor(t, "a quarter of the run is reported", func() bool { return p.held() >= total/4 })
+	leader := c.Leader()
 	leader.Crash()
-	await(t, "all is reported to the next leader", func() bool { return p.begun() > 1 })
-	s := c.ended("replayed")
-	leader.start()
+	harness.WaitFor(t, "all is reported to the next leader", func() bool { return p.begun() > 1 })
+	s := c.WaitRun("replayed", "it ends", harness.Finished)
+	leader.Spawn()
 	if s.Status != sheaf.RunSucceeded || s.Partitions != (sheaf.PartitionCounts{Total: total, Succeeded: total}) {
 		t.Errorf("of %d partitions that were reported thrice the run says %+v", total, s)
 	}
-	for i, got := range c.partitions("replayed") {
+	for i, got := range c.Partitions("replayed") {
 		failures := 0
 		if i%everyTenth == 0 {
 			failures = 1
@@ -314,7 +313,7 @@ func replayed(c *cluster, t *testing.T) {
 			t.Errorf("partition %d, of which each report was sent thrice, is %+v", i, got)
 		}
 		x := execution{"replayed", 1, uint32(i), got.Attempt}
-		await(t, fmt.Sprintf("partition %d is answered", i), func() bool {
+		harness.WaitFor(t, fmt.Sprintf("partition %d is answered", i), func() bool {
 			last, counts := p.verdict(x)
 			return counts[wire.Verdict_VERDICT_COMMITTED]+counts[wire.Verdict_VERDICT_ALREADY] > 0 && last != wire.Verdict_VERDICT_RESEND
 		})
@@ -324,7 +323,7 @@ func replayed(c *cluster, t *testing.T) {
 		}
 	}
 	replays := 0
-	await(t, "enough replays are answered", func() bool {
+	harness.WaitFor(t, "enough replays are answered", func() bool {
 		replays = p.replays()
 		return replays >= total
 	})
@@ -337,9 +336,9 @@ func oldAttempt(c *cluster, t *testing.T) {
 	p := newPuppet(c, "latecomer")
 	p.react = func(execution) []sheaf.Outcome { return nil }
 	p.start()
-	node := func() sheaf.Node { return c.nodes()[p.name] }
-	await(t, "the puppet is ready", func() bool { return node().Status == sheaf.NodeReady })
-	job := c.job(fmt.Sprintf(`job "old-attempt" {
+	node := func() sheaf.Node { return c.Nodes()[p.name] }
+	harness.WaitFor(t, "the puppet is ready", func() bool { return node().Status == sheaf.NodeReady })
+	c.Submit("old-attempt", fmt.Sprintf(`job "old-attempt" {
   count   = %d
   backups = false
   task "slow" {
@@ -351,30 +350,29 @@ func oldAttempt(c *cluster, t *testing.T) {
       cpu = %d
     }
   }
-}`, (len(c.clients)+1)*slots, taskCPU))
-	c.take("old-attempt", job)
-	await(t, "the puppet holds work", func() bool { return p.held() > 0 })
+}`, (len(c.Clients)+1)*slots, taskCPU))
+	harness.WaitFor(t, "the puppet holds work", func() bool { return p.held() > 0 })
 	p.stop()
-	await(t, "the puppet counts as lost", func() bool { return node().Status != sheaf.NodeReady })
+	harness.WaitFor(t, "the puppet counts as lost", func() bool { return node().Status != sheaf.NodeReady })
 	p.react = func(execution) []sheaf.Outcome { return []sheaf.Outcome{sheaf.OutcomeSucceeded} }
 	old := p.change(sheaf.OutcomeSucceeded)
 	for _, x := range old {
-		await(t, fmt.Sprintf("partition %d is tried anew", x.partition), func() bool {
-			return c.partition(x.run, int(x.partition)).Attempt > x.attempt
+		harness.WaitFor(t, fmt.Sprintf("partition %d is tried anew", x.partition), func() bool {
+			return c.Partition(x.run, int(x.partition)).Attempt > x.attempt
 		})
 	}
 	p.start()
 	defer p.stop()
 	for _, x := range old {
-		await(t, fmt.Sprintf("partition %d is answered", x.partition), func() bool { last, _ := p.verdict(x); return last != 0 })
+		harness.WaitFor(t, fmt.Sprintf("partition %d is answered", x.partition), func() bool { last, _ := p.verdict(x); return last != 0 })
 		if last, counts := p.verdict(x); last != wire.Verdict_VERDICT_SUPERSEDED || len(counts) != 1 {
 			t.Errorf("the old attempt %+v was answered %v", x, counts)
 		}
 	}
-	if s := c.ended("old-attempt"); s.Status != sheaf.RunSucceeded {
+	if s := c.WaitRun("old-attempt", "it ends", harness.Finished); s.Status != sheaf.RunSucceeded {
 		t.Errorf("the run ended as %+v", s)
 	}
-	all := c.partitions("old-attempt")
+	all := c.Partitions("old-attempt")
 	for _, x := range old {
 		if got := all[x.partition]; got.Attempt <= x.attempt || got.Failures != 0 || got.Losses != 1 {
 			t.Errorf("partition %d, which an old attempt was reported of, is %+v", x.partition, got)

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // rollingRestart: all agents are restarted one after another under load, as for an upgrade. No work is lost, and no log
@@ -12,21 +14,20 @@ func rollingRestart(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "rolling-restart", 200, 100*time.Millisecond)
 	acked, count, stop := c.storm("rolling", 8, 40)
 	l.midway()
-	for _, a := range c.all() {
+	for _, a := range c.All() {
 		before := count()
-		a.stop()
-		a.start()
-		a.await()
-		await(t, "the cluster accepts runs after the restart of "+a.name, func() bool { return count() > before })
+		a.Stop()
+		a.Start()
+		harness.WaitFor(t, "the cluster accepts runs after the restart of "+a.Name, func() bool { return count() > before })
 	}
 	l.release()
 	stop()
 	l.check()
 	c.acknowledged(acked)
-	for _, a := range c.all() {
-		for line := range strings.Lines(read(t, a.log)) {
+	for _, a := range c.All() {
+		for line := range strings.Lines(harness.ReadFile(t, a.LogFile)) {
 			if strings.Contains(line, "level=ERROR") {
-				t.Errorf("%s: %s", a.name, line)
+				t.Errorf("%s: %s", a.Name, line)
 			}
 		}
 	}

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // offered is how many submissions are made per second; 200 are guaranteed.
-func offered() int { return trial.Either(80, 300) }
+func offered() int { return harness.Scale(80, 300) }
 
 // leastKills and leastRuns are the minimum for a meaningful campaign.
 const leastKills, leastRuns = 3, 500
@@ -18,19 +18,19 @@ const leastKills, leastRuns = 3, 500
 // submitted. Every acknowledged run exists exactly once, and succeeds (G1).
 func TestSubmissions(t *testing.T) {
 	parallel(t)
-	c := begin(t, shape{servers: 3, clients: trial.Either(3, 8), server: "retention {\n runs = 1000000\n }", client: "slots = 64"})
-	length := trial.Either(20*time.Second, 5*time.Minute)
+	c := startCluster(t, harness.ClusterConfig{Servers: 3, Clients: harness.Scale(3, 8), ServerSettings: "retention {\n runs = 1000000\n }",
+		ClientSettings: "slots = 64"})
+	length := harness.Scale(20*time.Second, 5*time.Minute)
 	began := time.Now()
 	acked, count, stop := c.storm("storm", 64, offered())
 	kills := 0
 	// On a busy machine, the campaign continues until it has enough kills and runs.
-	for time.Since(began) < length || (kills < leastKills || count() < leastRuns) && time.Since(began) < patience {
-		pause(3*time.Second + time.Duration(rand.Int64N(int64(5*time.Second))))
-		victim := c.servers[rand.IntN(len(c.servers))]
+	for time.Since(began) < length || (kills < leastKills || count() < leastRuns) && time.Since(began) < harness.Timeout {
+		time.Sleep(3*time.Second + time.Duration(rand.Int64N(int64(5*time.Second))))
+		victim := c.Servers[rand.IntN(len(c.Servers))]
 		victim.Crash()
 		kills++
-		victim.start()
-		victim.await()
+		victim.Start()
 	}
 	stop()
 	rate := float64(len(acked)) / time.Since(began).Seconds()
@@ -38,10 +38,10 @@ func TestSubmissions(t *testing.T) {
 	if kills < leastKills || len(acked) < leastRuns {
 		t.Errorf("%d kills and %d acknowledged runs are too few to say anything", kills, len(acked))
 	}
-	if *trial.Long && rate < 200 {
+	if harness.Long && rate < 200 {
 		t.Errorf("%.0f runs a second were acknowledged, and 200 is promised", rate)
 	}
-	c.whole()
+	c.Recover()
 	c.acknowledged(acked)
 	c.compareStates()
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // kind returns the action for a block, which depends on its content.
@@ -231,7 +233,8 @@ func (r *reader) contribute(i int) {
 		stead := ""
 		for _, c := range inCheckout {
 			if known := regexp.MustCompile("^" + c.command + "$"); stead == "" && known.MatchString(line) {
-				stead = known.ReplaceAllString(line, strings.NewReplacer("$AGENT", binary, "$RESULT", r.s.path("demo")).Replace(c.stead))
+				stead = known.ReplaceAllString(line,
+					strings.NewReplacer("$AGENT", harness.Binary, "$RESULT", r.s.path("demo")).Replace(c.stead))
 			}
 		}
 		if stead == "" {

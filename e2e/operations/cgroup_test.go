@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // prefix begins the names of the cgroups of these tests. The PID of the test follows, so that concurrent tests do not
@@ -129,7 +129,7 @@ func sweep() error {
 // removeGroup removes a group and its subgroups. Ended processes leave it once their parent has waited for them.
 func removeGroup(dir string) error {
 	var err error
-	if trial.Within(trial.Patience, func() bool { err = removeDirs(dir); return err == nil }) {
+	if harness.Eventually(harness.Timeout, func() bool { err = removeDirs(dir); return err == nil }) {
 		return nil
 	}
 	return fmt.Errorf("remove the cgroup: %w", err)

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,7 +23,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // furnish provides everything that the documentation's examples read: images, an archive on a web server, buckets, and
@@ -146,13 +145,7 @@ const disk = "results/opt/buckets/"
 // serveBuckets runs an S3 service until the test ends. The objects in its buckets contain their names.
 func serveBuckets(s *site, buckets map[string][]string) {
 	s.t.Helper()
-	program, err := filepath.Abs("../../bin/tools/versitygw")
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	if !exists(program) {
-		s.t.Fatalf("%s is not there: make bin/tools/versitygw", program)
-	}
+	program := harness.Tool(s.t, "versitygw")
 	if err := os.MkdirAll(s.path(disk), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
@@ -163,14 +156,8 @@ func serveBuckets(s *site, buckets map[string][]string) {
 	cmd := exec.Command("nsenter", "--target", strconv.Itoa(s.pid), "--net", "--", program, "--quiet",
 		"--port", elsewhere+":9000", "--cert", s.path("authority.pem"), "--key", s.path("s3.key"), "posix", s.path(disk))
 	cmd.Env = append(os.Environ(), "ROOT_ACCESS_KEY=sheaf", "ROOT_SECRET_KEY=drowssap")
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-	trial.Await(s.t, "the S3 service listens", func() bool {
+	harness.StartDaemon(s.t, cmd)
+	harness.WaitFor(s.t, "the S3 service listens", func() bool {
 		var conn net.Conn
 		conn, err := s.dial(elsewhere + ":9000")
 		if err == nil {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestGuide follows the whole guide, starting with empty machines.
@@ -50,7 +50,7 @@ func TestGuide(t *testing.T) {
 func checkout(s *site) {
 	s.t.Helper()
 	for to, from := range map[string]string{
-		"bin/agent": binary, "packaging/sheaf.service": "../../packaging/sheaf.service",
+		"bin/agent": harness.Binary, "packaging/sheaf.service": "../../packaging/sheaf.service",
 	} {
 		b, err := os.ReadFile(from)
 		if err != nil {
@@ -67,12 +67,12 @@ func checkout(s *site) {
 func eventually(s *site, command string, good func(out string) bool) {
 	s.t.Helper()
 	last := ""
-	if !trial.Within(trial.Patience, func() bool {
+	if !harness.Eventually(harness.Timeout, func() bool {
 		out, err := s.try(desk, command)
 		last = fmt.Sprint(out, err)
 		return err == nil && good(strings.TrimSpace(out))
 	}) {
-		s.t.Fatalf("waited %s in vain; the last answer of\n%s\nwas\n%s", trial.Patience, command, last)
+		s.t.Fatalf("waited %s in vain; the last answer of\n%s\nwas\n%s", harness.Timeout, command, last)
 	}
 }
 
@@ -114,7 +114,7 @@ func strangersAreRefused(s *site) {
 			s.t.Fatal(err)
 		}
 		stranger := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		_ = stranger.SetDeadline(time.Now().Add(trial.Patience))
+		_ = stranger.SetDeadline(time.Now().Add(harness.Timeout))
 		// TLS 1.3 reports a missing certificate only on the first read.
 		if err = stranger.Handshake(); err == nil {
 			_, err = stranger.Read(make([]byte, 1))
@@ -153,7 +153,7 @@ func mistakeUndone(s *site) {
 
 func serverLeft(s *site) {
 	servers(s, "server-2", "server-3", "server-4")
-	trial.Await(s.t, "the agent of server-1 has ended", func() bool {
+	harness.WaitFor(s.t, "the agent of server-1 has ended", func() bool {
 		_, err := s.try("server-1", "systemctl is-active sheaf")
 		return err != nil
 	})
@@ -196,7 +196,7 @@ func certificate(s *site, address string) string {
 	}
 	defer conn.Close()
 	c := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-	_ = c.SetDeadline(time.Now().Add(trial.Patience))
+	_ = c.SetDeadline(time.Now().Add(harness.Timeout))
 	if err := c.Handshake(); err != nil {
 		s.t.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func noteCertificates(s *site) {
 
 func newCertificates(s *site) {
 	for _, a := range []string{"10.20.0.12", "10.20.0.21"} {
-		trial.Await(s.t, a+" shows its new certificate", func() bool { return certificate(s, a) != s.read("noted/"+a) })
+		harness.WaitFor(s.t, a+" shows its new certificate", func() bool { return certificate(s, a) != s.read("noted/"+a) })
 	}
 	for name, pid := range agents(s) {
 		if was := s.read("noted/" + name); was != pid {
@@ -265,7 +265,7 @@ func damage(s *site) {
 		}
 	}
 	s.run("server-4", "systemctl start sheaf")
-	trial.Await(s.t, "server-4 tells of the damage and the way out", func() bool {
+	harness.WaitFor(s.t, "server-4 tells of the damage and the way out", func() bool {
 		return strings.Contains(s.read("server-4/run/units/sheaf.log"), "agent operator raft reset -data-dir /var/lib/sheaf")
 	})
 }
@@ -312,7 +312,7 @@ func stopAll(s *site) {
 		s.run(name, "systemctl stop sheaf")
 	}
 	left := ""
-	if !trial.Within(trial.Patience, func() (gone bool) {
+	if !harness.Eventually(harness.Timeout, func() (gone bool) {
 		var err error
 		left, err = s.try(desk, "grep -alz '^/usr/local/bin/agent$' /proc/[0-9]*/cmdline")
 		return err != nil

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/build"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // page is the environment of a page's reader. testdata/pages creates the files and programs that the examples name.
@@ -108,7 +108,7 @@ func TestPages(t *testing.T) {
 		if b.goarch != "" {
 			env = append(env, "GOARCH="+b.goarch)
 		}
-		if err := build.Program(s.path(path), b.pkg, env...); err != nil {
+		if err := harness.Build(s.path(path), b.pkg, env...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -199,7 +199,7 @@ func (r *reader) read() {
 // settle prepares the machine for the reader.
 func (r *reader) settle() {
 	r.s.t.Helper()
-	if err := os.Link(binary, r.s.path(r.machine+"/usr/local/bin/agent")); err != nil {
+	if err := os.Link(harness.Binary, r.s.path(r.machine+"/usr/local/bin/agent")); err != nil {
 		r.s.t.Fatal(err)
 	}
 	script, _ := os.ReadFile("testdata/pages/" + r.machine + ".sh")

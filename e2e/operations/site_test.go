@@ -13,14 +13,13 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // machine is one of the guide's machines.
@@ -42,16 +41,7 @@ func newSite(t *testing.T, machines []machine) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &site{t: t, tools: tools}
-	// The paths of Unix sockets must be short, and they include this directory.
-	if s.dir, err = os.MkdirTemp("", "sheaf-site-"); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := os.RemoveAll(s.dir); err != nil {
-			t.Error(err)
-		}
-	})
+	s := &site{t: t, tools: tools, dir: harness.TempDir(t)}
 	group, mounts := newGroups(t, machines)
 	if err := os.Mkdir(filepath.Join(s.dir, "machines"), 0o755); err != nil {
 		t.Fatal(err)
@@ -104,31 +94,22 @@ func (s *site) start(cmd *exec.Cmd) {
 		if !ok {
 			s.t.Fatalf("the machines cannot be made:\n%s", &stderr)
 		}
-	case <-time.After(trial.Patience):
-		s.t.Fatalf("the machines are not there after %s", trial.Patience)
+	case <-time.After(harness.Timeout):
+		s.t.Fatalf("the machines are not there after %s", harness.Timeout)
 	}
 }
 
 // path returns the path of a machine's file for the test.
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
 
-func (s *site) write(name, text string) {
+func (s *site) write(name, content string) {
 	s.t.Helper()
-	if err := os.MkdirAll(filepath.Dir(s.path(name)), 0o755); err != nil {
-		s.t.Fatal(err)
-	}
-	if err := os.WriteFile(s.path(name), []byte(text), 0o644); err != nil {
-		s.t.Fatal(err)
-	}
+	harness.WriteFile(s.t, s.path(name), content)
 }
 
 func (s *site) read(name string) string {
 	s.t.Helper()
-	b, err := os.ReadFile(s.path(name))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return string(b)
+	return harness.ReadFile(s.t, s.path(name))
 }
 
 // session keeps the state of a shell between commands, like one terminal window per machine.
@@ -141,16 +122,16 @@ set -eu
 
 // try runs commands in a machine's session, and returns their output.
 func (s *site) try(name, commands string) (string, error) {
-	ctx, stop := context.WithTimeout(context.Background(), 5*trial.Patience)
+	ctx, stop := context.WithTimeout(context.Background(), 5*harness.Timeout)
 	defer stop()
 	cmd := exec.CommandContext(ctx, "nsenter", "--target", strconv.Itoa(s.pid), "--mount", "--pid", "--net", "--",
 		filepath.Join(s.tools, "ssh"), name, fmt.Sprintf(session, commands))
-	var out lockedBuffer
+	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
-	cmd.WaitDelay = trial.Patience // time to read the remaining output; agents do not hold it open
+	cmd.WaitDelay = harness.Timeout // time to read the remaining output; agents do not hold it open
 	err := cmd.Run()
 	if ctx.Err() != nil {
-		err = errors.Join(err, fmt.Errorf("it takes longer than %s", 5*trial.Patience))
+		err = errors.Join(err, fmt.Errorf("it takes longer than %s", 5*harness.Timeout))
 	}
 	return out.String(), err
 }
@@ -189,7 +170,7 @@ func (s *site) inside(do func() error) error {
 func (s *site) dial(address string) (conn net.Conn, err error) {
 	err = s.inside(func() error {
 		// Go dials addresses that need no resolution on the calling thread.
-		conn, err = (&net.Dialer{Timeout: trial.Patience}).Dial("tcp4", address)
+		conn, err = (&net.Dialer{Timeout: harness.Timeout}).Dial("tcp4", address)
 		return err
 	})
 	return conn, err
@@ -206,22 +187,4 @@ func (s *site) logs() string {
 		}
 	}
 	return b.String()
-}
-
-// lockedBuffer collects the output of processes while others read it.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }

@@ -3,20 +3,15 @@ package operations
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestUnit: systemd accepts every line of the unit, both alone and with a server's additions.
 func TestUnit(t *testing.T) {
-	read := func(name string) string {
-		b, err := os.ReadFile(filepath.Join("../../packaging", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(b)
-	}
+	read := func(name string) string { return harness.ReadFile(t, "../../packaging", name) }
 	unit := read("sheaf.service")
 	program := "/usr/local/bin/agent" // as in the guide; the check needs an existing program
 	if !strings.Contains(unit, "ExecStart="+program+" start -config /etc/sheaf.d\n") {
@@ -32,18 +27,10 @@ func TestUnit(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			write := func(name, text string) {
-				path := filepath.Join(dir, name)
-				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-					t.Fatal(err)
-				}
-				if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-			write("sheaf.service", strings.Replace(c.unit, program, "/bin/true", 1))
+
+			harness.WriteFile(t, dir+"/sheaf.service", strings.Replace(c.unit, program, "/bin/true", 1))
 			if c.dropIn != "" {
-				write("sheaf.service.d/server.conf", c.dropIn)
+				harness.WriteFile(t, dir+"/sheaf.service.d/server.conf", c.dropIn)
 			}
 			verify := exec.Command("systemd-analyze", "verify", "--man=no", "sheaf.service")
 			verify.Env = append(os.Environ(), "SYSTEMD_UNIT_PATH="+dir+":")

@@ -15,27 +15,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/build"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// programs is the folder with the agent, which is built like `make build` does. It is also the home directory, where GNU
-// parallel keeps its findings about the machine.
-var programs string
-
-func TestMain(m *testing.M) {
-	os.Exit(func() int {
-		var err error
-		if programs, err = os.MkdirTemp("", "sheaf-parallel-"); err == nil {
-			defer os.RemoveAll(programs)
-			err = build.Program(filepath.Join(programs, "agent"), build.Agent)
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		return m.Run()
-	}())
-}
+func TestMain(m *testing.M) { harness.Suite{Tools: []string{"parallel"}}.Main(m) }
 
 // TestCommands: both commands of each row have the same results.
 func TestCommands(t *testing.T) {
@@ -106,7 +89,8 @@ func run(t *testing.T, command string) result {
 	command = strings.ReplaceAll(command, " convert ", " ./convert ") // the stand-in, also where ImageMagick is installed
 	c := exec.CommandContext(t.Context(), "bash", "-c", command)
 	c.Dir, c.Stdout, c.Stderr = dir, &out, &errs
-	c.Env = append(os.Environ(), "HOME="+programs, "PATH="+programs+":"+stands+":"+os.Getenv("PATH"))
+	// All commands share a home directory, where GNU parallel caches facts about the machine.
+	c.Env = append(os.Environ(), "HOME="+harness.Dir, "PATH="+filepath.Dir(harness.Binary)+":"+stands+":"+os.Getenv("PATH"))
 	err = c.Run()
 	if ended := new(exec.ExitError); err != nil && !errors.As(err, &ended) {
 		t.Fatal(err)

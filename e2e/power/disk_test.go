@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // diskSize is the size of the image, which is sparse. xfs needs 300 MiB.
@@ -38,7 +38,7 @@ type disk struct {
 
 func newDisk(t testing.TB, kind string) *disk {
 	t.Helper()
-	d := &disk{t: t, kind: kind, image: filepath.Join(scratch, kind+".image"), dir: filepath.Join(scratch, kind)}
+	d := &disk{t: t, kind: kind, image: filepath.Join(harness.Dir, kind+".image"), dir: filepath.Join(harness.Dir, kind)}
 	f, err := os.Create(d.image)
 	if err == nil {
 		err = errors.Join(f.Truncate(diskSize), f.Close(), os.Mkdir(d.dir, 0o755))
@@ -66,7 +66,7 @@ func (d *disk) replace() {
 	d.unmount()
 	d.cuts++
 	old := d.image
-	d.image = filepath.Join(scratch, fmt.Sprintf("%s-%d.image", d.kind, d.cuts))
+	d.image = filepath.Join(harness.Dir, fmt.Sprintf("%s-%d.image", d.kind, d.cuts))
 	d.run("cp", "--sparse=always", old, d.image)
 	if err := os.Remove(old); err != nil {
 		d.t.Fatal(err)
@@ -91,7 +91,7 @@ func (d *disk) mount() {
 // unmount waits until no process uses the file system, and unmounts it.
 func (d *disk) unmount() {
 	d.t.Helper()
-	trial.Await(d.t, d.dir+" is unmounted", func() bool {
+	harness.WaitFor(d.t, d.dir+" is unmounted", func() bool {
 		err := unix.Unmount(d.dir, 0)
 		if err != nil && !errors.Is(err, unix.EBUSY) {
 			d.t.Fatalf("unmount %s: %v", d.dir, err)

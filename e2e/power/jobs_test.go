@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -28,10 +29,10 @@ const longLog = 3000
 
 // kinds returns jobs that reach the disk in different ways.
 func (a *agent) kinds() []kind {
-	a.t.Helper()
+	a.T.Helper()
 	for i := range 5 {
 		if err := os.WriteFile(filepath.Join(a.inputs, fmt.Sprint(i)), []byte(fmt.Sprintf("input %d\n", i)), 0o644); err != nil {
-			a.t.Fatal(err)
+			a.T.Fatal(err)
 		}
 	}
 	none := func(string, int) string { return "" }
@@ -105,14 +106,14 @@ func (a *agent) shape(k kind) string {
 	}
 	return fmt.Sprintf(
 		"input \"in\" {\n source = \"file://%s\"\n mount = \"/in\"\n }\n split {\n glob = \"/*\"\n }\n publish {\n to = \"file://%s\"\n }\n",
-		a.inputs, a.published())
+		a.inputs, a.publishDir())
 }
 
 func (a *agent) parse(hcl string) sheaf.Job {
-	a.t.Helper()
-	job, err := ask(func(ctx context.Context) (sheaf.Job, error) { return a.api.Parse(ctx, api.ParseRequest{HCL: hcl}) })
+	a.T.Helper()
+	job, err := harness.Call(func(ctx context.Context) (sheaf.Job, error) { return a.API.Parse(ctx, api.ParseRequest{HCL: hcl}) })
 	if err != nil {
-		a.t.Fatal(err)
+		a.T.Fatal(err)
 	}
 	return job
 }

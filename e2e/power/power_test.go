@@ -6,20 +6,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestPowerLoss: the power fails again and again while an agent works. Everything acknowledged is there afterwards (G8).
 func TestPowerLoss(t *testing.T) {
-	rounds := 1
-	if *trial.Long {
-		rounds = 25
-	}
+	rounds := harness.Scale(1, 25)
 	for _, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			a := newAgent(t, newDisk(t, kind))
-			a.start()
+			a.Start()
 			w := &witness{agent: a, kinds: a.kinds()}
 			for round := range rounds {
 				w.fail(round)
@@ -35,26 +32,26 @@ func TestPowerLoss(t *testing.T) {
 
 // fail cuts the power in mid-stream, and starts the agent again.
 func (w *witness) fail(round int) {
-	w.t.Helper()
+	w.T.Helper()
 	working, stop := context.WithCancel(context.Background())
 	defer stop()
 	wait := w.work(working)
-	trial.Await(w.t, "the agent has acknowledged something of everything", func() bool {
+	harness.WaitFor(w.T, "the agent has acknowledged something of everything", func() bool {
 		n := w.tally(true)
 		return n.results > 3 && n.published > 0 && n.runs > n.results
 	})
-	<-time.After(rand.N(300 * time.Millisecond)) // any moment may be the wrong one
+	time.Sleep(rand.N(300 * time.Millisecond)) // any moment may be the wrong one
 	how := flushNot
 	if round%3 == 2 {
 		how = flushLog
 	}
 	w.disk.cut(how)
 	if round%2 == 1 { // what the agent says without a disk must be true as well
-		<-time.After(rand.N(300 * time.Millisecond))
+		time.Sleep(rand.N(300 * time.Millisecond))
 	}
-	w.PowerOff()
+	w.powerOff()
 	stop()
 	wait()
 	w.disk.replace()
-	w.start()
+	w.Start()
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/data/publish"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -61,7 +62,7 @@ func (w *witness) follow(ctx context.Context) {
 	w.count++
 	id := fmt.Sprintf("%s-%d", k.name, w.count)
 	w.mu.Unlock()
-	if _, err := w.api.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(id), Job: k.named(id)}); err != nil {
+	if _, err := w.API.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(id), Job: k.named(id)}); err != nil {
 		return
 	}
 	s := &seen{id: id, kind: k, partitions: map[int]sheaf.Partition{}}
@@ -69,12 +70,12 @@ func (w *witness) follow(ctx context.Context) {
 	w.runs = append(w.runs, s)
 	w.mu.Unlock()
 	for at := uint64(0); ctx.Err() == nil; {
-		sum, m, err := w.api.Summary(ctx, id, api.Read{Index: at})
+		sum, m, err := w.API.Summary(ctx, id, api.Read{Index: at})
 		if err != nil {
 			return
 		}
 		at = m.Index
-		list, _, err := w.api.Partitions(ctx, id, api.Read{})
+		list, _, err := w.API.Partitions(ctx, id, api.Read{})
 		if err != nil {
 			return
 		}
@@ -88,7 +89,7 @@ func (w *witness) follow(ctx context.Context) {
 		w.mu.Unlock()
 		if sum.Status.Terminal() {
 			if sum.Status != sheaf.RunSucceeded {
-				w.t.Errorf("run %s ended as %+v", id, sum)
+				w.T.Errorf("run %s ended as %+v", id, sum)
 			}
 			return
 		}
@@ -120,19 +121,19 @@ func (w *witness) tally(unchecked bool) (n tally) {
 // check compares the agent's state with everything that it acknowledged, either since the last check or ever. Runs that
 // had not ended must end well.
 func (w *witness) check(all bool) {
-	w.t.Helper()
+	w.T.Helper()
 	for _, s := range w.runs {
 		if s.checked && !all {
 			continue
 		}
 		if err := w.whole(s); err != nil {
-			w.t.Errorf("run %s: %v", s.id, err)
+			w.T.Errorf("run %s: %v", s.id, err)
 		}
 		s.checked = true
 	}
-	for line := range strings.Lines(w.said()) {
+	for line := range strings.Lines(w.Log()) {
 		if strings.Contains(line, "level=ERROR") {
-			w.t.Errorf("after the start: %s", line)
+			w.T.Errorf("after the start: %s", line)
 		}
 	}
 }
@@ -143,9 +144,9 @@ func (w *witness) whole(s *seen) error {
 	for at := uint64(0); !sum.Status.Terminal(); {
 		var m api.Meta
 		var err error
-		sum, err = ask(func(ctx context.Context) (sheaf.RunSummary, error) {
+		sum, err = harness.Call(func(ctx context.Context) (sheaf.RunSummary, error) {
 			var sum sheaf.RunSummary
-			sum, m, err = w.api.Summary(ctx, s.id, api.Read{Index: at})
+			sum, m, err = w.API.Summary(ctx, s.id, api.Read{Index: at})
 			return sum, err
 		})
 		if err != nil {
@@ -156,8 +157,8 @@ func (w *witness) whole(s *seen) error {
 	if sum.Status != sheaf.RunSucceeded || s.result != "" && sum.ResultSHA != s.result {
 		return fmt.Errorf("it was acknowledged with result %q, and is %+v", s.result, sum)
 	}
-	partitions, err := ask(func(ctx context.Context) ([]sheaf.Partition, error) {
-		list, _, err := w.api.Partitions(ctx, s.id, api.Read{})
+	partitions, err := harness.Call(func(ctx context.Context) ([]sheaf.Partition, error) {
+		list, _, err := w.API.Partitions(ctx, s.id, api.Read{})
 		return list, err
 	})
 	if err != nil || len(partitions) != s.kind.partitions {
@@ -175,8 +176,8 @@ func (w *witness) whole(s *seen) error {
 func (w *witness) outputs(s *seen) error {
 	want := s.kind.files(s.id)
 	var files []sheaf.File
-	_, err := ask(func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, w.api.Result(ctx, s.id, func(f sheaf.File) error {
+	_, err := harness.Call(func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, w.API.Result(ctx, s.id, func(f sheaf.File) error {
 			if f.Output == "out" {
 				files = append(files, f)
 			}
@@ -194,7 +195,7 @@ func (w *witness) outputs(s *seen) error {
 			return fmt.Errorf("file %s is %+v", f.Path, f)
 		}
 		got, err := readAll(func(ctx context.Context) (io.ReadCloser, error) {
-			return w.api.File(ctx, s.id, f.Parts[0], f.Output, f.Path, 0)
+			return w.API.File(ctx, s.id, f.Parts[0], f.Output, f.Path, 0)
 		})
 		if err != nil || got != want[f.Path] {
 			return fmt.Errorf("file %s is %q, want %q (%w)", f.Path, got, want[f.Path], err)
@@ -206,7 +207,7 @@ func (w *witness) outputs(s *seen) error {
 // logs reads the stdout of every partition.
 func (w *witness) logs(s *seen) error {
 	for i := range s.kind.partitions {
-		got, err := readAll(func(ctx context.Context) (io.ReadCloser, error) { return w.api.Log(ctx, s.id, i, api.LogOptions{}) })
+		got, err := readAll(func(ctx context.Context) (io.ReadCloser, error) { return w.API.Log(ctx, s.id, i, api.LogOptions{}) })
 		if want := s.kind.stdout(s.id, i); err != nil || got != want {
 			return fmt.Errorf("stdout of partition %d has %d bytes, want %d (%w)", i, len(got), len(want), err)
 		}
@@ -219,7 +220,7 @@ func (w *witness) publication(s *seen) error {
 	if !s.kind.publishes {
 		return nil
 	}
-	dir := filepath.Join(w.published(), s.id)
+	dir := filepath.Join(w.publishDir(), s.id)
 	text, err := os.ReadFile(filepath.Join(dir, publish.ManifestName))
 	var m publish.Manifest
 	if err == nil {
@@ -254,7 +255,7 @@ func (w *witness) publication(s *seen) error {
 }
 
 func readAll(open func(context.Context) (io.ReadCloser, error)) (string, error) {
-	return ask(func(ctx context.Context) (string, error) {
+	return harness.Call(func(ctx context.Context) (string, error) {
 		body, err := open(ctx)
 		if err != nil {
 			return "", err

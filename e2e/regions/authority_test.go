@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -27,30 +27,30 @@ func withoutAuthority(f *federation, t *testing.T) {
 	for _, pair := range [][2]*region{{f.eu, f.ap}, {f.ap, f.eu}} {
 		from, to := pair[0], pair[1]
 		for _, region := range []string{"", to.name} {
-			c := from.clients[0].client(region, reader)
-			if _, err := demand(func(ctx context.Context) ([]sheaf.RunStub, error) {
+			c := connect(from.Clients[0], region, reader)
+			if _, err := harness.Call(func(ctx context.Context) ([]sheaf.RunStub, error) {
 				runs, _, err := c.Runs(ctx, api.Read{})
 				return runs, err
 			}); err != nil {
 				t.Errorf("from %s, a global token may not read runs in region %q: %v", from.name, region, err)
 			}
-			if _, err := demand(func(ctx context.Context) (sheaf.RunStub, error) {
+			if _, err := harness.Call(func(ctx context.Context) (sheaf.RunStub, error) {
 				return c.Stop(ctx, "none")
 			}); sheaf.ClassOf(err) != sheaf.Denied && sheaf.ClassOf(err) != sheaf.NotFound {
 				t.Errorf("from %s, a global token that may only read stops a run in region %q: %v", from.name, region, err)
 			}
-			if _, err := demand(from.clients[0].client(region, f.root).ACLAuthority); err != nil {
+			if _, err := harness.Call(connect(from.Clients[0], region, f.root).ACLAuthority); err != nil {
 				t.Errorf("from %s, the global management token fails in region %q: %v", from.name, region, err)
 			}
 		}
 		began := time.Now()
-		ctx, stop := context.WithTimeout(context.Background(), trial.Patience)
+		ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
 		defer stop()
-		err := from.clients[0].client("", f.root).PutPolicy(ctx, "new", api.PolicyRequest{Rules: "node {\n  policy = \"read\"\n}"})
+		err := connect(from.Clients[0], "", f.root).PutPolicy(ctx, "new", api.PolicyRequest{Rules: "node {\n  policy = \"read\"\n}"})
 		if took := time.Since(began); sheaf.ClassOf(err) != sheaf.Unavailable || took > noticed {
 			t.Errorf("a policy written in %s without the authoritative region is answered after %s: %v", from.name, took, err)
 		}
-		if _, err := from.clients[0].client("", from.token).CreateToken(ctx,
+		if _, err := from.Clients[0].API.CreateToken(ctx,
 			api.TokenRequest{Name: "local", Type: sheaf.TokenManagement}); err != nil {
 			t.Errorf("create a local token in %s: %v", from.name, err)
 		}
@@ -58,7 +58,7 @@ func withoutAuthority(f *federation, t *testing.T) {
 	if f.us.network.Dropped() == 0 {
 		t.Error("no packet was dropped: the fault did not happen")
 	}
-	<-time.After(away() - time.Since(cut))
+	time.Sleep(away() - time.Since(cut))
 	f.us.heal()
 	l.once(f.eu)
 }
@@ -66,8 +66,8 @@ func withoutAuthority(f *federation, t *testing.T) {
 // tokenFor creates a global token with a policy of its own, and returns its secret and accessor.
 func (f *federation) tokenFor(t *testing.T, name, rules string) (secret, accessor string) {
 	t.Helper()
-	c := f.us.leader().client("", f.root)
-	made, err := demand(func(ctx context.Context) (api.NewToken, error) {
+	c := connect(f.us.Leader(), "", f.root)
+	made, err := harness.Call(func(ctx context.Context) (api.NewToken, error) {
 		if err := c.PutPolicy(ctx, name, api.PolicyRequest{Rules: rules}); err != nil {
 			return api.NewToken{}, err
 		}

@@ -10,13 +10,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -34,11 +33,11 @@ const anyone = ""
 // one, answers as it does directly.
 func endpoints(f *federation, t *testing.T) {
 	things, weak := f.things(t)
-	there := f.eu.leader()
+	there := f.eu.Leader()
 	direct := f.caller(t, there, "/v1")
 	abroad := map[string]caller{}
-	for _, a := range []*agent{f.us.leader(), f.ap.clients[0]} {
-		abroad[a.name] = f.caller(t, a, "/v1/region/eu")
+	for _, a := range []*harness.Agent{f.us.Leader(), f.ap.Clients[0]} {
+		abroad[a.Name] = f.caller(t, a, "/v1/region/eu")
 	}
 	all := described(t, there)
 	var calls sync.WaitGroup
@@ -80,13 +79,13 @@ const weakRight = "read-nodes"
 func (f *federation) things(t *testing.T) (values map[string]string, weak string) {
 	t.Helper()
 	const name = "thing"
-	f.eu.submit(t, name, noop(1))
-	f.eu.succeeds(t, name)
-	standing := f.eu.parse(t, noop(1))
+	f.eu.Submit(name, noop(1))
+	f.eu.WaitSuccess(name)
+	standing := f.eu.Parse(noop(1))
 	standing.Name, standing.Periodic = name, &sheaf.Periodic{Cron: "@yearly"}
 	weak, accessor := f.tokenFor(t, name, fmt.Sprintf("node {\n  capabilities = [%q]\n}", weakRight))
-	c := f.eu.clients[0].client("", f.root)
-	nodes, err := demand(func(ctx context.Context) ([]sheaf.Node, error) {
+	c := connect(f.eu.Clients[0], "", f.root)
+	nodes, err := harness.Call(func(ctx context.Context) ([]sheaf.Node, error) {
 		if _, err := c.PutStanding(ctx, standing); err != nil {
 			return nil, err
 		}
@@ -106,9 +105,9 @@ func (f *federation) things(t *testing.T) (values map[string]string, weak string
 }
 
 // described returns all endpoints that an agent describes.
-func described(t *testing.T, a *agent) (all []operation) {
+func described(t *testing.T, a *harness.Agent) (all []operation) {
 	t.Helper()
-	raw, err := demand(a.client("", "").OpenAPI)
+	raw, err := harness.Call(connect(a, "", "").OpenAPI)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,12 +195,9 @@ func (a answer) like(b answer) bool {
 type caller func(method, path, token string) answer
 
 // caller returns a function that sends requests to an agent, with base instead of /v1 at the beginning of their paths.
-func (f *federation) caller(t *testing.T, a *agent, base string) caller {
+func (f *federation) caller(t *testing.T, a *harness.Agent, base string) caller {
 	t.Helper()
-	ca, err := os.ReadFile(a.r.ca())
-	if err != nil {
-		t.Fatal(err)
-	}
+	ca := []byte(harness.ReadFile(t, a.CACert))
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: 16}}
@@ -212,9 +208,9 @@ func (f *federation) caller(t *testing.T, a *agent, base string) caller {
 		} else if base != "/v1" {
 			path = base + path
 		}
-		ctx, stop := context.WithTimeout(context.Background(), trial.Patience)
+		ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
 		defer stop()
-		req, err := http.NewRequestWithContext(ctx, method, a.url()+path, nil)
+		req, err := http.NewRequestWithContext(ctx, method, a.Address+path, nil)
 		if err != nil {
 			return answer{err: err}
 		}

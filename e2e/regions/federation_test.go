@@ -4,107 +4,89 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/machine"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// current is the test that uses the federation at the moment: the running subtest, if there is one.
-type current struct{ *testing.T }
-
 // federation is three regions that know each other.
 type federation struct {
-	t          *current
+	t          *harness.SharedT
 	dir        string
 	wan        *wan
 	us, eu, ap *region // us is authoritative
 	root       string  // a global management token
 }
 
-// begin starts the federation, and waits until every region reaches every other one. It is removed when the test ends.
-func begin(t *testing.T) *federation {
+// startFederation starts the regions, and waits until each reaches the others.
+func startFederation(t *testing.T) *federation {
 	t.Helper()
-	f := &federation{t: &current{t}, dir: filepath.Join(scratch, "federation")}
-	t.Cleanup(func() { os.RemoveAll(f.dir) })
+	f := &federation{t: &harness.SharedT{T: t}, dir: harness.TempDir(t)}
 	// Four subnets of 32 addresses: the wide area network, and one for each region.
-	const length = 27
-	all := machine.ClaimSubnet(f.t)
-	part := func(n int) netip.Prefix { return netip.PrefixFrom(at(all, n<<(32-length)), length) }
-	f.wan = newWAN(f.t, part(0))
-	f.us = newRegion(f, "us", machine.NewNetwork(f.t, part(1)), 3, 2)
-	f.eu = newRegion(f, "eu", machine.NewNetwork(f.t, part(2)), 1, 2)
-	f.ap = newRegion(f, "ap", machine.NewNetwork(f.t, part(3)), 1, 2)
-	t.Cleanup(f.end)
-	key := filepath.Join(f.dir, "federation.key")
-	trial.Write(t, key, offline(f.t, "gossip", "keygen")+"\n")
-	var starting sync.WaitGroup
+	const bits = 27
+	all := harness.ClaimSubnet(t)
+	subnet := func(n int) netip.Prefix { return netip.PrefixFrom(at(all, n<<(32-bits)), bits) }
+	f.wan = newWAN(f.t, subnet(0))
+	f.us, f.eu, f.ap = f.newRegion("us", subnet(1), 3), f.newRegion("eu", subnet(2), 1), f.newRegion("ap", subnet(3), 1)
+	key := f.us.Config.Keys.Generate("gossip", "federation.key")
 	for _, r := range f.regions() {
-		others, join := "", []string{}
-		for _, o := range f.regions() {
-			if o != r {
-				ca, err := os.ReadFile(o.ca())
-				if err != nil {
-					t.Fatal(err)
-				}
-				others += string(ca)
-				join = append(join, fmt.Sprintf("%q", o.servers[0].Address.String()+":7613"))
+		caFile, certs, join := filepath.Join(r.Dir, "regions.pem"), "", []string{}
+		for _, other := range f.regions() {
+			if other != r {
+				certs += harness.ReadFile(t, other.Config.Keys.CACert)
+				join = append(join, strconv.Quote(other.Servers[0].FederationAddress()))
 			}
 		}
-		trial.Write(t, filepath.Join(r.dir, "regions.pem"), others)
-		block := fmt.Sprintf(
-			"federation {\n  name          = %q\n  authoritative = \"us\"\n  join          = [%s]\n  ca            = %q\n  key_file      = %q\n}\n",
-			r.name, strings.Join(join, ", "), filepath.Join(r.dir, "regions.pem"), key)
-		starting.Go(func() {
-			r.start(block)
-			r.bootstrap()
-		})
+		harness.WriteFile(t, caFile, certs)
+		for _, s := range r.Servers {
+			s.Body += fmt.Sprintf(federationBlock, r.name, strings.Join(join, ", "), caFile, key)
+		}
+		r.Spawn()
 	}
-	starting.Wait()
-	if f.t.Failed() {
-		f.t.FailNow()
+	for _, r := range f.regions() {
+		r.WaitReady()
 	}
 	f.connected()
-	made, err := demand(func(ctx context.Context) (api.NewToken, error) {
-		return f.us.leader().client("", f.us.token).CreateToken(ctx,
-			api.TokenRequest{Name: "root", Type: sheaf.TokenManagement, Global: true})
+	token, err := harness.Call(func(ctx context.Context) (api.NewToken, error) {
+		return f.us.Leader().API.CreateToken(ctx, api.TokenRequest{Name: "root", Type: sheaf.TokenManagement, Global: true})
 	})
-	if err != nil || len(made.Missing) > 0 {
-		t.Fatalf("create a global token: %v, not known in %v", err, made.Missing)
+	if err != nil || len(token.Missing) > 0 {
+		t.Fatalf("create a global token: %v, missing in %v", err, token.Missing)
 	}
-	f.root = made.Secret
+	f.root = token.Secret
 	return f
 }
 
-func (f *federation) regions() []*region { return []*region{f.us, f.eu, f.ap} }
+const federationBlock = `
+federation {
+  name          = %q
+  authoritative = "us"
+  join          = [%s]
+  ca            = %q
+  key_file      = %q
+}`
 
-// use attributes the federation's failures to a subtest until it ends.
-func (f *federation) use(t *testing.T) {
-	was := f.t.T
-	f.t.T = t
-	t.Cleanup(func() { f.t.T = was })
-}
+func (f *federation) regions() []*region { return []*region{f.us, f.eu, f.ap} }
 
 // connected waits until every server reaches all regions.
 func (f *federation) connected() {
 	f.t.Helper()
 	for _, r := range f.regions() {
-		for _, s := range r.servers {
-			trial.Await(f.t, s.name+" reaches all regions", func() bool { return len(s.reaches()) == len(f.regions()) })
+		for _, s := range r.Servers {
+			harness.WaitFor(f.t, s.Name+" reaches all regions", func() bool { return len(reaches(s)) == len(f.regions()) })
 		}
 	}
 }
 
 // reaches returns the other regions that the agent says it reaches, and its own, with their round trips.
-func (a *agent) reaches() map[string]time.Duration {
-	list, err := ask(a.client("", a.r.token).RegionStatus)
+func reaches(a *harness.Agent) map[string]time.Duration {
+	list, err := harness.Probe(a.API.RegionStatus)
 	if err != nil {
 		return nil
 	}
@@ -117,26 +99,17 @@ func (a *agent) reaches() map[string]time.Duration {
 	return reached
 }
 
-// whole undoes all faults.
-func (f *federation) whole() {
-	f.t.Helper()
-	for _, r := range f.regions() {
-		r.whole()
-	}
-	f.connected()
+// command runs a command against an agent with the global management token, and returns its stdout.
+func (f *federation) command(a *harness.Agent, args ...string) (string, error) {
+	return harness.Command{Env: append(a.Env(), "SHEAF_TOKEN="+f.root)}.Run(args...).Output()
 }
 
-// end stops everything, and prints the end of the logs if the test has failed.
-func (f *federation) end() {
+// recover undoes all faults.
+func (f *federation) recover() {
+	f.t.Helper()
 	for _, r := range f.regions() {
-		for _, a := range r.all() {
-			if f.t.Failed() {
-				f.t.Logf("%s ends its log with\n%s", a.name, tail(a.log, 15))
-			}
-			a.Thaw()
-			if a.Running() {
-				a.Crash()
-			}
-		}
+		r.heal()
+		r.Recover()
 	}
+	f.connected()
 }

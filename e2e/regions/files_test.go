@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -17,20 +17,20 @@ import (
 func filesOverRegions(f *federation, t *testing.T) {
 	inputs, shares, want := "", "", []string{}
 	for _, r := range f.regions() {
-		dir := filepath.Join(r.shared, "logs")
+		dir := filepath.Join(r.Shared, "logs")
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		for i := range trial.Either(20, 1000) {
+		for i := range harness.Scale(20, 1000) {
 			text := fmt.Sprintf("%s %04d", r.name, i)
-			trial.Write(t, filepath.Join(dir, text+".log"), text+"\n")
+			harness.WriteFile(t, filepath.Join(dir, text+".log"), text+"\n")
 			want = append(want, text)
 		}
 		inputs += fmt.Sprintf("  input %[1]q {\n    source = %[2]q\n    mount  = \"/in/%[1]s\"\n    region = %[1]q\n  }\n", r.name, dir)
 		shares += fmt.Sprintf("    region %q {\n    }\n", r.name)
 	}
 	f.eu.cut(inward, outward)
-	f.us.submit(t, "files", fmt.Sprintf(`
+	f.us.Submit("files", fmt.Sprintf(`
 job "files" {
 %s
   split {
@@ -56,17 +56,17 @@ job "files" {
     path = "/nodes"
   }
 }`, inputs, shares))
-	home := f.us.clients[0]
-	trial.Await(t, "the run waits for eu", func() bool {
-		said, err := home.command(f.root, "job", "explain", "files")
+	home := f.us.Clients[0]
+	harness.WaitFor(t, "the run waits for eu", func() bool {
+		said, err := f.command(home, "job", "explain", "files")
 		return err == nil && strings.Contains(said, "region eu") || strings.Contains(said, "region.eu")
 	})
 	f.eu.heal()
 	f.connected()
-	f.us.succeeds(t, "files")
+	f.us.WaitSuccess("files")
 
 	out := filepath.Join(f.dir, "files")
-	if _, err := f.ap.clients[0].command(f.root, "job", "results", "-region", "us", "-o", out, "files"); err != nil {
+	if _, err := f.command(f.ap.Clients[0], "job", "results", "-region", "us", "-o", out, "files"); err != nil {
 		t.Fatal(err)
 	}
 	all, err := os.ReadFile(filepath.Join(out, "outputs", "all", "all"))
@@ -79,9 +79,9 @@ job "files" {
 	if !slices.Equal(got, want) {
 		t.Errorf("the result has %d lines, want %d: %.1000q", len(got), len(want), got)
 	}
-	for _, p := range f.us.partitions(t, "files")[:min(3*trial.Either(10, 500), 1000)] {
+	for _, p := range f.us.Partitions("files") {
 		made, err := os.ReadFile(filepath.Join(out, "outputs", "nodes", fmt.Sprint(p.Index)))
-		region := f.regions()[p.Index/trial.Either(10, 500)].name
+		region := f.regions()[p.Index/harness.Scale(10, 500)].name
 		if err != nil || p.State != sheaf.PartitionSucceeded || !strings.HasPrefix(string(made), region+"-") {
 			t.Errorf("partition %d has files of %s, is %s and ran on %q (%v)", p.Index, region, p.State, made, err)
 		}

@@ -1,9 +1,7 @@
 package regions
 
 import (
-	"context"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,8 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -50,7 +47,7 @@ func (f *federation) newLedger(t *testing.T, name string, home *region, share in
 		shares += fmt.Sprintf("    region %q {\n      count = %d\n    }\n", r.name, share)
 		l.size += share
 	}
-	home.submit(t, name, fmt.Sprintf(`
+	home.Submit(name, fmt.Sprintf(`
 job "ledger" {
   backups = false
   multiregion {
@@ -92,44 +89,20 @@ func escaped(text string) string { return strings.ReplaceAll(text, "${", "$${") 
 // release lets the partitions that wait end.
 func (l *ledger) release() {
 	l.t.Helper()
-	trial.Write(l.t, l.gate, "")
+	harness.WriteFile(l.t, l.gate, "")
 }
 
-// summary returns the run's progress, as one region knows it.
-func (l *ledger) summary(r *region) (sheaf.RunSummary, error) {
-	return ask(func(ctx context.Context) (sheaf.RunSummary, error) {
-		s, _, err := r.clients[0].client(l.home.name, l.f.root).Summary(ctx, l.run, api.Read{})
-		return s, err
-	})
-}
-
-// until waits until the run satisfies good. It does not give up while partitions are being committed.
-func (l *ledger) until(what string, good func(sheaf.RunSummary) bool) (s sheaf.RunSummary) {
+// waitFor waits until the run satisfies cond.
+func (l *ledger) waitFor(desc string, cond func(sheaf.RunSummary) bool) sheaf.RunSummary {
 	l.t.Helper()
-	last, changed := "", time.Now()
-	for time.Since(changed) < trial.Patience {
-		now, err := l.summary(l.home)
-		if err == nil {
-			if s = now; good(s) {
-				return s
-			}
-			if state := fmt.Sprint(s.Status, s.Partitions); state != last {
-				last, changed = state, time.Now()
-			}
-			if s.Status.Terminal() {
-				l.t.Fatalf("waiting until %s, %s ended: %+v", what, l.run, s)
-			}
-		}
-		<-time.After(trial.PollEvery)
-	}
-	l.t.Fatalf("waited in vain until %s: for %s nothing has changed in %s: %+v", what, trial.Patience, l.run, s)
-	return s
+	home := connect(l.home.Clients[0], l.home.name, l.f.root)
+	return harness.WaitRun(l.t, desc, func() (sheaf.RunSummary, error) { return harness.ReadRun(home, l.run) }, cond)
 }
 
 // midway waits until every region runs all its partitions that wait for release, and others are committed.
 func (l *ledger) midway() {
 	l.t.Helper()
-	l.until("the run is under way everywhere", func(s sheaf.RunSummary) bool {
+	l.waitFor("the run is under way everywhere", func(s sheaf.RunSummary) bool {
 		share, waiting := l.size/len(l.f.regions()), 0
 		for _, lines := range l.heard() {
 			for _, line := range lines {
@@ -146,7 +119,7 @@ func (l *ledger) midway() {
 // ended waits for the end of the run.
 func (l *ledger) ended() sheaf.RunSummary {
 	l.t.Helper()
-	return l.until("it is over", func(s sheaf.RunSummary) bool { return s.Status.Terminal() })
+	return l.waitFor("it is over", harness.Finished)
 }
 
 // heard returns the line of each execution, by node.
@@ -181,7 +154,7 @@ func (l *ledger) check(by *region) (executions int) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	if _, err := by.clients[1].command(l.f.root, "job", "results", "-region", l.home.name, "-o", out, l.run); err != nil {
+	if _, err := l.f.command(by.Clients[1], "job", "results", "-region", l.home.name, "-o", out, l.run); err != nil {
 		l.t.Fatal(err)
 	}
 	book, err := os.ReadFile(filepath.Join(out, "outputs", "book", "book"))
@@ -230,20 +203,10 @@ func (l *ledger) repeated() (all []string) {
 // succeeded returns the numbers of the partitions that have succeeded.
 func (l *ledger) succeeded() (all []int) {
 	l.t.Helper()
-	c, params := l.home.clients[0].client("", l.f.root), url.Values{"per_page": {"1000"}, "state": {sheaf.PartitionSucceeded.String()}}
-	for {
-		ctx, stop := context.WithTimeout(context.Background(), trial.Patience)
-		page, m, err := c.Partitions(ctx, l.run, api.Read{Params: params})
-		stop()
-		if err != nil {
-			l.t.Fatal(err)
-		}
-		for _, p := range page {
+	for _, p := range l.home.Partitions(l.run) {
+		if p.State == sheaf.PartitionSucceeded {
 			all = append(all, p.Index)
 		}
-		if m.NextToken == "" {
-			return all
-		}
-		params.Set("next_token", m.NextToken)
 	}
+	return all
 }

@@ -1,15 +1,12 @@
 package regions
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
-	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // leastRate is the promised rate of a run over two regions, compared with the same clients in one.
@@ -21,8 +18,8 @@ func rates(f *federation, t *testing.T) {
 	const rounds = 5
 	var one, two []time.Duration
 	for i := range rounds {
-		one = append(one, f.timed(t, fmt.Sprint("one-region-", i), "eu-c1|eu-c2", ""))
-		two = append(two, f.timed(t, fmt.Sprint("two-regions-", i), "eu-c1|ap-c1", `
+		one = append(one, f.timed(t, fmt.Sprint("one-region-", i), "eu-client-1|eu-client-2", ""))
+		two = append(two, f.timed(t, fmt.Sprint("two-regions-", i), "eu-client-1|ap-client-1", `
   multiregion {
     region "eu" {
     }
@@ -43,7 +40,7 @@ func rates(f *federation, t *testing.T) {
 func (f *federation) timed(t *testing.T, run, clients, regions string) time.Duration {
 	t.Helper()
 	const size = 3000
-	f.eu.submit(t, run, fmt.Sprintf(`
+	f.eu.Submit(run, fmt.Sprintf(`
 job "rate" {
   count   = %d
   backups = false%s
@@ -64,15 +61,11 @@ job "rate" {
   }
 }`, size, regions, clients))
 	began := time.Now()
-	c := f.eu.servers[0].client("", f.eu.token)
-	trial.Await(t, run+" has committed all partitions", func() bool {
-		s, err := ask(func(ctx context.Context) (sheaf.RunSummary, error) {
-			s, _, err := c.Summary(ctx, run, api.Read{})
-			return s, err
-		})
+	harness.WaitFor(t, run+" has committed all partitions", func() bool {
+		s, err := harness.ReadRun(f.eu.Servers[0].API, run)
 		return err == nil && s.Partitions.Succeeded == size
 	})
 	took := time.Since(began)
-	f.eu.succeeds(t, run)
+	f.eu.WaitSuccess(run)
 	return took
 }

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestRegions uses one federation for all scenarios. Each begins with everything running and connected.
 func TestRegions(t *testing.T) {
-	f := begin(t)
+	f := startFederation(t)
 	for _, s := range []struct {
 		name string
 		run  func(*federation, *testing.T)
@@ -31,29 +31,26 @@ func TestRegions(t *testing.T) {
 		{"a distant region", slow, true},
 		{"a snapshot restored from afar", restored, false},
 	} {
-		if s.long && !*trial.Long {
+		if s.long && !harness.Long {
 			continue
 		}
-		if !t.Run(s.name, func(t *testing.T) {
-			f.use(t)
+		f.t.Subtest(s.name, func(t *testing.T) {
 			s.run(f, t)
-			f.whole()
-		}) {
-			t.FailNow()
-		}
+			f.recover()
+		})
 	}
 }
 
 // roundTrips: the regions are as far apart as intended, and say so. Where the machine is busy, some trips take longer.
 func roundTrips(f *federation, t *testing.T) {
 	for _, r := range f.regions() {
-		s := r.leader()
+		s := r.Leader()
 		for _, other := range f.regions() {
 			if other == r {
 				continue
 			}
-			trial.Await(t, "a round trip from "+r.name+" to "+other.name+" takes little more than the delay", func() bool {
-				trip, reached := s.reaches()[other.name]
+			harness.WaitFor(t, "a round trip from "+r.name+" to "+other.name+" takes little more than the delay", func() bool {
+				trip, reached := reaches(s)[other.name]
 				if least := roundTrip - 5*time.Millisecond; reached && trip < least { // the delays are whole milliseconds by another clock
 					t.Fatalf("%s says that a round trip to %s takes %s, and it takes at least %s", r.name, other.name, trip, least)
 				}

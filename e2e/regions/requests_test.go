@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -24,9 +24,9 @@ func everywhere(f *federation, t *testing.T) {
 	var pairs sync.WaitGroup
 	for i, from := range f.regions() {
 		for j, to := range f.regions() {
-			by := from.clients[0]
+			by := from.Clients[0]
 			if (i+j)%2 == 0 {
-				by = from.servers[len(from.servers)-1] // no leader, where there are several
+				by = from.Servers[len(from.Servers)-1] // no leader, where there are several
 			}
 			if from != to {
 				pairs.Go(func() { f.uses(t, by, to) })
@@ -38,17 +38,17 @@ func everywhere(f *federation, t *testing.T) {
 
 // uses submits a job to a region through an agent of another one, follows its log, waits for its end with a blocking
 // read, and downloads its result.
-func (f *federation) uses(t *testing.T, by *agent, to *region) {
-	c, run := by.client(to.name, f.root), "from-"+by.r.name
+func (f *federation) uses(t *testing.T, by *harness.Agent, to *region) {
+	c, run := connect(by, to.name, f.root), "from-"+by.Name
 	failed := func(what string, err error) bool {
 		if err != nil {
-			t.Errorf("through %s in region %s: %s: %v", by.name, to.name, what, err)
+			t.Errorf("through %s in region %s: %s: %v", by.Name, to.name, what, err)
 		}
 		return err != nil
 	}
-	ctx, stop := context.WithTimeout(context.Background(), trial.Patience)
+	ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
 	defer stop()
-	gate := filepath.Join(to.shared, run)
+	gate := filepath.Join(to.Shared, run)
 	const size = 1 << 20
 	// The comment makes the upload long.
 	job, err := c.Parse(ctx, api.ParseRequest{HCL: fmt.Sprintf(`
@@ -77,7 +77,7 @@ job "greet" {
 	}
 	var log io.ReadCloser
 	// The partition has no log before it starts.
-	trial.Within(trial.Patience, func() bool {
+	harness.Eventually(harness.Timeout, func() bool {
 		log, err = c.Log(ctx, run, 0, api.LogOptions{Follow: true})
 		return sheaf.ClassOf(err) != sheaf.NotFound
 	})
@@ -97,7 +97,7 @@ job "greet" {
 	if s.Status.Terminal() {
 		t.Errorf("%s in %s ended before it was released: %+v", run, to.name, s)
 	}
-	trial.Write(t, gate, "")
+	harness.WriteFile(t, gate, "")
 	for began := time.Now(); !s.Status.Terminal(); {
 		const wait = 30 * time.Second
 		asked := time.Now()
@@ -114,7 +114,7 @@ job "greet" {
 		return
 	}
 	out := filepath.Join(f.dir, run+"-"+to.name)
-	if _, err := by.command(f.root, "job", "results", "-region", to.name, "-o", out, run); failed("download its result", err) {
+	if _, err := f.command(by, "job", "results", "-region", to.name, "-o", out, run); failed("download its result", err) {
 		return
 	}
 	got, err := os.ReadFile(filepath.Join(out, "outputs", "bytes", "random"))
@@ -126,8 +126,8 @@ job "greet" {
 // restored: the largest upload, a snapshot, reaches another region whole. Its state is then the one at the time of the
 // snapshot.
 func restored(f *federation, t *testing.T) {
-	c := f.eu.clients[0].client(f.ap.name, f.root)
-	ctx, stop := context.WithTimeout(context.Background(), trial.Patience)
+	c := connect(f.eu.Clients[0], f.ap.name, f.root)
+	ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
 	defer stop()
 	put := func(secret string) {
 		t.Helper()

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -14,7 +14,7 @@ import (
 const grace = 5 * time.Second
 
 // share is how many partitions of a ledger each region gets.
-func share() int { return trial.Either(40, 1000) }
+func share() int { return harness.Scale(40, 1000) }
 
 // whole checks that the run has succeeded with all partitions, and returns how many executions that took.
 func (l *ledger) whole(by *region) (executions int) {
@@ -41,20 +41,20 @@ func overRegions(f *federation, t *testing.T) {
 }
 
 // away is how long the home of a run is away.
-func away() time.Duration { return trial.Either(grace, 2*time.Minute) }
+func away() time.Duration { return harness.Scale(grace, 2*time.Minute) }
 
 // homeDown: all servers of a run's home are killed. The other regions were never silent for the next leader, so it
 // moves nothing, however long the home was down.
 func homeDown(f *federation, t *testing.T) {
 	l := f.newLedger(t, "home-down", f.us, share(), sheaf.UnreachableMove)
 	l.midway()
-	for _, s := range f.us.servers {
+	for _, s := range f.us.Servers {
 		s.Kill()
 	}
 	l.release()
-	<-time.After(away())
-	for _, s := range f.us.servers {
-		s.start()
+	time.Sleep(away())
+	for _, s := range f.us.Servers {
+		s.Spawn()
 	}
 	l.once(f.eu)
 }
@@ -97,7 +97,7 @@ func (c choices) whileSilent(cut time.Time) {
 	if n := c.moves.whole(c.f.ap); n < c.moves.size+held {
 		c.t.Errorf("with move, the %d partitions were executed %d times, and at least %d were cut off", c.moves.size, n, held)
 	}
-	if s, err := c.waits.summary(c.f.us); err != nil || s.Status.Terminal() {
+	if s, err := c.f.us.Summary(c.waits.run); err != nil || s.Status.Terminal() {
 		c.t.Errorf("with wait, the run is %+v while a region is silent (%v)", s, err)
 	}
 }

@@ -7,19 +7,19 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // standingOverRegions: a schedule starts one run in its region, not one in each. That run uses the clients of all regions.
 func standingOverRegions(f *federation, t *testing.T) {
 	const beforeMinute = 4 * time.Second // so that the test does not wait for the next one
-	server := f.eu.servers[0]
+	server := f.eu.Servers[0]
 	now := time.Now()
 	ahead := (2*time.Minute - beforeMinute - now.Sub(now.Truncate(time.Minute))) % time.Minute
 	server.SetClock(ahead)
 	due := now.Add(ahead).Truncate(time.Minute).Add(time.Minute)
-	job := f.eu.parse(t, `
+	job := f.eu.Parse(`
 job "spread" {
   periodic {
     cron = "* * * * *"
@@ -40,13 +40,13 @@ job "spread" {
   }
 }`)
 	// Through another region, as from a laptop that is configured for it.
-	far := f.us.clients[0].client("eu", f.root)
-	if _, err := demand(func(ctx context.Context) (sheaf.Standing, error) { return far.PutStanding(ctx, job) }); err != nil {
+	far := connect(f.us.Clients[0], "eu", f.root)
+	if _, err := harness.Call(func(ctx context.Context) (sheaf.Standing, error) { return far.PutStanding(ctx, job) }); err != nil {
 		t.Fatal(err)
 	}
 	var run sheaf.RunStub
-	trial.Await(t, "the run of "+due.Format(time.TimeOnly)+" has succeeded", func() bool {
-		x, err := ask(func(ctx context.Context) (sheaf.Standing, error) { return far.Standing(ctx, "", "spread") })
+	harness.WaitFor(t, "the run of "+due.Format(time.TimeOnly)+" has succeeded", func() bool {
+		x, err := harness.Probe(func(ctx context.Context) (sheaf.Standing, error) { return far.Standing(ctx, "", "spread") })
 		if err != nil || x.Run == nil {
 			return false
 		}
@@ -57,15 +57,15 @@ job "spread" {
 		t.Errorf("the run is %+v", run)
 	}
 	for _, r := range f.regions() {
-		c := r.clients[0].client("", r.token)
-		jobs, err := demand(func(ctx context.Context) ([]sheaf.Standing, error) {
+		c := r.Clients[0].API
+		jobs, err := harness.Call(func(ctx context.Context) ([]sheaf.Standing, error) {
 			jobs, _, err := c.AllStanding(ctx, "", api.Read{Params: map[string][]string{"filter": {`name == "spread"`}}})
 			return jobs, err
 		})
 		if want := map[bool]int{true: 1}[r == f.eu]; err != nil || len(jobs) != want {
 			t.Errorf("region %s has standing jobs %+v (%v)", r.name, jobs, err)
 		}
-		runs, err := demand(func(ctx context.Context) ([]sheaf.RunStub, error) {
+		runs, err := harness.Call(func(ctx context.Context) ([]sheaf.RunStub, error) {
 			runs, _, err := c.Runs(ctx,
 				api.Read{Params: map[string][]string{"filter": {fmt.Sprintf(`name == "spread" && id != %q`, run.ID)}}})
 			return runs, err
@@ -74,7 +74,7 @@ job "spread" {
 			t.Errorf("region %s has other runs of the job: %+v (%v)", r.name, runs, err)
 		}
 	}
-	if _, err := demand(func(ctx context.Context) (struct{}, error) {
+	if _, err := harness.Call(func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, far.DeleteStanding(ctx, "", "spread")
 	}); err != nil {
 		t.Error(err)

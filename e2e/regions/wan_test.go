@@ -10,8 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/machine"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // roundTrip is the time between two regions and back, unless a test changes it.
@@ -30,7 +29,7 @@ type wan struct {
 // link connects one region. Packets between two regions pass two links.
 type link struct {
 	t        testing.TB
-	network  *machine.Network
+	network  *harness.Network
 	address  netip.Addr
 	commands io.Writer // to the wire
 }
@@ -40,10 +39,7 @@ const device = "wan"
 
 func newWAN(t testing.TB, subnet netip.Prefix) *wan {
 	t.Helper()
-	w := &wan{t: t, dir: filepath.Join(scratch, "wan"), subnet: subnet}
-	if err := os.Mkdir(w.dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	w := &wan{t: t, dir: harness.TempDir(t), subnet: subnet}
 	w.middle = filepath.Join(w.dir, "middle")
 	w.run(exec.Command("vde_switch", "-s", w.middle))
 	w.awaitSwitch(w.middle)
@@ -57,26 +53,20 @@ func (w *wan) run(cmd *exec.Cmd) io.Writer {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if err := cmd.Start(); err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
+	harness.StartDaemon(w.t, cmd)
 	return in
 }
 
 func (w *wan) awaitSwitch(path string) {
 	w.t.Helper()
-	trial.Await(w.t, "there is a switch at "+path, func() bool {
+	harness.WaitFor(w.t, "there is a switch at "+path, func() bool {
 		_, err := os.Stat(filepath.Join(path, "ctl"))
 		return err == nil
 	})
 }
 
 // connect makes a region's network reach the others. Its namespace becomes the router.
-func (w *wan) connect(n *machine.Network) *link {
+func (w *wan) connect(n *harness.Network) *link {
 	w.t.Helper()
 	l := &link{t: w.t, network: n, address: at(w.subnet, len(w.links)+1)}
 	own := filepath.Join(w.dir, fmt.Sprint(len(w.links)))
@@ -85,7 +75,7 @@ func (w *wan) connect(n *machine.Network) *link {
 	l.commands = w.run(exec.Command("wirefilter", "-v", own+":"+w.middle, "-d", delay(roundTrip)))
 	n.IP("addr", "add", netip.PrefixFrom(l.address, w.subnet.Bits()).String(), "dev", device)
 	n.IP("link", "set", device, "up")
-	n.IP("addr", "add", n.With(router(n)), "dev", machine.Bridge)
+	n.IP("addr", "add", n.CIDR(router(n)), "dev", harness.Bridge)
 	if out, err := n.Command("sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward").CombinedOutput(); err != nil {
 		w.t.Fatalf("forward packets in %s: %v\n%s", n.Name, err, out)
 	}
@@ -98,7 +88,7 @@ func (w *wan) connect(n *machine.Network) *link {
 }
 
 // router returns the address of a network's router, the last one of its subnet.
-func router(n *machine.Network) netip.Addr {
+func router(n *harness.Network) netip.Addr {
 	return n.Address(1<<(32-n.Subnet.Bits()) - 2)
 }
 
@@ -140,7 +130,7 @@ func (l *link) cut(ways ...way) {
 		}
 		rules += fmt.Sprintf("%s %s counter drop", w, device)
 	}
-	l.network.Filter(machine.Forward, rules)
+	l.network.Filter(harness.Forward, rules)
 }
 
 // heal connects the region again.

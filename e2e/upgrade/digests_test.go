@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // digests compares the states of all servers at every index at which they report them. It also checks that the log stays
@@ -28,22 +28,24 @@ func watchDigests(t *testing.T, c *cluster) *digests {
 	d := &digests{c: c, seen: map[uint64]map[string]string{}}
 	done := make(chan struct{})
 	var watching sync.WaitGroup
-	for _, s := range c.servers {
+	for _, s := range c.Servers {
+		stale := staleClient(s)
 		watching.Go(func() {
 			for {
 				select {
 				case <-done:
 					return
-				case <-time.After(trial.PollEvery):
+				case <-time.After(50 * time.Millisecond):
 				}
-				if !s.up.Load() {
+				if !s.Running() {
 					continue
 				}
-				if st, err := ask(s.api.State); err == nil {
-					d.add(t, s.name, st)
+				if st, err := harness.Probe(s.API.State); err == nil {
+					d.add(t, s.Name, st)
 				}
-				if l, err := ask(s.stale.Levels); err == nil && l.Level > c.from.level && !d.mayRise.Load() { // 0.1.0 does not know levels
-					t.Errorf("%s is at level %d before all servers support it", s.name, l.Level)
+				// 0.1.0 does not know levels
+				if l, err := harness.Probe(stale.Levels); err == nil && l.Level > c.from.level && !d.mayRise.Load() {
+					t.Errorf("%s is at level %d before all servers support it", s.Name, l.Level)
 					return
 				}
 			}
@@ -80,15 +82,15 @@ func (d *digests) add(t *testing.T, server string, st api.State) {
 
 // compare waits until all running servers have reported the same new index.
 func (d *digests) compare() {
-	d.c.t.Helper()
+	d.c.T.Helper()
 	d.mu.Lock()
 	from := d.newest
 	d.mu.Unlock()
-	trial.Await(d.c.t, "all servers have reported their state at one index", func() bool {
+	harness.WaitFor(d.c.T, "all servers have reported their state at one index", func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		for index, at := range d.seen {
-			if index >= from && !slices.ContainsFunc(d.c.servers, func(s *agent) bool { return s.up.Load() && at[s.name] == "" }) {
+			if index >= from && !slices.ContainsFunc(d.c.Servers, func(s *harness.Agent) bool { return s.Running() && at[s.Name] == "" }) {
 				return true
 			}
 		}

@@ -5,7 +5,8 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -16,19 +17,19 @@ func (w *work) followEvents() {
 	var following sync.WaitGroup
 	following.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
-			a := w.c.all()[n%len(w.c.all())]
-			if !a.up.Load() {
-				pause(ctx)
+			a := w.c.All()[n%len(w.c.All())]
+			if !a.Running() {
+				_ = wait.Sleep(ctx, harness.PollInterval)
 				continue
 			}
 			after := w.read
-			for line, err := range a.api.Events(ctx, api.EventOptions{Topics: []sheaf.Topic{sheaf.TopicPartition}, After: &after}) {
+			for line, err := range a.API.Events(ctx, api.EventOptions{Topics: []sheaf.Topic{sheaf.TopicPartition}, After: &after}) {
 				if err != nil {
 					break
 				}
 				w.count(a, line)
 			}
-			pause(ctx)
+			_ = wait.Sleep(ctx, harness.PollInterval)
 		}
 	})
 	w.t.Cleanup(func() {
@@ -37,14 +38,14 @@ func (w *work) followEvents() {
 	})
 }
 
-func (w *work) count(a *agent, line api.EventLine) {
+func (w *work) count(a *harness.Agent, line api.EventLine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if line.Gap != nil {
-		w.t.Errorf("%s lacks the events from %d to %d", a.name, line.Gap.After, line.Gap.Until)
+		w.t.Errorf("%s lacks the events from %d to %d", a.Name, line.Gap.After, line.Gap.Until)
 	}
 	if line.Index < w.read || line.Index == w.read && len(line.Events) > 0 {
-		w.t.Errorf("after index %d, %s sends events of index %d: %+v", w.read, a.name, line.Index, line.Events)
+		w.t.Errorf("after index %d, %s sends events of index %d: %+v", w.read, a.Name, line.Index, line.Events)
 	}
 	w.read = max(w.read, line.Index)
 	for _, e := range line.Events {
@@ -62,7 +63,7 @@ func (w *work) committedOnce() {
 	if !w.one(last, 2, 1) {
 		w.t.FailNow()
 	}
-	trial.Await(w.t, "all events have arrived", func() bool {
+	harness.WaitFor(w.t, "all events have arrived", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.committed[last] == kinds[2].partitions

@@ -6,14 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/port"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -29,31 +29,27 @@ const (
 func (u *campaign) joinFederation(old []finished) {
 	u.t.Helper()
 	began := time.Now()
-	far := newCluster(u.t, u.from)
-	s := far.agent("server-far", "bootstrap_expect = 1")
-	s.config += clientBlock(far.shared)
-	s.program = current
-	far.servers = []*agent{s}
+	far := newCluster(u.t, u.from, harness.ClusterConfig{Servers: 1, NamePrefix: "far-"})
+	s := far.Servers[0]
+	s.Body += far.ClientBlock()
 	federate(u.t, u.cluster, far)
-	s.start()
-	refusedByFormer(u.t, u.servers[0]) // which restarts it
-	for _, a := range u.servers[1:] {
-		a.run(current)
+	s.Spawn()
+	u.refusedByFormer(u.Servers[0]) // which restarts it
+	for _, a := range u.Servers[1:] {
+		u.restart(a, harness.Binary)
 	}
-	s.await()
-	far.bootstrap()
-	for _, a := range append(u.servers[:len(u.servers):len(u.servers)], s) {
-		trial.Await(u.t, a.name+" reaches both regions", func() bool {
-			list, err := ask(a.api.RegionStatus)
+	far.WaitReady()
+	for _, a := range append(u.Servers[:len(u.Servers):len(u.Servers)], s) {
+		harness.WaitFor(u.t, a.Name+" reaches both regions", func() bool {
+			list, err := harness.Probe(a.API.RegionStatus)
 			return err == nil && len(list) == 2 && list[0].Reachable && list[1].Reachable
 		})
 	}
-	far.token = anyone(u.cluster, "create a global token", func(ctx context.Context, a *agent) (api.NewToken, error) {
-		return a.api.CreateToken(ctx, api.TokenRequest{Name: "root", Type: sheaf.TokenManagement, Global: true})
-	}).Secret
-	s.connect()
-	trial.Await(u.t, distant+" knows the global token", func() bool {
-		_, err := ask(s.api.AutopilotState)
+	far.SetToken(harness.Query(u.Cluster, "create a global token", func(ctx context.Context, a *harness.Agent) (api.NewToken, error) {
+		return a.API.CreateToken(ctx, api.TokenRequest{Name: "root", Type: sheaf.TokenManagement, Global: true})
+	}).Secret)
+	harness.WaitFor(u.t, distant+" knows the global token", func() bool {
+		_, err := harness.Probe(s.API.AutopilotState)
 		return err == nil
 	})
 	u.t.Logf("the regions were connected after %s", time.Since(began).Round(time.Millisecond))
@@ -62,25 +58,17 @@ func (u *campaign) joinFederation(old []finished) {
 	reading.Go(func() { u.readFrom(far, old) })
 	u.runInBoth(far)
 	u.t.Logf("runs of both regions had ended after %s", time.Since(began).Round(time.Millisecond))
-	for _, a := range u.clients {
+	for _, a := range u.Clients {
 		u.asks(a, far)
 	}
 }
 
 // asks checks that a client's agent gives access to the other region, also if it is of the earlier release.
-func (u *campaign) asks(a *agent, far *cluster) {
+func (u *campaign) asks(a *harness.Agent, far *cluster) {
 	u.t.Helper()
-	in, err := api.New(api.Config{Address: a.address, CACert: a.c.ca, Token: far.token, Region: distant})
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	defer in.Close()
-	nodes, err := ask(func(ctx context.Context) ([]sheaf.Node, error) {
-		nodes, _, err := in.Nodes(ctx, api.Read{})
-		return nodes, err
-	})
-	if err != nil || len(nodes) != 1 || nodes[0].Name != far.servers[0].name {
-		u.t.Errorf("%s shows these nodes of region %s: %+v, %v", a.name, distant, nodes, err)
+	nodes, err := harness.ReadNodes(a.NewClient(api.Config{Token: far.Token, Region: distant}))
+	if err != nil || len(nodes) != 1 || nodes[0].Name != far.Servers[0].Name {
+		u.t.Errorf("%s shows these nodes of region %s: %+v, %v", a.Name, distant, nodes, err)
 	}
 }
 
@@ -89,24 +77,17 @@ func federate(t *testing.T, c, far *cluster) {
 	t.Helper()
 	authorities, join := "", []string{}
 	for _, x := range []*cluster{c, far} {
-		ca, err := os.ReadFile(x.ca)
-		if err != nil {
-			t.Fatal(err)
-		}
-		authorities += string(ca)
-		for _, s := range x.servers {
-			if s.port, err = port.Free(); err != nil {
-				t.Fatal(err)
-			}
-			join = append(join, fmt.Sprintf(`"127.0.0.1:%d"`, s.port))
+		authorities += harness.ReadFile(t, x.Config.Keys.CACert)
+		for _, s := range x.Servers {
+			s.Ports.Federation = harness.FreePort(t)
+			join = append(join, strconv.Quote(s.FederationAddress()))
 		}
 	}
-	ca, key := filepath.Join(far.dir, "regions.pem"), filepath.Join(far.dir, "federation.key")
-	trial.Write(t, ca, authorities)
-	trial.Write(t, key, c.offline(current, "gossip", "keygen"))
+	ca, key := filepath.Join(far.Dir, "regions.pem"), far.Config.Keys.Generate("gossip", "federation.key")
+	harness.WriteFile(t, ca, authorities)
 	for name, x := range map[string]*cluster{upgraded: c, distant: far} {
-		for _, s := range x.servers {
-			s.region = fmt.Sprintf(`
+		for _, s := range x.Servers {
+			s.Body += fmt.Sprintf(`
 federation {
   name          = %q
   join          = [%s]
@@ -125,11 +106,13 @@ func (u *campaign) readFrom(far *cluster, old []finished) {
 	u.t.Helper()
 	seen := map[int]bool{}
 	for _, d := range old {
-		if seen[d.kind] && !*trial.Long {
+		if seen[d.kind] && !harness.Long {
 			continue
 		}
 		seen[d.kind] = true
-		u.same(d.run, d.kind, func(run string) (map[string]string, error) { return far.download(current, run, "-region", upgraded) })
+		u.same(d.run, d.kind, func(run string) (map[string]string, error) {
+			return far.download(harness.Binary, run, "-region", upgraded)
+		})
 	}
 	if len(seen) != len(kinds) {
 		u.t.Errorf("the earlier release ended runs of %d kinds", len(seen))
@@ -200,19 +183,19 @@ func (u *campaign) runInBoth(far *cluster) {
 	u.t.Helper()
 	var want []string
 	dirs := map[string]string{}
-	for name, shared := range map[string]string{upgraded: u.shared, distant: far.shared} {
+	for name, shared := range map[string]string{upgraded: u.Shared, distant: far.Shared} {
 		dirs[name] = filepath.Join(shared, "both")
 		if err := os.Mkdir(dirs[name], 0o755); err != nil {
 			u.t.Fatal(err)
 		}
 		for i := range filesEach {
 			text := fmt.Sprintf("%s-%d", name, i)
-			trial.Write(u.t, filepath.Join(dirs[name], text), text+"\n")
+			harness.WriteFile(u.t, filepath.Join(dirs[name], text), text+"\n")
 			want = append(want, text)
 		}
 	}
 	u.succeeds("both", fmt.Sprintf(both, dirs[upgraded], dirs[distant]))
-	got, err := far.download(current, "both", "-region", upgraded)
+	got, err := far.download(harness.Binary, "both", "-region", upgraded)
 	if err != nil {
 		u.t.Fatal(err)
 	}
@@ -223,7 +206,7 @@ func (u *campaign) runInBoth(far *cluster) {
 		if _, err := fmt.Sscan(line, &index, &node, &text); err != nil || index != i {
 			u.t.Errorf("line %d of the merged result is %q (%v)", i, line, err)
 		}
-		if strings.HasPrefix(text, distant) != (node == "server-far") {
+		if strings.HasPrefix(text, distant) != (node == far.Servers[0].Name) {
 			u.t.Errorf("%s read the file %s", node, text)
 		}
 		u.supports(node)
@@ -236,7 +219,7 @@ func (u *campaign) runInBoth(far *cluster) {
 	}
 
 	u.succeeds("again", again)
-	if got, err = u.cluster.download(current, "again"); err != nil {
+	if got, err = u.cluster.download(harness.Binary, "again"); err != nil {
 		u.t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimSpace(got["lines/lines"]), "\n")
@@ -255,8 +238,8 @@ func (u *campaign) runInBoth(far *cluster) {
 // supports checks that a client is not of the first release.
 func (u *campaign) supports(node string) {
 	u.t.Helper()
-	for _, a := range u.clients {
-		if a.name == node && a.program != current && u.from.level < level.Regions {
+	for _, a := range u.Clients {
+		if a.Name == node && a.Binary != harness.Binary && u.from.level < level.Regions {
 			u.t.Errorf("%s is of the first release, and got work of a run over two regions", node)
 		}
 	}

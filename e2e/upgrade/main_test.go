@@ -1,53 +1,23 @@
 package upgrade
 
 import (
-	"context"
-	"errors"
-	"flag"
-	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
-	"github.com/sheaf-run/agent/e2e/build"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// The programs of this version.
-var (
-	current       string // the agent
-	currentReplay string // testdata/replay
-)
+// currentReplay is testdata/replay, built with the state machine of this tree.
+var currentReplay string
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	os.Exit(func() int {
-		dir, err := os.MkdirTemp("", "sheaf-upgrade-")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		defer os.RemoveAll(dir)
-		current, currentReplay = filepath.Join(dir, "agent"), filepath.Join(dir, "replay")
-		if err := errors.Join(build.Program(current, build.Agent), build.Program(currentReplay, "./testdata/replay")); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
+	harness.Suite{Setup: func() (err error) {
 		for _, r := range releases {
 			if r.agent, r.replay, err = r.build(); err != nil {
-				fmt.Fprintln(os.Stderr, err)
-				return 1
+				return err
 			}
 		}
-		return m.Run()
-	}())
-}
-
-// pause waits for the next poll, or until ctx ends.
-func pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(trial.PollEvery):
-	}
+		currentReplay = filepath.Join(harness.Dir, "replay")
+		return harness.Build(currentReplay, "./testdata/replay")
+	}}.Main(m)
 }

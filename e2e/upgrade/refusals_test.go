@@ -14,62 +14,61 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // refuses checks that the cluster does not accept a snapshot.
 func (c *cluster) refuses(snapshot []byte) {
-	c.t.Helper()
-	leader := c.leader()
-	got, err := ask(func(ctx context.Context) (api.RestoredSnapshot, error) {
-		return leader.api.RestoreSnapshot(ctx, bytes.NewReader(snapshot), true)
+	c.T.Helper()
+	leader := c.Leader()
+	got, err := harness.Probe(func(ctx context.Context) (api.RestoredSnapshot, error) {
+		return leader.API.RestoreSnapshot(ctx, bytes.NewReader(snapshot), true)
 	})
 	if class := sheaf.ClassOf(err); class != sheaf.Conflict && class != sheaf.Invalid {
-		c.t.Errorf("%s restored a snapshot of a newer level: %+v, %v", leader.name, got, err)
+		c.T.Errorf("%s restored a snapshot of a newer level: %+v, %v", leader.Name, got, err)
 	}
 }
 
 // restore replaces the state of this cluster with a snapshot of one of the earlier release. This cluster then knows its
 // runs, tokens and secrets, and rises to the newest level again.
 func (c *cluster) restore(snapshot []byte, of *cluster) {
-	c.t.Helper()
-	s := c.servers[0]
-	if _, err := ask(func(ctx context.Context) (api.RestoredSnapshot, error) {
-		return s.api.RestoreSnapshot(ctx, bytes.NewReader(snapshot), true)
+	c.T.Helper()
+	s := c.Servers[0]
+	if _, err := harness.Probe(func(ctx context.Context) (api.RestoredSnapshot, error) {
+		return s.API.RestoreSnapshot(ctx, bytes.NewReader(snapshot), true)
 	}); err != nil {
-		c.t.Fatalf("restore a snapshot of the earlier release: %v", err)
+		c.T.Fatalf("restore a snapshot of the earlier release: %v", err)
 	}
-	c.token = of.token
-	s.connect()
-	run := anyone(c, "the first run", func(ctx context.Context, a *agent) (sheaf.RunSummary, error) {
-		run, _, err := a.api.Summary(ctx, "first", api.Read{})
+	c.SetToken(of.Token)
+	run := harness.Query(c.Cluster, "the first run", func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
+		run, _, err := a.API.Summary(ctx, "first", api.Read{})
 		return run, err
 	})
 	if run.Status != sheaf.RunSucceeded || run.Partitions.Succeeded != kinds[0].partitions {
-		c.t.Errorf("the first run was restored as %+v", run)
+		c.T.Errorf("the first run was restored as %+v", run)
 	}
-	anyone(c, "the secret", func(ctx context.Context, a *agent) (sheaf.SecretStub, error) {
-		secret, _, err := a.api.Secret(ctx, "default", "word", api.Read{})
+	harness.Query(c.Cluster, "the secret", func(ctx context.Context, a *harness.Agent) (sheaf.SecretStub, error) {
+		secret, _, err := a.API.Secret(ctx, "default", "word", api.Read{})
 		return secret, err
 	})
 	c.atLevel(level.Newest)
 }
 
 // refusedByFormer checks that the earlier release refuses the data directory of a newer level, and changes nothing in it.
-func refusedByFormer(t *testing.T, s *agent) {
+func (c *cluster) refusedByFormer(s *harness.Agent) {
+	t := c.T
 	t.Helper()
-	s.stop()
-	trial.Write(t, s.file, s.config)
-	before := contents(t, s.dir)
-	ctx, stop := context.WithTimeout(t.Context(), askFor)
+	s.Stop()
+	before := contents(t, s.DataDir)
+	ctx, stop := context.WithTimeout(t.Context(), harness.Timeout)
 	defer stop()
-	out, err := exec.CommandContext(ctx, s.c.from.agent, "start", "-config", s.file).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), s.dir) || !strings.Contains(string(out), "newer version") {
+	out, err := exec.CommandContext(ctx, c.from.agent, "start", "-config", s.ConfigFile).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), s.DataDir) || !strings.Contains(string(out), "newer version") {
 		t.Errorf("the earlier release starts with the data of a newer level: %v\n%s", err, out)
 	}
-	if after := contents(t, s.dir); !maps.Equal(before, after) {
+	if after := contents(t, s.DataDir); !maps.Equal(before, after) {
 		for name := range after {
 			if before[name] != after[name] {
 				t.Errorf("the earlier release changed %s", name)
@@ -81,11 +80,11 @@ func refusedByFormer(t *testing.T, s *agent) {
 			}
 		}
 	}
-	s.run(current)
+	c.restart(s, harness.Binary)
 }
 
 // contents returns the digests of all files in a directory, by path.
-func contents(t *testing.T, dir string) map[string]string {
+func contents(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	if err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -104,18 +103,17 @@ func contents(t *testing.T, dir string) map[string]string {
 // newcomerRefused checks that the cluster does not take in a new server of the earlier release, and that the leader says
 // why.
 func newcomerRefused(c *cluster) {
-	c.t.Helper()
-	s := c.agent("server-late", "bootstrap_expect = 3")
-	s.program = c.from.agent
-	s.start()
-	leader := c.leader()
-	trial.Await(c.t, "the leader refuses the old server", func() bool {
-		b, err := os.ReadFile(leader.log)
-		return err == nil && strings.Contains(string(b), "refusing a new server: upgrade it") &&
-			strings.Contains(string(b), "server=server-late")
+	c.T.Helper()
+	s := c.NewServer("server-late")
+	s.Spawn()
+	leader := c.Leader()
+	harness.WaitFor(c.T, "the leader refuses the old server", func() bool {
+		log := leader.Log()
+		return strings.Contains(log, "refusing a new server: upgrade it") &&
+			strings.Contains(log, "server=server-late")
 	})
-	if at := c.serverOf(func(p api.Server) bool { return p.Name == s.name }); at != nil {
-		c.t.Errorf("%s was taken in", s.name)
+	if at := c.serverOf(func(p api.Server) bool { return p.Name == s.Name }); at != nil {
+		c.T.Errorf("%s was taken in", s.Name)
 	}
-	s.stop()
+	s.Stop()
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/simtest"
@@ -17,7 +17,7 @@ import (
 // write the same snapshot. The logs come from simulations that use all parts of the protocol, with crashes and lost messages.
 func TestLogsApplyAlike(t *testing.T) {
 	var logs [][][]byte
-	for seed := range trial.Either[uint64](30, 500) {
+	for seed := range harness.Scale[uint64](30, 500) {
 		out, err := simtest.Run(seed)
 		if err != nil {
 			t.Fatal(err)

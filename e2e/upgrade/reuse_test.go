@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -52,8 +52,8 @@ var splits = []struct {
 // agents are upgraded, both notice an edit that keeps a file's size and time.
 func TestOutputsStayReusable(t *testing.T) {
 	eachRelease(t, func(t *testing.T, from *release) {
-		c := found(t, from, 1, 1)
-		server, client, dir := c.servers[0], c.clients[0], filepath.Join(c.shared, "in")
+		c := startCluster(t, from, 1, 1)
+		server, client, dir := c.Servers[0], c.Clients[0], filepath.Join(c.Shared, "in")
 		files := map[string]string{}
 		put := func(name, text string) {
 			path := filepath.Join(dir, name, "t.csv")
@@ -61,7 +61,7 @@ func TestOutputsStayReusable(t *testing.T) {
 				t.Fatal(err)
 			}
 			files[name] = text
-			trial.Write(t, path, text)
+			harness.WriteFile(t, path, text)
 			if err := os.Chtimes(path, time.Unix(1, 0), time.Unix(1, 0)); err != nil {
 				t.Fatal(err)
 			}
@@ -85,7 +85,7 @@ func TestOutputsStayReusable(t *testing.T) {
 				if (p.Reused == p.Total) != unchanged {
 					t.Errorf("%s, %s: got %+v, want all reused: %v", when, id, p, unchanged)
 				}
-				if got, err := c.download(current, id); err != nil || got["out/all"] != files["a"]+files["b"] {
+				if got, err := c.download(harness.Binary, id); err != nil || got["out/all"] != files["a"]+files["b"] {
 					t.Errorf("%s, %s: got %.20q, %v, want %.20q", when, id, got["out/all"], err, files["a"]+files["b"])
 				}
 			}
@@ -97,16 +97,16 @@ func TestOutputsStayReusable(t *testing.T) {
 			triggered("in the release", 1)
 		}
 
-		client.run(current)
+		c.restart(client, harness.Binary)
 		runAll("with the old server", true)
 		triggered("with the old server", 1)
-		server.run(current)
+		c.restart(server, harness.Binary)
 		c.atLevel(level.Newest)
-		if *trial.Long {
-			client.run(from.agent)
+		if harness.Long {
+			c.restart(client, from.agent)
 			runAll("with the old client", true)
 			triggered("with the old client", 1)
-			client.run(current)
+			c.restart(client, harness.Binary)
 		}
 		runAll("after the upgrade", true)
 		triggered("after the upgrade", 1)
@@ -114,7 +114,7 @@ func TestOutputsStayReusable(t *testing.T) {
 		put("a", "a,2\n")
 		runAll("after an edit", false)
 		triggered("after an edit", 2)
-		client.run(from.agent)
+		c.restart(client, from.agent)
 		runAll("with the old client again", true)
 		triggered("with the old client again", 2)
 	})
@@ -123,10 +123,10 @@ func TestOutputsStayReusable(t *testing.T) {
 // awaitOutputs waits until the leader reaches the nodes that store a run's outputs. After a restart it needs a moment to
 // reconnect, and does not reuse the outputs of a node that does not respond.
 func (c *cluster) awaitOutputs(run string) {
-	c.t.Helper()
-	trial.Await(c.t, "the nodes of "+run+" respond", func() bool {
-		s, err := someone(c, func(ctx context.Context, a *agent) (sheaf.RunSummary, error) {
-			s, _, err := a.api.Summary(ctx, run, api.Read{Params: map[string][]string{"gaps": {"true"}}})
+	c.T.Helper()
+	harness.WaitFor(c.T, "the nodes of "+run+" respond", func() bool {
+		s, err := harness.TryQuery(c.Cluster, func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
+			s, _, err := a.API.Summary(ctx, run, api.Read{Params: map[string][]string{"gaps": {"true"}}})
 			if sheaf.ClassOf(err) == sheaf.Invalid { // 0.1.0 has no such parameter, and does not ask the nodes
 				return s, nil
 			}
@@ -138,25 +138,12 @@ func (c *cluster) awaitOutputs(run string) {
 
 // finish submits a run and returns it once it has succeeded.
 func (c *cluster) finish(run, text string) (s sheaf.RunSummary) {
-	c.t.Helper()
-	anyone(c, "submit "+run, func(ctx context.Context, a *agent) (api.SubmitReply, error) {
-		job, err := a.api.Parse(ctx, api.ParseRequest{HCL: text})
-		if err != nil {
-			return api.SubmitReply{}, err
-		}
-		return a.api.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(run), Job: job})
-	})
-	trial.Await(c.t, run+" ends", func() bool {
-		var err error
-		s, err = someone(c, func(ctx context.Context, a *agent) (sheaf.RunSummary, error) {
-			s, _, err := a.api.Summary(ctx, run, api.Read{})
-			return s, err
-		})
-		return err == nil && s.Status.Terminal()
-	})
+	c.T.Helper()
+	c.Submit(run, text)
+	s = c.WaitRun(run, run+" ends", harness.Finished)
 	if s.Status != sheaf.RunSucceeded {
-		why, err := c.servers[0].cli(current, "job", "status", run)
-		c.t.Fatalf("%s ended as %+v:\n%s%v", run, s, why, err)
+		why, err := c.Servers[0].Run("job", "status", run).Output()
+		c.T.Fatalf("%s ended as %+v:\n%s%v", run, s, why, err)
 	}
 	return s
 }
@@ -164,36 +151,33 @@ func (c *cluster) finish(run, text string) (s sheaf.RunSummary) {
 // trigger submits the standing job "watch". The function that it returns waits for the job's next poll that finds no change, and
 // checks how many runs it has started.
 func (c *cluster) trigger(text string) func(when string, want int) {
-	c.t.Helper()
-	anyone(c, "submit a standing job", func(ctx context.Context, a *agent) (sheaf.Standing, error) {
-		job, err := a.api.Parse(ctx, api.ParseRequest{HCL: text})
+	c.T.Helper()
+	harness.Query(c.Cluster, "submit a standing job", func(ctx context.Context, a *harness.Agent) (sheaf.Standing, error) {
+		job, err := a.API.Parse(ctx, api.ParseRequest{HCL: text})
 		if err != nil {
 			return sheaf.Standing{}, err
 		}
-		return a.api.PutStanding(ctx, job)
+		return a.API.PutStanding(ctx, job)
 	})
 	return func(when string, want int) {
-		c.t.Helper()
+		c.T.Helper()
 		began := time.Now()
-		trial.Await(c.t, "the trigger has polled "+when, func() bool {
-			x, err := ask(func(ctx context.Context) (sheaf.Standing, error) {
-				return c.servers[0].api.Standing(ctx, "default", "watch")
+		harness.WaitFor(c.T, "the trigger has polled "+when, func() bool {
+			x, err := harness.Probe(func(ctx context.Context) (sheaf.Standing, error) {
+				return c.Servers[0].API.Standing(ctx, "default", "watch")
 			})
 			w := x.Watch
 			return err == nil && w != nil && w.Looked != nil && w.Looked.After(began) && w.Changed == nil && w.Problem == "" &&
 				x.Run != nil && x.Run.Status.Terminal()
 		})
 		got := 0
-		for _, r := range anyone(c, "list the runs", func(ctx context.Context, a *agent) ([]sheaf.RunStub, error) {
-			runs, _, err := a.api.Runs(ctx, api.Read{})
-			return runs, err
-		}) {
+		for _, r := range c.Runs() {
 			if strings.HasPrefix(string(r.ID), "watch") {
 				got++
 			}
 		}
 		if got != want {
-			c.t.Errorf("%s: got %d runs of the trigger, want %d", when, got, want)
+			c.T.Errorf("%s: got %d runs of the trigger, want %d", when, got, want)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -31,7 +31,7 @@ func TestUpgrade(t *testing.T) {
 		{name: "clients first, leader first", clientsFirst: true},
 		{name: "clients first, leader last", clientsFirst: true, leaderLast: true},
 	}
-	if !*trial.Long {
+	if !harness.Long {
 		orders = orders[1:2]
 	}
 	eachRelease(t, func(t *testing.T, from *release) {
@@ -52,9 +52,9 @@ type campaign struct {
 }
 
 func upgradeAll(t *testing.T, from *release, o order) {
-	c := found(t, from, 3, 2)
+	c := startCluster(t, from, 3, 2)
 	u := &campaign{t: t, cluster: c, digests: watchDigests(t, c), work: beginWork(t, c), member: c.newMember()}
-	elsewhere := c.beside()
+	elsewhere := c.startSibling()
 	elsewhere.atLevel(level.Newest)
 	u.newer = elsewhere.save()
 	before := c.save()
@@ -65,22 +65,22 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	}
 
 	first := u.next(o)
-	first.run(current)
-	if *trial.Long {
-		first.run(u.from.agent)
+	u.restart(first, harness.Binary)
+	if harness.Long {
+		u.restart(first, u.from.agent)
 		u.settled()
-		first.run(current)
+		u.restart(first, harness.Binary)
 	}
 	u.underEither(first)
-	u.next(o).run(current)
+	u.restart(u.next(o), harness.Binary)
 	u.lastServer(u.next(o), first)
 	switch {
 	case o.clientsFirst:
 		u.joinFederation(old)
-	case from.level < level.Regions || *trial.Long:
+	case from.level < level.Regions || harness.Long:
 		u.upgradeClients(func() { u.joinFederation(old) })
 	default:
-		u.upgradeClients(func() { refusedByFormer(t, u.servers[0]) })
+		u.upgradeClients(func() { u.refusedByFormer(u.Servers[0]) })
 	}
 
 	u.settled()
@@ -92,16 +92,16 @@ func upgradeAll(t *testing.T, from *release, o order) {
 }
 
 // next returns the server to upgrade next: among those of the earlier release, the leader or one that follows.
-func (u *campaign) next(o order) *agent {
+func (u *campaign) next(o order) *harness.Agent {
 	u.t.Helper()
-	leader := u.leader()
-	var left []*agent
-	for _, s := range u.servers {
-		if s.program == u.from.agent && s != leader {
+	leader := u.Leader()
+	var left []*harness.Agent
+	for _, s := range u.Servers {
+		if s.Binary == u.from.agent && s != leader {
 			left = append(left, s)
 		}
 	}
-	if leader.program == u.from.agent && (!o.leaderLast || len(left) == 0) {
+	if leader.Binary == u.from.agent && (!o.leaderLast || len(left) == 0) {
 		return leader
 	}
 	return left[0]
@@ -116,17 +116,17 @@ func (u *campaign) settled() {
 }
 
 // underEither lets a server of each version lead. Neither accepts a snapshot of a level that not all servers support.
-func (u *campaign) underEither(upgraded *agent) {
+func (u *campaign) underEither(upgraded *harness.Agent) {
 	u.t.Helper()
-	for _, s := range u.servers {
+	for _, s := range u.Servers {
 		if s != upgraded {
 			u.lead(s)
 			break
 		}
 	}
 	u.refuses(u.newer)
-	trial.Await(u.t, "the leader is named as the server to upgrade", func() bool {
-		l, err := ask(upgraded.api.Levels)
+	harness.WaitFor(u.t, "the leader is named as the server to upgrade", func() bool {
+		l, err := harness.Probe(upgraded.API.Levels)
 		named := len(l.Waits) == 1 && l.Waits[0].Leader
 		return err == nil && l.Level == u.from.level && (named || u.from.level > level.First) // later leaders reply themselves
 	})
@@ -138,31 +138,34 @@ func (u *campaign) underEither(upgraded *agent) {
 
 // lastServer upgrades the last server. The level waits for it, also while it is down and while its operator keeps the
 // way back open.
-func (u *campaign) lastServer(last, away *agent) {
+func (u *campaign) lastServer(last, away *harness.Agent) {
 	t := u.t
 	t.Helper()
 	waits := func(alive bool) {
 		t.Helper()
-		trial.Await(t, "the level waits for "+last.name, func() bool {
-			l, err := someone(u.cluster, func(ctx context.Context, a *agent) (api.Levels, error) { return a.api.Levels(ctx) })
+		harness.WaitFor(t, "the level waits for "+last.Name, func() bool {
+			l, err := harness.TryQuery(u.Cluster, func(ctx context.Context, a *harness.Agent) (api.Levels, error) {
+				return a.API.Levels(ctx)
+			})
 			return err == nil && l.Level == u.from.level && len(l.Waits) == 1 &&
-				strings.HasPrefix(l.Waits[0].ID, last.name) && l.Waits[0].Alive == alive
+				strings.HasPrefix(l.Waits[0].ID, last.Name) && l.Waits[0].Alive == alive
 		})
 	}
-	last.stop()
+	last.Stop()
 	waits(false)
 	u.settled()
-	last.limit = fmt.Sprint("max_level = ", u.from.level)
-	last.run(current)
+	body := last.Body
+	last.Body = strings.Replace(body, "server {", fmt.Sprint("server {\nmax_level = ", u.from.level), 1)
+	u.restart(last, harness.Binary)
+	last.Body = body
 	waits(true)
-	last.run(u.from.agent)
+	u.restart(last, u.from.agent)
 	u.compare()
-	last.limit = ""
 	u.mayRise.Store(true)
-	if *trial.Long {
+	if harness.Long {
 		u.riseWithout(away, last)
 	}
-	last.run(current)
+	u.restart(last, harness.Binary)
 	began := time.Now()
 	u.atLevel(level.Newest)
 	t.Logf("all servers reached the next level %s after the last one was healthy", time.Since(began).Round(time.Millisecond))
@@ -171,39 +174,40 @@ func (u *campaign) lastServer(last, away *agent) {
 // riseWithout upgrades the last server while another one is down, which had reported that it supports the next level. That
 // one can no longer go back: the earlier release ends when it reads the new level in the log. This version then continues
 // with the same data.
-func (u *campaign) riseWithout(away, last *agent) {
+func (u *campaign) riseWithout(away, last *harness.Agent) {
 	u.t.Helper()
-	var third *agent
-	for _, s := range u.servers {
+	var third *harness.Agent
+	for _, s := range u.Servers {
 		if s != away && s != last {
 			third = s
 		}
 	}
 	u.lead(third)
-	trial.Await(u.t, third.name+" has heard from "+away.name, func() bool {
-		l, err := ask(third.api.Levels)
+	harness.WaitFor(u.t, third.Name+" has heard from "+away.Name, func() bool {
+		l, err := harness.Probe(third.API.Levels)
 		return err == nil && len(l.Waits) == 1
 	})
-	away.stop()
-	last.stop()
-	last.program = current
-	last.start()
-	trial.Await(u.t, "the level rises while "+away.name+" is down", func() bool {
+	away.Stop()
+	last.Stop()
+	last.Binary = harness.Binary
+	last.Spawn()
+	stale := staleClient(last)
+	harness.WaitFor(u.t, "the level rises while "+away.Name+" is down", func() bool {
 		u.lead(third) // only this server has heard from the one that is down
-		l, err := ask(last.stale.Levels)
+		l, err := harness.Probe(stale.Levels)
 		return err == nil && l.Level == level.Newest
 	})
-	away.program = u.from.agent
-	away.start()
+	away.Binary = u.from.agent
+	away.Spawn()
 	select {
-	case <-away.exited:
-	case <-time.After(trial.Patience):
-		u.t.Errorf("the earlier release goes on with a log of a newer level:\n%s", tail(away.log))
+	case <-away.Process().Exited():
+	case <-time.After(harness.Timeout):
+		u.t.Errorf("the earlier release goes on with a log of a newer level:\n%s", away.Process().Tail())
 	}
-	if said := tail(away.log); !strings.Contains(said, "start a newer one") {
+	if said := away.Process().Tail(); !strings.Contains(said, "start a newer one") {
 		u.t.Errorf("the earlier release does not say why it ends:\n%s", said)
 	}
-	away.run(current)
+	u.restart(away, harness.Binary)
 	u.settled()
 }
 
@@ -211,43 +215,44 @@ func (u *campaign) riseWithout(away, last *agent) {
 // halfway is called while one client is still of the earlier release.
 func (u *campaign) upgradeClients(halfway func()) {
 	u.t.Helper()
-	u.clients[0].run(current)
+	u.restart(u.Clients[0], harness.Binary)
 	halfway()
-	u.drain(u.clients[0])
-	u.drain(u.clients[1])
-	if *trial.Long {
+	u.drain(u.Clients[0])
+	u.drain(u.Clients[1])
+	if harness.Long {
 		u.settled()
-		u.clients[0].run(u.from.agent)
+		u.restart(u.Clients[0], u.from.agent)
 		u.settled()
-		u.clients[0].run(current)
+		u.restart(u.Clients[0], harness.Binary)
 	}
-	u.clients[1].run(current)
+	u.restart(u.Clients[1], harness.Binary)
 }
 
 // drain moves the outputs of a client to the other one, and takes it back into use.
-func (c *cluster) drain(a *agent) {
-	c.t.Helper()
-	anyone(c, "drain "+a.name, func(ctx context.Context, x *agent) (sheaf.DrainProgress, error) {
-		return x.api.DrainNode(ctx, a.name, api.DrainRequest{})
+func (c *cluster) drain(a *harness.Agent) {
+	c.T.Helper()
+	harness.Query(c.Cluster, "drain "+a.Name, func(ctx context.Context, x *harness.Agent) (sheaf.DrainProgress, error) {
+		return x.API.DrainNode(ctx, a.Name, api.DrainRequest{})
 	})
-	trial.Await(c.t, a.name+" is drained", func() bool {
-		p, err := someone(c, func(ctx context.Context, x *agent) (sheaf.DrainProgress, error) {
-			p, _, err := x.api.DrainProgress(ctx, a.name, api.Read{})
+	harness.WaitFor(c.T, a.Name+" is drained", func() bool {
+		p, err := harness.TryQuery(c.Cluster, func(ctx context.Context, x *harness.Agent) (sheaf.DrainProgress, error) {
+			p, _, err := x.API.DrainProgress(ctx, a.Name, api.Read{})
 			return p, err
 		})
 		return err == nil && p.Running == 0 && p.Outputs == 0
 	})
-	anyone(c, "take "+a.name+" back into use", func(ctx context.Context, x *agent) (sheaf.Node, error) {
-		return x.api.SetEligibility(ctx, a.name, true)
+	harness.Query(c.Cluster, "take "+a.Name+" back into use", func(ctx context.Context, x *harness.Agent) (sheaf.Node, error) {
+		return x.API.SetEligibility(ctx, a.Name, true)
 	})
 }
 
 // atLevel waits until all servers are at a level.
 func (c *cluster) atLevel(want int) {
-	c.t.Helper()
-	for _, s := range c.servers {
-		trial.Await(c.t, fmt.Sprint(s.name, " reaches level ", want), func() bool {
-			l, err := ask(s.stale.Levels)
+	c.T.Helper()
+	for _, s := range c.Servers {
+		stale := staleClient(s)
+		harness.WaitFor(c.T, fmt.Sprint(s.Name, " reaches level ", want), func() bool {
+			l, err := harness.Probe(stale.Levels)
 			return err == nil && l.Level == want
 		})
 	}
@@ -255,10 +260,10 @@ func (c *cluster) atLevel(want int) {
 
 // save returns a snapshot of the cluster.
 func (c *cluster) save() []byte {
-	c.t.Helper()
-	return anyone(c, "save a snapshot", func(ctx context.Context, a *agent) ([]byte, error) {
+	c.T.Helper()
+	return harness.Query(c.Cluster, "save a snapshot", func(ctx context.Context, a *harness.Agent) ([]byte, error) {
 		var b bytes.Buffer
-		err := a.api.SaveSnapshot(ctx, &b)
+		err := a.API.SaveSnapshot(ctx, &b)
 		return b.Bytes(), err
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -146,7 +146,7 @@ const workers = 2
 func beginWork(t *testing.T, c *cluster) *work {
 	t.Helper()
 	w := &work{t: t, c: c, committed: map[string]int{}, stopping: make(chan struct{})}
-	lines := filepath.Join(c.shared, "lines")
+	lines := filepath.Join(c.Shared, "lines")
 	if err := os.Mkdir(lines, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -156,14 +156,12 @@ func beginWork(t *testing.T, c *cluster) *work {
 		}
 	}
 	for i, text := range []string{fmt.Sprintf(ledger, lines), count, many} {
-		w.specs = append(w.specs, filepath.Join(c.dir, kinds[i].name+".hcl"))
-		trial.Write(t, w.specs[i], text)
-		w.jobs = append(w.jobs, anyone(c, "parse a job", func(ctx context.Context, a *agent) (sheaf.Job, error) {
-			return a.api.Parse(ctx, api.ParseRequest{HCL: text})
-		}))
+		w.specs = append(w.specs, filepath.Join(c.Dir, kinds[i].name+".hcl"))
+		harness.WriteFile(t, w.specs[i], text)
+		w.jobs = append(w.jobs, c.Parse(text))
 	}
-	anyone(c, "store a secret", func(ctx context.Context, a *agent) (sheaf.SecretStub, error) {
-		return a.api.PutSecret(ctx, "default", "word", api.SecretPut{Value: []byte("abracadabra"), Jobs: []string{"*"}})
+	harness.Query(c.Cluster, "store a secret", func(ctx context.Context, a *harness.Agent) (sheaf.SecretStub, error) {
+		return a.API.PutSecret(ctx, "default", "word", api.SecretPut{Value: []byte("abracadabra"), Jobs: []string{"*"}})
 	})
 	w.one("first", 0, 0) // whose result the others read
 	for i := range workers {
@@ -205,9 +203,9 @@ func (w *work) one(run string, kind, n int) bool {
 		return false
 	}
 	var s sheaf.RunSummary
-	if !trial.Within(trial.Patience, func() bool {
+	if !harness.Eventually(harness.Timeout, func() bool {
 		var err error
-		if s, err = w.summary(run); err != nil {
+		if s, err = w.c.Summary(run); err != nil {
 			w.t.Errorf("%s was accepted: %v", run, err)
 		}
 		return err != nil || s.Status.Terminal()
@@ -226,26 +224,19 @@ func (w *work) one(run string, kind, n int) bool {
 
 // submit submits a run. Every other ledger uses the command line, of one version or the other.
 func (w *work) submit(run string, kind, n int) error {
-	_, err := someone(w.c, func(ctx context.Context, a *agent) (struct{}, error) {
+	_, err := harness.TryQuery(w.c.Cluster, func(ctx context.Context, a *harness.Agent) (struct{}, error) {
 		if program := w.version(n); kind == 0 && program != "" {
-			_, err := a.cli(program, "job", "run", "-detach", "-id", run, w.specs[kind])
+			_, err := harness.Command{Binary: program, Env: a.Env()}.Run("job", "run", "-detach", "-id", run, w.specs[kind]).Output()
 			return struct{}{}, err
 		}
-		_, err := a.api.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(run), Job: w.jobs[kind]})
+		_, err := a.API.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(run), Job: w.jobs[kind]})
 		return struct{}{}, err
 	})
 	return err
 }
 
 // version returns the command line to use for the nth run: of the earlier release, of this version, or "" for the API.
-func (w *work) version(n int) string { return []string{w.c.from.agent, "", current, ""}[n%4] }
-
-func (w *work) summary(run string) (sheaf.RunSummary, error) {
-	return someone(w.c, func(ctx context.Context, a *agent) (sheaf.RunSummary, error) {
-		s, _, err := a.api.Summary(ctx, run, api.Read{})
-		return s, err
-	})
-}
+func (w *work) version(n int) string { return []string{w.c.from.agent, "", harness.Binary, ""}[n%4] }
 
 // check reads a result, with a command line if there is one, and compares it with the expected one.
 func (w *work) check(run string, kind int, s sheaf.RunSummary, program string) bool {
@@ -286,11 +277,11 @@ func (w *work) same(run string, kind int, read func(run string) (map[string]stri
 
 // files reads a result with the API.
 func (w *work) files(run string) (map[string]string, error) {
-	return someone(w.c, func(ctx context.Context, a *agent) (map[string]string, error) {
+	return harness.TryQuery(w.c.Cluster, func(ctx context.Context, a *harness.Agent) (map[string]string, error) {
 		all := map[string]string{}
-		err := a.api.Result(ctx, run, func(f sheaf.File) error {
+		err := a.API.Result(ctx, run, func(f sheaf.File) error {
 			for _, part := range f.Parts {
-				r, err := a.api.File(ctx, run, part, f.Output, cmp.Or(part.Path, f.Path), 0)
+				r, err := a.API.File(ctx, run, part, f.Output, cmp.Or(part.Path, f.Path), 0)
 				if err != nil {
 					return err
 				}
@@ -308,13 +299,14 @@ func (w *work) files(run string) (map[string]string, error) {
 
 // download reads a result with a command line.
 func (c *cluster) download(program, run string, flags ...string) (map[string]string, error) {
-	dir, err := os.MkdirTemp(c.dir, "result-")
+	dir, err := os.MkdirTemp(c.Dir, "result-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	if _, err := someone(c, func(_ context.Context, a *agent) (string, error) {
-		return a.cli(program, append([]string{"job", "results", "-o", filepath.Join(dir, "result"), run}, flags...)...)
+	if _, err := harness.TryQuery(c.Cluster, func(_ context.Context, a *harness.Agent) (string, error) {
+		return harness.Command{Binary: program,
+			Env: a.Env()}.Run(append([]string{"job", "results", "-o", filepath.Join(dir, "result"), run}, flags...)...).Output()
 	}); err != nil {
 		return nil, err
 	}
@@ -341,7 +333,7 @@ func (w *work) goesOn() {
 	w.mu.Lock()
 	from := len(w.done)
 	w.mu.Unlock()
-	trial.Await(w.t, "runs of each kind succeed", func() bool {
+	harness.WaitFor(w.t, "runs of each kind succeed", func() bool {
 		if w.t.Failed() {
 			w.t.FailNow()
 		}
@@ -367,7 +359,7 @@ func (w *work) whole() {
 		turns <- struct{}{}
 		checking.Go(func() {
 			defer func() { <-turns }()
-			s, err := w.summary(d.run)
+			s, err := w.c.Summary(d.run)
 			if err != nil {
 				w.t.Errorf("%s had succeeded: %v", d.run, err)
 				return

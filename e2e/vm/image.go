@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/sheaf-run/agent/e2e/build"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 //go:embed image.sh
@@ -48,7 +48,7 @@ func image(ctx context.Context) (string, error) {
 	defer func() { _ = os.RemoveAll(work) }()
 	guest := filepath.Join(work, "guest")
 	// Without a build ID and the commit, the program depends only on its source.
-	if err := build.Program(guest, module+"e2e/vm/guest", "GOFLAGS=-buildvcs=false"); err != nil {
+	if err := harness.Build(guest, module+"e2e/vm/guest", "GOFLAGS=-buildvcs=false"); err != nil {
 		return "", err
 	}
 	program, err := os.ReadFile(guest)

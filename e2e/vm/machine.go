@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/e2e/vm/channel"
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
 	machines = 2                      // that run on a host at once: each has two processors and 3 GB of memory
-	patience = time.Minute            // for qemu's sockets
 	askEvery = 100 * time.Millisecond // for whatever qemu or another process has to do first
 )
 
@@ -74,10 +74,8 @@ func place(ctx context.Context) (unlock func(), err error) {
 			}
 			_ = f.Close()
 		}
-		select {
-		case <-time.After(askEvery):
-		case <-ctx.Done():
-			return nil, fmt.Errorf("wait for another virtual machine to end: %w", ctx.Err())
+		if err := wait.Sleep(ctx, askEvery); err != nil {
+			return nil, fmt.Errorf("wait for another virtual machine to exit: %w", err)
 		}
 	}
 }

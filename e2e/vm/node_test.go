@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
-	"github.com/sheaf-run/agent/e2e/build"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/vm"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -130,7 +130,7 @@ func (n *node) copyProgram(pkg string, drivers ...string) map[string]string {
 	n.t.Helper()
 	name, dir := filepath.Base(pkg), n.t.TempDir()
 	native := filepath.Join(dir, name)
-	if err := build.Program(native, build.Agent+"/"+pkg); err != nil {
+	if err := harness.Build(native, harness.Module+"/"+pkg); err != nil {
 		n.t.Fatal(err)
 	}
 	configs := map[string]string{}
@@ -141,7 +141,7 @@ func (n *node) copyProgram(pkg string, drivers ...string) map[string]string {
 			configs[driver] = fmt.Sprintf("command = %q", to)
 		case "wasm":
 			from, to = native+".wasm", to+".wasm"
-			if err := build.Program(from, build.Agent+"/"+pkg, "GOOS=wasip1", "GOARCH=wasm"); err != nil {
+			if err := harness.Build(from, harness.Module+"/"+pkg, "GOOS=wasip1", "GOARCH=wasm"); err != nil {
 				n.t.Fatal(err)
 			}
 			configs[driver] = fmt.Sprintf("module = %q", to)

@@ -13,11 +13,11 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/drivers/drivertest"
-	"github.com/sheaf-run/agent/e2e/build"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 const (
-	module   = build.Agent + "/"
+	module   = harness.Module + "/"
 	programs = "/usr/local/lib/sheaf-test-programs" // in the machine
 )
 
@@ -72,7 +72,7 @@ func (m *Machine) copyPrograms(work string) error {
 	}
 	for _, p := range builtInTests {
 		out := filepath.Join(work, "program")
-		if err := build.Program(out, p.pkg, "GOOS="+p.goos, "GOARCH="+p.goarch); err != nil {
+		if err := harness.Build(out, p.pkg, "GOOS="+p.goos, "GOARCH="+p.goarch); err != nil {
 			return err
 		}
 		if err := m.Copy(out, path.Join(programs, p.goos+"-"+p.goarch, path.Base(p.pkg))); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // hardware is the machine. It has no network card, so nothing in it reaches anything outside.
@@ -58,19 +61,15 @@ func start(ctx context.Context, dir string, resume bool) (*Machine, error) {
 	return m, nil
 }
 
-// dial connects to a socket that qemu may not have made yet.
-func dial(ctx context.Context, socket string) (net.Conn, error) {
-	for deadline := time.Now().Add(patience); ; {
-		conn, err := net.Dial("unix", socket)
-		if err == nil || time.Now().After(deadline) {
-			return conn, err
-		}
-		select {
-		case <-time.After(askEvery):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
+// dial connects to a socket that qemu may not have created yet.
+func dial(ctx context.Context, socket string) (conn net.Conn, err error) {
+	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
+	defer cancel()
+	timeout := harness.Poll(ctx, askEvery, func() (bool, error) {
+		conn, err = net.Dial("unix", socket)
+		return err == nil, nil
+	})
+	return conn, errors.Join(timeout, err)
 }
 
 // save writes the memory and devices of the running machine to a file, and ends it.

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -15,6 +14,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 func main() {
@@ -51,11 +52,17 @@ func run(ctx context.Context, agent string) error {
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
 	}
-	address, stop, err := start(ctx, agent, dir)
+	cmd := exec.Command(agent, "dev", "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0")
+	cmd.Dir = dir
+	dev, err := harness.StartProcess(cmd, filepath.Join(dir, "agent.log"))
 	if err != nil {
 		return err
 	}
-	defer stop()
+	defer func() { _ = dev.Stop() }()
+	address, err := harness.Call(dev.WaitReady)
+	if err != nil {
+		return err
+	}
 	w.env = append(os.Environ(), "SHEAF_ADDR="+address, "WINEPREFIX="+filepath.Join(dir, "prefix"), "WINEDEBUG=-all")
 	if err := w.install(ctx); err != nil {
 		return err
@@ -73,35 +80,6 @@ func run(ctx context.Context, agent string) error {
 		failed = append(failed, check(filepath.Join(dir, result)))
 	}
 	return errors.Join(failed...)
-}
-
-// start runs an agent on free ports until stop is called.
-func start(ctx context.Context, agent, dir string) (address string, stop func(), err error) {
-	cmd := exec.CommandContext(ctx, agent, "dev", "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0")
-	cmd.Dir = dir
-	log, err := cmd.StderrPipe()
-	if err != nil {
-		return "", nil, err
-	}
-	if err := cmd.Start(); err != nil {
-		return "", nil, err
-	}
-	stop = func() {
-		_ = cmd.Process.Signal(os.Interrupt)
-		_ = cmd.Wait()
-	}
-	lines := bufio.NewScanner(log)
-	for lines.Scan() {
-		if address, ok := strings.CutPrefix(lines.Text(), "ready at "); ok {
-			go func() {
-				for lines.Scan() { // the agent must not wait for its log
-				}
-			}()
-			return address, stop, nil
-		}
-	}
-	stop()
-	return "", nil, errors.New("the agent did not start")
 }
 
 // install sets up Windows. Wine 8 lacks a library from which Go reads random numbers: another one has the same function

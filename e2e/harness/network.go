@@ -1,4 +1,4 @@
-package machine
+package harness
 
 import (
 	"errors"
@@ -22,11 +22,16 @@ type Network struct {
 	Namespace
 	Subnet netip.Prefix
 	Host   netip.Addr // the test's own address, whose packets machines never drop
+
+	machines int
 }
 
 // NewNetwork creates a network, which is removed when the test ends.
 func NewNetwork(t testing.TB, subnet netip.Prefix) *Network {
 	t.Helper()
+	if err := findTools("ip", "nft", "nsenter"); err != nil {
+		t.Fatal(err)
+	}
 	number := networks.Add(1)
 	device := fmt.Sprintf("shf%d-%d", os.Getpid(), number)
 	// The link disappears with its other end, but maybe later.
@@ -37,7 +42,7 @@ func NewNetwork(t testing.TB, subnet netip.Prefix) *Network {
 	n.IP("link", "set", Bridge, "up")
 	ip(t, "link", "add", device, "type", "veth", "peer", "name", "host", "netns", n.Name)
 	n.IP("link", "set", "host", "master", Bridge, "up")
-	ip(t, "addr", "add", n.With(n.Host), "dev", device)
+	ip(t, "addr", "add", n.CIDR(n.Host), "dev", device)
 	ip(t, "link", "set", device, "up")
 	return n
 }
@@ -52,8 +57,8 @@ func (n *Network) Address(number int) netip.Addr {
 	return netip.AddrFrom4(b)
 }
 
-// With returns the address with the length of the network's prefix, as ip(8) takes it.
-func (n *Network) With(address netip.Addr) string {
+// CIDR returns the address with the length of the network's prefix, as ip(8) takes it.
+func (n *Network) CIDR(address netip.Addr) string {
 	return netip.PrefixFrom(address, n.Subnet.Bits()).String()
 }
 
@@ -70,7 +75,7 @@ func ClaimSubnet(t testing.TB) netip.Prefix {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !addressed(t, subnet) {
+		if !hasAddressIn(t, subnet) {
 			t.Cleanup(func() { claim.Close() })
 			return subnet
 		}
@@ -78,8 +83,8 @@ func ClaimSubnet(t testing.TB) netip.Prefix {
 	}
 }
 
-// addressed reports whether this machine already has an address in the subnet.
-func addressed(t testing.TB, subnet netip.Prefix) bool {
+// hasAddressIn reports whether the host already has an address in the subnet.
+func hasAddressIn(t testing.TB, subnet netip.Prefix) bool {
 	t.Helper()
 	addresses, err := net.InterfaceAddrs()
 	if err != nil {

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -11,32 +10,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/sheaf-run/agent/e2e/trial"
+	"github.com/sheaf-run/agent/e2e/harness"
 )
-
-// report prints the location of the logs, the state of each server, and the end of the logs.
-func (c *cluster) report() {
-	c.t.Logf("the agents' logs are in %s", c.logs)
-	for _, s := range c.servers {
-		st, err := ask(s, s.api.State)
-		c.t.Logf("%s at %s: running %v, index %d, state %s %v", s.name, s.Address, s.Running(), st.Index, st.Digest, err)
-	}
-	for _, a := range c.all() {
-		c.t.Logf("%s ends its log with\n%s", a.name, tail(a.log, 12))
-	}
-}
-
-// tail returns the end of a log, without debug records.
-func tail(path string, lines int) string {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err.Error()
-	}
-	all := slices.DeleteFunc(strings.Split(strings.TrimSpace(string(b)), "\n"), func(line string) bool {
-		return strings.Contains(line, "level=DEBUG")
-	})
-	return strings.Join(all[max(0, len(all)-lines):], "\n")
-}
 
 // figure is a measured time and the guaranteed one.
 type figure struct {
@@ -59,7 +34,7 @@ func measured(t *testing.T, f figure) {
 	figures = append(figures, f)
 	figuresMu.Unlock()
 	t.Log(f)
-	if *trial.Long && f.promised > 0 && f.value() > f.promised {
+	if harness.Long && f.promised > 0 && f.value() > f.promised {
 		t.Errorf("%s: promised are %s", f, f.promised)
 	}
 }
@@ -82,11 +57,11 @@ func (f figure) String() string {
 	return fmt.Sprintf("%s: %s %s of %d (%s)", f.what, f.of, f.value().Round(time.Millisecond), len(f.took), strings.Join(all, ", "))
 }
 
-func writeFigures(out io.Writer) {
+func writeFigures(out io.Writer) error {
 	figuresMu.Lock()
 	defer figuresMu.Unlock()
 	if len(figures) == 0 {
-		return
+		return nil
 	}
 	w := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(w, "measured\t\t\tpromised")
@@ -97,5 +72,5 @@ func writeFigures(out io.Writer) {
 		}
 		fmt.Fprintf(w, "%s\t%s of %d\t%s\t%s\n", f.what, f.of, len(f.took), f.value().Round(time.Millisecond), promised)
 	}
-	w.Flush()
+	return w.Flush()
 }

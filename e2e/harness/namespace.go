@@ -1,4 +1,4 @@
-package machine
+package harness
 
 import (
 	"errors"
@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// netns is the directory where ip(8) keeps named namespaces.
-const netns = "/run/netns"
+// netnsDir is the directory where ip(8) keeps named namespaces.
+const netnsDir = "/run/netns"
 
 // Namespace is a network namespace.
 type Namespace struct {
@@ -24,7 +24,7 @@ type Namespace struct {
 func newNamespace(t testing.TB, name string) Namespace {
 	t.Helper()
 	t.Cleanup(func() {
-		if err := removeNamespace(filepath.Join(netns, name)); err != nil {
+		if err := removeNamespace(filepath.Join(netnsDir, name)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -36,7 +36,7 @@ func newNamespace(t testing.TB, name string) Namespace {
 // removeNamespace removes a namespace. It ignores that another process may have removed it first.
 func removeNamespace(path string) error {
 	out, err := exec.Command("ip", "netns", "del", filepath.Base(path)).CombinedOutput()
-	if _, gone := os.Stat(path); err != nil && !errors.Is(gone, os.ErrNotExist) {
+	if _, statErr := os.Stat(path); err != nil && !errors.Is(statErr, os.ErrNotExist) {
 		return fmt.Errorf("remove namespace %s: %w\n%s", path, err, out)
 	}
 	return nil
@@ -44,7 +44,7 @@ func removeNamespace(path string) error {
 
 // Command prepares a command in the namespace. Unlike `ip netns exec`, it leaves /sys and its cgroups visible.
 func (n Namespace) Command(program string, args ...string) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"--net=" + filepath.Join(netns, n.Name), "--", program}, args...)...)
+	return exec.Command("nsenter", append([]string{"--net=" + filepath.Join(netnsDir, n.Name), "--", program}, args...)...)
 }
 
 // IP runs ip(8) in the namespace.
@@ -53,7 +53,7 @@ func (n Namespace) IP(args ...string) {
 	ip(n.t, append([]string{"-n", n.Name}, args...)...)
 }
 
-// Hook is a place where rules see packets.
+// Hook is a netfilter hook.
 type Hook string
 
 // The hooks, seen from the namespace.
@@ -64,15 +64,15 @@ const (
 )
 
 // Filter applies rules of nft(8), separated by semicolons, to packets. It replaces the rules at this hook.
-func (n Namespace) Filter(at Hook, rules string) {
+func (n Namespace) Filter(hook Hook, rules string) {
 	n.t.Helper()
-	text := fmt.Sprintf(
+	script := fmt.Sprintf(
 		"table inet sheaf_%[1]s\ndelete table inet sheaf_%[1]s\ntable inet sheaf_%[1]s {\n chain c {\n type filter hook %[1]s priority 0\n %[2]s\n }\n}\n",
-		at, strings.ReplaceAll(rules, "; ", "\n "))
+		hook, strings.ReplaceAll(rules, "; ", "\n "))
 	nft := n.Command("nft", "-f", "-")
-	nft.Stdin = strings.NewReader(text)
+	nft.Stdin = strings.NewReader(script)
 	if out, err := nft.CombinedOutput(); err != nil {
-		n.t.Fatalf("nft in %s: %v\n%s%s", n.Name, err, text, out)
+		n.t.Fatalf("nft in %s: %v\n%s%s", n.Name, err, script, out)
 	}
 }
 

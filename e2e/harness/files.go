@@ -1,0 +1,99 @@
+package harness
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// Module is the import path of this module, and so of the agent's main package.
+const Module = "github.com/sheaf-run/agent"
+
+// Build builds a main package as file out, statically linked and with the tags of `make build`. env may select another
+// target, such as GOOS=wasip1. Errors contain the compiler's output.
+func Build(out, pkg string, env ...string) error {
+	cmd := exec.Command("go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-w -buildid=", "-o", out, pkg)
+	cmd.Env = append(append(os.Environ(), "CGO_ENABLED=0"), env...)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s: %w\n%s", pkg, err, output)
+	}
+	return nil
+}
+
+// Tool returns the path of a program that `make test` installs in bin/tools.
+func Tool(t testing.TB, name string) string {
+	t.Helper()
+	goMod, err := exec.Command("go", "env", "GOMOD").Output()
+	path := filepath.Join(filepath.Dir(strings.TrimSpace(string(goMod))), "bin", "tools", name)
+	if err == nil {
+		_, err = os.Stat(path)
+	}
+	if err != nil {
+		t.Fatalf("%v: run `make test-tools`", err)
+	}
+	return path
+}
+
+// WriteFile writes a file, and creates its directory if needed.
+func WriteFile(t testing.TB, path, content string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// ReadFile returns the content of the file with these path elements.
+func ReadFile(t testing.TB, path ...string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(path...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// TempDir is t.TempDir with a path that is short enough for Unix sockets, and that other users can traverse.
+func TempDir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp(Dir, "")
+	if err == nil {
+		err = os.Chmod(dir, 0o755)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { removeTree(dir, make(chan struct{}, removeConcurrency)) })
+	return dir
+}
+
+// removeConcurrency is how many directories are removed concurrently. A run can leave more than ten thousand, and each may
+// wait for a slow disk.
+const removeConcurrency = 64
+
+// removeTree removes a directory with its contents. Suite.Main reports what it cannot remove.
+func removeTree(dir string, semaphore chan struct{}) {
+	entries, _ := os.ReadDir(dir)
+	var wg sync.WaitGroup
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if !e.IsDir() {
+			os.Remove(path)
+			continue
+		}
+		select {
+		case semaphore <- struct{}{}:
+			wg.Go(func() { removeTree(path, semaphore); <-semaphore })
+		default:
+			removeTree(path, semaphore)
+		}
+	}
+	wg.Wait()
+	os.Remove(dir)
+}

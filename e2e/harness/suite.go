@@ -1,0 +1,158 @@
+// Package harness starts agents and clusters for black-box tests and benchmarks, and waits for them.
+//
+// A test package calls [Suite.Main] from its TestMain. Its tests use [StartDev] or [StartAgent] for one agent and
+// [StartCluster] for several; both stop when the test ends. Agents listen on loopback, or each on a [Machine] of a
+// [Network], where it can be frozen and partitioned. Tests never sleep for a result: they call [WaitFor] or WaitRun.
+//
+// Programs, which have no testing.TB, use the layer below: [Config], [StartProcess] and [Poll].
+package harness
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+)
+
+// Suite.Main sets these before the tests run.
+var (
+	// Binary is the agent, built from this tree.
+	Binary string
+	// Dir is a scratch directory that is removed after the last test. Its path is short enough for Unix sockets.
+	Dir string
+	// Containerd is the daemon that all agents use, if the suite has one.
+	Containerd *containerdtest.Daemon
+	// Long is the -long flag, which `make cluster-test` and similar targets set.
+	Long bool
+
+	logDir       string
+	probeTimeout = 10 * time.Second
+)
+
+// Suite describes what the tests of a package need.
+type Suite struct {
+	Root         bool          // the tests create mounts, namespaces or cgroups
+	Tools        []string      // programs that must be in PATH
+	Containerd   bool          // start a private containerd; needs root
+	ProbeTimeout time.Duration // of Probe; default: 10 s
+	Setup        func() error  // runs before the first test
+	Teardown     func() error  // runs after the last test
+}
+
+// Main builds the agent, runs the tests and exits. It fails if a process of the agent outlives them.
+func (s Suite) Main(m *testing.M) {
+	if pid := os.Getenv(janitorEnv); pid != "" {
+		os.Exit(runJanitor(pid))
+	}
+	flag.BoolVar(&Long, "long", false, "run the tests at full length")
+	flag.StringVar(&logDir, "logs", "", "keep the agents' logs in this `directory`")
+	flag.Parse()
+	probeTimeout = cmp.Or(s.ProbeTimeout, probeTimeout)
+	code, err := s.run(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func (s Suite) run(m *testing.M) (code int, err error) {
+	if s.Root && os.Geteuid() != 0 {
+		return 0, errors.New("these tests need root: run `make test`, or `make test-quick` for those that do not")
+	}
+	if err := findTools(s.Tools...); err != nil {
+		return 0, err
+	}
+	if s.Root {
+		stop, startErr := startJanitor()
+		if startErr != nil {
+			return 0, startErr
+		}
+		defer func() { err = errors.Join(err, stop()) }()
+	}
+	if Dir, err = os.MkdirTemp("", fmt.Sprintf("%s%d-", prefix, os.Getpid())); err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(Dir)) }()
+	Binary = filepath.Join(Dir, "agent")
+	// Tasks and commands may run as other users.
+	if err := errors.Join(os.Chmod(Dir, 0o755), Build(Binary, Module)); err != nil {
+		return 0, err
+	}
+	if s.Containerd {
+		if Containerd, err = containerdtest.Start(); err != nil {
+			return 0, err
+		}
+		defer func() { err = errors.Join(err, Containerd.Stop()) }()
+		if err := os.Setenv("CONTAINERD_ADDRESS", Containerd.Address); err != nil {
+			return 0, err
+		}
+	}
+	if s.Setup != nil {
+		if err := s.Setup(); err != nil {
+			return 0, err
+		}
+	}
+	code = m.Run()
+	if s.Teardown != nil {
+		err = s.Teardown()
+	}
+	var orphans string
+	if !Eventually(Timeout, func() bool { orphans = agentProcesses(); return orphans == "" }) {
+		err = errors.Join(err, fmt.Errorf("processes outlived their agents:\n%s", orphans))
+	}
+	return code, err
+}
+
+func findTools(names ...string) error {
+	for _, name := range names {
+		if _, err := exec.LookPath(name); err != nil {
+			return fmt.Errorf("these tests need %s: `make system-packages` installs it", name)
+		}
+	}
+	return nil
+}
+
+// agentProcesses lists the processes that run Binary, one per line.
+func agentProcesses() (list string) {
+	paths, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, path := range paths {
+		if command, _ := os.ReadFile(path); bytes.HasPrefix(command, []byte(Binary+"\x00")) {
+			list += fmt.Sprintf("%s: %s\n", path, bytes.ReplaceAll(command, []byte{0}, []byte(" ")))
+		}
+	}
+	return list
+}
+
+// Scale returns short, or long if the tests run with -long.
+func Scale[T any](short, long T) T {
+	if Long {
+		return long
+	}
+	return short
+}
+
+// SharedT is the testing.TB of a fixture that several subtests use in turn.
+type SharedT struct{ *testing.T }
+
+// Subtest runs a subtest, to which the fixture reports its failures meanwhile. If it fails, the parent test stops: the
+// fixture's state is then unknown.
+func (s *SharedT) Subtest(name string, test func(*testing.T)) {
+	parent := s.T
+	passed := parent.Run(name, func(t *testing.T) {
+		s.T = t
+		t.Cleanup(func() { s.T = parent })
+		test(t)
+	})
+	if !passed {
+		parent.FailNow()
+	}
+}
