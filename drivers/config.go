@@ -19,8 +19,8 @@ func DecodeConfig(driver string, config []byte, into any) error {
 	}
 	var first rune
 	if !utf8.Valid(config) {
-		if text, r, ok := standIn(config); ok {
-			config, first = text, r
+		if escaped, r, ok := escapeInvalidUTF8(config); ok {
+			config, first = escaped, r
 		}
 	}
 	d := json.NewDecoder(bytes.NewReader(config))
@@ -28,7 +28,7 @@ func DecodeConfig(driver string, config []byte, into any) error {
 	err := d.Decode(into)
 	if err == nil {
 		if first != 0 {
-			putBack(reflect.ValueOf(into), first)
+			restoreBytes(reflect.ValueOf(into), first)
 		}
 		return nil
 	}

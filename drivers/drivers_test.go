@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func TestWindowHoldsToItsBound(t *testing.T) {
+func TestWindowEnforcesLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w drivers.Window
 		ctx, cancel := context.WithCancel(t.Context())

@@ -49,7 +49,7 @@ func (w *Window) Ack(n int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.used = max(w.used-n, 0)
-	w.rouse()
+	w.wakeWaiters()
 }
 
 // Open lets everything through from now on: the program has ended, and the rest of its output is at most the
@@ -58,10 +58,10 @@ func (w *Window) Open() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.opened = true
-	w.rouse()
+	w.wakeWaiters()
 }
 
-func (w *Window) rouse() {
+func (w *Window) wakeWaiters() {
 	if w.wake != nil {
 		close(w.wake)
 		w.wake = nil

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// signalExit is the number that shells add to a signal's number to make an exit code.
-	signalExit = 128
-	// unnamed precedes the number of a signal without a name, such as the real-time ones.
-	unnamed = "signal "
-	// trap is the signal that a WebAssembly driver reports for a program that trapped.
-	trap = "trap"
+	// signalExitBase is the number that shells add to a signal's number to make an exit code.
+	signalExitBase = 128
+	// unnamedSignalPrefix precedes the number of a signal without a name, such as the real-time ones.
+	unnamedSignalPrefix = "signal "
+	// trapSignal is the signal that a WebAssembly driver reports for a program that trapped.
+	trapSignal = "trap"
 )
 
 // SignalName returns a signal's name as in [driverpb.Exited].
@@ -24,7 +24,7 @@ func SignalName(s syscall.Signal) string {
 	if name := unix.SignalName(s); name != "" {
 		return name
 	}
-	return unnamed + strconv.Itoa(int(s))
+	return unnamedSignalPrefix + strconv.Itoa(int(s))
 }
 
 // ExitCode returns the exit code of an execution. If a signal ended it and the driver reports no code, the
@@ -36,14 +36,14 @@ func ExitCode(x *driverpb.Exited) int32 {
 		return x.GetExitCode()
 	}
 	number := int(unix.SignalNum(signal))
-	switch digits, ok := strings.CutPrefix(signal, unnamed); {
+	switch digits, ok := strings.CutPrefix(signal, unnamedSignalPrefix); {
 	case ok:
 		number, _ = strconv.Atoi(digits) // 0 if it is not a number
-	case signal == trap:
+	case signal == trapSignal:
 		number = int(unix.SIGABRT)
 	}
 	if number <= 0 || number > 64 {
 		return x.GetExitCode()
 	}
-	return signalExit + int32(number)
+	return signalExitBase + int32(number)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-func TestExitCodeOfASignal(t *testing.T) {
+func TestSignalExitCode(t *testing.T) {
 	for _, tt := range []struct {
 		exited *driverpb.Exited
 		want   int32

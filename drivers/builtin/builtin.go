@@ -33,8 +33,8 @@ var constructors = map[string]func() drivers.Driver{
 
 // Helper processes of drivers. They run the same binary.
 const (
-	wasmWorker     = "wasm-worker" // runs guests
-	keptSupervisor = "supervisor"  // process 1 of a kept container
+	wasmWorker          = "wasm-worker" // runs guests
+	containerSupervisor = "supervisor"  // process 1 of a kept container
 )
 
 // New returns a driver in this process. The driver starts nothing before it is used. An unknown name is an
@@ -58,7 +58,7 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 	if args[1] == wasmWorker {
 		return true, wasm.WorkerMain(args[2:]...)
 	}
-	if args[1] == keptSupervisor {
+	if args[1] == containerSupervisor {
 		return true, supervisor.Main(args[2:])
 	}
 	d, err := New(args[1])

@@ -63,7 +63,7 @@ func TestEveryDriver(t *testing.T) {
 	}
 }
 
-func TestUnknownDriverListsTheKnown(t *testing.T) {
+func TestUnknownDriverListsKnownDrivers(t *testing.T) {
 	_, err := builtin.New("qemu")
 	e, ok := errors.AsType[*sheaf.Error](err)
 	if !ok || e.Class != sheaf.Invalid || !strings.Contains(e.Msg, `"qemu"`) {
@@ -76,7 +76,7 @@ func TestUnknownDriverListsTheKnown(t *testing.T) {
 	}
 }
 
-func TestPluginMainLeavesOtherCommandsAlone(t *testing.T) {
+func TestPluginMainIgnoresOtherCommands(t *testing.T) {
 	for _, args := range [][]string{nil, {"plugin"}, {"job", "run"}, {"exec", "plugin"}} {
 		if handled, _ := builtin.PluginMain(args); handled {
 			t.Errorf("%q is taken for a plugin", args)

@@ -18,40 +18,40 @@ type Allowance struct {
 // Allowed returns the least limits of this process's groups and of all groups above them that it can see: those of
 // its unit and slice, or of its container and pod.
 func Allowed() (Allowance, error) {
-	all, err := mounted()
+	all, err := mountedHierarchies()
 	return all.allowance(), err
 }
 
 func (all hierarchies) allowance() Allowance {
 	var a Allowance
-	all.above("memory", func(dir string) {
+	all.walkUp("memory", func(dir string) {
 		for _, name := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
-			lower(&a.Memory, numberIn(dir, name))
+			lowerLimit(&a.Memory, readLimit(dir, name))
 		}
 	})
-	all.above("pids", func(dir string) { lower(&a.Pids, numberIn(dir, "pids.max")) })
-	all.above("cpu", func(dir string) {
-		quota, period := numberIn(dir, "cpu.cfs_quota_us"), numberIn(dir, "cpu.cfs_period_us")
-		if f := strings.Fields(contentOf(dir, "cpu.max")); len(f) == 2 {
-			quota, period = limitOf(f[0]), limitOf(f[1])
+	all.walkUp("pids", func(dir string) { lowerLimit(&a.Pids, readLimit(dir, "pids.max")) })
+	all.walkUp("cpu", func(dir string) {
+		quota, period := readLimit(dir, "cpu.cfs_quota_us"), readLimit(dir, "cpu.cfs_period_us")
+		if f := strings.Fields(readString(dir, "cpu.max")); len(f) == 2 {
+			quota, period = parseLimit(f[0]), parseLimit(f[1])
 		}
 		if quota > 0 && period > 0 {
-			lower(&a.CPUs, float64(quota)/float64(period))
+			lowerLimit(&a.CPUs, float64(quota)/float64(period))
 		}
 	})
 	return a
 }
 
-// above calls f with the directories of this process's group and of all groups above it, in the hierarchy that may
+// walkUp calls f with the directories of this process's group and of all groups above it, in the hierarchy that may
 // have the controller.
-func (all hierarchies) above(controller string, f func(dir string)) {
+func (all hierarchies) walkUp(controller string, f func(dir string)) {
 	h, ok := all[controller]
 	if !ok {
 		if h, ok = all[unified]; !ok {
 			return
 		}
 	}
-	for group := path.Join("/", h.own); ; group = path.Dir(group) {
+	for group := path.Join("/", h.ownGroup); ; group = path.Dir(group) {
 		f(filepath.Join(h.mount, group))
 		if group == "/" {
 			return
@@ -59,17 +59,17 @@ func (all hierarchies) above(controller string, f func(dir string)) {
 	}
 }
 
-// lower replaces a limit by another one if that is lower.
-func lower[T int64 | float64](limit *T, other T) {
+// lowerLimit replaces a limit by another one if that is lower.
+func lowerLimit[T int64 | float64](limit *T, other T) {
 	if other > 0 && (*limit == 0 || other < *limit) {
 		*limit = other
 	}
 }
 
-func numberIn(dir, name string) int64 { return limitOf(contentOf(dir, name)) }
+func readLimit(dir, name string) int64 { return parseLimit(readString(dir, name)) }
 
-// contentOf reads a file of a group; "" if the group does not have it.
-func contentOf(dir, name string) string {
+// readString reads a file of a group; "" if the group does not have it.
+func readString(dir, name string) string {
 	b, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
 		return ""
@@ -77,11 +77,11 @@ func contentOf(dir, name string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// limitOf reads a limit; 0 if there is none. v1 writes a huge number for no limit of memory.
-func limitOf(text string) int64 {
-	const none = 1 << 60
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n >= none {
+// parseLimit reads a limit; 0 if there is none. v1 writes a huge number for no limit of memory.
+func parseLimit(s string) int64 {
+	const unlimited = 1 << 60
+	n, err := strconv.ParseInt(s, 10, 64)
+	if err != nil || n >= unlimited {
 		return 0
 	}
 	return max(n, 0)

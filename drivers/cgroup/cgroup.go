@@ -25,16 +25,16 @@ import (
 // ErrNone is returned by Find if this machine or user has no cgroup tree that limits memory and pids.
 var ErrNone = errors.New("no writable cgroup tree has the memory and pids controllers")
 
-// root is the name of the package's tree in each hierarchy.
-const root = "sheaf"
+// treeName is the name of the package's tree in each hierarchy.
+const treeName = "sheaf"
 
 // Tree describes the machine's cgroup mounts that this package uses.
 type Tree struct {
-	v2      bool
-	mounts  map[string]string // controller ("memory", "pids", "cpu") to mount point; in v2 all are the same
-	own     map[string]string // controller to this process's group
-	unified string            // v2's mount point
-	unit    string            // the group that systemd delegated to this process; "" if there is none
+	v2        bool
+	mounts    map[string]string // controller ("memory", "pids", "cpu") to mount point; in v2 all are the same
+	ownGroups map[string]string // controller to this process's group
+	unified   string            // v2's mount point
+	unit      string            // the group that systemd delegated to this process; "" if there is none
 }
 
 // Version is 1 or 2.
@@ -47,18 +47,18 @@ func (t *Tree) Version() int {
 
 // Find finds the tree that this process can use. The agent must have called [Settle] before.
 func Find() (*Tree, error) {
-	t, err := find()
+	t, err := findTree()
 	if err != nil {
 		return nil, err
 	}
-	if err := t.handDown(t.unit); err != nil {
+	if err := t.enableControllers(t.unit); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNone, err)
 	}
 	return t, nil
 }
 
-func find() (*Tree, error) {
-	all, err := mounted()
+func findTree() (*Tree, error) {
+	all, err := mountedHierarchies()
 	if err != nil {
 		return nil, err
 	}
@@ -69,19 +69,19 @@ func find() (*Tree, error) {
 var controllers = []string{"memory", "pids", "cpu"}
 
 func (all hierarchies) tree() (*Tree, error) {
-	t := &Tree{mounts: map[string]string{}, own: map[string]string{}}
+	t := &Tree{mounts: map[string]string{}, ownGroups: map[string]string{}}
 	_, memory := all["memory"]
 	_, pids := all["pids"]
 	t.v2 = !memory || !pids
-	t.unit = all.delegated(t.v2)
+	t.unit = all.delegatedUnit(t.v2)
 	t.unified = all[unified].mount
 	for _, c := range controllers {
 		h, ok := all[c]
 		if t.v2 {
-			h, ok = all[unified], slices.Contains(t.handedDown(), c)
+			h, ok = all[unified], slices.Contains(t.availableControllers(), c)
 		}
 		if ok {
-			t.mounts[c], t.own[c] = h.mount, h.own
+			t.mounts[c], t.ownGroups[c] = h.mount, h.ownGroup
 		}
 	}
 	if t.mounts["memory"] == "" || t.mounts["pids"] == "" {
@@ -95,8 +95,8 @@ func (all hierarchies) tree() (*Tree, error) {
 	return t, nil
 }
 
-// handedDown lists the controllers of v2 that this process can use.
-func (t *Tree) handedDown() []string {
+// availableControllers lists the controllers of v2 that this process can use.
+func (t *Tree) availableControllers() []string {
 	list, _ := os.ReadFile(filepath.Join(t.unified, t.unit, "cgroup.controllers")) // unreadable: none
 	return strings.Fields(string(list))
 }
@@ -115,9 +115,9 @@ func (t *Tree) dirs(path string) []string {
 	return dirs
 }
 
-// handDown lets the groups directly below each of these groups of v2 use the controllers. A group has a
+// enableControllers lets the groups directly below each of these groups of v2 use the controllers. A group has a
 // controller's files only if its parents hand the controller down.
-func (t *Tree) handDown(groups ...string) error {
+func (t *Tree) enableControllers(groups ...string) error {
 	if !t.v2 {
 		return nil
 	}
@@ -149,21 +149,21 @@ func Owner(driver, stateDir string) string {
 // Area creates an owner's part of the tree. The owner's name must be a valid file name that stays the same
 // over restarts.
 func (t *Tree) Area(owner string) (*Area, error) {
-	a := &Area{tree: t, path: filepath.Join(t.unit, root, owner)}
+	a := &Area{tree: t, path: filepath.Join(t.unit, treeName, owner)}
 	for _, dir := range t.dirs(a.path) {
-		if err := makeArea(dir); err != nil {
+		if err := createAreaDir(dir); err != nil {
 			return nil, fmt.Errorf("make cgroup %s: %w", dir, err)
 		}
 	}
-	if err := t.handDown(filepath.Dir(a.path), a.path); err != nil {
+	if err := t.enableControllers(filepath.Dir(a.path), a.path); err != nil {
 		return nil, err
 	}
 	return a, nil
 }
 
-// makeArea creates a directory in the package's tree, and the tree if it is missing: another process may be
+// createAreaDir creates a directory in the package's tree, and the tree if it is missing: another process may be
 // removing it together with its own area.
-func makeArea(dir string) error {
+func createAreaDir(dir string) error {
 	for {
 		err := os.Mkdir(filepath.Dir(dir), 0o755)
 		if err == nil || errors.Is(err, fs.ErrExist) {
@@ -183,17 +183,17 @@ func makeArea(dir string) error {
 // and their groups. It returns how many processes it killed.
 func (a *Area) KillAll() (int, error) {
 	killed, err := a.killIn(a.path)
-	former := filepath.Join(root, filepath.Base(a.path))
+	legacy := filepath.Join(treeName, filepath.Base(a.path))
 	if a.tree.unit == "" {
 		return killed, err
 	}
 	// An agent that ran outside a unit, or of an earlier version, had its groups below the root.
-	n, formerErr := a.killIn(former)
-	for _, dir := range a.tree.dirs(former) {
+	n, legacyErr := a.killIn(legacy)
+	for _, dir := range a.tree.dirs(legacy) {
 		_ = os.Remove(dir) // it is usually missing
 		_ = os.Remove(filepath.Dir(dir))
 	}
-	return killed + n, errors.Join(err, formerErr)
+	return killed + n, errors.Join(err, legacyErr)
 }
 
 // killIn kills every process in the groups directly below path, and removes the groups.
@@ -217,7 +217,7 @@ func (a *Area) killIn(path string) (int, error) {
 				continue
 			}
 			if !empty {
-				errs = append(errs, fmt.Errorf("cgroup %s still has processes after %v", group, killPatience))
+				errs = append(errs, fmt.Errorf("cgroup %s still has processes after %v", group, killTimeout))
 			} else if err := removeDir(group); err != nil {
 				errs = append(errs, err)
 			}

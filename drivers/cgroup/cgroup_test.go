@@ -22,35 +22,35 @@ func TestMain(m *testing.M) {
 
 // The test machines have cgroup v1 or a hybrid. Plain files replace those of v2, with the content that a
 // kernel would write.
-func TestFilesOfV2(t *testing.T) {
+func TestV2Files(t *testing.T) {
 	mount := t.TempDir()
-	area := filepath.Join(mount, root, "me")
+	area := filepath.Join(mount, treeName, "me")
 	group := filepath.Join(area, "g")
 	if err := os.MkdirAll(group, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	files := map[string]string{
-		filepath.Join(mount, "cgroup.controllers"):           "cpuset cpu io memory pids\n",
-		filepath.Join(mount, "cgroup.subtree_control"):       "",
-		filepath.Join(mount, root, "cgroup.subtree_control"): "",
-		filepath.Join(area, "cgroup.subtree_control"):        "",
-		filepath.Join(group, "cgroup.procs"):                 "",
-		filepath.Join(group, "memory.max"):                   "max\n",
-		filepath.Join(group, "memory.swap.max"):              "max\n",
-		filepath.Join(group, "memory.current"):               "1000\n",
-		filepath.Join(group, "memory.peak"):                  "1000\n",
-		filepath.Join(group, "memory.events"):                "low 0\nhigh 0\nmax 7\noom 2\noom_kill 3\n",
-		filepath.Join(group, "pids.max"):                     "max\n",
-		filepath.Join(group, "pids.current"):                 "0\n",
-		filepath.Join(group, "pids.events"):                  "max 4\n",
-		filepath.Join(group, "cpu.weight"):                   "100\n",
+		filepath.Join(mount, "cgroup.controllers"):               "cpuset cpu io memory pids\n",
+		filepath.Join(mount, "cgroup.subtree_control"):           "",
+		filepath.Join(mount, treeName, "cgroup.subtree_control"): "",
+		filepath.Join(area, "cgroup.subtree_control"):            "",
+		filepath.Join(group, "cgroup.procs"):                     "",
+		filepath.Join(group, "memory.max"):                       "max\n",
+		filepath.Join(group, "memory.swap.max"):                  "max\n",
+		filepath.Join(group, "memory.current"):                   "1000\n",
+		filepath.Join(group, "memory.peak"):                      "1000\n",
+		filepath.Join(group, "memory.events"):                    "low 0\nhigh 0\nmax 7\noom 2\noom_kill 3\n",
+		filepath.Join(group, "pids.max"):                         "max\n",
+		filepath.Join(group, "pids.current"):                     "0\n",
+		filepath.Join(group, "pids.events"):                      "max 4\n",
+		filepath.Join(group, "cpu.weight"):                       "100\n",
 	}
 	for path, content := range files {
 		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	tree, err := hierarchies{unified: {mount: mount, own: "/"}}.tree()
+	tree, err := hierarchies{unified: {mount: mount, ownGroup: "/"}}.tree()
 	if err != nil || tree.Version() != 2 || len(tree.mounts) != 3 {
 		t.Fatalf("tree = %+v, %v", tree, err)
 	}
@@ -110,7 +110,7 @@ func TestNoSwapBeyondTheLimit(t *testing.T) {
 }
 
 // A child of an attached program starts in the v2 group and is killed with it.
-func TestBornInAV2Group(t *testing.T) {
+func TestChildStartsInV2Group(t *testing.T) {
 	mount := "/sys/fs/cgroup"
 	if _, err := os.Stat(mount + "/cgroup.controllers"); err != nil {
 		mount += "/unified"
@@ -225,8 +225,8 @@ func TestKillAll(t *testing.T) {
 	}
 }
 
-// TestAreasComeAndGo: the last area removes the tree, even while another process creates its own area in it.
-func TestAreasComeAndGo(t *testing.T) {
+// TestConcurrentAreas: the last area removes the tree, even while another process creates its own area in it.
+func TestConcurrentAreas(t *testing.T) {
 	dir := t.TempDir() // no other area uses this tree
 	tree := &Tree{mounts: map[string]string{"memory": dir + "/memory", "pids": dir + "/pids"}}
 	for _, mount := range tree.dirs("") {

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// containers is the name of the parent group of containers.
-const containers = "sheaf-containers"
+// containersGroup is the name of the parent group of containers.
+const containersGroup = "sheaf-containers"
 
 // Containers creates the parent group of containers and returns its path, absolute within each hierarchy, as
 // runc expects it.
@@ -21,7 +21,7 @@ const containers = "sheaf-containers"
 // Containers outlive the agent, so they are beside its unit: systemd could not start a unit again in whose group
 // others still run, and would end them with the unit. The parent group gets the limits of the unit.
 func (t *Tree) Containers() (string, error) {
-	group := path.Join("/", path.Dir(t.unit), containers)
+	group := path.Join("/", path.Dir(t.unit), containersGroup)
 	for _, dir := range t.dirs(group) {
 		err := os.Mkdir(dir, 0o755)
 		if errors.Is(err, fs.ErrPermission) {
@@ -31,7 +31,7 @@ func (t *Tree) Containers() (string, error) {
 			return "", fmt.Errorf("make the cgroup of containers: %w", err)
 		}
 	}
-	if err := t.handDown(group); err != nil {
+	if err := t.enableControllers(group); err != nil {
 		return "", err
 	}
 	if t.unit == "" {

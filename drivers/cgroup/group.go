@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usualSwappiness is the kernel's default.
-const usualSwappiness = "60"
+// defaultSwappiness is the kernel's default.
+const defaultSwappiness = "60"
 
 // Limits are the resource limits of a group. 0 is no limit.
 type Limits struct {
@@ -30,19 +30,19 @@ type Events struct {
 
 // Group is one cgroup, in every hierarchy with one of the controllers.
 type Group struct {
-	tree    *Tree
-	path    string
-	limits  Limits
-	limited bool  // the files have the values of limits
-	threads int64 // threads in the group by Enter or Existing, which count against no limit
-	base    int64 // bytes that count against no limit
+	tree          *Tree
+	path          string
+	limits        Limits
+	limitsApplied bool  // the files have the values of limits
+	threads       int64 // threads in the group by Enter or Existing, which count against no limit
+	base          int64 // bytes that count against no limit
 
-	dirFD     int // v2: the directory, for Attach; -1 in v1
-	current   *os.File
-	peak      *os.File // the peak since the last reset
-	usage     *os.File
-	oom, pids *os.File
-	measure   measure
+	dirFD                 int // v2: the directory, for Attach; -1 in v1
+	pidsCurrent           *os.File
+	peak                  *os.File // the peak since the last reset
+	usage                 *os.File
+	oomEvents, pidsEvents *os.File
+	baseline              baseline
 }
 
 // Group creates a group in the area, or opens an existing one of that name.
@@ -63,7 +63,7 @@ func (a *Area) Group(name string) (*Group, error) {
 
 // Existing opens a group as [Tree.Existing] does, also where this process can create no groups of its own.
 func Existing(path string, slack int64) (*Group, error) {
-	t, err := find()
+	t, err := findTree()
 	if err != nil {
 		return nil, err
 	}
@@ -78,17 +78,17 @@ func (t *Tree) Existing(path string, slack int64) (*Group, error) {
 		g.Close()
 		return nil, fmt.Errorf("open cgroup %s: %w", path, err)
 	}
-	g.threads, g.base = max(number(g.current), 0)+slack, max(number(g.usage), 0)
+	g.threads, g.base = max(readInt(g.pidsCurrent), 0)+slack, max(readInt(g.usage), 0)
 	return g, nil
 }
 
 func (g *Group) open() error {
-	names := map[**os.File]string{&g.current: g.file("pids", "pids.current"), &g.pids: g.file("pids", "pids.events")}
+	names := map[**os.File]string{&g.pidsCurrent: g.file("pids", "pids.current"), &g.pidsEvents: g.file("pids", "pids.events")}
 	if g.tree.v2 {
-		names[&g.peak], names[&g.usage], names[&g.oom] = g.file("memory", "memory.peak"), g.file("memory", "memory.current"),
+		names[&g.peak], names[&g.usage], names[&g.oomEvents] = g.file("memory", "memory.peak"), g.file("memory", "memory.current"),
 			g.file("memory", "memory.events")
 	} else {
-		names[&g.peak], names[&g.usage], names[&g.oom] = g.file("memory", "memory.max_usage_in_bytes"),
+		names[&g.peak], names[&g.usage], names[&g.oomEvents] = g.file("memory", "memory.max_usage_in_bytes"),
 			g.file("memory", "memory.usage_in_bytes"), g.file("memory", "memory.oom_control")
 	}
 	for f, path := range names {
@@ -115,10 +115,10 @@ func (g *Group) file(controller, name string) string {
 
 // Limit sets the limits of the next program. It writes only changed values.
 func (g *Group) Limit(l Limits) error {
-	if g.limited && g.limits == l {
+	if g.limitsApplied && g.limits == l {
 		return nil
 	}
-	g.limited = false
+	g.limitsApplied = false
 	write := g.limitV1
 	if g.tree.v2 {
 		write = g.limitV2
@@ -126,13 +126,13 @@ func (g *Group) Limit(l Limits) error {
 	if err := write(l); err != nil {
 		return fmt.Errorf("limit cgroup %s: %w", g.path, err)
 	}
-	g.limits, g.limited = l, true
+	g.limits, g.limitsApplied = l, true
 	return nil
 }
 
 func (g *Group) limitV1(l Limits) error {
 	memory, swap := g.file("memory", "memory.limit_in_bytes"), g.file("memory", "memory.memsw.limit_in_bytes")
-	limit := orMax(g.memory(l), "-1")
+	limit := formatLimit(g.memoryLimit(l), "-1")
 	// Memory with swap may never be below memory alone, so it is lifted first.
 	for _, w := range []struct{ path, value string }{{swap, "-1"}, {memory, limit}, {swap, limit}} {
 		if err := write(w.path, w.value, swap); err != nil {
@@ -141,12 +141,12 @@ func (g *Group) limitV1(l Limits) error {
 	}
 	// Older kernels may not count swap, and lack its file. There, limited programs get no swap.
 	if _, err := os.Stat(swap); errors.Is(err, fs.ErrNotExist) {
-		if err := write(g.file("memory", "memory.swappiness"), map[bool]string{true: "0", false: usualSwappiness}[l.Memory > 0],
+		if err := write(g.file("memory", "memory.swappiness"), map[bool]string{true: "0", false: defaultSwappiness}[l.Memory > 0],
 			""); err != nil {
 			return err
 		}
 	}
-	if err := write(g.file("pids", "pids.max"), orMax(g.pidsOf(l), "max"), ""); err != nil {
+	if err := write(g.file("pids", "pids.max"), formatLimit(g.pidsLimit(l), "max"), ""); err != nil {
 		return err
 	}
 	if g.tree.mounts["cpu"] == "" || l.CPUMHz == 0 {
@@ -155,14 +155,14 @@ func (g *Group) limitV1(l Limits) error {
 	return write(g.file("cpu", "cpu.shares"), strconv.FormatInt(Shares(l.CPUMHz), 10), "")
 }
 
-func (g *Group) memory(l Limits) int64 {
+func (g *Group) memoryLimit(l Limits) int64 {
 	if l.Memory == 0 {
 		return 0
 	}
 	return l.Memory + g.base
 }
 
-func (g *Group) pidsOf(l Limits) int64 {
+func (g *Group) pidsLimit(l Limits) int64 {
 	if l.Pids == 0 {
 		return 0
 	}
@@ -172,9 +172,9 @@ func (g *Group) pidsOf(l Limits) int64 {
 func (g *Group) limitV2(l Limits) error {
 	swap := g.file("memory", "memory.swap.max")
 	err := errors.Join(
-		write(g.file("memory", "memory.max"), orMax(g.memory(l), "max"), ""),
+		write(g.file("memory", "memory.max"), formatLimit(g.memoryLimit(l), "max"), ""),
 		write(swap, map[bool]string{true: "0", false: "max"}[l.Memory > 0], swap),
-		write(g.file("pids", "pids.max"), orMax(g.pidsOf(l), "max"), ""),
+		write(g.file("pids", "pids.max"), formatLimit(g.pidsLimit(l), "max"), ""),
 	)
 	if err != nil || g.tree.mounts["cpu"] == "" || l.CPUMHz == 0 {
 		return err
@@ -182,9 +182,9 @@ func (g *Group) limitV2(l Limits) error {
 	return write(g.file("cpu", "cpu.weight"), strconv.FormatInt(Weight(l.CPUMHz), 10), "")
 }
 
-func orMax(n int64, none string) string {
+func formatLimit(n int64, unlimited string) string {
 	if n <= 0 {
-		return none
+		return unlimited
 	}
 	return strconv.FormatInt(n, 10)
 }
@@ -219,7 +219,7 @@ func (g *Group) Enter() error {
 	if err := g.add("tasks", callingThread); err != nil {
 		return err
 	}
-	g.threads, g.limited = 1, false
+	g.threads, g.limitsApplied = 1, false
 	return nil
 }
 

@@ -18,15 +18,15 @@ const (
 
 // hierarchy is a mounted tree of cgroups.
 type hierarchy struct {
-	mount string // mount point
-	own   string // this process's group, below the mount point; "" if it is not visible there
+	mount    string // mount point
+	ownGroup string // this process's group, below the mount point; "" if it is not visible there
 }
 
 // hierarchies are the mounted hierarchies by controller, unified or systemd.
 type hierarchies map[string]hierarchy
 
-// mounted returns the hierarchies that this process sees.
-func mounted() (hierarchies, error) {
+// mountedHierarchies returns the hierarchies that this process sees.
+func mountedHierarchies() (hierarchies, error) {
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return nil, fmt.Errorf("find cgroups: %w", err)
@@ -35,14 +35,14 @@ func mounted() (hierarchies, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find cgroups: %w", err)
 	}
-	return parse(string(mounts), string(groups)), nil
+	return parseHierarchies(string(mounts), string(groups)), nil
 }
 
-// usualMounts is where systemd and container runtimes mount cgroups.
-const usualMounts = "/sys/fs/cgroup"
+// defaultMountRoot is where systemd and container runtimes mount cgroups.
+const defaultMountRoot = "/sys/fs/cgroup"
 
-// parse reads the formats of proc_pid_mountinfo(5) and cgroups(7).
-func parse(mountinfo, groups string) hierarchies {
+// parseHierarchies reads the formats of proc_pid_mountinfo(5) and cgroups(7).
+func parseHierarchies(mountinfo, groups string) hierarchies {
 	own := map[string]string{}
 	for line := range strings.Lines(groups) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -74,12 +74,13 @@ func parse(mountinfo, groups string) hierarchies {
 		}
 		for _, name := range names {
 			// Network plugins mount the tree a second time elsewhere.
-			if have, ok := all[name]; ok && sheaf.PathWithin(have.mount, usualMounts) && !sheaf.PathWithin(left[4], usualMounts) {
+			if existing, ok := all[name]; ok && sheaf.PathWithin(existing.mount, defaultMountRoot) &&
+				!sheaf.PathWithin(left[4], defaultMountRoot) {
 				continue
 			}
 			h := hierarchy{mount: left[4]}
 			if group, root := own[name], left[3]; group != "" && sheaf.PathWithin(group, root) {
-				h.own = path.Join("/", strings.TrimPrefix(group, root))
+				h.ownGroup = path.Join("/", strings.TrimPrefix(group, root))
 			}
 			all[name] = h
 		}

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// killPatience is how long killed processes may take to end: in an uninterruptible system call they wait
+	// killTimeout is how long killed processes may take to end: in an uninterruptible system call they wait
 	// for their disk.
-	killPatience = 30 * time.Second
-	killPause    = time.Millisecond
-	// removePatience is how long an empty group may stay busy.
-	removePatience = 5 * time.Second
-	reapRounds     = 5 // of a killPause each: creating another group is cheaper than waiting longer
+	killTimeout  = 30 * time.Second
+	pollInterval = time.Millisecond
+	// removeTimeout is how long an empty group may stay busy.
+	removeTimeout = 5 * time.Second
+	reapRounds    = 5 // of a pollInterval each: creating another group is cheaper than waiting longer
 )
 
 // Alone reports whether the group contains only threads of this process.
 func (g *Group) Alone() bool { return g.Threads() <= 0 }
 
 // Threads returns how many threads of other processes are in the group.
-func (g *Group) Threads() int64 { return number(g.current) - g.threads }
+func (g *Group) Threads() int64 { return readInt(g.pidsCurrent) - g.threads }
 
 // Kill kills everything in the group except this process's own threads. It reports whether the group can be
 // used for another program: nothing is left that counts against its limits.
@@ -38,7 +38,7 @@ func (g *Group) Kill() bool {
 	}
 	// No process may be forked while the others are listed and killed.
 	_ = write(g.file("pids", "pids.max"), "0", "") // if this fails, killing takes some more rounds
-	g.limited = false
+	g.limitsApplied = false
 	if _, _, empty := killProcs(g.tree.dirs(g.path)[0]); !empty {
 		return false
 	}
@@ -47,7 +47,7 @@ func (g *Group) Kill() bool {
 		if g.Alone() {
 			return true
 		}
-		time.Sleep(killPause)
+		time.Sleep(pollInterval)
 	}
 	return g.Alone()
 }
@@ -56,8 +56,8 @@ func (g *Group) Kill() bool {
 // process are among them.
 func killProcs(dir string) (killed int, own, empty bool) {
 	seen := map[int]bool{}
-	for deadline := time.Now().Add(killPatience); ; time.Sleep(killPause) {
-		others, self, err := processes(dir)
+	for deadline := time.Now().Add(killTimeout); ; time.Sleep(pollInterval) {
+		others, self, err := listProcesses(dir)
 		if err != nil {
 			return killed, own, errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENODEV)
 		}
@@ -78,9 +78,9 @@ func killProcs(dir string) (killed int, own, empty bool) {
 	}
 }
 
-// processes lists the processes in one directory except this one. own reports that threads of this process are among
+// listProcesses lists the processes in one directory except this one. own reports that threads of this process are among
 // them.
-func processes(dir string) (others []int, own bool, err error) {
+func listProcesses(dir string) (others []int, own bool, err error) {
 	list, err := readAll(filepath.Join(dir, "cgroup.procs"))
 	self := os.Getpid()
 	for field := range strings.FieldsSeq(string(list)) {
@@ -110,7 +110,7 @@ func readAll(path string) ([]byte, error) {
 
 // Processes lists the group's processes except this one, in the order of their pids.
 func (g *Group) Processes() []int {
-	list, _, _ := processes(g.tree.dirs(g.path)[0]) // unreadable: none
+	list, _, _ := listProcesses(g.tree.dirs(g.path)[0]) // unreadable: none
 	slices.Sort(list)
 	return list
 }
@@ -120,16 +120,16 @@ func (g *Group) Leave() error {
 	if g.threads == 0 {
 		return nil
 	}
-	g.threads, g.limited = 0, false
-	return g.moveOut("tasks", callingThread)
+	g.threads, g.limitsApplied = 0, false
+	return g.moveToOwnGroup("tasks", callingThread)
 }
 
 // Release moves a process out of the group, to the group of this process.
-func (g *Group) Release(pid int) error { return g.moveOut("cgroup.procs", pid) }
+func (g *Group) Release(pid int) error { return g.moveToOwnGroup("cgroup.procs", pid) }
 
-func (g *Group) moveOut(file string, id int) error {
+func (g *Group) moveToOwnGroup(file string, id int) error {
 	for c, mount := range g.tree.mounts {
-		if err := write(filepath.Join(mount, g.tree.own[c], file), strconv.Itoa(id), ""); err != nil {
+		if err := write(filepath.Join(mount, g.tree.ownGroups[c], file), strconv.Itoa(id), ""); err != nil {
 			return fmt.Errorf("leave cgroup %s: %w", g.path, err)
 		}
 	}
@@ -138,7 +138,7 @@ func (g *Group) moveOut(file string, id int) error {
 
 // Close closes the group's files and leaves the group in place. The Group must not be used afterwards.
 func (g *Group) Close() {
-	for _, f := range []*os.File{g.current, g.peak, g.usage, g.oom, g.pids} {
+	for _, f := range []*os.File{g.pidsCurrent, g.peak, g.usage, g.oomEvents, g.pidsEvents} {
 		if f != nil {
 			_ = f.Close() // read-only
 		}
@@ -161,7 +161,7 @@ func (g *Group) Remove() error {
 
 // removeDir removes a cgroup. It stays busy for a moment after its last process has ended.
 func removeDir(dir string) error {
-	for deadline := time.Now().Add(removePatience); ; time.Sleep(killPause) {
+	for deadline := time.Now().Add(removeTimeout); ; time.Sleep(pollInterval) {
 		err := syscall.Rmdir(dir)
 		if err == nil || errors.Is(err, syscall.ENOENT) {
 			return nil

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// leaf is the name of the agent's own group in v2.
-	leaf = "sheaf-agent"
+	// agentGroup is the name of the agent's own group in v2.
+	agentGroup = "sheaf-agent"
 	// settleRounds bounds how often the processes are listed: they may fork while they are moved.
 	settleRounds = 100
 )
@@ -23,22 +23,22 @@ const (
 // In v2 a group cannot have both processes and limited groups, except the machine's root. A unit or a container
 // starts with the agent in the group of the tasks, so Settle moves all processes of that group to a leaf below it.
 func Settle() error {
-	t, err := find()
+	t, err := findTree()
 	if err != nil {
 		return err
 	}
-	if err := t.settle(); err != nil {
+	if err := t.moveToLeaf(); err != nil {
 		return err
 	}
-	return t.handDown(t.unit)
+	return t.enableControllers(t.unit)
 }
 
-func (t *Tree) settle() error {
+func (t *Tree) moveToLeaf() error {
 	group := filepath.Join(t.unified, t.unit)
 	if _, err := os.Stat(filepath.Join(group, "cgroup.type")); !t.v2 || err != nil {
 		return nil // only the machine's root lacks that file
 	}
-	own := filepath.Join(group, leaf)
+	own := filepath.Join(group, agentGroup)
 	for range settleRounds {
 		list, err := os.ReadFile(filepath.Join(group, "cgroup.procs"))
 		if err != nil {

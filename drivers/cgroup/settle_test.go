@@ -12,13 +12,13 @@ import (
 
 // TestSettle moves real processes in the v2 tree, which has no controllers on machines with v1.
 func TestSettle(t *testing.T) {
-	all, err := mounted()
+	all, err := mountedHierarchies()
 	if err != nil {
 		t.Fatal(err)
 	}
 	unit := fmt.Sprintf("/sheaf-settle-%d", os.Getpid())
 	tree := &Tree{v2: true, unified: all[unified].mount, unit: unit}
-	dir, own := filepath.Join(tree.unified, unit), filepath.Join(tree.unified, unit, leaf)
+	dir, own := filepath.Join(tree.unified, unit), filepath.Join(tree.unified, unit, agentGroup)
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestSettle(t *testing.T) {
 		writeFile(t, dir, "cgroup.procs", pids[len(pids)-1])
 	}
 	for range 2 { // the second time there is nothing to move
-		if err := tree.settle(); err != nil {
+		if err := tree.moveToLeaf(); err != nil {
 			t.Fatal(err)
 		}
 		if rest := readFile(t, dir, "cgroup.procs"); rest != "" {

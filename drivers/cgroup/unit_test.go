@@ -60,7 +60,7 @@ func delegate(t *testing.T, dir string) {
 // on returns the tree that a process in a group of a v2 hierarchy finds.
 func on(t *testing.T, mount, group string) *Tree {
 	t.Helper()
-	tree, err := parse("30 23 0:26 / "+mount+" rw - cgroup2 cgroup2 rw\n", "0::"+group+"\n").tree()
+	tree, err := parseHierarchies("30 23 0:26 / "+mount+" rw - cgroup2 cgroup2 rw\n", "0::"+group+"\n").tree()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,10 +98,10 @@ func TestContainersAreBesideTheUnit(t *testing.T) {
 	delegate(t, mount+unit)
 	limits := map[string]string{"memory.max": "1073741824", "memory.high": "max", "memory.swap.max": "0", "pids.max": "500",
 		"cpu.max": "200000 100000"}
-	makeDir(t, mount, "batch.slice", containers)
+	makeDir(t, mount, "batch.slice", containersGroup)
 	for name, value := range limits {
 		writeFile(t, mount+unit, name, value+"\n")
-		writeFile(t, mount+"/batch.slice/"+containers, name, "")
+		writeFile(t, mount+"/batch.slice/"+containersGroup, name, "")
 	}
 	got, err := on(t, mount, unit).Containers()
 	if want := "/batch.slice/sheaf-containers"; err != nil || got != want {
@@ -119,11 +119,11 @@ func TestContainersAreBesideTheUnit(t *testing.T) {
 
 // TestUnit uses the cgroups of this machine, with a unit as systemd makes it.
 func TestUnit(t *testing.T) {
-	found, err := find()
+	found, err := findTree()
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := mounted()
+	all, err := mountedHierarchies()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func TestUnit(t *testing.T) {
 	for name, h := range all {
 		for _, group := range []string{slice, unit} {
 			if found.v2 {
-				if err := found.handDown(filepath.Dir(group)); err != nil {
+				if err := found.enableControllers(filepath.Dir(group)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -148,7 +148,7 @@ func TestUnit(t *testing.T) {
 				}
 			})
 		}
-		all[name] = hierarchy{mount: h.mount, own: unit}
+		all[name] = hierarchy{mount: h.mount, ownGroup: unit}
 		if found.v2 || name == systemd {
 			delegate(t, h.mount+unit)
 		}
@@ -157,7 +157,7 @@ func TestUnit(t *testing.T) {
 	if err != nil || tree.unit != unit {
 		t.Fatalf("tree = %+v, %v", tree, err)
 	}
-	if err := tree.handDown(unit); err != nil {
+	if err := tree.enableControllers(unit); err != nil {
 		t.Fatal(err)
 	}
 	limits := []struct{ controller, file, value string }{{"memory", "memory.limit_in_bytes", "1073741824"},
@@ -189,9 +189,9 @@ func TestUnit(t *testing.T) {
 		t.Fatal(err)
 	}
 	// An agent outside the unit has left a program behind.
-	former := *tree
-	former.unit = ""
-	old, err := former.Area("exec-" + filepath.Base(slice))
+	legacy := *tree
+	legacy.unit = ""
+	old, err := legacy.Area("exec-" + filepath.Base(slice))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +216,7 @@ func TestUnit(t *testing.T) {
 		t.Errorf("killed %d processes, %v, want 1", n, err)
 	}
 	<-ended
-	if _, err := os.Stat(former.dirs(old.path)[0]); err == nil {
+	if _, err := os.Stat(legacy.dirs(old.path)[0]); err == nil {
 		t.Error("the former area still exists")
 	}
 	if err := a.Remove(); err != nil {
@@ -233,7 +233,7 @@ func TestHierarchies(t *testing.T) {
 35 25 0:31 /other /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids
 36 25 0:27 / /run/network/cgroup rw - cgroup2 cgroup2 rw
 `
-	got := parse(host, "9:name=systemd:/a.service\n8:pids:/\n4:memory:/docker/1/x\n2:cpu,cpuacct:/docker/1\n0::/b\n")
+	got := parseHierarchies(host, "9:name=systemd:/a.service\n8:pids:/\n4:memory:/docker/1/x\n2:cpu,cpuacct:/docker/1\n0::/b\n")
 	want := hierarchies{
 		unified: {"/sys/fs/cgroup/unified", "/b"}, systemd: {"/sys/fs/cgroup/systemd", "/a.service"},
 		"cpu": {"/sys/fs/cgroup/cpu,cpuacct", "/docker/1"}, "memory": {"/sys/fs/cgroup/memory", "/x"}, "pids": {"/sys/fs/cgroup/pids", ""},
@@ -241,7 +241,7 @@ func TestHierarchies(t *testing.T) {
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("hierarchies are\n%v, want\n%v", got, want)
 	}
-	if got := parse("160 158 0:26 /../.. /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n", "0::/\n"); len(got) != 0 {
+	if got := parseHierarchies("160 158 0:26 /../.. /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n", "0::/\n"); len(got) != 0 {
 		t.Errorf("a tree outside the cgroup namespace gives %v", got)
 	}
 }

@@ -13,25 +13,25 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// loaders are the program loaders of the 32-bit machines that a 64-bit machine can run. An image that
+// loaders32 are the program loaders of the 32-bit machines that a 64-bit machine can run. An image that
 // contains one has 32-bit programs.
-var loaders = []string{
+var loaders32 = []string{
 	"lib/ld-linux.so.2", "lib/ld-musl-i386.so.1",
 	"lib/ld-linux-armhf.so.3", "lib/ld-linux.so.3", "lib/ld-musl-armhf.so.1",
 }
 
-// narrow allows an image's programs only the system calls of this machine, unless the image has programs for
+// restrictArchitectures allows an image's programs only the system calls of this machine, unless the image has programs for
 // another. A filter for the others too takes three times as long to build, for each container: a quarter of
 // the time to create one.
-func narrow(filter *specs.LinuxSeccomp, others bool) {
-	if filter != nil && !others && len(filter.Architectures) > 0 {
+func restrictArchitectures(filter *specs.LinuxSeccomp, foreign bool) {
+	if filter != nil && !foreign && len(filter.Architectures) > 0 {
 		filter.Architectures = filter.Architectures[:1]
 	}
 }
 
-// forOthers reports whether an image has programs for other machines, judging by its declared architecture
+// needsForeignABI reports whether an image has programs for other machines, judging by its declared architecture
 // and the files that it is mounted with.
-func forOthers(ctx context.Context, architecture string, files []mount.Mount) (bool, error) {
+func needsForeignABI(ctx context.Context, architecture string, files []mount.Mount) (bool, error) {
 	if architecture != runtime.GOARCH {
 		return true, nil
 	}
@@ -53,7 +53,7 @@ func forOthers(ctx context.Context, architecture string, files []mount.Mount) (b
 // hasLoader reports whether one of the loaders exists, or may exist: links that lead out of the image are not
 // followed.
 func hasLoader(root *os.Root) bool {
-	return slices.ContainsFunc(loaders, func(path string) bool {
+	return slices.ContainsFunc(loaders32, func(path string) bool {
 		_, err := root.Lstat(path)
 		return !errors.Is(err, fs.ErrNotExist)
 	})

@@ -16,10 +16,10 @@ import (
 	"github.com/sheaf-run/agent/drivers/drivertest"
 )
 
-// TestOtherMachinesPrograms: a 32-bit program runs if its image has such programs, by its architecture or by
+// Test32BitPrograms: a 32-bit program runs if its image has such programs, by its architecture or by
 // their loader. In other images it is killed: a container may use only the system calls of its image's
 // machine. If the kernel runs no 32-bit programs, containers run none either, and their filter is the same.
-func TestOtherMachinesPrograms(t *testing.T) {
+func Test32BitPrograms(t *testing.T) {
 	path := drivertest.Build(t, "linux", "386")
 	program, err := os.ReadFile(path)
 	if err != nil {
@@ -44,7 +44,7 @@ func TestOtherMachinesPrograms(t *testing.T) {
 			}
 			d := containerd.New()
 			n, _ := open(t, d, t.TempDir(), "docker-archive:"+containerdtest.DockerArchive(t, image))
-			allowed, err := containerd.FilteredFor(d, n.handle)
+			allowed, err := containerd.SeccompArchitectures(d, n.handle)
 			if err != nil || slices.Contains(allowed, specs.ArchX86) != (c.signal == "") || !slices.Contains(allowed, specs.ArchX86_64) {
 				t.Errorf("system calls of %v are allowed, %v", allowed, err)
 			}

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	makeArchive = "make it with `docker save` or `skopeo copy … oci-archive:`"
+	archiveHint = "make it with `docker save` or `skopeo copy … oci-archive:`"
 	// maxNames bounds the images that a message lists.
 	maxNames = 5
 	// maxNesting bounds the depth of indexes within indexes. Tools write two levels.
@@ -31,17 +31,17 @@ const (
 )
 
 // fromArchive returns the image in an OCI or docker archive. ctx holds a lease.
-func fromArchive(ctx context.Context, conn *client.Client, path string) (resolved, error) {
+func fromArchive(ctx context.Context, conn *client.Client, path string) (resolvedImage, error) {
 	record, err := importArchive(ctx, conn, path)
 	if err != nil {
-		return resolved{}, err
+		return resolvedImage{}, err
 	}
 	manifest, warning, err := selectImage(ctx, conn.ContentStore(), record.Target)
 	if err != nil {
-		return resolved{}, err
+		return resolvedImage{}, err
 	}
 	img := client.NewImage(conn, images.Image{Name: record.Name, Target: manifest})
-	return resolved{image: img, digest: record.Target.Digest.String(), warning: warning}, nil
+	return resolvedImage{image: img, digest: record.Target.Digest.String(), warning: warning}, nil
 }
 
 // importArchive imports an archive unless this version of the file was imported before. It ignores the names in the
@@ -75,7 +75,7 @@ func importArchive(ctx context.Context, conn *client.Client, path string) (image
 		return images.Image{}, unreadableArchive(err)
 	}
 	defer tar.Close()
-	index, err := archive.ImportIndex(ctx, unsearchable{store}, tar)
+	index, err := archive.ImportIndex(ctx, opaqueStore{store}, tar)
 	if err != nil {
 		return images.Image{}, unreadableArchive(err)
 	}
@@ -83,18 +83,18 @@ func importArchive(ctx context.Context, conn *client.Client, path string) (image
 	if err := images.Walk(ctx, images.SetChildrenLabels(store, presentChildren(store)), index); err != nil {
 		return images.Image{}, unreadableArchive(err)
 	}
-	record, err := records.Create(ctx, images.Image{Name: name, Target: index, Labels: usedNow()})
+	record, err := records.Create(ctx, images.Image{Name: name, Target: index, Labels: lastUsedLabels()})
 	if errdefs.IsAlreadyExists(err) { // another agent on this machine has imported it meanwhile
 		return records.Get(ctx, name)
 	}
 	return record, err
 }
 
-// unsearchable hides a store's other content from an import. containerd would substitute compressed layers that the node
+// opaqueStore hides a store's other content from an import. containerd would substitute compressed layers that the node
 // has pulled, and the same archive would have different digests on different nodes.
-type unsearchable struct{ content.Store }
+type opaqueStore struct{ content.Store }
 
-func (unsearchable) Walk(context.Context, content.WalkFunc, ...string) error { return nil }
+func (opaqueStore) Walk(context.Context, content.WalkFunc, ...string) error { return nil }
 
 // archiveName names a version of an archive's file. Tools preserve size and modification time, but not the change time.
 func archiveName(path string, info fs.FileInfo) string {
@@ -107,10 +107,10 @@ func archiveName(path string, info fs.FileInfo) string {
 }
 
 func unreadableArchive(err error) error {
-	if away(err) {
+	if isDaemonDown(err) {
 		return err
 	}
-	return invalid("it cannot be read as an archive of images: "+err.Error(), makeArchive)
+	return invalid("it cannot be read as an archive of images: "+err.Error(), archiveHint)
 }
 
 // presentChildren skips missing manifests: `docker save` lists all platforms of an image, and stores only the pulled ones.
@@ -139,12 +139,12 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 	if err != nil {
 		return v1.Descriptor{}, "", unreadableArchive(err)
 	}
-	here := platforms.Default()
+	local := platforms.Default()
 	byPlatform := func(a, b candidate) int {
 		switch {
-		case here.Less(a.platform, b.platform):
+		case local.Less(a.platform, b.platform):
 			return -1
-		case here.Less(b.platform, a.platform):
+		case local.Less(b.platform, a.platform):
 			return 1
 		}
 		return 0
@@ -157,15 +157,15 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 			return v1.Descriptor{}, "", unreadableArchive(err)
 		}
 		all = append(all, found...)
-		if found = slices.DeleteFunc(found, func(c candidate) bool { return !here.Match(c.platform) }); len(found) > 0 {
+		if found = slices.DeleteFunc(found, func(c candidate) bool { return !local.Match(c.platform) }); len(found) > 0 {
 			runnable = append(runnable, slices.MinFunc(found, byPlatform))
 		}
 	}
 	switch {
 	case len(all) == 0:
-		return v1.Descriptor{}, "", invalid("the archive contains no image", makeArchive)
+		return v1.Descriptor{}, "", invalid("the archive contains no image", archiveHint)
 	case len(runnable) == 0:
-		return v1.Descriptor{}, "", wrongPlatform()
+		return v1.Descriptor{}, "", unsupportedPlatform()
 	}
 	best := slices.MinFunc(runnable, byPlatform)
 	tied := distinct(slices.DeleteFunc(runnable, func(c candidate) bool { return byPlatform(best, c) != 0 }))
@@ -178,12 +178,12 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 	for _, c := range all {
 		names[c.name] = names[c.name] || c.config == best.config
 	}
-	others := distinct(slices.DeleteFunc(all, func(c candidate) bool { return names[c.name] }))
-	if len(others) == 0 {
+	foreign := distinct(slices.DeleteFunc(all, func(c candidate) bool { return names[c.name] }))
+	if len(foreign) == 0 {
 		return best.manifest, "", nil
 	}
 	return best.manifest, fmt.Sprintf("the archive has several images: %s runs on %s, and not %s",
-		listImages([]candidate{best}), platforms.Format(best.platform), listImages(others)), nil
+		listImages([]candidate{best}), platforms.Format(best.platform), listImages(foreign)), nil
 }
 
 // candidates lists the images below a descriptor, without signatures, attestations and missing manifests.
@@ -229,9 +229,9 @@ func candidates(ctx context.Context, store content.Provider, desc v1.Descriptor,
 func distinct(list []candidate) []candidate {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(list, func(c candidate) bool {
-		again := seen[c.config]
+		retry := seen[c.config]
 		seen[c.config] = true
-		return again
+		return retry
 	})
 }
 

@@ -24,27 +24,27 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// tiny returns an image whose entrypoint tells it from others. It can be prepared, but not run.
-func tiny(t *testing.T, entrypoint, arch string) v1.Image {
+// tinyImage returns an image whose entrypoint tells it from others. It can be prepared, but not run.
+func tinyImage(t *testing.T, entrypoint, arch string) v1.Image {
 	return containerdtest.Build(t, containerdtest.Image{Entrypoint: []string{entrypoint}, Arch: arch})
 }
 
-// outcome is the result of a Prepare.
-type outcome struct {
+// prepareResult is the result of a Prepare.
+type prepareResult struct {
 	*driverpb.PrepareResponse
 	entrypoint string
 	err        error
 }
 
-func prepareWith(t *testing.T, d *containerd.Driver, image string, req *driverpb.PrepareRequest) outcome {
+func prepareWith(t *testing.T, d *containerd.Driver, image string, req *driverpb.PrepareRequest) prepareResult {
 	t.Helper()
 	req.ConfigJson = config(t, image)
 	resp, err := d.Prepare(t.Context(), req)
 	if err != nil {
-		return outcome{err: err}
+		return prepareResult{err: err}
 	}
 	entrypoint, err := containerd.Entrypoint(d, resp.GetHandle())
-	return outcome{resp, strings.Join(entrypoint, " "), err}
+	return prepareResult{resp, strings.Join(entrypoint, " "), err}
 }
 
 // entry is an image in an archive.
@@ -82,7 +82,7 @@ func ociArchive(t *testing.T, index v1.ImageIndex, absent ...v1.Image) string {
 			t.Fatal(err)
 		}
 	}
-	tarFolder(t, dir, path)
+	tarDir(t, dir, path)
 	return "oci-archive:" + path
 }
 
@@ -99,11 +99,11 @@ func forPlatform(system, arch string, img v1.Image) mutate.IndexAddendum {
 // are not several images.
 func TestArchivesWithSeveralImages(t *testing.T) {
 	const other = "s390x"
-	here := runtime.GOARCH
-	train, predict, foreign := tiny(t, "train", here), tiny(t, "predict", here), tiny(t, "foreign", other)
+	local := runtime.GOARCH
+	train, predict, foreign := tinyImage(t, "train", local), tinyImage(t, "predict", local), tinyImage(t, "foreign", other)
 	multi := func(img v1.Image) v1.ImageIndex {
-		return mutate.AppendManifests(empty.Index, forPlatform("linux", other, foreign), forPlatform("linux", here, img),
-			forPlatform("unknown", "unknown", tiny(t, "attestation", "unknown")))
+		return mutate.AppendManifests(empty.Index, forPlatform("linux", other, foreign), forPlatform("linux", local, img),
+			forPlatform("unknown", "unknown", tinyImage(t, "attestation", "unknown")))
 	}
 	oci := func(entries ...mutate.IndexAddendum) string {
 		return ociArchive(t, mutate.AppendManifests(empty.Index, entries...))
@@ -148,7 +148,7 @@ func TestArchivesWithSeveralImages(t *testing.T) {
 // TestArchiveIsReplaced: an archive with other content and the same size and modification time is another image.
 func TestArchiveIsReplaced(t *testing.T) {
 	path, d := filepath.Join(t.TempDir(), "image.tar"), containerd.New()
-	dockerSave(t, path, entry{"app:1", tiny(t, "first", runtime.GOARCH)})
+	dockerSave(t, path, entry{"app:1", tinyImage(t, "first", runtime.GOARCH)})
 	before, err := os.Stat(path)
 	if err != nil {
 		t.Fatal(err)
@@ -157,9 +157,9 @@ func TestArchiveIsReplaced(t *testing.T) {
 		if got := prepareWith(t, d, "docker-archive:"+path, &driverpb.PrepareRequest{}); got.entrypoint != want {
 			t.Errorf("got image %q, %v, want %q", got.entrypoint, got.err, want)
 		}
-		text, err := os.ReadFile(path)
+		data, err := os.ReadFile(path)
 		if err == nil {
-			err = os.WriteFile(path, bytes.ReplaceAll(text, []byte(`"first"`), []byte(`"other"`)), 0o644)
+			err = os.WriteFile(path, bytes.ReplaceAll(data, []byte(`"first"`), []byte(`"other"`)), 0o644)
 		}
 		if err == nil {
 			err = os.Chtimes(path, before.ModTime(), before.ModTime())
@@ -182,11 +182,11 @@ func TestArchiveDigestIsStable(t *testing.T) {
 	writeFile(t, filepath.Join(dir, "layer.tar"), string(layer))
 	writeFile(t, filepath.Join(dir, "manifest.json"), `[{"Config": "config.json", "Layers": ["layer.tar"]}]`)
 	path := filepath.Join(t.TempDir(), "image.tar")
-	tarFolder(t, dir, path)
+	tarDir(t, dir, path)
 	if got := prepareWith(t, d, newRegistry(t, httptest.NewServer).push(img), &driverpb.PrepareRequest{}); got.err != nil {
 		t.Fatal(got.err)
 	}
-	here := prepareWith(t, d, "docker-archive:"+path, &driverpb.PrepareRequest{})
+	local := prepareWith(t, d, "docker-archive:"+path, &driverpb.PrepareRequest{})
 
 	fresh, err := containerdtest.Start()
 	if err != nil {
@@ -198,8 +198,8 @@ func TestArchiveDigestIsStable(t *testing.T) {
 		}
 	})
 	t.Setenv(containerd.AddressVariable, fresh.Address)
-	there := prepareWith(t, containerd.New(), "docker-archive:"+path, &driverpb.PrepareRequest{PinnedDigest: here.GetDigest()})
-	if here.err != nil || there.err != nil {
-		t.Errorf("got %v on the first node and %v on the second, want the same image on both", here.err, there.err)
+	remote := prepareWith(t, containerd.New(), "docker-archive:"+path, &driverpb.PrepareRequest{PinnedDigest: local.GetDigest()})
+	if local.err != nil || remote.err != nil {
+		t.Errorf("got %v on the first node and %v on the second, want the same image on both", local.err, remote.err)
 	}
 }

@@ -29,16 +29,16 @@ func BenchmarkCold(b *testing.B) {
 	n, _ := open(b, containerd.New(), b.TempDir(), busybox(b, ""))
 	conn, ctx := dial(b, daemon)
 	const round = 40
-	var took time.Duration
+	var elapsed time.Duration
 	alone := map[int]time.Duration{} // by concurrency
 	for i := 0; b.Loop(); i++ {
-		for _, atOnce := range []int{2, 4, 8} {
-			began := time.Now()
+		for _, concurrency := range []int{2, 4, 8} {
+			startTime := time.Now()
 			starts := make(chan *driverpb.Start, round)
 			for range round {
 				starts <- n.start("/bin/true")
 			}
-			each(slots, round, func() { wantExit(b, n.session.Run(<-starts), 0) })
+			runConcurrently(slots, round, func() { wantExit(b, n.session.Run(<-starts), 0) })
 			for { // the driver removes a container after it has reported its end
 				left, err := conn.ContainerService().List(ctx)
 				if err != nil {
@@ -49,17 +49,17 @@ func BenchmarkCold(b *testing.B) {
 				}
 				time.Sleep(10 * time.Millisecond)
 			}
-			took += time.Since(began)
-			began = time.Now()
-			raw(b, n.handle, i*1000+atOnce*100, atOnce, round)
-			alone[atOnce] += time.Since(began)
+			elapsed += time.Since(startTime)
+			startTime = time.Now()
+			runWithRawClient(b, n.handle, i*1000+concurrency*100, concurrency, round)
+			alone[concurrency] += time.Since(startTime)
 		}
 	}
 	// The best concurrency is that of all rounds together. The best of each round would also pick the machine's best moments.
 	bestAt := slices.MinFunc(slices.Collect(maps.Keys(alone)), func(x, y int) int { return cmp.Compare(alone[x], alone[y]) })
 	best := alone[bestAt]
-	took /= time.Duration(len(alone))
-	ours, theirs := float64(b.N*round)/took.Seconds(), float64(b.N*round)/best.Seconds()
+	elapsed /= time.Duration(len(alone))
+	ours, theirs := float64(b.N*round)/elapsed.Seconds(), float64(b.N*round)/best.Seconds()
 	b.ReportMetric(ours, "containers/s")
 	b.ReportMetric(theirs, "raw/s")
 	b.ReportMetric(ours/theirs, "ratio")
@@ -73,9 +73,9 @@ func BenchmarkKept(b *testing.B) {
 	n, _ := open(b, containerd.New(), b.TempDir(), busybox(b, ""))
 	const round = 2000
 	loop := func(count int) time.Duration {
-		began := time.Now()
-		wantExit(b, n.session.Run(n.kept(fmt.Sprintf("i=0; while [ $i -lt %d ]; do /bin/true; i=$((i+1)); done", count))), 0)
-		return time.Since(began)
+		startTime := time.Now()
+		wantExit(b, n.session.Run(n.pooled(fmt.Sprintf("i=0; while [ $i -lt %d ]; do /bin/true; i=$((i+1)); done", count))), 0)
+		return time.Since(startTime)
 	}
 	pass := func(count int) time.Duration {
 		starts := make(chan *driverpb.Start, count)
@@ -84,28 +84,28 @@ func BenchmarkKept(b *testing.B) {
 			start.Share = "a task"
 			starts <- start
 		}
-		began := time.Now()
-		each(runtime.NumCPU(), count, func() { wantExit(b, n.session.Run(<-starts), 0) })
-		return time.Since(began)
+		startTime := time.Now()
+		runConcurrently(runtime.NumCPU(), count, func() { wantExit(b, n.session.Run(<-starts), 0) })
+		return time.Since(startTime)
 	}
 	pass(10 * runtime.NumCPU()) // creates the containers
-	var took, forks time.Duration
+	var elapsed, forks time.Duration
 	for b.Loop() {
-		took += pass(round)
+		elapsed += pass(round)
 		forks += loop(round) - loop(0)
 	}
-	ours, theirs := float64(b.N*round)/took.Seconds(), float64(b.N*round)/forks.Seconds()
+	ours, theirs := float64(b.N*round)/elapsed.Seconds(), float64(b.N*round)/forks.Seconds()
 	b.ReportMetric(ours, "programs/s")
 	b.ReportMetric(theirs, "forks/s")
 	b.ReportMetric(ours/theirs, "ratio")
 }
 
-// each calls do count times, atOnce of them concurrently.
-func each(atOnce, count int, do func()) {
+// runConcurrently calls do count times, atOnce of them concurrently.
+func runConcurrently(concurrency, count int, do func()) {
 	var left atomic.Int64
 	left.Store(int64(count))
 	var workers sync.WaitGroup
-	for range atOnce {
+	for range concurrency {
 		workers.Go(func() {
 			for left.Add(-1) >= 0 {
 				do()
@@ -115,8 +115,8 @@ func each(atOnce, count int, do func()) {
 	workers.Wait()
 }
 
-// raw uses containerd directly: container, task, wait, start, delete.
-func raw(b *testing.B, digest string, first, atOnce, count int) {
+// runWithRawClient uses containerd directly: container, task, wait, start, delete.
+func runWithRawClient(b *testing.B, digest string, first, concurrency, count int) {
 	conn, ctx := dial(b, daemon)
 	list, err := conn.ListImages(ctx, "target.digest=="+digest)
 	if err != nil || len(list) == 0 {
@@ -125,7 +125,7 @@ func raw(b *testing.B, digest string, first, atOnce, count int) {
 	img := list[0]
 	var number atomic.Int64
 	number.Store(int64(first))
-	each(atOnce, count, func() {
+	runConcurrently(concurrency, count, func() {
 		id := fmt.Sprintf("raw-%d", number.Add(1))
 		c, err := conn.NewContainer(ctx, id, client.WithNewSnapshot(id, img),
 			client.WithNewSpec(oci.WithImageConfig(img), oci.WithProcessArgs("/bin/true")))

@@ -15,19 +15,19 @@ import (
 // in the pod. Then containerd gets a copy in dir, which belongs to the driver and which it sees, like everything else that
 // containers need.
 func (d *daemon) binary(dir string) (string, error) {
-	self, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		return "", fmt.Errorf("find the agent's program: %w", err)
 	}
-	sees, err := d.sees(self)
+	sees, err := d.seesFile(executable)
 	if err != nil {
 		return "", fmt.Errorf("look for the agent's program as containerd: %w", err)
 	}
 	if sees {
-		return self, nil
+		return executable, nil
 	}
-	d.copying.Lock()
-	defer d.copying.Unlock()
+	d.copyMu.Lock()
+	defer d.copyMu.Unlock()
 	path := filepath.Join(dir, "agent")
 	if _, err := os.Stat(path); err == nil {
 		return path, nil // Recover removes the copy of an earlier process
@@ -38,10 +38,10 @@ func (d *daemon) binary(dir string) (string, error) {
 	return path, nil
 }
 
-// sees reports whether the daemon finds the same file at a path. A daemon whose process is hidden from this one is in
+// seesFile reports whether the daemon finds the same file at a path. A daemon whose process is hidden from this one is in
 // another container, or this process is.
-func (d *daemon) sees(path string) (bool, error) {
-	here, err := os.Stat(path)
+func (d *daemon) seesFile(path string) (bool, error) {
+	local, err := os.Stat(path)
 	if err != nil {
 		return false, err
 	}
@@ -61,8 +61,8 @@ func (d *daemon) sees(path string) (bool, error) {
 	}); err != nil || sockErr != nil {
 		return false, errors.Join(err, sockErr)
 	}
-	there, err := os.Stat(fmt.Sprintf("/proc/%d/root%s", peer.Pid, path))
-	return err == nil && os.SameFile(here, there), nil
+	remote, err := os.Stat(fmt.Sprintf("/proc/%d/root%s", peer.Pid, path))
+	return err == nil && os.SameFile(local, remote), nil
 }
 
 func copyProgram(to string) error {

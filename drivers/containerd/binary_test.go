@@ -14,7 +14,7 @@ import (
 // TestAgentInPod: containerd does not see the agent's program, as with an agent in a pod and the node's containerd. Kept
 // containers start nevertheless.
 func TestAgentInPod(t *testing.T) {
-	self, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func TestAgentInPod(t *testing.T) {
 	// A containerd with a mount namespace of its own, in which another file system hides the program's directory.
 	bin := t.TempDir()
 	script := fmt.Sprintf("#!/bin/sh\nexec unshare -m sh -c 'mount -t tmpfs none %q && exec %q \"$@\"' containerd \"$@\"\n",
-		filepath.Dir(self), program)
+		filepath.Dir(executable), program)
 	if err := os.WriteFile(filepath.Join(bin, "containerd"), []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -41,5 +41,5 @@ func TestAgentInPod(t *testing.T) {
 	})
 	t.Setenv(containerd.AddressVariable, own.Address)
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
-	wantExit(t, n.session.Run(n.kept("exit 3")), 3)
+	wantExit(t, n.session.Run(n.pooled("exit 3")), 3)
 }

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// cgroups is the mount point of the kernel's cgroup trees.
-	cgroups = "/sys/fs/cgroup"
+	// cgroupRoot is the mount point of the kernel's cgroup trees.
+	cgroupRoot = "/sys/fs/cgroup"
 	// rootParent is the parent of the containers' cgroups where the driver cannot create one: runc does.
 	rootParent = "/sheaf-containers"
 )
@@ -39,8 +39,8 @@ func parentGroup() (string, error) {
 	return tree.Containers()
 }
 
-// groupOf returns the cgroup of an existing container, which another version of this driver may have placed elsewhere.
-func groupOf(c containers.Container) (string, error) {
+// containerCgroup returns the cgroup of an existing container, which another version of this driver may have placed elsewhere.
+func containerCgroup(c containers.Container) (string, error) {
 	var spec specs.Spec
 	if err := json.Unmarshal(c.Spec.GetValue(), &spec); err != nil {
 		return "", fmt.Errorf("read the spec of container %s: %w", c.ID, err)
@@ -51,48 +51,48 @@ func groupOf(c containers.Container) (string, error) {
 	return spec.Linux.CgroupsPath, nil
 }
 
-// unified reports whether the machine has only cgroup v2. runc decides by the same file system.
-func unified() bool {
+// isCgroupV2 reports whether the machine has only cgroup v2. runc decides by the same file system.
+func isCgroupV2() bool {
 	var fs unix.Statfs_t
-	return unix.Statfs(cgroups, &fs) == nil && fs.Type == unix.CGROUP2_SUPER_MAGIC
+	return unix.Statfs(cgroupRoot, &fs) == nil && fs.Type == unix.CGROUP2_SUPER_MAGIC
 }
 
 // withCgroups lets programs read the limits of their container, as in other tools: Java takes its heap's size from
 // them. With v2 a container also has a cgroup namespace, so that it finds its own group at the root.
 func withCgroups(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
 	s.Mounts = append(s.Mounts, specs.Mount{
-		Destination: cgroups, Type: "cgroup", Source: "cgroup", Options: []string{"nosuid", "noexec", "nodev", "relatime", "ro"},
+		Destination: cgroupRoot, Type: "cgroup", Source: "cgroup", Options: []string{"nosuid", "noexec", "nodev", "relatime", "ro"},
 	})
-	if unified() {
+	if isCgroupV2() {
 		s.Linux.Namespaces = append(slices.Clone(s.Linux.Namespaces), specs.LinuxNamespace{Type: specs.CgroupNamespace})
 	}
 	return nil
 }
 
-// support tells which limits the kernel has. runc fails to set others.
-type support struct {
+// cgroupFeatures tells which limits the kernel has. runc fails to set others.
+type cgroupFeatures struct {
 	unified bool // the machine has only cgroup v2
 	swap    bool // the kernel can limit swap
 	weight  bool // v2: groups can have weights
 }
 
-// supported asks the kernel at the first container, when the parent group of all containers exists.
-var supported = sync.OnceValue(func() support {
+// kernelFeatures asks the kernel at the first container, when the parent group of all containers exists.
+var kernelFeatures = sync.OnceValue(func() cgroupFeatures {
 	// In v2 the machine's root lacks the files of its groups, and the root of a container has them.
 	has := func(patterns ...string) bool {
 		return slices.ContainsFunc(patterns, func(pattern string) bool {
-			found, err := filepath.Glob(filepath.Join(cgroups, pattern))
+			found, err := filepath.Glob(filepath.Join(cgroupRoot, pattern))
 			return err == nil && len(found) > 0
 		})
 	}
-	if unified() {
-		return support{unified: true, swap: has("memory.swap.max", "*/memory.swap.max"), weight: has("cpu.weight", "*/cpu.weight")}
+	if isCgroupV2() {
+		return cgroupFeatures{unified: true, swap: has("memory.swap.max", "*/memory.swap.max"), weight: has("cpu.weight", "*/cpu.weight")}
 	}
-	return support{swap: has("memory/memory.memsw.limit_in_bytes")}
+	return cgroupFeatures{swap: has("memory/memory.memsw.limit_in_bytes")}
 })
 
 // limits adds an execution's limits to r, the same that package cgroup sets for kept containers and other drivers.
-func (s support) limits(r specs.LinuxResources, start *driverpb.Start) *specs.LinuxResources {
+func (s cgroupFeatures) limits(r specs.LinuxResources, start *driverpb.Start) *specs.LinuxResources {
 	v2 := map[string]string{} // files and values, which versions of runc would derive in different ways
 	if n := start.GetMemoryBytes(); n > 0 {
 		r.Memory = &specs.LinuxMemory{Limit: &n}

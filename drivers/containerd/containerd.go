@@ -39,12 +39,12 @@ const Name = "containerd"
 const (
 	// namespace separates this driver's images and containers from others.
 	namespace = "sheaf"
-	// perProcessor is how many containers are created or removed at once for each processor. Measured on two: four
+	// slotsPerCPU is how many containers are created or removed at once for each processor. Measured on two: four
 	// containers leave them idle at times when other programs run, and eight are slower when none do.
-	perProcessor = 3
-	// answerTime bounds the daemon's answer to a fingerprint. It is long, because a daemon that is slow on a
+	slotsPerCPU = 3
+	// fingerprintTimeout bounds the daemon's answer to a fingerprint. It is long, because a daemon that is slow on a
 	// busy machine can still run containers.
-	answerTime = 20 * time.Second
+	fingerprintTimeout = 20 * time.Second
 
 	labelExecution = "run.sheaf/execution"
 	labelOwner     = "run.sheaf/owner"
@@ -62,27 +62,27 @@ type config struct {
 // Driver runs executions in containers.
 type Driver struct {
 	daemon daemon
-	turns  chan struct{} // a token for each container being created or removed
+	slots  chan struct{} // a token for each container being created or removed
 
 	registries registries
 
-	configured string // the snapshotter; "" to choose one
+	configuredSnapshotter string // the snapshotter; "" to choose one
 
-	keep time.Duration // how long unused images are kept
-	idle time.Duration // how long a container is kept for the next execution
+	imageTTL time.Duration // how long unused images are kept
+	idleTTL  time.Duration // how long a container is kept for the next execution
 
-	sweeping  sync.Mutex   // locked while the first Prepare ends the containers that Recover could not
-	preparing sync.RWMutex // read-locked while an image is being prepared
+	sweepMu   sync.Mutex   // locked while the first Prepare ends the containers that Recover could not
+	prepareMu sync.RWMutex // read-locked while an image is being prepared
 
-	mu        sync.Mutex
-	owner     string // label of this driver's containers; set by Recover
-	pipes     string // directory of the output pipes; set by Recover
-	parent    string // parent of new containers' cgroups; set by Recover
-	chosen    string // the snapshotter that works
-	unswept   bool   // Recover found no daemon: leftover containers are ended later
-	recovered []*execution
-	prepared  map[string]*prepared // by handle, which is the image's digest
-	looked    time.Time            // last search for unused images
+	mu                sync.Mutex
+	owner             string // label of this driver's containers; set by Recover
+	pipeDir           string // directory of the output pipes; set by Recover
+	cgroupParent      string // parent of new containers' cgroups; set by Recover
+	activeSnapshotter string // the snapshotter that works
+	sweepPending      bool   // Recover found no daemon: leftover containers are ended later
+	recovered         []*execution
+	prepared          map[string]*preparedImage // by handle, which is the image's digest
+	lastImageGC       time.Time                 // last search for unused images
 }
 
 var _ drivers.Driver = (*Driver)(nil)
@@ -90,9 +90,10 @@ var _ drivers.Driver = (*Driver)(nil)
 // New returns a driver. It connects at the first call that needs the daemon.
 func New() *Driver {
 	return &Driver{
-		daemon: daemon{address: schema.ContainerdSocket()}, configured: os.Getenv(SnapshotterVariable),
-		registries: registries{hostsDir: os.Getenv(HostsVariable), dockerConfig: os.Getenv(DockerConfigVariable), wait: pullWait},
-		turns:      make(chan struct{}, atOnce(runtime.NumCPU())), keep: kept(), idle: idleLife, prepared: map[string]*prepared{},
+		daemon: daemon{address: schema.ContainerdSocket()}, configuredSnapshotter: os.Getenv(SnapshotterVariable),
+		registries: registries{hostsDir: os.Getenv(HostsVariable), dockerConfig: os.Getenv(DockerConfigVariable), wait: pullRetryBudget},
+		slots:      make(chan struct{}, concurrencyLimit(runtime.NumCPU())), imageTTL: imageTTL(), idleTTL: defaultIdleTTL,
+		prepared: map[string]*preparedImage{},
 	}
 }
 
@@ -100,7 +101,7 @@ func New() *Driver {
 // once.
 func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse, error) {
 	out := &driverpb.FingerprintResponse{Name: Name}
-	ctx, stop := context.WithTimeout(ctx, answerTime)
+	ctx, stop := context.WithTimeout(ctx, fingerprintTimeout)
 	defer stop()
 	conn, ctx, err := d.daemon.connect(ctx)
 	if err != nil {
@@ -112,7 +113,7 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 		out.Reason = fmt.Sprintf("containerd at %s does not answer: %v", d.daemon.address, err)
 		return out, nil
 	}
-	snapshotter, err := d.choose(ctx, conn)
+	snapshotter, err := d.selectSnapshotter(ctx, conn)
 	if err != nil {
 		out.Reason = err.Error()
 		return out, nil
@@ -122,11 +123,11 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 	return out, nil
 }
 
-// atOnce is how many containers are created or removed at once.
-func atOnce(processors int) int { return perProcessor * processors }
+// concurrencyLimit is how many containers are created or removed at once.
+func concurrencyLimit(cpus int) int { return slotsPerCPU * cpus }
 
-// settle sets the owner of the driver's containers, the directory of their pipes and the parent of their cgroups.
-func (d *Driver) settle(stateDir string) error {
+// init sets the owner of the driver's containers, the directory of their pipes and the parent of their cgroups.
+func (d *Driver) init(stateDir string) error {
 	pipes, err := filepath.Abs(filepath.Join(stateDir, "containerd"))
 	if err == nil {
 		err = os.MkdirAll(pipes, 0o700)
@@ -141,15 +142,15 @@ func (d *Driver) settle(stateDir string) error {
 	sum := sha256.Sum256([]byte(pipes))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.owner, d.pipes, d.parent = hex.EncodeToString(sum[:8]), pipes, parent
+	d.owner, d.pipeDir, d.cgroupParent = hex.EncodeToString(sum[:8]), pipes, parent
 	return nil
 }
 
-// groupFor returns the cgroup of a new container.
-func (d *Driver) groupFor(container string) string {
+// cgroupPath returns the cgroup of a new container.
+func (d *Driver) cgroupPath(container string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return path.Join(d.parent, container)
+	return path.Join(d.cgroupParent, container)
 }
 
 // containerID names an execution's container. Execution IDs may be longer than containerd allows, and two
@@ -161,14 +162,14 @@ func (d *Driver) containerID(execution string) string {
 	return "sheaf-" + hex.EncodeToString(sum[:16])
 }
 
-// turn waits for permission to create or remove a container. It returns false if ctx ends first.
-func (d *Driver) turn(ctx context.Context) bool {
+// acquireSlot waits for permission to create or remove a container. It returns false if ctx ends first.
+func (d *Driver) acquireSlot(ctx context.Context) bool {
 	select {
-	case d.turns <- struct{}{}:
+	case d.slots <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-func (d *Driver) over() { <-d.turns }
+func (d *Driver) releaseSlot() { <-d.slots }

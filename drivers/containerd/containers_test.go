@@ -18,13 +18,13 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// patience is how long a test waits for other processes.
-const patience = time.Minute
+// daemonRestartTimeout is how long a test waits for other processes.
+const daemonRestartTimeout = time.Minute
 
 // dial connects to a daemon and returns a context with the driver's namespace.
 func dial(t testing.TB, d *containerdtest.Daemon) (*client.Client, context.Context) {
 	t.Helper()
-	conn, err := client.New(d.Address, client.WithTimeout(patience))
+	conn, err := client.New(d.Address, client.WithTimeout(daemonRestartTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,13 +36,13 @@ func dial(t testing.TB, d *containerdtest.Daemon) (*client.Client, context.Conte
 func containerID(n *node, start *driverpb.Start) string {
 	n.t.Helper()
 	d := containerd.New()
-	if err := containerd.Settle(d, n.stateDir); err != nil {
+	if err := containerd.Init(d, n.stateDir); err != nil {
 		n.t.Fatal(err)
 	}
 	return d.ContainerID(start.GetExecution())
 }
 
-func pidOf(t testing.TB, d *containerdtest.Daemon, container string) int {
+func containerPid(t testing.TB, d *containerdtest.Daemon, container string) int {
 	t.Helper()
 	conn, ctx := dial(t, d)
 	c, err := conn.LoadContainer(ctx, container)
@@ -56,22 +56,22 @@ func pidOf(t testing.TB, d *containerdtest.Daemon, container string) int {
 	return int(task.Pid())
 }
 
-func await(t testing.TB, what string, is func() bool) {
+func await(t testing.TB, what string, stat func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(patience)
-	for !is() {
+	deadline := time.After(daemonRestartTimeout)
+	for !stat() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("%s: not after %v", what, patience)
+			t.Fatalf("%s: not after %v", what, daemonRestartTimeout)
 		}
 	}
 }
 
-// cgroupsOf lists the cgroups of a container, or of all with "*", in v1 or v2, beside a systemd unit or not.
-func cgroupsOf(t *testing.T, container string) []string {
+// containerCgroups lists the cgroups of a container, or of all with "*", in v1 or v2, beside a systemd unit or not.
+func containerCgroups(t *testing.T, container string) []string {
 	t.Helper()
 	var all []string
 	for _, above := range []string{"", "*/", "*/*/"} {
@@ -87,7 +87,7 @@ func cgroupsOf(t *testing.T, container string) []string {
 // TestNothingIsLeft runs forty containers, eight at once, and looks for leftovers.
 func TestNothingIsLeft(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
-	const count, atOnce = 40, 8
+	const count, concurrency = 40, 8
 	starts := make(chan *driverpb.Start, count)
 	ours := map[string]bool{}
 	for range count {
@@ -97,7 +97,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 	close(starts)
 	var workers sync.WaitGroup
-	for range atOnce {
+	for range concurrency {
 		workers.Go(func() {
 			for start := range starts {
 				r := n.session.Run(start)
@@ -140,7 +140,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range cgroupsOf(t, "*") {
+	for _, name := range containerCgroups(t, "*") {
 		left("cgroup", name)
 	}
 	pipes, err := filepath.Glob(filepath.Join(n.stateDir, "containerd", "*"))
@@ -162,8 +162,8 @@ func TestNothingIsLeft(t *testing.T) {
 	for _, path := range shims {
 		// A shim may need a moment to end after it has said so.
 		await(t, "the end of the shims", func() bool {
-			text, err := os.ReadFile(path)
-			return err != nil || !strings.Contains(string(text), "shim") || !isOurs(string(text))
+			data, err := os.ReadFile(path)
+			return err != nil || !strings.Contains(string(data), "shim") || !isOurs(string(data))
 		})
 	}
 }
@@ -174,7 +174,7 @@ func TestTwoDrivers(t *testing.T) {
 	image := busybox(t, "")
 	one, _ := open(t, containerd.New(), t.TempDir(), image)
 	two, _ := open(t, containerd.New(), t.TempDir(), image)
-	first, second := one.sh(ticking), two.sh(ticking)
+	first, second := one.sh(tickScript), two.sh(tickScript)
 	if first.GetExecution() != second.GetExecution() {
 		t.Fatal("the executions have different names")
 	}
@@ -182,15 +182,15 @@ func TestTwoDrivers(t *testing.T) {
 	two.session.Start(second)
 	one.session.Printed(first.GetExecution(), "tick 3\n")
 	two.session.Printed(second.GetExecution(), "tick 3\n")
-	pid := pidOf(t, daemon, containerID(two, second))
+	pid := containerPid(t, daemon, containerID(two, second))
 	_ = two.session.Cancel() // always the error of the context
-	if dead(pid) {
+	if isDead(pid) {
 		t.Error("the container ended with its session")
 	}
 	open(t, containerd.New(), two.stateDir, image)
-	if !dead(pid) {
+	if !isDead(pid) {
 		t.Error("what nobody knows of still runs")
 	}
-	one.session.Stop(first.GetExecution(), "SIGUSR1", long)
+	one.session.Stop(first.GetExecution(), "SIGUSR1", longGrace)
 	wantExit(t, one.session.Wait(first.GetExecution()), 7)
 }

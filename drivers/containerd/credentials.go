@@ -34,8 +34,8 @@ func errCredentials(msg string) error {
 }
 
 // parseCredentials returns the credentials in a secret for the registry of a domain.
-func parseCredentials(text []byte, domain string) (credentials, error) {
-	s := strings.TrimSpace(string(text))
+func parseCredentials(data []byte, domain string) (credentials, error) {
+	s := strings.TrimSpace(string(data))
 	if s == "" {
 		return credentials{}, nil
 	}
@@ -46,7 +46,7 @@ func parseCredentials(text []byte, domain string) (credentials, error) {
 	if json.Unmarshal([]byte(s), &conf) != nil { // the error may quote the secret
 		return credentials{}, errCredentials("the registry's secret is not the JSON of a docker config")
 	}
-	found, err := conf.stored(domain)
+	found, err := conf.inlineCredentials(domain)
 	if err != nil {
 		return credentials{}, errCredentials("the registry's secret " + err.Error())
 	}
@@ -61,10 +61,10 @@ func parseCredentials(text []byte, domain string) (credentials, error) {
 	return credentials{}, errCredentials("the registry's secret has no credentials for " + domain)
 }
 
-// stored returns the credentials that the config itself has for a registry. Its errors do not quote them.
-func (c *dockerConfig) stored(domain string) (credentials, error) {
+// inlineCredentials returns the credentials that the config itself has for a registry. Its errors do not quote them.
+func (c *dockerConfig) inlineCredentials(domain string) (credentials, error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Auths)) {
-		if registryOf(name) != registryOf(domain) {
+		if registryDomain(name) != registryDomain(domain) {
 			continue
 		}
 		switch a := c.Auths[name]; {
@@ -91,12 +91,12 @@ func (c *dockerConfig) stored(domain string) (credentials, error) {
 // auths, where `docker login` lists them: jobs choose the registry, and a helper may answer for any.
 func (c *dockerConfig) helper(domain string) string {
 	for _, name := range slices.Sorted(maps.Keys(c.CredHelpers)) {
-		if registryOf(name) == registryOf(domain) {
+		if registryDomain(name) == registryDomain(domain) {
 			return c.CredHelpers[name]
 		}
 	}
 	for name := range c.Auths {
-		if registryOf(name) == registryOf(domain) {
+		if registryDomain(name) == registryDomain(domain) {
 			return c.CredsStore
 		}
 	}
@@ -111,9 +111,9 @@ func userPassword(s string) (credentials, error) {
 	return credentials{user, password}, nil
 }
 
-// registryOf returns the domain in a key of a docker config. The key may be a URL, and Docker Hub has several
+// registryDomain returns the domain in a key of a docker config. The key may be a URL, and Docker Hub has several
 // names.
-func registryOf(key string) string {
+func registryDomain(key string) string {
 	if _, rest, ok := strings.Cut(key, "://"); ok {
 		key = rest
 	}

@@ -21,11 +21,11 @@ func TestCredentials(t *testing.T) {
 			t.Errorf("%q for %s is %+v, %v", c.text, c.domain, got, err)
 		}
 	}
-	for _, text := range []string{"hunter2hunter2", ":hunter2", `{"auths":{"other":{"auth":"aHVudGVyMg=="}}}`, `{"auths": hunter2`,
+	for _, data := range []string{"hunter2hunter2", ":hunter2", `{"auths":{"other":{"auth":"aHVudGVyMg=="}}}`, `{"auths": hunter2`,
 		`{"auths":{"r.example":{"auth":"hunter2!"}}}`, `{"auths":{"r.example":{"auth":"aHVudGVyMg=="}}}`} {
-		_, err := parseCredentials([]byte(text), "r.example")
+		_, err := parseCredentials([]byte(data), "r.example")
 		if sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "aHVud") {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("%q: %v", data, err)
 		}
 	}
 }

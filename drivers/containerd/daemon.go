@@ -24,15 +24,15 @@ const (
 	// AddressVariable is the environment variable that overrides DefaultAddress.
 	AddressVariable = schema.ContainerdVariable
 
-	// dialTime bounds the connection to a socket on this machine. The daemon may be waiting for a processor.
+	// daemonDialTimeout bounds the connection to a socket on this machine. The daemon may be waiting for a processor.
 	// A socket without a listener fails at once.
-	dialTime = 20 * time.Second
-	// reconnect is the pause before another attempt to reach a missing daemon. slowest is the upper limit for
+	daemonDialTimeout = 20 * time.Second
+	// reconnectDelay is the pause before another attempt to reach a missing daemon. slowest is the upper limit for
 	// the growing pauses of the transport's own attempts.
-	reconnect = 100 * time.Millisecond
-	slowest   = 500 * time.Millisecond
-	// patience is how long the creation of a container waits for a restarting daemon.
-	patience = time.Minute
+	reconnectDelay    = 100 * time.Millisecond
+	maxReconnectDelay = 500 * time.Millisecond
+	// daemonRestartTimeout is how long the creation of a container waits for a restarting daemon.
+	daemonRestartTimeout = time.Minute
 )
 
 // daemon is the connection to containerd.
@@ -42,7 +42,7 @@ type daemon struct {
 	mu   sync.Mutex
 	conn *client.Client
 
-	copying sync.Mutex // locked while the agent's program is copied
+	copyMu sync.Mutex // locked while the agent's program is copied
 }
 
 // connect returns the connection. It is created once, and the transport keeps it up through restarts of the
@@ -52,7 +52,7 @@ func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.conn == nil {
-		dial := net.Dialer{Timeout: dialTime}
+		dial := net.Dialer{Timeout: daemonDialTimeout}
 		probe, err := dial.DialContext(ctx, "unix", d.address)
 		if err != nil {
 			return nil, ctx, sheaf.Unavailable.New("cannot connect to containerd").WithCause(err).
@@ -64,8 +64,8 @@ func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, 
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 				return dial.DialContext(ctx, "unix", d.address)
 			}),
-			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTime,
-				Backoff: backoff.Config{BaseDelay: reconnect, Multiplier: 2, MaxDelay: slowest}}),
+			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: daemonDialTimeout,
+				Backoff: backoff.Config{BaseDelay: reconnectDelay, Multiplier: 2, MaxDelay: maxReconnectDelay}}),
 		}))
 		if err != nil {
 			return nil, ctx, sheaf.Unavailable.New("connect to containerd at " + d.address).WithCause(err)
@@ -75,14 +75,14 @@ func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, 
 	return d.conn, namespaces.WithNamespace(ctx, namespace), nil
 }
 
-// away reports whether an error means that the daemon is not running at present.
-func away(err error) bool {
+// isDaemonDown reports whether an error means that the daemon is not running at present.
+func isDaemonDown(err error) bool {
 	return err != nil && (errdefs.IsUnavailable(err) || errdefs.IsUnavailable(errgrpc.ToNative(err)))
 }
 
 // pause waits a moment for the daemon. It returns false if ctx ends first.
 func pause(ctx context.Context) bool {
-	t := time.NewTimer(reconnect)
+	t := time.NewTimer(reconnectDelay)
 	defer t.Stop()
 	select {
 	case <-t.C:

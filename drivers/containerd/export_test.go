@@ -12,22 +12,22 @@ import (
 // ContainerID returns the name of an execution's container.
 func (d *Driver) ContainerID(execution string) string { return d.containerID(execution) }
 
-// Settle sets the owner of d's containers.
-func Settle(d *Driver, stateDir string) error { return d.settle(stateDir) }
+// Init sets the owner of d's containers.
+func Init(d *Driver, stateDir string) error { return d.init(stateDir) }
 
-// PlaceBelow sets the parent of the cgroups of d's new containers.
-func PlaceBelow(d *Driver, parent string) { d.parent = parent }
+// SetCgroupParent sets the parent of the cgroups of d's new containers.
+func SetCgroupParent(d *Driver, parent string) { d.cgroupParent = parent }
 
 // Limits returns the limits of a container on a kernel that has only cgroup v2, or only v1, and can limit swap or not.
 func Limits(unified, swap bool, start *driverpb.Start) *specs.LinuxResources {
-	return support{unified: unified, swap: swap, weight: unified}.limits(specs.LinuxResources{}, start)
+	return cgroupFeatures{unified: unified, swap: swap, weight: unified}.limits(specs.LinuxResources{}, start)
 }
 
-// KeepImages sets how long a driver keeps unused images.
-func KeepImages(d *Driver, keep time.Duration) { d.keep = keep }
+// SetImageTTL sets how long a driver keeps unused images.
+func SetImageTTL(d *Driver, keep time.Duration) { d.imageTTL = keep }
 
-// KeepContainers sets how long a driver keeps containers for the next execution.
-func KeepContainers(d *Driver, idle time.Duration) { d.idle = idle }
+// SetIdleTTL sets how long a driver keeps containers for the next execution.
+func SetIdleTTL(d *Driver, idle time.Duration) { d.idleTTL = idle }
 
 // Owner returns the owner label of d's containers.
 func Owner(d *Driver) string { return d.owner }
@@ -35,9 +35,9 @@ func Owner(d *Driver) string { return d.owner }
 // Decompress reads an archive with any supported compression.
 func Decompress(archive io.Reader) (io.ReadCloser, error) { return decompress(archive) }
 
-// FilteredFor returns the machines whose system calls the programs of a prepared image may use.
-func FilteredFor(d *Driver, handle string) ([]specs.Arch, error) {
-	t, err := d.ready(handle)
+// SeccompArchitectures returns the machines whose system calls the programs of a prepared image may use.
+func SeccompArchitectures(d *Driver, handle string) ([]specs.Arch, error) {
+	t, err := d.template(handle)
 	if err != nil {
 		return nil, err
 	}
@@ -49,15 +49,15 @@ func WithHost(hosts []byte, name, address string) ([]byte, bool) {
 	return withHost(hosts, name, address)
 }
 
-// AtOnce returns how many containers are created or removed at once on a machine.
-func AtOnce(processors int) int { return atOnce(processors) }
+// ConcurrencyLimit returns how many containers are created or removed at once on a machine.
+func ConcurrencyLimit(cpus int) int { return concurrencyLimit(cpus) }
 
-// WaitForRegistries sets how long one Prepare waits for a registry.
-func WaitForRegistries(d *Driver, wait time.Duration) { d.registries.wait = wait }
+// SetPullRetryBudget sets how long one Prepare waits for a registry.
+func SetPullRetryBudget(d *Driver, wait time.Duration) { d.registries.wait = wait }
 
 // Entrypoint returns the entrypoint of a prepared image.
 func Entrypoint(d *Driver, handle string) ([]string, error) {
-	t, err := d.ready(handle)
+	t, err := d.template(handle)
 	if err != nil {
 		return nil, err
 	}

@@ -13,14 +13,14 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// lastOutput is how long the pipes of an ended container may stay open.
-const lastOutput = 30 * time.Second
+// lastOutputTimeout is how long the pipes of an ended container may stay open.
+const lastOutputTimeout = 30 * time.Second
 
-// end describes how a container ended; err means that this is unknown.
-type end struct {
-	code uint32 // from the shim: 128 plus the number for a signal
-	at   time.Time
-	err  error
+// exitStatus describes how a container ended; err means that this is unknown.
+type exitStatus struct {
+	code     uint32 // from the shim: 128 plus the number for a signal
+	exitedAt time.Time
+	err      error
 }
 
 // follow forwards a container's output and delivers its signals until it ends. It returns nil if the client
@@ -29,15 +29,15 @@ func (s *session) follow(e *execution, p pipes) *driverpb.Exited {
 	conn, ctx, err := s.driver.daemon.connect(s.ctx)
 	if err != nil { // it was created or recovered over this connection
 		p.close()
-		return &driverpb.Exited{ExitCode: -1, Error: err.Error(), StartedUnixMs: e.began.UnixMilli()}
+		return &driverpb.Exited{ExitCode: -1, Error: err.Error(), StartedUnixMs: e.startTime.UnixMilli()}
 	}
-	reading, detach := context.WithCancel(s.client)
+	reading, detach := context.WithCancel(s.clientCtx)
 	defer detach()
 	readers := s.forward(reading, e, p)
-	ended := make(chan end, 1)
-	go func() { ended <- wait(ctx, conn, e.container) }()
-	var sent delivery
-	var again <-chan time.Time
+	ended := make(chan exitStatus, 1)
+	go func() { ended <- waitForExit(ctx, conn, e.container) }()
+	var sent signalState
+	var retry <-chan time.Time
 	for {
 		select {
 		case x := <-ended:
@@ -45,67 +45,67 @@ func (s *session) follow(e *execution, p pipes) *driverpb.Exited {
 				continue // the session has ended; handled below
 			}
 			e.window.Open()
-			late := time.AfterFunc(lastOutput, detach)
+			lateBytes := time.AfterFunc(lastOutputTimeout, detach)
 			readers.Wait()
-			late.Stop()
-			if s.client.Err() != nil {
+			lateBytes.Stop()
+			if s.clientCtx.Err() != nil {
 				return nil
 			}
-			return report(e, x, sent)
+			return newExited(e, x, sent)
 		case <-e.stop.wake:
-		case <-again:
+		case <-retry:
 		case <-ctx.Done():
 			detach()
 			readers.Wait()
 			return nil
 		}
-		again = nil
+		retry = nil
 		if next := sent.deliver(ctx, conn, e, time.Now()); next > 0 {
-			again = time.After(next)
+			retry = time.After(next)
 		}
 	}
 }
 
-// wait waits for a container's end. If the daemon goes away meanwhile, it waits for the daemon: the shims go
+// waitForExit waits for a container's end. If the daemon goes away meanwhile, it waits for the daemon: the shims go
 // on.
-func wait(ctx context.Context, conn *client.Client, container string) end {
+func waitForExit(ctx context.Context, conn *client.Client, container string) exitStatus {
 	var since time.Time // first of the consecutive errors that do not mean a missing daemon
 	for {
 		x, err := conn.TaskService().Wait(ctx, &tasks.WaitRequest{ContainerID: container})
 		if err == nil {
-			return end{code: x.GetExitStatus(), at: x.GetExitedAt().AsTime()}
+			return exitStatus{code: x.GetExitStatus(), exitedAt: x.GetExitedAt().AsTime()}
 		}
 		err = errgrpc.ToNative(err)
 		switch {
 		case errdefs.IsNotFound(err):
-			return end{at: time.Now(), err: errors.New("containerd no longer knows how it ended")}
-		case away(err):
+			return exitStatus{exitedAt: time.Now(), err: errors.New("containerd no longer knows how it ended")}
+		case isDaemonDown(err):
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
-		case time.Since(since) > patience:
-			return end{at: time.Now(), err: err}
+		case time.Since(since) > daemonRestartTimeout:
+			return exitStatus{exitedAt: time.Now(), err: err}
 		}
 		if !pause(ctx) {
-			return end{err: ctx.Err()}
+			return exitStatus{err: ctx.Err()}
 		}
 	}
 }
 
-// report returns the Exited of a container that has ended and still exists.
-func report(e *execution, x end, sent delivery) *driverpb.Exited {
+// newExited returns the Exited of a container that has ended and still exists.
+func newExited(e *execution, x exitStatus, sent signalState) *driverpb.Exited {
 	out := &driverpb.Exited{
-		ExitCode: -1, StartedUnixMs: e.began.UnixMilli(), DurationMs: max(x.at.Sub(e.began).Milliseconds(), 0),
+		ExitCode: -1, StartedUnixMs: e.startTime.UnixMilli(), DurationMs: max(x.exitedAt.Sub(e.startTime).Milliseconds(), 0),
 	}
 	if x.err != nil {
 		out.Error = x.err.Error()
 		return out
 	}
-	used := usageOf(e.group)
+	used := readUsage(e.group)
 	out.CpuMs, out.PeakMemoryBytes = (used.cpu + time.Millisecond - 1).Milliseconds(), used.peak
 	out.OutOfMemory = used.oomKills > 0
 	out.OutOfPids = x.code != 0 && used.pidsHits > 0 // a program may have retried a refused fork
-	if out.Signal = sent.endedBy(x.code); out.Signal == "" {
+	if out.Signal = sent.signalName(x.code); out.Signal == "" {
 		out.ExitCode = int32(x.code)
 	}
 	return out

@@ -23,7 +23,7 @@ import (
 // offlineDriver returns a driver that connects only to the given mock servers. Any other address that passes the guard
 // fails the test and is never dialed.
 func offlineDriver(t *testing.T, mocks ...string) *containerd.Driver {
-	d := impatient()
+	d := driverWithoutRetries()
 	containerd.BeforeDial(d, func(address string) error {
 		if slices.Contains(mocks, address) {
 			return nil
@@ -72,7 +72,7 @@ func TestForeignLayers(t *testing.T) {
 			t.Fatal(err)
 		}
 		addendum := mutate.Addendum{Layer: layer, URLs: []string{c.url}}
-		img, err := mutate.Append(tiny(t, "app", runtime.GOARCH), addendum)
+		img, err := mutate.Append(tinyImage(t, "app", runtime.GOARCH), addendum)
 		if err != nil {
 			t.Fatal(err)
 		}

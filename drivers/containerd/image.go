@@ -43,7 +43,7 @@ func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*dr
 	if err != nil {
 		return nil, err
 	}
-	if err := d.removeUnused(ctx, conn); err != nil { // the next Prepare tries again
+	if err := d.collectImages(ctx, conn); err != nil { // the next Prepare tries again
 		slog.Warn("unused images not removed", "error", err)
 	}
 	return resp, nil
@@ -51,8 +51,8 @@ func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*dr
 
 func (d *Driver) prepare(ctx context.Context, conn *client.Client, conf config,
 	req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
-	d.preparing.RLock()
-	defer d.preparing.RUnlock()
+	d.prepareMu.RLock()
+	defer d.prepareMu.RUnlock()
 	// Without a lease, the pulled layers could be collected before they are unpacked.
 	ctx, done, err := conn.WithLease(ctx, leases.WithRandomID())
 	if err != nil {
@@ -63,19 +63,19 @@ func (d *Driver) prepare(ctx context.Context, conn *client.Client, conf config,
 	if err != nil {
 		return nil, err
 	}
-	found, err := d.image(ctx, conn, snapshotter, conf.Image, req)
+	found, err := d.resolveImage(ctx, conn, snapshotter, conf.Image, req)
 	if err != nil {
 		return nil, fmt.Errorf("image %s: %w", conf.Image, err)
 	}
 	img := found.image
-	if err := used(ctx, conn, img.Name()); err != nil {
+	if err := touchImage(ctx, conn, img.Name()); err != nil {
 		return nil, err
 	}
 	if want := req.GetPinnedDigest(); want != "" && found.digest != want {
 		return nil, invalid(fmt.Sprintf("image %s is %s now, and the run began with %s", conf.Image, found.digest, want),
 			"submit the job again")
 	}
-	if err := usable(ctx, img); err != nil {
+	if err := validateImage(ctx, img); err != nil {
 		return nil, fmt.Errorf("image %s: %w", conf.Image, err)
 	}
 	if unpacked, err := img.IsUnpacked(ctx, snapshotter); err != nil {
@@ -85,14 +85,14 @@ func (d *Driver) prepare(ctx context.Context, conn *client.Client, conf config,
 			return nil, fmt.Errorf("unpack image %s: %w", conf.Image, err)
 		}
 	}
-	t, err := describe(ctx, conn, img, snapshotter)
+	t, err := newTemplate(ctx, conn, img, snapshotter)
 	if err != nil {
 		return nil, fmt.Errorf("image %s: %w", conf.Image, err)
 	}
-	if err := t.runnable(conf); err != nil {
+	if err := t.checkRunnable(conf); err != nil {
 		return nil, err
 	}
-	d.keepPrepared(found.digest, t)
+	d.addPrepared(found.digest, t)
 	resp := &driverpb.PrepareResponse{Handle: found.digest, Digest: found.digest}
 	if found.warning != "" {
 		resp.Warning = fmt.Sprintf("image %s: %s", conf.Image, found.warning)
@@ -104,38 +104,39 @@ func invalid(msg, hint string) error {
 	return sheaf.Invalid.New(msg).WithField("config.image").WithHint(hint)
 }
 
-// resolved is the image that a task's config names.
-type resolved struct {
+// resolvedImage is the image that a task's config names.
+type resolvedImage struct {
 	image   client.Image
 	digest  string // to which the run is pinned; of an archive, that of its index
 	warning string
 }
 
-// image finds the image locally, imports it from an archive, or pulls it.
-func (d *Driver) image(ctx context.Context, conn *client.Client, snapshotter, ref string, req *driverpb.PrepareRequest) (resolved, error) {
+// resolveImage finds the image locally, imports it from an archive, or pulls it.
+func (d *Driver) resolveImage(ctx context.Context, conn *client.Client, snapshotter, ref string,
+	req *driverpb.PrepareRequest) (resolvedImage, error) {
 	if _, path, ok := sheaf.CutArchive(ref); ok {
 		return fromArchive(ctx, conn, path)
 	}
 	return d.fromRegistry(ctx, conn, snapshotter, ref, req)
 }
 
-func wrongPlatform() error {
+func unsupportedPlatform() error {
 	return invalid("the image has nothing for this machine, "+platforms.DefaultString(),
 		"build it for this platform, or run the job where its platform is")
 }
 
-// usable refuses images that can never run here, before any other work.
-func usable(ctx context.Context, img client.Image) error {
+// validateImage refuses images that can never run here, before any other work.
+func validateImage(ctx context.Context, img client.Image) error {
 	desc, err := img.Config(ctx)
 	if errdefs.IsNotFound(err) {
-		return wrongPlatform()
+		return unsupportedPlatform()
 	}
 	if err != nil {
 		return invalid("its config cannot be read: "+err.Error(), "build the image again")
 	}
 	blob, err := images.Platforms(ctx, img.ContentStore(), desc)
 	if err == nil && len(blob) > 0 && !platforms.Default().Match(blob[0]) {
-		return wrongPlatform()
+		return unsupportedPlatform()
 	}
 	image, err := imageConfig(ctx, img)
 	if err != nil {

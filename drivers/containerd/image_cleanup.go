@@ -20,48 +20,48 @@ const (
 	ImagesVariable = "SHEAF_CONTAINERD_IMAGES"
 	// DefaultImages keeps the images of a nightly run until the next night.
 	DefaultImages = 36 * time.Hour
-	// looks is how often in that time the driver looks for unused images.
-	looks = 24
+	// gcRunsPerTTL is how often in that time the driver looks for unused images.
+	gcRunsPerTTL = 24
 
 	// labelUsed is the time at which this driver last used an image, in Unix seconds. Images without it
 	// belong to others.
 	labelUsed = "run.sheaf/used"
 )
 
-// kept returns how long unused images are kept.
-func kept() time.Duration {
+// imageTTL returns how long unused images are kept.
+func imageTTL() time.Duration {
 	if d, err := time.ParseDuration(os.Getenv(ImagesVariable)); err == nil && d > 0 {
 		return d
 	}
 	return DefaultImages
 }
 
-// usedNow returns the labels of an image that is in use now.
-func usedNow() map[string]string {
+// lastUsedLabels returns the labels of an image that is in use now.
+func lastUsedLabels() map[string]string {
 	return map[string]string{labelUsed: strconv.FormatInt(time.Now().Unix(), 10)}
 }
 
-// used records on an image that it is in use now.
-func used(ctx context.Context, conn *client.Client, name string) error {
-	_, err := conn.ImageService().Update(ctx, images.Image{Name: name, Labels: usedNow()}, "labels."+labelUsed)
+// touchImage records on an image that it is in use now.
+func touchImage(ctx context.Context, conn *client.Client, name string) error {
+	_, err := conn.ImageService().Update(ctx, images.Image{Name: name, Labels: lastUsedLabels()}, "labels."+labelUsed)
 	if err != nil {
 		return fmt.Errorf("note that image %s is used: %w", name, err)
 	}
 	return nil
 }
 
-// removeUnused removes images that have not been used for long. Only Prepare calls it, before it has an image
+// collectImages removes images that have not been used for long. Only Prepare calls it, before it has an image
 // of its own: no image may be removed between the time it is found and the time it is prepared.
-func (d *Driver) removeUnused(ctx context.Context, conn *client.Client) error {
+func (d *Driver) collectImages(ctx context.Context, conn *client.Client) error {
 	d.mu.Lock()
-	due := time.Since(d.looked) >= d.keep/looks
+	due := time.Since(d.lastImageGC) >= d.imageTTL/gcRunsPerTTL
 	d.mu.Unlock()
-	if !due || !d.preparing.TryLock() {
+	if !due || !d.prepareMu.TryLock() {
 		return nil
 	}
-	defer d.preparing.Unlock()
+	defer d.prepareMu.Unlock()
 	d.mu.Lock()
-	d.looked = time.Now()
+	d.lastImageGC = time.Now()
 	inUse := map[string]bool{} // digests and names
 	for digest := range d.prepared {
 		inUse[digest] = true
@@ -82,9 +82,9 @@ func (d *Driver) removeUnused(ctx context.Context, conn *client.Client) error {
 	for _, img := range all {
 		at, err := strconv.ParseInt(img.Labels[labelUsed], 10, 64)
 		switch {
-		case err != nil || time.Since(time.Unix(at, 0)) < d.keep:
+		case err != nil || time.Since(time.Unix(at, 0)) < d.imageTTL:
 		case inUse[img.Target.Digest.String()] || inUse[img.Name]:
-			errs = append(errs, used(ctx, conn, img.Name))
+			errs = append(errs, touchImage(ctx, conn, img.Name))
 		default:
 			if err := conn.ImageService().Delete(ctx, img.Name); err != nil && !errdefs.IsNotFound(err) {
 				errs = append(errs, fmt.Errorf("remove image %s: %w", img.Name, err))
@@ -94,19 +94,19 @@ func (d *Driver) removeUnused(ctx context.Context, conn *client.Client) error {
 	return errors.Join(errs...)
 }
 
-// prepared is an image that is ready to run, with the number of runs that have prepared it.
-type prepared struct {
+// preparedImage is an image that is ready to run, with the number of runs that have prepared it.
+type preparedImage struct {
 	*template
 	refs int
 }
 
-// keepPrepared records another run that has prepared an image. The newest template replaces the earlier one.
-func (d *Driver) keepPrepared(handle string, t *template) {
+// addPrepared records another run that has prepared an image. The newest template replaces the earlier one.
+func (d *Driver) addPrepared(handle string, t *template) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.prepared[handle]
 	if p == nil {
-		p = &prepared{}
+		p = &preparedImage{}
 		d.prepared[handle] = p
 	}
 	p.template = t
@@ -125,8 +125,8 @@ func (d *Driver) Release(_ context.Context, handle string) error {
 	return nil
 }
 
-// ready returns the template of a handle.
-func (d *Driver) ready(handle string) (*template, error) {
+// template returns the template of a handle.
+func (d *Driver) template(handle string) (*template, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if p := d.prepared[handle]; p != nil {

@@ -18,7 +18,7 @@ import (
 // images, images of running containers, and images of others stay. A removed image is fetched again when
 // needed.
 func TestUnusedImages(t *testing.T) {
-	conn, err := client.New(daemon.Address, client.WithTimeout(patience))
+	conn, err := client.New(daemon.Address, client.WithTimeout(daemonRestartTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,11 +55,11 @@ func TestUnusedImages(t *testing.T) {
 		}
 		return got.GetHandle(), name
 	}
-	runs, idle, held, next := busybox(t, "11"), busybox(t, "12"), busybox(t, "13"), busybox(t, "14")
+	runs, idle, mounts, next := busybox(t, "11"), busybox(t, "12"), busybox(t, "13"), busybox(t, "14")
 	runsHandle, runsName := prepare(runs)
 	idleHandle, idleName := prepare(idle)
-	heldHandle, heldName := prepare(held)
-	if _, _ = prepare(held); slices.Contains([]string{runsName, idleName, heldName}, "") {
+	heldHandle, heldName := prepare(mounts)
+	if _, _ = prepare(mounts); slices.Contains([]string{runsName, idleName, heldName}, "") {
 		t.Fatalf("the images are called %q, %q and %q", runsName, idleName, heldName)
 	}
 	img, err := conn.ImageService().Get(ctx, idleName)
@@ -85,7 +85,7 @@ func TestUnusedImages(t *testing.T) {
 	if !slices.Contains(names(), idleName) {
 		t.Error("an image that was used just now is gone")
 	}
-	containerd.KeepImages(d, time.Nanosecond)
+	containerd.SetImageTTL(d, time.Nanosecond)
 	_, nextName := prepare(next)
 	left := names()
 	if slices.Contains(left, idleName) {

@@ -53,7 +53,7 @@ func TestImages(t *testing.T) {
 		t.Fatal(err)
 	}
 	archive := filepath.Join(t.TempDir(), "oci 100%20.tar")
-	tarFolder(t, dir, archive)
+	tarDir(t, dir, archive)
 
 	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	defer server.Close()
@@ -67,8 +67,8 @@ func TestImages(t *testing.T) {
 			t.Errorf("%s: %v", image, err)
 			continue
 		}
-		if again, err := prepare(t, image); err != nil || again.GetDigest() != got.GetDigest() || got.GetDigest() == "" {
-			t.Errorf("%s: digest %q, then %q, %v", image, got.GetDigest(), again.GetDigest(), err)
+		if retry, err := prepare(t, image); err != nil || retry.GetDigest() != got.GetDigest() || got.GetDigest() == "" {
+			t.Errorf("%s: digest %q, then %q, %v", image, got.GetDigest(), retry.GetDigest(), err)
 		}
 	}
 	if got, err := prepare(t, ref); err != nil || got.Digest != want.String() {
@@ -76,8 +76,8 @@ func TestImages(t *testing.T) {
 	}
 }
 
-// TestImportTogether: several agents on one machine import the same new archive at the same time.
-func TestImportTogether(t *testing.T) {
+// TestConcurrentImports: several agents on one machine import the same new archive at the same time.
+func TestConcurrentImports(t *testing.T) {
 	image := "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Busybox(t))
 	var all sync.WaitGroup
 	for range 8 {
@@ -121,7 +121,7 @@ func TestHostileImages(t *testing.T) {
 	}
 }
 
-func tarFolder(t *testing.T, dir, path string) {
+func tarDir(t *testing.T, dir, path string) {
 	t.Helper()
 	f, err := os.Create(path)
 	if err != nil {

@@ -22,21 +22,21 @@ import (
 // initPath is the path of process 1 in a container. It reaps the orphans of the container's program.
 const initPath = "/dev/init"
 
-// inits are programs that are designed as process 1: all of them reap orphans, and some refuse to run as
+// knownInits are programs that are designed as process 1: all of them reap orphans, and some refuse to run as
 // another process.
-var inits = []string{
+var knownInits = []string{
 	"init", "systemd", "my_init", "s6-svscan", "runit-init", "tini", "tini-static", "dumb-init", "docker-init", "catatonit",
 }
 
-// reaped has the driver's own process 1 start the program of a container, unless the program is an init
+// addReaper has the driver's own process 1 start the program of a container, unless the program is an init
 // itself.
-func reaped(spec *specs.Spec, dir string) error {
+func addReaper(spec *specs.Spec, dir string) error {
 	p := spec.Process
 	program := reaper.Program()
-	if program == nil || slices.Contains(inits, path.Base(p.Args[0])) {
+	if program == nil || slices.Contains(knownInits, path.Base(p.Args[0])) {
 		return nil
 	}
-	source, err := keepFile(dir, program, 0o755)
+	source, err := writeByDigest(dir, program, 0o755)
 	if err != nil {
 		return fmt.Errorf("write the container's process 1: %w", err)
 	}
@@ -48,9 +48,9 @@ func reaped(spec *specs.Spec, dir string) error {
 	return nil
 }
 
-// find checks that the command of a created container exists. The container has not started, and its process
+// checkCommand checks that the command of a created container exists. The container has not started, and its process
 // 1 is pid. This distinguishes a missing program from one that failed.
-func find(pid uint32, process *specs.Process, command string) error {
+func checkCommand(pid uint32, process *specs.Process, command string) error {
 	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil //nolint:nilerr // it has ended, and the start reports a better error
@@ -61,18 +61,18 @@ func find(pid uint32, process *specs.Process, command string) error {
 		if !path.IsAbs(at) {
 			at = path.Join(process.Cwd, at)
 		}
-		switch tried := executable(root, at); {
-		case tried == nil:
+		switch checkErr := checkExecutable(root, at); {
+		case checkErr == nil:
 			return nil
-		case strings.Contains(command, "/"), !errors.Is(tried, unix.ENOENT) && !errors.Is(tried, unix.ENOTDIR):
-			err = tried
+		case strings.Contains(command, "/"), !errors.Is(checkErr, unix.ENOENT) && !errors.Is(checkErr, unix.ENOTDIR):
+			err = checkErr
 		}
 	}
 	return fmt.Errorf("exec: %q: %w", command, err)
 }
 
-// executable returns an error if the file at a path below root cannot be executed.
-func executable(root int, at string) error {
+// checkExecutable returns an error if the file at a path below root cannot be executed.
+func checkExecutable(root int, at string) error {
 	fd, err := unix.Openat2(root, at, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
 	if err != nil {
 		return err
@@ -88,9 +88,9 @@ func executable(root int, at string) error {
 	return nil
 }
 
-// keepFile returns a file with this content in dir, which belongs to the driver. The file never changes.
-func keepFile(dir string, text []byte, mode fs.FileMode) (string, error) {
-	sum := sha256.Sum256(text)
+// writeByDigest returns a file with this content in dir, which belongs to the driver. The file never changes.
+func writeByDigest(dir string, data []byte, mode fs.FileMode) (string, error) {
+	sum := sha256.Sum256(data)
 	path := filepath.Join(dir, "file-"+hex.EncodeToString(sum[:8]))
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
@@ -99,7 +99,7 @@ func keepFile(dir string, text []byte, mode fs.FileMode) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, err = f.Write(text)
+	_, err = f.Write(data)
 	err = errors.Join(err, f.Chmod(mode), f.Close())
 	if err == nil {
 		err = os.Rename(f.Name(), path)

@@ -47,22 +47,22 @@ func newKeychain(domain string, secret []byte, nodeFile string) (*keychain, erro
 		return nil, err
 	}
 	k := &keychain{domain: domain, job: job}
-	var text []byte
+	var data []byte
 	if nodeFile != "" {
-		if text, err = os.ReadFile(nodeFile); err != nil {
+		if data, err = os.ReadFile(nodeFile); err != nil {
 			return nil, sheaf.Unavailable.New("read the node's client.containerd.docker_config").WithCause(err)
 		}
-		if json.Unmarshal(text, &k.node) != nil { // the error may quote a password
+		if json.Unmarshal(data, &k.node) != nil { // the error may quote a password
 			return nil, sheaf.Unavailable.Errorf("the node's %s is not the JSON of a docker config", nodeFile)
 		}
 	}
-	k.id = access(slices.Concat(secret, text))
+	k.id = accessID(slices.Concat(secret, data))
 	return k, nil
 }
 
 // lookup returns the credentials for a registry or mirror. They go to that host, and to the token server that it names.
 func (k *keychain) lookup(ctx context.Context, host string) (credentials, error) {
-	if k.job != (credentials{}) && registryOf(host) == registryOf(k.domain) {
+	if k.job != (credentials{}) && registryDomain(host) == registryDomain(k.domain) {
 		return k.job, nil
 	}
 	if name := k.node.helper(host); name != "" {
@@ -75,7 +75,7 @@ func (k *keychain) lookup(ctx context.Context, host string) (credentials, error)
 			return found, nil
 		}
 	}
-	found, err := k.node.stored(host)
+	found, err := k.node.inlineCredentials(host)
 	if err != nil {
 		return credentials{}, sheaf.Unavailable.Errorf("the node's docker config for %s %v", host, err)
 	}
@@ -95,7 +95,7 @@ func runHelper(ctx context.Context, name, host string) (credentials, error) {
 	if strings.Contains(name, "/") {
 		return credentials{}, errors.New("a helper is named without its directory, and found in PATH")
 	}
-	if host = registryOf(host); host == "docker.io" {
+	if host = registryDomain(host); host == "docker.io" {
 		host = dockerHubKey
 	}
 	ctx, stop := context.WithTimeout(ctx, helperTimeout)

@@ -28,8 +28,8 @@ const (
 	shim = "io.containerd.runc.v2"
 	// specType is containerd's type URL for a container's spec in JSON.
 	specType = "types.containerd.io/opencontainers/runtime-spec/1/Spec"
-	// creation bounds the creation of one container on a very busy machine.
-	creation = 2 * time.Minute
+	// createTimeout bounds the creation of one container on a very busy machine.
+	createTimeout = 2 * time.Minute
 )
 
 // errStopped: the client stopped the execution before it began.
@@ -38,38 +38,38 @@ var errStopped = errors.New("it was stopped before it began")
 // launch creates the container, starts it, and follows it to its end. Once the creation has begun it is
 // completed, so that no partial container is left.
 func (s *session) launch(e *execution) *driverpb.Exited {
-	if err := s.settleDir(e); err != nil {
+	if err := s.resolveWorkDir(e); err != nil {
 		return notStarted(err)
 	}
 	select {
-	case s.driver.turns <- struct{}{}:
+	case s.driver.slots <- struct{}{}:
 	case <-e.stop.wake:
 		return notStarted(errStopped)
 	case <-s.ctx.Done():
 		return notStarted(errors.New("the driver was closed"))
 	}
-	ctx, stop := context.WithTimeout(context.WithoutCancel(s.client), creation)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(s.clientCtx), createTimeout)
 	defer stop()
 	p, err := s.create(ctx, e)
-	s.driver.over()
+	s.driver.releaseSlot()
 	if err != nil {
 		return notStarted(err)
 	}
-	if !s.started(e) { // the client will not know of it
+	if !s.sendStarted(e) { // the client will not know of it
 		p.close()
-		s.driver.clear(s.client, e.container)
+		s.driver.cleanup(s.clientCtx, e.container)
 		return nil
 	}
 	return s.follow(e, p)
 }
 
 func notStarted(err error) *driverpb.Exited {
-	return &driverpb.Exited{ExitCode: -1, NotStarted: true, Error: explain(err), StartedUnixMs: time.Now().UnixMilli()}
+	return &driverpb.Exited{ExitCode: -1, NotStarted: true, Error: trimRuncError(err), StartedUnixMs: time.Now().UnixMilli()}
 }
 
 // create creates the container, and waits for a restarting daemon.
 func (s *session) create(ctx context.Context, e *execution) (pipes, error) {
-	until := time.Now().Add(patience)
+	deadline := time.Now().Add(daemonRestartTimeout)
 	for {
 		conn, ctx, err := s.driver.daemon.connect(ctx)
 		if err != nil {
@@ -79,7 +79,8 @@ func (s *session) create(ctx context.Context, e *execution) (pipes, error) {
 		if err == nil {
 			return p, nil
 		}
-		if !away(err) && !errdefs.IsAlreadyExists(err) || s.ctx.Err() != nil || time.Now().After(until) || e.stop.asked() != 0 ||
+		if !isDaemonDown(err) && !errdefs.IsAlreadyExists(err) || s.ctx.Err() != nil || time.Now().After(deadline) ||
+			e.stop.requestedSignal() != 0 ||
 			!pause(ctx) {
 			return pipes{}, err
 		}
@@ -96,25 +97,25 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	if err := drivers.DecodeConfig(Name, e.start.GetConfigJson(), &conf); err != nil {
 		return pipes{}, err
 	}
-	t, err := s.driver.ready(e.start.GetHandle())
+	t, err := s.driver.template(e.start.GetHandle())
 	if err != nil {
 		return pipes{}, err
 	}
 	s.driver.mu.Lock()
-	owner, dir := s.driver.owner, s.driver.pipes
+	owner, dir := s.driver.owner, s.driver.pipeDir
 	s.driver.mu.Unlock()
-	spec, err := t.make(conf, e, dir)
+	spec, err := t.newSpec(conf, e, dir)
 	if err != nil {
 		return pipes{}, err
 	}
-	root, err := record(ctx, conn, t, spec, e.container, map[string]string{labelExecution: e.id, labelOwner: owner})
+	root, err := createRecord(ctx, conn, t, spec, e.container, map[string]string{labelExecution: e.id, labelOwner: owner})
 	if err != nil {
 		return pipes{}, err
 	}
-	if err := keepResult(ctx, conn, e.container); err != nil {
+	if err := pinExitStatus(ctx, conn, e.container); err != nil {
 		return pipes{}, err
 	}
-	p, opened, err := makePipes(dir, e.container)
+	p, opened, err := createPipes(dir, e.container)
 	if err != nil {
 		return pipes{}, err
 	}
@@ -126,12 +127,12 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	}()
 	paths := pipePaths(dir, e.container)
 	req := &tasks.CreateTaskRequest{ContainerID: e.container, Stdout: paths[0], Stderr: paths[1], Rootfs: root}
-	made, err := conn.TaskService().Create(ctx, req)
+	created, err := conn.TaskService().Create(ctx, req)
 	if err != nil {
 		return pipes{}, errgrpc.ToNative(err)
 	}
-	err = find(made.GetPid(), spec.Process, t.args(conf)[0])
-	if e.stop.asked() != 0 {
+	err = checkCommand(created.GetPid(), spec.Process, t.args(conf)[0])
+	if e.stop.requestedSignal() != 0 {
 		err = errStopped
 	}
 	if err != nil {
@@ -139,33 +140,33 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 		_, _ = conn.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: e.container, Signal: uint32(unix.SIGKILL)})
 		return pipes{}, err
 	}
-	e.pid, e.began = made.GetPid(), time.Now()
+	e.pid, e.startTime = created.GetPid(), time.Now()
 	if _, err := conn.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: e.container}); err != nil {
 		return pipes{}, errgrpc.ToNative(err)
 	}
 	return p, nil
 }
 
-// record creates a container's record and its root, and returns how to mount the root.
-func record(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id string,
+// createRecord creates a container's record and its root, and returns how to mount the root.
+func createRecord(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id string,
 	labels map[string]string) ([]*types.Mount, error) {
-	text, err := json.Marshal(spec)
+	data, err := json.Marshal(spec)
 	if err != nil {
 		return nil, fmt.Errorf("write the container's spec: %w", err)
 	}
 	if _, err := conn.ContainerService().Create(ctx, containers.Container{
 		ID: id, Image: t.image, Labels: labels,
-		Runtime: containers.RuntimeInfo{Name: shim}, Spec: &anypb.Any{TypeUrl: specType, Value: text},
+		Runtime: containers.RuntimeInfo{Name: shim}, Spec: &anypb.Any{TypeUrl: specType, Value: data},
 		Snapshotter: t.snapshotter, SnapshotKey: id,
 	}); err != nil {
 		return nil, fmt.Errorf("make the container: %w", err)
 	}
-	made, err := conn.SnapshotService(t.snapshotter).Prepare(ctx, id, t.layers)
+	created, err := conn.SnapshotService(t.snapshotter).Prepare(ctx, id, t.layers)
 	if err != nil {
 		return nil, fmt.Errorf("make the container's root: %w", err)
 	}
 	var root []*types.Mount
-	for _, m := range made {
+	for _, m := range created {
 		root = append(root, &types.Mount{Type: m.Type, Source: m.Source, Target: m.Target, Options: m.Options})
 	}
 	return root, nil
@@ -174,24 +175,24 @@ func record(ctx context.Context, conn *client.Client, t *template, spec *specs.S
 // resume takes over a container that an earlier process started.
 func (s *session) resume(e *execution) *driverpb.Exited {
 	s.driver.mu.Lock()
-	dir := s.driver.pipes
+	dir := s.driver.pipeDir
 	s.driver.mu.Unlock()
 	p, err := findPipes(dir, e.container)
 	if err != nil {
 		slog.Warn("output of a container cannot be read", "execution", e.id, "error", err)
 	}
-	if s.endedUnread(e) {
-		data := []byte(unreadMark)
-		if e.window.Take(s.client, int64(len(data))) == nil {
+	if s.exitedWithoutReader(e) {
+		data := []byte(lostOutputNotice)
+		if e.window.Take(s.clientCtx, int64(len(data))) == nil {
 			s.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: e.id, Stderr: true, Data: data}}})
 		}
 	}
 	return s.follow(e, p)
 }
 
-// endedUnread reports whether a container had ended before its pipes were opened again. If it ends at that
+// exitedWithoutReader reports whether a container had ended before its pipes were opened again. If it ends at that
 // very moment, the mark may be unnecessary, but it is never missing.
-func (s *session) endedUnread(e *execution) bool {
+func (s *session) exitedWithoutReader(e *execution) bool {
 	conn, ctx, err := s.driver.daemon.connect(s.ctx)
 	if err != nil {
 		return true
@@ -200,6 +201,6 @@ func (s *session) endedUnread(e *execution) bool {
 	return err != nil || got.GetProcess().GetStatus() == task.Status_STOPPED
 }
 
-// unreadMark is added to the log of a container that ended without a reader of its pipes: their last content
+// lostOutputNotice is added to the log of a container that ended without a reader of its pipes: their last content
 // is lost.
-const unreadMark = "\n[… it ended while no driver was reading its output: its last output may be missing here and in stdout …]\n"
+const lostOutputNotice = "\n[… it ended while no driver was reading its output: its last output may be missing here and in stdout …]\n"

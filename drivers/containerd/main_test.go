@@ -21,8 +21,8 @@ import (
 // daemon is the shared containerd of the tests. Tests that kill the daemon have their own.
 var daemon *containerdtest.Daemon
 
-// long is a grace that no test waits for.
-const long = time.Minute
+// longGrace is a grace that no test waits for.
+const longGrace = time.Minute
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[2] == "supervisor" {
@@ -32,11 +32,11 @@ func TestMain(m *testing.M) {
 		plugin.Serve(containerd.Name, containerd.New())
 		os.Exit(0)
 	}
-	os.Exit(beside(m))
+	os.Exit(runWithDaemon(m))
 }
 
-// beside runs the tests with the daemon.
-func beside(m *testing.M) int {
+// runWithDaemon runs the tests with the daemon.
+func runWithDaemon(m *testing.M) int {
 	if err := cgroup.Settle(); err != nil { // as the agent does
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -109,8 +109,8 @@ func TestConformance(t *testing.T) {
 	drivertest.Run(t, s)
 }
 
-// TestKeptConformance: a program finds the same in a kept container as in a separate one.
-func TestKeptConformance(t *testing.T) {
+// TestPooledConformance: a program finds the same in a kept container as in a separate one.
+func TestPooledConformance(t *testing.T) {
 	s := subject(t)
 	s.Share, s.Short = "a task", 0
 	drivertest.Run(t, s)
@@ -144,8 +144,8 @@ func busyboxWithUsers(t testing.TB, user string) string {
 // open has d recover the known executions of a state directory, and prepares the image.
 func open(t testing.TB, d drivers.Driver, stateDir, image string, known ...*driverpb.Known) (*node, []string) {
 	t.Helper()
-	if here, ok := d.(*containerd.Driver); ok {
-		containerd.KeepContainers(here, time.Hour) // so that none expires during a test
+	if local, ok := d.(*containerd.Driver); ok {
+		containerd.SetIdleTTL(local, time.Hour) // so that none expires during a test
 	}
 	rec, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: stateDir, Known: known})
 	if err != nil {

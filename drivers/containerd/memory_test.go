@@ -32,9 +32,9 @@ func TestSameLimits(t *testing.T) {
 	}
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	const weight = `cat /sys/fs/cgroup/cpu.weight 2>/dev/null || cat /sys/fs/cgroup/cpu/cpu.shares`
-	own, kept := n.sh(weight), n.kept(weight)
-	own.CpuMhz, kept.CpuMhz = 3000, 3000
-	if one, other := n.session.Run(own), n.session.Run(kept); len(one.Stdout) == 0 || string(one.Stdout) != string(other.Stdout) {
+	own, others := n.sh(weight), n.pooled(weight)
+	own.CpuMhz, others.CpuMhz = 3000, 3000
+	if one, other := n.session.Run(own), n.session.Run(others); len(one.Stdout) == 0 || string(one.Stdout) != string(other.Stdout) {
 		t.Errorf("a container weighs %q, and a kept one %q", one.Stdout, other.Stdout)
 	}
 }
@@ -55,8 +55,8 @@ func TestEarlierCgroup(t *testing.T) {
 	})
 	d := containerd.New()
 	n, _ := open(t, d, t.TempDir(), busybox(t, ""))
-	containerd.PlaceBelow(d, "/"+elsewhere)
-	start := n.sh(ticking)
+	containerd.SetCgroupParent(d, "/"+elsewhere)
+	start := n.sh(tickScript)
 	n.session.Start(start)
 	n.session.Printed(start.GetExecution(), "tick 3\n")
 	_ = n.session.Cancel() // always the error of the context
@@ -64,7 +64,7 @@ func TestEarlierCgroup(t *testing.T) {
 	if len(running) != 1 {
 		t.Fatalf("running = %q", running)
 	}
-	second.session.Stop(start.GetExecution(), "SIGUSR1", long)
+	second.session.Stop(start.GetExecution(), "SIGUSR1", longGrace)
 	r := second.session.Wait(start.GetExecution())
 	wantExit(t, r, 7)
 	if r.Exited.GetPeakMemoryBytes() == 0 || r.Exited.GetCpuMs() == 0 {
@@ -72,14 +72,14 @@ func TestEarlierCgroup(t *testing.T) {
 	}
 }
 
-// scoreOf returns a process's oom_score_adj.
-func scoreOf(t *testing.T, pid string) int {
+// oomScore returns a process's oom_score_adj.
+func oomScore(t *testing.T, pid string) int {
 	t.Helper()
-	text, err := os.ReadFile("/proc/" + pid + "/oom_score_adj")
+	data, err := os.ReadFile("/proc/" + pid + "/oom_score_adj")
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	n, err := strconv.Atoi(strings.TrimSpace(string(data)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func scoreOf(t *testing.T, pid string) int {
 // TestKilledBeforeTheAgent: when memory runs out, the kernel prefers every process of a container to the agent,
 // whatever the scores of the agent and of containerd are.
 func TestKilledBeforeTheAgent(t *testing.T) {
-	before := scoreOf(t, "self")
+	before := oomScore(t, "self")
 	score := func(n int) {
 		if err := os.WriteFile("/proc/self/oom_score_adj", []byte(strconv.Itoa(n)), 0); err != nil {
 			t.Fatal(err)
@@ -103,32 +103,32 @@ func TestKilledBeforeTheAgent(t *testing.T) {
 		if r := n.session.Run(start); string(r.Stdout) != strings.Repeat(strconv.Itoa(agent+500)+"\n", 2) {
 			t.Errorf("beside an agent with %d it and its process 1 score %q", agent, r.Stdout)
 		}
-		shared := n.kept("cat /proc/self/oom_score_adj")
+		shared := n.pooled("cat /proc/self/oom_score_adj")
 		shared.Share = strconv.Itoa(agent)
 		if r := n.session.Run(shared); string(r.Stdout) != strconv.Itoa(agent+500)+"\n" {
 			t.Errorf("in a kept container, beside an agent with %d, it scores %q", agent, r.Stdout)
 		}
-		for _, id := range keptContainers(n) {
-			if got := scoreOf(t, strconv.Itoa(pidOf(t, daemon, id))); got <= agent {
+		for _, id := range pooledContainers(n) {
+			if got := oomScore(t, strconv.Itoa(containerPid(t, daemon, id))); got <= agent {
 				t.Errorf("a supervisor scores %d beside an agent with %d", got, agent)
 			}
 		}
 	}
 }
 
-// limitsSeen prints the memory limit as Java and other programs find it.
-const limitsSeen = `d=/sys/fs/cgroup; cat $d/memory.max 2>/dev/null || cat $d/memory/memory.limit_in_bytes`
+// printMemoryLimit prints the memory limit as Java and other programs find it.
+const printMemoryLimit = `d=/sys/fs/cgroup; cat $d/memory.max 2>/dev/null || cat $d/memory/memory.limit_in_bytes`
 
 // TestLimitsAreVisible: programs find the limits of their container below /sys/fs/cgroup, as with other tools.
 func TestLimitsAreVisible(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	for _, memory := range []int64{64 << 20, 96 << 20} {
-		start := n.sh(limitsSeen)
+		start := n.sh(printMemoryLimit)
 		start.MemoryBytes = memory
 		if r := n.session.Run(start); string(r.Stdout) != strconv.FormatInt(memory, 10)+"\n" {
 			t.Errorf("with %d bytes it finds %q, stderr %q", memory, r.Stdout, r.Stderr)
 		}
-		shared := n.kept(limitsSeen)
+		shared := n.pooled(printMemoryLimit)
 		shared.MemoryBytes = memory
 		r := n.session.Run(shared)
 		got, err := strconv.ParseInt(strings.TrimSpace(string(r.Stdout)), 10, 64)

@@ -23,9 +23,9 @@ func pipePaths(dir, container string) [2]string {
 	return [2]string{filepath.Join(dir, container+".out"), filepath.Join(dir, container+".err")}
 }
 
-// makePipes creates a container's pipes. opened closes the write ends that keep the pipes open until the shim
+// createPipes creates a container's pipes. opened closes the write ends that keep the pipes open until the shim
 // has opened them.
-func makePipes(dir, container string) (p pipes, opened func(), err error) {
+func createPipes(dir, container string) (p pipes, opened func(), err error) {
 	var keep []int
 	opened = func() {
 		for _, fd := range keep {

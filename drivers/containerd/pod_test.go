@@ -20,7 +20,7 @@ import (
 // hostPaths returns the node's directories that the clients of the Kubernetes manifest see at the same path.
 func hostPaths(t *testing.T) map[string]bool {
 	t.Helper()
-	text, err := os.ReadFile("../../packaging/kubernetes/sheaf.yaml")
+	data, err := os.ReadFile("../../packaging/kubernetes/sheaf.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func hostPaths(t *testing.T) map[string]bool {
 			}
 		}
 	}
-	for d := yaml.NewDecoder(bytes.NewReader(text)); object.Kind != "DaemonSet"; {
+	for d := yaml.NewDecoder(bytes.NewReader(data)); object.Kind != "DaemonSet"; {
 		if err := d.Decode(&object); err != nil {
 			t.Fatal(err)
 		}
@@ -59,11 +59,11 @@ func hostPaths(t *testing.T) map[string]bool {
 // inPod runs the driver in a mount namespace that hides the daemon's root unless the pod mounts it.
 func inPod(t *testing.T, mounted map[string]bool) *plugin.Host {
 	t.Helper()
-	self, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := fmt.Sprintf("exec %q plugin %s", self, containerd.Name)
+	script := fmt.Sprintf("exec %q plugin %s", executable, containerd.Name)
 	if !mounted[defaults.DefaultRootDir] {
 		script = fmt.Sprintf("mount -t tmpfs none %q && %s", filepath.Join(filepath.Dir(daemon.Address), "root"), script)
 	}

@@ -14,31 +14,31 @@ import (
 // container. If there is none, it waits for the first that another execution returns or that is created.
 
 const (
-	// idleLife is how long a container is kept for the next execution.
-	idleLife = 30 * time.Second
+	// defaultIdleTTL is how long a container is kept for the next execution.
+	defaultIdleTTL = 30 * time.Second
 	// maxIdle bounds the idle containers of all kinds: each holds some 10 MiB of memory, and its image.
 	maxIdle = 16
 )
 
 // pool holds the kept containers of one kind.
 type pool struct {
-	key     string
-	idle    []*worker // most recently used last
-	waiting []chan given
-	making  int // containers being created; at least one for each waiting execution
+	key      string
+	idle     []*worker // most recently used last
+	waiting  []chan acquireResult
+	creating int // containers being created; at least one for each waiting execution
 }
 
-// given is a worker for a waiting execution, or the reason why there is none.
-type given struct {
+// acquireResult is a worker for a waiting execution, or the reason why there is none.
+type acquireResult struct {
 	w   *worker
 	err error
 }
 
 // poolKey identifies the kind of a container. Executions with the same key may use the same container.
-func poolKey(start *driverpb.Start, names names, held []held) string {
+func poolKey(start *driverpb.Start, names hostFiles, mounts []detachedMount) string {
 	var b strings.Builder
 	b.WriteString(names.key() + " " + start.PoolKey())
-	for _, h := range held {
+	for _, h := range mounts {
 		if !inScratch(h.target) {
 			fmt.Fprintf(&b, " %q %t", h.target, h.file)
 		}
@@ -47,15 +47,15 @@ func poolKey(start *driverpb.Start, names names, held []held) string {
 }
 
 // acquire gets a container for the exclusive use of e.
-func (s *session) acquire(e *execution, held []held) (*worker, error) {
-	if e.stop.asked() != 0 {
+func (s *session) acquire(e *execution, mounts []detachedMount) (*worker, error) {
+	if e.stop.requestedSignal() != 0 {
 		return nil, errStopped
 	}
-	names, err := namesOf(e.start)
+	names, err := newHostFiles(e.start)
 	if err != nil {
 		return nil, err
 	}
-	key := poolKey(e.start, names, held)
+	key := poolKey(e.start, names, mounts)
 	s.mu.Lock()
 	p := s.pool(key)
 	if n := len(p.idle); n > 0 {
@@ -65,15 +65,15 @@ func (s *session) acquire(e *execution, held []held) (*worker, error) {
 		s.mu.Unlock()
 		return w, nil
 	}
-	turn := make(chan given, 1)
-	p.waiting = append(p.waiting, turn)
-	if p.making < len(p.waiting) {
-		p.making++
-		s.all.Go(func() { s.make(p, e.start, held) })
+	ticket := make(chan acquireResult, 1)
+	p.waiting = append(p.waiting, ticket)
+	if p.creating < len(p.waiting) {
+		p.creating++
+		s.wg.Go(func() { s.createWorker(p, e.start, mounts) })
 	}
 	s.mu.Unlock()
 	select {
-	case g := <-turn:
+	case g := <-ticket:
 		return g.w, g.err
 	case <-e.stop.wake:
 		err = errStopped
@@ -81,14 +81,14 @@ func (s *session) acquire(e *execution, held []held) (*worker, error) {
 		err = errors.New("the driver was closed")
 	}
 	s.mu.Lock()
-	if i := slices.Index(p.waiting, turn); i >= 0 {
+	if i := slices.Index(p.waiting, ticket); i >= 0 {
 		p.waiting = slices.Delete(p.waiting, i, i+1)
 		s.mu.Unlock()
 		return nil, err
 	}
 	s.mu.Unlock()
-	if g := <-turn; g.w != nil { // it arrived at the same moment
-		s.giveBack(g.w)
+	if g := <-ticket; g.w != nil { // it arrived at the same moment
+		s.release(g.w)
 	}
 	return nil, err
 }
@@ -103,58 +103,58 @@ func (s *session) pool(key string) *pool {
 	return p
 }
 
-// make creates a container, if an execution is still waiting when its turn comes.
-func (s *session) make(p *pool, start *driverpb.Start, held []held) {
-	turn := s.driver.turn(s.ctx)
+// createWorker creates a container, if an execution is still waiting when its turn comes.
+func (s *session) createWorker(p *pool, start *driverpb.Start, mounts []detachedMount) {
+	ticket := s.driver.acquireSlot(s.ctx)
 	s.mu.Lock()
-	if !turn || len(p.waiting) == 0 {
-		p.making--
-		s.tidy(p)
+	if !ticket || len(p.waiting) == 0 {
+		p.creating--
+		s.prunePool(p)
 		s.mu.Unlock()
-		if turn {
-			s.driver.over()
+		if ticket {
+			s.driver.releaseSlot()
 		}
 		return
 	}
 	s.mu.Unlock()
-	w, err := s.newWorker(p.key, start, held)
-	s.driver.over()
+	w, err := s.newWorker(p.key, start, mounts)
+	s.driver.releaseSlot()
 	s.mu.Lock()
-	p.making--
+	p.creating--
 	s.mu.Unlock()
 	if err == nil {
-		s.giveBack(w)
+		s.release(w)
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(p.waiting) > 0 {
-		p.waiting[0] <- given{err: err}
+		p.waiting[0] <- acquireResult{err: err}
 		p.waiting = p.waiting[1:]
 	}
-	s.tidy(p)
+	s.prunePool(p)
 }
 
-// giveBack gives a clean container to the execution that has waited longest, or keeps it for a while.
-func (s *session) giveBack(w *worker) {
+// release gives a clean container to the execution that has waited longest, or keeps it for a while.
+func (s *session) release(w *worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.pool(w.pool)
 	if len(p.waiting) > 0 {
-		p.waiting[0] <- given{w: w}
+		p.waiting[0] <- acquireResult{w: w}
 		p.waiting = p.waiting[1:]
 		return
 	}
 	if s.ctx.Err() != nil || s.idle >= maxIdle {
 		s.retire(w)
-		s.tidy(p)
+		s.prunePool(p)
 		return
 	}
 	p.idle, s.idle = append(p.idle, w), s.idle+1
 	if w.expiry == nil {
-		w.expiry = time.AfterFunc(s.driver.idle, func() { s.expire(w) })
+		w.expiry = time.AfterFunc(s.driver.idleTTL, func() { s.expire(w) })
 	} else {
-		w.expiry.Reset(s.driver.idle)
+		w.expiry.Reset(s.driver.idleTTL)
 	}
 }
 
@@ -167,7 +167,7 @@ func (s *session) expire(w *worker) {
 		p.idle, s.idle = slices.Delete(p.idle, i, i+1), s.idle-1
 		s.retire(w)
 	}
-	s.tidy(p)
+	s.prunePool(p)
 }
 
 // retireAll ends all idle containers. Containers in use are ended when they are returned.
@@ -181,21 +181,21 @@ func (s *session) retireAll() {
 			s.retire(w)
 		}
 		p.idle = nil
-		s.tidy(p)
+		s.prunePool(p)
 	}
 }
 
 // retire ends an idle container that is in no list. The caller holds s.mu.
 func (s *session) retire(w *worker) {
-	s.all.Go(func() {
-		w.end()
-		s.driver.clear(s.client, w.container)
+	s.wg.Go(func() {
+		w.close()
+		s.driver.cleanup(s.clientCtx, w.container)
 	})
 }
 
-// tidy removes an empty pool. The caller holds s.mu.
-func (s *session) tidy(p *pool) {
-	if len(p.idle)+len(p.waiting)+p.making == 0 && s.pools[p.key] == p {
+// prunePool removes an empty pool. The caller holds s.mu.
+func (s *session) prunePool(p *pool) {
+	if len(p.idle)+len(p.waiting)+p.creating == 0 && s.pools[p.key] == p {
 		delete(s.pools, p.key)
 	}
 }

@@ -17,59 +17,59 @@ import (
 const (
 	// readLen bounds one read of a program's output: a whole pipe.
 	readLen = drivers.MaxLog
-	// strayPatience is how long a pipe may stay open after all processes of the program have ended: a program
+	// pipeDrainTimeout is how long a pipe may stay open after all processes of the program have ended: a program
 	// in the host's network may have passed it to a process outside.
-	strayPatience = time.Second
-	// mostHeld bounds the bytes read from the pipes after that time. The program's own output in them, which
+	pipeDrainTimeout = time.Second
+	// maxLateBytes bounds the bytes read from the pipes after that time. The program's own output in them, which
 	// may wait for a slow client, is less. A process outside may print forever.
-	mostHeld = 8 << 20
+	maxLateBytes = 8 << 20
 )
 
 // execute runs an execution in the container, on the worker's thread.
 func (w *worker) execute(j *job) {
-	placed, err := w.place(j.held, j.e.dir)
+	placed, err := w.attachMounts(j.mounts, j.e.dir)
 	if err == nil {
-		w.program(j)
+		w.runProgram(j)
 	} else {
-		j.exited, j.sound, j.alone = notStarted(err), true, true
+		j.exited, j.reusable, j.exitedCleanly = notStarted(err), true, true
 	}
-	if !j.sound {
+	if !j.reusable {
 		return
 	}
-	if err := w.clear(j.held[:placed]); err != nil {
-		j.sound = false
+	if err := w.reset(j.mounts[:placed]); err != nil {
+		j.reusable = false
 		slog.Debug("container not kept", "container", w.container, "execution", j.e.id, "error", err)
 	}
 }
 
-// program has the supervisor run the execution's program.
-func (w *worker) program(j *job) {
+// runProgram has the supervisor run the execution's program.
+func (w *worker) runProgram(j *job) {
 	e := j.e
 	var conf config
 	if err := drivers.DecodeConfig(Name, e.start.GetConfigJson(), &conf); err != nil {
-		j.exited, j.sound, j.alone = notStarted(err), true, true
+		j.exited, j.reusable, j.exitedCleanly = notStarted(err), true, true
 		return
 	}
 	var out, errs [2]int
 	if err := unix.Pipe2(out[:], unix.O_CLOEXEC); err != nil {
-		j.exited, j.sound, j.alone = notStarted(fmt.Errorf("make a pipe: %w", err)), true, true
+		j.exited, j.reusable, j.exitedCleanly = notStarted(fmt.Errorf("make a pipe: %w", err)), true, true
 		return
 	}
 	if err := unix.Pipe2(errs[:], unix.O_CLOEXEC); err != nil {
 		closeAll(out[:])
-		j.exited, j.sound, j.alone = notStarted(fmt.Errorf("make a pipe: %w", err)), true, true
+		j.exited, j.reusable, j.exitedCleanly = notStarted(fmt.Errorf("make a pipe: %w", err)), true, true
 		return
 	}
 	user := w.user
 	for _, fd := range []int{out[1], errs[1]} { // lets a user other than root open /dev/stdout
 		if err := unix.Fchown(fd, int(user.UID), int(user.GID)); err != nil {
 			closeAll([]int{out[0], out[1], errs[0], errs[1]})
-			j.exited, j.sound, j.alone = notStarted(fmt.Errorf("give its pipes to the image's user: %w", err)), true, true
+			j.exited, j.reusable, j.exitedCleanly = notStarted(fmt.Errorf("give its pipes to the image's user: %w", err)), true, true
 			return
 		}
 	}
 	w.group.Reset()
-	e.began = time.Now()
+	e.startTime = time.Now()
 	err := w.conn.Start(&supervisor.Program{
 		Args: w.template.args(conf), Env: w.template.env(w.hostname, e.start.GetEnv()), Dir: e.dir,
 		UID: user.UID, GID: user.GID, Groups: user.AdditionalGids,
@@ -77,24 +77,24 @@ func (w *worker) program(j *job) {
 	closeAll([]int{out[1], errs[1]})
 	if _, refused := errors.AsType[*supervisor.RefusedError](err); refused {
 		closeAll([]int{out[0], errs[0]})
-		j.exited, j.sound, j.alone = notStarted(err), true, true
+		j.exited, j.reusable, j.exitedCleanly = notStarted(err), true, true
 		return
 	}
-	f := &following{w: w, e: e, pipes: [2]int{out[0], errs[0]}}
+	f := &runningProgram{w: w, e: e, pipes: [2]int{out[0], errs[0]}}
 	if err == nil {
-		err = f.toEnd()
+		err = f.follow()
 	}
 	f.close()
 	switch {
-	case f.refused != nil:
-		j.exited, j.sound, j.alone = notStarted(f.refused), true, true
-	case errors.Is(err, supervisor.ErrUnread) && !f.began:
+	case f.startErr != nil:
+		j.exited, j.reusable, j.exitedCleanly = notStarted(f.startErr), true, true
+	case errors.Is(err, supervisor.ErrUnread) && !f.started:
 	default:
 		j.exited = f.report(err)
-		j.alone = err == nil
-		j.sound = err == nil && f.clean()
-		if !j.sound {
-			slog.Debug("container not kept", "container", w.container, "execution", e.id, "left", f.left(), "error", err)
+		j.exitedCleanly = err == nil
+		j.reusable = err == nil && f.clean()
+		if !j.reusable {
+			slog.Debug("container not kept", "container", w.container, "execution", e.id, "left", f.residue(), "error", err)
 		}
 	}
 }
@@ -105,23 +105,23 @@ func closeAll(fds []int) {
 	}
 }
 
-// following is a program that is running or has just ended.
-type following struct {
+// runningProgram is a program that is running or has just ended.
+type runningProgram struct {
 	w     *worker
 	e     *execution
 	pipes [2]int // stdout, stderr; -1 at their end
 
-	began   bool
-	refused error
-	end     *supervisor.End
-	ended   time.Time
-	open    bool // its pipes were still open after all its processes had ended
-	hits    struct{ memory, pids bool }
+	started   bool
+	startErr  error
+	end       *supervisor.End
+	endTime   time.Time
+	pipesOpen bool // its pipes were still open after all its processes had ended
+	limitHit  struct{ memory, pids bool }
 }
 
-// toEnd forwards output until the program and its pipes have ended. An error means that the supervisor has
+// follow forwards output until the program and its pipes have ended. An error means that the supervisor has
 // ended.
-func (f *following) toEnd() error {
+func (f *runningProgram) follow() error {
 	defer f.e.window.Open()
 	var done chan struct{}
 	defer func() {
@@ -129,44 +129,44 @@ func (f *following) toEnd() error {
 			close(done)
 		}
 	}()
-	for f.end == nil && f.refused == nil {
-		news, _, err := f.step(-1)
+	for f.end == nil && f.startErr == nil {
+		news, _, err := f.poll(-1)
 		if err != nil {
-			f.ended = time.Now()
+			f.endTime = time.Now()
 			return err
 		}
 		if news.Began {
-			f.began = true
+			f.started = true
 			f.w.session.emit(&driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: f.e.id}}})
 			done = make(chan struct{})
-			f.w.session.all.Go(func() { f.w.signals(f.e, done) })
+			f.w.session.wg.Go(func() { f.w.forwardSignals(f.e, done) })
 		}
-		f.refused, f.end = news.Refused, news.End
+		f.startErr, f.end = news.Refused, news.End
 	}
-	f.ended = time.Now()
+	f.endTime = time.Now()
 	f.e.window.Open()
-	late := 0
-	for until := f.ended.Add(strayPatience); f.pipes != [2]int{-1, -1}; {
-		left := max(time.Until(until), 0)
-		_, n, err := f.step(int((left + time.Millisecond - 1).Milliseconds()))
+	lateBytes := 0
+	for deadline := f.endTime.Add(pipeDrainTimeout); f.pipes != [2]int{-1, -1}; {
+		left := max(time.Until(deadline), 0)
+		_, n, err := f.poll(int((left + time.Millisecond - 1).Milliseconds()))
 		if err != nil {
 			return err
 		}
 		if left > 0 {
 			continue
 		}
-		if late += n; n < 0 || late > mostHeld {
-			f.open = true
+		if lateBytes += n; n < 0 || lateBytes > maxLateBytes {
+			f.pipesOpen = true
 			break
 		}
 	}
 	return nil
 }
 
-// step waits for output or news, at most ms milliseconds; -1 waits forever. It reads output first, so that
+// poll waits for output or news, at most ms milliseconds; -1 waits forever. It reads output first, so that
 // none comes after the news of the program's end. It returns the number of output bytes, or -1 if there was
 // neither output nor its end.
-func (f *following) step(ms int) (news supervisor.News, bytes int, err error) {
+func (f *runningProgram) poll(ms int) (news supervisor.News, bytes int, err error) {
 	fds := [3]unix.PollFd{
 		{Fd: int32(f.pipes[0]), Events: unix.POLLIN}, // poll ignores -1
 		{Fd: int32(f.pipes[1]), Events: unix.POLLIN},
@@ -175,7 +175,7 @@ func (f *following) step(ms int) (news supervisor.News, bytes int, err error) {
 	switch {
 	case f.end != nil:
 		fds[2].Fd = -1 // there is no more news
-	case !f.began:
+	case !f.started:
 		fds[0].Fd, fds[1].Fd = -1, -1 // send Started before any output
 	}
 	if _, err := unix.Poll(fds[:], ms); errors.Is(err, unix.EINTR) {
@@ -191,14 +191,14 @@ func (f *following) step(ms int) (news supervisor.News, bytes int, err error) {
 	bytes = -1
 	for i := range f.pipes {
 		if fds[i].Revents != 0 && f.pipes[i] >= 0 {
-			bytes = max(bytes, 0) + f.pass(i)
+			bytes = max(bytes, 0) + f.forward(i)
 		}
 	}
 	return news, bytes, nil
 }
 
-// pass reads once from a readable pipe and returns the number of bytes.
-func (f *following) pass(i int) int {
+// forward reads once from a readable pipe and returns the number of bytes.
+func (f *runningProgram) forward(i int) int {
 	n, err := unix.Read(f.pipes[i], f.w.buf)
 	if errors.Is(err, unix.EINTR) {
 		return 0
@@ -209,7 +209,7 @@ func (f *following) pass(i int) int {
 		return 0
 	}
 	s := f.w.session
-	if f.e.window.Take(s.client, int64(n)) != nil {
+	if f.e.window.Take(s.clientCtx, int64(n)) != nil {
 		return n // nobody receives events any more
 	}
 	s.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: f.e.id, Stderr: i == 1,
@@ -217,7 +217,7 @@ func (f *following) pass(i int) int {
 	return n
 }
 
-func (f *following) close() {
+func (f *runningProgram) close() {
 	for _, fd := range f.pipes {
 		if fd >= 0 {
 			_ = unix.Close(fd)
@@ -225,9 +225,9 @@ func (f *following) close() {
 	}
 }
 
-// signals delivers the signals of Stop until done. If the supervisor cannot end a killed program, it ends the
+// forwardSignals delivers the signals of Stop until done. If the supervisor cannot end a killed program, it ends the
 // container.
-func (w *worker) signals(e *execution, done <-chan struct{}) {
+func (w *worker) forwardSignals(e *execution, done <-chan struct{}) {
 	var sent syscall.Signal
 	closing := w.session.ctx.Done()
 	for {
@@ -235,7 +235,7 @@ func (w *worker) signals(e *execution, done <-chan struct{}) {
 		if closing == nil {
 			signal = syscall.SIGKILL
 		}
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if signal != 0 && signal != sent {
 			_ = w.conn.Signal(signal) // a supervisor that has gone is noticed by its reader
 			sent = signal
@@ -243,17 +243,17 @@ func (w *worker) signals(e *execution, done <-chan struct{}) {
 		switch {
 		case sent == syscall.SIGKILL:
 			e.window.Open()
-			again = time.After(killing)
+			retry = time.After(killTimeout)
 		case sent != 0:
-			again = time.After(max(time.Until(killAt), time.Millisecond))
+			retry = time.After(max(time.Until(killAt), time.Millisecond))
 		}
 		select {
 		case <-e.stop.wake:
 		case <-closing:
 			closing = nil
-		case <-again:
+		case <-retry:
 			if sent == syscall.SIGKILL {
-				w.session.driver.clear(w.session.client, w.container)
+				w.session.driver.cleanup(w.session.clientCtx, w.container)
 				return
 			}
 		case <-done:
@@ -263,8 +263,8 @@ func (w *worker) signals(e *execution, done <-chan struct{}) {
 }
 
 // report returns the Exited of an ended program; err is the reason why its result is unknown.
-func (f *following) report(err error) *driverpb.Exited {
-	x := &driverpb.Exited{ExitCode: -1, StartedUnixMs: f.e.began.UnixMilli(), DurationMs: f.ended.Sub(f.e.began).Milliseconds()}
+func (f *runningProgram) report(err error) *driverpb.Exited {
+	x := &driverpb.Exited{ExitCode: -1, StartedUnixMs: f.e.startTime.UnixMilli(), DurationMs: f.endTime.Sub(f.e.startTime).Milliseconds()}
 	failed := true
 	switch {
 	case err != nil:
@@ -284,9 +284,9 @@ func (f *following) report(err error) *driverpb.Exited {
 		x.PeakMemoryBytes = peak
 	}
 	now := f.w.group.Events()
-	f.hits.memory, f.hits.pids = now.OOMKills > f.w.seen.OOMKills, now.PidsMax > f.w.seen.PidsMax
-	f.w.seen = now
-	x.OutOfMemory, x.OutOfPids = f.hits.memory, failed && f.hits.pids
+	f.limitHit.memory, f.limitHit.pids = now.OOMKills > f.w.lastEvents.OOMKills, now.PidsMax > f.w.lastEvents.PidsMax
+	f.w.lastEvents = now
+	x.OutOfMemory, x.OutOfPids = f.limitHit.memory, failed && f.limitHit.pids
 	if x.GetOutOfMemory() || x.GetOutOfPids() {
 		x.Error = ""
 	}
@@ -294,20 +294,20 @@ func (f *following) report(err error) *driverpb.Exited {
 }
 
 // clean reports whether an ended program left the container as it found it.
-func (f *following) clean() bool { return f.left() == "" }
+func (f *runningProgram) clean() bool { return f.residue() == "" }
 
-// left returns the program's traces in the container, "" if there are none.
-func (f *following) left() string {
+// residue returns the program's traces in the container, "" if there are none.
+func (f *runningProgram) residue() string {
 	switch {
 	case f.end == nil:
 		return "nothing that is known"
-	case f.hits.memory:
+	case f.limitHit.memory:
 		return "no memory"
-	case f.hits.pids:
+	case f.limitHit.pids:
 		return "no room for processes"
-	case f.open:
+	case f.pipesOpen:
 		return "open pipes"
-	case f.end.Left == supervisor.LeftConnections && f.w.host:
+	case f.end.Left == supervisor.LeftConnections && f.w.hostNetwork:
 		return "" // the connections are the machine's
 	}
 	return f.end.Left

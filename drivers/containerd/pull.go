@@ -30,12 +30,12 @@ import (
 )
 
 const (
-	// pullWait is how long one Prepare waits for a registry, in total. Meanwhile the run's work is held on this node
+	// pullRetryBudget is how long one Prepare waits for a registry, in total. Meanwhile the run's work is held on this node
 	// and the user sees no reason. Longer waits are left to the servers.
-	pullWait = 15 * time.Second
+	pullRetryBudget = 15 * time.Second
 	// firstBackoff is the delay after the first failure without Retry-After; it doubles.
 	firstBackoff = time.Second
-	// outageDelay is the minimum delay before the run's next attempt on this node, after pullWait did not suffice.
+	// outageDelay is the minimum delay before the run's next attempt on this node, after pullRetryBudget did not suffice.
 	outageDelay = 30 * time.Second
 
 	// labelPulled is the time of an image's last pull, in RFC 3339. labelAccess identifies the secret of that pull.
@@ -46,8 +46,8 @@ const (
 // accessKey keeps labels from revealing anything about secrets. Such labels mean nothing to the next process.
 var accessKey = rand.Text()
 
-// access returns the value of labelAccess for a pull with a job's secret, which may be empty.
-func access(secret []byte) string {
+// accessID returns the value of labelAccess for a pull with a job's secret, which may be empty.
+func accessID(secret []byte) string {
 	if len(secret) == 0 {
 		return "node"
 	}
@@ -60,57 +60,58 @@ func access(secret []byte) string {
 // falls back to the node's copy, if the warning about that reaches the user.
 func (d *Driver) fromRegistry(
 	ctx context.Context, conn *client.Client, snapshotter, ref string, req *driverpb.PrepareRequest,
-) (resolved, error) {
+) (resolvedImage, error) {
 	named, err := reference.ParseDockerRef(ref)
 	if err != nil {
-		return resolved{}, invalid("this is not an image reference: "+err.Error(),
+		return resolvedImage{}, invalid("this is not an image reference: "+err.Error(),
 			`write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
 	}
 	secret, domain, name := req.GetRegistryCredentials(), reference.Domain(named), named.String()
 	if _, err := parseCredentials(secret, domain); err != nil {
-		return resolved{}, err
+		return resolvedImage{}, err
 	}
 	if pinned := req.GetPinnedDigest(); pinned != "" { // the registry has granted this run access
 		tag := name
 		name = reference.TrimNamed(named).String() + "@" + pinned
 		for _, name := range []string{name, tag} {
 			if img, err := conn.GetImage(ctx, name); err == nil && img.Target().Digest.String() == pinned {
-				return resolved{image: img, digest: pinned}, nil
+				return resolvedImage{image: img, digest: pinned}, nil
 			}
 		}
 	}
 	cached := cachedImage(ctx, conn, name, secret)
 	if _, fixed := named.(reference.Digested); fixed && cached != nil {
-		return resolved{image: cached, digest: cached.Target().Digest.String()}, nil
+		return resolvedImage{image: cached, digest: cached.Target().Digest.String()}, nil
 	}
 	var waited time.Duration
 	for backoff := firstBackoff; ; backoff *= 2 {
 		img, err := d.pull(ctx, conn, snapshotter, name, domain, secret)
 		if err == nil {
-			return resolved{image: img, digest: img.Target().Digest.String()}, nil
+			return resolvedImage{image: img, digest: img.Target().Digest.String()}, nil
 		}
-		down, ok := errors.AsType[*outage](err)
+		outageErr, ok := errors.AsType[*outage](err)
 		if !ok {
-			return resolved{}, err
+			return resolvedImage{}, err
 		}
 		if cached != nil && req.GetReportsWarning() {
 			used := cached.Target().Digest.String()
-			return resolved{image: cached, digest: used, warning: fmt.Sprintf("it may be out of date: %v; using the node's copy of %s, %s",
-				down, cached.Labels()[labelPulled], used)}, nil
+			return resolvedImage{image: cached, digest: used,
+				warning: fmt.Sprintf("it may be out of date: %v; using the node's copy of %s, %s",
+					outageErr, cached.Labels()[labelPulled], used)}, nil
 		}
-		failure := sheaf.Unavailable.New(down.Error() + "; " + down.remedy())
-		delay := max(backoff, time.Until(down.until))
-		if down.permanent {
-			return resolved{}, failure
+		failure := sheaf.Unavailable.New(outageErr.Error() + "; " + outageErr.hint())
+		delay := max(backoff, time.Until(outageErr.until))
+		if outageErr.permanent {
+			return resolvedImage{}, failure
 		}
 		if waited += delay; waited > d.registries.wait {
-			return resolved{}, &drivers.RetryError{Err: failure, After: max(delay, outageDelay)}
+			return resolvedImage{}, &drivers.RetryError{Err: failure, After: max(delay, outageDelay)}
 		}
-		slog.Warn("waiting for a registry", "image", name, "delay", delay, "error", down)
+		slog.Warn("waiting for a registry", "image", name, "delay", delay, "error", outageErr)
 		select {
 		case <-time.After(delay):
 		case <-ctx.Done():
-			return resolved{}, ctx.Err()
+			return resolvedImage{}, ctx.Err()
 		}
 	}
 }
@@ -130,7 +131,7 @@ func cachedImage(ctx context.Context, conn *client.Client, name string, secret [
 
 // accessLabel includes the digest: `ctr image import` replaces an image's content and keeps its labels.
 func accessLabel(target digest.Digest, secret []byte) string {
-	return target.String() + " " + access(secret)
+	return target.String() + " " + accessID(secret)
 }
 
 // pull makes one attempt. Its error is an *outage if the registry gave no answer about the image.
@@ -148,7 +149,7 @@ func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, nam
 	if err != nil {
 		return nil, r.classify(err, route)
 	}
-	labels := usedNow()
+	labels := lastUsedLabels()
 	labels[labelPulled], labels[labelAccess] = time.Now().UTC().Format(time.RFC3339), accessLabel(img.Target().Digest, secret)
 	if _, err := conn.ImageService().Update(ctx, images.Image{Name: img.Name(), Labels: labels}, "labels"); err != nil {
 		return nil, fmt.Errorf("label the image: %w", err)
@@ -186,17 +187,17 @@ func (r *resolver) classify(err error, route *route) error {
 	if ours, ok := errors.AsType[*sheaf.Error](err); ok {
 		return ours
 	}
-	if down := route.down.Load(); down != nil { // containerd prefers a mirror's "not found"
-		return down
+	if outageErr := route.outage.Load(); outageErr != nil { // containerd prefers a mirror's "not found"
+		return outageErr
 	}
-	if down, ok := errors.AsType[*outage](err); ok {
-		return down
+	if outageErr, ok := errors.AsType[*outage](err); ok {
+		return outageErr
 	}
 	status, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
 	giveSecret := "give config { " + sheaf.RegistrySecret + " = … }"
 	switch {
 	case errdefs.IsNotFound(err) && r.index && !r.manifest.Load():
-		return wrongPlatform()
+		return unsupportedPlatform()
 	case errdefs.IsNotFound(err), errors.Is(err, docker.ErrInvalidAuthorization):
 		return invalid("the registry has no such image, or denies access to it",
 			"check the name and the tag; for an image that is not public "+giveSecret+route.keys.hint())

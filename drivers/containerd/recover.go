@@ -25,11 +25,11 @@ import (
 // since, and removes all others of this driver. Without a daemon it fails if the client knows of any.
 // Otherwise the first Prepare removes the leftovers.
 func (d *Driver) Recover(ctx context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error) {
-	if err := d.settle(req.GetStateDir()); err != nil {
+	if err := d.init(req.GetStateDir()); err != nil {
 		return nil, err
 	}
 	d.mu.Lock()
-	d.recovered, d.unswept = nil, true
+	d.recovered, d.sweepPending = nil, true
 	d.mu.Unlock()
 	conn, ctx, err := d.daemon.connect(ctx)
 	if err == nil {
@@ -52,10 +52,10 @@ func (d *Driver) Recover(ctx context.Context, req *driverpb.RecoverRequest) (*dr
 
 // sweepOnce makes up for a Recover without a daemon.
 func (d *Driver) sweepOnce(ctx context.Context, conn *client.Client) error {
-	d.sweeping.Lock()
-	defer d.sweeping.Unlock()
+	d.sweepMu.Lock()
+	defer d.sweepMu.Unlock()
 	d.mu.Lock()
-	unswept := d.unswept && d.owner != ""
+	unswept := d.sweepPending && d.owner != ""
 	d.mu.Unlock()
 	if !unswept {
 		return nil
@@ -66,7 +66,7 @@ func (d *Driver) sweepOnce(ctx context.Context, conn *client.Client) error {
 // sweep takes over the known containers and removes the others, with their pipes.
 func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driverpb.Known) error {
 	d.mu.Lock()
-	owner, dir := d.owner, d.pipes
+	owner, dir := d.owner, d.pipeDir
 	d.mu.Unlock()
 	ours, err := conn.ContainerService().List(ctx, fmt.Sprintf("labels.%q==%s", labelOwner, owner))
 	if err != nil {
@@ -81,17 +81,18 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 		return fmt.Errorf("list what runs: %w", err)
 	}
 	var g errgroup.Group
-	g.SetLimit(cap(d.turns))
+	g.SetLimit(cap(d.slots))
 	var found []*execution
 	for _, c := range ours {
 		k, p := byContainer[c.ID], started[c.ID]
 		if k != nil && p != nil {
-			group, err := groupOf(c)
+			group, err := containerCgroup(c)
 			if err != nil {
 				slog.Warn("the use of a container cannot be measured", "execution", k.GetExecution(), "error", err)
 			}
 			found = append(found,
-				&execution{id: k.GetExecution(), container: c.ID, group: group, pid: p.GetPid(), began: begin(k, c), stop: newStop()})
+				&execution{id: k.GetExecution(), container: c.ID, group: group, pid: p.GetPid(), startTime: programStartTime(k, c),
+					stop: newStopRequest()})
 			continue
 		}
 		g.Go(func() error {
@@ -105,7 +106,7 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 		return err
 	}
 	d.mu.Lock()
-	d.recovered, d.unswept = found, false
+	d.recovered, d.sweepPending = found, false
 	d.mu.Unlock()
 	return removePipes(dir, found)
 }
@@ -115,14 +116,14 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 // not be mistaken for one that never began.
 func startedTasks(ctx context.Context, conn *client.Client, known map[string]*driverpb.Known) (map[string]*task.Process, error) {
 	var list []*task.Process
-	for until := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(daemonRestartTimeout); ; {
 		resp, err := conn.TaskService().List(ctx, &tasks.ListTasksRequest{})
 		if err != nil {
 			return nil, errgrpc.ToNative(err)
 		}
 		list = resp.GetTasks()
-		silent := func(p *task.Process) bool { return known[p.GetID()] != nil && p.GetStatus() == task.Status_UNKNOWN }
-		if !slices.ContainsFunc(list, silent) || time.Now().After(until) || !pause(ctx) {
+		unresponsive := func(p *task.Process) bool { return known[p.GetID()] != nil && p.GetStatus() == task.Status_UNKNOWN }
+		if !slices.ContainsFunc(list, unresponsive) || time.Now().After(deadline) || !pause(ctx) {
 			break
 		}
 	}
@@ -135,10 +136,10 @@ func startedTasks(ctx context.Context, conn *client.Client, known map[string]*dr
 	return m, nil
 }
 
-// begin returns when a container's program began: the time in Started, or else roughly the time of the
+// programStartTime returns when a container's program began: the time in Started, or else roughly the time of the
 // container's creation.
-func begin(k *driverpb.Known, c containers.Container) time.Time {
-	var st state
+func programStartTime(k *driverpb.Known, c containers.Container) time.Time {
+	var st recoveryState
 	if err := json.Unmarshal(k.GetState(), &st); err != nil || st.BeganMs <= 0 {
 		return c.CreatedAt
 	}

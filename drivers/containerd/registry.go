@@ -38,9 +38,9 @@ const (
 	headerTimeout = 30 * time.Second
 )
 
-// refused returns an error for addresses that cannot be a registry's: clouds serve credentials at link-local
+// checkAddress returns an error for addresses that cannot be a registry's: clouds serve credentials at link-local
 // addresses to every caller inside.
-func refused(address string) error {
+func checkAddress(address string) error {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return fmt.Errorf("address of the registry: %w", err)
@@ -60,14 +60,14 @@ type registries struct {
 	hostsDir     string        // "" for the default
 	dockerConfig string        // file with the node's credentials; "" for none
 	wait         time.Duration // pullWait
-	pauses       httpio.Throttle
+	throttle     httpio.Throttle
 	beforeDial   func(address string) error // for tests: sees the addresses that pass the guard; may be nil
 }
 
 // dialer checks every address, of redirects too, after names are resolved.
 func (r *registries) dialer() *net.Dialer {
 	return &net.Dialer{Timeout: dialTimeout, Control: func(_, address string, _ syscall.RawConn) error {
-		if err := refused(address); err != nil || r.beforeDial == nil {
+		if err := checkAddress(address); err != nil || r.beforeDial == nil {
 			return err
 		}
 		return r.beforeDial(address)
@@ -76,10 +76,10 @@ func (r *registries) dialer() *net.Dialer {
 
 // route is the way to one registry for one pull.
 type route struct {
-	hosts  []docker.RegistryHost // the mirrors, and last the registry
-	keys   *keychain
-	pauses *httpio.Throttle
-	down   atomic.Pointer[outage] // of a host other than a mirror
+	hosts    []docker.RegistryHost // the mirrors, and last the registry
+	keys     *keychain
+	throttle *httpio.Throttle
+	outage   atomic.Pointer[outage] // of a host other than a mirror
 }
 
 // route reads the node's settings for a registry. They may change between pulls.
@@ -92,11 +92,11 @@ func (r *registries) route(ctx context.Context, domain string, secret []byte) (*
 	if _, err := os.Stat(dir); err != nil && r.hostsDir != "" {
 		return nil, sheaf.Unavailable.New("read the node's client.containerd.hosts_dir").WithCause(err)
 	}
-	rt := &route{keys: keys, pauses: &r.pauses}
+	rt := &route{keys: keys, throttle: &r.throttle}
 	options := hostsfile.HostOptions{
 		HostDir: hostsfile.HostDirFromRoot(dir),
 		Credentials: func(host string) (string, string, error) {
-			if !slices.ContainsFunc(rt.hosts, func(h docker.RegistryHost) bool { return registryOf(h.Host) == registryOf(host) }) {
+			if !slices.ContainsFunc(rt.hosts, func(h docker.RegistryHost) bool { return registryDomain(h.Host) == registryDomain(host) }) {
 				return "", "", nil // the target of a redirect
 			}
 			found, err := keys.lookup(ctx, host)
@@ -150,14 +150,14 @@ type outage struct {
 }
 
 func (o *outage) Error() string {
-	text := fmt.Sprintf("registry %s is unavailable: %s", o.host, o.cause)
+	data := fmt.Sprintf("registry %s is unavailable: %s", o.host, o.cause)
 	if !o.until.IsZero() {
-		text += " until " + o.until.UTC().Format(time.RFC3339)
+		data += " until " + o.until.UTC().Format(time.RFC3339)
 	}
-	return text
+	return data
 }
 
-func (o *outage) remedy() string {
+func (o *outage) hint() string {
 	switch {
 	case o.permanent:
 		return "check its name; plain HTTP and a private CA need a hosts.toml on the node"
@@ -175,25 +175,25 @@ type transport struct {
 
 func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := t.send(req)
-	if down, ok := errors.AsType[*outage](err); ok {
+	if outageErr, ok := errors.AsType[*outage](err); ok {
 		mirrors := t.route.hosts[:len(t.route.hosts)-1]
-		if !slices.ContainsFunc(mirrors, func(h docker.RegistryHost) bool { return h.Host == down.host }) {
-			t.route.down.Store(down)
+		if !slices.ContainsFunc(mirrors, func(h docker.RegistryHost) bool { return h.Host == outageErr.host }) {
+			t.route.outage.Store(outageErr)
 		}
 	}
 	return resp, err
 }
 
 func (t *transport) send(req *http.Request) (*http.Response, error) {
-	ctx, host, pauses := req.Context(), req.URL.Host, t.route.pauses
+	ctx, host, throttle := req.Context(), req.URL.Host, t.route.throttle
 	account := host + " " + t.route.keys.id // registries count requests by account
 	limited := func() error {
-		return &outage{host: host, cause: "it limits requests", until: pauses.Until(account)}
+		return &outage{host: host, cause: "it limits requests", until: throttle.Until(account)}
 	}
 	var permit *httpio.Permit
-	if !pauses.Until(account).After(time.Now()) {
+	if !throttle.Until(account).After(time.Now()) {
 		waiting, stop := context.WithTimeout(ctx, headerTimeout) // a concurrent request may start a long pause
-		permit, _ = pauses.Acquire(waiting, account)
+		permit, _ = throttle.Acquire(waiting, account)
 		stop()
 	}
 	if permit == nil {

@@ -121,28 +121,28 @@ func failWith(part string, status int, retryAfter string) func(http.ResponseWrit
 	}
 }
 
-// impatient returns a driver that leaves all waiting to the servers.
-func impatient() *containerd.Driver {
+// driverWithoutRetries returns a driver that leaves all waiting to the servers.
+func driverWithoutRetries() *containerd.Driver {
 	d := containerd.New()
-	containerd.WaitForRegistries(d, 0)
+	containerd.SetPullRetryBudget(d, 0)
 	return d
 }
 
-// unique returns an image whose manifest and config the daemon does not have yet.
-func unique(t *testing.T, m *mockRegistry, entrypoint string) string {
-	img, err := mutate.CreatedAt(tiny(t, entrypoint, runtime.GOARCH), v1.Time{Time: time.Now()})
+// pushUniqueImage returns an image whose manifest and config the daemon does not have yet.
+func pushUniqueImage(t *testing.T, m *mockRegistry, entrypoint string) string {
+	img, err := mutate.CreatedAt(tinyImage(t, entrypoint, runtime.GOARCH), v1.Time{Time: time.Now()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return m.push(img)
 }
 
-func writeFile(t *testing.T, path, text string) {
+func writeFile(t *testing.T, path, data string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
+	if err := os.WriteFile(path, []byte(data), 0o755); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -163,14 +163,14 @@ func TestRegistryOutage(t *testing.T) {
 		{"broken connection", func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }, 30 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m, d, secret := newRegistry(t, httptest.NewServer), impatient(), []byte("ann:pass")
+			m, d, secret := newRegistry(t, httptest.NewServer), driverWithoutRetries(), []byte("ann:pass")
 			m.set("ann:pass", nil)
-			ref := unique(t, m, "old")
+			ref := pushUniqueImage(t, m, "old")
 			first := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: secret, ReportsWarning: true})
 			if first.err != nil || first.GetWarning() != "" {
 				t.Fatalf("got %v and warning %q, want neither", first.err, first.GetWarning())
 			}
-			unique(t, m, "new")
+			pushUniqueImage(t, m, "new")
 			m.set("ann:pass", c.fail)
 
 			got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: secret, ReportsWarning: true})
@@ -200,10 +200,10 @@ func TestRegistryOutage(t *testing.T) {
 	}
 }
 
-// TestRegistryPause: a short pause is waited out, and during a long one the registry gets no requests of that account.
-func TestRegistryPause(t *testing.T) {
+// TestRegistryRetryAfter: a short pause is waited out, and during a long one the registry gets no requests of that account.
+func TestRegistryRetryAfter(t *testing.T) {
 	m, d := newRegistry(t, httptest.NewServer), containerd.New()
-	ref := unique(t, m, "app")
+	ref := pushUniqueImage(t, m, "app")
 	var once sync.Once
 	m.set("", func(w http.ResponseWriter, r *http.Request) (failed bool) {
 		if strings.Contains(r.URL.Path, "/blobs/") {
@@ -234,7 +234,7 @@ func TestRegistryPause(t *testing.T) {
 
 // TestTagIsResolved: the registry's answer counts whenever there is one, and an archive cannot supply the node's copy.
 func TestTagIsResolved(t *testing.T) {
-	m, d := newRegistry(t, httptest.NewServer), impatient()
+	m, d := newRegistry(t, httptest.NewServer), driverWithoutRetries()
 	var ref string
 	check := func(want string, class sheaf.Class) {
 		t.Helper()
@@ -244,11 +244,11 @@ func TestTagIsResolved(t *testing.T) {
 		}
 	}
 	for _, version := range []string{"old", "new"} {
-		ref = unique(t, m, version)
+		ref = pushUniqueImage(t, m, version)
 		check(version, "")
 	}
 	path := filepath.Join(t.TempDir(), "image.tar")
-	dockerSave(t, path, entry{ref, tiny(t, "archived", runtime.GOARCH)})
+	dockerSave(t, path, entry{ref, tinyImage(t, "archived", runtime.GOARCH)})
 	if got := prepareWith(t, d, "docker-archive:"+path, &driverpb.PrepareRequest{}); got.err != nil {
 		t.Fatal(got.err)
 	}
@@ -259,7 +259,7 @@ func TestTagIsResolved(t *testing.T) {
 		check("", sheaf.Invalid)
 	}
 	m.set("", nil)
-	m.push(mutate.AppendManifests(empty.Index, forPlatform("linux", "s390x", tiny(t, "foreign", "s390x"))))
+	m.push(mutate.AppendManifests(empty.Index, forPlatform("linux", "s390x", tinyImage(t, "foreign", "s390x"))))
 	got := prepareWith(t, d, ref, &driverpb.PrepareRequest{})
 	if got.err == nil || !strings.Contains(got.err.Error(), "nothing for this machine") {
 		t.Errorf("for another platform: got %v, want an error that says so", got.err)
@@ -271,9 +271,9 @@ func TestHostsFile(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv(containerd.HostsVariable, dir)
 	origin, mirror, private := newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewTLSServer)
-	ref := unique(t, origin, "origin")
-	unique(t, mirror, "mirror")
-	unique(t, private, "private")
+	ref := pushUniqueImage(t, origin, "origin")
+	pushUniqueImage(t, mirror, "mirror")
+	pushUniqueImage(t, private, "private")
 	ca := filepath.Join(dir, "ca.pem")
 	writeFile(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: private.Certificate().Raw})))
 	through := fmt.Sprintf("[host.%q]\n", mirror.URL)
@@ -298,7 +298,7 @@ func TestHostsFile(t *testing.T) {
 		writeFile(t, filepath.Join(dir, origin.host, "hosts.toml"), c.hosts)
 		mirror.set("", c.mirrorFails)
 		origin.set("", c.originFails)
-		got := prepareWith(t, impatient(), ref, &driverpb.PrepareRequest{})
+		got := prepareWith(t, driverWithoutRetries(), ref, &driverpb.PrepareRequest{})
 		if got.entrypoint != c.runs ||
 			got.err != nil && (!strings.Contains(got.err.Error(), c.message) || sheaf.ClassOf(got.err) != sheaf.Unavailable) {
 			t.Errorf("%s: got image %q, %v, want %q, %q", c.name, got.entrypoint, got.err, c.runs, c.message)
@@ -317,8 +317,8 @@ func TestCredentialHelpers(t *testing.T) {
 	helper := func(script string) {
 		writeFile(t, filepath.Join(dir, "docker-credential-mock"), fmt.Sprintf("#!/bin/sh\necho $1 $(cat) >> %s\n%s\n", calls, script))
 	}
-	own, foreign, d := newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewServer), impatient()
-	ref, foreignRef := unique(t, own, "own"), unique(t, foreign, "foreign")
+	own, foreign, d := newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewServer), driverWithoutRetries()
+	ref, foreignRef := pushUniqueImage(t, own, "own"), pushUniqueImage(t, foreign, "foreign")
 	foreign.set("someone:else", nil)
 	check := func(what, ref, secret, runs, message, wantCalls string) {
 		t.Helper()
@@ -328,19 +328,19 @@ func TestCredentialHelpers(t *testing.T) {
 			got.err != nil && (!strings.Contains(got.err.Error(), message) || strings.Contains(got.err.Error(), "hunter")) {
 			t.Errorf("%s: got image %q, %v, want %q, %q", what, got.entrypoint, got.err, runs, message)
 		}
-		if text, _ := os.ReadFile(calls); strings.TrimSpace(string(text)) != wantCalls {
-			t.Errorf("%s: got calls %q of the helper, want %q", what, text, wantCalls)
+		if data, _ := os.ReadFile(calls); strings.TrimSpace(string(data)) != wantCalls {
+			t.Errorf("%s: got calls %q of the helper, want %q", what, data, wantCalls)
 		}
 	}
-	asked := "get " + own.host
-	for i, text := range []string{`{"credHelpers": {%q: "mock"}}`, `{"auths": {%q: {}}, "credsStore": "mock"}`} {
-		text = fmt.Sprintf(text, own.host)
-		writeFile(t, conf, text)
+	requested := "get " + own.host
+	for i, data := range []string{`{"credHelpers": {%q: "mock"}}`, `{"auths": {%q: {}}, "credsStore": "mock"}`} {
+		data = fmt.Sprintf(data, own.host)
+		writeFile(t, conf, data)
 		own.set(fmt.Sprint("AWS:hunter", i), nil) // the last token has expired
 		helper(fmt.Sprintf(`echo '{"Username": "AWS", "Secret": "hunter%d"}'`, i))
-		check(text, ref, "", "own", "", asked)
+		check(data, ref, "", "own", "", requested)
 		check("another registry", foreignRef, "", "", "credentials", "")
-		check("a helper in the job's secret", ref, text, "", "docker-credential-mock", "")
+		check("a helper in the job's secret", ref, data, "", "docker-credential-mock", "")
 	}
 	redirect := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, own.URL+r.URL.Path, http.StatusTemporaryRedirect)
@@ -349,17 +349,17 @@ func TestCredentialHelpers(t *testing.T) {
 	check("a redirect to the node's registry", redirect.Listener.Addr().String()+"/app:1", "", "", "credentials", "")
 
 	writeFile(t, filepath.Join(dir, foreign.host, "hosts.toml"), fmt.Sprintf("[host.%q]", own.URL))
-	check("a mirror with a login", foreignRef, "someone:else", "own", "", asked)
+	check("a mirror with a login", foreignRef, "someone:else", "own", "", requested)
 	if got, want := own.seenLogins(), []string{"AWS:hunter0", "AWS:hunter1"}; !slices.Equal(got, want) || len(foreign.seenLogins()) > 0 {
 		t.Errorf("got logins %q, and %q at the other registry, want %q and none", got, foreign.seenLogins(), want)
 	}
 
 	helper("echo 'the role has expired'; exit 1")
-	check("a helper that fails", ref, "", "", "the role has expired", asked)
+	check("a helper that fails", ref, "", "", "the role has expired", requested)
 	helper("echo 'Secret: hunter1'")
-	check("a helper with other output", ref, "", "", "not the JSON", asked)
+	check("a helper with other output", ref, "", "", "not the JSON", requested)
 	helper("echo 'credentials not found in native keychain'; exit 1")
-	check("a helper without credentials", ref, "", "", "credentials for it", asked)
+	check("a helper without credentials", ref, "", "", "credentials for it", requested)
 	check("the job's own secret", ref, "AWS:hunter1", "own", "", "")
 	writeFile(t, conf, fmt.Sprintf(`{"auths": {%q: {"username": "AWS", "password": "hunter1"}}}`, own.host))
 	check("a password in the node's config", ref, "", "own", "", "")

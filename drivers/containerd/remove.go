@@ -13,18 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// removal bounds the attempts to remove a container; the next Recover removes the rest. It is as long as the
+// removeTimeout bounds the attempts to remove a container; the next Recover removes the rest. It is as long as the
 // creation of a container may take.
-const removal = 2 * time.Minute
+const removeTimeout = 2 * time.Minute
 
-// clear removes all parts of a container when its turn comes, even after ctx has ended.
-func (d *Driver) clear(ctx context.Context, container string) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), removal)
+// cleanup removes all parts of a container when its turn comes, even after ctx has ended.
+func (d *Driver) cleanup(ctx context.Context, container string) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer stop()
 	conn, ctx, err := d.daemon.connect(ctx)
-	if err == nil && d.turn(ctx) {
+	if err == nil && d.acquireSlot(ctx) {
 		err = d.remove(ctx, conn, container)
-		d.over()
+		d.releaseSlot()
 	}
 	if err != nil {
 		slog.Warn("container not removed", "container", container, "error", err)
@@ -35,7 +35,7 @@ func (d *Driver) clear(ctx context.Context, container string) {
 // away, it waits.
 func (d *Driver) remove(ctx context.Context, conn *client.Client, container string) error {
 	d.mu.Lock()
-	dir := d.pipes
+	dir := d.pipeDir
 	d.mu.Unlock()
 	for {
 		err := removeOnce(ctx, conn, container)
@@ -45,7 +45,7 @@ func (d *Driver) remove(ctx context.Context, conn *client.Client, container stri
 			}
 			return nil
 		}
-		if !away(err) || !pause(ctx) {
+		if !isDaemonDown(err) || !pause(ctx) {
 			return err
 		}
 	}
@@ -76,7 +76,7 @@ func removeOnce(ctx context.Context, conn *client.Client, container string) erro
 		return err
 	}
 	if record.Labels[labelExecution] != "" { // kept containers have no result
-		if err := dropResult(ctx, conn, container); err != nil {
+		if err := unpinExitStatus(ctx, conn, container); err != nil {
 			return err
 		}
 	}

@@ -16,33 +16,33 @@ import (
 	"github.com/sheaf-run/agent/drivers/mount"
 )
 
-// held is a detached mount of an execution that waits to be moved into a container.
-type held struct {
+// detachedMount is a detached mount of an execution that waits to be moved into a container.
+type detachedMount struct {
 	target string
 	file   bool
 	fd     int
 }
 
-// holdAll opens all mounts of an execution, in the order in which they are put in place. The caller must
+// detachMounts opens all mounts of an execution, in the order in which they are put in place. The caller must
 // release the result, even after an error.
-func holdAll(start *driverpb.Start) ([]held, error) {
+func detachMounts(start *driverpb.Start) ([]detachedMount, error) {
 	list := slices.Clone(start.GetMounts())
 	if start.GetWorkDir() != "" {
 		list = append(list, &driverpb.Mount{Source: tmpDir(start), Target: "/tmp"})
 	}
 	slices.SortStableFunc(list, func(a, b *driverpb.Mount) int { return strings.Compare(a.GetTarget(), b.GetTarget()) })
-	var all []held
+	var all []detachedMount
 	for _, m := range list {
 		fd, file, err := mount.Hold(m, mount.WithoutBelow)
 		if err != nil {
 			return all, fmt.Errorf("mount %s: %w", m.GetTarget(), err)
 		}
-		all = append(all, held{target: m.GetTarget(), file: file, fd: fd})
+		all = append(all, detachedMount{target: m.GetTarget(), file: file, fd: fd})
 	}
 	return all, nil
 }
 
-func releaseAll(all []held) {
+func closeMounts(all []detachedMount) {
 	for _, h := range all {
 		if h.fd >= 0 {
 			_ = unix.Close(h.fd)
@@ -65,14 +65,14 @@ func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
 		}
 	}
 	// With cgroup v1 runc leaves the directory of the hierarchies writable for root.
-	if err := unix.Mount("", cgroups, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC,
+	if err := unix.Mount("", cgroupRoot, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC,
 		""); err != nil {
-		return fmt.Errorf("mount %s read-only: %w", cgroups, err)
+		return fmt.Errorf("mount %s read-only: %w", cgroupRoot, err)
 	}
 	for _, m := range tmpfs {
-		s := &scratch{path: m.Destination}
+		s := &scratchFS{path: m.Destination}
 		s.flags, s.data = mountOptions(m.Options)
-		if err := s.renew(); err != nil {
+		if err := s.remount(); err != nil {
 			return err
 		}
 		w.scratch = append(w.scratch, s)
@@ -80,13 +80,13 @@ func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
 	return nil
 }
 
-// place mounts an execution's files at their paths, and returns how many of them it has mounted. dir is the working
+// attachMounts mounts an execution's files at their paths, and returns how many of them it has mounted. dir is the working
 // directory.
-func (w *worker) place(all []held, dir string) (int, error) {
+func (w *worker) attachMounts(all []detachedMount, dir string) (int, error) {
 	for i, h := range all {
 		err := unix.MoveMount(h.fd, "", unix.AT_FDCWD, h.target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
 		if errors.Is(err, unix.ENOENT) { // in a scratch file system, or in a mount placed before
-			if err = makePoint(h); err == nil {
+			if err = createMountPoint(h); err == nil {
 				err = unix.MoveMount(h.fd, "", unix.AT_FDCWD, h.target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
 			}
 		}
@@ -103,7 +103,7 @@ func (w *worker) place(all []held, dir string) (int, error) {
 	return len(all), nil
 }
 
-func makePoint(h held) error {
+func createMountPoint(h detachedMount) error {
 	dir := h.target
 	if h.file {
 		dir = filepath.Dir(dir)
@@ -118,18 +118,18 @@ func makePoint(h held) error {
 	return f.Close()
 }
 
-// clear unmounts the execution's files and deletes the program's other files.
-func (w *worker) clear(all []held) error {
+// reset unmounts the execution's files and deletes the program's other files.
+func (w *worker) reset(all []detachedMount) error {
 	for _, h := range slices.Backward(all) {
 		if err := unix.Unmount(h.target, 0); err != nil {
 			return fmt.Errorf("unmount %s: %w", h.target, err)
 		}
 	}
 	for _, s := range w.scratch {
-		if s.untouched() {
+		if s.isClean() {
 			continue
 		}
-		if err := s.renew(); err != nil {
+		if err := s.remount(); err != nil {
 			return err
 		}
 	}
@@ -144,21 +144,21 @@ func inScratch(path string) bool {
 	})
 }
 
-// scratch is a file system in memory that programs may write to. Each program finds it empty.
-type scratch struct {
+// scratchFS is a file system in memory that programs may write to. Each program finds it empty.
+type scratchFS struct {
 	path  string
 	flags uintptr
 	data  string
 
-	made bool
-	dir  int // its root directory, open
-	was  unix.Stat_t
+	mounted   bool
+	dir       int // its root directory, open
+	cleanStat unix.Stat_t
 }
 
-// untouched reports whether the file system is still as new.
-func (s *scratch) untouched() bool {
-	var is unix.Stat_t
-	if unix.Fstat(s.dir, &is) != nil || is.Mode != s.was.Mode || is.Uid != s.was.Uid || is.Gid != s.was.Gid {
+// isClean reports whether the file system is still as new.
+func (s *scratchFS) isClean() bool {
+	var stat unix.Stat_t
+	if unix.Fstat(s.dir, &stat) != nil || stat.Mode != s.cleanStat.Mode || stat.Uid != s.cleanStat.Uid || stat.Gid != s.cleanStat.Gid {
 		return false
 	}
 	if n, err := unix.Flistxattr(s.dir, nil); n > 0 || err != nil && !errors.Is(err, unix.ENOTSUP) {
@@ -168,10 +168,10 @@ func (s *scratch) untouched() bool {
 	return err == nil && empty
 }
 
-// renew replaces the file system with a new one. Only the supervisor runs in the container.
-func (s *scratch) renew() error {
+// remount replaces the file system with a new one. Only the supervisor runs in the container.
+func (s *scratchFS) remount() error {
 	flags := 0
-	if !s.made { // through a link in the image, one of the container's name files may be mounted there
+	if !s.mounted { // through a link in the image, one of the container's name files may be mounted there
 		flags = unix.MNT_DETACH
 	}
 	s.close()
@@ -183,8 +183,8 @@ func (s *scratch) renew() error {
 	}
 	dir, err := unix.Open(s.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err == nil {
-		s.dir, s.made = dir, true
-		err = unix.Fstat(dir, &s.was)
+		s.dir, s.mounted = dir, true
+		err = unix.Fstat(dir, &s.cleanStat)
 	}
 	if err != nil {
 		return fmt.Errorf("look at %s: %w", s.path, err)
@@ -192,10 +192,10 @@ func (s *scratch) renew() error {
 	return nil
 }
 
-func (s *scratch) close() {
-	if s.made {
+func (s *scratchFS) close() {
+	if s.mounted {
 		_ = unix.Close(s.dir)
-		s.made = false
+		s.mounted = false
 	}
 }
 

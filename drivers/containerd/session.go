@@ -12,16 +12,16 @@ import (
 
 // session is one Execute call.
 type session struct {
-	driver *Driver
-	ctx    context.Context // ends when the client closes the stream; running containers go on
-	client context.Context // ends, together with ctx, when nobody receives events any more
-	events chan<- *driverpb.Event
+	driver    *Driver
+	ctx       context.Context // ends when the client closes the stream; running containers go on
+	clientCtx context.Context // ends, together with ctx, when nobody receives events any more
+	events    chan<- *driverpb.Event
 
 	mu      sync.Mutex
 	running map[string]*execution
 	pools   map[string]*pool // kept containers, by their kind
 	idle    int              // number of idle kept containers
-	all     sync.WaitGroup
+	wg      sync.WaitGroup
 }
 
 // execution is a started or recovered execution without an Exited yet.
@@ -33,12 +33,12 @@ type execution struct {
 	dir       string          // its working directory in the container
 	window    drivers.Window
 	pid       uint32 // its container's process 1, as seen by the host
-	began     time.Time
-	stop      *stop
+	startTime time.Time
+	stop      *stopRequest
 }
 
-// state is the state in Started that the client stores for Recover.
-type state struct {
+// recoveryState is the state in Started that the client stores for Recover.
+type recoveryState struct {
 	BeganMs int64 `json:"began_ms"` // Unix time
 }
 
@@ -46,8 +46,8 @@ type state struct {
 // Recover takes them over.
 func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	open, shut := context.WithCancel(ctx)
-	s := &session{driver: d, ctx: open, client: ctx, events: events, running: map[string]*execution{}, pools: map[string]*pool{}}
-	defer s.all.Wait()
+	s := &session{driver: d, ctx: open, clientCtx: ctx, events: events, running: map[string]*execution{}, pools: map[string]*pool{}}
+	defer s.wg.Wait()
 	defer s.retireAll()
 	defer shut()
 	d.mu.Lock()
@@ -63,27 +63,27 @@ func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 			if !ok {
 				return nil
 			}
-			s.command(c)
+			s.handleCommand(c)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-func (s *session) command(c *driverpb.Command) {
+func (s *session) handleCommand(c *driverpb.Command) {
 	switch body := c.GetBody().(type) {
 	case *driverpb.Command_Start:
-		e := &execution{id: body.Start.GetExecution(), start: body.Start, stop: newStop()}
+		e := &execution{id: body.Start.GetExecution(), start: body.Start, stop: newStopRequest()}
 		if body.Start.GetShare() != "" {
-			s.run(e, s.share)
+			s.run(e, s.runPooled)
 			return
 		}
 		e.container = s.driver.containerID(e.id)
-		e.group = s.driver.groupFor(e.container)
+		e.group = s.driver.cgroupPath(e.container)
 		s.run(e, s.launch)
 	case *driverpb.Command_Stop:
 		if e := s.find(body.Stop.GetExecution()); e != nil {
-			e.stop.ask(body.Stop, time.Now())
+			e.stop.record(body.Stop, time.Now())
 		}
 	case *driverpb.Command_Flow:
 		if e := s.find(body.Flow.GetExecution()); e != nil {
@@ -105,7 +105,7 @@ func (s *session) run(e *execution, work func(*execution) *driverpb.Exited) {
 	s.mu.Lock()
 	s.running[e.id] = e
 	s.mu.Unlock()
-	s.all.Go(func() {
+	s.wg.Go(func() {
 		exited := work(e)
 		s.mu.Lock()
 		delete(s.running, e.id)
@@ -116,26 +116,26 @@ func (s *session) run(e *execution, work func(*execution) *driverpb.Exited) {
 		exited.Execution = e.id
 		s.emit(&driverpb.Event{Body: &driverpb.Event_Exited{Exited: exited}})
 		if e.container != "" {
-			s.driver.clear(s.client, e.container)
+			s.driver.cleanup(s.clientCtx, e.container)
 		}
 	})
 }
 
 // emit reports whether the client may have received the event.
 func (s *session) emit(ev *driverpb.Event) bool {
-	if s.client.Err() != nil {
+	if s.clientCtx.Err() != nil {
 		return false
 	}
 	select {
 	case s.events <- ev:
 		return true
-	case <-s.client.Done():
+	case <-s.clientCtx.Done():
 		return false
 	}
 }
 
-func (s *session) started(e *execution) bool {
-	b, err := json.Marshal(state{BeganMs: e.began.UnixMilli()})
+func (s *session) sendStarted(e *execution) bool {
+	b, err := json.Marshal(recoveryState{BeganMs: e.startTime.UnixMilli()})
 	if err != nil {
 		panic("a number cannot be written as JSON: " + err.Error())
 	}

@@ -26,27 +26,27 @@ var snapshotters = []string{"overlayfs", "btrfs", "zfs", "devmapper", "native"}
 // snapshotter returns the name of the snapshotter for new containers. It chooses one at the first call.
 func (d *Driver) snapshotter(ctx context.Context, conn *client.Client) (string, error) {
 	d.mu.Lock()
-	chosen := d.chosen
+	chosen := d.activeSnapshotter
 	d.mu.Unlock()
 	if chosen != "" {
 		return chosen, nil
 	}
-	return d.choose(ctx, conn)
+	return d.selectSnapshotter(ctx, conn)
 }
 
-// choose finds a snapshotter that works: the configured one, or else the first of snapshotters.
-func (d *Driver) choose(ctx context.Context, conn *client.Client) (string, error) {
-	chosen, err := choose(ctx, conn, d.configured)
+// selectSnapshotter finds a snapshotter that works: the configured one, or else the first of snapshotters.
+func (d *Driver) selectSnapshotter(ctx context.Context, conn *client.Client) (string, error) {
+	chosen, err := findSnapshotter(ctx, conn, d.configuredSnapshotter)
 	if err != nil {
 		return "", err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.chosen = chosen
+	d.activeSnapshotter = chosen
 	return chosen, nil
 }
 
-func choose(ctx context.Context, conn *client.Client, configured string) (string, error) {
+func findSnapshotter(ctx context.Context, conn *client.Client, configured string) (string, error) {
 	resp, err := conn.IntrospectionService().Plugins(ctx, "type==io.containerd.snapshotter.v1")
 	if err != nil {
 		return "", fmt.Errorf("list containerd's snapshotters: %w", err)
@@ -74,7 +74,7 @@ func choose(ctx context.Context, conn *client.Client, configured string) (string
 		case !known:
 			err = errors.New("containerd has none of this name")
 		case err == nil:
-			if err = try(ctx, conn, name); err == nil {
+			if err = probeSnapshotter(ctx, conn, name); err == nil {
 				return name, nil
 			}
 		}
@@ -85,9 +85,9 @@ func choose(ctx context.Context, conn *client.Client, configured string) (string
 		strings.Join(names, ", ")).WithHint("set client.containerd.snapshotter to one that works here, or leave it out")
 }
 
-// try mounts an empty container's root on an empty image. containerd may load a snapshotter that its file system does
+// probeSnapshotter mounts an empty container's root on an empty image. containerd may load a snapshotter that its file system does
 // not support: overlayfs on another overlayfs, as in containers.
-func try(ctx context.Context, conn *client.Client, name string) (err error) {
+func probeSnapshotter(ctx context.Context, conn *client.Client, name string) (err error) {
 	ctx, done, err := conn.WithLease(ctx, leases.WithRandomID())
 	if err != nil {
 		return fmt.Errorf("hold a lease of containerd: %w", err)

@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// snapshotterOf returns the snapshotter in a driver's fingerprint, or the reason why it is unhealthy.
-func snapshotterOf(t *testing.T) (name, reason string) {
+// fingerprintSnapshotter returns the snapshotter in a driver's fingerprint, or the reason why it is unhealthy.
+func fingerprintSnapshotter(t *testing.T) (name, reason string) {
 	t.Helper()
 	fp, err := containerd.New().Fingerprint(t.Context())
 	if err != nil {
@@ -28,13 +28,13 @@ func snapshotterOf(t *testing.T) (name, reason string) {
 // that run with it are taken over and removed.
 func TestSnapshotter(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
-	start := n.sh(ticking)
+	start := n.sh(tickScript)
 	n.session.Start(start)
 	n.session.Printed(start.GetExecution(), "tick 3\n")
 	_ = n.session.Cancel() // always the error of the context
 
 	t.Setenv(containerd.SnapshotterVariable, "native")
-	if name, reason := snapshotterOf(t); name != "native" {
+	if name, reason := fingerprintSnapshotter(t); name != "native" {
 		t.Fatalf("the fingerprint has %q, %s", name, reason)
 	}
 	second, running := open(t, containerd.New(), n.stateDir, n.image, &driverpb.Known{Execution: start.GetExecution()})
@@ -44,12 +44,12 @@ func TestSnapshotter(t *testing.T) {
 	if second.handle != n.handle {
 		t.Errorf("the image is %s, it was %s", second.handle, n.handle)
 	}
-	second.session.Stop(start.GetExecution(), "SIGUSR1", long)
+	second.session.Stop(start.GetExecution(), "SIGUSR1", longGrace)
 	wantExit(t, second.session.Wait(start.GetExecution()), 7)
 	second.count = 1
-	wantExit(t, second.session.Run(second.kept("exit 3")), 3)
+	wantExit(t, second.session.Run(second.pooled("exit 3")), 3)
 	conn, ctx := dial(t, daemon)
-	for _, id := range keptContainers(second) {
+	for _, id := range pooledContainers(second) {
 		if c, err := conn.ContainerService().Get(ctx, id); err != nil || c.Snapshotter != "native" {
 			t.Errorf("a new container uses %q, %v", c.Snapshotter, err)
 		}
@@ -62,7 +62,7 @@ func TestSnapshotter(t *testing.T) {
 	}
 
 	t.Setenv(containerd.SnapshotterVariable, "nosuch")
-	if name, reason := snapshotterOf(t); name != "" || !strings.Contains(reason, `"nosuch": containerd has none of this name`) ||
+	if name, reason := fingerprintSnapshotter(t); name != "" || !strings.Contains(reason, `"nosuch": containerd has none of this name`) ||
 		!strings.Contains(reason, "native, overlayfs") {
 		t.Errorf("with an unknown snapshotter the fingerprint has %q, %s", name, reason)
 	}
@@ -103,13 +103,13 @@ func TestSnapshotterFallback(t *testing.T) {
 		}
 	})
 	t.Setenv(containerd.AddressVariable, own.Address)
-	if name, reason := snapshotterOf(t); name != "native" {
+	if name, reason := fingerprintSnapshotter(t); name != "native" {
 		t.Errorf("the fingerprint has %q, %s", name, reason)
 	}
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	wantExit(t, n.session.Run(n.sh("exit 4")), 4)
 	t.Setenv(containerd.SnapshotterVariable, "overlayfs")
-	if name, reason := snapshotterOf(t); name != "" || !strings.Contains(reason, `"overlayfs": `) {
+	if name, reason := fingerprintSnapshotter(t); name != "" || !strings.Contains(reason, `"overlayfs": `) {
 		t.Errorf("with overlayfs configured the fingerprint has %q, %s", name, reason)
 	}
 }

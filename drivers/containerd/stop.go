@@ -19,11 +19,11 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// killing bounds one attempt to send a signal, for which runc starts a process.
-const killing = 30 * time.Second
+// killTimeout bounds one attempt to send a signal, for which runc starts a process.
+const killTimeout = 30 * time.Second
 
-// stop holds the client's Stop requests for an execution.
-type stop struct {
+// stopRequest holds the client's Stop requests for an execution.
+type stopRequest struct {
 	wake chan struct{} // has room for one: a Stop came
 
 	mu     sync.Mutex
@@ -31,10 +31,10 @@ type stop struct {
 	killAt time.Time
 }
 
-func newStop() *stop { return &stop{wake: make(chan struct{}, 1)} }
+func newStopRequest() *stopRequest { return &stopRequest{wake: make(chan struct{}, 1)} }
 
-// ask records a Stop. Another Stop for the same execution can only bring SIGKILL forward.
-func (s *stop) ask(req *driverpb.Stop, now time.Time) {
+// record records a Stop. Another Stop for the same execution can only bring SIGKILL forward.
+func (s *stopRequest) record(req *driverpb.Stop, now time.Time) {
 	signal := unix.SignalNum(req.GetSignal())
 	if signal == 0 {
 		signal = syscall.SIGTERM
@@ -58,15 +58,15 @@ func (s *stop) ask(req *driverpb.Stop, now time.Time) {
 	}
 }
 
-// asked returns the first requested signal, 0 if there was none.
-func (s *stop) asked() syscall.Signal {
+// requestedSignal returns the first requested signal, 0 if there was none.
+func (s *stopRequest) requestedSignal() syscall.Signal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.signal
 }
 
 // due returns the signal that is due now, and the time of SIGKILL.
-func (s *stop) due(now time.Time) (syscall.Signal, time.Time) {
+func (s *stopRequest) due(now time.Time) (syscall.Signal, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.signal != 0 && !now.Before(s.killAt) {
@@ -75,35 +75,35 @@ func (s *stop) due(now time.Time) (syscall.Signal, time.Time) {
 	return s.signal, s.killAt
 }
 
-// delivery records the signals sent to a container.
-type delivery struct {
-	asked syscall.Signal                    // the last delivered signal, as the client named it; 0 is none
-	sent  syscall.Signal                    // the signal actually sent for it
-	all   map[syscall.Signal]syscall.Signal // sent signal to requested signal: an earlier one may end the program
+// signalState records the signals sent to a container.
+type signalState struct {
+	requested       syscall.Signal                    // the last delivered signal, as the client named it; 0 is none
+	sent            syscall.Signal                    // the signal actually sent for it
+	requestedBySent map[syscall.Signal]syscall.Signal // sent signal to requested signal: an earlier one may end the program
 }
 
 // deliver sends the due signal, once, and returns when to call it again; 0 is never.
-func (d *delivery) deliver(ctx context.Context, conn *client.Client, e *execution, now time.Time) time.Duration {
+func (d *signalState) deliver(ctx context.Context, conn *client.Client, e *execution, now time.Time) time.Duration {
 	signal, killAt := e.stop.due(now)
 	if signal == 0 || d.sent == syscall.SIGKILL {
 		return 0
 	}
-	if signal != d.asked {
+	if signal != d.requested {
 		send := signal
-		if fatal(signal) && unhandled(e.pid, signal) {
+		if isFatal(signal) && isUnhandled(e.pid, signal) {
 			send = syscall.SIGKILL
 		}
-		ctx, stop := context.WithTimeout(ctx, killing)
+		ctx, stop := context.WithTimeout(ctx, killTimeout)
 		defer stop()
 		_, err := conn.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: e.container, Signal: uint32(send)})
 		if err != nil && !errdefs.IsNotFound(errgrpc.ToNative(err)) {
-			return reconnect
+			return reconnectDelay
 		}
-		d.asked, d.sent = signal, send
-		if d.all == nil {
-			d.all = map[syscall.Signal]syscall.Signal{}
+		d.requested, d.sent = signal, send
+		if d.requestedBySent == nil {
+			d.requestedBySent = map[syscall.Signal]syscall.Signal{}
 		}
-		d.all[send] = signal
+		d.requestedBySent[send] = signal
 	}
 	if d.sent == syscall.SIGKILL {
 		return 0
@@ -111,16 +111,16 @@ func (d *delivery) deliver(ctx context.Context, conn *client.Client, e *executio
 	return max(time.Until(killAt), time.Millisecond)
 }
 
-// endedBy names the signal that ended a program. The shim reports it as 128 plus its number, but programs
+// signalName names the signal that ended a program. The shim reports it as 128 plus its number, but programs
 // also exit with such codes. The code counts as a signal if the signal was sent, or if programs seldom use
 // the code.
-func (d *delivery) endedBy(code uint32) string {
+func (d *signalState) signalName(code uint32) string {
 	if code <= 128 || code > 128+64 {
 		return ""
 	}
 	signal := syscall.Signal(code - 128)
-	if asked, ok := d.all[signal]; ok {
-		return unix.SignalName(asked)
+	if requested, ok := d.requestedBySent[signal]; ok {
+		return unix.SignalName(requested)
 	}
 	switch signal {
 	case syscall.SIGKILL, syscall.SIGSEGV, syscall.SIGABRT, syscall.SIGBUS, syscall.SIGFPE, syscall.SIGILL, syscall.SIGTRAP, syscall.SIGSYS:
@@ -129,8 +129,8 @@ func (d *delivery) endedBy(code uint32) string {
 	return ""
 }
 
-// fatal reports whether a signal ends a program that does not handle it.
-func fatal(s syscall.Signal) bool {
+// isFatal reports whether a signal ends a program that does not handle it.
+func isFatal(s syscall.Signal) bool {
 	switch s {
 	case syscall.SIGCHLD, syscall.SIGCONT, syscall.SIGURG, syscall.SIGWINCH, syscall.SIGSTOP, syscall.SIGTSTP, syscall.SIGTTIN,
 		syscall.SIGTTOU:
@@ -139,16 +139,16 @@ func fatal(s syscall.Signal) bool {
 	return true
 }
 
-// unhandled reports whether a process neither catches, ignores nor blocks a signal. The kernel does not end a
+// isUnhandled reports whether a process neither catches, ignores nor blocks a signal. The kernel does not end a
 // container's process 1 with such a signal. Outside a container the signal would end the program, so the
 // driver ends it. The driver's own process 1 blocks all signals and waits for them.
-func unhandled(pid uint32, s syscall.Signal) bool {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+func isUnhandled(pid uint32, s syscall.Signal) bool {
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return false
 	}
 	masks := 0
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(data)) {
 		name, value, _ := strings.Cut(line, ":")
 		if name != "SigCgt" && name != "SigIgn" && name != "SigBlk" {
 			continue

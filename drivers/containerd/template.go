@@ -34,8 +34,8 @@ var allowIOUring = specs.LinuxSyscall{
 	Action: specs.ActAllow,
 }
 
-// describe reads an unpacked image. ctx holds a lease.
-func describe(ctx context.Context, conn *client.Client, img client.Image, snapshotter string) (*template, error) {
+// newTemplate reads an unpacked image. ctx holds a lease.
+func newTemplate(ctx context.Context, conn *client.Client, img client.Image, snapshotter string) (*template, error) {
 	image, err := imageConfig(ctx, img)
 	if err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func describe(ctx context.Context, conn *client.Client, img client.Image, snapsh
 		return nil, fmt.Errorf("look at its files: %w", err)
 	}
 	defer func() { _ = snapshots.Remove(context.WithoutCancel(ctx), view) }() // otherwise it is removed with the lease
-	others, err := forOthers(ctx, image.Architecture, files)
+	foreign, err := needsForeignABI(ctx, image.Architecture, files)
 	if err != nil {
 		return nil, err
 	}
@@ -70,11 +70,11 @@ func describe(ctx context.Context, conn *client.Client, img client.Image, snapsh
 	if err != nil {
 		return nil, invalid("its user cannot be found: "+err.Error(), "name one that the image's /etc/passwd has, or give numbers")
 	}
-	narrow(spec.Linux.Seccomp, others)
+	restrictArchitectures(spec.Linux.Seccomp, foreign)
 	spec.Linux.Seccomp.Syscalls = append(spec.Linux.Seccomp.Syscalls, allowIOUring)
 	t.spec = *spec
 	process := *spec.Process
-	process.Rlimits = descriptors(process.Rlimits)
+	process.Rlimits = withFileLimit(process.Rlimits)
 	if strings.Contains(conf.User, ":") { // a user with an explicit group is in no other groups
 		process.User.AdditionalGids = []uint32{process.User.GID}
 	}
@@ -82,24 +82,24 @@ func describe(ctx context.Context, conn *client.Client, img client.Image, snapsh
 	return t, nil
 }
 
-// mostFiles bounds the descriptors of a process in a container, as other container tools do. 1024 are too few
+// maxOpenFiles bounds the descriptors of a process in a container, as other container tools do. 1024 are too few
 // for many programs. The memory for more descriptors counts as the container's.
-const mostFiles = 1 << 20
+const maxOpenFiles = 1 << 20
 
-// descriptors lets a container open as many files as this process may, up to mostFiles: a process cannot
+// withFileLimit lets a container open as many files as this process may, up to maxOpenFiles: a process cannot
 // grant more than its own limit.
-func descriptors(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
-	n := uint64(mostFiles)
+func withFileLimit(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
+	n := uint64(maxOpenFiles)
 	var ours unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &ours) == nil {
 		n = min(n, ours.Max)
 	}
-	kept := slices.DeleteFunc(slices.Clone(limits), func(l specs.POSIXRlimit) bool { return l.Type == "RLIMIT_NOFILE" })
-	return append(kept, specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: n, Hard: n})
+	others := slices.DeleteFunc(slices.Clone(limits), func(l specs.POSIXRlimit) bool { return l.Type == "RLIMIT_NOFILE" })
+	return append(others, specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: n, Hard: n})
 }
 
-// runnable refuses a config without a command.
-func (t *template) runnable(conf config) error {
+// checkRunnable refuses a config without a command.
+func (t *template) checkRunnable(conf config) error {
 	if len(t.args(conf)) == 0 {
 		return invalid("the image "+conf.Image+" does not say what to run", "give entrypoint or args")
 	}
@@ -119,21 +119,21 @@ func (t *template) args(conf config) []string {
 }
 
 // env returns the image's environment, overridden by the task's, for a container with that host name.
-func (t *template) env(hostname string, given []string) []string {
+func (t *template) env(hostname string, taskEnv []string) []string {
 	image := t.spec.Process.Env
 	if !slices.ContainsFunc(image, func(e string) bool { return strings.HasPrefix(e, "HOSTNAME=") }) {
 		image = append([]string{"HOSTNAME=" + hostname}, image...)
 	}
-	own := make(map[string]bool, len(given))
-	for _, e := range given {
+	own := make(map[string]bool, len(taskEnv))
+	for _, e := range taskEnv {
 		name, _, _ := strings.Cut(e, "=")
 		own[name] = true
 	}
-	out := make([]string, 0, len(image)+len(given))
+	out := make([]string, 0, len(image)+len(taskEnv))
 	for _, e := range image {
 		if name, _, _ := strings.Cut(e, "="); !own[name] {
 			out = append(out, e)
 		}
 	}
-	return append(out, given...)
+	return append(out, taskEnv...)
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// collected is the working directory of executions whose working directory is an output. The image's own would hide
+// outputWorkDir is the working directory of executions whose working directory is an output. The image's own would hide
 // the image's files, or be the root.
-const collected = "/run/sheaf-work"
+const outputWorkDir = "/run/sheaf-work"
 
-// settleDir sets an execution's working directory, and gives the mounts in it their paths in the container.
-func (s *session) settleDir(e *execution) error {
-	t, err := s.driver.ready(e.start.GetHandle())
+// resolveWorkDir sets an execution's working directory, and gives the mounts in it their paths in the container.
+func (s *session) resolveWorkDir(e *execution) error {
+	t, err := s.driver.template(e.start.GetHandle())
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (s *session) settleDir(e *execution) error {
 	}
 	mounts = slices.Clip(mounts)
 	if in.Output != "" {
-		e.dir = collected
+		e.dir = outputWorkDir
 		mounts = append(mounts, &driverpb.Mount{Source: in.Output, Target: e.dir})
 	}
 	for _, m := range in.Files {

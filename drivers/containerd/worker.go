@@ -28,8 +28,8 @@ import (
 const (
 	// supervisorDir is where a kept container finds its supervisor's files while it starts.
 	supervisorDir = "/run/sheaf"
-	// comingUp bounds the start of a supervisor on a very busy machine.
-	comingUp = time.Minute
+	// supervisorStartTimeout bounds the start of a supervisor on a very busy machine.
+	supervisorStartTimeout = time.Minute
 	// startMemory and startPids are additional limits for the supervisor until its own use is known.
 	// sparePids is for threads that it may start later. None of them count as the program's.
 	startMemory = 128 << 20
@@ -40,53 +40,53 @@ const (
 // worker is a kept container with its supervisor. A thread of this process is in the container's mount
 // namespace and puts each execution's files in place.
 type worker struct {
-	session   *session
-	pool      string // key of its pool
-	container string
-	user      specs.User // the programs' user
-	template  *template
-	hostname  string
-	host      bool // it uses the host's network
+	session     *session
+	pool        string // key of its pool
+	container   string
+	user        specs.User // the programs' user
+	template    *template
+	hostname    string
+	hostNetwork bool // it uses the host's network
 
-	conn    *supervisor.Conn
-	group   *cgroup.Group
-	seen    cgroup.Events // after the previous execution
-	scratch []*scratch    // file systems that programs may write to
-	buf     []byte
+	conn       *supervisor.Conn
+	group      *cgroup.Group
+	lastEvents cgroup.Events // after the previous execution
+	scratch    []*scratchFS  // file systems that programs may write to
+	buf        []byte
 
 	work   chan *job // closed by end
-	gone   chan struct{}
+	done   chan struct{}
 	expiry *time.Timer // ends its idle time; guarded by the session's mu
 }
 
 // job is an execution for a worker's thread, with its result.
 type job struct {
-	e      *execution
-	held   []held
-	exited *driverpb.Exited // nil if it did not begin, so that another container may run it
-	sound  bool             // the container is as good as new
-	alone  bool             // no process of the program is left in the container
-	done   chan struct{}
+	e             *execution
+	mounts        []detachedMount
+	exited        *driverpb.Exited // nil if it did not begin, so that another container may run it
+	reusable      bool             // the container is as good as new
+	exitedCleanly bool             // no process of the program is left in the container
+	done          chan struct{}
 }
 
 // newWorker creates a kept container and waits for its supervisor.
-func (s *session) newWorker(pool string, start *driverpb.Start, held []held) (_ *worker, err error) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(s.client), creation)
+func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detachedMount) (_ *worker, err error) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(s.clientCtx), createTimeout)
 	defer stop()
 	conn, ctx, err := s.driver.daemon.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.driver.ready(start.GetHandle())
+	t, err := s.driver.template(start.GetHandle())
 	if err != nil {
 		return nil, err
 	}
 	w := &worker{
 		session: s, pool: pool, container: s.driver.containerID("kept " + rand.Text()), user: t.spec.Process.User, template: t,
-		host: start.GetNetwork() == sheaf.NetworkHost, buf: make([]byte, readLen), work: make(chan *job), gone: make(chan struct{}),
+		hostNetwork: start.GetNetwork() == sheaf.NetworkHost, buf: make([]byte, readLen), work: make(chan *job), done: make(chan struct{}),
 	}
 	s.driver.mu.Lock()
-	owner, dir := s.driver.owner, s.driver.pipes
+	owner, dir := s.driver.owner, s.driver.pipeDir
 	s.driver.mu.Unlock()
 	socket := filepath.Join(dir, w.container+".socket")
 	l, err := supervisor.Listen(socket)
@@ -109,21 +109,21 @@ func (s *session) newWorker(pool string, start *driverpb.Start, held []held) (_ 
 	if err != nil {
 		return nil, err
 	}
-	spec, tmpfs, err := t.kept(start, held, s.driver.groupFor(w.container), binary, socket, dir)
+	spec, tmpfs, err := t.pooledSpec(start, mounts, s.driver.cgroupPath(w.container), binary, socket, dir)
 	if err != nil {
 		return nil, err
 	}
 	w.hostname = spec.Hostname
-	pid, err := launchKept(ctx, conn, t, spec, w.container, dir, map[string]string{labelOwner: owner})
+	pid, err := launchPooled(ctx, conn, t, spec, w.container, dir, map[string]string{labelOwner: owner})
 	if err != nil {
 		return nil, err
 	}
-	if w.conn, err = l.Accept(pid, comingUp); errors.Is(err, supervisor.ErrNoSupervisor) {
-		return nil, fmt.Errorf("%w: %s", err, said(dir, w.container))
+	if w.conn, err = l.Accept(pid, supervisorStartTimeout); errors.Is(err, supervisor.ErrNoSupervisor) {
+		return nil, fmt.Errorf("%w: %s", err, supervisorOutput(dir, w.container))
 	} else if err != nil {
 		return nil, err
 	}
-	if err := w.limit(start); err != nil {
+	if err := w.applyLimits(start); err != nil {
 		return nil, err
 	}
 	namespace, err := unix.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid), unix.O_RDONLY|unix.O_CLOEXEC, 0)
@@ -132,7 +132,7 @@ func (s *session) newWorker(pool string, start *driverpb.Start, held []held) (_ 
 	}
 	ready := make(chan error, 1)
 	go mount.OffMainThread(func() {
-		defer close(w.gone)
+		defer close(w.done)
 		err := w.enter(namespace, tmpfs)
 		_ = unix.Close(namespace)
 		ready <- err
@@ -148,59 +148,60 @@ func (s *session) newWorker(pool string, start *driverpb.Start, held []held) (_ 
 		}
 	})
 	if err := <-ready; err != nil {
-		<-w.gone
+		<-w.done
 		w.group.Close()
 		return nil, fmt.Errorf("enter the container: %w", err)
 	}
 	return w, nil
 }
 
-// launchKept creates and starts a container, and returns the pid of its process 1. The supervisor's messages go to a
+// launchPooled creates and starts a container, and returns the pid of its process 1. The supervisor's messages go to a
 // file, which is removed with the container.
-func launchKept(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id, dir string,
+func launchPooled(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id, dir string,
 	labels map[string]string) (pid int, err error) {
-	root, err := record(ctx, conn, t, spec, id, labels)
+	root, err := createRecord(ctx, conn, t, spec, id, labels)
 	if err != nil {
 		return 0, err
 	}
 	messages := "file://" + pipePaths(dir, id)[1]
-	made, err := conn.TaskService().Create(ctx, &tasks.CreateTaskRequest{ContainerID: id, Rootfs: root, Stdout: messages, Stderr: messages})
+	created, err := conn.TaskService().Create(ctx,
+		&tasks.CreateTaskRequest{ContainerID: id, Rootfs: root, Stdout: messages, Stderr: messages})
 	if err != nil {
 		return 0, errgrpc.ToNative(err)
 	}
 	if _, err := conn.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: id}); err != nil {
 		return 0, errgrpc.ToNative(err)
 	}
-	return int(made.GetPid()), nil
+	return int(created.GetPid()), nil
 }
 
-// said returns what a supervisor printed before it ended.
-func said(dir, container string) string {
-	text, err := os.ReadFile(pipePaths(dir, container)[1])
-	if err != nil || len(text) == 0 {
+// supervisorOutput returns what a supervisor printed before it ended.
+func supervisorOutput(dir, container string) string {
+	data, err := os.ReadFile(pipePaths(dir, container)[1])
+	if err != nil || len(data) == 0 {
 		return "it printed nothing"
 	}
-	return strings.TrimSpace(string(text))
+	return strings.TrimSpace(string(data))
 }
 
-// limit sets the limits of the programs, plus the supervisor's own use.
-func (w *worker) limit(start *driverpb.Start) error {
+// applyLimits sets the limits of the programs, plus the supervisor's own use.
+func (w *worker) applyLimits(start *driverpb.Start) error {
 	var err error
-	if w.group, err = cgroup.Existing(w.session.driver.groupFor(w.container), sparePids); err != nil {
+	if w.group, err = cgroup.Existing(w.session.driver.cgroupPath(w.container), sparePids); err != nil {
 		return err
 	}
 	if err := w.group.Limit(cgroup.Limits{Memory: start.GetMemoryBytes(), Pids: start.GetPids(), CPUMHz: start.GetCpuMhz()}); err != nil {
 		w.group.Close()
 		return err
 	}
-	w.seen = w.group.Events()
+	w.lastEvents = w.group.Events()
 	return nil
 }
 
-// kept returns the spec of a kept container with that cgroup, and its file systems that programs may write to.
-func (t *template) kept(start *driverpb.Start, held []held,
+// pooledSpec returns the spec of a kept container with that cgroup, and its file systems that programs may write to.
+func (t *template) pooledSpec(start *driverpb.Start, held []detachedMount,
 	group, binary, socket, dir string) (_ *specs.Spec, tmpfs []specs.Mount, err error) {
-	emptyDir, emptyFile, err := empties(dir)
+	emptyDir, emptyFile, err := createPlaceholders(dir)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -224,18 +225,18 @@ func (t *template) kept(start *driverpb.Start, held []held,
 		}
 	}
 	slices.SortStableFunc(mounts, func(a, b specs.Mount) int { return strings.Compare(a.Destination, b.Destination) })
-	room := &driverpb.Start{Network: start.GetNetwork(), CpuMhz: start.GetCpuMhz()}
+	padded := &driverpb.Start{Network: start.GetNetwork(), CpuMhz: start.GetCpuMhz()}
 	if n := start.GetMemoryBytes(); n > 0 {
-		room.MemoryBytes = n + startMemory
+		padded.MemoryBytes = n + startMemory
 	}
 	if n := start.GetPids(); n > 0 {
-		room.Pids = n + startPids
+		padded.Pids = n + startPids
 	}
-	spec, err := t.base(room, group, dir, mounts)
+	spec, err := t.baseSpec(padded, group, dir, mounts)
 	if err != nil {
 		return nil, nil, err
 	}
-	roomForShared(spec.Mounts, start)
+	setShmSize(spec.Mounts, start)
 	for i, m := range spec.Mounts {
 		switch {
 		case m.Type == "proc":
@@ -254,8 +255,8 @@ func (t *template) kept(start *driverpb.Start, held []held,
 	p.Args = []string{supervisorDir + "/agent", "plugin", "supervisor", supervisorDir + "/socket"}
 	p.Env = []string{"GOMAXPROCS=2"} // one thread waits for the program, the other takes signals
 	p.User = specs.User{UID: supervisorUID(t), GID: supervisorUID(t)}
-	powers := supervisor.Capabilities(capabilities(t.spec.Process.User))
-	p.Capabilities = &specs.LinuxCapabilities{Bounding: powers, Effective: powers, Permitted: powers, Inheritable: powers, Ambient: powers}
+	caps := supervisor.Capabilities(capabilities(t.spec.Process.User))
+	p.Capabilities = &specs.LinuxCapabilities{Bounding: caps, Effective: caps, Permitted: caps, Inheritable: caps, Ambient: caps}
 	return spec, tmpfs, nil
 }
 
@@ -267,8 +268,8 @@ func supervisorUID(t *template) uint32 {
 	return supervisor.UID - 1
 }
 
-// empties returns an empty directory and an empty file, which serve as mount points in a kept container.
-func empties(dir string) (emptyDir, emptyFile string, err error) {
+// createPlaceholders returns an empty directory and an empty file, which serve as mount points in a kept container.
+func createPlaceholders(dir string) (emptyDir, emptyFile string, err error) {
 	emptyDir, emptyFile = filepath.Join(dir, "empty.dir"), filepath.Join(dir, "empty.file")
 	if err := os.MkdirAll(emptyDir, 0o755); err != nil {
 		return "", "", fmt.Errorf("make an empty directory: %w", err)
@@ -280,39 +281,39 @@ func empties(dir string) (emptyDir, emptyFile string, err error) {
 	return emptyDir, emptyFile, f.Close()
 }
 
-// share runs an execution in a kept container.
-func (s *session) share(e *execution) *driverpb.Exited {
-	if err := s.settleDir(e); err != nil {
+// runPooled runs an execution in a kept container.
+func (s *session) runPooled(e *execution) *driverpb.Exited {
+	if err := s.resolveWorkDir(e); err != nil {
 		return notStarted(err)
 	}
-	if err := own(e.start, s.userOf(e.start)); err != nil {
+	if err := chownMounts(e.start, s.imageUser(e.start)); err != nil {
 		return notStarted(err)
 	}
 	for range maxIdle + 1 { // all kept containers may have ended meanwhile, for example by hand
-		held, err := holdAll(e.start)
+		mounts, err := detachMounts(e.start)
 		if err != nil {
-			releaseAll(held)
+			closeMounts(mounts)
 			return notStarted(err)
 		}
-		w, err := s.acquire(e, held)
+		w, err := s.acquire(e, mounts)
 		if err != nil {
-			releaseAll(held)
+			closeMounts(mounts)
 			return notStarted(err)
 		}
-		j := &job{e: e, held: held, done: make(chan struct{})}
+		j := &job{e: e, mounts: mounts, done: make(chan struct{})}
 		w.work <- j
 		<-j.done
-		releaseAll(held)
+		closeMounts(mounts)
 		switch {
-		case j.sound:
-			s.giveBack(w)
-		case j.alone:
+		case j.reusable:
+			s.release(w)
+		case j.exitedCleanly:
 			s.mu.Lock()
 			s.retire(w)
 			s.mu.Unlock()
 		default: // the program may still run: report its end to the client only when it has ended
-			w.end()
-			s.driver.clear(s.client, w.container)
+			w.close()
+			s.driver.cleanup(s.clientCtx, w.container)
 		}
 		if j.exited != nil {
 			return j.exited
@@ -321,19 +322,19 @@ func (s *session) share(e *execution) *driverpb.Exited {
 	return notStarted(errors.New("its container ended before it began, each time"))
 }
 
-// userOf returns the user who owns an execution's files.
-func (s *session) userOf(start *driverpb.Start) specs.User {
-	t, err := s.driver.ready(start.GetHandle())
+// imageUser returns the user who owns an execution's files.
+func (s *session) imageUser(start *driverpb.Start) specs.User {
+	t, err := s.driver.template(start.GetHandle())
 	if err != nil {
 		return specs.User{} // the container's creation reports the error
 	}
 	return t.spec.Process.User
 }
 
-// end disconnects the supervisor, which ends the container, and waits for the thread.
-func (w *worker) end() {
+// close disconnects the supervisor, which ends the container, and waits for the thread.
+func (w *worker) close() {
 	w.conn.Close()
 	close(w.work)
-	<-w.gone
+	<-w.done
 	w.group.Close()
 }

@@ -14,51 +14,51 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func program(c Capabilities) bool { return c.Program }
-func signals(c Capabilities) bool { return c.Program && c.Signals }
-func mounts(c Capabilities) bool  { return c.Program && c.Mounts }
-func workDir(c Capabilities) bool { return c.Program && c.WorkDir }
-func memory(c Capabilities) bool  { return c.Program && c.Memory }
-func steps(c Capabilities) bool   { return c.Program && c.Memory && c.Signals }
-func pids(c Capabilities) bool    { return c.Program && c.Pids }
-func peak(c Capabilities) bool    { return c.Program && c.Peak }
+func needsProgram(c Capabilities) bool          { return c.Program }
+func needsSignals(c Capabilities) bool          { return c.Program && c.Signals }
+func needsMounts(c Capabilities) bool           { return c.Program && c.Mounts }
+func needsWorkDir(c Capabilities) bool          { return c.Program && c.WorkDir }
+func needsMemory(c Capabilities) bool           { return c.Program && c.Memory }
+func needsMemoryAndSignals(c Capabilities) bool { return c.Program && c.Memory && c.Signals }
+func needsPids(c Capabilities) bool             { return c.Program && c.Pids }
+func needsPeak(c Capabilities) bool             { return c.Program && c.Peak }
 
 func checks() []check {
 	return []check{
-		{"preparing again is the same", nil, preparing},
-		{"a bad config is refused as invalid", nil, badConfigs},
-		{"a config that cannot be read does not start", nil, unreadable},
-		{"exit codes", nil, exitCodes},
-		{"a killed task has the exit code of its signal", nil, killed},
-		{"stdout and stderr apart", nil, apart},
-		{"many short executions", nil, short},
-		{"stopping what is unknown or over is nothing", nil, stopUnknown},
-		{"logs are whole and in order", program, ordered},
-		{"a long line is whole", program, longLine},
-		{"environment as given", program, environment},
-		{"arguments as given", program, arguments},
-		{"arguments that are not UTF-8", program, bytesOfNames},
-		{"stdin is empty", program, stdin},
-		{"endless output waits for its reader", program, endless},
-		{"a busy loop can be stopped", program, spinning},
-		{"a crash has the exit code of its signal", signals, crashing},
-		{"a signal can be caught", signals, catching},
-		{"what ignores its signal is killed", signals, ignoring},
-		{"what a task leaves behind is ended", signals, orphans},
-		{"temporary files are its own", signals, temporary},
-		{"inputs are read-only and its own", mounts, inputs},
-		{"hostile file names", mounts, hostileNames},
-		{"outputs can be written", mounts, outputs},
-		{"files of the job are in its working directory", workDir, files},
-		{"its working directory can be an output", workDir, workingDir},
-		{"over its memory", memory, overMemory},
-		{"a step over its memory is told though the task succeeds", steps, lostStep},
-		{"over its pids", pids, overPids},
-		{"memory and cpu time are measured", peak, measured},
+		{"preparing again is the same", nil, testPrepareTwice},
+		{"a bad config is refused as invalid", nil, testInvalidConfigs},
+		{"a config that cannot be read does not start", nil, testUnreadableConfig},
+		{"exit codes", nil, testExitCodes},
+		{"a killed task has the exit code of its signal", nil, testKilled},
+		{"stdout and stderr apart", nil, testSeparateStreams},
+		{"many short executions", nil, testManyShort},
+		{"stopping what is unknown or over is nothing", nil, testStopUnknown},
+		{"logs are whole and in order", needsProgram, testLogOrder},
+		{"a long line is whole", needsProgram, testLongLine},
+		{"environment as given", needsProgram, testEnvironment},
+		{"arguments as given", needsProgram, testArguments},
+		{"arguments that are not UTF-8", needsProgram, testNonUTF8Arguments},
+		{"stdin is empty", needsProgram, testEmptyStdin},
+		{"endless output waits for its reader", needsProgram, testBackpressure},
+		{"a busy loop can be stopped", needsProgram, testStopBusyLoop},
+		{"a crash has the exit code of its signal", needsSignals, testCrash},
+		{"a signal can be caught", needsSignals, testCatchSignal},
+		{"what ignores its signal is killed", needsSignals, testIgnoreSignal},
+		{"what a task leaves behind is ended", needsSignals, testOrphans},
+		{"temporary files are its own", needsSignals, testTempFiles},
+		{"inputs are read-only and its own", needsMounts, testInputs},
+		{"hostile file names", needsMounts, testHostileNames},
+		{"outputs can be written", needsMounts, testOutputs},
+		{"files of the job are in its working directory", needsWorkDir, testJobFiles},
+		{"its working directory can be an output", needsWorkDir, testWorkingDirOutput},
+		{"over its memory", needsMemory, testMemoryLimit},
+		{"a step over its memory is told though the task succeeds", needsMemoryAndSignals, testChildOOMKill},
+		{"over its pids", needsPids, testPidsLimit},
+		{"memory and cpu time are measured", needsPeak, testUsage},
 	}
 }
 
-func preparing(t *testing.T, b *bench) {
+func testPrepareTwice(t *testing.T, b *fixture) {
 	first, second := b.prepare(t), b.prepare(t)
 	if first.GetDigest() != second.GetDigest() {
 		t.Errorf("digests %q and %q of the same config", first.GetDigest(), second.GetDigest())
@@ -74,7 +74,7 @@ func preparing(t *testing.T, b *bench) {
 	wantExit(t, b.session.Run(b.start(t, "exit", "0")), 0)
 }
 
-func badConfigs(t *testing.T, b *bench) {
+func testInvalidConfigs(t *testing.T, b *fixture) {
 	bad := map[string][]byte{"no JSON": []byte(`{`), "an unknown argument": []byte(`{"no_such_argument": 1}`)}
 	for name, config := range b.Bad {
 		bad[name] = config
@@ -87,7 +87,7 @@ func badConfigs(t *testing.T, b *bench) {
 	}
 }
 
-func unreadable(t *testing.T, b *bench) {
+func testUnreadableConfig(t *testing.T, b *fixture) {
 	start := b.start(t, "exit", "0")
 	start.ConfigJson = []byte(`{`)
 	if x := b.session.Run(start).Exited; !x.GetNotStarted() || x.GetError() == "" {
@@ -95,7 +95,7 @@ func unreadable(t *testing.T, b *bench) {
 	}
 }
 
-func exitCodes(t *testing.T, b *bench) {
+func testExitCodes(t *testing.T, b *fixture) {
 	for _, code := range []int32{0, 1, 3, 42, 255} {
 		before := time.Now().UnixMilli()
 		r := b.session.Run(b.start(t, "exit", fmt.Sprint(code)))
@@ -107,7 +107,7 @@ func exitCodes(t *testing.T, b *bench) {
 	}
 }
 
-func apart(t *testing.T, b *bench) {
+func testSeparateStreams(t *testing.T, b *fixture) {
 	r := b.succeed(t, b.start(t, "print", "to out \x1b[31m\aé\n", "to err"))
 	wantOut(t, r, "to out \x1b[31m\aé\n")
 	if string(r.Stderr) != "to err" {
@@ -115,8 +115,8 @@ func apart(t *testing.T, b *bench) {
 	}
 }
 
-// short starts many executions, always 8 at once, with different exit codes.
-func short(t *testing.T, b *bench) {
+// testManyShort starts many executions, always 8 at once, with different exit codes.
+func testManyShort(t *testing.T, b *fixture) {
 	starts := make(chan *driverpb.Start, b.Short)
 	want := map[string]int32{}
 	for i := range b.Short {
@@ -128,7 +128,7 @@ func short(t *testing.T, b *bench) {
 	var workers sync.WaitGroup
 	var mu sync.Mutex
 	ended := 0
-	for range shortAtOnce {
+	for range shortConcurrency {
 		workers.Go(func() {
 			for start := range starts {
 				x := b.session.Run(start).Exited
@@ -147,7 +147,7 @@ func short(t *testing.T, b *bench) {
 	}
 }
 
-func stopUnknown(t *testing.T, b *bench) {
+func testStopUnknown(t *testing.T, b *fixture) {
 	b.session.Stop("never-was.0.1", "SIGTERM", time.Second)
 	start := b.start(t, "exit", "3")
 	wantExit(t, b.session.Run(start), 3)
@@ -155,7 +155,7 @@ func stopUnknown(t *testing.T, b *bench) {
 	wantExit(t, b.session.Run(b.start(t, "exit", "3")), 3)
 }
 
-func ordered(t *testing.T, b *bench) {
+func testLogOrder(t *testing.T, b *fixture) {
 	const n = 20000
 	r := b.succeed(t, b.start(t, "lines", fmt.Sprint(n)))
 	for stream, got := range map[string][]byte{"out": r.Stdout, "err": r.Stderr} {
@@ -164,12 +164,12 @@ func ordered(t *testing.T, b *bench) {
 			fmt.Fprintf(&want, "%s %d\n", stream, i)
 		}
 		if !bytes.Equal(got, want.Bytes()) {
-			t.Errorf("std%s has %d bytes that end %q, want %d bytes", stream, len(got), clip(got), want.Len())
+			t.Errorf("std%s has %d bytes that end %q, want %d bytes", stream, len(got), truncate(got), want.Len())
 		}
 	}
 }
 
-func longLine(t *testing.T, b *bench) {
+func testLongLine(t *testing.T, b *fixture) {
 	const n = 3<<20 + 17
 	r := b.succeed(t, b.start(t, "bytes", fmt.Sprint(n)))
 	if len(r.Stdout) != n || bytes.Count(r.Stdout, []byte("x")) != n {
@@ -177,7 +177,7 @@ func longLine(t *testing.T, b *bench) {
 	}
 }
 
-func environment(t *testing.T, b *bench) {
+func testEnvironment(t *testing.T, b *fixture) {
 	t.Setenv("SHEAF_TEST_LEAK", "of the host's environment")
 	start := b.start(t, "env")
 	start.Env = []string{"EMPTY=", "SHEAF_PARTITION_INDEX=7", "SPACED=a  b\nc='\"$HOME\""}
@@ -199,7 +199,7 @@ func environment(t *testing.T, b *bench) {
 	}
 }
 
-func arguments(t *testing.T, b *bench) {
+func testArguments(t *testing.T, b *fixture) {
 	args := []string{"", " ", "a b", `"`, `'`, "$HOME", "`id`", "$(id)", "a\nb", "*", "-rf", "--", "\\", "é世", "\x1b[2J",
 		strings.Repeat("l", 10000)}
 	r := b.succeed(t, b.start(t, append([]string{"args"}, args...)...))
@@ -210,8 +210,8 @@ func arguments(t *testing.T, b *bench) {
 	wantOut(t, r, want.String())
 }
 
-// bytesOfNames: names of files are bytes, and need not be UTF-8. A driver that cannot pass them on says so.
-func bytesOfNames(t *testing.T, b *bench) {
+// testNonUTF8Arguments: names of files are bytes, and need not be UTF-8. A driver that cannot pass them on says so.
+func testNonUTF8Arguments(t *testing.T, b *fixture) {
 	start := b.start(t, "args", "caf?", "\U000f0041")
 	start.ConfigJson = bytes.Replace(start.ConfigJson, []byte("caf?"), []byte("caf\xe9"), 1)
 	start.Env = []string{"NAME=caf\xe9"}
@@ -222,6 +222,6 @@ func bytesOfNames(t *testing.T, b *bench) {
 	wantOut(t, r, fmt.Sprintf("%q\n%q\n", "caf\xe9", "\U000f0041"))
 }
 
-func stdin(t *testing.T, b *bench) {
+func testEmptyStdin(t *testing.T, b *fixture) {
 	wantOut(t, b.succeed(t, b.start(t, "stdin")), "0 bytes, <nil>\n")
 }

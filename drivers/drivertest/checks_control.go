@@ -9,13 +9,13 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 )
 
-// endless lets a task print endlessly without acknowledgements. Its unacknowledged output must stay bounded,
+// testBackpressure lets a task print endlessly without acknowledgements. Its unacknowledged output must stay bounded,
 // others must run on, and stopping it must not need an acknowledgement.
-func endless(t *testing.T, b *bench) {
+func testBackpressure(t *testing.T, b *fixture) {
 	start := b.start(t, "endless")
-	b.session.begin(start, true)
+	b.session.start(start, true)
 	id := start.GetExecution()
-	b.session.until(id, "has filled half of its window", func(r *run) bool { return r.bytes >= drivers.MaxUnacknowledged/2 })
+	b.session.waitUntil(id, "has filled half of its window", func(r *executionState) bool { return r.bytes >= drivers.MaxUnacknowledged/2 })
 	seen := func() (n int64) {
 		b.session.mu.Lock()
 		defer b.session.mu.Unlock()
@@ -29,14 +29,14 @@ func endless(t *testing.T, b *bench) {
 	}
 	n := seen()
 	b.session.send(flow(id, n))
-	b.session.until(id, "prints on after an acknowledgement", func(r *run) bool { return r.bytes > n })
+	b.session.waitUntil(id, "prints on after an acknowledgement", func(r *executionState) bool { return r.bytes > n })
 	b.session.Stop(id, "SIGKILL", 0)
 	if x := b.session.Wait(id).Exited; x.GetSignal() == "" && x.GetExitCode() == 0 {
 		t.Errorf("exited = %v, want an end by a signal", x)
 	}
 }
 
-func spinning(t *testing.T, b *bench) {
+func testStopBusyLoop(t *testing.T, b *fixture) {
 	start := b.start(t, "spin")
 	b.session.Start(start)
 	b.session.Printed(start.GetExecution(), "ready")
@@ -48,9 +48,9 @@ func spinning(t *testing.T, b *bench) {
 	}
 }
 
-// killed expects the exit code that a shell would report for a killed task. It expects the same code from a
+// testKilled expects the exit code that a shell would report for a killed task. It expects the same code from a
 // task that exits with this code by itself, like a shell whose last command was killed.
-func killed(t *testing.T, b *bench) {
+func testKilled(t *testing.T, b *fixture) {
 	start := b.start(t, "sleep", "3600")
 	b.session.Start(start)
 	b.session.Stop(start.GetExecution(), "SIGKILL", 0)
@@ -64,23 +64,23 @@ func killed(t *testing.T, b *bench) {
 	}
 }
 
-func crashing(t *testing.T, b *bench) {
+func testCrash(t *testing.T, b *fixture) {
 	if x := b.session.Run(b.start(t, "crash")).Exited; x.GetSignal() != "SIGSEGV" || x.GetExitCode() != 139 {
 		t.Errorf("exited = %v, want SIGSEGV and exit code 139", x)
 	}
 }
 
-func catching(t *testing.T, b *bench) {
+func testCatchSignal(t *testing.T, b *fixture) {
 	start := b.start(t, "catch")
 	b.session.Start(start)
 	b.session.Printed(start.GetExecution(), "ready")
-	b.session.Stop(start.GetExecution(), "SIGUSR1", patience)
+	b.session.Stop(start.GetExecution(), "SIGUSR1", waitTimeout)
 	r := b.session.Wait(start.GetExecution())
 	wantExit(t, r, 5)
 	wantOut(t, r, "ready\ncaught user defined signal 1\n")
 }
 
-func ignoring(t *testing.T, b *bench) {
+func testIgnoreSignal(t *testing.T, b *fixture) {
 	start := b.start(t, "ignore")
 	b.session.Start(start)
 	b.session.Printed(start.GetExecution(), "ready")
@@ -90,43 +90,43 @@ func ignoring(t *testing.T, b *bench) {
 	}
 }
 
-// orphans leaves a process behind that holds stdout open. The execution must end nevertheless.
-func orphans(t *testing.T, b *bench) {
+// testOrphans leaves a process behind that holds stdout open. The execution must end nevertheless.
+func testOrphans(t *testing.T, b *fixture) {
 	r := b.succeed(t, b.start(t, "orphan"))
 	if !strings.Contains(string(r.Stdout), "pid ") {
 		t.Errorf("stdout = %q, want the pid of what is left behind", r.Stdout)
 	}
 }
 
-func overMemory(t *testing.T, b *bench) {
-	next := neighbour(t, b)
+func testMemoryLimit(t *testing.T, b *fixture) {
+	next := startNeighbor(t, b)
 	r := b.session.Run(b.start(t, "grow", fmt.Sprint(b.Memory>>20*4)))
 	if x := r.Exited; !x.GetOutOfMemory() || x.GetExitCode() == 0 && x.GetSignal() == "" {
-		t.Errorf("exited = %v, want out of memory; stdout %q stderr %q", x, clip(r.Stdout), clip(r.Stderr))
+		t.Errorf("exited = %v, want out of memory; stdout %q stderr %q", x, truncate(r.Stdout), truncate(r.Stderr))
 	}
-	undisturbed(t, b, next)
+	wantNeighborAlive(t, b, next)
 }
 
-// lostStep: a script may exit with 0 although the memory limit killed a step of its pipeline.
-func lostStep(t *testing.T, b *bench) {
+// testChildOOMKill: a script may exit with 0 although the memory limit killed a step of its pipeline.
+func testChildOOMKill(t *testing.T, b *fixture) {
 	r := b.session.Run(b.start(t, "spill", fmt.Sprint(b.Memory>>20*4)))
 	if x := r.Exited; !x.GetOutOfMemory() || x.GetExitCode() != 0 || x.GetSignal() != "" {
-		t.Errorf("exited = %v, want out of memory and exit code 0; stdout %q stderr %q", x, clip(r.Stdout), clip(r.Stderr))
+		t.Errorf("exited = %v, want out of memory and exit code 0; stdout %q stderr %q", x, truncate(r.Stdout), truncate(r.Stderr))
 	}
 	wantExit(t, b.session.Run(b.start(t, "exit", "0")), 0)
 }
 
-func overPids(t *testing.T, b *bench) {
-	next := neighbour(t, b)
+func testPidsLimit(t *testing.T, b *fixture) {
+	next := startNeighbor(t, b)
 	r := b.session.Run(b.start(t, "fork", fmt.Sprint(2*defaultPids)))
 	if x := r.Exited; !x.GetOutOfPids() || x.GetExitCode() == 0 && x.GetSignal() == "" {
-		t.Errorf("exited = %v, want out of pids; stdout %q stderr %q", x, clip(r.Stdout), clip(r.Stderr))
+		t.Errorf("exited = %v, want out of pids; stdout %q stderr %q", x, truncate(r.Stdout), truncate(r.Stderr))
 	}
-	undisturbed(t, b, next)
+	wantNeighborAlive(t, b, next)
 }
 
-// neighbour starts a task that runs until it is stopped, beside another that exceeds a limit.
-func neighbour(t *testing.T, b *bench) (id string) {
+// startNeighbor starts a task that runs until it is stopped, beside another that exceeds a limit.
+func startNeighbor(t *testing.T, b *fixture) (id string) {
 	t.Helper()
 	start := b.start(t, "sleep", "3600")
 	if b.Can.Signals {
@@ -137,8 +137,8 @@ func neighbour(t *testing.T, b *bench) (id string) {
 	return start.GetExecution()
 }
 
-// undisturbed expects the neighbour to be still running, and a task within the same limits to succeed.
-func undisturbed(t *testing.T, b *bench, neighbour string) {
+// wantNeighborAlive expects the neighbour to be still running, and a task within the same limits to succeed.
+func wantNeighborAlive(t *testing.T, b *fixture, neighbour string) {
 	t.Helper()
 	wantExit(t, b.session.Run(b.start(t, "exit", "0")), 0)
 	if x := b.session.exited(neighbour); x != nil {
@@ -152,11 +152,11 @@ func undisturbed(t *testing.T, b *bench, neighbour string) {
 		}
 		return
 	}
-	b.session.Stop(neighbour, "SIGTERM", patience)
+	b.session.Stop(neighbour, "SIGTERM", waitTimeout)
 	wantExit(t, b.session.Wait(neighbour), 5)
 }
 
-func measured(t *testing.T, b *bench) {
+func testUsage(t *testing.T, b *fixture) {
 	const mib = 24
 	x := b.succeed(t, b.start(t, "grow", fmt.Sprint(mib))).Exited
 	if got := x.GetPeakMemoryBytes(); got < mib<<20 || got > b.Memory*2 {

@@ -13,8 +13,8 @@ import (
 	"fmt"
 )
 
-// tree writes files into a new directory that every user may read.
-func tree(t *testing.T, files map[string]string) string {
+// writeTree writes files into a new directory that every user may read.
+func writeTree(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "tree")
 	for name, content := range files {
@@ -32,8 +32,8 @@ func tree(t *testing.T, files map[string]string) string {
 	return root
 }
 
-// contents reads a directory into the form that tree takes.
-func contents(t *testing.T, root string) map[string]string {
+// readTree reads a directory into the form that tree takes.
+func readTree(t *testing.T, root string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -61,28 +61,28 @@ func listing(names ...string) string {
 	return b.String()
 }
 
-// inputs gives two tasks different directories at the same paths. The mounts are several levels deep, in
+// testInputs gives two tasks different directories at the same paths. The mounts are several levels deep, in
 // directories that don't exist on the host. Each task must see its own files and must not be able to change
 // them.
-func inputs(t *testing.T, b *bench) {
-	for _, who := range []string{"one", "two"} {
-		left := tree(t, map[string]string{who + ".txt": who, "sub/" + who: "below"})
-		right := tree(t, map[string]string{"b-" + who: "right"})
-		before := contents(t, left)
-		at := []*driverpb.Mount{
+func testInputs(t *testing.T, b *fixture) {
+	for _, name := range []string{"one", "two"} {
+		left := writeTree(t, map[string]string{name + ".txt": name, "sub/" + name: "below"})
+		right := writeTree(t, map[string]string{"b-" + name: "right"})
+		before := readTree(t, left)
+		mounts := []*driverpb.Mount{
 			{Source: left, Target: "/sheaf-suite/in/left", ReadOnly: true},
 			{Source: right, Target: "/sheaf-suite/in/right", ReadOnly: true},
 		}
 		list := b.start(t, "list", "/sheaf-suite")
-		list.Mounts = at
+		list.Mounts = mounts
 		// A sandbox may list the parent directories or only the mounts; the tree is the same.
 		wantOut(t, b.succeed(t, list),
-			listing("in/", "in/left/", "in/left/"+who+".txt", "in/left/sub/", "in/left/sub/"+who, "in/right/", "in/right/b-"+who))
+			listing("in/", "in/left/", "in/left/"+name+".txt", "in/left/sub/", "in/left/sub/"+name, "in/right/", "in/right/b-"+name))
 
-		tamper := b.start(t, "tamper", "/sheaf-suite/in/left", who+".txt")
-		tamper.Mounts = at
+		tamper := b.start(t, "tamper", "/sheaf-suite/in/left", name+".txt")
+		tamper.Mounts = mounts
 		wantOut(t, b.succeed(t, tamper), "")
-		if after := contents(t, left); fmt.Sprint(after) != fmt.Sprint(before) {
+		if after := readTree(t, left); fmt.Sprint(after) != fmt.Sprint(before) {
 			t.Errorf("the input is now %q, was %q", after, before)
 		}
 	}
@@ -91,14 +91,14 @@ func inputs(t *testing.T, b *bench) {
 	}
 }
 
-func hostileNames(t *testing.T, b *bench) {
+func testHostileNames(t *testing.T, b *fixture) {
 	names := []string{"new\nline", `quote"s'`, "-rf", " lead", "tab\t", "\xff\xfe not utf-8", "$HOME", "*", "é", strings.Repeat("n", 250),
 		".hidden", "c:\\d"}
 	files := map[string]string{}
 	for _, n := range names {
 		files[n] = "content of " + n
 	}
-	dir := tree(t, files)
+	dir := writeTree(t, files)
 	start := b.start(t, "list", "/in")
 	start.Mounts = []*driverpb.Mount{{Source: dir, Target: "/in", ReadOnly: true}}
 	wantOut(t, b.succeed(t, start), listing(names...))
@@ -108,8 +108,8 @@ func hostileNames(t *testing.T, b *bench) {
 	wantOut(t, b.succeed(t, cat), "content of new\nline")
 }
 
-// temporary has tasks write a temporary file of the same name, concurrently and one after the other.
-func temporary(t *testing.T, b *bench) {
+// testTempFiles has tasks write a temporary file of the same name, concurrently and one after the other.
+func testTempFiles(t *testing.T, b *fixture) {
 	var ids []string
 	for range 4 {
 		start := b.start(t, "claim", "a/name")
@@ -122,8 +122,8 @@ func temporary(t *testing.T, b *bench) {
 	b.succeed(t, b.start(t, "claim", "a/name"))
 }
 
-func outputs(t *testing.T, b *bench) {
-	in, out := tree(t, map[string]string{"a": "input"}), tree(t, nil)
+func testOutputs(t *testing.T, b *fixture) {
+	in, out := writeTree(t, map[string]string{"a": "input"}), writeTree(t, nil)
 	start := b.start(t, "write", "/sheaf-out/deep/er/file", "made by the task")
 	start.Mounts = []*driverpb.Mount{{Source: in, Target: "/in", ReadOnly: true}, {Source: out, Target: "/sheaf-out"}}
 	b.succeed(t, start)

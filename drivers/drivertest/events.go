@@ -5,11 +5,11 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// event records a driver's event, checks its place in the order, and returns the acknowledgement that is due.
-func (s *Session) event(ev *driverpb.Event) (ack *driverpb.Command) {
+// recordEvent records a driver's event, checks its place in the order, and returns the acknowledgement that is due.
+func (s *Session) recordEvent(ev *driverpb.Event) (ack *driverpb.Command) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	id := idOf(ev)
+	id := executionID(ev)
 	r := s.runs[id]
 	if r == nil {
 		s.t.Errorf("event of an execution that was not started: %v", ev)
@@ -37,7 +37,7 @@ func (s *Session) event(ev *driverpb.Event) (ack *driverpb.Command) {
 		}
 		r.bytes += int64(len(data))
 		r.unacked += int64(len(data))
-		if !r.hold {
+		if !r.withholdAcks {
 			ack = flow(id, r.unacked)
 			r.unacked = 0
 		}
@@ -50,7 +50,7 @@ func (s *Session) event(ev *driverpb.Event) (ack *driverpb.Command) {
 	return ack
 }
 
-func idOf(ev *driverpb.Event) string {
+func executionID(ev *driverpb.Event) string {
 	switch body := ev.GetBody().(type) {
 	case *driverpb.Event_Started:
 		return body.Started.GetExecution()

@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// patience is how long a test waits for a driver's answer before it fails: far longer than any answer takes,
+// waitTimeout is how long a test waits for a driver's answer before it fails: far longer than any answer takes,
 // even on a busy machine.
-const patience = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
 // Result is the result of an execution.
 type Result struct {
@@ -37,16 +37,16 @@ type Session struct {
 
 	mu   sync.Mutex
 	t    testing.TB // reports failures
-	runs map[string]*run
+	runs map[string]*executionState
 }
 
-type run struct {
+type executionState struct {
 	Result
-	hold    bool          // do not acknowledge logs
-	bytes   int64         // log bytes seen
-	change  chan struct{} // closed and replaced at every event
-	done    chan struct{}
-	unacked int64
+	withholdAcks bool          // do not acknowledge logs
+	bytes        int64         // log bytes seen
+	change       chan struct{} // closed and replaced at every event
+	done         chan struct{}
+	unacked      int64
 }
 
 // Open begins an Execute stream of d. It ends with the test at the latest. Executions that Recover
@@ -55,9 +55,9 @@ func Open(t testing.TB, d drivers.Driver, adopted ...string) *Session {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Session{t: t, commands: make(chan *driverpb.Command), cancel: cancel, returned: make(chan struct{}), drained: make(chan struct{}),
-		runs: map[string]*run{}}
+		runs: map[string]*executionState{}}
 	for _, id := range adopted {
-		s.runs[id] = &run{change: make(chan struct{}), done: make(chan struct{})}
+		s.runs[id] = &executionState{change: make(chan struct{}), done: make(chan struct{})}
 	}
 	events := make(chan *driverpb.Event, 64)
 	go func() {
@@ -71,7 +71,7 @@ func Open(t testing.TB, d drivers.Driver, adopted ...string) *Session {
 		defer close(acks)
 		defer close(s.drained)
 		for ev := range events {
-			if ack := s.event(ev); ack != nil {
+			if ack := s.recordEvent(ev); ack != nil {
 				acks <- ack
 			}
 		}
@@ -117,16 +117,16 @@ func (s *Session) send(c *driverpb.Command) {
 
 // Start begins an execution.
 func (s *Session) Start(start *driverpb.Start) {
-	s.begin(start, false)
+	s.start(start, false)
 }
 
-func (s *Session) begin(start *driverpb.Start, hold bool) {
+func (s *Session) start(start *driverpb.Start, withholdAcks bool) {
 	s.mu.Lock()
 	if s.runs[start.GetExecution()] != nil {
 		s.mu.Unlock()
 		panic("drivertest: execution started twice: " + start.GetExecution())
 	}
-	s.runs[start.GetExecution()] = &run{hold: hold, change: make(chan struct{}), done: make(chan struct{})}
+	s.runs[start.GetExecution()] = &executionState{withholdAcks: withholdAcks, change: make(chan struct{}), done: make(chan struct{})}
 	s.mu.Unlock()
 	s.send(&driverpb.Command{Body: &driverpb.Command_Start{Start: start}})
 }
@@ -151,8 +151,8 @@ func (s *Session) Wait(id string) *Result {
 		default:
 		}
 		s.tb().Fatalf("Execute returned (%v) without an Exited of %s", s.err, id)
-	case <-time.After(patience):
-		s.tb().Fatalf("no Exited of %s after %v; stdout %q stderr %q", id, patience, clip(r.Stdout), clip(r.Stderr))
+	case <-time.After(waitTimeout):
+		s.tb().Fatalf("no Exited of %s after %v; stdout %q stderr %q", id, waitTimeout, truncate(r.Stdout), truncate(r.Stderr))
 	}
 	return nil
 }
@@ -165,9 +165,9 @@ func (s *Session) Run(start *driverpb.Start) *Result {
 }
 
 // Printed waits until an execution's stdout holds text.
-func (s *Session) Printed(id, text string) {
+func (s *Session) Printed(id, content string) {
 	s.tb().Helper()
-	s.until(id, "prints "+text, func(r *run) bool { return bytes.Contains(r.Stdout, []byte(text)) })
+	s.waitUntil(id, "prints "+content, func(r *executionState) bool { return bytes.Contains(r.Stdout, []byte(content)) })
 }
 
 // exited returns an execution's Exited, nil while it runs.
@@ -184,29 +184,29 @@ func (s *Session) Stdout(id string) string {
 	return string(s.runs[id].Stdout)
 }
 
-func (s *Session) until(id, what string, is func(*run) bool) {
+func (s *Session) waitUntil(id, desc string, cond func(*executionState) bool) {
 	s.tb().Helper()
 	r := s.run(id)
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		s.mu.Lock()
-		ok, change, exited := is(r), r.change, r.Exited
+		ok, change, exited := cond(r), r.change, r.Exited
 		s.mu.Unlock()
 		switch {
 		case ok:
 			return
 		case exited != nil:
-			s.tb().Fatalf("%s ended before it %s: %v, stdout %q stderr %q", id, what, exited, clip(r.Stdout), clip(r.Stderr))
+			s.tb().Fatalf("%s ended before it %s: %v, stdout %q stderr %q", id, desc, exited, truncate(r.Stdout), truncate(r.Stderr))
 		}
 		select {
 		case <-change:
 		case <-deadline:
-			s.tb().Fatalf("%s does not come to where it %s; stdout %q stderr %q", id, what, clip(r.Stdout), clip(r.Stderr))
+			s.tb().Fatalf("%s does not come to where it %s; stdout %q stderr %q", id, desc, truncate(r.Stdout), truncate(r.Stderr))
 		}
 	}
 }
 
-func (s *Session) run(id string) *run {
+func (s *Session) run(id string) *executionState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.runs[id]
@@ -232,16 +232,16 @@ func (s *Session) wait() error {
 	select {
 	case <-s.drained:
 		return s.err
-	case <-time.After(patience):
-		s.tb().Fatalf("Execute has not returned after %v", patience)
+	case <-time.After(waitTimeout):
+		s.tb().Fatalf("Execute has not returned after %v", waitTimeout)
 		return nil
 	}
 }
 
-func clip(b []byte) []byte {
-	const most = 2000
-	if len(b) > most {
-		return b[len(b)-most:]
+func truncate(b []byte) []byte {
+	const limit = 2000
+	if len(b) > limit {
+		return b[len(b)-limit:]
 	}
 	return b
 }

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	defaultShort  = 1000
-	shortAtOnce   = 8
-	defaultMemory = 64 << 20
-	defaultPids   = 64 // a Go program has up to a dozen threads
+	defaultShort     = 1000
+	shortConcurrency = 8
+	defaultMemory    = 64 << 20
+	defaultPids      = 64 // a Go program has up to a dozen threads
 )
 
-// bench is the environment of the checks: a driver with an open session and a prepared program.
-type bench struct {
+// fixture is the environment of the checks: a driver with an open session and a prepared program.
+type fixture struct {
 	Subject
 	driver   drivers.Driver
 	session  *Session
@@ -33,7 +33,7 @@ type bench struct {
 type check struct {
 	name  string
 	needs func(Capabilities) bool // nil: every driver
-	do    func(*testing.T, *bench)
+	run   func(*testing.T, *fixture)
 }
 
 // Run runs the suite on a driver. Each check is a subtest. Checks that need a capability which the driver
@@ -52,31 +52,31 @@ func Run(t *testing.T, s Subject) {
 		}
 		t.Run(c.name, func(t *testing.T) {
 			b.session.On(t)
-			defer b.session.On(quiet{t})
-			c.do(t, b)
+			defer b.session.On(silentTB{t})
+			c.run(t, b)
 		})
 	}
 	b.session.On(t)
 	// These end the session, so each gets its own driver.
-	for name, do := range map[string]func(*testing.T, *bench){
-		"closing the commands ends what runs": closing,
-		"cancelling ends what runs":           cancelling,
+	for name, run := range map[string]func(*testing.T, *fixture){
+		"closing the commands ends what runs": testCloseCommands,
+		"cancelling ends what runs":           testCancel,
 	} {
-		t.Run(name, func(t *testing.T) { do(t, open(t, s, t.TempDir())) })
+		t.Run(name, func(t *testing.T) { run(t, open(t, s, t.TempDir())) })
 	}
 	if s.Can.Survive {
-		t.Run("recover re-attaches to the known and ends the rest", func(t *testing.T) { recovering(t, s) })
+		t.Run("recover re-attaches to the known and ends the rest", func(t *testing.T) { testRecover(t, s) })
 	}
 }
 
-// quiet ignores failures between two subtests, so that a late event does not fail a finished one.
-type quiet struct{ testing.TB }
+// silentTB ignores failures between two subtests, so that a late event does not fail a finished one.
+type silentTB struct{ testing.TB }
 
-func (quiet) Errorf(string, ...any) {}
+func (silentTB) Errorf(string, ...any) {}
 
-func open(t *testing.T, s Subject, stateDir string) *bench {
+func open(t *testing.T, s Subject, stateDir string) *fixture {
 	t.Helper()
-	b := &bench{Subject: s, driver: s.New(t), stateDir: stateDir, run: fmt.Sprintf("suite-%08x", rand.Uint32())}
+	b := &fixture{Subject: s, driver: s.New(t), stateDir: stateDir, run: fmt.Sprintf("suite-%08x", rand.Uint32())}
 	fp, err := b.driver.Fingerprint(context.Background())
 	if err != nil || fp.GetName() == "" || !fp.GetHealthy() {
 		t.Fatalf("fingerprint = %v, %v, want a name and healthy", fp, err)
@@ -92,7 +92,7 @@ func open(t *testing.T, s Subject, stateDir string) *bench {
 	return b
 }
 
-func (b *bench) prepare(t *testing.T) *driverpb.PrepareResponse {
+func (b *fixture) prepare(t *testing.T) *driverpb.PrepareResponse {
 	t.Helper()
 	resp, err := b.driver.Prepare(context.Background(), &driverpb.PrepareRequest{
 		Run: b.run, ConfigJson: b.Config(t, "exit", "0"), StateDir: b.stateDir, MemoryBytes: b.Memory, Network: "none",
@@ -104,7 +104,7 @@ func (b *bench) prepare(t *testing.T) *driverpb.PrepareResponse {
 }
 
 // start returns a Start of the program with a verb and its arguments.
-func (b *bench) start(t *testing.T, args ...string) *driverpb.Start {
+func (b *fixture) start(t *testing.T, args ...string) *driverpb.Start {
 	t.Helper()
 	b.count++
 	return &driverpb.Start{
@@ -115,7 +115,7 @@ func (b *bench) start(t *testing.T, args ...string) *driverpb.Start {
 }
 
 // succeed runs the program and expects exit code 0.
-func (b *bench) succeed(t *testing.T, start *driverpb.Start) *Result {
+func (b *fixture) succeed(t *testing.T, start *driverpb.Start) *Result {
 	t.Helper()
 	r := b.session.Run(start)
 	wantExit(t, r, 0)
@@ -126,13 +126,13 @@ func wantExit(t *testing.T, r *Result, code int32) {
 	t.Helper()
 	x := r.Exited
 	if x.GetExitCode() != code || x.GetSignal() != "" || x.GetNotStarted() || x.GetOutOfMemory() || x.GetOutOfPids() {
-		t.Fatalf("exited = %v, want exit code %d; stdout %q stderr %q", x, code, clip(r.Stdout), clip(r.Stderr))
+		t.Fatalf("exited = %v, want exit code %d; stdout %q stderr %q", x, code, truncate(r.Stdout), truncate(r.Stderr))
 	}
 }
 
 func wantOut(t *testing.T, r *Result, stdout string) {
 	t.Helper()
 	if string(r.Stdout) != stdout {
-		t.Fatalf("stdout = %q, want %q; stderr %q", clip(r.Stdout), stdout, clip(r.Stderr))
+		t.Fatalf("stdout = %q, want %q; stderr %q", truncate(r.Stdout), stdout, truncate(r.Stderr))
 	}
 }

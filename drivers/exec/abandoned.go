@@ -47,7 +47,7 @@ func removeIfAbandoned(tmp string) error {
 	}
 	defer closeFD(lock)
 	work, _ := os.Readlink(filepath.Join(tmp, workLink)) // 0.2.0 has no link
-	(&roots{work: work, tmp: tmp}).endUsers()
+	(&scratchRoots{work: work, tmp: tmp}).killProcesses()
 	return errors.Join(removeCgroups(work), rmtree.Tree(tmp))
 }
 
@@ -55,7 +55,7 @@ func removeIfAbandoned(tmp string) error {
 // directory, which deletes work, uses them now.
 func removeCgroups(work string) error {
 	stateDir := filepath.Dir(work)
-	if work == "" || missing(work) && !missing(stateDir) {
+	if work == "" || notExist(work) && !notExist(stateDir) {
 		return nil
 	}
 	tree, err := cgroup.Find()
@@ -70,7 +70,7 @@ func removeCgroups(work string) error {
 	return errors.Join(err, area.Remove())
 }
 
-func missing(path string) bool {
+func notExist(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
 }

@@ -32,7 +32,7 @@ func shell(t *testing.T, id, script string) *driverpb.Start {
 	return &driverpb.Start{Execution: id, ConfigJson: config(t, "sh", "-c", script), MemoryBytes: 64 << 20, Pids: 32, CpuMhz: 100}
 }
 
-func TestWhatCannotStartSaysWhy(t *testing.T) {
+func TestStartErrors(t *testing.T) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{"plain": "x", "garbage": "\x01\x02\x03", "script": "#!/no/such/interpreter\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
@@ -92,7 +92,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 		t.Fatalf("%v, stderr %q", r.Exited, r.Stderr)
 	}
 	for _, pid := range pids(t, string(r.Stdout)) {
-		gone(t, pid)
+		waitGone(t, pid)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestKilledBeforeTheAgent(t *testing.T) {
 		}
 		return strings.TrimSpace(string(b))
 	}
-	own, err := strconv.Atoi(score("self"))
+	defaults, err := strconv.Atoi(score("self"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,17 +134,17 @@ func TestKilledBeforeTheAgent(t *testing.T) {
 	s.Start(shell(t, "r.0.1", `sleep 1000 & echo $$ $! ready; wait`))
 	s.Printed("r.0.1", "ready")
 	for _, pid := range strings.Fields(s.Stdout("r.0.1"))[:2] {
-		if got := score(pid); got != strconv.Itoa(own+500) {
-			t.Errorf("beside an agent with %d a process of the program scores %s", own, got)
+		if got := score(pid); got != strconv.Itoa(defaults+500) {
+			t.Errorf("beside an agent with %d a process of the program scores %s", defaults, got)
 		}
 	}
 	s.Stop("r.0.1", "SIGKILL", 0)
 	s.Wait("r.0.1")
 }
 
-func pids(t *testing.T, text string) (list []int) {
+func pids(t *testing.T, configJSON string) (list []int) {
 	t.Helper()
-	for field := range strings.FieldsSeq(text) {
+	for field := range strings.FieldsSeq(configJSON) {
 		n, err := strconv.Atoi(field)
 		if err != nil {
 			t.Fatal(err)
@@ -165,7 +165,7 @@ func TestStopReachesTheShellsChildren(t *testing.T) {
 }
 
 // A Stop that comes directly after its Start is not lost.
-func TestStopAtOnce(t *testing.T) {
+func TestStopImmediately(t *testing.T) {
 	s := open(t)
 	for i := range 50 {
 		id := fmt.Sprint("r.", i, ".1")
@@ -181,7 +181,7 @@ func TestStopAtOnce(t *testing.T) {
 
 // The rest of a program's output in its pipes is forwarded however late that is: the receiver may be slow.
 func TestOutputIsNotLostWithTime(t *testing.T) {
-	t.Cleanup(exec.StrayPatience(0)) // the time is over as soon as the program ends
+	t.Cleanup(exec.SetPipeDrainTimeout(0)) // the time is over as soon as the program ends
 	s := open(t)
 	const n = 60000 // less than the capacity of a pipe
 	for i := range 50 {
@@ -260,7 +260,7 @@ func TestKilledDriver(t *testing.T) {
 	if _, err := fmt.Sscan(s.Stdout("r.0.1"), &stray, &main); err != nil {
 		t.Fatal(err)
 	}
-	groups := groupsOf(t, main)
+	groups := driverCgroups(t, main)
 	if len(groups) == 0 {
 		t.Fatalf("process %d is in no cgroup of the driver", main)
 	}
@@ -273,7 +273,7 @@ func TestKilledDriver(t *testing.T) {
 	second := drivertest.Hosted(t, "exec")
 	recoverAt(t, second, state)
 	for _, pid := range []int{stray, main} {
-		gone(t, pid)
+		waitGone(t, pid)
 	}
 	for _, dir := range groups {
 		if _, err := os.Stat(dir); err == nil {
@@ -282,14 +282,14 @@ func TestKilledDriver(t *testing.T) {
 	}
 }
 
-// groupsOf returns the directories of the driver's cgroups that contain a process.
-func groupsOf(t *testing.T, pid int) (dirs []string) {
+// driverCgroups returns the directories of the driver's cgroups that contain a process.
+func driverCgroups(t *testing.T, pid int) (dirs []string) {
 	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	configJSON, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(configJSON)) {
 		_, path, _ := strings.Cut(strings.TrimSpace(line), "/") // after the hierarchy's number and controllers
 		if !strings.Contains(path, "sheaf/exec-") {
 			continue
@@ -309,9 +309,9 @@ func recoverAt(t *testing.T, h *plugin.Host, state string) {
 	}
 }
 
-// gone expects that a process has ended or is ending. It leaves its cgroup a moment before its end is
+// waitGone expects that a process has ended or is ending. It leaves its cgroup a moment before its end is
 // visible; a process that was not killed would stay.
-func gone(t *testing.T, pid int) {
+func waitGone(t *testing.T, pid int) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) { // polls another process
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))

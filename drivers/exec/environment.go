@@ -14,15 +14,15 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 
 // environment returns the program's environment: the given variables, and those of own that are missing
 // there.
-func environment(given, own []string) (env []string, path string) {
-	env = slices.Grow(slices.Clip(given), len(own))
-	for _, v := range own {
+func environment(taskEnv, defaults []string) (env []string, path string) {
+	env = slices.Grow(slices.Clip(taskEnv), len(defaults))
+	for _, v := range defaults {
 		value := strings.IndexByte(v, '=') + 1
-		i := slices.IndexFunc(given, func(s string) bool { return strings.HasPrefix(s, v[:value]) })
+		i := slices.IndexFunc(taskEnv, func(s string) bool { return strings.HasPrefix(s, v[:value]) })
 		if i < 0 {
 			env = append(env, v)
 		} else {
-			v = given[i]
+			v = taskEnv[i]
 		}
 		if v[:value] == "PATH=" {
 			path = v[value:]
@@ -33,22 +33,22 @@ func environment(given, own []string) (env []string, path string) {
 
 // withDevices replaces variables by those of the execution's devices. A variable of the job must not give it a device of
 // another execution.
-func withDevices(given, devices []string) []string {
+func withDevices(taskEnv, devices []string) []string {
 	if len(devices) == 0 {
-		return given
+		return taskEnv
 	}
-	kept := slices.DeleteFunc(slices.Clone(given), func(v string) bool {
+	kept := slices.DeleteFunc(slices.Clone(taskEnv), func(v string) bool {
 		name := v[:strings.IndexByte(v, '=')+1]
 		return slices.ContainsFunc(devices, func(d string) bool { return strings.HasPrefix(d, name) })
 	})
 	return append(kept, devices...)
 }
 
-// ownVariables returns the variables that programs expect from a shell or a container. LANG is not among
+// defaultEnv returns the variables that programs expect from a shell or a container. LANG is not among
 // them: it would change how programs sort and decode text, from node to node. Without a directory for
 // temporary files TMPDIR is not set: programs then use /tmp.
-func ownVariables(tmp string) []string {
-	home, name := person()
+func defaultEnv(tmp string) []string {
+	home, name := currentUser()
 	if home == "" {
 		home = cmp.Or(tmp, "/tmp")
 	}
@@ -62,8 +62,8 @@ func ownVariables(tmp string) []string {
 	return list
 }
 
-// person returns the home directory and the name of the programs' user; "" if there is none.
-var person = sync.OnceValues(func() (home, name string) {
+// currentUser returns the home directory and the name of the programs' user; "" if there is none.
+var currentUser = sync.OnceValues(func() (home, name string) {
 	home = os.Getenv("HOME")
 	if u, err := user.Current(); err == nil {
 		name = u.Username

@@ -30,7 +30,7 @@ type config struct {
 	Args    []string `json:"args"`
 }
 
-func parse(data []byte) (*config, error) {
+func parseConfig(data []byte) (*config, error) {
 	c := &config{}
 	if err := drivers.DecodeConfig("exec", data, c); err != nil {
 		return nil, err
@@ -56,20 +56,20 @@ type Driver struct {
 	// TempDir is the parent of the directories for the programs' temporary files; "" is the system's.
 	TempDir string
 
-	views *views // nil if this process cannot mount
+	views *viewCache // nil if this process cannot mount
 
 	mu        sync.Mutex
 	area      *cgroup.Area // nil before the first use, or if there is none
 	areaErr   error
 	areaOwner string
-	stateDir  string // from the last Recover
-	roots     *roots // nil before the first use
+	stateDir  string        // from the last Recover
+	roots     *scratchRoots // nil before the first use
 }
 
 var _ drivers.Driver = (*Driver)(nil)
 
 // New makes the driver. It starts nothing.
-func New() *Driver { return &Driver{views: newViews(), areaOwner: cgroup.Owner("exec", "")} }
+func New() *Driver { return &Driver{views: newViewCache(), areaOwner: cgroup.Owner("exec", "")} }
 
 // cgroups returns the driver's area, and creates it at the first use.
 func (d *Driver) cgroups() (*cgroup.Area, error) {
@@ -87,21 +87,21 @@ func (d *Driver) cgroups() (*cgroup.Area, error) {
 }
 
 // scratchRoots returns the parents of the slots' directories, and creates them at the first use.
-func (d *Driver) scratchRoots() (*roots, error) {
+func (d *Driver) scratchRoots() (*scratchRoots, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.roots == nil {
 		var err error
-		if d.roots, err = makeRoots(d.stateDir, d.TempDir); err != nil {
+		if d.roots, err = createRoots(d.stateDir, d.TempDir); err != nil {
 			return nil, err
 		}
 	}
 	return d.roots, nil
 }
 
-// vacate removes the area and the slots' directories, so that a stopped driver leaves nothing on the machine.
+// cleanup removes the area and the slots' directories, so that a stopped driver leaves nothing on the machine.
 // The next use creates them again.
-func (d *Driver) vacate() {
+func (d *Driver) cleanup() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.roots != nil {
@@ -133,7 +133,7 @@ func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, er
 
 // Prepare checks the config. It cannot check that the command exists: the command may come with the inputs.
 func (d *Driver) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
-	if _, err := parse(req.GetConfigJson()); err != nil {
+	if _, err := parseConfig(req.GetConfigJson()); err != nil {
 		return nil, err
 	}
 	return &driverpb.PrepareResponse{Handle: req.GetRun()}, nil
@@ -154,15 +154,15 @@ func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driv
 	}
 	d.stateDir = req.GetStateDir()
 	d.mu.Unlock()
-	// Without cgroups the kernel ended the programs with their driver, and clearRoots ends their leftover
+	// Without cgroups the kernel ended the programs with their driver, and removeStaleRoots ends their leftover
 	// processes.
 	if area, err := d.cgroups(); err == nil {
 		if _, err := area.KillAll(); err != nil {
 			return nil, fmt.Errorf("end what an earlier agent left: %w", err)
 		}
 	}
-	d.vacate()
-	if err := errors.Join(clearRoots(req.GetStateDir()), removeAbandoned(d.TempDir)); err != nil {
+	d.cleanup()
+	if err := errors.Join(removeStaleRoots(req.GetStateDir()), removeAbandoned(d.TempDir)); err != nil {
 		slog.Warn("files of earlier executions not removed", "error", err)
 	}
 	return &driverpb.RecoverResponse{}, nil

@@ -10,19 +10,19 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// strayPatience is how long a pipe may stay open after the program and all its known descendants have ended.
+// pipeDrainTimeout is how long a pipe may stay open after the program and all its known descendants have ended.
 // Only if the driver is unprivileged can another process still hold it. A test sets it.
-var strayPatience = time.Second
+var pipeDrainTimeout = time.Second
 
-// mostHeld bounds the bytes read from the pipes after that time. The program's own output in them, which may
+// maxLateBytes bounds the bytes read from the pipes after that time. The program's own output in them, which may
 // wait for a slow client, is less. Strays may print forever.
-const mostHeld = 8 << 20
+const maxLateBytes = 8 << 20
 
 // follow forwards a program's output until it ends, ends its leftover processes, and fills in its result.
 func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
-	ended := t.followBriefly(e, c)
+	ended := t.followInline(e, c)
 	if !ended {
-		t.announce(e, c)
+		t.sendStarted(e, c)
 	}
 	watched := !ended && t.waiter != nil && t.waiter.watch(c)
 	for !ended {
@@ -30,61 +30,61 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 		if watched = watched && t.waiter.wait(); watched {
 			ms = 0
 		}
-		_, ended = t.step(e, c, ms)
+		_, ended = t.poll(e, c, ms)
 	}
 	c.closeWriters()
-	c.waiter.forget(c.pidfd)
+	c.waiter.unwatch(c.pidfd)
 	closeFD(c.pidfd)
 	c.pidfd = -1
 	status, usage, err := e.wait(c.pid)
-	c.strays = !t.cleared(e, c)
+	c.orphansLeft = !t.killLeftovers(e, c)
 	e.window.Open()
-	late := 0
-	for until := time.Now().Add(strayPatience); c.pipes != [2]int{-1, -1} && late < mostHeld; {
-		left := max(time.Until(until), 0)
-		n, _ := t.step(e, c, int((left + time.Millisecond - 1).Milliseconds()))
+	lateBytes := 0
+	for deadline := time.Now().Add(pipeDrainTimeout); c.pipes != [2]int{-1, -1} && lateBytes < maxLateBytes; {
+		left := max(time.Until(deadline), 0)
+		n, _ := t.poll(e, c, int((left + time.Millisecond - 1).Milliseconds()))
 		if left > 0 {
 			continue
 		}
 		if n < 0 {
 			break
 		}
-		late += n
+		lateBytes += n
 	}
 	for i := range c.pipes {
 		c.close(i)
 	}
-	t.report(e, x, status, &usage, err)
+	t.fillExited(e, x, status, &usage, err)
 }
 
-// announce sends a program's Started, once. For a short program it goes with the next event, so that the client wakes up
+// sendStarted sends a program's Started, once. For a short program it goes with the next event, so that the client wakes up
 // only once.
-func (t *slot) announce(e *execution, c *child) {
-	if !c.announced {
-		c.announced = true
+func (t *slot) sendStarted(e *execution, c *child) {
+	if !c.startedSent {
+		c.startedSent = true
 		t.session.send(&driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: e.start.GetExecution()}}})
 	}
 }
 
-// brief is how long a slot's thread may wait for a new program by itself.
-const brief = 20 * time.Millisecond
+// inlineWait is how long a slot's thread may wait for a new program by itself.
+const inlineWait = 20 * time.Millisecond
 
-// followBriefly follows a new program without the waiter, which takes four more context switches, and reports whether it has
+// followInline follows a new program without the waiter, which takes four more context switches, and reports whether it has
 // ended. The thread keeps one of Go's processors meanwhile.
-func (t *slot) followBriefly(e *execution, c *child) (ended bool) {
-	if !t.mayBlock || t.session.crowded() {
+func (t *slot) followInline(e *execution, c *child) (ended bool) {
+	if !t.mayBlock || t.session.oversubscribed() {
 		return false
 	}
-	for !ended && time.Since(c.began) < brief {
-		_, ended = t.step(e, c, int(brief.Milliseconds()))
+	for !ended && time.Since(c.startTime) < inlineWait {
+		_, ended = t.poll(e, c, int(inlineWait.Milliseconds()))
 	}
 	return ended
 }
 
-// step waits for output or the program's end, at most ms milliseconds; -1 waits forever. It reads the
+// poll waits for output or the program's end, at most ms milliseconds; -1 waits forever. It reads the
 // available output. It returns the number of bytes, or -1 if there was neither output nor its end, and
 // whether the program has ended.
-func (t *slot) step(e *execution, c *child, ms int) (bytes int, ended bool) {
+func (t *slot) poll(e *execution, c *child, ms int) (bytes int, ended bool) {
 	fds := [3]unix.PollFd{
 		{Fd: int32(c.pipes[0]), Events: unix.POLLIN}, // poll ignores -1
 		{Fd: int32(c.pipes[1]), Events: unix.POLLIN},
@@ -116,7 +116,7 @@ func (t *slot) read(e *execution, c *child, i int) int {
 		c.close(i)
 		return 0
 	}
-	t.announce(e, c)
+	t.sendStarted(e, c)
 	if e.window.Take(t.session.ctx, int64(n)) != nil {
 		return n // nobody receives events any more
 	}
@@ -136,13 +136,13 @@ func (c *child) closeWriters() {
 
 func (c *child) close(i int) {
 	if c.pipes[i] >= 0 {
-		c.waiter.forget(c.pipes[i])
+		c.waiter.unwatch(c.pipes[i])
 		closeFD(c.pipes[i])
 		c.pipes[i] = -1
 	}
 }
 
-func (t *slot) report(e *execution, x *driverpb.Exited, status syscall.WaitStatus, usage *syscall.Rusage, err error) {
+func (t *slot) fillExited(e *execution, x *driverpb.Exited, status syscall.WaitStatus, usage *syscall.Rusage, err error) {
 	x.CpuMs = (usage.Utime.Nano() + usage.Stime.Nano() + int64(time.Millisecond) - 1) / int64(time.Millisecond)
 	x.PeakMemoryBytes = usage.Maxrss << 10
 	failed := true
@@ -158,17 +158,17 @@ func (t *slot) report(e *execution, x *driverpb.Exited, status syscall.WaitStatu
 	if t.group == nil {
 		return
 	}
-	if peak := t.group.Peak(); peak > 0 || inherited(usage) {
+	if peak := t.group.Peak(); peak > 0 || maxrssInherited(usage) {
 		x.PeakMemoryBytes = peak
 	}
 	now := t.group.Events()
-	x.OutOfMemory = now.OOMKills > t.seen.OOMKills
-	x.OutOfPids = failed && now.PidsMax > t.seen.PidsMax
-	t.seen = now
+	x.OutOfMemory = now.OOMKills > t.lastEvents.OOMKills
+	x.OutOfPids = failed && now.PidsMax > t.lastEvents.PidsMax
+	t.lastEvents = now
 }
 
-// inherited reports whether the kernel's figure for a program's memory may be this process's, from which it was forked.
-func inherited(usage *syscall.Rusage) bool {
-	var own syscall.Rusage
-	return syscall.Getrusage(syscall.RUSAGE_SELF, &own) == nil && usage.Maxrss <= own.Maxrss
+// maxrssInherited reports whether the kernel's figure for a program's memory may be this process's, from which it was forked.
+func maxrssInherited(usage *syscall.Rusage) bool {
+	var defaults syscall.Rusage
+	return syscall.Getrusage(syscall.RUSAGE_SELF, &defaults) == nil && usage.Maxrss <= defaults.Maxrss
 }

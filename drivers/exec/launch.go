@@ -19,22 +19,22 @@ import (
 
 // child is a started program.
 type child struct {
-	pid       int
-	pidfd     int
-	pipes     [2]int  // stdout, stderr; -1 at their end
-	writers   [2]int  // their other ends, open until the program has ended: that then wakes the slot once, not three times
-	waiter    *waiter // watches them; nil before
-	began     time.Time
-	strays    bool // the slot's group could not be cleared
-	announced bool // its Started was sent
-	dir       string
-	in        drivers.WorkingDir
+	pid         int
+	pidfd       int
+	pipes       [2]int  // stdout, stderr; -1 at their end
+	writers     [2]int  // their other ends, open until the program has ended: that then wakes the slot once, not three times
+	waiter      *waiter // watches them; nil before
+	startTime   time.Time
+	orphansLeft bool // the slot's group could not be cleared
+	startedSent bool // its Started was sent
+	dir         string
+	workDir     drivers.WorkingDir
 }
 
-// leftFiles reports whether the program left files that nobody collects in its working directory. clean means that the
+// hasUncollectedFiles reports whether the program left files that nobody collects in its working directory. clean means that the
 // directory is as new.
-func (c *child) leftFiles(clean bool) bool {
-	return !clean && c.in.Output == "" && c.dir != "/" && leftFiles(c.dir, c.in.Files)
+func (c *child) hasUncollectedFiles(clean bool) bool {
+	return !clean && c.workDir.Output == "" && c.dir != "/" && hasExtraFiles(c.dir, c.workDir.Files)
 }
 
 // execute runs one execution until its Exited, and reports whether the slot can run another. The slot is free
@@ -42,30 +42,30 @@ func (c *child) leftFiles(clean bool) bool {
 // Exited comes first, since nobody should wait for that.
 func (t *slot) execute(e *execution) bool {
 	x := &driverpb.Exited{Execution: e.start.GetExecution(), ExitCode: -1}
-	began := time.Now()
+	startTime := time.Now()
 	c, err := t.start(e)
 	reusable := true
 	if err != nil {
 		x.NotStarted, x.Error = true, err.Error()
 	} else {
-		began = c.began
+		startTime = c.startTime
 		t.follow(e, c, x)
-		reusable = !c.strays
+		reusable = !c.orphansLeft
 	}
 	t.leaveView(reusable)
-	x.StartedUnixMs, x.DurationMs = began.UnixMilli(), time.Since(began).Milliseconds()
-	t.session.over(e)
-	again := t.untouched(began) && t.measures()
-	x.LeftFiles = c != nil && c.leftFiles(e.start.GetWorkDir() == "" && t.work.clean)
-	stay := reusable && again && t.session.keep(t)
+	x.StartedUnixMs, x.DurationMs = startTime.UnixMilli(), time.Since(startTime).Milliseconds()
+	t.session.remove(e)
+	clean := t.dirsClean(startTime) && t.canMeasure()
+	x.LeftFiles = c != nil && c.hasUncollectedFiles(e.start.GetWorkDir() == "" && t.work.clean)
+	keepSlot := reusable && clean && t.session.putIdle(t)
 	if c != nil {
-		t.announce(e, c)
+		t.sendStarted(e, c)
 	}
 	t.session.send(&driverpb.Event{Body: &driverpb.Event_Exited{Exited: x}})
-	if reusable && !again {
-		stay = t.renew() && t.session.keep(t)
+	if reusable && !clean {
+		keepSlot = t.reset() && t.session.putIdle(t)
 	}
-	return stay
+	return keepSlot
 }
 
 // start forks the program into the slot's group and its view.
@@ -89,14 +89,14 @@ func (t *slot) start(e *execution) (*child, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := t.furnish(cmp.Or(in.Output, e.start.GetWorkDir()))
+	dir, err := t.prepareDirs(cmp.Or(in.Output, e.start.GetWorkDir()))
 	if err != nil {
 		return nil, err
 	}
-	own := t.own
-	if t.host >= 0 {
-		files, err := holdFiles(in.Files)
-		defer releaseFiles(files)
+	defaults := t.defaultEnv
+	if t.hostNS >= 0 {
+		files, err := detachFiles(in.Files)
+		defer closeMounts(files)
 		if err != nil {
 			return nil, err
 		}
@@ -106,16 +106,16 @@ func (t *slot) start(e *execution) (*child, error) {
 			return nil, err
 		}
 		if len(mounts) > 0 {
-			dir, own = t.visible(dir)
+			dir, defaults = t.resolveInView(dir)
 		}
-		if err := placeFiles(dir, files); err != nil {
+		if err := attachFiles(dir, files); err != nil {
 			return nil, err
 		}
 	} else if err := copyFiles(dir, in.Files); err != nil {
 		return nil, err
 	}
-	env, path := environment(withDevices(e.start.GetEnv(), e.start.GetDevices().GetEnv()), own)
-	program, err := lookUp(cfg.Command, dir, path)
+	env, path := environment(withDevices(e.start.GetEnv(), e.start.GetDevices().GetEnv()), defaults)
+	program, err := lookPath(cfg.Command, dir, path)
 	if err != nil {
 		return nil, err
 	}
@@ -129,12 +129,12 @@ func (t *slot) start(e *execution) (*child, error) {
 		closeFD(out[1])
 		return nil, fmt.Errorf("make pipe: %w", err)
 	}
-	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, in: in}
+	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, workDir: in}
 	sys := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL, PidFD: &c.pidfd}
 	if t.group != nil {
 		t.group.Attach(sys)
 	}
-	c.began = time.Now()
+	c.startTime = time.Now()
 	attr := &syscall.ProcAttr{Dir: dir, Env: env, Files: []uintptr{null.Fd(), uintptr(out[1]), uintptr(errs[1])}, Sys: sys}
 	c.pid, err = syscall.ForkExec(program, append([]string{cfg.Command}, cfg.Args...), attr)
 	if errors.Is(err, syscall.ENOEXEC) && isText(program, dir) { // shells run such scripts themselves
@@ -151,23 +151,23 @@ func (t *slot) start(e *execution) (*child, error) {
 		c.closeWriters()
 		return nil, startError(cfg.Command, program, dir, err)
 	}
-	t.endFirst(c.pid)
-	e.began(c.pid)
+	t.raiseOOMScores(c.pid)
+	e.setPid(c.pid)
 	return c, nil
 }
 
 // config parses a config block, unless it is that of the slot's last execution.
-func (t *slot) config(text []byte) (_ *config, err error) {
-	if t.parsed == nil || !bytes.Equal(text, t.configText) {
-		t.configText = text
-		t.parsed, err = parse(text)
+func (t *slot) config(configJSON []byte) (_ *config, err error) {
+	if t.parsed == nil || !bytes.Equal(configJSON, t.configJSON) {
+		t.configJSON = configJSON
+		t.parsed, err = parseConfig(configJSON)
 	}
 	return t.parsed, err
 }
 
-// endFirst makes the kernel kill the started program, rather than the agent, when memory runs out. The program may
+// raiseOOMScores makes the kernel kill the started program, rather than the agent, when memory runs out. The program may
 // have started others before, which inherited the driver's score.
-func (t *slot) endFirst(pid int) {
+func (t *slot) raiseOOMScores(pid int) {
 	const rounds = 10       // a program that forks all the time stays in the lead
 	_ = oomscore.Raise(pid) // fails if it has ended
 	if t.group == nil || t.group.Threads() <= 1 {

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lookUp finds the program in the calling thread's view of the file system. A file that travels with the job is in dir,
+// lookPath finds the program in the calling thread's view of the file system. A file that travels with the job is in dir,
 // the working directory. The result may be relative to it.
-func lookUp(command, dir, path string) (string, error) {
+func lookPath(command, dir, path string) (string, error) {
 	if strings.HasPrefix(command, "/") {
 		return command, nil
 	}
@@ -29,23 +29,23 @@ func lookUp(command, dir, path string) (string, error) {
 		if !strings.HasPrefix(at, "/") {
 			continue // relative to an arbitrary directory
 		}
-		if candidate := at + "/" + command; executable(candidate) {
+		if candidate := at + "/" + command; isExecutable(candidate) {
 			return candidate, nil
 		}
 	}
-	if executable(dir + "/" + command) {
+	if isExecutable(dir + "/" + command) {
 		return "./" + command, nil
 	}
 	return "", fmt.Errorf("command %q is not in PATH (%s)", command, path)
 }
 
-func executable(path string) bool {
+func isExecutable(path string) bool {
 	var st unix.Stat_t
 	return unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG && unix.Access(path, unix.X_OK) == nil
 }
 
-// begin returns the first bytes of a program, which may be relative to dir. nil if it cannot be read.
-func begin(program, dir string) []byte {
+// readHeader returns the first bytes of a program, which may be relative to dir. nil if it cannot be read.
+func readHeader(program, dir string) []byte {
 	if !filepath.IsAbs(program) {
 		program = filepath.Join(dir, program)
 	}
@@ -63,7 +63,7 @@ func begin(program, dir string) []byte {
 
 // isText reports whether a program that the kernel cannot run is a script.
 func isText(program, dir string) bool {
-	return !bytes.ContainsFunc(begin(program, dir), func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1b", r) })
+	return !bytes.ContainsFunc(readHeader(program, dir), func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1b", r) })
 }
 
 // startError explains why a program did not start.
@@ -74,7 +74,7 @@ func startError(command, program, dir string, err error) error {
 		if unix.Stat(dir, &st) != nil {
 			return fmt.Errorf("start command %q: its working directory %s does not exist", command, dir)
 		}
-		line, _, _ := bytes.Cut(begin(program, dir), []byte("\n"))
+		line, _, _ := bytes.Cut(readHeader(program, dir), []byte("\n"))
 		interpreter, isScript := strings.CutPrefix(string(line), "#!")
 		switch {
 		case isScript && strings.HasSuffix(interpreter, "\r"):

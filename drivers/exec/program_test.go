@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// TestTravellingPrograms runs programs that lie in the working directory.
-func TestTravellingPrograms(t *testing.T) {
+// TestProgramsInJobFiles runs programs that lie in the working directory.
+func TestProgramsInJobFiles(t *testing.T) {
 	dir := t.TempDir()
 	var mounts []*driverpb.Mount
 	for _, f := range []struct {

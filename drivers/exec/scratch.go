@@ -19,8 +19,8 @@ import (
 // a working directory. Creating and deleting them takes as long as starting a program. So each slot keeps its
 // two directories, and after each execution checks whether they are still as new.
 
-// roots are the parent directories of a driver's slots.
-type roots struct {
+// scratchRoots are the parent directories of a driver's slots.
+type scratchRoots struct {
 	work string
 	tmp  string
 	lock int // an open directory
@@ -34,10 +34,10 @@ const (
 	workLink   = "work" // in the root of temporary files; points to the root of working directories
 )
 
-// makeRoots creates the roots for a state directory. Temporary files go to the usual place: its path is
+// createRoots creates the roots for a state directory. Temporary files go to the usual place: its path is
 // short, as sockets need, and accessible to any user that a program changes to. The state directory has a
 // link to them, by which the next driver finds the leftovers of a killed one.
-func makeRoots(state, temp string) (_ *roots, err error) {
+func createRoots(state, temp string) (_ *scratchRoots, err error) {
 	if state == "" {
 		return nil, errors.New("the driver has no state directory: Recover was not called")
 	}
@@ -48,7 +48,7 @@ func makeRoots(state, temp string) (_ *roots, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("make the working directories: %w", err)
 	}
-	r := &roots{work: work, lock: -1}
+	r := &scratchRoots{work: work, lock: -1}
 	defer func() {
 		if err != nil { // the next execution tries again
 			err = errors.Join(err, r.remove())
@@ -89,7 +89,7 @@ func lockDir(path string, how int) (int, error) {
 }
 
 // remove deletes the roots.
-func (r *roots) remove() error {
+func (r *scratchRoots) remove() error {
 	if r.lock >= 0 {
 		defer closeFD(r.lock)
 	}
@@ -100,29 +100,29 @@ func (r *roots) remove() error {
 	return errors.Join(err, rmtree.Tree(r.work+linkSuffix), rmtree.Tree(r.work))
 }
 
-// clearRoots deletes the roots of killed drivers with this state directory, and ends the processes that still
+// removeStaleRoots deletes the roots of killed drivers with this state directory, and ends the processes that still
 // use them.
-func clearRoots(state string) error {
+func removeStaleRoots(state string) error {
 	entries, err := os.ReadDir(state)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	errs := []error{err}
-	var made []string
+	var paths []string
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), workPrefix) {
-			made = append(made, filepath.Join(state, e.Name()))
+			paths = append(paths, filepath.Join(state, e.Name()))
 		}
 	}
-	for _, path := range made {
+	for _, path := range paths {
 		if tmp, err := os.Readlink(path); err == nil && strings.HasPrefix(filepath.Base(tmp), tmpPrefix) {
-			r := &roots{work: strings.TrimSuffix(path, linkSuffix), tmp: tmp, lock: -1}
+			r := &scratchRoots{work: strings.TrimSuffix(path, linkSuffix), tmp: tmp, lock: -1}
 			r.lock, _ = lockDir(tmp, unix.LOCK_SH) // waits for removeAbandoned in another driver; tmp may be gone
-			r.endUsers()
+			r.killProcesses()
 			errs = append(errs, r.remove())
 		}
 	}
-	for _, path := range made { // those without a link
+	for _, path := range paths { // those without a link
 		errs = append(errs, rmtree.Tree(path))
 	}
 	return errors.Join(errs...)
@@ -131,66 +131,66 @@ func clearRoots(state string) error {
 const (
 	// clockTick is more than the granularity of timestamps in file systems.
 	clockTick = 20 * time.Millisecond
-	// longIdle is how long a directory is assumed to exist after it was last seen.
-	longIdle = time.Second
+	// recheckAfter is how long a directory is assumed to exist after it was last seen.
+	recheckAfter = time.Second
 )
 
-// scratch is a directory that each execution finds empty.
-type scratch struct {
-	path  string
-	mode  uint32
-	dir   int         // open; -1 if there is none
-	was   unix.Stat_t // its state when it was last known to be as new
-	used  time.Time   // time of the last check
-	clean bool        // it was as new then
+// scratchDir is a directory that each execution finds empty.
+type scratchDir struct {
+	path        string
+	mode        uint32
+	dir         int         // open; -1 if there is none
+	cleanStat   unix.Stat_t // its state when it was last known to be as new
+	lastChecked time.Time   // time of the last check
+	clean       bool        // it was as new then
 }
 
-func newScratch(root string, slot int, mode uint32) *scratch {
-	return &scratch{path: filepath.Join(root, strconv.Itoa(slot)), mode: mode, dir: -1}
+func newScratchDir(root string, slot int, mode uint32) *scratchDir {
+	return &scratchDir{path: filepath.Join(root, strconv.Itoa(slot)), mode: mode, dir: -1}
 }
 
-// ready creates the directory if it does not exist or was deleted.
-func (s *scratch) ready() error {
-	if s.dir >= 0 && (time.Since(s.used) < longIdle || s.there(&s.was)) {
+// ensure creates the directory if it does not exist or was deleted.
+func (s *scratchDir) ensure() error {
+	if s.dir >= 0 && (time.Since(s.lastChecked) < recheckAfter || s.pathMatches(&s.cleanStat)) {
 		return nil
 	}
-	return s.renew()
+	return s.recreate()
 }
 
-// there reports whether the path still leads to the directory that is describes.
-func (s *scratch) there(is *unix.Stat_t) bool {
+// pathMatches reports whether the path still leads to the directory that is describes.
+func (s *scratchDir) pathMatches(stat *unix.Stat_t) bool {
 	var at unix.Stat_t
-	return unix.Lstat(s.path, &at) == nil && at.Ino == is.Ino && at.Dev == is.Dev
+	return unix.Lstat(s.path, &at) == nil && at.Ino == stat.Ino && at.Dev == stat.Dev
 }
 
-// untouched reports whether the directory is still as new after an execution that began at the given time.
-func (s *scratch) untouched(began time.Time) bool {
-	s.clean = s.check(began)
+// checkClean reports whether the directory is still as new after an execution that began at the given time.
+func (s *scratchDir) checkClean(startTime time.Time) bool {
+	s.clean = s.isClean(startTime)
 	return s.clean
 }
 
-func (s *scratch) check(began time.Time) bool {
+func (s *scratchDir) isClean(startTime time.Time) bool {
 	if s.dir < 0 {
 		return true
 	}
-	var is unix.Stat_t
-	if unix.Fstat(s.dir, &is) != nil {
+	var stat unix.Stat_t
+	if unix.Fstat(s.dir, &stat) != nil {
 		return false
 	}
-	s.used = time.Now()
+	s.lastChecked = time.Now()
 	// Most programs write nothing, and then its times are older than the program's start.
-	if is == s.was && began.Sub(time.Unix(is.Ctim.Unix())) > clockTick {
+	if stat == s.cleanStat && startTime.Sub(time.Unix(stat.Ctim.Unix())) > clockTick {
 		return true
 	}
-	if is.Mode != s.was.Mode || is.Uid != s.was.Uid || is.Gid != s.was.Gid || !s.there(&is) {
+	if stat.Mode != s.cleanStat.Mode || stat.Uid != s.cleanStat.Uid || stat.Gid != s.cleanStat.Gid || !s.pathMatches(&stat) {
 		return false
 	}
 	empty, err := rmtree.Empty(s.dir)
-	return err == nil && empty && unix.Fstat(s.dir, &s.was) == nil
+	return err == nil && empty && unix.Fstat(s.dir, &s.cleanStat) == nil
 }
 
-// renew replaces the directory with a new one.
-func (s *scratch) renew() error {
+// recreate replaces the directory with a new one.
+func (s *scratchDir) recreate() error {
 	if err := s.remove(); err != nil {
 		return err
 	}
@@ -199,8 +199,8 @@ func (s *scratch) renew() error {
 	}
 	dir, err := unix.Open(s.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err == nil {
-		s.dir, s.used = dir, time.Now()
-		err = errors.Join(unix.Fchmod(dir, s.mode), unix.Fstat(dir, &s.was)) // independent of the umask
+		s.dir, s.lastChecked = dir, time.Now()
+		err = errors.Join(unix.Fchmod(dir, s.mode), unix.Fstat(dir, &s.cleanStat)) // independent of the umask
 	}
 	if err != nil {
 		return fmt.Errorf("open %s: %w", s.path, err)
@@ -208,7 +208,7 @@ func (s *scratch) renew() error {
 	return nil
 }
 
-func (s *scratch) remove() error {
+func (s *scratchDir) remove() error {
 	if s.dir >= 0 {
 		closeFD(s.dir)
 		s.dir = -1

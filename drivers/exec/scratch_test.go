@@ -27,13 +27,13 @@ func TestOwnWorkingDirectory(t *testing.T) {
 			s.Printed(start.GetExecution(), "ready")
 			at = append(at, start.GetExecution())
 		}
-		here := map[string]bool{}
+		existing := map[string]bool{}
 		for _, id := range at {
 			dir, _, _ := strings.Cut(s.Stdout(id), "\n")
-			if here[dir] || !filepath.IsAbs(dir) || dir == "/" {
+			if existing[dir] || !filepath.IsAbs(dir) || dir == "/" {
 				t.Errorf("%s began in %q, as others do", id, dir)
 			}
-			here[dir], used[dir] = true, true
+			existing[dir], used[dir] = true, true
 			s.Stop(id, "SIGKILL", 0)
 			s.Wait(id)
 		}
@@ -49,7 +49,7 @@ func TestOwnWorkingDirectory(t *testing.T) {
 }
 
 // A program may delete, move or replace its directories: the next one finds its own.
-func TestDirectoriesThatWereTakenAway(t *testing.T) {
+func TestRemovedScratchDirectories(t *testing.T) {
 	s, kept := open(t), t.TempDir()
 	for i, script := range []string{
 		`cd /; rmdir "$OLDPWD" "$TMPDIR"`, `mv "$PWD" ` + kept + `/moved`, `cd /; rmdir "$OLDPWD"; ln -s ` + kept + ` "$OLDPWD"`,
@@ -86,7 +86,7 @@ func TestMountsOverTheDirectories(t *testing.T) {
 }
 
 // git, ssh, R and a shell's ~ need HOME.
-func TestWhatShellsSet(t *testing.T) {
+func TestDefaultEnvironment(t *testing.T) {
 	s := open(t)
 	r := s.Run(shell(t, "r.0.1",
 		`cd ~ && [ "$PWD" = "$HOME" ] && [ "$(id -un)" = "$USER$LANG" ] && [ "$USER" = "$LOGNAME" ] && cd "$TMPDIR" && mktemp -p .`))

@@ -24,13 +24,13 @@ type session struct {
 	ctx    context.Context // after its end events are dropped
 	events chan<- *driverpb.Event
 
-	mu      sync.Mutex
-	running map[string]*execution
-	idle    []*slot
-	made    int // slots so far
-	closed  bool
-	slots   sync.WaitGroup
-	strays  *strays // nil before the first slot without a cgroup
+	mu        sync.Mutex
+	running   map[string]*execution
+	idle      []*slot
+	slotCount int // slots so far
+	closed    bool
+	slots     sync.WaitGroup
+	orphans   *orphanReaper // nil before the first slot without a cgroup
 }
 
 // execution is a started execution without an Exited yet.
@@ -38,16 +38,16 @@ type execution struct {
 	start  *driverpb.Start
 	window drivers.Window
 
-	mu     sync.Mutex
-	pid    int            // 0 before the fork and after the wait: only a living child gets signals
-	signal syscall.Signal // requested by Stop; 0 is none yet
-	kill   *time.Timer    // fires after Stop's grace
+	mu        sync.Mutex
+	pid       int            // 0 before the fork and after the wait: only a living child gets signals
+	signal    syscall.Signal // requested by Stop; 0 is none yet
+	killTimer *time.Timer    // fires after Stop's grace
 }
 
 // Execute passes each execution to a slot.
 func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	s := &session{driver: d, ctx: ctx, events: events, running: map[string]*execution{}}
-	defer s.end()
+	defer s.shutdown()
 	for {
 		select {
 		case c, ok := <-commands:
@@ -56,7 +56,7 @@ func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 			}
 			switch body := c.GetBody().(type) {
 			case *driverpb.Command_Start:
-				s.begin(body.Start)
+				s.start(body.Start)
 			case *driverpb.Command_Stop:
 				s.stop(body.Stop)
 			case *driverpb.Command_Flow:
@@ -70,12 +70,12 @@ func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 	}
 }
 
-// end kills the running programs and waits until every slot has reported and ended.
-func (s *session) end() {
+// shutdown kills the running programs and waits until every slot has reported and ended.
+func (s *session) shutdown() {
 	s.mu.Lock()
 	s.closed = true
 	for _, e := range s.running {
-		e.end(syscall.SIGKILL)
+		e.sendSignal(syscall.SIGKILL)
 	}
 	for _, slot := range s.idle {
 		close(slot.next)
@@ -83,24 +83,24 @@ func (s *session) end() {
 	s.idle = nil
 	s.mu.Unlock()
 	s.slots.Wait()
-	if s.strays != nil {
-		s.strays.close()
+	if s.orphans != nil {
+		s.orphans.close()
 	}
 	s.driver.views.drop()
-	s.driver.vacate()
+	s.driver.cleanup()
 }
 
-// findStrays returns the killer of leftover processes for machines without cgroups.
-func (s *session) findStrays() *strays {
+// orphanReaper returns the killer of leftover processes for machines without cgroups.
+func (s *session) orphanReaper() *orphanReaper {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.strays == nil {
+	if s.orphans == nil {
 		var err error
-		if s.strays, err = adoptStrays(); err != nil {
+		if s.orphans, err = newOrphanReaper(); err != nil {
 			slog.Warn("processes that leave their group may outlive their execution", "error", err)
 		}
 	}
-	return s.strays
+	return s.orphans
 }
 
 func (s *session) find(id string) *execution {
@@ -109,7 +109,7 @@ func (s *session) find(id string) *execution {
 	return s.running[id]
 }
 
-func (s *session) begin(start *driverpb.Start) {
+func (s *session) start(start *driverpb.Start) {
 	e := &execution{start: start}
 	s.mu.Lock()
 	s.running[start.GetExecution()] = e
@@ -120,29 +120,29 @@ func (s *session) begin(start *driverpb.Start) {
 		slot.next <- e
 		return
 	}
-	s.made++
-	slot := newSlot(s, s.made)
+	s.slotCount++
+	slot := newSlot(s, s.slotCount)
 	s.mu.Unlock()
 	slot.next <- e
 	s.slots.Go(slot.run)
 }
 
-// crowded reports whether executions would hold more than half of Go's processors.
-func (s *session) crowded() bool {
+// oversubscribed reports whether executions would hold more than half of Go's processors.
+func (s *session) oversubscribed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return 2*len(s.running) > runtime.GOMAXPROCS(0)
 }
 
-// over removes an ended execution.
-func (s *session) over(e *execution) {
+// remove removes an ended execution.
+func (s *session) remove(e *execution) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.running, e.start.GetExecution())
 }
 
-// keep keeps a slot for the next execution; false means that the slot must end.
-func (s *session) keep(slot *slot) bool {
+// putIdle keeps a slot for the next execution; false means that the slot must end.
+func (s *session) putIdle(slot *slot) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || len(s.idle) >= maxIdleSlots {
@@ -161,20 +161,20 @@ func (s *session) stop(stop *driverpb.Stop) {
 	if signal == 0 {
 		signal = syscall.SIGTERM
 	}
-	e.end(signal)
+	e.sendSignal(signal)
 	if signal == syscall.SIGKILL {
 		return
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.kill == nil {
-		e.kill = time.AfterFunc(time.Duration(stop.GetGraceMs())*time.Millisecond, func() { e.end(syscall.SIGKILL) })
+	if e.killTimer == nil {
+		e.killTimer = time.AfterFunc(time.Duration(stop.GetGraceMs())*time.Millisecond, func() { e.sendSignal(syscall.SIGKILL) })
 	}
 }
 
-// end signals the program and its process group, now or as soon as it has started: a shell that ends alone
+// sendSignal signals the program and its process group, now or as soon as it has started: a shell that ends alone
 // would leave its children running.
-func (e *execution) end(signal syscall.Signal) {
+func (e *execution) sendSignal(signal syscall.Signal) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.signal != syscall.SIGKILL {
@@ -188,8 +188,8 @@ func (e *execution) end(signal syscall.Signal) {
 	}
 }
 
-// began makes the child known to Stop, which may have come before it.
-func (e *execution) began(pid int) {
+// setPid makes the child known to Stop, which may have come before it.
+func (e *execution) setPid(pid int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.pid = pid
@@ -203,8 +203,8 @@ func (e *execution) wait(pid int) (status syscall.WaitStatus, usage syscall.Rusa
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.pid = 0
-	if e.kill != nil {
-		e.kill.Stop()
+	if e.killTimer != nil {
+		e.killTimer.Stop()
 	}
 	for {
 		_, err = syscall.Wait4(pid, &status, 0, &usage)

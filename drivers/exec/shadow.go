@@ -17,10 +17,10 @@ import (
 // maxShadowed bounds the entries of a directory that lacks a mount point: each entry becomes a mount.
 const maxShadowed = 2000
 
-// makeTemplate creates a mount namespace in which every point exists, and returns it open. It creates nothing
+// createTemplate creates a mount namespace in which every point exists, and returns it open. It creates nothing
 // on the host: if a point is missing in a directory, a directory in memory replaces the original one. It
 // contains the host's entries, mounted one by one, and the point.
-func makeTemplate(points []point) (ns int, err error) {
+func createTemplate(points []mountPoint) (ns int, err error) {
 	ns = -1
 	mount.OffMainThread(func() {
 		if err = unix.Unshare(unix.CLONE_FS | unix.CLONE_NEWNS); err != nil {
@@ -33,7 +33,7 @@ func makeTemplate(points []point) (ns int, err error) {
 			err = fmt.Errorf("keep mounts to ourselves: %w", err)
 			return
 		}
-		if err = shadow(points); err != nil {
+		if err = shadowRoot(points); err != nil {
 			return
 		}
 		ns, err = mount.Namespace()
@@ -41,19 +41,19 @@ func makeTemplate(points []point) (ns int, err error) {
 	return ns, err
 }
 
-// node is a directory on the path to mount points; one without children is a point.
-type node struct {
-	children map[string]*node
+// pathNode is a directory on the path to mount points; one without children is a point.
+type pathNode struct {
+	children map[string]*pathNode
 	file     bool
 }
 
-func (n *node) add(path string, file bool) {
+func (n *pathNode) add(path string, file bool) {
 	for name := range strings.SplitSeq(strings.TrimPrefix(path, "/"), "/") {
 		if n.children == nil {
-			n.children = map[string]*node{}
+			n.children = map[string]*pathNode{}
 		}
 		if n.children[name] == nil {
-			n.children[name] = &node{}
+			n.children[name] = &pathNode{}
 		}
 		n = n.children[name]
 	}
@@ -61,7 +61,7 @@ func (n *node) add(path string, file bool) {
 }
 
 // missing reports whether a point at or below path does not exist.
-func (n *node) missing(path string) bool {
+func (n *pathNode) missing(path string) bool {
 	if _, err := os.Lstat(path); err != nil {
 		return true
 	}
@@ -73,8 +73,8 @@ func (n *node) missing(path string) bool {
 	return false
 }
 
-// part is one entry of the new root.
-type part struct {
+// rootEntry is one entry of the new root.
+type rootEntry struct {
 	path string
 	info fs.FileInfo // of the host's entry; nil for a new one
 	dir  bool
@@ -82,12 +82,12 @@ type part struct {
 	tree int    // the host's entry as a detached mount; -1 if there is none
 }
 
-// shadow replaces the root of the calling thread's namespace with one in which the points exist. It does
+// shadowRoot replaces the root of the calling thread's namespace with one in which the points exist. It does
 // nothing if they all exist already.
-func shadow(points []point) error {
-	top := &node{}
+func shadowRoot(points []mountPoint) error {
+	top := &pathNode{}
 	for _, p := range points {
-		resolved, err := resolve(p.target)
+		resolved, err := resolveExisting(p.target)
 		if err != nil {
 			return err
 		}
@@ -96,20 +96,20 @@ func shadow(points []point) error {
 	if !top.missing("/") {
 		return nil
 	}
-	var parts []part
+	var entries []rootEntry
 	defer func() {
-		for _, p := range parts {
+		for _, p := range entries {
 			if p.tree >= 0 {
 				closeFD(p.tree)
 			}
 		}
 	}()
 	// Open all entries of the host before the new root hides some of them.
-	if err := collect(top, "/", &parts); err != nil {
+	if err := collectEntries(top, "/", &entries); err != nil {
 		return err
 	}
 	stage := ""
-	for _, p := range parts {
+	for _, p := range entries {
 		if p.dir && p.info != nil && filepath.Dir(p.path) == "/" {
 			stage = p.path
 			break
@@ -118,13 +118,13 @@ func shadow(points []point) error {
 	if stage == "" {
 		return errors.New("the host's root has no directory")
 	}
-	options := fmt.Sprintf("mode=755,size=1m,nr_inodes=%d", len(parts)+16)
+	options := fmt.Sprintf("mode=755,size=1m,nr_inodes=%d", len(entries)+16)
 	if err := unix.Mount("sheaf", stage, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
 		return fmt.Errorf("mount tmpfs: %w", err)
 	}
 	syscall.Umask(0) // affects only this thread: the entries get the host's modes
-	for _, p := range parts {
-		if err := p.place(stage); err != nil {
+	for _, p := range entries {
+		if err := p.create(stage); err != nil {
 			return fmt.Errorf("place %s: %w", p.path, err)
 		}
 	}
@@ -145,8 +145,8 @@ func shadow(points []point) error {
 	return unix.Chdir("/")
 }
 
-// resolve resolves the symlinks in the existing part of path.
-func resolve(path string) (string, error) {
+// resolveExisting resolves the symlinks in the existing part of path.
+func resolveExisting(path string) (string, error) {
 	for at, rest := path, ""; ; {
 		real, err := filepath.EvalSymlinks(at)
 		if err == nil {
@@ -159,8 +159,8 @@ func resolve(path string) (string, error) {
 	}
 }
 
-// collect lists the entries of the directory at path, in which points are missing.
-func collect(n *node, path string, parts *[]part) error {
+// collectEntries lists the entries of the directory at path, in which points are missing.
+func collectEntries(n *pathNode, path string, parts *[]rootEntry) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return err
@@ -169,10 +169,10 @@ func collect(n *node, path string, parts *[]part) error {
 		return fmt.Errorf("%s has %d entries, too many to mount something new in it (limit %d): choose another path",
 			path, len(entries), maxShadowed)
 	}
-	here := map[string]bool{}
+	existing := map[string]bool{}
 	for _, e := range entries {
 		at := filepath.Join(path, e.Name())
-		here[e.Name()] = true
+		existing[e.Name()] = true
 		info, err := e.Info()
 		if err != nil {
 			if errors.Is(err, fs.ErrNotExist) {
@@ -180,7 +180,7 @@ func collect(n *node, path string, parts *[]part) error {
 			}
 			return err
 		}
-		p := part{path: at, info: info, dir: e.IsDir(), tree: -1}
+		p := rootEntry{path: at, info: info, dir: e.IsDir(), tree: -1}
 		child := n.children[e.Name()]
 		switch {
 		case e.Type()&fs.ModeSymlink != 0:
@@ -193,7 +193,7 @@ func collect(n *node, path string, parts *[]part) error {
 			}
 		case child != nil && e.IsDir() && child.missing(at):
 			*parts = append(*parts, p)
-			if err := collect(child, at, parts); err != nil {
+			if err := collectEntries(child, at, parts); err != nil {
 				return err
 			}
 			continue
@@ -210,23 +210,23 @@ func collect(n *node, path string, parts *[]part) error {
 		*parts = append(*parts, p)
 	}
 	for name, child := range n.children {
-		if !here[name] {
-			child.fresh(filepath.Join(path, name), parts)
+		if !existing[name] {
+			child.collectNew(filepath.Join(path, name), parts)
 		}
 	}
 	return nil
 }
 
-// fresh lists directories that do not exist on the host.
-func (n *node) fresh(path string, parts *[]part) {
-	*parts = append(*parts, part{path: path, dir: !n.file, tree: -1})
+// collectNew lists directories that do not exist on the host.
+func (n *pathNode) collectNew(path string, entries *[]rootEntry) {
+	*entries = append(*entries, rootEntry{path: path, dir: !n.file, tree: -1})
 	for name, child := range n.children {
-		child.fresh(filepath.Join(path, name), parts)
+		child.collectNew(filepath.Join(path, name), entries)
 	}
 }
 
-// place creates the part in the new root.
-func (p *part) place(root string) error {
+// create creates the part in the new root.
+func (p *rootEntry) create(root string) error {
 	path := root + p.path
 	switch {
 	case p.link != "":

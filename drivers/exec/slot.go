@@ -23,27 +23,27 @@ const readLen = 64 << 10
 // group, so that its children start there. It has its own working directory and root. It ends with the slot,
 // so other goroutines never use it.
 type slot struct {
-	session  *session
-	number   int             // within the session
-	next     chan *execution // holds one, so that sending never blocks
-	group    *cgroup.Group   // nil without cgroups
-	strays   *strays         // nil with cgroups
-	seen     cgroup.Events   // after the previous execution
-	host     int             // the host's mount namespace; -1 without views
-	view     *keptView       // of the running execution, if it can be kept
-	waiter   *waiter         // nil if there is none, and the thread blocks instead
-	mayBlock bool            // the runtime is tuned so that blocking in poll is cheap
-	buf      []byte
-	tmp      *scratch // nil before the first execution, like the next two
-	work     *scratch
-	own      []string // environment variables
+	session    *session
+	number     int             // within the session
+	next       chan *execution // holds one, so that sending never blocks
+	group      *cgroup.Group   // nil without cgroups
+	orphans    *orphanReaper   // nil with cgroups
+	lastEvents cgroup.Events   // after the previous execution
+	hostNS     int             // the host's mount namespace; -1 without views
+	view       *cachedView     // of the running execution, if it can be kept
+	waiter     *waiter         // nil if there is none, and the thread blocks instead
+	mayBlock   bool            // the runtime is tuned so that blocking in poll is cheap
+	buf        []byte
+	tmp        *scratchDir // nil before the first execution, like the next two
+	work       *scratchDir
+	defaultEnv []string // environment variables
 
-	configText []byte // of the last execution
+	configJSON []byte // of the last execution
 	parsed     *config
 }
 
 func newSlot(s *session, number int) *slot {
-	return &slot{session: s, number: number, next: make(chan *execution, 1), host: -1}
+	return &slot{session: s, number: number, next: make(chan *execution, 1), hostNS: -1}
 }
 
 // run is the slot's main loop.
@@ -67,12 +67,12 @@ func (t *slot) setUp() {
 		slog.Warn("waiting for programs takes more CPU time", "error", err)
 	}
 	if area, err := t.session.driver.cgroups(); err == nil {
-		if err := t.enter(area); err != nil {
+		if err := t.enterGroup(area); err != nil {
 			slog.Warn("executions run without limits", "error", err)
 		}
 	}
 	if t.group == nil {
-		t.strays = t.session.findStrays()
+		t.orphans = t.session.orphanReaper()
 	}
 	if t.session.driver.views.usable() {
 		fd, err := mount.Namespace()
@@ -83,11 +83,11 @@ func (t *slot) setUp() {
 			slog.Warn("executions run without mounts", "error", err)
 			return
 		}
-		t.host = fd
+		t.hostNS = fd
 	}
 }
 
-func (t *slot) enter(area *cgroup.Area) error {
+func (t *slot) enterGroup(area *cgroup.Area) error {
 	g, err := area.Group(fmt.Sprintf("%d-%d", os.Getpid(), t.number))
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (t *slot) enter(area *cgroup.Area) error {
 		_ = g.Remove() // best effort: the first error counts
 		return err
 	}
-	t.group, t.seen = g, g.Events()
+	t.group, t.lastEvents = g, g.Events()
 	return nil
 }
 
@@ -104,8 +104,8 @@ func (t *slot) tearDown() {
 	if t.waiter != nil {
 		t.waiter.close()
 	}
-	if t.host >= 0 {
-		closeFD(t.host)
+	if t.hostNS >= 0 {
+		closeFD(t.hostNS)
 	}
 	if t.tmp != nil {
 		if err := errors.Join(t.tmp.remove(), t.work.remove()); err != nil {
@@ -116,84 +116,84 @@ func (t *slot) tearDown() {
 		return
 	}
 	t.group.Kill()
-	if err := t.leave(); err != nil {
+	if err := t.leaveGroup(); err != nil {
 		slog.Warn("cgroup not removed", "error", err)
 	}
 }
 
-// cleared ends the execution's leftover processes and reports whether the slot can run another.
-func (t *slot) cleared(e *execution, c *child) bool {
+// killLeftovers ends the execution's leftover processes and reports whether the slot can run another.
+func (t *slot) killLeftovers(e *execution, c *child) bool {
 	if t.group != nil {
 		return t.group.Kill()
 	}
 	_ = syscall.Kill(-c.pid, syscall.SIGKILL) // usually none are left
-	if t.strays != nil {
-		t.strays.end(marks{
+	if t.orphans != nil {
+		t.orphans.killAndWait(orphanMatcher{
 			program: c.pid, variables: []string{"TMPDIR=" + t.tmp.path, "SHEAF_EXECUTION_ID=" + e.start.GetExecution()},
-			dir: cmp.Or(c.in.Output, e.start.GetWorkDir(), t.work.path),
+			dir: cmp.Or(c.workDir.Output, e.start.GetWorkDir(), t.work.path),
 		})
 	}
 	return true
 }
 
-// furnish prepares the execution's own directories, and returns its working directory, which the client may
+// prepareDirs prepares the execution's own directories, and returns its working directory, which the client may
 // have provided.
-func (t *slot) furnish(given string) (dir string, err error) {
+func (t *slot) prepareDirs(taskEnv string) (dir string, err error) {
 	if t.tmp == nil {
 		roots, err := t.session.driver.scratchRoots()
 		if err != nil {
 			return "", err
 		}
-		t.tmp, t.work = newScratch(roots.tmp, t.number, 0o1777), newScratch(roots.work, t.number, 0o755)
-		t.own = ownVariables(t.tmp.path)
+		t.tmp, t.work = newScratchDir(roots.tmp, t.number, 0o1777), newScratchDir(roots.work, t.number, 0o755)
+		t.defaultEnv = defaultEnv(t.tmp.path)
 	}
-	if err := t.tmp.ready(); err != nil || given != "" {
-		return given, err
+	if err := t.tmp.ensure(); err != nil || taskEnv != "" {
+		return taskEnv, err
 	}
-	return t.work.path, t.work.ready()
+	return t.work.path, t.work.ensure()
 }
 
-// visible returns the working directory and the variables for a program whose mounts may hide the slot's
+// resolveInView returns the working directory and the variables for a program whose mounts may hide the slot's
 // directories, as an input at /tmp does. The calling thread is in the program's view.
-func (t *slot) visible(dir string) (string, []string) {
-	if dir == t.work.path && !t.work.there(&t.work.was) {
+func (t *slot) resolveInView(dir string) (string, []string) {
+	if dir == t.work.path && !t.work.pathMatches(&t.work.cleanStat) {
 		dir = "/"
 	}
-	if t.tmp.there(&t.tmp.was) {
-		return dir, t.own
+	if t.tmp.pathMatches(&t.tmp.cleanStat) {
+		return dir, t.defaultEnv
 	}
-	return dir, ownVariables("")
+	return dir, defaultEnv("")
 }
 
-// untouched reports whether an execution that began at the given time left nothing in its directories.
-func (t *slot) untouched(began time.Time) bool {
+// dirsClean reports whether an execution that began at the given time left nothing in its directories.
+func (t *slot) dirsClean(startTime time.Time) bool {
 	if t.tmp == nil {
 		return true
 	}
-	tmp, work := t.tmp.untouched(began), t.work.untouched(began)
+	tmp, work := t.tmp.checkClean(startTime), t.work.checkClean(startTime)
 	return tmp && work
 }
 
-// measures reports whether the next execution's memory can be measured in the slot's group.
-func (t *slot) measures() bool { return t.group == nil || t.group.Measures() }
+// canMeasure reports whether the next execution's memory can be measured in the slot's group.
+func (t *slot) canMeasure() bool { return t.group == nil || t.group.Measures() }
 
-// renew replaces its directories, and its group if needed. It reports whether the slot can run another execution.
-func (t *slot) renew() bool {
+// reset replaces its directories, and its group if needed. It reports whether the slot can run another execution.
+func (t *slot) reset() bool {
 	if t.tmp != nil {
-		if err := errors.Join(t.tmp.renew(), t.work.renew()); err != nil {
+		if err := errors.Join(t.tmp.recreate(), t.work.recreate()); err != nil {
 			slog.Warn("files of an execution not removed", "error", err)
 			return false
 		}
 	}
-	if t.measures() {
+	if t.canMeasure() {
 		return true
 	}
 	area, err := t.session.driver.cgroups()
 	if err == nil {
-		err = t.leave()
+		err = t.leaveGroup()
 	}
 	if err == nil {
-		err = t.enter(area)
+		err = t.enterGroup(area)
 	}
 	if err != nil {
 		slog.Warn("cgroup not replaced", "error", err)
@@ -201,8 +201,8 @@ func (t *slot) renew() bool {
 	return err == nil
 }
 
-// leave removes the slot's group.
-func (t *slot) leave() error {
+// leaveGroup removes the slot's group.
+func (t *slot) leaveGroup() error {
 	g := t.group
 	t.group = nil
 	if err := g.Leave(); err != nil {

@@ -20,29 +20,29 @@ import (
 // makes a copy of it, moves the mounts into the copy, forks, and returns to the host's namespace. The child
 // keeps the copy alive, and the next execution may use it again (kept_view.go).
 
-// templateLife is how long an unused namespace is kept: it holds the host's mounts, and the host could not
+// templateTTL is how long an unused namespace is kept: it holds the host's mounts, and the host could not
 // fully unmount them.
-const templateLife = 10 * time.Second
+const templateTTL = 10 * time.Second
 
-// views creates views. Its methods may be called concurrently.
-type views struct {
+// viewCache creates views. Its methods may be called concurrently.
+type viewCache struct {
 	canMount func() bool
 
-	mu        sync.Mutex
-	mountinfo int            // reports changes of the host's mounts; -1 before the first template
-	state     int            // how often the namespaces were dropped
-	templates map[string]int // mount namespace by the key of its mount points
-	idle      []*keptView    // oldest first
-	expiry    *time.Timer
+	mu         sync.Mutex
+	mountinfo  int            // reports changes of the host's mounts; -1 before the first template
+	generation int            // how often the namespaces were dropped
+	templates  map[string]int // mount namespace by the key of its mount points
+	idle       []*cachedView  // oldest first
+	expiry     *time.Timer
 }
 
-func newViews() *views {
-	v := &views{mountinfo: -1, templates: map[string]int{}}
+func newViewCache() *viewCache {
+	v := &viewCache{mountinfo: -1, templates: map[string]int{}}
 	v.canMount = sync.OnceValue(func() bool {
 		if os.Geteuid() != 0 {
 			return false
 		}
-		fd, err := makeTemplate(nil)
+		fd, err := createTemplate(nil)
 		if err != nil {
 			return false
 		}
@@ -53,10 +53,10 @@ func newViews() *views {
 }
 
 // usable reports whether this process may mount.
-func (v *views) usable() bool { return v.canMount() }
+func (v *viewCache) usable() bool { return v.canMount() }
 
-// point is a mount point.
-type point struct {
+// mountPoint is a mount point.
+type mountPoint struct {
 	target string // absolute and clean
 	file   bool   // a file is mounted there
 }
@@ -64,12 +64,12 @@ type point struct {
 // enter moves the calling thread into a view with these mounts. The thread must not share its working
 // directory with others. leave moves it back to host, and is never nil. If the thread cannot return, it must
 // not be used again, so leave panics.
-func (v *views) enter(host int, mounts []*driverpb.Mount) (leave func(), err error) {
+func (v *viewCache) enter(host int, mounts []*driverpb.Mount) (leave func(), err error) {
 	leave = func() {}
 	mounts = slices.SortedFunc(slices.Values(mounts), func(a, b *driverpb.Mount) int {
 		return strings.Compare(a.GetTarget(), b.GetTarget())
 	})
-	points := make([]point, len(mounts))
+	points := make([]mountPoint, len(mounts))
 	trees := make([]int, 0, len(mounts))
 	defer func() {
 		for _, fd := range trees {
@@ -83,7 +83,7 @@ func (v *views) enter(host int, mounts []*driverpb.Mount) (leave func(), err err
 			return leave, fmt.Errorf("mount %s: %w", m.GetTarget(), err)
 		}
 		trees = append(trees, fd)
-		points[i] = point{m.GetTarget(), file}
+		points[i] = mountPoint{m.GetTarget(), file}
 	}
 	template, err := v.template(points)
 	if err != nil {
@@ -93,7 +93,7 @@ func (v *views) enter(host int, mounts []*driverpb.Mount) (leave func(), err err
 	if err := unix.Setns(template, unix.CLONE_NEWNS); err != nil {
 		return leave, fmt.Errorf("enter the mount namespace: %w", err)
 	}
-	leave = func() { back(host) }
+	leave = func() { returnToHost(host) }
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return leave, fmt.Errorf("copy the mount namespace: %w", err)
 	}
@@ -110,8 +110,8 @@ func attach(tree int, target string) error {
 	return unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
 }
 
-// back moves the calling thread to the host's mount namespace.
-func back(host int) {
+// returnToHost moves the calling thread to the host's mount namespace.
+func returnToHost(host int) {
 	if err := unix.Setns(host, unix.CLONE_NEWNS); err != nil {
 		panic("back to the host's mount namespace: " + err.Error())
 	}
@@ -119,7 +119,7 @@ func back(host int) {
 
 // template returns a namespace with these mount points. It creates one if there is none or if the host's
 // mounts have changed. The caller must close it.
-func (v *views) template(points []point) (int, error) {
+func (v *viewCache) template(points []mountPoint) (int, error) {
 	var key strings.Builder
 	for _, p := range points {
 		fmt.Fprintf(&key, "%s\x00%t\x00", p.target, p.file)
@@ -129,11 +129,11 @@ func (v *views) template(points []point) (int, error) {
 	if err := v.refresh(); err != nil {
 		return -1, err
 	}
-	v.expire()
+	v.resetExpiry()
 	fd, ok := v.templates[key.String()]
 	if !ok {
 		var err error
-		if fd, err = makeTemplate(points); err != nil {
+		if fd, err = createTemplate(points); err != nil {
 			return -1, fmt.Errorf("make mount points: %w", err)
 		}
 		v.templates[key.String()] = fd
@@ -141,45 +141,45 @@ func (v *views) template(points []point) (int, error) {
 	return unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 }
 
-// expire drops all namespaces if they are not used for a while. The caller holds mu.
-func (v *views) expire() {
+// resetExpiry drops all namespaces if they are not used for a while. The caller holds mu.
+func (v *viewCache) resetExpiry() {
 	if v.expiry == nil {
-		v.expiry = time.AfterFunc(templateLife, v.drop)
+		v.expiry = time.AfterFunc(templateTTL, v.drop)
 	} else {
-		v.expiry.Reset(templateLife)
+		v.expiry.Reset(templateTTL)
 	}
 }
 
 // refresh drops the namespaces if the host's mounts have changed since they were created.
-func (v *views) refresh() error {
+func (v *viewCache) refresh() error {
 	if v.mountinfo < 0 {
-		fd, err := watch("/proc/self/mountinfo")
+		fd, err := openMountinfo("/proc/self/mountinfo")
 		if err != nil {
 			return err
 		}
 		v.mountinfo = fd
 	}
-	if changed(v.mountinfo) {
+	if mountsChanged(v.mountinfo) {
 		v.clear()
 	}
 	return nil
 }
 
-// watch opens a mountinfo file for changed. An os.File would not do: Go's runtime polls it, too, and the kernel reports
+// openMountinfo opens a mountinfo file for changed. An os.File would not do: Go's runtime polls it, too, and the kernel reports
 // each change once.
-func watch(mountinfo string) (int, error) {
+func openMountinfo(mountinfo string) (int, error) {
 	return unix.Open(mountinfo, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 }
 
-// changed reports whether the mounts in a mountinfo file have changed since the last call.
-func changed(mountinfo int) bool {
+// mountsChanged reports whether the mounts in a mountinfo file have changed since the last call.
+func mountsChanged(mountinfo int) bool {
 	fds := []unix.PollFd{{Fd: int32(mountinfo), Events: unix.POLLPRI}}
 	n, err := unix.Poll(fds, 0)
 	return err == nil && n > 0 && fds[0].Revents&(unix.POLLPRI|unix.POLLERR) != 0
 }
 
-func (v *views) clear() {
-	v.state++
+func (v *viewCache) clear() {
+	v.generation++
 	for key, fd := range v.templates {
 		closeFD(fd)
 		delete(v.templates, key)
@@ -191,7 +191,7 @@ func (v *views) clear() {
 }
 
 // drop drops all namespaces.
-func (v *views) drop() {
+func (v *viewCache) drop() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.clear()

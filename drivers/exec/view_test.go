@@ -70,9 +70,9 @@ func TestMountsStayInTheTask(t *testing.T) {
 	}
 }
 
-// TestKeptViews: executions with the same input directory share a view. Each has its own output there, and none finds the
+// TestCachedViews: executions with the same input directory share a view. Each has its own output there, and none finds the
 // mounts as another has changed them.
-func TestKeptViews(t *testing.T) {
+func TestCachedViews(t *testing.T) {
 	if os.Geteuid() != 0 {
 		return // an unprivileged program cannot mount
 	}

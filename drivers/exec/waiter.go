@@ -48,9 +48,9 @@ func (w *waiter) watch(c *child) bool {
 	return true
 }
 
-// forget removes a descriptor that is about to be closed. The set would still report it if a program that is just being
+// unwatch removes a descriptor that is about to be closed. The set would still report it if a program that is just being
 // forked has a copy.
-func (w *waiter) forget(fd int) {
+func (w *waiter) unwatch(fd int) {
 	if w != nil {
 		_ = unix.EpollCtl(w.epoll, unix.EPOLL_CTL_DEL, fd, nil) // fails if it was not added
 	}

@@ -19,38 +19,38 @@ import (
 // read-only on an empty file in the working directory. Without, a program could change them whatever their mode is, so
 // it gets copies.
 
-// heldFile is a detached mount of a travelling file.
-type heldFile struct {
+// detachedMount is a detached mount of a travelling file.
+type detachedMount struct {
 	target string // relative to the working directory
 	fd     int
 }
 
-// holdFiles opens the files while paths refer to the host. The caller must release the result, even after an error.
-func holdFiles(files []*driverpb.Mount) (held []heldFile, err error) {
+// detachFiles opens the files while paths refer to the host. The caller must release the result, even after an error.
+func detachFiles(files []*driverpb.Mount) (mounts []detachedMount, err error) {
 	for _, m := range files {
 		fd, _, err := mount.Hold(&driverpb.Mount{Source: m.GetSource(), Target: "/" + m.GetTarget(), ReadOnly: true}, mount.WithoutBelow)
 		if err != nil {
-			return held, fmt.Errorf("file %q of the job: %w", m.GetTarget(), err)
+			return mounts, fmt.Errorf("file %q of the job: %w", m.GetTarget(), err)
 		}
-		held = append(held, heldFile{m.GetTarget(), fd})
+		mounts = append(mounts, detachedMount{m.GetTarget(), fd})
 	}
-	return held, nil
+	return mounts, nil
 }
 
-func releaseFiles(held []heldFile) {
-	for _, h := range held {
+func closeMounts(mounts []detachedMount) {
+	for _, h := range mounts {
 		closeFD(h.fd)
 	}
 }
 
-// placeFiles mounts the files in the working directory. The calling thread is in the program's view.
-func placeFiles(dir string, held []heldFile) error {
-	if dir == "/" && len(held) > 0 { // see slot.visible
+// attachFiles mounts the files in the working directory. The calling thread is in the program's view.
+func attachFiles(dir string, mounts []detachedMount) error {
+	if dir == "/" && len(mounts) > 0 { // see slot.visible
 		return errors.New("an input hides the directory for the files of the job: mount it elsewhere")
 	}
-	for _, h := range held {
+	for _, h := range mounts {
 		at := filepath.Join(dir, h.target)
-		f, err := create(at, 0o644)
+		f, err := createFile(at, 0o644)
 		if err == nil {
 			err = f.Close()
 		}
@@ -84,7 +84,7 @@ func copyFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	dst, err := create(to, info.Mode().Perm())
+	dst, err := createFile(to, info.Mode().Perm())
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func copyFile(from, to string) error {
 	return errors.Join(err, dst.Close(), os.Chtimes(to, info.ModTime(), info.ModTime()))
 }
 
-func create(path string, mode os.FileMode) (*os.File, error) {
+func createFile(path string, mode os.FileMode) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
 	if !errors.Is(err, os.ErrNotExist) {
 		return f, err
@@ -103,8 +103,8 @@ func create(path string, mode os.FileMode) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
 }
 
-// leftFiles reports whether a working directory has other files than those that travelled with the job.
-func leftFiles(dir string, files []*driverpb.Mount) bool {
+// hasExtraFiles reports whether a working directory has other files than those that travelled with the job.
+func hasExtraFiles(dir string, files []*driverpb.Mount) bool {
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
@@ -116,14 +116,14 @@ func leftFiles(dir string, files []*driverpb.Mount) bool {
 	}
 	d := os.NewFile(uintptr(fd), dir)
 	defer d.Close()
-	travelled := map[string]bool{}
+	jobFiles := map[string]bool{}
 	for _, m := range files {
 		top, _, _ := strings.Cut(m.GetTarget(), "/")
-		travelled[top] = true
+		jobFiles[top] = true
 	}
-	names, _ := d.Readdirnames(len(travelled) + 1) // one more than can be ours
+	names, _ := d.Readdirnames(len(jobFiles) + 1) // one more than can be ours
 	for _, name := range names {
-		if !travelled[name] {
+		if !jobFiles[name] {
 			return true
 		}
 	}

@@ -22,7 +22,7 @@ type session struct {
 
 	mu      sync.Mutex
 	running map[string]*execution // executions with a goroutine
-	all     sync.WaitGroup
+	wg      sync.WaitGroup
 }
 
 // execution is a running execution that takes time or prints.
@@ -32,17 +32,17 @@ type execution struct {
 	stop   context.CancelCauseFunc
 }
 
-// stopped is the signal that ended an execution.
-type stopped string
+// stopSignal is the signal that ended an execution.
+type stopSignal string
 
-func (s stopped) Error() string { return "stopped by " + string(s) }
+func (s stopSignal) Error() string { return "stopped by " + string(s) }
 
 // Execute finishes instant executions at once, without a goroutine. The others have one each.
 func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := &session{driver: d, ctx: ctx, events: events, running: map[string]*execution{}}
-	defer s.all.Wait()
+	defer s.wg.Wait()
 	for {
 		select {
 		case c, ok := <-commands:
@@ -50,14 +50,14 @@ func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 				s.stopAll()
 				return nil
 			}
-			s.command(c)
+			s.handleCommand(c)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-func (s *session) command(c *driverpb.Command) {
+func (s *session) handleCommand(c *driverpb.Command) {
 	switch body := c.GetBody().(type) {
 	case *driverpb.Command_Start:
 		s.start(body.Start)
@@ -66,18 +66,18 @@ func (s *session) command(c *driverpb.Command) {
 		if signal == "" {
 			signal = "SIGKILL"
 		}
-		s.with(body.Stop.GetExecution(), func(e *execution) { e.stop(stopped(signal)) })
+		s.withExecution(body.Stop.GetExecution(), func(e *execution) { e.stop(stopSignal(signal)) })
 	case *driverpb.Command_Flow:
-		s.with(body.Flow.GetExecution(), func(e *execution) { e.window.Ack(body.Flow.GetBytes()) })
+		s.withExecution(body.Flow.GetExecution(), func(e *execution) { e.window.Ack(body.Flow.GetBytes()) })
 	}
 }
 
-func (s *session) with(id string, do func(*execution)) {
+func (s *session) withExecution(id string, f func(*execution)) {
 	s.mu.Lock()
 	e := s.running[id]
 	s.mu.Unlock()
 	if e != nil {
-		do(e)
+		f(e)
 	}
 }
 
@@ -85,18 +85,18 @@ func (s *session) stopAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.running {
-		e.stop(stopped("SIGKILL"))
+		e.stop(stopSignal("SIGKILL"))
 	}
 }
 
 func (s *session) start(start *driverpb.Start) {
 	c, err := s.driver.config(start)
 	if err != nil {
-		s.exited(&driverpb.Exited{Execution: start.GetExecution(), ExitCode: -1, NotStarted: true, Error: err.Error()})
+		s.sendExited(&driverpb.Exited{Execution: start.GetExecution(), ExitCode: -1, NotStarted: true, Error: err.Error()})
 		return
 	}
-	took := c.duration()
-	if took == 0 && len(c.Stdout)+len(c.Stderr) == 0 {
+	duration := c.duration()
+	if duration == 0 && len(c.Stdout)+len(c.Stderr) == 0 {
 		s.finish(start, c, "", time.Time{})
 		return
 	}
@@ -105,30 +105,30 @@ func (s *session) start(start *driverpb.Start) {
 	s.mu.Lock()
 	s.running[start.GetExecution()] = e
 	s.mu.Unlock()
-	s.all.Go(func() { s.run(start, c, e, took) })
+	s.wg.Go(func() { s.run(start, c, e, duration) })
 }
 
-func (s *session) run(start *driverpb.Start, c *config, e *execution, took time.Duration) {
-	began := time.Now()
+func (s *session) run(start *driverpb.Start, c *config, e *execution, duration time.Duration) {
+	startTime := time.Now()
 	s.send(&driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: start.GetExecution()}}})
 	s.print(e, start.GetExecution(), c.Stdout, false)
 	s.print(e, start.GetExecution(), c.Stderr, true)
-	timer := time.NewTimer(took)
+	timer := time.NewTimer(duration)
 	defer timer.Stop()
 	signal := ""
 	select {
 	case <-timer.C:
 	case <-e.ctx.Done():
 		signal = "SIGKILL"
-		if by, ok := errors.AsType[stopped](context.Cause(e.ctx)); ok {
-			signal = string(by)
+		if cause, ok := errors.AsType[stopSignal](context.Cause(e.ctx)); ok {
+			signal = string(cause)
 		}
 	}
 	e.stop(nil)
 	s.mu.Lock()
 	delete(s.running, start.GetExecution())
 	s.mu.Unlock()
-	s.finish(start, c, signal, began)
+	s.finish(start, c, signal, startTime)
 }
 
 func (s *session) print(e *execution, id, text string, stderr bool) {
@@ -143,12 +143,12 @@ func (s *session) print(e *execution, id, text string, stderr bool) {
 }
 
 // finish writes an execution's outputs and reports its end. If began is zero, the execution took no time.
-func (s *session) finish(start *driverpb.Start, c *config, signal string, began time.Time) {
+func (s *session) finish(start *driverpb.Start, c *config, signal string, startTime time.Time) {
 	x := &exitedEvent{exited: driverpb.Exited{Execution: start.GetExecution(), ExitCode: int32(c.ExitCode), Signal: signal}}
 	now := time.Now()
 	x.exited.StartedUnixMs = now.UnixMilli()
-	if !began.IsZero() {
-		x.exited.StartedUnixMs, x.exited.DurationMs = began.UnixMilli(), now.Sub(began).Milliseconds()
+	if !startTime.IsZero() {
+		x.exited.StartedUnixMs, x.exited.DurationMs = startTime.UnixMilli(), now.Sub(startTime).Milliseconds()
 	}
 	switch {
 	case signal != "":
@@ -166,7 +166,7 @@ func (s *session) finish(start *driverpb.Start, c *config, signal string, began 
 	s.send(x.event())
 }
 
-func (s *session) exited(x *driverpb.Exited) {
+func (s *session) sendExited(x *driverpb.Exited) {
 	s.send(&driverpb.Event{Body: &driverpb.Event_Exited{Exited: x}})
 }
 

@@ -59,7 +59,7 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-func TestWhichTriesFail(t *testing.T) {
+func TestWhichAttemptsFail(t *testing.T) {
 	s := drivertest.Open(t, mock.New())
 	tests := []struct {
 		config    string

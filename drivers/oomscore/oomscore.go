@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	// distance is how far tasks score above the agent. In the kernel's count it weighs as much as half of the
+	// taskOffset is how far tasks score above the agent. In the kernel's count it weighs as much as half of the
 	// machine's memory, so that a small task ends before a large agent.
-	distance = 500
-	// highest is the kernel's maximum.
-	highest = 1000
+	taskOffset = 500
+	// maxScore is the kernel's maximum.
+	maxScore = 1000
 )
 
-// self has the score of this process.
-const self = "/proc/self/oom_score_adj"
+// selfScorePath has the score of this process.
+const selfScorePath = "/proc/self/oom_score_adj"
 
 // Task returns the score for a task of this process, as in oom_score_adj of proc(5). It is never below distance: a
 // container runtime without the capability CAP_SYS_RESOURCE can only raise scores.
-func Task() int { return min(max(own(), 0)+distance, highest) }
+func Task() int { return min(max(selfScore(), 0)+taskOffset, maxScore) }
 
 // Raise gives a task that this process has started its score. It fails if the task has ended, or became another user's.
 func Raise(pid int) error {
@@ -42,26 +42,26 @@ func Raise(pid int) error {
 // MakeRoom lowers this process's score if tasks could not score far enough above it. Its later children inherit the
 // lower score. Below the score with which the process was started this needs the capability CAP_SYS_RESOURCE.
 func MakeRoom() error {
-	now := own()
-	if now <= highest-distance {
+	current := selfScore()
+	if current <= maxScore-taskOffset {
 		return nil
 	}
-	if err := os.WriteFile(self, []byte(strconv.Itoa(highest-distance)), 0); err != nil {
-		return fmt.Errorf("lower the agent's OOM score from %d to %d: %w", now, highest-distance, err)
+	if err := os.WriteFile(selfScorePath, []byte(strconv.Itoa(maxScore-taskOffset)), 0); err != nil {
+		return fmt.Errorf("lower the agent's OOM score from %d to %d: %w", current, maxScore-taskOffset, err)
 	}
 	return nil
 }
 
-// own returns this process's score; 0, the kernel's default, if it cannot be read.
-func own() int {
-	f, err := ownFile()
+// selfScore returns this process's score; 0, the kernel's default, if it cannot be read.
+func selfScore() int {
+	f, err := selfFile()
 	if err != nil {
 		return 0
 	}
-	var text [16]byte
-	read, _ := syscall.Pread(int(f.Fd()), text[:], 0)                  // ReadAt would read again to find the end
-	n, _ := strconv.Atoi(string(bytes.TrimSpace(text[:max(read, 0)]))) // the kernel writes a number
+	var buf [16]byte
+	read, _ := syscall.Pread(int(f.Fd()), buf[:], 0)                  // ReadAt would read again to find the end
+	n, _ := strconv.Atoi(string(bytes.TrimSpace(buf[:max(read, 0)]))) // the kernel writes a number
 	return n
 }
 
-var ownFile = sync.OnceValues(func() (*os.File, error) { return os.Open(self) })
+var selfFile = sync.OnceValues(func() (*os.File, error) { return os.Open(selfScorePath) })

@@ -15,11 +15,11 @@ const self = "/proc/self/oom_score_adj"
 
 func own(t *testing.T) int {
 	t.Helper()
-	text, err := os.ReadFile(self)
+	buf, err := os.ReadFile(self)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	n, err := strconv.Atoi(strings.TrimSpace(string(buf)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,14 +7,14 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// packEnv prepares a Start for its message: a string in it must be UTF-8, and a variable may hold the name of any file.
-func packEnv(s *driverpb.Start) {
-	if !slices.ContainsFunc(s.GetEnv(), notText) {
+// encodeEnv prepares a Start for its message: a string in it must be UTF-8, and a variable may hold the name of any file.
+func encodeEnv(s *driverpb.Start) {
+	if !slices.ContainsFunc(s.GetEnv(), invalidUTF8) {
 		return
 	}
 	var env []string
 	for _, e := range s.GetEnv() {
-		if notText(e) {
+		if invalidUTF8(e) {
 			s.ExactEnv = append(s.ExactEnv, []byte(e))
 		} else {
 			env = append(env, e)
@@ -23,10 +23,10 @@ func packEnv(s *driverpb.Start) {
 	s.Env = env
 }
 
-func notText(s string) bool { return !utf8.ValidString(s) }
+func invalidUTF8(s string) bool { return !utf8.ValidString(s) }
 
-// unpackEnv reverses packEnv.
-func unpackEnv(s *driverpb.Start) {
+// decodeEnv reverses encodeEnv.
+func decodeEnv(s *driverpb.Start) {
 	if len(s.GetExactEnv()) == 0 {
 		return
 	}

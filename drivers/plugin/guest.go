@@ -18,8 +18,8 @@ const (
 	// maxMessage is the largest message that either side accepts. Batches stay below it, and a single Start
 	// with its config and environment fits.
 	maxMessage = 16 << 20
-	// lingerTime is how long a guest without a host waits for its Execute to end the running executions.
-	lingerTime = 5 * time.Second
+	// shutdownTimeout is how long a guest without a host waits for its Execute to end the running executions.
+	shutdownTimeout = 5 * time.Second
 )
 
 // Serve runs this process as the plugin of driver d with the given name. It returns when the host releases
@@ -34,13 +34,13 @@ func Serve(name string, d drivers.Driver) {
 		Logger:          newHclog(slog.Default()),
 		GRPCServer: func(opts []grpc.ServerOption) *grpc.Server {
 			if len(opts) == 0 { // no certificates
-				opts = append(opts, grpc.Creds(onlyPeer(func() int { return host })))
+				opts = append(opts, grpc.Creds(requirePeer(func() int { return host })))
 			}
 			return grpc.NewServer(append(opts, grpc.MaxRecvMsgSize(maxMessage), grpc.StaticStreamWindowSize(flowWindow),
 				grpc.StaticConnWindowSize(flowWindow))...)
 		},
 	})
-	g.wait(lingerTime)
+	g.wait(shutdownTimeout)
 }
 
 // guest is the gRPC service of a driver.
@@ -51,7 +51,7 @@ type guest struct {
 	executing sync.WaitGroup
 }
 
-func (g *guest) wait(atMost time.Duration) {
+func (g *guest) wait(timeout time.Duration) {
 	done := make(chan struct{})
 	go func() {
 		g.executing.Wait()
@@ -59,7 +59,7 @@ func (g *guest) wait(atMost time.Duration) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(atMost):
+	case <-time.After(timeout):
 	}
 }
 
@@ -103,7 +103,7 @@ func (g *guest) Execute(stream grpc.BidiStreamingServer[driverpb.Commands, drive
 				return
 			}
 			for _, c := range msg.GetCommands() {
-				unpackEnv(c.GetStart())
+				decodeEnv(c.GetStart())
 				select {
 				case commands <- c:
 				case <-ctx.Done():
@@ -129,7 +129,7 @@ func (g *guest) Execute(stream grpc.BidiStreamingServer[driverpb.Commands, drive
 // events, so that the driver never blocks on them.
 func sendEvents(ctx context.Context, stream grpc.BidiStreamingServer[driverpb.Commands, driverpb.Events], events <-chan *driverpb.Event) {
 	for ev := range events {
-		batch := gather(ev, events, eventBytes)
+		batch := collectBatch(ev, events, eventBytes)
 		if ctx.Err() != nil {
 			continue
 		}

@@ -32,7 +32,7 @@ type Config struct {
 	Checksum     []byte        // sha256 of the program, checked at every start; nil is unchecked
 	MTLS         bool          // certificates on both sides, new for each process; else the kernel identifies the peer
 
-	answerTimeout time.Duration // of the first answer alone; 0 is StartTimeout
+	probeTimeout time.Duration // of the first answer alone; 0 is StartTimeout
 }
 
 // Host is a driver whose process is started at the first call, and again at the first call after it died. It
@@ -40,8 +40,8 @@ type Config struct {
 // and executions are lost with their process: after ErrCrashed a client calls Recover, and then Prepare
 // again.
 type Host struct {
-	cfg   Config
-	begun chan struct{} // closed when Run begins
+	cfg     Config
+	running chan struct{} // closed when Run begins
 
 	processes sync.WaitGroup // none starts once closed
 
@@ -61,23 +61,23 @@ func NewHost(cfg Config) *Host {
 	if cfg.StartTimeout <= 0 {
 		cfg.StartTimeout = DefaultStartTimeout
 	}
-	if cfg.answerTimeout <= 0 {
-		cfg.answerTimeout = cfg.StartTimeout
+	if cfg.probeTimeout <= 0 {
+		cfg.probeTimeout = cfg.StartTimeout
 	}
-	return &Host{cfg: cfg, begun: make(chan struct{})}
+	return &Host{cfg: cfg, running: make(chan struct{})}
 }
 
 // Run allows processes to start until ctx ends. Then it ends the current process with its whole tree, waits
 // until this and earlier ones are gone, and returns ctx's error. It may be called once.
 func (h *Host) Run(ctx context.Context) error {
-	close(h.begun)
+	close(h.running)
 	<-ctx.Done()
 	h.mu.Lock()
 	h.closed = true
 	p := h.current
 	h.mu.Unlock()
 	if p != nil {
-		p.end()
+		p.stop()
 	}
 	h.processes.Wait()
 	return ctx.Err()
@@ -91,7 +91,7 @@ func (h *Host) Rest() {
 	h.current = nil
 	h.mu.Unlock()
 	if p != nil {
-		p.end()
+		p.stop()
 		<-p.done
 	}
 }
@@ -109,7 +109,7 @@ func (h *Host) Pid() int {
 // process returns a process that has answered, and starts one if needed.
 func (h *Host) process(ctx context.Context) (*process, error) {
 	select {
-	case <-h.begun:
+	case <-h.running:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -119,7 +119,7 @@ func (h *Host) process(ctx context.Context) (*process, error) {
 		return nil, fmt.Errorf("driver %q: %w", h.cfg.Name, ErrClosed)
 	}
 	p := h.current
-	if p == nil || p.over(time.Now()) {
+	if p == nil || p.needsRestart(time.Now()) {
 		p = newProcess(h.cfg)
 		h.current = p
 		h.processes.Go(p.run)
@@ -164,7 +164,7 @@ func (h *Host) Recover(ctx context.Context, req *driverpb.RecoverRequest) (*driv
 	}
 	resp, err := p.client.Recover(ctx, req)
 	if err != nil {
-		return nil, h.finish(ctx, p, err)
+		return nil, h.convertError(ctx, p, err)
 	}
 	h.mu.Lock()
 	h.recovered = p
@@ -172,9 +172,9 @@ func (h *Host) Recover(ctx context.Context, req *driverpb.RecoverRequest) (*driv
 	return resp, nil
 }
 
-// mayExecute refuses a process that was started after the one that recovered: it does not know the running
+// checkRecovered refuses a process that was started after the one that recovered: it does not know the running
 // executions.
-func (h *Host) mayExecute(p *process) error {
+func (h *Host) checkRecovered(p *process) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.recovered == nil || h.recovered == p {
@@ -183,16 +183,16 @@ func (h *Host) mayExecute(p *process) error {
 	return fmt.Errorf("driver %q: %w: its process ended between recovering and executing", h.cfg.Name, ErrCrashed)
 }
 
-// finish converts the error of a call that went to p.
-func (h *Host) finish(ctx context.Context, p *process, err error) error {
+// convertError converts the error of a call that went to p.
+func (h *Host) convertError(ctx context.Context, p *process, err error) error {
 	if err == nil {
 		return nil
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if named, ok := fromStatus(err); ok && p.alive() {
-		return named
+	if converted, ok := fromStatus(err); ok && p.alive() {
+		return converted
 	}
-	return p.crash(err)
+	return p.crashError(err)
 }

@@ -21,12 +21,12 @@ func Setting(options map[string]string) string {
 // Options returns the `config` of the plugin's block in the agent's configuration; nil if there is none. It
 // is called in the plugin's process.
 func Options() (map[string]string, error) {
-	text := os.Getenv(optionsVariable)
-	if text == "" {
+	value := os.Getenv(optionsVariable)
+	if value == "" {
 		return nil, nil
 	}
 	var m map[string]string
-	if err := json.Unmarshal([]byte(text), &m); err != nil {
+	if err := json.Unmarshal([]byte(value), &m); err != nil {
 		return nil, fmt.Errorf("read %s: %w", optionsVariable, err)
 	}
 	return m, nil

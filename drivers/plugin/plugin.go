@@ -67,8 +67,8 @@ func (p *grpcPlugin) GRPCClient(_ context.Context, _ *goplugin.GRPCBroker, conn 
 	return driverpb.NewDriverClient(conn), nil
 }
 
-// gather adds the items that already wait in from to first, up to the bounds of a message.
-func gather[T any](first T, from <-chan T, size func(T) int) []T {
+// collectBatch adds the items that already wait in from to first, up to the bounds of a message.
+func collectBatch[T any](first T, from <-chan T, size func(T) int) []T {
 	batch := []T{first}
 	for bytes := size(first); len(batch) < maxBatch && bytes < batchBytes; {
 		select {

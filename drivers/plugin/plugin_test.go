@@ -31,8 +31,8 @@ import (
 // guests are the functions of the test binary when it is started as a plugin.
 var guests = map[string]func(){
 	"mock":   func() { plugin.Serve("mock", mock.New()) },
-	"family": func() { plugin.Serve("family", &family{Driver: mock.New()}) },
-	"faulty": func() { plugin.Serve("faulty", faulty{mock.New()}) },
+	"family": func() { plugin.Serve("family", &forkingDriver{Driver: mock.New()}) },
+	"faulty": func() { plugin.Serve("faulty", faultyDriver{mock.New()}) },
 	"crash": func() {
 		fmt.Fprintln(os.Stderr, "panic: the disk is on fire")
 		os.Exit(3)
@@ -77,12 +77,12 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// family has a child and a grandchild process. Its Prepare returns the child's pid as the handle.
-type family struct {
+// forkingDriver has a child and a grandchild process. Its Prepare returns the child's pid as the handle.
+type forkingDriver struct {
 	drivers.Driver
 }
 
-func (f *family) Prepare(context.Context, *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
+func (f *forkingDriver) Prepare(context.Context, *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
 	child := exec.Command("/proc/self/exe", "plugin", "sleeper")
 	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := child.Start(); err != nil {
@@ -91,10 +91,10 @@ func (f *family) Prepare(context.Context, *driverpb.PrepareRequest) (*driverpb.P
 	return &driverpb.PrepareResponse{Handle: strconv.Itoa(child.Process.Pid)}, nil
 }
 
-// faulty returns errors.
-type faulty struct{ drivers.Driver }
+// faultyDriver returns errors.
+type faultyDriver struct{ drivers.Driver }
 
-func (faulty) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
+func (faultyDriver) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
 	if req.GetRun() == "plain" {
 		return nil, errors.New("something broke")
 	}
@@ -102,7 +102,7 @@ func (faulty) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driverp
 		WithHint("slim it"))
 }
 
-func (faulty) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
+func (faultyDriver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
 	os.Exit(4)
 	return nil, nil
 }
@@ -140,7 +140,7 @@ func self(t *testing.T) string {
 	return path
 }
 
-func TestProcessesThatAreNoPlugins(t *testing.T) {
+func TestNonPluginProcesses(t *testing.T) {
 	quick := func(c *plugin.Config) { c.StartTimeout = 300 * time.Millisecond }
 	tests := []struct {
 		guest  string
@@ -152,7 +152,7 @@ func TestProcessesThatAreNoPlugins(t *testing.T) {
 		{"http", nil, "400 Bad Request"},
 		{"future", nil, "version"},
 		{"netrpc", nil, "netrpc"},
-		{"mute", func(c *plugin.Config) { plugin.AnswerWithin(c, 300*time.Millisecond) }, "does not answer"},
+		{"mute", func(c *plugin.Config) { plugin.SetProbeTimeout(c, 300*time.Millisecond) }, "does not answer"},
 		{"missing", func(c *plugin.Config) { c.Command = []string{"/no/such/program"} }, "/no/such/program"},
 		{"a directory", func(c *plugin.Config) { c.Command = []string{"/tmp"} }, "permission denied"},
 		{"mock", func(c *plugin.Config) { c.Checksum = make([]byte, 32) }, "sha256"},
@@ -252,8 +252,8 @@ func TestRunEndsTheProcessTree(t *testing.T) {
 	}
 	inState(t, parent, "T") // its threads run on until one of them has received the signal
 	stop()
-	gone(t, parent)
-	gone(t, child)
+	waitGone(t, parent)
+	waitGone(t, child)
 	if _, err := h.Fingerprint(t.Context()); !errors.Is(err, plugin.ErrClosed) {
 		t.Errorf("a call after Run: %v, want ErrClosed", err)
 	}
@@ -267,7 +267,7 @@ func TestRestEndsTheProcessUntilTheNextCall(t *testing.T) {
 	}
 	first := h.Pid()
 	h.Rest()
-	gone(t, first)
+	waitGone(t, first)
 	if h.Pid() != 0 {
 		t.Errorf("process %d is there at rest", h.Pid())
 	}
@@ -295,10 +295,10 @@ func TestPluginDiesWithItsAgent(t *testing.T) {
 	}
 	_ = agent.Process.Kill()
 	_ = agent.Wait() // killed
-	gone(t, pid)
+	waitGone(t, pid)
 }
 
-func TestStrangersGetNoAnswer(t *testing.T) {
+func TestForeignPeersAreRejected(t *testing.T) {
 	sockets := t.TempDir()
 	agent := exec.Command(self(t), "plugin", "agent")
 	agent.Env = []string{"TMPDIR=" + sockets}
@@ -314,7 +314,7 @@ func TestStrangersGetNoAnswer(t *testing.T) {
 	defer func() {
 		_ = agent.Process.Kill()
 		_ = agent.Wait() // killed
-		gone(t, pid)
+		waitGone(t, pid)
 	}()
 	if err != nil {
 		t.Fatal(err)
@@ -356,8 +356,8 @@ func TestNoInheritedEnvironment(t *testing.T) {
 	}
 }
 
-// gone waits until a process, which may not be a child of this one, has ended or is a zombie.
-func gone(t *testing.T, pid int) {
+// waitGone waits until a process, which may not be a child of this one, has ended or is a zombie.
+func waitGone(t *testing.T, pid int) {
 	t.Helper()
 	inState(t, pid, "Z")
 }

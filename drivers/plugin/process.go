@@ -27,10 +27,10 @@ const (
 	// maxSocketDir bounds the path of a directory for sockets: a socket's path has at most 107 bytes, and
 	// go-plugin uses about 40.
 	maxSocketDir = 64
-	// endGrace is how long a process may take to end when asked: enough to kill its executions.
-	endGrace = 3 * time.Second
-	// goneTimeout is how long a process may outlive its broken connection.
-	goneTimeout = time.Second
+	// stopGrace is how long a process may take to end when asked: enough to kill its executions.
+	stopGrace = 3 * time.Second
+	// exitTimeout is how long a process may outlive its broken connection.
+	exitTimeout = time.Second
 )
 
 // process is one process of a driver, from its start to its end.
@@ -39,15 +39,15 @@ type process struct {
 	runner *procRunner
 	client driverpb.DriverClient // set before started is closed without error
 
-	started   chan struct{} // closed when it has answered or failed to start
-	startErr  error         // read after started
-	startedAt time.Time     // when the start failed or succeeded; read after started
-	done      chan struct{} // closed when the process is gone and its files are removed
-	asked     atomic.Bool   // it was asked to end
-	ending    sync.Once
-	plugin    *goplugin.Client
-	socketDir string // created by go-plugin, removed by its Kill
-	stderr    tail
+	started       chan struct{} // closed when it has answered or failed to start
+	startErr      error         // read after started
+	startedAt     time.Time     // when the start failed or succeeded; read after started
+	done          chan struct{} // closed when the process is gone and its files are removed
+	stopRequested atomic.Bool   // it was asked to end
+	stopOnce      sync.Once
+	plugin        *goplugin.Client
+	socketDir     string // created by go-plugin, removed by its Kill
+	stderr        tailBuffer
 }
 
 func newProcess(cfg Config) *process {
@@ -76,9 +76,9 @@ func (p *process) run() {
 		return
 	}
 	close(p.started)
-	<-p.runner.gone
-	p.endPlugin()
-	if !p.asked.Load() {
+	<-p.runner.exited
+	p.stopPlugin()
+	if !p.stopRequested.Load() {
 		p.cfg.Log.Warn("driver process ended unexpectedly", "driver", p.cfg.Name, "pid", p.runner.pid(), "state", p.runner.state())
 	}
 }
@@ -100,7 +100,7 @@ func (p *process) clientConfig() *goplugin.ClientConfig {
 		cfg.UnixSocketConfig.TempDir = p.cfg.SocketDir
 	}
 	if !p.cfg.MTLS {
-		cfg.GRPCDialOptions = append(cfg.GRPCDialOptions, grpc.WithTransportCredentials(onlyPeer(p.runner.pid)))
+		cfg.GRPCDialOptions = append(cfg.GRPCDialOptions, grpc.WithTransportCredentials(requirePeer(p.runner.pid)))
 	}
 	cfg.RunnerFunc = func(_ hclog.Logger, spec *exec.Cmd, socketDir string) (runner.Runner, error) {
 		p.socketDir = socketDir
@@ -117,12 +117,12 @@ func (p *process) start(cfg *goplugin.ClientConfig) error {
 	}
 	addr, err := p.plugin.Start()
 	if err != nil {
-		return plain(err)
+		return firstLineError(err)
 	}
 	// go-plugin's own connection waits without a limit for a process that completes the handshake and then
 	// hangs, so probe it first.
 	if err := p.probe(addr, cfg); err != nil {
-		return fmt.Errorf("it does not answer within %v: %w", p.cfg.answerTimeout, err)
+		return fmt.Errorf("it does not answer within %v: %w", p.cfg.probeTimeout, err)
 	}
 	protocol, err := p.plugin.Client()
 	if err != nil {
@@ -155,7 +155,7 @@ func (p *process) verify() error {
 }
 
 func (p *process) probe(addr net.Addr, cfg *goplugin.ClientConfig) error {
-	creds := onlyPeer(p.runner.pid)
+	creds := requirePeer(p.runner.pid)
 	if cfg.TLSConfig != nil {
 		creds = credentials.NewTLS(cfg.TLSConfig)
 	}
@@ -167,7 +167,7 @@ func (p *process) probe(addr net.Addr, cfg *goplugin.ClientConfig) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	ctx, cancel := context.WithTimeout(context.Background(), p.cfg.answerTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), p.cfg.probeTimeout)
 	defer cancel()
 	_, err = healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{Service: goplugin.GRPCServiceName})
 	return err
@@ -175,15 +175,15 @@ func (p *process) probe(addr net.Addr, cfg *goplugin.ClientConfig) error {
 
 func (p *process) alive() bool {
 	select {
-	case <-p.runner.gone:
+	case <-p.runner.exited:
 		return false
 	default:
 		return true
 	}
 }
 
-// over reports whether a call at the given time needs another process.
-func (p *process) over(now time.Time) bool {
+// needsRestart reports whether a call at the given time needs another process.
+func (p *process) needsRestart(now time.Time) bool {
 	select {
 	case <-p.started:
 	default:
@@ -195,37 +195,37 @@ func (p *process) over(now time.Time) bool {
 	return !p.alive()
 }
 
-// end asks the process to end, and kills it with its tree if it does not. It returns at once.
-func (p *process) end() {
-	p.asked.Store(true)
+// stop asks the process to end, and kills it with its tree if it does not. It returns at once.
+func (p *process) stop() {
+	p.stopRequested.Store(true)
 	go func() {
 		<-p.started
 		if p.startErr == nil {
-			p.endPlugin()
+			p.stopPlugin()
 		}
 	}()
 }
 
-// endPlugin has go-plugin end the process. go-plugin asks first and waits for the answer without a limit, so
+// stopPlugin has go-plugin end the process. go-plugin asks first and waits for the answer without a limit, so
 // a process that cannot answer is killed meanwhile.
-func (p *process) endPlugin() {
-	p.ending.Do(func() {
-		t := time.AfterFunc(endGrace, func() { _ = p.runner.Kill(context.Background()) })
+func (p *process) stopPlugin() {
+	p.stopOnce.Do(func() {
+		t := time.AfterFunc(stopGrace, func() { _ = p.runner.Kill(context.Background()) })
 		defer t.Stop()
 		p.plugin.Kill()
 	})
 }
 
-// crash returns the error of a call whose connection broke with err. It ends a process that still runs behind
+// crashError returns the error of a call whose connection broke with err. It ends a process that still runs behind
 // a broken connection.
-func (p *process) crash(err error) error {
+func (p *process) crashError(err error) error {
 	select {
-	case <-p.runner.gone:
-	case <-time.After(goneTimeout):
+	case <-p.runner.exited:
+	case <-time.After(exitTimeout):
 		_ = p.runner.Kill(context.Background())
-		<-p.runner.gone
+		<-p.runner.exited
 	}
-	if p.asked.Load() {
+	if p.stopRequested.Load() {
 		return fmt.Errorf("driver %q: %w", p.cfg.Name, ErrClosed)
 	}
 	<-p.done // stderr is complete

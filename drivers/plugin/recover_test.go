@@ -20,7 +20,7 @@ func TestExecuteNeedsTheProcessThatRecovered(t *testing.T) {
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	gone(t, first)
+	waitGone(t, first)
 	commands, events := make(chan *driverpb.Command), make(chan *driverpb.Event, 1)
 	close(commands)
 	for { // until the host notices its end, the call goes to the dead process, which counts as a crash too

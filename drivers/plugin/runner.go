@@ -21,9 +21,9 @@ import (
 // pipes.
 const outputGrace = time.Second
 
-// passedOn lists the variables that a plugin inherits: paths of programs and temporary files, access to the
+// inheritedEnv lists the variables that a plugin inherits: paths of programs and temporary files, access to the
 // network and a container runtime, and Go's own.
-var passedOn = []string{
+var inheritedEnv = []string{
 	"PATH", "HOME", "TMPDIR", "SSL_CERT_FILE", "SSL_CERT_DIR",
 	"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy", "CONTAINERD_ADDRESS", "CONTAINERD_SNAPSHOTTER",
 	"GODEBUG", "GOGC", "GOMAXPROCS", "GOMEMLIMIT", "GOTRACEBACK", "GOCOVERDIR",
@@ -33,23 +33,23 @@ var passedOn = []string{
 // and no inherited environment, ends it with the thread that started it, kills it with its tree, and reports
 // its end at once.
 type procRunner struct {
-	cfg  Config
-	env  []string
-	cmd  *exec.Cmd
-	out  *os.File
-	err  *drainReader
-	id   atomic.Int64
-	gone chan struct{} // closed when the process has ended or could not be started
+	cfg    Config
+	env    []string
+	cmd    *exec.Cmd
+	out    *os.File
+	err    *drainReader
+	id     atomic.Int64
+	exited chan struct{} // closed when the process has ended or could not be started
 
-	exit    string        // how it ended; read after gone
-	drained chan struct{} // closed when go-plugin has read stderr to its end
+	exitStatus string        // how it ended; read after gone
+	drained    chan struct{} // closed when go-plugin has read stderr to its end
 }
 
 var _ runner.Runner = (*procRunner)(nil)
 
 func newProcRunner(cfg Config) *procRunner {
-	r := &procRunner{cfg: cfg, gone: make(chan struct{}), drained: make(chan struct{})}
-	for _, name := range passedOn {
+	r := &procRunner{cfg: cfg, exited: make(chan struct{}), drained: make(chan struct{})}
+	for _, name := range inheritedEnv {
 		if v, ok := os.LookupEnv(name); ok {
 			r.env = append(r.env, name+"="+v)
 		}
@@ -61,13 +61,13 @@ func newProcRunner(cfg Config) *procRunner {
 func (r *procRunner) Start(context.Context) error {
 	outR, outW, err := os.Pipe()
 	if err != nil {
-		return r.notStarted(err)
+		return r.failStart(err)
 	}
 	defer outW.Close()
 	errR, errW, err := os.Pipe()
 	if err != nil {
 		outR.Close()
-		return r.notStarted(err)
+		return r.failStart(err)
 	}
 	defer errW.Close()
 	r.out, r.err = outR, &drainReader{File: errR, drained: r.drained}
@@ -79,42 +79,42 @@ func (r *procRunner) Start(context.Context) error {
 	if err := r.cmd.Start(); err != nil {
 		outR.Close()
 		errR.Close()
-		return r.notStarted(err)
+		return r.failStart(err)
 	}
 	r.id.Store(int64(r.cmd.Process.Pid))
 	go func() {
 		_ = r.cmd.Wait() // ProcessState has the result
-		r.exit = r.cmd.ProcessState.String()
+		r.exitStatus = r.cmd.ProcessState.String()
 		deadline := time.Now().Add(outputGrace)
 		_ = outR.SetReadDeadline(deadline)
 		_ = errR.SetReadDeadline(deadline)
-		close(r.gone)
+		close(r.exited)
 	}()
 	return nil
 }
 
-func (r *procRunner) notStarted(err error) error {
-	r.exit = "not started"
-	close(r.gone)
+func (r *procRunner) failStart(err error) error {
+	r.exitStatus = "not started"
+	close(r.exited)
 	return err
 }
 
-// mostLate is the capacity of a pipe in bytes.
-const mostLate = 64 << 10
+// maxLateBytes is the capacity of a pipe in bytes.
+const maxLateBytes = 64 << 10
 
 // drainReader closes drained when it was read to its end. After the deadline it still returns the content of
 // the pipe, since the reader may have been late.
 type drainReader struct {
 	*os.File
-	drained chan struct{}
-	once    sync.Once
-	late    int // read past the deadline, in bytes
+	drained   chan struct{}
+	once      sync.Once
+	lateBytes int // read past the deadline, in bytes
 }
 
 func (d *drainReader) Read(b []byte) (int, error) {
 	n, err := d.File.Read(b)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		n, err = d.rest(b)
+		n, err = d.readRemaining(b)
 	}
 	if err != nil {
 		d.once.Do(func() { close(d.drained) })
@@ -122,25 +122,25 @@ func (d *drainReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// rest reads without blocking. It does not wait for strays that keep writing.
-func (d *drainReader) rest(b []byte) (n int, err error) {
+// readRemaining reads without blocking. It does not wait for strays that keep writing.
+func (d *drainReader) readRemaining(b []byte) (n int, err error) {
 	raw, err := d.SyscallConn()
 	if err != nil {
 		return 0, err
 	}
-	b = b[:min(len(b), mostLate-d.late)]
+	b = b[:min(len(b), maxLateBytes-d.lateBytes)]
 	if err := raw.Control(func(fd uintptr) { n, _ = syscall.Read(int(fd), b) }); err != nil {
 		return 0, err
 	}
 	if n <= 0 {
 		return 0, io.EOF
 	}
-	d.late += n
+	d.lateBytes += n
 	return n, nil
 }
 
 func (r *procRunner) Wait(context.Context) error {
-	<-r.gone
+	<-r.exited
 	return nil
 }
 
@@ -150,17 +150,17 @@ func (r *procRunner) Kill(context.Context) error {
 		return nil
 	}
 	select {
-	case <-r.gone:
+	case <-r.exited:
 		return nil
 	default:
 	}
 	proctree.Kill(r.pid())
-	<-r.gone
+	<-r.exited
 	return nil
 }
 
 func (r *procRunner) pid() int      { return int(r.id.Load()) }
-func (r *procRunner) state() string { return r.exit }
+func (r *procRunner) state() string { return r.exitStatus }
 
 func (r *procRunner) Stdout() io.ReadCloser           { return r.out }
 func (r *procRunner) Stderr() io.ReadCloser           { return r.err }

@@ -11,30 +11,30 @@ import (
 // tailLen is how many bytes of a dead process's stderr its error quotes.
 const tailLen = 2 << 10
 
-// plain removes go-plugin's advice to authors of plugins, which spans several lines.
-func plain(err error) error {
+// firstLineError removes go-plugin's advice to authors of plugins, which spans several lines.
+func firstLineError(err error) error {
 	first, _, _ := strings.Cut(err.Error(), "\n")
 	return errors.New(strings.ToLower(first[:1]) + first[1:])
 }
 
-// tail keeps the end of the text written to it.
-type tail struct {
+// tailBuffer keeps the end of the text written to it.
+type tailBuffer struct {
 	mu  sync.Mutex
 	buf []byte
 }
 
-func (t *tail) Write(b []byte) (int, error) {
+func (t *tailBuffer) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.buf = append(t.buf, b...)
-	if over := len(t.buf) - tailLen; over > 0 {
-		t.buf = append(t.buf[:0], t.buf[over:]...)
+	if excess := len(t.buf) - tailLen; excess > 0 {
+		t.buf = append(t.buf[:0], t.buf[excess:]...)
 	}
 	return len(b), nil
 }
 
 // quoted returns the lines that are not log records, as ", stderr: …", or "".
-func (t *tail) quoted() string {
+func (t *tailBuffer) quoted() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var lines []string

@@ -10,21 +10,21 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// endTimeout is how long a driver may take to end its executions once Execute's context has ended, for
+// cancelTimeout is how long a driver may take to end its executions once Execute's context has ended, for
 // example to remove its containers from a busy disk. After it the stream is cut.
-const endTimeout = 30 * time.Second
+const cancelTimeout = 30 * time.Second
 
 // call is one unary call.
 func call[Req, Resp any](ctx context.Context, h *Host, req Req,
 	method func(driverpb.DriverClient, context.Context, Req, ...grpc.CallOption) (Resp, error)) (Resp, error) {
-	var none Resp
+	var zero Resp
 	p, err := h.process(ctx)
 	if err != nil {
-		return none, err
+		return zero, err
 	}
 	resp, err := method(p.client, ctx, req)
 	if err != nil {
-		return none, h.finish(ctx, p, err)
+		return zero, h.convertError(ctx, p, err)
 	}
 	return resp, nil
 }
@@ -37,18 +37,18 @@ func (h *Host) Execute(ctx context.Context, commands <-chan *driverpb.Command, e
 	if err != nil {
 		return err
 	}
-	if err := h.mayExecute(p); err != nil {
+	if err := h.checkRecovered(p); err != nil {
 		return err
 	}
 	// The stream outlives ctx, so that the host can wait for the driver's Execute to return.
-	streamCtx, cut := context.WithCancel(context.WithoutCancel(ctx))
-	defer cut()
+	streamCtx, cancelStream := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelStream()
 	stream, err := p.client.Execute(streamCtx)
 	if err != nil {
-		return h.finish(ctx, p, err)
+		return h.convertError(ctx, p, err)
 	}
 	defer context.AfterFunc(ctx, func() {
-		t := time.AfterFunc(endTimeout, cut)
+		t := time.AfterFunc(cancelTimeout, cancelStream)
 		context.AfterFunc(streamCtx, func() { t.Stop() })
 	})()
 
@@ -58,7 +58,7 @@ func (h *Host) Execute(ctx context.Context, commands <-chan *driverpb.Command, e
 		sendCommands(ctx, stream, commands)
 	}()
 	err = receiveEvents(ctx, stream, events)
-	cut()
+	cancelStream()
 	<-sent
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -66,7 +66,7 @@ func (h *Host) Execute(ctx context.Context, commands <-chan *driverpb.Command, e
 	if isEOF(err) {
 		return nil
 	}
-	return h.finish(ctx, p, err)
+	return h.convertError(ctx, p, err)
 }
 
 // sendCommands sends until commands is closed, ctx ends or the stream is over.
@@ -78,9 +78,9 @@ func sendCommands(ctx context.Context, stream driverpb.Driver_ExecuteClient, com
 				_ = stream.CloseSend() // the receiving side reports the stream's error
 				return
 			}
-			batch := gather(c, commands, commandBytes)
+			batch := collectBatch(c, commands, commandBytes)
 			for _, c := range batch {
-				packEnv(c.GetStart())
+				encodeEnv(c.GetStart())
 			}
 			if stream.Send(&driverpb.Commands{Commands: batch}) != nil {
 				return

@@ -17,8 +17,8 @@ import (
 // codeSize is an upper bound of the size of the assembled code. The bytes after the code never run.
 const codeSize = 512
 
-// base is the usual load address of a program.
-const base = 0x400000
+// loadAddress is the usual load address of a program.
+const loadAddress = 0x400000
 
 // Program returns the reaper as an ELF file; nil on architectures without one.
 func Program() []byte {
@@ -26,15 +26,16 @@ func Program() []byte {
 	if text == nil {
 		return nil
 	}
-	const head = 64 + 2*56 // the sizes of an ELF header and two program headers
+	const headerSize = 64 + 2*56 // the sizes of an ELF header and two program headers
 	file := elf.Header64{
 		Ident: [elf.EI_NIDENT]byte{0x7f, 'E', 'L', 'F', byte(elf.ELFCLASS64), byte(elf.ELFDATA2LSB), byte(elf.EV_CURRENT)},
 		Type:  uint16(elf.ET_EXEC), Machine: uint16(machine), Version: uint32(elf.EV_CURRENT),
-		Entry: base + head, Phoff: 64, Ehsize: 64, Phentsize: 56, Phnum: 2,
+		Entry: loadAddress + headerSize, Phoff: 64, Ehsize: 64, Phentsize: 56, Phnum: 2,
 	}
 	segments := [2]elf.Prog64{
-		{Type: uint32(elf.PT_LOAD), Flags: uint32(elf.PF_R | elf.PF_X), Vaddr: base, Paddr: base, Filesz: head + codeSize,
-			Memsz: head + codeSize, Align: 1 << 16},
+		{Type: uint32(elf.PT_LOAD), Flags: uint32(elf.PF_R | elf.PF_X), Vaddr: loadAddress, Paddr: loadAddress,
+			Filesz: headerSize + codeSize,
+			Memsz:  headerSize + codeSize, Align: 1 << 16},
 		{Type: uint32(elf.PT_GNU_STACK), Flags: uint32(elf.PF_R | elf.PF_W), Align: 16},
 	}
 	var b bytes.Buffer

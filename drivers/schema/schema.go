@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var all = map[string]sheaf.ConfigSchema{
+var schemas = map[string]sheaf.ConfigSchema{
 	"containerd": {Driver: "containerd", StartsProgram: true, Attributes: []sheaf.ConfigAttribute{
 		{Name: "image", Kind: sheaf.ConfigString, Required: true,
 			Doc: "a reference, `oci-archive:PATH` or `docker-archive:PATH`, where PATH may be a URL"},
@@ -45,7 +45,7 @@ var all = map[string]sheaf.ConfigSchema{
 }
 
 // BuiltIn returns the config schemas by driver name.
-func BuiltIn() map[string]sheaf.ConfigSchema { return maps.Clone(all) }
+func BuiltIn() map[string]sheaf.ConfigSchema { return maps.Clone(schemas) }
 
 // Names returns the names of the built-in drivers, sorted.
-func Names() []string { return slices.Sorted(maps.Keys(all)) }
+func Names() []string { return slices.Sorted(maps.Keys(schemas)) }

@@ -31,8 +31,8 @@ func Listen(path string) (*Listener, error) {
 		return nil, fmt.Errorf("make a supervisor's socket: %w", err)
 	}
 	defer dir.Close()
-	short := fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path))
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
+	shortPath := fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path))
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: shortPath, Net: "unix"})
 	if err != nil {
 		return nil, fmt.Errorf("make a supervisor's socket: %w", err)
 	}
@@ -53,17 +53,17 @@ func (l *Listener) Close() {
 // ErrNoSupervisor is returned if the supervisor ended before it connected.
 var ErrNoSupervisor = errors.New("the container's supervisor ended at its start")
 
-// lookEvery is how often Accept looks whether the supervisor still runs.
-const lookEvery = 100 * time.Millisecond
+// livenessInterval is how often Accept looks whether the supervisor still runs.
+const livenessInterval = 100 * time.Millisecond
 
 // Accept waits until the process pid, in this process's pid namespace, reports that it is a supervisor of the
 // same version. It returns ErrNoSupervisor if the process ends first.
-func (l *Listener) Accept(pid int, patience time.Duration) (*Conn, error) {
-	until := time.Now().Add(patience)
+func (l *Listener) Accept(pid int, timeout time.Duration) (*Conn, error) {
+	deadline := time.Now().Add(timeout)
 	for {
-		_ = l.l.SetDeadline(time.Now().Add(lookEvery))
+		_ = l.l.SetDeadline(time.Now().Add(livenessInterval))
 		peer, err := l.l.AcceptUnix()
-		if errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(until) {
+		if errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(deadline) {
 			if errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
 				return nil, ErrNoSupervisor
 			}
@@ -72,16 +72,16 @@ func (l *Listener) Accept(pid int, patience time.Duration) (*Conn, error) {
 		if err != nil {
 			return nil, fmt.Errorf("wait for the container's supervisor: %w", err)
 		}
-		fd, err := own(peer)
+		fd, err := detachFD(peer)
 		if err != nil {
 			return nil, fmt.Errorf("wait for the container's supervisor: %w", err)
 		}
 		c := &Conn{fd: fd}
-		if who, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED); err != nil || int(who.Pid) != pid {
+		if cred, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED); err != nil || int(cred.Pid) != pid {
 			c.Close()
 			continue
 		}
-		if err := c.hello(patience); err != nil {
+		if err := c.readHello(timeout); err != nil {
 			c.Close()
 			return nil, err
 		}
@@ -89,8 +89,8 @@ func (l *Listener) Accept(pid int, patience time.Duration) (*Conn, error) {
 	}
 }
 
-// own takes the descriptor out of the Go runtime's poller: its reads and writes block.
-func own(peer *net.UnixConn) (int, error) {
+// detachFD takes the descriptor out of the Go runtime's poller: its reads and writes block.
+func detachFD(peer *net.UnixConn) (int, error) {
 	defer peer.Close()
 	f, err := peer.File()
 	if err != nil {
@@ -103,23 +103,23 @@ func own(peer *net.UnixConn) (int, error) {
 // Conn is the driver's connection to a supervisor. Start and Read belong to one goroutine; others may call
 // Signal and Close.
 type Conn struct {
-	fd int
-	in inbox
+	fd     int
+	reader frameReader
 
 	mu     sync.Mutex // locked while a frame is written
 	closed bool
 }
 
-func (c *Conn) hello(patience time.Duration) error {
-	limit := unix.NsecToTimeval(patience.Nanoseconds())
+func (c *Conn) readHello(timeout time.Duration) error {
+	limit := unix.NsecToTimeval(timeout.Nanoseconds())
 	if err := unix.SetsockoptTimeval(c.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &limit); err != nil {
 		return fmt.Errorf("wait for the container's supervisor: %w", err)
 	}
 	for {
-		if err := c.in.fill(c.fd); err != nil {
+		if err := c.reader.fill(c.fd); err != nil {
 			return fmt.Errorf("wait for the container's supervisor: %w", err)
 		}
-		kind, body, ok, err := c.in.next()
+		kind, body, ok, err := c.reader.next()
 		switch {
 		case err != nil:
 			return err
@@ -145,12 +145,12 @@ func (c *Conn) Start(p *Program, stdout, stderr int) error {
 	if len(body) > maxFrame {
 		return &RefusedError{Msg: fmt.Sprintf("exec: its arguments and environment are %d bytes long, more than %d", len(body), maxFrame)}
 	}
-	return c.write(frame(frameProgram, body), stdout, stderr)
+	return c.write(encodeFrame(frameProgram, body), stdout, stderr)
 }
 
 // Signal sends a signal to the running program. Without one it does nothing.
 func (c *Conn) Signal(s syscall.Signal) error {
-	return c.write(frame(frameSignal, []byte{byte(s)}))
+	return c.write(encodeFrame(frameSignal, []byte{byte(s)}))
 }
 
 func (c *Conn) write(b []byte, files ...int) error {
@@ -159,7 +159,7 @@ func (c *Conn) write(b []byte, files ...int) error {
 	if c.closed {
 		return net.ErrClosed
 	}
-	err := write(c.fd, b, files...)
+	err := writeFrame(c.fd, b, files...)
 	if errors.Is(err, unix.EPIPE) || errors.Is(err, unix.ECONNRESET) {
 		return ErrUnread
 	}
@@ -186,7 +186,7 @@ type News struct {
 // and that the state of its program is unknown.
 func (c *Conn) Read() (News, error) {
 	var n News
-	if err := c.in.fill(c.fd); err != nil {
+	if err := c.reader.fill(c.fd); err != nil {
 		switch {
 		case errors.Is(err, io.EOF):
 			err = errors.New("its container ended while it ran")
@@ -196,14 +196,14 @@ func (c *Conn) Read() (News, error) {
 		return n, err
 	}
 	for {
-		kind, body, ok, err := c.in.next()
+		kind, body, ok, err := c.reader.next()
 		if err != nil || !ok {
 			return n, err
 		}
 		switch kind {
-		case frameBegan:
+		case frameStarted:
 			n.Began = true
-		case frameRefused:
+		case frameStartFailed:
 			n.Refused = &RefusedError{Msg: strings.Clone(string(body))}
 		case frameEnd:
 			n.End = &End{}

@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inside is the supervisor, as process 1 of its container. It has its own thread.
-type inside struct {
-	socket int
-	in     inbox
-	homes  map[uint32]string // by user
-	traces *traces
-	set    string // settings at the start
-	woken  int    // readable after a signal, such as SIGCHLD
+// initProcess is the supervisor, as process 1 of its container. It has its own thread.
+type initProcess struct {
+	socket          int
+	reader          frameReader
+	homes           map[uint32]string // by user
+	residue         *residueChecker
+	initialSettings string // settings at the start
+	signalFD        int    // readable after a signal, such as SIGCHLD
 }
 
 // Main runs the supervisor as process 1 of a container. Its one argument is the path of the socket. It
@@ -35,7 +35,7 @@ func Main(args []string) int {
 		return 2
 	}
 	runtime.LockOSThread() // confine changes this thread, which also forks the programs
-	s := &inside{homes: map[uint32]string{}}
+	s := &initProcess{homes: map[uint32]string{}}
 	if err := s.serve(args[0]); err != nil {
 		fmt.Fprintln(os.Stderr, "supervisor:", err)
 		return 1
@@ -43,7 +43,7 @@ func Main(args []string) int {
 	return 0
 }
 
-func (s *inside) serve(path string) error {
+func (s *initProcess) serve(path string) error {
 	if err := confine(); err != nil {
 		return err
 	}
@@ -51,13 +51,13 @@ func (s *inside) serve(path string) error {
 		return err
 	}
 	var err error
-	if s.traces, err = openTraces(); err != nil {
+	if s.residue, err = newResidueChecker(); err != nil {
 		return err
 	}
-	if s.set, err = settings(); err != nil {
+	if s.initialSettings, err = inheritedSettings(); err != nil {
 		return err
 	}
-	if s.woken, err = wakeBySignals(); err != nil {
+	if s.signalFD, err = newSignalFD(); err != nil {
 		return err
 	}
 	if s.socket, err = unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err != nil {
@@ -66,16 +66,16 @@ func (s *inside) serve(path string) error {
 	if err := unix.Connect(s.socket, &unix.SockaddrUnix{Name: path}); err != nil {
 		return fmt.Errorf("connect to the driver: %w", err)
 	}
-	if err := write(s.socket, frame(frameHello, []byte(version))); err != nil {
+	if err := writeFrame(s.socket, encodeFrame(frameHello, []byte(version))); err != nil {
 		return err
 	}
 	for {
-		kind, body, ok, err := s.in.next()
+		kind, body, ok, err := s.reader.next()
 		switch {
 		case err != nil:
 			return err
 		case !ok:
-			err = s.in.fill(s.socket)
+			err = s.reader.fill(s.socket)
 		case kind == frameProgram:
 			err = s.run(body)
 		case kind == frameSignal: // the program has already ended
@@ -91,8 +91,8 @@ func (s *inside) serve(path string) error {
 	}
 }
 
-// needed are the capabilities that the supervisor uses.
-const needed = 1<<unix.CAP_KILL | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETUID
+// requiredCaps are the capabilities that the supervisor uses.
+const requiredCaps = 1<<unix.CAP_KILL | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETUID
 
 // confine drops all privileges that a program must not inherit from the calling thread. The others are lost
 // when the forked process becomes the program's user and executes the program, unless that user is root.
@@ -109,16 +109,16 @@ func confine() error {
 	if err := unix.Capget(&head, &data[0]); err != nil {
 		return fmt.Errorf("read capabilities: %w", err)
 	}
-	given := data[0].Permitted
-	if given&^(needed|1<<unix.CAP_SETPCAP) == 0 { // the programs get no capabilities
+	permitted := data[0].Permitted
+	if permitted&^(requiredCaps|1<<unix.CAP_SETPCAP) == 0 { // the programs get no capabilities
 		for _, c := range []uintptr{unix.CAP_KILL, unix.CAP_SETGID, unix.CAP_SETUID, unix.CAP_SETPCAP} {
 			if err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0); err != nil {
 				return fmt.Errorf("drop capability %d: %w", c, err)
 			}
 		}
-		given = needed
+		permitted = requiredCaps
 	}
-	data = [2]unix.CapUserData{{Effective: needed, Permitted: given}}
+	data = [2]unix.CapUserData{{Effective: requiredCaps, Permitted: permitted}}
 	if err := unix.Capset(&head, &data[0]); err != nil {
 		return fmt.Errorf("set capabilities: %w", err)
 	}
@@ -126,10 +126,10 @@ func confine() error {
 }
 
 // run runs one program until all its processes have ended.
-func (s *inside) run(body []byte) error {
+func (s *initProcess) run(body []byte) error {
 	var p Program
-	files := s.in.files
-	s.in.files = nil
+	files := s.reader.files
+	s.reader.files = nil
 	if err := json.Unmarshal(body, &p); err != nil || len(files) != 2 || len(p.Args) == 0 {
 		return errFrame
 	}
@@ -138,36 +138,36 @@ func (s *inside) run(body []byte) error {
 		_ = unix.Close(fd)
 	}
 	if err != nil {
-		return write(s.socket, frame(frameRefused, []byte(fmt.Sprintf("exec: %q: %v", p.Args[0], err))))
+		return writeFrame(s.socket, encodeFrame(frameStartFailed, []byte(fmt.Sprintf("exec: %q: %v", p.Args[0], err))))
 	}
-	if err := write(s.socket, frame(frameBegan, nil)); err != nil {
+	if err := writeFrame(s.socket, encodeFrame(frameStarted, nil)); err != nil {
 		return err
 	}
-	f := &family{program: pid}
+	f := &processTree{program: pid}
 	if err := s.watch(pidfd, f); err != nil {
 		return err
 	}
 	_ = unix.Close(pidfd)
-	end, err := f.toEnd()
+	end, err := f.drain()
 	if err != nil {
 		return err
 	}
 	if end.Left == "" {
-		end.Left = s.traces.found()
+		end.Left = s.residue.find()
 	}
-	if now, err := settings(); err != nil || now != s.set { // outranks connections, which may be the machine's
+	if current, err := inheritedSettings(); err != nil || current != s.initialSettings { // outranks connections, which may be the machine's
 		end.Left = "other settings of the supervisor"
 	}
-	text, err := json.Marshal(end)
+	data, err := json.Marshal(end)
 	if err != nil {
 		return err
 	}
-	return write(s.socket, frame(frameEnd, text))
+	return writeFrame(s.socket, encodeFrame(frameEnd, data))
 }
 
-// wakeBySignals returns a descriptor that is readable after a signal. It catches all signals, so that a
+// newSignalFD returns a descriptor that is readable after a signal. It catches all signals, so that a
 // program's signals to the supervisor have no effect.
-func wakeBySignals() (int, error) {
+func newSignalFD() (int, error) {
 	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err != nil {
 		return -1, fmt.Errorf("make an eventfd: %w", err)
@@ -184,19 +184,19 @@ func wakeBySignals() (int, error) {
 
 // watch passes signals on until the program has ended. Meanwhile it reaps the program's orphans: zombies
 // count against its limit of processes.
-func (s *inside) watch(pidfd int, f *family) error {
+func (s *initProcess) watch(pidfd int, f *processTree) error {
 	for {
 		fds := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}, {Fd: int32(s.socket), Events: unix.POLLIN},
-			{Fd: int32(s.woken), Events: unix.POLLIN}}
+			{Fd: int32(s.signalFD), Events: unix.POLLIN}}
 		if _, err := unix.Poll(fds, -1); err != nil && !errors.Is(err, unix.EINTR) {
 			return err
 		}
 		if fds[1].Revents != 0 {
-			if err := s.in.fill(s.socket); err != nil {
+			if err := s.reader.fill(s.socket); err != nil {
 				return err
 			}
 			for {
-				kind, body, ok, err := s.in.next()
+				kind, body, ok, err := s.reader.next()
 				if err != nil {
 					return err
 				}
@@ -209,12 +209,12 @@ func (s *inside) watch(pidfd int, f *family) error {
 				_ = unix.PidfdSendSignal(pidfd, syscall.Signal(body[0]), nil, 0) // an ended program needs none
 			}
 		}
-		if fds[0].Revents != 0 || f.over {
+		if fds[0].Revents != 0 || f.reaped {
 			return nil
 		}
 		if fds[2].Revents != 0 {
 			var count [8]byte
-			_, _ = unix.Read(s.woken, count[:])
+			_, _ = unix.Read(s.signalFD, count[:])
 			if err := f.reap(); err != nil {
 				return err
 			}
@@ -222,37 +222,37 @@ func (s *inside) watch(pidfd int, f *family) error {
 	}
 }
 
-// family is a program with all its descendants. As process 1 the supervisor is the parent of all orphans, so
+// processTree is a program with all its descendants. As process 1 the supervisor is the parent of all orphans, so
 // if it has no children, no process is left.
-type family struct {
+type processTree struct {
 	program int
-	over    bool // the program has been waited for
+	reaped  bool // the program has been waited for
 	end     End
 }
 
 // wait waits for one child, with the options of wait4(2). It returns 0 if none has ended.
-func (f *family) wait(options int) (int, error) {
+func (f *processTree) wait(options int) (int, error) {
 	for {
 		var status unix.WaitStatus
-		var used unix.Rusage
-		pid, err := unix.Wait4(-1, &status, options, &used)
+		var usage unix.Rusage
+		pid, err := unix.Wait4(-1, &status, options, &usage)
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
 		if err != nil || pid == 0 {
 			return 0, err
 		}
-		f.end.CPU += time.Duration(used.Utime.Nano() + used.Stime.Nano())
-		f.end.MaxRSS = max(f.end.MaxRSS, used.Maxrss<<10)
+		f.end.CPU += time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+		f.end.MaxRSS = max(f.end.MaxRSS, usage.Maxrss<<10)
 		if pid == f.program {
-			f.end.Status, f.over = uint32(status), true
+			f.end.Status, f.reaped = uint32(status), true
 		}
 		return pid, nil
 	}
 }
 
 // reap waits for all ended children.
-func (f *family) reap() error {
+func (f *processTree) reap() error {
 	for {
 		pid, err := f.wait(unix.WNOHANG)
 		if pid == 0 && (err == nil || errors.Is(err, unix.ECHILD)) {
@@ -264,17 +264,17 @@ func (f *family) reap() error {
 	}
 }
 
-// toEnd waits for the program, which has ended, and kills and reaps its remaining descendants.
-func (f *family) toEnd() (*End, error) {
+// drain waits for the program, which has ended, and kills and reaps its remaining descendants.
+func (f *processTree) drain() (*End, error) {
 	for {
 		options := 0
-		if f.over && f.end.Left == "" {
+		if f.reaped && f.end.Left == "" {
 			options = unix.WNOHANG
 		}
 		pid, err := f.wait(options)
 		switch {
 		case errors.Is(err, unix.ECHILD):
-			if !f.over {
+			if !f.reaped {
 				return nil, errors.New("the program is not a child of the supervisor")
 			}
 			return &f.end, nil
@@ -290,7 +290,7 @@ func (f *family) toEnd() (*End, error) {
 }
 
 // start forks a program. It searches PATH as a shell does, as the program's user.
-func (s *inside) start(p *Program, files []int) (pid, pidfd int, err error) {
+func (s *initProcess) start(p *Program, files []int) (pid, pidfd int, err error) {
 	null, err := unix.Open("/dev/null", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, 0, fmt.Errorf("open /dev/null: %w", err)
@@ -307,24 +307,24 @@ func (s *inside) start(p *Program, files []int) (pid, pidfd int, err error) {
 		if err := unix.Stat(path, &st); path != p.Args[0] && (errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR)) {
 			continue // saves a fork
 		}
-		var tried error
-		pid, tried = syscall.ForkExec(path, p.Args, attr)
+		var execErr error
+		pid, execErr = syscall.ForkExec(path, p.Args, attr)
 		switch {
-		case tried == nil && pidfd < 0:
+		case execErr == nil && pidfd < 0:
 			return 0, 0, errors.New("the kernel does not support pidfds: update it to Linux 5.4 or later")
-		case tried == nil:
+		case execErr == nil:
 			return pid, pidfd, nil
 		case path == p.Args[0]:
-			return 0, 0, tried
-		case !errors.Is(tried, syscall.ENOENT) && !errors.Is(tried, syscall.ENOTDIR):
-			err = tried // such as EACCES: another directory may have it
+			return 0, 0, execErr
+		case !errors.Is(execErr, syscall.ENOENT) && !errors.Is(execErr, syscall.ENOTDIR):
+			err = execErr // such as EACCES: another directory may have it
 		}
 	}
 	return 0, 0, err
 }
 
 // environment returns the program's environment. If it has no HOME, that of the image's user is added.
-func (s *inside) environment(p *Program) []string {
+func (s *initProcess) environment(p *Program) []string {
 	for _, e := range p.Env {
 		if strings.HasPrefix(e, "HOME=") {
 			return p.Env
@@ -332,19 +332,19 @@ func (s *inside) environment(p *Program) []string {
 	}
 	home, ok := s.homes[p.UID]
 	if !ok {
-		home = homeOf(p.UID)
+		home = lookupHome(p.UID)
 		s.homes[p.UID] = home
 	}
 	return append(p.Env, "HOME="+home)
 }
 
-// homeOf looks up a user's home in the image; "/" if the image does not have the user.
-func homeOf(uid uint32) string {
-	text, err := os.ReadFile("/etc/passwd")
+// lookupHome looks up a user's home in the image; "/" if the image does not have the user.
+func lookupHome(uid uint32) string {
+	data, err := os.ReadFile("/etc/passwd")
 	if err != nil {
 		return "/"
 	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(data)) {
 		// name:password:uid:gid:comment:home:shell, see passwd(5)
 		if f := strings.Split(strings.TrimSpace(line), ":"); len(f) >= 6 && f[2] == fmt.Sprint(uid) && f[5] != "" {
 			return f[5]

@@ -8,17 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// resources is the number of a process's resource limits.
-const resources = 16
+// rlimitCount is the number of a process's resource limits.
+const rlimitCount = 16
 
 // ioprioWhoProcess is IOPRIO_WHO_PROCESS of ioprio_get(2).
 const ioprioWhoProcess = 1
 
-// settings lists the settings of the calling thread that programs inherit and that other processes can
+// inheritedSettings lists the settings of the calling thread that programs inherit and that other processes can
 // change: a program that runs as root may become the supervisor's user.
-func settings() (string, error) {
+func inheritedSettings() (string, error) {
 	var b strings.Builder
-	for r := range resources {
+	for r := range rlimitCount {
 		var limit unix.Rlimit
 		if err := unix.Prlimit(0, r, nil, &limit); err != nil {
 			return "", fmt.Errorf("read limit %d: %w", r, err)
@@ -29,18 +29,18 @@ func settings() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read the scheduling: %w", err)
 	}
-	var processors unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &processors); err != nil {
+	var cpus unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &cpus); err != nil {
 		return "", fmt.Errorf("read the processors: %w", err)
 	}
 	ioprio, _, _ := unix.Syscall(unix.SYS_IOPRIO_GET, ioprioWhoProcess, 0, 0) // constant without kernel support
-	fmt.Fprintln(&b, *scheduling, processors, ioprio)
+	fmt.Fprintln(&b, *scheduling, cpus, ioprio)
 	for _, name := range []string{"oom_score_adj", "coredump_filter"} {
-		text, err := os.ReadFile("/proc/self/" + name)
+		data, err := os.ReadFile("/proc/self/" + name)
 		if err != nil {
 			return "", err
 		}
-		b.Write(text)
+		b.Write(data)
 	}
 	return b.String(), nil
 }

@@ -45,24 +45,24 @@ const maxFrame = 8 << 20
 
 // Kinds of frames. A frame is its kind, its length in 4 bytes, and the body.
 const (
-	frameHello   = 'h' // up, once: the version
-	frameProgram = 'p' // down: a Program in JSON, with the write ends of its stdout and stderr
-	frameSignal  = 's' // down: the number of a signal for the running program
-	frameBegan   = 'b' // up: the program was started
-	frameRefused = 'r' // up: the program could not be started, with the reason
-	frameEnd     = 'e' // up: an End in JSON
+	frameHello       = 'h' // up, once: the version
+	frameProgram     = 'p' // down: a Program in JSON, with the write ends of its stdout and stderr
+	frameSignal      = 's' // down: the number of a signal for the running program
+	frameStarted     = 'b' // up: the program was started
+	frameStartFailed = 'r' // up: the program could not be started, with the reason
+	frameEnd         = 'e' // up: an End in JSON
 )
 
-const frameHead = 5
+const frameHeaderLen = 5
 
 // Program describes a program to run.
 type Program struct {
-	Args   texts    `json:"args"` // the first is searched in the environment's PATH
-	Env    texts    `json:"env"`
-	Dir    string   `json:"dir"`
-	UID    uint32   `json:"uid"`
-	GID    uint32   `json:"gid"`
-	Groups []uint32 `json:"groups,omitempty"`
+	Args   rawStrings `json:"args"` // the first is searched in the environment's PATH
+	Env    rawStrings `json:"env"`
+	Dir    string     `json:"dir"`
+	UID    uint32     `json:"uid"`
+	GID    uint32     `json:"gid"`
+	Groups []uint32   `json:"groups,omitempty"`
 }
 
 // End is the result of a program. None of its processes is left.
@@ -97,16 +97,16 @@ func Candidates(command string, env []string) []string {
 // errFrame: the other end does not speak the protocol.
 var errFrame = errors.New("unexpected frame")
 
-// frame encodes a whole frame.
-func frame(kind byte, body []byte) []byte {
-	b := make([]byte, frameHead, frameHead+len(body))
+// encodeFrame encodes a whole frame.
+func encodeFrame(kind byte, body []byte) []byte {
+	b := make([]byte, frameHeaderLen, frameHeaderLen+len(body))
 	b[0] = kind
 	binary.BigEndian.PutUint32(b[1:], uint32(len(body)))
 	return append(b, body...)
 }
 
-// inbox assembles the frames from a socket, and the files sent with them.
-type inbox struct {
+// frameReader assembles the frames from a socket, and the files sent with them.
+type frameReader struct {
 	buf   []byte
 	files []int
 	chunk [16 << 10]byte
@@ -115,7 +115,7 @@ type inbox struct {
 
 // fill reads once, and blocks if there is nothing to read. io.EOF means that the other end has closed the
 // socket.
-func (in *inbox) fill(fd int) error {
+func (in *frameReader) fill(fd int) error {
 	n, oobn, flags, _, err := unix.Recvmsg(fd, in.chunk[:], in.oob[:], unix.MSG_CMSG_CLOEXEC)
 	switch {
 	case errors.Is(err, unix.EINTR):
@@ -144,24 +144,24 @@ func (in *inbox) fill(fd int) error {
 }
 
 // next returns the first complete frame; ok is false if there is none. The body is valid until the next fill.
-func (in *inbox) next() (kind byte, body []byte, ok bool, err error) {
-	if len(in.buf) < frameHead {
+func (in *frameReader) next() (kind byte, body []byte, ok bool, err error) {
+	if len(in.buf) < frameHeaderLen {
 		return 0, nil, false, nil
 	}
 	n := binary.BigEndian.Uint32(in.buf[1:])
 	if n > maxFrame {
 		return 0, nil, false, fmt.Errorf("%w: %d bytes", errFrame, n)
 	}
-	if len(in.buf) < frameHead+int(n) {
+	if len(in.buf) < frameHeaderLen+int(n) {
 		return 0, nil, false, nil
 	}
-	kind, body = in.buf[0], in.buf[frameHead:frameHead+int(n)]
-	in.buf = in.buf[frameHead+int(n):]
+	kind, body = in.buf[0], in.buf[frameHeaderLen:frameHeaderLen+int(n)]
+	in.buf = in.buf[frameHeaderLen+int(n):]
 	return kind, body, true, nil
 }
 
-// write sends a whole frame, and the files with its first byte.
-func write(fd int, b []byte, files ...int) error {
+// writeFrame sends a whole frame, and the files with its first byte.
+func writeFrame(fd int, b []byte, files ...int) error {
 	var rights []byte
 	if len(files) > 0 {
 		rights = unix.UnixRights(files...)

@@ -36,13 +36,13 @@ func TestFrames(t *testing.T) {
 	long := bytes.Repeat([]byte("x"), 100_000)
 	sent := make(chan error, 1)
 	go func() {
-		err := write(a, frame(frameProgram, long), int(null.Fd()), int(null.Fd()))
-		for _, c := range frame(frameSignal, []byte{9}) { // byte by byte, as they may arrive
-			err = errors.Join(err, write(a, []byte{c}))
+		err := writeFrame(a, encodeFrame(frameProgram, long), int(null.Fd()), int(null.Fd()))
+		for _, c := range encodeFrame(frameSignal, []byte{9}) { // byte by byte, as they may arrive
+			err = errors.Join(err, writeFrame(a, []byte{c}))
 		}
 		sent <- errors.Join(err, unix.Close(a))
 	}()
-	var in inbox
+	var in frameReader
 	var kinds []byte
 	for {
 		kind, body, ok, err := in.next()
@@ -90,15 +90,15 @@ func TestAcceptNoSupervisor(t *testing.T) {
 }
 
 func TestFrameTooLong(t *testing.T) {
-	in := inbox{buf: []byte{frameProgram, 0xff, 0, 0, 0}}
+	in := frameReader{buf: []byte{frameProgram, 0xff, 0, 0, 0}}
 	if _, _, _, err := in.next(); !errors.Is(err, errFrame) {
 		t.Errorf("a frame of 4 GB: %v", err)
 	}
 }
 
-// TestStrangers: Accept ignores connections of other processes than the container's process 1, and reports a
+// TestForeignPeersAreRejected: Accept ignores connections of other processes than the container's process 1, and reports a
 // supervisor of another version.
-func TestStrangers(t *testing.T) {
+func TestForeignPeersAreRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(),
 		"a-directory-whose-name-makes-the-path-longer-than-a-socket-may-be-"+string(bytes.Repeat([]byte("x"), 60)))
 	if err := os.Mkdir(path, 0o700); err != nil {
@@ -122,16 +122,16 @@ func TestStrangers(t *testing.T) {
 			err = unix.Connect(fd, &unix.SockaddrUnix{Name: filepath.Join("/proc/self/fd", strconv.Itoa(int(dir.Fd())), "socket")})
 		}
 		if err == nil {
-			err = write(fd, frame(frameHello, []byte(c.hello)))
+			err = writeFrame(fd, encodeFrame(frameHello, []byte(c.hello)))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		patience := time.Minute
+		timeout := time.Minute
 		if c.pid == 1 {
-			patience = time.Millisecond // no other process will connect
+			timeout = time.Millisecond // no other process will connect
 		}
-		conn, err := l.Accept(c.pid, patience)
+		conn, err := l.Accept(c.pid, timeout)
 		if (err == nil) != c.good {
 			t.Errorf("process %d with %q: %v, want good %v", c.pid, c.hello, err, c.good)
 		}
@@ -148,15 +148,15 @@ func TestStrangers(t *testing.T) {
 }
 
 func TestConnections(t *testing.T) {
-	for text, want := range map[string]int{
+	for data, want := range map[string]int{
 		"sockets: used 4\nTCP: inuse 0 orphan 7 tw 0 alloc 9 mem 1\nUDP: inuse 3 mem 0\n": 0,
 		"TCP: inuse 2 orphan 0 tw 1 alloc 9 mem 1\n":                                      3,
 		"TCP: inuse 0 orphan 0 tw\n":                                                      -1,
 		"TCP: in 0 orphan 0 tw 0 alloc\n":                                                 -1,
 		"":                                                                                -1,
 	} {
-		if got := connections([]byte(text)); got != want {
-			t.Errorf("%q: %d, want %d", text, got, want)
+		if got := countTCPConnections([]byte(data)); got != want {
+			t.Errorf("%q: %d, want %d", data, got, want)
 		}
 	}
 }

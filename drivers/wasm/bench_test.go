@@ -73,7 +73,7 @@ func report(b *testing.B) float64 {
 
 func benchDriver(b *testing.B, d drivers.Driver, code []byte, args []string) float64 {
 	module := writeFile(b, "bench.wasm", code)
-	config := configOf(b, module, args...)
+	config := moduleConfig(b, module, args...)
 	p, err := d.Prepare(context.Background(), &driverpb.PrepareRequest{ConfigJson: config, StateDir: newState(b)})
 	if err != nil {
 		b.Fatal(err)

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// claims are memory that a driver and a worker share. They decide who has an execution that was sent to the busy worker:
+// claimTable are memory that a driver and a worker share. They decide who has an execution that was sent to the busy worker:
 // the worker when it begins the execution, or the driver when it takes the execution back. Whoever changes the slot
 // first has it. A slot holds the execution's number until then. Numbers begin at 1.
-type claims struct {
+type claimTable struct {
 	memory []byte
 	last   uint64 // the driver's last number
 }
@@ -22,8 +22,8 @@ const claimSlots = 64
 
 const claimBytes = claimSlots * 8
 
-// newClaims returns the driver's claims, and the file through which the worker gets them.
-func newClaims() (*claims, *os.File, error) {
+// newClaimTable returns the driver's claims, and the file through which the worker gets them.
+func newClaimTable() (*claimTable, *os.File, error) {
 	fd, err := unix.MemfdCreate("wasm-claims", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
 		return nil, nil, fmt.Errorf("create shared memory: %w", err)
@@ -38,7 +38,7 @@ func newClaims() (*claims, *os.File, error) {
 		f.Close()
 		return nil, nil, fmt.Errorf("seal shared memory: %w", err)
 	}
-	c, err := openClaims(fd)
+	c, err := openClaimTable(fd)
 	if err != nil {
 		f.Close()
 		return nil, nil, err
@@ -46,26 +46,26 @@ func newClaims() (*claims, *os.File, error) {
 	return c, f, nil
 }
 
-func openClaims(fd int) (*claims, error) {
+func openClaimTable(fd int) (*claimTable, error) {
 	memory, err := unix.Mmap(fd, 0, claimBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, fmt.Errorf("map shared memory: %w", err)
 	}
-	return &claims{memory: memory}, nil
+	return &claimTable{memory: memory}, nil
 }
 
-func (c *claims) close() { _ = unix.Munmap(c.memory) }
+func (c *claimTable) close() { _ = unix.Munmap(c.memory) }
 
-func (c *claims) slot(number uint64) *atomic.Uint64 {
+func (c *claimTable) slot(number uint64) *atomic.Uint64 {
 	return (*atomic.Uint64)(unsafe.Pointer(&c.memory[number%claimSlots*8]))
 }
 
 // offer returns the number of an execution that either side may take from now on.
-func (c *claims) offer() uint64 {
+func (c *claimTable) offer() uint64 {
 	c.last++
 	c.slot(c.last).Store(c.last)
 	return c.last
 }
 
 // take reports whether the caller has the execution: the other side has not taken it.
-func (c *claims) take(number uint64) bool { return c.slot(number).CompareAndSwap(number, 0) }
+func (c *claimTable) take(number uint64) bool { return c.slot(number).CompareAndSwap(number, 0) }

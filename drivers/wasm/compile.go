@@ -8,29 +8,29 @@ import (
 // compile compiles a module into its cache and returns its initial memory. It uses a separate worker, which
 // hostile code may crash.
 func (s *spawner) compile(ctx context.Context, ref moduleRef) (minMemory uint64, err error) {
-	boot := setup{compiler: true, confine: canConfine(), writable: []string{ref.dir}}
-	c, err := s.spawn(boot)
+	setup := setupMessage{compiler: true, confine: canConfine(), writable: []string{ref.dir}}
+	c, err := s.spawn(setup)
 	if err != nil {
 		return 0, err
 	}
-	bounded, cancel := context.WithTimeout(ctx, compileTimeout)
+	compileCtx, cancel := context.WithTimeout(ctx, compileTimeout)
 	defer cancel()
-	defer c.end()
-	defer context.AfterFunc(bounded, c.kill)()
-	var l loaded
+	defer c.close()
+	defer context.AfterFunc(compileCtx, c.kill)()
+	var l loadResult
 	if err = c.awaitReady(); err == nil {
 		l, err = c.load(ref)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return 0, fmt.Errorf("compile the module: %w", ctx.Err())
-	case bounded.Err() != nil:
+	case compileCtx.Err() != nil:
 		f := invalidModule("compiling the module takes too long")
 		f.limit, f.hint = compileTimeout.String(), "make the module smaller"
 		return 0, f.err()
 	case err != nil:
-		c.end()
-		death := c.death()
+		c.close()
+		death := c.exitInfo()
 		f := invalidModule("the module crashed its compiler: %s", death.message)
 		if death.outOfMem {
 			f = invalidModule("compiling the module takes too much memory")

@@ -48,7 +48,7 @@ func tieToDriver(fd uintptr) error {
 }
 
 // restrict limits this process permanently.
-func restrict(s setup) error {
+func restrict(s setupMessage) error {
 	_ = oomscore.Raise(os.Getpid()) // without /proc the driver's score stays
 	for _, l := range []struct {
 		resource int
@@ -74,8 +74,8 @@ func restrict(s setup) error {
 // dataLimit sets RLIMIT_DATA, which counts private writable mappings, to the needs of the current work. It
 // changes only the soft limit: a guest makes no system calls.
 type dataLimit struct {
-	start uint64 // bytes that this process had mapped before any guest
-	now   uint64
+	start   uint64 // bytes that this process had mapped before any guest
+	current uint64
 }
 
 func newDataLimit() dataLimit {
@@ -94,7 +94,7 @@ func newDataLimit() dataLimit {
 
 // set allows the given bytes beyond the mappings at the start.
 func (l *dataLimit) set(bytes uint64) error {
-	if l.now == bytes {
+	if l.current == bytes {
 		return nil
 	}
 	var old unix.Rlimit
@@ -104,7 +104,7 @@ func (l *dataLimit) set(bytes uint64) error {
 	if err := unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: min(l.start+bytes, old.Max), Max: old.Max}); err != nil {
 		return fmt.Errorf("limit worker's memory: %w", err)
 	}
-	l.now = bytes
+	l.current = bytes
 	return nil
 }
 

@@ -31,7 +31,7 @@ func goModule(t testing.TB) []byte {
 	return suiteProgram.code
 }
 
-func configOf(t testing.TB, module string, args ...string) []byte {
+func moduleConfig(t testing.TB, module string, args ...string) []byte {
 	t.Helper()
 	b, err := json.Marshal(map[string]any{"module": "file://" + module, "args": args})
 	if err != nil {
@@ -45,14 +45,14 @@ func TestConformance(t *testing.T) {
 	drivertest.Run(t, drivertest.Subject{
 		New: func(t *testing.T) drivers.Driver { return drivertest.Hosted(t, Name) },
 		Config: func(t *testing.T, args ...string) []byte {
-			return configOf(t, module, args...)
+			return moduleConfig(t, module, args...)
 		},
 		Bad: map[string][]byte{
 			"no module":         []byte(`{}`),
 			"a module of a map": []byte(`{"module": {}}`),
 			"a relative module": []byte(`{"module": "program.wasm"}`),
-			"a missing module":  configOf(t, filepath.Join(t.TempDir(), "none.wasm")),
-			"a text file":       configOf(t, writeFile(t, "text.wasm", []byte("hello"))),
+			"a missing module":  moduleConfig(t, filepath.Join(t.TempDir(), "none.wasm")),
+			"a text file":       moduleConfig(t, writeFile(t, "text.wasm", []byte("hello"))),
 		},
 		Can: drivertest.Capabilities{Program: true, Mounts: true, WorkDir: true, Memory: true, Peak: true},
 		// wazero needs milliseconds to start a Go program.

@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/drivers/drivertest"
 )
 
-// stand is a driver with an open session.
-type stand struct {
+// fixture is a driver with an open session.
+type fixture struct {
 	t      testing.TB
 	driver *Driver
 	*drivertest.Session
@@ -21,24 +21,24 @@ type stand struct {
 	n     int
 }
 
-func newStand(t testing.TB, o Options) *stand {
+func newFixture(t testing.TB, o Options) *fixture {
 	d := newDriver(t, o)
-	return &stand{t: t, driver: d, Session: drivertest.Open(t, d), state: newState(t)}
+	return &fixture{t: t, driver: d, Session: drivertest.Open(t, d), state: newState(t)}
 }
 
 // start prepares a module and returns a Start for it.
-func (s *stand) start(code []byte, args ...string) *driverpb.Start {
+func (s *fixture) start(code []byte, args ...string) *driverpb.Start {
 	s.t.Helper()
 	module := writeFile(s.t, "module.wasm", code)
 	p, err := prepare(s.t, s.driver, s.state, module)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return s.again(&driverpb.Start{Handle: p.Handle, ConfigJson: configOf(s.t, module, args...), MemoryBytes: 32 << 20})
+	return s.again(&driverpb.Start{Handle: p.Handle, ConfigJson: moduleConfig(s.t, module, args...), MemoryBytes: 32 << 20})
 }
 
 // again returns the same Start for another execution.
-func (s *stand) again(start *driverpb.Start) *driverpb.Start {
+func (s *fixture) again(start *driverpb.Start) *driverpb.Start {
 	s.n++
 	return &driverpb.Start{
 		Execution: fmt.Sprintf("run.%d.1", s.n), Handle: start.Handle, ConfigJson: start.ConfigJson,
@@ -46,8 +46,8 @@ func (s *stand) again(start *driverpb.Start) *driverpb.Start {
 	}
 }
 
-func TestEnds(t *testing.T) {
-	s := newStand(t, Options{})
+func TestExitStatus(t *testing.T) {
+	s := newFixture(t, Options{})
 	deep := s.start(recurses)
 	for name, c := range map[string]struct {
 		start *driverpb.Start
@@ -90,7 +90,7 @@ func TestEnds(t *testing.T) {
 }
 
 func TestStop(t *testing.T) {
-	s := newStand(t, Options{Lanes: 2})
+	s := newFixture(t, Options{Lanes: 2})
 	loop, other := s.start(loops), s.start(prints)
 	s.Start(loop)
 	s.Start(other)
@@ -115,7 +115,7 @@ func TestStop(t *testing.T) {
 
 // A worker that dies ends only its own execution.
 func TestWorkerDies(t *testing.T) {
-	s := newStand(t, Options{Lanes: 1})
+	s := newFixture(t, Options{Lanes: 1})
 	start := s.start(prints)
 	s.Start(start)
 	s.Printed(start.Execution, "\x00")
@@ -133,7 +133,7 @@ func TestWorkerDies(t *testing.T) {
 	s.driver.pool.mu.Lock()
 	for _, c := range s.driver.pool.idle {
 		c.kill()
-		<-c.tail.done
+		<-c.output.done
 	}
 	s.driver.pool.mu.Unlock()
 	if x := s.Run(s.start(exits)).Exited; x.ExitCode != 7 {
@@ -142,8 +142,8 @@ func TestWorkerDies(t *testing.T) {
 }
 
 // Waiting executions get workers of their own; short ones share a few.
-func TestWorkersByNeed(t *testing.T) {
-	s := newStand(t, Options{Lanes: 2})
+func TestWorkersScaleOnDemand(t *testing.T) {
+	s := newFixture(t, Options{Lanes: 2})
 	s.driver.pool.slowAfter = time.Hour // a busy machine may delay a short one for long
 	short := s.start(noop)
 	for range 200 {
@@ -157,7 +157,7 @@ func TestWorkersByNeed(t *testing.T) {
 		t.Errorf("%d workers for short executions, want 2 at most", live)
 	}
 	s.driver.pool.mu.Unlock()
-	s = newStand(t, Options{Lanes: 2})
+	s = newFixture(t, Options{Lanes: 2})
 	sleep := s.start(goModule(t), "sleep", "3600")
 	var ids []string
 	for range 6 {
@@ -175,7 +175,7 @@ func TestWorkersByNeed(t *testing.T) {
 }
 
 func TestIdleWorkersEnd(t *testing.T) {
-	s := newStand(t, Options{Lanes: 2, IdleAfter: 20 * time.Millisecond})
+	s := newFixture(t, Options{Lanes: 2, IdleAfter: 20 * time.Millisecond})
 	short := s.start(noop)
 	for range 50 {
 		s.Start(s.again(short))
@@ -195,11 +195,11 @@ func TestIdleWorkersEnd(t *testing.T) {
 
 // waitFor waits until is returns true. It polls because other processes change the state.
 // Long executions share the processors by their cpu, like those of other drivers.
-func TestShareOfLongExecutions(t *testing.T) {
+func TestCPUShareOfLongExecutions(t *testing.T) {
 	if err := cgroup.Settle(); err != nil {
 		t.Fatal(err)
 	}
-	s := newStand(t, Options{})
+	s := newFixture(t, Options{})
 	endless := s.start(loops)
 	missing := map[string]bool{}
 	for _, mhz := range []int64{1000, 4000} {
@@ -217,14 +217,14 @@ func TestShareOfLongExecutions(t *testing.T) {
 		s.driver.pool.mu.Lock()
 		defer s.driver.pool.mu.Unlock()
 		for c := range s.driver.pool.busy {
-			delete(missing, shareOf(t, c.cmd.Process.Pid))
+			delete(missing, readCPUShare(t, c.cmd.Process.Pid))
 		}
 		return len(missing) == 0
 	})
 }
 
-// shareOf returns the CPU shares or the CPU weight of a process's group.
-func shareOf(t *testing.T, pid int) string {
+// readCPUShare returns the CPU shares or the CPU weight of a process's group.
+func readCPUShare(t *testing.T, pid int) string {
 	t.Helper()
 	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	if err != nil {

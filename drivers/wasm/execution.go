@@ -14,37 +14,37 @@ var errUnknownHandle = errors.New("the module was not prepared in this driver pr
 
 // execution is the driver's state from a Start to its Exited.
 type execution struct {
-	id      string
-	session *session
-	run     run
-	cpuMHz  int64
-	reach   []mount // the mounts that its worker must be able to access
-	window  drivers.Window
-	begins  int // how often it was given to a worker; owned by the pool
+	id             string
+	session        *session
+	run            runMessage
+	cpuMHz         int64
+	requiredMounts []mount // the mounts that its worker must be able to access
+	window         drivers.Window
+	attempts       int // how often it was given to a worker; owned by the pool
 
-	mu      sync.Mutex
-	child   *child // nil unless it is running
-	stopped bool
-	told    bool // its Started was sent; a second worker must not repeat it
-	grace   *time.Timer
-	began   time.Time
-	peak    uint64 // measured when it was killed
+	mu          sync.Mutex
+	worker      *workerProcess // nil unless it is running
+	stopped     bool
+	startedSent bool // its Started was sent; a second worker must not repeat it
+	grace       *time.Timer
+	startTime   time.Time
+	peak        uint64 // measured when it was killed
 }
 
 // outcome is the state of the worker after an execution.
 type outcome int
 
 const (
-	workerLives outcome = iota
+	workerAlive outcome = iota
 	workerDead
-	notBegun // the worker died before the execution began: another can run it
+	workerDiedEarly // the worker died before the execution began: another can run it
 )
 
 // stop ends the execution after the grace. Modules receive no signals, so the execution may only end by
 // itself during the grace.
 func (e *execution) stop(grace time.Duration) {
-	if e.session.driver.pool.withdraw(e) {
-		e.refuseStopped()
+	if e.session.driver.pool.dequeue(e) {
+		e.finishStopped()
 		return
 	}
 	e.mu.Lock()
@@ -67,8 +67,8 @@ func (e *execution) kill() {
 	if e.stopped {
 		return
 	}
-	c, over := e.session.driver.pool.isolate(e)
-	if over {
+	c, finished := e.session.driver.pool.isolate(e)
+	if finished {
 		return // its worker is about to report the end
 	}
 	e.stopped = true
@@ -80,68 +80,68 @@ func (e *execution) kill() {
 }
 
 // runOn runs the execution on a worker and reports its end, unless it did not begin.
-func (e *execution) runOn(c *child) outcome {
+func (e *execution) runOn(c *workerProcess) outcome {
 	e.mu.Lock()
-	sent := e.run.number != 0 // by sendAhead
+	sent := e.run.number != 0 // by fillPipeline
 	if e.stopped && !sent {
 		e.mu.Unlock()
-		e.finish(e.killed())
-		return workerLives
+		e.finish(e.killedExit())
+		return workerAlive
 	}
-	e.child, e.began = c, time.Now()
+	e.worker, e.startTime = c, time.Now()
 	if e.stopped { // before it had a worker to kill
 		e.stopped = false
 		e.kill()
 	}
-	first := !e.told
-	e.told = true
+	first := !e.startedSent
+	e.startedSent = true
 	e.mu.Unlock()
 
 	if !sent {
 		if err := c.send(kindRun, e.run.append); err != nil {
-			return e.unsent(c, err)
+			return e.handleSendFailure(c, err)
 		}
-		c.use(e.run.module.digest)
+		c.touchModule(e.run.module.digest)
 	}
-	e.session.driver.pool.sendAhead(c)
+	e.session.driver.pool.fillPipeline(c)
 	if first {
 		e.session.emit(&driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: e.id}}})
 	}
-	share := e.session.driver.pool.spawner.shareAfter(c.cmd.Process.Pid, e.cpuMHz)
+	share := e.session.driver.pool.spawner.startCPUShare(c.cmd.Process.Pid, e.cpuMHz)
 	end, err := e.follow(c)
 	stopped := e.detach()
 	if err != nil {
-		c.end()
+		c.close()
 	}
-	share.end()
+	share.release()
 	if err != nil && sent && c.claims.take(e.run.number) {
 		e.run.number = 0
-		return e.unsent(c, err)
+		return e.handleSendFailure(c, err)
 	}
 	if err != nil {
-		e.finish(e.died(c, stopped))
+		e.finish(e.crashedExit(c, stopped))
 		return workerDead
 	}
 	c.cpuNs += end.cpuNs
-	c.took = time.Duration(end.wallNs)
-	e.finish(e.exited(end))
+	c.lastDuration = time.Duration(end.wallNs)
+	e.finish(e.reportedExit(end))
 	if stopped {
 		return workerDead // it was killed just as the execution ended
 	}
-	return workerLives
+	return workerAlive
 }
 
-// unsent handles an execution that could not be sent to its worker.
-func (e *execution) unsent(c *child, err error) outcome {
+// handleSendFailure handles an execution that could not be sent to its worker.
+func (e *execution) handleSendFailure(c *workerProcess, err error) outcome {
 	stopped := e.detach()
-	e.begins++
+	e.attempts++
 	switch {
 	case stopped:
-		e.finish(e.killed())
-	case e.begins < maxBegins && len(c.buf) <= maxFrame:
-		return notBegun
+		e.finish(e.killedExit())
+	case e.attempts < maxStartAttempts && len(c.buf) <= maxFrame:
+		return workerDiedEarly
 	default:
-		e.finish(e.refused(err))
+		e.finish(e.rejectedExit(err))
 	}
 	return workerDead
 }
@@ -151,39 +151,39 @@ func (e *execution) unsent(c *child, err error) outcome {
 func (e *execution) detach() (stopped bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.child = nil
+	e.worker = nil
 	return e.stopped
 }
 
 // follow passes logs on until the execution ends. An error means that its worker has ended.
-func (e *execution) follow(c *child) (exit, error) {
+func (e *execution) follow(c *workerProcess) (exitMessage, error) {
 	for {
 		k, body, err := c.frames.next()
 		if err != nil {
-			return exit{}, err
+			return exitMessage{}, err
 		}
 		switch k {
 		case kindLog:
-			if err := e.logs(c, body); err != nil {
-				return exit{}, err
+			if err := e.forwardLogs(c, body); err != nil {
+				return exitMessage{}, err
 			}
 		case kindExit:
 			return decodeExit(body)
 		default:
-			return exit{}, errors.New("unexpected frame from the worker")
+			return exitMessage{}, errors.New("unexpected frame from the worker")
 		}
 	}
 }
 
-// logs sends the data of a log frame, together with further frames of the same stream that are already in the
+// forwardLogs sends the data of a log frame, together with further frames of the same stream that are already in the
 // buffer: guests often write a line at a time.
-func (e *execution) logs(c *child, body []byte) error {
+func (e *execution) forwardLogs(c *workerProcess, body []byte) error {
 	if len(body) == 0 {
 		return errors.New("empty log frame from the worker")
 	}
 	stream := body[0]
 	data := append(make([]byte, 0, len(body)), body[1:]...)
-	for c.frames.peekLog(stream, maxPiece-len(data)) {
+	for c.frames.peekLog(stream, maxLogChunk-len(data)) {
 		_, more, err := c.frames.next()
 		if err != nil {
 			return err
@@ -207,16 +207,16 @@ func (e *execution) finish(x *driverpb.Exited) {
 	}
 	e.mu.Unlock()
 	x.Execution = e.id
-	e.session.forget(e)
+	e.session.remove(e)
 	e.session.emit(&driverpb.Event{Body: &driverpb.Event_Exited{Exited: x}})
-	e.session.open.Done()
+	e.session.pending.Done()
 }
 
-// refuse reports an execution that cannot begin.
-func (e *execution) refuse(err error) { e.finish(e.refused(err)) }
+// reject reports an execution that cannot begin.
+func (e *execution) reject(err error) { e.finish(e.rejectedExit(err)) }
 
-// refuseSoon is refuse in a goroutine, so that the reader of commands does not wait for the reader of events.
-func (e *execution) refuseSoon(err error) { go e.refuse(err) }
+// rejectAsync is refuse in a goroutine, so that the reader of commands does not wait for the reader of events.
+func (e *execution) rejectAsync(err error) { go e.reject(err) }
 
-// refuseStopped reports an execution that was stopped before it began.
-func (e *execution) refuseStopped() { go e.finish(e.killed()) }
+// finishStopped reports an execution that was stopped before it began.
+func (e *execution) finishStopped() { go e.finish(e.killedExit()) }

@@ -9,18 +9,18 @@ import (
 // noExitCode is the exit code of an execution without one.
 const noExitCode = -1
 
-// refused returns the Exited of an execution that did not begin.
-func (e *execution) refused(err error) *driverpb.Exited {
+// rejectedExit returns the Exited of an execution that did not begin.
+func (e *execution) rejectedExit(err error) *driverpb.Exited {
 	return &driverpb.Exited{ExitCode: noExitCode, NotStarted: true, Error: err.Error()}
 }
 
-// killed returns the Exited of an execution that was stopped before it began.
-func (e *execution) killed() *driverpb.Exited {
+// killedExit returns the Exited of an execution that was stopped before it began.
+func (e *execution) killedExit() *driverpb.Exited {
 	return &driverpb.Exited{ExitCode: noExitCode, Signal: "SIGKILL"}
 }
 
-// exited returns the Exited for a worker's report.
-func (e *execution) exited(end exit) *driverpb.Exited {
+// reportedExit returns the Exited for a worker's report.
+func (e *execution) reportedExit(end exitMessage) *driverpb.Exited {
 	x := &driverpb.Exited{
 		ExitCode: int32(end.code), NotStarted: end.notStarted, OutOfMemory: end.outOfMem, Error: end.message,
 		CpuMs: int64(end.cpuNs) / int64(time.Millisecond), PeakMemoryBytes: int64(end.peak),
@@ -32,19 +32,19 @@ func (e *execution) exited(end exit) *driverpb.Exited {
 	return x
 }
 
-// died returns the Exited of an execution whose worker died. The caller has already waited for the worker.
-func (e *execution) died(c *child, stopped bool) *driverpb.Exited {
+// crashedExit returns the Exited of an execution whose worker died. The caller has already waited for the worker.
+func (e *execution) crashedExit(c *workerProcess, stopped bool) *driverpb.Exited {
 	state := c.cmd.ProcessState
 	x := &driverpb.Exited{
 		ExitCode: noExitCode, Signal: "SIGKILL",
 		CpuMs:         max(0, int64(state.UserTime()+state.SystemTime())-int64(c.cpuNs)) / int64(time.Millisecond),
-		StartedUnixMs: e.began.UnixMilli(), DurationMs: time.Since(e.began).Milliseconds(),
+		StartedUnixMs: e.startTime.UnixMilli(), DurationMs: time.Since(e.startTime).Milliseconds(),
 		PeakMemoryBytes: int64(e.peak),
 	}
 	if stopped {
 		return x
 	}
-	d := c.death()
+	d := c.exitInfo()
 	if d.signal != "" {
 		x.Signal = d.signal
 	}

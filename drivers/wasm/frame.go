@@ -15,10 +15,10 @@ import (
 // maxFrame bounds a frame. A job has at most 1 MiB, and one frame carries its expanded env and args.
 const maxFrame = 4 << 20
 
-type kind byte
+type frameKind byte
 
 const (
-	kindSetup kind = iota + 1
+	kindSetup frameKind = iota + 1
 	kindLoad
 	kindRun
 	kindLoaded
@@ -28,7 +28,7 @@ const (
 )
 
 // appendFrame appends a frame to b; body appends its body.
-func appendFrame(b []byte, k kind, body func([]byte) []byte) []byte {
+func appendFrame(b []byte, k frameKind, body func([]byte) []byte) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0, byte(k))
 	b = body(b)
@@ -52,7 +52,7 @@ func newFrameReader(r io.Reader, size int) *frameReader {
 }
 
 // next reads a frame. The error is io.EOF only between frames.
-func (f *frameReader) next() (kind, []byte, error) {
+func (f *frameReader) next() (frameKind, []byte, error) {
 	n, err := binary.ReadUvarint(f.r)
 	if err != nil {
 		return 0, nil, err
@@ -67,7 +67,7 @@ func (f *frameReader) next() (kind, []byte, error) {
 	if _, err := io.ReadFull(f.r, b); err != nil {
 		return 0, nil, io.ErrUnexpectedEOF
 	}
-	return kind(b[0]), b[1:], nil
+	return frameKind(b[0]), b[1:], nil
 }
 
 // peekLog reports whether the buffer already contains a complete log frame of the stream with at most limit
@@ -81,7 +81,7 @@ func (f *frameReader) peekLog(stream byte, limit int) bool {
 	if used <= 0 || n < 2 || n > maxFrame || len(head) < used+2 {
 		return false
 	}
-	return kind(head[used]) == kindLog && head[used+1] == stream && int(n)-2 <= limit && f.r.Buffered() >= used+int(n)
+	return frameKind(head[used]) == kindLog && head[used+1] == stream && int(n)-2 <= limit && f.r.Buffered() >= used+int(n)
 }
 
 func appendBool(b []byte, v bool) []byte {
@@ -143,10 +143,10 @@ func (d *decoder) count() uint64 {
 	return n
 }
 
-func (d *decoder) string() string { return d.stringLike("") }
+func (d *decoder) string() string { return d.internString("") }
 
-// stringLike reads a string, and returns last if it is equal: comparing copies nothing.
-func (d *decoder) stringLike(last string) string {
+// internString reads a string, and returns last if it is equal: comparing copies nothing.
+func (d *decoder) internString(last string) string {
 	n := d.count()
 	s := last
 	if string(d.b[:n]) != last {
@@ -156,21 +156,21 @@ func (d *decoder) stringLike(last string) string {
 	return s
 }
 
-func (d *decoder) strings() []string { return d.stringsLike(nil) }
+func (d *decoder) strings() []string { return d.internStrings(nil) }
 
-// stringsLike reads a list of strings, and reuses the equal strings at the same indexes of last.
-func (d *decoder) stringsLike(last []string) []string {
+// internStrings reads a list of strings, and reuses the equal strings at the same indexes of last.
+func (d *decoder) internStrings(last []string) []string {
 	n := d.count()
 	if n == 0 {
 		return nil
 	}
 	list := make([]string, 0, n)
 	for ; n > 0 && !d.bad; n-- {
-		like := ""
+		previous := ""
 		if len(list) < len(last) {
-			like = last[len(list)]
+			previous = last[len(list)]
 		}
-		list = append(list, d.stringLike(like))
+		list = append(list, d.internString(previous))
 	}
 	return list
 }

@@ -8,13 +8,13 @@ import (
 	"testing"
 )
 
-func TestFramesComeBack(t *testing.T) {
-	s := setup{compiler: true, confine: true, readOnly: []string{"/a"}, writable: []string{"/b", ""}}
-	w := ready{thread: 1 << 20}
+func TestFrameRoundTrip(t *testing.T) {
+	s := setupMessage{compiler: true, confine: true, readOnly: []string{"/a"}, writable: []string{"/b", ""}}
+	w := readyMessage{thread: 1 << 20}
 	m := moduleRef{digest: "d", dir: "/d"}
-	l := loaded{fault: &fault{"invalid", "m", "h", "l"}, minMemory: 5}
-	r := run{module: m, memory: 1 << 40, args: []string{"", "é"}, env: []string{"A=b"}, mounts: []mount{{"/s", "/t", true}}}
-	e := exit{code: -1, notStarted: true, trapped: true, outOfMem: true, message: "m", cpuNs: 1, wallNs: 2, startedMs: 3, peak: 4}
+	l := loadResult{fault: &fault{"invalid", "m", "h", "l"}, minMemory: 5}
+	r := runMessage{module: m, memory: 1 << 40, args: []string{"", "é"}, env: []string{"A=b"}, mounts: []mount{{"/s", "/t", true}}}
+	e := exitMessage{code: -1, notStarted: true, trapped: true, outOfMem: true, message: "m", cpuNs: 1, wallNs: 2, startedMs: 3, peak: 4}
 	var b []byte
 	b = appendFrame(b, kindSetup, s.append)
 	b = appendFrame(b, kindReady, w.append)
@@ -38,25 +38,25 @@ func TestFramesComeBack(t *testing.T) {
 	}
 }
 
-func decodeAny(k kind, body []byte) (v any, err error) {
+func decodeAny(k frameKind, body []byte) (v any, err error) {
 	switch k {
 	case kindSetup:
 		v, err = decodeSetup(body)
 	case kindLoad:
 		v, err = decodeModule(body)
 	case kindRun:
-		v, err = decodeRun(body, &run{env: []string{"A=1"}})
+		v, err = decodeRun(body, &runMessage{env: []string{"A=1"}})
 	case kindReady:
 		v, err = decodeReady(body)
 	case kindLoaded:
-		v, err = decodeLoaded(body)
+		v, err = decodeLoadResult(body)
 	default:
 		v, err = decodeExit(body)
 	}
 	return v, err
 }
 
-func TestFramesAreJoinedOnlyWhereWhole(t *testing.T) {
+func TestPeekLogNeedsWholeFrame(t *testing.T) {
 	log := func(b []byte, stream byte, data string) []byte {
 		return appendFrame(b, kindLog, func(b []byte) []byte { return append(append(b, stream), data...) })
 	}
@@ -82,9 +82,9 @@ func TestFramesAreJoinedOnlyWhereWhole(t *testing.T) {
 // FuzzFrames feeds arbitrary bytes to the decoders of driver and worker. They must refuse or decode them in
 // bounded memory, and a decoded value must encode to the same bytes.
 func FuzzFrames(f *testing.F) {
-	r := run{module: moduleRef{"d", "/d"}, args: []string{"a"}, mounts: []mount{{"/s", "/t", true}}}
-	e := exit{code: 3, message: "m"}
-	l := loaded{fault: &fault{class: "invalid"}}
+	r := runMessage{module: moduleRef{"d", "/d"}, args: []string{"a"}, mounts: []mount{{"/s", "/t", true}}}
+	e := exitMessage{code: 3, message: "m"}
+	l := loadResult{fault: &fault{class: "invalid"}}
 	f.Add(appendFrame(appendFrame(nil, kindRun, r.append), kindExit, e.append))
 	f.Add(appendFrame(nil, kindLoaded, l.append))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01, 1})
@@ -92,7 +92,7 @@ func FuzzFrames(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		frames := newFrameReader(bytes.NewReader(b), 64)
 		for {
-			frames.peekLog(logStdout, maxPiece)
+			frames.peekLog(logStdout, maxLogChunk)
 			k, body, err := frames.next()
 			if err != nil {
 				return
@@ -106,17 +106,17 @@ func FuzzFrames(f *testing.F) {
 			}
 			var again any
 			switch v := v.(type) {
-			case setup:
+			case setupMessage:
 				again, err = decodeSetup(v.append(nil))
 			case moduleRef:
 				again, err = decodeModule(v.append(nil))
-			case run:
+			case runMessage:
 				again, err = decodeRun(v.append(nil), &v)
-			case ready:
+			case readyMessage:
 				again, err = decodeReady(v.append(nil))
-			case loaded:
-				again, err = decodeLoaded(v.append(nil))
-			case exit:
+			case loadResult:
+				again, err = decodeLoadResult(v.append(nil))
+			case exitMessage:
 				again, err = decodeExit(v.append(nil))
 			}
 			if err != nil || !reflect.DeepEqual(v, again) {

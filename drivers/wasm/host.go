@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/drivers/wasm/guestfs"
 )
 
-// maxPiece bounds the data of a log frame.
-const maxPiece = drivers.MaxLog
+// maxLogChunk bounds the data of a log frame.
+const maxLogChunk = drivers.MaxLog
 
 // host runs guests in a worker.
 type host struct {
@@ -32,50 +32,50 @@ type host struct {
 	limit    dataLimit
 	modules  []*module // most recently used first
 	base     wazero.ModuleConfig
-	last     configured // the config of previous
-	previous run
-	claims   *claims
-	ended    time.Time // of previous
+	configs  configCache // the config of previous
+	previous runMessage
+	claims   *claimTable
+	lastEnd  time.Time // of previous
 	cpu      uint64    // cpuTime then
 }
 
-// rightAfter is the longest pause between two executions that counts as processor time of the second. Times are
+// cpuClockReuse is the longest pause between two executions that counts as processor time of the second. Times are
 // reported in milliseconds, and reading the clock takes a tenth of a short execution.
-const rightAfter = 100 * time.Microsecond
+const cpuClockReuse = 100 * time.Microsecond
 
 func newHost(ctx context.Context, out *eventWriter, compiler bool, limit dataLimit) (*host, error) {
 	memory, err := newGuestMemory()
 	if err != nil {
 		return nil, err
 	}
-	nothing, err := openTree(nil)
+	emptyFS, err := openTree(nil)
 	if err != nil {
 		return nil, err
 	}
 	return &host{
 		ctx: experimental.WithMemoryAllocator(ctx, memory), out: out, compiler: compiler, memory: memory, limit: limit,
-		base: wazero.NewModuleConfig().WithName("").WithStartFunctions().WithFSConfig(filesOf(nothing)).
+		base: wazero.NewModuleConfig().WithName("").WithStartFunctions().WithFSConfig(fsConfig(emptyFS)).
 			WithStdout(&logWriter{out, logStdout}).WithStderr(&logWriter{out, logStderr}).
 			WithSysWalltime().WithSysNanotime().WithSysNanosleep().WithRandSource(rand.Reader),
 	}, nil
 }
 
 // run runs one execution from start to end.
-func (h *host) run(r *run) (e exit) {
-	begun := time.Now()
-	if begun.Sub(h.ended) > rightAfter {
+func (h *host) run(r *runMessage) (e exitMessage) {
+	startTime := time.Now()
+	if startTime.Sub(h.lastEnd) > cpuClockReuse {
 		h.cpu = cpuTime()
 	}
 	cpu := h.cpu
 	defer func() {
-		e.startedMs = uint64(begun.UnixMilli())
-		h.ended, h.cpu = time.Now(), cpuTime()
-		e.wallNs, e.cpuNs, e.peak = uint64(h.ended.Sub(begun)), h.cpu-cpu, h.memory.peak
+		e.startedMs = uint64(startTime.UnixMilli())
+		h.lastEnd, h.cpu = time.Now(), cpuTime()
+		e.wallNs, e.cpuNs, e.peak = uint64(h.lastEnd.Sub(startTime)), h.cpu-cpu, h.memory.peak
 		if e.code != 0 || e.trapped || e.notStarted {
-			e.outOfMem = h.memory.refused
+			e.outOfMem = h.memory.growFailed
 		}
 	}()
-	h.memory.begin(r.memory)
+	h.memory.reset(r.memory)
 	for _, v := range slices.Concat(r.args, r.env) {
 		if strings.IndexByte(v, 0) >= 0 {
 			return notStarted(fmt.Errorf("the argument or variable %q contains a NUL byte", firstLines(v, 1)))
@@ -88,7 +88,7 @@ func (h *host) run(r *run) (e exit) {
 	if err := h.limit.set(workerData + h.memory.limit); err != nil {
 		return notStarted(err)
 	}
-	config := h.last.become(h.base, r)
+	config := h.configs.get(h.base, r)
 	if len(r.mounts) == 0 {
 		return h.call(m, config)
 	}
@@ -97,11 +97,11 @@ func (h *host) run(r *run) (e exit) {
 		return notStarted(err)
 	}
 	defer tree.Close()
-	return h.call(m, config.WithFSConfig(filesOf(tree)))
+	return h.call(m, config.WithFSConfig(fsConfig(tree)))
 }
 
-func notStarted(err error) exit {
-	return exit{code: -1, notStarted: true, message: err.Error()}
+func notStarted(err error) exitMessage {
+	return exitMessage{code: -1, notStarted: true, message: err.Error()}
 }
 
 func openTree(mounts []mount) (*guestfs.FS, error) {
@@ -112,17 +112,17 @@ func openTree(mounts []mount) (*guestfs.FS, error) {
 	return guestfs.New(list)
 }
 
-func filesOf(tree *guestfs.FS) wazero.FSConfig {
+func fsConfig(tree *guestfs.FS) wazero.FSConfig {
 	return wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(tree, "/")
 }
 
 // call instantiates the module and calls _start.
-func (h *host) call(m *module, config wazero.ModuleConfig) (e exit) {
+func (h *host) call(m *module, config wazero.ModuleConfig) (e exitMessage) {
 	defer func() {
 		if p := recover(); p != nil {
 			h.memory.Free()
 			e = notStarted(fmt.Errorf("instantiate the module: %v", p))
-			if h.memory.refused {
+			if h.memory.growFailed {
 				e.message = fmt.Sprintf("the module's memory is larger at the start than its limit of %d bytes", h.memory.limit)
 			}
 		}
@@ -130,10 +130,10 @@ func (h *host) call(m *module, config wazero.ModuleConfig) (e exit) {
 	instance, err := m.runtime.InstantiateModule(h.ctx, m.compiled, config)
 	if err != nil {
 		// A start section runs here, and may trap or exit like _start.
-		return ended(err)
+		return exitFromError(err)
 	}
 	defer func() { _ = instance.Close(h.ctx) }() // frees its memory and files; errors do not matter
-	return ended(callStart(h.ctx, instance))
+	return exitFromError(callStart(h.ctx, instance))
 }
 
 func callStart(ctx context.Context, instance api.Module) error {
@@ -145,15 +145,15 @@ func callStart(ctx context.Context, instance api.Module) error {
 // to 0, which means success.
 const maxExitCode = 255
 
-// ended describes how a guest ended, from the error of its last call.
-func ended(err error) exit {
+// exitFromError describes how a guest ended, from the error of its last call.
+func exitFromError(err error) exitMessage {
 	if err == nil {
-		return exit{}
+		return exitMessage{}
 	}
 	if e, ok := errors.AsType[*sys.ExitError](err); ok {
-		return exit{code: int64(min(e.ExitCode(), maxExitCode))}
+		return exitMessage{code: int64(min(e.ExitCode(), maxExitCode))}
 	}
-	return exit{code: -1, trapped: true, message: firstLines(err.Error(), trapLines)}
+	return exitMessage{code: -1, trapped: true, message: firstLines(err.Error(), trapLines)}
 }
 
 // cpuTime returns the processor time of this process in ns.

@@ -16,12 +16,12 @@ import (
 func prepare(t testing.TB, d *Driver, stateDir, module string) (*driverpb.PrepareResponse, error) {
 	t.Helper()
 	return d.Prepare(context.Background(), &driverpb.PrepareRequest{
-		Run: "run", ConfigJson: configOf(t, module), StateDir: stateDir, MemoryBytes: 128 << 20,
+		Run: "run", ConfigJson: moduleConfig(t, module), StateDir: stateDir, MemoryBytes: 128 << 20,
 	})
 }
 
 // Prepare refuses each of these with its mistake and a hint how to build a proper module.
-func TestPrepareRefusesWhatIsNoProgram(t *testing.T) {
+func TestPrepareRejectsInvalidModules(t *testing.T) {
 	self, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestPrepareRefusesWhatIsNoProgram(t *testing.T) {
 	}
 }
 
-func TestPrepareRefusesLocations(t *testing.T) {
+func TestPrepareRejectsLocations(t *testing.T) {
 	dir := t.TempDir()
 	fifo := filepath.Join(dir, "fifo")
 	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
@@ -115,7 +115,7 @@ func TestPrepareChecksTheRun(t *testing.T) {
 		"a network":      {&driverpb.PrepareRequest{Network: "host"}, "have none"},
 		"little memory":  {&driverpb.PrepareRequest{MemoryBytes: 1 << 20}, "needs 6553600 bytes"},
 	} {
-		c.req.ConfigJson, c.req.StateDir = configOf(t, big), state
+		c.req.ConfigJson, c.req.StateDir = moduleConfig(t, big), state
 		if _, err := d.Prepare(context.Background(), c.req); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want %q of class invalid", name, err, c.says)
 		}
@@ -124,7 +124,7 @@ func TestPrepareChecksTheRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	req := driverpb.PrepareRequest{ConfigJson: configOf(t, big), StateDir: state, PinnedDigest: p.Digest, MemoryBytes: 100 * wasmPage,
+	req := driverpb.PrepareRequest{ConfigJson: moduleConfig(t, big), StateDir: state, PinnedDigest: p.Digest, MemoryBytes: 100 * wasmPage,
 		Network: "none"}
 	if _, err := d.Prepare(context.Background(), &req); err != nil {
 		t.Errorf("with its own digest and just enough memory: %v", err)
@@ -150,7 +150,7 @@ func TestPrepareOutlivesItsCompiler(t *testing.T) {
 	d := newDriver(t, Options{Worker: []string{"/bin/sh", "-c", "exec sleep 3600"}})
 	got := make(chan error)
 	go func() {
-		_, err := d.Prepare(ctx, &driverpb.PrepareRequest{ConfigJson: configOf(t, module), StateDir: newState(t)})
+		_, err := d.Prepare(ctx, &driverpb.PrepareRequest{ConfigJson: moduleConfig(t, module), StateDir: newState(t)})
 		got <- err
 	}()
 	cancel()

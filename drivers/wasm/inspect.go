@@ -47,10 +47,10 @@ func checkHeader(head []byte) *fault {
 			return invalidModule("the module has version %#x, and only version 1 is supported", version)
 		}
 	}
-	return invalidModule("the file is not a WebAssembly module but %s", looksLike(head))
+	return invalidModule("the file is not a WebAssembly module but %s", describeFileType(head))
 }
 
-func looksLike(head []byte) string {
+func describeFileType(head []byte) string {
 	for _, k := range []struct{ prefix, name string }{
 		{"\x7fELF", "an ELF program"},
 		{"MZ", "a Windows program"},
@@ -69,8 +69,8 @@ func looksLike(head []byte) string {
 	return fmt.Sprintf("something that begins with % x", head[:min(len(head), 8)])
 }
 
-// inspect says why a compiled module cannot run as a program.
-func inspect(c wazero.CompiledModule, host map[string]api.FunctionDefinition) *fault {
+// validateModule says why a compiled module cannot run as a program.
+func validateModule(c wazero.CompiledModule, host map[string]api.FunctionDefinition) *fault {
 	for _, m := range c.ImportedMemories() {
 		module, name, _ := m.Import()
 		return invalidModule("the module imports the memory %s.%s, but must have its own memory", module, name)
@@ -78,13 +78,13 @@ func inspect(c wazero.CompiledModule, host map[string]api.FunctionDefinition) *f
 	for _, f := range c.ImportedFunctions() {
 		module, name, _ := f.Import()
 		if module != wasi_snapshot_preview1.ModuleName {
-			return missing(module, name)
+			return missingImport(module, name)
 		}
-		have, ok := host[name]
+		existing, ok := host[name]
 		if !ok {
-			return missing(module, name)
+			return missingImport(module, name)
 		}
-		if !slices.Equal(have.ParamTypes(), f.ParamTypes()) || !slices.Equal(have.ResultTypes(), f.ResultTypes()) {
+		if !slices.Equal(existing.ParamTypes(), f.ParamTypes()) || !slices.Equal(existing.ResultTypes(), f.ResultTypes()) {
 			return invalidModule("the module imports the function %s.%s with another signature than it has here", module, name)
 		}
 	}
@@ -103,8 +103,8 @@ func inspect(c wazero.CompiledModule, host map[string]api.FunctionDefinition) *f
 	return nil
 }
 
-// missing returns the fault of an import that nothing provides, with the tool that probably added it.
-func missing(module, name string) *fault {
+// missingImport returns the fault of an import that nothing provides, with the tool that probably added it.
+func missingImport(module, name string) *fault {
 	f := invalidModule("the module imports the function %s.%s, which does not exist here", module, name)
 	switch {
 	case module == "wasi_unstable", module == "wasi_snapshot_preview0":
@@ -121,14 +121,14 @@ func missing(module, name string) *fault {
 
 // compileFault explains why wazero refused a module.
 func compileFault(err error) *fault {
-	text := firstLines(err.Error(), 1)
-	if strings.Contains(text, "EOF") || strings.Contains(text, "unexpected end") {
-		return invalidModule("the module is truncated or damaged: %s", text)
+	msg := firstLines(err.Error(), 1)
+	if strings.Contains(msg, "EOF") || strings.Contains(msg, "unexpected end") {
+		return invalidModule("the module is truncated or damaged: %s", msg)
 	}
-	if strings.Contains(text, "feature") && strings.Contains(text, "disabled") {
-		return invalidModule("the module uses a WebAssembly feature that is not supported: %s", text)
+	if strings.Contains(msg, "feature") && strings.Contains(msg, "disabled") {
+		return invalidModule("the module uses a WebAssembly feature that is not supported: %s", msg)
 	}
-	return invalidModule("the module is not valid: %s", text)
+	return invalidModule("the module is not valid: %s", msg)
 }
 
 const (

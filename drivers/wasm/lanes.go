@@ -7,41 +7,43 @@ const (
 	// between checks. If the execution is mostly waiting, another worker takes its lane. The time equals some
 	// hundred short executions, and is little beside the start of a process.
 	slowAfter = 5 * time.Millisecond
-	// computing defines a waiting execution: it uses or awaits a processor for less than one part in this
+	// minCPUFraction defines a waiting execution: it uses or awaits a processor for less than one part in this
 	// many of the time.
-	computing = 2
+	minCPUFraction = 2
 	// longAfter is when an execution gives up its lane in any case. Before that, more workers than processors
 	// would only slow all of them down.
 	longAfter = 250 * time.Millisecond
 )
 
-// stint is the pool's data of a running execution.
-type stint struct {
+// assignment is the pool's data of a running execution.
+type assignment struct {
 	execution *execution
 	since     time.Time
 	slow      bool
-	seen      time.Time     // last check
-	wanted    time.Duration // the worker's processor time at the last check
+	lastCheck time.Time     // last check
+	cpuDemand time.Duration // the worker's processor time at the last check
 }
 
-// occupy records that the worker starts an execution. The caller holds mu.
-func (p *pool) occupy(c *child, e *execution) { p.busy[c] = &stint{execution: e, since: time.Now()} }
+// assign records that the worker starts an execution. The caller holds mu.
+func (p *pool) assign(c *workerProcess, e *execution) {
+	p.busy[c] = &assignment{execution: e, since: time.Now()}
+}
 
-// look checks which executions are slow. The caller holds mu.
-func (p *pool) look() {
+// markSlow checks which executions are slow. The caller holds mu.
+func (p *pool) markSlow() {
 	now := time.Now()
 	for c, s := range p.busy {
 		age := now.Sub(s.since)
-		if age >= p.slowAfter && len(c.ahead) > 0 {
-			p.takeBack(c)
+		if age >= p.slowAfter && len(c.pipelined) > 0 {
+			p.retract(c)
 		}
 		if s.slow || age < p.slowAfter {
 			continue
 		}
-		wanted := c.wanted()
-		waits := !s.seen.IsZero() && (wanted-s.wanted)*computing < now.Sub(s.seen)
-		s.slow = waits || age > longAfter
-		s.seen, s.wanted = now, wanted
+		demand := c.cpuDemand()
+		blocked := !s.lastCheck.IsZero() && (demand-s.cpuDemand)*minCPUFraction < now.Sub(s.lastCheck)
+		s.slow = blocked || age > longAfter
+		s.lastCheck, s.cpuDemand = now, demand
 	}
 }
 
@@ -60,22 +62,22 @@ func (p *pool) grow() {
 	for p.live-slow < lanes && p.live < maxWorkers {
 		p.live++
 		p.workers.Add(1)
-		go p.start()
+		go p.runWorker()
 	}
 }
 
-// tick checks the workers at intervals while executions wait. The caller holds mu.
-func (p *pool) tick() {
-	if p.ticking || len(p.queue) == 0 && !p.behind() {
+// scheduleCheck checks the workers at intervals while executions wait. The caller holds mu.
+func (p *pool) scheduleCheck() {
+	if p.checkScheduled || len(p.queue) == 0 && !p.hasPipelined() {
 		return
 	}
-	p.ticking = true
+	p.checkScheduled = true
 	time.AfterFunc(p.slowAfter, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.ticking = false
-		p.look()
+		p.checkScheduled = false
+		p.markSlow()
 		p.grow()
-		p.tick()
+		p.scheduleCheck()
 	})
 }

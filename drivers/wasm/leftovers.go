@@ -57,14 +57,14 @@ func killLeftovers(line []string) {
 			continue
 		}
 		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-		if err == nil && parentOf(pid) != os.Getpid() {
+		if err == nil && parentPid(pid) != os.Getpid() {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
 }
 
-// parentOf returns the parent's ID, 0 if the process is gone.
-func parentOf(pid int) int {
+// parentPid returns the parent's ID, 0 if the process is gone.
+func parentPid(pid int) int {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return 0

@@ -16,7 +16,7 @@ import (
 // WASM runtimes leak if they are not closed. Neither worker nor driver may grow with the number of
 // executions.
 func TestMemoryStaysFlat(t *testing.T) {
-	s := newStand(t, Options{Lanes: 1})
+	s := newFixture(t, Options{Lanes: 1})
 	touch := s.start(guest{memory: [2]byte{64, 64}, body: []byte{ // writes to its last page
 		0x41, 0x80, 0x80, 0xfc, 0x01, 0x41, 1, 0x36, 2, 0,
 	}}.bytes())
@@ -35,16 +35,16 @@ func TestMemoryStaysFlat(t *testing.T) {
 				wait = wait[:0]
 			}
 		}
-		var most uint64
+		var limit uint64
 		waitFor(t, "a worker idles", func() bool {
 			s.driver.pool.mu.Lock()
 			defer s.driver.pool.mu.Unlock()
 			for _, c := range s.driver.pool.idle {
-				most = max(most, residentBytes(c.cmd.Process.Pid))
+				limit = max(limit, residentBytes(c.cmd.Process.Pid))
 			}
-			return most > 0
+			return limit > 0
 		})
-		return most
+		return limit
 	}
 	warm := batch(5000)
 	if after := batch(15000); after > warm+4<<20 {
@@ -59,12 +59,12 @@ func TestGuestMemory(t *testing.T) {
 	}
 	const limit = 70 << 20
 	for range 3 {
-		m.begin(limit + 1)
-		if b := m.Reallocate(limit + wasmPage); b != nil || !m.refused {
-			t.Errorf("a growth past the limit gives %d bytes, refused %v", len(b), m.refused)
+		m.reset(limit + 1)
+		if b := m.Reallocate(limit + wasmPage); b != nil || !m.growFailed {
+			t.Errorf("a growth past the limit gives %d bytes, refused %v", len(b), m.growFailed)
 		}
 		b := m.Reallocate(wasmPage)
-		for _, size := range []uint64{wasmPage, keptPages, keptPages + wasmPage, limit} {
+		for _, size := range []uint64{wasmPage, retainedBytes, retainedBytes + wasmPage, limit} {
 			grown := m.Reallocate(size)
 			if len(grown) != int(size) || &grown[0] != &b[0] {
 				t.Fatalf("grown to %d bytes, want %d in place", len(grown), size)
@@ -80,8 +80,8 @@ func TestGuestMemory(t *testing.T) {
 			}
 		}
 		m.Free()
-		if m.peak != limit || m.open > keptOpen {
-			t.Errorf("peak %d, still open %d", m.peak, m.open)
+		if m.peak != limit || m.mapped > retainedMapping {
+			t.Errorf("peak %d, still open %d", m.peak, m.mapped)
 		}
 	}
 }
@@ -99,8 +99,8 @@ func TestCompiledOnce(t *testing.T) {
 		})
 	}
 	wait.Wait()
-	if d.modules.started != 1 {
-		t.Errorf("compiled %d times, want once", d.modules.started)
+	if d.modules.compilations != 1 {
+		t.Errorf("compiled %d times, want once", d.modules.compilations)
 	}
 	compiled, err := filepath.Glob(state + "/wasm/*/compiled/*/*")
 	if err != nil || len(compiled) != 1 {
@@ -113,7 +113,7 @@ func TestCompiledOnce(t *testing.T) {
 
 // A run uses the copy of the module from its preparation, and a damaged copy is reported.
 func TestStoreKeepsTheModule(t *testing.T) {
-	s := newStand(t, Options{Lanes: 1})
+	s := newFixture(t, Options{Lanes: 1})
 	start := s.start(exits)
 	var config struct{ Module string }
 	if c, err := parseConfig(start.ConfigJson); err == nil {
@@ -129,7 +129,7 @@ func TestStoreKeepsTheModule(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.driver.pool.mu.Lock()
-	s.driver.pool.retire(func(*child) bool { return true })
+	s.driver.pool.retire(func(*workerProcess) bool { return true })
 	s.driver.pool.mu.Unlock()
 	if x := s.Run(s.again(start)).Exited; x.ExitCode != 7 {
 		t.Errorf("without the compile cache: exited = %v, want 7", x)
@@ -152,7 +152,7 @@ func TestStoreKeepsTheModule(t *testing.T) {
 
 // A released module stays on disk, and its handle becomes invalid.
 func TestRelease(t *testing.T) {
-	s := newStand(t, Options{})
+	s := newFixture(t, Options{})
 	start := s.start(noop)
 	if err := s.driver.Release(context.Background(), start.Handle); err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func TestRelease(t *testing.T) {
 }
 
 // The next run of a module starts no compiler, unless the module was removed from the store.
-func TestCompiledModulesAreRemembered(t *testing.T) {
+func TestUnusedModulesStayCompiled(t *testing.T) {
 	d, state := newDriver(t, Options{}), newState(t)
 	module := writeFile(t, "m.wasm", noop)
 	var handle string
@@ -177,11 +177,11 @@ func TestCompiledModulesAreRemembered(t *testing.T) {
 			t.Fatal(err)
 		}
 		handle = p.Handle
-		if d.modules.started != compilations {
-			t.Errorf("compiled %d times, want %d", d.modules.started, compilations)
+		if d.modules.compilations != compilations {
+			t.Errorf("compiled %d times, want %d", d.modules.compilations, compilations)
 		}
 	}
-	removed := func() bool { return d.modules.drop(handle, func() error { return nil }) }
+	removed := func() bool { return d.modules.evict(handle, func() error { return nil }) }
 	release := func() { _ = d.Release(context.Background(), handle) }
 	use(1)
 	if removed() {
@@ -198,18 +198,18 @@ func TestCompiledModulesAreRemembered(t *testing.T) {
 	release()
 	use(3)
 	release()
-	if n := len(d.modules.byName); n != 1 || len(d.modules.remembered) != 1 {
-		t.Errorf("%d modules are known, %v remembered; want one", n, d.modules.remembered)
+	if n := len(d.modules.byDigest); n != 1 || len(d.modules.unused) != 1 {
+		t.Errorf("%d modules are known, %v remembered; want one", n, d.modules.unused)
 	}
-	for i := range 2 * maxRemembered {
+	for i := range 2 * maxUnusedModules {
 		name := fmt.Sprint(i)
 		ready := make(chan struct{})
 		close(ready)
-		d.modules.byName[name] = &prepared{refs: 1, ready: ready}
+		d.modules.byDigest[name] = &preparedModule{refs: 1, ready: ready}
 		d.modules.release(name)
 	}
-	if n := len(d.modules.byName); n != maxRemembered || len(d.modules.remembered) != maxRemembered {
-		t.Errorf("%d modules are known and %d remembered, want %d", n, len(d.modules.remembered), maxRemembered)
+	if n := len(d.modules.byDigest); n != maxUnusedModules || len(d.modules.unused) != maxUnusedModules {
+		t.Errorf("%d modules are known and %d remembered, want %d", n, len(d.modules.unused), maxUnusedModules)
 	}
 }
 

@@ -2,16 +2,16 @@ package wasm
 
 import "encoding/binary"
 
-// setup configures a worker for its whole life.
-type setup struct {
+// setupMessage configures a worker for its whole life.
+type setupMessage struct {
 	compiler bool     // may write to the first directory of readWrite, and runs no guests
 	confine  bool     // restrict access to the listed directories
 	readOnly []string // directories
 	writable []string
 }
 
-// ready is a worker's first message.
-type ready struct {
+// readyMessage is a worker's first message.
+type readyMessage struct {
 	thread uint64 // the thread that runs guests
 }
 
@@ -21,8 +21,8 @@ type moduleRef struct {
 	dir    string // holds module.wasm and the compile cache
 }
 
-// loaded is the result of a compilation.
-type loaded struct {
+// loadResult is the result of a compilation.
+type loadResult struct {
 	fault     *fault // nil: the module can run
 	minMemory uint64 // bytes
 }
@@ -30,8 +30,8 @@ type loaded struct {
 // fault is a sheaf.Error in a worker's message.
 type fault struct{ class, msg, hint, limit string }
 
-// run is one execution.
-type run struct {
+// runMessage is one execution.
+type runMessage struct {
 	number uint64 // in claims; 0 if only the worker can have it
 	module moduleRef
 	memory uint64 // limit of the guest's memory in bytes
@@ -51,8 +51,8 @@ const (
 	logStderr byte = 2
 )
 
-// exit describes the end of an execution.
-type exit struct {
+// exitMessage describes the end of an execution.
+type exitMessage struct {
 	code       int64
 	notStarted bool
 	trapped    bool
@@ -64,23 +64,23 @@ type exit struct {
 	peak       uint64 // bytes of guest memory
 }
 
-func (s *setup) append(b []byte) []byte {
+func (s *setupMessage) append(b []byte) []byte {
 	b = appendBool(b, s.compiler)
 	b = appendBool(b, s.confine)
 	b = appendStrings(b, s.readOnly)
 	return appendStrings(b, s.writable)
 }
 
-func decodeSetup(body []byte) (s setup, err error) {
+func decodeSetup(body []byte) (s setupMessage, err error) {
 	d := decoder{b: body}
 	s.compiler, s.confine = d.bool(), d.bool()
 	s.readOnly, s.writable = d.strings(), d.strings()
 	return s, d.end()
 }
 
-func (r *ready) append(b []byte) []byte { return binary.AppendUvarint(b, r.thread) }
+func (r *readyMessage) append(b []byte) []byte { return binary.AppendUvarint(b, r.thread) }
 
-func decodeReady(body []byte) (r ready, err error) {
+func decodeReady(body []byte) (r readyMessage, err error) {
 	d := decoder{b: body}
 	r.thread = d.uint()
 	return r, d.end()
@@ -96,7 +96,7 @@ func decodeModule(body []byte) (m moduleRef, err error) {
 	return m, d.end()
 }
 
-func (l *loaded) append(b []byte) []byte {
+func (l *loadResult) append(b []byte) []byte {
 	b = appendBool(b, l.fault != nil)
 	if f := l.fault; f != nil {
 		for _, s := range []string{f.class, f.msg, f.hint, f.limit} {
@@ -106,7 +106,7 @@ func (l *loaded) append(b []byte) []byte {
 	return binary.AppendUvarint(b, l.minMemory)
 }
 
-func decodeLoaded(body []byte) (l loaded, err error) {
+func decodeLoadResult(body []byte) (l loadResult, err error) {
 	d := decoder{b: body}
 	if d.bool() {
 		l.fault = &fault{class: d.string(), msg: d.string(), hint: d.string(), limit: d.string()}
@@ -115,7 +115,7 @@ func decodeLoaded(body []byte) (l loaded, err error) {
 	return l, d.end()
 }
 
-func (r *run) append(b []byte) []byte {
+func (r *runMessage) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, r.number)
 	b = r.module.append(b)
 	b = binary.AppendUvarint(b, r.memory)
@@ -129,19 +129,19 @@ func (r *run) append(b []byte) []byte {
 }
 
 // decodeRun decodes a run. It reuses the equal strings of last, the run before it.
-func decodeRun(body []byte, last *run) (r run, err error) {
+func decodeRun(body []byte, last *runMessage) (r runMessage, err error) {
 	d := decoder{b: body}
 	r.number = d.uint()
-	r.module.digest, r.module.dir = d.stringLike(last.module.digest), d.stringLike(last.module.dir)
+	r.module.digest, r.module.dir = d.internString(last.module.digest), d.internString(last.module.dir)
 	r.memory = d.uint()
-	r.args, r.env = d.stringsLike(last.args), d.stringsLike(last.env)
+	r.args, r.env = d.internStrings(last.args), d.internStrings(last.env)
 	for n := d.count(); n > 0 && !d.bad; n-- {
 		r.mounts = append(r.mounts, mount{source: d.string(), target: d.string(), readOnly: d.bool()})
 	}
 	return r, d.end()
 }
 
-func (e *exit) append(b []byte) []byte {
+func (e *exitMessage) append(b []byte) []byte {
 	b = binary.AppendVarint(b, e.code)
 	b = appendBool(b, e.notStarted)
 	b = appendBool(b, e.trapped)
@@ -153,7 +153,7 @@ func (e *exit) append(b []byte) []byte {
 	return b
 }
 
-func decodeExit(body []byte) (e exit, err error) {
+func decodeExit(body []byte) (e exitMessage, err error) {
 	d := decoder{b: body}
 	e.code = d.int()
 	e.notStarted, e.trapped, e.outOfMem = d.bool(), d.bool(), d.bool()

@@ -29,15 +29,15 @@ type module struct {
 }
 
 // load compiles a module into its cache and checks whether it can run.
-func (h *host) load(ref moduleRef) loaded {
+func (h *host) load(ref moduleRef) loadResult {
 	m, f := h.module(ref)
 	if f != nil {
-		return loaded{fault: f}
+		return loadResult{fault: f}
 	}
 	for _, d := range m.compiled.ExportedMemories() {
-		return loaded{minMemory: uint64(d.Min()) * wasmPage}
+		return loadResult{minMemory: uint64(d.Min()) * wasmPage}
 	}
-	return loaded{}
+	return loadResult{}
 }
 
 // module returns a module ready to run, from memory, from the cache on disk, or by compiling it.
@@ -113,7 +113,7 @@ func (m *module) build(ctx context.Context, code []byte) (f *fault) {
 	if _, err := wasi_snapshot_preview1.Instantiate(ctx, m.runtime); err != nil {
 		return internalFault(fmt.Errorf("make the WASI functions: %w", err))
 	}
-	return inspect(m.compiled, m.runtime.Module(wasi_snapshot_preview1.ModuleName).ExportedFunctionDefinitions())
+	return validateModule(m.compiled, m.runtime.Module(wasi_snapshot_preview1.ModuleName).ExportedFunctionDefinitions())
 }
 
 // close frees everything. If something cannot be closed, it is freed with the process.

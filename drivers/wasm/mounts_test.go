@@ -34,18 +34,18 @@ func mustWrite(t testing.TB, path, content string) {
 }
 
 // Each barrier must hold alone: guestfs must, too, if the kernel has no Landlock.
-func unconfined(s *stand) { s.driver.pool.area = nil }
+func unconfined(s *fixture) { s.driver.pool.scope = nil }
 
 func TestMounts(t *testing.T) {
-	t.Run("confined", func(t *testing.T) { testMounts(t, newStand(t, Options{})) })
+	t.Run("confined", func(t *testing.T) { testMounts(t, newFixture(t, Options{})) })
 	t.Run("by guestfs alone", func(t *testing.T) {
-		s := newStand(t, Options{})
+		s := newFixture(t, Options{})
 		unconfined(s)
 		testMounts(t, s)
 	})
 }
 
-func testMounts(t *testing.T, s *stand) {
+func testMounts(t *testing.T, s *fixture) {
 	base := filepath.Dir(s.state)
 	in, in2, out, secret := base+"/exec/in", base+"/exec/in2", base+"/exec/out", base+"/secret"
 	mustWrite(t, in+"/a.txt", "of the input")
@@ -58,7 +58,7 @@ func testMounts(t *testing.T, s *stand) {
 	run := func(mounts []*driverpb.Mount, args ...string) string {
 		t.Helper()
 		start := s.again(probe)
-		start.ConfigJson, start.Mounts = configOf(t, "/probe.wasm", args...), mounts
+		start.ConfigJson, start.Mounts = moduleConfig(t, "/probe.wasm", args...), mounts
 		r := s.Run(start)
 		if r.Exited.ExitCode != 0 || r.Exited.Signal != "" {
 			t.Fatalf("%v: exited = %v, stderr %q", args, r.Exited, r.Stderr)
@@ -104,7 +104,7 @@ func testMounts(t *testing.T, s *stand) {
 
 // Links that the host left in a mount do not lead a guest out of it either.
 func TestLinksOfTheHost(t *testing.T) {
-	s := newStand(t, Options{})
+	s := newFixture(t, Options{})
 	unconfined(s)
 	base := filepath.Dir(s.state)
 	mustWrite(t, base+"/secret", "of the host")
@@ -131,7 +131,7 @@ func TestLinksOfTheHost(t *testing.T) {
 
 // Executions with neighbouring staging directories share workers, although each worker is confined.
 func TestConfinedWorkersAreReused(t *testing.T) {
-	s := newStand(t, Options{Lanes: 1})
+	s := newFixture(t, Options{Lanes: 1})
 	base := filepath.Dir(s.state)
 	start := s.start(noop)
 	pids := map[int]bool{}
@@ -162,7 +162,7 @@ func TestConfinedWorkersAreReused(t *testing.T) {
 
 // Names are bytes: a guest sees them unchanged.
 func TestHostileNames(t *testing.T) {
-	s := newStand(t, Options{})
+	s := newFixture(t, Options{})
 	in := filepath.Dir(s.state) + "/exec/in"
 	names := []string{" lead", "$HOME", "*", "-rf", ".hidden", "c:\\d", "new\nline", "quote\"s'", strings.Repeat("n", 250), "tab\t", "é",
 		"\xff\xfe"}
@@ -180,8 +180,8 @@ func TestHostileNames(t *testing.T) {
 }
 
 // No call can change an input, not even through a descriptor.
-func TestInputsStay(t *testing.T) {
-	s := newStand(t, Options{})
+func TestInputsAreReadOnly(t *testing.T) {
+	s := newFixture(t, Options{})
 	in := filepath.Dir(s.state) + "/exec/in"
 	mustWrite(t, in+"/a", "as it was")
 	before, err := os.Stat(in + "/a")
@@ -204,12 +204,12 @@ func TestInputsStay(t *testing.T) {
 
 // Refusing memory to one guest does not affect the others.
 func TestMemoryOfNeighbours(t *testing.T) {
-	s := newStand(t, Options{Lanes: 2})
+	s := newFixture(t, Options{Lanes: 2})
 	neighbour := s.start(goModule(t), "sleep", "3600")
 	s.Start(neighbour)
 	s.Printed(neighbour.Execution, "ready")
 	grow := s.again(neighbour)
-	grow.ConfigJson = configOf(t, "/program.wasm", "grow", "256")
+	grow.ConfigJson = moduleConfig(t, "/program.wasm", "grow", "256")
 	if x := s.Run(grow).Exited; !x.OutOfMemory || x.ExitCode != 2 || x.PeakMemoryBytes > 32<<20 {
 		t.Errorf("exited = %v, want Go's own exit code 2 and out of memory", x)
 	}

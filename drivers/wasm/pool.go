@@ -9,11 +9,11 @@ import (
 const (
 	// maxWorkers bounds the processes; further executions wait.
 	maxWorkers = 1024
-	// lastIdle is how many times IdleAfter the last idle worker is kept.
-	lastIdle = 12
-	// maxBegins is how often an execution is given to a worker that turns out to be dead before it is
+	// lastWorkerIdleFactor is how many times IdleAfter the last idle worker is kept.
+	lastWorkerIdleFactor = 12
+	// maxStartAttempts is how often an execution is given to a worker that turns out to be dead before it is
 	// abandoned.
-	maxBegins = 3
+	maxStartAttempts = 3
 )
 
 // pool assigns executions to workers. It has Options.Lanes lanes for short executions. A worker whose
@@ -25,22 +25,22 @@ type pool struct {
 	idleAfter time.Duration
 	slowAfter time.Duration // a test sets it
 
-	mu      sync.Mutex
-	closed  bool
-	queue   []*execution
-	idle    []*child // most recently used last
-	live    int      // running, idle and starting workers
-	busy    map[*child]*stint
-	area    *area // nil: workers are not confined
-	ticking bool
-	reaper  *time.Timer
-	workers sync.WaitGroup
+	mu             sync.Mutex
+	closed         bool
+	queue          []*execution
+	idle           []*workerProcess // most recently used last
+	live           int              // running, idle and starting workers
+	busy           map[*workerProcess]*assignment
+	scope          *accessScope // nil: workers are not confined
+	checkScheduled bool
+	reaper         *time.Timer
+	workers        sync.WaitGroup
 }
 
 func newPool(s *spawner, lanes int, idleAfter time.Duration) *pool {
-	p := &pool{spawner: s, lanes: lanes, idleAfter: idleAfter, slowAfter: slowAfter, busy: map[*child]*stint{}}
+	p := &pool{spawner: s, lanes: lanes, idleAfter: idleAfter, slowAfter: slowAfter, busy: map[*workerProcess]*assignment{}}
 	if canConfine() {
-		p.area = &area{}
+		p.scope = &accessScope{}
 	}
 	return p
 }
@@ -49,35 +49,35 @@ func newPool(s *spawner, lanes int, idleAfter time.Duration) *pool {
 func (p *pool) submit(e *execution) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.area != nil && !p.area.covers(e.reach) {
-		p.area = p.area.widened(e.reach)
+	if p.scope != nil && !p.scope.covers(e.requiredMounts) {
+		p.scope = p.scope.extend(e.requiredMounts)
 	}
-	if p.wake(e) {
+	if p.dispatchToIdle(e) {
 		return
 	}
 	p.queue = append(p.queue, e)
-	p.retire(func(c *child) bool { return !c.area.covers(e.reach) })
+	p.retire(func(c *workerProcess) bool { return !c.scope.covers(e.requiredMounts) })
 	p.grow()
-	p.tick()
+	p.scheduleCheck()
 }
 
-// wake gives an execution to an idle worker, if there is one for it. The caller holds mu.
-func (p *pool) wake(e *execution) bool {
-	i := p.choose(e)
+// dispatchToIdle gives an execution to an idle worker, if there is one for it. The caller holds mu.
+func (p *pool) dispatchToIdle(e *execution) bool {
+	i := p.pickIdleWorker(e)
 	if i < 0 {
 		return false
 	}
 	c := p.idle[i]
 	p.idle = slices.Delete(p.idle, i, i+1)
-	p.occupy(c, e)
+	p.assign(c, e)
 	c.wake <- e
 	return true
 }
 
 // retire ends the idle workers for which useless reports true. The caller holds mu.
-func (p *pool) retire(useless func(*child) bool) {
-	p.idle = slices.DeleteFunc(p.idle, func(c *child) bool {
-		if useless(c) {
+func (p *pool) retire(shouldRetire func(*workerProcess) bool) {
+	p.idle = slices.DeleteFunc(p.idle, func(c *workerProcess) bool {
+		if shouldRetire(c) {
 			close(c.wake)
 			return true
 		}
@@ -85,15 +85,15 @@ func (p *pool) retire(useless func(*child) bool) {
 	})
 }
 
-// choose returns the index of the best idle worker: one that holds the module, else the most recently used
+// pickIdleWorker returns the index of the best idle worker: one that holds the module, else the most recently used
 // one. It returns -1 if none can access the mounts.
-func (p *pool) choose(e *execution) int {
+func (p *pool) pickIdleWorker(e *execution) int {
 	best := -1
 	for i, c := range slices.Backward(p.idle) {
-		if !c.area.covers(e.reach) {
+		if !c.scope.covers(e.requiredMounts) {
 			continue
 		}
-		if c.holds(e.run.module.digest) {
+		if c.hasModule(e.run.module.digest) {
 			return i
 		}
 		if best < 0 {
@@ -103,13 +103,13 @@ func (p *pool) choose(e *execution) int {
 	return best
 }
 
-// withdraw removes an execution from the queue and reports whether it was there.
-func (p *pool) withdraw(e *execution) bool {
+// dequeue removes an execution from the queue and reports whether it was there.
+func (p *pool) dequeue(e *execution) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.busy {
-		if slices.Contains(c.ahead, e) {
-			p.takeBack(c)
+		if slices.Contains(c.pipelined, e) {
+			p.retract(c)
 		}
 	}
 	i := slices.Index(p.queue, e)
@@ -135,9 +135,9 @@ func (p *pool) reap() {
 	for len(p.idle) > 0 {
 		c, keep := p.idle[0], p.idleAfter // the first has been idle longest
 		if len(p.idle)+len(p.busy) == 1 {
-			keep *= lastIdle
+			keep *= lastWorkerIdleFactor
 		}
-		if wait := keep - time.Since(c.idle); wait > 0 {
+		if wait := keep - time.Since(c.idleSince); wait > 0 {
 			p.reapAfter(wait)
 			return
 		}
@@ -150,7 +150,7 @@ func (p *pool) reap() {
 func (p *pool) close() {
 	p.mu.Lock()
 	p.closed = true
-	p.retire(func(*child) bool { return true })
+	p.retire(func(*workerProcess) bool { return true })
 	if p.reaper != nil {
 		p.reaper.Stop()
 	}

@@ -18,7 +18,7 @@ import (
 
 // tryConfined is the body of a process that confines itself to a directory and prints its remaining abilities.
 func tryConfined(dir string) {
-	s := setup{confine: canConfine(), readOnly: []string{dir + "/ro"}, writable: []string{dir + "/rw"}}
+	s := setupMessage{confine: canConfine(), readOnly: []string{dir + "/ro"}, writable: []string{dir + "/rw"}}
 	if err := restrict(s); err != nil {
 		fmt.Println(err)
 	}
@@ -96,7 +96,7 @@ func TestNoWorkerOutlivesItsDriver(t *testing.T) {
 		t.Fatal(err)
 	}
 	state := newState(t)
-	defer clearGroups(state) // a worker gets one after a while
+	defer removeStaleCgroups(state) // a worker gets one after a while
 	cmd := exec.Command("sh", "-c", `echo 300 >/proc/self/oom_score_adj && exec "$@"`, "sh", self, "die-busy", state,
 		writeFile(t, "m.wasm", loops))
 	out, err := cmd.StdoutPipe()

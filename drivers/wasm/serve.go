@@ -10,8 +10,8 @@ import (
 // module in this time.
 const startTimeout = compileTimeout
 
-// start starts a worker that serves the queue.
-func (p *pool) start() {
+// runWorker starts a worker that serves the queue.
+func (p *pool) runWorker() {
 	defer p.workers.Done()
 	c, err := p.newWorker()
 	if err != nil {
@@ -21,10 +21,10 @@ func (p *pool) start() {
 		if len(p.queue) > 0 {
 			e, p.queue = p.queue[0], p.queue[1:]
 		}
-		p.tick()
+		p.scheduleCheck()
 		p.mu.Unlock()
 		if e != nil {
-			e.refuse(err)
+			e.reject(err)
 		}
 		return
 	}
@@ -32,75 +32,75 @@ func (p *pool) start() {
 		outcome := e.runOn(c)
 		p.mu.Lock()
 		delete(p.busy, c)
-		if outcome == notBegun {
+		if outcome == workerDiedEarly {
 			p.queue = slices.Insert(p.queue, 0, e)
 		}
 		p.mu.Unlock()
-		if outcome != workerLives {
+		if outcome != workerAlive {
 			break
 		}
 	}
-	c.end()
+	c.close()
 	p.mu.Lock()
-	p.takeBack(c)
-	lost := c.ahead
+	p.retract(c)
+	lost := c.pipelined
 	p.live--
 	p.grow()
-	p.tick()
+	p.scheduleCheck()
 	p.mu.Unlock()
 	c.claims.close()
 	for _, e := range lost {
-		e.began = time.Now()
-		e.finish(e.died(c, false))
+		e.startTime = time.Now()
+		e.finish(e.crashedExit(c, false))
 	}
 }
 
 // newWorker starts a worker, waits until it is ready, and loads the first module that it needs, so that the
 // start does not count as time of an execution.
-func (p *pool) newWorker() (*child, error) {
+func (p *pool) newWorker() (*workerProcess, error) {
 	p.mu.Lock()
-	a := p.area
+	a := p.scope
 	var first *execution
 	if len(p.queue) > 0 {
 		first = p.queue[0]
 	}
 	p.mu.Unlock()
-	boot := setup{confine: a != nil}
+	setup := setupMessage{confine: a != nil}
 	if a != nil {
-		boot.readOnly, boot.writable = a.readOnly, a.writable
+		setup.readOnly, setup.writable = a.readOnly, a.writable
 	}
-	c, err := p.spawner.spawn(boot)
+	c, err := p.spawner.spawn(setup)
 	if err != nil {
 		return nil, err
 	}
-	c.area = a
-	late := time.AfterFunc(startTimeout, c.kill)
-	defer late.Stop()
+	c.scope = a
+	timeout := time.AfterFunc(startTimeout, c.kill)
+	defer timeout.Stop()
 	err = c.awaitReady()
 	if err == nil && first != nil {
 		// If a module cannot be loaded, its execution reports the error.
 		_, err = c.load(first.run.module)
-		c.use(first.run.module.digest)
+		c.touchModule(first.run.module.digest)
 	}
 	if err != nil {
-		c.end()
+		c.close()
 		c.claims.close()
-		return nil, fmt.Errorf("start wasm worker: %w (%s)", err, c.death().message)
+		return nil, fmt.Errorf("start wasm worker: %w (%s)", err, c.exitInfo().message)
 	}
 	return c, nil
 }
 
-// lookFor is how far into the queue a worker looks for an execution of a module that it holds. If it finds
+// maxQueueScan is how far into the queue a worker looks for an execution of a module that it holds. If it finds
 // none, it takes the first.
-const lookFor = 16
+const maxQueueScan = 16
 
 // next waits for the worker's next execution; nil ends the worker.
-func (p *pool) next(c *child) *execution {
+func (p *pool) next(c *workerProcess) *execution {
 	p.mu.Lock()
-	if len(c.ahead) > 0 {
-		e := c.ahead[0]
-		c.ahead = c.ahead[1:]
-		p.occupy(c, e)
+	if len(c.pipelined) > 0 {
+		e := c.pipelined[0]
+		c.pipelined = c.pipelined[1:]
+		p.assign(c, e)
 		p.mu.Unlock()
 		return e
 	}
@@ -109,31 +109,31 @@ func (p *pool) next(c *child) *execution {
 		return nil
 	}
 	if len(p.queue) > 0 {
-		i := p.pick(c)
+		i := p.pickQueued(c)
 		if i < 0 {
 			p.mu.Unlock()
 			return nil // it cannot access the mounts of the waiting ones, and a new worker can
 		}
 		e := p.queue[i]
 		p.queue = slices.Delete(p.queue, i, i+1)
-		p.occupy(c, e)
+		p.assign(c, e)
 		p.mu.Unlock()
 		return e
 	}
-	c.idle = time.Now()
+	c.idleSince = time.Now()
 	p.idle = append(p.idle, c)
 	p.reapAfter(p.idleAfter)
 	p.mu.Unlock()
 	return <-c.wake
 }
 
-func (p *pool) pick(c *child) int {
+func (p *pool) pickQueued(c *workerProcess) int {
 	first := -1
-	for i, e := range p.queue[:min(len(p.queue), lookFor)] {
-		if !c.area.covers(e.reach) {
+	for i, e := range p.queue[:min(len(p.queue), maxQueueScan)] {
+		if !c.scope.covers(e.requiredMounts) {
 			continue
 		}
-		if c.holds(e.run.module.digest) {
+		if c.hasModule(e.run.module.digest) {
 			return i
 		}
 		if first < 0 {

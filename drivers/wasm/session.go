@@ -24,7 +24,7 @@ type session struct {
 
 	mu      sync.Mutex
 	running map[string]*execution // from Start until just before its Exited
-	open    sync.WaitGroup        // executions whose Exited is still to be sent
+	pending sync.WaitGroup        // executions whose Exited is still to be sent
 }
 
 func newSession(ctx context.Context, d *Driver, events chan<- *driverpb.Event) *session {
@@ -33,7 +33,7 @@ func newSession(ctx context.Context, d *Driver, events chan<- *driverpb.Event) *
 
 // run handles commands. At the end it kills the running executions and waits until their ends are reported.
 func (s *session) run(commands <-chan *driverpb.Command) error {
-	defer s.endAll()
+	defer s.stopAll()
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -42,12 +42,12 @@ func (s *session) run(commands <-chan *driverpb.Command) error {
 			if !ok {
 				return nil
 			}
-			s.obey(c)
+			s.handleCommand(c)
 		}
 	}
 }
 
-func (s *session) obey(c *driverpb.Command) {
+func (s *session) handleCommand(c *driverpb.Command) {
 	switch body := c.Body.(type) {
 	case *driverpb.Command_Start:
 		s.start(body.Start)
@@ -69,7 +69,8 @@ func (s *session) find(id string) *execution {
 }
 
 func (s *session) start(start *driverpb.Start) {
-	e := &execution{id: start.Execution, session: s, cpuMHz: start.CpuMhz, run: run{memory: memoryLimit(start.MemoryBytes), env: start.Env}}
+	e := &execution{id: start.Execution, session: s, cpuMHz: start.CpuMhz,
+		run: runMessage{memory: memoryLimit(start.MemoryBytes), env: start.Env}}
 	s.mu.Lock()
 	if s.running[e.id] != nil {
 		// The running execution has the only Exited of this name.
@@ -77,23 +78,23 @@ func (s *session) start(start *driverpb.Start) {
 		return
 	}
 	s.running[e.id] = e
-	s.open.Add(1)
+	s.pending.Add(1)
 	s.mu.Unlock()
 
-	args, err := s.argsOf(start.ConfigJson)
+	args, err := s.guestArgs(start.ConfigJson)
 	if err != nil {
-		e.refuseSoon(err)
+		e.rejectAsync(err)
 		return
 	}
 	ref, ok := s.driver.modules.get(start.Handle)
 	if !ok {
-		e.refuseSoon(errUnknownHandle)
+		e.rejectAsync(errUnknownHandle)
 		return
 	}
 	e.run.module, e.run.args = ref, args
 	dir, mounts, err := drivers.CutWorkingDir(start.Mounts)
 	if err != nil {
-		e.refuseSoon(err)
+		e.rejectAsync(err)
 		return
 	}
 	for _, m := range mounts {
@@ -102,22 +103,22 @@ func (s *session) start(start *driverpb.Start) {
 	if dir.Output != "" { // a guest's working directory is the root
 		e.run.mounts = append(e.run.mounts, mount{source: dir.Output, target: "/"})
 	}
-	e.reach = append(e.run.mounts[:len(e.run.mounts):len(e.run.mounts)], mount{source: filepath.Dir(ref.dir), readOnly: true})
+	e.requiredMounts = append(e.run.mounts[:len(e.run.mounts):len(e.run.mounts)], mount{source: filepath.Dir(ref.dir), readOnly: true})
 	for _, m := range dir.Files {
 		if sub := path.Dir(m.Target); sub != "." && dir.Output != "" { // the guest may write beside the file
 			if err := os.MkdirAll(filepath.Join(dir.Output, sub), 0o755); err != nil {
-				e.refuseSoon(err)
+				e.rejectAsync(err)
 				return
 			}
 		}
 		e.run.mounts = append(e.run.mounts, mount{source: m.Source, target: "/" + m.Target, readOnly: true})
-		e.reach = append(e.reach, mount{source: filepath.Dir(m.Source), readOnly: true}) // its directory is opened
+		e.requiredMounts = append(e.requiredMounts, mount{source: filepath.Dir(m.Source), readOnly: true}) // its directory is opened
 	}
 	s.driver.pool.submit(e)
 }
 
-// argsOf returns a guest's arguments. The caller must not change them.
-func (s *session) argsOf(raw []byte) ([]string, error) {
+// guestArgs returns a guest's arguments. The caller must not change them.
+func (s *session) guestArgs(raw []byte) ([]string, error) {
 	if s.args == nil || !bytes.Equal(raw, s.config) {
 		config, err := parseConfig(raw)
 		if err != nil {
@@ -131,9 +132,9 @@ func (s *session) argsOf(raw []byte) ([]string, error) {
 // memoryLimit returns a guest's limit in bytes: the requested one, at most what WebAssembly can address.
 func memoryLimit(bytes int64) uint64 {
 	if bytes <= 0 {
-		return reserved
+		return addressSpace
 	}
-	return min(uint64(bytes), reserved)
+	return min(uint64(bytes), addressSpace)
 }
 
 // emit sends an event unless the stream has ended.
@@ -144,14 +145,14 @@ func (s *session) emit(ev *driverpb.Event) {
 	}
 }
 
-// forget frees the execution's name, before its Exited is sent.
-func (s *session) forget(e *execution) {
+// remove frees the execution's name, before its Exited is sent.
+func (s *session) remove(e *execution) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.running, e.id)
 }
 
-func (s *session) endAll() {
+func (s *session) stopAll() {
 	s.mu.Lock()
 	all := make([]*execution, 0, len(s.running))
 	for _, e := range s.running {
@@ -161,5 +162,5 @@ func (s *session) endAll() {
 	for _, e := range all {
 		e.stop(0)
 	}
-	s.open.Wait()
+	s.pending.Wait()
 }

@@ -31,7 +31,7 @@ const (
 // prepared, and its compiled code. All of it can be created again.
 type store struct{ dir string }
 
-func storeIn(stateDir string) store { return store{filepath.Join(stateDir, storeName)} }
+func newStore(stateDir string) store { return store{filepath.Join(stateDir, storeName)} }
 
 // add copies the module at path into the store and returns its reference.
 func (s store) add(path string) (moduleRef, error) {
@@ -116,18 +116,18 @@ func copyModule(to io.Writer, source *os.File) (string, error) {
 	return hex.EncodeToString(hash.Sum(nil)), nil
 }
 
-// trim removes the modules that were prepared longest ago until the rest fits into maxStoreBytes. drop
+// evict removes the modules that were prepared longest ago until the rest fits into maxStoreBytes. drop
 // removes a module unless it is in use, and reports whether it did. If removing fails, the next call tries
 // again.
-func (s store) trim(drop func(digest string, remove func() error) bool) {
+func (s store) evict(drop func(digest string, remove func() error) bool) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return
 	}
 	type item struct {
-		name  string
-		bytes int64
-		at    time.Time
+		name    string
+		bytes   int64
+		modTime time.Time
 	}
 	var items []item
 	var total int64
@@ -136,11 +136,11 @@ func (s store) trim(drop func(digest string, remove func() error) bool) {
 		if err != nil || !e.IsDir() {
 			continue
 		}
-		it := item{name: e.Name(), bytes: treeBytes(filepath.Join(s.dir, e.Name())), at: info.ModTime()}
+		it := item{name: e.Name(), bytes: treeBytes(filepath.Join(s.dir, e.Name())), modTime: info.ModTime()}
 		total += it.bytes
 		items = append(items, it)
 	}
-	slices.SortFunc(items, func(a, b item) int { return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.name, b.name)) })
+	slices.SortFunc(items, func(a, b item) int { return cmp.Or(a.modTime.Compare(b.modTime), cmp.Compare(a.name, b.name)) })
 	for _, it := range items {
 		if total <= maxStoreBytes {
 			return

@@ -43,7 +43,7 @@ const defaultIdleAfter = 5 * time.Second
 
 // Driver implements [drivers.Driver].
 type Driver struct {
-	modules *modules
+	modules *moduleCache
 	pool    *pool
 }
 
@@ -63,7 +63,7 @@ func New(o Options) drivers.Driver {
 		o.IdleAfter = defaultIdleAfter
 	}
 	s := &spawner{command: o.Worker}
-	return &Driver{modules: newModules(s), pool: newPool(s, o.Lanes, o.IdleAfter)}
+	return &Driver{modules: newModuleCache(s), pool: newPool(s, o.Lanes, o.IdleAfter)}
 }
 
 // Fingerprint implements [drivers.Driver].
@@ -107,8 +107,8 @@ func (d *Driver) Release(_ context.Context, handle string) error {
 // Recover implements [drivers.Driver]. No execution outlives its driver, so none is running. It kills workers
 // that are found nevertheless.
 func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error) {
-	killLeftovers(d.pool.spawner.mark(req.StateDir))
-	clearGroups(req.StateDir)
+	killLeftovers(d.pool.spawner.commandLine(req.StateDir))
+	removeStaleCgroups(req.StateDir)
 	return &driverpb.RecoverResponse{}, nil
 }
 

@@ -27,25 +27,25 @@ const readBuffer = 64 << 10
 // its pipes, one at a time, until the pipe closes. It returns the exit code. It ignores the arguments, which
 // only mark the process.
 func WorkerMain(_ ...string) int {
-	if err := work(); err != nil {
+	if err := runWorker(); err != nil {
 		fmt.Fprintln(os.Stderr, "wasm worker:", err)
 		return 1
 	}
 	return 0
 }
 
-// work uses one thread for everything: it reads commands between executions, and writes events where they
+// runWorker uses one thread for everything: it reads commands between executions, and writes events where they
 // occur. That saves two thread switches for each execution, and a kill loses no buffered data.
-func work() error {
+func runWorker() error {
 	if err := tieToDriver(driverFD); err != nil {
 		return err
 	}
-	shared, err := openClaims(claimsFD)
+	claims, err := openClaimTable(claimsFD)
 	if err != nil {
 		return err
 	}
-	commands := newFrameReader(descriptor(commandFD), readBuffer)
-	var s setup
+	commands := newFrameReader(blockingFD(commandFD), readBuffer)
+	var s setupMessage
 	k, body, err := commands.next()
 	if err != nil {
 		return ignoreEOF(err)
@@ -60,13 +60,13 @@ func work() error {
 	if err := restrict(s); err != nil {
 		return err
 	}
-	h, err := newHost(context.Background(), &eventWriter{w: descriptor(eventFD)}, s.compiler, limit)
+	h, err := newHost(context.Background(), &eventWriter{w: blockingFD(eventFD)}, s.compiler, limit)
 	if err != nil {
 		return err
 	}
-	h.claims = shared
+	h.claims = claims
 	runtime.LockOSThread() // the driver measures this thread
-	r := ready{thread: uint64(unix.Gettid())}
+	r := readyMessage{thread: uint64(unix.Gettid())}
 	if err := h.out.frame(kindReady, r.append); err != nil {
 		return err
 	}
@@ -75,13 +75,13 @@ func work() error {
 		if err != nil {
 			return ignoreEOF(err)
 		}
-		if err := h.obey(k, body); err != nil {
+		if err := h.handleFrame(k, body); err != nil {
 			return err
 		}
 	}
 }
 
-func (h *host) obey(k kind, body []byte) error {
+func (h *host) handleFrame(k frameKind, body []byte) error {
 	switch k {
 	case kindLoad:
 		m, err := decodeModule(body)
@@ -112,11 +112,11 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// descriptor reads and writes with blocking system calls: a worker has nothing else to do meanwhile, and Go's
+// blockingFD reads and writes with blocking system calls: a worker has nothing else to do meanwhile, and Go's
 // poller would cost another call each time.
-type descriptor int
+type blockingFD int
 
-func (d descriptor) Read(b []byte) (int, error) {
+func (d blockingFD) Read(b []byte) (int, error) {
 	for {
 		n, err := unix.Read(int(d), b)
 		switch {
@@ -131,7 +131,7 @@ func (d descriptor) Read(b []byte) (int, error) {
 	}
 }
 
-func (d descriptor) Write(b []byte) (int, error) {
+func (d blockingFD) Write(b []byte) (int, error) {
 	written := 0
 	for written < len(b) {
 		n, err := unix.Write(int(d), b[written:])
@@ -152,7 +152,7 @@ type eventWriter struct {
 	buf []byte
 }
 
-func (e *eventWriter) frame(k kind, body func([]byte) []byte) error {
+func (e *eventWriter) frame(k frameKind, body func([]byte) []byte) error {
 	e.buf = appendFrame(e.buf[:0], k, body)
 	_, err := e.w.Write(e.buf)
 	return err
@@ -167,10 +167,10 @@ type logWriter struct {
 
 func (l *logWriter) Write(b []byte) (int, error) {
 	for rest := b; len(rest) > 0; {
-		piece := rest[:min(len(rest), maxPiece)]
-		rest = rest[len(piece):]
+		chunk := rest[:min(len(rest), maxLogChunk)]
+		rest = rest[len(chunk):]
 		err := l.out.frame(kindLog, func(buf []byte) []byte {
-			return append(append(buf, l.stream), piece...)
+			return append(append(buf, l.stream), chunk...)
 		})
 		if err != nil {
 			// The driver is gone, so there is no other place for the error.

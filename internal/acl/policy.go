@@ -40,7 +40,7 @@ var levels = map[string]map[string][]Capability{
 	"operator": {"deny": nil, "read": {ReadOperator}, "write": {ReadOperator, Operate, ManageNamespaces}},
 }
 
-var blocks = []string{"namespace", "node", "agent", "operator"}
+var blockTypes = []string{"namespace", "node", "agent", "operator"}
 
 // Parse parses a policy. name is used in error positions. All values in a policy are literals: Parse checks the tokens
 // before they reach HCL's recursive parser.
@@ -58,92 +58,92 @@ func Parse(name string, src []byte) (*Policy, error) {
 	}
 	src = bytes.TrimPrefix(src, []byte("\ufeff"))
 	src = bytes.ReplaceAll(src, []byte("\r\n"), []byte("\n"))
-	if err := literal(name, src); err != nil {
+	if err := checkLiterals(name, src); err != nil {
 		return nil, err
 	}
 	file, diags := hclsyntax.ParseConfig(src, name, hcl.InitialPos)
 	if diags.HasErrors() {
-		return nil, mistake(diags[0].Subject, name, diags[0].Summary+": "+diags[0].Detail, "")
+		return nil, errorAt(diags[0].Subject, name, diags[0].Summary+": "+diags[0].Detail, "")
 	}
-	return read(name, file.Body.(*hclsyntax.Body))
+	return decodePolicy(name, file.Body.(*hclsyntax.Body))
 }
 
-// allowed lists the tokens of literals, in addition to brackets.
-var allowed = []hclsyntax.TokenType{
+// literalTokens lists the tokens of literals, in addition to brackets.
+var literalTokens = []hclsyntax.TokenType{
 	hclsyntax.TokenIdent, hclsyntax.TokenEqual, hclsyntax.TokenComma, hclsyntax.TokenNewline, hclsyntax.TokenComment,
 	hclsyntax.TokenOQuote, hclsyntax.TokenCQuote, hclsyntax.TokenQuotedLit, hclsyntax.TokenEOF,
 }
 
-// literal refuses a source that contains anything but names and strings, or is nested too deeply.
-func literal(name string, src []byte) error {
+// checkLiterals refuses a source that contains anything but names and strings, or is nested too deeply.
+func checkLiterals(name string, src []byte) error {
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos) // malformed text results in tokens that are not allowed
 	depth := 0
 	for _, t := range tokens {
 		switch {
 		case t.Type == hclsyntax.TokenOBrace || t.Type == hclsyntax.TokenOBrack:
 			if depth++; depth > maxNesting {
-				e := mistake(&t.Range, name, "brackets are nested too deeply", "a policy has blocks, and lists in them")
+				e := errorAt(&t.Range, name, "brackets are nested too deeply", "a policy has blocks, and lists in them")
 				e.Limit = fmt.Sprint(maxNesting)
 				return e
 			}
 		case t.Type == hclsyntax.TokenCBrace || t.Type == hclsyntax.TokenCBrack:
 			depth--
-		case !slices.Contains(allowed, t.Type):
-			return mistake(&t.Range, name, fmt.Sprintf("%.20q is not allowed in a policy", t.Bytes),
+		case !slices.Contains(literalTokens, t.Type):
+			return errorAt(&t.Range, name, fmt.Sprintf("%.20q is not allowed in a policy", t.Bytes),
 				`a policy consists of blocks, names and strings in double quotes, such as: namespace "team-*" { policy = "read" }`)
 		}
 	}
 	return nil
 }
 
-// mistake returns an error with its position.
-func mistake(at *hcl.Range, name, what, hint string) *sheaf.Error {
-	place := name
-	if at != nil {
-		place = fmt.Sprintf("%s:%d:%d", name, at.Start.Line, at.Start.Column)
+// errorAt returns an error with its position.
+func errorAt(pos *hcl.Range, name, msg, hint string) *sheaf.Error {
+	location := name
+	if pos != nil {
+		location = fmt.Sprintf("%s:%d:%d", name, pos.Start.Line, pos.Start.Column)
 	}
-	return sheaf.Invalid.New(place + ": " + what).WithField("rules").WithHint(hint)
+	return sheaf.Invalid.New(location + ": " + msg).WithField("rules").WithHint(hint)
 }
 
-func read(name string, body *hclsyntax.Body) (*Policy, error) {
+func decodePolicy(name string, body *hclsyntax.Body) (*Policy, error) {
 	for _, a := range body.Attributes {
-		return nil, mistake(&a.NameRange, name, fmt.Sprintf("%q is not a block", a.Name), suggest(a.Name, blocks))
+		return nil, errorAt(&a.NameRange, name, fmt.Sprintf("%q is not a block", a.Name), suggest(a.Name, blockTypes))
 	}
 	if len(body.Blocks) > maxBlocks {
-		e := mistake(&body.Blocks[maxBlocks].TypeRange, name, "too many blocks", "split it into several policies")
+		e := errorAt(&body.Blocks[maxBlocks].TypeRange, name, "too many blocks", "split it into several policies")
 		e.Limit = fmt.Sprint(maxBlocks)
 		return nil, e
 	}
 	if len(body.Blocks) == 0 {
-		return nil, mistake(nil, name, "the policy is empty", `write blocks, as in: namespace "default" { policy = "read" }`)
+		return nil, errorAt(nil, name, "the policy is empty", `write blocks, as in: namespace "default" { policy = "read" }`)
 	}
 	p := &Policy{global: map[Capability]bool{}, denied: map[Capability]bool{}}
 	seen := map[string]bool{}
 	for _, b := range body.Blocks {
 		known, ok := levels[b.Type]
 		if !ok {
-			return nil, mistake(&b.TypeRange, name, fmt.Sprintf("unknown block %q", b.Type), suggest(b.Type, blocks))
+			return nil, errorAt(&b.TypeRange, name, fmt.Sprintf("unknown block %q", b.Type), suggest(b.Type, blockTypes))
 		}
 		pattern := ""
 		if b.Type == "namespace" {
 			if len(b.Labels) != 1 {
-				return nil, mistake(&b.TypeRange, name, fmt.Sprintf("a namespace block has one label, this has %d", len(b.Labels)),
+				return nil, errorAt(&b.TypeRange, name, fmt.Sprintf("a namespace block has one label, this has %d", len(b.Labels)),
 					`name the namespace, or a pattern: namespace "team-*" { … }`)
 			}
 			pattern = b.Labels[0]
 			if err := checkPattern(pattern); err != "" {
-				return nil, mistake(&b.LabelRanges[0], name, err, `names have [a-zA-Z0-9._-], and * stands for any of these`)
+				return nil, errorAt(&b.LabelRanges[0], name, err, `names have [a-zA-Z0-9._-], and * stands for any of these`)
 			}
 		} else if len(b.Labels) > 0 {
-			return nil, mistake(&b.LabelRanges[0], name, fmt.Sprintf("block %s has no label", b.Type),
+			return nil, errorAt(&b.LabelRanges[0], name, fmt.Sprintf("block %s has no label", b.Type),
 				fmt.Sprintf(`write %s { policy = "read" }`, b.Type))
 		}
 		if key := b.Type + " " + pattern; seen[key] {
-			return nil, mistake(&b.TypeRange, name, fmt.Sprintf("duplicate block %s", strings.TrimSpace(key)), "merge the two")
+			return nil, errorAt(&b.TypeRange, name, fmt.Sprintf("duplicate block %s", strings.TrimSpace(key)), "merge the two")
 		} else {
 			seen[key] = true
 		}
-		r, err := readBlock(name, b, known)
+		r, err := decodeBlock(name, b, known)
 		if err != nil {
 			return nil, err
 		}
@@ -163,11 +163,11 @@ func read(name string, body *hclsyntax.Body) (*Policy, error) {
 	return p, nil
 }
 
-// readBlock reads the rights that a block grants.
-func readBlock(name string, b *hclsyntax.Block, known map[string][]Capability) (rule, error) {
+// decodeBlock reads the rights that a block grants.
+func decodeBlock(name string, b *hclsyntax.Block, known map[string][]Capability) (rule, error) {
 	r := rule{grants: map[Capability]bool{}}
 	for _, inner := range b.Body.Blocks {
-		return r, mistake(&inner.TypeRange, name, fmt.Sprintf("block %q is not allowed here", inner.Type), "")
+		return r, errorAt(&inner.TypeRange, name, fmt.Sprintf("block %q is not allowed here", inner.Type), "")
 	}
 	attributes := make([]*hclsyntax.Attribute, 0, len(b.Body.Attributes))
 	for _, a := range b.Body.Attributes {
@@ -175,23 +175,23 @@ func readBlock(name string, b *hclsyntax.Block, known map[string][]Capability) (
 	}
 	slices.SortFunc(attributes, func(x, y *hclsyntax.Attribute) int { return x.NameRange.Start.Byte - y.NameRange.Start.Byte })
 	if len(attributes) == 0 {
-		return r, mistake(&b.TypeRange, name, "the block grants nothing", `give policy = "read", "write" or "deny", or capabilities = […]`)
+		return r, errorAt(&b.TypeRange, name, "the block grants nothing", `give policy = "read", "write" or "deny", or capabilities = […]`)
 	}
 	for _, a := range attributes {
 		v, diags := a.Expr.Value(nil)
 		if diags.HasErrors() {
-			return r, mistake(diags[0].Subject, name, diags[0].Detail, "write strings in double quotes")
+			return r, errorAt(diags[0].Subject, name, diags[0].Detail, "write strings in double quotes")
 		}
-		at := a.Expr.StartRange()
+		pos := a.Expr.StartRange()
 		switch a.Name {
 		case "policy":
 			if v.Type() != cty.String {
-				return r, mistake(&at, name, "policy must be a string", `write policy = "read"`)
+				return r, errorAt(&pos, name, "policy must be a string", `write policy = "read"`)
 			}
 			level := v.AsString()
 			grants, ok := known[level]
 			if !ok {
-				return r, mistake(&at, name, fmt.Sprintf("unknown policy %q", level), suggest(level, []string{"read", "write", "deny"}))
+				return r, errorAt(&pos, name, fmt.Sprintf("unknown policy %q", level), suggest(level, []string{"read", "write", "deny"}))
 			}
 			r.deny = r.deny || level == "deny"
 			for _, c := range grants {
@@ -199,12 +199,12 @@ func readBlock(name string, b *hclsyntax.Block, known map[string][]Capability) (
 			}
 		case "capabilities":
 			if !v.Type().IsTupleType() {
-				return r, mistake(&at, name, "capabilities must be a list", `write capabilities = ["read-jobs", …]`)
+				return r, errorAt(&pos, name, "capabilities must be a list", `write capabilities = ["read-jobs", …]`)
 			}
 			for it := v.ElementIterator(); it.Next(); {
 				_, e := it.Element()
 				if e.Type() != cty.String {
-					return r, mistake(&at, name, "capabilities must contain only strings", `write capabilities = ["read-jobs", …]`)
+					return r, errorAt(&pos, name, "capabilities must contain only strings", `write capabilities = ["read-jobs", …]`)
 				}
 				c := Capability(e.AsString())
 				switch {
@@ -213,21 +213,21 @@ func readBlock(name string, b *hclsyntax.Block, known map[string][]Capability) (
 				case slices.Contains(known["write"], c):
 					r.grants[c] = true
 				default:
-					return r, mistake(&at, name, fmt.Sprintf("block %s has no capability %q", b.Type, c),
-						suggest(string(c), append(texts(known["write"]), "deny")))
+					return r, errorAt(&pos, name, fmt.Sprintf("block %s has no capability %q", b.Type, c),
+						suggest(string(c), append(capabilityNames(known["write"]), "deny")))
 				}
 			}
 		default:
-			return r, mistake(&a.NameRange, name, fmt.Sprintf("block %s has no argument %q", b.Type, a.Name),
+			return r, errorAt(&a.NameRange, name, fmt.Sprintf("block %s has no argument %q", b.Type, a.Name),
 				suggest(a.Name, []string{"policy", "capabilities"}))
 		}
 	}
 	return r, nil
 }
 
-func texts(all []Capability) []string {
-	out := make([]string, len(all))
-	for i, c := range all {
+func capabilityNames(caps []Capability) []string {
+	out := make([]string, len(caps))
+	for i, c := range caps {
 		out[i] = string(c)
 	}
 	return out
@@ -253,15 +253,15 @@ func checkPattern(p string) string {
 // suggest returns a hint with the most similar known name, and with all of them.
 func suggest(name string, known []string) string {
 	for _, k := range known {
-		if len(name) > 1 && (strings.HasPrefix(k, name) || strings.HasPrefix(name, k) || strings.EqualFold(k, name) || swapped(name, k)) {
+		if len(name) > 1 && (strings.HasPrefix(k, name) || strings.HasPrefix(name, k) || strings.EqualFold(k, name) || isTypo(name, k)) {
 			return fmt.Sprintf("did you mean %q? Known: %s", k, strings.Join(known, ", "))
 		}
 	}
 	return "known: " + strings.Join(known, ", ")
 }
 
-// swapped reports whether a and b differ only in one letter, or in the order of two adjacent letters.
-func swapped(a, b string) bool {
+// isTypo reports whether a and b differ only in one letter, or in the order of two adjacent letters.
+func isTypo(a, b string) bool {
 	i := 0
 	for i < len(a) && i < len(b) && a[i] == b[i] {
 		i++
@@ -306,7 +306,7 @@ func Join(policies ...*Policy) *ACL {
 		a.rules = append(a.rules, *r)
 	}
 	slices.SortFunc(a.rules, func(x, y rule) int {
-		if d := closeness(y.pattern) - closeness(x.pattern); d != 0 {
+		if d := specificity(y.pattern) - specificity(x.pattern); d != 0 {
 			return d
 		}
 		if x.deny != y.deny { // with equal patterns, deny comes first
@@ -320,8 +320,8 @@ func Join(policies ...*Policy) *ACL {
 	return a
 }
 
-// closeness orders patterns by specificity: exact names first, then by number of characters.
-func closeness(pattern string) int {
+// specificity orders patterns by specificity: exact names first, then by number of characters.
+func specificity(pattern string) int {
 	stars := strings.Count(pattern, "*")
 	n := len(pattern) - stars
 	if stars == 0 {

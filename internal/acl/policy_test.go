@@ -59,11 +59,11 @@ node { policy = "read" }`
 		{[]string{`namespace "aba*aba" { policy = "read" }`}, acl.ReadJobs, "aba", false},
 		{[]string{"\ufeffnode {\r\n  policy = \"read\" # ok\r\n}\r\n"}, acl.ReadNodes, "", true},
 	} {
-		var all []*acl.Policy
+		var caps []*acl.Policy
 		for _, src := range c.policies {
-			all = append(all, parse(t, src))
+			caps = append(caps, parse(t, src))
 		}
-		if got := acl.Join(all...).Allows(c.cap, c.ns); got != c.want {
+		if got := acl.Join(caps...).Allows(c.cap, c.ns); got != c.want {
 			t.Errorf("%q in %q: %v with %s", c.cap, c.ns, got, c.policies)
 		}
 	}
@@ -83,8 +83,8 @@ node { policy = "read" }`
 	}
 }
 
-// TestMistakes: each mistake is refused with its position and a remedy.
-func TestMistakes(t *testing.T) {
+// TestParseErrors: each mistake is refused with its position and a remedy.
+func TestParseErrors(t *testing.T) {
 	for _, c := range []struct{ src, says, hint string }{
 		{``, "is empty", "write blocks"},
 		{`namespace "a" {`, "p:1:", ""},

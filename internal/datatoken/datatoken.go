@@ -62,10 +62,10 @@ func (s *Signer) Sign(c *wire.DataClaims) []byte {
 
 // Keys holds the public keys that a node received from its leaders. The zero value has none, and refuses every token.
 type Keys struct {
-	mu      sync.Mutex
-	public  []ed25519.PublicKey // newest last
-	clockMs int64               // cluster time when the newest one arrived
-	at      time.Time           // the same moment, on the monotonic clock
+	mu        sync.Mutex
+	public    []ed25519.PublicKey // newest last
+	clockMs   int64               // cluster time when the newest one arrived
+	clockTime time.Time           // the same moment, on the monotonic clock
 }
 
 // Learn adds the key of a leader and sets the leader's cluster time.
@@ -75,7 +75,7 @@ func (k *Keys) Learn(public []byte, clusterMs int64) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.clockMs, k.at = clusterMs, time.Now()
+	k.clockMs, k.clockTime = clusterMs, time.Now()
 	k.public = slices.DeleteFunc(k.public, func(p ed25519.PublicKey) bool { return p.Equal(ed25519.PublicKey(public)) })
 	k.public = append(k.public, slices.Clone(ed25519.PublicKey(public)))
 	k.public = k.public[max(0, len(k.public)-maxKeys):]
@@ -90,7 +90,7 @@ func (k *Keys) Check(token []byte) (*wire.DataClaims, error) {
 	message := append([]byte(domain), claims...)
 	k.mu.Lock()
 	known := slices.ContainsFunc(k.public, func(p ed25519.PublicKey) bool { return ed25519.Verify(p, message, signature) })
-	now := k.clockMs + time.Since(k.at).Milliseconds()
+	now := k.clockMs + time.Since(k.clockTime).Milliseconds()
 	k.mu.Unlock()
 	if !known {
 		return nil, denied("it was not signed by a leader that this node knows", "ask the servers for another: they may have a new leader")
@@ -105,8 +105,8 @@ func (k *Keys) Check(token []byte) (*wire.DataClaims, error) {
 	return c, nil
 }
 
-func denied(why, hint string) error {
-	return sheaf.Denied.New("the data token is refused: " + why).WithField("data token").WithHint(hint)
+func denied(reason, hint string) error {
+	return sheaf.Denied.New("the data token is refused: " + reason).WithField("data token").WithHint(hint)
 }
 
 // Allows returns an error if the claims do not cover a request for outputs of a run. nil outputs stand for all outputs
@@ -124,7 +124,7 @@ func Allows(c *wire.DataClaims, run sheaf.RunID, outputs *wire.Executions) error
 	for i, first := range outputs.First {
 		end := uint64(first) + uint64(outputs.Count[i])
 		for p := uint64(first); p < end; p++ { // stops at the first one that is not in c
-			if p > math.MaxUint32 || !holds(c.Outputs, uint32(p), outputs.Attempt[i]) {
+			if p > math.MaxUint32 || !containsAttempt(c.Outputs, uint32(p), outputs.Attempt[i]) {
 				return denied(fmt.Sprintf("it is not for attempt %d at partition %d", outputs.Attempt[i], p), "")
 			}
 		}
@@ -132,7 +132,7 @@ func Allows(c *wire.DataClaims, run sheaf.RunID, outputs *wire.Executions) error
 	return nil
 }
 
-func holds(e *wire.Executions, p, attempt uint32) bool {
+func containsAttempt(e *wire.Executions, p, attempt uint32) bool {
 	for i, first := range e.First {
 		if p >= first && p-first < e.Count[i] && e.Attempt[i] == attempt {
 			return true

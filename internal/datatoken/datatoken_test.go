@@ -18,7 +18,7 @@ func claims() *wire.DataClaims {
 		Outputs: &wire.Executions{First: []uint32{3}, Count: []uint32{2}, Attempt: []uint32{7}}}
 }
 
-func TestTokensThatAreNotAsSignedAreRefused(t *testing.T) {
+func TestTamperedTokensAreRejected(t *testing.T) {
 	s := datatoken.NewSigner()
 	var k datatoken.Keys
 	good := s.Sign(claims())
@@ -64,7 +64,7 @@ func TestTokensExpireInClusterTime(t *testing.T) {
 }
 
 // Clients still use the tokens of an earlier leader.
-func TestEarlierLeadersAreRememberedForAWhile(t *testing.T) {
+func TestKeysOfEarlierLeadersStayValid(t *testing.T) {
 	var k datatoken.Keys
 	first := datatoken.NewSigner()
 	k.Learn(first.Public(), now)
@@ -82,7 +82,7 @@ func TestEarlierLeadersAreRememberedForAWhile(t *testing.T) {
 	k.Learn([]byte("short"), now) // is ignored
 }
 
-func TestTokensAreForWhatTheyName(t *testing.T) {
+func TestTokenScope(t *testing.T) {
 	one := func(p, count, attempt uint32) *wire.Executions {
 		return &wire.Executions{First: []uint32{p}, Count: []uint32{count}, Attempt: []uint32{attempt}}
 	}

@@ -64,17 +64,17 @@ func (d *Disk) Rename(from, to string) error {
 // MkdirAll creates a directory and its missing parents, and makes their names durable.
 func (d *Disk) MkdirAll(dir string, perm fs.FileMode) error {
 	var missing []string
-	for at := filepath.Clean(dir); ; at = filepath.Dir(at) {
-		if _, err := os.Stat(at); !errors.Is(err, fs.ErrNotExist) || at == filepath.Dir(at) {
+	for path := filepath.Clean(dir); ; path = filepath.Dir(path) {
+		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || path == filepath.Dir(path) {
 			break
 		}
-		missing = append(missing, at)
+		missing = append(missing, path)
 	}
 	if err := os.MkdirAll(dir, perm); err != nil {
 		return err
 	}
-	for _, at := range missing {
-		if err := d.SyncDir(filepath.Dir(at)); err != nil {
+	for _, path := range missing {
+		if err := d.SyncDir(filepath.Dir(path)); err != nil {
 			return err
 		}
 	}

@@ -5,17 +5,17 @@ package durable
 
 import "io/fs"
 
-// always is the Disk of owners that do not count their syncs.
-var always *Disk
+// defaultDisk is the Disk of owners that do not count their syncs.
+var defaultDisk *Disk
 
 // SyncDir makes the names in a directory durable.
-func SyncDir(dir string) error { return always.SyncDir(dir) }
+func SyncDir(dir string) error { return defaultDisk.SyncDir(dir) }
 
 // Rename renames a file, which must have been synced, and makes the new name durable.
-func Rename(from, to string) error { return always.Rename(from, to) }
+func Rename(from, to string) error { return defaultDisk.Rename(from, to) }
 
 // MkdirAll creates a directory and its missing parents, and makes their names durable.
-func MkdirAll(dir string, perm fs.FileMode) error { return always.MkdirAll(dir, perm) }
+func MkdirAll(dir string, perm fs.FileMode) error { return defaultDisk.MkdirAll(dir, perm) }
 
 // WriteFile replaces a file atomically and durably. Only its owner can read it.
-func WriteFile(path string, data []byte) error { return always.WriteFile(path, data) }
+func WriteFile(path string, data []byte) error { return defaultDisk.WriteFile(path, data) }

@@ -61,24 +61,24 @@ type Federation struct {
 	log     *slog.Logger
 	address string // for others to dial
 
-	port     *wire.Port
-	pool     *pool
-	api      http.Handler // answers requests of other regions; nil before Serve
-	services *grpc.Server
-	requests *http.Transport // to the HTTP APIs of other regions
+	port      *wire.Port
+	pool      *pool
+	api       http.Handler // answers requests of other regions; nil before Serve
+	services  *grpc.Server
+	transport *http.Transport // to the HTTP APIs of other regions
 
-	tasks sync.WaitGroup // the loops that watch servers
-	wake  chan struct{}  // of size 1: there may be new servers to meet
-	dirty chan struct{}  // of size 1: this server's entry in gossip has changed
+	watchers sync.WaitGroup // the loops that watch servers
+	wake     chan struct{}  // of size 1: there may be new servers to meet
+	dirty    chan struct{}  // of size 1: this server's entry in gossip has changed
 
-	mu      sync.Mutex
-	leads   bool
-	over    bool // the connections to other regions are closed
-	regions map[string]*region
-	hints   map[string]bool // addresses of servers that have called this one
-	changed chan struct{}   // closed and replaced when List changes
-	logged  map[string]bool // conflicts
-	unmet   error           // why a server could not be met at the last attempt
+	mu        sync.Mutex
+	isLeader  bool
+	closed    bool // the connections to other regions are closed
+	regions   map[string]*region
+	callbacks map[string]bool // addresses of servers that have called this one
+	changed   chan struct{}   // closed and replaced when List changes
+	logged    map[string]bool // conflicts
+	joinErr   error           // why a server could not be met at the last attempt
 }
 
 // New checks the configuration. It takes ownership of the sockets if it succeeds.
@@ -105,22 +105,22 @@ func New(c Config) (*Federation, error) {
 	f := &Federation{
 		conf: c, log: c.Logger, address: net.JoinHostPort(cmp.Or(c.Advertise, host), port),
 		wake: make(chan struct{}, 1), dirty: make(chan struct{}, 1),
-		regions: map[string]*region{}, hints: map[string]bool{}, changed: make(chan struct{}), logged: map[string]bool{},
+		regions: map[string]*region{}, callbacks: map[string]bool{}, changed: make(chan struct{}), logged: map[string]bool{},
 	}
 	f.port = f.newPort(netutil.LimitListener(c.Sockets.Streams, maxConnections))
-	f.requests = f.newTransport()
+	f.transport = f.newTransport()
 	f.services = f.newServices()
 	if f.pool, err = newPool(f); err != nil {
 		return nil, err
 	}
 	own := &region{name: c.Name, region: c.Region, self: true, servers: map[string]*server{}}
 	if c.Trust != nil {
-		own.authorities = c.Trust.Own()
+		own.caIDs = c.Trust.OwnCAIDs()
 	}
-	own.servers[c.Server] = &server{name: c.Server, address: f.address, version: c.Version, self: true, answers: true,
+	own.servers[c.Server] = &server{name: c.Server, address: f.address, version: c.Version, self: true, reachable: true,
 		down: make(chan struct{})}
 	f.regions[c.Name] = own
-	if err := f.recall(); err != nil {
+	if err := f.loadKnown(); err != nil {
 		return nil, err
 	}
 	f.refresh()
@@ -149,7 +149,7 @@ func (f *Federation) Run(ctx context.Context) error {
 	for _, r := range f.regions {
 		for _, s := range r.servers {
 			if !s.self {
-				f.begin(ctx, r, s)
+				f.startWatch(ctx, r, s)
 				signal(s.recheck)
 			}
 		}
@@ -158,15 +158,15 @@ func (f *Federation) Run(ctx context.Context) error {
 	g.Go(func() error { return f.port.Run(ctx) })
 	g.Go(func() error { return f.serveHTTP(ctx) })
 	g.Go(func() error { return f.serveServices(ctx) })
-	g.Go(func() error { return f.keepMeeting(ctx) })
-	g.Go(func() error { return f.keepAnnouncing(ctx, list) })
-	g.Go(func() error { return f.pool.keepJoining(ctx, list) })
+	g.Go(func() error { return f.discoveryLoop(ctx) })
+	g.Go(func() error { return f.announceLoop(ctx, list) })
+	g.Go(func() error { return f.pool.joinLoop(ctx, list) })
 	<-ctx.Done()
 	f.pool.leave(list)
 	err = g.Wait()
-	f.tasks.Wait()
+	f.watchers.Wait()
 	f.disconnect()
-	f.remember()
+	f.saveKnown()
 	if errors.Is(err, context.Canceled) {
 		return nil
 	}
@@ -191,14 +191,14 @@ func (f *Federation) Changed() <-chan struct{} {
 }
 
 // Lead says whether this server leads its region.
-func (f *Federation) Lead(leads bool) {
+func (f *Federation) Lead(isLeader bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.leads == leads {
+	if f.isLeader == isLeader {
 		return
 	}
-	f.leads = leads
-	f.regions[f.conf.Name].servers[f.conf.Server].setLeader(leads)
+	f.isLeader = isLeader
+	f.regions[f.conf.Name].servers[f.conf.Server].setLeader(isLeader)
 	f.refresh()
 	signal(f.dirty)
 }
@@ -210,7 +210,7 @@ func (f *Federation) Forget(name string) error {
 	r := f.regions[name]
 	switch {
 	case r == nil:
-		return f.unknown(name)
+		return f.unknownRegion(name)
 	case r.self:
 		return sheaf.Conflict.New("region \"" + name + "\" is this one").WithHint("remove the federation block from its configuration")
 	case r.reachable:
@@ -230,14 +230,14 @@ func (f *Federation) remove(r *region) {
 	if r.services.conn != nil {
 		go r.services.conn.Close()
 	}
-	f.tellChanged()
+	f.notifyChanged()
 }
 
-// unknown returns the error for a region that is not known. The caller must hold f.mu.
-func (f *Federation) unknown(name string) error {
+// unknownRegion returns the error for a region that is not known. The caller must hold f.mu.
+func (f *Federation) unknownRegion(name string) error {
 	err := sheaf.NotFound.New("region \"" + name + "\" is not known").WithField("region").
 		WithHint("known: " + strings.Join(slices.Sorted(maps.Keys(f.regions)), ", "))
-	if problem := f.regions[f.conf.Name].trouble(); problem != nil {
+	if problem := f.regions[f.conf.Name].recentConflict(); problem != nil {
 		err.Err = problem
 	}
 	return err
@@ -251,14 +251,14 @@ func signal(c chan struct{}) {
 	}
 }
 
-// keepAnnouncing sends changes of this server to the gossip pool, and stores changes of the regions. Its cluster may get
+// announceLoop sends changes of this server to the gossip pool, and stores changes of the regions. Its cluster may get
 // an ID at any time.
-func (f *Federation) keepAnnouncing(ctx context.Context, list *memberlist.Memberlist) error {
+func (f *Federation) announceLoop(ctx context.Context, list *memberlist.Memberlist) error {
 	const (
-		lookEvery     = time.Second
+		pollInterval  = time.Second
 		updateTimeout = time.Second
 	)
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	cluster, changed := "", f.Changed()
 	for {
@@ -273,7 +273,7 @@ func (f *Federation) keepAnnouncing(ctx context.Context, list *memberlist.Member
 			select {
 			case <-changed:
 				changed = f.Changed()
-				f.remember()
+				f.saveKnown()
 			default:
 			}
 			if f.conf.Cluster() == cluster {

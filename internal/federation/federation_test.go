@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// world has the authorities of some regions, which trust each other.
-type world struct {
+// testNetwork has the authorities of some regions, which trust each other.
+type testNetwork struct {
 	t           *testing.T
 	key         []byte
 	authorities map[string]*pkitest.Authority // by federation name
@@ -54,10 +54,10 @@ func (o *output) close() {
 	o.to = nil
 }
 
-// newWorld creates an authority for each region, and without names a world without TLS.
-func newWorld(t *testing.T, names ...string) *world {
+// newTestNetwork creates an authority for each region, and without names a world without TLS.
+func newTestNetwork(t *testing.T, names ...string) *testNetwork {
 	t.Helper()
-	w := &world{t: t, key: make([]byte, 32), authorities: map[string]*pkitest.Authority{}, log: &output{to: t.Output()}}
+	w := &testNetwork{t: t, key: make([]byte, 32), authorities: map[string]*pkitest.Authority{}, log: &output{to: t.Output()}}
 	t.Cleanup(w.log.close)
 	rand.Read(w.key)
 	var all []byte
@@ -82,7 +82,7 @@ type member struct {
 }
 
 // config returns the configuration of the first server of a region.
-func (w *world) config(name string, join ...string) federation.Config {
+func (w *testNetwork) config(name string, join ...string) federation.Config {
 	w.t.Helper()
 	sockets, err := federation.Listen("127.0.0.1", 0)
 	if err != nil {
@@ -101,7 +101,7 @@ func (w *world) config(name string, join ...string) federation.Config {
 	return c
 }
 
-func (w *world) trust(a *pkitest.Authority, region, server string) *pki.Trust {
+func (w *testNetwork) trust(a *pkitest.Authority, region, server string) *pki.Trust {
 	w.t.Helper()
 	trust, err := pki.LoadTrust(a.Keys(pki.Server, region, server), w.ca)
 	if err != nil {
@@ -110,7 +110,7 @@ func (w *world) trust(a *pkitest.Authority, region, server string) *pki.Trust {
 	return trust
 }
 
-func (w *world) start(c federation.Config, prepare ...func(*federation.Federation)) *member {
+func (w *testNetwork) start(c federation.Config, prepare ...func(*federation.Federation)) *member {
 	w.t.Helper()
 	f, err := federation.New(c)
 	if err != nil {
@@ -148,13 +148,13 @@ func (m *member) region(name string) federation.Region {
 	return federation.Region{}
 }
 
-// patience is how long to wait for events that usually take a moment.
-const patience = 30 * time.Second
+// waitTimeout is how long to wait for events that usually take a moment.
+const waitTimeout = 30 * time.Second
 
 // await waits until the member's view satisfies a condition.
 func (m *member) await(what string, is func() bool) {
 	m.t.Helper()
-	late := time.After(patience)
+	late := time.After(waitTimeout)
 	for {
 		changed := m.Changed()
 		if is() {
@@ -179,7 +179,7 @@ func TestRegionsFindEachOther(t *testing.T) {
 	t.Parallel()
 	for name, regions := range map[string][]string{"plain": nil, "TLS": {"eu", "us", "ap"}} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, regions...)
+			w := newTestNetwork(t, regions...)
 			eu := w.start(w.config("eu"))
 			us := w.start(w.config("us", eu.Address()))
 			_, port, err := net.SplitHostPort(eu.Address())
@@ -204,14 +204,14 @@ func TestRegionsFindEachOther(t *testing.T) {
 // TestRenamedRegion: a region may change its name, once no server uses the old one.
 func TestRenamedRegion(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, "eu", "us")
+	w := newTestNetwork(t, "eu", "us")
 	eu := w.start(w.config("eu"))
 	us := w.start(w.config("us", eu.Address()))
 	eu.awaitReachable("us")
 	c := w.config("us", eu.Address())
 	c.Name = "texas"
-	again := w.start(c)
-	again.awaitErr("texas", `"us"`, `"texas"`)
+	retryable := w.start(c)
+	retryable.awaitErr("texas", `"us"`, `"texas"`)
 	us.stop()
 	eu.awaitReachable("texas")
 	if list := eu.List(); len(list) != 2 {
@@ -219,10 +219,10 @@ func TestRenamedRegion(t *testing.T) {
 	}
 }
 
-// TestAuthorityIsReplaced: while a region replaces its authority, its servers have certificates of both.
-func TestAuthorityIsReplaced(t *testing.T) {
+// TestCARotation: while a region replaces its authority, its servers have certificates of both.
+func TestCARotation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, "eu", "old", "new")
+	w := newTestNetwork(t, "eu", "old", "new")
 	eu := w.start(w.config("eu"))
 	both := append(w.authorities["old"].Pair().Cert, w.authorities["new"].Pair().Cert...)
 	for _, server := range []struct{ name, authority string }{{"s1", "old"}, {"s2", "new"}} {
@@ -251,7 +251,7 @@ func TestAuthorityIsReplaced(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
-	w := newWorld(t)
+	w := newTestNetwork(t)
 	eu := w.start(w.config("eu"))
 	us := w.start(w.config("us", eu.Address()))
 	registry := prometheus.NewRegistry()
@@ -283,14 +283,14 @@ func TestMetrics(t *testing.T) {
 // TestServerThatLeftIsForgotten: it stayed in the list for a day. The last server of a region stays.
 func TestServerThatLeftIsForgotten(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newTestNetwork(t)
 	eu := w.start(w.config("eu"))
 	first := w.start(w.config("us", eu.Address()))
 	c := w.config("us", eu.Address())
 	c.Server = "s2"
 	second := w.start(c)
 	eu.await("both servers", func() bool { return len(eu.region("us").Servers) == 2 })
-	for deadline := time.Now().Add(patience); !second.InPool(eu.Address()); <-time.After(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !second.InPool(eu.Address()); <-time.After(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("got no gossip between the servers, want them in one pool")
 		}

@@ -19,36 +19,37 @@ import (
 const (
 	// helloPath is where servers introduce themselves to each other. It lies outside of the API.
 	helloPath = "/federation/hello"
-	// maxCard limits the size of a card in JSON.
-	maxCard = 16 << 10
+	// maxHelloBytes limits the size of a card in JSON.
+	maxHelloBytes = 16 << 10
 	// helloTimeout is how long a server may take to answer. With checkEvery it bounds the time until a region that
 	// became silent counts as lost, which must stay below 5 s.
 	helloTimeout = 2500 * time.Millisecond
-	// maxHints limits the number of servers to call back.
-	maxHints = 256
+	// maxCallbacks limits the number of servers to call back.
+	maxCallbacks = 256
 )
 
 // hello introduces this server to the one at address, and returns the answer with the holder of its certificate. by
 // keeps the connection for the next time.
-func (f *Federation) hello(ctx context.Context, by *http.Transport, address string) (c card, h pki.Holder, trip time.Duration, err error) {
+func (f *Federation) hello(ctx context.Context, transport *http.Transport,
+	address string) (c serverInfo, h pki.Holder, rtt time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	f.mu.Lock()
-	own, err := json.Marshal(f.card())
+	own, err := json.Marshal(f.localInfo())
 	f.mu.Unlock()
 	if err != nil {
 		return c, h, 0, fmt.Errorf("encode this server's card: %w", err)
 	}
-	var sent, answered time.Time
+	var sent, received time.Time
 	r, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		WroteRequest:         func(httptrace.WroteRequestInfo) { sent = time.Now() },
-		GotFirstResponseByte: func() { answered = time.Now() },
-	}), http.MethodPost, f.urlOf(address)+helloPath, bytes.NewReader(own))
+		GotFirstResponseByte: func() { received = time.Now() },
+	}), http.MethodPost, f.baseURL(address)+helloPath, bytes.NewReader(own))
 	if err != nil {
 		return c, h, 0, err
 	}
 	r.Header["Idempotency-Key"] = nil // lets the transport repeat it if the server closed an idle connection; not sent
-	resp, err := by.RoundTrip(r)
+	resp, err := transport.RoundTrip(r)
 	if err != nil {
 		return c, h, 0, err
 	}
@@ -56,37 +57,37 @@ func (f *Federation) hello(ctx context.Context, by *http.Transport, address stri
 	if resp.StatusCode != http.StatusOK {
 		return c, h, 0, fmt.Errorf("the server at %s answers %s", address, resp.Status)
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxCard)).Decode(&c); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxHelloBytes)).Decode(&c); err != nil {
 		return c, h, 0, fmt.Errorf("read the answer of %s: %w", address, err)
 	}
 	if f.conf.Trust != nil {
 		h, err = f.conf.Trust.Verify(resp.TLS.PeerCertificates, x509.ExtKeyUsageServerAuth)
 	}
-	return c, h, answered.Sub(sent), err
+	return c, h, received.Sub(sent), err
 }
 
-// answerHello answers another server's hello with this server's card, and calls it back if it is new.
-func (f *Federation) answerHello(w http.ResponseWriter, r *http.Request) {
-	var c card
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxCard)).Decode(&c); err != nil {
+// handleHello answers another server's hello with this server's card, and calls it back if it is new.
+func (f *Federation) handleHello(w http.ResponseWriter, r *http.Request) {
+	var c serverInfo
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxHelloBytes)).Decode(&c); err != nil {
 		http.Error(w, "this is not the card of a server", http.StatusBadRequest)
 		return
 	}
-	h, err := f.holderOf(r.Context())
+	h, err := f.peerHolder(r.Context())
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
 	f.mu.Lock()
-	own := f.card()
+	own := f.localInfo()
 	if other, err := f.accept(c, h); err != nil {
-		own.Refused = withRemedy(err)
-		f.conflicts(c.Name, c.Address, err)
+		own.Refused = withHint(err)
+		f.recordConflict(c.Name, c.Address, err)
 	} else {
-		if s := other.servers[c.Server]; (s == nil || s.address != c.Address) && len(f.hints) < maxHints && dialable(c.Address) {
-			f.hints[c.Address] = true
+		if s := other.servers[c.Server]; (s == nil || s.address != c.Address) && len(f.callbacks) < maxCallbacks && dialable(c.Address) {
+			f.callbacks[c.Address] = true
 			signal(f.wake)
-		} else if s != nil && !s.answers {
+		} else if s != nil && !s.reachable {
 			signal(s.recheck)
 		}
 		f.refresh()
@@ -104,15 +105,15 @@ func dialable(address string) bool {
 	return err == nil && a.Port() != 0 && !a.Addr().IsUnspecified()
 }
 
-func (f *Federation) urlOf(address string) string {
+func (f *Federation) baseURL(address string) string {
 	if f.conf.Trust != nil {
 		return "https://" + address
 	}
 	return "http://" + address
 }
 
-// newChecker returns a transport for hellos to one server.
-func (f *Federation) newChecker() *http.Transport {
+// newProbeTransport returns a transport for hellos to one server.
+func (f *Federation) newProbeTransport() *http.Transport {
 	t := &http.Transport{MaxIdleConnsPerHost: 1, DisableCompression: true}
 	f.dialWith(t, func(ctx context.Context, address string) (net.Conn, error) {
 		return f.dial(ctx, address, protocolHTTP, nil)

@@ -19,10 +19,10 @@ import (
 // limit is how long a lost region may go unnoticed.
 const limit = 5 * time.Second
 
-// TestSilentRegion: a region that drops all packets is noticed in time. Requests to it fail then, also those under way,
+// TestUnresponsiveRegion: a region that drops all packets is noticed in time. Requests to it fail then, also those under way,
 // and it is found again.
-func TestSilentRegion(t *testing.T) {
-	w := newWorld(t, "eu", "us")
+func TestUnresponsiveRegion(t *testing.T) {
+	w := newTestNetwork(t, "eu", "us")
 	us := w.config("us")
 	us.Sockets.Close()
 	var network *relay
@@ -66,8 +66,8 @@ func TestSilentRegion(t *testing.T) {
 	if err := <-calls; status.Code(err) != codes.Unavailable || time.Since(cut) > limit {
 		t.Errorf("a call under way ended after %s: %v", time.Since(cut), err)
 	}
-	if said := eu.region("us").Problem(); !strings.Contains(said, there.Address()+": it does not answer; open port ") {
-		t.Errorf("the problem of the lost region is %q", said)
+	if logged := eu.region("us").Problem(); !strings.Contains(logged, there.Address()+": it does not answer; open port ") {
+		t.Errorf("the problem of the lost region is %q", logged)
 	}
 	begun := time.Now()
 	_, err = eu.To("us")
@@ -91,7 +91,7 @@ func TestSilentRegion(t *testing.T) {
 // returns with another address.
 func TestRestartedRegion(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, "eu", "us", "ap")
+	w := newTestNetwork(t, "eu", "us", "ap")
 	eu := w.start(w.config("eu"))
 	us := w.start(w.config("us", eu.Address()))
 	ap := w.start(w.config("ap", us.Address()))
@@ -113,11 +113,11 @@ func TestRestartedRegion(t *testing.T) {
 	}
 }
 
-// TestRestartWhileCut: a restarted server still knows a region that cannot be reached, and finds it without addresses to
+// TestRestartDuringPartition: a restarted server still knows a region that cannot be reached, and finds it without addresses to
 // join.
-func TestRestartWhileCut(t *testing.T) {
+func TestRestartDuringPartition(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, "eu", "us")
+	w := newTestNetwork(t, "eu", "us")
 	c := w.config("eu")
 	c.KnownFile = t.TempDir() + "/federation/regions.json"
 	eu := w.start(c)
@@ -138,9 +138,9 @@ func TestRestartWhileCut(t *testing.T) {
 	us.stop()
 	eu.stop()
 
-	again := w.config("eu")
-	again.KnownFile = c.KnownFile
-	eu = w.start(again)
+	retryable := w.config("eu")
+	retryable.KnownFile = c.KnownFile
+	eu = w.start(retryable)
 	if _, err := eu.To("us"); sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), "last heard of ") {
 		t.Errorf("To a region from before the restart: %v", err)
 	}
@@ -151,17 +151,17 @@ func TestRestartWhileCut(t *testing.T) {
 	if err := os.WriteFile(c.KnownFile, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	again = w.config("eu")
-	defer again.Sockets.Close()
-	again.KnownFile = c.KnownFile
-	if _, err := federation.New(again); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), c.KnownFile) {
+	retryable = w.config("eu")
+	defer retryable.Sockets.Close()
+	retryable.KnownFile = c.KnownFile
+	if _, err := federation.New(retryable); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), c.KnownFile) {
 		t.Errorf("with a damaged file: %v", err)
 	}
 }
 
 func TestForget(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newTestNetwork(t)
 	eu := w.start(w.config("eu"))
 	us := w.start(w.config("us", eu.Address()))
 	eu.awaitReachable("us")
@@ -179,8 +179,8 @@ func TestForget(t *testing.T) {
 	if sheaf.ClassOf(err) != sheaf.NotFound || !strings.Contains(hint(err), "eu") {
 		t.Errorf("To a forgotten region: %v", err)
 	}
-	again := w.config("us", eu.Address())
-	again.Cluster = func() string { return "rebuilt" }
-	w.start(again)
+	retryable := w.config("us", eu.Address())
+	retryable.Cluster = func() string { return "rebuilt" }
+	w.start(retryable)
 	eu.awaitReachable("us")
 }

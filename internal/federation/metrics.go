@@ -5,7 +5,7 @@ import "github.com/prometheus/client_golang/prometheus"
 var (
 	metricReachable = prometheus.NewDesc("sheaf_region_reachable", "1 if requests from here get through to the region.", []string{"region"},
 		nil)
-	metricTrip = prometheus.NewDesc("sheaf_region_round_trip_seconds",
+	metricRoundTrip = prometheus.NewDesc("sheaf_region_round_trip_seconds",
 		"Round trip to the region's leader, or to its nearest server. Only while it can be reached.", []string{"region"}, nil)
 )
 
@@ -17,7 +17,7 @@ type collector struct{ f *Federation }
 // Describe implements prometheus.Collector.
 func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- metricReachable
-	out <- metricTrip
+	out <- metricRoundTrip
 }
 
 // Collect implements prometheus.Collector.
@@ -29,7 +29,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		reachable := 0.0
 		if r.Reachable {
 			reachable = 1
-			out <- prometheus.MustNewConstMetric(metricTrip, prometheus.GaugeValue, r.RoundTrip.Seconds(), r.Name)
+			out <- prometheus.MustNewConstMetric(metricRoundTrip, prometheus.GaugeValue, r.RoundTrip.Seconds(), r.Name)
 		}
 		out <- prometheus.MustNewConstMetric(metricReachable, prometheus.GaugeValue, reachable, r.Name)
 	}

@@ -20,15 +20,15 @@ const (
 	poolLabel = "sheaf-federation"
 	// leftPrefix begins the message of a server that leaves. Its name in the pool follows.
 	leftPrefix = "left "
-	// joinAgain is how long to wait before a server that answers but is missing in the pool is asked to join it again.
-	joinAgain = 10 * time.Second
+	// rejoinInterval is how long to wait before a server that answers but is missing in the pool is asked to join it again.
+	rejoinInterval = 10 * time.Second
 	// leaveTimeout is how long a leaving server waits until its message is sent.
 	leaveTimeout = 500 * time.Millisecond
-	// poolProbe and poolTCP are the interval of the pool's probes and the timeout of its connections.
-	poolProbe = 2 * time.Second
-	poolTCP   = 5 * time.Second
-	// reclaim is how long a dead server keeps its address, before another one may use its name.
-	reclaim = 5 * time.Second
+	// poolProbeInterval and poolTCPTimeout are the interval of the pool's probes and the timeout of its connections.
+	poolProbeInterval = 2 * time.Second
+	poolTCPTimeout    = 5 * time.Second
+	// nameReclaimTime is how long a dead server keeps its address, before another one may use its name.
+	nameReclaimTime = 5 * time.Second
 	// maxJoins limits the servers that wait to be asked to join.
 	maxJoins = 64
 )
@@ -45,12 +45,12 @@ type pool struct {
 	members map[string]string // addresses of live members by "region/server"
 }
 
-// errRefused keeps a server out of the pool.
-var errRefused = errors.New("it cannot be in this federation")
+// errRejected keeps a server out of the pool.
+var errRejected = errors.New("it cannot be in this federation")
 
-// entry is the metadata of a server in the pool. Servers that do not know each other yet can tell from it whether they
+// nodeMeta is the metadata of a server in the pool. Servers that do not know each other yet can tell from it whether they
 // go together.
-type entry struct {
+type nodeMeta struct {
 	Cluster       string `json:"c,omitempty"`
 	Authoritative string `json:"a"`
 	Leader        bool   `json:"l,omitempty"`
@@ -69,14 +69,14 @@ func newPool(f *Federation) (*pool, error) {
 	conf.Name, conf.Label = f.conf.Name+"/"+f.conf.Server, poolLabel
 	conf.BindAddr, conf.BindPort = own.Addr().String(), int(own.Port())
 	conf.AdvertiseAddr, conf.AdvertisePort = conf.BindAddr, conf.BindPort
-	conf.ProbeInterval, conf.TCPTimeout, conf.DeadNodeReclaimTime = poolProbe, poolTCP, reclaim
+	conf.ProbeInterval, conf.TCPTimeout, conf.DeadNodeReclaimTime = poolProbeInterval, poolTCPTimeout, nameReclaimTime
 	if len(f.conf.Keys) > 0 {
 		if conf.Keyring, err = memberlist.NewKeyring(f.conf.Keys[1:], f.conf.Keys[0]); err != nil {
 			return nil, err
 		}
 	}
 	conf.Delegate, conf.Events, conf.Alive = p, p, p
-	conf.Logger = gossip.LibraryLogger(f.log, errRefused)
+	conf.Logger = gossip.LibraryLogger(f.log, errRejected)
 	p.transport = newTransport(f, own.Addr(), int(own.Port()))
 	p.conf, conf.Transport = conf, p.transport
 	return p, nil
@@ -103,24 +103,24 @@ func (p *pool) addresses() map[string]bool {
 	return list
 }
 
-// want has a server that answers join the pool if it is missing there. The caller must hold f.mu.
-func (p *pool) want(s *server, name string) {
+// requestJoin has a server that answers join the pool if it is missing there. The caller must hold f.mu.
+func (p *pool) requestJoin(s *server, name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.members[name] != "" || time.Since(s.joined) < joinAgain {
+	if p.members[name] != "" || time.Since(s.lastJoin) < rejoinInterval {
 		return
 	}
 	select {
 	case p.joins <- s.address:
-		s.joined = time.Now()
+		s.lastJoin = time.Now()
 	default:
 	}
 }
 
-// keepJoining unites this server's pool with those of the servers that answer. After a long network cut, each side
+// joinLoop unites this server's pool with those of the servers that answer. After a long network cut, each side
 // considers the other dead, and only this reconnects them.
-func (p *pool) keepJoining(ctx context.Context, list *memberlist.Memberlist) error {
-	said := map[string]bool{} // failures that were logged, by address
+func (p *pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error {
+	logged := map[string]bool{} // failures that were logged, by address
 	for {
 		select {
 		case <-ctx.Done():
@@ -128,9 +128,9 @@ func (p *pool) keepJoining(ctx context.Context, list *memberlist.Memberlist) err
 		case address := <-p.joins:
 			_, err := list.Join([]string{address})
 			if err == nil {
-				delete(said, address)
-			} else if ctx.Err() == nil && !said[address] && len(said) < maxLogged {
-				said[address] = true
+				delete(logged, address)
+			} else if ctx.Err() == nil && !logged[address] && len(logged) < maxLogged {
+				logged[address] = true
 				p.f.log.Warn("a server answers, but cannot join the gossip pool of the federation", "address", address, "error", err)
 			}
 		}
@@ -158,7 +158,7 @@ func (p *pool) leave(list *memberlist.Memberlist) {
 func (p *pool) NodeMeta(limit int) []byte {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
-	b, err := json.Marshal(entry{Cluster: p.f.conf.Cluster(), Authoritative: p.f.conf.Authoritative, Leader: p.f.leads})
+	b, err := json.Marshal(nodeMeta{Cluster: p.f.conf.Cluster(), Authoritative: p.f.conf.Authoritative, Leader: p.f.isLeader})
 	if err != nil || len(b) > limit {
 		panic("federation: names and IDs of limited length do not fit into gossip")
 	}
@@ -169,7 +169,7 @@ func (p *pool) NodeMeta(limit int) []byte {
 func (p *pool) NotifyMsg(message []byte) {
 	if name, ok := strings.CutPrefix(string(message), leftPrefix); ok {
 		p.setLeft(name, true)
-		p.look(name)
+		p.probeNow(name)
 	}
 }
 
@@ -195,7 +195,7 @@ func (*pool) MergeRemoteState([]byte, bool) {}
 // NotifyAlive keeps servers out of the pool that contradict what is known about their region. The reason is found and
 // logged when the two servers introduce themselves.
 func (p *pool) NotifyAlive(n *memberlist.Node) error {
-	var e entry
+	var e nodeMeta
 	if err := json.Unmarshal(n.Meta, &e); err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (p *pool) NotifyAlive(n *memberlist.Node) error {
 	defer p.f.mu.Unlock()
 	r := p.f.regions[name]
 	if e.Authoritative != p.f.conf.Authoritative || r != nil && r.cluster != "" && e.Cluster != "" && r.cluster != e.Cluster {
-		return errRefused
+		return errRejected
 	}
 	return nil
 }
@@ -226,7 +226,7 @@ func (p *pool) NotifyUpdate(n *memberlist.Node) {
 	p.mu.Lock()
 	p.members[n.Name] = n.Address()
 	p.mu.Unlock()
-	p.look(n.Name)
+	p.probeNow(n.Name)
 }
 
 // NotifyLeave is called for a server that left or was declared dead.
@@ -234,11 +234,11 @@ func (p *pool) NotifyLeave(n *memberlist.Node) {
 	p.mu.Lock()
 	delete(p.members, n.Name)
 	p.mu.Unlock()
-	p.look(n.Name)
+	p.probeNow(n.Name)
 }
 
-// look has a server checked at once, or met if it is new.
-func (p *pool) look(name string) {
+// probeNow has a server checked at once, or met if it is new.
+func (p *pool) probeNow(name string) {
 	region, server, _ := strings.Cut(name, "/")
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()

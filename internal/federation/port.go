@@ -31,8 +31,8 @@ var protocols = []wire.Protocol{
 const (
 	// dialTimeout limits the time to set up a connection, including the handshake.
 	dialTimeout = 3 * time.Second
-	// refusalsLogged is the minimum time between two records of refused connections, so that nobody can flood the log.
-	refusalsLogged = time.Second
+	// rejectLogInterval is the minimum time between two records of refused connections, so that nobody can flood the log.
+	rejectLogInterval = time.Second
 )
 
 // keepAlive finds the end of connections to silent hosts within 20 s, also while they only receive.
@@ -46,22 +46,22 @@ func (f *Federation) newPort(l net.Listener) *wire.Port {
 	for _, p := range protocols {
 		names = append(names, p.Name)
 	}
-	secured := wire.AcceptTLS(f.conf.Trust.Certified(), func(s tls.ConnectionState) error {
-		_, err := f.serverIn(s, x509.ExtKeyUsageClientAuth)
+	secured := wire.AcceptTLS(f.conf.Trust.Keys(), func(s tls.ConnectionState) error {
+		_, err := f.verifyServer(s, x509.ExtKeyUsageClientAuth)
 		return err
 	}, names...)
-	began := time.Now().Add(-refusalsLogged)
+	epoch := time.Now().Add(-rejectLogInterval)
 	var last atomic.Int64 // when the last refusal was logged, since began
 	return wire.NewPort(l, secured, func(from net.Addr, err error) {
-		now := int64(time.Since(began))
-		if before := last.Load(); now-before >= int64(refusalsLogged) && last.CompareAndSwap(before, now) {
+		now := int64(time.Since(epoch))
+		if before := last.Load(); now-before >= int64(rejectLogInterval) && last.CompareAndSwap(before, now) {
 			f.log.Warn("refused a connection to the federation port", "from", from, "error", err)
 		}
 	}, protocols...)
 }
 
-// serverIn returns the holder of the peer's certificate, who must be a server.
-func (f *Federation) serverIn(s tls.ConnectionState, usage x509.ExtKeyUsage) (pki.Holder, error) {
+// verifyServer returns the holder of the peer's certificate, who must be a server.
+func (f *Federation) verifyServer(s tls.ConnectionState, usage x509.ExtKeyUsage) (pki.Holder, error) {
 	h, err := f.conf.Trust.Verify(s.PeerCertificates, usage)
 	if err == nil && h.Role != pki.Server {
 		err = fmt.Errorf("%s is not a server, and only servers may use the federation port", h)
@@ -70,7 +70,7 @@ func (f *Federation) serverIn(s tls.ConnectionState, usage x509.ExtKeyUsage) (pk
 }
 
 // dial connects to the federation port at address. If want is set, it must accept the holder of the certificate there.
-func (f *Federation) dial(ctx context.Context, address string, protocol int, want func(pki.Holder) error) (net.Conn, error) {
+func (f *Federation) dial(ctx context.Context, address string, protocol int, verify func(pki.Holder) error) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	dialer := net.Dialer{KeepAliveConfig: keepAlive}
@@ -86,12 +86,12 @@ func (f *Federation) dial(ctx context.Context, address string, protocol int, wan
 		}
 		return conn, nil
 	}
-	secured := tls.Dialer{NetDialer: &dialer, Config: wire.DialTLS(f.conf.Trust.Certified(), func(s tls.ConnectionState) error {
-		h, err := f.serverIn(s, x509.ExtKeyUsageServerAuth)
-		if err != nil || want == nil {
+	secured := tls.Dialer{NetDialer: &dialer, Config: wire.DialTLS(f.conf.Trust.Keys(), func(s tls.ConnectionState) error {
+		h, err := f.verifyServer(s, x509.ExtKeyUsageServerAuth)
+		if err != nil || verify == nil {
 			return err
 		}
-		return want(h)
+		return verify(h)
 	}, p.Name)}
 	return secured.DialContext(ctx, "tcp", address)
 }

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// troubleFor is how long a conflict is reported after it was last seen. Refused servers try again more often.
-	troubleFor = time.Minute
-	// keepDead is how long a server that does not answer is remembered while others of its region do. Without them, it
+	// conflictTTL is how long a conflict is reported after it was last seen. Refused servers try again more often.
+	conflictTTL = time.Minute
+	// deadServerTTL is how long a server that does not answer is remembered while others of its region do. Without them, it
 	// is remembered for good: it may be the only way to find its region again.
-	keepDead = 24 * time.Hour
+	deadServerTTL = 24 * time.Hour
 )
 
 // Region is a region as this server sees it.
@@ -34,7 +34,7 @@ type Region struct {
 }
 
 // Problem returns the error with its remedy in one line, or "".
-func (r Region) Problem() string { return withRemedy(r.Err) }
+func (r Region) Problem() string { return withHint(r.Err) }
 
 // Server is a server of a region.
 type Server struct {
@@ -45,38 +45,38 @@ type Server struct {
 
 // region is the state of a Region. Federation.mu protects it.
 type region struct {
-	name        string
-	cluster     string
-	region      string
-	authorities []string // IDs of the authorities that sign its certificates; empty without TLS
-	self        bool
-	servers     map[string]*server // by name
-	reachable   bool
-	heard       time.Time
-	problem     error // see trouble
-	problemAt   time.Time
-	problemWith string // address of the server that caused it
-	shape       string // see describe
-	services    services
+	name            string
+	cluster         string
+	region          string
+	caIDs           []string // IDs of the authorities that sign its certificates; empty without TLS
+	self            bool
+	servers         map[string]*server // by name
+	reachable       bool
+	lastContact     time.Time
+	conflict        error // see trouble
+	conflictTime    time.Time
+	conflictAddress string // address of the server that caused it
+	lastSummary     string // see describe
+	services        serviceConn
 }
 
 // server is the state of a server. Federation.mu protects it, except for the fields that never change.
 type server struct {
-	name    string
-	address string // never changes
-	version string
-	self    bool
-	leader  bool
-	led     time.Time // when it was first seen as the leader
-	answers bool
-	left    bool // it has left the gossip pool
-	trip    time.Duration
-	since   time.Time     // when it began to answer, or no longer answered
-	down    chan struct{} // closed while it does not answer
-	recheck chan struct{} // of size 1: check it at once
-	joined  time.Time     // when it was last asked to join the gossip pools
-	failure error         // of the last check; nil if it answered
-	stop    func()        // ends the loop that watches it
+	name        string
+	address     string // never changes
+	version     string
+	self        bool
+	leader      bool
+	leaderSince time.Time // when it was first seen as the leader
+	reachable   bool
+	left        bool // it has left the gossip pool
+	rtt         time.Duration
+	since       time.Time     // when it began to answer, or no longer answered
+	down        chan struct{} // closed while it does not answer
+	recheck     chan struct{} // of size 1: check it at once
+	lastJoin    time.Time     // when it was last asked to join the gossip pools
+	failure     error         // of the last check; nil if it answered
+	stop        func()        // ends the loop that watches it
 }
 
 // newServer returns a server that has not answered yet.
@@ -87,20 +87,20 @@ func newServer(name, address string) *server {
 	return s
 }
 
-func (s *server) setLeader(leads bool) {
-	if leads && !s.leader {
-		s.led = time.Now()
+func (s *server) setLeader(isLeader bool) {
+	if isLeader && !s.leader {
+		s.leaderSince = time.Now()
 	}
-	s.leader = leads
+	s.leader = isLeader
 }
 
-// setAnswers records whether a server answers.
-func (s *server) setAnswers(answers bool) {
-	if s.answers == answers {
+// setReachable records whether a server answers.
+func (s *server) setReachable(reachable bool) {
+	if s.reachable == reachable {
 		return
 	}
-	s.answers, s.since = answers, time.Now()
-	if answers {
+	s.reachable, s.since = reachable, time.Now()
+	if reachable {
 		s.down = make(chan struct{})
 	} else {
 		close(s.down)
@@ -113,27 +113,28 @@ func (s *server) setAnswers(answers bool) {
 func (r *region) best(tried ...*server) *server {
 	var best *server
 	for _, s := range r.servers {
-		if !s.answers || slices.Contains(tried, s) {
+		if !s.reachable || slices.Contains(tried, s) {
 			continue
 		}
-		if best == nil || s.leader && (!best.leader || s.led.After(best.led)) || !s.leader && !best.leader && s.trip < best.trip {
+		if best == nil || s.leader && (!best.leader || s.leaderSince.After(best.leaderSince)) ||
+			!s.leader && !best.leader && s.rtt < best.rtt {
 			best = s
 		}
 	}
 	return best
 }
 
-// trouble returns the conflict about the region, if it was seen recently.
-func (r *region) trouble() error {
-	if time.Since(r.problemAt) > troubleFor {
+// recentConflict returns the conflict about the region, if it was seen recently.
+func (r *region) recentConflict() error {
+	if time.Since(r.conflictTime) > conflictTTL {
 		return nil
 	}
-	return r.problem
+	return r.conflict
 }
 
-// why returns the conflict about the region or, if it cannot be reached, the last failure to do so.
-func (r *region) why() error {
-	if err := r.trouble(); err != nil || r.reachable {
+// lastError returns the conflict about the region or, if it cannot be reached, the last failure to do so.
+func (r *region) lastError() error {
+	if err := r.recentConflict(); err != nil || r.reachable {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.servers)) {
@@ -144,27 +145,27 @@ func (r *region) why() error {
 	return nil
 }
 
-// has reports whether a certificate belongs to the region.
-func (r *region) has(h pki.Holder) bool {
-	return h.Region == r.region && slices.Contains(r.authorities, h.Authority)
+// ownsCertificate reports whether a certificate belongs to the region.
+func (r *region) ownsCertificate(h pki.Holder) bool {
+	return h.Region == r.region && slices.Contains(r.caIDs, h.CAID)
 }
 
-// shares reports whether a certificate of another region would also pass for one of this region. Of other regions, only
+// sharesCA reports whether a certificate of another region would also pass for one of this region. Of other regions, only
 // the authority counts whose certificates they have shown.
-func (r *region) shares(h pki.Holder) bool {
+func (r *region) sharesCA(h pki.Holder) bool {
 	if r.self {
-		return r.has(h)
+		return r.ownsCertificate(h)
 	}
-	return h.Region == r.region && len(r.authorities) > 0 && r.authorities[0] == h.Authority
+	return h.Region == r.region && len(r.caIDs) > 0 && r.caIDs[0] == h.CAID
 }
 
-// describe returns the facts whose changes matter to the callers of Changed.
-func (r *region) describe() string {
+// summary returns the facts whose changes matter to the callers of Changed.
+func (r *region) summary() string {
 	var b strings.Builder
-	fmt.Fprintln(&b, r.cluster, r.region, r.reachable, r.why())
+	fmt.Fprintln(&b, r.cluster, r.region, r.reachable, r.lastError())
 	for _, name := range slices.Sorted(maps.Keys(r.servers)) {
 		s := r.servers[name]
-		fmt.Fprintln(&b, name, s.address, s.version, s.leader, s.answers)
+		fmt.Fprintln(&b, name, s.address, s.version, s.leader, s.reachable)
 	}
 	return b.String()
 }
@@ -176,20 +177,21 @@ func (f *Federation) List() []Region {
 	list := make([]Region, 0, len(f.regions))
 	for _, name := range slices.Sorted(maps.Keys(f.regions)) {
 		r := f.regions[name]
-		x := Region{Name: name, Cluster: r.cluster, Region: r.region, Self: r.self, Reachable: r.reachable, Heard: r.heard, Err: r.why()}
+		x := Region{Name: name, Cluster: r.cluster, Region: r.region, Self: r.self, Reachable: r.reachable, Heard: r.lastContact,
+			Err: r.lastError()}
 		if r.self {
 			x.Heard = time.Now()
 			if x.Err == nil {
-				x.Err = f.unmet
+				x.Err = f.joinErr
 			}
 		}
 		if best := r.best(); best != nil {
-			x.RoundTrip = best.trip
+			x.RoundTrip = best.rtt
 		}
 		for _, name := range slices.Sorted(maps.Keys(r.servers)) {
 			s := r.servers[name]
 			x.Servers = append(x.Servers,
-				Server{Name: name, Address: s.address, Version: s.version, Leader: s.leader, Reachable: s.answers})
+				Server{Name: name, Address: s.address, Version: s.version, Leader: s.leader, Reachable: s.reachable})
 		}
 		list = append(list, x)
 	}
@@ -211,53 +213,55 @@ func (f *Federation) refresh() {
 			if r.reachable = reachable; reachable {
 				f.log.Info("found a region", "region", r.name, "cluster", r.cluster)
 			} else {
-				f.log.Warn("lost a region: none of its servers answers", "region", r.name, "cluster", r.cluster, "heard", r.heard,
-					"error", withRemedy(r.why()))
+				f.log.Warn("lost a region: none of its servers answers", "region", r.name, "cluster", r.cluster, "heard", r.lastContact,
+					"error", withHint(r.lastError()))
 			}
 		}
 		r.reachable = reachable
 		for _, s := range r.servers {
-			if reachable && !s.answers && (s.left || time.Since(s.since) > keepDead) {
+			if reachable && !s.reachable && (s.left || time.Since(s.since) > deadServerTTL) {
 				f.drop(r, s)
 			}
 		}
 		r.services.follow(r.best())
-		if shape := r.describe(); shape != r.shape {
-			r.shape, changed = shape, true
+		if summary := r.summary(); summary != r.lastSummary {
+			r.lastSummary, changed = summary, true
 		}
 	}
 	if changed {
-		f.tellChanged()
+		f.notifyChanged()
 	}
 }
 
-func (f *Federation) tellChanged() {
+func (f *Federation) notifyChanged() {
 	close(f.changed)
 	f.changed = make(chan struct{})
 }
 
 // drop forgets a server. The caller must hold f.mu.
 func (f *Federation) drop(r *region, s *server) {
-	s.setAnswers(false)
+	s.setReachable(false)
 	s.stop()
 	delete(r.servers, s.name)
 }
 
-// reach returns a region that can be reached, and its best server except for those already tried. The caller must hold
+// pickServer returns a region that can be reached, and its best server except for those already tried. The caller must hold
 // f.mu.
-func (f *Federation) reach(name string, tried ...*server) (*region, *server, error) {
+func (f *Federation) pickServer(name string, tried ...*server) (*region, *server, error) {
 	r := f.regions[name]
 	if r == nil {
-		return nil, nil, f.unknown(name)
+		return nil, nil, f.unknownRegion(name)
 	}
 	if s := r.best(tried...); s != nil {
 		return r, s, nil
 	}
 	heard := "it has not answered since this server started"
-	if !r.heard.IsZero() {
-		heard = fmt.Sprintf("last heard of %s ago, at %s", time.Since(r.heard).Round(time.Second), r.heard.UTC().Format(time.RFC3339))
+	if !r.lastContact.IsZero() {
+		heard = fmt.Sprintf("last heard of %s ago, at %s",
+			time.Since(r.lastContact).Round(time.Second), r.lastContact.UTC().Format(time.RFC3339))
 	}
 	_, port, _ := net.SplitHostPort(f.address)
-	return nil, nil, sheaf.Unavailable.Errorf("region %q cannot be reached: %s", name, heard).WithCause(r.trouble()).WithField("region").
+	return nil, nil, sheaf.Unavailable.Errorf("region %q cannot be reached: %s", name, heard).WithCause(r.recentConflict()).
+		WithField("region").
 		WithHint("check its servers and the network between the regions: port " + port + ", TCP and UDP")
 }

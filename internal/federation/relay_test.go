@@ -34,8 +34,8 @@ func newRelay(t *testing.T) (*relay, federation.Sockets) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, text, _ := net.SplitHostPort(own.Streams.Addr().String())
-		port, _ := strconv.Atoi(text)
+		_, data, _ := net.SplitHostPort(own.Streams.Addr().String())
+		port, _ := strconv.Atoi(data)
 		sockets, err := federation.Listen(relayHost, port)
 		if err != nil { // taken there
 			own.Close()
@@ -67,8 +67,8 @@ func (r *relay) pass() bool {
 	return !r.closed
 }
 
-// keep closes c with the relay. It reports whether the relay is still open.
-func (r *relay) keep(c io.Closer) bool {
+// track closes c with the relay. It reports whether the relay is still open.
+func (r *relay) track(c io.Closer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
@@ -99,11 +99,11 @@ func (r *relay) relayStreams() {
 		}
 		r.loops.Go(func() {
 			defer from.Close()
-			if !r.keep(from) || !r.pass() {
+			if !r.track(from) || !r.pass() {
 				return
 			}
 			to, err := net.Dial("tcp", r.to)
-			if err != nil || !r.keep(to) {
+			if err != nil || !r.track(to) {
 				return
 			}
 			r.loops.Go(func() { r.copy(to, from) })

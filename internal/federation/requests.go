@@ -38,18 +38,18 @@ const (
 func (f *Federation) newTransport() *http.Transport {
 	t := &http.Transport{MaxIdleConnsPerHost: idleConnections, IdleConnTimeout: idleTimeout / 2, DisableCompression: true}
 	f.dialWith(t, func(ctx context.Context, address string) (net.Conn, error) {
-		return f.dial(ctx, address, protocolHTTP, func(h pki.Holder) error { return f.belongs(address, h) })
+		return f.dial(ctx, address, protocolHTTP, func(h pki.Holder) error { return f.verifyPeer(address, h) })
 	})
 	return t
 }
 
-// belongs checks that a certificate belongs to the region of the server at address.
-func (f *Federation) belongs(address string, h pki.Holder) error {
+// verifyPeer checks that a certificate belongs to the region of the server at address.
+func (f *Federation) verifyPeer(address string, h pki.Holder) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, r := range f.regions {
 		for _, s := range r.servers {
-			if s.address == address && r.has(h) {
+			if s.address == address && r.ownsCertificate(h) {
 				return nil
 			}
 		}
@@ -63,23 +63,23 @@ func (f *Federation) belongs(address string, h pki.Holder) error {
 func (f *Federation) To(region string) (http.RoundTripper, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, _, err := f.reach(region); err != nil {
+	if _, _, err := f.pickServer(region); err != nil {
 		return nil, err
 	}
-	return &requests{f: f, region: region}, nil
+	return &regionTransport{f: f, region: region}, nil
 }
 
-// requests is a transport to a region.
-type requests struct {
+// regionTransport is a transport to a region.
+type regionTransport struct {
 	f      *Federation
 	region string
 }
 
-// errSilent is the reason for giving up a request to a server that does not answer hellos any more.
-var errSilent = errors.New("the server no longer answers")
+// errUnresponsive is the reason for giving up a request to a server that does not answer hellos any more.
+var errUnresponsive = errors.New("the server no longer answers")
 
 // RoundTrip implements http.RoundTripper.
-func (t *requests) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t *regionTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.send(r)
 	if err != nil && r.Body != nil {
 		r.Body.Close()
@@ -88,22 +88,22 @@ func (t *requests) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // send tries the servers of the region, until one responds or may have received a request that must not be repeated.
-func (t *requests) send(r *http.Request) (*http.Response, error) {
+func (t *regionTransport) send(r *http.Request) (*http.Response, error) {
 	var tried []*server
 	var last error
 	for {
 		t.f.mu.Lock()
-		_, s, err := t.f.reach(t.region, tried...)
+		_, s, err := t.f.pickServer(t.region, tried...)
 		t.f.mu.Unlock()
 		if err != nil {
 			return nil, errors.Join(err, last)
 		}
-		resp, sent, err := t.try(r, s)
+		resp, sent, err := t.sendTo(r, s)
 		if err == nil {
 			return resp, nil
 		}
-		again := !sent || (r.Method == http.MethodGet || r.Method == http.MethodHead) && (r.Body == nil || r.Body == http.NoBody)
-		if !again || r.Context().Err() != nil {
+		retryable := !sent || (r.Method == http.MethodGet || r.Method == http.MethodHead) && (r.Body == nil || r.Body == http.NoBody)
+		if !retryable || r.Context().Err() != nil {
 			hint := "try again"
 			if sent {
 				hint = "it may have been done: asking again is safe"
@@ -115,9 +115,9 @@ func (t *requests) send(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// try sends the request to one server. It gives up if that server no longer answers hellos before it has responded. sent
+// sendTo sends the request to one server. It gives up if that server no longer answers hellos before it has responded. sent
 // reports whether the server may have received anything.
-func (t *requests) try(r *http.Request, s *server) (resp *http.Response, sent bool, err error) {
+func (t *regionTransport) sendTo(r *http.Request, s *server) (resp *http.Response, sent bool, err error) {
 	t.f.mu.Lock()
 	down := s.down
 	t.f.mu.Unlock()
@@ -130,53 +130,53 @@ func (t *requests) try(r *http.Request, s *server) (resp *http.Response, sent bo
 	}
 	out.Header.Set(callerHeader, t.f.conf.Name)
 	if r.Body != nil && r.Body != http.NoBody {
-		out.Body = &upload{r.Body, &connected}
+		out.Body = &requestBody{r.Body, &connected}
 	}
 	responded, watched := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(watched)
 		select {
 		case <-down:
-			cancel(errSilent)
+			cancel(errUnresponsive)
 		case <-responded:
 		}
 	}()
-	resp, err = t.f.requests.RoundTrip(out)
+	resp, err = t.f.transport.RoundTrip(out)
 	close(responded)
 	<-watched
 	if err != nil {
-		if errors.Is(context.Cause(ctx), errSilent) {
-			err = errSilent
+		if errors.Is(context.Cause(ctx), errUnresponsive) {
+			err = errUnresponsive
 		}
 		cancel(nil)
 		return nil, connected.Load(), err
 	}
-	resp.Body = &body{ReadCloser: resp.Body, cancel: cancel}
+	resp.Body = &responseBody{ReadCloser: resp.Body, cancel: cancel}
 	return resp, true, nil
 }
 
-// upload is a request body that stays open if its server could not be reached, for another one.
-type upload struct {
+// requestBody is a request body that stays open if its server could not be reached, for another one.
+type requestBody struct {
 	io.ReadCloser
 	connected *atomic.Bool
 }
 
 // Close implements io.Closer.
-func (u *upload) Close() error {
+func (u *requestBody) Close() error {
 	if !u.connected.Load() {
 		return nil
 	}
 	return u.ReadCloser.Close()
 }
 
-// body is a response body that releases its request when closed.
-type body struct {
+// responseBody is a response body that releases its request when closed.
+type responseBody struct {
 	io.ReadCloser
 	cancel context.CancelCauseFunc
 }
 
 // Close implements io.Closer.
-func (b *body) Close() error {
+func (b *responseBody) Close() error {
 	defer b.cancel(nil)
 	return b.ReadCloser.Close()
 }
@@ -193,8 +193,8 @@ func Caller(ctx context.Context) (region string, ok bool) {
 	return region, ok
 }
 
-// holderOf returns the holder of the certificate of an HTTP request's connection; nobody without TLS.
-func (f *Federation) holderOf(ctx context.Context) (pki.Holder, error) {
+// peerHolder returns the holder of the certificate of an HTTP request's connection; nobody without TLS.
+func (f *Federation) peerHolder(ctx context.Context) (pki.Holder, error) {
 	verify, ok := ctx.Value(holderKey{}).(func() (pki.Holder, error))
 	if !ok {
 		return pki.Holder{}, nil
@@ -202,12 +202,12 @@ func (f *Federation) holderOf(ctx context.Context) (pki.Holder, error) {
 	return verify()
 }
 
-// callerOf checks that a request comes from the region that it names.
-func (f *Federation) callerOf(name string, h pki.Holder) error {
+// verifyCaller checks that a request comes from the region that it names.
+func (f *Federation) verifyCaller(name string, h pki.Holder) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r := f.regions[name]
-	if r == nil || f.conf.Trust != nil && !r.has(h) {
+	if r == nil || f.conf.Trust != nil && !r.ownsCertificate(h) {
 		return sheaf.Denied.Errorf("region %q does not accept requests from region %q", f.conf.Name, name).
 			WithHint("see the log of its servers")
 	}
@@ -217,13 +217,13 @@ func (f *Federation) callerOf(name string, h pki.Holder) error {
 // ServeHTTP answers requests of other regions.
 func (f *Federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == helloPath {
-		f.answerHello(w, r)
+		f.handleHello(w, r)
 		return
 	}
 	name := r.Header.Get(callerHeader)
-	h, err := f.holderOf(r.Context())
+	h, err := f.peerHolder(r.Context())
 	if err == nil {
-		err = f.callerOf(name, h)
+		err = f.verifyCaller(name, h)
 	}
 	if err != nil {
 		writeError(w, http.StatusForbidden, err)
@@ -269,7 +269,7 @@ func (f *Federation) serveHTTP(ctx context.Context) error {
 				return ctx
 			}
 			return context.WithValue(ctx, holderKey{}, sync.OnceValues(func() (pki.Holder, error) {
-				return f.serverIn(secured.ConnectionState(), usageOfCallers)
+				return f.verifyServer(secured.ConnectionState(), callerKeyUsage)
 			}))
 		},
 	}

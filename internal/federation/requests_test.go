@@ -56,19 +56,19 @@ func TestRequests(t *testing.T) {
 	t.Parallel()
 	for name, regions := range map[string][]string{"plain": nil, "TLS": {"eu", "us"}} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, regions...)
+			w := newTestNetwork(t, regions...)
 			us := w.start(w.config("us"), serving(echo))
 			eu := w.start(w.config("eu", us.Address()), serving(echo))
 			eu.awaitReachable("us")
 			for _, to := range []string{"us", "eu"} {
-				by, err := eu.To(to)
+				transport, err := eu.To(to)
 				if err != nil {
 					t.Fatal(err)
 				}
 				in, out := io.Pipe()
 				r := request(t, http.MethodPut, "/v1/jobs?stale=true", in)
 				r.Header.Set("X-Sheaf-Token", "secret")
-				resp, err := by.RoundTrip(r)
+				resp, err := transport.RoundTrip(r)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -100,23 +100,23 @@ func TestRequests(t *testing.T) {
 // TestNoThirdRegion: a region does not forward the requests of another one.
 func TestNoThirdRegion(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newTestNetwork(t)
 	us := w.start(w.config("us"), serving(echo))
 	eu := w.start(w.config("eu", us.Address()))
 	eu.awaitReachable("us")
-	by, err := eu.To("us")
+	transport, err := eu.To("us")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]int{"/v1/region/ap/jobs": http.StatusBadRequest, "/v1/region/us/jobs": http.StatusOK} {
-		resp, err := by.RoundTrip(request(t, http.MethodGet, path, nil))
+	for path, verify := range map[string]int{"/v1/region/ap/jobs": http.StatusBadRequest, "/v1/region/us/jobs": http.StatusOK} {
+		resp, err := transport.RoundTrip(request(t, http.MethodGet, path, nil))
 		if err != nil {
 			t.Fatal(err)
 		}
-		text, _ := io.ReadAll(resp.Body)
+		data, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		if resp.StatusCode != want || want != http.StatusOK && !strings.Contains(string(text), `"code":"invalid"`) {
-			t.Errorf("%s: %s %s", path, resp.Status, text)
+		if resp.StatusCode != verify || verify != http.StatusOK && !strings.Contains(string(data), `"code":"invalid"`) {
+			t.Errorf("%s: %s %s", path, resp.Status, data)
 		}
 	}
 }
@@ -124,9 +124,9 @@ func TestNoThirdRegion(t *testing.T) {
 // TestLeaderFirst: requests and calls go to the leader, follow it, and reach another server if it is gone.
 func TestLeaderFirst(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, "eu", "us")
+	w := newTestNetwork(t, "eu", "us")
 	var servers []*member
-	var answered atomic.Value
+	var received atomic.Value
 	for _, name := range []string{"s1", "s2", "s3"} {
 		c := w.config("us")
 		if len(servers) > 0 {
@@ -134,7 +134,7 @@ func TestLeaderFirst(t *testing.T) {
 		}
 		c.Server, c.Trust = name, w.trust(w.authorities["us"], "global", name)
 		servers = append(servers,
-			w.start(c, serving(func(http.ResponseWriter, *http.Request) { answered.Store(name) }), func(f *federation.Federation) {
+			w.start(c, serving(func(http.ResponseWriter, *http.Request) { received.Store(name) }), func(f *federation.Federation) {
 				grpc_health_v1.RegisterHealthServer(f, &health{name: name})
 			}))
 	}
@@ -144,23 +144,23 @@ func TestLeaderFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asks := func(want string) {
+	asks := func(verify string) {
 		t.Helper()
-		by, err := eu.To("us")
+		transport, err := eu.To("us")
 		if err != nil {
 			t.Fatal(err)
 		}
-		resp, err := by.RoundTrip(request(t, http.MethodGet, "/", nil))
+		resp, err := transport.RoundTrip(request(t, http.MethodGet, "/", nil))
 		if err != nil {
 			t.Fatal(err)
 		}
 		resp.Body.Close()
-		if got := answered.Load(); want != "" && got != want {
-			t.Errorf("server %v answered the request, not %s", got, want)
+		if got := received.Load(); verify != "" && got != verify {
+			t.Errorf("server %v answered the request, not %s", got, verify)
 		}
 		_, err = grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{}, grpc.WaitForReady(true))
-		if status.Code(err) != codes.Unknown || want != "" && status.Convert(err).Message() != want+" for eu" {
-			t.Errorf("a call was answered with %v, not by %s", err, want)
+		if status.Code(err) != codes.Unknown || verify != "" && status.Convert(err).Message() != verify+" for eu" {
+			t.Errorf("a call was answered with %v, not by %s", err, verify)
 		}
 	}
 	for i, name := range []string{"s2", "s3"} {

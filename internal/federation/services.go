@@ -21,34 +21,34 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// usageOfCallers is the usage that the certificates of callers must allow.
-const usageOfCallers = x509.ExtKeyUsageClientAuth
+// callerKeyUsage is the usage that the certificates of callers must allow.
+const callerKeyUsage = x509.ExtKeyUsageClientAuth
 
-// services is the connection to the gRPC services of a region. Federation.mu protects it.
-type services struct {
-	conn  *grpc.ClientConn     // nil before the first Connect
-	links map[net.Conn]*server // the open connections below it
-	to    *server              // the server that they should lead to
+// serviceConn is the connection to the gRPC services of a region. Federation.mu protects it.
+type serviceConn struct {
+	conn   *grpc.ClientConn     // nil before the first Connect
+	links  map[net.Conn]*server // the open connections below it
+	target *server              // the server that they should lead to
 }
 
 // outdated reports whether a connection to the server from should lead to best instead: because from no longer answers,
 // or because best is the leader.
 func outdated(from, best *server) bool {
-	return from != best && (!from.answers || best != nil && best.leader)
+	return from != best && (!from.reachable || best != nil && best.leader)
 }
 
 // follow closes the connections that should lead to best instead, so that the next calls go there.
-func (s *services) follow(best *server) {
+func (s *serviceConn) follow(best *server) {
 	for link, to := range s.links {
 		if outdated(to, best) {
 			delete(s.links, link)
 			go link.Close() // says goodbye, which may take a moment
 		}
 	}
-	if s.to != best && best != nil && s.conn != nil {
+	if s.target != best && best != nil && s.conn != nil {
 		s.conn.ResetConnectBackoff()
 	}
-	s.to = best
+	s.target = best
 }
 
 // Connect returns the connection to the gRPC services that a region's leader offers to regions. It follows the leader:
@@ -57,10 +57,10 @@ func (s *services) follow(best *server) {
 func (f *Federation) Connect(region string) (*grpc.ClientConn, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.over {
+	if f.closed {
 		return nil, sheaf.Unavailable.New("this server is stopping").WithField("region")
 	}
-	r, _, err := f.reach(region)
+	r, _, err := f.pickServer(region)
 	if err != nil {
 		return nil, err
 	}
@@ -68,36 +68,36 @@ func (f *Federation) Connect(region string) (*grpc.ClientConn, error) {
 		return r.services.conn, nil
 	}
 	r.services.links = map[net.Conn]*server{}
-	r.services.conn, err = wire.DialThrough(region, func(ctx context.Context) (net.Conn, error) { return f.link(ctx, r) },
+	r.services.conn, err = wire.DialThrough(region, func(ctx context.Context) (net.Conn, error) { return f.dialServices(ctx, r) },
 		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
 			call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			return call(f.signed(ctx), method, req, reply, conn, opts...)
+			return call(f.withCallerHeader(ctx), method, req, reply, conn, opts...)
 		}),
 		grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 			stream grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-			return stream(f.signed(ctx), desc, conn, method, opts...)
+			return stream(f.withCallerHeader(ctx), desc, conn, method, opts...)
 		}))
 	return r.services.conn, err
 }
 
-// signed adds the name of this region to a call.
-func (f *Federation) signed(ctx context.Context) context.Context {
+// withCallerHeader adds the name of this region to a call.
+func (f *Federation) withCallerHeader(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, callerHeader, f.conf.Name)
 }
 
-// link connects to the services of a region's best server.
-func (f *Federation) link(ctx context.Context, r *region) (net.Conn, error) {
+// dialServices connects to the services of a region's best server.
+func (f *Federation) dialServices(ctx context.Context, r *region) (net.Conn, error) {
 	f.mu.Lock()
-	_, s, err := f.reach(r.name)
+	_, s, err := f.pickServer(r.name)
 	f.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	conn, err := f.dial(ctx, s.address, protocolGRPC, func(h pki.Holder) error { return f.belongs(s.address, h) })
+	conn, err := f.dial(ctx, s.address, protocolGRPC, func(h pki.Holder) error { return f.verifyPeer(s.address, h) })
 	if err != nil {
 		return nil, err
 	}
-	l := &link{Conn: conn, f: f, r: r}
+	l := &trackedConn{Conn: conn, f: f, r: r}
 	f.mu.Lock()
 	current := !outdated(s, r.best())
 	if current {
@@ -111,15 +111,15 @@ func (f *Federation) link(ctx context.Context, r *region) (net.Conn, error) {
 	return l, nil
 }
 
-// link is a connection that its region forgets once it is closed.
-type link struct {
+// trackedConn is a connection that its region forgets once it is closed.
+type trackedConn struct {
 	net.Conn
 	f *Federation
 	r *region
 }
 
 // Close implements net.Conn.
-func (l *link) Close() error {
+func (l *trackedConn) Close() error {
 	l.f.mu.Lock()
 	delete(l.r.services.links, l)
 	l.f.mu.Unlock()
@@ -129,7 +129,7 @@ func (l *link) Close() error {
 // disconnect closes the connections to other regions.
 func (f *Federation) disconnect() {
 	f.mu.Lock()
-	f.over = true
+	f.closed = true
 	var conns []*grpc.ClientConn
 	for _, r := range f.regions {
 		if r.services.conn != nil {
@@ -140,7 +140,7 @@ func (f *Federation) disconnect() {
 	for _, c := range conns {
 		_ = c.Close() // it may be closed already
 	}
-	f.requests.CloseIdleConnections()
+	f.transport.CloseIdleConnections()
 }
 
 // RegisterService implements grpc.ServiceRegistrar: it offers a service to all regions. Call it before Run.
@@ -150,74 +150,74 @@ func (f *Federation) RegisterService(desc *grpc.ServiceDesc, impl any) {
 
 func (f *Federation) newServices() *grpc.Server {
 	return grpc.NewServer(append(wire.ServerLimits(),
-		grpc.Creds(verified{TransportCredentials: insecure.NewCredentials(), f: f}),
+		grpc.Creds(portCredentials{TransportCredentials: insecure.NewCredentials(), f: f}),
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-			ctx, err := f.admitted(ctx)
+			ctx, err := f.authenticate(ctx)
 			if err != nil {
 				return nil, err
 			}
 			return handle(ctx, req)
 		}),
 		grpc.ChainStreamInterceptor(func(srv any, st grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-			ctx, err := f.admitted(st.Context())
+			ctx, err := f.authenticate(st.Context())
 			if err != nil {
 				return err
 			}
-			return handle(srv, &called{ServerStream: st, ctx: ctx})
+			return handle(srv, &callerStream{ServerStream: st, ctx: ctx})
 		}),
 	)...)
 }
 
-// admitted returns the context of a call with the name of the region that it comes from.
-func (f *Federation) admitted(ctx context.Context) (context.Context, error) {
+// authenticate returns the context of a call with the name of the region that it comes from.
+func (f *Federation) authenticate(ctx context.Context) (context.Context, error) {
 	name := ""
 	if names := metadata.ValueFromIncomingContext(ctx, callerHeader); len(names) == 1 {
 		name = names[0]
 	}
 	var h pki.Holder
 	if p, ok := peer.FromContext(ctx); ok {
-		info, _ := p.AuthInfo.(proven)
+		info, _ := p.AuthInfo.(authInfo)
 		h = info.holder
 	}
-	if err := f.callerOf(name, h); err != nil {
+	if err := f.verifyCaller(name, h); err != nil {
 		return nil, status.Error(codes.PermissionDenied, err.Error())
 	}
 	return context.WithValue(ctx, callerKey{}, name), nil
 }
 
-// called is a stream whose context names the calling region.
-type called struct {
+// callerStream is a stream whose context names the calling region.
+type callerStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
 // Context implements grpc.ServerStream.
-func (s *called) Context() context.Context { return s.ctx }
+func (s *callerStream) Context() context.Context { return s.ctx }
 
-// verified are the credentials of a gRPC server behind the port, which has already done the handshake.
-type verified struct {
+// portCredentials are the credentials of a gRPC server behind the port, which has already done the handshake.
+type portCredentials struct {
 	credentials.TransportCredentials
 	f *Federation
 }
 
 // ServerHandshake returns the result of the port's handshake.
-func (v verified) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (v portCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	secured, ok := conn.(*tls.Conn)
 	if !ok {
-		return conn, proven{}, nil
+		return conn, authInfo{}, nil
 	}
-	h, err := v.f.serverIn(secured.ConnectionState(), usageOfCallers)
-	return conn, proven{credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, h}, err
+	h, err := v.f.verifyServer(secured.ConnectionState(), callerKeyUsage)
+	return conn, authInfo{credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, h}, err
 }
 
-// proven is gRPC's AuthInfo of a connection: the holder of the caller's certificate, or nobody without TLS.
-type proven struct {
+// authInfo is gRPC's AuthInfo of a connection: the holder of the caller's certificate, or nobody without TLS.
+type authInfo struct {
 	credentials.CommonAuthInfo
 	holder pki.Holder
 }
 
 // AuthType returns the name of this type.
-func (proven) AuthType() string { return "federation" }
+func (authInfo) AuthType() string { return "federation" }
 
 // serveServices serves gRPC until ctx ends. It cuts off calls in progress, because streams do not end by themselves.
 func (f *Federation) serveServices(ctx context.Context) error {

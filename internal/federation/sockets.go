@@ -12,12 +12,12 @@ type Sockets struct {
 	Packets net.PacketConn // UDP
 }
 
-// portTries is how often to look for a port that is free for both TCP and UDP.
-const portTries = 32
+// maxPortAttempts is how often to look for a port that is free for both TCP and UDP.
+const maxPortAttempts = 32
 
 // Listen opens a port for TCP and UDP. Port 0 takes any.
 func Listen(host string, port int) (Sockets, error) {
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		streams, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 		if err != nil {
 			return Sockets{}, err
@@ -27,7 +27,7 @@ func Listen(host string, port int) (Sockets, error) {
 			return Sockets{Streams: streams, Packets: packets}, nil
 		}
 		streams.Close()
-		if port != 0 || try == portTries {
+		if port != 0 || attempt == maxPortAttempts {
 			return Sockets{}, err
 		}
 	}

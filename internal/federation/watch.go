@@ -16,34 +16,34 @@ import (
 )
 
 const (
-	// checkEvery is how often each known server is checked.
-	checkEvery = 1500 * time.Millisecond
-	// checkSilent is the longest pause between checks of a server that has been silent for long.
-	checkSilent = 15 * time.Second
-	// freshEvery is how many checks use the same connection. New ones show that the server still accepts connections.
-	freshEvery = 15
-	// meetFirst and meetMax are the shortest and longest pause between attempts to meet new servers.
-	meetFirst = 200 * time.Millisecond
-	meetMax   = 15 * time.Second
-	// meetAtOnce is how many new servers are met at once.
-	meetAtOnce = 16
+	// probeInterval is how often each known server is checked.
+	probeInterval = 1500 * time.Millisecond
+	// maxProbeInterval is the longest pause between checks of a server that has been silent for long.
+	maxProbeInterval = 15 * time.Second
+	// probesPerConn is how many checks use the same connection. New ones show that the server still accepts connections.
+	probesPerConn = 15
+	// minDiscoveryBackoff and maxDiscoveryBackoff are the shortest and longest pause between attempts to meet new servers.
+	minDiscoveryBackoff = 200 * time.Millisecond
+	maxDiscoveryBackoff = 15 * time.Second
+	// discoveryConcurrency is how many new servers are met at once.
+	discoveryConcurrency = 16
 	// lookupTimeout limits the DNS lookup of an address to join.
 	lookupTimeout = 2 * time.Second
 )
 
-// keepMeeting introduces this server to others that it does not know yet: those in the configuration, those in gossip,
+// discoveryLoop introduces this server to others that it does not know yet: those in the configuration, those in gossip,
 // and those that have called this one.
-func (f *Federation) keepMeeting(ctx context.Context) error {
-	pause := meetFirst
-	said := map[string]string{} // the last failure at each address, to log it only once
+func (f *Federation) discoveryLoop(ctx context.Context) error {
+	delay := minDiscoveryBackoff
+	logged := map[string]string{} // the last failure at each address, to log it only once
 	for {
-		addresses := f.strangers(ctx)
+		addresses := f.unknownAddresses(ctx)
 		var g errgroup.Group
-		g.SetLimit(meetAtOnce)
+		g.SetLimit(discoveryConcurrency)
 		failures := make([]error, len(addresses))
 		for i, address := range addresses {
 			g.Go(func() error {
-				failures[i] = f.meet(ctx, address)
+				failures[i] = f.discover(ctx, address)
 				return nil
 			})
 		}
@@ -52,30 +52,30 @@ func (f *Federation) keepMeeting(ctx context.Context) error {
 			return ctx.Err()
 		}
 		now := map[string]string{}
-		var unmet error
+		var joinErr error
 		for i, address := range addresses {
 			if failures[i] == nil {
 				continue
 			}
-			err := unreached(address, failures[i])
+			err := connectError(address, failures[i])
 			if now[address] = err.Error(); sheaf.ClassOf(err) == sheaf.Conflict { // it is logged already
 				continue
 			}
-			unmet = err
-			if now[address] != said[address] {
-				f.log.Warn("cannot join a server of the federation; trying again", "address", address, "error", withRemedy(err))
+			joinErr = err
+			if now[address] != logged[address] {
+				f.log.Warn("cannot join a server of the federation; trying again", "address", address, "error", withHint(err))
 			}
 		}
-		said = now
+		logged = now
 		f.mu.Lock()
-		if withRemedy(unmet) != withRemedy(f.unmet) {
-			f.unmet = unmet
-			f.tellChanged()
+		if withHint(joinErr) != withHint(f.joinErr) {
+			f.joinErr = joinErr
+			f.notifyChanged()
 		}
 		f.mu.Unlock()
-		wait := pause + rand.N(pause/4)
-		if pause = min(2*pause, meetMax); len(said) == 0 {
-			pause, wait = meetFirst, meetMax
+		wait := delay + rand.N(delay/4)
+		if delay = min(2*delay, maxDiscoveryBackoff); len(logged) == 0 {
+			delay, wait = minDiscoveryBackoff, maxDiscoveryBackoff
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -89,8 +89,8 @@ func (f *Federation) keepMeeting(ctx context.Context) error {
 	}
 }
 
-// strangers returns the addresses of servers to meet.
-func (f *Federation) strangers(ctx context.Context) []string {
+// unknownAddresses returns the addresses of servers to meet.
+func (f *Federation) unknownAddresses(ctx context.Context) []string {
 	found := map[string]bool{}
 	for _, address := range f.conf.Join {
 		host, port, err := net.SplitHostPort(address)
@@ -110,8 +110,8 @@ func (f *Federation) strangers(ctx context.Context) []string {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.Copy(found, f.hints)
-	clear(f.hints)
+	maps.Copy(found, f.callbacks)
+	clear(f.callbacks)
 	maps.Copy(found, f.pool.addresses())
 	for _, r := range f.regions {
 		for _, s := range r.servers {
@@ -121,12 +121,12 @@ func (f *Federation) strangers(ctx context.Context) []string {
 	return slices.Collect(maps.Keys(found))
 }
 
-// meet introduces this server to the one at an address and begins to watch it. The other server may be known by another
+// discover introduces this server to the one at an address and begins to watch it. The other server may be known by another
 // address, which it says itself.
-func (f *Federation) meet(ctx context.Context, address string) error {
-	by := f.newChecker()
-	defer by.CloseIdleConnections()
-	c, h, trip, err := f.hello(ctx, by, address)
+func (f *Federation) discover(ctx context.Context, address string) error {
+	transport := f.newProbeTransport()
+	defer transport.CloseIdleConnections()
+	c, h, rtt, err := f.hello(ctx, transport, address)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (f *Federation) meet(ctx context.Context, address string) error {
 			return conflict("correct advertise in its configuration", "server %s at %s asks others to dial %q",
 				c.Server, address, c.Address)
 		}
-		if c, h, trip, err = f.hello(ctx, by, c.Address); err != nil {
+		if c, h, rtt, err = f.hello(ctx, transport, c.Address); err != nil {
 			return err
 		}
 	}
@@ -144,7 +144,7 @@ func (f *Federation) meet(ctx context.Context, address string) error {
 	if c.Address == f.address && c.Name == f.conf.Name && c.Server == f.conf.Server {
 		return nil
 	}
-	r, err := f.judge(c, h)
+	r, err := f.acceptResponse(c, h)
 	if err != nil {
 		return err
 	}
@@ -152,10 +152,10 @@ func (f *Federation) meet(ctx context.Context, address string) error {
 		if old.address == c.Address {
 			return nil
 		}
-		if old.answers {
+		if old.reachable {
 			err := conflict("give each agent its own name", "two servers of region %q are called %s: %s and %s",
 				c.Name, c.Server, old.address, c.Address)
-			f.conflicts(c.Name, c.Address, err)
+			f.recordConflict(c.Name, c.Address, err)
 			return err
 		}
 		f.drop(r, old)
@@ -163,26 +163,26 @@ func (f *Federation) meet(ctx context.Context, address string) error {
 	if len(r.servers) >= maxServers {
 		return sheaf.TooMany.New("region \"" + c.Name + "\" has too many servers")
 	}
-	f.dropAt(c.Address)
+	f.dropByAddress(c.Address)
 	s := newServer(c.Server, c.Address)
-	s.version, s.trip = c.Version, trip
-	s.setAnswers(true)
+	s.version, s.rtt = c.Version, rtt
+	s.setReachable(true)
 	s.setLeader(c.Leader)
 	r.servers[c.Server] = s
 	f.refresh()
-	f.pool.want(s, r.name+"/"+s.name)
-	f.begin(ctx, r, s)
+	f.pool.requestJoin(s, r.name+"/"+s.name)
+	f.startWatch(ctx, r, s)
 	return nil
 }
 
-// begin starts to watch a server, until ctx ends or the server is dropped. The caller must hold f.mu.
-func (f *Federation) begin(ctx context.Context, r *region, s *server) {
+// startWatch starts to watch a server, until ctx ends or the server is dropped. The caller must hold f.mu.
+func (f *Federation) startWatch(ctx context.Context, r *region, s *server) {
 	ctx, s.stop = context.WithCancel(ctx)
-	f.tasks.Go(func() { f.watch(ctx, r, s) })
+	f.watchers.Go(func() { f.watch(ctx, r, s) })
 }
 
-// dropAt forgets the server that had an address before. The caller must hold f.mu.
-func (f *Federation) dropAt(address string) {
+// dropByAddress forgets the server that had an address before. The caller must hold f.mu.
+func (f *Federation) dropByAddress(address string) {
 	for _, r := range f.regions {
 		for _, s := range r.servers {
 			if s.address == address && !s.self {
@@ -192,22 +192,22 @@ func (f *Federation) dropAt(address string) {
 	}
 }
 
-// judge accepts the answer to a hello, or records why the two servers do not go together. The caller must hold f.mu.
-func (f *Federation) judge(c card, h pki.Holder) (*region, error) {
+// acceptResponse accepts the answer to a hello, or records why the two servers do not go together. The caller must hold f.mu.
+func (f *Federation) acceptResponse(c serverInfo, h pki.Holder) (*region, error) {
 	r, err := f.accept(c, h)
 	if err != nil {
-		f.conflicts(c.Name, c.Address, err)
+		f.recordConflict(c.Name, c.Address, err)
 		return nil, err
 	}
 	if c.Refused != "" {
 		err := conflict("", "server %s of region %q refuses this one: %s", c.Server, c.Name, c.Refused)
-		r.problem, r.problemAt, r.problemWith = err, time.Now(), c.Address
-		f.conflicts(f.conf.Name, c.Address, err)
+		r.conflict, r.conflictTime, r.conflictAddress = err, time.Now(), c.Address
+		f.recordConflict(f.conf.Name, c.Address, err)
 		return nil, err
 	}
 	for _, x := range f.regions { // conflicts with this server are solved
-		if x.problemWith == c.Address {
-			x.problem, x.problemWith = nil, ""
+		if x.conflictAddress == c.Address {
+			x.conflict, x.conflictAddress = nil, ""
 		}
 	}
 	return r, nil
@@ -215,16 +215,16 @@ func (f *Federation) judge(c card, h pki.Holder) (*region, error) {
 
 // watch checks a server until ctx ends.
 func (f *Federation) watch(ctx context.Context, r *region, s *server) {
-	by := f.newChecker()
-	defer by.CloseIdleConnections()
+	transport := f.newProbeTransport()
+	defer transport.CloseIdleConnections()
 	for n := 1; ; n++ {
 		f.mu.Lock()
-		pause := checkEvery
-		if !s.answers {
-			pause = min(max(pause, time.Since(s.since)/10), checkSilent)
+		delay := probeInterval
+		if !s.reachable {
+			delay = min(max(delay, time.Since(s.since)/10), maxProbeInterval)
 		}
 		f.mu.Unlock()
-		timer := time.NewTimer(pause)
+		timer := time.NewTimer(delay)
 		select {
 		case <-ctx.Done():
 			timer.Stop()
@@ -233,44 +233,44 @@ func (f *Federation) watch(ctx context.Context, r *region, s *server) {
 			timer.Stop()
 		case <-timer.C:
 		}
-		if n%freshEvery == 0 {
-			by.CloseIdleConnections()
+		if n%probesPerConn == 0 {
+			transport.CloseIdleConnections()
 		}
-		f.check(ctx, by, r, s)
+		f.probe(ctx, transport, r, s)
 	}
 }
 
-func (f *Federation) check(ctx context.Context, by *http.Transport, r *region, s *server) {
-	c, h, trip, err := f.hello(ctx, by, s.address)
+func (f *Federation) probe(ctx context.Context, transport *http.Transport, r *region, s *server) {
+	c, h, rtt, err := f.hello(ctx, transport, s.address)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if ctx.Err() != nil { // the server was dropped, or this one stops
 		return
 	}
 	if err == nil && (c.Name != r.name || c.Server != s.name) {
-		f.hints[s.address] = true // another server has taken over the address
+		f.callbacks[s.address] = true // another server has taken over the address
 		f.drop(r, s)
 		f.refresh()
 		signal(f.wake)
 		return
 	}
 	if err == nil {
-		_, err = f.judge(c, h)
+		_, err = f.acceptResponse(c, h)
 	}
 	if err != nil {
-		if s.answers {
+		if s.reachable {
 			f.log.Debug("a server of the federation does not answer", "region", r.name, "server", s.name, "address", s.address,
 				"error", err)
 		}
-		s.failure = unreached(s.address, err)
-		s.setAnswers(false)
-		by.CloseIdleConnections()
+		s.failure = connectError(s.address, err)
+		s.setReachable(false)
+		transport.CloseIdleConnections()
 		f.refresh()
 		return
 	}
-	s.version, s.trip, s.failure = c.Version, trip, nil
-	s.setAnswers(true)
+	s.version, s.rtt, s.failure = c.Version, rtt, nil
+	s.setReachable(true)
 	s.setLeader(c.Leader)
 	f.refresh()
-	f.pool.want(s, r.name+"/"+s.name)
+	f.pool.requestJoin(s, r.name+"/"+s.name)
 }

@@ -25,10 +25,10 @@ const (
 	leaveTimeout = 500 * time.Millisecond
 	// updateTimeout limits the time to send a change of this agent.
 	updateTimeout = time.Second
-	// joinFirst and joinMax are the shortest and longest pause between attempts to join. An agent that starts before
+	// minJoinBackoff and maxJoinBackoff are the shortest and longest pause between attempts to join. An agent that starts before
 	// its servers joins within a few seconds of their start.
-	joinFirst = 100 * time.Millisecond
-	joinMax   = 15 * time.Second
+	minJoinBackoff = 100 * time.Millisecond
+	maxJoinBackoff = 15 * time.Second
 	// reclaimAfter is how long the name of a dead member stays bound to its address; 0 would mean until it is forgotten.
 	// Failure detection has taken seconds by then, and the name of a live member is never released.
 	reclaimAfter = time.Millisecond
@@ -54,24 +54,24 @@ type Pool struct {
 	log  *slog.Logger
 
 	keyringFile string
-	keyring     sync.Mutex // locked while keys are read or changed
+	keyringMu   sync.Mutex // locked while keys are read or changed
 
 	ready chan struct{} // closed once the pool listens
 	tried chan struct{} // closed after the first attempt to join, or if there are no addresses to join
 
-	mu      sync.Mutex
-	self    Member
-	list    *memberlist.Memberlist // nil before Ready
-	own     string                 // this agent's own address; memberlist modifies its copy while it sends a change
-	members map[string]Member      // alive, by name, this agent included
-	lost    map[string]absence     // gone, by name
-	claims  map[string]string      // by name of a live member: another address that has claimed the name
-	heard   map[string]bool        // addresses to join that have answered
-	others  map[string]stranger    // refused agents of other clusters, by name
-	answers map[string]answer      // last answers to joining, by address
+	mu        sync.Mutex
+	self      Member
+	list      *memberlist.Memberlist   // nil before Ready
+	address   string                   // this agent's own address; memberlist modifies its copy while it sends a change
+	members   map[string]Member        // alive, by name, this agent included
+	lost      map[string]lostMember    // gone, by name
+	claims    map[string]string        // by name of a live member: another address that has claimed the name
+	responded map[string]bool          // addresses to join that have answered
+	foreign   map[string]foreignMember // refused agents of other clusters, by name
+	responses map[string]joinResponse  // last answers to joining, by address
 
-	joining  bool   // an attempt to join is in progress
-	answered string // the member that answered it
+	joining   bool   // an attempt to join is in progress
+	responder string // the member that answered it
 
 	changed chan struct{} // closed and replaced when members change
 	dirty   chan struct{} // of size 1: self has changed
@@ -113,8 +113,9 @@ func New(c Config) (*Pool, error) {
 	}
 	p := &Pool{
 		conf: conf, join: c.Join, log: c.Logger, self: c.Self, keyringFile: c.KeyringFile,
-		ready: make(chan struct{}), tried: make(chan struct{}), members: map[string]Member{}, lost: map[string]absence{},
-		heard: map[string]bool{}, others: map[string]stranger{}, answers: map[string]answer{}, claims: map[string]string{},
+		ready: make(chan struct{}), tried: make(chan struct{}), members: map[string]Member{}, lost: map[string]lostMember{},
+		responded: map[string]bool{}, foreign: map[string]foreignMember{}, responses: map[string]joinResponse{},
+		claims:  map[string]string{},
 		changed: make(chan struct{}), dirty: make(chan struct{}, 1),
 	}
 	conf.Delegate, conf.Events = delegate{p}, delegate{p}
@@ -131,13 +132,13 @@ func (p *Pool) Run(ctx context.Context) error {
 		return fmt.Errorf("start gossip on %s: %w", net.JoinHostPort(p.conf.BindAddr, strconv.Itoa(p.conf.BindPort)), err)
 	}
 	p.mu.Lock()
-	p.list, p.own = list, list.LocalNode().Address() // before anything changes the node
+	p.list, p.address = list, list.LocalNode().Address() // before anything changes the node
 	p.mu.Unlock()
 	close(p.ready)
 
 	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return p.keepJoining(gctx, list) })
-	g.Go(func() error { return p.keepUpdating(gctx, list) })
+	g.Go(func() error { return p.joinLoop(gctx, list) })
+	g.Go(func() error { return p.updateLoop(gctx, list) })
 	<-gctx.Done()
 	err = g.Wait()
 	if leaveErr := list.Leave(leaveTimeout); leaveErr != nil {
@@ -152,8 +153,8 @@ func (p *Pool) Run(ctx context.Context) error {
 	return err
 }
 
-// keepUpdating sends changes of this agent's own entry.
-func (p *Pool) keepUpdating(ctx context.Context, list *memberlist.Memberlist) error {
+// updateLoop sends changes of this agent's own entry.
+func (p *Pool) updateLoop(ctx context.Context, list *memberlist.Memberlist) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -179,7 +180,7 @@ func (p *Pool) Joins() bool { return len(p.join) > 0 }
 func (p *Pool) Address() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.own
+	return p.address
 }
 
 // Update changes this agent's own entry. Name and Region cannot change.
@@ -200,8 +201,8 @@ func (p *Pool) Update(change func(*Member)) {
 }
 
 func splitHostPort(field, address string) (string, int, error) {
-	host, portText, err := net.SplitHostPort(address)
-	port, convErr := strconv.Atoi(portText)
+	host, portString, err := net.SplitHostPort(address)
+	port, convErr := strconv.Atoi(portString)
 	if err != nil || convErr != nil || port < 0 || port > 65535 {
 		return "", 0, sheaf.Invalid.Errorf("invalid address %q", address).WithField(field).WithHint(`write it as "host:port"`)
 	}

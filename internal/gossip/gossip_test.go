@@ -20,21 +20,21 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
-// found limits the wait for changes that take milliseconds on loopback.
-const found = time.Minute
+// waitTimeout limits the wait for changes that take milliseconds on loopback.
+const waitTimeout = time.Minute
 
-type running struct {
+type testPool struct {
 	*gossip.Pool
 	stop func()
 }
 
-func start(t *testing.T, c gossip.Config) running {
+func start(t *testing.T, c gossip.Config) testPool {
 	t.Helper()
 	c.Logger = slog.New(slog.DiscardHandler)
 	return startLogged(t, c)
 }
 
-func startLogged(t *testing.T, c gossip.Config) running {
+func startLogged(t *testing.T, c gossip.Config) testPool {
 	t.Helper()
 	if c.Bind == "" {
 		c.Bind = "127.0.0.1:0"
@@ -63,13 +63,13 @@ func startLogged(t *testing.T, c gossip.Config) running {
 		}
 	}
 	t.Cleanup(stop)
-	return running{p, stop}
+	return testPool{p, stop}
 }
 
 // await waits until ok returns true for the pool's members.
-func await(t *testing.T, p running, what string, ok func([]gossip.Member) bool) []gossip.Member {
+func await(t *testing.T, p testPool, what string, ok func([]gossip.Member) bool) []gossip.Member {
 	t.Helper()
-	deadline := time.After(found)
+	deadline := time.After(waitTimeout)
 	for {
 		changed := p.Changed()
 		members := p.Members()
@@ -120,7 +120,7 @@ func TestBothRolesShareAMember(t *testing.T) {
 	}
 }
 
-func TestPoolsKeepApart(t *testing.T) {
+func TestPoolsAreIsolated(t *testing.T) {
 	key := []byte("0123456789abcdef")
 	server := start(t, gossip.Config{Self: gossip.Member{Name: "s", Region: "eu", Server: "s"}, Key: key})
 	other := start(t, gossip.Config{Self: gossip.Member{Name: "x", Region: "us"}, Key: key, Join: []string{server.Address()}})
@@ -133,7 +133,7 @@ func TestPoolsKeepApart(t *testing.T) {
 	}
 }
 
-func TestNewNamesMistakes(t *testing.T) {
+func TestNewRejectsInvalidConfig(t *testing.T) {
 	for _, c := range []gossip.Config{
 		{Self: gossip.Member{Name: "a"}, Bind: "nowhere"},
 		{Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:99999"},
@@ -154,7 +154,7 @@ func TestJoiningItself(t *testing.T) {
 	self := freeAddress(t)
 	both := start(t, gossip.Config{Self: gossip.Member{Name: "b", Region: "eu"}, Bind: self, Join: []string{self, later}})
 	second := start(t, gossip.Config{Self: gossip.Member{Name: "c", Region: "eu"}, Bind: later})
-	for _, p := range []running{first, both, second} {
+	for _, p := range []testPool{first, both, second} {
 		await(t, p, "all three see each other", func(m []gossip.Member) bool { return len(m) == 3 })
 	}
 }
@@ -167,8 +167,8 @@ func TestMembersAreJoinedAgain(t *testing.T) {
 	await(t, stays, "both are there", func(m []gossip.Member) bool { return len(m) == 2 })
 	gone.stop()
 	await(t, stays, "one is gone", func(m []gossip.Member) bool { return len(m) == 1 })
-	back := start(t, gossip.Config{Self: gossip.Member{Name: "a", Region: "eu"}, Bind: address})
-	await(t, back, "it is found again", func(m []gossip.Member) bool { return len(m) == 2 })
+	alive := start(t, gossip.Config{Self: gossip.Member{Name: "a", Region: "eu"}, Bind: address})
+	await(t, alive, "it is found again", func(m []gossip.Member) bool { return len(m) == 2 })
 }
 
 func freeAddress(t *testing.T) string {

@@ -15,31 +15,31 @@ import (
 )
 
 const (
-	// rejoinEvery is the interval of attempts to find lost members. After a network partition, both sides consider
+	// rejoinInterval is the interval of attempts to find lost members. After a network partition, both sides consider
 	// each other dead, and only these attempts reconnect them.
-	rejoinEvery = 5 * time.Second
-	// rejoinFor is how long to try to find a lost member. Machines that are away for longer join by themselves when
+	rejoinInterval = 5 * time.Second
+	// rejoinTTL is how long to try to find a lost member. Machines that are away for longer join by themselves when
 	// they return.
-	rejoinFor = 24 * time.Hour
+	rejoinTTL = 24 * time.Hour
 )
 
-// absence is the last address of a member that left or was declared dead, and the time of its departure.
-type absence struct {
+// lostMember is the last address of a member that left or was declared dead, and the time of its departure.
+type lostMember struct {
 	address string
 	claimed string // another address at which it may be, until that was tried
 	since   time.Time
 }
 
-// miss records that a member is gone, or back. Members that left are missed, too: a restarted server without addresses to
+// trackLost records that a member is gone, or back. Members that left are missed, too: a restarted server without addresses to
 // join is found only by the others.
-func (p *Pool) miss(name, address string, back bool) {
+func (p *Pool) trackLost(name, address string, alive bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if back {
+	if alive {
 		delete(p.lost, name)
 		return
 	}
-	p.lost[name] = absence{address: address, claimed: p.claims[name], since: time.Now()}
+	p.lost[name] = lostMember{address: address, claimed: p.claims[name], since: time.Now()}
 	delete(p.claims, name)
 }
 
@@ -53,15 +53,15 @@ func (d delegate) NotifyConflict(member, other *memberlist.Node) {
 	}
 }
 
-// keepJoining tries to join, with increasing pauses, until another member answers. After that it continues to look for
+// joinLoop tries to join, with increasing pauses, until another member answers. After that it continues to look for
 // missing members.
-func (p *Pool) keepJoining(ctx context.Context, list *memberlist.Memberlist) error {
+func (p *Pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error {
 	if len(p.join) == 0 {
 		close(p.tried)
 	} else if err := p.joinAny(ctx, list); err != nil {
 		return err
 	}
-	tick := time.NewTicker(rejoinEvery)
+	tick := time.NewTicker(rejoinInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -69,7 +69,7 @@ func (p *Pool) keepJoining(ctx context.Context, list *memberlist.Memberlist) err
 			return ctx.Err()
 		case <-tick.C:
 		}
-		for _, address := range p.absent(ctx, p.Address()) {
+		for _, address := range p.rejoinAddresses(ctx, p.Address()) {
 			n, err := p.joinOne(list, address)
 			if n > 0 {
 				p.log.Info("found a member of the gossip pool again", "address", address)
@@ -87,8 +87,8 @@ func (p *Pool) keepJoining(ctx context.Context, list *memberlist.Memberlist) err
 // not count.
 func (p *Pool) joinAny(ctx context.Context, list *memberlist.Memberlist) error {
 	var once sync.Once
-	pause := backoff.NewExponentialBackOff()
-	pause.InitialInterval, pause.MaxInterval = joinFirst, joinMax
+	delay := backoff.NewExponentialBackOff()
+	delay.InitialInterval, delay.MaxInterval = minJoinBackoff, maxJoinBackoff
 	own := p.Address()
 	for {
 		others := slices.DeleteFunc(slices.Clone(p.join), func(address string) bool { return address == own })
@@ -110,8 +110,9 @@ func (p *Pool) joinAny(ctx context.Context, list *memberlist.Memberlist) error {
 			p.log.Info("joined the gossip pool", "contacted", n, "members", list.NumMembers())
 			return nil
 		}
-		next := pause.NextBackOff()
-		p.log.Warn("could not join the gossip pool: "+whyNotJoined(list.LocalNode().Name, err)+"; compare addresses, region and gossip key",
+		next := delay.NextBackOff()
+		p.log.Warn("could not join the gossip pool: "+joinFailureReason(list.LocalNode().Name, err)+
+			"; compare addresses, region and gossip key",
 			"join", p.join, "retry", next, "error", err)
 		select {
 		case <-ctx.Done():
@@ -124,17 +125,17 @@ func (p *Pool) joinAny(ctx context.Context, list *memberlist.Memberlist) error {
 // joinOne joins at one address, and records the answer. Only one attempt may be in progress.
 func (p *Pool) joinOne(list *memberlist.Memberlist, address string) (int, error) {
 	p.mu.Lock()
-	p.joining, p.answered = true, ""
+	p.joining, p.responder = true, ""
 	p.mu.Unlock()
 	n, err := list.Join([]string{address})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.joining = false
-	if n > 0 || otherCluster(err) {
-		p.heard[address] = true
-		p.note(address, p.answered, time.Now())
+	if n > 0 || isOtherCluster(err) {
+		p.responded[address] = true
+		p.recordResponse(address, p.responder, time.Now())
 	} else {
-		delete(p.answers, address)
+		delete(p.responses, address)
 	}
 	return n, err
 }
@@ -143,45 +144,45 @@ func (p *Pool) joinOne(list *memberlist.Memberlist, address string) (int, error)
 // member.
 func (p *Pool) Silent(ctx context.Context) []string {
 	p.mu.Lock()
-	there := p.there(p.own)
-	list := slices.DeleteFunc(slices.Clone(p.join), func(address string) bool { return p.heard[address] })
+	covered := p.coveredAddresses(p.address)
+	list := slices.DeleteFunc(slices.Clone(p.join), func(address string) bool { return p.responded[address] })
 	p.mu.Unlock()
 	return slices.DeleteFunc(list, func(address string) bool {
-		is, err := present(ctx, address, there)
-		return is && err == nil
+		found, err := resolvesToAny(ctx, address, covered)
+		return found && err == nil
 	})
 }
 
-// there returns the addresses that need no attempt to join: those of live members, and of agents that were refused
+// coveredAddresses returns the addresses that need no attempt to join: those of live members, and of agents that were refused
 // recently. The caller must hold p.mu.
-func (p *Pool) there(own string) map[string]bool {
-	there := map[string]bool{own: true}
+func (p *Pool) coveredAddresses(own string) map[string]bool {
+	covered := map[string]bool{own: true}
 	for _, m := range p.members {
-		there[m.Gossip] = true
+		covered[m.Gossip] = true
 	}
-	for _, o := range p.others {
-		there[o.Gossip] = there[o.Gossip] || time.Since(o.seen) < strangerFor
+	for _, o := range p.foreign {
+		covered[o.Gossip] = covered[o.Gossip] || time.Since(o.seen) < foreignRetryDelay
 	}
-	return there
+	return covered
 }
 
-// absent returns the addresses to try: the join addresses where no live member is or answers, the address of one lost
+// rejoinAddresses returns the addresses to try: the join addresses where no live member is or answers, the address of one lost
 // member, and those that have claimed the name of one.
-func (p *Pool) absent(ctx context.Context, own string) []string {
+func (p *Pool) rejoinAddresses(ctx context.Context, own string) []string {
 	p.mu.Lock()
-	there := p.there(own)
-	maps.DeleteFunc(p.lost, func(_ string, a absence) bool { return time.Since(a.since) > rejoinFor })
-	p.forgetAnswers()
-	for address := range p.answers {
-		there[address] = there[address] || p.settled(address, time.Now())
+	covered := p.coveredAddresses(own)
+	maps.DeleteFunc(p.lost, func(_ string, a lostMember) bool { return time.Since(a.since) > rejoinTTL })
+	p.pruneResponses()
+	for address := range p.responses {
+		covered[address] = covered[address] || p.isCovered(address, time.Now())
 	}
 	var addresses, claimed []string // of lost members
 	for name, a := range p.lost {
 		if a.claimed != "" {
 			claimed = append(claimed, a.claimed)
-			p.lost[name] = absence{address: a.address, since: a.since}
+			p.lost[name] = lostMember{address: a.address, since: a.since}
 		}
-		if !there[a.address] {
+		if !covered[a.address] {
 			addresses = append(addresses, a.address)
 		}
 	}
@@ -189,8 +190,8 @@ func (p *Pool) absent(ctx context.Context, own string) []string {
 
 	// If this is unknown, treat the address as present: each attempt to join transfers the list of all members.
 	list := slices.DeleteFunc(slices.Clone(p.join), func(address string) bool {
-		is, err := present(ctx, address, there)
-		return is || err != nil
+		found, err := resolvesToAny(ctx, address, covered)
+		return found || err != nil
 	})
 	if len(addresses) > 0 {
 		if lost := addresses[rand.IntN(len(addresses))]; !slices.Contains(list, lost) {
@@ -200,16 +201,16 @@ func (p *Pool) absent(ctx context.Context, own string) []string {
 	return append(claimed, list...)
 }
 
-// present reports whether an address, or one to which its name resolves, belongs to a live member. An address without
+// resolvesToAny reports whether an address, or one to which its name resolves, belongs to a live member. An address without
 // a port counts as present.
-func present(ctx context.Context, address string, there map[string]bool) (bool, error) {
+func resolvesToAny(ctx context.Context, address string, covered map[string]bool) (bool, error) {
 	host, port, err := net.SplitHostPort(address)
-	if err != nil || there[address] {
+	if err != nil || covered[address] {
 		return true, nil
 	}
 	if net.ParseIP(host) != nil {
 		return false, nil
 	}
 	ips, err := net.DefaultResolver.LookupHost(ctx, host)
-	return slices.ContainsFunc(ips, func(ip string) bool { return there[net.JoinHostPort(ip, port)] }), err
+	return slices.ContainsFunc(ips, func(ip string) bool { return covered[net.JoinHostPort(ip, port)] }), err
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestAbsent: the agent looks for missing members, with one address for each.
-func TestAbsent(t *testing.T) {
+// TestRejoinAddresses: the agent looks for missing members, with one address for each.
+func TestRejoinAddresses(t *testing.T) {
 	p, err := New(Config{Self: Member{Name: "self"}, Bind: "127.0.0.1:1",
 		Join: []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "no port"}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -16,22 +16,22 @@ func TestAbsent(t *testing.T) {
 	}
 	check := func(what string, want ...string) {
 		t.Helper()
-		if got := p.absent(t.Context(), "127.0.0.1:1"); !slices.Equal(got, want) {
+		if got := p.rejoinAddresses(t.Context(), "127.0.0.1:1"); !slices.Equal(got, want) {
 			t.Errorf("%s: %v are absent, want %v", what, got, want)
 		}
 	}
-	p.set("two", Member{Gossip: "127.0.0.1:2"}, true)
-	p.set("four", Member{Gossip: "127.0.0.1:4"}, true)
+	p.setMember("two", Member{Gossip: "127.0.0.1:2"}, true)
+	p.setMember("four", Member{Gossip: "127.0.0.1:4"}, true)
 	check("one of those to join is not there", "127.0.0.1:3")
-	p.set("four", Member{}, false)
-	p.miss("four", "127.0.0.1:4", false)
+	p.setMember("four", Member{}, false)
+	p.trackLost("four", "127.0.0.1:4", false)
 	check("another was lost", "127.0.0.1:3", "127.0.0.1:4")
-	p.set("five", Member{Gossip: "127.0.0.1:4"}, true)
+	p.setMember("five", Member{Gossip: "127.0.0.1:4"}, true)
 	check("another has its address now", "127.0.0.1:3")
-	p.set("five", Member{}, false)
-	p.miss("four", "", true)
+	p.setMember("five", Member{}, false)
+	p.trackLost("four", "", true)
 	check("it is back", "127.0.0.1:3")
-	p.lost["old"] = absence{address: "127.0.0.1:5", since: time.Now().Add(-2 * rejoinFor)}
+	p.lost["old"] = lostMember{address: "127.0.0.1:5", since: time.Now().Add(-2 * rejoinTTL)}
 	check("one was lost long ago", "127.0.0.1:3")
 	if len(p.lost) != 0 {
 		t.Errorf("%v are still looked for", p.lost)

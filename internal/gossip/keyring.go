@@ -37,8 +37,8 @@ func NewKey() string {
 }
 
 // ParseKey parses a key in base64. It must have 16, 24 or 32 bytes.
-func ParseKey(text string) ([]byte, error) {
-	key, err := base64.StdEncoding.DecodeString(text)
+func ParseKey(s string) ([]byte, error) {
+	key, err := base64.StdEncoding.DecodeString(s)
 	if err != nil {
 		return nil, errors.New("it is not in base64")
 	}
@@ -55,16 +55,16 @@ func KeyID(key []byte) string {
 }
 
 // IsKeyID reports whether a text has the format of a key ID.
-func IsKeyID(text string) bool {
-	b, err := hex.DecodeString(text)
+func IsKeyID(s string) bool {
+	b, err := hex.DecodeString(s)
 	return err == nil && len(b) == idLen
 }
 
 // KeyIDs returns the sorted IDs of the keys that the pool can decrypt with, and the ID of the key that it encrypts
 // with. Both are empty without encryption.
 func (p *Pool) KeyIDs() (ids []string, primary string) {
-	p.keyring.Lock()
-	defer p.keyring.Unlock()
+	p.keyringMu.Lock()
+	defer p.keyringMu.Unlock()
 	if p.conf.Keyring == nil {
 		return nil, ""
 	}
@@ -123,8 +123,8 @@ func (p *Pool) key(id string) []byte {
 // changeKeys changes the keyring and stores it. If it cannot be stored, the change is undone: otherwise the agent
 // could not rejoin its pool after a restart.
 func (p *Pool) changeKeys(change func(*memberlist.Keyring) error) error {
-	p.keyring.Lock()
-	defer p.keyring.Unlock()
+	p.keyringMu.Lock()
+	defer p.keyringMu.Unlock()
 	ring := p.conf.Keyring
 	if ring == nil {
 		return sheaf.Conflict.New("gossip is not encrypted, so there are no keys to change").
@@ -159,11 +159,11 @@ func (p *Pool) saveKeys() error {
 	if p.keyringFile == "" {
 		return nil
 	}
-	var texts []string
+	var encoded []string
 	for _, key := range p.conf.Keyring.GetKeys() {
-		texts = append(texts, base64.StdEncoding.EncodeToString(key))
+		encoded = append(encoded, base64.StdEncoding.EncodeToString(key))
 	}
-	b, err := json.MarshalIndent(texts, "", "  ")
+	b, err := json.MarshalIndent(encoded, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode the gossip keyring: %w", err)
 	}
@@ -189,13 +189,13 @@ func loadKeys(c Config) (*memberlist.Keyring, error) {
 	}
 	keys := [][]byte{c.Key}
 	if c.KeyringFile != "" {
-		kept, err := readKeys(c.KeyringFile)
+		stored, err := readKeys(c.KeyringFile)
 		if err != nil {
 			return nil, sheaf.Invalid.New("the gossip keyring cannot be used").WithCause(err).WithField("gossip").
 				WithHint("remove the file to start from the configured key")
 		}
-		if len(kept) > 0 {
-			keys = kept
+		if len(stored) > 0 {
+			keys = stored
 		}
 		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, c.Key) }) {
 			c.Logger.Warn("ignoring the configured gossip key: it is not in the keyring file, which takes precedence; was the key rotated?",
@@ -217,16 +217,16 @@ func readKeys(path string) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var texts []string
-	if err := json.Unmarshal(b, &texts); err != nil {
+	var encoded []string
+	if err := json.Unmarshal(b, &encoded); err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	if len(texts) == 0 || len(texts) > maxKeys {
-		return nil, fmt.Errorf("read %s: it has %d keys, not 1 to %d", path, len(texts), maxKeys)
+	if len(encoded) == 0 || len(encoded) > maxKeys {
+		return nil, fmt.Errorf("read %s: it has %d keys, not 1 to %d", path, len(encoded), maxKeys)
 	}
 	var keys [][]byte
-	for i, text := range texts {
-		key, err := ParseKey(text)
+	for i, s := range encoded {
+		key, err := ParseKey(s)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: key %d: %w", path, i+1, err)
 		}
@@ -235,20 +235,20 @@ func readKeys(path string) ([][]byte, error) {
 	return keys, nil
 }
 
-// whyNotJoined explains memberlist's error in plain words, if it is about keys or names.
-func whyNotJoined(name string, err error) string {
+// joinFailureReason explains memberlist's error in plain words, if it is about keys or names.
+func joinFailureReason(name string, err error) string {
 	if err == nil { // there was an answer, but still no other member
 		return "the agent there is this one, or has the same name, " + name + ": each agent needs its own name"
 	}
-	text := strings.ToLower(err.Error())
+	s := strings.ToLower(err.Error())
 	switch {
-	case otherCluster(err):
+	case isOtherCluster(err):
 		return errOtherCluster.Error()
-	case strings.Contains(text, "no installed keys could decrypt"):
+	case strings.Contains(s, "no installed keys could decrypt"):
 		return "the pool uses another gossip key"
-	case strings.Contains(text, "remote state is encrypted and encryption is not configured") && !strings.Contains(text, "remote error"):
+	case strings.Contains(s, "remote state is encrypted and encryption is not configured") && !strings.Contains(s, "remote error"):
 		return "the pool is encrypted, and this agent has no gossip key"
-	case strings.Contains(text, "encryption is configured but remote state is not encrypted"):
+	case strings.Contains(s, "encryption is configured but remote state is not encrypted"):
 		return "this agent has a gossip key, and the pool is not encrypted"
 	}
 	return "no member of this region answers there"

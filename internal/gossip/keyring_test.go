@@ -49,7 +49,7 @@ func TestRotation(t *testing.T) {
 	b := start(t, conf)
 	await(t, b, "b joins", func(m []gossip.Member) bool { return len(m) == 2 })
 
-	for _, p := range []running{a, b} {
+	for _, p := range []testPool{a, b} {
 		must(t, "install", p.InstallKey(newer))
 		must(t, "install again", p.InstallKey(newer))
 		if sheaf.ClassOf(p.RemoveKey(oldID)) != sheaf.Conflict {
@@ -77,16 +77,16 @@ func TestRotation(t *testing.T) {
 	}
 	info, err := os.Stat(file)
 	must(t, "stat", err)
-	text, err := os.ReadFile(file)
+	s, err := os.ReadFile(file)
 	must(t, "read", err)
-	if info.Mode().Perm() != 0o600 || !strings.Contains(string(text), base64.StdEncoding.EncodeToString(newer)) ||
-		strings.Contains(string(text), base64.StdEncoding.EncodeToString(older)) {
-		t.Errorf("the keyring is kept as %v\n%s", info.Mode(), text)
+	if info.Mode().Perm() != 0o600 || !strings.Contains(string(s), base64.StdEncoding.EncodeToString(newer)) ||
+		strings.Contains(string(s), base64.StdEncoding.EncodeToString(older)) {
+		t.Errorf("the keyring is kept as %v\n%s", info.Mode(), s)
 	}
 }
 
 // A change that cannot be stored is not applied: after a restart the agent could not rejoin.
-func TestKeyringThatCannotBeKept(t *testing.T) {
+func TestKeyringSaveFailure(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "gossip")
 	first, second, third := newKey(t), newKey(t), newKey(t)
 	p, err := gossip.New(gossip.Config{
@@ -110,15 +110,15 @@ func TestKeyringThatCannotBeKept(t *testing.T) {
 	}
 }
 
-func TestKeyringRefuses(t *testing.T) {
+func TestKeyringRejectsInvalidChanges(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	dir := t.TempDir()
-	for name, text := range map[string]string{
+	for name, s := range map[string]string{
 		"no JSON": "key", "no list": `{"a":1}`, "empty": `[]`, "no base64": `["%%"]`, "short": `["c2hvcnQ="]`,
 		"too many": `["` + strings.Repeat(gossip.NewKey()+`","`, 9) + `"]`,
 	} {
 		file := filepath.Join(dir, "keyring.json")
-		must(t, "write", os.WriteFile(file, []byte(text), 0o600))
+		must(t, "write", os.WriteFile(file, []byte(s), 0o600))
 		_, err := gossip.New(gossip.Config{Self: gossip.Member{Name: "a"}, Bind: "127.0.0.1:0", Key: newKey(t), KeyringFile: file,
 			Logger: quiet})
 		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), file) {
@@ -138,21 +138,21 @@ func TestKeyringRefuses(t *testing.T) {
 	if ids, _ := full.KeyIDs(); len(ids) != 8 {
 		t.Errorf("%d keys fit: %v", len(ids), err)
 	}
-	for _, text := range []string{"", "short", "c2hvcnQ=", strings.Repeat("A", 48), "%%%%"} {
-		if _, err := gossip.ParseKey(text); err == nil {
-			t.Errorf("%q passed for a key", text)
+	for _, s := range []string{"", "short", "c2hvcnQ=", strings.Repeat("A", 48), "%%%%"} {
+		if _, err := gossip.ParseKey(s); err == nil {
+			t.Errorf("%q passed for a key", s)
 		}
 	}
 }
 
-// heard stores log records and wakes the test that waits for them.
-type heard struct {
+// logBuffer stores log records and wakes the test that waits for them.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 	more chan struct{}
 }
 
-func (h *heard) Write(p []byte) (int, error) {
+func (h *logBuffer) Write(p []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	select {
@@ -162,13 +162,13 @@ func (h *heard) Write(p []byte) (int, error) {
 	return h.text.Write(p)
 }
 
-func (h *heard) has(s string) bool {
+func (h *logBuffer) has(s string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return strings.Contains(h.text.String(), s)
 }
 
-func TestJoinSaysWhatIsWrong(t *testing.T) {
+func TestJoinLogsFailureReason(t *testing.T) {
 	secured := start(t, gossip.Config{Self: gossip.Member{Name: "s", Region: "eu"}, Key: newKey(t)})
 	open := start(t, gossip.Config{Self: gossip.Member{Name: "o", Region: "eu"}})
 	for _, c := range []struct {
@@ -180,12 +180,12 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 		{"needless", open.Address(), "this agent has a gossip key, and the pool is not encrypted", newKey(t)},
 		{"o", open.Address(), "has the same name, o", nil},
 	} {
-		log := &heard{more: make(chan struct{}, 1)}
+		log := &logBuffer{more: make(chan struct{}, 1)}
 		startLogged(t, gossip.Config{
 			Self: gossip.Member{Name: c.name, Region: "eu"}, Key: c.key, Join: []string{c.address},
 			Logger: slog.New(slog.NewTextHandler(log, nil)),
 		})
-		deadline := time.After(found)
+		deadline := time.After(waitTimeout)
 		for !log.has(c.says) {
 			select {
 			case <-log.more:

@@ -24,8 +24,8 @@ func (l *lineLogger) Write(line []byte) (int, error) {
 	level := slog.LevelInfo
 	line = bytes.TrimSpace(line)
 	if rest, ok := bytes.CutPrefix(line, []byte("[")); ok {
-		if name, text, ok := bytes.Cut(rest, []byte("] ")); ok {
-			line = text
+		if name, s, ok := bytes.Cut(rest, []byte("] ")); ok {
+			line = s
 			switch string(name) {
 			case "DEBUG":
 				level = slog.LevelDebug

@@ -58,8 +58,8 @@ func (p *Pool) Changed() <-chan struct{} {
 	return p.changed
 }
 
-// set records that the agent name is alive as m, or gone.
-func (p *Pool) set(name string, m Member, alive bool) {
+// setMember records that the agent name is alive as m, or gone.
+func (p *Pool) setMember(name string, m Member, alive bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if alive {
@@ -67,7 +67,7 @@ func (p *Pool) set(name string, m Member, alive bool) {
 			return
 		}
 		p.members[name] = m
-		delete(p.others, name)
+		delete(p.foreign, name)
 	} else {
 		delete(p.members, name)
 	}
@@ -107,17 +107,17 @@ func (d delegate) NotifyJoin(n *memberlist.Node) { d.NotifyUpdate(n) }
 
 // NotifyUpdate is called for an agent whose metadata changed.
 func (d delegate) NotifyUpdate(n *memberlist.Node) {
-	m, ok := memberOf(n)
+	m, ok := decodeMember(n)
 	if !ok {
 		d.p.log.Warn("ignoring a gossip member with unreadable metadata", "member", n.Name)
 		return
 	}
-	d.p.miss(n.Name, m.Gossip, true)
-	d.p.set(n.Name, m, true)
+	d.p.trackLost(n.Name, m.Gossip, true)
+	d.p.setMember(n.Name, m, true)
 }
 
 // NotifyLeave is called for an agent that left or was declared dead.
 func (d delegate) NotifyLeave(n *memberlist.Node) {
-	d.p.miss(n.Name, n.Address(), false)
-	d.p.set(n.Name, Member{}, false)
+	d.p.trackLost(n.Name, n.Address(), false)
+	d.p.setMember(n.Name, Member{}, false)
 }

@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// strangerFor is the pause before another attempt to join at the address of another cluster's agent: each attempt
+	// foreignRetryDelay is the pause before another attempt to join at the address of another cluster's agent: each attempt
 	// transfers the list of all members.
-	strangerFor = time.Minute
-	// maxStrangers is the number of agents of other clusters that are remembered.
-	maxStrangers = 64
+	foreignRetryDelay = time.Minute
+	// maxForeignMembers is the number of agents of other clusters that are remembered.
+	maxForeignMembers = 64
 )
 
 // errOtherCluster is the reason for refusing agents of another cluster. memberlist preserves only the text of errors.
 var errOtherCluster = errors.New("the agents there belong to another cluster")
 
-// stranger is an agent of another cluster, with the time of its last contact.
-type stranger struct {
+// foreignMember is an agent of another cluster, with the time of its last contact.
+type foreignMember struct {
 	Member
 	seen time.Time
 }
@@ -47,31 +47,31 @@ func (p *Pool) Strangers() []Member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var list []Member
-	for _, name := range slices.Sorted(maps.Keys(p.others)) {
-		if o := p.others[name]; o.Server != "" && time.Since(o.seen) < 2*strangerFor {
+	for _, name := range slices.Sorted(maps.Keys(p.foreign)) {
+		if o := p.foreign[name]; o.Server != "" && time.Since(o.seen) < 2*foreignRetryDelay {
 			list = append(list, o.Member)
 		}
 	}
 	return list
 }
 
-// turnAway records an agent of another cluster, and logs the first one of each cluster. The caller must hold p.mu.
-func (p *Pool) turnAway(m Member) {
+// rejectForeign records an agent of another cluster, and logs the first one of each cluster. The caller must hold p.mu.
+func (p *Pool) rejectForeign(m Member) {
 	known := false
-	for _, o := range p.others {
+	for _, o := range p.foreign {
 		known = known || o.Cluster == m.Cluster
 	}
 	if !known {
 		p.log.Warn("turning away the agents of another cluster; compare join in the configurations", "agent", m.Name, "address", m.Gossip,
 			"cluster", m.Cluster, "ours", p.self.Cluster)
 	}
-	if _, there := p.others[m.Name]; there || len(p.others) < maxStrangers {
-		p.others[m.Name] = stranger{m, time.Now()}
+	if _, covered := p.foreign[m.Name]; covered || len(p.foreign) < maxForeignMembers {
+		p.foreign[m.Name] = foreignMember{m, time.Now()}
 	}
 }
 
-// memberOf decodes the metadata of an agent. ok is false if it is missing or malformed.
-func memberOf(n *memberlist.Node) (Member, bool) {
+// decodeMember decodes the metadata of an agent. ok is false if it is missing or malformed.
+func decodeMember(n *memberlist.Node) (Member, bool) {
 	var m Member
 	if json.Unmarshal(n.Meta, &m) != nil {
 		return Member{}, false
@@ -87,7 +87,7 @@ func (d delegate) NotifyMerge(peers []*memberlist.Node) error {
 	own := d.p.self.Cluster
 	var foreign []Member
 	for _, n := range peers {
-		m, ok := memberOf(n)
+		m, ok := decodeMember(n)
 		if !ok || n.State != memberlist.StateAlive {
 			continue
 		}
@@ -102,7 +102,7 @@ func (d delegate) NotifyMerge(peers []*memberlist.Node) error {
 		return nil
 	}
 	for _, m := range foreign {
-		d.p.turnAway(m)
+		d.p.rejectForeign(m)
 	}
 	return fmt.Errorf("%w: %s", errOtherCluster, foreign[0].Cluster)
 }
@@ -110,18 +110,18 @@ func (d delegate) NotifyMerge(peers []*memberlist.Node) error {
 // NotifyAlive ignores an agent of another cluster that a third agent reports. A known member that now belongs to
 // another cluster, because a new server was added there, remains known: the leader has to learn about it.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
-	m, ok := memberOf(n)
+	m, ok := decodeMember(n)
 	d.p.mu.Lock()
 	defer d.p.mu.Unlock()
 	_, known := d.p.members[n.Name]
 	if !ok || known || n.Name == d.p.self.Name || !m.foreignTo(d.p.self.Cluster) {
 		return nil
 	}
-	d.p.turnAway(m)
+	d.p.rejectForeign(m)
 	return errOtherCluster
 }
 
-// otherCluster reports whether joining failed because the agents there belong to another cluster.
-func otherCluster(err error) bool {
+// isOtherCluster reports whether joining failed because the agents there belong to another cluster.
+func isOtherCluster(err error) bool {
 	return err != nil && strings.Contains(err.Error(), errOtherCluster.Error())
 }

@@ -14,9 +14,9 @@ func names(members []gossip.Member) (list []string) {
 	return list
 }
 
-// TestClustersKeepApart: if an agent joins another cluster by mistake, and the agents of both have the same names,
+// TestClustersAreIsolated: if an agent joins another cluster by mistake, and the agents of both have the same names,
 // neither cluster must mistake the other's agents for its own.
-func TestClustersKeepApart(t *testing.T) {
+func TestClustersAreIsolated(t *testing.T) {
 	member := func(name, cluster string) gossip.Member {
 		m := gossip.Member{Name: name, Region: "eu", Cluster: cluster}
 		if name != "client" {
@@ -24,7 +24,7 @@ func TestClustersKeepApart(t *testing.T) {
 		}
 		return m
 	}
-	var servers [2]running
+	var servers [2]testPool
 	for i, cluster := range []string{"A", "B"} {
 		servers[i] = start(t, gossip.Config{Self: member("s", cluster)})
 	}
@@ -57,8 +57,8 @@ func TestClustersKeepApart(t *testing.T) {
 	}
 }
 
-// TestOnlyStrangersAnswer: an agent that finds only another cluster can report this.
-func TestOnlyStrangersAnswer(t *testing.T) {
+// TestOnlyForeignServersRespond: an agent that finds only another cluster can report this.
+func TestOnlyForeignServersRespond(t *testing.T) {
 	other := start(t, gossip.Config{Self: gossip.Member{Name: "s", Region: "eu", Server: "s", Cluster: "B"}})
 	nobody := freeAddress(t)
 	p := start(t, gossip.Config{Self: gossip.Member{Name: "c", Region: "eu", Cluster: "A"}, Join: []string{other.Address(), nobody}})

@@ -10,16 +10,16 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience is how long to wait for goroutines that are about to end. This takes longer than goleak waits on a loaded
+// exitTimeout is how long to wait for goroutines that are about to end. This takes longer than goleak waits on a loaded
 // machine, and when a library closes its resources in the background.
-const patience = time.Minute
+const exitTimeout = time.Minute
 
 // Main runs a package's tests and exits. It fails if the tests pass but goroutines are still running, except for
 // ignored ones.
 func Main(m *testing.M, ignore ...goleak.Option) {
 	code := m.Run()
 	if code == 0 {
-		if err := left(patience, ignore...); err != nil {
+		if err := findLeaks(exitTimeout, ignore...); err != nil {
 			fmt.Fprintln(os.Stderr, "after all tests:", err)
 			code = 1
 		}
@@ -27,9 +27,9 @@ func Main(m *testing.M, ignore ...goleak.Option) {
 	os.Exit(code)
 }
 
-// left waits until no goroutine is running, for at most the given time, and returns an error with the remaining ones.
-func left(most time.Duration, ignore ...goleak.Option) error {
-	for deadline := time.Now().Add(most); ; {
+// findLeaks waits until no goroutine is running, for at most the given time, and returns an error with the remaining ones.
+func findLeaks(timeout time.Duration, ignore ...goleak.Option) error {
+	for deadline := time.Now().Add(timeout); ; {
 		err := goleak.Find(ignore...) // tries for half a second
 		if err == nil || time.Now().After(deadline) {
 			return err

@@ -11,25 +11,25 @@ import (
 
 // Lengths and offsets of the kernel's structures inet_diag_req_v2, inet_diag_sockid and inet_diag_msg.
 const (
-	requestLen = 8 + idLen
-	idLen      = 48
-	answerLen  = 4 + idLen + 20
-	uidAt      = 4 + idLen + 12
-	inodeAt    = uidAt + 4
+	requestLen  = 8 + idLen
+	idLen       = 48
+	responseLen = 4 + idLen + 20
+	uidOffset   = 4 + idLen + 12
+	inodeOffset = uidOffset + 4
 )
 
 // anyCookie makes the kernel find a socket by its addresses alone.
 const anyCookie = 1<<32 - 1
 
-// ask asks the kernel for one socket by netlink (sock_diag). It returns ErrUnknown if there is none, or if the kernel
+// queryNetlink asks the kernel for one socket by netlink (sock_diag). It returns ErrUnknown if there is none, or if the kernel
 // lacks this interface.
-func ask(p pair) (socket, error) {
+func queryNetlink(p addrPair) (socket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return socket{}, fmt.Errorf("ask the kernel for the owner of a connection: %w", err)
 	}
 	defer unix.Close(fd)
-	if err := unix.Sendto(fd, request(p), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+	if err := unix.Sendto(fd, encodeRequest(p), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return socket{}, fmt.Errorf("ask the kernel for the owner of a connection: %w", err)
 	}
 	// The kernel has answered before Sendto returns.
@@ -38,13 +38,13 @@ func ask(p pair) (socket, error) {
 	if err != nil {
 		return socket{}, fmt.Errorf("get the owner of a connection from the kernel: %w", err)
 	}
-	return parse(buf[:n], p)
+	return decodeResponse(buf[:n], p)
 }
 
-// request encodes the question for one socket.
-func request(p pair) []byte {
+// encodeRequest encodes the question for one socket.
+func encodeRequest(p addrPair) []byte {
 	family := byte(unix.AF_INET6)
-	if p.own.Addr().Is4() {
+	if p.local.Addr().Is4() {
 		family = unix.AF_INET
 	}
 	order := binary.NativeEndian
@@ -55,9 +55,9 @@ func request(p pair) []byte {
 	b = order.AppendUint64(b, 0)                  // sequence number and port
 	b = append(b, family, unix.IPPROTO_TCP, 0, 0) // no extensions
 	b = order.AppendUint32(b, 1<<32-1)            // in any state
-	b = binary.BigEndian.AppendUint16(b, p.own.Port())
+	b = binary.BigEndian.AppendUint16(b, p.local.Port())
 	b = binary.BigEndian.AppendUint16(b, p.peer.Port())
-	for _, a := range []netip.Addr{p.own.Addr(), p.peer.Addr()} {
+	for _, a := range []netip.Addr{p.local.Addr(), p.peer.Addr()} {
 		var field [16]byte
 		copy(field[:], a.AsSlice())
 		b = append(b, field[:]...)
@@ -67,9 +67,9 @@ func request(p pair) []byte {
 	return order.AppendUint32(b, anyCookie)
 }
 
-// parse decodes the answer. Without a connection, the kernel may describe a program that listens at the address; that
+// decodeResponse decodes the answer. Without a connection, the kernel may describe a program that listens at the address; that
 // does not count.
-func parse(b []byte, p pair) (socket, error) {
+func decodeResponse(b []byte, p addrPair) (socket, error) {
 	order := binary.NativeEndian
 	if len(b) < unix.SizeofNlMsghdr+4 {
 		return socket{}, errors.New("the kernel's answer about a connection is too short")
@@ -82,19 +82,19 @@ func parse(b []byte, p pair) (socket, error) {
 		}
 		return socket{}, fmt.Errorf("get the owner of a connection from the kernel: %w", errno)
 	}
-	if kind != unix.SOCK_DIAG_BY_FAMILY || len(b) < answerLen {
+	if kind != unix.SOCK_DIAG_BY_FAMILY || len(b) < responseLen {
 		return socket{}, errors.New("the kernel's answer about a connection cannot be read")
 	}
 	addrLen := 4
 	if b[0] == unix.AF_INET6 {
 		addrLen = 16
 	}
-	at := func(port, address int) netip.AddrPort {
+	addrAt := func(port, address int) netip.AddrPort {
 		a, _ := netip.AddrFromSlice(b[address : address+addrLen])
 		return netip.AddrPortFrom(a.Unmap(), binary.BigEndian.Uint16(b[port:]))
 	}
-	if found := (pair{own: at(4, 8), peer: at(6, 24)}); found != p {
+	if found := (addrPair{local: addrAt(4, 8), peer: addrAt(6, 24)}); found != p {
 		return socket{}, ErrUnknown
 	}
-	return socket{state: b[1], uid: order.Uint32(b[uidAt:]), inode: order.Uint32(b[inodeAt:])}, nil
+	return socket{state: b[1], uid: order.Uint32(b[uidOffset:]), inode: order.Uint32(b[inodeOffset:])}, nil
 }

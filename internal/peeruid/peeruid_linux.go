@@ -23,8 +23,8 @@ const (
 	closeWait   = 8
 )
 
-// pair identifies a TCP socket by its own address and the address of its peer.
-type pair struct{ own, peer netip.AddrPort }
+// addrPair identifies a TCP socket by its own address and the address of its peer.
+type addrPair struct{ local, peer netip.AddrPort }
 
 // socket is the kernel's description of a TCP socket.
 type socket struct {
@@ -40,15 +40,15 @@ func Of(c net.Conn) (uid int, err error) {
 	if !ok {
 		return 0, fmt.Errorf("%T is not a socket", c)
 	}
-	own, err := addressOf(c.LocalAddr())
+	local, err := toAddrPort(c.LocalAddr())
 	if err != nil {
 		return 0, err
 	}
-	peer, err := addressOf(c.RemoteAddr())
+	peer, err := toAddrPort(c.RemoteAddr())
 	if err != nil {
 		return 0, err
 	}
-	s, err := find(pair{own: peer, peer: own})
+	s, err := findSocket(addrPair{local: peer, peer: local})
 	if err != nil {
 		return 0, err
 	}
@@ -56,43 +56,43 @@ func Of(c net.Conn) (uid int, err error) {
 		return 0, ErrUnknown
 	}
 	// If our end has been reset, the caller is gone, and the socket found may be another program's with the same port.
-	if state, err := stateOf(raw); err != nil {
+	if state, err := tcpState(raw); err != nil {
 		return 0, err
 	} else if state != established && state != closeWait {
 		return 0, ErrUnknown
 	}
-	if outside, err := outsiders(); err != nil {
+	if overflow, err := overflowUID(); err != nil {
 		return 0, err
-	} else if int(s.uid) == outside {
+	} else if int(s.uid) == overflow {
 		return 0, errors.New("the caller's user does not exist in this user namespace")
 	}
 	return int(s.uid), nil
 }
 
-func addressOf(a net.Addr) (netip.AddrPort, error) {
+func toAddrPort(a net.Addr) (netip.AddrPort, error) {
 	tcp, ok := a.(*net.TCPAddr)
 	if !ok {
 		return netip.AddrPort{}, fmt.Errorf("%s is not a TCP address", a)
 	}
-	at := tcp.AddrPort()
-	return netip.AddrPortFrom(at.Addr().Unmap().WithZone(""), at.Port()), nil
+	addr := tcp.AddrPort()
+	return netip.AddrPortFrom(addr.Addr().Unmap().WithZone(""), addr.Port()), nil
 }
 
-// find returns the socket with these addresses. Where the kernel does not answer by netlink, it searches the list in
+// findSocket returns the socket with these addresses. Where the kernel does not answer by netlink, it searches the list in
 // /proc, which takes longer on machines with many connections.
-func find(p pair) (socket, error) {
-	s, err := ask(p)
+func findSocket(p addrPair) (socket, error) {
+	s, err := queryNetlink(p)
 	if err == nil {
 		return s, nil
 	}
-	if _, own := ask(pair{own: p.peer, peer: p.own}); own == nil { // it answers for our end
+	if _, local := queryNetlink(addrPair{local: p.peer, peer: p.local}); local == nil { // it answers for our end
 		return socket{}, err
 	}
-	return search(p)
+	return searchProc(p)
 }
 
-// stateOf returns the TCP state of our own end.
-func stateOf(c syscall.Conn) (uint8, error) {
+// tcpState returns the TCP state of our own end.
+func tcpState(c syscall.Conn) (uint8, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return 0, fmt.Errorf("get the connection's state: %w", err)
@@ -106,22 +106,22 @@ func stateOf(c syscall.Conn) (uint8, error) {
 	return info.State, nil
 }
 
-// nobody is the ID that stands for no user.
-const nobody = -1
+// noUID is the ID that stands for no user.
+const noUID = -1
 
-// outsiders returns the user ID that stands for all users outside of this process's user namespace, as in a rootless
+// overflowUID returns the user ID that stands for all users outside of this process's user namespace, as in a rootless
 // container, or nobody if it contains all users.
-var outsiders = sync.OnceValues(func() (int, error) {
+var overflowUID = sync.OnceValues(func() (int, error) {
 	users, err := os.ReadFile("/proc/self/uid_map")
 	if err != nil {
-		return nobody, fmt.Errorf("read the users of this namespace: %w", err)
+		return noUID, fmt.Errorf("read the users of this namespace: %w", err)
 	}
-	if everyone := []string{"0", "0", "4294967295"}; slices.Equal(strings.Fields(string(users)), everyone) {
-		return nobody, nil
+	if identityMap := []string{"0", "0", "4294967295"}; slices.Equal(strings.Fields(string(users)), identityMap) {
+		return noUID, nil
 	}
-	text, err := os.ReadFile("/proc/sys/kernel/overflowuid")
+	data, err := os.ReadFile("/proc/sys/kernel/overflowuid")
 	if err != nil {
-		return nobody, fmt.Errorf("read the ID of users outside of this namespace: %w", err)
+		return noUID, fmt.Errorf("read the ID of users outside of this namespace: %w", err)
 	}
-	return strconv.Atoi(strings.TrimSpace(string(text)))
+	return strconv.Atoi(strings.TrimSpace(string(data)))
 })

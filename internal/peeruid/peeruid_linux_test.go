@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stranger is another user than the one who runs the tests.
-const stranger = 65533
+// otherUID is another user than the one who runs the tests.
+const otherUID = 65533
 
 // The environment variables that make the test binary connect to an address and wait for its input to end, or accept
 // connections and print their owners.
@@ -63,8 +63,8 @@ func accept(t *testing.T, address string, dial func(at *net.TCPAddr)) net.Conn {
 	return c
 }
 
-// as connects as another user, until the test ends.
-func as(t *testing.T, uid uint32) func(*net.TCPAddr) {
+// dialAs connects as another user, until the test ends.
+func dialAs(t *testing.T, uid uint32) func(*net.TCPAddr) {
 	return func(at *net.TCPAddr) {
 		t.Helper()
 		cmd := exec.Command("/proc/self/exe") // others may lack access to the path of the test binary
@@ -122,7 +122,7 @@ func mapped(t *testing.T) func(*net.TCPAddr) {
 	}
 }
 
-func TestOf(t *testing.T) {
+func TestLookup(t *testing.T) {
 	self := os.Getuid()
 	for _, c := range []struct {
 		name, listen string
@@ -135,16 +135,17 @@ func TestOf(t *testing.T) {
 			direct(t)(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: at.Port})
 		}, self},
 		{"IPv4 from an IPv6 socket", "127.0.0.1:0", mapped(t), self},
-		{"another user", "127.0.0.1:0", as(t, stranger), stranger},
-		{"another user, IPv6", "[::1]:0", as(t, stranger), stranger},
+		{"another user", "127.0.0.1:0", dialAs(t, otherUID), otherUID},
+		{"another user, IPv6", "[::1]:0", dialAs(t, otherUID), otherUID},
 	} {
 		conn := accept(t, c.listen, c.dial)
 		if uid, err := Of(conn); err != nil || uid != c.want {
 			t.Errorf("%s: user %d, %v; want %d", c.name, uid, err, c.want)
 		}
-		own, _ := addressOf(conn.LocalAddr())
-		peer, _ := addressOf(conn.RemoteAddr())
-		if s, err := search(pair{own: peer, peer: own}); err != nil || int(s.uid) != c.want || s.state != established || s.inode == 0 {
+		local, _ := toAddrPort(conn.LocalAddr())
+		peer, _ := toAddrPort(conn.RemoteAddr())
+		if s, err := searchProc(addrPair{local: peer, peer: local}); err != nil || int(s.uid) != c.want || s.state != established ||
+			s.inode == 0 {
 			t.Errorf("%s: /proc has %+v, %v; want user %d", c.name, s, err, c.want)
 		}
 	}
@@ -178,9 +179,9 @@ func TestClosed(t *testing.T) {
 		if uid, err := Of(conn); !errors.Is(err, ErrUnknown) {
 			t.Errorf("closed, by a reset %v: user %d, %v", reset, uid, err)
 		}
-		own, _ := addressOf(conn.LocalAddr())
-		peer, _ := addressOf(conn.RemoteAddr())
-		if s, err := search(pair{own: peer, peer: own}); err == nil && s.inode != 0 {
+		local, _ := toAddrPort(conn.LocalAddr())
+		peer, _ := toAddrPort(conn.RemoteAddr())
+		if s, err := searchProc(addrPair{local: peer, peer: local}); err == nil && s.inode != 0 {
 			t.Errorf("closed, by a reset %v: /proc has %+v", reset, s)
 		}
 	}
@@ -188,8 +189,8 @@ func TestClosed(t *testing.T) {
 
 // TestFromAnotherNetwork: the caller is in another network namespace, and this one has no socket for it.
 func TestFromAnotherNetwork(t *testing.T) {
-	p := pair{own: netip.MustParseAddrPort("192.0.2.1:1000"), peer: netip.MustParseAddrPort("127.0.0.1:7610")}
-	if s, err := find(p); !errors.Is(err, ErrUnknown) {
+	p := addrPair{local: netip.MustParseAddrPort("192.0.2.1:1000"), peer: netip.MustParseAddrPort("127.0.0.1:7610")}
+	if s, err := findSocket(p); !errors.Is(err, ErrUnknown) {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
@@ -242,7 +243,7 @@ func TestInUserNamespace(t *testing.T) {
 		dial       func(*net.TCPAddr)
 	}{
 		{"its root", "0 <nil>", direct(t)},
-		{"a user outside", "does not exist in this user namespace", as(t, stranger)},
+		{"a user outside", "does not exist in this user namespace", dialAs(t, otherUID)},
 	} {
 		c.dial(at)
 		if lines.Scan(); !strings.Contains(lines.Text(), c.says) {
@@ -251,7 +252,7 @@ func TestInUserNamespace(t *testing.T) {
 	}
 }
 
-func BenchmarkOf(b *testing.B) {
+func BenchmarkLookup(b *testing.B) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)

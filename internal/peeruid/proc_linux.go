@@ -14,36 +14,36 @@ import (
 
 // Columns of /proc/net/tcp.
 const (
-	ownColumn   = 1
+	localColumn = 1
 	peerColumn  = 2
 	stateColumn = 3
 	uidColumn   = 7
 	inodeColumn = 9
 )
 
-// search looks for a socket in the kernel's lists in /proc. A line may have the inode of an open socket, and the user of
+// searchProc looks for a socket in the kernel's lists in /proc. A line may have the inode of an open socket, and the user of
 // the same socket after it was closed, which is root. So the socket must still be open afterwards.
-func search(p pair) (socket, error) {
-	s, err := searchOnce(p)
+func searchProc(p addrPair) (socket, error) {
+	s, err := searchProcOnce(p)
 	if err != nil {
 		return socket{}, err
 	}
-	after, err := searchOnce(p)
+	after, err := searchProcOnce(p)
 	if err != nil || after.inode != s.inode {
 		return socket{}, ErrUnknown
 	}
 	return s, nil
 }
 
-// searchOnce reads the lists once. A program may use an IPv6 socket for an IPv4 connection, which is in the list of
+// searchProcOnce reads the lists once. A program may use an IPv6 socket for an IPv4 connection, which is in the list of
 // IPv6.
-func searchOnce(p pair) (socket, error) {
-	lists := map[string]pair{"/proc/net/tcp6": {own: as16(p.own), peer: as16(p.peer)}}
-	if p.own.Addr().Is4() {
+func searchProcOnce(p addrPair) (socket, error) {
+	lists := map[string]addrPair{"/proc/net/tcp6": {local: as16(p.local), peer: as16(p.peer)}}
+	if p.local.Addr().Is4() {
 		lists["/proc/net/tcp"] = p
 	}
 	for path, p := range lists {
-		s, err := searchIn(path, p)
+		s, err := searchFile(path, p)
 		if !errors.Is(err, ErrUnknown) && !errors.Is(err, fs.ErrNotExist) { // without IPv6, its list is missing
 			return s, err
 		}
@@ -51,20 +51,20 @@ func searchOnce(p pair) (socket, error) {
 	return socket{}, ErrUnknown
 }
 
-func searchIn(path string, p pair) (socket, error) {
+func searchFile(path string, p addrPair) (socket, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return socket{}, fmt.Errorf("look for the owner of a connection: %w", err)
 	}
 	defer f.Close()
-	own, peer := column(p.own), column(p.peer)
+	local, peer := formatProcAddr(p.local), formatProcAddr(p.peer)
 	lines := bufio.NewScanner(f)
 	for lines.Scan() {
-		if !strings.Contains(lines.Text(), own) {
+		if !strings.Contains(lines.Text(), local) {
 			continue
 		}
 		c := strings.Fields(lines.Text())
-		if len(c) <= inodeColumn || c[ownColumn] != own || c[peerColumn] != peer {
+		if len(c) <= inodeColumn || c[localColumn] != local || c[peerColumn] != peer {
 			continue
 		}
 		state, err1 := strconv.ParseUint(c[stateColumn], 16, 8)
@@ -85,8 +85,8 @@ func as16(a netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom16(a.Addr().As16()), a.Port())
 }
 
-// column writes an address as the lists do: words of 32 bits in the machine's byte order, and the port.
-func column(a netip.AddrPort) string {
+// formatProcAddr writes an address as the lists do: words of 32 bits in the machine's byte order, and the port.
+func formatProcAddr(a netip.AddrPort) string {
 	var b strings.Builder
 	for ip := a.Addr().AsSlice(); len(ip) > 0; ip = ip[4:] {
 		fmt.Fprintf(&b, "%08X", binary.NativeEndian.Uint32(ip))

@@ -62,16 +62,16 @@ var errNoIdentity = errors.New(
 // IdentityOf reads the identity from a certificate. [Keys.Verify] checks whether the certificate can be trusted.
 // Exactly two of its DNS names must end in ".sheaf", and the longer one must be the shorter one with a name in front.
 func IdentityOf(cert *x509.Certificate) (Identity, error) {
-	var ours []string
+	var identityNames []string
 	for _, name := range cert.DNSNames {
 		if strings.HasSuffix(name, suffix) {
-			ours = append(ours, name)
+			identityNames = append(identityNames, name)
 		}
 	}
-	if len(ours) != 2 {
+	if len(identityNames) != 2 {
 		return Identity{}, errNoIdentity
 	}
-	group, full := ours[0], ours[1]
+	group, full := identityNames[0], identityNames[1]
 	if len(group) > len(full) {
 		group, full = full, group
 	}

@@ -33,14 +33,14 @@ type Pair struct{ Cert, Key []byte }
 
 // NewAuthority creates a certificate authority that is valid from now, for the given duration. It can sign
 // certificates of agents and people, but not of other authorities.
-func NewAuthority(now time.Time, lasts time.Duration) (Pair, error) {
+func NewAuthority(now time.Time, validity time.Duration) (Pair, error) {
 	return issue(&x509.Certificate{
 		Subject:               pkix.Name{CommonName: "Sheaf cluster authority"},
 		IsCA:                  true,
 		MaxPathLenZero:        true,
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
-	}, now, lasts, nil, nil)
+	}, now, validity, nil, nil)
 }
 
 // Request describes a new certificate.
@@ -52,11 +52,11 @@ type Request struct {
 }
 
 // Issue creates a certificate signed by the authority.
-func Issue(authority Pair, r Request, now time.Time) (Pair, error) {
+func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
 	if err := r.Check(); err != nil {
 		return Pair{}, err
 	}
-	ca, key, err := readAuthority(authority)
+	ca, key, err := parseCA(issuer)
 	if err != nil {
 		return Pair{}, err
 	}
@@ -74,8 +74,8 @@ func Issue(authority Pair, r Request, now time.Time) (Pair, error) {
 			WithLimit(fmt.Sprint(maxNames))
 	}
 	// A certificate with as many days as its authority was asked for a moment later: it ends with the authority.
-	over := max(0, now.Add(r.Lasts).Sub(ca.NotAfter))
-	if over > 0 && over >= min(24*time.Hour, r.Lasts) {
+	excess := max(0, now.Add(r.Lasts).Sub(ca.NotAfter))
+	if excess > 0 && excess >= min(24*time.Hour, r.Lasts) {
 		return Pair{}, sheaf.Invalid.New("the certificate would outlive its authority, which ends on " + ca.NotAfter.Format(time.DateOnly)).
 			WithField("days").WithHint("ask for fewer days")
 	}
@@ -90,7 +90,7 @@ func Issue(authority Pair, r Request, now time.Time) (Pair, error) {
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           usages,
-	}, now, r.Lasts-over, ca, key)
+	}, now, r.Lasts-excess, ca, key)
 }
 
 // checkDNS refuses names that no client can look up. The first label may be "*", a wildcard.
@@ -106,9 +106,9 @@ func checkDNS(name string) error {
 }
 
 // issue signs the template with a new key. The signer is the parent, or the certificate itself without one.
-func issue(template *x509.Certificate, now time.Time, lasts time.Duration, parent *x509.Certificate,
+func issue(template *x509.Certificate, now time.Time, validity time.Duration, parent *x509.Certificate,
 	parentKey crypto.Signer) (Pair, error) {
-	if lasts <= 0 {
+	if validity <= 0 {
 		return Pair{}, sheaf.Invalid.New("a certificate must be valid for at least a day").WithField("days")
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -118,7 +118,7 @@ func issue(template *x509.Certificate, now time.Time, lasts time.Duration, paren
 	if template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits)); err != nil {
 		return Pair{}, fmt.Errorf("make a serial number: %w", err)
 	}
-	template.NotBefore, template.NotAfter = now.Add(-backdate), now.Add(lasts)
+	template.NotBefore, template.NotAfter = now.Add(-backdate), now.Add(validity)
 	if parent == nil {
 		parent, parentKey = template, key
 	}
@@ -141,7 +141,7 @@ const (
 	keyBlock  = "PRIVATE KEY"
 )
 
-func readAuthority(p Pair) (*x509.Certificate, crypto.Signer, error) {
+func parseCA(p Pair) (*x509.Certificate, crypto.Signer, error) {
 	certs, err := ReadCertificates(p.Cert)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the authority's certificate: %w", err)
@@ -178,11 +178,11 @@ func readAuthority(p Pair) (*x509.Certificate, crypto.Signer, error) {
 }
 
 // ReadCertificates parses PEM with at least one certificate and nothing else.
-func ReadCertificates(text []byte) ([]*x509.Certificate, error) {
+func ReadCertificates(data []byte) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
 	for {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
+		if block, data = pem.Decode(data); block == nil {
 			break
 		}
 		if block.Type != certBlock {
@@ -197,7 +197,7 @@ func ReadCertificates(text []byte) ([]*x509.Certificate, error) {
 	if len(certs) == 0 {
 		return nil, errors.New("it contains no certificate")
 	}
-	if len(bytes.TrimSpace(text)) > 0 {
+	if len(bytes.TrimSpace(data)) > 0 {
 		return nil, errors.New("there is other data after the last certificate")
 	}
 	return certs, nil

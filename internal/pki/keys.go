@@ -25,18 +25,18 @@ type Files struct {
 
 // Keys holds an agent's identity and the authorities that it trusts. All methods may be called concurrently.
 type Keys struct {
-	files Files
-	now   func() time.Time
-	held  atomic.Pointer[held]
+	files    Files
+	now      func() time.Time
+	material atomic.Pointer[keyMaterial]
 }
 
-// held is the content of the files, which are always read together.
-type held struct {
-	texts       [3][]byte
-	cert        *tls.Certificate
-	identity    Identity
-	authorities []*x509.Certificate
-	roots       *x509.CertPool // of authorities
+// keyMaterial is the content of the files, which are always read together.
+type keyMaterial struct {
+	pems     [3][]byte
+	cert     *tls.Certificate
+	identity Identity
+	cas      []*x509.Certificate
+	roots    *x509.CertPool // of authorities
 }
 
 // LoadKeys reads and checks the files. Errors name the file.
@@ -55,16 +55,16 @@ func (k *Keys) Reload() (changed bool, err error) {
 	if k.files == (Files{}) { // private keys
 		return false, nil
 	}
-	h := &held{}
+	h := &keyMaterial{}
 	for i, path := range []string{k.files.CA, k.files.Cert, k.files.Key} {
-		if h.texts[i], err = readFile(path); err != nil {
+		if h.pems[i], err = readFile(path); err != nil {
 			return false, sheaf.Invalid.New("read TLS keys").WithCause(err).WithField("tls").
 				WithHint("make them with `agent tls init` and `agent tls cert`")
 		}
 	}
-	old := k.held.Load()
-	if old != nil && bytes.Equal(old.texts[0], h.texts[0]) && bytes.Equal(old.texts[1], h.texts[1]) &&
-		bytes.Equal(old.texts[2], h.texts[2]) {
+	old := k.material.Load()
+	if old != nil && bytes.Equal(old.pems[0], h.pems[0]) && bytes.Equal(old.pems[1], h.pems[1]) &&
+		bytes.Equal(old.pems[2], h.pems[2]) {
 		return false, nil
 	}
 	if err := h.parse(k.files, k.now()); err != nil {
@@ -74,7 +74,7 @@ func (k *Keys) Reload() (changed bool, err error) {
 		return false, sheaf.Conflict.Errorf("%s is now for %s, but this agent runs as %s", k.files.Cert, h.identity, old.identity).
 			WithField("tls.cert").WithHint("restart the agent to change its identity")
 	}
-	k.held.Store(h)
+	k.material.Store(h)
 	return true, nil
 }
 
@@ -89,32 +89,32 @@ func readFile(path string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-func (h *held) parse(files Files, now time.Time) error {
-	wrong := func(path, msg string, err error) error {
+func (h *keyMaterial) parse(files Files, now time.Time) error {
+	invalidErr := func(path, msg string, err error) error {
 		return sheaf.Invalid.New(path + ": " + msg).WithCause(err).WithField("tls").WithHint("make one with `agent tls cert`")
 	}
-	authorities, err := ReadCertificates(h.texts[0])
+	cas, err := ReadCertificates(h.pems[0])
 	if err != nil {
-		return wrong(files.CA, "read the authority's certificate", err)
+		return invalidErr(files.CA, "read the authority's certificate", err)
 	}
-	h.authorities, h.roots = authorities, x509.NewCertPool()
-	for _, ca := range authorities {
+	h.cas, h.roots = cas, x509.NewCertPool()
+	for _, ca := range cas {
 		if !ca.IsCA {
-			return wrong(files.CA, "this is not an authority's certificate", nil)
+			return invalidErr(files.CA, "this is not an authority's certificate", nil)
 		}
 		h.roots.AddCert(ca)
 	}
-	pair, err := tls.X509KeyPair(h.texts[1], h.texts[2])
+	pair, err := tls.X509KeyPair(h.pems[1], h.pems[2])
 	if err != nil {
-		return wrong(files.Cert, "read the certificate and its key "+files.Key, err)
+		return invalidErr(files.Cert, "read the certificate and its key "+files.Key, err)
 	}
 	h.cert = &pair
 	if h.identity, err = IdentityOf(pair.Leaf); err != nil {
-		return wrong(files.Cert, "identify the agent", err)
+		return invalidErr(files.Cert, "identify the agent", err)
 	}
-	chain, err := ReadCertificates(h.texts[1])
+	chain, err := ReadCertificates(h.pems[1])
 	if err != nil {
-		return wrong(files.Cert, "read the certificate", err)
+		return invalidErr(files.Cert, "read the certificate", err)
 	}
 	var invalid x509.CertificateInvalidError
 	if _, err := verify(chain, h.roots, now, x509.ExtKeyUsageClientAuth); errors.As(err, &invalid) && invalid.Reason == x509.Expired {
@@ -122,22 +122,22 @@ func (h *held) parse(files Files, now time.Time) error {
 		return sheaf.Unavailable.New(files.Cert + " is not valid now").WithCause(err).WithField("tls").
 			WithHint("set the clock of this machine, or make a new certificate with `agent tls cert`")
 	} else if err != nil {
-		return wrong(files.Cert, "not valid for the authority in "+files.CA, err)
+		return invalidErr(files.Cert, "not valid for the authority in "+files.CA, err)
 	}
 	return nil
 }
 
 // Identity returns this agent's identity.
-func (k *Keys) Identity() Identity { return k.held.Load().identity }
+func (k *Keys) Identity() Identity { return k.material.Load().identity }
 
 // Certificate returns the certificate that this agent presents to others.
-func (k *Keys) Certificate() *tls.Certificate { return k.held.Load().cert }
+func (k *Keys) Certificate() *tls.Certificate { return k.material.Load().cert }
 
 // Expires returns the expiry of the certificate.
-func (k *Keys) Expires() time.Time { return k.held.Load().cert.Leaf.NotAfter }
+func (k *Keys) Expires() time.Time { return k.material.Load().cert.Leaf.NotAfter }
 
 // AuthorityExpires returns when the first of the trusted authorities expires.
-func (k *Keys) AuthorityExpires() time.Time { return firstExpiry(k.held.Load().authorities) }
+func (k *Keys) AuthorityExpires() time.Time { return firstExpiry(k.material.Load().cas) }
 
 // firstExpiry returns when the first of some certificates expires, or zero without any.
 func firstExpiry(certs []*x509.Certificate) (first time.Time) {
@@ -155,14 +155,14 @@ func (k *Keys) Files() Files { return k.files }
 // Verify checks another party's certificate chain, leaf first, against the trusted authorities and the clock, and
 // returns its identity. The certificate must allow the given usage.
 func (k *Keys) Verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Identity, error) {
-	return verify(chain, k.held.Load().roots, k.now(), usage)
+	return verify(chain, k.material.Load().roots, k.now(), usage)
 }
 
 func verify(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, usage x509.ExtKeyUsage) (Identity, error) {
 	if len(chain) == 0 {
 		return Identity{}, errors.New("no certificate was presented")
 	}
-	if _, err := chains(chain, roots, now, usage); err != nil {
+	if _, err := verifyChains(chain, roots, now, usage); err != nil {
 		return Identity{}, err
 	}
 	return IdentityOf(chain[0])

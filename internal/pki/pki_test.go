@@ -89,21 +89,21 @@ func TestCertificates(t *testing.T) {
 // TestSameDays: an authority and its certificates can have the same number of days.
 func TestSameDays(t *testing.T) {
 	now := time.Now()
-	authority, err := pki.NewAuthority(now, year)
+	issuer, err := pki.NewAuthority(now, year)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := pki.Issue(authority, pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Lasts: year},
+	cert, err := pki.Issue(issuer, pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Lasts: year},
 		now.Add(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := parse(t, cert).NotAfter, parse(t, authority).NotAfter; !got.Equal(want) {
+	if got, want := parse(t, cert).NotAfter, parse(t, issuer).NotAfter; !got.Equal(want) {
 		t.Errorf("the certificate ends at %v, want the end of its authority, %v", got, want)
 	}
 }
 
-func TestIssueRefuses(t *testing.T) {
+func TestIssueRejects(t *testing.T) {
 	a := pkitest.New(t)
 	good := pki.Request{Identity: pki.Identity{Role: pki.Client, Region: "eu", Name: "n"}, Lasts: time.Hour}
 	for name, change := range map[string]func(*pki.Request){
@@ -163,7 +163,7 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-func TestLoadKeysNamesMistakes(t *testing.T) {
+func TestLoadKeysErrors(t *testing.T) {
 	a, other := pkitest.New(t), pkitest.New(t)
 	id := pki.Identity{Role: pki.Server, Region: "eu", Name: "s1"}
 	for name, change := range map[string]func(*pki.Files){
@@ -189,9 +189,9 @@ func TestLoadKeysNamesMistakes(t *testing.T) {
 	}
 }
 
-// TestCertificateOutOfItsTime: if a machine boots with a wrong clock, its agent must not exit with a configuration
+// TestCertificateNotValidNow: if a machine boots with a wrong clock, its agent must not exit with a configuration
 // error, because its unit would never start it again.
-func TestCertificateOutOfItsTime(t *testing.T) {
+func TestCertificateNotValidNow(t *testing.T) {
 	a := pkitest.New(t)
 	id := pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}
 	for name, from := range map[string]time.Time{"expired": time.Now().Add(-2 * year), "not yet valid": time.Now().Add(year / 2)} {
@@ -271,11 +271,11 @@ func TestTrust(t *testing.T) {
 		return trust.Verify([]*x509.Certificate{parse(t, a.Issue(id, time.Now()))}, x509.ExtKeyUsageClientAuth)
 	}
 	mine, err := verify(own)
-	if err != nil || mine.Identity != id || len(trust.Own()) != 1 || mine.Authority != trust.Own()[0] {
+	if err != nil || mine.Identity != id || len(trust.OwnCAIDs()) != 1 || mine.CAID != trust.OwnCAIDs()[0] {
 		t.Errorf("a server of the own cluster: %+v, %v", mine, err)
 	}
 	theirs, err := verify(other)
-	if err != nil || theirs.Identity != id || theirs.Authority == mine.Authority {
+	if err != nil || theirs.Identity != id || theirs.CAID == mine.CAID {
 		t.Errorf("a server of another cluster: %+v, %v", theirs, err)
 	}
 	if _, err := verify(next); err == nil {

@@ -17,22 +17,22 @@ import (
 // same names, but each has an authority of its own.
 type Holder struct {
 	Identity
-	Authority string // ID of the authority that signed the certificate
+	CAID string // ID of the authority that signed the certificate
 }
 
-// authorityIDLen is the length of an authority's ID in bytes. The ID is the beginning of its public key's SHA-256.
-const authorityIDLen = 16
+// caIDLen is the length of an authority's ID in bytes. The ID is the beginning of its public key's SHA-256.
+const caIDLen = 16
 
 // Trust verifies certificates of other clusters, and those of this agent's own cluster. All methods may be called
 // concurrently.
 type Trust struct {
-	own    *Keys
-	path   string // file with the authorities of the other clusters; may be empty
-	others atomic.Pointer[authorities]
+	own     *Keys
+	path    string // file with the authorities of the other clusters; may be empty
+	foreign atomic.Pointer[caBundle]
 }
 
-type authorities struct {
-	text  []byte
+type caBundle struct {
+	pem   []byte
 	certs []*x509.Certificate
 }
 
@@ -40,7 +40,7 @@ type authorities struct {
 // authorities are trusted.
 func LoadTrust(own *Keys, path string) (*Trust, error) {
 	t := &Trust{own: own, path: path}
-	t.others.Store(&authorities{})
+	t.foreign.Store(&caBundle{})
 	if _, err := t.Reload(); err != nil {
 		return nil, err
 	}
@@ -53,34 +53,34 @@ func (t *Trust) Reload() (changed bool, err error) {
 	if t.path == "" {
 		return false, nil
 	}
-	wrong := func(msg string, err error) error {
+	invalidErr := func(msg string, err error) error {
 		return sheaf.Invalid.New(msg).WithCause(err).WithField("ca").
 			WithHint("put the certificates of the regions' authorities into it, in PEM")
 	}
-	text, err := readFile(t.path)
+	data, err := readFile(t.path)
 	if err != nil {
-		return false, wrong("read the authorities of other regions", err)
+		return false, invalidErr("read the authorities of other regions", err)
 	}
-	if bytes.Equal(text, t.others.Load().text) {
+	if bytes.Equal(data, t.foreign.Load().pem) {
 		return false, nil
 	}
-	certs, err := ReadCertificates(text)
+	certs, err := ReadCertificates(data)
 	if err != nil {
-		return false, wrong(t.path+": read the authorities of other regions", err)
+		return false, invalidErr(t.path+": read the authorities of other regions", err)
 	}
 	if slices.ContainsFunc(certs, func(c *x509.Certificate) bool { return !c.IsCA }) {
-		return false, wrong(t.path+": this is not an authority's certificate", nil)
+		return false, invalidErr(t.path+": this is not an authority's certificate", nil)
 	}
-	t.others.Store(&authorities{text: text, certs: certs})
+	t.foreign.Store(&caBundle{pem: data, certs: certs})
 	return true, nil
 }
 
-// Own returns the IDs of the authorities of this agent's own cluster: one, or two while the authority is being
+// OwnCAIDs returns the IDs of the authorities of this agent's own cluster: one, or two while the authority is being
 // replaced.
-func (t *Trust) Own() []string {
+func (t *Trust) OwnCAIDs() []string {
 	var ids []string
-	for _, c := range t.own.held.Load().authorities {
-		ids = append(ids, authorityID(c))
+	for _, c := range t.own.material.Load().cas {
+		ids = append(ids, caID(c))
 	}
 	return ids
 }
@@ -92,33 +92,33 @@ func (t *Trust) Verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Holde
 		return Holder{}, errors.New("no certificate was presented")
 	}
 	roots := x509.NewCertPool()
-	for _, c := range t.own.held.Load().authorities {
+	for _, c := range t.own.material.Load().cas {
 		roots.AddCert(c)
 	}
-	for _, c := range t.others.Load().certs {
+	for _, c := range t.foreign.Load().certs {
 		roots.AddCert(c)
 	}
-	verified, err := chains(chain, roots, t.own.now(), usage)
+	verified, err := verifyChains(chain, roots, t.own.now(), usage)
 	if err != nil {
 		return Holder{}, err
 	}
 	id, err := IdentityOf(chain[0])
-	return Holder{Identity: id, Authority: authorityID(verified[0][len(verified[0])-1])}, err
+	return Holder{Identity: id, CAID: caID(verified[0][len(verified[0])-1])}, err
 }
 
 // OthersExpire returns when the first authority of the other clusters expires, or zero if there is none.
-func (t *Trust) OthersExpire() time.Time { return firstExpiry(t.others.Load().certs) }
+func (t *Trust) OthersExpire() time.Time { return firstExpiry(t.foreign.Load().certs) }
 
-// Certified returns this agent's own keys.
-func (t *Trust) Certified() *Keys { return t.own }
+// Keys returns this agent's own keys.
+func (t *Trust) Keys() *Keys { return t.own }
 
-func authorityID(c *x509.Certificate) string {
+func caID(c *x509.Certificate) string {
 	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
-	return hex.EncodeToString(sum[:authorityIDLen])
+	return hex.EncodeToString(sum[:caIDLen])
 }
 
-// chains returns the chains from a certificate, the first of a list, to the trusted authorities.
-func chains(list []*x509.Certificate, roots *x509.CertPool, now time.Time, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
+// verifyChains returns the chains from a certificate, the first of a list, to the trusted authorities.
+func verifyChains(list []*x509.Certificate, roots *x509.CertPool, now time.Time, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	intermediates := x509.NewCertPool()
 	for _, c := range list[1:] {
 		intermediates.AddCert(c)

@@ -41,11 +41,11 @@ const Overhead = 1 + idSize + 12 + 16
 // ErrNoKey is wrapped by Open if the value was sealed with an unknown key.
 var ErrNoKey = errors.New("this server does not have the key that sealed it")
 
-// ErrDamaged is wrapped by Open if the key is known, but the data was changed or sealed for another label.
-var ErrDamaged = errors.New("it is damaged, or was sealed for another secret")
+// ErrCorrupt is wrapped by Open if the key is known, but the data was changed or sealed for another label.
+var ErrCorrupt = errors.New("it is damaged, or was sealed for another secret")
 
 // Keys holds the keys of a server, at least one.
-type Keys struct{ all []key }
+type Keys struct{ keys []key }
 
 type key struct {
 	id   [idSize]byte
@@ -60,9 +60,9 @@ func NewKey() string {
 }
 
 // Parse parses a key file: one key per line in base64, newest first. Lines that begin with # are comments.
-func Parse(text []byte) (*Keys, error) {
+func Parse(data []byte) (*Keys, error) {
 	k := &Keys{}
-	lines := bufio.NewScanner(bytes.NewReader(text))
+	lines := bufio.NewScanner(bytes.NewReader(data))
 	for n := 1; lines.Scan(); n++ {
 		line := bytes.TrimSpace(lines.Bytes())
 		if len(line) == 0 || line[0] == '#' {
@@ -87,42 +87,42 @@ func Parse(text []byte) (*Keys, error) {
 		if k.find(x.id[:]) != nil {
 			return nil, fmt.Errorf("line %d repeats an earlier key", n)
 		}
-		k.all = append(k.all, x)
+		k.keys = append(k.keys, x)
 	}
 	switch {
 	case lines.Err() != nil:
 		return nil, lines.Err()
-	case len(k.all) == 0:
+	case len(k.keys) == 0:
 		return nil, errors.New("it contains no key")
-	case len(k.all) > maxKeys:
-		return nil, fmt.Errorf("it contains %d keys, more than %d", len(k.all), maxKeys)
+	case len(k.keys) > maxKeys:
+		return nil, fmt.Errorf("it contains %d keys, more than %d", len(k.keys), maxKeys)
 	}
 	return k, nil
 }
 
 // Load reads a key file. It refuses a file that other users can read.
 func Load(path string) (*Keys, error) {
-	wrong := func(err error) error {
+	invalid := func(err error) error {
 		return sheaf.Invalid.New("read the key file for secrets, " + path).WithCause(err).WithField("server.secrets_key_file").
 			WithHint("make the file with: agent secret keygen > " + path + " && chmod 600 " + path)
 	}
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, wrong(err)
+		return nil, invalid(err)
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxFile {
-		return nil, wrong(errors.New("it is not a key file"))
+		return nil, invalid(errors.New("it is not a key file"))
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return nil, wrong(fmt.Errorf("other users can read it: its mode is %04o", mode))
+		return nil, invalid(fmt.Errorf("other users can read it: its mode is %04o", mode))
 	}
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, wrong(err)
+		return nil, invalid(err)
 	}
-	k, err := Parse(text)
+	k, err := Parse(data)
 	if err != nil {
-		return nil, wrong(err)
+		return nil, invalid(err)
 	}
 	return k, nil
 }
@@ -130,15 +130,15 @@ func Load(path string) (*Keys, error) {
 // LoadOrMake loads a key file. If it does not exist, it first creates it with a new key.
 func LoadOrMake(path string) (*Keys, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		if err := write(path, []byte(NewKey()+"\n")); err != nil {
+		if err := createKeyFile(path, []byte(NewKey()+"\n")); err != nil {
 			return nil, fmt.Errorf("make a key for secrets: %w", err)
 		}
 	}
 	return Load(path)
 }
 
-// write creates a complete file and syncs it to disk, before anything is sealed with its key.
-func write(path string, text []byte) error {
+// createKeyFile creates a complete file and syncs it to disk, before anything is sealed with its key.
+func createKeyFile(path string, data []byte) error {
 	if err := durable.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func write(path string, text []byte) error {
 		return err
 	}
 	defer os.Remove(f.Name())
-	_, err = f.Write(text)
+	_, err = f.Write(data)
 	if err == nil {
 		err = f.Sync()
 	}
@@ -161,16 +161,16 @@ func write(path string, text []byte) error {
 }
 
 func (k *Keys) find(id []byte) *key {
-	for i := range k.all {
-		if bytes.Equal(k.all[i].id[:], id) {
-			return &k.all[i]
+	for i := range k.keys {
+		if bytes.Equal(k.keys[i].id[:], id) {
+			return &k.keys[i]
 		}
 	}
 	return nil
 }
 
 // Newest returns the ID of the key that seals new values.
-func (k *Keys) Newest() string { return hex.EncodeToString(k.all[0].id[:]) }
+func (k *Keys) Newest() string { return hex.EncodeToString(k.keys[0].id[:]) }
 
 // KeyOf returns the ID of the key of a sealed value, or "" if the value has a different format.
 func KeyOf(sealed []byte) string {
@@ -182,7 +182,7 @@ func KeyOf(sealed []byte) string {
 
 // Seal encrypts a value with the first key. Open needs the same label to decrypt it.
 func (k *Keys) Seal(label string, value []byte) []byte {
-	x := k.all[0]
+	x := k.keys[0]
 	out := make([]byte, 1+idSize+x.aead.NonceSize(), len(value)+Overhead)
 	out[0] = version
 	copy(out[1:], x.id[:])
@@ -194,7 +194,7 @@ func (k *Keys) Seal(label string, value []byte) []byte {
 // Open decrypts a value that was sealed for label. Its errors do not reveal the value.
 func (k *Keys) Open(label string, sealed []byte) ([]byte, error) {
 	if len(sealed) < Overhead || sealed[0] != version {
-		return nil, ErrDamaged
+		return nil, ErrCorrupt
 	}
 	id := sealed[1 : 1+idSize]
 	x := k.find(id)
@@ -204,7 +204,7 @@ func (k *Keys) Open(label string, sealed []byte) ([]byte, error) {
 	rest := sealed[1+idSize:]
 	value, err := x.aead.Open(nil, rest[:x.aead.NonceSize()], rest[x.aead.NonceSize():], []byte(label))
 	if err != nil {
-		return nil, ErrDamaged
+		return nil, ErrCorrupt
 	}
 	return value, nil
 }

@@ -37,7 +37,7 @@ func TestSeal(t *testing.T) {
 	if _, err := other.Open("ns/name", sealed); !errors.Is(err, ErrNoKey) {
 		t.Errorf("without its key: %v", err)
 	}
-	if _, err := old.Open("ns/other", sealed); !errors.Is(err, ErrDamaged) {
+	if _, err := old.Open("ns/other", sealed); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("under another name: %v", err)
 	}
 	for i := range sealed {
@@ -81,7 +81,7 @@ func TestKeyFiles(t *testing.T) {
 		t.Errorf("a key that the group can read: %v", err)
 	}
 	good := NewKey()
-	for name, text := range map[string]string{
+	for name, data := range map[string]string{
 		"empty": "", "only a comment": "# none\n", "short": good[:20], "no base64": strings.Repeat("!", 44), "twice": good + "\n" + good,
 		"a directory": "",
 	} {
@@ -90,7 +90,7 @@ func TestKeyFiles(t *testing.T) {
 			if err := os.Mkdir(path, 0o700); err != nil {
 				t.Fatal(err)
 			}
-		} else if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		} else if err := os.WriteFile(path, []byte(data), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		_, err := Load(path)

@@ -22,19 +22,19 @@ type Dialer struct {
 // Server returns a connection to the server at address, "host:port". The first call connects; while the peer is
 // unreachable, calls fail at once.
 func (d Dialer) Server(address string) (*grpc.ClientConn, error) {
-	return d.connect(address, d.server)
+	return d.connect(address, d.verifyServer)
 }
 
 // Node returns a connection, like Server, to the agent with the given name. If name is empty, it accepts any client or
 // server of the region.
 func (d Dialer) Node(address, name string) (*grpc.ClientConn, error) {
-	return d.connect(address, func(id pki.Identity) error { return d.node(id, name) })
+	return d.connect(address, func(id pki.Identity) error { return d.verifyNode(id, name) })
 }
 
 // Raft connects to the raft of the server at address. Everything written to the connection goes to raft.
 func (d Dialer) Raft(ctx context.Context, address string) (net.Conn, error) {
 	if d.Keys != nil {
-		conf := dialTLS(d.Keys, d.server)
+		conf := dialTLS(d.Keys, d.verifyServer)
 		conf.NextProtos = []string{raftProtocol}
 		return (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", address)
 	}
@@ -43,7 +43,7 @@ func (d Dialer) Raft(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &announced{Conn: conn}, nil
+	return &prefixedConn{Conn: conn}, nil
 }
 
 // ServerTLS returns the TLS configuration for HTTPS to a server of the region; nil without TLS.
@@ -51,7 +51,7 @@ func (d Dialer) ServerTLS() *tls.Config {
 	if d.Keys == nil {
 		return nil
 	}
-	return dialTLS(d.Keys, d.server)
+	return dialTLS(d.Keys, d.verifyServer)
 }
 
 // AgentTLS returns the TLS configuration for HTTPS to the named agent; nil without TLS.
@@ -59,19 +59,19 @@ func (d Dialer) AgentTLS(name string) *tls.Config {
 	if d.Keys == nil {
 		return nil
 	}
-	return dialTLS(d.Keys, func(id pki.Identity) error { return d.node(id, name) })
+	return dialTLS(d.Keys, func(id pki.Identity) error { return d.verifyNode(id, name) })
 }
 
-// server accepts a server of this region.
-func (d Dialer) server(id pki.Identity) error {
+// verifyServer accepts a server of this region.
+func (d Dialer) verifyServer(id pki.Identity) error {
 	if region := d.Keys.Identity().Region; id.Role != pki.Server || id.Region != region {
 		return fmt.Errorf("the certificate there is for %s, not for a server of region %s", id, region)
 	}
 	return nil
 }
 
-// node accepts an agent of this region. If name is set, it must match.
-func (d Dialer) node(id pki.Identity, name string) error {
+// verifyNode accepts an agent of this region. If name is set, it must match.
+func (d Dialer) verifyNode(id pki.Identity, name string) error {
 	region := d.Keys.Identity().Region
 	if id.Role == pki.CLI || id.Region != region || name != "" && id.Name != name {
 		return fmt.Errorf("the certificate there is for %s, not for agent %q of region %s", id, name, region)
@@ -79,22 +79,22 @@ func (d Dialer) node(id pki.Identity, name string) error {
 	return nil
 }
 
-func (d Dialer) connect(address string, want func(pki.Identity) error) (*grpc.ClientConn, error) {
+func (d Dialer) connect(address string, verify func(pki.Identity) error) (*grpc.ClientConn, error) {
 	creds := insecure.NewCredentials()
 	if d.Keys != nil {
-		creds = credentials.NewTLS(dialTLS(d.Keys, want))
+		creds = credentials.NewTLS(dialTLS(d.Keys, verify))
 	}
 	return dial(address, creds)
 }
 
-// announced writes raft's byte before the first byte of a connection without TLS.
-type announced struct {
+// prefixedConn writes raft's byte before the first byte of a connection without TLS.
+type prefixedConn struct {
 	net.Conn
 	done bool
 }
 
 // Write must not be called concurrently, which raft never does.
-func (c *announced) Write(p []byte) (int, error) {
+func (c *prefixedConn) Write(p []byte) (int, error) {
 	if c.done {
 		return c.Conn.Write(p)
 	}

@@ -2,5 +2,5 @@ package wire
 
 import "time"
 
-// BeSilent sets how long connections of a port may stay silent. Call it before Run.
-func (p *Port) BeSilent(most time.Duration) { p.silence = most }
+// SetFirstByteTimeout sets how long connections of a port may stay silent. Call it before Run.
+func (p *Port) SetFirstByteTimeout(limit time.Duration) { p.firstByteTimeout = limit }

@@ -38,7 +38,7 @@ const (
 // handshakes. [PeerOf] returns the caller's identity, and the table of methods lists who may call which method.
 func ServerOptions() []grpc.ServerOption {
 	return append(ServerLimits(),
-		grpc.Creds(handedOver{insecure.NewCredentials()}),
+		grpc.Creds(muxCredentials{insecure.NewCredentials()}),
 		grpc.ChainUnaryInterceptor(authorizeCall),
 		grpc.ChainStreamInterceptor(authorizeStream),
 	)
@@ -61,7 +61,7 @@ func ServerLimits() []grpc.ServerOption {
 
 // dial returns a connection that the first call opens.
 func dial(address string, creds credentials.TransportCredentials) (*grpc.ClientConn, error) {
-	return client(address, grpc.WithTransportCredentials(creds))
+	return newClient(address, grpc.WithTransportCredentials(creds))
 }
 
 // reconnectMax is the longest pause between attempts to connect through a function: it knows where to connect, so an
@@ -71,16 +71,16 @@ const reconnectMax = 5 * time.Second
 // DialThrough returns a connection that the first call opens, and that opens again after it broke. The function makes
 // the connection, and secures it. The name stands in errors.
 func DialThrough(name string, connect func(context.Context) (net.Conn, error), options ...grpc.DialOption) (*grpc.ClientConn, error) {
-	pause := backoff.DefaultConfig
-	pause.BaseDelay, pause.MaxDelay = reconnectMax/50, reconnectMax
-	return client(name, append(options,
+	backoffConfig := backoff.DefaultConfig
+	backoffConfig.BaseDelay, backoffConfig.MaxDelay = reconnectMax/50, reconnectMax
+	return newClient(name, append(options,
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return connect(ctx) }),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pause, MinConnectTimeout: handshakeTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoffConfig, MinConnectTimeout: handshakeTimeout}),
 	)...)
 }
 
-func client(address string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+func newClient(address string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, append(options,
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessage), grpc.MaxCallSendMsgSize(MaxMessage)),
 		grpc.WithInitialWindowSize(flowWindow),

@@ -16,15 +16,15 @@ const grpcByte byte = 'P'
 type Mux struct{ *Port }
 
 // The protocols of a Mux, in the order of its listeners.
-var muxProtocols = []Protocol{{Name: raftProtocol, First: RaftByte}, {Name: grpcProtocol, First: grpcByte, Passed: true}}
+var muxProtocols = []Protocol{{Name: raftProtocol, First: RaftByte}, {Name: grpcProtocol, First: grpcByte, KeepFirst: true}}
 
 // NewMux returns a mux that takes ownership of l. It accepts connections once Run is called.
 func NewMux(l net.Listener) *Mux { return &Mux{NewPort(l, nil, nil, muxProtocols...)} }
 
 // NewTLSMux returns a mux like NewMux, but accepts only callers with a certificate of this agent's region. It calls
 // refused for all others; refused must not block.
-func NewTLSMux(l net.Listener, keys *pki.Keys, refused func(from net.Addr, err error)) *Mux {
-	return &Mux{NewPort(l, acceptTLS(keys), refused, muxProtocols...)}
+func NewTLSMux(l net.Listener, keys *pki.Keys, onReject func(from net.Addr, err error)) *Mux {
+	return &Mux{NewPort(l, acceptTLS(keys), onReject, muxProtocols...)}
 }
 
 // Raft returns the listener for raft. After closing it, further connections are refused.

@@ -26,7 +26,7 @@ func startMux(t *testing.T) *wire.Mux {
 		t.Fatal(err)
 	}
 	mux := wire.NewMux(l)
-	mux.BeSilent(time.Hour) // connections must survive a stalled test
+	mux.SetFirstByteTimeout(time.Hour) // connections must survive a stalled test
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- mux.Run(ctx) }()
@@ -49,7 +49,7 @@ func dial(t *testing.T, mux *wire.Mux) net.Conn {
 	return c
 }
 
-func TestMuxTellsRaftFromGRPC(t *testing.T) {
+func TestMuxRoutesByProtocol(t *testing.T) {
 	mux := startMux(t)
 
 	server := grpc.NewServer(wire.ServerOptions()...)
@@ -83,7 +83,7 @@ func TestMuxTellsRaftFromGRPC(t *testing.T) {
 	}
 }
 
-func TestMuxClosesStrangers(t *testing.T) {
+func TestMuxClosesUnknownProtocols(t *testing.T) {
 	mux := startMux(t)
 	c := dial(t, mux)
 	if _, err := c.Write([]byte("GET / HTTP/1.1\r\n\r\n")); err != nil {

@@ -16,39 +16,39 @@ const (
 	// firstByteTimeout is how long a new connection may stay silent before it is closed. Both protocols send data at
 	// once, but a loaded machine may be slower.
 	firstByteTimeout = 5 * time.Second
-	// maxUndecided limits the number of connections that have not sent a byte, so that silent clients cannot use up
+	// maxUnrouted limits the number of connections that have not sent a byte, so that silent clients cannot use up
 	// file descriptors. Further ones are closed at once.
-	maxUndecided = 256
+	maxUnrouted = 256
 	// acceptBacklog is the number of connections that wait for Accept, for each protocol.
 	acceptBacklog = 64
-	// acceptRetry is the pause after a failed accept, for example when there are no free file descriptors.
-	acceptRetry = 20 * time.Millisecond
+	// acceptBackoff is the pause after a failed accept, for example when there are no free file descriptors.
+	acceptBackoff = 20 * time.Millisecond
 )
 
 // Protocol is one of the protocols that share a port.
 type Protocol struct {
 	Name  string // in the TLS handshake (ALPN)
 	First byte   // first byte of its connections without TLS
-	// Passed says that the first byte belongs to the protocol. Otherwise, the dialing side adds it, and the port removes
+	// KeepFirst says that the first byte belongs to the protocol. Otherwise, the dialing side adds it, and the port removes
 	// it.
-	Passed bool
+	KeepFirst bool
 }
 
 // Port splits the connections of a listener between protocols. With TLS it uses the protocol negotiated in the
 // handshake, and without TLS the first byte.
 type Port struct {
-	base      net.Listener
-	tls       *tls.Config // nil without TLS
-	protocols []Protocol
-	listeners []*muxListener                 // one for each protocol
-	refused   func(from net.Addr, err error) // called for failed handshakes
-	silence   time.Duration                  // see firstByteTimeout
+	base             net.Listener
+	tls              *tls.Config // nil without TLS
+	protocols        []Protocol
+	listeners        []*muxListener                 // one for each protocol
+	onReject         func(from net.Addr, err error) // called for failed handshakes
+	firstByteTimeout time.Duration                  // see firstByteTimeout
 }
 
 // NewPort returns a port that takes ownership of l. It accepts connections once Run is called. If secured is set, it
 // must check the callers' certificates; the port calls refused for each failed handshake, which must not block.
-func NewPort(l net.Listener, secured *tls.Config, refused func(from net.Addr, err error), protocols ...Protocol) *Port {
-	p := &Port{base: l, tls: secured, refused: refused, protocols: protocols, silence: firstByteTimeout}
+func NewPort(l net.Listener, secured *tls.Config, onReject func(from net.Addr, err error), protocols ...Protocol) *Port {
+	p := &Port{base: l, tls: secured, onReject: onReject, protocols: protocols, firstByteTimeout: firstByteTimeout}
 	for range protocols {
 		p.listeners = append(p.listeners, newMuxListener(l.Addr()))
 	}
@@ -81,9 +81,9 @@ func (p *Port) Run(ctx context.Context) error {
 }
 
 func (p *Port) accept(ctx context.Context) error {
-	var undecided sync.WaitGroup
-	defer undecided.Wait()
-	slots := make(chan struct{}, maxUndecided)
+	var unrouted sync.WaitGroup
+	defer unrouted.Wait()
+	slots := make(chan struct{}, maxUnrouted)
 	for {
 		conn, err := p.base.Accept()
 		if ctx.Err() != nil {
@@ -98,7 +98,7 @@ func (p *Port) accept(ctx context.Context) error {
 		if err != nil {
 			select {
 			case <-ctx.Done():
-			case <-time.After(acceptRetry):
+			case <-time.After(acceptBackoff):
 			}
 			continue
 		}
@@ -108,22 +108,22 @@ func (p *Port) accept(ctx context.Context) error {
 			conn.Close()
 			continue
 		}
-		undecided.Go(func() {
+		unrouted.Go(func() {
 			defer func() { <-slots }()
-			p.decide(ctx, conn)
+			p.route(ctx, conn)
 		})
 	}
 }
 
-// decide determines the protocol of conn and passes it on, or closes it.
-func (p *Port) decide(ctx context.Context, conn net.Conn) {
+// route determines the protocol of conn and passes it on, or closes it.
+func (p *Port) route(ctx context.Context, conn net.Conn) {
 	if p.tls != nil {
-		p.shakeHands(ctx, conn)
+		p.handshake(ctx, conn)
 		return
 	}
 	unwatch := context.AfterFunc(ctx, func() { conn.SetReadDeadline(time.Now()) })
 	var first [1]byte
-	conn.SetReadDeadline(time.Now().Add(p.silence))
+	conn.SetReadDeadline(time.Now().Add(p.firstByteTimeout))
 	n, err := conn.Read(first[:])
 	if !unwatch() || err != nil || n != 1 {
 		conn.Close()
@@ -137,8 +137,8 @@ func (p *Port) decide(ctx context.Context, conn net.Conn) {
 		if protocol.First != first[0] {
 			continue
 		}
-		if protocol.Passed {
-			conn = &unreadConn{Conn: conn, first: first[0], unread: true}
+		if protocol.KeepFirst {
+			conn = &replayConn{Conn: conn, first: first[0], unread: true}
 		}
 		p.listeners[i].deliver(conn)
 		return
@@ -146,15 +146,15 @@ func (p *Port) decide(ctx context.Context, conn net.Conn) {
 	conn.Close()
 }
 
-// shakeHands limits the duration of the entire handshake, even if the bytes arrive slowly.
-func (p *Port) shakeHands(ctx context.Context, conn net.Conn) {
+// handshake limits the duration of the entire handshake, even if the bytes arrive slowly.
+func (p *Port) handshake(ctx context.Context, conn net.Conn) {
 	secured := tls.Server(conn, p.tls)
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if err := secured.HandshakeContext(ctx); err != nil {
 		conn.Close()
 		if ctx.Err() == nil {
-			p.refused(conn.RemoteAddr(), err)
+			p.onReject(conn.RemoteAddr(), err)
 		}
 		return
 	}
@@ -168,15 +168,15 @@ func (p *Port) shakeHands(ctx context.Context, conn net.Conn) {
 	conn.Close()
 }
 
-// unreadConn returns one byte that was read to determine the protocol. Like all connections of the two protocols, it
+// replayConn returns one byte that was read to determine the protocol. Like all connections of the two protocols, it
 // has one reader.
-type unreadConn struct {
+type replayConn struct {
 	net.Conn
 	first  byte
 	unread bool
 }
 
-func (c *unreadConn) Read(p []byte) (int, error) {
+func (c *replayConn) Read(p []byte) (int, error) {
 	if !c.unread || len(p) == 0 {
 		return c.Conn.Read(p)
 	}
@@ -191,9 +191,9 @@ type muxListener struct {
 	conns  chan net.Conn
 	closed chan struct{} // closed by Close
 	once   sync.Once
-	// delivering is locked shared by deliver and exclusively by Close, so that no connection is added to conns after
+	// deliverMu is locked shared by deliver and exclusively by Close, so that no connection is added to conns after
 	// Close.
-	delivering sync.RWMutex
+	deliverMu sync.RWMutex
 }
 
 func newMuxListener(addr net.Addr) *muxListener {
@@ -201,8 +201,8 @@ func newMuxListener(addr net.Addr) *muxListener {
 }
 
 func (l *muxListener) deliver(conn net.Conn) {
-	l.delivering.RLock()
-	defer l.delivering.RUnlock()
+	l.deliverMu.RLock()
+	defer l.deliverMu.RUnlock()
 	select {
 	case <-l.closed:
 		conn.Close()
@@ -235,8 +235,8 @@ func (l *muxListener) Accept() (net.Conn, error) {
 func (l *muxListener) Close() error {
 	l.once.Do(func() {
 		close(l.closed)
-		l.delivering.Lock()
-		defer l.delivering.Unlock()
+		l.deliverMu.Lock()
+		defer l.deliverMu.Unlock()
 		for {
 			select {
 			case c := <-l.conns:

@@ -14,7 +14,8 @@ const MaxManifest = 1 << 30
 // Records requests records from a node. It combines a manifest that comes in several messages: recv returns one reply
 // for each record, and more for its logs. If a manifest has more than most bytes, recv returns an error of class
 // TooLarge.
-func Records(ctx context.Context, node NodesClient, req *ReadRecordsRequest, most int) (recv func() (*ReadRecordsReply, error), err error) {
+func Records(ctx context.Context, node NodesClient, req *ReadRecordsRequest,
+	limit int) (recv func() (*ReadRecordsReply, error), err error) {
 	req.Pieces = true
 	stream, err := node.ReadRecords(ctx, req)
 	if err != nil {
@@ -26,9 +27,9 @@ func Records(ctx context.Context, node NodesClient, req *ReadRecordsRequest, mos
 			return nil, err
 		}
 		for last := first; ; {
-			if len(first.ManifestJson) > most {
+			if len(first.ManifestJson) > limit {
 				return nil, sheaf.TooLarge.Errorf("the output manifest of partition %d is too long", first.Partition).
-					WithLimit(sheaf.Size(most).String())
+					WithLimit(sheaf.Size(limit).String())
 			}
 			if !last.ManifestMore {
 				first.More, first.Stdout, first.Stderr = last.More, last.Stdout, last.Stderr

@@ -30,10 +30,10 @@ func startSecure(t *testing.T, keys *pki.Keys) (*wire.Mux, <-chan error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused := make(chan error, 1024)
+	onReject := make(chan error, 1024)
 	mux := wire.NewTLSMux(l, keys, func(_ net.Addr, err error) {
 		select {
-		case refused <- err:
+		case onReject <- err:
 		default:
 		}
 	})
@@ -46,7 +46,7 @@ func startSecure(t *testing.T, keys *pki.Keys) (*wire.Mux, <-chan error) {
 			t.Errorf("Run: %v", err)
 		}
 	})
-	return mux, refused
+	return mux, onReject
 }
 
 // serveAll serves every service without implementing it: accepted callers get Unimplemented.
@@ -94,8 +94,8 @@ func with(certs ...tls.Certificate) func(string) (*grpc.ClientConn, error) {
 // ofRegions reports whether a service is only for other regions. Nobody may call it on the port of the cluster.
 func ofRegions(s protoreflect.ServiceDescriptor) bool { return s.Name() == "Regions" }
 
-// TestEveryMethodRefusesTheWrongCaller takes the methods from the services' descriptions.
-func TestEveryMethodRefusesTheWrongCaller(t *testing.T) {
+// TestEveryMethodRejectsUnauthorizedRoles takes the methods from the services' descriptions.
+func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 	a, foreign := pkitest.New(t), pkitest.New(t)
 	mux, _ := startSecure(t, a.Keys(pki.Server, "eu", "s1"))
 	g := serveAll(t, mux.GRPC())
@@ -146,15 +146,15 @@ func TestEveryMethodRefusesTheWrongCaller(t *testing.T) {
 			for j := range s.Methods().Len() {
 				seen++
 				method := "/" + string(s.FullName()) + "/" + string(s.Methods().Get(j).Name())
-				want := codes.Unimplemented
+				verify := codes.Unimplemented
 				switch {
 				case c.refusal == codes.OK && ofRegions(s):
-					want = codes.PermissionDenied
+					verify = codes.PermissionDenied
 				case !c.may(method):
-					want = c.refusal
+					verify = c.refusal
 				}
-				if err := call(t, conn, method); status.Code(err) != want {
-					t.Errorf("%s calls %s: %v; want %v", c.name, method, err, want)
+				if err := call(t, conn, method); status.Code(err) != verify {
+					t.Errorf("%s calls %s: %v; want %v", c.name, method, err, verify)
 				}
 			}
 		}
@@ -178,11 +178,11 @@ func TestPlainTextLetsEverybodyCall(t *testing.T) {
 	for i := range services.Len() {
 		for j := range services.Get(i).Methods().Len() {
 			method := "/" + string(services.Get(i).FullName()) + "/" + string(services.Get(i).Methods().Get(j).Name())
-			want := codes.Unimplemented
+			verify := codes.Unimplemented
 			if ofRegions(services.Get(i)) {
-				want = codes.PermissionDenied
+				verify = codes.PermissionDenied
 			}
-			if err := call(t, conn, method); status.Code(err) != want {
+			if err := call(t, conn, method); status.Code(err) != verify {
 				t.Errorf("%s: %v", method, err)
 			}
 		}
@@ -210,7 +210,7 @@ func TestMethodWithoutRow(t *testing.T) {
 	}
 }
 
-func TestPeerOf(t *testing.T) {
+func TestPeerIdentity(t *testing.T) {
 	a := pkitest.New(t)
 	mux, _ := startSecure(t, a.Keys(pki.Server, "eu", "s1"))
 	var caller pki.Identity
@@ -232,8 +232,8 @@ func TestPeerOf(t *testing.T) {
 	if _, err := wire.NewServersClient(conn).Register(t.Context(), &wire.RegisterRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	if want := (pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}); !known || caller != want {
-		t.Errorf("the caller is %v, %v; want %v", caller, known, want)
+	if verify := (pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}); !known || caller != verify {
+		t.Errorf("the caller is %v, %v; want %v", caller, known, verify)
 	}
 	if _, known := wire.PeerOf(t.Context()); known {
 		t.Error("somebody is known where there is no call")
@@ -241,7 +241,7 @@ func TestPeerOf(t *testing.T) {
 }
 
 // A dialer sends nothing to a peer with another identity than expected.
-func TestDialersInsistOnTheirPeer(t *testing.T) {
+func TestDialersVerifyPeer(t *testing.T) {
 	a, foreign := pkitest.New(t), pkitest.New(t)
 	dialer := wire.Dialer{Keys: a.Keys(pki.Client, "eu", "c1")}
 	for _, c := range []struct {
@@ -266,19 +266,19 @@ func TestDialersInsistOnTheirPeer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := codes.Unavailable
+		verify := codes.Unavailable
 		if c.good {
-			want = codes.Unimplemented
+			verify = codes.Unimplemented
 		}
-		if err := call(t, conn, wire.Servers_Register_FullMethodName); status.Code(err) != want {
-			t.Errorf("%s: %v; want %v", c.name, err, want)
+		if err := call(t, conn, wire.Servers_Register_FullMethodName); status.Code(err) != verify {
+			t.Errorf("%s: %v; want %v", c.name, err, verify)
 		}
 		conn.Close()
 	}
 }
 
 // HTTPS requests to the leader contain tokens, so only a server may receive them.
-func TestServerTLSInsistsOnAServer(t *testing.T) {
+func TestServerTLSRequiresServer(t *testing.T) {
 	a := pkitest.New(t)
 	dialer := wire.Dialer{Keys: a.Keys(pki.Client, "eu", "c1")}
 	if (wire.Dialer{}).ServerTLS() != nil {
@@ -317,7 +317,7 @@ func TestServerTLSInsistsOnAServer(t *testing.T) {
 
 func TestOnlyServersSpeakRaft(t *testing.T) {
 	a := pkitest.New(t)
-	mux, refused := startSecure(t, a.Keys(pki.Server, "eu", "s1"))
+	mux, onReject := startSecure(t, a.Keys(pki.Server, "eu", "s1"))
 	address := mux.Addr().String()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -330,7 +330,7 @@ func TestOnlyServersSpeakRaft(t *testing.T) {
 		conn.Close()
 	}
 	select {
-	case err := <-refused:
+	case err := <-onReject:
 		if !strings.Contains(err.Error(), "only servers may use raft") {
 			t.Errorf("refused with %v", err)
 		}
@@ -361,7 +361,7 @@ func TestOnlyServersSpeakRaft(t *testing.T) {
 }
 
 // Connections without TLS are closed, and so are handshakes whose bytes arrive one by one.
-func TestSecureMuxClosesStrangers(t *testing.T) {
+func TestSecureMuxRejectsForeignCertificates(t *testing.T) {
 	a := pkitest.New(t)
 	mux, _ := startSecure(t, a.Keys(pki.Server, "eu", "s1"))
 	for name, text := range map[string]string{
@@ -418,7 +418,7 @@ func isReset(err error) bool {
 }
 
 // Reloaded keys apply to the next connection, without a restart.
-func TestReloadedKeysCount(t *testing.T) {
+func TestReloadedKeysApply(t *testing.T) {
 	a := pkitest.New(t)
 	id := pki.Identity{Role: pki.Server, Region: "eu", Name: "s1"}
 	keys, err := pki.LoadKeys(a.Files(id))

@@ -61,13 +61,13 @@ func AcceptHTTPS(keys *pki.Keys, verified bool) *tls.Config {
 	}
 	if verified {
 		conf.ClientAuth = tls.RequireAnyClientCert
-		conf.VerifyConnection = func(s tls.ConnectionState) error { return sameRegion(keys, s) }
+		conf.VerifyConnection = func(s tls.ConnectionState) error { return verifyRegion(keys, s) }
 	}
 	return conf
 }
 
-// sameRegion requires a certificate of an agent or person of this region.
-func sameRegion(keys *pki.Keys, s tls.ConnectionState) error {
+// verifyRegion requires a certificate of an agent or person of this region.
+func verifyRegion(keys *pki.Keys, s tls.ConnectionState) error {
 	id, err := keys.Verify(s.PeerCertificates, x509.ExtKeyUsageClientAuth)
 	if err != nil {
 		return err
@@ -79,13 +79,13 @@ func sameRegion(keys *pki.Keys, s tls.ConnectionState) error {
 }
 
 // dialTLS returns the client configuration for connections between agents. The identity of the peer must satisfy want.
-func dialTLS(keys *pki.Keys, want func(pki.Identity) error) *tls.Config {
+func dialTLS(keys *pki.Keys, verify func(pki.Identity) error) *tls.Config {
 	return DialTLS(keys, func(s tls.ConnectionState) error {
 		id, err := keys.Verify(s.PeerCertificates, x509.ExtKeyUsageServerAuth)
 		if err != nil {
 			return err
 		}
-		return want(id)
+		return verify(id)
 	})
 }
 
@@ -110,29 +110,29 @@ func PeerOf(ctx context.Context) (pki.Identity, bool) {
 	if !ok {
 		return pki.Identity{}, false
 	}
-	info, ok := p.AuthInfo.(proven)
+	info, ok := p.AuthInfo.(tlsAuthInfo)
 	return info.identity, ok
 }
 
-// proven is gRPC's AuthInfo of a connection whose peer has presented a certificate.
-type proven struct {
+// tlsAuthInfo is gRPC's AuthInfo of a connection whose peer has presented a certificate.
+type tlsAuthInfo struct {
 	credentials.CommonAuthInfo
 	identity pki.Identity
 }
 
 // AuthType returns the name of this type.
-func (proven) AuthType() string { return "tls" }
+func (tlsAuthInfo) AuthType() string { return "tls" }
 
-// handedOver are the credentials of a gRPC server behind a Mux, which has already done the handshake.
-type handedOver struct {
+// muxCredentials are the credentials of a gRPC server behind a Mux, which has already done the handshake.
+type muxCredentials struct {
 	credentials.TransportCredentials
 }
 
 // ServerHandshake returns the result of the Mux's handshake.
-func (handedOver) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (muxCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	secured, ok := conn.(*tls.Conn)
 	if !ok {
-		return conn, plain{credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}}, nil
+		return conn, plainAuthInfo{credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}}, nil
 	}
 	certs := secured.ConnectionState().PeerCertificates
 	if len(certs) == 0 {
@@ -142,11 +142,11 @@ func (handedOver) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo
 	if err != nil {
 		return nil, nil, err
 	}
-	return conn, proven{credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, id}, nil
+	return conn, tlsAuthInfo{credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, id}, nil
 }
 
-// plain is gRPC's AuthInfo of a connection without TLS.
-type plain struct{ credentials.CommonAuthInfo }
+// plainAuthInfo is gRPC's AuthInfo of a connection without TLS.
+type plainAuthInfo struct{ credentials.CommonAuthInfo }
 
 // AuthType returns the name of this type.
-func (plain) AuthType() string { return "plain" }
+func (plainAuthInfo) AuthType() string { return "plain" }

@@ -50,7 +50,7 @@ func Busybox(t testing.TB) Image {
 }
 
 // Build builds the image.
-func Build(t testing.TB, in Image) v1.Image {
+func Build(t testing.TB, image Image) v1.Image {
 	t.Helper()
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
@@ -65,13 +65,13 @@ func Build(t testing.TB, in Image) v1.Image {
 	for _, dir := range []string{"bin/", "tmp/", "etc/", "proc/", "dev/", "sys/"} {
 		add(&tar.Header{Name: dir, Typeflag: tar.TypeDir, Mode: 0o755}, nil)
 	}
-	for path, data := range in.Files {
+	for path, data := range image.Files {
 		add(&tar.Header{Name: path, Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(data))}, data)
 	}
-	if in.Passwd != "" {
-		add(&tar.Header{Name: "etc/passwd", Typeflag: tar.TypeReg, Mode: 0o644, Size: int64(len(in.Passwd))}, []byte(in.Passwd))
+	if image.Passwd != "" {
+		add(&tar.Header{Name: "etc/passwd", Typeflag: tar.TypeReg, Mode: 0o644, Size: int64(len(image.Passwd))}, []byte(image.Passwd))
 	}
-	for path, target := range in.Links {
+	for path, target := range image.Links {
 		add(&tar.Header{Name: path, Typeflag: tar.TypeSymlink, Linkname: target, Mode: 0o777}, nil)
 	}
 	if err := w.Close(); err != nil {
@@ -91,10 +91,10 @@ func Build(t testing.TB, in Image) v1.Image {
 	}
 	conf = conf.DeepCopy()
 	conf.Architecture, conf.OS = "amd64", "linux"
-	if in.Arch != "" {
-		conf.Architecture = in.Arch
+	if image.Arch != "" {
+		conf.Architecture = image.Arch
 	}
-	conf.Config = v1.Config{Entrypoint: in.Entrypoint, Env: []string{"PATH=/bin"}, User: in.User, WorkingDir: in.Dir}
+	conf.Config = v1.Config{Entrypoint: image.Entrypoint, Env: []string{"PATH=/bin"}, User: image.User, WorkingDir: image.Dir}
 	if img, err = mutate.ConfigFile(img, conf); err != nil {
 		t.Fatal(err)
 	}
@@ -102,14 +102,14 @@ func Build(t testing.TB, in Image) v1.Image {
 }
 
 // DockerArchive writes the image as `docker save` does.
-func DockerArchive(t testing.TB, in Image) string {
+func DockerArchive(t testing.TB, image Image) string {
 	t.Helper()
-	tag, err := name.NewTag(in.Ref)
+	tag, err := name.NewTag(image.Ref)
 	if err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "image.tar")
-	if err := tarball.WriteToFile(path, tag, Build(t, in)); err != nil {
+	if err := tarball.WriteToFile(path, tag, Build(t, image)); err != nil {
 		t.Fatal(err)
 	}
 	return path

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	patience = time.Minute           // how long the daemon may take to answer
-	askEvery = 20 * time.Millisecond // a new daemon may refuse connections, or say that it is not ready
+	startTimeout = time.Minute           // how long the daemon may take to answer
+	pollInterval = 20 * time.Millisecond // a new daemon may refuse connections, or say that it is not ready
 )
 
 // Daemon is a containerd with its own socket, images and state.
@@ -46,8 +46,8 @@ func Start() (*Daemon, error) {
 		filepath.Join(dir, "root"), filepath.Join(dir, "state"), d.Address)
 	// The default timeouts for shims suit idle machines: on a busy one containerd would kill a slow shim, or
 	// report its state as unknown.
-	for _, what := range []string{"shim.cleanup", "shim.load", "shim.shutdown", "task.state"} {
-		conf += fmt.Sprintf("  \"io.containerd.timeout.%s\" = %q\n", what, patience)
+	for _, name := range []string{"shim.cleanup", "shim.load", "shim.shutdown", "task.state"} {
+		conf += fmt.Sprintf("  \"io.containerd.timeout.%s\" = %q\n", name, startTimeout)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "config.toml"), []byte(conf), 0o600); err != nil {
 		return nil, err
@@ -67,15 +67,15 @@ func (d *Daemon) Run() error {
 	if err := d.cmd.Start(); err != nil {
 		return fmt.Errorf("start containerd (make system-packages installs it): %w", err)
 	}
-	ctx, stop := context.WithTimeout(context.Background(), patience)
+	ctx, stop := context.WithTimeout(context.Background(), startTimeout)
 	defer stop()
 	for {
-		err := d.serves(ctx)
+		err := d.checkServing(ctx)
 		if err == nil {
 			return nil
 		}
 		select {
-		case <-time.After(askEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			d.Kill()
 			return fmt.Errorf("containerd: %w\n%s", err, d.log)
@@ -83,15 +83,15 @@ func (d *Daemon) Run() error {
 	}
 }
 
-// serves checks that the daemon answers. If its socket exists but is not listening yet, the connection is
+// checkServing checks that the daemon answers. If its socket exists but is not listening yet, the connection is
 // refused.
-func (d *Daemon) serves(ctx context.Context) error {
+func (d *Daemon) checkServing(ctx context.Context) error {
 	probe, err := net.Dial("unix", d.Address) // the client would wait a second before its next attempt
 	if err != nil {
 		return err
 	}
 	_ = probe.Close()
-	conn, err := client.New(d.Address, client.WithTimeout(patience))
+	conn, err := client.New(d.Address, client.WithTimeout(startTimeout))
 	if err != nil {
 		return err
 	}
@@ -118,13 +118,13 @@ func (d *Daemon) Stop() error {
 	_ = d.cmd.Process.Signal(syscall.SIGTERM)
 	_ = d.cmd.Wait()
 	d.killShims()
-	return d.removeFolder()
+	return d.removeDir()
 }
 
-// removeFolder removes the folder. It first unmounts the mounts of containers that could not be removed.
+// removeDir removes the folder. It first unmounts the mounts of containers that could not be removed.
 // Killed processes may need a moment to end.
-func (d *Daemon) removeFolder() error {
-	for deadline := time.Now().Add(patience); ; time.Sleep(askEvery) {
+func (d *Daemon) removeDir() error {
+	for deadline := time.Now().Add(startTimeout); ; time.Sleep(pollInterval) {
 		mounts, err := os.ReadFile("/proc/self/mountinfo")
 		if err != nil {
 			return err
@@ -145,26 +145,26 @@ func (d *Daemon) removeFolder() error {
 // killShims kills the remaining shims, and their children first: these would outlive the shim.
 func (d *Daemon) killShims() {
 	shims := map[string]bool{}
-	each := func(file string, do func(pid int, text string)) {
+	forEachProcess := func(file string, f func(pid int, content string)) {
 		paths, _ := filepath.Glob("/proc/[0-9]*/" + file)
 		for _, path := range paths {
 			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-			text, readErr := os.ReadFile(path)
+			content, readErr := os.ReadFile(path)
 			if err == nil && readErr == nil {
-				do(pid, string(text))
+				f(pid, string(content))
 			}
 		}
 	}
-	each("cmdline", func(pid int, text string) {
-		if strings.Contains(text, "-address\x00"+d.Address+"\x00") {
+	forEachProcess("cmdline", func(pid int, content string) {
+		if strings.Contains(content, "-address\x00"+d.Address+"\x00") {
 			shims[strconv.Itoa(pid)] = true
 		}
 	})
 	if len(shims) == 0 {
 		return
 	}
-	each("stat", func(pid int, text string) {
-		_, rest, _ := strings.Cut(text, ") ")
+	forEachProcess("stat", func(pid int, content string) {
+		_, rest, _ := strings.Cut(content, ") ")
 		if fields := strings.Fields(rest); len(fields) > 1 && shims[fields[1]] {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
@@ -177,18 +177,18 @@ func (d *Daemon) killShims() {
 }
 
 func (d *Daemon) removeContainers() {
-	ctx, stop := context.WithTimeout(context.Background(), patience)
+	ctx, stop := context.WithTimeout(context.Background(), startTimeout)
 	defer stop()
-	conn, err := client.New(d.Address, client.WithTimeout(patience))
+	conn, err := client.New(d.Address, client.WithTimeout(startTimeout))
 	if err != nil {
 		return
 	}
 	defer func() { _ = conn.Close() }()
-	spaces, err := conn.NamespaceService().List(ctx)
+	namespaceList, err := conn.NamespaceService().List(ctx)
 	if err != nil {
 		return
 	}
-	for _, ns := range spaces {
+	for _, ns := range namespaceList {
 		ctx := withNamespace(ctx, ns)
 		list, err := conn.Containers(ctx)
 		if err != nil {

@@ -39,7 +39,7 @@ var verbs = map[string]func(args []string){
 	},
 	// lines N writes N numbered lines to stdout and to stderr, alternately.
 	"lines": func(args []string) {
-		for i := range number(args[0]) {
+		for i := range mustAtoi(args[0]) {
 			fmt.Fprintf(os.Stdout, "out %d\n", i)
 			fmt.Fprintf(os.Stderr, "err %d\n", i)
 		}
@@ -47,7 +47,7 @@ var verbs = map[string]func(args []string){
 	// bytes N writes N bytes on one line.
 	"bytes": func(args []string) {
 		chunk := bytes.Repeat([]byte("x"), 64<<10)
-		for n := number(args[0]); n > 0; n -= len(chunk) {
+		for n := mustAtoi(args[0]); n > 0; n -= len(chunk) {
 			_, err := os.Stdout.Write(chunk[:min(n, len(chunk))])
 			check(err)
 		}
@@ -62,11 +62,11 @@ var verbs = map[string]func(args []string){
 		}
 	},
 	// exit N exits with code N.
-	"exit": func(args []string) { os.Exit(number(args[0])) },
+	"exit": func(args []string) { os.Exit(mustAtoi(args[0])) },
 	// sleep SECONDS says "ready", then sleeps.
 	"sleep": func(args []string) {
 		fmt.Println("ready")
-		time.Sleep(time.Duration(number(args[0])) * time.Second)
+		time.Sleep(time.Duration(mustAtoi(args[0])) * time.Second)
 	},
 	// beat FILE appends to a file forever.
 	"beat": func(args []string) {
@@ -85,7 +85,7 @@ var verbs = map[string]func(args []string){
 	"spin": func([]string) {
 		fmt.Println("ready")
 		for i := 0; ; i++ {
-			spun.Store(int64(i))
+			spinCounter.Store(int64(i))
 		}
 	},
 	// stdin prints the number of bytes on stdin.
@@ -134,13 +134,13 @@ var verbs = map[string]func(args []string){
 	// tamper DIR FILE tries every way to change an input and prints the ones that worked.
 	"tamper": func(args []string) {
 		dir, file := args[0], args[0]+"/"+args[1]
-		tries := []struct {
+		attempts := []struct {
 			what string
 			do   func() error
 		}{
 			{"create", func() error { return os.WriteFile(dir+"/new", []byte("x"), 0o644) }},
 			{"overwrite", func() error { return os.WriteFile(file, []byte("x"), 0o644) }},
-			{"append", func() error { f, err := os.OpenFile(file, os.O_APPEND|os.O_WRONLY, 0); closeOf(f); return err }},
+			{"append", func() error { f, err := os.OpenFile(file, os.O_APPEND|os.O_WRONLY, 0); closeIfOpen(f); return err }},
 			{"truncate", func() error { return os.Truncate(file, 0) }},
 			{"chmod", func() error { return os.Chmod(file, 0o777) }},
 			{"utimes", func() error { return os.Chtimes(file, time.Unix(1, 0), time.Unix(1, 0)) }},
@@ -150,31 +150,31 @@ var verbs = map[string]func(args []string){
 			{"rename", func() error { return os.Rename(file, dir+"/r") }},
 			{"remove", func() error { return os.Remove(file) }},
 		}
-		for _, try := range tries {
-			if try.what == "chmod" && runtime.GOOS == "wasip1" {
+		for _, attempt := range attempts {
+			if attempt.what == "chmod" && runtime.GOOS == "wasip1" {
 				continue // WASI has no modes, and Go's Chmod reports success there
 			}
-			if try.do() == nil {
-				fmt.Println("done:", try.what)
+			if attempt.do() == nil {
+				fmt.Println("done:", attempt.what)
 			}
 		}
 	},
 	// grow MIB allocates that much memory and touches all of it.
 	"grow": func(args []string) {
-		for range number(args[0]) {
+		for range mustAtoi(args[0]) {
 			b := make([]byte, 1<<20)
 			for i := 0; i < len(b); i += 4096 {
 				b[i] = 1
 			}
-			kept = append(kept, b)
+			allocations = append(allocations, b)
 		}
 		fmt.Println("grown")
 	},
 }
 
 var (
-	spun atomic.Int64
-	kept [][]byte
+	spinCounter atomic.Int64
+	allocations [][]byte
 )
 
 func main() {
@@ -185,7 +185,7 @@ func main() {
 	verbs[os.Args[1]](os.Args[2:])
 }
 
-func number(s string) int {
+func mustAtoi(s string) int {
 	n, err := strconv.Atoi(s)
 	check(err)
 	return n
@@ -198,7 +198,7 @@ func check(err error) {
 	}
 }
 
-func closeOf(f *os.File) {
+func closeIfOpen(f *os.File) {
 	if f != nil {
 		_ = f.Close()
 	}

@@ -16,16 +16,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// leavings are traces of a process other than files and processes.
-var leavings = map[string]func() error{
-	"shm": func() error { return make3(unix.SYS_SHMGET, 0x5ea, 4096, unix.IPC_CREAT|0o666) },
-	"sem": func() error { return make3(unix.SYS_SEMGET, 0x5ea, 1, unix.IPC_CREAT|0o666) },
-	"msg": func() error { return make3(unix.SYS_MSGGET, 0x5ea, unix.IPC_CREAT|0o666, 0) },
+// residues are traces of a process other than files and processes.
+var residues = map[string]func() error{
+	"shm": func() error { return syscall3(unix.SYS_SHMGET, 0x5ea, 4096, unix.IPC_CREAT|0o666) },
+	"sem": func() error { return syscall3(unix.SYS_SEMGET, 0x5ea, 1, unix.IPC_CREAT|0o666) },
+	"msg": func() error { return syscall3(unix.SYS_MSGGET, 0x5ea, unix.IPC_CREAT|0o666, 0) },
 	"queue": func() error {
 		name, err := unix.BytePtrFromString("left")
 		check(err)
 		_, _, errno := unix.Syscall6(unix.SYS_MQ_OPEN, uintptr(unsafe.Pointer(name)), unix.O_CREAT|unix.O_RDWR, 0o666, 0, 0, 0)
-		return failed(errno)
+		return errnoToError(errno)
 	},
 	// The side that closes a connection first keeps it in TIME-WAIT for a minute.
 	"connection": func() error {
@@ -43,12 +43,12 @@ var leavings = map[string]func() error{
 	"nonblocking": func() error { return unix.SetNonblock(1, true) },
 }
 
-func make3(call, a, b, c uintptr) error {
+func syscall3(call, a, b, c uintptr) error {
 	_, _, errno := unix.Syscall(call, a, b, c)
-	return failed(errno)
+	return errnoToError(errno)
 }
 
-func failed(errno syscall.Errno) error {
+func errnoToError(errno syscall.Errno) error {
 	if errno != 0 {
 		return errno
 	}
@@ -81,7 +81,7 @@ func init() {
 	}
 	// fork starts up to N sleeping children and prints how many it could start.
 	verbs["fork"] = func(args []string) {
-		n := number(args[0])
+		n := mustAtoi(args[0])
 		for i := range n {
 			child := exec.Command("/proc/self/exe", "ignore")
 			if err := child.Start(); err != nil {
@@ -96,7 +96,7 @@ func init() {
 	verbs["crash"] = func([]string) {
 		var action [64]byte // longer than any kernel's
 		_, _, errno := unix.Syscall6(unix.SYS_RT_SIGACTION, uintptr(unix.SIGSEGV), uintptr(unsafe.Pointer(&action)), 0, 8, 0, 0)
-		check(failed(errno))
+		check(errnoToError(errno))
 		var nowhere *int
 		fmt.Println(*nowhere)
 	}
@@ -106,7 +106,7 @@ func init() {
 		fmt.Println("the child:", child.Run())
 	}
 	// leave WHAT creates something that outlives its process.
-	verbs["leave"] = func(args []string) { check(leavings[args[0]]()) }
+	verbs["leave"] = func(args []string) { check(residues[args[0]]()) }
 	// attack [USER] tries every way to reach process 1 and prints the ones that worked. With an argument it
 	// runs as that user and group.
 	verbs["attack"] = func(args []string) {
@@ -116,13 +116,13 @@ func init() {
 			check(syscall.Setgid(user))
 			check(syscall.Setuid(user))
 		}
-		for what, try := range map[string]func() error{
+		for name, attempt := range map[string]func() error{
 			"trace":    func() error { return unix.PtraceSeize(1) },
 			"limit":    func() error { return unix.Prlimit(1, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: 3}, nil) },
 			"priority": func() error { return unix.Setpriority(unix.PRIO_PROCESS, 1, 19) },
 			"affinity": func() error { var set unix.CPUSet; set.Set(0); return unix.SchedSetaffinity(1, &set) },
 			"killing":  func() error { return os.WriteFile("/proc/1/oom_score_adj", []byte("1000"), 0) },
-			"memory":   func() error { f, err := os.Open("/proc/1/mem"); closeOf(f); return err },
+			"memory":   func() error { f, err := os.Open("/proc/1/mem"); closeIfOpen(f); return err },
 			"root":     func() error { _, err := os.ReadDir("/proc/1/root"); return err },
 			"files":    func() error { _, err := os.ReadDir("/proc/1/fd"); return err },
 			"kill":     func() error { return unix.Kill(1, unix.SIGKILL) },
@@ -130,15 +130,15 @@ func init() {
 			"stop":     func() error { return unix.Kill(1, unix.SIGSTOP) },
 			"segv":     func() error { return unix.Kill(1, unix.SIGSEGV) },
 		} {
-			if try() == nil {
-				fmt.Println("done:", what)
+			if attempt() == nil {
+				fmt.Println("done:", name)
 			}
 		}
 	}
 	// io_uring makes each io_uring call with invalid arguments and prints its error: EPERM if seccomp blocks it.
 	verbs["io_uring"] = func([]string) {
 		for _, call := range []uintptr{unix.SYS_IO_URING_SETUP, unix.SYS_IO_URING_ENTER, unix.SYS_IO_URING_REGISTER} {
-			fmt.Println(make3(call, 0, 0, 0))
+			fmt.Println(syscall3(call, 0, 0, 0))
 		}
 	}
 	// pid prints the process's own ID.

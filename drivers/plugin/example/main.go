@@ -100,9 +100,9 @@ type execution struct {
 // Execute runs executions until commands is closed or ctx ends, each in a goroutine.
 func (d *driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	running := map[string]*execution{}
-	over := make(chan string)
-	var all sync.WaitGroup
-	defer all.Wait()
+	finished := make(chan string)
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for {
 		select {
 		case <-ctx.Done():
@@ -110,10 +110,10 @@ func (d *driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 				e.stop(errStopped)
 			}
 			for range running {
-				<-over
+				<-finished
 			}
 			return ctx.Err()
-		case id := <-over:
+		case id := <-finished:
 			delete(running, id)
 		case c, ok := <-commands:
 			switch {
@@ -122,20 +122,20 @@ func (d *driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 					e.stop(errStopped)
 				}
 				for range running {
-					<-over
+					<-finished
 				}
 				return nil
 			case c.GetStart() != nil:
 				start := c.GetStart()
 				e := &execution{}
-				var own context.Context
-				own, e.stop = context.WithCancelCause(ctx)
+				var execCtx context.Context
+				execCtx, e.stop = context.WithCancelCause(ctx)
 				running[start.GetExecution()] = e
-				all.Go(func() {
-					exited := d.run(own, start, e, events)
+				wg.Go(func() {
+					exited := d.run(execCtx, start, e, events)
 					e.stop(nil)
 					send(ctx, events, &driverpb.Event{Body: &driverpb.Event_Exited{Exited: exited}})
-					over <- start.GetExecution()
+					finished <- start.GetExecution()
 				})
 			case c.GetStop() != nil:
 				if e := running[c.GetStop().GetExecution()]; e != nil {
@@ -160,22 +160,22 @@ func send(ctx context.Context, events chan<- *driverpb.Event, ev *driverpb.Event
 
 // run runs one execution. Its Exited is the last event of the execution.
 func (d *driver) run(ctx context.Context, start *driverpb.Start, e *execution, events chan<- *driverpb.Event) *driverpb.Exited {
-	began := time.Now()
-	exited := &driverpb.Exited{Execution: start.GetExecution(), StartedUnixMs: began.UnixMilli()}
+	startTime := time.Now()
+	exited := &driverpb.Exited{Execution: start.GetExecution(), StartedUnixMs: startTime.UnixMilli()}
 	c, err := parse(start.GetConfigJson()) // references in it are already expanded
 	if err != nil {
 		exited.ExitCode, exited.NotStarted, exited.Error = -1, true, err.Error()
 		return exited
 	}
 	send(ctx, events, &driverpb.Event{Body: &driverpb.Event_Started{Started: &driverpb.Started{Execution: start.GetExecution()}}})
-	say := c.Say
+	message := c.Say
 	if d.greeting != "" {
-		say = d.greeting + " " + say
+		message = d.greeting + " " + message
 	}
 	for _, out := range []struct {
 		text   string
 		stderr bool
-	}{{say, false}, {c.Warn, true}} {
+	}{{message, false}, {c.Warn, true}} {
 		for text := out.text; len(text) > 0; {
 			n := min(len(text), drivers.MaxLog)
 			if e.window.Take(ctx, int64(n)) != nil {
@@ -193,6 +193,6 @@ func (d *driver) run(ctx context.Context, start *driverpb.Start, e *execution, e
 	case <-ctx.Done():
 		exited.ExitCode, exited.Signal = -1, "SIGKILL"
 	}
-	exited.DurationMs = time.Since(began).Milliseconds()
+	exited.DurationMs = time.Since(startTime).Milliseconds()
 	return exited
 }

@@ -18,13 +18,13 @@ const dirBuffer = 16 << 10
 type dir struct {
 	experimentalsys.DirFile
 
-	node    *node    // nil below the top of a mount
-	host    *os.File // nil above the mounts
-	closed  bool
-	started bool // the tree's entries were returned
-	ended   bool // all entries of the host were read
-	waiting []experimentalsys.Dirent
-	buf     []byte
+	node     *node    // nil below the top of a mount
+	host     *os.File // nil above the mounts
+	closed   bool
+	started  bool // the tree's entries were returned
+	eof      bool // all entries of the host were read
+	buffered []experimentalsys.Dirent
+	buf      []byte
 }
 
 var _ experimentalsys.File = (*dir)(nil)
@@ -39,7 +39,7 @@ func (d *dir) Stat() (sys.Stat_t, experimentalsys.Errno) {
 	}
 	info, err := d.host.Stat()
 	if err != nil {
-		return sys.Stat_t{}, errnoOf(err)
+		return sys.Stat_t{}, toErrno(err)
 	}
 	return sys.NewStat_t(info), 0
 }
@@ -62,10 +62,10 @@ func (d *dir) Seek(offset int64, whence int) (int64, experimentalsys.Errno) { //
 	case offset != 0 || whence != 0:
 		return 0, experimentalsys.EINVAL
 	}
-	d.started, d.ended, d.waiting = false, false, nil
+	d.started, d.eof, d.buffered = false, false, nil
 	if d.host != nil {
 		if _, err := unix.Seek(int(d.host.Fd()), 0, 0); err != nil {
-			return 0, errnoOf(err)
+			return 0, toErrno(err)
 		}
 	}
 	return 0, 0
@@ -78,20 +78,20 @@ func (d *dir) Readdir(n int) ([]experimentalsys.Dirent, experimentalsys.Errno) {
 	}
 	if !d.started {
 		d.started = true
-		d.waiting = d.treeEntries()
+		d.buffered = d.treeEntries()
 	}
-	for (n < 1 || len(d.waiting) < n) && !d.ended {
+	for (n < 1 || len(d.buffered) < n) && !d.eof {
 		if d.host == nil {
-			d.ended = true
+			d.eof = true
 		} else if err := d.fill(); err != nil {
-			return nil, errnoOf(err)
+			return nil, toErrno(err)
 		}
 	}
-	if n < 1 || n > len(d.waiting) {
-		n = len(d.waiting)
+	if n < 1 || n > len(d.buffered) {
+		n = len(d.buffered)
 	}
-	entries := d.waiting[:n:n]
-	d.waiting = d.waiting[n:]
+	entries := d.buffered[:n:n]
+	d.buffered = d.buffered[n:]
 	return entries, 0
 }
 
@@ -120,7 +120,7 @@ func (d *dir) fill() error {
 	if err != nil {
 		return err
 	}
-	d.ended = n <= 0
+	d.eof = n <= 0
 	for b := d.buf[:max(n, 0)]; len(b) > 19; {
 		ino, length, typ := binary.NativeEndian.Uint64(b), binary.NativeEndian.Uint16(b[16:]), b[18]
 		raw, _, _ := bytes.Cut(b[19:length], []byte{0})
@@ -129,7 +129,7 @@ func (d *dir) fill() error {
 		if name == "." || name == ".." || d.node != nil && d.node.child(name) != nil {
 			continue
 		}
-		d.waiting = append(d.waiting, experimentalsys.Dirent{Ino: ino, Name: name, Type: entryType(fd, name, typ)})
+		d.buffered = append(d.buffered, experimentalsys.Dirent{Ino: ino, Name: name, Type: entryType(fd, name, typ)})
 	}
 	return nil
 }
@@ -166,5 +166,5 @@ func (d *dir) Close() experimentalsys.Errno {
 	if d.host == nil {
 		return 0
 	}
-	return errnoOf(d.host.Close())
+	return toErrno(d.host.Close())
 }

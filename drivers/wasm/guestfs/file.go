@@ -32,7 +32,7 @@ func (f *file) do(call func(fd int) error) experimentalsys.Errno {
 	for {
 		err := call(f.fd)
 		if !errors.Is(err, unix.EINTR) {
-			return errnoOf(err)
+			return toErrno(err)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func (f *file) Stat() (sys.Stat_t, experimentalsys.Errno) {
 	}
 	info, err := f.host.Stat()
 	if err != nil {
-		return sys.Stat_t{}, errnoOf(err)
+		return sys.Stat_t{}, toErrno(err)
 	}
 	return sys.NewStat_t(info), 0
 }
@@ -110,12 +110,12 @@ func (f *file) Pwrite(buf []byte, off int64) (int, experimentalsys.Errno) {
 	return f.transfer(func(fd int) (int, error) { return unix.Pwrite(fd, buf, off) })
 }
 
-func (f *file) Seek(offset int64, whence int) (at int64, errno experimentalsys.Errno) { //nolint:govet // the signature is wazero's
+func (f *file) Seek(offset int64, whence int) (loc int64, errno experimentalsys.Errno) { //nolint:govet // the signature is wazero's
 	errno = f.do(func(fd int) (err error) {
-		at, err = unix.Seek(fd, offset, whence)
+		loc, err = unix.Seek(fd, offset, whence)
 		return err
 	})
-	return at, errno
+	return loc, errno
 }
 
 func (f *file) Truncate(size int64) experimentalsys.Errno {
@@ -128,7 +128,7 @@ func (f *file) Datasync() experimentalsys.Errno { return f.do(unix.Fdatasync) }
 
 // Utimens needs a file opened for writing: the open file carries the permission of its mount.
 func (f *file) Utimens(atim, mtim int64) experimentalsys.Errno {
-	if f.flag&writing == 0 {
+	if f.flag&writeFlags == 0 {
 		return experimentalsys.EBADF
 	}
 	return f.do(func(fd int) error {
@@ -152,7 +152,7 @@ func (f *file) Close() experimentalsys.Errno {
 		return 0
 	}
 	f.host = nil
-	return errnoOf(h.Close())
+	return toErrno(h.Close())
 }
 
 func timespec(ns int64) unix.Timespec {

@@ -34,7 +34,7 @@ type Mount struct {
 type FS struct {
 	experimentalsys.UnimplementedFS
 
-	top   *node
+	root  *node
 	nodes uint64 // number of nodes so far, and the ID of the next one
 }
 
@@ -54,7 +54,7 @@ type node struct {
 // New opens the mounts. The caller must close the tree.
 func New(mounts []Mount) (*FS, error) {
 	f := &FS{}
-	f.top = f.newNode("/")
+	f.root = f.newNode("/")
 	parents := map[string]*os.Root{}
 	for _, m := range mounts {
 		if err := f.mount(m, parents); err != nil {
@@ -66,7 +66,7 @@ func New(mounts []Mount) (*FS, error) {
 }
 
 // Close closes the mounts. wazero closes the files that the guest has opened.
-func (f *FS) Close() { f.top.close() }
+func (f *FS) Close() { f.root.close() }
 
 func (n *node) close() {
 	if n.root != nil {
@@ -87,34 +87,34 @@ func (f *FS) mount(m Mount, parents map[string]*os.Root) error {
 	if !path.IsAbs(m.Target) || !filepath.IsAbs(m.Source) {
 		return errors.New("the path is not absolute")
 	}
-	at := f.top
+	loc := f.root
 	for _, name := range segments(m.Target) {
-		next := at.child(name)
+		next := loc.child(name)
 		if next == nil {
 			next = f.newNode(name)
-			at.children = append(at.children, next)
-			sort.Slice(at.children, func(i, j int) bool { return at.children[i].name < at.children[j].name })
+			loc.children = append(loc.children, next)
+			sort.Slice(loc.children, func(i, j int) bool { return loc.children[i].name < loc.children[j].name })
 		}
-		at = next
+		loc = next
 	}
-	if at.root != nil {
+	if loc.root != nil {
 		return errors.New("something is mounted there already")
 	}
 	info, err := os.Stat(m.Source)
 	if err != nil {
 		return err
 	}
-	at.readOnly = m.ReadOnly
+	loc.readOnly = m.ReadOnly
 	switch {
 	case info.IsDir():
-		at.base = "."
-		at.root, err = os.OpenRoot(m.Source)
+		loc.base = "."
+		loc.root, err = os.OpenRoot(m.Source)
 	case info.Mode().IsRegular():
-		at.isFile, at.base = true, filepath.Base(m.Source)
+		loc.isFile, loc.base = true, filepath.Base(m.Source)
 		dir := filepath.Dir(m.Source)
-		if at.root = parents[dir]; at.root == nil {
-			at.root, err = os.OpenRoot(dir)
-			parents[dir] = at.root
+		if loc.root = parents[dir]; loc.root == nil {
+			loc.root, err = os.OpenRoot(dir)
+			parents[dir] = loc.root
 		}
 	default:
 		err = fmt.Errorf("it is neither a file nor a directory (%s)", info.Mode().Type())
@@ -140,49 +140,49 @@ func segments(p string) []string {
 	return strings.Split(p, "/")
 }
 
-// place is the target of a path.
-type place struct {
+// location is the target of a path.
+type location struct {
 	node  *node  // set if the path names a node of the tree itself
 	mount *node  // the mount that contains it; nil above all mounts
 	rel   string // within mount.root
 }
 
-// find resolves a path. Above the mounts it returns ENOENT for a path without a node.
-func (f *FS) find(p string) (place, experimentalsys.Errno) {
-	at := place{node: f.top}
-	if f.top.root != nil {
-		at.mount, at.rel = f.top, f.top.base
+// resolve resolves a path. Above the mounts it returns ENOENT for a path without a node.
+func (f *FS) resolve(p string) (location, experimentalsys.Errno) {
+	loc := location{node: f.root}
+	if f.root.root != nil {
+		loc.mount, loc.rel = f.root, f.root.base
 	}
 	for _, name := range segments(p) {
-		if at.mount != nil {
-			at.rel = path.Join(at.rel, name)
+		if loc.mount != nil {
+			loc.rel = path.Join(loc.rel, name)
 		}
-		if at.node != nil {
-			if at.node.isFile {
-				return at, experimentalsys.ENOTDIR
+		if loc.node != nil {
+			if loc.node.isFile {
+				return loc, experimentalsys.ENOTDIR
 			}
-			at.node = at.node.child(name)
+			loc.node = loc.node.child(name)
 		}
 		switch {
-		case at.node == nil && at.mount == nil:
-			return at, experimentalsys.ENOENT
-		case at.node != nil && at.node.root != nil:
-			at.mount, at.rel = at.node, at.node.base
+		case loc.node == nil && loc.mount == nil:
+			return loc, experimentalsys.ENOENT
+		case loc.node != nil && loc.node.root != nil:
+			loc.mount, loc.rel = loc.node, loc.node.base
 		}
 	}
-	return at, 0
+	return loc, 0
 }
 
-// change resolves a path for a change of its file.
-func (f *FS) change(p string) (place, experimentalsys.Errno) {
-	at, errno := f.find(p)
+// resolveWritable resolves a path for a change of its file.
+func (f *FS) resolveWritable(p string) (location, experimentalsys.Errno) {
+	loc, errno := f.resolve(p)
 	switch {
-	case errno == experimentalsys.ENOENT, errno == 0 && (at.mount == nil || at.mount.readOnly):
-		return at, experimentalsys.EROFS
-	case errno == 0 && at.node != nil:
-		return at, experimentalsys.EPERM // the mounts themselves cannot be changed
+	case errno == experimentalsys.ENOENT, errno == 0 && (loc.mount == nil || loc.mount.readOnly):
+		return loc, experimentalsys.EROFS
+	case errno == 0 && loc.node != nil:
+		return loc, experimentalsys.EPERM // the mounts themselves cannot be changed
 	}
-	return at, errno
+	return loc, errno
 }
 
 // stat describes a node that is not a mount.
@@ -190,8 +190,8 @@ func (n *node) stat() sys.Stat_t {
 	return sys.Stat_t{Ino: n.ino, Mode: fs.ModeDir | 0o555, Nlink: 2}
 }
 
-// errnoOf converts a host's error for the guest.
-func errnoOf(err error) experimentalsys.Errno {
+// toErrno converts a host's error for the guest.
+func toErrno(err error) experimentalsys.Errno {
 	if err == nil {
 		return 0
 	}

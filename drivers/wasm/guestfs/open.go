@@ -9,33 +9,33 @@ import (
 	experimentalsys "github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// writing contains the flags that need a writable mount. O_RDWR and O_WRONLY are values of the lowest bits.
-const writing = experimentalsys.O_RDWR | experimentalsys.O_WRONLY | experimentalsys.O_APPEND |
+// writeFlags contains the flags that need a writable mount. O_RDWR and O_WRONLY are values of the lowest bits.
+const writeFlags = experimentalsys.O_RDWR | experimentalsys.O_WRONLY | experimentalsys.O_APPEND |
 	experimentalsys.O_CREAT | experimentalsys.O_TRUNC
 
 // OpenFile implements wazero's interface. It opens only files and directories.
 func (f *FS) OpenFile(p string, flag experimentalsys.Oflag, perm fs.FileMode) (experimentalsys.File, experimentalsys.Errno) {
-	at, errno := f.find(p)
+	loc, errno := f.resolve(p)
 	if errno == experimentalsys.ENOENT && flag&experimentalsys.O_CREAT != 0 {
 		return nil, experimentalsys.EROFS
 	}
 	if errno != 0 {
 		return nil, errno
 	}
-	if at.node != nil && !at.node.isFile {
-		return openNode(at, flag)
+	if loc.node != nil && !loc.node.isFile {
+		return openNode(loc, flag)
 	}
-	if flag&writing != 0 && at.mount.readOnly {
+	if flag&writeFlags != 0 && loc.mount.readOnly {
 		return nil, experimentalsys.EROFS
 	}
 	if flag&experimentalsys.O_NOFOLLOW != 0 {
-		if info, err := at.mount.root.Lstat(at.rel); err == nil && info.Mode()&fs.ModeSymlink != 0 {
+		if info, err := loc.mount.root.Lstat(loc.rel); err == nil && info.Mode()&fs.ModeSymlink != 0 {
 			return nil, experimentalsys.ELOOP
 		}
 	}
-	h, err := at.mount.root.OpenFile(at.rel, hostFlags(flag), perm.Perm())
+	h, err := loc.mount.root.OpenFile(loc.rel, hostFlags(flag), perm.Perm())
 	if err != nil {
-		return nil, errnoOf(err)
+		return nil, toErrno(err)
 	}
 	info, err := h.Stat()
 	if err == nil {
@@ -50,27 +50,27 @@ func (f *FS) OpenFile(p string, flag experimentalsys.Oflag, perm fs.FileMode) (e
 	}
 	if err != nil {
 		h.Close()
-		return nil, errnoOf(err)
+		return nil, toErrno(err)
 	}
 	return newFile(h, flag), 0
 }
 
 // openNode opens a directory of the tree. If mounts are nested, it has the entries of the outer mount and of
 // the tree.
-func openNode(at place, flag experimentalsys.Oflag) (experimentalsys.File, experimentalsys.Errno) {
+func openNode(loc location, flag experimentalsys.Oflag) (experimentalsys.File, experimentalsys.Errno) {
 	if flag&experimentalsys.O_EXCL != 0 && flag&experimentalsys.O_CREAT != 0 {
 		return nil, experimentalsys.EEXIST
 	}
-	if flag&writing != 0 {
+	if flag&writeFlags != 0 {
 		return nil, experimentalsys.EISDIR
 	}
-	d := &dir{node: at.node}
-	if at.mount == nil {
+	d := &dir{node: loc.node}
+	if loc.mount == nil {
 		return d, 0
 	}
-	h, err := at.mount.root.OpenFile(at.rel, os.O_RDONLY|syscall.O_DIRECTORY, 0)
-	if err != nil && at.node.root != nil {
-		return nil, errnoOf(err)
+	h, err := loc.mount.root.OpenFile(loc.rel, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil && loc.node.root != nil {
+		return nil, toErrno(err)
 	}
 	if err == nil {
 		d.host = h

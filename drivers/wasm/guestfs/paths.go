@@ -13,25 +13,25 @@ import (
 
 // Stat implements wazero's interface.
 func (f *FS) Stat(p string) (sys.Stat_t, experimentalsys.Errno) {
-	return f.statBy(p, (*os.Root).Stat)
+	return f.statWith(p, (*os.Root).Stat)
 }
 
 // Lstat implements wazero's interface.
 func (f *FS) Lstat(p string) (sys.Stat_t, experimentalsys.Errno) {
-	return f.statBy(p, (*os.Root).Lstat)
+	return f.statWith(p, (*os.Root).Lstat)
 }
 
-func (f *FS) statBy(p string, stat func(*os.Root, string) (fs.FileInfo, error)) (sys.Stat_t, experimentalsys.Errno) {
-	at, errno := f.find(p)
+func (f *FS) statWith(p string, stat func(*os.Root, string) (fs.FileInfo, error)) (sys.Stat_t, experimentalsys.Errno) {
+	loc, errno := f.resolve(p)
 	if errno != 0 {
 		return sys.Stat_t{}, errno
 	}
-	if at.node != nil && at.node.root == nil {
-		return at.node.stat(), 0
+	if loc.node != nil && loc.node.root == nil {
+		return loc.node.stat(), 0
 	}
-	info, err := stat(at.mount.root, at.rel)
+	info, err := stat(loc.mount.root, loc.rel)
 	if err != nil {
-		return sys.Stat_t{}, errnoOf(err)
+		return sys.Stat_t{}, toErrno(err)
 	}
 	if strings.HasSuffix(p, "/") && !info.IsDir() {
 		return sys.Stat_t{}, experimentalsys.ENOTDIR
@@ -41,49 +41,49 @@ func (f *FS) statBy(p string, stat func(*os.Root, string) (fs.FileInfo, error)) 
 
 // Mkdir implements wazero's interface.
 func (f *FS) Mkdir(p string, perm fs.FileMode) experimentalsys.Errno {
-	if at, errno := f.find(p); errno == 0 && at.node != nil {
+	if loc, errno := f.resolve(p); errno == 0 && loc.node != nil {
 		return experimentalsys.EEXIST
 	}
-	at, errno := f.change(p)
+	loc, errno := f.resolveWritable(p)
 	if errno != 0 {
 		return errno
 	}
-	return errnoOf(at.mount.root.Mkdir(at.rel, perm.Perm()))
+	return toErrno(loc.mount.root.Mkdir(loc.rel, perm.Perm()))
 }
 
 // Chmod implements wazero's interface.
 func (f *FS) Chmod(p string, perm fs.FileMode) experimentalsys.Errno {
-	at, errno := f.change(p)
+	loc, errno := f.resolveWritable(p)
 	if errno != 0 {
 		return errno
 	}
-	return errnoOf(at.mount.root.Chmod(at.rel, perm.Perm()))
+	return toErrno(loc.mount.root.Chmod(loc.rel, perm.Perm()))
 }
 
 // Rename implements wazero's interface. Both paths must lie in one mount.
 func (f *FS) Rename(from, to string) experimentalsys.Errno {
-	a, b, errno := f.changeTwo(from, to)
+	a, b, errno := f.resolveWritablePair(from, to)
 	if errno != 0 {
 		return errno
 	}
-	return errnoOf(a.mount.root.Rename(a.rel, b.rel))
+	return toErrno(a.mount.root.Rename(a.rel, b.rel))
 }
 
 // Link implements wazero's interface. Both paths must lie in one mount: through a link from an input the
 // guest could write to the input itself.
 func (f *FS) Link(from, to string) experimentalsys.Errno {
-	a, b, errno := f.changeTwo(from, to)
+	a, b, errno := f.resolveWritablePair(from, to)
 	if errno != 0 {
 		return errno
 	}
-	return errnoOf(a.mount.root.Link(a.rel, b.rel))
+	return toErrno(a.mount.root.Link(a.rel, b.rel))
 }
 
-func (f *FS) changeTwo(from, to string) (a, b place, errno experimentalsys.Errno) {
-	if a, errno = f.change(from); errno != 0 {
+func (f *FS) resolveWritablePair(from, to string) (a, b location, errno experimentalsys.Errno) {
+	if a, errno = f.resolveWritable(from); errno != 0 {
 		return a, b, errno
 	}
-	if b, errno = f.change(to); errno != 0 {
+	if b, errno = f.resolveWritable(to); errno != 0 {
 		return a, b, errno
 	}
 	if a.mount != b.mount {
@@ -103,27 +103,27 @@ func (f *FS) Unlink(p string) experimentalsys.Errno {
 }
 
 func (f *FS) remove(p string, dir bool) experimentalsys.Errno {
-	at, errno := f.change(p)
+	loc, errno := f.resolveWritable(p)
 	if errno != 0 {
 		return errno
 	}
-	info, err := at.mount.root.Lstat(at.rel)
+	info, err := loc.mount.root.Lstat(loc.rel)
 	switch {
 	case err != nil:
-		return errnoOf(err)
+		return toErrno(err)
 	case dir && !info.IsDir():
 		return experimentalsys.ENOTDIR
 	case !dir && info.IsDir():
 		return experimentalsys.EISDIR
 	}
-	return errnoOf(at.mount.root.Remove(at.rel))
+	return toErrno(loc.mount.root.Remove(loc.rel))
 }
 
 // Symlink implements wazero's interface. The link's target must be relative and stay inside the mount, so
 // that less careful readers of the output are not led out of it. If a rename makes a link point outside,
 // os.Root still refuses it.
 func (f *FS) Symlink(target, link string) experimentalsys.Errno {
-	at, errno := f.change(link)
+	loc, errno := f.resolveWritable(link)
 	if errno != 0 {
 		return errno
 	}
@@ -131,37 +131,37 @@ func (f *FS) Symlink(target, link string) experimentalsys.Errno {
 	if path.IsAbs(target) {
 		return experimentalsys.EPERM
 	}
-	end := path.Join(path.Dir(at.rel), target)
+	end := path.Join(path.Dir(loc.rel), target)
 	if end == ".." || strings.HasPrefix(end, "../") {
 		return experimentalsys.EPERM
 	}
-	return errnoOf(at.mount.root.Symlink(target, at.rel))
+	return toErrno(loc.mount.root.Symlink(target, loc.rel))
 }
 
 // Readlink implements wazero's interface.
 func (f *FS) Readlink(p string) (string, experimentalsys.Errno) {
-	at, errno := f.find(p)
+	loc, errno := f.resolve(p)
 	if errno != 0 {
 		return "", errno
 	}
-	if at.node != nil {
+	if loc.node != nil {
 		return "", experimentalsys.EINVAL
 	}
-	target, err := at.mount.root.Readlink(at.rel)
-	return target, errnoOf(err)
+	target, err := loc.mount.root.Readlink(loc.rel)
+	return target, toErrno(err)
 }
 
 // Utimens implements wazero's interface.
 func (f *FS) Utimens(p string, atim, mtim int64) experimentalsys.Errno {
-	at, errno := f.change(p)
+	loc, errno := f.resolveWritable(p)
 	if errno != 0 {
 		return errno
 	}
-	return errnoOf(at.mount.root.Chtimes(at.rel, timeOf(atim), timeOf(mtim)))
+	return toErrno(loc.mount.root.Chtimes(loc.rel, toTime(atim), toTime(mtim)))
 }
 
-// timeOf converts a time. For UTIME_OMIT it returns the zero time, which leaves the file's time unchanged.
-func timeOf(ns int64) time.Time {
+// toTime converts a time. For UTIME_OMIT it returns the zero time, which leaves the file's time unchanged.
+func toTime(ns int64) time.Time {
 	if ns == experimentalsys.UTIME_OMIT {
 		return time.Time{}
 	}

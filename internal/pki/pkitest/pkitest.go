@@ -42,9 +42,9 @@ func (a *Authority) CA() string { return filepath.Join(a.dir, "ca.pem") }
 func (a *Authority) Pair() pki.Pair { return a.pair }
 
 // Issue signs a certificate that is valid for this machine, for a year from when, which may be in the past.
-func (a *Authority) Issue(id pki.Identity, when time.Time) pki.Pair {
+func (a *Authority) Issue(id pki.Identity, issuedAt time.Time) pki.Pair {
 	a.t.Helper()
-	p, err := pki.Issue(a.pair, pki.Request{Identity: id, DNS: []string{"localhost"}, IPs: loopback, Lasts: year}, when)
+	p, err := pki.Issue(a.pair, pki.Request{Identity: id, DNS: []string{"localhost"}, IPs: loopback, Lasts: year}, issuedAt)
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -70,9 +70,9 @@ func (a *Authority) Keys(role pki.Role, region, name string) *pki.Keys {
 
 // Certificate returns a certificate for crypto/tls. Unlike Keys it also works with certificates that agents refuse to
 // load.
-func (a *Authority) Certificate(id pki.Identity, when time.Time) tls.Certificate {
+func (a *Authority) Certificate(id pki.Identity, issuedAt time.Time) tls.Certificate {
 	a.t.Helper()
-	p := a.Issue(id, when)
+	p := a.Issue(id, issuedAt)
 	c, err := tls.X509KeyPair(p.Cert, p.Key)
 	if err != nil {
 		a.t.Fatal(err)

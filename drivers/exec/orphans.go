@@ -1,0 +1,206 @@
+package exec
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/proctree"
+)
+
+// orphanReaper ends leftover processes of programs on machines without cgroups. The kernel makes this process the
+// parent of all orphans below it. An orphan belongs to an execution if it is in the execution's session, if
+// its environment names the execution, or if it works in the execution's directory. An orphan without any of
+// these belongs to an ended execution if all running programs are younger than the orphan.
+type orphanReaper struct {
+	mu      sync.Mutex // locked while processes are reaped or killed, so that their pids are not reused
+	signals chan os.Signal
+	closing chan struct{}
+	done    chan struct{}
+}
+
+// killTimeout bounds the wait for a killed process: it may be waiting for a disk or a network.
+const killTimeout = 10 * time.Second
+
+// reapInterval is the least time between two searches for ended orphans: zombies may stay that long while programs run.
+const reapInterval = 100 * time.Millisecond
+
+func newOrphanReaper() (*orphanReaper, error) {
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
+		return nil, fmt.Errorf("become the parent of orphans: %w", err)
+	}
+	s := &orphanReaper{signals: make(chan os.Signal, 1), closing: make(chan struct{}), done: make(chan struct{})}
+	signal.Notify(s.signals, syscall.SIGCHLD)
+	go func() {
+		defer close(s.done)
+		for range s.signals {
+			s.mu.Lock()
+			s.reap() // long programs may start thousands of short helpers
+			s.mu.Unlock()
+			select { // each program's end is a signal too
+			case <-time.After(reapInterval):
+			case <-s.closing:
+			}
+		}
+	}()
+	return s, nil
+}
+
+// close ends all remaining orphans.
+func (s *orphanReaper) close() {
+	s.killAndWait(orphanMatcher{})
+	signal.Stop(s.signals)
+	close(s.closing)
+	close(s.signals)
+	<-s.done
+}
+
+// reap reaps the ended orphans and returns the others.
+func (s *orphanReaper) reap() []int {
+	self := os.Getpid()
+	ownSession, _ := unix.Getsid(0)
+	return slices.DeleteFunc(proctree.Children(self, self), func(pid int) bool {
+		// Programs start in their own sessions: others have started the processes in this one.
+		if session, err := unix.Getsid(pid); err != nil || session == ownSession {
+			return true
+		}
+		ended, err := syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
+		return ended == pid || errors.Is(err, syscall.ECHILD)
+	})
+}
+
+// orphanMatcher identify the processes of one execution.
+type orphanMatcher struct {
+	program   int // its pid, which is also its session's ID
+	variables []string
+	dir       string // its working directory at the start
+}
+
+// killAndWait kills an execution's leftover processes and waits until they are gone.
+func (s *orphanReaper) killAndWait(m orphanMatcher) {
+	deadline := time.Now().Add(killTimeout)
+	for {
+		pidfds := s.kill(m)
+		if len(pidfds) == 0 {
+			return
+		}
+		for _, fd := range pidfds {
+			for {
+				left := time.Until(deadline)
+				if n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(left.Milliseconds())); n > 0 || left <= 0 ||
+					err != nil && err != unix.EINTR {
+					break
+				}
+			}
+			closeFD(fd)
+		}
+		if time.Now().After(deadline) {
+			return
+		}
+	}
+}
+
+// kill kills an execution's orphans and all their descendants. It returns the orphans as pidfds.
+func (s *orphanReaper) kill(m orphanMatcher) (pidfds []int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, pid := range s.reap() {
+		if !m.matches(pid) || errors.Is(syscall.Kill(pid, 0), syscall.EPERM) { // such as a process started by sudo
+			continue
+		}
+		if fd, err := unix.PidfdOpen(pid, 0); err == nil {
+			pidfds = append(pidfds, fd)
+		}
+		proctree.Kill(pid)
+	}
+	return pidfds
+}
+
+// matches reports whether an orphan belongs to the execution, which has ended.
+func (m orphanMatcher) matches(orphan int) bool {
+	if session, err := unix.Getsid(orphan); err == nil && session == m.program {
+		return true
+	}
+	if slices.ContainsFunc(m.variables, func(v string) bool { return hasEnv(orphan, v, false) }) {
+		return true
+	}
+	if cwdUnder(orphan, m.dir) {
+		return true
+	}
+	self, startTime := os.Getpid(), processStartTime(orphan)
+	threads, err := os.ReadDir("/proc/self/task")
+	if err != nil {
+		return false
+	}
+	for _, t := range threads {
+		tid, _ := strconv.Atoi(t.Name())
+		if tid == self {
+			continue // its children are the orphans
+		}
+		for _, running := range proctree.Children(self, tid) {
+			if running != m.program && processStartTime(running) <= startTime {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// hasEnv reports whether a process was started with a variable, or, with begins, with one that starts
+// like that.
+func hasEnv(pid int, variable string, prefix bool) bool {
+	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
+	if err != nil {
+		return false
+	}
+	end := "\x00"
+	if prefix {
+		end = ""
+	}
+	return bytes.Contains(append([]byte{0}, env...), []byte("\x00"+variable+end))
+}
+
+// processStartTime returns when a process was started, in clock ticks since the machine's boot; 0 if the process is
+// gone.
+func processStartTime(pid int) uint64 {
+	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	if err != nil {
+		return 0
+	}
+	// The name in parentheses may contain anything. The time is field 22 of proc_pid_stat(5), the twentieth
+	// after the name.
+	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	if len(fields) < 20 {
+		return 0
+	}
+	ticks, _ := strconv.ParseUint(fields[19], 10, 64)
+	return ticks
+}
+
+// cwdUnder reports whether the working directory of a process is dir or below it.
+func cwdUnder(pid int, dir string) bool {
+	at, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/cwd")
+	return err == nil && dir != "" && (at == dir || strings.HasPrefix(at, dir+"/"))
+}
+
+// killProcesses kills leftover processes of a killed driver's programs. They use its directories, which no other
+// processes know.
+func (r *scratchRoots) killProcesses() {
+	processes, _ := filepath.Glob("/proc/[0-9]*")
+	for _, p := range processes {
+		if pid, err := strconv.Atoi(filepath.Base(p)); err == nil && (hasEnv(pid, "TMPDIR="+r.tmp+"/", true) || cwdUnder(pid, r.work)) {
+			proctree.Kill(pid)
+		}
+	}
+}

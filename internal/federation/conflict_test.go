@@ -1,0 +1,177 @@
+package federation_test
+
+import (
+	"crypto/rand"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/internal/federation"
+	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/pki/pkitest"
+)
+
+// awaitErr waits until the member lists a conflict about a region that contains all texts.
+func (m *member) awaitErr(region string, texts ...string) {
+	m.t.Helper()
+	m.await(strings.Join(texts, " and "), func() bool {
+		err := m.region(region).Err
+		for _, data := range texts {
+			if err == nil || !strings.Contains(err.Error(), data) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// TestRejectedServers: servers that do not go together say why, on both sides, and regions that were there before go on.
+func TestRejectedServers(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change func(*testNetwork, *federation.Config) // makes the configuration of region "us" wrong
+		says   []string
+	}{
+		"a name taken twice": {func(_ *testNetwork, c *federation.Config) {
+			c.Name = "eu"
+		}, []string{`"eu"`, "cluster-of-eu", "cluster-of-us"}},
+		"two names for one cluster": {func(_ *testNetwork, c *federation.Config) {
+			c.Cluster = func() string { return "cluster-of-eu" }
+		}, []string{"cluster-of-eu", `"eu"`, `"us"`}},
+		"another authoritative region": {func(_ *testNetwork, c *federation.Config) {
+			c.Authoritative = "us"
+		}, []string{`"us"`, `"eu"`, "authoritative"}},
+		"another gossip key": {func(_ *testNetwork, c *federation.Config) {
+			c.Keys = [][]byte{make([]byte, 32)}
+		}, []string{"gossip with key"}},
+		"no gossip key": {func(_ *testNetwork, c *federation.Config) {
+			c.Keys = nil
+		}, []string{"with no key"}},
+		"a shared authority": {func(w *testNetwork, c *federation.Config) {
+			c.Trust = w.trust(w.authorities["eu"], "global", "s1")
+		}, []string{"share an authority"}},
+		"a certificate of another server": {func(w *testNetwork, c *federation.Config) {
+			c.Trust = w.trust(w.authorities["us"], "global", "s2")
+		}, []string{"s2.server.global.sheaf"}},
+		"a certificate of another region": {func(w *testNetwork, c *federation.Config) {
+			c.Trust = w.trust(w.authorities["us"], "elsewhere", "s1")
+		}, []string{"s1.server.elsewhere.sheaf"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newTestNetwork(t, "eu", "us", "ap")
+			eu := w.start(w.config("eu"))
+			ap := w.start(w.config("ap", eu.Address()))
+			eu.awaitReachable("ap")
+			ap.awaitReachable("eu")
+			wrong := w.config("us", eu.Address(), ap.Address())
+			c.change(w, &wrong)
+			us := w.start(wrong)
+			us.awaitErr(us.Name(), c.says...)
+			eu.awaitErr("eu", c.says...)
+			ap.await("the refused cluster", func() bool {
+				return ap.region("eu").Err != nil || ap.region("ap").Err != nil
+			})
+			for _, m := range []*member{eu, ap} {
+				if r := m.region("eu"); !r.Reachable || r.Cluster != "cluster-of-eu" || len(r.Servers) != 1 || len(m.List()) != 2 {
+					t.Errorf("%s now sees %+v", m.Name(), m.List())
+				}
+			}
+			for _, r := range us.List() {
+				if _, err := us.To(r.Name); !r.Self && (r.Reachable || err == nil) {
+					t.Errorf("the refused server can reach %+v", r)
+				}
+			}
+		})
+	}
+}
+
+// TestForeignServer: a server with a certificate of another authority or region cannot join the servers of a region.
+func TestForeignServer(t *testing.T) {
+	t.Parallel()
+	w := newTestNetwork(t, "eu", "us", "ap")
+	eu := w.start(w.config("eu"))
+	us := w.start(w.config("us", eu.Address()))
+	eu.awaitReachable("us")
+	for region, trust := range map[string]*pki.Trust{"global": w.trust(w.authorities["ap"], "global", "s2"),
+		"other": w.trust(w.authorities["us"], "other", "s2")} {
+		c := w.config("us", eu.Address())
+		c.Server, c.Region, c.Trust = "s2", region, trust
+		foreign := w.start(c)
+		foreign.awaitErr("us", "another authority or region")
+		eu.awaitErr("us", "another authority or region")
+		foreign.stop()
+	}
+	if r := eu.region("us"); !r.Reachable || len(r.Servers) != 1 || r.Servers[0].Address != us.Address() {
+		t.Errorf("the region is now %+v", r)
+	}
+}
+
+// TestUnknownCA: nobody without a certificate of a trusted authority gets through, nor do clients.
+func TestUnknownCA(t *testing.T) {
+	t.Parallel()
+	w := newTestNetwork(t, "eu", "us")
+	eu := w.start(w.config("eu"))
+	keys := func(a *pkitest.Authority, role pki.Role) *pki.Trust {
+		trust, err := pki.LoadTrust(a.Keys(role, "global", "s1"), w.ca)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return trust
+	}
+	for name, trust := range map[string]*pki.Trust{"another authority": keys(pkitest.New(t), pki.Server),
+		"a client": keys(w.authorities["us"], pki.Client)} {
+		c := w.config("us", eu.Address())
+		c.Trust = trust
+		stranger := w.start(c)
+		us := w.start(w.config("us", eu.Address()))
+		eu.awaitReachable("us") // by then, the stranger has tried
+		if r := eu.region("us"); len(r.Servers) != 1 || r.Servers[0].Address != us.Address() {
+			t.Errorf("%s got in: %+v", name, r)
+		}
+		if list := stranger.List(); len(list) != 1 {
+			t.Errorf("%s found %+v", name, list)
+		}
+		stranger.stop()
+		us.stop()
+		eu.await("that us is gone", func() bool { return !eu.region("us").Reachable })
+	}
+}
+
+// TestSolvedConflict: once two servers go together, neither mentions their conflict any more.
+func TestSolvedConflict(t *testing.T) {
+	t.Parallel()
+	w := newTestNetwork(t, "eu", "us")
+	eu := w.start(w.config("eu"))
+	us := w.start(w.config("us", eu.Address()))
+	eu.awaitReachable("us")
+	us.stop()
+	eu.await("that us is lost", func() bool { return !eu.region("us").Reachable })
+	rebuilt := w.config("us", eu.Address())
+	rebuilt.Cluster = func() string { return "rebuilt" }
+	us = w.start(rebuilt)
+	us.awaitErr("us", "rebuilt")
+	eu.awaitErr("us", "rebuilt")
+	if err := eu.Forget("us"); err != nil {
+		t.Fatal(err)
+	}
+	eu.awaitReachable("us")
+	us.awaitReachable("eu")
+	for _, m := range []*member{eu, us} {
+		m.await("no problem", func() bool { return m.region("eu").Problem()+m.region("us").Problem() == "" })
+	}
+}
+
+// TestKeysAreReplaced: servers with an old and a new gossip key go together, whichever encrypts.
+func TestKeysAreReplaced(t *testing.T) {
+	t.Parallel()
+	w := newTestNetwork(t)
+	next := make([]byte, 32)
+	rand.Read(next)
+	one, two := w.config("eu"), w.config("us")
+	one.Keys, two.Keys = [][]byte{w.key, next}, [][]byte{next, w.key}
+	eu := w.start(one)
+	two.Join = []string{eu.Address()}
+	us := w.start(two)
+	eu.awaitReachable("us")
+	us.awaitReachable("eu")
+}
