@@ -122,9 +122,13 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-func TestTextOfTasksCannotSteerTheTerminal(t *testing.T) {
-	if got := printable("a\x1b[2Jb\rc\x07é\td"); got != "a\\x1b[2Jb\\x0dc\\x07é\td" {
-		t.Errorf("got %q", got)
+func TestPrintable(t *testing.T) {
+	for in, want := range map[string]string{
+		"a\x1b[2Jb\rc\x07é\td": "a\\x1b[2Jb\\x0dc\\x07é\td", "caf\xe9 \xff": `caf\xe9 \xff`, "\ufffd\x00": "\ufffd\\x00", "\u009b": `\x9b`,
+	} {
+		if got := printable(in); got != want {
+			t.Errorf("%q: got %q, want %q", in, got, want)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 	"unicode"
+	"unicode/utf8"
 
 	"charm.land/lipgloss/v2"
 	"github.com/dustin/go-humanize"
@@ -81,18 +82,21 @@ func (e *env) table(rows [][]string) error {
 	return w.Flush()
 }
 
-// printable escapes control characters in text from tasks and file names, which could otherwise control the terminal.
+// printable escapes control characters in text from tasks and file names, which could otherwise control the terminal, and bytes
+// that are not UTF-8.
 func printable(s string) string {
-	clean := func(r rune) bool { return r == unicode.ReplacementChar || unicode.IsControl(r) }
-	if strings.IndexFunc(s, clean) < 0 {
+	if !strings.ContainsFunc(s, unicode.IsControl) && utf8.ValidString(s) {
 		return s
 	}
 	var b strings.Builder
-	for _, r := range s {
-		if r == '\t' || !clean(r) {
+	for i, r := range s {
+		switch {
+		case r == utf8.RuneError && !strings.HasPrefix(s[i:], string(r)):
+			fmt.Fprintf(&b, `\x%02x`, s[i])
+		case r != '\t' && unicode.IsControl(r):
+			fmt.Fprintf(&b, `\x%02x`, r)
+		default:
 			b.WriteRune(r)
-		} else {
-			fmt.Fprintf(&b, "\\x%02x", r)
 		}
 	}
 	return b.String()
