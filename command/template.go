@@ -8,6 +8,7 @@ import (
 	"math"
 	"reflect"
 	"strconv"
+	"strings"
 	"text/template"
 )
 
@@ -25,11 +26,53 @@ func printTemplate(w io.Writer, text string, v any) error {
 	if err := json.Unmarshal(b, &decoded); err != nil {
 		return err
 	}
+	addOmitted(decoded, reflect.ValueOf(v), text)
 	if err := t.Execute(w, withNumbers(decoded)); err != nil {
 		return usage("-t: %v", err)
 	}
 	_, err = fmt.Fprintln(w)
 	return err
+}
+
+// addOmitted adds to decoded, the JSON form of v, the empty fields that JSON omits and that the template mentions. A misspelled
+// field is still an error.
+func addOmitted(decoded any, v reflect.Value, template string) {
+	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	if list, ok := decoded.([]any); ok && v.Kind() == reflect.Slice && v.Len() == len(list) {
+		for i := range list {
+			addOmitted(list[i], v.Index(i), template)
+		}
+	}
+	object, ok := decoded.(map[string]any)
+	if !ok || v.Kind() != reflect.Struct {
+		return
+	}
+	for field, value := range v.Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if name == "" { // embedded, or inlined by MarshalJSON
+			addOmitted(object, value, template)
+		} else if child, ok := object[name]; ok {
+			addOmitted(child, value, template)
+		} else if strings.Contains(template, "."+name) {
+			object[name] = emptyJSON(field.Type)
+		}
+	}
+}
+
+// emptyJSON returns the decoded JSON form of a type's zero value. Lists and maps are empty instead of null.
+func emptyJSON(t reflect.Type) (decoded any) {
+	switch t.Kind() {
+	case reflect.Slice:
+		return []any{}
+	case reflect.Map:
+		return map[string]any{}
+	}
+	if b, err := json.Marshal(reflect.Zero(t).Interface()); err == nil {
+		_ = json.Unmarshal(b, &decoded) // Marshal returns valid JSON
+	}
+	return decoded
 }
 
 // jsonNumber is a number in a template. JSON has one type for integers and fractions, so it prints as either.

@@ -1,8 +1,11 @@
 package command
 
 import (
+	"io"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // A million printed as 1e+06, and a count could not be compared with 0.
@@ -23,5 +26,27 @@ func TestTemplateNumbers(t *testing.T) {
 	}
 	if err := printTemplate(new(strings.Builder), `{{eq .total "1"}}`, v); exitCode(err) != ExitUsage {
 		t.Errorf("comparing a number with a string: got %v, want a usage error", err)
+	}
+}
+
+// A template failed on the first item for which JSON omits one of its fields, such as a run without an error.
+func TestTemplateOmittedFields(t *testing.T) {
+	runs := []sheaf.RunStub{{ID: "a"}, {ID: "b", Error: "boom"}}
+	for _, tt := range []struct {
+		value          any
+		template, want string
+	}{
+		{runs, `{{range .}}{{.id}}:{{.error}};{{end}}`, "a:;b:boom;"},
+		{[]regional[sheaf.RunStub]{{"eu", runs[0]}}, `{{range .}}{{.region}}:{{.error}}{{end}}`, "eu:"},
+		{[]any{sheaf.Partition{}}, `{{range .}}[{{.reason}}] {{eq .exit_code nil}}{{end}}`, "[] true"},
+		{&sheaf.RunSummary{}, `{{.held}} {{len .failures}} {{eq .error ""}} {{if .ended}}ended{{end}}`, "false 0 true "},
+	} {
+		var out strings.Builder
+		if err := printTemplate(&out, tt.template, tt.value); err != nil || out.String() != tt.want+"\n" {
+			t.Errorf("%s: got %q, %v, want %q", tt.template, out.String(), err, tt.want)
+		}
+	}
+	if err := printTemplate(io.Discard, `{{.errors}}`, runs[0]); exitCode(err) != ExitUsage {
+		t.Errorf("unknown field: got %v, want a usage error", err)
 	}
 }
