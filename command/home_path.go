@@ -22,10 +22,3 @@ func homeDir() string {
 	}
 	return home
 }
-
-// homePath is a flag that holds a path, which may begin with ~.
-type homePath string
-
-func (p *homePath) Set(s string) error { *p = homePath(inHome(s)); return nil }
-func (p *homePath) String() string     { return string(*p) }
-func (p *homePath) Type() string       { return "string" }

@@ -137,3 +137,11 @@ func TestInHome(t *testing.T) {
 		}
 	}
 }
+
+func TestResultDirExpandsHome(t *testing.T) {
+	home := folder(t, map[string]string{"file": ""})
+	t.Setenv("HOME", home)
+	if got := command(t.Context(), "job", "run", "-local", "-o=~/file", "--", "true"); !strings.Contains(got.err, home+"/file") {
+		t.Errorf("got %+v, want an error about %s/file", got, home)
+	}
+}

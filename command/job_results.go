@@ -84,7 +84,7 @@ func (e *env) jobResults() *cobra.Command {
 			e.idle(c, "without -provenance", "n")
 		}
 	}
-	c.Flags().Var((*homePath)(&dir), "o", "write the result to this `DIR`")
+	c.Flags().StringVar(&dir, "o", "", "write the result to this `DIR`")
 	c.Flags().BoolVar(&o.flat, "flat", false, flatHelp)
 	c.Flags().StringVar(&partitions, "partition", "", "only the unmerged outputs of the partitions in `LIST`, for example 3,7-9")
 	c.Flags().StringVar(&provenance, "provenance", "",

@@ -111,7 +111,7 @@ func (e *env) jobRun() *cobra.Command {
 	f.params.bind(c)
 	c.Flags().BoolVar(&f.detach, "detach", false, "submit the job, print the run's ID, and exit")
 	c.Flags().BoolVar(&f.local, "local", false, "start a temporary agent for this run")
-	c.Flags().Var((*homePath)(&f.dir), "o", "write the result to this `DIR`")
+	c.Flags().StringVar(&f.dir, "o", "", "write the result to this `DIR`")
 	c.Flags().BoolVar(&f.flat, "flat", false, "with -o, "+flatHelp)
 	c.Flags().StringVar(&f.id, "id", "", "the run's `ID`; repeated submissions with the same ID create only one run")
 	c.Flags().DurationVar(&f.timeout, "timeout", 0, "stop waiting after this time")

@@ -269,7 +269,7 @@ func (e *env) standingStart() *cobra.Command {
 	c.Flags().BoolVar(&f.detach, "detach", false, "print the run's ID, and exit")
 	c.Flags().BoolVar(&f.hold, "hold", false, "start the run paused; agent job release starts it; implies -detach")
 	c.Flags().BoolVar(&f.rerun, "rerun", false, "reuse no outputs of earlier runs")
-	c.Flags().Var((*homePath)(&f.dir), "o", "write the result to this `DIR`")
+	c.Flags().StringVar(&f.dir, "o", "", "write the result to this `DIR`")
 	c.Flags().StringVar(&f.id, "id", "", "the run's `ID`; repeated starts with the same ID make only one run")
 	c.Flags().DurationVar(&f.timeout, "timeout", 0, "stop waiting after this time")
 	return c
