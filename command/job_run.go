@@ -223,7 +223,7 @@ func (e *env) run(ctx context.Context, c *api.Client, job *sheaf.Job, f runFlags
 
 // followRun shows the progress of a submitted run, and ends with its outcome.
 func (e *env) followRun(ctx context.Context, c *api.Client, got api.SubmitReply, f runFlags) error {
-	e.rememberLast(got.Run.ID)
+	e.rememberLast(got.Run)
 	if got.Warning != "" {
 		e.warn(printable(got.Warning))
 	}
