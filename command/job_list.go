@@ -88,7 +88,8 @@ func (e *env) jobList() *cobra.Command {
 			exitHelp, Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			l := list[sheaf.RunStub]{
-				page: &p, heading: []string{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED"},
+				namespaced: true,
+				page:       &p, heading: []string{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED"},
 				empty: "no runs yet; start one: agent job run FILE",
 				read: func(ctx context.Context, client *api.Client) ([]sheaf.RunStub, error) {
 					return pages(e, p, nil, func(r api.Read) ([]sheaf.RunStub, api.Meta, error) { return client.Runs(ctx, r) })
@@ -98,6 +99,10 @@ func (e *env) jobList() *cobra.Command {
 					return []string{string(r.ID), statusText(r), strconv.Itoa(done(r.Partitions)), strconv.Itoa(r.Partitions.Total),
 						strconv.Itoa(r.Partitions.Failed), roundDuration(time.Since(r.Submitted)).String() + " ago"}
 				},
+			}
+			if row := l.row; e.apiConfig().Namespace == "*" {
+				l.heading = append([]string{"NAMESPACE"}, l.heading...)
+				l.row = func(r sheaf.RunStub) []string { return append([]string{r.Namespace}, row(r)...) }
 			}
 			if p.perPage == 0 {
 				l.order = func(a, b sheaf.RunStub) int { return b.Submitted.Compare(a.Submitted) }

@@ -19,13 +19,14 @@ const allRegions = "*"
 
 // list is a command that lists items of one region, or of all.
 type list[T any] struct {
-	page    *pageFlags // nil if the list has no pages
-	heading []string
-	read    func(context.Context, *api.Client) ([]T, error)
-	id      func(T) string // for -q
-	row     func(T) []string
-	order   func(a, b T) int // of the table's rows; nil keeps the order of the API
-	empty   string           // hint instead of an empty table; "" prints the heading
+	namespaced bool       // the items belong to the selected namespace
+	page       *pageFlags // nil if the list has no pages
+	heading    []string
+	read       func(context.Context, *api.Client) ([]T, error)
+	id         func(T) string // for -q
+	row        func(T) []string
+	order      func(a, b T) int // of the table's rows; nil keeps the order of the API
+	empty      string           // hint instead of an empty table; "" prints the heading
 }
 
 // regional is an item of a list over all regions.
@@ -78,6 +79,9 @@ func (l list[T]) run(ctx context.Context, e *env) error {
 	items, err := l.read(ctx, client)
 	if err != nil {
 		return err
+	}
+	if len(items) == 0 && l.namespaced && e.warnUnknownNamespace(ctx, client) {
+		l.empty = ""
 	}
 	ids := make([]string, len(items))
 	for i, x := range items {
@@ -144,6 +148,9 @@ func (l list[T]) everywhere(ctx context.Context, e *env) error {
 			items, ids = append(items, regional[T]{name, x}), append(ids, l.id(x))
 		}
 	}
+	if len(items) == 0 && l.namespaced && e.warnUnknownNamespace(ctx, here) {
+		l.empty = ""
+	}
 	ok, err := e.shaped(items, ids...)
 	if !ok && (len(items) > 0 || !silent) {
 		err = l.table(e, items)
@@ -185,4 +192,18 @@ func (e *env) noAnswer(region string, err error) string {
 		text += "\n  " + e.next(ours.Hint)
 	}
 	return "missing: " + text
+}
+
+// warnUnknownNamespace warns if the selected namespace does not exist, and reports whether it did. Agents list no items for it.
+func (e *env) warnUnknownNamespace(ctx context.Context, client *api.Client) bool {
+	namespace := e.apiConfig().Namespace
+	if namespace == "" || namespace == "*" {
+		return false
+	}
+	_, err := client.Namespace(ctx, namespace)
+	unknown := sheaf.ClassOf(err) == sheaf.NotFound
+	if unknown {
+		e.warn(fmt.Sprintf("namespace %q does not exist\n`agent namespace list` lists the namespaces", namespace))
+	}
+	return unknown
 }

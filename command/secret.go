@@ -116,8 +116,10 @@ func (e *env) secretList() *cobra.Command {
 		Long: "Lists the secrets of a namespace, or with -namespace '*', of all namespaces that the token can read.\n\n" + exitHelp,
 		Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
+			e.connect.Namespace = namespace
 			return list[sheaf.SecretStub]{
-				page: &p, heading: []string{"NAMESPACE", "NAME", "VERSION", "UPDATED", "JOBS"},
+				namespaced: true,
+				page:       &p, heading: []string{"NAMESPACE", "NAME", "VERSION", "UPDATED", "JOBS"},
 				read: func(ctx context.Context, client *api.Client) ([]sheaf.SecretStub, error) {
 					return pages(e, p, nil, func(r api.Read) ([]sheaf.SecretStub, api.Meta, error) {
 						return client.Secrets(ctx, namespace, r)

@@ -283,8 +283,10 @@ func (e *env) standingList() *cobra.Command {
 		Long: "Lists the jobs of a namespace that the cluster runs on a schedule, or with -namespace '*', of all namespaces that the token can read.\n\n" +
 			exitHelp, Args: args(0, "no arguments"),
 		RunE: func(c *cobra.Command, _ []string) error {
+			e.connect.Namespace = namespace
 			return list[sheaf.Standing]{
-				page: &p, heading: []string{"NAMESPACE", "NAME", "SCHEDULE", "NEXT START", "LATEST RUN", "STATUS"},
+				namespaced: true,
+				page:       &p, heading: []string{"NAMESPACE", "NAME", "SCHEDULE", "NEXT START", "LATEST RUN", "STATUS"},
 				read: func(ctx context.Context, client *api.Client) ([]sheaf.Standing, error) {
 					return pages(e, p, nil, func(r api.Read) ([]sheaf.Standing, api.Meta, error) {
 						return client.AllStanding(ctx, namespace, r)
