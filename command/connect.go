@@ -1,9 +1,12 @@
 package command
 
 import (
+	"fmt"
+
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -71,6 +74,10 @@ func (e *env) clientIn(region string) (*api.Client, error) {
 func (e *env) inNamespace(job *sheaf.Job) {
 	e.usedNamespace = true
 	if ns := e.apiConfig().Namespace; ns != "" && ns != "*" && job.Namespace == sheaf.DefaultNamespace {
+		if ns != job.Namespace && e.jobspec != nil && jobspec.Sets(*e.jobspec, "namespace") {
+			e.warn(fmt.Sprintf("namespace = \"default\" in the jobspec has no effect: the job goes to the selected namespace %q\n"+
+				"remove it from the jobspec, or add -namespace default", ns))
+		}
 		job.Namespace = ns
 	}
 }

@@ -286,3 +286,37 @@ func TestEveryCommandRejectsSurplusArguments(t *testing.T) {
 }
 
 func commandEnv() *env { return &env{err: &lockedBuffer{}} }
+
+// TestExplicitDefaults: a jobspec's setting that equals its default silently yielded to flags, as if it were not set.
+func TestExplicitDefaults(t *testing.T) {
+	const task = `"task": {"name": "t", "driver": "exec", "config": {"command": "true"}}`
+	const explicit = `{"name": "j", "namespace": "default", "inputs": [{"name": "i", "source": "data", "mount": "/in"}],
+		"split": {"glob": "/*", "batch_size": 1}, ` + task + "}"
+	files := matrixFiles()
+	files["explicit.json"], files["run.json"] = explicit, `{"id": "r", "job": `+explicit+"}"
+	files["explicit.hcl"] = strings.NewReplacer("batch_size = 10", "batch_size = 1", "  split {", "namespace = \"default\"\nsplit {").
+		Replace(changedJob)
+	files["implicit.hcl"] = strings.Replace(changedJob, "batch_size = 10", "", 1)
+	t.Chdir(folder(t, files))
+	for file, set := range map[string]bool{
+		"explicit.hcl": true, "explicit.json": true, "run.json": true, "implicit.hcl": false, "glob.json": false,
+	} {
+		for flags, setting := range map[string]string{
+			"-namespace team": `namespace = "default"`, "-max-bytes 1KiB": "batch_size = 1", "-group-by (.)": "batch_size = 1",
+			"-namespace default": "", "-max-bytes 1KiB -batch-size 5": "", "-each -group-by (.)": "", "-records csv -max-bytes 1KiB": "",
+		} {
+			got := command(t.Context(), strings.Fields("job run -print "+flags+" "+file)...)
+			job, err := readBack(got.out)
+			if err != nil {
+				t.Fatalf("%s %s: got %v, %s, want a job", flags, file, err, got.err)
+			}
+			if want := set && setting != ""; strings.Contains(got.err, setting+" in the jobspec") != want {
+				t.Errorf("%s %s: got %q, want a warning: %t", flags, file, got.err, want)
+			}
+			if setting == "batch_size = 1" && (job.Split.BatchSize == 1) != set || flags == "-namespace team" && job.Namespace != "team" {
+				t.Errorf("%s %s: got namespace %q and batch size %d, want namespace team, or 1 only if explicit",
+					flags, file, job.Namespace, job.Split.BatchSize)
+			}
+		}
+	}
+}

@@ -113,8 +113,13 @@ func (q *quickJob) changeSplit(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if err := q.records.change(j.Split); err != nil {
 		return err
 	}
-	if defaultBatch && !flags.Changed("batch-size") { // the old default of 1 would defeat -max-bytes and -group-by
-		j.Split.BatchSize = defaultBatchSize(*j.Split)
+	switch size := defaultBatchSize(*j.Split); {
+	case !defaultBatch, flags.Changed("batch-size"), size == j.Split.BatchSize:
+	case q.jobspec != nil && jobspec.Sets(*q.jobspec, "split", "batch_size"):
+		q.warnAll([]string{"batch_size = 1 in the jobspec gives each partition one file, even with -max-bytes or -group-by\n" +
+			"remove it from the jobspec, or add -batch-size N"})
+	default: // the previous default of 1 would defeat -max-bytes and -group-by
+		j.Split.BatchSize = size
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 
 // quickJob is a job defined by flags instead of a file.
 type quickJob struct {
+	jobspec     *jobspec.Source // that the flags change
 	image, wasm string
 	exec        bool
 	name        string

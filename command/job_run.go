@@ -159,6 +159,7 @@ func (e *env) jobOf(c *cobra.Command, args []string, f *runFlags) (*sheaf.Job, e
 	if err != nil {
 		return nil, err
 	}
+	f.quick.jobspec = e.jobspec
 	return job, f.quick.change(job, c.Flags())
 }
 

@@ -75,6 +75,7 @@ func (e *env) load(ctx context.Context, path string, v variables) (*sheaf.Job, e
 	if err != nil {
 		return nil, mistakes(err)
 	}
+	e.jobspec = &src
 	return job, e.addTable(ctx, job, src.Dir, opts.Drivers)
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,6 +47,8 @@ type env struct {
 
 	hostsAgent atomic.Bool      // an agent runs in this process
 	dialect    dialect.Settings // of -separator and -quotes, for the table that a jobspec names
+
+	jobspec *jobspec.Source // that was loaded; nil for a job from flags
 
 	printsOutput bool // of the run's tasks
 
