@@ -26,10 +26,10 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	// start the next run.
 	sources.StagingDir = ""
 	sum, stamps := sha256.New(), sha256.New()
-	for _, rule := range selections(job, job.Inputs[i]) {
-		one := &sheaf.Job{Inputs: job.Inputs[i : i+1], Split: &rule, Reuse: true}
-		prints := shard.NewFingerprinter(one)
-		stats, err := listWatched(ctx, job, one, sources, func(v *shard.View) error {
+	for _, rule := range watchedSplits(job, job.Inputs[i]) {
+		singleJob := &sheaf.Job{Inputs: job.Inputs[i : i+1], Split: &rule, Reuse: true}
+		prints := shard.NewFingerprinter(singleJob)
+		stats, err := listForTrigger(ctx, job, singleJob, sources, func(v *shard.View) error {
 			print := prints.Of(v)
 			_, _ = sum.Write(print[:]) // never fails
 			_, _ = stamps.Write(binary.BigEndian.AppendUint64(nil, prints.Stamp(v)))
@@ -43,14 +43,14 @@ func Digest(ctx context.Context, job *sheaf.Job, input string, sources source.Co
 	return stamps.Sum(sum.Sum(nil)), matched, nil
 }
 
-// selections returns splits that match the files of an input which the job's split uses, and nothing else.
-func selections(job *sheaf.Job, in sheaf.Input) []sheaf.Split {
+// watchedSplits returns splits that match the files of an input which the job's split uses, and nothing else.
+func watchedSplits(job *sheaf.Job, in sheaf.Input) []sheaf.Split {
 	var found []sheaf.Split
 	s := job.Split
 	switch {
 	case s == nil || s.Columns() != nil || s.Rows != nil:
 	case s.Combine != nil:
-		found = combined(s.Combine, in, nil)
+		found = appendOverSplits(s.Combine, in, nil)
 	default:
 		base := s.BasePath
 		if base == "" && len(job.Inputs) > 1 {
@@ -69,13 +69,13 @@ func selections(job *sheaf.Job, in sheaf.Input) []sheaf.Split {
 	return found
 }
 
-// combined adds the selections of a combination's blocks over an input.
-func combined(c *sheaf.Combine, in sheaf.Input, found []sheaf.Split) []sheaf.Split {
+// appendOverSplits adds the selections of a combination's blocks over an input.
+func appendOverSplits(c *sheaf.Combine, in sheaf.Input, found []sheaf.Split) []sheaf.Split {
 	if c.Over != nil && c.Over.Input == in.Name {
 		found = append(found, sheaf.Split{BasePath: in.Mount, Glob: c.Over.Glob, Match: c.Over.Match})
 	}
 	for i := range c.Of {
-		found = combined(&c.Of[i], in, found)
+		found = appendOverSplits(&c.Of[i], in, found)
 	}
 	return found
 }

@@ -45,7 +45,7 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 			write("photos/a.jpg", "one")
 			write("model/m.bin", "model")
 			job := &sheaf.Job{Inputs: inputs, Split: x.split}
-			look := func() ([]byte, int64) {
+			poll := func() ([]byte, int64) {
 				t.Helper()
 				digest, matched, err := Digest(t.Context(), job, "photos", source.Config{Files: []source.Root{{Path: dir}}})
 				if err != nil {
@@ -53,13 +53,13 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 				}
 				return digest, matched
 			}
-			before, _ := look()
+			before, _ := poll()
 			write("model/m.bin", "another model")
-			if after, _ := look(); !bytes.Equal(before, after) {
+			if after, _ := poll(); !bytes.Equal(before, after) {
 				t.Error("another input changed the digest")
 			}
 			write("photos/notes.txt", "not a photo")
-			after, matched := look()
+			after, matched := poll()
 			if changed := !bytes.Equal(before, after); changed != x.every {
 				t.Errorf("a file that the glob leaves out: changed is %v, want %v", changed, x.every)
 			}
@@ -70,7 +70,7 @@ func TestDigestFollowsTheSplit(t *testing.T) {
 				return
 			}
 			write("photos/a.jpg", "another")
-			if last, matched := look(); bytes.Equal(after, last) || matched != 1 {
+			if last, matched := poll(); bytes.Equal(after, last) || matched != 1 {
 				t.Errorf("a changed photo leaves the digest as it is; %d match", matched)
 			}
 		})

@@ -36,8 +36,8 @@ const (
 	maxSearchDirs = 16
 	// maxProgramWarnings keeps the warnings about one job readable.
 	maxProgramWarnings = 5
-	// unnoticedWarning is the format of the warning about a path that is not compared.
-	unnoticedWarning = "reuse does not notice changes to %q; if the task reads it, make it an input or a file of the job"
+	// untrackedWarning is the format of the warning about a path that is not compared.
+	untrackedWarning = "reuse does not notice changes to %q; if the task reads it, make it an input or a file of the job"
 	// defaultPath is the driver's PATH for a task that sets none.
 	defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 	// wordCharacter matches a character that does not end a path in a shell or an option.
@@ -71,7 +71,7 @@ func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config) (
 	if job.Task.Driver != "exec" {
 		return f, nil, nil
 	}
-	p := &programs{job: job, sources: sources, sum: sha256.New(), checked: map[string]bool{}, hashed: map[string]bool{},
+	p := &programScanner{job: job, sources: sources, sum: sha256.New(), checked: map[string]bool{}, hashed: map[string]bool{},
 		mayWrite: map[string]bool{}}
 	if err := p.find(ctx); err != nil {
 		return nil, nil, err
@@ -81,8 +81,8 @@ func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config) (
 	return f, p.warnings, nil
 }
 
-// programs finds and hashes the programs of a task.
-type programs struct {
+// programScanner finds and hashes the programs of a task.
+type programScanner struct {
 	job        *sheaf.Job
 	sources    source.Config
 	path       []string // the task's PATH
@@ -104,7 +104,7 @@ type script struct {
 	words   []string
 }
 
-func (p *programs) find(ctx context.Context) error {
+func (p *programScanner) find(ctx context.Context) error {
 	t := &p.job.Task
 	search, set := t.Env["PATH"]
 	if !set {
@@ -118,10 +118,10 @@ func (p *programs) find(ctx context.Context) error {
 			return err
 		}
 	}
-	var texts []string // variables first: they may name the directories of the arguments
+	var contents []string // variables first: they may name the directories of the arguments
 	for _, name := range slices.Sorted(maps.Keys(t.Env)) {
 		if name != "PATH" {
-			texts, p.mayWrite[t.Env[name]] = append(texts, t.Env[name]), true
+			contents, p.mayWrite[t.Env[name]] = append(contents, t.Env[name]), true
 		}
 	}
 	args := stringList(t.Config["args"])
@@ -130,25 +130,25 @@ func (p *programs) find(ctx context.Context) error {
 			p.mayWrite[parameter] = true
 		}
 	}
-	texts = append(append(texts, command), args...)
+	contents = append(append(contents, command), args...)
 	for _, f := range t.Files {
 		if isScript(f.Data) && (f.Executable || hasScriptExt(f.Path)) {
-			texts = append(texts, string(f.Data))
+			contents = append(contents, string(f.Data))
 		}
 	}
-	var own script
-	for _, text := range texts {
-		if path.IsAbs(text) && strings.Contains(text, " ") {
-			own.words = append(own.words, text)
-		} else if m := attachedPath.FindStringSubmatch(text); m != nil && strings.Contains(text, " ") {
-			own.words = append(own.words, m[1], m[2])
+	var jobScript script
+	for _, content := range contents {
+		if path.IsAbs(content) && strings.Contains(content, " ") {
+			jobScript.words = append(jobScript.words, content)
+		} else if m := attachedPath.FindStringSubmatch(content); m != nil && strings.Contains(content, " ") {
+			jobScript.words = append(jobScript.words, m[1], m[2])
 		}
-		own.words, own.content = append(own.words, words(text)...), own.content+text+"\n"
-		for _, m := range assignedPath.FindAllStringSubmatch(text, -1) {
+		jobScript.words, jobScript.content = append(jobScript.words, words(content)...), jobScript.content+content+"\n"
+		for _, m := range assignedPath.FindAllStringSubmatch(content, -1) {
 			p.mayWrite[m[1]] = true
 		}
 	}
-	for p.scripts = append(p.scripts, own); len(p.scripts) > 0; p.scripts = p.scripts[1:] {
+	for p.scripts = append(p.scripts, jobScript); len(p.scripts) > 0; p.scripts = p.scripts[1:] {
 		if err := p.search(ctx, p.scripts[0]); err != nil {
 			return err
 		}
@@ -162,7 +162,7 @@ func absoluteDirs(list string) []string {
 }
 
 // resolve returns the path of a command on this node, or "" if it is not there.
-func (p *programs) resolve(command string) string {
+func (p *programScanner) resolve(command string) string {
 	if strings.Contains(command, "/") {
 		if slices.ContainsFunc(p.job.Task.Files, func(f sheaf.JobFile) bool { return f.Path == path.Clean(command) }) {
 			return ""
@@ -178,7 +178,7 @@ func (p *programs) resolve(command string) string {
 }
 
 // search adds the programs that a script names: by absolute path, in the PATH, or relative to a directory that it names or is in.
-func (p *programs) search(ctx context.Context, s script) error {
+func (p *programScanner) search(ctx context.Context, s script) error {
 	var dirs []string
 	if s.path != "" {
 		dirs = append(dirs, path.Dir(s.path))
@@ -194,22 +194,22 @@ func (p *programs) search(ctx context.Context, s script) error {
 		}
 	}
 	for i, word := range s.words {
-		previous, use := "", roleUnknown
+		previous, usage := "", roleUnknown
 		if i > 0 {
 			previous = s.words[i-1]
 		}
 		switch {
 		case s.path == "" && path.IsAbs(word) && p.mayWrite[word]:
-			use = roleMayWrite
+			usage = roleMayWrite
 		case previous != "" && interpreter.MatchString(path.Base(previous)):
-			use = roleProgram
+			usage = roleProgram
 		case s.path == "" && path.IsAbs(word):
-			use = roleData
+			usage = roleData
 		case path.IsAbs(word) && readCall.MatchString(previous) &&
 			!slices.ContainsFunc(s.words[i+1:min(i+3, len(s.words))], writeMode.MatchString):
-			use = roleData
+			usage = roleData
 		case path.IsAbs(word):
-			use = roleMayWrite
+			usage = roleMayWrite
 		}
 		switch {
 		case previous == "cd" && path.IsAbs(word):
@@ -243,24 +243,24 @@ func (p *programs) search(ctx context.Context, s script) error {
 			if isSystemPath(name) {
 				continue
 			}
-			if err := p.add(ctx, name, use); err != nil {
+			if err := p.add(ctx, name, usage); err != nil {
 				return err
 			}
-			if previous != ">" && (use == roleData || use == roleMayWrite || use == roleProgram && s.path == "" && path.IsAbs(word)) {
+			if previous != ">" && (usage == roleData || usage == roleMayWrite || usage == roleProgram && s.path == "" && path.IsAbs(word)) {
 				p.warnPattern(name)
 			}
 			if p.checked[name] && path.IsAbs(word) && name != "/" && len(dirs) < maxSearchDirs && !slices.Contains(dirs, name) {
 				dirs = append(dirs, name)
 			}
 		}
-		if s.path == "" && workDir != "" && use == roleUnknown && previous != ">" {
+		if s.path == "" && workDir != "" && usage == roleUnknown && previous != ">" {
 			p.warnRelative(path.Join(workDir, word))
 		}
 	}
 	return p.addImports(ctx, path.Dir(s.path), s.content)
 }
 
-func (p *programs) addModuleDir(dir string) {
+func (p *programScanner) addModuleDir(dir string) {
 	if len(p.moduleDirs) < maxSearchDirs && !slices.Contains(p.moduleDirs, dir) && !isSystemPath(dir) {
 		p.moduleDirs = append(p.moduleDirs, dir)
 	}
@@ -271,16 +271,16 @@ func isSystemPath(name string) bool {
 }
 
 // warnRelative warns about a file or glob that the task names after a cd, unless it is hashed.
-func (p *programs) warnRelative(name string) {
+func (p *programScanner) warnRelative(name string) {
 	matches, _ := filepath.Glob(name) // none if it is malformed
 	if !isMounted(p.job, name) && slices.ContainsFunc(matches, func(match string) bool { return !p.checked[match] && !p.hashed[match] }) {
-		p.warn(unnoticedWarning, name)
+		p.warn(untrackedWarning, name)
 	}
 }
 
 // warnPattern warns if a path in a directory of the node has a glob or a variable. It is not expanded, because it may match any number of
 // files.
-func (p *programs) warnPattern(name string) {
+func (p *programScanner) warnPattern(name string) {
 	i := strings.IndexAny(name, "*?[$")
 	if i < 0 || isMounted(p.job, name) {
 		return
@@ -290,7 +290,7 @@ func (p *programs) warnPattern(name string) {
 	}
 	dir := path.Dir(name[:i])
 	if info, err := os.Stat(dir); err == nil && info.IsDir() && dir != "/" { // /[0-9]/ is more likely a regular expression
-		p.warn(unnoticedWarning, name)
+		p.warn(untrackedWarning, name)
 	}
 }
 
@@ -334,7 +334,7 @@ const (
 )
 
 // add hashes the file at a path, if it counts.
-func (p *programs) add(ctx context.Context, name string, use role) error {
+func (p *programScanner) add(ctx context.Context, name string, usage role) error {
 	if _, done := p.checked[name]; done || name == "" || len(p.checked) >= maxLookups {
 		return ctx.Err()
 	}
@@ -343,19 +343,19 @@ func (p *programs) add(ctx context.Context, name string, use role) error {
 		return nil //nolint:nilerr // most words name no file
 	}
 	if hasScriptExt(name) {
-		use = roleProgram
+		usage = roleProgram
 	}
 	executable := info.Mode()&0o111 != 0
-	if use < roleData && !executable {
-		if use == roleMayWrite {
-			p.warn(unnoticedWarning, name)
+	if usage < roleData && !executable {
+		if usage == roleMayWrite {
+			p.warn(untrackedWarning, name)
 		}
 		return nil
 	}
 	_, _ = fmt.Fprintf(p.sum, "%q %d %t\n", name, info.Size(), executable) // never fails
 	p.hashed[name] = true
 	p.modifiedMs = max(p.modifiedMs, info.ModTime().UnixMilli())
-	if err := p.hash(ctx, name, use, info.ModTime()); err != nil {
+	if err := p.hash(ctx, name, usage, info.ModTime()); err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -365,7 +365,7 @@ func (p *programs) add(ctx context.Context, name string, use role) error {
 	return nil
 }
 
-func (p *programs) hash(ctx context.Context, name string, use role, modified time.Time) error {
+func (p *programScanner) hash(ctx context.Context, name string, usage role, modified time.Time) error {
 	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return err
@@ -375,7 +375,7 @@ func (p *programs) hash(ctx context.Context, name string, use role, modified tim
 	if err != nil {
 		return err
 	}
-	program := use == roleProgram || bytes.HasPrefix(head, []byte("\x7fELF")) || bytes.HasPrefix(head, []byte("#!"))
+	program := usage == roleProgram || bytes.HasPrefix(head, []byte("\x7fELF")) || bytes.HasPrefix(head, []byte("#!"))
 	if !program && len(head) == maxScriptBytes { // it may have any size, so it is identified like a file of an input
 		stamp, err := p.sources.StampFile(ctx, f)
 		_, _ = fmt.Fprintln(p.sum, stamp, modified.UnixNano()) // never fails
@@ -400,9 +400,9 @@ func (p *programs) hash(ctx context.Context, name string, use role, modified tim
 }
 
 // variables notes the variables in a script that the job does not mention.
-func (p *programs) variables(name string, text []byte) {
-	p.readIndex = p.readIndex || bytes.Contains(text, []byte("SHEAF_PARTITION_INDEX"))
-	for _, found := range hiddenVariable.FindAll(text, -1) {
+func (p *programScanner) variables(name string, content []byte) {
+	p.readIndex = p.readIndex || bytes.Contains(content, []byte("SHEAF_PARTITION_INDEX"))
+	for _, found := range hiddenVariable.FindAll(content, -1) {
 		v := string(found)
 		isParameter := slices.ContainsFunc(p.job.Parameters, func(x sheaf.JobParameter) bool {
 			return sheaf.ParameterVariable(x.Name) == v
@@ -419,7 +419,7 @@ func (p *programs) variables(name string, text []byte) {
 	}
 }
 
-func (p *programs) warn(format string, args ...any) {
+func (p *programScanner) warn(format string, args ...any) {
 	if w := fmt.Sprintf(format, args...); len(p.warnings) < maxProgramWarnings && !slices.Contains(p.warnings, w) {
 		p.warnings = append(p.warnings, w)
 	}
@@ -427,16 +427,16 @@ func (p *programs) warn(format string, args ...any) {
 
 // words splits a text at the characters that end a path in a shell or an option. ">" stays, as a word. Quoted absolute paths with
 // spaces follow the other words. An absolute path loses its shell escapes, and is split from a short option as in -f/a.awk.
-func words(text string) []string {
+func words(content string) []string {
 	var split []string
-	for _, word := range wordPattern.FindAllString(text, -1) {
+	for _, word := range wordPattern.FindAllString(content, -1) {
 		word = unescaper.Replace(word)
 		if m := attachedPath.FindStringSubmatch(word); m != nil {
 			split, word = append(split, m[1]), m[2]
 		}
 		split = append(split, word)
 	}
-	for _, m := range quotedPath.FindAllStringSubmatch(text, -1) {
+	for _, m := range quotedPath.FindAllStringSubmatch(content, -1) {
 		split = append(split, m[1]+m[2])
 	}
 	return split

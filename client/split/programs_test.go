@@ -120,10 +120,10 @@ func TestPrograms(t *testing.T) {
 // FuzzWords: no word is empty, and each is a part of the text, with or without its escapes.
 func FuzzWords(f *testing.F) {
 	f.Add(`cd "/a b" && ./tool --x=/y 2>>'/l'`)
-	f.Fuzz(func(t *testing.T, text string) {
-		for _, word := range words(text) {
-			if word == "" || !strings.Contains(text, word) && !strings.Contains(unescaper.Replace(text), word) {
-				t.Errorf("got the word %q, want a part of %q", word, text)
+	f.Fuzz(func(t *testing.T, content string) {
+		for _, word := range words(content) {
+			if word == "" || !strings.Contains(content, word) && !strings.Contains(unescaper.Replace(content), word) {
+				t.Errorf("got the word %q, want a part of %q", word, content)
 			}
 		}
 	})

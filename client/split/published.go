@@ -84,8 +84,9 @@ func (f *publishedFilter) warnings() []string {
 	return []string{fmt.Sprintf("publish.to is within an input: left out the results of earlier runs of this job, such as %q", f.example)}
 }
 
-// listWatched lists a selection of a job's input for its trigger. Nothing is staged, so the job's own results never count.
-func listWatched(ctx context.Context, job, selection *sheaf.Job, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
+// listForTrigger lists a selection of a job's input for its trigger. Nothing is staged, so the job's own results never count.
+func listForTrigger(ctx context.Context, job, selection *sheaf.Job, sources source.Config,
+	sink func(*shard.View) error) (shard.Stats, error) {
 	rule, err := shard.Compile(selection)
 	if err != nil {
 		return shard.Stats{}, err

@@ -15,7 +15,7 @@ var (
 
 // addImports hashes the Python modules that a script in dir imports from there, from the PYTHONPATH, or from the directory of
 // another script. Installed packages are not searched.
-func (p *programs) addImports(ctx context.Context, dir, script string) error {
+func (p *programScanner) addImports(ctx context.Context, dir, script string) error {
 	for _, m := range importStatement.FindAllStringSubmatch(script, -1) {
 		roots, parent := p.moduleDirs, strings.TrimLeft(m[1], ".")
 		if dots := len(m[1]) - len(parent); dots > 0 {
@@ -34,7 +34,7 @@ func (p *programs) addImports(ctx context.Context, dir, script string) error {
 }
 
 // addModule hashes a module and the packages above it, below any of the roots.
-func (p *programs) addModule(ctx context.Context, roots []string, module string) error {
+func (p *programScanner) addModule(ctx context.Context, roots []string, module string) error {
 	for _, dir := range roots {
 		for name := range strings.FieldsFuncSeq(module, func(r rune) bool { return r == '.' }) {
 			dir = path.Join(dir, name)

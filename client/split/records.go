@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// cutAtOnce is how many files are read at once to find their records.
-	cutAtOnce = 8
-	// maxWaiting is how many files may wait for an earlier one to be cut.
-	maxWaiting = 1024
+	// cutConcurrency is how many files are read at once to find their records.
+	cutConcurrency = 8
+	// maxQueuedFiles is how many files may wait for an earlier one to be cut.
+	maxQueuedFiles = 1024
 	// magicBytes is how much of a file tells its compression.
 	magicBytes = 4
 	// maxSmallCuts is the most cuts to find one by one in pieces below smallPiece bytes. Each reads 64 KiB, so reading the file once is
@@ -37,7 +37,8 @@ const (
 func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink func(*shard.View) error) (shard.Stats, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	files, s := *job, *job.Split
-	p := &pieces{ctx: ctx, tree: tree, sink: sink, batch: max(s.BatchSize, 1), numbered: map[uint64]bool{}, seed: maphash.MakeSeed()}
+	p := &recordSplitter{ctx: ctx, tree: tree, sink: sink, batch: max(s.BatchSize, 1), pieceNames: map[uint64]bool{},
+		seed: maphash.MakeSeed()}
 	p.rule = records.Rule{Kind: s.Records, Header: s.Header, MaxBytes: int64(s.MaxBytes), Digests: job.Reuse}
 	p.rule.Separator, p.rule.Quotes, p.rule.MaxPieces = s.Separator, s.Quotes, sheaf.MaxPartitions*p.batch
 	if p.rule.MaxBytes == 0 {
@@ -49,14 +50,14 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	}
 	files.Split = &s
 	stats, err := list(ctx, &files, tree, p.add)
-	for err == nil && len(p.waiting) > 0 {
-		err = p.next()
+	for err == nil && len(p.queue) > 0 {
+		err = p.emitNext()
 	}
 	if err == nil {
-		err = p.close()
+		err = p.flushPartition()
 	}
 	cancel()
-	for _, f := range p.waiting {
+	for _, f := range p.queue {
 		<-f.done
 		f.close()
 	}
@@ -67,99 +68,99 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	return p.stats, nil
 }
 
-// pieces passes on the pieces of files, in the order of the files.
-type pieces struct {
+// recordSplitter passes on the pieces of files, in the order of the files.
+type recordSplitter struct {
 	ctx   context.Context
 	tree  *source.Tree
 	rule  records.Rule
 	batch int // pieces or files in a partition
 	sink  func(*shard.View) error
 
-	waiting []*file
+	queue   []*queuedFile
 	running int // how many of them are being read
 	view    shard.View
 	stats   shard.Stats
 
-	// numbered has a hash for each name that pieces take, without their number. The value tells whether it is that of
+	// pieceNames has a hash for each name that pieces take, without their number. The value tells whether it is that of
 	// a cut file.
-	numbered map[uint64]bool
-	seed     maphash.Seed
+	pieceNames map[uint64]bool
+	seed       maphash.Seed
 
-	doubts  []string // about the first file that has any
-	doubted int      // how many files have any
+	dialectWarnings []string // about the first file that has any
+	ambiguousFiles  int      // how many files have any
 
-	coarse  int // compressed files that cannot be cut as the job wants
-	example string
-	largest int64
+	coarseFiles int // compressed files that cannot be cut as the job wants
+	example     string
+	largest     int64
 }
 
-// file is a listed file.
-type file struct {
-	key    string
-	atom   shard.Atom
-	cut    bool
-	done   chan struct{} // closed when the file was cut
-	in     source.File   // open until its pieces are passed on
-	pieces records.Pieces
-	doubts []string
-	err    error
+// queuedFile is a listed file.
+type queuedFile struct {
+	key      string
+	atom     shard.Atom
+	needsCut bool
+	done     chan struct{} // closed when the file was cut
+	in       source.File   // open until its pieces are passed on
+	pieces   records.Pieces
+	warnings []string
+	err      error
 }
 
-func (f *file) close() {
+func (f *queuedFile) close() {
 	if f.in != nil {
 		_ = f.in.Close() // only read
 	}
 }
 
 // add takes the next file.
-func (p *pieces) add(v *shard.View) error {
+func (p *recordSplitter) add(v *shard.View) error {
 	for _, a := range v.Atoms {
-		f := &file{key: v.Key, atom: a, done: make(chan struct{})}
-		f.cut = a.Size > p.rule.MaxBytes || decompress.TrimSuffix(a.Path) != a.Path
-		if err := p.reserve(f); err != nil {
+		f := &queuedFile{key: v.Key, atom: a, done: make(chan struct{})}
+		f.needsCut = a.Size > p.rule.MaxBytes || decompress.TrimSuffix(a.Path) != a.Path
+		if err := p.reserveNames(f); err != nil {
 			return err
 		}
-		for len(p.waiting) > 0 && (p.running >= cutAtOnce || len(p.waiting) >= maxWaiting) {
-			if err := p.next(); err != nil {
+		for len(p.queue) > 0 && (p.running >= cutConcurrency || len(p.queue) >= maxQueuedFiles) {
+			if err := p.emitNext(); err != nil {
 				return err
 			}
 		}
-		p.waiting = append(p.waiting, f)
-		if !f.cut {
+		p.queue = append(p.queue, f)
+		if !f.needsCut {
 			close(f.done)
 			continue
 		}
 		p.running++
 		go func() {
 			defer close(f.done)
-			f.err = p.read(f)
+			f.err = p.cutFile(f)
 		}()
 	}
-	for len(p.waiting) > 0 && !p.waiting[0].cut {
-		if err := p.next(); err != nil {
+	for len(p.queue) > 0 && !p.queue[0].needsCut {
+		if err := p.emitNext(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// next passes on the first waiting file.
-func (p *pieces) next() error {
-	f := p.waiting[0]
+// emitNext passes on the first waiting file.
+func (p *recordSplitter) emitNext() error {
+	f := p.queue[0]
 	<-f.done
-	p.waiting = p.waiting[1:]
-	if !f.cut {
-		return p.put(f.key, f.atom)
+	p.queue = p.queue[1:]
+	if !f.needsCut {
+		return p.addAtom(f.key, f.atom)
 	}
 	p.running--
 	defer f.close()
 	if f.err != nil {
 		return fmt.Errorf("cut %q between records: %w", f.atom.Path, f.err)
 	}
-	if len(f.doubts) > 0 {
-		if p.doubted++; p.doubted == 1 {
-			for _, d := range f.doubts {
-				p.doubts = append(p.doubts, fmt.Sprintf("%q: %s", f.atom.Path, strings.ReplaceAll(d, "\n", "; ")))
+	if len(f.warnings) > 0 {
+		if p.ambiguousFiles++; p.ambiguousFiles == 1 {
+			for _, d := range f.warnings {
+				p.dialectWarnings = append(p.dialectWarnings, fmt.Sprintf("%q: %s", f.atom.Path, strings.ReplaceAll(d, "\n", "; ")))
 			}
 		}
 	}
@@ -176,10 +177,10 @@ func (p *pieces) next() error {
 		x.File, x.Identity = path.Base(f.atom.Path), f.atom.Identity()
 		a := shard.Atom{Path: fmt.Sprintf("%s.%06d%s", stem, i, ext), Input: f.atom.Input, Size: x.Size(), Tag: x.String()}
 		i++
-		return p.put(f.key, a)
+		return p.addAtom(f.key, a)
 	})
 	if largest > 2*p.rule.MaxBytes {
-		if p.coarse++; p.coarse == 1 {
+		if p.coarseFiles++; p.coarseFiles == 1 {
 			p.example = f.atom.Path
 		}
 		p.largest = max(p.largest, largest)
@@ -190,10 +191,10 @@ func (p *pieces) next() error {
 	return err
 }
 
-// put adds the next atom to the current partition, or to a new one.
-func (p *pieces) put(key string, a shard.Atom) error {
+// addAtom adds the next atom to the current partition, or to a new one.
+func (p *recordSplitter) addAtom(key string, a shard.Atom) error {
 	if len(p.view.Atoms) == p.batch || len(p.view.Atoms) > 0 && key != p.view.Key {
-		if err := p.close(); err != nil {
+		if err := p.flushPartition(); err != nil {
 			return err
 		}
 	}
@@ -203,8 +204,8 @@ func (p *pieces) put(key string, a shard.Atom) error {
 	return nil
 }
 
-// close passes on the current partition.
-func (p *pieces) close() error {
+// flushPartition passes on the current partition.
+func (p *recordSplitter) flushPartition() error {
 	v, s := &p.view, &p.stats
 	if len(v.Atoms) == 0 {
 		return nil
@@ -227,8 +228,8 @@ func (p *pieces) close() error {
 	return err
 }
 
-// read finds the pieces of a file.
-func (p *pieces) read(f *file) error {
+// cutFile finds the pieces of a file.
+func (p *recordSplitter) cutFile(f *queuedFile) error {
 	in, err := p.tree.Open(p.ctx, f.atom.Path, f.atom.Identity())
 	if err != nil {
 		return err
@@ -241,22 +242,22 @@ func (p *pieces) read(f *file) error {
 	err = records.ErrIrregular
 	dense := p.rule.MaxBytes < smallPiece && f.atom.Size/p.rule.MaxBytes > maxSmallCuts
 	if !dense && p.rule.Kind != sheaf.RecordsCSV && !p.rule.Digests && decompress.TrimSuffix(f.atom.Path) == f.atom.Path {
-		err = p.readNear(f, in)
+		err = p.cutBySeeking(f, in)
 	}
 	if errors.Is(err, records.ErrIrregular) {
 		open := func() io.ReadCloser { return source.Range(p.ctx, in, 0, f.atom.Size) }
-		f.pieces, f.doubts, err = records.Cut(p.ctx, records.File{Name: f.atom.Path, Size: f.atom.Size, Open: open}, p.rule)
+		f.pieces, f.warnings, err = records.Cut(p.ctx, records.File{Name: f.atom.Path, Size: f.atom.Size, Open: open}, p.rule)
 	}
 	return errors.Join(err, in.Check())
 }
 
-// readNear finds the pieces of a file of lines without reading all of it, if it is not compressed.
-func (p *pieces) readNear(f *file, in io.ReaderAt) (err error) {
-	begin := make([]byte, magicBytes)
-	if _, err := in.ReadAt(begin, 0); err != nil && !errors.Is(err, io.EOF) {
+// cutBySeeking finds the pieces of a file of lines without reading all of it, if it is not compressed.
+func (p *recordSplitter) cutBySeeking(f *queuedFile, in io.ReaderAt) (err error) {
+	head := make([]byte, magicBytes)
+	if _, err := in.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	if decompress.Detect(begin) != "" {
+	if decompress.Detect(head) != "" {
 		return records.ErrIrregular
 	}
 	f.pieces, err = records.Collect(p.rule, func(yield func(*sheaf.Piece) error) error {
@@ -265,26 +266,27 @@ func (p *pieces) readNear(f *file, in io.ReaderAt) (err error) {
 	return err
 }
 
-func (p *pieces) warnings() []string {
-	if p.doubted > 1 {
-		p.doubts = append(p.doubts, fmt.Sprintf("the dialect of %d files is in doubt; only the first is named", p.doubted))
+func (p *recordSplitter) warnings() []string {
+	if p.ambiguousFiles > 1 {
+		p.dialectWarnings = append(p.dialectWarnings, fmt.Sprintf("the dialect of %d files is in doubt; only the first is named",
+			p.ambiguousFiles))
 	}
-	if p.coarse == 0 {
-		return p.doubts
+	if p.coarseFiles == 0 {
+		return p.dialectWarnings
 	}
 	files := "1 compressed file"
-	if p.coarse > 1 {
-		files = fmt.Sprintf("%d compressed files", p.coarse)
+	if p.coarseFiles > 1 {
+		files = fmt.Sprintf("%d compressed files", p.coarseFiles)
 	}
-	return append(p.doubts, fmt.Sprintf("%s such as %q can be cut only where a gzip member or zstd frame begins, "+
+	return append(p.dialectWarnings, fmt.Sprintf("%s such as %q can be cut only where a gzip member or zstd frame begins, "+
 		"so the largest piece has %s; compress with bgzip or pzstd for pieces of %s",
 		files, p.example, humanize.IBytes(uint64(p.largest)), humanize.IBytes(uint64(p.rule.MaxBytes))))
 }
 
-// reserve fails if the pieces of a file could have the name of another matched file, or of its pieces.
-func (p *pieces) reserve(f *file) error {
+// reserveNames fails if the pieces of a file could have the name of another matched file, or of its pieces.
+func (p *recordSplitter) reserveNames(f *queuedFile) error {
 	stem, ext := pieceName(f.atom.Path)
-	if !f.cut {
+	if !f.needsCut {
 		i := strings.LastIndexByte(stem, '.')
 		if i < 0 || len(stem)-i <= 6 || strings.Trim(stem[i+1:], "0123456789") != "" {
 			return nil
@@ -292,9 +294,9 @@ func (p *pieces) reserve(f *file) error {
 		stem = stem[:i]
 	}
 	hash := maphash.String(p.seed, stem+"\x00"+ext)
-	other, taken := p.numbered[hash]
-	p.numbered[hash] = f.cut || other
-	if taken && (f.cut || other) {
+	other, taken := p.pieceNames[hash]
+	p.pieceNames[hash] = f.needsCut || other
+	if taken && (f.needsCut || other) {
 		return sheaf.Invalid.Errorf("%q and another matched file would both give %q", f.atom.Path, stem+".000000"+ext).
 			WithField("split.glob").WithHint("match only one of them with the glob")
 	}

@@ -42,13 +42,13 @@ func bigTable() string {
 	return b.String()
 }
 
-// inParts compresses a text as several members or frames.
-func inParts(t *testing.T, text string, zstandard bool) string {
+// compressInParts compresses a text as several members or frames.
+func compressInParts(t *testing.T, content string, useZstd bool) string {
 	t.Helper()
 	var out bytes.Buffer
-	for part := range slices.Chunk([]byte(text), 20_000) {
+	for part := range slices.Chunk([]byte(content), 20_000) {
 		var w io.WriteCloser = gzip.NewWriter(&out)
-		if zstandard {
+		if useZstd {
 			w, _ = zstd.NewWriter(&out)
 		}
 		_, err := w.Write(part)
@@ -59,27 +59,27 @@ func inParts(t *testing.T, text string, zstandard bool) string {
 	return out.String()
 }
 
-// place serves one file, and counts the bytes that it sends.
-type place struct {
+// testSource serves one file, and counts the bytes that it sends.
+type testSource struct {
 	url     string
 	sources source.Config
 	sent    atomic.Int64
 	replace func(content string)
 }
 
-type sending struct {
+type countingWriter struct {
 	http.ResponseWriter
 	sent *atomic.Int64
 }
 
-func (s sending) Write(b []byte) (int, error) {
+func (s countingWriter) Write(b []byte) (int, error) {
 	s.sent.Add(int64(len(b)))
 	return s.ResponseWriter.Write(b)
 }
 
-func onDisk(t *testing.T, name, content string) *place {
+func diskSource(t *testing.T, name, content string) *testSource {
 	dir := t.TempDir()
-	p := &place{url: "file://" + dir, sources: source.Config{Files: []source.Root{{Path: dir}}}}
+	p := &testSource{url: "file://" + dir, sources: source.Config{Files: []source.Root{{Path: dir}}}}
 	p.replace = func(content string) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
 			t.Fatal(err)
@@ -89,14 +89,16 @@ func onDisk(t *testing.T, name, content string) *place {
 	return p
 }
 
-func inBucket(t *testing.T, name, content string) *place {
+func bucketSource(t *testing.T, name, content string) *testSource {
 	backend := s3mem.New()
 	if err := backend.CreateBucket("data"); err != nil {
 		t.Fatal(err)
 	}
-	p := &place{url: "s3://data/in/"}
+	p := &testSource{url: "s3://data/in/"}
 	inner := gofakes3.New(backend).Server()
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { inner.ServeHTTP(sending{w, &p.sent}, r) }))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		inner.ServeHTTP(countingWriter{w, &p.sent}, r)
+	}))
 	t.Cleanup(server.Close)
 	p.replace = func(content string) {
 		if _, err := backend.PutObject("data", "in/"+name, map[string]string{"Last-Modified": "Mon, 02 Jan 2006 15:04:05 GMT"},
@@ -111,14 +113,14 @@ func inBucket(t *testing.T, name, content string) *place {
 	return p
 }
 
-func onWeb(t *testing.T, name, content string) *place {
-	p := &place{replace: func(now string) { content = now }}
+func webSource(t *testing.T, name, content string) *testSource {
+	p := &testSource{replace: func(now string) { content = now }}
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("whole") {
 			r.Header.Del("Range")
 		}
 		w.Header().Set("ETag", fmt.Sprintf(`"%d-%x"`, len(content), content[len(content)-9:]))
-		http.ServeContent(sending{w, &p.sent}, r, "", time.Time{}, strings.NewReader(content))
+		http.ServeContent(countingWriter{w, &p.sent}, r, "", time.Time{}, strings.NewReader(content))
 	}))
 	t.Cleanup(server.Close)
 	p.url = server.URL + "/" + name
@@ -146,8 +148,8 @@ func shards(t *testing.T, job *sheaf.Job, from source.Config) ([]sheaf.Shard, sh
 	return all, stats, err
 }
 
-// read stages a shard and returns the content of its files.
-func read(t *testing.T, job *sheaf.Job, from source.Config, sh sheaf.Shard) (string, error) {
+// stageAndRead stages a shard and returns the content of its files.
+func stageAndRead(t *testing.T, job *sheaf.Job, from source.Config, sh sheaf.Shard) (string, error) {
 	t.Helper()
 	src, err := source.Open(job.Inputs[0].Source, from)
 	if err != nil {
@@ -173,8 +175,10 @@ func read(t *testing.T, job *sheaf.Job, from source.Config, sh sheaf.Shard) (str
 // TestPiecesOfEverySource cuts a table in every kind of source and compression, and reads the pieces.
 func TestPiecesOfEverySource(t *testing.T) {
 	text := bigTable()
-	for kind, serve := range map[string]func(*testing.T, string, string) *place{"disk": onDisk, "S3": inBucket, "HTTPS": onWeb} {
-		for suffix, content := range map[string]string{"": text, ".gz": inParts(t, text, false), ".zst": inParts(t, text, true)} {
+	for kind, serve := range map[string]func(*testing.T, string, string) *testSource{"disk": diskSource, "S3": bucketSource,
+		"HTTPS": webSource} {
+		for suffix, content := range map[string]string{"": text, ".gz": compressInParts(t, text, false),
+			".zst": compressInParts(t, text, true)} {
 			for _, records := range []string{sheaf.RecordsCSV, sheaf.RecordsLines} {
 				t.Run(kind+suffix+" "+records, func(t *testing.T) {
 					p := serve(t, "big table.csv"+suffix, content)
@@ -192,7 +196,7 @@ func TestPiecesOfEverySource(t *testing.T) {
 						if a := sh.Atoms()[0]; a.Path != fmt.Sprintf("/in/big table.%06d.csv", i) {
 							t.Errorf("piece %d is %q", i, a.Path)
 						}
-						piece, err := read(t, job, p.sources, sh)
+						piece, err := stageAndRead(t, job, p.sources, sh)
 						if err != nil {
 							t.Fatal(err)
 						}
@@ -206,11 +210,11 @@ func TestPiecesOfEverySource(t *testing.T) {
 						t.Error("the pieces together differ from the file")
 					}
 					// The file once to find the records, and each piece once with the beginning for the header.
-					if most := int64(2*len(content) + len(all)*(64<<10+2000)); p.sent.Load() > most {
+					if limit := int64(2*len(content) + len(all)*(64<<10+2000)); p.sent.Load() > limit {
 						t.Errorf("%d bytes were sent for a file of %d", p.sent.Load(), len(content))
 					}
 					p.replace(content[:len(content)/2] + "x" + content[len(content)/2:])
-					if _, err := read(t, job, p.sources, all[1]); sheaf.ClassOf(err) != sheaf.Conflict {
+					if _, err := stageAndRead(t, job, p.sources, all[1]); sheaf.ClassOf(err) != sheaf.Conflict {
 						t.Errorf("after the file changed: %v", err)
 					}
 				})
@@ -221,7 +225,7 @@ func TestPiecesOfEverySource(t *testing.T) {
 
 // TestServerWithoutRanges checks that a large file is not transferred again for each of its pieces.
 func TestServerWithoutRanges(t *testing.T) {
-	p := onWeb(t, "big.csv", bigTable())
+	p := webSource(t, "big.csv", bigTable())
 	_, _, err := shards(t, recordsJob(p.url+"?whole", sheaf.Split{Records: sheaf.RecordsLines, MaxBytes: 60_000}), p.sources)
 	if sheaf.ClassOf(err) != sheaf.Unsupported || !strings.Contains(err.Error(), "sends only whole files") {
 		t.Error(err)
@@ -230,8 +234,8 @@ func TestServerWithoutRanges(t *testing.T) {
 
 // TestGrownFile checks that a log that grew keeps the fingerprints of its complete pieces.
 func TestGrownFile(t *testing.T) {
-	text := strings.Repeat("a line of a log\n", 5001)
-	p := onDisk(t, "app.log", text)
+	content := strings.Repeat("a line of a log\n", 5001)
+	p := diskSource(t, "app.log", content)
 	job := recordsJob(p.url, sheaf.Split{Records: sheaf.RecordsLines, MaxBytes: 10_000})
 	job.Reuse = true
 	prints := func() (all []shard.Fingerprint) {
@@ -245,7 +249,7 @@ func TestGrownFile(t *testing.T) {
 		return all
 	}
 	before := prints()
-	p.replace(text + strings.Repeat("another line\n", 1000))
+	p.replace(content + strings.Repeat("another line\n", 1000))
 	after := prints()
 	if n := len(before) - 1; len(after) <= len(before) || !slices.Equal(before[:n], after[:n]) || before[n] == after[n] {
 		t.Errorf("fingerprints were %x and are %x", before, after)
@@ -271,7 +275,7 @@ func TestNamesOfPieces(t *testing.T) {
 		"the file, also packed": {map[string]string{"a.csv": long, "a.csv.gz": ""}, 1, `would both give "/in/a.000000.csv"`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := onDisk(t, "x", "")
+			p := diskSource(t, "x", "")
 			dir := strings.TrimPrefix(p.url, "file://")
 			_ = os.Remove(filepath.Join(dir, "x"))
 			for file, content := range x.files {
@@ -296,8 +300,8 @@ func TestNamesOfPieces(t *testing.T) {
 				}
 				got = append(got, strings.Join(names, " "))
 			}
-			if text := strings.Join(got, "|"); text != x.want {
-				t.Errorf("got %s, want %s", text, x.want)
+			if content := strings.Join(got, "|"); content != x.want {
+				t.Errorf("got %s, want %s", content, x.want)
 			}
 		})
 	}

@@ -15,13 +15,13 @@ type spool struct {
 	file *os.File
 
 	mu      sync.Mutex
-	chunks  []entry
+	chunks  []spoolEntry
 	size    int64
 	done    bool // all chunks are there
 	changed chan struct{}
 }
 
-type entry struct {
+type spoolEntry struct {
 	offset       int64
 	length       int32
 	first, count uint32
@@ -48,14 +48,14 @@ func (s *spool) add(c shard.Chunk) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.chunks = append(s.chunks, entry{s.size, int32(len(c.Data)), uint32(c.First), uint32(c.Count)})
+	s.chunks = append(s.chunks, spoolEntry{s.size, int32(len(c.Data)), uint32(c.First), uint32(c.Count)})
 	s.size += int64(len(c.Data))
 	s.signal()
 	return nil
 }
 
-// end marks the spool as complete.
-func (s *spool) end() {
+// finish marks the spool as complete.
+func (s *spool) finish() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.done = true
@@ -68,7 +68,7 @@ func (s *spool) signal() {
 }
 
 // get reads chunk i and waits for it if necessary. ok is false if i is after the last chunk.
-func (s *spool) get(ctx context.Context, i int) (e entry, data []byte, ok bool, err error) {
+func (s *spool) get(ctx context.Context, i int) (e spoolEntry, data []byte, ok bool, err error) {
 	for {
 		s.mu.Lock()
 		n, done, changed := len(s.chunks), s.done, s.changed

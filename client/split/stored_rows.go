@@ -28,7 +28,7 @@ func StoredRows(run sheaf.RunID, table *sheaf.Rows, leader func(context.Context)
 				select {
 				case <-ctx.Done():
 					return ctx.Err()
-				case <-time.After(retryPause):
+				case <-time.After(retryDelay):
 				}
 			default:
 				return err
@@ -38,7 +38,7 @@ func StoredRows(run sheaf.RunID, table *sheaf.Rows, leader func(context.Context)
 	}
 }
 
-// GivenRows returns the rows in the chunks of a job's table; nil if there are none.
+// InlineRows returns the rows in the chunks of a job's table; nil if there are none.
 func GivenRows(job *sheaf.Job, chunks [][]byte) Rows {
 	if len(chunks) == 0 || job.Split == nil || job.Split.Rows == nil {
 		return nil

@@ -20,8 +20,8 @@ import (
 const (
 	// maxUnacked bounds the unacknowledged chunks to 2 MiB, so that neither side buffers a whole manifest.
 	maxUnacked = 32
-	// retryPause is the wait before a broken upload resumes.
-	retryPause = 200 * time.Millisecond
+	// retryDelay is the wait before a broken upload resumes.
+	retryDelay = 200 * time.Millisecond
 )
 
 // ErrSuperseded is returned when the servers no longer consider this split attempt valid: nobody waits for
@@ -93,7 +93,7 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	seal.Chunks, seal.Partitions, seal.Root = uint32(chunks), uint32(stats.Partitions), root[:]
 	seal.Bytes, seal.Warnings, seal.ImageDigest, seal.Largest = uint64(stats.Bytes), stats.Warnings, u.Image, large.Partitions()
 	seal.Warnings = append(seal.Warnings, warnings...)
-	sp.end()
+	sp.finish()
 	return nil
 }
 
@@ -117,7 +117,7 @@ func (u *Upload) send(ctx context.Context, sp *spool, seal *wire.ManifestSeal) e
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(retryPause):
+		case <-time.After(retryDelay):
 		}
 	}
 }

@@ -25,20 +25,20 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// servers stores chunks as the servers do, and breaks streams on request.
-type servers struct {
+// fakeServers stores chunks as the servers do, and breaks streams on request.
+type fakeServers struct {
 	wire.ServersClient
 
 	mu      sync.Mutex
 	streams int
 	chunks  []*wire.ManifestChunk
-	again   int // chunks that were stored already
+	resent  int // chunks that were stored already
 	seal    *wire.ManifestSeal
 	// fail returns the error for the n-th message of a stream, nil to accept it.
 	fail func(stream, message int) error
 }
 
-func (s *servers) PutManifest(ctx context.Context,
+func (s *fakeServers) PutManifest(ctx context.Context,
 	_ ...grpc.CallOption) (grpc.BidiStreamingClient[wire.PutManifestRequest, wire.PutManifestResponse], error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +49,7 @@ func (s *servers) PutManifest(ctx context.Context,
 
 type putStream struct {
 	grpc.BidiStreamingClient[wire.PutManifestRequest, wire.PutManifestResponse]
-	servers *servers
+	servers *fakeServers
 	ctx     context.Context
 	number  int
 	sent    int
@@ -78,7 +78,7 @@ func (p *putStream) Send(m *wire.PutManifestRequest) error {
 		case int(c.Sequence) == len(s.chunks):
 			s.chunks = append(s.chunks, c)
 		case int(c.Sequence) < len(s.chunks):
-			s.again++
+			s.resent++
 		default:
 			p.err = status.Error(codes.InvalidArgument, "a chunk is missing")
 			close(p.broken)
@@ -107,7 +107,7 @@ func (p *putStream) Recv() (*wire.PutManifestResponse, error) {
 	}
 }
 
-func upload(t *testing.T, s *servers, files int, change ...func(*sheaf.Job)) error {
+func upload(t *testing.T, s *fakeServers, files int, change ...func(*sheaf.Job)) error {
 	t.Helper()
 	in := t.TempDir()
 	for i := range files {
@@ -134,7 +134,7 @@ func upload(t *testing.T, s *servers, files int, change ...func(*sheaf.Job)) err
 }
 
 func TestUpload(t *testing.T) {
-	s := &servers{}
+	s := &fakeServers{}
 	if err := upload(t, s, 2000); err != nil {
 		t.Fatal(err)
 	}
@@ -155,10 +155,10 @@ func TestUpload(t *testing.T) {
 	}
 }
 
-// TestUploadGoesOn: a broken upload resumes after the last chunk that the servers have, and lists nothing
+// TestUploadResumes: a broken upload resumes after the last chunk that the servers have, and lists nothing
 // again.
-func TestUploadGoesOn(t *testing.T) {
-	s := &servers{fail: func(stream, message int) error {
+func TestUploadResumes(t *testing.T) {
+	s := &fakeServers{fail: func(stream, message int) error {
 		if stream < 3 && message == 1 {
 			return status.Error(codes.Unavailable, "the leader is gone")
 		}
@@ -170,15 +170,15 @@ func TestUploadGoesOn(t *testing.T) {
 	if s.streams != 3 || s.seal == nil || int(s.seal.Chunks) != len(s.chunks) {
 		t.Errorf("%d streams, seal %v for %d chunks", s.streams, s.seal, len(s.chunks))
 	}
-	if s.again > s.streams {
-		t.Errorf("%d chunks were sent again", s.again)
+	if s.resent > s.streams {
+		t.Errorf("%d chunks were sent again", s.resent)
 	}
 }
 
 // TestUploadForReuse: the manifest has fingerprints, and the seal has the resolved digest of the image.
 func TestUploadForReuse(t *testing.T) {
 	for _, reuse := range []bool{true, false} {
-		s := &servers{}
+		s := &fakeServers{}
 		if err := upload(t, s, 30, func(j *sheaf.Job) { j.Reuse = reuse }); err != nil {
 			t.Fatal(err)
 		}
@@ -200,20 +200,20 @@ func TestUploadEnds(t *testing.T) {
 		"superseded": {codes.Aborted, ErrSuperseded},
 		"refused":    {codes.InvalidArgument, nil},
 	} {
-		s := &servers{fail: func(int, int) error { return status.Error(tc.code, "no") }}
+		s := &fakeServers{fail: func(int, int) error { return status.Error(tc.code, "no") }}
 		if err := upload(t, s, 3); err == nil || tc.want != nil && !errors.Is(err, tc.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// TestMistakeOfTheUser: an error of the split rule is returned unchanged, regardless of the upload.
-func TestMistakeOfTheUser(t *testing.T) {
-	err := upload(t, &servers{}, 3, func(j *sheaf.Job) { j.Split.Glob = "/*.nothing" })
+// TestUserErrorEndsUpload: an error of the split rule is returned unchanged, regardless of the upload.
+func TestUserErrorEndsUpload(t *testing.T) {
+	err := upload(t, &fakeServers{}, 3, func(j *sheaf.Job) { j.Split.Glob = "/*.nothing" })
 	if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "*.nothing") {
 		t.Errorf("%v", err)
 	}
-	err = upload(t, &servers{}, 3, func(j *sheaf.Job) { j.Inputs[0].Source = "file:///nonexistent-for-certain" })
+	err = upload(t, &fakeServers{}, 3, func(j *sheaf.Job) { j.Inputs[0].Source = "file:///nonexistent-for-certain" })
 	if sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("a missing input: %v", err)
 	}

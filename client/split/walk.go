@@ -8,22 +8,22 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// batchesAhead bounds the batches that are listed but not split yet.
-const batchesAhead = 4
+// readAheadBatches bounds the batches that are listed but not split yet.
+const readAheadBatches = 4
 
 // walkAhead is like tree.Walk, but the listing goes on while yield works. A service then prepares its next page while the
 // last one is being split.
 func walkAhead(ctx context.Context, tree *source.Tree, descend func(dir string) bool, yield func([]sheaf.Entry) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	listed, free := make(chan []sheaf.Entry, batchesAhead), make(chan []sheaf.Entry, batchesAhead)
-	for range batchesAhead {
+	listed, free := make(chan []sheaf.Entry, readAheadBatches), make(chan []sheaf.Entry, readAheadBatches)
+	for range readAheadBatches {
 		free <- nil
 	}
-	var unlisted error
+	var listErr error
 	go func() {
 		defer close(listed)
-		unlisted = tree.Walk(ctx, descend, func(entries []sheaf.Entry) error {
+		listErr = tree.Walk(ctx, descend, func(entries []sheaf.Entry) error {
 			listed <- append(<-free, entries...)
 			return ctx.Err()
 		})
@@ -36,5 +36,5 @@ func walkAhead(ctx context.Context, tree *source.Tree, descend func(dir string) 
 		}
 		free <- batch[:0]
 	}
-	return cmp.Or(err, unlisted)
+	return cmp.Or(err, listErr)
 }

@@ -15,7 +15,7 @@ import (
 func TestWalkAhead(t *testing.T) {
 	dir := t.TempDir()
 	want := []string{"/in"}
-	for i := range (batchesAhead + 2) * source.BatchEntries {
+	for i := range (readAheadBatches + 2) * source.BatchEntries {
 		want = append(want, fmt.Sprintf("/in/%05d", i))
 		if err := os.WriteFile(fmt.Sprintf("%s/%05d", dir, i), nil, 0o600); err != nil {
 			t.Fatal(err)
@@ -39,9 +39,9 @@ func TestWalkAhead(t *testing.T) {
 		t.Errorf("listed %d entries, %v; want %d in order", len(got), err, len(want))
 	}
 
-	refused, calls := errors.New("refused"), 0
-	err = walkAhead(t.Context(), tree, nil, func([]sheaf.Entry) error { calls++; return refused })
-	if !errors.Is(err, refused) || calls != 1 {
+	rejected, calls := errors.New("refused"), 0
+	err = walkAhead(t.Context(), tree, nil, func([]sheaf.Entry) error { calls++; return rejected })
+	if !errors.Is(err, rejected) || calls != 1 {
 		t.Errorf("after a refused batch: %v and %d calls", err, calls)
 	}
 

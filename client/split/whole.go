@@ -29,14 +29,14 @@ func listCount(ctx context.Context, job *sheaf.Job, sources source.Config, sink 
 // listRows passes on a shard for each row: all inputs, with the row as its key.
 func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	if rows == nil || len(job.Split.Sweep) > 0 {
-		rows = rowsOf(job.Split)
+		rows = jobRows(job.Split)
 	}
 	stats, v, err := wholeShard(ctx, job, sources)
 	if err != nil {
 		return shard.Stats{}, err
 	}
 	if len(v.Atoms) == 0 {
-		v.Atoms = noInput()
+		v.Atoms = placeholderAtoms()
 	}
 	columns, n := len(job.Split.Columns()), 0
 	files := rowFiles{job: job}
@@ -71,8 +71,8 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 	return wholeStats(stats, v, n), nil
 }
 
-// rowsOf returns the rows that a split has itself, or the combinations of its sweep.
-func rowsOf(s *sheaf.Split) Rows {
+// jobRows returns the rows that a split has itself, or the combinations of its sweep.
+func jobRows(s *sheaf.Split) Rows {
 	return func(_ context.Context, yield func([]string) error) error {
 		if len(s.Sweep) > 0 {
 			sweep, err := shard.NewSweep(s.Sweep)
@@ -96,9 +96,9 @@ func wholeShard(ctx context.Context, job *sheaf.Job, sources source.Config) (sta
 	v = &shard.View{}
 	switch {
 	case job.Reuse && len(job.Inputs) == 0:
-		v.Atoms = noInput()
+		v.Atoms = placeholderAtoms()
 	case job.Reuse:
-		stats, v.Atoms, err = whole(ctx, job, sources)
+		stats, v.Atoms, err = listWholeInputs(ctx, job, sources)
 		if err != nil {
 			return shard.Stats{}, nil, err
 		}
@@ -115,8 +115,8 @@ func wholeShard(ctx context.Context, job *sheaf.Job, sources source.Config) (sta
 	return stats, v, nil
 }
 
-// noInput returns the atom of a shard without inputs: a manifest has no shards without atoms.
-func noInput() []shard.Atom { return []shard.Atom{{Path: "/", Dir: true, Tag: shard.Nothing}} }
+// placeholderAtoms returns the atom of a shard without inputs: a manifest has no shards without atoms.
+func placeholderAtoms() []shard.Atom { return []shard.Atom{{Path: "/", Dir: true, Tag: shard.Nothing}} }
 
 // wholeStats completes the totals of n equal shards.
 func wholeStats(stats shard.Stats, v *shard.View, n int) shard.Stats {
@@ -125,17 +125,17 @@ func wholeStats(stats shard.Stats, v *shard.View, n int) shard.Stats {
 	return stats
 }
 
-// whole lists the inputs of a job and returns each as one atom with its identity.
-func whole(ctx context.Context, job *sheaf.Job, sources source.Config) (stats shard.Stats, atoms []shard.Atom, err error) {
+// listWholeInputs lists the inputs of a job and returns each as one atom with its identity.
+func listWholeInputs(ctx context.Context, job *sheaf.Job, sources source.Config) (stats shard.Stats, atoms []shard.Atom, err error) {
 	tree, err := source.OpenTree(job.Inputs, sources)
 	if err != nil {
 		return stats, nil, err
 	}
 	defer func() { _ = tree.Close() }()
 	for _, in := range job.Inputs {
-		one := *job
-		one.Split = &sheaf.Split{BasePath: in.Mount, Glob: "/", BatchSize: 1}
-		s, err := list(ctx, &one, tree, func(v *shard.View) error {
+		singleJob := *job
+		singleJob.Split = &sheaf.Split{BasePath: in.Mount, Glob: "/", BatchSize: 1}
+		s, err := list(ctx, &singleJob, tree, func(v *shard.View) error {
 			atoms = append(atoms, v.Atoms...)
 			return nil
 		})

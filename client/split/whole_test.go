@@ -22,8 +22,8 @@ func tableJob(dir string, columns []string, rows ...[]string) *sheaf.Job {
 	}
 }
 
-// prints returns the fingerprints of a job's partitions by their key.
-func prints(t *testing.T, job *sheaf.Job) map[string]shard.Fingerprint {
+// fingerprintsByKey returns the fingerprints of a job's partitions by their key.
+func fingerprintsByKey(t *testing.T, job *sheaf.Job) map[string]shard.Fingerprint {
 	t.Helper()
 	f, found := shard.NewFingerprinter(job), map[string]shard.Fingerprint{}
 	_, err := List(t.Context(), job, nil, source.Config{Files: []source.Root{{Path: "/"}}}, func(v *shard.View) error {
@@ -70,8 +70,8 @@ func TestRowsAreReused(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	before := prints(t, tableJob(dir, []string{"lr", "seed"}, []string{"0.1", "1"}, []string{"0.1", "2"}))
-	after := prints(t, tableJob(dir, []string{"lr", "seed"}, []string{"0.5", "1"}, []string{"0.1", "2"}, []string{"0.1", "1"}))
+	before := fingerprintsByKey(t, tableJob(dir, []string{"lr", "seed"}, []string{"0.1", "1"}, []string{"0.1", "2"}))
+	after := fingerprintsByKey(t, tableJob(dir, []string{"lr", "seed"}, []string{"0.5", "1"}, []string{"0.1", "2"}, []string{"0.1", "1"}))
 	for key, p := range before {
 		if after[key] != p {
 			t.Errorf("row %q has another fingerprint after it moved", key)
@@ -80,16 +80,16 @@ func TestRowsAreReused(t *testing.T) {
 	if p := after["0.5\t1"]; p == before["0.1\t1"] || p == before["0.1\t2"] {
 		t.Error("a new row has the fingerprint of another one")
 	}
-	if moved := prints(t, tableJob(dir, []string{"seed", "lr"}, []string{"1", "0.1"})); moved["1\t0.1"] != before["0.1\t1"] {
+	if moved := fingerprintsByKey(t, tableJob(dir, []string{"seed", "lr"}, []string{"1", "0.1"})); moved["1\t0.1"] != before["0.1\t1"] {
 		t.Error("moved columns change the fingerprint")
 	}
-	if other := prints(t, tableJob(dir, []string{"lr", "size"}, []string{"0.1", "1"})); other["0.1\t1"] == before["0.1\t1"] {
+	if other := fingerprintsByKey(t, tableJob(dir, []string{"lr", "size"}, []string{"0.1", "1"})); other["0.1\t1"] == before["0.1\t1"] {
 		t.Error("a renamed column keeps the fingerprint")
 	}
 	counted := func(rows ...[]string) map[string]shard.Fingerprint {
 		job := tableJob(dir, []string{"lr"}, rows...)
 		job.Task.Config = map[string]any{"args": []any{"${item.number}"}}
-		return prints(t, job)
+		return fingerprintsByKey(t, job)
 	}
 	if counted([]string{"1"})["1"] == counted([]string{"0"}, []string{"1"})["1"] {
 		t.Error("a task that knows the number of its row keeps the fingerprint when the row moves")
@@ -97,7 +97,7 @@ func TestRowsAreReused(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("longer"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if changed := prints(t, tableJob(dir, []string{"lr", "seed"}, []string{"0.1", "1"})); changed["0.1\t1"] == before["0.1\t1"] {
+	if changed := fingerprintsByKey(t, tableJob(dir, []string{"lr", "seed"}, []string{"0.1", "1"})); changed["0.1\t1"] == before["0.1\t1"] {
 		t.Error("a changed input keeps the fingerprint")
 	}
 }
@@ -105,7 +105,7 @@ func TestRowsAreReused(t *testing.T) {
 // TestUploadRows: the manifest has a shard for each row that the function yields, with all inputs.
 func TestUploadRows(t *testing.T) {
 	for _, inputs := range []int{0, 1} {
-		s := &servers{}
+		s := &fakeServers{}
 		err := upload(t, s, 1, func(j *sheaf.Job) {
 			j.Inputs = j.Inputs[:inputs]
 			j.Split = &sheaf.Split{Rows: &sheaf.Rows{Columns: []string{"a", "b"}, Values: [][]string{{"x", "1"}, {"new\nline", "caf\xe9"}}}}
@@ -126,7 +126,7 @@ func TestUploadRows(t *testing.T) {
 	}
 }
 
-func TestRowsWithMistakes(t *testing.T) {
+func TestInvalidRows(t *testing.T) {
 	broken := errors.New("broken")
 	for want, rows := range map[string]Rows{
 		"row 1 has 1 values": func(_ context.Context, yield func([]string) error) error { return yield([]string{"a"}) },

@@ -41,7 +41,7 @@ type Key struct {
 // Unknown is the size of a content before it is fetched, if its source does not report it.
 const Unknown = -1
 
-// KeyOf returns the key of a source's file. Equal digests mean equal content in any source; other identities are
+// NewKey returns the key of a source's file. Equal digests mean equal content in any source; other identities are
 // valid only within their source.
 func KeyOf(source, identity string, size int64) Key {
 	if strings.HasPrefix(identity, "sha256:") || strings.HasPrefix(identity, "cid:") {
@@ -52,31 +52,31 @@ func KeyOf(source, identity string, size int64) Key {
 
 // digest returns a hash of the key.
 func (k Key) digest() string {
-	text := k.Source + "\x00" + k.Identity
+	data := k.Source + "\x00" + k.Identity
 	if k.Size != Unknown {
-		text += "\x00" + fmt.Sprint(k.Size)
+		data += "\x00" + fmt.Sprint(k.Size)
 	}
 	if k.Modified != 0 || k.Exec {
-		text += fmt.Sprintf("\x00%d %t", k.Modified, k.Exec)
+		data += fmt.Sprintf("\x00%d %t", k.Modified, k.Exec)
 	}
-	sum := sha256.Sum256([]byte(text))
+	sum := sha256.Sum256([]byte(data))
 	return hex.EncodeToString(sum[:])
 }
 
-// part is the suffix of incomplete files.
-const part = ".part"
+// partialSuffix is the suffix of incomplete files.
+const partialSuffix = ".part"
 
 // Cache is a directory of fetched files. Its methods may be called concurrently.
 type Cache struct {
 	dir   string
 	limit int64 // bytes
 
-	mu    sync.Mutex
-	files map[string]*file // by digest of the key
-	idle  *list.List       // of unused *file, most recently used first
-	bytes int64            // total size of complete files
-	held  map[string]int64 // bytes by origin, for files that have one
-	stats Stats
+	mu       sync.Mutex
+	files    map[string]*file // by digest of the key
+	idle     *list.List       // of unused *file, most recently used first
+	bytes    int64            // total size of complete files
+	byOrigin map[string]int64 // bytes by origin, for files that have one
+	stats    Stats
 }
 
 // Stats counts requests by their result.
@@ -91,7 +91,7 @@ type file struct {
 	digest string
 	origin string
 	size   int64 // Unknown until it is complete, unless the key has it
-	uses   int
+	refs   int
 	idle   *list.Element // nil while in use
 	ready  chan struct{} // closed when the fetch has ended
 	err    error         // the error of the fetch; a failed file is removed from the cache
@@ -115,7 +115,7 @@ func Open(dir string, limit int64) (*Cache, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the cache: %w", err)
 	}
-	c := &Cache{dir: dir, limit: limit, files: map[string]*file{}, idle: list.New(), held: map[string]int64{}}
+	c := &Cache{dir: dir, limit: limit, files: map[string]*file{}, idle: list.New(), byOrigin: map[string]int64{}}
 	var found []os.FileInfo
 	for _, e := range entries {
 		info, err := e.Info()
@@ -126,8 +126,8 @@ func Open(dir string, limit int64) (*Cache, error) {
 			return nil, fmt.Errorf("open the cache: %w", err)
 		}
 		parts := strings.Split(e.Name(), "-")
-		whole := info.Mode().IsRegular() && info.Mode()&0o666 == 0o444 // a file gets its mode last
-		if len(parts) != 3 || len(parts[0]) != hex.EncodedLen(sha256.Size) || parts[1] != fmt.Sprint(info.Size()) || !whole {
+		complete := info.Mode().IsRegular() && info.Mode()&0o666 == 0o444 // a file gets its mode last
+		if len(parts) != 3 || len(parts[0]) != hex.EncodedLen(sha256.Size) || parts[1] != fmt.Sprint(info.Size()) || !complete {
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
 				return nil, fmt.Errorf("clean the cache: %w", err)
 			}
@@ -135,7 +135,7 @@ func Open(dir string, limit int64) (*Cache, error) {
 		}
 		found = append(found, info)
 	}
-	slices.SortFunc(found, func(a, b os.FileInfo) int { return cmp.Compare(came(a), came(b)) })
+	slices.SortFunc(found, func(a, b os.FileInfo) int { return cmp.Compare(addedAt(a), addedAt(b)) })
 	done := make(chan struct{})
 	close(done)
 	for _, info := range found {
@@ -143,15 +143,15 @@ func Open(dir string, limit int64) (*Cache, error) {
 		f := &file{digest: parts[0], origin: parts[2], size: info.Size(), ready: done}
 		f.idle = c.idle.PushFront(f)
 		c.files[f.digest] = f
-		c.count(f, f.size)
+		c.account(f, f.size)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c, c.evict()
 }
 
-// came returns when a file was added to the cache. Its modification time may be that of the original.
-func came(info os.FileInfo) int64 {
+// addedAt returns when a file was added to the cache. Its modification time may be that of the original.
+func addedAt(info os.FileInfo) int64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return st.Ctim.Nano()
 	}
@@ -168,18 +168,18 @@ func (c *Cache) Get(ctx context.Context, key Key, fetch Fetch) (path string, rel
 	digest := key.digest()
 	for {
 		c.mu.Lock()
-		f, mine := c.files[digest], false
+		f, owner := c.files[digest], false
 		if f == nil {
-			f, mine = &file{digest: digest, origin: key.Origin, size: key.Size, ready: make(chan struct{})}, true
+			f, owner = &file{digest: digest, origin: key.Origin, size: key.Size, ready: make(chan struct{})}, true
 			c.files[digest] = f
 			c.stats.Misses++
 		} else if f.idle != nil {
 			c.idle.Remove(f.idle)
 			f.idle = nil
 		}
-		f.uses++
+		f.refs++
 		c.mu.Unlock()
-		if mine {
+		if owner {
 			c.fetch(ctx, f, key, fetch)
 		}
 		select {
@@ -189,7 +189,7 @@ func (c *Cache) Get(ctx context.Context, key Key, fetch Fetch) (path string, rel
 			return "", nil, ctx.Err()
 		}
 		if f.err == nil {
-			if !mine {
+			if !owner {
 				c.mu.Lock()
 				c.stats.Hits++
 				c.mu.Unlock()
@@ -197,7 +197,7 @@ func (c *Cache) Get(ctx context.Context, key Key, fetch Fetch) (path string, rel
 			return filepath.Join(c.dir, f.name()), sync.OnceFunc(func() { c.release(f) }), nil
 		}
 		c.release(f)
-		if mine || ctx.Err() != nil || !errors.Is(f.err, context.Canceled) && !errors.Is(f.err, context.DeadlineExceeded) {
+		if owner || ctx.Err() != nil || !errors.Is(f.err, context.Canceled) && !errors.Is(f.err, context.DeadlineExceeded) {
 			return "", nil, f.err
 		}
 	}
@@ -214,29 +214,29 @@ func (c *Cache) fetch(ctx context.Context, f *file, key Key, fetch Fetch) {
 		return
 	}
 	f.size = size
-	c.count(f, size)
+	c.account(f, size)
 	f.err = c.evict()
 }
 
-// count adds bytes, or subtracts them if negative. The caller holds the lock.
-func (c *Cache) count(f *file, bytes int64) {
+// account adds bytes, or subtracts them if negative. The caller holds the lock.
+func (c *Cache) account(f *file, bytes int64) {
 	c.bytes += bytes
 	if f.origin == "" {
 		return
 	}
-	if c.held[f.origin] += bytes; c.held[f.origin] <= 0 {
-		delete(c.held, f.origin)
+	if c.byOrigin[f.origin] += bytes; c.byOrigin[f.origin] <= 0 {
+		delete(c.byOrigin, f.origin)
 	}
 }
 
 // write fetches the content of f, checks its size unless that is Unknown, and returns the size.
 func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64, error) {
-	path, size := filepath.Join(c.dir, f.digest)+part, f.size
-	out := newSpill(path)
+	path, size := filepath.Join(c.dir, f.digest)+partialSuffix, f.size
+	out := newSpillFile(path)
 	defer out.free()
-	w := &counted{w: out, most: size}
+	w := &limitWriter{w: out, limit: size}
 	if size == Unknown {
-		w.most = math.MaxInt64
+		w.limit = math.MaxInt64
 	}
 	err := fetch(ctx, w)
 	if err == nil && size != Unknown && w.n != size {
@@ -266,18 +266,18 @@ func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64
 	return w.n, nil
 }
 
-// errLonger is returned for a content that is longer than expected.
-var errLonger = errors.New("received more bytes than expected")
+// errTooLong is returned for a content that is longer than expected.
+var errTooLong = errors.New("received more bytes than expected")
 
-// counted fails if more bytes are written than expected.
-type counted struct {
-	w       io.Writer
-	n, most int64
+// limitWriter fails if more bytes are written than expected.
+type limitWriter struct {
+	w        io.Writer
+	n, limit int64
 }
 
-func (c *counted) Write(p []byte) (int, error) {
-	if int64(len(p)) > c.most-c.n {
-		return 0, errLonger
+func (c *limitWriter) Write(p []byte) (int, error) {
+	if int64(len(p)) > c.limit-c.n {
+		return 0, errTooLong
 	}
 	n, err := c.w.Write(p)
 	c.n += int64(n)
@@ -288,7 +288,7 @@ func (c *counted) Write(p []byte) (int, error) {
 func (c *Cache) release(f *file) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f.uses--; f.uses > 0 || c.files[f.digest] != f {
+	if f.refs--; f.refs > 0 || c.files[f.digest] != f {
 		return
 	}
 	f.idle = c.idle.PushFront(f)
@@ -306,7 +306,7 @@ func (c *Cache) evictTo(limit int64) error {
 		}
 		c.idle.Remove(f.idle)
 		delete(c.files, f.digest)
-		c.count(f, -f.size)
+		c.account(f, -f.size)
 		c.stats.Evicted++
 	}
 	return nil
@@ -314,7 +314,7 @@ func (c *Cache) evictTo(limit int64) error {
 
 // Shrink removes unused files, least recently used first, until it has freed the given number of bytes or none is
 // left. It returns the number of bytes freed.
-func (c *Cache) Shrink(bytes int64) (gained int64, err error) {
+func (c *Cache) Shrink(bytes int64) (freed int64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.bytes
@@ -322,18 +322,18 @@ func (c *Cache) Shrink(bytes int64) (gained int64, err error) {
 	return before - c.bytes, err
 }
 
-// Make returns the path of a file and calls make to create it if needed; name must describe the content completely.
+// GetOrCreate returns the path of a file and calls make to create it if needed; name must describe the content completely.
 // An unused file may be evicted, and is then created again. The file stays until release is called, once.
-func (c *Cache) Make(ctx context.Context, name string,
-	make func(ctx context.Context, w io.Writer) error) (path string, release func(), err error) {
-	return c.Get(ctx, Key{Source: "made", Identity: name, Size: Unknown}, make)
+func (c *Cache) GetOrCreate(ctx context.Context, name string,
+	create func(ctx context.Context, w io.Writer) error) (path string, release func(), err error) {
+	return c.Get(ctx, Key{Source: "made", Identity: name, Size: Unknown}, create)
 }
 
 // Held returns the cached bytes of each sheaf.Origin.
 func (c *Cache) Held() map[string]int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return maps.Clone(c.held)
+	return maps.Clone(c.byOrigin)
 }
 
 // Stats returns the counts since Open.

@@ -15,15 +15,15 @@ import (
 
 func key(name string, size int64) Key { return KeyOf("s3://b", "etag:"+name, size) }
 
-// content returns a Fetch that writes size bytes.
-func content(size int64) Fetch {
+// fetchBytes returns a Fetch that writes size bytes.
+func fetchBytes(size int64) Fetch {
 	return func(_ context.Context, w io.Writer) error {
 		_, err := io.WriteString(w, strings.Repeat("x", int(size)))
 		return err
 	}
 }
 
-func never(context.Context, io.Writer) error { return errors.New("fetched again") }
+func failFetch(context.Context, io.Writer) error { return errors.New("fetched again") }
 
 func (c *Cache) mustGet(t *testing.T, k Key, f Fetch) (string, func()) {
 	t.Helper()
@@ -37,31 +37,31 @@ func (c *Cache) mustGet(t *testing.T, k Key, f Fetch) (string, func()) {
 	return path, release
 }
 
-func TestLeastRecentlyUsedGoesFirst(t *testing.T) {
+func TestEvictsLeastRecentlyUsed(t *testing.T) {
 	dir := t.TempDir()
 	c, err := Open(dir, 30)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, used := c.mustGet(t, key("used", 10), content(10))
+	_, used := c.mustGet(t, key("used", 10), fetchBytes(10))
 	for _, name := range []string{"a", "b", "a", "c"} {
-		_, release := c.mustGet(t, key(name, 10), content(10))
+		_, release := c.mustGet(t, key(name, 10), fetchBytes(10))
 		release()
 		release() // a second call has no effect
 	}
-	_, release := c.mustGet(t, key("a", 10), never)
+	_, release := c.mustGet(t, key("a", 10), failFetch)
 	release()
-	if _, _, err := c.Get(t.Context(), key("b", 10), never); err == nil {
+	if _, _, err := c.Get(t.Context(), key("b", 10), failFetch); err == nil {
 		t.Error("b is still there")
 	}
-	_, release = c.mustGet(t, key("used", 10), never)
+	_, release = c.mustGet(t, key("used", 10), failFetch)
 	release()
 	if s := c.Stats(); s.Files != 3 || s.Bytes != 30 || s.Evicted != 1 {
 		t.Errorf("%+v", s)
 	}
 	// Files in use may exceed the limit; they are evicted after their release.
-	_, big := c.mustGet(t, key("big", 100), content(100))
-	_, again := c.mustGet(t, key("used", 10), never)
+	_, big := c.mustGet(t, key("big", 100), fetchBytes(100))
+	_, again := c.mustGet(t, key("used", 10), failFetch)
 	used()
 	again()
 	big()
@@ -75,23 +75,23 @@ func TestShrink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, used := c.mustGet(t, key("used", 10), content(10))
+	_, used := c.mustGet(t, key("used", 10), fetchBytes(10))
 	defer used()
 	for _, name := range []string{"a", "b", "c"} {
-		_, release := c.mustGet(t, key(name, 10), content(10))
+		_, release := c.mustGet(t, key(name, 10), fetchBytes(10))
 		release()
 	}
 	for _, step := range []struct{ bytes, gained, left int64 }{{0, 0, 40}, {11, 20, 20}, {1000, 10, 10}} {
-		gained, err := c.Shrink(step.bytes)
-		if err != nil || gained != step.gained || c.Stats().Bytes != step.left {
+		freed, err := c.Shrink(step.bytes)
+		if err != nil || freed != step.gained || c.Stats().Bytes != step.left {
 			t.Errorf("shrunk by %d: gained %d, %v, %d are left; want %d and %d",
-				step.bytes, gained, err, c.Stats().Bytes, step.gained, step.left)
+				step.bytes, freed, err, c.Stats().Bytes, step.gained, step.left)
 		}
 	}
-	c.mustGet(t, key("used", 10), never)
+	c.mustGet(t, key("used", 10), failFetch)
 }
 
-func TestOneFetchForAll(t *testing.T) {
+func TestConcurrentGetsShareFetch(t *testing.T) {
 	c, err := Open(t.TempDir(), 1000)
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestOneFetchForAll(t *testing.T) {
 		all.Go(func() {
 			_, release, err := c.Get(t.Context(), key("x", 5), func(ctx context.Context, w io.Writer) error {
 				fetches.Add(1)
-				return content(5)(ctx, w)
+				return fetchBytes(5)(ctx, w)
 			})
 			if err != nil {
 				t.Error(err)
@@ -117,27 +117,27 @@ func TestOneFetchForAll(t *testing.T) {
 	}
 }
 
-// TestAnotherTakesOver checks that a waiter takes over a canceled fetch.
-func TestAnotherTakesOver(t *testing.T) {
+// TestWaiterContinuesCanceledFetch checks that a waiter takes over a canceled fetch.
+func TestWaiterContinuesCanceledFetch(t *testing.T) {
 	c, err := Open(t.TempDir(), 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	first, cancel := context.WithCancel(t.Context())
-	began := make(chan struct{})
+	started := make(chan struct{})
 	failed := make(chan error)
 	go func() {
 		_, _, err := c.Get(first, key("x", 5), func(ctx context.Context, _ io.Writer) error {
-			close(began)
+			close(started)
 			<-ctx.Done()
 			return ctx.Err()
 		})
 		failed <- err
 	}()
-	<-began
+	<-started
 	second := make(chan error)
 	go func() {
-		_, release, err := c.Get(t.Context(), key("x", 5), content(5))
+		_, release, err := c.Get(t.Context(), key("x", 5), fetchBytes(5))
 		if err == nil {
 			release()
 		}
@@ -152,16 +152,16 @@ func TestAnotherTakesOver(t *testing.T) {
 	}
 }
 
-func TestWrongSizesAreNotKept(t *testing.T) {
+func TestSizeMismatchIsNotCached(t *testing.T) {
 	dir := t.TempDir()
 	c, err := Open(dir, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := c.Get(t.Context(), key("short", 10), content(9)); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, _, err := c.Get(t.Context(), key("short", 10), fetchBytes(9)); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("too short: %v", err)
 	}
-	if _, _, err := c.Get(t.Context(), key("long", 10), content(11)); !errors.Is(err, errLonger) {
+	if _, _, err := c.Get(t.Context(), key("long", 10), fetchBytes(11)); !errors.Is(err, errTooLong) {
 		t.Errorf("too long: %v", err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
@@ -169,25 +169,25 @@ func TestWrongSizesAreNotKept(t *testing.T) {
 	}
 }
 
-func TestOpenTakesOverWhatIsWhole(t *testing.T) {
+func TestOpenKeepsCompleteFiles(t *testing.T) {
 	dir := t.TempDir()
 	c, err := Open(dir, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 5 {
-		_, release := c.mustGet(t, key(fmt.Sprint(i), 10), content(10))
+		_, release := c.mustGet(t, key(fmt.Sprint(i), 10), fetchBytes(10))
 		release()
 	}
-	cut, release := c.mustGet(t, key("cut", 10), content(10))
+	cut, release := c.mustGet(t, key("cut", 10), fetchBytes(10))
 	release()
 	if err := os.Truncate(cut, 4); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "x"+part), []byte("half"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "x"+partialSuffix), []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	writable, release := c.mustGet(t, key("without its mode yet", 10), content(10))
+	writable, release := c.mustGet(t, key("without its mode yet", 10), fetchBytes(10))
 	release()
 	if err := os.Chmod(writable, 0o600); err != nil {
 		t.Fatal(err)
@@ -214,7 +214,7 @@ func TestFilesKeepTimeAndMode(t *testing.T) {
 	tool.Exec, tool.Modified, old.Modified = true, 1_700_000_000_123_456_789, 1
 	paths := map[string]bool{}
 	for _, k := range []Key{plain, tool, old, tool} {
-		path, release, err := c.Get(t.Context(), k, content(3))
+		path, release, err := c.Get(t.Context(), k, fetchBytes(3))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -230,8 +230,8 @@ func TestFilesKeepTimeAndMode(t *testing.T) {
 	}
 }
 
-// TestHeld checks the bytes per origin, also after a restart and after evictions.
-func TestHeld(t *testing.T) {
+// TestBytesByOrigin checks the bytes per origin, also after a restart and after evictions.
+func TestBytesByOrigin(t *testing.T) {
 	dir := t.TempDir()
 	c, err := Open(dir, 100)
 	if err != nil {
@@ -240,7 +240,7 @@ func TestHeld(t *testing.T) {
 	for i, origin := range []string{"aa", "bb", "aa", ""} {
 		k := key(fmt.Sprint(i), int64(10*(i+1)))
 		k.Origin = origin
-		_, release := c.mustGet(t, k, content(k.Size))
+		_, release := c.mustGet(t, k, fetchBytes(k.Size))
 		release()
 	}
 	if got := fmt.Sprint(c.Held()); got != "map[aa:40 bb:20]" {
@@ -269,7 +269,7 @@ func TestSizes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, size := range []int64{0, 1, smallFile - 1, smallFile, smallFile + 1, 3*smallFile + 7} {
+	for _, size := range []int64{0, 1, spillThreshold - 1, spillThreshold, spillThreshold + 1, 3*spillThreshold + 7} {
 		for _, known := range []int64{size, Unknown} {
 			want := strings.Repeat("abcdefg", int(size)/7+1)[:size]
 			path, release, err := c.Get(t.Context(), key(fmt.Sprint(size), known), func(_ context.Context, w io.Writer) error {
@@ -286,7 +286,7 @@ func TestSizes(t *testing.T) {
 		}
 		failed := errors.New("failed")
 		if _, _, err := c.Get(t.Context(), key("broken", size+1), func(_ context.Context, w io.Writer) error {
-			return errors.Join(failed, content(size)(t.Context(), w))
+			return errors.Join(failed, fetchBytes(size)(t.Context(), w))
 		}); !errors.Is(err, failed) {
 			t.Errorf("%d bytes and a failure: %v", size, err)
 		}

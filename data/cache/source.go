@@ -17,27 +17,27 @@ type Source struct {
 	URL   string // names the source in keys
 	Cache *Cache
 
-	open  sync.Once
-	turns chan struct{} // a token for each file that is being fetched
+	initOnce sync.Once
+	slots    chan struct{} // a token for each file that is being fetched
 }
 
-// fetchesAtOnce is the number of files that a source fetches concurrently. At 20 ms a request that is 6,400 small files
+// maxConcurrentFetches is the number of files that a source fetches concurrently. At 20 ms a request that is 6,400 small files
 // a second at most, more than two processors store. With 64, the last files of each partition left them idle.
-const fetchesAtOnce = 128
+const maxConcurrentFetches = 128
 
-// enter waits until another file may be fetched. The caller ends its turn with leave. Turns are given in the order in
+// acquire waits until another file may be fetched. The caller ends its turn with leave. Turns are given in the order in
 // which they were asked for, so the partition that began first is ready first.
-func (s *Source) enter(ctx context.Context) error {
-	s.open.Do(func() { s.turns = make(chan struct{}, fetchesAtOnce) })
+func (s *Source) acquire(ctx context.Context) error {
+	s.initOnce.Do(func() { s.slots = make(chan struct{}, maxConcurrentFetches) })
 	select {
-	case s.turns <- struct{}{}:
+	case s.slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (s *Source) leave() { <-s.turns }
+func (s *Source) release() { <-s.slots }
 
 // transferrer is a source that reads a listed file with one request.
 type transferrer interface {
@@ -62,11 +62,11 @@ func (s *Source) Fetch(ctx context.Context, rel, identity string) (host string, 
 			return s.get(ctx, rel, &sheaf.Entry{Tag: identity, Size: size}, body, func() error { return nil })
 		}
 	}
-	if err := s.enter(ctx); err != nil {
+	if err := s.acquire(ctx); err != nil {
 		return "", nil, err
 	}
 	f, err := s.Open(ctx, rel, identity)
-	s.leave() // whoever waits for a file in the cache must not keep others from fetching it
+	s.release() // whoever waits for a file in the cache must not keep others from fetching it
 	if err != nil {
 		return "", nil, err
 	}
@@ -89,29 +89,29 @@ func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Re
 		key.Modified = e.MTime
 	}
 	return s.Cache.Get(ctx, key, func(ctx context.Context, w io.Writer) error {
-		if err := s.enter(ctx); err != nil {
+		if err := s.acquire(ctx); err != nil {
 			return err
 		}
-		defer s.leave()
-		buffer := buffers.Get().(*[32 << 10]byte)
-		defer buffers.Put(buffer)
-		if _, err := io.CopyBuffer(w, under{ctx, body}, buffer[:]); err != nil {
+		defer s.release()
+		buffer := bufferPool.Get().(*[32 << 10]byte)
+		defer bufferPool.Put(buffer)
+		if _, err := io.CopyBuffer(w, contextReader{ctx, body}, buffer[:]); err != nil {
 			return fmt.Errorf("fetch %q: %w", rel, err)
 		}
 		return errors.Join(ctx.Err(), check())
 	})
 }
 
-// buffers for copies are reused: most files may be much smaller.
-var buffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
+// bufferPool for copies are reused: most files may be much smaller.
+var bufferPool = sync.Pool{New: func() any { return new([32 << 10]byte) }}
 
-// under stops reading when a context ends.
-type under struct {
+// contextReader stops reading when a context ends.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (u under) Read(p []byte) (int, error) {
+func (u contextReader) Read(p []byte) (int, error) {
 	if err := u.ctx.Err(); err != nil {
 		return 0, err
 	}

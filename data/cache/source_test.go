@@ -13,19 +13,19 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 )
 
-// slow is a source whose files take a second each to come.
-type slow struct {
+// slowSource is a source whose files take a second each to come.
+type slowSource struct {
 	source.Source
-	mu          sync.Mutex
-	under, most int
+	mu             sync.Mutex
+	inFlight, peak int
 }
 
 type slowBody struct {
 	io.Reader
-	s *slow
+	s *slowSource
 }
 
-func (s *slow) Transfer(_ context.Context, path, _ string) (io.ReadCloser, int64, bool) {
+func (s *slowSource) Transfer(_ context.Context, path, _ string) (io.ReadCloser, int64, bool) {
 	return &slowBody{strings.NewReader(path), s}, int64(len(path)), true
 }
 
@@ -38,27 +38,27 @@ func (b *slowBody) Read(p []byte) (int, error) {
 
 func (*slowBody) Close() error { return nil }
 
-func (s *slow) count(n int) {
+func (s *slowSource) count(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.under += n
-	s.most = max(s.most, s.under)
+	s.inFlight += n
+	s.peak = max(s.peak, s.inFlight)
 }
 
-// TestFetchesAtOnce checks that a source fetches many files at once, but no more than its limit, in the order in which
+// TestFetchConcurrency checks that a source fetches many files at once, but no more than its limit, in the order in which
 // they were asked for.
-func TestFetchesAtOnce(t *testing.T) {
+func TestFetchConcurrency(t *testing.T) {
 	c, err := Open(t.TempDir(), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		s := &slow{}
+		s := &slowSource{}
 		src := &Source{Source: s, URL: "x", Cache: c}
-		began := time.Now()
+		started := time.Now()
 		var all sync.WaitGroup
-		took := make([]time.Duration, 3*fetchesAtOnce)
-		for i := range took {
+		elapsed := make([]time.Duration, 3*maxConcurrentFetches)
+		for i := range elapsed {
 			all.Go(func() {
 				_, release, err := src.Fetch(t.Context(), fmt.Sprintf("%04d", i), "tag:1")
 				if err != nil {
@@ -66,13 +66,14 @@ func TestFetchesAtOnce(t *testing.T) {
 					return
 				}
 				release()
-				took[i] = time.Since(began)
+				elapsed[i] = time.Since(started)
 			})
 			synctest.Wait()
 		}
 		all.Wait()
-		if s.most != fetchesAtOnce || took[0] != time.Second || took[fetchesAtOnce] != 2*time.Second || took[len(took)-1] != 3*time.Second {
-			t.Errorf("%d at once; the first took %v, the last %v", s.most, took[0], took[len(took)-1])
+		if s.peak != maxConcurrentFetches || elapsed[0] != time.Second || elapsed[maxConcurrentFetches] != 2*time.Second ||
+			elapsed[len(elapsed)-1] != 3*time.Second {
+			t.Errorf("%d at once; the first took %v, the last %v", s.peak, elapsed[0], elapsed[len(elapsed)-1])
 		}
 	})
 }

@@ -8,28 +8,28 @@ import (
 	"sync"
 )
 
-// smallFile is the size in bytes up to which a file stays in memory until it is complete. Making files is what limits
+// spillThreshold is the size in bytes up to which a file stays in memory until it is complete. Making files is what limits
 // the rate of small ones: this way, each changes the directory once.
-const smallFile = 64 << 10
+const spillThreshold = 64 << 10
 
-var smallFiles = sync.Pool{New: func() any { return new([smallFile]byte) }}
+var spillPool = sync.Pool{New: func() any { return new([spillThreshold]byte) }}
 
-// spill is a file that is created once it gets large, or is complete.
-type spill struct {
+// spillFile is a file that is created once it gets large, or is complete.
+type spillFile struct {
 	path   string
-	buffer *[smallFile]byte
+	buffer *[spillThreshold]byte
 	n      int      // bytes in buffer
 	file   *os.File // nil until it is created
 }
 
-func newSpill(path string) *spill {
-	return &spill{path: path, buffer: smallFiles.Get().(*[smallFile]byte)}
+func newSpillFile(path string) *spillFile {
+	return &spillFile{path: path, buffer: spillPool.Get().(*[spillThreshold]byte)}
 }
 
 // free gives the buffer back.
-func (s *spill) free() { smallFiles.Put(s.buffer) }
+func (s *spillFile) free() { spillPool.Put(s.buffer) }
 
-func (s *spill) Write(p []byte) (int, error) {
+func (s *spillFile) Write(p []byte) (int, error) {
 	if s.file == nil {
 		if s.n+len(p) <= len(s.buffer) {
 			s.n += copy(s.buffer[s.n:], p)
@@ -43,7 +43,7 @@ func (s *spill) Write(p []byte) (int, error) {
 }
 
 // create creates the file with the bytes in memory.
-func (s *spill) create() (err error) {
+func (s *spillFile) create() (err error) {
 	if s.file, err = os.OpenFile(s.path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600); err == nil {
 		_, err = s.file.Write(s.buffer[:s.n])
 	}
@@ -54,7 +54,7 @@ func (s *spill) create() (err error) {
 }
 
 // finish creates the file if it is not there yet, and closes it.
-func (s *spill) finish(mode os.FileMode) error {
+func (s *spillFile) finish(mode os.FileMode) error {
 	if s.file == nil {
 		if err := s.create(); err != nil {
 			return err
@@ -64,7 +64,7 @@ func (s *spill) finish(mode os.FileMode) error {
 }
 
 // remove deletes the file if it was created.
-func (s *spill) remove() error {
+func (s *spillFile) remove() error {
 	if s.file == nil {
 		return nil
 	}

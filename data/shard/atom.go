@@ -47,8 +47,8 @@ type View struct {
 	Print Fingerprint
 }
 
-// commonKey moves the key to the shard if all data have the same one.
-func (v *View) commonKey() {
+// hoistCommonKey moves the key to the shard if all data have the same one.
+func (v *View) hoistCommonKey() {
 	v.Key = ""
 	for _, k := range v.Keys {
 		if k != v.Keys[0] {
@@ -104,17 +104,17 @@ func (v *View) Shard() sheaf.Shard {
 func distinctBytes(atoms []Atom) (bytes int64) {
 	for i := range atoms {
 		if i > 0 && atoms[i].Path <= atoms[i-1].Path {
-			return bytesOnce(atoms)
+			return dedupedBytes(atoms)
 		}
 		bytes += atoms[i].Size
 	}
 	return bytes
 }
 
-func bytesOnce(atoms []Atom) (bytes int64) {
+func dedupedBytes(atoms []Atom) (bytes int64) {
 	seen := make(map[string]struct{}, len(atoms))
 	for i := range atoms {
-		if _, has := seen[atoms[i].Path]; !has {
+		if _, ok := seen[atoms[i].Path]; !ok {
 			seen[atoms[i].Path] = struct{}{}
 			bytes += atoms[i].Size
 		}
@@ -165,14 +165,14 @@ func (h *TreeHash) Add(e *sheaf.Entry) {
 			h.buf = binary.AppendVarint(h.buf, e.MTime)
 		}
 	}
-	if len(h.buf) >= hashBuffer {
+	if len(h.buf) >= hashBufferSize {
 		h.sum.Write(h.buf)
 		h.buf = h.buf[:0]
 	}
 }
 
-// hashBuffer is how many bytes are hashed at once, to make the cost of calls negligible.
-const hashBuffer = 4 << 10
+// hashBufferSize is how many bytes are hashed at once, to make the cost of calls negligible.
+const hashBufferSize = 4 << 10
 
 // Identity returns "tree:" and the hex digest of the added entries, and the total size of the files.
 func (h *TreeHash) Identity() (identity string, size int64) {

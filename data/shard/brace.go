@@ -8,19 +8,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// expandAcross expands the segments whose braces contain slashes.
-func expandAcross(text string, parts []string) ([][]string, error) {
+// expandSlashBraces expands the segments whose braces contain slashes.
+func expandSlashBraces(pattern string, parts []string) ([][]string, error) {
 	flat := [][]string{nil}
 	for _, part := range parts {
 		choices := []string{part}
 		if strings.Contains(part, "/") {
 			var err error
-			if choices, err = expand(text, part); err != nil {
+			if choices, err = expandBraces(pattern, part); err != nil {
 				return nil, err
 			}
 		}
 		if len(flat)*len(choices) > maxAlternatives {
-			return nil, tooMany(text)
+			return nil, tooManyPatterns(pattern)
 		}
 		var next [][]string
 		for _, head := range flat {
@@ -37,13 +37,13 @@ func expandAcross(text string, parts []string) ([][]string, error) {
 	return flat, nil
 }
 
-func tooMany(text string) error {
-	return sheaf.Invalid.Errorf("the braces of glob %q expand to too many patterns", text).WithField("split.glob").
+func tooManyPatterns(pattern string) error {
+	return sheaf.Invalid.Errorf("the braces of glob %q expand to too many patterns", pattern).WithField("split.glob").
 		WithLimit(strconv.Itoa(maxAlternatives)).WithHint("use * or a class instead")
 }
 
-// expand returns the alternatives of a well-formed part of a glob.
-func expand(text, piece string) ([]string, error) {
+// expandBraces returns the alternatives of a well-formed part of a glob.
+func expandBraces(pattern, piece string) ([]string, error) {
 	open := -1
 	for i := 0; i < len(piece) && open < 0; i++ {
 		switch piece[i] {
@@ -78,18 +78,18 @@ func expand(text, piece string) ([]string, error) {
 			}
 		}
 	}
-	tails, err := expand(text, piece[end+1:])
+	tails, err := expandBraces(pattern, piece[end+1:])
 	if err != nil {
 		return nil, err
 	}
 	var out []string
 	for _, in := range inner {
-		heads, err := expand(text, in)
+		heads, err := expandBraces(pattern, in)
 		if err != nil {
 			return nil, err
 		}
 		if len(out)+len(heads)*len(tails) > maxAlternatives {
-			return nil, tooMany(text)
+			return nil, tooManyPatterns(pattern)
 		}
 		for _, h := range heads {
 			for _, t := range tails {

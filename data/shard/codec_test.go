@@ -16,25 +16,25 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-type written struct {
+type testManifest struct {
 	chunks [][]byte
 	index  []Extent
 }
 
-// write encodes views and checks the invariants of every manifest.
-func write(t interface {
+// writeManifest encodes views and checks the invariants of every manifest.
+func writeManifest(t interface {
 	Helper()
 	Fatalf(string, ...any)
-}, views []View) written {
+}, views []View) testManifest {
 	t.Helper()
-	var out written
+	var out testManifest
 	root := sha256.New()
-	begun := 0
+	started := 0
 	w := NewWriter(func(c Chunk) error {
-		if c.Seq != len(out.chunks) || c.First != begun || len(c.Data) > MaxChunk || len(c.Data) == 0 {
-			t.Fatalf("chunk %d: seq %d, first %d, %d bytes; %d partitions begun", len(out.chunks), c.Seq, c.First, len(c.Data), begun)
+		if c.Seq != len(out.chunks) || c.First != started || len(c.Data) > MaxChunk || len(c.Data) == 0 {
+			t.Fatalf("chunk %d: seq %d, first %d, %d bytes; %d partitions begun", len(out.chunks), c.Seq, c.First, len(c.Data), started)
 		}
-		begun += c.Count
+		started += c.Count
 		out.chunks, out.index = append(out.chunks, c.Data), append(out.index, Extent{c.First, c.Count})
 		sum := sha256.Sum256(c.Data)
 		root.Write(sum[:])
@@ -46,18 +46,18 @@ func write(t interface {
 		}
 	}
 	n, sum, err := w.Close()
-	if err != nil || n != len(out.chunks) || !bytes.Equal(sum[:], root.Sum(nil)) || begun != len(views) {
-		t.Fatalf("%d chunks, %d partitions of %d, root %x: %v", n, begun, len(views), sum, err)
+	if err != nil || n != len(out.chunks) || !bytes.Equal(sum[:], root.Sum(nil)) || started != len(views) {
+		t.Fatalf("%d chunks, %d partitions of %d, root %x: %v", n, started, len(views), sum, err)
 	}
 	return out
 }
 
-func (w written) read(first, count int) ([]sheaf.Shard, error) {
+func (w testManifest) read(first, count int) ([]sheaf.Shard, error) {
 	from, to := Select(w.index, first, count)
 	return Decode(w.chunks[from:to], first, count)
 }
 
-func wanted(views []View) []sheaf.Shard {
+func toShards(views []View) []sheaf.Shard {
 	out := make([]sheaf.Shard, len(views))
 	for i := range views {
 		out[i] = views[i].Shard()
@@ -115,7 +115,7 @@ func noise(n, seed int) string {
 func TestManifestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		views := drawViews(t)
-		want, w := wanted(views), write(t, views)
+		want, w := toShards(views), writeManifest(t, views)
 		first := rapid.IntRange(0, len(views)-1).Draw(t, "first")
 		count := rapid.IntRange(1, len(views)-first).Draw(t, "count")
 		got, err := w.read(first, count)
@@ -125,7 +125,7 @@ func TestManifestRoundTrip(t *testing.T) {
 		if !reflect.DeepEqual(got, want[first:first+count]) {
 			t.Fatalf("partitions %d+%d:\n got %v\nwant %v", first, count, got, want[first:first+count])
 		}
-		if _, err := w.read(first, len(views)-first+1); !errors.Is(err, errDamaged) {
+		if _, err := w.read(first, len(views)-first+1); !errors.Is(err, errCorrupt) {
 			t.Fatalf("one partition too many: %v", err)
 		}
 	})
@@ -143,7 +143,7 @@ func TestLargeShards(t *testing.T) {
 		}
 		views = append(views, v)
 	}
-	want, w := wanted(views), write(t, views)
+	want, w := toShards(views), writeManifest(t, views)
 	if len(w.chunks) < 10 {
 		t.Fatalf("only %d chunks: nothing was cut", len(w.chunks))
 	}
@@ -159,10 +159,10 @@ func TestLargeShards(t *testing.T) {
 		}
 	}
 	from, to := Select(w.index, 1, 1)
-	if _, err := Decode(w.chunks[from:to-1], 1, 1); !errors.Is(err, errDamaged) {
+	if _, err := Decode(w.chunks[from:to-1], 1, 1); !errors.Is(err, errCorrupt) {
 		t.Fatalf("the last chunk of a shard is missing: %v", err)
 	}
-	if _, err := Decode(append(w.chunks[from:to-2:to-2], w.chunks[to-1]), 1, 1); !errors.Is(err, errDamaged) {
+	if _, err := Decode(append(w.chunks[from:to-2:to-2], w.chunks[to-1]), 1, 1); !errors.Is(err, errCorrupt) {
 		t.Fatalf("a chunk in the middle of a shard is missing: %v", err)
 	}
 }
@@ -176,7 +176,7 @@ func TestManifestIsSmall(t *testing.T) {
 		}
 	}
 	size := 0
-	for _, c := range write(t, views).chunks {
+	for _, c := range writeManifest(t, views).chunks {
 		size += len(c)
 	}
 	if per := float64(size) / float64(len(views)); per > 8 {
@@ -201,7 +201,7 @@ func TestExpansionIsBounded(t *testing.T) {
 	for i := range 2000 {
 		views = append(views, View{Index: i, Atoms: []Atom{{Path: "/" + strings.Repeat("a", maxPath-10) + fmt.Sprint(i), Input: "in"}}})
 	}
-	w := write(t, views)
+	w := writeManifest(t, views)
 	if len(w.chunks) < 2 {
 		t.Fatal("48 MB of paths in one chunk")
 	}
@@ -210,8 +210,9 @@ func TestExpansionIsBounded(t *testing.T) {
 	}
 }
 
-func TestFlippedBytesAreFound(t *testing.T) {
-	chunk := write(t, []View{{Atoms: []Atom{{Path: "/in/" + strings.Repeat("a", 300), Input: "in", Size: 5, MTime: math.MaxInt64}}}}).
+func TestBitFlipsAreDetected(t *testing.T) {
+	chunk := writeManifest(t,
+		[]View{{Atoms: []Atom{{Path: "/in/" + strings.Repeat("a", 300), Input: "in", Size: 5, MTime: math.MaxInt64}}}}).
 		chunks[0]
 	for i := range chunk {
 		bad := bytes.Clone(chunk)
@@ -237,7 +238,7 @@ func FuzzDecode(f *testing.F) {
 		{Index: 1, Key: "ab", Ends: []int32{2},
 			Atoms: []Atom{{Path: "/in/d", Dir: true, Tag: unpackTree(make([]byte, 32))}, {Path: "/x/\xff", Input: "two"}}},
 	}
-	for _, c := range write(f, views).chunks {
+	for _, c := range writeManifest(f, views).chunks {
 		raw, err := decoder().DecodeAll(c[1:], nil)
 		if c[0] == packedRaw {
 			raw, err = c[1:], nil
@@ -263,9 +264,9 @@ func FuzzDecode(f *testing.F) {
 		if err != nil || len(views) == 0 {
 			return
 		}
-		got, err := write(t, views).read(0, len(views))
-		if err != nil || !reflect.DeepEqual(got, wanted(views)) {
-			t.Fatalf("%v: what was read does not survive writing:\n%v\n%v", err, got, wanted(views))
+		got, err := writeManifest(t, views).read(0, len(views))
+		if err != nil || !reflect.DeepEqual(got, toShards(views)) {
+			t.Fatalf("%v: what was read does not survive writing:\n%v\n%v", err, got, toShards(views))
 		}
 	})
 }
@@ -293,8 +294,8 @@ func TestFingerprints(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := Decode(chunks, 0, len(views))
-		if err != nil || !reflect.DeepEqual(got, wanted(views)) {
-			t.Fatalf("with fingerprints the shards are %v (%v), not %v", got, err, wanted(views))
+		if err != nil || !reflect.DeepEqual(got, toShards(views)) {
+			t.Fatalf("with fingerprints the shards are %v (%v), not %v", got, err, toShards(views))
 		}
 		var all []Fingerprint
 		for i, c := range chunks {
@@ -324,8 +325,8 @@ func TestFingerprints(t *testing.T) {
 	})
 }
 
-// TestFingerprintsNeverMove checks fixed values: fingerprints must stay comparable with those of earlier runs.
-func TestFingerprintsNeverMove(t *testing.T) {
+// TestFingerprintsAreStable checks fixed values: fingerprints must stay comparable with those of earlier runs.
+func TestFingerprintsAreStable(t *testing.T) {
 	v := &View{Index: 3,
 		Atoms: []Atom{{Path: "/in/a", Input: "in", Size: 5, MTime: 7}, {Path: "/in/b", Input: "in", Size: 5, Tag: "sha256:00"}}}
 	job := &sheaf.Job{Split: &sheaf.Split{}, Inputs: []sheaf.Input{{Name: "in", Source: "file:///a"}}}
@@ -358,10 +359,10 @@ func TestFingerprintsNeverMove(t *testing.T) {
 	if NewFingerprinter(job).Of(v) != first {
 		t.Error("the index counts although the task is not told it")
 	}
-	told := &sheaf.Job{Split: job.Split, Inputs: job.Inputs, Task: sheaf.Task{Env: map[string]string{"I": "${partition.index}"}}}
-	at4 := NewFingerprinter(told).Of(v)
+	reported := &sheaf.Job{Split: job.Split, Inputs: job.Inputs, Task: sheaf.Task{Env: map[string]string{"I": "${partition.index}"}}}
+	at4 := NewFingerprinter(reported).Of(v)
 	v.Index = 3
-	if NewFingerprinter(told).Of(v) == at4 {
+	if NewFingerprinter(reported).Of(v) == at4 {
 		t.Error("the index does not count although the task is told it")
 	}
 }

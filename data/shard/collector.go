@@ -13,30 +13,30 @@ type collector struct {
 	rule    *Rule
 	matcher *matcher
 	put     func(*Atom) error // receives the atoms in order
-	taken   int64
+	matched int64
 	err     error
 
 	// queue holds the matched atoms from the first incomplete directory on, in order. open lists the incomplete
 	// directories; the one whose content comes next is last. The content of "a" comes after the siblings "a-b" and
 	// "a.txt".
-	queue []Atom
-	first int // sequence number of queue[0]
-	open  []openDir
-	spare []*TreeHash
+	queue      []Atom
+	first      int // sequence number of queue[0]
+	open       []openDir
+	freeHashes []*TreeHash
 
-	seen seen
+	diag diagnostics
 }
 
-func newCollector(r *Rule, to putter) *collector {
-	return &collector{rule: r, matcher: newMatcher(r), put: to.put, seen: seen{rule: r}}
+func newCollector(r *Rule, to atomSink) *collector {
+	return &collector{rule: r, matcher: newMatcher(r), put: to.put, diag: diagnostics{rule: r}}
 }
 
-// putter receives atoms in order of their paths.
-type putter interface{ put(*Atom) error }
+// atomSink receives atoms in order of their paths.
+type atomSink interface{ put(*Atom) error }
 
-// root matches the root of the tree, which listings do not contain.
-func (c *collector) root() {
-	if c.rule.base != "/" || !c.rule.glob.whole() {
+// matchRoot matches the root of the tree, which listings do not contain.
+func (c *collector) matchRoot() {
+	if c.rule.base != "/" || !c.rule.glob.isRoot() {
 		return
 	}
 	root := sheaf.Entry{Path: "/", Kind: sheaf.EntryDir, Input: -1}
@@ -46,9 +46,9 @@ func (c *collector) root() {
 	c.match(&root, false)
 }
 
-// concerns reports whether an entry belongs to the collector's input, if it has one.
-func (c *collector) concerns(e *sheaf.Entry) bool {
-	return c.rule.only == everyInput || e.Input == c.rule.only
+// coversInput reports whether an entry belongs to the collector's input, if it has one.
+func (c *collector) coversInput(e *sheaf.Entry) bool {
+	return c.rule.onlyInput == everyInput || e.Input == c.rule.onlyInput
 }
 
 // openDir is a directory atom whose content is still being listed.
@@ -60,11 +60,11 @@ type openDir struct {
 
 // add processes the next entry.
 func (c *collector) add(e *sheaf.Entry) error {
-	c.seen.entry(e)
+	c.diag.recordListed(e)
 	for len(c.open) > 0 {
 		dir := c.open[len(c.open)-1].path
 		if strings.HasPrefix(e.Path, dir) && (dir == "/" || e.Path[len(dir)] == '/') {
-			c.inside(e)
+			c.addToOpenDir(e)
 			return c.err
 		}
 		if strings.HasPrefix(e.Path, dir) && e.Path[len(dir)] < '/' {
@@ -75,7 +75,7 @@ func (c *collector) add(e *sheaf.Entry) error {
 	if matched, nfc := c.matcher.match(e.Path); matched {
 		c.match(e, nfc)
 	} else if (e.Kind == sheaf.EntryDirLink || e.Kind == sheaf.EntryEscape) && c.rule.Descend(e.Path) {
-		c.seen.passedBy(e)
+		c.diag.recordSkippedLink(e)
 	}
 	if len(c.open) == 0 {
 		c.flush()
@@ -83,8 +83,8 @@ func (c *collector) add(e *sheaf.Entry) error {
 	return c.err
 }
 
-// inside processes an entry in the innermost open directory.
-func (c *collector) inside(e *sheaf.Entry) {
+// addToOpenDir processes an entry in the innermost open directory.
+func (c *collector) addToOpenDir(e *sheaf.Entry) {
 	dir := &c.open[len(c.open)-1]
 	if stamp := entryStamp(e); stamp != 0 {
 		a := &c.queue[dir.seq-c.first]
@@ -93,21 +93,21 @@ func (c *collector) inside(e *sheaf.Entry) {
 	switch e.Kind {
 	case sheaf.EntryFile, sheaf.EntryDir:
 		dir.hash.Add(e)
-		c.seen.used(e)
-		if matched, _ := c.matcher.match(e.Path); matched && c.takes(e.Kind) {
-			c.seen.nested(e.Path, dir.path)
+		c.diag.recordUsed(e)
+		if matched, _ := c.matcher.match(e.Path); matched && c.acceptsKind(e.Kind) {
+			c.diag.recordNested(e.Path, dir.path)
 		}
 	case sheaf.EntryDirLink: // staging keeps it if its target is in the same atom
 		if e.Link == "" || !sheaf.PathWithin(path.Join(c.rule.inputs[e.Input].Mount, e.Link), dir.path) {
-			c.seen.dirLinks.add(e.Path)
+			c.diag.dirLinks.add(e.Path)
 		}
 	default:
-		c.err = c.rule.badEntry(e, dir.path)
+		c.err = c.rule.badEntryError(e, dir.path)
 	}
 }
 
-// takes reports whether entries of a kind can be atoms.
-func (c *collector) takes(kind sheaf.EntryKind) bool {
+// acceptsKind reports whether entries of a kind can be atoms.
+func (c *collector) acceptsKind(kind sheaf.EntryKind) bool {
 	switch kind {
 	case sheaf.EntryDir:
 		return c.rule.dirs
@@ -121,42 +121,42 @@ func (c *collector) takes(kind sheaf.EntryKind) bool {
 func (c *collector) match(e *sheaf.Entry, nfc bool) {
 	switch {
 	case e.Kind == sheaf.EntryDirLink:
-		c.seen.dirLinks.add(e.Path)
+		c.diag.dirLinks.add(e.Path)
 		return
 	case e.Kind == sheaf.EntryDir && !c.rule.dirs:
-		c.seen.otherKind.add(e.Path)
+		c.diag.otherKind.add(e.Path)
 		return
 	case e.Kind != sheaf.EntryDir && !c.rule.files:
-		c.seen.otherKind.add(e.Path)
+		c.diag.otherKind.add(e.Path)
 		return
 	case e.Kind != sheaf.EntryFile && e.Kind != sheaf.EntryDir:
-		c.err = c.rule.badEntry(e, "")
+		c.err = c.rule.badEntryError(e, "")
 		return
 	}
 	if nfc {
-		c.seen.normalised.add(e.Path)
+		c.diag.normalized.add(e.Path)
 	}
 	a := Atom{Path: e.Path, Input: c.rule.inputName(e.Input), Dir: e.Kind == sheaf.EntryDir}
 	if a.Dir {
 		c.open = append(c.open, openDir{path: e.Path, seq: c.first + len(c.queue), hash: c.newHash(e.Path)})
 	} else {
 		a.Size, a.MTime, a.Tag, a.Stamp = e.Size, e.MTime, e.Tag, entryStamp(e)
-		c.seen.used(e)
-		if appleDouble(e.Path) {
-			c.seen.macOS.add(e.Path)
+		c.diag.recordUsed(e)
+		if isAppleDouble(e.Path) {
+			c.diag.macOS.add(e.Path)
 		}
 	}
-	c.taken++
+	c.matched++
 	c.queue = append(c.queue, a)
 }
 
 func (c *collector) newHash(dir string) *TreeHash {
-	n := len(c.spare)
+	n := len(c.freeHashes)
 	if n == 0 {
 		return NewTreeHash(dir)
 	}
-	h := c.spare[n-1]
-	c.spare = c.spare[:n-1]
+	h := c.freeHashes[n-1]
+	c.freeHashes = c.freeHashes[:n-1]
 	h.reset(dir)
 	return h
 }
@@ -167,7 +167,7 @@ func (c *collector) close() {
 	c.open = c.open[:len(c.open)-1]
 	a := &c.queue[dir.seq-c.first]
 	a.Tag, a.Size = dir.hash.Identity()
-	c.spare = append(c.spare, dir.hash)
+	c.freeHashes = append(c.freeHashes, dir.hash)
 	if len(c.open) == 0 {
 		c.flush()
 	}
@@ -193,8 +193,8 @@ func (c *collector) finish() error {
 	return c.err
 }
 
-// badEntry returns the error for a matched entry that tasks cannot read.
-func (r *Rule) badEntry(e *sheaf.Entry, dir string) error {
+// badEntryError returns the error for a matched entry that tasks cannot read.
+func (r *Rule) badEntryError(e *sheaf.Entry, dir string) error {
 	msg, hint := fmt.Sprintf("%q is a %s", e.Path, e.Kind), "write a glob that does not match it, or remove it"
 	if dir != "" {
 		msg, hint = msg+fmt.Sprintf(", and goes with the matched directory %q", dir),

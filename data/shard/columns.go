@@ -31,15 +31,15 @@ const (
 	colKinds
 	colNames
 	colInputs
-	colFront
-	colBack
-	colNew
-	colBytes
+	colPrefix
+	colSuffix
+	colMiddleLen
+	colMiddle
 	colSizes
 	colTimes
 	colTags
 	colPrints
-	columns
+	numColumns
 )
 
 // Bits of an atom's kind.
@@ -70,8 +70,8 @@ const (
 	maxExpanded = 8 << 20
 )
 
-// errDamaged is the error for a chunk that no [Writer] has written.
-var errDamaged = errors.New("the shard manifest is damaged")
+// errCorrupt is the error for a chunk that no [Writer] has written.
+var errCorrupt = errors.New("the shard manifest is damaged")
 
 // column has the bytes of a column or, when reading, those that are left.
 type column []byte
@@ -81,14 +81,14 @@ func (c *column) int(v int64)   { *c = binary.AppendVarint(*c, v) }
 
 // cursor reads numbers and bytes. After an error it returns zeros, and bad is set.
 type cursor struct {
-	rest []byte
-	bad  bool
+	rest   []byte
+	failed bool
 }
 
 func (c *cursor) uint() uint64 {
 	v, n := binary.Uvarint(c.rest)
 	if n <= 0 {
-		c.rest, c.bad = nil, true
+		c.rest, c.failed = nil, true
 		return 0
 	}
 	c.rest = c.rest[n:]
@@ -98,7 +98,7 @@ func (c *cursor) uint() uint64 {
 func (c *cursor) int() int64 {
 	v, n := binary.Varint(c.rest)
 	if n <= 0 {
-		c.rest, c.bad = nil, true
+		c.rest, c.failed = nil, true
 		return 0
 	}
 	c.rest = c.rest[n:]
@@ -107,7 +107,7 @@ func (c *cursor) int() int64 {
 
 func (c *cursor) bytes(n uint64) []byte {
 	if n > uint64(len(c.rest)) {
-		c.rest, c.bad = nil, true
+		c.rest, c.failed = nil, true
 		return nil
 	}
 	b := c.rest[:n]
@@ -117,11 +117,11 @@ func (c *cursor) bytes(n uint64) []byte {
 
 // packTree returns the digest in a directory's identity; ok is false for other identities.
 func packTree(tag string) (sum []byte, ok bool) {
-	text, ok := strings.CutPrefix(tag, treePrefix)
-	if !ok || len(text) != 64 || strings.ToLower(text) != text {
+	digits, ok := strings.CutPrefix(tag, treePrefix)
+	if !ok || len(digits) != 64 || strings.ToLower(digits) != digits {
 		return nil, false
 	}
-	sum, err := hex.DecodeString(text)
+	sum, err := hex.DecodeString(digits)
 	return sum, err == nil
 }
 

@@ -21,29 +21,29 @@ const (
 
 // combination is a job's compiled cross, union, join or group.
 type combination struct {
-	root *expr
-	over []*over // in the order written
+	root   *expr
+	leaves []*selector // in the order written
 }
 
 // expr is a block of a combination.
 type expr struct {
-	kind string
-	of   []*expr
-	over int // for a leaf, its index in combination.over
+	kind      string
+	operands  []*expr
+	leafIndex int // for a leaf, its index in combination.over
 	// byKey says that data are looked up by key: the block is part of a join or group, or the keyed part of such a
 	// cross.
 	byKey bool
 	outer bool // in a join: keep data without a counterpart
 }
 
-// over selects files of one input: it has its own glob, and an expression for the key in the path.
-type over struct {
+// selector selects files of one input: it has its own glob, and an expression for the key in the path.
+type selector struct {
 	rule *Rule
 	key  *regexp.Regexp // nil without a key
 }
 
-// combine compiles the split's combination.
-func (r *Rule) combine(s *sheaf.Split) error {
+// compileCombination compiles the split's combination.
+func (r *Rule) compileCombination(s *sheaf.Split) error {
 	var errs []error
 	for _, x := range []struct{ name, value string }{{"glob", s.Glob}, {"base_path", s.BasePath}, {"match", s.Match}} {
 		if x.value != "" {
@@ -89,14 +89,14 @@ func (c *combination) compile(r *Rule, x *sheaf.Combine, path string, byKey bool
 			"give a key to exactly one of them: it is the tuple's")
 	}
 	for i := range x.Of {
-		wants := true // the parts of a join or group need keys
+		needsKey := true // the parts of a join or group need keys
 		switch x.Kind {
 		case kindUnion:
-			wants = byKey
+			needsKey = byKey
 		case kindCross:
-			wants = byKey && hasKey(&x.Of[i])
+			needsKey = byKey && hasKey(&x.Of[i])
 		}
-		part, err := c.compile(r, &x.Of[i], fmt.Sprintf("%s.of[%d]", path, i), wants)
+		part, err := c.compile(r, &x.Of[i], fmt.Sprintf("%s.of[%d]", path, i), needsKey)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -104,14 +104,14 @@ func (c *combination) compile(r *Rule, x *sheaf.Combine, path string, byKey bool
 		if part.outer && x.Kind != kindJoin && (x.Kind != kindUnion || !byKey) {
 			errs = append(errs, invalid(fmt.Sprintf("%s.of[%d].over.outer", path, i), "outer only applies in a join", "leave it out"))
 		}
-		e.of = append(e.of, part)
+		e.operands = append(e.operands, part)
 	}
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
 	}
 	if x.Kind == kindUnion {
-		e.outer = e.of[0].outer
-		if i := slices.IndexFunc(e.of, func(p *expr) bool { return p.outer != e.outer }); i >= 0 {
+		e.outer = e.operands[0].outer
+		if i := slices.IndexFunc(e.operands, func(p *expr) bool { return p.outer != e.outer }); i >= 0 {
 			return nil, invalid(path+".of", "some parts of a union are outer and some are not",
 				"write outer = true in all of them or in none")
 		}
@@ -134,12 +134,12 @@ func (c *combination) compileOver(r *Rule, o *sheaf.Over, path string, byKey boo
 	if o == nil {
 		return nil, invalid(path, "over names no input", `write over "INPUT" { … }`)
 	}
-	at := slices.IndexFunc(r.inputs, func(in sheaf.Input) bool { return in.Name == o.Input })
-	if at < 0 {
+	index := slices.IndexFunc(r.inputs, func(in sheaf.Input) bool { return in.Name == o.Input })
+	if index < 0 {
 		return nil, invalid(path+".input", fmt.Sprintf("there is no input %q", o.Input), "name an input of the job")
 	}
-	leaf := &over{rule: &Rule{inputs: r.inputs[at : at+1], field: path, only: int32(at)}}
-	err := moved(path, leaf.rule.setGlob(r.inputs[at].Mount, o.Glob, o.Match))
+	leaf := &selector{rule: &Rule{inputs: r.inputs[index : index+1], field: path, onlyInput: int32(index)}}
+	err := relocateErrors(path, leaf.rule.setGlob(r.inputs[index].Mount, o.Glob, o.Match))
 	leaf.rule.inputs = r.inputs
 	switch {
 	case byKey && o.Key == "":
@@ -148,24 +148,24 @@ func (c *combination) compileOver(r *Rule, o *sheaf.Over, path string, byKey boo
 	case !byKey && o.Key != "":
 		err = errors.Join(err, invalid(path+".key", "key only applies in join and group", "leave it out, or write join"))
 	case byKey:
-		var wrong error
-		leaf.key, wrong = captures(path+".key", "key", o.Key)
-		err = errors.Join(err, wrong)
+		var keyErr error
+		leaf.key, keyErr = compileKeyPattern(path+".key", "key", o.Key)
+		err = errors.Join(err, keyErr)
 	}
 	if err != nil {
 		return nil, err
 	}
-	c.over = append(c.over, leaf)
-	return &expr{kind: kindOver, over: len(c.over) - 1, byKey: byKey, outer: o.Outer}, nil
+	c.leaves = append(c.leaves, leaf)
+	return &expr{kind: kindOver, leafIndex: len(c.leaves) - 1, byKey: byKey, outer: o.Outer}, nil
 }
 
-// moved changes the field of errors about the split's own arguments to that of a block.
-func moved(path string, err error) error {
+// relocateErrors changes the field of errors about the split's own arguments to that of a block.
+func relocateErrors(path string, err error) error {
 	var errs []error
-	for _, e := range mistakes(err) {
-		at := *e
-		at.Field = path + strings.TrimPrefix(e.Field, "split")
-		errs = append(errs, &at)
+	for _, e := range userErrors(err) {
+		index := *e
+		index.Field = path + strings.TrimPrefix(e.Field, "split")
+		errs = append(errs, &index)
 	}
 	return errors.Join(errs...)
 }

@@ -26,12 +26,12 @@ func outer(c sheaf.Combine) sheaf.Combine {
 	return sheaf.Combine{Kind: "over", Over: &o}
 }
 
-func of(kind string, parts ...sheaf.Combine) sheaf.Combine {
+func combine(kind string, parts ...sheaf.Combine) sheaf.Combine {
 	return sheaf.Combine{Kind: kind, Of: parts}
 }
 
-// inTuples formats shards as "key(path path) key(path) | …".
-func inTuples(shards []sheaf.Shard) string {
+// formatTuples formats shards as "key(path path) key(path) | …".
+func formatTuples(shards []sheaf.Shard) string {
 	var all []string
 	for _, s := range shards {
 		var one []string
@@ -58,29 +58,30 @@ func TestCombinations(t *testing.T) {
 		batch   int
 		want    string
 	}{
-		{"cross, the first outermost", of("cross", plainA, plainB), 2, "(/a/1.x /b/2) (/a/1.x /b/3) | (/a/2.x /b/2) (/a/2.x /b/3)"},
-		{"cross, the other way", of("cross", plainB, plainA), 3, "(/b/2 /a/1.x) (/b/2 /a/2.x) (/b/3 /a/1.x) | (/b/3 /a/2.x)"},
-		{"cross with itself", of("cross", plainB, plainB), 4, "(/b/2 /b/2) (/b/2 /b/3) (/b/3 /b/2) (/b/3 /b/3)"},
-		{"union in the order written", of("union", plainB, plainA), 3, "(/b/2) (/b/3) (/a/1.x) | (/a/2.x)"},
-		{"join", of("join", a, b), 1, "2(/a/2.x /b/2) | 2(/a/2.y /b/2)"},
-		{"left outer", of("join", outer(a), b), 9, "1(/a/1.x) 2(/a/2.x /b/2) 2(/a/2.y /b/2)"},
-		{"full outer", of("join", outer(a), outer(b)), 9, "1(/a/1.x) 2(/a/2.x /b/2) 2(/a/2.y /b/2) 3(/b/3)"},
-		{"group", of("group", a, b), 1, "1(/a/1.x) | 2(/a/2.x /a/2.y /b/2) | 3(/b/3)"},
-		{"a directory", of("cross", leaf("a", "/d", ""), plainB), 2, "(/a/d /b/2) (/a/d /b/3)"},
-		{"a whole input", of("cross", leaf("a", "/", ""), plainB), 2, "(/a /b/2) (/a /b/3)"},
-		{"union of crosses", of("union", of("cross", plainA, plainB), plainB), 9,
+		{"cross, the first outermost", combine("cross", plainA, plainB), 2, "(/a/1.x /b/2) (/a/1.x /b/3) | (/a/2.x /b/2) (/a/2.x /b/3)"},
+		{"cross, the other way", combine("cross", plainB, plainA), 3, "(/b/2 /a/1.x) (/b/2 /a/2.x) (/b/3 /a/1.x) | (/b/3 /a/2.x)"},
+		{"cross with itself", combine("cross", plainB, plainB), 4, "(/b/2 /b/2) (/b/2 /b/3) (/b/3 /b/2) (/b/3 /b/3)"},
+		{"union in the order written", combine("union", plainB, plainA), 3, "(/b/2) (/b/3) (/a/1.x) | (/a/2.x)"},
+		{"join", combine("join", a, b), 1, "2(/a/2.x /b/2) | 2(/a/2.y /b/2)"},
+		{"left outer", combine("join", outer(a), b), 9, "1(/a/1.x) 2(/a/2.x /b/2) 2(/a/2.y /b/2)"},
+		{"full outer", combine("join", outer(a), outer(b)), 9, "1(/a/1.x) 2(/a/2.x /b/2) 2(/a/2.y /b/2) 3(/b/3)"},
+		{"group", combine("group", a, b), 1, "1(/a/1.x) | 2(/a/2.x /a/2.y /b/2) | 3(/b/3)"},
+		{"a directory", combine("cross", leaf("a", "/d", ""), plainB), 2, "(/a/d /b/2) (/a/d /b/3)"},
+		{"a whole input", combine("cross", leaf("a", "/", ""), plainB), 2, "(/a /b/2) (/a /b/3)"},
+		{"union of crosses", combine("union", combine("cross", plainA, plainB), plainB), 9,
 			"(/a/1.x /b/2) (/a/1.x /b/3) (/a/2.x /b/2) (/a/2.x /b/3) (/b/2) (/b/3)"},
-		{"cross of a join", of("cross", leaf("a", "/1.x", ""), of("join", a, b)), 9, "(/a/1.x /a/2.x /b/2) (/a/1.x /a/2.y /b/2)"},
-		{"join of a union", of("join", of("union", a, b), b), 9, "2(/a/2.x /b/2) 2(/a/2.y /b/2) 2(/b/2 /b/2) 3(/b/3 /b/3)"},
-		{"join of a cross", of("join", of("cross", leaf("a", "/1.x", ""), b), a), 9, "2(/a/1.x /b/2 /a/2.x) 2(/a/1.x /b/2 /a/2.y)"},
-		{"group of a join", of("group", of("join", a, b), b), 1, "2(/a/2.x /b/2 /a/2.y /b/2 /b/2) | 3(/b/3)"},
+		{"cross of a join", combine("cross", leaf("a", "/1.x", ""), combine("join", a, b)), 9, "(/a/1.x /a/2.x /b/2) (/a/1.x /a/2.y /b/2)"},
+		{"join of a union", combine("join", combine("union", a, b), b), 9, "2(/a/2.x /b/2) 2(/a/2.y /b/2) 2(/b/2 /b/2) 3(/b/3 /b/3)"},
+		{"join of a cross", combine("join", combine("cross", leaf("a", "/1.x", ""), b), a), 9,
+			"2(/a/1.x /b/2 /a/2.x) 2(/a/1.x /b/2 /a/2.y)"},
+		{"group of a join", combine("group", combine("join", a, b), b), 1, "2(/a/2.x /b/2 /a/2.y /b/2 /b/2) | 3(/b/3)"},
 	} {
 		shards, stats, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: c.batch}, list, 3)
 		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
-		if got := inTuples(shards); got != c.want {
+		if got := formatTuples(shards); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
 		}
 		if stats.Partitions != len(shards) || stats.Listed != int64(len(list)) {
@@ -96,7 +97,7 @@ func userError(err error) *sheaf.Error {
 	return e
 }
 
-func TestCombineRefuses(t *testing.T) {
+func TestCombineRejects(t *testing.T) {
 	key := `([0-9])`
 	a, b := leaf("a", "/*", ""), leaf("b", "/*", "")
 	ka, kb := leaf("a", "/*", key), leaf("b", "/*", key)
@@ -105,20 +106,20 @@ func TestCombineRefuses(t *testing.T) {
 		also    func(*sheaf.Split)
 		field   string
 	}{
-		{of("cross", a), nil, "split.combine.of"},
-		{of("join", ka, b), nil, "split.combine.of[1].over.key"},
-		{of("cross", ka, b), nil, "split.combine.of[0].over.key"},
-		{of("cross", a, outer(b)), nil, "split.combine.of[1].over.outer"},
-		{of("group", ka, outer(kb)), nil, "split.combine.of[1].over.outer"},
-		{of("join", of("union", outer(ka), kb), kb), nil, "split.combine.of[0].of"},
-		{of("join", of("cross", a, b), kb), nil, "split.combine.of[0].kind"},
-		{of("join", of("cross", ka, kb), kb), nil, "split.combine.of[0].kind"},
-		{of("join", ka, leaf("b", "/*", "[0-9]")), nil, "split.combine.of[1].over.key"},
-		{of("join", ka, leaf("b", "/*", "(")), nil, "split.combine.of[1].over.key"},
-		{of("cross", a, leaf("c", "/*", "")), nil, "split.combine.of[1].over.input"},
-		{of("cross", a, leaf("b", "/[", "")), nil, "split.combine.of[1].over.glob"},
-		{of("cross", a, b), func(s *sheaf.Split) { s.Glob = "/*" }, "split.glob"},
-		{of("cross", a, b), func(s *sheaf.Split) { s.GroupBy = "(x)" }, "split.group_by"},
+		{combine("cross", a), nil, "split.combine.of"},
+		{combine("join", ka, b), nil, "split.combine.of[1].over.key"},
+		{combine("cross", ka, b), nil, "split.combine.of[0].over.key"},
+		{combine("cross", a, outer(b)), nil, "split.combine.of[1].over.outer"},
+		{combine("group", ka, outer(kb)), nil, "split.combine.of[1].over.outer"},
+		{combine("join", combine("union", outer(ka), kb), kb), nil, "split.combine.of[0].of"},
+		{combine("join", combine("cross", a, b), kb), nil, "split.combine.of[0].kind"},
+		{combine("join", combine("cross", ka, kb), kb), nil, "split.combine.of[0].kind"},
+		{combine("join", ka, leaf("b", "/*", "[0-9]")), nil, "split.combine.of[1].over.key"},
+		{combine("join", ka, leaf("b", "/*", "(")), nil, "split.combine.of[1].over.key"},
+		{combine("cross", a, leaf("c", "/*", "")), nil, "split.combine.of[1].over.input"},
+		{combine("cross", a, leaf("b", "/[", "")), nil, "split.combine.of[1].over.glob"},
+		{combine("cross", a, b), func(s *sheaf.Split) { s.Glob = "/*" }, "split.glob"},
+		{combine("cross", a, b), func(s *sheaf.Split) { s.GroupBy = "(x)" }, "split.group_by"},
 	} {
 		s := &sheaf.Split{Combine: &c.combine}
 		if c.also != nil {
@@ -131,16 +132,16 @@ func TestCombineRefuses(t *testing.T) {
 	}
 }
 
-func TestCombineThatMakesNothing(t *testing.T) {
+func TestEmptyCombination(t *testing.T) {
 	list := slices.Concat(tree(0, "/a/", "/a/1"), tree(1, "/b/", "/b/2", "/b/x"))
 	for _, c := range []struct {
 		combine sheaf.Combine
 		field   string
 		says    string
 	}{
-		{of("cross", leaf("a", "/*", ""), leaf("b", "/z*", "")), "split.combine.of[1].over.glob", "/z*"},
-		{of("join", leaf("a", "/*", "(.)$"), leaf("b", "/[0-9]", "(.)$")), "split.combine", `input "a" has 1 key such as "1"`},
-		{of("join", leaf("a", "/*", "([0-9])"), leaf("b", "/*", "([0-9])")), "split.combine.of[1].over.key", "/b/x"},
+		{combine("cross", leaf("a", "/*", ""), leaf("b", "/z*", "")), "split.combine.of[1].over.glob", "/z*"},
+		{combine("join", leaf("a", "/*", "(.)$"), leaf("b", "/[0-9]", "(.)$")), "split.combine", `input "a" has 1 key such as "1"`},
+		{combine("join", leaf("a", "/*", "([0-9])"), leaf("b", "/*", "([0-9])")), "split.combine.of[1].over.key", "/b/x"},
 	} {
 		_, _, err := split(twoInputs, sheaf.Split{Combine: &c.combine, BatchSize: 1}, list, 9)
 		if e := userError(err); e == nil || e.Field != c.field || !strings.Contains(e.Error(), c.says) {
@@ -153,33 +154,33 @@ func TestCombineThatMakesNothing(t *testing.T) {
 	}
 }
 
-// TestProductsAreRefusedUnbuilt checks that 10^16 tuples are refused at once.
-func TestProductsAreRefusedUnbuilt(t *testing.T) {
+// TestLargeProductsAreRejectedEarly checks that 10^16 tuples are refused at once.
+func TestLargeProductsAreRejectedEarly(t *testing.T) {
 	var paths []string
 	for i := range 10_000 {
 		paths = append(paths, fmt.Sprintf("/a/%d", i))
 	}
 	list := slices.Concat(tree(0, paths...), tree(1, "/b/1"))
 	all := leaf("a", "/*", "")
-	for batch, says := range map[int]string{1: "10000 partitions", 100: "10000000000000000 data", 0: "100000000 data"} {
+	for batch, wantText := range map[int]string{1: "10000 partitions", 100: "10000000000000000 data", 0: "100000000 data"} {
 		_, _, err := split(twoInputs,
 			sheaf.Split{Combine: &sheaf.Combine{Kind: "cross", Of: []sheaf.Combine{all, all, all, all}}, BatchSize: batch}, list, 999)
 		if e := userError(err); e == nil || e.Class != sheaf.Invalid || e.Limit == "" {
-			t.Errorf("batches of %d: %v, want an error of %s", batch, err, says)
+			t.Errorf("batches of %d: %v, want an error of %s", batch, err, wantText)
 		}
 	}
 }
 
 func TestSharedAtomsCountOnce(t *testing.T) {
 	list := slices.Concat(tree(0, "/a/", "/a/model=1000"), tree(1, "/b/", "/b/1=1", "/b/2=1", "/b/3=1"))
-	cross := of("cross", leaf("a", "/*", ""), leaf("b", "/*", ""))
+	cross := combine("cross", leaf("a", "/*", ""), leaf("b", "/*", ""))
 	shards, _, err := split(twoInputs, sheaf.Split{Combine: &cross, MaxBytes: 1002}, list, 9)
-	if got := inTuples(shards); err != nil || got != "(/a/model /b/1) (/a/model /b/2) | (/a/model /b/3)" || shards[0].Bytes() != 1002 {
+	if got := formatTuples(shards); err != nil || got != "(/a/model /b/1) (/a/model /b/2) | (/a/model /b/3)" || shards[0].Bytes() != 1002 {
 		t.Errorf("%s, %v", got, err)
 	}
 	shards, stats, err := split(twoInputs, sheaf.Split{Combine: &cross, Partitions: 3}, list, 9)
 	if err != nil || len(shards) != 3 || stats.Largest != 1001 {
-		t.Errorf("%s, %+v, %v", inTuples(shards), stats, err)
+		t.Errorf("%s, %+v, %v", formatTuples(shards), stats, err)
 	}
 }
 
@@ -199,9 +200,9 @@ func drawCombine(t *rapid.T, depth int, keyed bool) sheaf.Combine {
 	n := rapid.IntRange(2, 3).Draw(t, "parts")
 	chosen := rapid.IntRange(0, n-1).Draw(t, "keyed part")
 	for i := range n {
-		wants := c.Kind == "join" || c.Kind == "group" || keyed && (c.Kind == "union" || i == chosen)
-		part := drawCombine(t, depth-1, wants)
-		for !wants && c.Kind == "cross" && keyed && hasKey(&part) {
+		needsKey := c.Kind == "join" || c.Kind == "group" || keyed && (c.Kind == "union" || i == chosen)
+		part := drawCombine(t, depth-1, needsKey)
+		for !needsKey && c.Kind == "cross" && keyed && hasKey(&part) {
 			part = drawCombine(t, 0, false) // one part of such a cross has the key
 		}
 		if c.Kind == "join" && part.Over != nil {
@@ -218,10 +219,10 @@ type modelDatum struct {
 	paths []string
 }
 
-// modelMost is the most data that the model builds; larger cases are skipped.
-const modelMost = 5000
+// modelMaxData is the most data that the model builds; larger cases are skipped.
+const modelMaxData = 5000
 
-// modelData evaluates an expression by its definition. It may stop after modelMost data.
+// modelData evaluates an expression by its definition. It may stop after modelMaxData data.
 func modelData(c sheaf.Combine, list []sheaf.Entry) []modelDatum {
 	if o := c.Over; o != nil {
 		return modelOver(o, list)
@@ -229,7 +230,7 @@ func modelData(c sheaf.Combine, list []sheaf.Entry) []modelDatum {
 	var parts [][]modelDatum
 	for _, p := range c.Of {
 		part := modelData(p, list)
-		if len(part) > modelMost {
+		if len(part) > modelMaxData {
 			return part
 		}
 		parts = append(parts, part)
@@ -249,32 +250,32 @@ func modelData(c sheaf.Combine, list []sheaf.Entry) []modelDatum {
 	slices.Sort(keys)
 	var all []modelDatum
 	for _, k := range slices.Compact(keys) {
-		var mine, outer [][]modelDatum
+		var own, outer [][]modelDatum
 		whole := true
 		for i, p := range parts {
-			has := slices.DeleteFunc(slices.Clone(p), func(d modelDatum) bool { return d.key != k })
-			if len(has) == 0 {
+			ok := slices.DeleteFunc(slices.Clone(p), func(d modelDatum) bool { return d.key != k })
+			if len(ok) == 0 {
 				whole = false
 				continue
 			}
-			mine = append(mine, has)
+			own = append(own, ok)
 			if o := c.Of[i].Over; o != nil && o.Outer {
-				outer = append(outer, has)
+				outer = append(outer, ok)
 			}
 		}
 		switch {
 		case c.Kind == "group":
 			g := modelDatum{key: k}
-			for _, d := range slices.Concat(mine...) {
+			for _, d := range slices.Concat(own...) {
 				g.paths = append(g.paths, d.paths...)
 			}
 			all = append(all, g)
 			continue
 		case !whole:
-			mine = outer
+			own = outer
 		}
-		if len(mine) > 0 {
-			for _, d := range modelCross(mine) {
+		if len(own) > 0 {
+			for _, d := range modelCross(own) {
 				all = append(all, modelDatum{k, d.paths})
 			}
 		}
@@ -314,7 +315,7 @@ func modelCross(parts [][]modelDatum) []modelDatum {
 		var next []modelDatum
 		for _, left := range all {
 			for _, right := range p {
-				if len(next) <= modelMost {
+				if len(next) <= modelMaxData {
 					next = append(next, modelDatum{left.key + right.key, slices.Concat(left.paths, right.paths)})
 				}
 			}
@@ -336,13 +337,13 @@ func TestCombinationsFollowTheModel(t *testing.T) {
 			e.Path, e.Input = "/b"+strings.TrimPrefix(e.Path, "/in"), 1
 			list = append(list, e)
 		}
-		inOrder(list)
+		sortEntries(list)
 		c := drawCombine(t, 3, false)
 		for c.Over != nil {
 			c = drawCombine(t, 3, false)
 		}
 		want := modelData(c, list)
-		if len(want) > modelMost {
+		if len(want) > modelMaxData {
 			return
 		}
 		rule := sheaf.Split{Combine: &c, BatchSize: rapid.IntRange(1, 9).Draw(t, "batch"), AllowEmpty: true,
@@ -387,16 +388,16 @@ func TestCombinationsFollowTheModel(t *testing.T) {
 		if stats.Atoms != int64(atoms) {
 			t.Fatalf("%+v, want %d atoms", stats, atoms)
 		}
-		w := write(t, viewsOf(shards))
-		back, err := w.read(0, len(shards))
-		if err != nil || fmt.Sprint(back) != fmt.Sprint(shards) {
-			t.Fatalf("read back %v, %v\nwritten %v", back, err, shards)
+		w := writeManifest(t, toViews(shards))
+		suffix, err := w.read(0, len(shards))
+		if err != nil || fmt.Sprint(suffix) != fmt.Sprint(shards) {
+			t.Fatalf("read back %v, %v\nwritten %v", suffix, err, shards)
 		}
 	})
 }
 
-// viewsOf converts shards for writing.
-func viewsOf(shards []sheaf.Shard) []View {
+// toViews converts shards for writing.
+func toViews(shards []sheaf.Shard) []View {
 	var all []View
 	for _, s := range shards {
 		v := View{Index: s.Index}
@@ -406,7 +407,7 @@ func viewsOf(shards []sheaf.Shard) []View {
 			}
 			v.Ends, v.Keys = append(v.Ends, int32(len(v.Atoms))), append(v.Keys, d.Key)
 		}
-		v.commonKey()
+		v.hoistCommonKey()
 		v.Bytes = distinctBytes(v.Atoms)
 		all = append(all, v)
 	}

@@ -78,21 +78,21 @@ func (f *Fingerprinter) Of(v *View) Fingerprint {
 		f.buf = append(f.buf, 0)
 	}
 	if f.count > 0 {
-		f.number(uint64(f.count))
+		f.putUint(uint64(f.count))
 	}
 	if f.columns != nil {
 		row := sheaf.RowValues(v.Key)
-		f.number(uint64(len(f.columns)))
+		f.putUint(uint64(len(f.columns)))
 		for i, c := range f.columns {
-			f.text(f.names[i])
-			f.text(row[c])
+			f.putString(f.names[i])
+			f.putString(row[c])
 		}
 	} else {
-		f.text(v.Key)
+		f.putString(v.Key)
 	}
-	f.number(uint64(len(v.Keys)))
+	f.putUint(uint64(len(v.Keys)))
 	for _, k := range v.Keys {
-		f.text(k)
+		f.putString(k)
 	}
 	end := 0
 	for i := range v.Atoms {
@@ -105,26 +105,26 @@ func (f *Fingerprinter) Of(v *View) Fingerprint {
 			kind |= kindEnds
 			end++
 		}
-		tag, everywhere := a.Tag, a.Tag != "" && !a.Dir
+		tag, global := a.Tag, a.Tag != "" && !a.Dir
 		if sheaf.IsPiece(tag) {
-			tag, everywhere = sheaf.PieceContent(tag)
+			tag, global = sheaf.PieceContent(tag)
 		}
 		if tag != "" {
 			kind |= kindTag
 		}
 		f.buf = append(f.buf, kind)
-		f.text(a.Path)
-		f.text(a.Input)
-		f.number(uint64(a.Size))
-		f.text(tag)
+		f.putString(a.Path)
+		f.putString(a.Input)
+		f.putUint(uint64(a.Size))
+		f.putString(tag)
 		if tag == "" {
 			f.buf = binary.AppendVarint(f.buf, a.MTime)
 		}
-		if !everywhere {
+		if !global {
 			// Sizes and times identify a file only within one source. A directory's identity may depend on them.
-			f.text(f.sources[a.Input])
+			f.putString(f.sources[a.Input])
 		}
-		if len(f.buf) >= hashBuffer {
+		if len(f.buf) >= hashBufferSize {
 			f.sum.Write(f.buf)
 			f.buf = f.buf[:0]
 		}
@@ -135,12 +135,12 @@ func (f *Fingerprinter) Of(v *View) Fingerprint {
 	return Fingerprint(sum[:16])
 }
 
-func (f *Fingerprinter) text(s string) {
-	f.number(uint64(len(s)))
+func (f *Fingerprinter) putString(s string) {
+	f.putUint(uint64(len(s)))
 	f.buf = append(f.buf, s...)
 }
 
-func (f *Fingerprinter) number(n uint64) { f.buf = binary.AppendUvarint(f.buf, n) }
+func (f *Fingerprinter) putUint(n uint64) { f.buf = binary.AppendUvarint(f.buf, n) }
 
 // Fingerprints returns the fingerprints of the partitions that begin in a chunk, and the first of these partitions. A
 // manifest may have been written without fingerprints. The rest of the chunk is not checked.
@@ -153,10 +153,10 @@ func Fingerprints(chunk []byte) (first int, prints []Fingerprint, err error) {
 	if len(col) == 0 {
 		return c.first, nil, nil
 	}
-	if len(col) != c.begun*len(Fingerprint{}) {
-		return 0, nil, errDamaged
+	if len(col) != c.started*len(Fingerprint{}) {
+		return 0, nil, errCorrupt
 	}
-	prints = make([]Fingerprint, c.begun)
+	prints = make([]Fingerprint, c.started)
 	for i := range prints {
 		prints[i] = Fingerprint(col[i*len(Fingerprint{}):])
 	}

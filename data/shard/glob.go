@@ -30,37 +30,37 @@ type glob struct {
 	dirsOnly bool        // it ended in a slash
 }
 
-// whole reports whether the glob is "/": the base itself.
-func (g *glob) whole() bool { return len(g.patterns) == 1 && len(g.patterns[0]) == 0 }
+// isRoot reports whether the glob is "/": the base itself.
+func (g *glob) isRoot() bool { return len(g.patterns) == 1 && len(g.patterns[0]) == 0 }
 
-func globError(text, msg, hint string) error {
-	return sheaf.Invalid.Errorf("glob %q %s", text, msg).WithField("split.glob").WithHint(hint)
+func globError(pattern, msg, hint string) error {
+	return sheaf.Invalid.Errorf("glob %q %s", pattern, msg).WithField("split.glob").WithHint(hint)
 }
 
 // parseGlob checks and parses a glob.
-func parseGlob(text string) (*glob, error) {
+func parseGlob(pattern string) (*glob, error) {
 	switch {
-	case text == "":
-		return nil, globError(text, "is empty",
+	case pattern == "":
+		return nil, globError(pattern, "is empty",
 			`write "/*" for each top-level file and directory, "/**" for every file, or "/" for the whole tree as one`)
-	case len(text) > maxGlob:
-		return nil, sheaf.Invalid.Errorf("the glob is %d bytes long", len(text)).WithField("split.glob").
+	case len(pattern) > maxGlob:
+		return nil, sheaf.Invalid.Errorf("the glob is %d bytes long", len(pattern)).WithField("split.glob").
 			WithLimit(strconv.Itoa(maxGlob) + " bytes").WithHint("shorten it")
-	case !utf8.ValidString(text), strings.IndexByte(text, 0) >= 0:
-		return nil, globError(text, "is not text", "leave out NUL and bytes that are not UTF-8; match them with ?")
+	case !utf8.ValidString(pattern), strings.IndexByte(pattern, 0) >= 0:
+		return nil, globError(pattern, "is not text", "leave out NUL and bytes that are not UTF-8; match them with ?")
 	}
-	parts, err := cutSegments(text)
+	parts, err := cutSegments(pattern)
 	if err != nil {
 		return nil, err
 	}
-	g := &glob{dirsOnly: strings.HasSuffix(text, "/") && !isEscaped(text, len(text)-1)}
-	if composed := norm.NFC.String(text); composed != text {
+	g := &glob{dirsOnly: strings.HasSuffix(pattern, "/") && !isEscaped(pattern, len(pattern)-1)}
+	if composed := norm.NFC.String(pattern); composed != pattern {
 		// Names are matched both as they are and in composed form, so the glob needs both forms too.
 		if other, err := parseGlob(composed); err == nil {
 			g.patterns = other.patterns
 		}
 	}
-	flat, err := expandAcross(text, parts)
+	flat, err := expandSlashBraces(pattern, parts)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func parseGlob(text string) (*glob, error) {
 			if part == "" || part == "." {
 				continue
 			}
-			seg, err := parseSegment(text, part)
+			seg, err := parseSegment(pattern, part)
 			if err != nil {
 				return nil, err
 			}
@@ -87,28 +87,28 @@ func parseGlob(text string) (*glob, error) {
 }
 
 // isEscaped reports whether the byte at i is escaped by a backslash.
-func isEscaped(text string, i int) bool {
+func isEscaped(pattern string, i int) bool {
 	n := 0
-	for i--; i >= 0 && text[i] == '\\'; i-- {
+	for i--; i >= 0 && pattern[i] == '\\'; i-- {
 		n++
 	}
 	return n%2 == 1
 }
 
 // cutSegments splits a glob at the slashes outside braces. It refuses malformed globs.
-func cutSegments(text string) (parts []string, err error) {
+func cutSegments(pattern string) (parts []string, err error) {
 	depth, from := 0, 0
-	for i := 0; i < len(text); i++ {
-		switch text[i] {
+	for i := 0; i < len(pattern); i++ {
+		switch pattern[i] {
 		case '\\':
-			if i++; i == len(text) {
-				return nil, globError(text, "ends in a backslash", `write "\\\\" for a backslash itself`)
+			if i++; i == len(pattern) {
+				return nil, globError(pattern, "ends in a backslash", `write "\\\\" for a backslash itself`)
 			}
-			if text[i] == '/' {
-				return nil, globError(text, "escapes a slash", "no name holds a slash: leave the backslash out")
+			if pattern[i] == '/' {
+				return nil, globError(pattern, "escapes a slash", "no name holds a slash: leave the backslash out")
 			}
 		case '[':
-			end, err := classEnd(text, i)
+			end, err := classEnd(pattern, i)
 			if err != nil {
 				return nil, err
 			}
@@ -117,70 +117,70 @@ func cutSegments(text string) (parts []string, err error) {
 			depth++
 		case '}':
 			if depth--; depth < 0 {
-				return nil, globError(text, "closes a } that no { opened", `write "\\}" for the character itself`)
+				return nil, globError(pattern, "closes a } that no { opened", `write "\\}" for the character itself`)
 			}
 		case '*':
-			if i+1 < len(text) && text[i+1] == '*' && depth > 0 {
-				return nil, globError(text, "has a ** inside braces", "write the alternatives as globs of their own, or move ** out")
+			if i+1 < len(pattern) && pattern[i+1] == '*' && depth > 0 {
+				return nil, globError(pattern, "has a ** inside braces", "write the alternatives as globs of their own, or move ** out")
 			}
 		case '/':
 			if depth == 0 {
-				parts = append(parts, text[from:i])
+				parts = append(parts, pattern[from:i])
 				from = i + 1
 			}
 		}
 	}
 	if depth > 0 {
-		return nil, globError(text, "has a { that is not closed", `close it, or write "\\{" for the character itself`)
+		return nil, globError(pattern, "has a { that is not closed", `close it, or write "\\{" for the character itself`)
 	}
-	return append(parts, text[from:]), nil
+	return append(parts, pattern[from:]), nil
 }
 
 // classEnd returns the end of the character class that begins at i.
-func classEnd(text string, i int) (int, error) {
+func classEnd(pattern string, i int) (int, error) {
 	unclosed := func() error {
-		return globError(text, "has a [ that is not closed", `close it, or write "\\[" for the character itself`)
+		return globError(pattern, "has a [ that is not closed", `close it, or write "\\[" for the character itself`)
 	}
 	j := i + 1
-	if j < len(text) && (text[j] == '^' || text[j] == '!') {
+	if j < len(pattern) && (pattern[j] == '^' || pattern[j] == '!') {
 		j++
 	}
-	if j < len(text) && text[j] == ']' {
-		return 0, globError(text, "has an empty class []", "put characters into it")
+	if j < len(pattern) && pattern[j] == ']' {
+		return 0, globError(pattern, "has an empty class []", "put characters into it")
 	}
 	low := rune(-1) // possible start of a range
-	for j < len(text) && text[j] != ']' {
-		if low >= 0 && text[j] == '-' && j+1 < len(text) && text[j+1] != ']' {
-			high, next, ok := classRune(text, j+1)
+	for j < len(pattern) && pattern[j] != ']' {
+		if low >= 0 && pattern[j] == '-' && j+1 < len(pattern) && pattern[j+1] != ']' {
+			high, next, ok := classRune(pattern, j+1)
 			if !ok {
 				return 0, unclosed()
 			}
 			if high < low {
-				return 0, globError(text, fmt.Sprintf("has the range %c-%c, which is empty", low, high), "write the lower end first")
+				return 0, globError(pattern, fmt.Sprintf("has the range %c-%c, which is empty", low, high), "write the lower end first")
 			}
 			low, j = -1, next
 			continue
 		}
-		r, next, ok := classRune(text, j)
+		r, next, ok := classRune(pattern, j)
 		if !ok {
 			return 0, unclosed()
 		}
 		low, j = r, next
 	}
-	if j >= len(text) {
+	if j >= len(pattern) {
 		return 0, unclosed()
 	}
 	return j, nil
 }
 
 // classRune reads one character of a class, escaped or not.
-func classRune(text string, i int) (r rune, next int, ok bool) {
-	if text[i] == '\\' {
+func classRune(pattern string, i int) (r rune, next int, ok bool) {
+	if pattern[i] == '\\' {
 		i++
 	}
-	if i >= len(text) {
+	if i >= len(pattern) {
 		return 0, 0, false
 	}
-	r, n := utf8.DecodeRuneInString(text[i:])
+	r, n := utf8.DecodeRuneInString(pattern[i:])
 	return r, i + n, true
 }

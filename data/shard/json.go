@@ -45,33 +45,33 @@ func AppendBrief(dst []byte, v *View) []byte {
 
 func appendHead(dst []byte, index int, key string, bytes int64) []byte {
 	dst = strconv.AppendInt(append(dst, `{"index":`...), int64(index), 10)
-	dst = appendText(append(dst, ','), "key", key)
+	dst = appendField(append(dst, ','), "key", key)
 	return strconv.AppendInt(append(dst, `,"bytes":`...), bytes, 10)
 }
 
 func appendAtom(dst []byte, path string, size int64, dir bool, input string) []byte {
-	dst = appendText(append(dst, '{'), "path", path)
+	dst = appendField(append(dst, '{'), "path", path)
 	dst = strconv.AppendInt(append(dst, `,"size":`...), size, 10)
 	dst = strconv.AppendBool(append(dst, `,"dir":`...), dir)
-	return append(appendText(append(dst, ','), "input", input), '}')
+	return append(appendField(append(dst, ','), "input", input), '}')
 }
 
 // AppendShardFile appends the lines of a task's shard file: one for each datum, with its key and the path, size,
 // digest and input of its atoms.
 func AppendShardFile(dst []byte, s *sheaf.Shard) []byte {
 	for _, d := range s.Data {
-		dst = appendText(append(dst, '{'), "key", d.Key)
+		dst = appendField(append(dst, '{'), "key", d.Key)
 		dst = append(dst, `,"atoms":[`...)
 		for i := range d.Atoms {
 			a := &d.Atoms[i]
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			dst = appendText(append(dst, '{'), "path", a.Path)
+			dst = appendField(append(dst, '{'), "path", a.Path)
 			dst = strconv.AppendInt(append(dst, `,"size":`...), a.Size, 10)
 			dst = strconv.AppendBool(append(dst, `,"dir":`...), a.Dir)
-			dst = appendText(append(dst, ','), "digest", a.Identity)
-			dst = appendText(append(dst, ','), "input", a.Input)
+			dst = appendField(append(dst, ','), "digest", a.Identity)
+			dst = appendField(append(dst, ','), "input", a.Input)
 			dst = append(dst, '}')
 		}
 		dst = append(dst, "]}\n"...)
@@ -79,8 +79,8 @@ func AppendShardFile(dst []byte, s *sheaf.Shard) []byte {
 	return dst
 }
 
-// appendText appends a member. If its value is not UTF-8, it is appended as name_b64.
-func appendText(dst []byte, name, value string) []byte {
+// appendField appends a member. If its value is not UTF-8, it is appended as name_b64.
+func appendField(dst []byte, name, value string) []byte {
 	dst = append(append(dst, '"'), name...)
 	if !utf8.ValidString(value) {
 		dst = base64.StdEncoding.AppendEncode(append(dst, `_b64":"`...), []byte(value))
@@ -89,11 +89,11 @@ func appendText(dst []byte, name, value string) []byte {
 	dst = append(dst, `":`...)
 	for i := range len(value) {
 		if c := value[i]; c < ' ' || c == '"' || c == '\\' || c >= 0x7f {
-			text, err := json.Marshal(value)
+			quoted, err := json.Marshal(value)
 			if err != nil {
 				panic("shard: a string has no JSON form: " + err.Error())
 			}
-			return append(dst, text...)
+			return append(dst, quoted...)
 		}
 	}
 	return append(append(append(dst, '"'), value...), '"')

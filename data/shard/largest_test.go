@@ -35,25 +35,25 @@ func TestLargest(t *testing.T) {
 	}
 }
 
-// TestLargestIsWhatSortingFinds compares the result with that of sorting all sizes.
-func TestLargestIsWhatSortingFinds(t *testing.T) {
+// TestLargestMatchesSorting compares the result with that of sorting all sizes.
+func TestLargestMatchesSorting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 		n, wide := rapid.IntRange(1, 4000).Draw(t, "n"), rapid.Int64Range(1, 1<<40).Draw(t, "wide")
 		var l Largest
-		all, sum := make([]weight, n), 0.0
+		all, sum := make([]shardSize, n), 0.0
 		for i := range all {
-			all[i] = weight{i, r.Int64N(50)}
+			all[i] = shardSize{i, r.Int64N(50)}
 			if r.IntN(20) == 0 {
 				all[i].bytes = r.Int64N(wide)
 			}
 			sum += float64(all[i].bytes)
 			l.Add(i, all[i].bytes)
 		}
-		slices.SortStableFunc(all, func(a, b weight) int { return int(min(max(b.bytes-a.bytes, -1), 1)) })
+		slices.SortStableFunc(all, func(a, b shardSize) int { return int(min(max(b.bytes-a.bytes, -1), 1)) })
 		var want []uint32
 		for _, w := range all[:min(n, sheaf.MaxLargest)] {
-			if float64(w.bytes)*float64(n) > farLarger*sum {
+			if float64(w.bytes)*float64(n) > outlierFactor*sum {
 				want = append(want, uint32(w.partition))
 			}
 		}

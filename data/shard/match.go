@@ -9,29 +9,29 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// places is the state of a match while descending the tree. For each pattern of a rule, bit i is set if the first i
+// matchState is the state of a match while descending the tree. For each pattern of a rule, bit i is set if the first i
 // segments match the path so far.
-type places []uint64
+type matchState []uint64
 
-// start sets the state at "/".
-func (r *Rule) start(to places) {
+// initState sets the state at "/".
+func (r *Rule) initState(to matchState) {
 	for i, p := range r.patterns {
 		to[i] = closure(p, 1)
 	}
 }
 
 // closure lets each ** match zero segments.
-func closure(p []segment, at uint64) uint64 {
+func closure(p []segment, state uint64) uint64 {
 	for i := range p {
-		if p[i].deep && at>>i&1 != 0 {
-			at |= 1 << (i + 1)
+		if p[i].deep && state>>i&1 != 0 {
+			state |= 1 << (i + 1)
 		}
 	}
-	return at
+	return state
 }
 
 // step descends by one name. It reports whether the name matched only in its NFC form.
-func (r *Rule) step(from, to places, name string) (normalised bool) {
+func (r *Rule) step(from, to matchState, name string) (normalized bool) {
 	for i, p := range r.patterns {
 		to[i] = stepOne(p, from[i], name)
 	}
@@ -42,14 +42,14 @@ func (r *Rule) step(from, to places, name string) (normalised bool) {
 	for i, p := range r.patterns {
 		if more := stepOne(p, from[i], composed) &^ to[i]; more != 0 {
 			to[i] |= more
-			normalised = true
+			normalized = true
 		}
 	}
-	return normalised
+	return normalized
 }
 
-func stepOne(p []segment, at uint64, name string) (to uint64) {
-	for rest := at; rest != 0; rest &= rest - 1 {
+func stepOne(p []segment, state uint64, name string) (to uint64) {
+	for rest := state; rest != 0; rest &= rest - 1 {
 		i := bits.TrailingZeros64(rest)
 		switch {
 		case i == len(p):
@@ -72,22 +72,22 @@ func isASCII(s string) bool {
 }
 
 // accepts reports whether a path with this state and depth names is a match.
-func (r *Rule) accepts(at places, depth int) bool {
-	if depth <= r.baseDepth && !r.glob.whole() {
+func (r *Rule) accepts(state matchState, depth int) bool {
+	if depth <= r.baseDepth && !r.glob.isRoot() {
 		return false // only "/" matches the base itself, although ** may match zero names
 	}
 	for i, p := range r.patterns {
-		if at[i]>>len(p)&1 != 0 {
+		if state[i]>>len(p)&1 != 0 {
 			return true
 		}
 	}
 	return false
 }
 
-// alive reports whether any path below one with this state can match.
-func (r *Rule) alive(at places) bool {
+// canMatchBelow reports whether any path below one with this state can match.
+func (r *Rule) canMatchBelow(state matchState) bool {
 	for i, p := range r.patterns {
-		if at[i]&(1<<len(p)-1) != 0 {
+		if state[i]&(1<<len(p)-1) != 0 {
 			return true
 		}
 	}
@@ -98,28 +98,28 @@ func (r *Rule) alive(at places) bool {
 // safe for concurrent use.
 func (r *Rule) Descend(dir string) bool {
 	if r.combination != nil {
-		return slices.ContainsFunc(r.combination.over, func(o *over) bool { return o.rule.Descend(dir) })
+		return slices.ContainsFunc(r.combination.leaves, func(o *selector) bool { return o.rule.Descend(dir) })
 	}
-	var space [2 * 4]uint64
-	at, next := places(space[:4:4]), places(space[4:])
+	var buf [2 * 4]uint64
+	state, next := matchState(buf[:4:4]), matchState(buf[4:])
 	if n := len(r.patterns); n > 4 {
-		at, next = make(places, n), make(places, n)
+		state, next = make(matchState, n), make(matchState, n)
 	}
-	r.start(at)
-	if r.dirs && r.accepts(at, 0) {
+	r.initState(state)
+	if r.dirs && r.accepts(state, 0) {
 		return true
 	}
 	depth := 0
 	for rest := dir[1:]; rest != ""; {
 		var name string
 		name, rest, _ = strings.Cut(rest, "/")
-		r.step(at, next, name)
-		at, next = next, at
+		r.step(state, next, name)
+		state, next = next, state
 		depth++
-		if r.dirs && r.accepts(at, depth) {
+		if r.dirs && r.accepts(state, depth) {
 			return true
 		}
-		if !r.alive(at) {
+		if !r.canMatchBelow(state) {
 			return false
 		}
 	}
@@ -129,7 +129,7 @@ func (r *Rule) Descend(dir string) bool {
 // Reads reports whether the partitions would read a file of the tree (an absolute path): as an atom, or within one.
 func (r *Rule) Reads(file string) bool {
 	if r.combination != nil {
-		return slices.ContainsFunc(r.combination.over, func(o *over) bool { return o.rule.Reads(file) })
+		return slices.ContainsFunc(r.combination.leaves, func(o *selector) bool { return o.rule.Reads(file) })
 	}
 	if r.Encloses(file[:max(1, strings.LastIndexByte(file, '/'))]) {
 		return true
@@ -141,7 +141,7 @@ func (r *Rule) Reads(file string) bool {
 // Encloses reports whether a directory of the tree (an absolute path) is an atom, or lies within one.
 func (r *Rule) Encloses(dir string) bool {
 	if r.combination != nil {
-		return slices.ContainsFunc(r.combination.over, func(o *over) bool { return o.rule.Encloses(dir) })
+		return slices.ContainsFunc(r.combination.leaves, func(o *selector) bool { return o.rule.Encloses(dir) })
 	}
 	if !r.dirs {
 		return false
@@ -151,7 +151,7 @@ func (r *Rule) Encloses(dir string) bool {
 		m.enter(dir)
 	}
 	for depth := range m.ends {
-		if r.accepts(m.at(depth), depth) {
+		if r.accepts(m.stateAt(depth), depth) {
 			return true
 		}
 	}
@@ -166,31 +166,31 @@ type matcher struct {
 	ends   []int    // end of each parent directory in dir, the root first
 	states []uint64 // state at each of them
 	nfc    []bool   // whether an NFC form was needed up to there
-	next   places
+	next   matchState
 }
 
 func newMatcher(r *Rule) *matcher {
 	n := len(r.patterns)
-	m := &matcher{rule: r, ends: []int{0}, states: make([]uint64, n), nfc: []bool{false}, next: make(places, n)}
-	r.start(m.states)
+	m := &matcher{rule: r, ends: []int{0}, states: make([]uint64, n), nfc: []bool{false}, next: make(matchState, n)}
+	r.initState(m.states)
 	return m
 }
 
-// at returns the state after the first depth names of dir.
-func (m *matcher) at(depth int) places {
+// stateAt returns the state after the first depth names of dir.
+func (m *matcher) stateAt(depth int) matchState {
 	n := len(m.rule.patterns)
 	return m.states[depth*n : (depth+1)*n]
 }
 
 // match reports whether the rule matches an absolute path, and whether the match needed an NFC form.
-func (m *matcher) match(path string) (matched, normalised bool) {
+func (m *matcher) match(path string) (matched, normalized bool) {
 	cut := strings.LastIndexByte(path, '/')
 	if path[:cut] != m.dir {
 		m.enter(path[:cut])
 	}
 	last := len(m.ends) - 1
-	from := m.at(last)
-	if !m.rule.alive(from) {
+	from := m.stateAt(last)
+	if !m.rule.canMatchBelow(from) {
 		return false, false
 	}
 	nfc := m.rule.step(from, m.next, path[cut+1:])
@@ -216,7 +216,7 @@ func (m *matcher) enter(dir string) {
 			end = from + 1 + i
 		}
 		last := len(m.ends) - 1
-		nfc := m.rule.step(m.at(last), m.next, dir[from+1:end])
+		nfc := m.rule.step(m.stateAt(last), m.next, dir[from+1:end])
 		m.states = append(m.states, m.next...)
 		m.ends = append(m.ends, end)
 		m.nfc = append(m.nfc, m.nfc[last] || nfc)

@@ -138,7 +138,7 @@ func TestSplitFollowsTheModel(t *testing.T) {
 		}
 		var all []Atom
 		for i, g := range groups {
-			var mine []sheaf.Shard
+			var own []sheaf.Shard
 			for n := 0; n < len(g); {
 				if len(shards) == 0 || shards[0].Key != keys[i] {
 					t.Fatalf("group %q has %d more atoms, next is %v", keys[i], len(g)-n, shards)
@@ -152,9 +152,9 @@ func TestSplitFollowsTheModel(t *testing.T) {
 					}
 					n++
 				}
-				mine, shards = append(mine, s), shards[1:]
+				own, shards = append(own, s), shards[1:]
 			}
-			checkBatches(t, rule, mine, g)
+			checkBatches(t, rule, own, g)
 			all = append(all, g...)
 		}
 		if len(shards) > 0 {

@@ -12,64 +12,64 @@ import (
 
 // orderer converts atoms from path order to shard order. It holds them only while that order is unknown.
 type orderer interface {
-	putter
+	atomSink
 	finisher
 }
 
 func newOrderer(r *Rule, c *cutter) orderer {
 	switch {
 	case r.groupBy != nil:
-		return &grouped{rule: r, cut: c, groups: map[string]*held{}}
+		return &groupOrderer{rule: r, cut: c, groups: map[string]*atomBuffer{}}
 	case r.partitions > 0:
-		return &counted{rule: r, cut: c}
+		return &countOrderer{rule: r, cut: c}
 	}
-	return &straight{c}
+	return &streamOrderer{c}
 }
 
-// straight passes atoms on immediately.
-type straight struct{ cut *cutter }
+// streamOrderer passes atoms on immediately.
+type streamOrderer struct{ cut *cutter }
 
-func (o *straight) put(a *Atom) error      { return o.cut.put(a) }
-func (o *straight) finish() (int64, error) { return 0, o.cut.close() }
+func (o *streamOrderer) put(a *Atom) error      { return o.cut.put(a) }
+func (o *streamOrderer) finish() (int64, error) { return 0, o.cut.close() }
 
-// counted holds all atoms, since the size of a partition is known only at the end.
-type counted struct {
+// countOrderer holds all atoms, since the size of a partition is known only at the end.
+type countOrderer struct {
 	rule   *Rule
 	cut    *cutter
 	inputs inputNames
-	atoms  held
+	atoms  atomBuffer
 }
 
-func (o *counted) put(a *Atom) error {
+func (o *countOrderer) put(a *Atom) error {
 	o.atoms.put(a, &o.inputs)
 	return nil
 }
 
-func (o *counted) finish() (int64, error) {
-	o.cut.even = evenly{parts: o.rule.partitions, atoms: o.atoms.n, bytes: o.atoms.bytes}
+func (o *countOrderer) finish() (int64, error) {
+	o.cut.balancer = balancer{parts: o.rule.partitions, atoms: o.atoms.n, bytes: o.atoms.bytes}
 	if err := o.atoms.replay(&o.inputs, o.cut.put); err != nil {
 		return 0, err
 	}
 	return 0, o.cut.close()
 }
 
-// grouped holds all atoms by key, since the last atom may belong to the first group.
-type grouped struct {
-	rule   *Rule
-	cut    *cutter
-	inputs inputNames
-	groups map[string]*held // by captures, joined by NUL, which names cannot contain
-	key    []byte
-	rest   held
-	strays sample // atoms in no group
+// groupOrderer holds all atoms by key, since the last atom may belong to the first group.
+type groupOrderer struct {
+	rule      *Rule
+	cut       *cutter
+	inputs    inputNames
+	groups    map[string]*atomBuffer // by captures, joined by NUL, which names cannot contain
+	key       []byte
+	rest      atomBuffer
+	unmatched sample // atoms in no group
 }
 
-func (o *grouped) put(a *Atom) error {
-	below := o.rule.belowBase(a.Path)
+func (o *groupOrderer) put(a *Atom) error {
+	below := o.rule.relativeToBase(a.Path)
 	key, ok := capture(o.rule.groupBy, below, o.key[:0])
 	if !ok {
-		o.strays.add(a.Path)
-		if o.rule.rest == sheaf.GroupRestKeep {
+		o.unmatched.add(a.Path)
+		if o.rule.groupRest == sheaf.GroupRestKeep {
 			o.rest.put(a, &o.inputs)
 		}
 		return nil
@@ -77,7 +77,7 @@ func (o *grouped) put(a *Atom) error {
 	o.key = key
 	g := o.groups[string(o.key)]
 	if g == nil {
-		g = &held{}
+		g = &atomBuffer{}
 		o.groups[string(o.key)] = g
 	}
 	g.put(a, &o.inputs)
@@ -86,42 +86,42 @@ func (o *grouped) put(a *Atom) error {
 
 // capture appends the key of a path to dst: the captures of re, joined by NUL.
 func capture(re *regexp.Regexp, path string, dst []byte) (key []byte, ok bool) {
-	at := re.FindStringSubmatchIndex(path)
-	if at == nil {
+	match := re.FindStringSubmatchIndex(path)
+	if match == nil {
 		return nil, false
 	}
-	for i := 2; i < len(at); i += 2 {
+	for i := 2; i < len(match); i += 2 {
 		if i > 2 {
 			dst = append(dst, 0)
 		}
-		if at[i] >= 0 {
-			dst = append(dst, path[at[i]:at[i+1]]...)
+		if match[i] >= 0 {
+			dst = append(dst, path[match[i]:match[i+1]]...)
 		}
 	}
 	return dst, true
 }
 
-func (o *grouped) finish() (dropped int64, err error) {
-	if o.strays.n > 0 && o.rule.rest == sheaf.GroupRestError {
+func (o *groupOrderer) finish() (dropped int64, err error) {
+	if o.unmatched.n > 0 && o.rule.groupRest == sheaf.GroupRestError {
 		return 0, sheaf.Invalid.Errorf("group_by %q puts %s into no group: %s",
-			o.rule.groupBy, count(o.strays.n, "matched path", "matched paths"), &o.strays).WithField("split.group_by").
+			o.rule.groupBy, pluralize(o.unmatched.n, "matched path", "matched paths"), &o.unmatched).WithField("split.group_by").
 			WithHintf(`it sees paths below the base, as in %q; correct it, or set group_rest = "keep" or "drop"`,
-				o.rule.belowBase(o.strays.first[0]))
+				o.rule.relativeToBase(o.unmatched.first[0]))
 	}
 	keys := make([]string, 0, len(o.groups)+1)
 	for k := range o.groups {
 		keys = append(keys, k)
 	}
 	slices.Sort(keys)
-	all := make([]*held, 0, len(keys)+1)
+	all := make([]*atomBuffer, 0, len(keys)+1)
 	for _, k := range keys {
 		all = append(all, o.groups[k])
 	}
 	if o.rest.n > 0 {
 		keys, all = append(keys, ""), append(all, &o.rest)
 	}
-	if o.strays.n > o.rest.n {
-		dropped = o.strays.n
+	if o.unmatched.n > o.rest.n {
+		dropped = o.unmatched.n
 	}
 	var parts []int
 	if o.rule.partitions > 0 {
@@ -130,11 +130,11 @@ func (o *grouped) finish() (dropped int64, err error) {
 		}
 	}
 	for i, g := range all {
-		if err := o.cut.group(strings.ReplaceAll(keys[i], "\x00", keyJoin)); err != nil {
+		if err := o.cut.startGroup(strings.ReplaceAll(keys[i], "\x00", keySeparator)); err != nil {
 			return 0, err
 		}
 		if parts != nil {
-			o.cut.even = evenly{parts: parts[i], atoms: g.n, bytes: g.bytes}
+			o.cut.balancer = balancer{parts: parts[i], atoms: g.n, bytes: g.bytes}
 		}
 		if err := g.replay(&o.inputs, o.cut.put); err != nil {
 			return 0, err
@@ -145,25 +145,25 @@ func (o *grouped) finish() (dropped int64, err error) {
 	return dropped, o.cut.close()
 }
 
-// keyJoin separates the captures of a key in output for users and tasks.
-const keyJoin = "/"
+// keySeparator separates the captures of a key in output for users and tasks.
+const keySeparator = "/"
 
 // apportion distributes partitions to groups by size: at least one to each, and never more than it has atoms.
-func apportion(partitions int, groups []*held) ([]int, error) {
+func apportion(partitions int, groups []*atomBuffer) ([]int, error) {
 	if len(groups) > partitions {
 		return nil,
 			invalid("split.partitions", fmt.Sprintf("group_by makes %d groups, and a partition never crosses a group, but partitions is %d",
 				len(groups), partitions), fmt.Sprintf("set partitions to %d or more, or leave it out", len(groups)))
 	}
-	h := make(shares, len(groups))
+	h := make(quotaHeap, len(groups))
 	parts := make([]int, len(groups))
 	for i, g := range groups {
-		h[i], parts[i] = share{group: i, held: g, parts: 1}, 1
+		h[i], parts[i] = groupQuota{group: i, atoms: g, parts: 1}, 1
 	}
 	heap.Init(&h)
 	for left := partitions - len(groups); left > 0 && len(h) > 0; {
 		s := &h[0]
-		if int64(s.parts) >= s.held.n {
+		if int64(s.parts) >= s.atoms.n {
 			heap.Pop(&h)
 			continue
 		}
@@ -175,30 +175,30 @@ func apportion(partitions int, groups []*held) ([]int, error) {
 	return parts, nil
 }
 
-// share is a group and its number of partitions.
-type share struct {
+// groupQuota is a group and its number of partitions.
+type groupQuota struct {
 	group int
-	held  *held
+	atoms *atomBuffer
 	parts int
 }
 
-// shares is a heap with the group of the largest partitions on top: by bytes, then by atoms, then the earliest.
-type shares []share
+// quotaHeap is a heap with the group of the largest partitions on top: by bytes, then by atoms, then the earliest.
+type quotaHeap []groupQuota
 
-func (h shares) Len() int { return len(h) }
-func (h shares) Less(i, j int) bool {
+func (h quotaHeap) Len() int { return len(h) }
+func (h quotaHeap) Less(i, j int) bool {
 	a, b := h[i], h[j]
-	if x, y := float64(a.held.bytes)/float64(a.parts), float64(b.held.bytes)/float64(b.parts); x != y {
+	if x, y := float64(a.atoms.bytes)/float64(a.parts), float64(b.atoms.bytes)/float64(b.parts); x != y {
 		return x > y
 	}
-	if x, y := float64(a.held.n)/float64(a.parts), float64(b.held.n)/float64(b.parts); x != y {
+	if x, y := float64(a.atoms.n)/float64(a.parts), float64(b.atoms.n)/float64(b.parts); x != y {
 		return x > y
 	}
 	return a.group < b.group
 }
-func (h shares) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *shares) Push(x any)   { *h = append(*h, x.(share)) }
-func (h *shares) Pop() any {
+func (h quotaHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h *quotaHeap) Push(x any)   { *h = append(*h, x.(groupQuota)) }
+func (h *quotaHeap) Pop() any {
 	old := *h
 	last := old[len(old)-1]
 	*h = old[:len(old)-1]

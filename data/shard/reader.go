@@ -29,14 +29,14 @@ func Select(index []Extent, first, count int) (from, to int) {
 }
 
 // SelectFunc is [Select] for an index of n chunks that is not a slice.
-func SelectFunc(n int, at func(i int) Extent, first, count int) (from, to int) {
+func SelectFunc(n int, extentAt func(i int) Extent, first, count int) (from, to int) {
 	if count <= 0 {
 		return 0, 0
 	}
 	// If no partition begins in a chunk, its First is the next partition to begin.
-	from = sort.Search(n, func(i int) bool { e := at(i); return e.First+e.Count > first })
-	to = from + sort.Search(n-from, func(i int) bool { return at(from+i).First >= first+count })
-	for to < n && at(to).Count == 0 {
+	from = sort.Search(n, func(i int) bool { e := extentAt(i); return e.First+e.Count > first })
+	to = from + sort.Search(n-from, func(i int) bool { return extentAt(from+i).First >= first+count })
+	for to < n && extentAt(to).Count == 0 {
 		to++ // the last wanted partition continues in it
 	}
 	return from, to
@@ -55,29 +55,29 @@ func Decode(chunks [][]byte, first, count int) ([]sheaf.Shard, error) {
 
 // Scan is [Decode] with one shard at a time. It reuses the view's slices after yield returns; the strings stay valid.
 func Scan(chunks [][]byte, first, count int, yield func(*View) error) error {
-	var v pieces
+	var v partialShard
 	next, open := first, false // the next wanted partition; whether v has its beginning
 	for i, data := range chunks {
 		c, err := openChunk(data)
 		if err != nil {
 			return fmt.Errorf("chunk %d of %d: %w", i, len(chunks), err)
 		}
-		if open != (c.begun == 0) || open && (c.first != next+1 || c.before != uint64(len(v.Atoms))) || !open && c.before != 0 {
-			return fmt.Errorf("chunk %d of %d: %w: it does not follow the one before", i, len(chunks), errDamaged)
+		if open != (c.started == 0) || open && (c.first != next+1 || c.priorAtoms != uint64(len(v.Atoms))) || !open && c.priorAtoms != 0 {
+			return fmt.Errorf("chunk %d of %d: %w: it does not follow the one before", i, len(chunks), errCorrupt)
 		}
-		for n := range max(c.begun, 1) {
+		for n := range max(c.started, 1) {
 			index := c.first + n
-			if c.begun == 0 {
+			if c.started == 0 {
 				index = next
 			}
 			wanted := index == next && index < first+count
-			if err := c.shard(&v, wanted, open); err != nil {
+			if err := c.readShard(&v, wanted, open); err != nil {
 				return fmt.Errorf("chunk %d of %d: %w", i, len(chunks), err)
 			}
 			if !wanted {
 				continue
 			}
-			if v.Index = index; c.open && n == max(c.begun, 1)-1 {
+			if v.Index = index; c.open && n == max(c.started, 1)-1 {
 				open = true
 				continue
 			}
@@ -90,36 +90,36 @@ func Scan(chunks [][]byte, first, count int, yield func(*View) error) error {
 			}
 			next++
 		}
-		if err := c.done(); err != nil {
+		if err := c.checkEnd(); err != nil {
 			return fmt.Errorf("chunk %d of %d: %w", i, len(chunks), err)
 		}
 	}
 	if next < first+count || open {
-		return fmt.Errorf("%w: partition %d is incomplete", errDamaged, next)
+		return fmt.Errorf("%w: partition %d is incomplete", errCorrupt, next)
 	}
 	return nil
 }
 
-// pieces is a partially read shard.
-type pieces struct {
+// partialShard is a partially read shard.
+type partialShard struct {
 	View
-	ends  []int32
-	names []string // key of each complete datum
-	named bool     // at least one name is not empty
+	ends     []int32
+	names    []string // key of each complete datum
+	hasNames bool     // at least one name is not empty
 }
 
 // complete checks the data of a completely read shard.
-func (p *pieces) complete() error {
+func (p *partialShard) complete() error {
 	switch {
 	case len(p.ends) == 0 || int(p.ends[len(p.ends)-1]) != len(p.Atoms):
-		return errDamaged
+		return errCorrupt
 	case len(p.ends) == len(p.Atoms):
 		p.Ends = nil
 	default:
 		p.Ends = p.ends
 	}
 	p.Keys = p.Keys[:0]
-	if p.named {
+	if p.hasNames {
 		p.Keys = p.names
 	}
 	p.Bytes = distinctBytes(p.Atoms)
@@ -128,11 +128,11 @@ func (p *pieces) complete() error {
 
 // chunk is a decompressed chunk, read shard by shard.
 type chunk struct {
-	first, begun int
-	open         bool
-	before       uint64 // atoms in earlier chunks, of a partition that continues here
-	inputs       []string
-	col          [columns]cursor
+	first, started int
+	open           bool
+	priorAtoms     uint64 // atoms in earlier chunks, of a partition that continues here
+	inputs         []string
+	col            [numColumns]cursor
 
 	path     []byte // of the last atom
 	spare    []byte // buffer for the next path
@@ -144,7 +144,7 @@ type chunk struct {
 
 func openChunk(data []byte) (*chunk, error) {
 	if len(data) == 0 || len(data) > MaxChunk {
-		return nil, fmt.Errorf("%w: a chunk of %d bytes", errDamaged, len(data))
+		return nil, fmt.Errorf("%w: a chunk of %d bytes", errCorrupt, len(data))
 	}
 	raw := data[1:]
 	switch data[0] {
@@ -152,18 +152,18 @@ func openChunk(data []byte) (*chunk, error) {
 	case packedZstd:
 		var err error
 		if raw, err = decoder().DecodeAll(raw, nil); err != nil {
-			return nil, fmt.Errorf("%w: %w", errDamaged, err)
+			return nil, fmt.Errorf("%w: %w", errCorrupt, err)
 		}
 	default:
-		return nil, fmt.Errorf("%w, or written by a later version: a chunk of kind %d", errDamaged, data[0])
+		return nil, fmt.Errorf("%w, or written by a later version: a chunk of kind %d", errCorrupt, data[0])
 	}
 	head := cursor{rest: raw}
 	c := &chunk{}
-	first, begun, open, before, inputs := head.uint(), head.uint(), head.uint(), head.uint(), head.uint()
-	if first > sheaf.MaxPartitions || begun > sheaf.MaxPartitions || open > 1 || inputs > uint64(len(raw)) {
-		return nil, errDamaged
+	first, started, open, before, inputs := head.uint(), head.uint(), head.uint(), head.uint(), head.uint()
+	if first > sheaf.MaxPartitions || started > sheaf.MaxPartitions || open > 1 || inputs > uint64(len(raw)) {
+		return nil, errCorrupt
 	}
-	c.first, c.begun, c.open, c.before = int(first), int(begun), open == 1, before
+	c.first, c.started, c.open, c.priorAtoms = int(first), int(started), open == 1, before
 	for range inputs {
 		c.inputs = append(c.inputs, string(head.bytes(head.uint())))
 	}
@@ -172,29 +172,29 @@ func openChunk(data []byte) (*chunk, error) {
 			c.col[i].rest = head.bytes(head.uint())
 		}
 	}
-	if head.bad || len(head.rest) > 0 || begun > uint64(len(c.col[colShards].rest)) {
-		return nil, errDamaged
+	if head.failed || len(head.rest) > 0 || started > uint64(len(c.col[colShards].rest)) {
+		return nil, errCorrupt
 	}
 	return c, nil
 }
 
-// shard reads the next shard, or adds the next piece to v if more is set. It skips a shard that is not wanted.
-func (c *chunk) shard(v *pieces, wanted, more bool) error {
+// readShard reads the next shard, or adds the next piece to v if more is set. It skips a shard that is not wanted.
+func (c *chunk) readShard(v *partialShard, wanted, more bool) error {
 	if !more {
 		clear(v.Atoms)
 		clear(v.names)
-		v.Atoms, v.ends, v.names, v.named, v.Key, v.Print = v.Atoms[:0], v.ends[:0], v.names[:0], false, "", Fingerprint{}
+		v.Atoms, v.ends, v.names, v.hasNames, v.Key, v.Print = v.Atoms[:0], v.ends[:0], v.names[:0], false, "", Fingerprint{}
 	}
 	atoms := c.col[colShards].uint()
-	if c.begun > 0 {
+	if c.started > 0 {
 		keys := &c.col[colKeys]
 		shared := keys.uint()
 		if shared > uint64(len(c.key)) {
-			return errDamaged
+			return errCorrupt
 		}
 		c.key = append(c.key[:shared], keys.bytes(keys.uint())...)
 		if c.expanded += len(c.key); c.expanded > maxExpanded {
-			return errDamaged
+			return errCorrupt
 		}
 		if wanted {
 			v.Key = string(c.key)
@@ -206,16 +206,16 @@ func (c *chunk) shard(v *pieces, wanted, more bool) error {
 		}
 	}
 	if atoms == 0 || atoms > uint64(len(c.col[colKinds].rest)) {
-		return errDamaged // each atom takes a byte there
+		return errCorrupt // each atom takes a byte there
 	}
 	for range atoms {
-		a, kind, err := c.atom(wanted)
+		a, kind, err := c.readAtom(wanted)
 		if err != nil {
 			return err
 		}
 		name := ""
 		if kind&kindName != 0 {
-			if name, err = c.named(wanted); err != nil {
+			if name, err = c.readDatumKey(wanted); err != nil {
 				return err
 			}
 		}
@@ -225,24 +225,24 @@ func (c *chunk) shard(v *pieces, wanted, more bool) error {
 		v.Atoms = append(v.Atoms, a)
 		if kind&kindEnds != 0 {
 			v.ends, v.names = append(v.ends, int32(len(v.Atoms))), append(v.names, name)
-			v.named = v.named || name != ""
+			v.hasNames = v.hasNames || name != ""
 		} else if name != "" {
-			return errDamaged
+			return errCorrupt
 		}
 	}
 	return nil
 }
 
-// named reads the key of a datum.
-func (c *chunk) named(wanted bool) (string, error) {
+// readDatumKey reads the key of a datum.
+func (c *chunk) readDatumKey(wanted bool) (string, error) {
 	names := &c.col[colNames]
 	shared := names.uint()
 	if shared > uint64(len(c.name)) {
-		return "", errDamaged
+		return "", errCorrupt
 	}
 	c.name = append(c.name[:shared], names.bytes(names.uint())...)
 	if c.expanded += len(c.name); len(c.name) > maxPath || c.expanded > maxExpanded {
-		return "", errDamaged
+		return "", errCorrupt
 	}
 	if !wanted {
 		return "", nil
@@ -250,13 +250,13 @@ func (c *chunk) named(wanted bool) (string, error) {
 	return string(c.name), nil
 }
 
-func (c *chunk) atom(wanted bool) (a Atom, kind byte, err error) {
+func (c *chunk) readAtom(wanted bool) (a Atom, kind byte, err error) {
 	kind = c.col[colKinds].bytes(1)[0]
 	a.Dir = kind&kindDir != 0
 	if in := c.col[colInputs].uint(); in < uint64(len(c.inputs)) {
 		a.Input = c.inputs[in]
 	} else {
-		return a, 0, errDamaged
+		return a, 0, errCorrupt
 	}
 	a.Size = int64(c.col[colSizes].uint())
 	tags := &c.col[colTags]
@@ -266,35 +266,35 @@ func (c *chunk) atom(wanted bool) (a Atom, kind byte, err error) {
 			a.Tag = unpackTree(sum)
 		}
 	case kind&kindTag != 0:
-		if text := tags.bytes(tags.uint()); wanted {
-			a.Tag = string(text)
+		if tag := tags.bytes(tags.uint()); wanted {
+			a.Tag = string(tag)
 		}
 	default:
 		c.mtime += c.col[colTimes].int()
 		a.MTime = c.mtime
 	}
-	front, back, fresh := c.col[colFront].uint(), c.col[colBack].uint(), c.col[colNew].uint()
-	if last := uint64(len(c.path)); front > last || back > last-front {
-		return a, 0, errDamaged
+	prefix, suffix, middleLen := c.col[colPrefix].uint(), c.col[colSuffix].uint(), c.col[colMiddleLen].uint()
+	if last := uint64(len(c.path)); prefix > last || suffix > last-prefix {
+		return a, 0, errCorrupt
 	}
-	middle := c.col[colBytes].bytes(fresh)
-	tail := c.path[len(c.path)-int(back):]
-	size := int(front) + len(middle) + len(tail)
+	middle := c.col[colMiddle].bytes(middleLen)
+	tail := c.path[len(c.path)-int(suffix):]
+	size := int(prefix) + len(middle) + len(tail)
 	if c.expanded += size; size > maxPath || c.expanded > maxExpanded || a.Size < 0 {
-		return a, 0, errDamaged
+		return a, 0, errCorrupt
 	}
-	c.path, c.spare = append(append(append(c.spare[:0], c.path[:front]...), middle...), tail...), c.path
+	c.path, c.spare = append(append(append(c.spare[:0], c.path[:prefix]...), middle...), tail...), c.path
 	if wanted {
 		a.Path = string(c.path)
 	}
 	return a, kind, nil
 }
 
-// done checks that a chunk was read to its end without errors.
-func (c *chunk) done() error {
+// checkEnd checks that a chunk was read to its end without errors.
+func (c *chunk) checkEnd() error {
 	for i := range c.col {
-		if c.col[i].bad || len(c.col[i].rest) > 0 {
-			return errDamaged
+		if c.col[i].failed || len(c.col[i].rest) > 0 {
+			return errCorrupt
 		}
 	}
 	return nil

@@ -18,23 +18,23 @@ type Rule struct {
 	inputs    []sheaf.Input
 	base      string // absolute, clean
 	baseDepth int    // number of names in base
-	text      string // the glob as written
+	globText  string // the glob as written
 	glob      *glob
 	patterns  [][]segment // base and glob together, from "/"
 	files     bool        // files can be atoms
 	dirs      bool        // directories can be atoms
 
-	batch      int   // atoms per partition; 0 is unlimited
-	maxBytes   int64 // 0 is unlimited
-	partitions int   // 0 is any number
-	stable     bool  // paths determine the end of a batch; batch is the average size
-	groupBy    *regexp.Regexp
-	rest       string // one of sheaf.GroupRest…
-	allowEmpty bool
-	outside    []string // inputs outside the base
+	batch             int   // atoms per partition; 0 is unlimited
+	maxBytes          int64 // 0 is unlimited
+	partitions        int   // 0 is any number
+	stable            bool  // paths determine the end of a batch; batch is the average size
+	groupBy           *regexp.Regexp
+	groupRest         string // one of sheaf.GroupRest…
+	allowEmpty        bool
+	inputsOutsideBase []string // inputs outside the base
 
 	field       string // its field in the job
-	only        int32  // index of the only input, or everyInput
+	onlyInput   int32  // index of the only input, or everyInput
 	combination *combination
 }
 
@@ -60,14 +60,14 @@ func Check(job *sheaf.Job) []*sheaf.Error {
 func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	s := job.Split
 	if s == nil {
-		return nil, mistakes(invalid("split", "the job has no split", "add one, or use count"))
+		return nil, userErrors(invalid("split", "the job has no split", "add one, or use count"))
 	}
 	r := &Rule{
 		inputs: job.Inputs, batch: s.BatchSize, maxBytes: int64(s.MaxBytes), partitions: s.Partitions, stable: s.Stable,
-		rest: s.GroupRest, allowEmpty: s.AllowEmpty, field: "split", only: everyInput,
+		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, field: "split", onlyInput: everyInput,
 	}
 	if s.Columns() != nil || s.Rows != nil {
-		return r, mistakes(checkValues(s))
+		return r, userErrors(checkValues(s))
 	}
 	err := errors.Join(checkEach(s), r.checkBatching(), r.setGroups(s.GroupBy))
 	if s.Each {
@@ -75,21 +75,21 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	}
 	switch {
 	case len(job.Inputs) == 0:
-		return r, mistakes(invalid("split", "split has nothing to split: the job has no input",
+		return r, userErrors(invalid("split", "split has nothing to split: the job has no input",
 			`add an input "NAME" { source = "…", mount = "…" } with each argument on a line of its own, or write count instead of split`),
 			err)
 	case s.Combine != nil:
-		return r, mistakes(err, r.combine(s))
+		return r, userErrors(err, r.compileCombination(s))
 	}
-	return r, mistakes(err, r.setGlob(s.BasePath, s.Glob, s.Match))
+	return r, userErrors(err, r.setGlob(s.BasePath, s.Glob, s.Match))
 }
 
-// mistakes returns the user errors in errs.
-func mistakes(errs ...error) []*sheaf.Error {
+// userErrors returns the user errors in errs.
+func userErrors(errs ...error) []*sheaf.Error {
 	var found []*sheaf.Error
 	for _, err := range errs {
 		if joined, ok := err.(interface{ Unwrap() []error }); ok {
-			found = append(found, mistakes(joined.Unwrap()...)...)
+			found = append(found, userErrors(joined.Unwrap()...)...)
 			continue
 		}
 		var e *sheaf.Error
@@ -101,10 +101,10 @@ func mistakes(errs ...error) []*sheaf.Error {
 }
 
 // setGlob sets the base, the patterns and the kinds of atoms.
-func (r *Rule) setGlob(base, text, match string) (err error) {
-	r.text = text
+func (r *Rule) setGlob(base, globText, match string) (err error) {
+	r.globText = globText
 	baseErr := r.setBase(base)
-	if r.glob, err = parseGlob(text); err != nil {
+	if r.glob, err = parseGlob(globText); err != nil {
 		return errors.Join(baseErr, err, checkMatch(match))
 	}
 	if err := errors.Join(baseErr, r.setMatch(match)); err != nil {
@@ -140,10 +140,10 @@ func (r *Rule) setBase(base string) error {
 	r.base, r.baseDepth = "/"+strings.Join(names, "/"), len(names)
 	for _, in := range r.inputs {
 		if !sheaf.PathWithin(in.Mount, r.base) && !sheaf.PathWithin(r.base, in.Mount) {
-			r.outside = append(r.outside, in.Name)
+			r.inputsOutsideBase = append(r.inputsOutsideBase, in.Name)
 		}
 	}
-	if len(r.outside) == len(r.inputs) {
+	if len(r.inputsOutsideBase) == len(r.inputs) {
 		var mounts []string
 		for _, in := range r.inputs {
 			mounts = append(mounts, in.Mount)
@@ -186,13 +186,13 @@ func (r *Rule) setMatch(match string) error {
 	if err := checkMatch(match); err != nil {
 		return err
 	}
-	whole := r.glob.whole()
+	whole := r.glob.isRoot()
 	switch {
 	case match == sheaf.MatchFiles && whole:
-		return invalid("split.match", fmt.Sprintf("glob %q is the whole tree, a directory, and match is \"files\"", r.text),
+		return invalid("split.match", fmt.Sprintf("glob %q is the whole tree, a directory, and match is \"files\"", r.globText),
 			`write glob = "/**" for every file`)
 	case match == sheaf.MatchFiles && r.glob.dirsOnly:
-		return invalid("split.match", fmt.Sprintf("glob %q ends in a slash, which means directories, and match is \"files\"", r.text),
+		return invalid("split.match", fmt.Sprintf("glob %q ends in a slash, which means directories, and match is \"files\"", r.globText),
 			"leave out the slash")
 	case match == sheaf.MatchFiles:
 		r.files = true
@@ -257,20 +257,20 @@ func tooManyPartitions(field, msg string) error {
 
 // setGroups sets the expression whose captures are the key.
 func (r *Rule) setGroups(expr string) error {
-	switch r.rest {
+	switch r.groupRest {
 	case "":
-		r.rest = sheaf.GroupRestError
+		r.groupRest = sheaf.GroupRestError
 	case sheaf.GroupRestError, sheaf.GroupRestKeep, sheaf.GroupRestDrop:
 	default:
-		return invalid("split.group_rest", fmt.Sprintf("group_rest is %q", r.rest), `write "error", "keep" or "drop"`)
+		return invalid("split.group_rest", fmt.Sprintf("group_rest is %q", r.groupRest), `write "error", "keep" or "drop"`)
 	}
 	if expr == "" {
-		if r.rest != sheaf.GroupRestError {
+		if r.groupRest != sheaf.GroupRestError {
 			return invalid("split.group_rest", "group_rest is set without group_by", "add group_by, or leave group_rest out")
 		}
 		return nil
 	}
-	re, err := captures("split.group_by", "group_by", expr)
+	re, err := compileKeyPattern("split.group_by", "group_by", expr)
 	if err != nil {
 		return err
 	}
@@ -281,8 +281,8 @@ func (r *Rule) setGroups(expr string) error {
 // maxPattern is the longest regular expression in bytes. Compiled expressions are many times larger.
 const maxPattern = 1024
 
-// captures compiles an expression whose captures are a key.
-func captures(field, name, expr string) (*regexp.Regexp, error) {
+// compileKeyPattern compiles an expression whose captures are a key.
+func compileKeyPattern(field, name, expr string) (*regexp.Regexp, error) {
 	if len(expr) > maxPattern {
 		return nil, sheaf.Invalid.Errorf("%s is %d bytes long", name, len(expr)).WithField(field).
 			WithLimit(strconv.Itoa(maxPattern) + " bytes").WithHint("shorten it")
@@ -299,18 +299,18 @@ func captures(field, name, expr string) (*regexp.Regexp, error) {
 	return re, nil
 }
 
-// belowBase returns an atom's path below the base, with a leading slash.
-func (r *Rule) belowBase(path string) string {
+// relativeToBase returns an atom's path below the base, with a leading slash.
+func (r *Rule) relativeToBase(path string) string {
 	// The path may contain the base in another normal form, with other bytes but the same depth.
-	at := 0
+	offset := 0
 	for range r.baseDepth {
-		i := strings.IndexByte(path[at+1:], '/')
+		i := strings.IndexByte(path[offset+1:], '/')
 		if i < 0 {
 			return "/"
 		}
-		at += 1 + i
+		offset += 1 + i
 	}
-	return path[at:]
+	return path[offset:]
 }
 
 // inputName returns the name of an entry's input, or "" if the entry contains several.

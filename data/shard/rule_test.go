@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func TestCompileRefuses(t *testing.T) {
+func TestCompileRejects(t *testing.T) {
 	one := []sheaf.Input{{Name: "in", Mount: "/in"}}
 	two := []sheaf.Input{{Name: "a", Mount: "/in/a"}, {Name: "b", Mount: "/in/b"}}
 	for _, c := range []struct {
@@ -93,22 +93,22 @@ func TestDescend(t *testing.T) {
 	}
 }
 
-func TestPlaces(t *testing.T) {
+func TestLocate(t *testing.T) {
 	inputs := []sheaf.Input{{Name: "a", Mount: "/in/a"}, {Name: "ab", Mount: "/in/ab"}}
 	for _, c := range []struct {
 		inputs []sheaf.Input
 		path   string
-		want   []Place
+		want   []Location
 	}{
-		{inputs, "/in/a/x/y", []Place{{0, "x/y", "/in/a/x/y"}}},
-		{inputs, "/in/ab", []Place{{1, "", "/in/ab"}}},
-		{inputs, "/in", []Place{{0, "", "/in/a"}, {1, "", "/in/ab"}}},
-		{inputs, "/", []Place{{0, "", "/in/a"}, {1, "", "/in/ab"}}},
+		{inputs, "/in/a/x/y", []Location{{0, "x/y", "/in/a/x/y"}}},
+		{inputs, "/in/ab", []Location{{1, "", "/in/ab"}}},
+		{inputs, "/in", []Location{{0, "", "/in/a"}, {1, "", "/in/ab"}}},
+		{inputs, "/", []Location{{0, "", "/in/a"}, {1, "", "/in/ab"}}},
 		{inputs, "/in/abc", nil},
-		{[]sheaf.Input{{Mount: "/"}}, "/x", []Place{{0, "x", "/x"}}},
-		{[]sheaf.Input{{Mount: "/"}}, "/", []Place{{0, "", "/"}}},
+		{[]sheaf.Input{{Mount: "/"}}, "/x", []Location{{0, "x", "/x"}}},
+		{[]sheaf.Input{{Mount: "/"}}, "/", []Location{{0, "", "/"}}},
 	} {
-		got := Places(c.inputs, &sheaf.Atom{Path: c.path})
+		got := Locate(c.inputs, &sheaf.Atom{Path: c.path})
 		if len(got) != len(c.want) {
 			t.Errorf("%s: %v, want %v", c.path, got, c.want)
 			continue

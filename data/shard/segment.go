@@ -8,9 +8,9 @@ import (
 
 // segment matches one name of a path or, if deep, any number of names.
 type segment struct {
-	deep     bool
-	literals map[string]struct{}
-	others   []wildcard
+	deep      bool
+	literals  map[string]struct{}
+	wildcards []wildcard
 }
 
 // wildcard is a pattern for one name. prefix and suffix suffice for a pattern whose only special character is a
@@ -20,38 +20,38 @@ type wildcard struct {
 	glob           string
 }
 
-func parseSegment(text, part string) (segment, error) {
+func parseSegment(pattern, part string) (segment, error) {
 	if part == "**" {
 		return segment{deep: true}, nil
 	}
-	if doubleStar(part) >= 0 {
-		return segment{}, globError(text, "has a ** that shares its segment", "write ** alone between slashes, as in /**/*.jpg")
+	if indexDoubleStar(part) >= 0 {
+		return segment{}, globError(pattern, "has a ** that shares its segment", "write ** alone between slashes, as in /**/*.jpg")
 	}
-	flat, err := expand(text, part)
+	flat, err := expandBraces(pattern, part)
 	if err != nil {
 		return segment{}, err
 	}
 	seg := segment{literals: map[string]struct{}{}}
 	for _, f := range flat {
-		for i := doubleStar(f); i >= 0; i = doubleStar(f) {
+		for i := indexDoubleStar(f); i >= 0; i = indexDoubleStar(f) {
 			f = f[:i] + f[i+1:] // expansion made two stars adjacent: {a*,b}*
 		}
-		switch name, star, kind := simple(f); {
-		case kind == literal && name == "..":
-			return segment{}, globError(text, `has a ".."`, "set base_path to where the files are, and write the glob from there")
-		case kind == literal:
+		switch name, star, kind := classifyPattern(f); {
+		case kind == patternLiteral && name == "..":
+			return segment{}, globError(pattern, `has a ".."`, "set base_path to where the files are, and write the glob from there")
+		case kind == patternLiteral:
 			seg.literals[name] = struct{}{}
-		case kind == oneStar:
-			seg.others = append(seg.others, wildcard{prefix: name[:star], suffix: name[star:]})
+		case kind == patternOneStar:
+			seg.wildcards = append(seg.wildcards, wildcard{prefix: name[:star], suffix: name[star:]})
 		default:
-			seg.others = append(seg.others, wildcard{glob: f})
+			seg.wildcards = append(seg.wildcards, wildcard{glob: f})
 		}
 	}
 	return seg, nil
 }
 
-// doubleStar returns the position of two adjacent stars, or -1.
-func doubleStar(part string) int {
+// indexDoubleStar returns the position of two adjacent stars, or -1.
+func indexDoubleStar(part string) int {
 	for i := 0; i < len(part); i++ {
 		switch part[i] {
 		case '\\':
@@ -68,27 +68,27 @@ func doubleStar(part string) int {
 }
 
 const (
-	literal = iota + 1
-	oneStar
-	complex
+	patternLiteral = iota + 1
+	patternOneStar
+	patternComplex
 )
 
-// simple reports whether a pattern without braces is a plain name or one with a single star, whose position in the
+// classifyPattern reports whether a pattern without braces is a plain name or one with a single star, whose position in the
 // name it returns.
-func simple(part string) (name string, star, kind int) {
-	b, kind := make([]byte, 0, len(part)), literal
+func classifyPattern(part string) (name string, star, kind int) {
+	b, kind := make([]byte, 0, len(part)), patternLiteral
 	for i := 0; i < len(part); i++ {
 		switch part[i] {
 		case '\\':
 			i++
 			b = append(b, part[i])
 		case '[', '?':
-			return "", 0, complex
+			return "", 0, patternComplex
 		case '*':
-			if kind == oneStar {
-				return "", 0, complex
+			if kind == patternOneStar {
+				return "", 0, patternComplex
 			}
-			star, kind = len(b), oneStar
+			star, kind = len(b), patternOneStar
 		default:
 			b = append(b, part[i])
 		}
@@ -101,8 +101,8 @@ func (s *segment) match(name string) bool {
 	if _, ok := s.literals[name]; ok {
 		return true
 	}
-	for i := range s.others {
-		w := &s.others[i]
+	for i := range s.wildcards {
+		w := &s.wildcards[i]
 		if w.glob != "" {
 			if doublestar.MatchUnvalidated(w.glob, name) {
 				return true

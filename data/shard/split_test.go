@@ -38,11 +38,11 @@ func tree(input int32, paths ...string) []sheaf.Entry {
 	for _, e := range all {
 		list = append(list, e)
 	}
-	inOrder(list)
+	sortEntries(list)
 	return list
 }
 
-func inOrder(list []sheaf.Entry) {
+func sortEntries(list []sheaf.Entry) {
 	slices.SortFunc(list, func(a, b sheaf.Entry) int { return strings.Compare(a.Path, b.Path) })
 }
 
@@ -66,8 +66,8 @@ func split(inputs []sheaf.Input, rule sheaf.Split, list []sheaf.Entry, step int)
 	return shards, stats, err
 }
 
-// text formats shards as "key: path path | path …", without sizes and with a slash after directories.
-func text(shards []sheaf.Shard) string {
+// formatShards formats shards as "key: path path | path …", without sizes and with a slash after directories.
+func formatShards(shards []sheaf.Shard) string {
 	var all []string
 	for _, s := range shards {
 		var one []string
@@ -98,7 +98,7 @@ func TestSplitRules(t *testing.T) {
 		tree(1, "/input_images/volume2/image1.jpg", "/input_images/volume2/image3.png"))
 	images = slices.DeleteFunc(images, func(e sheaf.Entry) bool { return e.Path == "/input_images" })
 	images = append(images, sheaf.Entry{Path: "/input_images", Kind: sheaf.EntryDir, Input: -1})
-	inOrder(images)
+	sortEntries(images)
 	plain := tree(0, "/in/a.txt", "/in/b.txt", "/in/d/x.txt", "/in/d/e/y.txt", "/in/empty/")
 	years := tree(0, "/in/2021/a", "/in/2022/a", "/in/2022/b", "/in/2021/c", "/in/x/a", "/in/other")
 
@@ -214,7 +214,7 @@ func TestSplitRules(t *testing.T) {
 				t.Errorf("%s: %v", c.name, err)
 				break
 			}
-			if got := text(shards); got != c.want {
+			if got := formatShards(shards); got != c.want {
 				t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
 				break
 			}
@@ -229,7 +229,7 @@ func TestSplitRules(t *testing.T) {
 	}
 }
 
-func TestSplitRefuses(t *testing.T) {
+func TestSplitRejects(t *testing.T) {
 	plain := tree(0, "/in/a.txt", "/in/b.txt", "/in/d/x.txt")
 	for _, c := range []struct {
 		name  string
@@ -286,13 +286,13 @@ func TestPartitionLimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	made := 0
-	s := NewSplitter(r, func(*View) error { made++; return nil })
-	s.out.(*straight).cut.most = 3
+	created := 0
+	s := NewSplitter(r, func(*View) error { created++; return nil })
+	s.out.(*streamOrderer).cut.maxPartitions = 3
 	err = s.Add(tree(0, "/in/1", "/in/2", "/in/3", "/in/4", "/in/5"))
 	var e *sheaf.Error
-	if !errors.As(err, &e) || e.Class != sheaf.Invalid || e.Limit != "10000000 partitions" || made != 3 {
-		t.Fatalf("made %d partitions, then %v", made, err)
+	if !errors.As(err, &e) || e.Class != sheaf.Invalid || e.Limit != "10000000 partitions" || created != 3 {
+		t.Fatalf("made %d partitions, then %v", created, err)
 	}
 	if _, again := s.Finish(); !errors.Is(again, err) {
 		t.Fatalf("Finish after an error gives %v", again)
@@ -314,7 +314,7 @@ func TestSinkErrorEndsTheSplit(t *testing.T) {
 	}
 }
 
-func TestListingOutOfOrderIsRefused(t *testing.T) {
+func TestUnsortedListingIsRejected(t *testing.T) {
 	r, err := Compile(&sheaf.Job{Inputs: oneInput, Split: &sheaf.Split{Glob: "/*", BatchSize: 1}})
 	if err != nil {
 		t.Fatal(err)

@@ -12,12 +12,12 @@ import (
 //	err := tree.Walk(ctx, rule.Descend, s.Add)
 //	stats, err := s.Finish()
 type Splitter struct {
-	rule   *Rule
-	atoms  []*collector // one, or one for each over of a combination
-	out    finisher
-	last   string // path of the last entry
-	err    error  // the error that ended the split; every later call returns it
-	totals Stats
+	rule       *Rule
+	collectors []*collector // one, or one for each over of a combination
+	out        finisher
+	last       string // path of the last entry
+	err        error  // the error that ended the split; every later call returns it
+	totals     Stats
 }
 
 // finisher is the last step, which turns atoms into shards.
@@ -30,14 +30,14 @@ type finisher interface {
 // returned by Add or Finish.
 func NewSplitter(r *Rule, sink func(*View) error) *Splitter {
 	s := &Splitter{rule: r}
-	cut := &cutter{rule: r, sink: sink, stats: &s.totals, most: sheaf.MaxPartitions}
+	cut := &cutter{rule: r, sink: sink, stats: &s.totals, maxPartitions: sheaf.MaxPartitions}
 	if r.combination != nil {
-		t := newTuples(r.combination, cut)
-		s.out, s.atoms = t, t.collectors
+		t := newCombiner(r.combination, cut)
+		s.out, s.collectors = t, t.collectors
 		return s
 	}
 	o := newOrderer(r, cut)
-	s.out, s.atoms = o, []*collector{newCollector(r, o)}
+	s.out, s.collectors = o, []*collector{newCollector(r, o)}
 	return s
 }
 
@@ -45,8 +45,8 @@ func NewSplitter(r *Rule, sink func(*View) error) *Splitter {
 // may keep its strings.
 func (s *Splitter) Add(entries []sheaf.Entry) error {
 	if s.err == nil && s.last == "" && len(entries) > 0 {
-		for _, c := range s.atoms {
-			c.root()
+		for _, c := range s.collectors {
+			c.matchRoot()
 		}
 	}
 	for i := range entries {
@@ -65,8 +65,8 @@ func (s *Splitter) add(e *sheaf.Entry) {
 	}
 	s.last = e.Path
 	s.totals.Listed++
-	for _, c := range s.atoms {
-		if c.concerns(e) {
+	for _, c := range s.collectors {
+		if c.coversInput(e) {
 			if s.err = c.add(e); s.err != nil {
 				return
 			}
@@ -77,7 +77,7 @@ func (s *Splitter) add(e *sheaf.Entry) {
 // Finish passes on the remaining shards and returns the totals. If nothing matched, the error is Invalid and
 // describes the listing, unless the rule allows an empty split.
 func (s *Splitter) Finish() (Stats, error) {
-	for _, c := range s.atoms {
+	for _, c := range s.collectors {
 		if s.err == nil {
 			s.err = c.finish()
 		}
@@ -91,21 +91,21 @@ func (s *Splitter) Finish() (Stats, error) {
 		return Stats{}, err
 	}
 	if s.totals.Partitions == 0 && !s.rule.allowEmpty {
-		s.err = s.nothing(dropped)
+		s.err = s.emptyError(dropped)
 		return Stats{}, s.err
 	}
-	for _, c := range s.atoms {
-		s.totals.Warnings = append(s.totals.Warnings, c.seen.warnings(dropped)...)
+	for _, c := range s.collectors {
+		s.totals.Warnings = append(s.totals.Warnings, c.diag.warnings(dropped)...)
 	}
 	return s.totals, nil
 }
 
-// nothing returns the error for a split without partitions.
-func (s *Splitter) nothing(dropped int64) error {
-	for _, c := range s.atoms {
-		if c.taken == 0 || s.rule.combination == nil {
-			return c.seen.nothing(dropped)
+// emptyError returns the error for a split without partitions.
+func (s *Splitter) emptyError(dropped int64) error {
+	for _, c := range s.collectors {
+		if c.matched == 0 || s.rule.combination == nil {
+			return c.diag.emptyError(dropped)
 		}
 	}
-	return s.out.(*tuples).nothing()
+	return s.out.(*combiner).emptyError()
 }

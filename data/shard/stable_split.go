@@ -5,9 +5,9 @@ import "math"
 // The path of an atom alone decides whether a stable batch ends after it. Adding or removing an atom therefore
 // changes only its own batch and at most one neighbor. In return, the sizes vary like the gaps between random marks.
 
-// stableMost is the maximum size of a stable batch, as a multiple of the average. Only one batch in three thousand
+// maxStableFactor is the maximum size of a stable batch, as a multiple of the average. Only one batch in three thousand
 // would be longer, and the limit prevents stragglers.
-const stableMost = 8
+const maxStableFactor = 8
 
 // endsBatch reports whether a datum with this hash is the last of its batch. On average, every average-th datum
 // ends one.

@@ -10,15 +10,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// contents returns the partitions of a tree as text.
-func contents(t interface{ Fatal(...any) }, paths []string, rule sheaf.Split) []string {
+// formatPartitions returns the partitions of a tree as text.
+func formatPartitions(t interface{ Fatal(...any) }, paths []string, rule sheaf.Split) []string {
 	shards, _, err := split(oneInput, rule, tree(0, append(paths, "/in/")...), 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var all []string
 	for _, s := range shards {
-		all = append(all, text([]sheaf.Shard{s}))
+		all = append(all, formatShards([]sheaf.Shard{s}))
 	}
 	return all
 }
@@ -31,7 +31,7 @@ func TestStableBatchesStay(t *testing.T) {
 		paths = append(paths, fmt.Sprintf("/in/%05d.jpg", i*7))
 	}
 	rule := sheaf.Split{Glob: "/*", BatchSize: 100, Stable: true}
-	before := contents(t, paths, rule)
+	before := formatPartitions(t, paths, rule)
 	if n := len(before); n < 80 || n > 120 {
 		t.Errorf("%d batches of 100 in average", n)
 	}
@@ -43,7 +43,7 @@ func TestStableBatchesStay(t *testing.T) {
 		} else {
 			changed = append(changed, fmt.Sprintf("/in/%05d.jpg", at*7+rapid.IntRange(1, 6).Draw(t, "new")))
 		}
-		after := contents(t, changed, rule)
+		after := formatPartitions(t, changed, rule)
 		fresh := slices.DeleteFunc(slices.Clone(after), func(s string) bool { return slices.Contains(before, s) })
 		if len(fresh) > 2 {
 			t.Fatalf("%d batches are new", len(fresh))
@@ -51,8 +51,8 @@ func TestStableBatchesStay(t *testing.T) {
 	})
 }
 
-// TestStableCutsNeverMove checks fixed values: the cuts must stay the same as in earlier runs.
-func TestStableCutsNeverMove(t *testing.T) {
+// TestStableCutsAreFixed checks fixed values: the cuts must stay the same as in earlier runs.
+func TestStableCutsAreFixed(t *testing.T) {
 	if got := pathHash(pathHash(0, "/in/a.jpg"), "/in/b"); got != 0xf8b3fae2d7c35ed2 {
 		t.Errorf("the hash of a pair of paths is %#x", got)
 	}

@@ -22,16 +22,16 @@ type ID struct {
 func (f *Fingerprinter) Stamp(v *View) uint64 {
 	f.buf = append(f.buf[:0], f.Programs[:]...)
 	if f.ProgramsReadIndex {
-		f.number(uint64(v.Index))
+		f.putUint(uint64(v.Index))
 	}
 	f.sum.Reset()
 	for i := range v.Atoms {
 		a := &v.Atoms[i]
 		f.buf = binary.BigEndian.AppendUint64(f.buf, a.Stamp)
 		if a.Tag != "" && !a.Dir && !isDigest(a.Tag) {
-			f.text(f.sources[a.Input]) // common servers make an ETag of time and size
+			f.putString(f.sources[a.Input]) // common servers make an ETag of time and size
 		}
-		if len(f.buf) >= hashBuffer {
+		if len(f.buf) >= hashBufferSize {
 			f.sum.Write(f.buf)
 			f.buf = f.buf[:0]
 		}
@@ -63,28 +63,28 @@ func entryStamp(e *sheaf.Entry) uint64 {
 
 // combineStamps adds a stamp and a name to the stamp of a directory.
 func combineStamps(dir, stamp uint64, name string) uint64 {
-	var space [55]byte // one block of SHA-256
-	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(space[:0], dir), stamp), name...))
+	var buf [55]byte // one block of SHA-256
+	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(buf[:0], dir), stamp), name...))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
 // The stamps of a chunk are in a skippable zstd frame before its content. Versions that know no stamps skip it.
 const (
-	stampFrame = 0x184D2A50    // magic number, followed by the length, ProgramsModifiedMs and the stamps
-	stampHead  = 1 + 4 + 4 + 8 // with the chunk's first byte
-	stampBytes = 8
+	stampFrame      = 0x184D2A50    // magic number, followed by the length, ProgramsModifiedMs and the stamps
+	stampHeaderSize = 1 + 4 + 4 + 8 // with the chunk's first byte
+	stampBytes      = 8
 )
 
 // packStamped compresses a chunk and adds the stamps of its partitions.
 func packStamped(raw, stamps []byte, programsMs int64) []byte {
-	packed := append(make([]byte, 0, stampHead+len(stamps)+len(raw)/2), packedZstd)
+	packed := append(make([]byte, 0, stampHeaderSize+len(stamps)+len(raw)/2), packedZstd)
 	packed = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(packed, stampFrame), uint32(8+len(stamps)))
 	packed = binary.LittleEndian.AppendUint64(packed, uint64(programsMs))
 	return encoder().EncodeAll(raw, append(packed, stamps...))
 }
 
 func hasStamps(chunk []byte) bool {
-	return len(chunk) >= stampHead && chunk[0] == packedZstd && binary.LittleEndian.Uint32(chunk[1:]) == stampFrame
+	return len(chunk) >= stampHeaderSize && chunk[0] == packedZstd && binary.LittleEndian.Uint32(chunk[1:]) == stampFrame
 }
 
 // ProgramsModifiedMs returns [Fingerprinter.ProgramsModifiedMs] from the first chunk of a manifest, or 0 if it has no stamps.
@@ -92,7 +92,7 @@ func ProgramsModifiedMs(chunk []byte) int64 {
 	if !hasStamps(chunk) {
 		return 0
 	}
-	return int64(binary.LittleEndian.Uint64(chunk[stampHead-8:]))
+	return int64(binary.LittleEndian.Uint64(chunk[stampHeaderSize-8:]))
 }
 
 // IDs is [Fingerprints] with the stamps.
@@ -104,8 +104,8 @@ func IDs(chunk []byte) (first int, ids []ID, err error) {
 	var stamps []byte
 	if hasStamps(chunk) {
 		n := stampBytes * len(prints)
-		if stamps = chunk[stampHead:]; binary.LittleEndian.Uint32(chunk[5:]) != uint32(8+n) || len(stamps) < n {
-			return 0, nil, errDamaged
+		if stamps = chunk[stampHeaderSize:]; binary.LittleEndian.Uint32(chunk[5:]) != uint32(8+n) || len(stamps) < n {
+			return 0, nil, errCorrupt
 		}
 	}
 	ids = make([]ID, len(prints))

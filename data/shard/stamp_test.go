@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// stamped writes shards of the given numbers of atoms, and returns the chunks and the IDs that they should have.
-func stamped(t testing.TB, sizes ...int) (chunks [][]byte, want []ID) {
+// writeStamped writes shards of the given numbers of atoms, and returns the chunks and the IDs that they should have.
+func writeStamped(t testing.TB, sizes ...int) (chunks [][]byte, want []ID) {
 	w := NewWriter(func(c Chunk) error { chunks = append(chunks, c.Data); return nil })
 	w.Prints = NewFingerprinter(&sheaf.Job{Split: &sheaf.Split{}})
 	w.Prints.ProgramsModifiedMs = 7
@@ -32,7 +32,7 @@ func stamped(t testing.TB, sizes ...int) (chunks [][]byte, want []ID) {
 // TestStampsReadBack: each partition keeps its stamp, also if it moves to the next chunk or spans several.
 func TestStampsReadBack(t *testing.T) {
 	sizes := slices.Concat(slices.Repeat([]int{1}, 5000), []int{4000, 4000, 20_000, 1})
-	chunks, want := stamped(t, sizes...)
+	chunks, want := writeStamped(t, sizes...)
 	var got []ID
 	for _, c := range chunks {
 		_, ids, err := IDs(c)
@@ -54,7 +54,7 @@ func TestStampsReadBack(t *testing.T) {
 
 // FuzzIDs: a chunk is rejected, or has an ID for each fingerprint.
 func FuzzIDs(f *testing.F) {
-	chunks, _ := stamped(f, 1, 2)
+	chunks, _ := writeStamped(f, 1, 2)
 	f.Add(chunks[0])
 	f.Fuzz(func(t *testing.T, chunk []byte) {
 		_, ids, err := IDs(chunk)

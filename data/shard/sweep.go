@@ -11,18 +11,18 @@ import (
 
 // Sweep enumerates the combinations of a job's parameters. The last parameter changes fastest.
 type Sweep struct {
-	params []values
+	params []paramValues
 	total  int
 }
 
-// values are the values of a parameter: texts and ranges in order.
-type values struct {
-	runs  []run
+// paramValues are the values of a parameter: texts and ranges in order.
+type paramValues struct {
+	runs  []valueRun
 	count int
 }
 
-// run is a text, or the integers from first on, each with at least width characters.
-type run struct {
+// valueRun is a text, or the integers from first on, each with at least width characters.
+type valueRun struct {
 	text  string
 	count int
 	first int64
@@ -30,7 +30,7 @@ type run struct {
 	width int
 }
 
-func (r *run) at(i int) string {
+func (r *valueRun) at(i int) string {
 	if r.step == 0 {
 		return r.text
 	}
@@ -47,7 +47,7 @@ func NewSweep(params []sheaf.Parameter) (*Sweep, error) {
 	names := make([]string, 0, len(params))
 	for _, p := range params {
 		names = append(names, p.Name)
-		v, err := valuesOf(p)
+		v, err := parseValues(p)
 		if err != nil {
 			return nil, err
 		}
@@ -58,14 +58,14 @@ func NewSweep(params []sheaf.Parameter) (*Sweep, error) {
 	}
 	for _, v := range s.params {
 		if s.total > sheaf.MaxPartitions/v.count {
-			return nil, s.tooMany()
+			return nil, s.tooManyError()
 		}
 		s.total *= v.count
 	}
 	return s, nil
 }
 
-func (s *Sweep) tooMany() error {
+func (s *Sweep) tooManyError() error {
 	var counts []string
 	for _, v := range s.params {
 		n := strconv.Itoa(v.count)
@@ -79,11 +79,11 @@ func (s *Sweep) tooMany() error {
 		WithHint("sweep fewer values, or let each task go through one of the parameters itself")
 }
 
-// valuesOf returns the values of a parameter.
-func valuesOf(p sheaf.Parameter) (values, error) {
-	var v values
-	for _, text := range p.Values {
-		r, err := runOf(p.Name, text)
+// parseValues returns the values of a parameter.
+func parseValues(p sheaf.Parameter) (paramValues, error) {
+	var v paramValues
+	for _, value := range p.Values {
+		r, err := parseRun(p.Name, value)
 		if err != nil {
 			return v, err
 		}
@@ -96,39 +96,39 @@ func valuesOf(p sheaf.Parameter) (values, error) {
 	return v, nil
 }
 
-// rangeForm matches values that are meant as ranges. A path such as "../data" is none.
-var rangeForm = regexp.MustCompile(`^([+-]?[0-9][0-9.eE_]*?)?\.\.([+-]?[0-9][0-9.eE_]*)?$`)
+// rangePattern matches values that are meant as ranges. A path such as "../data" is none.
+var rangePattern = regexp.MustCompile(`^([+-]?[0-9][0-9.eE_]*?)?\.\.([+-]?[0-9][0-9.eE_]*)?$`)
 
-// runOf reads a value: "a..b" is a range of integers, anything else a text.
-func runOf(name, text string) (run, error) {
-	if strings.IndexByte(text, 0) >= 0 {
-		return run{}, invalid("split.sweep", fmt.Sprintf("a value of parameter %q contains a NUL byte", name),
+// parseRun reads a value: "a..b" is a range of integers, anything else a text.
+func parseRun(name, value string) (valueRun, error) {
+	if strings.IndexByte(value, 0) >= 0 {
+		return valueRun{}, invalid("split.sweep", fmt.Sprintf("a value of parameter %q contains a NUL byte", name),
 			"no program can be given one")
 	}
-	m := rangeForm.FindStringSubmatch(text)
-	if m == nil || text == ".." {
-		return run{text: text, count: 1}, nil
+	m := rangePattern.FindStringSubmatch(value)
+	if m == nil || value == ".." {
+		return valueRun{text: value, count: 1}, nil
 	}
 	first, err := strconv.ParseInt(m[1], 10, 64)
 	last, err2 := strconv.ParseInt(m[2], 10, 64)
 	switch {
 	case err != nil || err2 != nil:
-		return run{}, invalid("split.sweep", fmt.Sprintf("%q of parameter %q is not a range of whole numbers", text, name),
+		return valueRun{}, invalid("split.sweep", fmt.Sprintf("%q of parameter %q is not a range of whole numbers", value, name),
 			`write it as in "1..20", or list the values`)
-	case padded(m[1]) || padded(m[2]):
+	case isZeroPadded(m[1]) || isZeroPadded(m[2]):
 		return newRun(first, last, max(len(m[1]), len(m[2]))), nil
 	}
 	return newRun(first, last, 0), nil
 }
 
-// padded reports whether a number has leading zeros: then all numbers of its range have the same length.
-func padded(n string) bool {
+// isZeroPadded reports whether a number has leading zeros: then all numbers of its range have the same length.
+func isZeroPadded(n string) bool {
 	n = strings.TrimLeft(n, "+-")
 	return len(n) > 1 && n[0] == '0'
 }
 
-func newRun(first, last int64, width int) run {
-	r := run{first: first, step: 1, width: width}
+func newRun(first, last int64, width int) valueRun {
+	r := valueRun{first: first, step: 1, width: width}
 	distance := uint64(last) - uint64(first) // right for all integers, because it wraps around
 	if last < first {
 		r.step, distance = -1, uint64(first)-uint64(last)
@@ -143,11 +143,11 @@ func (s *Sweep) Len() int { return s.total }
 // Each passes the combinations to yield, in order. yield must not keep the slice.
 func (s *Sweep) Each(yield func(values []string) error) error {
 	row := make([]string, len(s.params))
-	return s.from(0, row, yield)
+	return s.enumerate(0, row, yield)
 }
 
-// from enumerates the parameters from number i on.
-func (s *Sweep) from(i int, row []string, yield func([]string) error) error {
+// enumerate enumerates the parameters from number i on.
+func (s *Sweep) enumerate(i int, row []string, yield func([]string) error) error {
 	if i == len(s.params) {
 		return yield(row)
 	}
@@ -155,7 +155,7 @@ func (s *Sweep) from(i int, row []string, yield func([]string) error) error {
 		r := &s.params[i].runs[k]
 		for n := range r.count {
 			row[i] = r.at(n)
-			if err := s.from(i+1, row, yield); err != nil {
+			if err := s.enumerate(i+1, row, yield); err != nil {
 				return err
 			}
 		}

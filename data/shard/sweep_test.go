@@ -39,7 +39,7 @@ func TestSweep(t *testing.T) {
 	}
 }
 
-func TestSweepMistakes(t *testing.T) {
+func TestInvalidSweeps(t *testing.T) {
 	for given, want := range map[string]string{
 		"n=0.1..0.5":                "not a range of whole numbers",
 		"n=1..":                     "not a range of whole numbers",

@@ -42,9 +42,9 @@ func TestTenMillionFiles(t *testing.T) {
 			return int64(m.HeapAlloc)
 		}
 		var before, after int64
-		made := 0
+		created := 0
 		s := NewSplitter(r, func(*View) error {
-			switch made++; made {
+			switch created++; created {
 			case c.partitions / 10:
 				before = heap()
 			case c.partitions - 1:
@@ -56,8 +56,8 @@ func TestTenMillionFiles(t *testing.T) {
 		if err == nil {
 			_, err = s.Finish()
 		}
-		if made != c.partitions {
-			t.Errorf("batches of %d: %d partitions, want %d", c.batch, made, c.partitions)
+		if created != c.partitions {
+			t.Errorf("batches of %d: %d partitions, want %d", c.batch, created, c.partitions)
 		}
 		if after > before+4<<20 {
 			t.Errorf("batches of %d: %d KiB after a tenth, %d KiB at the end", c.batch, before>>10, after>>10)

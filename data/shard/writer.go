@@ -52,25 +52,25 @@ type Writer struct {
 	seq  int
 	next int // index of the next partition
 
-	col      [columns]column
-	begun    int // partitions that begin in this chunk; 0 if it continues one
-	atoms    int // atoms of the current partition in this chunk
-	before   int // atoms of the current partition in earlier chunks
-	inputs   inputNames
-	path     []byte // of the last atom
-	mtime    int64
-	key      string
-	name     string // the last key of a datum
-	expanded int    // total size of paths and keys
-	mark     mark
-	print    Fingerprint // of the current shard
-	stamp    uint64
-	stamps   []byte // of the partitions that begin in this chunk
+	col        [numColumns]column
+	started    int // partitions that begin in this chunk; 0 if it continues one
+	atoms      int // atoms of the current partition in this chunk
+	priorAtoms int // atoms of the current partition in earlier chunks
+	inputs     inputNames
+	path       []byte // of the last atom
+	mtime      int64
+	key        string
+	name       string // the last key of a datum
+	expanded   int    // total size of paths and keys
+	checkpoint checkpoint
+	print      Fingerprint // of the current shard
+	stamp      uint64
+	stamps     []byte // of the partitions that begin in this chunk
 }
 
-// mark is the end of the last whole shard in each column.
-type mark struct {
-	ends   [columns]int
+// checkpoint is the end of the last whole shard in each column.
+type checkpoint struct {
+	ends   [numColumns]int
 	inputs int
 }
 
@@ -90,7 +90,7 @@ func (w *Writer) Add(v *View) error {
 	if w.Prints != nil {
 		w.print, w.stamp = w.Prints.Of(v), w.Prints.Stamp(v)
 	}
-	if err := w.begin(v); err != nil {
+	if err := w.beginShard(v); err != nil {
 		return err
 	}
 	end := 0
@@ -110,7 +110,7 @@ func (w *Writer) Add(v *View) error {
 			}
 		}
 		if !w.fits(len(a.Path) + len(a.Tag) + len(name)) {
-			whole := w.begun > 1
+			whole := w.started > 1
 			if whole { // move this shard to the next chunk
 				w.rewind()
 			} else {
@@ -120,41 +120,41 @@ func (w *Writer) Add(v *View) error {
 				return err
 			}
 			if whole {
-				if err := w.begin(v); err != nil {
+				if err := w.beginShard(v); err != nil {
 					return err
 				}
 				i, end = -1, 0
 				continue
 			}
 		}
-		w.atom(a, ends)
+		w.writeAtom(a, ends)
 		if ends {
-			w.named(name)
+			w.writeDatumKey(name)
 			end++
 		}
 	}
 	w.col[colShards].uint(uint64(w.atoms))
 	w.next++
-	if w.begun == 0 {
+	if w.started == 0 {
 		return w.flush(false)
 	}
 	for c := range w.col {
-		w.mark.ends[c] = len(w.col[c])
+		w.checkpoint.ends[c] = len(w.col[c])
 	}
-	w.mark.inputs = len(w.inputs.names)
+	w.checkpoint.inputs = len(w.inputs.names)
 	return nil
 }
 
-func checkLength(what, s string, limit int) error {
+func checkLength(label, s string, limit int) error {
 	if len(s) <= limit {
 		return nil
 	}
-	return sheaf.Invalid.Errorf("the %s that begins with %q is %d bytes long", what, s[:64], len(s)).WithField("split").
+	return sheaf.Invalid.Errorf("the %s that begins with %q is %d bytes long", label, s[:64], len(s)).WithField("split").
 		WithLimit(strconv.Itoa(limit) + " bytes").WithHint("rename it, or exclude it with the glob")
 }
 
-// begin writes the fields that a shard has once.
-func (w *Writer) begin(v *View) error {
+// beginShard writes the fields that a shard has once.
+func (w *Writer) beginShard(v *View) error {
 	if err := checkLength("group key", v.Key, maxPath); err != nil {
 		return err
 	}
@@ -163,8 +163,8 @@ func (w *Writer) begin(v *View) error {
 			return err
 		}
 	}
-	w.begun++
-	w.atoms, w.before = 0, 0
+	w.started++
+	w.atoms, w.priorAtoms = 0, 0
 	shared := commonPrefix(w.key, v.Key)
 	w.col[colKeys].uint(uint64(shared))
 	w.col[colKeys] = appendBytes(w.col[colKeys], v.Key[shared:])
@@ -179,18 +179,18 @@ func (w *Writer) begin(v *View) error {
 
 // fits reports whether n more bytes of names fit into the chunk.
 func (w *Writer) fits(n int) bool {
-	size := n + atomSlack + stampHead + len(w.stamps) + stampBytes
+	size := n + atomSlack + stampHeaderSize + len(w.stamps) + stampBytes
 	for c := range w.col {
 		size += len(w.col[c])
 	}
 	for _, name := range w.inputs.names {
 		size += len(name) + binary.MaxVarintLen16
 	}
-	return size+columns*binary.MaxVarintLen32 <= maxRaw && w.expanded+n <= maxExpanded
+	return size+numColumns*binary.MaxVarintLen32 <= maxRaw && w.expanded+n <= maxExpanded
 }
 
-// named writes the key of the datum that just ended, if it has its own.
-func (w *Writer) named(key string) {
+// writeDatumKey writes the key of the datum that just ended, if it has its own.
+func (w *Writer) writeDatumKey(key string) {
 	if key == "" {
 		return
 	}
@@ -203,7 +203,7 @@ func (w *Writer) named(key string) {
 	w.expanded += len(key)
 }
 
-func (w *Writer) atom(a *Atom, ends bool) {
+func (w *Writer) writeAtom(a *Atom, ends bool) {
 	w.atoms++
 	kind := byte(0)
 	if a.Dir {
@@ -226,48 +226,48 @@ func (w *Writer) atom(a *Atom, ends bool) {
 	w.col[colInputs].uint(w.inputs.id(a.Input))
 	w.col[colSizes].uint(uint64(a.Size))
 
-	front := commonPrefix(w.path, a.Path)
-	back, most := 0, min(len(w.path), len(a.Path))-front
-	for back < most && w.path[len(w.path)-1-back] == a.Path[len(a.Path)-1-back] {
-		back++
+	prefix := commonPrefix(w.path, a.Path)
+	suffix, limit := 0, min(len(w.path), len(a.Path))-prefix
+	for suffix < limit && w.path[len(w.path)-1-suffix] == a.Path[len(a.Path)-1-suffix] {
+		suffix++
 	}
-	w.col[colFront].uint(uint64(front))
-	w.col[colBack].uint(uint64(back))
-	w.col[colNew].uint(uint64(len(a.Path) - front - back))
-	w.col[colBytes] = append(w.col[colBytes], a.Path[front:len(a.Path)-back]...)
-	w.path = append(w.path[:front], a.Path[front:]...)
+	w.col[colPrefix].uint(uint64(prefix))
+	w.col[colSuffix].uint(uint64(suffix))
+	w.col[colMiddleLen].uint(uint64(len(a.Path) - prefix - suffix))
+	w.col[colMiddle] = append(w.col[colMiddle], a.Path[prefix:len(a.Path)-suffix]...)
+	w.path = append(w.path[:prefix], a.Path[prefix:]...)
 	w.expanded += len(a.Path)
 }
 
 // rewind removes the current shard from the chunk.
 func (w *Writer) rewind() {
-	w.begun--
-	w.stamps = w.stamps[:min(len(w.stamps), w.begun*stampBytes)]
+	w.started--
+	w.stamps = w.stamps[:min(len(w.stamps), w.started*stampBytes)]
 	for c := range w.col {
-		w.col[c] = w.col[c][:w.mark.ends[c]]
+		w.col[c] = w.col[c][:w.checkpoint.ends[c]]
 	}
-	w.inputs.names, w.inputs.last = w.inputs.names[:w.mark.inputs], 0
+	w.inputs.names, w.inputs.last = w.inputs.names[:w.checkpoint.inputs], 0
 }
 
 // flush emits the chunk and begins the next. With open, the current shard continues there.
 func (w *Writer) flush(open bool) error {
-	if w.begun == 0 && w.atoms == 0 {
+	if w.started == 0 && w.atoms == 0 {
 		return nil
 	}
 	first := w.next
 	if open {
 		first++ // the partition after the current one
 	}
-	first -= w.begun
+	first -= w.started
 	head := column(nil)
 	head.uint(uint64(first))
-	head.uint(uint64(w.begun))
-	goesOn := uint64(0)
+	head.uint(uint64(w.started))
+	continues := uint64(0)
 	if open {
-		goesOn = 1
+		continues = 1
 	}
-	head.uint(goesOn)
-	head.uint(uint64(w.before))
+	head.uint(continues)
+	head.uint(uint64(w.priorAtoms))
 	head.uint(uint64(len(w.inputs.names)))
 	for _, n := range w.inputs.names {
 		head = appendBytes(head, n)
@@ -278,19 +278,19 @@ func (w *Writer) flush(open bool) error {
 		}
 		w.col[c] = w.col[c][:0]
 	}
-	c := Chunk{Seq: w.seq, First: first, Count: w.begun}
+	c := Chunk{Seq: w.seq, First: first, Count: w.started}
 	if len(w.stamps) > 0 {
 		c.Data, w.stamps = packStamped(head, w.stamps, w.Prints.ProgramsModifiedMs), w.stamps[:0]
 	} else {
 		c.Data = pack(head)
 	}
 	w.seq++
-	if w.before += w.atoms; !open {
-		w.before = 0
+	if w.priorAtoms += w.atoms; !open {
+		w.priorAtoms = 0
 	}
-	w.begun, w.atoms, w.expanded = 0, 0, 0
+	w.started, w.atoms, w.expanded = 0, 0, 0
 	w.path, w.mtime, w.key, w.name = w.path[:0], 0, "", ""
-	w.inputs, w.mark = inputNames{}, mark{}
+	w.inputs, w.checkpoint = inputNames{}, checkpoint{}
 	sum := sha256.Sum256(c.Data)
 	w.root.Write(sum[:])
 	return w.emit(c)

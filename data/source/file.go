@@ -14,13 +14,13 @@ import (
 
 // fileSource is a local directory, or one file in it.
 type fileSource struct {
-	given  string // the requested path, clean
-	real   string // the root directory with links resolved
-	only   string // the listed name of a single file; "" for a directory
-	target string // the name of a single file in real
-	shared bool
-	dir    rootDir
-	config Config
+	requestedPath string // the requested path, clean
+	realPath      string // the root directory with links resolved
+	singleName    string // the listed name of a single file; "" for a directory
+	singleTarget  string // the name of a single file in real
+	shared        bool
+	dir           rootDir
+	config        Config
 }
 
 // Shared reports whether the configuration marks the directory as shared.
@@ -31,7 +31,7 @@ func (s *fileSource) Close() error { return s.dir.Close() }
 
 // List walks the directories with several concurrent readers.
 func (s *fileSource) List(ctx context.Context, scope Scope, yield func([]sheaf.Entry) error) error {
-	if s.only == "" {
+	if s.singleName == "" {
 		if scope.Below != "" {
 			if err := CheckPath(scope.Below); err != nil {
 				return err
@@ -40,9 +40,9 @@ func (s *fileSource) List(ctx context.Context, scope Scope, yield func([]sheaf.E
 		return walk(ctx, s, scope, yield)
 	}
 	if scope.Below != "" {
-		return notFound(scope.Below)
+		return notFoundError(scope.Below)
 	}
-	e, err := s.Stat(ctx, s.only)
+	e, err := s.Stat(ctx, s.singleName)
 	if err != nil {
 		return err
 	}
@@ -56,23 +56,23 @@ func (s *fileSource) List(ctx context.Context, scope Scope, yield func([]sheaf.E
 
 // Stat returns the entry at a path.
 func (s *fileSource) Stat(_ context.Context, path string) (sheaf.Entry, error) {
-	name, err := s.name(path)
+	name, err := s.rootRelative(path)
 	if err != nil {
 		return sheaf.Entry{}, err
 	}
 	st, err := s.dir.lstat(name)
 	if err != nil {
-		return sheaf.Entry{}, stepError("look at "+quote(path), "", err)
+		return sheaf.Entry{}, wrapFSError("look at "+quote(path), "", err)
 	}
 	e := sheaf.Entry{Path: path}
-	s.fill(&e, name, st)
+	s.fillEntry(&e, name, st)
 	return e, nil
 }
 
-// fill sets an entry's fields from st; it follows links.
-func (s *fileSource) fill(e *sheaf.Entry, name string, st fileStat) {
+// fillEntry sets an entry's fields from st; it follows links.
+func (s *fileSource) fillEntry(e *sheaf.Entry, name string, st fileStat) {
 	if e.Kind = st.kind; e.Kind == 0 {
-		st = s.follow(name)
+		st = s.followLink(name)
 		e.Kind = st.kind
 	}
 	if e.Kind == sheaf.EntryFile {
@@ -93,20 +93,20 @@ func (s *fileSource) linkTarget(name string) string {
 
 // Open opens a file below the root and checks its identity.
 func (s *fileSource) Open(_ context.Context, path, identity string) (File, error) {
-	name, err := s.name(path)
+	name, err := s.rootRelative(path)
 	if err != nil {
 		return nil, err
 	}
 	step := "open " + quote(path)
-	f, err := s.dir.open(name, toRead, false)
+	f, err := s.dir.open(name, readFlags, false)
 	if errors.Is(err, errOutside) {
 		var inside string
 		if inside, err = s.resolve(name); err == nil {
-			f, err = s.dir.open(inside, toRead, true)
+			f, err = s.dir.open(inside, readFlags, true)
 		}
 	}
 	if err != nil {
-		return nil, stepError(step, "", err)
+		return nil, wrapFSError(step, "", err)
 	}
 	st, err := fstat(f)
 	switch {
@@ -118,7 +118,7 @@ func (s *fileSource) Open(_ context.Context, path, identity string) (File, error
 	}
 	if err != nil {
 		f.Close()
-		return nil, stepError(step, "", err)
+		return nil, wrapFSError(step, "", err)
 	}
 	return &hostFile{File: f, entry: sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: st.size, MTime: st.mtime}}, nil
 }
@@ -126,9 +126,9 @@ func (s *fileSource) Open(_ context.Context, path, identity string) (File, error
 // Local returns the path with links resolved, so a link gives the path of its target.
 func (s *fileSource) Local(path string) (string, bool) {
 	if path == "" {
-		return s.real, s.only == ""
+		return s.realPath, s.singleName == ""
 	}
-	name, err := s.name(path)
+	name, err := s.rootRelative(path)
 	if err != nil {
 		return "", false
 	}
@@ -136,21 +136,21 @@ func (s *fileSource) Local(path string) (string, bool) {
 	if err != nil {
 		return "", false
 	}
-	return filepath.Join(s.real, inside), true
+	return filepath.Join(s.realPath, inside), true
 }
 
-// name converts a listed path to the path in the root directory.
-func (s *fileSource) name(path string) (string, error) {
+// rootRelative converts a listed path to the path in the root directory.
+func (s *fileSource) rootRelative(path string) (string, error) {
 	if err := CheckPath(path); err != nil {
 		return "", err
 	}
-	if s.only == "" {
+	if s.singleName == "" {
 		return path, nil
 	}
-	if path != s.only {
-		return "", notFound(path)
+	if path != s.singleName {
+		return "", notFoundError(path)
 	}
-	return s.target, nil
+	return s.singleTarget, nil
 }
 
 // CheckPath returns an error of class Invalid for paths that no listing contains: empty, absolute or not clean.
@@ -162,7 +162,7 @@ func CheckPath(path string) error {
 	return nil
 }
 
-func notFound(path string) error {
+func notFoundError(path string) error {
 	return sheaf.NotFound.New("the source holds no " + quote(path))
 }
 
@@ -184,7 +184,7 @@ func (f *hostFile) Host() *os.File { return f.File }
 func (f *hostFile) Check() error {
 	st, err := fstat(f.File)
 	if err != nil {
-		return stepError("look again at "+quote(f.entry.Path), "", err)
+		return wrapFSError("look again at "+quote(f.entry.Path), "", err)
 	}
 	if st.size != f.entry.Size || st.mtime != f.entry.MTime {
 		return sheaf.Conflict.Errorf("%s was %s and is %s", quote(f.entry.Path), f.entry.Identity(), sheaf.StatIdentity(st.size, st.mtime)).

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var everything = Config{Files: []Root{{Path: "/"}}}
+var allowAll = Config{Files: []Root{{Path: "/"}}}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -25,26 +25,26 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func put(t *testing.T, path, content string) {
+func writeFile(t *testing.T, path, content string) {
 	t.Helper()
 	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
 	must(t, os.WriteFile(path, []byte(content), 0o644))
 }
 
-// openBoth runs a test with the kernel's path checks and with those of os.Root.
-func openBoth(t *testing.T, dir string, test func(*testing.T, Source)) {
+// withBothRoots runs a test with the kernel's path checks and with those of os.Root.
+func withBothRoots(t *testing.T, dir string, test func(*testing.T, Source)) {
 	for _, portable := range []bool{false, true} {
 		name := "kernel"
 		if portable {
 			name = "portable"
 		}
 		t.Run(name, func(t *testing.T) {
-			s, err := Open(dir, everything)
+			s, err := Open(dir, allowAll)
 			must(t, err)
 			defer s.Close()
 			if portable {
 				usePortable(t, s)
-			} else if _, plain := s.(*fileSource).dir.(plainRoot); plain {
+			} else if _, plain := s.(*fileSource).dir.(portableRoot); plain {
 				t.Fatal("the kernel of this machine cannot do what the test is about")
 			}
 			test(t, s)
@@ -56,11 +56,11 @@ func usePortable(t *testing.T, s Source) {
 	f := s.(*fileSource)
 	must(t, f.dir.Close())
 	var err error
-	f.dir, err = openPlainRoot(f.real)
+	f.dir, err = openPortableRoot(f.realPath)
 	must(t, err)
 }
 
-func kinds(t *testing.T, s Source) map[string]sheaf.EntryKind {
+func listKinds(t *testing.T, s Source) map[string]sheaf.EntryKind {
 	t.Helper()
 	all := map[string]sheaf.EntryKind{}
 	must(t, s.List(t.Context(), Scope{}, func(batch []sheaf.Entry) error {
@@ -75,9 +75,9 @@ func kinds(t *testing.T, s Source) map[string]sheaf.EntryKind {
 func TestLinks(t *testing.T) {
 	top := t.TempDir()
 	dir := filepath.Join(top, "source")
-	put(t, filepath.Join(dir, "d/file"), "content")
-	put(t, filepath.Join(top, "secret"), "secret")
-	put(t, filepath.Join(top, "other/file"), "other")
+	writeFile(t, filepath.Join(dir, "d/file"), "content")
+	writeFile(t, filepath.Join(top, "secret"), "secret")
+	writeFile(t, filepath.Join(top, "other/file"), "other")
 	for name, target := range map[string]string{
 		"inside":         "d/file",
 		"through":        "inside",
@@ -114,8 +114,8 @@ func TestLinks(t *testing.T) {
 		"dangling":      sheaf.EntryDangling, "loop": sheaf.EntryDangling, "loop1": sheaf.EntryDangling, "loop2": sheaf.EntryDangling,
 		"below-file": sheaf.EntryDangling,
 	}
-	openBoth(t, dir, func(t *testing.T, s Source) {
-		got := kinds(t, s)
+	withBothRoots(t, dir, func(t *testing.T, s Source) {
+		got := listKinds(t, s)
 		for path, kind := range want {
 			if got[path] != kind {
 				t.Errorf("%s is listed as %s, want %s", path, got[path], kind)
@@ -133,14 +133,14 @@ func TestLinks(t *testing.T) {
 			if f.Close(); err != nil || string(b) != "content" {
 				t.Errorf("%s holds %q, %v", path, b, err)
 			}
-			if host, ok := s.Local(path); !ok || host != filepath.Join(s.(*fileSource).real, "d/file") {
+			if host, ok := s.Local(path); !ok || host != filepath.Join(s.(*fileSource).realPath, "d/file") {
 				t.Errorf("%s lies at %q", path, host)
 			}
 		}
 		if len(got) != len(want) {
 			t.Errorf("%d entries, want %d", len(got), len(want))
 		}
-		if host, ok := s.Local(""); !ok || host != s.(*fileSource).real {
+		if host, ok := s.Local(""); !ok || host != s.(*fileSource).realPath {
 			t.Errorf("the root lies at %q, %v", host, ok)
 		}
 		link, err := s.Stat(t.Context(), "through")
@@ -163,11 +163,11 @@ func TestSpecialFiles(t *testing.T) {
 	must(t, err)
 	defer l.Close()
 	must(t, os.Symlink("fifo", filepath.Join(dir, "to-fifo")))
-	put(t, filepath.Join(dir, "names\n\xff\"'/\x01"), "")
-	openBoth(t, dir, func(t *testing.T, s Source) {
+	writeFile(t, filepath.Join(dir, "names\n\xff\"'/\x01"), "")
+	withBothRoots(t, dir, func(t *testing.T, s Source) {
 		want := map[string]sheaf.EntryKind{"fifo": sheaf.EntryFIFO, "socket": sheaf.EntrySocket, "to-fifo": sheaf.EntryFIFO,
 			"names\n\xff\"'": sheaf.EntryDir, "names\n\xff\"'/\x01": sheaf.EntryFile}
-		got := kinds(t, s)
+		got := listKinds(t, s)
 		for path, kind := range want {
 			if got[path] != kind {
 				t.Errorf("%q is a %s, want %s", path, got[path], kind)
@@ -180,7 +180,7 @@ func TestSpecialFiles(t *testing.T) {
 			}
 		}
 	})
-	dev, err := Open("/dev", everything)
+	dev, err := Open("/dev", allowAll)
 	must(t, err)
 	defer dev.Close()
 	if e, err := dev.Stat(t.Context(), "null"); err != nil || e.Kind != sheaf.EntryDevice {
@@ -190,11 +190,11 @@ func TestSpecialFiles(t *testing.T) {
 
 func TestOneFile(t *testing.T) {
 	dir := t.TempDir()
-	put(t, filepath.Join(dir, "a.txt"), "content")
-	put(t, filepath.Join(dir, "b.txt"), "neighbour")
+	writeFile(t, filepath.Join(dir, "a.txt"), "content")
+	writeFile(t, filepath.Join(dir, "b.txt"), "neighbour")
 	must(t, os.Symlink("a.txt", filepath.Join(dir, "link.csv")))
 	for _, name := range []string{"a.txt", "link.csv"} {
-		s, err := Open("file://"+filepath.Join(dir, name), everything)
+		s, err := Open("file://"+filepath.Join(dir, name), allowAll)
 		must(t, err)
 		defer s.Close()
 		var got []sheaf.Entry
@@ -217,25 +217,25 @@ func TestOneFile(t *testing.T) {
 	}
 }
 
-// TestSpellingsOfNames checks that a path is used as written, or in composed form if the file system has it that way.
-func TestSpellingsOfNames(t *testing.T) {
-	for written, there := range map[string]string{"Zu\u0308rich": "Zu\u0308rich", "Du\u0308rer": "D\u00fcrer", "K\u00f6ln": "K\u00f6ln"} {
+// TestUnicodeNormalization checks that a path is used as written, or in composed form if the file system has it that way.
+func TestUnicodeNormalization(t *testing.T) {
+	for written, exists := range map[string]string{"Zu\u0308rich": "Zu\u0308rich", "Du\u0308rer": "D\u00fcrer", "K\u00f6ln": "K\u00f6ln"} {
 		dir := t.TempDir()
-		put(t, filepath.Join(dir, there, "a"), "x")
-		s, err := Open("file://"+filepath.Join(dir, written), everything)
+		writeFile(t, filepath.Join(dir, exists, "a"), "x")
+		s, err := Open("file://"+filepath.Join(dir, written), allowAll)
 		must(t, err)
-		if all := kinds(t, s); all["a"] != sheaf.EntryFile {
+		if all := listKinds(t, s); all["a"] != sheaf.EntryFile {
 			t.Errorf("%+q: %v", written, all)
 		}
 		s.Close()
 	}
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejects(t *testing.T) {
 	top, err := filepath.EvalSymlinks(t.TempDir())
 	must(t, err)
-	put(t, filepath.Join(top, "allowed/in/a"), "")
-	put(t, filepath.Join(top, "allowed-not/a"), "")
+	writeFile(t, filepath.Join(top, "allowed/in/a"), "")
+	writeFile(t, filepath.Join(top, "allowed-not/a"), "")
 	must(t, os.Symlink("../allowed-not", filepath.Join(top, "allowed/link")))
 	must(t, unix.Mkfifo(filepath.Join(top, "allowed/fifo"), 0o644))
 	cfg := Config{Files: []Root{{Path: filepath.Join(top, "allowed")}, {Path: filepath.Join(top, "allowed/in"), Shared: true},
@@ -299,11 +299,11 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-func TestChangeIsNoticed(t *testing.T) {
+func TestChangeIsDetected(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "a")
-	put(t, path, "before")
-	s, err := Open(dir, everything)
+	writeFile(t, path, "before")
+	s, err := Open(dir, allowAll)
 	must(t, err)
 	defer s.Close()
 	f, err := s.Open(t.Context(), "a", "")
@@ -313,11 +313,11 @@ func TestChangeIsNoticed(t *testing.T) {
 	if f.Host() == nil {
 		t.Error("a file of this machine has no handle")
 	}
-	put(t, path, "longer than before")
+	writeFile(t, path, "longer than before")
 	if err := f.Check(); !errors.Is(err, ErrChanged) || !strings.Contains(err.Error(), "stat:6:") {
 		t.Errorf("another size: %v", err)
 	}
-	put(t, path, "before")
+	writeFile(t, path, "before")
 	must(t, os.Chtimes(path, time.Time{}, time.Unix(0, f.Entry().MTime+1)))
 	if err := f.Check(); !errors.Is(err, ErrChanged) {
 		t.Errorf("another time: %v", err)
@@ -330,37 +330,37 @@ func TestChangeIsNoticed(t *testing.T) {
 
 func TestUnreadableDirectoryIsAnError(t *testing.T) {
 	dir := t.TempDir()
-	put(t, filepath.Join(dir, "a"), "")
-	put(t, filepath.Join(dir, "d/b"), "")
-	s, err := Open(dir, everything)
+	writeFile(t, filepath.Join(dir, "a"), "")
+	writeFile(t, filepath.Join(dir, "d/b"), "")
+	s, err := Open(dir, allowAll)
 	must(t, err)
 	defer s.Close()
 	// A link in its place stands for any reason why a directory is unreadable. File modes do not stop a test that
 	// runs as root.
 	w := s.(*fileSource)
-	if _, err := w.readDir("a", make([]byte, direntBuffer)); !errors.Is(err, unix.ENOTDIR) {
+	if _, err := w.readDir("a", make([]byte, direntBufferSize)); !errors.Is(err, unix.ENOTDIR) {
 		t.Errorf("a file as a directory: %v", err)
 	}
 	must(t, os.Rename(filepath.Join(dir, "d"), filepath.Join(dir, "e")))
 	must(t, os.Symlink("e", filepath.Join(dir, "d")))
-	if _, err := w.readDir("d", make([]byte, direntBuffer)); err == nil {
+	if _, err := w.readDir("d", make([]byte, direntBufferSize)); err == nil {
 		t.Error("a link was descended")
 	}
 }
 
-// TestFarAhead checks the limit on reading ahead: a slow consumer still gets the whole listing of a tree with far
+// TestReadAheadLimit checks the limit on reading ahead: a slow consumer still gets the whole listing of a tree with far
 // more entries than the limit.
-func TestFarAhead(t *testing.T) {
+func TestReadAheadLimit(t *testing.T) {
 	dir := t.TempDir()
 	for d := range 40 {
-		put(t, filepath.Join(dir, strings.Repeat("x", d+1), "y/z"), "")
+		writeFile(t, filepath.Join(dir, strings.Repeat("x", d+1), "y/z"), "")
 	}
-	s, err := Open(dir, everything)
+	s, err := Open(dir, allowAll)
 	must(t, err)
 	defer s.Close()
-	w := &walker{source: s.(*fileSource), scratch: make([]byte, direntBuffer), yield: func([]sheaf.Entry) error { return nil }}
+	w := &walker{source: s.(*fileSource), scratch: make([]byte, direntBufferSize), yield: func([]sheaf.Entry) error { return nil }}
 	w.wake.L = &w.mu
-	w.root, w.ahead = newNode(""), maxAhead+1 // no reader would start on anything
+	w.root, w.readAhead = newDirNode(""), maxReadAhead+1 // no reader would start on anything
 	var got []string
 	w.yield = func(batch []sheaf.Entry) error {
 		for _, e := range batch {
@@ -375,22 +375,22 @@ func TestFarAhead(t *testing.T) {
 	}
 }
 
-// TestPlainListing compares the listing of other systems with that of Linux.
-func TestPlainListing(t *testing.T) {
+// TestPortableListing compares the listing of other systems with that of Linux.
+func TestPortableListing(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"a", "a.txt", "b/x", "z"} {
-		put(t, filepath.Join(dir, "d", name), name)
+		writeFile(t, filepath.Join(dir, "d", name), name)
 	}
 	for name, target := range map[string]string{"in": "a", "tree": "b", "out": "/etc", "nowhere": "none"} {
 		must(t, os.Symlink(target, filepath.Join(dir, "d", name)))
 	}
 	must(t, unix.Mkfifo(filepath.Join(dir, "d", "pipe"), 0o600))
-	openBoth(t, dir, func(t *testing.T, s Source) {
+	withBothRoots(t, dir, func(t *testing.T, s Source) {
 		f := s.(*fileSource)
 		for _, path := range []string{"", "d", "d/b"} {
-			want, err := f.readDir(path, make([]byte, direntBuffer))
+			want, err := f.readDir(path, make([]byte, direntBufferSize))
 			must(t, err)
-			got, err := f.readPlainDir(path)
+			got, err := f.readPortableDir(path)
 			must(t, err)
 			if len(got.items) != len(want.items) {
 				t.Fatalf("%q has %d entries, want %d", path, len(got.items), len(want.items))
@@ -406,7 +406,7 @@ func TestPlainListing(t *testing.T) {
 			}
 		}
 		for _, path := range []string{"d/tree", "d/a"} {
-			if _, err := f.readPlainDir(path); !errors.Is(err, unix.ENOTDIR) {
+			if _, err := f.readPortableDir(path); !errors.Is(err, unix.ENOTDIR) {
 				t.Errorf("%s was read as a directory: %v", path, err)
 			}
 		}

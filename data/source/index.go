@@ -24,12 +24,12 @@ func NewIndex(entries []sheaf.Entry) (*Index, error) {
 		if err := CheckPath(e.Path); err != nil {
 			return nil, err
 		}
-		had, twice := kinds[e.Path]
-		if twice && (had != sheaf.EntryDir || e.Kind != sheaf.EntryDir) {
+		previousKind, duplicate := kinds[e.Path]
+		if duplicate && (previousKind != sheaf.EntryDir || e.Kind != sheaf.EntryDir) {
 			return nil, sheaf.Invalid.New(quote(e.Path) + " is in the source twice").WithField("source").
 				WithHint("give each file a path of its own")
 		}
-		if !twice {
+		if !duplicate {
 			kinds[e.Path] = e.Kind
 			all = append(all, e)
 		}
@@ -61,7 +61,7 @@ func (x *Index) Stat(path string) (sheaf.Entry, error) {
 	if i, ok := x.find(path); ok {
 		return x.entries[i], nil
 	}
-	return sheaf.Entry{}, notFound(path)
+	return sheaf.Entry{}, notFoundError(path)
 }
 
 func (x *Index) find(path string) (int, bool) {
@@ -77,14 +77,14 @@ func (x *Index) List(ctx context.Context, scope Scope, yield func([]sheaf.Entry)
 			return err
 		}
 		if e.Kind != sheaf.EntryDir {
-			return notFound(scope.Below + "/")
+			return notFoundError(scope.Below + "/")
 		}
 		prefix = scope.Below + "/"
 		from, _ = x.find(prefix)
 	}
-	unwanted := map[string]bool{} // directories
+	excluded := map[string]bool{} // directories
 	batch := make([]sheaf.Entry, 0, min(BatchEntries, len(x.entries)))
-	hand := func() error {
+	flush := func() error {
 		if err := ctx.Err(); err != nil || len(batch) == 0 {
 			return err
 		}
@@ -96,19 +96,19 @@ func (x *Index) List(ctx context.Context, scope Scope, yield func([]sheaf.Entry)
 		if !strings.HasPrefix(e.Path, prefix) {
 			break
 		}
-		above := e.Path[:max(0, strings.LastIndexByte(e.Path, '/'))]
-		skip := unwanted[above]
+		parentDir := e.Path[:max(0, strings.LastIndexByte(e.Path, '/'))]
+		skip := excluded[parentDir]
 		if e.Kind == sheaf.EntryDir && (skip || scope.Descend != nil && !scope.Descend(e.Path)) {
-			unwanted[e.Path] = true
+			excluded[e.Path] = true
 		}
 		if skip {
 			continue
 		}
 		if batch = append(batch, e); len(batch) == BatchEntries {
-			if err := hand(); err != nil {
+			if err := flush(); err != nil {
 				return err
 			}
 		}
 	}
-	return hand()
+	return flush()
 }

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func inodeStateOf(info fs.FileInfo) inodeState {
+func newInodeState(info fs.FileInfo) inodeState {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return inodeState{}

@@ -9,7 +9,7 @@ import (
 
 // Only clients stamp files, and they need Linux.
 
-func inodeStateOf(fs.FileInfo) inodeState { return inodeState{} }
+func newInodeState(fs.FileInfo) inodeState { return inodeState{} }
 
 func birthTime(*os.File) int64 { return 0 }
 

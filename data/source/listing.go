@@ -2,19 +2,19 @@ package source
 
 import "github.com/sheaf-run/agent/sheaf"
 
-// item is a name in a directory.
-type item struct {
+// dirEntry is a name in a directory.
+type dirEntry struct {
 	off, len int32 // position in the names
 	fileStat
 }
 
-// listing is the content of a directory in bytewise order of the names.
-type listing struct {
+// dirListing is the content of a directory in bytewise order of the names.
+type dirListing struct {
 	names string // each ends in NUL, as the kernel expects
-	items []item
+	items []dirEntry
 }
 
-func (l *listing) name(i int) string {
+func (l *dirListing) name(i int) string {
 	it := &l.items[i]
 	return l.names[it.off : it.off+it.len]
 }
@@ -27,8 +27,8 @@ type fileStat struct {
 	state uint64 // key of its inodeState
 }
 
-// join returns the path of a name in a directory; "" is the root.
-func join(dir, name string) string {
+// joinPath returns the path of a name in a directory; "" is the root.
+func joinPath(dir, name string) string {
 	if dir == "" {
 		return name
 	}

@@ -27,8 +27,8 @@ func TreePath(in sheaf.Input, location string) (string, bool) {
 func parseLocation(location string) (store, clean string) {
 	if scheme, rest, ok := strings.Cut(location, "://"); ok && !strings.Contains(scheme, "/") {
 		host, rest, _ := strings.Cut(rest, "/")
-		if text, err := url.PathUnescape(rest); err == nil {
-			rest = text
+		if unescaped, err := url.PathUnescape(rest); err == nil {
+			rest = unescaped
 		}
 		if location = path.Join("/", rest); scheme != "file" {
 			return scheme + "://" + host, location

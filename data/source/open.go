@@ -37,7 +37,7 @@ func OpenLocal(path string) (Source, error) {
 		_, err = os.Stat(path)
 	}
 	if err != nil {
-		return nil, stepError("open "+quote(path), "", err)
+		return nil, wrapFSError("open "+quote(path), "", err)
 	}
 	return openFile(path, Config{Files: []Root{{Path: path}}})
 }
@@ -78,7 +78,7 @@ func filePath(rawURL string) (string, error) {
 
 // openFile opens the directory or file at path if it lies below one of the roots after links are resolved.
 func openFile(path string, cfg Config) (Source, error) {
-	real, err := filepath.EvalSymlinks(path)
+	realPath, err := filepath.EvalSymlinks(path)
 	if composed := norm.NFC.String(path); errors.Is(err, fs.ErrNotExist) && composed != path {
 		// A name is used as written first. Editors and Macs may have decomposed a name that the file system stores
 		// composed.
@@ -86,52 +86,52 @@ func openFile(path string, cfg Config) (Source, error) {
 	}
 	if err != nil {
 		// Reveal whether a path exists only where jobs may read.
-		if _, ok := allowedBy(path, cfg.Files); !ok {
-			return nil, denied(path)
+		if _, ok := findRoot(path, cfg.Files); !ok {
+			return nil, deniedError(path)
 		}
-		return nil, stepError("open source "+quote(path), "source", err)
+		return nil, wrapFSError("open source "+quote(path), "source", err)
 	}
-	root, ok := allowedBy(real, cfg.Files)
+	root, ok := findRoot(realPath, cfg.Files)
 	if !ok {
-		return nil, denied(path)
+		return nil, deniedError(path)
 	}
-	info, err := os.Lstat(real)
+	info, err := os.Lstat(realPath)
 	if err != nil {
-		return nil, stepError("open source "+quote(path), "source", err)
+		return nil, wrapFSError("open source "+quote(path), "source", err)
 	}
-	s := &fileSource{given: path, real: real, shared: root.Shared, config: cfg}
+	s := &fileSource{requestedPath: path, realPath: realPath, shared: root.Shared, config: cfg}
 	switch {
 	case info.IsDir():
 	case info.Mode().IsRegular():
-		s.real, s.only, s.target = filepath.Dir(real), filepath.Base(path), filepath.Base(real)
-		s.given = s.real
+		s.realPath, s.singleName, s.singleTarget = filepath.Dir(realPath), filepath.Base(path), filepath.Base(realPath)
+		s.requestedPath = s.realPath
 	default:
 		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", quote(path)).WithField("source").
 			WithHint("name a directory, or one file")
 	}
-	if s.dir, err = openRoot(s.real); err != nil {
-		return nil, stepError("open source "+quote(path), "source", err)
+	if s.dir, err = openRoot(s.realPath); err != nil {
+		return nil, wrapFSError("open source "+quote(path), "source", err)
 	}
 	return s, nil
 }
 
-// allowedBy returns the deepest root that contains path.
-func allowedBy(path string, roots []Root) (Root, bool) {
+// findRoot returns the deepest root that contains path.
+func findRoot(path string, roots []Root) (Root, bool) {
 	best, found := Root{}, false
 	for _, r := range roots {
-		real, err := filepath.EvalSymlinks(r.Path)
+		realPath, err := filepath.EvalSymlinks(r.Path)
 		if err != nil {
 			continue // a missing root contains nothing
 		}
-		if _, ok := below(real, path); ok && (!found || len(real) > len(best.Path)) {
-			best, found = Root{Path: real, Shared: r.Shared}, true
+		if _, ok := cutDir(realPath, path); ok && (!found || len(realPath) > len(best.Path)) {
+			best, found = Root{Path: realPath, Shared: r.Shared}, true
 		}
 	}
 	return best, found
 }
 
-// below returns path relative to dir if it lies in dir. Both must be absolute and clean.
-func below(dir, path string) (rel string, ok bool) {
+// cutDir returns path relative to dir if it lies in dir. Both must be absolute and clean.
+func cutDir(dir, path string) (rel string, ok bool) {
 	switch {
 	case path == dir:
 		return "", true
@@ -143,15 +143,15 @@ func below(dir, path string) (rel string, ok bool) {
 	return "", false
 }
 
-func denied(path string) error {
+func deniedError(path string) error {
 	return sheaf.Denied.Errorf("source %s is not in a directory that jobs may read on this client", quote(path)).WithField("source").
 		WithHintf("add file_root %q {} to the client block of the agent's configuration", path)
 }
 
-// stepError adds a class and the failed step to a file system error.
-func stepError(step, field string, err error) error {
-	var own *sheaf.Error
-	if errors.As(err, &own) {
+// wrapFSError adds a class and the failed step to a file system error.
+func wrapFSError(step, field string, err error) error {
+	var sheafErr *sheaf.Error
+	if errors.As(err, &sheafErr) {
 		return fmt.Errorf("%s: %w", step, err)
 	}
 	class, hint := sheaf.Unavailable, ""

@@ -19,23 +19,23 @@ import (
 )
 
 const (
-	// direntBuffer is the buffer size for a system call: about a thousand names.
-	direntBuffer = 64 << 10
+	// direntBufferSize is the buffer size for a system call: about a thousand names.
+	direntBufferSize = 64 << 10
 
-	// statShare is the fewest files of a directory that are worth another goroutine: about a millisecond of work.
-	statShare = 1024
+	// minStatBatch is the fewest files of a directory that are worth another goroutine: about a millisecond of work.
+	minStatBatch = 1024
 
 	statxFields = unix.STATX_TYPE | unix.STATX_SIZE | unix.STATX_MTIME | unix.STATX_CTIME | unix.STATX_INO
 )
 
 // readDir reads a directory of the source, with all fields of its entries.
-func (s *fileSource) readDir(path string, scratch []byte) (*listing, error) {
+func (s *fileSource) readDir(path string, scratch []byte) (*dirListing, error) {
 	dir, err := s.dir.open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, true)
 	if err != nil {
 		return nil, err
 	}
 	defer dir.Close()
-	names, items, err := dirents(dir, scratch)
+	names, items, err := readDirents(dir, scratch)
 	if err != nil {
 		return nil, err
 	}
@@ -45,32 +45,32 @@ func (s *fileSource) readDir(path string, scratch []byte) (*listing, error) {
 			stats-- // the directory entry says enough
 		}
 	}
-	share := max(statShare, (len(items)+runtime.GOMAXPROCS(0)-1)/runtime.GOMAXPROCS(0))
+	batchSize := max(minStatBatch, (len(items)+runtime.GOMAXPROCS(0)-1)/runtime.GOMAXPROCS(0))
 	var wg sync.WaitGroup
-	errs := make([]error, (len(items)+share-1)/share)
+	errs := make([]error, (len(items)+batchSize-1)/batchSize)
 	for n, part := 0, items; len(part) > 0; n++ {
-		mine := part[:min(share, len(part))]
-		part = part[len(mine):]
+		batch := part[:min(batchSize, len(part))]
+		part = part[len(batch):]
 		if len(part) == 0 {
-			errs[n] = s.statAll(dir, path, names, mine)
+			errs[n] = s.statAll(dir, path, names, batch)
 			break
 		}
-		wg.Go(func() { errs[n] = s.statAll(dir, path, names, mine) })
+		wg.Go(func() { errs[n] = s.statAll(dir, path, names, batch) })
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	l := &listing{names: unsafe.String(unsafe.SliceData(names), len(names)), items: items}
-	l.items = slices.DeleteFunc(l.items, func(it item) bool { return it.kind == gone })
-	slices.SortFunc(l.items, func(a, b item) int {
+	l := &dirListing{names: unsafe.String(unsafe.SliceData(names), len(names)), items: items}
+	l.items = slices.DeleteFunc(l.items, func(it dirEntry) bool { return it.kind == kindVanished })
+	slices.SortFunc(l.items, func(a, b dirEntry) int {
 		return strings.Compare(l.names[a.off:a.off+a.len], l.names[b.off:b.off+b.len])
 	})
 	return l, nil
 }
 
-// gone marks a name that vanished after its directory was read.
-const gone = sheaf.EntryKind(0xff)
+// kindVanished marks a name that vanished after its directory was read.
+const kindVanished = sheaf.EntryKind(0xff)
 
 // Kinds that need a stat call.
 const (
@@ -78,8 +78,8 @@ const (
 	kindUnknown = sheaf.EntryKind(0xfe)
 )
 
-// dirents reads the names of a directory and the kinds that the file system reports for them.
-func dirents(dir *os.File, scratch []byte) (names []byte, items []item, err error) {
+// readDirents reads the names of a directory and the kinds that the file system reports for them.
+func readDirents(dir *os.File, scratch []byte) (names []byte, items []dirEntry, err error) {
 	for {
 		n, err := unix.Getdents(int(dir.Fd()), scratch)
 		if errors.Is(err, unix.EINTR) {
@@ -100,9 +100,9 @@ func dirents(dir *os.File, scratch []byte) (names []byte, items []item, err erro
 			if string(name) == "." || string(name) == ".." {
 				continue
 			}
-			items = append(items, item{off: int32(len(names)), len: int32(len(name)), fileStat: fileStat{kind: kindOfDirent(kind)}})
+			items = append(items, dirEntry{off: int32(len(names)), len: int32(len(name)), fileStat: fileStat{kind: direntKind(kind)}})
 			names = append(append(names, name...), 0)
-			if len(names) > maxNames {
+			if len(names) > maxNameBytes {
 				return nil, nil, sheaf.TooLarge.New("the names of the directory " + quote(dir.Name()) + " do not fit in memory").
 					WithLimit("1 GiB").WithHint("spread the files over more directories")
 			}
@@ -110,37 +110,37 @@ func dirents(dir *os.File, scratch []byte) (names []byte, items []item, err erro
 	}
 }
 
-// maxNames is the most bytes for the names of one directory. It fits an item's offset with room to spare.
-const maxNames = 1 << 30
+// maxNameBytes is the most bytes for the names of one directory. It fits an item's offset with room to spare.
+const maxNameBytes = 1 << 30
 
-func kindOfDirent(t byte) sheaf.EntryKind {
+func direntKind(t byte) sheaf.EntryKind {
 	switch t {
 	case unix.DT_UNKNOWN:
 		return kindUnknown
 	case unix.DT_LNK:
 		return kindLink
 	}
-	return kindOfMode(uint32(t) << 12) // a dirent's type is the mode's, shifted
+	return modeKind(uint32(t) << 12) // a dirent's type is the mode's, shifted
 }
 
 // statAll adds sizes and times to items, and resolves links.
-func (s *fileSource) statAll(dir *os.File, path string, names []byte, items []item) error {
+func (s *fileSource) statAll(dir *os.File, path string, names []byte, items []dirEntry) error {
 	fd := int(dir.Fd())
 	for i := range items {
 		it := &items[i]
 		if it.kind == sheaf.EntryFile || it.kind == kindUnknown {
 			st, err := statAt(fd, &names[it.off])
 			if errors.Is(err, unix.ENOENT) {
-				it.kind = gone
+				it.kind = kindVanished
 				continue
 			}
 			if err != nil {
-				return &os.PathError{Op: "stat", Path: join(path, string(names[it.off:it.off+it.len])), Err: err}
+				return &os.PathError{Op: "stat", Path: joinPath(path, string(names[it.off:it.off+it.len])), Err: err}
 			}
 			it.fileStat = st
 		}
 		if it.kind == kindLink {
-			it.fileStat = s.follow(join(path, string(names[it.off:it.off+it.len])))
+			it.fileStat = s.followLink(joinPath(path, string(names[it.off:it.off+it.len])))
 		}
 	}
 	return nil
@@ -158,7 +158,7 @@ func statAt(fd int, name *byte) (fileStat, error) {
 		case 0:
 			state := inodeState{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino, int64(st.Size), nanoseconds(st.Mtime),
 				nanoseconds(st.Ctime)}
-			return fileStat{kind: kindOfMode(uint32(st.Mode)), size: state.size, mtime: state.mtime, state: state.key()}, nil
+			return fileStat{kind: modeKind(uint32(st.Mode)), size: state.size, mtime: state.mtime, state: state.key()}, nil
 		case unix.EINTR:
 			continue
 		}

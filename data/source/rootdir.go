@@ -19,51 +19,51 @@ type rootDir interface {
 	lstat(path string) (fileStat, error)
 	// stat is lstat, but follows links inside the root.
 	stat(path string) (fileStat, error)
-	// readlink returns the target of a link, or errNoLink.
+	// readlink returns the target of a link, or errNotLink.
 	readlink(path string) (string, error)
 	Close() error
 }
 
-// toRead has the flags for opening a file. Without O_NONBLOCK, a pipe would wait for a writer.
-const toRead = os.O_RDONLY | syscall.O_NONBLOCK | syscall.O_NOCTTY
+// readFlags has the flags for opening a file. Without O_NONBLOCK, a pipe would wait for a writer.
+const readFlags = os.O_RDONLY | syscall.O_NONBLOCK | syscall.O_NOCTTY
 
 const (
 	errOutside = syscall.EXDEV  // the path leaves the root
-	errNoLink  = syscall.EINVAL // the file is not a link
+	errNotLink = syscall.EINVAL // the file is not a link
 )
 
-// plainRoot is a rootDir on every system, also on kernels before 5.6 and in sandboxes that block openat2.
-type plainRoot struct{ *os.Root }
+// portableRoot is a rootDir on every system, also on kernels before 5.6 and in sandboxes that block openat2.
+type portableRoot struct{ *os.Root }
 
-func openPlainRoot(path string) (rootDir, error) {
+func openPortableRoot(path string) (rootDir, error) {
 	root, err := os.OpenRoot(path)
 	if err != nil {
 		return nil, err
 	}
-	return plainRoot{root}, nil
+	return portableRoot{root}, nil
 }
 
-func (r plainRoot) open(path string, flags int, _ bool) (*os.File, error) {
+func (r portableRoot) open(path string, flags int, _ bool) (*os.File, error) {
 	f, err := r.OpenFile(orDot(path), flags, 0)
-	return f, plainError(path, err)
+	return f, portableError(path, err)
 }
 
-func (r plainRoot) lstat(path string) (fileStat, error) {
+func (r portableRoot) lstat(path string) (fileStat, error) {
 	info, err := r.Lstat(orDot(path))
-	return statOf(info), plainError(path, err)
+	return newFileStat(info), portableError(path, err)
 }
 
-func (r plainRoot) stat(path string) (fileStat, error) {
+func (r portableRoot) stat(path string) (fileStat, error) {
 	info, err := r.Stat(orDot(path))
-	return statOf(info), plainError(path, err)
+	return newFileStat(info), portableError(path, err)
 }
 
-func (r plainRoot) readlink(path string) (string, error) {
+func (r portableRoot) readlink(path string) (string, error) {
 	if st, err := r.lstat(path); err != nil || st.kind != 0 {
-		return "", errors.Join(err, errNoLink)
+		return "", errors.Join(err, errNotLink)
 	}
 	target, err := r.Readlink(path)
-	return filepath.ToSlash(target), plainError(path, err)
+	return filepath.ToSlash(target), portableError(path, err)
 }
 
 func orDot(path string) string {
@@ -73,8 +73,8 @@ func orDot(path string) string {
 	return path
 }
 
-// plainError replaces os.Root's error for a path that leaves the root, which has no exported value, with errOutside.
-func plainError(path string, err error) error {
+// portableError replaces os.Root's error for a path that leaves the root, which has no exported value, with errOutside.
+func portableError(path string, err error) error {
 	var errno syscall.Errno
 	if err != nil && !errors.As(err, &errno) {
 		return &os.PathError{Op: "open", Path: path, Err: errOutside}
@@ -84,14 +84,14 @@ func plainError(path string, err error) error {
 
 func fstat(f *os.File) (fileStat, error) {
 	info, err := f.Stat()
-	return statOf(info), err
+	return newFileStat(info), err
 }
 
-func statOf(info fs.FileInfo) fileStat {
+func newFileStat(info fs.FileInfo) fileStat {
 	if info == nil {
 		return fileStat{}
 	}
-	st := fileStat{kind: sheaf.EntryDevice, size: info.Size(), mtime: info.ModTime().UnixNano(), state: inodeStateOf(info).key()}
+	st := fileStat{kind: sheaf.EntryDevice, size: info.Size(), mtime: info.ModTime().UnixNano(), state: newInodeState(info).key()}
 	switch mode := info.Mode(); {
 	case mode.IsRegular():
 		st.kind = sheaf.EntryFile

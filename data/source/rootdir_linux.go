@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// busyTries is how many times an open is tried that fails because a parent directory is being renamed.
-const busyTries = 16
+// maxOpenAttempts is how many times an open is tried that fails because a parent directory is being renamed.
+const maxOpenAttempts = 16
 
 // kernelRoot is a rootDir by the kernel, which refuses any path that leaves the directory (EXDEV).
 type kernelRoot struct{ fd *os.File }
@@ -25,7 +25,7 @@ func openRoot(path string) (rootDir, error) {
 	if !errors.Is(err, unix.ENOSYS) && !errors.Is(err, unix.EPERM) {
 		return nil, &os.PathError{Op: "open", Path: path, Err: err}
 	}
-	return openPlainRoot(path)
+	return openPortableRoot(path)
 }
 
 // Close closes the directory.
@@ -36,7 +36,7 @@ func (r *kernelRoot) open(path string, flags int, noLinks bool) (*os.File, error
 	if noLinks {
 		how.Resolve |= unix.RESOLVE_NO_SYMLINKS
 	}
-	for try := 0; ; try++ {
+	for attempt := 0; ; attempt++ {
 		fd, err := unix.Openat2(int(r.fd.Fd()), orDot(path), &how)
 		switch {
 		case err == nil && flags&unix.O_PATH == 0 && flags&unix.O_NONBLOCK != 0:
@@ -49,18 +49,20 @@ func (r *kernelRoot) open(path string, flags int, noLinks bool) (*os.File, error
 			return f, nil
 		case err == nil:
 			return os.NewFile(uintptr(fd), path), nil
-		case errors.Is(err, unix.EINTR), errors.Is(err, unix.EAGAIN) && try < busyTries:
+		case errors.Is(err, unix.EINTR), errors.Is(err, unix.EAGAIN) && attempt < maxOpenAttempts:
 			continue
 		}
 		return nil, &os.PathError{Op: "open", Path: path, Err: err}
 	}
 }
 
-func (r *kernelRoot) lstat(path string) (fileStat, error) { return r.statBy(path, unix.O_NOFOLLOW) }
+func (r *kernelRoot) lstat(path string) (fileStat, error) {
+	return r.statWithFlags(path, unix.O_NOFOLLOW)
+}
 
-func (r *kernelRoot) stat(path string) (fileStat, error) { return r.statBy(path, 0) }
+func (r *kernelRoot) stat(path string) (fileStat, error) { return r.statWithFlags(path, 0) }
 
-func (r *kernelRoot) statBy(path string, flags int) (fileStat, error) {
+func (r *kernelRoot) statWithFlags(path string, flags int) (fileStat, error) {
 	f, err := r.open(path, unix.O_PATH|flags, false)
 	if err != nil {
 		return fileStat{}, err
@@ -71,7 +73,7 @@ func (r *kernelRoot) statBy(path string, flags int) (fileStat, error) {
 		return fileStat{}, &os.PathError{Op: "stat", Path: path, Err: err}
 	}
 	state := inodeState{st.Dev, st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
-	return fileStat{kind: kindOfMode(st.Mode), size: state.size, mtime: state.mtime, state: state.key()}, nil
+	return fileStat{kind: modeKind(st.Mode), size: state.size, mtime: state.mtime, state: state.key()}, nil
 }
 
 func (r *kernelRoot) readlink(path string) (string, error) {
@@ -91,8 +93,8 @@ func (r *kernelRoot) readlink(path string) (string, error) {
 	return string(buf[:n]), nil
 }
 
-// kindOfMode returns the kind of a file by its stat mode, 0 for links.
-func kindOfMode(mode uint32) sheaf.EntryKind {
+// modeKind returns the kind of a file by its stat mode, 0 for links.
+func modeKind(mode uint32) sheaf.EntryKind {
 	switch mode & unix.S_IFMT {
 	case unix.S_IFREG:
 		return sheaf.EntryFile

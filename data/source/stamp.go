@@ -20,9 +20,9 @@ import (
 // stamp of a local file adds its permissions and its content. See "Stamps" in RATIONALE.md.
 
 const (
-	// maxHashed is the size of the largest file that is always read whole. Reading all of a large input on one node would take
+	// maxHashedBytes is the size of the largest file that is always read whole. Reading all of a large input on one node would take
 	// longer than the run. See stampFile for larger files.
-	maxHashed = 1 << 20
+	maxHashedBytes = 1 << 20
 	// sampleBytes is the size of a sample, and of a read.
 	sampleBytes = 32 << 10
 	// stampReaders is how many files are read concurrently, to hide the latency of network file systems.
@@ -131,7 +131,7 @@ func (s *fileSource) stamp(ctx context.Context, e *sheaf.Entry, buf []byte) erro
 	}
 	defer func() { _ = f.Close() }() // only read
 	if e.Stamp, err = s.config.stampFile(ctx, f.Host(), buf, time.Now()); err != nil {
-		return cmp.Or(ctx.Err(), stepError("read "+quote(e.Path), "", err))
+		return cmp.Or(ctx.Err(), wrapFSError("read "+quote(e.Path), "", err))
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (c Config) StampFile(ctx context.Context, f *os.File) (uint64, error) {
 
 // stampKey returns the cache key of a file's stamp. A large file has two stamps: with and without StagingDir.
 func (c Config) stampKey(state uint64, size int64) uint64 {
-	if size > maxHashed && c.StagingDir != "" {
+	if size > maxHashedBytes && c.StagingDir != "" {
 		return ^state
 	}
 	return state
@@ -156,11 +156,11 @@ func (c Config) stampFile(ctx context.Context, f *os.File, buf []byte, now time.
 	if err != nil {
 		return 0, err
 	}
-	size, state := info.Size(), inodeStateOf(info)
+	size, state := info.Size(), newInodeState(info)
 	sum := sha256.New()
 	head := binary.BigEndian.AppendUint32(buf[:0], uint32(info.Mode().Perm()))
 	step := int64(len(buf))
-	if size > maxHashed && !sameFileSystem(f, c.StagingDir) {
+	if size > maxHashedBytes && !sameFileSystem(f, c.StagingDir) {
 		// Not the device: its number differs between the nodes that mount a file system, and between boots.
 		head = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(head, state.inode), uint64(birthTime(f)))
 		if c.StagingDir != "" {

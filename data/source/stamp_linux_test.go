@@ -39,7 +39,7 @@ func TestStampCache(t *testing.T) {
 	changeTime := func() time.Time {
 		info, err := os.Stat(name)
 		must(err)
-		return time.Unix(0, inodeStateOf(info).ctime)
+		return time.Unix(0, newInodeState(info).ctime)
 	}
 	cacheAt := func(age time.Duration) {
 		f, err := os.Open(name)
@@ -57,14 +57,14 @@ func TestStampCache(t *testing.T) {
 	if got, read := list(); got != first || read {
 		t.Errorf("unchanged: got %x, read %v, want %x from the cache", got, read, first)
 	}
-	for was := changeTime(); changeTime().Equal(was); {
+	for before := changeTime(); changeTime().Equal(before); {
 		must(os.Link(name, filepath.Join(t.TempDir(), "staged")))
 	}
 	if got, _ := list(); got != first {
 		t.Errorf("after a hard link: got %x, want %x", got, first)
 	}
 	cacheAt(2 * changeTimeTick)
-	for was := changeTime(); changeTime().Equal(was); {
+	for before := changeTime(); changeTime().Equal(before); {
 		write("two")
 	}
 	if got, _ := list(); got == first {
@@ -80,7 +80,7 @@ func TestStampOfLargeFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if err := f.Truncate(2 * maxHashed); err != nil {
+	if err := f.Truncate(2 * maxHashedBytes); err != nil {
 		t.Fatal(err)
 	}
 	// changes reports whether the stamp changes. It repeats change until the change time has moved.
@@ -91,7 +91,7 @@ func TestStampOfLargeFile(t *testing.T) {
 			if err := errors.Join(err, statErr); err != nil {
 				t.Fatal(err)
 			}
-			return stamp, inodeStateOf(info).ctime
+			return stamp, newInodeState(info).ctime
 		}
 		before, ctime := state()
 		for {
@@ -106,7 +106,7 @@ func TestStampOfLargeFile(t *testing.T) {
 	var edits byte
 	edit := func() error {
 		edits++
-		_, err := f.WriteAt([]byte{edits}, maxHashed/2)
+		_, err := f.WriteAt([]byte{edits}, maxHashedBytes/2)
 		return errors.Join(err, os.Chtimes(f.Name(), time.Unix(1, 0), time.Unix(1, 0)))
 	}
 	for _, staging := range []string{dir, "/proc"} {

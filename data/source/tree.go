@@ -17,11 +17,11 @@ type Tree struct {
 
 	inputs  []sheaf.Input
 	sources []Source
-	steps   []step
+	order   []treeSegment
 }
 
-// step is a part of the ordered tree: a directory, or the content of a mount.
-type step struct {
+// treeSegment is a part of the ordered tree: a directory, or the content of a mount.
+type treeSegment struct {
 	path  string // absolute; "/" is the root
 	input int    // the input of the mount or, for a directory, the only input below it; -1 for several
 	mount bool
@@ -37,7 +37,7 @@ func OpenTree(inputs []sheaf.Input, cfg Config) (*Tree, error) {
 		}
 		t.sources = append(t.sources, s)
 	}
-	if err := t.plan(); err != nil {
+	if err := t.sortMounts(); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
@@ -46,60 +46,60 @@ func OpenTree(inputs []sheaf.Input, cfg Config) (*Tree, error) {
 // NewTree combines open sources, one for each input. The tree closes the sources, unless NewTree fails.
 func NewTree(inputs []sheaf.Input, sources []Source) (*Tree, error) {
 	t := &Tree{inputs: inputs, sources: sources}
-	if err := t.plan(); err != nil {
+	if err := t.sortMounts(); err != nil {
 		return nil, err
 	}
 	return t, nil
 }
 
-// plan sorts the mounts and their parent directories.
-func (t *Tree) plan() error {
-	holds := map[string]int{} // the input below each directory, -1 for several
+// sortMounts sorts the mounts and their parent directories.
+func (t *Tree) sortMounts() error {
+	inputByDir := map[string]int{} // the input below each directory, -1 for several
 	for i, in := range t.inputs {
 		if !strings.HasPrefix(in.Mount, "/") {
 			return sheaf.Invalid.Errorf("mount %q of input %q is not absolute", in.Mount, in.Name).WithField("mount").
 				WithHint("begin it with /")
 		}
 		for j := range i {
-			if overlap(in.Mount, t.inputs[j].Mount) {
+			if mountsOverlap(in.Mount, t.inputs[j].Mount) {
 				return sheaf.Invalid.Errorf("the mounts of inputs %q and %q overlap", t.inputs[j].Name, in.Name).WithField("mount").
 					WithHint("mount them in separate directories")
 			}
 		}
-		for at := in.Mount; ; at = parent(at) {
-			if _, ok := holds[at]; ok {
-				holds[at] = -1
+		for dir := in.Mount; ; dir = parent(dir) {
+			if _, ok := inputByDir[dir]; ok {
+				inputByDir[dir] = -1
 			} else {
-				holds[at] = i
+				inputByDir[dir] = i
 			}
-			if at == "/" {
+			if dir == "/" {
 				break
 			}
 		}
-		t.steps = append(t.steps, step{path: in.Mount, input: i, mount: true})
+		t.order = append(t.order, treeSegment{path: in.Mount, input: i, mount: true})
 	}
-	for path, input := range holds {
+	for path, input := range inputByDir {
 		if path != "/" {
-			t.steps = append(t.steps, step{path: path, input: input})
+			t.order = append(t.order, treeSegment{path: path, input: input})
 		}
 	}
-	slices.SortFunc(t.steps, func(a, b step) int { return strings.Compare(a.key(), b.key()) })
+	slices.SortFunc(t.order, func(a, b treeSegment) int { return strings.Compare(a.key(), b.key()) })
 	return nil
 }
 
 // key returns the sort key: a directory sorts at its path, and a mount's content where its first entry could be.
-func (s step) key() string {
+func (s treeSegment) key() string {
 	if s.mount && s.path != "/" {
 		return s.path + "/"
 	}
 	return s.path
 }
 
-func overlap(a, b string) bool {
+func mountsOverlap(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a
 	}
-	_, ok := below(a, b)
+	_, ok := cutDir(a, b)
 	return ok
 }
 
@@ -119,11 +119,11 @@ func (t *Tree) WalkBelow(ctx context.Context, dir string, yield func([]sheaf.Ent
 
 func (t *Tree) walk(ctx context.Context, dir string, descend func(string) bool, yield func([]sheaf.Entry) error) error {
 	if input, rel, ok := t.find(dir); ok && rel != "" {
-		return t.list(ctx, input, Scope{Below: rel, Descend: t.inSource(input, descend)}, yield)
+		return t.list(ctx, input, Scope{Below: rel, Descend: t.relativeFilter(input, descend)}, yield)
 	}
 	found := dir == "/"
-	for _, s := range t.steps {
-		_, ok := below(dir, s.path)
+	for _, s := range t.order {
+		_, ok := cutDir(dir, s.path)
 		if found = found || ok; !ok {
 			continue
 		}
@@ -133,7 +133,7 @@ func (t *Tree) walk(ctx context.Context, dir string, descend func(string) bool, 
 		var err error
 		switch {
 		case s.mount && (descend == nil || descend(s.path)):
-			err = t.list(ctx, s.input, Scope{Descend: t.inSource(s.input, descend)}, yield)
+			err = t.list(ctx, s.input, Scope{Descend: t.relativeFilter(s.input, descend)}, yield)
 		case !s.mount && s.path != dir:
 			err = yield([]sheaf.Entry{{Path: s.path, Input: int32(s.input), Kind: sheaf.EntryDir}})
 		}
@@ -142,7 +142,7 @@ func (t *Tree) walk(ctx context.Context, dir string, descend func(string) bool, 
 		}
 	}
 	if !found {
-		return notInTree(dir)
+		return notInTreeError(dir)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (t *Tree) walk(ctx context.Context, dir string, descend func(string) bool, 
 // list lists a source under its mount.
 func (t *Tree) list(ctx context.Context, input int, scope Scope, yield func([]sheaf.Entry) error) error {
 	prefix := strings.TrimSuffix(t.inputs[input].Mount, "/") + "/"
-	scope.Stamp = t.inSource(input, t.Stamp)
+	scope.Stamp = t.relativeFilter(input, t.Stamp)
 	var yieldErr error
 	var paths []byte
 	err := t.sources[input].List(ctx, scope, func(entries []sheaf.Entry) error {
@@ -173,8 +173,8 @@ func (t *Tree) list(ctx context.Context, input int, scope Scope, yield func([]sh
 	return err
 }
 
-// inSource converts descend to take paths relative to the source.
-func (t *Tree) inSource(input int, descend func(string) bool) func(string) bool {
+// relativeFilter converts descend to take paths relative to the source.
+func (t *Tree) relativeFilter(input int, descend func(string) bool) func(string) bool {
 	if descend == nil {
 		return nil
 	}
@@ -185,14 +185,14 @@ func (t *Tree) inSource(input int, descend func(string) bool) func(string) bool 
 // find returns the input whose mount contains path, and the path in its source.
 func (t *Tree) find(path string) (input int, rel string, ok bool) {
 	for i, in := range t.inputs {
-		if rel, ok := below(in.Mount, path); ok {
+		if rel, ok := cutDir(in.Mount, path); ok {
 			return i, rel, true
 		}
 	}
 	return 0, "", false
 }
 
-func notInTree(path string) error {
+func notInTreeError(path string) error {
 	return sheaf.NotFound.New(quote(path) + " is not in the mount of any input")
 }
 
@@ -200,7 +200,7 @@ func notInTree(path string) error {
 func (t *Tree) Open(ctx context.Context, path, identity string) (File, error) {
 	input, rel, ok := t.find(path)
 	if !ok {
-		return nil, notInTree(path)
+		return nil, notInTreeError(path)
 	}
 	f, err := t.sources[input].Open(ctx, rel, identity)
 	if err != nil {

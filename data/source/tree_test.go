@@ -20,10 +20,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var everything = source.Config{Files: []source.Root{{Path: "/"}}}
+var allowAll = source.Config{Files: []source.Root{{Path: "/"}}}
 
-// volumes creates a directory for each mount, with the given files.
-func volumes(t testing.TB, files map[string][]string) (inputs []sheaf.Input) {
+// createVolumes creates a directory for each mount, with the given files.
+func createVolumes(t testing.TB, files map[string][]string) (inputs []sheaf.Input) {
 	top := t.TempDir()
 	for mount, names := range files {
 		dir := filepath.Join(top, fmt.Sprint(len(inputs)))
@@ -45,7 +45,7 @@ func volumes(t testing.TB, files map[string][]string) (inputs []sheaf.Input) {
 }
 
 func openTree(t testing.TB, inputs []sheaf.Input) *source.Tree {
-	tree, err := source.OpenTree(inputs, everything)
+	tree, err := source.OpenTree(inputs, allowAll)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func walk(t testing.TB, tree *source.Tree, dir string) (all []sheaf.Entry) {
 }
 
 func TestTreeIsInOrder(t *testing.T) {
-	inputs := volumes(t, map[string][]string{"/in/a": {"x", "b/c"}, "/in/a-b": {"y"}, "/in/a.c/d": {"z"}, "/other": nil})
+	inputs := createVolumes(t, map[string][]string{"/in/a": {"x", "b/c"}, "/in/a-b": {"y"}, "/in/a.c/d": {"z"}, "/other": nil})
 	tree := openTree(t, inputs)
 	got := sourcetest.Paths(walk(t, tree, "/"))
 	want := []string{"/in/", "/in/a/", "/in/a-b/", "/in/a-b/y", "/in/a.c/", "/in/a.c/d/", "/in/a.c/d/z", "/in/a/b/", "/in/a/b/c", "/in/a/x",
@@ -119,7 +119,7 @@ func TestTreeIsInOrder(t *testing.T) {
 }
 
 func TestTreeNamesTheInput(t *testing.T) {
-	_, err := source.OpenTree([]sheaf.Input{{Name: "images", Source: "/nowhere", Mount: "/in"}}, everything)
+	_, err := source.OpenTree([]sheaf.Input{{Name: "images", Source: "/nowhere", Mount: "/in"}}, allowAll)
 	if sheaf.ClassOf(err) != sheaf.NotFound || !strings.Contains(err.Error(), `input "images"`) {
 		t.Errorf("%v", err)
 	}
@@ -128,7 +128,7 @@ func TestTreeNamesTheInput(t *testing.T) {
 		for _, m := range mounts {
 			inputs = append(inputs, sheaf.Input{Name: m, Source: t.TempDir(), Mount: m})
 		}
-		tree, err := source.OpenTree(inputs, everything)
+		tree, err := source.OpenTree(inputs, allowAll)
 		if sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("mounts %q: %v", mounts, err)
 		}
@@ -138,9 +138,9 @@ func TestTreeNamesTheInput(t *testing.T) {
 	}
 }
 
-// plan does a complete split, as clients do.
-func plan(ctx context.Context, inputs []sheaf.Input, rule sheaf.Split) ([]sheaf.Shard, shard.Stats, error) {
-	tree, err := source.OpenTree(inputs, everything)
+// splitInputs does a complete split, as clients do.
+func splitInputs(ctx context.Context, inputs []sheaf.Input, rule sheaf.Split) ([]sheaf.Shard, shard.Stats, error) {
+	tree, err := source.OpenTree(inputs, allowAll)
 	if err != nil {
 		return nil, shard.Stats{}, err
 	}
@@ -167,11 +167,12 @@ func plan(ctx context.Context, inputs []sheaf.Input, rule sheaf.Split) ([]sheaf.
 }
 
 func TestSplitOfTheTwoVolumes(t *testing.T) {
-	inputs := volumes(t, map[string][]string{
+	inputs := createVolumes(t, map[string][]string{
 		"/input_images/volume1": {"image1.jpg", "image2.jpg", "readme", "sub/image3.jpg"},
 		"/input_images/volume2": {"image1.jpg", "photo.jpg"},
 	})
-	shards, stats, err := plan(t.Context(), inputs, sheaf.Split{BasePath: "/input_images/", Glob: "/volume*/image*.jpg", BatchSize: 2})
+	shards, stats, err := splitInputs(t.Context(), inputs,
+		sheaf.Split{BasePath: "/input_images/", Glob: "/volume*/image*.jpg", BatchSize: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +192,7 @@ func TestSplitOfTheTwoVolumes(t *testing.T) {
 
 // TestPrunedWalkGivesTheSameShards checks that directories excluded by Descend never affect the shards.
 func TestPrunedWalkGivesTheSameShards(t *testing.T) {
-	inputs := volumes(t, map[string][]string{
+	inputs := createVolumes(t, map[string][]string{
 		"/in/a":   {"a", "b.txt", "c/a", "c/b.txt", "c/d/e/a", "c-d/a", "f/g/a/a"},
 		"/in/a-b": {"a", "c/a", "c/c/c/c"},
 	})
@@ -231,7 +232,7 @@ func TestPrunedWalkGivesTheSameShards(t *testing.T) {
 
 // TestHostileTree splits a tree with all kinds of unusual entries.
 func TestHostileTree(t *testing.T) {
-	inputs := volumes(t, map[string][]string{"/in": {"good.txt", "new\nline.txt", "quo\"te'.txt", "\xff\xfe.txt", "d/x.txt"}})
+	inputs := createVolumes(t, map[string][]string{"/in": {"good.txt", "new\nline.txt", "quo\"te'.txt", "\xff\xfe.txt", "d/x.txt"}})
 	dir := strings.TrimPrefix(inputs[0].Source, "file://")
 	for name, target := range map[string]string{"escape": "/etc/passwd", "dangling": "nothing", "loop": "loop", "d/round": "..",
 		"link.txt": "d/x.txt"} {
@@ -250,13 +251,13 @@ func TestHostileTree(t *testing.T) {
 		{"/**", `"/in/dangling" is a dangling link`},
 		{"/", `goes with the matched directory "/in"`},
 	} {
-		_, _, err := plan(t.Context(), inputs, sheaf.Split{Glob: c.glob, BatchSize: 1})
+		_, _, err := splitInputs(t.Context(), inputs, sheaf.Split{Glob: c.glob, BatchSize: 1})
 		var e *sheaf.Error
 		if !errors.As(err, &e) || e.Class != sheaf.Invalid || !strings.Contains(err.Error(), c.names) {
 			t.Errorf("glob %q: %v", c.glob, err)
 		}
 	}
-	shards, stats, err := plan(t.Context(), inputs, sheaf.Split{Glob: "/**/*.txt", BatchSize: 9})
+	shards, stats, err := splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/**/*.txt", BatchSize: 9})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -268,17 +269,17 @@ func TestHostileTree(t *testing.T) {
 	if !slices.Equal(got, want) || shards[0].Data[2].Atoms[0].Identity != shards[0].Data[0].Atoms[0].Identity {
 		t.Errorf("%q, %+v", got, stats)
 	}
-	shards, stats, err = plan(t.Context(), inputs, sheaf.Split{Glob: "/*/", BatchSize: 9})
+	shards, stats, err = splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/*/", BatchSize: 9})
 	if err != nil || len(shards) != 1 || len(stats.Warnings) != 1 || !strings.Contains(stats.Warnings[0], `"/in/d/round"`) {
 		t.Errorf("%v, %+v: %v", shards, stats, err)
 	}
 }
 
-// TestAtomsIdentityHolds checks that the identity of a directory atom can be computed again, as package stage does to
+// TestAtomIdentityMatches checks that the identity of a directory atom can be computed again, as package stage does to
 // detect changes.
-func TestAtomsIdentityHolds(t *testing.T) {
-	inputs := volumes(t, map[string][]string{"/in": {"d/a", "d/e/b", "f"}})
-	shards, _, err := plan(t.Context(), inputs, sheaf.Split{Glob: "/d", BatchSize: 1})
+func TestAtomIdentityMatches(t *testing.T) {
+	inputs := createVolumes(t, map[string][]string{"/in": {"d/a", "d/e/b", "f"}})
+	shards, _, err := splitInputs(t.Context(), inputs, sheaf.Split{Glob: "/d", BatchSize: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,29 +12,29 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxAhead limits the entries that are read but not listed yet, apart from the parent directories of the next one: a
+// maxReadAhead limits the entries that are read but not listed yet, apart from the parent directories of the next one: a
 // few MB.
-const maxAhead = 1 << 16
+const maxReadAhead = 1 << 16
 
 // Several readers per processor pay off even if all metadata is in memory, since a reader sometimes waits for the
 // file system: a million files then take 0.85 of the time of one reader per processor.
 const (
-	readersPerProcessor = 4
-	maxReaders          = 64 // each has a buffer
+	readersPerCPU = 4
+	maxReaders    = 64 // each has a buffer
 )
 
 // walk lists a source in order. Several readers read the directories that come next, and the caller's goroutine
 // passes the entries to yield. If the readers have reached their limit, the caller reads the next directory itself,
 // so the walk always makes progress.
 func walk(ctx context.Context, s *fileSource, scope Scope, yield func([]sheaf.Entry) error) error {
-	w := &walker{source: s, descend: scope.Descend, stamp: scope.Stamp, yield: yield, scratch: make([]byte, direntBuffer)}
+	w := &walker{source: s, descend: scope.Descend, stamp: scope.Stamp, yield: yield, scratch: make([]byte, direntBufferSize)}
 	w.wake.L = &w.mu
-	w.root = newNode(scope.Below)
+	w.root = newDirNode(scope.Below)
 	w.unread = append(w.unread, w.root)
 
 	var readers sync.WaitGroup
-	for range min(maxReaders, readersPerProcessor*runtime.GOMAXPROCS(0)) {
-		readers.Go(w.read)
+	for range min(maxReaders, readersPerCPU*runtime.GOMAXPROCS(0)) {
+		readers.Go(w.runReader)
 	}
 	stop := context.AfterFunc(ctx, w.stop)
 	err := w.emit(ctx, w.root)
@@ -47,32 +47,32 @@ func walk(ctx context.Context, s *fileSource, scope Scope, yield func([]sheaf.En
 	return err
 }
 
-// node is a directory to list.
-type node struct {
+// dirNode is a directory to list.
+type dirNode struct {
 	path    string // relative to the root
 	claimed atomic.Bool
-	read    chan struct{} // closed when the following fields are set
+	loaded  chan struct{} // closed when the following fields are set
 
-	*listing
+	*dirListing
 	err  error
-	dirs []*node // subdirectories to descend into, in the order of their items
+	dirs []*dirNode // subdirectories to descend into, in the order of their items
 }
 
-func newNode(path string) *node { return &node{path: path, read: make(chan struct{})} }
+func newDirNode(path string) *dirNode { return &dirNode{path: path, loaded: make(chan struct{})} }
 
 type walker struct {
 	source  *fileSource
-	root    *node
+	root    *dirNode
 	descend func(string) bool
 	stamp   func(string) bool
 	yield   func([]sheaf.Entry) error
 	scratch []byte // of the caller; each reader has its own
 
-	mu      sync.Mutex
-	wake    sync.Cond // signals something to read, room to read it, or the end
-	unread  []*node   // directories to read, unclaimed when added; the next one is last
-	ahead   int       // entries read whose listing has not begun
-	stopped bool
+	mu        sync.Mutex
+	wake      sync.Cond  // signals something to read, room to read it, or the end
+	unread    []*dirNode // directories to read, unclaimed when added; the next one is last
+	readAhead int        // entries read whose listing has not begun
+	stopped   bool
 
 	batch  []sheaf.Entry // this and the following fields belong to the caller
 	paths  []byte        // of the batch
@@ -87,12 +87,12 @@ func (w *walker) stop() {
 	w.wake.Broadcast()
 }
 
-// read is the loop of a reader, which ends when the walk stops.
-func (w *walker) read() {
-	scratch := make([]byte, direntBuffer)
+// runReader is the loop of a reader, which ends when the walk stops.
+func (w *walker) runReader() {
+	scratch := make([]byte, direntBufferSize)
 	for {
 		w.mu.Lock()
-		for !w.stopped && (len(w.unread) == 0 || w.ahead > maxAhead) {
+		for !w.stopped && (len(w.unread) == 0 || w.readAhead > maxReadAhead) {
 			w.wake.Wait()
 		}
 		if w.stopped {
@@ -109,28 +109,28 @@ func (w *walker) read() {
 }
 
 // load reads a claimed directory and queues its subdirectories.
-func (w *walker) load(n *node, scratch []byte) {
-	defer close(n.read)
-	n.listing, n.err = w.source.readDir(n.path, scratch)
+func (w *walker) load(n *dirNode, scratch []byte) {
+	defer close(n.loaded)
+	n.dirListing, n.err = w.source.readDir(n.path, scratch)
 	if n != w.root && errors.Is(n.err, fs.ErrNotExist) {
-		n.err, n.listing = nil, &listing{} // it vanished after its parent was read
+		n.err, n.dirListing = nil, &dirListing{} // it vanished after its parent was read
 	}
 	if n.err != nil {
-		n.listing = &listing{}
+		n.dirListing = &dirListing{}
 		return
 	}
 	for i := range n.items {
 		if n.items[i].kind != sheaf.EntryDir {
 			continue
 		}
-		var dir *node
-		if path := join(n.path, n.name(i)); w.descend == nil || w.descend(path) {
-			dir = newNode(path)
+		var dir *dirNode
+		if path := joinPath(n.path, n.name(i)); w.descend == nil || w.descend(path) {
+			dir = newDirNode(path)
 		}
 		n.dirs = append(n.dirs, dir)
 	}
 	w.mu.Lock()
-	w.ahead += len(n.items)
+	w.readAhead += len(n.items)
 	for i := len(n.dirs) - 1; i >= 0; i-- {
 		if n.dirs[i] != nil {
 			w.unread = append(w.unread, n.dirs[i])
@@ -142,59 +142,59 @@ func (w *walker) load(n *node, scratch []byte) {
 
 // emit lists the content of a directory. The content of a directory "a" sorts at "a/", after siblings such as "a-b"
 // and "a.txt".
-func (w *walker) emit(ctx context.Context, n *node) error {
+func (w *walker) emit(ctx context.Context, n *dirNode) error {
 	if n.claimed.CompareAndSwap(false, true) {
 		w.load(n, w.scratch)
 	}
 	select {
-	case <-n.read:
+	case <-n.loaded:
 	case <-ctx.Done():
 	}
 	if err := ctx.Err(); err != nil { // a canceled listing must stop even if the directory is ready
 		return err
 	}
 	if n.err != nil {
-		where := n.path
-		if where == "" {
-			where = w.source.real
+		location := n.path
+		if location == "" {
+			location = w.source.realPath
 		}
-		return stepError(fmt.Sprintf("list %s", quote(where)), "", n.err)
+		return wrapFSError(fmt.Sprintf("list %s", quote(location)), "", n.err)
 	}
 	w.mu.Lock()
-	if w.ahead -= len(n.items); w.ahead <= maxAhead {
+	if w.readAhead -= len(n.items); w.readAhead <= maxReadAhead {
 		w.wake.Broadcast()
 	}
 	w.mu.Unlock()
 
 	type pending struct {
 		name string
-		dir  *node
+		dir  *dirNode
 	}
-	var held []pending // directories whose content comes later, the next one last
+	var deferred []pending // directories whose content comes later, the next one last
 	dirs := n.dirs
 	for i := range n.items {
 		name := n.name(i)
-		for len(held) > 0 && !beforeContent(name, held[len(held)-1].name) {
-			next := held[len(held)-1].dir
-			held = held[:len(held)-1]
+		for len(deferred) > 0 && !sortsBeforeContent(name, deferred[len(deferred)-1].name) {
+			next := deferred[len(deferred)-1].dir
+			deferred = deferred[:len(deferred)-1]
 			if err := w.emit(ctx, next); err != nil {
 				return err
 			}
 		}
-		if err := w.put(ctx, n.path, name, &n.items[i].fileStat); err != nil {
+		if err := w.addEntry(ctx, n.path, name, &n.items[i].fileStat); err != nil {
 			return err
 		}
 		if n.items[i].kind == sheaf.EntryDir {
 			if dirs[0] != nil {
-				held = append(held, pending{name, dirs[0]})
+				deferred = append(deferred, pending{name, dirs[0]})
 			}
 			dirs = dirs[1:]
 		}
 	}
 	n.dirs = nil // frees the listed entries
-	for len(held) > 0 {
-		next := held[len(held)-1].dir
-		held = held[:len(held)-1]
+	for len(deferred) > 0 {
+		next := deferred[len(deferred)-1].dir
+		deferred = deferred[:len(deferred)-1]
 		if err := w.emit(ctx, next); err != nil {
 			return err
 		}
@@ -202,13 +202,13 @@ func (w *walker) emit(ctx context.Context, n *node) error {
 	return nil
 }
 
-// beforeContent reports whether name, which sorts after its sibling dir, sorts before dir+"/".
-func beforeContent(name, dir string) bool {
+// sortsBeforeContent reports whether name, which sorts after its sibling dir, sorts before dir+"/".
+func sortsBeforeContent(name, dir string) bool {
 	return len(name) > len(dir) && name[:len(dir)] == dir && name[len(dir)] < '/'
 }
 
-// put adds an entry to the batch.
-func (w *walker) put(ctx context.Context, dir, name string, st *fileStat) error {
+// addEntry adds an entry to the batch.
+func (w *walker) addEntry(ctx context.Context, dir, name string, st *fileStat) error {
 	if dir != "" {
 		w.paths = append(append(w.paths, dir...), '/')
 	}
@@ -218,7 +218,7 @@ func (w *walker) put(ctx context.Context, dir, name string, st *fileStat) error 
 	if st.kind == sheaf.EntryFile {
 		e.Size, e.MTime = st.size, st.mtime
 	} else if st.kind == sheaf.EntryDirLink {
-		e.Link = w.source.linkTarget(join(dir, name))
+		e.Link = w.source.linkTarget(joinPath(dir, name))
 	}
 	w.batch = append(w.batch, e)
 	if w.stamp != nil {

@@ -12,9 +12,9 @@ import (
 // TestDirectoryAtomsAreLikeCopies guards against links to directories that vanished in a split, and sparse files that were filled.
 func TestDirectoryAtomsAreLikeCopies(t *testing.T) {
 	dir := t.TempDir()
-	write(t, dir+"/s1/v2/model", "two")
-	write(t, dir+"/s1/disk.img", "x")
-	write(t, dir+"/s2/other", "")
+	writeFile(t, dir+"/s1/v2/model", "two")
+	writeFile(t, dir+"/s1/disk.img", "x")
+	writeFile(t, dir+"/s2/other", "")
 	must(t, os.Truncate(dir+"/s1/disk.img", 8<<20))
 	links := map[string]string{"current": "v2", "absolute": dir + "/s1/v2", "chain": "current", "v2/up": "../v2", "around": "../s1/v2"}
 	for name, target := range links {

@@ -22,33 +22,33 @@ const (
 	maxDepth = 512
 )
 
-// dir lays out a directory of a source with its whole content.
-func (l *layout) dir(p *place, rel string, h *hasher) error {
+// stageDir lays out a directory of a source with its whole content.
+func (l *layout) stageDir(p *inputDir, rel string, h *hasher) error {
 	fd, err := p.open(rel)
 	if err != nil {
-		return asChanged(p.inTree(rel), err)
+		return stageError(p.treePath(rel), err)
 	}
 	return walk(fd, rel, 0, func(_ int, dir string, e os.DirEntry) error {
-		return l.entry(p, below(dir, e.Name()), e, h)
-	}, p.makeDir)
+		return l.stageEntry(p, joinPath(dir, e.Name()), e, h)
+	}, p.createDir)
 }
 
-func below(dir, name string) string {
+func joinPath(dir, name string) string {
 	if dir == "" {
 		return name
 	}
 	return dir + "/" + name
 }
 
-// entry lays out an entry of a directory, unless it is a directory itself.
-func (l *layout) entry(p *place, rel string, e os.DirEntry, h *hasher) error {
-	path := p.inTree(rel)
+// stageEntry lays out an entry of a directory, unless it is a directory itself.
+func (l *layout) stageEntry(p *inputDir, rel string, e os.DirEntry, h *hasher) error {
+	path := p.treePath(rel)
 	switch e.Type() {
 	case os.ModeDir:
-		h.dir(path)
+		h.addDir(path)
 		return nil
 	case os.ModeSymlink:
-		kind, _, err := target(p, rel)
+		kind, _, err := linkTarget(p, rel)
 		if err != nil {
 			return err
 		}
@@ -61,13 +61,13 @@ func (l *layout) entry(p *place, rel string, e os.DirEntry, h *hasher) error {
 		}
 	case 0:
 	default:
-		return notStageable(path, typeName(e.Type()))
+		return unstageableError(path, typeName(e.Type()))
 	}
-	st, err := l.file(p, rel, path, "")
+	st, err := l.stageFile(p, rel, path, "")
 	if err != nil {
 		return err
 	}
-	h.file(path, st)
+	h.addFile(path, st)
 	return nil
 }
 
@@ -81,25 +81,25 @@ func typeName(m os.FileMode) string {
 	return sheaf.EntryDevice.String()
 }
 
-// target returns the kind and state of a link's target.
-func target(p *place, rel string) (sheaf.EntryKind, stat, error) {
-	path := p.inTree(rel)
+// linkTarget returns the kind and state of a link's target.
+func linkTarget(p *inputDir, rel string) (sheaf.EntryKind, fileState, error) {
+	path := p.treePath(rel)
 	host, ok := p.in.Source.Local(rel)
 	if !ok {
-		return 0, stat{}, notStageable(path, "link that leads out of the source or to a missing file")
+		return 0, fileState{}, unstageableError(path, "link that leads out of the source or to a missing file")
 	}
 	var st unix.Stat_t
 	if err := unix.Lstat(host, &st); err != nil {
 		if errors.Is(err, unix.ENOENT) {
-			return 0, stat{}, notStageable(path, sheaf.EntryDangling.String())
+			return 0, fileState{}, unstageableError(path, sheaf.EntryDangling.String())
 		}
-		return 0, stat{}, asChanged(path, err)
+		return 0, fileState{}, stageError(path, err)
 	}
-	kind := kindOf(st.Mode)
+	kind := modeKind(st.Mode)
 	if kind != sheaf.EntryFile && kind != sheaf.EntryDir {
-		return 0, stat{}, notStageable(path, "link to a "+kind.String())
+		return 0, fileState{}, unstageableError(path, "link to a "+kind.String())
 	}
-	return kind, statOf(&st), nil
+	return kind, newFileState(&st), nil
 }
 
 // walk calls fn for all entries below the directory fd, and enter for each directory before its content. It closes
@@ -134,9 +134,9 @@ func walk(fd int, dir string, depth int, fn func(dirFD int, dir string, e os.Dir
 			}
 			next, err := unix.Openat(rd, e.Name(), unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 			if err != nil {
-				return asChanged(below(dir, e.Name()), err)
+				return stageError(joinPath(dir, e.Name()), err)
 			}
-			if err := walk(next, below(dir, e.Name()), depth+1, fn, enter); err != nil {
+			if err := walk(next, joinPath(dir, e.Name()), depth+1, fn, enter); err != nil {
 				return err
 			}
 		}
@@ -157,32 +157,32 @@ type hasher struct {
 
 func newHasher(a *sheaf.Atom) *hasher { return &hasher{atom: a} }
 
-// wanted reports whether the atom's identity can be computed again.
-func (h *hasher) wanted() bool { return strings.HasPrefix(h.atom.Identity, "tree:") }
+// enabled reports whether the atom's identity can be computed again.
+func (h *hasher) enabled() bool { return strings.HasPrefix(h.atom.Identity, "tree:") }
 
-func (h *hasher) dir(path string) {
-	if h.wanted() {
+func (h *hasher) addDir(path string) {
+	if h.enabled() {
 		h.entries = append(h.entries, sheaf.Entry{Path: path, Kind: sheaf.EntryDir})
 	}
 }
 
-func (h *hasher) file(path string, st stat) {
-	if h.wanted() {
+func (h *hasher) addFile(path string, st fileState) {
+	if h.enabled() {
 		h.entries = append(h.entries, sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: st.size, MTime: st.mtime})
 	}
 }
 
-// tagged adds a file whose identity comes from its source.
-func (h *hasher) tagged(path string, e *sheaf.Entry) {
-	if h.wanted() {
+// addTagged adds a file whose identity comes from its source.
+func (h *hasher) addTagged(path string, e *sheaf.Entry) {
+	if h.enabled() {
 		h.entries = append(h.entries, sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: e.Size, Tag: e.Tag})
 	}
 }
 
-// above adds the directories between the atom and a mount in it.
-func (h *hasher) above(mount string) {
+// addParents adds the directories between the atom and a mount in it.
+func (h *hasher) addParents(mount string) {
 	for len(mount) > len(h.atom.Path) {
-		h.dir(mount)
+		h.addDir(mount)
 		i := strings.LastIndexByte(mount, '/')
 		if mount = mount[:i]; i == 0 {
 			return
@@ -190,40 +190,40 @@ func (h *hasher) above(mount string) {
 	}
 }
 
-// listing adds the content of a source's directory without laying it out.
-func (h *hasher) listing(ctx context.Context, p *place, rel string) error {
-	if !h.wanted() {
+// addTree adds the content of a source's directory without laying it out.
+func (h *hasher) addTree(ctx context.Context, p *inputDir, rel string) error {
+	if !h.enabled() {
 		return nil
 	}
 	fd, err := p.open(rel)
 	if err != nil {
-		return asChanged(p.inTree(rel), err)
+		return stageError(p.treePath(rel), err)
 	}
 	n := 0
 	return walk(fd, rel, 0, func(dirFD int, dir string, e os.DirEntry) error {
-		if n++; n%checkEvery == 0 && ctx.Err() != nil {
+		if n++; n%contextCheckInterval == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		path := p.inTree(below(dir, e.Name()))
+		path := p.treePath(joinPath(dir, e.Name()))
 		switch e.Type() {
 		case os.ModeDir:
-			h.dir(path)
+			h.addDir(path)
 		case os.ModeSymlink:
-			kind, st, err := target(p, below(dir, e.Name()))
+			kind, st, err := linkTarget(p, joinPath(dir, e.Name()))
 			if err != nil {
 				return err
 			}
 			if kind == sheaf.EntryFile {
-				h.file(path, st)
+				h.addFile(path, st)
 			}
 		case 0:
 			var st unix.Stat_t
 			if err := unix.Fstatat(dirFD, e.Name(), &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-				return asChanged(path, err)
+				return stageError(path, err)
 			}
-			h.file(path, statOf(&st))
+			h.addFile(path, newFileState(&st))
 		default:
-			return notStageable(path, typeName(e.Type()))
+			return unstageableError(path, typeName(e.Type()))
 		}
 		return nil
 	}, func(string) error { return nil })
@@ -231,7 +231,7 @@ func (h *hasher) listing(ctx context.Context, p *place, rel string) error {
 
 // check compares the computed identity with that from the split.
 func (h *hasher) check() error {
-	if !h.wanted() {
+	if !h.enabled() {
 		return nil
 	}
 	slices.SortFunc(h.entries, func(a, b sheaf.Entry) int { return strings.Compare(a.Path, b.Path) })
@@ -244,10 +244,10 @@ func (h *hasher) check() error {
 	if identity == h.atom.Identity {
 		return nil
 	}
-	what := "a file in it was added, removed or written to"
+	description := "a file in it was added, removed or written to"
 	if size != h.atom.Size {
-		what = fmt.Sprintf("its files had %d bytes, now %d", h.atom.Size, size)
+		description = fmt.Sprintf("its files had %d bytes, now %d", h.atom.Size, size)
 	}
-	return sheaf.Conflict.Errorf("directory %q changed since the split: %s", h.atom.Path, what).
+	return sheaf.Conflict.Errorf("directory %q changed since the split: %s", h.atom.Path, description).
 		WithHint("run the job again on files that do not change")
 }

@@ -9,26 +9,26 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// fetchAtOnce is the number of files that one shard asks for at once. Their source limits the requests of all shards, and
+// fetchConcurrency is the number of files that one shard asks for at once. Their source limits the requests of all shards, and
 // serves them in order.
-const fetchAtOnce = 256
+const fetchConcurrency = 256
 
 // FetchAhead fetches the files of a shard whose inputs are remote, so that staging it later finds them in the cache.
 func FetchAhead(ctx context.Context, sh sheaf.Shard, inputs []Input) error {
-	named := make([]sheaf.Input, len(inputs))
+	mounts := make([]sheaf.Input, len(inputs))
 	for i, in := range inputs {
-		named[i] = sheaf.Input{Name: in.Name, Mount: in.Mount}
+		mounts[i] = sheaf.Input{Name: in.Name, Mount: in.Mount}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(fetchAtOnce)
+	g.SetLimit(fetchConcurrency)
 	for _, a := range sh.Atoms() {
-		at := shard.Places(named, a)
-		if a.Dir || len(at) != 1 {
+		locs := shard.Locate(mounts, a)
+		if a.Dir || len(locs) != 1 {
 			continue
 		}
-		if far, ok := inputs[at[0].Input].Source.(Fetcher); ok {
+		if fetcher, ok := inputs[locs[0].Input].Source.(Fetcher); ok {
 			g.Go(func() error {
-				_, release, err := far.Fetch(ctx, at[0].Rel, a.Identity)
+				_, release, err := fetcher.Fetch(ctx, locs[0].Rel, a.Identity)
 				if err == nil {
 					release()
 				}
@@ -39,82 +39,83 @@ func FetchAhead(ctx context.Context, sh sheaf.Shard, inputs []Input) error {
 	return g.Wait()
 }
 
-// fetched is a fetched file.
-type fetched struct {
+// fetchedFile is a fetched file.
+type fetchedFile struct {
 	host    string
 	release func()
 }
 
-// far returns the input's source if its files are remote, else nil.
-func (p *place) far() Fetcher {
+// fetcher returns the input's source if its files are remote, else nil.
+func (p *inputDir) fetcher() Fetcher {
 	f, _ := p.in.Source.(Fetcher)
 	return f
 }
 
-// wanted is a file to fetch.
-type wanted struct {
-	p                   *place
+// fetchRequest is a file to fetch.
+type fetchRequest struct {
+	p                   *inputDir
 	rel, path, identity string
 }
 
 // fetchAtoms fetches the file atoms of remote inputs.
 func (l *layout) fetchAtoms(inputs []sheaf.Input, atoms []*sheaf.Atom) error {
-	var all []wanted
+	var all []fetchRequest
 	for _, a := range atoms {
-		if at := shard.Places(inputs, a); !a.Dir && !sheaf.IsPiece(a.Identity) && len(at) == 1 && l.inputs[at[0].Input].far() != nil {
-			all = append(all, wanted{l.inputs[at[0].Input], at[0].Rel, a.Path, a.Identity})
+		if locs := shard.Locate(inputs, a); !a.Dir && !sheaf.IsPiece(a.Identity) && len(locs) == 1 &&
+			l.inputs[locs[0].Input].fetcher() != nil {
+			all = append(all, fetchRequest{l.inputs[locs[0].Input], locs[0].Rel, a.Path, a.Identity})
 		}
 	}
 	return l.fetch(all)
 }
 
 // fetchEntries fetches the files among the entries, if their source is remote.
-func (l *layout) fetchEntries(p *place, entries []sheaf.Entry) error {
-	if p.far() == nil {
+func (l *layout) fetchEntries(p *inputDir, entries []sheaf.Entry) error {
+	if p.fetcher() == nil {
 		return nil
 	}
-	var all []wanted
+	var all []fetchRequest
 	for i := range entries {
 		if e := &entries[i]; e.Kind == sheaf.EntryFile {
-			all = append(all, wanted{p, e.Path, p.inTree(e.Path), e.Identity()})
+			all = append(all, fetchRequest{p, e.Path, p.treePath(e.Path), e.Identity()})
 		}
 	}
 	return l.fetch(all)
 }
 
-func (l *layout) fetch(all []wanted) error {
-	got := make([]fetched, len(all))
+func (l *layout) fetch(all []fetchRequest) error {
+	got := make([]fetchedFile, len(all))
 	g, ctx := errgroup.WithContext(l.ctx)
-	g.SetLimit(fetchAtOnce)
+	g.SetLimit(fetchConcurrency)
 	for i, x := range all {
 		g.Go(func() error {
-			host, release, err := x.p.far().Fetch(ctx, x.rel, x.identity)
+			host, release, err := x.p.fetcher().Fetch(ctx, x.rel, x.identity)
 			if err != nil {
-				return notFetched(x.path, x.identity, err)
+				return fetchError(x.path, x.identity, err)
 			}
-			got[i] = fetched{host, release}
+			got[i] = fetchedFile{host, release}
 			return nil
 		})
 	}
 	err := g.Wait()
 	for i, x := range all {
 		if got[i].release != nil {
-			l.come[x.path] = got[i]
+			l.fetched[x.path] = got[i]
 		}
 	}
 	return err
 }
 
-// brought lays out a fetched file.
-func (l *layout) brought(p *place, rel, path, identity string) (stat, error) {
-	f, ok := l.come[path]
+// stageFetched lays out a fetched file.
+func (l *layout) stageFetched(p *inputDir, rel, path, identity string) (fileState, error) {
+	f, ok := l.fetched[path]
 	if !ok {
-		if err := l.fetch([]wanted{{p, rel, path, identity}}); err != nil {
-			return stat{}, err
+		if err := l.fetch([]fetchRequest{{p, rel, path, identity}}); err != nil {
+			return fileState{}, err
 		}
-		f = l.come[path]
+		f = l.fetched[path]
 	}
-	delete(l.come, path)
+	delete(l.fetched, path)
 	defer f.release()
-	return l.onHost(p, f.host, rel, path, "")
+	return l.stageHostFile(p, f.host, rel, path, "")
 }

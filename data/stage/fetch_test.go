@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestNotFetched checks that a missing file counts as changed, but a missing block of fixed content does not.
-func TestNotFetched(t *testing.T) {
+// TestFetchErrors checks that a missing file counts as changed, but a missing block of fixed content does not.
+func TestFetchErrors(t *testing.T) {
 	missing := sheaf.NotFound.New("the CAR file has no block bafy")
 	for _, c := range []struct {
 		identity string
@@ -25,27 +25,27 @@ func TestNotFetched(t *testing.T) {
 		{"cid:bafkrei", missing, sheaf.NotFound, `the CAR file has no block bafy`},
 		{"etag:1", errors.New("connection refused"), "", "connection refused"},
 	} {
-		err := notFetched("/in/a", c.identity, c.err)
+		err := fetchError("/in/a", c.identity, c.err)
 		if c.class != "" && sheaf.ClassOf(err) != c.class || !strings.HasPrefix(err.Error(), c.want) {
 			t.Errorf("%s, %v: %v", c.identity, c.err, err)
 		}
 	}
 }
 
-// web is a remote source that records which files are fetched, and how many are still in use.
-type web struct {
+// fakeFetcher is a remote source that records which files are fetched, and how many are still in use.
+type fakeFetcher struct {
 	mu      sync.Mutex
 	fetched []string
 	used    int
 }
 
-func (*web) Local(string) (string, bool) { return "", false }
+func (*fakeFetcher) Local(string) (string, bool) { return "", false }
 
-func (*web) List(context.Context, source.Scope, func([]sheaf.Entry) error) error {
+func (*fakeFetcher) List(context.Context, source.Scope, func([]sheaf.Entry) error) error {
 	return errors.New("listed")
 }
 
-func (w *web) Fetch(_ context.Context, rel, identity string) (string, func(), error) {
+func (w *fakeFetcher) Fetch(_ context.Context, rel, identity string) (string, func(), error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fetched = append(w.fetched, rel+" "+identity)
@@ -59,8 +59,8 @@ func (w *web) Fetch(_ context.Context, rel, identity string) (string, func(), er
 
 // TestFetchAhead checks that the remote files of a shard are fetched, and may be evicted afterwards.
 func TestFetchAhead(t *testing.T) {
-	w := &web{}
-	inputs := []Input{{Name: "far", Mount: "/far", Source: w}, {Name: "near", Mount: "/near", Source: noRoot{}}}
+	w := &fakeFetcher{}
+	inputs := []Input{{Name: "far", Mount: "/far", Source: w}, {Name: "near", Mount: "/near", Source: rootlessSource{}}}
 	shard := sheaf.Shard{Data: []sheaf.Datum{
 		{Atoms: []sheaf.Atom{{Path: "/far/a", Input: "far", Identity: "etag:1"}, {Path: "/near/b", Input: "near"}}},
 		{Atoms: []sheaf.Atom{{Path: "/far/d/c", Input: "far", Identity: "etag:2"}, {Path: "/far/e", Input: "far", Dir: true}}},

@@ -19,8 +19,8 @@ type opener interface {
 	Open(ctx context.Context, path, identity string) (source.File, error)
 }
 
-// piece writes a piece of a file, and reads only that part of the file.
-func (l *layout) piece(p *place, rel string, a *sheaf.Atom) error {
+// stagePiece writes a piece of a file, and reads only that part of the file.
+func (l *layout) stagePiece(p *inputDir, rel string, a *sheaf.Atom) error {
 	x, err := sheaf.ParsePiece(a.Identity)
 	if err != nil {
 		return err
@@ -29,13 +29,13 @@ func (l *layout) piece(p *place, rel string, a *sheaf.Atom) error {
 	if !ok {
 		return sheaf.Unavailable.Errorf("the files of input %q cannot be read in part", p.in.Name).WithField("input." + p.in.Name)
 	}
-	dir, name := split(rel)
-	if err := p.enter(dir); err != nil {
-		return asChanged(a.Path, err)
+	dir, name := splitPath(rel)
+	if err := p.enterDir(dir); err != nil {
+		return stageError(a.Path, err)
 	}
-	f, err := src.Open(l.ctx, below(dir, x.File), x.Identity)
+	f, err := src.Open(l.ctx, joinPath(dir, x.File), x.Identity)
 	if err != nil {
-		return notFetched(p.inTree(below(dir, x.File)), x.Identity, err)
+		return fetchError(p.treePath(joinPath(dir, x.File)), x.Identity, err)
 	}
 	defer func() { _ = f.Close() }() // only read
 	out, err := unix.Openat(p.dstFD, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o644)
@@ -43,7 +43,7 @@ func (l *layout) piece(p *place, rel string, a *sheaf.Atom) error {
 		return &os.PathError{Op: "make", Path: a.Path, Err: err}
 	}
 	dst := os.NewFile(uintptr(out), a.Path)
-	err = l.pieceTo(dst, f, &x)
+	err = l.writePiece(dst, f, &x)
 	if err = errors.Join(err, f.Check(), dst.Close()); err != nil {
 		return fmt.Errorf("read %q: %w", a.Path, err)
 	}
@@ -51,29 +51,29 @@ func (l *layout) piece(p *place, rel string, a *sheaf.Atom) error {
 	return nil
 }
 
-// pieceTo writes the header and the records of a piece.
-func (l *layout) pieceTo(dst *os.File, f source.File, x *sheaf.Piece) error {
+// writePiece writes the header and the records of a piece.
+func (l *layout) writePiece(dst *os.File, f source.File, x *sheaf.Piece) error {
 	first := x.Offset == x.Header // in the file, too, its records follow the header
 	switch {
 	case first && x.Compression == "":
-		return l.part(dst, f, 0, x.Size())
+		return l.copyRange(dst, f, 0, x.Size())
 	case first:
-		return l.unpacked(dst, source.Range(l.ctx, f, 0, x.To), x.Compression, 0, x.Size())
+		return l.copyDecompressed(dst, source.Range(l.ctx, f, 0, x.To), x.Compression, 0, x.Size())
 	case x.Compression == "":
-		return errors.Join(l.part(dst, f, 0, x.Header), l.part(dst, f, x.Offset, x.Length))
+		return errors.Join(l.copyRange(dst, f, 0, x.Header), l.copyRange(dst, f, x.Offset, x.Length))
 	}
 	if x.Header > 0 {
 		// How much of the file gives the header is unknown, so its beginning is read little by little.
-		begin := io.NopCloser(io.NewSectionReader(f, 0, f.Entry().Size))
-		if err := l.unpacked(dst, begin, x.Compression, 0, x.Header); err != nil {
+		head := io.NopCloser(io.NewSectionReader(f, 0, f.Entry().Size))
+		if err := l.copyDecompressed(dst, head, x.Compression, 0, x.Header); err != nil {
 			return err
 		}
 	}
-	return l.unpacked(dst, source.Range(l.ctx, f, x.From, x.To), x.Compression, x.Skip, x.Length)
+	return l.copyDecompressed(dst, source.Range(l.ctx, f, x.From, x.To), x.Compression, x.Skip, x.Length)
 }
 
-// part copies length bytes of a file.
-func (l *layout) part(dst *os.File, f source.File, from, length int64) error {
+// copyRange copies length bytes of a file.
+func (l *layout) copyRange(dst *os.File, f source.File, from, length int64) error {
 	if length == 0 {
 		return nil
 	}
@@ -85,11 +85,11 @@ func (l *layout) part(dst *os.File, f source.File, from, length int64) error {
 	if _, err := f.Host().Seek(from, io.SeekStart); err != nil {
 		return err
 	}
-	return l.bytes(dst, f.Host(), length, false)
+	return l.copyBytes(dst, f.Host(), length, false)
 }
 
-// unpacked copies length bytes of the decompressed content of in, after skip other bytes. It closes in.
-func (l *layout) unpacked(dst io.Writer, in io.ReadCloser, compression string, skip, length int64) error {
+// copyDecompressed copies length bytes of the decompressed content of in, after skip other bytes. It closes in.
+func (l *layout) copyDecompressed(dst io.Writer, in io.ReadCloser, compression string, skip, length int64) error {
 	z, err := decompress.NewReader(l.ctx, in, compression, 0)
 	if err == nil {
 		if _, err = io.CopyN(io.Discard, z, skip); err == nil {

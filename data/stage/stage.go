@@ -87,12 +87,12 @@ type Tree struct {
 	Skeleton []string
 
 	dir    string
-	linked []linked
+	linked []linkedFile
 	whole  []wholeAtom
 }
 
-// checkEvery is the number of files between two checks of the context.
-const checkEvery = 256
+// contextCheckInterval is the number of files between two checks of the context.
+const contextCheckInterval = 256
 
 // Stage lays out shard below dir, which it creates if needed and the tree then owns. The error has class Conflict if
 // a file changed since the split, and Invalid if an entry cannot be staged; both name it. After an error dir has been
@@ -101,8 +101,8 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 	if len(shard.Data) == 0 {
 		return &Tree{}, nil
 	}
-	l := &layout{ctx: ctx, links: s.Links, tree: &Tree{dir: dir}, inputs: make([]*place, len(inputs)), nearFD: noDir,
-		come: map[string]fetched{}}
+	l := &layout{ctx: ctx, links: s.Links, tree: &Tree{dir: dir}, inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir,
+		fetched: map[string]fetchedFile{}}
 	err := l.stage(shard, inputs)
 	if err == nil && s.ShardFile != nil {
 		err = s.writeShard(l.tree, shard)
@@ -144,7 +144,7 @@ func (s *Stager) writeShard(t *Tree, shard sheaf.Shard) error {
 		return fmt.Errorf("write shard file: %w", err)
 	}
 	f := os.NewFile(uintptr(fd), name)
-	if err := errors.Join(s.ShardFile(f, shard), cutRest(f), f.Close()); err != nil {
+	if err := errors.Join(s.ShardFile(f, shard), truncateHere(f), f.Close()); err != nil {
 		return fmt.Errorf("write shard file: %w", err)
 	}
 	t.Skeleton = append(t.Skeleton, "shard", "shard/"+ShardName)
@@ -152,56 +152,56 @@ func (s *Stager) writeShard(t *Tree, shard sheaf.Shard) error {
 	return nil
 }
 
-// cutRest ends a file at its present position.
-func cutRest(f *os.File) error {
-	at, err := f.Seek(0, io.SeekCurrent)
+// truncateHere ends a file at its present position.
+func truncateHere(f *os.File) error {
+	loc, err := f.Seek(0, io.SeekCurrent)
 	if err != nil {
 		return err
 	}
-	if end, err := f.Seek(0, io.SeekEnd); err != nil || end == at {
+	if end, err := f.Seek(0, io.SeekEnd); err != nil || end == loc {
 		return err
 	}
-	return f.Truncate(at)
+	return f.Truncate(loc)
 }
 
 // layout is a shard being laid out.
 type layout struct {
-	ctx    context.Context
-	links  bool
-	tree   *Tree
-	inputs []*place
-	files  int
-	near   string // the directory of this host that nearFD is open for
-	nearFD int
-	come   map[string]fetched // fetched files that are not laid out yet, by path in the tree
+	ctx       context.Context
+	links     bool
+	tree      *Tree
+	inputs    []*inputDir
+	files     int
+	hostDir   string // the directory of this host that hostDirFD is open for
+	hostDirFD int
+	fetched   map[string]fetchedFile // fetched files that are not laid out yet, by path in the tree
 }
 
 func (l *layout) stage(sh sheaf.Shard, inputs []Input) error {
 	if err := os.MkdirAll(l.tree.dir, 0o755); err != nil {
 		return err
 	}
-	named := make([]sheaf.Input, len(inputs))
+	mounts := make([]sheaf.Input, len(inputs))
 	for i, in := range inputs {
-		p, err := newPlace(in, filepath.Join(l.tree.dir, "in"+strconv.Itoa(i)))
+		p, err := newInputDir(in, filepath.Join(l.tree.dir, "in"+strconv.Itoa(i)))
 		if err != nil {
 			return err
 		}
 		l.inputs[i] = p
 		l.tree.Skeleton = append(l.tree.Skeleton, filepath.Base(p.host))
-		named[i] = sheaf.Input{Name: in.Name, Mount: in.Mount}
+		mounts[i] = sheaf.Input{Name: in.Name, Mount: in.Mount}
 	}
 	atoms := outermost(sh.Atoms())
-	if err := l.fetchAtoms(named, atoms); err != nil {
+	if err := l.fetchAtoms(mounts, atoms); err != nil {
 		return err
 	}
 	for _, a := range atoms {
-		if err := l.atom(named, a); err != nil {
+		if err := l.stageAtom(mounts, a); err != nil {
 			return err
 		}
 	}
 	for _, p := range l.inputs {
 		host := p.host
-		if p.whole {
+		if p.mountRoot {
 			host = p.root
 		}
 		l.tree.Mounts = append(l.tree.Mounts, Mount{Host: host, Target: p.in.Mount, ReadOnly: true})
@@ -225,11 +225,11 @@ func outermost(atoms []*sheaf.Atom) []*sheaf.Atom {
 		if a.Path == "/" {
 			return false
 		}
-		for at := path.Dir(a.Path); ; at = path.Dir(at) {
-			if dirs[at] {
+		for loc := path.Dir(a.Path); ; loc = path.Dir(loc) {
+			if dirs[loc] {
 				return true
 			}
-			if at == "/" {
+			if loc == "/" {
 				return false
 			}
 		}
@@ -237,8 +237,8 @@ func outermost(atoms []*sheaf.Atom) []*sheaf.Atom {
 }
 
 func (l *layout) close() {
-	closeDir(l.nearFD)
-	for _, f := range l.come {
+	closeDir(l.hostDirFD)
+	for _, f := range l.fetched {
 		f.release()
 	}
 	for _, p := range l.inputs {
@@ -248,48 +248,48 @@ func (l *layout) close() {
 	}
 }
 
-func (l *layout) atom(inputs []sheaf.Input, a *sheaf.Atom) error {
-	places := shard.Places(inputs, a)
-	if len(places) == 0 {
+func (l *layout) stageAtom(inputs []sheaf.Input, a *sheaf.Atom) error {
+	locations := shard.Locate(inputs, a)
+	if len(locations) == 0 {
 		return sheaf.Invalid.Errorf("%q is not in any input", a.Path)
 	}
 	if sheaf.IsPiece(a.Identity) {
-		return l.piece(l.inputs[places[0].Input], places[0].Rel, a)
+		return l.stagePiece(l.inputs[locations[0].Input], locations[0].Rel, a)
 	}
 	if !a.Dir {
-		return l.put(l.inputs[places[0].Input], places[0].Rel, a.Path, a.Identity)
+		return l.put(l.inputs[locations[0].Input], locations[0].Rel, a.Path, a.Identity)
 	}
 	h := newHasher(a)
-	var whole []*place
-	for _, at := range places {
-		p := l.inputs[at.Input]
-		h.above(at.Path)
+	var whole []*inputDir
+	for _, loc := range locations {
+		p := l.inputs[loc.Input]
+		h.addParents(loc.Path)
 		switch {
-		case at.Rel == "" && p.root == "" || p.far() != nil:
-			if err := l.listed(p, at.Rel, h); err != nil {
+		case loc.Rel == "" && p.root == "" || p.fetcher() != nil:
+			if err := l.stageListing(p, loc.Rel, h); err != nil {
 				return err
 			}
-		case at.Rel == "" && l.links:
-			p.whole = true
-			if err := h.listing(l.ctx, p, ""); err != nil {
+		case loc.Rel == "" && l.links:
+			p.mountRoot = true
+			if err := h.addTree(l.ctx, p, ""); err != nil {
 				return err
 			}
 			whole = append(whole, p)
 		default:
-			if err := l.dir(p, at.Rel, h); err != nil {
+			if err := l.stageDir(p, loc.Rel, h); err != nil {
 				return err
 			}
 		}
 	}
-	if h.wanted() && len(whole) == len(places) {
-		l.tree.whole = append(l.tree.whole, newWhole(*a, whole))
+	if h.enabled() && len(whole) == len(locations) {
+		l.tree.whole = append(l.tree.whole, newWholeAtom(*a, whole))
 	}
 	return h.check()
 }
 
-// tick checks the context from time to time.
-func (l *layout) tick() error {
-	if l.files++; l.files%checkEvery == 0 {
+// checkContext checks the context from time to time.
+func (l *layout) checkContext() error {
+	if l.files++; l.files%contextCheckInterval == 0 {
 		return l.ctx.Err()
 	}
 	return nil

@@ -29,7 +29,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func write(t testing.TB, name, content string) {
+func writeFile(t testing.TB, name, content string) {
 	t.Helper()
 	must(t, os.MkdirAll(filepath.Dir(name), 0o755))
 	must(t, os.WriteFile(name, []byte(content), 0o644))
@@ -43,37 +43,37 @@ func open(t testing.TB, path string) source.Source {
 	return s
 }
 
-// rooted is a source that reports its root.
-type rooted struct {
+// rootedSource is a source that reports its root.
+type rootedSource struct {
 	source.Source
 	root string
 }
 
-func (r rooted) Local(rel string) (string, bool) {
+func (r rootedSource) Local(rel string) (string, bool) {
 	if rel == "" {
 		return r.root, true
 	}
 	return r.Source.Local(rel)
 }
 
-// noRoot is a source that does not report its root.
-type noRoot struct{ source.Source }
+// rootlessSource is a source that does not report its root.
+type rootlessSource struct{ source.Source }
 
-func (r noRoot) Local(rel string) (string, bool) {
+func (r rootlessSource) Local(rel string) (string, bool) {
 	if rel == "" {
 		return "", false
 	}
 	return r.Source.Local(rel)
 }
 
-func openRooted(t testing.TB, path string) source.Source { return rooted{open(t, path), path} }
+func openRooted(t testing.TB, path string) source.Source { return rootedSource{open(t, path), path} }
 
 // shards splits the inputs as a run would.
 func shards(t testing.TB, inputs []Input, split sheaf.Split) []sheaf.Shard {
 	t.Helper()
 	job := &sheaf.Job{Split: &split}
 	for _, in := range inputs {
-		root := in.Source.(rooted).root
+		root := in.Source.(rootedSource).root
 		job.Inputs = append(job.Inputs, sheaf.Input{Name: in.Name, Source: "file://" + root, Mount: in.Mount})
 	}
 	rule, err := shard.Compile(job)
@@ -89,8 +89,8 @@ func shards(t testing.TB, inputs []Input, split sheaf.Split) []sheaf.Shard {
 	return all
 }
 
-// seen lists the files that a task would find in the mounts, with their content.
-func seen(t testing.TB, tree *Tree) string {
+// visibleFiles lists the files that a task would find in the mounts, with their content.
+func visibleFiles(t testing.TB, tree *Tree) string {
 	t.Helper()
 	var all []string
 	for _, m := range tree.Mounts {
@@ -120,15 +120,15 @@ func seen(t testing.TB, tree *Tree) string {
 func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 	one, two := t.TempDir(), t.TempDir()
 	for i := range 4 {
-		write(t, fmt.Sprintf("%s/d%d/f%d", one, i/2, i), fmt.Sprint("one", i))
-		write(t, fmt.Sprintf("%s/f%d", two, i), fmt.Sprint("two", i))
+		writeFile(t, fmt.Sprintf("%s/d%d/f%d", one, i/2, i), fmt.Sprint("one", i))
+		writeFile(t, fmt.Sprintf("%s/f%d", two, i), fmt.Sprint("two", i))
 	}
 	must(t, os.Symlink("../d0/f0", one+"/d1/link"))
 	must(t, os.Symlink(one+"/d0", one+"/d1/dirlink"))
-	write(t, two+"/bad\xff\nname", "b")
+	writeFile(t, two+"/bad\xff\nname", "b")
 	inputs := []Input{{"one", "/in/one", openRooted(t, one)}, {"two", "/in/two", openRooted(t, two)}}
-	rootless := []Input{{"one", "/in/one", noRoot{inputs[0].Source.(source.Source)}},
-		{"two", "/in/two", noRoot{inputs[1].Source.(source.Source)}}}
+	rootless := []Input{{"one", "/in/one", rootlessSource{inputs[0].Source.(source.Source)}},
+		{"two", "/in/two", rootlessSource{inputs[1].Source.(source.Source)}}}
 	split := func(base, glob string, batch int) sheaf.Split {
 		return sheaf.Split{BasePath: base, Glob: glob, BatchSize: batch}
 	}
@@ -160,7 +160,7 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 					dir := filepath.Join(t.TempDir(), "x", "tree")
 					tree, err := st.Stage(context.Background(), dir, sh, inputs)
 					must(t, err)
-					if got := seen(t, tree); got != c.want[i] {
+					if got := visibleFiles(t, tree); got != c.want[i] {
 						t.Errorf("%s links=%v shard %d: got %q, want %q", c.split.Glob, links, i, got, c.want[i])
 					}
 					if len(tree.Mounts) != 2 {
@@ -177,10 +177,10 @@ func TestATaskSeesItsAtomsAndNoOthers(t *testing.T) {
 	}
 }
 
-// farther is a source without a root that reports the target of its link.
-type farther struct{ noRoot }
+// linkReportingSource is a source without a root that reports the target of its link.
+type linkReportingSource struct{ rootlessSource }
 
-func (f farther) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
+func (f linkReportingSource) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
 	return f.Source.List(ctx, scope, func(entries []sheaf.Entry) error {
 		for i := range entries {
 			if entries[i].Kind == sheaf.EntryDirLink {
@@ -195,19 +195,19 @@ func (f farther) List(ctx context.Context, scope source.Scope, yield func([]shea
 // input.
 func TestLinkedDirectoriesOfAWholeInput(t *testing.T) {
 	dir := t.TempDir()
-	write(t, dir+"/2024/05/a", "may")
+	writeFile(t, dir+"/2024/05/a", "may")
 	must(t, os.Mkdir(dir+"/by", 0o755))
 	must(t, os.Symlink("../2024/05", dir+"/by/latest"))
 	whole := shard.Whole([]sheaf.Input{{Name: "in", Mount: "/in"}})
-	for name, src := range map[string]Source{"copied": openRooted(t, dir), "listed": farther{noRoot{open(t, dir)}}} {
+	for name, src := range map[string]Source{"copied": openRooted(t, dir), "listed": linkReportingSource{rootlessSource{open(t, dir)}}} {
 		tree, err := (&Stager{}).Stage(t.Context(), filepath.Join(t.TempDir(), "tree"), whole, []Input{{"in", "/in", src}})
 		must(t, err)
 		host := tree.Mounts[0].Host
 		if b, err := os.ReadFile(host + "/by/latest/a"); err != nil || string(b) != "may" {
 			t.Errorf("%s: %q, %v", name, b, err)
 		}
-		if real, err := filepath.EvalSymlinks(host + "/by/latest"); err != nil || !strings.HasPrefix(real, host) {
-			t.Errorf("%s: it leads to %s, %v", name, real, err)
+		if realPath, err := filepath.EvalSymlinks(host + "/by/latest"); err != nil || !strings.HasPrefix(realPath, host) {
+			t.Errorf("%s: it leads to %s, %v", name, realPath, err)
 		}
 		must(t, tree.Verify())
 		must(t, tree.Remove())
@@ -216,8 +216,8 @@ func TestLinkedDirectoriesOfAWholeInput(t *testing.T) {
 
 func TestWholeTreeIsOneMount(t *testing.T) {
 	one, two := t.TempDir(), t.TempDir()
-	write(t, one+"/a/b", "1")
-	write(t, two+"/c", "2")
+	writeFile(t, one+"/a/b", "1")
+	writeFile(t, two+"/c", "2")
 	inputs := []Input{{"one", "/in/one", openRooted(t, one)}, {"two", "/in/two", openRooted(t, two)}}
 	all := shards(t, inputs, sheaf.Split{BasePath: "/", Glob: "/", BatchSize: 1})
 	dir := filepath.Join(t.TempDir(), "tree")
@@ -227,7 +227,7 @@ func TestWholeTreeIsOneMount(t *testing.T) {
 		t.Errorf("mounts: %s", got)
 	}
 	must(t, tree.Verify())
-	write(t, one+"/a/new", "x")
+	writeFile(t, one+"/a/new", "x")
 	if err := tree.Verify(); sheaf.ClassOf(err) != sheaf.Conflict ||
 		!strings.Contains(err.Error(), `directory "/" changed since the split`) {
 		t.Errorf("verify: %v", err)
@@ -244,7 +244,7 @@ func TestWholeTreeIsOneMount(t *testing.T) {
 	whole := shard.Whole([]sheaf.Input{{Name: "one", Mount: "/in/one"}, {Name: "two", Mount: "/in/two"}})
 	tree, err = (&Stager{}).Stage(context.Background(), dir, whole, inputs)
 	must(t, err)
-	if got := seen(t, tree); got != "/in/one/a/b=1 /in/one/a/new=x /in/two/c=2" {
+	if got := visibleFiles(t, tree); got != "/in/one/a/b=1 /in/one/a/new=x /in/two/c=2" {
 		t.Errorf("copied: %s", got)
 	}
 	for _, m := range tree.Mounts {
@@ -263,8 +263,8 @@ func TestWholeTreeIsOneMount(t *testing.T) {
 
 func TestSingleFileInput(t *testing.T) {
 	d := t.TempDir()
-	write(t, d+"/list.txt", "lines")
-	write(t, d+"/other.txt", "secret")
+	writeFile(t, d+"/list.txt", "lines")
+	writeFile(t, d+"/other.txt", "secret")
 	in := Input{"list", "/in", open(t, d+"/list.txt")}
 	for _, links := range []bool{true, false} {
 		for _, sh := range []sheaf.Shard{
@@ -273,7 +273,7 @@ func TestSingleFileInput(t *testing.T) {
 		} {
 			tree, err := (&Stager{Links: links}).Stage(context.Background(), filepath.Join(t.TempDir(), "t"), sh, []Input{in})
 			must(t, err)
-			if got := seen(t, tree); got != "/in/list.txt=lines" {
+			if got := visibleFiles(t, tree); got != "/in/list.txt=lines" {
 				t.Errorf("saw %q", got)
 			}
 			must(t, tree.Verify())
@@ -282,7 +282,7 @@ func TestSingleFileInput(t *testing.T) {
 	}
 }
 
-func TestNothingStagedNothingMade(t *testing.T) {
+func TestEmptyShardCreatesNothing(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "tree")
 	tree, err := (&Stager{Links: true}).Stage(context.Background(), dir, sheaf.Shard{}, nil)
 	must(t, err)
@@ -306,7 +306,7 @@ func TestChangesAreNamed(t *testing.T) {
 		change func(t *testing.T, file string)
 		says   string
 	}{
-		"longer": {func(t *testing.T, f string) { write(t, f, "longer") }, "it had 3 bytes"},
+		"longer": {func(t *testing.T, f string) { writeFile(t, f, "longer") }, "it had 3 bytes"},
 		"touched": {func(t *testing.T, f string) {
 			must(t, os.Chtimes(f, time.Time{}, time.Unix(1, 5)))
 		}, "1970-01-01T00:00:01.000000005Z"},
@@ -317,7 +317,7 @@ func TestChangesAreNamed(t *testing.T) {
 			t.Run(fmt.Sprintf("%s links=%v", name, links), func(t *testing.T) {
 				d := t.TempDir()
 				f := d + "/sub/f"
-				write(t, f, "was")
+				writeFile(t, f, "was")
 				inputs := []Input{{"i", "/in", openRooted(t, d)}}
 				all := shards(t, inputs, sheaf.Split{Glob: "/sub/*", BatchSize: 1})
 				dir := filepath.Join(t.TempDir(), "tree")
@@ -343,10 +343,10 @@ func TestChangesAreNamed(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestUnstageableEntries(t *testing.T) {
 	d := t.TempDir()
-	write(t, d+"/in/x/real", "r")
-	write(t, d+"/secret", "s")
+	writeFile(t, d+"/in/x/real", "r")
+	writeFile(t, d+"/secret", "s")
 	in := d + "/in"
 	must(t, os.Symlink("../../secret", in+"/x/up"))
 	must(t, os.Symlink("/etc/passwd", in+"/x/abs"))
@@ -359,7 +359,7 @@ func TestRefusals(t *testing.T) {
 	defer l.Close()
 	must(t, os.Symlink(d, in+"/away"))
 	inputs := []Input{{"i", "/in", openRooted(t, in)}}
-	for path, says := range map[string]string{
+	for path, wantText := range map[string]string{
 		"/in/x/up": "link that leads out", "/in/x/abs": "link that leads out", "/in/x/loop": "link that leads out",
 		"/in/x/dangling": "link",
 		"/in/x/fifo":     "is a FIFO", "/in/x/null": "is a device", "/in/x/socket": "is a socket",
@@ -367,7 +367,7 @@ func TestRefusals(t *testing.T) {
 	} {
 		for _, links := range []bool{true, false} {
 			_, err := (&Stager{Links: links}).Stage(context.Background(), filepath.Join(t.TempDir(), "t"), atoms(path), inputs)
-			if err == nil || !strings.Contains(err.Error(), says) || !strings.Contains(err.Error(), path) {
+			if err == nil || !strings.Contains(err.Error(), wantText) || !strings.Contains(err.Error(), path) {
 				t.Errorf("%s links=%v: %v", path, links, err)
 			}
 		}
@@ -388,7 +388,7 @@ func TestRefusals(t *testing.T) {
 
 func TestAcrossFileSystems(t *testing.T) {
 	src := t.TempDir()
-	write(t, src+"/d/f", "content")
+	writeFile(t, src+"/d/f", "content")
 	must(t, os.Symlink("d/f", src+"/link"))
 	must(t, os.Chtimes(src+"/d/f", time.Time{}, time.Unix(1000, 7)))
 	dst, err := os.MkdirTemp("/dev/shm", "stage-test")
@@ -397,7 +397,7 @@ func TestAcrossFileSystems(t *testing.T) {
 	inputs := []Input{{"i", "/in", openRooted(t, src)}}
 	tree, err := (&Stager{Links: true}).Stage(context.Background(), dst+"/t", atoms("/in/d/f", "/in/link", "/in/d/f"), inputs)
 	must(t, err)
-	if got := seen(t, tree); got != "/in/d/f=content /in/link=content" || tree.Bytes != 14 {
+	if got := visibleFiles(t, tree); got != "/in/d/f=content /in/link=content" || tree.Bytes != 14 {
 		t.Errorf("saw %q, copied %d", got, tree.Bytes)
 	}
 	st, err := os.Stat(tree.Mounts[0].Host + "/d/f")
@@ -411,7 +411,7 @@ func TestAcrossFileSystems(t *testing.T) {
 
 func TestShardFile(t *testing.T) {
 	d := t.TempDir()
-	write(t, d+"/f", "x")
+	writeFile(t, d+"/f", "x")
 	st := &Stager{Links: true, ShardMount: "/sheaf", ShardFile: func(w io.Writer, s sheaf.Shard) error {
 		_, err := fmt.Fprintf(w, "shard %d", s.Index)
 		return err
@@ -420,7 +420,7 @@ func TestShardFile(t *testing.T) {
 	sh.Index = 4
 	tree, err := st.Stage(context.Background(), filepath.Join(t.TempDir(), "t"), sh, []Input{{"i", "/in", openRooted(t, d)}})
 	must(t, err)
-	if got := seen(t, tree); got != "/in/f=x /sheaf/shard.jsonl=shard 4" {
+	if got := visibleFiles(t, tree); got != "/in/f=x /sheaf/shard.jsonl=shard 4" {
 		t.Errorf("saw %q", got)
 	}
 	st.ShardFile = func(io.Writer, sheaf.Shard) error { return errors.New("no luck") }
@@ -432,8 +432,8 @@ func TestShardFile(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	var many []string
-	for i := range checkEvery + 1 {
-		write(t, fmt.Sprintf("%s/n%d", d, i), "")
+	for i := range contextCheckInterval + 1 {
+		writeFile(t, fmt.Sprintf("%s/n%d", d, i), "")
 		many = append(many, fmt.Sprintf("/in/n%d", i))
 	}
 	if _, err := (&Stager{Links: true}).Stage(ctx, dir, atoms(many...), []Input{{"i", "/in", openRooted(t, d)}}); !errors.Is(err,
@@ -447,7 +447,7 @@ func BenchmarkStage1000(b *testing.B) {
 	var sh sheaf.Shard
 	for i := range 1000 {
 		name := fmt.Sprintf("d%d/file%05d.jpg", i/100, i)
-		write(b, d+"/"+name, strings.Repeat("x", 2000))
+		writeFile(b, d+"/"+name, strings.Repeat("x", 2000))
 		st, err := os.Stat(d + "/" + name)
 		must(b, err)
 		sh.Data = append(sh.Data,

@@ -18,9 +18,9 @@ type wholeAtom struct {
 	inputs []Input
 }
 
-func newWhole(a sheaf.Atom, places []*place) wholeAtom {
+func newWholeAtom(a sheaf.Atom, locations []*inputDir) wholeAtom {
 	w := wholeAtom{atom: a}
-	for _, p := range places {
+	for _, p := range locations {
 		w.inputs = append(w.inputs, p.in)
 	}
 	return w
@@ -36,10 +36,10 @@ func (w *wholeAtom) verify() error {
 		}
 		fd, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		if err != nil {
-			return asChanged(in.Mount, err)
+			return stageError(in.Mount, err)
 		}
-		h.above(in.Mount)
-		err = h.listing(context.Background(), &place{in: in, root: root, rootFD: fd}, "")
+		h.addParents(in.Mount)
+		err = h.addTree(context.Background(), &inputDir{in: in, root: root, rootFD: fd}, "")
 		closeDir(fd)
 		if err != nil {
 			return err
@@ -82,8 +82,8 @@ func (t *Tree) Verify() error {
 		if err := unix.Fstatat(fd, f.name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 			return fmt.Errorf("verify inputs: %w", &os.PathError{Op: "stat", Path: f.path, Err: err})
 		}
-		if now := statOf(&st); now != f.stat {
-			return changed(f.path, f.stat, now)
+		if now := newFileState(&st); now != f.stat {
+			return changedError(f.path, f.stat, now)
 		}
 	}
 	for i := range t.whole {

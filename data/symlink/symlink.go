@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// most is how many links a path may pass through, the same as the kernel's limit.
-const most = 40
+// maxLinks is how many links a path may pass through, the same as the kernel's limit.
+const maxLinks = 40
 
 var (
 	// ErrOutside is returned for a path that leads out of its tree.
 	ErrOutside = errors.New("it leads out of the tree")
-	// ErrCircle is returned for a path that passes through too many links.
-	ErrCircle = errors.New("it is part of a loop")
+	// ErrLoop is returned for a path that passes through too many links.
+	ErrLoop = errors.New("it is part of a loop")
 )
 
 // Resolve returns the path that a path leads to, with all links resolved; "." is the root of the tree. The result may
 // not exist. read returns the target of the link at a path without links, or "" if there is no link.
-func Resolve(path string, read func(path string) (to string, err error)) (string, error) {
+func Resolve(path string, read func(path string) (target string, err error)) (string, error) {
 	rest := strings.Split(path, "/")
-	var at []string
+	var resolved []string
 	for links := 0; len(rest) > 0; {
 		name := rest[0]
 		rest = rest[1:]
@@ -28,31 +28,31 @@ func Resolve(path string, read func(path string) (to string, err error)) (string
 		case "", ".":
 			continue
 		case "..": // after a link, the parent of its target
-			if len(at) == 0 {
+			if len(resolved) == 0 {
 				return "", ErrOutside
 			}
-			at = at[:len(at)-1]
+			resolved = resolved[:len(resolved)-1]
 			continue
 		}
-		at = append(at, name)
-		to, err := read(strings.Join(at, "/"))
+		resolved = append(resolved, name)
+		target, err := read(strings.Join(resolved, "/"))
 		if err != nil {
 			return "", err
 		}
-		if to == "" {
+		if target == "" {
 			continue
 		}
-		if to[0] == '/' {
+		if target[0] == '/' {
 			return "", ErrOutside
 		}
-		if links++; links > most {
-			return "", ErrCircle
+		if links++; links > maxLinks {
+			return "", ErrLoop
 		}
-		at = at[:len(at)-1]
-		rest = append(strings.Split(to, "/"), rest...)
+		resolved = resolved[:len(resolved)-1]
+		rest = append(strings.Split(target, "/"), rest...)
 	}
-	if len(at) == 0 {
+	if len(resolved) == 0 {
 		return ".", nil
 	}
-	return strings.Join(at, "/"), nil
+	return strings.Join(resolved, "/"), nil
 }

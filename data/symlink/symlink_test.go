@@ -23,7 +23,7 @@ func TestResolve(t *testing.T) {
 			t.Errorf("%q leads to %q, %v; want %q", path, got, err, want)
 		}
 	}
-	for path, want := range map[string]error{"self": symlink.ErrCircle, "a/f": symlink.ErrCircle, "out": symlink.ErrOutside,
+	for path, want := range map[string]error{"self": symlink.ErrLoop, "a/f": symlink.ErrLoop, "out": symlink.ErrOutside,
 		"dir/out": symlink.ErrOutside, "abs": symlink.ErrOutside, "..": symlink.ErrOutside} {
 		if got, err := symlink.Resolve(path, read); !errors.Is(err, want) {
 			t.Errorf("%q leads to %q, %v; want %v", path, got, err, want)

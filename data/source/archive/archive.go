@@ -42,7 +42,7 @@ const (
 	maxName = 4096
 )
 
-func (l Limits) filled() Limits {
+func (l Limits) withDefaults() Limits {
 	if l.Bytes == 0 {
 		l.Bytes = defaultBytes
 	}
@@ -58,11 +58,11 @@ func (l Limits) filled() Limits {
 	return l
 }
 
-// after returns how many bytes may be unpacked from in bytes of input.
-func (l Limits) after(in int64) int64 { return min(l.Bytes, max(l.Free, in*l.Ratio)) }
+// allowance returns how many bytes may be unpacked from in bytes of input.
+func (l Limits) allowance(in int64) int64 { return min(l.Bytes, max(l.Free, in*l.Ratio)) }
 
-// exceeded returns the error for an archive over a limit.
-func (l Limits) exceeded(format string, args ...any) error {
+// exceededError returns the error for an archive over a limit.
+func (l Limits) exceededError(format string, args ...any) error {
 	return tooLarge(fmt.Sprintf("%d bytes, and %d per packed byte", l.Bytes, l.Ratio), format, args...)
 }
 
@@ -88,11 +88,12 @@ func Pack(ctx context.Context, r io.Reader, w io.Writer, limits Limits) error {
 // PackFile writes a pack that holds one file, without unpacking the file.
 func PackFile(ctx context.Context, name string, r io.Reader, w io.Writer, limits Limits) error {
 	p := newPacker(ctx, r, w, limits)
-	return p.pack(func() error { return p.file(name, p.in, false) })
+	return p.pack(func() error { return p.addFile(name, p.in, false) })
 }
 
 func newPacker(ctx context.Context, r io.Reader, w io.Writer, limits Limits) *packer {
-	return &packer{ctx: ctx, w: bufio.NewWriterSize(w, 1<<20), in: &input{ctx: ctx, r: r}, limits: limits.filled(), names: map[string]int{}}
+	return &packer{ctx: ctx, w: bufio.NewWriterSize(w, 1<<20), in: &countingReader{ctx: ctx, r: r}, limits: limits.withDefaults(),
+		names: map[string]int{}}
 }
 
 // pack runs read, then writes the index.
@@ -106,15 +107,15 @@ func (p *packer) pack(read func() error) error {
 	return p.finish()
 }
 
-// input counts the bytes read, keeps the first read error, and stops when its context ends.
-type input struct {
+// countingReader counts the bytes read, keeps the first read error, and stops when its context ends.
+type countingReader struct {
 	ctx context.Context
 	r   io.Reader
 	n   int64
 	err error
 }
 
-func (i *input) Read(b []byte) (int, error) {
+func (i *countingReader) Read(b []byte) (int, error) {
 	if err := i.ctx.Err(); err != nil {
 		i.err = err
 		return 0, err

@@ -21,19 +21,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// kinds has a function for each format that writes files as an archive.
-var kinds = map[string]func(t *testing.T, files map[string]string) []byte{
+// formats has a function for each format that writes files as an archive.
+var formats = map[string]func(t *testing.T, files map[string]string) []byte{
 	"tar": func(t *testing.T, files map[string]string) []byte {
 		var all []tar.Header
 		for name := range files {
 			all = append(all, tar.Header{Name: name, Typeflag: tar.TypeReg})
 		}
-		return tarOf(t, files, all...)
+		return buildTar(t, files, all...)
 	},
 	"tar.gz": func(t *testing.T, files map[string]string) []byte {
 		var b bytes.Buffer
 		w := gzip.NewWriter(&b)
-		all(t, w, tarFiles(t, files))
+		writeAndClose(t, w, tarFiles(t, files))
 		return b.Bytes()
 	},
 	"tar.zst": func(t *testing.T, files map[string]string) []byte {
@@ -42,13 +42,13 @@ var kinds = map[string]func(t *testing.T, files map[string]string) []byte{
 		if err != nil {
 			t.Fatal(err)
 		}
-		all(t, w, tarFiles(t, files))
+		writeAndClose(t, w, tarFiles(t, files))
 		return b.Bytes()
 	},
-	"zip": zipOf,
+	"zip": buildZip,
 }
 
-func all(t *testing.T, w io.WriteCloser, b []byte) {
+func writeAndClose(t *testing.T, w io.WriteCloser, b []byte) {
 	t.Helper()
 	if _, err := w.Write(b); err != nil {
 		t.Fatal(err)
@@ -63,10 +63,10 @@ func tarFiles(t *testing.T, files map[string]string) []byte {
 	for name := range files {
 		all = append(all, tar.Header{Name: "./" + name, Typeflag: tar.TypeReg})
 	}
-	return tarOf(t, files, all...)
+	return buildTar(t, files, all...)
 }
 
-func tarOf(t *testing.T, files map[string]string, headers ...tar.Header) []byte {
+func buildTar(t *testing.T, files map[string]string, headers ...tar.Header) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
@@ -91,7 +91,7 @@ func tarOf(t *testing.T, files map[string]string, headers ...tar.Header) []byte 
 	return b.Bytes()
 }
 
-func zipOf(t *testing.T, files map[string]string) []byte {
+func buildZip(t *testing.T, files map[string]string) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
@@ -110,7 +110,7 @@ func zipOf(t *testing.T, files map[string]string) []byte {
 	return b.Bytes()
 }
 
-func packed(t *testing.T, content []byte, limits Limits) (*Files, error) {
+func packAndOpen(t *testing.T, content []byte, limits Limits) (*Files, error) {
 	t.Helper()
 	limits.Dir = t.TempDir()
 	path := filepath.Join(t.TempDir(), "pack")
@@ -135,11 +135,11 @@ func packed(t *testing.T, content []byte, limits Limits) (*Files, error) {
 }
 
 func TestSuite(t *testing.T) {
-	for name, make := range kinds {
+	for name, make := range formats {
 		t.Run(name, func(t *testing.T) {
 			sourcetest.Run(t, sourcetest.Harness{
 				New: func(t *testing.T, files map[string]string) source.Source {
-					x, err := packed(t, make(t, files), Limits{})
+					x, err := packAndOpen(t, make(t, files), Limits{})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -152,7 +152,7 @@ func TestSuite(t *testing.T) {
 }
 
 func TestLinks(t *testing.T) {
-	x, err := packed(t, tarOf(t, map[string]string{"d/file": "content"},
+	x, err := packAndOpen(t, buildTar(t, map[string]string{"d/file": "content"},
 		tar.Header{Name: "./", Typeflag: tar.TypeDir}, tar.Header{Name: "d/", Typeflag: tar.TypeDir},
 		tar.Header{Name: "before", Typeflag: tar.TypeSymlink, Linkname: "d/file"},
 		tar.Header{Name: "d/file", Typeflag: tar.TypeReg},
@@ -207,11 +207,11 @@ func TestHostile(t *testing.T) {
 		for _, n := range names {
 			hs = append(hs, tar.Header{Name: n, Typeflag: tar.TypeReg})
 		}
-		return tarOf(t, nil, hs...)
+		return buildTar(t, nil, hs...)
 	}
-	link := func(h tar.Header) []byte { return tarOf(t, nil, tar.Header{Name: "a", Typeflag: tar.TypeDir}, h) }
+	link := func(h tar.Header) []byte { return buildTar(t, nil, tar.Header{Name: "a", Typeflag: tar.TypeDir}, h) }
 	zeros := map[string]string{"zeros": strings.Repeat("\x00", 8<<20)}
-	nested := kinds["zip"](t, zeros)
+	nested := formats["zip"](t, zeros)
 	for name, c := range map[string]struct {
 		content []byte
 		limits  Limits
@@ -219,7 +219,7 @@ func TestHostile(t *testing.T) {
 		says    string
 	}{
 		"climbs":             {content: reg("a/../../etc/passwd"), class: sheaf.Invalid, says: "leads out of the archive"},
-		"climbs in a zip":    {content: kinds["zip"](t, map[string]string{"../../x": ""}), class: sheaf.Invalid, says: `"../../x"`},
+		"climbs in a zip":    {content: formats["zip"](t, map[string]string{"../../x": ""}), class: sheaf.Invalid, says: `"../../x"`},
 		"long name":          {content: reg(strings.Repeat("x/", 3000) + "x"), class: sheaf.TooLarge, says: "6001 bytes"},
 		"file and directory": {content: reg("a", "a/b"), class: sheaf.Invalid, says: "lies below it"},
 		"hard link out": {content: link(tar.Header{Name: "x", Typeflag: tar.TypeLink, Linkname: "/etc/shadow"}),
@@ -230,22 +230,22 @@ func TestHostile(t *testing.T) {
 			says: "twice"},
 		"empty":           {class: sheaf.Invalid, says: "not an archive"},
 		"a program":       {content: []byte("\x7fELF" + strings.Repeat("x", 600)), class: sheaf.Invalid, says: "not an archive"},
-		"cut tar":         {content: kinds["tar"](t, zeros)[:4<<20], class: sheaf.Invalid, says: "damaged"},
-		"cut gzip":        {content: cut(kinds["tar.gz"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
-		"cut zstd":        {content: cut(kinds["tar.zst"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
-		"cut zip":         {content: cut(kinds["zip"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
+		"cut tar":         {content: formats["tar"](t, zeros)[:4<<20], class: sheaf.Invalid, says: "damaged"},
+		"cut gzip":        {content: truncate(formats["tar.gz"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
+		"cut zstd":        {content: truncate(formats["tar.zst"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
+		"cut zip":         {content: truncate(formats["zip"](t, zeros)), class: sheaf.Invalid, says: "damaged"},
 		"no tar, no name": {content: gz(t, "no tar"), class: sheaf.Invalid, says: "without a name"},
 		"more members":    {content: reg("a", "b", "c"), limits: Limits{Members: 2}, class: sheaf.TooLarge, says: "too many members"},
-		"more bytes": {content: kinds["tar.zst"](t, zeros), limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge,
+		"more bytes": {content: formats["tar.zst"](t, zeros), limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge,
 			says: `member "zeros"`},
 		"a zip of more bytes": {content: nested, limits: Limits{Bytes: 1 << 20}, class: sheaf.TooLarge, says: `member "zeros"`},
 	} {
-		if _, err := packed(t, c.content, c.limits); sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.says) {
+		if _, err := packAndOpen(t, c.content, c.limits); sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want it %s and to say %q", name, err, c.class, c.says)
 		}
 	}
 	// An archive inside an archive is an ordinary file.
-	x, err := packed(t, kinds["zip"](t, map[string]string{"42.zip": string(nested)}), Limits{Bytes: 1 << 20})
+	x, err := packAndOpen(t, formats["zip"](t, map[string]string{"42.zip": string(nested)}), Limits{Bytes: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,12 +254,12 @@ func TestHostile(t *testing.T) {
 	}
 }
 
-func cut(b []byte) []byte { return b[:len(b)*2/3] }
+func truncate(b []byte) []byte { return b[:len(b)*2/3] }
 
-// zeros is an endless stream of zeros.
-type zeros struct{}
+// zeroReader is an endless stream of zeros.
+type zeroReader struct{}
 
-func (zeros) Read(b []byte) (int, error) {
+func (zeroReader) Read(b []byte) (int, error) {
 	clear(b)
 	return len(b), nil
 }
@@ -271,11 +271,11 @@ func TestBomb(t *testing.T) {
 		z := gzip.NewWriter(w)
 		tw := tar.NewWriter(z)
 		if tw.WriteHeader(&tar.Header{Name: "bomb", Typeflag: tar.TypeReg, Size: 1 << 40}) == nil {
-			_, err := io.Copy(tw, zeros{})
+			_, err := io.Copy(tw, zeroReader{})
 			w.CloseWithError(err)
 		}
 	}()
-	var out size
+	var out countingWriter
 	err := Pack(t.Context(), r, &out, Limits{Ratio: 10, Free: 16 << 20})
 	r.CloseWithError(errors.New("enough"))
 	if sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), `"bomb"`) {
@@ -286,15 +286,18 @@ func TestBomb(t *testing.T) {
 	}
 }
 
-type size int64
+type countingWriter int64
 
-func (s *size) Write(b []byte) (int, error) { *s += size(len(b)); return len(b), nil }
+func (s *countingWriter) Write(b []byte) (int, error) {
+	*s += countingWriter(len(b))
+	return len(b), nil
+}
 
 // TestBrokenInput checks that a read error is returned, not the decoder's error that follows from it.
 func TestBrokenInput(t *testing.T) {
-	content := kinds["tar.gz"](t, map[string]string{"a": strings.Repeat("abc", 100_000)})
+	content := formats["tar.gz"](t, map[string]string{"a": strings.Repeat("abc", 100_000)})
 	broken := errors.New("the line is cut")
-	r := io.MultiReader(bytes.NewReader(content[:len(content)/2]), failing{broken})
+	r := io.MultiReader(bytes.NewReader(content[:len(content)/2]), failingReader{broken})
 	if err := Pack(t.Context(), r, io.Discard, Limits{}); !errors.Is(err, broken) {
 		t.Errorf("%v", err)
 	}
@@ -305,13 +308,13 @@ func TestBrokenInput(t *testing.T) {
 	}
 }
 
-type failing struct{ err error }
+type failingReader struct{ err error }
 
-func (f failing) Read([]byte) (int, error) { return 0, f.err }
+func (f failingReader) Read([]byte) (int, error) { return 0, f.err }
 
-func TestDamagedPack(t *testing.T) {
+func TestCorruptPack(t *testing.T) {
 	var b bytes.Buffer
-	if err := Pack(t.Context(), bytes.NewReader(kinds["tar"](t, map[string]string{"a": "content", "b": "more"})), &b,
+	if err := Pack(t.Context(), bytes.NewReader(formats["tar"](t, map[string]string{"a": "content", "b": "more"})), &b,
 		Limits{}); err != nil {
 		t.Fatal(err)
 	}
@@ -326,20 +329,20 @@ func TestDamagedPack(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		noticed := 0
+		detected := 0
 		for _, name := range []string{"a", "b"} {
 			f, err := x.Open(t.Context(), name, "")
 			if err != nil {
 				t.Fatal(err)
 			}
 			if _, err := io.ReadAll(f); err != nil {
-				noticed++
+				detected++
 			}
 			f.Close()
 		}
 		x.Close()
-		if noticed != 1 {
-			t.Errorf("byte %d: %d members are damaged", i, noticed)
+		if detected != 1 {
+			t.Errorf("byte %d: %d members are damaged", i, detected)
 		}
 	}
 }

@@ -25,46 +25,46 @@ const maxWindow = 128 << 20
 
 // compression is a format that compresses a whole file.
 type compression struct {
-	suffix string // file name suffix
-	tarred string // suffix of a compressed tar
-	open   func(context.Context, io.Reader) (io.ReadCloser, error)
+	suffix    string // file name suffix
+	tarSuffix string // suffix of a compressed tar
+	open      func(context.Context, io.Reader) (io.ReadCloser, error)
 }
 
 var (
-	gzipped    = &compression{".gz", ".tgz", openGzip}
-	zstandard  = &compression{".zst", ".tzst", openFrames}
-	bzipped    = &compression{".bz2", ".tbz2", openBzip2}
-	xzipped    = &compression{".xz", ".txz", func(_ context.Context, r io.Reader) (io.ReadCloser, error) { return openXZ(r) }}
-	moreSuffix = map[string]string{".tbz": ".tbz2", ".tb2": ".tbz2", ".taz": ".tgz", ".gzip": ".gz", ".zstd": ".zst"}
+	formatGzip    = &compression{".gz", ".tgz", openGzip}
+	formatZstd    = &compression{".zst", ".tzst", openZstdFrames}
+	formatBzip2   = &compression{".bz2", ".tbz2", openBzip2}
+	formatXZ      = &compression{".xz", ".txz", func(_ context.Context, r io.Reader) (io.ReadCloser, error) { return openXZ(r) }}
+	suffixAliases = map[string]string{".tbz": ".tbz2", ".tb2": ".tbz2", ".taz": ".tgz", ".gzip": ".gz", ".zstd": ".zst"}
 )
 
-// compressionOf detects the compression of a file by its first bytes. It returns nil for an uncompressed file.
-func compressionOf(begin []byte) *compression {
+// detectCompression detects the compression of a file by its first bytes. It returns nil for an uncompressed file.
+func detectCompression(head []byte) *compression {
 	switch {
-	case bytes.HasPrefix(begin, []byte{0x1f, 0x8b}):
-		return gzipped
-	case bytes.HasPrefix(begin, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(begin) > 4 && begin[0]&0xf0 == 0x50 &&
-		bytes.Equal(begin[1:4], []byte{0x2a, 0x4d, 0x18}):
-		return zstandard // a skippable frame, with which the output of pzstd begins
-	case len(begin) > 4 && bytes.HasPrefix(begin, []byte("BZh")) && begin[3] >= '1' && begin[3] <= '9':
-		return bzipped
-	case bytes.HasPrefix(begin, []byte("\xfd7zXZ\x00")):
-		return xzipped
+	case bytes.HasPrefix(head, []byte{0x1f, 0x8b}):
+		return formatGzip
+	case bytes.HasPrefix(head, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(head) > 4 && head[0]&0xf0 == 0x50 &&
+		bytes.Equal(head[1:4], []byte{0x2a, 0x4d, 0x18}):
+		return formatZstd // a skippable frame, with which the output of pzstd begins
+	case len(head) > 4 && bytes.HasPrefix(head, []byte("BZh")) && head[3] >= '1' && head[3] <= '9':
+		return formatBzip2
+	case bytes.HasPrefix(head, []byte("\xfd7zXZ\x00")):
+		return formatXZ
 	}
 	return nil
 }
 
-// without returns the name of the unpacked file, and whether the name says that it is a tar.
-func (c *compression) without(name string) (rest string, tarred bool) {
+// trimSuffix returns the name of the unpacked file, and whether the name says that it is a tar.
+func (c *compression) trimSuffix(name string) (rest string, isTarName bool) {
 	lower := strings.ToLower(name)
-	for suffix, same := range moreSuffix {
-		if strings.HasSuffix(lower, suffix) && (same == c.suffix || same == c.tarred) {
-			name, lower = name[:len(name)-len(suffix)]+same, strings.TrimSuffix(lower, suffix)+same
+	for suffix, canonical := range suffixAliases {
+		if strings.HasSuffix(lower, suffix) && (canonical == c.suffix || canonical == c.tarSuffix) {
+			name, lower = name[:len(name)-len(suffix)]+canonical, strings.TrimSuffix(lower, suffix)+canonical
 		}
 	}
 	switch {
-	case strings.HasSuffix(lower, c.tarred):
-		return name[:len(name)-len(c.tarred)] + ".tar", true
+	case strings.HasSuffix(lower, c.tarSuffix):
+		return name[:len(name)-len(c.tarSuffix)] + ".tar", true
 	case strings.HasSuffix(lower, c.suffix):
 		rest = name[:len(name)-len(c.suffix)]
 		return rest, strings.HasSuffix(strings.ToLower(rest), ".tar")
@@ -74,18 +74,18 @@ func (c *compression) without(name string) (rest string, tarred bool) {
 
 func openGzip(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
 	z, err := decompress.NewReader(ctx, r, sheaf.Gzip, 0)
-	return members{z}, err
+	return memberReader{z}, err
 }
 
-func openFrames(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
+func openZstdFrames(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
 	z, err := decompress.NewReader(ctx, r, sheaf.Zstd, 0)
-	return members{z}, err
+	return memberReader{z}, err
 }
 
-// members reads a file of gzip members or zstd frames.
-type members struct{ *decompress.Reader }
+// memberReader reads a file of gzip members or zstd frames.
+type memberReader struct{ *decompress.Reader }
 
-func (m members) Close() error {
+func (m memberReader) Close() error {
 	m.Reader.Close()
 	return nil
 }
@@ -100,7 +100,7 @@ func openZstd(r io.Reader) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	return named{z.IOReadCloser()}, nil
+	return errorClassifier{z.IOReadCloser()}, nil
 }
 
 func openXZ(r io.Reader) (io.ReadCloser, error) {
@@ -108,13 +108,13 @@ func openXZ(r io.Reader) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	return named{io.NopCloser(z)}, nil
+	return errorClassifier{io.NopCloser(z)}, nil
 }
 
-// named tells unsupported features of a format from damaged data.
-type named struct{ io.ReadCloser }
+// errorClassifier tells unsupported features of a format from damaged data.
+type errorClassifier struct{ io.ReadCloser }
 
-func (s named) Read(b []byte) (int, error) {
+func (s errorClassifier) Read(b []byte) (int, error) {
 	n, err := s.ReadCloser.Read(b)
 	var window *lzma.ErrDictSize
 	switch {
@@ -130,7 +130,7 @@ func (s named) Read(b []byte) (int, error) {
 
 // Decompress decodes an HTTP content coding: gzip, zstd or deflate. The limits for archives apply.
 func Decompress(ctx context.Context, coding string, r io.Reader, limits Limits) (io.ReadCloser, error) {
-	in := &input{ctx: ctx, r: r}
+	in := &countingReader{ctx: ctx, r: r}
 	head := bufio.NewReader(in)
 	if _, err := head.Peek(1); errors.Is(err, io.EOF) {
 		return io.NopCloser(head), nil // an empty file, sent uncompressed
@@ -151,14 +151,14 @@ func Decompress(ctx context.Context, coding string, r io.Reader, limits Limits) 
 		return nil, in.err
 	}
 	if err != nil {
-		return nil, unpacking(coding, err)
+		return nil, decodeError(coding, err)
 	}
-	return &decompressed{out, coding, in, limits.filled(), 0}, nil
+	return &limitedDecoder{out, coding, in, limits.withDefaults(), 0}, nil
 }
 
-func unpacking(coding string, err error) error {
-	if own, ok := errors.AsType[*sheaf.Error](err); ok {
-		return own
+func decodeError(coding string, err error) error {
+	if sheafErr, ok := errors.AsType[*sheaf.Error](err); ok {
+		return sheafErr
 	}
 	e := invalid("store the file again", "the data compressed by %s is damaged", coding)
 	e.Err = err
@@ -177,24 +177,24 @@ func openDeflate(in *bufio.Reader) (io.ReadCloser, error) {
 	return flate.NewReader(in), nil
 }
 
-// decompressed is a decompressed stream of limited size.
-type decompressed struct {
+// limitedDecoder is a decompressed stream of limited size.
+type limitedDecoder struct {
 	io.ReadCloser
 	coding string
-	in     *input
+	in     *countingReader
 	limits Limits
 	n      int64
 }
 
-func (d *decompressed) Read(p []byte) (int, error) {
+func (d *limitedDecoder) Read(p []byte) (int, error) {
 	n, err := d.ReadCloser.Read(p)
 	switch d.n += int64(n); {
 	case d.in.err != nil:
 		err = d.in.err // the cause; the decoder's error says less
-	case d.n > d.limits.after(d.in.n):
-		return 0, d.limits.exceeded("unpacking what %s had packed stopped: more comes out than may", d.coding)
+	case d.n > d.limits.allowance(d.in.n):
+		return 0, d.limits.exceededError("unpacking what %s had packed stopped: more comes out than may", d.coding)
 	case err != nil && !errors.Is(err, io.EOF):
-		err = unpacking(d.coding, err)
+		err = decodeError(d.coding, err)
 	}
 	return n, err
 }

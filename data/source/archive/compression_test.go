@@ -20,7 +20,7 @@ import (
 func gz(t *testing.T, content string) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	all(t, gzip.NewWriter(&b), []byte(content))
+	writeAndClose(t, gzip.NewWriter(&b), []byte(content))
 	return b.Bytes()
 }
 
@@ -31,12 +31,12 @@ func zst(t *testing.T, content string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all(t, w, []byte(content))
+	writeAndClose(t, w, []byte(content))
 	return b.Bytes()
 }
 
-// decoded decodes a compressed stream from base64, for formats that Go cannot write.
-func decoded(t *testing.T, text string) []byte {
+// fromBase64 decodes a compressed stream from base64, for formats that Go cannot write.
+func fromBase64(t *testing.T, text string) []byte {
 	t.Helper()
 	b, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
@@ -63,17 +63,17 @@ func TestOneFile(t *testing.T) {
 		"A.CSV.GZ":      {gz(t, text), "A.CSV", text},
 		"a.csv":         {gz(t, text), "a.csv", text},
 		"a.csv.zst":     {zst(t, text), "a.csv", text},
-		"a.csv.bz2":     {decoded(t, bzipSample), "a.csv", text},
-		"a.csv.xz":      {decoded(t, xzSample), "a.csv", text},
+		"a.csv.bz2":     {fromBase64(t, bzipSample), "a.csv", text},
+		"a.csv.xz":      {fromBase64(t, xzSample), "a.csv", text},
 		"empty.gz":      {gz(t, ""), "empty", ""},
 		"a.tgz":         {gz(t, text), "a.tar", text},
 		"disk.img.gz":   {gz(t, zeros+text), "disk.img", zeros + text},
 		"parts.gz":      {append(gz(t, "a,b\n"), gz(t, "1,2\n")...), "parts", text},
 		"padded.gz":     {append(gz(t, text), make([]byte, 512)...), "padded", text},
 		"two.tar.gz.gz": {gz(t, string(gz(t, text))), "two.tar.gz", string(gz(t, text))},
-		"zip.gz":        {gz(t, string(zipOf(t, map[string]string{"a": "b"}))), "zip", string(zipOf(t, map[string]string{"a": "b"}))},
+		"zip.gz":        {gz(t, string(buildZip(t, map[string]string{"a": "b"}))), "zip", string(buildZip(t, map[string]string{"a": "b"}))},
 	} {
-		x, err := packed(t, c.content, Limits{Name: name})
+		x, err := packAndOpen(t, c.content, Limits{Name: name})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -92,9 +92,9 @@ func TestOneFile(t *testing.T) {
 		"padded.gz":    {append(append(gz(t, text), make([]byte, 99)...), 'x'), "after the end"},
 		"zeros.tar.gz": {gz(t, zeros+text), "begins with zeros"},
 	} {
-		_, err := packed(t, c.content, Limits{Name: name})
-		var own *sheaf.Error
-		if !errors.As(err, &own) || own.Class != sheaf.Invalid || !strings.Contains(err.Error()+own.Hint, c.says) {
+		_, err := packAndOpen(t, c.content, Limits{Name: name})
+		var sheafErr *sheaf.Error
+		if !errors.As(err, &sheafErr) || sheafErr.Class != sheaf.Invalid || !strings.Contains(err.Error()+sheafErr.Hint, c.says) {
 			t.Errorf("%s: %v, want it to say %q", name, err, c.says)
 		}
 	}
@@ -103,14 +103,14 @@ func TestOneFile(t *testing.T) {
 // TestPartsOfZstd checks the output of pzstd, which has a skippable frame before each part.
 func TestPartsOfZstd(t *testing.T) {
 	var b []byte
-	content := string(kinds["tar"](t, map[string]string{"a": "content"}))
+	content := string(formats["tar"](t, map[string]string{"a": "content"}))
 	for _, part := range []string{content[:700], content[700:]} {
 		packed := zst(t, part)
 		b = append(b, 0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0)
 		b = binary.LittleEndian.AppendUint32(b, uint32(len(packed)))
 		b = append(b, packed...)
 	}
-	x, err := packed(t, b, Limits{Name: "x.tar.zst"})
+	x, err := packAndOpen(t, b, Limits{Name: "x.tar.zst"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,30 +121,31 @@ func TestPartsOfZstd(t *testing.T) {
 
 // TestWindow checks that a stream that needs too much memory is not reported as damaged.
 func TestWindow(t *testing.T) {
-	x := decoded(t, xzSample)
+	x := fromBase64(t, xzSample)
 	x[12+4] = 37 // a dictionary of 1.5 GiB
 	binary.LittleEndian.PutUint32(x[12+8:], crc32.ChecksumIEEE(x[12:12+8]))
 	for limit, content := range map[string][]byte{
 		"128 MiB": x, "2 GiB": {0x28, 0xb5, 0x2f, 0xfd, 0, 22 << 3, 1, 0, 0}, // 4 GiB
 	} {
-		if _, err := packed(t, content, Limits{Name: "x"}); sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), limit) {
+		if _, err := packAndOpen(t, content, Limits{Name: "x"}); sheaf.ClassOf(err) != sheaf.TooLarge ||
+			!strings.Contains(err.Error(), limit) {
 			t.Errorf("got %v, want the limit %s", err, limit)
 		}
 	}
 	long := []byte{0x28, 0xb5, 0x2f, 0xfd, 0, 21 << 3, 1<<3 | 1, 0, 0, 'a'} // zstd --long=31
-	if files, err := packed(t, long, Limits{Name: "x.zst"}); err != nil || contents(t, files)["x"] != "a" {
+	if files, err := packAndOpen(t, long, Limits{Name: "x.zst"}); err != nil || contents(t, files)["x"] != "a" {
 		t.Errorf("a window of 2 GiB: got %v, want its content", err)
 	}
 }
 
-// TestOthersAreNamed checks that the error for an unsupported format names the format.
-func TestOthersAreNamed(t *testing.T) {
-	for begin, says := range map[string]string{
+// TestUnsupportedFormatsAreNamed checks that the error for an unsupported format names the format.
+func TestUnsupportedFormatsAreNamed(t *testing.T) {
+	for begin, wantText := range map[string]string{
 		"7z\xbc\xaf\x27\x1c": "7-Zip", "Rar!\x1a\x07\x01\x00": "RAR", "\x1f\x9d\x90": "(.Z)", "LZIP\x01": "lzip", "\x04\x22\x4d\x18": "lz4",
 		"070701": "cpio", "id,v\n": "not an archive",
 	} {
 		err := Pack(t.Context(), strings.NewReader(begin+strings.Repeat("x", 999)), io.Discard, Limits{Name: "x"})
-		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "damaged") {
+		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), wantText) || strings.Contains(err.Error(), "damaged") {
 			t.Errorf("%q: %v", begin, err)
 		}
 	}

@@ -13,12 +13,12 @@ import (
 
 const (
 	blockSize = 512 // of a tar
-	// known lists the supported formats for messages.
-	known = "supported are tar, zip, and files compressed by gzip, zstd, bzip2 or xz; leave out unpack to read the file as it is"
+	// supportedFormats lists the supported formats for messages.
+	supportedFormats = "supported are tar, zip, and files compressed by gzip, zstd, bzip2 or xz; leave out unpack to read the file as it is"
 )
 
-// others are unsupported formats that users take for archives, with their first bytes.
-var others = []struct{ begin, name string }{
+// unsupportedFormats are unsupported formats that users take for archives, with their first bytes.
+var unsupportedFormats = []struct{ begin, name string }{
 	{"7z\xbc\xaf\x27\x1c", "a 7-Zip archive"}, {"Rar!\x1a\x07", "a RAR archive"}, {"MSCF", "a cabinet (CAB)"},
 	{"!<arch>\n", "an ar archive, as .deb and .a are"},
 	{"\xed\xab\xee\xdb", "an RPM package"}, {"070701", "a cpio archive"}, {"070702", "a cpio archive"}, {"070707", "a cpio archive"},
@@ -36,56 +36,56 @@ func (p *packer) read() error {
 		return err
 	}
 	if isZip(begin) {
-		return p.zip(head)
+		return p.readZip(head)
 	}
-	if c := compressionOf(begin); c != nil {
-		return p.compressed(c, head)
+	if c := detectCompression(begin); c != nil {
+		return p.readCompressed(c, head)
 	}
 	switch {
 	case isTar(begin):
-		return p.tar(head)
+		return p.readTar(head)
 	case isZero(begin):
-		return p.empty(head)
+		return p.readEmptyTar(head)
 	}
-	for _, o := range others {
+	for _, o := range unsupportedFormats {
 		if bytes.HasPrefix(begin, []byte(o.begin)) {
-			return invalid(known, "it is %s, which is not supported", o.name)
+			return invalid(supportedFormats, "it is %s, which is not supported", o.name)
 		}
 	}
-	return invalid(known, "it is not an archive of a known format")
+	return invalid(supportedFormats, "it is not an archive of a known format")
 }
 
-// compressed unpacks a compressed tar, or a single compressed file.
-func (p *packer) compressed(c *compression, head io.Reader) error {
+// readCompressed unpacks a compressed tar, or a single compressed file.
+func (p *packer) readCompressed(c *compression, head io.Reader) error {
 	r, err := c.open(p.in.ctx, head)
 	if err != nil {
-		return damaged(err)
+		return corruptError(err)
 	}
 	defer r.Close()
-	within := bufio.NewReaderSize(r, 64<<10)
-	begin, err := within.Peek(blockSize)
+	inner := bufio.NewReaderSize(r, 64<<10)
+	begin, err := inner.Peek(blockSize)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return damaged(err)
+		return corruptError(err)
 	}
-	name, tarred := c.without(p.limits.Name)
-	tarred = tarred || name == "" // without a name, the content decides
+	name, isTarName := c.trimSuffix(p.limits.Name)
+	isTarName = isTarName || name == "" // without a name, the content decides
 	switch {
 	case isTar(begin):
-		return p.tar(within)
-	case isZero(begin) && tarred:
-		return p.empty(within)
+		return p.readTar(inner)
+	case isZero(begin) && isTarName:
+		return p.readEmptyTar(inner)
 	}
-	if name, err = p.name(name); err != nil || name == "" || strings.Contains(name, "/") {
+	if name, err = p.cleanName(name); err != nil || name == "" || strings.Contains(name, "/") {
 		return invalid("add a name: …#unpack&name=data.csv", "it holds one file without a name")
 	}
-	return p.file(name, within, false)
+	return p.addFile(name, inner, false)
 }
 
 // isZip reports whether a file that starts with begin is a zip: with members, empty, or marked as part of a split
 // archive.
-func isZip(begin []byte) bool {
+func isZip(head []byte) bool {
 	for _, mark := range []string{"PK\x03\x04", "PK\x05\x06", "PK\x07\x08PK\x03\x04", "PK00PK\x03\x04"} {
-		if bytes.HasPrefix(begin, []byte(mark)) {
+		if bytes.HasPrefix(head, []byte(mark)) {
 			return true
 		}
 	}
@@ -101,7 +101,7 @@ func isTar(block []byte) bool {
 	if len(block) < blockSize {
 		return false
 	}
-	said, err := strconv.ParseInt(strings.Trim(string(block[148:156]), " \x00"), 8, 32)
+	checksum, err := strconv.ParseInt(strings.Trim(string(block[148:156]), " \x00"), 8, 32)
 	if err != nil {
 		return false
 	}
@@ -113,32 +113,32 @@ func isTar(block []byte) bool {
 		sum += int64(b)
 		signed += int64(int8(b))
 	}
-	return said == sum || said == signed
+	return checksum == sum || checksum == signed
 }
 
 // isZero reports whether a block marks the end of a tar.
 func isZero(block []byte) bool { return len(block) == blockSize && len(bytes.Trim(block, "\x00")) == 0 }
 
-// empty reads a tar without members. Anything but zeros after its end is lost data, and an error.
-func (p *packer) empty(r io.Reader) error {
+// readEmptyTar reads a tar without members. Anything but zeros after its end is lost data, and an error.
+func (p *packer) readEmptyTar(r io.Reader) error {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := r.Read(buf)
 		switch {
 		case len(bytes.Trim(buf[:n], "\x00")) > 0:
-			return invalid(known, "it begins with zeros and is not an archive of a known format")
+			return invalid(supportedFormats, "it begins with zeros and is not an archive of a known format")
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return damaged(err)
+			return corruptError(err)
 		}
 	}
 }
 
-// damaged marks err as caused by a damaged archive, unless err reports an unsupported feature.
-func damaged(err error) error {
-	if own, ok := errors.AsType[*sheaf.Error](err); ok {
-		return own
+// corruptError marks err as caused by a damaged archive, unless err reports an unsupported feature.
+func corruptError(err error) error {
+	if sheafErr, ok := errors.AsType[*sheaf.Error](err); ok {
+		return sheafErr
 	}
 	e := invalid("make it again", "the archive is damaged")
 	e.Err = err

@@ -20,20 +20,20 @@ import (
 // Files is a [source.Source] of the members of an archive, read from its pack.
 type Files struct {
 	*source.Index
-	pack   *pack
-	places map[string]place
+	pack    *pack
+	extents map[string]extent
 }
 
 // pack is an open pack, shared by Files and its open members.
 type pack struct {
 	*os.File
-	holders atomic.Int32
+	refs    atomic.Int32
 	release func()
 }
 
-// drop releases one reference; the last one closes the pack.
-func (p *pack) drop() error {
-	if p.holders.Add(-1) > 0 {
+// unref releases one reference; the last one closes the pack.
+func (p *pack) unref() error {
+	if p.refs.Add(-1) > 0 {
 		return nil
 	}
 	err := p.File.Close()
@@ -45,7 +45,7 @@ func (p *pack) drop() error {
 
 var _ source.Source = (*Files)(nil)
 
-type place struct{ offset, size int64 }
+type extent struct{ offset, size int64 }
 
 // Open opens the pack at path. It calls release, if not nil, after Files and all files opened from it are closed.
 func Open(path string, release func()) (*Files, error) {
@@ -53,9 +53,9 @@ func Open(path string, release func()) (*Files, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the pack: %w", err)
 	}
-	x := &Files{pack: &pack{File: f, release: release}, places: map[string]place{}}
-	x.pack.holders.Store(1)
-	entries, err := x.list()
+	x := &Files{pack: &pack{File: f, release: release}, extents: map[string]extent{}}
+	x.pack.refs.Store(1)
+	entries, err := x.readIndex()
 	if err == nil {
 		x.Index, err = source.NewIndex(entries)
 	}
@@ -65,50 +65,50 @@ func Open(path string, release func()) (*Files, error) {
 	return x, nil
 }
 
-var errDamaged = errors.New("it is damaged")
+var errCorrupt = errors.New("it is damaged")
 
-// list reads the index at the end of the pack.
-func (x *Files) list() ([]sheaf.Entry, error) {
+// readIndex reads the index at the end of the pack.
+func (x *Files) readIndex() ([]sheaf.Entry, error) {
 	info, err := x.pack.Stat()
 	if err != nil {
 		return nil, err
 	}
-	foot := make([]byte, footSize)
-	if info.Size() < int64(footSize) {
-		return nil, errDamaged
+	footer := make([]byte, footerSize)
+	if info.Size() < int64(footerSize) {
+		return nil, errCorrupt
 	}
-	if _, err := x.pack.ReadAt(foot, info.Size()-int64(footSize)); err != nil {
+	if _, err := x.pack.ReadAt(footer, info.Size()-int64(footerSize)); err != nil {
 		return nil, err
 	}
-	begin := int64(binary.BigEndian.Uint64(foot))
-	if string(foot[8+sha256.Size:]) != magic || begin < 0 || begin > info.Size()-int64(footSize) {
-		return nil, errDamaged
+	indexOffset := int64(binary.BigEndian.Uint64(footer))
+	if string(footer[8+sha256.Size:]) != magic || indexOffset < 0 || indexOffset > info.Size()-int64(footerSize) {
+		return nil, errCorrupt
 	}
-	list := make([]byte, info.Size()-int64(footSize)-begin)
-	if _, err := x.pack.ReadAt(list, begin); err != nil {
+	index := make([]byte, info.Size()-int64(footerSize)-indexOffset)
+	if _, err := x.pack.ReadAt(index, indexOffset); err != nil {
 		return nil, err
 	}
-	if sum := sha256.Sum256(list); string(sum[:]) != string(foot[8:8+sha256.Size]) {
-		return nil, errDamaged
+	if sum := sha256.Sum256(index); string(sum[:]) != string(footer[8:8+sha256.Size]) {
+		return nil, errCorrupt
 	}
 	var entries []sheaf.Entry
-	for len(list) > 0 {
-		e := sheaf.Entry{Kind: sheaf.EntryKind(list[0] &^ execFlag), Exec: list[0]&execFlag != 0}
-		n, k := binary.Uvarint(list[1:])
-		list = list[1+k:]
-		e.Path, list = string(list[:n]), list[n:]
+	for len(index) > 0 {
+		e := sheaf.Entry{Kind: sheaf.EntryKind(index[0] &^ execFlag), Exec: index[0]&execFlag != 0}
+		n, k := binary.Uvarint(index[1:])
+		index = index[1+k:]
+		e.Path, index = string(index[:n]), index[n:]
 		if e.Kind == sheaf.EntryFile {
-			offset, k := binary.Uvarint(list)
-			size, l := binary.Uvarint(list[k:])
-			list = list[k+l:]
-			e.Size, e.Tag = int64(size), tag(list[:sha256.Size])
-			list = list[sha256.Size:]
-			x.places[e.Path] = place{int64(offset), int64(size)}
+			offset, k := binary.Uvarint(index)
+			size, l := binary.Uvarint(index[k:])
+			index = index[k+l:]
+			e.Size, e.Tag = int64(size), digestIdentity(index[:sha256.Size])
+			index = index[sha256.Size:]
+			x.extents[e.Path] = extent{int64(offset), int64(size)}
 		}
 		if e.Kind == sheaf.EntryDirLink {
-			n, k := binary.Uvarint(list)
-			list = list[k:]
-			e.Link, list = string(list[:n]), list[n:]
+			n, k := binary.Uvarint(index)
+			index = index[k:]
+			e.Link, index = string(index[:n]), index[n:]
 		}
 		entries = append(entries, e)
 	}
@@ -131,10 +131,10 @@ func (x *Files) Open(_ context.Context, path, identity string) (source.File, err
 		return nil, sheaf.Conflict.Errorf("open %q: it was %s and is %s", path, identity, e.Tag).WithCause(source.ErrChanged).
 			WithHint("run the job again on an archive that does not change")
 	}
-	at := x.places[path]
-	x.pack.holders.Add(1)
-	return &file{SectionReader: io.NewSectionReader(x.pack, at.offset, at.size), entry: e, hash: sha256.New(),
-		close: sync.OnceValue(x.pack.drop)}, nil
+	ext := x.extents[path]
+	x.pack.refs.Add(1)
+	return &file{SectionReader: io.NewSectionReader(x.pack, ext.offset, ext.size), entry: e, hash: sha256.New(),
+		close: sync.OnceValue(x.pack.unref)}, nil
 }
 
 // Local reports that members are not local files.
@@ -144,7 +144,7 @@ func (*Files) Local(string) (string, bool) { return "", false }
 func (*Files) Shared() bool { return true }
 
 // Close releases the pack.
-func (x *Files) Close() error { return x.pack.drop() }
+func (x *Files) Close() error { return x.pack.unref() }
 
 // file is an open member.
 type file struct {

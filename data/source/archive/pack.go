@@ -21,7 +21,7 @@ import (
 // and path of that directory.
 const magic = "SHFPACK2"
 
-const footSize = 8 + sha256.Size + len(magic)
+const footerSize = 8 + sha256.Size + len(magic)
 
 // execFlag marks an executable file in the index.
 const execFlag = 0x80
@@ -40,9 +40,9 @@ type member struct {
 // packer writes a pack.
 type packer struct {
 	ctx     context.Context
-	in      *input
+	in      *countingReader
 	w       *bufio.Writer
-	at      int64 // bytes of contents written
+	offset  int64 // bytes of contents written
 	limits  Limits
 	members []member
 	names   map[string]int  // path to index in members
@@ -50,58 +50,58 @@ type packer struct {
 	buf     []byte
 }
 
-// name returns the clean path of a member, "" for the archive's root. The given name may begin with "./" or "/", and
+// cleanName returns the clean path of a member, "" for the archive's root. The given name may begin with "./" or "/", and
 // end with "/".
-func (p *packer) name(given string) (string, error) {
+func (p *packer) cleanName(rawName string) (string, error) {
 	const hint = "make the archive from within the directory, as in tar -C DIR -cf x.tar ."
 	switch {
-	case len(given) > maxName:
-		return "", tooLarge(fmt.Sprintf("%d bytes", maxName), "the name of a member has %d bytes", len(given))
-	case strings.IndexByte(given, 0) >= 0:
-		return "", invalid(hint, "the name %q of a member holds a NUL", given)
+	case len(rawName) > maxName:
+		return "", tooLarge(fmt.Sprintf("%d bytes", maxName), "the name of a member has %d bytes", len(rawName))
+	case strings.IndexByte(rawName, 0) >= 0:
+		return "", invalid(hint, "the name %q of a member holds a NUL", rawName)
 	}
-	for part := range strings.SplitSeq(given, "/") {
+	for part := range strings.SplitSeq(rawName, "/") {
 		if part == ".." {
-			return "", invalid(hint, "member %q leads out of the archive", given)
+			return "", invalid(hint, "member %q leads out of the archive", rawName)
 		}
 	}
-	clean := path.Clean(strings.TrimLeft(given, "/"))
+	clean := path.Clean(strings.TrimLeft(rawName, "/"))
 	if clean == "." {
 		return "", nil
 	}
 	return clean, nil
 }
 
-func (p *packer) tooMany() error {
+func (p *packer) tooManyError() error {
 	return tooLarge(fmt.Sprintf("%d members", p.limits.Members), "the archive has too many members")
 }
 
 // add adds a member. It replaces an earlier member of the same name.
 func (p *packer) add(m member) error {
-	if i, twice := p.names[m.Path]; twice {
-		was := p.members[i].Kind
-		if (m.Kind == sheaf.EntryDir) != (was == sheaf.EntryDir) {
+	if i, duplicate := p.names[m.Path]; duplicate {
+		previous := p.members[i].Kind
+		if (m.Kind == sheaf.EntryDir) != (previous == sheaf.EntryDir) {
 			return invalid("make it again, with each name once", "member %q is in the archive twice, once as a directory", m.Path)
 		}
 		p.members[i] = m
 		return nil
 	}
 	if len(p.members) == p.limits.Members {
-		return p.tooMany()
+		return p.tooManyError()
 	}
 	p.names[m.Path] = len(p.members)
 	p.members = append(p.members, m)
 	return nil
 }
 
-// left returns how many more bytes may be unpacked.
-func (p *packer) left() int64 {
-	return max(0, p.limits.after(p.in.n)-p.at)
+// remaining returns how many more bytes may be unpacked.
+func (p *packer) remaining() int64 {
+	return max(0, p.limits.allowance(p.in.n)-p.offset)
 }
 
-// file adds a file with its content.
-func (p *packer) file(name string, r io.Reader, exec bool) error {
-	m := member{Path: name, Kind: sheaf.EntryFile, exec: exec, offset: p.at}
+// addFile adds a file with its content.
+func (p *packer) addFile(name string, r io.Reader, exec bool) error {
+	m := member{Path: name, Kind: sheaf.EntryFile, exec: exec, offset: p.offset}
 	if p.buf == nil {
 		p.buf = make([]byte, 256<<10)
 	}
@@ -111,11 +111,11 @@ func (p *packer) file(name string, r io.Reader, exec bool) error {
 			return err
 		}
 		n, err := r.Read(p.buf)
-		if int64(n) > p.left() {
-			return p.limits.exceeded("unpacking stopped at member %q: more comes out than may", name)
+		if int64(n) > p.remaining() {
+			return p.limits.exceededError("unpacking stopped at member %q: more comes out than may", name)
 		}
 		h.Write(p.buf[:n])
-		p.at += int64(n)
+		p.offset += int64(n)
 		if _, err := p.w.Write(p.buf[:n]); err != nil {
 			return fmt.Errorf("write the pack: %w", err)
 		}
@@ -123,19 +123,19 @@ func (p *packer) file(name string, r io.Reader, exec bool) error {
 			break
 		}
 		if err != nil {
-			return damaged(fmt.Errorf("%q: %w", name, err))
+			return corruptError(fmt.Errorf("%q: %w", name, err))
 		}
 	}
-	m.size = p.at - m.offset
+	m.size = p.offset - m.offset
 	h.Sum(m.digest[:0])
 	return p.add(m)
 }
 
-// hardLink adds another name for an earlier member, which may also be a symlink or a pipe.
-func (p *packer) hardLink(name, to string) error {
-	i, ok := p.names[to]
+// addHardLink adds another name for an earlier member, which may also be a symlink or a pipe.
+func (p *packer) addHardLink(name, target string) error {
+	i, ok := p.names[target]
 	if !ok || p.members[i].Kind == sheaf.EntryDir {
-		return invalid("make it again from files alone", "member %q is a hard link to %q, which is not an earlier file", name, to)
+		return invalid("make it again from files alone", "member %q is a hard link to %q, which is not an earlier file", name, target)
 	}
 	m := p.members[i]
 	m.Path = name
@@ -144,34 +144,34 @@ func (p *packer) hardLink(name, to string) error {
 
 // finish resolves the symlinks and writes the index and the footer.
 func (p *packer) finish() error {
-	followed := make([]member, len(p.members))
+	resolved := make([]member, len(p.members))
 	for i, m := range p.members {
-		if followed[i] = m; m.Kind == 0 {
-			followed[i] = p.follow(m)
+		if resolved[i] = m; m.Kind == 0 {
+			resolved[i] = p.resolveLink(m)
 		}
 	}
-	var list []byte
-	for _, m := range followed {
-		list = append(list, byte(m.Kind))
+	var index []byte
+	for _, m := range resolved {
+		index = append(index, byte(m.Kind))
 		if m.exec {
-			list[len(list)-1] |= execFlag
+			index[len(index)-1] |= execFlag
 		}
-		list = binary.AppendUvarint(list, uint64(len(m.Path)))
-		list = append(list, m.Path...)
+		index = binary.AppendUvarint(index, uint64(len(m.Path)))
+		index = append(index, m.Path...)
 		if m.Kind == sheaf.EntryFile {
-			list = binary.AppendUvarint(list, uint64(m.offset))
-			list = binary.AppendUvarint(list, uint64(m.size))
-			list = append(list, m.digest[:]...)
+			index = binary.AppendUvarint(index, uint64(m.offset))
+			index = binary.AppendUvarint(index, uint64(m.size))
+			index = append(index, m.digest[:]...)
 		}
 		if m.Kind == sheaf.EntryDirLink {
-			list = binary.AppendUvarint(list, uint64(len(m.link)))
-			list = append(list, m.link...)
+			index = binary.AppendUvarint(index, uint64(len(m.link)))
+			index = append(index, m.link...)
 		}
 	}
-	sum := sha256.Sum256(list)
-	foot := append(binary.BigEndian.AppendUint64(nil, uint64(p.at)), sum[:]...)
-	foot = append(foot, magic...)
-	for _, b := range [][]byte{list, foot} {
+	sum := sha256.Sum256(index)
+	footer := append(binary.BigEndian.AppendUint64(nil, uint64(p.offset)), sum[:]...)
+	footer = append(footer, magic...)
+	for _, b := range [][]byte{index, footer} {
 		if _, err := p.w.Write(b); err != nil {
 			return fmt.Errorf("write the pack: %w", err)
 		}
@@ -185,13 +185,13 @@ func (p *packer) finish() error {
 // maxLinks is how many links a path may pass through, the same as the kernel's limit.
 const maxLinks = 40
 
-// follow returns the target of the link m, under the link's own path.
-func (p *packer) follow(m member) member {
+// resolveLink returns the target of the link m, under the link's own path.
+func (p *packer) resolveLink(m member) member {
 	if strings.HasPrefix(m.link, "/") {
 		return member{Path: m.Path, Kind: sheaf.EntryEscape}
 	}
 	rest := strings.Split(m.link, "/")
-	at := path.Dir(m.Path)
+	current := path.Dir(m.Path)
 	for links := 1; len(rest) > 0; {
 		part := rest[0]
 		rest = rest[1:]
@@ -199,16 +199,16 @@ func (p *packer) follow(m member) member {
 		case "", ".":
 			continue
 		case "..":
-			if at == "." {
+			if current == "." {
 				return member{Path: m.Path, Kind: sheaf.EntryEscape}
 			}
-			at = path.Dir(at)
+			current = path.Dir(current)
 			continue
 		}
-		at = path.Join(at, part)
-		i, ok := p.names[at]
+		current = path.Join(current, part)
+		i, ok := p.names[current]
 		switch {
-		case !ok && p.isDir(at):
+		case !ok && p.isDir(current):
 		case !ok || len(rest) > 0 && p.members[i].Kind == sheaf.EntryFile:
 			return member{Path: m.Path, Kind: sheaf.EntryDangling}
 		case p.members[i].Kind == 0:
@@ -220,15 +220,15 @@ func (p *packer) follow(m member) member {
 				return member{Path: m.Path, Kind: sheaf.EntryEscape}
 			}
 			rest = append(strings.Split(next, "/"), rest...)
-			at = path.Dir(at)
+			current = path.Dir(current)
 		}
 	}
-	if i, ok := p.names[at]; ok && p.members[i].Kind != sheaf.EntryDir {
-		to := p.members[i]
-		to.Path = m.Path
-		return to
+	if i, ok := p.names[current]; ok && p.members[i].Kind != sheaf.EntryDir {
+		target := p.members[i]
+		target.Path = m.Path
+		return target
 	}
-	return member{Path: m.Path, Kind: sheaf.EntryDirLink, link: at}
+	return member{Path: m.Path, Kind: sheaf.EntryDirLink, link: current}
 }
 
 // isDir reports whether a path that is not a member has members below it.
@@ -244,4 +244,4 @@ func (p *packer) isDir(dir string) bool {
 	return p.dirs[dir]
 }
 
-func tag(digest []byte) string { return "sha256:" + hex.EncodeToString(digest) }
+func digestIdentity(digest []byte) string { return "sha256:" + hex.EncodeToString(digest) }

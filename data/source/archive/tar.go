@@ -11,13 +11,13 @@ import (
 
 // Member types that only GNU tar writes.
 const (
-	gnuDumpDir = 'D' // a directory with a list of its former content, in incremental backups
-	gnuVolume  = 'V' // the archive's label
-	gnuRest    = 'M' // the rest of a file from the previous volume
+	gnuDumpDir     = 'D' // a directory with a list of its former content, in incremental backups
+	gnuVolume      = 'V' // the archive's label
+	gnuMultiVolume = 'M' // the rest of a file from the previous volume
 )
 
-// tar reads a tar stream to its end, including data that follows it in a compressed stream.
-func (p *packer) tar(r io.Reader) error {
+// readTar reads a tar stream to its end, including data that follows it in a compressed stream.
+func (p *packer) readTar(r io.Reader) error {
 	t := tar.NewReader(r)
 	for {
 		h, err := t.Next()
@@ -25,51 +25,51 @@ func (p *packer) tar(r io.Reader) error {
 			break
 		}
 		if err != nil {
-			return damaged(err)
+			return corruptError(err)
 		}
 		if h.Typeflag == tar.TypeXGlobalHeader || h.Typeflag == gnuVolume {
 			continue
 		}
-		name, err := p.name(h.Name)
+		name, err := p.cleanName(h.Name)
 		if err != nil {
 			return err
 		}
 		if name == "" {
 			continue // the archive's root
 		}
-		if err := p.tarred(name, h, t); err != nil {
+		if err := p.addTarMember(name, h, t); err != nil {
 			return err
 		}
 	}
 	// Reading the rest verifies the compressed stream.
-	if _, err := io.Copy(io.Discard, io.LimitReader(r, p.left())); err != nil {
-		return damaged(err)
+	if _, err := io.Copy(io.Discard, io.LimitReader(r, p.remaining())); err != nil {
+		return corruptError(err)
 	}
 	return nil
 }
 
-// tarred adds a member.
-func (p *packer) tarred(name string, h *tar.Header, content io.Reader) error {
+// addTarMember adds a member.
+func (p *packer) addTarMember(name string, h *tar.Header, content io.Reader) error {
 	switch h.Typeflag {
 	case tar.TypeDir, gnuDumpDir:
 		return p.add(member{Path: name, Kind: sheaf.EntryDir})
 	case tar.TypeSymlink:
 		return p.add(member{Path: name, link: h.Linkname})
 	case tar.TypeLink:
-		to, err := p.name(h.Linkname)
+		target, err := p.cleanName(h.Linkname)
 		if err != nil {
 			return err
 		}
-		return p.hardLink(name, to)
+		return p.addHardLink(name, target)
 	case tar.TypeFifo:
 		return p.add(member{Path: name, Kind: sheaf.EntryFIFO})
 	case tar.TypeChar, tar.TypeBlock:
 		return p.add(member{Path: name, Kind: sheaf.EntryDevice})
-	case gnuRest:
+	case gnuMultiVolume:
 		return invalid("join the volumes: unpack them with tar -xM, and make one archive", "member %q began in another volume", name)
 	}
 	if strings.HasSuffix(h.Name, "/") && h.Size == 0 { // how old versions of tar mark a directory
 		return p.add(member{Path: name, Kind: sheaf.EntryDir})
 	}
-	return p.file(name, content, h.Mode&0o111 != 0) // including unknown types, as POSIX requires and GNU tar does
+	return p.addFile(name, content, h.Mode&0o111 != 0) // including unknown types, as POSIX requires and GNU tar does
 }

@@ -15,19 +15,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// header returns a tar header without the magic number of newer archives.
-func header(name string, kind byte, size int, link string) []byte {
+// oldTarHeader returns a tar header without the magic number of newer archives.
+func oldTarHeader(name string, kind byte, size int, link string) []byte {
 	b := make([]byte, blockSize)
 	copy(b, name)
 	copy(b[100:], "0000644\x000000000\x000000000\x00")
 	copy(b[124:], fmt.Sprintf("%011o\x0000000000000\x00", size))
 	b[156] = kind
 	copy(b[157:], link)
-	return sum(b)
+	return setChecksum(b)
 }
 
-// sum sets a header's checksum.
-func sum(b []byte) []byte {
+// setChecksum sets a header's checksum.
+func setChecksum(b []byte) []byte {
 	copy(b[148:], "        ")
 	n := 0
 	for _, c := range b {
@@ -37,8 +37,8 @@ func sum(b []byte) []byte {
 	return b
 }
 
-// blocks pads content to whole tar blocks.
-func blocks(content string) []byte {
+// padBlocks pads content to whole tar blocks.
+func padBlocks(content string) []byte {
 	return append([]byte(content), make([]byte, (blockSize-len(content)%blockSize)%blockSize)...)
 }
 
@@ -68,9 +68,9 @@ func contents(t *testing.T, x source.Source) map[string]string {
 // TestKindsOfTar checks that all variants of tar that GNU tar reads are accepted.
 func TestKindsOfTar(t *testing.T) {
 	end := make([]byte, 2*blockSize)
-	file := append(header("d/a.csv", '0', 5, ""), blocks("old a")...)
+	file := append(oldTarHeader("d/a.csv", '0', 5, ""), padBlocks("old a")...)
 	both := map[string]string{"d": "(directory)", "d/a.csv": "old a"}
-	sparse := header("d/a.csv", 'S', 3, "")
+	sparse := oldTarHeader("d/a.csv", 'S', 3, "")
 	copy(sparse[257:], "ustar  \x00")
 	copy(sparse[386:], fmt.Sprintf("%011o\x00%011o\x00", 4, 3)) // three bytes at offset 4
 	copy(sparse[483:], fmt.Sprintf("%011o\x00", 9))
@@ -83,12 +83,12 @@ func TestKindsOfTar(t *testing.T) {
 			}
 			text += fmt.Sprintf("%d %s\n", n, r)
 		}
-		return append(sum(append(header("PaxHeaders/x", 'x', len(text), "")[:257],
-			append([]byte("ustar\x0000"), make([]byte, blockSize-265)...)...)), blocks(text)...)
+		return append(setChecksum(append(oldTarHeader("PaxHeaders/x", 'x', len(text), "")[:257],
+			append([]byte("ustar\x0000"), make([]byte, blockSize-265)...)...)), padBlocks(text)...)
 	}
 	marked := func(h []byte) []byte {
 		copy(h[257:], "ustar\x0000")
-		return sum(h)
+		return setChecksum(h)
 	}
 	for name, c := range map[string]struct {
 		content [][]byte
@@ -96,30 +96,32 @@ func TestKindsOfTar(t *testing.T) {
 	}{
 		"of Unix version 7":           {[][]byte{file, end}, both},
 		"without an end":              {[][]byte{file}, both},
-		"with a label":                {[][]byte{header("/Backup 1", 'V', 0, ""), file, end}, both},
-		"of an incremental backup":    {[][]byte{header("d/", 'D', 9, ""), blocks("Ya.csv\x00\x00\x00"), file, end}, both},
-		"with a contiguous file":      {[][]byte{header("d/a.csv", '7', 5, ""), blocks("old a"), end}, both},
-		"of a type that nobody knows": {[][]byte{header("d/a.csv", 'Q', 5, ""), blocks("old a"), end}, both},
-		"appended to": {[][]byte{file, header("d/a.csv", '0', 3, ""), blocks("new"), end},
+		"with a label":                {[][]byte{oldTarHeader("/Backup 1", 'V', 0, ""), file, end}, both},
+		"of an incremental backup":    {[][]byte{oldTarHeader("d/", 'D', 9, ""), padBlocks("Ya.csv\x00\x00\x00"), file, end}, both},
+		"with a contiguous file":      {[][]byte{oldTarHeader("d/a.csv", '7', 5, ""), padBlocks("old a"), end}, both},
+		"of a type that nobody knows": {[][]byte{oldTarHeader("d/a.csv", 'Q', 5, ""), padBlocks("old a"), end}, both},
+		"appended to": {[][]byte{file, oldTarHeader("d/a.csv", '0', 3, ""), padBlocks("new"), end},
 			map[string]string{"d": "(directory)", "d/a.csv": "new"}},
-		"appended to by a link": {[][]byte{file, header("b", '0', 1, ""), blocks("b"), header("d/a.csv", '2', 0, "../b"), end},
+		"appended to by a link": {[][]byte{file, oldTarHeader("b", '0', 1, ""), padBlocks("b"), oldTarHeader("d/a.csv", '2', 0, "../b"),
+			end},
 			map[string]string{"d": "(directory)", "b": "b", "d/a.csv": "b"}},
-		"with another name of what went": {[][]byte{file, header("b", '1', 0, "d/a.csv"), header("d/a.csv", '0', 3, ""), blocks("new"),
+		"with another name of what went": {[][]byte{file, oldTarHeader("b", '1', 0, "d/a.csv"), oldTarHeader("d/a.csv", '0', 3, ""),
+			padBlocks("new"),
 			end},
 			map[string]string{"d": "(directory)", "b": "old a", "d/a.csv": "new"}},
-		"with another name of a link": {[][]byte{file, header("d/l", '2', 0, "a.csv"), header("d/m", '1', 0, "d/l"), end},
+		"with another name of a link": {[][]byte{file, oldTarHeader("d/l", '2', 0, "a.csv"), oldTarHeader("d/m", '1', 0, "d/l"), end},
 			map[string]string{"d": "(directory)", "d/a.csv": "old a", "d/l": "old a", "d/m": "old a"}},
-		"with holes, of GNU tar": {[][]byte{sum(sparse), blocks("abc"), end},
+		"with holes, of GNU tar": {[][]byte{setChecksum(sparse), padBlocks("abc"), end},
 			map[string]string{"d": "(directory)", "d/a.csv": "\x00\x00\x00\x00abc\x00\x00"}},
 		"with holes, of pax": {[][]byte{pax("GNU.sparse.major=1", "GNU.sparse.minor=0", "GNU.sparse.name=d/a.csv", "GNU.sparse.realsize=9"),
-			marked(header("d/GNUSparseFile.1/a.csv", '0', blockSize+3, "")), blocks("1\n4\n3\n"), blocks("abc"), end},
+			marked(oldTarHeader("d/GNUSparseFile.1/a.csv", '0', blockSize+3, "")), padBlocks("1\n4\n3\n"), padBlocks("abc"), end},
 			map[string]string{"d": "(directory)", "d/a.csv": "\x00\x00\x00\x00abc\x00\x00"}},
 		"with a name beyond the header": {[][]byte{pax("path=d/"+strings.Repeat("ü", 200), "mtime=1.5", "LIBARCHIVE.xattr.user.x=eA"),
-			marked(header("x", '0', 1, "")), blocks("x"), end},
+			marked(oldTarHeader("x", '0', 1, "")), padBlocks("x"), end},
 			map[string]string{"d": "(directory)", "d/" + strings.Repeat("ü", 200): "x"}},
 		"without members": {[][]byte{end, make([]byte, 18*blockSize)}, map[string]string{}},
 	} {
-		x, err := packed(t, bytes.Join(c.content, nil), Limits{})
+		x, err := packAndOpen(t, bytes.Join(c.content, nil), Limits{})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -132,10 +134,10 @@ func TestKindsOfTar(t *testing.T) {
 		content [][]byte
 		says    string
 	}{
-		"of which another part is needed": {[][]byte{header("a", 'M', 1, ""), blocks("x")}, "another volume"},
-		"that begins with zeros":          {[][]byte{end, blocks("data")}, "begins with zeros"},
+		"of which another part is needed": {[][]byte{oldTarHeader("a", 'M', 1, ""), padBlocks("x")}, "another volume"},
+		"that begins with zeros":          {[][]byte{end, padBlocks("data")}, "begins with zeros"},
 	} {
-		if _, err := packed(t, bytes.Join(c.content, nil), Limits{}); sheaf.ClassOf(err) != sheaf.Invalid ||
+		if _, err := packAndOpen(t, bytes.Join(c.content, nil), Limits{}); sheaf.ClassOf(err) != sheaf.Invalid ||
 			!strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -146,7 +148,7 @@ func TestKindsOfTar(t *testing.T) {
 func TestLongNames(t *testing.T) {
 	long := strings.Repeat("long/", 60) + "name"
 	for _, format := range []tar.Format{tar.FormatGNU, tar.FormatPAX} {
-		x, err := packed(t, tarOf(t, map[string]string{long: "x"},
+		x, err := packAndOpen(t, buildTar(t, map[string]string{long: "x"},
 			tar.Header{Name: long, Typeflag: tar.TypeReg, Format: format},
 			tar.Header{Name: "l", Typeflag: tar.TypeSymlink, Linkname: long, Format: format}), Limits{})
 		if err != nil {

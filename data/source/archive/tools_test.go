@@ -53,12 +53,12 @@ func TestReadsLikeTheTools(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		x, err := packed(t, content, Limits{})
+		x, err := packAndOpen(t, content, Limits{})
 		if err != nil {
 			t.Errorf("%s: got %v, want it read", c.create, err)
 			continue
 		}
-		got, want := contents(t, x), extracted(t, filepath.Join(dir, "out"))
+		got, want := contents(t, x), describeDir(t, filepath.Join(dir, "out"))
 		for _, e := range sourcetest.List(t, x, source.Scope{}) {
 			if e.Exec {
 				got[e.Path] += "(executable)"
@@ -79,8 +79,8 @@ func shell(t *testing.T, dir, script string) {
 	}
 }
 
-// extracted describes a directory as [contents] describes a source.
-func extracted(t *testing.T, dir string) map[string]string {
+// describeDir describes a directory as [contents] describes a source.
+func describeDir(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {

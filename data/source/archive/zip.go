@@ -37,8 +37,8 @@ var (
 	}
 )
 
-func unzstd(r io.Reader) io.ReadCloser { return opened(openZstd(r)) }
-func unxz(r io.Reader) io.ReadCloser   { return opened(openXZ(r)) }
+func unzstd(r io.Reader) io.ReadCloser { return readerOrError(openZstd(r)) }
+func unxz(r io.Reader) io.ReadCloser   { return readerOrError(openXZ(r)) }
 
 // unlzma reads an LZMA stream that unpacks to size bytes. In a zip the stream begins with the format's version and
 // the size of its properties. It lacks the length that LZMA readers expect after the properties.
@@ -47,29 +47,29 @@ func unlzma(size uint64) zip.Decompressor {
 		in := bufio.NewReader(r)
 		var head [4 + 5]byte
 		if _, err := io.ReadFull(in, head[:]); err != nil {
-			return opened(nil, io.ErrUnexpectedEOF)
+			return readerOrError(nil, io.ErrUnexpectedEOF)
 		}
-		begin := binary.LittleEndian.AppendUint64(head[4:], size)
-		z, err := lzma.ReaderConfig{DictCap: maxWindow}.NewReader(io.MultiReader(bytes.NewReader(begin), in))
-		return opened(named{io.NopCloser(z)}, err)
+		header := binary.LittleEndian.AppendUint64(head[4:], size)
+		z, err := lzma.ReaderConfig{DictCap: maxWindow}.NewReader(io.MultiReader(bytes.NewReader(header), in))
+		return readerOrError(errorClassifier{io.NopCloser(z)}, err)
 	}
 }
 
-// opened returns r, or a reader that fails with err.
-func opened(r io.ReadCloser, err error) io.ReadCloser {
+// readerOrError returns r, or a reader that fails with err.
+func readerOrError(r io.ReadCloser, err error) io.ReadCloser {
 	if err != nil {
-		return named{io.NopCloser(failed{err})}
+		return errorClassifier{io.NopCloser(errReader{err})}
 	}
 	return r
 }
 
-// failed is the reader of a stream that could not be opened.
-type failed struct{ err error }
+// errReader is the reader of a stream that could not be opened.
+type errReader struct{ err error }
 
-func (f failed) Read([]byte) (int, error) { return 0, f.err }
+func (f errReader) Read([]byte) (int, error) { return 0, f.err }
 
-// zip copies the archive to a temporary file first, since its directory is at the end.
-func (p *packer) zip(r io.Reader) error {
+// readZip copies the archive to a temporary file first, since its directory is at the end.
+func (p *packer) readZip(r io.Reader) error {
 	f, err := os.CreateTemp(p.limits.Dir, "archive-*")
 	if err != nil {
 		return fmt.Errorf("copy the archive to a temporary file: %w", err)
@@ -87,26 +87,26 @@ func (p *packer) zip(r io.Reader) error {
 	}
 	z, err := zip.NewReader(f, size)
 	if err != nil {
-		return damaged(err)
+		return corruptError(err)
 	}
 	if len(z.File) > p.limits.Members {
-		return p.tooMany()
+		return p.tooManyError()
 	}
 	for method, open := range methods {
 		z.RegisterDecompressor(method, open)
 	}
 	for _, m := range z.File {
 		z.RegisterDecompressor(lzmaMethod, unlzma(m.UncompressedSize64))
-		if err := p.zipped(m); err != nil {
+		if err := p.addZipMember(m); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *packer) zipped(m *zip.File) error {
-	given := zipName(&m.FileHeader)
-	name, err := p.name(given)
+func (p *packer) addZipMember(m *zip.File) error {
+	rawName := zipName(&m.FileHeader)
+	name, err := p.cleanName(rawName)
 	if err != nil || name == "" {
 		return err
 	}
@@ -114,28 +114,28 @@ func (p *packer) zipped(m *zip.File) error {
 		return invalid("make it without a password", "member %q is encrypted", name)
 	}
 	mode := m.Mode()
-	if strings.HasSuffix(given, "/") || mode.IsDir() && m.UncompressedSize64 == 0 {
+	if strings.HasSuffix(rawName, "/") || mode.IsDir() && m.UncompressedSize64 == 0 {
 		return p.add(member{Path: name, Kind: sheaf.EntryDir})
 	}
 	r, err := m.Open()
 	if errors.Is(err, zip.ErrAlgorithm) {
 		method := fmt.Sprintf("method %d", m.Method)
-		if known := methodNames[m.Method]; known != "" {
-			method += " (" + known + ")"
+		if label := methodNames[m.Method]; label != "" {
+			method += " (" + label + ")"
 		}
 		return invalid("make it again with Deflate, the default of zip", "member %q is compressed by %s, which is not supported",
 			name, method)
 	}
 	if err != nil {
-		return damaged(fmt.Errorf("%q: %w", name, err))
+		return corruptError(fmt.Errorf("%q: %w", name, err))
 	}
 	defer r.Close()
 	if mode&os.ModeSymlink == 0 { // also with the mode of a pipe or device: zip records that of its stdin, and unzip ignores it
-		return p.file(name, r, mode&0o111 != 0)
+		return p.addFile(name, r, mode&0o111 != 0)
 	}
-	to, err := io.ReadAll(io.LimitReader(r, maxName+1))
+	target, err := io.ReadAll(io.LimitReader(r, maxName+1))
 	if err != nil {
-		return damaged(fmt.Errorf("%q: %w", name, err))
+		return corruptError(fmt.Errorf("%q: %w", name, err))
 	}
-	return p.add(member{Path: name, link: string(to)})
+	return p.add(member{Path: name, link: string(target)})
 }

@@ -45,7 +45,7 @@ func TestMethodsOfZip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all(t, w, []byte(text))
+		writeAndClose(t, w, []byte(text))
 		return b.String()
 	}
 	var deflated, zstded bytes.Buffer
@@ -57,10 +57,10 @@ func TestMethodsOfZip(t *testing.T) {
 	raw := pack(l, lerr, &lzmaed)
 	raw = "\x09\x14\x05\x00" + raw[:5] + raw[13:] // 7-Zip writes no length there
 	for method, raw := range map[uint16]string{
-		zip.Store: text, zip.Deflate: short, 9: short, 12: string(decoded(t, bzipSample)), 14: raw, 93: pack(z, err, &zstded),
-		95: string(decoded(t, xzSample)),
+		zip.Store: text, zip.Deflate: short, 9: short, 12: string(fromBase64(t, bzipSample)), 14: raw, 93: pack(z, err, &zstded),
+		95: string(fromBase64(t, xzSample)),
 	} {
-		x, err := packed(t, zipWith(t, text, raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{})
+		x, err := packAndOpen(t, zipWith(t, text, raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{})
 		if err != nil {
 			t.Errorf("method %d: %v", method, err)
 			continue
@@ -68,14 +68,14 @@ func TestMethodsOfZip(t *testing.T) {
 		if got := contents(t, x); !maps.Equal(got, map[string]string{"a.csv": text}) {
 			t.Errorf("method %d gives %q", method, got)
 		}
-		if _, err := packed(t, zipWith(t, text+"x", raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{}); err == nil ||
+		if _, err := packAndOpen(t, zipWith(t, text+"x", raw, zip.FileHeader{Name: "a.csv", Method: method}), Limits{}); err == nil ||
 			!strings.Contains(err.Error(), "damaged") {
 			t.Errorf("method %d with another checksum: %v", method, err)
 		}
 	}
-	for method, says := range map[uint16]string{98: "method 98 (PPMd), which is not supported", 77: "method 77, which"} {
-		if _, err := packed(t, zipWith(t, text, "xx", zip.FileHeader{Name: "a.csv", Method: method}),
-			Limits{}); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), says) {
+	for method, wantText := range map[uint16]string{98: "method 98 (PPMd), which is not supported", 77: "method 77, which"} {
+		if _, err := packAndOpen(t, zipWith(t, text, "xx", zip.FileHeader{Name: "a.csv", Method: method}),
+			Limits{}); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), wantText) {
 			t.Errorf("method %d: %v", method, err)
 		}
 	}
@@ -104,7 +104,7 @@ func TestNamesOfZip(t *testing.T) {
 		{name: "Z\x81rich.csv", made: dos, want: "Zürich.csv"},
 		{name: "Z\x81rich.csv", made: unix, want: "Z\x81rich.csv"},
 		{name: "Zürich.csv", made: dos, want: "Zürich.csv"},
-		{name: "Zürich.csv", made: dos, flags: isUTF8, want: "Zürich.csv"},
+		{name: "Zürich.csv", made: dos, flags: flagUTF8, want: "Zürich.csv"},
 		{name: "Z_rich.csv", made: dos, extra: append([]byte{1, 0, 1, 0, 'x'}, unicodeOf("Z_rich.csv", "Zürich.csv")...),
 			want: "Zürich.csv"},
 		{name: "renamed.csv", made: unix, extra: unicodeOf("Z_rich.csv", "Zürich.csv"), want: "renamed.csv"},
@@ -115,7 +115,7 @@ func TestNamesOfZip(t *testing.T) {
 		}
 	}
 	// A directory from such a tool, a file that macOS adds, and a repeated member.
-	x, err := packed(t, zipWith(t, "x", "x", zip.FileHeader{Name: `data\a`}, zip.FileHeader{Name: "__MACOSX/._b"},
+	x, err := packAndOpen(t, zipWith(t, "x", "x", zip.FileHeader{Name: `data\a`}, zip.FileHeader{Name: "__MACOSX/._b"},
 		zip.FileHeader{Name: "b"}, zip.FileHeader{Name: "b"}), Limits{})
 	if err != nil {
 		t.Fatal(err)

@@ -15,18 +15,18 @@ const (
 	madeByDOS  = 0 // also Windows Explorer and .NET
 	madeByNTFS = 11
 
-	isUTF8      = 1 << 11 // a bit of Flags
+	flagUTF8    = 1 << 11 // a bit of Flags
 	unicodePath = 0x7075  // ID of the extra field with the name in UTF-8
 )
 
 // zipName returns the path of a member, as unzip does. Windows tools write names in the DOS code page unless the
 // member says otherwise, and some use \ for /.
 func zipName(h *zip.FileHeader) string {
-	name, made := h.Name, h.CreatorVersion>>8
-	windows := made == madeByDOS || made == madeByNTFS
-	if h.Flags&isUTF8 == 0 {
-		if better, ok := pathInExtra(h.Extra, name); ok {
-			name = better
+	name, creator := h.Name, h.CreatorVersion>>8
+	windows := creator == madeByDOS || creator == madeByNTFS
+	if h.Flags&flagUTF8 == 0 {
+		if unicodeName, ok := pathInExtra(h.Extra, name); ok {
+			name = unicodeName
 		} else if windows && !utf8.ValidString(name) {
 			if decoded, err := charmap.CodePage437.NewDecoder().String(name); err == nil {
 				name = decoded

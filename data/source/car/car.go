@@ -28,8 +28,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxHeader is the largest header in bytes: enough for thousands of roots.
-const maxHeader = 1 << 20
+// maxHeaderBytes is the largest header in bytes: enough for thousands of roots.
+const maxHeaderBytes = 1 << 20
 
 // Provide is the [source.Provider] of car://. It advertises no roots: those of file:// apply.
 func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
@@ -47,17 +47,17 @@ func Opener(roots []source.Root) source.Opener {
 		if err != nil || u.Scheme != "car" || u.Host != "" && u.Host != "localhost" || u.RawQuery != "" || !strings.HasPrefix(u.Path, "/") {
 			return nil, invalid("names no CAR file", "write car:///path/file.car, with three slashes")
 		}
-		text, below, _ := strings.Cut(u.Fragment, "/")
-		c := &file{}
-		if text != "" {
-			if c.root, err = unixfs.Parse(text); err != nil {
+		rootCID, subPath, _ := strings.Cut(u.Fragment, "/")
+		c := &carSource{}
+		if rootCID != "" {
+			if c.root, err = unixfs.Parse(rootCID); err != nil {
 				return nil, err
 			}
 		}
-		if below = strings.Trim(below, "/"); below != "" && source.CheckPath(below) != nil {
+		if subPath = strings.Trim(subPath, "/"); subPath != "" && source.CheckPath(subPath) != nil {
 			return nil, invalid("has a path behind # that is not clean", "write it without .. and double slashes")
 		}
-		c.below = below
+		c.subPath = subPath
 		c.dir, err = source.Open(sheaf.FileURL(u.Path), source.Config{Files: roots})
 		if err != nil {
 			return nil, err
@@ -70,44 +70,44 @@ func Opener(roots []source.Root) source.Opener {
 	}
 }
 
-// file is a source of the files in a CAR file.
-type file struct {
-	dir   source.Source // the directory with the CAR file
-	name  string
-	root  cid.Cid // undefined means the file's only root
-	below string
+// carSource is a source of the files in a CAR file.
+type carSource struct {
+	dir     source.Source // the directory with the CAR file
+	name    string
+	root    cid.Cid // undefined means the file's only root
+	subPath string
 
-	mu     sync.Mutex
-	open   *held // nil until first used
-	source *unixfs.Source
-	closed bool
+	mu      sync.Mutex
+	archive *sharedFile // nil until first used
+	source  *unixfs.Source
+	closed  bool
 }
 
-// held is an open CAR file, shared by the source and its open files.
-type held struct {
+// sharedFile is an open CAR file, shared by the source and its open files.
+type sharedFile struct {
 	source.File
-	holders atomic.Int32
+	refs atomic.Int32
 }
 
-// drop releases one reference; the last one closes the file.
-func (h *held) drop() error {
-	if h.holders.Add(-1) > 0 {
+// release releases one reference; the last one closes the file.
+func (h *sharedFile) release() error {
+	if h.refs.Add(-1) > 0 {
 		return nil
 	}
 	return h.Close()
 }
 
-// inside is an open file of the source.
-type inside struct {
+// memberFile is an open file of the source.
+type memberFile struct {
 	source.File
 	close func() error
 }
 
 // Close closes the file and releases the CAR file.
-func (f inside) Close() error { return errors.Join(f.File.Close(), f.close()) }
+func (f memberFile) Close() error { return errors.Join(f.File.Close(), f.close()) }
 
-// look opens the CAR file and indexes its blocks on the first call.
-func (f *file) look(ctx context.Context) (*unixfs.Source, error) {
+// load opens the CAR file and indexes its blocks on the first call.
+func (f *carSource) load(ctx context.Context) (*unixfs.Source, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.source != nil {
@@ -124,19 +124,19 @@ func (f *file) look(ctx context.Context) (*unixfs.Source, error) {
 	if err != nil {
 		return nil, errors.Join(err, opened.Close())
 	}
-	f.open = &held{File: opened}
-	f.open.holders.Store(1)
+	f.archive = &sharedFile{File: opened}
+	f.archive.refs.Store(1)
 	return f.source, nil
 }
 
-func (f *file) index(opened source.File) (*unixfs.Source, error) {
-	damaged := func(err error) error {
+func (f *carSource) index(opened source.File) (*unixfs.Source, error) {
+	corruptError := func(err error) error {
 		return sheaf.Invalid.Errorf("%q cannot be read as a CAR file", f.name).WithCause(err).WithField("source").
 			WithHint("make it again, as with ipfs dag export")
 	}
-	blocks, err := indexed(opened)
+	blocks, err := newBlockStore(opened)
 	if err != nil {
-		return nil, damaged(err)
+		return nil, corruptError(err)
 	}
 	root := f.root
 	if !root.Defined() {
@@ -147,29 +147,30 @@ func (f *file) index(opened source.File) (*unixfs.Source, error) {
 		}
 		root = roots[0]
 	}
-	return unixfs.New(blocks, root, f.below)
+	return unixfs.New(blocks, root, f.subPath)
 }
 
-// blocks reads the blocks of a CAR file.
-type blocks struct{ car storage.ReadableCar }
+// blockStore reads the blocks of a CAR file.
+type blockStore struct{ car storage.ReadableCar }
 
-func indexed(opened source.File) (b *blocks, err error) {
+func newBlockStore(opened source.File) (b *blockStore, err error) {
 	// The library panics on some malformed lengths.
 	defer func() {
 		if r := recover(); r != nil {
 			b, err = nil, fmt.Errorf("it has invalid lengths: %v", r)
 		}
 	}()
-	car, err := storage.OpenReadable(opened, carv2.MaxAllowedHeaderSize(maxHeader), carv2.MaxAllowedSectionSize(unixfs.MaxBlock+(1<<10)),
+	car, err := storage.OpenReadable(opened, carv2.MaxAllowedHeaderSize(maxHeaderBytes),
+		carv2.MaxAllowedSectionSize(unixfs.MaxBlock+(1<<10)),
 		carv2.ZeroLengthSectionAsEOF(true))
 	if err != nil {
 		return nil, err
 	}
-	return &blocks{car}, nil
+	return &blockStore{car}, nil
 }
 
 // Get reads a block.
-func (b *blocks) Get(ctx context.Context, c cid.Cid) (block []byte, err error) {
+func (b *blockStore) Get(ctx context.Context, c cid.Cid) (block []byte, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			block, err = nil, sheaf.Invalid.Errorf("block %s of the CAR file cannot be read: its length is invalid", c).WithField("source")
@@ -192,8 +193,8 @@ func (b *blocks) Get(ctx context.Context, c cid.Cid) (block []byte, err error) {
 }
 
 // List lists the files below the root.
-func (f *file) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
-	s, err := f.look(ctx)
+func (f *carSource) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
+	s, err := f.load(ctx)
 	if err != nil {
 		return err
 	}
@@ -201,8 +202,8 @@ func (f *file) List(ctx context.Context, scope source.Scope, yield func([]sheaf.
 }
 
 // Stat returns the entry at a path.
-func (f *file) Stat(ctx context.Context, path string) (sheaf.Entry, error) {
-	s, err := f.look(ctx)
+func (f *carSource) Stat(ctx context.Context, path string) (sheaf.Entry, error) {
+	s, err := f.load(ctx)
 	if err != nil {
 		return sheaf.Entry{}, err
 	}
@@ -210,8 +211,8 @@ func (f *file) Stat(ctx context.Context, path string) (sheaf.Entry, error) {
 }
 
 // Open opens a file below the root.
-func (f *file) Open(ctx context.Context, path, identity string) (source.File, error) {
-	s, err := f.look(ctx)
+func (f *carSource) Open(ctx context.Context, path, identity string) (source.File, error) {
+	s, err := f.load(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -221,27 +222,27 @@ func (f *file) Open(ctx context.Context, path, identity string) (source.File, er
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.open == nil {
+	if f.archive == nil {
 		return nil, errors.Join(errors.New("the source is closed"), opened.Close())
 	}
-	f.open.holders.Add(1)
-	return inside{opened, sync.OnceValue(f.open.drop)}, nil
+	f.archive.refs.Add(1)
+	return memberFile{opened, sync.OnceValue(f.archive.release)}, nil
 }
 
 // Local reports that files in a CAR file are not local files.
-func (*file) Local(string) (string, bool) { return "", false }
+func (*carSource) Local(string) (string, bool) { return "", false }
 
 // Shared reports whether other nodes see the same CAR file.
-func (f *file) Shared() bool { return f.dir.Shared() }
+func (f *carSource) Shared() bool { return f.dir.Shared() }
 
 // Close closes the CAR file.
-func (f *file) Close() error {
+func (f *carSource) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	err := f.dir.Close()
-	if f.open != nil {
-		err = errors.Join(err, f.open.drop())
+	if f.archive != nil {
+		err = errors.Join(err, f.archive.release())
 	}
-	f.open, f.source, f.closed = nil, nil, true
+	f.archive, f.source, f.closed = nil, nil, true
 	return err
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func put(t *testing.T, dir, path, content string) {
+func writeFile(t *testing.T, dir, path, content string) {
 	t.Helper()
 	path = filepath.Join(dir, path)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -33,12 +33,12 @@ func put(t *testing.T, dir, path, content string) {
 	}
 }
 
-// packed writes the files to a CAR file and returns its URL.
-func packed(t *testing.T, files map[string]string) (string, cid.Cid) {
+// writeCAR writes the files to a CAR file and returns its URL.
+func writeCAR(t *testing.T, files map[string]string) (string, cid.Cid) {
 	t.Helper()
 	dir := t.TempDir()
 	for p, content := range files {
-		put(t, dir, p, content)
+		writeFile(t, dir, p, content)
 	}
 	path := filepath.Join(t.TempDir(), "x y.car")
 	f, err := os.Create(path)
@@ -65,29 +65,29 @@ func open(t *testing.T, url string) source.Source {
 
 func TestSuite(t *testing.T) {
 	sourcetest.Run(t, sourcetest.Harness{New: func(t *testing.T, files map[string]string) source.Source {
-		url, _ := packed(t, files)
+		url, _ := writeCAR(t, files)
 		return open(t, url)
 	}, AnyBytes: true})
 }
 
 // TestKnownCIDs compares CIDs with the output of ipfs add --cid-version=1.
 func TestKnownCIDs(t *testing.T) {
-	if _, root := packed(t, nil); root.String() != "bafybeiczsscdsbs7ffqz55asqdf3smv6klcw3gofszvwlyarci47bgf354" {
+	if _, root := writeCAR(t, nil); root.String() != "bafybeiczsscdsbs7ffqz55asqdf3smv6klcw3gofszvwlyarci47bgf354" {
 		t.Errorf("an empty directory is %s", root)
 	}
-	url, root := packed(t, map[string]string{"d/hello": "hello world\n"})
+	url, root := writeCAR(t, map[string]string{"d/hello": "hello world\n"})
 	e, err := open(t, url).Stat(t.Context(), "d/hello")
 	if err != nil || e.Tag != "cid:bafkreifjjcie6lypi6ny7amxnfftagclbuxndqonfipmb64f2km2devei4" {
 		t.Errorf("hello world is %+v, %v", e, err)
 	}
 	// The same files give the same bytes in any order.
-	again, root2 := packed(t, map[string]string{"d/hello": "hello world\n"})
-	if root != root2 || !bytes.Equal(bytesOf(t, url), bytesOf(t, again)) {
+	second, root2 := writeCAR(t, map[string]string{"d/hello": "hello world\n"})
+	if root != root2 || !bytes.Equal(readCAR(t, url), readCAR(t, second)) {
 		t.Errorf("%s and %s", root, root2)
 	}
 }
 
-func bytesOf(t *testing.T, carURL string) []byte {
+func readCAR(t *testing.T, carURL string) []byte {
 	t.Helper()
 	u, err := url.Parse(carURL)
 	if err != nil {
@@ -100,7 +100,7 @@ func bytesOf(t *testing.T, carURL string) []byte {
 	return b
 }
 
-func content(t *testing.T, s source.Source, path string) (string, error) {
+func readFile(t *testing.T, s source.Source, path string) (string, error) {
 	t.Helper()
 	f, err := s.Open(t.Context(), path, "")
 	if err != nil {
@@ -112,7 +112,7 @@ func content(t *testing.T, s source.Source, path string) (string, error) {
 }
 
 func TestParts(t *testing.T) {
-	url, root := packed(t, map[string]string{"d/e/a": "x", "b": "y"})
+	url, root := writeCAR(t, map[string]string{"d/e/a": "x", "b": "y"})
 	for fragment, want := range map[string]string{
 		"": "b d/ d/e/ d/e/a", "#" + root.String(): "b d/ d/e/ d/e/a", "#/d": "e/ e/a", "#" + root.String() + "/d/e/": "a", "#/d/e/a": "a",
 	} {
@@ -133,13 +133,13 @@ func TestParts(t *testing.T) {
 	f.Close()
 }
 
-// TestFlips flips each byte of a CAR file and checks that no altered content is ever read.
-func TestFlips(t *testing.T) {
+// TestBitFlips flips each byte of a CAR file and checks that no altered content is ever read.
+func TestBitFlips(t *testing.T) {
 	files := map[string]string{"a": "some content", "d/b": "and more of it"}
-	url, root := packed(t, files)
-	good := bytesOf(t, url)
+	url, root := writeCAR(t, files)
+	good := readCAR(t, url)
 	path := filepath.Join(t.TempDir(), "x.car")
-	noticed := 0
+	detected := 0
 	for i := range good {
 		bad := bytes.Clone(good)
 		bad[i] ^= 0x10
@@ -151,39 +151,39 @@ func TestFlips(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, want := range files {
-			got, err := content(t, s, name)
+			got, err := readFile(t, s, name)
 			if err != nil {
-				noticed++
+				detected++
 			} else if got != want {
 				t.Errorf("byte %d: %s holds %q", i, name, got)
 			}
 		}
 		s.Close()
 	}
-	if noticed < len(good) {
-		t.Errorf("%d flips of %d were noticed", noticed, len(good))
+	if detected < len(good) {
+		t.Errorf("%d flips of %d were noticed", detected, len(good))
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidURLs(t *testing.T) {
 	dir := t.TempDir()
-	put(t, dir, "empty.car", "")
-	put(t, dir, "text.car", "hello")
-	put(t, dir, "long.car", "\xff\xff\xff\xff\xff\xff\xff\xff\x7f")
-	put(t, dir, "elf.car", "\x7fELF"+strings.Repeat("\x00", 100))
-	put(t, dir, "d/x", "")
-	good, root := packed(t, map[string]string{"a": "x"})
-	put(t, dir, "cut.car", string(bytesOf(t, good)[:len(bytesOf(t, good))-20]))
+	writeFile(t, dir, "empty.car", "")
+	writeFile(t, dir, "text.car", "hello")
+	writeFile(t, dir, "long.car", "\xff\xff\xff\xff\xff\xff\xff\xff\x7f")
+	writeFile(t, dir, "elf.car", "\x7fELF"+strings.Repeat("\x00", 100))
+	writeFile(t, dir, "d/x", "")
+	good, root := writeCAR(t, map[string]string{"a": "x"})
+	writeFile(t, dir, "cut.car", string(readCAR(t, good)[:len(readCAR(t, good))-20]))
 	var two bytes.Buffer
 	if _, err := storage.NewWritable(&two, []cid.Cid{root, root}, carv2.WriteAsCarV1(true)); err != nil {
 		t.Fatal(err)
 	}
-	put(t, dir, "two.car", two.String())
+	writeFile(t, dir, "two.car", two.String())
 	var rootless bytes.Buffer
 	if _, err := storage.NewWritable(&rootless, []cid.Cid{root}, carv2.WriteAsCarV1(true)); err != nil {
 		t.Fatal(err)
 	}
-	put(t, dir, "rootless.car", rootless.String())
+	writeFile(t, dir, "rootless.car", rootless.String())
 	for url, class := range map[string]sheaf.Class{
 		"car://" + dir + "/empty.car":          sheaf.Invalid,
 		"car://" + dir + "/text.car":           sheaf.Invalid,
@@ -219,7 +219,7 @@ func TestLarge(t *testing.T) {
 	for i := range 7000 {
 		files[fmt.Sprintf("many/%06d", i)] = fmt.Sprint(i % 10)
 	}
-	url, _ := packed(t, files)
+	url, _ := writeCAR(t, files)
 	s := open(t, url)
 	var names []string
 	for _, e := range sourcetest.List(t, s, source.Scope{}) {
@@ -233,17 +233,17 @@ func TestLarge(t *testing.T) {
 	if len(names) != len(files) || !slices.IsSorted(names) {
 		t.Errorf("%d files of %d", len(names), len(files))
 	}
-	if got, err := content(t, s, "big"); err != nil || got != files["big"] {
+	if got, err := readFile(t, s, "big"); err != nil || got != files["big"] {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
-	if n := len(bytesOf(t, url)); n > len(files["big"])+2<<20 {
+	if n := len(readCAR(t, url)); n > len(files["big"])+2<<20 {
 		t.Errorf("the file has %d bytes", n)
 	}
 }
 
-func TestWriteRefuses(t *testing.T) {
+func TestWriteRejects(t *testing.T) {
 	dir := t.TempDir()
-	put(t, dir, "d/a", "x")
+	writeFile(t, dir, "d/a", "x")
 	if err := os.Symlink("d", filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +254,7 @@ func TestWriteRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	full := errors.New("the disk is full")
-	if _, err := Write(t.Context(), dir, failing{full}); !errors.Is(err, full) {
+	if _, err := Write(t.Context(), dir, errWriter{full}); !errors.Is(err, full) {
 		t.Errorf("a full disk: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -265,33 +265,33 @@ func TestWriteRefuses(t *testing.T) {
 	if _, err := Write(t.Context(), filepath.Join(dir, "nothing"), io.Discard); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("nothing there: %v", err)
 	}
-	changes := &changing{Source: open(t, first(packed(t, map[string]string{"a": "x"})))}
+	changes := &changingSource{Source: open(t, urlOnly(writeCAR(t, map[string]string{"a": "x"})))}
 	if _, err := WriteFiles(t.Context(), changes, io.Discard); !errors.Is(err, source.ErrChanged) {
 		t.Errorf("files that change: %v", err)
 	}
 }
 
-func first(url string, _ cid.Cid) string { return url }
+func urlOnly(url string, _ cid.Cid) string { return url }
 
-type failing struct{ err error }
+type errWriter struct{ err error }
 
-func (f failing) Write([]byte) (int, error) { return 0, f.err }
+func (f errWriter) Write([]byte) (int, error) { return 0, f.err }
 
-// changing is a source whose files have new content each time they are opened.
-type changing struct {
+// changingSource is a source whose files have new content each time they are opened.
+type changingSource struct {
 	source.Source
 	n int
 }
 
-func (c *changing) Open(ctx context.Context, path, identity string) (source.File, error) {
+func (c *changingSource) Open(ctx context.Context, path, identity string) (source.File, error) {
 	f, err := c.Source.Open(ctx, path, identity)
 	c.n++
-	return &changed{File: f, r: strings.NewReader(fmt.Sprint(c.n))}, err
+	return &changedFile{File: f, r: strings.NewReader(fmt.Sprint(c.n))}, err
 }
 
-type changed struct {
+type changedFile struct {
 	source.File
 	r io.Reader
 }
 
-func (c *changed) Read(p []byte) (int, error) { return c.r.Read(p) }
+func (c *changedFile) Read(p []byte) (int, error) { return c.r.Read(p) }

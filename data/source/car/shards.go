@@ -26,109 +26,109 @@ import (
 // the slot in the shard of one level; names that share a slot go to a shard of their own.
 
 const (
-	// shardAbove is the largest size of a directory in one block: the bytes of its names and CIDs, as kubo counts
+	// shardThreshold is the largest size of a directory in one block: the bytes of its names and CIDs, as kubo counts
 	// them.
-	shardAbove = 256 << 10
+	shardThreshold = 256 << 10
 	// fanout is the number of slots in a shard: one for each value of a byte.
 	fanout = 256
-	// shardBuffer is the buffer size in bytes for each slot of the root shard while names are sorted into the slots.
-	shardBuffer = 4 << 10
+	// slotBufferSize is the buffer size in bytes for each slot of the root shard while names are sorted into the slots.
+	slotBufferSize = 4 << 10
 )
 
-// placed is an entry with the hash of its name. Each byte of the hash is a slot.
-type placed struct {
+// hashedEntry is an entry with the hash of its name. Each byte of the hash is a slot.
+type hashedEntry struct {
 	hash uint64
 	entry
 }
 
-func (p placed) at(level int) int { return int(byte(p.hash >> (56 - 8*level))) }
+func (p hashedEntry) slot(level int) int { return int(byte(p.hash >> (56 - 8*level))) }
 
-// sharded writes a directory in shards. It holds the names of one slot of the root shard in memory at a time.
-func (w *Writer) sharded(dir frame) (ipld.Link, uint64, error) {
-	f, err := nameless(w.names.dir)
+// writeSharded writes a directory in shards. It holds the names of one slot of the root shard in memory at a time.
+func (w *Writer) writeSharded(dir dirFrame) (ipld.Link, uint64, error) {
+	f, err := createUnlinked(w.names.dir)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer func() { _ = f.Close() }() // a temporary file
-	ends, err := w.sort(dir, f)
+	ends, err := w.sortBySlot(dir, f)
 	if err != nil {
 		return nil, 0, err
 	}
 	var children []entry
-	var begin int64
-	for at, end := range ends {
-		group, err := readPlaced(io.NewSectionReader(f, begin, end-begin))
+	var start int64
+	for slot, end := range ends {
+		group, err := readSlot(io.NewSectionReader(f, start, end-start))
 		if err != nil {
 			return nil, 0, err
 		}
-		begin = end
+		start = end
 		if len(group) > 0 {
-			child, err := w.child(at, group, 0)
+			child, err := w.slotEntry(slot, group, 0)
 			if err != nil {
 				return nil, 0, err
 			}
 			children = append(children, child)
 		}
 	}
-	return w.shard(children)
+	return w.writeShard(children)
 }
 
-// sort writes a directory's names to a file, ordered by their slots in the root shard, and returns where each slot
+// sortBySlot writes a directory's names to a file, ordered by their slots in the root shard, and returns where each slot
 // ends.
-func (w *Writer) sort(dir frame, into io.WriterAt) (ends [fanout]int64, err error) {
+func (w *Writer) sortBySlot(dir dirFrame, dst io.WriterAt) (ends [fanout]int64, err error) {
 	var sizes [fanout]int64
 	if err := w.names.each(dir.start, func(e entry) error {
-		p := placed{murmur3.Sum64([]byte(e.name)), e}
-		sizes[p.at(0)] += int64(len(p.append(nil)))
+		p := hashedEntry{murmur3.Sum64([]byte(e.name)), e}
+		sizes[p.slot(0)] += int64(len(p.append(nil)))
 		return nil
 	}); err != nil {
 		return ends, err
 	}
 	var next [fanout]int64
-	for at := range sizes {
-		if at > 0 {
-			next[at] = ends[at-1]
+	for slot := range sizes {
+		if slot > 0 {
+			next[slot] = ends[slot-1]
 		}
-		ends[at] = next[at] + sizes[at]
+		ends[slot] = next[slot] + sizes[slot]
 	}
-	var held [fanout][]byte
-	flush := func(at int) error {
-		n, err := into.WriteAt(held[at], next[at])
-		next[at] += int64(n)
-		held[at] = held[at][:0]
+	var buffers [fanout][]byte
+	flush := func(slot int) error {
+		n, err := dst.WriteAt(buffers[slot], next[slot])
+		next[slot] += int64(n)
+		buffers[slot] = buffers[slot][:0]
 		if err != nil {
 			return fmt.Errorf("sort names for a CAR: %w", err)
 		}
 		return nil
 	}
 	if err := w.names.each(dir.start, func(e entry) error {
-		p := placed{murmur3.Sum64([]byte(e.name)), e}
-		at := p.at(0)
-		if held[at] = p.append(held[at]); len(held[at]) < shardBuffer {
+		p := hashedEntry{murmur3.Sum64([]byte(e.name)), e}
+		slot := p.slot(0)
+		if buffers[slot] = p.append(buffers[slot]); len(buffers[slot]) < slotBufferSize {
 			return nil
 		}
-		return flush(at)
+		return flush(slot)
 	}); err != nil {
 		return ends, err
 	}
-	for at := range held {
-		if err := flush(at); err != nil {
+	for slot := range buffers {
+		if err := flush(slot); err != nil {
 			return ends, err
 		}
 	}
 	return ends, nil
 }
 
-func (p placed) append(b []byte) []byte {
+func (p hashedEntry) append(b []byte) []byte {
 	return p.entry.append(binary.BigEndian.AppendUint64(b, p.hash))
 }
 
-// readPlaced reads the names of a slot and sorts them.
-func readPlaced(r io.Reader) (all []placed, err error) {
+// readSlot reads the names of a slot and sorts them.
+func readSlot(r io.Reader) (all []hashedEntry, err error) {
 	for b := bufio.NewReader(r); ; {
 		var hash [8]byte
 		if _, err := io.ReadFull(b, hash[:]); errors.Is(err, io.EOF) {
-			slices.SortFunc(all, func(a, b placed) int { return cmp.Compare(a.hash, b.hash) })
+			slices.SortFunc(all, func(a, b hashedEntry) int { return cmp.Compare(a.hash, b.hash) })
 			return all, nil
 		} else if err != nil {
 			return nil, fmt.Errorf("read the names for a CAR: %w", err)
@@ -137,13 +137,13 @@ func readPlaced(r io.Reader) (all []placed, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the names for a CAR: %w", err)
 		}
-		all = append(all, placed{binary.BigEndian.Uint64(hash[:]), e})
+		all = append(all, hashedEntry{binary.BigEndian.Uint64(hash[:]), e})
 	}
 }
 
-// child returns the entry for a slot: its only name, or a further shard for several names.
-func (w *Writer) child(at int, group []placed, level int) (entry, error) {
-	name := fmt.Sprintf("%02X", at)
+// slotEntry returns the entry for a slot: its only name, or a further shard for several names.
+func (w *Writer) slotEntry(slot int, group []hashedEntry, level int) (entry, error) {
+	name := fmt.Sprintf("%02X", slot)
 	if len(group) == 1 {
 		e := group[0].entry
 		e.name = name + e.name
@@ -151,43 +151,43 @@ func (w *Writer) child(at int, group []placed, level int) (entry, error) {
 	}
 	if level++; level == 8 {
 		if group[0].name == group[1].name {
-			return entry{}, twice(group[0].name)
+			return entry{}, duplicateError(group[0].name)
 		}
 		return entry{}, sheaf.Invalid.Errorf("the names %q and %q have the same hash, and cannot be in one directory of a CAR",
 			group[0].name, group[1].name).WithHint("give one of the files another name")
 	}
 	var children []entry
 	for len(group) > 0 {
-		at := group[0].at(level)
-		n := slices.IndexFunc(group, func(p placed) bool { return p.at(level) != at })
+		slot := group[0].slot(level)
+		n := slices.IndexFunc(group, func(p hashedEntry) bool { return p.slot(level) != slot })
 		if n < 0 {
 			n = len(group)
 		}
-		child, err := w.child(at, group[:n], level)
+		child, err := w.slotEntry(slot, group[:n], level)
 		if err != nil {
 			return entry{}, err
 		}
 		children = append(children, child)
 		group = group[n:]
 	}
-	link, size, err := w.shard(children)
+	link, size, err := w.writeShard(children)
 	if err != nil {
 		return entry{}, err
 	}
 	return entry{name: name, cid: link.(cidlink.Link).Cid, size: size}, nil
 }
 
-// shard writes a shard with the given entries, in the order of their slots.
-func (w *Writer) shard(children []entry) (ipld.Link, uint64, error) {
-	var taken [fanout / 8]byte // a bit for each slot, the first slot last
+// writeShard writes a shard with the given entries, in the order of their slots.
+func (w *Writer) writeShard(children []entry) (ipld.Link, uint64, error) {
+	var bitmap [fanout / 8]byte // a bit for each slot, the first slot last
 	size := uint64(0)
 	links := make([]dagpb.PBLink, len(children))
 	for i, c := range children {
-		var at int
-		if _, err := fmt.Sscanf(c.name[:2], "%02X", &at); err != nil {
+		var slot int
+		if _, err := fmt.Sscanf(c.name[:2], "%02X", &slot); err != nil {
 			return nil, 0, err
 		}
-		taken[len(taken)-1-at/8] |= 1 << (at % 8)
+		bitmap[len(bitmap)-1-slot/8] |= 1 << (slot % 8)
 		size += c.size
 		var err error
 		if links[i], err = builder.BuildUnixFSDirectoryEntry(c.name, int64(c.size), cidlink.Link{Cid: c.cid}); err != nil {
@@ -197,7 +197,7 @@ func (w *Writer) shard(children []entry) (ipld.Link, uint64, error) {
 	node, err := builder.BuildUnixFS(func(b *builder.Builder) {
 		builder.DataType(b, data.Data_HAMTShard)
 		builder.HashType(b, multihash.MURMUR3X64_64)
-		builder.Data(b, bytes.TrimLeft(taken[:], "\x00"))
+		builder.Data(b, bytes.TrimLeft(bitmap[:], "\x00"))
 		builder.Fanout(b, fanout)
 	})
 	if err != nil {
@@ -211,7 +211,7 @@ func (w *Writer) shard(children []entry) (ipld.Link, uint64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	return cidlink.Link{Cid: c}, size + uint64(len(block)), w.put(c, block)
+	return cidlink.Link{Cid: c}, size + uint64(len(block)), w.writeBlock(c, block)
 }
 
 // encode encodes a block with data and links.

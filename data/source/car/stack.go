@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxStack is how many bytes of names in open directories are held in memory: some 40,000 names.
-	maxStack = 4 << 20
+	// maxStackMemory is how many bytes of names in open directories are held in memory: some 40,000 names.
+	maxStackMemory = 4 << 20
 	// maxName is the longest name accepted when reading back, in bytes: longer than any file system allows.
 	maxName = 64 << 10
 )
@@ -35,7 +35,7 @@ func (e entry) append(b []byte) []byte {
 }
 
 func readEntry(r *bufio.Reader) (e entry, err error) {
-	text := func() []byte {
+	readBytes := func() []byte {
 		var n uint64
 		if n, err = binary.ReadUvarint(r); err != nil {
 			return nil
@@ -50,13 +50,13 @@ func readEntry(r *bufio.Reader) (e entry, err error) {
 		}
 		return b
 	}
-	name := text()
+	name := readBytes()
 	if err != nil {
 		return e, err // io.EOF at the end
 	}
 	e.name = string(name)
 	if e.size, err = binary.ReadUvarint(r); err == nil {
-		if c := text(); err == nil {
+		if c := readBytes(); err == nil {
 			e.cid, err = cid.Cast(c)
 		}
 	}
@@ -69,19 +69,19 @@ func readEntry(r *bufio.Reader) (e entry, err error) {
 // stack holds the names in open directories. A directory is closed before its parent, so the last names pushed are
 // the first to go. The stack keeps a bounded part in memory and the rest in a file.
 type stack struct {
-	dir  string
-	file *os.File
-	kept int64  // bytes in the file
-	mem  []byte // the entries above those in the file
+	dir     string
+	file    *os.File
+	spilled int64  // bytes in the file
+	mem     []byte // the entries above those in the file
 }
 
 // newStack returns a stack that spills to an unlinked file in dir.
 func newStack(dir string) (*stack, error) {
-	f, err := nameless(dir)
+	f, err := createUnlinked(dir)
 	return &stack{dir: dir, file: f}, err
 }
 
-func nameless(dir string) (*os.File, error) {
+func createUnlinked(dir string) (*os.File, error) {
 	f, err := os.CreateTemp(dir, "car-*")
 	if err != nil {
 		return nil, fmt.Errorf("spool names for a CAR: %w", err)
@@ -92,24 +92,24 @@ func nameless(dir string) (*os.File, error) {
 	return f, nil
 }
 
-func (s *stack) end() int64 { return s.kept + int64(len(s.mem)) }
+func (s *stack) end() int64 { return s.spilled + int64(len(s.mem)) }
 
 func (s *stack) push(e entry) error {
-	if s.mem = e.append(s.mem); len(s.mem) < maxStack {
+	if s.mem = e.append(s.mem); len(s.mem) < maxStackMemory {
 		return nil
 	}
-	if _, err := s.file.WriteAt(s.mem, s.kept); err != nil {
+	if _, err := s.file.WriteAt(s.mem, s.spilled); err != nil {
 		return fmt.Errorf("spool names for a CAR: %w", err)
 	}
-	s.kept, s.mem = s.end(), s.mem[:0]
+	s.spilled, s.mem = s.end(), s.mem[:0]
 	return nil
 }
 
 // each yields the entries pushed since position start.
 func (s *stack) each(start int64, yield func(entry) error) error {
-	var r io.Reader = bytes.NewReader(s.mem[max(0, start-s.kept):])
-	if start < s.kept {
-		r = io.MultiReader(io.NewSectionReader(s.file, start, s.kept-start), r)
+	var r io.Reader = bytes.NewReader(s.mem[max(0, start-s.spilled):])
+	if start < s.spilled {
+		r = io.MultiReader(io.NewSectionReader(s.file, start, s.spilled-start), r)
 	}
 	b := bufio.NewReader(r)
 	for {
@@ -126,8 +126,8 @@ func (s *stack) each(start int64, yield func(entry) error) error {
 	}
 }
 
-// from returns the entries pushed since position start.
-func (s *stack) from(start int64) (all []entry, err error) {
+// entriesSince returns the entries pushed since position start.
+func (s *stack) entriesSince(start int64) (all []entry, err error) {
 	err = s.each(start, func(e entry) error {
 		all = append(all, e)
 		return nil
@@ -137,11 +137,11 @@ func (s *stack) from(start int64) (all []entry, err error) {
 
 // pop removes the entries pushed since position start.
 func (s *stack) pop(start int64) error {
-	if start >= s.kept {
-		s.mem = s.mem[:start-s.kept]
+	if start >= s.spilled {
+		s.mem = s.mem[:start-s.spilled]
 		return nil
 	}
-	s.kept, s.mem = start, s.mem[:0]
+	s.spilled, s.mem = start, s.mem[:0]
 	return s.file.Truncate(start)
 }
 

@@ -21,8 +21,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// begin starts a CAR file.
-func begin(t *testing.T) (*Writer, string) {
+// newTestWriter starts a CAR file.
+func newTestWriter(t *testing.T) (*Writer, string) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(t.TempDir(), "x.car"))
 	if err != nil {
@@ -37,10 +37,10 @@ func begin(t *testing.T) (*Writer, string) {
 	return w, f.Name()
 }
 
-// streamed writes the files one by one, in the order of their paths.
-func streamed(t *testing.T, files map[string]string) (string, cid.Cid) {
+// streamCAR writes the files one by one, in the order of their paths.
+func streamCAR(t *testing.T, files map[string]string) (string, cid.Cid) {
 	t.Helper()
-	w, path := begin(t)
+	w, path := newTestWriter(t)
 	var names []string
 	for name := range files {
 		names = append(names, name)
@@ -60,19 +60,19 @@ func streamed(t *testing.T, files map[string]string) (string, cid.Cid) {
 
 func TestStreamSuite(t *testing.T) {
 	sourcetest.Run(t, sourcetest.Harness{New: func(t *testing.T, files map[string]string) source.Source {
-		url, _ := streamed(t, files)
+		url, _ := streamCAR(t, files)
 		return open(t, url)
 	}, AnyBytes: true})
 }
 
-// inMemory is a set of files in memory.
-type inMemory map[string]string
+// memoryFiles is a set of files in memory.
+type memoryFiles map[string]string
 
-func (m inMemory) List(_ context.Context, _ source.Scope, yield func([]sheaf.Entry) error) error {
+func (m memoryFiles) List(_ context.Context, _ source.Scope, yield func([]sheaf.Entry) error) error {
 	all := map[string]sheaf.Entry{}
 	for name := range m {
 		all[name] = sheaf.Entry{Path: name, Kind: sheaf.EntryFile}
-		for dir := above(name); dir != ""; dir = above(dir) {
+		for dir := parentDir(name); dir != ""; dir = parentDir(dir) {
 			all[dir] = sheaf.Entry{Path: dir, Kind: sheaf.EntryDir}
 		}
 	}
@@ -84,7 +84,7 @@ func (m inMemory) List(_ context.Context, _ source.Scope, yield func([]sheaf.Ent
 	return nil
 }
 
-func (m inMemory) Open(_ context.Context, path, _ string) (source.File, error) {
+func (m memoryFiles) Open(_ context.Context, path, _ string) (source.File, error) {
 	return &memoryFile{Reader: strings.NewReader(m[path])}, nil
 }
 
@@ -98,8 +98,8 @@ func (f *memoryFile) Read(p []byte) (int, error) { return f.Reader.Read(p) }
 func (*memoryFile) Check() error                 { return nil }
 func (*memoryFile) Close() error                 { return nil }
 
-// numbered returns n files in a directory.
-func numbered(dir string, n int) map[string]string {
+// numberedFiles returns n files in a directory.
+func numberedFiles(dir string, n int) map[string]string {
 	files := map[string]string{}
 	for i := range n {
 		files[fmt.Sprintf("%s%06d", dir, i)] = fmt.Sprint(i % 10)
@@ -107,18 +107,18 @@ func numbered(dir string, n int) map[string]string {
 	return files
 }
 
-// TestStreamsTheSame checks that a Writer gives the same root as Write for trees of any shape.
-func TestStreamsTheSame(t *testing.T) {
+// TestStreamMatchesWrite checks that a Writer gives the same root as Write for trees of any shape.
+func TestStreamMatchesWrite(t *testing.T) {
 	full := 256 << 10 / (6 + 36) // the largest directory in one block: names of six bytes and their CIDs
 	for name, files := range map[string]map[string]string{
 		"nothing": nil,
 		// "a" is removed below
 		"order":          {"a": "1", "a-b": "2", "a/b": "3", "a/b-c": "4", "a.b": "5", "b/c/d": "6", "b/c.d": "7", "b/c0/d": "8"},
 		"large":          {"big": strings.Repeat("0123456789abcdef", 200_000), "d/empty": ""},
-		"just one block": numbered("d/", full),
-		"just in shards": numbered("d/", full+1),
-		"root in shards": numbered("", 20_000),
-		"more than held": numbered("some directory with a long name, so that its files do not fit/and another file name that is long ",
+		"just one block": numberedFiles("d/", full),
+		"just in shards": numberedFiles("d/", full+1),
+		"root in shards": numberedFiles("", 20_000),
+		"more than held": numberedFiles("some directory with a long name, so that its files do not fit/and another file name that is long ",
 			60_000),
 		"shards, and not": {"a/x": "1", "z/x": "2"},
 	} {
@@ -127,12 +127,12 @@ func TestStreamsTheSame(t *testing.T) {
 			case "order":
 				delete(files, "a")
 			case "shards, and not":
-				for k, v := range numbered("m/", 9000) {
+				for k, v := range numberedFiles("m/", 9000) {
 					files[k] = v
 				}
 			}
-			url, root := streamed(t, files)
-			if want, err := WriteFiles(t.Context(), inMemory(files), io.Discard); err != nil || root != want {
+			url, root := streamCAR(t, files)
+			if want, err := WriteFiles(t.Context(), memoryFiles(files), io.Discard); err != nil || root != want {
 				t.Errorf("the root is %s, not %s, %v", root, want, err)
 			}
 			s := open(t, url)
@@ -144,7 +144,7 @@ func TestStreamsTheSame(t *testing.T) {
 				if n++; n%997 != 1 {
 					continue
 				}
-				if got, err := content(t, s, e.Path); err != nil || got != files[e.Path] {
+				if got, err := readFile(t, s, e.Path); err != nil || got != files[e.Path] {
 					t.Fatalf("%q holds %q, %v", e.Path, got, err)
 				}
 			}
@@ -155,11 +155,11 @@ func TestStreamsTheSame(t *testing.T) {
 	}
 }
 
-// TestStreamAgain checks that a failed file leaves nothing behind and can be added again, and that an unfinished CAR
+// TestStreamRetry checks that a failed file leaves nothing behind and can be added again, and that an unfinished CAR
 // file is invalid.
-func TestStreamAgain(t *testing.T) {
-	w, path := begin(t)
-	want, wantRoot := streamed(t, map[string]string{"a": "x", "d/big": strings.Repeat("b", 3<<20)})
+func TestStreamRetry(t *testing.T) {
+	w, path := newTestWriter(t)
+	want, wantRoot := streamCAR(t, map[string]string{"a": "x", "d/big": strings.Repeat("b", 3<<20)})
 	if _, err := w.Add("a", strings.NewReader("x")); err != nil {
 		t.Fatal(err)
 	}
@@ -185,14 +185,14 @@ func TestStreamAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if root != wantRoot || !bytes.Equal(bytesOf(t, "car://"+path), bytesOf(t, want)) {
+	if root != wantRoot || !bytes.Equal(readCAR(t, "car://"+path), readCAR(t, want)) {
 		t.Errorf("the root is %s, not %s, or the bytes differ", root, wantRoot)
 	}
 }
 
 // TestStreamLinks checks that a symbolic link stays a link.
 func TestStreamLinks(t *testing.T) {
-	w, path := begin(t)
+	w, path := newTestWriter(t)
 	_, err := w.Add("d/file", strings.NewReader("x"))
 	if err == nil {
 		_, err = w.AddLink("link", "d/file")
@@ -207,7 +207,7 @@ func TestStreamLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := open(t, "car://"+path)
-	if got, err := content(t, s, "link"); err != nil || got != "x" {
+	if got, err := readFile(t, s, "link"); err != nil || got != "x" {
 		t.Errorf("the link leads to %q, %v", got, err)
 	}
 	if e, err := s.Stat(t.Context(), "away"); err != nil || e.Kind != sheaf.EntryEscape {
@@ -215,15 +215,15 @@ func TestStreamLinks(t *testing.T) {
 	}
 }
 
-// TestStreamRefuses checks paths that cannot be directories.
-func TestStreamRefuses(t *testing.T) {
+// TestStreamRejects checks paths that cannot be directories.
+func TestStreamRejects(t *testing.T) {
 	for name, files := range map[string][]string{
 		"a name twice":                 {"d/a", "d/a"},
 		"a directory twice":            {"d/a", "e", "d/b"},
 		"a file that is a directory":   {"d", "d/b"},
 		"a name twice among very many": nil,
 	} {
-		w, _ := begin(t)
+		w, _ := newTestWriter(t)
 		if files == nil {
 			for i := range 9000 {
 				files = append(files, fmt.Sprintf("%06d", i))

@@ -58,8 +58,8 @@ func WriteFiles(ctx context.Context, files Files, w io.Writer) (cid.Cid, error) 
 	if err != nil {
 		return cid.Undef, fmt.Errorf("write a CAR: %w", err)
 	}
-	again, err := t.write(func(c cid.Cid, block []byte) error { return car.Put(ctx, c.KeyString(), block) })
-	if err == nil && again != root {
+	second, err := t.write(func(c cid.Cid, block []byte) error { return car.Put(ctx, c.KeyString(), block) })
+	if err == nil && second != root {
 		err = sheaf.Conflict.New("the files changed while they were read").WithCause(source.ErrChanged).
 			WithHint("try again when nobody writes to them")
 	}
@@ -86,13 +86,13 @@ func (t *tree) add(entries []sheaf.Entry) error {
 		default:
 			return sheaf.Invalid.Errorf("%q is a %s", e.Path, e.Kind).WithHint("leave it out: a CAR file holds files and directories")
 		}
-		dir := above(e.Path)
+		dir := parentDir(e.Path)
 		t.dirs[dir] = append(t.dirs[dir], e)
 	}
 	return nil
 }
 
-func above(p string) string { return p[:max(0, strings.LastIndexByte(p, '/'))] }
+func parentDir(p string) string { return p[:max(0, strings.LastIndexByte(p, '/'))] }
 
 // write creates the blocks of the whole tree, children before parents, and returns the root.
 func (t *tree) write(put func(cid.Cid, []byte) error) (cid.Cid, error) {
@@ -116,11 +116,11 @@ func (t *tree) write(put func(cid.Cid, []byte) error) (cid.Cid, error) {
 func (t *tree) dir(links *ipld.LinkSystem, dir string) (ipld.Link, uint64, error) {
 	names := make([]dagpb.PBLink, 0, len(t.dirs[dir]))
 	for _, e := range t.dirs[dir] {
-		make := t.file
+		build := t.file
 		if e.Kind == sheaf.EntryDir {
-			make = t.below
+			build = t.subdir
 		}
-		l, size, err := make(links, e)
+		l, size, err := build(links, e)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -137,7 +137,7 @@ func (t *tree) dir(links *ipld.LinkSystem, dir string) (ipld.Link, uint64, error
 	return l, size, nil
 }
 
-func (t *tree) below(links *ipld.LinkSystem, e sheaf.Entry) (ipld.Link, uint64, error) {
+func (t *tree) subdir(links *ipld.LinkSystem, e sheaf.Entry) (ipld.Link, uint64, error) {
 	return t.dir(links, e.Path)
 }
 

@@ -8,11 +8,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// span is a part of a body.
-type span struct {
+// rangeBody is a part of a body.
+type rangeBody struct {
 	io.ReadCloser
-	skip int64 // bytes to skip first
-	left int64 // bytes left to read
+	skip      int64 // bytes to skip first
+	remaining int64 // bytes left to read
 }
 
 // ExtractRange returns the bytes from..to-1 of a file of size bytes, from the response to a request for them. Servers may
@@ -20,9 +20,9 @@ type span struct {
 // response's length, or -1 if unknown. If the response lacks these bytes, ExtractRange closes the body and returns an error.
 func ExtractRange(body io.ReadCloser, header http.Header, length, from, to, size int64) (io.ReadCloser, error) {
 	first, last := int64(0), size-1
-	switch given := header.Get("Content-Range"); {
-	case given != "":
-		if n, _ := fmt.Sscanf(given, "bytes %d-%d", &first, &last); n != 2 {
+	switch contentRange := header.Get("Content-Range"); {
+	case contentRange != "":
+		if n, _ := fmt.Sscanf(contentRange, "bytes %d-%d", &first, &last); n != 2 {
 			first, last = size, size
 		}
 	case length == to-from: // a range without its header
@@ -33,20 +33,20 @@ func ExtractRange(body io.ReadCloser, header http.Header, length, from, to, size
 		return nil, sheaf.Unavailable.Errorf("asked for bytes %d-%d of %d, got %d bytes with Content-Range %q", from, to-1, size, length,
 			header.Get("Content-Range")).WithField("source").WithHint("check proxies between this client and the service")
 	}
-	return &span{ReadCloser: body, skip: from - first, left: to - from}, nil
+	return &rangeBody{ReadCloser: body, skip: from - first, remaining: to - from}, nil
 }
 
-func (s *span) Read(p []byte) (int, error) {
+func (s *rangeBody) Read(p []byte) (int, error) {
 	if s.skip > 0 {
 		n, err := io.CopyN(io.Discard, s.ReadCloser, s.skip)
 		if s.skip -= n; err != nil {
 			return 0, err
 		}
 	}
-	if s.left == 0 {
+	if s.remaining == 0 {
 		return 0, io.EOF
 	}
-	n, err := s.ReadCloser.Read(p[:min(int64(len(p)), s.left)])
-	s.left -= int64(n)
+	n, err := s.ReadCloser.Read(p[:min(int64(len(p)), s.remaining)])
+	s.remaining -= int64(n)
 	return n, err
 }

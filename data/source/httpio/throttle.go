@@ -15,16 +15,16 @@ const (
 	// maxPause is the longest pause to wait for. It also limits how long a host may refuse every request before its
 	// refusal becomes an error.
 	maxPause = 24 * time.Hour
-	// firstPause is the pause after a refusal without Retry-After; it doubles up to lastPause.
-	firstPause = time.Second
-	lastPause  = time.Minute
-	// maxUnsaid is the most refusals in a row without Retry-After. Their pauses add up to five minutes.
-	maxUnsaid = 10
-	// full is the number of concurrent requests that ends the slow start: sources have at most 32 connections to a
+	// baseBackoff is the pause after a refusal without Retry-After; it doubles up to maxBackoff.
+	baseBackoff = time.Second
+	maxBackoff  = time.Minute
+	// maxBackoffs is the most refusals in a row without Retry-After. Their pauses add up to five minutes.
+	maxBackoffs = 10
+	// slowStartEnd is the number of concurrent requests that ends the slow start: sources have at most 32 connections to a
 	// host.
-	full = 32
-	// forgetAfter is how long after its pause an unused host is forgotten.
-	forgetAfter = time.Hour
+	slowStartEnd = 32
+	// idleHostTTL is how long after its pause an unused host is forgotten.
+	idleHostTTL = time.Hour
 )
 
 // Throttle delays the requests to hosts that limit their rate. The zero value is ready to use, also concurrently.
@@ -37,7 +37,7 @@ const (
 // [Permit.Release] with the response; a library that retries by itself gets a [Throttle.Transport].
 type Throttle struct {
 	mu    sync.Mutex
-	hosts map[string]*host // by name and port
+	hosts map[string]*hostState // by name and port
 }
 
 // Pause is a host that gets no requests before Until.
@@ -49,10 +49,10 @@ type Pause struct {
 
 // Permit is the permission to send one request.
 type Permit struct {
-	hosts *Throttle
-	name  string
-	host  *host // nil if the host has not asked for a pause
-	began time.Time
+	throttle *Throttle
+	name     string
+	host     *hostState // nil if the host has not asked for a pause
+	sentAt   time.Time
 }
 
 // Acquire waits until a request to the host is allowed. The caller ends the turn with Release.
@@ -64,18 +64,18 @@ func (h *Throttle) Acquire(ctx context.Context, name string) (*Permit, error) {
 		now := time.Now()
 		h.mu.Lock()
 		x := h.hosts[name]
-		if x == nil || x.enter(now) {
+		if x == nil || x.tryAcquire(now) {
 			h.mu.Unlock()
-			return &Permit{hosts: h, name: name, host: x, began: now}, nil
+			return &Permit{throttle: h, name: name, host: x, sentAt: now}, nil
 		}
-		wait, changed := x.until.Sub(now), x.changed
+		delay, changed := x.until.Sub(now), x.changed
 		h.mu.Unlock()
-		var over <-chan time.Time
-		if wait > 0 {
-			over = time.After(wait)
+		var expired <-chan time.Time
+		if delay > 0 {
+			expired = time.After(delay)
 		}
 		select {
-		case <-over:
+		case <-expired:
 		case <-changed:
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -85,31 +85,31 @@ func (h *Throttle) Acquire(ctx context.Context, name string) (*Permit, error) {
 
 // Release ends the turn with the host's response, or nil if there was none. It reports whether the host asked for a
 // pause. In that case the caller calls Acquire again, which waits for the pause, and does not count this try.
-func (t *Permit) Release(resp *http.Response) (again bool) {
-	h, now := t.hosts, time.Now()
-	pause, refused := asked(resp, now)
+func (t *Permit) Release(resp *http.Response) (retry bool) {
+	h, now := t.throttle, time.Now()
+	pause, rejected := retryAfter(resp, now)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if t.host != nil {
-		t.host.under--
+		t.host.inFlight--
 		defer t.host.wake()
 	}
-	if !refused {
-		if t.host != nil && resp != nil && t.host.answered() {
+	if !rejected {
+		if t.host != nil && resp != nil && t.host.recordSuccess() {
 			delete(h.hosts, t.name)
 		}
 		return false
 	}
 	x := h.hosts[t.name]
 	if x == nil {
-		maps.DeleteFunc(h.hosts, func(_ string, x *host) bool { return x.under == 0 && now.Sub(x.until) > forgetAfter })
+		maps.DeleteFunc(h.hosts, func(_ string, x *hostState) bool { return x.inFlight == 0 && now.Sub(x.until) > idleHostTTL })
 		if h.hosts == nil {
-			h.hosts = map[string]*host{}
+			h.hosts = map[string]*hostState{}
 		}
-		x = &host{since: now, changed: make(chan struct{})}
+		x = &hostState{firstRejection: now, changed: make(chan struct{})}
 		h.hosts[t.name] = x
 	}
-	return x.refuse(now, t.began, pause, resp.Status)
+	return x.recordRejection(now, t.sentAt, pause, resp.Status)
 }
 
 // Until returns the end of the host's pause. A zero or past time means that the host accepts requests now.
@@ -122,15 +122,15 @@ func (h *Throttle) Until(name string) time.Time {
 	return time.Time{}
 }
 
-// pauseOver waits until the host's pause is over, without taking a permit.
-func (h *Throttle) pauseOver(ctx context.Context, name string) error {
+// waitForPause waits until the host's pause is over, without taking a permit.
+func (h *Throttle) waitForPause(ctx context.Context, name string) error {
 	for {
-		wait := time.Until(h.Until(name))
-		if wait <= 0 {
+		delay := time.Until(h.Until(name))
+		if delay <= 0 {
 			return ctx.Err()
 		}
 		select {
-		case <-time.After(wait):
+		case <-time.After(delay):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -145,27 +145,27 @@ func (h *Throttle) Paused() []Pause {
 	var all []Pause
 	for name, x := range h.hosts {
 		if x.until.After(now) {
-			all = append(all, Pause{Host: name, Until: x.until, Why: x.why})
+			all = append(all, Pause{Host: name, Until: x.until, Why: x.reason})
 		}
 	}
 	slices.SortFunc(all, func(a, b Pause) int { return cmp.Compare(a.Host, b.Host) })
 	return all
 }
 
-// asked reports whether a response asks for a pause, and its length; 0 means unspecified.
-func asked(resp *http.Response, now time.Time) (pause time.Duration, refused bool) {
+// retryAfter reports whether a response asks for a pause, and its length; 0 means unspecified.
+func retryAfter(resp *http.Response, now time.Time) (pause time.Duration, rejected bool) {
 	if resp == nil || resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusServiceUnavailable {
 		return 0, false
 	}
-	said := resp.Header.Get("Retry-After")
-	if n, err := strconv.ParseUint(said, 10, 32); err == nil {
+	value := resp.Header.Get("Retry-After")
+	if n, err := strconv.ParseUint(value, 10, 32); err == nil {
 		return time.Duration(n) * time.Second, true
 	}
-	if at, err := http.ParseTime(said); err == nil {
+	if deadline, err := http.ParseTime(value); err == nil {
 		if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil {
 			now = date // by the host's clock, which may be wrong
 		}
-		return max(at.Sub(now), 0), true
+		return max(deadline.Sub(now), 0), true
 	}
 	return 0, resp.StatusCode == http.StatusTooManyRequests
 }

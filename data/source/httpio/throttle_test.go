@@ -14,22 +14,22 @@ import (
 	"time"
 )
 
-// service answers a limited number of requests in each window and refuses the others, like services with quotas. It
+// quotaService answers a limited number of requests in each window and refuses the others, like services with quotas. It
 // uses the clock of synctest.
-type service struct {
-	most   int
-	window time.Duration
-	says   func(left time.Duration) string // value of Retry-After
+type quotaService struct {
+	limit      int
+	window     time.Duration
+	retryAfter func(left time.Duration) string // value of Retry-After
 
-	mu                sync.Mutex
-	begin             time.Time
-	n                 int
-	refused, answered int
-	early             int // requests that came before the end of their pause
-	not               time.Time
+	mu                 sync.Mutex
+	windowStart        time.Time
+	n                  int
+	rejected, accepted int
+	early              int // requests that came before the end of their pause
+	notBefore          time.Time
 }
 
-func answer(status int, retryAfter string) *http.Response {
+func newResponse(status int, retryAfter string) *http.Response {
 	resp := &http.Response{StatusCode: status, Status: strconv.Itoa(status) + " " + http.StatusText(status), Header: http.Header{},
 		Body: io.NopCloser(strings.NewReader(""))}
 	if retryAfter != "" {
@@ -38,28 +38,28 @@ func answer(status int, retryAfter string) *http.Response {
 	return resp
 }
 
-func (s *service) RoundTrip(*http.Request) (*http.Response, error) {
+func (s *quotaService) RoundTrip(*http.Request) (*http.Response, error) {
 	s.mu.Lock()
 	now := time.Now()
-	if now.Before(s.not) {
+	if now.Before(s.notBefore) {
 		s.early++
 	}
-	if now.Sub(s.begin) >= s.window {
-		s.begin, s.n = now, 0
+	if now.Sub(s.windowStart) >= s.window {
+		s.windowStart, s.n = now, 0
 	}
 	s.n++
-	resp := answer(http.StatusOK, "")
-	if s.n <= s.most {
-		s.answered++
+	resp := newResponse(http.StatusOK, "")
+	if s.n <= s.limit {
+		s.accepted++
 	} else {
-		s.refused++
-		resp = answer(http.StatusTooManyRequests, s.says(s.window-now.Sub(s.begin)))
+		s.rejected++
+		resp = newResponse(http.StatusTooManyRequests, s.retryAfter(s.window-now.Sub(s.windowStart)))
 	}
 	s.mu.Unlock()
 	time.Sleep(10 * time.Millisecond)
-	if at := resp.Header.Get("Retry-After"); at != "" {
+	if deadline := resp.Header.Get("Retry-After"); deadline != "" {
 		s.mu.Lock()
-		s.not = s.begin.Add(s.window)
+		s.notBefore = s.windowStart.Add(s.window)
 		s.mu.Unlock()
 	}
 	return resp, nil
@@ -86,7 +86,7 @@ func get(ctx context.Context, hosts *Throttle, s http.RoundTripper) (*http.Respo
 
 // TestQuota checks that 60 requests all succeed on a host that allows 20 in 10 seconds.
 func TestQuota(t *testing.T) {
-	for name, says := range map[string]func(left time.Duration) string{
+	for name, header := range map[string]func(left time.Duration) string{
 		"seconds": seconds,
 		"a date": func(left time.Duration) string {
 			return time.Now().Add(left + time.Second).UTC().Format(http.TimeFormat)
@@ -95,7 +95,7 @@ func TestQuota(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, hosts, begin := &service{most: 20, window: 10 * time.Second, says: says}, &Throttle{}, time.Now()
+				s, hosts, begin := &quotaService{limit: 20, window: 10 * time.Second, retryAfter: header}, &Throttle{}, time.Now()
 				var all sync.WaitGroup
 				for range 60 {
 					all.Go(func() {
@@ -105,52 +105,52 @@ func TestQuota(t *testing.T) {
 					})
 				}
 				all.Wait()
-				if took := time.Since(begin); s.answered != 60 || s.early > 0 || took > time.Minute {
-					t.Errorf("%d of 60 were answered in %v, %d requests came early", s.answered, took, s.early)
+				if elapsed := time.Since(begin); s.accepted != 60 || s.early > 0 || elapsed > time.Minute {
+					t.Errorf("%d of 60 were answered in %v, %d requests came early", s.accepted, elapsed, s.early)
 				}
-				if s.refused > 60 { // 40 are sent before the first refusal arrives
-					t.Errorf("%d requests were refused", s.refused)
+				if s.rejected > 60 { // 40 are sent before the first refusal arrives
+					t.Errorf("%d requests were refused", s.rejected)
 				}
 			})
 		})
 	}
 }
 
-// TestOneGoesFirst checks that after a pause a busy host sees one request, not all that wait.
-func TestOneGoesFirst(t *testing.T) {
+// TestSlowStart checks that after a pause a busy host sees one request, not all that wait.
+func TestSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hosts := &Throttle{}
 		permit, _ := hosts.Acquire(t.Context(), "h")
-		if !permit.Release(answer(http.StatusServiceUnavailable, "30")) {
+		if !permit.Release(newResponse(http.StatusServiceUnavailable, "30")) {
 			t.Fatal("a pause is not waited for")
 		}
 		if p := hosts.Paused(); len(p) != 1 || p[0].Host != "h" || time.Until(p[0].Until) != 30*time.Second ||
 			p[0].Why != "503 Service Unavailable" {
 			t.Errorf("paused: %+v", p)
 		}
-		turns := make(chan *Permit, 10)
+		permits := make(chan *Permit, 10)
 		for range 10 {
 			go func() {
 				permit, err := hosts.Acquire(t.Context(), "h")
 				if err != nil {
 					t.Error(err)
 				}
-				turns <- permit
+				permits <- permit
 			}()
 		}
 		time.Sleep(30*time.Second - 1)
 		synctest.Wait()
-		if n := len(turns); n != 0 {
+		if n := len(permits); n != 0 {
 			t.Errorf("%d went before the pause was over", n)
 		}
 		for i, want := range []int{1, 2, 4} {
 			time.Sleep(time.Second)
 			synctest.Wait()
-			if len(turns) != want {
-				t.Fatalf("round %d: %d went at once, want %d", i, len(turns), want)
+			if len(permits) != want {
+				t.Fatalf("round %d: %d went at once, want %d", i, len(permits), want)
 			}
 			for range want {
-				(<-turns).Release(answer(http.StatusOK, ""))
+				(<-permits).Release(newResponse(http.StatusOK, ""))
 			}
 		}
 		if other, err := hosts.Acquire(t.Context(), "other"); err != nil || other == nil {
@@ -159,7 +159,7 @@ func TestOneGoesFirst(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		for range 3 {
-			(<-turns).Release(nil)
+			(<-permits).Release(nil)
 		}
 		if p := hosts.Paused(); len(p) != 0 {
 			t.Errorf("still paused: %+v", p)
@@ -167,41 +167,42 @@ func TestOneGoesFirst(t *testing.T) {
 	})
 }
 
-// TestGivesUp checks that refusals become an error if a host refuses forever, and that a host that is down is not
+// TestStopsRetrying checks that refusals become an error if a host refuses forever, and that a host that is down is not
 // throttled.
-func TestGivesUp(t *testing.T) {
+func TestStopsRetrying(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer *http.Response
 		within time.Duration
 	}{
-		"a quota without end":  {answer(http.StatusTooManyRequests, ""), 6 * time.Minute},
-		"a day of refusals":    {answer(http.StatusTooManyRequests, "3600"), 24 * time.Hour},
-		"a month":              {answer(http.StatusTooManyRequests, "2592000"), 0},
-		"down, says nothing":   {answer(http.StatusServiceUnavailable, ""), 0},
-		"down, says no number": {answer(http.StatusServiceUnavailable, "soon"), 0},
-		"an error":             {answer(http.StatusInternalServerError, "10"), 0},
+		"a quota without end":  {newResponse(http.StatusTooManyRequests, ""), 6 * time.Minute},
+		"a day of refusals":    {newResponse(http.StatusTooManyRequests, "3600"), 24 * time.Hour},
+		"a month":              {newResponse(http.StatusTooManyRequests, "2592000"), 0},
+		"down, says nothing":   {newResponse(http.StatusServiceUnavailable, ""), 0},
+		"down, says no number": {newResponse(http.StatusServiceUnavailable, "soon"), 0},
+		"an error":             {newResponse(http.StatusInternalServerError, "10"), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				begin := time.Now()
-				resp, err := get(t.Context(), &Throttle{}, always{c.answer})
-				if took := time.Since(begin); err != nil || resp != c.answer || took > c.within || took < c.within/2 {
-					t.Errorf("%v, %v after %v", resp, err, took)
+				resp, err := get(t.Context(), &Throttle{}, fixedTransport{c.answer})
+				if elapsed := time.Since(begin); err != nil || resp != c.answer || elapsed > c.within || elapsed < c.within/2 {
+					t.Errorf("%v, %v after %v", resp, err, elapsed)
 				}
 			})
 		})
 	}
 }
 
-type always struct{ resp *http.Response }
+type fixedTransport struct{ resp *http.Response }
 
-func (a always) RoundTrip(*http.Request) (*http.Response, error) { return a.resp, nil }
+func (a fixedTransport) RoundTrip(*http.Request) (*http.Response, error) { return a.resp, nil }
 
 func TestCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := get(ctx, &Throttle{}, always{answer(http.StatusTooManyRequests, "3600")}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := get(ctx, &Throttle{}, fixedTransport{newResponse(http.StatusTooManyRequests, "3600")}); !errors.Is(err,
+			context.DeadlineExceeded) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -211,7 +212,7 @@ func TestCancel(t *testing.T) {
 func TestTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hosts := &Throttle{}
-		s := &service{most: 1, window: 10 * time.Second, says: seconds}
+		s := &quotaService{limit: 1, window: 10 * time.Second, retryAfter: seconds}
 		client := &http.Client{Transport: hosts.Transport(s)}
 		for i, want := range []int{200, 429, 200} {
 			begin := time.Now()
@@ -220,8 +221,8 @@ func TestTransport(t *testing.T) {
 				t.Fatal(err)
 			}
 			resp.Body.Close()
-			if took := time.Since(begin); resp.StatusCode != want || (took > 9*time.Second) != (want == 429) {
-				t.Errorf("request %d: %s after %v", i, resp.Status, took)
+			if elapsed := time.Since(begin); resp.StatusCode != want || (elapsed > 9*time.Second) != (want == 429) {
+				t.Errorf("request %d: %s after %v", i, resp.Status, elapsed)
 			}
 		}
 	})

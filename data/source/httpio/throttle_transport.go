@@ -4,16 +4,18 @@ import "net/http"
 
 // Transport wraps base for a library that retries by itself. Each request waits for its permit. A refusal is returned
 // only after the pause, so that the library signs the next try with the current time.
-func (h *Throttle) Transport(base http.RoundTripper) http.RoundTripper { return &transport{h, base} }
-
-type transport struct {
-	hosts *Throttle
-	base  http.RoundTripper
+func (h *Throttle) Transport(base http.RoundTripper) http.RoundTripper {
+	return &throttledTransport{h, base}
 }
 
-func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
+type throttledTransport struct {
+	throttle *Throttle
+	base     http.RoundTripper
+}
+
+func (t *throttledTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx, name := req.Context(), req.URL.Host
-	permit, err := t.hosts.Acquire(ctx, name)
+	permit, err := t.throttle.Acquire(ctx, name)
 	if err != nil {
 		if req.Body != nil {
 			_ = req.Body.Close() // as a RoundTripper must
@@ -26,7 +28,7 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if permit.Release(resp) {
-		if err := t.hosts.pauseOver(ctx, name); err != nil {
+		if err := t.throttle.waitForPause(ctx, name); err != nil {
 			_ = resp.Body.Close()
 			return nil, err
 		}

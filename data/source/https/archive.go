@@ -15,7 +15,7 @@ import (
 
 // archiveSource is a source of an archive's members. Each node fetches and unpacks the archive once, on first use.
 type archiveSource struct {
-	*site
+	*baseSource
 
 	mu     sync.Mutex
 	files  *archive.Files // nil until first used
@@ -32,21 +32,21 @@ func (s *archiveSource) open(ctx context.Context) (*archive.Files, error) {
 	if s.files != nil {
 		return s.files, nil
 	}
-	v, err := s.known(ctx, s.asked)
+	v, err := s.probe(ctx, s.resource)
 	if err != nil {
 		return nil, err
 	}
 	limits := s.limits
-	limits.Name = s.asked.name
-	name := []string{"unpacked", archive.Version, s.asked.url.String(), cmp.Or(s.asked.digest, v.tag()), limits.Name}
+	limits.Name = s.resource.name
+	name := []string{"unpacked", archive.Version, s.resource.url.String(), cmp.Or(s.resource.digest, v.tag()), limits.Name}
 	s.files, err = s.pack(ctx, v, name, func(ctx context.Context, w io.Writer) error {
-		c, err := s.download(ctx, s.asked, v)
+		c, err := s.download(ctx, s.resource, v)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = c.Close() }() // only read
 		if err := archive.Pack(ctx, c, w, limits); err != nil {
-			return fmt.Errorf("unpack %s: %w", plain(s.asked.url), err)
+			return fmt.Errorf("unpack %s: %w", redact(s.resource.url), err)
 		}
 		_, err = io.Copy(io.Discard, c) // the digest is compared at the end
 		return err

@@ -32,11 +32,11 @@ var codings = map[string]coding{
 	"xz":       {[]string{".xz", ".txz"}, ""},
 }
 
-// beginning is how many bytes are read to detect double compression.
-const beginning = 4096
+// sniffBytes is how many bytes are read to detect double compression.
+const sniffBytes = 4096
 
-// encodingOf returns the normalized Content-Encoding of a response, or "".
-func encodingOf(h http.Header) string {
+// contentEncoding returns the normalized Content-Encoding of a response, or "".
+func contentEncoding(h http.Header) string {
 	var all []string
 	for _, name := range strings.Split(strings.ToLower(strings.Join(h.Values("Content-Encoding"), ",")), ",") {
 		if name = strings.TrimPrefix(strings.TrimSpace(name), "x-"); name != "" && name != "identity" {
@@ -46,41 +46,41 @@ func encodingOf(h http.Header) string {
 	return strings.Join(all, ",")
 }
 
-// toUndo returns the coding to decode. Many servers send x.gz with Content-Encoding: gzip; such a file stays as it
+// codingToDecode returns the coding to decode. Many servers send x.gz with Content-Encoding: gzip; such a file stays as it
 // is.
-func (w *web) toUndo(ctx context.Context, u *url.URL, encoding string) (string, error) {
+func (w *client) codingToDecode(ctx context.Context, u *url.URL, encoding string) (string, error) {
 	if encoding == "" {
 		return "", nil
 	}
 	c := codings[encoding]
-	named := slices.Contains(c.suffixes, strings.ToLower(path.Ext(u.Path)))
+	byPath := slices.Contains(c.suffixes, strings.ToLower(path.Ext(u.Path)))
 	switch {
-	case named && c.magic == "":
+	case byPath && c.magic == "":
 		return "", nil
-	case named:
-		twice, err := w.packedTwice(ctx, u, encoding, c.magic)
+	case byPath:
+		twice, err := w.isDoubleCompressed(ctx, u, encoding, c.magic)
 		if err != nil || !twice {
 			return "", err
 		}
 	case c.magic == "":
-		return "", sheaf.Invalid.Errorf("%s is sent with Content-Encoding %q, which is not supported", plain(u), encoding).
+		return "", sheaf.Invalid.Errorf("%s is sent with Content-Encoding %q, which is not supported", redact(u), encoding).
 			WithField("source").WithHint("store the file without it, or with gzip")
 	}
 	return encoding, nil
 }
 
-// packedTwice reports whether the server compressed an already compressed file once more.
-func (w *web) packedTwice(ctx context.Context, u *url.URL, encoding, magic string) (bool, error) {
-	resp, err := w.get(ctx, u, http.Header{"Range": {fmt.Sprintf("bytes=0-%d", beginning-1)}})
+// isDoubleCompressed reports whether the server compressed an already compressed file once more.
+func (w *client) isDoubleCompressed(ctx context.Context, u *url.URL, encoding, magic string) (bool, error) {
+	resp, err := w.get(ctx, u, http.Header{"Range": {fmt.Sprintf("bytes=0-%d", sniffBytes-1)}})
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	begin, err := io.ReadAll(io.LimitReader(resp.Body, beginning))
+	head, err := io.ReadAll(io.LimitReader(resp.Body, sniffBytes))
 	if err != nil {
-		return false, classed(u, err)
+		return false, wrapError(u, err)
 	}
-	r, err := archive.Decompress(ctx, encoding, bytes.NewReader(begin), archive.Limits{})
+	r, err := archive.Decompress(ctx, encoding, bytes.NewReader(head), archive.Limits{})
 	if err != nil {
 		return false, nil // then there is nothing to decode
 	}

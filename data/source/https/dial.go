@@ -18,13 +18,14 @@ const (
 	keepAlive   = 15 * time.Second
 )
 
-// never are address ranges that no configuration allows: link-local ranges, which contain the metadata services of
+// blockedRanges are address ranges that no configuration allows: link-local ranges, which contain the metadata services of
 // clouds, and ranges that do not identify a single machine.
-var never = prefixes("0.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "::/128", "fe80::/10", "fec0::/10", "ff00::/8",
+var blockedRanges = prefixes("0.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "::/128", "fe80::/10", "fec0::/10", "ff00::/8",
 	"100.100.100.200/32", "192.0.0.192/32", "fd00:ec2::/32", "fd20:ce::/32")
 
-// private are address ranges that are not reachable from the internet.
-var private = prefixes("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.0.0.0/24", "192.0.2.0/24", "192.88.99.0/24",
+// privateRanges are address ranges that are not reachable from the internet.
+var privateRanges = prefixes("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.0.0.0/24", "192.0.2.0/24",
+	"192.88.99.0/24",
 	"192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "::1/128", "64:ff9b:1::/48", "100::/64", "2001:db8::/32",
 	"fc00::/7")
 
@@ -36,7 +37,7 @@ func prefixes(all ...string) []netip.Prefix {
 	return p
 }
 
-func in(ranges []netip.Prefix, a netip.Addr) bool {
+func inRanges(ranges []netip.Prefix, a netip.Addr) bool {
 	for _, p := range ranges {
 		if p.Contains(a) {
 			return true
@@ -45,24 +46,24 @@ func in(ranges []netip.Prefix, a netip.Addr) bool {
 	return false
 }
 
-// inner returns the IPv4 address embedded in an IPv6 address, as gateways translate it.
-func inner(a netip.Addr) netip.Addr {
+// embeddedIPv4 returns the IPv4 address embedded in an IPv6 address, as gateways translate it.
+func embeddedIPv4(a netip.Addr) netip.Addr {
 	a = a.Unmap().WithZone("")
 	if a.Is4() {
 		return a
 	}
 	b := a.As16()
-	at := -1
+	offset := -1
 	switch {
-	case in(nat64, a), in(v4Compatible, a) && !a.IsLoopback() && !a.IsUnspecified():
-		at = 12
-	case in(sixToFour, a):
-		at = 2
+	case inRanges(nat64, a), inRanges(v4Compatible, a) && !a.IsLoopback() && !a.IsUnspecified():
+		offset = 12
+	case inRanges(sixToFour, a):
+		offset = 2
 	}
-	if at < 0 {
+	if offset < 0 {
 		return a
 	}
-	return netip.AddrFrom4([4]byte(b[at : at+4]))
+	return netip.AddrFrom4([4]byte(b[offset : offset+4]))
 }
 
 var (
@@ -72,14 +73,14 @@ var (
 	teredo       = prefixes("2001::/32") // stores the IPv4 address inverted
 )
 
-// mayDial refuses addresses that jobs must not reach through this node.
-func mayDial(a netip.Addr, privateToo bool) error {
-	v4 := inner(a)
+// checkAddress refuses addresses that jobs must not reach through this node.
+func checkAddress(a netip.Addr, allowPrivate bool) error {
+	v4 := embeddedIPv4(a)
 	switch {
-	case in(never, v4) || in(never, a) || in(teredo, a):
+	case inRanges(blockedRanges, v4) || inRanges(blockedRanges, a) || inRanges(teredo, a):
 		return sheaf.Denied.Errorf("address %s is never allowed", a).WithField("source").
 			WithHint("link-local addresses, which metadata services use, and addresses of more than one machine are blocked")
-	case !privateToo && (in(private, v4) || in(private, a)):
+	case !allowPrivate && (inRanges(privateRanges, v4) || inRanges(privateRanges, a)):
 		return sheaf.Denied.Errorf("address %s is private", a).WithField("source").
 			WithHint("if that is intended, set private = true in the host's https block of the client's configuration")
 	}
@@ -103,17 +104,17 @@ func checkHost(host string) error {
 	return nil
 }
 
-// resolve looks up the addresses of a name.
-type resolve func(ctx context.Context, network, host string) ([]netip.Addr, error)
+// resolveFunc looks up the addresses of a name.
+type resolveFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
 // connectFunc opens a connection to an IP address.
 type connectFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // dialer connects to the hosts of one configuration block.
 type dialer struct {
-	private bool
-	resolve resolve
-	connect connectFunc
+	allowPrivate bool
+	resolve      resolveFunc
+	connect      connectFunc
 }
 
 // dial resolves the name once, checks each address, and connects to an allowed one.
@@ -137,7 +138,7 @@ func (d dialer) dial(ctx context.Context, network, address string) (net.Conn, er
 	}
 	var errs []error
 	for _, a := range addrs {
-		if err := mayDial(a, d.private); err != nil {
+		if err := checkAddress(a, d.allowPrivate); err != nil {
 			errs = append(errs, fmt.Errorf("host %q: %w", host, err))
 			continue
 		}

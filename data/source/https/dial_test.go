@@ -23,7 +23,7 @@ func TestAddresses(t *testing.T) {
 		"255.255.255.255": "never", "2001:0:1::1": "never",
 	} {
 		a := netip.MustParseAddr(addr)
-		open, strict := mayDial(a, true), mayDial(a, false)
+		open, strict := checkAddress(a, true), checkAddress(a, false)
 		got := ""
 		switch {
 		case open != nil && strict != nil:
@@ -39,15 +39,15 @@ func TestAddresses(t *testing.T) {
 
 // TestNeverDialed checks the first address of every range that no configuration allows.
 func TestNeverDialed(t *testing.T) {
-	for _, p := range never {
-		if err := mayDial(p.Addr(), true); sheaf.ClassOf(err) != sheaf.Denied {
+	for _, p := range blockedRanges {
+		if err := checkAddress(p.Addr(), true); sheaf.ClassOf(err) != sheaf.Denied {
 			t.Errorf("%s: %v", p, err)
 		}
 	}
 }
 
-// TestSpellings checks that non-standard spellings of addresses fail without a lookup.
-func TestSpellings(t *testing.T) {
+// TestNonStandardAddresses checks that non-standard spellings of addresses fail without a lookup.
+func TestNonStandardAddresses(t *testing.T) {
 	open := opener(t, Host{Pattern: "*"})
 	for _, url := range []string{
 		"https://2852013831/", "https://0xa9fe0707/", "https://0xA9.0xFE.0x07.0x07/", "https://0251.0376.07.07/", "https://169.254.1799/",
@@ -62,9 +62,9 @@ func TestSpellings(t *testing.T) {
 
 // TestResolvedOnce checks that the dialed address is the checked one, even if the name's address changes in between.
 func TestResolvedOnce(t *testing.T) {
-	asked := 0
+	requests := 0
 	d := dialer{resolve: func(context.Context, string, string) ([]netip.Addr, error) {
-		asked++
+		requests++
 		return []netip.Addr{netip.MustParseAddr("169.254.7.7"), netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("::1")}, nil
 	}}
 	d.connect = func(_ context.Context, _, address string) (net.Conn, error) {
@@ -72,12 +72,12 @@ func TestResolvedOnce(t *testing.T) {
 		return nil, net.ErrClosed
 	}
 	_, err := d.dial(t.Context(), "tcp", "rebind.example:443")
-	if sheaf.ClassOf(err) != sheaf.Denied || asked != 1 {
-		t.Errorf("asked %d times: %v", asked, err)
+	if sheaf.ClassOf(err) != sheaf.Denied || requests != 1 {
+		t.Errorf("asked %d times: %v", requests, err)
 	}
-	for _, says := range []string{"169.254.7.7", "127.0.0.1", "::1", "rebind.example"} {
-		if !strings.Contains(err.Error(), says) {
-			t.Errorf("%v does not name %s", err, says)
+	for _, wantText := range []string{"169.254.7.7", "127.0.0.1", "::1", "rebind.example"} {
+		if !strings.Contains(err.Error(), wantText) {
+			t.Errorf("%v does not name %s", err, wantText)
 		}
 	}
 }

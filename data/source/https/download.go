@@ -21,87 +21,87 @@ import (
 // download reads a whole resource and decodes its content coding. At the end it compares the digest, if the URL has
 // one, with the decoded file and with the bytes as sent, since some download tools save one and some the other.
 type download struct {
-	body io.Closer
-	came io.Reader // as the server sent it
-	file io.ReadCloser
+	body    io.Closer
+	raw     io.Reader // as the server sent it
+	decoded io.ReadCloser
 
-	url    *url.URL
-	want   string // the expected digest, or ""
-	sums   [2]hash.Hash
-	asSent bool // the digest matches the bytes as sent, not the decoded file
+	url        *url.URL
+	wantDigest string // the expected digest, or ""
+	sums       [2]hash.Hash
+	rawMatches bool // the digest matches the bytes as sent, not the decoded file
 }
 
 // download starts reading a resource.
-func (s *site) download(ctx context.Context, r resource, v version) (*download, error) {
-	c := &download{url: r.url, want: r.digest, sums: [2]hash.Hash{sha256.New(), sha256.New()}}
+func (s *baseSource) download(ctx context.Context, r resource, v version) (*download, error) {
+	c := &download{url: r.url, wantDigest: r.digest, sums: [2]hash.Hash{sha256.New(), sha256.New()}}
 	var body io.ReadCloser
 	if v.size >= 0 {
-		body = s.web.newFile(ctx, r.url, v.of(r), sheaf.Entry{Path: r.name, Size: v.size})
+		body = s.client.newFile(ctx, r.url, v.forResource(r), sheaf.Entry{Path: r.name, Size: v.size})
 	} else {
 		var err error
-		if body, err = s.web.all(ctx, r.url, v.of(r)); err != nil {
+		if body, err = s.client.getAll(ctx, r.url, v.forResource(r)); err != nil {
 			return nil, err
 		}
 	}
-	c.body, c.came = body, body
-	if c.want != "" {
-		c.came = io.TeeReader(body, c.sums[0])
+	c.body, c.raw = body, body
+	if c.wantDigest != "" {
+		c.raw = io.TeeReader(body, c.sums[0])
 	}
-	c.file = io.NopCloser(c.came)
+	c.decoded = io.NopCloser(c.raw)
 	if v.coding != "" {
 		var err error
-		if c.file, err = archive.Decompress(ctx, v.coding, c.came, s.limits); err != nil {
-			return nil, errors.Join(fmt.Errorf("read %s: %w", plain(r.url), err), body.Close())
+		if c.decoded, err = archive.Decompress(ctx, v.coding, c.raw, s.limits); err != nil {
+			return nil, errors.Join(fmt.Errorf("read %s: %w", redact(r.url), err), body.Close())
 		}
 	}
 	return c, nil
 }
 
 func (c *download) Read(p []byte) (int, error) {
-	n, err := c.file.Read(p)
-	if c.want != "" {
+	n, err := c.decoded.Read(p)
+	if c.wantDigest != "" {
 		c.sums[1].Write(p[:n])
 	}
 	if errors.Is(err, io.EOF) {
-		return n, c.ended()
+		return n, c.verify()
 	}
 	return n, err
 }
 
-// ended compares the digests. It first reads the bytes that the decoder left unread.
-func (c *download) ended() error {
-	if _, err := io.Copy(io.Discard, c.came); err != nil {
+// verify compares the digests. It first reads the bytes that the decoder left unread.
+func (c *download) verify() error {
+	if _, err := io.Copy(io.Discard, c.raw); err != nil {
 		return err
 	}
-	if c.want == "" {
+	if c.wantDigest == "" {
 		return io.EOF
 	}
-	came, file := sumOf(c.sums[0]), sumOf(c.sums[1])
-	if c.want != came && c.want != file {
-		return otherDigest(c.url, file, c.want)
+	rawSum, file := hashIdentity(c.sums[0]), hashIdentity(c.sums[1])
+	if c.wantDigest != rawSum && c.wantDigest != file {
+		return digestMismatchError(c.url, file, c.wantDigest)
 	}
-	c.asSent = c.want != file
+	c.rawMatches = c.wantDigest != file
 	return io.EOF
 }
 
 // Close ends the transfer.
-func (c *download) Close() error { return errors.Join(c.file.Close(), c.body.Close()) }
+func (c *download) Close() error { return errors.Join(c.decoded.Close(), c.body.Close()) }
 
-func sumOf(h hash.Hash) string { return "sha256:" + hex.EncodeToString(h.Sum(nil)) }
+func hashIdentity(h hash.Hash) string { return "sha256:" + hex.EncodeToString(h.Sum(nil)) }
 
-// otherDigest returns the error for a file with the wrong digest. A retry would give the same result.
-func otherDigest(u *url.URL, is, want string) error {
+// digestMismatchError returns the error for a file with the wrong digest. A retry would give the same result.
+func digestMismatchError(u *url.URL, got, want string) error {
 	return sheaf.Invalid.Errorf(
 		"%s has the digest %s, not %s: correct the digest after #sha256= if this is the right file, or else find out who changed it",
-		plain(u), is, want).WithField("source")
+		redact(u), got, want).WithField("source")
 }
 
 // pack creates the pack of a resource, once per node, and opens it. If a transfer breaks and cannot resume, it starts
 // again.
-func (s *site) pack(ctx context.Context, v version, name []string,
-	make func(ctx context.Context, w io.Writer) error) (*archive.Files, error) {
-	for breaks := 0; ; breaks++ {
-		path, release, err := s.keep.Make(ctx, strings.Join(name, "\x00"), make)
+func (s *baseSource) pack(ctx context.Context, v version, name []string,
+	create func(ctx context.Context, w io.Writer) error) (*archive.Files, error) {
+	for attempt := 0; ; attempt++ {
+		path, release, err := s.cache.GetOrCreate(ctx, strings.Join(name, "\x00"), create)
 		if err == nil {
 			files, err := archive.Open(path, release)
 			if err != nil {
@@ -109,18 +109,18 @@ func (s *site) pack(ctx context.Context, v version, name []string,
 			}
 			return files, err
 		}
-		if v.size >= 0 || breaks == httpio.MaxResumes || sheaf.ClassOf(err) != sheaf.Unavailable || ctx.Err() != nil {
+		if v.size >= 0 || attempt == httpio.MaxResumes || sheaf.ClassOf(err) != sheaf.Unavailable || ctx.Err() != nil {
 			return nil, err
 		}
 	}
 }
 
-// one is the name of a single file in its pack.
-const one = "file"
+// singleMember is the name of a single file in its pack.
+const singleMember = "file"
 
-// fetched returns a pack of the single file r, for a file that does not support range requests: its server sends it
+// fetchToPack returns a pack of the single file r, for a file that does not support range requests: its server sends it
 // without a length or with a content coding. The node that lists the file fetches it.
-func (s *site) fetched(ctx context.Context, r resource, v version) (*archive.Files, error) {
+func (s *baseSource) fetchToPack(ctx context.Context, r resource, v version) (*archive.Files, error) {
 	name := []string{"fetched", r.url.String(), cmp.Or(r.digest, v.tag()), v.coding}
 	return s.pack(ctx, v, name, func(ctx context.Context, w io.Writer) error {
 		if r.digest != "" && v.coding != "" { // find out which of the two the digest is for
@@ -132,7 +132,7 @@ func (s *site) fetched(ctx context.Context, r resource, v version) (*archive.Fil
 			if err = errors.Join(err, c.Close()); err != nil {
 				return err
 			}
-			if c.asSent {
+			if c.rawMatches {
 				v.coding = ""
 			}
 		}
@@ -141,8 +141,8 @@ func (s *site) fetched(ctx context.Context, r resource, v version) (*archive.Fil
 			return err
 		}
 		defer func() { _ = c.Close() }() // only read
-		if err := archive.PackFile(ctx, one, c, w, s.limits); err != nil {
-			return fmt.Errorf("fetch %s: %w", plain(r.url), err)
+		if err := archive.PackFile(ctx, singleMember, c, w, s.limits); err != nil {
+			return fmt.Errorf("fetch %s: %w", redact(r.url), err)
 		}
 		return nil
 	})

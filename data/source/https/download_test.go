@@ -27,13 +27,13 @@ import (
 
 const table = "id,v\n1,a\n"
 
-func digest(text string) string {
-	sum := sha256.Sum256([]byte(text))
+func digest(data string) string {
+	sum := sha256.Sum256([]byte(data))
 	return "sha256=" + hex.EncodeToString(sum[:])
 }
 
-// packedBy compresses text with a content coding.
-func packedBy(t *testing.T, coding, text string) string {
+// compress compresses text with a content coding.
+func compress(t *testing.T, coding, data string) string {
 	t.Helper()
 	var b bytes.Buffer
 	var w io.WriteCloser
@@ -48,10 +48,10 @@ func packedBy(t *testing.T, coding, text string) string {
 	case "raw":
 		w, err = flate.NewWriter(&b, 1)
 	default:
-		return text
+		return data
 	}
 	if err == nil {
-		_, err = io.WriteString(w, text)
+		_, err = io.WriteString(w, data)
 	}
 	if err = errors.Join(err, w.Close()); err != nil {
 		t.Fatal(err)
@@ -59,20 +59,20 @@ func packedBy(t *testing.T, coding, text string) string {
 	return b.String()
 }
 
-// read returns the contents of a source's files.
-func read(t *testing.T, src source.Source) (map[string]string, error) {
+// readAll returns the contents of a source's files.
+func readAll(t *testing.T, src source.Source) (map[string]string, error) {
 	t.Helper()
 	all := map[string]string{}
 	err := src.List(t.Context(), source.Scope{}, func(entries []sheaf.Entry) error {
 		for _, e := range entries {
-			text, err := content(t, src, e.Path, e.Identity())
+			data, err := readFile(t, src, e.Path, e.Identity())
 			if err != nil {
 				return err
 			}
-			if int64(len(text)) != e.Size {
-				t.Errorf("%s has %d bytes and was listed with %d", e.Path, len(text), e.Size)
+			if int64(len(data)) != e.Size {
+				t.Errorf("%s has %d bytes and was listed with %d", e.Path, len(data), e.Size)
 			}
-			all[e.Path] = text
+			all[e.Path] = data
 		}
 		return nil
 	})
@@ -82,8 +82,8 @@ func read(t *testing.T, src source.Source) (map[string]string, error) {
 // TestContentEncoding checks files that servers send with a Content-Encoding that was not requested, as object stores
 // do. A task must get the decoded a.csv.
 func TestContentEncoding(t *testing.T) {
-	s := start(t)
-	s.answer = func(w http.ResponseWriter, r *http.Request) bool {
+	s := startServer(t)
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 		if got := r.Header.Get("Accept-Encoding"); got != "identity" {
 			t.Errorf("asked for encoding %q", got)
 		}
@@ -95,30 +95,30 @@ func TestContentEncoding(t *testing.T) {
 		}
 		return false
 	}
-	gz := packedBy(t, "gzip", table)
+	gz := compress(t, "gzip", table)
 	s.put("identity/a.csv", table) // a list refers to it
 	for path, c := range map[string]struct{ sent, fragment, name, want string }{
 		"gzip/a.csv":        {sent: gz, want: table},
 		"x-gzip/b.csv":      {sent: gz, want: table},
 		"GZIP, identity/c":  {sent: gz, want: table},
-		"zstd/a.csv":        {sent: packedBy(t, "zstd", table), want: table},
-		"deflate/a.csv":     {sent: packedBy(t, "deflate", table), want: table},
-		"raw/a.csv":         {sent: packedBy(t, "raw", table), want: table},
+		"zstd/a.csv":        {sent: compress(t, "zstd", table), want: table},
+		"deflate/a.csv":     {sent: compress(t, "deflate", table), want: table},
+		"raw/a.csv":         {sent: compress(t, "raw", table), want: table},
 		"identity/a.csv":    {sent: table, want: table},
 		"gzip/empty":        {sent: "", want: ""},
 		"gzip/digest.csv":   {sent: gz, fragment: "#" + digest(table), want: table},
 		"gzip/curl.csv":     {sent: gz, fragment: "#" + digest(gz), want: gz}, // curl saves the bytes as sent
 		"gzip/a.csv.gz":     {sent: gz, want: gz},                             // as many servers send such files
-		"gzip/twice.csv.gz": {sent: packedBy(t, "gzip", gz), want: gz},
+		"gzip/twice.csv.gz": {sent: compress(t, "gzip", gz), want: gz},
 		"br/a.br":           {sent: "packed", want: "packed"},
-		"gzip/all.tar": {sent: packedBy(t, "gzip", tarOf(t, map[string]string{"a": table})), fragment: "#unpack", name: "a",
+		"gzip/all.tar": {sent: compress(t, "gzip", buildTar(t, map[string]string{"a": table})), fragment: "#unpack", name: "a",
 			want: table},
-		"gzip/all.tar.gz": {sent: packedBy(t, "gzip", tarOf(t, map[string]string{"a": table})), fragment: "#unpack", name: "a",
+		"gzip/all.tar.gz": {sent: compress(t, "gzip", buildTar(t, map[string]string{"a": table})), fragment: "#unpack", name: "a",
 			want: table},
 		"gzip/one.csv.gz": {sent: gz, fragment: "#unpack", name: "one.csv", want: table},
-		"gzip/list":       {sent: packedBy(t, "gzip", "/identity/a.csv"), fragment: "#list", name: "a.csv", want: table},
+		"gzip/list":       {sent: compress(t, "gzip", "/identity/a.csv"), fragment: "#list", name: "a.csv", want: table},
 	} {
-		got, err := read(t, s.open(t, s.put(path, c.sent)+c.fragment))
+		got, err := readAll(t, s.open(t, s.put(path, c.sent)+c.fragment))
 		name := c.name
 		if name == "" {
 			name = path[strings.LastIndexByte(path, '/')+1:]
@@ -133,7 +133,7 @@ func TestContentEncoding(t *testing.T) {
 		"gzip/damaged.csv": {gz[:len(gz)-5], "", "is damaged"},
 		"gzip/other.csv":   {gz, "#" + digest("other"), "has the digest"},
 	} {
-		if _, err := read(t, s.open(t, s.put(path, c.sent)+c.fragment)); sheaf.ClassOf(err) != sheaf.Invalid ||
+		if _, err := readAll(t, s.open(t, s.put(path, c.sent)+c.fragment)); sheaf.ClassOf(err) != sheaf.Invalid ||
 			!strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", path, err)
 		}
@@ -143,13 +143,13 @@ func TestContentEncoding(t *testing.T) {
 // TestWithoutLength checks archives that the server creates per request and sends without a length, such as those of
 // GitHub.
 func TestWithoutLength(t *testing.T) {
-	s := start(t)
-	s.no = "length range"
-	archive := packedBy(t, "gzip", tarOf(t, map[string]string{"d/a.csv": table}))
+	s := startServer(t)
+	s.unsupported = "length range"
+	archive := compress(t, "gzip", buildTar(t, map[string]string{"d/a.csv": table}))
 	s.put("a.csv", table)
 	want := map[string]string{"a.csv": table}
 	var broken atomic.Int32
-	s.answer = func(w http.ResponseWriter, r *http.Request) bool {
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 		if r.URL.Path != "/broken.csv" || r.Header.Get("Range") != "" || broken.Add(1) > 2 {
 			return false
 		}
@@ -172,28 +172,28 @@ func TestWithoutLength(t *testing.T) {
 			if e.Kind != sheaf.EntryFile {
 				continue
 			}
-			text, err := content(t, src, e.Path, e.Identity())
-			if err != nil || e.Size != int64(len(text)) {
-				t.Errorf("%s: %s has %d bytes of %d: %v", u, e.Path, len(text), e.Size, err)
+			data, err := readFile(t, src, e.Path, e.Identity())
+			if err != nil || e.Size != int64(len(data)) {
+				t.Errorf("%s: %s has %d bytes of %d: %v", u, e.Path, len(data), e.Size, err)
 			}
-			got[e.Path] = text
+			got[e.Path] = data
 		}
 		if !maps.Equal(got, files) {
 			t.Errorf("%s gives %q", u, got)
 		}
 	}
-	if _, err := read(t, s.open(t, s.URL+"/a.csv#"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid {
+	if _, err := readAll(t, s.open(t, s.URL+"/a.csv#"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("another digest: %v", err)
 	}
 	// A file that changed after it was listed.
 	src := s.open(t, s.URL+"/a.csv")
 	listed := sourcetest.List(t, src, source.Scope{})[0]
 	s.put("a.csv", strings.ToUpper(table))
-	if _, err := content(t, src, "a.csv", listed.Identity()); !errors.Is(err, source.ErrChanged) {
+	if _, err := readFile(t, src, "a.csv", listed.Identity()); !errors.Is(err, source.ErrChanged) {
 		t.Errorf("a file that was replaced: %v", err)
 	}
 	// A response that ends with its connection.
-	s.answer = func(w http.ResponseWriter, _ *http.Request) bool {
+	s.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 		conn, out, err := w.(http.Hijacker).Hijack()
 		if err != nil {
 			t.Error(err)
@@ -203,42 +203,42 @@ func TestWithoutLength(t *testing.T) {
 		_ = errors.Join(out.Flush(), conn.Close())
 		return true
 	}
-	if _, err := read(t, s.open(t, s.URL+"/a.csv")); sheaf.ClassOf(err) != sheaf.Invalid ||
+	if _, err := readAll(t, s.open(t, s.URL+"/a.csv")); sheaf.ClassOf(err) != sheaf.Invalid ||
 		!strings.Contains(err.Error(), "a truncated transfer would go unnoticed") {
 		t.Errorf("%v", err)
 	}
-	if got, err := read(t, s.open(t, s.URL+"/a.csv#"+digest(table))); err != nil || !maps.Equal(got, want) {
+	if got, err := readAll(t, s.open(t, s.URL+"/a.csv#"+digest(table))); err != nil || !maps.Equal(got, want) {
 		t.Errorf("with its digest: %q, %v", got, err)
 	}
 }
 
 // TestLists checks lists in the encodings of Windows editors, and the digest of a list.
 func TestLists(t *testing.T) {
-	s := start(t)
+	s := startServer(t)
 	u := s.put("a.csv", table) + "\r\n"
-	utf := func(order binary.AppendByteOrder, text string) string {
+	utf := func(index binary.AppendByteOrder, data string) string {
 		var b []byte
-		for _, x := range utf16.Encode([]rune(text)) {
-			b = order.AppendUint16(b, x)
+		for _, x := range utf16.Encode([]rune(data)) {
+			b = index.AppendUint16(b, x)
 		}
 		return string(b)
 	}
-	for name, text := range map[string]string{
+	for name, data := range map[string]string{
 		"plain": u, "a mark": "\ufeff" + u, "a mark and a comment": "\ufeff# files\r\n" + u, "UTF-16": utf(binary.LittleEndian, "\ufeff"+u),
 		"UTF-16, the other way": utf(binary.BigEndian, "\ufeff"+u),
 	} {
-		if got, err := read(t, s.open(t, s.put("list", text)+"#list&"+digest(text))); err != nil ||
+		if got, err := readAll(t, s.open(t, s.put("list", data)+"#list&"+digest(data))); err != nil ||
 			!maps.Equal(got, map[string]string{"a.csv": table}) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
-	for text, says := range map[string]string{utf(binary.LittleEndian, u): "not text"} {
-		if _, err := read(t, s.open(t, s.put("list", text)+"#list")); sheaf.ClassOf(err) != sheaf.Invalid ||
-			!strings.Contains(err.Error(), says) {
-			t.Errorf("%v, want it to say %q", err, says)
+	for data, wantText := range map[string]string{utf(binary.LittleEndian, u): "not text"} {
+		if _, err := readAll(t, s.open(t, s.put("list", data)+"#list")); sheaf.ClassOf(err) != sheaf.Invalid ||
+			!strings.Contains(err.Error(), wantText) {
+			t.Errorf("%v, want it to say %q", err, wantText)
 		}
 	}
-	if _, err := read(t, s.open(t, s.put("list", u)+"#list&"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid ||
+	if _, err := readAll(t, s.open(t, s.put("list", u)+"#list&"+digest("other"))); sheaf.ClassOf(err) != sheaf.Invalid ||
 		!strings.Contains(err.Error(), digest(u)[len("sha256="):]) {
 		t.Errorf("a list with another digest is read: %v", err)
 	}
@@ -246,10 +246,10 @@ func TestLists(t *testing.T) {
 
 // TestReplicas checks that a digest identifies a file whose replicas behind one name have different ETags.
 func TestReplicas(t *testing.T) {
-	s := start(t)
+	s := startServer(t)
 	u := s.put("a.csv", table)
 	var n atomic.Int32
-	s.answer = func(w http.ResponseWriter, r *http.Request) bool {
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 		tag := []string{`"one"`, `"two"`}[n.Add(1)%2]
 		if match := r.Header.Get("If-Match"); match != "" && match != tag {
 			w.WriteHeader(http.StatusPreconditionFailed)
@@ -260,22 +260,22 @@ func TestReplicas(t *testing.T) {
 		return true
 	}
 	for range 3 {
-		if got, err := read(t, s.open(t, u+"#"+digest(table))); err != nil || got["a.csv"] != table {
+		if got, err := readAll(t, s.open(t, u+"#"+digest(table))); err != nil || got["a.csv"] != table {
 			t.Errorf("%q, %v", got, err)
 		}
 		n.Add(1)
 	}
-	if _, err := read(t, s.open(t, u)); !errors.Is(err, source.ErrChanged) {
+	if _, err := readAll(t, s.open(t, u)); !errors.Is(err, source.ErrChanged) {
 		t.Errorf("without a digest: %v", err)
 	}
 }
 
-// TestOwnHeaders checks that configured headers replace the default ones: some services want a contact in User-Agent.
-func TestOwnHeaders(t *testing.T) {
-	s := start(t)
+// TestConfiguredHeaders checks that configured headers replace the default ones: some services want a contact in User-Agent.
+func TestConfiguredHeaders(t *testing.T) {
+	s := startServer(t)
 	u := s.put("a.csv", table)
 	var agents []string
-	s.answer = func(_ http.ResponseWriter, r *http.Request) bool {
+	s.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
 		agents = append(agents, r.Header.Get("User-Agent"))
 		return false
 	}

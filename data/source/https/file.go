@@ -16,20 +16,20 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// known requests the version of a file or archive. The resource needs a digest if a change or a truncated transfer
+// probe requests the version of a file or archive. The resource needs a digest if a change or a truncated transfer
 // would go unnoticed.
-func (s *site) known(ctx context.Context, r resource) (version, error) {
-	v, err := s.web.look(ctx, r.url)
+func (s *baseSource) probe(ctx context.Context, r resource) (version, error) {
+	v, err := s.client.probe(ctx, r.url)
 	if err != nil || r.digest != "" {
 		return v, err
 	}
 	const hint = "add its digest: …#sha256=HEX"
 	switch {
 	case v.validator == "":
-		err = sheaf.Invalid.New(plain(r.url) + " has neither ETag nor Last-Modified, so a change would go unnoticed").WithField("source").
+		err = sheaf.Invalid.New(redact(r.url) + " has neither ETag nor Last-Modified, so a change would go unnoticed").WithField("source").
 			WithHint(hint)
-	case v.unending:
-		err = sheaf.Invalid.New(plain(r.url) +
+	case v.unframed:
+		err = sheaf.Invalid.New(redact(r.url) +
 			" is sent without its length and without an end marker, so a truncated transfer would go unnoticed").WithField("source").
 			WithHint(hint)
 	}
@@ -37,25 +37,25 @@ func (s *site) known(ctx context.Context, r resource) (version, error) {
 }
 
 // stat returns the entry for the resource r, listed as path.
-func (s *site) stat(ctx context.Context, r resource, path string) (sheaf.Entry, error) {
-	v, err := s.known(ctx, r)
+func (s *baseSource) stat(ctx context.Context, r resource, path string) (sheaf.Entry, error) {
+	v, err := s.probe(ctx, r)
 	if err != nil {
 		return sheaf.Entry{}, err
 	}
-	if v.whole() {
-		return entryOf(r, v, path), nil
+	if v.isSeekable() {
+		return newEntry(r, v, path), nil
 	}
-	files, err := s.fetched(ctx, r, v)
+	files, err := s.fetchToPack(ctx, r, v)
 	if err != nil {
 		return sheaf.Entry{}, err
 	}
-	e, err := files.Stat(ctx, one)
+	e, err := files.Stat(ctx, singleMember)
 	e.Path = path
 	return e, errors.Join(err, files.Close())
 }
 
-// entryOf returns the entry of a file that supports range requests.
-func entryOf(r resource, v version, path string) sheaf.Entry {
+// newEntry returns the entry of a file that supports range requests.
+func newEntry(r resource, v version, path string) sheaf.Entry {
 	e := sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: v.size, Tag: cmp.Or(r.digest, v.tag())}
 	if r.digest == "" {
 		e.Stamp = source.Stamp(r.url.String()) // a list may name another URL under the same path
@@ -65,33 +65,33 @@ func entryOf(r resource, v version, path string) sheaf.Entry {
 
 // open opens the resource r, listed as path. A file that supports range requests is not transferred before the first
 // read.
-func (s *site) open(ctx context.Context, r resource, path, identity string) (source.File, error) {
-	v, err := s.known(ctx, r)
+func (s *baseSource) open(ctx context.Context, r resource, path, identity string) (source.File, error) {
+	v, err := s.probe(ctx, r)
 	if err != nil {
 		return nil, fmt.Errorf("open %q: %w", path, err)
 	}
 	var f source.File
-	if v.whole() {
-		direct := s.web.newFile(ctx, r.url, v, entryOf(r, v, path))
+	if v.isSeekable() {
+		ranged := s.client.newFile(ctx, r.url, v, newEntry(r, v, path))
 		if r.digest != "" {
-			direct.hash = sha256.New()
+			ranged.hash = sha256.New()
 		}
-		f = direct
+		f = ranged
 	} else if f, err = s.openFetched(ctx, r, v, path); err != nil {
 		return nil, fmt.Errorf("open %q: %w", path, err)
 	}
-	if is := f.Entry().Tag; identity != "" && identity != is {
-		return nil, errors.Join(fmt.Errorf("open %q: %w", path, replaced(r.url, identity, is)), f.Close())
+	if got := f.Entry().Tag; identity != "" && identity != got {
+		return nil, errors.Join(fmt.Errorf("open %q: %w", path, replacedError(r.url, identity, got)), f.Close())
 	}
 	return f, nil
 }
 
-func (s *site) openFetched(ctx context.Context, r resource, v version, path string) (source.File, error) {
-	files, err := s.fetched(ctx, r, v)
+func (s *baseSource) openFetched(ctx context.Context, r resource, v version, path string) (source.File, error) {
+	files, err := s.fetchToPack(ctx, r, v)
 	if err != nil {
 		return nil, err
 	}
-	f, err := files.Open(ctx, one, "")
+	f, err := files.Open(ctx, singleMember, "")
 	if err = errors.Join(err, files.Close()); err != nil { // the open file still holds the pack
 		return nil, err
 	}
@@ -103,17 +103,17 @@ func (s *site) openFetched(ctx context.Context, r resource, v version, path stri
 // file is an open file. It resumes broken transfers.
 type file struct {
 	*httpio.Reader
-	web     *web
-	ctx     context.Context // of Open, since Read has none
-	url     *url.URL
-	version version
-	entry   sheaf.Entry
-	hash    hash.Hash // of the bytes read so far, from the beginning; nil without a digest
-	sure    bool      // the whole file was read and has the right digest
+	client   *client
+	ctx      context.Context // of Open, since Read has none
+	url      *url.URL
+	version  version
+	entry    sheaf.Entry
+	hash     hash.Hash // of the bytes read so far, from the beginning; nil without a digest
+	verified bool      // the whole file was read and has the right digest
 }
 
-func (w *web) newFile(ctx context.Context, u *url.URL, v version, e sheaf.Entry) *file {
-	f := &file{web: w, ctx: ctx, url: u, version: v, entry: e}
+func (w *client) newFile(ctx context.Context, u *url.URL, v version, e sheaf.Entry) *file {
+	f := &file{client: w, ctx: ctx, url: u, version: v, entry: e}
 	f.Reader = httpio.NewReader(ctx, f, e.Size)
 	return f
 }
@@ -135,10 +135,10 @@ func (f *file) Read(p []byte) (int, error) {
 	}
 	f.hash.Write(p[:n])
 	if errors.Is(err, io.EOF) {
-		if sum := sumOf(f.hash); sum != f.entry.Tag {
-			return n, otherDigest(f.url, sum, f.entry.Tag)
+		if sum := hashIdentity(f.hash); sum != f.entry.Tag {
+			return n, digestMismatchError(f.url, sum, f.entry.Tag)
 		}
-		f.sure = true
+		f.verified = true
 	}
 	return n, err
 }
@@ -147,13 +147,13 @@ func (f *file) Read(p []byte) (int, error) {
 func (f *file) GetRange(from, to int64, sequential bool) (io.ReadCloser, error) {
 	want := f.version
 	if sequential {
-		want = f.read()
+		want = f.sequentialVersion()
 	}
-	body, got, err := f.web.from(f.ctx, f.url, want, from, to)
+	body, got, err := f.client.getRange(f.ctx, f.url, want, from, to)
 	if err != nil {
 		return nil, fmt.Errorf("read %q: %w", f.entry.Path, err)
 	}
-	if sequential && f.version.listed {
+	if sequential && f.version.fromIdentity {
 		f.version = got
 	}
 	return body, nil
@@ -161,37 +161,37 @@ func (f *file) GetRange(from, to int64, sequential bool) (io.ReadCloser, error) 
 
 // WrapError implements [httpio.Remote].
 func (f *file) WrapError(offset int64, err error) error {
-	return fmt.Errorf("at byte %d: %w", offset, classed(f.url, err))
+	return fmt.Errorf("at byte %d: %w", offset, wrapError(f.url, err))
 }
 
-// read returns the version that responses must match during a sequential read.
-func (f *file) read() version {
+// sequentialVersion returns the version that responses must match during a sequential read.
+func (f *file) sequentialVersion() version {
 	if f.hash != nil { // the digest decides
-		return f.version.of(resource{digest: f.entry.Tag})
+		return f.version.forResource(resource{digest: f.entry.Tag})
 	}
 	return f.version
 }
 
 // Check asks the server whether the file is unchanged, unless the digest has already proved it.
 func (f *file) Check() error {
-	if f.sure {
+	if f.verified {
 		return nil
 	}
-	now, err := f.web.look(f.ctx, f.url)
+	current, err := f.client.probe(f.ctx, f.url)
 	if err != nil && sheaf.ClassOf(err) != sheaf.NotFound {
 		return err
 	}
-	if err != nil || !f.read().same(now) {
-		return fmt.Errorf("%q: %w", f.entry.Path, replaced(f.url, f.version.tag(), now.tag()))
+	if err != nil || !f.sequentialVersion().matches(current) {
+		return fmt.Errorf("%q: %w", f.entry.Path, replacedError(f.url, f.version.tag(), current.tag()))
 	}
 	return nil
 }
 
 // fileSource is a source of one file.
-type fileSource struct{ *site }
+type fileSource struct{ *baseSource }
 
 func (s *fileSource) index(ctx context.Context) (*source.Index, error) {
-	e, err := s.stat(ctx, s.asked, s.asked.name)
+	e, err := s.stat(ctx, s.resource, s.resource.name)
 	if err != nil {
 		return nil, err
 	}
@@ -209,26 +209,26 @@ func (s *fileSource) List(ctx context.Context, scope source.Scope, yield func([]
 
 // Stat returns the file's entry.
 func (s *fileSource) Stat(ctx context.Context, path string) (sheaf.Entry, error) {
-	if err := s.holds(path); err != nil {
+	if err := s.checkPath(path); err != nil {
 		return sheaf.Entry{}, err
 	}
-	return s.stat(ctx, s.asked, path)
+	return s.stat(ctx, s.resource, path)
 }
 
 // Open opens the file.
 func (s *fileSource) Open(ctx context.Context, path, identity string) (source.File, error) {
-	if err := s.holds(path); err != nil {
+	if err := s.checkPath(path); err != nil {
 		return nil, err
 	}
-	return s.open(ctx, s.asked, path, identity)
+	return s.open(ctx, s.resource, path, identity)
 }
 
-func (s *fileSource) holds(path string) error {
+func (s *fileSource) checkPath(path string) error {
 	if err := source.CheckPath(path); err != nil {
 		return err
 	}
-	if path != s.asked.name {
-		return sheaf.NotFound.Errorf("%q is not in the source, which is the one file %q", path, s.asked.name).WithField("source")
+	if path != s.resource.name {
+		return sheaf.NotFound.Errorf("%q is not in the source, which is the one file %q", path, s.resource.name).WithField("source")
 	}
 	return nil
 }

@@ -31,17 +31,18 @@ type Host struct {
 	Headers map[string]string // sent with each request, only to these hosts
 }
 
-// Keeper stores files made from downloads. The Cache of data/cache is one.
-type Keeper interface {
-	// Make returns the path of a file. It calls make to create the file unless a file of that name exists; name must
+// Cache stores files made from downloads. The Cache of data/cache is one.
+type Cache interface {
+	// GetOrCreate returns the path of a file. It calls make to create the file unless a file of that name exists; name must
 	// describe the content completely. The file stays until release is called.
-	Make(ctx context.Context, name string, make func(ctx context.Context, w io.Writer) error) (path string, release func(), err error)
+	GetOrCreate(ctx context.Context, name string,
+		create func(ctx context.Context, w io.Writer) error) (path string, release func(), err error)
 }
 
 // Options are shared by all sources of a node.
 type Options struct {
 	Hosts  []Host // the first matching pattern applies
-	Keep   Keeper
+	Keep   Cache
 	Limits archive.Limits
 	// Throttle is shared with the node's other sources; nil creates a new one.
 	Throttle *httpio.Throttle
@@ -70,7 +71,7 @@ func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 //
 // Hosts that match no pattern are Denied.
 func Opener(o Options) (source.Opener, error) {
-	w, err := newWeb(o)
+	w, err := newClient(o)
 	if err != nil {
 		return nil, err
 	}
@@ -79,17 +80,17 @@ func Opener(o Options) (source.Opener, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, err := w.hostOf(r.url); err != nil {
+		if _, err := w.findHost(r.url); err != nil {
 			return nil, err
 		}
-		s := &site{web: w, keep: o.Keep, limits: o.Limits, asked: r}
+		s := &baseSource{client: w, cache: o.Keep, limits: o.Limits, resource: r}
 		switch {
 		case r.list:
-			return &listSource{site: s}, nil
+			return &listSource{baseSource: s}, nil
 		case r.unpack:
-			return &archiveSource{site: s}, nil
+			return &archiveSource{baseSource: s}, nil
 		}
-		return &fileSource{site: s}, nil
+		return &fileSource{baseSource: s}, nil
 	}, nil
 }
 
@@ -101,7 +102,7 @@ type resource struct {
 	list, unpack bool
 }
 
-func invalid(rawURL, msg, hint string) error {
+func invalidURL(rawURL, msg, hint string) error {
 	return sheaf.Invalid.Errorf("source %q %s", rawURL, msg).WithField("source").WithHint(hint)
 }
 
@@ -110,27 +111,27 @@ func parse(rawURL string) (resource, error) {
 	u, err := url.Parse(rawURL)
 	switch {
 	case err != nil:
-		return resource{}, invalid(rawURL, "is not a URL", "write a literal % as %25")
+		return resource{}, invalidURL(rawURL, "is not a URL", "write a literal % as %25")
 	case u.Scheme != "https" || u.Opaque != "":
-		return resource{}, invalid(rawURL, "is not an https URL", "write https://host/path")
+		return resource{}, invalidURL(rawURL, "is not an https URL", "write https://host/path")
 	case u.Hostname() == "":
-		return resource{}, invalid(rawURL, "names no host", "write https://host/path")
+		return resource{}, invalidURL(rawURL, "names no host", "write https://host/path")
 	case u.User != nil:
-		return resource{}, invalid("https://…@"+u.Host, "holds a user or password", "credentials belong in the clients' configuration")
+		return resource{}, invalidURL("https://…@"+u.Host, "holds a user or password", "credentials belong in the clients' configuration")
 	}
 	if err := checkHost(u.Hostname()); err != nil {
 		return resource{}, err
 	}
 	r := resource{name: path.Base(u.Path)}
-	said, err := url.ParseQuery(u.EscapedFragment())
+	options, err := url.ParseQuery(u.EscapedFragment())
 	if err != nil {
-		return resource{}, invalid(rawURL, "has a malformed fragment", "after # write unpack, list, name=… or sha256=…, joined by &")
+		return resource{}, invalidURL(rawURL, "has a malformed fragment", "after # write unpack, list, name=… or sha256=…, joined by &")
 	}
-	for key, values := range said {
+	for key, values := range options {
 		v := values[0]
 		switch {
 		case len(values) > 1:
-			return resource{}, invalid(rawURL, "sets "+key+" twice", "set it once")
+			return resource{}, invalidURL(rawURL, "sets "+key+" twice", "set it once")
 		case key == "list" && v == "":
 			r.list = true
 		case key == "unpack" && v == "":
@@ -139,19 +140,19 @@ func parse(rawURL string) (resource, error) {
 			r.name = v
 		case key == "sha256":
 			if !isDigest(v) {
-				return resource{}, invalid(rawURL, "has a malformed digest", "sha256sum prints it, 64 hexadecimal digits")
+				return resource{}, invalidURL(rawURL, "has a malformed digest", "sha256sum prints it, 64 hexadecimal digits")
 			}
 			r.digest = "sha256:" + strings.ToLower(v)
 		default:
-			return resource{}, invalid(rawURL, fmt.Sprintf("has the unknown option %q after #", key),
+			return resource{}, invalidURL(rawURL, fmt.Sprintf("has the unknown option %q after #", key),
 				"after # write unpack, list, name=… or sha256=…, joined by &")
 		}
 	}
 	if r.list && r.unpack {
-		return resource{}, invalid(rawURL, "cannot be both a list and an archive", "keep one of list and unpack")
+		return resource{}, invalidURL(rawURL, "cannot be both a list and an archive", "keep one of list and unpack")
 	}
 	if !r.list && !r.unpack && (strings.Contains(r.name, "/") || source.CheckPath(r.name) != nil) {
-		return resource{}, invalid(rawURL, "names no file", "add a name: …#name=data.csv")
+		return resource{}, invalidURL(rawURL, "names no file", "add a name: …#name=data.csv")
 	}
 	u.Fragment, u.RawFragment = "", ""
 	r.url = u
@@ -162,37 +163,37 @@ func isDigest(s string) bool {
 	return len(s) == 64 && strings.Trim(strings.ToLower(s), "0123456789abcdef") == ""
 }
 
-// site has the fields and methods that all sources of this package share.
-type site struct {
-	web    *web
-	keep   Keeper
-	limits archive.Limits
-	asked  resource
+// baseSource has the fields and methods that all sources of this package share.
+type baseSource struct {
+	client   *client
+	cache    Cache
+	limits   archive.Limits
+	resource resource
 }
 
 // Local reports that the files are not local.
-func (*site) Local(string) (string, bool) { return "", false }
+func (*baseSource) Local(string) (string, bool) { return "", false }
 
 // Shared reports that all nodes with the same configuration see the same files.
-func (*site) Shared() bool { return true }
+func (*baseSource) Shared() bool { return true }
 
 // Close does nothing: connections belong to the process.
-func (*site) Close() error { return nil }
+func (*baseSource) Close() error { return nil }
 
-// plain returns a URL without parts that may be secret.
-func plain(u *url.URL) string {
+// redact returns a URL without parts that may be secret.
+func redact(u *url.URL) string {
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}).String()
 }
 
 // statusError returns the error for an unexpected response.
 func statusError(u *url.URL, resp *http.Response) error {
-	e := sheaf.Invalid.Errorf("%s answers %q", plain(u), resp.Status).WithField("source").WithHint("check the URL")
+	e := sheaf.Invalid.Errorf("%s answers %q", redact(u), resp.Status).WithField("source").WithHint("check the URL")
 	switch s := resp.StatusCode; {
 	case s == http.StatusNotFound || s == http.StatusGone:
 		e.Class = sheaf.NotFound
 	case s == http.StatusUnauthorized || s == http.StatusForbidden:
 		e.Class, e.Hint = sheaf.Denied, "add the headers that the host requires to its https block in the client's configuration"
-	case again(s):
+	case isRetryableStatus(s):
 		e.Class, e.Hint = sheaf.Unavailable, "try again later"
 		if after := resp.Header.Get("Retry-After"); after != "" {
 			e.Hint = fmt.Sprintf("try again later: it answers Retry-After: %q", after)

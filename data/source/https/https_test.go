@@ -34,14 +34,14 @@ import (
 // server is a web server whose files can change.
 type server struct {
 	*httptest.Server
-	mu     sync.Mutex
-	files  map[string]string // by path
-	no     string            // unsupported features: "etag", "modified", "range", "length"
-	answer func(w http.ResponseWriter, r *http.Request) bool
-	asked  atomic.Int64
+	mu          sync.Mutex
+	files       map[string]string // by path
+	unsupported string            // unsupported features: "etag", "modified", "range", "length"
+	intercept   func(w http.ResponseWriter, r *http.Request) bool
+	requests    atomic.Int64
 }
 
-func start(t *testing.T) *server {
+func startServer(t *testing.T) *server {
 	t.Helper()
 	s := &server{files: map[string]string{}}
 	s.Server = httptest.NewUnstartedServer(s)
@@ -59,12 +59,12 @@ func (s *server) put(path, content string) string {
 }
 
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.asked.Add(1)
+	s.requests.Add(1)
 	s.mu.Lock()
 	content, ok := s.files[r.URL.Path]
-	answer, no := s.answer, s.no
+	intercept, unsupported := s.intercept, s.unsupported
 	s.mu.Unlock()
-	if answer != nil && answer(w, r) {
+	if intercept != nil && intercept(w, r) {
 		return
 	}
 	if !ok {
@@ -72,16 +72,16 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var changed time.Time
-	if !strings.Contains(no, "modified") {
+	if !strings.Contains(unsupported, "modified") {
 		changed = time.Date(2024, 1, 1, 0, 0, len(content), 0, time.UTC)
 	}
-	if !strings.Contains(no, "etag") {
+	if !strings.Contains(unsupported, "etag") {
 		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sha256.Sum256([]byte(content))))
 	}
-	if strings.Contains(no, "range") {
+	if strings.Contains(unsupported, "range") {
 		r.Header.Del("Range")
 	}
-	if strings.Contains(no, "length") {
+	if strings.Contains(unsupported, "length") {
 		w.(http.Flusher).Flush()
 		_, _ = io.WriteString(w, content)
 		return
@@ -118,7 +118,7 @@ func loopbackOnly(t *testing.T) connectFunc {
 
 func opener(t *testing.T, hosts ...Host) source.Opener {
 	t.Helper()
-	open, err := Opener(Options{connect: loopbackOnly(t), Hosts: hosts, Keep: &folder{dir: t.TempDir()},
+	open, err := Opener(Options{connect: loopbackOnly(t), Hosts: hosts, Keep: &dirCache{dir: t.TempDir()},
 		Limits: archive.Limits{Dir: t.TempDir()}})
 	if err != nil {
 		t.Fatal(err)
@@ -126,13 +126,13 @@ func opener(t *testing.T, hosts ...Host) source.Opener {
 	return open
 }
 
-// folder is a Keeper that keeps everything.
-type folder struct {
+// dirCache is a Keeper that keeps everything.
+type dirCache struct {
 	mu  sync.Mutex
 	dir string
 }
 
-func (f *folder) Make(ctx context.Context, name string, make func(context.Context, io.Writer) error) (string, func(), error) {
+func (f *dirCache) GetOrCreate(ctx context.Context, name string, create func(context.Context, io.Writer) error) (string, func(), error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	sum := sha256.Sum256([]byte(name))
@@ -141,7 +141,7 @@ func (f *folder) Make(ctx context.Context, name string, make func(context.Contex
 		return path, func() {}, nil
 	}
 	var b bytes.Buffer
-	if err := make(ctx, &b); err != nil {
+	if err := create(ctx, &b); err != nil {
 		return "", nil, err
 	}
 	return path, func() {}, os.WriteFile(path, b.Bytes(), 0o600)
@@ -164,14 +164,14 @@ func (s *server) list(files map[string]string) string {
 }
 
 func TestSuiteOfLists(t *testing.T) {
-	for _, no := range []string{"", "etag", "range"} {
-		t.Run("without "+no, func(t *testing.T) {
+	for _, unsupported := range []string{"", "etag", "range"} {
+		t.Run("without "+unsupported, func(t *testing.T) {
 			var last *server
 			var at map[string]string
 			sourcetest.Run(t, sourcetest.Harness{
 				New: func(t *testing.T, files map[string]string) source.Source {
-					last, at = start(t), files
-					last.no = no
+					last, at = startServer(t), files
+					last.unsupported = unsupported
 					return last.open(t, last.list(files))
 				},
 				Replace: func(_ *testing.T, path, content string) {
@@ -182,9 +182,9 @@ func TestSuiteOfLists(t *testing.T) {
 							last.files[p] = content
 						}
 					}
-					if no == "etag" { // Last-Modified has whole seconds
-						last.no = "modified"
-						last.answer = func(w http.ResponseWriter, _ *http.Request) bool {
+					if unsupported == "etag" { // Last-Modified has whole seconds
+						last.unsupported = "modified"
+						last.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 							w.Header().Set("Last-Modified", "Mon, 02 Jan 2023 15:04:05 GMT")
 							w.Header().Set("ETag", "")
 							return false
@@ -197,7 +197,7 @@ func TestSuiteOfLists(t *testing.T) {
 	}
 }
 
-func tarOf(t *testing.T, files map[string]string) string {
+func buildTar(t *testing.T, files map[string]string) string {
 	t.Helper()
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
@@ -217,12 +217,12 @@ func tarOf(t *testing.T, files map[string]string) string {
 
 func TestSuiteOfArchives(t *testing.T) {
 	sourcetest.Run(t, sourcetest.Harness{New: func(t *testing.T, files map[string]string) source.Source {
-		s := start(t)
-		return s.open(t, s.put("all.tar", tarOf(t, files))+"#unpack")
+		s := startServer(t)
+		return s.open(t, s.put("all.tar", buildTar(t, files))+"#unpack")
 	}, AnyBytes: true})
 }
 
-func content(t *testing.T, src source.Source, path, identity string) (string, error) {
+func readFile(t *testing.T, src source.Source, path, identity string) (string, error) {
 	t.Helper()
 	f, err := src.Open(t.Context(), path, identity)
 	if err != nil {
@@ -234,10 +234,10 @@ func content(t *testing.T, src source.Source, path, identity string) (string, er
 }
 
 func TestOneFile(t *testing.T) {
-	s := start(t)
-	const text = "0123456789"
-	u := s.put("d/a b.txt", text)
-	sum := sha256.Sum256([]byte(text))
+	s := startServer(t)
+	const data = "0123456789"
+	u := s.put("d/a b.txt", data)
+	sum := sha256.Sum256([]byte(data))
 	for fragment, want := range map[string]string{"": "a b.txt", "#name=x": "x", "#sha256=" + hex.EncodeToString(sum[:]): "a b.txt",
 		"#name=y%2Fz": ""} {
 		src, err := opener(t, s.host())(u + fragment)
@@ -255,22 +255,22 @@ func TestOneFile(t *testing.T) {
 			strings.HasPrefix(all[0].Tag, "sha256:") != strings.Contains(fragment, "sha256") {
 			t.Errorf("%s lists %+v", fragment, all)
 		}
-		if got, err := content(t, src, want, all[0].Identity()); err != nil || got != text {
+		if got, err := readFile(t, src, want, all[0].Identity()); err != nil || got != data {
 			t.Errorf("%s holds %q, %v", fragment, got, err)
 		}
-		if _, err := content(t, src, "other", ""); sheaf.ClassOf(err) != sheaf.NotFound {
+		if _, err := readFile(t, src, "other", ""); sheaf.ClassOf(err) != sheaf.NotFound {
 			t.Errorf("another file: %v", err)
 		}
 	}
 	src := s.open(t, u+"#sha256="+strings.Repeat("ab", 32))
-	if _, err := content(t, src, "a b.txt", ""); sheaf.ClassOf(err) != sheaf.Invalid ||
+	if _, err := readFile(t, src, "a b.txt", ""); sheaf.ClassOf(err) != sheaf.Invalid ||
 		!strings.Contains(err.Error(), hex.EncodeToString(sum[:])) {
 		t.Errorf("another digest: %v", err)
 	}
 }
 
-func TestMistakes(t *testing.T) {
-	s := start(t)
+func TestInvalidURLs(t *testing.T) {
+	s := startServer(t)
 	s.put("a", "x")
 	s.put("lists/words", s.URL+"/a b c")
 	s.put("lists/twice", s.URL+"/a\n/a")
@@ -279,7 +279,7 @@ func TestMistakes(t *testing.T) {
 	s.put("lists/plain", "http://127.0.0.1/a")
 	s.put("lists/nested", "/lists/words#list")
 	s.put("lists/long", strings.Repeat("#", maxListBytes+1))
-	s.put("climbs.tar", tarOf(t, map[string]string{"../../x": "y"}))
+	s.put("climbs.tar", buildTar(t, map[string]string{"../../x": "y"}))
 	for url, want := range map[string]struct {
 		class sheaf.Class
 		says  string
@@ -306,21 +306,21 @@ func TestMistakes(t *testing.T) {
 		if err == nil {
 			err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 		}
-		var own *sheaf.Error
-		if !errors.As(err, &own) || own.Class != want.class || !strings.Contains(err.Error()+own.Hint, want.says) {
+		var sheafErr *sheaf.Error
+		if !errors.As(err, &sheafErr) || sheafErr.Class != want.class || !strings.Contains(err.Error()+sheafErr.Hint, want.says) {
 			t.Errorf("%s: %v, want it %s and to say %q", url, err, want.class, want.says)
 		}
 		if err != nil && strings.Contains(err.Error(), "pw") {
 			t.Errorf("%s: the password is told", url)
 		}
 	}
-	s.no = "etag modified"
+	s.unsupported = "etag modified"
 	if err := s.open(t, s.URL+"/a").List(t.Context(), source.Scope{}, func([]sheaf.Entry) error {
 		return nil
 	}); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("without %s: %v", s.no, err)
+		t.Errorf("without %s: %v", s.unsupported, err)
 	}
-	s.no = ""
+	s.unsupported = ""
 	other := s.host()
 	other.CAs = nil
 	src, err := opener(t, other)(s.URL + "/a")
@@ -332,13 +332,13 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-// TestBrokenTransfers checks that a broken transfer resumes where it stopped, and only from the same file.
-func TestBrokenTransfers(t *testing.T) {
-	for _, no := range []string{"", "range", "etag"} {
-		s := start(t)
-		s.no = no
-		text := strings.Repeat("0123456789abcdef", 32<<10)
-		u := s.put("big", text)
+// TestInterruptedTransfers checks that a broken transfer resumes where it stopped, and only from the same file.
+func TestInterruptedTransfers(t *testing.T) {
+	for _, unsupported := range []string{"", "range", "etag"} {
+		s := startServer(t)
+		s.unsupported = unsupported
+		data := strings.Repeat("0123456789abcdef", 32<<10)
+		u := s.put("big", data)
 		src := s.open(t, u)
 		f, err := src.Open(t.Context(), "big", "")
 		if err != nil {
@@ -347,48 +347,48 @@ func TestBrokenTransfers(t *testing.T) {
 		defer f.Close()
 		var n atomic.Int32
 		s.mu.Lock()
-		s.answer = func(w http.ResponseWriter, r *http.Request) bool {
+		s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 			switch n.Add(1) % 3 {
 			case 0:
 				w.WriteHeader(http.StatusServiceUnavailable)
 				return true
 			case 1:
-				cut(s, w, r)
+				truncateResponse(s, w, r)
 				return true
 			}
 			return false
 		}
 		s.mu.Unlock()
-		if got, err := io.ReadAll(f); err != nil || string(got) != text {
-			t.Errorf("without %s: read %d bytes of %d: %v", no, len(got), len(text), err)
+		if got, err := io.ReadAll(f); err != nil || string(got) != data {
+			t.Errorf("without %s: read %d bytes of %d: %v", unsupported, len(got), len(data), err)
 		}
 		part := make([]byte, 300_000)
-		if n, err := f.ReadAt(part, 5); err != nil || string(part[:n]) != text[5:300_005] {
-			t.Errorf("without %s: read %d bytes at 5: %v", no, n, err)
+		if n, err := f.ReadAt(part, 5); err != nil || string(part[:n]) != data[5:300_005] {
+			t.Errorf("without %s: read %d bytes at 5: %v", unsupported, n, err)
 		}
 		s.mu.Lock()
-		s.answer = nil
+		s.intercept = nil
 		s.mu.Unlock()
-		s.put("big", strings.ToUpper(text)+"!")
+		s.put("big", strings.ToUpper(data)+"!")
 		if err := f.Check(); !errors.Is(err, source.ErrChanged) {
-			t.Errorf("without %s: a file that was replaced: %v", no, err)
+			t.Errorf("without %s: a file that was replaced: %v", unsupported, err)
 		}
 		if _, err := f.ReadAt(part, 5); !errors.Is(err, source.ErrChanged) {
-			t.Errorf("without %s: the bytes of another file were read: %v", no, err)
+			t.Errorf("without %s: the bytes of another file were read: %v", unsupported, err)
 		}
 	}
 }
 
-// cut breaks off the response after 100,000 bytes.
-func cut(s *server, w http.ResponseWriter, r *http.Request) {
+// truncateResponse breaks off the response after 100,000 bytes.
+func truncateResponse(s *server, w http.ResponseWriter, r *http.Request) {
 	rec := httptest.NewRecorder()
 	s.mu.Lock()
-	answer := s.answer
-	s.answer = nil
+	intercept := s.intercept
+	s.intercept = nil
 	s.mu.Unlock()
 	s.ServeHTTP(rec, r)
 	s.mu.Lock()
-	s.answer = answer
+	s.intercept = intercept
 	s.mu.Unlock()
 	for k, v := range rec.Header() {
 		w.Header()[k] = v
@@ -401,7 +401,7 @@ func cut(s *server, w http.ResponseWriter, r *http.Request) {
 }
 
 func TestCancel(t *testing.T) {
-	s := start(t)
+	s := startServer(t)
 	u := s.put("big", strings.Repeat("x", 1<<20))
 	ctx, cancel := context.WithCancel(t.Context())
 	src := s.open(t, u)
@@ -425,11 +425,11 @@ func TestCancel(t *testing.T) {
 // TestRedirects checks that each redirect is checked like a new request, and that headers go only to the hosts they
 // are configured for.
 func TestRedirects(t *testing.T) {
-	s, storage := start(t), start(t)
+	s, storage := startServer(t), startServer(t)
 	storage.put("a", "content")
-	var told sync.Map
-	storage.answer = func(_ http.ResponseWriter, r *http.Request) bool {
-		told.Store("storage", r.Header.Get("Authorization"))
+	var authHeaders sync.Map
+	storage.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
+		authHeaders.Store("storage", r.Header.Get("Authorization"))
 		return false
 	}
 	to := map[string]string{
@@ -441,8 +441,8 @@ func TestRedirects(t *testing.T) {
 		"/mapped":     "https://[::ffff:169.254.7.7]/",
 		"/nowhere":    "",
 	}
-	s.answer = func(w http.ResponseWriter, r *http.Request) bool {
-		told.Store("server", r.Header.Get("Authorization"))
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		authHeaders.Store("server", r.Header.Get("Authorization"))
 		w.Header().Set("Location", to[r.URL.Path])
 		if to[r.URL.Path] == "" {
 			w.Header().Del("Location")
@@ -450,10 +450,10 @@ func TestRedirects(t *testing.T) {
 		w.WriteHeader(http.StatusFound)
 		return true
 	}
-	mine, theirs := s.host(), storage.host()
-	mine.Headers = map[string]string{"Authorization": "Bearer secret"}
-	theirs.Pattern = "localhost"
-	theirs.CAs = append(theirs.CAs, mine.CAs...)
+	primary, secondary := s.host(), storage.host()
+	primary.Headers = map[string]string{"Authorization": "Bearer secret"}
+	secondary.Pattern = "localhost"
+	secondary.CAs = append(secondary.CAs, primary.CAs...)
 	anywhere := Host{Pattern: "*", Private: true}
 	for path, want := range map[string]struct {
 		class sheaf.Class
@@ -462,7 +462,7 @@ func TestRedirects(t *testing.T) {
 		"/loop": {sheaf.Invalid, "too often"}, "/plain": {sheaf.Denied, "not https"}, "/file": {sheaf.Denied, "not https"},
 		"/link-local": {sheaf.Denied, "169.254.7.7"}, "/mapped": {sheaf.Denied, "169.254.7.7"}, "/nowhere": {sheaf.Invalid, "302"},
 	} {
-		src, err := opener(t, mine, theirs, anywhere)(s.URL + path)
+		src, err := opener(t, primary, secondary, anywhere)(s.URL + path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -473,7 +473,7 @@ func TestRedirects(t *testing.T) {
 	}
 	// The storage's certificate is for example.com and 127.0.0.1, so the name does not match. The error must not show
 	// the signature.
-	src, err := opener(t, mine, theirs)(s.URL + "/there")
+	src, err := opener(t, primary, secondary)(s.URL + "/there")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -482,20 +482,20 @@ func TestRedirects(t *testing.T) {
 		t.Errorf("a certificate for another name: %v", err)
 	}
 	to["/there"] = storage.URL + "/a"
-	src, err = opener(t, Host{Pattern: "127.0.0.1", Private: true, CAs: mine.CAs, Headers: mine.Headers})(s.URL + "/there")
+	src, err = opener(t, Host{Pattern: "127.0.0.1", Private: true, CAs: primary.CAs, Headers: primary.Headers})(s.URL + "/there")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := content(t, src, "there", ""); err != nil || got != "content" {
+	if got, err := readFile(t, src, "there", ""); err != nil || got != "content" {
 		t.Errorf("a redirect gives %q, %v", got, err)
 	}
-	if v, _ := told.Load("server"); v != "Bearer secret" {
+	if v, _ := authHeaders.Load("server"); v != "Bearer secret" {
 		t.Errorf("the server was told %q", v)
 	}
 }
 
-func TestPrivateAddressesNeedLeave(t *testing.T) {
-	s := start(t)
+func TestPrivateAddressesNeedOptIn(t *testing.T) {
+	s := startServer(t)
 	u := s.put("a", "x")
 	h := s.host()
 	h.Private = false
@@ -507,17 +507,17 @@ func TestPrivateAddressesNeedLeave(t *testing.T) {
 		!strings.Contains(err.Error(), "private") {
 		t.Errorf("%v", err)
 	}
-	if n := s.asked.Load(); n != 0 {
+	if n := s.requests.Load(); n != 0 {
 		t.Errorf("%d requests came", n)
 	}
 }
 
 func TestUnpackedOnce(t *testing.T) {
-	s := start(t)
-	u := s.put("all.tar", tarOf(t, map[string]string{"a": "x", "d/b": "y"})) + "#unpack"
+	s := startServer(t)
+	u := s.put("all.tar", buildTar(t, map[string]string{"a": "x", "d/b": "y"})) + "#unpack"
 	open := opener(t, s.host())
 	var bodies atomic.Int64
-	s.answer = func(_ http.ResponseWriter, r *http.Request) bool {
+	s.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
 		if r.Header.Get("Range") != "bytes=0-0" {
 			bodies.Add(1)
 		}

@@ -19,14 +19,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// memory is an in-memory network, whose waits synctest can control.
-type memory struct {
+// memoryListener is an in-memory network, whose waits synctest can control.
+type memoryListener struct {
 	conns chan net.Conn
 	once  sync.Once
 	done  chan struct{}
 }
 
-func (m *memory) Accept() (net.Conn, error) {
+func (m *memoryListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-m.conns:
 		return c, nil
@@ -35,13 +35,13 @@ func (m *memory) Accept() (net.Conn, error) {
 	}
 }
 
-func (m *memory) Close() error   { m.once.Do(func() { close(m.done) }); return nil }
-func (m *memory) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 443} }
+func (m *memoryListener) Close() error   { m.once.Do(func() { close(m.done) }); return nil }
+func (m *memoryListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 443} }
 
-func (m *memory) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	ours, theirs := net.Pipe()
+func (m *memoryListener) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	ours, secondary := net.Pipe()
 	select {
-	case m.conns <- theirs:
+	case m.conns <- secondary:
 		return ours, nil
 	case <-m.done:
 		return nil, net.ErrClosed
@@ -55,28 +55,28 @@ func (m *memory) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 func TestQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
-		var begin, told, until time.Time
+		var head, authHeaders, until time.Time
 		n, early := 0, 0
 		s := &server{files: map[string]string{}}
-		s.answer = func(w http.ResponseWriter, _ *http.Request) bool {
+		s.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 			mu.Lock()
 			defer mu.Unlock()
-			now := time.Now()
-			if now.After(told) && now.Before(until) { // earlier requests were already in flight
+			current := time.Now()
+			if current.After(authHeaders) && current.Before(until) { // earlier requests were already in flight
 				early++
 			}
-			if now.Sub(begin) >= 10*time.Second {
-				begin, n = now, 0
+			if current.Sub(head) >= 10*time.Second {
+				head, n = current, 0
 			}
 			if n++; n <= 20 {
 				return false
 			}
-			told, until = now, begin.Add(10*time.Second)
+			authHeaders, until = current, head.Add(10*time.Second)
 			w.Header().Set("Retry-After", strconv.Itoa(int(time.Until(until).Seconds()+1)))
 			w.WriteHeader(http.StatusTooManyRequests)
 			return true
 		}
-		network := &memory{conns: make(chan net.Conn), done: make(chan struct{})}
+		network := &memoryListener{conns: make(chan net.Conn), done: make(chan struct{})}
 		s.Server = httptest.NewUnstartedServer(s)
 		s.Listener.Close()
 		s.Listener = network
@@ -87,18 +87,18 @@ func TestQuota(t *testing.T) {
 			s.put(fmt.Sprintf("f%d", i), "content")
 			fmt.Fprintf(&list, "f%d\n", i)
 		}
-		w, err := newWeb(Options{connect: loopbackOnly(t), Hosts: []Host{s.host()}})
+		w, err := newClient(Options{connect: loopbackOnly(t), Hosts: []Host{s.host()}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		transport := w.hosts[0].transport
 		transport.DialContext = network.dial
 		defer transport.CloseIdleConnections()
-		asked, err := parse(s.put("list.txt", list.String()) + "#list")
+		requests, err := parse(s.put("list.txt", list.String()) + "#list")
 		if err != nil {
 			t.Fatal(err)
 		}
-		src := &listSource{site: &site{web: w, asked: asked}}
+		src := &listSource{baseSource: &baseSource{client: w, resource: requests}}
 		if all := sourcetest.List(t, src, source.Scope{}); len(all) != 60 {
 			t.Errorf("lists %d files", len(all))
 		}

@@ -10,20 +10,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// listed returns a reader of the resource r in the version that its identity names, and its size. Nothing is sent
+// openListed returns a reader of the resource r in the version that its identity names, and its size. Nothing is sent
 // before the first read, and one request is enough: its response says which version it transfers. ok is false if the
 // identity lacks the size.
-func (s *site) listed(ctx context.Context, r resource, path, identity string) (body io.ReadCloser, size int64, ok bool) {
-	at := strings.LastIndexByte(identity, ':')
+func (s *baseSource) openListed(ctx context.Context, r resource, path, identity string) (body io.ReadCloser, size int64, ok bool) {
+	colon := strings.LastIndexByte(identity, ':')
 	if r.digest != "" || !strings.HasPrefix(identity, "etag:") && !strings.HasPrefix(identity, "modified:") {
 		return nil, 0, false
 	}
-	size, err := strconv.ParseInt(identity[at+1:], 10, 64)
+	size, err := strconv.ParseInt(identity[colon+1:], 10, 64)
 	if err != nil || size < 0 {
 		return nil, 0, false
 	}
-	v := version{validator: identity[:at], size: size, listed: true}
-	return listedFile{s.web.newFile(ctx, r.url, v, sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: size, Tag: identity})}, size, true
+	v := version{validator: identity[:colon], size: size, fromIdentity: true}
+	return listedFile{s.client.newFile(ctx, r.url, v, sheaf.Entry{Path: path, Kind: sheaf.EntryFile, Size: size, Tag: identity})}, size,
+		true
 }
 
 // listedFile is a file that is read once, from the beginning to the end.
@@ -43,21 +44,21 @@ func (f listedFile) Read(p []byte) (int, error) {
 
 // Transfer returns a reader of the listed file.
 func (s *fileSource) Transfer(ctx context.Context, path, identity string) (body io.ReadCloser, size int64, ok bool) {
-	if s.holds(path) != nil {
+	if s.checkPath(path) != nil {
 		return nil, 0, false
 	}
-	return s.listed(ctx, s.asked, path, identity)
+	return s.openListed(ctx, s.resource, path, identity)
 }
 
 // Transfer returns a reader of a listed file. It reads the list if this source has not done so yet.
 func (s *listSource) Transfer(ctx context.Context, path, identity string) (body io.ReadCloser, size int64, ok bool) {
-	named, _, err := s.read(ctx)
+	byPath, _, err := s.load(ctx)
 	if err != nil {
 		return nil, 0, false
 	}
-	r, ok := named[path]
+	r, ok := byPath[path]
 	if !ok {
 		return nil, 0, false
 	}
-	return s.listed(ctx, r, path, identity)
+	return s.openListed(ctx, r, path, identity)
 }

@@ -15,17 +15,17 @@ import (
 // TestOneRequest checks how many requests it takes to fetch a listed file into the cache, and that only the listed
 // version gets there.
 func TestOneRequest(t *testing.T) {
-	for no, want := range map[string]int64{"": 1, "range": 1, "etag": 2} { // without an ETag, a second one looks for changes
-		t.Run("without "+no, func(t *testing.T) {
-			s := start(t)
-			s.no = no
-			text := strings.Repeat("0123456789abcdef", 32<<10)
-			u := s.put("big.gz", text)
-			kept, err := cache.Open(t.TempDir(), 100<<20)
+	for unsupported, want := range map[string]int64{"": 1, "range": 1, "etag": 2} { // without an ETag, a second one looks for changes
+		t.Run("without "+unsupported, func(t *testing.T) {
+			s := startServer(t)
+			s.unsupported = unsupported
+			data := strings.Repeat("0123456789abcdef", 32<<10)
+			u := s.put("big.gz", data)
+			cached, err := cache.Open(t.TempDir(), 100<<20)
 			if err != nil {
 				t.Fatal(err)
 			}
-			src := &cache.Source{Source: s.open(t, u), URL: u, Cache: kept}
+			src := &cache.Source{Source: s.open(t, u), URL: u, Cache: cached}
 			fetch := func(path, identity string) (string, error) {
 				host, release, err := src.Fetch(t.Context(), path, identity)
 				if err != nil {
@@ -37,21 +37,21 @@ func TestOneRequest(t *testing.T) {
 			}
 			listed := sourcetest.List(t, src, source.Scope{})[0]
 			for _, more := range []int64{want, 0} {
-				before := s.asked.Load()
-				if got, err := fetch(listed.Path, listed.Identity()); err != nil || got != text {
-					t.Fatalf("fetched %d bytes, want %d: %v", len(got), len(text), err)
+				before := s.requests.Load()
+				if got, err := fetch(listed.Path, listed.Identity()); err != nil || got != data {
+					t.Fatalf("fetched %d bytes, want %d: %v", len(got), len(data), err)
 				}
-				if n := s.asked.Load() - before; n != more {
+				if n := s.requests.Load() - before; n != more {
 					t.Errorf("%d requests, want %d", n, more)
 				}
 			}
 
 			listed = sourcetest.List(t, src, source.Scope{})[0]
-			s.put("big.gz", strings.ToUpper(text)+"!")
+			s.put("big.gz", strings.ToUpper(data)+"!")
 			if _, err := fetch(listed.Path, "etag:other:5"); !errors.Is(err, source.ErrChanged) {
 				t.Errorf("another version: %v", err)
 			}
-			if got, err := fetch(listed.Path, listed.Identity()); err != nil || got != text {
+			if got, err := fetch(listed.Path, listed.Identity()); err != nil || got != data {
 				t.Errorf("the cached version: %d bytes, %v", len(got), err)
 			}
 
@@ -59,16 +59,16 @@ func TestOneRequest(t *testing.T) {
 			listed = sourcetest.List(t, src, source.Scope{})[0]
 			broken := false
 			s.mu.Lock()
-			s.answer = func(w http.ResponseWriter, r *http.Request) bool {
+			s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 				if broken {
 					return false
 				}
 				broken = true
-				cut(s, w, r)
+				truncateResponse(s, w, r)
 				return true
 			}
 			s.mu.Unlock()
-			if got, err := fetch(listed.Path, listed.Identity()); err != nil || got != strings.ToUpper(text)+"!" {
+			if got, err := fetch(listed.Path, listed.Identity()); err != nil || got != strings.ToUpper(data)+"!" {
 				t.Errorf("after a break: %d bytes, %v", len(got), err)
 			}
 		})

@@ -18,23 +18,23 @@ import (
 
 // version identifies the content that a server has now.
 type version struct {
-	validator string // "etag:TAG" or "modified:TIME"; "" without either
-	etag      string // for If-Match; "" if there is no strong ETag
-	size      int64  // bytes; -1 if unknown
-	encoding  string // Content-Encoding as sent, see encodingOf
-	coding    string // the coding to decode
-	ranges    bool   // the server sends parts of files
-	unending  bool   // the end of the connection ends the response, so truncation goes unnoticed
-	listed    bool   // only validator and size are known, from an identity
+	validator    string // "etag:TAG" or "modified:TIME"; "" without either
+	etag         string // for If-Match; "" if there is no strong ETag
+	size         int64  // bytes; -1 if unknown
+	encoding     string // Content-Encoding as sent, see contentEncoding
+	coding       string // the coding to decode
+	ranges       bool   // the server sends parts of files
+	unframed     bool   // the end of the connection ends the response, so truncation goes unnoticed
+	fromIdentity bool   // only validator and size are known, from an identity
 }
 
-// versionOf reads the version from a response.
-func versionOf(resp *http.Response) version {
-	v := version{size: -1, encoding: encodingOf(resp.Header)}
+// responseVersion reads the version from a response.
+func responseVersion(resp *http.Response) version {
+	v := version{size: -1, encoding: contentEncoding(resp.Header)}
 	switch resp.StatusCode {
 	case http.StatusOK:
 		v.size = resp.ContentLength
-		v.unending = v.size < 0 && resp.ProtoMajor == 1 && len(resp.TransferEncoding) == 0
+		v.unframed = v.size < 0 && resp.ProtoMajor == 1 && len(resp.TransferEncoding) == 0
 	case http.StatusPartialContent:
 		v.ranges = true
 		_, total, ok := strings.Cut(resp.Header.Get("Content-Range"), "/")
@@ -65,26 +65,26 @@ func (v version) tag() string {
 	return fmt.Sprintf("%s:%d", v.validator, v.size)
 }
 
-// whole reports whether the server sends the file unencoded and with its length, so that ranges work.
-func (v version) whole() bool { return v.size >= 0 && v.coding == "" }
+// isSeekable reports whether the server sends the file unencoded and with its length, so that ranges work.
+func (v version) isSeekable() bool { return v.size >= 0 && v.coding == "" }
 
-// of returns the version that responses must match while r is read. With a digest, ETags are ignored: servers behind
+// forResource returns the version that responses must match while r is read. With a digest, ETags are ignored: servers behind
 // one name may have different ones.
-func (v version) of(r resource) version {
+func (v version) forResource(r resource) version {
 	if r.digest != "" {
 		v.validator, v.etag = "", ""
 	}
 	return v
 }
 
-// same reports whether a response has this version, as far as both are known.
-func (v version) same(now version) bool {
-	return (v.validator == "" || now.validator == v.validator) && (now.size < 0 || now.size == v.size) &&
-		(v.listed || now.encoding == v.encoding)
+// matches reports whether a response has this version, as far as both are known.
+func (v version) matches(current version) bool {
+	return (v.validator == "" || current.validator == v.validator) && (current.size < 0 || current.size == v.size) &&
+		(v.fromIdentity || current.encoding == v.encoding)
 }
 
-// look requests the first byte to learn the version, since some servers do not support HEAD.
-func (w *web) look(ctx context.Context, u *url.URL) (version, error) {
+// probe requests the first byte to learn the version, since some servers do not support HEAD.
+func (w *client) probe(ctx context.Context, u *url.URL) (version, error) {
 	resp, err := w.get(ctx, u, http.Header{"Range": {"bytes=0-0"}})
 	if err != nil {
 		return version{}, err
@@ -99,13 +99,13 @@ func (w *web) look(ctx context.Context, u *url.URL) (version, error) {
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent {
 		return version{}, statusError(u, resp)
 	}
-	v := versionOf(resp)
-	v.coding, err = w.toUndo(ctx, u, v.encoding)
+	v := responseVersion(resp)
+	v.coding, err = w.codingToDecode(ctx, u, v.encoding)
 	return v, err
 }
 
-// from requests the bytes from..to-1 of the version v. It also returns v with everything that the response says.
-func (w *web) from(ctx context.Context, u *url.URL, v version, from, to int64) (io.ReadCloser, version, error) {
+// getRange requests the bytes from..to-1 of the version v. It also returns v with everything that the response says.
+func (w *client) getRange(ctx context.Context, u *url.URL, v version, from, to int64) (io.ReadCloser, version, error) {
 	header := http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", from, to-1)}}
 	if v.etag != "" {
 		header.Set("If-Match", v.etag)
@@ -114,59 +114,59 @@ func (w *web) from(ctx context.Context, u *url.URL, v version, from, to int64) (
 	if err != nil {
 		return nil, v, err
 	}
-	now := versionOf(resp)
-	if v.listed && now.encoding != "" { // files to decode have another identity
-		if now.coding, err = w.toUndo(ctx, u, now.encoding); err != nil {
+	current := responseVersion(resp)
+	if v.fromIdentity && current.encoding != "" { // files to decode have another identity
+		if current.coding, err = w.codingToDecode(ctx, u, current.encoding); err != nil {
 			_ = resp.Body.Close()
 			return nil, v, err
 		}
 	}
-	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent || !v.same(now) || now.coding != "" {
+	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent || !v.matches(current) || current.coding != "" {
 		_ = resp.Body.Close()
-		return nil, v, replaced(u, v.tag(), now.tag())
+		return nil, v, replacedError(u, v.tag(), current.tag())
 	}
-	if v.listed {
-		v.listed, v.etag, v.encoding = false, now.etag, now.encoding
+	if v.fromIdentity {
+		v.fromIdentity, v.etag, v.encoding = false, current.etag, current.encoding
 	}
 	body, err := httpio.ExtractRange(resp.Body, resp.Header, resp.ContentLength, from, to, v.size)
 	if err != nil {
-		return nil, v, fmt.Errorf("read %s: %w", plain(u), err)
+		return nil, v, fmt.Errorf("read %s: %w", redact(u), err)
 	}
 	return body, v, nil
 }
 
-// all requests a whole resource of unknown size.
-func (w *web) all(ctx context.Context, u *url.URL, v version) (io.ReadCloser, error) {
+// getAll requests a whole resource of unknown size.
+func (w *client) getAll(ctx context.Context, u *url.URL, v version) (io.ReadCloser, error) {
 	resp, err := w.get(ctx, u, nil)
 	if err != nil {
 		return nil, err
 	}
-	if now := versionOf(resp); resp.StatusCode != http.StatusOK || v.validator != "" && now.validator != v.validator ||
-		now.encoding != v.encoding {
+	if current := responseVersion(resp); resp.StatusCode != http.StatusOK || v.validator != "" && current.validator != v.validator ||
+		current.encoding != v.encoding {
 		_ = resp.Body.Close()
-		return nil, replaced(u, v.tag(), now.tag())
+		return nil, replacedError(u, v.tag(), current.tag())
 	}
-	return &transfer{resp.Body, u}, nil
+	return &errorWrappingBody{resp.Body, u}, nil
 }
 
-// transfer is a response body whose errors name the URL.
-type transfer struct {
+// errorWrappingBody is a response body whose errors name the URL.
+type errorWrappingBody struct {
 	io.ReadCloser
 	url *url.URL
 }
 
-func (t *transfer) Read(p []byte) (int, error) {
+func (t *errorWrappingBody) Read(p []byte) (int, error) {
 	n, err := t.ReadCloser.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = classed(t.url, err)
+		err = wrapError(t.url, err)
 	}
 	return n, err
 }
 
-func replaced(u *url.URL, was, is string) error {
-	msg := plain(u) + " was replaced"
-	if was != "" && is != "" {
-		msg = fmt.Sprintf("%s was %s and is %s", plain(u), was, is)
+func replacedError(u *url.URL, want, got string) error {
+	msg := redact(u) + " was replaced"
+	if want != "" && got != "" {
+		msg = fmt.Sprintf("%s was %s and is %s", redact(u), want, got)
 	}
 	return sheaf.Conflict.New(msg).WithCause(source.ErrChanged).WithField("source").
 		WithHint("run the job again on files that do not change; where several servers share the name, add the digest: …#sha256=HEX")

@@ -21,30 +21,30 @@ import (
 )
 
 const (
-	// rounds is how many times all gateways are tried for a block, with growing pauses, before reading fails.
-	rounds     = 5
-	firstPause = 200 * time.Millisecond
+	// maxRounds is how many times all gateways are tried for a block, with growing pauses, before reading fails.
+	maxRounds   = 5
+	baseBackoff = 200 * time.Millisecond
 	// blockTimeout limits the request for one block to one gateway, which may have to search for it.
 	blockTimeout = 60 * time.Second
-	// connections is the most connections to one host.
-	connections = 32
+	// maxHostConns is the most connections to one host.
+	maxHostConns = 32
 	// maxRedirects allows one redirect to the subdomain and one from http to https.
 	maxRedirects = 2
 )
 
-// gateways fetches blocks from the configured gateways.
-type gateways struct {
-	client *http.Client
-	hosts  *httpio.Throttle
-	urls   []*url.URL
-	good   atomic.Uint32 // the gateway that answered last
+// gatewayClient fetches blocks from the configured gateways.
+type gatewayClient struct {
+	client    *http.Client
+	throttle  *httpio.Throttle
+	urls      []*url.URL
+	preferred atomic.Uint32 // the gateway that answered last
 }
 
 func newClient() *http.Client {
 	dialer := &net.Dialer{Timeout: 10 * time.Second}
 	return &http.Client{
 		Timeout:       blockTimeout,
-		CheckRedirect: toSubdomain,
+		CheckRedirect: followSubdomainRedirect,
 		Transport: &http.Transport{
 			Proxy: nil, TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true, DisableCompression: true,
 			DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -54,16 +54,16 @@ func newClient() *http.Client {
 				return dialer.DialContext(ctx, network, addr)
 			},
 			// A subdomain gateway has another host name for each block, so MaxIdleConns limits the idle connections.
-			IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: connections, MaxIdleConnsPerHost: connections,
-			MaxIdleConns: 2 * connections,
+			IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: maxHostConns, MaxIdleConnsPerHost: maxHostConns,
+			MaxIdleConns: 2 * maxHostConns,
 		},
 	}
 }
 
-// toSubdomain follows a redirect from https://HOST/ipfs/CID to https://CID.ipfs.HOST: subdomain gateways give each
+// followSubdomainRedirect follows a redirect from https://HOST/ipfs/CID to https://CID.ipfs.HOST: subdomain gateways give each
 // CID its own origin. Any other redirect counts as the gateway's answer, since the operator did not configure its
 // target.
-func toSubdomain(next *http.Request, via []*http.Request) error {
+func followSubdomainRedirect(next *http.Request, via []*http.Request) error {
 	from, to := via[0].URL, next.URL
 	label, ok := strings.CutSuffix(strings.ToLower(to.Hostname()), ".ipfs."+strings.ToLower(from.Hostname()))
 	samePort := to.Port() == from.Port() && to.Scheme == from.Scheme
@@ -75,40 +75,40 @@ func toSubdomain(next *http.Request, via []*http.Request) error {
 }
 
 // Get tries the gateways in permit, starting with the one that answered last.
-func (g *gateways) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
-	for round, pause := 1, firstPause; ; round, pause = round+1, 2*pause {
+func (g *gatewayClient) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
+	for round, pause := 1, baseBackoff; ; round, pause = round+1, 2*pause {
 		var errs []error
 		missing := 0
-		ask := func(at int) ([]byte, bool) {
-			block, err := g.ask(ctx, g.urls[at], c)
+		ask := func(index int) ([]byte, bool) {
+			block, err := g.getFrom(ctx, g.urls[index], c)
 			if err == nil {
-				g.good.Store(uint32(at))
+				g.preferred.Store(uint32(index))
 				return block, true
 			}
 			if sheaf.ClassOf(err) == sheaf.NotFound {
 				missing++
 			}
-			errs = append(errs, fmt.Errorf("gateway %s: %w", g.urls[at].Host, err))
+			errs = append(errs, fmt.Errorf("gateway %s: %w", g.urls[index].Host, err))
 			return nil, false
 		}
-		begin := int(g.good.Load())
+		start := int(g.preferred.Load())
 		var paused []int
 		for i := range g.urls {
-			at := (begin + i) % len(g.urls)
-			if g.hosts.Until(g.urls[at].Host).After(time.Now()) {
-				paused = append(paused, at)
+			index := (start + i) % len(g.urls)
+			if g.throttle.Until(g.urls[index].Host).After(time.Now()) {
+				paused = append(paused, index)
 				continue
 			}
-			if block, ok := ask(at); ok {
+			if block, ok := ask(index); ok {
 				return block, nil
 			}
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 		}
-		if missing+len(paused) == len(g.urls) || round == rounds { // only the paused gateways can still have it
-			for _, at := range paused {
-				if block, ok := ask(at); ok {
+		if missing+len(paused) == len(g.urls) || round == maxRounds { // only the paused gateways can still have it
+			for _, index := range paused {
+				if block, ok := ask(index); ok {
 					return block, nil
 				}
 				if ctx.Err() != nil {
@@ -120,7 +120,7 @@ func (g *gateways) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
 			return nil, sheaf.NotFound.Errorf("no gateway has block %s", c).WithField("source").
 				WithHint("check the CID, and that a node provides it")
 		}
-		if round == rounds {
+		if round == maxRounds {
 			return nil, sheaf.Unavailable.Errorf("get block %s", c).WithCause(errors.Join(errs...)).WithField("source").
 				WithHint("check the gateways in the client's configuration")
 		}
@@ -132,19 +132,19 @@ func (g *gateways) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
 	}
 }
 
-// ask requests a block from one gateway and verifies it. If the gateway asks for a pause, ask waits for it.
-func (g *gateways) ask(ctx context.Context, u *url.URL, c cid.Cid) ([]byte, error) {
+// getFrom requests a block from one gateway and verifies it. If the gateway asks for a pause, ask waits for it.
+func (g *gatewayClient) getFrom(ctx context.Context, u *url.URL, c cid.Cid) ([]byte, error) {
 	ask := *u
 	ask.Path += "/ipfs/" + c.String()
 	ask.RawQuery = "format=raw"
 	for {
-		permit, err := g.hosts.Acquire(ctx, u.Host)
+		permit, err := g.throttle.Acquire(ctx, u.Host)
 		if err != nil {
 			return nil, err
 		}
-		block, later, err := g.send(ctx, permit, &ask)
+		block, retry, err := g.send(ctx, permit, &ask)
 		switch {
-		case later:
+		case retry:
 		case err != nil:
 			return nil, err
 		default:
@@ -154,7 +154,7 @@ func (g *gateways) ask(ctx context.Context, u *url.URL, c cid.Cid) ([]byte, erro
 }
 
 // send uses the turn for one request. It reports whether the gateway wants to be asked again later.
-func (g *gateways) send(ctx context.Context, permit *httpio.Permit, u *url.URL) (block []byte, later bool, err error) {
+func (g *gatewayClient) send(ctx context.Context, permit *httpio.Permit, u *url.URL) (block []byte, retry bool, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		permit.Release(nil)

@@ -28,20 +28,20 @@ func Provide(env source.Env) (open source.Opener, roots []sheaf.NodeSource, err 
 
 // Opener opens ipfs://CID and ipfs://CID/path through gateways, which are tried in turn. hosts, which may be nil,
 // tracks gateways that ask for fewer requests.
-func Opener(gatewayURLs []string, hosts *httpio.Throttle) (source.Opener, error) {
-	g := &gateways{client: newClient(), hosts: cmp.Or(hosts, &httpio.Throttle{})}
-	for _, text := range gatewayURLs {
-		u, err := url.Parse(text)
+func Opener(gatewayURLs []string, throttle *httpio.Throttle) (source.Opener, error) {
+	g := &gatewayClient{client: newClient(), throttle: cmp.Or(throttle, &httpio.Throttle{})}
+	for _, raw := range gatewayURLs {
+		u, err := url.Parse(raw)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" ||
 			u.Fragment != "" {
-			return nil, sheaf.Invalid.Errorf("gateway %q is not a valid URL", text).WithField("client.ipfs.gateways").
+			return nil, sheaf.Invalid.Errorf("gateway %q is not a valid URL", raw).WithField("client.ipfs.gateways").
 				WithHint("write https://HOST or http://127.0.0.1:8080")
 		}
 		u.Path = strings.TrimSuffix(u.Path, "/")
 		g.urls = append(g.urls, u)
 	}
 	return func(rawURL string) (source.Source, error) {
-		root, below, err := parse(rawURL)
+		root, subPath, err := parse(rawURL)
 		if err != nil {
 			return nil, err
 		}
@@ -49,24 +49,24 @@ func Opener(gatewayURLs []string, hosts *httpio.Throttle) (source.Opener, error)
 			return nil, sheaf.Denied.New("the configuration of this client names no gateway to IPFS").WithField("source").
 				WithHint(`add ipfs { gateways = ["http://127.0.0.1:8080"] } to its client block`)
 		}
-		return unixfs.New(g, root, below)
+		return unixfs.New(g, root, subPath)
 	}, nil
 }
 
 // parse splits a URL. CIDs are case-sensitive, so they cannot be parsed as host names.
-func parse(rawURL string) (root cid.Cid, below string, err error) {
+func parse(rawURL string) (root cid.Cid, subPath string, err error) {
 	rest, ok := strings.CutPrefix(rawURL, "ipfs://")
-	text, escaped, _ := strings.Cut(rest, "/")
+	raw, escaped, _ := strings.Cut(rest, "/")
 	if !ok || strings.ContainsAny(rest, "?#") {
 		return cid.Undef, "", sheaf.Invalid.Errorf("source %q is not an ipfs URL", rawURL).WithField("source").
 			WithHint("write ipfs://CID or ipfs://CID/path, with ? as %3F and # as %23")
 	}
-	if root, err = unixfs.Parse(text); err != nil {
+	if root, err = unixfs.Parse(raw); err != nil {
 		return cid.Undef, "", err
 	}
-	if below, err = url.PathUnescape(strings.TrimSuffix(escaped, "/")); err != nil {
+	if subPath, err = url.PathUnescape(strings.TrimSuffix(escaped, "/")); err != nil {
 		return cid.Undef, "", sheaf.Invalid.Errorf("source %q has a malformed %%-escape", rawURL).WithField("source").
 			WithHint("write a literal % as %25")
 	}
-	return root, below, nil
+	return root, subPath, nil
 }

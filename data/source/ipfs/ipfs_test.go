@@ -26,8 +26,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// serve starts a gateway that has the blocks of the files. answer, if not nil, handles the requests instead.
-func serve(t *testing.T, files map[string]string, answer func(w http.ResponseWriter, block []byte) bool) (string, cid.Cid) {
+// startGateway starts a gateway that has the blocks of the files. answer, if not nil, handles the requests instead.
+func startGateway(t *testing.T, files map[string]string, intercept func(w http.ResponseWriter, block []byte) bool) (string, cid.Cid) {
 	t.Helper()
 	dir := t.TempDir()
 	for path, content := range files {
@@ -67,7 +67,7 @@ func serve(t *testing.T, files map[string]string, answer func(w http.ResponseWri
 			http.NotFound(w, r)
 			return
 		}
-		if answer == nil || !answer(w, block) {
+		if intercept == nil || !intercept(w, block) {
 			_, _ = w.Write(block)
 		}
 	}))
@@ -91,12 +91,12 @@ func open(t *testing.T, source string, gateways ...string) source.Source {
 
 func TestSuite(t *testing.T) {
 	sourcetest.Run(t, sourcetest.Harness{New: func(t *testing.T, files map[string]string) source.Source {
-		gateway, root := serve(t, files, nil)
+		gateway, root := startGateway(t, files, nil)
 		return open(t, "ipfs://"+root.String(), gateway)
 	}, AnyBytes: true})
 }
 
-func content(t *testing.T, s source.Source, path string) (string, error) {
+func readFile(t *testing.T, s source.Source, path string) (string, error) {
 	t.Helper()
 	f, err := s.Open(t.Context(), path, "")
 	if err != nil {
@@ -112,7 +112,7 @@ func content(t *testing.T, s source.Source, path string) (string, error) {
 func TestGateways(t *testing.T) {
 	files := map[string]string{"d/big": strings.Repeat("0123456789abcdef", 300_000), "d/small": "x"}
 	var n atomic.Int64
-	good, root := serve(t, files, func(w http.ResponseWriter, _ []byte) bool {
+	good, root := startGateway(t, files, func(w http.ResponseWriter, _ []byte) bool {
 		switch n.Add(1) % 4 {
 		case 1:
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -125,12 +125,12 @@ func TestGateways(t *testing.T) {
 		}
 		return true
 	})
-	liar, _ := serve(t, files, func(w http.ResponseWriter, block []byte) bool {
+	corrupt, _ := startGateway(t, files, func(w http.ResponseWriter, block []byte) bool {
 		block[0] ^= 1
 		_, _ = w.Write(block)
 		return true
 	})
-	endless, _ := serve(t, files, func(w http.ResponseWriter, _ []byte) bool {
+	endless, _ := startGateway(t, files, func(w http.ResponseWriter, _ []byte) bool {
 		for {
 			if _, err := w.Write(make([]byte, 1<<20)); err != nil {
 				return true
@@ -141,28 +141,28 @@ func TestGateways(t *testing.T) {
 		t.Errorf("another host was asked for %s", r.URL)
 	}))
 	defer elsewhere.Close()
-	leads, _ := serve(t, files, func(w http.ResponseWriter, _ []byte) bool {
+	location, _ := startGateway(t, files, func(w http.ResponseWriter, _ []byte) bool {
 		w.Header().Set("Location", elsewhere.URL)
 		w.WriteHeader(http.StatusFound)
 		return true
 	})
-	empty, _ := serve(t, nil, nil)
-	for _, gateways := range [][]string{{good}, {liar, good}, {endless, empty, good}, {"http://127.0.0.1:1", leads, good + "/"}} {
+	empty, _ := startGateway(t, nil, nil)
+	for _, gateways := range [][]string{{good}, {corrupt, good}, {endless, empty, good}, {"http://127.0.0.1:1", location, good + "/"}} {
 		s := open(t, "ipfs://"+root.String()+"/d/", gateways...)
 		for _, name := range []string{"big", "small"} {
-			if got, err := content(t, s, name); err != nil || got != files["d/"+name] {
+			if got, err := readFile(t, s, name); err != nil || got != files["d/"+name] {
 				t.Errorf("%v: %s holds %d bytes, %v", gateways, name, len(got), err)
 			}
 		}
 	}
-	if _, err := content(t, open(t, "ipfs://"+root.String(), liar), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
+	if _, err := readFile(t, open(t, "ipfs://"+root.String(), corrupt), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
 		!strings.Contains(err.Error(), "is damaged") {
 		t.Errorf("a gateway that lies: %v", err)
 	}
-	if _, err := content(t, open(t, "ipfs://"+root.String(), empty, empty), "d/small"); sheaf.ClassOf(err) != sheaf.NotFound {
+	if _, err := readFile(t, open(t, "ipfs://"+root.String(), empty, empty), "d/small"); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("gateways that have nothing: %v", err)
 	}
-	if _, err := content(t, open(t, "ipfs://"+root.String(), leads), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
+	if _, err := readFile(t, open(t, "ipfs://"+root.String(), location), "d/small"); sheaf.ClassOf(err) != sheaf.Unavailable ||
 		!strings.Contains(err.Error(), "302") {
 		t.Errorf("a gateway that leads on: %v", err)
 	}
@@ -173,16 +173,16 @@ func TestGateways(t *testing.T) {
 	}
 }
 
-// subdomains starts a gateway that redirects each CID to a subdomain of host, as kubo does for localhost.
-func subdomains(t *testing.T, files map[string]string, host string) (gateway string, root cid.Cid, asked *atomic.Int64) {
+// startSubdomainGateway starts a gateway that redirects each CID to a subdomain of host, as kubo does for localhost.
+func startSubdomainGateway(t *testing.T, files map[string]string, host string) (gateway string, root cid.Cid, requests *atomic.Int64) {
 	t.Helper()
-	blocks, root := serve(t, files, nil)
-	asked = &atomic.Int64{}
+	blocks, root := startGateway(t, files, nil)
+	requests = &atomic.Int64{}
 	var port string
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, _, _ := strings.Cut(r.Host, ":")
 		if label, ok := strings.CutSuffix(name, ".ipfs."+host); ok {
-			asked.Add(1)
+			requests.Add(1)
 			r.URL.Path = "/ipfs/" + label
 			to, _ := url.Parse(blocks)
 			httputil.NewSingleHostReverseProxy(to).ServeHTTP(w, r)
@@ -193,20 +193,20 @@ func subdomains(t *testing.T, files map[string]string, host string) (gateway str
 	}))
 	t.Cleanup(s.Close)
 	_, port, _ = net.SplitHostPort(s.Listener.Addr().String())
-	return "http://localhost:" + port, root, asked
+	return "http://localhost:" + port, root, requests
 }
 
 func TestSubdomainGateway(t *testing.T) {
 	files := map[string]string{"a": "1", "d/b": strings.Repeat("0123456789abcdef", 100_000)}
-	gateway, root, asked := subdomains(t, files, "localhost")
+	gateway, root, requests := startSubdomainGateway(t, files, "localhost")
 	s := open(t, "ipfs://"+root.String(), gateway)
 	for name, want := range files {
-		if got, err := content(t, s, name); err != nil || got != want {
+		if got, err := readFile(t, s, name); err != nil || got != want {
 			t.Errorf("%s holds %d bytes, %v", name, len(got), err)
 		}
 	}
-	if asked.Load() < 4 {
-		t.Errorf("subdomains were asked %d times", asked.Load())
+	if requests.Load() < 4 {
+		t.Errorf("subdomains were asked %d times", requests.Load())
 	}
 }
 
@@ -226,7 +226,7 @@ func TestRedirects(t *testing.T) {
 		{"https://example.org/ipfs/x", "https://a.b.ipfs.example.org/", false},
 	} {
 		next, via := httptest.NewRequest(http.MethodGet, c.to, nil), httptest.NewRequest(http.MethodGet, c.from, nil)
-		if got := toSubdomain(next, []*http.Request{via}) == nil; got != c.follow {
+		if got := followSubdomainRedirect(next, []*http.Request{via}) == nil; got != c.follow {
 			t.Errorf("%s to %s: followed %v", c.from, c.to, got)
 		}
 	}
@@ -234,11 +234,11 @@ func TestRedirects(t *testing.T) {
 
 // TestRetryAfter checks that a gateway gets the pause it asks for, while other gateways are used.
 func TestRetryAfter(t *testing.T) {
-	var refused, early atomic.Int64
+	var rejected, early atomic.Int64
 	var until atomic.Int64
-	busy, root := serve(t, map[string]string{"a": "1"}, func(w http.ResponseWriter, _ []byte) bool {
+	busy, root := startGateway(t, map[string]string{"a": "1"}, func(w http.ResponseWriter, _ []byte) bool {
 		now := time.Now().UnixNano()
-		if refused.CompareAndSwap(0, 1) {
+		if rejected.CompareAndSwap(0, 1) {
 			until.Store(now + int64(900*time.Millisecond))
 			w.Header().Set("Retry-After", "1")
 			w.WriteHeader(http.StatusTooManyRequests)
@@ -249,19 +249,19 @@ func TestRetryAfter(t *testing.T) {
 		}
 		return false
 	})
-	if got, err := content(t, open(t, "ipfs://"+root.String(), busy), "a"); err != nil || got != "1" || refused.Load() != 1 ||
+	if got, err := readFile(t, open(t, "ipfs://"+root.String(), busy), "a"); err != nil || got != "1" || rejected.Load() != 1 ||
 		early.Load() != 0 {
-		t.Errorf("%q, %v; %d refusals, %d requests too early", got, err, refused.Load(), early.Load())
+		t.Errorf("%q, %v; %d refusals, %d requests too early", got, err, rejected.Load(), early.Load())
 	}
 
-	hour, root := serve(t, map[string]string{"a": "1"}, func(w http.ResponseWriter, _ []byte) bool {
+	hour, root := startGateway(t, map[string]string{"a": "1"}, func(w http.ResponseWriter, _ []byte) bool {
 		w.Header().Set("Retry-After", "3600")
 		w.WriteHeader(http.StatusTooManyRequests)
 		return true
 	})
-	good, _ := serve(t, map[string]string{"a": "1"}, nil)
-	hosts := &httpio.Throttle{}
-	opener, err := Opener([]string{hour, good}, hosts)
+	good, _ := startGateway(t, map[string]string{"a": "1"}, nil)
+	throttle := &httpio.Throttle{}
+	opener, err := Opener([]string{hour, good}, throttle)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -269,7 +269,7 @@ func TestRetryAfter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	permit, err := hosts.Acquire(t.Context(), u.Host) // another source of this node was refused
+	permit, err := throttle.Acquire(t.Context(), u.Host) // another source of this node was refused
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -279,12 +279,12 @@ func TestRetryAfter(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if got, err := content(t, s, "a"); err != nil || got != "1" {
+	if got, err := readFile(t, s, "a"); err != nil || got != "1" {
 		t.Errorf("beside a paused gateway: %q, %v", got, err)
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidURLs(t *testing.T) {
 	const good = "bafkreifjjcie6lypi6ny7amxnfftagclbuxndqonfipmb64f2km2devei4"
 	with, err := Opener([]string{"http://127.0.0.1:1"}, nil)
 	if err != nil {

@@ -13,20 +13,20 @@ import (
 
 // TestOneRequest checks that one request fetches a listed file of one block, and none is sent for a cached one.
 func TestOneRequest(t *testing.T) {
-	var asked atomic.Int32
-	gateway, root := serve(t, map[string]string{"a": "first", "b": "second"}, func(http.ResponseWriter, []byte) bool {
-		asked.Add(1)
+	var requests atomic.Int32
+	gateway, root := startGateway(t, map[string]string{"a": "first", "b": "second"}, func(http.ResponseWriter, []byte) bool {
+		requests.Add(1)
 		return false
 	})
-	kept, err := cache.Open(t.TempDir(), 1<<20)
+	cached, err := cache.Open(t.TempDir(), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
 	u := "ipfs://" + root.String()
-	src := &cache.Source{Source: open(t, u, gateway), URL: u, Cache: kept}
+	src := &cache.Source{Source: open(t, u, gateway), URL: u, Cache: cached}
 	listed := sourcetest.List(t, src, source.Scope{})
 	for _, want := range []int32{1, 0} {
-		asked.Store(0)
+		requests.Store(0)
 		host, release, err := src.Fetch(t.Context(), "b", listed[1].Identity())
 		if err != nil {
 			t.Fatal(err)
@@ -35,7 +35,7 @@ func TestOneRequest(t *testing.T) {
 			t.Errorf("fetched %q, %v", got, err)
 		}
 		release()
-		if n := asked.Load(); n != want {
+		if n := requests.Load(); n != want {
 			t.Errorf("%d requests, want %d", n, want)
 		}
 	}

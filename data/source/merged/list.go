@@ -36,7 +36,7 @@ func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
 	}
 	dir, err := x.isDir(f, rel)
 	if err == nil && !dir {
-		err = missing(rel)
+		err = notFoundError(rel)
 	}
 	if err != nil {
 		return sheaf.Entry{}, err
@@ -44,7 +44,7 @@ func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
 	return sheaf.Entry{Path: rel, Kind: sheaf.EntryDir}, nil
 }
 
-func missing(rel string) error {
+func notFoundError(rel string) error {
 	return sheaf.NotFound.Errorf("the result holds no %q", rel)
 }
 
@@ -52,50 +52,50 @@ func missing(rel string) error {
 func (x *index) entry(f *os.File, v *sheaf.File) (*sheaf.File, sheaf.Entry, error) {
 	e := sheaf.Entry{Path: v.Path, Kind: sheaf.EntryFile}
 	if v.Link != "" {
-		goal, err := symlink.Resolve(v.Path, func(p string) (string, error) {
-			at, err := x.find(f, p)
-			if at == nil {
+		target, err := symlink.Resolve(v.Path, func(p string) (string, error) {
+			link, err := x.find(f, p)
+			if link == nil {
 				return "", err
 			}
-			return at.Link, nil
+			return link.Link, nil
 		})
 		switch {
 		case errors.Is(err, symlink.ErrOutside):
 			e.Kind = sheaf.EntryEscape
 			return nil, e, nil
-		case errors.Is(err, symlink.ErrCircle):
+		case errors.Is(err, symlink.ErrLoop):
 			e.Kind = sheaf.EntryDangling
 			return nil, e, nil
 		case err != nil:
 			return nil, e, err
 		}
-		if v, err = x.find(f, goal); err != nil {
+		if v, err = x.find(f, target); err != nil {
 			return nil, e, err
 		}
 		if v == nil {
 			e.Kind = sheaf.EntryDangling
-			if dir, err := x.isDir(f, goal); err != nil || dir || goal == "." {
-				e.Kind, e.Link = sheaf.EntryDirLink, goal
+			if dir, err := x.isDir(f, target); err != nil || dir || target == "." {
+				e.Kind, e.Link = sheaf.EntryDirLink, target
 				return nil, e, err
 			}
 			return nil, e, nil
 		}
 	}
-	e.Size, e.Tag, e.Exec, e.MTime = v.Size, tag(v), v.Mode&0o111 != 0, written(v.Modified)
+	e.Size, e.Tag, e.Exec, e.MTime = v.Size, fileIdentity(v), v.Mode&0o111 != 0, entryMTime(v.Modified)
 	return v, e, nil
 }
 
-// written converts a modification time to the format of entries.
-func written(t time.Time) int64 {
+// entryMTime converts a modification time to the format of entries.
+func entryMTime(t time.Time) int64 {
 	if t.Year() < 1700 || t.Year() > 2200 { // unknown, or out of range for nanoseconds
 		return 0
 	}
 	return cmp.Or(t.UnixNano(), 1) // reproducible archives date files to 1970, and 0 means unknown
 }
 
-// tag returns the identity of a file: its digest or, for a file of several parts, a hash of the parts' digests. The
+// fileIdentity returns the identity of a file: its digest or, for a file of several parts, a hash of the parts' digests. The
 // digest of the joined file is unknown before it is joined.
-func tag(v *sheaf.File) string {
+func fileIdentity(v *sheaf.File) string {
 	if v.SHA256 != "" {
 		return "sha256:" + v.SHA256
 	}
@@ -125,16 +125,17 @@ func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]shea
 	if prefix != "" {
 		dir, err := x.isDir(f, scope.Below)
 		if err == nil && !dir {
-			err = missing(prefix)
+			err = notFoundError(prefix)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	l := &listing{ctx: ctx, index: x, below: len(prefix), scope: scope, yield: yield, batch: make([]sheaf.Entry, 0, source.BatchEntries),
-		decided: map[string]bool{}}
-	l.late, _ = slices.BinarySearch(x.late, prefix)
-	err = x.from(f, prefix, func(v *sheaf.File) (bool, error) {
+	l := &listing{ctx: ctx, index: x, prefixLen: len(prefix), scope: scope, yield: yield,
+		batch:      make([]sheaf.Entry, 0, source.BatchEntries),
+		scopeCache: map[string]bool{}}
+	l.nextLateDir, _ = slices.BinarySearch(x.lateDirs, prefix)
+	err = x.scanFrom(f, prefix, func(v *sheaf.File) (bool, error) {
 		if !strings.HasPrefix(v.Path, prefix) {
 			return false, nil
 		}
@@ -143,36 +144,36 @@ func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]shea
 	if err != nil {
 		return err
 	}
-	return l.hand()
+	return l.flush()
 }
 
 // listing is a listing in progress.
 type listing struct {
-	ctx     context.Context
-	index   *index
-	below   int // length of the listed directory's path, with its slash
-	scope   source.Scope
-	yield   func([]sheaf.Entry) error
-	batch   []sheaf.Entry
-	last    string          // the previous file
-	late    int             // position in index.late
-	decided map[string]bool // whether each directory is in the scope
+	ctx         context.Context
+	index       *index
+	prefixLen   int // length of the listed directory's path, with its slash
+	scope       source.Scope
+	yield       func([]sheaf.Entry) error
+	batch       []sheaf.Entry
+	last        string          // the previous file
+	nextLateDir int             // position in index.late
+	scopeCache  map[string]bool // whether each directory is in the scope
 }
 
-// maxDecided is the most entries in listing.decided.
-const maxDecided = 4096
+// maxScopeCache is the most entries in listing.decided.
+const maxScopeCache = 4096
 
 func (l *listing) file(f *os.File, v *sheaf.File) error {
-	for ; l.late < len(l.index.late) && l.index.late[l.late] < v.Path; l.late++ {
-		if err := l.dir(l.index.late[l.late]); err != nil {
+	for ; l.nextLateDir < len(l.index.lateDirs) && l.index.lateDirs[l.nextLateDir] < v.Path; l.nextLateDir++ {
+		if err := l.dir(l.index.lateDirs[l.nextLateDir]); err != nil {
 			return err
 		}
 	}
-	for i := l.below; i < len(v.Path); i++ {
+	for i := l.prefixLen; i < len(v.Path); i++ {
 		if v.Path[i] != '/' || strings.HasPrefix(l.last, v.Path[:i+1]) {
 			continue
 		}
-		if _, late := slices.BinarySearch(l.index.late, v.Path[:i]); late {
+		if _, late := slices.BinarySearch(l.index.lateDirs, v.Path[:i]); late {
 			continue
 		}
 		if err := l.dir(v.Path[:i]); err != nil {
@@ -180,7 +181,7 @@ func (l *listing) file(f *os.File, v *sheaf.File) error {
 		}
 	}
 	l.last = v.Path
-	if !l.wanted(v.Path) {
+	if !l.inScope(v.Path) {
 		return l.ctx.Err()
 	}
 	_, e, err := l.index.entry(f, v)
@@ -191,30 +192,30 @@ func (l *listing) file(f *os.File, v *sheaf.File) error {
 }
 
 func (l *listing) dir(path string) error {
-	if !l.wanted(path) {
+	if !l.inScope(path) {
 		return nil
 	}
 	return l.add(sheaf.Entry{Path: path, Kind: sheaf.EntryDir})
 }
 
-// wanted reports whether the scope includes all parent directories of a path.
-func (l *listing) wanted(path string) bool {
+// inScope reports whether the scope includes all parent directories of a path.
+func (l *listing) inScope(path string) bool {
 	if l.scope.Descend == nil {
 		return true
 	}
-	for i := l.below; i < len(path); i++ {
+	for i := l.prefixLen; i < len(path); i++ {
 		if path[i] != '/' {
 			continue
 		}
-		yes, known := l.decided[path[:i]]
+		included, known := l.scopeCache[path[:i]]
 		if !known {
-			if len(l.decided) >= maxDecided {
-				clear(l.decided)
+			if len(l.scopeCache) >= maxScopeCache {
+				clear(l.scopeCache)
 			}
-			yes = l.scope.Descend(path[:i])
-			l.decided[path[:i]] = yes
+			included = l.scope.Descend(path[:i])
+			l.scopeCache[path[:i]] = included
 		}
-		if !yes {
+		if !included {
 			return false
 		}
 	}
@@ -223,12 +224,12 @@ func (l *listing) wanted(path string) bool {
 
 func (l *listing) add(e sheaf.Entry) error {
 	if l.batch = append(l.batch, e); len(l.batch) == source.BatchEntries {
-		return l.hand()
+		return l.flush()
 	}
 	return nil
 }
 
-func (l *listing) hand() error {
+func (l *listing) flush() error {
 	if err := l.ctx.Err(); err != nil || len(l.batch) == 0 {
 		return err
 	}

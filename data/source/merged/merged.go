@@ -54,9 +54,9 @@ var _ source.Source = (*Source)(nil)
 type index struct {
 	blocks []block
 	end    int64 // of the output's lines
-	// late lists, in order, directories whose content comes after files that sort behind the directory itself: a.txt
+	// lateDirs lists, in order, directories whose content comes after files that sort behind the directory itself: a.txt
 	// comes between a and a/b.
-	late []string
+	lateDirs []string
 }
 
 // block is a range of lines and the path of the first.
@@ -81,7 +81,7 @@ func (s *Source) open(ctx context.Context) (*os.File, *index, error) {
 	}
 	f, err := os.Open(path)
 	if err == nil {
-		if s.index, err = read(ctx, f, s.cfg.Output); err != nil {
+		if s.index, err = buildIndex(ctx, f, s.cfg.Output); err != nil {
 			_ = f.Close()
 		}
 	}
@@ -93,35 +93,35 @@ func (s *Source) open(ctx context.Context) (*os.File, *index, error) {
 	return s.file, &s.index, nil
 }
 
-// name has the fields of a line that the index needs.
-type name struct {
+// pathFields has the fields of a line that the index needs.
+type pathFields struct {
 	Path    string `json:"path"`
 	PathB64 []byte `json:"path_b64"`
 }
 
-// read indexes a manifest, which is sorted by output, then path.
-func read(ctx context.Context, f *os.File, output string) (index, error) {
+// buildIndex indexes a manifest, which is sorted by output, then path.
+func buildIndex(ctx context.Context, f *os.File, output string) (index, error) {
 	var x index
 	head, err := json.Marshal(output)
 	if err != nil {
 		return x, err
 	}
 	head = append(append([]byte(`{"output":`), head...), ',')
-	lines := scanner(f)
-	last, n, at := "", 0, int64(0)
+	lines := newLineScanner(f)
+	last, n, offset := "", 0, int64(0)
 	for lines.Scan() {
 		line := lines.Bytes()
-		begin := at
-		at += int64(len(line)) + 1
+		start := offset
+		offset += int64(len(line)) + 1
 		if !bytes.HasPrefix(line, head) {
 			if n > 0 {
 				break // the remaining lines are of other outputs
 			}
 			continue
 		}
-		var v name
+		var v pathFields
 		if err := json.Unmarshal(line, &v); err != nil {
-			return x, fmt.Errorf("the line at byte %d: %w", begin, err)
+			return x, fmt.Errorf("the line at byte %d: %w", start, err)
 		}
 		path := v.Path
 		if v.PathB64 != nil {
@@ -134,30 +134,30 @@ func read(ctx context.Context, f *os.File, output string) (index, error) {
 			return x, fmt.Errorf("%q is out of order", path)
 		}
 		if n%blockLines == 0 {
-			x.blocks = append(x.blocks, block{path, begin})
+			x.blocks = append(x.blocks, block{path, start})
 			if err := ctx.Err(); err != nil {
 				return x, err
 			}
 		}
 		for i := range len(path) {
 			if path[i] == '/' && len(last) > i && last[i] < '/' && last[:i] == path[:i] {
-				x.late = append(x.late, path[:i])
+				x.lateDirs = append(x.lateDirs, path[:i])
 			}
 		}
-		last, n, x.end = path, n+1, at
+		last, n, x.end = path, n+1, offset
 	}
-	slices.Sort(x.late)
+	slices.Sort(x.lateDirs)
 	return x, lines.Err()
 }
 
-func scanner(r io.Reader) *bufio.Scanner {
+func newLineScanner(r io.Reader) *bufio.Scanner {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, 64<<10), maxLine)
 	return lines
 }
 
-// from passes files to next, starting at path or the first file after it, until next returns false.
-func (x *index) from(f *os.File, path string, next func(*sheaf.File) (more bool, err error)) error {
+// scanFrom passes files to next, starting at path or the first file after it, until next returns false.
+func (x *index) scanFrom(f *os.File, path string, next func(*sheaf.File) (more bool, err error)) error {
 	i, found := slices.BinarySearchFunc(x.blocks, path, func(b block, p string) int { return strings.Compare(b.path, p) })
 	if !found && i > 0 {
 		i--
@@ -165,8 +165,8 @@ func (x *index) from(f *os.File, path string, next func(*sheaf.File) (more bool,
 	if i >= len(x.blocks) {
 		return nil
 	}
-	at := x.blocks[i].offset
-	lines := scanner(io.NewSectionReader(f, at, x.end-at))
+	offset := x.blocks[i].offset
+	lines := newLineScanner(io.NewSectionReader(f, offset, x.end-offset))
 	for lines.Scan() {
 		var v sheaf.File
 		if err := json.Unmarshal(lines.Bytes(), &v); err != nil {
@@ -184,7 +184,7 @@ func (x *index) from(f *os.File, path string, next func(*sheaf.File) (more bool,
 
 // find returns the file at a path, or nil.
 func (x *index) find(f *os.File, path string) (found *sheaf.File, err error) {
-	err = x.from(f, path, func(v *sheaf.File) (bool, error) {
+	err = x.scanFrom(f, path, func(v *sheaf.File) (bool, error) {
 		if v.Path == path {
 			found = v
 		}
@@ -194,12 +194,12 @@ func (x *index) find(f *os.File, path string) (found *sheaf.File, err error) {
 }
 
 // isDir reports whether files lie below a path.
-func (x *index) isDir(f *os.File, path string) (is bool, err error) {
-	err = x.from(f, path+"/", func(v *sheaf.File) (bool, error) {
-		is = strings.HasPrefix(v.Path, path+"/")
+func (x *index) isDir(f *os.File, path string) (found bool, err error) {
+	err = x.scanFrom(f, path+"/", func(v *sheaf.File) (bool, error) {
+		found = strings.HasPrefix(v.Path, path+"/")
 		return false, nil
 	})
-	return is, err
+	return found, err
 }
 
 // Local reports that results are not local files that tasks can read.

@@ -25,22 +25,22 @@ func digest(s string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// result is a merged manifest with its parts.
-type result struct {
+// fakeResult is a merged manifest with its parts.
+type fakeResult struct {
 	files []sheaf.File
 	parts map[string]string // by partition and path
 }
 
-func key(p sheaf.Part, path string) string { return fmt.Sprintf("%d/%s", p.Partition, path) }
+func partKey(p sheaf.Part, path string) string { return fmt.Sprintf("%d/%s", p.Partition, path) }
 
 // add adds a file joined from parts, one per partition.
-func (r *result) add(output, path string, parts ...string) {
+func (r *fakeResult) add(output, path string, parts ...string) {
 	f := sheaf.File{Output: output, Path: path, SHA256: digest(strings.Join(parts, ""))}
 	for i, content := range parts {
 		p := sheaf.Part{Partition: len(r.files) + i, Attempt: 1, Node: "n1", Size: int64(len(content)), SHA256: digest(content)}
 		f.Parts = append(f.Parts, p)
 		f.Size += p.Size
-		r.parts[key(p, path)] = content
+		r.parts[partKey(p, path)] = content
 	}
 	if len(parts) > 1 {
 		f.SHA256 = ""
@@ -48,7 +48,7 @@ func (r *result) add(output, path string, parts ...string) {
 	r.files = append(r.files, f)
 }
 
-func (r *result) open(t *testing.T, output string) *Source {
+func (r *fakeResult) open(t *testing.T, output string) *Source {
 	t.Helper()
 	slices.SortFunc(r.files, func(a, b sheaf.File) int {
 		return slices.Compare([]string{a.Output, a.Path}, []string{b.Output, b.Path})
@@ -66,7 +66,7 @@ func (r *result) open(t *testing.T, output string) *Source {
 		Output:   output,
 		Manifest: func(context.Context) (string, func(), error) { return name, func() { released++ }, nil },
 		Open: func(_ context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
-			content := r.parts[key(p, f.Path)][offset:]
+			content := r.parts[partKey(p, f.Path)][offset:]
 			if length > 0 {
 				content = content[:length]
 			}
@@ -83,7 +83,7 @@ func (r *result) open(t *testing.T, output string) *Source {
 
 func TestSuite(t *testing.T) {
 	sourcetest.Run(t, sourcetest.Harness{AnyBytes: true, New: func(t *testing.T, files map[string]string) source.Source {
-		r := &result{parts: map[string]string{}}
+		r := &fakeResult{parts: map[string]string{}}
 		r.add("before", "x", "not in it")
 		r.add("the-output", "x", "not in it either")
 		for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -95,7 +95,7 @@ func TestSuite(t *testing.T) {
 }
 
 func TestIdentities(t *testing.T) {
-	r := &result{parts: map[string]string{}}
+	r := &fakeResult{parts: map[string]string{}}
 	r.add("o", "one", "12345")
 	r.add("o", "two", "123", "45")
 	r.add("o", "same", "123", "45")
@@ -115,7 +115,7 @@ func TestIdentities(t *testing.T) {
 
 // TestTimesAndModes checks that modification times and executable bits reach the next job.
 func TestTimesAndModes(t *testing.T) {
-	r := &result{parts: map[string]string{}}
+	r := &fakeResult{parts: map[string]string{}}
 	at := time.Unix(1_700_000_000, 123_456_789)
 	for name, modified := range map[string]time.Time{"1970": time.Unix(0, 0), "exact": at, "unknown": {}} {
 		r.add("o", name, name)
@@ -134,7 +134,7 @@ func TestTimesAndModes(t *testing.T) {
 }
 
 func TestLinks(t *testing.T) {
-	r := &result{parts: map[string]string{}}
+	r := &fakeResult{parts: map[string]string{}}
 	r.add("o", "d/a", "content")
 	for name, to := range map[string]string{"ok": "d/a", "d/chain": "../ok", "dir": "d", "far": "dir/a", "gone": "d/b", "out": "../x",
 		"abs": "/etc/passwd", "round": "round"} {
@@ -166,10 +166,10 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestDamagedParts checks that a file with a wrong digest is never read to its end without an error.
-func TestDamagedParts(t *testing.T) {
+// TestCorruptParts checks that a file with a wrong digest is never read to its end without an error.
+func TestCorruptParts(t *testing.T) {
 	for name, become := range map[string]string{"flipped": "12X", "longer": "1234", "shorter": "12", "empty": ""} {
-		r := &result{parts: map[string]string{}}
+		r := &fakeResult{parts: map[string]string{}}
 		r.add("o", "a", "abc", "123")
 		for k, v := range r.parts {
 			if v == "123" {
@@ -188,7 +188,7 @@ func TestDamagedParts(t *testing.T) {
 }
 
 func TestReadAtAcrossParts(t *testing.T) {
-	r := &result{parts: map[string]string{}}
+	r := &fakeResult{parts: map[string]string{}}
 	r.add("o", "a", "0123", "", "45", "6789")
 	f, err := r.open(t, "o").Open(t.Context(), "a", "")
 	if err != nil {
@@ -207,7 +207,7 @@ func TestReadAtAcrossParts(t *testing.T) {
 	}
 }
 
-func TestManifestsThatCannotBe(t *testing.T) {
+func TestInvalidManifests(t *testing.T) {
 	for name, paths := range map[string][]string{"climbs": {"../a"}, "out of order": {"b", "a"}, "twice": {"a", "a"}} {
 		var b []byte
 		for _, p := range paths {

@@ -37,20 +37,20 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 	if err != nil {
 		return nil, err
 	}
-	return &file{ctx: ctx, open: s.cfg.Open, of: v, entry: e}, nil
+	return &file{ctx: ctx, open: s.cfg.Open, meta: v, entry: e}, nil
 }
 
 // file is an open file of a result.
 type file struct {
 	ctx   context.Context // of Open, since Read has none
 	open  func(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error)
-	of    *sheaf.File
+	meta  *sheaf.File
 	entry sheaf.Entry
 
-	next int           // index of the next part
-	body io.ReadCloser // the current part; nil between parts
-	sum  hash.Hash     // hash of the data read from the current part
-	left int64         // bytes left of the current part
+	next      int           // index of the next part
+	body      io.ReadCloser // the current part; nil between parts
+	sum       hash.Hash     // hash of the data read from the current part
+	remaining int64         // bytes left of the current part
 }
 
 func (f *file) Entry() sheaf.Entry { return f.entry }
@@ -64,34 +64,34 @@ func (*file) Check() error { return nil }
 func (f *file) Read(b []byte) (int, error) {
 	for {
 		if f.body == nil {
-			if f.next == len(f.of.Parts) {
+			if f.next == len(f.meta.Parts) {
 				return 0, io.EOF
 			}
-			p := f.of.Parts[f.next]
-			body, err := f.open(f.ctx, f.of, p, 0, 0)
+			p := f.meta.Parts[f.next]
+			body, err := f.open(f.ctx, f.meta, p, 0, 0)
 			if err != nil {
-				return 0, f.failed(p, err)
+				return 0, f.wrapError(p, err)
 			}
-			f.body, f.sum, f.left = body, f.of.Hash(p), p.Size
+			f.body, f.sum, f.remaining = body, f.meta.Hash(p), p.Size
 			f.next++
 		}
 		if len(b) == 0 {
 			return 0, nil
 		}
-		p := f.of.Parts[f.next-1]
+		p := f.meta.Parts[f.next-1]
 		n, err := f.body.Read(b)
 		f.sum.Write(b[:n])
-		if f.left -= int64(n); f.left < 0 {
-			return 0, damaged(f.of, p)
+		if f.remaining -= int64(n); f.remaining < 0 {
+			return 0, corruptError(f.meta, p)
 		}
 		switch {
 		case errors.Is(err, io.EOF):
-			if got := hex.EncodeToString(f.sum.Sum(nil)); f.left != 0 || got != p.SHA256 {
-				return 0, damaged(f.of, p)
+			if got := hex.EncodeToString(f.sum.Sum(nil)); f.remaining != 0 || got != p.SHA256 {
+				return 0, corruptError(f.meta, p)
 			}
-			err = f.drop()
+			err = f.closePart()
 		case err != nil:
-			err = f.failed(p, err)
+			err = f.wrapError(p, err)
 		}
 		if n > 0 || err != nil {
 			return n, err
@@ -99,16 +99,16 @@ func (f *file) Read(b []byte) (int, error) {
 	}
 }
 
-func (f *file) failed(p sheaf.Part, err error) error {
+func (f *file) wrapError(p sheaf.Part, err error) error {
 	return fmt.Errorf("read %q, from partition %d: %w", f.entry.Path, p.Partition, err)
 }
 
-func damaged(f *sheaf.File, p sheaf.Part) error {
+func corruptError(f *sheaf.File, p sheaf.Part) error {
 	return sheaf.Unavailable.Errorf("%q is damaged: the output of partition %d differs from the committed one", f.Path, p.Partition).
 		WithHint("run `agent job retry -lost` for that run")
 }
 
-func (f *file) drop() error {
+func (f *file) closePart() error {
 	if f.body == nil {
 		return nil
 	}
@@ -119,14 +119,14 @@ func (f *file) drop() error {
 
 // ReadAt reads a range. It verifies only parts that it reads completely.
 func (f *file) ReadAt(b []byte, off int64) (int, error) {
-	if off < 0 || off >= f.of.Size {
+	if off < 0 || off >= f.meta.Size {
 		if len(b) == 0 && off >= 0 {
 			return 0, nil
 		}
 		return 0, io.EOF
 	}
 	n := 0
-	for _, p := range f.of.Parts {
+	for _, p := range f.meta.Parts {
 		if off >= p.Size {
 			off -= p.Size
 			continue
@@ -135,10 +135,10 @@ func (f *file) ReadAt(b []byte, off int64) (int, error) {
 		if want == 0 {
 			break
 		}
-		m, err := f.stretch(p, b[n:n+int(want)], off)
+		m, err := f.readPart(p, b[n:n+int(want)], off)
 		n += m
 		if err != nil {
-			return n, f.failed(p, err)
+			return n, f.wrapError(p, err)
 		}
 		off = 0
 	}
@@ -148,8 +148,8 @@ func (f *file) ReadAt(b []byte, off int64) (int, error) {
 	return n, nil
 }
 
-func (f *file) stretch(p sheaf.Part, b []byte, off int64) (int, error) {
-	body, err := f.open(f.ctx, f.of, p, off, int64(len(b)))
+func (f *file) readPart(p sheaf.Part, b []byte, off int64) (int, error) {
+	body, err := f.open(f.ctx, f.meta, p, off, int64(len(b)))
 	if err != nil {
 		return 0, err
 	}
@@ -157,4 +157,4 @@ func (f *file) stretch(p sheaf.Part, b []byte, off int64) (int, error) {
 	return io.ReadFull(body, b)
 }
 
-func (f *file) Close() error { return f.drop() }
+func (f *file) Close() error { return f.closePart() }

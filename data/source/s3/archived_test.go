@@ -13,7 +13,7 @@ import (
 // TestArchivedObjects: listings mark the objects that must be restored first, so that a plan can warn of them. ARCHIVE is
 // a class of Google Cloud Storage, and can be read.
 func TestArchivedObjects(t *testing.T) {
-	s := start(t)
+	s := startService(t)
 	classes := []string{"ARCHIVE", "DEEP_ARCHIVE", "GLACIER", "GLACIER_IR", "STANDARD"}
 	respond := func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Method == http.MethodHead {

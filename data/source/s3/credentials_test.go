@@ -18,9 +18,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func write(t *testing.T, path, text string) string {
+func writeFile(t *testing.T, path, data string) string {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(data), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -28,7 +28,7 @@ func write(t *testing.T, path, text string) string {
 
 // TestCredentialsChange checks that changed credentials are read again.
 func TestCredentialsChange(t *testing.T) {
-	s := start(t)
+	s := startService(t)
 	var signed atomic.Value
 	note := func(_ http.ResponseWriter, r *http.Request) bool {
 		_, key, _ := strings.Cut(r.Header.Get("Authorization"), "Credential=")
@@ -37,9 +37,9 @@ func TestCredentialsChange(t *testing.T) {
 		return false
 	}
 	s.fail.Store(&note)
-	file, secret := filepath.Join(t.TempDir(), "credentials"), write(t, filepath.Join(t.TempDir(), "secret"), "s\n")
+	file, secret := filepath.Join(t.TempDir(), "credentials"), writeFile(t, filepath.Join(t.TempDir(), "secret"), "s\n")
 	profile := func(key string) {
-		write(t, file, fmt.Sprintf("[p]\naws_access_key_id = %s\naws_secret_access_key = secret\naws_session_token = -token\n", key))
+		writeFile(t, file, fmt.Sprintf("[p]\naws_access_key_id = %s\naws_secret_access_key = secret\naws_session_token = -token\n", key))
 	}
 	profile("one")
 	for name, creds := range map[string]*credentials.Credentials{"file": CredentialsFile(file, "p"), "key": SecretKeyFile("k", secret)} {
@@ -56,7 +56,7 @@ func TestCredentialsChange(t *testing.T) {
 		}
 		if name == "key" {
 			list("k")
-			write(t, secret, "another")
+			writeFile(t, secret, "another")
 			if v, err := creds.GetWithContext(nil); err != nil || v.SecretAccessKey != "another" {
 				t.Errorf("the secret key is %q: %v", v.SecretAccessKey, err)
 			}
@@ -65,7 +65,7 @@ func TestCredentialsChange(t *testing.T) {
 		list("one-token")
 		profile("another")
 		list("another-token")
-		write(t, file, "[p]\n") // an incomplete write
+		writeFile(t, file, "[p]\n") // an incomplete write
 		list("another-token")
 		profile("last")
 		list("last-token")
@@ -76,7 +76,7 @@ func TestCredentialsChange(t *testing.T) {
 func TestRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, down := 0, error(nil)
-		c := credentials.New(&keys{read: func(*credentials.CredContext) (credentials.Value, error) {
+		c := credentials.New(&reloadingProvider{read: func(*credentials.CredContext) (credentials.Value, error) {
 			n++
 			return credentials.Value{AccessKeyID: fmt.Sprint(n), SecretAccessKey: "s", Expiration: time.Now().Add(time.Hour)}, down
 		}})

@@ -26,11 +26,11 @@ func (s *bucketSource) List(ctx context.Context, scope source.Scope, yield func(
 		}
 		l.root += scope.Below + "/"
 	}
-	if s.only != "" {
+	if s.singleName != "" {
 		if scope.Below != "" {
 			return sheaf.NotFound.New("the source is one object, with nothing below it").WithField("source")
 		}
-		e, err := s.Stat(ctx, s.only)
+		e, err := s.Stat(ctx, s.singleName)
 		if err != nil {
 			return err
 		}
@@ -39,13 +39,13 @@ func (s *bucketSource) List(ctx context.Context, scope source.Scope, yield func(
 	return l.run()
 }
 
-// holds reports whether objects lie below a key taken as a directory.
-func (s *bucketSource) holds(ctx context.Context, key string) (bool, error) {
+// isDir reports whether objects lie below a key taken as a directory.
+func (s *bucketSource) isDir(ctx context.Context, key string) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	first, found := <-s.client.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: key + "/", Recursive: true, MaxKeys: 1})
 	if found && first.Err != nil {
-		return false, s.failed("list "+key+"/", mayList, first.Err)
+		return false, s.wrapError("list "+key+"/", listPermission, first.Err)
 	}
 	return found, ctx.Err()
 }
@@ -58,81 +58,81 @@ type listing struct {
 	yield func([]sheaf.Entry) error
 	root  string // prefix of the wanted keys
 
-	page    []found         // objects not passed to yield yet
-	whole   bool            // no objects follow those of page
-	key     string          // the last key in page
-	last    string          // the last path listed
-	probed  map[string]bool // prefixes of last that may be directories: true if they are, and were listed
-	through bool            // the service ignores start-after, so unwanted directories cannot be skipped
+	page         []objectInfo    // objects not passed to yield yet
+	complete     bool            // no objects follow those of page
+	lastKey      string          // the last key in page
+	lastPath     string          // the last path listed
+	probed       map[string]bool // prefixes of last that may be directories: true if they are, and were listed
+	noStartAfter bool            // the service ignores start-after, so unwanted directories cannot be skipped
 }
 
 func (l *listing) run() error {
 	err := errUnsorted
 	if !l.s.unsorted.Load() {
-		err = l.ordered()
+		err = l.listOrdered()
 	}
 	if errors.Is(err, errUnsorted) {
 		l.s.unsorted.Store(true)
-		if l.last != "" { // yield already got some entries
+		if l.lastPath != "" { // yield already got some entries
 			return sheaf.Unavailable.New("list s3://" + l.s.bucket + "/" + l.root).WithCause(err).WithField("source").
 				WithHint("run the job again: this client now sorts the listings of that bucket")
 		}
-		err = l.sorted()
+		err = l.listUnsorted()
 	}
 	if err != nil {
 		return err
 	}
-	if below := l.scope.Below; below != "" && l.last == "" {
+	if below := l.scope.Below; below != "" && l.lastPath == "" {
 		return sheaf.NotFound.Errorf("no object lies below %q", below).WithField("source")
 	}
 	return l.ctx.Err()
 }
 
-// firstPages is the number of pages that are listed one after another. Dividing a listing pays off only if it is long.
-const firstPages = 8
+// sequentialPages is the number of pages that are listed one after another. Dividing a listing pays off only if it is long.
+const sequentialPages = 8
 
-// ordered lists a service that sorts keys in bytewise order.
-func (l *listing) ordered() error {
-	more, err := l.oneByOne("", firstPages)
+// listOrdered lists a service that sorts keys in bytewise order.
+func (l *listing) listOrdered() error {
+	more, err := l.listSequentially("", sequentialPages)
 	if err == nil && more {
-		err = l.together()
+		err = l.listConcurrently()
 	}
-	if errors.Is(err, errNoStart) {
-		l.through = true
-		_, err = l.oneByOne(l.key, math.MaxInt)
+	if errors.Is(err, errNoStartAfter) {
+		l.noStartAfter = true
+		_, err = l.listSequentially(l.lastKey, math.MaxInt)
 	}
 	if err != nil || l.ctx.Err() != nil {
 		return cmp.Or(err, l.ctx.Err())
 	}
-	return l.hand(len(l.page))
+	return l.emit(len(l.page))
 }
 
-// oneByOne lists the keys after the given one page by page, and at most the given number of pages. It reports whether
+// listSequentially lists the keys after the given one page by page, and at most the given number of pages. It reports whether
 // others follow.
-func (l *listing) oneByOne(after string, pages int) (more bool, err error) {
-	for again := true; again; {
-		again = false
-		begun := false
+func (l *listing) listSequentially(after string, pages int) (more bool, err error) {
+	for restart := true; restart; {
+		restart = false
+		started := false
 		for p, err := range l.s.pages(l.ctx, minio.ListObjectsOptions{Prefix: l.root, Recursive: true, StartAfter: after}) {
 			if err != nil {
-				return false, l.fault(err)
+				return false, l.wrapError(err)
 			}
-			for !begun && len(p.found) > 0 && p.found[0].key <= after { // the service ignores start-after, and would do so each time
-				l.through = true
-				p.found = p.found[1:]
+			for !started && len(p.objects) > 0 && p.objects[0].key <= after { // the service ignores start-after, and would do so each time
+				l.noStartAfter = true
+				p.objects = p.objects[1:]
 			}
-			if len(p.found) == 0 {
+			if len(p.objects) == 0 {
 				continue
 			}
-			begun = true
-			if err := l.take(p.found); err != nil {
+			started = true
+			if err := l.addObjects(p.objects); err != nil {
 				return false, err
 			}
-			if pages--; !p.more || pages <= 0 && !l.through {
-				return p.more, nil
+			if pages--; !p.truncated || pages <= 0 && !l.noStartAfter {
+				return p.truncated, nil
 			}
-			if dir, unwanted := l.excluded(l.key); unwanted && !l.through {
-				after, again = max(dir+lastRune, l.key), true
+			if dir, excluded := l.excludedPrefix(l.lastKey); excluded && !l.noStartAfter {
+				after, restart = max(dir+lastRune, l.lastKey), true
 				break
 			}
 		}
@@ -140,22 +140,22 @@ func (l *listing) oneByOne(after string, pages int) (more bool, err error) {
 	return false, nil
 }
 
-// fault adds the failed step and a remedy to a service's error.
-func (l *listing) fault(err error) error {
-	return l.s.failed("list s3://"+l.s.bucket+"/"+l.root, mayList, err)
+// wrapError adds the failed step and a remedy to a service's error.
+func (l *listing) wrapError(err error) error {
+	return l.s.wrapError("list s3://"+l.s.bucket+"/"+l.root, listPermission, err)
 }
 
-// take adds objects to the page. It passes an object on once a full page follows it.
-func (l *listing) take(objects []found) error {
+// addObjects adds objects to the page. It passes an object on once a full page follows it.
+func (l *listing) addObjects(objects []objectInfo) error {
 	for _, o := range objects {
-		if o.key <= l.key {
-			return fmt.Errorf("%w: %q follows %q", errUnsorted, o.key, l.key)
+		if o.key <= l.lastKey {
+			return fmt.Errorf("%w: %q follows %q", errUnsorted, o.key, l.lastKey)
 		}
-		l.key = o.key
+		l.lastKey = o.key
 	}
 	l.page = append(l.page, objects...)
 	for len(l.page) >= 2*pageKeys {
-		if err := l.hand(pageKeys); err != nil {
+		if err := l.emit(pageKeys); err != nil {
 			return err
 		}
 	}
@@ -165,8 +165,8 @@ func (l *listing) take(objects []found) error {
 // lastRune sorts after every name.
 const lastRune = "\U0010FFFF"
 
-// unwanted returns the highest parent directory of a path that the scope excludes.
-func (l *listing) unwanted(path string) (dir string, yes bool) {
+// excludedParent returns the highest parent directory of a path that the scope excludes.
+func (l *listing) excludedParent(path string) (dir string, ok bool) {
 	if l.scope.Descend == nil {
 		return "", false
 	}
@@ -178,21 +178,21 @@ func (l *listing) unwanted(path string) (dir string, yes bool) {
 	return "", false
 }
 
-// excluded returns the highest directory above a key that the scope excludes, as the beginning of its keys.
-func (l *listing) excluded(key string) (dir string, yes bool) {
-	dir, yes = l.unwanted(strings.TrimPrefix(key, l.s.prefix))
-	return l.s.prefix + dir + "/", yes
+// excludedPrefix returns the highest directory above a key that the scope excludes, as the beginning of its keys.
+func (l *listing) excludedPrefix(key string) (dir string, ok bool) {
+	dir, ok = l.excludedParent(strings.TrimPrefix(key, l.s.prefix))
+	return l.s.prefix + dir + "/", ok
 }
 
-// hand passes the first n objects of the page to yield, with the directories that belong among them.
-func (l *listing) hand(n int) error {
+// emit passes the first n objects of the page to yield, with the directories that belong among them.
+func (l *listing) emit(n int) error {
 	objects := l.page[:n]
 	l.page = l.page[n:]
 	entries := make([]sheaf.Entry, 0, n+n/4)
 	for _, o := range objects {
 		path := strings.TrimPrefix(o.key, l.s.prefix)
 		if o.key == l.root { // the directory marker of the root
-			l.last = cmp.Or(l.last, l.scope.Below)
+			l.lastPath = cmp.Or(l.lastPath, l.scope.Below)
 			continue
 		}
 		marker := strings.HasSuffix(path, "/")
@@ -200,8 +200,8 @@ func (l *listing) hand(n int) error {
 		if err := checkKey(path); err != nil {
 			return err
 		}
-		_, skip := l.unwanted(path)
-		entries = l.dirs(entries, path, marker && !skip)
+		_, skip := l.excludedParent(path)
+		entries = l.appendParents(entries, path, marker && !skip)
 		if !marker && !skip {
 			if o.etag == "" {
 				return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to notice changes").
@@ -211,11 +211,11 @@ func (l *listing) hand(n int) error {
 			e.Archived = o.archived
 			entries = append(entries, e)
 		}
-		l.last = path
+		l.lastPath = path
 	}
 	if len(l.page) > 0 {
 		var err error
-		if entries, err = l.ahead(entries); err != nil {
+		if entries, err = l.appendLateDirs(entries); err != nil {
 			return err
 		}
 	}
@@ -237,21 +237,21 @@ func (l *listing) hand(n int) error {
 	return nil
 }
 
-// dirs adds the parent directories of path that are not listed yet, and path itself if itself is true.
-func (l *listing) dirs(entries []sheaf.Entry, path string, itself bool) []sheaf.Entry {
+// appendParents adds the parent directories of path that are not listed yet, and path itself if itself is true.
+func (l *listing) appendParents(entries []sheaf.Entry, path string, includeSelf bool) []sheaf.Entry {
 	for i := len(l.scope.Below) + 1; i <= len(path); i++ {
-		if i < len(path) && path[i] != '/' || i == len(path) && !itself {
+		if i < len(path) && path[i] != '/' || i == len(path) && !includeSelf {
 			continue
 		}
 		dir := path[:i]
-		if strings.HasPrefix(l.last, dir) && (len(l.last) > i && l.last[i] == '/') {
+		if strings.HasPrefix(l.lastPath, dir) && (len(l.lastPath) > i && l.lastPath[i] == '/') {
 			continue // the previous path has the same parent
 		}
 		if found, known := l.probed[dir]; known && found {
 			continue
 		}
 		if i < len(path) {
-			if _, skip := l.unwanted(dir); skip {
+			if _, skip := l.excludedParent(dir); skip {
 				break
 			}
 		}
@@ -263,21 +263,21 @@ func (l *listing) dirs(entries []sheaf.Entry, path string, itself bool) []sheaf.
 	return entries
 }
 
-// ahead adds the directories that sort into this page but whose content comes in later pages.
-func (l *listing) ahead(entries []sheaf.Entry) ([]sheaf.Entry, error) {
+// appendLateDirs adds the directories that sort into this page but whose content comes in later pages.
+func (l *listing) appendLateDirs(entries []sheaf.Entry) ([]sheaf.Entry, error) {
 	candidates := map[string]bool{}
-	for i := len(l.scope.Below) + 1; i < len(l.last); i++ {
-		dir := l.last[:i]
-		if l.last[i] >= '/' || dir[i-1] == '/' {
+	for i := len(l.scope.Below) + 1; i < len(l.lastPath); i++ {
+		dir := l.lastPath[:i]
+		if l.lastPath[i] >= '/' || dir[i-1] == '/' {
 			continue
 		}
 		found, known := l.probed[dir]
 		if !known {
-			if _, skip := l.unwanted(dir); skip {
+			if _, skip := l.excludedParent(dir); skip {
 				break
 			}
 			var err error
-			if found, err = l.holds(l.s.prefix + dir); err != nil {
+			if found, err = l.isDir(l.s.prefix + dir); err != nil {
 				return nil, err
 			}
 			if found {
@@ -288,7 +288,7 @@ func (l *listing) ahead(entries []sheaf.Entry) ([]sheaf.Entry, error) {
 	}
 	for dir, found := range l.probed {
 		// Keep a listed directory until its content has passed.
-		if found && l.last < dir+"/"+lastRune {
+		if found && l.lastPath < dir+"/"+lastRune {
 			candidates[dir] = true
 		}
 	}

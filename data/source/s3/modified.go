@@ -13,9 +13,9 @@ func (s *bucketSource) Modified(ctx context.Context, rel string) (time.Time, err
 	if err != nil {
 		return time.Time{}, err
 	}
-	info, err := s.look(ctx, key, s.version)
+	info, err := s.statObject(ctx, key, s.version)
 	if err != nil {
-		return time.Time{}, s.failed(fmt.Sprintf("stat %q", rel), mayRead, err)
+		return time.Time{}, s.wrapError(fmt.Sprintf("stat %q", rel), readPermission, err)
 	}
 	return info.LastModified, nil
 }

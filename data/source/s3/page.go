@@ -16,22 +16,22 @@ import (
 const (
 	// pageKeys is the number of keys in a page.
 	pageKeys = 1000
-	// maxPage limits the bytes of a page. A thousand of the longest keys, escaped, take a tenth of it.
-	maxPage = 64 << 20
+	// maxPageBytes limits the bytes of a page. A thousand of the longest keys, escaped, take a tenth of it.
+	maxPageBytes = 64 << 20
 )
 
-// found has the fields of an object that a listing needs.
-type found struct {
+// objectInfo has the fields of an object that a listing needs.
+type objectInfo struct {
 	key, etag string
 	size      int64
 	archived  bool
-	group     bool // stands for all objects whose keys begin with the key, which ends in a slash
+	isPrefix  bool // stands for all objects whose keys begin with the key, which ends in a slash
 }
 
 // page is a response to a request for a listing.
 type page struct {
-	found []found // in the service's order
-	more  bool    // other pages follow
+	objects   []objectInfo // in the service's order
+	truncated bool         // other pages follow
 }
 
 // pages requests a listing page by page, until the caller has enough. Its options are those of the library, which
@@ -41,7 +41,7 @@ func (s *bucketSource) pages(ctx context.Context, o minio.ListObjectsOptions) it
 	o.MaxKeys = pageKeys
 	return func(yield func(page, error) bool) {
 		var p page
-		for next := range s.client.ListObjectsIter(context.WithValue(ctx, pageOf{}, &p), s.bucket, o) {
+		for next := range s.client.ListObjectsIter(context.WithValue(ctx, pageKey{}, &p), s.bucket, o) {
 			if next.Err != nil {
 				yield(page{}, next.Err)
 				return
@@ -53,8 +53,8 @@ func (s *bucketSource) pages(ctx context.Context, o minio.ListObjectsOptions) it
 	}
 }
 
-// pageOf is the key of a request's context for the page that its response fills.
-type pageOf struct{}
+// pageKey is the key of a request's context for the page that its response fills.
+type pageKey struct{}
 
 // pageReader decodes the pages of listings that pages requests.
 type pageReader struct{ http.RoundTripper }
@@ -62,24 +62,24 @@ type pageReader struct{ http.RoundTripper }
 // RoundTrip sends a request.
 func (t pageReader) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(r)
-	into, wanted := r.Context().Value(pageOf{}).(*page)
+	dst, wanted := r.Context().Value(pageKey{}).(*page)
 	if err != nil || !wanted || resp.StatusCode != http.StatusOK || !r.URL.Query().Has("prefix") { // else it asks for the region
 		return resp, err
 	}
-	body := bodies.Get().(*bytes.Buffer)
-	defer bodies.Put(body)
+	body := bodyPool.Get().(*bytes.Buffer)
+	defer bodyPool.Put(body)
 	body.Reset()
-	n, err := body.ReadFrom(io.LimitReader(resp.Body, maxPage+1))
+	n, err := body.ReadFrom(io.LimitReader(resp.Body, maxPageBytes+1))
 	if err = errors.Join(err, resp.Body.Close()); err != nil {
 		return nil, fmt.Errorf("read a page of the listing: %w", err)
 	}
-	if n > maxPage {
-		return nil, fmt.Errorf("a page of the listing has more than %d bytes", maxPage)
+	if n > maxPageBytes {
+		return nil, fmt.Errorf("a page of the listing has more than %d bytes", maxPageBytes)
 	}
-	rest := into.read(body.Bytes())
+	rest := dst.decode(body.Bytes())
 	resp.Body, resp.ContentLength = io.NopCloser(bytes.NewReader(rest)), int64(len(rest))
 	return resp, nil
 }
 
-// bodies are reused: a page takes some 300 KB.
-var bodies = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+// bodyPool are reused: a page takes some 300 KB.
+var bodyPool = sync.Pool{New: func() any { return new(bytes.Buffer) }}

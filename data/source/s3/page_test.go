@@ -22,9 +22,10 @@ func TestPages(t *testing.T) {
 		t.Fatalf("a common page: %+v, %t", x, ok)
 	}
 	var p page
-	rest := string(p.read([]byte(body)))
-	if want := (found{key: "a/+ b", etag: "e", size: 1}); !p.more || len(p.found) != 4 || p.found[0].key != "A/" || p.found[1] != want ||
-		!p.found[2].group {
+	rest := string(p.decode([]byte(body)))
+	if want := (objectInfo{key: "a/+ b", etag: "e", size: 1}); !p.truncated || len(p.objects) != 4 || p.objects[0].key != "A/" ||
+		p.objects[1] != want ||
+		!p.objects[2].isPrefix {
 		t.Errorf("it has %+v", p)
 	}
 	if strings.Count(rest, "<Key>") != 1 || !strings.Contains(rest, "<NextContinuationToken>1&amp;2==</NextContinuationToken>") {
@@ -37,8 +38,8 @@ func TestPages(t *testing.T) {
 	for range 20_000 {
 		changed := body
 		for range 1 + r.IntN(3) {
-			at := r.IntN(len(changed))
-			changed = changed[:at] + pieces[r.IntN(len(pieces))] + changed[min(len(changed), at+r.IntN(12)):]
+			pos := r.IntN(len(changed))
+			changed = changed[:pos] + pieces[r.IntN(len(pieces))] + changed[min(len(changed), pos+r.IntN(12)):]
 		}
 		fast, ok := scanPage([]byte(changed))
 		if !ok {

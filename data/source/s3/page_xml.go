@@ -30,9 +30,9 @@ type objectXML struct {
 
 type prefixXML struct{ Prefix string }
 
-// read decodes a page. It returns a page without most objects, which tells the library how to continue. If the body is
+// decode decodes a page. It returns a page without most objects, which tells the library how to continue. If the body is
 // no page, read returns it unchanged, and the library explains the error.
-func (p *page) read(body []byte) (rest []byte) {
+func (p *page) decode(body []byte) (rest []byte) {
 	*p = page{}
 	x, ok := scanPage(body)
 	if !ok {
@@ -44,7 +44,7 @@ func (p *page) read(body []byte) (rest []byte) {
 	if !p.fill(x) {
 		return bytes.Clone(body)
 	}
-	if len(p.found) > 0 { // the library passes on one object for each page
+	if len(p.objects) > 0 { // the library passes on one object for each page
 		last := ""
 		if n := len(x.Contents); n > 0 { // some old services continue after it
 			last = x.Contents[n-1].Key
@@ -67,15 +67,15 @@ func (p *page) fill(x *pageXML) bool {
 		s, err := url.QueryUnescape(s)
 		return s, err == nil
 	}
-	groups := make([]found, 0, len(x.CommonPrefixes)+1)
+	groups := make([]objectInfo, 0, len(x.CommonPrefixes)+1)
 	for _, g := range x.CommonPrefixes {
 		key, ok := name(g.Prefix)
 		if !ok {
 			return false
 		}
-		groups = append(groups, found{key: key, group: true})
+		groups = append(groups, objectInfo{key: key, isPrefix: true})
 	}
-	objects := make([]found, 0, len(x.Contents)+len(groups))
+	objects := make([]objectInfo, 0, len(x.Contents)+len(groups))
 	for _, o := range x.Contents {
 		key, ok := name(o.Key)
 		size, err := strconv.ParseInt(strings.TrimSpace(o.Size), 10, 64)
@@ -86,18 +86,18 @@ func (p *page) fill(x *pageXML) bool {
 			objects, groups = append(objects, groups[0]), groups[1:]
 		}
 		etag := strings.TrimSuffix(strings.TrimPrefix(o.ETag, `"`), `"`)
-		objects = append(objects, found{key: key, etag: etag, size: size, archived: archived(o.StorageClass)})
+		objects = append(objects, objectInfo{key: key, etag: etag, size: size, archived: isArchived(o.StorageClass)})
 	}
 	objects = append(objects, groups...)
 	more, err := strconv.ParseBool(strings.TrimSpace(x.IsTruncated))
-	p.found, p.more = objects, more
+	p.objects, p.truncated = objects, more
 	return err == nil || x.IsTruncated == ""
 }
 
 // scanPage decodes a page in the form in which services write it. ok is false for any other XML, which may still be
 // valid: a general decoder has to read it.
 func scanPage(body []byte) (x *pageXML, ok bool) {
-	if !plainText(body) {
+	if !isPlainText(body) {
 		return nil, false
 	}
 	x = &pageXML{}
@@ -197,8 +197,8 @@ func (x *pageXML) field(outer, inner []byte, depth int) *string {
 	return nil
 }
 
-// plainText reports whether a body has only characters that XML leaves as they are.
-func plainText(body []byte) bool {
+// isPlainText reports whether a body has only characters that XML leaves as they are.
+func isPlainText(body []byte) bool {
 	for _, c := range body {
 		if c < ' ' && c != '\n' && c != '\t' {
 			return false
@@ -211,23 +211,23 @@ func plainText(body []byte) bool {
 var escapes = map[string]byte{"quot": '"', "#34": '"', "apos": '\'', "#39": '\'', "lt": '<', "gt": '>', "amp": '&'}
 
 // unescape returns the text of an element. ok is false if it has other escapes.
-func unescape(text []byte) (s string, ok bool) {
-	if string(text) == "STANDARD" { // the class of most objects needs no allocation
+func unescape(data []byte) (s string, ok bool) {
+	if string(data) == "STANDARD" { // the class of most objects needs no allocation
 		return "STANDARD", true
 	}
-	at := bytes.IndexByte(text, '&')
-	if at < 0 {
-		return string(text), true
+	pos := bytes.IndexByte(data, '&')
+	if pos < 0 {
+		return string(data), true
 	}
-	plain := make([]byte, 0, len(text))
-	for ; at >= 0; at = bytes.IndexByte(text, '&') {
-		name, rest, _ := bytes.Cut(text[at+1:], []byte{';'})
+	plain := make([]byte, 0, len(data))
+	for ; pos >= 0; pos = bytes.IndexByte(data, '&') {
+		name, rest, _ := bytes.Cut(data[pos+1:], []byte{';'})
 		c, known := escapes[string(name)]
 		if !known {
 			return "", false
 		}
-		plain = append(append(plain, text[:at]...), c)
-		text = rest
+		plain = append(append(plain, data[:pos]...), c)
+		data = rest
 	}
-	return string(append(plain, text...)), true
+	return string(append(plain, data...)), true
 }

@@ -37,7 +37,7 @@ func sharedProfile(name string) profile {
 
 // fromProfile returns the credentials of the profile. Left alone, the SDK would skip unreadable files, and
 // request the machine's role for a profile without credentials.
-func (c *chain) fromProfile(ctx context.Context) (aws.Credentials, error) {
+func (c *credentialChain) fromProfile(ctx context.Context) (aws.Credentials, error) {
 	p := c.profile
 	var existing []any // a home directory that the agent cannot enter has none
 	for _, path := range []string{p.config, p.credentials} {
@@ -82,7 +82,7 @@ func (c *chain) fromProfile(ctx context.Context) (aws.Credentials, error) {
 	for source.Source != nil {
 		source = source.Source
 	}
-	metadata := slices.Contains(c.places, InstanceRole)
+	metadata := slices.Contains(c.providers, InstanceRole)
 	switch {
 	case source.Credentials.HasKeys() && shared.RoleARN == "":
 		return source.Credentials, nil

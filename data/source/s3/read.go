@@ -28,18 +28,18 @@ func (s *bucketSource) Open(ctx context.Context, rel, identity string) (source.F
 	if identity == "" || identity == e.Tag {
 		return s.newObject(ctx, key, s.version, e), nil
 	}
-	was, version, verr := s.listed(ctx, rel, key, identity)
+	listedEntry, version, verr := s.findVersion(ctx, rel, key, identity)
 	switch {
 	case verr != nil:
 		return nil, verr
 	case version != "":
-		return s.newObject(ctx, key, version, was), nil
+		return s.newObject(ctx, key, version, listedEntry), nil
 	case err != nil:
 		return nil, err
 	case e.Kind != sheaf.EntryFile:
-		return nil, replaced(fmt.Sprintf("open %q: it was %s and is a directory", rel, identity))
+		return nil, replacedError(fmt.Sprintf("open %q: it was %s and is a directory", rel, identity))
 	}
-	return nil, replaced(fmt.Sprintf("open %q: it was %s and is %s", rel, identity, e.Tag))
+	return nil, replacedError(fmt.Sprintf("open %q: it was %s and is %s", rel, identity, e.Tag))
 }
 
 // object is an open object. It resumes broken transfers.
@@ -76,7 +76,7 @@ func (o *object) GetRange(from, to int64, _ bool) (io.ReadCloser, error) {
 	if err == nil || version != "" || !errors.Is(err, source.ErrChanged) && sheaf.ClassOf(err) != sheaf.NotFound {
 		return body, err
 	}
-	_, version, verr := o.s.listed(o.ctx, o.entry.Path, o.key, o.entry.Tag)
+	_, version, verr := o.s.findVersion(o.ctx, o.entry.Path, o.key, o.entry.Tag)
 	if verr != nil {
 		return nil, verr
 	}
@@ -93,7 +93,7 @@ func (o *object) GetRange(from, to int64, _ bool) (io.ReadCloser, error) {
 // one.
 func (o *object) get(version string, from, to int64) (io.ReadCloser, error) {
 	opts := o.s.options(version)
-	tag, ok := etag(o.entry.Tag)
+	tag, ok := parseETag(o.entry.Tag)
 	if !ok {
 		return nil, fmt.Errorf("%q has the identity %q, which is invalid", o.entry.Path, o.entry.Tag)
 	}
@@ -105,15 +105,15 @@ func (o *object) get(version string, from, to int64) (io.ReadCloser, error) {
 	}
 	body, info, header, err := minio.Core{Client: o.s.client.Client}.GetObject(o.ctx, o.s.bucket, o.key, opts)
 	if err != nil {
-		right := mayRead
+		permission := readPermission
 		if version != "" {
-			right = "s3:GetObjectVersion"
+			permission = "s3:GetObjectVersion"
 		}
-		return nil, o.s.failed(fmt.Sprintf("read %q", o.entry.Path), right, err)
+		return nil, o.s.wrapError(fmt.Sprintf("read %q", o.entry.Path), permission, err)
 	}
 	if info.ETag != tag { // the service ignores If-Match
 		_ = body.Close()
-		return nil, replaced(fmt.Sprintf("%q was replaced while it was read", o.entry.Path))
+		return nil, replacedError(fmt.Sprintf("%q was replaced while it was read", o.entry.Path))
 	}
 	body, err = httpio.ExtractRange(body, header, info.Size, from, to, o.entry.Size)
 	if err != nil {
@@ -124,7 +124,7 @@ func (o *object) get(version string, from, to int64) (io.ReadCloser, error) {
 
 // WrapError implements [httpio.Remote].
 func (o *object) WrapError(offset int64, err error) error {
-	return o.s.failed(fmt.Sprintf("read %q at byte %d", o.entry.Path, offset), mayRead, err)
+	return o.s.wrapError(fmt.Sprintf("read %q at byte %d", o.entry.Path, offset), readPermission, err)
 }
 
 // Check asks the service whether the object is unchanged. Object versions never change.
@@ -139,8 +139,8 @@ func (o *object) Check() error {
 	if err == nil && now.Tag == o.entry.Tag || err != nil && sheaf.ClassOf(err) != sheaf.NotFound {
 		return err
 	}
-	if _, version, err = o.s.listed(o.ctx, o.entry.Path, o.key, o.entry.Tag); err != nil || version != "" {
+	if _, version, err = o.s.findVersion(o.ctx, o.entry.Path, o.key, o.entry.Tag); err != nil || version != "" {
 		return err
 	}
-	return replaced(fmt.Sprintf("%q was replaced while it was read", o.entry.Path))
+	return replacedError(fmt.Sprintf("%q was replaced while it was read", o.entry.Path))
 }

@@ -70,8 +70,8 @@ func Opener(buckets []Bucket) source.Opener {
 		}
 		for _, b := range buckets {
 			if ok, err := path.Match(b.Pattern, bucket); err == nil && ok {
-				seen, _ := unsorted.LoadOrStore(bucket, new(atomic.Bool))
-				return open(b, &bucketSource{bucket: bucket, version: version, unsorted: seen.(*atomic.Bool)}, key)
+				current, _ := unsorted.LoadOrStore(bucket, new(atomic.Bool))
+				return open(b, &bucketSource{bucket: bucket, version: version, unsorted: current.(*atomic.Bool)}, key)
 			}
 		}
 		return nil, sheaf.Denied.Errorf("the configuration of this client gives no access to bucket %q", bucket).WithField("source").
@@ -123,10 +123,10 @@ func checkKey(key string) error {
 
 // bucketSource is a source of a bucket or a part of it.
 type bucketSource struct {
-	client *Client
-	bucket string
-	prefix string // ends in a slash, or is empty
-	only   string // name of a single object after the prefix
+	client     *Client
+	bucket     string
+	prefix     string // ends in a slash, or is empty
+	singleName string // name of a single object after the prefix
 
 	version string // version of a single object, if the URL has one
 
@@ -135,8 +135,8 @@ type bucketSource struct {
 
 // Permissions for reading.
 const (
-	mayList = "s3:ListBucket"
-	mayRead = "s3:GetObject and s3:ListBucket" // without the second, S3 answers 403 for a missing object
+	listPermission = "s3:ListBucket"
+	readPermission = "s3:GetObject and s3:ListBucket" // without the second, S3 answers 403 for a missing object
 )
 
 // options returns the options of every request for an object. Google Cloud Storage decompresses objects stored with
@@ -164,41 +164,41 @@ func open(b Bucket, s *bucketSource, key string) (source.Source, error) {
 	}
 	// Without a slash, the key may be an object, a deleted object in a bucket with versions, or a prefix.
 	ctx := context.Background()
-	info, err := s.look(ctx, key, s.version)
+	info, err := s.statObject(ctx, key, s.version)
 	object := err == nil
-	switch failed := s.failed("open s3://"+s.bucket+"/"+key, mayRead, err); {
+	switch wrapped := s.wrapError("open s3://"+s.bucket+"/"+key, readPermission, err); {
 	case err == nil:
-	case sheaf.ClassOf(failed) != sheaf.NotFound || s.version != "":
-		return nil, failed
+	case sheaf.ClassOf(wrapped) != sheaf.NotFound || s.version != "":
+		return nil, wrapped
 	case info.IsDeleteMarker:
-		below, err := s.holds(ctx, key)
+		below, err := s.isDir(ctx, key)
 		if err != nil {
 			return nil, err
 		}
 		object = !below
 	}
 	if object {
-		s.prefix, s.only = key[:strings.LastIndexByte(key, '/')+1], path.Base(key)
+		s.prefix, s.singleName = key[:strings.LastIndexByte(key, '/')+1], path.Base(key)
 	} else {
 		s.prefix = key + "/"
 	}
 	return s, nil
 }
 
-// failed adds a class, the failed step and a remedy to a service's error. right is the permission that the request
+// wrapError adds a class, the failed step and a remedy to a service's error. right is the permission that the request
 // needs.
-func (s *bucketSource) failed(step, right string, err error) error {
+func (s *bucketSource) wrapError(step, permission string, err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s: %w", step, err)
 	}
-	var own *sheaf.Error
-	if errors.As(err, &own) {
+	var sheafErr *sheaf.Error
+	if errors.As(err, &sheafErr) {
 		return fmt.Errorf("%s: %w", step, err)
 	}
 	if minio.ToErrorResponse(err).StatusCode == http.StatusPreconditionFailed {
-		return replaced(step + ": it was replaced")
+		return replacedError(step + ": it was replaced")
 	}
-	return s.client.Fault("source", step, right, err)
+	return s.client.Fault("source", step, permission, err)
 }
 
 // Local reports that objects are not local files.
@@ -215,8 +215,8 @@ func (s *bucketSource) key(rel string) (string, error) {
 	if err := checkKey(rel); err != nil {
 		return "", err
 	}
-	if s.only != "" && rel != s.only {
-		return "", sheaf.NotFound.Errorf("%q is not in the source, which is the one object %q", rel, s.only).WithField("source")
+	if s.singleName != "" && rel != s.singleName {
+		return "", sheaf.NotFound.Errorf("%q is not in the source, which is the one object %q", rel, s.singleName).WithField("source")
 	}
 	return s.prefix + rel, nil
 }
@@ -227,18 +227,18 @@ func (s *bucketSource) Stat(ctx context.Context, rel string) (sheaf.Entry, error
 	if err != nil {
 		return sheaf.Entry{}, err
 	}
-	info, err := s.look(ctx, key, s.version)
+	info, err := s.statObject(ctx, key, s.version)
 	if err == nil {
 		e := fileEntry(rel, info.ETag, info.Size)
-		e.Archived = archived(info.Metadata.Get("X-Amz-Storage-Class")) && (info.Restore == nil || info.Restore.OngoingRestore)
+		e.Archived = isArchived(info.Metadata.Get("X-Amz-Storage-Class")) && (info.Restore == nil || info.Restore.OngoingRestore)
 		return e, nil
 	}
-	failed := s.failed(fmt.Sprintf("look at %q", rel), mayRead, err)
-	if sheaf.ClassOf(failed) != sheaf.NotFound || s.version != "" {
-		return sheaf.Entry{}, failed
+	wrapped := s.wrapError(fmt.Sprintf("look at %q", rel), readPermission, err)
+	if sheaf.ClassOf(wrapped) != sheaf.NotFound || s.version != "" {
+		return sheaf.Entry{}, wrapped
 	}
-	if dir, err := s.holds(ctx, key); err != nil || !dir {
-		return sheaf.Entry{}, errors.Join(err, failed)
+	if dir, err := s.isDir(ctx, key); err != nil || !dir {
+		return sheaf.Entry{}, errors.Join(err, wrapped)
 	}
 	return sheaf.Entry{Path: rel, Kind: sheaf.EntryDir}, nil
 }
@@ -249,11 +249,11 @@ func fileEntry(rel, etag string, size int64) sheaf.Entry {
 	return sheaf.Entry{Path: rel, Kind: sheaf.EntryFile, Size: size, Tag: "etag:" + etag + ":" + strconv.FormatInt(size, 10)}
 }
 
-// archived reports whether objects of a storage class must be restored before they can be read.
-func archived(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
+// isArchived reports whether objects of a storage class must be restored before they can be read.
+func isArchived(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
 
-// etag returns the ETag in an identity made by fileEntry.
-func etag(identity string) (string, bool) {
+// parseETag returns the ETag in an identity made by fileEntry.
+func parseETag(identity string) (string, bool) {
 	rest, ok := strings.CutPrefix(identity, "etag:")
 	if !ok {
 		return "", false

@@ -28,7 +28,7 @@ type service struct {
 	fail    atomic.Pointer[func(http.ResponseWriter, *http.Request) bool] // handles requests instead of the service
 }
 
-func start(t *testing.T) *service {
+func startService(t *testing.T) *service {
 	t.Helper()
 	backend := s3mem.New()
 	if err := backend.CreateBucket("data"); err != nil {
@@ -73,7 +73,7 @@ func TestSuite(t *testing.T) {
 	var last *service
 	sourcetest.Run(t, sourcetest.Harness{
 		New: func(t *testing.T, files map[string]string) source.Source {
-			last = start(t)
+			last = startService(t)
 			for name, content := range files {
 				last.put(t, "in/"+name, content)
 			}
@@ -91,7 +91,7 @@ func TestSuite(t *testing.T) {
 // TestDirectoriesAcrossPages checks that a directory comes before names that share its prefix, even if its objects
 // follow pages later.
 func TestDirectoriesAcrossPages(t *testing.T) {
-	s := start(t)
+	s := startService(t)
 	var want []string
 	add := func(key string) {
 		s.put(t, key, key)
@@ -137,7 +137,7 @@ func TestDirectoriesAcrossPages(t *testing.T) {
 }
 
 func TestSingleObjectsAndPrefixes(t *testing.T) {
-	s := start(t)
+	s := startService(t)
 	s.put(t, "a/b.txt", "b")
 	s.put(t, "a/b.txt.bak", "other")
 	s.put(t, "a/d/", "")
@@ -159,8 +159,8 @@ func TestSingleObjectsAndPrefixes(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
-	s := start(t)
+func TestInvalidURLs(t *testing.T) {
+	s := startService(t)
 	s.put(t, "bad//name", "")
 	s.put(t, "both/x", "")
 	s.put(t, "both", "")
@@ -182,9 +182,9 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %v, want it %s", url, err, class)
 		}
 	}
-	wrong := Opener([]Bucket{{Pattern: "*", Endpoint: s.URL, Region: "us-east-1", PathStyle: true,
+	invalid := Opener([]Bucket{{Pattern: "*", Endpoint: s.URL, Region: "us-east-1", PathStyle: true,
 		Credentials: credentials.NewStaticV4("k", "s", "")}})
-	src, err := wrong("s3://nothere/x/")
+	src, err := invalid("s3://nothere/x/")
 	if err == nil {
 		err = src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
 	}
@@ -202,9 +202,9 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestBrokenTransfers checks that a broken transfer resumes where it stopped, and only from the same object.
-func TestBrokenTransfers(t *testing.T) {
-	s := start(t)
+// TestInterruptedTransfers checks that a broken transfer resumes where it stopped, and only from the same object.
+func TestInterruptedTransfers(t *testing.T) {
+	s := startService(t)
 	content := strings.Repeat("0123456789abcdef", 64<<10)
 	s.put(t, "big", content)
 	src, err := s.open("s3://data/")
@@ -254,19 +254,19 @@ func TestBrokenTransfers(t *testing.T) {
 	}
 }
 
-// TestWhoAsks checks that errors name credentials that are wrong, expired or lack a permission, whatever the HTTP
+// TestRequestIdentity checks that errors name credentials that are wrong, expired or lack a permission, whatever the HTTP
 // status.
-func TestWhoAsks(t *testing.T) {
+func TestRequestIdentity(t *testing.T) {
 	s := &bucketSource{client: &Client{}, bucket: "data"}
 	for _, r := range []minio.ErrorResponse{
 		{StatusCode: http.StatusForbidden, Code: minio.AccessDenied}, {StatusCode: http.StatusUnauthorized},
 		{StatusCode: http.StatusBadRequest, Code: "ExpiredToken"}, {StatusCode: http.StatusBadRequest, Code: "TokenRefreshRequired"},
 	} {
-		if err := s.failed("list it", mayList, r); sheaf.ClassOf(err) != sheaf.Denied {
+		if err := s.wrapError("list it", listPermission, r); sheaf.ClassOf(err) != sheaf.Denied {
 			t.Errorf("%+v is %s: %v", r, sheaf.ClassOf(err), err)
 		}
 	}
-	if err := s.failed("list it", mayList,
+	if err := s.wrapError("list it", listPermission,
 		minio.ErrorResponse{StatusCode: http.StatusBadRequest, Code: "SlowDown"}); sheaf.ClassOf(err) != sheaf.Unavailable {
 		t.Errorf("a busy service is %v", err)
 	}
@@ -274,7 +274,7 @@ func TestWhoAsks(t *testing.T) {
 
 // TestNoETag checks that listing an object without an ETag fails and names its key.
 func TestNoETag(t *testing.T) {
-	s := start(t)
+	s := startService(t)
 	answer := func(w http.ResponseWriter, r *http.Request) bool {
 		_, _ = io.WriteString(w,
 			`<ListBucketResult><Name>data</Name><Contents><Key>in/a</Key><Size>3</Size><LastModified>2026-01-02T03:04:05Z</LastModified></Contents></ListBucketResult>`)

@@ -24,18 +24,18 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// lister is an S3 service with the listing quirks of some real ones.
-type lister struct {
+// quirkyService is an S3 service with the listing quirks of some real ones.
+type quirkyService struct {
 	*service
 	order    func(a, b string) int // of keys
 	ignores  string                // the parameter of listings that it ignores
 	requests atomic.Int32
 }
 
-// newLister returns a lister in front of a new service.
-func newLister(t *testing.T) *lister {
+// newQuirkyService returns a lister in front of a new service.
+func newQuirkyService(t *testing.T) *quirkyService {
 	t.Helper()
-	l := &lister{service: start(t), order: strings.Compare}
+	l := &quirkyService{service: startService(t), order: strings.Compare}
 	answer := func(w http.ResponseWriter, r *http.Request) bool {
 		if !r.URL.Query().Has("list-type") {
 			return false
@@ -50,7 +50,7 @@ func newLister(t *testing.T) *lister {
 	return l
 }
 
-func (l *lister) list(w io.Writer, q url.Values) error {
+func (l *quirkyService) list(w io.Writer, q url.Values) error {
 	prefix := gofakes3.Prefix{HasPrefix: true, Prefix: q.Get("prefix")}
 	found, err := l.backend.ListBucket("data", &prefix, gofakes3.ListBucketPage{})
 	if err != nil {
@@ -61,7 +61,7 @@ func (l *lister) list(w io.Writer, q url.Values) error {
 	q.Del(l.ignores)
 	all = slices.DeleteFunc(all, func(c *gofakes3.Content) bool { return c.Key <= q.Get("start-after") })
 	from, _ := strconv.Atoi(cmp.Or(q.Get("continuation-token"), "0"))
-	most, err := strconv.Atoi(q.Get("max-keys"))
+	limit, err := strconv.Atoi(q.Get("max-keys"))
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (l *lister) list(w io.Writer, q url.Values) error {
 		IsTruncated                         bool
 		Contents                            []object
 	}{Name: "data", Prefix: q.Get("prefix")}
-	to := min(from+most, len(all))
+	to := min(from+limit, len(all))
 	for _, c := range all[from:to] {
 		answer.Contents = append(answer.Contents, object{c.Key, "2026-01-02T03:04:05Z", c.ETag, c.Size})
 	}
@@ -85,8 +85,8 @@ func (l *lister) list(w io.Writer, q url.Values) error {
 	return xml.NewEncoder(w).Encode(answer)
 }
 
-// anyOrder returns an order of keys other than bytewise.
-func anyOrder() func(a, b string) int {
+// nonBytewiseOrder returns an order of keys other than bytewise.
+func nonBytewiseOrder() func(a, b string) int {
 	seed := maphash.MakeSeed()
 	return func(a, b string) int { return cmp.Compare(maphash.String(seed, a), maphash.String(seed, b)) }
 }
@@ -94,8 +94,8 @@ func anyOrder() func(a, b string) int {
 // TestUnsorted checks a service that lists unsorted.
 func TestUnsorted(t *testing.T) {
 	sourcetest.Run(t, sourcetest.Harness{New: func(t *testing.T, files map[string]string) source.Source {
-		l := newLister(t)
-		l.order = anyOrder()
+		l := newQuirkyService(t)
+		l.order = nonBytewiseOrder()
 		for name, content := range files {
 			l.put(t, "in/"+name, content)
 		}
@@ -105,7 +105,7 @@ func TestUnsorted(t *testing.T) {
 
 // TestLateUnsorted checks that if the order breaks after entries were passed on, the next listing is sorted.
 func TestLateUnsorted(t *testing.T) {
-	l := newLister(t)
+	l := newQuirkyService(t)
 	for i := range 2500 {
 		l.put(t, fmt.Sprintf("%04d", i), "")
 	}
@@ -132,7 +132,7 @@ func TestLateUnsorted(t *testing.T) {
 
 // TestStartAfterIgnored checks that listing ends on a service that ignores start-after.
 func TestStartAfterIgnored(t *testing.T) {
-	l := newLister(t)
+	l := newQuirkyService(t)
 	l.ignores = "start-after"
 	for i := range 1100 {
 		l.put(t, fmt.Sprintf("a/%04d", i), "")
@@ -149,11 +149,11 @@ func TestStartAfterIgnored(t *testing.T) {
 	}
 }
 
-// TestSamePageAgain checks that listing fails on a service that repeats its first page forever.
-func TestSamePageAgain(t *testing.T) {
-	l := newLister(t)
+// TestRepeatedPage checks that listing fails on a service that repeats its first page forever.
+func TestRepeatedPage(t *testing.T) {
+	l := newQuirkyService(t)
 	l.ignores = "continuation-token"
-	l.order = anyOrder()
+	l.order = nonBytewiseOrder()
 	for i := range 1100 {
 		l.put(t, strconv.Itoa(i), "")
 	}
@@ -177,7 +177,7 @@ func TestRangesIgnored(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			sourcetest.Run(t, sourcetest.Harness{New: func(t *testing.T, files map[string]string) source.Source {
-				s := start(t)
+				s := startService(t)
 				for name, content := range files {
 					s.put(t, "in/"+name, content)
 				}
@@ -188,10 +188,10 @@ func TestRangesIgnored(t *testing.T) {
 	}
 }
 
-// TestStoredPacked checks objects stored with Content-Encoding: gzip, which Google Cloud Storage decompresses unless
+// TestStoredCompressed checks objects stored with Content-Encoding: gzip, which Google Cloud Storage decompresses unless
 // told otherwise.
-func TestStoredPacked(t *testing.T) {
-	s := start(t)
+func TestStoredCompressed(t *testing.T) {
+	s := startService(t)
 	s.put(t, "a.csv", "\x1f\x8b packed")
 	unpack := func(w http.ResponseWriter, r *http.Request) bool {
 		if r.URL.Path != "/data/a.csv" || strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
@@ -213,14 +213,14 @@ func TestStoredPacked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := tags(t, src)
-	reads(t, src, "a.csv", listed["a.csv"], "\x1f\x8b packed")
+	listed := listIdentities(t, src)
+	checkContent(t, src, "a.csv", listed["a.csv"], "\x1f\x8b packed")
 }
 
-// TestCauses checks that errors tell an archived object, a wrong clock and a wrong region from wrong credentials,
+// TestErrorHints checks that errors tell an archived object, a wrong clock and a wrong region from wrong credentials,
 // although responses to HEAD requests contain no reason.
-func TestCauses(t *testing.T) {
-	s := start(t)
+func TestErrorHints(t *testing.T) {
+	s := startService(t)
 	s.put(t, "in/a", "content")
 	for _, c := range []struct {
 		status int
@@ -241,17 +241,17 @@ func TestCauses(t *testing.T) {
 			sheaf.Denied, "storage.objects.get"},
 		{http.StatusForbidden, "<Code>AccessDenied</Code>", sheaf.Denied, "s3:GetObject"},
 	} {
-		refuse := func(w http.ResponseWriter, r *http.Request) bool {
+		reject := func(w http.ResponseWriter, r *http.Request) bool {
 			w.WriteHeader(c.status)
 			if r.Method != http.MethodHead {
 				_, _ = io.WriteString(w, "<Error>"+c.body+"</Error>")
 			}
 			return true
 		}
-		s.fail.Store(&refuse)
+		s.fail.Store(&reject)
 		_, err := s.open("s3://data/in/a")
-		if own, ok := errors.AsType[*sheaf.Error](err); !ok || own.Class != c.class || !strings.Contains(own.Hint, c.hint) {
-			t.Errorf("%s: %v (%+v)", c.body, err, own)
+		if sheafErr, ok := errors.AsType[*sheaf.Error](err); !ok || sheafErr.Class != c.class || !strings.Contains(sheafErr.Hint, c.hint) {
+			t.Errorf("%s: %v (%+v)", c.body, err, sheafErr)
 		}
 	}
 	archived := func(w http.ResponseWriter, r *http.Request) bool {
@@ -268,16 +268,16 @@ func TestCauses(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = io.ReadAll(f)
-	if own, ok := errors.AsType[*sheaf.Error](err); !ok || own.Class != sheaf.Invalid ||
+	if sheafErr, ok := errors.AsType[*sheaf.Error](err); !ok || sheafErr.Class != sheaf.Invalid ||
 		!strings.Contains(err.Error(), "must be restored") {
-		t.Errorf("an archived object: %v (%+v)", err, own)
+		t.Errorf("an archived object: %v (%+v)", err, sheafErr)
 	}
 }
 
-// asked records the URL of a request and returns an empty listing.
-type asked struct{ url string }
+// urlRecorder records the URL of a request and returns an empty listing.
+type urlRecorder struct{ url string }
 
-func (a *asked) RoundTrip(r *http.Request) (*http.Response, error) {
+func (a *urlRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
 	a.url = r.URL.String()
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader("<ListBucketResult/>"))},
 		nil
@@ -291,7 +291,7 @@ func TestDotsInNames(t *testing.T) {
 		"logs.example": {"https://s3.amazonaws.com", "/logs.example/"},
 		"logs.plain":   {"http://s3.example.org", "http://logs.plain.s3.example.org/"},
 	} {
-		var a asked
+		var a urlRecorder
 		src, err := Opener([]Bucket{{Pattern: "*", Endpoint: c.endpoint, Region: "eu-central-1", Anonymous: true, Transport: &a}})("s3://" +
 			bucket + "/")
 		if err != nil {

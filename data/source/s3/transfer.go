@@ -14,7 +14,7 @@ import (
 // of this source.
 func (s *bucketSource) Transfer(ctx context.Context, rel, identity string) (body io.ReadCloser, size int64, ok bool) {
 	key, err := s.key(rel)
-	if _, known := etag(identity); err != nil || !known {
+	if _, known := parseETag(identity); err != nil || !known {
 		return nil, 0, false
 	}
 	size, err = strconv.ParseInt(identity[strings.LastIndexByte(identity, ':')+1:], 10, 64)

@@ -15,23 +15,23 @@ import (
 // TestOneRequest checks that one request fetches a listed object into the cache, none is sent for a cached one, and
 // another version never gets there.
 func TestOneRequest(t *testing.T) {
-	s := start(t)
+	s := startService(t)
 	s.put(t, "in/a", "first")
 	s.put(t, "in/b", "second")
-	var asked atomic.Int32
+	var requests atomic.Int32
 	count := func(http.ResponseWriter, *http.Request) bool {
-		asked.Add(1)
+		requests.Add(1)
 		return false
 	}
-	kept, err := cache.Open(t.TempDir(), 1<<20)
+	cached, err := cache.Open(t.TempDir(), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	src := &cache.Source{Source: mustOpen(t, s, "s3://data/in/"), URL: "s3://data/in/", Cache: kept}
+	src := &cache.Source{Source: mustOpen(t, s, "s3://data/in/"), URL: "s3://data/in/", Cache: cached}
 	listed := sourcetest.List(t, src, source.Scope{})
 	s.fail.Store(&count)
 	for _, want := range []int32{1, 0} {
-		asked.Store(0)
+		requests.Store(0)
 		host, release, err := src.Fetch(t.Context(), "a", listed[0].Identity())
 		if err != nil {
 			t.Fatal(err)
@@ -40,7 +40,7 @@ func TestOneRequest(t *testing.T) {
 			t.Errorf("fetched %q, %v", got, err)
 		}
 		release()
-		if n := asked.Load(); n != want {
+		if n := requests.Load(); n != want {
 			t.Errorf("%d requests, want %d", n, want)
 		}
 	}

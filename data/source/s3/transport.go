@@ -10,18 +10,18 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// maxSigned is the maximum age of a signature when its request is sent. S3 refuses it after 15 minutes.
-const maxSigned = 5 * time.Minute
+// maxSignatureAge is the maximum age of a signature when its request is sent. S3 refuses it after 15 minutes.
+const maxSignatureAge = 5 * time.Minute
 
-// maxIdle is the number of unused connections to a host that stay open: as many as a run's partitions use while they
+// maxIdleConns is the number of unused connections to a host that stay open: as many as a run's partitions use while they
 // fetch their files.
-const maxIdle = 128
+const maxIdleConns = 128
 
-// shared is the transport of all buckets, so that sources opened later use the connections of earlier ones.
-var shared = sync.OnceValues(func() (*http.Transport, error) {
+// sharedTransport is the transport of all buckets, so that sources opened later use the connections of earlier ones.
+var sharedTransport = sync.OnceValues(func() (*http.Transport, error) {
 	t, err := minio.DefaultTransport(true) // it can also send requests without TLS
 	if err == nil {
-		t.MaxIdleConnsPerHost, t.MaxIdleConns = maxIdle, 2*maxIdle
+		t.MaxIdleConnsPerHost, t.MaxIdleConns = maxIdleConns, 2*maxIdleConns
 	}
 	return t, err
 })
@@ -30,7 +30,7 @@ var shared = sync.OnceValues(func() (*http.Transport, error) {
 func (b Bucket) transport() (http.RoundTripper, error) {
 	base := b.Transport
 	if base == nil {
-		t, err := shared()
+		t, err := sharedTransport()
 		if err != nil {
 			return nil, err
 		}
@@ -39,16 +39,16 @@ func (b Bucket) transport() (http.RoundTripper, error) {
 	if b.Throttle == nil {
 		return base, nil
 	}
-	return b.Throttle.Transport(fresh{base}), nil
+	return b.Throttle.Transport(signatureGuard{base}), nil
 }
 
-// fresh refuses requests whose signature got too old while they waited. The library then signs them again.
-type fresh struct{ http.RoundTripper }
+// signatureGuard refuses requests whose signature got too old while they waited. The library then signs them again.
+type signatureGuard struct{ http.RoundTripper }
 
 // RoundTrip sends a request.
-func (f fresh) RoundTrip(r *http.Request) (*http.Response, error) {
+func (f signatureGuard) RoundTrip(r *http.Request) (*http.Response, error) {
 	signed, err := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
-	if err != nil || time.Since(signed) <= maxSigned {
+	if err != nil || time.Since(signed) <= maxSignatureAge {
 		return f.RoundTripper.RoundTrip(r)
 	}
 	if r.Body != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/sheaf-run/agent/data/source/httpio"
 )
 
-// quota answers a limited number of requests and asks the others to come back after a pause. It uses the clock of
+// quotaTransport answers a limited number of requests and asks the others to come back after a pause. It uses the clock of
 // synctest.
-type quota struct {
-	most  int
+type quotaTransport struct {
+	limit int
 	pause time.Duration
 
 	mu    sync.Mutex
@@ -27,7 +27,7 @@ type quota struct {
 	stale int // requests whose signature S3 would refuse
 }
 
-func (q *quota) RoundTrip(r *http.Request) (*http.Response, error) {
+func (q *quotaTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
@@ -38,7 +38,7 @@ func (q *quota) RoundTrip(r *http.Request) (*http.Response, error) {
 		q.n, q.until = 1, now.Add(q.pause)
 	}
 	resp := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader("")), Request: r}
-	if q.n > q.most {
+	if q.n > q.limit {
 		resp.StatusCode = http.StatusTooManyRequests
 		resp.Header.Set("Retry-After", fmt.Sprint(int(q.until.Sub(now)/time.Second)+1))
 		return resp, nil
@@ -53,7 +53,7 @@ func (q *quota) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestRetryAfter(t *testing.T) {
 	for _, pause := range []time.Duration{20 * time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			service := &quota{most: 10, pause: pause}
+			service := &quotaTransport{limit: 10, pause: pause}
 			src, err := Opener([]Bucket{{
 				Pattern: "*", Endpoint: "http://s3.example.org", Region: "us-east-1", Credentials: credentials.NewStaticV4("k", "s", ""),
 				Transport: service, Throttle: &httpio.Throttle{},

@@ -23,9 +23,9 @@ const (
 	// maxVersions is the most versions of an object to search, newest first: more than two hours of one write per
 	// second.
 	maxVersions = 10_000
-	// maxLook limits the duration of the search, since a service may ignore the query and return the same page
+	// versionSearchTimeout limits the duration of the search, since a service may ignore the query and return the same page
 	// forever.
-	maxLook = time.Minute
+	versionSearchTimeout = time.Minute
 )
 
 // cutVersion splits the version off a key in a URL. Only objects have versions.
@@ -38,44 +38,44 @@ func cutVersion(key string) (rest, version string, ok bool) {
 	return rest, version, err == nil && version != "" && len(version) <= maxVersionID && rest != "" && !strings.HasSuffix(rest, "/")
 }
 
-// listed finds the version of an object that has the given identity, if the bucket keeps versions and the credentials
+// findVersion finds the version of an object that has the given identity, if the bucket keeps versions and the credentials
 // may list them. Among equal ETags and sizes it returns the newest. Listings do not contain versions, since they
 // would then contain all old ones too; so listed runs only when an object has changed since it was listed.
-func (s *bucketSource) listed(ctx context.Context, rel, key, identity string) (e sheaf.Entry, version string, err error) {
+func (s *bucketSource) findVersion(ctx context.Context, rel, key, identity string) (e sheaf.Entry, version string, err error) {
 	if s.version != "" {
 		return e, "", nil // the URL names the version
 	}
-	look, cancel := context.WithTimeout(ctx, maxLook)
+	searchCtx, cancel := context.WithTimeout(ctx, versionSearchTimeout)
 	defer cancel()
-	looked := 0
-	for v := range s.client.ListObjects(look, s.bucket, minio.ListObjectsOptions{Prefix: key, Recursive: true, WithVersions: true}) {
+	scanned := 0
+	for v := range s.client.ListObjects(searchCtx, s.bucket, minio.ListObjectsOptions{Prefix: key, Recursive: true, WithVersions: true}) {
 		switch {
-		case look.Err() != nil:
+		case searchCtx.Err() != nil:
 			return e, "", ctx.Err()
-		case v.Err != nil && temporary(v.Err):
-			return e, "", s.failed(fmt.Sprintf("find the listed version of %q", rel), "s3:ListBucketVersions", v.Err)
-		case v.Err != nil || v.Key != key || looked == maxVersions:
+		case v.Err != nil && isTemporary(v.Err):
+			return e, "", s.wrapError(fmt.Sprintf("find the listed version of %q", rel), "s3:ListBucketVersions", v.Err)
+		case v.Err != nil || v.Key != key || scanned == maxVersions:
 			return e, "", nil
 		case v.VersionID != "" && !v.IsDeleteMarker:
 			if e := fileEntry(rel, v.ETag, v.Size); e.Tag == identity {
 				return e, v.VersionID, nil
 			}
 		}
-		looked++
+		scanned++
 	}
 	return e, "", ctx.Err()
 }
 
-// temporary reports whether a failure is temporary, as opposed to a bucket without versions or without permission to
+// isTemporary reports whether a failure is temporary, as opposed to a bucket without versions or without permission to
 // see them.
-func temporary(err error) bool {
-	var unreached *url.Error
+func isTemporary(err error) bool {
+	var urlErr *url.Error
 	status := minio.ToErrorResponse(err).StatusCode
-	return errors.As(err, &unreached) || status == http.StatusTooManyRequests || status >= 500 && status != http.StatusNotImplemented
+	return errors.As(err, &urlErr) || status == http.StatusTooManyRequests || status >= 500 && status != http.StatusNotImplemented
 }
 
-// replaced returns the error for an object that changed since it was listed.
-func replaced(what string) error {
-	return sheaf.Conflict.New(what).WithCause(source.ErrChanged).
+// replacedError returns the error for an object that changed since it was listed.
+func replacedError(msg string) error {
+	return sheaf.Conflict.New(msg).WithCause(source.ErrChanged).
 		WithHint("run the job again on objects that do not change, or in a bucket with versions that the credentials may list and read")
 }

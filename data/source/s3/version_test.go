@@ -16,8 +16,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// keepVersions enables versions for the bucket.
-func (s *service) keepVersions(t *testing.T) {
+// enableVersions enables versions for the bucket.
+func (s *service) enableVersions(t *testing.T) {
 	t.Helper()
 	if err := s.backend.(gofakes3.VersionedBackend).SetVersioningConfiguration("data",
 		gofakes3.VersioningConfiguration{Status: gofakes3.VersioningEnabled}); err != nil {
@@ -41,8 +41,8 @@ func mustOpen(t *testing.T, s *service, url string) source.Source {
 	return src
 }
 
-// tags returns the identities of a source's entries.
-func tags(t *testing.T, src source.Source) map[string]string {
+// listIdentities returns the identities of a source's entries.
+func listIdentities(t *testing.T, src source.Source) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	for _, e := range sourcetest.List(t, src, source.Scope{}) {
@@ -53,8 +53,8 @@ func tags(t *testing.T, src source.Source) map[string]string {
 	return all
 }
 
-// reads compares the content of a file with the wanted one: read whole, in part and from the middle.
-func reads(t *testing.T, src source.Source, path, identity, want string) {
+// checkContent compares the content of a file with the wanted one: read whole, in part and from the middle.
+func checkContent(t *testing.T, src source.Source, path, identity, want string) {
 	t.Helper()
 	f, err := src.Open(t.Context(), path, identity)
 	if err != nil {
@@ -78,8 +78,8 @@ func reads(t *testing.T, src source.Source, path, identity, want string) {
 
 func TestSuiteOfVersions(t *testing.T) {
 	sourcetest.Run(t, sourcetest.Harness{New: func(t *testing.T, files map[string]string) source.Source {
-		s := start(t)
-		s.keepVersions(t)
+		s := startService(t)
+		s.enableVersions(t)
 		for name := range files {
 			s.put(t, "in/"+name, "an earlier version")
 		}
@@ -92,18 +92,18 @@ func TestSuiteOfVersions(t *testing.T) {
 	}})
 }
 
-// TestVersionThatWasListed checks that reads return the listed version, whatever was written or deleted since, and
+// TestListedVersion checks that reads return the listed version, whatever was written or deleted since, and
 // that enabling versions does not change identities.
-func TestVersionThatWasListed(t *testing.T) {
-	s := start(t)
+func TestListedVersion(t *testing.T) {
+	s := startService(t)
 	s.put(t, "in/old", "before versions")
 	s.put(t, "in/a", "first")
 	src := mustOpen(t, s, "s3://data/in/")
-	before := tags(t, src)
-	s.keepVersions(t)
+	before := listIdentities(t, src)
+	s.enableVersions(t)
 	s.put(t, "in/a.bak", "another")
 	s.put(t, "in/b", "stays")
-	listed := tags(t, src)
+	listed := listIdentities(t, src)
 	if listed["a"] != before["a"] || listed["old"] != before["old"] || len(listed) != 4 {
 		t.Fatalf("identities were %v and are %v", before, listed)
 	}
@@ -112,10 +112,10 @@ func TestVersionThatWasListed(t *testing.T) {
 	s.put(t, "in/old", "with versions")
 	s.remove(t, "in/b")
 	s.put(t, "in/b/below", "where an object was")
-	reads(t, src, "a", listed["a"], "first")
-	reads(t, src, "a", "", "third!")
-	reads(t, src, "old", listed["old"], "before versions")
-	reads(t, src, "b", listed["b"], "stays")
+	checkContent(t, src, "a", listed["a"], "first")
+	checkContent(t, src, "a", "", "third!")
+	checkContent(t, src, "old", listed["old"], "before versions")
+	checkContent(t, src, "b", listed["b"], "stays")
 	for path, identity := range map[string]string{"a": "etag:0123456789abcdef0123456789abcdef:5",
 		"b": "etag:0123456789abcdef0123456789abcdef:5"} {
 		if _, err := src.Open(t.Context(), path, identity); !errors.Is(err, source.ErrChanged) {
@@ -126,13 +126,13 @@ func TestVersionThatWasListed(t *testing.T) {
 
 // TestReplacedWhileRead checks that an object replaced or deleted during a read is read to its end unchanged.
 func TestReplacedWhileRead(t *testing.T) {
-	s := start(t)
-	s.keepVersions(t)
+	s := startService(t)
+	s.enableVersions(t)
 	content := map[string]string{"replaced": strings.Repeat("as it was ", 10), "deleted": strings.Repeat("it was there ", 10)}
 	files := map[string]source.File{}
 	src := mustOpen(t, s, "s3://data/")
-	for name, text := range content {
-		s.put(t, name, text)
+	for name, data := range content {
+		s.put(t, name, data)
 		f, err := src.Open(t.Context(), name, "")
 		if err != nil {
 			t.Fatal(err)
@@ -155,13 +155,13 @@ func TestReplacedWhileRead(t *testing.T) {
 	}
 }
 
-// TestVersionsUntold checks that without permission to list versions, a replaced object counts as changed.
-func TestVersionsUntold(t *testing.T) {
-	s := start(t)
-	s.keepVersions(t)
+// TestVersionsNotListable checks that without permission to list versions, a replaced object counts as changed.
+func TestVersionsNotListable(t *testing.T) {
+	s := startService(t)
+	s.enableVersions(t)
 	s.put(t, "in/a", "first")
 	src := mustOpen(t, s, "s3://data/in/")
-	listed := tags(t, src)
+	listed := listIdentities(t, src)
 	s.put(t, "in/a", "second")
 	var status int
 	fail := func(w http.ResponseWriter, r *http.Request) bool {
@@ -203,15 +203,15 @@ func TestTemporary(t *testing.T) {
 		{minio.ErrorResponse{StatusCode: http.StatusForbidden}, false},
 		{errors.New("unrecognized option:Contents"), false},
 	} {
-		if got := temporary(c.err); got != c.want {
+		if got := isTemporary(c.err); got != c.want {
 			t.Errorf("%v: %t", c.err, got)
 		}
 	}
 }
 
 func TestOneVersion(t *testing.T) {
-	s := start(t)
-	s.keepVersions(t)
+	s := startService(t)
+	s.enableVersions(t)
 	s.put(t, "in/a", "first")
 	versions, err := s.backend.(gofakes3.VersionedBackend).ListBucketVersions("data", &gofakes3.Prefix{HasPrefix: true, Prefix: "in/a"},
 		&gofakes3.ListBucketVersionsPage{})
@@ -224,12 +224,12 @@ func TestOneVersion(t *testing.T) {
 	check := func() {
 		t.Helper()
 		one := mustOpen(t, s, pinned)
-		list := tags(t, one)
+		list := listIdentities(t, one)
 		if len(list) != 1 || list["a"] == "" {
 			t.Fatalf("it lists %v", list)
 		}
-		reads(t, one, "a", list["a"], "first")
-		reads(t, one, "a", "", "first")
+		checkContent(t, one, "a", list["a"], "first")
+		checkContent(t, one, "a", "", "first")
 		if _, err := one.Open(t.Context(), "a", "etag:0123456789abcdef0123456789abcdef:5"); !errors.Is(err, source.ErrChanged) {
 			t.Errorf("as what it is not: %v", err)
 		}
@@ -252,7 +252,7 @@ func TestOneVersion(t *testing.T) {
 		t.Errorf("a deleted object lists with %v", err)
 	}
 	s.put(t, "in/a/b", "below")
-	if got := tags(t, mustOpen(t, s, "s3://data/in/a")); len(got) != 1 || got["b"] == "" {
+	if got := listIdentities(t, mustOpen(t, s, "s3://data/in/a")); len(got) != 1 || got["b"] == "" {
 		t.Errorf("what was put below where an object was: %v", got)
 	}
 	s.fail.Store(nil)
@@ -271,7 +271,7 @@ func TestOneVersion(t *testing.T) {
 	}
 	s.put(t, "in/a?versionId=x", "a name like another")
 	src = mustOpen(t, s, "s3://data/in/a%3FversionId=x")
-	reads(t, src, "a?versionId=x", "", "a name like another")
+	checkContent(t, src, "a?versionId=x", "", "a name like another")
 	if _, _, err := Writable([]Bucket{{Pattern: "data", Endpoint: s.URL, Writable: true}}, pinned); sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("a version to be written: %v", err)
 	}

@@ -31,15 +31,15 @@ type Harness struct {
 
 // Run runs the suite.
 func Run(t *testing.T, h Harness) {
-	t.Run("listing", h.listing)
-	t.Run("order", h.order)
-	t.Run("scope", h.scope)
-	t.Run("many", h.many)
-	t.Run("stop", h.stop)
-	t.Run("read", h.read)
-	t.Run("change", h.change)
-	t.Run("refuse", h.refuse)
-	t.Run("together", h.together)
+	t.Run("listing", h.testListing)
+	t.Run("order", h.testOrder)
+	t.Run("scope", h.testScope)
+	t.Run("many", h.testLargeListing)
+	t.Run("stop", h.testEarlyStop)
+	t.Run("read", h.testRead)
+	t.Run("change", h.testChange)
+	t.Run("refuse", h.testInvalidPaths)
+	t.Run("together", h.testConcurrency)
 }
 
 // List returns a whole listing. It fails the test if a batch is too large.
@@ -72,17 +72,17 @@ func Paths(entries []sheaf.Entry) []string {
 	return paths
 }
 
-func equal(t *testing.T, what string, got, want []string) {
+func checkEqual(t *testing.T, label string, got, want []string) {
 	t.Helper()
 	if !slices.Equal(got, want) {
-		t.Errorf("%s:\n got %q\nwant %q", what, got, want)
+		t.Errorf("%s:\n got %q\nwant %q", label, got, want)
 	}
 }
 
-func (h Harness) listing(t *testing.T) {
+func (h Harness) testListing(t *testing.T) {
 	s := h.New(t, map[string]string{"a.txt": "12345", "d/b": "", "d/e/c": "x"})
 	all := List(t, s, source.Scope{})
-	equal(t, "listing", Paths(all), []string{"a.txt", "d/", "d/b", "d/e/", "d/e/c"})
+	checkEqual(t, "listing", Paths(all), []string{"a.txt", "d/", "d/b", "d/e/", "d/e/c"})
 	for _, e := range all {
 		want := map[string]int64{"a.txt": 5, "d/b": 0, "d/e/c": 1}[e.Path]
 		if e.Size != want {
@@ -104,8 +104,8 @@ func (h Harness) listing(t *testing.T) {
 	}
 }
 
-// order checks that entries are sorted by their whole path, in which "/" comes after "-" and "." and before "0".
-func (h Harness) order(t *testing.T) {
+// testOrder checks that entries are sorted by their whole path, in which "/" comes after "-" and "." and before "0".
+func (h Harness) testOrder(t *testing.T) {
 	names := []string{"a/x", "a-b/x", "a-b.x", "a.txt", "a0", "a/a/a", "a/a.b", "A", "b", "a-/x", "é/x", "\u00e9.x", " /x", "!"}
 	if h.AnyBytes {
 		names = append(names, "\xff", "\xfe/x", "new\nline", "quo\"te'", "\x01/\x02", "tab\t")
@@ -130,28 +130,29 @@ func (h Harness) order(t *testing.T) {
 	for _, e := range List(t, s, source.Scope{}) {
 		got = append(got, e.Path)
 	}
-	equal(t, "order", got, want)
+	checkEqual(t, "order", got, want)
 	for n := range files {
-		if got := content(t, s, n, ""); got != n {
+		if got := readFile(t, s, n, ""); got != n {
 			t.Errorf("%q holds %q", n, got)
 		}
 	}
 }
 
-func (h Harness) scope(t *testing.T) {
+func (h Harness) testScope(t *testing.T) {
 	s := h.New(t, map[string]string{"a/b/c": "", "a/b/d/e": "", "a/f": "", "ab/g": "", "z": ""})
-	equal(t, "below a", Paths(List(t, s, source.Scope{Below: "a"})), []string{"a/b/", "a/b/c", "a/b/d/", "a/b/d/e", "a/f"})
-	equal(t, "below a/b", Paths(List(t, s, source.Scope{Below: "a/b"})), []string{"a/b/c", "a/b/d/", "a/b/d/e"})
+	checkEqual(t, "below a", Paths(List(t, s, source.Scope{Below: "a"})), []string{"a/b/", "a/b/c", "a/b/d/", "a/b/d/e", "a/f"})
+	checkEqual(t, "below a/b", Paths(List(t, s, source.Scope{Below: "a/b"})), []string{"a/b/c", "a/b/d/", "a/b/d/e"})
 	only := func(dirs ...string) func(string) bool {
 		return func(dir string) bool { return slices.Contains(dirs, dir) }
 	}
-	equal(t, "descend a", Paths(List(t, s, source.Scope{Descend: only("a")})), []string{"a/", "a/b/", "a/f", "ab/", "z"})
-	equal(t, "descend nothing", Paths(List(t, s, source.Scope{Descend: only()})), []string{"a/", "ab/", "z"})
-	equal(t, "descend below", Paths(List(t, s, source.Scope{Below: "a", Descend: only("a/b")})), []string{"a/b/", "a/b/c", "a/b/d/", "a/f"})
+	checkEqual(t, "descend a", Paths(List(t, s, source.Scope{Descend: only("a")})), []string{"a/", "a/b/", "a/f", "ab/", "z"})
+	checkEqual(t, "descend nothing", Paths(List(t, s, source.Scope{Descend: only()})), []string{"a/", "ab/", "z"})
+	checkEqual(t, "descend below", Paths(List(t, s, source.Scope{Below: "a", Descend: only("a/b")})),
+		[]string{"a/b/", "a/b/c", "a/b/d/", "a/f"})
 }
 
-// many lists more entries than fit in a batch, in wide and in deep directories.
-func (h Harness) many(t *testing.T) {
+// testLargeListing lists more entries than fit in a batch, in wide and in deep directories.
+func (h Harness) testLargeListing(t *testing.T) {
 	files := map[string]string{}
 	for i := range source.BatchEntries + 7 {
 		files[fmt.Sprintf("wide/%d", i)] = ""
@@ -178,15 +179,15 @@ func (h Harness) many(t *testing.T) {
 	}
 }
 
-func (h Harness) stop(t *testing.T) {
+func (h Harness) testEarlyStop(t *testing.T) {
 	files := map[string]string{}
 	for i := range source.BatchEntries + 500 {
 		files[fmt.Sprintf("d%d/%d", i%7, i)] = ""
 	}
 	s := h.New(t, files)
-	enough, calls := errors.New("enough"), 0
-	err := s.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { calls++; return enough })
-	if !errors.Is(err, enough) || calls != 1 {
+	errStop, calls := errors.New("enough"), 0
+	err := s.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { calls++; return errStop })
+	if !errors.Is(err, errStop) || calls != 1 {
 		t.Errorf("yield failed: %d calls, %v", calls, err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -197,7 +198,7 @@ func (h Harness) stop(t *testing.T) {
 	}
 }
 
-func content(t *testing.T, s source.Source, path, identity string) string {
+func readFile(t *testing.T, s source.Source, path, identity string) string {
 	t.Helper()
 	f, err := s.Open(t.Context(), path, identity)
 	if err != nil {
@@ -214,14 +215,14 @@ func content(t *testing.T, s source.Source, path, identity string) string {
 	return string(b)
 }
 
-func (h Harness) read(t *testing.T) {
+func (h Harness) testRead(t *testing.T) {
 	s := h.New(t, map[string]string{"d/a": "0123456789", "empty": ""})
 	for _, e := range List(t, s, source.Scope{}) {
 		if e.Kind != sheaf.EntryFile {
 			continue
 		}
 		want := map[string]string{"d/a": "0123456789"}[e.Path]
-		if got := content(t, s, e.Path, e.Identity()); got != want {
+		if got := readFile(t, s, e.Path, e.Identity()); got != want {
 			t.Errorf("%s holds %q, want %q", e.Path, got, want)
 		}
 	}
@@ -239,7 +240,7 @@ func (h Harness) read(t *testing.T) {
 	}
 }
 
-func (h Harness) change(t *testing.T) {
+func (h Harness) testChange(t *testing.T) {
 	s := h.New(t, map[string]string{"a": "before"})
 	e, err := s.Stat(t.Context(), "a")
 	if err != nil {
@@ -255,12 +256,12 @@ func (h Harness) change(t *testing.T) {
 	if _, err := s.Open(t.Context(), "a", e.Identity()); !errors.Is(err, source.ErrChanged) || !strings.Contains(err.Error(), `"a"`) {
 		t.Errorf("a changed file: %v", err)
 	}
-	if got := content(t, s, "a", ""); got != "behind" {
+	if got := readFile(t, s, "a", ""); got != "behind" {
 		t.Errorf("holds %q", got)
 	}
 }
 
-func (h Harness) refuse(t *testing.T) {
+func (h Harness) testInvalidPaths(t *testing.T) {
 	s := h.New(t, map[string]string{"d/a": "x"})
 	for _, path := range []string{"", "/", "/d/a", "../d/a", "d/../d/a", "d//a", "./d/a", "d/a/", ".", "..", "d/\x00"} {
 		if _, err := s.Open(t.Context(), path, ""); sheaf.ClassOf(err) != sheaf.Invalid {
@@ -295,8 +296,8 @@ func (h Harness) refuse(t *testing.T) {
 	}
 }
 
-// together lists from several goroutines at once.
-func (h Harness) together(t *testing.T) {
+// testConcurrency lists from several goroutines at once.
+func (h Harness) testConcurrency(t *testing.T) {
 	files := map[string]string{}
 	for i := range 200 {
 		files[fmt.Sprintf("%d/%d", i%17, i)] = ""
@@ -314,6 +315,6 @@ func (h Harness) together(t *testing.T) {
 		}()
 	}
 	for range 4 {
-		equal(t, "a listing beside others", <-results, want)
+		checkEqual(t, "a listing beside others", <-results, want)
 	}
 }

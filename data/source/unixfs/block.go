@@ -33,17 +33,17 @@ var hashes = map[uint64]bool{
 const maxInline = 128
 
 // Parse reads a CID. It fails with class Invalid for CIDs that cannot identify files, or not securely.
-func Parse(text string) (cid.Cid, error) {
-	c, err := cid.Decode(text)
+func Parse(s string) (cid.Cid, error) {
+	c, err := cid.Decode(s)
 	if err != nil {
-		return cid.Undef, sheaf.Invalid.Errorf("%q is not a CID", text).WithCause(err).WithField("source").
+		return cid.Undef, sheaf.Invalid.Errorf("%q is not a CID", s).WithCause(err).WithField("source").
 			WithHint("write it as ipfs prints it, as in bafybei… or Qm…")
 	}
-	return c, check(c)
+	return c, checkCID(c)
 }
 
-// check refuses CIDs that cannot identify files, or not securely.
-func check(c cid.Cid) error {
+// checkCID refuses CIDs that cannot identify files, or not securely.
+func checkCID(c cid.Cid) error {
 	p := c.Prefix()
 	switch {
 	case p.Codec != cid.DagProtobuf && p.Codec != cid.Raw:
@@ -91,7 +91,7 @@ type node struct {
 	fanout int64   // for a directory in shards
 }
 
-func damaged(c cid.Cid, format string, args ...any) error {
+func malformedError(c cid.Cid, format string, args ...any) error {
 	return sheaf.Invalid.Errorf("block %s %s", c, fmt.Sprintf(format, args...)).WithField("source").
 		WithHint("create it again, with another tool or version")
 }
@@ -103,15 +103,15 @@ func decode(c cid.Cid, block []byte) (*node, error) {
 	}
 	b := dagpb.Type.PBNode.NewBuilder()
 	if err := dagpb.DecodeBytes(b, block); err != nil {
-		return nil, damaged(c, "is no node: %v", err)
+		return nil, malformedError(c, "is no node: %v", err)
 	}
 	pb, ok := b.Build().(dagpb.PBNode)
 	if !ok || !pb.Data.Exists() {
-		return nil, damaged(c, "is no file or directory")
+		return nil, malformedError(c, "is no file or directory")
 	}
 	fs, err := data.DecodeUnixFSData(pb.Data.Must().Bytes())
 	if err != nil {
-		return nil, damaged(c, "is no file or directory: %v", err)
+		return nil, malformedError(c, "is no file or directory: %v", err)
 	}
 	n := &node{kind: fs.DataType.Int()}
 	if fs.Data.Exists() {
@@ -122,41 +122,41 @@ func decode(c cid.Cid, block []byte) (*node, error) {
 	}
 	for it := pb.Links.Iterator(); !it.Done(); {
 		_, l := it.Next()
-		to, ok := l.Hash.Link().(cidlink.Link)
+		target, ok := l.Hash.Link().(cidlink.Link)
 		if !ok {
-			return nil, damaged(c, "has a link to nothing")
+			return nil, malformedError(c, "has a link to nothing")
 		}
-		one := link{cid: to.Cid, size: -1}
+		decoded := link{cid: target.Cid, size: -1}
 		if l.Name.Exists() {
-			one.name = l.Name.Must().String()
+			decoded.name = l.Name.Must().String()
 		}
 		if l.Tsize.Exists() {
-			one.size = l.Tsize.Must().Int()
+			decoded.size = l.Tsize.Must().Int()
 		}
-		n.links = append(n.links, one)
+		n.links = append(n.links, decoded)
 	}
 	if n.kind == data.Data_File || n.kind == data.Data_Raw {
-		return n, n.fill(c, fs)
+		return n, n.setSizes(c, fs)
 	}
 	return n, nil
 }
 
-// fill sets the sizes of a file's parts and checks that they add up to the file's size.
-func (n *node) fill(c cid.Cid, fs data.UnixFSData) error {
+// setSizes sets the sizes of a file's parts and checks that they add up to the file's size.
+func (n *node) setSizes(c cid.Cid, fs data.UnixFSData) error {
 	n.size = int64(len(n.data))
 	for it := fs.BlockSizes.Iterator(); !it.Done(); {
 		_, s := it.Next()
 		size := s.Int()
 		if n.size += size; size < 0 || n.size < 0 {
-			return damaged(c, "has parts of no size")
+			return malformedError(c, "has parts of no size")
 		}
 		n.sizes = append(n.sizes, size)
 	}
 	if len(n.sizes) != len(n.links) {
-		return damaged(c, "has %d parts and %d sizes of parts", len(n.links), len(n.sizes))
+		return malformedError(c, "has %d parts and %d sizes of parts", len(n.links), len(n.sizes))
 	}
 	if fs.FileSize.Exists() && fs.FileSize.Must().Int() != n.size {
-		return damaged(c, "says it has %d bytes, and its parts have %d", fs.FileSize.Must().Int(), n.size)
+		return malformedError(c, "says it has %d bytes, and its parts have %d", fs.FileSize.Must().Int(), n.size)
 	}
 	return nil
 }

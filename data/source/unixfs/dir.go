@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// atOnce is the number of concurrent block requests.
-	atOnce = 16
+	// fetchConcurrency is the number of concurrent block requests.
+	fetchConcurrency = 16
 	// maxChildren is the most names in one directory, which are in memory while it is listed.
 	maxChildren = 5_000_000
-	// maxShards is the deepest nesting of a directory's shards: a hash of 64 bits has no more parts.
-	maxShards = 16
+	// maxShardDepth is the deepest nesting of a directory's shards: a hash of 64 bits has no more parts.
+	maxShardDepth = 16
 	// maxDepth is the deepest nesting of directories.
 	maxDepth = 512
 )
@@ -44,42 +44,42 @@ func (s *Source) children(ctx context.Context, c cid.Cid, n *node) ([]child, err
 		}
 	} else {
 		var err error
-		if all, err = s.shards(ctx, c, n); err != nil {
+		if all, err = s.readShards(ctx, c, n); err != nil {
 			return nil, err
 		}
 	}
 	slices.SortFunc(all, func(a, b child) int { return strings.Compare(a.name, b.name) })
 	for i, k := range all {
 		if k.name == "" || k.name == "." || k.name == ".." || strings.ContainsAny(k.name, "/\x00") {
-			return nil, damaged(c, "has the name %q in it, which no file can have", k.name)
+			return nil, malformedError(c, "has the name %q in it, which no file can have", k.name)
 		}
 		if i > 0 && all[i-1].name == k.name {
-			return nil, damaged(c, "has the name %q twice", k.name)
+			return nil, malformedError(c, "has the name %q twice", k.name)
 		}
 	}
 	s.dirs.put(c, all)
 	return all, nil
 }
 
-// shards collects the names of a directory in shards, level by level. A link's name begins with its slot in
+// readShards collects the names of a directory in shards, level by level. A link's name begins with its slot in
 // hexadecimal. The file's name follows, except in links to further shards.
-func (s *Source) shards(ctx context.Context, root cid.Cid, n *node) ([]child, error) {
+func (s *Source) readShards(ctx context.Context, root cid.Cid, n *node) ([]child, error) {
 	if n.fanout < 2 || n.fanout > 1024 || n.fanout&(n.fanout-1) != 0 {
-		return nil, damaged(root, "is a directory in %d shards", n.fanout)
+		return nil, malformedError(root, "is a directory in %d shards", n.fanout)
 	}
 	width := len(fmt.Sprintf("%X", n.fanout-1))
 	var all []child
 	level := []*node{n}
 	for depth := 0; len(level) > 0; depth++ {
-		if depth == maxShards {
-			return nil, damaged(root, "is a directory whose shards nest deeper than %d", maxShards)
+		if depth == maxShardDepth {
+			return nil, malformedError(root, "is a directory whose shards nest deeper than %d", maxShardDepth)
 		}
 		var next []cid.Cid
 		for _, m := range level {
 			for _, l := range m.links {
 				switch {
 				case len(l.name) < width:
-					return nil, damaged(root, "is a directory with a shard that has no place")
+					return nil, malformedError(root, "is a directory with a shard that has no place")
 				case len(l.name) == width:
 					next = append(next, l.cid)
 				default:
@@ -97,7 +97,7 @@ func (s *Source) shards(ctx context.Context, root cid.Cid, n *node) ([]child, er
 		}
 		for i, m := range level {
 			if m.kind != data.Data_HAMTShard || m.fanout != n.fanout {
-				return nil, damaged(next[i], "is no shard of its directory")
+				return nil, malformedError(next[i], "is no shard of its directory")
 			}
 		}
 	}
@@ -108,7 +108,7 @@ func (s *Source) shards(ctx context.Context, root cid.Cid, n *node) ([]child, er
 func (s *Source) nodes(ctx context.Context, cids []cid.Cid) ([]*node, error) {
 	all := make([]*node, len(cids))
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(atOnce)
+	g.SetLimit(fetchConcurrency)
 	for i, c := range cids {
 		g.Go(func() (err error) {
 			all[i], err = s.node(ctx, c)
@@ -118,38 +118,38 @@ func (s *Source) nodes(ctx context.Context, cids []cid.Cid) ([]*node, error) {
 	return all, g.Wait()
 }
 
-// found is a file or directory at a path.
-type found struct {
-	cid  cid.Cid
-	node *node // nil for a file that is one raw block, whose size comes from the directory
-	size int64
-	kind sheaf.EntryKind // for a link, the kind of its target
-	to   string          // for a link to a directory, its target
+// inode is a file or directory at a path.
+type inode struct {
+	cid    cid.Cid
+	node   *node // nil for a file that is one raw block, whose size comes from the directory
+	size   int64
+	kind   sheaf.EntryKind // for a link, the kind of its target
+	target string          // for a link to a directory, its target
 }
 
-func (f *found) isDir() bool {
+func (f *inode) isDir() bool {
 	return f.node != nil && (f.node.kind == data.Data_Directory || f.node.kind == data.Data_HAMTShard)
 }
 
-// plausible reports whether a raw file can have the size that its directory gives. The format leaves that size
+// hasPlausibleSize reports whether a raw file can have the size that its directory gives. The format leaves that size
 // unchecked, and some tools write 0 there. [Source.Open] takes the size from the file's own block.
-func (l *link) plausible() bool {
+func (l *link) hasPlausibleSize() bool {
 	return l.size > 0 && l.size <= MaxBlock
 }
 
-// look reads a link's target, as far as needed to determine its kind and size.
-func (s *Source) look(ctx context.Context, l link) (*found, error) {
-	if l.cid.Prefix().Codec == cid.Raw && l.plausible() {
-		if err := check(l.cid); err != nil {
+// resolveLink reads a link's target, as far as needed to determine its kind and size.
+func (s *Source) resolveLink(ctx context.Context, l link) (*inode, error) {
+	if l.cid.Prefix().Codec == cid.Raw && l.hasPlausibleSize() {
+		if err := checkCID(l.cid); err != nil {
 			return nil, err
 		}
-		return &found{cid: l.cid, size: l.size, kind: sheaf.EntryFile}, nil
+		return &inode{cid: l.cid, size: l.size, kind: sheaf.EntryFile}, nil
 	}
 	n, err := s.node(ctx, l.cid)
 	if err != nil {
 		return nil, err
 	}
-	f := &found{cid: l.cid, node: n, size: n.size}
+	f := &inode{cid: l.cid, node: n, size: n.size}
 	switch n.kind {
 	case data.Data_File, data.Data_Raw:
 		f.kind = sheaf.EntryFile
@@ -157,14 +157,14 @@ func (s *Source) look(ctx context.Context, l link) (*found, error) {
 		f.kind = sheaf.EntryDir
 	case data.Data_Symlink:
 	default:
-		return nil, damaged(l.cid, "is neither a file nor a directory")
+		return nil, malformedError(l.cid, "is neither a file nor a directory")
 	}
 	return f, nil
 }
 
-// walk finds a path from the root without following links. It returns nil if the path does not exist.
-func (s *Source) walk(ctx context.Context, rel string) (*found, error) {
-	f, err := s.top(ctx)
+// lookup finds a path from the root without following links. It returns nil if the path does not exist.
+func (s *Source) lookup(ctx context.Context, rel string) (*inode, error) {
+	f, err := s.rootInode(ctx)
 	if err != nil || rel == "" {
 		return f, err
 	}
@@ -180,17 +180,17 @@ func (s *Source) walk(ctx context.Context, rel string) (*found, error) {
 		if !ok {
 			return nil, nil
 		}
-		if f, err = s.look(ctx, all[i].link); err != nil {
+		if f, err = s.resolveLink(ctx, all[i].link); err != nil {
 			return nil, err
 		}
 	}
 	return f, nil
 }
 
-// follow resolves the link at rel inside the source.
-func (s *Source) follow(ctx context.Context, rel string) (*found, error) {
-	goal, err := links.Resolve(rel, func(p string) (string, error) {
-		f, err := s.walk(ctx, p)
+// followSymlink resolves the link at rel inside the source.
+func (s *Source) followSymlink(ctx context.Context, rel string) (*inode, error) {
+	target, err := links.Resolve(rel, func(p string) (string, error) {
+		f, err := s.lookup(ctx, p)
 		if err != nil || f == nil || f.kind != 0 {
 			return "", err
 		}
@@ -198,22 +198,22 @@ func (s *Source) follow(ctx context.Context, rel string) (*found, error) {
 	})
 	switch {
 	case errors.Is(err, links.ErrOutside):
-		return &found{kind: sheaf.EntryEscape}, nil
-	case errors.Is(err, links.ErrCircle):
-		return &found{kind: sheaf.EntryDangling}, nil
+		return &inode{kind: sheaf.EntryEscape}, nil
+	case errors.Is(err, links.ErrLoop):
+		return &inode{kind: sheaf.EntryDangling}, nil
 	case err != nil:
 		return nil, err
-	case goal == ".":
-		return &found{kind: sheaf.EntryDirLink, to: goal}, nil
+	case target == ".":
+		return &inode{kind: sheaf.EntryDirLink, target: target}, nil
 	}
-	f, err := s.walk(ctx, goal)
+	f, err := s.lookup(ctx, target)
 	switch {
 	case err != nil:
 		return nil, err
 	case f == nil:
-		return &found{kind: sheaf.EntryDangling}, nil
+		return &inode{kind: sheaf.EntryDangling}, nil
 	case f.kind == sheaf.EntryDir:
-		return &found{kind: sheaf.EntryDirLink, to: goal}, nil
+		return &inode{kind: sheaf.EntryDirLink, target: target}, nil
 	}
 	return f, nil
 }

@@ -7,41 +7,41 @@ import (
 	"github.com/ipfs/go-cid"
 )
 
-// maxKept is how many names of directories are cached.
-const maxKept = 1_000_000
+// maxCachedNames is how many names of directories are cached.
+const maxCachedNames = 1_000_000
 
-// directories caches the directories read last.
-type directories struct {
+// dirCache caches the directories read last.
+type dirCache struct {
 	mu    sync.Mutex
-	all   map[cid.Cid][]child
+	byCID map[cid.Cid][]child
 	order []cid.Cid
 	names int
 }
 
-func (d *directories) get(c cid.Cid) ([]child, bool) {
+func (d *dirCache) get(c cid.Cid) ([]child, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	all, ok := d.all[c]
+	all, ok := d.byCID[c]
 	return all, ok
 }
 
 // put adds a directory and evicts the oldest ones if there are too many names.
-func (d *directories) put(c cid.Cid, all []child) {
+func (d *dirCache) put(c cid.Cid, all []child) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, ok := d.all[c]; ok || len(all) > maxKept {
+	if _, ok := d.byCID[c]; ok || len(all) > maxCachedNames {
 		return
 	}
-	if d.all == nil {
-		d.all = map[cid.Cid][]child{}
+	if d.byCID == nil {
+		d.byCID = map[cid.Cid][]child{}
 	}
-	for d.names+len(all)+len(d.order) > maxKept {
+	for d.names+len(all)+len(d.order) > maxCachedNames {
 		oldest := d.order[0]
 		d.order = slices.Delete(d.order, 0, 1)
-		d.names -= len(d.all[oldest])
-		delete(d.all, oldest)
+		d.names -= len(d.byCID[oldest])
+		delete(d.byCID, oldest)
 	}
-	d.all[c] = all
+	d.byCID[c] = all
 	d.order = append(d.order, c)
 	d.names += len(all)
 }

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// ahead is how many blocks a sequential read requests at once.
-	ahead = 4
-	// maxParts is the deepest nesting of a file's parts: two links per node make 2^64 leaves.
-	maxParts = 64
-	// maxHeld is how many blocks an open file caches: the path to the current position and those read ahead.
-	maxHeld = 12
+	// readAheadBlocks is how many blocks a sequential read requests at once.
+	readAheadBlocks = 4
+	// maxFileDepth is the deepest nesting of a file's parts: two links per node make 2^64 leaves.
+	maxFileDepth = 64
+	// maxCachedBlocks is how many blocks an open file caches: the path to the current position and those read ahead.
+	maxCachedBlocks = 12
 )
 
 // file is an open file.
@@ -28,11 +28,11 @@ type file struct {
 	ctx   context.Context // of Open, since Read has none
 	entry sheaf.Entry
 	cid   cid.Cid
-	top   *node
+	root  *node
 
-	mu   sync.Mutex
-	at   int64
-	kept map[cid.Cid]*node // blocks read last: the path to the current position, and some after it
+	mu     sync.Mutex
+	offset int64
+	cache  map[cid.Cid]*node // blocks read last: the path to the current position, and some after it
 }
 
 // Entry returns the file's entry.
@@ -48,7 +48,7 @@ func (*file) Check() error { return nil }
 func (f *file) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.kept = nil
+	f.cache = nil
 	return nil
 }
 
@@ -56,14 +56,14 @@ func (f *file) Close() error {
 func (f *file) Read(p []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.at >= f.entry.Size {
+	if f.offset >= f.entry.Size {
 		return 0, io.EOF
 	}
 	if len(p) == 0 {
 		return 0, nil
 	}
-	n, err := f.read(p, f.at, ahead)
-	f.at += int64(n)
+	n, err := f.read(p, f.offset, readAheadBlocks)
+	f.offset += int64(n)
 	return n, err
 }
 
@@ -90,8 +90,8 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 // read copies the rest of the block at offset off. It also requests up to window-1 blocks that follow. The caller
 // holds the lock, and off is inside the file.
 func (f *file) read(p []byte, off int64, window int) (int, error) {
-	n := f.top
-	for range maxParts {
+	n := f.root
+	for range maxFileDepth {
 		if err := f.ctx.Err(); err != nil {
 			return 0, err
 		}
@@ -112,12 +112,12 @@ func (f *file) read(p []byte, off int64, window int) (int, error) {
 		}
 		n = part
 	}
-	return 0, damaged(f.cid, "is a file whose parts nest deeper than %d", maxParts)
+	return 0, malformedError(f.cid, "is a file whose parts nest deeper than %d", maxFileDepth)
 }
 
 // part returns the node of link i.
 func (f *file) part(n *node, i, window int) (*node, error) {
-	if part := f.kept[n.links[i].cid]; part != nil && part.size == n.sizes[i] {
+	if part := f.cache[n.links[i].cid]; part != nil && part.size == n.sizes[i] {
 		return part, nil
 	}
 	var cids []cid.Cid
@@ -128,17 +128,17 @@ func (f *file) part(n *node, i, window int) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(f.kept) >= maxHeld {
-		f.kept = nil
+	if len(f.cache) >= maxCachedBlocks {
+		f.cache = nil
 	}
-	if f.kept == nil {
-		f.kept = map[cid.Cid]*node{}
+	if f.cache == nil {
+		f.cache = map[cid.Cid]*node{}
 	}
 	for j, part := range parts {
 		if part.size != n.sizes[i+j] {
-			return nil, damaged(cids[j], "has %d bytes, and the file says %d", part.size, n.sizes[i+j])
+			return nil, malformedError(cids[j], "has %d bytes, and the file says %d", part.size, n.sizes[i+j])
 		}
-		f.kept[cids[j]] = part
+		f.cache[cids[j]] = part
 	}
 	return parts[0], nil
 }

@@ -14,17 +14,17 @@ func (s *Source) Transfer(ctx context.Context, path, identity string) (body io.R
 	if !strings.HasPrefix(identity, "cid:") || source.CheckPath(path) != nil {
 		return nil, 0, false
 	}
-	return &transfer{open: func() (source.File, error) { return s.Open(ctx, path, identity) }}, -1, true
+	return &lazyFile{open: func() (source.File, error) { return s.Open(ctx, path, identity) }}, -1, true
 }
 
-// transfer opens its file at the first read.
-type transfer struct {
+// lazyFile opens its file at the first read.
+type lazyFile struct {
 	open func() (source.File, error)
 	file source.File
 }
 
 // Read reads the next bytes.
-func (t *transfer) Read(p []byte) (n int, err error) {
+func (t *lazyFile) Read(p []byte) (n int, err error) {
 	if t.file == nil {
 		if t.file, err = t.open(); err != nil {
 			t.file = nil
@@ -35,7 +35,7 @@ func (t *transfer) Read(p []byte) (n int, err error) {
 }
 
 // Close releases the file's blocks.
-func (t *transfer) Close() error {
+func (t *lazyFile) Close() error {
 	if t.file == nil {
 		return nil
 	}

@@ -23,29 +23,29 @@ import (
 
 // Source provides the files below a CID, or one file.
 type Source struct {
-	blocks Blocks
-	root   cid.Cid
-	below  string // path below root where the source begins; "" for root itself
-	dirs   *directories
+	blocks  Blocks
+	root    cid.Cid
+	subPath string // path below root where the source begins; "" for root itself
+	dirs    *dirCache
 
-	mu    sync.Mutex
-	begin *found // the directory or file at below; nil until first used
-	only  string // name of a single file
+	mu         sync.Mutex
+	start      *inode // the directory or file at below; nil until first used
+	singleName string // name of a single file
 }
 
 var _ source.Source = (*Source)(nil)
 
 // New returns a source of the files at the relative clean path below in a CID. It reads nothing yet.
-func New(blocks Blocks, root cid.Cid, below string) (*Source, error) {
-	if err := check(root); err != nil {
+func New(blocks Blocks, root cid.Cid, subPath string) (*Source, error) {
+	if err := checkCID(root); err != nil {
 		return nil, err
 	}
-	if below != "" {
-		if err := source.CheckPath(below); err != nil {
+	if subPath != "" {
+		if err := source.CheckPath(subPath); err != nil {
 			return nil, err
 		}
 	}
-	return &Source{blocks: blocks, root: root, below: below, dirs: &directories{}}, nil
+	return &Source{blocks: blocks, root: root, subPath: subPath, dirs: &dirCache{}}, nil
 }
 
 // node reads and verifies a block.
@@ -58,13 +58,13 @@ func (s *Source) node(ctx context.Context, c cid.Cid) (*node, error) {
 }
 
 func (s *Source) block(ctx context.Context, c cid.Cid) ([]byte, error) {
-	if err := check(c); err != nil {
+	if err := checkCID(c); err != nil {
 		return nil, err
 	}
 	if c.Prefix().MhType == multihash.IDENTITY {
 		h, err := multihash.Decode(c.Hash())
 		if err != nil {
-			return nil, damaged(c, "has a malformed CID: %v", err)
+			return nil, malformedError(c, "has a malformed CID: %v", err)
 		}
 		return h.Digest, nil
 	}
@@ -75,94 +75,94 @@ func (s *Source) block(ctx context.Context, c cid.Cid) ([]byte, error) {
 	return block, verify(c, block)
 }
 
-// top returns the directory or file where the source begins.
-func (s *Source) top(ctx context.Context) (*found, error) {
+// rootInode returns the directory or file where the source begins.
+func (s *Source) rootInode(ctx context.Context) (*inode, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.begin != nil {
-		return s.begin, nil
+	if s.start != nil {
+		return s.start, nil
 	}
 	from := &Source{blocks: s.blocks, dirs: s.dirs}
 	var err error
-	if from.begin, err = s.look(ctx, link{cid: s.root, size: -1}); err != nil {
+	if from.start, err = s.resolveLink(ctx, link{cid: s.root, size: -1}); err != nil {
 		return nil, err
 	}
-	begin, only := from.begin, s.root.String()
-	if s.below != "" {
-		only = path.Base(s.below)
-		if begin, err = from.walk(ctx, s.below); err == nil && begin != nil && begin.kind == 0 {
-			begin, err = from.follow(ctx, s.below)
-			if err == nil && begin.kind == sheaf.EntryDirLink {
-				begin, err = from.walk(ctx, strings.TrimPrefix(begin.to, "."))
+	start, singleName := from.start, s.root.String()
+	if s.subPath != "" {
+		singleName = path.Base(s.subPath)
+		if start, err = from.lookup(ctx, s.subPath); err == nil && start != nil && start.kind == 0 {
+			start, err = from.followSymlink(ctx, s.subPath)
+			if err == nil && start.kind == sheaf.EntryDirLink {
+				start, err = from.lookup(ctx, strings.TrimPrefix(start.target, "."))
 			}
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if begin == nil || begin.kind != sheaf.EntryFile && begin.kind != sheaf.EntryDir {
-		return nil, sheaf.NotFound.Errorf("below %s there is no file or directory %q", s.root, s.below).WithField("source").
+	if start == nil || start.kind != sheaf.EntryFile && start.kind != sheaf.EntryDir {
+		return nil, sheaf.NotFound.Errorf("below %s there is no file or directory %q", s.root, s.subPath).WithField("source").
 			WithHint("check the path")
 	}
-	if s.begin = begin; !begin.isDir() {
-		s.only = only
+	if s.start = start; !start.isDir() {
+		s.singleName = singleName
 	}
-	return begin, nil
+	return start, nil
 }
 
 // entry returns the listing entry of f at rel, and f with links resolved.
-func (s *Source) entry(ctx context.Context, rel string, f *found) (sheaf.Entry, *found, error) {
+func (s *Source) entry(ctx context.Context, rel string, f *inode) (sheaf.Entry, *inode, error) {
 	e := sheaf.Entry{Path: rel}
 	if f.kind == 0 {
 		var err error
-		if f, err = s.follow(ctx, rel); err != nil {
+		if f, err = s.followSymlink(ctx, rel); err != nil {
 			return e, nil, err
 		}
 	}
-	e.Link = f.to
+	e.Link = f.target
 	if e.Kind = f.kind; e.Kind == sheaf.EntryFile {
 		e.Size, e.Tag = f.size, "cid:"+f.cid.String()
 	}
 	return e, f, nil
 }
 
-// at returns the entry at a path given by a caller.
-func (s *Source) at(ctx context.Context, rel string) (sheaf.Entry, *found, error) {
+// stat returns the entry at a path given by a caller.
+func (s *Source) stat(ctx context.Context, rel string) (sheaf.Entry, *inode, error) {
 	if err := source.CheckPath(rel); err != nil {
 		return sheaf.Entry{}, nil, err
 	}
-	f, err := s.top(ctx)
+	f, err := s.rootInode(ctx)
 	if err != nil {
 		return sheaf.Entry{}, nil, err
 	}
-	if s.only != "" {
-		if rel != s.only {
-			return sheaf.Entry{}, nil, s.nothing(rel)
+	if s.singleName != "" {
+		if rel != s.singleName {
+			return sheaf.Entry{}, nil, s.notFoundError(rel)
 		}
 		return s.entry(ctx, rel, f)
 	}
-	if f, err = s.walk(ctx, rel); err != nil {
+	if f, err = s.lookup(ctx, rel); err != nil {
 		return sheaf.Entry{}, nil, fmt.Errorf("look at %q: %w", rel, err)
 	}
 	if f == nil {
-		return sheaf.Entry{}, nil, s.nothing(rel)
+		return sheaf.Entry{}, nil, s.notFoundError(rel)
 	}
 	return s.entry(ctx, rel, f)
 }
 
-func (s *Source) nothing(rel string) error {
+func (s *Source) notFoundError(rel string) error {
 	return sheaf.NotFound.Errorf("the source holds no %q", rel).WithField("source")
 }
 
 // Stat returns the entry at a path.
 func (s *Source) Stat(ctx context.Context, rel string) (sheaf.Entry, error) {
-	e, _, err := s.at(ctx, rel)
+	e, _, err := s.stat(ctx, rel)
 	return e, err
 }
 
 // Open opens a file. It reads at most the file's first block.
 func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, error) {
-	e, f, err := s.at(ctx, rel)
+	e, f, err := s.stat(ctx, rel)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +180,7 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 		}
 		e.Size = n.size
 	}
-	return &file{s: s, ctx: ctx, entry: e, cid: f.cid, top: n}, nil
+	return &file{s: s, ctx: ctx, entry: e, cid: f.cid, root: n}, nil
 }
 
 // Local reports that the files are not local.
@@ -194,34 +194,34 @@ func (*Source) Close() error { return nil }
 
 // List lists one directory after another, with several concurrent block requests.
 func (s *Source) List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error {
-	top, err := s.top(ctx)
+	root, err := s.rootInode(ctx)
 	if err != nil {
 		return err
 	}
 	l := &lister{s: s, ctx: ctx, scope: scope, yield: yield}
 	switch {
-	case s.only != "" && scope.Below != "":
-		return s.nothing(scope.Below)
-	case s.only != "":
-		e, _, err := s.entry(ctx, s.only, top)
+	case s.singleName != "" && scope.Below != "":
+		return s.notFoundError(scope.Below)
+	case s.singleName != "":
+		e, _, err := s.entry(ctx, s.singleName, root)
 		if err != nil {
 			return err
 		}
 		return yield([]sheaf.Entry{e})
 	case scope.Below != "":
-		e, f, err := s.at(ctx, scope.Below)
+		e, f, err := s.stat(ctx, scope.Below)
 		if err != nil {
 			return err
 		}
 		if e.Kind != sheaf.EntryDir {
-			return s.nothing(scope.Below + "/")
+			return s.notFoundError(scope.Below + "/")
 		}
-		top = f
+		root = f
 	}
-	if err := l.dir(scope.Below, top, 0); err != nil {
+	if err := l.dir(scope.Below, root, 0); err != nil {
 		return err
 	}
-	return l.hand()
+	return l.flush()
 }
 
 // lister is a listing in progress.
@@ -233,7 +233,7 @@ type lister struct {
 	batch []sheaf.Entry
 }
 
-func (l *lister) hand() error {
+func (l *lister) flush() error {
 	if err := l.ctx.Err(); err != nil || len(l.batch) == 0 {
 		return err
 	}
@@ -242,15 +242,15 @@ func (l *lister) hand() error {
 	return err
 }
 
-// held is a directory whose content must wait until its siblings that sort before it are listed: names that share its
+// deferredDir is a directory whose content must wait until its siblings that sort before it are listed: names that share its
 // prefix and continue with a character below the slash.
-type held struct {
+type deferredDir struct {
 	rel string
-	f   *found
+	f   *inode
 }
 
 // dir lists a directory.
-func (l *lister) dir(rel string, f *found, depth int) error {
+func (l *lister) dir(rel string, f *inode, depth int) error {
 	if depth > maxDepth {
 		return sheaf.Invalid.Errorf("directories nest too deep at %q", rel).WithField("source").WithLimitf("%d levels", maxDepth)
 	}
@@ -258,14 +258,14 @@ func (l *lister) dir(rel string, f *found, depth int) error {
 	if err != nil {
 		return fmt.Errorf("list %q: %w", rel, err)
 	}
-	var waiting []held
+	var deferred []deferredDir
 	enter := func(before string) error {
-		for len(waiting) > 0 {
-			last := waiting[len(waiting)-1]
+		for len(deferred) > 0 {
+			last := deferred[len(deferred)-1]
 			if before != "" && strings.Compare(before, last.rel+"/") < 0 {
 				return nil
 			}
-			waiting = waiting[:len(waiting)-1]
+			deferred = deferred[:len(deferred)-1]
 			if err := l.dir(last.rel, last.f, depth+1); err != nil {
 				return err
 			}
@@ -273,9 +273,9 @@ func (l *lister) dir(rel string, f *found, depth int) error {
 		return nil
 	}
 	for len(all) > 0 {
-		some := all[:min(len(all), 16*atOnce)]
-		all = all[len(some):]
-		entries, founds, err := l.entries(rel, some)
+		batch := all[:min(len(all), 16*fetchConcurrency)]
+		all = all[len(batch):]
+		entries, inodes, err := l.entries(rel, batch)
 		if err != nil {
 			return fmt.Errorf("list %q: %w", rel, err)
 		}
@@ -284,12 +284,12 @@ func (l *lister) dir(rel string, f *found, depth int) error {
 				return err
 			}
 			if l.batch = append(l.batch, e); len(l.batch) == source.BatchEntries {
-				if err := l.hand(); err != nil {
+				if err := l.flush(); err != nil {
 					return err
 				}
 			}
 			if e.Kind == sheaf.EntryDir && (l.scope.Descend == nil || l.scope.Descend(e.Path)) {
-				waiting = append(waiting, held{e.Path, founds[i]})
+				deferred = append(deferred, deferredDir{e.Path, inodes[i]})
 			}
 		}
 	}
@@ -297,19 +297,19 @@ func (l *lister) dir(rel string, f *found, depth int) error {
 }
 
 // entries returns the entries for some names of a directory.
-func (l *lister) entries(rel string, some []child) ([]sheaf.Entry, []*found, error) {
-	entries, founds := make([]sheaf.Entry, len(some)), make([]*found, len(some))
+func (l *lister) entries(rel string, batch []child) ([]sheaf.Entry, []*inode, error) {
+	entries, inodes := make([]sheaf.Entry, len(batch)), make([]*inode, len(batch))
 	g, ctx := errgroup.WithContext(l.ctx)
-	g.SetLimit(atOnce)
-	for i, k := range some {
+	g.SetLimit(fetchConcurrency)
+	for i, k := range batch {
 		g.Go(func() error {
-			f, err := l.s.look(ctx, k.link)
+			f, err := l.s.resolveLink(ctx, k.link)
 			if err != nil {
 				return fmt.Errorf("%q: %w", k.name, err)
 			}
-			entries[i], founds[i], err = l.s.entry(ctx, path.Join(rel, k.name), f)
+			entries[i], inodes[i], err = l.s.entry(ctx, path.Join(rel, k.name), f)
 			return err
 		})
 	}
-	return entries, founds, g.Wait()
+	return entries, inodes, g.Wait()
 }

@@ -24,10 +24,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// store holds blocks in memory.
-type store map[cid.Cid][]byte
+// blockStore holds blocks in memory.
+type blockStore map[cid.Cid][]byte
 
-func (s store) Get(_ context.Context, c cid.Cid) ([]byte, error) {
+func (s blockStore) Get(_ context.Context, c cid.Cid) ([]byte, error) {
 	b, ok := s[c]
 	if !ok {
 		return nil, sheaf.NotFound.New("no block " + c.String())
@@ -36,7 +36,7 @@ func (s store) Get(_ context.Context, c cid.Cid) ([]byte, error) {
 }
 
 // links returns a link system that writes to the store.
-func (s store) links() *ipld.LinkSystem {
+func (s blockStore) links() *ipld.LinkSystem {
 	l := cidlink.DefaultLinkSystem()
 	l.StorageWriteOpener = func(linking.LinkContext) (io.Writer, linking.BlockWriteCommitter, error) {
 		var b bytes.Buffer
@@ -46,7 +46,7 @@ func (s store) links() *ipld.LinkSystem {
 }
 
 // put stores a block and returns its CID.
-func (s store) put(t *testing.T, codec uint64, block []byte) cid.Cid {
+func (s blockStore) put(t *testing.T, codec uint64, block []byte) cid.Cid {
 	t.Helper()
 	c, err := cid.Prefix{Version: 1, Codec: codec, MhType: multihash.SHA2_256, MhLength: 32}.Sum(block)
 	if err != nil {
@@ -56,8 +56,8 @@ func (s store) put(t *testing.T, codec uint64, block []byte) cid.Cid {
 	return c
 }
 
-// pb encodes a dag-pb node: links in the given order, then the data.
-func pb(data []byte, links ...[]byte) []byte {
+// encodeNode encodes a dag-pb node: links in the given order, then the data.
+func encodeNode(data []byte, links ...[]byte) []byte {
 	var b []byte
 	for _, l := range links {
 		b = protowire.AppendBytes(protowire.AppendTag(b, 2, protowire.BytesType), l)
@@ -65,14 +65,14 @@ func pb(data []byte, links ...[]byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, 1, protowire.BytesType), data)
 }
 
-func pbLink(c cid.Cid, name string, size uint64) []byte {
+func encodeLink(c cid.Cid, name string, size uint64) []byte {
 	b := protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), c.Bytes())
 	b = protowire.AppendString(protowire.AppendTag(b, 2, protowire.BytesType), name)
 	return protowire.AppendVarint(protowire.AppendTag(b, 3, protowire.VarintType), size)
 }
 
-// fs encodes the UnixFS part of a node.
-func fs(kind int64, content string, size uint64, sizes ...uint64) []byte {
+// encodeUnixFS encodes the UnixFS part of a node.
+func encodeUnixFS(kind int64, content string, size uint64, sizes ...uint64) []byte {
 	b := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), uint64(kind))
 	if content != "" {
 		b = protowire.AppendString(protowire.AppendTag(b, 2, protowire.BytesType), content)
@@ -86,7 +86,7 @@ func fs(kind int64, content string, size uint64, sizes ...uint64) []byte {
 	return b
 }
 
-func read(t *testing.T, s *Source, path string) (string, error) {
+func readFile(t *testing.T, s *Source, path string) (string, error) {
 	t.Helper()
 	f, err := s.Open(t.Context(), path, "")
 	if err != nil {
@@ -99,8 +99,8 @@ func read(t *testing.T, s *Source, path string) (string, error) {
 
 // TestKnownCIDs compares CIDs with the output of ipfs add.
 func TestKnownCIDs(t *testing.T) {
-	blocks := store{}
-	v0 := pb(fs(data.Data_File, "hello world\n", 12))
+	blocks := blockStore{}
+	v0 := encodeNode(encodeUnixFS(data.Data_File, "hello world\n", 12))
 	for text, block := range map[string][]byte{
 		"bafkreifjjcie6lypi6ny7amxnfftagclbuxndqonfipmb64f2km2devei4": []byte("hello world\n"),
 		"QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5o":              v0,
@@ -114,7 +114,7 @@ func TestKnownCIDs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := read(t, s, text); err != nil || got != "hello world\n" {
+		if got, err := readFile(t, s, text); err != nil || got != "hello world\n" {
 			t.Errorf("%s holds %q, %v", text, got, err)
 		}
 		if all := sourcetest.List(t, s, source.Scope{}); len(all) != 1 || all[0].Path != text || all[0].Tag != "cid:"+text ||
@@ -126,7 +126,7 @@ func TestKnownCIDs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks[empty] = pb(fs(data.Data_Directory, "", 0))
+	blocks[empty] = encodeNode(encodeUnixFS(data.Data_Directory, "", 0))
 	s, err := New(blocks, empty, "")
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestKnownCIDs(t *testing.T) {
 
 // TestShards checks that a directory in shards behaves like others.
 func TestShards(t *testing.T) {
-	blocks := store{}
+	blocks := blockStore{}
 	links := blocks.links()
 	want := map[string]string{}
 	var names []entry
@@ -147,7 +147,7 @@ func TestShards(t *testing.T) {
 		want[name] = name
 		names = append(names, entry{name, blocks.put(t, cid.Raw, []byte(name))})
 	}
-	root := directory(t, links, names)
+	root := buildDirectory(t, links, names)
 	if n, err := decode(root, blocks[root]); err != nil || n.kind != data.Data_HAMTShard {
 		t.Fatalf("%+v, %v", n, err)
 	}
@@ -166,7 +166,7 @@ func TestShards(t *testing.T) {
 	if len(want) > 0 {
 		t.Errorf("%d names are missing", len(want))
 	}
-	if got, err := read(t, s, "name-4711"); err != nil || got != "name-4711" {
+	if got, err := readFile(t, s, "name-4711"); err != nil || got != "name-4711" {
 		t.Errorf("%q, %v", got, err)
 	}
 }
@@ -176,7 +176,7 @@ type entry struct {
 	cid  cid.Cid
 }
 
-func directory(t *testing.T, links *ipld.LinkSystem, entries []entry) cid.Cid {
+func buildDirectory(t *testing.T, links *ipld.LinkSystem, entries []entry) cid.Cid {
 	t.Helper()
 	all := make([]dagpb.PBLink, 0, len(entries))
 	for _, e := range entries {
@@ -194,7 +194,7 @@ func directory(t *testing.T, links *ipld.LinkSystem, entries []entry) cid.Cid {
 }
 
 func TestRanges(t *testing.T) {
-	blocks := store{}
+	blocks := blockStore{}
 	var text strings.Builder
 	for i := range 40_000 {
 		fmt.Fprintf(&text, "%07d\n", i)
@@ -234,7 +234,7 @@ func TestRanges(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := read(t, s, link.String())
+		got, err := readFile(t, s, link.String())
 		if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), c.String()) || !strings.HasPrefix(content, got) {
 			t.Fatalf("block %s was flipped: %d bytes, %v", c, len(got), err)
 		}
@@ -243,14 +243,17 @@ func TestRanges(t *testing.T) {
 }
 
 func TestLinks(t *testing.T) {
-	blocks := store{}
+	blocks := blockStore{}
 	leaf := blocks.put(t, cid.Raw, []byte("content"))
-	symlink := func(to string) cid.Cid { return blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Symlink, to, 0))) }
-	inner := blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Directory, "", 0), pbLink(leaf, "file", 7), pbLink(symlink("../top"), "up", 9)))
-	root := blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Directory, "", 0),
-		pbLink(symlink("/etc/shadow"), "abs", 9), pbLink(inner, "d", 50), pbLink(symlink("d"), "dir", 9),
-		pbLink(symlink("dir/file"), "far", 9), pbLink(symlink("nothing"), "gone", 9), pbLink(symlink("loop"), "loop", 9),
-		pbLink(symlink("../../x"), "out", 9), pbLink(symlink("d/file"), "top", 9)))
+	symlink := func(target string) cid.Cid {
+		return blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_Symlink, target, 0)))
+	}
+	inner := blocks.put(t, cid.DagProtobuf,
+		encodeNode(encodeUnixFS(data.Data_Directory, "", 0), encodeLink(leaf, "file", 7), encodeLink(symlink("../top"), "up", 9)))
+	root := blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_Directory, "", 0),
+		encodeLink(symlink("/etc/shadow"), "abs", 9), encodeLink(inner, "d", 50), encodeLink(symlink("d"), "dir", 9),
+		encodeLink(symlink("dir/file"), "far", 9), encodeLink(symlink("nothing"), "gone", 9), encodeLink(symlink("loop"), "loop", 9),
+		encodeLink(symlink("../../x"), "out", 9), encodeLink(symlink("d/file"), "top", 9)))
 	s, err := New(blocks, root, "")
 	if err != nil {
 		t.Fatal(err)
@@ -269,62 +272,63 @@ func TestLinks(t *testing.T) {
 	if len(want) > 0 {
 		t.Errorf("not listed: %v", want)
 	}
-	if got, err := read(t, s, "d/up"); err != nil || got != "content" {
+	if got, err := readFile(t, s, "d/up"); err != nil || got != "content" {
 		t.Errorf("d/up holds %q, %v", got, err)
 	}
 	// A directory and a single file as the source.
-	for below, path := range map[string]string{"d": "file", "d/file": "file", "dir": "file", "top": "top"} {
-		s, err := New(blocks, root, below)
+	for subPath, path := range map[string]string{"d": "file", "d/file": "file", "dir": "file", "top": "top"} {
+		s, err := New(blocks, root, subPath)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := read(t, s, path); err != nil || got != "content" {
-			t.Errorf("%s: %s holds %q, %v", below, path, got, err)
+		if got, err := readFile(t, s, path); err != nil || got != "content" {
+			t.Errorf("%s: %s holds %q, %v", subPath, path, got, err)
 		}
 	}
-	for _, below := range []string{"nothing", "d/file/x", "out"} {
-		s, err := New(blocks, root, below)
+	for _, subPath := range []string{"nothing", "d/file/x", "out"} {
+		s, err := New(blocks, root, subPath)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := s.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.NotFound {
-			t.Errorf("%s: %v", below, err)
+			t.Errorf("%s: %v", subPath, err)
 		}
 	}
 }
 
 // TestHostileBlocks checks blocks whose claims contradict their parts.
 func TestHostileBlocks(t *testing.T) {
-	blocks := store{}
+	blocks := blockStore{}
 	leaf := blocks.put(t, cid.Raw, []byte("content"))
 	dir := func(links ...[]byte) cid.Cid {
-		return blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Directory, "", 0), links...))
+		return blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_Directory, "", 0), links...))
 	}
 	for name, root := range map[string]cid.Cid{
 		"no node":             blocks.put(t, cid.DagProtobuf, []byte("\xff\xff\xff\xff")),
 		"no data":             blocks.put(t, cid.DagProtobuf, nil),
-		"no UnixFS":           blocks.put(t, cid.DagProtobuf, pb([]byte("\xff\xff\xff"))),
-		"unknown kind":        blocks.put(t, cid.DagProtobuf, pb(fs(77, "", 0))),
-		"metadata":            blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Metadata, "", 0))),
-		"size of its own":     blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "abc", 1<<40))),
-		"size of parts":       blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 8, 8), pbLink(leaf, "", 7))),
-		"sizes without parts": blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 7, 7))),
-		"parts without sizes": blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_File, "", 0), pbLink(leaf, "", 7))),
+		"no UnixFS":           blocks.put(t, cid.DagProtobuf, encodeNode([]byte("\xff\xff\xff"))),
+		"unknown kind":        blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(77, "", 0))),
+		"metadata":            blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_Metadata, "", 0))),
+		"size of its own":     blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_File, "abc", 1<<40))),
+		"size of parts":       blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_File, "", 8, 8), encodeLink(leaf, "", 7))),
+		"sizes without parts": blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_File, "", 7, 7))),
+		"parts without sizes": blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_File, "", 0), encodeLink(leaf, "", 7))),
 		"sizes past the end": blocks.put(t, cid.DagProtobuf,
-			pb(fs(data.Data_File, "", 6, 1<<63, 1<<63), pbLink(leaf, "", 7), pbLink(leaf, "", 7))),
-		"climbing name":         dir(pbLink(leaf, "..", 7)),
-		"name with a slash":     dir(pbLink(leaf, "../../etc/passwd", 7)),
-		"no name":               dir(pbLink(leaf, "", 7)),
-		"name twice":            dir(pbLink(leaf, "a", 7), pbLink(leaf, "a", 7)),
-		"shards without number": blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_HAMTShard, "", 0), pbLink(leaf, "00a", 7))),
+			encodeNode(encodeUnixFS(data.Data_File, "", 6, 1<<63, 1<<63), encodeLink(leaf, "", 7), encodeLink(leaf, "", 7))),
+		"climbing name":     dir(encodeLink(leaf, "..", 7)),
+		"name with a slash": dir(encodeLink(leaf, "../../etc/passwd", 7)),
+		"no name":           dir(encodeLink(leaf, "", 7)),
+		"name twice":        dir(encodeLink(leaf, "a", 7), encodeLink(leaf, "a", 7)),
+		"shards without number": blocks.put(t, cid.DagProtobuf,
+			encodeNode(encodeUnixFS(data.Data_HAMTShard, "", 0), encodeLink(leaf, "00a", 7))),
 		"a shard that is none": blocks.put(t, cid.DagProtobuf,
-			pb(append(fs(data.Data_HAMTShard, "", 0), 0x30, 0x80, 0x02), pbLink(leaf, "00", 7))),
+			encodeNode(append(encodeUnixFS(data.Data_HAMTShard, "", 0), 0x30, 0x80, 0x02), encodeLink(leaf, "00", 7))),
 	} {
 		s, err := New(blocks, root, "")
 		if err == nil {
 			err = s.List(t.Context(), source.Scope{}, func(entries []sheaf.Entry) error {
 				for _, e := range entries {
-					if _, err := read(t, s, e.Path); err != nil {
+					if _, err := readFile(t, s, e.Path); err != nil {
 						return err
 					}
 				}
@@ -335,10 +339,10 @@ func TestHostileBlocks(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	for _, text := range []string{"", "x", "bafy", "Qm", "QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5",
-		"bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy" /* dag-cbor */, weak(t)} {
-		if _, err := Parse(text); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("CID %q: %v", text, err)
+	for _, s := range []string{"", "x", "bafy", "Qm", "QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5",
+		"bafyreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy" /* dag-cbor */, insecureCID(t)} {
+		if _, err := Parse(s); sheaf.ClassOf(err) != sheaf.Invalid {
+			t.Errorf("CID %q: %v", s, err)
 		}
 	}
 	// A CID with embedded content.
@@ -346,17 +350,17 @@ func TestHostileBlocks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(store{}, inline, "")
+	s, err := New(blockStore{}, inline, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := read(t, s, inline.String()); err != nil || got != "inline" {
+	if got, err := readFile(t, s, inline.String()); err != nil || got != "inline" {
 		t.Errorf("an inline CID holds %q, %v", got, err)
 	}
 }
 
-// weak returns a CID with an insecure hash.
-func weak(t *testing.T) string {
+// insecureCID returns a CID with an insecure hash.
+func insecureCID(t *testing.T) string {
 	t.Helper()
 	c, err := cid.Prefix{Version: 1, Codec: cid.Raw, MhType: multihash.SHA1, MhLength: 20}.Sum([]byte("x"))
 	if err != nil {
@@ -366,10 +370,10 @@ func weak(t *testing.T) string {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(pb(fs(data.Data_File, "hello", 5)))
-	f.Add(pb(fs(data.Data_Directory, "", 0)))
+	f.Add(encodeNode(encodeUnixFS(data.Data_File, "hello", 5)))
+	f.Add(encodeNode(encodeUnixFS(data.Data_Directory, "", 0)))
 	f.Fuzz(func(t *testing.T, block []byte) {
-		blocks := store{}
+		blocks := blockStore{}
 		c := blocks.put(t, cid.DagProtobuf, block)
 		if n, err := decode(c, block); err == nil && n.size < 0 {
 			t.Errorf("a size of %d", n.size)
@@ -377,14 +381,14 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// TestWrongSizes checks directories with wrong file sizes. The format leaves them unchecked, and some tools write 0
+// TestIncorrectSizes checks directories with wrong file sizes. The format leaves them unchecked, and some tools write 0
 // or nonsense.
-func TestWrongSizes(t *testing.T) {
+func TestIncorrectSizes(t *testing.T) {
 	content := strings.Repeat("x", 100)
 	for size, listed := range map[uint64]int64{0: 100, 100: 100, 1 << 40: 100, 7: 7} {
-		blocks := store{}
+		blocks := blockStore{}
 		file := blocks.put(t, cid.Raw, []byte(content))
-		root := blocks.put(t, cid.DagProtobuf, pb(fs(data.Data_Directory, "", 0), pbLink(file, "a", size)))
+		root := blocks.put(t, cid.DagProtobuf, encodeNode(encodeUnixFS(data.Data_Directory, "", 0), encodeLink(file, "a", size)))
 		s, err := New(blocks, root, "")
 		if err != nil {
 			t.Fatal(err)

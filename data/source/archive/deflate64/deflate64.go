@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	window   = 64 << 10
-	maxBits  = 15 // of a code
-	endBlock = 256
-	// pages is the size of the buffer: the window, followed by unpacked bytes that the caller has not read yet.
-	pages = 4 * window
+	windowSize = 64 << 10
+	maxBits    = 15 // of a code
+	endBlock   = 256
+	// bufferSize is the size of the buffer: the window, followed by unpacked bytes that the caller has not read yet.
+	bufferSize = 4 * windowSize
 )
 
 // ErrFormat is returned for a damaged stream, or one that is not Deflate64.
@@ -27,8 +27,8 @@ var (
 	lengthBase = [...]uint32{3, 4, 5, 6, 7, 8, 9, 10, 11, 13, 15, 17, 19, 23, 27, 31, 35, 43, 51, 59, 67, 83, 99, 115, 131, 163, 195, 227,
 		3}
 	lengthBits = [...]uint8{0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 5, 16}
-	// order is the order in which a block stores the lengths of the code length codes.
-	order = [...]uint8{16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15}
+	// codeLengthOrder is the order in which a block stores the lengths of the code length codes.
+	codeLengthOrder = [...]uint8{16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15}
 )
 
 // distance returns the base and the number of extra bits of a distance code.
@@ -57,36 +57,36 @@ var fixedLiterals, fixedDistances = func() (l, d table) {
 	for i := range five {
 		five[i] = 5
 	}
-	l.make(lengths[:])
-	d.make(five[:])
+	l.build(lengths[:])
+	d.build(five[:])
 	return l, d
 }()
 
 // reader unpacks a stream.
 type reader struct {
-	from io.Reader
-	in   []byte // input not consumed yet
-	page []byte // the buffer behind in
-	last error  // the last error of from
-	bits uint64 // bits taken from in but not used yet; the lowest comes first
-	n    uint   // number of bits in bits
+	src    io.Reader
+	in     []byte // input not consumed yet
+	inBuf  []byte // the buffer behind in
+	srcErr error  // the last error of from
+	bits   uint64 // bits taken from in but not used yet; the lowest comes first
+	n      uint   // number of bits in bits
 
-	buf      []byte // up to a window of old output, then output that the caller has not read yet
-	out      int    // offset in buf of the first unread byte
-	step     func(*reader) error
-	final    bool // this is the last block
-	stored   int  // bytes left of a stored block
-	length   int  // bytes left of a match
-	distance int  // distance of that match
-	literals *table
-	back     *table
-	own      [2]table // buffers for the codes of the current block
-	err      error
+	buf       []byte // up to a window of old output, then output that the caller has not read yet
+	out       int    // offset in buf of the first unread byte
+	step      func(*reader) error
+	final     bool // this is the last block
+	stored    int  // bytes left of a stored block
+	length    int  // bytes left of a match
+	distance  int  // distance of that match
+	literals  *table
+	distances *table
+	dynamic   [2]table // buffers for the codes of the current block
+	err       error
 }
 
 // NewReader unpacks the stream in r. It may read beyond the end of the stream.
 func NewReader(r io.Reader) io.ReadCloser {
-	return &reader{from: r, page: make([]byte, 32<<10), buf: make([]byte, 0, pages), step: (*reader).block}
+	return &reader{src: r, inBuf: make([]byte, 32<<10), buf: make([]byte, 0, bufferSize), step: (*reader).readBlockHeader}
 }
 
 // Close stops reading.
@@ -100,8 +100,8 @@ func (r *reader) Read(p []byte) (int, error) {
 		if r.err != nil {
 			return 0, r.err
 		}
-		if len(r.buf) > pages-window {
-			r.buf = r.buf[:copy(r.buf, r.buf[len(r.buf)-window:])]
+		if len(r.buf) > bufferSize-windowSize {
+			r.buf = r.buf[:copy(r.buf, r.buf[len(r.buf)-windowSize:])]
 			r.out = len(r.buf)
 		}
 		r.err = r.step(r)
@@ -111,11 +111,11 @@ func (r *reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// want makes at least n bits available; n is at most 32.
-func (r *reader) want(n uint) error {
+// needBits makes at least n bits available; n is at most 32.
+func (r *reader) needBits(n uint) error {
 	r.fill()
 	if r.n < n {
-		return r.short()
+		return r.eofError()
 	}
 	return nil
 }
@@ -130,12 +130,12 @@ func (r *reader) fill() {
 	}
 	for r.n <= 56 {
 		if len(r.in) == 0 {
-			if r.last != nil {
+			if r.srcErr != nil {
 				return // short reports the error where it matters
 			}
 			var n int
-			n, r.last = r.from.Read(r.page)
-			r.in = r.page[:n]
+			n, r.srcErr = r.src.Read(r.inBuf)
+			r.in = r.inBuf[:n]
 			continue
 		}
 		r.bits |= uint64(r.in[0]) << r.n
@@ -144,95 +144,95 @@ func (r *reader) fill() {
 	}
 }
 
-// short returns the reason why too few bits are available.
-func (r *reader) short() error {
-	if errors.Is(r.last, io.EOF) {
+// eofError returns the reason why too few bits are available.
+func (r *reader) eofError() error {
+	if errors.Is(r.srcErr, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
-	return r.last
+	return r.srcErr
 }
 
-func (r *reader) take(n uint) uint32 {
+func (r *reader) takeBits(n uint) uint32 {
 	v := uint32(r.bits & (1<<n - 1))
 	r.bits >>= n
 	r.n -= n
 	return v
 }
 
-// block reads the header of the next block.
-func (r *reader) block() error {
+// readBlockHeader reads the header of the next block.
+func (r *reader) readBlockHeader() error {
 	if r.final {
 		return io.EOF
 	}
-	if err := r.want(3); err != nil {
+	if err := r.needBits(3); err != nil {
 		return err
 	}
-	r.final = r.take(1) == 1
-	switch r.take(2) {
+	r.final = r.takeBits(1) == 1
+	switch r.takeBits(2) {
 	case 0:
-		r.take(r.n % 8)
-		if err := r.want(32); err != nil {
+		r.takeBits(r.n % 8)
+		if err := r.needBits(32); err != nil {
 			return err
 		}
-		size, inverse := r.take(16), r.take(16)
+		size, inverse := r.takeBits(16), r.takeBits(16)
 		if size != ^inverse&0xffff {
 			return ErrFormat
 		}
 		r.stored, r.step = int(size), (*reader).copyStored
 		return nil
 	case 1:
-		r.literals, r.back = &fixedLiterals, &fixedDistances
+		r.literals, r.distances = &fixedLiterals, &fixedDistances
 	case 2:
-		if err := r.codes(); err != nil {
+		if err := r.readCodes(); err != nil {
 			return err
 		}
-		r.literals, r.back = &r.own[0], &r.own[1]
+		r.literals, r.distances = &r.dynamic[0], &r.dynamic[1]
 	default:
 		return ErrFormat
 	}
-	r.step = (*reader).unpack
+	r.step = (*reader).inflate
 	return nil
 }
 
 func (r *reader) copyStored() error {
 	for r.stored > 0 && len(r.buf) < cap(r.buf) {
-		if err := r.want(8); err != nil {
+		if err := r.needBits(8); err != nil {
 			return err
 		}
 		for ; r.n >= 8 && r.stored > 0 && len(r.buf) < cap(r.buf); r.stored-- {
-			r.buf = append(r.buf, byte(r.take(8)))
+			r.buf = append(r.buf, byte(r.takeBits(8)))
 		}
 	}
 	if r.stored == 0 {
-		r.step = (*reader).block
+		r.step = (*reader).readBlockHeader
 	}
 	return nil
 }
 
-// codes reads the codes of a block.
-func (r *reader) codes() error {
-	if err := r.want(14); err != nil {
+// readCodes reads the codes of a block.
+func (r *reader) readCodes() error {
+	if err := r.needBits(14); err != nil {
 		return err
 	}
-	literals, distances, n := int(r.take(5))+257, int(r.take(5))+1, int(r.take(4))+4
+	literals, distances, n := int(r.takeBits(5))+257, int(r.takeBits(5))+1, int(r.takeBits(4))+4
 	if literals > 286 {
 		return ErrFormat
 	}
 	var lengths [286 + 32]uint8
-	for _, at := range order[:n] {
-		if err := r.want(3); err != nil {
+	for _, pos := range codeLengthOrder[:n] {
+		if err := r.needBits(3); err != nil {
 			return err
 		}
-		lengths[at] = uint8(r.take(3))
+		lengths[pos] = uint8(r.takeBits(3))
 	}
-	if !r.own[0].make(lengths[:len(order)]) {
+	if !r.dynamic[0].build(lengths[:len(codeLengthOrder)]) {
 		return ErrFormat
 	}
 	clear(lengths[:])
 	all := lengths[:literals+distances]
 	for i := 0; i < len(all); {
 		r.fill()
-		code, err := r.symbol(&r.own[0])
+		code, err := r.symbol(&r.dynamic[0])
 		if err != nil {
 			return err
 		}
@@ -242,7 +242,7 @@ func (r *reader) codes() error {
 			continue
 		}
 		var value uint8
-		bits, times := uint(2), 3
+		bits, repeat := uint(2), 3
 		switch code {
 		case 16:
 			if i == 0 {
@@ -252,20 +252,20 @@ func (r *reader) codes() error {
 		case 17:
 			bits = 3
 		case 18:
-			bits, times = 7, 11
+			bits, repeat = 7, 11
 		}
-		if err := r.want(bits); err != nil {
+		if err := r.needBits(bits); err != nil {
 			return err
 		}
-		if times += int(r.take(bits)); times > len(all)-i {
+		if repeat += int(r.takeBits(bits)); repeat > len(all)-i {
 			return ErrFormat
 		}
-		for ; times > 0; times-- {
+		for ; repeat > 0; repeat-- {
 			all[i] = value
 			i++
 		}
 	}
-	if all[endBlock] == 0 || !r.own[0].make(all[:literals]) || !r.own[1].make(all[literals:]) {
+	if all[endBlock] == 0 || !r.dynamic[0].build(all[:literals]) || !r.dynamic[1].build(all[literals:]) {
 		return ErrFormat
 	}
 	return nil
@@ -277,16 +277,16 @@ func (r *reader) symbol(t *table) (uint32, error) {
 	length := uint(x & 15)
 	if length == 0 || length > r.n {
 		if r.n < maxBits {
-			return 0, r.short()
+			return 0, r.eofError()
 		}
 		return 0, ErrFormat
 	}
-	r.take(length)
+	r.takeBits(length)
 	return uint32(x >> 4), nil
 }
 
-// unpack unpacks until the buffer is full or the block ends.
-func (r *reader) unpack() error {
+// inflate unpacks until the buffer is full or the block ends.
+func (r *reader) inflate() error {
 	for {
 		if r.length > 0 && !r.copyMatch() {
 			return nil
@@ -303,7 +303,7 @@ func (r *reader) unpack() error {
 			r.buf = append(r.buf, byte(code))
 			continue
 		case code == endBlock:
-			r.step = (*reader).block
+			r.step = (*reader).readBlockHeader
 			return nil
 		case int(code-endBlock-1) >= len(lengthBase):
 			return ErrFormat
@@ -311,18 +311,18 @@ func (r *reader) unpack() error {
 		code -= endBlock + 1
 		bits := uint(lengthBits[code])
 		if r.n < bits {
-			return r.short()
+			return r.eofError()
 		}
-		length := lengthBase[code] + r.take(bits)
+		length := lengthBase[code] + r.takeBits(bits)
 		r.fill() // and for a distance: 15 and 14
-		if code, err = r.symbol(r.back); err != nil {
+		if code, err = r.symbol(r.distances); err != nil {
 			return err
 		}
 		base, bits := distance(code)
 		if r.n < bits {
-			return r.short()
+			return r.eofError()
 		}
-		r.length, r.distance = int(length), int(base+r.take(bits))
+		r.length, r.distance = int(length), int(base+r.takeBits(bits))
 		if r.distance > len(r.buf) {
 			return ErrFormat
 		}
@@ -332,10 +332,10 @@ func (r *reader) unpack() error {
 // copyMatch copies as much of a match as the buffer holds, and reports whether the match is complete.
 func (r *reader) copyMatch() bool {
 	for r.length > 0 && len(r.buf) < cap(r.buf) {
-		at := len(r.buf) - r.distance
+		pos := len(r.buf) - r.distance
 		// A match may overlap its own output.
 		n := min(r.length, r.distance, cap(r.buf)-len(r.buf))
-		r.buf = append(r.buf, r.buf[at:at+n]...)
+		r.buf = append(r.buf, r.buf[pos:pos+n]...)
 		r.length -= n
 	}
 	return r.length == 0

@@ -12,8 +12,8 @@ import (
 	"testing/iotest"
 )
 
-// words returns text without matches of 258 bytes, which Deflate and Deflate64 encode the same way.
-func words(seed uint64, n int) []byte {
+// randomWords returns text without matches of 258 bytes, which Deflate and Deflate64 encode the same way.
+func randomWords(seed uint64, n int) []byte {
 	r := rand.New(rand.NewPCG(seed, 0))
 	var b bytes.Buffer
 	for b.Len() < n {
@@ -25,7 +25,7 @@ func words(seed uint64, n int) []byte {
 	return b.Bytes()
 }
 
-func deflated(t testing.TB, level int, content []byte) []byte {
+func deflate(t testing.TB, level int, content []byte) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	w, err := flate.NewWriter(&b, level)
@@ -44,8 +44,8 @@ func deflated(t testing.TB, level int, content []byte) []byte {
 func TestBlocks(t *testing.T) {
 	for _, size := range []int{0, 1, 1000, 1_000_000} {
 		for _, level := range []int{flate.NoCompression, flate.HuffmanOnly, flate.BestSpeed, flate.BestCompression} {
-			want := words(uint64(size), size)
-			stream := deflated(t, level, want)
+			want := randomWords(uint64(size), size)
+			stream := deflate(t, level, want)
 			got, err := io.ReadAll(NewReader(iotest.HalfReader(bytes.NewReader(stream))))
 			if err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%d bytes at level %d: %d came out: %v", size, level, len(got), err)
@@ -89,7 +89,7 @@ func (w *writer) literal(b byte) {
 
 // TestBeyondDeflate checks matches that Deflate does not have: up to 65,538 bytes long and up to 65,536 bytes back.
 func TestBeyondDeflate(t *testing.T) {
-	random := make([]byte, window)
+	random := make([]byte, windowSize)
 	for i, r := 0, rand.New(rand.NewPCG(1, 2)); i < len(random); i++ {
 		random[i] = byte(r.Uint32())
 	}
@@ -131,7 +131,7 @@ func TestBeyondDeflate(t *testing.T) {
 	}
 }
 
-func TestDamaged(t *testing.T) {
+func TestCorrupt(t *testing.T) {
 	for name, stream := range map[string]string{
 		"a block of kind 3":        "\x07",
 		"a stored size":            "\x01\x05\x00\x05\x00hello",
@@ -151,15 +151,15 @@ func TestDamaged(t *testing.T) {
 
 // FuzzReader checks that no stream causes a panic or takes more memory than the window.
 func FuzzReader(f *testing.F) {
-	f.Add(deflated(f, flate.BestCompression, words(1, 5000)))
+	f.Add(deflate(f, flate.BestCompression, randomWords(1, 5000)))
 	f.Fuzz(func(_ *testing.T, stream []byte) {
 		_, _ = io.Copy(io.Discard, io.LimitReader(NewReader(bytes.NewReader(stream)), 1<<20))
 	})
 }
 
 func BenchmarkReader(b *testing.B) {
-	content := words(1, 8<<20)
-	stream := deflated(b, flate.DefaultCompression, content)
+	content := randomWords(1, 8<<20)
+	stream := deflate(b, flate.DefaultCompression, content)
 	b.SetBytes(int64(len(content)))
 	for b.Loop() {
 		if _, err := io.Copy(io.Discard, NewReader(bytes.NewReader(stream))); err != nil {

@@ -8,10 +8,10 @@ type table struct {
 	entries []uint16 // symbol<<4 | length of its code; 0 for an unused code
 }
 
-// make builds the table of a canonical code from the code lengths of its symbols; 0 marks an unused symbol. It
+// build builds the table of a canonical code from the code lengths of its symbols; 0 marks an unused symbol. It
 // reports whether the lengths form a valid code. As in zlib, the code may be incomplete: a block may have one
 // distance, or none.
-func (t *table) make(lengths []uint8) bool {
+func (t *table) build(lengths []uint8) bool {
 	var count, next [maxBits + 2]uint32
 	longest := uint8(1)
 	for _, n := range lengths {

@@ -38,14 +38,14 @@ const (
 // roleTimeout limits each request for a role's credentials.
 const roleTimeout = 10 * time.Second
 
-// chain selects one of the AWS SDK's credential providers. The SDK's own chain has a fixed order and ends at a metadata
+// credentialChain selects one of the AWS SDK's credential providers. The SDK's own chain has a fixed order and ends at a metadata
 // address; this one has the configured order. It skips only places that are not configured at all, and keeps to the
 // first that is.
-type chain struct {
-	places  []string
-	profile profile
-	dial    func(ctx context.Context, network, address string) (net.Conn, error) // nil is the default
-	found   string
+type credentialChain struct {
+	providers []string
+	profile   profile
+	dial      func(ctx context.Context, network, address string) (net.Conn, error) // nil is the default
+	selected  string
 }
 
 // unconfiguredError is the reason why a place has no credentials, if it is not broken.
@@ -54,52 +54,52 @@ type unconfiguredError string
 func (e unconfiguredError) Error() string { return string(e) }
 
 // FindCredentials returns the credentials of the first place that has any. It looks when they are first used.
-func FindCredentials(places []string, profile string) (*credentials.Credentials, error) {
+func FindCredentials(providers []string, profile string) (*credentials.Credentials, error) {
 	known := []string{Environment, Profile, WebIdentity, InstanceRole}
-	for _, p := range places {
+	for _, p := range providers {
 		if !slices.Contains(known, p) {
 			return nil, sheaf.Invalid.Errorf("unknown place %q for credentials", p).WithField("credentials").
 				WithHint("known: " + strings.Join(known, ", "))
 		}
 	}
-	return (&chain{places: places, profile: sharedProfile(profile)}).credentials(), nil
+	return (&credentialChain{providers: providers, profile: sharedProfile(profile)}).credentials(), nil
 }
 
 // CredentialsFile reads a profile from a file in the format of ~/.aws/credentials or ~/.aws/config.
 func CredentialsFile(path, name string) *credentials.Credentials {
 	p := profile{name: cmp.Or(name, os.Getenv("AWS_PROFILE"), "default"), required: true, config: path, credentials: path}
-	return (&chain{places: []string{Profile}, profile: p}).credentials()
+	return (&credentialChain{providers: []string{Profile}, profile: p}).credentials()
 }
 
-func (c *chain) credentials() *credentials.Credentials {
-	k := &keys{read: c.read}
-	if slices.Contains(c.places, Profile) {
+func (c *credentialChain) credentials() *credentials.Credentials {
+	k := &reloadingProvider{read: c.read}
+	if slices.Contains(c.providers, Profile) {
 		k.files = []string{c.profile.config, c.profile.credentials}
 	}
 	return credentials.New(k)
 }
 
 // read finds the credentials, or reads them again from the place found earlier.
-func (c *chain) read(with *credentials.CredContext) (credentials.Value, error) {
+func (c *credentialChain) read(credCtx *credentials.CredContext) (credentials.Value, error) {
 	ctx := context.Background()
-	if with != nil && with.Context != nil {
-		ctx = with.Context
+	if credCtx != nil && credCtx.Context != nil {
+		ctx = credCtx.Context
 	}
-	places := c.places
-	if c.found != "" {
-		places = []string{c.found}
+	providers := c.providers
+	if c.selected != "" {
+		providers = []string{c.selected}
 	}
 	var skipped []string
-	for _, place := range places {
-		got, err := c.retrieve(ctx, place)
+	for _, provider := range providers {
+		got, err := c.retrieve(ctx, provider)
 		if _, ok := errors.AsType[unconfiguredError](err); ok {
-			skipped = append(skipped, fmt.Sprintf("%s: %v", place, err))
+			skipped = append(skipped, fmt.Sprintf("%s: %v", provider, err))
 			continue
 		}
 		if err != nil {
-			return credentials.Value{}, failedPlace(place, err)
+			return credentials.Value{}, providerError(provider, err)
 		}
-		c.found = place
+		c.selected = provider
 		v := credentials.Value{
 			AccessKeyID: got.AccessKeyID, SecretAccessKey: got.SecretAccessKey, SessionToken: got.SessionToken,
 			SignerType: credentials.SignatureV4,
@@ -113,10 +113,10 @@ func (c *chain) read(with *credentials.CredContext) (credentials.Value, error) {
 		WithHint("provide them in one of these places, or name another in the client's s3 block")
 }
 
-// failedPlace returns the error for a place that is configured but fails to provide credentials.
-func failedPlace(place string, err error) error {
-	e := sheaf.Denied.New("get credentials from " + place).WithCause(err).WithField("client.s3.credentials").
-		WithHint("repair them, or remove " + place + " from credentials in the client's s3 block")
+// providerError returns the error for a place that is configured but fails to provide credentials.
+func providerError(provider string, err error) error {
+	e := sheaf.Denied.New("get credentials from " + provider).WithCause(err).WithField("client.s3.credentials").
+		WithHint("repair them, or remove " + provider + " from credentials in the client's s3 block")
 	_, unreachable := errors.AsType[*url.Error](err)
 	response, responded := errors.AsType[*awshttp.ResponseError](err)
 	if unreachable || errors.Is(err, context.DeadlineExceeded) || responded && response.HTTPStatusCode() >= http.StatusInternalServerError {
@@ -126,17 +126,17 @@ func failedPlace(place string, err error) error {
 }
 
 // retrieve returns the credentials of a place. It creates the provider anew, so that changed files count.
-func (c *chain) retrieve(ctx context.Context, place string) (aws.Credentials, error) {
-	if place == Profile {
+func (c *credentialChain) retrieve(ctx context.Context, provider string) (aws.Credentials, error) {
+	if provider == Profile {
 		return c.fromProfile(ctx)
 	}
 	env, err := config.NewEnvConfig()
 	switch {
 	case err != nil:
 		return aws.Credentials{}, err
-	case place == Environment && env.Credentials.HasKeys():
+	case provider == Environment && env.Credentials.HasKeys():
 		return env.Credentials, nil
-	case place == Environment:
+	case provider == Environment:
 		for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY"} {
 			if os.Getenv(name) != "" {
 				return aws.Credentials{}, errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must both be set")
@@ -145,7 +145,7 @@ func (c *chain) retrieve(ctx context.Context, place string) (aws.Credentials, er
 		return aws.Credentials{}, unconfiguredError("AWS_ACCESS_KEY_ID is not set")
 	case env.WebIdentityTokenFilePath != "": // also for InstanceRole: it is the role of this pod
 		return c.webIdentity(env).Retrieve(ctx)
-	case place == WebIdentity:
+	case provider == WebIdentity:
 		return aws.Credentials{}, unconfiguredError("AWS_WEB_IDENTITY_TOKEN_FILE is not set")
 	case env.ContainerCredentialsRelativePath != "" || env.ContainerCredentialsEndpoint != "":
 		return c.containerRole(ctx, env)
@@ -154,7 +154,7 @@ func (c *chain) retrieve(ctx context.Context, place string) (aws.Credentials, er
 }
 
 // client returns a client for requests for credentials. They are rare, so it keeps no connections.
-func (c *chain) client(proxy bool) *awshttp.BuildableClient {
+func (c *credentialChain) client(proxy bool) *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().WithTimeout(roleTimeout).WithTransportOptions(func(t *http.Transport) {
 		t.DisableKeepAlives = true
 		if !proxy {
@@ -167,7 +167,7 @@ func (c *chain) client(proxy bool) *awshttp.BuildableClient {
 }
 
 // webIdentity assumes the role in AWS_ROLE_ARN.
-func (c *chain) webIdentity(env config.EnvConfig) aws.CredentialsProvider {
+func (c *credentialChain) webIdentity(env config.EnvConfig) aws.CredentialsProvider {
 	service := sts.Options{Region: cmp.Or(env.Region, "aws-global"), HTTPClient: c.client(true)}
 	if endpoint := os.Getenv("AWS_ENDPOINT_URL_STS"); endpoint != "" {
 		service.BaseEndpoint = &endpoint
@@ -180,17 +180,17 @@ func (c *chain) webIdentity(env config.EnvConfig) aws.CredentialsProvider {
 const ecsAddress = "http://169.254.170.2"
 
 // containerRole gets the role of an ECS task or an EKS pod.
-func (c *chain) containerRole(ctx context.Context, env config.EnvConfig) (aws.Credentials, error) {
+func (c *credentialChain) containerRole(ctx context.Context, env config.EnvConfig) (aws.Credentials, error) {
 	endpoint, token := env.ContainerCredentialsEndpoint, env.ContainerAuthorizationToken
 	if env.ContainerCredentialsRelativePath != "" {
 		endpoint = ecsAddress + env.ContainerCredentialsRelativePath
 	}
 	if file := os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); file != "" {
-		text, err := os.ReadFile(file)
+		data, err := os.ReadFile(file)
 		if err != nil {
 			return aws.Credentials{}, err
 		}
-		token = strings.TrimSpace(string(text))
+		token = strings.TrimSpace(string(data))
 	} else if err := checkContainerEndpoint(ctx, endpoint); err != nil {
 		return aws.Credentials{}, err
 	}
@@ -210,8 +210,8 @@ func checkContainerEndpoint(ctx context.Context, endpoint string) error {
 	return err
 }
 
-func (c *chain) containerOptions(o *endpointcreds.Options) { o.HTTPClient = c.client(false) }
+func (c *credentialChain) containerOptions(o *endpointcreds.Options) { o.HTTPClient = c.client(false) }
 
-func (c *chain) instanceOptions(o *ec2rolecreds.Options) {
+func (c *credentialChain) instanceOptions(o *ec2rolecreds.Options) {
 	o.Client = imds.New(imds.Options{HTTPClient: c.client(false).Freeze()}) // imds would replace the dialer of a buildable client
 }

@@ -24,38 +24,38 @@ import (
 const (
 	// maxRedirects is the most redirects for one request: enough for a mirror and its storage.
 	maxRedirects = 5
-	// maxTries is how many times a request is sent if it fails temporarily.
-	maxTries = 6
-	// firstPause is the pause after the first try; it doubles up to maxPause.
-	firstPause = 100 * time.Millisecond
-	maxPause   = 5 * time.Second
-	// headTimeout limits the wait for a response, and stallTimeout the wait for more of its body.
-	headTimeout  = 30 * time.Second
-	stallTimeout = 60 * time.Second
-	// maxHeader is the largest response header in bytes.
-	maxHeader = 64 << 10
-	// hostConnections is the most connections from this node to one host.
-	hostConnections = 32
+	// maxAttempts is how many times a request is sent if it fails temporarily.
+	maxAttempts = 6
+	// baseBackoff is the pause after the first try; it doubles up to maxBackoff.
+	baseBackoff = 100 * time.Millisecond
+	maxBackoff  = 5 * time.Second
+	// headerTimeout limits the wait for a response, and stallTimeout the wait for more of its body.
+	headerTimeout = 30 * time.Second
+	stallTimeout  = 60 * time.Second
+	// maxHeaderBytes is the largest response header in bytes.
+	maxHeaderBytes = 64 << 10
+	// maxHostConns is the most connections from this node to one host.
+	maxHostConns = 32
 )
 
-// web sends requests to the configured hosts.
-type web struct {
-	hosts    []*host
-	resolve  resolve
+// client sends requests to the configured hosts.
+type client struct {
+	hosts    []*hostClient
+	resolve  resolveFunc
 	throttle *httpio.Throttle
 }
 
-// host is a configuration block with its connections.
-type host struct {
+// hostClient is a configuration block with its connections.
+type hostClient struct {
 	Host
 	transport *http.Transport
 }
 
-func newWeb(o Options) (*web, error) {
+func newClient(o Options) (*client, error) {
 	if o.connect == nil {
 		o.connect = (&net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}).DialContext
 	}
-	w := &web{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(o.Throttle, &httpio.Throttle{})}
+	w := &client{resolve: net.DefaultResolver.LookupNetIP, throttle: cmp.Or(o.Throttle, &httpio.Throttle{})}
 	for _, h := range o.Hosts {
 		if _, err := path.Match(h.Pattern, "x"); err != nil || h.Pattern == "" {
 			return nil, sheaf.Invalid.New("the pattern of hosts is malformed").WithField(fmt.Sprintf("client.https %q", h.Pattern)).
@@ -69,23 +69,24 @@ func newWeb(o Options) (*web, error) {
 					WithHint("use a PEM file")
 			}
 		}
-		d := dialer{private: h.Private, connect: o.connect, resolve: func(ctx context.Context, network, host string) ([]netip.Addr, error) {
-			return w.resolve(ctx, network, host)
-		}}
-		w.hosts = append(w.hosts, &host{h, &http.Transport{
+		d := dialer{allowPrivate: h.Private, connect: o.connect,
+			resolve: func(ctx context.Context, network, host string) ([]netip.Addr, error) {
+				return w.resolve(ctx, network, host)
+			}}
+		w.hosts = append(w.hosts, &hostClient{h, &http.Transport{
 			DialContext: d.dial, TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, ForceAttemptHTTP2: true, DisableCompression: true,
-			ResponseHeaderTimeout: headTimeout, IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: hostConnections,
-			MaxIdleConnsPerHost:    hostConnections,
-			MaxResponseHeaderBytes: maxHeader,
+			ResponseHeaderTimeout: headerTimeout, IdleConnTimeout: 30 * time.Second, MaxConnsPerHost: maxHostConns,
+			MaxIdleConnsPerHost:    maxHostConns,
+			MaxResponseHeaderBytes: maxHeaderBytes,
 		}})
 	}
 	return w, nil
 }
 
-// hostOf returns the configuration block for a URL, or an error that says why there is none.
-func (w *web) hostOf(u *url.URL) (*host, error) {
+// findHost returns the configuration block for a URL, or an error that says why there is none.
+func (w *client) findHost(u *url.URL) (*hostClient, error) {
 	if u.Scheme != "https" {
-		return nil, sheaf.Denied.New(plain(u) + " is not https").WithField("source").WithHint("use an https URL of the same file")
+		return nil, sheaf.Denied.New(redact(u) + " is not https").WithField("source").WithHint("use an https URL of the same file")
 	}
 	name := strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
 	if err := checkHost(name); err != nil {
@@ -100,18 +101,18 @@ func (w *web) hostOf(u *url.URL) (*host, error) {
 		WithHintf("add https %q { } to its client block", name)
 }
 
-// again reports whether a request with this status should be retried.
-func again(status int) bool {
+// isRetryableStatus reports whether a request with this status should be retried.
+func isRetryableStatus(status int) bool {
 	return status == http.StatusTooManyRequests || status == http.StatusRequestTimeout ||
 		status >= 500 && status != http.StatusNotImplemented
 }
 
 // get retries a request until it gets a final response: 200, 206, 412 or 416. The caller closes the body.
-func (w *web) get(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
-	for try, pause := 1, firstPause; ; try, pause = try+1, min(2*pause, maxPause) {
-		resp, err := w.once(ctx, u, header)
+func (w *client) get(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
+	for attempt, backoff := 1, baseBackoff; ; attempt, backoff = attempt+1, min(2*backoff, maxBackoff) {
+		resp, err := w.followRedirects(ctx, u, header)
 		switch {
-		case err == nil && !again(resp.StatusCode):
+		case err == nil && !isRetryableStatus(resp.StatusCode):
 			switch resp.StatusCode {
 			case http.StatusOK, http.StatusPartialContent, http.StatusPreconditionFailed, http.StatusRequestedRangeNotSatisfiable:
 				return resp, nil
@@ -122,54 +123,54 @@ func (w *web) get(ctx context.Context, u *url.URL, header http.Header) (*http.Re
 			_ = resp.Body.Close()
 			err = statusError(resp.Request.URL, resp)
 		}
-		if try == maxTries || ctx.Err() != nil || !passing(err) {
-			return nil, classed(u, err)
+		if attempt == maxAttempts || ctx.Err() != nil || !isTemporary(err) {
+			return nil, wrapError(u, err)
 		}
 		// Add jitter, so that requests refused together do not return together.
 		select {
-		case <-time.After(pause/2 + rand.N(pause)):
+		case <-time.After(backoff/2 + rand.N(backoff)):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// passing reports whether an error is temporary.
-func passing(err error) bool {
-	var own *sheaf.Error
-	if errors.As(err, &own) {
-		return own.Class == sheaf.Unavailable
+// isTemporary reports whether an error is temporary.
+func isTemporary(err error) bool {
+	var sheafErr *sheaf.Error
+	if errors.As(err, &sheafErr) {
+		return sheafErr.Class == sheaf.Unavailable
 	}
 	var cert *tls.CertificateVerificationError
 	return !errors.As(err, &cert)
 }
 
-// classed adds the class and the URL to an error.
-func classed(u *url.URL, err error) error {
-	var own *sheaf.Error
-	if errors.As(err, &own) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("read %s: %w", plain(u), err)
+// wrapError adds the class and the URL to an error.
+func wrapError(u *url.URL, err error) error {
+	var sheafErr *sheaf.Error
+	if errors.As(err, &sheafErr) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("read %s: %w", redact(u), err)
 	}
-	var named *url.Error // its text contains the query, which may be secret
-	if errors.As(err, &named) {
-		err = named.Err
+	var byPath *url.Error // its text contains the query, which may be secret
+	if errors.As(err, &byPath) {
+		err = byPath.Err
 	}
-	return sheaf.Unavailable.New("read " + plain(u)).WithCause(err).WithField("source").
+	return sheaf.Unavailable.New("read " + redact(u)).WithCause(err).WithField("source").
 		WithHint("check the host's name, and that it can be reached from the client")
 }
 
-// once sends a request and follows redirects. If a host asks for a pause, once waits and sends the request again.
-func (w *web) once(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
+// followRedirects sends a request and follows redirects. If a host asks for a pause, once waits and sends the request again.
+func (w *client) followRedirects(ctx context.Context, u *url.URL, header http.Header) (*http.Response, error) {
 	for hop := 0; ; {
-		h, err := w.hostOf(u)
+		h, err := w.findHost(u)
 		if err != nil {
 			return nil, err
 		}
-		resp, later, err := w.send(ctx, h, u, header)
+		resp, retry, err := w.send(ctx, h, u, header)
 		if err != nil {
 			return nil, err
 		}
-		if later {
+		if retry {
 			_ = resp.Body.Close()
 			continue
 		}
@@ -182,7 +183,7 @@ func (w *web) once(ctx context.Context, u *url.URL, header http.Header) (*http.R
 		case err != nil:
 			return nil, statusError(u, resp)
 		case hop == maxRedirects:
-			return nil, sheaf.Invalid.New(plain(u)+" redirects too often").WithField("source").WithLimitf("%d redirects", maxRedirects).
+			return nil, sheaf.Invalid.New(redact(u)+" redirects too often").WithField("source").WithLimitf("%d redirects", maxRedirects).
 				WithHint("use the URL where the redirects end")
 		}
 		next.User = nil
@@ -193,12 +194,12 @@ func (w *web) once(ctx context.Context, u *url.URL, header http.Header) (*http.R
 
 // send sends one request when its host allows it. later reports whether the host asked for the request to be
 // repeated.
-func (w *web) send(ctx context.Context, h *host, u *url.URL, header http.Header) (resp *http.Response, later bool, err error) {
+func (w *client) send(ctx context.Context, h *hostClient, u *url.URL, header http.Header) (resp *http.Response, retry bool, err error) {
 	permit, err := w.throttle.Acquire(ctx, u.Host)
 	if err != nil {
 		return nil, false, err
 	}
-	defer func() { later = permit.Release(resp) }()
+	defer func() { retry = permit.Release(resp) }()
 	ctx, cancel := context.WithCancelCause(ctx)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
@@ -218,12 +219,12 @@ func (w *web) send(ctx context.Context, h *host, u *url.URL, header http.Header)
 		cancel(nil)
 		return nil, false, err
 	}
-	resp.Body = &watched{ReadCloser: resp.Body, ctx: ctx, cancel: cancel}
+	resp.Body = &stallGuard{ReadCloser: resp.Body, ctx: ctx, cancel: cancel}
 	return resp, false, nil
 }
 
-// watched is a response body that fails if no data arrives for stallTimeout.
-type watched struct {
+// stallGuard is a response body that fails if no data arrives for stallTimeout.
+type stallGuard struct {
 	io.ReadCloser
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -231,7 +232,7 @@ type watched struct {
 
 var errStalled = fmt.Errorf("no data received for %v", stallTimeout)
 
-func (b *watched) Read(p []byte) (int, error) {
+func (b *stallGuard) Read(p []byte) (int, error) {
 	t := time.AfterFunc(stallTimeout, func() { b.cancel(errStalled) })
 	defer t.Stop()
 	n, err := b.ReadCloser.Read(p)
@@ -241,7 +242,7 @@ func (b *watched) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (b *watched) Close() error {
+func (b *stallGuard) Close() error {
 	err := b.ReadCloser.Close()
 	b.cancel(nil)
 	return err

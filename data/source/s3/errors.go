@@ -15,7 +15,7 @@ import (
 
 // Fault converts the error of a request to one with a class and a remedy. right is the S3 permission that the request
 // needs.
-func (c *Client) Fault(field, step, right string, err error) *sheaf.Error {
+func (c *Client) Fault(field, step, permission string, err error) *sheaf.Error {
 	e := sheaf.Unavailable.New(step).WithCause(err).WithField(field).WithHint("check the endpoint, and that the service runs")
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == minio.NoSuchBucket:
@@ -27,7 +27,7 @@ func (c *Client) Fault(field, step, right string, err error) *sheaf.Error {
 		e.Class, e.Hint = sheaf.Invalid, "restore it, for example with aws s3api restore-object, and run the job again"
 	case r.Code == minio.RequestTimeTooSkewed:
 		e.Class, e.Hint = sheaf.Denied, "the client's clock is wrong: synchronize it, for example with NTP"
-	case elsewhere(r):
+	case isWrongRegion(r):
 		e.Class, e.Hint = sheaf.Invalid, "set region in the client's s3 block to the bucket's region, or leave it out"
 		if r.Region != "" {
 			e.Hint = fmt.Sprintf("set region = %q in the client's s3 block", r.Region)
@@ -36,32 +36,32 @@ func (c *Client) Fault(field, step, right string, err error) *sheaf.Error {
 		e.Class, e.Hint = sheaf.Denied, "the service does not know the access key: check it in the client's s3 block"
 	case r.Code == minio.SignatureDoesNotMatch:
 		e.Class, e.Hint = sheaf.Denied, "the secret key does not belong to the access key: check both in the client's s3 block"
-	case expired(r):
+	case isExpired(r):
 		e.Class, e.Hint = sheaf.Denied, "the credentials in the client's s3 block have expired: renew them"
 	case r.Code == minio.AccessDenied || r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
-		if said := lacking.FindStringSubmatch(r.Message); said != nil {
-			right = said[1]
+		if match := missingPermission.FindStringSubmatch(r.Message); match != nil {
+			permission = match[1]
 		}
-		e.Class, e.Hint = sheaf.Denied, c.deniedHint(right)
+		e.Class, e.Hint = sheaf.Denied, c.deniedHint(permission)
 	}
 	return e
 }
 
 // deniedHint returns the remedy for a request that was denied and needs a permission. S3 responds in the same way if a
 // header is missing.
-func (c *Client) deniedHint(right string) string {
-	if c.express && !strings.HasPrefix(right, "kms:") {
-		right = "s3express:CreateSession" // it stands for all permissions on objects
+func (c *Client) deniedHint(permission string) string {
+	if c.express && !strings.HasPrefix(permission, "kms:") {
+		permission = "s3express:CreateSession" // it stands for all permissions on objects
 	}
-	hint := "grant " + right + " to the credentials in the client's s3 block"
+	hint := "grant " + permission + " to the credentials in the client's s3 block"
 	switch {
 	case c.config.Anonymous:
-		return "replace anonymous in the client's s3 block with credentials that have " + right
-	case c.google || !strings.HasPrefix(right, "s3:"):
+		return "replace anonymous in the client's s3 block with credentials that have " + permission
+	case c.google || !strings.HasPrefix(permission, "s3:"):
 		return hint
-	case right == "s3:PutObject" && c.config.Encryption == "":
+	case permission == "s3:PutObject" && c.config.Encryption == "":
 		hint += "; if the bucket's policy requires encryption, set server_side_encryption there"
-	case right == "s3:PutObject":
+	case permission == "s3:PutObject":
 		hint += "; compare server_side_encryption and kms_key_id there with the bucket's policy"
 	}
 	if !c.config.RequesterPays {
@@ -70,11 +70,11 @@ func (c *Client) deniedHint(right string) string {
 	return hint
 }
 
-// lacking finds the missing permission in error messages of Amazon and Google.
-var lacking = regexp.MustCompile(`(?:not authorized to perform:|does not have) ([a-z0-9-]+[:.][A-Za-z.]+)`)
+// missingPermission finds the missing permission in error messages of Amazon and Google.
+var missingPermission = regexp.MustCompile(`(?:not authorized to perform:|does not have) ([a-z0-9-]+[:.][A-Za-z.]+)`)
 
-// elsewhere reports whether the bucket is in another region.
-func elsewhere(r minio.ErrorResponse) bool {
+// isWrongRegion reports whether the bucket is in another region.
+func isWrongRegion(r minio.ErrorResponse) bool {
 	switch r.Code {
 	case minio.AuthorizationHeaderMalformed, minio.InvalidRegion, "PermanentRedirect", "TemporaryRedirect",
 		"IllegalLocationConstraintException":
@@ -83,8 +83,8 @@ func elsewhere(r minio.ErrorResponse) bool {
 	return r.StatusCode == http.StatusMovedPermanently || r.StatusCode == http.StatusTemporaryRedirect
 }
 
-// expired reports whether the credentials have expired. S3 answers 400 in that case.
-func expired(r minio.ErrorResponse) bool {
+// isExpired reports whether the credentials have expired. S3 answers 400 in that case.
+func isExpired(r minio.ErrorResponse) bool {
 	switch r.Code {
 	case "ExpiredToken", "ExpiredTokenException", "InvalidToken", "TokenRefreshRequired":
 		return true
@@ -92,9 +92,9 @@ func expired(r minio.ErrorResponse) bool {
 	return false
 }
 
-// look stats an object. The response to a HEAD request has no body and so no reason for a refusal; look therefore
+// statObject stats an object. The response to a HEAD request has no body and so no reason for a refusal; look therefore
 // repeats a refused request as a GET of the first byte.
-func (s *bucketSource) look(ctx context.Context, key, version string) (minio.ObjectInfo, error) {
+func (s *bucketSource) statObject(ctx context.Context, key, version string) (minio.ObjectInfo, error) {
 	info, err := s.client.StatObject(ctx, s.bucket, key, s.options(version))
 	status := minio.ToErrorResponse(err).StatusCode
 	if err == nil || status < 300 || status == http.StatusNotFound || status == http.StatusMethodNotAllowed || status >= 500 {
@@ -104,13 +104,13 @@ func (s *bucketSource) look(ctx context.Context, key, version string) (minio.Obj
 	if opts.SetRange(0, 0) != nil {
 		return info, err
 	}
-	body, _, _, why := minio.Core{Client: s.client.Client}.GetObject(ctx, s.bucket, key, opts)
-	if why == nil {
+	body, _, _, getErr := minio.Core{Client: s.client.Client}.GetObject(ctx, s.bucket, key, opts)
+	if getErr == nil {
 		_ = body.Close()
 		return info, err
 	}
-	if said := (minio.ErrorResponse{}); errors.As(why, &said) {
-		return info, why
+	if match := (minio.ErrorResponse{}); errors.As(getErr, &match) {
+		return info, getErr
 	}
 	return info, err
 }

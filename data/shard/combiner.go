@@ -15,53 +15,53 @@ import (
 // maxData is the most data of a combination. The manifest of a hundred million pairs is about a gigabyte.
 const maxData = 100_000_000
 
-// tuples creates the shards of a combination. It holds the atoms of each over in front-coded form, but never the
+// combiner creates the shards of a combination. It holds the atoms of each over in front-coded form, but never the
 // product, which it generates tuple by tuple.
-type tuples struct {
+type combiner struct {
 	*combination
 	cut        *cutter
 	inputs     inputNames
-	sides      []*side
+	leafSets   []*leafSet
 	collectors []*collector
 	stack      []Atom             // the current tuple
 	sorted     map[*expr][]string // keys of joins and groups, filled when needed
 }
 
-// side has the atoms of one over.
-type side struct {
-	key    *regexp.Regexp
-	rule   *Rule
-	all    held             // without a key
-	byKey  map[string]*held // by captures, joined by NUL, which names cannot contain
-	strays sample           // atoms that the key does not match
-	inputs *inputNames
-	buf    []byte
+// leafSet has the atoms of one over.
+type leafSet struct {
+	key       *regexp.Regexp
+	rule      *Rule
+	all       atomBuffer             // without a key
+	byKey     map[string]*atomBuffer // by captures, joined by NUL, which names cannot contain
+	unmatched sample                 // atoms that the key does not match
+	inputs    *inputNames
+	buf       []byte
 }
 
-func newTuples(c *combination, cut *cutter) *tuples {
-	t := &tuples{combination: c, cut: cut, sorted: map[*expr][]string{}}
-	for _, o := range c.over {
-		s := &side{key: o.key, rule: o.rule, byKey: map[string]*held{}, inputs: &t.inputs}
-		t.sides = append(t.sides, s)
+func newCombiner(c *combination, cut *cutter) *combiner {
+	t := &combiner{combination: c, cut: cut, sorted: map[*expr][]string{}}
+	for _, o := range c.leaves {
+		s := &leafSet{key: o.key, rule: o.rule, byKey: map[string]*atomBuffer{}, inputs: &t.inputs}
+		t.leafSets = append(t.leafSets, s)
 		t.collectors = append(t.collectors, newCollector(o.rule, s))
 	}
 	return t
 }
 
-func (s *side) put(a *Atom) error {
+func (s *leafSet) put(a *Atom) error {
 	if s.key == nil {
 		s.all.put(a, s.inputs)
 		return nil
 	}
-	key, ok := capture(s.key, s.rule.belowBase(a.Path), s.buf[:0])
+	key, ok := capture(s.key, s.rule.relativeToBase(a.Path), s.buf[:0])
 	if !ok {
-		s.strays.add(a.Path)
+		s.unmatched.add(a.Path)
 		return nil
 	}
 	s.buf = key
 	h := s.byKey[string(key)]
 	if h == nil {
-		h = &held{}
+		h = &atomBuffer{}
 		s.byKey[string(key)] = h
 	}
 	h.put(a, s.inputs)
@@ -69,16 +69,17 @@ func (s *side) put(a *Atom) error {
 }
 
 // finish creates all tuples.
-func (t *tuples) finish() (dropped int64, err error) {
-	for _, s := range t.sides {
-		if s.strays.n > 0 {
-			return 0, sheaf.Invalid.Errorf("key %q does not match: %s of %s", s.key, &s.strays, count(s.strays.n, "path", "paths")).
+func (t *combiner) finish() (dropped int64, err error) {
+	for _, s := range t.leafSets {
+		if s.unmatched.n > 0 {
+			return 0, sheaf.Invalid.Errorf("key %q does not match: %s of %s",
+				s.key, &s.unmatched, pluralize(s.unmatched.n, "path", "paths")).
 				WithField(s.rule.field+".key").WithHintf("it sees paths below the mount, as in %q; correct it, or narrow the glob",
-				s.rule.belowBase(s.strays.first[0]))
+				s.rule.relativeToBase(s.unmatched.first[0]))
 		}
 	}
 	n := t.count(t.root, "")
-	if err := t.bounded(n); err != nil {
+	if err := t.checkSize(n); err != nil {
 		return 0, err
 	}
 	if parts := t.cut.rule.partitions; parts > 0 {
@@ -91,30 +92,30 @@ func (t *tuples) finish() (dropped int64, err error) {
 		}); err != nil {
 			return 0, err
 		}
-		t.cut.even = evenly{parts: parts, atoms: int64(n), bytes: sum}
+		t.cut.balancer = balancer{parts: parts, atoms: int64(n), bytes: sum}
 	}
 	if err := t.each(t.root, "", func(key string) error {
-		return t.cut.tuple(strings.ReplaceAll(key, "\x00", keyJoin), t.stack)
+		return t.cut.tuple(strings.ReplaceAll(key, "\x00", keySeparator), t.stack)
 	}); err != nil {
 		return 0, err
 	}
 	return 0, t.cut.close()
 }
 
-// bounded refuses a product that is too large, before generating it.
-func (t *tuples) bounded(n uint64) error {
+// checkSize refuses a product that is too large, before generating it.
+func (t *combiner) checkSize(n uint64) error {
 	kind := t.root.kind
 	if batch := uint64(max(t.cut.rule.batch, 0)); batch > 0 && !t.cut.rule.stable && (n-1)/batch >= sheaf.MaxPartitions && n > 0 {
-		return tooManyPartitions("split.combine", fmt.Sprintf("%s makes %s, %d per partition", kind, amount(n), batch))
+		return tooManyPartitions("split.combine", fmt.Sprintf("%s makes %s, %d per partition", kind, formatDataCount(n), batch))
 	}
 	if n > maxData {
-		return sheaf.Invalid.Errorf("%s makes %s", kind, amount(n)).WithField("split.combine").WithLimitf("%d data", maxData).
+		return sheaf.Invalid.Errorf("%s makes %s", kind, formatDataCount(n)).WithField("split.combine").WithLimitf("%d data", maxData).
 			WithHint("narrow the globs, or match directories")
 	}
 	return nil
 }
 
-func amount(n uint64) string {
+func formatDataCount(n uint64) string {
 	if n == math.MaxUint64 {
 		return "more data than can be counted"
 	}
@@ -123,10 +124,10 @@ func amount(n uint64) string {
 
 // each generates the data of x in order, one at a time, on the stack. If x is looked up by key, it generates only
 // those with the key.
-func (t *tuples) each(x *expr, key string, yield func(key string) error) error {
+func (t *combiner) each(x *expr, key string, yield func(key string) error) error {
 	switch x.kind {
 	case kindOver:
-		h := t.held(x, key)
+		h := t.leafAtoms(x, key)
 		if h == nil {
 			return nil
 		}
@@ -137,21 +138,21 @@ func (t *tuples) each(x *expr, key string, yield func(key string) error) error {
 			return err
 		})
 	case kindUnion:
-		for _, part := range x.of {
+		for _, part := range x.operands {
 			if err := t.each(part, key, yield); err != nil {
 				return err
 			}
 		}
 		return nil
 	case kindCross:
-		return t.product(x.of, key, func() error { return yield(key) })
+		return t.product(x.operands, key, func() error { return yield(key) })
 	}
-	for _, k := range t.keysOf(x, key) {
+	for _, k := range t.iterationKeys(x, key) {
 		var err error
 		if x.kind == kindJoin {
-			err = t.product(t.partners(x, k), k, func() error { return yield(k) })
+			err = t.product(t.joinOperands(x, k), k, func() error { return yield(k) })
 		} else {
-			err = t.gather(x, k, yield)
+			err = t.groupDatum(x, k, yield)
 		}
 		if err != nil {
 			return err
@@ -160,8 +161,8 @@ func (t *tuples) each(x *expr, key string, yield func(key string) error) error {
 	return nil
 }
 
-// keysOf returns the keys that a join or group iterates over.
-func (t *tuples) keysOf(x *expr, key string) []string {
+// iterationKeys returns the keys that a join or group iterates over.
+func (t *combiner) iterationKeys(x *expr, key string) []string {
 	if x.byKey {
 		return []string{key}
 	}
@@ -169,7 +170,7 @@ func (t *tuples) keysOf(x *expr, key string) []string {
 }
 
 // product generates the cartesian product of parts; the first part is the outermost loop.
-func (t *tuples) product(parts []*expr, key string, yield func() error) error {
+func (t *combiner) product(parts []*expr, key string, yield func() error) error {
 	if len(parts) == 0 {
 		return nil
 	}
@@ -180,30 +181,30 @@ func (t *tuples) product(parts []*expr, key string, yield func() error) error {
 	return t.each(parts[0], key, last)
 }
 
-// partners returns the parts of a join that form the tuples of a key: all parts if all have the key, else the outer
+// joinOperands returns the parts of a join that form the tuples of a key: all parts if all have the key, else the outer
 // ones that have it.
-func (t *tuples) partners(x *expr, key string) []*expr {
-	var have, outer []*expr
-	for _, part := range x.of {
+func (t *combiner) joinOperands(x *expr, key string) []*expr {
+	var present, outer []*expr
+	for _, part := range x.operands {
 		if t.count(part, key) == 0 {
 			continue
 		}
-		have = append(have, part)
+		present = append(present, part)
 		if part.outer {
 			outer = append(outer, part)
 		}
 	}
-	if len(have) == len(x.of) {
-		return have
+	if len(present) == len(x.operands) {
+		return present
 	}
 	return outer
 }
 
-// gather generates the only datum of a key.
-func (t *tuples) gather(x *expr, key string, yield func(string) error) error {
+// groupDatum generates the only datum of a key.
+func (t *combiner) groupDatum(x *expr, key string, yield func(string) error) error {
 	mark := len(t.stack)
 	var all []Atom
-	for _, part := range x.of {
+	for _, part := range x.operands {
 		if err := t.each(part, key, func(string) error {
 			all = append(all, t.stack[mark:]...)
 			return nil
@@ -220,8 +221,8 @@ func (t *tuples) gather(x *expr, key string, yield func(string) error) error {
 	return err
 }
 
-func (t *tuples) held(x *expr, key string) *held {
-	if s := t.sides[x.over]; x.byKey {
+func (t *combiner) leafAtoms(x *expr, key string) *atomBuffer {
+	if s := t.leafSets[x.leafIndex]; x.byKey {
 		return s.byKey[key]
 	} else {
 		return &s.all
@@ -230,36 +231,36 @@ func (t *tuples) held(x *expr, key string) *held {
 
 // count returns the number of data of x or, if x is looked up by key, of those with the key. It saturates at the
 // maximum value.
-func (t *tuples) count(x *expr, key string) uint64 {
+func (t *combiner) count(x *expr, key string) uint64 {
 	switch x.kind {
 	case kindOver:
-		if h := t.held(x, key); h != nil {
+		if h := t.leafAtoms(x, key); h != nil {
 			return uint64(h.n)
 		}
 		return 0
 	case kindUnion:
 		sum := uint64(0)
-		for _, part := range x.of {
-			sum = plus(sum, t.count(part, key))
+		for _, part := range x.operands {
+			sum = saturatingAdd(sum, t.count(part, key))
 		}
 		return sum
 	case kindCross:
-		return t.size(x.of, key)
+		return t.productSize(x.operands, key)
 	}
 	sum := uint64(0)
-	for _, k := range t.keysOf(x, key) {
+	for _, k := range t.iterationKeys(x, key) {
 		switch {
 		case x.kind == kindJoin:
-			sum = plus(sum, t.size(t.partners(x, k), k))
-		case slices.ContainsFunc(x.of, func(part *expr) bool { return t.count(part, k) > 0 }):
-			sum = plus(sum, 1)
+			sum = saturatingAdd(sum, t.productSize(t.joinOperands(x, k), k))
+		case slices.ContainsFunc(x.operands, func(part *expr) bool { return t.count(part, k) > 0 }):
+			sum = saturatingAdd(sum, 1)
 		}
 	}
 	return sum
 }
 
-// size returns the number of tuples of a product; without parts it is zero.
-func (t *tuples) size(parts []*expr, key string) uint64 {
+// productSize returns the number of tuples of a product; without parts it is zero.
+func (t *combiner) productSize(parts []*expr, key string) uint64 {
 	if len(parts) == 0 {
 		return 0
 	}
@@ -273,7 +274,7 @@ func (t *tuples) size(parts []*expr, key string) uint64 {
 	return n
 }
 
-func plus(a, b uint64) uint64 {
+func saturatingAdd(a, b uint64) uint64 {
 	sum, carry := bits.Add64(a, b, 0)
 	if carry > 0 {
 		return math.MaxUint64
@@ -282,7 +283,7 @@ func plus(a, b uint64) uint64 {
 }
 
 // keys returns the keys for which x has data, in bytewise order.
-func (t *tuples) keys(x *expr) []string {
+func (t *combiner) keys(x *expr) []string {
 	if list, ok := t.sorted[x]; ok {
 		return list
 	}
@@ -292,30 +293,30 @@ func (t *tuples) keys(x *expr) []string {
 	return t.sorted[x]
 }
 
-func (t *tuples) addKeys(x *expr, to map[string]struct{}) {
+func (t *combiner) addKeys(x *expr, to map[string]struct{}) {
 	if x.kind == kindOver {
-		for k := range t.sides[x.over].byKey {
+		for k := range t.leafSets[x.leafIndex].byKey {
 			to[k] = struct{}{}
 		}
 		return
 	}
-	for _, part := range x.of {
+	for _, part := range x.operands {
 		if part.byKey {
 			t.addKeys(part, to)
 		}
 	}
 }
 
-// nothing returns the error for an empty combination whose parts all have atoms.
-func (t *tuples) nothing() error {
+// emptyError returns the error for an empty combination whose parts all have atoms.
+func (t *combiner) emptyError() error {
 	e := sheaf.Invalid.Errorf("%s makes nothing, though every glob matched", t.root.kind).WithField("split.combine").
 		WithHint("correct the keys, or set allow_empty = true")
 	var seen []string
-	for i, s := range t.sides {
+	for i, s := range t.leafSets {
 		if len(s.byKey) > 0 {
 			first := slices.Min(slices.Collect(maps.Keys(s.byKey)))
-			seen = append(seen, fmt.Sprintf("input %q has %s such as %q", t.cut.rule.inputs[t.over[i].rule.only].Name,
-				count(int64(len(s.byKey)), "key", "keys"), strings.ReplaceAll(first, "\x00", keyJoin)))
+			seen = append(seen, fmt.Sprintf("input %q has %s such as %q", t.cut.rule.inputs[t.leaves[i].rule.onlyInput].Name,
+				pluralize(int64(len(s.byKey)), "key", "keys"), strings.ReplaceAll(first, "\x00", keySeparator)))
 		}
 	}
 	if len(seen) > 0 {

@@ -18,8 +18,8 @@ var (
 	errLoop = sheaf.Invalid.New("the link is part of a loop")
 )
 
-// follow returns the state of a link's target, without looking outside the root.
-func (s *fileSource) follow(name string) fileStat {
+// followLink returns the state of a link's target, without looking outside the root.
+func (s *fileSource) followLink(name string) fileStat {
 	st, err := s.dir.stat(name)
 	if errors.Is(err, errOutside) {
 		// An absolute link, or one through "..", may still end inside.
@@ -44,7 +44,7 @@ func (s *fileSource) follow(name string) fileStat {
 // machine.
 func (s *fileSource) resolve(name string) (string, error) {
 	rest := strings.Split(name, "/")
-	var at []string
+	var resolved []string
 	for links := 0; len(rest) > 0; {
 		part := rest[0]
 		rest = rest[1:]
@@ -52,23 +52,23 @@ func (s *fileSource) resolve(name string) (string, error) {
 		case "", ".":
 			continue
 		case "..":
-			if len(at) == 0 && s.real == "/" {
+			if len(resolved) == 0 && s.realPath == "/" {
 				continue
 			}
-			if len(at) == 0 {
-				back, ok := s.reenter(filepath.Dir(s.real) + "/" + strings.Join(rest, "/"))
+			if len(resolved) == 0 {
+				remainder, ok := s.trimRoot(filepath.Dir(s.realPath) + "/" + strings.Join(rest, "/"))
 				if !ok {
 					return "", errEscape
 				}
-				rest = back
+				rest = remainder
 				continue
 			}
-			at = at[:len(at)-1]
+			resolved = resolved[:len(resolved)-1]
 			continue
 		}
-		at = append(at, part)
-		target, err := s.dir.readlink(strings.Join(at, "/"))
-		if errors.Is(err, errNoLink) { // not a link
+		resolved = append(resolved, part)
+		target, err := s.dir.readlink(strings.Join(resolved, "/"))
+		if errors.Is(err, errNotLink) { // not a link
 			continue
 		} else if err != nil {
 			return "", err
@@ -76,40 +76,40 @@ func (s *fileSource) resolve(name string) (string, error) {
 		if links++; links > maxLinks {
 			return "", errLoop
 		}
-		at = at[:len(at)-1]
+		resolved = resolved[:len(resolved)-1]
 		if strings.HasPrefix(target, "/") {
-			back, ok := s.reenter(target + "/" + strings.Join(rest, "/"))
+			remainder, ok := s.trimRoot(target + "/" + strings.Join(rest, "/"))
 			if !ok {
 				return "", errEscape
 			}
-			at, rest = at[:0], back
+			resolved, rest = resolved[:0], remainder
 			continue
 		}
 		rest = append(strings.Split(target, "/"), rest...)
 	}
-	return strings.Join(at, "/"), nil
+	return strings.Join(resolved, "/"), nil
 }
 
-// reenter returns the rest of an absolute path below the root, if the path leads there by its spelling.
-func (s *fileSource) reenter(path string) (rest []string, ok bool) {
+// trimRoot returns the rest of an absolute path below the root, if the path leads there by its spelling.
+func (s *fileSource) trimRoot(path string) (rest []string, ok bool) {
 	parts := strings.Split(path, "/")
-	if s.real == "/" {
+	if s.realPath == "/" {
 		return parts, true
 	}
-	here := ""
+	prefix := ""
 	for i, part := range parts {
 		switch part {
 		case "", ".":
 			continue
 		case "..":
 			// An outside name may be a link, so ".." after it could lead anywhere.
-			if !strings.HasPrefix(s.real, here+"/") {
+			if !strings.HasPrefix(s.realPath, prefix+"/") {
 				return nil, false
 			}
-			here = here[:max(0, strings.LastIndexByte(here, '/'))]
+			prefix = prefix[:max(0, strings.LastIndexByte(prefix, '/'))]
 			continue
 		}
-		if here += "/" + part; here == s.real || here == s.given {
+		if prefix += "/" + part; prefix == s.realPath || prefix == s.requestedPath {
 			return parts[i+1:], true
 		}
 	}

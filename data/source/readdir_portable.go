@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// readPlainDir reads a directory of the source with all fields of its entries, as readDir does, but on every system.
-func (s *fileSource) readPlainDir(path string) (*listing, error) {
+// readPortableDir reads a directory of the source with all fields of its entries, as readDir does, but on every system.
+func (s *fileSource) readPortableDir(path string) (*dirListing, error) {
 	if st, err := s.dir.lstat(path); err != nil || st.kind != sheaf.EntryDir { // a link may have taken its place
 		return nil, errors.Join(err, &os.PathError{Op: "read", Path: path, Err: syscall.ENOTDIR})
 	}
@@ -27,9 +27,9 @@ func (s *fileSource) readPlainDir(path string) (*listing, error) {
 	}
 	slices.Sort(names)
 	var all strings.Builder
-	l := &listing{}
+	l := &dirListing{}
 	for _, name := range names {
-		st, err := s.dir.lstat(join(path, name))
+		st, err := s.dir.lstat(joinPath(path, name))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // it vanished
 		}
@@ -37,9 +37,9 @@ func (s *fileSource) readPlainDir(path string) (*listing, error) {
 			return nil, err
 		}
 		if st.kind == 0 {
-			st = s.follow(join(path, name))
+			st = s.followLink(joinPath(path, name))
 		}
-		l.items = append(l.items, item{off: int32(all.Len()), len: int32(len(name)), fileStat: st})
+		l.items = append(l.items, dirEntry{off: int32(all.Len()), len: int32(len(name)), fileStat: st})
 		all.WriteString(name)
 	}
 	l.names = all.String()

@@ -32,38 +32,38 @@ func randomKeys(r *rand.Rand, n int) []string {
 
 // quirks are the ways in which services differ.
 type quirks struct {
-	most        int  // keys in a page
-	noDelimiter bool // the service ignores it
-	noStart     bool // the service ignores start-after
-	partial     bool // a group is listed as long as some of its keys follow start-after
+	maxKeys      int  // keys in a page
+	noDelimiter  bool // the service ignores it
+	noStartAfter bool // the service ignores start-after
+	partial      bool // a group is listed as long as some of its keys follow start-after
 }
 
 func randomQuirks(r *rand.Rand) quirks {
-	return quirks{most: 2 + r.IntN(40), noDelimiter: r.IntN(5) == 0, noStart: r.IntN(8) == 0, partial: r.IntN(2) == 0}
+	return quirks{maxKeys: 2 + r.IntN(40), noDelimiter: r.IntN(5) == 0, noStartAfter: r.IntN(8) == 0, partial: r.IntN(2) == 0}
 }
 
 // list answers a request for some sorted keys, as S3 does.
 func (q quirks) list(keys []string, prefix, delimiter, after, token string) page {
 	var p page
-	if q.noStart {
+	if q.noStartAfter {
 		after = ""
 	}
 	after = max(after, token)
 	for i, _ := slices.BinarySearch(keys, prefix); i < len(keys) && strings.HasPrefix(keys[i], prefix); i++ {
-		o := found{key: keys[i], etag: "e"}
+		o := objectInfo{key: keys[i], etag: "e"}
 		if dir, _, below := strings.Cut(keys[i][len(prefix):], "/"); delimiter != "" && !q.noDelimiter && below {
-			o = found{key: prefix + dir + "/", group: true}
-			if len(p.found) > 0 && p.found[len(p.found)-1] == o {
+			o = objectInfo{key: prefix + dir + "/", isPrefix: true}
+			if len(p.objects) > 0 && p.objects[len(p.objects)-1] == o {
 				continue
 			}
 		}
-		if o.key <= after && (!o.group || !q.partial || o.key <= token || keys[i] <= after) {
+		if o.key <= after && (!o.isPrefix || !q.partial || o.key <= token || keys[i] <= after) {
 			continue
 		}
-		if p.more = len(p.found) == q.most; p.more {
+		if p.truncated = len(p.objects) == q.maxKeys; p.truncated {
 			break
 		}
-		p.found = append(p.found, o)
+		p.objects = append(p.objects, o)
 	}
 	return p
 }
@@ -91,25 +91,25 @@ func TestRanges(t *testing.T) {
 			}
 		}
 		first := q.list(keys, "", "", "", "")
-		got := slices.Clone(first.found)
-		if first.more {
-			p := newPlan("", first.found, 1+r.IntN(60), excluded)
-			var under []*part
+		got := slices.Clone(first.objects)
+		if first.truncated {
+			p := newRangePlanner("", first.objects, 1+r.IntN(60), excluded)
+			var inFlight []*rangeTask
 			requests := 0
 			for done := false; !done; {
-				for len(under) < 8 {
+				for len(inFlight) < 8 {
 					x := p.next()
 					if x == nil {
 						break
 					}
-					under = append(under, x)
+					inFlight = append(inFlight, x)
 				}
 				if requests++; requests > 20*len(keys)+100 {
-					t.Fatalf("seed %d, %+v: %d requests for %d keys, and %d parts left", seed, q, requests, len(keys), len(p.parts))
+					t.Fatalf("seed %d, %+v: %d requests for %d keys, and %d parts left", seed, q, requests, len(keys), len(p.tasks))
 				}
-				var x *part
-				if x, done = p.take(); x != nil {
-					if errors.Is(x.err, errNoStart) && q.noStart {
+				var x *rangeTask
+				if x, done = p.popReady(); x != nil {
+					if errors.Is(x.err, errNoStartAfter) && q.noStartAfter {
 						break // the listing goes on page by page
 					}
 					if x.err != nil {
@@ -119,18 +119,18 @@ func TestRanges(t *testing.T) {
 					ranges++
 					continue
 				}
-				if len(under) > 0 {
-					i := r.IntN(len(under))
-					x := under[i]
-					under = slices.Delete(under, i, i+1)
+				if len(inFlight) > 0 {
+					i := r.IntN(len(inFlight))
+					x := inFlight[i]
+					inFlight = slices.Delete(inFlight, i, i+1)
 					delimiter := ""
-					if x.group {
+					if x.delimited {
 						delimiter = "/"
 					}
-					p.answer(x, q.list(keys, x.prefix, delimiter, x.after, ""))
+					p.complete(x, q.list(keys, x.prefix, delimiter, x.after, ""))
 				}
 			}
-			if q.noStart {
+			if q.noStartAfter {
 				keys = keys[:min(len(keys), len(got))]
 				if len(hidden) > 0 {
 					continue
@@ -147,7 +147,7 @@ func TestRanges(t *testing.T) {
 		if !slices.Equal(listed, want) {
 			t.Fatalf("seed %d, %+v: listed %q, want %q", seed, q, listed, want)
 		}
-		if !slices.IsSortedFunc(got, func(a, b found) int { return strings.Compare(a.key, b.key) }) {
+		if !slices.IsSortedFunc(got, func(a, b objectInfo) int { return strings.Compare(a.key, b.key) }) {
 			t.Fatalf("seed %d: not in order", seed)
 		}
 	}

@@ -43,18 +43,18 @@ func checkValues(s *sheaf.Split) error {
 }
 
 // checkColumns checks the names of values. Only the columns of a table may share a variable: another program chose them.
-func checkColumns(field, what string, names []string) error {
+func checkColumns(field, label string, names []string) error {
 	variables, seen := map[string]string{}, map[string]bool{}
 	for i, n := range names {
 		switch v := sheaf.RowVariable(n); {
 		case n == "":
-			return invalid("split."+field, fmt.Sprintf("%s %d has no name", what, i+1), "name it")
+			return invalid("split."+field, fmt.Sprintf("%s %d has no name", label, i+1), "name it")
 		case strings.IndexByte(n, 0) >= 0:
-			return invalid("split."+field, fmt.Sprintf("%s %q contains a NUL byte", what, n), "rename it")
+			return invalid("split."+field, fmt.Sprintf("%s %q contains a NUL byte", label, n), "rename it")
 		case seen[n]:
-			return invalid("split."+field, fmt.Sprintf("there are two %ss %q", what, n), "rename one of them")
+			return invalid("split."+field, fmt.Sprintf("there are two %ss %q", label, n), "rename one of them")
 		case variables[v] != "" && field != "rows":
-			return invalid("split."+field, fmt.Sprintf("%ss %q and %q share the variable %s", what, variables[v], n, v),
+			return invalid("split."+field, fmt.Sprintf("%ss %q and %q share the variable %s", label, variables[v], n, v),
 				"rename one of them")
 		default:
 			variables[v], seen[n] = n, true

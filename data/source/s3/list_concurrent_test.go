@@ -17,8 +17,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// computed is a service that lists some keys, with its quirks. It sends pages without a network.
-type computed struct {
+// fakeTransport is a service that lists some keys, with its quirks. It sends pages without a network.
+type fakeTransport struct {
 	quirks
 	change func() // called before each request
 
@@ -26,7 +26,7 @@ type computed struct {
 	keys []string
 }
 
-func (c *computed) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c *fakeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.change != nil {
@@ -35,14 +35,14 @@ func (c *computed) RoundTrip(r *http.Request) (*http.Response, error) {
 	q := r.URL.Query()
 	p := c.list(c.keys, q.Get("prefix"), q.Get("delimiter"), q.Get("start-after"),
 		strings.TrimPrefix(q.Get("continuation-token"), "after "))
-	x := pageXML{IsTruncated: fmt.Sprint(p.more)}
-	for _, o := range p.found {
-		if o.group {
+	x := pageXML{IsTruncated: fmt.Sprint(p.truncated)}
+	for _, o := range p.objects {
+		if o.isPrefix {
 			x.CommonPrefixes = append(x.CommonPrefixes, prefixXML{o.key})
 		} else {
 			x.Contents = append(x.Contents, objectXML{Key: o.key, ETag: `"e"`, Size: "1"})
 		}
-		if p.more {
+		if p.truncated {
 			x.NextContinuationToken = "after " + o.key
 		}
 	}
@@ -50,7 +50,7 @@ func (c *computed) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(bytes.NewReader(body)), Request: r}, err
 }
 
-func (c *computed) open(t *testing.T, url string) source.Source {
+func (c *fakeTransport) open(t *testing.T, url string) source.Source {
 	t.Helper()
 	s, err := Opener([]Bucket{{Pattern: "*", Endpoint: "http://s3.example.org", Region: "us-east-1", PathStyle: true, Anonymous: true,
 		Transport: c}})(url)
@@ -60,8 +60,8 @@ func (c *computed) open(t *testing.T, url string) source.Source {
 	return s
 }
 
-// withoutBoth removes keys of objects that have others below them: no path is a file and a directory.
-func withoutBoth(keys []string) []string {
+// dropConflicts removes keys of objects that have others below them: no path is a file and a directory.
+func dropConflicts(keys []string) []string {
 	dirs := map[string]bool{}
 	for _, k := range keys {
 		for i := range k {
@@ -73,8 +73,8 @@ func withoutBoth(keys []string) []string {
 	return slices.DeleteFunc(keys, func(k string) bool { return dirs[k] })
 }
 
-// paths returns the listing of some keys: excluded directories have no content.
-func paths(keys []string, descend func(string) bool) []string {
+// expectedPaths returns the listing of some keys: excluded directories have no content.
+func expectedPaths(keys []string, descend func(string) bool) []string {
 	var all []string
 	for _, k := range keys {
 		whole := true
@@ -92,15 +92,15 @@ func paths(keys []string, descend func(string) bool) []string {
 	return slices.Compact(all)
 }
 
-// TestTogether checks that ranges listed at the same time give the listing of the keys, whatever the service ignores.
-func TestTogether(t *testing.T) {
+// TestConcurrentListing checks that ranges listed at the same time give the listing of the keys, whatever the service ignores.
+func TestConcurrentListing(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		c := &computed{quirks: randomQuirks(r), keys: withoutBoth(randomKeys(r, 1+r.IntN(6000)))}
-		c.most += r.IntN(200)
+		c := &fakeTransport{quirks: randomQuirks(r), keys: dropConflicts(randomKeys(r, 1+r.IntN(6000)))}
+		c.maxKeys += r.IntN(200)
 		descend := func(dir string) bool { return seed%3 > 0 || !strings.HasSuffix(dir, "a") }
 		got := sourcetest.Paths(sourcetest.List(t, c.open(t, "s3://data/"), source.Scope{Descend: descend}))
-		if want := paths(c.keys, descend); !slices.Equal(got, want) {
+		if want := expectedPaths(c.keys, descend); !slices.Equal(got, want) {
 			i := 0
 			for i < min(len(got), len(want)) && got[i] == want[i] {
 				i++
@@ -115,12 +115,12 @@ func TestTogether(t *testing.T) {
 func TestChangesWhileListed(t *testing.T) {
 	for seed := range uint64(30) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		all := withoutBoth(randomKeys(r, 4000))
+		all := dropConflicts(randomKeys(r, 4000))
 		stays := map[string]bool{}
 		for _, k := range all {
 			stays[k] = r.IntN(3) > 0 && !strings.HasSuffix(k, "/")
 		}
-		c := &computed{quirks: quirks{most: 2 + r.IntN(100)}, keys: all}
+		c := &fakeTransport{quirks: quirks{maxKeys: 2 + r.IntN(100)}, keys: all}
 		c.change = func() {
 			c.keys = slices.DeleteFunc(slices.Clone(all), func(k string) bool { return !stays[k] && r.IntN(2) == 0 })
 		}

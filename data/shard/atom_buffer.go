@@ -2,13 +2,13 @@ package shard
 
 import "encoding/binary"
 
-// holdBlock is the block size in bytes for held atoms: large enough for few blocks, small enough that growing one
+// bufferBlockSize is the block size in bytes for held atoms: large enough for few blocks, small enough that growing one
 // copies little.
-const holdBlock = 256 << 10
+const bufferBlockSize = 256 << 10
 
-// held stores atoms until they can be passed on, front-coded in order of arrival: some 15 bytes for a file with
+// atomBuffer stores atoms until they can be passed on, front-coded in order of arrival: some 15 bytes for a file with
 // similar neighbors.
-type held struct {
+type atomBuffer struct {
 	blocks [][]byte
 	n      int64
 	bytes  int64 // total size of the atoms
@@ -38,14 +38,14 @@ func (t *inputNames) id(name string) uint64 {
 	return uint64(t.last)
 }
 
-func (h *held) put(a *Atom, inputs *inputNames) {
+func (h *atomBuffer) put(a *Atom, inputs *inputNames) {
 	if h.n == 1 {
 		_ = h.replay(inputs, func(first *Atom) error { // returns only errors of the callback, which has none
 			h.path, h.mtime = append(h.path, first.Path...), first.MTime
 			return nil
 		})
 	}
-	if len(h.blocks) == 0 || len(h.blocks[len(h.blocks)-1]) >= holdBlock {
+	if len(h.blocks) == 0 || len(h.blocks[len(h.blocks)-1]) >= bufferBlockSize {
 		h.blocks = append(h.blocks, nil)
 	}
 	b := h.blocks[len(h.blocks)-1]
@@ -87,7 +87,7 @@ func (h *held) put(a *Atom, inputs *inputNames) {
 }
 
 // replay passes the atoms to yield in order. It reuses the atom after yield returns.
-func (h *held) replay(inputs *inputNames, yield func(*Atom) error) error {
+func (h *atomBuffer) replay(inputs *inputNames, yield func(*Atom) error) error {
 	var path []byte
 	var mtime int64
 	for _, b := range h.blocks {

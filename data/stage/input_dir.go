@@ -19,23 +19,24 @@ import (
 // noDir stands for a directory that is not open.
 const noDir = -1
 
-// place is an input's source and the directory for its files. It keeps the current directories open: atoms are
+// inputDir is an input's source and the directory for its files. It keeps the current directories open: atoms are
 // ordered, so the next one is usually in the same directory.
-type place struct {
-	in    Input
-	root  string // of the source; "" if unknown or a single file
-	host  string
-	whole bool // mounted directly from root
-	links bool // links may work
+type inputDir struct {
+	in        Input
+	root      string // of the source; "" if unknown or a single file
+	host      string
+	mountRoot bool // mounted directly from root
+	canLink   bool // links may work
 
 	rootFD, hostFD int
-	last           string // the directory of srcFD and dstFD
+	currentDir     string // the directory of srcFD and dstFD
 	srcFD, dstFD   int
-	made           map[string]bool // directories created below host
+	created        map[string]bool // directories created below host
 }
 
-func newPlace(in Input, host string) (*place, error) {
-	p := &place{in: in, host: host, links: true, rootFD: noDir, hostFD: noDir, srcFD: noDir, dstFD: noDir, made: map[string]bool{"": true}}
+func newInputDir(in Input, host string) (*inputDir, error) {
+	p := &inputDir{in: in, host: host, canLink: true, rootFD: noDir, hostFD: noDir, srcFD: noDir, dstFD: noDir,
+		created: map[string]bool{"": true}}
 	var err error
 	if root, ok := in.Source.Local(""); ok {
 		p.root = root
@@ -56,23 +57,23 @@ func newPlace(in Input, host string) (*place, error) {
 	return p, nil
 }
 
-func (p *place) close() {
+func (p *inputDir) close() {
 	for _, fd := range []int{p.rootFD, p.hostFD, p.srcFD, p.dstFD} {
 		closeDir(fd)
 	}
 }
 
-// enter opens a directory, relative to the source's root, in the source and in the tree, where it creates it if
+// enterDir opens a directory, relative to the source's root, in the source and in the tree, where it creates it if
 // needed. srcFD stays closed if the source's root is unknown.
-func (p *place) enter(dir string) error {
-	if p.dstFD != noDir && p.last == dir {
+func (p *inputDir) enterDir(dir string) error {
+	if p.dstFD != noDir && p.currentDir == dir {
 		return nil
 	}
 	src, err := p.open(dir)
 	if err != nil && !errors.Is(err, errNoRoot) {
 		return err
 	}
-	if err := p.makeDir(dir); err != nil {
+	if err := p.createDir(dir); err != nil {
 		closeDir(src)
 		return err
 	}
@@ -83,7 +84,7 @@ func (p *place) enter(dir string) error {
 	}
 	closeDir(p.srcFD)
 	closeDir(p.dstFD)
-	p.srcFD, p.dstFD, p.last = src, dst, dir
+	p.srcFD, p.dstFD, p.currentDir = src, dst, dir
 	return nil
 }
 
@@ -96,22 +97,22 @@ func closeDir(fd int) {
 var errNoRoot = errors.New("the source has no known root")
 
 // open opens a directory of the source.
-func (p *place) open(dir string) (int, error) {
+func (p *inputDir) open(dir string) (int, error) {
 	if p.rootFD != noDir {
 		return openBelow(p.rootFD, dir)
 	}
-	if dir == "" || p.far() != nil {
+	if dir == "" || p.fetcher() != nil {
 		return noDir, errNoRoot
 	}
 	host, ok := p.in.Source.Local(dir)
 	if !ok {
 		return noDir, unix.ENOENT
 	}
-	return openReal(host)
+	return openNoFollow(host)
 }
 
-// openReal opens the directory at an absolute path without links.
-func openReal(host string) (int, error) {
+// openNoFollow opens the directory at an absolute path without links.
+func openNoFollow(host string) (int, error) {
 	root, err := unix.Open("/", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return noDir, err
@@ -142,16 +143,16 @@ func openBelow(root int, dir string) (int, error) {
 	return fd, nil
 }
 
-// makeDir creates a directory below host, and its parents. It creates each in its open parent: whole paths would take time
+// createDir creates a directory below host, and its parents. It creates each in its open parent: whole paths would take time
 // by the square of the depth.
-func (p *place) makeDir(dir string) error {
+func (p *inputDir) createDir(dir string) error {
 	var missing []string
-	for at := dir; !p.made[at]; at, _ = split(at) {
+	for at := dir; !p.created[at]; at, _ = splitPath(at) {
 		missing = append(missing, at)
 	}
-	parent, above := p.hostFD, ""
+	parent, parentPath := p.hostFD, ""
 	for i, at := range slices.Backward(missing) {
-		name, next := strings.TrimPrefix(at[len(above):], "/"), noDir
+		name, next := strings.TrimPrefix(at[len(parentPath):], "/"), noDir
 		err := unix.Mkdirat(parent, name, 0o755)
 		if errors.Is(err, unix.EEXIST) {
 			err = nil
@@ -165,19 +166,19 @@ func (p *place) makeDir(dir string) error {
 		if err != nil {
 			return &os.PathError{Op: "make directory", Path: filepath.Join(p.host, at), Err: err}
 		}
-		parent, above, p.made[at] = next, at, true
+		parent, parentPath, p.created[at] = next, at, true
 	}
 	return nil
 }
 
 // linkDir creates a link to a directory of the input, if that is within the same atom. The split warns about other links.
-func (p *place) linkDir(rel, to string, h *hasher) error {
-	if to == "" || !sheaf.PathWithin(p.inTree(to), h.atom.Path) {
+func (p *inputDir) linkDir(rel, to string, h *hasher) error {
+	if to == "" || !sheaf.PathWithin(p.treePath(to), h.atom.Path) {
 		return nil
 	}
-	way, err := filepath.Rel(path.Dir("/"+rel), path.Join("/", to))
+	relTarget, err := filepath.Rel(path.Dir("/"+rel), path.Join("/", to))
 	if err == nil {
-		err = unix.Symlinkat(way, p.hostFD, rel)
+		err = unix.Symlinkat(relTarget, p.hostFD, rel)
 	}
 	if err != nil && !errors.Is(err, unix.EEXIST) { // an atom may be in several tuples of a shard
 		return &os.PathError{Op: "make link", Path: filepath.Join(p.host, rel), Err: err}
@@ -185,30 +186,30 @@ func (p *place) linkDir(rel, to string, h *hasher) error {
 	return nil
 }
 
-// split returns the directory and the name of a relative path.
-func split(rel string) (dir, name string) {
+// splitPath returns the directory and the name of a relative path.
+func splitPath(rel string) (dir, name string) {
 	if i := strings.LastIndexByte(rel, '/'); i >= 0 {
 		return rel[:i], rel[i+1:]
 	}
 	return "", rel
 }
 
-// inTree converts a path in the source to the path in the tree.
-func (p *place) inTree(rel string) string { return path.Join(p.in.Mount, rel) }
+// treePath converts a path in the source to the path in the tree.
+func (p *inputDir) treePath(rel string) string { return path.Join(p.in.Mount, rel) }
 
 // lister is a source that lists its own files.
 type lister interface {
 	List(ctx context.Context, scope source.Scope, yield func([]sheaf.Entry) error) error
 }
 
-// listed lays out a directory of an input according to the source's listing.
-func (l *layout) listed(p *place, rel string, h *hasher) error {
+// stageListing lays out a directory of an input according to the source's listing.
+func (l *layout) stageListing(p *inputDir, rel string, h *hasher) error {
 	src, ok := p.in.Source.(lister)
 	if !ok {
 		return sheaf.Unavailable.Errorf("the files of input %q are not on this host", p.in.Name).WithField("input." + p.in.Name)
 	}
 	if rel != "" {
-		if err := p.makeDir(rel); err != nil {
+		if err := p.createDir(rel); err != nil {
 			return err
 		}
 	}
@@ -218,29 +219,29 @@ func (l *layout) listed(p *place, rel string, h *hasher) error {
 		}
 		for i := range entries {
 			e := &entries[i]
-			at := p.inTree(e.Path)
+			at := p.treePath(e.Path)
 			switch e.Kind {
 			case sheaf.EntryDirLink:
 				if err := p.linkDir(e.Path, e.Link, h); err != nil {
 					return err
 				}
 			case sheaf.EntryDir:
-				h.dir(at)
-				if err := p.makeDir(e.Path); err != nil {
+				h.addDir(at)
+				if err := p.createDir(e.Path); err != nil {
 					return err
 				}
 			case sheaf.EntryFile:
-				st, err := l.file(p, e.Path, at, "")
+				st, err := l.stageFile(p, e.Path, at, "")
 				if err != nil {
 					return err
 				}
 				if e.Tag == "" {
-					h.file(at, st)
+					h.addFile(at, st)
 				} else {
-					h.tagged(at, e)
+					h.addTagged(at, e)
 				}
 			default:
-				return notStageable(at, e.Kind.String())
+				return unstageableError(at, e.Kind.String())
 			}
 		}
 		return nil

@@ -19,14 +19,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// identities mocks the AWS services that provide credentials: STS, SSO with its OIDC service, and the metadata services
+// mockAWS mocks the AWS services that provide credentials: STS, SSO with its OIDC service, and the metadata services
 // of machines and containers. Each access key names its origin.
-type identities struct {
+type mockAWS struct {
 	*httptest.Server
 	metadataRequests atomic.Int32
 }
 
-func (s *identities) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *mockAWS) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	const roles = "/latest/meta-data/iam/security-credentials/"
 	until := time.Now().Add(time.Hour).UTC()
 	role := func(action, key string) {
@@ -75,7 +75,7 @@ func (s *identities) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // isolate gives the test an empty home directory, and an environment in which every AWS service is the mock.
-func isolate(t *testing.T) (home string, mock *identities) {
+func isolate(t *testing.T) (home string, mock *mockAWS) {
 	t.Helper()
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
@@ -85,7 +85,7 @@ func isolate(t *testing.T) (home string, mock *identities) {
 			}
 		}
 	}
-	home, mock = t.TempDir(), new(identities)
+	home, mock = t.TempDir(), new(mockAWS)
 	mock.Server = httptest.NewServer(mock)
 	t.Cleanup(mock.Close)
 	t.Setenv("HOME", home)
@@ -99,9 +99,9 @@ func isolate(t *testing.T) (home string, mock *identities) {
 	return home, mock
 }
 
-// TestCredentialPlaces: a profile with a role was skipped, and requests were signed by the next place's identity. A
+// TestCredentialProviders: a profile with a role was skipped, and requests were signed by the next place's identity. A
 // place provides its own identity, or is not configured, or is an error.
-func TestCredentialPlaces(t *testing.T) {
+func TestCredentialProviders(t *testing.T) {
 	const (
 		keys = "aws_access_key_id = keys\naws_secret_access_key = s\n"
 		base = "[profile base]\n" + keys
@@ -200,19 +200,19 @@ func TestCredentialPlaces(t *testing.T) {
 				t.Setenv(name, expand(value))
 			}
 			helper := "#!/bin/sh\n" + `echo "{\"Version\":1,\"AccessKeyId\":\"process$1\",\"SecretAccessKey\":\"s\"}"`
-			for path, text := range map[string]string{
+			for path, data := range map[string]string{
 				".aws/config": expand(c.config), ".aws/credentials": c.credentials,
 				"token": "identity", "helper": helper, "a helper": helper,
 				fmt.Sprintf(".aws/sso/cache/%x.json", sha1.Sum([]byte("work"))): fmt.Sprintf(
 					`{"accessToken":"old","expiresAt":"2020-01-01T00:00:00Z","refreshToken":%q,"clientId":"i","clientSecret":"s"}`,
 					c.refresh),
 			} {
-				if err := os.WriteFile(filepath.Join(home, path), []byte(text), 0o700); err != nil {
+				if err := os.WriteFile(filepath.Join(home, path), []byte(data), 0o700); err != nil {
 					t.Fatal(err)
 				}
 			}
-			places := strings.Fields(c.places)
-			found := &chain{places: places, profile: sharedProfile("")}
+			providers := strings.Fields(c.places)
+			found := &credentialChain{providers: providers, profile: sharedProfile("")}
 			found.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 				if address != mock.Listener.Addr().String() {
 					t.Errorf("got a connection to %s, want only the mock", address)
@@ -232,7 +232,7 @@ func TestCredentialPlaces(t *testing.T) {
 			if temporary && got.Expiration.IsZero() {
 				t.Error("got no expiration, want one, so that the credentials are renewed")
 			}
-			if n := mock.metadataRequests.Load(); n > 0 && !slices.Contains(places, InstanceRole) {
+			if n := mock.metadataRequests.Load(); n > 0 && !slices.Contains(providers, InstanceRole) {
 				t.Errorf("got %d requests for metadata, want none without %s", n, InstanceRole)
 			}
 		})
@@ -242,7 +242,7 @@ func TestCredentialPlaces(t *testing.T) {
 // TestCredentialsFileFormats: credentials_file takes a file in either of the formats of AWS's tools.
 func TestCredentialsFileFormats(t *testing.T) {
 	home, _ := isolate(t)
-	for name, text := range map[string]string{
+	for name, data := range map[string]string{
 		"credentials": "[p]\naws_access_key_id = k\naws_secret_access_key = s\n",
 		"config":      "[profile p]\naws_access_key_id=k\naws_secret_access_key=s\n",
 		"Windows":     "[p]\r\naws_access_key_id = k ; the new one\r\naws_secret_access_key = s\r\n",
@@ -250,7 +250,7 @@ func TestCredentialsFileFormats(t *testing.T) {
 		"indented":    "[p]\n  aws_access_key_id = k\n  aws_secret_access_key = s\n",
 		"quoted":      "[p]\naws_access_key_id = \"k\"\naws_secret_access_key = \"s\"\n",
 	} {
-		got, err := CredentialsFile(write(t, filepath.Join(home, name), text), "p").GetWithContext(nil)
+		got, err := CredentialsFile(writeFile(t, filepath.Join(home, name), data), "p").GetWithContext(nil)
 		if err != nil || got.AccessKeyID != "k" || got.SecretAccessKey != "s" {
 			t.Errorf("%s: got %q and %q (%v), want k and s", name, got.AccessKeyID, got.SecretAccessKey, err)
 		}

@@ -1,0 +1,263 @@
+package s3
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	// maxPagesAhead is the most pages that are requested or in memory before their turn: some 10 MB.
+	maxPagesAhead = 64
+	// maxUndividedPages is how many pages a range may have before it is divided: dividing costs a request for each level.
+	maxUndividedPages = 2
+	// maxLevels is the most directory levels at which a range is divided at once.
+	maxLevels = 3
+	// targetRangeKeys is the number of objects that a range of several directories is meant to have. It is less than a page
+	// holds, since directories differ in size.
+	targetRangeKeys = pageKeys * 3 / 4
+)
+
+// errNoStartAfter marks services that ignore start-after.
+var errNoStartAfter = errors.New("the service ignores start-after")
+
+// keyRange is a range of keys: those that begin with prefix, from the key from on and before the key until. Empty
+// bounds mean none.
+type keyRange struct {
+	prefix, from, until string
+
+	after     string      // a key before from with nothing, or next to nothing, between them; the service lists the keys after it
+	delimited bool        // the service is asked to group the keys below each directory of prefix
+	pages     int         // pages that were listed before this one without dividing the range
+	dirs      int         // number of directories in a range that is a part of a level; 0 for another
+	level     *levelStats // of such a range
+}
+
+// levelStats describes the directories of one parent.
+type levelStats struct{ keys float64 } // objects of a directory, on average
+
+// observe updates the average with a range of the level.
+func (l *levelStats) observe(keys, dirs int) { l.keys = (l.keys + float64(keys)/float64(dirs)) / 2 }
+
+// rangeTask is a range of a plan, in one of four states: waiting, requested, ready, or known. The directories of a known part
+// have been found, but not divided into ranges yet.
+type rangeTask struct {
+	keyRange
+	state      taskState
+	page       []objectInfo // of a ready part
+	err        error        // of a ready part
+	unexpanded []objectInfo // objects and groups
+}
+
+type taskState int
+
+const (
+	stateWaiting taskState = iota
+	stateRequested
+	stateReady
+	stateUnexpanded
+)
+
+// rangePlanner divides a listing into ranges that can be requested at the same time. Its parts are in the order of their keys
+// and do not overlap, so their pages give the same listing as one request after another, whatever the ranges are. It
+// finds the ranges with requests that group the keys of each directory: small directories share a range, and large ones
+// are divided again.
+type rangePlanner struct {
+	tasks      []*rangeTask
+	targetKeys float64                                // objects that a range of several directories is meant to have
+	excluded   func(key string) (dir string, ok bool) // returns the highest excluded directory above a key, with its slash
+}
+
+// newRangePlanner returns a plan for the keys with a prefix that follow a page.
+func newRangePlanner(prefix string, page []objectInfo, full int, excluded func(key string) (dir string, ok bool)) *rangePlanner {
+	p := &rangePlanner{targetKeys: float64(full), excluded: excluded}
+	p.tasks = p.remainder(&rangeTask{keyRange: keyRange{prefix: prefix, pages: maxUndividedPages}}, page[len(page)-1], page)
+	return p
+}
+
+// next returns the first part to request; nil if there is none, or if enough pages are ahead.
+func (p *rangePlanner) next() *rangeTask {
+	buffered := 0
+	for i := 0; i < len(p.tasks) && buffered < maxPagesAhead; i++ {
+		if p.tasks[i].state == stateUnexpanded {
+			p.expand(i)
+		}
+		if p.tasks[i].state == stateWaiting {
+			p.tasks[i].state = stateRequested
+			return p.tasks[i]
+		}
+		buffered++
+	}
+	return nil
+}
+
+// popReady removes the first part and returns it if it is ready. done is true if the plan has no parts.
+func (p *rangePlanner) popReady() (first *rangeTask, done bool) {
+	if len(p.tasks) == 0 {
+		return nil, true
+	}
+	if first = p.tasks[0]; first.state != stateReady {
+		return nil, false
+	}
+	p.tasks = p.tasks[1:]
+	return first, false
+}
+
+// fail records that a part could not be listed.
+func (p *rangePlanner) fail(x *rangeTask, err error) { x.state, x.err = stateReady, err }
+
+// complete records the page of a part.
+func (p *rangePlanner) complete(x *rangeTask, got page) {
+	var last objectInfo
+	for i, o := range got.objects {
+		switch {
+		case i > 0 && o.key <= got.objects[i-1].key:
+			p.fail(x, fmt.Errorf("%w: %q follows %q", errUnsorted, o.key, got.objects[i-1].key))
+			return
+		case o.key <= x.after && !o.isPrefix:
+			p.fail(x, errNoStartAfter)
+			return
+		}
+		last = o
+	}
+	if got.truncated && last.key <= x.after { // asking again would give the same page
+		p.fail(x, errNoStartAfter)
+		return
+	}
+	all := got.objects
+	for len(all) > 0 && all[0].key < x.from {
+		all = all[1:]
+	}
+	for len(all) > 0 && x.until != "" && all[len(all)-1].key >= x.until {
+		all, got.truncated = all[:len(all)-1], false
+	}
+	x.state = stateReady
+	pos := slices.Index(p.tasks, x)
+	var rest []*rangeTask
+	if got.truncated {
+		rest = p.remainder(x, last, all)
+	}
+	if x.dirs > 0 {
+		x.level.observe(x.pages*pageKeys+len(all), x.dirs)
+	}
+	if slices.ContainsFunc(all, func(o objectInfo) bool { return o.isPrefix }) {
+		x.state, x.unexpanded = stateUnexpanded, all
+		if len(rest) > 0 { // the known part ends where the next begins
+			x.until = rest[0].from
+		}
+		if x.level == nil {
+			x.level = &levelStats{keys: pageKeys}
+		}
+	} else {
+		x.page = all
+	}
+	p.tasks = slices.Insert(p.tasks, pos+1, rest...)
+}
+
+// remainder returns the parts that follow a page of x, which ends with last.
+func (p *rangePlanner) remainder(x *rangeTask, last objectInfo, page []objectInfo) []*rangeTask {
+	after, from := last.key, last.key+"\x00"
+	dir, skip := p.excluded(last.key)
+	switch {
+	case skip:
+		after, from = boundsAfter(dir)
+	case last.isPrefix:
+		after, from = boundsAfter(last.key)
+	}
+	after, from = max(after, last.key), max(from, x.from) // the page may have only keys before the range
+	if x.delimited || x.pages+1 < maxUndividedPages {
+		next := x.keyRange
+		next.after, next.from = after, from
+		if !x.delimited {
+			next.pages++
+		}
+		return []*rangeTask{{keyRange: next}}
+	}
+	// The directories above the last key, from the prefix down.
+	parents := []string{x.prefix}
+	below := last.key
+	if skip {
+		below = strings.TrimSuffix(dir, "/")
+	}
+	for i := len(x.prefix); i < len(below) && len(parents) <= maxLevels; i++ {
+		if below[i] == '/' {
+			parents = append(parents, below[:i+1])
+		}
+	}
+	var parts []*rangeTask
+	for i := len(parents) - 1; i >= 0; i-- {
+		r := keyRange{prefix: parents[i], after: after, from: from, until: x.until, delimited: true}
+		if i == maxLevels {
+			r.delimited = false // it may be deeper than that
+		} else {
+			r.level = &levelStats{keys: averageKeys(page, parents[i])}
+		}
+		parts = append(parts, &rangeTask{keyRange: r})
+		after, from = boundsAfter(parents[i])
+	}
+	return parts
+}
+
+// boundsAfter returns the bounds of a range that begins behind a directory.
+func boundsAfter(dir string) (after, from string) {
+	return dir + lastRune, dir[:max(len(dir)-1, 0)] + "0"
+}
+
+// averageKeys returns how many keys of a page the directories of a prefix have.
+func averageKeys(page []objectInfo, prefix string) float64 {
+	keys, dirs, last := 0, 0, ""
+	for _, o := range page {
+		rest, ok := strings.CutPrefix(o.key, prefix)
+		if dir, _, below := strings.Cut(rest, "/"); ok && below {
+			if keys++; dir != last || dirs == 0 {
+				dirs, last = dirs+1, dir
+			}
+		}
+	}
+	return float64(keys) / float64(max(dirs, 1))
+}
+
+// expand replaces known part i by its first range, and the rest of it.
+func (p *rangePlanner) expand(i int) {
+	x := p.tasks[i]
+	var objects []objectInfo // objects, and excluded directories without their content
+	all := x.unexpanded
+	for len(all) > 0 {
+		if all[0].isPrefix {
+			if _, skip := p.excluded(all[0].key); !skip {
+				break
+			}
+		}
+		objects, all = append(objects, all[0]), all[1:]
+	}
+	if len(objects) > 0 {
+		p.tasks[i] = &rangeTask{state: stateReady, page: objects}
+	} else {
+		n, keys, dirs := 0, 0.0, 0
+		for n < len(all) && (dirs == 0 || keys+x.level.keys < p.targetKeys) {
+			if all[n].isPrefix {
+				if _, skip := p.excluded(all[n].key); skip {
+					break
+				}
+				keys, dirs = keys+x.level.keys, dirs+1
+			} else {
+				keys++
+			}
+			n++
+		}
+		r := keyRange{prefix: all[0].key, dirs: dirs, level: x.level}
+		if n > 1 {
+			r.prefix, r.from, r.until = x.prefix, all[0].key, x.until
+			r.after = strings.TrimSuffix(r.from, "/") + "." + lastRune // "." comes before "/"
+			if n < len(all) {
+				r.until = all[n].key
+			}
+		}
+		p.tasks[i], all = &rangeTask{keyRange: r}, all[n:]
+	}
+	if len(all) > 0 {
+		x.unexpanded = all
+		p.tasks = slices.Insert(p.tasks, i+1, x)
+	}
+}
