@@ -28,8 +28,8 @@ const (
 // digest identifies the content of a rule.
 type digest [16]byte
 
-// of returns the rules of a snapshot that regions share, as kind and name with the row.
-func of(s *state.Snapshot) iter.Seq2[string, any] {
+// sharedRules returns the rules of a snapshot that regions share, as kind and name with the row.
+func sharedRules(s *state.Snapshot) iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for p := range s.Policies() {
 			if !yield(kindPolicy+p.Name, p) {
@@ -49,8 +49,8 @@ func of(s *state.Snapshot) iter.Seq2[string, any] {
 	}
 }
 
-// from returns the ID of the cluster that a row was copied from.
-func from(row any) string {
+// sourceCluster returns the ID of the cluster that a row was copied from.
+func sourceCluster(row any) string {
 	switch x := row.(type) {
 	case *state.Policy:
 		return x.From
@@ -62,8 +62,8 @@ func from(row any) string {
 	panic(fmt.Sprintf("rules: a row is a %T", row))
 }
 
-// message returns a row as regions send it to each other.
-func message(row any) proto.Message {
+// ruleMessage returns a row as regions send it to each other.
+func ruleMessage(row any) proto.Message {
 	switch x := row.(type) {
 	case *state.Policy:
 		return &wire.SharedPolicy{Name: x.Name, Description: x.Description, Rules: x.Rules}
@@ -79,8 +79,8 @@ func message(row any) proto.Message {
 	panic(fmt.Sprintf("rules: a row is a %T", row))
 }
 
-func digestOf(row any) digest {
-	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(message(row))
+func ruleDigest(row any) digest {
+	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(ruleMessage(row))
 	if err != nil {
 		panic("rules: encode a rule: " + err.Error()) // all names are UTF-8: the log has them from JSON
 	}

@@ -75,11 +75,11 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 		here.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: &fsm.FollowAccess{Cluster: "there", Changes: changes}}})
 	}
 	follow(nil)
-	known, err := read(have(here.snap()))
+	known, err := parseHello(followerHello(here.snap()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := known.advance(there.snap())
+	all := known.diff(there.snap())
 	for _, changes := range all {
 		if len(changes.PutTokens) > 0 && here.snap().Policy("p0") == nil {
 			t.Error("a token comes before its policy")
@@ -97,18 +97,18 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 	// A follower that begins again gets only the differences.
 	there.write(&fsm.WriteACL{DeletePolicies: []string{"p1"}, DeleteTokens: []string{"t001"}})
 	there.token("new", true)
-	if known, err = read(have(here.snap())); err != nil {
+	if known, err = parseHello(followerHello(here.snap())); err != nil {
 		t.Fatal(err)
 	}
-	all = known.advance(there.snap())
+	all = known.diff(there.snap())
 	if len(all) != 1 || !slices.Equal(all[0].DeletePolicies, []string{"p1"}) || !slices.Equal(all[0].DeleteTokens, []string{"t001"}) ||
 		len(all[0].PutTokens) != 1 || len(all[0].PutPolicies) != 0 {
 		t.Errorf("changes %v", all)
 	}
-	if all = known.advance(there.snap()); len(all) != 0 {
+	if all = known.diff(there.snap()); len(all) != 0 {
 		t.Errorf("the same again: %v", all)
 	}
-	if _, err := read(&wire.AccessFollower{Names: []string{"policy/x"}, Digests: []byte("short")}); err == nil {
+	if _, err := parseHello(&wire.AccessFollower{Names: []string{"policy/x"}, Digests: []byte("short")}); err == nil {
 		t.Error("a wrong number of digests is accepted")
 	}
 }
@@ -138,11 +138,11 @@ func TestClosedNamespaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	was := c.index
-	if err := f.deleteEmpty(t.Context()); err != nil || c.index != was || !c.snap().Namespace("lab").Closed {
+	if err := f.reapClosed(t.Context()); err != nil || c.index != was || !c.snap().Namespace("lab").Closed {
 		t.Errorf("%v, and the namespace is %+v", err, c.snap().Namespace("lab"))
 	}
 	secret(fsm.WriteSecret_WHAT_DELETE)
-	if err := f.deleteEmpty(t.Context()); err != nil || c.snap().Namespace("lab") != nil {
+	if err := f.reapClosed(t.Context()); err != nil || c.snap().Namespace("lab") != nil {
 		t.Errorf("%v, and the namespace is %+v", err, c.snap().Namespace("lab"))
 	}
 }
@@ -159,7 +159,7 @@ func TestLaterVersions(t *testing.T) {
 	p.ProtoReflect().SetUnknown(later)
 	changes := &wire.AccessChanges{PutPolicies: []*wire.SharedPolicy{p}}
 	changes.ProtoReflect().SetUnknown(later)
-	changes, err := known(changes)
+	changes, err := discardUnknown(changes)
 	if err != nil {
 		t.Fatal(err)
 	}

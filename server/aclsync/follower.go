@@ -23,16 +23,16 @@ import (
 )
 
 const (
-	// retryPause is the pause before the next attempt, after a stream broke.
-	retryPause = time.Second
-	// againPause is the pause after something has changed. More changes may follow.
-	againPause = 50 * time.Millisecond
+	// retryBackoff is the pause before the next attempt, after a stream broke.
+	retryBackoff = time.Second
+	// restartDelay is the pause after something has changed. More changes may follow.
+	restartDelay = 50 * time.Millisecond
 	// maxDifferences is how many differences are kept for people to read.
 	maxDifferences = 100
-	// closedEvery is how often to check whether closed namespaces can be deleted.
-	closedEvery = time.Minute
-	// maxDeleted is how many closed namespaces are deleted at once.
-	maxDeleted = 100
+	// reapInterval is how often to check whether closed namespaces can be deleted.
+	reapInterval = time.Minute
+	// maxReapBatch is how many closed namespaces are deleted at once.
+	maxReapBatch = 100
 )
 
 // Follower copies the rules of the authoritative region into the log of this one. It belongs to one term of the leader.
@@ -56,8 +56,8 @@ type Problem struct {
 	Differences []Difference
 }
 
-// errAgain ends a stream that must begin again, for what it began with has changed.
-var errAgain = errors.New("the rules or the level of the log have changed")
+// errRestart ends a stream that must begin again, for what it began with has changed.
+var errRestart = errors.New("the rules or the level of the log have changed")
 
 // Problem returns the current problem.
 func (f *Follower) Problem() Problem {
@@ -66,8 +66,8 @@ func (f *Follower) Problem() Problem {
 	return f.problem
 }
 
-// note records a problem, or that there is none. It logs what needs a decision by people, once.
-func (f *Follower) note(p Problem) {
+// setProblem records a problem, or that there is none. It logs what needs a decision by people, once.
+func (f *Follower) setProblem(p Problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	was := f.problem
@@ -85,7 +85,7 @@ func (f *Follower) note(p Problem) {
 func (f *Follower) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return f.follow(ctx) })
-	g.Go(func() error { return f.deleteClosed(ctx) })
+	g.Go(func() error { return f.runReaper(ctx) })
 	return g.Wait()
 }
 
@@ -95,15 +95,15 @@ func (f *Follower) follow(ctx context.Context) error {
 		conn, err := f.Connect(f.Region)
 		var pause <-chan time.Time
 		if err == nil {
-			err, pause = f.session(ctx, conn), time.After(retryPause)
+			err, pause = f.session(ctx, conn), time.After(retryBackoff)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if errors.Is(err, errAgain) {
-			changed, pause = nil, time.After(againPause)
+		if errors.Is(err, errRestart) {
+			changed, pause = nil, time.After(restartDelay)
 		} else {
-			f.note(Problem{Err: err})
+			f.setProblem(Problem{Err: err})
 		}
 		select {
 		case <-ctx.Done():
@@ -114,26 +114,26 @@ func (f *Follower) follow(ctx context.Context) error {
 	}
 }
 
-// deleteClosed deletes closed namespaces once their last run and secret are gone.
-func (f *Follower) deleteClosed(ctx context.Context) error {
-	tick := time.NewTicker(closedEvery)
+// runReaper deletes closed namespaces once their last run and secret are gone.
+func (f *Follower) runReaper(ctx context.Context) error {
+	tick := time.NewTicker(reapInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick.C:
-			if err := f.deleteEmpty(ctx); err != nil {
+			if err := f.reapClosed(ctx); err != nil {
 				f.Logger.Warn("cannot delete namespaces that the authoritative region has deleted", "error", err)
 			}
 		}
 	}
 }
 
-func (f *Follower) deleteEmpty(ctx context.Context) error {
+func (f *Follower) reapClosed(ctx context.Context) error {
 	snap, gone := f.Snapshot(), new(wire.AccessChanges)
 	for n := range snap.Namespaces() {
-		if n.Closed && n.From == snap.Authority() && !snap.InUse(n.Name) && len(gone.DeleteNamespaces) < maxDeleted {
+		if n.Closed && n.From == snap.Authority() && !snap.InUse(n.Name) && len(gone.DeleteNamespaces) < maxReapBatch {
 			gone.DeleteNamespaces = append(gone.DeleteNamespaces, n.Name)
 		}
 	}
@@ -158,19 +158,19 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 	if err != nil {
 		return err
 	}
-	if err := stream.Send(have(snap)); err != nil {
+	if err := stream.Send(followerHello(snap)); err != nil {
 		return err
 	}
 	differ := []Difference{}
 	for {
 		u, err := stream.Recv()
 		switch {
-		case errors.Is(context.Cause(ctx), errAgain):
-			return errAgain
+		case errors.Is(context.Cause(ctx), errRestart):
+			return errRestart
 		case err != nil:
 			return fmt.Errorf("follow the access rules of region %q: %w", f.Region, err)
 		case f.ACL && !u.Acl:
-			err = f.refuse(stream,
+			err = f.reject(stream,
 				Problem{
 					Err: sheaf.Conflict.Errorf("region %q is authoritative and has ACLs disabled, so anyone there could grant rights here",
 						f.Region).WithField("acl").WithHint("set acl { enabled = true } on its agents"),
@@ -178,7 +178,7 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 		case !follows:
 			differ = append(differ, differences(snap, u.Cluster, u.GetChanges(), f.ACL)...)
 			if u.Index != 0 {
-				err = f.begin(ctx, stream, snap, u, differ)
+				err = f.startFollowing(ctx, stream, snap, u, differ)
 			}
 		case snap.Authority() != u.Cluster: // the region has another cluster now, or another region is authoritative
 			next := new(fsm.FollowAccess)
@@ -186,10 +186,10 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 				next.Cluster, next.Continues = u.Cluster, true
 			}
 			if err = f.Apply(ctx, next); err == nil {
-				err = errAgain
+				err = errRestart
 			}
 		default:
-			err = f.advance(ctx, stream, u)
+			err = f.applyUpdate(ctx, stream, u)
 		}
 		if err != nil {
 			return err
@@ -211,51 +211,51 @@ func watch(ctx context.Context, snap *state.Snapshot, raised <-chan struct{}, ca
 	case <-raised:
 	case <-snap.Abandoned():
 	}
-	cancel(errAgain)
+	cancel(errRestart)
 }
 
-// have lists the rules of a snapshot that the authoritative region need not send: those copied from there or, before this
+// followerHello lists the rules of a snapshot that the authoritative region need not send: those copied from there or, before this
 // region follows it, all.
-func have(snap *state.Snapshot) *wire.AccessFollower {
+func followerHello(snap *state.Snapshot) *wire.AccessFollower {
 	m := &wire.AccessFollower{Level: snap.Level()}
-	for name, row := range of(snap) {
-		if snap.Authority() != "" && from(row) != snap.Authority() || snap.Authority() == "" && strings.HasPrefix(name, kindToken) {
+	for name, row := range sharedRules(snap) {
+		if snap.Authority() != "" && sourceCluster(row) != snap.Authority() || snap.Authority() == "" && strings.HasPrefix(name, kindToken) {
 			continue
 		}
-		d := digestOf(row)
+		d := ruleDigest(row)
 		m.Names, m.Digests = append(m.Names, name), append(m.Digests, d[:]...)
 	}
 	return m
 }
 
-// refuse records why this region does not follow the authoritative one. It keeps the stream open, so that nobody there
+// reject records why this region does not follow the authoritative one. It keeps the stream open, so that nobody there
 // waits for this region, and returns when something may have changed.
-func (f *Follower) refuse(stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], p Problem) error {
-	f.note(p)
+func (f *Follower) reject(stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], p Problem) error {
+	f.setProblem(p)
 	if err := stream.Send(&wire.AccessFollower{Applied: math.MaxUint64}); err != nil {
 		return err
 	}
 	for {
 		u, err := stream.Recv()
 		if err != nil || u.Changes != nil {
-			return errAgain
+			return errRestart
 		}
 	}
 }
 
-// begin makes this region follow the other one, if no rules differ.
-func (f *Follower) begin(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], snap *state.Snapshot,
+// startFollowing makes this region follow the other one, if no rules differ.
+func (f *Follower) startFollowing(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], snap *state.Snapshot,
 	u *wire.AccessUpdate, differ []Difference) error {
 	switch {
 	case len(differ) > 0:
-		return f.refuse(stream,
+		return f.reject(stream,
 			Problem{Differences: differ[:min(len(differ), maxDifferences)],
 				Err: sheaf.Conflict.Errorf("region %q has other policies or namespaces with the same names", f.Region).
 					WithField("federation").
 					WithHint(
 						"make each the same in both regions, or give it another name in one of them; until then this region keeps its own rules")})
 	case snap.Level() < level.Regions:
-		return f.refuse(stream,
+		return f.reject(stream,
 			Problem{Err: sheaf.Conflict.Errorf("shared access rules need level %d of the log, and it is at level %d", level.Regions,
 				snap.Level()).WithHint("upgrade all servers of this region: `agent operator level` shows which ones it waits for")})
 	}
@@ -266,14 +266,14 @@ func (f *Follower) begin(ctx context.Context, stream grpc.BidiStreamingClient[wi
 	if err == nil {
 		f.Logger.Info("policies, namespaces and global tokens are written in the authoritative region from now on", "region", f.Region)
 	}
-	return errAgain
+	return errRestart
 }
 
-// advance takes over changes.
-func (f *Follower) advance(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate],
+// applyUpdate takes over changes.
+func (f *Follower) applyUpdate(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate],
 	u *wire.AccessUpdate) error {
 	if u.Changes != nil {
-		changes, err := known(u.Changes)
+		changes, err := discardUnknown(u.Changes)
 		if err == nil {
 			err = f.Apply(ctx, &fsm.FollowAccess{Cluster: u.Cluster, Changes: changes})
 		}
@@ -284,12 +284,12 @@ func (f *Follower) advance(ctx context.Context, stream grpc.BidiStreamingClient[
 	if u.Index == 0 {
 		return nil
 	}
-	f.note(Problem{})
+	f.setProblem(Problem{})
 	return stream.Send(&wire.AccessFollower{Applied: u.Index})
 }
 
-// known returns changes without the fields that only later versions know. In the log, they would halt this version.
-func known(changes *wire.AccessChanges) (*wire.AccessChanges, error) {
+// discardUnknown returns changes without the fields that only later versions know. In the log, they would halt this version.
+func discardUnknown(changes *wire.AccessChanges) (*wire.AccessChanges, error) {
 	b, err := proto.Marshal(changes)
 	if err != nil {
 		return nil, err

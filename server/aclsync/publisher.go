@@ -16,15 +16,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxChanges is the size at which a message is sent. With one more rule it still fits into an entry of the log.
-const maxChanges = 8 << 10
+// maxChangeBytes is the size at which a message is sent. With one more rule it still fits into an entry of the log.
+const maxChangeBytes = 8 << 10
 
 // Publisher sends the rules of the authoritative region to the regions that follow it. It belongs to one term of the
 // leader.
 type Publisher struct {
 	snapshot func() *state.Snapshot
 	acl      bool
-	over     context.Context //nolint:containedctx // of the term: the streams must end with it
+	termCtx  context.Context //nolint:containedctx // of the term: the streams must end with it
 
 	mu      sync.Mutex
 	streams map[string]*progress // by region
@@ -36,7 +36,7 @@ type progress struct{ applied uint64 }
 
 // NewPublisher returns the publisher of a term, which ends with ctx. acl says whether this region checks tokens.
 func NewPublisher(ctx context.Context, snapshot func() *state.Snapshot, acl bool) *Publisher {
-	return &Publisher{snapshot: snapshot, acl: acl, over: ctx, streams: map[string]*progress{}, changed: make(chan struct{})}
+	return &Publisher{snapshot: snapshot, acl: acl, termCtx: ctx, streams: map[string]*progress{}, changed: make(chan struct{})}
 }
 
 // Applied reports whether all rules up to an index are in force in a region, or the region does not take them over.
@@ -68,7 +68,7 @@ func (p *Publisher) Serve(region string, stream grpc.BidiStreamingServer[wire.Ac
 	if err != nil {
 		return err
 	}
-	known, err := read(first)
+	known, err := parseHello(first)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (p *Publisher) Serve(region string, stream grpc.BidiStreamingServer[wire.Ac
 	}()
 	for {
 		snap := p.snapshot()
-		for _, changes := range known.advance(snap) {
+		for _, changes := range known.diff(snap) {
 			if err := stream.Send(p.message(snap, changes, 0)); err != nil {
 				return err
 			}
@@ -107,7 +107,7 @@ func (p *Publisher) Serve(region string, stream grpc.BidiStreamingServer[wire.Ac
 		case <-snap.Abandoned():
 		case err := <-left:
 			return err
-		case <-p.over.Done():
+		case <-p.termCtx.Done():
 			return sheaf.Unavailable.New("this server no longer leads the authoritative region").WithHint("try again")
 		}
 	}
@@ -117,36 +117,36 @@ func (p *Publisher) message(snap *state.Snapshot, changes *wire.AccessChanges, i
 	return &wire.AccessUpdate{Cluster: snap.Cluster().ID, Predecessor: snap.Predecessor(), Acl: p.acl, Changes: changes, Index: index}
 }
 
-// copies are the rules that a region has, by kind and name.
-type copies map[string]rule
+// replica are the rules that a region has, by kind and name.
+type replica map[string]rule
 
 type rule struct {
 	row    any // nil if only the digest is known
 	digest digest
 }
 
-// read returns the rules that a region says it has.
-func read(m *wire.AccessFollower) (copies, error) {
+// parseHello returns the rules that a region says it has.
+func parseHello(m *wire.AccessFollower) (replica, error) {
 	if len(m.Digests) != len(m.Names)*len(digest{}) {
 		return nil, sheaf.Invalid.New("the digests do not match the names of the rules")
 	}
-	known := make(copies, len(m.Names))
+	known := make(replica, len(m.Names))
 	for i, name := range m.Names {
 		known[name] = rule{digest: digest(m.Digests[i*len(digest{}):])}
 	}
 	return known, nil
 }
 
-// advance returns the changes that lead from the known rules to those of a snapshot, and records them as known.
-func (c copies) advance(snap *state.Snapshot) []*wire.AccessChanges {
+// diff returns the changes that lead from the known rules to those of a snapshot, and records them as known.
+func (c replica) diff(snap *state.Snapshot) []*wire.AccessChanges {
 	changed, gone := map[string]any{}, maps.Clone(c)
-	for name, row := range of(snap) {
+	for name, row := range sharedRules(snap) {
 		delete(gone, name)
 		was, known := c[name]
 		if known && was.row == row {
 			continue // rows never change
 		}
-		is := rule{row, digestOf(row)}
+		is := rule{row, ruleDigest(row)}
 		if !known || was.digest != is.digest {
 			changed[name] = row
 		}
@@ -162,34 +162,34 @@ func (c copies) advance(snap *state.Snapshot) []*wire.AccessChanges {
 	return pack(names, changed)
 }
 
-// order has the kinds of changes in the order of the fields of AccessChanges; - means deletions.
-var order = []string{"-token", "policy", "namespace", "token", "-policy", "-namespace"}
+// changeOrder has the kinds of changes in the order of the fields of AccessChanges; - means deletions.
+var changeOrder = []string{"-token", "policy", "namespace", "token", "-policy", "-namespace"}
 
 func rank(name string, deleted bool) int {
 	kind, _, _ := strings.Cut(name, "/")
 	if deleted {
 		kind = "-" + kind
 	}
-	return slices.Index(order, kind)
+	return slices.Index(changeOrder, kind)
 }
 
 // pack divides changes into messages that fit into an entry of the log.
 func pack(names []string, changed map[string]any) []*wire.AccessChanges {
 	var all []*wire.AccessChanges
-	size := maxChanges
+	size := maxChangeBytes
 	for _, name := range names {
-		if size >= maxChanges {
+		if size >= maxChangeBytes {
 			all, size = append(all, new(wire.AccessChanges)), 0
 		}
-		size += add(all[len(all)-1], name, changed[name])
+		size += addChange(all[len(all)-1], name, changed[name])
 	}
 	return all
 }
 
-// add adds a change to a message, and returns its size. The row is nil if the rule was deleted.
-func add(to *wire.AccessChanges, name string, row any) int {
+// addChange adds a change to a message, and returns its size. The row is nil if the rule was deleted.
+func addChange(to *wire.AccessChanges, name string, row any) int {
 	if row != nil {
-		m := message(row)
+		m := ruleMessage(row)
 		switch x := m.(type) {
 		case *wire.SharedPolicy:
 			to.PutPolicies = append(to.PutPolicies, x)

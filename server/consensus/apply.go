@@ -30,7 +30,7 @@ func (e *LeaderError) Error() string {
 // its kind, and the caller must not change it afterwards. Errors are of class NotLeader (nothing happened; see
 // LeaderError), Unavailable or TimedOut (the command may still be applied).
 func (n *Node) Apply(ctx context.Context, command []byte) (reply any, index uint64, err error) {
-	r, err := n.leading()
+	r, err := n.leaderRaft()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -47,7 +47,7 @@ func (n *Node) Apply(ctx context.Context, command []byte) (reply any, index uint
 
 // Barrier returns once every earlier committed entry is applied here.
 func (n *Node) Barrier(ctx context.Context) error {
-	r, err := n.leading()
+	r, err := n.leaderRaft()
 	if err != nil {
 		return err
 	}
@@ -56,14 +56,14 @@ func (n *Node) Barrier(ctx context.Context) error {
 
 // VerifyLeader returns once a quorum has confirmed that this server still leads.
 func (n *Node) VerifyLeader(ctx context.Context) error {
-	r, err := n.leading()
+	r, err := n.leaderRaft()
 	if err != nil {
 		return err
 	}
 	return n.await(ctx, r.VerifyLeader())
 }
 
-func (n *Node) leading() (*raft.Raft, error) {
+func (n *Node) leaderRaft() (*raft.Raft, error) {
 	r := n.raft.Load()
 	if r == nil {
 		return nil, sheaf.Unavailable.New("this server is starting")
@@ -110,12 +110,12 @@ func (n *Node) await(ctx context.Context, f raft.Future) error {
 	case errors.Is(err, raft.ErrNotLeader):
 		return n.NotLeader()
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, raft.ErrEnqueueTimeout):
-		return tookTooLong(err)
+		return timeoutError(err)
 	}
 	return sheaf.Unavailable.New("the servers could not agree").WithCause(err).WithHint("it may have been done: asking again is safe")
 }
 
-func tookTooLong(err error) error {
+func timeoutError(err error) error {
 	return sheaf.TimedOut.New("the servers did not answer in time").WithCause(err).WithHint("it may have been done: asking again is safe")
 }
 
@@ -152,10 +152,10 @@ func (n *Node) Peers() []Peer {
 	if f.Error() != nil {
 		return nil
 	}
-	return peersOf(f.Configuration())
+	return configPeers(f.Configuration())
 }
 
-func peersOf(c raft.Configuration) []Peer {
+func configPeers(c raft.Configuration) []Peer {
 	var peers []Peer
 	for _, s := range c.Servers {
 		peers = append(peers, Peer{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})

@@ -24,7 +24,7 @@ type Archive struct {
 	Servers []Peer // of the cluster at that time
 }
 
-func archiveOf(m *raft.SnapshotMeta) Archive {
+func newArchive(m *raft.SnapshotMeta) Archive {
 	a := Archive{Index: m.Index, Term: m.Term, Size: m.Size}
 	for _, s := range m.Configuration.Servers {
 		a.Servers = append(a.Servers, Peer{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
@@ -33,9 +33,9 @@ func archiveOf(m *raft.SnapshotMeta) Archive {
 }
 
 // ArchivePrefix is the beginning of every saved snapshot, in all versions.
-const ArchivePrefix = snapshotFamily
+const ArchivePrefix = snapshotMagicPrefix
 
-// OpenArchive verifies an entire saved snapshot and returns its body. An invalid snapshot is ErrDamaged, one of a
+// OpenArchive verifies an entire saved snapshot and returns its body. An invalid snapshot is ErrCorrupt, one of a
 // newer version ErrForeign.
 func OpenArchive(path string) (Archive, io.ReadCloser, error) {
 	meta, f, offset, err := openHeader(path)
@@ -47,13 +47,13 @@ func OpenArchive(path string) (Archive, io.ReadCloser, error) {
 	case errors.Is(err, ErrForeign):
 		return Archive{}, nil, sheaf.Invalid.Errorf("%s was written by a newer version", path).WithCause(ErrForeign).WithField(path).
 			WithHint("use an agent of that version")
-	case errors.Is(err, ErrDamaged) && errors.As(err, &damage):
+	case errors.Is(err, ErrCorrupt) && errors.As(err, &damage):
 		return Archive{}, nil, sheaf.Invalid.Errorf("%s is not a complete snapshot", path).WithCause(damage.Err).WithField(path).
 			WithHint("take another: agent operator snapshot save FILE")
 	case err != nil:
 		return Archive{}, nil, err
 	}
-	return archiveOf(meta), body{io.LimitReader(bufio.NewReaderSize(f, snapshotBuffer), meta.Size), f}, nil
+	return newArchive(meta), snapshotBody{io.LimitReader(bufio.NewReaderSize(f, snapshotBuffer), meta.Size), f}, nil
 }
 
 // Save takes a snapshot of the state that this server has applied, and writes it to w.
@@ -62,25 +62,25 @@ func (n *Node) Save(ctx context.Context, w io.Writer) (Archive, error) {
 	if r == nil {
 		return Archive{}, sheaf.Unavailable.New("this server is starting")
 	}
-	meta, rc, err := n.take(ctx, r)
+	meta, rc, err := n.takeSnapshot(ctx, r)
 	if err != nil {
 		return Archive{}, err
 	}
 	defer rc.Close()
 	sum := sha256.New()
 	to := io.MultiWriter(w, sum)
-	if err := writeHead(to, *meta); err != nil {
+	if err := writeHeader(to, *meta); err != nil {
 		return Archive{}, err
 	}
 	if _, err := io.CopyBuffer(struct{ io.Writer }{to}, rc, make([]byte, snapshotBuffer)); err != nil {
 		return Archive{}, fmt.Errorf("write the snapshot: %w", err)
 	}
 	_, err = w.Write(sum.Sum(nil))
-	return archiveOf(meta), err
+	return newArchive(meta), err
 }
 
-// take takes a snapshot, or opens the latest one if nothing was applied since.
-func (n *Node) take(ctx context.Context, r *raft.Raft) (*raft.SnapshotMeta, io.ReadCloser, error) {
+// takeSnapshot takes a snapshot, or opens the latest one if nothing was applied since.
+func (n *Node) takeSnapshot(ctx context.Context, r *raft.Raft) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	f := r.Snapshot()
 	err := n.await(ctx, f)
 	switch {
@@ -105,21 +105,21 @@ const restoreTimeout = 10 * time.Minute
 // Restore replaces the state of all servers with the body of an archive, which has the given size. This server leads
 // before and after, and restarts the work of its term. Earlier log entries are lost.
 func (n *Node) Restore(ctx context.Context, a Archive, body io.Reader) error {
-	r, err := n.leading()
+	r, err := n.leaderRaft()
 	if err != nil {
 		return err
 	}
-	return n.between(ctx, func() error {
+	return n.runExclusive(ctx, func() error {
 		meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: a.Index, Term: a.Term, Size: a.Size, ID: "restored"}
 		if err := r.Restore(meta, body, restoreTimeout); err != nil {
 			return err
 		}
-		return n.noteSnapshot()
+		return n.recordSnapshot()
 	})
 }
 
-// noteSnapshot records the size and the last index of the latest snapshot.
-func (n *Node) noteSnapshot() error {
+// recordSnapshot records the size and the last index of the latest snapshot.
+func (n *Node) recordSnapshot() error {
 	metas, err := n.snaps.List()
 	if err != nil {
 		return err

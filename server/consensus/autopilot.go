@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// healthEvery is how often the leader asks each server for its state. One request per second is cheap, and soon
+	// healthInterval is how often the leader asks each server for its state. One request per second is cheap, and soon
 	// shows that a new server is stable.
-	healthEvery = time.Second
-	// reconcileEvery is how often autopilot promotes and removes servers.
-	reconcileEvery = 2 * time.Second
+	healthInterval = time.Second
+	// reconcileInterval is how often autopilot promotes and removes servers.
+	reconcileInterval = 2 * time.Second
 )
 
 // Health is a server's health, as the leader sees it.
@@ -31,7 +31,7 @@ type Health struct {
 // Health returns the leader's view of the servers, sorted by ID, and the number of them that may fail without losing
 // the quorum. known is false on followers, and at the very start of a term.
 func (n *Node) Health() (servers []Health, tolerance int, known bool) {
-	p := n.pilot.Load()
+	p := n.autopilot.Load()
 	if p == nil {
 		return nil, 0, false
 	}
@@ -51,40 +51,40 @@ func (n *Node) Health() (servers []Health, tolerance int, known bool) {
 
 // startAutopilot starts the library's loops, and returns a function that stops them and waits.
 func (n *Node) startAutopilot(ctx context.Context, r *raft.Raft) (stop func()) {
-	p := autopilot.New(r, &steward{node: n, raft: r, gone: map[raft.ServerID]time.Time{}},
-		autopilot.WithPromoter(&patient{}), autopilot.WithLogger(raftLogger(n.config.Logger, false)),
-		autopilot.WithUpdateInterval(healthEvery), autopilot.WithReconcileInterval(reconcileEvery))
+	p := autopilot.New(r, &autopilotDelegate{node: n, raft: r, missingSince: map[raft.ServerID]time.Time{}},
+		autopilot.WithPromoter(&failedOnlyPromoter{}), autopilot.WithLogger(raftLogger(n.config.Logger, false)),
+		autopilot.WithUpdateInterval(healthInterval), autopilot.WithReconcileInterval(reconcileInterval))
 	p.Start(ctx)
-	n.pilot.Store(p)
+	n.autopilot.Store(p)
 	return func() {
-		n.pilot.Store(nil)
+		n.autopilot.Store(nil)
 		<-p.Stop()
 	}
 }
 
-// patient removes only servers that have failed. The library's own promoter also removes servers in an unknown state,
+// failedOnlyPromoter removes only servers that have failed. The library's own promoter also removes servers in an unknown state,
 // such as one that restarts.
-type patient struct{ autopilot.StablePromoter }
+type failedOnlyPromoter struct{ autopilot.StablePromoter }
 
 // FilterFailedServerRemovals implements autopilot.Promoter.
-func (*patient) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
+func (*failedOnlyPromoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
 	waiting := func(x *autopilot.Server) bool { return x.NodeStatus != autopilot.NodeFailed }
 	f.FailedVoters = slices.DeleteFunc(f.FailedVoters, waiting)
 	f.FailedNonVoters = slices.DeleteFunc(f.FailedNonVoters, waiting)
 	return f
 }
 
-// steward gives autopilot information about the servers, for one term.
-type steward struct {
+// autopilotDelegate gives autopilot information about the servers, for one term.
+type autopilotDelegate struct {
 	node *Node
 	raft *raft.Raft
 
-	mu   sync.Mutex
-	gone map[raft.ServerID]time.Time // servers missing from gossip, and since when
+	mu           sync.Mutex
+	missingSince map[raft.ServerID]time.Time // servers missing from gossip, and since when
 }
 
 // AutopilotConfig implements autopilot.ApplicationIntegration.
-func (s *steward) AutopilotConfig() *autopilot.Config {
+func (s *autopilotDelegate) AutopilotConfig() *autopilot.Config {
 	a := s.node.config.Autopilot()
 	return &autopilot.Config{
 		CleanupDeadServers: a.CleanupDeadServers, LastContactThreshold: time.Duration(a.LastContactThreshold),
@@ -93,11 +93,11 @@ func (s *steward) AutopilotConfig() *autopilot.Config {
 }
 
 // NotifyState implements autopilot.ApplicationIntegration.
-func (s *steward) NotifyState(*autopilot.State) {}
+func (s *autopilotDelegate) NotifyState(*autopilot.State) {}
 
 // KnownServers implements autopilot.ApplicationIntegration. It returns the servers of raft's configuration. A server
 // that is missing from gossip has an unknown state until it has been missing for long enough.
-func (s *steward) KnownServers() map[raft.ServerID]*autopilot.Server {
+func (s *autopilotDelegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	members, _ := s.node.config.Members()
 	live := map[raft.ServerID]Member{}
 	for _, m := range members {
@@ -118,28 +118,28 @@ func (s *steward) KnownServers() map[raft.ServerID]*autopilot.Server {
 		case x.IsLeader:
 			x.NodeStatus = autopilot.NodeAlive
 		case alive:
-			x.NodeStatus = standing(m.Cluster, *s.node.cluster.Load(), p.Voter)
+			x.NodeStatus = liveStatus(m.Cluster, *s.node.cluster.Load(), p.Voter)
 		default:
 			x.NodeStatus = autopilot.NodeUnknown
-			if s.gone[id].IsZero() {
-				s.gone[id] = now
+			if s.missingSince[id].IsZero() {
+				s.missingSince[id] = now
 			}
-			if now.Sub(s.gone[id]) >= time.Duration(settings.DeadServerAfter) {
+			if now.Sub(s.missingSince[id]) >= time.Duration(settings.DeadServerAfter) {
 				x.NodeStatus = autopilot.NodeFailed
 			}
 		}
 		if alive || x.IsLeader {
-			delete(s.gone, id)
+			delete(s.missingSince, id)
 		}
 		known[id] = x
 	}
 	return known
 }
 
-// standing returns a live server's status for its leader. Two clusters in one gossip pool may both have added a new
+// liveStatus returns a live server's status for its leader. Two clusters in one gossip pool may both have added a new
 // server, and the length of its log does not show to which one it belongs. The server gets a vote once it reports this
 // cluster, and is removed if it reports another.
-func standing(its, ours string, voter bool) autopilot.NodeStatus {
+func liveStatus(its, ours string, voter bool) autopilot.NodeStatus {
 	switch {
 	case voter || its == ours:
 		return autopilot.NodeAlive
@@ -150,7 +150,7 @@ func standing(its, ours string, voter bool) autopilot.NodeStatus {
 }
 
 // FetchServerStats implements autopilot.ApplicationIntegration.
-func (s *steward) FetchServerStats(ctx context.Context,
+func (s *autopilotDelegate) FetchServerStats(ctx context.Context,
 	servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	var mu sync.Mutex
 	out := map[raft.ServerID]*autopilot.ServerStats{}
@@ -178,7 +178,7 @@ func (s *steward) FetchServerStats(ctx context.Context,
 }
 
 // RemoveFailedServer implements autopilot.ApplicationIntegration. Autopilot has checked that a quorum remains.
-func (s *steward) RemoveFailedServer(x *autopilot.Server) {
+func (s *autopilotDelegate) RemoveFailedServer(x *autopilot.Server) {
 	s.node.config.Logger.Warn("removing a dead server", "server", x.ID, "address", x.Address)
 	if err := s.raft.RemoveServer(x.ID, 0, changeTimeout).Error(); err != nil {
 		s.node.config.Logger.Warn("cannot remove a dead server", "server", x.ID, "error", err)

@@ -5,7 +5,7 @@ import "github.com/hashicorp/raft"
 // campaignTransport makes raft start an election immediately: the first RPC that it delivers is a TimeoutNow. A sole
 // voter uses it to lead without waiting for a heartbeat timeout.
 type campaignTransport struct {
-	*ballot
+	*voteFilter
 	rpcs chan raft.RPC
 }
 
@@ -25,7 +25,7 @@ func (t *campaignTransport) forward(done <-chan struct{}) {
 			return
 		}
 		select {
-		case rpc = <-t.ballot.Consumer():
+		case rpc = <-t.voteFilter.Consumer():
 		case <-done:
 			return
 		}

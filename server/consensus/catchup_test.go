@@ -21,10 +21,10 @@ func TestFirstStaleReadOfFollower(t *testing.T) {
 	open := sync.OnceFunc(func() { close(gate) })
 	defer open()
 	mute := func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed } // so that it cannot lead
-	follower := start(t, options{id: "b", listener: second, founders: founders, election: steady, dial: mute, gate: gate})
-	leader := start(t, options{id: "a", listener: first, founders: founders, election: steady})
-	follower.hear(t, leader.address)
-	leader.lead(t).apply(t, "one")
+	follower := start(t, options{id: "b", listener: second, bootstrapPeers: founders, election: stableElectionTimeout, dial: mute, gate: gate})
+	leader := start(t, options{id: "a", listener: first, bootstrapPeers: founders, election: stableElectionTimeout})
+	follower.awaitLeaderAddress(t, leader.address)
+	leader.awaitLeadership(t).apply(t, "one")
 	for follower.RaftStats()["applied_index"] != leader.RaftStats()["applied_index"] {
 		<-time.After(time.Millisecond)
 	}
@@ -35,15 +35,15 @@ func TestFirstStaleReadOfFollower(t *testing.T) {
 		t.Errorf("before the log is applied: got %v, want an error that it is catching up", err)
 	}
 	open()
-	if err := follower.AwaitCatchUp(t.Context()); err != nil || len(follower.ledger.all()) != 1 {
-		t.Errorf("got %d commands (%v), want 1", len(follower.ledger.all()), err)
+	if err := follower.AwaitCatchUp(t.Context()); err != nil || len(follower.machine.all()) != 1 {
+		t.Errorf("got %d commands (%v), want 1", len(follower.machine.all()), err)
 	}
 }
 
 // TestStaleReadBeforeCommitIndex: a follower learns of its leader before anything is committed.
 func TestStaleReadBeforeCommitIndex(t *testing.T) {
 	t.Parallel()
-	members := three(t)
+	members := startThree(t)
 	var reads sync.WaitGroup
 	for _, m := range members {
 		reads.Go(func() {

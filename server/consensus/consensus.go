@@ -78,14 +78,14 @@ type Node struct {
 	snaps  raft.SnapshotStore
 	failed chan error // of size 1: the first fatal error
 
-	cluster   atomic.Pointer[string]
-	caughtUp  atomic.Bool
-	applied   atomic.Uint64 // index of the last entry that the machine has applied
-	snapIndex atomic.Uint64 // of the latest snapshot
-	snapBytes atomic.Int64
-	grown     chan struct{}                       // of size 1: the log has exceeded its limit
-	pauses    chan func()                         // functions to run while the work of a term is paused
-	pilot     atomic.Pointer[autopilot.Autopilot] // while this server leads
+	cluster      atomic.Pointer[string]
+	caughtUp     atomic.Bool
+	applied      atomic.Uint64 // index of the last entry that the machine has applied
+	snapIndex    atomic.Uint64 // of the latest snapshot
+	snapBytes    atomic.Int64
+	snapshotDue  chan struct{}                       // of size 1: the log has exceeded its limit
+	exclusiveOps chan func()                         // functions to run while the work of a term is paused
+	autopilot    atomic.Pointer[autopilot.Autopilot] // while this server leads
 
 	mu      sync.Mutex    // guards changed and changes of cluster
 	changed chan struct{} // closed and replaced when the leader changes
@@ -99,8 +99,8 @@ func New(c Config) (*Node, error) {
 	if c.Dial == nil {
 		c.Dial = wire.Dialer{}.Raft
 	}
-	n := &Node{config: c, failed: make(chan error, 1), grown: make(chan struct{}, 1), changed: make(chan struct{}),
-		pauses: make(chan func())}
+	n := &Node{config: c, failed: make(chan error, 1), snapshotDue: make(chan struct{}, 1), changed: make(chan struct{}),
+		exclusiveOps: make(chan func())}
 	n.cluster.Store(&c.Identity.Cluster)
 	return n, nil
 }
@@ -113,33 +113,33 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	defer closeStore()
-	alone := n.config.Founders == nil && configuration == nil || n.votesAlone(configuration, false)
-	link := &streams{
-		Listener: n.config.Listener, address: advertised(n.config.Address), dial: n.config.Dial,
+	alone := n.config.Founders == nil && configuration == nil || n.isSoleVoter(configuration, false)
+	link := &streamLayer{
+		Listener: n.config.Listener, address: advertisedAddr(n.config.Address), dial: n.config.Dial,
 		cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: n.config.Logger,
-		ended: make(chan struct{}),
+		done: make(chan struct{}),
 	}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  link,
 		MaxPool: maxPool, MaxRPCsInFlight: maxInFlight, Timeout: transportTimeout, Logger: raftLogger(n.config.Logger, alone),
 	})
 	if configuration == nil && alone {
-		if err := n.foundAlone(transport); err != nil {
+		if err := n.bootstrapAlone(transport); err != nil {
 			transport.Close()
 			return err
 		}
 	}
-	n.sayWhereItStands(configuration)
+	n.warnIfRemoved(configuration)
 	routes := &router{NetworkTransport: transport, self: Peer{ID: n.config.Identity.Server, Address: n.config.Address}, peers: n.Peers}
-	votes := newBallot(routes, n.voters, n.config.Logger)
+	votes := newVoteFilter(routes, n.voters, n.config.Logger)
 	var trans raft.Transport = votes
-	if n.votesAlone(configuration, alone) {
+	if n.isSoleVoter(configuration, alone) {
 		campaign := &campaignTransport{votes, make(chan raft.RPC)}
 		trans = campaign
-		go campaign.forward(link.ended) // raft closes the transport at the end of its shutdown
+		go campaign.forward(link.done) // raft closes the transport at the end of its shutdown
 	}
-	machine := &adapter{machine: n.config.Machine, fatal: n.fatal, applied: &n.applied}
-	r, err := raft.NewRaft(n.raftConfig(alone), machine, &recent{store: n.store}, n.store, n.snaps, trans)
+	machine := &fsmAdapter{machine: n.config.Machine, fatal: n.fatal, applied: &n.applied}
+	r, err := raft.NewRaft(n.raftConfig(alone), machine, &logCache{store: n.store}, n.store, n.snaps, trans)
 	if err != nil {
 		transport.Close()
 		return fmt.Errorf("start raft: %w", err)
@@ -155,22 +155,22 @@ func (n *Node) Run(ctx context.Context) error {
 			return nil
 		}
 	})
-	g.Go(func() error { return n.keepSnapshots(gctx, r) })
-	g.Go(func() error { return n.observe(gctx, r) })
+	g.Go(func() error { return n.runSnapshots(gctx, r) })
+	g.Go(func() error { return n.watchLeader(gctx, r) })
 	if n.config.Members != nil {
 		g.Go(func() error { return n.runRoutes(gctx, routes) })
 	}
 	if configuration == nil && n.config.Founders != nil {
-		g.Go(func() error { return n.found(gctx, r) })
+		g.Go(func() error { return n.bootstrap(gctx, r) })
 	}
-	g.Go(func() error { return n.lead(gctx, r) })
+	g.Go(func() error { return n.runLeadership(gctx, r) })
 	err = g.Wait()
-	if r.State() == raft.Leader && n.hasSuccessor() {
+	if r.State() == raft.Leader && n.hasOtherVoter() {
 		if transferErr := r.LeadershipTransfer().Error(); transferErr != nil {
 			n.config.Logger.Warn("cannot transfer leadership", "error", transferErr)
 		}
 	}
-	if ctx.Err() != nil && n.spareReplay() {
+	if ctx.Err() != nil && n.needsShutdownSnapshot() {
 		if snapErr := n.snapshot(r); snapErr != nil {
 			n.config.Logger.Warn("cannot take a snapshot at shutdown", "error", snapErr)
 		}
@@ -195,13 +195,13 @@ func (n *Node) voters() int {
 	return voters
 }
 
-// hasSuccessor reports whether another voter can take over leadership.
-func (n *Node) hasSuccessor() bool {
+// hasOtherVoter reports whether another voter can take over leadership.
+func (n *Node) hasOtherVoter() bool {
 	return slices.ContainsFunc(n.Peers(), func(p Peer) bool { return p.Voter && p.ID != n.config.Identity.Server })
 }
 
-// votesAlone reports whether this server is the only voter.
-func (n *Node) votesAlone(c *raft.Configuration, founded bool) bool {
+// isSoleVoter reports whether this server is the only voter.
+func (n *Node) isSoleVoter(c *raft.Configuration, founded bool) bool {
 	if c == nil {
 		return founded
 	}
@@ -215,8 +215,8 @@ func (n *Node) votesAlone(c *raft.Configuration, founded bool) bool {
 	return self && voters == 1
 }
 
-// sayWhereItStands logs a warning if this server is no longer a member of its own cluster.
-func (n *Node) sayWhereItStands(c *raft.Configuration) {
+// warnIfRemoved logs a warning if this server is no longer a member of its own cluster.
+func (n *Node) warnIfRemoved(c *raft.Configuration) {
 	if c == nil || slices.ContainsFunc(c.Servers, func(s raft.Server) bool { return s.ID == raft.ServerID(n.config.Identity.Server) }) {
 		return
 	}
@@ -230,7 +230,7 @@ func (n *Node) sayWhereItStands(c *raft.Configuration) {
 func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err error) {
 	if n.config.DataDir == "" {
 		memory := raft.NewInmemStore()
-		n.store = &checkedStore{under: memory, name: "memory", fatal: n.fatal, grown: n.noteGrowth}
+		n.store = &checkedStore{base: memory, name: "memory", fatal: n.fatal, onAppend: n.checkLogSize}
 		n.snaps = raft.NewInmemSnapshotStore()
 		return func() {}, nil, nil
 	}
@@ -251,15 +251,15 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 			return nil, nil, fmt.Errorf("begin the raft log: %w", err)
 		}
 	} else if st, err := os.Stat(path); err != nil {
-		return nil, nil, damaged(path, "the file", err)
+		return nil, nil, corruptionError(path, "the file", err)
 	} else if st.Size() == 0 {
-		return nil, nil, damaged(path, "the file", io.ErrUnexpectedEOF)
+		return nil, nil, corruptionError(path, "the file", io.ErrUnexpectedEOF)
 	}
 	under, err := openLog(path, n.config.Temporary)
 	if err != nil {
 		return nil, nil, err
 	}
-	n.store = &checkedStore{under: under, name: path, fatal: n.fatal, grown: n.noteGrowth, servers: n.writeServers}
+	n.store = &checkedStore{base: under, name: path, fatal: n.fatal, onAppend: n.checkLogSize, onConfiguration: n.writeServers}
 	defer func() {
 		if err != nil {
 			n.store.Close()
@@ -294,7 +294,7 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 		}
 	}
 	if first > covered+1 {
-		return nil, nil, damaged(snaps.dir, "the newest snapshot",
+		return nil, nil, corruptionError(snaps.dir, "the newest snapshot",
 			fmt.Errorf("it is missing: the log begins at entry %d and snapshots end at %d", first, covered))
 	}
 	if configuration != nil {
@@ -336,7 +336,7 @@ func (n *Node) setCluster(id string) error {
 	if old := *n.cluster.Load(); old == id {
 		return nil
 	} else if old != "" {
-		return foreign(n.config.DataDir, fmt.Sprintf("it belongs to cluster %s, and its log to %s", old, id))
+		return foreignDirError(n.config.DataDir, fmt.Sprintf("it belongs to cluster %s, and its log to %s", old, id))
 	}
 	if err := n.writeIdentity(id, n.config.Identity.Format); err != nil {
 		return err
@@ -349,7 +349,7 @@ func (n *Node) setCluster(id string) error {
 func (n *Node) SetLevel(level uint32) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	format := formatOf(level)
+	format := dirFormat(level)
 	if format <= n.config.Identity.Format {
 		return nil
 	}

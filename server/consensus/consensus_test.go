@@ -24,18 +24,18 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// patience limits the wait for events that take milliseconds, or as long as an election.
-const patience = time.Minute
+// waitTimeout limits the wait for events that take milliseconds, or as long as an election.
+const waitTimeout = time.Minute
 
-// ledger is a Machine that keeps every command, in order.
-type ledger struct {
+// recordingMachine is a Machine that keeps every command, in order.
+type recordingMachine struct {
 	mu       sync.Mutex
 	commands [][]byte
 	haltAt   []byte        // a command that halts the machine
 	gate     chan struct{} // if not nil, Apply waits until it is closed
 }
 
-func (l *ledger) Apply(index uint64, command []byte) (any, error) {
+func (l *recordingMachine) Apply(index uint64, command []byte) (any, error) {
 	if l.gate != nil {
 		<-l.gate
 	}
@@ -48,24 +48,24 @@ func (l *ledger) Apply(index uint64, command []byte) (any, error) {
 	return len(l.commands), nil
 }
 
-type page [][]byte
+type commandImage [][]byte
 
-func (p page) WriteTo(w io.Writer) (int64, error) { return 0, json.NewEncoder(w).Encode(p) }
+func (p commandImage) WriteTo(w io.Writer) (int64, error) { return 0, json.NewEncoder(w).Encode(p) }
 
-func (l *ledger) Image() (consensus.Image, error) {
+func (l *recordingMachine) Image() (consensus.Image, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return page(l.commands[:len(l.commands):len(l.commands)]), nil
+	return commandImage(l.commands[:len(l.commands):len(l.commands)]), nil
 }
 
-func (l *ledger) Restore(r io.Reader) error {
+func (l *recordingMachine) Restore(r io.Reader) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.commands = nil
 	return json.NewDecoder(r).Decode(&l.commands)
 }
 
-func (l *ledger) all() [][]byte {
+func (l *recordingMachine) all() [][]byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.commands[:len(l.commands):len(l.commands)]
@@ -74,11 +74,11 @@ func (l *ledger) all() [][]byte {
 // member is a server with its mux.
 type member struct {
 	*consensus.Node
-	ledger *ledger
+	machine *recordingMachine
 
 	id, dir, address string
 
-	leads  chan uint64 // terms of which it became the leader
+	terms  chan uint64 // terms of which it became the leader
 	cancel context.CancelFunc
 	done   chan error
 	once   sync.Once
@@ -92,16 +92,16 @@ func (m *member) stop() error {
 }
 
 type options struct {
-	dir      string
-	listener net.Listener
-	founders []consensus.Peer
-	id       string
-	haltAt   string
-	gate     chan struct{} // see ledger
-	election time.Duration
-	waits    bool // for a cluster to add it
-	log      slog.Handler
-	dial     func(ctx context.Context, address string) (net.Conn, error)
+	dir            string
+	listener       net.Listener
+	bootstrapPeers []consensus.Peer
+	id             string
+	haltOn         string
+	gate           chan struct{} // see ledger
+	election       time.Duration
+	awaitJoin      bool // for a cluster to add it
+	log            slog.Handler
+	dial           func(ctx context.Context, address string) (net.Conn, error)
 }
 
 func identity(t *testing.T, dir, id string) consensus.Identity {
@@ -134,16 +134,16 @@ func start(t *testing.T, o options) *member {
 		o.id = "one"
 	}
 	mux := wire.NewMux(o.listener)
-	m := &member{ledger: &ledger{gate: o.gate}, id: o.id, dir: o.dir, address: o.listener.Addr().String(), leads: make(chan uint64, 16),
+	m := &member{machine: &recordingMachine{gate: o.gate}, id: o.id, dir: o.dir, address: o.listener.Addr().String(), terms: make(chan uint64, 16),
 		done: make(chan error, 1)}
-	if o.haltAt != "" {
-		m.ledger.haltAt = []byte(o.haltAt)
+	if o.haltOn != "" {
+		m.machine.haltAt = []byte(o.haltOn)
 	}
 	c := consensus.Config{
 		Identity: identity(t, o.dir, o.id), DataDir: o.dir, Address: o.listener.Addr().String(), Listener: mux.Raft(),
-		Machine: m.ledger, Logger: slog.New(slog.DiscardHandler), Election: o.election, Dial: o.dial,
+		Machine: m.machine, Logger: slog.New(slog.DiscardHandler), Election: o.election, Dial: o.dial,
 		Lead: func(ctx context.Context, term uint64) error {
-			m.leads <- term
+			m.terms <- term
 			<-ctx.Done()
 			return ctx.Err()
 		},
@@ -151,11 +151,11 @@ func start(t *testing.T, o options) *member {
 	if o.log != nil {
 		c.Logger = slog.New(o.log)
 	}
-	if o.waits {
+	if o.awaitJoin {
 		c.Founders = func(ctx context.Context) ([]consensus.Peer, error) { <-ctx.Done(); return nil, ctx.Err() }
 	}
-	if o.founders != nil {
-		c.Founders = func(context.Context) ([]consensus.Peer, error) { return o.founders, nil }
+	if o.bootstrapPeers != nil {
+		c.Founders = func(context.Context) ([]consensus.Peer, error) { return o.bootstrapPeers, nil }
 	}
 	node, err := consensus.New(c)
 	if err != nil {
@@ -176,24 +176,24 @@ func start(t *testing.T, o options) *member {
 	return m
 }
 
-// lead waits until m leads.
-func (m *member) lead(t *testing.T) *member {
+// awaitLeadership waits until m leads.
+func (m *member) awaitLeadership(t *testing.T) *member {
 	t.Helper()
 	select {
-	case <-m.leads:
+	case <-m.terms:
 	case err := <-m.done:
 		m.done <- err
 		t.Fatalf("the server ended: %v", err)
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the server did not come to lead")
 	}
 	return m
 }
 
-// hear waits until m knows the leader: the other servers are a majority without m.
-func (m *member) hear(t *testing.T, leader string) {
+// awaitLeaderAddress waits until m knows the leader: the other servers are a majority without m.
+func (m *member) awaitLeaderAddress(t *testing.T, leader string) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		changed := m.Changed()
 		if address, _ := m.Leader(); address == leader {
@@ -223,7 +223,7 @@ func commands(from, to int) [][]byte {
 }
 
 func TestAloneInMemory(t *testing.T) {
-	m := start(t, options{}).lead(t)
+	m := start(t, options{}).awaitLeadership(t)
 	reply, index, err := m.Apply(t.Context(), []byte("a"))
 	if err != nil || reply != 1 || index == 0 {
 		t.Fatalf("apply: reply %v at %d, %v", reply, index, err)
@@ -244,7 +244,7 @@ func TestAloneInMemory(t *testing.T) {
 
 func TestRestartKeepsEverything(t *testing.T) {
 	dir := t.TempDir()
-	m := start(t, options{dir: dir}).lead(t)
+	m := start(t, options{dir: dir}).awaitLeadership(t)
 	want := commands(0, 200)
 	for _, c := range want {
 		m.apply(t, string(c))
@@ -255,8 +255,8 @@ func TestRestartKeepsEverything(t *testing.T) {
 	if err := m.stop(); err != nil {
 		t.Fatal(err)
 	}
-	m = start(t, options{dir: dir}).lead(t)
-	if got := m.ledger.all(); fmt.Sprint(got) != fmt.Sprint(want) {
+	m = start(t, options{dir: dir}).awaitLeadership(t)
+	if got := m.machine.all(); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("after a restart there are %d commands, want the same %d", len(got), len(want))
 	}
 	if err := m.SetCluster("decade"); !errors.Is(err, consensus.ErrForeign) {
@@ -268,7 +268,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 func TestSnapshotsBoundTheLog(t *testing.T) {
 	t.Parallel() // it waits for the disk
 	dir := t.TempDir()
-	m := start(t, options{dir: dir}).lead(t)
+	m := start(t, options{dir: dir}).awaitLeadership(t)
 	big := bytes.Repeat([]byte("x"), 60<<10)
 	for i := range 700 { // 42 MB; the limit is 16
 		binary.BigEndian.PutUint32(big, uint32(i))
@@ -281,16 +281,16 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 	if err != nil || len(found) == 0 || len(found) > 2 {
 		t.Fatalf("snapshots: %v, %v", found, err)
 	}
-	m = start(t, options{dir: dir}).lead(t)
-	got := m.ledger.all()
+	m = start(t, options{dir: dir}).awaitLeadership(t)
+	got := m.machine.all()
 	if len(got) != 700 || binary.BigEndian.Uint32(got[699]) != 699 {
 		t.Errorf("restored %d commands", len(got))
 	}
 }
 
-func TestHaltedMachineEndsTheServer(t *testing.T) {
+func TestHaltedMachineStopsServer(t *testing.T) {
 	dir := t.TempDir()
-	m := start(t, options{dir: dir, haltAt: "from the future"}).lead(t)
+	m := start(t, options{dir: dir, haltOn: "from the future"}).awaitLeadership(t)
 	m.apply(t, "a")
 	if _, _, err := m.Apply(t.Context(), []byte("from the future")); err == nil {
 		t.Error("a command that was not applied was acknowledged")
@@ -301,16 +301,16 @@ func TestHaltedMachineEndsTheServer(t *testing.T) {
 			t.Error("Run ended without saying why")
 		}
 		m.done <- nil
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the server went on after its machine halted")
 	}
 }
 
-// steady is longer than a loaded machine stalls, so that the leader changes only when a test causes it.
-const steady = 3 * time.Second
+// stableElectionTimeout is longer than a loaded machine stalls, so that the leader changes only when a test causes it.
+const stableElectionTimeout = 3 * time.Second
 
-// three starts three servers that found a cluster together.
-func three(t *testing.T) []*member {
+// startThree starts three servers that found a cluster together.
+func startThree(t *testing.T) []*member {
 	t.Helper()
 	var founders []consensus.Peer
 	var listeners []net.Listener
@@ -322,7 +322,7 @@ func three(t *testing.T) []*member {
 	var members []*member
 	for i, l := range listeners {
 		members = append(members,
-			start(t, options{dir: t.TempDir(), listener: l, id: fmt.Sprint("s", i), founders: founders, election: steady}))
+			start(t, options{dir: t.TempDir(), listener: l, id: fmt.Sprint("s", i), bootstrapPeers: founders, election: stableElectionTimeout}))
 	}
 	return members
 }
@@ -330,12 +330,12 @@ func three(t *testing.T) []*member {
 // awaitLeader returns the member that leads.
 func awaitLeader(t *testing.T, members []*member) *member {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		changed := members[0].Changed()
 		for _, m := range members {
 			select {
-			case <-m.leads:
+			case <-m.terms:
 				return m
 			default:
 			}
@@ -349,9 +349,9 @@ func awaitLeader(t *testing.T, members []*member) *member {
 	}
 }
 
-func TestThreeLoseTheirLeader(t *testing.T) {
+func TestLeaderFailover(t *testing.T) {
 	t.Parallel() // it waits for elections
-	members := three(t)
+	members := startThree(t)
 	leader := awaitLeader(t, members)
 	want := commands(0, 100)
 	for _, c := range want {
@@ -362,7 +362,7 @@ func TestThreeLoseTheirLeader(t *testing.T) {
 		if m != leader {
 			rest = append(rest, m)
 			address, _ := leader.Leader()
-			m.hear(t, address)
+			m.awaitLeaderAddress(t, address)
 			_, _, err := m.Apply(t.Context(), []byte("no"))
 			var le *consensus.LeaderError
 			if sheaf.ClassOf(err) != sheaf.NotLeader || !errors.As(err, &le) || le.Address != address {
@@ -378,7 +378,7 @@ func TestThreeLoseTheirLeader(t *testing.T) {
 	for _, c := range more {
 		next.apply(t, string(c))
 	}
-	if got := next.ledger.all(); fmt.Sprint(got) != fmt.Sprint(append(want, more...)) {
+	if got := next.machine.all(); fmt.Sprint(got) != fmt.Sprint(append(want, more...)) {
 		t.Errorf("the new leader has %d commands, want 150 in order", len(got))
 	}
 	// Without a quorum, writes fail instead of hanging.
@@ -388,7 +388,7 @@ func TestThreeLoseTheirLeader(t *testing.T) {
 		}
 	}
 	for {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		_, _, err := next.Apply(ctx, []byte("lost"))
 		cancel()
 		if class := sheaf.ClassOf(err); class == sheaf.Unavailable || class == sheaf.NotLeader {
@@ -403,7 +403,7 @@ func TestThreeLoseTheirLeader(t *testing.T) {
 // empty.
 func TestRestartWithoutQuorum(t *testing.T) {
 	t.Parallel() // it waits for elections
-	members := three(t)
+	members := startThree(t)
 	leader := awaitLeader(t, members)
 	leader.apply(t, "one")
 	if err := leader.AwaitCatchUp(t.Context()); err != nil {
@@ -423,7 +423,7 @@ func TestRestartWithoutQuorum(t *testing.T) {
 	}
 }
 
-func TestDirectoryOfAnother(t *testing.T) {
+func TestForeignDirectory(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := consensus.ReadIdentity(dir, "one", "eu"); err != nil {
 		t.Fatal(err)
@@ -455,7 +455,7 @@ func TestDirectoryOfAnother(t *testing.T) {
 
 func TestDirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	start(t, options{dir: dir}).lead(t)
+	start(t, options{dir: dir}).awaitLeadership(t)
 	second := start(t, options{dir: dir})
 	if err := <-second.done; sheaf.ClassOf(err) != sheaf.Conflict {
 		t.Errorf("a second server on the same directory: %v", err)

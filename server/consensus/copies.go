@@ -18,7 +18,7 @@ func LastAddress(dataDir, id string) string {
 	if err != nil || json.Unmarshal(text, &peers) != nil {
 		return ""
 	}
-	return standsAt(peers, id)
+	return peerAddress(peers, id)
 }
 
 // MarkCopy marks a data directory as a copy, because the server with its ID was alive elsewhere; original describes
@@ -40,10 +40,10 @@ func MarkCopy(dataDir, original string) error {
 	if err := it.write(dataDir); err != nil {
 		return err
 	}
-	return copied(dataDir, original)
+	return copiedDirError(dataDir, original)
 }
 
-func copied(dataDir, original string) error {
+func copiedDirError(dataDir, original string) error {
 	parent := filepath.Dir(dataDir)
 	return sheaf.Conflict.Errorf("data directory %s is a copy of that of server %s, which is alive", parent, original).
 		WithCause(ErrForeign).WithField("data_dir").
@@ -51,9 +51,9 @@ func copied(dataDir, original string) error {
 			"` and start it: it gets the state from the others")
 }
 
-// behind reports whether a server at a new address has a shorter log than this leader has already seen from it. Its
+// isStaleCopy reports whether a server at a new address has a shorter log than this leader has already seen from it. Its
 // directory is then an older copy, and the original may only be away.
-func (n *Node) behind(ctx context.Context, m Member) (bool, error) {
+func (n *Node) isStaleCopy(ctx context.Context, m Member) (bool, error) {
 	servers, _, _ := n.Health()
 	i := slices.IndexFunc(servers, func(h Health) bool { return h.ID == m.ID })
 	if i < 0 || servers[i].LastIndex == 0 {

@@ -9,26 +9,26 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// ErrDamaged is wrapped by every error about corrupted data on disk. The data is left unchanged.
-var ErrDamaged = errors.New("damaged")
+// ErrCorrupt is wrapped by every error about corrupted data on disk. The data is left unchanged.
+var ErrCorrupt = errors.New("damaged")
 
 // ErrForeign is wrapped if a data directory belongs to another cluster, region or server, or to a newer version. The
 // directory is left unchanged.
 var ErrForeign = errors.New("not this server's data directory")
 
-var errSum = errors.New("it does not match its checksum")
+var errChecksum = errors.New("it does not match its checksum")
 
-// damaged returns an error with the damaged part, its file and a remedy.
-func damaged(file, what string, cause error) error {
-	return sheaf.Internal.Errorf("the raft store is damaged: %s in %s", what, file).WithCause(fmt.Errorf("%w: %w", ErrDamaged, cause)).
+// corruptionError returns an error with the damaged part, its file and a remedy.
+func corruptionError(file, what string, cause error) error {
+	return sheaf.Internal.Errorf("the raft store is damaged: %s in %s", what, file).WithCause(fmt.Errorf("%w: %w", ErrCorrupt, cause)).
 		WithField(file).
-		WithHint("if other servers are alive, run `agent operator raft reset -data-dir " + dataDirOf(file) +
-			"` and start this server: it gets the state from them; otherwise restore " + filepath.Join(dataDirOf(file), "server") +
+		WithHint("if other servers are alive, run `agent operator raft reset -data-dir " + agentDataDir(file) +
+			"` and start this server: it gets the state from them; otherwise restore " + filepath.Join(agentDataDir(file), "server") +
 			" from a backup")
 }
 
-// dataDirOf returns the agent's data directory for a file in server/raft.
-func dataDirOf(file string) string {
+// agentDataDir returns the agent's data directory for a file in server/raft.
+func agentDataDir(file string) string {
 	for dir := filepath.Dir(file); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if filepath.Base(dir) == "raft" {
 			return filepath.Dir(filepath.Dir(dir))
@@ -37,14 +37,14 @@ func dataDirOf(file string) string {
 	return "DIR"
 }
 
-// newer returns the error for a data directory whose log is at a level that this version does not support.
-func newer(dir string, format int) error {
+// newerFormatError returns the error for a data directory whose log is at a level that this version does not support.
+func newerFormatError(dir string, format int) error {
 	return sheaf.Invalid.Errorf("data directory %s was written by a newer version: its format is %d, and this version reads up to %d",
-		dir, format, formatOf(level.Newest)).WithCause(ErrForeign).WithField("data_dir").
+		dir, format, dirFormat(level.Newest)).WithCause(ErrForeign).WithField("data_dir").
 		WithHint("start the newer version; nothing in the directory was changed")
 }
 
-func foreign(dir, why string) error {
+func foreignDirError(dir, why string) error {
 	return sheaf.Invalid.Errorf("data directory %s cannot be used: %s", dir, why).WithCause(ErrForeign).WithField("data_dir").
 		WithHint("name another data directory; nothing in this one was changed")
 }

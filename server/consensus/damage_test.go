@@ -13,11 +13,11 @@ import (
 	"github.com/sheaf-run/agent/server/consensus"
 )
 
-// written creates a data directory with a log of n entries, and returns its log file.
-func written(t *testing.T, n int) (dir, log string, want [][]byte) {
+// writeLog creates a data directory with a log of n entries, and returns its log file.
+func writeLog(t *testing.T, n int) (dir, log string, want [][]byte) {
 	t.Helper()
 	dir = t.TempDir()
-	m := start(t, options{dir: dir}).lead(t)
+	m := start(t, options{dir: dir}).awaitLeadership(t)
 	want = commands(0, n)
 	for _, c := range want {
 		m.apply(t, string(c))
@@ -33,19 +33,19 @@ func reopen(t *testing.T, dir string) ([][]byte, error) {
 	t.Helper()
 	m := start(t, options{dir: dir})
 	select {
-	case <-m.leads:
+	case <-m.terms:
 	case err := <-m.done:
 		m.done <- nil
 		return nil, err
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the server neither leads nor refuses")
 	}
-	got := m.ledger.all()
+	got := m.machine.all()
 	return got, m.stop()
 }
 
-// used returns the positions of the nonzero bytes of b, where a flipped bit can matter.
-func used(b []byte) []int {
+// nonzeroOffsets returns the positions of the nonzero bytes of b, where a flipped bit can matter.
+func nonzeroOffsets(b []byte) []int {
 	var at []int
 	for i, c := range b {
 		if c != 0 {
@@ -59,14 +59,14 @@ func used(b []byte) []int {
 // or missing commands.
 func TestFlippedBytesOfTheLog(t *testing.T) {
 	t.Parallel() // it waits for the disk
-	dir, log, want := written(t, 120)
+	dir, log, want := writeLog(t, 120)
 	sound, err := os.ReadFile(log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	page := os.Getpagesize()
 	rng := rand.New(rand.NewPCG(1, 2))
-	places := used(sound)
+	places := nonzeroOffsets(sound)
 	at := []int{0, 8, 10, 12, 16, 20, 40, 60, 72, page, page + 16, page + 60} // the meta pages
 	for range 80 {
 		at = append(at, places[rng.IntN(len(places))])
@@ -90,7 +90,7 @@ func TestFlippedBytesOfTheLog(t *testing.T) {
 		}
 		got, err := reopen(t, dir)
 		switch {
-		case errors.Is(err, consensus.ErrDamaged):
+		case errors.Is(err, consensus.ErrCorrupt):
 			named++
 		case err != nil:
 			t.Fatalf("byte %d flipped: %v, want a damaged store", i, err)
@@ -104,34 +104,34 @@ func TestFlippedBytesOfTheLog(t *testing.T) {
 }
 
 func TestTruncatedLog(t *testing.T) {
-	dir, log, _ := written(t, 120)
+	dir, log, _ := writeLog(t, 120)
 	sound, err := os.ReadFile(log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	end := used(sound)[len(used(sound))-1]
+	end := nonzeroOffsets(sound)[len(nonzeroOffsets(sound))-1]
 	for _, n := range []int{0, 1, 100, 4096, 4097, 8192, 16384, end / 2, end - 4096} {
 		if err := os.WriteFile(log, sound[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := reopen(t, dir); !errors.Is(err, consensus.ErrDamaged) {
+		if got, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
 			t.Errorf("cut to %d bytes: %d commands and %v, want a damaged store", n, len(got), err)
 		}
 	}
 	if err := os.Remove(log); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrDamaged) {
+	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
 		t.Errorf("removed: %v", err)
 	}
 }
 
 // A damaged latest snapshot is reported. The server must not use the older one instead: the log entries after that are
 // gone.
-func TestDamagedSnapshot(t *testing.T) {
+func TestCorruptSnapshot(t *testing.T) {
 	t.Parallel() // it waits for the disk
 	dir := t.TempDir()
-	m := start(t, options{dir: dir}).lead(t)
+	m := start(t, options{dir: dir}).awaitLeadership(t)
 	big := string(bytes.Repeat([]byte("x"), 60<<10))
 	var found []string
 	applied := 0
@@ -153,7 +153,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	// Entries appended during a snapshot must not trigger the next one: it would be redundant, and the log would go
 	// back beyond both.
 	const between = 16 << 20 / (60 << 10)
-	if a, b := indexOf(t, found[0]), indexOf(t, newest); b-a < between {
+	if a, b := snapshotIndex(t, found[0]), snapshotIndex(t, newest); b-a < between {
 		t.Fatalf("the second snapshot was taken %d entries after the first; %d of 60 kB call for one", b-a, between)
 	}
 	sound, err := os.ReadFile(newest)
@@ -166,7 +166,7 @@ func TestDamagedSnapshot(t *testing.T) {
 		if err := os.WriteFile(newest, broken, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrDamaged) && !errors.Is(err, consensus.ErrForeign) {
+		if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) && !errors.Is(err, consensus.ErrForeign) {
 			t.Errorf("byte %d flipped: %v", i, err)
 		}
 	}
@@ -184,7 +184,7 @@ func TestDamagedSnapshot(t *testing.T) {
 		if err := os.WriteFile(newest, sound[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrDamaged) {
+		if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
 			t.Errorf("cut to %d bytes: %v", n, err)
 		}
 	}
@@ -192,7 +192,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	if err := os.WriteFile(newest, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrForeign) || errors.Is(err, consensus.ErrDamaged) {
+	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrForeign) || errors.Is(err, consensus.ErrCorrupt) {
 		t.Errorf("of a newer version: %v", err)
 	}
 	if after, err := os.ReadFile(newest); err != nil || !bytes.Equal(after, newer) || bytes.Equal(newer, sound) {
@@ -201,7 +201,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	if err := os.Remove(newest); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrDamaged) {
+	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
 		t.Errorf("removed: %v", err)
 	}
 	if err := os.WriteFile(newest, sound, 0o600); err != nil {
@@ -212,8 +212,8 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 }
 
-// indexOf returns the last index of a snapshot, from the name of its file.
-func indexOf(t *testing.T, path string) (index int) {
+// snapshotIndex returns the last index of a snapshot, from the name of its file.
+func snapshotIndex(t *testing.T, path string) (index int) {
 	t.Helper()
 	if _, err := fmt.Sscanf(filepath.Base(path), "%d-", &index); err != nil {
 		t.Fatalf("%s: %v", path, err)

@@ -19,15 +19,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// formatOf returns the format of a data directory whose log is at a level; see package level. Programs that do not
+// dirFormat returns the format of a data directory whose log is at a level; see package level. Programs that do not
 // support the level refuse the directory by its format.
-func formatOf(level uint32) int { return 1 + int(level) }
+func dirFormat(level uint32) int { return 1 + int(level) }
 
-// lockWait is how long to wait for an agent that is being replaced to release its directory.
-const lockWait = time.Second
+// lockTimeout is how long to wait for an agent that is being replaced to release its directory.
+const lockTimeout = time.Second
 
-// lockPause is the pause between attempts: the kernel does not report the release of a lock.
-const lockPause = 10 * time.Millisecond
+// lockPollInterval is the pause between attempts: the kernel does not report the release of a lock.
+const lockPollInterval = 10 * time.Millisecond
 
 // Identity identifies the owner of a data directory. It is written before any other file, and read before any other
 // file is opened.
@@ -55,12 +55,12 @@ func ReadIdentity(dataDir, id, region string) (Identity, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(filepath.Join(dataDir, "raft", logName)); err == nil {
-			return Identity{}, damaged(path, "the identity file", fs.ErrNotExist)
+			return Identity{}, corruptionError(path, "the identity file", fs.ErrNotExist)
 		}
 		if id == "" {
 			id = NewID()
 		}
-		it := Identity{Format: formatOf(level.First), Server: id, Region: region}
+		it := Identity{Format: dirFormat(level.First), Server: id, Region: region}
 		return it, it.write(dataDir)
 	}
 	if err != nil {
@@ -71,25 +71,25 @@ func ReadIdentity(dataDir, id, region string) (Identity, error) {
 		Sum string `json:"sum"`
 	}
 	if err := json.Unmarshal(text, &form); err != nil {
-		return Identity{}, damaged(path, "the identity file", err)
+		return Identity{}, corruptionError(path, "the identity file", err)
 	}
 	it := form.Identity
 	switch {
-	case it.Format > formatOf(level.Newest):
-		return Identity{}, newer(dataDir, it.Format)
-	case form.Sum != it.sum():
-		return Identity{}, damaged(path, "the identity file", errSum)
+	case it.Format > dirFormat(level.Newest):
+		return Identity{}, newerFormatError(dataDir, it.Format)
+	case form.Sum != it.checksum():
+		return Identity{}, corruptionError(path, "the identity file", errChecksum)
 	case it.Region != region:
-		return Identity{}, foreign(dataDir, fmt.Sprintf("it belongs to region %q, not %q", it.Region, region))
+		return Identity{}, foreignDirError(dataDir, fmt.Sprintf("it belongs to region %q, not %q", it.Region, region))
 	case id != "" && it.Server != id:
-		return Identity{}, foreign(dataDir, fmt.Sprintf("it belongs to server %q, not %q", it.Server, id))
+		return Identity{}, foreignDirError(dataDir, fmt.Sprintf("it belongs to server %q, not %q", it.Server, id))
 	case it.CopyOf != "":
-		return Identity{}, copied(dataDir, it.CopyOf)
+		return Identity{}, copiedDirError(dataDir, it.CopyOf)
 	}
 	return it, nil
 }
 
-func (it Identity) sum() string {
+func (it Identity) checksum() string {
 	return fmt.Sprintf("%08x", crc(fmt.Sprintf("%d %q %q %q %t", it.Format, it.Server, it.Region, it.Cluster, it.Opened)))
 }
 
@@ -101,7 +101,7 @@ func (it Identity) write(dataDir string) error {
 	text, err := json.Marshal(struct {
 		Identity
 		Sum string `json:"sum"`
-	}{it, it.sum()})
+	}{it, it.checksum()})
 	if err != nil {
 		return fmt.Errorf("encode the server's identity: %w", err)
 	}
@@ -120,7 +120,7 @@ func lockDirectory(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock the raft directory: %w", err)
 	}
-	for deadline := time.Now().Add(lockWait); ; time.Sleep(lockPause) {
+	for deadline := time.Now().Add(lockTimeout); ; time.Sleep(lockPollInterval) {
 		err = tryLock(f)
 		if !errors.Is(err, errLocked) || time.Now().After(deadline) {
 			break
@@ -139,7 +139,7 @@ func lockDirectory(dir string) (*os.File, error) {
 func openLog(path string, noSync bool) (s store, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			s, err = nil, damaged(path, "the file", fmt.Errorf("%v", r))
+			s, err = nil, corruptionError(path, "the file", fmt.Errorf("%v", r))
 		}
 	}()
 	f, err := os.Open(path)
@@ -150,7 +150,7 @@ func openLog(path string, noSync bool) (s store, err error) {
 		}
 		f.Close()
 		if errors.Is(err, errPages) {
-			return nil, damaged(path, "the file", err)
+			return nil, corruptionError(path, "the file", err)
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -159,7 +159,7 @@ func openLog(path string, noSync bool) (s store, err error) {
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path: path, NoSync: noSync,
 		// The list of free pages is rebuilt when the file is opened, instead of being written with every entry.
-		BoltOptions: &bbolt.Options{Timeout: lockWait, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
+		BoltOptions: &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
 			InitialMmapSize: initialMmap},
 	})
 	if err != nil {

@@ -68,20 +68,20 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 	for _, f := range founders {
 		b := boxes[f.ID]
 		members = append(members,
-			start(t, options{dir: t.TempDir(), listener: b, dial: b.dial, id: f.ID, founders: founders, election: steady}))
+			start(t, options{dir: t.TempDir(), listener: b, dial: b.dial, id: f.ID, bootstrapPeers: founders, election: stableElectionTimeout}))
 	}
 	leader := awaitLeader(t, members)
 	leader.apply(t, "first")
 	for _, m := range members {
 		if m != leader {
-			m.hear(t, leader.address)
+			m.awaitLeaderAddress(t, leader.address)
 			rest = append(rest, m)
 		}
 	}
 	boxes[leader.id].kill()
 	next := awaitLeader(t, rest)
 	next.apply(t, "second")
-	if got := next.ledger.all(); len(got) != 2 {
+	if got := next.machine.all(); len(got) != 2 {
 		t.Errorf("the log has %q, want both commands", got)
 	}
 }

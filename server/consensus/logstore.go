@@ -16,8 +16,8 @@ import (
 // The store below does not notice a flipped byte, so entries and values get checksums here. The checksum of an entry
 // is in its Extensions field, which is otherwise unused: a format byte and a CRC-32C of all other fields.
 const (
-	sumFormat = 1
-	sumSize   = 5
+	checksumFormat = 1
+	checksumSize   = 5
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -31,28 +31,28 @@ type store interface {
 // checkedStore adds and verifies checksums, counts bytes, and distinguishes a full disk from a broken one. raft calls
 // it from several goroutines.
 type checkedStore struct {
-	under   store
-	name    string // name of the file, for errors
-	fatal   func(error)
-	grown   func()                   // called after entries were appended
-	servers func(raft.Configuration) // if set, called with each configuration that is appended
+	base            store
+	name            string // name of the file, for errors
+	fatal           func(error)
+	onAppend        func()                   // called after entries were appended
+	onConfiguration func(raft.Configuration) // if set, called with each configuration that is appended
 
-	mu    sync.Mutex
-	sizes sizeIndex
-	full  time.Time // when appending began to fail for lack of space; zero if it works
+	mu        sync.Mutex
+	sizes     sizeIndex
+	fullSince time.Time // when appending began to fail for lack of space; zero if it works
 }
 
 // fullFor returns how long the disk has had no space for entries.
 func (s *checkedStore) fullFor() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.full.IsZero() {
+	if s.fullSince.IsZero() {
 		return 0
 	}
-	return time.Since(s.full)
+	return time.Since(s.fullSince)
 }
 
-func entrySum(l *raft.Log) [sumSize]byte {
+func entryChecksum(l *raft.Log) [checksumSize]byte {
 	var fixed [8 + 8 + 1 + 8]byte
 	binary.BigEndian.PutUint64(fixed[0:], l.Index)
 	binary.BigEndian.PutUint64(fixed[8:], l.Term)
@@ -62,28 +62,28 @@ func entrySum(l *raft.Log) [sumSize]byte {
 	}
 	crc := crc32.Update(0, castagnoli, fixed[:])
 	crc = crc32.Update(crc, castagnoli, l.Data)
-	sum := [sumSize]byte{sumFormat}
+	sum := [checksumSize]byte{checksumFormat}
 	binary.BigEndian.PutUint32(sum[1:], crc)
 	return sum
 }
 
 // FirstIndex returns the index of the oldest entry, or 0 if there is none.
-func (s *checkedStore) FirstIndex() (uint64, error) { return s.under.FirstIndex() }
+func (s *checkedStore) FirstIndex() (uint64, error) { return s.base.FirstIndex() }
 
 // LastIndex returns the index of the latest entry, or 0 if there is none.
-func (s *checkedStore) LastIndex() (uint64, error) { return s.under.LastIndex() }
+func (s *checkedStore) LastIndex() (uint64, error) { return s.base.LastIndex() }
 
 // GetLog reads an entry and verifies its checksum.
 func (s *checkedStore) GetLog(index uint64, l *raft.Log) error {
-	if err := s.under.GetLog(index, l); errors.Is(err, raft.ErrLogNotFound) {
+	if err := s.base.GetLog(index, l); errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	} else if err != nil {
-		return damaged(s.name, fmt.Sprintf("entry %d", index), err)
+		return corruptionError(s.name, fmt.Sprintf("entry %d", index), err)
 	}
 	ext := l.Extensions
 	l.Extensions = nil
-	if l.Index != index || len(ext) != sumSize || [sumSize]byte(ext) != entrySum(l) {
-		return damaged(s.name, fmt.Sprintf("entry %d", index), errSum)
+	if l.Index != index || len(ext) != checksumSize || [checksumSize]byte(ext) != entryChecksum(l) {
+		return corruptionError(s.name, fmt.Sprintf("entry %d", index), errChecksum)
 	}
 	return nil
 }
@@ -96,33 +96,33 @@ func (s *checkedStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.
 func (s *checkedStore) StoreLogs(logs []*raft.Log) error {
 	summed := make([]*raft.Log, len(logs))
 	copies := make([]raft.Log, len(logs))
-	sums := make([][sumSize]byte, len(logs))
+	sums := make([][checksumSize]byte, len(logs))
 	for i, l := range logs {
 		if len(l.Extensions) != 0 {
 			return fmt.Errorf("append entry %d to %s: it has unknown extensions", l.Index, s.name)
 		}
-		copies[i], sums[i] = *l, entrySum(l)
+		copies[i], sums[i] = *l, entryChecksum(l)
 		copies[i].Extensions = sums[i][:]
 		summed[i] = &copies[i]
 	}
-	if err := s.under.StoreLogs(summed); err != nil {
+	if err := s.base.StoreLogs(summed); err != nil {
 		s.mu.Lock()
-		if s.full.IsZero() {
-			s.full = time.Now()
+		if s.fullSince.IsZero() {
+			s.fullSince = time.Now()
 		}
 		s.mu.Unlock()
-		return s.writeFailed("append entries", err)
+		return s.writeError("append entries", err)
 	}
 	s.mu.Lock()
-	s.full = time.Time{}
+	s.fullSince = time.Time{}
 	for _, l := range logs {
 		s.sizes.append(l.Index, entryBytes(l))
 	}
 	s.mu.Unlock()
-	s.grown()
+	s.onAppend()
 	for _, l := range logs {
-		if l.Type == raft.LogConfiguration && s.servers != nil {
-			s.servers(raft.DecodeConfiguration(l.Data))
+		if l.Type == raft.LogConfiguration && s.onConfiguration != nil {
+			s.onConfiguration(raft.DecodeConfiguration(l.Data))
 		}
 	}
 	return nil
@@ -130,8 +130,8 @@ func (s *checkedStore) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange removes the entries min to max, which must be at one end of the log.
 func (s *checkedStore) DeleteRange(minIndex, maxIndex uint64) error {
-	if err := s.under.DeleteRange(minIndex, maxIndex); err != nil {
-		return s.writeFailed("delete entries", err)
+	if err := s.base.DeleteRange(minIndex, maxIndex); err != nil {
+		return s.writeError("delete entries", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,9 +139,9 @@ func (s *checkedStore) DeleteRange(minIndex, maxIndex uint64) error {
 	return nil
 }
 
-// writeFailed returns an error from which raft recovers if the disk is full. Any other error ends the process: after a
+// writeError returns an error from which raft recovers if the disk is full. Any other error ends the process: after a
 // failed sync it is unknown which data is durable.
-func (s *checkedStore) writeFailed(step string, err error) error {
+func (s *checkedStore) writeError(step string, err error) error {
 	err = fmt.Errorf("%s to %s: %w", step, s.name, err)
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		s.fatal(err)
@@ -152,9 +152,9 @@ func (s *checkedStore) writeFailed(step string, err error) error {
 // Set stores a value with its checksum.
 func (s *checkedStore) Set(key, value []byte) error {
 	crc := crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
-	summed := binary.BigEndian.AppendUint32(append([]byte{sumFormat}, value...), crc)
-	if err := s.under.Set(key, summed); err != nil {
-		return s.writeFailed("store "+string(key), err)
+	summed := binary.BigEndian.AppendUint32(append([]byte{checksumFormat}, value...), crc)
+	if err := s.base.Set(key, summed); err != nil {
+		return s.writeError("store "+string(key), err)
 	}
 	return nil
 }
@@ -162,16 +162,16 @@ func (s *checkedStore) Set(key, value []byte) error {
 // Get reads a value and verifies its checksum. For a missing value it returns the error "not found", which raft
 // recognizes by its text.
 func (s *checkedStore) Get(key []byte) ([]byte, error) {
-	b, err := s.under.Get(key)
+	b, err := s.base.Get(key)
 	if err != nil {
 		return nil, err
 	}
-	if len(b) < sumSize || b[0] != sumFormat {
-		return nil, damaged(s.name, fmt.Sprintf("value %q", key), errSum)
+	if len(b) < checksumSize || b[0] != checksumFormat {
+		return nil, corruptionError(s.name, fmt.Sprintf("value %q", key), errChecksum)
 	}
 	value := b[1 : len(b)-4]
 	if crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value) != binary.BigEndian.Uint32(b[len(b)-4:]) {
-		return nil, damaged(s.name, fmt.Sprintf("value %q", key), errSum)
+		return nil, corruptionError(s.name, fmt.Sprintf("value %q", key), errChecksum)
 	}
 	return value, nil
 }
@@ -188,14 +188,14 @@ func (s *checkedStore) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(b) != 8 {
-		return 0, damaged(s.name, fmt.Sprintf("value %q", key), errSum)
+		return 0, corruptionError(s.name, fmt.Sprintf("value %q", key), errChecksum)
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
 
 // Close closes the underlying store, if it has a Close method.
 func (s *checkedStore) Close() error {
-	if c, ok := s.under.(io.Closer); ok {
+	if c, ok := s.base.(io.Closer); ok {
 		return c.Close()
 	}
 	return nil
@@ -212,11 +212,11 @@ func (s *checkedStore) scan(covered uint64) (*raft.Configuration, error) {
 	}
 	first, err := s.FirstIndex()
 	if err != nil {
-		return nil, damaged(s.name, "the first entry", err)
+		return nil, corruptionError(s.name, "the first entry", err)
 	}
 	last, err := s.LastIndex()
 	if err != nil {
-		return nil, damaged(s.name, "the last entry", err)
+		return nil, corruptionError(s.name, "the last entry", err)
 	}
 	var newest *raft.Configuration
 	for i := first; i != 0 && i <= last; i++ {
@@ -225,7 +225,7 @@ func (s *checkedStore) scan(covered uint64) (*raft.Configuration, error) {
 			if i <= covered {
 				continue
 			}
-			return nil, damaged(s.name, fmt.Sprintf("entry %d", i), errors.New("it is missing"))
+			return nil, corruptionError(s.name, fmt.Sprintf("entry %d", i), errors.New("it is missing"))
 		} else if err != nil {
 			return nil, err
 		}
@@ -242,7 +242,7 @@ func (s *checkedStore) scan(covered uint64) (*raft.Configuration, error) {
 func (s *checkedStore) scanGuarded(covered uint64) (c *raft.Configuration, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			c, err = nil, damaged(s.name, "the file", fmt.Errorf("%v", r))
+			c, err = nil, corruptionError(s.name, "the file", fmt.Errorf("%v", r))
 		}
 	}()
 	return s.scan(covered)
@@ -250,11 +250,11 @@ func (s *checkedStore) scanGuarded(covered uint64) (c *raft.Configuration, err e
 
 func entryBytes(l *raft.Log) int64 { return int64(len(l.Data)) + entryOverhead }
 
-// since returns the size in bytes of the entries after index.
-func (s *checkedStore) since(index uint64) int64 {
+// bytesSince returns the size in bytes of the entries after index.
+func (s *checkedStore) bytesSince(index uint64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sizes.since(index)
+	return s.sizes.bytesSince(index)
 }
 
 // countWithin returns how many of the latest entries fit into limit bytes.

@@ -21,11 +21,11 @@ func (d *fullDisk) StoreLogs(logs []*raft.Log) error {
 	return d.InmemStore.StoreLogs(logs)
 }
 
-// TestFullDiskIsKnown: a follower with a full disk hears from its leader but stores no entries, so it must not count
+// TestFullDiskIsReported: a follower with a full disk hears from its leader but stores no entries, so it must not count
 // as healthy.
-func TestFullDiskIsKnown(t *testing.T) {
+func TestFullDiskIsReported(t *testing.T) {
 	disk := &fullDisk{InmemStore: raft.NewInmemStore()}
-	s := &checkedStore{under: disk, grown: func() {}, fatal: func(err error) { t.Errorf("a full disk ended the process: %v", err) }}
+	s := &checkedStore{base: disk, onAppend: func() {}, fatal: func(err error) { t.Errorf("a full disk ended the process: %v", err) }}
 	index := uint64(0)
 	for _, full := range []bool{false, true, true, false} {
 		index++

@@ -19,8 +19,8 @@ type Machine interface {
 	Restore(r io.Reader) error
 }
 
-// Configured is an optional interface of a Machine that receives each entry with a new configuration.
-type Configured interface {
+// ConfigurationObserver is an optional interface of a Machine that receives each entry with a new configuration.
+type ConfigurationObserver interface {
 	Configured(index uint64, servers []Peer)
 }
 
@@ -29,38 +29,38 @@ type Image interface {
 	WriteTo(w io.Writer) (int64, error)
 }
 
-// adapter lets raft apply batches to a Machine. Its only state is the error that halted it.
-type adapter struct {
+// fsmAdapter lets raft apply batches to a Machine. Its only state is the error that halted it.
+type fsmAdapter struct {
 	machine Machine
 	fatal   func(error)
 	applied *atomic.Uint64 // receives the index of each applied command
-	halted  error
+	haltErr error
 }
 
 // Apply implements raft.FSM.
-func (a *adapter) Apply(l *raft.Log) any { return a.ApplyBatch([]*raft.Log{l})[0] }
+func (a *fsmAdapter) Apply(l *raft.Log) any { return a.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch implements raft.BatchingFSM.
-func (a *adapter) ApplyBatch(logs []*raft.Log) []any {
+func (a *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
 	replies := make([]any, len(logs))
 	for i, l := range logs {
-		if c, ok := a.machine.(Configured); ok && l.Type == raft.LogConfiguration && a.halted == nil {
-			c.Configured(l.Index, peersOf(raft.DecodeConfiguration(l.Data)))
+		if c, ok := a.machine.(ConfigurationObserver); ok && l.Type == raft.LogConfiguration && a.haltErr == nil {
+			c.Configured(l.Index, configPeers(raft.DecodeConfiguration(l.Data)))
 		}
 		if l.Type != raft.LogCommand {
 			continue
 		}
-		if a.halted == nil {
+		if a.haltErr == nil {
 			reply, err := a.machine.Apply(l.Index, l.Data)
 			if err == nil {
 				replies[i] = reply
 				a.applied.Store(l.Index)
 				continue
 			}
-			a.halted = fmt.Errorf("apply entry %d: %w", l.Index, err)
-			a.fatal(a.halted)
+			a.haltErr = fmt.Errorf("apply entry %d: %w", l.Index, err)
+			a.fatal(a.haltErr)
 		}
-		replies[i] = haltedReply{a.halted}
+		replies[i] = haltedReply{a.haltErr}
 	}
 	return replies
 }
@@ -69,9 +69,9 @@ func (a *adapter) ApplyBatch(logs []*raft.Log) []any {
 type haltedReply struct{ err error }
 
 // Snapshot implements raft.FSM.
-func (a *adapter) Snapshot() (raft.FSMSnapshot, error) {
-	if a.halted != nil {
-		return nil, a.halted
+func (a *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
+	if a.haltErr != nil {
+		return nil, a.haltErr
 	}
 	image, err := a.machine.Image()
 	if err != nil {
@@ -81,7 +81,7 @@ func (a *adapter) Snapshot() (raft.FSMSnapshot, error) {
 }
 
 // Restore implements raft.FSM.
-func (a *adapter) Restore(r io.ReadCloser) error {
+func (a *fsmAdapter) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	if err := a.machine.Restore(r); err != nil {
 		return fmt.Errorf("restore the state: %w", err)

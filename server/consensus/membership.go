@@ -33,8 +33,8 @@ type Stats struct {
 const (
 	// changeTimeout limits how long a configuration change may wait in the queue.
 	changeTimeout = 10 * time.Second
-	// takeInRetry is the pause after a server could not be added.
-	takeInRetry = 2 * time.Second
+	// addServerBackoff is the pause after a server could not be added.
+	addServerBackoff = 2 * time.Second
 )
 
 // Stats returns the state of this server's own log. A server with a full disk hears from its leader but stores
@@ -72,7 +72,7 @@ func (n *Node) RaftStats() map[string]string {
 // Remove removes a server from the configuration. It cannot remove this server, the leader. An unknown server is
 // NotFound.
 func (n *Node) Remove(ctx context.Context, id string) error {
-	r, err := n.leading()
+	r, err := n.leaderRaft()
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 // Transfer transfers leadership to the server id, or to the most up-to-date one if id is empty. It returns once this
 // server has given up leadership.
 func (n *Node) Transfer(ctx context.Context, id string) error {
-	r, err := n.leading()
+	r, err := n.leaderRaft()
 	if err != nil {
 		return err
 	}
@@ -111,16 +111,16 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 		}
 		return r.LeadershipTransfer().Error()
 	}
-	return n.between(ctx, handOn)
+	return n.runExclusive(ctx, handOn)
 }
 
-// between runs f while the work of a term is paused. If this server still leads, the work then starts again.
-func (n *Node) between(ctx context.Context, f func() error) error {
+// runExclusive runs f while the work of a term is paused. If this server still leads, the work then starts again.
+func (n *Node) runExclusive(ctx context.Context, f func() error) error {
 	failed := make(chan error, 1)
 	select {
-	case n.pauses <- func() { failed <- f() }:
+	case n.exclusiveOps <- func() { failed <- f() }:
 	case <-ctx.Done():
-		return tookTooLong(ctx.Err())
+		return timeoutError(ctx.Err())
 	}
 	select {
 	case err := <-failed:
@@ -129,13 +129,13 @@ func (n *Node) between(ctx context.Context, f func() error) error {
 		}
 		return nil
 	case <-ctx.Done():
-		return tookTooLong(ctx.Err())
+		return timeoutError(ctx.Err())
 	}
 }
 
-// keepServers maintains the configuration while this server leads: it adds servers that gossip finds, and lets
+// runMembership maintains the configuration while this server leads: it adds servers that gossip finds, and lets
 // autopilot promote and remove them.
-func (n *Node) keepServers(ctx context.Context, r *raft.Raft) {
+func (n *Node) runMembership(ctx context.Context, r *raft.Raft) {
 	if n.config.Members == nil {
 		return
 	}
@@ -145,9 +145,9 @@ func (n *Node) keepServers(ctx context.Context, r *raft.Raft) {
 	for {
 		members, changed := n.config.Members()
 		var again <-chan time.Time
-		if err := n.takeIn(ctx, r, members, warned); err != nil && ctx.Err() == nil {
-			n.config.Logger.Warn("cannot add a server", "error", err, "retry", takeInRetry)
-			again = time.After(takeInRetry)
+		if err := n.reconcileMembers(ctx, r, members, warned); err != nil && ctx.Err() == nil {
+			n.config.Logger.Warn("cannot add a server", "error", err, "retry", addServerBackoff)
+			again = time.After(addServerBackoff)
 		}
 		select {
 		case <-ctx.Done():
@@ -158,9 +158,9 @@ func (n *Node) keepServers(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// takeIn adds new members as nonvoters, and updates the addresses of those that moved. If a member has taken the
+// reconcileMembers adds new members as nonvoters, and updates the addresses of those that moved. If a member has taken the
 // address of another server, it removes that one first: raft allows only one server per address.
-func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warned map[string]bool) error {
+func (n *Node) reconcileMembers(ctx context.Context, r *raft.Raft, members []Member, warned map[string]bool) error {
 	alive := map[string][]string{} // addresses by ID
 	for _, m := range members {
 		alive[m.ID] = append(alive[m.ID], m.Address)
@@ -182,11 +182,11 @@ func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warne
 			continue
 		}
 		peers := n.Peers()
-		if where := canonical(standsAt(peers, m.ID)); where != "" && where != m.Address {
+		if where := canonicalAddress(peerAddress(peers, m.ID)); where != "" && where != m.Address {
 			why := ""
 			if slices.Contains(alive[m.ID], where) {
 				why = "the server there is alive"
-			} else if behind, err := n.behind(ctx, m); err != nil {
+			} else if behind, err := n.isStaleCopy(ctx, m); err != nil {
 				return err
 			} else if behind {
 				why = "it lacks entries that the server there had"
@@ -200,7 +200,7 @@ func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warne
 				continue
 			}
 		}
-		if n.config.Unfit != nil && standsAt(peers, m.ID) == "" {
+		if n.config.Unfit != nil && peerAddress(peers, m.ID) == "" {
 			if why := n.config.Unfit(ctx, m); why != "" {
 				if !warned[m.ID] {
 					n.config.Logger.Error("refusing a new server: upgrade it", "because", why, "server", m.Name, "address", m.Address)
@@ -209,18 +209,18 @@ func (n *Node) takeIn(ctx context.Context, r *raft.Raft, members []Member, warne
 				continue
 			}
 		}
-		for _, c := range changesFor(peers, m, alive) {
-			n.config.Logger.Info(c.say, "server", c.id, "name", m.Name, "address", m.Address)
+		for _, c := range planChanges(peers, m, alive) {
+			n.config.Logger.Info(c.description, "server", c.id, "name", m.Name, "address", m.Address)
 			if err := n.await(ctx, c.apply(r)); err != nil {
-				return fmt.Errorf("%s %s at %s: %w", c.say, c.id, m.Address, err)
+				return fmt.Errorf("%s %s at %s: %w", c.description, c.id, m.Address, err)
 			}
 		}
 	}
 	return nil
 }
 
-// standsAt returns a server's address in the configuration, or "".
-func standsAt(peers []Peer, id string) string {
+// peerAddress returns a server's address in the configuration, or "".
+func peerAddress(peers []Peer, id string) string {
 	for _, p := range peers {
 		if p.ID == id {
 			return p.Address
@@ -244,19 +244,19 @@ func outnumbered(members []Member, ours string) bool {
 	return false
 }
 
-// change is one change of raft's configuration.
-type change struct {
-	say   string
-	id    string
-	apply func(*raft.Raft) raft.Future
+// configChange is one change of raft's configuration.
+type configChange struct {
+	description string
+	id          string
+	apply       func(*raft.Raft) raft.Future
 }
 
-// changesFor returns the changes that add a member to the configuration, in order. Gossip is only a hint: a member
+// planChanges returns the changes that add a member to the configuration, in order. Gossip is only a hint: a member
 // never replaces a live server. alive has the addresses of the live servers by ID.
-func changesFor(peers []Peer, m Member, alive map[string][]string) []change {
+func planChanges(peers []Peer, m Member, alive map[string][]string) []configChange {
 	id, address := raft.ServerID(m.ID), raft.ServerAddress(m.Address)
-	var out []change
-	add := change{"adding a server as a nonvoter", m.ID, func(r *raft.Raft) raft.Future {
+	var out []configChange
+	add := configChange{"adding a server as a nonvoter", m.ID, func(r *raft.Raft) raft.Future {
 		return r.AddNonvoter(id, address, 0, changeTimeout)
 	}}
 	for _, p := range peers {
@@ -264,24 +264,24 @@ func changesFor(peers []Peer, m Member, alive map[string][]string) []change {
 		case p.ID == m.ID && p.Address == m.Address:
 			return nil
 		case p.ID == m.ID && p.Voter:
-			add = change{"updating the address of a voter", m.ID, func(r *raft.Raft) raft.Future {
+			add = configChange{"updating the address of a voter", m.ID, func(r *raft.Raft) raft.Future {
 				return r.AddVoter(id, address, 0, changeTimeout)
 			}}
 		case p.ID == m.ID:
-			add.say = "updating the address of a nonvoter"
-		case p.Address == m.Address && slices.Contains(alive[p.ID], canonical(p.Address)):
+			add.description = "updating the address of a nonvoter"
+		case p.Address == m.Address && slices.Contains(alive[p.ID], canonicalAddress(p.Address)):
 			return nil // gossip is outdated, or the member claims another server's address
 		case p.Address == m.Address && len(alive[p.ID]) > 0:
-			spare := alias(p.Address)
+			spare := aliasAddress(p.Address)
 			for slices.ContainsFunc(peers, func(q Peer) bool { return q.Address == spare }) {
-				spare = alias(spare)
+				spare = aliasAddress(spare)
 			}
-			out = append(out, change{"releasing the old address of a server that moved", p.ID, func(r *raft.Raft) raft.Future {
+			out = append(out, configChange{"releasing the old address of a server that moved", p.ID, func(r *raft.Raft) raft.Future {
 				return r.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(spare), 0, changeTimeout) // a voter keeps its vote
 			}})
 		case p.Address == m.Address:
 			old := p.ID
-			out = append(out, change{"removing a server that was replaced", old, func(r *raft.Raft) raft.Future {
+			out = append(out, configChange{"removing a server that was replaced", old, func(r *raft.Raft) raft.Future {
 				return r.RemoveServer(raft.ServerID(old), 0, changeTimeout)
 			}})
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/sheaf-run/agent/internal/level"
 )
 
-// TestWhoIsTakenIn: how the leader handles a member of the gossip pool.
-func TestWhoIsTakenIn(t *testing.T) {
+// TestPlanChanges: how the leader handles a member of the gossip pool.
+func TestPlanChanges(t *testing.T) {
 	peers := []Peer{{"a", "h1:1", true}, {"b", "h2:1", true}, {"c", "h3:1", false}}
 	for _, c := range []struct {
 		name  string
@@ -38,14 +38,14 @@ func TestWhoIsTakenIn(t *testing.T) {
 		alive := map[string][]string{"a": {"h1:1"}}
 		for _, server := range c.alive {
 			id, address, _ := strings.Cut(server, "@")
-			alive[id] = []string{cmp.Or(address, standsAt(peers, id), c.m.Address)}
+			alive[id] = []string{cmp.Or(address, peerAddress(peers, id), c.m.Address)}
 		}
 		got := ""
-		for i, x := range changesFor(peers, c.m, alive) {
+		for i, x := range planChanges(peers, c.m, alive) {
 			if i > 0 {
 				got += ", "
 			}
-			got += fmt.Sprint(x.say, " ", x.id)
+			got += fmt.Sprint(x.description, " ", x.id)
 		}
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
@@ -88,31 +88,31 @@ func TestTwoClustersInOnePool(t *testing.T) {
 		{"", "", false, autopilot.NodeAlive}, // the founders, before the log has the ID of their cluster
 		{"", "ours", true, autopilot.NodeAlive},
 	} {
-		if got := standing(c.its, c.ours, c.voter); got != c.want {
+		if got := liveStatus(c.its, c.ours, c.voter); got != c.want {
 			t.Errorf("%q in %q, votes %v: %s", c.its, c.ours, c.voter, got)
 		}
 	}
 }
 
-// TestFirstGreetingBinds: a server without a cluster accepts entries from one cluster only.
-func TestFirstGreetingBinds(t *testing.T) {
+// TestFirstHandshakeSetsCluster: a server without a cluster accepts entries from one cluster only.
+func TestFirstHandshakeSetsCluster(t *testing.T) {
 	first, second := strings.Repeat("a", clusterIDSize), strings.Repeat("b", clusterIDSize)
 	n := &Node{changed: make(chan struct{})}
 	n.cluster.Store(new(string))
 	n.config.DataDir = t.TempDir()
-	n.config.Identity = Identity{Format: formatOf(level.Newest), Server: "s", Region: "r"}
-	s := &streams{cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: slog.New(slog.DiscardHandler)}
+	n.config.Identity = Identity{Format: dirFormat(level.Newest), Server: "s", Region: "r"}
+	s := &streamLayer{cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: slog.New(slog.DiscardHandler)}
 	hear := func(cluster string) error {
 		here, there := net.Pipe()
 		defer here.Close()
 		defer there.Close()
 		go func() {
-			greeting := make([]byte, greetingSize)
-			greeting[0] = greetingFormat
+			greeting := make([]byte, handshakeSize)
+			greeting[0] = handshakeFormat
 			copy(greeting[1:], cluster)
 			_, _ = there.Write(greeting)
 		}()
-		return (&raftConn{Conn: here, streams: s}).check()
+		return (&raftConn{Conn: here, layer: s}).readHandshake()
 	}
 	for i, c := range []struct {
 		cluster string

@@ -27,7 +27,7 @@ func (n *Node) writeServers(c raft.Configuration) {
 	if n.config.DataDir == "" || len(c.Servers) == 0 {
 		return
 	}
-	peers := archiveOf(&raft.SnapshotMeta{Configuration: c}).Servers
+	peers := newArchive(&raft.SnapshotMeta{Configuration: c}).Servers
 	text, err := json.MarshalIndent(peers, "", "  ")
 	if err == nil {
 		err = durable.WriteFile(filepath.Join(n.config.DataDir, "raft", serversName), append(text, '\n'))
@@ -53,7 +53,7 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 	}
 	defer lock.Close()
 	it, err := peekIdentity(dir)
-	if err != nil && !errors.Is(err, ErrDamaged) {
+	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return "", err
 	}
 	others := 0
@@ -80,7 +80,7 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 	if it.Region == "" {
 		return moved, nil // the identity file is damaged: it starts as a new server and finds its cluster by gossip
 	}
-	return moved, Identity{Format: formatOf(level.First), Server: newID, Region: it.Region, Cluster: it.Cluster}.write(dataDir)
+	return moved, Identity{Format: dirFormat(level.First), Server: newID, Region: it.Region, Cluster: it.Cluster}.write(dataDir)
 }
 
 // StoredID returns the ID of the server that owns a data directory, or "" if it is unknown.
@@ -100,11 +100,11 @@ func peekIdentity(dir string) (Identity, error) {
 	if err == nil {
 		err = json.Unmarshal(text, &form)
 	}
-	if err == nil && form.Sum != form.Identity.sum() {
-		err = errSum
+	if err == nil && form.Sum != form.Identity.checksum() {
+		err = errChecksum
 	}
 	if err != nil {
-		return Identity{}, damaged(path, "the identity file", err)
+		return Identity{}, corruptionError(path, "the identity file", err)
 	}
 	return form.Identity, nil
 }
@@ -135,7 +135,7 @@ func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (A
 		return Archive{}, sheaf.Invalid.Errorf("the list does not include this server, %s", it.Server).WithField("peers").
 			WithHint("list all remaining servers, including this one, and use the same list on each")
 	}
-	n := &Node{config: Config{Identity: it, DataDir: dataDir, Logger: log}, failed: make(chan error, 1), grown: make(chan struct{}, 1)}
+	n := &Node{config: Config{Identity: it, DataDir: dataDir, Logger: log}, failed: make(chan error, 1), snapshotDue: make(chan struct{}, 1)}
 	n.cluster.Store(&it.Cluster)
 	closeStore, _, err := n.open()
 	if err != nil {
@@ -144,8 +144,8 @@ func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (A
 	defer closeStore()
 	conf := n.raftConfig(true)
 	var failure error
-	replay := &adapter{machine: machine, fatal: func(err error) { failure = err }, applied: &n.applied}
-	err = raft.RecoverCluster(conf, replay, n.store, n.store, n.snaps, nowhere{}, c)
+	replay := &fsmAdapter{machine: machine, fatal: func(err error) { failure = err }, applied: &n.applied}
+	err = raft.RecoverCluster(conf, replay, n.store, n.store, n.snaps, nopTransport{}, c)
 	if err = errors.Join(failure, err); err != nil {
 		return Archive{}, fmt.Errorf("recover the cluster: %w", err)
 	}
@@ -160,8 +160,8 @@ func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (A
 	if err != nil || len(metas) == 0 {
 		return Archive{}, fmt.Errorf("recover the cluster: find the new snapshot: %w", err)
 	}
-	return archiveOf(metas[0]), nil
+	return newArchive(metas[0]), nil
 }
 
-// nowhere is the transport of a raft instance that is not running.
-type nowhere struct{ raft.Transport }
+// nopTransport is the transport of a raft instance that is not running.
+type nopTransport struct{ raft.Transport }

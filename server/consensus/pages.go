@@ -13,19 +13,19 @@ import (
 // The format of a bbolt file, as far as checkPages needs it to find damage on which bbolt would crash or that it would
 // ignore. The file has pages of a fixed size: two meta pages, and a B+ tree whose leaves contain the keys and values.
 const (
-	metaMagic      = 0xED0CDAED
-	metaVersion    = 2
-	metaChecksumAt = 56 // the last field of the meta page; the checksum covers everything before it
-	metaSize       = 64
-	pageHeader     = 16 // id u64, flags u16, count u16, overflow u32
-	elementSize    = 16 // of a branch: pos, ksize, pgid; of a leaf: flags, pos, ksize, vsize
-	bucketHeader   = 16 // root u64, sequence u64
-	branchPage     = 1
-	leafPage       = 2
-	metaPage       = 4
-	bucketFlag     = 1
-	maxPageSize    = 64 << 10
-	maxTreeDepth   = 64 // a loop of pages is damage, not a deep tree
+	metaMagic          = 0xED0CDAED
+	metaVersion        = 2
+	metaChecksumOffset = 56 // the last field of the meta page; the checksum covers everything before it
+	metaSize           = 64
+	pageHeader         = 16 // id u64, flags u16, count u16, overflow u32
+	elementSize        = 16 // of a branch: pos, ksize, pgid; of a leaf: flags, pos, ksize, vsize
+	bucketHeader       = 16 // root u64, sequence u64
+	branchPage         = 1
+	leafPage           = 2
+	metaPage           = 4
+	bucketFlag         = 1
+	maxPageSize        = 64 << 10
+	maxTreeDepth       = 64 // a loop of pages is damage, not a deep tree
 )
 
 var native = binary.NativeEndian
@@ -99,11 +99,11 @@ func (p *pageReader) meta(number uint64) ([]byte, error) {
 	}
 	m := b[pageHeader:]
 	sum := fnv.New64a()
-	sum.Write(m[:metaChecksumAt])
+	sum.Write(m[:metaChecksumOffset])
 	switch {
 	case native.Uint64(b) != number || native.Uint16(b[8:]) != metaPage:
 		return nil, pageError("page %d is not a meta page", number)
-	case native.Uint32(m) != metaMagic || native.Uint32(m[4:]) != metaVersion || native.Uint64(m[metaChecksumAt:]) != sum.Sum64():
+	case native.Uint32(m) != metaMagic || native.Uint32(m[4:]) != metaVersion || native.Uint64(m[metaChecksumOffset:]) != sum.Sum64():
 		return nil, pageError("meta page %d does not match its checksum", number)
 	}
 	return m, nil

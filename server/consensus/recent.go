@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// recentEntries is the maximum number of log entries in memory. It is the size of raft's own cache.
-	recentEntries = 512
-	// recentBytes is the maximum size of these entries, which may have 64 KiB each. It covers some seconds of a busy
+	// maxCacheEntries is the maximum number of log entries in memory. It is the size of raft's own cache.
+	maxCacheEntries = 512
+	// maxCacheBytes is the maximum size of these entries, which may have 64 KiB each. It covers some seconds of a busy
 	// log. Raft's own cache has no such limit.
-	recentBytes = 4 << 20
+	maxCacheBytes = 4 << 20
 )
 
-// recent keeps the latest entries in memory, for followers that lag slightly and for the state machine. Older entries
+// logCache keeps the latest entries in memory, for followers that lag slightly and for the state machine. Older entries
 // are read from the store.
-type recent struct {
+type logCache struct {
 	store raft.LogStore
 
 	mu    sync.RWMutex
@@ -25,7 +25,7 @@ type recent struct {
 }
 
 // GetLog returns an entry. Callers share the entries in memory.
-func (r *recent) GetLog(index uint64, l *raft.Log) error {
+func (r *logCache) GetLog(index uint64, l *raft.Log) error {
 	r.mu.RLock()
 	var found *raft.Log
 	if n := uint64(len(r.logs)); n > 0 && index >= r.logs[0].Index && index-r.logs[0].Index < n {
@@ -40,10 +40,10 @@ func (r *recent) GetLog(index uint64, l *raft.Log) error {
 }
 
 // StoreLog appends one entry.
-func (r *recent) StoreLog(l *raft.Log) error { return r.StoreLogs([]*raft.Log{l}) }
+func (r *logCache) StoreLog(l *raft.Log) error { return r.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs stores entries, and then keeps them in memory.
-func (r *recent) StoreLogs(logs []*raft.Log) error {
+func (r *logCache) StoreLogs(logs []*raft.Log) error {
 	if err := r.store.StoreLogs(logs); err != nil {
 		return err
 	}
@@ -51,21 +51,21 @@ func (r *recent) StoreLogs(logs []*raft.Log) error {
 	defer r.mu.Unlock()
 	for _, l := range logs {
 		if n := len(r.logs); n > 0 && l.Index != r.logs[n-1].Index+1 {
-			r.drop(n) // after a gap, such as after a snapshot
+			r.evict(n) // after a gap, such as after a snapshot
 		}
 		r.logs = append(r.logs, l)
 		r.bytes += entryBytes(l)
 	}
 	over := 0
-	for bytes := r.bytes; len(r.logs)-over > recentEntries || bytes > recentBytes; over++ {
+	for bytes := r.bytes; len(r.logs)-over > maxCacheEntries || bytes > maxCacheBytes; over++ {
 		bytes -= entryBytes(r.logs[over])
 	}
-	r.drop(over)
+	r.evict(over)
 	return nil
 }
 
-// drop removes the oldest n entries.
-func (r *recent) drop(n int) {
+// evict removes the oldest n entries.
+func (r *logCache) evict(n int) {
 	for i, l := range r.logs[:n] {
 		r.bytes -= entryBytes(l)
 		r.logs[i] = nil
@@ -75,15 +75,15 @@ func (r *recent) drop(n int) {
 
 // DeleteRange removes the entries first to last from the store, and all entries from memory, because others may
 // replace them.
-func (r *recent) DeleteRange(first, last uint64) error {
+func (r *logCache) DeleteRange(first, last uint64) error {
 	r.mu.Lock()
-	r.drop(len(r.logs))
+	r.evict(len(r.logs))
 	r.mu.Unlock()
 	return r.store.DeleteRange(first, last)
 }
 
 // FirstIndex returns the index of the oldest entry, or 0 if there is none.
-func (r *recent) FirstIndex() (uint64, error) { return r.store.FirstIndex() }
+func (r *logCache) FirstIndex() (uint64, error) { return r.store.FirstIndex() }
 
 // LastIndex returns the index of the latest entry, or 0 if there is none.
-func (r *recent) LastIndex() (uint64, error) { return r.store.LastIndex() }
+func (r *logCache) LastIndex() (uint64, error) { return r.store.LastIndex() }

@@ -9,13 +9,13 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestRecentIsTheLog: after any sequence of appends, deletions and gaps, it returns the same entries as the store, and
+// TestLogCacheMatchesStore: after any sequence of appends, deletions and gaps, it returns the same entries as the store, and
 // its memory stays within the limits.
-func TestRecentIsTheLog(t *testing.T) {
+func TestLogCacheMatchesStore(t *testing.T) {
 	data := bytes.Repeat([]byte("x"), 2<<20)
 	rapid.Check(t, func(t *rapid.T) {
 		store := raft.NewInmemStore()
-		r := &recent{store: store}
+		r := &logCache{store: store}
 		last, term := uint64(0), uint64(1)
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			switch rapid.SampledFrom([]string{"append", "append", "append", "replace", "compact", "restore"}).Draw(t, "step") {
@@ -50,9 +50,9 @@ func TestRecentIsTheLog(t *testing.T) {
 			for _, l := range r.logs {
 				bytes += entryBytes(l)
 			}
-			if len(r.logs) > recentEntries || bytes > recentBytes || bytes != r.bytes {
+			if len(r.logs) > maxCacheEntries || bytes > maxCacheBytes || bytes != r.bytes {
 				t.Fatalf("%d entries of %d bytes are kept, counted as %d; want at most %d of %d",
-					len(r.logs), bytes, r.bytes, recentEntries, recentBytes)
+					len(r.logs), bytes, r.bytes, maxCacheEntries, maxCacheBytes)
 			}
 		}
 		for i := uint64(0); i <= last+1; i++ {
@@ -66,10 +66,10 @@ func TestRecentIsTheLog(t *testing.T) {
 	})
 }
 
-// TestRecentIsInMemory: entries for a follower that lags slightly do not come from the store.
-func TestRecentIsInMemory(t *testing.T) {
+// TestLogCacheHit: entries for a follower that lags slightly do not come from the store.
+func TestLogCacheHit(t *testing.T) {
 	store := raft.NewInmemStore()
-	r := &recent{store: store}
+	r := &logCache{store: store}
 	for i := range uint64(1000) {
 		if err := r.StoreLog(&raft.Log{Index: i + 1, Data: []byte("x")}); err != nil {
 			t.Fatal(err)
@@ -79,10 +79,10 @@ func TestRecentIsInMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	var l raft.Log
-	if err := r.GetLog(1000-recentEntries+1, &l); err != nil {
+	if err := r.GetLog(1000-maxCacheEntries+1, &l); err != nil {
 		t.Errorf("the oldest that is kept: %v", err)
 	}
-	if err := r.GetLog(1000-recentEntries, &l); err == nil {
+	if err := r.GetLog(1000-maxCacheEntries, &l); err == nil {
 		t.Error("an older one is kept as well")
 	}
 }

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// routeEvery is how often the routes are computed while gossip does not change.
-	routeEvery = 500 * time.Millisecond
-	// maxUnrecorded is how long a working leader may take to record a server's new address. After that, servers assume
+	// routeInterval is how often the routes are computed while gossip does not change.
+	routeInterval = 500 * time.Millisecond
+	// maxUnrecordedAge is how long a working leader may take to record a server's new address. After that, servers assume
 	// that it has rejected the server as a copy, and do not request its vote when the leader is gone.
-	maxUnrecorded = 10 * time.Second
+	maxUnrecordedAge = 10 * time.Second
 )
 
 // router is raft's transport. It dials servers that have moved at their address in gossip: only a leader can record a
@@ -44,8 +44,8 @@ func findRoutes(peers []Peer, members []Member, cluster string) map[string]route
 	}
 	routes := map[string]route{}
 	for _, p := range peers {
-		if now := addresses[p.ID]; len(now) == 1 && now[0] != canonical(p.Address) {
-			routes[p.ID] = route{from: canonical(p.Address), to: now[0]}
+		if now := addresses[p.ID]; len(now) == 1 && now[0] != canonicalAddress(p.Address) {
+			routes[p.ID] = route{from: canonicalAddress(p.Address), to: now[0]}
 		}
 	}
 	return routes
@@ -60,7 +60,7 @@ func dropCopies(routes map[string]route, health []Health, ages map[Peer]time.Dur
 		next[moved] = ages[moved] + elapsed
 		// A leader that has seen the server's log compares it with the log at the new address first; see behind.
 		seen := slices.ContainsFunc(health, func(h Health) bool { return h.ID == id && h.LastIndex > 0 })
-		if seen || next[moved] >= maxUnrecorded {
+		if seen || next[moved] >= maxUnrecordedAge {
 			delete(routes, id)
 		}
 	}
@@ -69,7 +69,7 @@ func dropCopies(routes map[string]route, health []Health, ages map[Peer]time.Dur
 
 // runRoutes updates the routes until ctx ends.
 func (n *Node) runRoutes(ctx context.Context, t *router) error {
-	tick := time.NewTicker(routeEvery)
+	tick := time.NewTicker(routeInterval)
 	defer tick.Stop()
 	var ages map[Peer]time.Duration
 	var elapsed time.Duration
@@ -88,20 +88,20 @@ func (n *Node) runRoutes(ctx context.Context, t *router) error {
 		case <-changed:
 			members, changed = n.config.Members()
 		case <-tick.C:
-			elapsed = routeEvery
+			elapsed = routeInterval
 		}
 	}
 }
 
-// alias returns another spelling of an address, with a zero before its port. A configuration cannot have one address
+// aliasAddress returns another spelling of an address, with a zero before its port. A configuration cannot have one address
 // twice, so servers that have exchanged their addresses cannot be updated one by one without it.
-func alias(address string) string {
+func aliasAddress(address string) string {
 	port := strings.LastIndexByte(address, ':') + 1
 	return address[:port] + "0" + address[port:]
 }
 
-// canonical undoes alias.
-func canonical(address string) string {
+// canonicalAddress undoes alias.
+func canonicalAddress(address string) string {
 	if !strings.Contains(address, ":0") {
 		return address
 	}
@@ -115,7 +115,7 @@ func canonical(address string) string {
 // resolve returns the address to dial for a server. It is never this server's own: a leader that receives its own
 // entries steps down.
 func (t *router) resolve(id raft.ServerID, recorded raft.ServerAddress) (raft.ServerAddress, error) {
-	address := canonical(string(recorded))
+	address := canonicalAddress(string(recorded))
 	if routes := t.routes.Load(); routes != nil {
 		if r, ok := (*routes)[string(id)]; ok && r.from == address {
 			address = r.to
@@ -137,7 +137,7 @@ func (t *router) call(id raft.ServerID, recorded raft.ServerAddress, response *r
 	if err := send(address); err != nil {
 		return err
 	}
-	if responder := string(response.ID); responder != string(id) && standsAt(t.peers(), responder) != "" {
+	if responder := string(response.ID); responder != string(id) && peerAddress(t.peers(), responder) != "" {
 		return fmt.Errorf("the new address of server %s is unknown, and server %s has its old one, %s", id, responder, address)
 	}
 	return nil

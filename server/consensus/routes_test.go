@@ -39,7 +39,7 @@ func TestNoServerCountsTwice(t *testing.T) {
 		{"b", "h2:1", "c", false},
 		{"b", "h2:1", "new", true}, // a replacement: see ballot
 		{"c", "h3:1", "c", false},  // this server's own address
-		{"c", alias("h3:1"), "c", false},
+		{"c", aliasAddress("h3:1"), "c", false},
 	} {
 		response := &raft.RPCHeader{ID: []byte(c.responder)}
 		err := r.call(raft.ServerID(c.id), raft.ServerAddress(c.address), response, func(raft.ServerAddress) error { return nil })
@@ -62,7 +62,7 @@ func TestNoRouteToCopy(t *testing.T) {
 		{"a new leader", []Health{{ID: "b"}}, time.Second, true},
 		{"a leader that knows the original", []Health{{ID: "b", Stats: Stats{LastIndex: 7}}}, time.Second, false},
 		{"that leader has lost its quorum", nil, 0, true},
-		{"a leader has not recorded the address", nil, maxUnrecorded, false},
+		{"a leader has not recorded the address", nil, maxUnrecordedAge, false},
 		{"that leader is gone", nil, 0, false},
 	} {
 		routes := map[string]route{"b": {"h2:1", "h9:1"}}

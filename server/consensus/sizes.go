@@ -8,9 +8,9 @@ import (
 const (
 	// entryOverhead is the size of an entry without its data: its other fields and its share of the store's pages.
 	entryOverhead = 96
-	// markEvery is the number of entries per mark of a sizeIndex. The index needs 16 bytes for each mark, and its
+	// markInterval is the number of entries per mark of a sizeIndex. The index needs 16 bytes for each mark, and its
 	// answers are accurate to one mark.
-	markEvery = 64
+	markInterval = 64
 )
 
 // sizeIndex estimates the size of all log entries after an index. It limits by bytes when snapshots are taken and how
@@ -28,7 +28,7 @@ type sizeMark struct {
 }
 
 func (x *sizeIndex) append(index uint64, size int64) {
-	if len(x.marks) == 0 || index >= x.marks[len(x.marks)-1].index+markEvery {
+	if len(x.marks) == 0 || index >= x.marks[len(x.marks)-1].index+markInterval {
 		x.marks = append(x.marks, sizeMark{index, x.total})
 	}
 	x.last = index
@@ -50,7 +50,7 @@ func (x *sizeIndex) delete(minIndex, maxIndex uint64) {
 	x.marks = slices.Clone(x.marks[max(i-1, 0):])
 }
 
-func (x *sizeIndex) since(index uint64) int64 {
+func (x *sizeIndex) bytesSince(index uint64) int64 {
 	if index >= x.last || len(x.marks) == 0 {
 		return 0
 	}

@@ -26,11 +26,11 @@ import (
 // raft.SnapshotMeta), the body, and the sha256 of all these. It is renamed to its final name once it is durable, so a
 // partial snapshot is never used.
 const (
-	snapshotMagic  = "sheaf-raft-snapshot 1\n"
-	snapshotFamily = "sheaf-raft-snapshot "
-	snapshotSuffix = ".snap"
-	// snapshotsKept covers the latest snapshot, and one that an operator can go back to.
-	snapshotsKept = 2
+	snapshotMagic       = "sheaf-raft-snapshot 1\n"
+	snapshotMagicPrefix = "sheaf-raft-snapshot "
+	snapshotSuffix      = ".snap"
+	// retainedSnapshots covers the latest snapshot, and one that an operator can go back to.
+	retainedSnapshots = 2
 	// maxSnapshotHeader is the maximum size of a header, which is read before the checksum is verified.
 	maxSnapshotHeader = 1 << 20
 	snapshotBuffer    = 256 << 10 // fewer, larger writes
@@ -39,8 +39,8 @@ const (
 // snapshotFiles is a raft.SnapshotStore in a directory. Unlike raft's own it never replaces a damaged snapshot by an
 // older one: the log entries after the older one are gone.
 type snapshotFiles struct {
-	dir     string
-	checked string // ID of the snapshot that verifyNewest has just verified
+	dir        string
+	verifiedID string // ID of the snapshot that verifyNewest has just verified
 }
 
 func openSnapshots(dir string) (*snapshotFiles, error) {
@@ -84,12 +84,12 @@ func (s *snapshotFiles) verifyNewest() (*raft.SnapshotMeta, error) {
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
-	meta, f, err := s.verified(ids[0])
+	meta, f, err := s.openVerified(ids[0])
 	if err != nil {
 		return nil, err
 	}
 	f.Close()
-	s.checked = ids[0]
+	s.verifiedID = ids[0]
 	return meta, nil
 }
 
@@ -109,22 +109,22 @@ func (s *snapshotFiles) List() ([]*raft.SnapshotMeta, error) {
 
 // Open verifies an entire snapshot and returns its body.
 func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	if id == s.checked {
-		s.checked = ""
+	if id == s.verifiedID {
+		s.verifiedID = ""
 		meta, f, _, err := s.header(id)
 		if err != nil {
 			return nil, nil, err
 		}
-		return meta, body{io.LimitReader(bufio.NewReaderSize(f, snapshotBuffer), meta.Size), f}, nil
+		return meta, snapshotBody{io.LimitReader(bufio.NewReaderSize(f, snapshotBuffer), meta.Size), f}, nil
 	}
-	meta, f, err := s.verified(id)
+	meta, f, err := s.openVerified(id)
 	if err != nil {
 		return nil, nil, err
 	}
-	return meta, body{io.LimitReader(bufio.NewReaderSize(f, snapshotBuffer), meta.Size), f}, nil
+	return meta, snapshotBody{io.LimitReader(bufio.NewReaderSize(f, snapshotBuffer), meta.Size), f}, nil
 }
 
-type body struct {
+type snapshotBody struct {
 	io.Reader
 	io.Closer
 }
@@ -134,13 +134,13 @@ func (s *snapshotFiles) header(id string) (meta *raft.SnapshotMeta, f *os.File, 
 	meta, f, offset, err = openHeader(s.path(id))
 	if err == nil && meta.ID != id {
 		f.Close()
-		return nil, nil, 0, damaged(s.path(id), "the snapshot's header", errSum)
+		return nil, nil, 0, corruptionError(s.path(id), "the snapshot's header", errChecksum)
 	}
 	return meta, f, offset, err
 }
 
-// verified opens a snapshot, verifies its checksum, and positions f at its body.
-func (s *snapshotFiles) verified(id string) (*raft.SnapshotMeta, *os.File, error) {
+// openVerified opens a snapshot, verifies its checksum, and positions f at its body.
+func (s *snapshotFiles) openVerified(id string) (*raft.SnapshotMeta, *os.File, error) {
 	meta, f, offset, err := s.header(id)
 	if err != nil {
 		return nil, nil, err
@@ -167,30 +167,30 @@ func openHeader(path string) (meta *raft.SnapshotMeta, f *os.File, offset int64,
 	}
 	head := make([]byte, len(snapshotMagic)+4)
 	if _, err := io.ReadFull(f, head); err != nil {
-		return fail(damaged(path, "the snapshot's header", err))
+		return fail(corruptionError(path, "the snapshot's header", err))
 	}
 	if magic := head[:len(snapshotMagic)]; string(magic) != snapshotMagic {
-		if bytes.HasPrefix(magic, []byte(snapshotFamily)) && magic[len(magic)-2] > '1' && magic[len(magic)-2] <= '9' {
-			return fail(foreign(filepath.Dir(path), fmt.Sprintf("%s was written by a newer version", path)))
+		if bytes.HasPrefix(magic, []byte(snapshotMagicPrefix)) && magic[len(magic)-2] > '1' && magic[len(magic)-2] <= '9' {
+			return fail(foreignDirError(filepath.Dir(path), fmt.Sprintf("%s was written by a newer version", path)))
 		}
-		return fail(damaged(path, "the snapshot's header", errSum))
+		return fail(corruptionError(path, "the snapshot's header", errChecksum))
 	}
 	n := binary.BigEndian.Uint32(head[len(snapshotMagic):])
 	if n > maxSnapshotHeader {
-		return fail(damaged(path, "the snapshot's header", errSum))
+		return fail(corruptionError(path, "the snapshot's header", errChecksum))
 	}
 	text := make([]byte, n)
 	if _, err := io.ReadFull(f, text); err != nil {
-		return fail(damaged(path, "the snapshot's header", err))
+		return fail(corruptionError(path, "the snapshot's header", err))
 	}
 	meta = new(raft.SnapshotMeta)
 	if err := json.Unmarshal(text, meta); err != nil {
-		return fail(damaged(path, "the snapshot's header", errSum))
+		return fail(corruptionError(path, "the snapshot's header", errChecksum))
 	}
 	offset = int64(len(head)) + int64(n)
 	meta.Size = st.Size() - offset - sha256.Size
 	if meta.Size < 0 {
-		return fail(damaged(path, "the snapshot", io.ErrUnexpectedEOF))
+		return fail(corruptionError(path, "the snapshot", io.ErrUnexpectedEOF))
 	}
 	return meta, f, offset, nil
 }
@@ -199,7 +199,7 @@ func openHeader(path string) (meta *raft.SnapshotMeta, f *os.File, offset int64,
 func verifyBody(f *os.File, path string, meta *raft.SnapshotMeta, offset int64) error {
 	fail := func(err error) error {
 		f.Close()
-		return damaged(path, "the snapshot", err)
+		return corruptionError(path, "the snapshot", err)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return fail(err)
@@ -213,7 +213,7 @@ func verifyBody(f *os.File, path string, meta *raft.SnapshotMeta, offset int64) 
 		return fail(err)
 	}
 	if !bytes.Equal(want, sum.Sum(nil)) {
-		return fail(errSum)
+		return fail(errChecksum)
 	}
 	if _, err := f.Seek(offset, io.SeekStart); err != nil {
 		return fail(err)
@@ -221,8 +221,8 @@ func verifyBody(f *os.File, path string, meta *raft.SnapshotMeta, offset int64) 
 	return nil
 }
 
-// writeHead writes everything before a snapshot's body.
-func writeHead(w io.Writer, meta raft.SnapshotMeta) error {
+// writeHeader writes everything before a snapshot's body.
+func writeHeader(w io.Writer, meta raft.SnapshotMeta) error {
 	header, err := json.Marshal(meta)
 	if err != nil {
 		return fmt.Errorf("encode snapshot header: %w", err)
@@ -242,7 +242,7 @@ func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64,
 	}
 	sink := &snapshotSink{store: s, id: id, f: f, sum: sha256.New()}
 	sink.w = bufio.NewWriterSize(io.MultiWriter(f, sink.sum), snapshotBuffer)
-	if err := writeHead(sink.w, raft.SnapshotMeta{Version: version, ID: id, Index: index, Term: term, Configuration: configuration,
+	if err := writeHeader(sink.w, raft.SnapshotMeta{Version: version, ID: id, Index: index, Term: term, Configuration: configuration,
 		ConfigurationIndex: configurationIndex}); err != nil {
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), sink.Cancel())
 	}
@@ -314,7 +314,7 @@ func (s *snapshotFiles) reap() error {
 	if err != nil {
 		return err
 	}
-	for _, id := range ids[min(snapshotsKept, len(ids)):] {
+	for _, id := range ids[min(retainedSnapshots, len(ids)):] {
 		if err := os.Remove(s.path(id)); err != nil {
 			return fmt.Errorf("remove old snapshot: %w", err)
 		}

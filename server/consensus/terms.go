@@ -19,18 +19,18 @@ const (
 	heartbeatTimeout = 600 * time.Millisecond
 	// maxAppendEntries doubles the throughput of many concurrent appliers (see the limits of raft on disk).
 	maxAppendEntries = 512
-	// snapshotAt is the size of the log entries after the latest snapshot that triggers the next one. If the latest
+	// snapshotThreshold is the size of the log entries after the latest snapshot that triggers the next one. If the latest
 	// snapshot is larger, its size is used instead. Replaying the entries takes well below a second.
-	snapshotAt = 16 << 20
-	// snapshotAtEnd is the same limit for a server that shuts down.
-	snapshotAtEnd = 1 << 20
+	snapshotThreshold = 16 << 20
+	// shutdownSnapshotThreshold is the same limit for a server that shuts down.
+	shutdownSnapshotThreshold = 1 << 20
 	// trailingBytes is the size of the entries that remain after a snapshot, so that a follower that was briefly away
 	// does not need the entire state.
 	trailingBytes = 4 << 20
-	// snapshotRetry is the pause after a failed snapshot, for example on a full disk.
-	snapshotRetry = 10 * time.Second
-	// leadRetry is the pause before the work of a term restarts after a failure.
-	leadRetry = time.Second
+	// snapshotBackoff is the pause after a failed snapshot, for example on a full disk.
+	snapshotBackoff = 10 * time.Second
+	// leadBackoff is the pause before the work of a term restarts after a failure.
+	leadBackoff = time.Second
 	// never disables raft's own snapshot timer, which counts entries.
 	never = 365 * 24 * time.Hour
 )
@@ -49,8 +49,8 @@ func (n *Node) raftConfig(alone bool) *raft.Config {
 	return c
 }
 
-// foundAlone founds a cluster with this server as the only member.
-func (n *Node) foundAlone(t raft.Transport) error {
+// bootstrapAlone founds a cluster with this server as the only member.
+func (n *Node) bootstrapAlone(t raft.Transport) error {
 	err := raft.BootstrapCluster(n.raftConfig(true), n.store, n.store, n.snaps, t, raft.Configuration{Servers: []raft.Server{{
 		ID: raft.ServerID(n.config.Identity.Server), Address: raft.ServerAddress(n.config.Address),
 	}}})
@@ -60,9 +60,9 @@ func (n *Node) foundAlone(t raft.Transport) error {
 	return nil
 }
 
-// found waits for the other founders and founds the cluster with them. It does nothing if this server has found a
+// bootstrap waits for the other founders and founds the cluster with them. It does nothing if this server has found a
 // leader meanwhile.
-func (n *Node) found(ctx context.Context, r *raft.Raft) error {
+func (n *Node) bootstrap(ctx context.Context, r *raft.Raft) error {
 	founders, err := n.config.Founders(ctx)
 	if err != nil {
 		return fmt.Errorf("wait for the founding servers: %w", err)
@@ -78,8 +78,8 @@ func (n *Node) found(ctx context.Context, r *raft.Raft) error {
 	return nil
 }
 
-// lead runs Config.Lead for each term that this server leads.
-func (n *Node) lead(ctx context.Context, r *raft.Raft) error {
+// runLeadership runs Config.Lead for each term that this server leads.
+func (n *Node) runLeadership(ctx context.Context, r *raft.Raft) error {
 	stop := func() {}
 	defer func() { stop() }()
 	for {
@@ -90,27 +90,27 @@ func (n *Node) lead(ctx context.Context, r *raft.Raft) error {
 			stop()
 			stop = func() {}
 			if leading {
-				stop = n.term(ctx, r)
+				stop = n.startTerm(ctx, r)
 			}
 			n.Announce()
-		case f := <-n.pauses:
+		case f := <-n.exclusiveOps:
 			stop()
 			stop = func() {}
 			f()
 			if r.State() == raft.Leader {
-				stop = n.term(ctx, r)
+				stop = n.startTerm(ctx, r)
 			}
 		}
 	}
 }
 
-// term starts the work of a term, and returns a function that ends it and waits.
-func (n *Node) term(ctx context.Context, r *raft.Raft) (stop func()) {
+// startTerm starts the work of a term, and returns a function that ends it and waits.
+func (n *Node) startTerm(ctx context.Context, r *raft.Raft) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done, kept := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(kept)
-		n.keepServers(ctx, r)
+		n.runMembership(ctx, r)
 	}()
 	go func() {
 		defer close(done)
@@ -119,10 +119,10 @@ func (n *Node) term(ctx context.Context, r *raft.Raft) (stop func()) {
 			if ctx.Err() != nil || r.State() != raft.Leader {
 				return
 			}
-			n.config.Logger.Warn("the leader's work failed and restarts", "error", err, "after", leadRetry)
+			n.config.Logger.Warn("the leader's work failed and restarts", "error", err, "after", leadBackoff)
 			select {
 			case <-ctx.Done():
-			case <-time.After(leadRetry):
+			case <-time.After(leadBackoff):
 			}
 		}
 	}()
@@ -141,32 +141,32 @@ func (n *Node) leadOnce(ctx context.Context, r *raft.Raft) error {
 	return n.config.Lead(ctx, r.CurrentTerm())
 }
 
-// keepSnapshots takes a snapshot whenever the log has grown by enough bytes.
-func (n *Node) keepSnapshots(ctx context.Context, r *raft.Raft) error {
-	n.noteGrowth()
+// runSnapshots takes a snapshot whenever the log has grown by enough bytes.
+func (n *Node) runSnapshots(ctx context.Context, r *raft.Raft) error {
+	n.checkLogSize()
 	level := slog.LevelWarn // raft refuses a snapshot until it has applied the latest change of members
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-n.grown:
+		case <-n.snapshotDue:
 		}
-		if !n.outgrown() { // the signal came while the last snapshot was being taken
+		if !n.needsSnapshot() { // the signal came while the last snapshot was being taken
 			continue
 		}
 		if err := n.snapshot(r); err != nil && ctx.Err() == nil {
 			n.config.Logger.Log(ctx, level, "cannot take a snapshot of the state: the log grows until one succeeds", "error", err, "retry",
-				snapshotRetry)
+				snapshotBackoff)
 			level = slog.LevelError
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
-			case <-time.After(snapshotRetry):
+			case <-time.After(snapshotBackoff):
 			}
 		} else {
 			level = slog.LevelWarn
 		}
-		n.noteGrowth()
+		n.checkLogSize()
 	}
 }
 
@@ -179,32 +179,32 @@ func (n *Node) snapshot(r *raft.Raft) error {
 	if err := r.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return err
 	}
-	return n.noteSnapshot()
+	return n.recordSnapshot()
 }
 
-// outgrown reports whether the log after the latest snapshot has reached its limit.
-func (n *Node) outgrown() bool {
-	return n.store.since(n.snapIndex.Load()) >= max(snapshotAt, n.snapBytes.Load())
+// needsSnapshot reports whether the log after the latest snapshot has reached its limit.
+func (n *Node) needsSnapshot() bool {
+	return n.store.bytesSince(n.snapIndex.Load()) >= max(snapshotThreshold, n.snapBytes.Load())
 }
 
-// spareReplay reports whether to take a snapshot at shutdown. It takes a moment, but shortens the next start.
-func (n *Node) spareReplay() bool {
-	return n.store.since(n.snapIndex.Load()) >= snapshotAtEnd && n.snapBytes.Load() < snapshotAt
+// needsShutdownSnapshot reports whether to take a snapshot at shutdown. It takes a moment, but shortens the next start.
+func (n *Node) needsShutdownSnapshot() bool {
+	return n.store.bytesSince(n.snapIndex.Load()) >= shutdownSnapshotThreshold && n.snapBytes.Load() < snapshotThreshold
 }
 
-// noteGrowth wakes keepSnapshots when the log has reached its limit.
-func (n *Node) noteGrowth() {
-	if !n.outgrown() {
+// checkLogSize wakes runSnapshots when the log has reached its limit.
+func (n *Node) checkLogSize() {
+	if !n.needsSnapshot() {
 		return
 	}
 	select {
-	case n.grown <- struct{}{}:
+	case n.snapshotDue <- struct{}{}:
 	default:
 	}
 }
 
-// observe announces changes of the leader.
-func (n *Node) observe(ctx context.Context, r *raft.Raft) error {
+// watchLeader announces changes of the leader.
+func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) error {
 	seen := make(chan raft.Observation, 16)
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
 		_, leader := o.Data.(raft.LeaderObservation)

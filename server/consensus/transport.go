@@ -19,15 +19,15 @@ import (
 // higher term from the other cluster. A server without a cluster joins the cluster of the first server that greets it,
 // so entries of two clusters never end up in one log.
 const (
-	greetingFormat = 1
-	clusterIDSize  = 32
-	greetingSize   = 1 + clusterIDSize
-	// greetingTimeout limits the time to write the greeting, which fits any socket buffer.
-	greetingTimeout = 5 * time.Second
+	handshakeFormat = 1
+	clusterIDSize   = 32
+	handshakeSize   = 1 + clusterIDSize
+	// handshakeTimeout limits the time to write the greeting, which fits any socket buffer.
+	handshakeTimeout = 5 * time.Second
 )
 
-// streams is the raft.StreamLayer over the mux.
-type streams struct {
+// streamLayer is the raft.StreamLayer over the mux.
+type streamLayer struct {
 	net.Listener
 	address net.Addr // address of this server, for others
 	dial    func(ctx context.Context, address string) (net.Conn, error)
@@ -38,15 +38,15 @@ type streams struct {
 	mu     sync.Mutex
 	open   map[*raftConn]bool // raft leaves its connections to the other side
 	closed bool
-	ended  chan struct{} // closed by Close
+	done   chan struct{} // closed by Close
 }
 
 // Close ends all open connections and refuses new ones.
-func (s *streams) Close() error {
+func (s *streamLayer) Close() error {
 	err := s.Listener.Close()
 	s.mu.Lock()
 	if !s.closed {
-		close(s.ended)
+		close(s.done)
 	}
 	s.closed = true
 	open := s.open
@@ -59,7 +59,7 @@ func (s *streams) Close() error {
 }
 
 // track registers a connection, so that Close ends it.
-func (s *streams) track(c *raftConn) (net.Conn, error) {
+func (s *streamLayer) track(c *raftConn) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -73,26 +73,26 @@ func (s *streams) track(c *raftConn) (net.Conn, error) {
 	return c, nil
 }
 
-type advertised string
+type advertisedAddr string
 
-func (advertised) Network() string  { return "tcp" }
-func (a advertised) String() string { return string(a) }
+func (advertisedAddr) Network() string  { return "tcp" }
+func (a advertisedAddr) String() string { return string(a) }
 
 // Addr returns the address that raft sends to other servers.
-func (s *streams) Addr() net.Addr { return s.address }
+func (s *streamLayer) Addr() net.Addr { return s.address }
 
 // Dial connects to another server's raft.
-func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	conn, err := s.dial(ctx, string(address))
 	if err != nil {
 		return nil, err
 	}
-	greeting := make([]byte, greetingSize)
-	greeting[0] = greetingFormat
+	greeting := make([]byte, handshakeSize)
+	greeting[0] = handshakeFormat
 	copy(greeting[1:], s.cluster())
-	conn.SetWriteDeadline(time.Now().Add(greetingTimeout))
+	conn.SetWriteDeadline(time.Now().Add(handshakeTimeout))
 	if _, err := conn.Write(greeting); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("greet %s: %w", address, err)
@@ -101,63 +101,63 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 		conn.Close()
 		return nil, fmt.Errorf("greet %s: %w", address, err)
 	}
-	return s.track(&raftConn{Conn: conn, streams: s, greeted: true})
+	return s.track(&raftConn{Conn: conn, layer: s, handshakeDone: true})
 }
 
 // Accept returns a connection whose greeting is checked at the first read.
-func (s *streams) Accept() (net.Conn, error) {
+func (s *streamLayer) Accept() (net.Conn, error) {
 	conn, err := s.Listener.Accept()
 	if err != nil {
 		if errors.Is(err, net.ErrClosed) {
-			<-s.ended // wait for Close: raft would call Accept again and again
+			<-s.done // wait for Close: raft would call Accept again and again
 		}
 		return nil, err
 	}
-	return s.track(&raftConn{Conn: conn, streams: s})
+	return s.track(&raftConn{Conn: conn, layer: s})
 }
 
 // raftConn is a raft connection. An accepted one checks its greeting at the first Read. Like all raft connections, it
 // has one reader.
 type raftConn struct {
 	net.Conn
-	streams *streams
-	greeted bool
+	layer         *streamLayer
+	handshakeDone bool
 }
 
 func (c *raftConn) Read(p []byte) (int, error) {
-	if !c.greeted {
-		if err := c.check(); err != nil {
+	if !c.handshakeDone {
+		if err := c.readHandshake(); err != nil {
 			return 0, err
 		}
-		c.greeted = true
+		c.handshakeDone = true
 	}
 	return c.Conn.Read(p)
 }
 
 // Close may be called more than once.
 func (c *raftConn) Close() error {
-	c.streams.mu.Lock()
-	delete(c.streams.open, c)
-	c.streams.mu.Unlock()
+	c.layer.mu.Lock()
+	delete(c.layer.open, c)
+	c.layer.mu.Unlock()
 	return c.Conn.Close()
 }
 
-func (c *raftConn) check() error {
-	var g [greetingSize]byte
+func (c *raftConn) readHandshake() error {
+	var g [handshakeSize]byte
 	if _, err := io.ReadFull(c.Conn, g[:]); err != nil {
 		return err
 	}
-	ours, theirs := c.streams.cluster(), string(g[1:])
-	if g[0] != greetingFormat {
-		return fmt.Errorf("%s greets in format %d, not %d", c.RemoteAddr(), g[0], greetingFormat)
+	ours, theirs := c.layer.cluster(), string(g[1:])
+	if g[0] != handshakeFormat {
+		return fmt.Errorf("%s greets in format %d, not %d", c.RemoteAddr(), g[0], handshakeFormat)
 	}
 	if g[1] == 0 || ours == theirs {
 		return nil
 	}
 	if ours == "" {
-		return c.streams.join(theirs)
+		return c.layer.join(theirs)
 	}
-	c.streams.log.Warn("refused a server of another cluster", "from", c.RemoteAddr(), "cluster", theirs, "ours", ours)
+	c.layer.log.Warn("refused a server of another cluster", "from", c.RemoteAddr(), "cluster", theirs, "ours", ours)
 	return fmt.Errorf("%s belongs to cluster %s, not %s", c.RemoteAddr(), theirs, ours)
 }
 

@@ -10,25 +10,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ballot is raft's transport. It counts a vote only if it comes from the server that was asked. Raft asks by address:
+// voteFilter is raft's transport. It counts a vote only if it comes from the server that was asked. Raft asks by address:
 // if a server's disk was replaced, an empty server answers at that address and votes for anybody, and entries that its
 // predecessor had acknowledged would be lost silently.
-type ballot struct {
+type voteFilter struct {
 	*router
 	voters func() int
 	log    *slog.Logger
 
-	mu     sync.Mutex
-	spared map[bool]uint64 // the last term in which a replacement's vote counted; the key is whether it was a pre-vote
-	told   map[string]bool // replacements that were reported, by ID
+	mu              sync.Mutex
+	replacementTerm map[bool]uint64 // the last term in which a replacement's vote counted; the key is whether it was a pre-vote
+	warned          map[string]bool // replacements that were reported, by ID
 }
 
-func newBallot(t *router, voters func() int, log *slog.Logger) *ballot {
-	return &ballot{router: t, voters: voters, log: log, spared: map[bool]uint64{}, told: map[string]bool{}}
+func newVoteFilter(t *router, voters func() int, log *slog.Logger) *voteFilter {
+	return &voteFilter{router: t, voters: voters, log: log, replacementTerm: map[bool]uint64{}, warned: map[string]bool{}}
 }
 
 // RequestVote implements raft.Transport.
-func (b *ballot) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest,
+func (b *voteFilter) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse) error {
 	err := retryClosed(func() error { return b.router.RequestVote(id, target, args, resp) })
 	resp.Granted = err == nil && resp.Granted && b.counts(id, string(resp.ID), target, args.Term, false)
@@ -36,7 +36,7 @@ func (b *ballot) RequestVote(id raft.ServerID, target raft.ServerAddress, args *
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (b *ballot) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest,
+func (b *voteFilter) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {
 	err := retryClosed(func() error { return b.router.RequestPreVote(id, target, args, resp) })
 	resp.Granted = err == nil && resp.Granted && b.counts(id, string(resp.ID), target, args.Term, true)
@@ -58,18 +58,18 @@ func retryClosed(request func() error) (err error) {
 // counts reports whether a vote of the server voter counts as the vote of id, which was asked. With an even number of
 // voters, the vote of one replacement may count: the other votes still outnumber the servers that can lack a committed
 // entry.
-func (b *ballot) counts(id raft.ServerID, voter string, target raft.ServerAddress, term uint64, pre bool) bool {
+func (b *voteFilter) counts(id raft.ServerID, voter string, target raft.ServerAddress, term uint64, pre bool) bool {
 	if voter == "" || voter == string(id) {
 		return true
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n := b.voters(); n > 0 && n%2 == 0 && b.spared[pre] < term {
-		b.spared[pre] = term
+	if n := b.voters(); n > 0 && n%2 == 0 && b.replacementTerm[pre] < term {
+		b.replacementTerm[pre] = term
 		return true
 	}
-	if !b.told[voter] {
-		b.told[voter] = true
+	if !b.warned[voter] {
+		b.warned[voter] = true
 		b.log.Warn(
 			"ignoring the vote of a server that replaced another; if too many voters are gone for good, see agent operator raft recover",
 			"server", voter, "place of", id, "address", target)

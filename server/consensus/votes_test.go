@@ -10,31 +10,31 @@ import (
 	"time"
 )
 
-// ear is a log handler that waits for a message.
-type ear struct {
+// logWatcher is a log handler that waits for a message.
+type logWatcher struct {
 	slog.Handler
-	want  string
-	heard chan struct{} // of size 1
+	want string
+	seen chan struct{} // of size 1
 }
 
-func (e ear) Enabled(context.Context, slog.Level) bool { return true }
+func (e logWatcher) Enabled(context.Context, slog.Level) bool { return true }
 
-func (e ear) Handle(_ context.Context, r slog.Record) error {
+func (e logWatcher) Handle(_ context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, e.want) {
 		select {
-		case e.heard <- struct{}{}:
+		case e.seen <- struct{}{}:
 		default:
 		}
 	}
 	return nil
 }
 
-// TestEmptySuccessorDoesNotVote: one of three servers is behind, one is down, and the third returns at its old address
+// TestReplacementServerVoteIsIgnored: one of three servers is behind, one is down, and the third returns at its old address
 // with a new disk. The empty server must not vote in its predecessor's name: the server that is behind would lead, and
 // acknowledged entries would be lost.
-func TestEmptySuccessorDoesNotVote(t *testing.T) {
+func TestReplacementServerVoteIsIgnored(t *testing.T) {
 	t.Parallel() // it waits for elections
-	members := three(t)
+	members := startThree(t)
 	leader := awaitLeader(t, members)
 	leader.apply(t, "first")
 	at := map[*member]options{}
@@ -69,22 +69,22 @@ func TestEmptySuccessorDoesNotVote(t *testing.T) {
 	stop(replaced)
 	stop(leader) // there is no server left to take over leadership
 
-	again(replaced, options{dir: t.TempDir(), id: "successor", waits: true})
-	refused := ear{Handler: slog.DiscardHandler, want: "ignoring the vote of a server that replaced another", heard: make(chan struct{}, 1)}
+	again(replaced, options{dir: t.TempDir(), id: "successor", awaitJoin: true})
+	refused := logWatcher{Handler: slog.DiscardHandler, want: "ignoring the vote of a server that replaced another", seen: make(chan struct{}, 1)}
 	o := at[behind]
 	o.log = refused
 	behind = again(behind, o)
 	select {
-	case <-refused.heard:
-	case <-behind.leads:
+	case <-refused.seen:
+	case <-behind.terms:
 		t.Fatal("the server that is behind leads by the vote of an empty one")
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("nobody was asked for a vote")
 	}
-	back := again(leader, at[leader]).lead(t)
+	back := again(leader, at[leader]).awaitLeadership(t)
 	back.apply(t, "third")
 	var got []string
-	for _, c := range back.ledger.all() {
+	for _, c := range back.machine.all() {
 		got = append(got, string(c))
 	}
 	if want := []string{"first", "second", "third"}; !slices.Equal(got, want) {

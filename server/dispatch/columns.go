@@ -10,8 +10,8 @@ import (
 // together with the names of the runs.
 const maxRanges = 2048
 
-// releases builds the commands that end executions of a node. If the session is reconciled, the last command says so.
-func releases(node sheaf.NodeID, session uint64, free, lost []*wire.Executions, reconciled bool) []*fsm.Release {
+// buildReleases builds the commands that end executions of a node. If the session is reconciled, the last command says so.
+func buildReleases(node sheaf.NodeID, session uint64, free, lost []*wire.Executions, reconciled bool) []*fsm.Release {
 	fresh := func() *fsm.Release { return &fsm.Release{Node: string(node), Session: session} }
 	all := []*fsm.Release{fresh()}
 	room := maxRanges
@@ -21,9 +21,9 @@ func releases(node sheaf.NodeID, session uint64, free, lost []*wire.Executions, 
 				all, room = append(all, fresh()), maxRanges
 			}
 			n := min(room, len(e.First))
-			put(all[len(all)-1], part(e, 0, n))
+			put(all[len(all)-1], sliceRanges(e, 0, n))
 			room -= n
-			e = part(e, n, len(e.First))
+			e = sliceRanges(e, n, len(e.First))
 		}
 	}
 	for _, e := range free {
@@ -41,17 +41,17 @@ func releases(node sheaf.NodeID, session uint64, free, lost []*wire.Executions, 
 
 // Free builds the commands that end executions of a node without counting them as losses.
 func Free(node sheaf.NodeID, session uint64, free []*wire.Executions) []*fsm.Release {
-	return releases(node, session, free, nil, false)
+	return buildReleases(node, session, free, nil, false)
 }
 
-// like returns an empty list with the run and kind of e.
-func like(e *wire.Executions) *wire.Executions {
+// emptyLike returns an empty list with the run and kind of e.
+func emptyLike(e *wire.Executions) *wire.Executions {
 	return &wire.Executions{Run: e.Run, Generation: e.Generation, Kind: e.Kind}
 }
 
-// part returns the ranges lo to hi of e. It shares their columns.
-func part(e *wire.Executions, lo, hi int) *wire.Executions {
-	p := like(e)
+// sliceRanges returns the ranges lo to hi of e. It shares their columns.
+func sliceRanges(e *wire.Executions, lo, hi int) *wire.Executions {
+	p := emptyLike(e)
 	p.First, p.Count, p.Attempt = e.First[lo:hi:hi], e.Count[lo:hi:hi], e.Attempt[lo:hi:hi]
 	return p
 }
@@ -75,15 +75,15 @@ func each(e *wire.Executions, f func(item)) {
 	}
 }
 
-// cut splits e after n executions; rest is nil if there are no more.
-func cut(e *wire.Executions, n int) (head, rest *wire.Executions) {
+// splitAt splits e after n executions; rest is nil if there are no more.
+func splitAt(e *wire.Executions, n int) (head, rest *wire.Executions) {
 	for i, c := range e.Count {
 		if n >= int(c) {
 			n -= int(c)
 			continue
 		}
-		head = part(e, 0, i)
-		rest = part(e, i, len(e.First))
+		head = sliceRanges(e, 0, i)
+		rest = sliceRanges(e, i, len(e.First))
 		if n > 0 {
 			head.First = append(head.First, e.First[i])
 			head.Count = append(head.Count, uint32(n))

@@ -16,24 +16,24 @@ import (
 
 // Core is the state of one term.
 type Core struct {
-	nodes   map[sheaf.NodeID]*book
+	nodes   map[sheaf.NodeID]*nodeState
 	streams uint64 // started in this term
 }
 
 // New returns an empty Core for a new term.
-func New() *Core { return &Core{nodes: map[sheaf.NodeID]*book{}} }
+func New() *Core { return &Core{nodes: map[sheaf.NodeID]*nodeState{}} }
 
-// book is the state of one node.
-type book struct {
-	id      sheaf.NodeID
-	open    bool // a stream is open, under session
-	session uint64
-	stream  uint64             // number of the latest stream in this term
-	queue   []*wire.Executions // placed in this term and never sent, in order
-	waiting int                // executions in queue
-	sent    map[string]*sentRun
-	asked   map[string]uint64 // runs with an unanswered TakeBack on this stream, and its ID
-	lastAsk uint64
+// nodeState is the state of one node.
+type nodeState struct {
+	id             sheaf.NodeID
+	open           bool // a stream is open, under session
+	session        uint64
+	stream         uint64             // number of the latest stream in this term
+	queue          []*wire.Executions // placed in this term and never sent, in order
+	queued         int                // executions in queue
+	sent           map[string]*sentRun
+	retractions    map[string]uint64 // runs with an unanswered Retract on this stream, and its ID
+	lastRetraction uint64
 }
 
 // sentRun holds the executions of one run that were delivered to the node and have no result yet.
@@ -51,10 +51,10 @@ type item struct {
 	attempt   uint32
 }
 
-func (c *Core) book(id sheaf.NodeID) *book {
+func (c *Core) nodeState(id sheaf.NodeID) *nodeState {
 	b := c.nodes[id]
 	if b == nil {
-		b = &book{id: id, sent: map[string]*sentRun{}, asked: map[string]uint64{}}
+		b = &nodeState{id: id, sent: map[string]*sentRun{}, retractions: map[string]uint64{}}
 		c.nodes[id] = b
 	}
 	return b
@@ -63,9 +63,9 @@ func (c *Core) book(id sheaf.NodeID) *book {
 // Placed queues the executions that a plan placed on a node. Call it for each fsm.Placed with Executions, in log
 // order.
 func (c *Core) Placed(node sheaf.NodeID, e *wire.Executions) {
-	b := c.book(node)
+	b := c.nodeState(node)
 	b.queue = append(b.queue, e)
-	b.waiting += count(e)
+	b.queued += count(e)
 }
 
 // Closed ends a stream of the node, if it is still the open one: an older stream may end after its successor has
@@ -90,7 +90,7 @@ func (c *Core) Lost(node sheaf.NodeID) { delete(c.nodes, node) }
 // Waiting returns the number of executions that wait to be sent to a node.
 func (c *Core) Waiting(node sheaf.NodeID) int {
 	if b := c.nodes[node]; b != nil {
-		return b.waiting
+		return b.queued
 	}
 	return 0
 }
@@ -119,20 +119,20 @@ func (c *Core) Next(node sheaf.NodeID, limit int, snap *state.Snapshot) []*wire.
 	for len(b.queue) > 0 && limit > 0 {
 		e := b.queue[0]
 		b.queue = b.queue[1:]
-		head, rest := cut(e, limit)
+		head, rest := splitAt(e, limit)
 		if rest != nil {
 			b.queue = append([]*wire.Executions{rest}, b.queue...)
 		}
-		b.waiting -= count(head)
+		b.queued -= count(head)
 		r := snap.Run(sheaf.RunID(head.Run))
 		if r == nil {
 			continue
 		}
-		valid := like(head)
+		valid := emptyLike(head)
 		each(head, func(x item) {
 			if snap.Valid(r, x.kind, int(x.partition), x.attempt, n.Number) {
 				state.AppendExecution(valid, int(x.partition), x.attempt)
-				b.note(head.Run, x)
+				b.addSent(head.Run, x)
 			}
 		})
 		if len(valid.First) > 0 {
@@ -159,7 +159,7 @@ func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, most
 		if e.Run != string(run) || e.Kind != wire.Kind_KIND_PARTITION {
 			continue
 		}
-		keep, taken := cut(e, max(count(e)-most, 0))
+		keep, taken := splitAt(e, max(count(e)-most, 0))
 		if taken == nil {
 			continue
 		}
@@ -169,40 +169,40 @@ func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, most
 			b.queue[i] = keep
 		}
 		most -= count(taken)
-		b.waiting -= count(taken)
+		b.queued -= count(taken)
 		free = append(free, taken)
 	}
-	return releases(node, session, free, nil, false)
+	return buildReleases(node, session, free, nil, false)
 }
 
-// TakeBack asks the node to return at most `most` queued executions of a run. It returns nil if the node has no open
-// stream, or has not answered an earlier TakeBack for the run.
-func (c *Core) TakeBack(node sheaf.NodeID, run sheaf.RunID, generation uint32, most uint32) *wire.TakeBack {
+// Retract asks the node to return at most `most` queued executions of a run. It returns nil if the node has no open
+// stream, or has not answered an earlier Retract for the run.
+func (c *Core) Retract(node sheaf.NodeID, run sheaf.RunID, generation uint32, most uint32) *wire.TakeBack {
 	b := c.nodes[node]
-	if b == nil || !b.open || most == 0 || b.asked[string(run)] != 0 {
+	if b == nil || !b.open || most == 0 || b.retractions[string(run)] != 0 {
 		return nil
 	}
-	b.lastAsk++
-	b.asked[string(run)] = b.lastAsk
-	return &wire.TakeBack{Id: b.lastAsk, Run: string(run), Generation: generation, Most: most}
+	b.lastRetraction++
+	b.retractions[string(run)] = b.lastRetraction
+	return &wire.TakeBack{Id: b.lastRetraction, Run: string(run), Generation: generation, Most: most}
 }
 
-// TakenBack handles the client's answer to a TakeBack. The returned commands free the executions that the client
+// Retracted handles the client's answer to a Retract. The returned commands free the executions that the client
 // dropped. There are none if it dropped none, or if it answers a question of another stream. A client that is stopping
 // returns its queue unasked, with ID 0.
-func (c *Core) TakenBack(node sheaf.NodeID, t *wire.TakenBack) []*fsm.Release {
+func (c *Core) Retracted(node sheaf.NodeID, t *wire.TakenBack) []*fsm.Release {
 	b := c.nodes[node]
-	if b == nil || !b.open || t.Dropped == nil || t.Id != 0 && b.asked[t.Dropped.Run] != t.Id {
+	if b == nil || !b.open || t.Dropped == nil || t.Id != 0 && b.retractions[t.Dropped.Run] != t.Id {
 		return nil
 	}
 	if t.Id != 0 {
-		delete(b.asked, t.Dropped.Run)
+		delete(b.retractions, t.Dropped.Run)
 	}
-	each(t.Dropped, func(x item) { b.drop(t.Dropped.Run, x) })
+	each(t.Dropped, func(x item) { b.removeSent(t.Dropped.Run, x) })
 	if count(t.Dropped) == 0 {
 		return nil
 	}
-	return releases(node, b.session, []*wire.Executions{t.Dropped}, nil, false)
+	return buildReleases(node, b.session, []*wire.Executions{t.Dropped}, nil, false)
 }
 
 // Answered records that the client has received the verdicts on its results. These executions are no longer at the
@@ -214,13 +214,13 @@ func (c *Core) Answered(node sheaf.NodeID, a *wire.Answers) {
 	}
 	for i, v := range a.Verdict {
 		if v != byte(wire.Verdict_VERDICT_RESEND) && v != byte(wire.Verdict_VERDICT_UNKNOWN) {
-			b.drop(a.Run, item{a.Kind, a.Partition[i], a.Attempt[i]})
+			b.removeSent(a.Run, item{a.Kind, a.Partition[i], a.Attempt[i]})
 		}
 	}
 }
 
-// note adds x to the executions at the node.
-func (b *book) note(run string, x item) {
+// addSent adds x to the executions at the node.
+func (b *nodeState) addSent(run string, x item) {
 	s := b.sent[run]
 	if s == nil {
 		s = &sentRun{items: map[item]struct{}{}}
@@ -229,7 +229,7 @@ func (b *book) note(run string, x item) {
 	s.items[x] = struct{}{}
 }
 
-func (b *book) drop(run string, x item) bool {
+func (b *nodeState) removeSent(run string, x item) bool {
 	s := b.sent[run]
 	if s == nil {
 		return false
@@ -242,8 +242,8 @@ func (b *book) drop(run string, x item) bool {
 	return had
 }
 
-// wrongSession returns the error for a Hello of an outdated session.
-func wrongSession(h *wire.Hello, is uint64) error {
+// staleSessionError returns the error for a Hello of an outdated session.
+func staleSessionError(h *wire.Hello, is uint64) error {
 	return sheaf.Conflict.Errorf("session %d of node %s is outdated: session %d is registered", h.Session, h.Node, is).
 		WithHint("register again")
 }

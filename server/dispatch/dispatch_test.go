@@ -11,16 +11,16 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// bench is a leader with one node, n, and one run, r, of 20 partitions.
-type bench struct {
+// fixture is a leader with one node, n, and one run, r, of 20 partitions.
+type fixture struct {
 	t     *testing.T
 	m     *fsm.Machine
 	core  *dispatch.Core
 	index uint64
 }
 
-func newBench(t *testing.T) *bench {
-	b := &bench{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), core: dispatch.New()}
+func newFixture(t *testing.T) *fixture {
+	b := &fixture{t: t, m: fsm.New(state.New(&state.MemoryChunks{})), core: dispatch.New()}
 	b.register("boot1")
 	b.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r",
 		JobJson: []byte(
@@ -28,9 +28,9 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-func (b *bench) snap() *state.Snapshot { return b.m.Store().Snapshot() }
+func (b *fixture) snap() *state.Snapshot { return b.m.Store().Snapshot() }
 
-func (b *bench) apply(c *fsm.Command) fsm.Reply {
+func (b *fixture) apply(c *fsm.Command) fsm.Reply {
 	b.t.Helper()
 	data, err := fsm.Encode(c)
 	if err != nil {
@@ -44,13 +44,13 @@ func (b *bench) apply(c *fsm.Command) fsm.Reply {
 	return r
 }
 
-func (b *bench) register(boot string) uint64 {
+func (b *fixture) register(boot string) uint64 {
 	return b.apply(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n"}`),
 		BootId: boot}}}).Session
 }
 
 // place puts partitions first..first+count-1 on the node. It queues them only if known is set.
-func (b *bench) place(first, count uint32, known bool) {
+func (b *fixture) place(first, count uint32, known bool) {
 	b.t.Helper()
 	p := b.apply(&fsm.Command{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{
 		{Run: "r", Node: "n", Session: b.snap().Node("n").Session, First: []uint32{first}, Count: []uint32{count}}}}}}).Placed[0]
@@ -62,14 +62,14 @@ func (b *bench) place(first, count uint32, known bool) {
 	}
 }
 
-func (b *bench) release(all []*fsm.Release) {
+func (b *fixture) release(all []*fsm.Release) {
 	b.t.Helper()
 	for _, r := range all {
 		b.core.Ended("n", b.apply(&fsm.Command{Body: &fsm.Command_Release{Release: r}}).Ended)
 	}
 }
 
-func (b *bench) hello(boot string, queued, executing, finished []*wire.Executions) dispatch.Reconciliation {
+func (b *fixture) hello(boot string, queued, executing, finished []*wire.Executions) dispatch.Reconciliation {
 	b.t.Helper()
 	rec, err := b.core.Hello(&wire.Hello{Node: "n", Session: b.snap().Node("n").Session, BootId: boot, Queued: queued, Executing: executing,
 		Finished: finished}, b.snap())
@@ -83,7 +83,7 @@ func list(first, count, attempt uint32) []*wire.Executions {
 	return []*wire.Executions{{Run: "r", First: []uint32{first}, Count: []uint32{count}, Attempt: []uint32{attempt}}}
 }
 
-func (b *bench) want(what string, got []*wire.Executions, want string) {
+func (b *fixture) want(what string, got []*wire.Executions, want string) {
 	b.t.Helper()
 	text := ""
 	for _, e := range got {
@@ -100,7 +100,7 @@ func (b *bench) want(what string, got []*wire.Executions, want string) {
 }
 
 func TestNothingIsSentTwice(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.place(0, 5, true)
 	b.want("without a stream", b.core.Next("n", 9, b.snap()), "")
 	b.hello("boot1", nil, nil, nil)
@@ -120,7 +120,7 @@ func TestNothingIsSentTwice(t *testing.T) {
 // TestReconnectedClient: executions that the same start of a client does not list never reached it, and are freed.
 // Unsent executions stay in the queue.
 func TestReconnectedClient(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.hello("boot1", nil, nil, nil)
 	b.place(0, 6, true)
 	b.core.Next("n", 6, b.snap())
@@ -142,7 +142,7 @@ func TestReconnectedClient(t *testing.T) {
 // TestRestartedClient: executions that were sent to an earlier start and that this one does not know count as lost.
 // The same holds for a new leader, which does not know the delivered executions.
 func TestRestartedClient(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.hello("boot1", nil, nil, nil)
 	b.place(0, 3, true)
 	b.core.Next("n", 3, b.snap())
@@ -172,8 +172,8 @@ func TestRestartedClient(t *testing.T) {
 	b.want("lost, to a new leader", rec.Release[0].Lost, "2@1 4@1")
 }
 
-func TestNewLeaderFreesWhatTheClientNeverGot(t *testing.T) {
-	b := newBench(t)
+func TestNewLeaderFreesUndelivered(t *testing.T) {
+	b := newFixture(t)
 	b.place(0, 3, false) // by the previous leader
 	b.place(3, 1, true)
 	rec := b.hello("boot1", list(0, 1, 1), nil, nil)
@@ -181,8 +181,8 @@ func TestNewLeaderFreesWhatTheClientNeverGot(t *testing.T) {
 	b.want("start", rec.Start, "0@1")
 }
 
-func TestWhatIsNotValidIsKilled(t *testing.T) {
-	b := newBench(t)
+func TestInvalidExecutionsAreKilled(t *testing.T) {
+	b := newFixture(t)
 	b.place(0, 2, true)
 	rec := b.hello("boot1", list(0, 3, 1),
 		[]*wire.Executions{{Run: "gone", First: []uint32{0}, Count: []uint32{1}, Attempt: []uint32{1}}, list(1, 1, 7)[0]}, list(5, 1, 1))
@@ -197,7 +197,7 @@ func TestWhatIsNotValidIsKilled(t *testing.T) {
 
 // TestRecordedResultsAreNotKilled: when the last result ends the run, the answer to it may still be on its way.
 func TestRecordedResultsAreNotKilled(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.hello("boot1", nil, nil, nil)
 	b.place(0, 3, true)
 	b.core.Next("n", 10, b.snap())
@@ -211,8 +211,8 @@ func TestRecordedResultsAreNotKilled(t *testing.T) {
 	b.want("kills", b.core.Kills("n", b.snap()), "2@1")
 }
 
-func TestTakingBack(t *testing.T) {
-	b := newBench(t)
+func TestRetract(t *testing.T) {
+	b := newFixture(t)
 	rec := b.hello("boot1", nil, nil, nil)
 	b.place(0, 6, true)
 	b.core.Next("n", 4, b.snap())
@@ -222,24 +222,24 @@ func TestTakingBack(t *testing.T) {
 		b.want("withdrawn", all[0].Free, "5@1")
 		b.release(all)
 	}
-	ask := b.core.TakeBack("n", "r", 1, 2)
-	if ask == nil || b.core.TakeBack("n", "r", 1, 2) != nil {
+	ask := b.core.Retract("n", "r", 1, 2)
+	if ask == nil || b.core.Retract("n", "r", 1, 2) != nil {
 		t.Fatal("it is asked twice, or not once")
 	}
 	answer := &wire.TakenBack{Id: ask.Id, Dropped: list(2, 2, 1)[0]}
-	all := b.core.TakenBack("n", answer)
+	all := b.core.Retracted("n", answer)
 	b.want("taken back", all[0].Free, "2-3@1")
 	b.release(all)
-	if got := b.core.TakenBack("n", answer); got != nil {
+	if got := b.core.Retracted("n", answer); got != nil {
 		t.Errorf("an answer counts twice: %v", got)
 	}
 	if got := b.snap().Run("r").Ranges(sheaf.PartitionPending).String(); got != "2-3,5-19" {
 		t.Errorf("pending are %s", got)
 	}
 	// An answer on a closed stream is ignored: the next Hello reports the executions.
-	ask = b.core.TakeBack("n", "r", 1, 1)
+	ask = b.core.Retract("n", "r", 1, 1)
 	b.core.Closed("n", rec.Stream)
-	if got := b.core.TakenBack("n", &wire.TakenBack{Id: ask.Id, Dropped: list(1, 1, 1)[0]}); got != nil {
+	if got := b.core.Retracted("n", &wire.TakenBack{Id: ask.Id, Dropped: list(1, 1, 1)[0]}); got != nil {
 		t.Errorf("%v", got)
 	}
 	next := b.hello("boot1", list(0, 1, 1), nil, nil)
@@ -250,7 +250,7 @@ func TestTakingBack(t *testing.T) {
 }
 
 func TestHelloOfAnOldSession(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.register("boot1")
 	for _, h := range []*wire.Hello{{Node: "n", Session: 1, BootId: "boot1"}, {Node: "n", Session: 2, BootId: "boot9"},
 		{Node: "x", Session: 1}} {
@@ -267,7 +267,7 @@ func TestHelloOfAnOldSession(t *testing.T) {
 // TestReleasesFitCommands: reconciling a node with scattered work takes several commands, and the last one opens the
 // session.
 func TestReleasesFitCommands(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	const n = 5000
 	b.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "wide",
 		JobJson: []byte(

@@ -35,16 +35,16 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 		if n != nil {
 			is = n.Session
 		}
-		return Reconciliation{}, wrongSession(h, is)
+		return Reconciliation{}, staleSessionError(h, is)
 	}
-	b := c.book(n.ID)
+	b := c.nodeState(n.ID)
 	c.streams++
 	b.open, b.session, b.stream = true, h.Session, c.streams
 	b.sent = map[string]*sentRun{}
-	clear(b.asked)
+	clear(b.retractions)
 
 	if n.Remote != "" {
-		h = withoutStrangers(h, snap)
+		h = withoutForeign(h, snap)
 	}
 	listed := map[string]map[item]struct{}{}
 	for _, list := range [][]*wire.Executions{h.Queued, h.Executing, h.Finished} {
@@ -63,18 +63,18 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 	}
 	rec := Reconciliation{Stream: b.stream}
 	for _, e := range h.Queued {
-		b.sort(e, n, snap, &rec.Start, &rec.Kill)
+		b.classify(e, n, snap, &rec.Start, &rec.Kill)
 	}
 	for _, e := range h.Executing {
-		b.sort(e, n, snap, nil, &rec.Kill)
+		b.classify(e, n, snap, nil, &rec.Kill)
 	}
 	if n.Remote != "" {
 		for _, e := range h.Finished {
-			b.sort(withoutCommitted(e, snap), n, snap, &rec.Report, &rec.Kill)
+			b.classify(withoutCommitted(e, snap), n, snap, &rec.Report, &rec.Kill)
 		}
-		rec.Lost = lostIn(n, listed, snap)
+		rec.Lost = lostOutputs(n, listed, snap)
 	}
-	waiting := b.sift(listed)
+	waiting := b.dequeue(listed)
 
 	var missing []*wire.Executions
 	for r := range snap.LiveRuns() {
@@ -82,7 +82,7 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 			if n.Remote != "" && e.Kind != wire.Kind_KIND_PARTITION {
 				continue // the leader asks the region for its list of files until it has it
 			}
-			m := like(e)
+			m := emptyLike(e)
 			each(e, func(x item) {
 				if _, ok := listed[e.Run][x]; ok {
 					return
@@ -104,18 +104,18 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 		lost = nil
 	}
 	if len(missing) > 0 || !n.Joined {
-		rec.Release = releases(n.ID, h.Session, free, lost, true)
+		rec.Release = buildReleases(n.ID, h.Session, free, lost, true)
 	}
 	return rec, nil
 }
 
-// sort divides the executions that the client lists into valid and not, and counts the valid ones as delivered.
-func (b *book) sort(e *wire.Executions, n *state.Node, snap *state.Snapshot, valid, not *[]*wire.Executions) {
+// classify divides the executions that the client lists into valid and not, and counts the valid ones as delivered.
+func (b *nodeState) classify(e *wire.Executions, n *state.Node, snap *state.Snapshot, valid, not *[]*wire.Executions) {
 	r := snap.Run(sheaf.RunID(e.Run))
-	good, bad := like(e), like(e)
+	good, bad := emptyLike(e), emptyLike(e)
 	each(e, func(x item) {
 		if r != nil && snap.Valid(r, x.kind, int(x.partition), x.attempt, n.Number) {
-			b.note(e.Run, x)
+			b.addSent(e.Run, x)
 			state.AppendExecution(good, int(x.partition), x.attempt)
 		} else {
 			state.AppendExecution(bad, int(x.partition), x.attempt)
@@ -129,13 +129,13 @@ func (b *book) sort(e *wire.Executions, n *state.Node, snap *state.Snapshot, val
 	}
 }
 
-// sift removes the executions that the client lists from the queue, and returns the others.
-func (b *book) sift(listed map[string]map[item]struct{}) map[string]map[item]struct{} {
+// dequeue removes the executions that the client lists from the queue, and returns the others.
+func (b *nodeState) dequeue(listed map[string]map[item]struct{}) map[string]map[item]struct{} {
 	left := map[string]map[item]struct{}{}
 	queue := b.queue
-	b.queue, b.waiting = nil, 0
+	b.queue, b.queued = nil, 0
 	for _, e := range queue {
-		keep := like(e)
+		keep := emptyLike(e)
 		each(e, func(x item) {
 			if _, ok := listed[e.Run][x]; ok {
 				return
@@ -148,14 +148,14 @@ func (b *book) sift(listed map[string]map[item]struct{}) map[string]map[item]str
 		})
 		if len(keep.First) > 0 {
 			b.queue = append(b.queue, keep)
-			b.waiting += count(keep)
+			b.queued += count(keep)
 		}
 	}
 	return left
 }
 
-// Paired records that partitions of a run have, or had, two valid attempts. The next Kills checks all of the run.
-func (c *Core) Paired(run sheaf.RunID) {
+// BackupsPlaced records that partitions of a run have, or had, two valid attempts. The next Kills checks all of the run.
+func (c *Core) BackupsPlaced(run sheaf.RunID) {
 	for _, b := range c.nodes {
 		if s := b.sent[string(run)]; s != nil {
 			s.backups = true
@@ -184,18 +184,18 @@ func (c *Core) Kills(node sheaf.NodeID, snap *state.Snapshot) []*wire.Executions
 			if !whole && x.kind == wire.Kind_KIND_PARTITION {
 				continue
 			}
-			if r == nil || !snap.Valid(r, x.kind, int(x.partition), x.attempt, n.Number) && !recorded(r, x) {
+			if r == nil || !snap.Valid(r, x.kind, int(x.partition), x.attempt, n.Number) && !isRecorded(r, x) {
 				dead = append(dead, x)
 			}
 		}
-		kills = append(kills, b.take(run, dead)...)
+		kills = append(kills, b.removeItems(run, dead)...)
 	}
 	return kills
 }
 
-// recorded reports whether the log has the result of an attempt. Its answer is on the way. A region that was told to kill
+// isRecorded reports whether the log has the result of an attempt. Its answer is on the way. A region that was told to kill
 // the attempt would delete its output.
-func recorded(r *state.Run, x item) bool {
+func isRecorded(r *state.Run, x item) bool {
 	if x.kind != wire.Kind_KIND_PARTITION || r.Partitions == nil || int(x.partition) >= r.Partitions.Len() {
 		return false
 	}
@@ -223,9 +223,9 @@ func (c *Core) Ended(node sheaf.NodeID, ended []*wire.Executions) []*wire.Execut
 				}
 			}
 		})
-		kills = append(kills, b.take(e.Run, had)...)
+		kills = append(kills, b.removeItems(e.Run, had)...)
 	}
-	b.sift(gone)
+	b.dequeue(gone)
 	if !b.open {
 		return nil
 	}
@@ -233,7 +233,7 @@ func (c *Core) Ended(node sheaf.NodeID, ended []*wire.Executions) []*wire.Execut
 }
 
 // runs returns the sorted names of the runs with executions at the node.
-func (b *book) runs() []string {
+func (b *nodeState) runs() []string {
 	runs := make([]string, 0, len(b.sent))
 	for run := range b.sent {
 		runs = append(runs, run)
@@ -242,8 +242,8 @@ func (b *book) runs() []string {
 	return runs
 }
 
-// take removes items of a run and returns them, as one message for each kind.
-func (b *book) take(run string, items []item) []*wire.Executions {
+// removeItems removes items of a run and returns them, as one message for each kind.
+func (b *nodeState) removeItems(run string, items []item) []*wire.Executions {
 	slices.SortFunc(items, func(x, y item) int {
 		if x.kind != y.kind {
 			return int(x.kind) - int(y.kind)
@@ -259,13 +259,13 @@ func (b *book) take(run string, items []item) []*wire.Executions {
 			out = append(out, &wire.Executions{Run: run, Kind: x.kind})
 		}
 		state.AppendExecution(out[len(out)-1], int(x.partition), x.attempt)
-		b.drop(run, x)
+		b.removeSent(run, x)
 	}
 	return out
 }
 
-// Stranger reports whether a region keeps another run under this ID than the one that its home has now.
-func Stranger(h *wire.Hello, i int, snap *state.Snapshot) bool {
+// IsForeign reports whether a region keeps another run under this ID than the one that its home has now.
+func IsForeign(h *wire.Hello, i int, snap *state.Snapshot) bool {
 	r := snap.Run(sheaf.RunID(h.Kept[i]))
 	if r == nil {
 		return false
@@ -274,11 +274,11 @@ func Stranger(h *wire.Hello, i int, snap *state.Snapshot) bool {
 		string(h.Manifest[i]) != string(r.Manifest.Root[:])
 }
 
-// withoutStrangers returns the Hello of a region without executions of strangers.
-func withoutStrangers(h *wire.Hello, snap *state.Snapshot) *wire.Hello {
+// withoutForeign returns the Hello of a region without executions of strangers.
+func withoutForeign(h *wire.Hello, snap *state.Snapshot) *wire.Hello {
 	strange := map[string]bool{}
 	for i, run := range h.Kept {
-		strange[run] = strange[run] || Stranger(h, i, snap)
+		strange[run] = strange[run] || IsForeign(h, i, snap)
 	}
 	known := func(list []*wire.Executions) []*wire.Executions {
 		return slices.DeleteFunc(slices.Clone(list), func(e *wire.Executions) bool { return strange[e.Run] })
@@ -287,9 +287,9 @@ func withoutStrangers(h *wire.Hello, snap *state.Snapshot) *wire.Hello {
 		Finished: known(h.Finished)}
 }
 
-// lostIn returns the outputs that a region has committed and does not list. The region may continue from an older
+// lostOutputs returns the outputs that a region has committed and does not list. The region may continue from an older
 // state.
-func lostIn(n *state.Node, listed map[string]map[item]struct{}, snap *state.Snapshot) []*wire.Executions {
+func lostOutputs(n *state.Node, listed map[string]map[item]struct{}, snap *state.Snapshot) []*wire.Executions {
 	var lost []*wire.Executions
 	for r := range snap.Runs() {
 		if r.Spread == nil || r.Partitions == nil || r.Partitions.OnNode(n.Number).Committed == 0 {
@@ -314,7 +314,7 @@ func withoutCommitted(e *wire.Executions, snap *state.Snapshot) *wire.Executions
 	if r == nil || r.Partitions == nil || e.Kind != wire.Kind_KIND_PARTITION {
 		return e
 	}
-	rest := like(e)
+	rest := emptyLike(e)
 	each(e, func(x item) {
 		if int(x.partition) < r.Partitions.Len() {
 			if row := r.Partitions.Row(int(x.partition)); row.State == sheaf.PartitionSucceeded && row.Attempt == x.attempt {

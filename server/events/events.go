@@ -33,7 +33,7 @@ type Gap struct{ After, Until uint64 }
 type Log struct {
 	mu      sync.Mutex
 	index   uint64       // of the newest entry
-	at      stdtime.Time // cluster time of that entry
+	time    stdtime.Time // cluster time of that entry
 	rings   map[sheaf.Topic]*ring
 	watches map[*Watch]struct{}
 	servers map[string]Server // of the newest configuration
@@ -43,9 +43,9 @@ type Log struct {
 func New() *Log {
 	l := &Log{rings: map[sheaf.Topic]*ring{}, watches: map[*Watch]struct{}{}}
 	for _, t := range sheaf.Topics {
-		l.rings[t] = &ring{most: ringBytes}
+		l.rings[t] = &ring{maxBytes: ringBytes}
 	}
-	l.rings[sheaf.TopicPartition].most = partitionRingBytes
+	l.rings[sheaf.TopicPartition].maxBytes = partitionRingBytes
 	return l
 }
 
@@ -54,13 +54,13 @@ func (l *Log) Applied(a fsm.Applied) { l.AppliedFor("", a) }
 
 // AppliedFor is Applied for an entry that somebody asked for. Only the server that wrote the entry knows the name.
 func (l *Log) AppliedFor(name string, a fsm.Applied) {
-	var d derived
+	var d deriver
 	if a.Reply.Err == nil {
-		d.index, d.at, d.after, d.by = a.Index, time(a.After.TimeMs()), a.After, name
+		d.index, d.time, d.after, d.requester = a.Index, time(a.After.TimeMs()), a.After, name
 		d.derive(a)
 	}
 	l.mu.Lock()
-	l.at = time(a.After.TimeMs())
+	l.time = time(a.After.TimeMs())
 	l.mu.Unlock()
 	l.add(a.Index, d.events)
 }
@@ -69,9 +69,9 @@ func (l *Log) AppliedFor(name string, a fsm.Applied) {
 func (l *Log) Restored(s *state.Snapshot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.index, l.at = s.Index(), time(s.TimeMs())
+	l.index, l.time = s.Index(), time(s.TimeMs())
 	for _, r := range l.rings {
-		*r = ring{most: r.most, dropped: l.index}
+		*r = ring{maxBytes: r.maxBytes, dropped: l.index}
 	}
 	l.wake(sheaf.Topics)
 }

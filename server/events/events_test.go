@@ -84,7 +84,7 @@ func (c *cluster) results(run, node string, of map[uint32]sheaf.Outcome) {
 	c.do(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{r}}}})
 }
 
-func outcomesOf(ok, failed []uint32) map[uint32]sheaf.Outcome {
+func outcomeMap(ok, failed []uint32) map[uint32]sheaf.Outcome {
 	m := map[uint32]sheaf.Outcome{}
 	for _, p := range ok {
 		m[p] = sheaf.OutcomeSucceeded
@@ -114,16 +114,16 @@ func trace(events []sheaf.Event) string {
 	return b.String()
 }
 
-// life takes a run and a node through their whole lives.
-func life(c *cluster) {
+// runLifecycle takes a run and a node through their whole lives.
+func runLifecycle(c *cluster) {
 	c.node("n1")
 	c.node("n2")
 	c.run("r", 6)
 	c.place("r", "n1", 0, 4)
 	c.place("r", "n2", 4, 2)
-	c.results("r", "n1", outcomesOf([]uint32{0, 1, 3}, []uint32{2}))
+	c.results("r", "n1", outcomeMap([]uint32{0, 1, 3}, []uint32{2}))
 	c.do(&fsm.Command{Body: &fsm.Command_SetNodeEligibility{SetNodeEligibility: &fsm.SetNodeEligibility{Node: "n1"}}})
-	c.results("r", "n1", outcomesOf([]uint32{0}, nil)) // reported before
+	c.results("r", "n1", outcomeMap([]uint32{0}, nil)) // reported before
 	c.do(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: "n2", Session: 1}}})
 	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "r"}}})
 	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "nope"}}}) // refused
@@ -132,9 +132,9 @@ func life(c *cluster) {
 	c.do(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: "r"}}})
 }
 
-func TestLife(t *testing.T) {
+func TestLifecycle(t *testing.T) {
 	c := newCluster(t)
-	life(c)
+	runLifecycle(c)
 	events, until, gap := c.log.Since(0, sheaf.Topics, 1000)
 	want := strings.TrimLeft(`
 1 node NodeRegistered n1 status=ready reason=host-n1
@@ -163,8 +163,8 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// TestEmptiedNode checks the events of a node that is drained, and of its outputs.
-func TestEmptiedNode(t *testing.T) {
+// TestDrainedNode checks the events of a node that is drained, and of its outputs.
+func TestDrainedNode(t *testing.T) {
 	c := newCluster(t)
 	change := func(n *fsm.ChangeNode) {
 		n.Node = "n1"
@@ -174,7 +174,7 @@ func TestEmptiedNode(t *testing.T) {
 	c.node("n2")
 	c.run("r", 2)
 	c.place("r", "n1", 0, 2)
-	c.results("r", "n1", outcomesOf([]uint32{0, 1}, nil))
+	c.results("r", "n1", outcomeMap([]uint32{0, 1}, nil))
 	change(&fsm.ChangeNode{Change: &fsm.ChangeNode_Drain_{Drain: &fsm.ChangeNode_Drain{}}})
 	change(&fsm.ChangeNode{Change: &fsm.ChangeNode_Drain_{Drain: &fsm.ChangeNode_Drain{}}}) // the same again
 	change(&fsm.ChangeNode{Change: &fsm.ChangeNode_Drain_{Drain: &fsm.ChangeNode_Drain{DeadlineMs: 3_600_000}}})
@@ -220,8 +220,8 @@ var byRows = []string{
 var byCommand = []string{"apply_plan", "commit_partitions", "release", "invalidate_output", "node_prepare_failed", "set_operator",
 	"move_outputs", "adopt_outputs", "raise_level"}
 
-// TestEveryCommandIsThoughtOf fails if a kind of command is in none of these lists, or in both.
-func TestEveryCommandIsThoughtOf(t *testing.T) {
+// TestEveryCommandIsCovered fails if a kind of command is in none of these lists, or in both.
+func TestEveryCommandIsCovered(t *testing.T) {
 	kinds := new(fsm.Command).ProtoReflect().Descriptor().Oneofs().ByName("body").Fields()
 	for i := range kinds.Len() {
 		name := string(kinds.Get(i).Name())
@@ -236,7 +236,7 @@ func TestEveryCommandIsThoughtOf(t *testing.T) {
 // TestServersAgree: servers that apply the same log have the same events.
 func TestServersAgree(t *testing.T) {
 	c, other := newCluster(t), newCluster(t)
-	life(c)
+	runLifecycle(c)
 	for i, b := range c.all {
 		if _, err := other.m.Apply(uint64(i+1), b); err != nil {
 			t.Fatal(err)
@@ -259,7 +259,7 @@ func TestManyRanges(t *testing.T) {
 	for p := uint32(1); p < 1000; p += 2 {
 		odd = append(odd, p)
 	}
-	c.results("r", "n1", outcomesOf(odd, nil))
+	c.results("r", "n1", outcomeMap(odd, nil))
 	events, _, _ := c.log.Since(3, []sheaf.Topic{sheaf.TopicPartition}, 1000)
 	if e := events[0]; e.Count != 500 || !e.More || len(e.Partitions) != maxRanges || e.Partitions[1].First != 3 {
 		t.Errorf("%+v", e)
@@ -270,7 +270,7 @@ func TestManyRanges(t *testing.T) {
 func TestSince(t *testing.T) {
 	l := New()
 	for _, r := range l.rings {
-		r.most = 10 * sizeOf(&sheaf.Event{})
+		r.maxBytes = 10 * eventSize(&sheaf.Event{})
 	}
 	for i := uint64(1); i <= 40; i++ {
 		topic := sheaf.TopicPartition
@@ -310,7 +310,7 @@ func TestSince(t *testing.T) {
 				c.topics, c.after, got, until, gap, c.want, c.until, c.gap)
 		}
 	}
-	if r := l.rings[sheaf.TopicPartition]; r.bytes > r.most {
+	if r := l.rings[sheaf.TopicPartition]; r.bytes > r.maxBytes {
 		t.Errorf("%d bytes are kept", r.bytes)
 	}
 }
@@ -335,7 +335,7 @@ func TestWatches(t *testing.T) {
 
 func TestRestoredIsAGap(t *testing.T) {
 	c := newCluster(t)
-	life(c)
+	runLifecycle(c)
 	other := New()
 	other.Restored(c.m.Store().Snapshot())
 	if _, until, gap := other.Since(3, sheaf.Topics, 10); until != 14 || gap == nil || *gap != (Gap{3, 14}) {
@@ -356,10 +356,10 @@ func TestConfigured(t *testing.T) {
 	}
 }
 
-// TestEveryTableIsThoughtOf fails if rows has no entry for a table of the state.
-func TestEveryTableIsThoughtOf(t *testing.T) {
+// TestEveryTableIsCovered fails if rows has no entry for a table of the state.
+func TestEveryTableIsCovered(t *testing.T) {
 	for _, name := range state.TableNames() {
-		if _, ok := rows[name]; !ok {
+		if _, ok := tableHandlers[name]; !ok {
 			t.Errorf("changes of table %q make no event: add a line to rows in derive.go, nil if they should make none", name)
 		}
 	}

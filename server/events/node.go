@@ -10,7 +10,7 @@ import (
 )
 
 // node adds the events for a change of a node.
-func (d *derived) node(before, after *state.Node) {
+func (d *deriver) node(before, after *state.Node) {
 	if x := cmp.Or(after, before); x.Remote != "" {
 		d.region(before, after)
 		return
@@ -56,7 +56,7 @@ func (d *derived) node(before, after *state.Node) {
 }
 
 // region adds the events for a change of the row of a region.
-func (d *derived) region(before, after *state.Node) {
+func (d *deriver) region(before, after *state.Node) {
 	switch {
 	case after == nil:
 		d.add(sheaf.Event{Topic: sheaf.TopicRegion, Type: "RegionRemoved", Key: before.Remote})
@@ -65,8 +65,8 @@ func (d *derived) region(before, after *state.Node) {
 	}
 }
 
-// told adds the event for the leader's view of a node.
-func (d *derived) told(c *fsm.ChangeNode) {
+// nodeHealth adds the event for the leader's view of a node.
+func (d *deriver) nodeHealth(c *fsm.ChangeNode) {
 	n, tell := d.after.Node(sheaf.NodeID(c.Node)), c.GetTell()
 	if n == nil || tell == nil {
 		return

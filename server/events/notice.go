@@ -7,15 +7,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// notice reports a notification that could not be delivered. Others have no events.
-func (d *derived) notice(before, after *state.Notice) {
-	if before == nil || after == nil || before.Problem == after.Problem && before.GaveUp == after.GaveUp {
+// notification reports a notification that could not be delivered. Others have no events.
+func (d *deriver) notification(before, after *state.Notice) {
+	if before == nil || after == nil || before.LastError == after.LastError && before.Abandoned == after.Abandoned {
 		return
 	}
 	what := "NotificationFailed"
-	if after.GaveUp {
+	if after.Abandoned {
 		what = "NotificationDropped"
 	}
 	d.add(sheaf.Event{Topic: sheaf.TopicRun, Type: what, Key: cmp.Or(string(after.Run), after.Job), Job: after.Job,
-		Namespace: after.Namespace, Reason: after.Problem})
+		Namespace: after.Namespace, Reason: after.LastError})
 }

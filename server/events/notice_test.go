@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestNotices: a notification that cannot be delivered makes events, so that alerts notice it; others make none.
-func TestNotices(t *testing.T) {
+// TestNotifications: a notification that cannot be delivered makes events, so that alerts notice it; others make none.
+func TestNotifications(t *testing.T) {
 	c := newCluster(t)
 	c.do(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: 3}}})
 	c.do(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{Namespace: "default", Name: "hook",

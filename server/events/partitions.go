@@ -15,7 +15,7 @@ const maxRanges = 64
 
 // command adds the events for an entry's effects on partitions: one for each run, node and outcome, however many
 // partitions there are.
-func (d *derived) command(a fsm.Applied) {
+func (d *deriver) command(a fsm.Applied) {
 	switch c := a.Command.Body.(type) {
 	case *fsm.Command_ApplyPlan:
 		for i, p := range c.ApplyPlan.Placements {
@@ -45,12 +45,12 @@ func (d *derived) command(a fsm.Applied) {
 		}
 	case *fsm.Command_AdoptOutputs:
 		if r := d.after.Run(sheaf.RunID(c.AdoptOutputs.Run)); r != nil && a.Reply.Adopted > 0 {
-			event := ofRun(r, sheaf.TopicPartition, "PartitionsReused")
+			event := runEvent(r, sheaf.TopicPartition, "PartitionsReused")
 			event.Count = a.Reply.Adopted
 			d.add(event)
 		}
 	case *fsm.Command_ChangeNode:
-		d.told(c.ChangeNode)
+		d.nodeHealth(c.ChangeNode)
 	case *fsm.Command_SetOperator:
 		d.add(sheaf.Event{Topic: sheaf.TopicOperator, Type: "OperatorSettingsChanged", Key: "autopilot"})
 	case *fsm.Command_RaiseLevel:
@@ -62,8 +62,8 @@ func (d *derived) command(a fsm.Applied) {
 	}
 }
 
-// wholes maps types of events of partitions to those of splits, merges and reduces.
-var wholes = map[wire.Kind]map[string]string{
+// runEventTypes maps types of events of partitions to those of splits, merges and reduces.
+var runEventTypes = map[wire.Kind]map[string]string{
 	wire.Kind_KIND_SPLIT: {"PartitionsPlaced": "SplitPlaced", "PartitionsReleased": "SplitReleased", "AttemptsFailed": "SplitFailed",
 		"AttemptsLost": "SplitLost"},
 	wire.Kind_KIND_MERGE: {"PartitionsPlaced": "MergePlaced", "PartitionsReleased": "MergeReleased", "AttemptsFailed": "MergeFailed",
@@ -76,15 +76,15 @@ var wholes = map[wire.Kind]map[string]string{
 }
 
 // executions adds one event about ranges of a run's executions on a node.
-func (d *derived) executions(what string, e *wire.Executions, node sheaf.NodeID, why string) {
+func (d *deriver) executions(what string, e *wire.Executions, node sheaf.NodeID, why string) {
 	r := d.after.Run(sheaf.RunID(e.Run))
 	if r == nil {
 		return
 	}
-	event := ofRun(r, sheaf.TopicPartition, what)
+	event := runEvent(r, sheaf.TopicPartition, what)
 	event.Node, event.Reason = node, why
 	if e.Kind != wire.Kind_KIND_PARTITION {
-		event.Topic, event.Type = sheaf.TopicRun, wholes[e.Kind][what]
+		event.Topic, event.Type = sheaf.TopicRun, runEventTypes[e.Kind][what]
 		if event.Type != "" {
 			d.add(event)
 		}
@@ -111,13 +111,13 @@ var outcomes = [...]struct {
 
 // results adds the events for a node's results of a run. Results that were superseded or repeated have had their
 // event.
-func (d *derived) results(x *wire.Results, a *wire.Answers) {
+func (d *deriver) results(x *wire.Results, a *wire.Answers) {
 	r := d.after.Run(sheaf.RunID(x.Run))
 	if r == nil || len(a.Verdict) != len(x.Outcome) {
 		return
 	}
 	for _, o := range outcomes {
-		event := ofRun(r, sheaf.TopicPartition, o.what)
+		event := runEvent(r, sheaf.TopicPartition, o.what)
 		event.Node = sheaf.NodeID(x.Node)
 		var all sheaf.Ranges
 		for i, v := range a.Verdict {
@@ -125,7 +125,7 @@ func (d *derived) results(x *wire.Results, a *wire.Answers) {
 				continue
 			}
 			if event.Count == 0 && o.outcome != 0 {
-				event.Reason = reason(x, i)
+				event.Reason = firstMessage(x, i)
 			}
 			event.Count++
 			p := int(x.Partition[i])
@@ -138,7 +138,7 @@ func (d *derived) results(x *wire.Results, a *wire.Answers) {
 		switch {
 		case event.Count == 0:
 		case x.Kind != wire.Kind_KIND_PARTITION:
-			event.Topic, event.Type, event.Count = sheaf.TopicRun, wholes[x.Kind][o.what], 0
+			event.Topic, event.Type, event.Count = sheaf.TopicRun, runEventTypes[x.Kind][o.what], 0
 			if event.Type != "" {
 				d.add(event)
 			}
@@ -148,8 +148,8 @@ func (d *derived) results(x *wire.Results, a *wire.Answers) {
 	}
 }
 
-// reason returns the message of the first item from i on that has one.
-func reason(x *wire.Results, i int) string {
+// firstMessage returns the message of the first item from i on that has one.
+func firstMessage(x *wire.Results, i int) string {
 	for _, t := range x.Text {
 		if int(t.Item) >= i {
 			return t.Message
@@ -159,7 +159,7 @@ func reason(x *wire.Results, i int) string {
 }
 
 // addRanges adds an event about partitions, which may be in any order.
-func (d *derived) addRanges(e sheaf.Event, all sheaf.Ranges) {
+func (d *deriver) addRanges(e sheaf.Event, all sheaf.Ranges) {
 	slices.SortFunc(all, func(a, b sheaf.Range) int { return a.First - b.First })
 	joined := all[:0]
 	for _, x := range all {

@@ -10,14 +10,14 @@ import (
 
 // ring holds the newest events of a topic, in order of their entries.
 type ring struct {
-	most    int // bytes
-	events  []sheaf.Event
-	bytes   int
-	dropped uint64 // entry of the newest event that was dropped
+	maxBytes int // bytes
+	events   []sheaf.Event
+	bytes    int
+	dropped  uint64 // entry of the newest event that was dropped
 }
 
-// sizeOf returns about how many bytes an event takes.
-func sizeOf(e *sheaf.Event) int {
+// eventSize returns about how many bytes an event takes.
+func eventSize(e *sheaf.Event) int {
 	return int(unsafe.Sizeof(*e)) + len(e.Type) + len(e.Key) + len(e.Namespace) + len(e.Job) + len(e.Node) + len(e.Was) + len(e.Status) +
 		len(e.Reason) + len(e.By) +
 		len(e.Partitions)*int(unsafe.Sizeof(sheaf.Range{}))
@@ -25,10 +25,10 @@ func sizeOf(e *sheaf.Event) int {
 
 func (r *ring) push(e sheaf.Event) {
 	r.events = append(r.events, e)
-	r.bytes += sizeOf(&e)
+	r.bytes += eventSize(&e)
 	out := 0
-	for r.bytes > r.most && out < len(r.events)-1 {
-		r.bytes -= sizeOf(&r.events[out])
+	for r.bytes > r.maxBytes && out < len(r.events)-1 {
+		r.bytes -= eventSize(&r.events[out])
 		r.dropped = r.events[out].Index
 		out++
 	}

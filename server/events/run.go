@@ -5,8 +5,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// ofRun returns an event about a run.
-func ofRun(r *state.Run, topic sheaf.Topic, what string) sheaf.Event {
+// runEvent returns an event about a run.
+func runEvent(r *state.Run, topic sheaf.Topic, what string) sheaf.Event {
 	return sheaf.Event{
 		Topic: topic, Type: what, Key: string(r.ID), Namespace: r.Job.Namespace, Job: r.Job.Name,
 		Generation: int(r.Generation), Status: string(r.Status),
@@ -14,40 +14,40 @@ func ofRun(r *state.Run, topic sheaf.Topic, what string) sheaf.Event {
 }
 
 // run adds the events for a change of a run. The method command reports changes of its partitions.
-func (d *derived) run(before, after *state.Run) {
+func (d *deriver) run(before, after *state.Run) {
 	switch {
 	case before == nil:
-		e := ofRun(after, sheaf.TopicRun, "RunRegistered")
+		e := runEvent(after, sheaf.TopicRun, "RunRegistered")
 		e.Count = after.Counts().Total
 		d.add(e)
 		return
 	case after == nil:
-		d.add(ofRun(before, sheaf.TopicRun, "RunDeleted"))
+		d.add(runEvent(before, sheaf.TopicRun, "RunDeleted"))
 		return
 	}
 	if after.Generation != before.Generation {
-		e := ofRun(after, sheaf.TopicRun, "RunRetried")
+		e := runEvent(after, sheaf.TopicRun, "RunRetried")
 		e.Was = string(before.Status)
 		d.add(e)
 	} else if after.Status != before.Status {
-		e := ofRun(after, sheaf.TopicRun, "RunStatusChanged")
+		e := runEvent(after, sheaf.TopicRun, "RunStatusChanged")
 		e.Was, e.Reason = string(before.Status), after.Error
 		d.add(e)
 	}
 	if before.Partitions == nil && after.Partitions != nil {
-		e := ofRun(after, sheaf.TopicRun, "RunSplit")
+		e := runEvent(after, sheaf.TopicRun, "RunSplit")
 		e.Count = after.Partitions.Len()
 		d.add(e)
 	}
 	if before.Stop == state.StopNone && after.Stop != state.StopNone && !after.Status.Terminal() {
-		e := ofRun(after, sheaf.TopicRun, "RunStopping")
+		e := runEvent(after, sheaf.TopicRun, "RunStopping")
 		e.Reason = after.Error
 		d.add(e)
 	}
 	if after.Conflict != nil && after.Conflict != before.Conflict {
-		e := ofRun(after, sheaf.TopicRun, "RunConflict")
-		e.Reason = after.Conflict.Of(after.Job).Message
-		e.Partitions = e.Partitions.Add(after.Conflict.Between[0]).Add(after.Conflict.Between[1])
+		e := runEvent(after, sheaf.TopicRun, "RunConflict")
+		e.Reason = after.Conflict.Public(after.Job).Message
+		e.Partitions = e.Partitions.Add(after.Conflict.Partitions[0]).Add(after.Conflict.Partitions[1])
 		e.Count = 2
 		d.add(e)
 	}
@@ -56,12 +56,12 @@ func (d *derived) run(before, after *state.Run) {
 		if is.Paused {
 			what = "RunHeld"
 		}
-		d.add(ofRun(after, sheaf.TopicRun, what))
+		d.add(runEvent(after, sheaf.TopicRun, what))
 	} else if was != is {
-		d.add(ofRun(after, sheaf.TopicRun, "RunAdjusted"))
+		d.add(runEvent(after, sheaf.TopicRun, "RunAdjusted"))
 	}
 	if after.Image != before.Image {
-		e := ofRun(after, sheaf.TopicRun, "RunImageResolved")
+		e := runEvent(after, sheaf.TopicRun, "RunImageResolved")
 		e.Reason = after.Image
 		d.add(e)
 	}
@@ -69,22 +69,22 @@ func (d *derived) run(before, after *state.Run) {
 }
 
 // prepare adds the events for nodes that could not prepare a run.
-func (d *derived) prepare(before, after *state.Run) {
+func (d *deriver) prepare(before, after *state.Run) {
 	was := map[uint32]uint32{}
 	for _, m := range before.Prepare {
-		was[m.Node] = m.Tries
+		was[m.Node] = m.Attempts
 	}
 	for _, m := range after.Prepare {
-		if m.Tries <= was[m.Node] {
+		if m.Attempts <= was[m.Node] {
 			continue
 		}
-		e := ofRun(after, sheaf.TopicRun, "RunPrepareFailed")
+		e := runEvent(after, sheaf.TopicRun, "RunPrepareFailed")
 		e.Node, e.Reason = d.nodeID(m.Node), m.Error
 		d.add(e)
 	}
 }
 
-func (d *derived) nodeID(number uint32) sheaf.NodeID {
+func (d *deriver) nodeID(number uint32) sheaf.NodeID {
 	if n := d.after.NodeByNumber(number); n != nil {
 		return n.ID
 	}

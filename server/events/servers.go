@@ -25,7 +25,7 @@ func (s Server) role() string {
 func (l *Log) Configured(index uint64, now []Server) {
 	l.mu.Lock()
 	before := l.servers
-	at := l.at
+	at := l.time
 	l.servers = map[string]Server{}
 	for _, s := range now {
 		l.servers[s.ID] = s

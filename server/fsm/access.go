@@ -11,19 +11,19 @@ import (
 
 // Limits of the access rules. They are all in memory and in every snapshot.
 const (
-	maxPolicies    = 1000
-	maxNamespaces  = 1000
-	maxTokens      = 10_000
-	maxPerToken    = 64   // policies; a token's policies are joined whenever one of them changes
-	maxDescription = 256  // bytes, in one line
-	reapTokens     = 1000 // per entry, so that none takes long
+	maxPolicies         = 1000
+	maxNamespaces       = 1000
+	maxTokens           = 10_000
+	maxPoliciesPerToken = 64   // policies; a token's policies are joined whenever one of them changes
+	maxDescription      = 256  // bytes, in one line
+	maxReapedTokens     = 1000 // per entry, so that none takes long
 )
 
 // writeACL changes policies and tokens. It makes all changes or none: the transaction of a refused command is
 // dropped.
 func (s *step) writeACL(c *WriteACL) error {
 	if c.Bootstrap {
-		if err := s.mayBootstrap(c); err != nil {
+		if err := s.checkACLBootstrap(c); err != nil {
 			return err
 		}
 		s.SetACLBootstrap()
@@ -38,7 +38,7 @@ func (s *step) writeACL(c *WriteACL) error {
 		if p == nil {
 			return refuse(sheaf.NotFound, "there is no policy %q", name)
 		}
-		if err := s.ownRule("policy", name, p.From, true); err != nil {
+		if err := s.checkLocalWrite("policy", name, p.From, true); err != nil {
 			return err
 		}
 		s.DeletePolicy(p)
@@ -61,7 +61,7 @@ func (s *step) writeACL(c *WriteACL) error {
 	return nil
 }
 
-func (s *step) mayBootstrap(c *WriteACL) error {
+func (s *step) checkACLBootstrap(c *WriteACL) error {
 	if len(c.PutTokens) != 1 || !c.PutTokens[0].Management || c.PutTokens[0].ExpiresMs != 0 {
 		return refuse(sheaf.Invalid, "the first token must be a single management token that does not expire")
 	}
@@ -81,7 +81,7 @@ func (s *step) putPolicy(c *ACLPolicy) error {
 	if err := checkDescription(c.Description); err != nil {
 		return err
 	}
-	if err := s.ownRule("policy", c.Name, "", false); err != nil {
+	if err := s.checkLocalWrite("policy", c.Name, "", false); err != nil {
 		return err
 	}
 	if s.Policy(c.Name) == nil && s.Policies() >= maxPolicies {
@@ -100,7 +100,7 @@ func (s *step) putToken(c *ACLToken) error {
 		return err
 	}
 	if c.Global {
-		if err := s.needsRegions("global tokens"); err != nil {
+		if err := s.requireRegionsLevel("global tokens"); err != nil {
 			return err
 		}
 		if s.Authority() != "" {
@@ -122,9 +122,9 @@ func (s *step) putToken(c *ACLToken) error {
 	case !t.Management && len(t.Policies) == 0:
 		return sheaf.Invalid.New("a token without policies may do nothing").WithField("policies").
 			WithHint("name its policies, or make it of type management")
-	case len(t.Policies) > maxPerToken:
-		return sheaf.TooLarge.Errorf("the token has %d policies", len(t.Policies)).WithField("policies").WithLimit(fmt.Sprint(maxPerToken))
-	case s.ownTokens() >= maxTokens:
+	case len(t.Policies) > maxPoliciesPerToken:
+		return sheaf.TooLarge.Errorf("the token has %d policies", len(t.Policies)).WithField("policies").WithLimit(fmt.Sprint(maxPoliciesPerToken))
+	case s.countLocalTokens() >= maxTokens:
 		return sheaf.TooLarge.New("there are too many tokens").WithField("token").WithLimit(fmt.Sprint(maxTokens)).
 			WithHint("delete some, or let new ones expire")
 	}
@@ -138,8 +138,8 @@ func (s *step) putToken(c *ACLToken) error {
 	return nil
 }
 
-// ownTokens returns the number of tokens that were created here.
-func (s *step) ownTokens() (n int) {
+// countLocalTokens returns the number of tokens that were created here.
+func (s *step) countLocalTokens() (n int) {
 	for _, t := range s.Tokens() {
 		if t.From == "" {
 			n++
@@ -151,7 +151,7 @@ func (s *step) ownTokens() (n int) {
 func (s *step) reapExpired() {
 	reaped := 0
 	for _, t := range s.Tokens() {
-		if t.Expired(s.TimeMs()) && reaped < reapTokens {
+		if t.Expired(s.TimeMs()) && reaped < maxReapedTokens {
 			s.DeleteToken(t)
 			reaped++
 		}
@@ -170,7 +170,7 @@ func (s *step) writeNamespace(c *WriteNamespace) error {
 	if old != nil && !old.Closed {
 		from = old.From
 	}
-	if err := s.ownRule("namespace", c.Name, from, c.Delete); err != nil {
+	if err := s.checkLocalWrite("namespace", c.Name, from, c.Delete); err != nil {
 		return err
 	}
 	switch {
@@ -198,7 +198,7 @@ func (s *step) deleteNamespace(n *state.Namespace) error {
 		}
 	}
 	for _, id := range runs {
-		if err := s.bury(s.Run(id)); err != nil { // any run that uses its outputs is deleted too
+		if err := s.deleteWithTombstone(s.Run(id)); err != nil { // any run that uses its outputs is deleted too
 			return err
 		}
 	}
@@ -212,8 +212,8 @@ func (s *step) deleteNamespace(n *state.Namespace) error {
 	return nil
 }
 
-// namespaceOf returns a job's namespace. Jobs that did not come from a jobspec may have none.
-func namespaceOf(j *sheaf.Job) string {
+// jobNamespace returns a job's namespace. Jobs that did not come from a jobspec may have none.
+func jobNamespace(j *sheaf.Job) string {
 	if j.Namespace == "" {
 		return sheaf.DefaultNamespace
 	}

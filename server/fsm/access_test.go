@@ -62,14 +62,14 @@ func (s *script) access() string {
 	snap := s.snap()
 	fmt.Fprintf(&b, "bootstrapped at %d\n", snap.ACLBootstrap())
 	for p := range snap.Policies() {
-		fmt.Fprintf(&b, "policy %s: %s%s\n", p.Name, p.Rules, from(p.From))
+		fmt.Fprintf(&b, "policy %s: %s%s\n", p.Name, p.Rules, formatOrigin(p.From))
 	}
 	for t := range snap.Tokens() {
 		fmt.Fprintf(&b, "token %s management=%v policies=%v expired=%v%s\n",
-			t.Accessor, t.Management, t.Policies, t.Expired(s.ms), from(t.From))
+			t.Accessor, t.Management, t.Policies, t.Expired(s.ms), formatOrigin(t.From))
 	}
 	for n := range snap.Namespaces() {
-		fmt.Fprintf(&b, "namespace %s: %s%s", n.Name, n.Description, from(n.From))
+		fmt.Fprintf(&b, "namespace %s: %s%s", n.Name, n.Description, formatOrigin(n.From))
 		if n.Closed {
 			b.WriteString(", closed")
 		}
@@ -78,7 +78,7 @@ func (s *script) access() string {
 	return b.String()
 }
 
-func from(cluster string) string {
+func formatOrigin(cluster string) string {
 	if cluster == "" {
 		return ""
 	}

@@ -14,17 +14,17 @@ import (
 // its node down every time must not be placed for ever.
 const MaxLosses = 5
 
-// ending says how an attempt ends without a commit: freed, lost or failed.
-type ending interface{ ending() }
+// isAttemptEnd says how an attempt ends without a commit: freed, lost or failed.
+type attemptEnd interface{ isAttemptEnd() }
 
-// freed ends an attempt at no cost.
-type freed struct{}
+// endFree ends an attempt at no cost.
+type endFree struct{}
 
-// lost ends an attempt and counts a loss.
-type lost struct{ why string }
+// endLoss ends an attempt and counts a loss.
+type endLoss struct{ reason string }
 
-// failed ends an attempt through the fault of its program or its client.
-type failed struct {
+// endFailure ends an attempt through the fault of its program or its client.
+type endFailure struct {
 	kind     sheaf.FailureKind
 	exitCode int32 // -1 if there is none
 	message  string
@@ -36,13 +36,13 @@ type failed struct {
 	peakKiB    uint32
 }
 
-func (freed) ending()   {}
-func (lost) ending()    {}
-func (*failed) ending() {}
+func (endFree) isAttemptEnd()     {}
+func (endLoss) isAttemptEnd()     {}
+func (*endFailure) isAttemptEnd() {}
 
 // endAttempt ends an attempt at partition i that is valid on n. If the partition has another valid attempt, only the
 // counters change. Otherwise they decide whether it becomes pending or failed.
-func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node, how ending) {
+func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node, how attemptEnd) {
 	t := r.Table()
 	row := t.Row(i)
 	var other *state.Backup
@@ -51,11 +51,11 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 	}
 	policy := ""
 	switch how := how.(type) {
-	case freed:
-	case lost:
+	case endFree:
+	case endLoss:
 		row.Losses++
-	case *failed:
-		policy = onExit(r.Job, how)
+	case *endFailure:
+		policy = exitAction(r.Job, how)
 		row.Failures++
 		row.Failure, row.ExitCode = how.kind, how.exitCode
 		row.DurationMs, row.CPUMs, row.PeakKiB = how.durationMs, how.cpuMs, how.peakKiB
@@ -74,39 +74,39 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 	}
 	row.State, row.StartedMs = sheaf.PartitionPending, 0
 	switch how := how.(type) {
-	case freed:
+	case endFree:
 		row.Attempt, row.Node = 0, 0
-	case lost:
+	case endLoss:
 		row.Attempt = 0
-	case *failed:
+	case *endFailure:
 		row.StartedMs = how.startedMs
 	}
-	s.decide(r, i, row, policy, n, how)
+	s.retryOrFail(r, i, row, policy, n, how)
 }
 
-// decide settles a partition whose last valid attempt ended without a commit. Its row is pending, but StartedMs is
+// retryOrFail settles a partition whose last valid attempt ended without a commit. Its row is pending, but StartedMs is
 // still that of the attempt.
-func (s *step) decide(r *state.RunTxn, i int, row table.Row, policy string, n *state.Node, how ending) {
+func (s *step) retryOrFail(r *state.RunTxn, i int, row table.Row, policy string, n *state.Node, how attemptEnd) {
 	t := r.Table()
 	switch {
 	case row.Losses >= MaxLosses, row.Losses > 0 && r.Share != nil: // the home counts the losses of a share
 		row.State, row.Failure = sheaf.PartitionFailed, sheaf.FailLosses
 		why := "its execution was lost"
-		if l, ok := how.(lost); ok {
-			why = l.why
+		if l, ok := how.(endLoss); ok {
+			why = l.reason
 		}
 		r.Failed(i, state.ErrorItem{Kind: sheaf.FailLosses, ExitCode: -1, Message: s.lostTooOften(why)})
 	case lastAttempt(r.Job, policy, int(row.Failures)):
 		row.State = sheaf.PartitionFailed
 	default:
 		row.StartedMs = 0
-		if _, ok := how.(*failed); ok {
+		if _, ok := how.(*endFailure); ok {
 			row.StartedMs = s.notBefore(r.Job.Retry, uint32(row.Failures))
 		}
 	}
 	t.Set(i, row)
 	if row.State == sheaf.PartitionFailed {
-		s.heed(r, policy)
+		s.applyFailurePolicy(r, policy)
 	}
 }
 
@@ -115,8 +115,8 @@ func lastAttempt(job *sheaf.Job, policy string, failures int) bool {
 	return policy == sheaf.ActionFailPartition || policy == sheaf.ActionFailJob || failures >= job.Retry.Attempts
 }
 
-// heed stops a run after a partition failed, if its job says so.
-func (s *step) heed(r *state.RunTxn, policy string) {
+// applyFailurePolicy stops a run after a partition failed, if its job says so.
+func (s *step) applyFailurePolicy(r *state.RunTxn, policy string) {
 	t := r.Table()
 	switch {
 	case policy == sheaf.ActionFailJob:
@@ -126,8 +126,8 @@ func (s *step) heed(r *state.RunTxn, policy string) {
 	}
 }
 
-// onExit returns the action that the job's policy specifies for a failure, or "".
-func onExit(job *sheaf.Job, f *failed) string {
+// exitAction returns the action that the job's policy specifies for a failure, or "".
+func exitAction(job *sheaf.Job, f *endFailure) string {
 	if f.kind != sheaf.FailExit {
 		return ""
 	}
@@ -160,11 +160,11 @@ func (s *step) notBefore(retry sheaf.Retry, failures uint32) int64 {
 	return s.TimeMs() + delay.Milliseconds()
 }
 
-// wholes lists the kinds of executions that concern a run as a whole.
-var wholes = [...]wire.Kind{wire.Kind_KIND_SPLIT, wire.Kind_KIND_MERGE, wire.Kind_KIND_REDUCE}
+// runKinds lists the kinds of executions that concern a run as a whole.
+var runKinds = [...]wire.Kind{wire.Kind_KIND_SPLIT, wire.Kind_KIND_MERGE, wire.Kind_KIND_REDUCE}
 
-// execOf returns a run's split, merge or reduce.
-func execOf(r *state.Run, k wire.Kind) state.Exec {
+// runExec returns a run's split, merge or reduce.
+func runExec(r *state.Run, k wire.Kind) state.Exec {
 	switch k {
 	case wire.Kind_KIND_SPLIT:
 		return r.Split
@@ -175,7 +175,7 @@ func execOf(r *state.Run, k wire.Kind) state.Exec {
 }
 
 // endExec ends the valid execution of a run's split, merge or reduce without a seal or commit.
-func (s *step) endExec(r *state.RunTxn, k wire.Kind, how ending) {
+func (s *step) endExec(r *state.RunTxn, k wire.Kind, how attemptEnd) {
 	row := r.Change()
 	e, name := &row.Split, "splitting"
 	switch k {
@@ -185,24 +185,24 @@ func (s *step) endExec(r *state.RunTxn, k wire.Kind, how ending) {
 		e, name = &row.Reduce.Exec, "reduce "+strconv.Quote(r.Job.Reduce.Name)
 	}
 	switch how := how.(type) {
-	case freed:
+	case endFree:
 		e.Drop()
-	case lost:
+	case endLoss:
 		e.Drop()
 		e.Losses++
 		if e.Losses >= MaxLosses {
-			s.failWhole(r, k, name+" was "+s.lostTooOften(how.why))
+			s.failExec(r, k, name+" was "+s.lostTooOften(how.reason))
 		}
-	case *failed:
+	case *endFailure:
 		e.Active = false
 		e.Failures++
 		policy := ""
 		if k == wire.Kind_KIND_REDUCE {
-			noteTry(&row.Reduce, how)
-			policy = onExit(r.Job, how)
+			recordReduceFailure(&row.Reduce, how)
+			policy = exitAction(r.Job, how)
 		}
 		if finalFailure(k, how.kind) || lastAttempt(r.Job, policy, int(e.Failures)) {
-			s.failWhole(r, k, name+" failed: "+state.Quoting(how.message, s.causeLine(how.stderr)))
+			s.failExec(r, k, name+" failed: "+state.Quoting(how.message, s.causeLine(how.stderr)))
 			return
 		}
 		e.NotBeforeMs = s.notBefore(r.Job.Retry, e.Failures)
@@ -215,15 +215,15 @@ func finalFailure(k wire.Kind, f sheaf.FailureKind) bool {
 	return k == wire.Kind_KIND_SPLIT && f == sheaf.FailStage || k == wire.Kind_KIND_MERGE && f == sheaf.FailOutput
 }
 
-// failWhole fails a run after its split, merge or reduce has finally failed.
-func (s *step) failWhole(r *state.RunTxn, k wire.Kind, why string) {
+// failExec fails a run after its split, merge or reduce has finally failed.
+func (s *step) failExec(r *state.RunTxn, k wire.Kind, why string) {
 	if k == wire.Kind_KIND_SPLIT {
 		s.stop(r, state.StopSplit, why)
 		return
 	}
 	if k == wire.Kind_KIND_REDUCE { // the outputs of the partitions are merged nevertheless
 		r.Change().Reduce.Error = why
-		s.gather(r)
+		s.startReduceOrMerge(r)
 		return
 	}
 	if cause := r.Error; cause != "" {

@@ -26,7 +26,7 @@ func TestTenMillionPartitionsAreOneRecord(t *testing.T) {
 	}
 	s.line("place r n1 0-9")
 	s.line("cancel r")
-	if got := s.show1("r"); got != "cancelled, 10000000 cancelled" {
+	if got := s.showCancelled("r"); got != "cancelled, 10000000 cancelled" {
 		t.Error(got)
 	}
 	s.line("retry r 7")
@@ -38,7 +38,7 @@ func TestTenMillionPartitionsAreOneRecord(t *testing.T) {
 	runtime.KeepAlive(s)
 }
 
-func (s *script) show1(run string) string {
+func (s *script) showCancelled(run string) string {
 	r := s.snap().Run(sheaf.RunID(run))
 	return fmt.Sprintf("%s, %d cancelled", r.Status, r.Counts().Cancelled)
 }

@@ -9,7 +9,7 @@ func (s *step) changeRun(c *ChangeRun) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil:
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	case r.Status.Terminal():
 		return sheaf.Conflict.Errorf("run %s is over: %s", c.Run, r.Status).WithHint("only an unfinished run can be changed")
 	case c.Priority != nil && (*c.Priority < 1 || *c.Priority > 100):

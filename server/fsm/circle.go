@@ -8,9 +8,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// circle returns the standing jobs that would start each other without end if job were stored, beginning and ending with
+// triggerCycle returns the standing jobs that would start each other without end if job were stored, beginning and ending with
 // job; nil if there are none.
-func (s *step) circle(job *sheaf.Job) []string {
+func (s *step) triggerCycle(job *sheaf.Job) []string {
 	seen := map[string]bool{}
 	var search func(x *sheaf.Job) []string
 	search = func(x *sheaf.Job) []string {
@@ -22,7 +22,7 @@ func (s *step) circle(job *sheaf.Job) []string {
 				continue
 			}
 			seen[of] = true
-			if before := s.Standing(namespaceOf(job), of); before != nil {
+			if before := s.Standing(jobNamespace(job), of); before != nil {
 				if found := search(before.Job()); found != nil {
 					return append(found, x.Name)
 				}
@@ -33,8 +33,8 @@ func (s *step) circle(job *sheaf.Job) []string {
 	return search(job)
 }
 
-// startsItself refuses a circle of jobs.
-func startsItself(circle []string) error {
+// cycleError refuses a circle of jobs.
+func cycleError(circle []string) error {
 	e := &sheaf.Error{Class: sheaf.Invalid, Field: "trigger.on_change",
 		Hint: "leave one of these inputs out of on_change: it is still read"}
 	if len(circle) == 2 {
@@ -45,6 +45,6 @@ func startsItself(circle []string) error {
 	for i := range names {
 		names[i] = fmt.Sprintf("%q", names[i])
 	}
-	e.Msg = "these jobs would start each other without end: " + short(strings.Join(names, ", then "), maxMessage)
+	e.Msg = "these jobs would start each other without end: " + truncate(strings.Join(names, ", then "), maxMessage)
 	return e
 }

@@ -42,11 +42,11 @@ func (s *step) commitPartitions(c *CommitPartitions) error {
 // batch holds the results of one run from one client.
 type batch struct {
 	*wire.Results
-	r     *state.RunTxn
-	node  *state.Node    // nil if unknown
-	fresh bool           // the session is the node's current one
-	texts map[int]string // messages, by item; only looked up, never ranged over
-	tails map[int]string // stderr
+	r              *state.RunTxn
+	node           *state.Node    // nil if unknown
+	currentSession bool           // the session is the node's current one
+	messages       map[int]string // messages, by item; only looked up, never ranged over
+	stderrs        map[int]string // stderr
 }
 
 func (s *step) commit(x *wire.Results) *wire.Answers {
@@ -57,28 +57,28 @@ func (s *step) commit(x *wire.Results) *wire.Answers {
 	a.Partition, a.Attempt = x.Partition, x.Attempt
 	a.Verdict = make([]byte, len(x.Partition))
 	b := &batch{Results: x, r: s.Run(sheaf.RunID(x.Run)), node: s.Node(sheaf.NodeID(x.Node))}
-	b.fresh = b.node != nil && b.node.Session == x.Session
+	b.currentSession = b.node != nil && b.node.Session == x.Session
 	for _, t := range x.Text {
-		if b.texts == nil {
-			b.texts, b.tails = map[int]string{}, map[int]string{}
+		if b.messages == nil {
+			b.messages, b.stderrs = map[int]string{}, map[int]string{}
 		}
-		b.texts[int(t.Item)], b.tails[int(t.Item)] = short(t.Message, maxMessage), tail(t.Stderr, maxStderr)
+		b.messages[int(t.Item)], b.stderrs[int(t.Item)] = truncate(t.Message, maxMessage), tail(t.Stderr, maxStderr)
 	}
 	for i := range x.Partition {
 		v := wire.Verdict_VERDICT_SUPERSEDED
 		switch {
 		case b.r == nil:
 		case x.Kind == wire.Kind_KIND_PARTITION && b.r.IsReduce(int(x.Partition[i])):
-			v = s.endOne(b, wire.Kind_KIND_REDUCE, i) // from a client that still has its record, but no longer the run's job
+			v = s.commitExec(b, wire.Kind_KIND_REDUCE, i) // from a client that still has its record, but no longer the run's job
 		case x.Kind == wire.Kind_KIND_PARTITION:
 			v = s.commitOne(b, i)
 		default:
-			v = s.endOne(b, x.Kind, i)
+			v = s.commitExec(b, x.Kind, i)
 		}
 		a.Verdict[i] = byte(v)
 	}
 	if b.r != nil {
-		s.settle(b.r)
+		s.advance(b.r)
 	}
 	return a
 }
@@ -88,7 +88,7 @@ func (s *step) commit(x *wire.Results) *wire.Answers {
 func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	r, p, attempt := b.r, int(b.Partition[i]), b.Attempt[i]
 	if r.Partitions == nil || p >= r.Partitions.Len() {
-		return over(r)
+		return invalidVerdict(r)
 	}
 	t := r.Table()
 	row := t.Row(p)
@@ -96,7 +96,7 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 		return wire.Verdict_VERDICT_ALREADY
 	}
 	if r.Stopping() {
-		return over(r)
+		return invalidVerdict(r)
 	}
 	outcome := sheaf.Outcome(b.Outcome[i])
 	if row.State != sheaf.PartitionAssigned && row.Attempt == attempt && row.State != sheaf.PartitionSucceeded &&
@@ -108,23 +108,23 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 		return wire.Verdict_VERDICT_RECORDED // this failure is on record already; the answer was lost
 	}
 	if !s.valid(r, row, p, attempt, b.node) && !(faultNoFence && b.node != nil && outcome == sheaf.OutcomeSucceeded) {
-		return over(r)
+		return invalidVerdict(r)
 	}
-	if !b.fresh {
+	if !b.currentSession {
 		return wire.Verdict_VERDICT_RESEND
 	}
 	if outcome == sheaf.OutcomeLost {
-		s.endAttempt(r, p, attempt, b.node, s.lostOnClient(b.texts[i]))
+		s.endAttempt(r, p, attempt, b.node, s.lostOnClient(b.messages[i]))
 		return wire.Verdict_VERDICT_RECORDED
 	}
 	if outcome == sheaf.OutcomeFailed {
-		f := b.failed(i)
+		f := b.failure(i)
 		if f.kind == sheaf.FailPrepare {
-			s.endAttempt(r, p, attempt, b.node, freed{})
+			s.endAttempt(r, p, attempt, b.node, endFree{})
 			s.markPrepare(r, b.node, f.message, false)
 			return wire.Verdict_VERDICT_RECORDED
 		}
-		if onExit(r.Job, f) != sheaf.ActionIgnore {
+		if exitAction(r.Job, f) != sheaf.ActionIgnore {
 			s.endAttempt(r, p, attempt, b.node, f)
 			return wire.Verdict_VERDICT_RECORDED
 		}
@@ -160,19 +160,19 @@ func (s *step) valid(r *state.RunTxn, row table.Row, p int, attempt uint32, n *s
 	return other != nil && other.Attempt == attempt && other.Node == n.Number
 }
 
-// over returns the verdict on an attempt that is not valid.
-func over(r *state.RunTxn) wire.Verdict {
+// invalidVerdict returns the verdict on an attempt that is not valid.
+func invalidVerdict(r *state.RunTxn) wire.Verdict {
 	if r.Stopping() {
 		return wire.Verdict_VERDICT_CANCELLED
 	}
 	return wire.Verdict_VERDICT_SUPERSEDED
 }
 
-// endOne returns the verdict on the result of a split, merge or reduce. A split or merge succeeds only by its seal,
+// commitExec returns the verdict on the result of a split, merge or reduce. A split or merge succeeds only by its seal,
 // which comes before the result. A reduce succeeds by its result, like a partition.
-func (s *step) endOne(b *batch, kind wire.Kind, i int) wire.Verdict {
+func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 	r, attempt := b.r, b.Attempt[i]
-	e := execOf(r.Run, kind)
+	e := runExec(r.Run, kind)
 	outcome := sheaf.Outcome(b.Outcome[i])
 	switch {
 	case e.Done && e.Attempt == attempt:
@@ -183,23 +183,23 @@ func (s *step) endOne(b *batch, kind wire.Kind, i int) wire.Verdict {
 		return wire.Verdict_VERDICT_RECORDED
 	case b.node == nil || !e.Valid(attempt, b.node.Number):
 		return wire.Verdict_VERDICT_SUPERSEDED
-	case !b.fresh:
+	case !b.currentSession:
 		return wire.Verdict_VERDICT_RESEND
 	}
 	if kind == wire.Kind_KIND_REDUCE &&
-		(outcome == sheaf.OutcomeSucceeded || outcome == sheaf.OutcomeFailed && onExit(r.Job, b.failed(i)) == sheaf.ActionIgnore) {
+		(outcome == sheaf.OutcomeSucceeded || outcome == sheaf.OutcomeFailed && exitAction(r.Job, b.failure(i)) == sheaf.ActionIgnore) {
 		s.commitReduce(b, i)
 		return wire.Verdict_VERDICT_COMMITTED
 	}
 	switch outcome {
 	case sheaf.OutcomeLost:
-		s.endExec(r, kind, s.lostOnClient(b.texts[i]))
+		s.endExec(r, kind, s.lostOnClient(b.messages[i]))
 	case sheaf.OutcomeSucceeded:
-		s.endExec(r, kind, &failed{kind: sheaf.FailDriver, exitCode: -1, message: s.wording(textNotSealed)})
+		s.endExec(r, kind, &endFailure{kind: sheaf.FailDriver, exitCode: -1, message: s.text(textNotSealed)})
 	default:
-		f := b.failed(i)
+		f := b.failure(i)
 		if kind == wire.Kind_KIND_REDUCE && f.kind == sheaf.FailPrepare {
-			s.endExec(r, kind, freed{})
+			s.endExec(r, kind, endFree{})
 			s.markPrepare(r, b.node, f.message, false)
 			break
 		}
@@ -208,21 +208,21 @@ func (s *step) endOne(b *batch, kind wire.Kind, i int) wire.Verdict {
 	return wire.Verdict_VERDICT_RECORDED
 }
 
-func (b *batch) text(i int, otherwise string) string {
-	if t := b.texts[i]; t != "" {
+func (b *batch) message(i int, otherwise string) string {
+	if t := b.messages[i]; t != "" {
 		return t
 	}
 	return otherwise
 }
 
-// failed returns the failure of item i.
-func (b *batch) failed(i int) *failed {
-	f := &failed{kind: sheaf.FailureKind(b.Failure[i]), exitCode: b.ExitCode[i], stderr: b.tails[i],
+// failure returns the failure of item i.
+func (b *batch) failure(i int) *endFailure {
+	f := &endFailure{kind: sheaf.FailureKind(b.Failure[i]), exitCode: b.ExitCode[i], stderr: b.stderrs[i],
 		startedMs: b.StartedMs[i], durationMs: b.DurationMs[i], cpuMs: b.CpuMs[i], peakKiB: b.PeakMemoryKib[i]}
 	otherwise := "failed: " + f.kind.String()
 	if f.kind == sheaf.FailExit {
 		otherwise = fmt.Sprintf("exit code %d", f.exitCode)
 	}
-	f.message = b.text(i, otherwise)
+	f.message = b.message(i, otherwise)
 	return f
 }

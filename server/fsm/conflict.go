@@ -12,21 +12,21 @@ func (s *step) noteConflict(c *NoteConflict) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil:
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	case len(c.FirstDigest) != len(table.Digest{}) || len(c.SecondDigest) != len(table.Digest{}) || c.First >= c.Second:
 		return refuse(sheaf.Invalid, "the conflict of run %s does not name two outputs", c.Run)
 	case r.Status != sheaf.RunRunning && r.Status != sheaf.RunPending || r.Stopping():
 		return nil // it is merging or over
 	}
-	is := &state.Conflict{Output: c.Output, Path: c.Path, Directory: c.Directory, Between: [2]int{int(c.First), int(c.Second)},
+	is := &state.Conflict{Output: c.Output, Path: c.Path, Directory: c.Directory, Partitions: [2]int{int(c.First), int(c.Second)},
 		Manifests: [2]table.Digest{table.Digest(c.FirstDigest), table.Digest(c.SecondDigest)}}
 	origins := s.Origins()
-	if !origins.Between(r.Run, is) || r.Conflict != nil && origins.Between(r.Run, r.Conflict) {
+	if !origins.ConflictHolds(r.Run, is) || r.Conflict != nil && origins.ConflictHolds(r.Run, r.Conflict) {
 		return nil
 	}
 	r.Change().Conflict = is
 	if r.Job.Failure.StopAfter != nil {
-		s.stop(r, state.StopConflict, is.Of(r.Job).Message)
+		s.stop(r, state.StopConflict, is.Public(r.Job).Message)
 	}
 	return nil
 }

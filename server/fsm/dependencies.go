@@ -9,10 +9,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// comesAfter resolves the names in the job's after to runs: the run with that ID, or else the latest run of the job
+// resolveAfter resolves the names in the job's after to runs: the run with that ID, or else the latest run of the job
 // with that name. Runs that succeeded need no wait. All of these runs exist already, so runs never wait for each
 // other in a cycle.
-func (s *step) comesAfter(r *state.Run) error {
+func (s *step) resolveAfter(r *state.Run) error {
 	for i, name := range r.Job.After {
 		before := s.Peek(sheaf.RunID(name))
 		if before == nil || before.Job.Namespace != r.Job.Namespace {
@@ -33,20 +33,20 @@ func (s *step) comesAfter(r *state.Run) error {
 	return nil
 }
 
-// unmet returns why a run in waits can no longer succeed, or "" if all of them can.
-func (s *step) unmet(waits []sheaf.RunID) string {
+// failedDependency returns why a run in waits can no longer succeed, or "" if all of them can.
+func (s *step) failedDependency(waits []sheaf.RunID) string {
 	for _, id := range waits {
 		switch before := s.Peek(id); {
 		case before == nil:
 			return fmt.Sprintf("run %s, which it comes after, was deleted", id)
 		case before.Status.Terminal() && before.Status != sheaf.RunSucceeded:
-			return notSucceeded(before)
+			return dependencyError(before)
 		}
 	}
 	return ""
 }
 
-func notSucceeded(before *state.Run) string {
+func dependencyError(before *state.Run) string {
 	why := fmt.Sprintf("run %s, which it comes after, was %s", before.ID, before.Status)
 	if before.Status == sheaf.RunFailed {
 		why = fmt.Sprintf("run %s, which it comes after, failed", before.ID)
@@ -54,11 +54,11 @@ func notSucceeded(before *state.Run) string {
 	if before.Error != "" {
 		why += ": " + before.Error
 	}
-	return short(why, maxMessage)
+	return truncate(why, maxMessage)
 }
 
-// letGo tells the runs that wait for a run about its end: they stop waiting for it, or fail with it.
-func (s *step) letGo(ended *state.RunTxn) {
+// releaseDependents tells the runs that wait for a run about its end: they stop waiting for it, or fail with it.
+func (s *step) releaseDependents(ended *state.RunTxn) {
 	for _, id := range s.WaitingRuns() {
 		if !slices.Contains(s.Peek(id).Waits, ended.ID) {
 			continue
@@ -69,19 +69,19 @@ func (s *step) letGo(ended *state.RunTxn) {
 		}
 		s.reply.Freed = append(s.reply.Freed, id)
 		if ended.Status != sheaf.RunSucceeded {
-			s.stop(r, state.StopAfterRun, notSucceeded(ended.Run))
+			s.stop(r, state.StopAfterRun, dependencyError(ended.Run))
 			continue
 		}
 		r.Change().Waits = slices.DeleteFunc(slices.Clone(r.Waits), func(x sheaf.RunID) bool { return x == ended.ID })
 	}
 }
 
-// waitAgain lets a retried run wait again for the runs it comes after, if it failed because of one of them.
-func (s *step) waitAgain(r *state.RunTxn) error {
+// restoreDependencies lets a retried run wait again for the runs it comes after, if it failed because of one of them.
+func (s *step) restoreDependencies(r *state.RunTxn) error {
 	if !r.Status.Terminal() || len(r.Waits) == 0 {
 		return nil
 	}
-	if why := s.unmet(r.Waits); why != "" {
+	if why := s.failedDependency(r.Waits); why != "" {
 		why, _, _ = strings.Cut(why, ": ") // without that run's error: it quotes stderr, which the caller may not read
 		return sheaf.Conflict.New(why).WithHint("retry that run first, or submit this job again")
 	}

@@ -57,7 +57,7 @@ func (s *step) endDrain(n *state.Node, c *ChangeNode_EndDrain) error {
 		return nil
 	case n.Drain == nil || n.Drain.Done != nil:
 		return nil
-	case s.holdsWork(n.Number) || s.outputsOn(n.Number) > 0:
+	case s.hasExecutions(n.Number) || s.outputsOn(n.Number) > 0:
 		return refuse(sheaf.Conflict, "node %s is not empty yet", n.ID)
 	}
 	d := *n.Drain
@@ -109,7 +109,7 @@ func (s *step) moveOutputs(c *MoveOutputs) error {
 	}
 	r := s.Run(sheaf.RunID(o.Run))
 	if r == nil {
-		return s.noRun(o.Run)
+		return s.runNotFound(o.Run)
 	}
 	if res := r.Result; c.MergeAttempt > 0 && res.Sealed && res.Attempt == c.MergeAttempt && res.Node == from.Number {
 		r.Change().Result.Node = to.Number
@@ -138,8 +138,8 @@ func (s *step) moveOutputs(c *MoveOutputs) error {
 	return nil
 }
 
-// noteLost records which outputs of a finished run are lost.
-func (s *step) noteLost(r *state.RunTxn, o *wire.Executions) {
+// recordLost records which outputs of a finished run are lost.
+func (s *step) recordLost(r *state.RunTxn, o *wire.Executions) {
 	if r.Partitions == nil {
 		return
 	}

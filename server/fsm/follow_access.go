@@ -12,7 +12,7 @@ import (
 
 // followAccess begins or ends to follow the access rules of another cluster, or takes over changes of them.
 func (s *step) followAccess(c *FollowAccess) error {
-	if err := s.needsRegions("shared access rules"); err != nil {
+	if err := s.requireRegionsLevel("shared access rules"); err != nil {
 		return err
 	}
 	if c.Changes == nil {
@@ -27,7 +27,7 @@ func (s *step) followAccess(c *FollowAccess) error {
 		}
 	}
 	if len(c.Changes.DeleteTokens) > 0 {
-		s.forgetRevoked()
+		s.pruneRevoked()
 	}
 	for _, p := range c.Changes.PutPolicies {
 		s.PutPolicy(&state.Policy{Name: p.Name, Description: p.Description, Rules: p.Rules, From: c.Cluster})
@@ -36,7 +36,7 @@ func (s *step) followAccess(c *FollowAccess) error {
 		s.PutNamespace(&state.Namespace{Name: n.Name, Description: n.Description, From: c.Cluster})
 	}
 	for _, t := range c.Changes.PutTokens {
-		if err := s.takeOver(t, c.Cluster); err != nil {
+		if err := s.importToken(t, c.Cluster); err != nil {
 			return err
 		}
 	}
@@ -53,8 +53,8 @@ func (s *step) followAccess(c *FollowAccess) error {
 	return nil
 }
 
-// needsRegions refuses something that servers of the first release cannot read.
-func (s *step) needsRegions(what string) error {
+// requireRegionsLevel refuses something that servers of the first release cannot read.
+func (s *step) requireRegionsLevel(what string) error {
 	if s.Level() >= level.Regions {
 		return nil
 	}
@@ -78,15 +78,15 @@ func (s *step) follow(c *FollowAccess) error {
 		}
 	}
 	if c.Continues {
-		s.inherit(s.Authority(), c.Cluster)
+		s.reassignOrigin(s.Authority(), c.Cluster)
 	}
 	s.SetAuthority(c.Cluster)
 	return nil
 }
 
-// inherit changes the origin of rows from one cluster to another. Of this cluster's own rows, for which was is empty, only
+// reassignOrigin changes the origin of rows from one cluster to another. Of this cluster's own rows, for which was is empty, only
 // global tokens change: a token that the other one has deleted must not stay valid here.
-func (s *step) inherit(was, now string) {
+func (s *step) reassignOrigin(was, now string) {
 	for _, t := range s.Tokens() {
 		if t.Global && t.From == was {
 			moved := *t
@@ -113,8 +113,8 @@ func (s *step) inherit(was, now string) {
 	}
 }
 
-// takeOver adds a global token. Tokens that are local here, or were revoked here, stay as they are.
-func (s *step) takeOver(c *wire.SharedToken, cluster string) error {
+// importToken adds a global token. Tokens that are local here, or were revoked here, stay as they are.
+func (s *step) importToken(c *wire.SharedToken, cluster string) error {
 	t := &state.Token{
 		Accessor: c.Accessor, Name: c.Name, Management: c.Management, Policies: c.Policies, CreatedMs: c.CreatedMs, ExpiresMs: c.ExpiresMs,
 		Global: true, From: cluster,
@@ -146,8 +146,8 @@ func (s *step) revoke(t *state.Token) {
 	s.PutToken(&gone)
 }
 
-// forgetRevoked limits the number of revoked tokens. It forgets the oldest ones.
-func (s *step) forgetRevoked() {
+// pruneRevoked limits the number of revoked tokens. It forgets the oldest ones.
+func (s *step) pruneRevoked() {
 	revoked := slices.DeleteFunc(s.Tokens(), func(t *state.Token) bool { return !t.Revoked })
 	slices.SortStableFunc(revoked, func(a, b *state.Token) int { return cmp.Compare(a.CreatedMs, b.CreatedMs) })
 	for _, t := range revoked[:max(len(revoked)-maxTokens, 0)] {
@@ -169,9 +169,9 @@ func (s *step) closeNamespace(n *state.Namespace) {
 	}
 }
 
-// ownRule refuses to write a policy or namespace that this cluster takes over from another one. from is the cluster that
+// checkLocalWrite refuses to write a policy or namespace that this cluster takes over from another one. from is the cluster that
 // the existing one is from.
-func (s *step) ownRule(field, name, from string, deletes bool) error {
+func (s *step) checkLocalWrite(field, name, from string, deletes bool) error {
 	if s.Authority() == "" || deletes && from != s.Authority() {
 		return nil
 	}

@@ -26,7 +26,7 @@ var ErrUnknownCommand = errors.New("the log holds a command that this version do
 type Machine struct {
 	store   *state.Store
 	observe func(Applied)
-	halted  error
+	haltErr error
 }
 
 // Applied is an applied entry with its effects.
@@ -51,13 +51,13 @@ func (m *Machine) Store() *state.Store { return m.store }
 // Apply applies the entry at index. An error is fatal: the machine has halted, it applies neither this nor any later
 // entry, and the process should exit.
 func (m *Machine) Apply(index uint64, data []byte) (Reply, error) {
-	if m.halted != nil {
-		return Reply{}, m.halted
+	if m.haltErr != nil {
+		return Reply{}, m.haltErr
 	}
 	reply, err := m.apply(index, data)
 	if err != nil {
-		m.halted = fmt.Errorf("apply entry %d: %w", index, err)
-		return Reply{}, m.halted
+		m.haltErr = fmt.Errorf("apply entry %d: %w", index, err)
+		return Reply{}, m.haltErr
 	}
 	return reply, nil
 }
@@ -107,17 +107,17 @@ type Image struct {
 
 // WriteTo writes the image in the format that Restore reads.
 func (i *Image) WriteTo(w io.Writer) (int64, error) {
-	c := &counter{w: w}
+	c := &countingWriter{w: w}
 	err := i.snap.Persist(c, i.chunks)
 	return c.n, err
 }
 
-type counter struct {
+type countingWriter struct {
 	w io.Writer
 	n int64
 }
 
-func (c *counter) Write(b []byte) (int, error) {
+func (c *countingWriter) Write(b []byte) (int, error) {
 	n, err := c.w.Write(b)
 	c.n += int64(n)
 	return n, err
@@ -126,10 +126,10 @@ func (c *counter) Write(b []byte) (int, error) {
 // step applies one command.
 type step struct {
 	*state.Txn
-	reply Reply
-	able  map[sheaf.RunID]int // number of nodes that can take a run, by run
-	// gaveUp is the run that last gave up an output.
-	gaveUp *state.RunTxn
+	reply         Reply
+	feasibleCount map[sheaf.RunID]int // number of nodes that can take a run, by run
+	// lastInvalidated is the run that last gave up an output.
+	lastInvalidated *state.RunTxn
 }
 
 // Reply is the outcome of a command. Fields that do not apply to the command are zero.
@@ -169,8 +169,8 @@ func refuse(class sheaf.Class, format string, args ...any) *sheaf.Error {
 	return class.Errorf(format, args...)
 }
 
-// noRun returns the error for a command about a run that does not exist.
-func (s *step) noRun(id string) *sheaf.Error {
+// runNotFound returns the error for a command about a run that does not exist.
+func (s *step) runNotFound(id string) *sheaf.Error {
 	if s.Tombstone(sheaf.RunID(id)) != nil {
 		return refuse(sheaf.NotFound, "run %s was deleted", id)
 	}

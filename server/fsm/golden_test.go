@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// firstScript is the short life of a cluster. It uses every kind of command in the first release's log.
-var firstScript = []string{
+// initialScript is the short life of a cluster. It uses every kind of command in the first release's log.
+var initialScript = []string{
 	"bootstrap c1 here", "node n1 boot=a", "node n2 boot=a", "eligible n2 false", "eligible n2 true",
 	"job r count=6 attempts=2 tolerate=1 outputs", "job s split", "job slow count=1 timeout=1s", "job gone count=1",
 	"image r sha256:1", "place r n1 0-3", "place r n2 4-5", "place r n2 0 backup", "split s n1", "place slow n1 0", "cancel gone",
@@ -87,7 +87,7 @@ func golden(t *testing.T, name string, got []byte) []byte {
 // TestCommandBytes: an entry of an old log never changes its meaning. testdata holds the bytes of every kind of
 // command. Add to them, but never change them.
 func TestCommandBytes(t *testing.T) {
-	_, log := runGolden(t, append(slices.Clone(firstScript), laterScript...)...)
+	_, log := runGolden(t, append(slices.Clone(initialScript), laterScript...)...)
 	first := map[string]string{}
 	var order []string
 	for _, b := range log {
@@ -117,7 +117,7 @@ func TestCommandBytes(t *testing.T) {
 // TestGoldenLogReplays applies the log of the first release and compares the state with its digest. A snapshot of
 // that release must lead to the same state.
 func TestGoldenLogReplays(t *testing.T) {
-	s, log := runGolden(t, firstScript...)
+	s, log := runGolden(t, initialScript...)
 	var file bytes.Buffer
 	for _, b := range log {
 		fmt.Fprintln(&file, hex.EncodeToString(b))

@@ -24,7 +24,7 @@ func (s *step) putChunk(c *PutChunk) error {
 	}
 	r := s.Run(sheaf.RunID(k.Run))
 	if r == nil {
-		return s.noRun(k.Run)
+		return s.runNotFound(k.Run)
 	}
 	if len(k.Data) == 0 || len(k.Data) > state.MaxChunk {
 		return sheaf.Invalid.Errorf("a chunk has %d bytes", len(k.Data)).WithLimitf("1 to %d", state.MaxChunk)
@@ -32,15 +32,15 @@ func (s *step) putChunk(c *PutChunk) error {
 	if k.SplitAttempt == state.RowsAttempt {
 		return s.putRows(r, k)
 	}
-	if of := draftOf(r.Run); of.writer == k.SplitAttempt && of.before+int(k.Sequence) < len(r.Manifest.Chunks) {
-		if r.Manifest.Chunks[of.before+int(k.Sequence)].Digest != sha256.Sum256(k.Data) {
+	if of := currentDraft(r.Run); of.writer == k.SplitAttempt && of.priorChunks+int(k.Sequence) < len(r.Manifest.Chunks) {
+		if r.Manifest.Chunks[of.priorChunks+int(k.Sequence)].Digest != sha256.Sum256(k.Data) {
 			return refuse(sheaf.Conflict, "chunk %d of run %s, split attempt %d, exists with other content",
 				k.Sequence, k.Run, k.SplitAttempt)
 		}
-		s.reply.Contiguous, s.reply.Sealed = uint32(len(r.Manifest.Chunks)-of.before), r.Manifest.Sealed
+		s.reply.Contiguous, s.reply.Sealed = uint32(len(r.Manifest.Chunks)-of.priorChunks), r.Manifest.Sealed
 		return nil
 	}
-	if err := s.mayWrite(r, k.SplitAttempt, k.Node, k.Session); err != nil {
+	if err := s.checkSplitWriter(r, k.SplitAttempt, k.Node, k.Session); err != nil {
 		return err
 	}
 	return s.addChunk(r, k)
@@ -49,15 +49,15 @@ func (s *step) putChunk(c *PutChunk) error {
 // draft is the part of a manifest that one split writes. A run over several regions has a split for each group of inputs,
 // and the draft follows the chunks of earlier groups.
 type draft struct {
-	writer uint32 // the split attempt that wrote the latest chunk
-	before int    // the number of earlier chunks
-	first  uint32 // the partition with which the draft begins
+	writer      uint32 // the split attempt that wrote the latest chunk
+	priorChunks int    // the number of earlier chunks
+	first       uint32 // the partition with which the draft begins
 }
 
-func draftOf(r *state.Run) draft {
+func currentDraft(r *state.Run) draft {
 	d := draft{writer: r.Manifest.Attempt, first: r.FirstListed()}
 	if r.Spread != nil {
-		d.writer, d.before = r.Spread.Writer, int(r.Spread.Chunks)
+		d.writer, d.priorChunks = r.Spread.Writer, int(r.Spread.Chunks)
 	}
 	return d
 }
@@ -65,21 +65,21 @@ func draftOf(r *state.Run) draft {
 // addChunk adds a chunk to the draft of a split attempt, and drops the draft of an earlier attempt. If chunks are missing
 // before this one, it only says where to resume.
 func (s *step) addChunk(r *state.RunTxn, k *wire.ManifestChunk) error {
-	d := draftOf(r.Run)
+	d := currentDraft(r.Run)
 	m := &r.Change().Manifest
 	if d.writer != k.SplitAttempt {
 		if r.Spread != nil {
-			s.spread(r).Writer = k.SplitAttempt
+			s.writableSpread(r).Writer = k.SplitAttempt
 		}
-		m.Chunks = slices.Clip(m.Chunks[:d.before])
-		if d.before == 0 {
+		m.Chunks = slices.Clip(m.Chunks[:d.priorChunks])
+		if d.priorChunks == 0 {
 			m.Attempt = k.SplitAttempt
 			if err := s.Chunks().Delete(r.ID, k.SplitAttempt, state.RowsAttempt); err != nil {
 				return fmt.Errorf("delete an abandoned manifest: %w", err)
 			}
 		}
 	}
-	s.reply.Contiguous = uint32(len(m.Chunks) - d.before)
+	s.reply.Contiguous = uint32(len(m.Chunks) - d.priorChunks)
 	if k.Sequence > s.reply.Contiguous {
 		return nil
 	}
@@ -100,8 +100,8 @@ func (s *step) addChunk(r *state.RunTxn, k *wire.ManifestChunk) error {
 	return nil
 }
 
-// mayWrite refuses any writer except the run's valid split.
-func (s *step) mayWrite(r *state.RunTxn, attempt uint32, node string, session uint64) error {
+// checkSplitWriter refuses any writer except the run's valid split.
+func (s *step) checkSplitWriter(r *state.RunTxn, attempt uint32, node string, session uint64) error {
 	n := s.Node(sheaf.NodeID(node))
 	switch {
 	case n == nil || !r.Split.Valid(attempt, n.Number):
@@ -125,14 +125,14 @@ func (s *step) sealManifest(c *SealManifest) error {
 	}
 	r := s.Run(sheaf.RunID(k.Run))
 	if r == nil {
-		return s.noRun(k.Run)
+		return s.runNotFound(k.Run)
 	}
 	if m := r.Manifest; m.Sealed && m.Attempt == k.SplitAttempt && string(m.Root[:]) == string(k.Root) || listedBy(r.Run, k.SplitAttempt) {
 		s.reply.Sealed, s.reply.Verdict = true, wire.Verdict_VERDICT_ALREADY
 		s.reply.Contiguous = k.Chunks
 		return nil
 	}
-	if err := s.mayWrite(r, k.SplitAttempt, k.Node, k.Session); err != nil {
+	if err := s.checkSplitWriter(r, k.SplitAttempt, k.Node, k.Session); err != nil {
 		return err
 	}
 	if err := s.sealDraft(r, k); err != nil {
@@ -140,7 +140,7 @@ func (s *step) sealManifest(c *SealManifest) error {
 	}
 	s.reply.Sealed, s.reply.Contiguous = true, k.Chunks
 	s.reply.Verdict = wire.Verdict_VERDICT_COMMITTED
-	if r.Spread != nil && !s.listed(r, k) {
+	if r.Spread != nil && !s.finishListing(r, k) {
 		return nil
 	}
 	if err := s.dropRows(r); err != nil {
@@ -162,24 +162,24 @@ func (s *step) sealManifest(c *SealManifest) error {
 	row.Partitions = table.New(parts)
 	row.Reuse.Waits = r.Job.Reuse && !r.Rerun && parts > 0
 	row.Status = sheaf.RunRunning
-	s.settle(r)
+	s.advance(r)
 	return nil
 }
 
 // sealDraft checks the draft of a split attempt against its seal, and makes it a part of the manifest.
 func (s *step) sealDraft(r *state.RunTxn, k *wire.ManifestSeal) error {
-	d, m := draftOf(r.Run), r.Manifest
+	d, m := currentDraft(r.Run), r.Manifest
 	if d.writer != k.SplitAttempt { // an empty draft has no chunk that would have started it
-		m.Chunks = slices.Clip(m.Chunks[:d.before])
-		if d.before == 0 {
+		m.Chunks = slices.Clip(m.Chunks[:d.priorChunks])
+		if d.priorChunks == 0 {
 			m.Attempt = k.SplitAttempt
 		}
 	}
-	root, parts := rootOf(m.Chunks[d.before:])
-	if int(k.Chunks) != len(m.Chunks)-d.before || k.Partitions != parts || string(k.Root) != string(root[:]) {
+	root, parts := manifestRoot(m.Chunks[d.priorChunks:])
+	if int(k.Chunks) != len(m.Chunks)-d.priorChunks || k.Partitions != parts || string(k.Root) != string(root[:]) {
 		return refuse(sheaf.Invalid,
 			"the seal of run %s, split attempt %d, is for %d chunks and %d partitions with root %x; stored are %d and %d with %s",
-			k.Run, k.SplitAttempt, k.Chunks, k.Partitions, k.Root, len(m.Chunks)-d.before, parts, root)
+			k.Run, k.SplitAttempt, k.Chunks, k.Partitions, k.Root, len(m.Chunks)-d.priorChunks, parts, root)
 	}
 	if r.Job.Split == nil && int(parts) != r.Job.Count {
 		return refuse(sheaf.Invalid, "the manifest of run %s has %d partitions, and its count is %d", k.Run, parts, r.Job.Count)
@@ -187,24 +187,24 @@ func (s *step) sealDraft(r *state.RunTxn, k *wire.ManifestSeal) error {
 	if s := r.Job.Split; s != nil && s.Rows != nil && r.Share == nil && int(parts) != s.Rows.Count {
 		return refuse(sheaf.Invalid, "the manifest of run %s has %d partitions, and its table has %d rows", k.Run, parts, s.Rows.Count)
 	}
-	if err := largestOf(k, d.first); err != nil {
+	if err := checkLargest(k, d.first); err != nil {
 		return err
 	}
-	m.Root, m.Partitions = rootOf(m.Chunks)
+	m.Root, m.Partitions = manifestRoot(m.Chunks)
 	m.Bytes += k.Bytes
 	m.Largest = append(slices.Clip(m.Largest), k.Largest[:min(len(k.Largest), sheaf.MaxLargest-len(m.Largest))]...)
 	m.Warnings = slices.Clip(m.Warnings)
 	for _, w := range k.Warnings[:min(len(k.Warnings), maxWarnings-len(m.Warnings))] {
-		m.Warnings = append(m.Warnings, short(w, maxMessage))
+		m.Warnings = append(m.Warnings, truncate(w, maxMessage))
 	}
 	r.Change().Manifest = m
 	return nil
 }
 
-// listed records that a group of inputs is listed, and reports whether it was the last one.
-func (s *step) listed(r *state.RunTxn, k *wire.ManifestSeal) bool {
+// finishListing records that a group of inputs is listed, and reports whether it was the last one.
+func (s *step) finishListing(r *state.RunTxn, k *wire.ManifestSeal) bool {
 	region, last := r.Listing()
-	x := s.spread(r)
+	x := s.writableSpread(r)
 	if k.Partitions > 0 {
 		x.Parts = append(slices.Clip(x.Parts),
 			state.Part{First: r.Manifest.Partitions - k.Partitions, Count: k.Partitions, Region: region, Bound: region != ""})
@@ -226,8 +226,8 @@ func listedBy(r *state.Run, attempt uint32) bool {
 	return x != nil && x.Listed > 0 && x.Writer == attempt && int(x.Chunks) == len(r.Manifest.Chunks)
 }
 
-// rootOf returns the root of chunks, and the number of partitions that begin in them.
-func rootOf(chunks []state.Chunk) (root table.Digest, parts uint32) {
+// manifestRoot returns the root of chunks, and the number of partitions that begin in them.
+func manifestRoot(chunks []state.Chunk) (root table.Digest, parts uint32) {
 	h := sha256.New()
 	for _, x := range chunks {
 		_, _ = h.Write(x.Digest[:])
@@ -236,8 +236,8 @@ func rootOf(chunks []state.Chunk) (root table.Digest, parts uint32) {
 	return table.Digest(h.Sum(nil)), parts
 }
 
-// largestOf refuses a seal whose largest partitions do not exist or are listed twice.
-func largestOf(k *wire.ManifestSeal, first uint32) error {
+// checkLargest refuses a seal whose largest partitions do not exist or are listed twice.
+func checkLargest(k *wire.ManifestSeal, first uint32) error {
 	if len(k.Largest) > sheaf.MaxLargest {
 		return refuse(sheaf.Invalid, "the seal of run %s names %d large partitions; at most %d may be",
 			k.Run, len(k.Largest), sheaf.MaxLargest)
@@ -257,8 +257,8 @@ const (
 	maxStderr  = 2 << 10
 )
 
-// short cuts s to at most n bytes, between runes.
-func short(s string, n int) string {
+// truncate cuts s to at most n bytes, between runes.
+func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}

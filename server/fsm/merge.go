@@ -24,11 +24,11 @@ func (s *step) sealResult(c *SealResult) error {
 	r := s.Run(sheaf.RunID(k.Run))
 	if r == nil {
 		s.reply.Verdict = wire.Verdict_VERDICT_SUPERSEDED
-		return s.noRun(k.Run)
+		return s.runNotFound(k.Run)
 	}
 	n := s.Node(sheaf.NodeID(k.Node))
 	if k.Published {
-		return s.publishedResult(r, n, k)
+		return s.confirmPublished(r, n, k)
 	}
 	switch {
 	case r.Result.Sealed && r.Result.Attempt == k.MergeAttempt:
@@ -51,7 +51,7 @@ func (s *step) sealResult(c *SealResult) error {
 		return nil
 	}
 	row := r.Change()
-	kept := r.Result.Kept()
+	kept := r.Result.Carryover()
 	row.Result = state.Result{
 		Sealed: true, Attempt: k.MergeAttempt, Node: n.Number, Digest: table.Digest(k.Digest), Files: k.Files, Bytes: k.Bytes,
 		Published: kept.Published, Car: kept.Car, Superseded: kept.Superseded,
@@ -69,9 +69,9 @@ func (s *step) sealResult(c *SealResult) error {
 	return nil
 }
 
-// publishedResult ends a run whose sealed result has been published. The report must come from the valid merge
+// confirmPublished ends a run whose sealed result has been published. The report must come from the valid merge
 // attempt, which may be later than the attempt that sealed the result.
-func (s *step) publishedResult(r *state.RunTxn, n *state.Node, k *wire.SealResultRequest) error {
+func (s *step) confirmPublished(r *state.RunTxn, n *state.Node, k *wire.SealResultRequest) error {
 	switch {
 	case !r.Result.Sealed || r.Generation != k.Generation || r.Result.Digest != table.Digest(k.Digest):
 		s.reply.Verdict = wire.Verdict_VERDICT_SUPERSEDED
@@ -104,9 +104,9 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 	r := s.Run(sheaf.RunID(o.Run))
 	switch {
 	case r == nil:
-		return s.noRun(o.Run)
+		return s.runNotFound(o.Run)
 	case r.Status.Terminal() && c.Note:
-		s.noteLost(r, o)
+		s.recordLost(r, o)
 		return nil
 	case r.Status.Terminal():
 		return sheaf.Conflict.New("run " + o.Run + " is " + string(r.Status)).WithHint("agent job retry -lost " + o.Run)
@@ -126,7 +126,7 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 			// Outputs that were taken over have no attempt here. Once given up, they are never taken over again.
 			if row.State == sheaf.PartitionSucceeded && row.Attempt == o.Attempt[i] || row.State == sheaf.PartitionReused &&
 				o.Attempt[i] == 0 {
-				s.giveUp(r, p, row)
+				s.invalidate(r, p, row)
 				s.reply.Partitions++
 				if r.Nodes != nil {
 					if n := s.NodeByNumber(r.Nodes[p]); n != nil && n.Status == sheaf.NodeDown {
@@ -140,10 +140,10 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 	case s.reply.Partitions > 0 && (r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing):
 		row := r.Change()
 		row.Status = sheaf.RunRunning
-		row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Again()
-		s.settle(r)
+		row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Reset()
+		s.advance(r)
 	case remake:
-		s.regather(r)
+		s.restartReduceOrMerge(r)
 	}
 	if s.reply.Partitions > 0 && r.Spread != nil && s.Level() >= level.Recovery {
 		s.failUnpreparable(r)

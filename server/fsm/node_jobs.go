@@ -12,12 +12,12 @@ import (
 // An ops run has one partition for each node that could run it at submission, ordered by node ID. Each partition runs
 // only on its node. Nodes that join later get none, and if a node is lost, its partition fails.
 
-// bind creates the partitions of an ops run.
-func (s *step) bind(r *state.Run) error {
+// bindToNodes creates the partitions of an ops run.
+func (s *step) bindToNodes(r *state.Run) error {
 	if r.Job.Split != nil {
 		return sheaf.Invalid.New(`a job of type "ops" has no split: it runs once on every node`).WithField("split")
 	}
-	able := s.ableNodes(r.Job)
+	able := s.feasibleNodes(r.Job)
 	if len(able) == 0 {
 		return sheaf.Conflict.New(`no node can run the job now, and a job of type "ops" runs on the nodes that can when it is submitted`).
 			WithField("type").WithHint("agent job plan says what each node lacks")
@@ -32,8 +32,8 @@ func (s *step) bind(r *state.Run) error {
 	return nil
 }
 
-// ableNodes returns the nodes that can run a job now, by ID.
-func (s *step) ableNodes(job *sheaf.Job) []*sheaf.Node {
+// feasibleNodes returns the nodes that can run a job now, by ID.
+func (s *step) feasibleNodes(job *sheaf.Job) []*sheaf.Node {
 	var all []*sheaf.Node
 	for _, n := range s.Nodes() {
 		all = append(all, &n.Node)
@@ -41,17 +41,17 @@ func (s *step) ableNodes(job *sheaf.Job) []*sheaf.Node {
 	return match.Of(job).Able(all, s.Level())
 }
 
-// room returns how many more executions of a run may be placed.
-func (s *step) room(r *state.RunTxn) int {
+// spareParallelism returns how many more executions of a run may be placed.
+func (s *step) spareParallelism(r *state.RunTxn) int {
 	eligible := 0
 	if r.BoundByNodes() {
-		n, known := s.able[r.ID]
+		n, known := s.feasibleCount[r.ID]
 		if !known {
-			if s.able == nil {
-				s.able = map[sheaf.RunID]int{}
+			if s.feasibleCount == nil {
+				s.feasibleCount = map[sheaf.RunID]int{}
 			}
-			n = len(s.ableNodes(r.Job))
-			s.able[r.ID] = n
+			n = len(s.feasibleNodes(r.Job))
+			s.feasibleCount[r.ID] = n
 		}
 		eligible = n
 	}
@@ -59,7 +59,7 @@ func (s *step) room(r *state.RunTxn) int {
 	if bound == 0 {
 		return sheaf.MaxPartitions
 	}
-	return max(0, bound-r.UnderWay())
+	return max(0, bound-r.InFlight())
 }
 
 // failBound fails the partition of an ops run that is bound to the given node, if it is not over. The partition must
@@ -77,5 +77,5 @@ func (s *step) failBound(r *state.RunTxn, n *state.Node, kind sheaf.FailureKind,
 	row.State, row.Failure, row.ExitCode, row.StartedMs, row.Node = sheaf.PartitionFailed, kind, -1, 0, n.Number
 	t.Set(i, row)
 	r.Failed(i, state.ErrorItem{Kind: kind, ExitCode: -1, Message: why})
-	s.heed(r, "")
+	s.applyFailurePolicy(r, "")
 }

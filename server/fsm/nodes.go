@@ -41,31 +41,31 @@ func (s *step) registerNode(c *RegisterNode) error {
 	n.BootID = c.BootId
 	n.Joined = true
 	n.Drain, n.Avoided, n.Refuses, n.Load = nil, "", "", 0
-	if other := s.sameName(n); other != nil {
+	if other := s.nameConflict(n); other != nil {
 		return sheaf.Conflict.Errorf("another node is called %s: %s at %s", n.Name, other.ID, other.Address).WithField("name").
 			WithHint("give this node another name, or stop the other one and wait until it is down")
 	}
 	if old := s.Node(n.ID); old != nil {
 		n.Number, n.Session, n.Eligible, n.Registered, n.Drain = old.Number, old.Session+1, old.Eligible, old.Registered, old.Drain
-		if s.holdsWork(n.Number) {
+		if s.hasExecutions(n.Number) {
 			n.Joined = false
 			n.NewBoot = old.NewBoot || old.BootID != c.BootId
 		}
 		if old.BootID != c.BootId {
-			s.forgetMarks(n.Number)
+			s.clearPrepareMarks(n.Number)
 		}
 	}
 	s.PutNode(n)
 	if n.Remote != "" {
-		s.answersAgain(n)
+		s.clearSilence(n)
 	}
 	s.reply.Session = n.Session
 	return nil
 }
 
-// sameName returns another ready node with n's name, or nil. A node that is down does not reserve its name, since its
+// nameConflict returns another ready node with n's name, or nil. A node that is down does not reserve its name, since its
 // machine may be replaced.
-func (s *step) sameName(n *state.Node) *state.Node {
+func (s *step) nameConflict(n *state.Node) *state.Node {
 	for _, other := range s.NodesNamed(n.Name) {
 		if other.ID != n.ID && n.Name != "" && other.Status == sheaf.NodeReady {
 			return other
@@ -74,8 +74,8 @@ func (s *step) sameName(n *state.Node) *state.Node {
 	return nil
 }
 
-// holdsWork reports whether an execution is valid on a node.
-func (s *step) holdsWork(node uint32) bool {
+// hasExecutions reports whether an execution is valid on a node.
+func (s *step) hasExecutions(node uint32) bool {
 	for _, id := range s.LiveRuns() {
 		r := s.Peek(id)
 		if r.Split.Active && r.Split.Node == node || r.Merge.Active && r.Merge.Node == node || r.Reduce.Active && r.Reduce.Node == node {
@@ -126,21 +126,21 @@ func (s *step) nodeLost(c *NodeLost) error {
 	n := *old
 	n.Status, n.Joined, n.LostMs = sheaf.NodeDown, false, s.TimeMs()
 	s.PutNode(&n)
-	how := lost{"node " + string(n.ID) + " was lost"}
+	how := endLoss{"node " + string(n.ID) + " was lost"}
 	for _, id := range s.LiveRuns() {
 		before := s.Peek(id)
-		for _, k := range wholes {
-			if e := execOf(before, k); e.Active && e.Node == n.Number {
+		for _, k := range runKinds {
+			if e := runExec(before, k); e.Active && e.Node == n.Number {
 				s.endExec(s.Run(id), k, how)
 			}
 		}
 		ended := s.endPartitionsOn(id, &n, how) != nil
 		if before.PartitionFor(n.Number) >= 0 {
-			s.failBound(s.Run(id), &n, sheaf.FailLosses, how.why)
+			s.failBound(s.Run(id), &n, sheaf.FailLosses, how.reason)
 			ended = true
 		}
 		if ended {
-			s.settle(s.Run(id))
+			s.advance(s.Run(id))
 		}
 	}
 	return nil
@@ -148,7 +148,7 @@ func (s *step) nodeLost(c *NodeLost) error {
 
 // endPartitionsOn ends every valid attempt at a run's partitions on a node, and returns them, or nil. Call it before
 // other changes to the run's partitions.
-func (s *step) endPartitionsOn(id sheaf.RunID, n *state.Node, how ending) *wire.Executions {
+func (s *step) endPartitionsOn(id sheaf.RunID, n *state.Node, how attemptEnd) *wire.Executions {
 	before := s.Peek(id)
 	if before.Partitions == nil || before.Stopping() {
 		return nil

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// maxNotices limits the notices that wait for their receivers: some 10 MB in the memory of every server. When there
+	// maxNotifications limits the notices that wait for their receivers: some 10 MB in the memory of every server. When there
 	// are more, the oldest are dropped.
-	maxNotices = 10_000
-	// noticesFor is how long a notice stays at most. After a day the leader gives it up; it then shows the problem for some
+	maxNotifications = 10_000
+	// notificationTTL is how long a notice stays at most. After a day the leader gives it up; it then shows the problem for some
 	// days more.
-	noticesFor = 7 * 24 * time.Hour
+	notificationTTL = 7 * 24 * time.Hour
 )
 
-// noticeEnd queues the notices about the end of a run. A run that belongs to another region notifies from there.
-func (s *step) noticeEnd(r *state.RunTxn) {
+// notifyEnd queues the notices about the end of a run. A run that belongs to another region notifies from there.
+func (s *step) notifyEnd(r *state.RunTxn) {
 	afterFailedStart := s.clearFailedStart(r)
 	if len(r.Job.Notify) == 0 || r.Share != nil || s.Level() < level.Starts {
 		return
@@ -35,7 +35,7 @@ func (s *step) noticeEnd(r *state.RunTxn) {
 	var events []string
 	switch r.Status {
 	case sheaf.RunFailed:
-		n.Message = short(r.PlainError(r.Counts()), maxMessage)
+		n.Message = truncate(r.PlainError(r.Counts()), maxMessage)
 		events = append(events, sheaf.NotifyFailed)
 	case sheaf.RunSucceeded:
 		// While its trigger cannot read the inputs, a job does not work, however an earlier run ends.
@@ -44,7 +44,7 @@ func (s *step) noticeEnd(r *state.RunTxn) {
 		}
 		events = append(events, sheaf.NotifySucceeded)
 	}
-	s.notice(r.Job, n, events...)
+	s.notify(r.Job, n, events...)
 }
 
 // clearFailedStart reports whether a run that ends was started after a failed start of its standing job. From now on the run
@@ -63,17 +63,17 @@ func (s *step) clearFailedStart(r *state.RunTxn) bool {
 	return true
 }
 
-// noticeReadable queues the notices about a trigger that can read its inputs again and has nothing to start. If the latest run
+// notifyReadable queues the notices about a trigger that can read its inputs again and has nothing to start. If the latest run
 // has failed, only a successful one recovers the job.
-func (s *step) noticeReadable(x *state.Standing) {
+func (s *step) notifyReadable(x *state.Standing) {
 	if last := s.EndedLast(x.Namespace, x.Name, ""); last == nil || last.Status != sheaf.RunFailed {
-		s.notice(x.Job(), state.Notice{Message: "its inputs can be read again"}, sheaf.NotifyRecovered)
+		s.notify(x.Job(), state.Notice{Message: "its inputs can be read again"}, sheaf.NotifyRecovered)
 	}
 }
 
-// noticeLate queues the notices about a start that was skipped, and a scheduled one that was late or found an earlier run
+// notifyLate queues the notices about a start that was skipped, and a scheduled one that was late or found an earlier run
 // unfinished. before is the standing job as it was before the start. A start that failed is also a failure of the job.
-func (s *step) noticeLate(before, after *state.Standing, c *StartStanding, failed bool) {
+func (s *step) notifyLate(before, after *state.Standing, c *StartStanding, failed bool) {
 	if c.DueMs == 0 && !c.Changed || s.Level() < level.Starts {
 		return
 	}
@@ -93,42 +93,42 @@ func (s *step) noticeLate(before, after *state.Standing, c *StartStanding, faile
 		if c.LateMs > 0 {
 			n.ScheduledMs = c.LateMs
 			why = append(why, "made up for late")
-		} else if live := s.Started(before); len(live) > 0 {
+		} else if live := s.LiveRunsStartedBy(before); len(live) > 0 {
 			why = append(why, fmt.Sprintf("run %s was unfinished", live[0]))
 		}
 	}
 	if len(why) > 0 {
-		n.Message = short(strings.Join(why, "; "), maxMessage)
+		n.Message = truncate(strings.Join(why, "; "), maxMessage)
 		events := []string{sheaf.NotifyLate}
 		if failed {
 			events = []string{sheaf.NotifyFailed, sheaf.NotifyLate}
 		}
-		s.notice(job, n, events...)
+		s.notify(job, n, events...)
 	}
 }
 
-// notice queues n for each receiver of a job that asks for one of the events. Each gets the first of them.
-func (s *step) notice(job *sheaf.Job, n state.Notice, events ...string) {
+// notify queues n for each receiver of a job that asks for one of the events. Each gets the first of them.
+func (s *step) notify(job *sheaf.Job, n state.Notice, events ...string) {
 	for _, to := range job.Notify {
 		at := slices.IndexFunc(events, func(e string) bool { return slices.Contains(to.On, e) })
 		if at < 0 {
 			continue
 		}
 		x := n
-		x.Event, x.Namespace, x.Job, x.QueuedMs = events[at], namespaceOf(job), job.Name, s.TimeMs()
+		x.Event, x.Namespace, x.Job, x.QueuedMs = events[at], jobNamespace(job), job.Name, s.TimeMs()
 		x.URLSecret, x.KeySecret = to.URLSecret, to.KeySecret
-		s.PutNotice(&x)
+		s.PutNotification(&x)
 	}
-	for s.CountNotices() > maxNotices {
-		s.dropNotice(s.OldestNotice())
+	for s.CountNotifications() > maxNotifications {
+		s.dropNotification(s.OldestNotification())
 	}
 }
 
-func (s *step) dropNotice(n *state.Notice) {
-	if !n.GaveUp { // else it was counted when the leader gave it up
+func (s *step) dropNotification(n *state.Notice) {
+	if !n.Abandoned { // else it was counted when the leader gave it up
 		s.CountDropped()
 	}
-	s.DeleteNotice(n)
+	s.DeleteNotification(n)
 }
 
 // recovers reports whether a run that succeeds follows a failure: its own before a retry, or that of the job's run that
@@ -138,8 +138,8 @@ func (s *step) recovers(r *state.RunTxn) bool {
 	return r.FailedBefore || last != nil && last.Status == sheaf.RunFailed
 }
 
-// noteFailure remembers that a run failed before it is retried.
-func (s *step) noteFailure(r *state.Run) {
+// recordFailedGeneration remembers that a run failed before it is retried.
+func (s *step) recordFailedGeneration(r *state.Run) {
 	if r.Status.Terminal() && len(r.Job.Notify) > 0 && s.Level() >= level.Starts {
 		r.FailedBefore = r.Status == sheaf.RunFailed
 	}
@@ -152,32 +152,32 @@ func (s *step) confirmNotices(c *ConfirmNotices) error {
 	}
 	var taken []*state.Notice
 	for _, number := range c.Delivered {
-		if n := s.Notice(number); n != nil {
-			s.DeleteNotice(n)
+		if n := s.Notification(number); n != nil {
+			s.DeleteNotification(n)
 			taken = append(taken, n)
 		}
 	}
 	if len(taken) > 0 { // their receivers work again
-		for _, n := range s.AllNotices() {
-			if n.GaveUp && slices.ContainsFunc(taken, n.ToSame) {
-				s.DeleteNotice(n)
+		for _, n := range s.AllNotifications() {
+			if n.Abandoned && slices.ContainsFunc(taken, n.SameReceiver) {
+				s.DeleteNotification(n)
 			}
 		}
 	}
 	for _, p := range c.Problems {
-		old := s.Notice(p.Notice)
+		old := s.Notification(p.Notice)
 		if old == nil {
 			continue
 		}
-		if p.GaveUp && !old.GaveUp {
+		if p.GaveUp && !old.Abandoned {
 			s.CountDropped()
 		}
 		n := *old
-		n.Problem, n.GaveUp = short(p.Problem, maxMessage), n.GaveUp || p.GaveUp
-		s.PutNotice(&n)
+		n.LastError, n.Abandoned = truncate(p.Problem, maxMessage), n.Abandoned || p.GaveUp
+		s.PutNotification(&n)
 	}
-	for n := s.OldestNotice(); n != nil && s.TimeMs()-n.QueuedMs > noticesFor.Milliseconds(); n = s.OldestNotice() {
-		s.dropNotice(n)
+	for n := s.OldestNotification(); n != nil && s.TimeMs()-n.QueuedMs > notificationTTL.Milliseconds(); n = s.OldestNotification() {
+		s.dropNotification(n)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (s *script) notices() string {
 	for n := range s.snap().Notices() {
 		fmt.Fprintf(&b, "%d %s %s", n.Number, n.Event, n.Job)
 		for _, x := range []struct{ name, value string }{{"run", string(n.Run)}, {"status", string(n.Status)}, {"message", n.Message},
-			{"problem", n.Problem}} {
+			{"problem", n.LastError}} {
 			if x.value != "" {
 				fmt.Fprintf(&b, " %s=%q", x.name, x.value)
 			}

@@ -27,7 +27,7 @@ func (s *step) place(p *Placement) Placed {
 	}
 	r := s.Run(sheaf.RunID(p.Run))
 	n := s.Node(sheaf.NodeID(p.Node))
-	if why := s.unplaceable(r, n, p); why != "" {
+	if why := s.placementError(r, n, p); why != "" {
 		return Placed{Refused: want, Reason: why}
 	}
 	var placed Placed
@@ -44,13 +44,13 @@ func (s *step) place(p *Placement) Placed {
 		placed = s.placePartitions(r, n, p)
 	}
 	if placed.Executions != nil {
-		s.started(r)
+		s.markStarted(r)
 	}
 	return placed
 }
 
-// unplaceable returns why nothing of a placement is possible, or "" if some of it may be.
-func (s *step) unplaceable(r *state.RunTxn, n *state.Node, p *Placement) string {
+// placementError returns why nothing of a placement is possible, or "" if some of it may be.
+func (s *step) placementError(r *state.RunTxn, n *state.Node, p *Placement) string {
 	switch {
 	case r == nil:
 		return "the run does not exist"
@@ -97,8 +97,8 @@ func (s *step) unplaceable(r *state.RunTxn, n *state.Node, p *Placement) string 
 	return ""
 }
 
-// started records the first placement of a run and of each generation.
-func (s *step) started(r *state.RunTxn) {
+// markStarted records the first placement of a run and of each generation.
+func (s *step) markStarted(r *state.RunTxn) {
 	row := r.Change()
 	if row.Status == sheaf.RunPending {
 		row.Status = sheaf.RunRunning
@@ -121,7 +121,7 @@ func (s *step) placeSplit(r *state.RunTxn, n *state.Node) Placed {
 		row.Split.Fence = s.nextAttempt(r, row.Split.Fence) - 1
 	}
 	row.Split.Place(n.Number)
-	return Placed{Executions: state.One(row, wire.Kind_KIND_SPLIT, row.Split.Attempt)}
+	return Placed{Executions: state.SingleExecution(row, wire.Kind_KIND_SPLIT, row.Split.Attempt)}
 }
 
 // placeMerge starts a merge. It needs no locks: all partitions are terminal, and any change to one of them ends this
@@ -132,34 +132,34 @@ func (s *step) placeMerge(r *state.RunTxn, n *state.Node) Placed {
 	}
 	row := r.Change()
 	row.Merge.Place(n.Number)
-	return Placed{Executions: state.One(row, wire.Kind_KIND_MERGE, row.Merge.Attempt)}
+	return Placed{Executions: state.SingleExecution(row, wire.Kind_KIND_MERGE, row.Merge.Attempt)}
 }
 
 func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) Placed {
-	t, now, room := r.Table(), s.TimeMs(), s.room(r)
+	t, now, room := r.Table(), s.TimeMs(), s.spareParallelism(r)
 	placed, e := Placed{}, newExecutions(r)
 	for i, first := range p.First {
 		end := placed.clip(t.Len(), first, p.Count[i])
 		for at := int(first); at < end; at++ {
 			row := t.Row(at)
 			if row.State != sheaf.PartitionPending || row.StartedMs > now {
-				placed.refuse("partition %d is %s", at, row.State)
+				placed.reject("partition %d is %s", at, row.State)
 				continue
 			}
 			if r.Nodes != nil && r.Nodes[at] != n.Number {
-				placed.refuse("partition %d is for another node", at)
+				placed.reject("partition %d is for another node", at)
 				continue
 			}
-			if why := r.Elsewhere(at, n); why != "" {
-				placed.refuse("%s", why)
+			if why := r.ExcludesPartition(at, n); why != "" {
+				placed.reject("%s", why)
 				continue
 			}
 			if room == 0 {
-				placed.refuse("the run has reached its parallelism limit")
+				placed.reject("the run has reached its parallelism limit")
 				continue
 			}
 			if r.Share != nil && s.placedTooOften(r, at, row) {
-				placed.refuse("partition %d was placed too often", at)
+				placed.reject("partition %d was placed too often", at)
 				continue
 			}
 			room--
@@ -177,7 +177,7 @@ func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) Pla
 }
 
 func (s *step) placeBackups(r *state.RunTxn, n *state.Node, p *Placement) Placed {
-	t, room := r.Table(), s.room(r)
+	t, room := r.Table(), s.spareParallelism(r)
 	placed, e := Placed{}, newExecutions(r)
 	for i, first := range p.First {
 		end := placed.clip(t.Len(), first, p.Count[i])
@@ -185,25 +185,25 @@ func (s *step) placeBackups(r *state.RunTxn, n *state.Node, p *Placement) Placed
 			row := t.Row(at)
 			switch {
 			case row.State != sheaf.PartitionAssigned:
-				placed.refuse("partition %d is %s", at, row.State)
+				placed.reject("partition %d is %s", at, row.State)
 				continue
 			case row.Node == n.Number:
-				placed.refuse("partition %d is on that node already", at)
+				placed.reject("partition %d is on that node already", at)
 				continue
 			case r.Backups > 0 && s.Backup(r.ID, uint32(at)) != nil:
-				placed.refuse("partition %d has a backup", at)
+				placed.reject("partition %d has a backup", at)
 				continue
 			case r.Nodes != nil:
-				placed.refuse("partition %d is for one node only", at)
+				placed.reject("partition %d is for one node only", at)
 				continue
-			case r.Elsewhere(at, n) != "":
-				placed.refuse("%s", r.Elsewhere(at, n))
+			case r.ExcludesPartition(at, n) != "":
+				placed.reject("%s", r.ExcludesPartition(at, n))
 				continue
 			case r.Share != nil && row.Fence&wire.MaxPlacements == wire.MaxPlacements:
-				placed.refuse("partition %d was placed too often", at)
+				placed.reject("partition %d was placed too often", at)
 				continue
 			case room == 0:
-				placed.refuse("the run has reached its parallelism limit")
+				placed.reject("the run has reached its parallelism limit")
 				continue
 			}
 			room--
@@ -229,12 +229,12 @@ func (p *Placed) clip(n int, first, count uint32) int {
 	if end <= n {
 		return end
 	}
-	p.refuse("there is no partition %d", max(n, int(first)))
+	p.reject("there is no partition %d", max(n, int(first)))
 	p.Refused += end - max(n, int(first)) - 1
 	return n
 }
 
-func (p *Placed) refuse(format string, args ...any) {
+func (p *Placed) reject(format string, args ...any) {
 	p.Refused++
 	if p.Reason == "" {
 		p.Reason = fmt.Sprintf(format, args...)

@@ -13,7 +13,7 @@ import (
 func (s *step) nodePrepareFailed(c *NodePrepareFailed) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	if r == nil {
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	}
 	n := s.Node(sheaf.NodeID(c.Node))
 	switch {
@@ -25,17 +25,17 @@ func (s *step) nodePrepareFailed(c *NodePrepareFailed) error {
 		return nil
 	}
 	if r.Status == sheaf.RunReducing && r.Reduce.Active && r.Reduce.Node == n.Number {
-		s.reply.Ended = []*wire.Executions{state.One(r.Run, wire.Kind_KIND_REDUCE, r.Reduce.Attempt)}
-		s.endExec(r, wire.Kind_KIND_REDUCE, freed{})
+		s.reply.Ended = []*wire.Executions{state.SingleExecution(r.Run, wire.Kind_KIND_REDUCE, r.Reduce.Attempt)}
+		s.endExec(r, wire.Kind_KIND_REDUCE, endFree{})
 	}
-	if e := s.endPartitionsOn(r.ID, n, freed{}); e != nil {
+	if e := s.endPartitionsOn(r.ID, n, endFree{}); e != nil {
 		s.reply.Ended = []*wire.Executions{e}
 	}
-	s.markPrepare(r, n, short(c.Error, maxMessage), c.Invalid)
+	s.markPrepare(r, n, truncate(c.Error, maxMessage), c.Invalid)
 	if c.RetryAfterMs > 0 {
 		s.delayPrepare(r, n, s.TimeMs()+int64(c.RetryAfterMs))
 	}
-	s.settle(r) // a backup that ended may have been a partition's last attempt
+	s.advance(r) // a backup that ended may have been a partition's last attempt
 	return nil
 }
 
@@ -47,7 +47,7 @@ func (s *step) markPrepare(r *state.RunTxn, n *state.Node, why string, invalid b
 		return
 	}
 	if invalid {
-		s.unpreparable(r, ": "+why)
+		s.failPrepare(r, ": "+why)
 		return
 	}
 	at, have := slices.BinarySearchFunc(r.Prepare, n.Number, func(m state.PrepareMark, number uint32) int {
@@ -61,22 +61,22 @@ func (s *step) markPrepare(r *state.RunTxn, n *state.Node, why string, invalid b
 	if m.Exhausted || s.TimeMs() < m.NotBeforeMs {
 		return
 	}
-	m.Tries++
+	m.Attempts++
 	m.Error = why
-	m.NotBeforeMs = s.notBefore(r.Job.Retry, m.Tries)
-	m.Exhausted = int(m.Tries) >= r.Job.Retry.Attempts
+	m.NotBeforeMs = s.notBefore(r.Job.Retry, m.Attempts)
+	m.Exhausted = int(m.Attempts) >= r.Job.Retry.Attempts
 	r.Change().Prepare = marks
 	if r.Nodes != nil && r.Status != sheaf.RunReducing {
 		if m.Exhausted {
-			s.failBound(r, n, sheaf.FailPrepare, s.wording(textUnprepared)+" on its node "+string(n.ID)+": "+why)
-			s.settle(r)
+			s.failBound(r, n, sheaf.FailPrepare, s.text(textUnprepared)+" on its node "+string(n.ID)+": "+why)
+			s.advance(r)
 		}
 		return
 	}
 	if m.Exhausted && !s.preparable(r) {
-		s.unpreparable(r, " on any node: "+why)
+		s.failPrepare(r, " on any node: "+why)
 	} else if m.Exhausted {
-		s.giveUpRegion(r, n, why)
+		s.abandonRegion(r, n, why)
 	}
 }
 
@@ -87,23 +87,23 @@ func (s *step) preparable(r *state.RunTxn) bool {
 	if elsewhere && slices.ContainsFunc(s.Regions(), func(n *state.Node) bool { return !r.GaveUp(n.Number) && r.Excludes(n) == "" }) {
 		return true
 	}
-	return s.preparableHere(r)
+	return s.preparableLocally(r)
 }
 
-// preparableHere is like preparable, for the nodes of this region.
-func (s *step) preparableHere(r *state.RunTxn) bool {
+// preparableLocally is like preparable, for the nodes of this region.
+func (s *step) preparableLocally(r *state.RunTxn) bool {
 	exhausted := map[uint32]bool{}
 	for _, m := range r.Prepare {
 		exhausted[m.Node] = m.Exhausted
 	}
 	return slices.ContainsFunc(s.Nodes(), func(n *state.Node) bool {
 		return r.Excludes(n) == "" && n.Status == sheaf.NodeReady && n.Eligible && !exhausted[n.Number] &&
-			slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == taskOf(r.Run).Driver && d.Healthy })
+			slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == currentTask(r.Run).Driver && d.Healthy })
 	})
 }
 
-// forgetMarks allows runs to be tried again on a node that has restarted.
-func (s *step) forgetMarks(node uint32) {
+// clearPrepareMarks allows runs to be tried again on a node that has restarted.
+func (s *step) clearPrepareMarks(node uint32) {
 	for _, id := range s.LiveRuns() {
 		old := s.Peek(id).Prepare
 		if slices.ContainsFunc(old, func(m state.PrepareMark) bool { return m.Node == node }) {
@@ -128,8 +128,8 @@ func recordImageWarning(r *state.RunTxn, c *SetImageDigest) {
 	switch {
 	case c.Warning == "":
 	case c.Kind == wire.Kind_KIND_REDUCE && r.ReduceImageWarning == "":
-		r.Change().ReduceImageWarning = short(c.Warning, maxMessage)
+		r.Change().ReduceImageWarning = truncate(c.Warning, maxMessage)
 	case c.Kind != wire.Kind_KIND_REDUCE && r.ImageWarning == "":
-		r.Change().ImageWarning = short(c.Warning, maxMessage)
+		r.Change().ImageWarning = truncate(c.Warning, maxMessage)
 	}
 }

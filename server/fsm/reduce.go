@@ -7,9 +7,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// gather starts the next step after the last partition has ended: the reduce, if the job has one that can still be
+// startReduceOrMerge starts the next step after the last partition has ended: the reduce, if the job has one that can still be
 // done and the run is going to succeed, or else the merge. Earlier merge attempts become invalid.
-func (s *step) gather(r *state.RunTxn) {
+func (s *step) startReduceOrMerge(r *state.RunTxn) {
 	c := r.Counts()
 	row := r.Change()
 	row.Merge = state.Exec{Fence: row.Merge.Fence}
@@ -22,11 +22,11 @@ func (s *step) gather(r *state.RunTxn) {
 	row.Prepare = nil // the marks belong to another task
 }
 
-// regather starts that step again after an output was given up, since the reduce may have read it.
-func (s *step) regather(r *state.RunTxn) {
+// restartReduceOrMerge starts that step again after an output was given up, since the reduce may have read it.
+func (s *step) restartReduceOrMerge(r *state.RunTxn) {
 	row := r.Change()
-	row.Reduce = row.Reduce.Again()
-	s.gather(r)
+	row.Reduce = row.Reduce.Reset()
+	s.startReduceOrMerge(r)
 }
 
 // placeReduce starts the reduce. Like a merge it reads the committed outputs, and any change to them ends this
@@ -37,7 +37,7 @@ func (s *step) placeReduce(r *state.RunTxn, n *state.Node) Placed {
 	}
 	row := r.Change()
 	row.Reduce.Place(n.Number)
-	return Placed{Executions: state.One(row, wire.Kind_KIND_REDUCE, row.Reduce.Attempt)}
+	return Placed{Executions: state.SingleExecution(row, wire.Kind_KIND_REDUCE, row.Reduce.Attempt)}
 }
 
 // commitReduce commits the output of the valid attempt. The merge follows.
@@ -47,11 +47,11 @@ func (s *step) commitReduce(b *batch, i int) {
 	e.Active, e.Done, e.Lost, e.Failure = false, true, false, sheaf.FailNone
 	e.Output = table.Digest(b.Digest[32*i : 32*i+32])
 	e.ExitCode, e.Started, e.DurationMs, e.CPUMs, e.PeakKiB = b.ExitCode[i], b.StartedMs[i], b.DurationMs[i], b.CpuMs[i], b.PeakMemoryKib[i]
-	s.gather(b.r)
+	s.startReduceOrMerge(b.r)
 }
 
-// noteTry records how an attempt at the reduce failed.
-func noteTry(e *state.Reduce, f *failed) {
+// recordReduceFailure records how an attempt at the reduce failed.
+func recordReduceFailure(e *state.Reduce, f *endFailure) {
 	e.Failure, e.ExitCode, e.Started = f.kind, f.exitCode, f.startedMs
 	e.DurationMs, e.CPUMs, e.PeakKiB = f.durationMs, f.cpuMs, f.peakKiB
 }
@@ -65,20 +65,20 @@ func (s *step) reduceLost(r *state.RunTxn) bool {
 	return r.Reduce.Lost || n == nil || n.Status != sheaf.NodeReady
 }
 
-// taskOf returns the task that nodes currently prepare for the run.
-func taskOf(r *state.Run) *sheaf.Task {
+// currentTask returns the task that nodes currently prepare for the run.
+func currentTask(r *state.Run) *sheaf.Task {
 	if r.Status == sheaf.RunReducing {
 		return &r.Job.Reduce.Task
 	}
 	return &r.Job.Task
 }
 
-// unpreparable fails a run, or its reduce, that no node can prepare.
-func (s *step) unpreparable(r *state.RunTxn, why string) {
+// failPrepare fails a run, or its reduce, that no node can prepare.
+func (s *step) failPrepare(r *state.RunTxn, why string) {
 	if r.Status == sheaf.RunReducing {
 		r.Change().Reduce.Drop()
-		s.failWhole(r, wire.Kind_KIND_REDUCE, s.wording(textReduceUnprepared)+why)
+		s.failExec(r, wire.Kind_KIND_REDUCE, s.text(textReduceUnprepared)+why)
 		return
 	}
-	s.stop(r, state.StopPrepare, s.wording(textUnprepared)+why)
+	s.stop(r, state.StopPrepare, s.text(textUnprepared)+why)
 }

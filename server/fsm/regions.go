@@ -36,17 +36,17 @@ func (s *step) checkRegion(n *state.Node, region string) error {
 	return nil
 }
 
-// answersAgain gives partitions to a region again that was silent for too long.
-func (s *step) answersAgain(n *state.Node) {
+// clearSilence gives partitions to a region again that was silent for too long.
+func (s *step) clearSilence(n *state.Node) {
 	for _, id := range s.LiveRuns() {
 		if x := s.Peek(id).Spread; x != nil && slices.Contains(x.Silent, n.Number) {
-			s.spread(s.Run(id)).Silent = slices.DeleteFunc(slices.Clone(x.Silent), func(r uint32) bool { return r == n.Number })
+			s.writableSpread(s.Run(id)).Silent = slices.DeleteFunc(slices.Clone(x.Silent), func(r uint32) bool { return r == n.Number })
 		}
 	}
 }
 
-// spread returns the regions of a run for writing.
-func (s *step) spread(r *state.RunTxn) *state.Spread {
+// writableSpread returns the regions of a run for writing.
+func (s *step) writableSpread(r *state.RunTxn) *state.Spread {
 	own := *r.Spread
 	r.Change().Spread = &own
 	return &own
@@ -96,7 +96,7 @@ func (s *step) regionSilent(c *RegionSilent) error {
 	}
 	switch {
 	case r == nil:
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	case r.Spread == nil || n == nil:
 		return refuse(sheaf.NotFound, "run %s does not use region %s", c.Run, c.Region)
 	case n.Session != c.Session || r.Status.Terminal() || r.Result.Publishing:
@@ -104,15 +104,15 @@ func (s *step) regionSilent(c *RegionSilent) error {
 	case !recovery && (r.Stopping() || slices.Contains(r.Spread.Silent, n.Number)):
 		return nil
 	case r.Stopping(): // it merges the outputs that it can reach
-		if !r.OutwaitsSilence() && r.Partitions != nil {
-			s.runAgain(r, s.invalidateOn(r, n))
+		if !r.WaitsIndefinitely() && r.Partitions != nil {
+			s.resume(r, s.invalidateOn(r, n))
 		}
 		return nil
 	case r.WasRemoved(s, c.Region):
 		why := "region " + c.Region + " was removed"
 		s.moveFrom(r, n, why, true)
 		if r.NoRegionLeft(s) && r.Counts().Pending > 0 {
-			s.stopFor(r, n, why)
+			s.stopForRegion(r, n, why)
 		}
 		return nil
 	}
@@ -123,23 +123,25 @@ func (s *step) regionSilent(c *RegionSilent) error {
 	case sheaf.UnreachableSkip:
 		s.skipRegion(r, n, why)
 	case sheaf.UnreachableFail:
-		if s.needs(r, n) || s.lastResort(r, n) {
-			s.stopFor(r, n, why)
+		if s.needsRegion(r, n) || s.lastResort(r, n) {
+			s.stopForRegion(r, n, why)
 		}
 	default:
 		return nil
 	}
 	if !r.Status.Terminal() && n.Number != 0 && !slices.Contains(r.Spread.Silent, n.Number) {
-		x := s.spread(r)
+		x := s.writableSpread(r)
 		x.Silent = append(slices.Clone(x.Silent), n.Number)
 		slices.Sort(x.Silent)
 	}
 	return nil
 }
 
-// needs reports whether a run cannot end without a region: the region has partitions of it or their outputs, or only
+// needsRegion reports whether a run cannot end without a region: the region has partitions of it or their outputs, or only
 // that region may run some.
-func (s *step) needs(r *state.RunTxn, n *state.Node) bool { return r.Holds(n) || r.Awaits(n.Remote) }
+func (s *step) needsRegion(r *state.RunTxn, n *state.Node) bool {
+	return r.Holds(n) || r.Awaits(n.Remote)
+}
 
 // lastResort reports whether a region is the only one left for the partitions that any region may run.
 func (s *step) lastResort(r *state.RunTxn, n *state.Node) bool {
@@ -149,7 +151,7 @@ func (s *step) lastResort(r *state.RunTxn, n *state.Node) bool {
 // invalidateOn invalidates the outputs that a region stores, and returns their number.
 func (s *step) invalidateOn(r *state.RunTxn, n *state.Node) (count int) {
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
-		s.giveUp(r, i, row)
+		s.invalidate(r, i, row)
 		count++
 	}
 	return count
@@ -159,15 +161,15 @@ func (s *step) invalidateOn(r *state.RunTxn, n *state.Node) (count int) {
 // read wait for it or, with final, fail.
 func (s *step) moveFrom(r *state.RunTxn, n *state.Node, why string, final bool) {
 	if r.Split.Active && r.Split.Node == n.Number {
-		s.endExec(r, wire.Kind_KIND_SPLIT, freed{})
+		s.endExec(r, wire.Kind_KIND_SPLIT, endFree{})
 	}
-	if final && s.needs(r, n) && r.Partitions == nil {
-		s.stopFor(r, n, why+", before it had listed its inputs")
+	if final && s.needsRegion(r, n) && r.Partitions == nil {
+		s.stopForRegion(r, n, why+", before it had listed its inputs")
 	}
 	if r.Partitions == nil {
 		return
 	}
-	x := s.spread(r)
+	x := s.writableSpread(r)
 	x.Parts = slices.Clone(x.Parts)
 	for i := range x.Parts {
 		if p := &x.Parts[i]; p.Region == n.Remote && !p.Bound {
@@ -176,13 +178,13 @@ func (s *step) moveFrom(r *state.RunTxn, n *state.Node, why string, final bool) 
 	}
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionAssigned) {
 		if final || !r.Spread.PartOf(i).Bound {
-			s.endAttempt(r, i, row.Attempt, n, freed{})
+			s.endAttempt(r, i, row.Attempt, n, endFree{})
 		}
 	}
 	again := 0
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
 		if final || !r.Spread.PartOf(i).Bound {
-			s.giveUp(r, i, row)
+			s.invalidate(r, i, row)
 			again++
 		}
 	}
@@ -193,37 +195,37 @@ func (s *step) moveFrom(r *state.RunTxn, n *state.Node, why string, final bool) 
 			}
 		}
 	}
-	s.runAgain(r, again)
+	s.resume(r, again)
 }
 
 // skipRegion fails everything that a region has of a run or was to run.
 func (s *step) skipRegion(r *state.RunTxn, n *state.Node, why string) {
 	if r.Partitions == nil {
-		if s.needs(r, n) {
-			s.stopFor(r, n, why+", before it had listed its inputs")
+		if s.needsRegion(r, n) {
+			s.stopForRegion(r, n, why+", before it had listed its inputs")
 		}
 		return
 	}
 	again, last := 0, s.lastResort(r, n)
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
-		s.giveUp(r, i, row)
+		s.invalidate(r, i, row)
 		again++
-		s.failFor(r, i, why)
+		s.failForRegion(r, i, why)
 	}
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionAssigned) {
-		s.endAttempt(r, i, row.Attempt, n, freed{})
-		s.failFor(r, i, why)
+		s.endAttempt(r, i, row.Attempt, n, endFree{})
+		s.failForRegion(r, i, why)
 	}
 	for _, p := range r.Spread.Parts {
 		if p.Region == n.Remote || p.Region == "" && last {
 			s.failPart(r, p, why)
 		}
 	}
-	s.runAgain(r, again)
+	s.resume(r, again)
 }
 
-// stopFor fails a run because of a region. Outputs that lie there are given up, so that the others can be merged.
-func (s *step) stopFor(r *state.RunTxn, n *state.Node, why string) {
+// stopForRegion fails a run because of a region. Outputs that lie there are given up, so that the others can be merged.
+func (s *step) stopForRegion(r *state.RunTxn, n *state.Node, why string) {
 	if r.Partitions != nil {
 		s.invalidateOn(r, n)
 	}
@@ -241,25 +243,25 @@ func (s *step) rowsOn(r *state.RunTxn, n *state.Node, is sheaf.PartitionState) i
 	}
 }
 
-// runAgain continues a run of which outputs were given up, or settles it.
-func (s *step) runAgain(r *state.RunTxn, again int) {
+// resume continues a run of which outputs were given up, or settles it.
+func (s *step) resume(r *state.RunTxn, again int) {
 	if again > 0 && (r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing) {
 		row := r.Change()
 		row.Status = sheaf.RunRunning
-		row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Again()
+		row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Reset()
 	}
-	s.settle(r)
+	s.advance(r)
 }
 
 // failPart fails the pending partitions of a part.
 func (s *step) failPart(r *state.RunTxn, p state.Part, why string) {
 	for i := int(p.First); i < int(p.First+p.Count) && !r.Stopping(); i++ {
-		s.failFor(r, i, why)
+		s.failForRegion(r, i, why)
 	}
 }
 
-// failFor fails a pending partition because of its region.
-func (s *step) failFor(r *state.RunTxn, i int, why string) {
+// failForRegion fails a pending partition because of its region.
+func (s *step) failForRegion(r *state.RunTxn, i int, why string) {
 	t := r.Table()
 	row := t.Row(i)
 	if row.State != sheaf.PartitionPending || r.Stopping() {
@@ -268,19 +270,19 @@ func (s *step) failFor(r *state.RunTxn, i int, why string) {
 	row.State, row.Failure, row.ExitCode, row.StartedMs = sheaf.PartitionFailed, sheaf.FailRegion, -1, 0
 	t.Set(i, row)
 	r.Failed(i, state.ErrorItem{Kind: sheaf.FailRegion, ExitCode: -1, Message: why})
-	s.heed(r, "")
+	s.applyFailurePolicy(r, "")
 }
 
-// giveUpRegion lets other regions run a run's share of a region that cannot prepare it. n is the row of that region, or
+// abandonRegion lets other regions run a run's share of a region that cannot prepare it. n is the row of that region, or
 // the last node of the home that has failed to.
-func (s *step) giveUpRegion(r *state.RunTxn, n *state.Node, why string) {
+func (s *step) abandonRegion(r *state.RunTxn, n *state.Node, why string) {
 	if r.Spread == nil || r.Partitions == nil {
 		return
 	}
-	if n.Remote == "" && (s.Level() < level.Recovery || r.Status == sheaf.RunReducing || s.preparableHere(r)) {
+	if n.Remote == "" && (s.Level() < level.Recovery || r.Status == sheaf.RunReducing || s.preparableLocally(r)) {
 		return
 	}
-	x, region := s.spread(r), r.Spread.RegionOf(n)
+	x, region := s.writableSpread(r), r.Spread.RegionOf(n)
 	x.Parts = slices.Clone(x.Parts)
 	for i := range x.Parts {
 		switch p := &x.Parts[i]; {
@@ -297,10 +299,10 @@ func (s *step) giveUpRegion(r *state.RunTxn, n *state.Node, why string) {
 func (s *step) failUnpreparable(r *state.RunTxn) {
 	for _, m := range r.Prepare {
 		if n := s.NodeByNumber(m.Node); n != nil && m.Exhausted {
-			s.giveUpRegion(r, n, m.Error)
+			s.abandonRegion(r, n, m.Error)
 		}
 	}
-	s.settle(r)
+	s.advance(r)
 }
 
 // removeRegion ends all claims of a region. Committed outputs that lie there are lost.
@@ -322,12 +324,12 @@ func (s *step) removeRegion(c *RemoveRegion) error {
 		if r.Share != nil && r.Share.Home == c.Region {
 			shares = append(shares, r.ID)
 		}
-		if r.Spread != nil && s.Level() >= level.Recovery && r.Names(c.Region) && !slices.Contains(r.Spread.Removed, c.Region) {
+		if r.Spread != nil && s.Level() >= level.Recovery && r.ListsRegion(c.Region) && !slices.Contains(r.Spread.Removed, c.Region) {
 			own = append(own, r.ID)
 		}
 	}
 	for _, id := range own { // finished runs too, since a retry must not wait for the region
-		x := s.spread(s.Run(id))
+		x := s.writableSpread(s.Run(id))
 		x.Removed = append(slices.Clip(x.Removed), c.Region)
 	}
 	for _, id := range shares {
@@ -336,7 +338,7 @@ func (s *step) removeRegion(c *RemoveRegion) error {
 			r.Change().Stop = state.StopCancelled
 			s.finish(r, sheaf.RunCancelled, "")
 		}
-		if err := s.bury(r); err != nil {
+		if err := s.deleteWithTombstone(r); err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,7 @@ func (s *script) regionCommand(f []string, arg func(int) string) *fsm.Command {
 		c.Status = arg(3)
 	case "copy":
 		c.Chunk = &wire.ManifestChunk{Run: arg(1), SplitAttempt: 7, Sequence: number(arg(3)), First: number(arg(4)), Count: number(arg(5)),
-			Data: text("", arg(3))}
+			Data: chunkData("", arg(3))}
 	case "copied":
 		c.Seal = &wire.ManifestSeal{Run: arg(1), SplitAttempt: 7, Chunks: number(arg(3)), Partitions: number(arg(4)), Root: s.root(arg(3))}
 	}

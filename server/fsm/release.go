@@ -23,17 +23,17 @@ func (s *step) release(c *Release) error {
 	}
 	if !faultLostRelease {
 		for _, e := range c.Free {
-			s.endNamed(e, old, freed{})
+			s.endExecutions(e, old, endFree{})
 		}
 	}
 	for _, e := range c.Lost {
-		s.endNamed(e, old, lost{"node " + c.Node + s.wording(textRestarted)})
+		s.endExecutions(e, old, endLoss{"node " + c.Node + s.text(textRestarted)})
 	}
 	return nil
 }
 
-// endNamed ends the executions in e that are valid on n.
-func (s *step) endNamed(e *wire.Executions, n *state.Node, how ending) {
+// endExecutions ends the executions in e that are valid on n.
+func (s *step) endExecutions(e *wire.Executions, n *state.Node, how attemptEnd) {
 	r := s.Run(sheaf.RunID(e.Run))
 	if r == nil || len(e.First) != len(e.Count) || len(e.First) != len(e.Attempt) {
 		return
@@ -41,7 +41,7 @@ func (s *step) endNamed(e *wire.Executions, n *state.Node, how ending) {
 	ended := &wire.Executions{Run: e.Run, Generation: e.Generation, Kind: e.Kind}
 	for i, first := range e.First {
 		if e.Kind != wire.Kind_KIND_PARTITION {
-			if execOf(r.Run, e.Kind).Valid(e.Attempt[i], n.Number) {
+			if runExec(r.Run, e.Kind).Valid(e.Attempt[i], n.Number) {
 				s.endExec(r, e.Kind, how)
 				state.AppendExecution(ended, int(first), e.Attempt[i])
 			}
@@ -61,5 +61,5 @@ func (s *step) endNamed(e *wire.Executions, n *state.Node, how ending) {
 	if len(ended.First) > 0 {
 		s.reply.Ended = append(s.reply.Ended, ended)
 	}
-	s.settle(r)
+	s.advance(r)
 }

@@ -13,14 +13,14 @@ import (
 var (
 	unfinished = table.Set(sheaf.PartitionPending, sheaf.PartitionAssigned)
 	retryable  = table.Set(sheaf.PartitionFailed, sheaf.PartitionCancelled)
-	kept       = table.Set(sheaf.PartitionSucceeded, sheaf.PartitionReused)
+	committed  = table.Set(sheaf.PartitionSucceeded, sheaf.PartitionReused)
 )
 
 func (s *step) retryRun(c *RetryRun) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil:
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	case r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing:
 		return sheaf.Conflict.New("run " + c.Run + " is " + string(r.Status) + " its outputs").WithHint("wait until it is over, then retry")
 	}
@@ -30,7 +30,7 @@ func (s *step) retryRun(c *RetryRun) error {
 				WithHint("submit the job again: it reads the newest result")
 		}
 	}
-	if err := s.waitAgain(r); err != nil {
+	if err := s.restoreDependencies(r); err != nil {
 		return err
 	}
 	if r.Partitions == nil {
@@ -53,7 +53,7 @@ func (s *step) retryRun(c *RetryRun) error {
 		for _, w := range wanted {
 			t.Turn(w.First, w.Last, again, sheaf.PartitionPending, true)
 		}
-		s.reply.Partitions = before.Failed + before.Cancelled - s.leftAfter(r, wanted, over)
+		s.reply.Partitions = before.Failed + before.Cancelled - s.remainingFailures(r, wanted, over)
 	}
 	remerge, reduced := false, r.Reduce
 	if s.reply.Partitions == 0 {
@@ -61,13 +61,13 @@ func (s *step) retryRun(c *RetryRun) error {
 			(!r.Result.Sealed || r.Reduce.Error != "" || r.Job.Publish != nil && !r.Result.Published) ||
 			c.Which == RetryRun_WHICH_LOST && r.Status.Terminal() && (s.reduceLost(r) || s.manifestLost(r))
 		if !remerge {
-			return nothingAgain(r, c)
+			return nothingToRetry(r, c)
 		}
 		if s.reduceLost(r) {
-			reduced = reduced.Again()
+			reduced = reduced.Reset()
 		}
 	}
-	row := s.begin(r)
+	row := s.nextGeneration(r)
 	if r.Counts().Failed == 0 {
 		r.ForgetErrors()
 	} else {
@@ -82,7 +82,7 @@ func (s *step) retryRun(c *RetryRun) error {
 		if reduced.Done {
 			row.Reduce = reduced
 		}
-		s.gather(r)
+		s.startReduceOrMerge(r)
 	}
 	s.failPurged(r)
 	s.reply.Status = row.Status
@@ -105,11 +105,11 @@ func (s *step) failPurged(r *state.RunTxn) {
 			s.failBound(r, &state.Node{Number: number}, sheaf.FailLosses, "its node was purged")
 		}
 	}
-	s.settle(r)
+	s.advance(r)
 }
 
-// nothingAgain returns the error for a retry that has nothing to run.
-func nothingAgain(r *state.RunTxn, c *RetryRun) error {
+// nothingToRetry returns the error for a retry that has nothing to run.
+func nothingToRetry(r *state.RunTxn, c *RetryRun) error {
 	e := sheaf.Conflict.Errorf("run %s is %s, and none of its partitions has failed or was cancelled", c.Run, r.Status).
 		WithHint("see: agent job status " + c.Run)
 	switch c.Which {
@@ -147,7 +147,7 @@ func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 		wanted = wanted.AddRange(int(first), int(last))
 	}
 	for _, w := range wanted {
-		if done := r.Partitions.Ranges(kept, w.First, 1); len(done) > 0 && done[0].First <= w.Last {
+		if done := r.Partitions.Ranges(committed, w.First, 1); len(done) > 0 && done[0].First <= w.Last {
 			return nil, sheaf.Conflict.New("partition " + done[:1].String() + " of run " + string(r.ID) + " has succeeded").
 				WithField("partition").WithHint("name only partitions that failed or were cancelled")
 		}
@@ -155,9 +155,9 @@ func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 	return wanted, nil
 }
 
-// leftAfter returns how many failed and cancelled partitions remain after a retry. If the run was over, masked
+// remainingFailures returns how many failed and cancelled partitions remain after a retry. If the run was over, masked
 // partitions that the retry does not name become cancelled for good.
-func (s *step) leftAfter(r *state.RunTxn, wanted sheaf.Ranges, over bool) int {
+func (s *step) remainingFailures(r *state.RunTxn, wanted sheaf.Ranges, over bool) int {
 	t := r.Table()
 	if over {
 		next := 0
@@ -185,14 +185,14 @@ func (s *step) retryLost(r *state.RunTxn) int {
 	for _, l := range r.Lost {
 		for i := l.First; i <= l.Last; i++ {
 			if row := t.Row(i); row.State == sheaf.PartitionSucceeded {
-				s.giveUp(r, i, row)
+				s.invalidate(r, i, row)
 				again++
 			}
 		}
 	}
-	for i := range s.UnreachedReused(s.Peek(r.ID)) {
+	for i := range s.UnreachableReused(s.Peek(r.ID)) {
 		if row := t.Row(i); row.State == sheaf.PartitionReused {
-			s.giveUp(r, i, row)
+			s.invalidate(r, i, row)
 			again++
 		}
 	}
@@ -203,7 +203,7 @@ func (s *step) retryLost(r *state.RunTxn) int {
 		}
 		for i := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
 			if row := t.Row(i); row.State == sheaf.PartitionSucceeded {
-				s.giveUp(r, i, row)
+				s.invalidate(r, i, row)
 				again++
 			}
 		}
@@ -228,7 +228,7 @@ func (s *step) retrySplit(r *state.RunTxn, c *RetryRun) error {
 	if r.WaitsForRows() {
 		return sheaf.Conflict.New("run " + c.Run + " cannot be split: " + rowsMissing(r.Run))
 	}
-	row := s.begin(r)
+	row := s.nextGeneration(r)
 	row.Status = sheaf.RunPending
 	row.Split = state.Exec{Fence: row.Split.Fence}
 	row.Manifest = state.Manifest{}
@@ -240,18 +240,18 @@ func (s *step) retrySplit(r *state.RunTxn, c *RetryRun) error {
 	return nil
 }
 
-// begin starts the next generation of a run, and forgets how the last one ended.
-func (s *step) begin(r *state.RunTxn) *state.Run {
+// nextGeneration starts the next generation of a run, and forgets how the last one ended.
+func (s *step) nextGeneration(r *state.RunTxn) *state.Run {
 	row := r.Change()
-	s.noteFailure(row)
+	s.recordFailedGeneration(row)
 	row.Generation++
 	row.Stop, row.Error, row.EndedMs, row.DeadlineMs = state.StopNone, "", 0, 0
 	row.Prepare, row.Lost, row.Conflict = nil, nil, nil
-	row.Result = row.Result.Kept()
+	row.Result = row.Result.Carryover()
 	row.Result.Superseded = row.Result.Published && s.Level() >= level.Recovery
-	row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Again()
+	row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Reset()
 	if row.Spread != nil && s.Level() >= level.Recovery {
-		s.spread(r).Silent = nil // a region that came back while the run was over has not cleared its mark
+		s.writableSpread(r).Silent = nil // a region that came back while the run was over has not cleared its mark
 	}
 	return row
 }

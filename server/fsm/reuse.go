@@ -17,30 +17,30 @@ func (s *step) adoptOutputs(c *AdoptOutputs) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil:
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	case !r.Reuse.Waits || r.Status.Terminal() || r.Stopping():
 		return nil // repeated, or too late
 	case !r.Manifest.Sealed || r.Manifest.Attempt != c.SplitAttempt:
 		return refuse(sheaf.Conflict, "the manifest of run %s is not that of split attempt %d", c.Run, c.SplitAttempt)
 	}
-	a := &adoption{step: s, r: r, reuse: r.Reuse, key: keyOf(r.Run), same: map[*state.Run]bool{}, origins: s.Origins()}
+	a := &adoption{step: s, r: r, reuse: r.Reuse, key: taskKey(r.Run), eligible: map[*state.Run]bool{}, origins: s.Origins()}
 	for _, from := range c.Sources {
 		if len(from.First) != len(from.Count) || len(from.First) != len(from.MadeAs) {
 			return refuse(sheaf.Invalid, "the ranges of run %s are malformed", from.Run)
 		}
 		source := s.Peek(sheaf.RunID(from.Run))
-		if !a.mayHave(source) {
+		if !a.canReuse(source) {
 			continue // deleted since: its partitions run
 		}
 		for i := range from.First {
 			a.adopt(source, from.First[i], from.Count[i], from.MadeAs[i])
 		}
 	}
-	a.reuse.Take(a.taken)
+	a.reuse.Take(a.ranges)
 	a.reuse.Waits = !c.Done
 	r.Change().Reuse = a.reuse
 	if c.Done {
-		s.settle(r)
+		s.advance(r)
 	}
 	return nil
 }
@@ -48,45 +48,45 @@ func (s *step) adoptOutputs(c *AdoptOutputs) error {
 // adoption takes over the outputs that one entry names.
 type adoption struct {
 	*step
-	r     *state.RunTxn
-	reuse state.Reuse
-	taken []state.Taken
-	key   [32]byte
-	same  map[*state.Run]bool // whether a run may have outputs to take over; only looked up, never ranged over
+	r        *state.RunTxn
+	reuse    state.Reuse
+	ranges   []state.Taken
+	key      [32]byte
+	eligible map[*state.Run]bool // whether a run may have outputs to take over; only looked up, never ranged over
 
-	origins *state.Origins
-	last    *state.Run // the last maker that was found
-	maker   uint32     // its index in Makers
+	origins      *state.Origins
+	lastProducer *state.Run // the last maker that was found
+	lastIndex    uint32     // its index in Makers
 }
 
-// mayHave reports whether the run can take over outputs of source: source must be an earlier run of the same job,
+// canReuse reports whether the run can take over outputs of source: source must be an earlier run of the same job,
 // with partitions and the same task.
-func (a *adoption) mayHave(source *state.Run) bool {
-	may, known := a.same[source]
+func (a *adoption) canReuse(source *state.Run) bool {
+	may, known := a.eligible[source]
 	if !known {
 		may = source != nil && source.Job.Reuse && source.Partitions != nil && source.Created < a.r.Created &&
-			source.Job.Namespace == a.r.Job.Namespace && source.Job.Name == a.r.Job.Name && keyOf(source) == a.key
-		a.same[source] = may
+			source.Job.Namespace == a.r.Job.Namespace && source.Job.Name == a.r.Job.Name && taskKey(source) == a.key
+		a.eligible[source] = may
 	}
 	return may
 }
 
-// makerOf returns the index of a maker, and false if it is not allowed or there is no room.
-func (a *adoption) makerOf(r *state.Run) (place uint32, ok bool) {
-	if r == a.last {
-		return a.maker, true
+// producerIndex returns the index of a maker, and false if it is not allowed or there is no room.
+func (a *adoption) producerIndex(r *state.Run) (place uint32, ok bool) {
+	if r == a.lastProducer {
+		return a.lastIndex, true
 	}
-	if !a.mayHave(r) {
+	if !a.canReuse(r) {
 		return 0, false
 	}
 	if place, ok = a.reuse.MakerOf(r.ID); ok {
-		a.last, a.maker = r, place
+		a.lastProducer, a.lastIndex = r, place
 	}
 	return place, ok
 }
 
-// keyOf returns a digest of everything except shards that affects a run's outputs.
-func keyOf(r *state.Run) [32]byte {
+// taskKey returns a digest of everything except shards that affects a run's outputs.
+func taskKey(r *state.Run) [32]byte {
 	return sheaf.TaskKey(sheaf.TaskFacts(r.Job, r.Image, int(r.Manifest.Partitions)))
 }
 
@@ -99,13 +99,13 @@ func (a *adoption) adopt(source *state.Run, first, count, madeAs uint32) {
 		if next.Count > 0 {
 			t.Turn(int(next.First), int(next.First+next.Count)-1, pending, sheaf.PartitionReused, false)
 			a.reply.Adopted += int(next.Count)
-			a.taken = append(a.taken, next)
+			a.ranges = append(a.ranges, next)
 		}
 		next.Count = 0
 	}
 	for i := range count {
 		p, q := uint64(first)+uint64(i), uint64(madeAs)+uint64(i)
-		if p >= uint64(t.Len()) || q >= uint64(source.Partitions.Len()) || len(a.reuse.Taken)+len(a.taken) >= state.MaxTaken {
+		if p >= uint64(t.Len()) || q >= uint64(source.Partitions.Len()) || len(a.reuse.Ranges)+len(a.ranges) >= state.MaxReusedRanges {
 			break
 		}
 		if row := t.Row(int(p)); row.State != sheaf.PartitionPending || row.Fence != 0 {
@@ -115,7 +115,7 @@ func (a *adoption) adopt(source *state.Run, first, count, madeAs uint32) {
 		if !ok || !a.origins.Reached(m) {
 			continue
 		}
-		maker, ok := a.makerOf(m.Run)
+		maker, ok := a.producerIndex(m.Run)
 		if !ok {
 			continue
 		}
@@ -128,30 +128,30 @@ func (a *adoption) adopt(source *state.Run, first, count, madeAs uint32) {
 	end()
 }
 
-// giveUp has an output made again by this run, no matter which run made it before. Merges and reduces of other runs
+// invalidate has an output made again by this run, no matter which run made it before. Merges and reduces of other runs
 // that use this run's outputs start again, since they may have read the lost output. A merge whose result is sealed
 // continues.
-func (s *step) giveUp(r *state.RunTxn, i int, row table.Row) {
+func (s *step) invalidate(r *state.RunTxn, i int, row table.Row) {
 	r.Table().Set(i, uncommitted(row))
 	if !r.Job.Reuse {
 		return
 	}
-	r.Change().Remade++
-	if s.gaveUp == r {
+	r.Change().Invalidated++
+	if s.lastInvalidated == r {
 		return
 	}
-	s.gaveUp = r
+	s.lastInvalidated = r
 	for _, id := range s.LiveRuns() {
 		if x := s.Peek(id); (x.Status == sheaf.RunMerging || x.Status == sheaf.RunReducing) && !x.Result.Publishing &&
 			slices.Contains(x.Reuse.Makers, r.ID) {
-			s.regather(s.Run(id))
+			s.restartReduceOrMerge(s.Run(id))
 		}
 	}
 }
 
-// releaseMakers ends the hold of finished runs on the runs whose outputs they reused. Those outputs count as lost from then on. It
+// releaseProducers ends the hold of finished runs on the runs whose outputs they reused. Those outputs count as lost from then on. It
 // skips runs that were retried or are being read.
-func (s *step) releaseMakers(ids []string) {
+func (s *step) releaseProducers(ids []string) {
 	readers := s.Readers()
 	for _, id := range ids {
 		if r := s.Run(sheaf.RunID(id)); r != nil && r.Status.Terminal() && readers[r.ID] == "" {

@@ -10,9 +10,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// rowsPatience is how long a run waits for the next rows of its table. Servers send them within seconds, and a
+// rowsTimeout is how long a run waits for the next rows of its table. Servers send them within seconds, and a
 // submission that broke off is usually repeated at once.
-const rowsPatience = 10 * time.Minute
+const rowsTimeout = 10 * time.Minute
 
 // awaitRows checks the table of a new run. The run fails if its rows do not arrive.
 func (s *step) awaitRows(r *state.Run) error {
@@ -22,7 +22,7 @@ func (s *step) awaitRows(r *state.Run) error {
 	if n := r.Job.Split.Rows.Count; n < 1 || n > sheaf.MaxPartitions || len(r.Job.Split.Rows.Values) > 0 {
 		return sheaf.Invalid.Errorf("the table has %d rows", n).WithField("split.rows").WithLimitf("1 to %d", sheaf.MaxPartitions)
 	}
-	r.DeadlineMs = s.TimeMs() + rowsPatience.Milliseconds()
+	r.DeadlineMs = s.TimeMs() + rowsTimeout.Milliseconds()
 	return nil
 }
 
@@ -61,7 +61,7 @@ func (s *step) putRows(r *state.RunTxn, k *wire.ManifestChunk) error {
 	}
 	row := r.Change()
 	row.Rows = append(row.Rows, next)
-	row.DeadlineMs = s.TimeMs() + rowsPatience.Milliseconds()
+	row.DeadlineMs = s.TimeMs() + rowsTimeout.Milliseconds()
 	if !r.WaitsForRows() {
 		row.DeadlineMs = 0
 	}

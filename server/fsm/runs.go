@@ -41,9 +41,9 @@ func (s *step) registerJob(c *RegisterJob) error {
 		return sheaf.Invalid.Errorf("retry.attempts is %d", job.Retry.Attempts).WithField("retry.attempts").WithLimit("1 to 100")
 	}
 	if name := s.MissingSecret(job); name != "" {
-		return noSecret(job.Namespace, name, job.Name)
+		return secretNotFound(job.Namespace, name, job.Name)
 	}
-	if n := s.Namespace(namespaceOf(job)); n == nil {
+	if n := s.Namespace(jobNamespace(job)); n == nil {
 		return sheaf.Invalid.Errorf("there is no namespace %q", job.Namespace).WithField("namespace").
 			WithHint("`agent namespace list` lists the existing ones")
 	} else if n.Closed {
@@ -53,7 +53,7 @@ func (s *step) registerJob(c *RegisterJob) error {
 	r := &state.Run{ID: id, Job: job, JobJSON: c.JobJson, Status: sheaf.RunPending, Generation: 1, SubmittedMs: s.TimeMs()}
 	switch {
 	case job.Type == sheaf.JobOps:
-		if err := s.bind(r); err != nil {
+		if err := s.bindToNodes(r); err != nil {
 			return err
 		}
 	case !job.Splits():
@@ -73,14 +73,14 @@ func (s *step) registerJob(c *RegisterJob) error {
 		return err
 	}
 	r.Adjusted.Paused, r.Rerun = c.Held, c.Rerun
-	if err := s.comesAfter(r); err != nil {
+	if err := s.resolveAfter(r); err != nil {
 		return err
 	}
 	if err := s.Pin(r); err != nil {
 		return err
 	}
 	row := s.InsertRun(r)
-	if why := s.unmet(r.Waits); why != "" {
+	if why := s.failedDependency(r.Waits); why != "" {
 		s.stop(row, state.StopAfterRun, why)
 	}
 	s.reply.Status = row.Status
@@ -92,7 +92,7 @@ func (s *step) registerJob(c *RegisterJob) error {
 func (s *step) cancelRun(c *CancelRun) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	if r == nil {
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	}
 	if !r.Status.Terminal() && !r.Result.Publishing {
 		r.Change().Stop = state.StopCancelled
@@ -104,7 +104,7 @@ func (s *step) cancelRun(c *CancelRun) error {
 
 func (s *step) deleteRun(c *DeleteRun) error {
 	if len(c.Release) > 0 && s.Level() >= level.Recovery {
-		s.releaseMakers(c.Release)
+		s.releaseProducers(c.Release)
 		return nil
 	}
 	r := s.Run(sheaf.RunID(c.Run))
@@ -112,26 +112,26 @@ func (s *step) deleteRun(c *DeleteRun) error {
 	case r == nil && s.Tombstone(sheaf.RunID(c.Run)) != nil:
 		return nil
 	case r == nil:
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	case !r.Status.Terminal():
 		return sheaf.Conflict.Errorf("run %s is %s", c.Run, r.Status).WithHint("stop it first")
 	}
-	if other := s.HeldBy(r.Run); other != nil {
+	if other := s.ReusedBy(r.Run); other != nil {
 		return sheaf.Conflict.Errorf("run %s has taken over outputs of run %s", other.ID, c.Run).WithHint("delete that run first")
 	}
 	readers := s.Readers()
 	if other := readers[r.ID]; other != "" {
 		return sheaf.Conflict.Errorf("run %s reads the result of run %s", other, c.Run).WithHint("wait until it is over, or stop it")
 	}
-	if err := s.bury(r); err != nil {
+	if err := s.deleteWithTombstone(r); err != nil {
 		return err
 	}
 	for _, id := range c.More {
 		if s.Peek(sheaf.RunID(id)) == nil {
 			continue // unknown, or named twice
 		}
-		if r := s.Run(sheaf.RunID(id)); r.Status.Terminal() && s.HeldBy(r.Run) == nil && readers[r.ID] == "" {
-			if err := s.bury(r); err != nil {
+		if r := s.Run(sheaf.RunID(id)); r.Status.Terminal() && s.ReusedBy(r.Run) == nil && readers[r.ID] == "" {
+			if err := s.deleteWithTombstone(r); err != nil {
 				return err
 			}
 		}
@@ -139,7 +139,7 @@ func (s *step) deleteRun(c *DeleteRun) error {
 	return nil
 }
 
-func (s *step) bury(r *state.RunTxn) error {
+func (s *step) deleteWithTombstone(r *state.RunTxn) error {
 	stone := &state.Tombstone{Run: r.ID, DeletedMs: s.TimeMs(), Unpublished: r.Unpublished()}
 	if r.Spread != nil {
 		for _, n := range s.Regions() {
@@ -167,7 +167,7 @@ func (s *step) setImageDigest(c *SetImageDigest) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil:
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	case c.Digest == "":
 		return refuse(sheaf.Invalid, "the digest is empty")
 	}
@@ -210,11 +210,11 @@ func (s *step) stop(r *state.RunTxn, reason state.StopReason, why string) {
 		s.finish(r, sheaf.RunFailed, why)
 		return
 	}
-	s.settle(r)
+	s.advance(r)
 }
 
-// settle moves a run to its next step if its last partition has become terminal. A share waits for its home.
-func (s *step) settle(r *state.RunTxn) {
+// advance moves a run to its next step if its last partition has become terminal. A share waits for its home.
+func (s *step) advance(r *state.RunTxn) {
 	if r.Share != nil {
 		return
 	}
@@ -225,7 +225,7 @@ func (s *step) settle(r *state.RunTxn) {
 		return
 	}
 	if r.HasOutputs() && r.Stop != state.StopConflict { // outputs that are known to conflict need no merge attempt
-		s.gather(r)
+		s.startReduceOrMerge(r)
 		return
 	}
 	s.conclude(r)
@@ -255,9 +255,9 @@ func (s *step) finish(r *state.RunTxn, status sheaf.RunStatus, why string) {
 	row.Merge.Drop()
 	row.Reduce.Drop()
 	s.dropBackups(r)
-	s.noticeEnd(r)
+	s.notifyEnd(r)
 	s.offerResult(r.Run)
-	s.letGo(r)
+	s.releaseDependents(r)
 }
 
 func (s *step) dropBackups(r *state.RunTxn) {

@@ -61,8 +61,8 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// said returns a reply in words, or "" if it says nothing.
-func said(r fsm.Reply) string {
+// formatReply returns a reply in words, or "" if it says nothing.
+func formatReply(r fsm.Reply) string {
 	var b strings.Builder
 	if r.Err != nil {
 		fmt.Fprintf(&b, "refused, %s: %v\n", sheaf.ClassOf(r.Err), r.Err)
@@ -78,7 +78,7 @@ func said(r fsm.Reply) string {
 	}
 	for _, p := range r.Placed {
 		if p.Executions != nil {
-			fmt.Fprintf(&b, "placed %s\n", names(p.Executions))
+			fmt.Fprintf(&b, "placed %s\n", formatExecutions(p.Executions))
 		}
 		if p.Refused > 0 {
 			fmt.Fprintf(&b, "refused %d: %s\n", p.Refused, p.Reason)
@@ -93,7 +93,7 @@ func said(r fsm.Reply) string {
 		fmt.Fprintf(&b, "%s\n", verdict(r.Verdict))
 	}
 	for _, e := range r.Ended {
-		fmt.Fprintf(&b, "ended %s\n", names(e))
+		fmt.Fprintf(&b, "ended %s\n", formatExecutions(e))
 	}
 	if len(r.Freed) > 0 {
 		fmt.Fprintf(&b, "waits no longer: %v\n", r.Freed)
@@ -120,7 +120,7 @@ func verdict(v wire.Verdict) string {
 	return strings.ToLower(strings.TrimPrefix(v.String(), "VERDICT_"))
 }
 
-func names(e *wire.Executions) string {
+func formatExecutions(e *wire.Executions) string {
 	var parts []string
 	for i, first := range e.First {
 		r := sheaf.Ranges{{First: int(first), Last: int(first + e.Count[i] - 1)}}
@@ -160,7 +160,7 @@ func (s *script) show(id string) string {
 	if c := snap.Conflict(r); c != nil {
 		fmt.Fprintf(&b, "conflict: %s\n", c.Text())
 	}
-	for _, x := range r.Reuse.Taken {
+	for _, x := range r.Reuse.Ranges {
 		fmt.Fprintf(&b, "%s of %s as %d\n", sheaf.Ranges{{First: int(x.First), Last: int(x.First + x.Count - 1)}}, r.Reuse.Makers[x.Maker],
 			x.MadeAs)
 	}
@@ -353,7 +353,7 @@ func number(s string) uint32 {
 	return uint32(n)
 }
 
-func text(s, otherwise string) []byte {
+func chunkData(s, otherwise string) []byte {
 	if s == "" {
 		s = "chunk " + otherwise
 	}

@@ -101,7 +101,7 @@ func (s *script) line(line string) string {
 			s.t.Fatal(err)
 		}
 		s.ms += d.Milliseconds()
-		return said(s.apply(&fsm.Command{Body: &fsm.Command_AdvanceTime{AdvanceTime: &fsm.AdvanceTime{}}}))
+		return formatReply(s.apply(&fsm.Command{Body: &fsm.Command_AdvanceTime{AdvanceTime: &fsm.AdvanceTime{}}}))
 	case "show":
 		return s.show(arg(1))
 	case "secrets":
@@ -121,11 +121,11 @@ func (s *script) line(line string) string {
 	case "nodes":
 		var b strings.Builder
 		for n := range s.snap().Nodes() {
-			fmt.Fprintf(&b, "%s %s session=%d joined=%v eligible=%v%s\n", n.ID, n.Status, n.Session, n.Joined, n.Eligible, drainOf(n))
+			fmt.Fprintf(&b, "%s %s session=%d joined=%v eligible=%v%s\n", n.ID, n.Status, n.Session, n.Joined, n.Eligible, formatDrain(n))
 		}
 		return b.String()
 	}
-	return said(s.apply(s.command(f, arg)))
+	return formatReply(s.apply(s.command(f, arg)))
 }
 
 func (s *script) command(f []string, arg func(int) string) *fsm.Command {
@@ -205,7 +205,7 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		return &fsm.Command{Body: &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: &wire.ManifestChunk{Run: arg(1), Node: arg(2),
 			Session:      s.session(arg(2)),
 			SplitAttempt: number(arg(3)), Sequence: number(arg(4)), First: number(arg(5)), Count: number(arg(6)),
-			Data: text(arg(7), arg(4))}}}}
+			Data: chunkData(arg(7), arg(4))}}}}
 	case "seal": // numbers after the partitions name the large ones
 		var large []uint32
 		for i := range f[min(len(f), 6):] {
@@ -334,7 +334,7 @@ func (s *script) session(node string) uint64 {
 	return 0
 }
 
-func drainOf(n *state.Node) string {
+func formatDrain(n *state.Node) string {
 	switch d := n.Drain; {
 	case d == nil:
 		return ""
@@ -350,7 +350,7 @@ func drainOf(n *state.Node) string {
 func (s *script) root(chunks string) []byte {
 	h := sha256.New()
 	for i := range number(chunks) {
-		d := sha256.Sum256(text("", strconv.Itoa(int(i))))
+		d := sha256.Sum256(chunkData("", strconv.Itoa(int(i))))
 		h.Write(d[:])
 	}
 	return h.Sum(nil)

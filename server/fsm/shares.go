@@ -46,7 +46,7 @@ func (s *step) openShare(r *state.Run, c *Share) error {
 	}
 	if r.Partitions == nil {
 		r.Partitions = table.New(int(c.Partitions))
-		r.Share.Lister = s.listerFor(r)
+		r.Share.Lister = s.findLister(r)
 	}
 	t := r.Partitions.Edit()
 	t.Turn(0, t.Len()-1, pending, sheaf.PartitionCancelled, false)
@@ -62,8 +62,8 @@ func (c *Share) manifest() []byte {
 	return c.Manifest
 }
 
-// listerFor returns the number of the node that has listed inputs of a run here, or 0.
-func (s *step) listerFor(r *state.Run) uint32 {
+// findLister returns the number of the node that has listed inputs of a run here, or 0.
+func (s *step) findLister(r *state.Run) uint32 {
 	node := uint32(0)
 	for x := range s.Runs() {
 		if x.Share != nil && x.Share.Lists == r.ID && x.Share.Created == r.Share.Created && x.Manifest.Sealed {
@@ -142,7 +142,7 @@ func (s *step) changeShare(c *ChangeShare) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil:
-		return s.noRun(c.Run)
+		return s.runNotFound(c.Run)
 	case r.Share == nil:
 		return refuse(sheaf.Conflict, "run %s belongs to this region", c.Run)
 	case r.Share.Created != c.Created:
@@ -177,7 +177,7 @@ func (s *step) assignAttempts(r *state.RunTxn, e *wire.Executions) {
 	t := r.Table()
 	if r.Status.Terminal() || r.Stopping() { // the home retries its run, or has this region prepare it again
 		t.Turn(0, t.Len()-1, unfinished, sheaf.PartitionCancelled, false)
-		s.begin(r).Status = sheaf.RunPending
+		s.nextGeneration(r).Status = sheaf.RunPending
 		r.ForgetErrors()
 	}
 	s.eachAttempt(r, e, func(i int, row table.Row, attempt uint32) {

@@ -31,7 +31,7 @@ func (s *step) writeStanding(c *WriteStanding) error {
 		return s.putStanding(old, c)
 	}
 	if old == nil {
-		return noStanding(c.Namespace, c.Name)
+		return standingNotFound(c.Namespace, c.Name)
 	}
 	x := *old
 	switch c.What {
@@ -58,7 +58,7 @@ func (s *step) writeStanding(c *WriteStanding) error {
 	return nil
 }
 
-func noStanding(namespace, name string) error {
+func standingNotFound(namespace, name string) error {
 	return sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").
 		WithHint("`agent standing list` lists them")
 }
@@ -70,9 +70,9 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 	}
 	triggered := job.Trigger != nil && s.Level() >= level.Starts
 	switch n := s.Namespace(c.Namespace); {
-	case namespaceOf(job) != c.Namespace || job.Name != c.Name || (job.Periodic != nil) != (c.NextMs > 0) ||
+	case jobNamespace(job) != c.Namespace || job.Name != c.Name || (job.Periodic != nil) != (c.NextMs > 0) ||
 		job.Periodic == nil && !triggered:
-		return refuse(sheaf.Invalid, "job %q of namespace %q has no schedule", job.Name, namespaceOf(job))
+		return refuse(sheaf.Invalid, "job %q of namespace %q has no schedule", job.Name, jobNamespace(job))
 	case n == nil || n.Closed:
 		return sheaf.Invalid.Errorf("there is no namespace %q", c.Namespace).WithField("namespace").
 			WithHint("`agent namespace list` lists the existing ones")
@@ -80,10 +80,10 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 		return sheaf.TooLarge.New("there are too many standing jobs").WithField("name").WithLimit(fmt.Sprint(maxStanding))
 	}
 	if name := s.MissingSecret(job); name != "" {
-		return noSecret(c.Namespace, name, job.Name)
+		return secretNotFound(c.Namespace, name, job.Name)
 	}
-	if circle := s.circle(job); triggered && circle != nil {
-		return startsItself(circle)
+	if circle := s.triggerCycle(job); triggered && circle != nil {
+		return cycleError(circle)
 	}
 	x := &state.Standing{Namespace: c.Namespace, Name: c.Name, JobJSON: c.JobJson, Version: s.Index(), NextMs: c.NextMs}
 	if old != nil {
@@ -151,7 +151,7 @@ func (s *step) startStanding(c *StartStanding) error {
 	scheduled := c.DueMs > 0
 	switch {
 	case old == nil:
-		return noStanding(c.Namespace, c.Name)
+		return standingNotFound(c.Namespace, c.Name)
 	case old.Version != c.Version:
 		return refuse(sheaf.Conflict, "standing job %q was changed in the meantime", c.Name)
 	case scheduled && old.NextMs != c.DueMs:
@@ -166,7 +166,7 @@ func (s *step) startStanding(c *StartStanding) error {
 	x, failed := *old, c.Failed
 	switch {
 	case len(c.Reads) > 0:
-		s.passResults(&x, c)
+		s.skipResults(&x, c)
 	case c.Skip != "":
 		s.skip(&x, c, c.DueMs, c.Skip)
 	}
@@ -174,13 +174,13 @@ func (s *step) startStanding(c *StartStanding) error {
 		skip, err := s.startRun(&x, c)
 		var mistake *sheaf.Error
 		switch {
-		case err != nil && (!scheduled && !c.Changed || !errors.As(err, &mistake) || mistake == errWaits || mistake == errSameData):
+		case err != nil && (!scheduled && !c.Changed || !errors.As(err, &mistake) || mistake == errEarlierRunActive || mistake == errSameData):
 			return err
 		case err != nil:
 			skip, failed = mistake.Error(), s.Level() >= level.Recovery
 		}
 		if skip != "" {
-			s.skip(&x, c, max(c.DueMs, c.LateMs), short(skip, maxMessage))
+			s.skip(&x, c, max(c.DueMs, c.LateMs), truncate(skip, maxMessage))
 		}
 	}
 	if scheduled {
@@ -190,19 +190,19 @@ func (s *step) startStanding(c *StartStanding) error {
 	case failed:
 		x.FailedMs, x.Unreadable = s.TimeMs(), c.Changed && c.Failed
 	case x.Unreadable && c.Changed && c.Run == "":
-		s.noticeReadable(&x)
+		s.notifyReadable(&x)
 		x.FailedMs, x.Unreadable = 0, false
 	case x.Run != old.Run:
 		x.Unreadable = false // the end of the run tells whether the job has recovered
 	}
-	s.noticeLate(old, &x, c, failed)
+	s.notifyLate(old, &x, c, failed)
 	s.PutStanding(&x)
 	return nil
 }
 
-// passResults applies a change that starts no run on the results in c.Reads: they have the same files as those before, or c.Skip
+// skipResults applies a change that starts no run on the results in c.Reads: they have the same files as those before, or c.Skip
 // says why not.
-func (s *step) passResults(x *state.Standing, c *StartStanding) {
+func (s *step) skipResults(x *state.Standing, c *StartStanding) {
 	var runs []sheaf.RunID
 	for _, id := range c.Reads {
 		runs = append(runs, sheaf.RunID(id))
@@ -233,28 +233,28 @@ func (s *step) skip(x *state.Standing, c *StartStanding, dueMs int64, why string
 }
 
 var (
-	// errWaits refuses a start that waits for earlier runs: a late one, or one because of a change.
-	errWaits = sheaf.Conflict.New("an earlier run goes on, and this start waits for it")
+	// errEarlierRunActive refuses a start that waits for earlier runs: a late one, or one because of a change.
+	errEarlierRunActive = sheaf.Conflict.New("an earlier run goes on, and this start waits for it")
 	// errSameData refuses a start because of a change that another start has already taken along.
 	errSameData = sheaf.Conflict.New("the latest run was started on the same data")
 )
 
 // startRun registers the run of a start, or returns why the rule for overlaps skips it.
 func (s *step) startRun(x *state.Standing, c *StartStanding) (skip string, err error) {
-	data := dataOf(c)
+	data := inputDigests(c)
 	started := &sheaf.StartedBy{Version: c.Version, DueMs: max(c.DueMs, c.LateMs)}
 	if c.Changed {
 		if started.Changed = x.Changed(data); len(started.Changed) == 0 {
 			return "", errSameData
 		}
 	}
-	live := s.Started(x)
+	live := s.LiveRunsStartedBy(x)
 	switch {
 	case c.DueMs == 0 && !c.Changed:
 		live = nil
 	case len(live) == 0:
 	case c.Changed || c.LateMs > 0:
-		return "", errWaits
+		return "", errEarlierRunActive
 	default:
 		switch x.Job().Periodic.OverlapRule() {
 		case sheaf.OverlapSkip:
@@ -285,7 +285,7 @@ func (s *step) startRun(x *state.Standing, c *StartStanding) (skip string, err e
 	return "", nil
 }
 
-func dataOf(c *StartStanding) []state.InputDigest {
+func inputDigests(c *StartStanding) []state.InputDigest {
 	var data []state.InputDigest
 	for _, d := range c.Data {
 		data = append(data, state.InputDigest{Input: d.Input, Digest: d.Digest})

@@ -73,7 +73,7 @@ func (s *step) withdrawResult(r *state.Run) {
 // skipResult records that no run of x reads a result. It changes x, which must be a copy.
 func (s *step) skipResult(x *state.Standing, run sheaf.RunID, why string) {
 	x.Unread = without(x.Unread, run)
-	x.Skip(s.TimeMs(), short(fmt.Sprintf("the result of run %s was not read: %s", run, why), maxMessage))
+	x.Skip(s.TimeMs(), truncate(fmt.Sprintf("the result of run %s was not read: %s", run, why), maxMessage))
 }
 
 // markRead notes that the results of these runs are handled.
@@ -121,7 +121,7 @@ func (s *step) sameWork(a, b *state.Run) bool {
 	budget := maxCompared
 	var same func(a, b *state.Run) bool
 	same = func(a, b *state.Run) bool {
-		if budget--; budget < 0 || a == nil || b == nil || !reflect.DeepEqual(workOf(a.Job), workOf(b.Job)) {
+		if budget--; budget < 0 || a == nil || b == nil || !reflect.DeepEqual(jobWork(a.Job), jobWork(b.Job)) {
 			return false
 		}
 		return slices.EqualFunc(a.Reads, b.Reads, func(x, y sheaf.RunID) bool { return x == y || same(s.Peek(x), s.Peek(y)) })
@@ -138,7 +138,7 @@ type work struct {
 	tasks      []sheaf.Task
 }
 
-func workOf(job *sheaf.Job) work {
+func jobWork(job *sheaf.Job) work {
 	w := work{name: job.Name, parameters: map[string]string{}, split: job.Split, tasks: []sheaf.Task{job.Task}}
 	for _, p := range job.Parameters {
 		if p.Value != nil {

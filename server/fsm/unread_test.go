@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// following returns a script at a level in which the standing job "down" follows the job "mid".
-func following(t *testing.T, level int) *script {
+// newFollowerScript returns a script at a level in which the standing job "down" follows the job "mid".
+func newFollowerScript(t *testing.T, level int) *script {
 	s := newScript(t)
 	s.lines("bootstrap c1 here", fmt.Sprint("level ", level), "node n1 boot=a", "joined n1", "standing watch down mid")
 	return s
@@ -49,7 +49,7 @@ func (s *script) wantUnread(unread string, lastRecord string) {
 // TestUnreadThroughAPipeline: days that differ only at the head of a pipeline all reach its end. Of two results for the same
 // day, only the newer one does.
 func TestUnreadThroughAPipeline(t *testing.T) {
-	s := following(t, 4)
+	s := newFollowerScript(t, 4)
 	for i, day := range []string{"1", "2", "1"} {
 		s.complete(fmt.Sprint("u", i), "name=up env="+day)
 		s.complete(fmt.Sprint("m", i), "name=mid reads=up/out")
@@ -75,7 +75,7 @@ func TestUnreadThroughAPipeline(t *testing.T) {
 
 // TestUnreadIsBounded: a paused job does not keep the runs of another one without end.
 func TestUnreadIsBounded(t *testing.T) {
-	s := following(t, 4)
+	s := newFollowerScript(t, 4)
 	var want []string
 	for i := range 101 {
 		want = append(want, fmt.Sprint("m", i))
@@ -86,7 +86,7 @@ func TestUnreadIsBounded(t *testing.T) {
 
 // TestUnreadNeedsItsLevel: servers of version 0.2 apply the same entries, and must reach the same state.
 func TestUnreadNeedsItsLevel(t *testing.T) {
-	s := following(t, 3)
+	s := newFollowerScript(t, 3)
 	s.complete("m0", "name=mid")
 	s.complete("m1", "name=mid")
 	s.lines("standing put tick 10", "standing pause tick", "standing resume tick 30")
@@ -98,7 +98,7 @@ func TestUnreadNeedsItsLevel(t *testing.T) {
 
 // TestOverdueStartsAreRecorded: starts that wait to be made up for do not vanish with their schedule.
 func TestOverdueStartsAreRecorded(t *testing.T) {
-	s := following(t, 4)
+	s := newFollowerScript(t, 4)
 	s.lines("standing put tick 10", "standing watch tick")
 	if got := s.snap().Standing(sheaf.DefaultNamespace, "tick").Skipped; len(got) != 1 || got[0].DueMs != 10 {
 		t.Errorf("got records %v, want one of the start at 10", got)

@@ -9,31 +9,31 @@ import (
 
 // storedText is a text that enters the replicated state. Servers of all versions must store the same bytes, so it has the
 // wording of earlier levels beside that of [level.Recovery].
-type storedText struct{ earlier, current string }
+type storedText struct{ legacy, current string }
 
 var (
 	textLostTooOften     = storedText{"lost too often, the last time since ", "lost too often; the last time: "}
-	textClientLostIt     = storedText{"its client knew it no more", "the client restarted and lost the execution"}
-	textBecauseOf        = storedText{"of ", ""}
+	textClientRestarted  = storedText{"its client knew it no more", "the client restarted and lost the execution"}
+	textLossPrefix       = storedText{"of ", ""}
 	textRestarted        = storedText{" came back without it", " restarted and lost the execution"}
 	textNotSealed        = storedText{"it ended without sealing what it made", "the client reported success without sealing a manifest"}
 	textUnprepared       = storedText{"it cannot be made ready", "the task cannot be prepared"}
 	textReduceUnprepared = storedText{"the reduce cannot be made ready", "the reduce cannot be prepared"}
 )
 
-// wording returns a text as the level of the log words it.
-func (s *step) wording(t storedText) string {
+// text returns a text as the level of the log words it.
+func (s *step) text(t storedText) string {
 	if s.Level() < level.Recovery {
-		return t.earlier
+		return t.legacy
 	}
 	return t.current
 }
 
-func (s *step) lostTooOften(why string) string { return s.wording(textLostTooOften) + why }
+func (s *step) lostTooOften(why string) string { return s.text(textLostTooOften) + why }
 
 // lostOnClient returns a loss that a client reported. Its message may be empty.
-func (s *step) lostOnClient(message string) lost {
-	return lost{s.wording(textBecauseOf) + cmp.Or(message, s.wording(textClientLostIt))}
+func (s *step) lostOnClient(message string) endLoss {
+	return endLoss{s.text(textLossPrefix) + cmp.Or(message, s.text(textClientRestarted))}
 }
 
 // causeLine returns the line of stderr that a run's error quotes.

@@ -37,13 +37,13 @@ func chatText(m sheaf.Notification) string {
 	return text
 }
 
-// inert replaces what is active even in a code span. No escape works in all services: Slack decodes entities there, and the
+// markupEscaper replaces what is active even in a code span. No escape works in all services: Slack decodes entities there, and the
 // others show them. So these characters become look-alikes, or are followed by a space without width.
-var inert = strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "@\u200b", "&", "&\u200b")
+var markupEscaper = strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "@\u200b", "&", "&\u200b")
 
 // codeSpan returns s as inline code, in which no service finds markup or mentions.
 func codeSpan(s string) string {
-	s = truncate(inert.Replace(oneLine(s)), maxChatMessage)
+	s = truncate(markupEscaper.Replace(oneLine(s)), maxChatMessage)
 	if strings.HasSuffix(s, `\`) { // some services would take the closing backtick as escaped
 		s += "\u200b"
 	}

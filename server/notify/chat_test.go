@@ -76,7 +76,7 @@ func TestChatServices(t *testing.T) {
 	for name, service := range chatServices {
 		receiver := httptest.NewServer(service)
 		for _, text := range hostileTexts {
-			n := *notice
+			n := *sample
 			n.Job, n.Namespace = "_"+strings.Repeat("j", 62)+"_", strings.Repeat("n", 64)
 			n.Run, n.Message = sheaf.RunID(strings.Repeat("r", 64)), text
 			if err := p.Post(t.Context(), secret(receiver.URL), sheaf.Secret{}, Message(state.Cluster{}, "", &n), time.Now()); err != nil {
@@ -103,7 +103,7 @@ func FuzzChatText(f *testing.F) {
 
 // TestBodyKeepsItsFields: receivers written for earlier versions read these fields.
 func TestBodyKeepsItsFields(t *testing.T) {
-	n := *notice
+	n := *sample
 	n.Message = "<a> @b"
 	m := Message(state.Cluster{Region: "here"}, "", &n)
 	b, err := encode(m)
@@ -131,7 +131,7 @@ func TestResponses(t *testing.T) {
 		{"", "<html>very-secret</html>", StatusError{Status: 502}},
 		{"120", "", StatusError{Status: 429, RetryAfter: 2 * time.Minute}},
 		{"0.5", "", StatusError{Status: 429, RetryAfter: time.Second / 2}},
-		{"1e30", "", StatusError{Status: 429, RetryAfter: giveUpAfter}},
+		{"1e30", "", StatusError{Status: 429, RetryAfter: maxAge}},
 		{"NaN", "", StatusError{Status: 429}},
 		{now.Add(time.Hour).Format(http.TimeFormat), "", StatusError{Status: 503, RetryAfter: time.Hour}},
 	} {
@@ -151,7 +151,7 @@ func TestResponses(t *testing.T) {
 func FuzzReason(f *testing.F) {
 	f.Add([]byte(`{"message":"no /very-secret"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if got := reason(body, &url.URL{Path: "/very-secret"}); strings.Contains(got, "very-secret") || len(got) > maxReason+len("…") {
+		if got := responseReason(body, &url.URL{Path: "/very-secret"}); strings.Contains(got, "very-secret") || len(got) > maxReason+len("…") {
 			t.Errorf("got %q, want a short text without the path", got)
 		}
 	})

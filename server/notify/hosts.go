@@ -16,10 +16,10 @@ type Hosts struct{ allowed []host }
 
 // host is an entry of the configuration.
 type host struct {
-	scheme string
-	name   string // lower case; with anyBelow, the domain that contains the allowed names
-	below  bool   // the entry began with "*."
-	port   string // "" allows every port
+	scheme   string
+	name     string // lower case; with anyBelow, the domain that contains the allowed names
+	wildcard bool   // the entry began with "*."
+	port     string // "" allows every port
 }
 
 // ParseHosts reads entries such as "hooks.example.com", "*.example.com:8443" and "http://10.0.0.7:*". Without a scheme, an
@@ -51,20 +51,20 @@ func parseHost(text string) (host, error) {
 	case u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.Fragment != "" || u.User != nil:
 		return host{}, fmt.Errorf("it is more than a host")
 	}
-	x := host{scheme: u.Scheme, name: nameOf(u), port: portOf(u)}
+	x := host{scheme: u.Scheme, name: hostname(u), port: urlPort(u)}
 	if anyPort {
 		x.port = ""
 	}
-	x.name, x.below = strings.CutPrefix(x.name, "*.")
+	x.name, x.wildcard = strings.CutPrefix(x.name, "*.")
 	if x.name == "" || strings.Contains(x.name, "*") {
 		return host{}, fmt.Errorf("* may only stand for the first part of a name")
 	}
 	return x, nil
 }
 
-func nameOf(u *url.URL) string { return strings.TrimSuffix(strings.ToLower(u.Hostname()), ".") }
+func hostname(u *url.URL) string { return strings.TrimSuffix(strings.ToLower(u.Hostname()), ".") }
 
-func portOf(u *url.URL) string {
+func urlPort(u *url.URL) string {
 	switch {
 	case u.Port() != "":
 		return u.Port()
@@ -94,15 +94,15 @@ func (h Hosts) Check(text string) (*url.URL, error) {
 
 // match returns the entry that allows a URL. An entry for exactly this name is preferred.
 func (h Hosts) match(u *url.URL) (found host, ok bool) {
-	name := nameOf(u)
+	name := hostname(u)
 	for _, x := range h.allowed {
-		if x.scheme != u.Scheme || x.port != "" && x.port != portOf(u) {
+		if x.scheme != u.Scheme || x.port != "" && x.port != urlPort(u) {
 			continue
 		}
-		if !x.below && x.name == name {
+		if !x.wildcard && x.name == name {
 			return x, true
 		}
-		if x.below && strings.HasSuffix(name, "."+x.name) {
+		if x.wildcard && strings.HasSuffix(name, "."+x.name) {
 			found, ok = x, true
 		}
 	}
@@ -112,18 +112,18 @@ func (h Hosts) match(u *url.URL) (found host, ok bool) {
 // local reports whether the entry itself is an address, or localhost: the operator then knows where it leads.
 func (h host) local() bool {
 	_, err := netip.ParseAddr(h.name)
-	return !h.below && (err == nil || h.name == "localhost")
+	return !h.wildcard && (err == nil || h.name == "localhost")
 }
 
-// internal are addresses that lead into a server's own machine, to services of its cloud, or to more than one machine. A
+// internalRanges are addresses that lead into a server's own machine, to services of its cloud, or to more than one machine. A
 // name that leads there could have been chosen for that by the owner of the name.
-var internal = prefixes("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "100.100.100.200/32", "192.0.0.192/32",
+var internalRanges = prefixes("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "100.100.100.200/32", "192.0.0.192/32",
 	"::/128", "::1/128", "fe80::/10", "fec0::/10", "ff00::/8", "fd00:ec2::/32", "fd20:ce::/32", "2001::/32")
 
 // Ranges of IPv6 addresses that contain an IPv4 address, as gateways translate them.
 var (
-	inLast4 = prefixes("64:ff9b::/96", "::/96")
-	inNext4 = prefixes("2002::/16")
+	ipv4SuffixRanges = prefixes("64:ff9b::/96", "::/96")
+	sixToFourRanges  = prefixes("2002::/16")
 )
 
 func prefixes(all ...string) []netip.Prefix {
@@ -134,7 +134,7 @@ func prefixes(all ...string) []netip.Prefix {
 	return p
 }
 
-func within(a netip.Addr, ranges []netip.Prefix) bool {
+func inRanges(a netip.Addr, ranges []netip.Prefix) bool {
 	for _, p := range ranges {
 		if p.Contains(a) {
 			return true
@@ -146,17 +146,17 @@ func within(a netip.Addr, ranges []netip.Prefix) bool {
 // isInternal reports whether no name may lead to an address.
 func isInternal(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
-	if within(a, internal) {
+	if inRanges(a, internalRanges) {
 		return true
 	}
 	b := a.As16()
 	switch {
 	case a.Is4():
 		return false
-	case within(a, inLast4):
-		return within(netip.AddrFrom4([4]byte(b[12:16])), internal)
-	case within(a, inNext4):
-		return within(netip.AddrFrom4([4]byte(b[2:6])), internal)
+	case inRanges(a, ipv4SuffixRanges):
+		return inRanges(netip.AddrFrom4([4]byte(b[12:16])), internalRanges)
+	case inRanges(a, sixToFourRanges):
+		return inRanges(netip.AddrFrom4([4]byte(b[2:6])), internalRanges)
 	}
 	return false
 }

@@ -23,16 +23,16 @@ const (
 	headerSignature = "Webhook-Signature"
 )
 
-// base64Key begins a key in base64, with or without padding, as Standard Webhooks writes it. Other keys are taken as they are.
-const base64Key = "whsec_"
+// base64KeyPrefix begins a key in base64, with or without padding, as Standard Webhooks writes it. Other keys are taken as they are.
+const base64KeyPrefix = "whsec_"
 
 // Message returns the notification of a notice. Its ID depends only on the event and the receiver, so that repeated
 // deliveries have the same ID, whoever makes them. home is the name of this region in its federation, or "".
 func Message(cluster state.Cluster, home string, n *state.Notice) sheaf.Notification {
 	m := sheaf.Notification{
-		ID: id(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run, Status: n.Status,
+		ID: messageID(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run, Status: n.Status,
 		Message:   n.Message,
-		Scheduled: at(n.ScheduledMs), Started: at(n.StartedMs), Ended: at(n.EndedMs), Path: apiPath(home, n),
+		Scheduled: optionalTime(n.ScheduledMs), Started: optionalTime(n.StartedMs), Ended: optionalTime(n.EndedMs), Path: apiPath(home, n),
 	}
 	if n.Counts.Total > 0 {
 		m.Counts = &n.Counts
@@ -56,7 +56,7 @@ func apiPath(home string, n *state.Notice) string {
 	return u.String()
 }
 
-func at(ms int64) *time.Time {
+func optionalTime(ms int64) *time.Time {
 	if ms == 0 {
 		return nil
 	}
@@ -64,7 +64,7 @@ func at(ms int64) *time.Time {
 	return &t
 }
 
-func id(cluster string, n *state.Notice) string {
+func messageID(cluster string, n *state.Notice) string {
 	h := sha256.New()
 	for _, part := range []string{cluster, n.Event, n.Namespace, n.Job, n.URLSecret, string(n.Run), strconv.Itoa(int(n.Generation)),
 		strconv.FormatInt(n.ScheduledMs, 10)} {
@@ -94,7 +94,7 @@ func encode(m sheaf.Notification) ([]byte, error) {
 // Sign returns the signature of a request: an HMAC with SHA-256 over its ID, its time in Unix seconds and its body, joined by
 // dots.
 func Sign(key []byte, id string, seconds int64, body []byte) string {
-	if text, ok := strings.CutPrefix(string(key), base64Key); ok {
+	if text, ok := strings.CutPrefix(string(key), base64KeyPrefix); ok {
 		if raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "=")); err == nil {
 			key = raw
 		}

@@ -68,7 +68,7 @@ func (p *Poster) dial(ctx context.Context, network, address string) (net.Conn, e
 	} else if addrs, err = p.resolve(ctx, "ip", name); err != nil {
 		return nil, err
 	}
-	mayBeInternal, _ := ctx.Value(fromOperator{}).(bool)
+	mayBeInternal, _ := ctx.Value(allowInternalKey{}).(bool)
 	var failed error
 	for _, a := range addrs {
 		if isInternal(a) && !mayBeInternal {
@@ -91,8 +91,8 @@ func (p *Poster) dial(ctx context.Context, network, address string) (net.Conn, e
 	return nil, failed
 }
 
-// fromOperator is the key of a context's value: whether the configuration names the address itself, or localhost.
-type fromOperator struct{}
+// allowInternalKey is the key of a context's value: whether the configuration names the address itself, or localhost.
+type allowInternalKey struct{}
 
 // Post delivers a notification. key signs it; without a key it has no signature. The error says why the receiver has not taken
 // it, and never shows the URL.
@@ -106,7 +106,7 @@ func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.N
 		return err
 	}
 	entry, _ := p.hosts.match(to)
-	req, err := http.NewRequestWithContext(context.WithValue(ctx, fromOperator{}, entry.local()), http.MethodPost, to.String(),
+	req, err := http.NewRequestWithContext(context.WithValue(ctx, allowInternalKey{}, entry.local()), http.MethodPost, to.String(),
 		bytes.NewReader(body))
 	if err != nil {
 		return errors.New("its URL cannot be used")
@@ -120,15 +120,15 @@ func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.N
 	}
 	resp, err := p.client.Do(req)
 	if err != nil {
-		return plain(err)
+		return redactError(err)
 	}
 	defer resp.Body.Close()
 	return responseError(resp, to, now)
 }
 
-// plain describes an error without the URL, the names and the addresses in it: they are secret, and addresses would make each
+// redactError describes an error without the URL, the names and the addresses in it: they are secret, and addresses would make each
 // text different.
-func plain(err error) error {
+func redactError(err error) error {
 	var named *url.Error
 	if errors.As(err, &named) && named.Timeout() {
 		return fmt.Errorf("it did not answer within %v", postTimeout)

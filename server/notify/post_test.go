@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var notice = &state.Notice{
+var sample = &state.Notice{
 	Number: 7, Event: sheaf.NotifyFailed, Namespace: "default", Job: "thumbs", URLSecret: "hook", Run: "thumbs-1", Generation: 1,
 	Status:  sheaf.RunFailed,
 	Message: "1 of 2 partitions failed", Counts: sheaf.PartitionCounts{Total: 2, Succeeded: 1, Failed: 1}, StartedMs: 1_000,
@@ -33,7 +33,7 @@ func TestPost(t *testing.T) {
 	}))
 	defer receiver.Close()
 	p := poster(t, "http://127.0.0.1:*")
-	message := Message(state.Cluster{ID: "c", Region: "here"}, "", notice)
+	message := Message(state.Cluster{ID: "c", Region: "here"}, "", sample)
 	if err := p.Post(t.Context(), secret(receiver.URL+"/T0/x\n"), secret("s3cret\n"), message, time.Unix(1700000000, 0)); err != nil {
 		t.Fatal(err)
 	}
@@ -49,9 +49,9 @@ func TestPost(t *testing.T) {
 		h.Get("webhook-signature") != Sign([]byte("s3cret"), m.ID, 1700000000, body) {
 		t.Errorf("the request is %s with %v", got.URL, h)
 	}
-	again := *notice
-	again.Number, again.Problem = 99, "status 500"
-	other := *notice
+	again := *sample
+	again.Number, again.LastError = 99, "status 500"
+	other := *sample
 	other.Generation = 2
 	if Message(state.Cluster{ID: "c"}, "", &again).ID != m.ID || Message(state.Cluster{ID: "c"}, "", &other).ID == m.ID {
 		t.Error("the ID does not follow the event")
@@ -106,7 +106,7 @@ func TestPostIsBounded(t *testing.T) {
 		"http://" + closed.Addr().String():       "it refused the connection",
 		"http://none.example.com/":               errHost.Msg,
 	} {
-		err := p.Post(t.Context(), secret(url), sheaf.Secret{}, Message(state.Cluster{}, "", notice), time.Now())
+		err := p.Post(t.Context(), secret(url), sheaf.Secret{}, Message(state.Cluster{}, "", sample), time.Now())
 		got := ""
 		if err != nil {
 			got = err.Error()

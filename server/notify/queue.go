@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// firstPause is the time between the first two tries. It doubles with every further failure, up to maxPause.
-	firstPause = 2 * time.Second
-	// maxPause is short enough that a receiver which works again soon learns what it missed.
-	maxPause = 5 * time.Minute
-	// giveUpAfter is how long a notice is tried. Later, somebody has noticed in another way.
-	giveUpAfter = 24 * time.Hour
+	// initialBackoff is the time between the first two tries. It doubles with every further failure, up to maxBackoff.
+	initialBackoff = 2 * time.Second
+	// maxBackoff is short enough that a receiver which works again soon learns what it missed.
+	maxBackoff = 5 * time.Minute
+	// maxAge is how long a notice is tried. Later, somebody has noticed in another way.
+	maxAge = 24 * time.Hour
 
 	// maxRejections is how often a receiver may reject the body of a notice while later ones of its job wait for it. With the
 	// backoff, this takes some minutes.
@@ -33,21 +33,21 @@ const (
 // Queue knows the notices that wait, and how earlier tries went. Times are cluster time in Unix milliseconds. A new leader
 // begins with an empty queue, and tries everything at once.
 type Queue struct {
-	waiting   map[uint64]*waiting
-	order     []*waiting // oldest first
-	receivers map[receiver]*attempts
+	entries   map[uint64]*entry
+	order     []*entry // oldest first
+	receivers map[receiver]*retryState
 	delivered []uint64
 	problems  []*fsm.NoticeProblem
 }
 
-// waiting is a notice that the log still holds.
-type waiting struct {
-	attempts
-	notice     *state.Notice
-	to         *attempts // at any notice for its receiver
-	problem    string    // as the log knows it, or soon will
-	rejections int       // responses that blame this notice, not the receiver
-	settled    bool      // it was taken or given up, and the log will hear of it
+// entry is a notice that the log still holds.
+type entry struct {
+	retryState
+	notification *state.Notice
+	receiver     *retryState // at any notice for its receiver
+	problem      string      // as the log knows it, or soon will
+	rejections   int         // responses that blame this notice, not the receiver
+	done         bool        // it was taken or given up, and the log will hear of it
 }
 
 // receiver identifies the receiver of notices: everything in the same secret goes to the same place.
@@ -59,67 +59,67 @@ type stream struct {
 	job string
 }
 
-// attempts remembers tries that failed, one after another.
-type attempts struct {
+// retryState remembers tries that failed, one after another.
+type retryState struct {
 	failures int
 	nextMs   int64
-	busy     bool // a try is under way
+	inFlight bool // a try is under way
 }
 
-func (a *attempts) failed(nowMs int64, retryAfter time.Duration) {
-	pause := max(min(firstPause<<min(a.failures, 16), maxPause), retryAfter)
+func (a *retryState) recordFailure(nowMs int64, retryAfter time.Duration) {
+	pause := max(min(initialBackoff<<min(a.failures, 16), maxBackoff), retryAfter)
 	a.failures++
-	a.nextMs, a.busy = nowMs+pause.Milliseconds(), false
+	a.nextMs, a.inFlight = nowMs+pause.Milliseconds(), false
 }
 
 // NewQueue returns an empty queue.
 func NewQueue() *Queue {
-	return &Queue{waiting: map[uint64]*waiting{}, receivers: map[receiver]*attempts{}}
+	return &Queue{entries: map[uint64]*entry{}, receivers: map[receiver]*retryState{}}
 }
 
-func to(n *state.Notice) receiver { return receiver{n.Namespace, n.URLSecret} }
+func receiverKey(n *state.Notice) receiver { return receiver{n.Namespace, n.URLSecret} }
 
 // Update takes over the notices of a newer state.
 func (q *Queue) Update(notices iter.Seq[*state.Notice]) {
-	there, receivers := make(map[uint64]*waiting, len(q.waiting)), map[receiver]*attempts{}
+	there, receivers := make(map[uint64]*entry, len(q.entries)), map[receiver]*retryState{}
 	for r, a := range q.receivers {
-		if a.busy {
+		if a.inFlight {
 			receivers[r] = a
 		}
 	}
 	q.order = nil
 	for n := range notices {
-		if n.GaveUp {
+		if n.Abandoned {
 			continue
 		}
-		w := q.waiting[n.Number]
+		w := q.entries[n.Number]
 		if w == nil {
-			w = &waiting{problem: n.Problem}
+			w = &entry{problem: n.LastError}
 		}
-		r := to(n)
+		r := receiverKey(n)
 		if receivers[r] == nil {
 			if receivers[r] = q.receivers[r]; receivers[r] == nil {
-				receivers[r] = &attempts{}
+				receivers[r] = &retryState{}
 			}
 		}
-		w.notice, w.to = n, receivers[r]
+		w.notification, w.receiver = n, receivers[r]
 		there[n.Number] = w
 		q.order = append(q.order, w)
 	}
-	q.waiting, q.receivers = there, receivers
+	q.entries, q.receivers = there, receivers
 }
 
 // Next returns a notice to post now, or nil and how long to wait before asking again; 0 means until something changes. Each
 // receiver gets one notice at a time, and those of a job in order. After a failure it gets one of another job next, so that a
 // notice that it rejects does not delay other jobs.
 func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
-	var best *waiting
+	var best *entry
 	var next int64
 	for _, w := range q.heads(nowMs) {
-		if w.busy || w.to.busy {
+		if w.inFlight || w.receiver.inFlight {
 			continue
 		}
-		if at := min(max(w.nextMs, w.to.nextMs), w.expiresMs()); at > nowMs {
+		if at := min(max(w.nextMs, w.receiver.nextMs), w.expiresMs()); at > nowMs {
 			if next == 0 || at < next {
 				next = at
 			}
@@ -130,8 +130,8 @@ func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
 		}
 	}
 	if best != nil {
-		best.busy, best.to.busy = true, true
-		return best.notice, 0
+		best.inFlight, best.receiver.inFlight = true, true
+		return best.notification, 0
 	}
 	if next == 0 {
 		return nil, 0
@@ -139,46 +139,46 @@ func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
 	return nil, time.Duration(next-nowMs) * time.Millisecond
 }
 
-func (w *waiting) expiresMs() int64 { return w.notice.QueuedMs + giveUpAfter.Milliseconds() }
+func (w *entry) expiresMs() int64 { return w.notification.QueuedMs + maxAge.Milliseconds() }
 
 // heads returns the first notice of each stream, oldest first. It gives up those that have expired, and those that were
 // rejected too often and delay others.
-func (q *Queue) heads(nowMs int64) []*waiting {
-	var heads []*waiting
+func (q *Queue) heads(nowMs int64) []*entry {
+	var heads []*entry
 	index := map[stream]int{}
 	for _, w := range q.order {
-		if !w.settled && !w.busy && nowMs >= w.expiresMs() {
-			q.giveUp(w)
+		if !w.done && !w.inFlight && nowMs >= w.expiresMs() {
+			q.drop(w)
 		}
-		if w.settled {
+		if w.done {
 			continue
 		}
-		s := stream{to(w.notice), w.notice.Job}
+		s := stream{receiverKey(w.notification), w.notification.Job}
 		if i, found := index[s]; !found {
 			index[s], heads = len(heads), append(heads, w)
-		} else if head := heads[i]; !head.busy && head.rejections >= maxRejections {
-			q.giveUp(head)
+		} else if head := heads[i]; !head.inFlight && head.rejections >= maxRejections {
+			q.drop(head)
 			heads[i] = w
 		}
 	}
 	return heads
 }
 
-func (q *Queue) giveUp(w *waiting) {
+func (q *Queue) drop(w *entry) {
 	if w.problem == "" {
 		w.problem = "it was not delivered within a day"
 	}
-	w.settled = true
-	q.problems = append(q.problems, &fsm.NoticeProblem{Notice: w.notice.Number, Problem: w.problem, GaveUp: true})
+	w.done = true
+	q.problems = append(q.problems, &fsm.NoticeProblem{Notice: w.notification.Number, Problem: w.problem, GaveUp: true})
 }
 
 // Taken records that a receiver has taken a notice.
 func (q *Queue) Taken(n *state.Notice) {
-	if r := q.receivers[to(n)]; r != nil {
-		*r = attempts{}
+	if r := q.receivers[receiverKey(n)]; r != nil {
+		*r = retryState{}
 	}
-	if w := q.waiting[n.Number]; w != nil {
-		w.settled = true
+	if w := q.entries[n.Number]; w != nil {
+		w.done = true
 	}
 	q.delivered = append(q.delivered, n.Number)
 }
@@ -187,18 +187,18 @@ func (q *Queue) Taken(n *state.Notice) {
 func (q *Queue) Failed(n *state.Notice, err error, nowMs int64) {
 	response := &StatusError{}
 	errors.As(err, &response)
-	if r := q.receivers[to(n)]; r != nil {
-		r.failed(nowMs, response.RetryAfter)
+	if r := q.receivers[receiverKey(n)]; r != nil {
+		r.recordFailure(nowMs, response.RetryAfter)
 	}
-	w := q.waiting[n.Number]
+	w := q.entries[n.Number]
 	if w == nil {
 		return // dropped meanwhile, because too many wait
 	}
-	w.failed(nowMs, 0)
+	w.recordFailure(nowMs, 0)
 	switch response.Status {
 	case http.StatusGone:
 		w.problem = err.Error()
-		q.giveUp(w)
+		q.drop(w)
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		w.rejections++
 	}

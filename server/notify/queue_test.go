@@ -18,8 +18,8 @@ func queued(secret string, numbers ...uint64) iter.Seq[*state.Notice] {
 	return slices.Values(all)
 }
 
-// TestRefusedNotice: a notice that its receiver always refuses must not hold up other jobs, nor be tried all the time.
-func TestRefusedNotice(t *testing.T) {
+// TestRejectedNotification: a notice that its receiver always refuses must not hold up other jobs, nor be tried all the time.
+func TestRejectedNotification(t *testing.T) {
 	q := NewQueue()
 	notices := slices.Collect(queued("hook", 1, 2, 3))
 	notices[0].Job = "another"
@@ -89,7 +89,7 @@ func TestRetries(t *testing.T) {
 		attempts       int           // at the first notice
 		secondNotAfter time.Duration // from the first attempt
 	}{
-		"gone":        {StatusError{Status: 410}, 1, firstPause},
+		"gone":        {StatusError{Status: 410}, 1, initialBackoff},
 		"rejected":    {StatusError{Status: 400}, maxRejections, 10 * time.Minute},
 		"retry after": {StatusError{Status: 429, RetryAfter: 5 * time.Hour}, 5, 25 * time.Hour},
 	} {

@@ -48,24 +48,24 @@ func responseError(resp *http.Response, receiver *url.URL, now time.Time) error 
 	if resp.StatusCode >= 200 && resp.StatusCode < 300 {
 		return nil
 	}
-	return &StatusError{Status: resp.StatusCode, Reason: reason(body, receiver),
+	return &StatusError{Status: resp.StatusCode, Reason: responseReason(body, receiver),
 		RetryAfter: retryAfter(resp.Header.Get("Retry-After"), now)}
 }
 
 // retryAfter reads the header Retry-After: a number of seconds, or a date.
 func retryAfter(value string, now time.Time) time.Duration {
 	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 {
-		return time.Duration(min(seconds, giveUpAfter.Seconds()) * float64(time.Second))
+		return time.Duration(min(seconds, maxAge.Seconds()) * float64(time.Second))
 	}
 	if date, err := http.ParseTime(value); err == nil {
-		return min(max(date.Sub(now), 0), giveUpAfter)
+		return min(max(date.Sub(now), 0), maxAge)
 	}
 	return 0
 }
 
-// reason returns the explanation in the body of a response: plain text, or the message of a JSON object. Web frameworks
+// responseReason returns the explanation in the body of a response: plain text, or the message of a JSON object. Web frameworks
 // quote the path of the request, which is secret, so all parts of the URL are hidden.
-func reason(body []byte, receiver *url.URL) string {
+func responseReason(body []byte, receiver *url.URL) string {
 	text := strings.TrimSpace(string(body))
 	if strings.HasPrefix(text, "<") { // a whole page
 		return ""

@@ -32,9 +32,9 @@ type Chunks interface {
 	Chunk(r *state.Run, seq int) ([]byte, error)
 }
 
-// Whole reports whether the stdout of a committed partition was kept completely. If bytes are missing, the partition
+// StdoutCheck reports whether the stdout of a committed partition was kept completely. If bytes are missing, the partition
 // runs again.
-type Whole func(state.Made) bool
+type StdoutCheck func(state.Made) bool
 
 // Earlier returns the runs of a job whose manifests can be compared, newest first. It returns only runs made before
 // the given run, or all if that is nil. A run with Rerun invalidates those before it, even if it did not succeed.
@@ -71,9 +71,9 @@ func Sources(earlier []*state.Run, key [32]byte) []*state.Run {
 //
 // Compare does not read chunks that are identical to those of a source, so it reads no manifest if nothing has
 // changed. Of other chunks it reads the fingerprints.
-func Compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Whole, r *state.Run, yield func([]Match) error) error {
+func Compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole StdoutCheck, r *state.Run, yield func([]Match) error) error {
 	sources := Sources(Earlier(snap, r.Job.Namespace, r.Job.Name, r), Key(r))
-	chosen, err := makers(ctx, chunks, snap, whole, r, sources)
+	chosen, err := chooseProducers(ctx, chunks, snap, whole, r, sources)
 	if err != nil {
 		return err
 	}
@@ -81,11 +81,11 @@ func Compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Who
 		return compare(ctx, chunks, snap, whole, r, sources, yield)
 	}
 	origins := snap.Origins()
-	return compare(ctx, chunks, snap, whole, r, sources, func(found []Match) error { return yield(only(origins, chosen, found)) })
+	return compare(ctx, chunks, snap, whole, r, sources, func(found []Match) error { return yield(filterByProducer(origins, chosen, found)) })
 }
 
 // compare is [Compare] with given sources.
-func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Whole, r *state.Run, sources []*state.Run,
+func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole StdoutCheck, r *state.Run, sources []*state.Run,
 	yield func([]Match) error) error {
 	if len(sources) == 0 {
 		return nil
@@ -115,8 +115,8 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 	}
 	var withStamps, without []*state.Run
 	for _, source := range sources {
-		b.begin(source)
-		if b.same(r, source); b.left == 0 {
+		b.addSource(source)
+		if b.matchEqualChunks(r, source); b.remaining == 0 {
 			return nil
 		}
 		id, err := m.id(ctx, source, 0)
@@ -133,7 +133,7 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 				return err
 			}
 		}
-		if err := m.all(ctx, source, b.offer); err != nil || b.left == 0 {
+		if err := m.all(ctx, source, b.offer); err != nil || b.remaining == 0 {
 			return err
 		}
 	}
@@ -148,7 +148,7 @@ func (b *block) searchUnstamped(ctx context.Context, m manifests, r *state.Run, 
 	if err := m.loadPrograms(r); err != nil {
 		return err
 	}
-	b.ignoreStamps, b.origins.trusted = true, m.trusted
+	b.ignoreStamps, b.outputs.trusted = true, m.trusted
 	if err := b.index(ctx, m, r); err != nil {
 		return err
 	}
@@ -162,8 +162,8 @@ func (b *block) searchUnstamped(ctx context.Context, m manifests, r *state.Run, 
 		if !m.trusted(source) {
 			continue
 		}
-		b.begin(source)
-		if err := m.all(ctx, source, b.offer); err != nil || b.left == 0 {
+		b.addSource(source)
+		if err := m.all(ctx, source, b.offer); err != nil || b.remaining == 0 {
 			return err
 		}
 	}
@@ -172,25 +172,25 @@ func (b *block) searchUnstamped(ctx context.Context, m manifests, r *state.Run, 
 
 // block is a range of partitions of a run, with the runs that read the same data.
 type block struct {
-	origins outputs
-	first   int
-	left    int                 // not found yet
-	wanted  map[shard.ID]uint32 // by key, its first partition not found yet, plus 1; nil until read
-	again   map[uint32]uint32   // the next partition with the same key, plus 1
-	sources []*state.Run
-	found   []found // by index in the block
+	outputs   outputs
+	first     int
+	remaining int                 // not found yet
+	wanted    map[shard.ID]uint32 // by key, its first partition not found yet, plus 1; nil until read
+	next      map[uint32]uint32   // the next partition with the same key, plus 1
+	sources   []*state.Run
+	locations []location // by index in the block
 
 	ignoreStamps bool
 }
 
-// found says where a partition was made: the index in sources plus 1, and the partition there.
-type found struct{ source, as uint32 }
+// location says where a partition was made: the index in sources plus 1, and the partition there.
+type location struct{ source, partition uint32 }
 
 func newBlock(origins outputs, first, n int) *block {
-	return &block{origins: origins, first: first, left: n, found: make([]found, n)}
+	return &block{outputs: origins, first: first, remaining: n, locations: make([]location, n)}
 }
 
-func (b *block) len() int { return len(b.found) }
+func (b *block) len() int { return len(b.locations) }
 
 func (b *block) key(id shard.ID) shard.ID {
 	if b.ignoreStamps {
@@ -201,34 +201,34 @@ func (b *block) key(id shard.ID) shard.ID {
 
 // index reads the IDs of the partitions that were not found yet.
 func (b *block) index(ctx context.Context, m manifests, r *state.Run) error {
-	b.wanted, b.again = make(map[shard.ID]uint32, b.left), map[uint32]uint32{}
+	b.wanted, b.next = make(map[shard.ID]uint32, b.remaining), map[uint32]uint32{}
 	return m.each(ctx, r, b.first, b.len(), b.want)
 }
 
 func (b *block) want(p int, id shard.ID) bool {
 	at, f := uint32(p-b.first), b.key(id)
-	if b.found[at].source > 0 {
+	if b.locations[at].source > 0 {
 		return true
 	}
 	if same, ok := b.wanted[f]; ok {
-		b.again[at] = same
+		b.next[at] = same
 	}
 	b.wanted[f] = at + 1
 	return true
 }
 
-func (b *block) begin(source *state.Run) { b.sources = append(b.sources, source) }
+func (b *block) addSource(source *state.Run) { b.sources = append(b.sources, source) }
 
-func (b *block) find(at, q uint32) {
-	b.found[at] = found{uint32(len(b.sources)), q}
-	b.left--
+func (b *block) markFound(at, q uint32) {
+	b.locations[at] = location{uint32(len(b.sources)), q}
+	b.remaining--
 }
 
-// same finds the partitions in chunks that the newest source also has, at the same place. A chunk holds the
+// matchEqualChunks finds the partitions in chunks that the newest source also has, at the same place. A chunk holds the
 // fingerprints of all partitions that begin in it, and the number of the first one.
-func (b *block) same(r, source *state.Run) {
+func (b *block) matchEqualChunks(r, source *state.Run) {
 	theirs := source.Manifest.Chunks
-	for seq := r.ChunkOf(b.first); seq < min(len(r.Manifest.Chunks), len(theirs)); seq++ {
+	for seq := r.ChunkIndex(b.first); seq < min(len(r.Manifest.Chunks), len(theirs)); seq++ {
 		c := &r.Manifest.Chunks[seq]
 		if int(c.First) >= b.first+b.len() {
 			return
@@ -237,8 +237,8 @@ func (b *block) same(r, source *state.Run) {
 			continue
 		}
 		for p := max(int(c.First), b.first); p < min(int(c.First+c.Count), b.first+b.len()); p++ {
-			if at := p - b.first; b.found[at].source == 0 && b.origins.available(source, p) {
-				b.find(uint32(at), uint32(p))
+			if at := p - b.first; b.locations[at].source == 0 && b.outputs.available(source, p) {
+				b.markFound(uint32(at), uint32(p))
 			}
 		}
 	}
@@ -247,33 +247,33 @@ func (b *block) same(r, source *state.Run) {
 // offer reports that partition q of the newest source has an ID. It returns whether partitions are left.
 func (b *block) offer(q int, id shard.ID) bool {
 	at := b.wanted[b.key(id)]
-	for at > 0 && b.found[at-1].source > 0 {
-		at = b.again[at-1]
+	for at > 0 && b.locations[at-1].source > 0 {
+		at = b.next[at-1]
 	}
-	if at == 0 || !b.origins.available(b.sources[len(b.sources)-1], q) {
+	if at == 0 || !b.outputs.available(b.sources[len(b.sources)-1], q) {
 		return true
 	}
-	for ; at > 0; at = b.again[at-1] {
-		if b.found[at-1].source == 0 {
-			b.find(at-1, uint32(q))
+	for ; at > 0; at = b.next[at-1] {
+		if b.locations[at-1].source == 0 {
+			b.markFound(at-1, uint32(q))
 		}
 	}
-	return b.left > 0
+	return b.remaining > 0
 }
 
 // matches joins the partitions that were found into ranges.
 func (b *block) matches() []Match {
 	var all []Match
-	for i, f := range b.found {
+	for i, f := range b.locations {
 		if f.source == 0 {
 			continue
 		}
 		p, source := uint32(b.first+i), b.sources[f.source-1]
-		if n := len(all) - 1; n >= 0 && all[n].Source == source && all[n].First+all[n].Count == p && all[n].MadeAs+all[n].Count == f.as {
+		if n := len(all) - 1; n >= 0 && all[n].Source == source && all[n].First+all[n].Count == p && all[n].MadeAs+all[n].Count == f.partition {
 			all[n].Count++
 			continue
 		}
-		all = append(all, Match{source, p, 1, f.as})
+		all = append(all, Match{source, p, 1, f.partition})
 	}
 	return all
 }

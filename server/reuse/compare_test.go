@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// world holds runs of one job, each with a list of the contents that its partitions read.
-type world struct {
+// fixture holds runs of one job, each with a list of the contents that its partitions read.
+type fixture struct {
 	store  *state.Store
 	chunks state.MemoryChunks
 	index  uint64
@@ -23,8 +23,8 @@ type world struct {
 	programsMs int64 // for the next manifests
 }
 
-func newWorld() *world {
-	w := &world{}
+func newFixture() *fixture {
+	w := &fixture{}
 	w.store = state.New(&w.chunks)
 	w.change(func(txn *state.Txn) {
 		txn.PutNode(&state.Node{Node: sheaf.Node{ID: "n", Status: sheaf.NodeReady}})
@@ -32,7 +32,7 @@ func newWorld() *world {
 	return w
 }
 
-func (w *world) change(f func(*state.Txn)) {
+func (w *fixture) change(f func(*state.Txn)) {
 	w.index++
 	txn := w.store.Begin(w.index, 1)
 	f(txn)
@@ -40,7 +40,7 @@ func (w *world) change(f func(*state.Txn)) {
 }
 
 // run adds a run that reads the given contents. done says which partitions are committed.
-func (w *world) run(id sheaf.RunID, task string, reads []string, done func(i int) bool) {
+func (w *fixture) run(id sheaf.RunID, task string, reads []string, done func(i int) bool) {
 	job := &sheaf.Job{Name: "j", Namespace: "default", Reuse: true, Split: &sheaf.Split{}, Task: sheaf.Task{Driver: task}}
 	var atoms []shard.Atom
 	for _, r := range reads {
@@ -50,7 +50,7 @@ func (w *world) run(id sheaf.RunID, task string, reads []string, done func(i int
 }
 
 // add adds a run of a job with an atom for each partition. Without stamped, its manifest is that of a client below level 4.
-func (w *world) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stamped bool, done func(i int) bool) {
+func (w *fixture) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stamped bool, done func(i int) bool) {
 	m := state.Manifest{Attempt: 1, Sealed: true, Partitions: uint32(len(reads))}
 	enc := shard.NewWriter(func(c shard.Chunk) error {
 		if !stamped {
@@ -88,7 +88,7 @@ func (w *world) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stamped 
 // TestCompare checks the result against a model that looks at everything.
 func TestCompare(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld()
+		w := newFixture()
 		type made struct {
 			run sheaf.RunID
 			at  int
@@ -151,19 +151,19 @@ func TestCompare(t *testing.T) {
 	})
 }
 
-// countedChunks counts the chunks that are read.
-type countedChunks struct {
+// countingChunks counts the chunks that are read.
+type countingChunks struct {
 	Chunks
 	read int
 }
 
-func (c *countedChunks) Chunk(r *state.Run, seq int) ([]byte, error) {
+func (c *countingChunks) Chunk(r *state.Run, seq int) ([]byte, error) {
 	c.read++
 	return c.Chunks.Chunk(r, seq)
 }
 
-// many returns different contents for n partitions.
-func many(n int) []string {
+// distinctContents returns different contents for n partitions.
+func distinctContents(n int) []string {
 	reads := make([]string, n)
 	for i := range reads {
 		reads[i] = fmt.Sprintf("%08d", i)
@@ -175,11 +175,11 @@ func many(n int) []string {
 // after it are searched. Partitions that the newest run lacks are searched for in earlier runs.
 func TestCompareChunks(t *testing.T) {
 	const n = 20_000
-	w, all := newWorld(), many(n)
+	w, all := newFixture(), distinctContents(n)
 	w.run("oldest", "same", all, func(i int) bool { return i >= 5 })
 	w.run("newest", "same", all, func(i int) bool { return i%1000 != 7 && i != 3 })
 	w.run("unchanged", "same", all, func(int) bool { return false })
-	changed := many(n)
+	changed := distinctContents(n)
 	changed[n/2] = "changed"
 	changed = slices.Delete(changed, n-20, n-19)
 	w.run("changed", "same", changed, func(int) bool { return false })
@@ -196,14 +196,14 @@ func TestCompareChunks(t *testing.T) {
 		{"unchanged", all, n - 1, 3 + 3*len(snap.Run("unchanged").Manifest.Chunks)}, // no run has made partition 3
 		{"changed", changed, n - 3, 1 << 10},
 	} {
-		chunks, got := &countedChunks{Chunks: w.store}, 0
-		err := Compare(t.Context(), chunks, snap, printedWhole, snap.Run(c.run), func(some []Match) error {
+		chunks, got := &countingChunks{Chunks: w.store}, 0
+		err := Compare(t.Context(), chunks, snap, alwaysComplete, snap.Run(c.run), func(some []Match) error {
 			for _, m := range some {
 				got += int(m.Count)
 				for i := range m.Count {
 					p, q := int(m.First+i), int(m.MadeAs+i)
 					if c.reads[p] != all[q] || (m.Source.ID == "newest") == (q%1000 == 7) ||
-						!newOutputs(snap, printedWhole, m.Source.Job).available(m.Source, q) {
+						!newOutputs(snap, alwaysComplete, m.Source.Job).available(m.Source, q) {
 						t.Fatalf("%s: partition %d reads %s and is %d of %s", c.run, p, c.reads[p], q, m.Source.ID)
 					}
 				}
@@ -214,12 +214,12 @@ func TestCompareChunks(t *testing.T) {
 			t.Errorf("%s: %d of %d found, %d chunks read, of %d at most; %v", c.run, got, c.want, chunks.read, c.most, err)
 		}
 	}
-	whole := &countedChunks{Chunks: w.store}
+	whole := &countingChunks{Chunks: w.store}
 	w.run("done", "same", all, func(int) bool { return true })
 	w.run("again", "same", all, func(int) bool { return false })
 	snap = w.store.Snapshot()
 	var found []Match
-	if err := Compare(t.Context(), whole, snap, printedWhole, snap.Run("again"), func(some []Match) error {
+	if err := Compare(t.Context(), whole, snap, alwaysComplete, snap.Run("again"), func(some []Match) error {
 		found = append(found, some...)
 		return nil
 	}); err != nil {
@@ -234,15 +234,15 @@ func TestCompareChunks(t *testing.T) {
 // change, and once with the first partition removed.
 func BenchmarkCompareMillion(b *testing.B) {
 	const n = 1_000_000
-	w := newWorld()
-	w.run("before", "same", many(n), func(int) bool { return true })
-	w.run("unchanged", "same", many(n), func(int) bool { return false })
-	w.run("shifted", "same", many(n)[1:], func(int) bool { return false })
+	w := newFixture()
+	w.run("before", "same", distinctContents(n), func(int) bool { return true })
+	w.run("unchanged", "same", distinctContents(n), func(int) bool { return false })
+	w.run("shifted", "same", distinctContents(n)[1:], func(int) bool { return false })
 	snap := w.store.Snapshot()
 	for _, id := range []sheaf.RunID{"unchanged", "shifted"} {
 		b.Run(string(id), func(b *testing.B) {
 			for b.Loop() {
-				if err := Compare(b.Context(), w.store, snap, printedWhole, snap.Run(id), func([]Match) error { return nil }); err != nil {
+				if err := Compare(b.Context(), w.store, snap, alwaysComplete, snap.Run(id), func([]Match) error { return nil }); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -250,4 +250,4 @@ func BenchmarkCompareMillion(b *testing.B) {
 	}
 }
 
-func printedWhole(state.Made) bool { return true }
+func alwaysComplete(state.Made) bool { return true }

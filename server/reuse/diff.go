@@ -13,10 +13,10 @@ import (
 const (
 	// maxIndexed bounds the entries about earlier partitions that a diff holds, two for most: some 300 MB.
 	maxIndexed = 6 << 20
-	// maxLooked is how many atoms of partitions that run are looked up among the atoms read before.
-	maxLooked = 1 << 20
-	// maxNamed is how many atoms are listed for one partition.
-	maxNamed = 3
+	// maxAtomLookups is how many atoms of partitions that run are looked up among the atoms read before.
+	maxAtomLookups = 1 << 20
+	// maxListed is how many atoms are listed for one partition.
+	maxListed = 3
 )
 
 // Line tells the fate of a range of partitions: taken over from an earlier run, or executed.
@@ -30,9 +30,9 @@ type Line struct {
 // Diff says for each partition of a planned job whether it would run, and why. manifest holds the chunks that a split
 // makes now, with fingerprints. An image or module is resolved only when the job runs, so Diff assumes that it has
 // not changed.
-func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, job *sheaf.Job, manifest [][]byte,
+func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole StdoutCheck, job *sheaf.Job, manifest [][]byte,
 	yield func(Line) error) error {
-	d := &differ{yield: yield, made: map[shard.ID]place{}, tried: map[shard.ID]string{}, stamped: map[shard.Fingerprint]*state.Run{}}
+	d := &differ{yield: yield, available: map[shard.ID]partitionRef{}, unavailable: map[shard.ID]string{}, stamped: map[shard.Fingerprint]*state.Run{}}
 	m := newManifests(store, job)
 	d.indexed = m.indexed && job.Split != nil
 	partitions, stamped := 0, false
@@ -47,9 +47,9 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, 
 	earlier := Earlier(snap, job.Namespace, job.Name, nil)
 	switch {
 	case !job.Reuse:
-		d.all = []string{"the job does not set reuse = true"}
+		d.commonReasons = []string{"the job does not set reuse = true"}
 	case len(earlier) == 0:
-		d.all = []string{"no earlier run of the job had reuse"}
+		d.commonReasons = []string{"no earlier run of the job had reuse"}
 	default:
 		d.last = earlier[0]
 		planned := facts(job, d.last.Image, partitions)
@@ -57,9 +57,9 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, 
 			return err
 		}
 		if changed := sheaf.ChangedFacts(Facts(d.last), planned); len(changed) > 0 {
-			d.task = "changed task since run " + string(d.last.ID) + ": " + strings.Join(changed, ", ")
+			d.taskChange = "changed task since run " + string(d.last.ID) + ": " + strings.Join(changed, ", ")
 		} else if was := d.last.Job.Count; job.Split == nil && was != job.Count {
-			d.task = fmt.Sprintf("changed count: it was %d in run %s", was, d.last.ID)
+			d.taskChange = fmt.Sprintf("changed count: it was %d in run %s", was, d.last.ID)
 		}
 	}
 	for _, chunk := range manifest {
@@ -68,30 +68,30 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, 
 			return err
 		}
 		for i, id := range ids {
-			d.look(first+i, id)
+			d.classify(first+i, id)
 		}
 	}
 	if len(d.unknown) > 0 {
-		if err := d.atoms(ctx, store, manifest); err != nil {
+		if err := d.compareAtoms(ctx, store, manifest); err != nil {
 			return err
 		}
 	}
 	return d.write()
 }
 
-type place struct {
-	run *state.Run
-	at  int
+type partitionRef struct {
+	run       *state.Run
+	partition int
 }
 
 type differ struct {
-	yield   func(Line) error
-	all     []string // why every partition runs
-	task    string   // how the task differs from that of the last run; "" if it does not
-	last    *state.Run
-	indexed bool // as in manifests
-	made    map[shard.ID]place
-	tried   map[shard.ID]string // partitions that ran before without an output, and why they have none
+	yield         func(Line) error
+	commonReasons []string // why every partition runs
+	taskChange    string   // how the task differs from that of the last run; "" if it does not
+	last          *state.Run
+	indexed       bool // as in manifests
+	available     map[shard.ID]partitionRef
+	unavailable   map[shard.ID]string // partitions that ran before without an output, and why they have none
 
 	stamped map[shard.Fingerprint]*state.Run // the newest run that has the fingerprint with a stamp
 
@@ -102,7 +102,7 @@ type differ struct {
 // index records the partitions that runs of the same task have made, or tried to make.
 // stamped says that the planned manifest has stamps.
 func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlier []*state.Run, key [32]byte, stamped bool) error {
-	full := func() bool { return len(d.made)+len(d.tried)+len(d.stamped) >= maxIndexed }
+	full := func() bool { return len(d.available)+len(d.unavailable)+len(d.stamped) >= maxIndexed }
 	for n, r := range earlier {
 		if n >= maxSources || full() {
 			return nil
@@ -122,11 +122,11 @@ func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlie
 			}
 			switch {
 			case origins.available(r, p):
-				if _, ok := d.made[id]; !ok {
-					d.made[id] = place{r, p}
+				if _, ok := d.available[id]; !ok {
+					d.available[id] = partitionRef{r, p}
 				}
-			case d.tried[id] == "":
-				d.tried[id] = origins.unmade(r, p)
+			case d.unavailable[id] == "":
+				d.unavailable[id] = origins.unavailableReason(r, p)
 			}
 			return !full()
 		})
@@ -137,28 +137,28 @@ func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlie
 	return nil
 }
 
-// look decides whether the next partition would run.
-func (d *differ) look(p int, f shard.ID) {
+// classify decides whether the next partition would run.
+func (d *differ) classify(p int, f shard.ID) {
 	if d.stamped[f.Print] == nil {
 		f.Stamp = 0
 	}
-	if m, ok := d.made[f]; ok {
+	if m, ok := d.available[f]; ok {
 		if n := len(d.lines) - 1; n >= 0 && d.lines[n].From == m.run.ID && d.lines[n].Last == p-1 &&
-			d.lines[n].MadeAs+p-d.lines[n].First == m.at {
+			d.lines[n].MadeAs+p-d.lines[n].First == m.partition {
 			d.lines[n].Last = p
 			return
 		}
-		d.lines = append(d.lines, Line{First: p, Last: p, From: m.run.ID, MadeAs: m.at})
+		d.lines = append(d.lines, Line{First: p, Last: p, From: m.run.ID, MadeAs: m.partition})
 		return
 	}
 	var why []string
 	switch {
-	case d.all != nil:
-		why = d.all
-	case d.tried[f] != "":
-		why = []string{d.tried[f]}
-	case d.task != "":
-		why = []string{d.task}
+	case d.commonReasons != nil:
+		why = d.commonReasons
+	case d.unavailable[f] != "":
+		why = []string{d.unavailable[f]}
+	case d.taskChange != "":
+		why = []string{d.taskChange}
 	case d.stamped[f.Print] != nil:
 		why = []string{stampChanged(d.stamped[f.Print])}
 	}
@@ -171,8 +171,8 @@ func (d *differ) look(p int, f shard.ID) {
 	d.lines = append(d.lines, Line{First: p, Last: p, Reasons: why})
 }
 
-// atoms compares the atoms of partitions that run with the atoms that the last run read.
-func (d *differ) atoms(ctx context.Context, store Chunks, manifest [][]byte) error {
+// compareAtoms compares the atoms of partitions that run with the atoms that the last run read.
+func (d *differ) compareAtoms(ctx context.Context, store Chunks, manifest [][]byte) error {
 	index := make([]shard.Extent, len(manifest))
 	for i, chunk := range manifest {
 		first, prints, err := shard.Fingerprints(chunk)
@@ -197,7 +197,7 @@ func (d *differ) atoms(ctx context.Context, store Chunks, manifest [][]byte) err
 	}
 	err := scan(func(_ *Line, v *shard.View) {
 		for i := range v.Atoms {
-			if len(wanted) < maxLooked {
+			if len(wanted) < maxAtomLookups {
 				wanted[v.Atoms[i].Path] = "-"
 			}
 		}
@@ -205,14 +205,14 @@ func (d *differ) atoms(ctx context.Context, store Chunks, manifest [][]byte) err
 	if err != nil {
 		return err
 	}
-	if err := d.before(ctx, store, wanted); err != nil {
+	if err := d.loadPreviousAtoms(ctx, store, wanted); err != nil {
 		return err
 	}
 	return scan(func(line *Line, v *shard.View) { line.Reasons = d.compare(v, wanted) })
 }
 
-// before looks up the atoms that the last run read at the wanted paths.
-func (d *differ) before(ctx context.Context, store Chunks, wanted map[string]string) error {
+// loadPreviousAtoms looks up the atoms that the last run read at the wanted paths.
+func (d *differ) loadPreviousAtoms(ctx context.Context, store Chunks, wanted map[string]string) error {
 	var chunks [][]byte
 	m := d.last.Manifest
 	for seq := range m.Chunks {
@@ -259,10 +259,10 @@ func (d *differ) compare(v *shard.View, was map[string]string) []string {
 	}
 	var why []string
 	if len(fresh) > 0 {
-		why = append(why, "new: "+some(fresh))
+		why = append(why, "new: "+summarizePaths(fresh))
 	}
 	if len(changed) > 0 {
-		why = append(why, "changed: "+some(changed))
+		why = append(why, "changed: "+summarizePaths(changed))
 	}
 	switch {
 	case why != nil:
@@ -275,10 +275,10 @@ func (d *differ) compare(v *shard.View, was map[string]string) []string {
 	return []string{"its atoms were grouped with others in run " + string(d.last.ID)}
 }
 
-// some lists the first of several paths.
-func some(paths []string) string {
-	if n := len(paths) - maxNamed; n > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(paths[:maxNamed], ", "), n)
+// summarizePaths lists the first of several paths.
+func summarizePaths(paths []string) string {
+	if n := len(paths) - maxListed; n > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(paths[:maxListed], ", "), n)
 	}
 	return strings.Join(paths, ", ")
 }

@@ -12,7 +12,7 @@ import (
 
 // Why explains why a partition of a run with reuse was not taken over, as far as the remaining earlier runs can tell.
 // It returns nothing if that is not known yet.
-func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, r *state.Run, p int) ([]string, error) {
+func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole StdoutCheck, r *state.Run, p int) ([]string, error) {
 	switch {
 	case !r.Job.Reuse || !r.Manifest.Sealed || r.Reuse.Waits || r.Partitions == nil || r.Row(p).State == sheaf.PartitionReused:
 		return nil, nil
@@ -25,10 +25,10 @@ func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, r
 	}
 	m := newManifests(store, r.Job)
 	d := &differ{last: earlier[0], indexed: m.indexed && r.Job.Split != nil, lines: []Line{{First: p, Last: p}}, unknown: []int{0}}
-	if _, again := r.TakenAt(p); again {
+	if _, again := r.ReusedRangeAt(p); again {
 		return []string{"its output was taken over, then lost, and made again"}, nil
 	}
-	tried, err := triedBefore(ctx, m, newOutputs(snap, whole, r.Job), r, p, earlier)
+	tried, err := previousOutcome(ctx, m, newOutputs(snap, whole, r.Job), r, p, earlier)
 	if err != nil || tried != "" {
 		return []string{tried}, err
 	}
@@ -50,15 +50,15 @@ func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole Whole, r
 		}
 		chunks = append(chunks, chunk)
 	}
-	if err := d.atoms(ctx, store, chunks); err != nil {
+	if err := d.compareAtoms(ctx, store, chunks); err != nil {
 		return nil, err
 	}
 	return d.lines[0].Reasons, nil
 }
 
-// triedBefore describes how the same partition ended in earlier runs of the same task, or returns "" if there was
+// previousOutcome describes how the same partition ended in earlier runs of the same task, or returns "" if there was
 // none.
-func triedBefore(ctx context.Context, m manifests, origins outputs, r *state.Run, p int, earlier []*state.Run) (why string, err error) {
+func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state.Run, p int, earlier []*state.Run) (why string, err error) {
 	wanted, err := m.id(ctx, r, p)
 	if err != nil || wanted == (shard.ID{}) {
 		return "", err
@@ -82,7 +82,7 @@ func triedBefore(ctx context.Context, m manifests, origins outputs, r *state.Run
 				why = stampChanged(x)
 				return false
 			}
-			if why = origins.unmade(x, q); origins.available(x, q) {
+			if why = origins.unavailableReason(x, q); origins.available(x, q) {
 				why = fmt.Sprintf("partition %d of run %s made the same output later, or was unreachable then", q, x.ID)
 				if most := r.Job.Keep; most > 0 && len(r.Reuse.Makers) >= most {
 					why = fmt.Sprintf(
@@ -103,8 +103,8 @@ func stampChanged(earlier *state.Run) string {
 	return "changed since run " + string(earlier.ID) + ": the content, mode or URL of a file, or a program that the task names"
 }
 
-// unmade explains why a partition that read the same data has no output.
-func (o outputs) unmade(r *state.Run, p int) string {
+// unavailableReason explains why a partition that read the same data has no output.
+func (o outputs) unavailableReason(r *state.Run, p int) string {
 	switch row := r.Row(p); row.State {
 	case sheaf.PartitionFailed:
 		return fmt.Sprintf("failed before: partition %d of run %s", p, r.ID)

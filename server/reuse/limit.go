@@ -12,12 +12,12 @@ import (
 // A run whose outputs others use cannot be deleted. If each run of a daily job took over something from all runs before, none
 // of them could ever go. So a run of a job with keep takes over outputs of at most that many runs, and makes the rest again.
 
-// makers chooses the runs whose outputs r may take over: those that made most of its partitions. It returns nil if there is no
+// chooseProducers chooses the runs whose outputs r may take over: those that made most of its partitions. It returns nil if there is no
 // need to choose.
-func makers(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Whole, r *state.Run,
+func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole StdoutCheck, r *state.Run,
 	sources []*state.Run) (map[sheaf.RunID]bool, error) {
 	most := r.Job.Keep
-	if most == 0 || !exceeds(sources, most) {
+	if most == 0 || !mayExceedProducers(sources, most) {
 		return nil, nil
 	}
 	made := map[sheaf.RunID]int{}
@@ -49,8 +49,8 @@ func makers(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Whol
 	return chosen, nil
 }
 
-// exceeds reports whether the outputs of some runs may come from more than most runs.
-func exceeds(sources []*state.Run, most int) bool {
+// mayExceedProducers reports whether the outputs of some runs may come from more than most runs.
+func mayExceedProducers(sources []*state.Run, most int) bool {
 	seen := map[sheaf.RunID]bool{}
 	for _, s := range sources {
 		seen[s.ID] = true
@@ -61,8 +61,8 @@ func exceeds(sources []*state.Run, most int) bool {
 	return len(seen) > most
 }
 
-// only returns the parts of matches whose outputs the chosen runs made.
-func only(origins *state.Origins, chosen map[sheaf.RunID]bool, found []Match) []Match {
+// filterByProducer returns the parts of matches whose outputs the chosen runs made.
+func filterByProducer(origins *state.Origins, chosen map[sheaf.RunID]bool, found []Match) []Match {
 	var kept []Match
 	for _, m := range found {
 		open := false // the last match can be extended

@@ -13,13 +13,13 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// adopt takes over what Compare finds for a run, and makes the rest. It returns the matches.
-func (w *world) adopt(t interface{ Fatal(...any) }, id sheaf.RunID, keep int) []Match {
+// findMatches takes over what Compare finds for a run, and makes the rest. It returns the matches.
+func (w *fixture) findMatches(t interface{ Fatal(...any) }, id sheaf.RunID, keep int) []Match {
 	snap := w.store.Snapshot()
 	r := snap.Run(id)
 	r.Job.Keep = keep
 	var found []Match
-	if err := Compare(context.Background(), w.store, snap, printedWhole, r, func(some []Match) error {
+	if err := Compare(context.Background(), w.store, snap, alwaysComplete, r, func(some []Match) error {
 		found = append(found, some...)
 		return nil
 	}); err != nil {
@@ -28,8 +28,8 @@ func (w *world) adopt(t interface{ Fatal(...any) }, id sheaf.RunID, keep int) []
 	return found
 }
 
-// take stores the matches of a run, as the log does, and commits the other partitions.
-func (w *world) take(id sheaf.RunID, found []Match) {
+// storeMatches stores the matches of a run, as the log does, and commits the other partitions.
+func (w *fixture) storeMatches(id sheaf.RunID, found []Match) {
 	snap := w.store.Snapshot()
 	origins := snap.Origins()
 	w.change(func(txn *state.Txn) {
@@ -56,7 +56,7 @@ func (w *world) take(id sheaf.RunID, found []Match) {
 // uses at most that many, those that made most of it; if fewer are needed, keep changes nothing.
 func TestKeepLimitsSources(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w, keep := newWorld(), rapid.IntRange(1, 4).Draw(t, "keep")
+		w, keep := newFixture(), rapid.IntRange(1, 4).Draw(t, "keep")
 		var reads []string
 		for day := range rapid.IntRange(1, 8).Draw(t, "days") {
 			for i := range rapid.IntRange(1, 3).Draw(t, "new") {
@@ -70,7 +70,7 @@ func TestKeepLimitsSources(t *testing.T) {
 			}
 			id := sheaf.RunID(fmt.Sprint("day", day))
 			w.run(id, "same", reads, func(int) bool { return false })
-			all, some := w.adopt(t, id, 0), w.adopt(t, id, keep)
+			all, some := w.findMatches(t, id, 0), w.findMatches(t, id, keep)
 			made := func(found []Match) map[sheaf.RunID]int {
 				by, origins := map[sheaf.RunID]int{}, w.store.Snapshot().Origins()
 				for _, m := range found {
@@ -100,7 +100,7 @@ func TestKeepLimitsSources(t *testing.T) {
 					t.Fatalf("day %d: %s made %d outputs and is left out: %v", day, id, n, after)
 				}
 			}
-			w.take(id, some)
+			w.storeMatches(id, some)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 // TestRerunInvalidatesEarlierRuns guards against a run that mixed the outputs of an unfinished rerun with those before it.
 func TestRerunInvalidatesEarlierRuns(t *testing.T) {
-	w, reads := newWorld(), []string{"a", "b"}
+	w, reads := newFixture(), []string{"a", "b"}
 	w.run("old", "task", reads, func(int) bool { return true })
 	w.run("rerun", "task", reads, func(i int) bool { return i == 0 })
 	w.change(func(txn *state.Txn) { txn.Run("rerun").Change().Rerun = true })

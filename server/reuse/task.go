@@ -39,16 +39,16 @@ func facts(job *sheaf.Job, image string, partitions int) []sheaf.TaskFact {
 // outputs finds the outputs that a job can reuse.
 type outputs struct {
 	*state.Origins
-	whole  Whole
-	secret *state.Secret // of the task's secrets, the one that was set last; nil without any
+	stdoutComplete StdoutCheck
+	secret         *state.Secret // of the task's secrets, the one that was set last; nil without any
 
 	// Earlier versions reused outputs that these rules forbid, so they also apply to the producer of a reused output.
 	indexed bool                  // as in manifests
 	trusted func(*state.Run) bool // as in manifests; nil while stamps are compared
 }
 
-func newOutputs(snap *state.Snapshot, whole Whole, job *sheaf.Job) outputs {
-	o := outputs{Origins: snap.Origins(), whole: whole, indexed: job.Task.Mentions(indexVariable)}
+func newOutputs(snap *state.Snapshot, whole StdoutCheck, job *sheaf.Job) outputs {
+	o := outputs{Origins: snap.Origins(), stdoutComplete: whole, indexed: job.Task.Mentions(indexVariable)}
 	for _, used := range job.Task.Secrets {
 		if s := snap.Secret(job.Namespace, used.Name); s != nil && (o.secret == nil || s.Version > o.secret.Version) {
 			o.secret = s
@@ -62,7 +62,7 @@ func (o outputs) available(r *state.Run, i int) bool {
 	if !ok || o.oldSecret(m) || o.indexed && m.Partition != i || o.trusted != nil && m.Run != r && !o.trusted(m.Run) {
 		return false
 	}
-	return o.Reached(m) && o.whole(m)
+	return o.Reached(m) && o.stdoutComplete(m)
 }
 
 // oldSecret reports whether an output may have been produced with an earlier value of a secret.
@@ -101,7 +101,7 @@ func (m manifests) each(ctx context.Context, r *state.Run, first, count int, f f
 	if count == 0 {
 		return nil
 	}
-	for seq := r.ChunkOf(first); seq < len(r.Manifest.Chunks) && int(r.Manifest.Chunks[seq].First) < first+count; seq++ {
+	for seq := r.ChunkIndex(first); seq < len(r.Manifest.Chunks) && int(r.Manifest.Chunks[seq].First) < first+count; seq++ {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

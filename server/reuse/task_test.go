@@ -47,7 +47,7 @@ func TestRules(t *testing.T) {
 		{"secret set again", "", []run{{files: "a1", rotate: true}, {files: "a1", rotate: true}}, "-", `secret "s" was set after run 0`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld()
+			w := newFixture()
 			var before *state.Snapshot
 			for n, r := range c.runs {
 				if r.rotate {
@@ -71,7 +71,7 @@ func TestRules(t *testing.T) {
 			snap := w.store.Snapshot()
 			r := snap.Run(sheaf.RunID(fmt.Sprint(len(c.runs) - 1)))
 			got := []byte(strings.Repeat("-", len(c.want)))
-			err := Compare(t.Context(), w.store, snap, printedWhole, r, func(found []Match) error {
+			err := Compare(t.Context(), w.store, snap, alwaysComplete, r, func(found []Match) error {
 				for _, m := range found {
 					copy(got[m.First:], strings.Repeat(string(m.Source.ID), int(m.Count)))
 				}
@@ -86,7 +86,7 @@ func TestRules(t *testing.T) {
 				t.Fatal(err)
 			}
 			got = []byte(strings.Repeat("-", len(c.want)))
-			err = Diff(t.Context(), w.store, before, printedWhole, r.Job, [][]byte{chunk}, func(l Line) error {
+			err = Diff(t.Context(), w.store, before, alwaysComplete, r.Job, [][]byte{chunk}, func(l Line) error {
 				copy(got[l.First:], strings.Repeat(string(l.From), l.Last-l.First+1))
 				if l.From == "" && !strings.Contains(fmt.Sprint(l.Reasons), c.why) {
 					t.Errorf("Diff: got the reasons %q, want %q", l.Reasons, c.why)
@@ -98,7 +98,7 @@ func TestRules(t *testing.T) {
 			}
 
 			if p := strings.Index(c.want, "-"); p >= 0 {
-				if why, err := Why(t.Context(), w.store, snap, printedWhole, r, p); err != nil ||
+				if why, err := Why(t.Context(), w.store, snap, alwaysComplete, r, p); err != nil ||
 					!strings.Contains(fmt.Sprint(why), c.why) {
 					t.Errorf("Why: got %q, %v, want %q", why, err, c.why)
 				}

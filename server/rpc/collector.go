@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// commitBytes is the maximum size of the results in one command. The rest of fsm.MaxCommand is for its frame.
-	commitBytes = fsm.MaxCommand - 1024
-	// commitsUnderWay is the maximum number of full commands in flight: enough to hide the latency of a sync, few
+	// maxCommitBytes is the maximum size of the results in one command. The rest of fsm.MaxCommand is for its frame.
+	maxCommitBytes = fsm.MaxCommand - 1024
+	// maxCommitsInFlight is the maximum number of full commands in flight: enough to hide the latency of a sync, few
 	// enough to keep the total latency low.
-	commitsUnderWay = 4
-	// collected is the maximum number of waiting pieces. When it is reached, the readers of the streams wait.
-	collected = 64
+	maxCommitsInFlight = 4
+	// maxQueuedParts is the maximum number of waiting pieces. When it is reached, the readers of the streams wait.
+	maxQueuedParts = 64
 	// itemBytes is the approximate size of a result without its text. It includes the digest of 32 bytes.
 	itemBytes = 72
-	// pieceBytes is the maximum size of a piece of a client's results. Small pieces fill commands well.
-	pieceBytes = 16 << 10
+	// maxPartBytes is the maximum size of a piece of a client's results. Small pieces fill commands well.
+	maxPartBytes = 16 << 10
 )
 
 // Applier appends a command to the log and returns the state machine's reply.
@@ -29,31 +29,31 @@ type Applier interface {
 	Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error)
 }
 
-// collector combines the results of all clients into few commands. Under light load it commits each result at once;
+// committer combines the results of all clients into few commands. Under light load it commits each result at once;
 // under heavy load results accumulate while earlier ones are written.
-type collector struct {
-	log     Applier
-	pieces  chan piece
-	applied func(r *wire.Results, a *wire.Answers)
-	answer  func(batch []piece, answers []*wire.Answers)
+type committer struct {
+	log         Applier
+	queue       chan resultPart
+	onApplied   func(r *wire.Results, a *wire.Answers)
+	sendAnswers func(batch []resultPart, answers []*wire.Answers)
 }
 
-// piece is a part of one client's results that fits a command.
-type piece struct {
+// resultPart is a part of one client's results that fits a command.
+type resultPart struct {
 	results *wire.Results
 	bytes   int
-	to      *session
+	session *session
 }
 
-func newCollector(log Applier, applied func(*wire.Results, *wire.Answers), answer func([]piece, []*wire.Answers)) *collector {
-	return &collector{log: log, pieces: make(chan piece, collected), applied: applied, answer: answer}
+func newCommitter(log Applier, applied func(*wire.Results, *wire.Answers), answer func([]resultPart, []*wire.Answers)) *committer {
+	return &committer{log: log, queue: make(chan resultPart, maxQueuedParts), onApplied: applied, sendAnswers: answer}
 }
 
 // add queues results that have passed CheckResults. It blocks while too many are in flight.
-func (c *collector) add(ctx context.Context, r *wire.Results, to *session) error {
-	for _, x := range cutResults(r) {
+func (c *committer) add(ctx context.Context, r *wire.Results, to *session) error {
+	for _, x := range splitResults(r) {
 		select {
-		case c.pieces <- piece{x, proto.Size(x) + 8, to}:
+		case c.queue <- resultPart{x, proto.Size(x) + 8, to}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -62,25 +62,25 @@ func (c *collector) add(ctx context.Context, r *wire.Results, to *session) error
 }
 
 // run commits results until ctx ends, and then waits for the commits in flight.
-func (c *collector) run(ctx context.Context) error {
-	var batch []piece
+func (c *committer) run(ctx context.Context) error {
+	var batch []resultPart
 	bytes, underWay := 0, 0
-	done := make(chan struct{}, commitsUnderWay)
+	done := make(chan struct{}, maxCommitsInFlight)
 	defer func() {
 		for ; underWay > 0; underWay-- {
 			<-done
 		}
 	}()
-	var over *piece // taken from the queue, but too large for the current command
+	var over *resultPart // taken from the queue, but too large for the current command
 	for {
-		in := c.pieces
+		in := c.queue
 		if over != nil {
 			in = nil
 		}
 		for more := in != nil; more; { // take everything that is queued before deciding
 			select {
 			case p := <-in:
-				if len(batch) > 0 && bytes+p.bytes > commitBytes {
+				if len(batch) > 0 && bytes+p.bytes > maxCommitBytes {
 					over, more = &p, false
 					break
 				}
@@ -89,7 +89,7 @@ func (c *collector) run(ctx context.Context) error {
 				more = false
 			}
 		}
-		if len(batch) > 0 && (underWay == 0 || over != nil && underWay < commitsUnderWay) {
+		if len(batch) > 0 && (underWay == 0 || over != nil && underWay < maxCommitsInFlight) {
 			full := batch
 			batch, bytes = nil, 0
 			underWay++
@@ -111,7 +111,7 @@ func (c *collector) run(ctx context.Context) error {
 		case <-done:
 			underWay--
 		case p := <-in:
-			if len(batch) > 0 && bytes+p.bytes > commitBytes {
+			if len(batch) > 0 && bytes+p.bytes > maxCommitBytes {
 				over = &p
 				continue
 			}
@@ -122,7 +122,7 @@ func (c *collector) run(ctx context.Context) error {
 
 // commit applies one command and answers its clients. If it cannot be applied, their streams end, and the clients send
 // the results again on the next stream.
-func (c *collector) commit(ctx context.Context, batch []piece) {
+func (c *committer) commit(ctx context.Context, batch []resultPart) {
 	command := &fsm.CommitPartitions{Results: make([]*wire.Results, len(batch))}
 	for i, p := range batch {
 		command.Results[i] = p.results
@@ -136,24 +136,24 @@ func (c *collector) commit(ctx context.Context, batch []piece) {
 	}
 	for i, p := range batch {
 		if err != nil {
-			p.to.end(fmt.Errorf("commit results: %w", err))
+			p.session.stop(fmt.Errorf("commit results: %w", err))
 			continue
 		}
-		c.applied(p.results, reply.Answers[i])
+		c.onApplied(p.results, reply.Answers[i])
 	}
 	if err == nil {
-		c.answer(batch, reply.Answers)
+		c.sendAnswers(batch, reply.Answers)
 	}
 }
 
-// cutResults cuts results into pieces that fit commands well. It returns small results unchanged.
-func cutResults(r *wire.Results) []*wire.Results {
+// splitResults cuts results into pieces that fit commands well. It returns small results unchanged.
+func splitResults(r *wire.Results) []*wire.Results {
 	n := len(r.Partition)
 	texts := 0
 	for _, t := range r.Text {
 		texts += len(t.Message) + len(t.Stderr) + 16
 	}
-	if n*itemBytes+texts <= pieceBytes {
+	if n*itemBytes+texts <= maxPartBytes {
 		return []*wire.Results{r}
 	}
 	size := make(map[uint32]int, len(r.Text)) // of the texts, by item
@@ -164,17 +164,17 @@ func cutResults(r *wire.Results) []*wire.Results {
 	lo, bytes := 0, 0
 	for i := range n {
 		b := itemBytes + size[uint32(i)]
-		if i > lo && bytes+b > pieceBytes {
-			pieces = append(pieces, partOf(r, lo, i))
+		if i > lo && bytes+b > maxPartBytes {
+			pieces = append(pieces, sliceResults(r, lo, i))
 			lo, bytes = i, 0
 		}
 		bytes += b
 	}
-	return append(pieces, partOf(r, lo, n))
+	return append(pieces, sliceResults(r, lo, n))
 }
 
-// partOf returns the items lo to hi of r. It shares their columns.
-func partOf(r *wire.Results, lo, hi int) *wire.Results {
+// sliceResults returns the items lo to hi of r. It shares their columns.
+func sliceResults(r *wire.Results, lo, hi int) *wire.Results {
 	p := &wire.Results{
 		Run: r.Run, Generation: r.Generation, Kind: r.Kind, Node: r.Node, Session: r.Session,
 		Partition: r.Partition[lo:hi], Attempt: r.Attempt[lo:hi], Outcome: r.Outcome[lo:hi], Failure: r.Failure[lo:hi],

@@ -40,16 +40,16 @@ func results(first, n, textEvery, textSize int) *wire.Results {
 }
 
 // The pieces are well-formed, fit a command, and together contain every result once and in order.
-func TestCutResults(t *testing.T) {
+func TestSplitResults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 3000).Draw(t, "n")
 		r := results(5, n, rapid.IntRange(0, 4).Draw(t, "every"), rapid.IntRange(0, 3000).Draw(t, "size"))
 		next, texts := 5, 0
-		for _, p := range cutResults(r) {
+		for _, p := range splitResults(r) {
 			if err := fsm.CheckResults(p); err != nil {
 				t.Fatal(err)
 			}
-			if size := proto.Size(p); size > commitBytes {
+			if size := proto.Size(p); size > maxCommitBytes {
 				t.Fatalf("a piece of %d items has %d bytes", len(p.Partition), size)
 			}
 			for _, i := range p.Partition {
@@ -106,14 +106,14 @@ func TestGroupCommit(t *testing.T) {
 		var mu sync.Mutex
 		answered := 0
 		h := &Hub{sessions: map[sheaf.NodeID]*session{}}
-		c := newCollector(log, func(_ *wire.Results, a *wire.Answers) {
+		c := newCommitter(log, func(_ *wire.Results, a *wire.Answers) {
 			mu.Lock()
 			defer mu.Unlock()
 			answered += len(a.Partition)
-		}, h.answered)
+		}, h.sendAnswers)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { _ = c.run(ctx) }()
-		s := &session{hub: h, node: "n", woken: make(chan struct{}, 1), cancel: func(error) {}}
+		s := &session{hub: h, node: "n", wakeup: make(chan struct{}, 1), cancel: func(error) {}}
 		next := 0
 		add := func(n int) {
 			if err := c.add(ctx, results(next, n, 0, 0), s); err != nil {
@@ -138,7 +138,7 @@ func TestGroupCommit(t *testing.T) {
 		go add(5000)
 		synctest.Wait()
 		if len(log.sizes) != 4+1 {
-			t.Fatalf("commands of %v results, want %d under way at once", log.sizes, commitsUnderWay)
+			t.Fatalf("commands of %v results, want %d under way at once", log.sizes, maxCommitsInFlight)
 		}
 		for answered < next {
 			log.released <- struct{}{}
@@ -146,7 +146,7 @@ func TestGroupCommit(t *testing.T) {
 		}
 		cancel()
 		synctest.Wait()
-		if got := len(s.out); answered != 5041 || got < 41 {
+		if got := len(s.outbox); answered != 5041 || got < 41 {
 			t.Errorf("%d answered in %d messages", answered, got)
 		}
 	})
@@ -156,11 +156,11 @@ func TestGroupCommit(t *testing.T) {
 func BenchmarkGroupCommit(b *testing.B) {
 	var seen sync.WaitGroup
 	h := &Hub{sessions: map[sheaf.NodeID]*session{}}
-	c := newCollector(instantLog{}, func(_ *wire.Results, a *wire.Answers) { seen.Add(-len(a.Partition)) }, h.answered)
+	c := newCommitter(instantLog{}, func(_ *wire.Results, a *wire.Answers) { seen.Add(-len(a.Partition)) }, h.sendAnswers)
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
 	go func() { _ = c.run(ctx) }()
-	s := &session{hub: h, node: "n", woken: make(chan struct{}, 1), cancel: func(error) {}}
+	s := &session{hub: h, node: "n", wakeup: make(chan struct{}, 1), cancel: func(error) {}}
 	r := results(0, 1, 0, 0)
 	for b.Loop() {
 		seen.Add(1)
@@ -168,7 +168,7 @@ func BenchmarkGroupCommit(b *testing.B) {
 			b.Fatal(err)
 		}
 		s.mu.Lock()
-		s.out = s.out[:0]
+		s.outbox = s.outbox[:0]
 		s.mu.Unlock()
 	}
 	seen.Wait()
@@ -185,11 +185,11 @@ func (instantLog) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 	return reply, nil
 }
 
-// TestGather: clients gather results for longer the more clients there are, so that the leader's message rate stays
+// TestBatchDelay: clients gather results for longer the more clients there are, so that the leader's message rate stays
 // the same.
-func TestGather(t *testing.T) {
-	for clients, want := range map[int]time.Duration{1: leastGather, 500: leastGather, 1000: 500 * time.Millisecond, 100_000: mostGather} {
-		if got := gather(clients); got != want {
+func TestBatchDelay(t *testing.T) {
+	for clients, want := range map[int]time.Duration{1: minBatchDelay, 500: minBatchDelay, 1000: 500 * time.Millisecond, 100_000: maxBatchDelay} {
+		if got := batchDelay(clients); got != want {
 			t.Errorf("%d clients gather for %v, want %v", clients, got, want)
 		}
 	}

@@ -11,22 +11,22 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// older reports whether a node registers from an older copy of its data directory: the copy has an earlier session
+// isStaleCopy reports whether a node registers from an older copy of its data directory: the copy has an earlier session
 // than the log. An agent that repeats its registration after a lost answer has the same boot ID as before.
-func older(old *state.Node, req *wire.RegisterRequest) bool {
+func isStaleCopy(old *state.Node, req *wire.RegisterRequest) bool {
 	return old != nil && req.LastSession != 0 && req.LastSession < old.Session && req.BootId != old.BootID
 }
 
-// elsewhere reports whether a node registers under a different name or address than before.
-func elsewhere(old *state.Node, n *sheaf.Node) bool {
+// hasMoved reports whether a node registers under a different name or address than before.
+func hasMoved(old *state.Node, n *sheaf.Node) bool {
 	return old != nil && (old.Name != n.Name || old.Address != n.Address)
 }
 
-// mayReplace refuses an older copy of a data directory at a different name or address. The original may be away only
+// checkStaleCopy refuses an older copy of a data directory at a different name or address. The original may be away only
 // for a moment, and its outputs would be out of reach if the copy took its place. At the original's own name and
 // address the copy is a restored disk.
-func mayReplace(old *state.Node, n *sheaf.Node, req *wire.RegisterRequest) error {
-	if !older(old, req) || !elsewhere(old, n) || req.Adopted {
+func checkStaleCopy(old *state.Node, n *sheaf.Node, req *wire.RegisterRequest) error {
+	if !isStaleCopy(old, req) || !hasMoved(old, n) || req.Adopted {
 		return nil
 	}
 	return sheaf.Denied.Errorf("the data directory is an older copy of that of node %s, which is %s at %s", n.ID, old.Name, old.Address).
@@ -34,9 +34,9 @@ func mayReplace(old *state.Node, n *sheaf.Node, req *wire.RegisterRequest) error
 		WithHint("give this agent an empty data directory; if the other machine is gone for good, run `agent node adopt` here")
 }
 
-// copied records that an agent elsewhere uses the node's current session. Either somebody copied the directory of the
+// markCopied records that an agent elsewhere uses the node's current session. Either somebody copied the directory of the
 // running agent, or the node has just died and its disk was moved. The node's next pulse decides which.
-func (h *Hub) copied(node sheaf.NodeID) {
+func (h *Hub) markCopied(node sheaf.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s := h.sessions[node]; s != nil {
@@ -44,9 +44,9 @@ func (h *Hub) copied(node sheaf.NodeID) {
 	}
 }
 
-// outdateCopy handles a pulse. If the node's directory was copied, it registers the node again, which ends this
+// fenceCopy handles a pulse. If the node's directory was copied, it registers the node again, which ends this
 // session. The copy is then older than the log and cannot take the node's place while the node is away.
-func (s *session) outdateCopy(ctx context.Context) error {
+func (s *session) fenceCopy(ctx context.Context) error {
 	h := s.hub
 	h.mu.Lock()
 	copied := s.copied
@@ -65,6 +65,6 @@ func (s *session) outdateCopy(ctx context.Context) error {
 		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: text, BootId: s.boot}}}); err != nil {
 		return fmt.Errorf("register node %s again: %w", s.node, err)
 	}
-	h.Outdate(s.node)
+	h.CloseOutdated(s.node)
 	return nil
 }

@@ -20,8 +20,8 @@ const LeaderTrailer = "sheaf-leader"
 // HintTrailer is the trailer with the hint of an error.
 const HintTrailer = "sheaf-hint-bin"
 
-// codeOf returns the gRPC code of a class. FAILED_PRECONDITION always means: ask the leader.
-func codeOf(c sheaf.Class) codes.Code {
+// grpcCode returns the gRPC code of a class. FAILED_PRECONDITION always means: ask the leader.
+func grpcCode(c sheaf.Class) codes.Code {
 	switch c {
 	case sheaf.Invalid, sheaf.TooLarge, sheaf.Unsupported:
 		return codes.InvalidArgument
@@ -39,9 +39,9 @@ func codeOf(c sheaf.Class) codes.Code {
 	return codes.Internal
 }
 
-// asStatus converts an error to a gRPC status. It sets a trailer with the error's hint, or with the leader's address
+// toStatus converts an error to a gRPC status. It sets a trailer with the error's hint, or with the leader's address
 // if another server leads.
-func asStatus(err error, trailer func(metadata.MD)) error {
+func toStatus(err error, trailer func(metadata.MD)) error {
 	if err == nil {
 		return nil
 	}
@@ -60,12 +60,12 @@ func asStatus(err error, trailer func(metadata.MD)) error {
 	if errors.As(err, &said) && said.Hint != "" {
 		trailer(metadata.Pairs(HintTrailer, said.Hint))
 	}
-	return status.Error(codeOf(sheaf.ClassOf(err)), err.Error())
+	return status.Error(grpcCode(sheaf.ClassOf(err)), err.Error())
 }
 
 // Status converts the error of a failed call to a gRPC status with the codes that clients know. nil stays nil.
 func Status(ctx context.Context, err error) error { return unaryStatus(ctx, err) }
 
 func unaryStatus(ctx context.Context, err error) error {
-	return asStatus(err, func(md metadata.MD) { _ = grpc.SetTrailer(ctx, md) })
+	return toStatus(err, func(md metadata.MD) { _ = grpc.SetTrailer(ctx, md) })
 }

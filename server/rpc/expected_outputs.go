@@ -7,22 +7,22 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// expectAtOnce is the number of outputs in one message, about 90 KiB with their digests.
-const expectAtOnce = 2048
+// expectedPerMessage is the number of outputs in one message, about 90 KiB with their digests.
+const expectedPerMessage = 2048
 
-// doubt marks a node whose disk may lack outputs. The node checks for them when its next session opens.
-func (h *Hub) doubt(node sheaf.NodeID) {
+// requireOutputCheck marks a node whose disk may lack outputs. The node checks for them when its next session opens.
+func (h *Hub) requireOutputCheck(node sheaf.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.doubted[node] = true
+	h.outputCheckDue[node] = true
 }
 
-// doubts reports whether a node must check its outputs, once for each mark.
-func (h *Hub) doubts(node sheaf.NodeID) bool {
+// takeOutputCheck reports whether a node must check its outputs, once for each mark.
+func (h *Hub) takeOutputCheck(node sheaf.NodeID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	doubted, asked := h.doubted[node]
-	h.doubted[node] = false
+	doubted, asked := h.outputCheckDue[node]
+	h.outputCheckDue[node] = false
 	return doubted || h.Restored && !asked
 }
 
@@ -38,11 +38,11 @@ func (h *Hub) LookFor(node sheaf.NodeID, run sheaf.RunID) {
 	var list []*wire.Expected
 	if run != "" {
 		if r := snap.Run(run); r != nil {
-			list = expectedOf(r, n)
+			list = expectedOutputs(r, n)
 		}
 	} else {
 		for r := range snap.Runs() {
-			list = append(list, expectedOf(r, n)...)
+			list = append(list, expectedOutputs(r, n)...)
 		}
 	}
 	h.mu.Lock()
@@ -52,12 +52,12 @@ func (h *Hub) LookFor(node sheaf.NodeID, run sheaf.RunID) {
 		return
 	}
 	for _, e := range list {
-		s.tell(&wire.FromServer{Body: &wire.FromServer_Expected{Expected: e}})
+		s.enqueue(&wire.FromServer{Body: &wire.FromServer_Expected{Expected: e}})
 	}
 }
 
-// expectedOf lists the outputs of a run on a node, except for outputs that are known to be lost.
-func expectedOf(r *state.Run, n *state.Node) (list []*wire.Expected) {
+// expectedOutputs lists the outputs of a run on a node, except for outputs that are known to be lost.
+func expectedOutputs(r *state.Run, n *state.Node) (list []*wire.Expected) {
 	if r.OutputsOn(n.Number) == 0 {
 		return nil
 	}
@@ -67,7 +67,7 @@ func expectedOf(r *state.Run, n *state.Node) (list []*wire.Expected) {
 	e := fresh()
 	add := func(partition int, attempt uint32, digest table.Digest) {
 		state.AppendExecution(e.Outputs, partition, attempt)
-		if e.Digests = append(e.Digests, digest[:]...); len(e.Digests) == expectAtOnce*len(digest) {
+		if e.Digests = append(e.Digests, digest[:]...); len(e.Digests) == expectedPerMessage*len(digest) {
 			list = append(list, e)
 			e = fresh()
 		}

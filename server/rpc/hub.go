@@ -65,31 +65,31 @@ type HubConfig struct {
 // Hub has the sessions of one term.
 type Hub struct {
 	HubConfig
-	results *collector
-	verify  *verifier
-	barrier *verifier
-	tokens  *datatoken.Signer // of this term
+	committer *committer
+	verify    *coalescer
+	barrier   *coalescer
+	tokens    *datatoken.Signer // of this term
 
-	mu       sync.Mutex
-	core     *dispatch.Core
-	sessions map[sheaf.NodeID]*session // open or opening, the latest of each node
-	doubted  map[sheaf.NodeID]bool     // see doubt; false means that the node was asked
-	closed   bool                      // the term is over
-	serving  sync.WaitGroup            // sessions
+	mu             sync.Mutex
+	core           *dispatch.Core
+	sessions       map[sheaf.NodeID]*session // open or opening, the latest of each node
+	outputCheckDue map[sheaf.NodeID]bool     // see doubt; false means that the node was asked
+	closed         bool                      // the term is over
+	serving        sync.WaitGroup            // sessions
 }
 
-// errTermOver ends sessions when the server steps down.
-var errTermOver = sheaf.Unavailable.New("this server no longer leads").WithHint("connect again")
+// errTermEnded ends sessions when the server steps down.
+var errTermEnded = sheaf.Unavailable.New("this server no longer leads").WithHint("connect again")
 
 // errReplaced ends a session when the node opens another.
 var errReplaced = sheaf.Unavailable.New("the node has opened another session")
 
 // NewHub returns the hub of a new term.
 func NewHub(c HubConfig) *Hub {
-	h := &Hub{HubConfig: c, core: dispatch.New(), sessions: map[sheaf.NodeID]*session{}, doubted: map[sheaf.NodeID]bool{},
+	h := &Hub{HubConfig: c, core: dispatch.New(), sessions: map[sheaf.NodeID]*session{}, outputCheckDue: map[sheaf.NodeID]bool{},
 		tokens: datatoken.NewSigner()}
-	h.results = newCollector(c.Log, c.Observer.Ended, h.answered)
-	h.verify, h.barrier = newVerifier("confirm the leadership", c.Verify), newVerifier("wait for what is committed", c.Barrier)
+	h.committer = newCommitter(c.Log, c.Observer.Ended, h.sendAnswers)
+	h.verify, h.barrier = newCoalescer("confirm the leadership", c.Verify), newCoalescer("wait for what is committed", c.Barrier)
 	return h
 }
 
@@ -98,11 +98,11 @@ func (h *Hub) Run(ctx context.Context) error {
 	var asking sync.WaitGroup
 	asking.Go(func() { h.verify.run(ctx) })
 	asking.Go(func() { h.barrier.run(ctx) })
-	err := h.results.run(ctx)
+	err := h.committer.run(ctx)
 	h.mu.Lock()
 	h.closed = true
 	for _, s := range h.sessions {
-		s.end(errTermOver)
+		s.stop(errTermEnded)
 	}
 	h.mu.Unlock()
 	h.serving.Wait()
@@ -120,18 +120,18 @@ func (h *Hub) Placed(node sheaf.NodeID, e *wire.Executions) {
 	}
 }
 
-// answered records the verdicts on the results of many clients, and sends each client its own. It locks the core once
+// sendAnswers records the verdicts on the results of many clients, and sends each client its own. It locks the core once
 // for all of them: a thousand senders compete for the lock, and each acquisition may wait for all of them.
-func (h *Hub) answered(batch []piece, answers []*wire.Answers) {
+func (h *Hub) sendAnswers(batch []resultPart, answers []*wire.Answers) {
 	h.mu.Lock()
 	for i, p := range batch {
-		if h.sessions[p.to.node] == p.to {
-			h.core.Answered(p.to.node, answers[i])
+		if h.sessions[p.session.node] == p.session {
+			h.core.Answered(p.session.node, answers[i])
 		}
 	}
 	h.mu.Unlock()
 	for i, p := range batch {
-		p.to.tell(&wire.FromServer{Body: &wire.FromServer_Answers{Answers: answers[i]}})
+		p.session.enqueue(&wire.FromServer{Body: &wire.FromServer_Answers{Answers: answers[i]}})
 	}
 }
 
@@ -141,23 +141,23 @@ func (h *Hub) Lost(node sheaf.NodeID) {
 	defer h.mu.Unlock()
 	h.core.Lost(node)
 	if s := h.sessions[node]; s != nil {
-		s.end(sheaf.Unavailable.New("the node was declared lost").WithHint("register again"))
+		s.stop(sheaf.Unavailable.New("the node was declared lost").WithHint("register again"))
 	}
 }
 
-// Outdate ends a node's session if a later registration has started a new one: every result of the old session would
+// CloseOutdated ends a node's session if a later registration has started a new one: every result of the old session would
 // be answered "resend".
-func (h *Hub) Outdate(node sheaf.NodeID) {
+func (h *Hub) CloseOutdated(node sheaf.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s := h.sessions[node]; s != nil && h.core.Outdated(node, h.Snapshot()) {
-		s.end(errReplaced)
+		s.stop(errReplaced)
 	}
 }
 
-// taken reports whether another start of the node's agent has an open session. An agent that was just killed may
+// hasOtherBoot reports whether another start of the node's agent has an open session. An agent that was just killed may
 // appear open for a moment, or until its silence is noticed.
-func (h *Hub) taken(node sheaf.NodeID, boot string) bool {
+func (h *Hub) hasOtherBoot(node sheaf.NodeID, boot string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.sessions[node]
@@ -176,7 +176,7 @@ func (h *Hub) CheckKills() {
 // Paired reports that second attempts of a run were placed. The first attempt of a pair may be over already.
 func (h *Hub) Paired(run sheaf.RunID) {
 	h.mu.Lock()
-	h.core.Paired(run)
+	h.core.BackupsPlaced(run)
 	h.mu.Unlock()
 	h.CheckKills()
 }
@@ -186,7 +186,7 @@ func (h *Hub) RunOver(run sheaf.RunID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, s := range h.sessions {
-		s.runOver(run)
+		s.runEnded(run)
 	}
 }
 
@@ -207,7 +207,7 @@ func (h *Hub) DeleteOutputs(node sheaf.NodeID, run sheaf.RunID, unpublished stri
 	if s == nil || !s.open {
 		return false
 	}
-	s.tell(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: string(run), Delete: true, Unpublished: unpublished}}})
+	s.enqueue(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: string(run), Delete: true, Unpublished: unpublished}}})
 	return true
 }
 
@@ -222,7 +222,7 @@ func (h *Hub) Fetch(node, from *sheaf.Node, f *wire.Fetch) bool {
 	if s == nil || !s.open {
 		return false
 	}
-	s.tell(&wire.FromServer{Body: &wire.FromServer_Fetch{Fetch: f}})
+	s.enqueue(&wire.FromServer{Body: &wire.FromServer_Fetch{Fetch: f}})
 	return true
 }
 
@@ -275,7 +275,7 @@ func (h *Hub) free(ctx context.Context, n *state.Node, free []*wire.Executions) 
 		h.mu.Unlock()
 		for _, e := range kills {
 			if s != nil {
-				s.tell(&wire.FromServer{Body: &wire.FromServer_Kill{Kill: e}})
+				s.enqueue(&wire.FromServer{Body: &wire.FromServer_Kill{Kill: e}})
 			}
 		}
 	}
@@ -287,18 +287,18 @@ func (h *Hub) Ping(node sheaf.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s := h.sessions[node]; s != nil && s.open {
-		s.tell(&wire.FromServer{Body: &wire.FromServer_Lease{Lease: &wire.Lease{LeaseMs: uint32(h.Lease.Milliseconds())}}})
+		s.enqueue(&wire.FromServer{Body: &wire.FromServer_Lease{Lease: &wire.Lease{LeaseMs: uint32(h.Lease.Milliseconds())}}})
 	}
 }
 
-// begin makes s the node's session and waits until the previous one is over, so that none of its messages are handled
+// addSession makes s the node's session and waits until the previous one is over, so that none of its messages are handled
 // after the Hello.
-func (h *Hub) begin(ctx context.Context, s *session) error {
+func (h *Hub) addSession(ctx context.Context, s *session) error {
 	for {
 		h.mu.Lock()
 		if h.closed {
 			h.mu.Unlock()
-			return errTermOver
+			return errTermEnded
 		}
 		old := h.sessions[s.node]
 		if old == nil {
@@ -307,24 +307,24 @@ func (h *Hub) begin(ctx context.Context, s *session) error {
 			return nil
 		}
 		h.mu.Unlock()
-		old.end(errReplaced)
+		old.stop(errReplaced)
 		select {
-		case <-old.over:
+		case <-old.done:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// finish removes s. Sessions that wait for its node continue.
-func (h *Hub) finish(s *session) {
+// removeSession removes s. Sessions that wait for its node continue.
+func (h *Hub) removeSession(s *session) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.core.Closed(s.node, s.stream)
 	if h.sessions[s.node] == s {
 		delete(h.sessions, s.node)
 	}
-	close(s.over)
+	close(s.done)
 }
 
 // propose applies a command of a session. If the command is refused, the error is the reason.
@@ -336,59 +336,59 @@ func (h *Hub) propose(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 	return reply, err
 }
 
-// verifier combines concurrent calls of Verify into one. A new leader gets a thousand of them at once.
-type verifier struct {
-	what string
-	ask  func(context.Context) error
-	asks chan chan error
+// coalescer combines concurrent calls of Verify into one. A new leader gets a thousand of them at once.
+type coalescer struct {
+	operation string
+	call      func(context.Context) error
+	requests  chan chan error
 }
 
-// verifying is the maximum number of sessions that wait to join the next call.
-const verifying = 256
+// maxCoalesced is the maximum number of sessions that wait to join the next call.
+const maxCoalesced = 256
 
-func newVerifier(what string, ask func(context.Context) error) *verifier {
-	return &verifier{what: what, ask: ask, asks: make(chan chan error, verifying)}
+func newCoalescer(what string, ask func(context.Context) error) *coalescer {
+	return &coalescer{operation: what, call: ask, requests: make(chan chan error, maxCoalesced)}
 }
 
-func (v *verifier) run(ctx context.Context) {
+func (v *coalescer) run(ctx context.Context) {
 	for {
 		var waiting []chan error
 		select {
 		case <-ctx.Done():
 			return
-		case c := <-v.asks:
+		case c := <-v.requests:
 			waiting = append(waiting, c)
 		}
 		for more := true; more; {
 			select {
-			case c := <-v.asks:
+			case c := <-v.requests:
 				waiting = append(waiting, c)
 			default:
 				more = false
 			}
 		}
-		err := v.ask(ctx)
+		err := v.call(ctx)
 		for _, c := range waiting {
 			c <- err
 		}
 	}
 }
 
-// verified returns once a Verify that began after this call has succeeded.
-func (v *verifier) verified(ctx context.Context) error {
+// do returns once a Verify that began after this call has succeeded.
+func (v *coalescer) do(ctx context.Context) error {
 	c := make(chan error, 1)
 	select {
-	case v.asks <- c:
+	case v.requests <- c:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	select {
 	case err := <-c:
 		if err != nil {
-			return fmt.Errorf("%s: %w", v.what, err)
+			return fmt.Errorf("%s: %w", v.operation, err)
 		}
 		return nil
 	case <-ctx.Done():
-		return errors.Join(errTermOver, ctx.Err())
+		return errors.Join(errTermEnded, ctx.Err())
 	}
 }

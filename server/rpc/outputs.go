@@ -14,21 +14,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// outputsAtOnce is the number of outputs in one message of ReadOutputs, at 40 bytes each.
-const outputsAtOnce = 4096
+// outputsPerMessage is the number of outputs in one message of ReadOutputs, at 40 bytes each.
+const outputsPerMessage = 4096
 
 // ReadOutputs lists committed outputs in partition order, or locates a run's merged result. For a merge or a reduce it
 // fails with ABORTED when that attempt is no longer valid.
 func (s *Service) ReadOutputs(req *wire.ReadOutputsRequest, st grpc.ServerStreamingServer[wire.Outputs]) error {
-	return asStatus(s.readOutputs(req, st), st.SetTrailer)
+	return toStatus(s.readOutputs(req, st), st.SetTrailer)
 }
 
 func (s *Service) readOutputs(req *wire.ReadOutputsRequest, st grpc.ServerStreamingServer[wire.Outputs]) error {
-	h, err := s.leading()
+	h, err := s.leaderHub()
 	if err != nil {
 		return err
 	}
-	if err := h.verify.verified(st.Context()); err != nil {
+	if err := h.verify.do(st.Context()); err != nil {
 		return err
 	}
 	snap := s.store.Snapshot()
@@ -74,13 +74,13 @@ type outputStream struct {
 
 // authorize rejects a caller that neither merges or reduces the run nor reads its result as an input.
 func (o *outputStream) authorize(ctx context.Context) error {
-	if err := ownReader(ctx, o.snap, sheaf.NodeID(o.req.Node)); err != nil {
+	if err := authorizeReader(ctx, o.snap, sheaf.NodeID(o.req.Node)); err != nil {
 		return err
 	}
 	if err := checkAttempt(o.run, o.req); err != nil {
 		return err
 	}
-	if err := merges(ctx, o.reader, o.run, o.req.MergeAttempt, o.req.ReduceAttempt); err != nil && !o.mayReadResult(ctx) {
+	if err := authorizeMerger(ctx, o.reader, o.run, o.req.MergeAttempt, o.req.ReduceAttempt); err != nil && !o.mayReadResult(ctx) {
 		return err
 	}
 	return nil
@@ -193,7 +193,7 @@ func (o *outputStream) sendOutputs() error {
 			if count++; count == o.req.Most {
 				return o.flush()
 			}
-			if count%outputsAtOnce != 0 {
+			if count%outputsPerMessage != 0 {
 				continue
 			}
 			if err := o.flush(); err != nil {

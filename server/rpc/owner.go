@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// speaksFor refuses a caller that acts for another node: a certificate is valid only for the node that it names.
+// authorizeNode refuses a caller that acts for another node: a certificate is valid only for the node that it names.
 // Without TLS it cannot check this.
-func speaksFor(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error {
+func authorizeNode(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured {
 		return nil
@@ -22,12 +22,12 @@ func speaksFor(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error
 	if n == nil {
 		return sheaf.Denied.Errorf("%s acts for node %s, which is not registered", caller, id).WithField("node")
 	}
-	return ownName(caller, n.Name, id)
+	return checkNodeName(caller, n.Name, id)
 }
 
-// worksOn refuses a client that has no executions of the run: it must not learn about the run, not even whether it
+// authorizeRun refuses a client that has no executions of the run: it must not learn about the run, not even whether it
 // exists.
-func worksOn(ctx context.Context, snap *state.Snapshot, r *state.Run) error {
+func authorizeRun(ctx context.Context, snap *state.Snapshot, r *state.Run) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured || caller.Role == pki.Server {
 		return nil
@@ -42,17 +42,17 @@ func worksOn(ctx context.Context, snap *state.Snapshot, r *state.Run) error {
 	return sheaf.Denied.Errorf("%s has no execution of this run", caller).WithField("run")
 }
 
-// ownReader refuses a client that acts for another node, or for none.
-func ownReader(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error {
+// authorizeReader refuses a client that acts for another node, or for none.
+func authorizeReader(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error {
 	if caller, secured := wire.PeerOf(ctx); !secured || caller.Role == pki.Server {
 		return nil
 	}
-	return speaksFor(ctx, snap, id)
+	return authorizeNode(ctx, snap, id)
 }
 
-// merges refuses a client unless it runs the merge or the reduce of the run: the list of outputs comes with a token to
+// authorizeMerger refuses a client unless it runs the merge or the reduce of the run: the list of outputs comes with a token to
 // read them all.
-func merges(ctx context.Context, reader *state.Node, r *state.Run, merge, reduce uint32) error {
+func authorizeMerger(ctx context.Context, reader *state.Node, r *state.Run, merge, reduce uint32) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured || caller.Role == pki.Server || merge != 0 && r.Merge.Node == reader.Number ||
 		reduce != 0 && r.Reduce.Node == reader.Number {
@@ -61,7 +61,7 @@ func merges(ctx context.Context, reader *state.Node, r *state.Run, merge, reduce
 	return sheaf.Denied.Errorf("%s does not merge run %s", caller, r.ID).WithField("run")
 }
 
-func ownName(caller pki.Identity, name string, id sheaf.NodeID) error {
+func checkNodeName(caller pki.Identity, name string, id sheaf.NodeID) error {
 	if caller.Name == name {
 		return nil
 	}
@@ -69,15 +69,15 @@ func ownName(caller pki.Identity, name string, id sheaf.NodeID) error {
 		WithHint("give the agent a certificate with its own name")
 }
 
-// mayRegister refuses a registration under a different name than the certificate's, and one with an ID that belongs to
+// authorizeRegistration refuses a registration under a different name than the certificate's, and one with an ID that belongs to
 // a node of another name: the new owner of an ID could report the old one's results. See RATIONALE.md, "A node's ID
 // belongs to a name".
-func mayRegister(ctx context.Context, snap *state.Snapshot, n *sheaf.Node) error {
+func authorizeRegistration(ctx context.Context, snap *state.Snapshot, n *sheaf.Node) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured {
 		return nil
 	}
-	if err := ownName(caller, n.Name, n.ID); err != nil {
+	if err := checkNodeName(caller, n.Name, n.ID); err != nil {
 		return err
 	}
 	if old := snap.Node(n.ID); old != nil && old.Name != n.Name {
@@ -87,17 +87,17 @@ func mayRegister(ctx context.Context, snap *state.Snapshot, n *sheaf.Node) error
 	return nil
 }
 
-// registering serializes the registrations of an ID, so that no other one comes between mayRegister and the log entry.
+// nodeLocks serializes the registrations of an ID, so that no other one comes between authorizeRegistration and the log entry.
 // Different IDs may share a lock, which only makes them wait.
-type registering struct {
+type nodeLocks struct {
 	seed    maphash.Seed
 	stripes [64]sync.Mutex
 }
 
-func newRegistering() *registering { return &registering{seed: maphash.MakeSeed()} }
+func newNodeLocks() *nodeLocks { return &nodeLocks{seed: maphash.MakeSeed()} }
 
-// hold locks the ID and returns the function that unlocks it.
-func (r *registering) hold(id sheaf.NodeID) func() {
+// lock locks the ID and returns the function that unlocks it.
+func (r *nodeLocks) lock(id sheaf.NodeID) func() {
 	l := &r.stripes[maphash.String(r.seed, string(id))%uint64(len(r.stripes))]
 	l.Lock()
 	return l.Unlock

@@ -29,7 +29,7 @@ func (s *session) receive(ctx context.Context, st stream) error {
 func (s *session) handle(ctx context.Context, m *wire.FromClient) error {
 	s.handling.Lock()
 	defer s.handling.Unlock()
-	if err := s.waitForRoom(ctx); err != nil {
+	if err := s.awaitOutbox(ctx); err != nil {
 		return err
 	}
 	if err := context.Cause(ctx); err != nil {
@@ -37,15 +37,15 @@ func (s *session) handle(ctx context.Context, m *wire.FromClient) error {
 	}
 	switch b := m.Body.(type) {
 	case *wire.FromClient_Results:
-		return s.takeResults(ctx, b.Results)
+		return s.handleResults(ctx, b.Results)
 	case *wire.FromClient_Running:
 		s.hub.Observer.Started(s.node, b.Running)
 	case *wire.FromClient_TakenBack:
-		return s.takenBack(ctx, b.TakenBack)
+		return s.handleRetracted(ctx, b.TakenBack)
 	case *wire.FromClient_Pulse:
-		return s.pulse(ctx, b.Pulse)
+		return s.handleHeartbeat(ctx, b.Pulse)
 	case *wire.FromClient_Prepared:
-		return s.prepared(ctx, b.Prepared)
+		return s.handlePrepared(ctx, b.Prepared)
 	case *wire.FromClient_Fetched:
 		s.hub.Observer.Fetched(s.node, b.Fetched)
 	case *wire.FromClient_Lacking:
@@ -62,8 +62,8 @@ func (s *session) handle(ctx context.Context, m *wire.FromClient) error {
 	return nil
 }
 
-// takeResults queues results to be committed. A node may report only its own.
-func (s *session) takeResults(ctx context.Context, r *wire.Results) error {
+// handleResults queues results to be committed. A node may report only its own.
+func (s *session) handleResults(ctx context.Context, r *wire.Results) error {
 	if sheaf.NodeID(r.Node) != s.node {
 		return sheaf.Denied.Errorf("node %s reports results of node %q", s.node, r.Node)
 	}
@@ -73,12 +73,12 @@ func (s *session) takeResults(ctx context.Context, r *wire.Results) error {
 	if len(r.Partition) == 0 {
 		return nil
 	}
-	return s.hub.results.add(ctx, r, s)
+	return s.hub.committer.add(ctx, r, s)
 }
 
-func (s *session) takenBack(ctx context.Context, t *wire.TakenBack) error {
+func (s *session) handleRetracted(ctx context.Context, t *wire.TakenBack) error {
 	s.hub.mu.Lock()
-	releases := s.hub.core.TakenBack(s.node, t)
+	releases := s.hub.core.Retracted(s.node, t)
 	s.hub.mu.Unlock()
 	for _, r := range releases {
 		if _, err := s.hub.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: r}}); err != nil {
@@ -88,11 +88,11 @@ func (s *session) takenBack(ctx context.Context, t *wire.TakenBack) error {
 	return nil
 }
 
-// pulse grants a lease, once this server has confirmed that it leads. The lease starts before the confirmation was
+// handleHeartbeat grants a lease, once this server has confirmed that it leads. The lease starts before the confirmation was
 // requested, so that no later leader can declare the node lost too early.
-func (s *session) pulse(ctx context.Context, p *wire.Pulse) error {
+func (s *session) handleHeartbeat(ctx context.Context, p *wire.Pulse) error {
 	at := time.Now()
-	if err := s.hub.verify.verified(ctx); err != nil {
+	if err := s.hub.verify.do(ctx); err != nil {
 		return err
 	}
 	s.hub.Renew(s.node, at)
@@ -102,30 +102,30 @@ func (s *session) pulse(ctx context.Context, p *wire.Pulse) error {
 	s.hub.mu.Unlock()
 	s.mu.Lock()
 	s.lease = &wire.Lease{Sequence: p.Sequence, LeaseMs: uint32(s.hub.Lease.Milliseconds()),
-		GatherMs: uint32(gather(sessions).Milliseconds())}
+		GatherMs: uint32(batchDelay(sessions).Milliseconds())}
 	s.mu.Unlock()
 	s.wake()
-	return s.outdateCopy(ctx)
+	return s.fenceCopy(ctx)
 }
 
 const (
-	// gatherEach is how much longer clients gather results for each connected client. This limits the leader to 2,000
+	// batchDelayPerClient is how much longer clients gather results for each connected client. This limits the leader to 2,000
 	// messages per second: their frames and wake-ups cost more than their contents.
-	gatherEach = 500 * time.Microsecond
-	// leastGather is the time for a few clients. mostGather corresponds to the work that a node has queued: it must
+	batchDelayPerClient = 500 * time.Microsecond
+	// minBatchDelay is the time for a few clients. maxBatchDelay corresponds to the work that a node has queued: it must
 	// not run out before the leader hears that its queue is shorter.
-	leastGather = 250 * time.Millisecond
-	mostGather  = 750 * time.Millisecond
+	minBatchDelay = 250 * time.Millisecond
+	maxBatchDelay = 750 * time.Millisecond
 )
 
-// gather returns how long each client gathers results, for a number of connected clients.
-func gather(clients int) time.Duration {
-	return min(max(time.Duration(clients)*gatherEach, leastGather), mostGather)
+// batchDelay returns how long each client gathers results, for a number of connected clients.
+func batchDelay(clients int) time.Duration {
+	return min(max(time.Duration(clients)*batchDelayPerClient, minBatchDelay), maxBatchDelay)
 }
 
-// prepared records the digest to which a run's image was resolved, or that this node cannot prepare it. If the command
+// handlePrepared records the digest to which a run's image was resolved, or that this node cannot prepare it. If the command
 // is refused, the run is gone or the session is over; neither is the client's fault.
-func (s *session) prepared(ctx context.Context, p *wire.PrepareResult) error {
+func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) error {
 	if s.hub.Snapshot().Level() < level.Recovery { // earlier servers halt at fields that they do not know
 		p.Warning, p.RetryAfterMs = "", 0
 	}
@@ -133,7 +133,7 @@ func (s *session) prepared(ctx context.Context, p *wire.PrepareResult) error {
 	switch {
 	case p.Error != "":
 		s.mu.Lock()
-		s.again[sheaf.RunID(p.Run)] = true // the run may be pinned to an image by now
+		s.resendSpecs[sheaf.RunID(p.Run)] = true // the run may be pinned to an image by now
 		s.mu.Unlock()
 		c.Body = &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{
 			Run: p.Run, Node: string(s.node), Session: s.number, Error: p.Error, Invalid: p.Invalid, Kind: p.Kind,
@@ -161,7 +161,7 @@ func (s *session) prepared(ctx context.Context, p *wire.PrepareResult) error {
 	var refused *sheaf.Error
 	if p.Error == "" && errors.As(err, &refused) && refused.Class == sheaf.Conflict {
 		// Another node has pinned the run to another digest. This node's executions end before their results arrive.
-		return s.prepared(ctx, &wire.PrepareResult{Run: p.Run, Kind: p.Kind, Error: refused.Msg})
+		return s.handlePrepared(ctx, &wire.PrepareResult{Run: p.Run, Kind: p.Kind, Error: refused.Msg})
 	}
 	if errors.As(err, &refused) && (refused.Class == sheaf.NotFound || refused.Class == sheaf.Conflict) {
 		return nil
@@ -173,7 +173,7 @@ func (s *session) prepared(ctx context.Context, p *wire.PrepareResult) error {
 	kills := s.hub.core.Ended(s.node, reply.Ended)
 	s.hub.mu.Unlock()
 	for _, e := range kills {
-		s.tell(&wire.FromServer{Body: &wire.FromServer_Kill{Kill: e}})
+		s.enqueue(&wire.FromServer{Body: &wire.FromServer_Kill{Kill: e}})
 	}
 	return nil
 }

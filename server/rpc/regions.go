@@ -29,7 +29,7 @@ func (h *Hub) RegisterRegion(ctx context.Context, region string, req *wire.Regis
 		return nil, fmt.Errorf("register region %s: %w", region, err)
 	}
 	h.Renew(id, at)
-	h.Outdate(id)
+	h.CloseOutdated(id)
 	snap := h.Snapshot()
 	return &wire.RegisterResponse{Session: reply.Session, ClusterId: snap.Cluster().ID, Epoch: snap.Epoch()}, nil
 }
@@ -45,7 +45,7 @@ func (h *Hub) Resync(region sheaf.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s := h.sessions[region]; s != nil {
-		s.end(errResync)
+		s.stop(errResync)
 	}
 }
 
@@ -72,19 +72,19 @@ func (s *session) unsupported(r *state.Run) string {
 	return ""
 }
 
-// speaksForRegion refuses a caller that acts for another region, and a client that acts for any.
-func speaksForRegion(region string, id sheaf.NodeID) error {
+// authorizeRegion refuses a caller that acts for another region, and a client that acts for any.
+func authorizeRegion(region string, id sheaf.NodeID) error {
 	if region != "" && id == sheaf.RegionNode(region) {
 		return nil
 	}
 	return sheaf.Denied.Errorf("only the region itself may act as node %s", id).WithField("node")
 }
 
-// giveUp has committed outputs made again that a region no longer has. For a finished run it records the loss.
-func (s *session) giveUp(ctx context.Context, lost []*wire.Executions) error {
+// invalidateOutputs has committed outputs made again that a region no longer has. For a finished run it records the loss.
+func (s *session) invalidateOutputs(ctx context.Context, lost []*wire.Executions) error {
 	for _, e := range lost {
-		for lo := 0; lo < len(e.First); lo += rangesAtOnce {
-			hi := min(lo+rangesAtOnce, len(e.First))
+		for lo := 0; lo < len(e.First); lo += rangesPerCommand {
+			hi := min(lo+rangesPerCommand, len(e.First))
 			r := s.hub.Snapshot().Run(sheaf.RunID(e.Run))
 			if r == nil {
 				break
@@ -102,5 +102,5 @@ func (s *session) giveUp(ctx context.Context, lost []*wire.Executions) error {
 	return nil
 }
 
-// rangesAtOnce is how many ranges of outputs one command names: three varints each.
-const rangesAtOnce = 4096
+// rangesPerCommand is how many ranges of outputs one command names: three varints each.
+const rangesPerCommand = 4096

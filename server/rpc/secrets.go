@@ -30,16 +30,16 @@ func (s *Service) ReadSecrets(ctx context.Context, req *wire.ReadSecretsRequest)
 }
 
 func (s *Service) readSecrets(ctx context.Context, req *wire.ReadSecretsRequest) (*wire.ReadSecretsResponse, error) {
-	h, err := s.leading()
+	h, err := s.leaderHub()
 	if err != nil {
 		return nil, err
 	}
 	// Another leader may have just revoked a secret: do not send it from outdated state.
-	if err := h.verify.verified(ctx); err != nil {
+	if err := h.verify.do(ctx); err != nil {
 		return nil, err
 	}
 	snap := s.store.Snapshot()
-	r, err := heldRun(ctx, snap, req)
+	r, err := assignedRun(ctx, snap, req)
 	if err != nil {
 		return nil, err
 	}
@@ -66,10 +66,10 @@ func (s *Service) readSecrets(ctx context.Context, req *wire.ReadSecretsRequest)
 	return resp, nil
 }
 
-// heldRun returns the requested run if the caller is the node and session that it claims to be, and has executions of
+// assignedRun returns the requested run if the caller is the node and session that it claims to be, and has executions of
 // the run.
-func heldRun(ctx context.Context, snap *state.Snapshot, req *wire.ReadSecretsRequest) (*state.Run, error) {
-	if err := speaksFor(ctx, snap, sheaf.NodeID(req.GetNode())); err != nil {
+func assignedRun(ctx context.Context, snap *state.Snapshot, req *wire.ReadSecretsRequest) (*state.Run, error) {
+	if err := authorizeNode(ctx, snap, sheaf.NodeID(req.GetNode())); err != nil {
 		return nil, err
 	}
 	n := snap.Node(sheaf.NodeID(req.GetNode()))

@@ -24,19 +24,19 @@ const maxNodeJSON = 48 << 10
 // Service answers clients. It has no state of a term, but gets the current term's hub for each call.
 type Service struct {
 	wire.UnimplementedServersServer
-	region  string
-	leading func() (*Hub, error)
-	store   *state.Store
+	region    string
+	leaderHub func() (*Hub, error)
+	store     *state.Store
 
 	keys Keys
 
-	registering *registering
+	registrationLocks *nodeLocks
 }
 
 // NewService returns the service. leading returns the hub while this server leads, and otherwise an error that names
 // the leader. keys returns the keys for secrets.
 func NewService(region string, leading func() (*Hub, error), store *state.Store, keys Keys) *Service {
-	return &Service{region: region, leading: leading, store: store, keys: keys, registering: newRegistering()}
+	return &Service{region: region, leaderHub: leading, store: store, keys: keys, registrationLocks: newNodeLocks()}
 }
 
 // Register registers a node and starts its next session.
@@ -46,7 +46,7 @@ func (s *Service) Register(ctx context.Context, req *wire.RegisterRequest) (*wir
 }
 
 func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wire.RegisterResponse, error) {
-	h, err := s.leading()
+	h, err := s.leaderHub()
 	if err != nil {
 		return nil, err
 	}
@@ -69,19 +69,19 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	if n.Region != s.region {
 		return nil, sheaf.Denied.Errorf("the node is in region %q, but this server is in region %q", n.Region, s.region).WithField("region")
 	}
-	defer s.registering.hold(n.ID)()
-	if err := mayRegister(ctx, h.Snapshot(), &n); err != nil {
+	defer s.registrationLocks.lock(n.ID)()
+	if err := authorizeRegistration(ctx, h.Snapshot(), &n); err != nil {
 		return nil, err
 	}
 	old := h.Snapshot().Node(n.ID)
-	if h.taken(n.ID, req.BootId) {
-		if elsewhere(old, &n) && req.LastSession == old.Session {
-			h.copied(n.ID)
+	if h.hasOtherBoot(n.ID, req.BootId) {
+		if hasMoved(old, &n) && req.LastSession == old.Session {
+			h.markCopied(n.ID)
 		}
 		return nil, sheaf.Conflict.Errorf("another agent runs with this node's identity, %s: was the data directory copied?", n.ID).
 			WithField("data_dir").WithHint("give this agent an empty data directory")
 	}
-	if err := mayReplace(old, &n, req); err != nil {
+	if err := checkStaleCopy(old, &n, req); err != nil {
 		return nil, err
 	}
 	at := time.Now()
@@ -90,33 +90,33 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	if err != nil {
 		return nil, fmt.Errorf("register node %s: %w", n.ID, err)
 	}
-	if older(old, req) {
+	if isStaleCopy(old, req) {
 		h.Logger.Warn("a node runs from an older copy of its data directory: looking for outputs that the copy lacks", "node", n.ID,
 			"name", n.Name)
-		h.doubt(n.ID)
+		h.requireOutputCheck(n.ID)
 	}
 	h.Renew(n.ID, at)
-	h.Outdate(n.ID)
+	h.CloseOutdated(n.ID)
 	return &wire.RegisterResponse{Session: reply.Session, ClusterId: cluster.ID}, nil
 }
 
 // Session carries a node's work until the stream or the term ends.
 func (s *Service) Session(st grpc.BidiStreamingServer[wire.FromClient, wire.FromServer]) error {
-	h, err := s.leading()
+	h, err := s.leaderHub()
 	if err == nil {
 		err = h.Serve(st)
 	}
-	return asStatus(err, st.SetTrailer)
+	return toStatus(err, st.SetTrailer)
 }
 
 // PutManifest stores the chunks of a manifest, in order, and its seal. It acknowledges each chunk once it is
 // committed.
 func (s *Service) PutManifest(st grpc.BidiStreamingServer[wire.PutManifestRequest, wire.PutManifestResponse]) error {
-	return asStatus(s.putManifest(st), st.SetTrailer)
+	return toStatus(s.putManifest(st), st.SetTrailer)
 }
 
 func (s *Service) putManifest(st grpc.BidiStreamingServer[wire.PutManifestRequest, wire.PutManifestResponse]) error {
-	h, err := s.leading()
+	h, err := s.leaderHub()
 	if err != nil {
 		return err
 	}
@@ -137,12 +137,12 @@ func (s *Service) putManifest(st grpc.BidiStreamingServer[wire.PutManifestReques
 			if b.Chunk.GetSplitAttempt() == state.RowsAttempt {
 				return sheaf.Denied.New("only servers write the rows of a run")
 			}
-			if err := speaksFor(st.Context(), h.Snapshot(), sheaf.NodeID(b.Chunk.GetNode())); err != nil {
+			if err := authorizeNode(st.Context(), h.Snapshot(), sheaf.NodeID(b.Chunk.GetNode())); err != nil {
 				return err
 			}
 			c.Body = &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: b.Chunk}}
 		case *wire.PutManifestRequest_Seal:
-			if err := speaksFor(st.Context(), h.Snapshot(), sheaf.NodeID(b.Seal.GetNode())); err != nil {
+			if err := authorizeNode(st.Context(), h.Snapshot(), sheaf.NodeID(b.Seal.GetNode())); err != nil {
 				return err
 			}
 			c.Body = &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: b.Seal}}
@@ -168,16 +168,16 @@ func (s *Service) putManifest(st grpc.BidiStreamingServer[wire.PutManifestReques
 // ReadManifest returns the chunks in which the requested partitions begin, and the following chunks that only continue
 // the last partition.
 func (s *Service) ReadManifest(req *wire.ReadManifestRequest, st grpc.ServerStreamingServer[wire.ManifestChunk]) error {
-	return asStatus(s.readManifest(req, st), st.SetTrailer)
+	return toStatus(s.readManifest(req, st), st.SetTrailer)
 }
 
 func (s *Service) readManifest(req *wire.ReadManifestRequest, st grpc.ServerStreamingServer[wire.ManifestChunk]) error {
-	if _, err := s.leading(); err != nil {
+	if _, err := s.leaderHub(); err != nil {
 		return err
 	}
 	snap := s.store.Snapshot()
 	r := snap.Run(sheaf.RunID(req.Run))
-	if err := worksOn(st.Context(), snap, r); err != nil {
+	if err := authorizeRun(st.Context(), snap, r); err != nil {
 		return err
 	}
 	if req.SplitAttempt == state.RowsAttempt {
@@ -190,7 +190,7 @@ func (s *Service) readManifest(req *wire.ReadManifestRequest, st grpc.ServerStre
 	if req.Count == 0 || end > uint64(r.Manifest.Partitions) {
 		return sheaf.Invalid.Errorf("partitions %d+%d of run %s, which has %d", req.First, req.Count, req.Run, r.Manifest.Partitions)
 	}
-	for seq := r.ChunkOf(int(req.First)); seq < len(r.Manifest.Chunks); seq++ {
+	for seq := r.ChunkIndex(int(req.First)); seq < len(r.Manifest.Chunks); seq++ {
 		k := r.Manifest.Chunks[seq]
 		if uint64(k.First) >= end && k.Count > 0 {
 			break
@@ -209,11 +209,11 @@ func (s *Service) readManifest(req *wire.ReadManifestRequest, st grpc.ServerStre
 
 // SealResult is the point of no return of a merge.
 func (s *Service) SealResult(ctx context.Context, req *wire.SealResultRequest) (*wire.SealResultResponse, error) {
-	h, err := s.leading()
+	h, err := s.leaderHub()
 	if err != nil {
 		return nil, unaryStatus(ctx, err)
 	}
-	if err := speaksFor(ctx, h.Snapshot(), sheaf.NodeID(req.Node)); err != nil {
+	if err := authorizeNode(ctx, h.Snapshot(), sheaf.NodeID(req.Node)); err != nil {
 		return nil, unaryStatus(ctx, err)
 	}
 	reply, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: req}}})

@@ -22,12 +22,12 @@ import (
 const (
 	// helloTimeout is how long a stream may stay open without a Hello.
 	helloTimeout = 10 * time.Second
-	// assignAtOnce is how many executions are taken from a node's queue at a time. They count as delivered, so it
+	// assignBatchSize is how many executions are taken from a node's queue at a time. They count as delivered, so it
 	// should not be much more than one send transfers.
-	assignAtOnce = 8192
-	// maxUntold is the maximum number of unsent answers and notices. Beyond it, the messages of a slow reader wait
+	assignBatchSize = 8192
+	// maxOutbox is the maximum number of unsent answers and notices. Beyond it, the messages of a slow reader wait
 	// too.
-	maxUntold = 1024
+	maxOutbox = 1024
 )
 
 // session is one node's stream.
@@ -39,22 +39,22 @@ type session struct {
 	number uint64
 	boot   string
 	cancel context.CancelCauseFunc
-	over   chan struct{} // closed by Hub.finish
+	done   chan struct{} // closed by Hub.finish
 
 	open   bool   // guarded by Hub.mu: reconciled, so messages may be sent
 	stream uint64 // guarded by Hub.mu: its number in the core; 0 before Hello
 	copied bool   // guarded by Hub.mu: see Hub.copied
 
-	mu    sync.Mutex
-	out   []*wire.FromServer // answers and notices, in order
-	lease *wire.Lease        // only the latest matters
-	work  bool               // check for executions to start
-	kills bool               // check for executions to kill
-	ended map[sheaf.RunID]bool
-	anew  map[sheaf.RunID]bool // runs with a changed RunSpec
-	again map[sheaf.RunID]bool // runs that a region has refused: it needs the RunSpec again
-	woken chan struct{}        // of size 1
-	room  chan struct{}        // of size 1: out was emptied
+	mu           sync.Mutex
+	outbox       []*wire.FromServer // answers and notices, in order
+	lease        *wire.Lease        // only the latest matters
+	workDue      bool               // check for executions to start
+	killsDue     bool               // check for executions to kill
+	endedRuns    map[sheaf.RunID]bool
+	changedSpecs map[sheaf.RunID]bool // runs with a changed RunSpec
+	resendSpecs  map[sheaf.RunID]bool // runs that a region has refused: it needs the RunSpec again
+	wakeup       chan struct{}        // of size 1
+	drained      chan struct{}        // of size 1: out was emptied
 
 	// handling is locked while a message is handled. serve acquires it at the end, so that no message is handled after
 	// the session.
@@ -62,12 +62,12 @@ type session struct {
 
 	// Used only by the sender: the version of each RunSpec that was sent, and the runs of which the client has
 	// executions.
-	specs map[sheaf.RunID]version
-	known map[sheaf.RunID]bool
+	specs     map[sheaf.RunID]specVersion
+	knownRuns map[sheaf.RunID]bool
 }
 
-// version identifies a version of a run's RunSpec.
-type version struct {
+// specVersion identifies a version of a run's RunSpec.
+type specVersion struct {
 	generation uint32
 	priority   int
 	paused     bool // only for regions
@@ -92,9 +92,9 @@ func (h *Hub) serve(st stream, region string) error {
 		return err
 	}
 	if region != "" || sheaf.IsRegionNode(sheaf.NodeID(hello.Node)) {
-		err = speaksForRegion(region, sheaf.NodeID(hello.Node))
+		err = authorizeRegion(region, sheaf.NodeID(hello.Node))
 	} else {
-		err = speaksFor(ctx, h.Snapshot(), sheaf.NodeID(hello.Node))
+		err = authorizeNode(ctx, h.Snapshot(), sheaf.NodeID(hello.Node))
 	}
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (h *Hub) serve(st stream, region string) error {
 	h.mu.Lock()
 	if h.closed {
 		h.mu.Unlock()
-		return errTermOver
+		return errTermEnded
 	}
 	h.serving.Add(1)
 	h.mu.Unlock()
@@ -110,14 +110,14 @@ func (h *Hub) serve(st stream, region string) error {
 
 	s := &session{
 		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node), number: hello.Session,
-		boot: hello.BootId, cancel: cancel, over: make(chan struct{}), work: true,
-		woken: make(chan struct{}, 1), room: make(chan struct{}, 1), specs: map[sheaf.RunID]version{}, known: map[sheaf.RunID]bool{},
-		ended: map[sheaf.RunID]bool{}, anew: map[sheaf.RunID]bool{}, again: map[sheaf.RunID]bool{},
+		boot: hello.BootId, cancel: cancel, done: make(chan struct{}), workDue: true,
+		wakeup: make(chan struct{}, 1), drained: make(chan struct{}, 1), specs: map[sheaf.RunID]specVersion{}, knownRuns: map[sheaf.RunID]bool{},
+		endedRuns: map[sheaf.RunID]bool{}, changedSpecs: map[sheaf.RunID]bool{}, resendSpecs: map[sheaf.RunID]bool{},
 	}
-	if err := h.begin(ctx, s); err != nil {
+	if err := h.addSession(ctx, s); err != nil {
 		return err
 	}
-	defer h.finish(s)
+	defer h.removeSession(s)
 	err = s.serve(ctx, st, hello)
 	h.Observer.Connected(s.node, false)
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
@@ -161,10 +161,10 @@ func awaitHello(ctx context.Context, cancel context.CancelCauseFunc, st stream) 
 func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error {
 	h := s.hub
 	asked := time.Now()
-	if err := h.verify.verified(ctx); err != nil {
+	if err := h.verify.do(ctx); err != nil {
 		return err
 	}
-	if err := h.barrier.verified(ctx); err != nil {
+	if err := h.barrier.do(ctx); err != nil {
 		return err
 	}
 	snap := h.Snapshot()
@@ -190,14 +190,14 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	if err := s.catchUp(st, hello, rec.Start); err != nil {
 		return err
 	}
-	if err := s.giveUp(ctx, rec.Lost); err != nil {
+	if err := s.invalidateOutputs(ctx, rec.Lost); err != nil {
 		return err
 	}
 	h.mu.Lock()
 	s.open = true
 	h.mu.Unlock()
 	h.Observer.Connected(s.node, true)
-	if h.doubts(s.node) {
+	if h.takeOutputCheck(s.node) {
 		h.LookFor(s.node, "")
 	}
 
@@ -205,7 +205,7 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	go func() {
 		defer close(sent)
 		if err := s.send(ctx, st); err != nil {
-			s.end(err)
+			s.stop(err)
 		}
 	}()
 	received := make(chan error, 1) // the receiver ends with the stream, after the handler returned
@@ -215,7 +215,7 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
-	s.end(err)
+	s.stop(err)
 	<-sent
 	s.handling.Lock()
 	defer s.handling.Unlock()
@@ -239,8 +239,8 @@ func (s *session) freeUnstarted(releases []*fsm.Release) []*fsm.Release {
 	return dispatch.Free(s.node, s.number, free)
 }
 
-// end ends the session. Only the first cause counts.
-func (s *session) end(cause error) {
+// stop ends the session. Only the first cause counts.
+func (s *session) stop(cause error) {
 	if cause == nil {
 		cause = io.EOF
 	}
@@ -259,9 +259,9 @@ func (s *session) catchUp(st stream, hello *wire.Hello, start []*wire.Executions
 	}
 	for _, list := range [][]*wire.Executions{hello.Queued, hello.Executing, hello.Finished} {
 		for _, e := range list {
-			s.known[sheaf.RunID(e.Run)] = true
+			s.knownRuns[sheaf.RunID(e.Run)] = true
 			if r := snap.Run(sheaf.RunID(e.Run)); r == nil || r.Status.Terminal() {
-				s.runOver(sheaf.RunID(e.Run))
+				s.runEnded(sheaf.RunID(e.Run))
 			}
 		}
 	}
@@ -269,14 +269,14 @@ func (s *session) catchUp(st stream, hello *wire.Hello, start []*wire.Executions
 	// may have restored the wrong snapshot.
 	unknown := 0
 	for i, run := range hello.Kept {
-		if s.region != "" && dispatch.Stranger(hello, i, snap) {
-			s.tell(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: run, Unknown: true}}})
+		if s.region != "" && dispatch.IsForeign(hello, i, snap) {
+			s.enqueue(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: run, Unknown: true}}})
 			continue
 		}
 		if r := snap.Run(sheaf.RunID(run)); r != nil {
 			if s.region != "" && r.Status.Terminal() {
-				s.known[r.ID] = true
-				s.runOver(r.ID)
+				s.knownRuns[r.ID] = true
+				s.runEnded(r.ID)
 			}
 			continue
 		}
@@ -287,7 +287,7 @@ func (s *session) catchUp(st stream, hello *wire.Hello, start []*wire.Executions
 			end.Unknown = true
 			unknown++
 		}
-		s.tell(&wire.FromServer{Body: &wire.FromServer_End{End: end}})
+		s.enqueue(&wire.FromServer{Body: &wire.FromServer_End{End: end}})
 	}
 	if unknown > 0 {
 		s.hub.Logger.Warn("a node keeps results of runs that the servers do not know", "node", s.node, "runs", unknown)
@@ -295,10 +295,10 @@ func (s *session) catchUp(st stream, hello *wire.Hello, start []*wire.Executions
 	return nil
 }
 
-// tell queues a message for the sender.
-func (s *session) tell(m *wire.FromServer) {
+// enqueue queues a message for the sender.
+func (s *session) enqueue(m *wire.FromServer) {
 	s.mu.Lock()
-	s.out = append(s.out, m)
+	s.outbox = append(s.outbox, m)
 	s.mu.Unlock()
 	s.wake()
 }
@@ -306,53 +306,53 @@ func (s *session) tell(m *wire.FromServer) {
 // checkWork makes the sender check for new placements.
 func (s *session) checkWork() {
 	s.mu.Lock()
-	s.work = true
+	s.workDue = true
 	s.mu.Unlock()
 	s.wake()
 }
 
 func (s *session) checkKills() {
 	s.mu.Lock()
-	s.kills = true
+	s.killsDue = true
 	s.mu.Unlock()
 	s.wake()
 }
 
-// runOver makes the sender report the end of a run, if the client knows the run.
-func (s *session) runOver(run sheaf.RunID) {
+// runEnded makes the sender report the end of a run, if the client knows the run.
+func (s *session) runEnded(run sheaf.RunID) {
 	s.mu.Lock()
-	s.ended[run] = true
-	s.kills = true
+	s.endedRuns[run] = true
+	s.killsDue = true
 	s.mu.Unlock()
 	s.wake()
 }
 
-// respec makes the sender report a changed RunSpec, if the client has the old one.
-func (s *session) respec(run sheaf.RunID) {
+// specChanged makes the sender report a changed RunSpec, if the client has the old one.
+func (s *session) specChanged(run sheaf.RunID) {
 	s.mu.Lock()
-	s.anew[run] = true
+	s.changedSpecs[run] = true
 	s.mu.Unlock()
 	s.wake()
 }
 
 func (s *session) wake() {
 	select {
-	case s.woken <- struct{}{}:
+	case s.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// waitForRoom keeps a client from sending faster than it reads.
-func (s *session) waitForRoom(ctx context.Context) error {
+// awaitOutbox keeps a client from sending faster than it reads.
+func (s *session) awaitOutbox(ctx context.Context) error {
 	for {
 		s.mu.Lock()
-		n := len(s.out)
+		n := len(s.outbox)
 		s.mu.Unlock()
-		if n < maxUntold {
+		if n < maxOutbox {
 			return nil
 		}
 		select {
-		case <-s.room:
+		case <-s.drained:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -363,22 +363,22 @@ func (s *session) waitForRoom(ctx context.Context) error {
 func (s *session) send(ctx context.Context, st stream) error {
 	for {
 		s.mu.Lock()
-		out, lease, work, kills := s.out, s.lease, s.work, s.kills
-		s.out, s.lease, s.work, s.kills = nil, nil, false, false
+		out, lease, work, kills := s.outbox, s.lease, s.workDue, s.killsDue
+		s.outbox, s.lease, s.workDue, s.killsDue = nil, nil, false, false
 		var ended []sheaf.RunID
-		for run := range s.ended {
+		for run := range s.endedRuns {
 			ended = append(ended, run)
 		}
-		clear(s.ended)
-		anew := s.anew
-		s.anew = map[sheaf.RunID]bool{}
-		for run := range s.again {
+		clear(s.endedRuns)
+		anew := s.changedSpecs
+		s.changedSpecs = map[sheaf.RunID]bool{}
+		for run := range s.resendSpecs {
 			delete(s.specs, run)
 		}
-		clear(s.again)
+		clear(s.resendSpecs)
 		s.mu.Unlock()
 		select {
-		case s.room <- struct{}{}:
+		case s.drained <- struct{}{}:
 		default:
 		}
 		for run := range anew {
@@ -409,11 +409,11 @@ func (s *session) send(ctx context.Context, st stream) error {
 			}
 		}
 		for _, run := range ended {
-			if r := s.hub.Snapshot().Run(run); !s.known[run] && (s.region == "" || r == nil || r.Spread == nil || r.Job.Split == nil) {
+			if r := s.hub.Snapshot().Run(run); !s.knownRuns[run] && (s.region == "" || r == nil || r.Spread == nil || r.Job.Split == nil) {
 				continue // a region may have listed inputs of a run that it does not know
 			}
 			delete(s.specs, run)
-			delete(s.known, run)
+			delete(s.knownRuns, run)
 			end := &wire.RunEnd{Run: string(run)}
 			if r := s.hub.Snapshot().Run(run); s.region != "" && r != nil {
 				if end.Status = string(r.Status); !r.Status.Terminal() {
@@ -425,7 +425,7 @@ func (s *session) send(ctx context.Context, st stream) error {
 			}
 		}
 		select {
-		case <-s.woken:
+		case <-s.wakeup:
 		case <-ctx.Done():
 			return nil
 		}
@@ -453,14 +453,14 @@ func (s *session) sendWork(ctx context.Context, st stream) error {
 	for {
 		h.mu.Lock()
 		snap := h.Snapshot()
-		work := h.core.Next(s.node, assignAtOnce, snap)
+		work := h.core.Next(s.node, assignBatchSize, snap)
 		h.mu.Unlock()
 		if len(work) == 0 {
 			return nil
 		}
 		for _, e := range work {
 			if why := s.unsupported(snap.Run(sheaf.RunID(e.Run))); why != "" {
-				if err := s.prepared(ctx, &wire.PrepareResult{Run: e.Run, Error: why}); err != nil {
+				if err := s.handlePrepared(ctx, &wire.PrepareResult{Run: e.Run, Error: why}); err != nil {
 					return err
 				}
 				continue
@@ -481,11 +481,11 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	if r == nil {
 		return nil
 	}
-	is := version{r.Generation, r.Priority(), s.region != "" && r.Paused()}
+	is := specVersion{r.Generation, r.Priority(), s.region != "" && r.Paused()}
 	if s.specs[run] == is {
 		return nil
 	}
-	s.known[run] = true
+	s.knownRuns[run] = true
 	spec := &wire.RunSpec{
 		Run: string(run), Generation: r.Generation, JobJson: r.SpecJSON(), Partitions: uint32(r.Counts().Total), ImageDigest: r.Image,
 		Priority:     uint32(r.Priority()),

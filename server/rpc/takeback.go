@@ -14,11 +14,11 @@ func (h *Hub) RunChanged(run sheaf.RunID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, s := range h.sessions {
-		s.respec(run)
+		s.specChanged(run)
 	}
 }
 
-// TakeBack takes back at most `most` executions of a run that a node has not started. It frees unsent executions at
+// Retract takes back at most `most` executions of a run that a node has not started. It frees unsent executions at
 // once. For the others it asks the client, and frees them when the client confirms. Without an open session it takes
 // back only the unsent ones.
 func (h *Hub) TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, most int) error {
@@ -32,8 +32,8 @@ func (h *Hub) TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, 
 	free := h.core.Withdraw(node, run, n.Session, most)
 	most -= waiting - h.core.Waiting(node)
 	if s := h.sessions[node]; s != nil && s.open && most > 0 {
-		if t := h.core.TakeBack(node, run, r.Generation, uint32(most)); t != nil {
-			s.tell(&wire.FromServer{Body: &wire.FromServer_TakeBack{TakeBack: t}})
+		if t := h.core.Retract(node, run, r.Generation, uint32(most)); t != nil {
+			s.enqueue(&wire.FromServer{Body: &wire.FromServer_TakeBack{TakeBack: t}})
 		}
 	}
 	h.mu.Unlock()

@@ -20,8 +20,8 @@ const (
 	// maxLists and maxEntries bound the memory of all lists together, to some 50 MB.
 	maxLists   = 256
 	maxEntries = 1 << 20
-	// keepFor is how long a list is kept without a reader. Pages read every few seconds.
-	keepFor = time.Minute
+	// idleTTL is how long a list is kept without a reader. Pages read every few seconds.
+	idleTTL = time.Minute
 )
 
 // Query selects runs. Runs of other regions are listed by their home.
@@ -52,13 +52,13 @@ type Lists struct {
 }
 
 type list struct {
-	used time.Time // guarded by Lists.mu, like size
-	size int
+	lastUsed time.Time // guarded by Lists.mu, like size
+	size     int
 
 	mu      sync.Mutex
 	mark    state.Mark
 	entries []Entry           // oldest first
-	working []state.RunChange // runs with assigned partitions: clients' reports change them without a log entry
+	active  []state.RunChange // runs with assigned partitions: clients' reports change them without a log entry
 }
 
 // Read calls read with the newest snapshot and its runs that the query selects, oldest first. read must neither keep nor
@@ -71,7 +71,7 @@ func (c *Lists) Read(ctx context.Context, newest func() *state.Snapshot, q Query
 	if err := l.update(ctx, snap, q, match); err != nil {
 		return err
 	}
-	c.trim(l)
+	c.updateSize(l)
 	read(snap, l.entries)
 	return nil
 }
@@ -86,13 +86,13 @@ func (c *Lists) list(q Query) *list {
 		c.lists[q] = &list{}
 	}
 	l := c.lists[q]
-	l.used = time.Now()
+	l.lastUsed = time.Now()
 	c.evict()
 	return l
 }
 
-// trim records the size of a list that was updated.
-func (c *Lists) trim(l *list) {
+// updateSize records the size of a list that was updated.
+func (c *Lists) updateSize(l *list) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l.size = len(l.entries)
@@ -105,11 +105,11 @@ func (c *Lists) evict() {
 		var oldest Query
 		entries, used := 0, time.Time{}
 		for q, l := range c.lists {
-			if entries += l.size; used.IsZero() || l.used.Before(used) {
-				oldest, used = q, l.used
+			if entries += l.size; used.IsZero() || l.lastUsed.Before(used) {
+				oldest, used = q, l.lastUsed
 			}
 		}
-		if len(c.lists) <= maxLists && entries <= maxEntries && time.Since(used) < keepFor {
+		if len(c.lists) <= maxLists && entries <= maxEntries && time.Since(used) < idleTTL {
 			return
 		}
 		delete(c.lists, oldest)
@@ -121,7 +121,7 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 	runs := snap.RunsWithPrefix(q.Prefix)
 	changed, known := snap.RunsChangedSince(l.mark)
 	if known {
-		changed = slices.Concat(changed, l.working)
+		changed = slices.Concat(changed, l.active)
 		slices.SortFunc(changed, func(a, b state.RunChange) int { return cmp.Compare(a.Created, b.Created) })
 		changed = slices.Compact(changed)
 		runs = func(yield func(*state.Run) bool) {
@@ -149,7 +149,7 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 			working = append(working, state.RunChange{ID: r.ID, Created: r.Created})
 		}
 	}
-	if l.mark, l.working = snap.Mark(), working; known {
+	if l.mark, l.active = snap.Mark(), working; known {
 		l.replace(changed, fresh)
 		return nil
 	}

@@ -3,44 +3,44 @@ package scheduler
 import "time"
 
 const (
-	// hopeless is the share of failures from which a node gets no work that has only one chance.
-	hopeless = 0.5
-	// wellShare is the share of the run's own executions that may fail on a node while the run still counts as doing
+	// unreliableRate is the share of failures from which a node gets no work that has only one chance.
+	unreliableRate = 0.5
+	// healthyRate is the share of the run's own executions that may fail on a node while the run still counts as doing
 	// well there.
-	wellShare = 0.1
-	// aversion is how much fuller than it is an avoided node counts, in units of its slots. So other nodes are filled
+	healthyRate = 0.1
+	// avoidPenalty is how much fuller than it is an avoided node counts, in units of its slots. So other nodes are filled
 	// first.
-	aversion = 1.0
+	avoidPenalty = 1.0
 )
 
-// avoid returns the share of executions expected to fail through the node's fault, or 0 if it does not stand out. The
+// failureRate returns the share of executions expected to fail through the node's fault, or 0 if it does not stand out. The
 // run's own results there count more than those of other runs.
-func (c *candidate) avoid() float64 {
-	if ended := c.Succeeded + c.Failed; ended >= trustAfter && float64(c.Failed) <= wellShare*float64(ended) {
+func (c *candidate) failureRate() float64 {
+	if ended := c.Succeeded + c.Failed; ended >= minSamples && float64(c.Failed) <= healthyRate*float64(ended) {
 		return 0
 	}
 	return min(max(c.Avoid, 0), 1)
 }
 
-func (c *candidate) shunned() bool { return c.avoid() >= hopeless }
+func (c *candidate) unreliable() bool { return c.failureRate() >= unreliableRate }
 
-// resting reports whether to leave resting nodes alone, because another node can take the work, even if only later.
-func resting(candidates []candidate) bool {
+// honorCooldown reports whether to leave resting nodes alone, because another node can take the work, even if only later.
+func honorCooldown(candidates []candidate) bool {
 	for i := range candidates {
-		if c := &candidates[i]; c.Rests <= 0 || !c.shunned() {
+		if c := &candidates[i]; c.Rests <= 0 || !c.unreliable() {
 			return true
 		}
 	}
 	return false
 }
 
-// avoided lowers the preference of avoided candidates, so that others are filled first, and says why.
-func avoided(kept []candidate) []Reason {
-	var list collector
+// penalizeFailing lowers the preference of avoided candidates, so that others are filled first, and says why.
+func penalizeFailing(kept []candidate) []Reason {
+	var list reasonSet
 	for i := range kept {
 		c := &kept[i]
-		if c.avoid() > 0 {
-			c.preference -= aversion
+		if c.failureRate() > 0 {
+			c.preference -= avoidPenalty
 			list.add(Failing, "other nodes are preferred: "+c.AvoidWhy, c.ID)
 		}
 	}

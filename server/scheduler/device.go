@@ -2,14 +2,14 @@ package scheduler
 
 import "fmt"
 
-// devicesInUse lowers the preference of candidates on which other runs use the devices that the job needs, and says so.
+// penalizeBusyDevices lowers the preference of candidates on which other runs use the devices that the job needs, and says so.
 // Work that is placed there all the same waits on the node for its turn.
-func devicesInUse(r *Request, kept []candidate) []Reason {
+func penalizeBusyDevices(r *Request, kept []candidate) []Reason {
 	need := r.Job.Task.Resources.Devices
 	if len(need) == 0 || r.Kind == Split || r.Kind == Merge {
 		return nil
 	}
-	var list collector
+	var list reasonSet
 	for i := range kept {
 		c := &kept[i]
 		for _, d := range need {
@@ -20,7 +20,7 @@ func devicesInUse(r *Request, kept []candidate) []Reason {
 				}
 			}
 			if used > 0 && total-used < d.Count {
-				c.preference -= aversion
+				c.preference -= avoidPenalty
 				list.add(Full, fmt.Sprintf("%d of its %d %s are in use by other runs: work waits there for its turn",
 					min(used, total), total, d.Kind()), c.ID)
 				break

@@ -15,8 +15,8 @@ const (
 	// lookaheadSeconds is how many seconds of work, at its measured rate, a node gets ahead of its running
 	// executions, so that it never waits for the leader.
 	lookaheadSeconds = 1.0
-	// trustAfter is how many executions must have ended on a node before its failures count against it.
-	trustAfter = 4
+	// minSamples is how many executions must have ended on a node before its failures count against it.
+	minSamples = 4
 )
 
 // budget returns how many executions of the run a node may hold, including queued ones. A node on which most
@@ -24,10 +24,10 @@ const (
 // failing fast. A node that stands out by failures of other runs gets as many as are expected to succeed, at least
 // one, and no lookahead.
 func budget(c *candidate) int {
-	if ended := c.Succeeded + c.Failed; ended >= trustAfter && c.Failed*2 > ended {
-		return max(1, c.slots/(1+c.Failed/trustAfter))
+	if ended := c.Succeeded + c.Failed; ended >= minSamples && c.Failed*2 > ended {
+		return max(1, c.slots/(1+c.Failed/minSamples))
 	}
-	if share := c.avoid(); share > 0 {
+	if share := c.failureRate(); share > 0 {
 		return max(1, int(float64(c.slots)*(1-share)))
 	}
 	ahead := int(math.Ceil(min(c.Rate*lookaheadSeconds, maxLookahead)))
@@ -39,11 +39,11 @@ func budget(c *candidate) int {
 func fill(candidates []candidate, n int) {
 	total := 0
 	for i := range candidates {
-		total += candidates[i].room()
+		total += candidates[i].spare()
 	}
 	if n >= total {
 		for i := range candidates {
-			candidates[i].give = candidates[i].room()
+			candidates[i].quota = candidates[i].spare()
 		}
 		return
 	}
@@ -52,11 +52,11 @@ func fill(candidates []candidate, n int) {
 	for i := range candidates {
 		c := &candidates[i]
 		low = min(low, occupancy(c))
-		high = max(high, occupancy(c)+float64(c.room())/float64(c.slots))
+		high = max(high, occupancy(c)+float64(c.spare())/float64(c.slots))
 	}
 	for range 48 {
 		level := (low + high) / 2
-		if need(candidates, level) <= n {
+		if totalAtLevel(candidates, level) <= n {
 			low = level
 		} else {
 			high = level
@@ -65,8 +65,8 @@ func fill(candidates []candidate, n int) {
 	left := n
 	for i := range candidates {
 		c := &candidates[i]
-		c.give = at(c, low)
-		left -= c.give
+		c.quota = countAtLevel(c, low)
+		left -= c.quota
 	}
 	// The remainder from rounding goes to the emptiest nodes, one each.
 	order := make([]int, len(candidates))
@@ -76,15 +76,15 @@ func fill(candidates []candidate, n int) {
 	slices.SortStableFunc(order, func(a, b int) int {
 		x, y := &candidates[a], &candidates[b]
 		return cmp.Or(
-			cmp.Compare(x.avoid(), y.avoid()),
+			cmp.Compare(x.failureRate(), y.failureRate()),
 			cmp.Compare(x.Failed, y.Failed),
-			cmp.Compare(occupancy(x)+float64(x.give)/float64(x.slots), occupancy(y)+float64(y.give)/float64(y.slots)))
+			cmp.Compare(occupancy(x)+float64(x.quota)/float64(x.slots), occupancy(y)+float64(y.quota)/float64(y.slots)))
 	})
 	for left > 0 {
 		before := left
 		for _, i := range order {
-			if left > 0 && candidates[i].room() > 0 {
-				candidates[i].give++
+			if left > 0 && candidates[i].spare() > 0 {
+				candidates[i].quota++
 				left--
 			}
 		}
@@ -100,34 +100,34 @@ func occupancy(c *candidate) float64 {
 	return max(c.Load, float64(c.Assigned)/float64(c.slots)) - c.preference
 }
 
-// at returns how many executions bring a node to a level.
-func at(c *candidate, level float64) int {
+// countAtLevel returns how many executions bring a node to a level.
+func countAtLevel(c *candidate, level float64) int {
 	return min(max(int((level-occupancy(c))*float64(c.slots)), 0), max(0, c.budget-c.Assigned))
 }
 
-func need(candidates []candidate, level float64) int {
+func totalAtLevel(candidates []candidate, level float64) int {
 	n := 0
 	for i := range candidates {
-		n += at(&candidates[i], level)
+		n += countAtLevel(&candidates[i], level)
 	}
 	return n
 }
 
-// cut hands ranges of ready to the candidates, as many partitions as each is to get. Retries go first, to a different
+// assignRanges hands ranges of ready to the candidates, as many partitions as each is to get. Retries go first, to a different
 // node than the one that failed them. If all other nodes are full they wait, since running work ends and makes room.
 // The rest is cut in order, so that each node gets few, long ranges. cut returns the partitions that no node gets.
-func cut(candidates []candidate, ready sheaf.Ranges, retries []Retry, otherNode bool) (rest sheaf.Ranges) {
+func assignRanges(candidates []candidate, ready sheaf.Ranges, retries []Retry, otherNode bool) (rest sheaf.Ranges) {
 	var taken, held sheaf.Ranges // retries that a node gets, and retries that wait
 	if otherNode && len(candidates) > 1 {
 		next := 0
 		for _, x := range retries {
 			for first := x.Range.First; first <= x.Range.Last; {
-				c := other(candidates, &next, x.Node)
+				c := nextOther(candidates, &next, x.Node)
 				if c == nil {
 					held = held.AddRange(first, x.Range.Last)
 					break
 				}
-				n := c.take(first, x.Range.Last)
+				n := c.assign(first, x.Range.Last)
 				taken = taken.AddRange(first, first+n-1)
 				first += n
 			}
@@ -136,25 +136,25 @@ func cut(candidates []candidate, ready sheaf.Ranges, retries []Retry, otherNode 
 	i := 0
 	without := func(x sheaf.Range) {
 		for x.First <= x.Last {
-			for i < len(candidates) && candidates[i].has >= candidates[i].give {
+			for i < len(candidates) && candidates[i].placed >= candidates[i].quota {
 				i++
 			}
 			if i == len(candidates) {
 				rest = append(rest, x)
 				return
 			}
-			x.First += candidates[i].take(x.First, x.Last)
+			x.First += candidates[i].assign(x.First, x.Last)
 		}
 	}
 	subtract(ready, taken, func(x sheaf.Range) { subtract(sheaf.Ranges{x}, held, without) })
 	for i := range candidates {
-		candidates[i].ranges = joined(candidates[i].ranges)
+		candidates[i].ranges = coalesce(candidates[i].ranges)
 	}
-	return joined(append(rest, held...))
+	return coalesce(append(rest, held...))
 }
 
-// joined sorts disjoint ranges and joins adjacent ones.
-func joined(r sheaf.Ranges) sheaf.Ranges {
+// coalesce sorts disjoint ranges and joins adjacent ones.
+func coalesce(r sheaf.Ranges) sheaf.Ranges {
 	if len(r) < 2 {
 		return r
 	}
@@ -166,9 +166,9 @@ func joined(r sheaf.Ranges) sheaf.Ranges {
 	return out
 }
 
-// other returns the next candidate in turn, except node, that is still to get executions, or else one that has room
+// nextOther returns the next candidate in turn, except node, that is still to get executions, or else one that has room
 // for one more.
-func other(candidates []candidate, next *int, node sheaf.NodeID) *candidate {
+func nextOther(candidates []candidate, next *int, node sheaf.NodeID) *candidate {
 	var room *candidate
 	for range candidates {
 		c := &candidates[*next%len(candidates)]
@@ -176,15 +176,15 @@ func other(candidates []candidate, next *int, node sheaf.NodeID) *candidate {
 		if c.ID == node {
 			continue
 		}
-		if c.has < c.give {
+		if c.placed < c.quota {
 			return c
 		}
-		if room == nil && c.room() > 0 {
+		if room == nil && c.spare() > 0 {
 			room = c
 		}
 	}
 	if room != nil {
-		room.give++
+		room.quota++
 	}
 	return room
 }

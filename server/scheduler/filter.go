@@ -9,36 +9,36 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxTexts limits the number of texts per code. Nodes whose texts each differ by a name share one text beyond it.
-const maxTexts = 16
+// maxReasonsPerCode limits the number of texts per code. Nodes whose texts each differ by a name share one text beyond it.
+const maxReasonsPerCode = 16
 
-// collector groups nodes by reason.
-type collector struct {
-	byText map[string]int
-	texts  map[Code]int
-	list   []Reason
+// reasonSet groups nodes by reason.
+type reasonSet struct {
+	byText  map[string]int
+	perCode map[Code]int
+	list    []Reason
 }
 
-func (c *collector) add(code Code, text string, node sheaf.NodeID) {
+func (c *reasonSet) add(code Code, text string, node sheaf.NodeID) {
 	if c.byText == nil {
-		c.byText, c.texts = map[string]int{}, map[Code]int{}
+		c.byText, c.perCode = map[string]int{}, map[Code]int{}
 	}
 	i, ok := c.byText[text]
-	if !ok && c.texts[code] >= maxTexts {
+	if !ok && c.perCode[code] >= maxReasonsPerCode {
 		text = "does not qualify either, for a similar reason (" + string(code) + ")"
 		i, ok = c.byText[text]
 	}
 	if !ok {
 		i = len(c.list)
 		c.byText[text] = i
-		c.texts[code]++
+		c.perCode[code]++
 		c.list = append(c.list, Reason{Code: code, Text: text})
 	}
 	c.list[i].Nodes = append(c.list[i].Nodes, node)
 }
 
 // reasons returns the reasons, sorted by number of nodes, largest first.
-func (c *collector) reasons() []Reason {
+func (c *reasonSet) reasons() []Reason {
 	slices.SortStableFunc(c.list, func(a, b Reason) int {
 		return cmp.Or(cmp.Compare(len(b.Nodes), len(a.Nodes)), cmp.Compare(a.Text, b.Text))
 	})
@@ -48,11 +48,11 @@ func (c *collector) reasons() []Reason {
 // filter returns the nodes that can do the work, by ID, with their slots.
 func filter(r *Request) ([]candidate, Explanation) {
 	in, wants := match.Inputs(r.Job), match.Of(r.Job)
-	var refused collector
+	var refused reasonSet
 	var kept []candidate
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
-		if code, text := refuse(r, n, wants); code != "" {
+		if code, text := rejectNode(r, n, wants); code != "" {
 			refused.add(code, text, n.ID)
 			continue
 		}
@@ -60,18 +60,18 @@ func filter(r *Request) ([]candidate, Explanation) {
 		c.slots, c.limit = slots(n, r.Job)
 		kept = append(kept, c)
 	}
-	kept = pin(r, kept, in, &refused)
+	kept = applyPin(r, kept, in, &refused)
 	slices.SortFunc(kept, func(a, b candidate) int { return cmp.Compare(a.ID, b.ID) })
 	return kept, Explanation{Nodes: len(r.Nodes), Feasible: len(kept), Reasons: refused.reasons(),
-		Preferred: slices.Concat(avoided(kept), devicesInUse(r, kept), near(r, kept))}
+		Preferred: slices.Concat(penalizeFailing(kept), penalizeBusyDevices(r, kept), preferLocal(r, kept))}
 }
 
-// nearness is the weight of the run's data on a node, next to the job's own affinities. It is small: work should go
+// localityWeight is the weight of the run's data on a node, next to the job's own affinities. It is small: work should go
 // to a node that has to fetch the data rather than wait for a full one.
-const nearness = 0.25
+const localityWeight = 0.25
 
-// near prefers candidates that already have data of the run, in proportion to its size, and says which they are.
-func near(r *Request, kept []candidate) []Reason {
+// preferLocal prefers candidates that already have data of the run, in proportion to its size, and says which they are.
+func preferLocal(r *Request, kept []candidate) []Reason {
 	if r.Kind != Partitions {
 		return nil
 	}
@@ -85,16 +85,16 @@ func near(r *Request, kept []candidate) []Reason {
 		if c.CachedBytes <= 0 {
 			continue
 		}
-		c.preference += nearness * float64(c.CachedBytes) / float64(most)
+		c.preference += localityWeight * float64(c.CachedBytes) / float64(most)
 		list = append(list,
-			Reason{Code: Near, Text: "is preferred: it has " + sheaf.Size(c.CachedBytes).String() + " from the origins of the run's inputs",
+			Reason{Code: DataLocality, Text: "is preferred: it has " + sheaf.Size(c.CachedBytes).String() + " from the origins of the run's inputs",
 				Nodes: []sheaf.NodeID{c.ID}})
 	}
 	return list
 }
 
-// refuse says why a node cannot do the work, regardless of its other work.
-func refuse(r *Request, n *Node, wants *match.Requirement) (Code, string) {
+// rejectNode says why a node cannot do the work, regardless of its other work.
+func rejectNode(r *Request, n *Node, wants *match.Requirement) (Code, string) {
 	switch {
 	case n.Status == sheaf.NodeDown:
 		return Down, "is down"
@@ -125,7 +125,7 @@ func refuse(r *Request, n *Node, wants *match.Requirement) (Code, string) {
 		}
 	}
 	if r.Kind == Merge && r.Publish != "" {
-		if code, text := refusePlace(r, n); code != "" {
+		if code, text := rejectPublisher(r, n); code != "" {
 			return code, text
 		}
 	}
@@ -138,8 +138,8 @@ func refuse(r *Request, n *Node, wants *match.Requirement) (Code, string) {
 	return "", ""
 }
 
-// refusePlace says why a node cannot publish the result.
-func refusePlace(r *Request, n *Node) (Code, string) {
+// rejectPublisher says why a node cannot publish the result.
+func rejectPublisher(r *Request, n *Node) (Code, string) {
 	if code, text := match.LacksPlace(n.Node, r.Publish); code != "" {
 		return code, text
 	}
@@ -149,17 +149,17 @@ func refusePlace(r *Request, n *Node) (Code, string) {
 	return "", ""
 }
 
-// private reports whether the node reads an input from files that may look different on other nodes.
-func private(n *Node, in []match.Input) bool {
+// readsPrivateFiles reports whether the node reads an input from files that may look different on other nodes.
+func readsPrivateFiles(n *Node, in []match.Input) bool {
 	return slices.ContainsFunc(in, func(x match.Input) bool {
 		s, ok := x.SourceOf(n.Node)
 		return ok && s.Scheme == "file" && !s.Shared
 	})
 }
 
-// pin keeps a run on one view of its files. After a node has listed them (the pin), only that node may work on the
+// applyPin keeps a run on one view of its files. After a node has listed them (the pin), only that node may work on the
 // run. If it read only shared directories, all nodes that share them may.
-func pin(r *Request, kept []candidate, in []match.Input, refused *collector) []candidate {
+func applyPin(r *Request, kept []candidate, in []match.Input, refused *reasonSet) []candidate {
 	if r.Kind == Merge || r.Kind == Reduce || r.Bound != nil ||
 		!slices.ContainsFunc(in, func(x match.Input) bool { return x.Scheme == "file" }) {
 		return kept
@@ -171,16 +171,16 @@ func pin(r *Request, kept []candidate, in []match.Input, refused *collector) []c
 		}
 		return c.Region
 	})
-	return append(pinHere(r, kept, in, refused), regions...)
+	return append(applyLocalPin(r, kept, in, refused), regions...)
 }
 
-// pinHere does the work of pin for the nodes of this region.
-func pinHere(r *Request, kept []candidate, in []match.Input, refused *collector) []candidate {
+// applyLocalPin does the work of pin for the nodes of this region.
+func applyLocalPin(r *Request, kept []candidate, in []match.Input, refused *reasonSet) []candidate {
 	at := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == r.Pin })
-	alone := at >= 0 && private(&r.Nodes[at], in)
+	alone := at >= 0 && readsPrivateFiles(&r.Nodes[at], in)
 	if r.Pin == "" && r.Kind == Partitions {
 		// No node has listed the files yet: the first node to work becomes the pin, unless the files are shared.
-		shared := slices.IndexFunc(kept, func(c candidate) bool { return !private(c.Node, in) })
+		shared := slices.IndexFunc(kept, func(c candidate) bool { return !readsPrivateFiles(c.Node, in) })
 		if shared < 0 && len(kept) > 1 {
 			first := pick(Split, kept).ID
 			return slices.DeleteFunc(kept, func(c candidate) bool {
@@ -201,7 +201,7 @@ func pinHere(r *Request, kept []candidate, in []match.Input, refused *collector)
 		case alone || at < 0 && r.Pin != "":
 			refused.add(Pinned, fmt.Sprintf("the run's files were listed by node %s and are not shared", r.Pin), c.ID)
 			return true
-		case private(c.Node, in) && len(kept) > 1:
+		case readsPrivateFiles(c.Node, in) && len(kept) > 1:
 			refused.add(Pinned, "its directories are not shared, and the run uses shared ones", c.ID)
 			return true
 		}
@@ -209,8 +209,8 @@ func pinHere(r *Request, kept []candidate, in []match.Input, refused *collector)
 	})
 }
 
-// firstOfRegion is how many executions a region gets before it has said how many it can run.
-const firstOfRegion = 16
+// initialRegionSlots is how many executions a region gets before it has said how many it can run.
+const initialRegionSlots = 16
 
 // slots returns how many executions of the job a node runs at once, as measured there or else as its resources allow,
 // and the resource that limits them.
@@ -220,7 +220,7 @@ func slots(n *Node, j *sheaf.Job) (int, string) {
 	case n.Slots > 0:
 		return n.Slots, what
 	case n.Region:
-		return firstOfRegion, "room"
+		return initialRegionSlots, "room"
 	}
 	return fit, what
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func asks(attribute, operator, value string) func(*sheaf.Job) {
+func constraint(attribute, operator, value string) func(*sheaf.Job) {
 	return func(j *sheaf.Job) {
 		j.Constraints = append(j.Constraints, sheaf.Constraint{Attribute: "${" + attribute + "}", Operator: operator, Value: value})
 	}
@@ -24,14 +24,14 @@ func TestReasonsAreGrouped(t *testing.T) {
 	for i := range 100 {
 		nodes = append(nodes, node(fmt.Sprintf("n%02d", i), class([]string{"cpu", "gpu", "arm"}[i%3])))
 	}
-	e := scheduler.Schedule(scheduler.Request{Job: job(asks("node.class", "=", "tpu")), Ready: upTo(1), Nodes: nodes}).Explanation
+	e := scheduler.Schedule(scheduler.Request{Job: job(constraint("node.class", "=", "tpu")), Ready: upTo(1), Nodes: nodes}).Explanation
 	if len(e.Reasons) != 3 || len(e.Reasons[0].Nodes) != 34 || e.Reasons[0].Code != scheduler.Constraint {
 		t.Errorf("%+v", e.Reasons)
 	}
 	if want := `34 nodes: node.class is "cpu", and the job asks for = "tpu"`; !strings.Contains(e.Text(), want) {
 		t.Errorf("%q does not say %q", e.Text(), want)
 	}
-	e = scheduler.Schedule(scheduler.Request{Job: job(asks("node.id", "=", "x")), Ready: upTo(1), Nodes: nodes}).Explanation
+	e = scheduler.Schedule(scheduler.Request{Job: job(constraint("node.id", "=", "x")), Ready: upTo(1), Nodes: nodes}).Explanation
 	told := 0
 	for _, r := range e.Reasons {
 		told += len(r.Nodes)
@@ -95,8 +95,8 @@ func BenchmarkThousandNodes(b *testing.B) {
 		n.Rate, n.Slots, n.Failed, n.Succeeded = 1000, 32, i%3, 64
 		nodes = append(nodes, n)
 	}
-	j := job(reads("file:///data/x"), asks("node.attr.cpu.arch", "=", "amd64"), asks("node.attr.kernel.version", ">=", "6.2"),
-		asks("node.attr.cpu.cores", ">=", "8"), func(j *sheaf.Job) {
+	j := job(reads("file:///data/x"), constraint("node.attr.cpu.arch", "=", "amd64"), constraint("node.attr.kernel.version", ">=", "6.2"),
+		constraint("node.attr.cpu.cores", ">=", "8"), func(j *sheaf.Job) {
 			j.Retry.OtherNode = true
 			j.Affinities = []sheaf.Affinity{{Constraint: sheaf.Constraint{Attribute: "${node.class}", Operator: "=", Value: "gpu"},
 				Weight: 50}}

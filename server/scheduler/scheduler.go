@@ -103,22 +103,22 @@ type candidate struct {
 	preference float64
 
 	budget int // executions of this run that it may hold, including queued ones
-	give   int // executions that it gets
-	has    int // how many of those are in ranges already
+	quota  int // executions that it gets
+	placed int // how many of those are in ranges already
 	ranges sheaf.Ranges
 }
 
-// take gives the candidate partitions from first on, up to last at most, until it has all that it is to get. It
+// assign gives the candidate partitions from first on, up to last at most, until it has all that it is to get. It
 // returns how many it gave.
-func (c *candidate) take(first, last int) int {
-	n := min(c.give-c.has, last-first+1)
-	c.has += n
+func (c *candidate) assign(first, last int) int {
+	n := min(c.quota-c.placed, last-first+1)
+	c.placed += n
 	c.ranges = append(c.ranges, sheaf.Range{First: first, Last: first + n - 1})
 	return n
 }
 
-// room returns how many more executions the node may get.
-func (c *candidate) room() int { return max(0, c.budget-c.Assigned-c.give) }
+// spare returns how many more executions the node may get.
+func (c *candidate) spare() int { return max(0, c.budget-c.Assigned-c.quota) }
 
 // Schedule places the executions that the request asks for. The same request always gives the same plan.
 func Schedule(r Request) Plan {
@@ -135,16 +135,16 @@ func Schedule(r Request) Plan {
 		return plan
 	}
 	if r.Bound != nil {
-		plan.Placements, plan.Left = bound(&r, candidates)
+		plan.Placements, plan.Left = placeBound(&r, candidates)
 		return plan
 	}
 	ready := r.Ready.Len()
-	full := &collector{}
-	rest := resting(candidates)
+	full := &reasonSet{}
+	rest := honorCooldown(candidates)
 	for i := range candidates {
 		c := &candidates[i]
 		c.budget = budget(c)
-		if rest && c.Rests > 0 && c.shunned() {
+		if rest && c.Rests > 0 && c.unreliable() {
 			c.budget = c.Assigned
 			plan.Again = Sooner(plan.Again, c.Rests)
 			full.add(Failing, "rests after a failure, since most recent executions there failed", c.ID)
@@ -158,7 +158,7 @@ func Schedule(r Request) Plan {
 	}
 	plan.Explanation.Reasons = append(plan.Explanation.Reasons, full.reasons()...)
 	fill(candidates, ready)
-	plan.Left = cut(candidates, r.Ready, r.Retries, r.Job.Retry.OtherNode).Len()
+	plan.Left = assignRanges(candidates, r.Ready, r.Retries, r.Job.Retry.OtherNode).Len()
 	if plan.Left == 0 {
 		plan.Again = 0
 	}
@@ -176,15 +176,15 @@ func Able(r Request) map[sheaf.NodeID]int {
 	candidates, _ := filter(&r)
 	able := make(map[sheaf.NodeID]int, len(candidates))
 	for i := range candidates {
-		if c := &candidates[i]; !c.shunned() {
+		if c := &candidates[i]; !c.unreliable() {
 			able[c.ID] = c.slots
 		}
 	}
 	return able
 }
 
-// bound places each partition on the only node that may run it.
-func bound(r *Request, candidates []candidate) (placements []Placement, left int) {
+// placeBound places each partition on the only node that may run it.
+func placeBound(r *Request, candidates []candidate) (placements []Placement, left int) {
 	able := make(map[sheaf.NodeID]*candidate, len(candidates))
 	for i := range candidates {
 		able[candidates[i].ID] = &candidates[i]
@@ -210,13 +210,13 @@ func pick(k Kind, candidates []candidate) *candidate {
 		return nil
 	}
 	best := slices.MinFunc(candidates, func(a, b candidate) int {
-		if a.shunned() != b.shunned() {
-			return cmp.Compare(a.avoid(), b.avoid())
+		if a.unreliable() != b.unreliable() {
+			return cmp.Compare(a.failureRate(), b.failureRate())
 		}
 		if k != Split && a.Committed != b.Committed {
 			return cmp.Compare(b.Committed, a.Committed)
 		}
-		return cmp.Or(cmp.Compare(a.avoid(), b.avoid()), cmp.Compare(a.Failed, b.Failed), cmp.Compare(b.preference, a.preference),
+		return cmp.Or(cmp.Compare(a.failureRate(), b.failureRate()), cmp.Compare(a.Failed, b.Failed), cmp.Compare(b.preference, a.preference),
 			cmp.Compare(a.Load, b.Load), cmp.Compare(a.ID, b.ID))
 	})
 	return &best

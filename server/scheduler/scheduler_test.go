@@ -46,7 +46,7 @@ func shared(n *scheduler.Node) {
 	n.Sources = []sheaf.NodeSource{{Scheme: "file", Root: "/data", Shared: true}}
 }
 
-func TestFilterSaysWhy(t *testing.T) {
+func TestFilterReasons(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		node func(*scheduler.Node)
@@ -124,16 +124,16 @@ func TestSpread(t *testing.T) {
 		{"as much as is worth fetching less", 5, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[a:1 b:4]"},
 		{"less of the data, less of the work", 10, []scheduler.Node{node("a", held(1<<20)), node("b", held(1<<30))}, "map[a:4 b:6]"},
 		{"data does not make up for a busy node", 5, []scheduler.Node{node("a"), node("b", held(1<<30), busy(1))}, "map[a:5]"},
-		{"a node that stands out by failures comes last", 3, []scheduler.Node{node("a", avoided(0.2, 0)), node("b")}, "map[b:3]"},
-		{"and gets what others have no slots for", 13, []scheduler.Node{node("a", avoided(0.2, 0)), node("b")}, "map[a:1 b:12]"},
-		{"up to what may end well, nothing ahead", 1000, []scheduler.Node{node("a", avoided(0.2, 0)), node("b")}, "map[a:8 b:20]"},
-		{"one that mostly fails, a trickle", 1000, []scheduler.Node{node("a", avoided(0.97, 0)), node("b")}, "map[a:1 b:20]"},
-		{"and not before it has rested", 1000, []scheduler.Node{node("a", avoided(0.97, time.Second)), node("b")}, "map[b:20]"},
-		{"unless there is no other", 1000, []scheduler.Node{node("a", avoided(0.97, time.Second))}, "map[a:1]"},
-		{"nor any that does better", 1000, []scheduler.Node{node("a", avoided(0.97, time.Second)), node("b", avoided(0.97, time.Minute))},
+		{"a node that stands out by failures comes last", 3, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[b:3]"},
+		{"and gets what others have no slots for", 13, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[a:1 b:12]"},
+		{"up to what may end well, nothing ahead", 1000, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[a:8 b:20]"},
+		{"one that mostly fails, a trickle", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, 0)), node("b")}, "map[a:1 b:20]"},
+		{"and not before it has rested", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second)), node("b")}, "map[b:20]"},
+		{"unless there is no other", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second))}, "map[a:1]"},
+		{"nor any that does better", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second)), node("b", penalizeFailing(0.97, time.Minute))},
 			"map[a:1 b:1]"},
 		{"where the run itself goes well it is as good as any", 1000,
-			[]scheduler.Node{node("a", avoided(0.97, time.Second), func(n *scheduler.Node) { n.Succeeded = 20 }), node("b")},
+			[]scheduler.Node{node("a", penalizeFailing(0.97, time.Second), func(n *scheduler.Node) { n.Succeeded = 20 }), node("b")},
 			"map[a:20 b:20]"},
 		{"measured slots count", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Slots = 3 })}, "map[a:6]"},
 	} {
@@ -146,8 +146,8 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// avoided makes a node one that rests, and on which a share of executions fails.
-func avoided(share float64, rests time.Duration) func(*scheduler.Node) {
+// penalizeFailing makes a node one that rests, and on which a share of executions fails.
+func penalizeFailing(share float64, rests time.Duration) func(*scheduler.Node) {
 	return func(n *scheduler.Node) { n.Avoid, n.AvoidWhy, n.Rests = share, "9 of 10 failed", rests }
 }
 
@@ -155,7 +155,7 @@ func avoided(share float64, rests time.Duration) func(*scheduler.Node) {
 // not go to a node on which most executions fail.
 func TestAvoidedNodes(t *testing.T) {
 	r := scheduler.Request{Job: job(), Ready: upTo(100),
-		Nodes: []scheduler.Node{node("a", avoided(0.9, 3*time.Second)), node("b", avoided(0.9, 2*time.Second)), node("c")}}
+		Nodes: []scheduler.Node{node("a", penalizeFailing(0.9, 3*time.Second)), node("b", penalizeFailing(0.9, 2*time.Second)), node("c")}}
 	plan := scheduler.Schedule(r)
 	if plan.Again != 2*time.Second || !strings.Contains(plan.Explanation.Text(), "2 nodes: rests after a failure") {
 		t.Errorf("again after %v: %s", plan.Again, plan.Explanation.Text())
@@ -178,7 +178,7 @@ func TestAvoidedNodes(t *testing.T) {
 	}
 }
 
-func TestExplainSaysWhoHasTheData(t *testing.T) {
+func TestExplainDataLocality(t *testing.T) {
 	nodes := []scheduler.Node{node("a"), node("b", func(n *scheduler.Node) { n.CachedBytes = 3 << 30 })}
 	for kind, want := range map[scheduler.Kind]string{scheduler.Partitions: "near [b] is preferred: it has 3GiB from",
 		scheduler.Merge: ""} {

@@ -17,34 +17,34 @@ import (
 // bucket is the storage to which runs publish. It also knows which objects may exist, and checks after every change
 // that readers find complete results.
 type bucket struct {
-	w       *world
-	objects map[string]object
-	uploads map[int]upload
-	changes int
-	sealed  map[string]string // digests of the sealed results to publish, by run and attempt
-	sweeps  int               // unfinished sweeps of deleted runs
-	silent  bool              // requests have no effect
+	w            *world
+	objects      map[string]object
+	uploads      map[int]upload
+	changes      int
+	sealed       map[string]string // digests of the sealed results to publish, by run and attempt
+	sweeps       int               // unfinished sweeps of deleted runs
+	unresponsive bool              // requests have no effect
 }
 
 // object is the content of a name, and the deed that wrote it.
 type object struct {
 	data    string
 	version string
-	by      *client
+	writer  *client
 	boot    int
 }
 
 // upload is an upload in progress.
 type upload struct {
-	name string
-	by   *deed
+	name   string
+	writer *coroutine
 }
 
 func newBucket(w *world) *bucket {
 	return &bucket{w: w, objects: map[string]object{}, uploads: map[int]upload{}, sealed: map[string]string{}}
 }
 
-func (b *bucket) begin(name string, by *deed) int {
+func (b *bucket) begin(name string, by *coroutine) int {
 	b.changes++
 	b.uploads[b.changes] = upload{name, by}
 	return b.changes
@@ -53,26 +53,26 @@ func (b *bucket) begin(name string, by *deed) int {
 func (b *bucket) complete(n int, data string) error {
 	u, ok := b.uploads[n]
 	if !ok { // it was aborted or completed before
-		return errUnanswered
+		return errNoResponse
 	}
 	delete(b.uploads, n)
-	b.put(u.name, data, u.by)
+	b.put(u.name, data, u.writer)
 	return nil
 }
 
-func (b *bucket) put(name, data string, by *deed) {
+func (b *bucket) put(name, data string, by *coroutine) {
 	b.changes++
 	b.objects[name] = object{data, strconv.Itoa(b.changes), by.c, by.boot}
-	b.look(name)
+	b.checkPublished(name)
 }
 
 func (b *bucket) remove(name string) {
 	delete(b.objects, name)
-	b.look(name)
+	b.checkPublished(name)
 }
 
 // replace puts a manifest. The manifest must be of a sealed result, and must not replace a later one.
-func (b *bucket) replace(name, data, version string, by *deed) error {
+func (b *bucket) replace(name, data, version string, by *coroutine) error {
 	stands := b.objects[name]
 	if stands.version != version {
 		return publish.ErrStands
@@ -81,7 +81,7 @@ func (b *bucket) replace(name, data, version string, by *deed) error {
 	if was := parseManifest(stands.data); was.Generation > m.Generation || was.Generation == m.Generation && was.Attempt >= m.Attempt {
 		b.w.fail("the manifest of %s goes from %+v to %+v", m.Run, was, m)
 	}
-	if b.sealed[attemptOf(string(m.Run), m.Attempt)] != m.Result {
+	if b.sealed[attemptKey(string(m.Run), m.Attempt)] != m.Result {
 		b.w.fail("the manifest of %s is put, which no seal has made good: %+v", m.Run, m)
 	}
 	b.put(name, data, by)
@@ -98,7 +98,7 @@ func parseManifest(data string) (m publish.Manifest) {
 	return m
 }
 
-func attemptOf(run string, attempt uint32) string { return fmt.Sprintf("%s/%d", run, attempt) }
+func attemptKey(run string, attempt uint32) string { return fmt.Sprintf("%s/%d", run, attempt) }
 
 // published returns the manifest of a run, if there is one.
 func (b *bucket) published(run string) (m publish.Manifest, ok bool) {
@@ -106,9 +106,9 @@ func (b *bucket) published(run string) (m publish.Manifest, ok bool) {
 	return parseManifest(x.data), ok
 }
 
-// look checks the published result of the run to which an object belongs: every file in its manifest must exist in
+// checkPublished checks the published result of the run to which an object belongs: every file in its manifest must exist in
 // full.
-func (b *bucket) look(name string) {
+func (b *bucket) checkPublished(name string) {
 	run, _, _ := strings.Cut(name, "/")
 	m, ok := b.published(run)
 	if !ok {
@@ -157,11 +157,11 @@ func (b *bucket) sweep(run sheaf.RunID) {
 			return
 		}
 		w.after(w.between(2000, 4000), try)
-		c := w.anyone()
-		if !c.alive || c.cutOff {
+		c := w.randomClient()
+		if !c.alive || c.partitioned {
 			return
 		}
-		c.do(nil, sweeping(run), func(err error) {
+		c.do(nil, sweepFunc(run), func(err error) {
 			if err == nil && !done {
 				done = true
 				b.sweeps--
@@ -189,9 +189,9 @@ func (b *bucket) final() {
 		}
 	}
 	for name, x := range b.objects {
-		left(name, "", x.by, x.boot)
+		left(name, "", x.writer, x.boot)
 	}
 	for _, u := range b.uploads {
-		left(u.name, "an upload of ", u.by.c, u.by.boot)
+		left(u.name, "an upload of ", u.writer.c, u.writer.boot)
 	}
 }

@@ -42,27 +42,27 @@ type client struct {
 	id sheaf.NodeID
 
 	// Survives a crash.
-	results []result
-	outputs map[execution]bool // files of attempts that succeeded
-	wiped   map[execution]bool // files lost with a broken disk
-	seen    map[execution]bool // every execution ever assigned here: none may come twice
+	results     []result
+	outputs     map[execution]bool // files of attempts that succeeded
+	lostOutputs map[execution]bool // files lost with a broken disk
+	seen        map[execution]bool // every execution ever assigned here: none may come twice
 
 	// Lost in a crash.
-	alive      bool
-	boot       int
-	session    uint64
-	stream     *stream
-	welcomed   bool
-	queue      []execution
-	running    []execution
-	cutOff     bool   // disconnected from the network
-	asked      uint64 // number of the latest registration
-	publishing map[execution]bool
+	alive        bool
+	boot         int
+	session      uint64
+	stream       *stream
+	welcomed     bool
+	queue        []execution
+	running      []execution
+	partitioned  bool   // disconnected from the network
+	registration uint64 // number of the latest registration
+	publishing   map[execution]bool
 }
 
 func newClient(w *world, i int) *client {
 	return &client{w: w, id: sheaf.NodeID(fmt.Sprintf("node%d", i)), alive: true, boot: 1, outputs: map[execution]bool{},
-		wiped: map[execution]bool{}, seen: map[execution]bool{}, publishing: map[execution]bool{}}
+		lostOutputs: map[execution]bool{}, seen: map[execution]bool{}, publishing: map[execution]bool{}}
 }
 
 func (c *client) bootID() string { return fmt.Sprintf("%s-%d", c.id, c.boot) }
@@ -91,8 +91,8 @@ func (c *client) later(d int64, f func()) {
 }
 
 func (c *client) register() {
-	c.asked++
-	asked := c.asked
+	c.registration++
+	asked := c.registration
 	node, err := json.Marshal(sheaf.Node{ID: c.id, Name: string(c.id), Region: "here", Datacenter: "d", Address: "127.0.0.1:1",
 		Resources: sheaf.Resources{CPU: 4000, Memory: 4 << 30, Disk: 4 << 30, Pids: 1000},
 		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}}})
@@ -103,8 +103,8 @@ func (c *client) register() {
 	c.w.call(c, func(l *leader) {
 		l.propose(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: node, BootId: boot}}},
 			func(r fsm.Reply) {
-				c.w.back(c, func() {
-					if c.asked == asked && c.stream == nil && r.Session > c.session {
+				c.w.respond(c, func() {
+					if c.registration == asked && c.stream == nil && r.Session > c.session {
 						c.session = r.Session
 						c.hello()
 					}
@@ -116,7 +116,7 @@ func (c *client) register() {
 // hello opens a stream and lists the client's executions.
 func (c *client) hello() {
 	l := c.w.leader
-	if l == nil || c.cutOff || c.stream != nil {
+	if l == nil || c.partitioned || c.stream != nil {
 		return
 	}
 	s := &stream{w: c.w, open: true, leader: l, client: c, node: c.id, session: c.session}
@@ -129,19 +129,19 @@ func (c *client) hello() {
 		finished[i] = r.execution
 	}
 	h := &wire.Hello{Node: string(c.id), Session: c.session, BootId: c.bootID(),
-		Queued: named(c.queue), Executing: named(c.running), Finished: named(finished)}
+		Queued: toColumns(c.queue), Executing: toColumns(c.running), Finished: toColumns(finished)}
 	s.up(func(l *leader) { l.hello(s, h) })
 	c.flush()
-	c.beat(s)
+	c.heartbeat(s)
 }
 
-func (c *client) beat(s *stream) {
+func (c *client) heartbeat(s *stream) {
 	if c.stream != s {
 		return
 	}
 	s.up(func(*leader) {})
 	c.flush()
-	c.later(heartbeatMs, func() { c.beat(s) })
+	c.later(heartbeatMs, func() { c.heartbeat(s) })
 }
 
 func (c *client) disconnected() {
@@ -164,7 +164,7 @@ func (c *client) welcome(kill, start []*wire.Executions) {
 		}
 	}
 	c.welcomed = true
-	c.begin()
+	c.startQueued()
 }
 
 func (c *client) assign(e *wire.Executions) {
@@ -175,7 +175,7 @@ func (c *client) assign(e *wire.Executions) {
 		c.seen[x] = true
 		c.queue = append(c.queue, x)
 	})
-	c.begin()
+	c.startQueued()
 }
 
 // kill ends executions and forgets them. Ended ones wait for their verdict.
@@ -184,11 +184,11 @@ func (c *client) kill(e *wire.Executions) {
 		c.queue = without(c.queue, x)
 		c.running = without(c.running, x)
 	})
-	c.begin()
+	c.startQueued()
 }
 
-// takeBack drops queued executions, last first, and reports them.
-func (c *client) takeBack(t *wire.TakeBack) {
+// retract drops queued executions, last first, and reports them.
+func (c *client) retract(t *wire.TakeBack) {
 	var dropped []execution
 	for i := len(c.queue) - 1; i >= 0 && uint32(len(dropped)) < t.Most; i-- {
 		if x := c.queue[i]; x.run == t.Run && x.kind == wire.Kind_KIND_PARTITION {
@@ -197,20 +197,20 @@ func (c *client) takeBack(t *wire.TakeBack) {
 		}
 	}
 	list := &wire.Executions{Run: t.Run, Generation: t.Generation}
-	for _, e := range named(dropped) {
+	for _, e := range toColumns(dropped) {
 		list = e
 	}
-	c.w.out.TakenBack += len(dropped)
+	c.w.out.Retracted += len(dropped)
 	s := c.stream
 	s.up(func(l *leader) {
-		for _, r := range l.core.TakenBack(s.node, &wire.TakenBack{Id: t.Id, Dropped: list}) {
+		for _, r := range l.core.Retracted(s.node, &wire.TakenBack{Id: t.Id, Dropped: list}) {
 			l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: r}}, nil)
 		}
 	})
 }
 
-// named returns executions as columns, in one message for each run and kind.
-func named(list []execution) []*wire.Executions {
+// toColumns returns executions as columns, in one message for each run and kind.
+func toColumns(list []execution) []*wire.Executions {
 	list = slices.Clone(list)
 	sortExecutions(list)
 	var out []*wire.Executions

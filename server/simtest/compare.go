@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// begunAgain records partitions that a retry or an invalidation made pending.
-func (o *oracle) begunAgain(before, after *state.Run) {
+// restarted records partitions that a retry or an invalidation made pending.
+func (o *oracle) restarted(before, after *state.Run) {
 	r := o.runs[string(after.ID)]
 	r.merge.committed, r.merge.valid, r.merge.losses = 0, nil, 0
 	if before.Partitions == nil {
@@ -21,7 +21,7 @@ func (o *oracle) begunAgain(before, after *state.Run) {
 		was, is, s := before.Row(i), after.Partitions.Row(i), &r.parts[i]
 		if (was.State == sheaf.PartitionSucceeded || was.State == sheaf.PartitionReused) && is.Generation != was.Generation {
 			s.committed, s.adopted = 0, false
-			s.redone++
+			s.invalidations++
 			s.failures, s.losses = 0, 0
 			continue
 		}
@@ -59,7 +59,7 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 	}
 	if was != nil && was.Reduce.Done && !run.Reduce.Done { // its input or its output was given up
 		r.reduce.committed = 0
-		r.reduce.redone++
+		r.reduce.invalidations++
 	}
 	if was != nil && was.Reduce.Active && !run.Reduce.Active {
 		r.reduce.valid = nil
@@ -70,8 +70,8 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 	o.compareExec(run, "reduce", &r.reduce, run.Reduce.Exec)
 	o.compareExec(run, "split", &r.split, run.Split)
 	o.compareExec(run, "merge", &r.merge, run.Merge)
-	o.compareLife(was, run)
-	o.holds(after, run)
+	o.checkLifecycle(was, run)
+	o.checkProducers(after, run)
 	w.bucket.compare(run)
 	if run.Partitions == nil {
 		return
@@ -147,16 +147,16 @@ func (o *oracle) compareRow(after *state.Snapshot, run *state.Run, i int, row ta
 	if run.Stopping() {
 		return 0
 	}
-	var valid []placed
+	var valid []placement
 	backups := 0
 	if row.State == sheaf.PartitionAssigned {
-		valid = append(valid, placed{row.Attempt, string(after.NodeByNumber(row.Node).ID)})
+		valid = append(valid, placement{row.Attempt, string(after.NodeByNumber(row.Node).ID)})
 		if b := after.Backup(run.ID, i); b != nil {
-			valid = append(valid, placed{b.Attempt, string(after.NodeByNumber(b.Node).ID)})
+			valid = append(valid, placement{b.Attempt, string(after.NodeByNumber(b.Node).ID)})
 			backups++
 		}
 	}
-	if len(valid) != len(s.valid) || slices.ContainsFunc(valid, func(p placed) bool { return !slices.Contains(s.valid, p) }) {
+	if len(valid) != len(s.valid) || slices.ContainsFunc(valid, func(p placement) bool { return !slices.Contains(s.valid, p) }) {
 		w.fail("partition %d of %s: valid are %v, by the book %v", i, run.ID, valid, s.valid)
 	}
 	if row.State == sheaf.PartitionPending && (int(row.Failures) >= run.Job.Retry.Attempts || row.Losses >= 5) {
@@ -171,8 +171,8 @@ func (o *oracle) compareExec(run *state.Run, what string, s *shadow, e state.Exe
 	}
 }
 
-// compareLife checks that a terminal run stays terminal, and that the verdict follows from the job's settings.
-func (o *oracle) compareLife(was, run *state.Run) {
+// checkLifecycle checks that a terminal run stays terminal, and that the verdict follows from the job's settings.
+func (o *oracle) checkLifecycle(was, run *state.Run) {
 	w := o.w
 	if was != nil && was.Status.Terminal() && was.Generation == run.Generation {
 		if was.Status != run.Status || was.Result != run.Result || was.Counts() != run.Counts() || was.EndedMs != run.EndedMs {
@@ -211,7 +211,7 @@ func (o *oracle) compareLife(was, run *state.Run) {
 func (o *oracle) final() {
 	w, snap := o.w, o.w.snap()
 	for _, r := range w.user.runs {
-		if r.known && !r.deleted && snap.Run(sheaf.RunID(r.id)) == nil {
+		if r.acked && !r.deleted && snap.Run(sheaf.RunID(r.id)) == nil {
 			w.fail("run %s was acknowledged and is gone", r.id)
 		}
 	}
@@ -219,14 +219,14 @@ func (o *oracle) final() {
 		if run.Partitions == nil {
 			continue
 		}
-		o.holds(snap, run)
+		o.checkProducers(snap, run)
 		for i, row := range run.Partitions.In(sheaf.PartitionSucceeded) {
 			c := w.client(snap.NodeByNumber(row.Node).ID)
 			x := execution{string(run.ID), wire.Kind_KIND_PARTITION, uint32(i), row.Attempt}
 			if row.Output != table.Digest(nonce(x, c.id)) && row.Output != (table.Digest{}) {
 				w.fail("%v is committed with the output of another", x)
 			}
-			if row.Output != (table.Digest{}) && !c.outputs[x] && !c.wiped[x] {
+			if row.Output != (table.Digest{}) && !c.outputs[x] && !c.lostOutputs[x] {
 				w.fail("%v is committed on %s, which has deleted it", x, c.id)
 			}
 		}
@@ -234,7 +234,7 @@ func (o *oracle) final() {
 			w.out.Reduces++
 			c := w.client(snap.NodeByNumber(e.Node).ID)
 			x := execution{string(run.ID), wire.Kind_KIND_REDUCE, uint32(run.Partitions.Len()), e.Attempt}
-			if e.Output != (table.Digest{}) && (e.Output != table.Digest(nonce(x, c.id)) || !c.outputs[x] && !c.wiped[x]) {
+			if e.Output != (table.Digest{}) && (e.Output != table.Digest(nonce(x, c.id)) || !c.outputs[x] && !c.lostOutputs[x]) {
 				w.fail("%v is committed with the output of another, or %s has deleted it", x, c.id)
 			}
 		}
@@ -249,7 +249,7 @@ func (o *oracle) manifest(run *state.Run) {
 	if !run.Manifest.Sealed {
 		return
 	}
-	for i, want := range chunksOf(string(run.ID), run.Manifest.Attempt, run.Partitions.Len()) {
+	for i, want := range manifestChunks(string(run.ID), run.Manifest.Attempt, run.Partitions.Len()) {
 		got, err := o.w.store().Chunk(run, i)
 		if err != nil || string(got) != string(want.Data) {
 			o.w.fail("chunk %d of %s is %q (%v), not %q", i, run.ID, got, err, want.Data)

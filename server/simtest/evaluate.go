@@ -52,7 +52,7 @@ func (l *leader) place(plan []*fsm.Placement, done func(placed int)) {
 // plan schedules one run.
 func (l *leader) plan(r *state.Run) []*fsm.Placement {
 	w, snap := l.w, l.w.snap()
-	now := l.base + w.now - l.began
+	now := l.baseTimeMs + w.now - l.startMs
 	need := r.Need(min(now, snap.TimeMs()))
 	req := scheduler.Request{Job: r.Job}
 	kind := wire.Kind_KIND_PARTITION
@@ -71,7 +71,7 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 		req.Job, req.Kind, kind = r.Job.Reducing(), scheduler.Reduce, wire.Kind_KIND_REDUCE
 	case need.Ready > 0:
 		most := maxReady
-		if bound := r.Bound(able(snap)); bound > 0 && !w.chance(4) { // otherwise the state machine must refuse it
+		if bound := r.Bound(eligibleNodes(snap)); bound > 0 && !w.chance(4) { // otherwise the state machine must refuse it
 			most = min(most, max(0, bound-r.UnderWay()))
 		}
 		if most == 0 {
@@ -116,8 +116,8 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 	return plan
 }
 
-// able returns the number of nodes that can take work.
-func able(snap *state.Snapshot) int {
+// eligibleNodes returns the number of nodes that can take work.
+func eligibleNodes(snap *state.Snapshot) int {
 	n := 0
 	for x := range snap.Nodes() {
 		if x.Status == sheaf.NodeReady && x.Eligible {
@@ -127,8 +127,8 @@ func able(snap *state.Snapshot) int {
 	return n
 }
 
-// takeBack asks every node to return the queued executions of a paused run.
-func (l *leader) takeBack(run sheaf.RunID) {
+// retract asks every node to return the queued executions of a paused run.
+func (l *leader) retract(run sheaf.RunID) {
 	r := l.w.snap().Run(run)
 	if r == nil || !r.Paused() {
 		return
@@ -137,8 +137,8 @@ func (l *leader) takeBack(run sheaf.RunID) {
 		for _, x := range l.core.Withdraw(s.node, run, s.session, r.UnderWay()) {
 			l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: x}}, nil)
 		}
-		if t := l.core.TakeBack(s.node, run, r.Generation, uint32(r.UnderWay())); t != nil {
-			s.down(func(c *client) { c.takeBack(t) })
+		if t := l.core.Retract(s.node, run, r.Generation, uint32(r.UnderWay())); t != nil {
+			s.down(func(c *client) { c.retract(t) })
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (l *leader) mergeable(r *state.Run) bool {
 // mitigate occasionally starts a backup of a partition, or takes queued work back.
 func (l *leader) mitigate(snap *state.Snapshot) {
 	w := l.w
-	if w.calm || !w.chance(6) {
+	if w.faultsStopped || !w.chance(6) {
 		return
 	}
 	for r := range snap.LiveRuns() {
@@ -216,8 +216,8 @@ func (l *leader) mitigate(snap *state.Snapshot) {
 			for _, x := range l.core.Withdraw(from.node, r.ID, from.session, 2) {
 				l.propose(&fsm.Command{Body: &fsm.Command_Release{Release: x}}, nil)
 			}
-			if t := l.core.TakeBack(from.node, r.ID, r.Generation, uint32(w.between(1, 4))); t != nil {
-				from.down(func(c *client) { c.takeBack(t) })
+			if t := l.core.Retract(from.node, r.ID, r.Generation, uint32(w.between(1, 4))); t != nil {
+				from.down(func(c *client) { c.retract(t) })
 			}
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// begin starts queued executions while there is room. An attempt waits while another attempt at the same partition is
+// startQueued starts queued executions while there is room. An attempt waits while another attempt at the same partition is
 // running on this node.
-func (c *client) begin() {
+func (c *client) startQueued() {
 	if !c.welcomed {
 		return
 	}
@@ -49,12 +49,12 @@ func (c *client) run(x execution) {
 		if c.w.chance(10) {
 			d = c.w.between(300, 3000)
 		}
-		c.later(d, func() { c.end(x, c.script(x)) })
+		c.later(d, func() { c.end(x, c.outcome(x)) })
 	}
 }
 
-// fate returns a number that depends only on the seed and a name.
-func (w *world) fate(format string, args ...any) uint64 {
+// seededHash returns a number that depends only on the seed and a name.
+func (w *world) seededHash(format string, args ...any) uint64 {
 	h := fnv.New64a()
 	_, _ = fmt.Fprintf(h, "%d ", w.out.Seed)
 	_, _ = fmt.Fprintf(h, format, args...)
@@ -66,18 +66,18 @@ func nonce(x execution, node sheaf.NodeID) [32]byte {
 	return sha256.Sum256(fmt.Appendf(nil, "%s.%d.%d@%s", x.run, x.partition, x.attempt, node))
 }
 
-// script returns the outcome of an attempt, which is always the same.
-func (c *client) script(x execution) result {
+// outcome returns the outcome of an attempt, which is always the same.
+func (c *client) outcome(x execution) result {
 	w := c.w
 	r := result{execution: x, outcome: sheaf.OutcomeSucceeded, digest: nonce(x, c.id)}
-	poison := w.fate("poison %s %d", x.run, x.partition)%23 == 0
-	try := w.fate("try %s %d %d", x.run, x.partition, x.attempt)
+	poison := w.seededHash("poison %s %d", x.run, x.partition)%23 == 0
+	try := w.seededHash("try %s %d %d", x.run, x.partition, x.attempt)
 	switch {
 	case poison || try%9 == 0:
 		r.outcome, r.kind, r.code = sheaf.OutcomeFailed, sheaf.FailExit, int32(1+try>>8%4)
 	case try%41 == 0:
 		r.outcome = sheaf.OutcomeLost
-	case try%53 == 0 && !w.calm:
+	case try%53 == 0 && !w.faultsStopped:
 		r.outcome, r.kind, r.code = sheaf.OutcomeFailed, sheaf.FailPrepare, -1
 	}
 	if r.outcome != sheaf.OutcomeSucceeded {
@@ -98,7 +98,7 @@ func (c *client) end(x execution, r result) {
 	}
 	c.results = append(c.results, r)
 	c.later(c.w.between(0, 8), c.flush)
-	c.begin()
+	c.startQueued()
 }
 
 // flush sends new results, and repeats unanswered ones.
@@ -123,10 +123,10 @@ func (c *client) flush() {
 			batches[key] = &wire.Results{Run: r.run, Kind: r.execution.kind, Node: string(c.id), Session: c.session}
 			order = append(order, batches[key])
 		}
-		add(batches[key], *r, c.w.now)
+		appendResult(batches[key], *r, c.w.now)
 	}
 	for _, x := range order {
-		c.w.book.history.sent(x)
+		c.w.oracle.history.sent(x)
 		s.up(func(l *leader) { l.commit(x, s) })
 		if c.w.chance(10) { // repeat the message late, when everything may have changed
 			c.w.out.Duplicates++
@@ -139,7 +139,7 @@ func (c *client) flush() {
 	}
 }
 
-func add(x *wire.Results, r result, now int64) {
+func appendResult(x *wire.Results, r result, now int64) {
 	if r.outcome == sheaf.OutcomeFailed {
 		x.Text = append(x.Text, &wire.Text{Item: uint32(len(x.Partition)), Message: fmt.Sprintf("exit code %d", r.code),
 			Stderr: fmt.Sprintf("partition %d\ncannot go on\n", r.partition)})

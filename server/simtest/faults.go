@@ -9,7 +9,7 @@ import (
 
 // faults injects faults until the calm phase. Every seed has at least one crash of a client and one of the leader.
 func (w *world) faults() {
-	w.after(w.between(500, 3000), func() { w.crashClient(w.anyone()) })
+	w.after(w.between(500, 3000), func() { w.crashClient(w.randomClient()) })
 	w.after(w.between(2000, 8000), func() {
 		if w.leader != nil {
 			w.crashLeader()
@@ -18,14 +18,14 @@ func (w *world) faults() {
 	w.after(w.between(300, 1500), w.fault)
 }
 
-func (w *world) anyone() *client { return w.clients[w.rng.IntN(len(w.clients))] }
+func (w *world) randomClient() *client { return w.clients[w.rng.IntN(len(w.clients))] }
 
 func (w *world) fault() {
-	if w.calm {
+	if w.faultsStopped {
 		return
 	}
 	w.after(w.between(200, 2500), w.fault)
-	c := w.anyone()
+	c := w.randomClient()
 	switch w.rng.IntN(8) {
 	case 0, 1:
 		w.crashClient(c)
@@ -34,11 +34,11 @@ func (w *world) fault() {
 			w.crashLeader()
 		}
 	case 3, 4: // disconnect it from the network, often for longer than the lease
-		c.cutOff = true
+		c.partitioned = true
 		if c.stream != nil {
 			c.stream.cut()
 		}
-		w.after(w.between(200, 3*leaseMs), func() { c.cutOff = false })
+		w.after(w.between(200, 3*leaseMs), func() { c.partitioned = false })
 	case 5, 6:
 		if c.stream != nil {
 			c.stream.cut()
@@ -47,7 +47,7 @@ func (w *world) fault() {
 		if c.alive && w.chance(2) {
 			w.crashClient(c)
 			for x := range c.outputs {
-				c.wiped[x] = true
+				c.lostOutputs[x] = true
 			}
 			clear(c.outputs)
 			c.results = nil
@@ -62,7 +62,7 @@ func (w *world) crashClient(c *client) {
 		return
 	}
 	w.out.Crashes++
-	c.alive, c.stream, c.welcomed, c.session = false, cutNow(c.stream), false, 0
+	c.alive, c.stream, c.welcomed, c.session = false, cutStream(c.stream), false, 0
 	c.queue = nil
 	clear(c.publishing)
 	var survived []execution
@@ -75,7 +75,7 @@ func (w *world) crashClient(c *client) {
 	w.after(w.between(50, 2*leaseMs), func() { c.restart() })
 }
 
-func cutNow(s *stream) *stream {
+func cutStream(s *stream) *stream {
 	if s != nil {
 		s.cut()
 	}
@@ -120,11 +120,11 @@ func (c *client) orphans() []execution {
 
 // heal ends all faults.
 func (w *world) heal() {
-	w.calm = true
+	w.faultsStopped = true
 	for _, c := range w.clients {
-		c.cutOff = false
+		c.partitioned = false
 	}
-	w.after(2000, w.user.letGo)
+	w.after(2000, w.user.resumeAll)
 	w.after(5000, func() { // nodes that an operator excluded come back
 		for _, c := range w.clients {
 			w.enable(c)
@@ -134,20 +134,20 @@ func (w *world) heal() {
 
 func (w *world) enable(c *client) {
 	if n := w.snap().Node(c.id); n == nil || !n.Eligible {
-		w.user.ask(eligible(c.id))
+		w.user.propose(eligible(c.id))
 		w.after(1000, func() { w.enable(c) })
 	}
 }
 
-// quiet reports whether everything has ended: no run is active, and no client has anything left to do or to report.
-func (w *world) quiet() bool { return w.unfinished() == "" }
+// idle reports whether everything has ended: no run is active, and no client has anything left to do or to report.
+func (w *world) idle() bool { return w.unfinished() == "" }
 
 func (w *world) unfinished() string {
 	if w.leader == nil {
 		return "there is no leader"
 	}
 	for _, r := range w.user.runs {
-		if !r.known && !r.refused {
+		if !r.acked && !r.rejected {
 			return "run " + r.id + " is not acknowledged"
 		}
 	}
@@ -156,8 +156,8 @@ func (w *world) unfinished() string {
 		return fmt.Sprintf("run %s is %s with %d pending and %d assigned (split %+v, merge %+v, reduce %+v)",
 			r.ID, r.Status, c.Pending, c.Assigned, r.Split, r.Merge, r.Reduce)
 	}
-	if len(w.deeds)+w.bucket.sweeps > 0 {
-		return fmt.Sprintf("%d clients are busy at the bucket, with %d sweeps to do", len(w.deeds), w.bucket.sweeps)
+	if len(w.coroutines)+w.bucket.sweeps > 0 {
+		return fmt.Sprintf("%d clients are busy at the bucket, with %d sweeps to do", len(w.coroutines), w.bucket.sweeps)
 	}
 	for _, c := range w.clients {
 		if !c.alive || c.stream == nil || !c.welcomed {

@@ -26,7 +26,7 @@ type history struct {
 
 // step is an operation on a partition.
 type step struct {
-	what    string // place, end, mask, reset, delete, commit
+	kind    string // place, end, mask, reset, delete, commit
 	attempt uint32
 	outcome sheaf.Outcome
 	prepare bool
@@ -50,8 +50,8 @@ func (h *history) sent(x *wire.Results) {
 	}
 }
 
-// at records a step without duration.
-func (h *history) at(run string, p uint32, s step) {
+// record records a step without duration.
+func (h *history) record(run string, p uint32, s step) {
 	if h.on {
 		t := h.tick()
 		k := execution{run: run, partition: p}
@@ -61,13 +61,13 @@ func (h *history) at(run string, p uint32, s step) {
 
 func (h *history) placed(x execution) {
 	if x.kind == wire.Kind_KIND_PARTITION {
-		h.at(x.run, x.partition, step{what: "place", attempt: x.attempt})
+		h.record(x.run, x.partition, step{kind: "place", attempt: x.attempt})
 	}
 }
 
 func (h *history) ended(x execution) {
 	if x.kind == wire.Kind_KIND_PARTITION {
-		h.at(x.run, x.partition, step{what: "end", attempt: x.attempt})
+		h.record(x.run, x.partition, step{kind: "end", attempt: x.attempt})
 	}
 }
 
@@ -84,7 +84,7 @@ func (h *history) applied(c *fsm.CommitPartitions, answers []*wire.Answers) {
 		h.last[x] = nil
 		for k, p := range x.Partition {
 			op := &porcupine.Operation{
-				Input: step{what: "commit", attempt: x.Attempt[k], outcome: sheaf.Outcome(x.Outcome[k]),
+				Input: step{kind: "commit", attempt: x.Attempt[k], outcome: sheaf.Outcome(x.Outcome[k]),
 					prepare: sheaf.FailureKind(x.Failure[k]) == sheaf.FailPrepare},
 				Call: h.sends[x], Output: wire.Verdict(answers[i].Verdict[k]), Return: math.MaxInt64,
 			}
@@ -111,7 +111,7 @@ func (h *history) masked(run, was *state.Run) {
 		return
 	}
 	for i := range run.Partitions.Len() {
-		h.at(string(run.ID), uint32(i), step{what: "mask"})
+		h.record(string(run.ID), uint32(i), step{kind: "mask"})
 	}
 }
 
@@ -121,7 +121,7 @@ func (h *history) deleted(run *state.Run) {
 		return
 	}
 	for i := range run.Partitions.Len() {
-		h.at(string(run.ID), uint32(i), step{what: "delete"})
+		h.record(string(run.ID), uint32(i), step{kind: "delete"})
 	}
 }
 
@@ -135,7 +135,7 @@ func (h *history) reset(id string, before, after *state.Snapshot) {
 		old, is := was.Partitions.Row(i), run.Partitions.Row(i)
 		redo := old.State == sheaf.PartitionSucceeded && is.Generation != old.Generation // a reused one has no history
 		if redo || was.Stopping() {
-			h.at(id, uint32(i), step{what: "reset", redo: redo, retry: run.Generation != was.Generation})
+			h.record(id, uint32(i), step{kind: "reset", redo: redo, retry: run.Generation != was.Generation})
 		}
 	}
 }
@@ -166,7 +166,7 @@ var model = porcupine.Model{
 	Step: func(state, input, output any) (bool, any) {
 		r, in, v := state.(register), input.(step), output.(wire.Verdict)
 		valid := in.attempt != 0 && !r.masked && (r.valid[0] == in.attempt || r.valid[1] == in.attempt)
-		switch in.what {
+		switch in.kind {
 		case "place":
 			if r.committed != 0 || r.masked || r.valid[1] != 0 || in.attempt <= r.valid[0] {
 				return false, r
@@ -227,12 +227,12 @@ func (h *history) Linearizable() (partition string, ok bool) {
 			all[i] = *op
 		}
 		if !porcupine.CheckOperations(model, all) {
-			return sheafName(k), false
+			return partitionName(k), false
 		}
 	}
 	return "", true
 }
 
-func sheafName(k execution) string {
+func partitionName(k execution) string {
 	return string(sheaf.NewExecutionID(sheaf.RunID(k.run), int(k.partition), 0))
 }

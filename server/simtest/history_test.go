@@ -9,17 +9,17 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestModelRefusesWhatMayNotBe checks the model of a partition with short histories that are obviously possible or
+// TestModelRejectsImpossibleHistories checks the model of a partition with short histories that are obviously possible or
 // impossible.
-func TestModelRefusesWhatMayNotBe(t *testing.T) {
+func TestModelRejectsImpossibleHistories(t *testing.T) {
 	place := func(at int64, attempt uint32) porcupine.Operation {
-		return porcupine.Operation{Input: step{what: "place", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: at, Return: at}
+		return porcupine.Operation{Input: step{kind: "place", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: at, Return: at}
 	}
 	end := func(at int64, attempt uint32) porcupine.Operation {
-		return porcupine.Operation{Input: step{what: "end", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: at, Return: at}
+		return porcupine.Operation{Input: step{kind: "end", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: at, Return: at}
 	}
 	commit := func(call, ret int64, attempt uint32, v wire.Verdict) porcupine.Operation {
-		return porcupine.Operation{Input: step{what: "commit", attempt: attempt, outcome: sheaf.OutcomeSucceeded}, Output: v, Call: call,
+		return porcupine.Operation{Input: step{kind: "commit", attempt: attempt, outcome: sheaf.OutcomeSucceeded}, Output: v, Call: call,
 			Return: ret}
 	}
 	const (

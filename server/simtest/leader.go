@@ -14,18 +14,18 @@ import (
 
 // leader is one term of a leader. Its state is lost with it.
 type leader struct {
-	w        *world
-	alive    bool
-	began    int64 // w.now when the term began
-	base     int64 // cluster time at that moment
-	core     *dispatch.Core
-	queue    *broker.Queue
-	streams  []*stream // the latest of each node
-	heard    map[sheaf.NodeID]int64
-	inflight []*proposal
-	results  []*wire.Results // waiting for the next commit
-	answer   []*stream       // source of each of the results; nil for repeated ones
-	flushing bool
+	w             *world
+	alive         bool
+	startMs       int64 // w.now when the term began
+	baseTimeMs    int64 // cluster time at that moment
+	core          *dispatch.Core
+	queue         *broker.Queue
+	streams       []*stream // the latest of each node
+	lastContact   map[sheaf.NodeID]int64
+	inflight      []*proposal
+	results       []*wire.Results // waiting for the next commit
+	resultStreams []*stream       // source of each of the results; nil for repeated ones
+	flushing      bool
 }
 
 // proposal is a command that is not yet in the log.
@@ -39,14 +39,14 @@ type proposal struct {
 // entries after it, and checks that the state is the same.
 func (w *world) elect() {
 	w.rebuild()
-	l := &leader{w: w, alive: true, began: w.now, base: w.snap().TimeMs(), core: dispatch.New(), queue: broker.NewQueue(),
-		heard: map[sheaf.NodeID]int64{}}
-	if l.base == 0 {
-		l.base = w.now
+	l := &leader{w: w, alive: true, startMs: w.now, baseTimeMs: w.snap().TimeMs(), core: dispatch.New(), queue: broker.NewQueue(),
+		lastContact: map[sheaf.NodeID]int64{}}
+	if l.baseTimeMs == 0 {
+		l.baseTimeMs = w.now
 	}
 	w.leader = l
 	for n := range w.snap().Nodes() {
-		l.heard[n.ID] = w.now // one full period for every known node
+		l.lastContact[n.ID] = w.now // one full period for every known node
 	}
 	if w.snap().Cluster().ID == "" {
 		l.propose(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: "c1", Region: "here"}}}, nil)
@@ -71,7 +71,7 @@ func (w *world) rebuild() {
 		if err := m.Restore(bytes.NewReader(w.image)); err != nil {
 			w.fail("the snapshot cannot be restored: %v", err)
 		}
-		from = w.imageAt
+		from = w.imageIndex
 		w.out.Restores++
 	} else {
 		m = fsm.New(state.New(&state.MemoryChunks{}))
@@ -108,14 +108,14 @@ func (w *world) crashLeader() {
 		if _, err := w.machine.Image().WriteTo(&b); err != nil {
 			w.fail("the snapshot cannot be written: %v", err)
 		}
-		w.image, w.imageAt = b.Bytes(), len(w.log)
+		w.image, w.imageIndex = b.Bytes(), len(w.log)
 	}
 	w.after(w.between(100, 2500), w.elect)
 }
 
 // stamp sets the leader's cluster time in a command.
 func (l *leader) stamp(c *fsm.Command) *fsm.Command {
-	c.TimeMs = l.base + l.w.now - l.began
+	c.TimeMs = l.baseTimeMs + l.w.now - l.startMs
 	return c
 }
 
@@ -135,7 +135,7 @@ func (w *world) apply(c *fsm.Command) fsm.Reply {
 	for _, a := range reply.Answers {
 		_, _ = w.hash.Write(a.Verdict)
 	}
-	w.book.applied(c, reply, before, w.snap())
+	w.oracle.applied(c, reply, before, w.snap())
 	if b := c.GetDeleteRun(); b != nil && reply.Err == nil {
 		if r := before.Run(sheaf.RunID(b.Run)); r != nil && r.Unpublished() != "" {
 			w.bucket.sweep(r.ID)
@@ -172,7 +172,7 @@ func (l *leader) react(c *fsm.Command, r fsm.Reply) {
 		l.send(sheaf.NodeID(c.GetNodePrepareFailed().Node), l.core.Ended(sheaf.NodeID(c.GetNodePrepareFailed().Node), r.Ended))
 	}
 	if b := c.GetChangeRun(); b != nil && r.Err == nil {
-		l.takeBack(sheaf.RunID(b.Run))
+		l.retract(sheaf.RunID(b.Run))
 	}
 	for _, s := range l.streams {
 		if l.core.Outdated(s.node, l.w.snap()) {
@@ -225,13 +225,13 @@ func (l *leader) tick() {
 	w := l.w
 	w.after(w.between(40, 120), l.tick)
 	snap := w.snap()
-	now := l.base + w.now - l.began
+	now := l.baseTimeMs + w.now - l.startMs
 	if d := snap.NextDeadlineMs(); d > 0 && d <= now || now-snap.TimeMs() > 500 {
 		l.propose(&fsm.Command{Body: &fsm.Command_AdvanceTime{AdvanceTime: &fsm.AdvanceTime{}}}, nil)
 	}
 	for n := range snap.Nodes() {
-		if n.Status == sheaf.NodeReady && w.now-l.heard[n.ID] > leaseMs {
-			l.heard[n.ID] = w.now
+		if n.Status == sheaf.NodeReady && w.now-l.lastContact[n.ID] > leaseMs {
+			l.lastContact[n.ID] = w.now
 			l.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.ID), Session: n.Session,
 				Reason: "silent"}}}, func(r fsm.Reply) {
 				if is := w.snap().Node(n.ID); is.Status == sheaf.NodeDown {
@@ -255,7 +255,7 @@ func (l *leader) tick() {
 // commit combines results into one command.
 func (l *leader) commit(x *wire.Results, from *stream) {
 	l.results = append(l.results, x)
-	l.answer = append(l.answer, from)
+	l.resultStreams = append(l.resultStreams, from)
 	if l.flushing {
 		return
 	}
@@ -264,14 +264,14 @@ func (l *leader) commit(x *wire.Results, from *stream) {
 		if !l.alive {
 			return
 		}
-		results, answer := l.results, l.answer
-		l.results, l.answer, l.flushing = nil, nil, false
+		results, answer := l.results, l.resultStreams
+		l.results, l.resultStreams, l.flushing = nil, nil, false
 		l.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: results}}},
 			func(r fsm.Reply) {
 				for i, a := range r.Answers {
 					if s := answer[i]; s != nil {
 						l.core.Answered(s.node, a)
-						seen := l.w.book.history.seen(results[i])
+						seen := l.w.oracle.history.seen(results[i])
 						s.down(func(c *client) {
 							seen()
 							c.answered(a)
@@ -290,7 +290,7 @@ func (l *leader) hello(s *stream, h *wire.Hello) {
 		s.cut()
 		return
 	}
-	l.heard[s.node] = w.now
+	l.lastContact[s.node] = w.now
 	s.number = rec.Stream
 	for _, old := range l.streams {
 		if old.node == s.node {

@@ -7,20 +7,20 @@ import (
 // stream is the connection of a session. Its messages arrive in order or not at all. When it breaks, messages in
 // transit are lost, and each side notices at a different time.
 type stream struct {
-	w       *world
-	open    bool
-	leader  *leader
-	client  *client
-	node    sheaf.NodeID
-	session uint64
-	number  uint64 // assigned by the leader after Hello
-	lastUp  int64  // when the last message to the leader arrives: later ones must not overtake it
-	lastDn  int64
+	w        *world
+	open     bool
+	leader   *leader
+	client   *client
+	node     sheaf.NodeID
+	session  uint64
+	number   uint64 // assigned by the leader after Hello
+	lastUp   int64  // when the last message to the leader arrives: later ones must not overtake it
+	lastDown int64
 }
 
 // latency returns the delay of a message: usually short, sometimes very long.
 func (w *world) latency() int64 {
-	if !w.calm && w.chance(25) {
+	if !w.faultsStopped && w.chance(25) {
 		return w.between(50, 1500)
 	}
 	return w.between(1, 20)
@@ -32,7 +32,7 @@ func (s *stream) up(f func(*leader)) {
 	s.lastUp = max(s.lastUp, w.now+w.latency())
 	w.after(s.lastUp-w.now, func() {
 		if s.open && s.leader.alive {
-			s.leader.heard[s.node] = w.now
+			s.leader.lastContact[s.node] = w.now
 			f(s.leader)
 			return
 		}
@@ -46,8 +46,8 @@ func (s *stream) up(f func(*leader)) {
 // down delivers f at the client.
 func (s *stream) down(f func(*client)) {
 	w := s.w
-	s.lastDn = max(s.lastDn, w.now+w.latency())
-	w.after(s.lastDn-w.now, func() {
+	s.lastDown = max(s.lastDown, w.now+w.latency())
+	w.after(s.lastDown-w.now, func() {
 		if s.open && s.client.stream == s {
 			f(s.client)
 		} else {
@@ -79,28 +79,28 @@ func (w *world) call(c *client, f func(*leader)) {
 		w.out.Duplicates++
 	}
 	for range times {
-		if !w.calm && w.chance(12) {
+		if !w.faultsStopped && w.chance(12) {
 			w.out.Losses++
 			continue
 		}
 		w.after(w.latency(), func() {
-			if l := w.leader; l != nil && !c.cutOff {
-				l.heard[c.id] = w.now
+			if l := w.leader; l != nil && !c.partitioned {
+				l.lastContact[c.id] = w.now
 				f(l)
 			}
 		})
 	}
 }
 
-// back sends the answer to a call.
-func (w *world) back(c *client, f func()) {
+// respond sends the answer to a call.
+func (w *world) respond(c *client, f func()) {
 	boot := c.boot
-	if !w.calm && w.chance(12) {
+	if !w.faultsStopped && w.chance(12) {
 		w.out.Losses++
 		return
 	}
 	w.after(w.latency(), func() {
-		if c.alive && c.boot == boot && !c.cutOff {
+		if c.alive && c.boot == boot && !c.partitioned {
 			f()
 		}
 	})

@@ -32,19 +32,19 @@ type shadowRun struct {
 
 // shadow is the book's entry for a partition, a split, a merge or a reduce.
 type shadow struct {
-	fence     uint32
-	valid     []placed
-	committed uint32          // attempt; 0 means none
-	failed    map[uint32]bool // attempts with a recorded failure
-	failures  int             // number of different failures since the last reset
-	losses    int
-	adopted   bool   // the output was reused
-	redone    uint16 // number of times that a committed output was given up
-	commits   map[uint16]uint32
+	fence         uint32
+	valid         []placement
+	committed     uint32          // attempt; 0 means none
+	failed        map[uint32]bool // attempts with a recorded failure
+	failures      int             // number of different failures since the last reset
+	losses        int
+	adopted       bool   // the output was reused
+	invalidations uint16 // number of times that a committed output was given up
+	commits       map[uint16]uint32
 }
 
-// placed is a valid attempt with its node.
-type placed struct {
+// placement is a valid attempt with its node.
+type placement struct {
 	attempt uint32
 	node    string
 }
@@ -72,8 +72,8 @@ func (o *oracle) shadow(run string, k wire.Kind, p uint32) *shadow {
 	return &r.parts[p]
 }
 
-func (s *shadow) at(attempt uint32, node string) int {
-	return slices.Index(s.valid, placed{attempt, node})
+func (s *shadow) find(attempt uint32, node string) int {
+	return slices.Index(s.valid, placement{attempt, node})
 }
 
 func (s *shadow) end(i int) { s.valid = slices.Delete(s.valid, i, i+1) }
@@ -108,15 +108,15 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 				s.committed, s.valid = b.SealManifest.Seal.SplitAttempt, nil
 			}
 		case *fsm.Command_RetryRun:
-			o.begunAgain(before.Run(sheaf.RunID(b.RetryRun.Run)), after.Run(sheaf.RunID(b.RetryRun.Run)))
-			o.givenUp(sheaf.RunID(b.RetryRun.Run), before, after)
+			o.restarted(before.Run(sheaf.RunID(b.RetryRun.Run)), after.Run(sheaf.RunID(b.RetryRun.Run)))
+			o.checkInvalidation(sheaf.RunID(b.RetryRun.Run), before, after)
 			o.history.reset(b.RetryRun.Run, before, after)
 		case *fsm.Command_InvalidateOutput:
 			run := b.InvalidateOutput.Outputs.Run
-			o.begunAgain(before.Run(sheaf.RunID(run)), after.Run(sheaf.RunID(run)))
-			o.givenUp(sheaf.RunID(run), before, after)
+			o.restarted(before.Run(sheaf.RunID(run)), after.Run(sheaf.RunID(run)))
+			o.checkInvalidation(sheaf.RunID(run), before, after)
 			o.history.reset(run, before, after)
-			o.w.out.Invalid += r.Partitions
+			o.w.out.Invalidated += r.Partitions
 		case *fsm.Command_AdoptOutputs:
 			o.adopted(b.AdoptOutputs, before, after)
 		case *fsm.Command_DeleteRun:
@@ -126,7 +126,7 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 	} else if before.Digest() != after.Digest() && before.TimeMs() == after.TimeMs() {
 		o.w.fail("a refused command changed the state: %v", r.Err)
 	}
-	o.w.out.Let += len(r.Freed)
+	o.w.out.Unblocked += len(r.Freed)
 	for run := range after.Runs() {
 		if run.Modified == after.Index() {
 			o.compare(before, after, run)
@@ -172,7 +172,7 @@ func (o *oracle) placed(c *fsm.ApplyPlan, r fsm.Reply) {
 				o.w.fail("%v is placed though attempt %d is committed", x, s.committed)
 			}
 			s.fence = x.attempt
-			s.valid = append(s.valid, placed{x.attempt, p.Node})
+			s.valid = append(s.valid, placement{x.attempt, p.Node})
 			o.history.placed(x)
 		})
 	}
@@ -191,7 +191,7 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			}
 			continue
 		}
-		at := s.at(x.Attempt[i], x.Node)
+		at := s.find(x.Attempt[i], x.Node)
 		outcome := sheaf.Outcome(x.Outcome[i])
 		wrong := ""
 		switch v {
@@ -204,13 +204,13 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 				wrong = "may not commit"
 				break
 			}
-			if other, ok := s.commits[s.redone]; ok {
+			if other, ok := s.commits[s.invalidations]; ok {
 				o.w.fail("partition %d of %s is committed twice in one generation, by attempts %d and %d", p, x.Run, other, x.Attempt[i])
 			}
 			if s.commits == nil {
 				s.commits = map[uint16]uint32{}
 			}
-			s.commits[s.redone] = x.Attempt[i]
+			s.commits[s.invalidations] = x.Attempt[i]
 			s.committed, s.valid = x.Attempt[i], nil
 			o.w.out.Commits++
 		case wire.Verdict_VERDICT_RESEND:
@@ -276,7 +276,7 @@ func (o *oracle) released(c *fsm.Release, r fsm.Reply) {
 func (o *oracle) ended(e *wire.Executions, node string, lost bool) {
 	each(e, func(x execution) {
 		s := o.shadow(x.run, x.kind, x.partition)
-		at := s.at(x.attempt, node)
+		at := s.find(x.attempt, node)
 		if at < 0 {
 			o.w.fail("%v ended on %s, where it was not valid", x, node)
 		}
@@ -321,7 +321,7 @@ func (o *oracle) sealed(k *wire.SealResultRequest, r fsm.Reply, before, after *s
 		return
 	}
 	s := o.shadow(k.Run, wire.Kind_KIND_MERGE, 0)
-	if s.at(k.MergeAttempt, k.Node) < 0 || o.sessions[k.Node] != k.Session {
+	if s.find(k.MergeAttempt, k.Node) < 0 || o.sessions[k.Node] != k.Session {
 		o.w.fail("merge attempt %d of %s sealed, where %v is valid", k.MergeAttempt, k.Run, s.valid)
 	}
 	if k.Published {
@@ -331,12 +331,12 @@ func (o *oracle) sealed(k *wire.SealResultRequest, r fsm.Reply, before, after *s
 		s.committed, s.valid = k.MergeAttempt, nil
 		return
 	}
-	if ledger(after, run) != [32]byte(k.Digest) {
+	if resultDigest(after, run) != [32]byte(k.Digest) {
 		o.w.fail("the merged result of %s is not what is committed", k.Run)
 	}
 	o.w.out.Merges++
 	if run.Result.Publishing { // the attempt continues
-		o.w.bucket.sealed[attemptOf(k.Run, k.MergeAttempt)] = hex.EncodeToString(k.Digest)
+		o.w.bucket.sealed[attemptKey(k.Run, k.MergeAttempt)] = hex.EncodeToString(k.Digest)
 		return
 	}
 	s.committed, s.valid = k.MergeAttempt, nil

@@ -18,7 +18,7 @@ import (
 
 // publish writes a result, has it sealed, and puts its manifest. It uses the same code as the merges of real clients.
 func (c *client) publish(x execution, r *state.Run, result [32]byte) {
-	if c.publishing[x] || !c.holds(x) {
+	if c.publishing[x] || !c.isRunning(x) {
 		return
 	}
 	c.publishing[x] = true
@@ -40,14 +40,14 @@ func (c *client) publish(x execution, r *state.Run, result [32]byte) {
 		})
 		return err
 	}
-	wanted := func() bool { return c.holds(x) }
+	wanted := func() bool { return c.isRunning(x) }
 	c.do(wanted, write, func(err error) {
 		switch {
-		case !c.holds(x):
+		case !c.isRunning(x):
 			c.discard(x)
 		case err != nil:
 			c.discard(x)
-			c.end(x, resultOf(x, sheaf.OutcomeFailed))
+			c.end(x, newResult(x, sheaf.OutcomeFailed))
 		default:
 			c.seal(x, &wire.SealResultRequest{Run: x.run, MergeAttempt: x.attempt, Digest: result[:]}, func() {
 				c.putManifest(x, generation, x.attempt, result)
@@ -59,7 +59,7 @@ func (c *client) publish(x execution, r *state.Run, result [32]byte) {
 // putManifest publishes the result that this or an earlier attempt has sealed, and reports it.
 func (c *client) putManifest(x execution, generation, attempt uint32, result [32]byte) {
 	if attempt != x.attempt {
-		if c.publishing[x] || !c.holds(x) {
+		if c.publishing[x] || !c.isRunning(x) {
 			return
 		}
 		c.publishing[x] = true
@@ -68,17 +68,17 @@ func (c *client) putManifest(x execution, generation, attempt uint32, result [32
 	finish := func(ctx context.Context, p publish.Place) error {
 		return publish.Finish(ctx, p, sheaf.RunID(x.run), attempt, hex.EncodeToString(result[:]))
 	}
-	c.do(func() bool { return c.holds(x) }, finish, func(err error) {
+	c.do(func() bool { return c.isRunning(x) }, finish, func(err error) {
 		switch {
-		case !c.holds(x):
+		case !c.isRunning(x):
 		case errors.Is(err, publish.ErrStale):
-			c.end(x, resultOf(x, sheaf.OutcomeSucceeded))
+			c.end(x, newResult(x, sheaf.OutcomeSucceeded))
 		case err != nil:
-			c.end(x, resultOf(x, sheaf.OutcomeFailed))
+			c.end(x, newResult(x, sheaf.OutcomeFailed))
 		default:
 			c.seal(x, &wire.SealResultRequest{Run: x.run, Generation: generation, MergeAttempt: x.attempt, Digest: result[:],
 				Published: true}, func() {
-				c.end(x, resultOf(x, sheaf.OutcomeSucceeded))
+				c.end(x, newResult(x, sheaf.OutcomeSucceeded))
 			}, func() {})
 		}
 	})
@@ -91,7 +91,7 @@ func (c *client) discard(x execution) {
 	}, func(error) {}) // the next attempt deletes any remains
 }
 
-func sweeping(run sheaf.RunID) func(context.Context, publish.Place) error {
+func sweepFunc(run sheaf.RunID) func(context.Context, publish.Place) error {
 	return func(ctx context.Context, p publish.Place) error { return publish.Sweep(ctx, p, run) }
 }
 
@@ -101,7 +101,7 @@ func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, supersed
 	w, answered := c.w, false
 	var again func()
 	again = func() {
-		if answered || !c.holds(x) {
+		if answered || !c.isRunning(x) {
 			return
 		}
 		c.later(w.between(200, 600), again)
@@ -109,8 +109,8 @@ func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, supersed
 			Published: req.Published, Node: string(c.id), Session: c.session}
 		w.call(c, func(l *leader) {
 			l.propose(&fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: k}}}, func(r fsm.Reply) {
-				w.back(c, func() {
-					if answered || !c.holds(x) || r.Verdict == wire.Verdict_VERDICT_RESEND {
+				w.respond(c, func() {
+					if answered || !c.isRunning(x) || r.Verdict == wire.Verdict_VERDICT_RESEND {
 						return
 					}
 					answered = true
@@ -119,7 +119,7 @@ func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, supersed
 						return
 					}
 					superseded()
-					c.end(x, resultOf(x, sheaf.OutcomeSucceeded))
+					c.end(x, newResult(x, sheaf.OutcomeSucceeded))
 				})
 			})
 		})
@@ -127,7 +127,7 @@ func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, supersed
 	again()
 }
 
-func resultOf(x execution, outcome sheaf.Outcome) result {
+func newResult(x execution, outcome sheaf.Outcome) result {
 	r := result{execution: x, outcome: outcome, code: -1}
 	if outcome == sheaf.OutcomeFailed {
 		r.kind = sheaf.FailDriver

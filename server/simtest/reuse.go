@@ -9,19 +9,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// alike reports whether all runs of a job read the same data in this seed, so that entire results are reused.
-func (w *world) alike() bool { return w.out.Seed%6 == 0 }
+// identicalInputs reports whether all runs of a job read the same data in this seed, so that entire results are reused.
+func (w *world) identicalInputs() bool { return w.out.Seed%6 == 0 }
 
-// mostAlike is the maximum number of partitions of such runs. It is small, so that some runs succeed with all of them.
-const mostAlike = 6
+// maxIdenticalPartitions is the maximum number of partitions of such runs. It is small, so that some runs succeed with all of them.
+const maxIdenticalPartitions = 6
 
 // content identifies the data that a partition reads. Runs of the same job share most of it, in different partitions.
 func (w *world) content(run sheaf.RunID, partition int) [2]uint64 {
-	if w.alike() {
+	if w.identicalInputs() {
 		return [2]uint64{uint64(partition)}
 	}
-	at := uint64(partition) + w.fate("shift %s", run)%3
-	return [2]uint64{at, w.fate("version %s %d", run, at) % 5 / 4}
+	at := uint64(partition) + w.seededHash("shift %s", run)%3
+	return [2]uint64{at, w.seededHash("version %s %d", run, at) % 5 / 4}
 }
 
 // compareRuns reuses outputs of earlier runs for runs that were just split. Occasionally it asks for nonexistent
@@ -71,7 +71,7 @@ func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 		if run.Partitions.Row(i).State != sheaf.PartitionReused || s.fence != 0 || s.committed != 0 || was.Stopping() || !was.Reuse.Waits {
 			w.fail("partition %d of %s is taken over as %+v, by the book %+v", i, c.Run, run.Partitions.Row(i), s)
 		}
-		t, _ := run.TakenAt(i)
+		t, _ := run.ReusedRangeAt(i)
 		maker := before.Run(run.Reuse.Makers[t.Maker])
 		as := int(t.MadeAs) + i - int(t.First)
 		made := o.shadow(string(maker.ID), wire.Kind_KIND_PARTITION, uint32(as))
@@ -87,12 +87,12 @@ func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 			w.fail("partition %d of %s is taken over from partition %d of %s, which read something else", i, c.Run, as, maker.ID)
 		}
 		s.adopted = true
-		w.out.Adopted++
+		w.out.Reused++
 	}
 }
 
-// holds checks that the runs from which a run reuses outputs still exist.
-func (o *oracle) holds(after *state.Snapshot, run *state.Run) {
+// checkProducers checks that the runs from which a run reuses outputs still exist.
+func (o *oracle) checkProducers(after *state.Snapshot, run *state.Run) {
 	for _, id := range run.Reuse.Makers {
 		if maker := after.Run(id); maker == nil || maker.Created >= run.Created {
 			o.w.fail("run %s has outputs of %s, which is %v", run.ID, id, maker)
@@ -100,9 +100,9 @@ func (o *oracle) holds(after *state.Snapshot, run *state.Run) {
 	}
 }
 
-// givenUp checks that a run's merges start again when it gives up an output, unless their result is already sealed.
-func (o *oracle) givenUp(id sheaf.RunID, before, after *state.Snapshot) {
-	if before.Run(id).Remade == after.Run(id).Remade {
+// checkInvalidation checks that a run's merges start again when it gives up an output, unless their result is already sealed.
+func (o *oracle) checkInvalidation(id sheaf.RunID, before, after *state.Snapshot) {
+	if before.Run(id).Invalidated == after.Run(id).Invalidated {
 		return
 	}
 	for r := range after.LiveRuns() {

@@ -32,12 +32,12 @@ func (o *oracle) scheduled(c *fsm.ApplyPlan, r fsm.Reply, before *state.Snapshot
 		}
 		seen[p.Run] = true
 		if run.Job.Type == sheaf.JobOps {
-			o.forOne(p, r.Placed[i].Executions)
+			o.checkOpsBinding(p, r.Placed[i].Executions)
 		}
 	}
 	for id := range seen {
 		run := before.Run(sheaf.RunID(id))
-		bound := run.Bound(able(before))
+		bound := run.Bound(eligibleNodes(before))
 		if bound == 0 {
 			continue
 		}
@@ -52,8 +52,8 @@ func (o *oracle) scheduled(c *fsm.ApplyPlan, r fsm.Reply, before *state.Snapshot
 	}
 }
 
-// forOne checks that a partition of an ops run always stays on the same node, and that no two share a node.
-func (o *oracle) forOne(p *fsm.Placement, e *wire.Executions) {
+// checkOpsBinding checks that a partition of an ops run always stays on the same node, and that no two share a node.
+func (o *oracle) checkOpsBinding(p *fsm.Placement, e *wire.Executions) {
 	nodes := o.nodes[p.Run]
 	if nodes == nil {
 		nodes = map[string]uint32{}

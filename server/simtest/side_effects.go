@@ -12,40 +12,40 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// deed is product code that a client runs against the bucket. It runs until it makes a request to the bucket, and then
+// coroutine is product code that a client runs against the bucket. It runs until it makes a request to the bucket, and then
 // waits while the simulation continues. So only one thing happens at a time, in an order that depends on the seed, as
 // long as the code makes one request at a time.
-type deed struct {
-	w      *world
-	c      *client
-	boot   int
-	wanted func() bool // nil means always
-	ctx    context.Context
-	cancel context.CancelFunc
-	asks   chan *ask
-	ended  chan struct{} // closed when the code has returned err
-	err    error
-	ask    *ask // the request that waits for an answer
-	done   func(error)
+type coroutine struct {
+	w        *world
+	c        *client
+	boot     int
+	wanted   func() bool // nil means always
+	ctx      context.Context
+	cancel   context.CancelFunc
+	requests chan *bucketRequest
+	ended    chan struct{} // closed when the code has returned err
+	err      error
+	pending  *bucketRequest // the request that waits for an answer
+	done     func(error)
 }
 
-// ask is a request to the bucket.
-type ask struct {
-	effect func() error
-	answer chan error
+// bucketRequest is a request to the bucket.
+type bucketRequest struct {
+	effect   func() error
+	response chan error
 }
 
-// tries is the maximum number of tries of a request, as in the product.
-const tries = 3
+// maxAttempts is the maximum number of tries of a request, as in the product.
+const maxAttempts = 3
 
-var errUnanswered = sheaf.Unavailable.New("the bucket did not answer")
+var errNoResponse = sheaf.Unavailable.New("the bucket did not answer")
 
 // do runs f until the client crashes. The context of f ends when its work is no longer wanted. When f returns, do
 // calls done, unless the client has crashed.
 func (c *client) do(wanted func() bool, f func(context.Context, publish.Place) error, done func(error)) {
-	d := &deed{w: c.w, c: c, boot: c.boot, wanted: wanted, asks: make(chan *ask), ended: make(chan struct{}), done: done}
+	d := &coroutine{w: c.w, c: c, boot: c.boot, wanted: wanted, requests: make(chan *bucketRequest), ended: make(chan struct{}), done: done}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
-	c.w.deeds = append(c.w.deeds, d)
+	c.w.coroutines = append(c.w.coroutines, d)
 	go func() {
 		defer close(d.ended)
 		d.err = f(d.ctx, d)
@@ -54,38 +54,38 @@ func (c *client) do(wanted func() bool, f func(context.Context, publish.Place) e
 }
 
 // crashed reports whether the client has crashed since the deed began, so that nobody receives an answer.
-func (d *deed) crashed() bool { return !d.c.alive || d.c.boot != d.boot }
+func (d *coroutine) crashed() bool { return !d.c.alive || d.c.boot != d.boot }
 
 // next waits until the code makes a request or returns.
-func (d *deed) next() {
+func (d *coroutine) next() {
 	w := d.w
 	select {
-	case d.ask = <-d.asks:
-		effect, before, behind := d.ask.effect, w.latency(), w.latency()
-		d.disturb(&before, &behind)
+	case d.pending = <-d.requests:
+		effect, before, behind := d.pending.effect, w.latency(), w.latency()
+		d.injectFault(&before, &behind)
 		w.after(before, func() { // even if the client is gone by then
-			err := error(errUnanswered)
-			if !w.bucket.silent {
+			err := error(errNoResponse)
+			if !w.bucket.unresponsive {
 				err = effect()
 			}
-			if !w.calm && w.chance(15) {
-				err = errUnanswered
+			if !w.faultsStopped && w.chance(15) {
+				err = errNoResponse
 			}
-			w.after(behind, func() { d.answered(err) })
+			w.after(behind, func() { d.respond(err) })
 		})
 	case <-d.ended:
 		d.cancel()
-		w.deeds = slices.DeleteFunc(w.deeds, func(x *deed) bool { return x == d })
+		w.coroutines = slices.DeleteFunc(w.coroutines, func(x *coroutine) bool { return x == d })
 		if !d.crashed() {
 			d.done(d.err)
 		}
 	}
 }
 
-// disturb may cause a fault during a request.
-func (d *deed) disturb(before, behind *int64) {
+// injectFault may cause a fault during a request.
+func (d *coroutine) injectFault(before, behind *int64) {
 	w := d.w
-	if w.calm {
+	if w.faultsStopped {
 		return
 	}
 	switch w.rng.IntN(40) {
@@ -97,45 +97,45 @@ func (d *deed) disturb(before, behind *int64) {
 		})
 	case 2, 3: // it hangs for so long that the leader gives it up and others take over
 		stands, c := w.between(leaseMs, 4*leaseMs), d.c
-		c.cutOff = true
+		c.partitioned = true
 		if c.stream != nil {
 			c.stream.cut()
 		}
-		w.after(stands, func() { c.cutOff = false })
+		w.after(stands, func() { c.partitioned = false })
 		if w.chance(2) {
 			*before += stands
 		} else {
 			*behind += stands
 		}
 	case 4: // the bucket does not respond
-		w.bucket.silent = true
-		w.after(w.between(50, 2000), func() { w.bucket.silent = false })
+		w.bucket.unresponsive = true
+		w.after(w.between(50, 2000), func() { w.bucket.unresponsive = false })
 	}
 }
 
-func (d *deed) answered(err error) {
+func (d *coroutine) respond(err error) {
 	if d.crashed() || d.wanted != nil && !d.wanted() {
 		d.cancel()
 	}
 	if d.ctx.Err() != nil {
 		err = d.ctx.Err()
 	}
-	ask := d.ask
-	d.ask = nil
-	ask.answer <- err
+	ask := d.pending
+	d.pending = nil
+	ask.response <- err
 	d.next()
 }
 
 // abandon ends the code at the end of the simulation.
-func (d *deed) abandon() {
+func (d *coroutine) abandon() {
 	d.cancel()
-	if d.ask != nil {
-		d.ask.answer <- context.Canceled
+	if d.pending != nil {
+		d.pending.response <- context.Canceled
 	}
 	for {
 		select {
-		case x := <-d.asks:
-			x.answer <- context.Canceled
+		case x := <-d.requests:
+			x.response <- context.Canceled
 		case <-d.ended:
 			return
 		}
@@ -143,21 +143,21 @@ func (d *deed) abandon() {
 }
 
 // request sends a request to the bucket, and repeats it up to tries times if there is no answer.
-func (d *deed) request(effect func() error) error {
+func (d *coroutine) request(effect func() error) error {
 	for try := 1; ; try++ {
-		x := &ask{effect: effect, answer: make(chan error)}
-		d.asks <- x
-		if err := <-x.answer; try == tries || !errors.Is(err, errUnanswered) {
+		x := &bucketRequest{effect: effect, response: make(chan error)}
+		d.requests <- x
+		if err := <-x.response; try == maxAttempts || !errors.Is(err, errNoResponse) {
 			return err
 		}
 	}
 }
 
 // MaxName returns a limit above the length of every name in the simulation.
-func (*deed) MaxName() int { return 1024 }
+func (*coroutine) MaxName() int { return 1024 }
 
 // Put uploads an object in parts. An upload remains until it is completed or aborted.
-func (d *deed) Put(_ context.Context, o publish.Object, open func() (io.ReadCloser, error)) error {
+func (d *coroutine) Put(_ context.Context, o publish.Object, open func() (io.ReadCloser, error)) error {
 	body, err := open()
 	if err != nil {
 		return err
@@ -175,7 +175,7 @@ func (d *deed) Put(_ context.Context, o publish.Object, open func() (io.ReadClos
 }
 
 // Get reads an object.
-func (d *deed) Get(_ context.Context, name string) (data []byte, version string, err error) {
+func (d *coroutine) Get(_ context.Context, name string) (data []byte, version string, err error) {
 	err = d.request(func() error {
 		x, ok := d.w.bucket.objects[name]
 		if !ok {
@@ -188,12 +188,12 @@ func (d *deed) Get(_ context.Context, name string) (data []byte, version string,
 }
 
 // Replace replaces an object that has the given version.
-func (d *deed) Replace(_ context.Context, name string, data []byte, version string) error {
+func (d *coroutine) Replace(_ context.Context, name string, data []byte, version string) error {
 	return d.request(func() error { return d.w.bucket.replace(name, string(data), version, d) })
 }
 
 // Clear lists a directory and then deletes the objects one by one, so that much may happen in between.
-func (d *deed) Clear(_ context.Context, dir string, keep func(string, bool) bool) error {
+func (d *coroutine) Clear(_ context.Context, dir string, keep func(string, bool) bool) error {
 	b := d.w.bucket
 	var doomed []string
 	var uploads []int
@@ -227,7 +227,7 @@ func (d *deed) Clear(_ context.Context, dir string, keep func(string, bool) bool
 }
 
 // Sync does nothing.
-func (d *deed) Sync(context.Context) error { return d.ctx.Err() }
+func (d *coroutine) Sync(context.Context) error { return d.ctx.Err() }
 
 // Close does nothing.
-func (d *deed) Close() error { return nil }
+func (d *coroutine) Close() error { return nil }

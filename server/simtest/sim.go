@@ -17,75 +17,75 @@ import (
 
 // Limits of one simulation, in simulated milliseconds.
 const (
-	minCommands = 200     // a simulation with fewer proves too little
-	chaosMs     = 12_000  // minimum duration of the faults
-	maxChaosMs  = 120_000 // maximum duration, even with fewer commands
-	calmMs      = 300_000 // after this time everything must have ended
-	leaseMs     = 3_000
-	graceMs     = 4_000 // a merge does not wait for a node that was gone for longer
+	minCommands    = 200     // a simulation with fewer proves too little
+	chaosMs        = 12_000  // minimum duration of the faults
+	maxChaosMs     = 120_000 // maximum duration, even with fewer commands
+	drainTimeoutMs = 300_000 // after this time everything must have ended
+	leaseMs        = 3_000
+	graceMs        = 4_000 // a merge does not wait for a node that was gone for longer
 )
 
 // Outcome counts the events of one simulation.
 type Outcome struct {
-	Seed       uint64
-	Hash       uint64 // of the log and the verdicts; the same for the same seed
-	Commands   int
-	Commits    int
-	Merges     int
-	Reduces    int
-	Crashes    int // of clients and leaders
-	Duplicates int
-	Losses     int // lost messages and executions
-	Backups    int
-	TakenBack  int
-	Retries    int
-	Invalid    int // outputs that were created again
-	Changes    int // to the scheduling of runs
-	Bounded    int // placements of runs with a limit
-	Ops        int // placements of runs for given nodes
-	Adopted    int // partitions reused from earlier runs
-	Unchanged  int // merges that reused the result of an earlier run
-	Let        int // runs freed by the run that they come after
-	Published  int // manifests
-	Inherited  int // results published by another attempt than the one that sealed them
-	Restores   int // leaders that started from a snapshot
-	Digest     string
-	Log        [][]byte // the entries, in order
-	History    *history // for the linearizability check
+	Seed        uint64
+	Hash        uint64 // of the log and the verdicts; the same for the same seed
+	Commands    int
+	Commits     int
+	Merges      int
+	Reduces     int
+	Crashes     int // of clients and leaders
+	Duplicates  int
+	Losses      int // lost messages and executions
+	Backups     int
+	Retracted   int
+	Retries     int
+	Invalidated int // outputs that were created again
+	Changes     int // to the scheduling of runs
+	Bounded     int // placements of runs with a limit
+	Ops         int // placements of runs for given nodes
+	Reused      int // partitions reused from earlier runs
+	Unchanged   int // merges that reused the result of an earlier run
+	Unblocked   int // runs freed by the run that they come after
+	Published   int // manifests
+	Inherited   int // results published by another attempt than the one that sealed them
+	Restores    int // leaders that started from a snapshot
+	Digest      string
+	Log         [][]byte // the entries, in order
+	History     *history // for the linearizability check
 }
 
 // Violation is the error for a broken guarantee.
 type Violation struct {
 	Seed    uint64
 	Command int
-	What    string
+	Message string
 }
 
 // Error returns a message with the seed, which reproduces the violation.
 func (v *Violation) Error() string {
 	return fmt.Sprintf("seed %d, command %d: %s\nrun it alone with: go test ./server/simtest -run TestSeeds -seed %d",
-		v.Seed, v.Command, v.What, v.Seed)
+		v.Seed, v.Command, v.Message, v.Seed)
 }
 
 // world is a simulation.
 type world struct {
-	rng     *rand.Rand
-	now     int64 // simulated ms since 1970
-	events  timeline.Timeline
-	machine *fsm.Machine
-	chunks  *state.MemoryChunks
-	log     [][]byte // entry i has index i+1
-	image   []byte   // the latest snapshot
-	imageAt int      // number of entries in it
-	leader  *leader  // nil if there is none
-	clients []*client
-	book    *oracle
-	user    *user
-	bucket  *bucket
-	deeds   []*deed // under way
-	calm    bool
-	hash    hash.Hash64
-	out     Outcome
+	rng           *rand.Rand
+	now           int64 // simulated ms since 1970
+	events        timeline.Timeline
+	machine       *fsm.Machine
+	chunks        *state.MemoryChunks
+	log           [][]byte // entry i has index i+1
+	image         []byte   // the latest snapshot
+	imageIndex    int      // number of entries in it
+	leader        *leader  // nil if there is none
+	clients       []*client
+	oracle        *oracle
+	user          *user
+	bucket        *bucket
+	coroutines    []*coroutine // under way
+	faultsStopped bool
+	hash          hash.Hash64
+	out           Outcome
 }
 
 // Run simulates one seed. The error is a *Violation.
@@ -93,10 +93,10 @@ func Run(seed uint64) (out Outcome, err error) {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 0x5bea)), now: 1_000_000, hash: fnv.New64a(), chunks: &state.MemoryChunks{}}
 	w.out.Seed = seed
 	w.machine = fsm.New(state.New(w.chunks))
-	w.book = newOracle(w)
+	w.oracle = newOracle(w)
 	w.bucket = newBucket(w)
 	defer func() {
-		for _, d := range w.deeds {
+		for _, d := range w.coroutines {
 			d.abandon()
 		}
 		if r := recover(); r != nil {
@@ -113,18 +113,18 @@ func Run(seed uint64) (out Outcome, err error) {
 		w.step()
 	}
 	w.heal()
-	for most := w.now + calmMs; !w.quiet(); {
+	for most := w.now + drainTimeoutMs; !w.idle(); {
 		if w.now > most {
-			w.fail("%s after %d s without faults", w.unfinished(), calmMs/1000)
+			w.fail("%s after %d s without faults", w.unfinished(), drainTimeoutMs/1000)
 		}
 		w.step()
 	}
-	w.book.final()
+	w.oracle.final()
 	w.bucket.final()
 	w.out.Hash = w.hash.Sum64()
 	w.out.Digest = w.store().Snapshot().Digest()
 	w.out.Commands, w.out.Log = len(w.log), w.log
-	w.out.History = w.book.history
+	w.out.History = w.oracle.history
 	return w.out, nil
 }
 
@@ -149,7 +149,7 @@ func (w *world) snap() *state.Snapshot { return w.store().Snapshot() }
 // fail ends the simulation.
 
 func (w *world) fail(format string, args ...any) {
-	panic(&Violation{Seed: w.out.Seed, Command: len(w.log), What: fmt.Sprintf(format, args...)})
+	panic(&Violation{Seed: w.out.Seed, Command: len(w.log), Message: fmt.Sprintf(format, args...)})
 }
 
 // chance returns true once in n times on average.

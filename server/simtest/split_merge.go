@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// chunksOf returns a run's manifest as a split attempt creates it.
-func chunksOf(run string, attempt uint32, partitions int) []*wire.ManifestChunk {
+// manifestChunks returns a run's manifest as a split attempt creates it.
+func manifestChunks(run string, attempt uint32, partitions int) []*wire.ManifestChunk {
 	const each = 7
 	var all []*wire.ManifestChunk
 	for first := 0; first < partitions; first += each {
@@ -26,42 +26,42 @@ func chunksOf(run string, attempt uint32, partitions int) []*wire.ManifestChunk 
 
 // split streams the manifest and seals it. It sends unanswered chunks again, starting after the last contiguous one.
 func (c *client) split(x execution) {
-	if !c.holds(x) {
+	if !c.isRunning(x) {
 		return
 	}
 	w := c.w
-	f := w.fate("split %s %d", x.run, x.attempt)
+	f := w.seededHash("split %s %d", x.run, x.attempt)
 	if f%6 == 0 {
 		c.end(x, result{execution: x, outcome: sheaf.OutcomeFailed, kind: sheaf.FailDriver, code: -1})
 		return
 	}
-	chunks := chunksOf(x.run, x.attempt, w.user.partitions(x.run))
+	chunks := manifestChunks(x.run, x.attempt, w.user.partitions(x.run))
 	next := 0
 	var push func()
 	push = func() {
-		if !c.holds(x) {
+		if !c.isRunning(x) {
 			return
 		}
 		c.later(w.between(200, 600), push) // until it is sealed or given up
 		cmd := &fsm.Command{}
 		if next < len(chunks) {
-			k := *chunkFrom(chunks[next], c)
+			k := *chunkMessage(chunks[next], c)
 			cmd.Body = &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: &k}}
 		} else {
-			cmd.Body = &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: sealOf(x, chunks, c)}}
+			cmd.Body = &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: manifestSeal(x, chunks, c)}}
 		}
 		w.call(c, func(l *leader) {
 			l.propose(cmd, func(r fsm.Reply) {
-				w.back(c, func() {
+				w.respond(c, func() {
 					switch {
-					case !c.holds(x):
+					case !c.isRunning(x):
 					case r.Sealed:
 						c.end(x, result{execution: x, outcome: sheaf.OutcomeSucceeded, code: -1})
 					case r.Err != nil && r.Verdict == wire.Verdict_VERDICT_UNKNOWN:
 						w.fail("the split of %s is refused: %v", x.run, r.Err)
 					case r.Err != nil && r.Verdict != wire.Verdict_VERDICT_RESEND:
 						c.running = without(c.running, x)
-						c.begin()
+						c.startQueued()
 					case r.Err == nil && int(r.Contiguous) > next:
 						next = int(r.Contiguous)
 						push()
@@ -73,12 +73,12 @@ func (c *client) split(x execution) {
 	push()
 }
 
-func chunkFrom(k *wire.ManifestChunk, c *client) *wire.ManifestChunk {
+func chunkMessage(k *wire.ManifestChunk, c *client) *wire.ManifestChunk {
 	return &wire.ManifestChunk{Run: k.Run, SplitAttempt: k.SplitAttempt, Sequence: k.Sequence, First: k.First, Count: k.Count, Data: k.Data,
 		Node: string(c.id), Session: c.session}
 }
 
-func sealOf(x execution, chunks []*wire.ManifestChunk, c *client) *wire.ManifestSeal {
+func manifestSeal(x execution, chunks []*wire.ManifestChunk, c *client) *wire.ManifestSeal {
 	s := &wire.ManifestSeal{Run: x.run, SplitAttempt: x.attempt, Chunks: uint32(len(chunks)), Node: string(c.id), Session: c.session}
 	h := sha256.New()
 	for _, k := range chunks {
@@ -92,7 +92,7 @@ func sealOf(x execution, chunks []*wire.ManifestChunk, c *client) *wire.Manifest
 
 // merge reads the committed outputs, checks that they exist, and seals their ledger.
 func (c *client) merge(x execution) {
-	if !c.holds(x) {
+	if !c.isRunning(x) {
 		return
 	}
 	w := c.w
@@ -102,9 +102,9 @@ func (c *client) merge(x execution) {
 		r := snap.Run(sheaf.RunID(x.run))
 		n := snap.Node(c.id)
 		if r == nil || n == nil || !snap.Valid(r, x.kind, 0, x.attempt, n.Number) {
-			w.back(c, func() {
+			w.respond(c, func() {
 				c.running = without(c.running, x)
-				c.begin()
+				c.startQueued()
 			})
 			return
 		}
@@ -112,14 +112,14 @@ func (c *client) merge(x execution) {
 			return
 		}
 		if r.Result.Publishing {
-			w.back(c, func() { c.putManifest(x, r.Generation, r.Result.Attempt, r.Result.Digest) })
+			w.respond(c, func() { c.putManifest(x, r.Generation, r.Result.Attempt, r.Result.Digest) })
 			return
 		}
 		gone := &wire.Executions{Run: x.run, Generation: r.Generation}
 		for _, part := range r.Committed(0, 0) {
 			for i := part.First; i <= part.Last; i++ {
 				made, holder := w.origin(snap, r, i)
-				if holder == nil || !holder.alive || holder.cutOff {
+				if holder == nil || !holder.alive || holder.partitioned {
 					return // the client cannot be asked now
 				}
 				if !holder.outputs[made] {
@@ -133,7 +133,7 @@ func (c *client) merge(x execution) {
 		}
 		if e := r.Reduce; e.Done && e.Output != (table.Digest{}) {
 			holder := w.client(snap.NodeByNumber(e.Node).ID)
-			if !holder.alive || holder.cutOff {
+			if !holder.alive || holder.partitioned {
 				return
 			}
 			if !holder.outputs[execution{x.run, wire.Kind_KIND_REDUCE, uint32(r.Partitions.Len()), e.Attempt}] {
@@ -145,21 +145,21 @@ func (c *client) merge(x execution) {
 				Reason: "gone"}}}, nil)
 			return
 		}
-		digest := ledger(snap, r)
+		digest := resultDigest(snap, r)
 		if x := snap.Unchanged(r); x != nil { // the oracle compares it with the committed outputs
 			digest = x.Result.Digest
 			w.out.Unchanged++
 		}
 		if r.Publishes() {
-			w.back(c, func() { c.publish(x, r, digest) })
+			w.respond(c, func() { c.publish(x, r, digest) })
 			return
 		}
 		req := &wire.SealResultRequest{Run: x.run, MergeAttempt: x.attempt, Digest: digest[:], Node: string(c.id), Session: c.session}
 		w.after(w.between(1, 200), func() {
 			w.call(c, func(l *leader) {
 				l.propose(&fsm.Command{Body: &fsm.Command_SealResult{SealResult: &fsm.SealResult{Request: req}}}, func(rep fsm.Reply) {
-					w.back(c, func() {
-						if rep.Verdict == wire.Verdict_VERDICT_RESEND || !c.holds(x) {
+					w.respond(c, func() {
+						if rep.Verdict == wire.Verdict_VERDICT_RESEND || !c.isRunning(x) {
 							return
 						}
 						c.end(x, result{execution: x, outcome: sheaf.OutcomeSucceeded, code: -1})
@@ -170,8 +170,8 @@ func (c *client) merge(x execution) {
 	})
 }
 
-// ledger returns a digest of all committed records, in order.
-func ledger(snap *state.Snapshot, r *state.Run) [32]byte {
+// resultDigest returns a digest of all committed records, in order.
+func resultDigest(snap *state.Snapshot, r *state.Run) [32]byte {
 	h := sha256.New()
 	for _, part := range r.Committed(0, 0) {
 		for i := part.First; i <= part.Last; i++ {
@@ -185,7 +185,7 @@ func ledger(snap *state.Snapshot, r *state.Run) [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-func (c *client) holds(x execution) bool {
+func (c *client) isRunning(x execution) bool {
 	for _, y := range c.running {
 		if x == y {
 			return true

@@ -13,20 +13,20 @@ import (
 // user submits runs and changes them.
 type user struct {
 	w    *world
-	runs []submitted
+	runs []submission
 }
 
-type submitted struct {
-	id         string
-	job        []byte
-	partitions int
-	space      string
-	held       bool // submitted as paused
-	rerun      bool
-	refusable  bool // may be refused: the run before it, or its nodes, may not exist
-	refused    bool
-	known      bool // acknowledged: from now on the run must exist
-	deleted    bool
+type submission struct {
+	id            string
+	job           []byte
+	partitions    int
+	namespace     string
+	held          bool // submitted as paused
+	rerun         bool
+	mayBeRejected bool // may be refused: the run before it, or its nodes, may not exist
+	rejected      bool
+	acked         bool // acknowledged: from now on the run must exist
+	deleted       bool
 }
 
 func (u *user) partitions(run string) int {
@@ -48,7 +48,7 @@ func (u *user) start() {
 // act occasionally performs one action, until the faults end.
 func (u *user) act() {
 	w := u.w
-	if w.calm {
+	if w.faultsStopped {
 		return
 	}
 	w.after(w.between(150, 900), u.act)
@@ -60,23 +60,23 @@ func (u *user) act() {
 	r := &u.runs[w.rng.IntN(len(u.runs))]
 	switch n {
 	case 6: // submit the same job again, or another one with the same ID
-		u.put(r, r.known && w.chance(3))
+		u.put(r, r.acked && w.chance(3))
 	case 7:
-		u.ask(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: r.id}}})
+		u.propose(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: r.id}}})
 	case 8, 9, 10, 11:
 		c := &fsm.RetryRun{Run: r.id, Which: fsm.RetryRun_Which(w.rng.IntN(3))}
 		if c.Which == fsm.RetryRun_WHICH_PARTITIONS {
 			c.First, c.Count = []uint32{uint32(w.rng.IntN(6))}, []uint32{uint32(w.rng.IntN(5))}
 		}
 		w.out.Retries++
-		u.ask(&fsm.Command{Body: &fsm.Command_RetryRun{RetryRun: c}})
+		u.propose(&fsm.Command{Body: &fsm.Command_RetryRun{RetryRun: c}})
 	case 12:
 		node := w.clients[w.rng.IntN(len(w.clients))].id
 		c := eligible(node)
 		c.GetSetNodeEligibility().Eligible = w.chance(2)
-		u.ask(c)
+		u.propose(c)
 	case 13:
-		u.ask(&fsm.Command{Body: &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: r.id,
+		u.propose(&fsm.Command{Body: &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: r.id,
 			Digest: fmt.Sprintf("sha256:%d", w.rng.IntN(2))}}})
 	case 14:
 		node := w.clients[w.rng.IntN(len(w.clients))]
@@ -84,21 +84,21 @@ func (u *user) act() {
 		if s := w.snap().Run(sheaf.RunID(r.id)); s != nil && s.Status == sheaf.RunReducing {
 			c.Kind = wire.Kind_KIND_REDUCE
 		}
-		u.ask(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: c}})
+		u.propose(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: c}})
 	case 16, 17, 18:
-		u.ask(u.adjust(r.id))
+		u.propose(u.adjust(r.id))
 	case 15:
 		if s := w.snap().Run(sheaf.RunID(r.id)); s != nil && s.Status.Terminal() && w.chance(2) {
 			if free, _ := w.snap().Deletable([]sheaf.RunID{s.ID}); len(free) == 0 { // refused, unless nobody needs it by then
-				u.ask(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: r.id}}})
+				u.propose(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: r.id}}})
 				r.deleted = true
 				return
 			}
 			r.deleted = true
-			u.ask(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: r.id}}})
+			u.propose(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: r.id}}})
 			id := r.id
 			w.after(w.between(100, 3000), func() { // by then no submission of it is in transit
-				u.ask(&fsm.Command{Body: &fsm.Command_ReapRuns{ReapRuns: &fsm.ReapRuns{Runs: []string{id}}}})
+				u.propose(&fsm.Command{Body: &fsm.Command_ReapRuns{ReapRuns: &fsm.ReapRuns{Runs: []string{id}}}})
 			})
 		}
 	}
@@ -124,19 +124,19 @@ func (u *user) adjust(run string) *fsm.Command {
 	return &fsm.Command{Body: &fsm.Command_ChangeRun{ChangeRun: c}}
 }
 
-// letGo releases all paused runs after the faults have ended.
-func (u *user) letGo() {
+// resumeAll releases all paused runs after the faults have ended.
+func (u *user) resumeAll() {
 	held := false
 	for r := range u.w.snap().LiveRuns() {
 		if r.Paused() {
-			u.ask(&fsm.Command{Body: &fsm.Command_ChangeRun{ChangeRun: &fsm.ChangeRun{Run: string(r.ID), Held: &held}}})
+			u.propose(&fsm.Command{Body: &fsm.Command_ChangeRun{ChangeRun: &fsm.ChangeRun{Run: string(r.ID), Held: &held}}})
 		}
 	}
-	u.w.after(500, u.letGo)
+	u.w.after(500, u.resumeAll)
 }
 
-// ask proposes a command once, if there is a leader.
-func (u *user) ask(c *fsm.Command) {
+// propose proposes a command once, if there is a leader.
+func (u *user) propose(c *fsm.Command) {
 	if l := u.w.leader; l != nil {
 		l.propose(c, nil)
 	}
@@ -148,8 +148,8 @@ var namespaces = []string{"space0", "space1"}
 func (u *user) submit() {
 	w := u.w
 	n := 1 + w.rng.IntN(40)
-	if w.alike() {
-		n = 1 + int(w.out.Seed/6%mostAlike)
+	if w.identicalInputs() {
+		n = 1 + int(w.out.Seed/6%maxIdenticalPartitions)
 	}
 	namespace := namespaces[w.rng.IntN(len(namespaces))]
 	if w.snap().Namespace(namespace) == nil {
@@ -178,7 +178,7 @@ func (u *user) submit() {
 	} else {
 		job.Count = n
 	}
-	made := submitted{id: fmt.Sprintf("run%d", len(u.runs)), held: w.chance(10), rerun: job.Reuse && w.chance(6)}
+	made := submission{id: fmt.Sprintf("run%d", len(u.runs)), held: w.chance(10), rerun: job.Reuse && w.chance(6)}
 	switch w.rng.IntN(4) {
 	case 0:
 		job.Parallelism = &sheaf.Parallelism{Constant: 1 + w.rng.IntN(5)}
@@ -187,24 +187,24 @@ func (u *user) submit() {
 	}
 	if !job.Reuse && w.chance(6) {
 		job.Type, job.Split, job.Count = sheaf.JobOps, nil, 0
-		made.refusable = true
+		made.mayBeRejected = true
 	}
 	if len(u.runs) > 0 && w.chance(4) {
 		before := u.runs[w.rng.IntN(len(u.runs))]
-		job.Namespace, job.After = before.space, []string{before.id}
+		job.Namespace, job.After = before.namespace, []string{before.id}
 		if w.chance(2) {
 			job.After = append(job.After, fmt.Sprintf("job%d", w.rng.IntN(3)))
 		}
-		made.refusable = true
+		made.mayBeRejected = true
 	}
 	if again || !w.chance(3) {
 		job.Outputs = []sheaf.Output{{Name: "o", Path: "/o", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}
 	}
-	if len(job.Outputs) > 0 && w.fate("reduce %s", made.id)%3 == 0 {
+	if len(job.Outputs) > 0 && w.seededHash("reduce %s", made.id)%3 == 0 {
 		job.Reduce = &sheaf.Reduce{Name: "r", Task: job.Task,
 			Outputs: []sheaf.Output{{Name: "p", Path: "/p", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}}
 	}
-	if len(job.Outputs) > 0 && w.fate("publish %s", made.id)%2 == 0 {
+	if len(job.Outputs) > 0 && w.seededHash("publish %s", made.id)%2 == 0 {
 		job.Publish = &sheaf.Publish{To: "s3://results"}
 	}
 	if w.chance(4) {
@@ -222,13 +222,13 @@ func (u *user) submit() {
 	if err != nil {
 		panic(err)
 	}
-	made.job, made.partitions, made.space = b, n, job.Namespace
+	made.job, made.partitions, made.namespace = b, n, job.Namespace
 	u.runs = append(u.runs, made)
 	u.put(&u.runs[len(u.runs)-1], false)
 }
 
 // put submits a run until it is acknowledged. If other is set, it once tries another job with the run's ID.
-func (u *user) put(r *submitted, other bool) {
+func (u *user) put(r *submission, other bool) {
 	w, id, body := u.w, r.id, r.job
 	if other {
 		body = append([]byte(" "), body...)
@@ -248,14 +248,14 @@ func (u *user) put(r *submitted, other bool) {
 		Rerun: r.rerun}}}, func(rep fsm.Reply) {
 		answered = true
 		r := u.find(id)
-		if other && r.known && rep.Err == nil {
+		if other && r.acked && rep.Err == nil {
 			w.fail("run %s was registered again with another job", id)
 		}
-		if !other && rep.Err != nil && !r.deleted && (r.known || !r.refusable) {
+		if !other && rep.Err != nil && !r.deleted && (r.acked || !r.mayBeRejected) {
 			w.fail("run %s is refused: %v", id, rep.Err)
 		}
-		r.known = r.known || !other && rep.Err == nil
-		r.refused = !other && rep.Err != nil
+		r.acked = r.acked || !other && rep.Err == nil
+		r.rejected = !other && rep.Err != nil
 	})
 	if !other {
 		w.after(w.between(500, 900), func() {
@@ -267,7 +267,7 @@ func (u *user) put(r *submitted, other bool) {
 	}
 }
 
-func (u *user) find(id string) *submitted {
+func (u *user) find(id string) *submission {
 	for i := range u.runs {
 		if u.runs[i].id == id {
 			return &u.runs[i]

@@ -56,7 +56,7 @@ func (t *Token) Expired(nowMs int64) bool { return t.ExpiresMs > 0 && t.ExpiresM
 // Show returns the token as the API shows it.
 func (t *Token) Show() sheaf.Token {
 	out := sheaf.Token{Accessor: t.Accessor, Name: t.Name, Type: sheaf.TokenClient, Policies: t.Policies, Global: t.Global,
-		Created: time.UnixMilli(t.CreatedMs).UTC(), Expires: maybe(t.ExpiresMs)}
+		Created: time.UnixMilli(t.CreatedMs).UTC(), Expires: optionalTime(t.ExpiresMs)}
 	if t.Management {
 		out.Type = sheaf.TokenManagement
 	}
@@ -110,7 +110,7 @@ func (s *Snapshot) Policies() iter.Seq[*Policy] { return scan[*Policy](s, tableP
 
 // Token returns the token with that accessor, or nil.
 func (s *Snapshot) Token(accessor string) *Token {
-	return valid(first[*Token](s, tableTokens, byID, nameKey(accessor)))
+	return unlessRevoked(first[*Token](s, tableTokens, byID, nameKey(accessor)))
 }
 
 // Revoked returns the token from another cluster with that accessor that was deleted here, or nil.
@@ -121,7 +121,7 @@ func (s *Snapshot) Revoked(accessor string) *Token {
 	return nil
 }
 
-func valid(t *Token) *Token {
+func unlessRevoked(t *Token) *Token {
 	if t != nil && t.Revoked {
 		return nil
 	}
@@ -131,7 +131,7 @@ func valid(t *Token) *Token {
 // TokenBySecret returns the token whose secret has that digest, or nil. The duration of a lookup by digest reveals
 // nothing about similar secrets.
 func (s *Snapshot) TokenBySecret(d SecretDigest) *Token {
-	return valid(first[*Token](s, tableTokens, bySecret, d[:]))
+	return unlessRevoked(first[*Token](s, tableTokens, bySecret, d[:]))
 }
 
 // Tokens returns all tokens by accessor, including expired ones that were not reaped yet.

@@ -77,7 +77,7 @@ func (s *Snapshot) ValidOn(r *Run, node uint32) []*wire.Executions {
 		exec Exec
 	}{{wire.Kind_KIND_SPLIT, r.Split}, {wire.Kind_KIND_MERGE, r.Merge}, {wire.Kind_KIND_REDUCE, r.Reduce.Exec}} {
 		if x.exec.Active && x.exec.Node == node {
-			all = append(all, One(r, x.kind, x.exec.Attempt))
+			all = append(all, SingleExecution(r, x.kind, x.exec.Attempt))
 		}
 	}
 	if r.Partitions == nil || r.Stopping() {
@@ -139,8 +139,8 @@ func (s *Snapshot) Valid(r *Run, kind wire.Kind, partition int, attempt uint32, 
 	return b != nil && b.Attempt == attempt && b.Node == node
 }
 
-// One returns a message that names a single execution of a run's split, merge or reduce.
-func One(r *Run, kind wire.Kind, attempt uint32) *wire.Executions {
+// SingleExecution returns a message that names a single execution of a run's split, merge or reduce.
+func SingleExecution(r *Run, kind wire.Kind, attempt uint32) *wire.Executions {
 	first := uint32(0)
 	if kind == wire.Kind_KIND_REDUCE {
 		first = uint32(r.Partitions.Len())
@@ -178,7 +178,7 @@ func (r *Run) PrepareBlocked(node uint32, nowMs int64) (why string, blocked bool
 	m := r.Prepare[i]
 	switch {
 	case m.Exhausted:
-		return fmt.Sprintf("preparing it failed %d times: %s", m.Tries, m.Error), true
+		return fmt.Sprintf("preparing it failed %d times: %s", m.Attempts, m.Error), true
 	case nowMs < m.NotBeforeMs:
 		return "preparing it failed, and is tried again: " + m.Error, true
 	}

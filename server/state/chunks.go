@@ -47,8 +47,8 @@ func (s *Store) chunk(run sheaf.RunID, attempt uint32, seq int, c Chunk) ([]byte
 	return b, nil
 }
 
-// ChunkOf returns the chunk in which partition i of a sealed manifest begins.
-func (r *Run) ChunkOf(i int) int {
+// ChunkIndex returns the chunk in which partition i of a sealed manifest begins.
+func (r *Run) ChunkIndex(i int) int {
 	at, ok := slices.BinarySearchFunc(r.Manifest.Chunks, uint32(i), func(c Chunk, p uint32) int {
 		switch {
 		case c.First+c.Count <= p:

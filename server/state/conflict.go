@@ -8,16 +8,16 @@ import (
 // Conflict names two committed outputs that cannot be merged. It refers to their exact bytes. So it holds as long as
 // both are committed, and again if they are made again with the same bytes.
 type Conflict struct {
-	Output    string          `json:"output"`
-	Path      []byte          `json:"path"`
-	Directory bool            `json:"directory,omitempty"`
-	Between   [2]int          `json:"between"` // partitions, ascending
-	Manifests [2]table.Digest `json:"manifests"`
+	Output     string          `json:"output"`
+	Path       []byte          `json:"path"`
+	Directory  bool            `json:"directory,omitempty"`
+	Partitions [2]int          `json:"between"` // partitions, ascending
+	Manifests  [2]table.Digest `json:"manifests"`
 }
 
-// Between reports whether the two partitions of the run have committed the outputs that c names.
-func (o *Origins) Between(r *Run, c *Conflict) bool {
-	for i, p := range c.Between {
+// ConflictHolds reports whether the two partitions of the run have committed the outputs that c names.
+func (o *Origins) ConflictHolds(r *Run, c *Conflict) bool {
+	for i, p := range c.Partitions {
 		if r.Partitions == nil || p >= r.Partitions.Len() {
 			return false
 		}
@@ -32,15 +32,15 @@ func (o *Origins) Between(r *Run, c *Conflict) bool {
 // run has at most one: the first that was found.
 func (s *Snapshot) Conflict(r *Run) *sheaf.OutputConflict {
 	c := r.Conflict
-	if c == nil || !s.Origins().Between(r, c) {
+	if c == nil || !s.Origins().ConflictHolds(r, c) {
 		return nil
 	}
-	return c.Of(r.Job)
+	return c.Public(r.Job)
 }
 
-// Of returns the conflict as the API shows it.
-func (c *Conflict) Of(job *sheaf.Job) *sheaf.OutputConflict {
-	x := &sheaf.OutputConflict{Output: c.Output, Path: string(c.Path), Partitions: c.Between, Directory: c.Directory}
+// Public returns the conflict as the API shows it.
+func (c *Conflict) Public(job *sheaf.Job) *sheaf.OutputConflict {
+	x := &sheaf.OutputConflict{Output: c.Output, Path: string(c.Path), Partitions: c.Partitions, Directory: c.Directory}
 	x.Message = x.Text() + ", and they cannot be merged; " + x.Hint(job.MergeOf(c.Output))
 	return x
 }

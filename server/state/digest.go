@@ -26,7 +26,7 @@ func (s *Snapshot) Digest() string {
 	}
 	var b [8]byte
 	for r := range s.Runs() {
-		binary.LittleEndian.PutUint64(b[:], r.sum())
+		binary.LittleEndian.PutUint64(b[:], r.hash())
 		_, _ = h.Write(b[:])
 	}
 	for x := range scan[*Backup](s, tableBackups, byID, nil) {
@@ -57,8 +57,8 @@ func (s *Snapshot) Digest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// sum returns the digest of the row and its partitions. It is computed once.
-func (r *Run) sum() uint64 {
+// hash returns the digest of the row and its partitions. It is computed once.
+func (r *Run) hash() uint64 {
 	if d := r.digest.Load(); d != 0 {
 		return d
 	}

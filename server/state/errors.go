@@ -54,8 +54,8 @@ type ErrorItem struct {
 	Retried  bool   // the partition gets or has another attempt
 }
 
-// keyFor returns the key of the group that a failure belongs to. If that group mixes causes, mixed is true.
-func (l *ErrorLog) keyFor(e ErrorItem, byCause bool) (key string, mixed bool) {
+// groupKey returns the key of the group that a failure belongs to. If that group mixes causes, mixed is true.
+func (l *ErrorLog) groupKey(e ErrorItem, byCause bool) (key string, mixed bool) {
 	key = e.Kind.String() + " " + strconv.Itoa(int(e.ExitCode)) + " "
 	if byCause {
 		prefix := key + generalize(e.Message) + causeMark
@@ -64,7 +64,7 @@ func (l *ErrorLog) keyFor(e ErrorItem, byCause bool) (key string, mixed bool) {
 			key, mixed = prefix+otherCauses, true
 		}
 	} else {
-		key += withoutNumbers(e.Message)
+		key += maskNumbers(e.Message)
 	}
 	if l.index(key) < 0 && len(l.Groups) >= MaxErrorGroups-1 {
 		return otherCauses, true
@@ -91,8 +91,8 @@ const mixedPrefix = "other causes, for example: "
 // Failed records that an attempt at partition i failed.
 func (r *RunTxn) Failed(i int, e ErrorItem) {
 	r.Succeeded(i)
-	log, byCause := r.ownErrors(), r.level >= level.Recovery
-	key, mixed := log.keyFor(e, byCause)
+	log, byCause := r.writableErrors(), r.level >= level.Recovery
+	key, mixed := log.groupKey(e, byCause)
 	message := e.Message
 	if mixed {
 		message = mixedPrefix + message
@@ -133,7 +133,7 @@ func (r *RunTxn) Succeeded(i int) {
 	if at < 0 {
 		return
 	}
-	log := r.ownErrors()
+	log := r.writableErrors()
 	entry := &log.Groups[at]
 	g := &entry.Group
 	var dropped sheaf.Range
@@ -209,9 +209,9 @@ func (r *RunTxn) ForgetErrors() {
 	}
 }
 
-// ownErrors returns the log for writing.
-func (r *RunTxn) ownErrors() *ErrorLog {
-	if !r.errors {
+// writableErrors returns the log for writing.
+func (r *RunTxn) writableErrors() *ErrorLog {
+	if !r.ownsErrors {
 		own := &ErrorLog{}
 		if r.Errors != nil {
 			own.Groups = slices.Clone(r.Errors.Groups)
@@ -221,7 +221,7 @@ func (r *RunTxn) ownErrors() *ErrorLog {
 			}
 		}
 		r.Change().Errors = own
-		r.errors = true
+		r.ownsErrors = true
 	}
 	return r.Errors
 }

@@ -12,10 +12,10 @@ import (
 
 func digest(b []byte) table.Digest { return table.Digest(sha256.Sum256(b)) }
 
-// errorsOf applies f to a new run and returns its failures.
-func errorsOf(t *testing.T, f func(r *state.RunTxn)) []state.ErrorEntry {
+// errorGroups applies f to a new run and returns its failures.
+func errorGroups(t *testing.T, f func(r *state.RunTxn)) []state.ErrorEntry {
 	t.Helper()
-	s := filled(t, &state.MemoryChunks{}, 1)
+	s := newStore(t, &state.MemoryChunks{}, 1)
 	x := s.Begin(20, 0)
 	r := x.Run("r0")
 	r.ForgetErrors()
@@ -31,7 +31,7 @@ func TestFailuresAreGroupedByCause(t *testing.T) {
 	exit := func(code int32, message string) state.ErrorItem {
 		return state.ErrorItem{Kind: sheaf.FailExit, ExitCode: code, Message: message, Stderr: "of " + message}
 	}
-	groups := errorsOf(t, func(r *state.RunTxn) {
+	groups := errorGroups(t, func(r *state.RunTxn) {
 		for i := range 10 {
 			r.Failed(i, exit(1, fmt.Sprintf("cannot read part-%04d", i)))
 		}
@@ -52,7 +52,7 @@ func TestFailuresAreGroupedByCause(t *testing.T) {
 }
 
 func TestFailuresAreBounded(t *testing.T) {
-	groups := errorsOf(t, func(r *state.RunTxn) {
+	groups := errorGroups(t, func(r *state.RunTxn) {
 		for i := range 300 {
 			r.Failed(i, state.ErrorItem{Kind: sheaf.FailExit, ExitCode: int32(i % 50), Message: string(rune('a' + i%50)), Stderr: "x"})
 		}
@@ -68,7 +68,7 @@ func TestFailuresAreBounded(t *testing.T) {
 		t.Errorf("they count %d failures of 300", n)
 	}
 
-	groups = errorsOf(t, func(r *state.RunTxn) {
+	groups = errorGroups(t, func(r *state.RunTxn) {
 		for i := range 2000 {
 			r.Failed(3*i, state.ErrorItem{Kind: sheaf.FailMemory, ExitCode: -1, Message: "over its memory"})
 		}
@@ -78,8 +78,8 @@ func TestFailuresAreBounded(t *testing.T) {
 	}
 }
 
-func TestFailuresAllForgiven(t *testing.T) {
-	if groups := errorsOf(t, func(r *state.RunTxn) {
+func TestSuccessClearsFailure(t *testing.T) {
+	if groups := errorGroups(t, func(r *state.RunTxn) {
 		r.Failed(1, state.ErrorItem{Kind: sheaf.FailExit, Message: "no"})
 		r.Succeeded(1)
 	}); len(groups) != 0 {

@@ -18,21 +18,21 @@ func CauseLine(stderr string) string {
 		if last == "" {
 			last = line
 		}
-		if announcesError(line) && line != last && isTrailer(lines[i+1:]) {
+		if startsFatalError(line) && line != last && isTrailer(lines[i+1:]) {
 			if strings.HasSuffix(line, ":") { // the message is on the next line
 				return line + " " + strings.TrimSpace(lines[i+1])
 			}
 			return line
 		}
-		if announcesError(line) {
+		if startsFatalError(line) {
 			break
 		}
 	}
 	return last
 }
 
-// announcesError reports whether a line begins as the fatal errors of common runtimes do.
-func announcesError(line string) bool {
+// startsFatalError reports whether a line begins as the fatal errors of common runtimes do.
+func startsFatalError(line string) bool {
 	word, _, _ := strings.Cut(line, " ")
 	word = strings.TrimSuffix(word, ":")
 	return strings.HasSuffix(word, "Error") || strings.HasSuffix(word, "Exception") || word == "panic" ||
@@ -64,7 +64,7 @@ func generalize(line string) string {
 	words := strings.Fields(line)
 	for i, word := range words {
 		name := strings.Trim(word, `"'`+"`"+`()[]<>,:;.`)
-		if isFileName(withoutNumbers(name)) {
+		if isFileName(maskNumbers(name)) {
 			words[i] = strings.Replace(word, name, "*", 1)
 		}
 	}
@@ -79,7 +79,7 @@ func generalize(line string) string {
 		after := strings.TrimLeftFunc(rest, func(c rune) bool { return isDigit(c) || unicode.IsLetter(c) })
 		number := rest[:len(rest)-len(after)] // with letters, as in 0x1F or 42P01
 		if !isErrorCode(b.String(), number, after) {
-			number = withoutNumbers(number)
+			number = maskNumbers(number)
 		}
 		b.WriteString(number)
 		rest = after
@@ -127,11 +127,11 @@ func isFileName(word string) bool {
 	}
 	dot := strings.LastIndexByte(word, '.')
 	extension := word[dot+1:]
-	return dot > 0 && len(extension) <= maxExtension && strings.ContainsFunc(extension, unicode.IsLetter) && !announcesError(word)
+	return dot > 0 && len(extension) <= maxExtension && strings.ContainsFunc(extension, unicode.IsLetter) && !startsFatalError(word)
 }
 
-// withoutNumbers replaces each sequence of digits by #.
-func withoutNumbers(s string) string {
+// maskNumbers replaces each sequence of digits by #.
+func maskNumbers(s string) string {
 	var b strings.Builder
 	digits := false
 	for _, c := range s {

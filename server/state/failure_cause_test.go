@@ -86,14 +86,14 @@ func FuzzCause(f *testing.F) {
 	})
 }
 
-func TestOneTalkativeCauseLeavesGroupsForOthers(t *testing.T) {
+func TestCausesPerMessageAreLimited(t *testing.T) {
 	r := &RunTxn{Run: &Run{}, level: level.Recovery}
 	for i := range 26 {
 		r.Failed(i, ErrorItem{Kind: sheaf.FailExit, ExitCode: 1, Message: "exit code 1", Stderr: fmt.Sprintf("no sample %c", 'a'+i)})
 	}
 	r.Failed(30, ErrorItem{Kind: sheaf.FailExit, ExitCode: 137, Message: "exit code 137"})
 	groups := r.Errors.Groups
-	if got := r.Errors.commonest(); got.mixed() {
+	if got := r.Errors.mostCommon(); got.mixed() {
 		t.Errorf("got %q as the main cause, want a group with one cause", got.Group.Message)
 	}
 	if got := groups[len(groups)-1].Group.Message; len(groups) != maxCauses+2 || got != "exit code 137" {

@@ -11,7 +11,7 @@ import (
 const byFollowed = "followed"
 
 // followedIndex implements [byFollowed].
-type followedIndex struct{ keyOf[*Standing] }
+type followedIndex struct{ keyFunc[*Standing] }
 
 // FromObject implements memdb.MultiIndexer.
 func (followedIndex) FromObject(row any) (bool, [][]byte, error) {

@@ -16,35 +16,35 @@ import (
 // add to the format: a reader refuses versions and kinds newer than its own.
 const magic = "SHEAFSTA"
 
-// versionOf returns the version in the header of a snapshot. It follows the level of the state, so that programs
+// snapshotVersion returns the version in the header of a snapshot. It follows the level of the state, so that programs
 // which do not support the level refuse the snapshot by its version.
-func versionOf(level uint32) uint32 { return 1 + level }
+func snapshotVersion(level uint32) uint32 { return 1 + level }
 
 // The kinds of sections. Pages, chunks and rows belong to the run before them.
 const (
-	kindMeta      = 1
-	kindNode      = 2
-	kindRun       = 3
-	kindPage      = 4
-	kindChunk     = 5
-	kindBackup    = 6
-	kindTombstone = 7
-	kindRows      = 8 // a chunk of a table
-	kindSecret    = 20
-	kindPolicy    = 30
-	kindToken     = 31
-	kindNamespace = 32
-	kindStanding  = 40
-	kindNotice    = 41
-	kindEnd       = 255
+	kindMeta         = 1
+	kindNode         = 2
+	kindRun          = 3
+	kindPage         = 4
+	kindChunk        = 5
+	kindBackup       = 6
+	kindTombstone    = 7
+	kindRows         = 8 // a chunk of a table
+	kindSecret       = 20
+	kindPolicy       = 30
+	kindToken        = 31
+	kindNamespace    = 32
+	kindStanding     = 40
+	kindNotification = 41
+	kindEnd          = 255
 )
 
 // maxSection limits the memory that a reader allocates for one section. The largest section is the row of a run with
 // a job of 1 MiB in base64 and the index of its manifest.
 const maxSection = 16 << 20
 
-// ErrDamaged is wrapped by Restore if the bytes have changed since the snapshot was written.
-var ErrDamaged = errors.New("the snapshot is damaged")
+// ErrCorrupt is wrapped by Restore if the bytes have changed since the snapshot was written.
+var ErrCorrupt = errors.New("the snapshot is damaged")
 
 // ErrNewer is wrapped by Restore if a newer version wrote the snapshot. The state did not change.
 var ErrNewer = errors.New("the snapshot is of a newer version")
@@ -93,15 +93,15 @@ type frameReader struct {
 func (f *frameReader) header() error {
 	b := make([]byte, len(magic)+4)
 	if _, err := io.ReadFull(f.r, b); err != nil {
-		return fmt.Errorf("%w: its header: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: its header: %w", ErrCorrupt, err)
 	}
 	if string(b[:len(magic)]) != magic {
-		return fmt.Errorf("%w: it does not begin like a snapshot", ErrDamaged)
+		return fmt.Errorf("%w: it does not begin like a snapshot", ErrCorrupt)
 	}
 	f.version = binary.LittleEndian.Uint32(b[len(magic):])
-	switch supported := versionOf(level.Newest); {
+	switch supported := snapshotVersion(level.Newest); {
 	case f.version == 0:
-		return fmt.Errorf("%w: there is no version 0", ErrDamaged)
+		return fmt.Errorf("%w: there is no version 0", ErrCorrupt)
 	case f.version > supported:
 		return fmt.Errorf("%w: %d; this agent supports up to %d", ErrNewer, f.version, supported)
 	}
@@ -111,7 +111,7 @@ func (f *frameReader) header() error {
 // section reads the next section. Its bytes are valid until the next call.
 func (f *frameReader) section() (kind byte, data []byte, err error) {
 	damaged := func(what string) (byte, []byte, error) {
-		return 0, nil, fmt.Errorf("%w: section %d %s", ErrDamaged, f.count, what)
+		return 0, nil, fmt.Errorf("%w: section %d %s", ErrCorrupt, f.count, what)
 	}
 	var head [5]byte
 	if _, err := io.ReadFull(f.r, head[:]); err != nil {

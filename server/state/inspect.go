@@ -53,13 +53,13 @@ func Inspect(r io.Reader) (Summary, error) {
 		switch kind {
 		case kindEnd:
 			if len(data) != 8 || binary.LittleEndian.Uint64(data) != f.count-1 {
-				return s, fmt.Errorf("inspect: %w: sections are missing", ErrDamaged)
+				return s, fmt.Errorf("inspect: %w: sections are missing", ErrCorrupt)
 			}
 			return s, nil
 		case kindMeta:
 			var m meta
 			if err := json.Unmarshal(data, &m); err != nil {
-				return s, fmt.Errorf("inspect: %w: %w", ErrDamaged, err)
+				return s, fmt.Errorf("inspect: %w: %w", ErrCorrupt, err)
 			}
 			s.Index, s.TimeMs, s.Cluster, s.Level = m.Index, m.TimeMs, m.Cluster, m.Level
 		case kindRun:
@@ -105,7 +105,7 @@ func Adopt(w io.Writer, r io.Reader, c Cluster, after uint32) error {
 		}
 		switch kind {
 		case kindMeta:
-			if err := strict(data, &m); err != nil {
+			if err := decodeStrict(data, &m); err != nil {
 				return fmt.Errorf("read the snapshot: %w", err)
 			}
 			if m.Cluster.Region != c.Region {
@@ -121,7 +121,7 @@ func Adopt(w io.Writer, r io.Reader, c Cluster, after uint32) error {
 			err = out.json(kindMeta, m)
 		case kindRun:
 			rec := runRecord{Run: new(Run)}
-			if err := strict(data, &rec); err != nil {
+			if err := decodeStrict(data, &rec); err != nil {
 				return fmt.Errorf("read the snapshot: %w", err)
 			}
 			if rec.Spread != nil && rec.Split.Active {
@@ -138,7 +138,7 @@ func Adopt(w io.Writer, r io.Reader, c Cluster, after uint32) error {
 			err = out.json(kind, rec)
 		case kindBackup:
 			var x Backup
-			if err := strict(data, &x); err != nil {
+			if err := decodeStrict(data, &x); err != nil {
 				return fmt.Errorf("read the snapshot: %w", err)
 			}
 			if !ended[x.Run] {

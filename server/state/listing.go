@@ -11,8 +11,8 @@ import (
 // those of each region that reads its own. The groups have the order of the job. Each has a split of its own, and
 // continues the manifest.
 
-// groups returns the regions of the groups. "" stands for inputs that every region can read; the home lists them.
-func groups(job *sheaf.Job) []string {
+// listingGroups returns the regions of the groups. "" stands for inputs that every region can read; the home lists them.
+func listingGroups(job *sheaf.Job) []string {
 	if job.Split != nil && job.Split.Columns() != nil { // every partition gets all inputs
 		return []string{""}
 	}
@@ -33,7 +33,7 @@ func (r *Run) Listing() (region string, last bool) {
 	if r.Spread == nil || r.Partitions != nil {
 		return "", true
 	}
-	all := groups(r.Job)
+	all := listingGroups(r.Job)
 	at := min(int(r.Spread.Listed), len(all)-1)
 	return all[at], at == len(all)-1
 }
@@ -51,7 +51,7 @@ func (r *Run) Unlisted() []string {
 	if r.Spread == nil || r.Job.Split == nil || r.Partitions != nil {
 		return nil
 	}
-	all := groups(r.Job)
+	all := listingGroups(r.Job)
 	return all[min(int(r.Spread.Listed), len(all)):]
 }
 
@@ -75,16 +75,16 @@ func (r *Run) JobHere() *sheaf.Job {
 		return r.Job
 	case r.Partitions == nil:
 		region, _ := r.Listing()
-		return listing(r.Job, region)
+		return listingJob(r.Job, region)
 	}
 	is := *r.Job
 	is.Inputs = r.Job.InputsIn("", r.Spread.Home)
 	return &is
 }
 
-// listing returns a job that only lists the inputs of a region. Whether no files are enough is decided once all inputs
+// listingJob returns a job that only lists the inputs of a region. Whether no files are enough is decided once all inputs
 // are listed.
-func listing(job *sheaf.Job, region string) *sheaf.Job {
+func listingJob(job *sheaf.Job, region string) *sheaf.Job {
 	is, split := *job, *job.Split
 	split.AllowEmpty = true
 	if split.BasePath == "" && split.Combine == nil && len(job.Inputs) > 1 {
@@ -96,7 +96,7 @@ func listing(job *sheaf.Job, region string) *sheaf.Job {
 
 // ListingJSON returns the job for another region that lists its inputs.
 func (r *Run) ListingJSON(region string) []byte {
-	is, lists := r.Job.ShareOf(region, 0), listing(r.Job, region)
+	is, lists := r.Job.ShareOf(region, 0), listingJob(r.Job, region)
 	is.Split, is.Inputs, is.Retry = lists.Split, lists.Inputs, lists.Retry
 	b, err := json.Marshal(is)
 	must(err) // the job was decoded from JSON

@@ -7,9 +7,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestRegionsAnchorTheGlobAlike: the default of base_path depends on the number of inputs. It is the same in each region,
+// TestRegionsUseSameBasePath: the default of base_path depends on the number of inputs. It is the same in each region,
 // although each lists only its own.
-func TestRegionsAnchorTheGlobAlike(t *testing.T) {
+func TestRegionsUseSameBasePath(t *testing.T) {
 	in := func(region string) sheaf.Input { return sheaf.Input{Name: region, Mount: "/" + region, Region: region} }
 	for _, c := range []struct {
 		name, base, want string
@@ -24,7 +24,7 @@ func TestRegionsAnchorTheGlobAlike(t *testing.T) {
 		if err := json.Unmarshal(r.ListingJSON("us"), &elsewhere); err != nil {
 			t.Fatal(err)
 		}
-		for where, job := range map[string]*sheaf.Job{"home": listing(r.Job, "us"), "us": &elsewhere} {
+		for where, job := range map[string]*sheaf.Job{"home": listingJob(r.Job, "us"), "us": &elsewhere} {
 			if job.Split.BasePath != c.want || len(job.Inputs) != 1 || job.Inputs[0].Name != "us" || job.Multiregion != nil {
 				t.Errorf("%s: for %s, base_path is %q and the inputs are %+v", c.name, where, job.Split.BasePath, job.Inputs)
 			}

@@ -28,38 +28,40 @@ type Notice struct {
 	StartedMs   int64                 `json:"started,omitempty"`
 	EndedMs     int64                 `json:"ended,omitempty"`
 
-	QueuedMs int64  `json:"queued"`            // cluster time
-	Problem  string `json:"problem,omitempty"` // why the last try that was recorded failed
-	GaveUp   bool   `json:"gaveUp,omitempty"`  // it is not tried again, and stays only to show the problem
+	QueuedMs  int64  `json:"queued"`            // cluster time
+	LastError string `json:"problem,omitempty"` // why the last try that was recorded failed
+	Abandoned bool   `json:"gaveUp,omitempty"`  // it is not tried again, and stays only to show the problem
 }
 
-// noticeCounts counts the notices of a cluster.
-type noticeCounts struct {
+// notificationCounts counts the notices of a cluster.
+type notificationCounts struct {
 	Last    uint64 `json:"last,omitempty"`    // the highest number ever given
 	Stored  int    `json:"stored,omitempty"`  // rows of the table
 	Dropped uint64 `json:"dropped,omitempty"` // notices that were never delivered, ever
 }
 
-func noticeKey(number uint64) []byte { return binary.BigEndian.AppendUint64(nil, number) }
+func notificationKey(number uint64) []byte { return binary.BigEndian.AppendUint64(nil, number) }
 
-// ToSame reports whether two notices of a job go to the same receiver.
-func (n *Notice) ToSame(o *Notice) bool {
+// SameReceiver reports whether two notices of a job go to the same receiver.
+func (n *Notice) SameReceiver(o *Notice) bool {
 	return n.Job == o.Job && n.Namespace == o.Namespace && n.URLSecret == o.URLSecret
 }
 
 // Notices returns all notices, oldest first.
-func (s *Snapshot) Notices() iter.Seq[*Notice] { return scan[*Notice](s, tableNotices, byID, nil) }
+func (s *Snapshot) Notices() iter.Seq[*Notice] {
+	return scan[*Notice](s, tableNotifications, byID, nil)
+}
 
 // WatchNotices returns a channel that is closed when any notice changes.
-func (s *Snapshot) WatchNotices() <-chan struct{} { return s.watch(tableNotices) }
+func (s *Snapshot) WatchNotices() <-chan struct{} { return s.watch(tableNotifications) }
 
 // DroppedNotices returns how many notices were never delivered: they were too old, or too many waited.
-func (s *Snapshot) DroppedNotices() uint64 { return s.meta.Notices.Dropped }
+func (s *Snapshot) DroppedNotices() uint64 { return s.meta.Notifications.Dropped }
 
 // WaitingNotices returns how many notices wait for their receivers.
 func (s *Snapshot) WaitingNotices() (n int) {
 	for x := range s.Notices() {
-		if !x.GaveUp {
+		if !x.Abandoned {
 			n++
 		}
 	}
@@ -74,10 +76,10 @@ func (s *Snapshot) UndeliveredNotices(namespace, job string) string {
 		if n.Job != job || n.Namespace != namespace {
 			continue
 		}
-		if !n.GaveUp {
+		if !n.Abandoned {
 			waiting++
 		}
-		if n.Problem != "" {
+		if n.LastError != "" {
 			last = n
 		}
 	}
@@ -85,53 +87,53 @@ func (s *Snapshot) UndeliveredNotices(namespace, job string) string {
 	case last == nil:
 		return ""
 	case waiting == 0:
-		return fmt.Sprintf("a notification of %s was given up: %s", at(last.QueuedMs).Format(time.DateTime), last.Problem)
+		return fmt.Sprintf("a notification of %s was given up: %s", msTime(last.QueuedMs).Format(time.DateTime), last.LastError)
 	case waiting == 1:
-		return "1 notification waits: " + last.Problem
+		return "1 notification waits: " + last.LastError
 	}
-	return fmt.Sprintf("%d notifications wait: %s", waiting, last.Problem)
+	return fmt.Sprintf("%d notifications wait: %s", waiting, last.LastError)
 }
 
-// Notice returns a notice for reading, or nil.
-func (t *Txn) Notice(number uint64) *Notice {
-	row, err := t.mem.First(tableNotices, byID, noticeKey(number))
+// Notification returns a notice for reading, or nil.
+func (t *Txn) Notification(number uint64) *Notice {
+	row, err := t.mem.First(tableNotifications, byID, notificationKey(number))
 	must(err)
 	n, _ := row.(*Notice)
 	return n
 }
 
-// CountNotices returns the number of notices.
-func (t *Txn) CountNotices() int { return t.meta.Notices.Stored }
+// CountNotifications returns the number of notices.
+func (t *Txn) CountNotifications() int { return t.meta.Notifications.Stored }
 
-// OldestNotice returns the oldest notice for reading, or nil.
-func (t *Txn) OldestNotice() *Notice {
-	row, err := t.mem.First(tableNotices, byID+"_prefix", []byte(nil))
+// OldestNotification returns the oldest notice for reading, or nil.
+func (t *Txn) OldestNotification() *Notice {
+	row, err := t.mem.First(tableNotifications, byID+"_prefix", []byte(nil))
 	must(err)
 	n, _ := row.(*Notice)
 	return n
 }
 
-// AllNotices returns all notices for reading, oldest first.
-func (t *Txn) AllNotices() []*Notice { return all[*Notice](t, tableNotices) }
+// AllNotifications returns all notices for reading, oldest first.
+func (t *Txn) AllNotifications() []*Notice { return all[*Notice](t, tableNotifications) }
 
-// PutNotice stores n. The caller must not change n afterwards. A new notice gets its number.
-func (t *Txn) PutNotice(n *Notice) {
+// PutNotification stores n. The caller must not change n afterwards. A new notice gets its number.
+func (t *Txn) PutNotification(n *Notice) {
 	if n.Number == 0 {
-		t.meta.Notices.Last++
-		t.meta.Notices.Stored++
-		n.Number = t.meta.Notices.Last
+		t.meta.Notifications.Last++
+		t.meta.Notifications.Stored++
+		n.Number = t.meta.Notifications.Last
 	}
-	must(t.mem.Insert(tableNotices, n))
+	must(t.mem.Insert(tableNotifications, n))
 }
 
-// DeleteNotice removes a notice.
-func (t *Txn) DeleteNotice(n *Notice) {
-	t.meta.Notices.Stored--
-	must(t.mem.Delete(tableNotices, n))
+// DeleteNotification removes a notice.
+func (t *Txn) DeleteNotification(n *Notice) {
+	t.meta.Notifications.Stored--
+	must(t.mem.Delete(tableNotifications, n))
 }
 
 // CountDropped counts a notice that will never be delivered.
-func (t *Txn) CountDropped() { t.meta.Notices.Dropped++ }
+func (t *Txn) CountDropped() { t.meta.Notifications.Dropped++ }
 
 // EndedLast returns the run of a job that ended last before this entry, for reading, or nil. It ignores cancelled runs, those
 // of other regions, and the run except.

@@ -12,7 +12,7 @@ import (
 // TestPagesOfRuns checks that pages begin where they are asked to, also at IDs that no run has any more, and that none
 // leaves out a run.
 func TestPagesOfRuns(t *testing.T) {
-	s := filled(t, &state.MemoryChunks{}, 120).Snapshot() // r1 begins r10 and r100
+	s := newStore(t, &state.MemoryChunks{}, 120).Snapshot() // r1 begins r10 and r100
 	var ids []string
 	for r := range s.Runs() {
 		ids = append(ids, string(r.ID))

@@ -26,7 +26,7 @@ type runRecord struct {
 func (s *Snapshot) Persist(w io.Writer, chunks ChunkStore) error {
 	buf := bufio.NewWriterSize(w, 1<<20)
 	f := &frameWriter{w: buf}
-	if err := f.header(versionOf(s.meta.Level)); err != nil {
+	if err := f.header(snapshotVersion(s.meta.Level)); err != nil {
 		return err
 	}
 	if err := s.sections(f, chunks); err != nil {
@@ -70,7 +70,7 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 		}
 	}
 	for x := range s.Notices() {
-		if err := f.json(kindNotice, x); err != nil {
+		if err := f.json(kindNotification, x); err != nil {
 			return err
 		}
 	}
@@ -137,7 +137,7 @@ func (s *Store) Restore(r io.Reader) error {
 		}
 		if kind == kindEnd {
 			if len(data) != 8 || binary.LittleEndian.Uint64(data) != f.count-1 {
-				return fmt.Errorf("restore: %w: sections are missing", ErrDamaged)
+				return fmt.Errorf("restore: %w: sections are missing", ErrCorrupt)
 			}
 			break
 		}
@@ -145,8 +145,8 @@ func (s *Store) Restore(r io.Reader) error {
 			return fmt.Errorf("restore: section %d: %w", f.count-1, err)
 		}
 	}
-	if f.version != versionOf(l.meta.Level) {
-		return fmt.Errorf("restore: %w: its header has version %d, and its state is at level %d", ErrDamaged, f.version, l.meta.Level)
+	if f.version != snapshotVersion(l.meta.Level) {
+		return fmt.Errorf("restore: %w: its header has version %d, and its state is at level %d", ErrCorrupt, f.version, l.meta.Level)
 	}
 	l.finish()
 	l.mem.Commit()
@@ -172,7 +172,7 @@ type loader struct {
 func (l *loader) load(kind byte, data []byte) error {
 	switch kind {
 	case kindMeta:
-		return strict(data, &l.meta)
+		return decodeStrict(data, &l.meta)
 	case kindNode:
 		return insert(l.mem, tableNodes, data, new(Node))
 	case kindBackup:
@@ -183,8 +183,8 @@ func (l *loader) load(kind byte, data []byte) error {
 		return insert(l.mem, tableSecrets, data, new(Secret))
 	case kindStanding:
 		return insert(l.mem, tableStanding, data, new(Standing))
-	case kindNotice:
-		return insert(l.mem, tableNotices, data, new(Notice))
+	case kindNotification:
+		return insert(l.mem, tableNotifications, data, new(Notice))
 	case kindPolicy:
 		return insert(l.mem, tablePolicies, data, new(Policy))
 	case kindToken:
@@ -196,12 +196,12 @@ func (l *loader) load(kind byte, data []byte) error {
 		return l.begin(data)
 	case kindPage:
 		if l.pages == nil || len(data) < 4 {
-			return fmt.Errorf("%w: a page without its run", ErrDamaged)
+			return fmt.Errorf("%w: a page without its run", ErrCorrupt)
 		}
 		return l.pages.Page(int(binary.LittleEndian.Uint32(data)), data[4:])
 	case kindChunk, kindRows:
 		if l.run == nil || len(data) < 8 {
-			return fmt.Errorf("%w: a chunk without its run", ErrDamaged)
+			return fmt.Errorf("%w: a chunk without its run", ErrCorrupt)
 		}
 		attempt := l.run.Manifest.Attempt
 		if kind == kindRows {
@@ -215,7 +215,7 @@ func (l *loader) load(kind byte, data []byte) error {
 // begin starts a run with its row. Its pages and chunks follow.
 func (l *loader) begin(data []byte) error {
 	rec := runRecord{Run: &Run{digest: new(atomic.Uint64)}}
-	if err := strict(data, &rec); err != nil {
+	if err := decodeStrict(data, &rec); err != nil {
 		return err
 	}
 	l.run = rec.Run
@@ -223,7 +223,7 @@ func (l *loader) begin(data []byte) error {
 	if err := json.Unmarshal(l.run.JobJSON, l.run.Job); err != nil {
 		return fmt.Errorf("the job of %s: %w", l.run.ID, err)
 	}
-	l.run.shareJob(l.mem)
+	l.run.internJob(l.mem)
 	l.run.pin()
 	if rec.Partitions != 0 {
 		l.pages = table.NewDecoder(max(rec.Partitions, 0))
@@ -244,16 +244,16 @@ func (l *loader) finish() {
 }
 
 func insert[T any](mem *memdb.Txn, table string, data []byte, row *T) error {
-	if err := strict(data, row); err != nil {
+	if err := decodeStrict(data, row); err != nil {
 		return err
 	}
 	must(mem.Insert(table, row))
 	return nil
 }
 
-// strict decodes a row. It refuses fields that this version does not know: without them this server's state would
+// decodeStrict decodes a row. It refuses fields that this version does not know: without them this server's state would
 // differ from the others'.
-func strict(data []byte, into any) error {
+func decodeStrict(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {

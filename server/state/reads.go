@@ -47,7 +47,7 @@ func (t *Txn) Pin(r *Run) error {
 	for _, id := range r.After {
 		after = append(after, t.Peek(id))
 	}
-	reads, err := pins(t.mem, r.Job, after, t.Level())
+	reads, err := resolveReads(t.mem, r.Job, after, t.Level())
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 			after = append(after, before)
 		}
 	}
-	reads, err := pins(mem, &job, after, level.Newest)
+	reads, err := resolveReads(mem, &job, after, level.Newest)
 	if err != nil || len(reads) == 0 {
 		return job, nil, err
 	}
@@ -78,21 +78,21 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 	return job, reads, nil
 }
 
-// pins returns the runs whose results a job reads, in the order of its inputs.
-func pins(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32) ([]sheaf.RunID, error) {
+// resolveReads returns the runs whose results a job reads, in the order of its inputs.
+func resolveReads(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32) ([]sheaf.RunID, error) {
 	var reads []sheaf.RunID
 	for i, in := range job.Inputs {
 		of, output, ok := sheaf.CutResult(in.Source)
 		if !ok {
 			continue
 		}
-		r, err := resultOf(mem, job.Namespace, of, after)
+		r, err := resolveResult(mem, job.Namespace, of, after)
 		if r != nil && r.Share != nil && logLevel >= level.Recovery {
 			err = sheaf.Invalid.Errorf("cannot read the result of run %s here: only its home, region %s, has it", r.ID, r.Share.Home).
 				WithHintf("submit this job with -region %s, or publish that result and read it from there", r.Share.Home)
 		}
 		if err == nil {
-			err = hasOutput(r, output)
+			err = checkOutput(r, output)
 		}
 		if err != nil {
 			err.Field = fmt.Sprintf("inputs[%d].source", i)
@@ -103,9 +103,9 @@ func pins(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32) ([]shea
 	return reads, nil
 }
 
-// resultOf finds the run that a name refers to: a run that the job comes after, or else the run with that ID, or else
+// resolveResult finds the run that a name refers to: a run that the job comes after, or else the run with that ID, or else
 // the newest complete run of the job with that name. With an error it returns the run that the error is about.
-func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.Error) {
+func resolveResult(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.Error) {
 	for _, r := range after {
 		if r != nil && (string(r.ID) == of || r.Job.Name == of) {
 			return r, nil
@@ -143,7 +143,7 @@ func resultOf(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.
 		WithHint("run that job first")
 }
 
-func hasOutput(r *Run, output string) *sheaf.Error {
+func checkOutput(r *Run, output string) *sheaf.Error {
 	var names []string
 	for _, o := range r.Job.Results() {
 		if o.Name == output {
@@ -175,8 +175,8 @@ func (t *Txn) Readers() map[sheaf.RunID]sheaf.RunID {
 	return readers
 }
 
-// read returns the runs whose results unfinished runs read.
-func (s *Snapshot) read() map[sheaf.RunID]bool {
+// runsBeingRead returns the runs whose results unfinished runs read.
+func (s *Snapshot) runsBeingRead() map[sheaf.RunID]bool {
 	read := map[sheaf.RunID]bool{}
 	for r := range s.LiveRuns() {
 		for _, id := range r.Reads {

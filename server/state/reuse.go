@@ -12,12 +12,12 @@ import (
 
 // Limits of the outputs that one run takes over from others.
 const (
-	// MaxMakers is how many runs one run may take over outputs from: three years of a daily run that adds a file.
+	// MaxProducers is how many runs one run may take over outputs from: three years of a daily run that adds a file.
 	// Outputs of further runs are made again.
-	MaxMakers = 1024
-	// MaxTaken is how many ranges of partitions a run may take over. A row with that many takes some MiB in a
+	MaxProducers = 1024
+	// MaxReusedRanges is how many ranges of partitions a run may take over. A row with that many takes some MiB in a
 	// snapshot.
-	MaxTaken = 1 << 17
+	MaxReusedRanges = 1 << 17
 )
 
 // Reuse describes the outputs that a run has taken over from earlier runs of its job.
@@ -27,9 +27,9 @@ type Reuse struct {
 	// Makers lists the runs that made the outputs. They exist as long as this run does, and made those outputs
 	// themselves rather than taking them over. All are "" once the run has released them: see [Snapshot.Releasable].
 	Makers []sheaf.RunID `json:"makers,omitempty"`
-	// Taken lists the partitions that were taken over, ascending by First and without overlaps. It does not change
+	// Ranges lists the partitions that were taken over, ascending by First and without overlaps. It does not change
 	// when an output is lost and made here: the state of the partition decides.
-	Taken []Taken `json:"taken,omitempty"`
+	Ranges []Taken `json:"taken,omitempty"`
 }
 
 // Taken is a range of partitions that another run made in the same order.
@@ -47,19 +47,19 @@ type Made struct {
 	Row       table.Row // of that run's partition
 }
 
-// TakenAt returns the range that holds partition i.
-func (r *Run) TakenAt(i int) (Taken, bool) {
-	at, ok := r.takenAt(i)
+// ReusedRangeAt returns the range that holds partition i.
+func (r *Run) ReusedRangeAt(i int) (Taken, bool) {
+	at, ok := r.reusedRangeIndex(i)
 	if !ok {
 		return Taken{}, false
 	}
-	return r.Reuse.Taken[at], true
+	return r.Reuse.Ranges[at], true
 }
 
-func (r *Run) takenAt(i int) (place int, ok bool) {
-	return slices.BinarySearchFunc(r.Reuse.Taken, i, func(t Taken, p int) int {
+func (r *Run) reusedRangeIndex(i int) (place int, ok bool) {
+	return slices.BinarySearchFunc(r.Reuse.Ranges, i, func(t Taken, p int) int {
 		switch {
-		case t.holds(p):
+		case t.contains(p):
 			return 0
 		case int(t.First) > p:
 			return 1
@@ -68,12 +68,12 @@ func (r *Run) takenAt(i int) (place int, ok bool) {
 	})
 }
 
-func (t *Taken) holds(i int) bool { return int(t.First) <= i && i < int(t.First)+int(t.Count) }
+func (t *Taken) contains(i int) bool { return int(t.First) <= i && i < int(t.First)+int(t.Count) }
 
 // Take adds ranges of partitions that were taken over, and joins adjacent ones. None of the partitions may have been
 // taken over before.
 func (r *Reuse) Take(more []Taken) {
-	all := append(slices.Clone(r.Taken), more...)
+	all := append(slices.Clone(r.Ranges), more...)
 	slices.SortFunc(all, func(a, b Taken) int { return cmp.Compare(a.First, b.First) })
 	kept := all[:0]
 	for _, t := range all {
@@ -84,7 +84,7 @@ func (r *Reuse) Take(more []Taken) {
 		}
 		kept = append(kept, t)
 	}
-	r.Taken = kept
+	r.Ranges = kept
 }
 
 // MakerOf returns the index of a run in Makers, and adds the run if necessary. It returns false if there is no room.
@@ -92,7 +92,7 @@ func (r *Reuse) MakerOf(id sheaf.RunID) (uint32, bool) {
 	if i := slices.Index(r.Makers, id); i >= 0 {
 		return uint32(i), true
 	}
-	if len(r.Makers) >= MaxMakers {
+	if len(r.Makers) >= MaxProducers {
 		return 0, false
 	}
 	r.Makers = append(slices.Clone(r.Makers), id)
@@ -105,11 +105,11 @@ type Origins struct {
 	run  func(sheaf.RunID) *Run
 	node func(uint32) *Node
 
-	of    *Run // the run of the last call
-	at    int  // index in its Taken
-	by    uint32
-	maker *Run            // the run Makers[by]; nil if not looked up yet
-	up    map[uint32]bool // nodes that are up, by number
+	lastRun       *Run // the run of the last call
+	rangeIndex    int  // index in its Taken
+	producerIndex uint32
+	producer      *Run            // the run Makers[by]; nil if not looked up yet
+	up            map[uint32]bool // nodes that are up, by number
 }
 
 // Origins returns the origins as of the snapshot.
@@ -126,7 +126,7 @@ func (o *Origins) Of(r *Run, i int) (Made, bool) {
 	case sheaf.PartitionSucceeded:
 		return Made{r, i, row}, true
 	case sheaf.PartitionReused:
-		t, maker := o.taken(r, i)
+		t, maker := o.findRange(r, i)
 		if maker == nil || maker.Partitions == nil {
 			return Made{}, false
 		}
@@ -137,27 +137,27 @@ func (o *Origins) Of(r *Run, i int) (Made, bool) {
 	return Made{}, false
 }
 
-// taken returns the range that holds partition i and the run that made it, or nil if that run is gone.
-func (o *Origins) taken(r *Run, i int) (Taken, *Run) {
-	if o.of != r {
-		o.of, o.at, o.maker = r, 0, nil
+// findRange returns the range that holds partition i and the run that made it, or nil if that run is gone.
+func (o *Origins) findRange(r *Run, i int) (Taken, *Run) {
+	if o.lastRun != r {
+		o.lastRun, o.rangeIndex, o.producer = r, 0, nil
 	}
-	all := r.Reuse.Taken
-	if o.at+1 < len(all) && !all[o.at].holds(i) {
-		o.at++ // usually it is in the range after the previous partition's
+	all := r.Reuse.Ranges
+	if o.rangeIndex+1 < len(all) && !all[o.rangeIndex].contains(i) {
+		o.rangeIndex++ // usually it is in the range after the previous partition's
 	}
-	if o.at >= len(all) || !all[o.at].holds(i) {
-		at, ok := r.takenAt(i)
+	if o.rangeIndex >= len(all) || !all[o.rangeIndex].contains(i) {
+		at, ok := r.reusedRangeIndex(i)
 		if !ok {
 			return Taken{}, nil
 		}
-		o.at = at
+		o.rangeIndex = at
 	}
-	t := all[o.at]
-	if o.maker == nil || o.by != t.Maker {
-		o.by, o.maker = t.Maker, o.run(r.Reuse.Makers[t.Maker])
+	t := all[o.rangeIndex]
+	if o.producer == nil || o.producerIndex != t.Maker {
+		o.producerIndex, o.producer = t.Maker, o.run(r.Reuse.Makers[t.Maker])
 	}
-	return t, o.maker
+	return t, o.producer
 }
 
 // Reached reports whether an output can be read: it lies on a node that is up, and is not known to be lost.
@@ -180,26 +180,26 @@ func (o *Origins) Reached(m Made) bool {
 // Origin finds out where the committed output of a single partition comes from; see [Origins.Of].
 func (s *Snapshot) Origin(r *Run, i int) (Made, bool) { return s.Origins().Of(r, i) }
 
-// UnreachedReused yields the partitions whose output was taken over and is gone, or lies on a node that is down.
+// UnreachableReused yields the partitions whose output was taken over and is gone, or lies on a node that is down.
 func (s *Snapshot) UnreachedReused(r *Run) iter.Seq2[int, Made] {
-	return s.Origins().unreachedReused(r)
+	return s.Origins().unreachableReused(r)
 }
 
-// UnreachedReused is like [Snapshot.UnreachedReused], as of before this entry.
-func (t *Txn) UnreachedReused(r *Run) iter.Seq2[int, Made] {
-	return t.Origins().unreachedReused(r)
+// UnreachableReused is like [Snapshot.UnreachableReused], as of before this entry.
+func (t *Txn) UnreachableReused(r *Run) iter.Seq2[int, Made] {
+	return t.Origins().unreachableReused(r)
 }
 
-func (o *Origins) unreachedReused(r *Run) iter.Seq2[int, Made] {
+func (o *Origins) unreachableReused(r *Run) iter.Seq2[int, Made] {
 	return func(yield func(int, Made) bool) {
 		if r.Partitions == nil || r.Partitions.Counts()[sheaf.PartitionReused] == 0 {
 			return
 		}
 		whole := make([]bool, len(r.Reuse.Makers))
 		for i, id := range r.Reuse.Makers {
-			whole[i] = allReached(o.run(id), o.node)
+			whole[i] = allReachable(o.run(id), o.node)
 		}
-		for _, t := range r.Reuse.Taken {
+		for _, t := range r.Reuse.Ranges {
 			if whole[t.Maker] {
 				continue
 			}
@@ -215,10 +215,10 @@ func (o *Origins) unreachedReused(r *Run) iter.Seq2[int, Made] {
 	}
 }
 
-// allReached reports whether a run still has every output that it ever committed, so that nobody has to check each of
+// allReachable reports whether a run still has every output that it ever committed, so that nobody has to check each of
 // them.
-func allReached(r *Run, node func(uint32) *Node) bool {
-	if r == nil || r.Partitions == nil || len(r.Lost) > 0 || r.Remade > 0 {
+func allReachable(r *Run, node func(uint32) *Node) bool {
+	if r == nil || r.Partitions == nil || len(r.Lost) > 0 || r.Invalidated > 0 {
 		return false
 	}
 	for _, c := range r.NodeCounts() {
@@ -229,8 +229,8 @@ func allReached(r *Run, node func(uint32) *Node) bool {
 	return true
 }
 
-// HeldBy returns a run that took over outputs of r, or nil. As long as there is one, r cannot be deleted.
-func (t *Txn) HeldBy(r *Run) *Run {
+// ReusedBy returns a run that took over outputs of r, or nil. As long as there is one, r cannot be deleted.
+func (t *Txn) ReusedBy(r *Run) *Run {
 	it, err := t.mem.Get(tableRuns, byJob+"_prefix", jobKey(r.Job.Namespace, r.Job.Name))
 	must(err)
 	for row := it.Next(); row != nil; row = it.Next() {
@@ -252,9 +252,9 @@ func (s *Snapshot) Deletable(ids []sheaf.RunID) (free, held []sheaf.RunID) {
 	}
 	slices.SortFunc(runs, func(a, b *Run) int { return cmp.Compare(b.Created, a.Created) })
 	gone := map[sheaf.RunID]bool{}
-	read := s.read()
+	read := s.runsBeingRead()
 	for _, r := range runs {
-		if read[r.ID] || s.heldBesides(r, gone) {
+		if read[r.ID] || s.reusedByOthers(r, gone) {
 			held = append(held, r.ID)
 			continue
 		}
@@ -264,7 +264,7 @@ func (s *Snapshot) Deletable(ids []sheaf.RunID) (free, held []sheaf.RunID) {
 	return free, held
 }
 
-func (s *Snapshot) heldBesides(r *Run, gone map[sheaf.RunID]bool) bool {
+func (s *Snapshot) reusedByOthers(r *Run, gone map[sheaf.RunID]bool) bool {
 	if !r.Job.Reuse {
 		return false
 	}
@@ -283,7 +283,7 @@ func (s *Snapshot) Releasable(expired []sheaf.RunID) []sheaf.RunID {
 		return nil
 	}
 	type job struct{ namespace, name string }
-	jobs, isExpired, read := map[job]bool{}, map[sheaf.RunID]bool{}, s.read()
+	jobs, isExpired, read := map[job]bool{}, map[sheaf.RunID]bool{}, s.runsBeingRead()
 	var runs []*Run
 	for _, id := range expired {
 		if r := s.Run(id); r != nil && r.Status.Terminal() && !read[id] {

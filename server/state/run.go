@@ -47,9 +47,9 @@ type Run struct {
 	// Rerun says that the run takes nothing over although its job has reuse.
 	Rerun bool  `json:"rerun,omitempty"`
 	Reuse Reuse `json:"reuse,omitzero"`
-	// Remade counts the committed outputs that a run of a job with reuse has given up. While it is 0, everything that
+	// Invalidated counts the committed outputs that a run of a job with reuse has given up. While it is 0, everything that
 	// others took over from this run is still committed.
-	Remade int `json:"remade,omitempty"`
+	Invalidated int `json:"remade,omitempty"`
 	// Spread says which regions run which partitions; nil for a run of one region.
 	Spread *Spread `json:"spread,omitempty"`
 	// Share identifies the run of another region that this one belongs to; nil for runs of this region.
@@ -123,8 +123,8 @@ type Reduce struct {
 	Error      string            `json:"error,omitempty"`   // why it has no output: the run fails with it after the merge
 }
 
-// Again returns the reduce as it is before it starts, in this generation or the next.
-func (r Reduce) Again() Reduce { return Reduce{Exec: Exec{Fence: r.Fence}, Image: r.Image} }
+// Reset returns the reduce as it is before it starts, in this generation or the next.
+func (r Reduce) Reset() Reduce { return Reduce{Exec: Exec{Fence: r.Fence}, Image: r.Image} }
 
 // Exec is the execution of a run's split, merge or reduce.
 type Exec struct {
@@ -199,8 +199,8 @@ type Result struct {
 	Superseded bool `json:"superseded,omitempty"`
 }
 
-// Kept returns the parts of a result that remain when the run gets another one: a run is published only once.
-func (r Result) Kept() Result {
+// Carryover returns the parts of a result that remain when the run gets another one: a run is published only once.
+func (r Result) Carryover() Result {
 	if !r.Published {
 		return Result{}
 	}
@@ -216,7 +216,7 @@ type Car struct {
 // PrepareMark records that preparing a run on a node failed.
 type PrepareMark struct {
 	Node        uint32 `json:"node"`
-	Tries       uint32 `json:"tries"`
+	Attempts    uint32 `json:"tries"`
 	NotBeforeMs int64  `json:"notBefore"` // cluster time; the run gets no placement there before it
 	Exhausted   bool   `json:"exhausted,omitempty"`
 	Error       string `json:"error"`

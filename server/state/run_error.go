@@ -17,7 +17,7 @@ func (r *Run) FailureSummary(c sheaf.PartitionCounts, quote bool) string {
 	if n := r.Job.Failure.Tolerate.Of(c.Total); n > 0 {
 		why += fmt.Sprintf(", %d are tolerated", n)
 	}
-	e := r.Errors.commonest()
+	e := r.Errors.mostCommon()
 	if e == nil {
 		return why
 	}
@@ -33,8 +33,8 @@ func (r *Run) FailureSummary(c sheaf.PartitionCounts, quote bool) string {
 	return why + "; " + where + Quoting(e.Group.Message, line)
 }
 
-// commonest returns the largest group of the highest rank. It may return nil.
-func (l *ErrorLog) commonest() (best *ErrorEntry) {
+// mostCommon returns the largest group of the highest rank. It may return nil.
+func (l *ErrorLog) mostCommon() (best *ErrorEntry) {
 	if l == nil {
 		return nil
 	}

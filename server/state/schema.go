@@ -11,17 +11,17 @@ import (
 
 // The tables and their indexes.
 const (
-	tableRuns       = "runs"
-	tableNodes      = "nodes"
-	tableBackups    = "backups"
-	tableTombstones = "tombstones"
-	tableTouched    = "touched"
-	tableSecrets    = "secrets"
-	tablePolicies   = "policies"
-	tableTokens     = "tokens"
-	tableNamespaces = "namespaces"
-	tableStanding   = "standing"
-	tableNotices    = "notices"
+	tableRuns          = "runs"
+	tableNodes         = "nodes"
+	tableBackups       = "backups"
+	tableTombstones    = "tombstones"
+	tableTouched       = "touched"
+	tableSecrets       = "secrets"
+	tablePolicies      = "policies"
+	tableTokens        = "tokens"
+	tableNamespaces    = "namespaces"
+	tableStanding      = "standing"
+	tableNotifications = "notices"
 
 	byID     = "id"
 	byLive   = "live"   // unfinished runs, in order of creation
@@ -33,11 +33,11 @@ const (
 	byNext   = "next"   // standing jobs by their next start
 )
 
-// keyOf makes an index from a function that returns a row's key. If it returns false, the index leaves the row out.
-type keyOf[T any] func(T) ([]byte, bool)
+// keyFunc makes an index from a function that returns a row's key. If it returns false, the index leaves the row out.
+type keyFunc[T any] func(T) ([]byte, bool)
 
 // FromObject implements memdb.SingleIndexer.
-func (k keyOf[T]) FromObject(row any) (bool, []byte, error) {
+func (k keyFunc[T]) FromObject(row any) (bool, []byte, error) {
 	b, ok := k(row.(T))
 	if !ok {
 		return false, nil, nil // with a key, memdb would keep the old entry in the index
@@ -46,7 +46,7 @@ func (k keyOf[T]) FromObject(row any) (bool, []byte, error) {
 }
 
 // FromArgs implements memdb.Indexer. The argument is the key itself.
-func (k keyOf[T]) FromArgs(args ...any) ([]byte, error) {
+func (k keyFunc[T]) FromArgs(args ...any) ([]byte, error) {
 	b, ok := args[0].([]byte)
 	if !ok {
 		return nil, fmt.Errorf("index argument is a %T", args[0])
@@ -55,7 +55,7 @@ func (k keyOf[T]) FromArgs(args ...any) ([]byte, error) {
 }
 
 // PrefixFromArgs implements memdb.PrefixIndexer.
-func (k keyOf[T]) PrefixFromArgs(args ...any) ([]byte, error) { return k.FromArgs(args...) }
+func (k keyFunc[T]) PrefixFromArgs(args ...any) ([]byte, error) { return k.FromArgs(args...) }
 
 // nameKey ends a key with a zero byte, so that no key is a prefix of another. Names contain no zero bytes.
 func nameKey[S ~string](s S) []byte { return append([]byte(s), 0) }
@@ -81,54 +81,54 @@ func newDB() *memdb.MemDB {
 	}
 	db, err := memdb.NewMemDB(&memdb.DBSchema{Tables: map[string]*memdb.TableSchema{
 		tableRuns: table(tableRuns,
-			index(byID, keyOf[*Run](func(r *Run) ([]byte, bool) { return nameKey(r.ID), true }), false),
-			index(byLive, keyOf[*Run](func(r *Run) ([]byte, bool) {
+			index(byID, keyFunc[*Run](func(r *Run) ([]byte, bool) { return nameKey(r.ID), true }), false),
+			index(byLive, keyFunc[*Run](func(r *Run) ([]byte, bool) {
 				return binary.BigEndian.AppendUint64(nil, r.Created), !r.Status.Terminal()
 			}), true),
-			index(byWaits, keyOf[*Run](func(r *Run) ([]byte, bool) {
+			index(byWaits, keyFunc[*Run](func(r *Run) ([]byte, bool) {
 				return binary.BigEndian.AppendUint64(nil, r.Created), len(r.Waits) > 0 && !r.Status.Terminal()
 			}), true),
-			index(byJob, keyOf[*Run](func(r *Run) ([]byte, bool) {
+			index(byJob, keyFunc[*Run](func(r *Run) ([]byte, bool) {
 				return binary.BigEndian.AppendUint64(jobKey(r.Job.Namespace, r.Job.Name), r.Created), true
 			}), false),
 		),
 		tableNodes: table(tableNodes,
-			index(byID, keyOf[*Node](func(n *Node) ([]byte, bool) { return nameKey(n.ID), true }), false),
-			index(byName, keyOf[*Node](func(n *Node) ([]byte, bool) { return append(nameKey(n.Name), nameKey(n.ID)...), n.Remote == "" }),
+			index(byID, keyFunc[*Node](func(n *Node) ([]byte, bool) { return nameKey(n.ID), true }), false),
+			index(byName, keyFunc[*Node](func(n *Node) ([]byte, bool) { return append(nameKey(n.Name), nameKey(n.ID)...), n.Remote == "" }),
 				true),
-			index(byNumber, keyOf[*Node](func(n *Node) ([]byte, bool) { return numberKey(n.Number), true }), false),
+			index(byNumber, keyFunc[*Node](func(n *Node) ([]byte, bool) { return numberKey(n.Number), true }), false),
 		),
 		tableBackups: table(tableBackups,
-			index(byID, keyOf[*Backup](func(b *Backup) ([]byte, bool) { return backupKey(b.Run, b.Partition), true }), false),
+			index(byID, keyFunc[*Backup](func(b *Backup) ([]byte, bool) { return backupKey(b.Run, b.Partition), true }), false),
 		),
 		tablePolicies: table(tablePolicies,
-			index(byID, keyOf[*Policy](func(p *Policy) ([]byte, bool) { return nameKey(p.Name), true }), false),
+			index(byID, keyFunc[*Policy](func(p *Policy) ([]byte, bool) { return nameKey(p.Name), true }), false),
 		),
 		tableTokens: table(tableTokens,
-			index(byID, keyOf[*Token](func(t *Token) ([]byte, bool) { return nameKey(t.Accessor), true }), false),
-			index(bySecret, keyOf[*Token](func(t *Token) ([]byte, bool) { return t.Secret[:], true }), false),
+			index(byID, keyFunc[*Token](func(t *Token) ([]byte, bool) { return nameKey(t.Accessor), true }), false),
+			index(bySecret, keyFunc[*Token](func(t *Token) ([]byte, bool) { return t.Secret[:], true }), false),
 		),
 		tableNamespaces: table(tableNamespaces,
-			index(byID, keyOf[*Namespace](func(n *Namespace) ([]byte, bool) { return nameKey(n.Name), true }), false),
+			index(byID, keyFunc[*Namespace](func(n *Namespace) ([]byte, bool) { return nameKey(n.Name), true }), false),
 		),
 		tableTouched: table(tableTouched,
-			index(byID, keyOf[*touched](func(x *touched) ([]byte, bool) { return nameKey(x.Key), true }), false),
+			index(byID, keyFunc[*lastChange](func(x *lastChange) ([]byte, bool) { return nameKey(x.Key), true }), false),
 		),
 		tableTombstones: table(tableTombstones,
-			index(byID, keyOf[*Tombstone](func(t *Tombstone) ([]byte, bool) { return nameKey(t.Run), true }), false),
+			index(byID, keyFunc[*Tombstone](func(t *Tombstone) ([]byte, bool) { return nameKey(t.Run), true }), false),
 		),
 		tableStanding: table(tableStanding,
-			index(byID, keyOf[*Standing](func(x *Standing) ([]byte, bool) { return jobKey(x.Namespace, x.Name), true }), false),
-			index(byNext, keyOf[*Standing](func(x *Standing) ([]byte, bool) {
+			index(byID, keyFunc[*Standing](func(x *Standing) ([]byte, bool) { return jobKey(x.Namespace, x.Name), true }), false),
+			index(byNext, keyFunc[*Standing](func(x *Standing) ([]byte, bool) {
 				return append(binary.BigEndian.AppendUint64(nil, uint64(x.NextMs)), jobKey(x.Namespace, x.Name)...), x.NextMs > 0
 			}), true),
 			index(byFollowed, followedIndex{}, true),
 		),
-		tableNotices: table(tableNotices,
-			index(byID, keyOf[*Notice](func(n *Notice) ([]byte, bool) { return noticeKey(n.Number), true }), false),
+		tableNotifications: table(tableNotifications,
+			index(byID, keyFunc[*Notice](func(n *Notice) ([]byte, bool) { return notificationKey(n.Number), true }), false),
 		),
 		tableSecrets: table(tableSecrets,
-			index(byID, keyOf[*Secret](func(x *Secret) ([]byte, bool) { return secretKey(x.Namespace, x.Name), true }), false),
+			index(byID, keyFunc[*Secret](func(x *Secret) ([]byte, bool) { return secretKey(x.Namespace, x.Name), true }), false),
 		),
 	}})
 	if err != nil {

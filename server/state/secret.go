@@ -44,7 +44,7 @@ func (s *Snapshot) WatchSecrets() <-chan struct{} { return s.watch(tableSecrets)
 // MissingSecret returns the first secret that a job uses without a grant, or "". Secrets of other namespaces do not
 // count, whatever their grants.
 func (s *Snapshot) MissingSecret(job *sheaf.Job) string {
-	return missing(job, job.SecretNames(), s.Secret)
+	return firstMissingSecret(job, job.SecretNames(), s.Secret)
 }
 
 // MissingSecret is like [Snapshot.MissingSecret], within the transaction. It includes the secrets of notifications.
@@ -53,10 +53,10 @@ func (t *Txn) MissingSecret(job *sheaf.Job) string {
 	if t.Level() >= level.Starts {
 		names = append(names, job.NotifySecretNames()...)
 	}
-	return missing(job, names, t.Secret)
+	return firstMissingSecret(job, names, t.Secret)
 }
 
-func missing(job *sheaf.Job, names []string, find func(namespace, name string) *Secret) string {
+func firstMissingSecret(job *sheaf.Job, names []string, find func(namespace, name string) *Secret) string {
 	for _, name := range names {
 		if x := find(job.Namespace, name); x == nil || !sheaf.GrantedTo(x.Jobs, job.Name) {
 			return name

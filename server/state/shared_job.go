@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// shareJob lets r use the memory of the latest run of its job for equal parts. A job may carry files of half a mebibyte, and
+// internJob lets r use the memory of the latest run of its job for equal parts. A job may carry files of half a mebibyte, and
 // people run it again and again.
-func (r *Run) shareJob(mem *memdb.Txn) {
+func (r *Run) internJob(mem *memdb.Txn) {
 	row, err := mem.Last(tableRuns, byJob+"_prefix", jobKey(r.Job.Namespace, r.Job.Name))
 	must(err)
 	earlier, _ := row.(*Run)

@@ -13,8 +13,8 @@ type NodeFinder interface {
 	Node(sheaf.NodeID) *Node
 }
 
-// Names reports whether the job of a run over several regions lists a region.
-func (r *Run) Names(region string) bool {
+// ListsRegion reports whether the job of a run over several regions lists a region.
+func (r *Run) ListsRegion(region string) bool {
 	return slices.ContainsFunc(r.Job.Multiregion.Regions, func(x sheaf.RegionCount) bool { return x.Name == region })
 }
 
@@ -62,8 +62,8 @@ func (r *Run) NoRegionLeft(nodes NodeFinder) bool {
 	})
 }
 
-// OutwaitsSilence reports whether the run waits for a silent region however long that takes.
-func (r *Run) OutwaitsSilence() bool {
+// WaitsIndefinitely reports whether the run waits for a silent region however long that takes.
+func (r *Run) WaitsIndefinitely() bool {
 	return r.Job.Multiregion.Unreachable == sheaf.UnreachableWait && r.Stop != StopTimeout
 }
 
@@ -77,12 +77,12 @@ func (s *Snapshot) SilenceMatters(r *Run, region string) bool {
 	case r.Partitions == nil && !r.Awaits(region): // the seal of the manifest shows whether the run needs the region
 		return false
 	case s.Level() < level.Recovery:
-		return n != nil && !r.OutwaitsSilence() && !r.Stopping() && r.Excludes(n) == ""
+		return n != nil && !r.WaitsIndefinitely() && !r.Stopping() && r.Excludes(n) == ""
 	case r.Stopping():
-		return n != nil && !r.OutwaitsSilence() && r.OutputsOn(n.Number) > 0
+		return n != nil && !r.WaitsIndefinitely() && r.OutputsOn(n.Number) > 0
 	case r.WasRemoved(s, region):
 		return r.Awaits(region) || r.Awaits("") && r.NoRegionLeft(s)
-	case r.OutwaitsSilence():
+	case r.WaitsIndefinitely():
 		return false
 	case n != nil && r.Excludes(n) == "":
 		return true

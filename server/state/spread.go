@@ -58,7 +58,7 @@ func (r *Run) Excludes(n *Node) string {
 		return "the run belongs to one region"
 	case r.Spread == nil:
 		return ""
-	case !r.Names(r.Spread.RegionOf(n)):
+	case !r.ListsRegion(r.Spread.RegionOf(n)):
 		return "the job does not name region " + r.Spread.RegionOf(n)
 	case slices.Contains(r.Spread.Silent, n.Number):
 		return "region " + n.Remote + " was silent for too long"
@@ -66,8 +66,8 @@ func (r *Run) Excludes(n *Node) string {
 	return ""
 }
 
-// Elsewhere returns why partition i may not be placed on a node that Excludes allows, or "".
-func (r *Run) Elsewhere(i int, n *Node) string {
+// ExcludesPartition returns why partition i may not be placed on a node that Excludes allows, or "".
+func (r *Run) ExcludesPartition(i int, n *Node) string {
 	if r.Spread == nil {
 		return ""
 	}

@@ -126,8 +126,8 @@ func (s *Snapshot) GoesOn(x *Standing) bool {
 // WatchStanding returns a channel that is closed when any standing job changes.
 func (s *Snapshot) WatchStanding() <-chan struct{} { return s.watch(tableStanding) }
 
-// Started returns the unfinished runs that a standing job started, in order of creation.
-func (t *Txn) Started(x *Standing) []sheaf.RunID {
+// LiveRunsStartedBy returns the unfinished runs that a standing job started, in order of creation.
+func (t *Txn) LiveRunsStartedBy(x *Standing) []sheaf.RunID {
 	it, err := t.mem.Get(tableRuns, byJob+"_prefix", jobKey(x.Namespace, x.Name))
 	must(err)
 	var live []sheaf.RunID

@@ -27,8 +27,8 @@ func job(name string) (*sheaf.Job, []byte) {
 			name)
 }
 
-// filled returns a store with runs of one job, a node, a manifest, a backup and a tombstone.
-func filled(t *testing.T, chunks state.ChunkStore, runs int) *state.Store {
+// newStore returns a store with runs of one job, a node, a manifest, a backup and a tombstone.
+func newStore(t *testing.T, chunks state.ChunkStore, runs int) *state.Store {
 	t.Helper()
 	s := state.New(chunks)
 	x := s.Begin(1, 1000)
@@ -65,8 +65,8 @@ func image(t *testing.T, s *state.Store) []byte {
 	return b.Bytes()
 }
 
-func TestSnapshotComesBackWhole(t *testing.T) {
-	s := filled(t, &state.MemoryChunks{}, 3)
+func TestSnapshotRoundTrip(t *testing.T) {
+	s := newStore(t, &state.MemoryChunks{}, 3)
 	files, err := state.OpenFileChunks(filepath.Join(t.TempDir(), "manifests"))
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func TestSnapshotComesBackWhole(t *testing.T) {
 	if err := files.Put("left-over", 1, 0, []byte("of a run that is gone")); err != nil {
 		t.Fatal(err)
 	}
-	again := filled(t, files, 1)
+	again := newStore(t, files, 1)
 	was := again.Snapshot()
 	if err := again.Restore(bytes.NewReader(image(t, s))); err != nil {
 		t.Fatal(err)
@@ -106,11 +106,11 @@ func TestSnapshotComesBackWhole(t *testing.T) {
 	}
 }
 
-// TestDamagedSnapshotsAreRefused flips bytes of a snapshot or cuts it off, at one place at a time. Restore must
+// TestCorruptSnapshotsAreRejected flips bytes of a snapshot or cuts it off, at one place at a time. Restore must
 // notice each damage and leave the state unchanged.
-func TestDamagedSnapshotsAreRefused(t *testing.T) {
-	good := image(t, filled(t, &state.MemoryChunks{}, 1))
-	s := filled(t, &state.MemoryChunks{}, 2)
+func TestCorruptSnapshotsAreRejected(t *testing.T) {
+	good := image(t, newStore(t, &state.MemoryChunks{}, 1))
+	s := newStore(t, &state.MemoryChunks{}, 2)
 	before := s.Snapshot().Digest()
 	for at := 0; at < len(good); at += 1 + at/200 {
 		bad := slices.Clone(good)
@@ -118,11 +118,11 @@ func TestDamagedSnapshotsAreRefused(t *testing.T) {
 		if err := s.Restore(bytes.NewReader(bad)); err == nil {
 			t.Fatalf("a flipped byte at %d of %d is not noticed", at, len(good))
 		}
-		if err := s.Restore(bytes.NewReader(good[:at])); !errors.Is(err, state.ErrDamaged) {
+		if err := s.Restore(bytes.NewReader(good[:at])); !errors.Is(err, state.ErrCorrupt) {
 			t.Fatalf("cut at %d: %v", at, err)
 		}
 	}
-	for version, want := range map[uint32]error{2: state.ErrDamaged, 99: state.ErrNewer} { // 2 is for level 1
+	for version, want := range map[uint32]error{2: state.ErrCorrupt, 99: state.ErrNewer} { // 2 is for level 1
 		other := slices.Clone(good)
 		binary.LittleEndian.PutUint32(other[8:], version)
 		if err := s.Restore(bytes.NewReader(other)); !errors.Is(err, want) {
@@ -140,7 +140,7 @@ func TestChunksAreCheckedAgainstTheirDigest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := filled(t, files, 1)
+	s := newStore(t, files, 1)
 	if err := files.Sync(); err != nil {
 		t.Fatal(err)
 	}
@@ -215,8 +215,8 @@ func TestChunkStores(t *testing.T) {
 	}
 }
 
-func TestSnapshotsStayAsTheyWere(t *testing.T) {
-	s := filled(t, &state.MemoryChunks{}, 1)
+func TestSnapshotsAreImmutable(t *testing.T) {
+	s := newStore(t, &state.MemoryChunks{}, 1)
 	old := s.Snapshot()
 	run, changed := old.WatchRun("r0")
 	var readers sync.WaitGroup
@@ -254,7 +254,7 @@ func TestSnapshotsStayAsTheyWere(t *testing.T) {
 }
 
 func TestAbortLeavesNothing(t *testing.T) {
-	s := filled(t, &state.MemoryChunks{}, 1)
+	s := newStore(t, &state.MemoryChunks{}, 1)
 	x := s.Begin(50, 5000)
 	x.Run("r0").Change().Status = sheaf.RunFailed
 	x.PutNode(&state.Node{Node: sheaf.Node{ID: "n2"}})
@@ -269,7 +269,7 @@ func TestAbortLeavesNothing(t *testing.T) {
 }
 
 func TestLiveRunsAndRunsOfAJob(t *testing.T) {
-	s := filled(t, &state.MemoryChunks{}, 3)
+	s := newStore(t, &state.MemoryChunks{}, 3)
 	x := s.Begin(9, 0)
 	x.Run("r1").Change().Status = sheaf.RunSucceeded
 	x.Commit()

@@ -35,8 +35,8 @@ type meta struct {
 	// Homes lists the regions that have assigned work to this one, by name.
 	Homes []Home `json:"homes,omitempty"`
 
-	// Notices counts the notices of jobs.
-	Notices noticeCounts `json:"notices,omitzero"`
+	// Notifications counts the notices of jobs.
+	Notifications notificationCounts `json:"notices,omitzero"`
 
 	Operator *Operator `json:"operator,omitempty"` // nil until set
 	// ACLBootstrap is the index at which the first management token was made; 0 if there was none.
@@ -71,7 +71,7 @@ func (s *Store) Chunks() ChunkStore { return s.chunks }
 func (s *Store) reset(db *memdb.MemDB, m meta) {
 	s.db = db
 	mem := db.Txn(true)
-	must(mem.Insert(tableTouched, &touched{touchedSince, max(m.Index, 1)}))
+	must(mem.Insert(tableTouched, &lastChange{touchedSince, max(m.Index, 1)}))
 	mem.Commit()
 	old := s.now.Swap(&Snapshot{db: db.Snapshot(), meta: m, abandoned: make(chan struct{})})
 	if old != nil {

@@ -101,7 +101,7 @@ func (t *Txn) Run(id sheaf.RunID) *RunTxn {
 func (t *Txn) InsertRun(r *Run) *RunTxn {
 	r.digest = new(atomic.Uint64)
 	r.Created = t.meta.Index
-	r.shareJob(t.mem)
+	r.internJob(t.mem)
 	x := t.open(r)
 	x.dirty = true
 	return x
@@ -276,10 +276,10 @@ func (t *Txn) DeleteBackup(r *RunTxn, b *Backup) {
 // RunTxn is a run within a Txn. Its fields may be read; use Change to write them.
 type RunTxn struct {
 	*Run
-	edit   *table.Edit
-	dirty  bool
-	errors bool   // Errors is our own copy
-	level  uint32 // of the log
+	edit       *table.Edit
+	dirty      bool
+	ownsErrors bool   // Errors is our own copy
+	level      uint32 // of the log
 }
 
 // Change returns the row for writing.
@@ -297,5 +297,5 @@ func (r *RunTxn) Table() *table.Edit {
 	return r.edit
 }
 
-// UnderWay is like [Run.UnderWay], within the transaction.
-func (r *RunTxn) UnderWay() int { return r.Counts().Assigned + r.Backups }
+// InFlight is like [Run.InFlight], within the transaction.
+func (r *RunTxn) InFlight() int { return r.Counts().Assigned + r.Backups }

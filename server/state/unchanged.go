@@ -22,7 +22,7 @@ func (s *Snapshot) Unchanged(r *Run) *Run {
 		return nil // an earlier version may have merged that result, and taken other bytes for the header
 	}
 	for _, id := range r.Reuse.Makers {
-		if !allReached(s.Run(id), s.NodeByNumber) {
+		if !allReachable(s.Run(id), s.NodeByNumber) {
 			return nil
 		}
 	}
@@ -34,7 +34,7 @@ func (s *Snapshot) Unchanged(r *Run) *Run {
 	}
 	slices.Reverse(earlier)
 	for _, x := range earlier[:min(len(earlier), maxCompared)] {
-		if x.Complete() && x.unchangedIn(r) {
+		if x.Complete() && x.hasSameOutputs(r) {
 			if n := s.NodeByNumber(x.Result.Node); n != nil && n.Status != sheaf.NodeDown {
 				return x
 			}
@@ -43,10 +43,10 @@ func (s *Snapshot) Unchanged(r *Run) *Run {
 	return nil
 }
 
-// unchangedIn reports whether r, which has taken over all its outputs, has exactly the outputs of the complete run x.
-func (x *Run) unchangedIn(r *Run) bool {
+// hasSameOutputs reports whether r, which has taken over all its outputs, has exactly the outputs of the complete run x.
+func (x *Run) hasSameOutputs(r *Run) bool {
 	c := x.Counts()
-	if !x.Job.Reuse || x.Job.Reduce != nil || x.Remade > 0 || len(x.Lost) > 0 || c.Succeeded+c.Reused != r.Partitions.Len() ||
+	if !x.Job.Reuse || x.Job.Reduce != nil || x.Invalidated > 0 || len(x.Lost) > 0 || c.Succeeded+c.Reused != r.Partitions.Len() ||
 		c.Total != r.Partitions.Len() || !slices.Equal(x.Job.Outputs, r.Job.Outputs) {
 		return false
 	}
@@ -56,18 +56,18 @@ func (x *Run) unchangedIn(r *Run) bool {
 		if count == 0 {
 			return true
 		}
-		if at == len(r.Reuse.Taken) {
+		if at == len(r.Reuse.Ranges) {
 			return false
 		}
-		t := r.Reuse.Taken[at]
+		t := r.Reuse.Ranges[at]
 		at++
 		return r.Reuse.Makers[t.Maker] == maker && t.First == first && t.Count == count && t.MadeAs == as
 	}
-	for _, t := range x.Reuse.Taken {
+	for _, t := range x.Reuse.Ranges {
 		if !same(x.ID, uint32(next), t.First-uint32(next), uint32(next)) || !same(x.Reuse.Makers[t.Maker], t.First, t.Count, t.MadeAs) {
 			return false
 		}
 		next = int(t.First + t.Count)
 	}
-	return same(x.ID, uint32(next), uint32(x.Partitions.Len()-next), uint32(next)) && at == len(r.Reuse.Taken)
+	return same(x.ID, uint32(next), uint32(x.Partitions.Len()-next), uint32(next)) && at == len(r.Reuse.Ranges)
 }

@@ -24,18 +24,18 @@ func TestUnchanged(t *testing.T) {
 	}{
 		"the run that made all": {want: "first"},
 		"one that took over all as well": {second: func(r *Run) {
-			r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Taken: whole}
+			r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: whole}
 		}, want: "second"},
 		"one that made all, and nobody has it": {second: func(*Run) {}, want: "first"},
 		"one that took over some, as the last": {
-			second: func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Taken: mixed} },
+			second: func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: mixed} },
 			last: func(r *Run) {
-				r.Reuse = Reuse{Makers: []sheaf.RunID{"second", "first"}, Taken: []Taken{
+				r.Reuse = Reuse{Makers: []sheaf.RunID{"second", "first"}, Ranges: []Taken{
 					{0, 10, 0, 0}, {10, 90, 1, 10}, {100, 50, 1, 120}, {150, n - 150, 0, 150},
 				}}
 			}, want: "second"},
 		"the same made at other places": {last: func(r *Run) {
-			r.Reuse.Taken = []Taken{{0, 100, 0, 100}, {100, 100, 0, 0}, {200, n - 200, 0, 200}}
+			r.Reuse.Ranges = []Taken{{0, 100, 0, 100}, {100, 100, 0, 0}, {200, n - 200, 0, 200}}
 		}},
 		"of one made anew":      {second: func(*Run) {}, last: func(r *Run) { r.Reuse.Makers[0] = "second" }, want: "second"},
 		"not all is taken over": {last: func(r *Run) { setState(r, 0, sheaf.PartitionFailed) }},
@@ -46,14 +46,14 @@ func TestUnchanged(t *testing.T) {
 		"a reduce in that run":  {first: func(r *Run) { r.Job.Reduce = &sheaf.Reduce{} }},
 		"that run failed":       {first: func(r *Run) { r.Status = sheaf.RunFailed }},
 		"it is not sealed":      {first: func(r *Run) { r.Result.Sealed = false }},
-		"it made some again":    {first: func(r *Run) { r.Remade = 1 }},
+		"it made some again":    {first: func(r *Run) { r.Invalidated = 1 }},
 		"it lost some":          {first: func(r *Run) { r.Lost = sheaf.Ranges{{First: 7, Last: 7}} }},
 		"it has more":           {first: func(r *Run) { r.Partitions = table.New(n + 1) }},
 		"one of it failed":      {first: func(r *Run) { setState(r, 4, sheaf.PartitionFailed) }},
 		"its node is down":      {node: sheaf.NodeDown},
 		"the result's node is gone, and an older one is not": {
 			second: func(r *Run) {
-				r.Reuse, r.Result.Node = Reuse{Makers: []sheaf.RunID{"first"}, Taken: whole}, 9
+				r.Reuse, r.Result.Node = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: whole}, 9
 			}, want: "first"},
 	} {
 		s := New(&MemoryChunks{})
@@ -80,7 +80,7 @@ func TestUnchanged(t *testing.T) {
 			}
 			r.Partitions = e.Table()
 			change(r)
-			for _, x := range r.Reuse.Taken {
+			for _, x := range r.Reuse.Ranges {
 				e := r.Partitions.Edit()
 				e.Turn(int(x.First), int(x.First+x.Count)-1, table.Set(sheaf.PartitionSucceeded), sheaf.PartitionReused, false)
 				r.Partitions = e.Table()
@@ -97,12 +97,12 @@ func TestUnchanged(t *testing.T) {
 		put("first", sheaf.PartitionSucceeded, first)
 		put("second", sheaf.PartitionSucceeded, c.second)
 		put("last", sheaf.PartitionReused, func(r *Run) {
-			r.Status, r.Result, r.Reuse = sheaf.RunMerging, Result{}, Reuse{Makers: []sheaf.RunID{"first"}, Taken: whole}
+			r.Status, r.Result, r.Reuse = sheaf.RunMerging, Result{}, Reuse{Makers: []sheaf.RunID{"first"}, Ranges: whole}
 			if c.last != nil {
 				c.last(r)
 			}
 		})
-		put("later", sheaf.PartitionSucceeded, func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Taken: whole} })
+		put("later", sheaf.PartitionSucceeded, func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: whole} })
 		snap, got := s.Snapshot(), sheaf.RunID("")
 		if x := snap.Unchanged(snap.Run("last")); x != nil {
 			got = x.ID

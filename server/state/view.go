@@ -194,14 +194,14 @@ func (s *Snapshot) Unreached(r *Run) int {
 	for range s.UnreachedReused(r) {
 		lost++
 	}
-	if s.reduceUnreached(r) {
+	if s.reduceUnreachable(r) {
 		lost++
 	}
 	return lost
 }
 
-// reduceUnreached reports whether the output of the reduce lies on a node that is down, or is known to be lost.
-func (s *Snapshot) reduceUnreached(r *Run) bool {
+// reduceUnreachable reports whether the output of the reduce lies on a node that is down, or is known to be lost.
+func (s *Snapshot) reduceUnreachable(r *Run) bool {
 	if !r.Reduce.Done {
 		return false
 	}
@@ -220,7 +220,7 @@ func (r *Run) Stub() sheaf.RunStub {
 	return sheaf.RunStub{
 		ID: r.ID, Name: r.Job.Name, Namespace: r.Job.Namespace, Priority: r.Priority(), Held: r.Paused(),
 		Status: r.Status, Generation: int(r.Generation), Partitions: r.Counts(), Error: r.Error,
-		Submitted: at(r.SubmittedMs), Started: maybe(r.StartedMs), Ended: maybe(r.EndedMs),
+		Submitted: msTime(r.SubmittedMs), Started: optionalTime(r.StartedMs), Ended: optionalTime(r.EndedMs),
 	}
 }
 
@@ -250,7 +250,7 @@ func (s *Snapshot) Reduce(r *Run) *sheaf.Partition {
 	if e.Started > 0 && !e.Active {
 		code := int(e.ExitCode)
 		p.ExitCode = &code
-		p.Started, p.Ended = maybe(e.Started), maybe(e.Started+int64(e.DurationMs))
+		p.Started, p.Ended = optionalTime(e.Started), optionalTime(e.Started+int64(e.DurationMs))
 		p.CPUMs, p.PeakMem = int64(e.CPUMs), int64(e.PeakKiB)<<10
 	}
 	return p
@@ -296,22 +296,22 @@ func (s *Snapshot) Partition(r *Run, i int) sheaf.Partition {
 	}
 	switch {
 	case row.State == sheaf.PartitionPending && row.StartedMs > 0:
-		p.Reason = "waits until " + at(row.StartedMs).UTC().Format(time.RFC3339) + " to be tried again"
+		p.Reason = "waits until " + msTime(row.StartedMs).UTC().Format(time.RFC3339) + " to be tried again"
 	case row.State != sheaf.PartitionPending && row.StartedMs > 0:
-		p.Started = maybe(row.StartedMs)
+		p.Started = optionalTime(row.StartedMs)
 		if row.State.Terminal() {
-			p.Ended = maybe(row.StartedMs + int64(row.DurationMs))
+			p.Ended = optionalTime(row.StartedMs + int64(row.DurationMs))
 		}
 	}
 	return p
 }
 
-func at(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
+func msTime(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
-func maybe(ms int64) *time.Time {
+func optionalTime(ms int64) *time.Time {
 	if ms == 0 {
 		return nil
 	}
-	t := at(ms)
+	t := msTime(ms)
 	return &t
 }

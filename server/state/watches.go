@@ -1,9 +1,9 @@
 package state
 
-// touched records the last change of something. A caller that waits for a change of one namespace's runs sleeps
+// lastChange records the last change of something. A caller that waits for a change of one namespace's runs sleeps
 // through all other entries, and gets an index that only moves when there is news. It is not part of the state:
 // snapshots do not hold it.
-type touched struct {
+type lastChange struct {
 	Key   string
 	Index uint64
 }
@@ -19,7 +19,7 @@ const (
 const AllNamespaces = "*"
 
 func (t *Txn) touch(key string) {
-	must(t.mem.Insert(tableTouched, &touched{key, t.meta.Index}))
+	must(t.mem.Insert(tableTouched, &lastChange{key, t.meta.Index}))
 }
 
 // touchRun records that a run was added, changed or deleted.
@@ -43,7 +43,7 @@ func (s *Snapshot) WatchNodeTable() (index uint64, changed <-chan struct{}) {
 func (s *Snapshot) watchTouched(key string) (uint64, <-chan struct{}) {
 	ch, row, err := s.db.Txn(false).FirstWatch(tableTouched, byID, nameKey(key))
 	must(err)
-	if x, ok := row.(*touched); ok {
+	if x, ok := row.(*lastChange); ok {
 		return x.Index, ch
 	}
 	return s.Loaded(), ch
@@ -51,5 +51,5 @@ func (s *Snapshot) watchTouched(key string) (uint64, <-chan struct{}) {
 
 // Loaded returns the index at which this server loaded the state. It does not know when earlier changes were made.
 func (s *Snapshot) Loaded() uint64 {
-	return first[*touched](s, tableTouched, byID, nameKey(touchedSince)).Index
+	return first[*lastChange](s, tableTouched, byID, nameKey(touchedSince)).Index
 }

@@ -16,9 +16,9 @@ func isClosed(ch <-chan struct{}) bool {
 	}
 }
 
-// TestWatchersSleepThroughOthersChanges: 10,000 callers wait for a run, a namespace or the nodes. None wakes while a
+// TestWatchersIgnoreUnrelatedChanges: 10,000 callers wait for a run, a namespace or the nodes. None wakes while a
 // run of another namespace changes a hundred times, and all wake when their own changes.
-func TestWatchersSleepThroughOthersChanges(t *testing.T) {
+func TestWatchersIgnoreUnrelatedChanges(t *testing.T) {
 	s := New(new(MemoryChunks))
 	index := uint64(0)
 	change := func(do func(*Txn)) {
@@ -78,8 +78,8 @@ func TestWatchersSleepThroughOthersChanges(t *testing.T) {
 	}
 }
 
-// TestTouchedBeginsWithTheSnapshot: after a restore, keys that nothing has touched since have the snapshot's index.
-func TestTouchedBeginsWithTheSnapshot(t *testing.T) {
+// TestWatchIndexAfterRestore: after a restore, keys that nothing has touched since have the snapshot's index.
+func TestWatchIndexAfterRestore(t *testing.T) {
 	s := New(new(MemoryChunks))
 	if index, _ := s.Snapshot().WatchRunsOf("x"); index == 0 {
 		t.Error("an index of 0 would not let a reader wait")

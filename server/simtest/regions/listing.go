@@ -10,11 +10,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// askAgainMs is how long a home waits for a list of files before it asks again.
-const askAgainMs = 1500
+// listRetryMs is how long a home waits for a list of files before it asks again.
+const listRetryMs = 1500
 
-// files makes inputs for a job with a split. Some are read by one region only.
-func (w *world) files(j *sheaf.Job) {
+// addInputs makes inputs for a job with a split. Some are read by one region only.
+func (w *world) addInputs(j *sheaf.Job) {
 	j.Count, j.Split = 0, &sheaf.Split{Glob: "/*"}
 	for i := range 1 + w.rng.IntN(4) {
 		in := sheaf.Input{Name: fmt.Sprint("in", i), Source: "s3://b/p", Mount: fmt.Sprint("/in", i)}
@@ -28,10 +28,10 @@ func (w *world) files(j *sheaf.Job) {
 // list asks a region for its files, and again if there is no answer.
 func (l *leader) list(r *state.Run) {
 	n := l.snap().NodeByNumber(r.Split.Node)
-	if !r.Split.Active || n == nil || n.Remote == "" || l.asked[r.ID] > l.w.now-askAgainMs {
+	if !r.Split.Active || n == nil || n.Remote == "" || l.listRequestedAt[r.ID] > l.w.now-listRetryMs {
 		return
 	}
-	l.asked[r.ID] = l.w.now
+	l.listRequestedAt[r.ID] = l.w.now
 	other, attempt := l.w.find(n.Remote), r.Split.Attempt
 	c := &fsm.RegisterJob{
 		Run:     fmt.Sprint("listing-", l.name, "-", r.ID, "-", r.Created, "-", l.snap().Epoch(), "-", attempt),
@@ -40,22 +40,22 @@ func (l *leader) list(r *state.Run) {
 			First: r.FirstListed()},
 	}
 	if s := l.workers[n.Remote]; s != nil {
-		s.keeps[r.ID] = true
+		s.stored[r.ID] = true
 		if _, known := s.specs[r.ID]; !known {
 			s.specs[r.ID] = 0
 		}
 	}
-	l.between(other, func() {
+	l.sendTo(other, func() {
 		if other.leader != nil {
 			other.leader.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: c}}, func(reply fsm.Reply) {
-				other.answer(l, string(r.ID), c.Run, attempt, reply.Err)
+				other.replyListing(l, string(r.ID), c.Run, attempt, reply.Err)
 			})
 		}
 	})
 }
 
-// between delivers f in another region, unless the two cannot reach each other.
-func (r *region) between(other *region, f func()) {
+// sendTo delivers f in another region, unless the two cannot reach each other.
+func (r *region) sendTo(other *region, f func()) {
 	r.w.after(r.w.latency(), func() {
 		if !r.w.cut[pair(r.name, other.name)] {
 			f()
@@ -63,8 +63,8 @@ func (r *region) between(other *region, f func()) {
 	})
 }
 
-// answer sends a home the files of a listing once it is complete. A listing that has gone counts as lost there.
-func (r *region) answer(home *leader, run, listing string, attempt uint32, refused error) {
+// replyListing sends a home the files of a listing once it is complete. A listing that has gone counts as lost there.
+func (r *region) replyListing(home *leader, run, listing string, attempt uint32, refused error) {
 	l := r.leader
 	if l == nil || !home.alive {
 		return
@@ -75,7 +75,7 @@ func (r *region) answer(home *leader, run, listing string, attempt uint32, refus
 	}
 	node := sheaf.RegionNode(r.name)
 	if x == nil || x.Status == sheaf.RunCancelled {
-		r.between(home.region, func() {
+		r.sendTo(home.region, func() {
 			if home.alive {
 				home.propose(
 					&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{
@@ -89,15 +89,15 @@ func (r *region) answer(home *leader, run, listing string, attempt uint32, refus
 		return
 	}
 	if !x.Manifest.Sealed {
-		r.w.after(100, func() { r.answer(home, run, listing, attempt, nil) })
+		r.w.after(100, func() { r.replyListing(home, run, listing, attempt, nil) })
 		return
 	}
 	var all []*fsm.Command
 	for i, k := range x.Manifest.Chunks {
 		all = append(all, &fsm.Command{Body: &fsm.Command_PutChunk{PutChunk: &fsm.PutChunk{Chunk: r.chunk(x, i, k, run, attempt)}}})
 	}
-	all = append(all, &fsm.Command{Body: &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: sealOf(x, run, attempt)}}})
-	r.between(home.region, func() { home.store(node, all) })
+	all = append(all, &fsm.Command{Body: &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: manifestSeal(x, run, attempt)}}})
+	r.sendTo(home.region, func() { home.store(node, all) })
 }
 
 func (r *region) chunk(x *state.Run, i int, k state.Chunk, run string, attempt uint32) *wire.ManifestChunk {
@@ -108,7 +108,7 @@ func (r *region) chunk(x *state.Run, i int, k state.Chunk, run string, attempt u
 	return &wire.ManifestChunk{Run: run, SplitAttempt: attempt, Sequence: uint32(i), First: k.First, Count: k.Count, Data: data}
 }
 
-func sealOf(x *state.Run, run string, attempt uint32) *wire.ManifestSeal {
+func manifestSeal(x *state.Run, run string, attempt uint32) *wire.ManifestSeal {
 	m := x.Manifest
 	return &wire.ManifestSeal{Run: run, SplitAttempt: attempt, Chunks: uint32(len(m.Chunks)), Partitions: m.Partitions, Root: m.Root[:]}
 }
@@ -156,7 +156,7 @@ func (n *node) split(run string, attempt uint32) {
 
 // copyFiles copies the list of files of a run from its home to its share, and begins again if the session ends.
 func (s *session) copyFiles() {
-	if s.over || s.copying || s.book == nil {
+	if s.closed || s.copying || s.book == nil {
 		return
 	}
 	for r := range s.worker.snap().LiveRuns() {
@@ -175,7 +175,7 @@ func (s *session) copyFiles() {
 				s.down(func() { s.handle(changeShare(r, &fsm.ChangeShare{Chunk: k})) })
 			}
 			s.down(func() {
-				s.handle(changeShare(r, &fsm.ChangeShare{Seal: sealOf(x, string(x.ID), x.Manifest.Attempt)}))
+				s.handle(changeShare(r, &fsm.ChangeShare{Seal: manifestSeal(x, string(x.ID), x.Manifest.Attempt)}))
 				s.copying = false
 			})
 		})

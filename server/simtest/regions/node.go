@@ -183,7 +183,7 @@ func (n *node) merge(run string, generation, attempt uint32, tries int) {
 				n.mergeLater(run, generation, attempt, tries)
 				return
 			}
-			if why := other.lacks(r, i, row); why != "" {
+			if why := other.checkOutput(r, i, row); why != "" {
 				if tries > 20 { // a region that continues from an older state has just told the home
 					w.fail("%s", why)
 				}
@@ -214,8 +214,8 @@ func (n *node) mergeLater(run string, generation, attempt uint32, tries int) {
 	})
 }
 
-// lacks returns why this region does not have an output that the home of its run has committed here, or "".
-func (r *region) lacks(run *state.Run, i int, row table.Row) string {
+// checkOutput returns why this region does not have an output that the home of its run has committed here, or "".
+func (r *region) checkOutput(run *state.Run, i int, row table.Row) string {
 	has := r.snap().Run(run.ID)
 	if has == nil || has.Share == nil || has.Share.Created != run.Created {
 		return fmt.Sprintf("region %s has no share of run %s, whose partition %d it has committed", r.name, run.ID, i)

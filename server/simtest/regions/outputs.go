@@ -30,7 +30,7 @@ func (r *region) replaceNode() {
 	r.nodes[i] = &node{region: r, id: sheaf.NodeID(fmt.Sprint(r.name, "-new", r.w.out.Replaced)), running: map[execution]bool{}}
 	r.nodes[i].register()
 	if r.w.chance(2) {
-		r.w.after(r.w.between(500, 2*outputsMs), func() {
+		r.w.after(r.w.between(500, 2*outputGraceMs), func() {
 			if r.leader != nil {
 				purge := &fsm.ChangeNode{Node: string(old.id), Change: &fsm.ChangeNode_Purge_{Purge: &fsm.ChangeNode_Purge{Force: true}}}
 				r.leader.propose(&fsm.Command{Body: &fsm.Command_ChangeNode{ChangeNode: purge}}, nil)
@@ -81,8 +81,8 @@ func (l *leader) dropLost(home string, commands []*fsm.Command) {
 	}
 }
 
-// pulse reports the outputs that the worker cannot reach.
-func (s *session) pulse() {
+// heartbeat reports the outputs that the worker cannot reach.
+func (s *session) heartbeat() {
 	if !s.open {
 		return
 	}
@@ -101,9 +101,9 @@ type outage struct {
 	since  int64
 }
 
-// remake invalidates the outputs of a run whose nodes have been down for at least graceMs. For a finished run it records the
+// invalidateLost invalidates the outputs of a run whose nodes have been down for at least graceMs. For a finished run it records the
 // loss.
-func (l *leader) remake(r *state.Run, graceMs int64) {
+func (l *leader) invalidateLost(r *state.Run, graceMs int64) {
 	invalidate := func(e *wire.Executions) {
 		if len(e.First) > 0 {
 			c := &fsm.InvalidateOutput{Outputs: e, Note: true}
@@ -133,7 +133,7 @@ func (l *leader) remake(r *state.Run, graceMs int64) {
 func (l *leader) retry(id sheaf.RunID, which fsm.RetryRun_Which) {
 	lost := which == fsm.RetryRun_WHICH_LOST
 	if r := l.snap().Run(id); r != nil && lost {
-		l.remake(r, 0)
+		l.invalidateLost(r, 0)
 	}
 	l.w.after(20, func() { // the losses are logged by now
 		before := l.snap().Run(id)
@@ -145,7 +145,7 @@ func (l *leader) retry(id sheaf.RunID, which fsm.RetryRun_Which) {
 				return
 			}
 			l.w.out.Retries++
-			for _, name := range names(l.workers) {
+			for _, name := range sortedNames(l.workers) {
 				if dispatch.NeedsResync(before, lost) {
 					l.workers[name].end()
 				}
@@ -161,7 +161,7 @@ func (r *region) readable(run *state.Run, i int, row table.Row) bool {
 		return n != nil && r.exists(n.ID)
 	}
 	other := r.w.find(n.Remote)
-	if other.dead || other.lacks(run, i, row) != "" {
+	if other.dead || other.checkOutput(run, i, row) != "" {
 		return false
 	}
 	share := other.snap().Run(run.ID)

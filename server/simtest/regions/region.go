@@ -29,15 +29,15 @@ type region struct {
 // leader is one term of a region's leader. Its state is lost with it.
 type leader struct {
 	*region
-	alive    bool
-	since    int64
-	core     *dispatch.Core
-	workers  map[string]*session   // regions that run partitions for this one
-	homes    map[string]*session   // regions for which this one runs partitions
-	away     map[string]int64      // since when a region has no session here
-	asked    map[sheaf.RunID]int64 // when a region was asked for its files
-	outages  map[string]outage
-	inflight []*proposal
+	alive           bool
+	since           int64
+	core            *dispatch.Core
+	workers         map[string]*session   // regions that run partitions for this one
+	homes           map[string]*session   // regions for which this one runs partitions
+	disconnectedAt  map[string]int64      // since when a region has no session here
+	listRequestedAt map[sheaf.RunID]int64 // when a region was asked for its files
+	outages         map[string]outage
+	inflight        []*proposal
 }
 
 // proposal is a command that is not in the log yet.
@@ -82,17 +82,17 @@ func (r *region) elect() {
 		return
 	}
 	l := &leader{region: r, alive: true, since: r.w.now, core: dispatch.New(), workers: map[string]*session{}, homes: map[string]*session{},
-		away: map[string]int64{}, asked: map[sheaf.RunID]int64{}}
+		disconnectedAt: map[string]int64{}, listRequestedAt: map[sheaf.RunID]int64{}}
 	r.leader, l.outages = l, map[string]outage{}
 	for _, n := range r.snap().Regions() {
-		l.away[n.Remote] = r.w.now
+		l.disconnectedAt[n.Remote] = r.w.now
 	}
 	for _, n := range r.nodes {
 		n.register()
 	}
 	for _, other := range r.w.regions {
 		if other != r {
-			l.seek(other)
+			l.connect(other)
 		}
 	}
 	l.tick()
@@ -113,7 +113,7 @@ func (r *region) crash(down int64) {
 		}
 	}
 	for _, list := range []map[string]*session{l.workers, l.homes} {
-		for _, name := range names(list) {
+		for _, name := range sortedNames(list) {
 			list[name].end()
 		}
 	}
@@ -185,10 +185,10 @@ func (l *leader) propose(c *fsm.Command, reply func(fsm.Reply)) {
 
 // follow does what every leader does after a command: it reports to homes and sends work to regions.
 func (l *leader) follow() {
-	for _, name := range names(l.homes) {
+	for _, name := range sortedNames(l.homes) {
 		l.homes[name].report()
 	}
-	for _, name := range names(l.workers) {
+	for _, name := range sortedNames(l.workers) {
 		l.workers[name].pump()
 	}
 }
@@ -199,9 +199,9 @@ func (l *leader) tick() {
 		return
 	}
 	l.w.after(l.w.between(40, 120), l.tick)
-	for _, name := range names(l.homes) {
+	for _, name := range sortedNames(l.homes) {
 		l.homes[name].copyFiles()
-		l.homes[name].pulse()
+		l.homes[name].heartbeat()
 	}
 	l.expireLeases()
 	snap := l.snap()
@@ -209,11 +209,11 @@ func (l *leader) tick() {
 	for r := range snap.LiveRuns() {
 		l.place(plan, r)
 		if r.Spread != nil {
-			l.silent(r)
+			l.checkSilentRegions(r)
 			l.list(r)
 		}
 		if r.Status == sheaf.RunMerging {
-			l.remake(r, outputsMs)
+			l.invalidateLost(r, outputGraceMs)
 		}
 	}
 	if len(plan.Placements) > 0 {
@@ -224,14 +224,14 @@ func (l *leader) tick() {
 		})
 	}
 	for x := range snap.Tombstones() {
-		if l.buried(x) {
+		if l.canReap(x) {
 			l.propose(&fsm.Command{Body: &fsm.Command_ReapRuns{ReapRuns: &fsm.ReapRuns{Runs: []string{string(x.Run)}}}}, nil)
 		}
 	}
 }
 
-// buried reports whether no client or region keeps anything of a deleted run.
-func (l *leader) buried(x *state.Tombstone) bool {
+// canReap reports whether no client or region keeps anything of a deleted run.
+func (l *leader) canReap(x *state.Tombstone) bool {
 	for _, n := range l.nodes {
 		for e := range n.running {
 			if e.run == string(x.Run) {
@@ -244,7 +244,7 @@ func (l *leader) buried(x *state.Tombstone) bool {
 		if row == nil {
 			continue
 		}
-		if s := l.workers[row.Remote]; s == nil || !s.open || s.keeps[x.Run] {
+		if s := l.workers[row.Remote]; s == nil || !s.open || s.stored[x.Run] {
 			return false
 		}
 	}
@@ -289,7 +289,7 @@ func (l *leader) place(plan *fsm.ApplyPlan, r *state.Run) {
 	for _, x := range r.Ready(l.w.now, 0, 12) {
 		for i := x.First; i <= x.Last; i++ {
 			n := to[l.w.rng.IntN(len(to))]
-			if n == nil || r.Excludes(n) != "" || r.Elsewhere(i, n) != "" || l.snap().AssignedOn(r, n.Number) > 8 {
+			if n == nil || r.Excludes(n) != "" || r.ExcludesPartition(i, n) != "" || l.snap().AssignedOn(r, n.Number) > 8 {
 				continue
 			}
 			plan.Placements = append(plan.Placements,
@@ -317,16 +317,16 @@ func (l *leader) placed(id sheaf.NodeID, e *wire.Executions) {
 	}
 }
 
-// silent tells the log about regions that a run needs and that have not answered for longer than the grace. The time
+// checkSilentRegions tells the log about regions that a run needs and that have not answered for longer than the grace. The time
 // counts from the beginning of this leader's term at the earliest.
-func (l *leader) silent(r *state.Run) {
+func (l *leader) checkSilentRegions(r *state.Run) {
 	for _, x := range r.Job.Multiregion.Regions {
 		if !l.snap().SilenceMatters(r, x.Name) {
 			continue
 		}
 		c := &fsm.RegionSilent{Run: string(r.ID), Region: x.Name}
 		if n := l.snap().Node(sheaf.RegionNode(x.Name)); n != nil {
-			since, away := l.away[n.Remote]
+			since, away := l.disconnectedAt[n.Remote]
 			if faultEarly {
 				since = l.w.contact[pair(l.name, n.Remote)]
 			}

@@ -32,7 +32,7 @@ func TestSeeds(t *testing.T) {
 		all.Restores += out.Restores
 		all.Silent += out.Silent
 		all.Moved += out.Moved
-		all.Again += out.Again
+		all.ReusedIDs += out.ReusedIDs
 		all.Listed += out.Listed
 		all.Retries += out.Retries
 		all.Replaced += out.Replaced
@@ -40,7 +40,7 @@ func TestSeeds(t *testing.T) {
 		all.Destroyed += out.Destroyed
 	}
 	t.Logf("%d seeds: %+v", n, all)
-	if *seed < 0 && min(all.Commits, all.Silent, all.Moved, all.Restores, all.Again, all.Listed,
+	if *seed < 0 && min(all.Commits, all.Silent, all.Moved, all.Restores, all.ReusedIDs, all.Listed,
 		all.Retries, all.Replaced, all.Corrupted, all.Destroyed) == 0 {
 		t.Error("the seeds prove too little")
 	}

@@ -16,19 +16,19 @@ import (
 // session connects a region that runs partitions, the worker, to the home of their runs. Messages arrive in order or
 // not at all.
 type session struct {
-	w      *world
-	worker *leader
-	home   *leader
-	node   sheaf.NodeID // the worker's row at home
-	book   *share.Book
-	over   bool
-	open   bool   // reconciled
-	number uint64 // in the home's dispatch core
-	lastUp int64
-	lastDn int64
+	w        *world
+	worker   *leader
+	home     *leader
+	node     sheaf.NodeID // the worker's row at home
+	book     *share.Book
+	closed   bool
+	open     bool   // reconciled
+	number   uint64 // in the home's dispatch core
+	lastUp   int64
+	lastDown int64
 
 	specs   map[sheaf.RunID]uint32 // generation of the runs that the worker knows, at home
-	keeps   map[sheaf.RunID]bool   // runs of which the worker may have something, at home
+	stored  map[sheaf.RunID]bool   // runs of which the worker may have something, at home
 	inbox   []func(done func())    // messages of the home that wait for the worker's log
 	busy    bool
 	outages *wire.Outages        // as last reported
@@ -36,16 +36,16 @@ type session struct {
 	reaped  map[sheaf.RunID]bool // deletions that the worker has to confirm
 }
 
-// seek opens sessions with a home for as long as the leader leads.
-func (l *leader) seek(home *region) {
+// connect opens sessions with a home for as long as the leader leads.
+func (l *leader) connect(home *region) {
 	if !l.alive {
 		return
 	}
-	l.w.after(l.w.between(150, 500), func() { l.seek(home) })
+	l.w.after(l.w.between(150, 500), func() { l.connect(home) })
 	if l.homes[home.name] != nil || !l.alive {
 		return
 	}
-	s := &session{w: l.w, worker: l, node: sheaf.RegionNode(l.name), specs: map[sheaf.RunID]uint32{}, keeps: map[sheaf.RunID]bool{},
+	s := &session{w: l.w, worker: l, node: sheaf.RegionNode(l.name), specs: map[sheaf.RunID]uint32{}, stored: map[sheaf.RunID]bool{},
 		reaped: map[sheaf.RunID]bool{}}
 	l.homes[home.name] = s
 	l.w.after(l.w.latency(), func() {
@@ -90,7 +90,7 @@ func (l *leader) welcome(s *session, h *wire.Hello) {
 		return
 	}
 	l.workers[s.worker.name], s.open, s.number = s, true, rec.Stream
-	delete(l.away, s.worker.name)
+	delete(l.disconnectedAt, s.worker.name)
 	s.down(func() {
 		s.handle(s.book.Welcome(s.worker.snap(), &wire.Welcome{Kill: rec.Kill, Start: rec.Start, Report: rec.Report}))
 		s.report()
@@ -103,8 +103,8 @@ func (l *leader) welcome(s *session, h *wire.Hello) {
 			Reason: "region " + s.worker.name + " no longer has them", Note: true}}}, nil)
 	}
 	for i, run := range h.Kept {
-		s.keeps[sheaf.RunID(run)] = true
-		if dispatch.Stranger(h, i, l.snap()) {
+		s.stored[sheaf.RunID(run)] = true
+		if dispatch.IsForeign(h, i, l.snap()) {
 			s.deleted(sheaf.RunID(run), &wire.RunEnd{Run: run, Unknown: true})
 			continue
 		}
@@ -132,7 +132,7 @@ func (s *session) pump() {
 		}
 		s.down(func() { s.handle(s.book.End(s.worker.snap(), &wire.RunEnd{Run: string(run)}, r.Status)) })
 	}
-	for run := range s.keeps {
+	for run := range s.stored {
 		if _, known := s.specs[run]; !known && snap.Tombstone(run) != nil && snap.Run(run) == nil {
 			s.specs[run] = 0 // deleted after its end
 		}
@@ -143,7 +143,7 @@ func (s *session) pump() {
 	for _, e := range s.home.core.Next(s.node, 64, snap) {
 		r := snap.Run(sheaf.RunID(e.Run))
 		if s.specs[r.ID] != r.Generation {
-			s.specs[r.ID], s.keeps[r.ID] = r.Generation, true
+			s.specs[r.ID], s.stored[r.ID] = r.Generation, true
 			spec := &wire.RunSpec{Run: e.Run, Generation: r.Generation, JobJson: r.ShareJSON(s.worker.name)}
 			of := &fsm.Share{Home: s.home.name, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), Created: r.Created}
 			if r.Job.Split != nil {
@@ -209,7 +209,7 @@ func (s *session) queue(do func(done func())) {
 }
 
 func (s *session) next() {
-	if s.busy || len(s.inbox) == 0 || s.over {
+	if s.busy || len(s.inbox) == 0 || s.closed {
 		return
 	}
 	do := s.inbox[0]
@@ -230,7 +230,7 @@ func (s *session) run(commands []*fsm.Command, done func()) {
 
 // report sends the home everything that has ended since the last call.
 func (s *session) report() {
-	if s.book == nil || s.over {
+	if s.book == nil || s.closed {
 		return
 	}
 	snap := s.worker.snap()
@@ -245,7 +245,7 @@ func (s *session) report() {
 	for _, run := range slices.Sorted(maps.Keys(s.reaped)) {
 		if s.reaped[run] && snap.Run(run) == nil && snap.Tombstone(run) == nil {
 			delete(s.reaped, run)
-			s.up(func() { delete(s.keeps, run) })
+			s.up(func() { delete(s.stored, run) })
 		}
 	}
 }
@@ -268,7 +268,7 @@ func (s *session) commit(x *wire.Results) {
 func (s *session) up(f func()) {
 	s.lastUp = max(s.lastUp, s.w.now+s.w.latency())
 	s.w.after(s.lastUp-s.w.now, func() {
-		if !s.over && s.home.alive && !s.w.cut[pair(s.worker.name, s.home.name)] {
+		if !s.closed && s.home.alive && !s.w.cut[pair(s.worker.name, s.home.name)] {
 			s.w.touch(s)
 			f()
 		}
@@ -277,9 +277,9 @@ func (s *session) up(f func()) {
 
 // down delivers f at the worker.
 func (s *session) down(f func()) {
-	s.lastDn = max(s.lastDn, s.w.now+s.w.latency())
-	s.w.after(s.lastDn-s.w.now, func() {
-		if !s.over && s.worker.alive && !s.w.cut[pair(s.worker.name, s.home.name)] {
+	s.lastDown = max(s.lastDown, s.w.now+s.w.latency())
+	s.w.after(s.lastDown-s.w.now, func() {
+		if !s.closed && s.worker.alive && !s.w.cut[pair(s.worker.name, s.home.name)] {
 			s.w.touch(s)
 			f()
 		}
@@ -292,18 +292,18 @@ func (w *world) latency() int64 { return w.between(5, 120) }
 func (w *world) touch(s *session) {
 	w.contact[pair(s.worker.name, s.home.name)] = w.now
 	for _, x := range [][2]*leader{{s.worker, s.home}, {s.home, s.worker}} {
-		if _, away := x[0].away[x[1].name]; away {
-			x[0].away[x[1].name] = w.now
+		if _, away := x[0].disconnectedAt[x[1].name]; away {
+			x[0].disconnectedAt[x[1].name] = w.now
 		}
 	}
 }
 
 // end ends a session. Messages in transit are lost.
 func (s *session) end() {
-	if s.over {
+	if s.closed {
 		return
 	}
-	s.over = true
+	s.closed = true
 	for name, x := range s.worker.homes {
 		if x == s {
 			delete(s.worker.homes, name)
@@ -311,7 +311,7 @@ func (s *session) end() {
 	}
 	if s.home != nil && s.home.workers[s.worker.name] == s {
 		delete(s.home.workers, s.worker.name)
-		s.home.away[s.worker.name] = s.w.now
+		s.home.disconnectedAt[s.worker.name] = s.w.now
 		s.home.core.Closed(s.node, s.number)
 	}
 	s.open = false
@@ -329,4 +329,4 @@ func (r *region) drop(other string) {
 	}
 }
 
-func names(m map[string]*session) []string { return slices.Sorted(maps.Keys(m)) }
+func sortedNames(m map[string]*session) []string { return slices.Sorted(maps.Keys(m)) }

@@ -55,7 +55,7 @@ func (u *user) submit(id string) {
 		j.Count = 10 + w.rng.IntN(60)
 	}
 	if !fixed && w.chance(2) {
-		w.files(&j)
+		w.addInputs(&j)
 	}
 	b, err := json.Marshal(j)
 	if err != nil {
@@ -74,7 +74,7 @@ func (u *user) submit(id string) {
 			Home: home.name}}}, nil)
 		w.after(700, func() {
 			switch r := home.snap().Run(sheaf.RunID(id)); {
-			case (r == nil || r.Share != nil) && !w.calm:
+			case (r == nil || r.Share != nil) && !w.faultsStopped:
 				ask()
 			case r != nil && r.Share == nil:
 				u.watch(home, id)
@@ -90,12 +90,12 @@ func (u *user) watch(home *region, id string) {
 	w.after(w.between(500, 3000), func() {
 		r := home.snap().Run(sheaf.RunID(id))
 		switch {
-		case w.calm || home.dead || r == nil || r.Share != nil:
+		case w.faultsStopped || home.dead || r == nil || r.Share != nil:
 		case !r.Status.Terminal() || home.leader == nil:
 			u.watch(home, id)
 		case w.chance(2):
 			w.after(w.between(0, 3*graceMs), func() { // a region that was away may be back by then
-				if home.leader != nil && !w.calm {
+				if home.leader != nil && !w.faultsStopped {
 					home.leader.retry(r.ID, []fsm.RetryRun_Which{fsm.RetryRun_WHICH_FAILED, fsm.RetryRun_WHICH_LOST}[w.rng.IntN(2)])
 				}
 				u.watch(home, id)
@@ -103,8 +103,8 @@ func (u *user) watch(home *region, id string) {
 		case w.chance(2):
 			home.leader.propose(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: id}}}, nil)
 			w.after(w.between(100, 4000), func() {
-				if !w.calm {
-					w.out.Again++
+				if !w.faultsStopped {
+					w.out.ReusedIDs++
 					u.submit(id)
 				}
 			})
@@ -154,7 +154,7 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 				if was != nil && was.Partitions != nil && was.Row(i).State == sheaf.PartitionSucceeded && was.Row(i).Output == row.Output {
 					continue
 				}
-				if made, ok := r.w.made[row.Output]; !ok || made != (output{run.Job.Meta["token"], i}) {
+				if made, ok := r.w.origins[row.Output]; !ok || made != (output{run.Job.Meta["token"], i}) {
 					r.w.fail("%s commits for partition %d of run %s (%s) the output of partition %d of %q",
 						r.name, i, run.ID, run.Job.Meta["token"], made.partition, made.token)
 				}
@@ -168,7 +168,7 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 
 // final checks how the runs ended.
 func (u *user) final() {
-	for _, home := range u.w.living() {
+	for _, home := range u.w.liveRegions() {
 		for r := range home.snap().Runs() {
 			if r.Share != nil {
 				continue
@@ -182,19 +182,19 @@ func (u *user) final() {
 			u.w.out.Listed += int(r.Manifest.Partitions)
 			for i, row := range r.Partitions.In(sheaf.PartitionSucceeded) {
 				if n := home.snap().NodeByNumber(row.Node); n != nil && n.Remote != "" && !r.Lost.Contains(i) {
-					if why := u.w.find(n.Remote).lacks(r, i, row); why != "" {
+					if why := u.w.find(n.Remote).checkOutput(r, i, row); why != "" {
 						u.w.fail("%s", why)
 					}
 				}
 			}
 			c := r.Counts()
-			c.Succeeded, c.Failed = c.Succeeded+unable(r), c.Failed-unable(r)
+			c.Succeeded, c.Failed = c.Succeeded+countClashFailures(r), c.Failed-countClashFailures(r)
 			if r.Generation > 1 { // a retry of lost outputs leaves cancelled partitions, which the job tolerates
 				c.Succeeded += c.Cancelled
 			}
 			choice := r.Job.Multiregion.Unreachable
 			whole := r.Status == sheaf.RunSucceeded && c.Succeeded == c.Total
-			if whole || clashed(r) || len(r.Spread.Removed) > 0 ||
+			if whole || hasIDClash(r) || len(r.Spread.Removed) > 0 ||
 				choice == sheaf.UnreachableSkip && r.Status == sheaf.RunSucceeded && c.Succeeded+c.Failed == c.Total ||
 				choice == sheaf.UnreachableFail && r.Status == sheaf.RunFailed && r.Stop == state.StopRegion {
 				continue
@@ -209,21 +209,21 @@ func (u *user) final() {
 func (u *user) recover() {
 	w := u.w
 	for _, which := range []fsm.RetryRun_Which{fsm.RetryRun_WHICH_FAILED, fsm.RetryRun_WHICH_LOST} {
-		for _, home := range w.living() {
+		for _, home := range w.liveRegions() {
 			for r := range home.snap().Runs() {
 				home.leader.retry(r.ID, which)
 			}
 		}
-		w.pass(100)
+		w.advance(100)
 		w.finish()
 	}
-	for _, home := range w.living() {
+	for _, home := range w.liveRegions() {
 		for r := range home.snap().Runs() {
 			if r.Share != nil {
 				continue
 			}
-			if c := r.Counts(); w.out.Destroyed == 0 && !clashed(r) &&
-				(r.Status != sheaf.RunSucceeded || c.Succeeded+unable(r) != c.Total) {
+			if c := r.Counts(); w.out.Destroyed == 0 && !hasIDClash(r) &&
+				(r.Status != sheaf.RunSucceeded || c.Succeeded+countClashFailures(r) != c.Total) {
 				w.fail("after a retry run %s of region %s is %s with %+v: %s", r.ID, home.name, r.Status, c, r.Error)
 			}
 			for _, x := range r.Committed(0, 0) {
@@ -237,16 +237,16 @@ func (u *user) recover() {
 	}
 }
 
-// clashed reports whether a run has failed because all its regions have or had another run with its ID.
-func clashed(r *state.Run) bool { return r.Stop == state.StopPrepare && isClash(r.Error) }
+// hasIDClash reports whether a run has failed because all its regions have or had another run with its ID.
+func hasIDClash(r *state.Run) bool { return r.Stop == state.StopPrepare && isClash(r.Error) }
 
 func isClash(message string) bool {
 	return strings.Contains(message, "another run") || strings.Contains(message, "was deleted")
 }
 
-// unable returns how many partitions have failed because the only region that has their files cannot run them: it has or had
+// countClashFailures returns how many partitions have failed because the only region that has their files cannot run them: it has or had
 // another run with that ID.
-func unable(r *state.Run) int {
+func countClashFailures(r *state.Run) int {
 	n := 0
 	for _, x := range r.Ranges(sheaf.PartitionFailed) {
 		for i := x.First; i <= x.Last; i++ {

@@ -18,25 +18,25 @@ import (
 
 // Durations in simulated milliseconds.
 const (
-	chaosMs   = 60_000
-	calmMs    = 400_000 // after this time without faults everything must have ended
-	graceMs   = 3_000   // of every job
-	outputsMs = 2_000   // until outputs on a node that is down are made again
-	acceptMs  = 2_000   // until an operator accepts a restored region
+	chaosMs        = 60_000
+	drainTimeoutMs = 400_000 // after this time without faults everything must have ended
+	graceMs        = 3_000   // of every job
+	outputGraceMs  = 2_000   // until outputs on a node that is down are made again
+	acceptMs       = 2_000   // until an operator accepts a restored region
 )
 
 // Outcome counts the events of one simulation.
 type Outcome struct {
-	Seed     uint64
-	Commands int
-	Commits  int // outputs of other regions
-	Cuts     int
-	Crashes  int
-	Restores int
-	Silent   int // regions that were silent for too long
-	Moved    int // partitions that needed more than one attempt
-	Listed   int // partitions of files
-	Again    int // IDs that were used for another run
+	Seed      uint64
+	Commands  int
+	Commits   int // outputs of other regions
+	Cuts      int
+	Crashes   int
+	Restores  int
+	Silent    int // regions that were silent for too long
+	Moved     int // partitions that needed more than one attempt
+	Listed    int // partitions of files
+	ReusedIDs int // IDs that were used for another run
 
 	Retries   int
 	Replaced  int // clients that were lost permanently
@@ -46,26 +46,26 @@ type Outcome struct {
 
 // Violation is the error for a broken guarantee.
 type Violation struct {
-	Seed uint64
-	What string
+	Seed    uint64
+	Message string
 }
 
 // Error returns a message with the seed, which reproduces the violation.
 func (v *Violation) Error() string {
-	return fmt.Sprintf("seed %d: %s\nrun it alone with: go test ./server/simtest/regions -run TestSeeds -seed %d", v.Seed, v.What, v.Seed)
+	return fmt.Sprintf("seed %d: %s\nrun it alone with: go test ./server/simtest/regions -run TestSeeds -seed %d", v.Seed, v.Message, v.Seed)
 }
 
 // world is a simulation.
 type world struct {
-	rng     *rand.Rand
-	now     int64
-	events  timeline.Timeline
-	regions []*region
-	cut     map[[2]string]bool  // pairs of regions that cannot reach each other, in order of name
-	contact map[[2]string]int64 // when such a pair last exchanged a message
-	made    map[table.Digest]output
-	calm    bool
-	out     Outcome
+	rng           *rand.Rand
+	now           int64
+	events        timeline.Timeline
+	regions       []*region
+	cut           map[[2]string]bool  // pairs of regions that cannot reach each other, in order of name
+	contact       map[[2]string]int64 // when such a pair last exchanged a message
+	origins       map[table.Digest]output
+	faultsStopped bool
+	out           Outcome
 }
 
 // output is the origin of an output: the run, as its submitter means it, and the partition.
@@ -78,8 +78,8 @@ type output struct {
 func Run(seed uint64) (out Outcome, err error) {
 	w := &world{
 		rng: rand.New(rand.NewPCG(seed, 0x4e6)), now: 1_000_000, cut: map[[2]string]bool{}, contact: map[[2]string]int64{},
-		made: map[table.Digest]output{},
-		out:  Outcome{Seed: seed},
+		origins: map[table.Digest]output{},
+		out:     Outcome{Seed: seed},
 	}
 	defer func() {
 		if r := recover(); r != nil {
@@ -99,10 +99,10 @@ func Run(seed uint64) (out Outcome, err error) {
 	u := &user{w: w}
 	u.start()
 	w.after(w.between(1000, 4000), w.fault)
-	w.pass(chaosMs)
-	w.calm = true
+	w.advance(chaosMs)
+	w.faultsStopped = true
 	clear(w.cut)
-	w.pass(10_000 + 2*graceMs) // all regions meet again, or are removed
+	w.advance(10_000 + 2*graceMs) // all regions meet again, or are removed
 	w.finish()
 	u.final()
 	u.recover()
@@ -111,21 +111,21 @@ func Run(seed uint64) (out Outcome, err error) {
 
 // finish checks liveness: without further faults every run ends.
 func (w *world) finish() {
-	for limit := w.now + calmMs; w.unfinished() != ""; w.pass(500) {
+	for limit := w.now + drainTimeoutMs; w.unfinished() != ""; w.advance(500) {
 		if w.now > limit {
-			w.fail("%s after %d s without faults", w.unfinished(), calmMs/1000)
+			w.fail("%s after %d s without faults", w.unfinished(), drainTimeoutMs/1000)
 		}
 	}
 }
 
-// living returns the regions that still exist.
-func (w *world) living() []*region {
+// liveRegions returns the regions that still exist.
+func (w *world) liveRegions() []*region {
 	return slices.DeleteFunc(slices.Clone(w.regions), func(r *region) bool { return r.dead })
 }
 
 // fault injects one fault and schedules the next one.
 func (w *world) fault() {
-	if w.calm {
+	if w.faultsStopped {
 		return
 	}
 	w.after(w.between(300, 4000), w.fault)
@@ -166,7 +166,7 @@ func (w *world) fault() {
 
 // unfinished returns something that has not ended, or "".
 func (w *world) unfinished() string {
-	for _, r := range w.living() {
+	for _, r := range w.liveRegions() {
 		if r.leader == nil {
 			return "region " + r.name + " has no leader"
 		}
@@ -188,7 +188,7 @@ func (w *world) unfinished() string {
 // output makes the output of an execution. No two are equal.
 func (w *world) output(token string, partition int) table.Digest {
 	d := table.Digest(sha256.Sum256(binary.LittleEndian.AppendUint64([]byte(token), w.rng.Uint64())))
-	w.made[d] = output{token, partition}
+	w.origins[d] = output{token, partition}
 	return d
 }
 
@@ -201,7 +201,7 @@ func pair(a, b string) [2]string {
 
 // fail ends the simulation.
 func (w *world) fail(format string, args ...any) {
-	panic(&Violation{Seed: w.out.Seed, What: fmt.Sprintf(format, args...)})
+	panic(&Violation{Seed: w.out.Seed, Message: fmt.Sprintf(format, args...)})
 }
 
 // chance returns true once in n times on average.
@@ -215,8 +215,8 @@ func (w *world) after(d int64, f func()) {
 	w.events.Add(w.now+d, f)
 }
 
-// pass executes the events of the next d ms.
-func (w *world) pass(d int64) {
+// advance executes the events of the next d ms.
+func (w *world) advance(d int64) {
 	for end := w.now + d; w.now < end; {
 		w.step()
 	}

@@ -3,10 +3,10 @@ package table
 import "iter"
 
 // Stamp records the raft index of the edit on the pages that it writes.
-func (e *Edit) Stamp(index uint64) { e.own.index = index }
+func (e *Edit) Stamp(index uint64) { e.owner.index = index }
 
-// Stretch describes the partitions of one page.
-type Stretch struct {
+// PageInfo describes the partitions of one page.
+type PageInfo struct {
 	First, Len int
 	States     States // that occur in it
 	Uniform    bool   // all its rows are equal
@@ -14,10 +14,10 @@ type Stretch struct {
 }
 
 // Stretches yields all pages in order, so that a reader can skip the rows that it knows.
-func (t *Table) Stretches() iter.Seq[Stretch] {
-	return func(yield func(Stretch) bool) {
+func (t *Table) Stretches() iter.Seq[PageInfo] {
+	return func(yield func(PageInfo) bool) {
 		for k := range t.pageCount() {
-			s := Stretch{First: k * pageSize, Len: t.pageLen(k)}
+			s := PageInfo{First: k * pageSize, Len: t.pageLen(k)}
 			if p := t.page(k); p == nil || p.data == nil {
 				s.Uniform, s.States = true, Set(t.Row(s.First).State)
 			} else {

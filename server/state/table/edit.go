@@ -9,28 +9,28 @@ import (
 
 // Edit makes the next version of a table. It belongs to one goroutine, and must not be used after Table was called.
 type Edit struct {
-	t     Table
-	own   *token
-	dirs  bool                         // groups is our own copy
-	nodes bool                         // nodes is our own copy
-	shelf [sheaf.PartitionStates]*page // full uniform pages, shared wherever one is needed
+	t            Table
+	owner        *token
+	ownsGroups   bool                         // groups is our own copy
+	ownsNodes    bool                         // nodes is our own copy
+	uniformPages [sheaf.PartitionStates]*page // full uniform pages, shared wherever one is needed
 }
 
 // Edit starts a change of t. t itself does not change.
-func (t *Table) Edit() *Edit { return &Edit{t: *t, own: new(token)} }
+func (t *Table) Edit() *Edit { return &Edit{t: *t, owner: new(token)} }
 
 // Table ends the edit and returns the new table.
 func (e *Edit) Table() *Table {
-	if e.nodes {
+	if e.ownsNodes {
 		e.t.nodes = slices.DeleteFunc(e.t.nodes, func(c NodeCount) bool { return c.Assigned == 0 && c.Committed == 0 })
 	}
 	t := e.t
-	e.own = nil
+	e.owner = nil
 	return &t
 }
 
 // Changed reports whether Set or Turn has changed anything.
-func (e *Edit) Changed() bool { return e.dirs }
+func (e *Edit) Changed() bool { return e.ownsGroups }
 
 // Len returns the number of partitions.
 func (e *Edit) Len() int { return e.t.n }
@@ -46,14 +46,14 @@ func (e *Edit) Set(i int, r Row) {
 	if uint(i) >= uint(e.t.n) {
 		panic(fmt.Sprintf("table: partition %d of %d", i, e.t.n))
 	}
-	g, p := e.write(i / pageSize)
+	g, p := e.writablePage(i / pageSize)
 	if p.data == nil {
 		p.materialize()
 	}
 	k := i % pageSize
 	old := p.state(k)
-	e.hold(old, p.u32(colNode, k), -1)
-	e.hold(r.State, r.Node, +1)
+	e.countOnNode(old, p.u32(colNode, k), -1)
+	e.countOnNode(r.State, r.Node, +1)
 	if old != r.State {
 		e.move(g, p, old, r.State, 1)
 	}
@@ -86,7 +86,7 @@ func (e *Edit) Turn(first, last int, from States, to sheaf.PartitionState, clean
 				e.replace(k, to)
 				continue
 			}
-		} else if p.in(from) == 0 {
+		} else if p.count(from) == 0 {
 			continue
 		}
 		for i := lo; i <= hi; i++ {
@@ -110,7 +110,7 @@ func (e *Edit) Turn(first, last int, from States, to sheaf.PartitionState, clean
 // replace replaces the uniform page k with a uniform page in state s.
 func (e *Edit) replace(k int, s sheaf.PartitionState) {
 	n := e.t.pageLen(k)
-	g := e.group(k / groupSize)
+	g := e.writableGroup(k / groupSize)
 	old := sheaf.PartitionPending
 	if p := g.pages[k%groupSize]; p != nil {
 		old = p.fill
@@ -125,46 +125,46 @@ func (e *Edit) replace(k int, s sheaf.PartitionState) {
 	case n < pageSize:
 		p = uniform(nil, n, s)
 	default:
-		if e.shelf[s] == nil {
-			e.shelf[s] = uniform(nil, n, s)
+		if e.uniformPages[s] == nil {
+			e.uniformPages[s] = uniform(nil, n, s)
 		}
-		p = e.shelf[s]
+		p = e.uniformPages[s]
 	}
 	g.pages[k%groupSize] = p
 }
 
-// write returns page k and its group for writing.
-func (e *Edit) write(k int) (*group, *page) {
-	g := e.group(k / groupSize)
+// writablePage returns page k and its group for writing.
+func (e *Edit) writablePage(k int) (*group, *page) {
+	g := e.writableGroup(k / groupSize)
 	p := g.pages[k%groupSize]
 	switch {
 	case p == nil:
-		p = uniform(e.own, e.t.pageLen(k), sheaf.PartitionPending)
+		p = uniform(e.owner, e.t.pageLen(k), sheaf.PartitionPending)
 		g.pages[k%groupSize] = p
-	case p.owner != e.own:
-		p = p.clone(e.own)
+	case p.owner != e.owner:
+		p = p.clone(e.owner)
 		g.pages[k%groupSize] = p
 	}
 	return g, p
 }
 
-// group returns a group for writing.
-func (e *Edit) group(i int) *group {
-	if e.own == nil {
+// writableGroup returns a group for writing.
+func (e *Edit) writableGroup(i int) *group {
+	if e.owner == nil {
 		panic("table: an edit is used after its end")
 	}
-	if !e.dirs {
+	if !e.ownsGroups {
 		e.t.groups = slices.Clone(e.t.groups)
-		e.dirs = true
+		e.ownsGroups = true
 	}
 	g := e.t.groups[i]
 	switch {
 	case g == nil:
 		n := e.t.groupLen(i)
-		g = &group{owner: e.own, pages: make([]*page, (n+pageSize-1)/pageSize)}
+		g = &group{owner: e.owner, pages: make([]*page, (n+pageSize-1)/pageSize)}
 		g.counts[sheaf.PartitionPending] = uint32(n)
-	case g.owner != e.own:
-		g = &group{owner: e.own, pages: slices.Clone(g.pages), counts: g.counts, delayed: g.delayed}
+	case g.owner != e.owner:
+		g = &group{owner: e.owner, pages: slices.Clone(g.pages), counts: g.counts, delayed: g.delayed}
 	}
 	e.t.groups[i] = g
 	return g
@@ -185,14 +185,14 @@ func (e *Edit) delay(g *group, p *page, d int) {
 	e.t.delayed += d
 }
 
-// hold adds d to the count of the node that holds a partition in state s.
-func (e *Edit) hold(s sheaf.PartitionState, node uint32, d int) {
+// countOnNode adds d to the count of the node that holds a partition in state s.
+func (e *Edit) countOnNode(s sheaf.PartitionState, node uint32, d int) {
 	if node == 0 || s != sheaf.PartitionAssigned && s != sheaf.PartitionSucceeded {
 		return
 	}
-	if !e.nodes {
+	if !e.ownsNodes {
 		e.t.nodes = slices.Clone(e.t.nodes)
-		e.nodes = true
+		e.ownsNodes = true
 	}
 	i, ok := findNode(e.t.nodes, node)
 	if !ok {

@@ -15,9 +15,9 @@ import (
 func (t *Table) Digest() uint64 {
 	h := xxh3.New()
 	var b [16]byte
-	for k, p := range t.touched() {
+	for k, p := range t.storedPages() {
 		binary.LittleEndian.PutUint64(b[:], uint64(k))
-		binary.LittleEndian.PutUint64(b[8:], p.sum())
+		binary.LittleEndian.PutUint64(b[8:], p.hash())
 		_, _ = h.Write(b[:])
 	}
 	binary.LittleEndian.PutUint64(b[:], uint64(t.n))
@@ -25,8 +25,8 @@ func (t *Table) Digest() uint64 {
 	return h.Sum64()
 }
 
-// touched yields the pages that exist, with their numbers.
-func (t *Table) touched() iter.Seq2[int, *page] {
+// storedPages yields the pages that exist, with their numbers.
+func (t *Table) storedPages() iter.Seq2[int, *page] {
 	return func(yield func(int, *page) bool) {
 		for gi, g := range t.groups {
 			if g == nil {
@@ -44,7 +44,7 @@ func (t *Table) touched() iter.Seq2[int, *page] {
 // Encoded yields the existing pages in the format that Decoder reads. A slice is valid until the next iteration.
 func (t *Table) Encoded() iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
-		for k, p := range t.touched() {
+		for k, p := range t.storedPages() {
 			b := p.data
 			if b == nil {
 				b = []byte{byte(p.fill)}
@@ -76,7 +76,7 @@ func (d *Decoder) Page(k int, b []byte) error {
 	if len(b) != n*rowBytes {
 		return fmt.Errorf("page %d has %d bytes, not %d", k, len(b), n*rowBytes)
 	}
-	g := d.e.group(k / groupSize)
+	g := d.e.writableGroup(k / groupSize)
 	p := &page{n: uint16(n), data: append([]byte(nil), b...)}
 	g.counts[sheaf.PartitionPending] -= uint32(n)
 	t.counts[sheaf.PartitionPending] -= n
@@ -91,7 +91,7 @@ func (d *Decoder) Page(k int, b []byte) error {
 		if s == sheaf.PartitionPending && p.started(i) != 0 {
 			d.e.delay(g, p, 1)
 		}
-		d.e.hold(s, p.u32(colNode, i), +1)
+		d.e.countOnNode(s, p.u32(colNode, i), +1)
 	}
 	g.pages[k%groupSize] = p
 	return nil

@@ -95,7 +95,7 @@ func (p *page) state(i int) sheaf.PartitionState {
 
 func (p *page) row(i int) Row {
 	if p.data == nil {
-		return fresh(p.fill)
+		return initialRow(p.fill)
 	}
 	n := int(p.n)
 	r := Row{
@@ -136,9 +136,9 @@ func (p *page) set(i int, r *Row) {
 	p.data[colFailure*n+i] = byte(r.Failure)
 }
 
-// sum returns the page's digest. It is computed once; two goroutines that compute it at the same time store the same
+// hash returns the page's digest. It is computed once; two goroutines that compute it at the same time store the same
 // value.
-func (p *page) sum() uint64 {
+func (p *page) hash() uint64 {
 	if d := p.digest.Load(); d != 0 {
 		return d
 	}

@@ -16,7 +16,7 @@ func (t *Table) Ranges(set States, from, most int) sheaf.Ranges {
 		if lo >= n {
 			return true
 		}
-		if p == nil || p.in(set) == n {
+		if p == nil || p.count(set) == n {
 			r = r.AddRange(base+lo, base+n-1)
 		} else {
 			for i := lo; i < n; i++ {
@@ -96,7 +96,7 @@ func (t *Table) In(s sheaf.PartitionState) iter.Seq2[int, Row] {
 		t.eachPage(Set(s), func(k int, p *page) bool {
 			for i := range t.pageLen(k) {
 				if p == nil {
-					if !yield(k*pageSize+i, fresh(s)) {
+					if !yield(k*pageSize+i, initialRow(s)) {
 						return false
 					}
 				} else if p.state(i) == s && !yield(k*pageSize+i, p.row(i)) {
@@ -152,7 +152,7 @@ func (t *Table) eachPage(set States, f func(k int, p *page) bool) {
 			if g != nil {
 				p = g.pages[k-first]
 			}
-			if p == nil && !pending || p != nil && p.in(set) == 0 {
+			if p == nil && !pending || p != nil && p.count(set) == 0 {
 				continue
 			}
 			if !f(k, p) {
@@ -162,8 +162,8 @@ func (t *Table) eachPage(set States, f func(k int, p *page) bool) {
 	}
 }
 
-// in returns the number of partitions of the page in one of the states of set.
-func (p *page) in(set States) int {
+// count returns the number of partitions of the page in one of the states of set.
+func (p *page) count(set States) int {
 	n := 0
 	for s, c := range p.counts {
 		if set.Has(sheaf.PartitionState(s)) {

@@ -69,8 +69,8 @@ type NodeCount struct {
 	Committed uint32 // succeeded partitions whose output lies there
 }
 
-// fresh returns the row of an untouched partition.
-func fresh(s sheaf.PartitionState) Row { return Row{State: s, ExitCode: -1} }
+// initialRow returns the row of an untouched partition.
+func initialRow(s sheaf.PartitionState) Row { return Row{State: s, ExitCode: -1} }
 
 // groupSize is the number of pages per group: small enough to copy a group for one partition, and large enough that
 // ten million partitions need only 153 groups.
@@ -130,7 +130,7 @@ func (t *Table) Row(i int) Row {
 	if uint(i) >= uint(t.n) {
 		panic(fmt.Sprintf("table: partition %d of %d", i, t.n))
 	}
-	return fresh(sheaf.PartitionPending)
+	return initialRow(sheaf.PartitionPending)
 }
 
 // page returns page k, or nil if it is untouched.

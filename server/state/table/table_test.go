@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// heapOf returns the number of bytes that build leaves on the heap.
-func heapOf(build func() any) (bytes uint64, keep any) {
+// heapGrowth returns the number of bytes that build leaves on the heap.
+func heapGrowth(build func() any) (bytes uint64, keep any) {
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.GC()
@@ -32,7 +32,7 @@ func succeeded(i int) Row {
 
 func TestMillionPartitionsTakeAtMost96BytesEach(t *testing.T) {
 	const n = 1_000_000
-	heap, keep := heapOf(func() any {
+	heap, keep := heapGrowth(func() any {
 		table := New(n)
 		for first := 0; first < n; first += 1000 { // commits of a thousand each
 			e := table.Edit()
@@ -57,7 +57,7 @@ func TestMillionPartitionsTakeAtMost96BytesEach(t *testing.T) {
 // partitions do not take a thousand whole pages.
 func TestSmallRunsTakeSmallTables(t *testing.T) {
 	const runs = 2000
-	heap, keep := heapOf(func() any {
+	heap, keep := heapGrowth(func() any {
 		all := make([]*Table, runs)
 		for k := range all {
 			e := New(3).Edit()
@@ -78,13 +78,13 @@ func TestSmallRunsTakeSmallTables(t *testing.T) {
 }
 
 func TestTenMillionUntouchedTakeKilobytes(t *testing.T) {
-	heap, keep := heapOf(func() any { return New(sheaf.MaxPartitions) })
+	heap, keep := heapGrowth(func() any { return New(sheaf.MaxPartitions) })
 	if heap > 64<<10 {
 		t.Errorf("%d bytes", heap)
 	}
 	e := keep.(*Table).Edit()
 	e.Turn(0, sheaf.MaxPartitions-1, Set(sheaf.PartitionPending), sheaf.PartitionCancelled, false)
-	heap, cancelled := heapOf(func() any { return e.Table() })
+	heap, cancelled := heapGrowth(func() any { return e.Table() })
 	if heap > 1<<20 {
 		t.Errorf("cancelled: %d bytes", heap)
 	}
@@ -207,14 +207,14 @@ func check(t *rapid.T, table *Table, m model) {
 	}
 }
 
-// TestTableIsWhatItsEditsSay compares tables with plain slices: edits take effect, the tables before them do not
+// TestTableMatchesModel compares tables with plain slices: edits take effect, the tables before them do not
 // change, and encoded tables decode to the same.
-func TestTableIsWhatItsEditsSay(t *testing.T) {
+func TestTableMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.SampledFrom([]int{1, 3, 255, 256, 257, 700}).Draw(t, "n")
 		table, m := New(n), make(model, n)
 		for i := range m {
-			m[i] = fresh(sheaf.PartitionPending)
+			m[i] = initialRow(sheaf.PartitionPending)
 		}
 		for range rapid.IntRange(1, 5).Draw(t, "edits") {
 			old, was := table, slices.Clone(m)
@@ -227,7 +227,7 @@ func TestTableIsWhatItsEditsSay(t *testing.T) {
 					clean := rapid.Bool().Draw(t, "clean")
 					e.Turn(first, last, Set(0, 1, 4), to, clean)
 					for i := first; i <= last; i++ {
-						m[i] = turned(m[i], to, clean)
+						m[i] = transitioned(m[i], to, clean)
 					}
 					continue
 				}
@@ -253,8 +253,8 @@ func TestTableIsWhatItsEditsSay(t *testing.T) {
 	})
 }
 
-// turned returns a row after Turn.
-func turned(r Row, to sheaf.PartitionState, clean bool) Row {
+// transitioned returns a row after Turn.
+func transitioned(r Row, to sheaf.PartitionState, clean bool) Row {
 	if !Set(0, 1, 4).Has(r.State) || r.State == to && !clean {
 		return r
 	}
@@ -271,7 +271,7 @@ func turned(r Row, to sheaf.PartitionState, clean bool) Row {
 	return r
 }
 
-func TestDecoderRefusesWhatDoesNotBelong(t *testing.T) {
+func TestDecoderRejectsInvalidPages(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		page int
