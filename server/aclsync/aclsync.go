@@ -59,7 +59,7 @@ func sourceCluster(row any) string {
 	case *state.Token:
 		return x.From
 	}
-	panic(fmt.Sprintf("rules: a row is a %T", row))
+	panic(fmt.Sprintf("aclsync: a row is a %T", row))
 }
 
 // ruleMessage returns a row as regions send it to each other.
@@ -76,13 +76,13 @@ func ruleMessage(row any) proto.Message {
 			SecretSha256: x.Secret[:],
 		}
 	}
-	panic(fmt.Sprintf("rules: a row is a %T", row))
+	panic(fmt.Sprintf("aclsync: a row is a %T", row))
 }
 
 func ruleDigest(row any) digest {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(ruleMessage(row))
 	if err != nil {
-		panic("rules: encode a rule: " + err.Error()) // all names are UTF-8: the log has them from JSON
+		panic("aclsync: encode a rule: " + err.Error()) // all names are UTF-8: the log has them from JSON
 	}
 	sum := sha256.Sum256(b)
 	return digest(sum[:])
@@ -99,24 +99,24 @@ func (d Difference) String() string { return fmt.Sprintf("%s %q: %s", d.Kind, d.
 
 // differences compares rules of another cluster with those of a snapshot, for a region that does not follow that cluster
 // yet. Rows that it once copied from there are out of date at most.
-func differences(snap *state.Snapshot, cluster string, there *wire.AccessChanges, acl bool) []Difference {
+func differences(snap *state.Snapshot, cluster string, remote *wire.AccessChanges, acl bool) []Difference {
 	var list []Difference
-	for _, p := range there.GetPutPolicies() {
-		here := snap.Policy(p.Name)
+	for _, p := range remote.GetPutPolicies() {
+		local := snap.Policy(p.Name)
 		switch {
-		case here == nil && acl && p.Name == sheaf.AnonymousPolicy:
+		case local == nil && acl && p.Name == sheaf.AnonymousPolicy:
 			list = append(list, Difference{"policy", p.Name,
-				"only the authoritative region has it, and it would give rights to requests without a token here"})
-		case here != nil && here.From != cluster && here.Rules != p.Rules:
+				"only the authoritative region has it, and it would grant permissions to requests without a token here"})
+		case local != nil && local.From != cluster && local.Rules != p.Rules:
 			list = append(list, Difference{"policy", p.Name, "the rules differ"})
 		}
 	}
-	for _, n := range there.GetPutNamespaces() {
-		here := snap.Namespace(n.Name)
-		if here != nil && here.From != cluster && n.Name != sheaf.DefaultNamespace && here.Description != "" && n.Description != "" &&
-			here.Description != n.Description {
+	for _, n := range remote.GetPutNamespaces() {
+		local := snap.Namespace(n.Name)
+		if local != nil && local.From != cluster && n.Name != sheaf.DefaultNamespace && local.Description != "" && n.Description != "" &&
+			local.Description != n.Description {
 			list = append(list, Difference{"namespace", n.Name, fmt.Sprintf("it is %q here, and %q in the authoritative region",
-				here.Description, n.Description)})
+				local.Description, n.Description)})
 		}
 	}
 	return list

@@ -58,30 +58,30 @@ func (c *cluster) token(accessor string, global bool) {
 
 // TestChangesFitIntoTheLog: rules of any size and number are copied in entries of the log, tokens behind their policies.
 func TestChangesFitIntoTheLog(t *testing.T) {
-	there, here := newCluster(t, "there"), newCluster(t, "here")
+	remote, local := newCluster(t, "there"), newCluster(t, "here")
 	long := "node {}" + strings.Repeat(" ", acl.MaxRules-7)
 	for i := range 20 {
 		rules := long
 		if i%2 == 0 {
 			rules = "node {}"
 		}
-		there.write(&fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{{Name: fmt.Sprint("p", i), Rules: rules}}})
+		remote.write(&fsm.WriteACL{PutPolicies: []*fsm.ACLPolicy{{Name: fmt.Sprint("p", i), Rules: rules}}})
 	}
 	for i := range 500 {
-		there.token(fmt.Sprintf("t%03d", i), i != 7)
+		remote.token(fmt.Sprintf("t%03d", i), i != 7)
 	}
 	follow := func(changes *wire.AccessChanges) {
 		t.Helper()
-		here.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: &fsm.FollowAccess{Cluster: "there", Changes: changes}}})
+		local.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: &fsm.FollowAccess{Cluster: "there", Changes: changes}}})
 	}
 	follow(nil)
-	known, err := parseHello(followerHello(here.snap()))
+	known, err := parseHello(followerHello(local.snap()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := known.diff(there.snap())
+	all := known.diff(remote.snap())
 	for _, changes := range all {
-		if len(changes.PutTokens) > 0 && here.snap().Policy("p0") == nil {
+		if len(changes.PutTokens) > 0 && local.snap().Policy("p0") == nil {
 			t.Error("a token comes before its policy")
 		}
 		follow(changes)
@@ -89,23 +89,23 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 	if len(all) < 12 || len(all) > 40 {
 		t.Errorf("%d entries", len(all))
 	}
-	if n := len(slices.Collect(here.snap().Tokens())); n != 499 || here.snap().Token("t007") != nil ||
-		len(here.snap().Policy("p1").Rules) != len(long) {
+	if n := len(slices.Collect(local.snap().Tokens())); n != 499 || local.snap().Token("t007") != nil ||
+		len(local.snap().Policy("p1").Rules) != len(long) {
 		t.Errorf("%d tokens were copied", n)
 	}
 
 	// A follower that begins again gets only the differences.
-	there.write(&fsm.WriteACL{DeletePolicies: []string{"p1"}, DeleteTokens: []string{"t001"}})
-	there.token("new", true)
-	if known, err = parseHello(followerHello(here.snap())); err != nil {
+	remote.write(&fsm.WriteACL{DeletePolicies: []string{"p1"}, DeleteTokens: []string{"t001"}})
+	remote.token("new", true)
+	if known, err = parseHello(followerHello(local.snap())); err != nil {
 		t.Fatal(err)
 	}
-	all = known.diff(there.snap())
+	all = known.diff(remote.snap())
 	if len(all) != 1 || !slices.Equal(all[0].DeletePolicies, []string{"p1"}) || !slices.Equal(all[0].DeleteTokens, []string{"t001"}) ||
 		len(all[0].PutTokens) != 1 || len(all[0].PutPolicies) != 0 {
 		t.Errorf("changes %v", all)
 	}
-	if all = known.diff(there.snap()); len(all) != 0 {
+	if all = known.diff(remote.snap()); len(all) != 0 {
 		t.Errorf("the same again: %v", all)
 	}
 	if _, err := parseHello(&wire.AccessFollower{Names: []string{"policy/x"}, Digests: []byte("short")}); err == nil {
@@ -120,8 +120,8 @@ func TestClosedNamespaces(t *testing.T) {
 		c.apply(&fsm.Command{Body: &fsm.Command_FollowAccess{FollowAccess: x}})
 		return nil
 	}}
-	secret := func(what fsm.WriteSecret_What) {
-		c.apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{What: what, Namespace: "lab", Name: "key",
+	secret := func(op fsm.WriteSecret_What) {
+		c.apply(&fsm.Command{Body: &fsm.Command_WriteSecret{WriteSecret: &fsm.WriteSecret{What: op, Namespace: "lab", Name: "key",
 			Sealed: []byte("x")}}})
 	}
 	for _, x := range []*fsm.FollowAccess{
@@ -137,8 +137,8 @@ func TestClosedNamespaces(t *testing.T) {
 		&fsm.FollowAccess{Cluster: "there", Changes: &wire.AccessChanges{DeleteNamespaces: []string{"lab"}}}); err != nil {
 		t.Fatal(err)
 	}
-	was := c.index
-	if err := f.reapClosed(t.Context()); err != nil || c.index != was || !c.snap().Namespace("lab").Closed {
+	previous := c.index
+	if err := f.reapClosed(t.Context()); err != nil || c.index != previous || !c.snap().Namespace("lab").Closed {
 		t.Errorf("%v, and the namespace is %+v", err, c.snap().Namespace("lab"))
 	}
 	secret(fsm.WriteSecret_WHAT_DELETE)

@@ -70,12 +70,12 @@ func (f *Follower) Problem() Problem {
 func (f *Follower) setProblem(p Problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	was := f.problem
+	previous := f.problem
 	f.problem = p
 	switch {
 	case sheaf.ClassOf(p.Err) != sheaf.Conflict:
 		f.Logger.Debug("follow the access rules of the authoritative region", "region", f.Region, "error", p.Err)
-	case was.Err == nil || was.Err.Error() != p.Err.Error() || !slices.Equal(was.Differences, p.Differences):
+	case previous.Err == nil || previous.Err.Error() != p.Err.Error() || !slices.Equal(previous.Differences, p.Differences):
 		f.Logger.Warn("this region keeps its own access rules, and does not follow the authoritative region", "region", f.Region,
 			"error", p.Err, "differences", p.Differences)
 	}
@@ -93,15 +93,15 @@ func (f *Follower) follow(ctx context.Context) error {
 	for {
 		changed := f.Changed()
 		conn, err := f.Connect(f.Region)
-		var pause <-chan time.Time
+		var delay <-chan time.Time
 		if err == nil {
-			err, pause = f.session(ctx, conn), time.After(retryBackoff)
+			err, delay = f.session(ctx, conn), time.After(retryBackoff)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if errors.Is(err, errRestart) {
-			changed, pause = nil, time.After(restartDelay)
+			changed, delay = nil, time.After(restartDelay)
 		} else {
 			f.setProblem(Problem{Err: err})
 		}
@@ -109,7 +109,7 @@ func (f *Follower) follow(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-changed:
-		case <-pause:
+		case <-delay:
 		}
 	}
 }
@@ -131,16 +131,16 @@ func (f *Follower) runReaper(ctx context.Context) error {
 }
 
 func (f *Follower) reapClosed(ctx context.Context) error {
-	snap, gone := f.Snapshot(), new(wire.AccessChanges)
+	snap, deletions := f.Snapshot(), new(wire.AccessChanges)
 	for n := range snap.Namespaces() {
-		if n.Closed && n.From == snap.Authority() && !snap.InUse(n.Name) && len(gone.DeleteNamespaces) < maxReapBatch {
-			gone.DeleteNamespaces = append(gone.DeleteNamespaces, n.Name)
+		if n.Closed && n.From == snap.Authority() && !snap.InUse(n.Name) && len(deletions.DeleteNamespaces) < maxReapBatch {
+			deletions.DeleteNamespaces = append(deletions.DeleteNamespaces, n.Name)
 		}
 	}
-	if len(gone.DeleteNamespaces) == 0 {
+	if len(deletions.DeleteNamespaces) == 0 {
 		return nil
 	}
-	return f.Apply(ctx, &fsm.FollowAccess{Cluster: snap.Authority(), Changes: gone})
+	return f.Apply(ctx, &fsm.FollowAccess{Cluster: snap.Authority(), Changes: deletions})
 }
 
 // session follows the rules over one stream.
@@ -149,8 +149,8 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 	defer cancel(nil)
 	raised := f.Level() // before the snapshot, so that no change is missed
 	snap := f.Snapshot()
-	follows := snap.Authority() != ""
-	if follows {
+	following := snap.Authority() != ""
+	if following {
 		raised = nil
 	}
 	go watch(ctx, snap, raised, cancel)
@@ -161,7 +161,7 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 	if err := stream.Send(followerHello(snap)); err != nil {
 		return err
 	}
-	differ := []Difference{}
+	diffs := []Difference{}
 	for {
 		u, err := stream.Recv()
 		switch {
@@ -172,13 +172,14 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 		case f.ACL && !u.Acl:
 			err = f.reject(stream,
 				Problem{
-					Err: sheaf.Conflict.Errorf("region %q is authoritative and has ACLs disabled, so anyone there could grant rights here",
+					Err: sheaf.Conflict.Errorf(
+						"region %q is authoritative and has ACLs disabled, so anyone there could grant permissions here",
 						f.Region).WithField("acl").WithHint("set acl { enabled = true } on its agents"),
 				})
-		case !follows:
-			differ = append(differ, differences(snap, u.Cluster, u.GetChanges(), f.ACL)...)
+		case !following:
+			diffs = append(diffs, differences(snap, u.Cluster, u.GetChanges(), f.ACL)...)
 			if u.Index != 0 {
-				err = f.startFollowing(ctx, stream, snap, u, differ)
+				err = f.startFollowing(ctx, stream, snap, u, diffs)
 			}
 		case snap.Authority() != u.Cluster: // the region has another cluster now, or another region is authoritative
 			next := new(fsm.FollowAccess)
@@ -219,7 +220,8 @@ func watch(ctx context.Context, snap *state.Snapshot, raised <-chan struct{}, ca
 func followerHello(snap *state.Snapshot) *wire.AccessFollower {
 	m := &wire.AccessFollower{Level: snap.Level()}
 	for name, row := range sharedRules(snap) {
-		if snap.Authority() != "" && sourceCluster(row) != snap.Authority() || snap.Authority() == "" && strings.HasPrefix(name, kindToken) {
+		if snap.Authority() != "" && sourceCluster(row) != snap.Authority() ||
+			snap.Authority() == "" && strings.HasPrefix(name, kindToken) {
 			continue
 		}
 		d := ruleDigest(row)
@@ -244,12 +246,13 @@ func (f *Follower) reject(stream grpc.BidiStreamingClient[wire.AccessFollower, w
 }
 
 // startFollowing makes this region follow the other one, if no rules differ.
-func (f *Follower) startFollowing(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate], snap *state.Snapshot,
-	u *wire.AccessUpdate, differ []Difference) error {
+func (f *Follower) startFollowing(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate],
+	snap *state.Snapshot,
+	u *wire.AccessUpdate, diffs []Difference) error {
 	switch {
-	case len(differ) > 0:
+	case len(diffs) > 0:
 		return f.reject(stream,
-			Problem{Differences: differ[:min(len(differ), maxDifferences)],
+			Problem{Differences: diffs[:min(len(diffs), maxDifferences)],
 				Err: sheaf.Conflict.Errorf("region %q has other policies or namespaces with the same names", f.Region).
 					WithField("federation").
 					WithHint(
@@ -278,7 +281,7 @@ func (f *Follower) applyUpdate(ctx context.Context, stream grpc.BidiStreamingCli
 			err = f.Apply(ctx, &fsm.FollowAccess{Cluster: u.Cluster, Changes: changes})
 		}
 		if err != nil {
-			return fmt.Errorf("take over access rules of region %q: %w", f.Region, err)
+			return fmt.Errorf("replicate the access rules of region %q: %w", f.Region, err)
 		}
 	}
 	if u.Index == 0 {

@@ -72,22 +72,22 @@ func (p *Publisher) Serve(region string, stream grpc.BidiStreamingServer[wire.Ac
 	if err != nil {
 		return err
 	}
-	is := new(progress)
-	p.update(func() { p.streams[region] = is })
+	prog := new(progress)
+	p.update(func() { p.streams[region] = prog })
 	defer p.update(func() {
-		if p.streams[region] == is {
+		if p.streams[region] == prog {
 			delete(p.streams, region)
 		}
 	})
-	left := make(chan error, 1)
+	recvErr := make(chan error, 1)
 	go func() { // ends with the stream
 		for {
 			m, err := stream.Recv()
 			if err != nil {
-				left <- err
+				recvErr <- err
 				return
 			}
-			p.update(func() { is.applied = m.Applied })
+			p.update(func() { prog.applied = m.Applied })
 		}
 	}()
 	for {
@@ -105,7 +105,7 @@ func (p *Publisher) Serve(region string, stream grpc.BidiStreamingServer[wire.Ac
 		case <-snap.WatchNamespaces():
 		case <-snap.WatchTokens():
 		case <-snap.Abandoned():
-		case err := <-left:
+		case err := <-recvErr:
 			return err
 		case <-p.termCtx.Done():
 			return sheaf.Unavailable.New("this server no longer leads the authoritative region").WithHint("try again")
@@ -139,20 +139,20 @@ func parseHello(m *wire.AccessFollower) (replica, error) {
 
 // diff returns the changes that lead from the known rules to those of a snapshot, and records them as known.
 func (c replica) diff(snap *state.Snapshot) []*wire.AccessChanges {
-	changed, gone := map[string]any{}, maps.Clone(c)
+	changed, deleted := map[string]any{}, maps.Clone(c)
 	for name, row := range sharedRules(snap) {
-		delete(gone, name)
-		was, known := c[name]
-		if known && was.row == row {
+		delete(deleted, name)
+		previous, known := c[name]
+		if known && previous.row == row {
 			continue // rows never change
 		}
-		is := rule{row, ruleDigest(row)}
-		if !known || was.digest != is.digest {
+		current := rule{row, ruleDigest(row)}
+		if !known || previous.digest != current.digest {
 			changed[name] = row
 		}
-		c[name] = is
+		c[name] = current
 	}
-	for name := range gone {
+	for name := range deleted {
 		changed[name] = nil
 		delete(c, name)
 	}
@@ -187,27 +187,27 @@ func pack(names []string, changed map[string]any) []*wire.AccessChanges {
 }
 
 // addChange adds a change to a message, and returns its size. The row is nil if the rule was deleted.
-func addChange(to *wire.AccessChanges, name string, row any) int {
+func addChange(changes *wire.AccessChanges, name string, row any) int {
 	if row != nil {
 		m := ruleMessage(row)
 		switch x := m.(type) {
 		case *wire.SharedPolicy:
-			to.PutPolicies = append(to.PutPolicies, x)
+			changes.PutPolicies = append(changes.PutPolicies, x)
 		case *wire.SharedNamespace:
-			to.PutNamespaces = append(to.PutNamespaces, x)
+			changes.PutNamespaces = append(changes.PutNamespaces, x)
 		case *wire.SharedToken:
-			to.PutTokens = append(to.PutTokens, x)
+			changes.PutTokens = append(changes.PutTokens, x)
 		}
 		return proto.Size(m)
 	}
 	kind, name, _ := strings.Cut(name, "/")
 	switch kind + "/" {
 	case kindPolicy:
-		to.DeletePolicies = append(to.DeletePolicies, name)
+		changes.DeletePolicies = append(changes.DeletePolicies, name)
 	case kindNamespace:
-		to.DeleteNamespaces = append(to.DeleteNamespaces, name)
+		changes.DeleteNamespaces = append(changes.DeleteNamespaces, name)
 	case kindToken:
-		to.DeleteTokens = append(to.DeleteTokens, name)
+		changes.DeleteTokens = append(changes.DeleteTokens, name)
 	}
 	return len(name)
 }

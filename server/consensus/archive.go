@@ -25,11 +25,7 @@ type Archive struct {
 }
 
 func newArchive(m *raft.SnapshotMeta) Archive {
-	a := Archive{Index: m.Index, Term: m.Term, Size: m.Size}
-	for _, s := range m.Configuration.Servers {
-		a.Servers = append(a.Servers, Peer{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
-	}
-	return a
+	return Archive{Index: m.Index, Term: m.Term, Size: m.Size, Servers: configPeers(m.Configuration)}
 }
 
 // ArchivePrefix is the beginning of every saved snapshot, in all versions.
@@ -42,13 +38,13 @@ func OpenArchive(path string) (Archive, io.ReadCloser, error) {
 	if err == nil {
 		err = verifyBody(f, path, meta, offset)
 	}
-	var damage *sheaf.Error
+	var corruption *sheaf.Error
 	switch {
 	case errors.Is(err, ErrForeign):
 		return Archive{}, nil, sheaf.Invalid.Errorf("%s was written by a newer version", path).WithCause(ErrForeign).WithField(path).
 			WithHint("use an agent of that version")
-	case errors.Is(err, ErrCorrupt) && errors.As(err, &damage):
-		return Archive{}, nil, sheaf.Invalid.Errorf("%s is not a complete snapshot", path).WithCause(damage.Err).WithField(path).
+	case errors.Is(err, ErrCorrupt) && errors.As(err, &corruption):
+		return Archive{}, nil, sheaf.Invalid.Errorf("%s is not a complete snapshot", path).WithCause(corruption.Err).WithField(path).
 			WithHint("take another: agent operator snapshot save FILE")
 	case err != nil:
 		return Archive{}, nil, err
@@ -68,11 +64,11 @@ func (n *Node) Save(ctx context.Context, w io.Writer) (Archive, error) {
 	}
 	defer rc.Close()
 	sum := sha256.New()
-	to := io.MultiWriter(w, sum)
-	if err := writeHeader(to, *meta); err != nil {
+	dst := io.MultiWriter(w, sum)
+	if err := writeHeader(dst, *meta); err != nil {
 		return Archive{}, err
 	}
-	if _, err := io.CopyBuffer(struct{ io.Writer }{to}, rc, make([]byte, snapshotBuffer)); err != nil {
+	if _, err := io.CopyBuffer(struct{ io.Writer }{dst}, rc, make([]byte, snapshotBuffer)); err != nil {
 		return Archive{}, fmt.Errorf("write the snapshot: %w", err)
 	}
 	_, err = w.Write(sum.Sum(nil))

@@ -67,7 +67,8 @@ func (n *Node) startAutopilot(ctx context.Context, r *raft.Raft) (stop func()) {
 type failedOnlyPromoter struct{ autopilot.StablePromoter }
 
 // FilterFailedServerRemovals implements autopilot.Promoter.
-func (*failedOnlyPromoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
+func (*failedOnlyPromoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.State,
+	f *autopilot.FailedServers) *autopilot.FailedServers {
 	waiting := func(x *autopilot.Server) bool { return x.NodeStatus != autopilot.NodeFailed }
 	f.FailedVoters = slices.DeleteFunc(f.FailedVoters, waiting)
 	f.FailedNonVoters = slices.DeleteFunc(f.FailedNonVoters, waiting)
@@ -139,11 +140,11 @@ func (s *autopilotDelegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 // liveStatus returns a live server's status for its leader. Two clusters in one gossip pool may both have added a new
 // server, and the length of its log does not show to which one it belongs. The server gets a vote once it reports this
 // cluster, and is removed if it reports another.
-func liveStatus(its, ours string, voter bool) autopilot.NodeStatus {
+func liveStatus(serverCluster, ownCluster string, voter bool) autopilot.NodeStatus {
 	switch {
-	case voter || its == ours:
+	case voter || serverCluster == ownCluster:
 		return autopilot.NodeAlive
-	case its == "":
+	case serverCluster == "":
 		return autopilot.NodeUnknown
 	}
 	return autopilot.NodeFailed

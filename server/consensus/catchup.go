@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -26,8 +27,6 @@ func (n *Node) AwaitCatchUp(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	tick := time.NewTicker(catchUpPoll)
-	defer tick.Stop()
 	var committed uint64 // the first value seen: under load, the machine may never reach the latest one
 	for {
 		r := n.raft.Load()
@@ -41,12 +40,10 @@ func (n *Node) AwaitCatchUp(ctx context.Context) error {
 		if leader, _ := n.Leader(); committed == 0 && leader == "" {
 			return sheaf.Unavailable.New(
 				"this server has heard from no leader since it started, so it does not know which entries of its log were committed").
-				WithHint("start the other servers; if they are lost for good, see `agent operator raft recover`")
+				WithHint("start the other servers; if they are permanently lost, see `agent operator raft recover`")
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, catchUpPoll) != nil {
 			return sheaf.Unavailable.New("this server is still catching up with the leader").WithHint("try again in a moment")
-		case <-tick.C:
 		}
 	}
 }

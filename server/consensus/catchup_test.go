@@ -16,22 +16,23 @@ import (
 func TestFirstStaleReadOfFollower(t *testing.T) {
 	t.Parallel()
 	first, second := listen(t), listen(t)
-	founders := []consensus.Peer{{ID: "a", Address: first.Addr().String()}, {ID: "b", Address: second.Addr().String()}}
+	peers := []consensus.Peer{{ID: "a", Address: first.Addr().String()}, {ID: "b", Address: second.Addr().String()}}
 	gate := make(chan struct{})
 	open := sync.OnceFunc(func() { close(gate) })
 	defer open()
-	mute := func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed } // so that it cannot lead
-	follower := start(t, options{id: "b", listener: second, bootstrapPeers: founders, election: stableElectionTimeout, dial: mute, gate: gate})
-	leader := start(t, options{id: "a", listener: first, bootstrapPeers: founders, election: stableElectionTimeout})
+	failDial := func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed } // so that it cannot lead
+	follower := start(t,
+		options{id: "b", listener: second, bootstrapPeers: peers, election: stableElectionTimeout, dial: failDial, gate: gate})
+	leader := start(t, options{id: "a", listener: first, bootstrapPeers: peers, election: stableElectionTimeout})
 	follower.awaitLeaderAddress(t, leader.address)
 	leader.awaitLeadership(t).apply(t, "one")
 	for follower.RaftStats()["applied_index"] != leader.RaftStats()["applied_index"] {
 		<-time.After(time.Millisecond)
 	}
 
-	gone, cancel := context.WithCancel(t.Context())
+	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := follower.AwaitCatchUp(gone); err == nil || strings.Contains(err.Error(), "no leader") {
+	if err := follower.AwaitCatchUp(cancelled); err == nil || strings.Contains(err.Error(), "no leader") {
 		t.Errorf("before the log is applied: got %v, want an error that it is catching up", err)
 	}
 	open()

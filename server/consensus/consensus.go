@@ -57,7 +57,7 @@ type Config struct {
 	// Stats asks the server at address for the state of its log.
 	Stats func(ctx context.Context, address string) (Stats, error)
 	// Unfit returns why a new server cannot join the cluster, or ""; nil accepts all.
-	Unfit func(ctx context.Context, m Member) (why string)
+	Unfit func(ctx context.Context, m Member) (reason string)
 	// Autopilot returns the current settings.
 	Autopilot func() sheaf.Autopilot
 }
@@ -114,13 +114,13 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	defer closeStore()
 	alone := n.config.Founders == nil && configuration == nil || n.isSoleVoter(configuration, false)
-	link := &streamLayer{
+	layer := &streamLayer{
 		Listener: n.config.Listener, address: advertisedAddr(n.config.Address), dial: n.config.Dial,
 		cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: n.config.Logger,
 		done: make(chan struct{}),
 	}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  link,
+		Stream:  layer,
 		MaxPool: maxPool, MaxRPCsInFlight: maxInFlight, Timeout: transportTimeout, Logger: raftLogger(n.config.Logger, alone),
 	})
 	if configuration == nil && alone {
@@ -136,7 +136,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.isSoleVoter(configuration, alone) {
 		campaign := &campaignTransport{votes, make(chan raft.RPC)}
 		trans = campaign
-		go campaign.forward(link.done) // raft closes the transport at the end of its shutdown
+		go campaign.forward(layer.done) // raft closes the transport at the end of its shutdown
 	}
 	machine := &fsmAdapter{machine: n.config.Machine, fatal: n.fatal, applied: &n.applied}
 	r, err := raft.NewRaft(n.raftConfig(alone), machine, &logCache{store: n.store}, n.store, n.snaps, trans)
@@ -201,9 +201,9 @@ func (n *Node) hasOtherVoter() bool {
 }
 
 // isSoleVoter reports whether this server is the only voter.
-func (n *Node) isSoleVoter(c *raft.Configuration, founded bool) bool {
+func (n *Node) isSoleVoter(c *raft.Configuration, bootstrapped bool) bool {
 	if c == nil {
-		return founded
+		return bootstrapped
 	}
 	self, voters := false, 0
 	for _, s := range c.Servers {
@@ -221,7 +221,7 @@ func (n *Node) warnIfRemoved(c *raft.Configuration) {
 		return
 	}
 	n.config.Logger.Warn(
-		"this server was removed from its cluster, or left it: it has no vote until the leader adds it again, which happens once gossip finds this server",
+		"this server was removed from its cluster, or left it: it has no vote until the leader finds it in gossip and adds it",
 		"server", n.config.Identity.Server, "cluster", n.config.Identity.Cluster, "servers", len(c.Servers))
 }
 
@@ -248,18 +248,18 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 	if !n.config.Identity.Opened {
 		// A crash may have left a new log that was never opened. It is empty.
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, nil, fmt.Errorf("begin the raft log: %w", err)
+			return nil, nil, fmt.Errorf("create the raft log: %w", err)
 		}
 	} else if st, err := os.Stat(path); err != nil {
 		return nil, nil, corruptionError(path, "the file", err)
 	} else if st.Size() == 0 {
 		return nil, nil, corruptionError(path, "the file", io.ErrUnexpectedEOF)
 	}
-	under, err := openLog(path, n.config.Temporary)
+	base, err := openLog(path, n.config.Temporary)
 	if err != nil {
 		return nil, nil, err
 	}
-	n.store = &checkedStore{base: under, name: path, fatal: n.fatal, onAppend: n.checkLogSize, onConfiguration: n.writeServers}
+	n.store = &checkedStore{base: base, name: path, fatal: n.fatal, onAppend: n.checkLogSize, onConfiguration: n.writeServers}
 	defer func() {
 		if err != nil {
 			n.store.Close()

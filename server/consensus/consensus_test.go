@@ -109,11 +109,11 @@ func identity(t *testing.T, dir, id string) consensus.Identity {
 	if dir == "" {
 		return consensus.Identity{Server: id, Region: "test"}
 	}
-	it, err := consensus.ReadIdentity(dir, id, "test")
+	identity, err := consensus.ReadIdentity(dir, id, "test")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return it
+	return identity
 }
 
 func listen(t *testing.T) net.Listener {
@@ -134,8 +134,9 @@ func start(t *testing.T, o options) *member {
 		o.id = "one"
 	}
 	mux := wire.NewMux(o.listener)
-	m := &member{machine: &recordingMachine{gate: o.gate}, id: o.id, dir: o.dir, address: o.listener.Addr().String(), terms: make(chan uint64, 16),
-		done: make(chan error, 1)}
+	m := &member{machine: &recordingMachine{gate: o.gate}, id: o.id, dir: o.dir, address: o.listener.Addr().String(),
+		terms: make(chan uint64, 16),
+		done:  make(chan error, 1)}
 	if o.haltOn != "" {
 		m.machine.haltAt = []byte(o.haltOn)
 	}
@@ -312,17 +313,18 @@ const stableElectionTimeout = 3 * time.Second
 // startThree starts three servers that found a cluster together.
 func startThree(t *testing.T) []*member {
 	t.Helper()
-	var founders []consensus.Peer
+	var peers []consensus.Peer
 	var listeners []net.Listener
 	for i := range 3 {
 		l := listen(t)
 		listeners = append(listeners, l)
-		founders = append(founders, consensus.Peer{ID: fmt.Sprint("s", i), Address: l.Addr().String()})
+		peers = append(peers, consensus.Peer{ID: fmt.Sprint("s", i), Address: l.Addr().String()})
 	}
 	var members []*member
 	for i, l := range listeners {
 		members = append(members,
-			start(t, options{dir: t.TempDir(), listener: l, id: fmt.Sprint("s", i), bootstrapPeers: founders, election: stableElectionTimeout}))
+			start(t,
+				options{dir: t.TempDir(), listener: l, id: fmt.Sprint("s", i), bootstrapPeers: peers, election: stableElectionTimeout}))
 	}
 	return members
 }
@@ -438,8 +440,8 @@ func TestForeignDirectory(t *testing.T) {
 			t.Errorf("as %s in %s: %v, want a refusal", c.id, c.region, err)
 		}
 	}
-	if it, err := consensus.ReadIdentity(dir, "", "eu"); err != nil || it.Server != "one" {
-		t.Errorf("as itself: %+v, %v", it, err)
+	if identity, err := consensus.ReadIdentity(dir, "", "eu"); err != nil || identity.Server != "one" {
+		t.Errorf("as itself: %+v, %v", identity, err)
 	}
 	newer := bytes.Replace(before, []byte(`"format":1`), []byte(`"format":99`), 1)
 	if err := os.WriteFile(path, newer, 0o600); err != nil {

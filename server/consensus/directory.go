@@ -52,7 +52,7 @@ func NewID() string {
 // ErrForeign and is left unchanged.
 func ReadIdentity(dataDir, id, region string) (Identity, error) {
 	path := filepath.Join(dataDir, "raft", "identity.json")
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(filepath.Join(dataDir, "raft", logName)); err == nil {
 			return Identity{}, corruptionError(path, "the identity file", fs.ErrNotExist)
@@ -60,8 +60,8 @@ func ReadIdentity(dataDir, id, region string) (Identity, error) {
 		if id == "" {
 			id = NewID()
 		}
-		it := Identity{Format: dirFormat(level.First), Server: id, Region: region}
-		return it, it.write(dataDir)
+		identity := Identity{Format: dirFormat(level.First), Server: id, Region: region}
+		return identity, identity.write(dataDir)
 	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("read the server's identity: %w", err)
@@ -70,42 +70,43 @@ func ReadIdentity(dataDir, id, region string) (Identity, error) {
 		Identity
 		Sum string `json:"sum"`
 	}
-	if err := json.Unmarshal(text, &form); err != nil {
+	if err := json.Unmarshal(data, &form); err != nil {
 		return Identity{}, corruptionError(path, "the identity file", err)
 	}
-	it := form.Identity
+	identity := form.Identity
 	switch {
-	case it.Format > dirFormat(level.Newest):
-		return Identity{}, newerFormatError(dataDir, it.Format)
-	case form.Sum != it.checksum():
+	case identity.Format > dirFormat(level.Newest):
+		return Identity{}, newerFormatError(dataDir, identity.Format)
+	case form.Sum != identity.checksum():
 		return Identity{}, corruptionError(path, "the identity file", errChecksum)
-	case it.Region != region:
-		return Identity{}, foreignDirError(dataDir, fmt.Sprintf("it belongs to region %q, not %q", it.Region, region))
-	case id != "" && it.Server != id:
-		return Identity{}, foreignDirError(dataDir, fmt.Sprintf("it belongs to server %q, not %q", it.Server, id))
-	case it.CopyOf != "":
-		return Identity{}, copiedDirError(dataDir, it.CopyOf)
+	case identity.Region != region:
+		return Identity{}, foreignDirError(dataDir, fmt.Sprintf("it belongs to region %q, not %q", identity.Region, region))
+	case id != "" && identity.Server != id:
+		return Identity{}, foreignDirError(dataDir, fmt.Sprintf("it belongs to server %q, not %q", identity.Server, id))
+	case identity.CopyOf != "":
+		return Identity{}, copiedDirError(dataDir, identity.CopyOf)
 	}
-	return it, nil
+	return identity, nil
 }
 
-func (it Identity) checksum() string {
-	return fmt.Sprintf("%08x", crc(fmt.Sprintf("%d %q %q %q %t", it.Format, it.Server, it.Region, it.Cluster, it.Opened)))
+func (identity Identity) checksum() string {
+	return fmt.Sprintf("%08x",
+		crc(fmt.Sprintf("%d %q %q %q %t", identity.Format, identity.Server, identity.Region, identity.Cluster, identity.Opened)))
 }
 
-func (it Identity) write(dataDir string) error {
+func (identity Identity) write(dataDir string) error {
 	dir := filepath.Join(dataDir, "raft")
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the raft directory: %w", err)
+		return fmt.Errorf("create the raft directory: %w", err)
 	}
-	text, err := json.Marshal(struct {
+	data, err := json.Marshal(struct {
 		Identity
 		Sum string `json:"sum"`
-	}{it, it.checksum()})
+	}{identity, identity.checksum()})
 	if err != nil {
 		return fmt.Errorf("encode the server's identity: %w", err)
 	}
-	if err := durable.WriteFile(filepath.Join(dir, "identity.json"), append(text, '\n')); err != nil {
+	if err := durable.WriteFile(filepath.Join(dir, "identity.json"), append(data, '\n')); err != nil {
 		return fmt.Errorf("write the server's identity: %w", err)
 	}
 	return nil
@@ -129,7 +130,7 @@ func lockDirectory(dir string) (*os.File, error) {
 	if err != nil {
 		f.Close()
 		return nil, sheaf.Conflict.Errorf("raft directory %s is in use by another agent", dir).WithCause(err).WithField("data_dir").
-			WithHint("stop that agent, or name another data directory")
+			WithHint("stop that agent, or use another data directory")
 	}
 	return f, nil
 }

@@ -58,17 +58,18 @@ func (b *box) kill() {
 func TestKilledLeaderIsReplaced(t *testing.T) {
 	t.Parallel() // it waits for an election
 	boxes := map[string]*box{}
-	var founders []consensus.Peer
+	var peers []consensus.Peer
 	for i := range 3 {
 		id := fmt.Sprint("s", i)
 		boxes[id] = &box{Listener: listen(t)}
-		founders = append(founders, consensus.Peer{ID: id, Address: boxes[id].Addr().String()})
+		peers = append(peers, consensus.Peer{ID: id, Address: boxes[id].Addr().String()})
 	}
 	var members, rest []*member
-	for _, f := range founders {
+	for _, f := range peers {
 		b := boxes[f.ID]
 		members = append(members,
-			start(t, options{dir: t.TempDir(), listener: b, dial: b.dial, id: f.ID, bootstrapPeers: founders, election: stableElectionTimeout}))
+			start(t,
+				options{dir: t.TempDir(), listener: b, dial: b.dial, id: f.ID, bootstrapPeers: peers, election: stableElectionTimeout}))
 	}
 	leader := awaitLeader(t, members)
 	leader.apply(t, "first")

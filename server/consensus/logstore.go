@@ -94,7 +94,7 @@ func (s *checkedStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.
 // StoreLogs appends entries, which are durable when it returns. It does not modify logs, because raft's cache keeps
 // them.
 func (s *checkedStore) StoreLogs(logs []*raft.Log) error {
-	summed := make([]*raft.Log, len(logs))
+	checksummed := make([]*raft.Log, len(logs))
 	copies := make([]raft.Log, len(logs))
 	sums := make([][checksumSize]byte, len(logs))
 	for i, l := range logs {
@@ -103,9 +103,9 @@ func (s *checkedStore) StoreLogs(logs []*raft.Log) error {
 		}
 		copies[i], sums[i] = *l, entryChecksum(l)
 		copies[i].Extensions = sums[i][:]
-		summed[i] = &copies[i]
+		checksummed[i] = &copies[i]
 	}
-	if err := s.base.StoreLogs(summed); err != nil {
+	if err := s.base.StoreLogs(checksummed); err != nil {
 		s.mu.Lock()
 		if s.fullSince.IsZero() {
 			s.fullSince = time.Now()
@@ -152,8 +152,8 @@ func (s *checkedStore) writeError(step string, err error) error {
 // Set stores a value with its checksum.
 func (s *checkedStore) Set(key, value []byte) error {
 	crc := crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
-	summed := binary.BigEndian.AppendUint32(append([]byte{checksumFormat}, value...), crc)
-	if err := s.base.Set(key, summed); err != nil {
+	checksummed := binary.BigEndian.AppendUint32(append([]byte{checksumFormat}, value...), crc)
+	if err := s.base.Set(key, checksummed); err != nil {
 		return s.writeError("store "+string(key), err)
 	}
 	return nil
@@ -206,7 +206,7 @@ func (s *checkedStore) Close() error {
 // configuration in the log, if any, and records the sizes of the entries.
 func (s *checkedStore) scan(covered uint64) (*raft.Configuration, error) {
 	for _, key := range []string{"CurrentTerm", "LastVoteTerm", "LastVoteCand"} {
-		if _, err := s.Get([]byte(key)); err != nil && err.Error() != "not found" {
+		if _, err := s.Get([]byte(key)); err != nil && !isKeyNotFound(err) {
 			return nil, err
 		}
 	}
@@ -237,6 +237,9 @@ func (s *checkedStore) scan(covered uint64) (*raft.Configuration, error) {
 	}
 	return newest, nil
 }
+
+// isKeyNotFound recognizes a missing key by its message, as raft does: raft's store in memory has no sentinel error.
+func isKeyNotFound(err error) bool { return err.Error() == "not found" }
 
 // scanGuarded calls scan and turns a panic of the underlying store into an error.
 func (s *checkedStore) scanGuarded(covered uint64) (c *raft.Configuration, err error) {

@@ -101,17 +101,17 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 	if len(peers) == 0 {
 		msg := "there is no other voter"
 		if id != "" {
-			msg = fmt.Sprintf("no other voter is called %q", id)
+			msg = fmt.Sprintf("there is no other voter with ID %q", id)
 		}
 		return sheaf.Conflict.New(msg).WithField("id").WithHint("`agent operator raft list-peers` shows the voters")
 	}
-	handOn := func() error {
+	transfer := func() error {
 		if id != "" {
 			return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(peers[0].Address)).Error()
 		}
 		return r.LeadershipTransfer().Error()
 	}
-	return n.runExclusive(ctx, handOn)
+	return n.runExclusive(ctx, transfer)
 }
 
 // runExclusive runs f while the work of a term is paused. If this server still leads, the work then starts again.
@@ -144,16 +144,16 @@ func (n *Node) runMembership(ctx context.Context, r *raft.Raft) {
 	warned := map[string]bool{}
 	for {
 		members, changed := n.config.Members()
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if err := n.reconcileMembers(ctx, r, members, warned); err != nil && ctx.Err() == nil {
 			n.config.Logger.Warn("cannot add a server", "error", err, "retry", addServerBackoff)
-			again = time.After(addServerBackoff)
+			retry = time.After(addServerBackoff)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-again:
+		case <-retry:
 		}
 	}
 }
@@ -170,10 +170,10 @@ func (n *Node) reconcileMembers(ctx context.Context, r *raft.Raft, members []Mem
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if ours := *n.cluster.Load(); m.Cluster != "" && ours != "" && m.Cluster != ours {
+		if ownCluster := *n.cluster.Load(); m.Cluster != "" && ownCluster != "" && m.Cluster != ownCluster {
 			if !warned[m.ID] {
 				n.config.Logger.Warn("ignoring a server of another cluster in the gossip pool", "server", m.Name, "address", m.Address,
-					"cluster", m.Cluster, "ours", ours)
+					"cluster", m.Cluster, "ours", ownCluster)
 				warned[m.ID] = true
 			}
 			continue
@@ -182,28 +182,28 @@ func (n *Node) reconcileMembers(ctx context.Context, r *raft.Raft, members []Mem
 			continue
 		}
 		peers := n.Peers()
-		if where := canonicalAddress(peerAddress(peers, m.ID)); where != "" && where != m.Address {
-			why := ""
-			if slices.Contains(alive[m.ID], where) {
-				why = "the server there is alive"
+		if recorded := canonicalAddress(peerAddress(peers, m.ID)); recorded != "" && recorded != m.Address {
+			reason := ""
+			if slices.Contains(alive[m.ID], recorded) {
+				reason = "the server there is alive"
 			} else if behind, err := n.isStaleCopy(ctx, m); err != nil {
 				return err
 			} else if behind {
-				why = "it lacks entries that the server there had"
+				reason = "it is missing entries that the server there had"
 			}
-			if why != "" {
+			if reason != "" {
 				if !warned[m.Address] {
-					n.config.Logger.Error("ignoring a server that runs on a copy of another server's data directory", "because", why,
-						"server", m.ID, "address", where, "copy", m.Name, "copy's address", m.Address)
+					n.config.Logger.Error("ignoring a server that runs on a copy of another server's data directory", "reason", reason,
+						"server", m.ID, "address", recorded, "copy", m.Name, "copy_address", m.Address)
 					warned[m.Address] = true
 				}
 				continue
 			}
 		}
 		if n.config.Unfit != nil && peerAddress(peers, m.ID) == "" {
-			if why := n.config.Unfit(ctx, m); why != "" {
+			if reason := n.config.Unfit(ctx, m); reason != "" {
 				if !warned[m.ID] {
-					n.config.Logger.Error("refusing a new server: upgrade it", "because", why, "server", m.Name, "address", m.Address)
+					n.config.Logger.Error("refusing a new server: upgrade it", "reason", reason, "server", m.Name, "address", m.Address)
 					warned[m.ID] = true
 				}
 				continue
@@ -231,13 +231,13 @@ func peerAddress(peers []Peer, id string) string {
 
 // outnumbered reports whether another cluster in the pool has more live servers than ours. New servers are then left
 // to that cluster.
-func outnumbered(members []Member, ours string) bool {
+func outnumbered(members []Member, ownCluster string) bool {
 	count := map[string]int{}
 	for _, m := range members {
 		count[m.Cluster]++
 	}
 	for cluster, servers := range count {
-		if cluster != "" && cluster != ours && servers > count[ours] {
+		if cluster != "" && cluster != ownCluster && servers > count[ownCluster] {
 			return true
 		}
 	}

@@ -78,9 +78,9 @@ func TestTwoClustersInOnePool(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		its, ours string
-		voter     bool
-		want      autopilot.NodeStatus
+		cluster, local string
+		voter          bool
+		want           autopilot.NodeStatus
 	}{
 		{"ours", "ours", false, autopilot.NodeAlive},
 		{"", "ours", false, autopilot.NodeUnknown},
@@ -88,8 +88,8 @@ func TestTwoClustersInOnePool(t *testing.T) {
 		{"", "", false, autopilot.NodeAlive}, // the founders, before the log has the ID of their cluster
 		{"", "ours", true, autopilot.NodeAlive},
 	} {
-		if got := liveStatus(c.its, c.ours, c.voter); got != c.want {
-			t.Errorf("%q in %q, votes %v: %s", c.its, c.ours, c.voter, got)
+		if got := liveStatus(c.cluster, c.local, c.voter); got != c.want {
+			t.Errorf("%q in %q, votes %v: %s", c.cluster, c.local, c.voter, got)
 		}
 	}
 }
@@ -102,28 +102,28 @@ func TestFirstHandshakeSetsCluster(t *testing.T) {
 	n.config.DataDir = t.TempDir()
 	n.config.Identity = Identity{Format: dirFormat(level.Newest), Server: "s", Region: "r"}
 	s := &streamLayer{cluster: func() string { return *n.cluster.Load() }, join: n.SetCluster, log: slog.New(slog.DiscardHandler)}
-	hear := func(cluster string) error {
-		here, there := net.Pipe()
-		defer here.Close()
-		defer there.Close()
+	handshake := func(cluster string) error {
+		ownCluster, remote := net.Pipe()
+		defer ownCluster.Close()
+		defer remote.Close()
 		go func() {
-			greeting := make([]byte, handshakeSize)
-			greeting[0] = handshakeFormat
-			copy(greeting[1:], cluster)
-			_, _ = there.Write(greeting)
+			handshake := make([]byte, handshakeSize)
+			handshake[0] = handshakeFormat
+			copy(handshake[1:], cluster)
+			_, _ = remote.Write(handshake)
 		}()
-		return (&raftConn{Conn: here, layer: s}).readHandshake()
+		return (&raftConn{Conn: ownCluster, layer: s}).readHandshake()
 	}
 	for i, c := range []struct {
-		cluster string
-		taken   bool
-		bound   string
+		cluster  string
+		accepted bool
+		bound    string
 	}{{"", true, ""}, {first, true, first}, {second, false, first}, {"", true, first}, {first, true, first}} {
-		if err := hear(c.cluster); (err == nil) != c.taken || *n.cluster.Load() != c.bound {
+		if err := handshake(c.cluster); (err == nil) != c.accepted || *n.cluster.Load() != c.bound {
 			t.Errorf("greeting %d: %v, bound to %q", i, err, *n.cluster.Load())
 		}
 	}
-	if it, err := ReadIdentity(n.config.DataDir, "s", "r"); err != nil || it.Cluster != first {
-		t.Errorf("after a restart it is %+v, %v", it, err)
+	if identity, err := ReadIdentity(n.config.DataDir, "s", "r"); err != nil || identity.Cluster != first {
+		t.Errorf("after a restart it is %+v, %v", identity, err)
 	}
 }

@@ -27,13 +27,12 @@ func (n *Node) writeServers(c raft.Configuration) {
 	if n.config.DataDir == "" || len(c.Servers) == 0 {
 		return
 	}
-	peers := newArchive(&raft.SnapshotMeta{Configuration: c}).Servers
-	text, err := json.MarshalIndent(peers, "", "  ")
+	data, err := json.MarshalIndent(configPeers(c), "", "  ")
 	if err == nil {
-		err = durable.WriteFile(filepath.Join(n.config.DataDir, "raft", serversName), append(text, '\n'))
+		err = durable.WriteFile(filepath.Join(n.config.DataDir, "raft", serversName), append(data, '\n'))
 	}
 	if err != nil {
-		n.config.Logger.Warn("note the cluster's servers", "error", err)
+		n.config.Logger.Warn("cannot write the list of servers", "error", err)
 	}
 }
 
@@ -52,7 +51,7 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 		return "", err
 	}
 	defer lock.Close()
-	it, err := peekIdentity(dir)
+	identity, err := peekIdentity(dir)
 	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return "", err
 	}
@@ -60,11 +59,11 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 	if err != nil {
 		others = -1 // the list includes this server
 	}
-	text, _ := os.ReadFile(filepath.Join(dir, serversName))
+	data, _ := os.ReadFile(filepath.Join(dir, serversName))
 	var peers []Peer
-	if json.Unmarshal(text, &peers) == nil {
+	if json.Unmarshal(data, &peers) == nil {
 		for _, p := range peers {
-			if p.ID != it.Server && p.Voter {
+			if p.ID != identity.Server && p.Voter {
 				others++
 			}
 		}
@@ -77,28 +76,28 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 	if err := durable.Rename(dir, moved); err != nil {
 		return "", fmt.Errorf("move the raft directory aside: %w", err)
 	}
-	if it.Region == "" {
+	if identity.Region == "" {
 		return moved, nil // the identity file is damaged: it starts as a new server and finds its cluster by gossip
 	}
-	return moved, Identity{Format: dirFormat(level.First), Server: newID, Region: it.Region, Cluster: it.Cluster}.write(dataDir)
+	return moved, Identity{Format: dirFormat(level.First), Server: newID, Region: identity.Region, Cluster: identity.Cluster}.write(dataDir)
 }
 
 // StoredID returns the ID of the server that owns a data directory, or "" if it is unknown.
 func StoredID(dataDir string) string {
-	it, _ := peekIdentity(filepath.Join(dataDir, "raft")) // ReadIdentity reports a corrupt file
-	return it.Server
+	identity, _ := peekIdentity(filepath.Join(dataDir, "raft")) // ReadIdentity reports a corrupt file
+	return identity.Server
 }
 
 // peekIdentity reads the identity without checking the owner.
 func peekIdentity(dir string) (Identity, error) {
 	path := filepath.Join(dir, "identity.json")
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	var form struct {
 		Identity
 		Sum string `json:"sum"`
 	}
 	if err == nil {
-		err = json.Unmarshal(text, &form)
+		err = json.Unmarshal(data, &form)
 	}
 	if err == nil && form.Sum != form.Identity.checksum() {
 		err = errChecksum
@@ -113,7 +112,7 @@ func peekIdentity(dir string) (Identity, error) {
 // with the same list, while the agents are stopped. All entries in this server's log count as committed from then on.
 // machine must be empty.
 func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (Archive, error) {
-	it, err := peekIdentity(filepath.Join(dataDir, "raft"))
+	identity, err := peekIdentity(filepath.Join(dataDir, "raft"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Archive{}, sheaf.NotFound.Errorf("%s contains no server data", dataDir).WithField("data-dir").
 			WithHint("use the data_dir of the configuration")
@@ -128,15 +127,16 @@ func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (A
 		if !p.Voter {
 			suffrage = raft.Nonvoter
 		}
-		self = self || p.ID == it.Server && p.Voter
+		self = self || p.ID == identity.Server && p.Voter
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Address), Suffrage: suffrage})
 	}
 	if !self {
-		return Archive{}, sheaf.Invalid.Errorf("the list does not include this server, %s", it.Server).WithField("peers").
+		return Archive{}, sheaf.Invalid.Errorf("the list does not include this server, %s", identity.Server).WithField("peers").
 			WithHint("list all remaining servers, including this one, and use the same list on each")
 	}
-	n := &Node{config: Config{Identity: it, DataDir: dataDir, Logger: log}, failed: make(chan error, 1), snapshotDue: make(chan struct{}, 1)}
-	n.cluster.Store(&it.Cluster)
+	n := &Node{config: Config{Identity: identity, DataDir: dataDir, Logger: log}, failed: make(chan error, 1),
+		snapshotDue: make(chan struct{}, 1)}
+	n.cluster.Store(&identity.Cluster)
 	closeStore, _, err := n.open()
 	if err != nil {
 		return Archive{}, err
@@ -150,9 +150,9 @@ func Recover(dataDir string, peers []Peer, machine Machine, log *slog.Logger) (A
 		return Archive{}, fmt.Errorf("recover the cluster: %w", err)
 	}
 	n.writeServers(c)
-	if it.CopyOf != "" { // the operator chose this copy to continue
-		it.CopyOf = ""
-		if err := it.write(dataDir); err != nil {
+	if identity.CopyOf != "" { // the operator chose this copy to continue
+		identity.CopyOf = ""
+		if err := identity.write(dataDir); err != nil {
 			return Archive{}, err
 		}
 	}

@@ -44,8 +44,8 @@ func findRoutes(peers []Peer, members []Member, cluster string) map[string]route
 	}
 	routes := map[string]route{}
 	for _, p := range peers {
-		if now := addresses[p.ID]; len(now) == 1 && now[0] != canonicalAddress(p.Address) {
-			routes[p.ID] = route{from: canonicalAddress(p.Address), to: now[0]}
+		if current := addresses[p.ID]; len(current) == 1 && current[0] != canonicalAddress(p.Address) {
+			routes[p.ID] = route{from: canonicalAddress(p.Address), to: current[0]}
 		}
 	}
 	return routes

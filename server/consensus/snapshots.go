@@ -45,13 +45,13 @@ type snapshotFiles struct {
 
 func openSnapshots(dir string) (*snapshotFiles, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make snapshot directory: %w", err)
+		return nil, fmt.Errorf("create the snapshot directory: %w", err)
 	}
-	halves, err := filepath.Glob(filepath.Join(dir, "*.tmp"))
+	partial, err := filepath.Glob(filepath.Join(dir, "*.tmp"))
 	if err != nil {
 		return nil, fmt.Errorf("list snapshots: %w", err)
 	}
-	for _, h := range halves {
+	for _, h := range partial {
 		if err := os.Remove(h); err != nil {
 			return nil, fmt.Errorf("remove unfinished snapshot: %w", err)
 		}
@@ -179,12 +179,12 @@ func openHeader(path string) (meta *raft.SnapshotMeta, f *os.File, offset int64,
 	if n > maxSnapshotHeader {
 		return fail(corruptionError(path, "the snapshot's header", errChecksum))
 	}
-	text := make([]byte, n)
-	if _, err := io.ReadFull(f, text); err != nil {
+	data := make([]byte, n)
+	if _, err := io.ReadFull(f, data); err != nil {
 		return fail(corruptionError(path, "the snapshot's header", err))
 	}
 	meta = new(raft.SnapshotMeta)
-	if err := json.Unmarshal(text, meta); err != nil {
+	if err := json.Unmarshal(data, meta); err != nil {
 		return fail(corruptionError(path, "the snapshot's header", errChecksum))
 	}
 	offset = int64(len(head)) + int64(n)
@@ -285,7 +285,7 @@ func (k *snapshotSink) Close() error {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), k.remove())
 	}
 	if err := os.Rename(k.f.Name(), k.store.path(k.id)); err != nil {
-		return fmt.Errorf("name snapshot: %w", err)
+		return fmt.Errorf("rename snapshot: %w", err)
 	}
 	if err := durable.SyncDir(k.store.dir); err != nil {
 		return err

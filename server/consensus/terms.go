@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
@@ -55,7 +57,7 @@ func (n *Node) bootstrapAlone(t raft.Transport) error {
 		ID: raft.ServerID(n.config.Identity.Server), Address: raft.ServerAddress(n.config.Address),
 	}}})
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-		return fmt.Errorf("found the cluster: %w", err)
+		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
 	return nil
 }
@@ -63,17 +65,17 @@ func (n *Node) bootstrapAlone(t raft.Transport) error {
 // bootstrap waits for the other founders and founds the cluster with them. It does nothing if this server has found a
 // leader meanwhile.
 func (n *Node) bootstrap(ctx context.Context, r *raft.Raft) error {
-	founders, err := n.config.Founders(ctx)
+	peers, err := n.config.Founders(ctx)
 	if err != nil {
-		return fmt.Errorf("wait for the founding servers: %w", err)
+		return fmt.Errorf("wait for the servers to bootstrap with: %w", err)
 	}
 	var c raft.Configuration
-	for _, p := range founders {
+	for _, p := range peers {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Address)})
 	}
 	err = r.BootstrapCluster(c).Error()
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) && !errors.Is(err, raft.ErrRaftShutdown) {
-		return fmt.Errorf("found the cluster: %w", err)
+		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
 	return nil
 }
@@ -107,9 +109,9 @@ func (n *Node) runLeadership(ctx context.Context, r *raft.Raft) error {
 // startTerm starts the work of a term, and returns a function that ends it and waits.
 func (n *Node) startTerm(ctx context.Context, r *raft.Raft) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	done, kept := make(chan struct{}), make(chan struct{})
+	done, membershipDone := make(chan struct{}), make(chan struct{})
 	go func() {
-		defer close(kept)
+		defer close(membershipDone)
 		n.runMembership(ctx, r)
 	}()
 	go func() {
@@ -119,19 +121,18 @@ func (n *Node) startTerm(ctx context.Context, r *raft.Raft) (stop func()) {
 			if ctx.Err() != nil || r.State() != raft.Leader {
 				return
 			}
-			n.config.Logger.Warn("the leader's work failed and restarts", "error", err, "after", leadBackoff)
-			select {
-			case <-ctx.Done():
-			case <-time.After(leadBackoff):
+			n.config.Logger.Warn("leader loop failed; restarting it", "error", err, "after", leadBackoff)
+			if wait.Sleep(ctx, leadBackoff) != nil {
+				return
 			}
 		}
 	}()
-	return func() { cancel(); <-done; <-kept }
+	return func() { cancel(); <-done; <-membershipDone }
 }
 
 func (n *Node) leadOnce(ctx context.Context, r *raft.Raft) error {
 	if err := n.Barrier(ctx); err != nil {
-		return fmt.Errorf("apply what earlier terms committed: %w", err)
+		return fmt.Errorf("apply the entries of earlier terms: %w", err)
 	}
 	n.caughtUp.Store(true)
 	if n.config.Lead == nil {
@@ -158,10 +159,8 @@ func (n *Node) runSnapshots(ctx context.Context, r *raft.Raft) error {
 			n.config.Logger.Log(ctx, level, "cannot take a snapshot of the state: the log grows until one succeeds", "error", err, "retry",
 				snapshotBackoff)
 			level = slog.LevelError
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(snapshotBackoff):
+			if err := wait.Sleep(ctx, snapshotBackoff); err != nil {
+				return err
 			}
 		} else {
 			level = slog.LevelWarn
@@ -194,12 +193,8 @@ func (n *Node) needsShutdownSnapshot() bool {
 
 // checkLogSize wakes runSnapshots when the log has reached its limit.
 func (n *Node) checkLogSize() {
-	if !n.needsSnapshot() {
-		return
-	}
-	select {
-	case n.snapshotDue <- struct{}{}:
-	default:
+	if n.needsSnapshot() {
+		wait.Notify(n.snapshotDue)
 	}
 }
 

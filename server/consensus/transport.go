@@ -89,17 +89,17 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 	if err != nil {
 		return nil, err
 	}
-	greeting := make([]byte, handshakeSize)
-	greeting[0] = handshakeFormat
-	copy(greeting[1:], s.cluster())
+	handshake := make([]byte, handshakeSize)
+	handshake[0] = handshakeFormat
+	copy(handshake[1:], s.cluster())
 	conn.SetWriteDeadline(time.Now().Add(handshakeTimeout))
-	if _, err := conn.Write(greeting); err != nil {
+	if _, err := conn.Write(handshake); err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("greet %s: %w", address, err)
+		return nil, fmt.Errorf("handshake with %s: %w", address, err)
 	}
 	if err := conn.SetWriteDeadline(time.Time{}); err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("greet %s: %w", address, err)
+		return nil, fmt.Errorf("handshake with %s: %w", address, err)
 	}
 	return s.track(&raftConn{Conn: conn, layer: s, handshakeDone: true})
 }
@@ -147,18 +147,18 @@ func (c *raftConn) readHandshake() error {
 	if _, err := io.ReadFull(c.Conn, g[:]); err != nil {
 		return err
 	}
-	ours, theirs := c.layer.cluster(), string(g[1:])
+	ownCluster, remote := c.layer.cluster(), string(g[1:])
 	if g[0] != handshakeFormat {
-		return fmt.Errorf("%s greets in format %d, not %d", c.RemoteAddr(), g[0], handshakeFormat)
+		return fmt.Errorf("%s uses handshake format %d, not %d", c.RemoteAddr(), g[0], handshakeFormat)
 	}
-	if g[1] == 0 || ours == theirs {
+	if g[1] == 0 || ownCluster == remote {
 		return nil
 	}
-	if ours == "" {
-		return c.layer.join(theirs)
+	if ownCluster == "" {
+		return c.layer.join(remote)
 	}
-	c.layer.log.Warn("refused a server of another cluster", "from", c.RemoteAddr(), "cluster", theirs, "ours", ours)
-	return fmt.Errorf("%s belongs to cluster %s, not %s", c.RemoteAddr(), theirs, ours)
+	c.layer.log.Warn("rejected a server of another cluster", "from", c.RemoteAddr(), "cluster", remote, "ours", ownCluster)
+	return fmt.Errorf("%s belongs to cluster %s, not %s", c.RemoteAddr(), remote, ownCluster)
 }
 
 // raftLogger returns a logger for raft that writes to log. A lone server's warnings are logged at level debug, because
@@ -192,8 +192,8 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	}
 	for i, a := range args {
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
-			if text, ok := f[0].(string); ok {
-				args[i] = fmt.Sprintf(text, f[1:]...)
+			if format, ok := f[0].(string); ok {
+				args[i] = fmt.Sprintf(format, f[1:]...)
 			}
 		}
 	}

@@ -71,8 +71,8 @@ func (b *voteFilter) counts(id raft.ServerID, voter string, target raft.ServerAd
 	if !b.warned[voter] {
 		b.warned[voter] = true
 		b.log.Warn(
-			"ignoring the vote of a server that replaced another; if too many voters are gone for good, see agent operator raft recover",
-			"server", voter, "place of", id, "address", target)
+			"ignoring the vote of a server that replaced another; if too many voters are permanently lost, see agent operator raft recover",
+			"server", voter, "replaces", id, "address", target)
 	}
 	return false
 }

@@ -37,10 +37,10 @@ func TestReplacementServerVoteIsIgnored(t *testing.T) {
 	members := startThree(t)
 	leader := awaitLeader(t, members)
 	leader.apply(t, "first")
-	at := map[*member]options{}
+	optionsByMember := map[*member]options{}
 	var behind, replaced *member
 	for _, m := range members {
-		at[m] = options{dir: m.dir, id: m.id}
+		optionsByMember[m] = options{dir: m.dir, id: m.id}
 		switch {
 		case m == leader:
 		case behind == nil:
@@ -55,7 +55,7 @@ func TestReplacementServerVoteIsIgnored(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	again := func(m *member, o options) *member {
+	restart := func(m *member, o options) *member {
 		t.Helper()
 		l, err := net.Listen("tcp", m.address)
 		if err != nil {
@@ -69,22 +69,23 @@ func TestReplacementServerVoteIsIgnored(t *testing.T) {
 	stop(replaced)
 	stop(leader) // there is no server left to take over leadership
 
-	again(replaced, options{dir: t.TempDir(), id: "successor", awaitJoin: true})
-	refused := logWatcher{Handler: slog.DiscardHandler, want: "ignoring the vote of a server that replaced another", seen: make(chan struct{}, 1)}
-	o := at[behind]
-	o.log = refused
-	behind = again(behind, o)
+	restart(replaced, options{dir: t.TempDir(), id: "successor", awaitJoin: true})
+	warning := logWatcher{Handler: slog.DiscardHandler, want: "ignoring the vote of a server that replaced another",
+		seen: make(chan struct{}, 1)}
+	o := optionsByMember[behind]
+	o.log = warning
+	behind = restart(behind, o)
 	select {
-	case <-refused.seen:
+	case <-warning.seen:
 	case <-behind.terms:
 		t.Fatal("the server that is behind leads by the vote of an empty one")
 	case <-time.After(waitTimeout):
 		t.Fatal("nobody was asked for a vote")
 	}
-	back := again(leader, at[leader]).awaitLeadership(t)
-	back.apply(t, "third")
+	restarted := restart(leader, optionsByMember[leader]).awaitLeadership(t)
+	restarted.apply(t, "third")
 	var got []string
-	for _, c := range back.machine.all() {
+	for _, c := range restarted.machine.all() {
 		got = append(got, string(c))
 	}
 	if want := []string{"first", "second", "third"}; !slices.Equal(got, want) {

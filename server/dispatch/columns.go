@@ -12,17 +12,17 @@ const maxRanges = 2048
 
 // buildReleases builds the commands that end executions of a node. If the session is reconciled, the last command says so.
 func buildReleases(node sheaf.NodeID, session uint64, free, lost []*wire.Executions, reconciled bool) []*fsm.Release {
-	fresh := func() *fsm.Release { return &fsm.Release{Node: string(node), Session: session} }
-	all := []*fsm.Release{fresh()}
-	room := maxRanges
+	newRelease := func() *fsm.Release { return &fsm.Release{Node: string(node), Session: session} }
+	all := []*fsm.Release{newRelease()}
+	capacity := maxRanges
 	add := func(e *wire.Executions, put func(*fsm.Release, *wire.Executions)) {
 		for len(e.First) > 0 {
-			if room == 0 {
-				all, room = append(all, fresh()), maxRanges
+			if capacity == 0 {
+				all, capacity = append(all, newRelease()), maxRanges
 			}
-			n := min(room, len(e.First))
+			n := min(capacity, len(e.First))
 			put(all[len(all)-1], sliceRanges(e, 0, n))
-			room -= n
+			capacity -= n
 			e = sliceRanges(e, n, len(e.First))
 		}
 	}
@@ -32,7 +32,7 @@ func buildReleases(node sheaf.NodeID, session uint64, free, lost []*wire.Executi
 	for _, e := range lost {
 		add(e, func(r *fsm.Release, e *wire.Executions) { r.Lost = append(r.Lost, e) })
 	}
-	if !reconciled && room == maxRanges {
+	if !reconciled && capacity == maxRanges {
 		return nil
 	}
 	all[len(all)-1].Reconciled = reconciled

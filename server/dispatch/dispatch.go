@@ -148,18 +148,18 @@ func (c *Core) Next(node sheaf.NodeID, limit int, snap *state.Snapshot) []*wire.
 
 // Withdraw removes at most `most` executions of a run from the node's queue, the last placed first. The returned
 // commands free them. The client is not involved.
-func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, most int) []*fsm.Release {
+func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, limit int) []*fsm.Release {
 	b := c.nodes[node]
 	if b == nil {
 		return nil
 	}
 	var free []*wire.Executions
-	for i := len(b.queue) - 1; i >= 0 && most > 0; i-- {
+	for i := len(b.queue) - 1; i >= 0 && limit > 0; i-- {
 		e := b.queue[i]
 		if e.Run != string(run) || e.Kind != wire.Kind_KIND_PARTITION {
 			continue
 		}
-		keep, taken := splitAt(e, max(count(e)-most, 0))
+		keep, taken := splitAt(e, max(count(e)-limit, 0))
 		if taken == nil {
 			continue
 		}
@@ -168,7 +168,7 @@ func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, most
 		} else {
 			b.queue[i] = keep
 		}
-		most -= count(taken)
+		limit -= count(taken)
 		b.queued -= count(taken)
 		free = append(free, taken)
 	}
@@ -177,14 +177,14 @@ func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, most
 
 // Retract asks the node to return at most `most` queued executions of a run. It returns nil if the node has no open
 // stream, or has not answered an earlier Retract for the run.
-func (c *Core) Retract(node sheaf.NodeID, run sheaf.RunID, generation uint32, most uint32) *wire.TakeBack {
+func (c *Core) Retract(node sheaf.NodeID, run sheaf.RunID, generation uint32, limit uint32) *wire.TakeBack {
 	b := c.nodes[node]
-	if b == nil || !b.open || most == 0 || b.retractions[string(run)] != 0 {
+	if b == nil || !b.open || limit == 0 || b.retractions[string(run)] != 0 {
 		return nil
 	}
 	b.lastRetraction++
 	b.retractions[string(run)] = b.lastRetraction
-	return &wire.TakeBack{Id: b.lastRetraction, Run: string(run), Generation: generation, Most: most}
+	return &wire.TakeBack{Id: b.lastRetraction, Run: string(run), Generation: generation, Most: limit}
 }
 
 // Retracted handles the client's answer to a Retract. The returned commands free the executions that the client
@@ -234,16 +234,16 @@ func (b *nodeState) removeSent(run string, x item) bool {
 	if s == nil {
 		return false
 	}
-	_, had := s.items[x]
+	_, found := s.items[x]
 	delete(s.items, x)
 	if len(s.items) == 0 {
 		delete(b.sent, run)
 	}
-	return had
+	return found
 }
 
 // staleSessionError returns the error for a Hello of an outdated session.
-func staleSessionError(h *wire.Hello, is uint64) error {
-	return sheaf.Conflict.Errorf("session %d of node %s is outdated: session %d is registered", h.Session, h.Node, is).
+func staleSessionError(h *wire.Hello, current uint64) error {
+	return sheaf.Conflict.Errorf("session %d of node %s is outdated: session %d is registered", h.Session, h.Node, current).
 		WithHint("register again")
 }

@@ -83,19 +83,19 @@ func list(first, count, attempt uint32) []*wire.Executions {
 	return []*wire.Executions{{Run: "r", First: []uint32{first}, Count: []uint32{count}, Attempt: []uint32{attempt}}}
 }
 
-func (b *fixture) want(what string, got []*wire.Executions, want string) {
+func (b *fixture) want(label string, got []*wire.Executions, want string) {
 	b.t.Helper()
-	text := ""
+	formatted := ""
 	for _, e := range got {
 		for i, first := range e.First {
-			text += fmt.Sprintf("%s@%d ", sheaf.Ranges{{First: int(first), Last: int(first + e.Count[i] - 1)}}, e.Attempt[i])
+			formatted += fmt.Sprintf("%s@%d ", sheaf.Ranges{{First: int(first), Last: int(first + e.Count[i] - 1)}}, e.Attempt[i])
 		}
 	}
-	if len(text) > 0 {
-		text = text[:len(text)-1]
+	if len(formatted) > 0 {
+		formatted = formatted[:len(formatted)-1]
 	}
-	if text != want {
-		b.t.Errorf("%s: %q, not %q", what, text, want)
+	if formatted != want {
+		b.t.Errorf("%s: %q, not %q", label, formatted, want)
 	}
 }
 
@@ -222,24 +222,24 @@ func TestRetract(t *testing.T) {
 		b.want("withdrawn", all[0].Free, "5@1")
 		b.release(all)
 	}
-	ask := b.core.Retract("n", "r", 1, 2)
-	if ask == nil || b.core.Retract("n", "r", 1, 2) != nil {
+	request := b.core.Retract("n", "r", 1, 2)
+	if request == nil || b.core.Retract("n", "r", 1, 2) != nil {
 		t.Fatal("it is asked twice, or not once")
 	}
-	answer := &wire.TakenBack{Id: ask.Id, Dropped: list(2, 2, 1)[0]}
-	all := b.core.Retracted("n", answer)
+	response := &wire.TakenBack{Id: request.Id, Dropped: list(2, 2, 1)[0]}
+	all := b.core.Retracted("n", response)
 	b.want("taken back", all[0].Free, "2-3@1")
 	b.release(all)
-	if got := b.core.Retracted("n", answer); got != nil {
+	if got := b.core.Retracted("n", response); got != nil {
 		t.Errorf("an answer counts twice: %v", got)
 	}
 	if got := b.snap().Run("r").Ranges(sheaf.PartitionPending).String(); got != "2-3,5-19" {
 		t.Errorf("pending are %s", got)
 	}
 	// An answer on a closed stream is ignored: the next Hello reports the executions.
-	ask = b.core.Retract("n", "r", 1, 1)
+	request = b.core.Retract("n", "r", 1, 1)
 	b.core.Closed("n", rec.Stream)
-	if got := b.core.Retracted("n", &wire.TakenBack{Id: ask.Id, Dropped: list(1, 1, 1)[0]}); got != nil {
+	if got := b.core.Retracted("n", &wire.TakenBack{Id: request.Id, Dropped: list(1, 1, 1)[0]}); got != nil {
 		t.Errorf("%v", got)
 	}
 	next := b.hello("boot1", list(0, 1, 1), nil, nil)

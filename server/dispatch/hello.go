@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -31,11 +33,11 @@ type Reconciliation struct {
 func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error) {
 	n := snap.Node(sheaf.NodeID(h.Node))
 	if n == nil || n.Session != h.Session || n.BootID != h.BootId || n.Status != sheaf.NodeReady {
-		is := uint64(0)
+		current := uint64(0)
 		if n != nil {
-			is = n.Session
+			current = n.Session
 		}
-		return Reconciliation{}, staleSessionError(h, is)
+		return Reconciliation{}, staleSessionError(h, current)
 	}
 	b := c.nodeState(n.ID)
 	c.streams++
@@ -110,7 +112,7 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 }
 
 // classify divides the executions that the client lists into valid and not, and counts the valid ones as delivered.
-func (b *nodeState) classify(e *wire.Executions, n *state.Node, snap *state.Snapshot, valid, not *[]*wire.Executions) {
+func (b *nodeState) classify(e *wire.Executions, n *state.Node, snap *state.Snapshot, valid, invalid *[]*wire.Executions) {
 	r := snap.Run(sheaf.RunID(e.Run))
 	good, bad := emptyLike(e), emptyLike(e)
 	each(e, func(x item) {
@@ -125,7 +127,7 @@ func (b *nodeState) classify(e *wire.Executions, n *state.Node, snap *state.Snap
 		*valid = append(*valid, good)
 	}
 	if len(bad.First) > 0 {
-		*not = append(*not, bad)
+		*invalid = append(*invalid, bad)
 	}
 }
 
@@ -172,16 +174,16 @@ func (c *Core) Kills(node sheaf.NodeID, snap *state.Snapshot) []*wire.Executions
 		return nil
 	}
 	var kills []*wire.Executions
-	for _, run := range b.runs() {
+	for _, run := range slices.Sorted(maps.Keys(b.sent)) {
 		r := snap.Run(sheaf.RunID(run))
 		s := b.sent[run]
-		whole := r == nil || r.Stopping() || r.Status.Terminal() || r.Generation != s.generation || s.backups || r.Backups > 0
+		checkAll := r == nil || r.Stopping() || r.Status.Terminal() || r.Generation != s.generation || s.backups || r.Backups > 0
 		if r != nil {
 			s.generation, s.backups = r.Generation, r.Backups > 0
 		}
 		var dead []item
 		for x := range s.items {
-			if !whole && x.kind == wire.Kind_KIND_PARTITION {
+			if !checkAll && x.kind == wire.Kind_KIND_PARTITION {
 				continue
 			}
 			if r == nil || !snap.Valid(r, x.kind, int(x.partition), x.attempt, n.Number) && !isRecorded(r, x) {
@@ -210,48 +212,32 @@ func (c *Core) Ended(node sheaf.NodeID, ended []*wire.Executions) []*wire.Execut
 	if b == nil {
 		return nil
 	}
-	gone := map[string]map[item]struct{}{}
+	endedItems := map[string]map[item]struct{}{}
 	var kills []*wire.Executions
 	for _, e := range ended {
-		gone[e.Run] = map[item]struct{}{}
-		var had []item
+		endedItems[e.Run] = map[item]struct{}{}
+		var delivered []item
 		each(e, func(x item) {
-			gone[e.Run][x] = struct{}{}
+			endedItems[e.Run][x] = struct{}{}
 			if s := b.sent[e.Run]; s != nil {
 				if _, ok := s.items[x]; ok {
-					had = append(had, x)
+					delivered = append(delivered, x)
 				}
 			}
 		})
-		kills = append(kills, b.removeItems(e.Run, had)...)
+		kills = append(kills, b.removeItems(e.Run, delivered)...)
 	}
-	b.dequeue(gone)
+	b.dequeue(endedItems)
 	if !b.open {
 		return nil
 	}
 	return kills
 }
 
-// runs returns the sorted names of the runs with executions at the node.
-func (b *nodeState) runs() []string {
-	runs := make([]string, 0, len(b.sent))
-	for run := range b.sent {
-		runs = append(runs, run)
-	}
-	slices.Sort(runs)
-	return runs
-}
-
 // removeItems removes items of a run and returns them, as one message for each kind.
 func (b *nodeState) removeItems(run string, items []item) []*wire.Executions {
 	slices.SortFunc(items, func(x, y item) int {
-		if x.kind != y.kind {
-			return int(x.kind) - int(y.kind)
-		}
-		if x.partition != y.partition {
-			return int(int64(x.partition) - int64(y.partition))
-		}
-		return int(int64(x.attempt) - int64(y.attempt))
+		return cmp.Or(cmp.Compare(x.kind, y.kind), cmp.Compare(x.partition, y.partition), cmp.Compare(x.attempt, y.attempt))
 	})
 	var out []*wire.Executions
 	for i, x := range items {
@@ -276,12 +262,12 @@ func IsForeign(h *wire.Hello, i int, snap *state.Snapshot) bool {
 
 // withoutForeign returns the Hello of a region without executions of strangers.
 func withoutForeign(h *wire.Hello, snap *state.Snapshot) *wire.Hello {
-	strange := map[string]bool{}
+	foreign := map[string]bool{}
 	for i, run := range h.Kept {
-		strange[run] = strange[run] || IsForeign(h, i, snap)
+		foreign[run] = foreign[run] || IsForeign(h, i, snap)
 	}
 	known := func(list []*wire.Executions) []*wire.Executions {
-		return slices.DeleteFunc(slices.Clone(list), func(e *wire.Executions) bool { return strange[e.Run] })
+		return slices.DeleteFunc(slices.Clone(list), func(e *wire.Executions) bool { return foreign[e.Run] })
 	}
 	return &wire.Hello{Node: h.Node, Session: h.Session, BootId: h.BootId, Queued: known(h.Queued), Executing: known(h.Executing),
 		Finished: known(h.Finished)}

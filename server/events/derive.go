@@ -2,19 +2,19 @@ package events
 
 import (
 	"cmp"
-	stdtime "time"
+	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func time(ms int64) stdtime.Time { return stdtime.UnixMilli(ms).UTC() }
+func msTime(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
 // deriver holds the events of one entry.
 type deriver struct {
 	index     uint64
-	time      stdtime.Time
+	time      time.Time
 	after     *state.Snapshot
 	requester string // who asked for the entry
 	events    []sheaf.Event
@@ -44,15 +44,15 @@ var tableHandlers = map[string]func(*deriver, state.Change){
 // nameOnly returns a function for rows whose events say nothing but the row's name.
 func nameOnly[T any](topic sheaf.Topic, noun string, call func(*T) (name, namespace string)) func(*deriver, state.Change) {
 	return typed(func(d *deriver, before, after *T) {
-		what := "Changed"
+		eventType := "Changed"
 		switch {
 		case before == nil:
-			what = "Created"
+			eventType = "Created"
 		case after == nil:
-			what = "Deleted"
+			eventType = "Deleted"
 		}
 		name, namespace := call(cmp.Or(after, before))
-		d.add(sheaf.Event{Topic: topic, Type: noun + what, Key: name, Namespace: namespace})
+		d.add(sheaf.Event{Topic: topic, Type: noun + eventType, Key: name, Namespace: namespace})
 	})
 }
 

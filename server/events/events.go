@@ -12,8 +12,9 @@ import (
 	"cmp"
 	"slices"
 	"sync"
-	stdtime "time"
+	"time"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -32,8 +33,8 @@ type Gap struct{ After, Until uint64 }
 // Log keeps events. The zero value is not usable; see [New].
 type Log struct {
 	mu      sync.Mutex
-	index   uint64       // of the newest entry
-	time    stdtime.Time // cluster time of that entry
+	index   uint64    // of the newest entry
+	time    time.Time // cluster time of that entry
 	rings   map[sheaf.Topic]*ring
 	watches map[*Watch]struct{}
 	servers map[string]Server // of the newest configuration
@@ -56,11 +57,11 @@ func (l *Log) Applied(a fsm.Applied) { l.AppliedFor("", a) }
 func (l *Log) AppliedFor(name string, a fsm.Applied) {
 	var d deriver
 	if a.Reply.Err == nil {
-		d.index, d.time, d.after, d.requester = a.Index, time(a.After.TimeMs()), a.After, name
+		d.index, d.time, d.after, d.requester = a.Index, msTime(a.After.TimeMs()), a.After, name
 		d.derive(a)
 	}
 	l.mu.Lock()
-	l.time = time(a.After.TimeMs())
+	l.time = msTime(a.After.TimeMs())
 	l.mu.Unlock()
 	l.add(a.Index, d.events)
 }
@@ -69,7 +70,7 @@ func (l *Log) AppliedFor(name string, a fsm.Applied) {
 func (l *Log) Restored(s *state.Snapshot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.index, l.time = s.Index(), time(s.TimeMs())
+	l.index, l.time = s.Index(), msTime(s.TimeMs())
 	for _, r := range l.rings {
 		*r = ring{maxBytes: r.maxBytes, dropped: l.index}
 	}
@@ -100,7 +101,7 @@ func (l *Log) Index() uint64 {
 // Since returns about `most` events of the topics at most, starting after an entry. It never splits the events of one
 // entry. They are in the order of their entries, and within an entry in the order of [sheaf.Topics]. until is the
 // entry to continue after. A gap says that earlier events are not here any more.
-func (l *Log) Since(after uint64, topics []sheaf.Topic, most int) (events []sheaf.Event, until uint64, gap *Gap) {
+func (l *Log) Since(after uint64, topics []sheaf.Topic, limit int) (events []sheaf.Event, until uint64, gap *Gap) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	until = l.index
@@ -115,9 +116,9 @@ func (l *Log) Since(after uint64, topics []sheaf.Topic, most int) (events []shea
 		if r.dropped > after && (gap == nil || r.dropped > gap.Until) {
 			gap = &Gap{after, r.dropped}
 		}
-		part, whole := r.since(after, most)
+		part, complete := r.since(after, limit)
 		events = append(events, part...)
-		until = min(until, whole)
+		until = min(until, complete)
 	}
 	slices.SortStableFunc(events, func(a, b sheaf.Event) int { return cmp.Compare(a.Index, b.Index) })
 	if i := slices.IndexFunc(events, func(e sheaf.Event) bool { return e.Index > until }); i >= 0 {
@@ -156,10 +157,7 @@ func (l *Log) wake(topics []sheaf.Topic) {
 	}
 	for w := range l.watches {
 		if slices.ContainsFunc(w.topics, func(t sheaf.Topic) bool { return slices.Contains(topics, t) }) {
-			select {
-			case w.C <- struct{}{}:
-			default: // the last signal was not received yet
-			}
+			wait.Notify(w.C)
 		}
 	}
 }

@@ -65,10 +65,10 @@ func (c *cluster) place(run, node string, first, count uint32) {
 }
 
 // results commits one outcome for each partition.
-func (c *cluster) results(run, node string, of map[uint32]sheaf.Outcome) {
+func (c *cluster) results(run, node string, outcomes map[uint32]sheaf.Outcome) {
 	r := &wire.Results{Run: run, Generation: 1, Node: node, Session: 1}
 	for p := uint32(0); p < 1000; p++ {
-		o, ok := of[p]
+		o, ok := outcomes[p]
 		if !ok {
 			continue
 		}
@@ -289,7 +289,7 @@ func TestSince(t *testing.T) {
 	for _, c := range []struct {
 		topics []sheaf.Topic
 		after  uint64
-		most   int
+		limit  int
 		want   string
 		until  uint64
 		gap    *Gap
@@ -304,7 +304,7 @@ func TestSince(t *testing.T) {
 		{[]sheaf.Topic{sheaf.TopicACL}, 3, 100, "[]", 40, nil},
 		{sheaf.Topics, 99, 100, "[]", 99, nil},
 	} {
-		events, until, gap := l.Since(c.after, c.topics, c.most)
+		events, until, gap := l.Since(c.after, c.topics, c.limit)
 		if got := indexes(events); got != c.want || until != c.until || !reflect.DeepEqual(gap, c.gap) {
 			t.Errorf("%v after %d: %s until %d, gap %v; want %s until %d, gap %v",
 				c.topics, c.after, got, until, gap, c.want, c.until, c.gap)

@@ -2,7 +2,7 @@ package events
 
 import (
 	"cmp"
-	stdtime "time"
+	"time"
 
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -15,8 +15,8 @@ func (d *deriver) node(before, after *state.Node) {
 		d.region(before, after)
 		return
 	}
-	event := func(n *state.Node, what string) sheaf.Event {
-		return sheaf.Event{Topic: sheaf.TopicNode, Type: what, Key: string(n.ID), Node: n.ID, Status: string(n.Status), Reason: n.Name}
+	event := func(n *state.Node, eventType string) sheaf.Event {
+		return sheaf.Event{Topic: sheaf.TopicNode, Type: eventType, Key: string(n.ID), Node: n.ID, Status: string(n.Status), Reason: n.Name}
 	}
 	if after == nil {
 		d.add(event(before, "NodeForgotten"))
@@ -28,29 +28,29 @@ func (d *deriver) node(before, after *state.Node) {
 	}
 	e := event(after, "")
 	e.Was = string(before.Status)
-	tell := func(what string) {
-		e.Type = what
+	emit := func(eventType string) {
+		e.Type = eventType
 		d.add(e)
 	}
 	if after.Session != before.Session {
-		tell("NodeRegistered")
+		emit("NodeRegistered")
 	}
 	if after.Status != before.Status && after.Status == sheaf.NodeDown {
-		tell("NodeLost")
+		emit("NodeLost")
 	}
-	switch was, is := draining(before), draining(after); {
-	case is && (!was || !sameTime(before.Drain.Deadline, after.Drain.Deadline)):
-		tell("NodeDraining")
-	case was && !is && after.Drain != nil:
-		tell("NodeDrained")
-	case was && !is:
-		tell("NodeDrainCancelled")
+	switch wasDraining, isDraining := draining(before), draining(after); {
+	case isDraining && (!wasDraining || !sameTime(before.Drain.Deadline, after.Drain.Deadline)):
+		emit("NodeDraining")
+	case wasDraining && !isDraining && after.Drain != nil:
+		emit("NodeDrained")
+	case wasDraining && !isDraining:
+		emit("NodeDrainCancelled")
 	}
 	if after.Eligible != before.Eligible {
 		if after.Eligible {
-			tell("NodeEligible")
+			emit("NodeEligible")
 		} else {
-			tell("NodeIneligible")
+			emit("NodeIneligible")
 		}
 	}
 }
@@ -67,17 +67,17 @@ func (d *deriver) region(before, after *state.Node) {
 
 // nodeHealth adds the event for the leader's view of a node.
 func (d *deriver) nodeHealth(c *fsm.ChangeNode) {
-	n, tell := d.after.Node(sheaf.NodeID(c.Node)), c.GetTell()
-	if n == nil || tell == nil {
+	n, emit := d.after.Node(sheaf.NodeID(c.Node)), c.GetTell()
+	if n == nil || emit == nil {
 		return
 	}
 	if n.Remote != "" {
-		d.add(sheaf.Event{Topic: sheaf.TopicRegion, Type: "RegionLost", Key: n.Remote, Reason: tell.Reason})
+		d.add(sheaf.Event{Topic: sheaf.TopicRegion, Type: "RegionLost", Key: n.Remote, Reason: emit.Reason})
 		return
 	}
 	e := sheaf.Event{Topic: sheaf.TopicNode, Type: "NodeRecovered", Key: string(n.ID), Node: n.ID, Status: string(n.Status),
-		Reason: tell.Reason}
-	if tell.Avoided {
+		Reason: emit.Reason}
+	if emit.Avoided {
 		e.Type = "NodeAvoided"
 	}
 	d.add(e)
@@ -86,6 +86,6 @@ func (d *deriver) nodeHealth(c *fsm.ChangeNode) {
 // draining reports whether a node is being drained.
 func draining(n *state.Node) bool { return n.Drain != nil && n.Drain.Done == nil }
 
-func sameTime(a, b *stdtime.Time) bool {
+func sameTime(a, b *time.Time) bool {
 	return a == b || a != nil && b != nil && a.Equal(*b)
 }

@@ -20,11 +20,11 @@ func (d *deriver) command(a fsm.Applied) {
 	case *fsm.Command_ApplyPlan:
 		for i, p := range c.ApplyPlan.Placements {
 			if placed := a.Reply.Placed[i].Executions; placed != nil {
-				what := "PartitionsPlaced"
+				eventType := "PartitionsPlaced"
 				if p.Backup {
-					what = "BackupsPlaced"
+					eventType = "BackupsPlaced"
 				}
-				d.executions(what, placed, sheaf.NodeID(p.Node), "")
+				d.executions(eventType, placed, sheaf.NodeID(p.Node), "")
 			}
 		}
 	case *fsm.Command_CommitPartitions:
@@ -76,15 +76,15 @@ var runEventTypes = map[wire.Kind]map[string]string{
 }
 
 // executions adds one event about ranges of a run's executions on a node.
-func (d *deriver) executions(what string, e *wire.Executions, node sheaf.NodeID, why string) {
+func (d *deriver) executions(eventType string, e *wire.Executions, node sheaf.NodeID, reason string) {
 	r := d.after.Run(sheaf.RunID(e.Run))
 	if r == nil {
 		return
 	}
-	event := runEvent(r, sheaf.TopicPartition, what)
-	event.Node, event.Reason = node, why
+	event := runEvent(r, sheaf.TopicPartition, eventType)
+	event.Node, event.Reason = node, reason
 	if e.Kind != wire.Kind_KIND_PARTITION {
-		event.Topic, event.Type = sheaf.TopicRun, runEventTypes[e.Kind][what]
+		event.Topic, event.Type = sheaf.TopicRun, runEventTypes[e.Kind][eventType]
 		if event.Type != "" {
 			d.add(event)
 		}
@@ -100,9 +100,9 @@ func (d *deriver) executions(what string, e *wire.Executions, node sheaf.NodeID,
 
 // outcomes lists the types of events of results, by verdict and outcome.
 var outcomes = [...]struct {
-	what    string
-	verdict wire.Verdict
-	outcome sheaf.Outcome // 0 for any outcome
+	eventType string
+	verdict   wire.Verdict
+	outcome   sheaf.Outcome // 0 for any outcome
 }{
 	{"PartitionsSucceeded", wire.Verdict_VERDICT_COMMITTED, 0},
 	{"AttemptsFailed", wire.Verdict_VERDICT_RECORDED, sheaf.OutcomeFailed},
@@ -117,7 +117,7 @@ func (d *deriver) results(x *wire.Results, a *wire.Answers) {
 		return
 	}
 	for _, o := range outcomes {
-		event := runEvent(r, sheaf.TopicPartition, o.what)
+		event := runEvent(r, sheaf.TopicPartition, o.eventType)
 		event.Node = sheaf.NodeID(x.Node)
 		var all sheaf.Ranges
 		for i, v := range a.Verdict {
@@ -138,7 +138,7 @@ func (d *deriver) results(x *wire.Results, a *wire.Answers) {
 		switch {
 		case event.Count == 0:
 		case x.Kind != wire.Kind_KIND_PARTITION:
-			event.Topic, event.Type, event.Count = sheaf.TopicRun, runEventTypes[x.Kind][o.what], 0
+			event.Topic, event.Type, event.Count = sheaf.TopicRun, runEventTypes[x.Kind][o.eventType], 0
 			if event.Type != "" {
 				d.add(event)
 			}

@@ -40,7 +40,7 @@ func (r *ring) push(e sheaf.Event) {
 
 // since returns the events of the entries after an index. It never splits the events of one entry. whole is the last
 // entry whose events are complete.
-func (r *ring) since(after uint64, most int) (events []sheaf.Event, whole uint64) {
+func (r *ring) since(after uint64, limit int) (events []sheaf.Event, complete uint64) {
 	first, _ := slices.BinarySearchFunc(r.events, after, func(e sheaf.Event, after uint64) int {
 		if e.Index > after {
 			return 1
@@ -48,11 +48,11 @@ func (r *ring) since(after uint64, most int) (events []sheaf.Event, whole uint64
 		return -1
 	})
 	rest := r.events[first:]
-	if len(rest) <= most {
+	if len(rest) <= limit {
 		return rest, math.MaxUint64
 	}
-	end := most
-	for end < len(rest) && rest[end].Index == rest[most-1].Index {
+	end := limit
+	for end < len(rest) && rest[end].Index == rest[limit-1].Index {
 		end++
 	}
 	return rest[:end], rest[end-1].Index

@@ -6,9 +6,9 @@ import (
 )
 
 // runEvent returns an event about a run.
-func runEvent(r *state.Run, topic sheaf.Topic, what string) sheaf.Event {
+func runEvent(r *state.Run, topic sheaf.Topic, eventType string) sheaf.Event {
 	return sheaf.Event{
-		Topic: topic, Type: what, Key: string(r.ID), Namespace: r.Job.Namespace, Job: r.Job.Name,
+		Topic: topic, Type: eventType, Key: string(r.ID), Namespace: r.Job.Namespace, Job: r.Job.Name,
 		Generation: int(r.Generation), Status: string(r.Status),
 	}
 }
@@ -51,13 +51,13 @@ func (d *deriver) run(before, after *state.Run) {
 		e.Count = 2
 		d.add(e)
 	}
-	if was, is := before.Adjusted, after.Adjusted; was.Paused != is.Paused {
-		what := "RunReleased"
-		if is.Paused {
-			what = "RunHeld"
+	if previous, current := before.Adjusted, after.Adjusted; previous.Paused != current.Paused {
+		eventType := "RunReleased"
+		if current.Paused {
+			eventType = "RunHeld"
 		}
-		d.add(runEvent(after, sheaf.TopicRun, what))
-	} else if was != is {
+		d.add(runEvent(after, sheaf.TopicRun, eventType))
+	} else if previous != current {
 		d.add(runEvent(after, sheaf.TopicRun, "RunAdjusted"))
 	}
 	if after.Image != before.Image {
@@ -70,12 +70,12 @@ func (d *deriver) run(before, after *state.Run) {
 
 // prepare adds the events for nodes that could not prepare a run.
 func (d *deriver) prepare(before, after *state.Run) {
-	was := map[uint32]uint32{}
+	previous := map[uint32]uint32{}
 	for _, m := range before.Prepare {
-		was[m.Node] = m.Attempts
+		previous[m.Node] = m.Attempts
 	}
 	for _, m := range after.Prepare {
-		if m.Attempts <= was[m.Node] {
+		if m.Attempts <= previous[m.Node] {
 			continue
 		}
 		e := runEvent(after, sheaf.TopicRun, "RunPrepareFailed")

@@ -22,20 +22,21 @@ func (s Server) role() string {
 }
 
 // Configured adds the events for an entry that changes the set of servers.
-func (l *Log) Configured(index uint64, now []Server) {
+func (l *Log) Configured(index uint64, servers []Server) {
 	l.mu.Lock()
 	before := l.servers
-	at := l.time
+	timestamp := l.time
 	l.servers = map[string]Server{}
-	for _, s := range now {
+	for _, s := range servers {
 		l.servers[s.ID] = s
 	}
 	after := l.servers
 	l.mu.Unlock()
 	var events []sheaf.Event
-	event := func(s Server, what, was, is string) {
+	event := func(s Server, eventType, oldRole, newRole string) {
 		events = append(events,
-			sheaf.Event{Index: index, Time: at, Topic: sheaf.TopicServer, Type: what, Key: s.ID, Was: was, Status: is, Reason: s.Address})
+			sheaf.Event{Index: index, Time: timestamp, Topic: sheaf.TopicServer, Type: eventType, Key: s.ID, Was: oldRole, Status: newRole,
+				Reason: s.Address})
 	}
 	for _, id := range slices.Sorted(maps.Keys(after)) {
 		s := after[id]
@@ -50,7 +51,7 @@ func (l *Log) Configured(index uint64, now []Server) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(before)) {
-		if _, still := after[id]; !still {
+		if _, ok := after[id]; !ok {
 			event(before[id], "ServerLeft", before[id].role(), "")
 		}
 	}

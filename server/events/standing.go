@@ -10,8 +10,9 @@ import (
 // standing reports a change of a standing job. The run of a start has events of its own.
 func (d *deriver) standing(before, after *state.Standing) {
 	x := cmp.Or(after, before)
-	event := func(what, reason string) {
-		d.add(sheaf.Event{Topic: sheaf.TopicRun, Type: "Standing" + what, Key: x.Name, Job: x.Name, Namespace: x.Namespace, Reason: reason})
+	event := func(eventType, reason string) {
+		d.add(sheaf.Event{Topic: sheaf.TopicRun, Type: "Standing" + eventType, Key: x.Name, Job: x.Name, Namespace: x.Namespace,
+			Reason: reason})
 	}
 	switch {
 	case before == nil:

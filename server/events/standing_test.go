@@ -12,8 +12,8 @@ import (
 func TestStandingJobs(t *testing.T) {
 	c := newCluster(t)
 	c.do(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: 2}}})
-	write := func(what fsm.WriteStanding_What, job string) {
-		c.do(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{What: what, Namespace: "default",
+	write := func(eventType fsm.WriteStanding_What, job string) {
+		c.do(&fsm.Command{Body: &fsm.Command_WriteStanding{WriteStanding: &fsm.WriteStanding{What: eventType, Namespace: "default",
 			Name: "daily", JobJson: []byte(job), NextMs: 100}}})
 	}
 	const job = `{"name":"daily","namespace":"default","periodic":{"cron":"@daily"}}`

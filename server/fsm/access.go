@@ -36,7 +36,7 @@ func (s *step) writeACL(c *WriteACL) error {
 	for _, name := range c.DeletePolicies {
 		p := s.Policy(name)
 		if p == nil {
-			return refuse(sheaf.NotFound, "there is no policy %q", name)
+			return sheaf.NotFound.Errorf("there is no policy %q", name)
 		}
 		if err := s.checkLocalWrite("policy", name, p.From, true); err != nil {
 			return err
@@ -51,7 +51,7 @@ func (s *step) writeACL(c *WriteACL) error {
 	for _, accessor := range c.DeleteTokens {
 		t := s.Token(accessor)
 		if t == nil || t.Revoked {
-			return refuse(sheaf.NotFound, "no token has the accessor %q", accessor)
+			return sheaf.NotFound.Errorf("no token has the accessor %q", accessor)
 		}
 		s.revoke(t)
 	}
@@ -63,13 +63,13 @@ func (s *step) writeACL(c *WriteACL) error {
 
 func (s *step) checkACLBootstrap(c *WriteACL) error {
 	if len(c.PutTokens) != 1 || !c.PutTokens[0].Management || c.PutTokens[0].ExpiresMs != 0 {
-		return refuse(sheaf.Invalid, "the first token must be a single management token that does not expire")
+		return sheaf.Invalid.New("the first token must be a single management token that does not expire")
 	}
-	if at := s.ACLBootstrap(); at != 0 && at != c.ResetIndex {
-		return sheaf.Conflict.Errorf("ACLs are bootstrapped already (reset index %d)", at).
+	if index := s.ACLBootstrap(); index != 0 && index != c.ResetIndex {
+		return sheaf.Conflict.Errorf("ACLs are bootstrapped already (reset index %d)", index).
 			WithHintf(
 				"if the first token is lost, write %d into the file server/acl-bootstrap-reset in the leader's data directory, and bootstrap again",
-				at)
+				index)
 	}
 	return nil
 }
@@ -104,17 +104,17 @@ func (s *step) putToken(c *ACLToken) error {
 			return err
 		}
 		if s.Authority() != "" {
-			return refuse(sheaf.Conflict, "global tokens are created in the authoritative region of the federation")
+			return sheaf.Conflict.New("global tokens are created in the authoritative region of the federation")
 		}
 	}
 	t := &state.Token{Accessor: c.Accessor, Name: c.Name, Management: c.Management, Policies: c.Policies, CreatedMs: s.TimeMs(),
 		ExpiresMs: c.ExpiresMs, Global: c.Global}
 	if n := copy(t.Secret[:], c.SecretSha256); n != len(t.Secret) || len(c.SecretSha256) != n {
-		return refuse(sheaf.Invalid, "the digest of a token's secret has %d bytes", len(c.SecretSha256))
+		return sheaf.Invalid.Errorf("the digest of a token's secret has %d bytes", len(c.SecretSha256))
 	}
 	switch {
 	case s.Token(t.Accessor) != nil || s.TokenBySecret(t.Secret) != nil:
-		return refuse(sheaf.Conflict, "this token exists")
+		return sheaf.Conflict.New("this token exists")
 	case t.Expired(s.TimeMs()):
 		return sheaf.Invalid.New("the token's expiry time is in the past").WithField("expires").WithHint("give a time in the future")
 	case t.Management && len(t.Policies) > 0:
@@ -123,7 +123,8 @@ func (s *step) putToken(c *ACLToken) error {
 		return sheaf.Invalid.New("a token without policies may do nothing").WithField("policies").
 			WithHint("name its policies, or make it of type management")
 	case len(t.Policies) > maxPoliciesPerToken:
-		return sheaf.TooLarge.Errorf("the token has %d policies", len(t.Policies)).WithField("policies").WithLimit(fmt.Sprint(maxPoliciesPerToken))
+		return sheaf.TooLarge.Errorf("the token has %d policies", len(t.Policies)).WithField("policies").
+			WithLimit(fmt.Sprint(maxPoliciesPerToken))
 	case s.countLocalTokens() >= maxTokens:
 		return sheaf.TooLarge.New("there are too many tokens").WithField("token").WithLimit(fmt.Sprint(maxTokens)).
 			WithHint("delete some, or let new ones expire")
@@ -221,12 +222,12 @@ func jobNamespace(j *sheaf.Job) string {
 }
 
 // checkDescription checks for a single line of text that terminals and pages can show.
-func checkDescription(text string) error {
-	if len(text) > maxDescription {
-		return sheaf.Invalid.Errorf("the description has %d bytes", len(text)).WithField("description").
+func checkDescription(description string) error {
+	if len(description) > maxDescription {
+		return sheaf.Invalid.Errorf("the description has %d bytes", len(description)).WithField("description").
 			WithLimitf("%d bytes", maxDescription)
 	}
-	for i, r := range text {
+	for i, r := range description {
 		if r == utf8.RuneError || unicode.IsControl(r) {
 			return sheaf.Invalid.Errorf("the description contains %+q at byte %d", r, i).WithField("description")
 		}

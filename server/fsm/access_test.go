@@ -104,17 +104,17 @@ func (s *script) followAccess(f []string) *fsm.FollowAccess {
 	w.Changes = new(wire.AccessChanges)
 	for _, x := range f[2:] {
 		kind, rest, _ := strings.Cut(x, ":")
-		name, text, _ := strings.Cut(rest, "=")
+		name, value, _ := strings.Cut(rest, "=")
 		switch kind {
 		case "policy":
-			w.Changes.PutPolicies = append(w.Changes.PutPolicies, &wire.SharedPolicy{Name: name, Rules: text})
+			w.Changes.PutPolicies = append(w.Changes.PutPolicies, &wire.SharedPolicy{Name: name, Rules: value})
 		case "namespace":
-			w.Changes.PutNamespaces = append(w.Changes.PutNamespaces, &wire.SharedNamespace{Name: name, Description: text})
+			w.Changes.PutNamespaces = append(w.Changes.PutNamespaces, &wire.SharedNamespace{Name: name, Description: value})
 		case "token":
 			d := sha256.Sum256([]byte(name))
 			t := &wire.SharedToken{Accessor: name, SecretSha256: d[:], CreatedMs: s.ms}
-			if t.Management = text == "management"; !t.Management {
-				t.Policies = []string{text}
+			if t.Management = value == "management"; !t.Management {
+				t.Policies = []string{value}
 			}
 			w.Changes.PutTokens = append(w.Changes.PutTokens, t)
 		case "-policy":

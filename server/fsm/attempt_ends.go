@@ -42,7 +42,7 @@ func (*endFailure) isAttemptEnd() {}
 
 // endAttempt ends an attempt at partition i that is valid on n. If the partition has another valid attempt, only the
 // counters change. Otherwise they decide whether it becomes pending or failed.
-func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node, how attemptEnd) {
+func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node, ending attemptEnd) {
 	t := r.Table()
 	row := t.Row(i)
 	var other *state.Backup
@@ -50,17 +50,17 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 		other = s.Backup(r.ID, uint32(i))
 	}
 	policy := ""
-	switch how := how.(type) {
+	switch ending := ending.(type) {
 	case endFree:
 	case endLoss:
 		row.Losses++
 	case *endFailure:
-		policy = exitAction(r.Job, how)
+		policy = exitAction(r.Job, ending)
 		row.Failures++
-		row.Failure, row.ExitCode = how.kind, how.exitCode
-		row.DurationMs, row.CPUMs, row.PeakKiB = how.durationMs, how.cpuMs, how.peakKiB
+		row.Failure, row.ExitCode = ending.kind, ending.exitCode
+		row.DurationMs, row.CPUMs, row.PeakKiB = ending.durationMs, ending.cpuMs, ending.peakKiB
 		r.Failed(i, state.ErrorItem{
-			Kind: how.kind, ExitCode: how.exitCode, Message: how.message, Stderr: how.stderr,
+			Kind: ending.kind, ExitCode: ending.exitCode, Message: ending.message, Stderr: ending.stderr,
 			Retried: other != nil || !lastAttempt(r.Job, policy, int(row.Failures)),
 		})
 	}
@@ -73,34 +73,34 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 		return
 	}
 	row.State, row.StartedMs = sheaf.PartitionPending, 0
-	switch how := how.(type) {
+	switch ending := ending.(type) {
 	case endFree:
 		row.Attempt, row.Node = 0, 0
 	case endLoss:
 		row.Attempt = 0
 	case *endFailure:
-		row.StartedMs = how.startedMs
+		row.StartedMs = ending.startedMs
 	}
-	s.retryOrFail(r, i, row, policy, n, how)
+	s.retryOrFail(r, i, row, policy, n, ending)
 }
 
 // retryOrFail settles a partition whose last valid attempt ended without a commit. Its row is pending, but StartedMs is
 // still that of the attempt.
-func (s *step) retryOrFail(r *state.RunTxn, i int, row table.Row, policy string, n *state.Node, how attemptEnd) {
+func (s *step) retryOrFail(r *state.RunTxn, i int, row table.Row, policy string, n *state.Node, ending attemptEnd) {
 	t := r.Table()
 	switch {
 	case row.Losses >= MaxLosses, row.Losses > 0 && r.Share != nil: // the home counts the losses of a share
 		row.State, row.Failure = sheaf.PartitionFailed, sheaf.FailLosses
-		why := "its execution was lost"
-		if l, ok := how.(endLoss); ok {
-			why = l.reason
+		reason := "its execution was lost"
+		if l, ok := ending.(endLoss); ok {
+			reason = l.reason
 		}
-		r.Failed(i, state.ErrorItem{Kind: sheaf.FailLosses, ExitCode: -1, Message: s.lostTooOften(why)})
+		r.Failed(i, state.ErrorItem{Kind: sheaf.FailLosses, ExitCode: -1, Message: s.lostTooOften(reason)})
 	case lastAttempt(r.Job, policy, int(row.Failures)):
 		row.State = sheaf.PartitionFailed
 	default:
 		row.StartedMs = 0
-		if _, ok := how.(*endFailure); ok {
+		if _, ok := ending.(*endFailure); ok {
 			row.StartedMs = s.notBefore(r.Job.Retry, uint32(row.Failures))
 		}
 	}
@@ -144,16 +144,16 @@ func exitAction(job *sheaf.Job, f *endFailure) string {
 // notBefore returns the cluster time at which the next attempt may start after that many failures.
 func (s *step) notBefore(retry sheaf.Retry, failures uint32) int64 {
 	delay := time.Duration(retry.Delay)
-	most := time.Duration(retry.MaxDelay)
+	maxDelay := time.Duration(retry.MaxDelay)
 	if retry.Backoff == sheaf.BackoffExponential {
 		for range failures - 1 {
-			if delay >= most {
+			if delay >= maxDelay {
 				break
 			}
 			delay *= 2
 		}
 	}
-	delay = min(delay, max(most, 0))
+	delay = min(delay, max(maxDelay, 0))
 	if delay <= 0 {
 		return 0
 	}
@@ -175,7 +175,7 @@ func runExec(r *state.Run, k wire.Kind) state.Exec {
 }
 
 // endExec ends the valid execution of a run's split, merge or reduce without a seal or commit.
-func (s *step) endExec(r *state.RunTxn, k wire.Kind, how attemptEnd) {
+func (s *step) endExec(r *state.RunTxn, k wire.Kind, ending attemptEnd) {
 	row := r.Change()
 	e, name := &row.Split, "splitting"
 	switch k {
@@ -184,25 +184,25 @@ func (s *step) endExec(r *state.RunTxn, k wire.Kind, how attemptEnd) {
 	case wire.Kind_KIND_REDUCE:
 		e, name = &row.Reduce.Exec, "reduce "+strconv.Quote(r.Job.Reduce.Name)
 	}
-	switch how := how.(type) {
+	switch ending := ending.(type) {
 	case endFree:
 		e.Drop()
 	case endLoss:
 		e.Drop()
 		e.Losses++
 		if e.Losses >= MaxLosses {
-			s.failExec(r, k, name+" was "+s.lostTooOften(how.reason))
+			s.failExec(r, k, name+" was "+s.lostTooOften(ending.reason))
 		}
 	case *endFailure:
 		e.Active = false
 		e.Failures++
 		policy := ""
 		if k == wire.Kind_KIND_REDUCE {
-			recordReduceFailure(&row.Reduce, how)
-			policy = exitAction(r.Job, how)
+			recordReduceFailure(&row.Reduce, ending)
+			policy = exitAction(r.Job, ending)
 		}
-		if finalFailure(k, how.kind) || lastAttempt(r.Job, policy, int(e.Failures)) {
-			s.failExec(r, k, name+" failed: "+state.Quoting(how.message, s.causeLine(how.stderr)))
+		if finalFailure(k, ending.kind) || lastAttempt(r.Job, policy, int(e.Failures)) {
+			s.failExec(r, k, name+" failed: "+state.Quoting(ending.message, s.causeLine(ending.stderr)))
 			return
 		}
 		e.NotBeforeMs = s.notBefore(r.Job.Retry, e.Failures)
@@ -216,18 +216,18 @@ func finalFailure(k wire.Kind, f sheaf.FailureKind) bool {
 }
 
 // failExec fails a run after its split, merge or reduce has finally failed.
-func (s *step) failExec(r *state.RunTxn, k wire.Kind, why string) {
+func (s *step) failExec(r *state.RunTxn, k wire.Kind, reason string) {
 	if k == wire.Kind_KIND_SPLIT {
-		s.stop(r, state.StopSplit, why)
+		s.stop(r, state.StopSplit, reason)
 		return
 	}
 	if k == wire.Kind_KIND_REDUCE { // the outputs of the partitions are merged nevertheless
-		r.Change().Reduce.Error = why
+		r.Change().Reduce.Error = reason
 		s.startReduceOrMerge(r)
 		return
 	}
 	if cause := r.Error; cause != "" {
-		why = cause + "; " + why
+		reason = cause + "; " + reason
 	}
-	s.finish(r, sheaf.RunFailed, why)
+	s.finish(r, sheaf.RunFailed, reason)
 }

@@ -15,16 +15,16 @@ func CheckResults(x *wire.Results) error {
 	n := len(x.Partition)
 	if len(x.Attempt) != n || len(x.Outcome) != n || len(x.Failure) != n || len(x.ExitCode) != n ||
 		len(x.StartedMs) != n || len(x.DurationMs) != n || len(x.CpuMs) != n || len(x.PeakMemoryKib) != n || len(x.Digest) != 32*n {
-		return refuse(sheaf.Invalid, "results of run %s: the columns differ in length", x.Run)
+		return sheaf.Invalid.Errorf("results of run %s: the columns differ in length", x.Run)
 	}
 	for i, o := range x.Outcome {
 		if o < byte(sheaf.OutcomeSucceeded) || o > byte(sheaf.OutcomeLost) {
-			return refuse(sheaf.Invalid, "results of run %s: partition %d has outcome %d", x.Run, x.Partition[i], o)
+			return sheaf.Invalid.Errorf("results of run %s: partition %d has outcome %d", x.Run, x.Partition[i], o)
 		}
 	}
 	for _, t := range x.Text {
 		if int(t.Item) >= n {
-			return refuse(sheaf.Invalid, "results of run %s: a text belongs to item %d of %d", x.Run, t.Item, n)
+			return sheaf.Invalid.Errorf("results of run %s: a text belongs to item %d of %d", x.Run, t.Item, n)
 		}
 	}
 	return nil
@@ -208,21 +208,21 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 	return wire.Verdict_VERDICT_RECORDED
 }
 
-func (b *batch) message(i int, otherwise string) string {
+func (b *batch) message(i int, fallback string) string {
 	if t := b.messages[i]; t != "" {
 		return t
 	}
-	return otherwise
+	return fallback
 }
 
 // failure returns the failure of item i.
 func (b *batch) failure(i int) *endFailure {
 	f := &endFailure{kind: sheaf.FailureKind(b.Failure[i]), exitCode: b.ExitCode[i], stderr: b.stderrs[i],
 		startedMs: b.StartedMs[i], durationMs: b.DurationMs[i], cpuMs: b.CpuMs[i], peakKiB: b.PeakMemoryKib[i]}
-	otherwise := "failed: " + f.kind.String()
+	fallback := "failed: " + f.kind.String()
 	if f.kind == sheaf.FailExit {
-		otherwise = fmt.Sprintf("exit code %d", f.exitCode)
+		fallback = fmt.Sprintf("exit code %d", f.exitCode)
 	}
-	f.message = b.message(i, otherwise)
+	f.message = b.message(i, fallback)
 	return f
 }

@@ -14,20 +14,20 @@ import (
 // other in a cycle.
 func (s *step) resolveAfter(r *state.Run) error {
 	for i, name := range r.Job.After {
-		before := s.Peek(sheaf.RunID(name))
-		if before == nil || before.Job.Namespace != r.Job.Namespace {
-			before = s.LatestRun(r.Job.Namespace, name)
+		dependency := s.Peek(sheaf.RunID(name))
+		if dependency == nil || dependency.Job.Namespace != r.Job.Namespace {
+			dependency = s.LatestRun(r.Job.Namespace, name)
 		}
-		if before == nil {
+		if dependency == nil {
 			return sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to come after", name, r.Job.Namespace).
 				WithField(fmt.Sprintf("after[%d]", i)).WithHint("submit that job first")
 		}
-		if slices.Contains(r.After, before.ID) {
+		if slices.Contains(r.After, dependency.ID) {
 			continue
 		}
-		r.After = append(r.After, before.ID)
-		if before.Status != sheaf.RunSucceeded {
-			r.Waits = append(r.Waits, before.ID)
+		r.After = append(r.After, dependency.ID)
+		if dependency.Status != sheaf.RunSucceeded {
+			r.Waits = append(r.Waits, dependency.ID)
 		}
 	}
 	return nil
@@ -36,25 +36,25 @@ func (s *step) resolveAfter(r *state.Run) error {
 // failedDependency returns why a run in waits can no longer succeed, or "" if all of them can.
 func (s *step) failedDependency(waits []sheaf.RunID) string {
 	for _, id := range waits {
-		switch before := s.Peek(id); {
-		case before == nil:
+		switch dependency := s.Peek(id); {
+		case dependency == nil:
 			return fmt.Sprintf("run %s, which it comes after, was deleted", id)
-		case before.Status.Terminal() && before.Status != sheaf.RunSucceeded:
-			return dependencyError(before)
+		case dependency.Status.Terminal() && dependency.Status != sheaf.RunSucceeded:
+			return dependencyError(dependency)
 		}
 	}
 	return ""
 }
 
-func dependencyError(before *state.Run) string {
-	why := fmt.Sprintf("run %s, which it comes after, was %s", before.ID, before.Status)
-	if before.Status == sheaf.RunFailed {
-		why = fmt.Sprintf("run %s, which it comes after, failed", before.ID)
+func dependencyError(dependency *state.Run) string {
+	reason := fmt.Sprintf("run %s, which it comes after, was %s", dependency.ID, dependency.Status)
+	if dependency.Status == sheaf.RunFailed {
+		reason = fmt.Sprintf("run %s, which it comes after, failed", dependency.ID)
 	}
-	if before.Error != "" {
-		why += ": " + before.Error
+	if dependency.Error != "" {
+		reason += ": " + dependency.Error
 	}
-	return truncate(why, maxMessage)
+	return truncate(reason, maxMessage)
 }
 
 // releaseDependents tells the runs that wait for a run about its end: they stop waiting for it, or fail with it.
@@ -81,9 +81,9 @@ func (s *step) restoreDependencies(r *state.RunTxn) error {
 	if !r.Status.Terminal() || len(r.Waits) == 0 {
 		return nil
 	}
-	if why := s.failedDependency(r.Waits); why != "" {
-		why, _, _ = strings.Cut(why, ": ") // without that run's error: it quotes stderr, which the caller may not read
-		return sheaf.Conflict.New(why).WithHint("retry that run first, or submit this job again")
+	if reason := s.failedDependency(r.Waits); reason != "" {
+		reason, _, _ = strings.Cut(reason, ": ") // without that run's error: it quotes stderr, which the caller may not read
+		return sheaf.Conflict.New(reason).WithHint("retry that run first, or submit this job again")
 	}
 	r.Change().Waits = slices.DeleteFunc(slices.Clone(r.Waits), func(id sheaf.RunID) bool {
 		return s.Peek(id).Status == sheaf.RunSucceeded

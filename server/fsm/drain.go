@@ -12,7 +12,7 @@ import (
 func (s *step) changeNode(c *ChangeNode) error {
 	old := s.Node(sheaf.NodeID(c.Node))
 	if old == nil {
-		return refuse(sheaf.NotFound, "there is no node %s", c.Node)
+		return sheaf.NotFound.Errorf("there is no node %s", c.Node)
 	}
 	n := *old
 	switch b := c.Change.(type) {
@@ -25,7 +25,7 @@ func (s *step) changeNode(c *ChangeNode) error {
 	case *ChangeNode_Tell_:
 		return nil
 	}
-	return refuse(sheaf.Invalid, "the command does not say how to change node %s", c.Node)
+	return sheaf.Invalid.Errorf("the command does not say how to change node %s", c.Node)
 }
 
 // drain starts to drain a node, or changes the deadline of a drain under way.
@@ -39,8 +39,8 @@ func (s *step) drain(n *state.Node, c *ChangeNode_Drain) error {
 		d.Began = n.Drain.Began
 	}
 	if c.DeadlineMs > 0 {
-		at := time.UnixMilli(c.DeadlineMs).UTC()
-		d.Deadline = &at
+		timestamp := time.UnixMilli(c.DeadlineMs).UTC()
+		d.Deadline = &timestamp
 	}
 	n.Eligible, n.Drain = false, &d
 	s.PutNode(n)
@@ -50,7 +50,7 @@ func (s *step) drain(n *state.Node, c *ChangeNode_Drain) error {
 func (s *step) endDrain(n *state.Node, c *ChangeNode_EndDrain) error {
 	switch {
 	case c.Cancel && n.Drain == nil:
-		return refuse(sheaf.Conflict, "node %s is not being drained", n.ID)
+		return sheaf.Conflict.Errorf("node %s is not being drained", n.ID)
 	case c.Cancel:
 		n.Eligible, n.Drain = true, nil
 		s.PutNode(n)
@@ -58,11 +58,11 @@ func (s *step) endDrain(n *state.Node, c *ChangeNode_EndDrain) error {
 	case n.Drain == nil || n.Drain.Done != nil:
 		return nil
 	case s.hasExecutions(n.Number) || s.outputsOn(n.Number) > 0:
-		return refuse(sheaf.Conflict, "node %s is not empty yet", n.ID)
+		return sheaf.Conflict.Errorf("node %s is not empty yet", n.ID)
 	}
 	d := *n.Drain
-	at := time.UnixMilli(s.TimeMs()).UTC()
-	d.Done = &at
+	timestamp := time.UnixMilli(s.TimeMs()).UTC()
+	d.Done = &timestamp
 	n.Drain = &d
 	s.PutNode(n)
 	return nil
@@ -96,16 +96,16 @@ func (s *step) purge(n *state.Node, c *ChangeNode_Purge) error {
 func (s *step) moveOutputs(c *MoveOutputs) error {
 	o := c.Outputs
 	if o == nil || len(o.First) != len(o.Count) || len(o.First) != len(o.Attempt) {
-		return refuse(sheaf.Invalid, "no outputs are named")
+		return sheaf.Invalid.New("no outputs are named")
 	}
 	from, to := s.Node(sheaf.NodeID(c.From)), s.Node(sheaf.NodeID(c.To))
 	switch {
 	case from == nil:
-		return refuse(sheaf.NotFound, "there is no node %s", c.From)
+		return sheaf.NotFound.Errorf("there is no node %s", c.From)
 	case to == nil || to.Status != sheaf.NodeReady:
-		return refuse(sheaf.Conflict, "node %s is not ready", c.To)
+		return sheaf.Conflict.Errorf("node %s is not ready", c.To)
 	case from.Number == to.Number:
-		return refuse(sheaf.Invalid, "node %s has these outputs already", c.To)
+		return sheaf.Invalid.Errorf("node %s has these outputs already", c.To)
 	}
 	r := s.Run(sheaf.RunID(o.Run))
 	if r == nil {

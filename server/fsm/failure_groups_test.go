@@ -45,7 +45,7 @@ func TestFailuresAreReportedWithTheirOwnCause(t *testing.T) {
 		pending := random.Perm(total)
 		for attempt := range uint32(3) {
 			rate, kinds := []float64{1, 0.6, 0.3}[random.IntN(3)], 1+random.IntN(len(causes))
-			var again []int
+			var retries []int
 			for batch := range slices.Chunk(pending, 100) {
 				plan := &fsm.Placement{Run: "r", Node: "n1", Session: 1}
 				x := commitBatch(len(batch), 0)
@@ -53,7 +53,7 @@ func TestFailuresAreReportedWithTheirOwnCause(t *testing.T) {
 					plan.First, plan.Count = append(plan.First, uint32(p)), append(plan.Count, 1)
 					x.Partition[i], x.Attempt[i] = uint32(p), attempt+1
 					if delete(failed, p); random.Float64() < rate {
-						failed[p], again = random.IntN(kinds), append(again, p)
+						failed[p], retries = random.IntN(kinds), append(retries, p)
 						x.Outcome[i], x.Failure[i], x.ExitCode[i] = byte(sheaf.OutcomeFailed), byte(sheaf.FailExit), 1
 						x.Text = append(x.Text, &wire.Text{Item: uint32(i), Stderr: fmt.Sprintf(causes[failed[p]].stderr, p)})
 					}
@@ -63,7 +63,7 @@ func TestFailuresAreReportedWithTheirOwnCause(t *testing.T) {
 				apply(
 					&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{x}}}})
 			}
-			pending = again
+			pending = retries
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkGroups(t, m.Store().Snapshot().Run("r"), failed) })
 	}

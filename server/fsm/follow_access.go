@@ -19,7 +19,7 @@ func (s *step) followAccess(c *FollowAccess) error {
 		return s.follow(c)
 	}
 	if c.Cluster == "" || c.Cluster != s.Authority() {
-		return refuse(sheaf.Conflict, "this cluster follows the access rules of cluster %q, not %q", s.Authority(), c.Cluster)
+		return sheaf.Conflict.Errorf("this cluster follows the access rules of cluster %q, not %q", s.Authority(), c.Cluster)
 	}
 	for _, accessor := range c.Changes.DeleteTokens {
 		if t := s.Token(accessor); t != nil && t.From == c.Cluster {
@@ -54,11 +54,11 @@ func (s *step) followAccess(c *FollowAccess) error {
 }
 
 // requireRegionsLevel refuses something that servers of the first release cannot read.
-func (s *step) requireRegionsLevel(what string) error {
+func (s *step) requireRegionsLevel(feature string) error {
 	if s.Level() >= level.Regions {
 		return nil
 	}
-	return sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", what, level.Regions, s.Level()).
+	return sheaf.Conflict.Errorf("%s need level %d of the log, and it is at level %d", feature, level.Regions, s.Level()).
 		WithHint("upgrade all servers of this region: `agent operator level` shows which ones it waits for")
 }
 
@@ -68,12 +68,12 @@ func (s *step) follow(c *FollowAccess) error {
 	if c.IfIndex != 0 {
 		for _, p := range s.AllPolicies() {
 			if p.Modified > c.IfIndex {
-				return refuse(sheaf.Conflict, "policy %q was written at index %d, after %d", p.Name, p.Modified, c.IfIndex)
+				return sheaf.Conflict.Errorf("policy %q was written at index %d, after %d", p.Name, p.Modified, c.IfIndex)
 			}
 		}
 		for _, n := range s.AllNamespaces() {
 			if n.Modified > c.IfIndex {
-				return refuse(sheaf.Conflict, "namespace %q was written at index %d, after %d", n.Name, n.Modified, c.IfIndex)
+				return sheaf.Conflict.Errorf("namespace %q was written at index %d, after %d", n.Name, n.Modified, c.IfIndex)
 			}
 		}
 	}
@@ -86,28 +86,28 @@ func (s *step) follow(c *FollowAccess) error {
 
 // reassignOrigin changes the origin of rows from one cluster to another. Of this cluster's own rows, for which was is empty, only
 // global tokens change: a token that the other one has deleted must not stay valid here.
-func (s *step) reassignOrigin(was, now string) {
+func (s *step) reassignOrigin(oldCluster, newCluster string) {
 	for _, t := range s.Tokens() {
-		if t.Global && t.From == was {
+		if t.Global && t.From == oldCluster {
 			moved := *t
-			moved.From = now
+			moved.From = newCluster
 			s.PutToken(&moved)
 		}
 	}
-	if was == "" {
+	if oldCluster == "" {
 		return
 	}
 	for _, p := range s.AllPolicies() {
-		if p.From == was {
+		if p.From == oldCluster {
 			moved := *p
-			moved.From = now
+			moved.From = newCluster
 			s.PutPolicy(&moved)
 		}
 	}
 	for _, n := range s.AllNamespaces() {
-		if n.From == was {
+		if n.From == oldCluster {
 			moved := *n
-			moved.From = now
+			moved.From = newCluster
 			s.PutNamespace(&moved)
 		}
 	}
@@ -120,7 +120,7 @@ func (s *step) importToken(c *wire.SharedToken, cluster string) error {
 		Global: true, From: cluster,
 	}
 	if copy(t.Secret[:], c.SecretSha256) != len(c.SecretSha256) || len(c.SecretSha256) != len(t.Secret) {
-		return refuse(sheaf.Invalid, "the digest of a token's secret has %d bytes", len(c.SecretSha256))
+		return sheaf.Invalid.Errorf("the digest of a token's secret has %d bytes", len(c.SecretSha256))
 	}
 	if old := s.Token(t.Accessor); old != nil && (old.Revoked || !old.Global) {
 		return nil
@@ -141,9 +141,9 @@ func (s *step) revoke(t *state.Token) {
 		s.DeleteToken(t)
 		return
 	}
-	gone := *t
-	gone.Revoked = true
-	s.PutToken(&gone)
+	revoked := *t
+	revoked.Revoked = true
+	s.PutToken(&revoked)
 }
 
 // pruneRevoked limits the number of revoked tokens. It forgets the oldest ones.

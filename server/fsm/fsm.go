@@ -76,13 +76,13 @@ func (m *Machine) apply(index uint64, data []byte) (Reply, error) {
 		s.Track()
 	}
 	err = k.apply(s, cmd)
-	var refused *sheaf.Error
+	var rejection *sheaf.Error
 	switch {
 	case err == nil:
 		s.Commit()
-	case errors.As(err, &refused):
+	case errors.As(err, &rejection):
 		s.Abort()
-		s.reply.Err = refused
+		s.reply.Err = rejection
 	default:
 		s.Abort()
 		return Reply{}, fmt.Errorf("%s: %w", k.name, err)
@@ -164,15 +164,10 @@ type Placed struct {
 	Reason     string // why the first of them was refused
 }
 
-// refuse returns the error for a command that changes nothing.
-func refuse(class sheaf.Class, format string, args ...any) *sheaf.Error {
-	return class.Errorf(format, args...)
-}
-
 // runNotFound returns the error for a command about a run that does not exist.
 func (s *step) runNotFound(id string) *sheaf.Error {
 	if s.Tombstone(sheaf.RunID(id)) != nil {
-		return refuse(sheaf.NotFound, "run %s was deleted", id)
+		return sheaf.NotFound.Errorf("run %s was deleted", id)
 	}
-	return refuse(sheaf.NotFound, "there is no run %s", id)
+	return sheaf.NotFound.Errorf("there is no run %s", id)
 }

@@ -97,12 +97,12 @@ func TestCommandBytes(t *testing.T) {
 			first[k] = hex.EncodeToString(b)
 		}
 	}
-	var text strings.Builder
+	var value strings.Builder
 	for _, k := range order {
-		fmt.Fprintf(&text, "%s %s\n", k, first[k])
+		fmt.Fprintf(&value, "%s %s\n", k, first[k])
 	}
-	if want := golden(t, "commands.txt", []byte(text.String())); text.String() != string(want) {
-		t.Errorf("commands are encoded otherwise now:\n%s", text.String())
+	if want := golden(t, "commands.txt", []byte(value.String())); value.String() != string(want) {
+		t.Errorf("commands are encoded otherwise now:\n%s", value.String())
 	}
 	for _, k := range fsm.KindNames() {
 		if first[k] == "" {
@@ -150,11 +150,11 @@ func TestGoldenLogReplays(t *testing.T) {
 	if got := restored.Store().Snapshot().Digest(); got != digest {
 		t.Errorf("the snapshot holds %s, not %s", got, digest)
 	}
-	var again bytes.Buffer
-	if _, err := restored.Image().WriteTo(&again); err != nil {
+	var second bytes.Buffer
+	if _, err := restored.Image().WriteTo(&second); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(again.Bytes(), image.Bytes()) {
+	if !bytes.Equal(second.Bytes(), image.Bytes()) {
 		t.Error("what was restored is written otherwise")
 	}
 	run := restored.Store().Snapshot().Run("s")
@@ -192,7 +192,7 @@ func TestUnknownCommandsHalt(t *testing.T) {
 		if name != "bytes that are no command" && !errors.Is(err, fsm.ErrUnknownCommand) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if _, again := m.Apply(2, known); again == nil {
+		if _, second := m.Apply(2, known); second == nil {
 			t.Errorf("%s: the machine goes on behind it", name)
 		}
 		if m.Store().Snapshot().Index() != 0 || m.Store().Snapshot().Cluster().ID != "" {
@@ -214,8 +214,8 @@ func TestLevels(t *testing.T) {
 		if err := m.Restore(bytes.NewReader(b.Bytes())); err != nil {
 			t.Fatal(err)
 		}
-		if is, was := m.Store().Snapshot().Level(), s.snap().Level(); is != was {
-			t.Errorf("restored level %d, not %d", is, was)
+		if got, want := m.Store().Snapshot().Level(), s.snap().Level(); got != want {
+			t.Errorf("restored level %d, not %d", got, want)
 		}
 		return b.Bytes()[len("SHEAFSTA")]
 	}

@@ -20,7 +20,7 @@ const maxWarnings = 100
 func (s *step) putChunk(c *PutChunk) error {
 	k := c.Chunk
 	if k == nil {
-		return refuse(sheaf.Invalid, "there is no chunk")
+		return sheaf.Invalid.New("there is no chunk")
 	}
 	r := s.Run(sheaf.RunID(k.Run))
 	if r == nil {
@@ -32,12 +32,12 @@ func (s *step) putChunk(c *PutChunk) error {
 	if k.SplitAttempt == state.RowsAttempt {
 		return s.putRows(r, k)
 	}
-	if of := currentDraft(r.Run); of.writer == k.SplitAttempt && of.priorChunks+int(k.Sequence) < len(r.Manifest.Chunks) {
-		if r.Manifest.Chunks[of.priorChunks+int(k.Sequence)].Digest != sha256.Sum256(k.Data) {
-			return refuse(sheaf.Conflict, "chunk %d of run %s, split attempt %d, exists with other content",
+	if draft := currentDraft(r.Run); draft.writer == k.SplitAttempt && draft.priorChunks+int(k.Sequence) < len(r.Manifest.Chunks) {
+		if r.Manifest.Chunks[draft.priorChunks+int(k.Sequence)].Digest != sha256.Sum256(k.Data) {
+			return sheaf.Conflict.Errorf("chunk %d of run %s, split attempt %d, exists with other content",
 				k.Sequence, k.Run, k.SplitAttempt)
 		}
-		s.reply.Contiguous, s.reply.Sealed = uint32(len(r.Manifest.Chunks)-of.priorChunks), r.Manifest.Sealed
+		s.reply.Contiguous, s.reply.Sealed = uint32(len(r.Manifest.Chunks)-draft.priorChunks), r.Manifest.Sealed
 		return nil
 	}
 	if err := s.checkSplitWriter(r, k.SplitAttempt, k.Node, k.Session); err != nil {
@@ -89,7 +89,7 @@ func (s *step) addChunk(r *state.RunTxn, k *wire.ManifestChunk) error {
 		next.Offset, next.First = last.Offset+int64(last.Length), last.First+last.Count
 	}
 	if next.First != k.First || uint64(next.First)+uint64(next.Count) > sheaf.MaxPartitions {
-		return refuse(sheaf.Invalid, "chunk %d of run %s holds partitions %d+%d, where %d is next and %d the most",
+		return sheaf.Invalid.Errorf("chunk %d of run %s holds partitions %d+%d, where %d is next and %d the most",
 			k.Sequence, k.Run, k.First, k.Count, next.First, sheaf.MaxPartitions)
 	}
 	if err := s.Chunks().Put(r.ID, m.Attempt, next.Offset, k.Data); err != nil {
@@ -109,10 +109,10 @@ func (s *step) checkSplitWriter(r *state.RunTxn, attempt uint32, node string, se
 		if r.Status == sheaf.RunCancelled {
 			s.reply.Verdict = wire.Verdict_VERDICT_CANCELLED
 		}
-		return refuse(sheaf.Conflict, "split attempt %d of run %s on node %s is not valid any more", attempt, r.ID, node)
+		return sheaf.Conflict.Errorf("split attempt %d of run %s on node %s is not valid any more", attempt, r.ID, node)
 	case n.Session != session:
 		s.reply.Verdict = wire.Verdict_VERDICT_RESEND
-		return refuse(sheaf.Conflict, "session %d of node %s is over; it is %d", session, node, n.Session)
+		return sheaf.Conflict.Errorf("session %d of node %s is over; it is %d", session, node, n.Session)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (s *step) checkSplitWriter(r *state.RunTxn, attempt uint32, node string, se
 func (s *step) sealManifest(c *SealManifest) error {
 	k := c.Seal
 	if k == nil {
-		return refuse(sheaf.Invalid, "there is no seal")
+		return sheaf.Invalid.New("there is no seal")
 	}
 	r := s.Run(sheaf.RunID(k.Run))
 	if r == nil {
@@ -177,15 +177,15 @@ func (s *step) sealDraft(r *state.RunTxn, k *wire.ManifestSeal) error {
 	}
 	root, parts := manifestRoot(m.Chunks[d.priorChunks:])
 	if int(k.Chunks) != len(m.Chunks)-d.priorChunks || k.Partitions != parts || string(k.Root) != string(root[:]) {
-		return refuse(sheaf.Invalid,
+		return sheaf.Invalid.Errorf(
 			"the seal of run %s, split attempt %d, is for %d chunks and %d partitions with root %x; stored are %d and %d with %s",
 			k.Run, k.SplitAttempt, k.Chunks, k.Partitions, k.Root, len(m.Chunks)-d.priorChunks, parts, root)
 	}
 	if r.Job.Split == nil && int(parts) != r.Job.Count {
-		return refuse(sheaf.Invalid, "the manifest of run %s has %d partitions, and its count is %d", k.Run, parts, r.Job.Count)
+		return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, and its count is %d", k.Run, parts, r.Job.Count)
 	}
 	if s := r.Job.Split; s != nil && s.Rows != nil && r.Share == nil && int(parts) != s.Rows.Count {
-		return refuse(sheaf.Invalid, "the manifest of run %s has %d partitions, and its table has %d rows", k.Run, parts, s.Rows.Count)
+		return sheaf.Invalid.Errorf("the manifest of run %s has %d partitions, and its table has %d rows", k.Run, parts, s.Rows.Count)
 	}
 	if err := checkLargest(k, d.first); err != nil {
 		return err
@@ -239,12 +239,12 @@ func manifestRoot(chunks []state.Chunk) (root table.Digest, parts uint32) {
 // checkLargest refuses a seal whose largest partitions do not exist or are listed twice.
 func checkLargest(k *wire.ManifestSeal, first uint32) error {
 	if len(k.Largest) > sheaf.MaxLargest {
-		return refuse(sheaf.Invalid, "the seal of run %s names %d large partitions; at most %d may be",
+		return sheaf.Invalid.Errorf("the seal of run %s names %d large partitions; at most %d may be",
 			k.Run, len(k.Largest), sheaf.MaxLargest)
 	}
 	for i, p := range k.Largest {
 		if p < first || p-first >= k.Partitions || i > 0 && p <= k.Largest[i-1] {
-			return refuse(sheaf.Invalid, "the seal of run %s names large partitions that are not ascending below %d",
+			return sheaf.Invalid.Errorf("the seal of run %s names large partitions that are not ascending below %d",
 				k.Run, first+k.Partitions)
 		}
 	}

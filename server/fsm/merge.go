@@ -16,10 +16,10 @@ const maxRoot = 128
 func (s *step) sealResult(c *SealResult) error {
 	k := c.Request
 	if k == nil || len(k.Digest) != len(table.Digest{}) {
-		return refuse(sheaf.Invalid, "the seal has no digest of 32 bytes")
+		return sheaf.Invalid.New("the seal has no digest of 32 bytes")
 	}
 	if len(k.Root) > maxRoot {
-		return refuse(sheaf.Invalid, "the seal has a CID of %d bytes", len(k.Root))
+		return sheaf.Invalid.Errorf("the seal has a CID of %d bytes", len(k.Root))
 	}
 	r := s.Run(sheaf.RunID(k.Run))
 	if r == nil {
@@ -33,7 +33,7 @@ func (s *step) sealResult(c *SealResult) error {
 	switch {
 	case r.Result.Sealed && r.Result.Attempt == k.MergeAttempt:
 		if r.Result.Digest != table.Digest(k.Digest) {
-			return refuse(sheaf.Conflict, "merge attempt %d of run %s is sealed with another digest", k.MergeAttempt, k.Run)
+			return sheaf.Conflict.Errorf("merge attempt %d of run %s is sealed with another digest", k.MergeAttempt, k.Run)
 		}
 		s.reply.Verdict = wire.Verdict_VERDICT_ALREADY
 		return nil
@@ -99,7 +99,7 @@ func (s *step) confirmPublished(r *state.RunTxn, n *state.Node, k *wire.SealResu
 func (s *step) invalidateOutput(c *InvalidateOutput) error {
 	o := c.Outputs
 	if o == nil || len(o.First) != len(o.Count) || len(o.First) != len(o.Attempt) {
-		return refuse(sheaf.Invalid, "no outputs are named")
+		return sheaf.Invalid.New("no outputs are named")
 	}
 	r := s.Run(sheaf.RunID(o.Run))
 	switch {
@@ -111,14 +111,14 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 	case r.Status.Terminal():
 		return sheaf.Conflict.New("run " + o.Run + " is " + string(r.Status)).WithHint("agent job retry -lost " + o.Run)
 	case r.Partitions == nil:
-		return refuse(sheaf.Conflict, "run %s has no partitions yet", o.Run)
+		return sheaf.Conflict.Errorf("run %s has no partitions yet", o.Run)
 	case r.Result.Publishing:
-		return refuse(sheaf.Conflict, "the result of run %s is sealed, and is being published", o.Run)
+		return sheaf.Conflict.Errorf("the result of run %s is sealed, and is being published", o.Run)
 	}
 	t := r.Table()
-	remake := false
+	redoReduce := false
 	for i, first := range o.First {
-		remake = remake || r.IsReduce(int(first)+int(o.Count[i])-1) && r.Reduce.Done && r.Reduce.Attempt == o.Attempt[i] &&
+		redoReduce = redoReduce || r.IsReduce(int(first)+int(o.Count[i])-1) && r.Reduce.Done && r.Reduce.Attempt == o.Attempt[i] &&
 			r.Status == sheaf.RunMerging
 		end := min(int(first)+int(o.Count[i]), t.Len())
 		for p := int(first); p < end; p++ {
@@ -142,7 +142,7 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 		row.Status = sheaf.RunRunning
 		row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Reset()
 		s.advance(r)
-	case remake:
+	case redoReduce:
 		s.restartReduceOrMerge(r)
 	}
 	if s.reply.Partitions > 0 && r.Spread != nil && s.Level() >= level.Recovery {

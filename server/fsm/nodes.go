@@ -10,13 +10,13 @@ import (
 )
 
 func (s *step) bootstrap(c *Bootstrap) error {
-	is := s.Cluster()
-	if is.ID != "" && (is.ID != c.ClusterId || is.Region != c.Region) {
-		return refuse(sheaf.Conflict, "this is cluster %s, region %s, and cannot become cluster %s, region %s",
-			is.ID, is.Region, c.ClusterId, c.Region)
+	current := s.Cluster()
+	if current.ID != "" && (current.ID != c.ClusterId || current.Region != c.Region) {
+		return sheaf.Conflict.Errorf("this is cluster %s, region %s, and cannot become cluster %s, region %s",
+			current.ID, current.Region, c.ClusterId, c.Region)
 	}
 	if c.ClusterId == "" {
-		return refuse(sheaf.Invalid, "a cluster's ID must not be empty")
+		return sheaf.Invalid.New("a cluster's ID must not be empty")
 	}
 	s.SetCluster(state.Cluster{ID: c.ClusterId, Region: c.Region})
 	return nil
@@ -101,7 +101,7 @@ func (s *step) hasExecutions(node uint32) bool {
 func (s *step) setNodeEligibility(c *SetNodeEligibility) error {
 	old := s.Node(sheaf.NodeID(c.Node))
 	if old == nil {
-		return refuse(sheaf.NotFound, "there is no node %s", c.Node)
+		return sheaf.NotFound.Errorf("there is no node %s", c.Node)
 	}
 	if c.Eligible && old.Drain != nil && old.Drain.Done == nil {
 		return sheaf.Conflict.Errorf("node %s is being drained", c.Node).WithHint("agent node drain -cancel " + c.Node)
@@ -118,7 +118,7 @@ func (s *step) setNodeEligibility(c *SetNodeEligibility) error {
 func (s *step) nodeLost(c *NodeLost) error {
 	old := s.Node(sheaf.NodeID(c.Node))
 	if old == nil {
-		return refuse(sheaf.NotFound, "there is no node %s", c.Node)
+		return sheaf.NotFound.Errorf("there is no node %s", c.Node)
 	}
 	if old.Session != c.Session || old.Status == sheaf.NodeDown || old.Remote != "" {
 		return nil
@@ -126,17 +126,17 @@ func (s *step) nodeLost(c *NodeLost) error {
 	n := *old
 	n.Status, n.Joined, n.LostMs = sheaf.NodeDown, false, s.TimeMs()
 	s.PutNode(&n)
-	how := endLoss{"node " + string(n.ID) + " was lost"}
+	ending := endLoss{"node " + string(n.ID) + " was lost"}
 	for _, id := range s.LiveRuns() {
 		before := s.Peek(id)
 		for _, k := range runKinds {
 			if e := runExec(before, k); e.Active && e.Node == n.Number {
-				s.endExec(s.Run(id), k, how)
+				s.endExec(s.Run(id), k, ending)
 			}
 		}
-		ended := s.endPartitionsOn(id, &n, how) != nil
+		ended := s.endPartitionsOn(id, &n, ending) != nil
 		if before.PartitionFor(n.Number) >= 0 {
-			s.failBound(s.Run(id), &n, sheaf.FailLosses, how.reason)
+			s.failBound(s.Run(id), &n, sheaf.FailLosses, ending.reason)
 			ended = true
 		}
 		if ended {
@@ -148,7 +148,7 @@ func (s *step) nodeLost(c *NodeLost) error {
 
 // endPartitionsOn ends every valid attempt at a run's partitions on a node, and returns them, or nil. Call it before
 // other changes to the run's partitions.
-func (s *step) endPartitionsOn(id sheaf.RunID, n *state.Node, how attemptEnd) *wire.Executions {
+func (s *step) endPartitionsOn(id sheaf.RunID, n *state.Node, ending attemptEnd) *wire.Executions {
 	before := s.Peek(id)
 	if before.Partitions == nil || before.Stopping() {
 		return nil
@@ -157,7 +157,7 @@ func (s *step) endPartitionsOn(id sheaf.RunID, n *state.Node, how attemptEnd) *w
 	for _, b := range s.Backups(id) {
 		if r := s.Run(id); b.Node == n.Number && !r.Stopping() {
 			state.AppendExecution(e, int(b.Partition), b.Attempt)
-			s.endAttempt(r, int(b.Partition), b.Attempt, n, how)
+			s.endAttempt(r, int(b.Partition), b.Attempt, n, ending)
 		}
 	}
 	for i, row := range before.Partitions.RowsOn(sheaf.PartitionAssigned, n.Number) {
@@ -166,7 +166,7 @@ func (s *step) endPartitionsOn(id sheaf.RunID, n *state.Node, how attemptEnd) *w
 			break
 		}
 		state.AppendExecution(e, i, row.Attempt)
-		s.endAttempt(r, i, row.Attempt, n, how)
+		s.endAttempt(r, i, row.Attempt, n, ending)
 	}
 	if len(e.First) == 0 {
 		return nil

@@ -9,12 +9,12 @@ import (
 
 // setOperator replaces the settings that the command contains.
 func (s *step) setOperator(c *SetOperator) error {
-	was := s.Operator()
-	if c.IfIndex != 0 && c.IfIndex != was.Modified {
-		return refuse(sheaf.Conflict, "the settings were changed at index %d, not %d", was.Modified, c.IfIndex)
+	current := s.Operator()
+	if c.IfIndex != 0 && c.IfIndex != current.Modified {
+		return sheaf.Conflict.Errorf("the settings were changed at index %d, not %d", current.Modified, c.IfIndex)
 	}
 	if c.Autopilot == nil {
-		return refuse(sheaf.Invalid, "there are no settings to set")
+		return sheaf.Invalid.New("there are no settings to set")
 	}
 	ms := func(v uint64) sheaf.Duration {
 		return sheaf.Duration(time.Duration(min(v, maxMs)) * time.Millisecond)

@@ -27,8 +27,8 @@ func (s *step) place(p *Placement) Placed {
 	}
 	r := s.Run(sheaf.RunID(p.Run))
 	n := s.Node(sheaf.NodeID(p.Node))
-	if why := s.placementError(r, n, p); why != "" {
-		return Placed{Refused: want, Reason: why}
+	if reason := s.placementError(r, n, p); reason != "" {
+		return Placed{Refused: want, Reason: reason}
 	}
 	var placed Placed
 	switch {
@@ -69,8 +69,8 @@ func (s *step) placementError(r *state.RunTxn, n *state.Node, p *Placement) stri
 	case len(p.First) != len(p.Count):
 		return "the ranges are malformed"
 	}
-	if why := r.Excludes(n); why != "" && (p.Kind == wire.Kind_KIND_PARTITION || n.Remote != "") {
-		return why
+	if reason := r.Excludes(n); reason != "" && (p.Kind == wire.Kind_KIND_PARTITION || n.Remote != "") {
+		return reason
 	}
 	if p.Kind == wire.Kind_KIND_SPLIT && r.Lister() != n.Remote {
 		return "its files are listed by nodes of another region"
@@ -79,8 +79,8 @@ func (s *step) placementError(r *state.RunTxn, n *state.Node, p *Placement) stri
 		return "regions run only partitions, and list their own inputs"
 	}
 	if p.Kind == wire.Kind_KIND_PARTITION || p.Kind == wire.Kind_KIND_REDUCE {
-		if why, blocked := r.PrepareBlocked(n.Number, s.TimeMs()); blocked {
-			return why
+		if reason, blocked := r.PrepareBlocked(n.Number, s.TimeMs()); blocked {
+			return reason
 		}
 	}
 	if p.Kind == wire.Kind_KIND_PARTITION {
@@ -136,38 +136,38 @@ func (s *step) placeMerge(r *state.RunTxn, n *state.Node) Placed {
 }
 
 func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) Placed {
-	t, now, room := r.Table(), s.TimeMs(), s.spareParallelism(r)
+	t, now, spare := r.Table(), s.TimeMs(), s.spareParallelism(r)
 	placed, e := Placed{}, newExecutions(r)
 	for i, first := range p.First {
 		end := placed.clip(t.Len(), first, p.Count[i])
-		for at := int(first); at < end; at++ {
-			row := t.Row(at)
+		for partition := int(first); partition < end; partition++ {
+			row := t.Row(partition)
 			if row.State != sheaf.PartitionPending || row.StartedMs > now {
-				placed.reject("partition %d is %s", at, row.State)
+				placed.reject("partition %d is %s", partition, row.State)
 				continue
 			}
-			if r.Nodes != nil && r.Nodes[at] != n.Number {
-				placed.reject("partition %d is for another node", at)
+			if r.Nodes != nil && r.Nodes[partition] != n.Number {
+				placed.reject("partition %d is for another node", partition)
 				continue
 			}
-			if why := r.ExcludesPartition(at, n); why != "" {
-				placed.reject("%s", why)
+			if reason := r.ExcludesPartition(partition, n); reason != "" {
+				placed.reject("%s", reason)
 				continue
 			}
-			if room == 0 {
+			if spare == 0 {
 				placed.reject("the run has reached its parallelism limit")
 				continue
 			}
-			if r.Share != nil && s.placedTooOften(r, at, row) {
-				placed.reject("partition %d was placed too often", at)
+			if r.Share != nil && s.placedTooOften(r, partition, row) {
+				placed.reject("partition %d was placed too often", partition)
 				continue
 			}
-			room--
+			spare--
 			row.Fence = s.nextAttempt(r, row.Fence)
 			row.Attempt, row.Node = row.Fence, n.Number
 			row.State, row.StartedMs = sheaf.PartitionAssigned, 0
-			t.Set(at, row)
-			state.AppendExecution(e, at, row.Attempt)
+			t.Set(partition, row)
+			state.AppendExecution(e, partition, row.Attempt)
 		}
 	}
 	if len(e.First) > 0 {
@@ -177,40 +177,40 @@ func (s *step) placePartitions(r *state.RunTxn, n *state.Node, p *Placement) Pla
 }
 
 func (s *step) placeBackups(r *state.RunTxn, n *state.Node, p *Placement) Placed {
-	t, room := r.Table(), s.spareParallelism(r)
+	t, spare := r.Table(), s.spareParallelism(r)
 	placed, e := Placed{}, newExecutions(r)
 	for i, first := range p.First {
 		end := placed.clip(t.Len(), first, p.Count[i])
-		for at := int(first); at < end; at++ {
-			row := t.Row(at)
+		for partition := int(first); partition < end; partition++ {
+			row := t.Row(partition)
 			switch {
 			case row.State != sheaf.PartitionAssigned:
-				placed.reject("partition %d is %s", at, row.State)
+				placed.reject("partition %d is %s", partition, row.State)
 				continue
 			case row.Node == n.Number:
-				placed.reject("partition %d is on that node already", at)
+				placed.reject("partition %d is on that node already", partition)
 				continue
-			case r.Backups > 0 && s.Backup(r.ID, uint32(at)) != nil:
-				placed.reject("partition %d has a backup", at)
+			case r.Backups > 0 && s.Backup(r.ID, uint32(partition)) != nil:
+				placed.reject("partition %d has a backup", partition)
 				continue
 			case r.Nodes != nil:
-				placed.reject("partition %d is for one node only", at)
+				placed.reject("partition %d is for one node only", partition)
 				continue
-			case r.ExcludesPartition(at, n) != "":
-				placed.reject("%s", r.ExcludesPartition(at, n))
+			case r.ExcludesPartition(partition, n) != "":
+				placed.reject("%s", r.ExcludesPartition(partition, n))
 				continue
 			case r.Share != nil && row.Fence&wire.MaxPlacements == wire.MaxPlacements:
-				placed.reject("partition %d was placed too often", at)
+				placed.reject("partition %d was placed too often", partition)
 				continue
-			case room == 0:
+			case spare == 0:
 				placed.reject("the run has reached its parallelism limit")
 				continue
 			}
-			room--
+			spare--
 			row.Fence = s.nextAttempt(r, row.Fence)
-			t.Set(at, row)
-			s.PutBackup(r, &state.Backup{Run: r.ID, Partition: uint32(at), Attempt: row.Fence, Node: n.Number})
-			state.AppendExecution(e, at, row.Fence)
+			t.Set(partition, row)
+			s.PutBackup(r, &state.Backup{Run: r.ID, Partition: uint32(partition), Attempt: row.Fence, Node: n.Number})
+			state.AppendExecution(e, partition, row.Fence)
 		}
 	}
 	if len(e.First) > 0 {

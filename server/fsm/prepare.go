@@ -18,9 +18,9 @@ func (s *step) nodePrepareFailed(c *NodePrepareFailed) error {
 	n := s.Node(sheaf.NodeID(c.Node))
 	switch {
 	case n == nil:
-		return refuse(sheaf.NotFound, "there is no node %s", c.Node)
+		return sheaf.NotFound.Errorf("there is no node %s", c.Node)
 	case n.Session != c.Session:
-		return refuse(sheaf.Conflict, "session %d of node %s is over", c.Session, c.Node)
+		return sheaf.Conflict.Errorf("session %d of node %s is over", c.Session, c.Node)
 	case r.Status.Terminal() || (c.Kind == wire.Kind_KIND_REDUCE) != (r.Status == sheaf.RunReducing):
 		return nil
 	}
@@ -42,49 +42,49 @@ func (s *step) nodePrepareFailed(c *NodePrepareFailed) error {
 // markPrepare counts a failure to prepare a run on a node. While the delay after the last failure lasts, further
 // reports are echoes of it and do not count. The run is tried there again as retry specifies. It fails once every
 // node that could run it has given up, or if no node can ever prepare it.
-func (s *step) markPrepare(r *state.RunTxn, n *state.Node, why string, invalid bool) {
+func (s *step) markPrepare(r *state.RunTxn, n *state.Node, reason string, invalid bool) {
 	if r.Status.Terminal() || r.Stop != state.StopNone {
 		return
 	}
 	if invalid {
-		s.failPrepare(r, ": "+why)
+		s.failPrepare(r, ": "+reason)
 		return
 	}
-	at, have := slices.BinarySearchFunc(r.Prepare, n.Number, func(m state.PrepareMark, number uint32) int {
+	i, found := slices.BinarySearchFunc(r.Prepare, n.Number, func(m state.PrepareMark, number uint32) int {
 		return int(int64(m.Node) - int64(number))
 	})
 	marks := slices.Clone(r.Prepare)
-	if !have {
-		marks = slices.Insert(marks, at, state.PrepareMark{Node: n.Number})
+	if !found {
+		marks = slices.Insert(marks, i, state.PrepareMark{Node: n.Number})
 	}
-	m := &marks[at]
+	m := &marks[i]
 	if m.Exhausted || s.TimeMs() < m.NotBeforeMs {
 		return
 	}
 	m.Attempts++
-	m.Error = why
+	m.Error = reason
 	m.NotBeforeMs = s.notBefore(r.Job.Retry, m.Attempts)
 	m.Exhausted = int(m.Attempts) >= r.Job.Retry.Attempts
 	r.Change().Prepare = marks
 	if r.Nodes != nil && r.Status != sheaf.RunReducing {
 		if m.Exhausted {
-			s.failBound(r, n, sheaf.FailPrepare, s.text(textUnprepared)+" on its node "+string(n.ID)+": "+why)
+			s.failBound(r, n, sheaf.FailPrepare, s.text(textUnprepared)+" on its node "+string(n.ID)+": "+reason)
 			s.advance(r)
 		}
 		return
 	}
 	if m.Exhausted && !s.preparable(r) {
-		s.failPrepare(r, " on any node: "+why)
+		s.failPrepare(r, " on any node: "+reason)
 	} else if m.Exhausted {
-		s.abandonRegion(r, n, why)
+		s.abandonRegion(r, n, reason)
 	}
 }
 
 // preparable reports whether some node may still be able to prepare the run.
 func (s *step) preparable(r *state.RunTxn) bool {
 	// A reduce runs at home. Earlier levels wait for other regions nevertheless.
-	elsewhere := r.Spread != nil && (r.Status != sheaf.RunReducing || s.Level() < level.Recovery)
-	if elsewhere && slices.ContainsFunc(s.Regions(), func(n *state.Node) bool { return !r.GaveUp(n.Number) && r.Excludes(n) == "" }) {
+	remote := r.Spread != nil && (r.Status != sheaf.RunReducing || s.Level() < level.Recovery)
+	if remote && slices.ContainsFunc(s.Regions(), func(n *state.Node) bool { return !r.GaveUp(n.Number) && r.Excludes(n) == "" }) {
 		return true
 	}
 	return s.preparableLocally(r)

@@ -74,11 +74,11 @@ func currentTask(r *state.Run) *sheaf.Task {
 }
 
 // failPrepare fails a run, or its reduce, that no node can prepare.
-func (s *step) failPrepare(r *state.RunTxn, why string) {
+func (s *step) failPrepare(r *state.RunTxn, reason string) {
 	if r.Status == sheaf.RunReducing {
 		r.Change().Reduce.Drop()
-		s.failExec(r, wire.Kind_KIND_REDUCE, s.text(textReduceUnprepared)+why)
+		s.failExec(r, wire.Kind_KIND_REDUCE, s.text(textReduceUnprepared)+reason)
 		return
 	}
-	s.stop(r, state.StopPrepare, s.text(textUnprepared)+why)
+	s.stop(r, state.StopPrepare, s.text(textUnprepared)+reason)
 }

@@ -24,11 +24,11 @@ const epochAttempts = 1 << 16
 func (s *step) checkRegion(n *state.Node, region string) error {
 	switch {
 	case s.Level() < level.Regions && region != "":
-		return refuse(sheaf.Conflict, "the log is at level %d, and regions need level %d", s.Level(), level.Regions)
+		return sheaf.Conflict.Errorf("the log is at level %d, and regions need level %d", s.Level(), level.Regions)
 	case s.Level() < level.Regions:
 		return nil
 	case region != "" && n.ID != sheaf.RegionNode(region):
-		return refuse(sheaf.Invalid, "region %s registers as node %s", region, n.ID)
+		return sheaf.Invalid.Errorf("region %s registers as node %s", region, n.ID)
 	case region == "" && sheaf.IsRegionNode(n.ID):
 		return sheaf.Invalid.Errorf("node ID %q is reserved for regions", n.ID).WithField("node").
 			WithHint("give this agent an empty data directory")
@@ -47,9 +47,9 @@ func (s *step) clearSilence(n *state.Node) {
 
 // writableSpread returns the regions of a run for writing.
 func (s *step) writableSpread(r *state.RunTxn) *state.Spread {
-	own := *r.Spread
-	r.Change().Spread = &own
-	return &own
+	clone := *r.Spread
+	r.Change().Spread = &clone
+	return &clone
 }
 
 // distribute decides which regions may run which partitions of a new run.
@@ -98,7 +98,7 @@ func (s *step) regionSilent(c *RegionSilent) error {
 	case r == nil:
 		return s.runNotFound(c.Run)
 	case r.Spread == nil || n == nil:
-		return refuse(sheaf.NotFound, "run %s does not use region %s", c.Run, c.Region)
+		return sheaf.NotFound.Errorf("run %s does not use region %s", c.Run, c.Region)
 	case n.Session != c.Session || r.Status.Terminal() || r.Result.Publishing:
 		return nil
 	case !recovery && (r.Stopping() || slices.Contains(r.Spread.Silent, n.Number)):
@@ -109,22 +109,22 @@ func (s *step) regionSilent(c *RegionSilent) error {
 		}
 		return nil
 	case r.WasRemoved(s, c.Region):
-		why := "region " + c.Region + " was removed"
-		s.moveFrom(r, n, why, true)
+		reason := "region " + c.Region + " was removed"
+		s.moveFrom(r, n, reason, true)
 		if r.NoRegionLeft(s) && r.Counts().Pending > 0 {
-			s.stopForRegion(r, n, why)
+			s.stopForRegion(r, n, reason)
 		}
 		return nil
 	}
-	why := fmt.Sprintf("region %s did not answer for %s", c.Region, r.Job.Multiregion.Grace)
+	reason := fmt.Sprintf("region %s did not answer for %s", c.Region, r.Job.Multiregion.Grace)
 	switch choice := r.Job.Multiregion.Unreachable; choice {
 	case sheaf.UnreachableMove:
-		s.moveFrom(r, n, why, false)
+		s.moveFrom(r, n, reason, false)
 	case sheaf.UnreachableSkip:
-		s.skipRegion(r, n, why)
+		s.skipRegion(r, n, reason)
 	case sheaf.UnreachableFail:
 		if s.needsRegion(r, n) || s.lastResort(r, n) {
-			s.stopForRegion(r, n, why)
+			s.stopForRegion(r, n, reason)
 		}
 	default:
 		return nil
@@ -159,12 +159,12 @@ func (s *step) invalidateOn(r *state.RunTxn, n *state.Node) (count int) {
 
 // moveFrom lets other regions run everything that a region has of a run. Partitions whose inputs only that region can
 // read wait for it or, with final, fail.
-func (s *step) moveFrom(r *state.RunTxn, n *state.Node, why string, final bool) {
+func (s *step) moveFrom(r *state.RunTxn, n *state.Node, reason string, final bool) {
 	if r.Split.Active && r.Split.Node == n.Number {
 		s.endExec(r, wire.Kind_KIND_SPLIT, endFree{})
 	}
 	if final && s.needsRegion(r, n) && r.Partitions == nil {
-		s.stopForRegion(r, n, why+", before it had listed its inputs")
+		s.stopForRegion(r, n, reason+", before it had listed its inputs")
 	}
 	if r.Partitions == nil {
 		return
@@ -181,62 +181,62 @@ func (s *step) moveFrom(r *state.RunTxn, n *state.Node, why string, final bool) 
 			s.endAttempt(r, i, row.Attempt, n, endFree{})
 		}
 	}
-	again := 0
+	invalidated := 0
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
 		if final || !r.Spread.PartOf(i).Bound {
 			s.invalidate(r, i, row)
-			again++
+			invalidated++
 		}
 	}
 	if final {
 		for _, p := range r.Spread.Parts {
 			if p.Region == n.Remote {
-				s.failPart(r, p, why)
+				s.failPart(r, p, reason)
 			}
 		}
 	}
-	s.resume(r, again)
+	s.resume(r, invalidated)
 }
 
 // skipRegion fails everything that a region has of a run or was to run.
-func (s *step) skipRegion(r *state.RunTxn, n *state.Node, why string) {
+func (s *step) skipRegion(r *state.RunTxn, n *state.Node, reason string) {
 	if r.Partitions == nil {
 		if s.needsRegion(r, n) {
-			s.stopForRegion(r, n, why+", before it had listed its inputs")
+			s.stopForRegion(r, n, reason+", before it had listed its inputs")
 		}
 		return
 	}
-	again, last := 0, s.lastResort(r, n)
+	invalidated, last := 0, s.lastResort(r, n)
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionSucceeded) {
 		s.invalidate(r, i, row)
-		again++
-		s.failForRegion(r, i, why)
+		invalidated++
+		s.failForRegion(r, i, reason)
 	}
 	for i, row := range s.rowsOn(r, n, sheaf.PartitionAssigned) {
 		s.endAttempt(r, i, row.Attempt, n, endFree{})
-		s.failForRegion(r, i, why)
+		s.failForRegion(r, i, reason)
 	}
 	for _, p := range r.Spread.Parts {
 		if p.Region == n.Remote || p.Region == "" && last {
-			s.failPart(r, p, why)
+			s.failPart(r, p, reason)
 		}
 	}
-	s.resume(r, again)
+	s.resume(r, invalidated)
 }
 
 // stopForRegion fails a run because of a region. Outputs that lie there are given up, so that the others can be merged.
-func (s *step) stopForRegion(r *state.RunTxn, n *state.Node, why string) {
+func (s *step) stopForRegion(r *state.RunTxn, n *state.Node, reason string) {
 	if r.Partitions != nil {
 		s.invalidateOn(r, n)
 	}
-	s.stop(r, state.StopRegion, why)
+	s.stop(r, state.StopRegion, reason)
 }
 
 // rowsOn returns the partitions in a state that a region has, with their rows before this entry.
-func (s *step) rowsOn(r *state.RunTxn, n *state.Node, is sheaf.PartitionState) iter.Seq2[int, table.Row] {
+func (s *step) rowsOn(r *state.RunTxn, n *state.Node, want sheaf.PartitionState) iter.Seq2[int, table.Row] {
 	return func(yield func(int, table.Row) bool) {
-		for i := range r.Partitions.RowsOn(is, n.Number) {
-			if row := r.Table().Row(i); row.State == is && row.Node == n.Number && !yield(i, row) {
+		for i := range r.Partitions.RowsOn(want, n.Number) {
+			if row := r.Table().Row(i); row.State == want && row.Node == n.Number && !yield(i, row) {
 				return
 			}
 		}
@@ -244,8 +244,8 @@ func (s *step) rowsOn(r *state.RunTxn, n *state.Node, is sheaf.PartitionState) i
 }
 
 // resume continues a run of which outputs were given up, or settles it.
-func (s *step) resume(r *state.RunTxn, again int) {
-	if again > 0 && (r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing) {
+func (s *step) resume(r *state.RunTxn, invalidated int) {
+	if invalidated > 0 && (r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing) {
 		row := r.Change()
 		row.Status = sheaf.RunRunning
 		row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Reset()
@@ -254,14 +254,14 @@ func (s *step) resume(r *state.RunTxn, again int) {
 }
 
 // failPart fails the pending partitions of a part.
-func (s *step) failPart(r *state.RunTxn, p state.Part, why string) {
+func (s *step) failPart(r *state.RunTxn, p state.Part, reason string) {
 	for i := int(p.First); i < int(p.First+p.Count) && !r.Stopping(); i++ {
-		s.failForRegion(r, i, why)
+		s.failForRegion(r, i, reason)
 	}
 }
 
 // failForRegion fails a pending partition because of its region.
-func (s *step) failForRegion(r *state.RunTxn, i int, why string) {
+func (s *step) failForRegion(r *state.RunTxn, i int, reason string) {
 	t := r.Table()
 	row := t.Row(i)
 	if row.State != sheaf.PartitionPending || r.Stopping() {
@@ -269,13 +269,13 @@ func (s *step) failForRegion(r *state.RunTxn, i int, why string) {
 	}
 	row.State, row.Failure, row.ExitCode, row.StartedMs = sheaf.PartitionFailed, sheaf.FailRegion, -1, 0
 	t.Set(i, row)
-	r.Failed(i, state.ErrorItem{Kind: sheaf.FailRegion, ExitCode: -1, Message: why})
+	r.Failed(i, state.ErrorItem{Kind: sheaf.FailRegion, ExitCode: -1, Message: reason})
 	s.applyFailurePolicy(r, "")
 }
 
 // abandonRegion lets other regions run a run's share of a region that cannot prepare it. n is the row of that region, or
 // the last node of the home that has failed to.
-func (s *step) abandonRegion(r *state.RunTxn, n *state.Node, why string) {
+func (s *step) abandonRegion(r *state.RunTxn, n *state.Node, reason string) {
 	if r.Spread == nil || r.Partitions == nil {
 		return
 	}
@@ -288,7 +288,7 @@ func (s *step) abandonRegion(r *state.RunTxn, n *state.Node, why string) {
 		switch p := &x.Parts[i]; {
 		case p.Region != region:
 		case p.Bound:
-			s.failPart(r, *p, fmt.Sprintf("region %s cannot run it: %s", region, why))
+			s.failPart(r, *p, fmt.Sprintf("region %s cannot run it: %s", region, reason))
 		default:
 			p.Region = ""
 		}
@@ -319,16 +319,16 @@ func (s *step) removeRegion(c *RemoveRegion) error {
 		}
 		s.DeleteNode(n)
 	}
-	var shares, own []sheaf.RunID
+	var shares, local []sheaf.RunID
 	for r := range s.Runs() {
 		if r.Share != nil && r.Share.Home == c.Region {
 			shares = append(shares, r.ID)
 		}
 		if r.Spread != nil && s.Level() >= level.Recovery && r.ListsRegion(c.Region) && !slices.Contains(r.Spread.Removed, c.Region) {
-			own = append(own, r.ID)
+			local = append(local, r.ID)
 		}
 	}
-	for _, id := range own { // finished runs too, since a retry must not wait for the region
+	for _, id := range local { // finished runs too, since a retry must not wait for the region
 		x := s.writableSpread(s.Run(id))
 		x.Removed = append(slices.Clip(x.Removed), c.Region)
 	}

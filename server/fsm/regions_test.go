@@ -20,8 +20,9 @@ func (s *script) registerJob(f []string) *fsm.RegisterJob {
 		case "home":
 			c.Home = v
 		case "share":
-			of := strings.Split(v+":0", ":")
-			c.Share = &fsm.Share{Home: of[0], Cluster: "cluster-" + of[0], Created: uint64(number(of[1])), Epoch: number(of[2])}
+			fields := strings.Split(v+":0", ":")
+			c.Share = &fsm.Share{Home: fields[0], Cluster: "cluster-" + fields[0], Created: uint64(number(fields[1])),
+				Epoch: number(fields[2])}
 		case "total":
 			total, chunks, _ := strings.Cut(v, "/")
 			c.Share.Partitions, c.Share.Manifest = number(total), s.root(chunks)

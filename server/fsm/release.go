@@ -12,9 +12,9 @@ func (s *step) release(c *Release) error {
 	old := s.Node(sheaf.NodeID(c.Node))
 	switch {
 	case old == nil:
-		return refuse(sheaf.NotFound, "there is no node %s", c.Node)
+		return sheaf.NotFound.Errorf("there is no node %s", c.Node)
 	case old.Session != c.Session || old.Status == sheaf.NodeDown:
-		return refuse(sheaf.Conflict, "session %d of node %s is over", c.Session, c.Node)
+		return sheaf.Conflict.Errorf("session %d of node %s is over", c.Session, c.Node)
 	}
 	if c.Reconciled && !old.Joined {
 		n := *old
@@ -33,7 +33,7 @@ func (s *step) release(c *Release) error {
 }
 
 // endExecutions ends the executions in e that are valid on n.
-func (s *step) endExecutions(e *wire.Executions, n *state.Node, how attemptEnd) {
+func (s *step) endExecutions(e *wire.Executions, n *state.Node, ending attemptEnd) {
 	r := s.Run(sheaf.RunID(e.Run))
 	if r == nil || len(e.First) != len(e.Count) || len(e.First) != len(e.Attempt) {
 		return
@@ -42,7 +42,7 @@ func (s *step) endExecutions(e *wire.Executions, n *state.Node, how attemptEnd) 
 	for i, first := range e.First {
 		if e.Kind != wire.Kind_KIND_PARTITION {
 			if runExec(r.Run, e.Kind).Valid(e.Attempt[i], n.Number) {
-				s.endExec(r, e.Kind, how)
+				s.endExec(r, e.Kind, ending)
 				state.AppendExecution(ended, int(first), e.Attempt[i])
 			}
 			continue
@@ -53,7 +53,7 @@ func (s *step) endExecutions(e *wire.Executions, n *state.Node, how attemptEnd) 
 		end := min(int(first)+int(e.Count[i]), r.Partitions.Len())
 		for p := int(first); p < end && !r.Stopping(); p++ {
 			if s.valid(r, r.Table().Row(p), p, e.Attempt[i], n) {
-				s.endAttempt(r, p, e.Attempt[i], n, how)
+				s.endAttempt(r, p, e.Attempt[i], n, ending)
 				state.AppendExecution(ended, p, e.Attempt[i])
 			}
 		}

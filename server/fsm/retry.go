@@ -40,20 +40,20 @@ func (s *step) retryRun(c *RetryRun) error {
 	if err != nil {
 		return err
 	}
-	over := r.Status.Terminal()
+	finished := r.Status.Terminal()
 	before := r.Counts()
 	t := r.Table()
-	again := retryable
-	if over { // partitions that the stop masked count as cancelled
-		again |= unfinished
+	retryStates := retryable
+	if finished { // partitions that the stop masked count as cancelled
+		retryStates |= unfinished
 	}
 	if c.Which == RetryRun_WHICH_LOST {
 		s.reply.Partitions = s.retryLost(r)
 	} else {
 		for _, w := range wanted {
-			t.Turn(w.First, w.Last, again, sheaf.PartitionPending, true)
+			t.Turn(w.First, w.Last, retryStates, sheaf.PartitionPending, true)
 		}
-		s.reply.Partitions = before.Failed + before.Cancelled - s.remainingFailures(r, wanted, over)
+		s.reply.Partitions = before.Failed + before.Cancelled - s.remainingFailures(r, wanted, finished)
 	}
 	remerge, reduced := false, r.Reduce
 	if s.reply.Partitions == 0 {
@@ -131,7 +131,7 @@ func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 		return nil, nil
 	}
 	if len(c.First) == 0 || len(c.First) != len(c.Count) {
-		return nil, refuse(sheaf.Invalid, "no partitions are named")
+		return nil, sheaf.Invalid.New("no partitions are named")
 	}
 	var wanted sheaf.Ranges
 	for i, first := range c.First {
@@ -157,9 +157,9 @@ func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 
 // remainingFailures returns how many failed and cancelled partitions remain after a retry. If the run was over, masked
 // partitions that the retry does not name become cancelled for good.
-func (s *step) remainingFailures(r *state.RunTxn, wanted sheaf.Ranges, over bool) int {
+func (s *step) remainingFailures(r *state.RunTxn, wanted sheaf.Ranges, finished bool) int {
 	t := r.Table()
-	if over {
+	if finished {
 		next := 0
 		for _, w := range wanted {
 			if w.First > next {
@@ -181,19 +181,19 @@ func (s *step) retryLost(r *state.RunTxn) int {
 	if r.Status.Terminal() && t.Len() > 0 {
 		t.Turn(0, t.Len()-1, unfinished, sheaf.PartitionCancelled, false)
 	}
-	again := 0
+	count := 0
 	for _, l := range r.Lost {
 		for i := l.First; i <= l.Last; i++ {
 			if row := t.Row(i); row.State == sheaf.PartitionSucceeded {
 				s.invalidate(r, i, row)
-				again++
+				count++
 			}
 		}
 	}
 	for i := range s.UnreachableReused(s.Peek(r.ID)) {
 		if row := t.Row(i); row.State == sheaf.PartitionReused {
 			s.invalidate(r, i, row)
-			again++
+			count++
 		}
 	}
 	for _, c := range r.Partitions.NodeCounts() {
@@ -204,11 +204,11 @@ func (s *step) retryLost(r *state.RunTxn) int {
 		for i := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
 			if row := t.Row(i); row.State == sheaf.PartitionSucceeded {
 				s.invalidate(r, i, row)
-				again++
+				count++
 			}
 		}
 	}
-	return again
+	return count
 }
 
 // uncommitted returns the row of a partition whose committed or reused output must be made again.
@@ -223,7 +223,7 @@ func uncommitted(row table.Row) table.Row {
 // retrySplit restarts a run that never had partitions.
 func (s *step) retrySplit(r *state.RunTxn, c *RetryRun) error {
 	if !r.Status.Terminal() || c.Which != RetryRun_WHICH_FAILED {
-		return refuse(sheaf.Conflict, "run %s has no partitions yet", c.Run)
+		return sheaf.Conflict.Errorf("run %s has no partitions yet", c.Run)
 	}
 	if r.WaitsForRows() {
 		return sheaf.Conflict.New("run " + c.Run + " cannot be split: " + rowsMissing(r.Run))

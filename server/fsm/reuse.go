@@ -21,12 +21,12 @@ func (s *step) adoptOutputs(c *AdoptOutputs) error {
 	case !r.Reuse.Waits || r.Status.Terminal() || r.Stopping():
 		return nil // repeated, or too late
 	case !r.Manifest.Sealed || r.Manifest.Attempt != c.SplitAttempt:
-		return refuse(sheaf.Conflict, "the manifest of run %s is not that of split attempt %d", c.Run, c.SplitAttempt)
+		return sheaf.Conflict.Errorf("the manifest of run %s is not that of split attempt %d", c.Run, c.SplitAttempt)
 	}
 	a := &adoption{step: s, r: r, reuse: r.Reuse, key: taskKey(r.Run), eligible: map[*state.Run]bool{}, origins: s.Origins()}
 	for _, from := range c.Sources {
 		if len(from.First) != len(from.Count) || len(from.First) != len(from.MadeAs) {
-			return refuse(sheaf.Invalid, "the ranges of run %s are malformed", from.Run)
+			return sheaf.Invalid.Errorf("the ranges of run %s are malformed", from.Run)
 		}
 		source := s.Peek(sheaf.RunID(from.Run))
 		if !a.canReuse(source) {
@@ -62,27 +62,27 @@ type adoption struct {
 // canReuse reports whether the run can take over outputs of source: source must be an earlier run of the same job,
 // with partitions and the same task.
 func (a *adoption) canReuse(source *state.Run) bool {
-	may, known := a.eligible[source]
+	ok, known := a.eligible[source]
 	if !known {
-		may = source != nil && source.Job.Reuse && source.Partitions != nil && source.Created < a.r.Created &&
+		ok = source != nil && source.Job.Reuse && source.Partitions != nil && source.Created < a.r.Created &&
 			source.Job.Namespace == a.r.Job.Namespace && source.Job.Name == a.r.Job.Name && taskKey(source) == a.key
-		a.eligible[source] = may
+		a.eligible[source] = ok
 	}
-	return may
+	return ok
 }
 
 // producerIndex returns the index of a maker, and false if it is not allowed or there is no room.
-func (a *adoption) producerIndex(r *state.Run) (place uint32, ok bool) {
+func (a *adoption) producerIndex(r *state.Run) (index uint32, ok bool) {
 	if r == a.lastProducer {
 		return a.lastIndex, true
 	}
 	if !a.canReuse(r) {
 		return 0, false
 	}
-	if place, ok = a.reuse.MakerOf(r.ID); ok {
-		a.lastProducer, a.lastIndex = r, place
+	if index, ok = a.reuse.MakerOf(r.ID); ok {
+		a.lastProducer, a.lastIndex = r, index
 	}
-	return place, ok
+	return index, ok
 }
 
 // taskKey returns a digest of everything except shards that affects a run's outputs.
@@ -92,7 +92,7 @@ func taskKey(r *state.Run) [32]byte {
 
 // adopt takes over the outputs in a range that are committed and reachable now. If source took over an output itself,
 // adopt refers to the run that made it, so that chains never grow longer than one link.
-func (a *adoption) adopt(source *state.Run, first, count, madeAs uint32) {
+func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 	t := a.r.Table()
 	var next state.Taken // the current stretch; Count is 0 if there is none
 	end := func() {
@@ -104,7 +104,7 @@ func (a *adoption) adopt(source *state.Run, first, count, madeAs uint32) {
 		next.Count = 0
 	}
 	for i := range count {
-		p, q := uint64(first)+uint64(i), uint64(madeAs)+uint64(i)
+		p, q := uint64(first)+uint64(i), uint64(sourceFirst)+uint64(i)
 		if p >= uint64(t.Len()) || q >= uint64(source.Partitions.Len()) || len(a.reuse.Ranges)+len(a.ranges) >= state.MaxReusedRanges {
 			break
 		}
@@ -115,13 +115,13 @@ func (a *adoption) adopt(source *state.Run, first, count, madeAs uint32) {
 		if !ok || !a.origins.Reached(m) {
 			continue
 		}
-		maker, ok := a.producerIndex(m.Run)
+		producer, ok := a.producerIndex(m.Run)
 		if !ok {
 			continue
 		}
-		if next.Count == 0 || next.Maker != maker || uint64(next.First+next.Count) != p || int(next.MadeAs+next.Count) != m.Partition {
+		if next.Count == 0 || next.Maker != producer || uint64(next.First+next.Count) != p || int(next.MadeAs+next.Count) != m.Partition {
 			end()
-			next = state.Taken{First: uint32(p), Maker: maker, MadeAs: uint32(m.Partition)}
+			next = state.Taken{First: uint32(p), Maker: producer, MadeAs: uint32(m.Partition)}
 		}
 		next.Count++
 	}

@@ -35,7 +35,7 @@ func (s *step) putRows(r *state.RunTxn, k *wire.ManifestChunk) error {
 	}
 	switch {
 	case table == nil:
-		return refuse(sheaf.Invalid, "the job of run %s has no rows", k.Run)
+		return sheaf.Invalid.Errorf("the job of run %s has no rows", k.Run)
 	case r.Manifest.Sealed || int(k.Sequence) < len(r.Rows):
 		if !r.Manifest.Sealed && r.Rows[k.Sequence].Digest != sha256.Sum256(k.Data) {
 			return sheaf.Conflict.Errorf("run %s has other rows", k.Run).WithField("id").WithHint("choose another ID")
@@ -51,7 +51,7 @@ func (s *step) putRows(r *state.RunTxn, k *wire.ManifestChunk) error {
 	}
 	next := state.Chunk{First: uint32(r.RowsStored()), Count: k.Count, Length: uint32(len(k.Data)), Digest: sha256.Sum256(k.Data)}
 	if k.First != next.First || k.Count == 0 || uint64(k.First)+uint64(k.Count) > uint64(table.Count) {
-		return refuse(sheaf.Invalid, "rows %d+%d of run %s, where %d is next of %d", k.First, k.Count, k.Run, next.First, table.Count)
+		return sheaf.Invalid.Errorf("rows %d+%d of run %s, where %d is next of %d", k.First, k.Count, k.Run, next.First, table.Count)
 	}
 	if n := len(r.Rows); n > 0 {
 		next.Offset = r.Rows[n-1].Offset + int64(r.Rows[n-1].Length)

@@ -80,8 +80,8 @@ func (s *step) registerJob(c *RegisterJob) error {
 		return err
 	}
 	row := s.InsertRun(r)
-	if why := s.failedDependency(r.Waits); why != "" {
-		s.stop(row, state.StopAfterRun, why)
+	if reason := s.failedDependency(r.Waits); reason != "" {
+		s.stop(row, state.StopAfterRun, reason)
 	}
 	s.reply.Status = row.Status
 	return nil
@@ -140,14 +140,14 @@ func (s *step) deleteRun(c *DeleteRun) error {
 }
 
 func (s *step) deleteWithTombstone(r *state.RunTxn) error {
-	stone := &state.Tombstone{Run: r.ID, DeletedMs: s.TimeMs(), Unpublished: r.Unpublished()}
+	tombstone := &state.Tombstone{Run: r.ID, DeletedMs: s.TimeMs(), Unpublished: r.Unpublished()}
 	if r.Spread != nil {
 		for _, n := range s.Regions() {
-			stone.Regions = append(stone.Regions, n.Number)
+			tombstone.Regions = append(tombstone.Regions, n.Number)
 		}
 	}
 	s.withdrawResult(r.Run)
-	s.Txn.DeleteRun(r, stone)
+	s.Txn.DeleteRun(r, tombstone)
 	if err := s.Chunks().Delete(r.ID); err != nil {
 		return fmt.Errorf("delete its manifest: %w", err)
 	}
@@ -169,24 +169,24 @@ func (s *step) setImageDigest(c *SetImageDigest) error {
 	case r == nil:
 		return s.runNotFound(c.Run)
 	case c.Digest == "":
-		return refuse(sheaf.Invalid, "the digest is empty")
+		return sheaf.Invalid.New("the digest is empty")
 	}
-	is := r.Image
+	pinned := r.Image
 	if c.Kind == wire.Kind_KIND_REDUCE {
-		is = r.Reduce.Image
+		pinned = r.Reduce.Image
 	}
 	switch {
-	case is != "":
+	case pinned != "":
 	case c.Kind == wire.Kind_KIND_REDUCE:
 		r.Change().Reduce.Image = c.Digest
-		is = c.Digest
+		pinned = c.Digest
 	default:
 		r.Change().Image = c.Digest
-		is = c.Digest
+		pinned = c.Digest
 	}
-	s.reply.Digest = is
-	if is != c.Digest {
-		return refuse(sheaf.Conflict, "run %s uses %s, and %s was resolved", c.Run, is, c.Digest)
+	s.reply.Digest = pinned
+	if pinned != c.Digest {
+		return sheaf.Conflict.Errorf("run %s uses %s, and %s was resolved", c.Run, pinned, c.Digest)
 	}
 	recordImageWarning(r, c)
 	return nil
@@ -247,9 +247,9 @@ func (s *step) conclude(r *state.RunTxn) {
 }
 
 // finish makes a run terminal.
-func (s *step) finish(r *state.RunTxn, status sheaf.RunStatus, why string) {
+func (s *step) finish(r *state.RunTxn, status sheaf.RunStatus, reason string) {
 	row := r.Change()
-	row.Status, row.Error, row.EndedMs, row.DeadlineMs = status, why, s.TimeMs(), 0
+	row.Status, row.Error, row.EndedMs, row.DeadlineMs = status, reason, s.TimeMs(), 0
 	row.Result.Publishing = false
 	row.Split.Drop()
 	row.Merge.Drop()

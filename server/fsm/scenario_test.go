@@ -183,11 +183,11 @@ func (s *script) show(id string) string {
 		fmt.Fprintf(&b, "error: %s\n", r.Error)
 	}
 	if r.Result.Sealed {
-		on := sheaf.NodeID("a node that is forgotten")
+		node := sheaf.NodeID("a node that is forgotten")
 		if n := snap.NodeByNumber(r.Result.Node); n != nil {
-			on = n.ID
+			node = n.ID
 		}
-		fmt.Fprintf(&b, "result of merge %d on %s", r.Result.Attempt, on)
+		fmt.Fprintf(&b, "result of merge %d on %s", r.Result.Attempt, node)
 		if r.Result.Publishing {
 			b.WriteString(", being published")
 		}
@@ -249,8 +249,9 @@ func jobJSON(t *testing.T, options []string) []byte {
 			job[k] = strings.Split(v, ",")
 		case "reads":
 			var inputs []any
-			for i, of := range strings.Split(v, ",") {
-				inputs = append(inputs, map[string]any{"name": fmt.Sprint("in", i), "source": "job://" + of, "mount": fmt.Sprint("/in", i)})
+			for i, input := range strings.Split(v, ",") {
+				inputs = append(inputs,
+					map[string]any{"name": fmt.Sprint("in", i), "source": "job://" + input, "mount": fmt.Sprint("/in", i)})
 			}
 			job["inputs"] = inputs
 		case "parallelism":
@@ -337,10 +338,11 @@ func adoption(t *testing.T, f []string) *fsm.AdoptOutputs {
 			c.Done = false
 			continue
 		}
-		source, what, _ := strings.Cut(x, ":")
-		at, as, _ := strings.Cut(what, "=")
-		first, count := ranges(t, at)
-		c.Sources = append(c.Sources, &fsm.AdoptOutputs_Source{Run: source, First: first, Count: count, MadeAs: []uint32{number(as)}})
+		source, spec, _ := strings.Cut(x, ":")
+		partitions, sourceFirst, _ := strings.Cut(spec, "=")
+		first, count := ranges(t, partitions)
+		c.Sources = append(c.Sources,
+			&fsm.AdoptOutputs_Source{Run: source, First: first, Count: count, MadeAs: []uint32{number(sourceFirst)}})
 	}
 	return c
 }
@@ -353,9 +355,9 @@ func number(s string) uint32 {
 	return uint32(n)
 }
 
-func chunkData(s, otherwise string) []byte {
+func chunkData(s, fallback string) []byte {
 	if s == "" {
-		s = "chunk " + otherwise
+		s = "chunk " + fallback
 	}
 	return []byte(s)
 }
@@ -378,7 +380,7 @@ func executions(run string, items []string) []*wire.Executions {
 	var out []*wire.Executions
 	for _, item := range items {
 		p, a, _ := strings.Cut(item, "@")
-		kind, at := wire.Kind_KIND_PARTITION, 0
+		kind, partitions := wire.Kind_KIND_PARTITION, 0
 		switch p {
 		case "split":
 			kind = wire.Kind_KIND_SPLIT
@@ -387,12 +389,12 @@ func executions(run string, items []string) []*wire.Executions {
 		case "reduce":
 			kind = wire.Kind_KIND_REDUCE
 		default:
-			at = int(number(p))
+			partitions = int(number(p))
 		}
 		if len(out) == 0 || out[len(out)-1].Kind != kind {
 			out = append(out, &wire.Executions{Run: run, Kind: kind})
 		}
-		state.AppendExecution(out[len(out)-1], at, number(a))
+		state.AppendExecution(out[len(out)-1], partitions, number(a))
 	}
 	return out
 }

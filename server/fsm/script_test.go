@@ -230,14 +230,14 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		return &fsm.Command{Body: &fsm.Command_WriteNamespace{WriteNamespace: &fsm.WriteNamespace{Name: arg(2),
 			Description: strings.Join(f[min(len(f), 3):], " "), Delete: arg(1) == "delete"}}}
 	case "secret":
-		what := map[string]fsm.WriteSecret_What{"put": fsm.WriteSecret_WHAT_PUT, "grant": fsm.WriteSecret_WHAT_GRANT,
+		feature := map[string]fsm.WriteSecret_What{"put": fsm.WriteSecret_WHAT_PUT, "grant": fsm.WriteSecret_WHAT_GRANT,
 			"reseal": fsm.WriteSecret_WHAT_RESEAL, "delete": fsm.WriteSecret_WHAT_DELETE}[arg(1)]
-		w := &fsm.WriteSecret{What: what, Namespace: arg(2), Name: arg(3)}
+		w := &fsm.WriteSecret{What: feature, Namespace: arg(2), Name: arg(3)}
 		rest := f[4:]
-		if what == fsm.WriteSecret_WHAT_PUT || what == fsm.WriteSecret_WHAT_RESEAL {
+		if feature == fsm.WriteSecret_WHAT_PUT || feature == fsm.WriteSecret_WHAT_RESEAL {
 			w.Sealed, rest = []byte(arg(4)), f[min(len(f), 5):]
 		}
-		if x := s.snap().Secret(arg(2), arg(3)); what == fsm.WriteSecret_WHAT_RESEAL && x != nil {
+		if x := s.snap().Secret(arg(2), arg(3)); feature == fsm.WriteSecret_WHAT_RESEAL && x != nil {
 			w.Version = x.Version
 			if len(rest) > 0 {
 				w.Version, rest = uint64(number(rest[0])), nil

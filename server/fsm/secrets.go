@@ -28,7 +28,7 @@ func (s *step) writeSecret(c *WriteSecret) error {
 	}
 	old := s.Secret(c.Namespace, c.Name)
 	if old == nil && c.What != WriteSecret_WHAT_PUT {
-		return refuse(sheaf.NotFound, "namespace %q has no secret %q", c.Namespace, c.Name)
+		return sheaf.NotFound.Errorf("namespace %q has no secret %q", c.Namespace, c.Name)
 	}
 	x := &state.Secret{Namespace: c.Namespace, Name: c.Name, Jobs: c.Jobs, CreatedMs: s.TimeMs(), UpdatedMs: s.TimeMs()}
 	if old != nil {
@@ -46,7 +46,7 @@ func (s *step) writeSecret(c *WriteSecret) error {
 	case WriteSecret_WHAT_GRANT:
 	case WriteSecret_WHAT_RESEAL:
 		if c.Version != old.Version {
-			return refuse(sheaf.Conflict, "secret %q was changed in the meantime", c.Name)
+			return sheaf.Conflict.Errorf("secret %q was changed in the meantime", c.Name)
 		}
 		x.Sealed, x.UpdatedMs = c.Sealed, old.UpdatedMs
 	case WriteSecret_WHAT_DELETE:
@@ -56,7 +56,7 @@ func (s *step) writeSecret(c *WriteSecret) error {
 		return fmt.Errorf("%w: WriteSecret %d", ErrUnknownCommand, c.What)
 	}
 	if len(x.Sealed) == 0 {
-		return refuse(sheaf.Invalid, "secret %q has no value", c.Name)
+		return sheaf.Invalid.Errorf("secret %q has no value", c.Name)
 	}
 	s.PutSecret(x)
 	return nil

@@ -30,11 +30,11 @@ func (s *step) sameShare(old *state.Run, c *Share) error {
 // openShare makes a new run a share. None of its partitions run before the home assigns them.
 func (s *step) openShare(r *state.Run, c *Share) error {
 	if s.Level() < level.Regions {
-		return refuse(sheaf.Conflict, "runs of other regions need level %d of the log, and it is at level %d", level.Regions, s.Level())
+		return sheaf.Conflict.Errorf("runs of other regions need level %d of the log, and it is at level %d", level.Regions, s.Level())
 	}
 	if r.Spread != nil || r.Nodes != nil || c.Partitions > sheaf.MaxPartitions ||
 		(r.Partitions == nil) != (c.Partitions > 0 || c.Lists != "") {
-		return refuse(sheaf.Invalid, "the job of run %s cannot be a share", r.ID)
+		return sheaf.Invalid.Errorf("the job of run %s cannot be a share", r.ID)
 	}
 	if err := s.acceptHome(c); err != nil {
 		return err
@@ -85,7 +85,7 @@ func (s *step) copyManifest(r *state.RunTxn, c *ChangeShare) error {
 	}
 	if c.Seal != nil {
 		if string(c.Seal.Root) != string(r.Share.Manifest[:]) || int(c.Seal.Partitions) != r.Partitions.Len() {
-			return refuse(sheaf.Conflict, "run %s has other files than these", c.Run)
+			return sheaf.Conflict.Errorf("run %s has other files than these", c.Run)
 		}
 		if err := s.sealDraft(r, c.Seal); err != nil {
 			return err
@@ -103,20 +103,20 @@ func (s *step) copyManifest(r *state.RunTxn, c *ChangeShare) error {
 // accepts it: it may have forgotten runs whose outputs lie here.
 func (s *step) acceptHome(c *Share) error {
 	if c.Home == "" || c.Cluster == "" {
-		return refuse(sheaf.Invalid, "the home region is not named")
+		return sheaf.Invalid.New("the home region is not named")
 	}
-	is, known := s.Home(c.Home)
-	now := state.Home{Region: c.Home, Cluster: c.Cluster, Epoch: c.Epoch}
+	accepted, known := s.Home(c.Home)
+	current := state.Home{Region: c.Home, Cluster: c.Cluster, Epoch: c.Epoch}
 	if !known {
-		s.SetHome(now)
+		s.SetHome(current)
 		return nil
 	}
-	if is != now && !faultNoEpoch {
-		why := "it continues from a restored snapshot"
-		if is.Cluster != now.Cluster {
-			why = "it is another cluster than before"
+	if accepted != current && !faultNoEpoch {
+		reason := "it continues from a restored snapshot"
+		if accepted.Cluster != current.Cluster {
+			reason = "it is another cluster than before"
 		}
-		return sheaf.Conflict.Errorf("region %s is not accepted: %s", c.Home, why).WithField("region").
+		return sheaf.Conflict.Errorf("region %s is not accepted: %s", c.Home, reason).WithField("region").
 			WithHintf("if that is intended, run `agent region accept %s` in this region", c.Home)
 	}
 	return nil
@@ -125,13 +125,13 @@ func (s *step) acceptHome(c *Share) error {
 // acceptRegion accepts the present state of a region.
 func (s *step) acceptRegion(c *AcceptRegion) error {
 	if s.Level() < level.Regions {
-		return refuse(sheaf.Conflict, "regions need level %d of the log, and it is at level %d", level.Regions, s.Level())
+		return sheaf.Conflict.Errorf("regions need level %d of the log, and it is at level %d", level.Regions, s.Level())
 	}
 	if err := sheaf.CheckName("region", c.Region); err != nil {
 		return err
 	}
 	if c.Cluster == "" {
-		return refuse(sheaf.Invalid, "the cluster of region %s is not named", c.Region)
+		return sheaf.Invalid.Errorf("the cluster of region %s is not named", c.Region)
 	}
 	s.SetHome(state.Home{Region: c.Region, Cluster: c.Cluster, Epoch: c.Epoch})
 	return nil
@@ -144,7 +144,7 @@ func (s *step) changeShare(c *ChangeShare) error {
 	case r == nil:
 		return s.runNotFound(c.Run)
 	case r.Share == nil:
-		return refuse(sheaf.Conflict, "run %s belongs to this region", c.Run)
+		return sheaf.Conflict.Errorf("run %s belongs to this region", c.Run)
 	case r.Share.Created != c.Created:
 		return nil
 	}
@@ -160,7 +160,7 @@ func (s *step) changeShare(c *ChangeShare) error {
 	if c.Status != "" && !r.Status.Terminal() {
 		status := sheaf.RunStatus(c.Status)
 		if !status.Terminal() {
-			return refuse(sheaf.Invalid, "run %s cannot end as %q", c.Run, c.Status)
+			return sheaf.Invalid.Errorf("run %s cannot end as %q", c.Run, c.Status)
 		}
 		if r.Partitions != nil {
 			r.Table().Turn(0, r.Table().Len()-1, unfinished, sheaf.PartitionCancelled, false)

@@ -18,7 +18,7 @@ const maxStanding = 100_000
 // writeStanding creates, changes, pauses, resumes or deletes a standing job. The runs that it started go on.
 func (s *step) writeStanding(c *WriteStanding) error {
 	if s.Level() < level.Items {
-		return refuse(sheaf.Conflict, "standing jobs need level %d of the log, and it is at level %d", level.Items, s.Level())
+		return sheaf.Conflict.Errorf("standing jobs need level %d of the log, and it is at level %d", level.Items, s.Level())
 	}
 	if err := sheaf.CheckName("namespace", c.Namespace); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 	switch n := s.Namespace(c.Namespace); {
 	case jobNamespace(job) != c.Namespace || job.Name != c.Name || (job.Periodic != nil) != (c.NextMs > 0) ||
 		job.Periodic == nil && !triggered:
-		return refuse(sheaf.Invalid, "job %q of namespace %q has no schedule", job.Name, jobNamespace(job))
+		return sheaf.Invalid.Errorf("job %q of namespace %q has no schedule", job.Name, jobNamespace(job))
 	case n == nil || n.Closed:
 		return sheaf.Invalid.Errorf("there is no namespace %q", c.Namespace).WithField("namespace").
 			WithHint("`agent namespace list` lists the existing ones")
@@ -82,8 +82,8 @@ func (s *step) putStanding(old *state.Standing, c *WriteStanding) error {
 	if name := s.MissingSecret(job); name != "" {
 		return secretNotFound(c.Namespace, name, job.Name)
 	}
-	if circle := s.triggerCycle(job); triggered && circle != nil {
-		return cycleError(circle)
+	if cycle := s.triggerCycle(job); triggered && cycle != nil {
+		return cycleError(cycle)
 	}
 	x := &state.Standing{Namespace: c.Namespace, Name: c.Name, JobJSON: c.JobJson, Version: s.Index(), NextMs: c.NextMs}
 	if old != nil {
@@ -137,8 +137,8 @@ func stillDue(old *state.Standing, job *sheaf.Job, nextMs int64) bool {
 	if old == nil || old.NextMs == 0 || old.NextMs >= nextMs {
 		return false
 	}
-	was, is := old.Job().Periodic, job.Periodic
-	return was != nil && is != nil && was.Cron == is.Cron && was.TimeZone == is.TimeZone
+	previous, current := old.Job().Periodic, job.Periodic
+	return previous != nil && current != nil && previous.Cron == current.Cron && previous.TimeZone == current.TimeZone
 }
 
 // startStanding registers a run of a standing job, and stores the next start and the data that the run starts on. A start on
@@ -153,15 +153,15 @@ func (s *step) startStanding(c *StartStanding) error {
 	case old == nil:
 		return standingNotFound(c.Namespace, c.Name)
 	case old.Version != c.Version:
-		return refuse(sheaf.Conflict, "standing job %q was changed in the meantime", c.Name)
+		return sheaf.Conflict.Errorf("standing job %q was changed in the meantime", c.Name)
 	case scheduled && old.NextMs != c.DueMs:
-		return refuse(sheaf.Conflict, "standing job %q has made this start, or is paused", c.Name)
+		return sheaf.Conflict.Errorf("standing job %q has made this start, or is paused", c.Name)
 	case (c.Changed || len(c.Data) > 0) && s.Level() < level.Starts:
-		return refuse(sheaf.Conflict, "triggers need level %d of the log, and it is at level %d", level.Starts, s.Level())
+		return sheaf.Conflict.Errorf("triggers need level %d of the log, and it is at level %d", level.Starts, s.Level())
 	case (c.Held || c.Rerun || c.Failed || len(c.Reads) > 0) && s.Level() < level.Recovery:
-		return refuse(sheaf.Conflict, "this start needs level %d of the log, and it is at level %d", level.Recovery, s.Level())
+		return sheaf.Conflict.Errorf("this start needs level %d of the log, and it is at level %d", level.Recovery, s.Level())
 	case c.Changed && (scheduled || old.Paused):
-		return refuse(sheaf.Conflict, "standing job %q is paused", c.Name)
+		return sheaf.Conflict.Errorf("standing job %q is paused", c.Name)
 	}
 	x, failed := *old, c.Failed
 	switch {
@@ -172,12 +172,13 @@ func (s *step) startStanding(c *StartStanding) error {
 	}
 	if c.Run != "" {
 		skip, err := s.startRun(&x, c)
-		var mistake *sheaf.Error
+		var rejection *sheaf.Error
 		switch {
-		case err != nil && (!scheduled && !c.Changed || !errors.As(err, &mistake) || mistake == errEarlierRunActive || mistake == errSameData):
+		case err != nil && (!scheduled && !c.Changed || !errors.As(err, &rejection) || rejection == errEarlierRunActive ||
+			rejection == errSameData):
 			return err
 		case err != nil:
-			skip, failed = mistake.Error(), s.Level() >= level.Recovery
+			skip, failed = rejection.Error(), s.Level() >= level.Recovery
 		}
 		if skip != "" {
 			s.skip(&x, c, max(c.DueMs, c.LateMs), truncate(skip, maxMessage))
@@ -219,17 +220,17 @@ func (s *step) skipResults(x *state.Standing, c *StartStanding) {
 
 // skip records a start that made no run. A start because of a change is tried again and again, so that its reason is recorded
 // only once after each run.
-func (s *step) skip(x *state.Standing, c *StartStanding, dueMs int64, why string) {
+func (s *step) skip(x *state.Standing, c *StartStanding, dueMs int64, reason string) {
 	if c.Changed {
 		dueMs = s.TimeMs()
 		recovered := s.Level() >= level.Recovery && x.FailedMs == 0
-		if n := len(x.Skipped); n > 0 && x.Skipped[n-1].Reason == why && !recovered {
+		if n := len(x.Skipped); n > 0 && x.Skipped[n-1].Reason == reason && !recovered {
 			if r := s.Peek(x.Run); r == nil || r.SubmittedMs <= x.Skipped[n-1].DueMs {
 				return
 			}
 		}
 	}
-	x.Skip(dueMs, why)
+	x.Skip(dueMs, reason)
 }
 
 var (

@@ -70,19 +70,19 @@ func (s *script) startedJob(name, day string) []byte {
 	if err == nil {
 		job.Parameters = []sheaf.JobParameter{{Name: "day", Value: &day, SetBy: sheaf.SetByStart}}
 	}
-	b, wrong := json.Marshal(job)
-	if err = errors.Join(err, wrong); err != nil {
+	b, marshalErr := json.Marshal(job)
+	if err = errors.Join(err, marshalErr); err != nil {
 		s.t.Fatal(err)
 	}
 	return b
 }
 
 // periodicJob returns a job that notifies of the events on, separated by commas.
-func (s *script) periodicJob(name string, p *sheaf.Periodic, on string) []byte {
+func (s *script) periodicJob(name string, p *sheaf.Periodic, events string) []byte {
 	job := sheaf.Job{Name: name, Namespace: sheaf.DefaultNamespace, Count: 1, Retry: sheaf.Retry{Attempts: 1},
 		Task: sheaf.Task{Driver: "mock"}, Periodic: p}
-	if on != "" {
-		job.Notify = []sheaf.Notify{{URLSecret: "hook", On: strings.Split(on, ",")}}
+	if events != "" {
+		job.Notify = []sheaf.Notify{{URLSecret: "hook", On: strings.Split(events, ",")}}
 	}
 	b, err := json.Marshal(job)
 	if err != nil {
@@ -92,10 +92,10 @@ func (s *script) periodicJob(name string, p *sheaf.Periodic, on string) []byte {
 }
 
 // watchingJob returns a job whose trigger watches one input for each job in of, or a directory if there is none.
-func (s *script) watchingJob(name, of string) []byte {
+func (s *script) watchingJob(name, jobs string) []byte {
 	job := sheaf.Job{Name: name, Namespace: sheaf.DefaultNamespace, Count: 1, Retry: sheaf.Retry{Attempts: 1},
 		Task: sheaf.Task{Driver: "mock"}, Trigger: &sheaf.Trigger{}}
-	for _, before := range strings.Split(of, ",") {
+	for _, before := range strings.Split(jobs, ",") {
 		in := sheaf.Input{Name: "of-" + before, Source: sheaf.ResultURL(before, "out"), Mount: "/" + before}
 		if before == "" {
 			in = sheaf.Input{Name: "photos", Source: "file:///photos", Mount: "/photos"}
@@ -109,11 +109,11 @@ func (s *script) watchingJob(name, of string) []byte {
 	return b
 }
 
-func (s *script) number(text string) int64 {
-	if text == "" {
+func (s *script) number(value string) int64 {
+	if value == "" {
 		return 0
 	}
-	n, err := strconv.ParseInt(text, 10, 64)
+	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil {
 		s.t.Fatal(err)
 	}

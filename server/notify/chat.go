@@ -21,20 +21,20 @@ func chatText(m sheaf.Notification) string {
 	case event == sheaf.NotifyFailed && m.Run == "":
 		event = "cannot start"
 	}
-	text := fmt.Sprintf("Job %s %s", codeSpan(m.Job), event)
+	s := fmt.Sprintf("Job %s %s", codeSpan(m.Job), event)
 	if m.Namespace != sheaf.DefaultNamespace {
-		text += " in namespace " + codeSpan(m.Namespace)
+		s += " in namespace " + codeSpan(m.Namespace)
 	}
 	if m.Run != "" {
-		text += ", run " + codeSpan(string(m.Run))
+		s += ", run " + codeSpan(string(m.Run))
 	}
 	if p := m.Counts; p != nil && p.Failed > 0 && m.Event != sheaf.NotifyFailed {
-		text += fmt.Sprintf(" (%d of %d partitions failed)", p.Failed, p.Total)
+		s += fmt.Sprintf(" (%d of %d partitions failed)", p.Failed, p.Total)
 	}
 	if oneLine(m.Message) != "" {
-		text += ": " + codeSpan(m.Message)
+		s += ": " + codeSpan(m.Message)
 	}
-	return text
+	return s
 }
 
 // markupEscaper replaces what is active even in a code span. No escape works in all services: Slack decodes entities there, and the

@@ -20,10 +20,10 @@ import (
 
 // chatService behaves like the incoming webhook of a chat service.
 type chatService struct {
-	field    string         // that it shows
-	limit    int            // in UTF-16 units
-	missing  string         // its response without the field
-	anywhere *regexp.Regexp // what it interprets even in inline code
+	field        string         // that it shows
+	limit        int            // in UTF-16 units
+	missing      string         // its response without the field
+	activeInCode *regexp.Regexp // what it interprets even in inline code
 }
 
 var chatServices = map[string]chatService{
@@ -44,7 +44,7 @@ func (s chatService) markup(text string) string {
 	if outside := inlineCode.ReplaceAllString(text, ""); !plainWords.MatchString(outside) {
 		return outside
 	}
-	return s.anywhere.FindString(text)
+	return s.activeInCode.FindString(text)
 }
 
 func (s chatService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -75,12 +75,12 @@ func TestChatServices(t *testing.T) {
 	p := poster(t, "http://127.0.0.1:*")
 	for name, service := range chatServices {
 		receiver := httptest.NewServer(service)
-		for _, text := range hostileTexts {
+		for _, s := range hostileTexts {
 			n := *sample
 			n.Job, n.Namespace = "_"+strings.Repeat("j", 62)+"_", strings.Repeat("n", 64)
-			n.Run, n.Message = sheaf.RunID(strings.Repeat("r", 64)), text
+			n.Run, n.Message = sheaf.RunID(strings.Repeat("r", 64)), s
 			if err := p.Post(t.Context(), secret(receiver.URL), sheaf.Secret{}, Message(state.Cluster{}, "", &n), time.Now()); err != nil {
-				t.Errorf("%s, message %.40q: got %v, want it shown as text", name, text, err)
+				t.Errorf("%s, message %.40q: got %v, want it shown as text", name, s, err)
 			}
 		}
 		receiver.Close()
@@ -88,14 +88,14 @@ func TestChatServices(t *testing.T) {
 }
 
 func FuzzChatText(f *testing.F) {
-	for _, text := range hostileTexts {
-		f.Add(text)
+	for _, s := range hostileTexts {
+		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, message string) {
-		text := chatText(sheaf.Notification{Event: "failed", Job: "j", Namespace: "default", Message: message})
+		s := chatText(sheaf.Notification{Event: "failed", Job: "j", Namespace: "default", Message: message})
 		for name, service := range chatServices {
-			if got := service.markup(text); got != "" || len(text) > service.limit {
-				t.Errorf("%s: got markup %q in %d bytes, want none", name, got, len(text))
+			if got := service.markup(s); got != "" || len(s) > service.limit {
+				t.Errorf("%s: got markup %q in %d bytes, want none", name, got, len(s))
 			}
 		}
 	})
@@ -151,7 +151,8 @@ func TestResponses(t *testing.T) {
 func FuzzReason(f *testing.F) {
 	f.Add([]byte(`{"message":"no /very-secret"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if got := responseReason(body, &url.URL{Path: "/very-secret"}); strings.Contains(got, "very-secret") || len(got) > maxReason+len("…") {
+		if got := responseReason(body, &url.URL{Path: "/very-secret"}); strings.Contains(got, "very-secret") ||
+			len(got) > maxReason+len("…") {
 			t.Errorf("got %q, want a short text without the path", got)
 		}
 	})

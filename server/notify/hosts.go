@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,10 +27,10 @@ type host struct {
 // entry allows only https; without a port, only the usual one.
 func ParseHosts(entries []string) (Hosts, error) {
 	var h Hosts
-	for _, text := range entries {
-		x, err := parseHost(text)
+	for _, entry := range entries {
+		x, err := parseHost(entry)
 		if err != nil {
-			return Hosts{}, sheaf.Invalid.Errorf("host %q: %v", text, err).WithField("server.notify.hosts").
+			return Hosts{}, sheaf.Invalid.Errorf("host %q: %v", entry, err).WithField("server.notify.hosts").
 				WithHint(`write a host as in "hooks.example.com", "*.example.com:8443" or "http://10.0.0.7:9000"`)
 		}
 		h.allowed = append(h.allowed, x)
@@ -37,19 +38,19 @@ func ParseHosts(entries []string) (Hosts, error) {
 	return h, nil
 }
 
-func parseHost(text string) (host, error) {
-	if !strings.Contains(text, "://") {
-		text = "https://" + text
+func parseHost(entry string) (host, error) {
+	if !strings.Contains(entry, "://") {
+		entry = "https://" + entry
 	}
-	text, anyPort := strings.CutSuffix(text, ":*")
-	u, err := url.Parse(text)
+	entry, anyPort := strings.CutSuffix(entry, ":*")
+	u, err := url.Parse(entry)
 	switch {
 	case err != nil:
-		return host{}, fmt.Errorf("it cannot be read")
+		return host{}, fmt.Errorf("not a valid host name or URL")
 	case u.Scheme != "https" && u.Scheme != "http":
-		return host{}, fmt.Errorf("its scheme is %s", u.Scheme)
+		return host{}, fmt.Errorf("scheme %s is not http or https", u.Scheme)
 	case u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.Fragment != "" || u.User != nil:
-		return host{}, fmt.Errorf("it is more than a host")
+		return host{}, fmt.Errorf("a path, query or user name is not allowed")
 	}
 	x := host{scheme: u.Scheme, name: hostname(u), port: urlPort(u)}
 	if anyPort {
@@ -57,7 +58,7 @@ func parseHost(text string) (host, error) {
 	}
 	x.name, x.wildcard = strings.CutPrefix(x.name, "*.")
 	if x.name == "" || strings.Contains(x.name, "*") {
-		return host{}, fmt.Errorf("* may only stand for the first part of a name")
+		return host{}, fmt.Errorf("* is allowed only as the first label")
 	}
 	return x, nil
 }
@@ -80,8 +81,8 @@ var errHost = sheaf.Denied.New("the servers may not post to the host in its URL"
 
 // Check parses the URL of a receiver, and refuses it if the configuration does not allow its host. The error never shows the
 // URL.
-func (h Hosts) Check(text string) (*url.URL, error) {
-	u, err := url.Parse(strings.TrimSpace(text))
+func (h Hosts) Check(entry string) (*url.URL, error) {
+	u, err := url.Parse(strings.TrimSpace(entry))
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
 		return nil, sheaf.Invalid.New("it does not hold the URL of a receiver").WithField("notify.url_secret").
 			WithHint(`store a URL that begins with https://`)
@@ -117,7 +118,8 @@ func (h host) local() bool {
 
 // internalRanges are addresses that lead into a server's own machine, to services of its cloud, or to more than one machine. A
 // name that leads there could have been chosen for that by the owner of the name.
-var internalRanges = prefixes("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "100.100.100.200/32", "192.0.0.192/32",
+var internalRanges = prefixes("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "100.100.100.200/32",
+	"192.0.0.192/32",
 	"::/128", "::1/128", "fe80::/10", "fec0::/10", "ff00::/8", "fd00:ec2::/32", "fd20:ce::/32", "2001::/32")
 
 // Ranges of IPv6 addresses that contain an IPv4 address, as gateways translate them.
@@ -135,12 +137,7 @@ func prefixes(all ...string) []netip.Prefix {
 }
 
 func inRanges(a netip.Addr, ranges []netip.Prefix) bool {
-	for _, p := range ranges {
-		if p.Contains(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 // isInternal reports whether no name may lead to an address.

@@ -43,10 +43,10 @@ func TestHosts(t *testing.T) {
 	if _, err := (Hosts{}).Check("https://hooks.example.com/"); err == nil {
 		t.Error("without a configuration, something is allowed")
 	}
-	for _, wrong := range []string{"", "*", "*.", "a.*.com", "https://example.com/path", "ftp://example.com", "https://user@example.com",
+	for _, invalid := range []string{"", "*", "*.", "a.*.com", "https://example.com/path", "ftp://example.com", "https://user@example.com",
 		"exa mple.com", "example.com:x"} {
-		if _, err := ParseHosts([]string{wrong}); err == nil {
-			t.Errorf("host %q is taken", wrong)
+		if _, err := ParseHosts([]string{invalid}); err == nil {
+			t.Errorf("host %q is taken", invalid)
 		}
 	}
 }
@@ -54,14 +54,14 @@ func TestHosts(t *testing.T) {
 // TestInternalAddresses: a name must not lead into the servers' machines, also not by an IPv6 address that a gateway
 // translates.
 func TestInternalAddresses(t *testing.T) {
-	for text, want := range map[string]bool{
+	for s, want := range map[string]bool{
 		"127.0.0.1": true, "127.9.9.9": true, "::1": true, "::ffff:127.0.0.1": true, "0.0.0.0": true, "::": true, "169.254.7.7": true,
 		"fe80::1%eth0":    true,
 		"64:ff9b::7f00:1": true, "2002:7f00:1::": true, "224.0.0.1": true, "10.0.0.7": false, "192.168.1.1": false, "203.0.113.9": false,
 		"2001:db8::1": false, "64:ff9b::a00:7": false,
 	} {
-		if got := isInternal(netip.MustParseAddr(text)); got != want {
-			t.Errorf("%s: internal %v", text, got)
+		if got := isInternal(netip.MustParseAddr(s)); got != want {
+			t.Errorf("%s: internal %v", s, got)
 		}
 	}
 }

@@ -30,7 +30,8 @@ const base64KeyPrefix = "whsec_"
 // deliveries have the same ID, whoever makes them. home is the name of this region in its federation, or "".
 func Message(cluster state.Cluster, home string, n *state.Notice) sheaf.Notification {
 	m := sheaf.Notification{
-		ID: messageID(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run, Status: n.Status,
+		ID: messageID(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run,
+		Status:    n.Status,
 		Message:   n.Message,
 		Scheduled: optionalTime(n.ScheduledMs), Started: optionalTime(n.StartedMs), Ended: optionalTime(n.EndedMs), Path: apiPath(home, n),
 	}
@@ -78,13 +79,13 @@ func messageID(cluster string, n *state.Notice) string {
 
 // encode returns the body of a request.
 func encode(m sheaf.Notification) ([]byte, error) {
-	text := chatText(m)
+	s := chatText(m)
 	b, err := json.Marshal(struct {
 		sheaf.Notification
 		Text     string          `json:"text"`             // for Slack, Mattermost and Teams
 		Content  string          `json:"content"`          // for Discord
 		Mentions json.RawMessage `json:"allowed_mentions"` // Discord pings nobody
-	}{m, text, text, json.RawMessage(`{"parse":[]}`)})
+	}{m, s, s, json.RawMessage(`{"parse":[]}`)})
 	if err != nil {
 		return nil, fmt.Errorf("encode a notification: %w", err)
 	}
@@ -94,8 +95,8 @@ func encode(m sheaf.Notification) ([]byte, error) {
 // Sign returns the signature of a request: an HMAC with SHA-256 over its ID, its time in Unix seconds and its body, joined by
 // dots.
 func Sign(key []byte, id string, seconds int64, body []byte) string {
-	if text, ok := strings.CutPrefix(string(key), base64KeyPrefix); ok {
-		if raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "=")); err == nil {
+	if s, ok := strings.CutPrefix(string(key), base64KeyPrefix); ok {
+		if raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(s, "=")); err == nil {
 			key = raw
 		}
 	}

@@ -69,26 +69,26 @@ func (p *Poster) dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil, err
 	}
 	mayBeInternal, _ := ctx.Value(allowInternalKey{}).(bool)
-	var failed error
+	var lastErr error
 	for _, a := range addrs {
 		if isInternal(a) && !mayBeInternal {
-			failed = errInternal
+			lastErr = errInternal
 			continue
 		}
-		to, err := dialAddress(a, port)
+		target, err := dialAddress(a, port)
 		if err != nil {
 			return nil, err
 		}
-		conn, err := (&net.Dialer{}).DialContext(ctx, network, to)
+		conn, err := (&net.Dialer{}).DialContext(ctx, network, target)
 		if err == nil {
 			return conn, nil
 		}
-		failed = err
+		lastErr = err
 	}
-	if failed == nil {
-		failed = &net.DNSError{Err: "no address", Name: name, IsNotFound: true}
+	if lastErr == nil {
+		lastErr = &net.DNSError{Err: "no address", Name: name, IsNotFound: true}
 	}
-	return nil, failed
+	return nil, lastErr
 }
 
 // allowInternalKey is the key of a context's value: whether the configuration names the address itself, or localhost.
@@ -97,7 +97,7 @@ type allowInternalKey struct{}
 // Post delivers a notification. key signs it; without a key it has no signature. The error says why the receiver has not taken
 // it, and never shows the URL.
 func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.Notification, now time.Time) error {
-	to, err := p.hosts.Check(string(receiver.Reveal()))
+	target, err := p.hosts.Check(string(receiver.Reveal()))
 	if err != nil {
 		return err
 	}
@@ -105,8 +105,8 @@ func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.N
 	if err != nil {
 		return err
 	}
-	entry, _ := p.hosts.match(to)
-	req, err := http.NewRequestWithContext(context.WithValue(ctx, allowInternalKey{}, entry.local()), http.MethodPost, to.String(),
+	entry, _ := p.hosts.match(target)
+	req, err := http.NewRequestWithContext(context.WithValue(ctx, allowInternalKey{}, entry.local()), http.MethodPost, target.String(),
 		bytes.NewReader(body))
 	if err != nil {
 		return errors.New("its URL cannot be used")
@@ -123,27 +123,27 @@ func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.N
 		return redactError(err)
 	}
 	defer resp.Body.Close()
-	return responseError(resp, to, now)
+	return responseError(resp, target, now)
 }
 
 // redactError describes an error without the URL, the names and the addresses in it: they are secret, and addresses would make each
 // text different.
 func redactError(err error) error {
-	var named *url.Error
-	if errors.As(err, &named) && named.Timeout() {
+	var urlErr *url.Error
+	if errors.As(err, &urlErr) && urlErr.Timeout() {
 		return fmt.Errorf("it did not answer within %v", postTimeout)
 	}
 	var (
 		name      *net.DNSError
 		untrusted *tls.CertificateVerificationError
-		authority x509.UnknownAuthorityError
+		unknownCA x509.UnknownAuthorityError
 	)
 	switch {
 	case errors.Is(err, errInternal):
 		return errInternal
 	case errors.As(err, &name):
 		return errors.New("its name was not found")
-	case errors.As(err, &authority):
+	case errors.As(err, &unknownCA):
 		return errors.New("its certificate is of an authority that the server does not trust")
 	case errors.As(err, &untrusted):
 		return errors.New("its certificate is not valid")

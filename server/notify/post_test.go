@@ -49,11 +49,11 @@ func TestPost(t *testing.T) {
 		h.Get("webhook-signature") != Sign([]byte("s3cret"), m.ID, 1700000000, body) {
 		t.Errorf("the request is %s with %v", got.URL, h)
 	}
-	again := *sample
-	again.Number, again.LastError = 99, "status 500"
+	retried := *sample
+	retried.Number, retried.LastError = 99, "status 500"
 	other := *sample
 	other.Generation = 2
-	if Message(state.Cluster{ID: "c"}, "", &again).ID != m.ID || Message(state.Cluster{ID: "c"}, "", &other).ID == m.ID {
+	if Message(state.Cluster{ID: "c"}, "", &retried).ID != m.ID || Message(state.Cluster{ID: "c"}, "", &other).ID == m.ID {
 		t.Error("the ID does not follow the event")
 	}
 }
@@ -117,7 +117,7 @@ func TestPostIsBounded(t *testing.T) {
 	}
 }
 
-func secret(text string) sheaf.Secret { return sheaf.NewSecret([]byte(text)) }
+func secret(s string) sheaf.Secret { return sheaf.NewSecret([]byte(s)) }
 
 // poster returns a poster for which every name leads to this machine.
 func poster(t *testing.T, hosts ...string) *Poster {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
 )
@@ -67,9 +68,9 @@ type retryState struct {
 }
 
 func (a *retryState) recordFailure(nowMs int64, retryAfter time.Duration) {
-	pause := max(min(initialBackoff<<min(a.failures, 16), maxBackoff), retryAfter)
+	backoff := max(wait.Backoff(initialBackoff, maxBackoff, a.failures), retryAfter)
 	a.failures++
-	a.nextMs, a.inFlight = nowMs+pause.Milliseconds(), false
+	a.nextMs, a.inFlight = nowMs+backoff.Milliseconds(), false
 }
 
 // NewQueue returns an empty queue.
@@ -80,15 +81,15 @@ func NewQueue() *Queue {
 func receiverKey(n *state.Notice) receiver { return receiver{n.Namespace, n.URLSecret} }
 
 // Update takes over the notices of a newer state.
-func (q *Queue) Update(notices iter.Seq[*state.Notice]) {
-	there, receivers := make(map[uint64]*entry, len(q.entries)), map[receiver]*retryState{}
+func (q *Queue) Update(notifications iter.Seq[*state.Notice]) {
+	entries, receivers := make(map[uint64]*entry, len(q.entries)), map[receiver]*retryState{}
 	for r, a := range q.receivers {
 		if a.inFlight {
 			receivers[r] = a
 		}
 	}
 	q.order = nil
-	for n := range notices {
+	for n := range notifications {
 		if n.Abandoned {
 			continue
 		}
@@ -103,10 +104,10 @@ func (q *Queue) Update(notices iter.Seq[*state.Notice]) {
 			}
 		}
 		w.notification, w.receiver = n, receivers[r]
-		there[n.Number] = w
+		entries[n.Number] = w
 		q.order = append(q.order, w)
 	}
-	q.entries, q.receivers = there, receivers
+	q.entries, q.receivers = entries, receivers
 }
 
 // Next returns a notice to post now, or nil and how long to wait before asking again; 0 means until something changes. Each
@@ -119,9 +120,9 @@ func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
 		if w.inFlight || w.receiver.inFlight {
 			continue
 		}
-		if at := min(max(w.nextMs, w.receiver.nextMs), w.expiresMs()); at > nowMs {
-			if next == 0 || at < next {
-				next = at
+		if dueMs := min(max(w.nextMs, w.receiver.nextMs), w.expiresMs()); dueMs > nowMs {
+			if next == 0 || dueMs < next {
+				next = dueMs
 			}
 			continue
 		}

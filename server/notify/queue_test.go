@@ -21,10 +21,10 @@ func queued(secret string, numbers ...uint64) iter.Seq[*state.Notice] {
 // TestRejectedNotification: a notice that its receiver always refuses must not hold up other jobs, nor be tried all the time.
 func TestRejectedNotification(t *testing.T) {
 	q := NewQueue()
-	notices := slices.Collect(queued("hook", 1, 2, 3))
-	notices[0].Job = "another"
-	q.Update(slices.Values(notices))
-	tries, taken := 0, []uint64{}
+	notifications := slices.Collect(queued("hook", 1, 2, 3))
+	notifications[0].Job = "another"
+	q.Update(slices.Values(notifications))
+	attempts, delivered := 0, []uint64{}
 	day := (25 * time.Hour).Milliseconds()
 	for now := int64(0); now < day; {
 		n, wait := q.Next(now)
@@ -34,19 +34,19 @@ func TestRejectedNotification(t *testing.T) {
 		case n == nil:
 			now += wait.Milliseconds()
 		case n.Number == 1:
-			tries++
+			attempts++
 			q.Failed(n, &StatusError{Status: 400}, now)
 		default:
 			if now > time.Minute.Milliseconds() {
 				t.Errorf("notice %d waited for %v", n.Number, time.Duration(now)*time.Millisecond)
 			}
-			taken = append(taken, n.Number)
+			delivered = append(delivered, n.Number)
 			q.Taken(n)
-			q.Update(slices.Values(notices)) // the log has not heard of it yet
+			q.Update(slices.Values(notifications)) // the log has not heard of it yet
 		}
 	}
-	if !slices.Equal(taken, []uint64{2, 3}) || tries < 100 || tries > 400 {
-		t.Errorf("taken %v, %d tries of the other", taken, tries)
+	if !slices.Equal(delivered, []uint64{2, 3}) || attempts < 100 || attempts > 400 {
+		t.Errorf("taken %v, %d tries of the other", delivered, attempts)
 	}
 	c := q.Confirm()
 	if c == nil || !slices.Equal(c.Delivered, []uint64{2, 3}) || len(c.Problems) != 2 || c.Problems[0].GaveUp || !c.Problems[1].GaveUp ||
@@ -94,11 +94,11 @@ func TestRetries(t *testing.T) {
 		"retry after": {StatusError{Status: 429, RetryAfter: 5 * time.Hour}, 5, 25 * time.Hour},
 	} {
 		q := NewQueue()
-		notices := slices.Collect(queued("hook", 1, 2))
-		notices[1].QueuedMs = (2 * time.Hour).Milliseconds()
-		q.Update(slices.Values(notices))
+		notifications := slices.Collect(queued("hook", 1, 2))
+		notifications[1].QueuedMs = (2 * time.Hour).Milliseconds()
+		q.Update(slices.Values(notifications))
 		attempts, now := 0, int64(0)
-		for n, wait := q.Next(now); n != notices[1]; n, wait = q.Next(now) {
+		for n, wait := q.Next(now); n != notifications[1]; n, wait = q.Next(now) {
 			if now += wait.Milliseconds(); n != nil {
 				attempts++
 				q.Failed(n, &c.response, now)

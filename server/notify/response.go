@@ -32,14 +32,14 @@ type StatusError struct {
 }
 
 func (e *StatusError) Error() string {
-	text := fmt.Sprintf("it answered with status %d", e.Status)
+	s := fmt.Sprintf("it answered with status %d", e.Status)
 	switch {
 	case e.Status >= 300 && e.Status < 400:
-		return text + ", and redirects are not followed"
+		return s + ", and redirects are not followed"
 	case e.Reason != "":
-		return text + ": " + e.Reason
+		return s + ": " + e.Reason
 	}
-	return text
+	return s
 }
 
 // responseError returns nil if a receiver has accepted the notification, or else a [StatusError].
@@ -66,11 +66,11 @@ func retryAfter(value string, now time.Time) time.Duration {
 // responseReason returns the explanation in the body of a response: plain text, or the message of a JSON object. Web frameworks
 // quote the path of the request, which is secret, so all parts of the URL are hidden.
 func responseReason(body []byte, receiver *url.URL) string {
-	text := strings.TrimSpace(string(body))
-	if strings.HasPrefix(text, "<") { // a whole page
+	s := strings.TrimSpace(string(body))
+	if strings.HasPrefix(s, "<") { // a whole page
 		return ""
 	}
-	if strings.HasPrefix(text, "{") {
+	if strings.HasPrefix(s, "{") {
 		var object struct{ Message, Error any }
 		_ = json.Unmarshal(body, &object) // otherwise it has no message
 		if nested, ok := object.Error.(map[string]any); ok {
@@ -78,7 +78,7 @@ func responseReason(body []byte, receiver *url.URL) string {
 		}
 		message, _ := object.Message.(string)
 		other, _ := object.Error.(string)
-		text = cmp.Or(message, other)
+		s = cmp.Or(message, other)
 	}
 	password, _ := receiver.User.Password()
 	query, _ := url.QueryUnescape(receiver.RawQuery) // if it cannot be decoded, the receiver cannot quote it decoded
@@ -87,9 +87,9 @@ func responseReason(body []byte, receiver *url.URL) string {
 	parts := strings.FieldsFunc(oneLine(strings.Join(all, " ")), func(r rune) bool { return strings.ContainsRune(" /&=", r) })
 	parts = slices.DeleteFunc(parts, func(part string) bool { return len(part) < minSecretPart })
 	slices.SortFunc(parts, func(a, b string) int { return len(b) - len(a) })
-	text = oneLine(text)
+	s = oneLine(s)
 	for _, part := range parts {
-		text = regexp.MustCompile("(?i)"+regexp.QuoteMeta(part)).ReplaceAllLiteralString(text, "…")
+		s = regexp.MustCompile("(?i)"+regexp.QuoteMeta(part)).ReplaceAllLiteralString(s, "…")
 	}
-	return truncate(text, maxReason)
+	return truncate(s, maxReason)
 }

@@ -71,21 +71,24 @@ func Sources(earlier []*state.Run, key [32]byte) []*state.Run {
 //
 // Compare does not read chunks that are identical to those of a source, so it reads no manifest if nothing has
 // changed. Of other chunks it reads the fingerprints.
-func Compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole StdoutCheck, r *state.Run, yield func([]Match) error) error {
+func Compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run,
+	yield func([]Match) error) error {
 	sources := Sources(Earlier(snap, r.Job.Namespace, r.Job.Name, r), Key(r))
-	chosen, err := chooseProducers(ctx, chunks, snap, whole, r, sources)
+	chosen, err := chooseProducers(ctx, chunks, snap, stdoutComplete, r, sources)
 	if err != nil {
 		return err
 	}
 	if chosen == nil {
-		return compare(ctx, chunks, snap, whole, r, sources, yield)
+		return compare(ctx, chunks, snap, stdoutComplete, r, sources, yield)
 	}
 	origins := snap.Origins()
-	return compare(ctx, chunks, snap, whole, r, sources, func(found []Match) error { return yield(filterByProducer(origins, chosen, found)) })
+	return compare(ctx, chunks, snap, stdoutComplete, r, sources, func(found []Match) error {
+		return yield(filterByProducer(origins, chosen, found))
+	})
 }
 
 // compare is [Compare] with given sources.
-func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole StdoutCheck, r *state.Run, sources []*state.Run,
+func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run, sources []*state.Run,
 	yield func([]Match) error) error {
 	if len(sources) == 0 {
 		return nil
@@ -97,7 +100,7 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole Std
 	}
 	n := int(r.Manifest.Partitions)
 	for first := 0; first < n; first += blockLen {
-		b := newBlock(newOutputs(snap, whole, r.Job), first, min(blockLen, n-first))
+		b := newBlock(newOutputs(snap, stdoutComplete, r.Job), first, min(blockLen, n-first))
 		if err := b.search(ctx, m, r, id.Stamp != 0, sources); err != nil {
 			return err
 		}
@@ -206,39 +209,39 @@ func (b *block) index(ctx context.Context, m manifests, r *state.Run) error {
 }
 
 func (b *block) want(p int, id shard.ID) bool {
-	at, f := uint32(p-b.first), b.key(id)
-	if b.locations[at].source > 0 {
+	i, f := uint32(p-b.first), b.key(id)
+	if b.locations[i].source > 0 {
 		return true
 	}
 	if same, ok := b.wanted[f]; ok {
-		b.next[at] = same
+		b.next[i] = same
 	}
-	b.wanted[f] = at + 1
+	b.wanted[f] = i + 1
 	return true
 }
 
 func (b *block) addSource(source *state.Run) { b.sources = append(b.sources, source) }
 
-func (b *block) markFound(at, q uint32) {
-	b.locations[at] = location{uint32(len(b.sources)), q}
+func (b *block) markFound(i, q uint32) {
+	b.locations[i] = location{uint32(len(b.sources)), q}
 	b.remaining--
 }
 
 // matchEqualChunks finds the partitions in chunks that the newest source also has, at the same place. A chunk holds the
 // fingerprints of all partitions that begin in it, and the number of the first one.
 func (b *block) matchEqualChunks(r, source *state.Run) {
-	theirs := source.Manifest.Chunks
-	for seq := r.ChunkIndex(b.first); seq < min(len(r.Manifest.Chunks), len(theirs)); seq++ {
+	sourceChunks := source.Manifest.Chunks
+	for seq := r.ChunkIndex(b.first); seq < min(len(r.Manifest.Chunks), len(sourceChunks)); seq++ {
 		c := &r.Manifest.Chunks[seq]
 		if int(c.First) >= b.first+b.len() {
 			return
 		}
-		if c.Digest != theirs[seq].Digest || c.First != theirs[seq].First || c.Count != theirs[seq].Count {
+		if c.Digest != sourceChunks[seq].Digest || c.First != sourceChunks[seq].First || c.Count != sourceChunks[seq].Count {
 			continue
 		}
 		for p := max(int(c.First), b.first); p < min(int(c.First+c.Count), b.first+b.len()); p++ {
-			if at := p - b.first; b.locations[at].source == 0 && b.outputs.available(source, p) {
-				b.markFound(uint32(at), uint32(p))
+			if i := p - b.first; b.locations[i].source == 0 && b.outputs.available(source, p) {
+				b.markFound(uint32(i), uint32(p))
 			}
 		}
 	}
@@ -246,16 +249,16 @@ func (b *block) matchEqualChunks(r, source *state.Run) {
 
 // offer reports that partition q of the newest source has an ID. It returns whether partitions are left.
 func (b *block) offer(q int, id shard.ID) bool {
-	at := b.wanted[b.key(id)]
-	for at > 0 && b.locations[at-1].source > 0 {
-		at = b.next[at-1]
+	slot := b.wanted[b.key(id)]
+	for slot > 0 && b.locations[slot-1].source > 0 {
+		slot = b.next[slot-1]
 	}
-	if at == 0 || !b.outputs.available(b.sources[len(b.sources)-1], q) {
+	if slot == 0 || !b.outputs.available(b.sources[len(b.sources)-1], q) {
 		return true
 	}
-	for ; at > 0; at = b.next[at-1] {
-		if b.locations[at-1].source == 0 {
-			b.markFound(at-1, uint32(q))
+	for ; slot > 0; slot = b.next[slot-1] {
+		if b.locations[slot-1].source == 0 {
+			b.markFound(slot-1, uint32(q))
 		}
 	}
 	return b.remaining > 0
@@ -269,7 +272,8 @@ func (b *block) matches() []Match {
 			continue
 		}
 		p, source := uint32(b.first+i), b.sources[f.source-1]
-		if n := len(all) - 1; n >= 0 && all[n].Source == source && all[n].First+all[n].Count == p && all[n].MadeAs+all[n].Count == f.partition {
+		if n := len(all) - 1; n >= 0 && all[n].Source == source && all[n].First+all[n].Count == p &&
+			all[n].MadeAs+all[n].Count == f.partition {
 			all[n].Count++
 			continue
 		}

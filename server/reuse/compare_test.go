@@ -56,13 +56,13 @@ func (w *fixture) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stampe
 		if !stamped {
 			c.Data = slices.Delete(c.Data, 1, 1+16+8*c.Count)
 		}
-		at := int64(0)
+		offset := int64(0)
 		if n := len(m.Chunks); n > 0 {
-			at = m.Chunks[n-1].Offset + int64(m.Chunks[n-1].Length)
+			offset = m.Chunks[n-1].Offset + int64(m.Chunks[n-1].Length)
 		}
-		m.Chunks = append(m.Chunks, state.Chunk{First: uint32(c.First), Count: uint32(c.Count), Offset: at, Length: uint32(len(c.Data)),
+		m.Chunks = append(m.Chunks, state.Chunk{First: uint32(c.First), Count: uint32(c.Count), Offset: offset, Length: uint32(len(c.Data)),
 			Digest: sha256.Sum256(c.Data)})
-		return w.chunks.Put(id, 1, at, c.Data)
+		return w.chunks.Put(id, 1, offset, c.Data)
 	})
 	enc.Prints = shard.NewFingerprinter(job)
 	enc.Prints.ProgramsModifiedMs = w.programsMs
@@ -89,13 +89,13 @@ func (w *fixture) add(id sheaf.RunID, job *sheaf.Job, reads []shard.Atom, stampe
 func TestCompare(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newFixture()
-		type made struct {
-			run sheaf.RunID
-			at  int
+		type produced struct {
+			run       sheaf.RunID
+			partition int
 		}
 		newest := map[string]sheaf.RunID{}
-		where := map[string][]made{}
-		cut := map[made]bool{} // their logs were cut off
+		locations := map[string][]produced{}
+		cut := map[produced]bool{} // their logs were cut off
 		draw := func() []string {
 			return rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c", "d", "e", "f", "g"}), 1, 12).Draw(t, "reads")
 		}
@@ -107,10 +107,10 @@ func TestCompare(t *testing.T) {
 			done := make([]bool, len(reads))
 			for i := range reads {
 				done[i] = rapid.Bool().Draw(t, "done")
-				cut[made{id, i}] = rapid.IntRange(0, 3).Draw(t, "cut") == 0
-				if done[i] && task == "same" && !cut[made{id, i}] {
+				cut[produced{id, i}] = rapid.IntRange(0, 3).Draw(t, "cut") == 0
+				if done[i] && task == "same" && !cut[produced{id, i}] {
 					newest[reads[i]] = id
-					where[reads[i]] = append(where[reads[i]], made{id, i})
+					locations[reads[i]] = append(locations[reads[i]], produced{id, i})
 				}
 			}
 			w.run(id, task, reads, func(i int) bool { return done[i] })
@@ -122,19 +122,19 @@ func TestCompare(t *testing.T) {
 		w.run("new", "same", reads, func(int) bool { return false })
 		w.run("later", "same", reads, func(int) bool { return true })
 		snap := w.store.Snapshot()
-		found := map[int]made{}
+		found := map[int]produced{}
 		last := -1
 		err := Compare(t.Context(), w.store, snap, func(m state.Made) bool {
-			return !cut[made{m.Run.ID, m.Partition}]
-		}, snap.Run("new"), func(some []Match) error {
-			for _, m := range some {
+			return !cut[produced{m.Run.ID, m.Partition}]
+		}, snap.Run("new"), func(matches []Match) error {
+			for _, m := range matches {
 				for i := range m.Count {
 					p := int(m.First + i)
 					if p <= last {
 						t.Fatalf("partition %d after %d", p, last)
 					}
 					last = p
-					found[p] = made{m.Source.ID, int(m.MadeAs + i)}
+					found[p] = produced{m.Source.ID, int(m.MadeAs + i)}
 				}
 			}
 			return nil
@@ -144,8 +144,8 @@ func TestCompare(t *testing.T) {
 		}
 		for i, r := range reads {
 			got, ok := found[i]
-			if ok != (newest[r] != "") || ok && (got.run != newest[r] || !slices.Contains(where[r], got)) {
-				t.Fatalf("partition %d reads %s: found %v %v; made by %v", i, r, got, ok, where[r])
+			if ok != (newest[r] != "") || ok && (got.run != newest[r] || !slices.Contains(locations[r], got)) {
+				t.Fatalf("partition %d reads %s: found %v %v; made by %v", i, r, got, ok, locations[r])
 			}
 		}
 	})
@@ -188,17 +188,17 @@ func TestCompareChunks(t *testing.T) {
 		t.Fatalf("%d chunks are too few for this test", chunks)
 	}
 	for _, c := range []struct {
-		run   sheaf.RunID
-		reads []string
-		want  int
-		most  int // chunks read
+		run      sheaf.RunID
+		reads    []string
+		want     int
+		maxReads int // chunks read
 	}{
 		{"unchanged", all, n - 1, 3 + 3*len(snap.Run("unchanged").Manifest.Chunks)}, // no run has made partition 3
 		{"changed", changed, n - 3, 1 << 10},
 	} {
 		chunks, got := &countingChunks{Chunks: w.store}, 0
-		err := Compare(t.Context(), chunks, snap, alwaysComplete, snap.Run(c.run), func(some []Match) error {
-			for _, m := range some {
+		err := Compare(t.Context(), chunks, snap, alwaysComplete, snap.Run(c.run), func(matches []Match) error {
+			for _, m := range matches {
 				got += int(m.Count)
 				for i := range m.Count {
 					p, q := int(m.First+i), int(m.MadeAs+i)
@@ -210,23 +210,23 @@ func TestCompareChunks(t *testing.T) {
 			}
 			return nil
 		})
-		if err != nil || got != c.want || chunks.read > c.most {
-			t.Errorf("%s: %d of %d found, %d chunks read, of %d at most; %v", c.run, got, c.want, chunks.read, c.most, err)
+		if err != nil || got != c.want || chunks.read > c.maxReads {
+			t.Errorf("%s: %d of %d found, %d chunks read, of %d at most; %v", c.run, got, c.want, chunks.read, c.maxReads, err)
 		}
 	}
-	whole := &countingChunks{Chunks: w.store}
+	stdoutComplete := &countingChunks{Chunks: w.store}
 	w.run("done", "same", all, func(int) bool { return true })
 	w.run("again", "same", all, func(int) bool { return false })
 	snap = w.store.Snapshot()
 	var found []Match
-	if err := Compare(t.Context(), whole, snap, alwaysComplete, snap.Run("again"), func(some []Match) error {
-		found = append(found, some...)
+	if err := Compare(t.Context(), stdoutComplete, snap, alwaysComplete, snap.Run("again"), func(matches []Match) error {
+		found = append(found, matches...)
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if len(found) != 1 || found[0].Count != n || whole.read > 1 {
-		t.Errorf("of what is unchanged %d chunks are read, and it comes in %d ranges", whole.read, len(found))
+	if len(found) != 1 || found[0].Count != n || stdoutComplete.read > 1 {
+		t.Errorf("of what is unchanged %d chunks are read, and it comes in %d ranges", stdoutComplete.read, len(found))
 	}
 }
 
@@ -242,7 +242,9 @@ func BenchmarkCompareMillion(b *testing.B) {
 	for _, id := range []sheaf.RunID{"unchanged", "shifted"} {
 		b.Run(string(id), func(b *testing.B) {
 			for b.Loop() {
-				if err := Compare(b.Context(), w.store, snap, alwaysComplete, snap.Run(id), func([]Match) error { return nil }); err != nil {
+				if err := Compare(b.Context(), w.store, snap, alwaysComplete, snap.Run(id), func([]Match) error {
+					return nil
+				}); err != nil {
 					b.Fatal(err)
 				}
 			}

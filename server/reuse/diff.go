@@ -30,9 +30,10 @@ type Line struct {
 // Diff says for each partition of a planned job whether it would run, and why. manifest holds the chunks that a split
 // makes now, with fingerprints. An image or module is resolved only when the job runs, so Diff assumes that it has
 // not changed.
-func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole StdoutCheck, job *sheaf.Job, manifest [][]byte,
+func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, job *sheaf.Job, manifest [][]byte,
 	yield func(Line) error) error {
-	d := &differ{yield: yield, available: map[shard.ID]partitionRef{}, unavailable: map[shard.ID]string{}, stamped: map[shard.Fingerprint]*state.Run{}}
+	d := &differ{yield: yield, available: map[shard.ID]partitionRef{}, unavailable: map[shard.ID]string{},
+		stamped: map[shard.Fingerprint]*state.Run{}}
 	m := newManifests(store, job)
 	d.indexed = m.indexed && job.Split != nil
 	partitions, stamped := 0, false
@@ -53,13 +54,13 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, whole StdoutC
 	default:
 		d.last = earlier[0]
 		planned := facts(job, d.last.Image, partitions)
-		if err := d.index(ctx, m, newOutputs(snap, whole, job), earlier, sheaf.TaskKey(planned), stamped); err != nil {
+		if err := d.index(ctx, m, newOutputs(snap, stdoutComplete, job), earlier, sheaf.TaskKey(planned), stamped); err != nil {
 			return err
 		}
 		if changed := sheaf.ChangedFacts(Facts(d.last), planned); len(changed) > 0 {
 			d.taskChange = "changed task since run " + string(d.last.ID) + ": " + strings.Join(changed, ", ")
-		} else if was := d.last.Job.Count; job.Split == nil && was != job.Count {
-			d.taskChange = fmt.Sprintf("changed count: it was %d in run %s", was, d.last.ID)
+		} else if previous := d.last.Job.Count; job.Split == nil && previous != job.Count {
+			d.taskChange = fmt.Sprintf("changed count: it was %d in run %s", previous, d.last.ID)
 		}
 	}
 	for _, chunk := range manifest {
@@ -151,24 +152,25 @@ func (d *differ) classify(p int, f shard.ID) {
 		d.lines = append(d.lines, Line{First: p, Last: p, From: m.run.ID, MadeAs: m.partition})
 		return
 	}
-	var why []string
+	var reasons []string
 	switch {
 	case d.commonReasons != nil:
-		why = d.commonReasons
+		reasons = d.commonReasons
 	case d.unavailable[f] != "":
-		why = []string{d.unavailable[f]}
+		reasons = []string{d.unavailable[f]}
 	case d.taskChange != "":
-		why = []string{d.taskChange}
+		reasons = []string{d.taskChange}
 	case d.stamped[f.Print] != nil:
-		why = []string{stampChanged(d.stamped[f.Print])}
+		reasons = []string{stampChanged(d.stamped[f.Print])}
 	}
-	if why == nil {
+	if reasons == nil {
 		d.unknown = append(d.unknown, len(d.lines))
-	} else if n := len(d.lines) - 1; n >= 0 && len(d.lines[n].Reasons) == 1 && d.lines[n].Reasons[0] == why[0] && d.lines[n].Last == p-1 {
+	} else if n := len(d.lines) - 1; n >= 0 && len(d.lines[n].Reasons) == 1 && d.lines[n].Reasons[0] == reasons[0] &&
+		d.lines[n].Last == p-1 {
 		d.lines[n].Last = p
 		return
 	}
-	d.lines = append(d.lines, Line{First: p, Last: p, Reasons: why})
+	d.lines = append(d.lines, Line{First: p, Last: p, Reasons: reasons})
 }
 
 // compareAtoms compares the atoms of partitions that run with the atoms that the last run read.
@@ -183,8 +185,8 @@ func (d *differ) compareAtoms(ctx context.Context, store Chunks, manifest [][]by
 	}
 	wanted := map[string]string{} // identities by path in the last run; "-" if the path did not exist
 	scan := func(yield func(line *Line, v *shard.View)) error {
-		for _, at := range d.unknown {
-			line := &d.lines[at]
+		for _, i := range d.unknown {
+			line := &d.lines[i]
 			from, to := shard.Select(index, line.First, 1)
 			if err := shard.Scan(manifest[from:to], line.First, 1, func(v *shard.View) error {
 				yield(line, v)
@@ -245,28 +247,28 @@ func (d *differ) loadPreviousAtoms(ctx context.Context, store Chunks, wanted map
 }
 
 // compare lists the atoms of a partition that are new or changed since the last run.
-func (d *differ) compare(v *shard.View, was map[string]string) []string {
-	var fresh, changed []string
+func (d *differ) compare(v *shard.View, previous map[string]string) []string {
+	var added, changed []string
 	for i := range v.Atoms {
 		a := &v.Atoms[i]
-		switch before, looked := was[a.Path]; {
-		case !looked:
+		switch before, checked := previous[a.Path]; {
+		case !checked:
 		case before == "-":
-			fresh = append(fresh, a.Path)
+			added = append(added, a.Path)
 		case before != a.Identity():
 			changed = append(changed, a.Path)
 		}
 	}
-	var why []string
-	if len(fresh) > 0 {
-		why = append(why, "new: "+summarizePaths(fresh))
+	var reasons []string
+	if len(added) > 0 {
+		reasons = append(reasons, "new: "+summarizePaths(added))
 	}
 	if len(changed) > 0 {
-		why = append(why, "changed: "+summarizePaths(changed))
+		reasons = append(reasons, "changed: "+summarizePaths(changed))
 	}
 	switch {
-	case why != nil:
-		return why
+	case reasons != nil:
+		return reasons
 	case d.indexed:
 		return []string{"the task reads the number of its partition, and run " + string(d.last.ID) + " had other data under this one"}
 	case d.last.Job.Split.Columns() != nil:

@@ -12,7 +12,7 @@ import (
 
 // Why explains why a partition of a run with reuse was not taken over, as far as the remaining earlier runs can tell.
 // It returns nothing if that is not known yet.
-func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole StdoutCheck, r *state.Run, p int) ([]string, error) {
+func Why(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run, p int) ([]string, error) {
 	switch {
 	case !r.Job.Reuse || !r.Manifest.Sealed || r.Reuse.Waits || r.Partitions == nil || r.Row(p).State == sheaf.PartitionReused:
 		return nil, nil
@@ -25,18 +25,18 @@ func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole StdoutCh
 	}
 	m := newManifests(store, r.Job)
 	d := &differ{last: earlier[0], indexed: m.indexed && r.Job.Split != nil, lines: []Line{{First: p, Last: p}}, unknown: []int{0}}
-	if _, again := r.ReusedRangeAt(p); again {
-		return []string{"its output was taken over, then lost, and made again"}, nil
+	if _, reused := r.ReusedRangeAt(p); reused {
+		return []string{"its reused output was lost, so it ran again"}, nil
 	}
-	tried, err := previousOutcome(ctx, m, newOutputs(snap, whole, r.Job), r, p, earlier)
-	if err != nil || tried != "" {
-		return []string{tried}, err
+	outcome, err := previousOutcome(ctx, m, newOutputs(snap, stdoutComplete, r.Job), r, p, earlier)
+	if err != nil || outcome != "" {
+		return []string{outcome}, err
 	}
 	if changed := sheaf.ChangedFacts(Facts(d.last), Facts(r)); len(changed) > 0 {
 		return []string{"changed task since run " + string(d.last.ID) + ": " + strings.Join(changed, ", ")}, nil
 	}
-	if was := d.last.Job.Count; r.Job.Split == nil && was != r.Job.Count {
-		return []string{fmt.Sprintf("changed count: it was %d in run %s", was, d.last.ID)}, nil
+	if previous := d.last.Job.Count; r.Job.Split == nil && previous != r.Job.Count {
+		return []string{fmt.Sprintf("changed count: it was %d in run %s", previous, d.last.ID)}, nil
 	}
 	var chunks [][]byte
 	index := r.Manifest.Chunks
@@ -58,7 +58,8 @@ func Why(ctx context.Context, store Chunks, snap *state.Snapshot, whole StdoutCh
 
 // previousOutcome describes how the same partition ended in earlier runs of the same task, or returns "" if there was
 // none.
-func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state.Run, p int, earlier []*state.Run) (why string, err error) {
+func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state.Run, p int,
+	earlier []*state.Run) (reasons string, err error) {
 	wanted, err := m.id(ctx, r, p)
 	if err != nil || wanted == (shard.ID{}) {
 		return "", err
@@ -68,7 +69,7 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 	}
 	key := Key(r)
 	for n, x := range earlier {
-		if n == maxSources || why != "" {
+		if n == maxSources || reasons != "" {
 			break
 		}
 		if Key(x) != key {
@@ -79,15 +80,15 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 				return true
 			}
 			if stamped := id.Stamp != 0 && wanted.Stamp != 0; stamped && id != wanted || !stamped && !m.trusted(x) {
-				why = stampChanged(x)
+				reasons = stampChanged(x)
 				return false
 			}
-			if why = origins.unavailableReason(x, q); origins.available(x, q) {
-				why = fmt.Sprintf("partition %d of run %s made the same output later, or was unreachable then", q, x.ID)
-				if most := r.Job.Keep; most > 0 && len(r.Reuse.Makers) >= most {
-					why = fmt.Sprintf(
-						"partition %d of run %s made the same output, but with keep = %d a run uses outputs of at most %d runs",
-						q, x.ID, most, most)
+			if reasons = origins.unavailableReason(x, q); origins.available(x, q) {
+				reasons = fmt.Sprintf("partition %d of run %s produced the same output later, or was unreachable then", q, x.ID)
+				if keep := r.Job.Keep; keep > 0 && len(r.Reuse.Makers) >= keep {
+					reasons = fmt.Sprintf(
+						"partition %d of run %s produced the same output, but with keep = %d a run uses outputs of at most %d runs",
+						q, x.ID, keep, keep)
 				}
 			}
 			return false
@@ -95,7 +96,7 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 			return "", err
 		}
 	}
-	return why, nil
+	return reasons, nil
 }
 
 // stampChanged explains why a partition runs although an earlier run has its fingerprint.

@@ -14,43 +14,43 @@ import (
 
 // chooseProducers chooses the runs whose outputs r may take over: those that made most of its partitions. It returns nil if there is no
 // need to choose.
-func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, whole StdoutCheck, r *state.Run,
+func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run,
 	sources []*state.Run) (map[sheaf.RunID]bool, error) {
-	most := r.Job.Keep
-	if most == 0 || !mayExceedProducers(sources, most) {
+	limit := r.Job.Keep
+	if limit == 0 || !mayExceedProducers(sources, limit) {
 		return nil, nil
 	}
-	made := map[sheaf.RunID]int{}
+	produced := map[sheaf.RunID]int{}
 	origins := snap.Origins()
-	err := compare(ctx, chunks, snap, whole, r, sources, func(found []Match) error {
+	err := compare(ctx, chunks, snap, stdoutComplete, r, sources, func(found []Match) error {
 		for _, m := range found {
 			for i := range int(m.Count) {
 				if o, ok := origins.Of(m.Source, int(m.MadeAs)+i); ok {
-					made[o.Run.ID]++
+					produced[o.Run.ID]++
 				}
 			}
 		}
 		return ctx.Err()
 	})
-	if err != nil || len(made) <= most {
+	if err != nil || len(produced) <= limit {
 		return nil, err
 	}
 	var order []*state.Run
-	for id := range made {
+	for id := range produced {
 		order = append(order, snap.Run(id))
 	}
 	slices.SortFunc(order, func(a, b *state.Run) int { // of equal ones, the newer: the older can go sooner
-		return cmp.Or(cmp.Compare(made[b.ID], made[a.ID]), cmp.Compare(b.Created, a.Created))
+		return cmp.Or(cmp.Compare(produced[b.ID], produced[a.ID]), cmp.Compare(b.Created, a.Created))
 	})
 	chosen := map[sheaf.RunID]bool{}
-	for _, x := range order[:most] {
+	for _, x := range order[:limit] {
 		chosen[x.ID] = true
 	}
 	return chosen, nil
 }
 
 // mayExceedProducers reports whether the outputs of some runs may come from more than most runs.
-func mayExceedProducers(sources []*state.Run, most int) bool {
+func mayExceedProducers(sources []*state.Run, limit int) bool {
 	seen := map[sheaf.RunID]bool{}
 	for _, s := range sources {
 		seen[s.ID] = true
@@ -58,7 +58,7 @@ func mayExceedProducers(sources []*state.Run, most int) bool {
 			seen[id] = true
 		}
 	}
-	return len(seen) > most
+	return len(seen) > limit
 }
 
 // filterByProducer returns the parts of matches whose outputs the chosen runs made.

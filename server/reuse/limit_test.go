@@ -19,8 +19,8 @@ func (w *fixture) findMatches(t interface{ Fatal(...any) }, id sheaf.RunID, keep
 	r := snap.Run(id)
 	r.Job.Keep = keep
 	var found []Match
-	if err := Compare(context.Background(), w.store, snap, alwaysComplete, r, func(some []Match) error {
-		found = append(found, some...)
+	if err := Compare(context.Background(), w.store, snap, alwaysComplete, r, func(matches []Match) error {
+		found = append(found, matches...)
 		return nil
 	}); err != nil {
 		t.Fatal(err)
@@ -35,19 +35,19 @@ func (w *fixture) storeMatches(id sheaf.RunID, found []Match) {
 	w.change(func(txn *state.Txn) {
 		r := txn.Run(id)
 		reuse := state.Reuse{}
-		var taken []state.Taken
+		var ranges []state.Taken
 		for i := range r.Partitions.Len() {
 			r.Table().Set(i, table.Row{State: sheaf.PartitionSucceeded, Attempt: 1, Node: 1})
 		}
 		for _, m := range found {
 			for i := range m.Count {
 				o, _ := origins.Of(m.Source, int(m.MadeAs+i))
-				maker, _ := reuse.MakerOf(o.Run.ID)
-				taken = append(taken, state.Taken{First: m.First + i, Count: 1, Maker: maker, MadeAs: uint32(o.Partition)})
+				producer, _ := reuse.MakerOf(o.Run.ID)
+				ranges = append(ranges, state.Taken{First: m.First + i, Count: 1, Maker: producer, MadeAs: uint32(o.Partition)})
 				r.Table().Set(int(m.First+i), table.Row{State: sheaf.PartitionReused})
 			}
 		}
-		reuse.Take(taken)
+		reuse.Take(ranges)
 		r.Change().Reuse = reuse
 	})
 }
@@ -70,37 +70,37 @@ func TestKeepLimitsSources(t *testing.T) {
 			}
 			id := sheaf.RunID(fmt.Sprint("day", day))
 			w.run(id, "same", reads, func(int) bool { return false })
-			all, some := w.findMatches(t, id, 0), w.findMatches(t, id, keep)
-			made := func(found []Match) map[sheaf.RunID]int {
-				by, origins := map[sheaf.RunID]int{}, w.store.Snapshot().Origins()
+			all, matches := w.findMatches(t, id, 0), w.findMatches(t, id, keep)
+			produced := func(found []Match) map[sheaf.RunID]int {
+				byProducer, origins := map[sheaf.RunID]int{}, w.store.Snapshot().Origins()
 				for _, m := range found {
 					for i := range m.Count {
 						o, ok := origins.Of(m.Source, int(m.MadeAs+i))
 						if !ok {
 							t.Fatal("an output without an origin")
 						}
-						by[o.Run.ID]++
+						byProducer[o.Run.ID]++
 					}
 				}
-				return by
+				return byProducer
 			}
-			before, after := made(all), made(some)
-			if len(before) <= keep && fmt.Sprint(all) != fmt.Sprint(some) || len(before) > keep && len(after) != keep {
+			before, after := produced(all), produced(matches)
+			if len(before) <= keep && fmt.Sprint(all) != fmt.Sprint(matches) || len(before) > keep && len(after) != keep {
 				t.Fatalf("day %d: %v without keep, %v with %d", day, before, after, keep)
 			}
-			least := len(reads)
+			fewest := len(reads)
 			for id, n := range after {
-				least = min(least, n)
+				fewest = min(fewest, n)
 				if before[id] != n {
 					t.Fatalf("day %d: %d of %d outputs of %s are used", day, n, before[id], id)
 				}
 			}
 			for id, n := range before {
-				if after[id] == 0 && n > least {
+				if after[id] == 0 && n > fewest {
 					t.Fatalf("day %d: %s made %d outputs and is left out: %v", day, id, n, after)
 				}
 			}
-			w.storeMatches(id, some)
+			w.storeMatches(id, matches)
 		}
 	})
 }

@@ -47,8 +47,8 @@ type outputs struct {
 	trusted func(*state.Run) bool // as in manifests; nil while stamps are compared
 }
 
-func newOutputs(snap *state.Snapshot, whole StdoutCheck, job *sheaf.Job) outputs {
-	o := outputs{Origins: snap.Origins(), stdoutComplete: whole, indexed: job.Task.Mentions(indexVariable)}
+func newOutputs(snap *state.Snapshot, stdoutComplete StdoutCheck, job *sheaf.Job) outputs {
+	o := outputs{Origins: snap.Origins(), stdoutComplete: stdoutComplete, indexed: job.Task.Mentions(indexVariable)}
 	for _, used := range job.Task.Secrets {
 		if s := snap.Secret(job.Namespace, used.Name); s != nil && (o.secret == nil || s.Version > o.secret.Version) {
 			o.secret = s
@@ -109,12 +109,12 @@ func (m manifests) each(ctx context.Context, r *state.Run, first, count int, f f
 		if err != nil {
 			return err
 		}
-		at, ids, err := m.decode(data)
+		start, ids, err := m.decode(data)
 		if err != nil {
 			return fmt.Errorf("chunk %d of the manifest of run %s: %w", seq, r.ID, err)
 		}
 		for i, id := range ids {
-			if at+i >= first && at+i < first+count && !f(at+i, id) {
+			if start+i >= first && start+i < first+count && !f(start+i, id) {
 				return nil
 			}
 		}

@@ -24,7 +24,7 @@ func TestRules(t *testing.T) {
 		name, script string
 		runs         []run
 		want         string // the run that each partition is reused from, or "-"
-		why          string // the reason of the partitions that run
+		reason       string // the reason of the partitions that run
 	}{
 		{"stamp changed", "", []run{{files: "a1 b1"}, {files: "a1 b2"}}, "0-", "the content, mode or URL"},
 		{"stamp changed back", "", []run{{files: "a1"}, {files: "a2"}, {files: "a1"}}, "0", ""},
@@ -88,8 +88,8 @@ func TestRules(t *testing.T) {
 			got = []byte(strings.Repeat("-", len(c.want)))
 			err = Diff(t.Context(), w.store, before, alwaysComplete, r.Job, [][]byte{chunk}, func(l Line) error {
 				copy(got[l.First:], strings.Repeat(string(l.From), l.Last-l.First+1))
-				if l.From == "" && !strings.Contains(fmt.Sprint(l.Reasons), c.why) {
-					t.Errorf("Diff: got the reasons %q, want %q", l.Reasons, c.why)
+				if l.From == "" && !strings.Contains(fmt.Sprint(l.Reasons), c.reason) {
+					t.Errorf("Diff: got the reasons %q, want %q", l.Reasons, c.reason)
 				}
 				return nil
 			})
@@ -98,9 +98,9 @@ func TestRules(t *testing.T) {
 			}
 
 			if p := strings.Index(c.want, "-"); p >= 0 {
-				if why, err := Why(t.Context(), w.store, snap, alwaysComplete, r, p); err != nil ||
-					!strings.Contains(fmt.Sprint(why), c.why) {
-					t.Errorf("Why: got %q, %v, want %q", why, err, c.why)
+				if reasons, err := Why(t.Context(), w.store, snap, alwaysComplete, r, p); err != nil ||
+					!strings.Contains(fmt.Sprint(reasons), c.reason) {
+					t.Errorf("Why: got %q, %v, want %q", reasons, err, c.reason)
 				}
 			}
 		})

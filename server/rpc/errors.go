@@ -56,9 +56,9 @@ func toStatus(err error, trailer func(metadata.MD)) error {
 		trailer(metadata.Pairs(LeaderTrailer, le.Address))
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
-	var said *sheaf.Error
-	if errors.As(err, &said) && said.Hint != "" {
-		trailer(metadata.Pairs(HintTrailer, said.Hint))
+	var sheafErr *sheaf.Error
+	if errors.As(err, &sheafErr) && sheafErr.Hint != "" {
+		trailer(metadata.Pairs(HintTrailer, sheafErr.Hint))
 	}
 	return status.Error(grpcCode(sheaf.ClassOf(err)), err.Error())
 }

@@ -21,9 +21,9 @@ func (h *Hub) requireOutputCheck(node sheaf.NodeID) {
 func (h *Hub) takeOutputCheck(node sheaf.NodeID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	doubted, asked := h.outputCheckDue[node]
+	due, checked := h.outputCheckDue[node]
 	h.outputCheckDue[node] = false
-	return doubted || h.Restored && !asked
+	return due || h.Restored && !checked
 }
 
 // LookFor asks a node to check that it has the outputs of a run that the log places there; an empty run means all
@@ -61,15 +61,15 @@ func expectedOutputs(r *state.Run, n *state.Node) (list []*wire.Expected) {
 	if r.OutputsOn(n.Number) == 0 {
 		return nil
 	}
-	fresh := func() *wire.Expected {
+	newMessage := func() *wire.Expected {
 		return &wire.Expected{Outputs: &wire.Executions{Run: string(r.ID), Generation: r.Generation}}
 	}
-	e := fresh()
+	e := newMessage()
 	add := func(partition int, attempt uint32, digest table.Digest) {
 		state.AppendExecution(e.Outputs, partition, attempt)
 		if e.Digests = append(e.Digests, digest[:]...); len(e.Digests) == expectedPerMessage*len(digest) {
 			list = append(list, e)
-			e = fresh()
+			e = newMessage()
 		}
 	}
 	if r.Result.Sealed && r.Result.Node == n.Number {

@@ -51,7 +51,7 @@ type HubConfig struct {
 	Verify  func(context.Context) error
 	Barrier func(context.Context) error
 	// Renew records that a node was heard from at a time and got a lease.
-	Renew    func(node sheaf.NodeID, at time.Time)
+	Renew    func(node sheaf.NodeID, now time.Time)
 	Observer Observer
 	// Unstarted returns the executions in lost that a node cannot have started before it restarted. It may be nil.
 	Unstarted func(node sheaf.NodeID, lost *wire.Executions) *wire.Executions
@@ -89,15 +89,15 @@ func NewHub(c HubConfig) *Hub {
 	h := &Hub{HubConfig: c, core: dispatch.New(), sessions: map[sheaf.NodeID]*session{}, outputCheckDue: map[sheaf.NodeID]bool{},
 		tokens: datatoken.NewSigner()}
 	h.committer = newCommitter(c.Log, c.Observer.Ended, h.sendAnswers)
-	h.verify, h.barrier = newCoalescer("confirm the leadership", c.Verify), newCoalescer("wait for what is committed", c.Barrier)
+	h.verify, h.barrier = newCoalescer("verify leadership", c.Verify), newCoalescer("wait for committed entries", c.Barrier)
 	return h
 }
 
 // Run commits results and confirms leases until ctx ends. Then it closes all sessions and waits for them.
 func (h *Hub) Run(ctx context.Context) error {
-	var asking sync.WaitGroup
-	asking.Go(func() { h.verify.run(ctx) })
-	asking.Go(func() { h.barrier.run(ctx) })
+	var coalescers sync.WaitGroup
+	coalescers.Go(func() { h.verify.run(ctx) })
+	coalescers.Go(func() { h.barrier.run(ctx) })
 	err := h.committer.run(ctx)
 	h.mu.Lock()
 	h.closed = true
@@ -106,7 +106,7 @@ func (h *Hub) Run(ctx context.Context) error {
 	}
 	h.mu.Unlock()
 	h.serving.Wait()
-	asking.Wait()
+	coalescers.Wait()
 	return err
 }
 
@@ -249,14 +249,14 @@ func (h *Hub) Free(ctx context.Context, node sheaf.NodeID) error {
 }
 
 // GiveUp ends second attempts of a run, by partition, without counting them as losses, and makes the node kill them.
-func (h *Hub) GiveUp(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, seconds []*state.Backup) error {
+func (h *Hub) GiveUp(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, backups []*state.Backup) error {
 	snap := h.Snapshot()
 	r, n := snap.Run(run), snap.Node(node)
 	if r == nil || n == nil {
 		return nil
 	}
 	e := &wire.Executions{Run: string(run), Generation: r.Generation, Kind: wire.Kind_KIND_PARTITION}
-	for _, b := range seconds {
+	for _, b := range backups {
 		state.AppendExecution(e, int(b.Partition), b.Attempt)
 	}
 	return h.free(ctx, n, []*wire.Executions{e})
@@ -346,8 +346,8 @@ type coalescer struct {
 // maxCoalesced is the maximum number of sessions that wait to join the next call.
 const maxCoalesced = 256
 
-func newCoalescer(what string, ask func(context.Context) error) *coalescer {
-	return &coalescer{operation: what, call: ask, requests: make(chan chan error, maxCoalesced)}
+func newCoalescer(operation string, call func(context.Context) error) *coalescer {
+	return &coalescer{operation: operation, call: call, requests: make(chan chan error, maxCoalesced)}
 }
 
 func (v *coalescer) run(ctx context.Context) {

@@ -91,11 +91,11 @@ func (s *session) handleRetracted(ctx context.Context, t *wire.TakenBack) error 
 // handleHeartbeat grants a lease, once this server has confirmed that it leads. The lease starts before the confirmation was
 // requested, so that no later leader can declare the node lost too early.
 func (s *session) handleHeartbeat(ctx context.Context, p *wire.Pulse) error {
-	at := time.Now()
+	now := time.Now()
 	if err := s.hub.verify.do(ctx); err != nil {
 		return err
 	}
-	s.hub.Renew(s.node, at)
+	s.hub.Renew(s.node, now)
 	s.hub.Observer.Pulse(s.node, p)
 	s.hub.mu.Lock()
 	sessions := len(s.hub.sessions)
@@ -158,12 +158,12 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 		return nil
 	}
 	reply, err := s.hub.propose(ctx, c)
-	var refused *sheaf.Error
-	if p.Error == "" && errors.As(err, &refused) && refused.Class == sheaf.Conflict {
+	var rejection *sheaf.Error
+	if p.Error == "" && errors.As(err, &rejection) && rejection.Class == sheaf.Conflict {
 		// Another node has pinned the run to another digest. This node's executions end before their results arrive.
-		return s.handlePrepared(ctx, &wire.PrepareResult{Run: p.Run, Kind: p.Kind, Error: refused.Msg})
+		return s.handlePrepared(ctx, &wire.PrepareResult{Run: p.Run, Kind: p.Kind, Error: rejection.Msg})
 	}
-	if errors.As(err, &refused) && (refused.Class == sheaf.NotFound || refused.Class == sheaf.Conflict) {
+	if errors.As(err, &rejection) && (rejection.Class == sheaf.NotFound || rejection.Class == sheaf.Conflict) {
 		return nil
 	}
 	if err != nil {

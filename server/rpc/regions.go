@@ -22,13 +22,13 @@ func (h *Hub) RegisterRegion(ctx context.Context, region string, req *wire.Regis
 	if err != nil {
 		return nil, fmt.Errorf("describe region %s: %w", region, err)
 	}
-	at := time.Now()
+	now := time.Now()
 	reply, err := h.propose(ctx,
 		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: b, BootId: req.BootId, Region: region}}})
 	if err != nil {
 		return nil, fmt.Errorf("register region %s: %w", region, err)
 	}
-	h.Renew(id, at)
+	h.Renew(id, now)
 	h.CloseOutdated(id)
 	snap := h.Snapshot()
 	return &wire.RegisterResponse{Session: reply.Session, ClusterId: snap.Cluster().ID, Epoch: snap.Epoch()}, nil
@@ -66,8 +66,8 @@ func (s *session) unsupported(r *state.Run) string {
 		return ""
 	}
 	// Regions report their level from level.Recovery on.
-	if needs, what := level.OfJob(r.Job.ShareOf(s.region, 1)); needs > max(int(s.level), level.Starts) {
-		return fmt.Sprintf("its servers do not support %s: upgrade them", what)
+	if needs, feature := level.OfJob(r.Job.ShareOf(s.region, 1)); needs > max(int(s.level), level.Starts) {
+		return fmt.Sprintf("its servers do not support %s: upgrade them", feature)
 	}
 	return ""
 }
@@ -95,7 +95,7 @@ func (s *session) invalidateOutputs(ctx context.Context, lost []*wire.Executions
 				Outputs: part, Reason: fmt.Sprintf("region %s no longer has it", s.region), Note: true,
 			}}})
 			if class := sheaf.ClassOf(err); err != nil && class != sheaf.Conflict && class != sheaf.NotFound {
-				return fmt.Errorf("give up lost outputs of run %s: %w", e.Run, err)
+				return fmt.Errorf("invalidate lost outputs of run %s: %w", e.Run, err)
 			}
 		}
 	}

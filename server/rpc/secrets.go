@@ -74,7 +74,7 @@ func assignedRun(ctx context.Context, snap *state.Snapshot, req *wire.ReadSecret
 	}
 	n := snap.Node(sheaf.NodeID(req.GetNode()))
 	if n == nil || n.Session != req.GetSession() || n.Status == sheaf.NodeDown {
-		return nil, sheaf.Unavailable.Errorf("session %d of node %s is over", req.GetSession(), req.GetNode())
+		return nil, sheaf.Unavailable.Errorf("session %d of node %s has ended", req.GetSession(), req.GetNode())
 	}
 	r := snap.Run(sheaf.RunID(req.GetRun()))
 	if r == nil || snap.AssignedOn(r, n.Number) == 0 {

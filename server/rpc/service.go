@@ -52,7 +52,7 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	}
 	if len(req.NodeJson) > maxNodeJSON {
 		return nil, sheaf.TooLarge.Errorf("the node's description has %d bytes", len(req.NodeJson)).WithField("node").
-			WithLimitf("%d bytes", maxNodeJSON).WithHint("give it fewer attributes")
+			WithLimitf("%d bytes", maxNodeJSON).WithHint("remove some of its attributes")
 	}
 	var n sheaf.Node
 	if err := json.Unmarshal(req.NodeJson, &n); err != nil {
@@ -84,18 +84,18 @@ func (s *Service) register(ctx context.Context, req *wire.RegisterRequest) (*wir
 	if err := checkStaleCopy(old, &n, req); err != nil {
 		return nil, err
 	}
-	at := time.Now()
+	now := time.Now()
 	reply, err := h.propose(ctx,
 		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: req.NodeJson, BootId: req.BootId}}})
 	if err != nil {
 		return nil, fmt.Errorf("register node %s: %w", n.ID, err)
 	}
 	if isStaleCopy(old, req) {
-		h.Logger.Warn("a node runs from an older copy of its data directory: looking for outputs that the copy lacks", "node", n.ID,
+		h.Logger.Warn("a node runs from an older copy of its data directory: checking for missing outputs", "node", n.ID,
 			"name", n.Name)
 		h.requireOutputCheck(n.ID)
 	}
-	h.Renew(n.ID, at)
+	h.Renew(n.ID, now)
 	h.CloseOutdated(n.ID)
 	return &wire.RegisterResponse{Session: reply.Session, ClusterId: cluster.ID}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/dispatch"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -111,7 +113,8 @@ func (h *Hub) serve(st stream, region string) error {
 	s := &session{
 		hub: h, region: region, level: hello.Level, node: sheaf.NodeID(hello.Node), number: hello.Session,
 		boot: hello.BootId, cancel: cancel, done: make(chan struct{}), workDue: true,
-		wakeup: make(chan struct{}, 1), drained: make(chan struct{}, 1), specs: map[sheaf.RunID]specVersion{}, knownRuns: map[sheaf.RunID]bool{},
+		wakeup: make(chan struct{}, 1), drained: make(chan struct{}, 1), specs: map[sheaf.RunID]specVersion{},
+		knownRuns: map[sheaf.RunID]bool{},
 		endedRuns: map[sheaf.RunID]bool{}, changedSpecs: map[sheaf.RunID]bool{}, resendSpecs: map[sheaf.RunID]bool{},
 	}
 	if err := h.addSession(ctx, s); err != nil {
@@ -131,8 +134,8 @@ func (h *Hub) serve(st stream, region string) error {
 
 // awaitHello receives the first message, with a timeout.
 func awaitHello(ctx context.Context, cancel context.CancelCauseFunc, st stream) (*wire.Hello, error) {
-	late := sheaf.Invalid.New("the session sent no hello").WithLimit(helloTimeout.String())
-	timer := time.AfterFunc(helloTimeout, func() { cancel(late) })
+	timeoutErr := sheaf.Invalid.New("the session sent no hello").WithLimit(helloTimeout.String())
+	timer := time.AfterFunc(helloTimeout, func() { cancel(timeoutErr) })
 	defer timer.Stop()
 	type first struct {
 		m   *wire.FromClient
@@ -160,7 +163,7 @@ func awaitHello(ctx context.Context, cancel context.CancelCauseFunc, st stream) 
 // serve reconciles, and then sends and receives until either fails.
 func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error {
 	h := s.hub
-	asked := time.Now()
+	now := time.Now()
 	if err := h.verify.do(ctx); err != nil {
 		return err
 	}
@@ -175,7 +178,7 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	if err != nil {
 		return status.Error(codes.Aborted, err.Error())
 	}
-	h.Renew(s.node, asked)
+	h.Renew(s.node, now)
 	if err := st.Send(&wire.FromServer{Body: &wire.FromServer_Welcome{Welcome: &wire.Welcome{
 		Term: h.Term, LeaseMs: uint32(h.Lease.Milliseconds()), Kill: rec.Kill, Start: rec.Start, Report: rec.Report,
 		DataKey: h.tokens.Public(), TimeMs: h.NowMs(),
@@ -281,8 +284,8 @@ func (s *session) catchUp(st stream, hello *wire.Hello, start []*wire.Executions
 			continue
 		}
 		end := &wire.RunEnd{Run: run}
-		if stone := snap.Tombstone(sheaf.RunID(run)); stone != nil {
-			end.Delete, end.Unpublished = true, stone.Unpublished
+		if tombstone := snap.Tombstone(sheaf.RunID(run)); tombstone != nil {
+			end.Delete, end.Unpublished = true, tombstone.Unpublished
 		} else {
 			end.Unknown = true
 			unknown++
@@ -336,10 +339,7 @@ func (s *session) specChanged(run sheaf.RunID) {
 }
 
 func (s *session) wake() {
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
+	wait.Notify(s.wakeup)
 }
 
 // awaitOutbox keeps a client from sending faster than it reads.
@@ -365,24 +365,18 @@ func (s *session) send(ctx context.Context, st stream) error {
 		s.mu.Lock()
 		out, lease, work, kills := s.outbox, s.lease, s.workDue, s.killsDue
 		s.outbox, s.lease, s.workDue, s.killsDue = nil, nil, false, false
-		var ended []sheaf.RunID
-		for run := range s.endedRuns {
-			ended = append(ended, run)
-		}
+		ended := slices.Collect(maps.Keys(s.endedRuns))
 		clear(s.endedRuns)
-		anew := s.changedSpecs
+		changed := s.changedSpecs
 		s.changedSpecs = map[sheaf.RunID]bool{}
 		for run := range s.resendSpecs {
 			delete(s.specs, run)
 		}
 		clear(s.resendSpecs)
 		s.mu.Unlock()
-		select {
-		case s.drained <- struct{}{}:
-		default:
-		}
-		for run := range anew {
-			if _, told := s.specs[run]; told {
+		wait.Notify(s.drained)
+		for run := range changed {
+			if _, sent := s.specs[run]; sent {
 				if err := s.sendSpec(st, s.hub.Snapshot(), run); err != nil {
 					return err
 				}
@@ -459,8 +453,8 @@ func (s *session) sendWork(ctx context.Context, st stream) error {
 			return nil
 		}
 		for _, e := range work {
-			if why := s.unsupported(snap.Run(sheaf.RunID(e.Run))); why != "" {
-				if err := s.handlePrepared(ctx, &wire.PrepareResult{Run: e.Run, Error: why}); err != nil {
+			if reason := s.unsupported(snap.Run(sheaf.RunID(e.Run))); reason != "" {
+				if err := s.handlePrepared(ctx, &wire.PrepareResult{Run: e.Run, Error: reason}); err != nil {
 					return err
 				}
 				continue
@@ -481,8 +475,8 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	if r == nil {
 		return nil
 	}
-	is := specVersion{r.Generation, r.Priority(), s.region != "" && r.Paused()}
-	if s.specs[run] == is {
+	version := specVersion{r.Generation, r.Priority(), s.region != "" && r.Paused()}
+	if s.specs[run] == version {
 		return nil
 	}
 	s.knownRuns[run] = true
@@ -497,9 +491,9 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	}
 	if r.Manifest.Sealed {
 		spec.SplitAttempt, spec.ManifestDigest = r.Manifest.Attempt, r.Manifest.Root[:]
-		s.specs[run] = is
+		s.specs[run] = version
 	} else if !r.Job.Splits() {
-		s.specs[run] = is
+		s.specs[run] = version
 	} // the split uses this spec; the partitions get another one that names the manifest
 	return st.Send(&wire.FromServer{Body: &wire.FromServer_Run{Run: spec}})
 }

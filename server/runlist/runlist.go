@@ -132,8 +132,8 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 			}
 		}
 	}
-	var fresh []Entry
-	var working []state.RunChange
+	var updated []Entry
+	var active []state.RunChange
 	for r := range runs {
 		if !q.Selects(r) {
 			continue
@@ -143,18 +143,18 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 			return err
 		}
 		if ok {
-			fresh = append(fresh, Entry{r.ID, r.Created, r.EndedMs, unique.Make(r.Job.Namespace), unique.Make(r.Status)})
+			updated = append(updated, Entry{r.ID, r.Created, r.EndedMs, unique.Make(r.Job.Namespace), unique.Make(r.Status)})
 		}
 		if q.Filter != "" && r.Counts().Assigned > 0 {
-			working = append(working, state.RunChange{ID: r.ID, Created: r.Created})
+			active = append(active, state.RunChange{ID: r.ID, Created: r.Created})
 		}
 	}
-	if l.mark, l.active = snap.Mark(), working; known {
-		l.replace(changed, fresh)
+	if l.mark, l.active = snap.Mark(), active; known {
+		l.replace(changed, updated)
 		return nil
 	}
-	slices.SortFunc(fresh, func(a, b Entry) int { return cmp.Compare(a.Created, b.Created) })
-	l.entries = fresh
+	slices.SortFunc(updated, func(a, b Entry) int { return cmp.Compare(a.Created, b.Created) })
+	l.entries = updated
 	return nil
 }
 
@@ -165,7 +165,7 @@ func (q Query) Selects(r *state.Run) bool {
 }
 
 // replace removes the entries of changed runs and adds fresh ones, in place. Both are oldest first.
-func (l *list) replace(changed []state.RunChange, fresh []Entry) {
+func (l *list) replace(changed []state.RunChange, updated []Entry) {
 	if len(changed) == 0 {
 		return
 	}
@@ -179,14 +179,14 @@ func (l *list) replace(changed []state.RunChange, fresh []Entry) {
 			kept = append(kept, e)
 		}
 	}
-	i, j := len(kept)-1, len(fresh)-1
-	l.entries = append(kept, fresh...)
+	i, j := len(kept)-1, len(updated)-1
+	l.entries = append(kept, updated...)
 	for j >= 0 { // merge from the end
-		if i >= 0 && kept[i].Created > fresh[j].Created {
+		if i >= 0 && kept[i].Created > updated[j].Created {
 			l.entries[i+j+1] = kept[i]
 			i--
 		} else {
-			l.entries[i+j+1] = fresh[j]
+			l.entries[i+j+1] = updated[j]
 			j--
 		}
 	}

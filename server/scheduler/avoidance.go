@@ -35,10 +35,10 @@ func honorCooldown(candidates []candidate) bool {
 }
 
 // penalizeFailing lowers the preference of avoided candidates, so that others are filled first, and says why.
-func penalizeFailing(kept []candidate) []Reason {
+func penalizeFailing(candidates []candidate) []Reason {
 	var list reasonSet
-	for i := range kept {
-		c := &kept[i]
+	for i := range candidates {
+		c := &candidates[i]
 		if c.failureRate() > 0 {
 			c.preference -= avoidPenalty
 			list.add(Failing, "other nodes are preferred: "+c.AvoidWhy, c.ID)

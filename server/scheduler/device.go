@@ -4,14 +4,14 @@ import "fmt"
 
 // penalizeBusyDevices lowers the preference of candidates on which other runs use the devices that the job needs, and says so.
 // Work that is placed there all the same waits on the node for its turn.
-func penalizeBusyDevices(r *Request, kept []candidate) []Reason {
+func penalizeBusyDevices(r *Request, candidates []candidate) []Reason {
 	need := r.Job.Task.Resources.Devices
 	if len(need) == 0 || r.Kind == Split || r.Kind == Merge {
 		return nil
 	}
 	var list reasonSet
-	for i := range kept {
-		c := &kept[i]
+	for i := range candidates {
+		c := &candidates[i]
 		for _, d := range need {
 			total, used := 0, c.DevicesInUse[d.Kind()]
 			for _, x := range c.Devices() {

@@ -27,8 +27,8 @@ func budget(c *candidate) int {
 	if ended := c.Succeeded + c.Failed; ended >= minSamples && c.Failed*2 > ended {
 		return max(1, c.slots/(1+c.Failed/minSamples))
 	}
-	if share := c.failureRate(); share > 0 {
-		return max(1, int(float64(c.slots)*(1-share)))
+	if rate := c.failureRate(); rate > 0 {
+		return max(1, int(float64(c.slots)*(1-rate)))
 	}
 	ahead := int(math.Ceil(min(c.Rate*lookaheadSeconds, maxLookahead)))
 	return c.slots + max(c.slots, ahead)
@@ -117,7 +117,7 @@ func totalAtLevel(candidates []candidate, level float64) int {
 // node than the one that failed them. If all other nodes are full they wait, since running work ends and makes room.
 // The rest is cut in order, so that each node gets few, long ranges. cut returns the partitions that no node gets.
 func assignRanges(candidates []candidate, ready sheaf.Ranges, retries []Retry, otherNode bool) (rest sheaf.Ranges) {
-	var taken, held sheaf.Ranges // retries that a node gets, and retries that wait
+	var assigned, held sheaf.Ranges // retries that a node gets, and retries that wait
 	if otherNode && len(candidates) > 1 {
 		next := 0
 		for _, x := range retries {
@@ -128,13 +128,13 @@ func assignRanges(candidates []candidate, ready sheaf.Ranges, retries []Retry, o
 					break
 				}
 				n := c.assign(first, x.Range.Last)
-				taken = taken.AddRange(first, first+n-1)
+				assigned = assigned.AddRange(first, first+n-1)
 				first += n
 			}
 		}
 	}
 	i := 0
-	without := func(x sheaf.Range) {
+	assign := func(x sheaf.Range) {
 		for x.First <= x.Last {
 			for i < len(candidates) && candidates[i].placed >= candidates[i].quota {
 				i++
@@ -146,7 +146,7 @@ func assignRanges(candidates []candidate, ready sheaf.Ranges, retries []Retry, o
 			x.First += candidates[i].assign(x.First, x.Last)
 		}
 	}
-	subtract(ready, taken, func(x sheaf.Range) { subtract(sheaf.Ranges{x}, held, without) })
+	subtract(ready, assigned, func(x sheaf.Range) { subtract(sheaf.Ranges{x}, held, assign) })
 	for i := range candidates {
 		candidates[i].ranges = coalesce(candidates[i].ranges)
 	}
@@ -169,7 +169,7 @@ func coalesce(r sheaf.Ranges) sheaf.Ranges {
 // nextOther returns the next candidate in turn, except node, that is still to get executions, or else one that has room
 // for one more.
 func nextOther(candidates []candidate, next *int, node sheaf.NodeID) *candidate {
-	var room *candidate
+	var fallback *candidate
 	for range candidates {
 		c := &candidates[*next%len(candidates)]
 		*next++
@@ -179,14 +179,14 @@ func nextOther(candidates []candidate, next *int, node sheaf.NodeID) *candidate 
 		if c.placed < c.quota {
 			return c
 		}
-		if room == nil && c.spare() > 0 {
-			room = c
+		if fallback == nil && c.spare() > 0 {
+			fallback = c
 		}
 	}
-	if room != nil {
-		room.quota++
+	if fallback != nil {
+		fallback.quota++
 	}
-	return room
+	return fallback
 }
 
 // subtract calls yield for each range of a that is not in b. Both are ascending.

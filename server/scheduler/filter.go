@@ -19,20 +19,20 @@ type reasonSet struct {
 	list    []Reason
 }
 
-func (c *reasonSet) add(code Code, text string, node sheaf.NodeID) {
+func (c *reasonSet) add(code Code, reason string, node sheaf.NodeID) {
 	if c.byText == nil {
 		c.byText, c.perCode = map[string]int{}, map[Code]int{}
 	}
-	i, ok := c.byText[text]
+	i, ok := c.byText[reason]
 	if !ok && c.perCode[code] >= maxReasonsPerCode {
-		text = "does not qualify either, for a similar reason (" + string(code) + ")"
-		i, ok = c.byText[text]
+		reason = "does not qualify either, for a similar reason (" + string(code) + ")"
+		i, ok = c.byText[reason]
 	}
 	if !ok {
 		i = len(c.list)
-		c.byText[text] = i
+		c.byText[reason] = i
 		c.perCode[code]++
-		c.list = append(c.list, Reason{Code: code, Text: text})
+		c.list = append(c.list, Reason{Code: code, Text: reason})
 	}
 	c.list[i].Nodes = append(c.list[i].Nodes, node)
 }
@@ -47,23 +47,23 @@ func (c *reasonSet) reasons() []Reason {
 
 // filter returns the nodes that can do the work, by ID, with their slots.
 func filter(r *Request) ([]candidate, Explanation) {
-	in, wants := match.Inputs(r.Job), match.Of(r.Job)
-	var refused reasonSet
-	var kept []candidate
+	in, required := match.Inputs(r.Job), match.Of(r.Job)
+	var rejected reasonSet
+	var candidates []candidate
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
-		if code, text := rejectNode(r, n, wants); code != "" {
-			refused.add(code, text, n.ID)
+		if code, reason := rejectNode(r, n, required); code != "" {
+			rejected.add(code, reason, n.ID)
 			continue
 		}
-		c := candidate{Node: n, preference: wants.Preference(n.Node)}
+		c := candidate{Node: n, preference: required.Preference(n.Node)}
 		c.slots, c.limit = slots(n, r.Job)
-		kept = append(kept, c)
+		candidates = append(candidates, c)
 	}
-	kept = applyPin(r, kept, in, &refused)
-	slices.SortFunc(kept, func(a, b candidate) int { return cmp.Compare(a.ID, b.ID) })
-	return kept, Explanation{Nodes: len(r.Nodes), Feasible: len(kept), Reasons: refused.reasons(),
-		Preferred: slices.Concat(penalizeFailing(kept), penalizeBusyDevices(r, kept), preferLocal(r, kept))}
+	candidates = applyPin(r, candidates, in, &rejected)
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.ID, b.ID) })
+	return candidates, Explanation{Nodes: len(r.Nodes), Feasible: len(candidates), Reasons: rejected.reasons(),
+		Preferred: slices.Concat(penalizeFailing(candidates), penalizeBusyDevices(r, candidates), preferLocal(r, candidates))}
 }
 
 // localityWeight is the weight of the run's data on a node, next to the job's own affinities. It is small: work should go
@@ -71,30 +71,31 @@ func filter(r *Request) ([]candidate, Explanation) {
 const localityWeight = 0.25
 
 // preferLocal prefers candidates that already have data of the run, in proportion to its size, and says which they are.
-func preferLocal(r *Request, kept []candidate) []Reason {
+func preferLocal(r *Request, candidates []candidate) []Reason {
 	if r.Kind != Partitions {
 		return nil
 	}
-	most := int64(0)
-	for i := range kept {
-		most = max(most, kept[i].CachedBytes)
+	maxCached := int64(0)
+	for i := range candidates {
+		maxCached = max(maxCached, candidates[i].CachedBytes)
 	}
 	var list []Reason
-	for i := range kept {
-		c := &kept[i]
+	for i := range candidates {
+		c := &candidates[i]
 		if c.CachedBytes <= 0 {
 			continue
 		}
-		c.preference += localityWeight * float64(c.CachedBytes) / float64(most)
+		c.preference += localityWeight * float64(c.CachedBytes) / float64(maxCached)
 		list = append(list,
-			Reason{Code: DataLocality, Text: "is preferred: it has " + sheaf.Size(c.CachedBytes).String() + " from the origins of the run's inputs",
+			Reason{Code: DataLocality,
+				Text:  "is preferred: it has " + sheaf.Size(c.CachedBytes).String() + " from the origins of the run's inputs",
 				Nodes: []sheaf.NodeID{c.ID}})
 	}
 	return list
 }
 
 // rejectNode says why a node cannot do the work, regardless of its other work.
-func rejectNode(r *Request, n *Node, wants *match.Requirement) (Code, string) {
+func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string) {
 	switch {
 	case n.Status == sheaf.NodeDown:
 		return Down, "is down"
@@ -120,13 +121,13 @@ func rejectNode(r *Request, n *Node, wants *match.Requirement) (Code, string) {
 		return Outdated, "runs a version that does not support this job: upgrade it"
 	}
 	if r.Kind != Merge { // a merge reads manifests from other clients, and any client can do that
-		if code, text := wants.Lacks(n.Node, n.LogLevel); code != "" {
-			return code, text
+		if code, reason := required.Lacks(n.Node, n.LogLevel); code != "" {
+			return code, reason
 		}
 	}
 	if r.Kind == Merge && r.Publish != "" {
-		if code, text := rejectPublisher(r, n); code != "" {
-			return code, text
+		if code, reason := rejectPublisher(r, n); code != "" {
+			return code, reason
 		}
 	}
 	switch {
@@ -140,8 +141,8 @@ func rejectNode(r *Request, n *Node, wants *match.Requirement) (Code, string) {
 
 // rejectPublisher says why a node cannot publish the result.
 func rejectPublisher(r *Request, n *Node) (Code, string) {
-	if code, text := match.LacksPlace(n.Node, r.Publish); code != "" {
-		return code, text
+	if code, reason := match.LacksPlace(n.Node, r.Publish); code != "" {
+		return code, reason
 	}
 	if s, _ := match.PlaceOf(n.Node, r.Publish); !s.Shared && r.Wrote != "" && n.ID != r.Wrote {
 		return Pinned, fmt.Sprintf("the result was written by node %s, in a directory that is not shared", r.Wrote)
@@ -159,50 +160,50 @@ func readsPrivateFiles(n *Node, in []match.Input) bool {
 
 // applyPin keeps a run on one view of its files. After a node has listed them (the pin), only that node may work on the
 // run. If it read only shared directories, all nodes that share them may.
-func applyPin(r *Request, kept []candidate, in []match.Input, refused *reasonSet) []candidate {
+func applyPin(r *Request, candidates []candidate, in []match.Input, rejected *reasonSet) []candidate {
 	if r.Kind == Merge || r.Kind == Reduce || r.Bound != nil ||
 		!slices.ContainsFunc(in, func(x match.Input) bool { return x.Scheme == "file" }) {
-		return kept
+		return candidates
 	}
 	var regions []candidate // each looks after its own files
-	kept = slices.DeleteFunc(kept, func(c candidate) bool {
+	candidates = slices.DeleteFunc(candidates, func(c candidate) bool {
 		if c.Region {
 			regions = append(regions, c)
 		}
 		return c.Region
 	})
-	return append(applyLocalPin(r, kept, in, refused), regions...)
+	return append(applyLocalPin(r, candidates, in, rejected), regions...)
 }
 
 // applyLocalPin does the work of pin for the nodes of this region.
-func applyLocalPin(r *Request, kept []candidate, in []match.Input, refused *reasonSet) []candidate {
-	at := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == r.Pin })
-	alone := at >= 0 && readsPrivateFiles(&r.Nodes[at], in)
+func applyLocalPin(r *Request, candidates []candidate, in []match.Input, rejected *reasonSet) []candidate {
+	pinIndex := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == r.Pin })
+	exclusive := pinIndex >= 0 && readsPrivateFiles(&r.Nodes[pinIndex], in)
 	if r.Pin == "" && r.Kind == Partitions {
 		// No node has listed the files yet: the first node to work becomes the pin, unless the files are shared.
-		shared := slices.IndexFunc(kept, func(c candidate) bool { return !readsPrivateFiles(c.Node, in) })
-		if shared < 0 && len(kept) > 1 {
-			first := pick(Split, kept).ID
-			return slices.DeleteFunc(kept, func(c candidate) bool {
+		shared := slices.IndexFunc(candidates, func(c candidate) bool { return !readsPrivateFiles(c.Node, in) })
+		if shared < 0 && len(candidates) > 1 {
+			first := pick(Split, candidates).ID
+			return slices.DeleteFunc(candidates, func(c candidate) bool {
 				if c.ID != first {
-					refused.add(Pinned, fmt.Sprintf("its directories are not shared, and the run's work goes to node %s", first), c.ID)
+					rejected.add(Pinned, fmt.Sprintf("its directories are not shared, and the run's work goes to node %s", first), c.ID)
 				}
 				return c.ID != first
 			})
 		}
 	}
 	if r.Pin == "" && r.Kind == Split {
-		return kept
+		return candidates
 	}
-	return slices.DeleteFunc(kept, func(c candidate) bool {
+	return slices.DeleteFunc(candidates, func(c candidate) bool {
 		switch {
 		case c.ID == r.Pin:
 			return false
-		case alone || at < 0 && r.Pin != "":
-			refused.add(Pinned, fmt.Sprintf("the run's files were listed by node %s and are not shared", r.Pin), c.ID)
+		case exclusive || pinIndex < 0 && r.Pin != "":
+			rejected.add(Pinned, fmt.Sprintf("the run's files were listed by node %s and are not shared", r.Pin), c.ID)
 			return true
-		case readsPrivateFiles(c.Node, in) && len(kept) > 1:
-			refused.add(Pinned, "its directories are not shared, and the run uses shared ones", c.ID)
+		case readsPrivateFiles(c.Node, in) && len(candidates) > 1:
+			rejected.add(Pinned, "its directories are not shared, and the run uses shared ones", c.ID)
 			return true
 		}
 		return false
@@ -215,12 +216,12 @@ const initialRegionSlots = 16
 // slots returns how many executions of the job a node runs at once, as measured there or else as its resources allow,
 // and the resource that limits them.
 func slots(n *Node, j *sheaf.Job) (int, string) {
-	fit, what := match.Slots(n.Node, j.Task.Resources)
+	fit, resource := match.Slots(n.Node, j.Task.Resources)
 	switch {
 	case n.Slots > 0:
-		return n.Slots, what
+		return n.Slots, resource
 	case n.Region:
 		return initialRegionSlots, "room"
 	}
-	return fit, what
+	return fit, resource
 }

@@ -6,14 +6,14 @@ import "github.com/sheaf-run/agent/sheaf"
 // alone, before all others. They spread over the nodes by number, like other partitions, and each node starts
 // executions in the order in which it got them. So no large partition starts when the rest is nearly over. Large
 // partitions that failed or were taken back are placed like any other.
-func Largest(large []uint32, most int, waits func(partition int) bool) (ready sheaf.Ranges) {
+func Largest(large []uint32, limit int, pending func(partition int) bool) (ready sheaf.Ranges) {
 	for _, p := range large {
-		if most == 0 {
+		if limit == 0 {
 			break
 		}
-		if waits(int(p)) {
+		if pending(int(p)) {
 			ready = ready.Add(int(p))
-			most--
+			limit--
 		}
 	}
 	return ready

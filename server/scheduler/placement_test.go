@@ -32,12 +32,12 @@ func TestReasonsAreGrouped(t *testing.T) {
 		t.Errorf("%q does not say %q", e.Text(), want)
 	}
 	e = scheduler.Schedule(scheduler.Request{Job: job(constraint("node.id", "=", "x")), Ready: upTo(1), Nodes: nodes}).Explanation
-	told := 0
+	total := 0
 	for _, r := range e.Reasons {
-		told += len(r.Nodes)
+		total += len(r.Nodes)
 	}
-	if len(e.Reasons) > 20 || told != 100 {
-		t.Errorf("%d reasons for %d nodes", len(e.Reasons), told)
+	if len(e.Reasons) > 20 || total != 100 {
+		t.Errorf("%d reasons for %d nodes", len(e.Reasons), total)
 	}
 }
 
@@ -135,27 +135,27 @@ func TestMergePublishesWhereItMayWrite(t *testing.T) {
 		node("e", writes(sheaf.NodeSource{Scheme: "car", Root: "/mnt/cars"})), // c may write there too, but no CAR files
 	}
 	for _, c := range []struct {
-		publish string
-		wrote   sheaf.NodeID
-		want    string
-		says    string
+		publish     string
+		wrote       sheaf.NodeID
+		want        string
+		explanation string
 	}{
 		{publish: "", want: "a"},
-		{publish: "s3://results-1/x", want: "d", says: "4 nodes: may not write to s3://results-1/x"},
-		{publish: "s3://other/x", says: "5 nodes: may not write to"},
+		{publish: "s3://results-1/x", want: "d", explanation: "4 nodes: may not write to s3://results-1/x"},
+		{publish: "s3://other/x", explanation: "5 nodes: may not write to"},
 		{publish: "file:///out/x", want: "b"},
-		{publish: "file:///out/x", wrote: "c", want: "c", says: "written by node c"},
-		{publish: "file:///out/x", wrote: "gone", says: "written by node gone"},
+		{publish: "file:///out/x", wrote: "c", want: "c", explanation: "written by node c"},
+		{publish: "file:///out/x", wrote: "gone", explanation: "written by node gone"},
 		{publish: "file:///mnt/x", wrote: "gone", want: "c"},
 		{publish: "car:///mnt/cars/x", want: "e"},
-		{publish: "car:///mnt/x", says: "5 nodes: may not write to car:///mnt/x"},
+		{publish: "car:///mnt/x", explanation: "5 nodes: may not write to car:///mnt/x"},
 	} {
 		plan := scheduler.Schedule(scheduler.Request{Job: job(), Kind: scheduler.Merge, Publish: c.publish, Wrote: c.wrote, Nodes: nodes})
 		got := ""
 		for _, p := range plan.Placements {
 			got += string(p.Node)
 		}
-		if got != c.want || !strings.Contains(plan.Explanation.Text(), c.says) {
+		if got != c.want || !strings.Contains(plan.Explanation.Text(), c.explanation) {
 			t.Errorf("%q, written by %q, goes to %q, not %q: %s", c.publish, c.wrote, got, c.want, plan.Explanation.Text())
 		}
 	}

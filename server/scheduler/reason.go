@@ -69,11 +69,11 @@ func (e Explanation) Text() string {
 			parts = append(parts, fmt.Sprintf("and %d more reasons", len(e.Reasons)-i))
 			break
 		}
-		who := fmt.Sprintf("%d nodes", len(r.Nodes))
+		subject := fmt.Sprintf("%d nodes", len(r.Nodes))
 		if len(r.Nodes) == 1 {
-			who = sheaf.OnNode(r.Nodes[0])
+			subject = sheaf.OnNode(r.Nodes[0])
 		}
-		parts = append(parts, who+": "+r.Text)
+		parts = append(parts, subject+": "+r.Text)
 	}
 	return strings.Join(parts, "; ")
 }

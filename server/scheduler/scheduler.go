@@ -140,14 +140,14 @@ func Schedule(r Request) Plan {
 	}
 	ready := r.Ready.Len()
 	full := &reasonSet{}
-	rest := honorCooldown(candidates)
+	cooldown := honorCooldown(candidates)
 	for i := range candidates {
 		c := &candidates[i]
 		c.budget = budget(c)
-		if rest && c.Rests > 0 && c.unreliable() {
+		if cooldown && c.Rests > 0 && c.unreliable() {
 			c.budget = c.Assigned
 			plan.Again = Sooner(plan.Again, c.Rests)
-			full.add(Failing, "rests after a failure, since most recent executions there failed", c.ID)
+			full.add(Failing, "is in a cooldown, because most recent executions there failed", c.ID)
 			continue
 		}
 		// A node that has half of its lookahead left can wait: a few large plans cost less than many small ones.
@@ -174,25 +174,25 @@ func Schedule(r Request) Plan {
 // executions that each runs at once. It leaves out nodes on which most executions fail.
 func Able(r Request) map[sheaf.NodeID]int {
 	candidates, _ := filter(&r)
-	able := make(map[sheaf.NodeID]int, len(candidates))
+	feasible := make(map[sheaf.NodeID]int, len(candidates))
 	for i := range candidates {
 		if c := &candidates[i]; !c.unreliable() {
-			able[c.ID] = c.slots
+			feasible[c.ID] = c.slots
 		}
 	}
-	return able
+	return feasible
 }
 
 // placeBound places each partition on the only node that may run it.
 func placeBound(r *Request, candidates []candidate) (placements []Placement, left int) {
-	able := make(map[sheaf.NodeID]*candidate, len(candidates))
+	feasible := make(map[sheaf.NodeID]*candidate, len(candidates))
 	for i := range candidates {
-		able[candidates[i].ID] = &candidates[i]
+		feasible[candidates[i].ID] = &candidates[i]
 	}
 	i := 0
 	for _, x := range r.Ready {
 		for p := x.First; p <= x.Last && i < len(r.Bound); p++ {
-			if c := able[r.Bound[i]]; c != nil {
+			if c := feasible[r.Bound[i]]; c != nil {
 				placements = append(placements, Placement{Node: c.ID, Session: c.Session, Partitions: sheaf.Ranges{{First: p, Last: p}}})
 			} else {
 				left++
@@ -216,7 +216,8 @@ func pick(k Kind, candidates []candidate) *candidate {
 		if k != Split && a.Committed != b.Committed {
 			return cmp.Compare(b.Committed, a.Committed)
 		}
-		return cmp.Or(cmp.Compare(a.failureRate(), b.failureRate()), cmp.Compare(a.Failed, b.Failed), cmp.Compare(b.preference, a.preference),
+		return cmp.Or(cmp.Compare(a.failureRate(), b.failureRate()), cmp.Compare(a.Failed, b.Failed),
+			cmp.Compare(b.preference, a.preference),
 			cmp.Compare(a.Load, b.Load), cmp.Compare(a.ID, b.ID))
 	})
 	return &best

@@ -130,7 +130,8 @@ func TestSpread(t *testing.T) {
 		{"one that mostly fails, a trickle", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, 0)), node("b")}, "map[a:1 b:20]"},
 		{"and not before it has rested", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second)), node("b")}, "map[b:20]"},
 		{"unless there is no other", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second))}, "map[a:1]"},
-		{"nor any that does better", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second)), node("b", penalizeFailing(0.97, time.Minute))},
+		{"nor any that does better", 1000,
+			[]scheduler.Node{node("a", penalizeFailing(0.97, time.Second)), node("b", penalizeFailing(0.97, time.Minute))},
 			"map[a:1 b:1]"},
 		{"where the run itself goes well it is as good as any", 1000,
 			[]scheduler.Node{node("a", penalizeFailing(0.97, time.Second), func(n *scheduler.Node) { n.Succeeded = 20 }), node("b")},
@@ -147,8 +148,8 @@ func TestSpread(t *testing.T) {
 }
 
 // penalizeFailing makes a node one that rests, and on which a share of executions fails.
-func penalizeFailing(share float64, rests time.Duration) func(*scheduler.Node) {
-	return func(n *scheduler.Node) { n.Avoid, n.AvoidWhy, n.Rests = share, "9 of 10 failed", rests }
+func penalizeFailing(rate float64, cooldown time.Duration) func(*scheduler.Node) {
+	return func(n *scheduler.Node) { n.Avoid, n.AvoidWhy, n.Rests = rate, "9 of 10 failed", cooldown }
 }
 
 // TestAvoidedNodes: the plan says why a node gets nothing and when it may get more. A split or a second attempt does
@@ -157,15 +158,15 @@ func TestAvoidedNodes(t *testing.T) {
 	r := scheduler.Request{Job: job(), Ready: upTo(100),
 		Nodes: []scheduler.Node{node("a", penalizeFailing(0.9, 3*time.Second)), node("b", penalizeFailing(0.9, 2*time.Second)), node("c")}}
 	plan := scheduler.Schedule(r)
-	if plan.Again != 2*time.Second || !strings.Contains(plan.Explanation.Text(), "2 nodes: rests after a failure") {
+	if plan.Again != 2*time.Second || !strings.Contains(plan.Explanation.Text(), "2 nodes: is in a cooldown") {
 		t.Errorf("again after %v: %s", plan.Again, plan.Explanation.Text())
 	}
 	if p := plan.Explanation.Preferred; len(p) != 1 || p[0].Code != scheduler.Failing || len(p[0].Nodes) != 2 ||
 		p[0].Text != "other nodes are preferred: 9 of 10 failed" {
 		t.Errorf("%+v", p)
 	}
-	if able := scheduler.Able(r); len(able) != 1 || able["c"] == 0 {
-		t.Errorf("second attempts may go to %v", able)
+	if feasible := scheduler.Able(r); len(feasible) != 1 || feasible["c"] == 0 {
+		t.Errorf("second attempts may go to %v", feasible)
 	}
 	r.Ready = upTo(5)
 	if plan := scheduler.Schedule(r); plan.Left != 0 || plan.Again != 0 {
@@ -280,21 +281,21 @@ func TestScheduleProperties(t *testing.T) {
 		}
 		var ready sheaf.Ranges
 		var retries []scheduler.Retry
-		at := 0
+		next := 0
 		for range rapid.IntRange(0, 8).Draw(t, "ranges") {
-			first := at + rapid.IntRange(0, 5).Draw(t, "gap")
+			first := next + rapid.IntRange(0, 5).Draw(t, "gap")
 			last := first + rapid.IntRange(0, 30).Draw(t, "length")
 			ready = ready.AddRange(first, last)
 			if rapid.Bool().Draw(t, "retry") {
 				retries = append(retries, scheduler.Retry{Range: sheaf.Range{First: first, Last: first + (last-first)/2},
 					Node: sheaf.NodeID(fmt.Sprint("n", rapid.IntRange(0, 12).Draw(t, "failed on")))})
 			}
-			at = last + 1
+			next = last + 1
 		}
 		r := scheduler.Request{Job: job(func(j *sheaf.Job) { j.Retry.OtherNode = true }), Ready: ready, Retries: retries, Nodes: nodes}
 		plan := scheduler.Schedule(r)
-		if again := scheduler.Schedule(r); fmt.Sprint(again) != fmt.Sprint(plan) {
-			t.Fatalf("twice the same request, two plans:\n%v\n%v", plan, again)
+		if second := scheduler.Schedule(r); fmt.Sprint(second) != fmt.Sprint(plan) {
+			t.Fatalf("twice the same request, two plans:\n%v\n%v", plan, second)
 		}
 		seen := map[int]sheaf.NodeID{}
 		for _, p := range plan.Placements {
@@ -317,21 +318,21 @@ func TestScheduleProperties(t *testing.T) {
 		}
 		got := count(plan)
 		for _, n := range nodes {
-			most := n.Slots + max(n.Slots, int(n.Rate)+1)
-			if n.Assigned+got[n.ID] > most && got[n.ID] > 0 {
-				t.Fatalf("%s holds %d and got %d more, over %d", n.ID, n.Assigned, got[n.ID], most)
+			limit := n.Slots + max(n.Slots, int(n.Rate)+1)
+			if n.Assigned+got[n.ID] > limit && got[n.ID] > 0 {
+				t.Fatalf("%s holds %d and got %d more, over %d", n.ID, n.Assigned, got[n.ID], limit)
 			}
 			if !n.Eligible && got[n.ID] > 0 {
 				t.Fatalf("%s is not eligible and got %d", n.ID, got[n.ID])
 			}
-			waits := 0 // retries that this node failed
+			pending := 0 // retries that this node failed
 			for _, x := range retries {
 				if x.Node == n.ID {
-					waits += x.Range.Last - x.Range.First + 1
+					pending += x.Range.Last - x.Range.First + 1
 				}
 			}
-			rests := n.Avoid >= 0.5 && n.Rests > 0 && plan.Again > 0
-			if n.Eligible && n.Assigned == 0 && got[n.ID] == 0 && plan.Left > waits && !rests {
+			cooldown := n.Avoid >= 0.5 && n.Rests > 0 && plan.Again > 0
+			if n.Eligible && n.Assigned == 0 && got[n.ID] == 0 && plan.Left > pending && !cooldown {
 				t.Fatalf("%s is idle while %d are left", n.ID, plan.Left)
 			}
 		}

@@ -44,9 +44,9 @@ func newBucket(w *world) *bucket {
 	return &bucket{w: w, objects: map[string]object{}, uploads: map[int]upload{}, sealed: map[string]string{}}
 }
 
-func (b *bucket) begin(name string, by *coroutine) int {
+func (b *bucket) begin(name string, writer *coroutine) int {
 	b.changes++
-	b.uploads[b.changes] = upload{name, by}
+	b.uploads[b.changes] = upload{name, writer}
 	return b.changes
 }
 
@@ -60,9 +60,9 @@ func (b *bucket) complete(n int, data string) error {
 	return nil
 }
 
-func (b *bucket) put(name, data string, by *coroutine) {
+func (b *bucket) put(name, data string, writer *coroutine) {
 	b.changes++
-	b.objects[name] = object{data, strconv.Itoa(b.changes), by.c, by.boot}
+	b.objects[name] = object{data, strconv.Itoa(b.changes), writer.c, writer.boot}
 	b.checkPublished(name)
 }
 
@@ -72,19 +72,20 @@ func (b *bucket) remove(name string) {
 }
 
 // replace puts a manifest. The manifest must be of a sealed result, and must not replace a later one.
-func (b *bucket) replace(name, data, version string, by *coroutine) error {
-	stands := b.objects[name]
-	if stands.version != version {
+func (b *bucket) replace(name, data, version string, writer *coroutine) error {
+	current := b.objects[name]
+	if current.version != version {
 		return publish.ErrStands
 	}
 	m := parseManifest(data)
-	if was := parseManifest(stands.data); was.Generation > m.Generation || was.Generation == m.Generation && was.Attempt >= m.Attempt {
-		b.w.fail("the manifest of %s goes from %+v to %+v", m.Run, was, m)
+	if previous := parseManifest(current.data); previous.Generation > m.Generation || previous.Generation == m.Generation &&
+		previous.Attempt >= m.Attempt {
+		b.w.fail("the manifest of %s goes from %+v to %+v", m.Run, previous, m)
 	}
 	if b.sealed[attemptKey(string(m.Run), m.Attempt)] != m.Result {
 		b.w.fail("the manifest of %s is put, which no seal has made good: %+v", m.Run, m)
 	}
-	b.put(name, data, by)
+	b.put(name, data, writer)
 	b.w.out.Published++
 	return nil
 }
@@ -151,12 +152,12 @@ func (b *bucket) compare(run *state.Run) {
 func (b *bucket) sweep(run sheaf.RunID) {
 	w, done := b.w, false
 	b.sweeps++
-	var try func()
-	try = func() {
+	var attempt func()
+	attempt = func() {
 		if done {
 			return
 		}
-		w.after(w.between(2000, 4000), try)
+		w.after(w.between(2000, 4000), attempt)
 		c := w.randomClient()
 		if !c.alive || c.partitioned {
 			return
@@ -168,30 +169,30 @@ func (b *bucket) sweep(run sheaf.RunID) {
 			}
 		})
 	}
-	try()
+	attempt()
 }
 
 // final checks the remaining objects. Each must be named in a manifest, or be due for deletion with its run, or come
 // from a client that was disconnected when its run was deleted and crashed before it could clean up.
 func (b *bucket) final() {
 	snap := b.w.snap()
-	left := func(name, what string, by *client, boot int) {
+	checkLeftover := func(name, kind string, writer *client, boot int) {
 		run, rest, _ := strings.Cut(name, "/")
 		if m, ok := b.published(run); ok &&
-			(rest == publish.ManifestName || what == "" && strings.HasPrefix(rest, strconv.Itoa(int(m.Attempt))+"/")) {
+			(rest == publish.ManifestName || kind == "" && strings.HasPrefix(rest, strconv.Itoa(int(m.Attempt))+"/")) {
 			return
 		}
 		switch r := snap.Run(sheaf.RunID(run)); {
 		case r != nil && r.Unpublished() == "":
-			b.w.fail("%s%s is left, and nobody will delete it", what, path.Clean(name))
-		case r == nil && by.boot == boot:
-			b.w.fail("%s%s is left of a run that is deleted", what, name)
+			b.w.fail("%s%s is left, and nobody will delete it", kind, path.Clean(name))
+		case r == nil && writer.boot == boot:
+			b.w.fail("%s%s is left of a run that is deleted", kind, name)
 		}
 	}
 	for name, x := range b.objects {
-		left(name, "", x.writer, x.boot)
+		checkLeftover(name, "", x.writer, x.boot)
 	}
 	for _, u := range b.uploads {
-		left(u.name, "an upload of ", u.writer.c, u.writer.boot)
+		checkLeftover(u.name, "an upload of ", u.writer.c, u.writer.boot)
 	}
 }

@@ -92,7 +92,7 @@ func (c *client) later(d int64, f func()) {
 
 func (c *client) register() {
 	c.registration++
-	asked := c.registration
+	registration := c.registration
 	node, err := json.Marshal(sheaf.Node{ID: c.id, Name: string(c.id), Region: "here", Datacenter: "d", Address: "127.0.0.1:1",
 		Resources: sheaf.Resources{CPU: 4000, Memory: 4 << 30, Disk: 4 << 30, Pids: 1000},
 		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}}})
@@ -104,7 +104,7 @@ func (c *client) register() {
 		l.propose(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: node, BootId: boot}}},
 			func(r fsm.Reply) {
 				c.w.respond(c, func() {
-					if c.registration == asked && c.stream == nil && r.Session > c.session {
+					if c.registration == registration && c.stream == nil && r.Session > c.session {
 						c.session = r.Session
 						c.hello()
 					}

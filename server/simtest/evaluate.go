@@ -70,17 +70,17 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 		}
 		req.Job, req.Kind, kind = r.Job.Reducing(), scheduler.Reduce, wire.Kind_KIND_REDUCE
 	case need.Ready > 0:
-		most := maxReady
+		limit := maxReady
 		if bound := r.Bound(eligibleNodes(snap)); bound > 0 && !w.chance(4) { // otherwise the state machine must refuse it
-			most = min(most, max(0, bound-r.UnderWay()))
+			limit = min(limit, max(0, bound-r.UnderWay()))
 		}
-		if most == 0 {
+		if limit == 0 {
 			return nil
 		}
-		req.Ready = r.Ready(snap.TimeMs(), 0, most)
-		right := !w.chance(4) // otherwise the state machine must refuse placements on wrong nodes
+		req.Ready = r.Ready(snap.TimeMs(), 0, limit)
+		bind := !w.chance(4) // otherwise the state machine must refuse placements on wrong nodes
 		for _, x := range req.Ready {
-			for i := x.First; i <= x.Last && r.Nodes != nil && right; i++ {
+			for i := x.First; i <= x.Last && r.Nodes != nil && bind; i++ {
 				req.Bound = append(req.Bound, snap.NodeByNumber(r.Nodes[i]).ID)
 			}
 		}
@@ -148,15 +148,15 @@ func (l *leader) retract(run sheaf.RunID) {
 func (l *leader) mergeable(r *state.Run) bool {
 	snap := l.w.snap()
 	ok := true
-	gone := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
+	lost := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
 	for i, m := range snap.UnreachedReused(r) {
 		ok = false
 		if m.Row.State != sheaf.PartitionSucceeded || snap.TimeMs()-snap.NodeByNumber(m.Row.Node).LostMs >= graceMs {
-			state.AppendExecution(gone, i, 0)
+			state.AppendExecution(lost, i, 0)
 		}
 	}
-	if len(gone.First) > 0 {
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone,
+	if len(lost.First) > 0 {
+		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: lost,
 			Reason: "whoever made it lacks it"}}}, nil)
 		return false
 	}
@@ -169,20 +169,20 @@ func (l *leader) mergeable(r *state.Run) bool {
 		if snap.TimeMs()-n.LostMs < graceMs {
 			continue
 		}
-		gone := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
+		lost := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
 		for i, row := range r.Partitions.RowsOn(sheaf.PartitionSucceeded, c.Node) {
-			state.AppendExecution(gone, i, row.Attempt)
+			state.AppendExecution(lost, i, row.Attempt)
 		}
-		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone,
+		l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: lost,
 			Reason: "its node is gone"}}}, nil)
 	}
 	if e := r.Reduce; e.Done {
 		if n := snap.NodeByNumber(e.Node); n.Status != sheaf.NodeReady {
 			ok = false
 			if snap.TimeMs()-n.LostMs >= graceMs {
-				gone := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
-				state.AppendExecution(gone, r.Partitions.Len(), e.Attempt)
-				l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone,
+				lost := &wire.Executions{Run: string(r.ID), Generation: r.Generation}
+				state.AppendExecution(lost, r.Partitions.Len(), e.Attempt)
+				l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: lost,
 					Reason: "its node is gone"}}}, nil)
 			}
 		}

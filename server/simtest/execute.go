@@ -71,13 +71,13 @@ func (c *client) outcome(x execution) result {
 	w := c.w
 	r := result{execution: x, outcome: sheaf.OutcomeSucceeded, digest: nonce(x, c.id)}
 	poison := w.seededHash("poison %s %d", x.run, x.partition)%23 == 0
-	try := w.seededHash("try %s %d %d", x.run, x.partition, x.attempt)
+	roll := w.seededHash("try %s %d %d", x.run, x.partition, x.attempt)
 	switch {
-	case poison || try%9 == 0:
-		r.outcome, r.kind, r.code = sheaf.OutcomeFailed, sheaf.FailExit, int32(1+try>>8%4)
-	case try%41 == 0:
+	case poison || roll%9 == 0:
+		r.outcome, r.kind, r.code = sheaf.OutcomeFailed, sheaf.FailExit, int32(1+roll>>8%4)
+	case roll%41 == 0:
 		r.outcome = sheaf.OutcomeLost
-	case try%53 == 0 && !w.faultsStopped:
+	case roll%53 == 0 && !w.faultsStopped:
 		r.outcome, r.kind, r.code = sheaf.OutcomeFailed, sheaf.FailPrepare, -1
 	}
 	if r.outcome != sheaf.OutcomeSucceeded {

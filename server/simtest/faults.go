@@ -105,17 +105,17 @@ func (c *client) orphans() []execution {
 		all = append(all, x)
 	}
 	sortExecutions(all)
-	var asked []execution
+	var reported []execution
 	for _, x := range all {
 		known := false
 		for _, r := range c.results {
 			known = known || r.execution == x
 		}
 		if !known && c.w.chance(5) {
-			asked = append(asked, x)
+			reported = append(reported, x)
 		}
 	}
-	return asked
+	return reported
 }
 
 // heal ends all faults.

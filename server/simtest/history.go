@@ -106,8 +106,8 @@ func (h *history) seen(x *wire.Results) func() {
 }
 
 // masked records that stopping a run ended all its valid executions.
-func (h *history) masked(run, was *state.Run) {
-	if !h.on || run.Partitions == nil || !run.Stopping() || was != nil && was.Stopping() {
+func (h *history) masked(run, old *state.Run) {
+	if !h.on || run.Partitions == nil || !run.Stopping() || old != nil && old.Stopping() {
 		return
 	}
 	for i := range run.Partitions.Len() {
@@ -127,15 +127,15 @@ func (h *history) deleted(run *state.Run) {
 
 // reset records the partitions that start again.
 func (h *history) reset(id string, before, after *state.Snapshot) {
-	was, run := before.Run(sheaf.RunID(id)), after.Run(sheaf.RunID(id))
-	if !h.on || was.Partitions == nil {
+	previous, run := before.Run(sheaf.RunID(id)), after.Run(sheaf.RunID(id))
+	if !h.on || previous.Partitions == nil {
 		return
 	}
 	for i := range run.Partitions.Len() {
-		old, is := was.Partitions.Row(i), run.Partitions.Row(i)
-		redo := old.State == sheaf.PartitionSucceeded && is.Generation != old.Generation // a reused one has no history
-		if redo || was.Stopping() {
-			h.record(id, uint32(i), step{kind: "reset", redo: redo, retry: run.Generation != was.Generation})
+		old, row := previous.Partitions.Row(i), run.Partitions.Row(i)
+		redo := old.State == sheaf.PartitionSucceeded && row.Generation != old.Generation // a reused one has no history
+		if redo || previous.Stopping() {
+			h.record(id, uint32(i), step{kind: "reset", redo: redo, retry: run.Generation != previous.Generation})
 		}
 	}
 }

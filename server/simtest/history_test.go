@@ -12,11 +12,11 @@ import (
 // TestModelRejectsImpossibleHistories checks the model of a partition with short histories that are obviously possible or
 // impossible.
 func TestModelRejectsImpossibleHistories(t *testing.T) {
-	place := func(at int64, attempt uint32) porcupine.Operation {
-		return porcupine.Operation{Input: step{kind: "place", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: at, Return: at}
+	place := func(timeMs int64, attempt uint32) porcupine.Operation {
+		return porcupine.Operation{Input: step{kind: "place", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: timeMs, Return: timeMs}
 	}
-	end := func(at int64, attempt uint32) porcupine.Operation {
-		return porcupine.Operation{Input: step{kind: "end", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: at, Return: at}
+	end := func(timeMs int64, attempt uint32) porcupine.Operation {
+		return porcupine.Operation{Input: step{kind: "end", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: timeMs, Return: timeMs}
 	}
 	commit := func(call, ret int64, attempt uint32, v wire.Verdict) porcupine.Operation {
 		return porcupine.Operation{Input: step{kind: "commit", attempt: attempt, outcome: sheaf.OutcomeSucceeded}, Output: v, Call: call,

@@ -63,7 +63,7 @@ func (w *world) rebuild() {
 	if len(w.log) == 0 {
 		return
 	}
-	was := w.snap().Digest()
+	previous := w.snap().Digest()
 	store := state.New(w.chunks)
 	m := fsm.New(store)
 	from := 0
@@ -81,8 +81,8 @@ func (w *world) rebuild() {
 			w.fail("the log cannot be replayed: %v", err)
 		}
 	}
-	if is := m.Store().Snapshot().Digest(); is != was {
-		w.fail("replaying the log from entry %d gives %s, not %s", from, is, was)
+	if current := m.Store().Snapshot().Digest(); current != previous {
+		w.fail("replaying the log from entry %d gives %s, not %s", from, current, previous)
 	}
 	w.chunks = m.Store().Chunks().(*state.MemoryChunks)
 	w.machine = m
@@ -234,7 +234,7 @@ func (l *leader) tick() {
 			l.lastContact[n.ID] = w.now
 			l.propose(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: string(n.ID), Session: n.Session,
 				Reason: "silent"}}}, func(r fsm.Reply) {
-				if is := w.snap().Node(n.ID); is.Status == sheaf.NodeDown {
+				if current := w.snap().Node(n.ID); current.Status == sheaf.NodeDown {
 					l.core.Lost(n.ID)
 					if s := l.streamOf(n.ID); s != nil {
 						s.cut()
@@ -264,12 +264,12 @@ func (l *leader) commit(x *wire.Results, from *stream) {
 		if !l.alive {
 			return
 		}
-		results, answer := l.results, l.resultStreams
+		results, streams := l.results, l.resultStreams
 		l.results, l.resultStreams, l.flushing = nil, nil, false
 		l.propose(&fsm.Command{Body: &fsm.Command_CommitPartitions{CommitPartitions: &fsm.CommitPartitions{Results: results}}},
 			func(r fsm.Reply) {
 				for i, a := range r.Answers {
-					if s := answer[i]; s != nil {
+					if s := streams[i]; s != nil {
 						l.core.Answered(s.node, a)
 						seen := l.w.oracle.history.seen(results[i])
 						s.down(func(c *client) {

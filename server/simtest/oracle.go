@@ -181,7 +181,7 @@ func (o *oracle) placed(c *fsm.ApplyPlan, r fsm.Reply) {
 // answered checks that each item gets the verdict that the protocol prescribes.
 func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapshot) {
 	run := after.Run(sheaf.RunID(x.Run))
-	fresh := o.sessions[x.Node] == x.Session
+	currentSession := o.sessions[x.Node] == x.Session
 	for i, p := range x.Partition {
 		v := wire.Verdict(a.Verdict[i])
 		s := o.shadow(x.Run, x.Kind, p)
@@ -191,17 +191,18 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			}
 			continue
 		}
-		at := s.find(x.Attempt[i], x.Node)
+		validIndex := s.find(x.Attempt[i], x.Node)
 		outcome := sheaf.Outcome(x.Outcome[i])
-		wrong := ""
+		violation := ""
 		switch v {
 		case wire.Verdict_VERDICT_ALREADY:
 			if s.committed != x.Attempt[i] {
-				wrong = "is not committed"
+				violation = "is not committed"
 			}
 		case wire.Verdict_VERDICT_COMMITTED:
-			if at < 0 || !fresh || s.committed != 0 || x.Kind != wire.Kind_KIND_PARTITION && x.Kind != wire.Kind_KIND_REDUCE {
-				wrong = "may not commit"
+			if validIndex < 0 || !currentSession || s.committed != 0 || x.Kind != wire.Kind_KIND_PARTITION &&
+				x.Kind != wire.Kind_KIND_REDUCE {
+				violation = "may not commit"
 				break
 			}
 			if other, ok := s.commits[s.invalidations]; ok {
@@ -214,44 +215,44 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			s.committed, s.valid = x.Attempt[i], nil
 			o.w.out.Commits++
 		case wire.Verdict_VERDICT_RESEND:
-			if at < 0 || fresh {
-				wrong = "is not of an old session alone"
+			if validIndex < 0 || currentSession {
+				violation = "is not of an old session alone"
 			}
 		case wire.Verdict_VERDICT_SUPERSEDED:
-			if at >= 0 || s.committed == x.Attempt[i] {
-				wrong = "is valid"
+			if validIndex >= 0 || s.committed == x.Attempt[i] {
+				violation = "is valid"
 			}
 		case wire.Verdict_VERDICT_CANCELLED:
 			if s.committed == x.Attempt[i] || !run.Stopping() {
-				wrong = "is not of a stopped run"
+				violation = "is not of a stopped run"
 			}
 			s.valid = nil
 		case wire.Verdict_VERDICT_RECORDED:
-			wrong = o.recorded(s, x, i, at, outcome, fresh)
+			violation = o.recorded(s, x, i, validIndex, outcome, currentSession)
 		default:
-			wrong = "must have a verdict"
+			violation = "must have a verdict"
 		}
-		if wrong != "" {
+		if violation != "" {
 			o.w.fail("%v on attempt %d at partition %d of %s (%v) by %s, session %d: it %s; valid %v, committed %d",
-				v, x.Attempt[i], p, x.Run, x.Kind, x.Node, x.Session, wrong, s.valid, s.committed)
+				v, x.Attempt[i], p, x.Run, x.Kind, x.Node, x.Session, violation, s.valid, s.committed)
 		}
 	}
 }
 
 // recorded checks that a failure counts once, however often it is reported.
-func (o *oracle) recorded(s *shadow, x *wire.Results, i, at int, outcome sheaf.Outcome, fresh bool) string {
+func (o *oracle) recorded(s *shadow, x *wire.Results, i, validIndex int, outcome sheaf.Outcome, currentSession bool) string {
 	attempt := x.Attempt[i]
 	switch {
-	case at < 0 && outcome == sheaf.OutcomeFailed && s.failed[attempt]:
-	case at < 0 || !fresh:
+	case validIndex < 0 && outcome == sheaf.OutcomeFailed && s.failed[attempt]:
+	case validIndex < 0 || !currentSession:
 		return "is not valid"
 	case outcome == sheaf.OutcomeLost:
-		s.end(at)
+		s.end(validIndex)
 		s.losses++
 	case sheaf.FailureKind(x.Failure[i]) == sheaf.FailPrepare && x.Kind == wire.Kind_KIND_PARTITION:
-		s.end(at)
+		s.end(validIndex)
 	default:
-		s.end(at)
+		s.end(validIndex)
 		if s.failed == nil {
 			s.failed = map[uint32]bool{}
 		}
@@ -262,13 +263,13 @@ func (o *oracle) recorded(s *shadow, x *wire.Results, i, at int, outcome sheaf.O
 }
 
 func (o *oracle) released(c *fsm.Release, r fsm.Reply) {
-	gone := map[execution]bool{}
+	lostSet := map[execution]bool{}
 	for _, e := range c.Lost {
-		each(e, func(x execution) { gone[x] = true })
+		each(e, func(x execution) { lostSet[x] = true })
 	}
 	for _, e := range r.Ended {
 		lost := false
-		each(e, func(x execution) { lost = lost || gone[x] })
+		each(e, func(x execution) { lost = lost || lostSet[x] })
 		o.ended(e, c.Node, lost)
 	}
 }
@@ -276,11 +277,11 @@ func (o *oracle) released(c *fsm.Release, r fsm.Reply) {
 func (o *oracle) ended(e *wire.Executions, node string, lost bool) {
 	each(e, func(x execution) {
 		s := o.shadow(x.run, x.kind, x.partition)
-		at := s.find(x.attempt, node)
-		if at < 0 {
+		validIndex := s.find(x.attempt, node)
+		if validIndex < 0 {
 			o.w.fail("%v ended on %s, where it was not valid", x, node)
 		}
-		s.end(at)
+		s.end(validIndex)
 		if lost {
 			s.losses++
 			o.w.out.Losses++
@@ -325,8 +326,8 @@ func (o *oracle) sealed(k *wire.SealResultRequest, r fsm.Reply, before, after *s
 		o.w.fail("merge attempt %d of %s sealed, where %v is valid", k.MergeAttempt, k.Run, s.valid)
 	}
 	if k.Published {
-		if was := before.Run(run.ID); !was.Result.Publishing || was.Result.Digest != table.Digest(k.Digest) {
-			o.w.fail("what %s is said to have published is not what is sealed: %+v", k.Run, was.Result)
+		if old := before.Run(run.ID); !old.Result.Publishing || old.Result.Digest != table.Digest(k.Digest) {
+			o.w.fail("what %s is said to have published is not what is sealed: %+v", k.Run, old.Result)
 		}
 		s.committed, s.valid = k.MergeAttempt, nil
 		return

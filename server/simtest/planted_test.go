@@ -20,7 +20,7 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 			if err == nil {
 				t.Fatalf("200 seeds do not find it:\n%s", out)
 			}
-			if text := string(out); !strings.Contains(text, c.finding) || !strings.Contains(text, "-run TestSeeds -seed ") {
+			if data := string(out); !strings.Contains(data, c.finding) || !strings.Contains(data, "-run TestSeeds -seed ") {
 				t.Fatalf("it is not found for what it is:\n%s", out)
 			}
 		})

@@ -23,9 +23,9 @@ func (c *client) publish(x execution, r *state.Run, result [32]byte) {
 	}
 	c.publishing[x] = true
 	id, generation := r.ID, r.Generation
-	text := content(x.run, x.attempt, hex.EncodeToString(result[:]))
-	line, err := json.Marshal(sheaf.File{Output: "o", Path: "f", Size: int64(len(text)),
-		Parts: []sheaf.Part{{Size: int64(len(text)), SHA256: digest(text)}}})
+	data := content(x.run, x.attempt, hex.EncodeToString(result[:]))
+	line, err := json.Marshal(sheaf.File{Output: "o", Path: "f", Size: int64(len(data)),
+		Parts: []sheaf.Part{{Size: int64(len(data)), SHA256: digest(data)}}})
 	if err != nil {
 		panic(err)
 	}
@@ -34,7 +34,7 @@ func (c *client) publish(x execution, r *state.Run, result [32]byte) {
 			Run: id, Job: r.Job.Name, Generation: generation, Attempt: x.attempt, Result: hex.EncodeToString(result[:]),
 			Manifest: bytes.NewReader(line),
 			Open: func(context.Context, *sheaf.File, sheaf.Part) (io.ReadCloser, error) {
-				return io.NopCloser(strings.NewReader(text)), nil
+				return io.NopCloser(strings.NewReader(data)), nil
 			},
 			Damaged: func(p sheaf.Part, reason string) { panic(reason) },
 		})
@@ -99,12 +99,12 @@ func sweepFunc(run sheaf.RunID) func(context.Context, publish.Place) error {
 // result is sealed.
 func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, superseded func()) {
 	w, answered := c.w, false
-	var again func()
-	again = func() {
+	var retry func()
+	retry = func() {
 		if answered || !c.isRunning(x) {
 			return
 		}
-		c.later(w.between(200, 600), again)
+		c.later(w.between(200, 600), retry)
 		k := &wire.SealResultRequest{Run: req.Run, Generation: req.Generation, MergeAttempt: req.MergeAttempt, Digest: req.Digest,
 			Published: req.Published, Node: string(c.id), Session: c.session}
 		w.call(c, func(l *leader) {
@@ -124,7 +124,7 @@ func (c *client) seal(x execution, req *wire.SealResultRequest, sealed, supersed
 			})
 		})
 	}
-	again()
+	retry()
 }
 
 func newResult(x execution, outcome sheaf.Outcome) result {

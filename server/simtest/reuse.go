@@ -20,8 +20,8 @@ func (w *world) content(run sheaf.RunID, partition int) [2]uint64 {
 	if w.identicalInputs() {
 		return [2]uint64{uint64(partition)}
 	}
-	at := uint64(partition) + w.seededHash("shift %s", run)%3
-	return [2]uint64{at, w.seededHash("version %s %d", run, at) % 5 / 4}
+	shifted := uint64(partition) + w.seededHash("shift %s", run)%3
+	return [2]uint64{shifted, w.seededHash("version %s %d", run, shifted) % 5 / 4}
 }
 
 // compareRuns reuses outputs of earlier runs for runs that were just split. Occasionally it asks for nonexistent
@@ -62,29 +62,32 @@ func (l *leader) compareRuns() {
 // and shard, and the partition must never have been placed.
 func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 	w := o.w
-	was, run := before.Run(sheaf.RunID(c.Run)), after.Run(sheaf.RunID(c.Run))
+	old, run := before.Run(sheaf.RunID(c.Run)), after.Run(sheaf.RunID(c.Run))
 	for i := range run.Partitions.Len() {
-		if was.Partitions.Row(i).State == run.Partitions.Row(i).State {
+		if old.Partitions.Row(i).State == run.Partitions.Row(i).State {
 			continue
 		}
 		s := o.shadow(c.Run, wire.Kind_KIND_PARTITION, uint32(i))
-		if run.Partitions.Row(i).State != sheaf.PartitionReused || s.fence != 0 || s.committed != 0 || was.Stopping() || !was.Reuse.Waits {
+		if run.Partitions.Row(i).State != sheaf.PartitionReused || s.fence != 0 || s.committed != 0 || old.Stopping() || !old.Reuse.Waits {
 			w.fail("partition %d of %s is taken over as %+v, by the book %+v", i, c.Run, run.Partitions.Row(i), s)
 		}
 		t, _ := run.ReusedRangeAt(i)
-		maker := before.Run(run.Reuse.Makers[t.Maker])
-		as := int(t.MadeAs) + i - int(t.First)
-		made := o.shadow(string(maker.ID), wire.Kind_KIND_PARTITION, uint32(as))
+		producer := before.Run(run.Reuse.Makers[t.Maker])
+		producerPartition := int(t.MadeAs) + i - int(t.First)
+		produced := o.shadow(string(producer.ID), wire.Kind_KIND_PARTITION, uint32(producerPartition))
 		switch {
-		case made == nil || made.committed == 0:
-			w.fail("partition %d of %s is taken over from partition %d of %s, which has no output", i, c.Run, as, maker.ID)
-		case maker.Job.Name != run.Job.Name || maker.Job.Namespace != run.Job.Namespace || !maker.Job.Reuse || maker.Created >= run.Created:
-			w.fail("run %s takes over from %s, which is none of its job before it", c.Run, maker.ID)
-		case !slices.Equal(sheaf.TaskFacts(maker.Job, maker.Image, maker.Partitions.Len()),
+		case produced == nil || produced.committed == 0:
+			w.fail("partition %d of %s is taken over from partition %d of %s, which has no output",
+				i, c.Run, producerPartition, producer.ID)
+		case producer.Job.Name != run.Job.Name || producer.Job.Namespace != run.Job.Namespace || !producer.Job.Reuse ||
+			producer.Created >= run.Created:
+			w.fail("run %s takes over from %s, which is none of its job before it", c.Run, producer.ID)
+		case !slices.Equal(sheaf.TaskFacts(producer.Job, producer.Image, producer.Partitions.Len()),
 			sheaf.TaskFacts(run.Job, run.Image, run.Partitions.Len())):
-			w.fail("run %s takes over from %s, whose task is another", c.Run, maker.ID)
-		case w.content(run.ID, i) != w.content(maker.ID, as):
-			w.fail("partition %d of %s is taken over from partition %d of %s, which read something else", i, c.Run, as, maker.ID)
+			w.fail("run %s takes over from %s, whose task is another", c.Run, producer.ID)
+		case w.content(run.ID, i) != w.content(producer.ID, producerPartition):
+			w.fail("partition %d of %s is taken over from partition %d of %s, which read something else",
+				i, c.Run, producerPartition, producer.ID)
 		}
 		s.adopted = true
 		w.out.Reused++
@@ -94,8 +97,8 @@ func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 // checkProducers checks that the runs from which a run reuses outputs still exist.
 func (o *oracle) checkProducers(after *state.Snapshot, run *state.Run) {
 	for _, id := range run.Reuse.Makers {
-		if maker := after.Run(id); maker == nil || maker.Created >= run.Created {
-			o.w.fail("run %s has outputs of %s, which is %v", run.ID, id, maker)
+		if producer := after.Run(id); producer == nil || producer.Created >= run.Created {
+			o.w.fail("run %s has outputs of %s, which is %v", run.ID, id, producer)
 		}
 	}
 }

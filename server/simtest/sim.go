@@ -109,12 +109,12 @@ func Run(seed uint64) (out Outcome, err error) {
 	}()
 	w.begin()
 	end := w.now + chaosMs
-	for most := w.now + maxChaosMs; w.now < end || len(w.log) < minCommands && w.now < most; {
+	for deadline := w.now + maxChaosMs; w.now < end || len(w.log) < minCommands && w.now < deadline; {
 		w.step()
 	}
 	w.heal()
-	for most := w.now + drainTimeoutMs; !w.idle(); {
-		if w.now > most {
+	for deadline := w.now + drainTimeoutMs; !w.idle(); {
+		if w.now > deadline {
 			w.fail("%s after %d s without faults", w.unfinished(), drainTimeoutMs/1000)
 		}
 		w.step()
@@ -165,10 +165,10 @@ func (w *world) after(d int64, f func()) {
 
 // step executes the next event.
 func (w *world) step() {
-	at, do, ok := w.events.Next()
+	timeMs, do, ok := w.events.Next()
 	if !ok {
 		w.fail("nothing is left to happen")
 	}
-	w.now = at
+	w.now = timeMs
 	do()
 }

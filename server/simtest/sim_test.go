@@ -52,16 +52,17 @@ func TestSeeds(t *testing.T) {
 	t.Logf(
 		"%d seeds: %d commands, %d commits, %d merges, %d crashes, %d duplicates, %d losses, %d backups, %d taken back, %d retries, %d outputs made again, %d restores, %d changes, %d bounded placements, %d on given nodes, %d let go, %d taken over, %d results unchanged, %d published, %d of them begun by an earlier attempt",
 		n, all.Commands, all.Commits, all.Merges, all.Crashes, all.Duplicates, all.Losses, all.Backups, all.Retracted, all.Retries,
-		all.Invalidated, all.Restores, all.Changes, all.Bounded, all.Ops, all.Unblocked, all.Reused, all.Unchanged, all.Published, all.Inherited)
+		all.Invalidated, all.Restores, all.Changes, all.Bounded, all.Ops, all.Unblocked, all.Reused, all.Unchanged, all.Published,
+		all.Inherited)
 	if *seed < 0 {
-		for what, n := range map[string]int{"commits": all.Commits, "merges": all.Merges, "reduces": all.Reduces, "losses": all.Losses,
+		for label, n := range map[string]int{"commits": all.Commits, "merges": all.Merges, "reduces": all.Reduces, "losses": all.Losses,
 			"backups": all.Backups, "taken back": all.Retracted, "retries": all.Retries, "outputs made again": all.Invalidated,
 			"restores": all.Restores,
 			"changes":  all.Changes, "bounded placements": all.Bounded, "placements on given nodes": all.Ops, "runs let go": all.Unblocked,
 			"outputs taken over": all.Reused, "unchanged results": all.Unchanged, "results published": all.Published,
 			"publications inherited": all.Inherited} {
 			if n == 0 {
-				t.Errorf("no seed had any %s", what)
+				t.Errorf("no seed had any %s", label)
 			}
 		}
 	}

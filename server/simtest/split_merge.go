@@ -3,6 +3,7 @@ package simtest
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -115,19 +116,19 @@ func (c *client) merge(x execution) {
 			w.respond(c, func() { c.putManifest(x, r.Generation, r.Result.Attempt, r.Result.Digest) })
 			return
 		}
-		gone := &wire.Executions{Run: x.run, Generation: r.Generation}
+		lost := &wire.Executions{Run: x.run, Generation: r.Generation}
 		for _, part := range r.Committed(0, 0) {
 			for i := part.First; i <= part.Last; i++ {
-				made, holder := w.origin(snap, r, i)
+				producer, holder := w.origin(snap, r, i)
 				if holder == nil || !holder.alive || holder.partitioned {
 					return // the client cannot be asked now
 				}
-				if !holder.outputs[made] {
-					attempt := made.attempt
+				if !holder.outputs[producer] {
+					attempt := producer.attempt
 					if r.Row(i).State == sheaf.PartitionReused {
 						attempt = 0
 					}
-					state.AppendExecution(gone, i, attempt)
+					state.AppendExecution(lost, i, attempt)
 				}
 			}
 		}
@@ -137,11 +138,11 @@ func (c *client) merge(x execution) {
 				return
 			}
 			if !holder.outputs[execution{x.run, wire.Kind_KIND_REDUCE, uint32(r.Partitions.Len()), e.Attempt}] {
-				state.AppendExecution(gone, r.Partitions.Len(), e.Attempt)
+				state.AppendExecution(lost, r.Partitions.Len(), e.Attempt)
 			}
 		}
-		if len(gone.First) > 0 { // a node reports missing outputs
-			l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: gone,
+		if len(lost.First) > 0 { // a node reports missing outputs
+			l.propose(&fsm.Command{Body: &fsm.Command_InvalidateOutput{InvalidateOutput: &fsm.InvalidateOutput{Outputs: lost,
 				Reason: "gone"}}}, nil)
 			return
 		}
@@ -186,12 +187,7 @@ func resultDigest(snap *state.Snapshot, r *state.Run) [32]byte {
 }
 
 func (c *client) isRunning(x execution) bool {
-	for _, y := range c.running {
-		if x == y {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(c.running, x)
 }
 
 func (w *world) client(id sheaf.NodeID) *client {

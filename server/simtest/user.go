@@ -163,13 +163,13 @@ func (u *user) submit() {
 			Backoff: sheaf.BackoffExponential, MaxDelay: sheaf.Duration(time.Second), OtherNode: w.chance(2)},
 		Failure: sheaf.Failure{Tolerate: sheaf.Threshold{Count: w.rng.IntN(3)}},
 	}
-	again := w.out.Seed%3 == 0 // most runs of these seeds are of one job
-	if again && !w.chance(5) || w.chance(3) {
+	sameJob := w.out.Seed%3 == 0 // most runs of these seeds are of one job
+	if sameJob && !w.chance(5) || w.chance(3) {
 		job.Split = &sheaf.Split{Glob: "/*", BatchSize: 1, AllowEmpty: w.chance(2)}
 		if w.chance(10) {
 			n = 0
 		}
-		if job.Reuse = again || w.chance(2); job.Reuse {
+		if job.Reuse = sameJob || w.chance(2); job.Reuse {
 			job.Name, job.Namespace = "reused", sheaf.DefaultNamespace
 			if w.chance(6) {
 				job.Task.Env = map[string]string{"V": "other"}
@@ -178,7 +178,7 @@ func (u *user) submit() {
 	} else {
 		job.Count = n
 	}
-	made := submission{id: fmt.Sprintf("run%d", len(u.runs)), held: w.chance(10), rerun: job.Reuse && w.chance(6)}
+	sub := submission{id: fmt.Sprintf("run%d", len(u.runs)), held: w.chance(10), rerun: job.Reuse && w.chance(6)}
 	switch w.rng.IntN(4) {
 	case 0:
 		job.Parallelism = &sheaf.Parallelism{Constant: 1 + w.rng.IntN(5)}
@@ -187,7 +187,7 @@ func (u *user) submit() {
 	}
 	if !job.Reuse && w.chance(6) {
 		job.Type, job.Split, job.Count = sheaf.JobOps, nil, 0
-		made.mayBeRejected = true
+		sub.mayBeRejected = true
 	}
 	if len(u.runs) > 0 && w.chance(4) {
 		before := u.runs[w.rng.IntN(len(u.runs))]
@@ -195,22 +195,22 @@ func (u *user) submit() {
 		if w.chance(2) {
 			job.After = append(job.After, fmt.Sprintf("job%d", w.rng.IntN(3)))
 		}
-		made.mayBeRejected = true
+		sub.mayBeRejected = true
 	}
-	if again || !w.chance(3) {
+	if sameJob || !w.chance(3) {
 		job.Outputs = []sheaf.Output{{Name: "o", Path: "/o", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}
 	}
-	if len(job.Outputs) > 0 && w.seededHash("reduce %s", made.id)%3 == 0 {
+	if len(job.Outputs) > 0 && w.seededHash("reduce %s", sub.id)%3 == 0 {
 		job.Reduce = &sheaf.Reduce{Name: "r", Task: job.Task,
 			Outputs: []sheaf.Output{{Name: "p", Path: "/p", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}}
 	}
-	if len(job.Outputs) > 0 && w.seededHash("publish %s", made.id)%2 == 0 {
+	if len(job.Outputs) > 0 && w.seededHash("publish %s", sub.id)%2 == 0 {
 		job.Publish = &sheaf.Publish{To: "s3://results"}
 	}
 	if w.chance(4) {
 		job.Failure.StopAfter = &sheaf.Threshold{Count: 1 + w.rng.IntN(3)}
 	}
-	if !again && w.chance(4) {
+	if !sameJob && w.chance(4) {
 		job.Failure.OnExit = []sheaf.ExitPolicy{
 			{Codes: []int{1}, Action: []string{sheaf.ActionRetry, sheaf.ActionFailPartition, sheaf.ActionIgnore}[w.rng.IntN(3)]},
 			{Codes: []int{2}, Action: []string{sheaf.ActionRetry, sheaf.ActionFailJob}[w.rng.IntN(2)]}}
@@ -222,8 +222,8 @@ func (u *user) submit() {
 	if err != nil {
 		panic(err)
 	}
-	made.job, made.partitions, made.namespace = b, n, job.Namespace
-	u.runs = append(u.runs, made)
+	sub.job, sub.partitions, sub.namespace = b, n, job.Namespace
+	u.runs = append(u.runs, sub)
 	u.put(&u.runs[len(u.runs)-1], false)
 }
 

@@ -27,7 +27,7 @@ func (d SecretDigest) MarshalText() ([]byte, error) { return hex.AppendEncode(ni
 // UnmarshalText reads hex.
 func (d *SecretDigest) UnmarshalText(b []byte) error {
 	if hex.DecodedLen(len(b)) != len(d) {
-		return fmt.Errorf("a digest has %d letters", len(b))
+		return fmt.Errorf("a digest has %d characters", len(b))
 	}
 	_, err := hex.Decode(d[:], b)
 	return err
@@ -208,7 +208,7 @@ func (t *Txn) Policy(name string) *Policy {
 func (t *Txn) Policies() int { return t.count(tablePolicies) }
 
 // AllPolicies returns all policies, by name.
-func (t *Txn) AllPolicies() []*Policy { return all[*Policy](t, tablePolicies) }
+func (t *Txn) AllPolicies() []*Policy { return listIn[*Policy](t, tablePolicies, byID, nil) }
 
 // PutPolicy stores p. The caller must not change p afterwards.
 func (t *Txn) PutPolicy(p *Policy) {
@@ -230,7 +230,7 @@ func (t *Txn) TokenBySecret(d SecretDigest) *Token {
 }
 
 // Tokens returns all tokens by accessor, also revoked ones.
-func (t *Txn) Tokens() []*Token { return all[*Token](t, tableTokens) }
+func (t *Txn) Tokens() []*Token { return listIn[*Token](t, tableTokens, byID, nil) }
 
 // PutToken stores x. The caller must not change x afterwards.
 func (t *Txn) PutToken(x *Token) { must(t.mem.Insert(tableTokens, x)) }
@@ -251,7 +251,7 @@ func (t *Txn) Namespace(name string) *Namespace {
 func (t *Txn) Namespaces() int { return t.count(tableNamespaces) }
 
 // AllNamespaces returns the namespaces in the log, by name.
-func (t *Txn) AllNamespaces() []*Namespace { return all[*Namespace](t, tableNamespaces) }
+func (t *Txn) AllNamespaces() []*Namespace { return listIn[*Namespace](t, tableNamespaces, byID, nil) }
 
 // PutNamespace stores n. The caller must not change n afterwards.
 func (t *Txn) PutNamespace(n *Namespace) {
@@ -282,9 +282,9 @@ func (t *Txn) count(table string) (n int) {
 	return n
 }
 
-// all returns the rows of a table, in the order of their IDs.
-func all[T any](t *Txn, table string) []T {
-	it, err := t.mem.Get(table, byID+"_prefix", []byte(nil))
+// listIn returns the rows of a table whose key in an index starts with prefix.
+func listIn[T any](t *Txn, table, index string, prefix []byte) []T {
+	it, err := t.mem.Get(table, index+"_prefix", prefix)
 	must(err)
 	var rows []T
 	for row := it.Next(); row != nil; row = it.Next() {
@@ -322,11 +322,5 @@ func (s *Snapshot) accessSections(f *frameWriter) error {
 
 // SecretsIn returns the secrets of a namespace, by name.
 func (t *Txn) SecretsIn(namespace string) []*Secret {
-	it, err := t.mem.Get(tableSecrets, byID+"_prefix", nameKey(namespace))
-	must(err)
-	var all []*Secret
-	for row := it.Next(); row != nil; row = it.Next() {
-		all = append(all, row.(*Secret))
-	}
-	return all
+	return listIn[*Secret](t, tableSecrets, byID, nameKey(namespace))
 }

@@ -168,7 +168,7 @@ func AppendExecution(e *wire.Executions, partition int, attempt uint32) {
 
 // PrepareBlocked reports whether the run may not be placed on a node at cluster time nowMs because preparing it there
 // failed, and why.
-func (r *Run) PrepareBlocked(node uint32, nowMs int64) (why string, blocked bool) {
+func (r *Run) PrepareBlocked(node uint32, nowMs int64) (reason string, blocked bool) {
 	i, ok := slices.BinarySearchFunc(r.Prepare, node, func(m PrepareMark, n uint32) int {
 		return int(int64(m.Node) - int64(n))
 	})

@@ -24,7 +24,7 @@ type FileChunks struct {
 // OpenFileChunks uses dir, and creates it if it does not exist.
 func OpenFileChunks(dir string) (*FileChunks, error) {
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the directory of manifests: %w", err)
+		return nil, fmt.Errorf("create the manifest directory: %w", err)
 	}
 	return &FileChunks{dir: dir, dirty: map[string]bool{}}, nil
 }

@@ -41,7 +41,7 @@ func (s *Store) chunk(run sheaf.RunID, attempt uint32, seq int, c Chunk) ([]byte
 		return nil, fmt.Errorf("read chunk %d of the manifest of %s: %w", seq, run, err)
 	}
 	if sha256.Sum256(b) != c.Digest {
-		return nil, sheaf.Internal.Errorf("chunk %d of the manifest of run %s, split attempt %d, is damaged on disk", seq, run, attempt).
+		return nil, sheaf.Internal.Errorf("chunk %d of the manifest of run %s, split attempt %d, is corrupt on disk", seq, run, attempt).
 			WithHint("stop this server, move its data directory away and let it join again")
 	}
 	return b, nil
@@ -49,7 +49,7 @@ func (s *Store) chunk(run sheaf.RunID, attempt uint32, seq int, c Chunk) ([]byte
 
 // ChunkIndex returns the chunk in which partition i of a sealed manifest begins.
 func (r *Run) ChunkIndex(i int) int {
-	at, ok := slices.BinarySearchFunc(r.Manifest.Chunks, uint32(i), func(c Chunk, p uint32) int {
+	index, ok := slices.BinarySearchFunc(r.Manifest.Chunks, uint32(i), func(c Chunk, p uint32) int {
 		switch {
 		case c.First+c.Count <= p:
 			return -1
@@ -61,7 +61,7 @@ func (r *Run) ChunkIndex(i int) int {
 	if !ok {
 		panic(fmt.Sprintf("state: the manifest of %s has no partition %d", r.ID, i))
 	}
-	return at
+	return index
 }
 
 // MemoryChunks is a ChunkStore in memory.

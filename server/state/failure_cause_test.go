@@ -80,8 +80,8 @@ func FuzzCause(f *testing.F) {
 	f.Add("HTTP/1.1 404, status 5.1 code 0x1f error 2 a.b12345678\n")
 	f.Fuzz(func(t *testing.T, stderr string) {
 		general := generalize(CauseLine(stderr))
-		if again := generalize(CauseLine(general)); again != general {
-			t.Errorf("%q: got %q the second time, want %q", stderr, again, general)
+		if second := generalize(CauseLine(general)); second != general {
+			t.Errorf("%q: got %q the second time, want %q", stderr, second, general)
 		}
 	})
 }

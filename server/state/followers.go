@@ -28,13 +28,7 @@ func (followedIndex) FromObject(row any) (bool, [][]byte, error) {
 
 // Followers returns the standing jobs that a new result of a job starts, by name.
 func (t *Txn) Followers(namespace, name string) []*Standing {
-	it, err := t.mem.Get(tableStanding, byFollowed+"_prefix", jobKey(namespace, name))
-	must(err)
-	var followers []*Standing
-	for row := it.Next(); row != nil; row = it.Next() {
-		followers = append(followers, row.(*Standing))
-	}
-	return followers
+	return listIn[*Standing](t, tableStanding, byFollowed, jobKey(namespace, name))
 }
 
 // RunsAfter returns the runs of a job that were created after r, for reading, the newest first.

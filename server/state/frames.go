@@ -44,7 +44,7 @@ const (
 const maxSection = 16 << 20
 
 // ErrCorrupt is wrapped by Restore if the bytes have changed since the snapshot was written.
-var ErrCorrupt = errors.New("the snapshot is damaged")
+var ErrCorrupt = errors.New("the snapshot is corrupt")
 
 // ErrNewer is wrapped by Restore if a newer version wrote the snapshot. The state did not change.
 var ErrNewer = errors.New("the snapshot is of a newer version")
@@ -96,7 +96,7 @@ func (f *frameReader) header() error {
 		return fmt.Errorf("%w: its header: %w", ErrCorrupt, err)
 	}
 	if string(b[:len(magic)]) != magic {
-		return fmt.Errorf("%w: it does not begin like a snapshot", ErrCorrupt)
+		return fmt.Errorf("%w: invalid magic number", ErrCorrupt)
 	}
 	f.version = binary.LittleEndian.Uint32(b[len(magic):])
 	switch supported := snapshotVersion(level.Newest); {
@@ -110,29 +110,29 @@ func (f *frameReader) header() error {
 
 // section reads the next section. Its bytes are valid until the next call.
 func (f *frameReader) section() (kind byte, data []byte, err error) {
-	damaged := func(what string) (byte, []byte, error) {
-		return 0, nil, fmt.Errorf("%w: section %d %s", ErrCorrupt, f.count, what)
+	corrupt := func(problem string) (byte, []byte, error) {
+		return 0, nil, fmt.Errorf("%w: section %d %s", ErrCorrupt, f.count, problem)
 	}
 	var head [5]byte
 	if _, err := io.ReadFull(f.r, head[:]); err != nil {
-		return damaged("is cut off")
+		return corrupt("is truncated")
 	}
 	n := int(binary.LittleEndian.Uint32(head[1:]))
 	if n > maxSection {
-		return damaged("is too long")
+		return corrupt("is too long")
 	}
 	if cap(f.buf) < n+8 {
 		f.buf = make([]byte, n+8)
 	}
 	b := f.buf[:n+8]
 	if _, err := io.ReadFull(f.r, b); err != nil {
-		return damaged("is cut off")
+		return corrupt("is truncated")
 	}
 	h := xxh3.New()
 	_, _ = h.Write(head[:])
 	_, _ = h.Write(b[:n])
 	if h.Sum64() != binary.LittleEndian.Uint64(b[n:]) {
-		return damaged("does not match its checksum")
+		return corrupt("does not match its checksum")
 	}
 	f.count++
 	return head[0], b[:n], nil

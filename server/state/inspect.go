@@ -44,7 +44,7 @@ func Inspect(r io.Reader) (Summary, error) {
 		return Summary{}, fmt.Errorf("inspect: %w", err)
 	}
 	var s Summary
-	at := map[byte]int{}
+	indexByKind := map[byte]int{}
 	for {
 		kind, data, err := f.section()
 		if err != nil {
@@ -67,10 +67,10 @@ func Inspect(r io.Reader) (Summary, error) {
 		case kindNode:
 			s.Nodes++
 		}
-		i, ok := at[kind]
+		i, ok := indexByKind[kind]
 		if !ok {
 			i = len(s.Sections)
-			at[kind] = i
+			indexByKind[kind] = i
 			name := kindNames[kind]
 			if name == "" {
 				name = fmt.Sprintf("kind %d", kind)

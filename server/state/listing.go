@@ -34,8 +34,8 @@ func (r *Run) Listing() (region string, last bool) {
 		return "", true
 	}
 	all := listingGroups(r.Job)
-	at := min(int(r.Spread.Listed), len(all)-1)
-	return all[at], at == len(all)-1
+	i := min(int(r.Spread.Listed), len(all)-1)
+	return all[i], i == len(all)-1
 }
 
 // Lister returns the region whose nodes run the split; "" means this one.
@@ -77,28 +77,28 @@ func (r *Run) JobHere() *sheaf.Job {
 		region, _ := r.Listing()
 		return listingJob(r.Job, region)
 	}
-	is := *r.Job
-	is.Inputs = r.Job.InputsIn("", r.Spread.Home)
-	return &is
+	clone := *r.Job
+	clone.Inputs = r.Job.InputsIn("", r.Spread.Home)
+	return &clone
 }
 
 // listingJob returns a job that only lists the inputs of a region. Whether no files are enough is decided once all inputs
 // are listed.
 func listingJob(job *sheaf.Job, region string) *sheaf.Job {
-	is, split := *job, *job.Split
+	clone, split := *job, *job.Split
 	split.AllowEmpty = true
 	if split.BasePath == "" && split.Combine == nil && len(job.Inputs) > 1 {
 		split.BasePath = "/" // the default for several inputs, although the region may list only one
 	}
-	is.Split, is.Inputs, is.Multiregion = &split, job.InputsIn(region), nil
-	return &is
+	clone.Split, clone.Inputs, clone.Multiregion = &split, job.InputsIn(region), nil
+	return &clone
 }
 
 // ListingJSON returns the job for another region that lists its inputs.
 func (r *Run) ListingJSON(region string) []byte {
-	is, lists := r.Job.ShareOf(region, 0), listingJob(r.Job, region)
-	is.Split, is.Inputs, is.Retry = lists.Split, lists.Inputs, lists.Retry
-	b, err := json.Marshal(is)
+	clone, lists := r.Job.ShareOf(region, 0), listingJob(r.Job, region)
+	clone.Split, clone.Inputs, clone.Retry = lists.Split, lists.Inputs, lists.Retry
+	b, err := json.Marshal(clone)
 	must(err) // the job was decoded from JSON
 	return b
 }

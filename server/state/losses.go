@@ -22,16 +22,16 @@ func (r *Run) LossError(class sheaf.Class, msg string) *sheaf.Error {
 // OutputLoss returns why the committed output of a partition, or of the reduce, cannot be read, or nil. It finds the outputs
 // that [Snapshot.Unreached] counts. The class is Unavailable while the output may come back, and NotFound otherwise.
 func (s *Snapshot) OutputLoss(r *Run, i int) *sheaf.Error {
-	what, node, missing := fmt.Sprintf("the output of partition %d", i), uint32(0), false
+	subject, node, missing := fmt.Sprintf("the output of partition %d", i), uint32(0), false
 	switch {
 	case r.IsReduce(i) && r.Reduce.Done:
-		what, node, missing = "the output of the reduce", r.Reduce.Node, r.Reduce.Lost
+		subject, node, missing = "the output of the reduce", r.Reduce.Node, r.Reduce.Lost
 	case r.Partitions == nil || i >= r.Partitions.Len():
 		return nil
 	default:
 		m, ok := s.Origin(r, i)
 		if !ok && r.Partitions.Row(i).State == sheaf.PartitionReused {
-			return r.LossError(sheaf.NotFound, what+" is lost: the run that made it no longer has it")
+			return r.LossError(sheaf.NotFound, subject+" is lost: the run that made it no longer has it")
 		}
 		if !ok {
 			return nil
@@ -40,15 +40,15 @@ func (s *Snapshot) OutputLoss(r *Run, i int) *sheaf.Error {
 	}
 	switch n := s.NodeByNumber(node); {
 	case n == nil && r.Spread != nil && len(r.Spread.Removed) > 0:
-		return r.LossError(sheaf.NotFound, what+" is lost: its node was purged, or its region removed")
+		return r.LossError(sheaf.NotFound, subject+" is lost: its node was purged, or its region removed")
 	case n == nil:
-		return r.LossError(sheaf.NotFound, what+" is lost: its node was purged")
+		return r.LossError(sheaf.NotFound, subject+" is lost: its node was purged")
 	case n.Status == sheaf.NodeDown:
-		return r.LossError(sheaf.Unavailable, fmt.Sprintf("%s is unavailable: node %s is down", what, n.Name))
+		return r.LossError(sheaf.Unavailable, fmt.Sprintf("%s is unavailable: node %s is down", subject, n.Name))
 	case missing && n.Remote != "":
-		return r.LossError(sheaf.NotFound, fmt.Sprintf("%s is lost: region %s no longer has it", what, n.Remote))
+		return r.LossError(sheaf.NotFound, fmt.Sprintf("%s is lost: region %s no longer has it", subject, n.Remote))
 	case missing:
-		return r.LossError(sheaf.NotFound, fmt.Sprintf("%s is lost: node %s no longer has it", what, n.Name))
+		return r.LossError(sheaf.NotFound, fmt.Sprintf("%s is lost: node %s no longer has it", subject, n.Name))
 	}
 	return nil
 }

@@ -49,14 +49,14 @@ type Made struct {
 
 // ReusedRangeAt returns the range that holds partition i.
 func (r *Run) ReusedRangeAt(i int) (Taken, bool) {
-	at, ok := r.reusedRangeIndex(i)
+	index, ok := r.reusedRangeIndex(i)
 	if !ok {
 		return Taken{}, false
 	}
-	return r.Reuse.Ranges[at], true
+	return r.Reuse.Ranges[index], true
 }
 
-func (r *Run) reusedRangeIndex(i int) (place int, ok bool) {
+func (r *Run) reusedRangeIndex(i int) (index int, ok bool) {
 	return slices.BinarySearchFunc(r.Reuse.Ranges, i, func(t Taken, p int) int {
 		switch {
 		case t.contains(p):
@@ -126,12 +126,12 @@ func (o *Origins) Of(r *Run, i int) (Made, bool) {
 	case sheaf.PartitionSucceeded:
 		return Made{r, i, row}, true
 	case sheaf.PartitionReused:
-		t, maker := o.findRange(r, i)
-		if maker == nil || maker.Partitions == nil {
+		t, producer := o.findRange(r, i)
+		if producer == nil || producer.Partitions == nil {
 			return Made{}, false
 		}
-		m := Made{Run: maker, Partition: int(t.MadeAs) + i - int(t.First)}
-		m.Row = maker.Partitions.Row(m.Partition)
+		m := Made{Run: producer, Partition: int(t.MadeAs) + i - int(t.First)}
+		m.Row = producer.Partitions.Row(m.Partition)
 		return m, m.Row.State == sheaf.PartitionSucceeded
 	}
 	return Made{}, false
@@ -147,11 +147,11 @@ func (o *Origins) findRange(r *Run, i int) (Taken, *Run) {
 		o.rangeIndex++ // usually it is in the range after the previous partition's
 	}
 	if o.rangeIndex >= len(all) || !all[o.rangeIndex].contains(i) {
-		at, ok := r.reusedRangeIndex(i)
+		index, ok := r.reusedRangeIndex(i)
 		if !ok {
 			return Taken{}, nil
 		}
-		o.rangeIndex = at
+		o.rangeIndex = index
 	}
 	t := all[o.rangeIndex]
 	if o.producer == nil || o.producerIndex != t.Maker {
@@ -195,12 +195,12 @@ func (o *Origins) unreachableReused(r *Run) iter.Seq2[int, Made] {
 		if r.Partitions == nil || r.Partitions.Counts()[sheaf.PartitionReused] == 0 {
 			return
 		}
-		whole := make([]bool, len(r.Reuse.Makers))
+		intact := make([]bool, len(r.Reuse.Makers))
 		for i, id := range r.Reuse.Makers {
-			whole[i] = allReachable(o.run(id), o.node)
+			intact[i] = allReachable(o.run(id), o.node)
 		}
 		for _, t := range r.Reuse.Ranges {
-			if whole[t.Maker] {
+			if intact[t.Maker] {
 				continue
 			}
 			for i := int(t.First); i < int(t.First+t.Count); i++ {
@@ -251,25 +251,25 @@ func (s *Snapshot) Deletable(ids []sheaf.RunID) (free, held []sheaf.RunID) {
 		}
 	}
 	slices.SortFunc(runs, func(a, b *Run) int { return cmp.Compare(b.Created, a.Created) })
-	gone := map[sheaf.RunID]bool{}
+	deleted := map[sheaf.RunID]bool{}
 	read := s.runsBeingRead()
 	for _, r := range runs {
-		if read[r.ID] || s.reusedByOthers(r, gone) {
+		if read[r.ID] || s.reusedByOthers(r, deleted) {
 			held = append(held, r.ID)
 			continue
 		}
-		gone[r.ID] = true
+		deleted[r.ID] = true
 		free = append(free, r.ID)
 	}
 	return free, held
 }
 
-func (s *Snapshot) reusedByOthers(r *Run, gone map[sheaf.RunID]bool) bool {
+func (s *Snapshot) reusedByOthers(r *Run, deleted map[sheaf.RunID]bool) bool {
 	if !r.Job.Reuse {
 		return false
 	}
 	for other := range s.RunsOfJob(r.Job.Namespace, r.Job.Name) {
-		if !gone[other.ID] && slices.Contains(other.Reuse.Makers, r.ID) {
+		if !deleted[other.ID] && slices.Contains(other.Reuse.Makers, r.ID) {
 			return true
 		}
 	}

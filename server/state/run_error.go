@@ -10,27 +10,27 @@ import (
 // FailureSummary returns the error of a run whose partitions failed: their number, and the most common cause. With quote,
 // it ends with the line that a task printed about that cause.
 func (r *Run) FailureSummary(c sheaf.PartitionCounts, quote bool) string {
-	why := fmt.Sprintf("%d of %d partitions failed", c.Failed, c.Total)
+	summary := fmt.Sprintf("%d of %d partitions failed", c.Failed, c.Total)
 	if c.Cancelled > 0 && r.Stop == StopNone {
-		why += fmt.Sprintf(" and %d stayed cancelled", c.Cancelled)
+		summary += fmt.Sprintf(" and %d stayed cancelled", c.Cancelled)
 	}
 	if n := r.Job.Failure.Tolerate.Of(c.Total); n > 0 {
-		why += fmt.Sprintf(", %d are tolerated", n)
+		summary += fmt.Sprintf(", %d are tolerated", n)
 	}
 	e := r.Errors.mostCommon()
 	if e == nil {
-		return why
+		return summary
 	}
-	where, line := "", LastLine(e.Group.Example)
+	prefix, line := "", LastLine(e.Group.Example)
 	if p := e.Group.ExamplePartition; p != nil {
-		where, line = fmt.Sprintf("partition %d: ", *p), CauseLine(e.Group.Example)
+		prefix, line = fmt.Sprintf("partition %d: ", *p), CauseLine(e.Group.Example)
 	} else if len(e.Group.Partitions) > 0 {
-		where = fmt.Sprintf("partition %d: ", e.Group.Partitions[0].First)
+		prefix = fmt.Sprintf("partition %d: ", e.Group.Partitions[0].First)
 	}
 	if !quote {
 		line = ""
 	}
-	return why + "; " + where + Quoting(e.Group.Message, line)
+	return summary + "; " + prefix + Quoting(e.Group.Message, line)
 }
 
 // mostCommon returns the largest group of the highest rank. It may return nil.
@@ -66,11 +66,11 @@ func (r *Run) PlainError(c sheaf.PartitionCounts) string {
 	case stop == StopAfter || stop == StopExit || stop == StopNone && c.Failed+c.Cancelled > r.Job.Failure.Tolerate.Of(c.Total):
 		return r.FailureSummary(c, false)
 	case stop == StopNone && r.Reduce.Error != "":
-		why := fmt.Sprintf("reduce %q failed", r.Job.Reduce.Name)
+		summary := fmt.Sprintf("reduce %q failed", r.Job.Reduce.Name)
 		if r.Reduce.Failure == sheaf.FailExit {
-			why += fmt.Sprintf(": exit code %d", r.Reduce.ExitCode)
+			summary += fmt.Sprintf(": exit code %d", r.Reduce.ExitCode)
 		}
-		return why
+		return summary
 	}
 	return r.Error
 }

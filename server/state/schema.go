@@ -132,7 +132,7 @@ func newDB() *memdb.MemDB {
 		),
 	}})
 	if err != nil {
-		panic("state: the schema contradicts itself: " + err.Error())
+		panic("state: invalid schema: " + err.Error())
 	}
 	return db
 }

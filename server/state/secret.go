@@ -67,10 +67,7 @@ func firstMissingSecret(job *sheaf.Job, names []string, find func(namespace, nam
 
 // Secret returns a secret for reading, or nil.
 func (t *Txn) Secret(namespace, name string) *Secret {
-	row, err := t.mem.First(tableSecrets, byID, secretKey(namespace, name))
-	must(err)
-	x, _ := row.(*Secret)
-	return x
+	return firstIn[*Secret](t, tableSecrets, byID, secretKey(namespace, name))
 }
 
 // PutSecret stores x. The caller must not change x afterwards.

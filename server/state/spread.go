@@ -39,8 +39,8 @@ type Part struct {
 
 // PartOf returns the part with partition i.
 func (s *Spread) PartOf(i int) *Part {
-	at := sort.Search(len(s.Parts), func(k int) bool { return int(s.Parts[k].First)+int(s.Parts[k].Count) > i })
-	return &s.Parts[at]
+	index := sort.Search(len(s.Parts), func(k int) bool { return int(s.Parts[k].First)+int(s.Parts[k].Count) > i })
+	return &s.Parts[index]
 }
 
 // RegionOf returns the name of a node's region in the federation.

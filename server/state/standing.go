@@ -87,8 +87,8 @@ func (s *Snapshot) Describe(x *Standing) sheaf.Standing {
 	}
 	for _, in := range job.Inputs {
 		out.Inputs = append(out.Inputs, sheaf.StandingInput{Name: in.Name, Source: in.Source})
-		if of, _, ok := sheaf.CutResult(in.Source); ok && !slices.Contains(out.Reads, of) {
-			out.Reads = append(out.Reads, of)
+		if name, _, ok := sheaf.CutResult(in.Source); ok && !slices.Contains(out.Reads, name) {
+			out.Reads = append(out.Reads, name)
 		}
 	}
 	if job.Trigger != nil {
@@ -144,10 +144,7 @@ func (t *Txn) CountStanding() int { return t.count(tableStanding) }
 
 // Standing returns the standing job with that name for reading, or nil.
 func (t *Txn) Standing(namespace, name string) *Standing {
-	row, err := t.mem.First(tableStanding, byID, jobKey(namespace, name))
-	must(err)
-	x, _ := row.(*Standing)
-	return x
+	return firstIn[*Standing](t, tableStanding, byID, jobKey(namespace, name))
 }
 
 // PutStanding stores x. The caller must not change x afterwards.
@@ -161,11 +158,5 @@ func (t *Txn) DeleteStanding(x *Standing) { must(t.mem.Delete(tableStanding, x))
 
 // StandingIn returns the standing jobs of a namespace, by name.
 func (t *Txn) StandingIn(namespace string) []*Standing {
-	it, err := t.mem.Get(tableStanding, byID+"_prefix", nameKey(namespace))
-	must(err)
-	var all []*Standing
-	for row := it.Next(); row != nil; row = it.Next() {
-		all = append(all, row.(*Standing))
-	}
-	return all
+	return listIn[*Standing](t, tableStanding, byID, nameKey(namespace))
 }

@@ -74,17 +74,17 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if err := files.Put("left-over", 1, 0, []byte("of a run that is gone")); err != nil {
 		t.Fatal(err)
 	}
-	again := newStore(t, files, 1)
-	was := again.Snapshot()
-	if err := again.Restore(bytes.NewReader(image(t, s))); err != nil {
+	second := newStore(t, files, 1)
+	old := second.Snapshot()
+	if err := second.Restore(bytes.NewReader(image(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	select {
-	case <-was.Abandoned():
+	case <-old.Abandoned():
 	default:
 		t.Error("those who watched the state before are not told")
 	}
-	snap := again.Snapshot()
+	snap := second.Snapshot()
 	if snap.Digest() != s.Snapshot().Digest() || snap.Index() != s.Snapshot().Index() || snap.TimeMs() != s.Snapshot().TimeMs() {
 		t.Error("the state that comes back is another")
 	}
@@ -95,13 +95,13 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if got := snap.AssignedOn(r, 1); got != 2 {
 		t.Errorf("%d executions are on the node, not the one and its backup", got)
 	}
-	if b, err := again.Chunk(r, 0); err != nil || string(b) != "the manifest of run 1" {
+	if b, err := second.Chunk(r, 0); err != nil || string(b) != "the manifest of run 1" {
 		t.Errorf("the manifest is %q, %v", b, err)
 	}
 	if _, err := files.Get("left-over", 1, 0, 1); err == nil {
 		t.Error("the manifest of a run that is gone is still there")
 	}
-	if !bytes.Equal(image(t, again), image(t, s)) {
+	if !bytes.Equal(image(t, second), image(t, s)) {
 		t.Error("it is written otherwise")
 	}
 }
@@ -112,14 +112,14 @@ func TestCorruptSnapshotsAreRejected(t *testing.T) {
 	good := image(t, newStore(t, &state.MemoryChunks{}, 1))
 	s := newStore(t, &state.MemoryChunks{}, 2)
 	before := s.Snapshot().Digest()
-	for at := 0; at < len(good); at += 1 + at/200 {
+	for offset := 0; offset < len(good); offset += 1 + offset/200 {
 		bad := slices.Clone(good)
-		bad[at] ^= 0x41
+		bad[offset] ^= 0x41
 		if err := s.Restore(bytes.NewReader(bad)); err == nil {
-			t.Fatalf("a flipped byte at %d of %d is not noticed", at, len(good))
+			t.Fatalf("a flipped byte at %d of %d is not noticed", offset, len(good))
 		}
-		if err := s.Restore(bytes.NewReader(good[:at])); !errors.Is(err, state.ErrCorrupt) {
-			t.Fatalf("cut at %d: %v", at, err)
+		if err := s.Restore(bytes.NewReader(good[:offset])); !errors.Is(err, state.ErrCorrupt) {
+			t.Fatalf("cut at %d: %v", offset, err)
 		}
 	}
 	for version, want := range map[uint32]error{2: state.ErrCorrupt, 99: state.ErrNewer} { // 2 is for level 1
@@ -153,7 +153,7 @@ func TestChunksAreCheckedAgainstTheirDigest(t *testing.T) {
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Chunk(s.Snapshot().Run("r0"), 0); err == nil || !strings.Contains(err.Error(), "damaged") {
+	if _, err := s.Chunk(s.Snapshot().Run("r0"), 0); err == nil || !strings.Contains(err.Error(), "corrupt") {
 		t.Errorf("a flipped byte: %v", err)
 	}
 	if err := os.Truncate(path, 4); err != nil {

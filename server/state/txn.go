@@ -56,10 +56,10 @@ func (t *Txn) Chunks() ChunkStore { return t.store.chunks }
 // Abort drops the change. The entry still counts as applied: index and time advance.
 func (t *Txn) Abort() {
 	t.mem.Abort()
-	was := t.store.Snapshot()
-	m := was.meta
+	old := t.store.Snapshot()
+	m := old.meta
 	m.Index, m.TimeMs = t.meta.Index, t.meta.TimeMs
-	t.store.now.Store(&Snapshot{db: was.db, meta: m, journal: was.journal, abandoned: was.abandoned})
+	t.store.now.Store(&Snapshot{db: old.db, meta: m, journal: old.journal, abandoned: old.abandoned})
 }
 
 // Commit makes the change the newest state and wakes its watchers.
@@ -149,29 +149,23 @@ func (t *Txn) LatestRun(namespace, name string) *Run {
 
 // Peek returns the run as it was before this entry, for reading, or nil.
 func (t *Txn) Peek(id sheaf.RunID) *Run {
-	row, err := t.mem.First(tableRuns, byID, nameKey(id))
-	must(err)
-	r, _ := row.(*Run)
-	return r
+	return firstIn[*Run](t, tableRuns, byID, nameKey(id))
 }
 
 // DeleteRun removes a run and leaves the tombstone in its place.
-func (t *Txn) DeleteRun(r *RunTxn, stone *Tombstone) {
+func (t *Txn) DeleteRun(r *RunTxn, tombstone *Tombstone) {
 	r.dirty, r.edit = false, nil
 	for _, b := range t.Backups(r.ID) {
 		must(t.mem.Delete(tableBackups, b))
 	}
 	must(t.mem.Delete(tableRuns, t.Peek(r.ID)))
 	t.touchRun(r.Run)
-	must(t.mem.Insert(tableTombstones, stone))
+	must(t.mem.Insert(tableTombstones, tombstone))
 }
 
 // Tombstone returns the tombstone of a deleted run, or nil.
 func (t *Txn) Tombstone(run sheaf.RunID) *Tombstone {
-	row, err := t.mem.First(tableTombstones, byID, nameKey(run))
-	must(err)
-	x, _ := row.(*Tombstone)
-	return x
+	return firstIn[*Tombstone](t, tableTombstones, byID, nameKey(run))
 }
 
 // DeleteTombstone removes a tombstone.
@@ -179,18 +173,12 @@ func (t *Txn) DeleteTombstone(x *Tombstone) { must(t.mem.Delete(tableTombstones,
 
 // Node returns a node for reading, or nil.
 func (t *Txn) Node(id sheaf.NodeID) *Node {
-	row, err := t.mem.First(tableNodes, byID, nameKey(id))
-	must(err)
-	n, _ := row.(*Node)
-	return n
+	return firstIn[*Node](t, tableNodes, byID, nameKey(id))
 }
 
 // NodeByNumber returns a node for reading, or nil.
 func (t *Txn) NodeByNumber(number uint32) *Node {
-	row, err := t.mem.First(tableNodes, byNumber, numberKey(number))
-	must(err)
-	n, _ := row.(*Node)
-	return n
+	return firstIn[*Node](t, tableNodes, byNumber, numberKey(number))
 }
 
 // Nodes returns all nodes by ID, without the rows of regions, for reading.
@@ -206,13 +194,7 @@ func (t *Txn) NodesNamed(name string) []*Node {
 func (t *Txn) allNodes() []*Node { return t.nodesBy(byID, nil) }
 
 func (t *Txn) nodesBy(index string, prefix []byte) []*Node {
-	it, err := t.mem.Get(tableNodes, index+"_prefix", prefix)
-	must(err)
-	var nodes []*Node
-	for row := it.Next(); row != nil; row = it.Next() {
-		nodes = append(nodes, row.(*Node))
-	}
-	return nodes
+	return listIn[*Node](t, tableNodes, index, prefix)
 }
 
 // PutNode stores n. The caller must not change n afterwards. A new node gets its number.
@@ -244,21 +226,12 @@ func (t *Txn) Runs() iter.Seq[*Run] {
 
 // Backup returns the second valid attempt at a partition, or nil.
 func (t *Txn) Backup(run sheaf.RunID, partition uint32) *Backup {
-	row, err := t.mem.First(tableBackups, byID, backupKey(run, partition))
-	must(err)
-	b, _ := row.(*Backup)
-	return b
+	return firstIn[*Backup](t, tableBackups, byID, backupKey(run, partition))
 }
 
 // Backups returns the backups of a run, by partition.
 func (t *Txn) Backups(run sheaf.RunID) []*Backup {
-	it, err := t.mem.Get(tableBackups, byID+"_prefix", nameKey(run))
-	must(err)
-	var all []*Backup
-	for row := it.Next(); row != nil; row = it.Next() {
-		all = append(all, row.(*Backup))
-	}
-	return all
+	return listIn[*Backup](t, tableBackups, byID, nameKey(run))
 }
 
 // PutBackup stores b. The caller must not change b afterwards.

@@ -116,7 +116,7 @@ func (r *Run) Row(i int) table.Row {
 func (r *Run) Ranges(state sheaf.PartitionState) sheaf.Ranges { return r.RangesFrom(state, 0, 0) }
 
 // RangesFrom is like Ranges, but starts at partition `from` and returns at most `most` ranges; 0 means no limit.
-func (r *Run) RangesFrom(state sheaf.PartitionState, from, most int) sheaf.Ranges {
+func (r *Run) RangesFrom(state sheaf.PartitionState, from, limit int) sheaf.Ranges {
 	if r.Partitions == nil {
 		return nil
 	}
@@ -129,16 +129,16 @@ func (r *Run) RangesFrom(state sheaf.PartitionState, from, most int) sheaf.Range
 			set = table.Set(state, sheaf.PartitionPending, sheaf.PartitionAssigned)
 		}
 	}
-	return r.Partitions.Ranges(set, from, most)
+	return r.Partitions.Ranges(set, from, limit)
 }
 
 // Committed returns the partitions that have an output, either of their own or taken over. It starts at partition
 // `from` and returns at most `most` ranges; 0 means no limit.
-func (r *Run) Committed(from, most int) sheaf.Ranges {
+func (r *Run) Committed(from, limit int) sheaf.Ranges {
 	if r.Partitions == nil {
 		return nil
 	}
-	return r.Partitions.Ranges(table.Set(sheaf.PartitionSucceeded, sheaf.PartitionReused), from, most)
+	return r.Partitions.Ranges(table.Set(sheaf.PartitionSucceeded, sheaf.PartitionReused), from, limit)
 }
 
 // NodeCounts returns how many of the run's partitions each node holds, by node number, without backups, split and

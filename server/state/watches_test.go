@@ -71,10 +71,10 @@ func TestWatchersIgnoreUnrelatedChanges(t *testing.T) {
 	if a, b, c := woken(runs), woken(namespaces), woken(nodes); a != len(runs) || b != len(namespaces) || c != 0 {
 		t.Errorf("woken by their own change: %d, %d and %d of %d", a, b, c, len(runs))
 	}
-	_, gone := s.Snapshot().WatchRunsOf("mine")
+	_, deleted := s.Snapshot().WatchRunsOf("mine")
 	change(func(x *Txn) { x.DeleteRun(x.Run("mine"), &Tombstone{Run: "mine"}) })
-	if after, _ := s.Snapshot().WatchRunsOf("mine"); !isClosed(gone) || after != index {
-		t.Errorf("a run that went: %v, index %d of %d", isClosed(gone), after, index)
+	if after, _ := s.Snapshot().WatchRunsOf("mine"); !isClosed(deleted) || after != index {
+		t.Errorf("a run that went: %v, index %d of %d", isClosed(deleted), after, index)
 	}
 }
 

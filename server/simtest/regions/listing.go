@@ -64,13 +64,13 @@ func (r *region) sendTo(other *region, f func()) {
 }
 
 // replyListing sends a home the files of a listing once it is complete. A listing that has gone counts as lost there.
-func (r *region) replyListing(home *leader, run, listing string, attempt uint32, refused error) {
+func (r *region) replyListing(home *leader, run, listing string, attempt uint32, rejection error) {
 	l := r.leader
 	if l == nil || !home.alive {
 		return
 	}
 	x := r.snap().Run(sheaf.RunID(listing))
-	if refused != nil && r.snap().Tombstone(sheaf.RunID(listing)) == nil {
+	if rejection != nil && r.snap().Tombstone(sheaf.RunID(listing)) == nil {
 		return // the home is not accepted
 	}
 	node := sheaf.RegionNode(r.name)

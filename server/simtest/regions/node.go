@@ -58,16 +58,16 @@ func (n *node) register() {
 		snap := l.snap()
 		for run := range snap.LiveRuns() {
 			for _, e := range snap.ValidOn(run, snap.Node(n.id).Number) {
-				gone := &wire.Executions{Run: e.Run, Generation: e.Generation, Kind: e.Kind}
+				lost := &wire.Executions{Run: e.Run, Generation: e.Generation, Kind: e.Kind}
 				for k, first := range e.First {
 					for i := range e.Count[k] {
 						if e.Kind != wire.Kind_KIND_PARTITION || !n.running[execution{e.Run, e.Kind, first + i, e.Attempt[k]}] {
-							state.AppendExecution(gone, int(first+i), e.Attempt[k])
+							state.AppendExecution(lost, int(first+i), e.Attempt[k])
 						}
 					}
 				}
-				if len(gone.First) > 0 {
-					free.Free = append(free.Free, gone)
+				if len(lost.First) > 0 {
+					free.Free = append(free.Free, lost)
 				}
 			}
 		}
@@ -160,7 +160,7 @@ func (n *node) send() {
 }
 
 // merge reads all outputs of a run, wherever they lie, and seals the result. If a region does not answer, it waits.
-func (n *node) merge(run string, generation, attempt uint32, tries int) {
+func (n *node) merge(run string, generation, attempt uint32, attempts int) {
 	w, l := n.region.w, n.region.leader
 	r := n.region.snap().Run(sheaf.RunID(run))
 	delete(n.running, execution{run, wire.Kind_KIND_MERGE, 0, attempt})
@@ -170,28 +170,28 @@ func (n *node) merge(run string, generation, attempt uint32, tries int) {
 	for _, x := range r.Committed(0, 0) {
 		for i := x.First; i <= x.Last; i++ {
 			row := r.Row(i)
-			at := n.region.snap().NodeByNumber(row.Node)
-			if at == nil || at.Remote == "" {
+			holder := n.region.snap().NodeByNumber(row.Node)
+			if holder == nil || holder.Remote == "" {
 				if !n.region.readable(r, i, row) {
-					n.mergeLater(run, generation, attempt, tries)
+					n.mergeLater(run, generation, attempt, attempts)
 					return
 				}
 				continue
 			}
-			other := w.find(at.Remote)
-			if s := l.workers[at.Remote]; s == nil || !s.open {
-				n.mergeLater(run, generation, attempt, tries)
+			other := w.find(holder.Remote)
+			if s := l.workers[holder.Remote]; s == nil || !s.open {
+				n.mergeLater(run, generation, attempt, attempts)
 				return
 			}
-			if why := other.checkOutput(r, i, row); why != "" {
-				if tries > 20 { // a region that continues from an older state has just told the home
-					w.fail("%s", why)
+			if reason := other.checkOutput(r, i, row); reason != "" {
+				if attempts > 20 { // a region that continues from an older state has just told the home
+					w.fail("%s", reason)
 				}
-				n.mergeLater(run, generation, attempt, tries+1)
+				n.mergeLater(run, generation, attempt, attempts+1)
 				return
 			}
 			if !n.region.readable(r, i, row) {
-				n.mergeLater(run, generation, attempt, tries)
+				n.mergeLater(run, generation, attempt, attempts)
 				return
 			}
 		}
@@ -200,30 +200,30 @@ func (n *node) merge(run string, generation, attempt uint32, tries int) {
 		Run: run, Generation: generation, MergeAttempt: attempt, Digest: make([]byte, 32), Node: string(n.id), Session: n.session,
 	}}}}, func(r fsm.Reply) {
 		if r.Verdict == wire.Verdict_VERDICT_RESEND {
-			n.mergeLater(run, generation, attempt, tries)
+			n.mergeLater(run, generation, attempt, attempts)
 		}
 	})
 }
 
-func (n *node) mergeLater(run string, generation, attempt uint32, tries int) {
+func (n *node) mergeLater(run string, generation, attempt uint32, attempts int) {
 	boot := n.boot
 	n.region.w.after(300, func() {
 		if n.boot == boot {
-			n.merge(run, generation, attempt, tries)
+			n.merge(run, generation, attempt, attempts)
 		}
 	})
 }
 
 // checkOutput returns why this region does not have an output that the home of its run has committed here, or "".
 func (r *region) checkOutput(run *state.Run, i int, row table.Row) string {
-	has := r.snap().Run(run.ID)
-	if has == nil || has.Share == nil || has.Share.Created != run.Created {
+	share := r.snap().Run(run.ID)
+	if share == nil || share.Share == nil || share.Share.Created != run.Created {
 		return fmt.Sprintf("region %s has no share of run %s, whose partition %d it has committed", r.name, run.ID, i)
 	}
-	if mine := has.Partitions.Row(i); mine.State != sheaf.PartitionSucceeded || mine.Output != row.Output ||
-		wire.AtHome(mine.Fence) != row.Attempt {
+	if local := share.Partitions.Row(i); local.State != sheaf.PartitionSucceeded || local.Output != row.Output ||
+		wire.AtHome(local.Fence) != row.Attempt {
 		return fmt.Sprintf("region %s has partition %d of run %s as %s with output %.8s, but its home has committed attempt %d with %.8s",
-			r.name, i, run.ID, mine.State, mine.Output, row.Attempt, row.Output)
+			r.name, i, run.ID, local.State, local.Output, row.Attempt, row.Output)
 	}
 	return ""
 }

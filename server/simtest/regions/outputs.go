@@ -184,10 +184,10 @@ func (r *region) destroy() {
 }
 
 // remove has an operator remove a region, and again after a restore.
-func (r *region) remove(gone *region) {
-	isHome := slices.ContainsFunc(r.snap().Homes(), func(h state.Home) bool { return h.Region == gone.name })
-	if r.leader != nil && (isHome || r.snap().Node(sheaf.RegionNode(gone.name)) != nil) {
-		r.leader.propose(&fsm.Command{Body: &fsm.Command_RemoveRegion{RemoveRegion: &fsm.RemoveRegion{Region: gone.name}}}, nil)
+func (r *region) remove(lost *region) {
+	isHome := slices.ContainsFunc(r.snap().Homes(), func(h state.Home) bool { return h.Region == lost.name })
+	if r.leader != nil && (isHome || r.snap().Node(sheaf.RegionNode(lost.name)) != nil) {
+		r.leader.propose(&fsm.Command{Body: &fsm.Command_RemoveRegion{RemoveRegion: &fsm.RemoveRegion{Region: lost.name}}}, nil)
 	}
-	r.w.after(1000, func() { r.remove(gone) })
+	r.w.after(1000, func() { r.remove(lost) })
 }

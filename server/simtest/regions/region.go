@@ -154,13 +154,13 @@ func (r *region) restore() {
 
 // accept has an operator accept the present state of another region.
 func (r *region) accept(home *region) {
-	is := state.Home{Region: home.name, Cluster: home.snap().Cluster().ID, Epoch: home.snap().Epoch()}
-	if r.dead || home.dead || share.Accepted(r.snap(), is) {
+	homeState := state.Home{Region: home.name, Cluster: home.snap().Cluster().ID, Epoch: home.snap().Epoch()}
+	if r.dead || home.dead || share.Accepted(r.snap(), homeState) {
 		return
 	}
 	if r.leader != nil {
-		r.leader.propose(&fsm.Command{Body: &fsm.Command_AcceptRegion{AcceptRegion: &fsm.AcceptRegion{Region: is.Region,
-			Cluster: is.Cluster, Epoch: is.Epoch}}}, nil)
+		r.leader.propose(&fsm.Command{Body: &fsm.Command_AcceptRegion{AcceptRegion: &fsm.AcceptRegion{Region: homeState.Region,
+			Cluster: homeState.Cluster, Epoch: homeState.Epoch}}}, nil)
 	}
 	r.w.after(500, func() { r.accept(home) })
 }

@@ -58,8 +58,8 @@ func (l *leader) connect(home *region) {
 		s.home.propose(&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{
 			Region: l.name, BootId: l.snap().Cluster().ID, NodeJson: fmt.Appendf(nil, `{"id":%q,"name":%q}`, s.node, s.node),
 		}}}, func(r fsm.Reply) {
-			is := state.Home{Region: home.name, Cluster: home.snap().Cluster().ID, Epoch: home.snap().Epoch()}
-			s.down(func() { s.hello(r.Session, is) })
+			homeState := state.Home{Region: home.name, Cluster: home.snap().Cluster().ID, Epoch: home.snap().Epoch()}
+			s.down(func() { s.hello(r.Session, homeState) })
 		})
 	})
 	l.w.after(1000, func() { // the registration may have been lost
@@ -126,8 +126,8 @@ func (s *session) pump() {
 		}
 		delete(s.specs, run)
 		if r == nil {
-			stone := snap.Tombstone(run) != nil
-			s.deleted(run, &wire.RunEnd{Run: string(run), Delete: stone, Unknown: !stone})
+			deleted := snap.Tombstone(run) != nil
+			s.deleted(run, &wire.RunEnd{Run: string(run), Delete: deleted, Unknown: !deleted})
 			continue
 		}
 		s.down(func() { s.handle(s.book.End(s.worker.snap(), &wire.RunEnd{Run: string(run)}, r.Status)) })
@@ -145,11 +145,11 @@ func (s *session) pump() {
 		if s.specs[r.ID] != r.Generation {
 			s.specs[r.ID], s.stored[r.ID] = r.Generation, true
 			spec := &wire.RunSpec{Run: e.Run, Generation: r.Generation, JobJson: r.ShareJSON(s.worker.name)}
-			of := &fsm.Share{Home: s.home.name, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), Created: r.Created}
+			ref := &fsm.Share{Home: s.home.name, Cluster: snap.Cluster().ID, Epoch: snap.Epoch(), Created: r.Created}
 			if r.Job.Split != nil {
-				of.Partitions, of.Manifest = uint32(r.Partitions.Len()), r.Manifest.Root[:]
+				ref.Partitions, ref.Manifest = uint32(r.Partitions.Len()), r.Manifest.Root[:]
 			}
-			s.down(func() { s.register(spec, of) })
+			s.down(func() { s.register(spec, ref) })
 		}
 		s.down(func() { s.assign(e) })
 	}
@@ -164,10 +164,10 @@ func (s *session) deleted(run sheaf.RunID, end *wire.RunEnd) {
 }
 
 // register makes a run of the home a share, or reports why that is not possible.
-func (s *session) register(spec *wire.RunSpec, of *fsm.Share) {
+func (s *session) register(spec *wire.RunSpec, ref *fsm.Share) {
 	s.queue(func(done func()) {
-		s.worker.propose(s.book.Open(spec, of), func(r fsm.Reply) {
-			s.book.Opened(spec, of, r.Err)
+		s.worker.propose(s.book.Open(spec, ref), func(r fsm.Reply) {
+			s.book.Opened(spec, ref, r.Err)
 			done()
 		})
 	})

@@ -61,13 +61,13 @@ func (u *user) submit(id string) {
 	if err != nil {
 		panic(err)
 	}
-	var ask func()
-	ask = func() {
+	var register func()
+	register = func() {
 		if home.dead || slices.ContainsFunc(regions, func(r *region) bool { return r.dead }) {
 			return // a job must name known regions
 		}
 		if home.leader == nil {
-			w.after(200, ask)
+			w.after(200, register)
 			return
 		}
 		home.leader.propose(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: id, JobJson: b,
@@ -75,13 +75,13 @@ func (u *user) submit(id string) {
 		w.after(700, func() {
 			switch r := home.snap().Run(sheaf.RunID(id)); {
 			case (r == nil || r.Share != nil) && !w.faultsStopped:
-				ask()
+				register()
 			case r != nil && r.Share == nil:
 				u.watch(home, id)
 			}
 		})
 	}
-	ask()
+	register()
 }
 
 // watch deletes a run some time after its end, and then may use its ID again.
@@ -129,12 +129,12 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 	}
 	after := r.snap()
 	if b := c.GetRegionSilent(); b != nil {
-		was, is := before.Run(sheaf.RunID(b.Run)), after.Run(sheaf.RunID(b.Run))
-		if len(is.Spread.Silent) > len(was.Spread.Silent) {
+		old, current := before.Run(sheaf.RunID(b.Run)), after.Run(sheaf.RunID(b.Run))
+		if len(current.Spread.Silent) > len(old.Spread.Silent) {
 			r.w.out.Silent++
 		}
 		if n := after.Node(sheaf.RegionNode(b.Region)); (n == nil && b.Session == 0 || n != nil && n.Session == b.Session) &&
-			!is.Status.Terminal() && after.SilenceMatters(is, b.Region) && is.Stop == was.Stop {
+			!current.Status.Terminal() && after.SilenceMatters(current, b.Region) && current.Stop == old.Stop {
 			r.w.fail("the silence of region %s still matters for run %s: the leader would log it for ever", b.Region, b.Run)
 		}
 	}
@@ -142,7 +142,7 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 		if run.Modified != after.Index() || run.Spread == nil || run.Partitions == nil {
 			continue
 		}
-		was := before.Run(run.ID)
+		old := before.Run(run.ID)
 		for _, x := range run.Ranges(sheaf.PartitionSucceeded) {
 			for i := x.First; i <= x.Last; i++ {
 				row := run.Row(i)
@@ -151,12 +151,12 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 						r.w.fail("partition %d of run %s has files of region %s and ran in %s", i, run.ID, p.Region, run.Spread.RegionOf(n))
 					}
 				}
-				if was != nil && was.Partitions != nil && was.Row(i).State == sheaf.PartitionSucceeded && was.Row(i).Output == row.Output {
+				if old != nil && old.Partitions != nil && old.Row(i).State == sheaf.PartitionSucceeded && old.Row(i).Output == row.Output {
 					continue
 				}
-				if made, ok := r.w.origins[row.Output]; !ok || made != (output{run.Job.Meta["token"], i}) {
+				if origin, ok := r.w.origins[row.Output]; !ok || origin != (output{run.Job.Meta["token"], i}) {
 					r.w.fail("%s commits for partition %d of run %s (%s) the output of partition %d of %q",
-						r.name, i, run.ID, run.Job.Meta["token"], made.partition, made.token)
+						r.name, i, run.ID, run.Job.Meta["token"], origin.partition, origin.token)
 				}
 				if row.Fence%(1<<16) > 1 {
 					r.w.out.Moved++
@@ -182,8 +182,8 @@ func (u *user) final() {
 			u.w.out.Listed += int(r.Manifest.Partitions)
 			for i, row := range r.Partitions.In(sheaf.PartitionSucceeded) {
 				if n := home.snap().NodeByNumber(row.Node); n != nil && n.Remote != "" && !r.Lost.Contains(i) {
-					if why := u.w.find(n.Remote).checkOutput(r, i, row); why != "" {
-						u.w.fail("%s", why)
+					if reason := u.w.find(n.Remote).checkOutput(r, i, row); reason != "" {
+						u.w.fail("%s", reason)
 					}
 				}
 			}

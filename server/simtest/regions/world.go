@@ -52,7 +52,8 @@ type Violation struct {
 
 // Error returns a message with the seed, which reproduces the violation.
 func (v *Violation) Error() string {
-	return fmt.Sprintf("seed %d: %s\nrun it alone with: go test ./server/simtest/regions -run TestSeeds -seed %d", v.Seed, v.Message, v.Seed)
+	return fmt.Sprintf("seed %d: %s\nrun it alone with: go test ./server/simtest/regions -run TestSeeds -seed %d",
+		v.Seed, v.Message, v.Seed)
 }
 
 // world is a simulation.
@@ -224,10 +225,10 @@ func (w *world) advance(d int64) {
 
 // step executes the next event.
 func (w *world) step() {
-	at, do, ok := w.events.Next()
+	timeMs, do, ok := w.events.Next()
 	if !ok {
 		w.fail("nothing is left to happen")
 	}
-	w.now = at
+	w.now = timeMs
 	do()
 }

@@ -57,10 +57,10 @@ func (e *Edit) Set(i int, r Row) {
 	if old != r.State {
 		e.move(g, p, old, r.State, 1)
 	}
-	was, is := old == sheaf.PartitionPending && p.started(k) != 0, r.NotBeforeMs() != 0
-	if was != is {
+	wasDelayed, isDelayed := old == sheaf.PartitionPending && p.started(k) != 0, r.NotBeforeMs() != 0
+	if wasDelayed != isDelayed {
 		d := 1
-		if was {
+		if wasDelayed {
 			d = -1
 		}
 		e.delay(g, p, d)
@@ -70,7 +70,7 @@ func (e *Edit) Set(i int, r Row) {
 
 // Turn changes the state of each partition in first..last from any state in from to `to`. A valid attempt ends
 // without a result. With clean, Turn also resets failures, losses and delay. It turns untouched pages as a whole.
-func (e *Edit) Turn(first, last int, from States, to sheaf.PartitionState, clean bool) {
+func (e *Edit) Turn(first, last int, from States, to sheaf.PartitionState, reset bool) {
 	for k := first / pageSize; k <= last/pageSize; k++ {
 		lo, hi := max(first-k*pageSize, 0), min(last-k*pageSize, e.t.pageLen(k)-1)
 		p := e.t.page(k)
@@ -90,14 +90,14 @@ func (e *Edit) Turn(first, last int, from States, to sheaf.PartitionState, clean
 			continue
 		}
 		for i := lo; i <= hi; i++ {
-			if r := e.t.Row(k*pageSize + i); from.Has(r.State) && (clean || r.State != to) {
+			if r := e.t.Row(k*pageSize + i); from.Has(r.State) && (reset || r.State != to) {
 				if r.State == sheaf.PartitionAssigned {
 					r.Attempt = 0
 				}
 				if r.State == sheaf.PartitionPending || to == sheaf.PartitionPending {
 					r.StartedMs = 0
 				}
-				if clean {
+				if reset {
 					r.Failures, r.Losses, r.Failure = 0, 0, 0
 				}
 				r.State = to

@@ -8,7 +8,7 @@ import (
 
 // Ranges returns the partitions whose state is in set, starting at partition `from`, in at most `most` ranges; 0
 // means no limit.
-func (t *Table) Ranges(set States, from, most int) sheaf.Ranges {
+func (t *Table) Ranges(set States, from, limit int) sheaf.Ranges {
 	var r sheaf.Ranges
 	t.eachPage(set, func(k int, p *page) bool {
 		base, n := k*pageSize, t.pageLen(k)
@@ -25,10 +25,10 @@ func (t *Table) Ranges(set States, from, most int) sheaf.Ranges {
 				}
 			}
 		}
-		return most == 0 || len(r) <= most
+		return limit == 0 || len(r) <= limit
 	})
-	if most > 0 && len(r) > most {
-		r = r[:most]
+	if limit > 0 && len(r) > limit {
+		r = r[:limit]
 	}
 	return r
 }
@@ -78,10 +78,10 @@ func (t *Table) Waiting(nowMs int64) (ready int, nextMs int64) {
 			if p.state(i) != sheaf.PartitionPending {
 				continue
 			}
-			if at := p.started(i); at > nowMs {
+			if next := p.started(i); next > nowMs {
 				ready--
-				if nextMs == 0 || at < nextMs {
-					nextMs = at
+				if nextMs == 0 || next < nextMs {
+					nextMs = next
 				}
 			}
 		}

@@ -217,17 +217,17 @@ func TestTableMatchesModel(t *testing.T) {
 			m[i] = initialRow(sheaf.PartitionPending)
 		}
 		for range rapid.IntRange(1, 5).Draw(t, "edits") {
-			old, was := table, slices.Clone(m)
+			old, previous := table, slices.Clone(m)
 			e := table.Edit()
 			for range rapid.IntRange(0, 12).Draw(t, "steps") {
 				if rapid.Bool().Draw(t, "turn") {
 					first := rapid.IntRange(0, n-1).Draw(t, "first")
 					last := rapid.IntRange(first, n-1).Draw(t, "last")
 					to := rapid.SampledFrom([]sheaf.PartitionState{sheaf.PartitionPending, sheaf.PartitionCancelled}).Draw(t, "to")
-					clean := rapid.Bool().Draw(t, "clean")
-					e.Turn(first, last, Set(0, 1, 4), to, clean)
+					reset := rapid.Bool().Draw(t, "clean")
+					e.Turn(first, last, Set(0, 1, 4), to, reset)
 					for i := first; i <= last; i++ {
-						m[i] = transitioned(m[i], to, clean)
+						m[i] = transitioned(m[i], to, reset)
 					}
 					continue
 				}
@@ -237,7 +237,7 @@ func TestTableMatchesModel(t *testing.T) {
 			}
 			table = e.Table()
 			check(t, table, m)
-			check(t, old, was)
+			check(t, old, previous)
 		}
 		d := NewDecoder(n)
 		for k, b := range table.Encoded() {
@@ -245,17 +245,17 @@ func TestTableMatchesModel(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		again := d.Table()
-		check(t, again, m)
-		if again.Digest() != table.Digest() {
+		decoded := d.Table()
+		check(t, decoded, m)
+		if decoded.Digest() != table.Digest() {
 			t.Fatal("the digest changes on the way")
 		}
 	})
 }
 
 // transitioned returns a row after Turn.
-func transitioned(r Row, to sheaf.PartitionState, clean bool) Row {
-	if !Set(0, 1, 4).Has(r.State) || r.State == to && !clean {
+func transitioned(r Row, to sheaf.PartitionState, reset bool) Row {
+	if !Set(0, 1, 4).Has(r.State) || r.State == to && !reset {
 		return r
 	}
 	if r.State == sheaf.PartitionAssigned {
@@ -264,7 +264,7 @@ func transitioned(r Row, to sheaf.PartitionState, clean bool) Row {
 	if r.State == sheaf.PartitionPending || to == sheaf.PartitionPending {
 		r.StartedMs = 0
 	}
-	if clean {
+	if reset {
 		r.Failures, r.Losses, r.Failure = 0, 0, 0
 	}
 	r.State = to
@@ -299,13 +299,13 @@ func TestDecoderRejectsInvalidPages(t *testing.T) {
 func BenchmarkSetContiguous(b *testing.B) {
 	for _, batch := range []int{1, 1000} {
 		b.Run(fmt.Sprint(batch), func(b *testing.B) {
-			table, at := New(1_000_000), 0
+			table, next := New(1_000_000), 0
 			b.ReportAllocs()
 			for b.Loop() {
 				e := table.Edit()
 				for range batch {
-					e.Set(at, succeeded(at))
-					at = (at + 1) % 1_000_000
+					e.Set(next, succeeded(next))
+					next = (next + 1) % 1_000_000
 				}
 				table = e.Table()
 			}

@@ -51,17 +51,17 @@ func (x *Run) hasSameOutputs(r *Run) bool {
 		return false
 	}
 	// x has given up nothing, so it made every output itself that it did not take over.
-	next, at := 0, 0
-	same := func(maker sheaf.RunID, first, count, as uint32) bool {
+	next, rangeIndex := 0, 0
+	same := func(producer sheaf.RunID, first, count, producerFirst uint32) bool {
 		if count == 0 {
 			return true
 		}
-		if at == len(r.Reuse.Ranges) {
+		if rangeIndex == len(r.Reuse.Ranges) {
 			return false
 		}
-		t := r.Reuse.Ranges[at]
-		at++
-		return r.Reuse.Makers[t.Maker] == maker && t.First == first && t.Count == count && t.MadeAs == as
+		t := r.Reuse.Ranges[rangeIndex]
+		rangeIndex++
+		return r.Reuse.Makers[t.Maker] == producer && t.First == first && t.Count == count && t.MadeAs == producerFirst
 	}
 	for _, t := range x.Reuse.Ranges {
 		if !same(x.ID, uint32(next), t.First-uint32(next), uint32(next)) || !same(x.Reuse.Makers[t.Maker], t.First, t.Count, t.MadeAs) {
@@ -69,5 +69,5 @@ func (x *Run) hasSameOutputs(r *Run) bool {
 		}
 		next = int(t.First + t.Count)
 	}
-	return same(x.ID, uint32(next), uint32(x.Partitions.Len()-next), uint32(next)) && at == len(r.Reuse.Ranges)
+	return same(x.ID, uint32(next), uint32(x.Partitions.Len()-next), uint32(next)) && rangeIndex == len(r.Reuse.Ranges)
 }

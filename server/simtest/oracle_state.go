@@ -18,14 +18,14 @@ func (o *oracle) restarted(before, after *state.Run) {
 		return
 	}
 	for i := range after.Partitions.Len() {
-		was, is, s := before.Row(i), after.Partitions.Row(i), &r.parts[i]
-		if (was.State == sheaf.PartitionSucceeded || was.State == sheaf.PartitionReused) && is.Generation != was.Generation {
+		oldRow, newRow, s := before.Row(i), after.Partitions.Row(i), &r.parts[i]
+		if (oldRow.State == sheaf.PartitionSucceeded || oldRow.State == sheaf.PartitionReused) && newRow.Generation != oldRow.Generation {
 			s.committed, s.adopted = 0, false
 			s.invalidations++
 			s.failures, s.losses = 0, 0
 			continue
 		}
-		if is.State != sheaf.PartitionPending || was.State == sheaf.PartitionPending || before.Generation == after.Generation {
+		if newRow.State != sheaf.PartitionPending || oldRow.State == sheaf.PartitionPending || before.Generation == after.Generation {
 			continue
 		}
 		s.failures, s.losses = 0, 0
@@ -40,12 +40,12 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 		r = &shadowRun{}
 		o.runs[string(run.ID)] = r
 	}
-	was := before.Run(run.ID)
+	previous := before.Run(run.ID)
 	if run.Stopping() || run.Status.Terminal() {
-		o.history.masked(run, was)
+		o.history.masked(run, previous)
 		for i := range r.parts {
 			r.parts[i].valid = nil
-			if was != nil && !was.Stopping() { // the stop came before the command could end all of them
+			if previous != nil && !previous.Stopping() { // the stop came before the command could end all of them
 				r.parts[i].losses = int(run.Partitions.Row(i).Losses)
 			}
 		}
@@ -57,11 +57,11 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 	if run.Status == sheaf.RunRunning {
 		r.merge.valid = nil // the running merge is no longer valid
 	}
-	if was != nil && was.Reduce.Done && !run.Reduce.Done { // its input or its output was given up
+	if previous != nil && previous.Reduce.Done && !run.Reduce.Done { // its input or its output was given up
 		r.reduce.committed = 0
 		r.reduce.invalidations++
 	}
-	if was != nil && was.Reduce.Active && !run.Reduce.Active {
+	if previous != nil && previous.Reduce.Active && !run.Reduce.Active {
 		r.reduce.valid = nil
 	}
 	if run.Reduce.Done != (r.reduce.committed != 0) || run.Reduce.Done && run.Reduce.Attempt != r.reduce.committed {
@@ -70,7 +70,7 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 	o.compareExec(run, "reduce", &r.reduce, run.Reduce.Exec)
 	o.compareExec(run, "split", &r.split, run.Split)
 	o.compareExec(run, "merge", &r.merge, run.Merge)
-	o.checkLifecycle(was, run)
+	o.checkLifecycle(previous, run)
 	o.checkProducers(after, run)
 	w.bucket.compare(run)
 	if run.Partitions == nil {
@@ -94,9 +94,9 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 		}
 		held[row.Node] = h
 		backups += o.compareRow(after, run, i, row, &r.parts[i])
-		if was != nil && was.Partitions != nil {
-			old := was.Partitions.Row(i)
-			if old.State.Terminal() && old.State != row.State && run.Generation == was.Generation && old.Generation == row.Generation {
+		if previous != nil && previous.Partitions != nil {
+			old := previous.Partitions.Row(i)
+			if old.State.Terminal() && old.State != row.State && run.Generation == previous.Generation && old.Generation == row.Generation {
 				w.fail("partition %d of %s goes from %v to %v within a generation", i, run.ID, old.State, row.State)
 			}
 			if row.Fence < old.Fence {
@@ -165,18 +165,18 @@ func (o *oracle) compareRow(after *state.Snapshot, run *state.Run, i int, row ta
 	return backups
 }
 
-func (o *oracle) compareExec(run *state.Run, what string, s *shadow, e state.Exec) {
+func (o *oracle) compareExec(run *state.Run, kind string, s *shadow, e state.Exec) {
 	if e.Fence != s.fence || e.Active != (len(s.valid) == 1) || e.Active && e.Attempt != s.valid[0].attempt {
-		o.w.fail("the %s of %s is %+v; by the book attempt %d, valid %v", what, run.ID, e, s.fence, s.valid)
+		o.w.fail("the %s of %s is %+v; by the book attempt %d, valid %v", kind, run.ID, e, s.fence, s.valid)
 	}
 }
 
 // checkLifecycle checks that a terminal run stays terminal, and that the verdict follows from the job's settings.
-func (o *oracle) checkLifecycle(was, run *state.Run) {
+func (o *oracle) checkLifecycle(old, run *state.Run) {
 	w := o.w
-	if was != nil && was.Status.Terminal() && was.Generation == run.Generation {
-		if was.Status != run.Status || was.Result != run.Result || was.Counts() != run.Counts() || was.EndedMs != run.EndedMs {
-			w.fail("run %s was %s and changes: %+v to %+v", run.ID, was.Status, was.Stub(), run.Stub())
+	if old != nil && old.Status.Terminal() && old.Generation == run.Generation {
+		if old.Status != run.Status || old.Result != run.Result || old.Counts() != run.Counts() || old.EndedMs != run.EndedMs {
+			w.fail("run %s was %s and changes: %+v to %+v", run.ID, old.Status, old.Stub(), run.Stub())
 		}
 	}
 	c := run.Counts()

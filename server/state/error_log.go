@@ -97,16 +97,16 @@ func (r *RunTxn) Failed(i int, e ErrorItem) {
 	if mixed {
 		message = mixedPrefix + message
 	}
-	at := log.index(key)
-	if at < 0 {
+	index := log.index(key)
+	if index < 0 {
 		g := sheaf.ErrorGroup{Message: message}
 		if key != otherCauses && e.ExitCode >= 0 {
 			code := int(e.ExitCode)
 			g.ExitCode = &code
 		}
-		at, log.Groups = len(log.Groups), append(log.Groups, ErrorEntry{Key: key, Kind: e.Kind, Group: g})
+		index, log.Groups = len(log.Groups), append(log.Groups, ErrorEntry{Key: key, Kind: e.Kind, Group: g})
 	}
-	entry := &log.Groups[at]
+	entry := &log.Groups[index]
 	g := &entry.Group
 	g.Partitions = include(g.Partitions, i)
 	if !byCause {
@@ -129,12 +129,12 @@ func (r *RunTxn) Succeeded(i int) {
 	if r.Errors == nil {
 		return
 	}
-	at := slices.IndexFunc(r.Errors.Groups, func(e ErrorEntry) bool { return e.Group.Partitions.Contains(i) || e.isExample(i) })
-	if at < 0 {
+	index := slices.IndexFunc(r.Errors.Groups, func(e ErrorEntry) bool { return e.Group.Partitions.Contains(i) || e.isExample(i) })
+	if index < 0 {
 		return
 	}
 	log := r.writableErrors()
-	entry := &log.Groups[at]
+	entry := &log.Groups[index]
 	g := &entry.Group
 	var dropped sheaf.Range
 	g.Partitions, dropped = exclude(g.Partitions, i)
@@ -145,7 +145,7 @@ func (r *RunTxn) Succeeded(i int) {
 		}
 	}
 	if g.Count == 0 {
-		log.Groups = slices.Delete(log.Groups, at, at+1)
+		log.Groups = slices.Delete(log.Groups, index, index+1)
 	}
 }
 
@@ -185,8 +185,8 @@ func (l *ErrorLog) TextOf(i int) (message, stderr string) {
 	if l == nil {
 		return "", ""
 	}
-	for at := range l.Groups {
-		e := &l.Groups[at]
+	for offset := range l.Groups {
+		e := &l.Groups[offset]
 		switch {
 		case e.isExample(i):
 			return strings.TrimPrefix(e.Group.Message, mixedPrefix), e.Group.Example
@@ -212,15 +212,15 @@ func (r *RunTxn) ForgetErrors() {
 // writableErrors returns the log for writing.
 func (r *RunTxn) writableErrors() *ErrorLog {
 	if !r.ownsErrors {
-		own := &ErrorLog{}
+		clone := &ErrorLog{}
 		if r.Errors != nil {
-			own.Groups = slices.Clone(r.Errors.Groups)
-			for i := range own.Groups {
-				g := &own.Groups[i].Group
+			clone.Groups = slices.Clone(r.Errors.Groups)
+			for i := range clone.Groups {
+				g := &clone.Groups[i].Group
 				g.Partitions = slices.Clone(g.Partitions)
 			}
 		}
-		r.Change().Errors = own
+		r.Change().Errors = clone
 		r.ownsErrors = true
 	}
 	return r.Errors
@@ -228,7 +228,7 @@ func (r *RunTxn) writableErrors() *ErrorLog {
 
 // include adds i to r, in place. A full list does not change.
 func include(r sheaf.Ranges, i int) sheaf.Ranges {
-	at, in := slices.BinarySearchFunc(r, i, func(x sheaf.Range, i int) int {
+	pos, found := slices.BinarySearchFunc(r, i, func(x sheaf.Range, i int) int {
 		switch {
 		case x.Last < i:
 			return -1
@@ -237,48 +237,48 @@ func include(r sheaf.Ranges, i int) sheaf.Ranges {
 		}
 		return 0
 	})
-	if in {
+	if found {
 		return r
 	}
-	left := at > 0 && r[at-1].Last == i-1
-	right := at < len(r) && r[at].First == i+1
+	left := pos > 0 && r[pos-1].Last == i-1
+	right := pos < len(r) && r[pos].First == i+1
 	switch {
 	case left && right:
-		r[at-1].Last = r[at].Last
-		return slices.Delete(r, at, at+1)
+		r[pos-1].Last = r[pos].Last
+		return slices.Delete(r, pos, pos+1)
 	case left:
-		r[at-1].Last = i
+		r[pos-1].Last = i
 		return r
 	case right:
-		r[at].First = i
+		r[pos].First = i
 		return r
 	case len(r) >= MaxErrorRanges:
 		return r
 	}
-	return slices.Insert(r, at, sheaf.Range{First: i, Last: i})
+	return slices.Insert(r, pos, sheaf.Range{First: i, Last: i})
 }
 
 // exclude removes i from r, in place. A full list cannot split a range, and drops the part after i.
 func exclude(r sheaf.Ranges, i int) (rest sheaf.Ranges, dropped sheaf.Range) {
 	none := sheaf.Range{First: 0, Last: -1}
-	at := slices.IndexFunc(r, func(x sheaf.Range) bool { return i >= x.First && i <= x.Last })
-	if at < 0 {
+	pos := slices.IndexFunc(r, func(x sheaf.Range) bool { return i >= x.First && i <= x.Last })
+	if pos < 0 {
 		return r, none
 	}
-	x := r[at]
+	x := r[pos]
 	switch {
 	case x.First == x.Last:
-		return slices.Delete(r, at, at+1), none
+		return slices.Delete(r, pos, pos+1), none
 	case i == x.First:
-		r[at].First++
+		r[pos].First++
 	case i == x.Last:
-		r[at].Last--
+		r[pos].Last--
 	default:
-		r[at].Last = i - 1
+		r[pos].Last = i - 1
 		if len(r) >= MaxErrorRanges {
 			return r, sheaf.Range{First: i + 1, Last: x.Last}
 		}
-		return slices.Insert(r, at+1, sheaf.Range{First: i + 1, Last: x.Last}), none
+		return slices.Insert(r, pos+1, sheaf.Range{First: i + 1, Last: x.Last}), none
 	}
 	return r, none
 }

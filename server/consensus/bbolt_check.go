@@ -31,7 +31,7 @@ const (
 var native = binary.NativeEndian
 
 // errPages is wrapped by every error of checkPages.
-var errPages = errors.New("its pages contradict each other")
+var errPages = errors.New("its pages are inconsistent")
 
 func pageError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errPages, fmt.Sprintf(format, args...))
@@ -79,11 +79,11 @@ type pageReader struct {
 	seen     []bool // pages of the tree visited so far
 }
 
-func (p *pageReader) read(b []byte, at int64) error {
-	if at < 0 || at+int64(len(b)) > p.size {
+func (p *pageReader) read(b []byte, offset int64) error {
+	if offset < 0 || offset+int64(len(b)) > p.size {
 		return pageError("the file ends at byte %d, within a page", p.size)
 	}
-	_, err := p.f.ReadAt(b, at)
+	_, err := p.f.ReadAt(b, offset)
 	if errors.Is(err, io.EOF) {
 		return pageError("the file ends within a page")
 	}
@@ -112,7 +112,7 @@ func (p *pageReader) meta(number uint64) ([]byte, error) {
 // tree checks the pages below number. wantFirst is the first key according to the parent page.
 func (p *pageReader) tree(number uint64, root bool, depth int, wantFirst []byte) error {
 	if number < 2 || number >= p.end || depth > maxTreeDepth {
-		return pageError("page %d lies outside of 2 to %d", number, p.end)
+		return pageError("page %d is outside the range 2 to %d", number, p.end)
 	}
 	head := make([]byte, pageHeader)
 	if err := p.read(head, int64(number)*p.pageSize); err != nil {
@@ -151,16 +151,16 @@ func (p *pageReader) page(b []byte, name string, root bool, depth int, wantFirst
 	}
 	var previous []byte
 	for i := range count {
-		at := pageHeader + i*elementSize
-		e := b[at : at+elementSize]
+		offset := pageHeader + i*elementSize
+		e := b[offset : offset+elementSize]
 		var pos, ksize, vsize uint32
 		if flags == branchPage {
 			pos, ksize = native.Uint32(e), native.Uint32(e[4:])
 		} else {
 			pos, ksize, vsize = native.Uint32(e[4:]), native.Uint32(e[8:]), native.Uint32(e[12:])
 		}
-		if at+int(pos) != data || ksize == 0 || int64(data)+int64(ksize)+int64(vsize) > int64(len(b)) {
-			return pageError("element %d of %s does not lie behind the one before", i, name)
+		if offset+int(pos) != data || ksize == 0 || int64(data)+int64(ksize)+int64(vsize) > int64(len(b)) {
+			return pageError("element %d of %s does not follow the previous one", i, name)
 		}
 		key, value := b[data:data+int(ksize)], b[data+int(ksize):data+int(ksize)+int(vsize)]
 		data += int(ksize) + int(vsize)
@@ -180,7 +180,7 @@ func (p *pageReader) element(flags uint16, e, key, value []byte, name string, ro
 	case flags == branchPage:
 		return p.tree(native.Uint64(e[8:]), root, depth+1, key)
 	case native.Uint32(e) > bucketFlag || (native.Uint32(e) == bucketFlag) != root:
-		return pageError("%s has a bucket where a value belongs, or the other way", name)
+		return pageError("%s has a bucket where a value belongs, or vice versa", name)
 	case !root:
 		return nil
 	case string(key) != "logs" && string(key) != "conf" || len(value) < bucketHeader:
@@ -188,7 +188,7 @@ func (p *pageReader) element(flags uint16, e, key, value []byte, name string, ro
 	case native.Uint64(value) != 0:
 		return p.tree(native.Uint64(value), false, depth+1, nil)
 	case len(value) < bucketHeader+pageHeader:
-		return pageError("bucket %q in %s is cut off", key, name)
+		return pageError("bucket %q in %s is truncated", key, name)
 	}
 	return p.page(value[bucketHeader:], fmt.Sprintf("bucket %q in %s", key, name), false, depth+1, nil)
 }

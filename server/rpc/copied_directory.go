@@ -31,7 +31,7 @@ func checkStaleCopy(old *state.Node, n *sheaf.Node, req *wire.RegisterRequest) e
 	}
 	return sheaf.Denied.Errorf("the data directory is an older copy of that of node %s, which is %s at %s", n.ID, old.Name, old.Address).
 		WithField("data_dir").
-		WithHint("give this agent an empty data directory; if the other machine is gone for good, run `agent node adopt` here")
+		WithHint("give this agent an empty data directory; if the other machine is permanently lost, run `agent node adopt` here")
 }
 
 // markCopied records that an agent elsewhere uses the node's current session. Either somebody copied the directory of the
@@ -56,13 +56,14 @@ func (s *session) fenceCopy(ctx context.Context) error {
 	if !copied || n == nil {
 		return nil
 	}
-	text, err := json.Marshal(n.Node)
+	data, err := json.Marshal(n.Node)
 	if err != nil {
 		return fmt.Errorf("describe node %s: %w", s.node, err)
 	}
-	h.Logger.Warn("refusing a copy of a node's data directory that is in use elsewhere", "node", n.ID, "name", n.Name, "address", n.Address)
+	h.Logger.Warn("rejecting a copy of a node's data directory that is in use elsewhere", "node", n.ID, "name", n.Name,
+		"address", n.Address)
 	if _, err := h.propose(ctx,
-		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: text, BootId: s.boot}}}); err != nil {
+		&fsm.Command{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: data, BootId: s.boot}}}); err != nil {
 		return fmt.Errorf("register node %s again: %w", s.node, err)
 	}
 	h.CloseOutdated(s.node)

@@ -96,10 +96,7 @@ func (s *Snapshot) UndeliveredNotices(namespace, job string) string {
 
 // Notification returns a notice for reading, or nil.
 func (t *Txn) Notification(number uint64) *Notice {
-	row, err := t.mem.First(tableNotifications, byID, notificationKey(number))
-	must(err)
-	n, _ := row.(*Notice)
-	return n
+	return firstIn[*Notice](t, tableNotifications, byID, notificationKey(number))
 }
 
 // CountNotifications returns the number of notices.
@@ -107,14 +104,11 @@ func (t *Txn) CountNotifications() int { return t.meta.Notifications.Stored }
 
 // OldestNotification returns the oldest notice for reading, or nil.
 func (t *Txn) OldestNotification() *Notice {
-	row, err := t.mem.First(tableNotifications, byID+"_prefix", []byte(nil))
-	must(err)
-	n, _ := row.(*Notice)
-	return n
+	return firstIn[*Notice](t, tableNotifications, byID+"_prefix", []byte(nil))
 }
 
 // AllNotifications returns all notices for reading, oldest first.
-func (t *Txn) AllNotifications() []*Notice { return all[*Notice](t, tableNotifications) }
+func (t *Txn) AllNotifications() []*Notice { return listIn[*Notice](t, tableNotifications, byID, nil) }
 
 // PutNotification stores n. The caller must not change n afterwards. A new notice gets its number.
 func (t *Txn) PutNotification(n *Notice) {

@@ -29,7 +29,7 @@ func (s *step) text(t storedText) string {
 	return t.current
 }
 
-func (s *step) lostTooOften(why string) string { return s.text(textLostTooOften) + why }
+func (s *step) lostTooOften(reason string) string { return s.text(textLostTooOften) + reason }
 
 // lostOnClient returns a loss that a client reported. Its message may be empty.
 func (s *step) lostOnClient(message string) endLoss {

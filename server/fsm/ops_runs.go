@@ -17,18 +17,18 @@ func (s *step) bindToNodes(r *state.Run) error {
 	if r.Job.Split != nil {
 		return sheaf.Invalid.New(`a job of type "ops" has no split: it runs once on every node`).WithField("split")
 	}
-	able := s.feasibleNodes(r.Job)
-	if len(able) == 0 {
+	feasible := s.feasibleNodes(r.Job)
+	if len(feasible) == 0 {
 		return sheaf.Conflict.New(`no node can run the job now, and a job of type "ops" runs on the nodes that can when it is submitted`).
 			WithField("type").WithHint("agent job plan says what each node lacks")
 	}
-	if len(able) > sheaf.MaxPartitions {
-		return sheaf.TooLarge.Errorf("%d nodes can run it", len(able)).WithField("type").WithLimit(fmt.Sprint(sheaf.MaxPartitions))
+	if len(feasible) > sheaf.MaxPartitions {
+		return sheaf.TooLarge.Errorf("%d nodes can run it", len(feasible)).WithField("type").WithLimit(fmt.Sprint(sheaf.MaxPartitions))
 	}
-	for _, n := range able {
+	for _, n := range feasible {
 		r.Nodes = append(r.Nodes, s.Node(n.ID).Number)
 	}
-	r.Partitions = table.New(len(able))
+	r.Partitions = table.New(len(feasible))
 	return nil
 }
 
@@ -64,7 +64,7 @@ func (s *step) spareParallelism(r *state.RunTxn) int {
 
 // failBound fails the partition of an ops run that is bound to the given node, if it is not over. The partition must
 // have no valid attempt.
-func (s *step) failBound(r *state.RunTxn, n *state.Node, kind sheaf.FailureKind, why string) {
+func (s *step) failBound(r *state.RunTxn, n *state.Node, kind sheaf.FailureKind, reason string) {
 	i := r.PartitionFor(n.Number)
 	if i < 0 || r.Stopping() || r.Status.Terminal() {
 		return
@@ -76,6 +76,6 @@ func (s *step) failBound(r *state.RunTxn, n *state.Node, kind sheaf.FailureKind,
 	}
 	row.State, row.Failure, row.ExitCode, row.StartedMs, row.Node = sheaf.PartitionFailed, kind, -1, 0, n.Number
 	t.Set(i, row)
-	r.Failed(i, state.ErrorItem{Kind: kind, ExitCode: -1, Message: why})
+	r.Failed(i, state.ErrorItem{Kind: kind, ExitCode: -1, Message: reason})
 	s.applyFailurePolicy(r, "")
 }

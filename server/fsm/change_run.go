@@ -18,18 +18,18 @@ func (s *step) changeRun(c *ChangeRun) error {
 		return sheaf.Invalid.Errorf("parallelism is %d", *c.Parallelism).WithField("parallelism").
 			WithLimitf("0 (no limit) to %d", sheaf.MaxPartitions)
 	}
-	to := r.Adjusted
+	adjustments := r.Adjusted
 	if c.Held != nil {
-		to.Paused = *c.Held
+		adjustments.Paused = *c.Held
 	}
 	if c.Priority != nil {
-		to.Priority = int(*c.Priority)
+		adjustments.Priority = int(*c.Priority)
 	}
 	if c.Parallelism != nil {
 		n := int(*c.Parallelism)
-		to.Parallelism = &n
+		adjustments.Parallelism = &n
 	}
-	r.Change().Adjusted = to
+	r.Change().Adjusted = adjustments
 	s.reply.Status = r.Status
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 // LastAddress returns the address at which a data directory's server last ran, as the server itself recorded it, or ""
 // if unknown. If the address is different now, the directory was moved or copied.
 func LastAddress(dataDir, id string) string {
-	text, err := os.ReadFile(filepath.Join(dataDir, "raft", serversName))
+	data, err := os.ReadFile(filepath.Join(dataDir, "raft", serversName))
 	var peers []Peer
-	if err != nil || json.Unmarshal(text, &peers) != nil {
+	if err != nil || json.Unmarshal(data, &peers) != nil {
 		return ""
 	}
 	return peerAddress(peers, id)
@@ -32,12 +32,12 @@ func MarkCopy(dataDir, original string) error {
 		return err
 	}
 	defer lock.Close()
-	it, err := peekIdentity(dir)
+	identity, err := peekIdentity(dir)
 	if err != nil {
 		return err
 	}
-	it.CopyOf = original
-	if err := it.write(dataDir); err != nil {
+	identity.CopyOf = original
+	if err := identity.write(dataDir); err != nil {
 		return err
 	}
 	return copiedDirError(dataDir, original)
@@ -59,12 +59,12 @@ func (n *Node) isStaleCopy(ctx context.Context, m Member) (bool, error) {
 	if i < 0 || servers[i].LastIndex == 0 {
 		return false, nil
 	}
-	is, err := n.config.Stats(ctx, m.Address)
+	stats, err := n.config.Stats(ctx, m.Address)
 	if err != nil {
 		return false, err
 	}
-	if is.LastIndex == 0 {
+	if stats.LastIndex == 0 {
 		return false, sheaf.Unavailable.Errorf("server %s at %s is starting", m.ID, m.Address)
 	}
-	return is.LastIndex < servers[i].LastIndex, nil
+	return stats.LastIndex < servers[i].LastIndex, nil
 }

@@ -12,10 +12,10 @@ func (d *deriver) notification(before, after *state.Notice) {
 	if before == nil || after == nil || before.LastError == after.LastError && before.Abandoned == after.Abandoned {
 		return
 	}
-	what := "NotificationFailed"
+	eventType := "NotificationFailed"
 	if after.Abandoned {
-		what = "NotificationDropped"
+		eventType = "NotificationDropped"
 	}
-	d.add(sheaf.Event{Topic: sheaf.TopicRun, Type: what, Key: cmp.Or(string(after.Run), after.Job), Job: after.Job,
+	d.add(sheaf.Event{Topic: sheaf.TopicRun, Type: eventType, Key: cmp.Or(string(after.Run), after.Job), Job: after.Job,
 		Namespace: after.Namespace, Reason: after.LastError})
 }

@@ -61,12 +61,12 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 	mem := s.db.Txn(false)
 	var after []*Run
 	for _, name := range job.After {
-		before := s.Run(sheaf.RunID(name))
-		if before == nil || before.Job.Namespace != job.Namespace {
-			before = s.LatestRun(job.Namespace, name)
+		dependency := s.Run(sheaf.RunID(name))
+		if dependency == nil || dependency.Job.Namespace != job.Namespace {
+			dependency = s.LatestRun(job.Namespace, name)
 		}
-		if before != nil {
-			after = append(after, before)
+		if dependency != nil {
+			after = append(after, dependency)
 		}
 	}
 	reads, err := resolveReads(mem, &job, after, level.Newest)
@@ -82,11 +82,11 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 func resolveReads(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32) ([]sheaf.RunID, error) {
 	var reads []sheaf.RunID
 	for i, in := range job.Inputs {
-		of, output, ok := sheaf.CutResult(in.Source)
+		name, output, ok := sheaf.CutResult(in.Source)
 		if !ok {
 			continue
 		}
-		r, err := resolveResult(mem, job.Namespace, of, after)
+		r, err := resolveResult(mem, job.Namespace, name, after)
 		if r != nil && r.Share != nil && logLevel >= level.Recovery {
 			err = sheaf.Invalid.Errorf("cannot read the result of run %s here: only its home, region %s, has it", r.ID, r.Share.Home).
 				WithHintf("submit this job with -region %s, or publish that result and read it from there", r.Share.Home)
@@ -105,13 +105,13 @@ func resolveReads(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32)
 
 // resolveResult finds the run that a name refers to: a run that the job comes after, or else the run with that ID, or else
 // the newest complete run of the job with that name. With an error it returns the run that the error is about.
-func resolveResult(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *sheaf.Error) {
+func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run) (*Run, *sheaf.Error) {
 	for _, r := range after {
-		if r != nil && (string(r.ID) == of || r.Job.Name == of) {
+		if r != nil && (string(r.ID) == name || r.Job.Name == name) {
 			return r, nil
 		}
 	}
-	row, err := mem.First(tableRuns, byID, nameKey(sheaf.RunID(of)))
+	row, err := mem.First(tableRuns, byID, nameKey(sheaf.RunID(name)))
 	must(err)
 	if r, _ := row.(*Run); r != nil && r.Job.Namespace == namespace {
 		if !r.Complete() && len(r.Job.Results()) > 0 {
@@ -120,7 +120,7 @@ func resolveResult(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *s
 		}
 		return r, nil
 	}
-	it, err := mem.GetReverse(tableRuns, byJob+"_prefix", jobKey(namespace, of))
+	it, err := mem.GetReverse(tableRuns, byJob+"_prefix", jobKey(namespace, name))
 	must(err)
 	var latest *Run
 	for row := it.Next(); row != nil; row = it.Next() {
@@ -136,10 +136,10 @@ func resolveResult(mem *memdb.Txn, namespace, of string, after []*Run) (*Run, *s
 		return latest, nil // it has no outputs to read
 	}
 	if latest != nil {
-		return latest, sheaf.Invalid.Errorf("job %q has no complete result yet: its latest run, %s, is %s", of, latest.ID, latest.Status).
-			WithHintf("wait for it, or write after = [%q]", of)
+		return latest, sheaf.Invalid.Errorf("job %q has no complete result yet: its latest run, %s, is %s", name, latest.ID, latest.Status).
+			WithHintf("wait for it, or write after = [%q]", name)
 	}
-	return nil, sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to read a result from", of, namespace).
+	return nil, sheaf.Invalid.Errorf("there is no run or job %q in namespace %q to read a result from", name, namespace).
 		WithHint("run that job first")
 }
 
@@ -187,9 +187,9 @@ func (s *Snapshot) runsBeingRead() map[sheaf.RunID]bool {
 }
 
 // MayRead reports whether a node has an execution of a run that reads the result of another run.
-func (s *Snapshot) MayRead(node uint32, of sheaf.RunID) bool {
+func (s *Snapshot) MayRead(node uint32, name sheaf.RunID) bool {
 	for r := range s.LiveRuns() {
-		if slices.Contains(r.Reads, of) && s.AssignedOn(r, node) > 0 {
+		if slices.Contains(r.Reads, name) && s.AssignedOn(r, node) > 0 {
 			return true
 		}
 	}

@@ -82,23 +82,23 @@ func (s *step) notifyLate(before, after *state.Standing, c *StartStanding, faile
 		return
 	}
 	n := state.Notice{ScheduledMs: c.DueMs}
-	var why []string
+	var reason []string
 	for _, k := range after.Skipped {
 		if !slices.Contains(before.Skipped, k) {
-			why = append(why, "skipped: "+k.Reason)
+			reason = append(reason, "skipped: "+k.Reason)
 		}
 	}
 	if after.Run != before.Run {
 		n.Run, n.Status = after.Run, sheaf.RunPending
 		if c.LateMs > 0 {
 			n.ScheduledMs = c.LateMs
-			why = append(why, "made up for late")
+			reason = append(reason, "made up for late")
 		} else if live := s.LiveRunsStartedBy(before); len(live) > 0 {
-			why = append(why, fmt.Sprintf("run %s was unfinished", live[0]))
+			reason = append(reason, fmt.Sprintf("run %s was unfinished", live[0]))
 		}
 	}
-	if len(why) > 0 {
-		n.Message = truncate(strings.Join(why, "; "), maxMessage)
+	if len(reason) > 0 {
+		n.Message = truncate(strings.Join(reason, "; "), maxMessage)
 		events := []string{sheaf.NotifyLate}
 		if failed {
 			events = []string{sheaf.NotifyFailed, sheaf.NotifyLate}
@@ -109,14 +109,14 @@ func (s *step) notifyLate(before, after *state.Standing, c *StartStanding, faile
 
 // notify queues n for each receiver of a job that asks for one of the events. Each gets the first of them.
 func (s *step) notify(job *sheaf.Job, n state.Notice, events ...string) {
-	for _, to := range job.Notify {
-		at := slices.IndexFunc(events, func(e string) bool { return slices.Contains(to.On, e) })
-		if at < 0 {
+	for _, receiver := range job.Notify {
+		i := slices.IndexFunc(events, func(e string) bool { return slices.Contains(receiver.On, e) })
+		if i < 0 {
 			continue
 		}
 		x := n
-		x.Event, x.Namespace, x.Job, x.QueuedMs = events[at], jobNamespace(job), job.Name, s.TimeMs()
-		x.URLSecret, x.KeySecret = to.URLSecret, to.KeySecret
+		x.Event, x.Namespace, x.Job, x.QueuedMs = events[i], jobNamespace(job), job.Name, s.TimeMs()
+		x.URLSecret, x.KeySecret = receiver.URLSecret, receiver.KeySecret
 		s.PutNotification(&x)
 	}
 	for s.CountNotifications() > maxNotifications {
@@ -148,18 +148,18 @@ func (s *step) recordFailedGeneration(r *state.Run) {
 // confirmNotices removes notices that were delivered, and records problems with others.
 func (s *step) confirmNotices(c *ConfirmNotices) error {
 	if s.Level() < level.Starts {
-		return refuse(sheaf.Conflict, "notices need level %d of the log, and it is at level %d", level.Starts, s.Level())
+		return sheaf.Conflict.Errorf("notices need level %d of the log, and it is at level %d", level.Starts, s.Level())
 	}
-	var taken []*state.Notice
+	var delivered []*state.Notice
 	for _, number := range c.Delivered {
 		if n := s.Notification(number); n != nil {
 			s.DeleteNotification(n)
-			taken = append(taken, n)
+			delivered = append(delivered, n)
 		}
 	}
-	if len(taken) > 0 { // their receivers work again
+	if len(delivered) > 0 { // their receivers work again
 		for _, n := range s.AllNotifications() {
-			if n.Abandoned && slices.ContainsFunc(taken, n.SameReceiver) {
+			if n.Abandoned && slices.ContainsFunc(delivered, n.SameReceiver) {
 				s.DeleteNotification(n)
 			}
 		}

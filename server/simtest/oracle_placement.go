@@ -61,8 +61,8 @@ func (o *oracle) checkOpsBinding(p *fsm.Placement, e *wire.Executions) {
 	}
 	each(e, func(x execution) {
 		o.w.out.Ops++
-		if was, ok := nodes[p.Node]; ok && was != x.partition {
-			o.w.fail("%v is placed on %s, which has partition %d of the run", x, p.Node, was)
+		if old, ok := nodes[p.Node]; ok && old != x.partition {
+			o.w.fail("%v is placed on %s, which has partition %d of the run", x, p.Node, old)
 		}
 		for node, partition := range nodes {
 			if partition == x.partition && node != p.Node {

@@ -13,7 +13,7 @@ func TestUnchanged(t *testing.T) {
 	outputs := func(merge string) []sheaf.Output {
 		return []sheaf.Output{{Name: "o", Path: "/o", Merge: merge, OnConflict: sheaf.ConflictError}}
 	}
-	whole := []Taken{{First: 0, Count: n, Maker: 0, MadeAs: 0}}
+	all := []Taken{{First: 0, Count: n, Maker: 0, MadeAs: 0}}
 	mixed := []Taken{{First: 10, Count: 90, Maker: 0, MadeAs: 10}, {First: 100, Count: 50, Maker: 0, MadeAs: 120}}
 	for name, c := range map[string]struct {
 		first  func(r *Run) // the run that made all outputs, "first"
@@ -24,7 +24,7 @@ func TestUnchanged(t *testing.T) {
 	}{
 		"the run that made all": {want: "first"},
 		"one that took over all as well": {second: func(r *Run) {
-			r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: whole}
+			r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all}
 		}, want: "second"},
 		"one that made all, and nobody has it": {second: func(*Run) {}, want: "first"},
 		"one that took over some, as the last": {
@@ -53,7 +53,7 @@ func TestUnchanged(t *testing.T) {
 		"its node is down":      {node: sheaf.NodeDown},
 		"the result's node is gone, and an older one is not": {
 			second: func(r *Run) {
-				r.Reuse, r.Result.Node = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: whole}, 9
+				r.Reuse, r.Result.Node = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all}, 9
 			}, want: "first"},
 	} {
 		s := New(&MemoryChunks{})
@@ -97,12 +97,12 @@ func TestUnchanged(t *testing.T) {
 		put("first", sheaf.PartitionSucceeded, first)
 		put("second", sheaf.PartitionSucceeded, c.second)
 		put("last", sheaf.PartitionReused, func(r *Run) {
-			r.Status, r.Result, r.Reuse = sheaf.RunMerging, Result{}, Reuse{Makers: []sheaf.RunID{"first"}, Ranges: whole}
+			r.Status, r.Result, r.Reuse = sheaf.RunMerging, Result{}, Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all}
 			if c.last != nil {
 				c.last(r)
 			}
 		})
-		put("later", sheaf.PartitionSucceeded, func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: whole} })
+		put("later", sheaf.PartitionSucceeded, func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all} })
 		snap, got := s.Snapshot(), sheaf.RunID("")
 		if x := snap.Unchanged(snap.Run("last")); x != nil {
 			got = x.ID

@@ -71,9 +71,9 @@ func (s *step) withdrawResult(r *state.Run) {
 }
 
 // skipResult records that no run of x reads a result. It changes x, which must be a copy.
-func (s *step) skipResult(x *state.Standing, run sheaf.RunID, why string) {
+func (s *step) skipResult(x *state.Standing, run sheaf.RunID, reason string) {
 	x.Unread = without(x.Unread, run)
-	x.Skip(s.TimeMs(), truncate(fmt.Sprintf("the result of run %s was not read: %s", run, why), maxMessage))
+	x.Skip(s.TimeMs(), truncate(fmt.Sprintf("the result of run %s was not read: %s", run, reason), maxMessage))
 }
 
 // markRead notes that the results of these runs are handled.

@@ -61,9 +61,9 @@ func (d *coroutine) next() {
 	w := d.w
 	select {
 	case d.pending = <-d.requests:
-		effect, before, behind := d.pending.effect, w.latency(), w.latency()
-		d.injectFault(&before, &behind)
-		w.after(before, func() { // even if the client is gone by then
+		effect, requestDelay, responseDelay := d.pending.effect, w.latency(), w.latency()
+		d.injectFault(&requestDelay, &responseDelay)
+		w.after(requestDelay, func() { // even if the client is gone by then
 			err := error(errNoResponse)
 			if !w.bucket.unresponsive {
 				err = effect()
@@ -71,7 +71,7 @@ func (d *coroutine) next() {
 			if !w.faultsStopped && w.chance(15) {
 				err = errNoResponse
 			}
-			w.after(behind, func() { d.respond(err) })
+			w.after(responseDelay, func() { d.respond(err) })
 		})
 	case <-d.ended:
 		d.cancel()
@@ -83,7 +83,7 @@ func (d *coroutine) next() {
 }
 
 // injectFault may cause a fault during a request.
-func (d *coroutine) injectFault(before, behind *int64) {
+func (d *coroutine) injectFault(requestDelay, responseDelay *int64) {
 	w := d.w
 	if w.faultsStopped {
 		return
@@ -96,16 +96,16 @@ func (d *coroutine) injectFault(before, behind *int64) {
 			}
 		})
 	case 2, 3: // it hangs for so long that the leader gives it up and others take over
-		stands, c := w.between(leaseMs, 4*leaseMs), d.c
+		stallMs, c := w.between(leaseMs, 4*leaseMs), d.c
 		c.partitioned = true
 		if c.stream != nil {
 			c.stream.cut()
 		}
-		w.after(stands, func() { c.partitioned = false })
+		w.after(stallMs, func() { c.partitioned = false })
 		if w.chance(2) {
-			*before += stands
+			*requestDelay += stallMs
 		} else {
-			*behind += stands
+			*responseDelay += stallMs
 		}
 	case 4: // the bucket does not respond
 		w.bucket.unresponsive = true
@@ -120,9 +120,9 @@ func (d *coroutine) respond(err error) {
 	if d.ctx.Err() != nil {
 		err = d.ctx.Err()
 	}
-	ask := d.pending
+	req := d.pending
 	d.pending = nil
-	ask.response <- err
+	req.response <- err
 	d.next()
 }
 
@@ -144,10 +144,10 @@ func (d *coroutine) abandon() {
 
 // request sends a request to the bucket, and repeats it up to tries times if there is no answer.
 func (d *coroutine) request(effect func() error) error {
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		x := &bucketRequest{effect: effect, response: make(chan error)}
 		d.requests <- x
-		if err := <-x.response; try == maxAttempts || !errors.Is(err, errNoResponse) {
+		if err := <-x.response; attempt == maxAttempts || !errors.Is(err, errNoResponse) {
 			return err
 		}
 	}

@@ -188,7 +188,8 @@ func (instantLog) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 // TestBatchDelay: clients gather results for longer the more clients there are, so that the leader's message rate stays
 // the same.
 func TestBatchDelay(t *testing.T) {
-	for clients, want := range map[int]time.Duration{1: minBatchDelay, 500: minBatchDelay, 1000: 500 * time.Millisecond, 100_000: maxBatchDelay} {
+	for clients, want := range map[int]time.Duration{1: minBatchDelay, 500: minBatchDelay, 1000: 500 * time.Millisecond,
+		100_000: maxBatchDelay} {
 		if got := batchDelay(clients); got != want {
 			t.Errorf("%d clients gather for %v, want %v", clients, got, want)
 		}

@@ -46,13 +46,13 @@ func reopen(t *testing.T, dir string) ([][]byte, error) {
 
 // nonzeroOffsets returns the positions of the nonzero bytes of b, where a flipped bit can matter.
 func nonzeroOffsets(b []byte) []int {
-	var at []int
+	var offsets []int
 	for i, c := range b {
 		if c != 0 {
-			at = append(at, i)
+			offsets = append(offsets, i)
 		}
 	}
-	return at
+	return offsets
 }
 
 // A flipped byte anywhere in the log file is either reported or has no effect. It never causes a crash, or different
@@ -60,58 +60,58 @@ func nonzeroOffsets(b []byte) []int {
 func TestFlippedBytesOfTheLog(t *testing.T) {
 	t.Parallel() // it waits for the disk
 	dir, log, want := writeLog(t, 120)
-	sound, err := os.ReadFile(log)
+	intact, err := os.ReadFile(log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	page := os.Getpagesize()
 	rng := rand.New(rand.NewPCG(1, 2))
-	places := nonzeroOffsets(sound)
-	at := []int{0, 8, 10, 12, 16, 20, 40, 60, 72, page, page + 16, page + 60} // the meta pages
+	candidates := nonzeroOffsets(intact)
+	offsets := []int{0, 8, 10, 12, 16, 20, 40, 60, 72, page, page + 16, page + 60} // the meta pages
 	for range 80 {
-		at = append(at, places[rng.IntN(len(places))])
+		offsets = append(offsets, candidates[rng.IntN(len(candidates))])
 	}
-	for p := 2; p*page < len(sound); p++ { // header and first elements of each page
+	for p := 2; p*page < len(intact); p++ { // header and first elements of each page
 		for _, off := range []int{0, 8, 10, 12, 16, 20, 24, 28} {
-			if i := p*page + off; sound[i] != 0 || p < 6 {
-				at = append(at, i)
+			if i := p*page + off; intact[i] != 0 || p < 6 {
+				offsets = append(offsets, i)
 			}
 		}
-		if len(at) > 200 {
+		if len(offsets) > 200 {
 			break
 		}
 	}
-	named := 0
-	for _, i := range at {
-		broken := bytes.Clone(sound)
-		broken[i] ^= 1 << rng.IntN(8)
-		if err := os.WriteFile(log, broken, 0o600); err != nil {
+	detected := 0
+	for _, i := range offsets {
+		corrupted := bytes.Clone(intact)
+		corrupted[i] ^= 1 << rng.IntN(8)
+		if err := os.WriteFile(log, corrupted, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		got, err := reopen(t, dir)
 		switch {
 		case errors.Is(err, consensus.ErrCorrupt):
-			named++
+			detected++
 		case err != nil:
 			t.Fatalf("byte %d flipped: %v, want a damaged store", i, err)
 		case len(got) < len(want) || fmt.Sprint(got[:len(want)]) != fmt.Sprint(want):
 			t.Fatalf("byte %d flipped: %d commands came back instead of %d, and no error", i, len(got), len(want))
 		}
 	}
-	if named < 50 {
-		t.Errorf("only %d of %d flips were noticed: the test flips bytes that nothing uses", named, len(at))
+	if detected < 50 {
+		t.Errorf("only %d of %d flips were noticed: the test flips bytes that nothing uses", detected, len(offsets))
 	}
 }
 
 func TestTruncatedLog(t *testing.T) {
 	dir, log, _ := writeLog(t, 120)
-	sound, err := os.ReadFile(log)
+	intact, err := os.ReadFile(log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	end := nonzeroOffsets(sound)[len(nonzeroOffsets(sound))-1]
+	end := nonzeroOffsets(intact)[len(nonzeroOffsets(intact))-1]
 	for _, n := range []int{0, 1, 100, 4096, 4097, 8192, 16384, end / 2, end - 4096} {
-		if err := os.WriteFile(log, sound[:n], 0o600); err != nil {
+		if err := os.WriteFile(log, intact[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
@@ -152,25 +152,25 @@ func TestCorruptSnapshot(t *testing.T) {
 	newest := found[1]
 	// Entries appended during a snapshot must not trigger the next one: it would be redundant, and the log would go
 	// back beyond both.
-	const between = 16 << 20 / (60 << 10)
-	if a, b := snapshotIndex(t, found[0]), snapshotIndex(t, newest); b-a < between {
-		t.Fatalf("the second snapshot was taken %d entries after the first; %d of 60 kB call for one", b-a, between)
+	const minGap = 16 << 20 / (60 << 10)
+	if a, b := snapshotIndex(t, found[0]), snapshotIndex(t, newest); b-a < minGap {
+		t.Fatalf("the second snapshot was taken %d entries after the first; %d of 60 kB call for one", b-a, minGap)
 	}
-	sound, err := os.ReadFile(newest)
+	intact, err := os.ReadFile(newest)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, i := range []int{0, 22, 24, 30, 200, len(sound) / 2, len(sound) - 1} {
-		broken := bytes.Clone(sound)
-		broken[i] ^= 4
-		if err := os.WriteFile(newest, broken, 0o600); err != nil {
+	for _, i := range []int{0, 22, 24, 30, 200, len(intact) / 2, len(intact) - 1} {
+		corrupted := bytes.Clone(intact)
+		corrupted[i] ^= 4
+		if err := os.WriteFile(newest, corrupted, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) && !errors.Is(err, consensus.ErrForeign) {
 			t.Errorf("byte %d flipped: %v", i, err)
 		}
 	}
-	later := bytes.Replace(sound, []byte("sheaf-raft-snapshot 1"), []byte("sheaf-raft-snapshot 2"), 1)
+	later := bytes.Replace(intact, []byte("sheaf-raft-snapshot 1"), []byte("sheaf-raft-snapshot 2"), 1)
 	if err := os.WriteFile(newest, later, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -180,22 +180,22 @@ func TestCorruptSnapshot(t *testing.T) {
 	if after, err := os.ReadFile(newest); err != nil || !bytes.Equal(after, later) {
 		t.Errorf("a newer version's snapshot was touched: %v", err)
 	}
-	for _, n := range []int{0, 10, 40, len(sound) - 1} {
-		if err := os.WriteFile(newest, sound[:n], 0o600); err != nil {
+	for _, n := range []int{0, 10, 40, len(intact) - 1} {
+		if err := os.WriteFile(newest, intact[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
 			t.Errorf("cut to %d bytes: %v", n, err)
 		}
 	}
-	newer := bytes.Replace(sound, []byte("snapshot 1\n"), []byte("snapshot 2\n"), 1)
+	newer := bytes.Replace(intact, []byte("snapshot 1\n"), []byte("snapshot 2\n"), 1)
 	if err := os.WriteFile(newest, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrForeign) || errors.Is(err, consensus.ErrCorrupt) {
 		t.Errorf("of a newer version: %v", err)
 	}
-	if after, err := os.ReadFile(newest); err != nil || !bytes.Equal(after, newer) || bytes.Equal(newer, sound) {
+	if after, err := os.ReadFile(newest); err != nil || !bytes.Equal(after, newer) || bytes.Equal(newer, intact) {
 		t.Errorf("the snapshot of a newer version was changed: %v", err)
 	}
 	if err := os.Remove(newest); err != nil {
@@ -204,7 +204,7 @@ func TestCorruptSnapshot(t *testing.T) {
 	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
 		t.Errorf("removed: %v", err)
 	}
-	if err := os.WriteFile(newest, sound, 0o600); err != nil {
+	if err := os.WriteFile(newest, intact, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := reopen(t, dir); err != nil || len(got) != applied {

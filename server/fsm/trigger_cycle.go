@@ -14,16 +14,16 @@ func (s *step) triggerCycle(job *sheaf.Job) []string {
 	seen := map[string]bool{}
 	var search func(x *sheaf.Job) []string
 	search = func(x *sheaf.Job) []string {
-		for _, of := range x.Follows() {
-			if of == job.Name {
-				return []string{of, x.Name}
+		for _, followed := range x.Follows() {
+			if followed == job.Name {
+				return []string{followed, x.Name}
 			}
-			if seen[of] {
+			if seen[followed] {
 				continue
 			}
-			seen[of] = true
-			if before := s.Standing(jobNamespace(job), of); before != nil {
-				if found := search(before.Job()); found != nil {
+			seen[followed] = true
+			if upstream := s.Standing(jobNamespace(job), followed); upstream != nil {
+				if found := search(upstream.Job()); found != nil {
 					return append(found, x.Name)
 				}
 			}
@@ -34,14 +34,14 @@ func (s *step) triggerCycle(job *sheaf.Job) []string {
 }
 
 // cycleError refuses a circle of jobs.
-func cycleError(circle []string) error {
+func cycleError(cycle []string) error {
 	e := &sheaf.Error{Class: sheaf.Invalid, Field: "trigger.on_change",
 		Hint: "leave one of these inputs out of on_change: it is still read"}
-	if len(circle) == 2 {
-		e.Msg = fmt.Sprintf("job %q would start itself without end: its own result is an input that triggers it", circle[0])
+	if len(cycle) == 2 {
+		e.Msg = fmt.Sprintf("job %q would start itself without end: its own result is an input that triggers it", cycle[0])
 		return e
 	}
-	names := slices.Clone(circle)
+	names := slices.Clone(cycle)
 	for i := range names {
 		names[i] = fmt.Sprintf("%q", names[i])
 	}

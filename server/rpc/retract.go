@@ -21,26 +21,26 @@ func (h *Hub) RunChanged(run sheaf.RunID) {
 // Retract takes back at most `most` executions of a run that a node has not started. It frees unsent executions at
 // once. For the others it asks the client, and frees them when the client confirms. Without an open session it takes
 // back only the unsent ones.
-func (h *Hub) TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, most int) error {
+func (h *Hub) TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error {
 	snap := h.Snapshot()
 	r, n := snap.Run(run), snap.Node(node)
-	if r == nil || n == nil || most <= 0 {
+	if r == nil || n == nil || limit <= 0 {
 		return nil
 	}
 	h.mu.Lock()
 	waiting := h.core.Waiting(node)
-	free := h.core.Withdraw(node, run, n.Session, most)
-	most -= waiting - h.core.Waiting(node)
-	if s := h.sessions[node]; s != nil && s.open && most > 0 {
-		if t := h.core.Retract(node, run, r.Generation, uint32(most)); t != nil {
+	free := h.core.Withdraw(node, run, n.Session, limit)
+	limit -= waiting - h.core.Waiting(node)
+	if s := h.sessions[node]; s != nil && s.open && limit > 0 {
+		if t := h.core.Retract(node, run, r.Generation, uint32(limit)); t != nil {
 			s.enqueue(&wire.FromServer{Body: &wire.FromServer_TakeBack{TakeBack: t}})
 		}
 	}
 	h.mu.Unlock()
 	for _, c := range free {
 		if _, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: c}}); err != nil {
-			var refused *sheaf.Error
-			if errors.As(err, &refused) && (refused.Class == sheaf.NotFound || refused.Class == sheaf.Conflict) {
+			var rejection *sheaf.Error
+			if errors.As(err, &rejection) && (rejection.Class == sheaf.NotFound || rejection.Class == sheaf.Conflict) {
 				return nil // the session is over: the next one reconciles
 			}
 			return err

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrCorrupt is wrapped by every error about corrupted data on disk. The data is left unchanged.
-var ErrCorrupt = errors.New("damaged")
+var ErrCorrupt = errors.New("corrupt")
 
 // ErrForeign is wrapped if a data directory belongs to another cluster, region or server, or to a newer version. The
 // directory is left unchanged.
@@ -19,8 +19,8 @@ var ErrForeign = errors.New("not this server's data directory")
 var errChecksum = errors.New("it does not match its checksum")
 
 // corruptionError returns an error with the damaged part, its file and a remedy.
-func corruptionError(file, what string, cause error) error {
-	return sheaf.Internal.Errorf("the raft store is damaged: %s in %s", what, file).WithCause(fmt.Errorf("%w: %w", ErrCorrupt, cause)).
+func corruptionError(file, part string, cause error) error {
+	return sheaf.Internal.Errorf("the raft store is corrupt: %s in %s", part, file).WithCause(fmt.Errorf("%w: %w", ErrCorrupt, cause)).
 		WithField(file).
 		WithHint("if other servers are alive, run `agent operator raft reset -data-dir " + agentDataDir(file) +
 			"` and start this server: it gets the state from them; otherwise restore " + filepath.Join(agentDataDir(file), "server") +
@@ -44,7 +44,7 @@ func newerFormatError(dir string, format int) error {
 		WithHint("start the newer version; nothing in the directory was changed")
 }
 
-func foreignDirError(dir, why string) error {
-	return sheaf.Invalid.Errorf("data directory %s cannot be used: %s", dir, why).WithCause(ErrForeign).WithField("data_dir").
-		WithHint("name another data directory; nothing in this one was changed")
+func foreignDirError(dir, reason string) error {
+	return sheaf.Invalid.Errorf("data directory %s cannot be used: %s", dir, reason).WithCause(ErrForeign).WithField("data_dir").
+		WithHint("use another data directory; nothing in this one was changed")
 }

@@ -45,15 +45,15 @@ type resultPart struct {
 	session *session
 }
 
-func newCommitter(log Applier, applied func(*wire.Results, *wire.Answers), answer func([]resultPart, []*wire.Answers)) *committer {
-	return &committer{log: log, queue: make(chan resultPart, maxQueuedParts), onApplied: applied, sendAnswers: answer}
+func newCommitter(log Applier, applied func(*wire.Results, *wire.Answers), sendAnswers func([]resultPart, []*wire.Answers)) *committer {
+	return &committer{log: log, queue: make(chan resultPart, maxQueuedParts), onApplied: applied, sendAnswers: sendAnswers}
 }
 
 // add queues results that have passed CheckResults. It blocks while too many are in flight.
-func (c *committer) add(ctx context.Context, r *wire.Results, to *session) error {
+func (c *committer) add(ctx context.Context, r *wire.Results, sess *session) error {
 	for _, x := range splitResults(r) {
 		select {
-		case c.queue <- resultPart{x, proto.Size(x) + 8, to}:
+		case c.queue <- resultPart{x, proto.Size(x) + 8, sess}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -64,24 +64,24 @@ func (c *committer) add(ctx context.Context, r *wire.Results, to *session) error
 // run commits results until ctx ends, and then waits for the commits in flight.
 func (c *committer) run(ctx context.Context) error {
 	var batch []resultPart
-	bytes, underWay := 0, 0
+	bytes, inFlight := 0, 0
 	done := make(chan struct{}, maxCommitsInFlight)
 	defer func() {
-		for ; underWay > 0; underWay-- {
+		for ; inFlight > 0; inFlight-- {
 			<-done
 		}
 	}()
-	var over *resultPart // taken from the queue, but too large for the current command
+	var overflow *resultPart // taken from the queue, but too large for the current command
 	for {
 		in := c.queue
-		if over != nil {
+		if overflow != nil {
 			in = nil
 		}
 		for more := in != nil; more; { // take everything that is queued before deciding
 			select {
 			case p := <-in:
 				if len(batch) > 0 && bytes+p.bytes > maxCommitBytes {
-					over, more = &p, false
+					overflow, more = &p, false
 					break
 				}
 				batch, bytes = append(batch, p), bytes+p.bytes
@@ -89,30 +89,30 @@ func (c *committer) run(ctx context.Context) error {
 				more = false
 			}
 		}
-		if len(batch) > 0 && (underWay == 0 || over != nil && underWay < maxCommitsInFlight) {
+		if len(batch) > 0 && (inFlight == 0 || overflow != nil && inFlight < maxCommitsInFlight) {
 			full := batch
 			batch, bytes = nil, 0
-			underWay++
+			inFlight++
 			go func() {
 				c.commit(ctx, full)
 				done <- struct{}{}
 			}()
-			if over != nil {
-				batch, bytes, over = append(batch, *over), over.bytes, nil
+			if overflow != nil {
+				batch, bytes, overflow = append(batch, *overflow), overflow.bytes, nil
 			}
 			continue
 		}
-		if over != nil {
+		if overflow != nil {
 			in = nil
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-done:
-			underWay--
+			inFlight--
 		case p := <-in:
 			if len(batch) > 0 && bytes+p.bytes > maxCommitBytes {
-				over = &p
+				overflow = &p
 				continue
 			}
 			batch, bytes = append(batch, p), bytes+p.bytes
@@ -132,7 +132,7 @@ func (c *committer) commit(ctx context.Context, batch []resultPart) {
 		err = reply.Err
 	}
 	if err == nil && len(reply.Answers) != len(batch) {
-		panic(fmt.Sprintf("rpc: %d results were applied and %d answered", len(batch), len(reply.Answers)))
+		panic(fmt.Sprintf("rpc: %d results were applied, but there are %d answers", len(batch), len(reply.Answers)))
 	}
 	for i, p := range batch {
 		if err != nil {
@@ -160,17 +160,17 @@ func splitResults(r *wire.Results) []*wire.Results {
 	for _, t := range r.Text {
 		size[t.Item] += len(t.Message) + len(t.Stderr) + 16
 	}
-	var pieces []*wire.Results
+	var parts []*wire.Results
 	lo, bytes := 0, 0
 	for i := range n {
 		b := itemBytes + size[uint32(i)]
 		if i > lo && bytes+b > maxPartBytes {
-			pieces = append(pieces, sliceResults(r, lo, i))
+			parts = append(parts, sliceResults(r, lo, i))
 			lo, bytes = i, 0
 		}
 		bytes += b
 	}
-	return append(pieces, sliceResults(r, lo, n))
+	return append(parts, sliceResults(r, lo, n))
 }
 
 // sliceResults returns the items lo to hi of r. It shares their columns.

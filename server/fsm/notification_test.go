@@ -49,12 +49,12 @@ func (s *script) notices() string {
 // TestNoticesAreBounded: a receiver that never answers must not fill the memory of all servers. The oldest notices go,
 // and are counted. A snapshot keeps the rest, with the counters.
 func TestNoticesAreBounded(t *testing.T) {
-	const most, more = 10_000, 5
+	const limit, more = 10_000, 5
 	s := newScript(t)
 	for _, line := range []string{"bootstrap c1 here", "level 3", "secret put default hook sealed", "standing put tick 1 allow late"} {
 		s.line(line)
 	}
-	for i := 1; i <= most+more; i++ {
+	for i := 1; i <= limit+more; i++ {
 		s.line(fmt.Sprintf("start tick - due=%d next=%d skip=missed", i, i+1))
 	}
 	count := func(snap *state.Snapshot) (n int, first uint64) {
@@ -66,7 +66,7 @@ func TestNoticesAreBounded(t *testing.T) {
 		}
 		return n, first
 	}
-	if n, first := count(s.snap()); n != most || first != more+1 || s.snap().DroppedNotices() != more {
+	if n, first := count(s.snap()); n != limit || first != more+1 || s.snap().DroppedNotices() != more {
 		t.Errorf("%d notices from %d on, %d dropped", n, first, s.snap().DroppedNotices())
 	}
 	var image bytes.Buffer
@@ -82,7 +82,7 @@ func TestNoticesAreBounded(t *testing.T) {
 	}
 	s.line("time +170h") // a week after the leader should have given them up
 	s.line("confirm")
-	if n, _ := count(s.snap()); n != 0 || s.snap().DroppedNotices() != most+more {
+	if n, _ := count(s.snap()); n != 0 || s.snap().DroppedNotices() != limit+more {
 		t.Errorf("%d notices are left after a week, %d dropped", n, s.snap().DroppedNotices())
 	}
 }

@@ -56,11 +56,11 @@ func (r *logCache) StoreLogs(logs []*raft.Log) error {
 		r.logs = append(r.logs, l)
 		r.bytes += entryBytes(l)
 	}
-	over := 0
-	for bytes := r.bytes; len(r.logs)-over > maxCacheEntries || bytes > maxCacheBytes; over++ {
-		bytes -= entryBytes(r.logs[over])
+	excess := 0
+	for bytes := r.bytes; len(r.logs)-excess > maxCacheEntries || bytes > maxCacheBytes; excess++ {
+		bytes -= entryBytes(r.logs[excess])
 	}
-	r.evict(over)
+	r.evict(excess)
 	return nil
 }
 

@@ -18,10 +18,10 @@ func (r *Run) internJob(mem *memdb.Txn) {
 	if bytes.Equal(r.JobJSON, earlier.JobJSON) {
 		r.JobJSON = earlier.JobJSON
 	}
-	was := earlier.Job.Task.Files
+	old := earlier.Job.Task.Files
 	for i := range r.Job.Task.Files {
-		if f := &r.Job.Task.Files[i]; i < len(was) && bytes.Equal(f.Data, was[i].Data) {
-			f.Data = was[i].Data
+		if f := &r.Job.Task.Files[i]; i < len(old) && bytes.Equal(f.Data, old[i].Data) {
+			f.Data = old[i].Data
 		}
 	}
 }
