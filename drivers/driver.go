@@ -26,10 +26,10 @@ type Driver interface {
 	// ends all other executions of this client that it finds, and returns the running ones.
 	Recover(ctx context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error)
 
-	// Execute runs executions until commands is closed or ctx ends. Then it ends the running executions that
+	// Execute runs executions until commands is closed or ctx is done. Then it ends the running executions that
 	// cannot be recovered, and returns when they are gone. For each Start it sends exactly one Exited, after
 	// all logs of the execution, and at most one Started before them. After commands is closed it still sends
 	// events: an Exited for each execution that it ended, and none for recoverable executions, which run on.
-	// After ctx has ended the caller may stop receiving events. At most one Execute runs at a time.
+	// After ctx is done the caller may stop receiving events. At most one Execute runs at a time.
 	Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error
 }

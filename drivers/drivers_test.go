@@ -22,32 +22,32 @@ func TestWindowEnforcesLimit(t *testing.T) {
 		if err := w.Take(ctx, 10); err != nil {
 			t.Fatal(err)
 		}
-		took := make(chan error, 1)
-		take := func() { took <- w.Take(ctx, 100) }
+		taken := make(chan error, 1)
+		take := func() { taken <- w.Take(ctx, 100) }
 		go take()
 		synctest.Wait()
 		w.Ack(99)
 		synctest.Wait()
 		select {
-		case <-took:
+		case <-taken:
 			t.Fatal("100 bytes went into room for 99")
 		default:
 		}
 		w.Ack(1)
-		if err := <-took; err != nil {
+		if err := <-taken; err != nil {
 			t.Fatal(err)
 		}
 		go take()
 		synctest.Wait()
 		cancel()
-		if err := <-took; !errors.Is(err, context.Canceled) {
+		if err := <-taken; !errors.Is(err, context.Canceled) {
 			t.Errorf("Take = %v when its context ends", err)
 		}
 		ctx = t.Context()
 		go take()
 		synctest.Wait()
 		w.Open()
-		if err := <-took; err != nil {
+		if err := <-taken; err != nil {
 			t.Error(err)
 		}
 		w.Ack(1 << 40) // more than was taken

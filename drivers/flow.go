@@ -21,7 +21,7 @@ type Window struct {
 	wake   chan struct{} // closed and dropped when room is free again; nil if nobody waits
 }
 
-// Take waits until n bytes fit and takes them. An empty window accepts any n. If ctx ends first, Take returns
+// Take waits until n bytes fit and takes them. An empty window accepts any n. If ctx is done first, Take returns
 // its error.
 func (w *Window) Take(ctx context.Context, n int64) error {
 	for {

@@ -34,7 +34,7 @@ var constructors = map[string]func() drivers.Driver{
 // Helper processes of drivers. They run the same binary.
 const (
 	wasmWorker          = "wasm-worker" // runs guests
-	containerSupervisor = "supervisor"  // process 1 of a kept container
+	containerSupervisor = "supervisor"  // PID 1 of a pooled container
 )
 
 // New returns a driver in this process. The driver starts nothing before it is used. An unknown name is an

@@ -2,7 +2,7 @@
 // the memory and pids controllers. It creates all groups in a tree "sheaf/<area>", so that [Area.KillAll] can
 // find and kill the processes of an earlier run of the driver.
 //
-// The tree lies where the groups' limits add to those of the agent: below the agent's unit if systemd delegated
+// The tree is where the groups' limits add to those of the agent: below the agent's unit if systemd delegated
 // the unit's group to it, else below the root of the hierarchy.
 //
 // A [Group] is reused for one program after another: creating one costs more than starting a program. It

@@ -71,7 +71,7 @@ func (t *Tree) copyLimit(controller, file, group string) error {
 	if err != nil {
 		return err
 	}
-	err = write(filepath.Join(mount, group, file), strings.TrimSpace(string(limit)), "")
+	err = writeControl(filepath.Join(mount, group, file), strings.TrimSpace(string(limit)), "")
 	if errors.Is(err, unix.EBUSY) {
 		return nil // in v1 a group cannot get a limit below its use, and keeps the one that it has
 	}

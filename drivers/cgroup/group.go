@@ -25,7 +25,7 @@ type Limits struct {
 // Events counts how often limits were hit.
 type Events struct {
 	OOMKills int64 // processes killed for memory
-	PidsMax  int64 // forks refused
+	PidsMax  int64 // forks rejected
 }
 
 // Group is one cgroup, in every hierarchy with one of the controllers.
@@ -135,24 +135,24 @@ func (g *Group) limitV1(l Limits) error {
 	limit := formatLimit(g.memoryLimit(l), "-1")
 	// Memory with swap may never be below memory alone, so it is lifted first.
 	for _, w := range []struct{ path, value string }{{swap, "-1"}, {memory, limit}, {swap, limit}} {
-		if err := write(w.path, w.value, swap); err != nil {
+		if err := writeControl(w.path, w.value, swap); err != nil {
 			return err
 		}
 	}
 	// Older kernels may not count swap, and lack its file. There, limited programs get no swap.
 	if _, err := os.Stat(swap); errors.Is(err, fs.ErrNotExist) {
-		if err := write(g.file("memory", "memory.swappiness"), map[bool]string{true: "0", false: defaultSwappiness}[l.Memory > 0],
+		if err := writeControl(g.file("memory", "memory.swappiness"), map[bool]string{true: "0", false: defaultSwappiness}[l.Memory > 0],
 			""); err != nil {
 			return err
 		}
 	}
-	if err := write(g.file("pids", "pids.max"), formatLimit(g.pidsLimit(l), "max"), ""); err != nil {
+	if err := writeControl(g.file("pids", "pids.max"), formatLimit(g.pidsLimit(l), "max"), ""); err != nil {
 		return err
 	}
 	if g.tree.mounts["cpu"] == "" || l.CPUMHz == 0 {
 		return nil
 	}
-	return write(g.file("cpu", "cpu.shares"), strconv.FormatInt(Shares(l.CPUMHz), 10), "")
+	return writeControl(g.file("cpu", "cpu.shares"), strconv.FormatInt(Shares(l.CPUMHz), 10), "")
 }
 
 func (g *Group) memoryLimit(l Limits) int64 {
@@ -172,14 +172,14 @@ func (g *Group) pidsLimit(l Limits) int64 {
 func (g *Group) limitV2(l Limits) error {
 	swap := g.file("memory", "memory.swap.max")
 	err := errors.Join(
-		write(g.file("memory", "memory.max"), formatLimit(g.memoryLimit(l), "max"), ""),
-		write(swap, map[bool]string{true: "0", false: "max"}[l.Memory > 0], swap),
-		write(g.file("pids", "pids.max"), formatLimit(g.pidsLimit(l), "max"), ""),
+		writeControl(g.file("memory", "memory.max"), formatLimit(g.memoryLimit(l), "max"), ""),
+		writeControl(swap, map[bool]string{true: "0", false: "max"}[l.Memory > 0], swap),
+		writeControl(g.file("pids", "pids.max"), formatLimit(g.pidsLimit(l), "max"), ""),
 	)
 	if err != nil || g.tree.mounts["cpu"] == "" || l.CPUMHz == 0 {
 		return err
 	}
-	return write(g.file("cpu", "cpu.weight"), strconv.FormatInt(Weight(l.CPUMHz), 10), "")
+	return writeControl(g.file("cpu", "cpu.weight"), strconv.FormatInt(Weight(l.CPUMHz), 10), "")
 }
 
 func formatLimit(n int64, unlimited string) string {
@@ -189,8 +189,8 @@ func formatLimit(n int64, unlimited string) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// write writes a file of the cgroup file system. A missing file is not an error if it is the optional one.
-func write(path, value, optional string) error {
+// writeControl writes a file of the cgroup file system. A missing file is not an error if it is the optional one.
+func writeControl(path, value, optional string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) && path == optional {
 		return nil
@@ -235,7 +235,7 @@ func (g *Group) Add(pid int) error { return g.add("cgroup.procs", pid) }
 
 func (g *Group) add(file string, id int) error {
 	for _, dir := range g.tree.dirs(g.path) {
-		if err := write(filepath.Join(dir, file), strconv.Itoa(id), ""); err != nil {
+		if err := writeControl(filepath.Join(dir, file), strconv.Itoa(id), ""); err != nil {
 			return fmt.Errorf("enter cgroup %s: %w", g.path, err)
 		}
 	}

@@ -37,7 +37,7 @@ func (g *Group) Kill() bool {
 		return true
 	}
 	// No process may be forked while the others are listed and killed.
-	_ = write(g.file("pids", "pids.max"), "0", "") // if this fails, killing takes some more rounds
+	_ = writeControl(g.file("pids", "pids.max"), "0", "") // if this fails, killing takes some more rounds
 	g.limitsApplied = false
 	if _, _, empty := killProcs(g.tree.dirs(g.path)[0]); !empty {
 		return false
@@ -129,7 +129,7 @@ func (g *Group) Release(pid int) error { return g.moveToOwnGroup("cgroup.procs",
 
 func (g *Group) moveToOwnGroup(file string, id int) error {
 	for c, mount := range g.tree.mounts {
-		if err := write(filepath.Join(mount, g.tree.ownGroups[c], file), strconv.Itoa(id), ""); err != nil {
+		if err := writeControl(filepath.Join(mount, g.tree.ownGroups[c], file), strconv.Itoa(id), ""); err != nil {
 			return fmt.Errorf("leave cgroup %s: %w", g.path, err)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestPeak uses plain files. A file that is open only for reading refuses a write, like memory.peak before Linux 6.12.
+// TestPeak uses plain files. A file that is open only for reading rejects a write, like memory.peak before Linux 6.12.
 func TestPeak(t *testing.T) {
 	const mib = 1 << 20
 	for _, tc := range []struct {

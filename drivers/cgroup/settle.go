@@ -55,7 +55,7 @@ func (t *Tree) moveToLeaf() error {
 			if pid == "0" {
 				return fmt.Errorf("cgroup %s has processes of another container", group)
 			}
-			err := write(filepath.Join(own, "cgroup.procs"), pid, "")
+			err := writeControl(filepath.Join(own, "cgroup.procs"), pid, "")
 			if err != nil && !errors.Is(err, unix.ESRCH) { // it has ended
 				return fmt.Errorf("move process %s to the agent's cgroup: %w", pid, err)
 			}

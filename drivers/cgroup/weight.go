@@ -11,7 +11,7 @@ const (
 func Shares(mhz int64) int64 { return min(max(mhz, minShares), maxShares) }
 
 // Weight returns the cpu.weight of a group in cgroup v2. It grows evenly with the MHz, so that groups share a
-// processor as in v1. Newer versions of runc convert shares to weights by a curve: set the weight itself.
+// CPU as in v1. Newer versions of runc convert shares to weights by a curve: set the weight itself.
 func Weight(mhz int64) int64 {
 	return 1 + (Shares(mhz)-minShares)*(maxWeight-1)/(maxShares-minShares)
 }

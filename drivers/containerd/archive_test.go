@@ -86,8 +86,8 @@ func ociArchive(t *testing.T, index v1.ImageIndex, absent ...v1.Image) string {
 	return "oci-archive:" + path
 }
 
-func tagged(tag string, what mutate.Appendable) mutate.IndexAddendum {
-	return mutate.IndexAddendum{Add: what,
+func tagged(tag string, desc mutate.Appendable) mutate.IndexAddendum {
+	return mutate.IndexAddendum{Add: desc,
 		Descriptor: v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": tag}}}
 }
 

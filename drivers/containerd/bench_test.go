@@ -30,7 +30,7 @@ func BenchmarkCold(b *testing.B) {
 	conn, ctx := dial(b, daemon)
 	const round = 40
 	var elapsed time.Duration
-	alone := map[int]time.Duration{} // by concurrency
+	rawElapsed := map[int]time.Duration{} // by concurrency
 	for i := 0; b.Loop(); i++ {
 		for _, concurrency := range []int{2, 4, 8} {
 			startTime := time.Now()
@@ -52,22 +52,22 @@ func BenchmarkCold(b *testing.B) {
 			elapsed += time.Since(startTime)
 			startTime = time.Now()
 			runWithRawClient(b, n.handle, i*1000+concurrency*100, concurrency, round)
-			alone[concurrency] += time.Since(startTime)
+			rawElapsed[concurrency] += time.Since(startTime)
 		}
 	}
 	// The best concurrency is that of all rounds together. The best of each round would also pick the machine's best moments.
-	bestAt := slices.MinFunc(slices.Collect(maps.Keys(alone)), func(x, y int) int { return cmp.Compare(alone[x], alone[y]) })
-	best := alone[bestAt]
-	elapsed /= time.Duration(len(alone))
-	ours, theirs := float64(b.N*round)/elapsed.Seconds(), float64(b.N*round)/best.Seconds()
-	b.ReportMetric(ours, "containers/s")
-	b.ReportMetric(theirs, "raw/s")
-	b.ReportMetric(ours/theirs, "ratio")
-	b.Logf("%.1f containers/s, the raw loop %.1f/s with %d at once: ratio %.2f", ours, theirs, bestAt, ours/theirs)
+	bestAt := slices.MinFunc(slices.Collect(maps.Keys(rawElapsed)), func(x, y int) int { return cmp.Compare(rawElapsed[x], rawElapsed[y]) })
+	best := rawElapsed[bestAt]
+	elapsed /= time.Duration(len(rawElapsed))
+	driverRate, rawRate := float64(b.N*round)/elapsed.Seconds(), float64(b.N*round)/best.Seconds()
+	b.ReportMetric(driverRate, "containers/s")
+	b.ReportMetric(rawRate, "raw/s")
+	b.ReportMetric(driverRate/rawRate, "ratio")
+	b.Logf("%.1f containers/s, the raw loop %.1f/s with %d at once: ratio %.2f", driverRate, rawRate, bestAt, driverRate/rawRate)
 }
 
-// BenchmarkKept runs programs that do nothing in kept containers, from start to end, as many at once as there
-// are processors. It compares them with a shell in one of the containers that forks and executes the same
+// BenchmarkKept runs programs that do nothing in pooled containers, from start to end, as many at once as there
+// are CPUs. It compares them with a shell in one of the containers that forks and executes the same
 // program again and again. Their rounds alternate.
 func BenchmarkKept(b *testing.B) {
 	n, _ := open(b, containerd.New(), b.TempDir(), busybox(b, ""))
@@ -94,10 +94,10 @@ func BenchmarkKept(b *testing.B) {
 		elapsed += pass(round)
 		forks += loop(round) - loop(0)
 	}
-	ours, theirs := float64(b.N*round)/elapsed.Seconds(), float64(b.N*round)/forks.Seconds()
-	b.ReportMetric(ours, "programs/s")
-	b.ReportMetric(theirs, "forks/s")
-	b.ReportMetric(ours/theirs, "ratio")
+	driverRate, rawRate := float64(b.N*round)/elapsed.Seconds(), float64(b.N*round)/forks.Seconds()
+	b.ReportMetric(driverRate, "programs/s")
+	b.ReportMetric(rawRate, "forks/s")
+	b.ReportMetric(driverRate/rawRate, "ratio")
 }
 
 // runConcurrently calls do count times, atOnce of them concurrently.

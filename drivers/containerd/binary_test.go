@@ -30,16 +30,16 @@ func TestAgentInPod(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
-	own, err := containerdtest.Start()
+	private, err := containerdtest.Start()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := own.Stop(); err != nil {
+		if err := private.Stop(); err != nil {
 			t.Error(err)
 		}
 	})
-	t.Setenv(containerd.AddressVariable, own.Address)
+	t.Setenv(containerd.AddressVariable, private.Address)
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	wantExit(t, n.session.Run(n.pooled("exit 3")), 3)
 }

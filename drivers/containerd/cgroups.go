@@ -91,7 +91,7 @@ var kernelFeatures = sync.OnceValue(func() cgroupFeatures {
 	return cgroupFeatures{swap: has("memory/memory.memsw.limit_in_bytes")}
 })
 
-// limits adds an execution's limits to r, the same that package cgroup sets for kept containers and other drivers.
+// limits adds an execution's limits to r, the same that package cgroup sets for pooled containers and other drivers.
 func (s cgroupFeatures) limits(r specs.LinuxResources, start *driverpb.Start) *specs.LinuxResources {
 	v2 := map[string]string{} // files and values, which versions of runc would derive in different ways
 	if n := start.GetMemoryBytes(); n > 0 {

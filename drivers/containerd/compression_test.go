@@ -64,7 +64,7 @@ func TestDecompress(t *testing.T) {
 }
 
 // TestCompressedArchive: like docker load, the driver reads the output of `docker save IMAGE | gzip`. The
-// compression does not change the image, and a truncated archive is refused.
+// compression does not change the image, and a truncated archive is rejected.
 func TestCompressedArchive(t *testing.T) {
 	plain := containerdtest.DockerArchive(t,
 		containerdtest.Image{Ref: "sheaf.test/small:1", Files: map[string][]byte{"bin/true": []byte("#!/bin/sh\n")}})
@@ -78,17 +78,17 @@ func TestCompressedArchive(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for suffix, data := range compress(t, data) {
-		whole, cut := filepath.Join(dir, "image.tar"+suffix), filepath.Join(dir, "cut.tar"+suffix)
-		for path, data := range map[string][]byte{whole: data, cut: data[:len(data)/2]} {
+		complete, truncated := filepath.Join(dir, "image.tar"+suffix), filepath.Join(dir, "cut.tar"+suffix)
+		for path, data := range map[string][]byte{complete: data, truncated: data[:len(data)/2]} {
 			if err := os.WriteFile(path, data, 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got, err := prepare(t, "docker-archive:"+whole); err != nil || got.GetDigest() != want.GetDigest() {
-			t.Errorf("%s: %v, %v; want %v", whole, got, err, want)
+		if got, err := prepare(t, "docker-archive:"+complete); err != nil || got.GetDigest() != want.GetDigest() {
+			t.Errorf("%s: %v, %v; want %v", complete, got, err, want)
 		}
-		if got, err := prepare(t, "docker-archive:"+cut); err == nil {
-			t.Errorf("%s: %v", cut, got)
+		if got, err := prepare(t, "docker-archive:"+truncated); err == nil {
+			t.Errorf("%s: %v", truncated, got)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/containerd"
 )
 
-// TestConcurrencyLimit: a machine with more processors makes more containers at once.
+// TestConcurrencyLimit: a machine with more CPUs makes more containers at once.
 func TestConcurrencyLimit(t *testing.T) {
 	for cpus, want := range map[int]int{1: 3, 2: 6, 128: 384} {
 		if got := containerd.ConcurrencyLimit(cpus); got != want {

@@ -3,8 +3,8 @@
 // has the capabilities that Docker gives it, and other users have none. A container has no network unless the
 // job asks for one, a read-only root with a writable /tmp, and limits of cpu, memory and pids.
 //
-// Executions that may share a container (pool.go) run in kept containers, one after another. Process 1 of a
-// kept container is a supervisor (package drivers/supervisor). A thread in the container's mount namespace
+// Executions that may share a container (pool.go) run in pooled containers, one after another. PID 1 of a
+// pooled container is a supervisor (package drivers/supervisor). A thread in the container's mount namespace
 // puts each execution's files in place from outside (worker.go, scratch.go). After each execution a kept
 // container must be as the first one found it, or it is not used again. It ends with this process, and so do
 // the executions in it.
@@ -39,7 +39,7 @@ const Name = "containerd"
 const (
 	// namespace separates this driver's images and containers from others.
 	namespace = "sheaf"
-	// slotsPerCPU is how many containers are created or removed at once for each processor. Measured on two: four
+	// slotsPerCPU is how many containers are created or removed at once for each CPU. Measured on two: four
 	// containers leave them idle at times when other programs run, and eight are slower when none do.
 	slotsPerCPU = 3
 	// fingerprintTimeout bounds the daemon's answer to a fingerprint. It is long, because a daemon that is slow on a
@@ -97,7 +97,7 @@ func New() *Driver {
 	}
 }
 
-// Fingerprint asks containerd for its version, and looks for a snapshotter that works. It reports a missing daemon at
+// Fingerprint asks containerd for its version, and searches for a snapshotter that works. It reports a missing daemon at
 // once.
 func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse, error) {
 	out := &driverpb.FingerprintResponse{Name: Name}
@@ -162,7 +162,7 @@ func (d *Driver) containerID(execution string) string {
 	return "sheaf-" + hex.EncodeToString(sum[:16])
 }
 
-// acquireSlot waits for permission to create or remove a container. It returns false if ctx ends first.
+// acquireSlot waits for permission to create or remove a container. It returns false if ctx is done first.
 func (d *Driver) acquireSlot(ctx context.Context) bool {
 	select {
 	case d.slots <- struct{}{}:

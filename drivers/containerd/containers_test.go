@@ -56,16 +56,16 @@ func containerPid(t testing.TB, d *containerdtest.Daemon, container string) int 
 	return int(task.Pid())
 }
 
-func await(t testing.TB, what string, stat func() bool) {
+func await(t testing.TB, desc string, cond func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	deadline := time.After(daemonRestartTimeout)
-	for !stat() {
+	for !cond() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("%s: not after %v", what, daemonRestartTimeout)
+			t.Fatalf("%s: not after %v", desc, daemonRestartTimeout)
 		}
 	}
 }
@@ -84,15 +84,15 @@ func containerCgroups(t *testing.T, container string) []string {
 	return all
 }
 
-// TestNothingIsLeft runs forty containers, eight at once, and looks for leftovers.
+// TestNothingIsLeft runs forty containers, eight at once, and searches for leftovers.
 func TestNothingIsLeft(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	const count, concurrency = 40, 8
 	starts := make(chan *driverpb.Start, count)
-	ours := map[string]bool{}
+	owned := map[string]bool{}
 	for range count {
 		start := n.sh("echo out; echo err >&2; exit 3")
-		ours[containerID(n, start)] = true
+		owned[containerID(n, start)] = true
 		starts <- start
 	}
 	close(starts)
@@ -114,16 +114,16 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 
 	isOurs := func(name string) bool {
-		for id := range ours {
+		for id := range owned {
 			if strings.Contains(name, id) {
 				return true
 			}
 		}
 		return false
 	}
-	left := func(what, name string) {
+	left := func(desc, name string) {
 		if isOurs(name) {
-			t.Errorf("%s is left: %s", what, name)
+			t.Errorf("%s is left: %s", desc, name)
 		}
 	}
 	conn, ctx := dial(t, daemon)

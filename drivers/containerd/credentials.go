@@ -27,7 +27,7 @@ type dockerConfig struct {
 	CredsStore  string            `json:"credsStore"`
 }
 
-// errCredentials describes a mistake in credentials without quoting them.
+// errCredentials describes an error in credentials without quoting them.
 func errCredentials(msg string) error {
 	return sheaf.Invalid.New(msg).WithField("config." + sheaf.RegistrySecret).
 		WithHint("store user:password, or the JSON of a docker config that has the registry")

@@ -24,7 +24,7 @@ const (
 	// AddressVariable is the environment variable that overrides DefaultAddress.
 	AddressVariable = schema.ContainerdVariable
 
-	// daemonDialTimeout bounds the connection to a socket on this machine. The daemon may be waiting for a processor.
+	// daemonDialTimeout bounds the connection to a socket on this machine. The daemon may be waiting for a CPU.
 	// A socket without a listener fails at once.
 	daemonDialTimeout = 20 * time.Second
 	// reconnectDelay is the pause before another attempt to reach a missing daemon. slowest is the upper limit for
@@ -80,7 +80,7 @@ func isDaemonDown(err error) bool {
 	return err != nil && (errdefs.IsUnavailable(err) || errdefs.IsUnavailable(errgrpc.ToNative(err)))
 }
 
-// pause waits a moment for the daemon. It returns false if ctx ends first.
+// pause waits a moment for the daemon. It returns false if ctx is done first.
 func pause(ctx context.Context) bool {
 	t := time.NewTimer(reconnectDelay)
 	defer t.Stop()

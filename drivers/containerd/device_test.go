@@ -11,7 +11,7 @@ import (
 
 // TestDevices: a container gets the edits of its devices' specifications, and the next one does not have them.
 func TestDevices(t *testing.T) {
-	library, prefix := filepath.Join(t.TempDir(), "library"), filepath.Join(t.TempDir(), "mark")
+	library, marker := filepath.Join(t.TempDir(), "library"), filepath.Join(t.TempDir(), "mark")
 	if err := os.WriteFile(library, []byte("from the host\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -22,13 +22,13 @@ func TestDevices(t *testing.T) {
 	start.Devices = &driverpb.Devices{Names: []string{"example.com/card=0"}, EditsJson: []byte(`{
 		"env": ["CARD=0"], "deviceNodes": [{"path": "/dev/card0", "hostPath": "/dev/null"}],
 		"mounts": [{"hostPath": "` + library + `", "containerPath": "/lib/card", "options": ["ro", "bind"]}],
-		"hooks": [{"hookName": "createContainer", "path": "/bin/touch", "args": ["touch", "` + prefix + `"]}]}`)}
+		"hooks": [{"hookName": "createContainer", "path": "/bin/touch", "args": ["touch", "` + marker + `"]}]}`)}
 	r := n.session.Run(start)
 	wantExit(t, r, 0)
 	if got, want := string(r.Stdout), "a card\nfrom the host\n0\n"; got != want {
 		t.Errorf("it finds\n%s, want\n%s", got, want)
 	}
-	if _, err := os.Stat(prefix); err != nil {
+	if _, err := os.Stat(marker); err != nil {
 		t.Errorf("the hook did not run: %v", err)
 	}
 	r = n.session.Run(n.sh(script))

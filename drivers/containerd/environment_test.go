@@ -12,7 +12,7 @@ import (
 const resolveNamesScript = `; for n in localhost $(busybox hostname); do busybox ping -c1 -w1 $n 2>&1 | head -n 1 | cut -d : -f 1; done`
 
 // TestEnvironment: programs find localhost, their own host name, their working directory and /dev/stdout, as
-// with other tools. They find the same in a separate container and in a kept one.
+// with other tools. They find the same in a separate container and in a pooled one.
 func TestEnvironment(t *testing.T) {
 	machine, err := os.Hostname()
 	if err != nil {
@@ -73,14 +73,14 @@ func TestHostsFileGetsHostname(t *testing.T) {
 		"c1 c2\n":                             "c1 c2\n10.0.0.5\tc1\n",
 		"127.0.1.1\tc1.example.org C1 # me\n": "127.0.1.1\tc1.example.org C1 # me\n",
 	} {
-		got, same := containerd.WithHost([]byte(hosts), "c1", "10.0.0.5")
-		if string(got) != want || same != (hosts == want) {
-			t.Errorf("%q: %q, same %v; want %q", hosts, got, same, want)
+		got, unchanged := containerd.WithHost([]byte(hosts), "c1", "10.0.0.5")
+		if string(got) != want || unchanged != (hosts == want) {
+			t.Errorf("%q: %q, same %v; want %q", hosts, got, unchanged, want)
 		}
 	}
 }
 
-// TestPooledSymlinkedResolvConf: a kept container starts even if a link in the image places a name file in /run, as
+// TestPooledSymlinkedResolvConf: a pooled container starts even if a link in the image places a name file in /run, as
 // images made from a machine's files do.
 func TestPooledSymlinkedResolvConf(t *testing.T) {
 	image := containerdtest.Busybox(t)

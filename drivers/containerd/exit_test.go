@@ -35,10 +35,11 @@ func TestExitStatus(t *testing.T) {
 // begin.
 func TestStop(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
-	plain, own := n.sh("echo ready; while :; do sleep 0.01; done"), n.sh("trap 'exit 143' TERM; echo ready; while :; do sleep 0.01; done")
+	plain, trapping := n.sh("echo ready; while :; do sleep 0.01; done"),
+		n.sh("trap 'exit 143' TERM; echo ready; while :; do sleep 0.01; done")
 	n.session.Start(plain)
-	n.session.Start(own)
-	for _, start := range []string{plain.GetExecution(), own.GetExecution()} {
+	n.session.Start(trapping)
+	for _, start := range []string{plain.GetExecution(), trapping.GetExecution()} {
 		n.session.Printed(start, "ready")
 		n.session.Stop(start, "", longGrace)
 	}
@@ -46,7 +47,7 @@ func TestStop(t *testing.T) {
 		t.Errorf("unhandled: %v", x)
 	}
 	// If a program exits with the code that a shell reports for a signal, it counts as killed.
-	if x := n.session.Wait(own.GetExecution()).Exited; x.GetSignal() != "SIGTERM" {
+	if x := n.session.Wait(trapping.GetExecution()).Exited; x.GetSignal() != "SIGTERM" {
 		t.Errorf("handled: %v", x)
 	}
 	early := n.sh("while :; do sleep 1; done")
@@ -74,7 +75,7 @@ func TestCannotStart(t *testing.T) {
 }
 
 // TestOrphans: orphans do not fill the limit of processes. 200 of them come and go under a limit of 32, in a
-// separate container and in a kept one. A program may use all of its limit.
+// separate container and in a pooled one. A program may use all of its limit.
 func TestOrphans(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	for _, share := range []string{"", "a task"} {

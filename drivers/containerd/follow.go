@@ -31,9 +31,9 @@ func (s *session) follow(e *execution, p pipes) *driverpb.Exited {
 		p.close()
 		return &driverpb.Exited{ExitCode: -1, Error: err.Error(), StartedUnixMs: e.startTime.UnixMilli()}
 	}
-	reading, detach := context.WithCancel(s.clientCtx)
+	readCtx, detach := context.WithCancel(s.clientCtx)
 	defer detach()
-	readers := s.forward(reading, e, p)
+	readers := s.forward(readCtx, e, p)
 	ended := make(chan exitStatus, 1)
 	go func() { ended <- waitForExit(ctx, conn, e.container) }()
 	var sent signalState
@@ -104,7 +104,7 @@ func newExited(e *execution, x exitStatus, sent signalState) *driverpb.Exited {
 	used := readUsage(e.group)
 	out.CpuMs, out.PeakMemoryBytes = (used.cpu + time.Millisecond - 1).Milliseconds(), used.peak
 	out.OutOfMemory = used.oomKills > 0
-	out.OutOfPids = x.code != 0 && used.pidsHits > 0 // a program may have retried a refused fork
+	out.OutOfPids = x.code != 0 && used.pidsHits > 0 // a program may have retried a rejected fork
 	if out.Signal = sent.signalName(x.code); out.Signal == "" {
 		out.ExitCode = int32(x.code)
 	}

@@ -64,7 +64,7 @@ func newHostFiles(start *driverpb.Start) (hostFiles, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return hostFiles{}, err
 	}
-	if data, same := withHost(hosts, name, hostAddress()); same {
+	if data, unchanged := withHost(hosts, name, hostAddress()); unchanged {
 		n.files["/etc/hosts"] = hostFile{path: "/etc/hosts", content: data}
 	} else { // the machine resolves its name in another way, which the image may lack
 		n.files["/etc/hosts"] = hostFile{content: data}
@@ -79,7 +79,7 @@ func newHostFiles(start *driverpb.Start) (hostFiles, error) {
 }
 
 // withHost adds an address for a name to the text of a hosts file; same means that the file already had one.
-func withHost(hosts []byte, name, address string) (data []byte, same bool) {
+func withHost(hosts []byte, name, address string) (data []byte, unchanged bool) {
 	for line := range bytes.Lines(hosts) {
 		line, _, _ = bytes.Cut(line, []byte("#"))
 		if f := strings.Fields(string(line)); len(f) > 1 &&

@@ -43,7 +43,7 @@ func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*dr
 	if err != nil {
 		return nil, err
 	}
-	if err := d.collectImages(ctx, conn); err != nil { // the next Prepare tries again
+	if err := d.collectImages(ctx, conn); err != nil { // the next Prepare retries
 		slog.Warn("unused images not removed", "error", err)
 	}
 	return resp, nil
@@ -125,7 +125,7 @@ func unsupportedPlatform() error {
 		"build it for this platform, or run the job where its platform is")
 }
 
-// validateImage refuses images that can never run here, before any other work.
+// validateImage rejects images that can never run here, before any other work.
 func validateImage(ctx context.Context, img client.Image) error {
 	desc, err := img.Config(ctx)
 	if errdefs.IsNotFound(err) {

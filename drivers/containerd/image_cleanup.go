@@ -20,7 +20,7 @@ const (
 	ImagesVariable = "SHEAF_CONTAINERD_IMAGES"
 	// DefaultImages keeps the images of a nightly run until the next night.
 	DefaultImages = 36 * time.Hour
-	// gcRunsPerTTL is how often in that time the driver looks for unused images.
+	// gcRunsPerTTL is how often in that time the driver searches for unused images.
 	gcRunsPerTTL = 24
 
 	// labelUsed is the time at which this driver last used an image, in Unix seconds. Images without it
@@ -54,9 +54,9 @@ func touchImage(ctx context.Context, conn *client.Client, name string) error {
 // of its own: no image may be removed between the time it is found and the time it is prepared.
 func (d *Driver) collectImages(ctx context.Context, conn *client.Client) error {
 	d.mu.Lock()
-	due := time.Since(d.lastImageGC) >= d.imageTTL/gcRunsPerTTL
+	isDue := time.Since(d.lastImageGC) >= d.imageTTL/gcRunsPerTTL
 	d.mu.Unlock()
-	if !due || !d.prepareMu.TryLock() {
+	if !isDue || !d.prepareMu.TryLock() {
 		return nil
 	}
 	defer d.prepareMu.Unlock()
@@ -80,9 +80,9 @@ func (d *Driver) collectImages(ctx context.Context, conn *client.Client) error {
 	}
 	var errs []error
 	for _, img := range all {
-		at, err := strconv.ParseInt(img.Labels[labelUsed], 10, 64)
+		path, err := strconv.ParseInt(img.Labels[labelUsed], 10, 64)
 		switch {
-		case err != nil || time.Since(time.Unix(at, 0)) < d.imageTTL:
+		case err != nil || time.Since(time.Unix(path, 0)) < d.imageTTL:
 		case inUse[img.Target.Digest.String()] || inUse[img.Name]:
 			errs = append(errs, touchImage(ctx, conn, img.Name))
 		default:

@@ -91,10 +91,10 @@ func TestUnusedImages(t *testing.T) {
 	if slices.Contains(left, idleName) {
 		t.Errorf("the unused image is there still")
 	}
-	for what, name := range map[string]string{"that a container runs from": runsName, "that is prepared still": heldName,
+	for desc, name := range map[string]string{"that a container runs from": runsName, "that is prepared still": heldName,
 		"that was just prepared": nextName, "that is not ours": "somebody.test/else:1"} {
 		if !slices.Contains(left, name) {
-			t.Errorf("the image %s is gone", what)
+			t.Errorf("the image %s is gone", desc)
 		}
 	}
 	n.session.Stop(sleeping.GetExecution(), "SIGKILL", 0)

@@ -90,7 +90,7 @@ func TestConcurrentImports(t *testing.T) {
 	all.Wait()
 }
 
-// TestHostileImages: Prepare refuses images that can never run here, with a class that is not retried.
+// TestHostileImages: Prepare rejects images that can never run here, with a class that is not retried.
 func TestHostileImages(t *testing.T) {
 	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	defer server.Close()
@@ -103,7 +103,7 @@ func TestHostileImages(t *testing.T) {
 	if err := os.WriteFile(garbage, []byte("this is no archive"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	for what, image := range map[string]string{
+	for desc, image := range map[string]string{
 		"missing":              host + "/no/such:1",
 		"wrong architecture":   "docker-archive:" + containerdtest.DockerArchive(t, arm),
 		"user 4294967297":      "docker-archive:" + containerdtest.DockerArchive(t, giant),
@@ -113,10 +113,10 @@ func TestHostileImages(t *testing.T) {
 		"a reference with ://": "https://example.org/x",
 	} {
 		got, err := prepare(t, image)
-		var said *sheaf.Error
-		if !errors.As(err, &said) || said.Class != sheaf.Invalid || said.Field != "config.image" || said.Hint == "" ||
+		var sheafErr *sheaf.Error
+		if !errors.As(err, &sheafErr) || sheafErr.Class != sheaf.Invalid || sheafErr.Field != "config.image" || sheafErr.Hint == "" ||
 			!strings.Contains(err.Error(), image) && !strings.Contains(err.Error(), "archive") {
-			t.Errorf("%s: %v, %v", what, got, err)
+			t.Errorf("%s: %v, %v", desc, got, err)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func TestSchema1(t *testing.T) {
 }
 
 // TestRegistryCredentials: a registry that requires credentials gets those of the run. A run with missing or
-// wrong credentials is refused, and the error does not quote them.
+// wrong credentials is rejected, and the error does not quote them.
 func TestRegistryCredentials(t *testing.T) {
 	img := containerdtest.Build(t, containerdtest.Busybox(t))
 	inner := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
@@ -172,7 +172,7 @@ func TestRegistryCredentials(t *testing.T) {
 	if err := crane.Push(img, ref, crane.WithAuth(&authn.Basic{Username: "ann", Password: "hunter2hunter2"})); err != nil {
 		t.Fatal(err)
 	}
-	ask := func(credentials string) error {
+	prepareAs := func(credentials string) error {
 		d := containerd.New()
 		if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir()}); err != nil {
 			t.Fatal(err)
@@ -182,12 +182,12 @@ func TestRegistryCredentials(t *testing.T) {
 		return err
 	}
 	for _, bad := range []string{"", "ann:hunter2", "bob:hunter2hunter2", `{"auths":{"elsewhere":{"auth":"YW5uOmh1bnRlcjJodW50ZXIy"}}}`} {
-		if err := ask(bad); sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "hunter2") {
+		if err := prepareAs(bad); sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("with %q: %s, %v", bad, sheaf.ClassOf(err), err)
 		}
 	}
 	for _, good := range []string{"ann:hunter2hunter2", `{"auths":{"` + host + `":{"auth":"YW5uOmh1bnRlcjJodW50ZXIy"}}}`} {
-		if err := ask(good); err != nil {
+		if err := prepareAs(good); err != nil {
 			t.Errorf("with the right ones: %v", err)
 		}
 	}

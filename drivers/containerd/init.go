@@ -19,16 +19,16 @@ import (
 	"github.com/sheaf-run/agent/drivers/supervisor"
 )
 
-// initPath is the path of process 1 in a container. It reaps the orphans of the container's program.
+// initPath is the path of PID 1 in a container. It reaps the orphans of the container's program.
 const initPath = "/dev/init"
 
-// knownInits are programs that are designed as process 1: all of them reap orphans, and some refuse to run as
+// knownInits are programs that are designed as PID 1: all of them reap orphans, and some reject to run as
 // another process.
 var knownInits = []string{
 	"init", "systemd", "my_init", "s6-svscan", "runit-init", "tini", "tini-static", "dumb-init", "docker-init", "catatonit",
 }
 
-// addReaper has the driver's own process 1 start the program of a container, unless the program is an init
+// addReaper has the driver's own PID 1 start the program of a container, unless the program is an init
 // itself.
 func addReaper(spec *specs.Spec, dir string) error {
 	p := spec.Process
@@ -43,7 +43,7 @@ func addReaper(spec *specs.Spec, dir string) error {
 	spec.Mounts = append(spec.Mounts, bind(source, initPath, true))
 	p.Args = reaper.Args(initPath, supervisor.Candidates(p.Args[0], p.Env), p.Args)
 	if limit := spec.Linux.Resources.Pids; limit != nil {
-		*limit.Limit++ // process 1 does not count against the program's limit
+		*limit.Limit++ // PID 1 does not count against the program's limit
 	}
 	return nil
 }
@@ -57,11 +57,11 @@ func checkCommand(pid uint32, process *specs.Process, command string) error {
 	}
 	defer unix.Close(root)
 	err = errors.New("executable file not found in $PATH")
-	for _, at := range supervisor.Candidates(command, process.Env) {
-		if !path.IsAbs(at) {
-			at = path.Join(process.Cwd, at)
+	for _, candidate := range supervisor.Candidates(command, process.Env) {
+		if !path.IsAbs(candidate) {
+			candidate = path.Join(process.Cwd, candidate)
 		}
-		switch checkErr := checkExecutable(root, at); {
+		switch checkErr := checkExecutable(root, candidate); {
 		case checkErr == nil:
 			return nil
 		case strings.Contains(command, "/"), !errors.Is(checkErr, unix.ENOENT) && !errors.Is(checkErr, unix.ENOTDIR):
@@ -72,8 +72,8 @@ func checkCommand(pid uint32, process *specs.Process, command string) error {
 }
 
 // checkExecutable returns an error if the file at a path below root cannot be executed.
-func checkExecutable(root int, at string) error {
-	fd, err := unix.Openat2(root, at, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
+func checkExecutable(root int, path string) error {
+	fd, err := unix.Openat2(root, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
 	if err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func TestConformance(t *testing.T) {
 	drivertest.Run(t, s)
 }
 
-// TestPooledConformance: a program finds the same in a kept container as in a separate one.
+// TestPooledConformance: a program finds the same in a pooled container as in a separate one.
 func TestPooledConformance(t *testing.T) {
 	s := subject(t)
 	s.Share, s.Short = "a task", 0

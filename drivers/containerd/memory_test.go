@@ -32,9 +32,9 @@ func TestSameLimits(t *testing.T) {
 	}
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	const weight = `cat /sys/fs/cgroup/cpu.weight 2>/dev/null || cat /sys/fs/cgroup/cpu/cpu.shares`
-	own, others := n.sh(weight), n.pooled(weight)
-	own.CpuMhz, others.CpuMhz = 3000, 3000
-	if one, other := n.session.Run(own), n.session.Run(others); len(one.Stdout) == 0 || string(one.Stdout) != string(other.Stdout) {
+	dedicated, pooled := n.sh(weight), n.pooled(weight)
+	dedicated.CpuMhz, pooled.CpuMhz = 3000, 3000
+	if one, other := n.session.Run(dedicated), n.session.Run(pooled); len(one.Stdout) == 0 || string(one.Stdout) != string(other.Stdout) {
 		t.Errorf("a container weighs %q, and a kept one %q", one.Stdout, other.Stdout)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// Executions that may share a container run in kept ones, one after another. An execution takes an idle kept
+// Executions that may share a container run in pooled ones, one after another. An execution takes an idle kept
 // container. If there is none, it waits for the first that another execution returns or that is created.
 
 const (
@@ -20,7 +20,7 @@ const (
 	maxIdle = 16
 )
 
-// pool holds the kept containers of one kind.
+// pool holds the pooled containers of one kind.
 type pool struct {
 	key      string
 	idle     []*worker // most recently used last

@@ -97,7 +97,7 @@ func TestPooledContainer(t *testing.T) {
 	}
 }
 
-// TestPooledConfinement looks around in a kept container: a program is denied everything that is denied in a
+// TestPooledConfinement looks around in a pooled container: a program is denied everything that is denied in a
 // separate container, and also access to its supervisor.
 func TestPooledConfinement(t *testing.T) {
 	for _, user := range []string{"", "1234", "2147483647"} {
@@ -201,7 +201,7 @@ func TestPooledHostilePrograms(t *testing.T) {
 		t.Fatal(err)
 	}
 	var count atomic.Int64
-	with := func(script string) *driverpb.Start {
+	withMounts := func(script string) *driverpb.Start {
 		start := n.pooled(script)
 		dir := filepath.Join(out, fmt.Sprint(count.Add(1)))
 		if err := os.Mkdir(dir, 0o755); err != nil {
@@ -214,18 +214,18 @@ func TestPooledHostilePrograms(t *testing.T) {
 		ls -A /tmp /run /dev/shm /out
 		cat /in/a; echo; ulimit -n; ulimit -f; umask; pwd; tail -n +2 /proc/sysvipc/shm
 		set -- /proc/[0-9]*; echo $#; cat /proc/self/oom_score_adj /proc/self/coredump_filter; echo y > /out/y && echo z > /tmp/z && cat /out/y`
-	first := n.session.Run(with(inspectScript))
+	first := n.session.Run(withMounts(inspectScript))
 	wantExit(t, first, 0)
 	for _, h := range hostilePrograms {
 		t.Run(h.name, func(t *testing.T) {
 			n.session.On(t)
-			wantExit(t, n.session.Run(with(inspectScript)), 0)
+			wantExit(t, n.session.Run(withMounts(inspectScript)), 0)
 			before := pooledContainers(n)
-			r := n.session.Run(with(h.script))
+			r := n.session.Run(withMounts(h.script))
 			if x := r.Exited; x.GetNotStarted() || h.reused && x.GetExitCode() != 0 {
 				t.Errorf("exited = %v, stdout %q, stderr %q", x, r.Stdout, r.Stderr)
 			}
-			after := n.session.Run(with(inspectScript))
+			after := n.session.Run(withMounts(inspectScript))
 			now := pooledContainers(n)
 			wantExit(t, after, 0)
 			if string(after.Stdout) != string(first.Stdout) {
@@ -272,7 +272,7 @@ func TestPooledContainerIsKilled(t *testing.T) {
 	wantExit(t, n.session.Run(n.pooled("exit 4")), 4)
 }
 
-// TestPooledContainerExitsWithDriver: the kept containers of a killed driver end with it, and the next driver
+// TestPooledContainerExitsWithDriver: the pooled containers of a killed driver end with it, and the next driver
 // removes the rest.
 func TestPooledContainerExitsWithDriver(t *testing.T) {
 	hosted := func() *node {
@@ -309,15 +309,15 @@ func TestPooledContainerExitsWithDriver(t *testing.T) {
 	wantExit(t, second.session.Run(second.pooled("exit 6")), 6)
 }
 
-// TestPooledUser: in a kept container, too, an image's user owns the outputs and the scratch directory and can
+// TestPooledUser: in a pooled container, too, an image's user owns the outputs and the scratch directory and can
 // read its secrets, wherever they are mounted, and sees only its own files there.
 func TestPooledUser(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busyboxWithUsers(t, "worker"))
 	for i := range 3 {
-		own := fmt.Sprint("of ", i)
+		content := fmt.Sprint("of ", i)
 		out, in, scratch, secret := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
 		for _, dir := range []string{in, secret} {
-			if err := os.WriteFile(filepath.Join(dir, "a"), []byte(own), 0o400); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, "a"), []byte(content), 0o400); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -339,7 +339,7 @@ func TestPooledUser(t *testing.T) {
 		if string(r.Stdout) != "1234\n2345\n/\ns\n" || strings.Count(string(r.Stderr), "Read-only file system") != 2 {
 			t.Errorf("stdout %q, stderr %q", r.Stdout, r.Stderr)
 		}
-		if got, err := os.ReadFile(filepath.Join(out, "a")); err != nil || string(got) != own+own+own {
+		if got, err := os.ReadFile(filepath.Join(out, "a")); err != nil || string(got) != content+content+content {
 			t.Errorf("the output holds %q, %v", got, err)
 		}
 		if got, err := os.ReadFile(filepath.Join(scratch, "tmp", "x")); i > 0 && (err != nil || string(got) != "x\n") {
@@ -354,15 +354,15 @@ func TestPooledUser(t *testing.T) {
 // TestPooledHostNetwork: connections in the host's network do not keep a container from being reused.
 func TestPooledHostNetwork(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
-	own, err := os.Readlink("/proc/self/ns/net")
+	hostNet, err := os.Readlink("/proc/self/ns/net")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
 		start := n.pooled("readlink /proc/self/ns/net")
 		start.Network = "host"
-		if r := n.session.Run(start); string(r.Stdout) != own+"\n" {
-			t.Errorf("it has %q, the host %s", r.Stdout, own)
+		if r := n.session.Run(start); string(r.Stdout) != hostNet+"\n" {
+			t.Errorf("it has %q, the host %s", r.Stdout, hostNet)
 		}
 	}
 	if now := pooledContainers(n); len(now) != 1 {

@@ -75,7 +75,7 @@ func (w *worker) runProgram(j *job) {
 		UID: user.UID, GID: user.GID, Groups: user.AdditionalGids,
 	}, out[1], errs[1])
 	closeAll([]int{out[1], errs[1]})
-	if _, refused := errors.AsType[*supervisor.RefusedError](err); refused {
+	if _, rejected := errors.AsType[*supervisor.RefusedError](err); rejected {
 		closeAll([]int{out[0], errs[0]})
 		j.exited, j.reusable, j.exitedCleanly = notStarted(err), true, true
 		return
@@ -210,7 +210,7 @@ func (f *runningProgram) forward(i int) int {
 	}
 	s := f.w.session
 	if f.e.window.Take(s.clientCtx, int64(n)) != nil {
-		return n // nobody receives events any more
+		return n // the event stream is closed
 	}
 	s.emit(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: f.e.id, Stderr: i == 1,
 		Data: append([]byte(nil), f.w.buf[:n]...)}}})

@@ -61,18 +61,18 @@ func accessID(secret []byte) string {
 func (d *Driver) fromRegistry(
 	ctx context.Context, conn *client.Client, snapshotter, ref string, req *driverpb.PrepareRequest,
 ) (resolvedImage, error) {
-	named, err := reference.ParseDockerRef(ref)
+	parsed, err := reference.ParseDockerRef(ref)
 	if err != nil {
 		return resolvedImage{}, invalid("this is not an image reference: "+err.Error(),
 			`write it as in "docker.io/library/alpine:3", or oci-archive:PATH`)
 	}
-	secret, domain, name := req.GetRegistryCredentials(), reference.Domain(named), named.String()
+	secret, domain, name := req.GetRegistryCredentials(), reference.Domain(parsed), parsed.String()
 	if _, err := parseCredentials(secret, domain); err != nil {
 		return resolvedImage{}, err
 	}
 	if pinned := req.GetPinnedDigest(); pinned != "" { // the registry has granted this run access
 		tag := name
-		name = reference.TrimNamed(named).String() + "@" + pinned
+		name = reference.TrimNamed(parsed).String() + "@" + pinned
 		for _, name := range []string{name, tag} {
 			if img, err := conn.GetImage(ctx, name); err == nil && img.Target().Digest.String() == pinned {
 				return resolvedImage{image: img, digest: pinned}, nil
@@ -80,7 +80,7 @@ func (d *Driver) fromRegistry(
 		}
 	}
 	cached := cachedImage(ctx, conn, name, secret)
-	if _, fixed := named.(reference.Digested); fixed && cached != nil {
+	if _, fixed := parsed.(reference.Digested); fixed && cached != nil {
 		return resolvedImage{image: cached, digest: cached.Target().Digest.String()}, nil
 	}
 	var waited time.Duration
@@ -184,8 +184,8 @@ func (r *resolver) visit(_ context.Context, desc v1.Descriptor) ([]v1.Descriptor
 
 // classify turns the error of a pull into one for the user.
 func (r *resolver) classify(err error, route *route) error {
-	if ours, ok := errors.AsType[*sheaf.Error](err); ok {
-		return ours
+	if sheafErr, ok := errors.AsType[*sheaf.Error](err); ok {
+		return sheafErr
 	}
 	if outageErr := route.outage.Load(); outageErr != nil { // containerd prefers a mirror's "not found"
 		return outageErr

@@ -55,9 +55,9 @@ func (d *Driver) sweepOnce(ctx context.Context, conn *client.Client) error {
 	d.sweepMu.Lock()
 	defer d.sweepMu.Unlock()
 	d.mu.Lock()
-	unswept := d.sweepPending && d.owner != ""
+	sweepPending := d.sweepPending && d.owner != ""
 	d.mu.Unlock()
-	if !unswept {
+	if !sweepPending {
 		return nil
 	}
 	return d.sweep(ctx, conn, nil)
@@ -68,7 +68,7 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 	d.mu.Lock()
 	owner, dir := d.owner, d.pipeDir
 	d.mu.Unlock()
-	ours, err := conn.ContainerService().List(ctx, fmt.Sprintf("labels.%q==%s", labelOwner, owner))
+	owned, err := conn.ContainerService().List(ctx, fmt.Sprintf("labels.%q==%s", labelOwner, owner))
 	if err != nil {
 		return fmt.Errorf("list containers: %w", err)
 	}
@@ -83,7 +83,7 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 	var g errgroup.Group
 	g.SetLimit(cap(d.slots))
 	var found []*execution
-	for _, c := range ours {
+	for _, c := range owned {
 		k, p := byContainer[c.ID], started[c.ID]
 		if k != nil && p != nil {
 			group, err := containerCgroup(c)
@@ -113,7 +113,7 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 
 // startedTasks returns the programs that were started, by container. containerd gives a shim little time to
 // answer. If the shim of a known container does not answer in time, it is asked again: a running program must
-// not be mistaken for one that never began.
+// not be errorn for one that never began.
 func startedTasks(ctx context.Context, conn *client.Client, known map[string]*driverpb.Known) (map[string]*task.Process, error) {
 	var list []*task.Process
 	for deadline := time.Now().Add(daemonRestartTimeout); ; {

@@ -41,11 +41,11 @@ const (
 // checkAddress returns an error for addresses that cannot be a registry's: clouds serve credentials at link-local
 // addresses to every caller inside.
 func checkAddress(address string) error {
-	at, err := netip.ParseAddrPort(address)
+	path, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return fmt.Errorf("address of the registry: %w", err)
 	}
-	ip := at.Addr().Unmap()
+	ip := path.Addr().Unmap()
 	if ip.IsLinkLocalUnicast() || ip.IsMulticast() || ip.IsUnspecified() || ip == metadataIPv6 {
 		return sheaf.Invalid.Errorf("%s is no address of a registry", ip).WithField("config.image").WithHint("name a registry by its host")
 	}
@@ -204,7 +204,7 @@ func (t *transport) send(req *http.Request) (*http.Response, error) {
 	}
 	resp, err := t.base.RoundTrip(req)
 	paused := permit.Release(resp)
-	if _, ours := errors.AsType[*sheaf.Error](err); ours || err != nil && ctx.Err() != nil {
+	if _, rejected := errors.AsType[*sheaf.Error](err); rejected || err != nil && ctx.Err() != nil {
 		return nil, err
 	}
 	if err != nil {

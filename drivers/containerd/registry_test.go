@@ -93,13 +93,13 @@ func (m *mockRegistry) seenLogins() []string {
 }
 
 // push stores an image or index as app:1, and returns its reference.
-func (m *mockRegistry) push(what remote.Taggable) string {
+func (m *mockRegistry) push(desc remote.Taggable) string {
 	m.t.Helper()
 	direct := httptest.NewServer(m.inner)
 	defer direct.Close()
 	tag, err := name.NewTag(direct.Listener.Addr().String() + "/app:1")
 	if err == nil {
-		err = remote.Push(tag, what)
+		err = remote.Push(tag, desc)
 	}
 	if err != nil {
 		m.t.Fatal(err)
@@ -185,7 +185,7 @@ func TestRegistryOutage(t *testing.T) {
 			if n := m.set("ann:pass", c.fail); got.entrypoint != "old" || n > 0 {
 				t.Errorf("pinned: got image %q, %v after %d requests, want the old image without any", got.entrypoint, got.err, n)
 			}
-			for what, req := range map[string]*driverpb.PrepareRequest{
+			for desc, req := range map[string]*driverpb.PrepareRequest{
 				"a warning would be lost": {RegistryCredentials: secret},
 				"another secret":          {RegistryCredentials: []byte("bob:pass"), ReportsWarning: true},
 				"no secret":               {ReportsWarning: true},
@@ -193,7 +193,7 @@ func TestRegistryOutage(t *testing.T) {
 				got := prepareWith(t, d, ref, req)
 				after := time.Duration(drivers.RetryAfterMs(got.err)) * time.Millisecond
 				if sheaf.ClassOf(got.err) != sheaf.Unavailable || after < c.after {
-					t.Errorf("%s: got image %q, %v, retry after %s, want a retry after %s", what, got.entrypoint, got.err, after, c.after)
+					t.Errorf("%s: got image %q, %v, retry after %s, want a retry after %s", desc, got.entrypoint, got.err, after, c.after)
 				}
 			}
 		})
@@ -276,24 +276,24 @@ func TestHostsFile(t *testing.T) {
 	pushUniqueImage(t, private, "private")
 	ca := filepath.Join(dir, "ca.pem")
 	writeFile(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: private.Certificate().Raw})))
-	through := fmt.Sprintf("[host.%q]\n", mirror.URL)
+	viaMirror := fmt.Sprintf("[host.%q]\n", mirror.URL)
 	missing, limited := failWith("", http.StatusNotFound, ""), failWith("", http.StatusTooManyRequests, "3600")
 	for _, c := range []struct {
 		name, hosts              string
 		mirrorFails, originFails func(http.ResponseWriter, *http.Request) bool
 		runs, message            string
 	}{
-		{"a mirror", through, nil, limited, "mirror", ""},
-		{"a mirror without the image", through, missing, nil, "origin", ""},
-		{"a mirror with a rate limit", through, limited, nil, "origin", ""},
-		{"a mirror that may not resolve tags", through + `capabilities = ["pull"]`, nil, nil, "origin", ""},
-		{"a mirror without the image, and a rate limit", through, missing, limited, "", "limits requests"},
+		{"a mirror", viaMirror, nil, limited, "mirror", ""},
+		{"a mirror without the image", viaMirror, missing, nil, "origin", ""},
+		{"a mirror with a rate limit", viaMirror, limited, nil, "origin", ""},
+		{"a mirror that may not resolve tags", viaMirror + `capabilities = ["pull"]`, nil, nil, "origin", ""},
+		{"a mirror without the image, and a rate limit", viaMirror, missing, limited, "", "limits requests"},
 		{"another server, by HTTP", fmt.Sprintf("server = %q", mirror.URL), nil, nil, "mirror", ""},
 		{"a private CA", fmt.Sprintf("server = %q\nca = %q", private.URL, ca), nil, nil, "private", ""},
 		{"an unknown CA", fmt.Sprintf("server = %q", private.URL), nil, nil, "", "a private CA"},
 		{"HTTPS to a plain server", fmt.Sprintf("server = %q", "https://"+mirror.host), nil, nil, "", "plain HTTP"},
 		{"a syntax error", "[host.", nil, nil, "", "hosts.toml"},
-		{"an unknown capability", through + `capabilities = ["pul"]`, nil, nil, "", "pul"},
+		{"an unknown capability", viaMirror + `capabilities = ["pul"]`, nil, nil, "", "pul"},
 	} {
 		writeFile(t, filepath.Join(dir, origin.host, "hosts.toml"), c.hosts)
 		mirror.set("", c.mirrorFails)
@@ -317,40 +317,41 @@ func TestCredentialHelpers(t *testing.T) {
 	helper := func(script string) {
 		writeFile(t, filepath.Join(dir, "docker-credential-mock"), fmt.Sprintf("#!/bin/sh\necho $1 $(cat) >> %s\n%s\n", calls, script))
 	}
-	own, foreign, d := newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewServer), driverWithoutRetries()
-	ref, foreignRef := pushUniqueImage(t, own, "own"), pushUniqueImage(t, foreign, "foreign")
+	private, foreign, d := newRegistry(t, httptest.NewServer), newRegistry(t, httptest.NewServer), driverWithoutRetries()
+	ref, foreignRef := pushUniqueImage(t, private, "own"), pushUniqueImage(t, foreign, "foreign")
 	foreign.set("someone:else", nil)
-	check := func(what, ref, secret, runs, message, wantCalls string) {
+	check := func(desc, ref, secret, runs, message, wantCalls string) {
 		t.Helper()
 		writeFile(t, calls, "")
 		got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: []byte(secret)})
 		if got.entrypoint != runs ||
 			got.err != nil && (!strings.Contains(got.err.Error(), message) || strings.Contains(got.err.Error(), "hunter")) {
-			t.Errorf("%s: got image %q, %v, want %q, %q", what, got.entrypoint, got.err, runs, message)
+			t.Errorf("%s: got image %q, %v, want %q, %q", desc, got.entrypoint, got.err, runs, message)
 		}
 		if data, _ := os.ReadFile(calls); strings.TrimSpace(string(data)) != wantCalls {
-			t.Errorf("%s: got calls %q of the helper, want %q", what, data, wantCalls)
+			t.Errorf("%s: got calls %q of the helper, want %q", desc, data, wantCalls)
 		}
 	}
-	requested := "get " + own.host
+	requested := "get " + private.host
 	for i, data := range []string{`{"credHelpers": {%q: "mock"}}`, `{"auths": {%q: {}}, "credsStore": "mock"}`} {
-		data = fmt.Sprintf(data, own.host)
+		data = fmt.Sprintf(data, private.host)
 		writeFile(t, conf, data)
-		own.set(fmt.Sprint("AWS:hunter", i), nil) // the last token has expired
+		private.set(fmt.Sprint("AWS:hunter", i), nil) // the last token has expired
 		helper(fmt.Sprintf(`echo '{"Username": "AWS", "Secret": "hunter%d"}'`, i))
 		check(data, ref, "", "own", "", requested)
 		check("another registry", foreignRef, "", "", "credentials", "")
 		check("a helper in the job's secret", ref, data, "", "docker-credential-mock", "")
 	}
 	redirect := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		http.Redirect(w, r, own.URL+r.URL.Path, http.StatusTemporaryRedirect)
+		http.Redirect(w, r, private.URL+r.URL.Path, http.StatusTemporaryRedirect)
 	}))
 	defer redirect.Close()
 	check("a redirect to the node's registry", redirect.Listener.Addr().String()+"/app:1", "", "", "credentials", "")
 
-	writeFile(t, filepath.Join(dir, foreign.host, "hosts.toml"), fmt.Sprintf("[host.%q]", own.URL))
+	writeFile(t, filepath.Join(dir, foreign.host, "hosts.toml"), fmt.Sprintf("[host.%q]", private.URL))
 	check("a mirror with a login", foreignRef, "someone:else", "own", "", requested)
-	if got, want := own.seenLogins(), []string{"AWS:hunter0", "AWS:hunter1"}; !slices.Equal(got, want) || len(foreign.seenLogins()) > 0 {
+	if got, want := private.seenLogins(), []string{"AWS:hunter0", "AWS:hunter1"}; !slices.Equal(got, want) ||
+		len(foreign.seenLogins()) > 0 {
 		t.Errorf("got logins %q, and %q at the other registry, want %q and none", got, foreign.seenLogins(), want)
 	}
 
@@ -361,6 +362,6 @@ func TestCredentialHelpers(t *testing.T) {
 	helper("echo 'credentials not found in native keychain'; exit 1")
 	check("a helper without credentials", ref, "", "", "credentials for it", requested)
 	check("the job's own secret", ref, "AWS:hunter1", "own", "", "")
-	writeFile(t, conf, fmt.Sprintf(`{"auths": {%q: {"username": "AWS", "password": "hunter1"}}}`, own.host))
+	writeFile(t, conf, fmt.Sprintf(`{"auths": {%q: {"username": "AWS", "password": "hunter1"}}}`, private.host))
 	check("a password in the node's config", ref, "", "own", "", "")
 }

@@ -17,7 +17,7 @@ import (
 // creation of a container may take.
 const removeTimeout = 2 * time.Minute
 
-// cleanup removes all parts of a container when its turn comes, even after ctx has ended.
+// cleanup removes all parts of a container when its turn comes, even after ctx is done.
 func (d *Driver) cleanup(ctx context.Context, container string) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer stop()
@@ -75,7 +75,7 @@ func removeOnce(ctx context.Context, conn *client.Client, container string) erro
 	if err := conn.SnapshotService(record.Snapshotter).Remove(ctx, record.SnapshotKey); err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
-	if record.Labels[labelExecution] != "" { // kept containers have no result
+	if record.Labels[labelExecution] != "" { // pooled containers have no result
 		if err := unpinExitStatus(ctx, conn, container); err != nil {
 			return err
 		}

@@ -47,41 +47,41 @@ func tickRange(t *testing.T, stdout string) (first, last int) {
 // reports the exit codes of containers that ended meanwhile, and carries out the starts and stops that were
 // waiting.
 func TestKilledDaemon(t *testing.T) {
-	own, err := containerdtest.Start()
+	private, err := containerdtest.Start()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := own.Stop(); err != nil {
+		if err := private.Stop(); err != nil {
 			t.Error(err)
 		}
 	})
-	t.Setenv(containerd.AddressVariable, own.Address)
+	t.Setenv(containerd.AddressVariable, private.Address)
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
-	on, ends := n.sh(tickScript), n.sh(`trap 'echo gone; exit 9' USR1; echo ready; while :; do sleep 0.01; done`)
-	n.session.Start(on)
-	n.session.Start(ends)
-	n.session.Printed(on.GetExecution(), "tick 3\n")
-	n.session.Printed(ends.GetExecution(), "ready")
-	pid := containerPid(t, own, containerID(n, ends))
+	survivor, exiting := n.sh(tickScript), n.sh(`trap 'echo gone; exit 9' USR1; echo ready; while :; do sleep 0.01; done`)
+	n.session.Start(survivor)
+	n.session.Start(exiting)
+	n.session.Printed(survivor.GetExecution(), "tick 3\n")
+	n.session.Printed(exiting.GetExecution(), "ready")
+	pid := containerPid(t, private, containerID(n, exiting))
 
-	own.Kill()
+	private.Kill()
 	if err := syscall.Kill(pid, syscall.SIGUSR1); err != nil {
 		t.Fatal(err)
 	}
-	n.session.Printed(ends.GetExecution(), "gone")
-	_, last := tickRange(t, n.session.Stdout(on.GetExecution()))
-	n.session.Printed(on.GetExecution(), fmt.Sprintf("tick %d\n", last+10))
-	n.session.Stop(on.GetExecution(), "SIGUSR1", longGrace)
+	n.session.Printed(exiting.GetExecution(), "gone")
+	_, last := tickRange(t, n.session.Stdout(survivor.GetExecution()))
+	n.session.Printed(survivor.GetExecution(), fmt.Sprintf("tick %d\n", last+10))
+	n.session.Stop(survivor.GetExecution(), "SIGUSR1", longGrace)
 	lateBytes := n.sh("exit 4")
 	n.session.Start(lateBytes)
 
-	if err := own.Run(); err != nil {
+	if err := private.Run(); err != nil {
 		t.Fatal(err)
 	}
-	wantExit(t, n.session.Wait(ends.GetExecution()), 9)
+	wantExit(t, n.session.Wait(exiting.GetExecution()), 9)
 	wantExit(t, n.session.Wait(lateBytes.GetExecution()), 4)
-	r := n.session.Wait(on.GetExecution())
+	r := n.session.Wait(survivor.GetExecution())
 	wantExit(t, r, 7)
 	if first, _ := tickRange(t, string(r.Stdout)); first != 0 || !strings.HasSuffix(string(r.Stdout), "bye\n") {
 		t.Errorf("it printed %q", r.Stdout)
@@ -96,9 +96,9 @@ func TestKilledDriver(t *testing.T) {
 		return n
 	}
 	n := hosted()
-	on, ended, unknown := n.sh(tickScript), n.sh(tickScript), n.sh(tickScript)
+	survivor, ended, unknown := n.sh(tickScript), n.sh(tickScript), n.sh(tickScript)
 	var pids []int
-	for _, start := range []*driverpb.Start{on, ended, unknown} {
+	for _, start := range []*driverpb.Start{survivor, ended, unknown} {
 		n.session.Start(start)
 		n.session.Printed(start.GetExecution(), "tick 3\n")
 		pids = append(pids, containerPid(t, daemon, containerID(n, start)))
@@ -110,30 +110,30 @@ func TestKilledDriver(t *testing.T) {
 	if err := n.session.Cancel(); err == nil {
 		t.Error("Execute ended well with its process killed")
 	}
-	_, last := tickRange(t, n.session.Stdout(on.GetExecution()))
+	_, last := tickRange(t, n.session.Stdout(survivor.GetExecution()))
 	if err := syscall.Kill(pids[1], syscall.SIGUSR1); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the end of the second", func() bool { return isDead(pids[1]) })
 
-	known := []*driverpb.Known{{Execution: on.GetExecution()}, {Execution: ended.GetExecution(), State: []byte("garbage")},
+	known := []*driverpb.Known{{Execution: survivor.GetExecution()}, {Execution: ended.GetExecution(), State: []byte("garbage")},
 		{Execution: "never.0.1"}}
 	second, running := open(t, drivertest.Hosted(t, containerd.Name, containerd.AddressVariable+"="+daemon.Address), n.stateDir, n.image,
 		known...)
 	slices.Sort(running)
-	if want := []string{on.GetExecution(), ended.GetExecution()}; !slices.Equal(running, want) {
+	if want := []string{survivor.GetExecution(), ended.GetExecution()}; !slices.Equal(running, want) {
 		t.Fatalf("running = %q, want %q", running, want)
 	}
 	if !isDead(pids[2]) {
 		t.Error("the unknown one still runs")
 	}
 	wantExit(t, second.session.Wait(ended.GetExecution()), 7)
-	second.session.Printed(on.GetExecution(), "tick")
+	second.session.Printed(survivor.GetExecution(), "tick")
 	if isDead(pids[0]) {
 		t.Error("the known one is another process")
 	}
-	second.session.Stop(on.GetExecution(), "SIGUSR1", longGrace)
-	r := second.session.Wait(on.GetExecution())
+	second.session.Stop(survivor.GetExecution(), "SIGUSR1", longGrace)
+	r := second.session.Wait(survivor.GetExecution())
 	wantExit(t, r, 7)
 	if first, to := tickRange(t, string(r.Stdout)); first <= last-1 || to < first {
 		t.Errorf("ticks %d to %d after %d", first, to, last)

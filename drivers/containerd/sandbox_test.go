@@ -46,11 +46,11 @@ func TestConfinement(t *testing.T) {
 	if !regexp.MustCompile(`processes: [1-9]\n`).MatchString(out) {
 		t.Errorf("it sees the processes of others:\n%s", out)
 	}
-	var ours unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &ours); err != nil {
+	var rlimit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &rlimit); err != nil {
 		t.Fatal(err)
 	}
-	if files := min(ours.Max, 1<<20); !strings.Contains(out, fmt.Sprintf("files: %d %d\n", files, files)) {
+	if files := min(rlimit.Max, 1<<20); !strings.Contains(out, fmt.Sprintf("files: %d %d\n", files, files)) {
 		t.Errorf("it may not open %d files:\n%s", files, out)
 	}
 	wantExit(t, r, 0)
@@ -61,7 +61,7 @@ func TestHostNetwork(t *testing.T) {
 	n, _ := open(t, containerd.New(), t.TempDir(), busybox(t, ""))
 	start := n.sh("readlink /proc/self/ns/net; cat /etc/hosts")
 	start.Network = "host"
-	own, err := os.Readlink("/proc/self/ns/net")
+	hostNet, err := os.Readlink("/proc/self/ns/net")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,8 +71,8 @@ func TestHostNetwork(t *testing.T) {
 	}
 	r := n.session.Run(start)
 	wantExit(t, r, 0)
-	if got := string(r.Stdout); got != own+"\n"+string(hosts) {
-		t.Errorf("it has %q, the host %s and %q", got, own, hosts)
+	if got := string(r.Stdout); got != hostNet+"\n"+string(hosts) {
+		t.Errorf("it has %q, the host %s and %q", got, hostNet, hosts)
 	}
 }
 

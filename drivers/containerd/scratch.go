@@ -50,7 +50,7 @@ func closeMounts(all []detachedMount) {
 	}
 }
 
-// enter moves the calling thread into a container's mount namespace for good, and unmounts the files with
+// enter moves the calling thread into a container's mount namespace permanently, and unmounts the files with
 // which the supervisor was started, so that programs cannot find them.
 func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {

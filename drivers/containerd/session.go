@@ -13,26 +13,26 @@ import (
 // session is one Execute call.
 type session struct {
 	driver    *Driver
-	ctx       context.Context // ends when the client closes the stream; running containers go on
-	clientCtx context.Context // ends, together with ctx, when nobody receives events any more
+	ctx       context.Context // ends when the client closes the stream; running containers continue
+	clientCtx context.Context // ends, together with ctx, when the event stream is closed
 	events    chan<- *driverpb.Event
 
 	mu      sync.Mutex
 	running map[string]*execution
-	pools   map[string]*pool // kept containers, by their kind
-	idle    int              // number of idle kept containers
+	pools   map[string]*pool // pooled containers, by their kind
+	idle    int              // number of idle pooled containers
 	wg      sync.WaitGroup
 }
 
 // execution is a started or recovered execution without an Exited yet.
 type execution struct {
 	id        string
-	container string          // its own container; "" if it runs in a kept one
+	container string          // its own container; "" if it runs in a pooled one
 	group     string          // the container's cgroup
 	start     *driverpb.Start // nil if it was recovered
 	dir       string          // its working directory in the container
 	window    drivers.Window
-	pid       uint32 // its container's process 1, as seen by the host
+	pid       uint32 // its container's PID 1, as seen by the host
 	startTime time.Time
 	stop      *stopRequest
 }
@@ -42,14 +42,14 @@ type recoveryState struct {
 	BeganMs int64 `json:"began_ms"` // Unix time
 }
 
-// Execute follows each execution in its own goroutine. Executions that still run when it returns go on, and
+// Execute follows each execution in its own goroutine. Executions that still run when it returns continue, and
 // Recover takes them over.
 func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
-	open, shut := context.WithCancel(ctx)
+	open, cancel := context.WithCancel(ctx)
 	s := &session{driver: d, ctx: open, clientCtx: ctx, events: events, running: map[string]*execution{}, pools: map[string]*pool{}}
 	defer s.wg.Wait()
 	defer s.retireAll()
-	defer shut()
+	defer cancel()
 	d.mu.Lock()
 	recovered := d.recovered
 	d.recovered = nil
@@ -98,7 +98,7 @@ func (s *session) find(id string) *execution {
 	return s.running[id]
 }
 
-// run runs an execution's work. The result is its Exited, or nil if the execution goes on without this
+// run runs an execution's work. The result is its Exited, or nil if the execution continues without this
 // process. The container is removed only after the client was told: if this process ends between the two, the
 // container still has the result.
 func (s *session) run(e *execution, work func(*execution) *driverpb.Exited) {

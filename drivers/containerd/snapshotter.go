@@ -26,24 +26,24 @@ var snapshotters = []string{"overlayfs", "btrfs", "zfs", "devmapper", "native"}
 // snapshotter returns the name of the snapshotter for new containers. It chooses one at the first call.
 func (d *Driver) snapshotter(ctx context.Context, conn *client.Client) (string, error) {
 	d.mu.Lock()
-	chosen := d.activeSnapshotter
+	selected := d.activeSnapshotter
 	d.mu.Unlock()
-	if chosen != "" {
-		return chosen, nil
+	if selected != "" {
+		return selected, nil
 	}
 	return d.selectSnapshotter(ctx, conn)
 }
 
 // selectSnapshotter finds a snapshotter that works: the configured one, or else the first of snapshotters.
 func (d *Driver) selectSnapshotter(ctx context.Context, conn *client.Client) (string, error) {
-	chosen, err := findSnapshotter(ctx, conn, d.configuredSnapshotter)
+	selected, err := findSnapshotter(ctx, conn, d.configuredSnapshotter)
 	if err != nil {
 		return "", err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.activeSnapshotter = chosen
-	return chosen, nil
+	d.activeSnapshotter = selected
+	return selected, nil
 }
 
 func findSnapshotter(ctx context.Context, conn *client.Client, configured string) (string, error) {

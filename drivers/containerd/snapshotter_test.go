@@ -93,16 +93,16 @@ func TestSnapshotterFallback(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = unix.Unmount(merged, 0) })
 	t.Setenv("TMPDIR", merged)
-	own, err := containerdtest.Start()
+	private, err := containerdtest.Start()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := own.Stop(); err != nil {
+		if err := private.Stop(); err != nil {
 			t.Error(err)
 		}
 	})
-	t.Setenv(containerd.AddressVariable, own.Address)
+	t.Setenv(containerd.AddressVariable, private.Address)
 	if name, reason := fingerprintSnapshotter(t); name != "native" {
 		t.Errorf("the fingerprint has %q, %s", name, reason)
 	}

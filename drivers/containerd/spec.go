@@ -43,7 +43,7 @@ func (t *template) newSpec(conf config, e *execution, dir string) (*specs.Spec, 
 	return spec, chownMounts(start, spec.Process.User)
 }
 
-// checkUTF8 refuses arguments and variables that a spec cannot hold, because its JSON is UTF-8.
+// checkUTF8 rejects arguments and variables that a spec cannot hold, because its JSON is UTF-8.
 func checkUTF8(all []string) error {
 	for _, s := range all {
 		if !utf8.ValidString(s) {

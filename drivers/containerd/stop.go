@@ -140,8 +140,8 @@ func isFatal(s syscall.Signal) bool {
 }
 
 // isUnhandled reports whether a process neither catches, ignores nor blocks a signal. The kernel does not end a
-// container's process 1 with such a signal. Outside a container the signal would end the program, so the
-// driver ends it. The driver's own process 1 blocks all signals and waits for them.
+// container's PID 1 with such a signal. Outside a container the signal would end the program, so the
+// driver ends it. The driver's own PID 1 blocks all signals and waits for them.
 func isUnhandled(pid uint32, s syscall.Signal) bool {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

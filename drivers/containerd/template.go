@@ -90,15 +90,15 @@ const maxOpenFiles = 1 << 20
 // grant more than its own limit.
 func withFileLimit(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
 	n := uint64(maxOpenFiles)
-	var ours unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &ours) == nil {
-		n = min(n, ours.Max)
+	var owned unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &owned) == nil {
+		n = min(n, owned.Max)
 	}
 	others := slices.DeleteFunc(slices.Clone(limits), func(l specs.POSIXRlimit) bool { return l.Type == "RLIMIT_NOFILE" })
 	return append(others, specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: n, Hard: n})
 }
 
-// checkRunnable refuses a config without a command.
+// checkRunnable rejects a config without a command.
 func (t *template) checkRunnable(conf config) error {
 	if len(t.args(conf)) == 0 {
 		return invalid("the image "+conf.Image+" does not say what to run", "give entrypoint or args")
@@ -124,14 +124,14 @@ func (t *template) env(hostname string, taskEnv []string) []string {
 	if !slices.ContainsFunc(image, func(e string) bool { return strings.HasPrefix(e, "HOSTNAME=") }) {
 		image = append([]string{"HOSTNAME=" + hostname}, image...)
 	}
-	own := make(map[string]bool, len(taskEnv))
+	overridden := make(map[string]bool, len(taskEnv))
 	for _, e := range taskEnv {
 		name, _, _ := strings.Cut(e, "=")
-		own[name] = true
+		overridden[name] = true
 	}
 	out := make([]string, 0, len(image)+len(taskEnv))
 	for _, e := range image {
-		if name, _, _ := strings.Cut(e, "="); !own[name] {
+		if name, _, _ := strings.Cut(e, "="); !overridden[name] {
 			out = append(out, e)
 		}
 	}

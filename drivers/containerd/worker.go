@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// supervisorDir is where a kept container finds its supervisor's files while it starts.
+	// supervisorDir is where a pooled container finds its supervisor's files while it starts.
 	supervisorDir = "/run/sheaf"
 	// supervisorStartTimeout bounds the start of a supervisor on a very busy machine.
 	supervisorStartTimeout = time.Minute
@@ -37,7 +37,7 @@ const (
 	sparePids   = 4
 )
 
-// worker is a kept container with its supervisor. A thread of this process is in the container's mount
+// worker is a pooled container with its supervisor. A thread of this process is in the container's mount
 // namespace and puts each execution's files in place.
 type worker struct {
 	session     *session
@@ -69,7 +69,7 @@ type job struct {
 	done          chan struct{}
 }
 
-// newWorker creates a kept container and waits for its supervisor.
+// newWorker creates a pooled container and waits for its supervisor.
 func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detachedMount) (_ *worker, err error) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(s.clientCtx), createTimeout)
 	defer stop()
@@ -155,7 +155,7 @@ func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detache
 	return w, nil
 }
 
-// launchPooled creates and starts a container, and returns the pid of its process 1. The supervisor's messages go to a
+// launchPooled creates and starts a container, and returns the pid of its PID 1. The supervisor's messages go to a
 // file, which is removed with the container.
 func launchPooled(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id, dir string,
 	labels map[string]string) (pid int, err error) {
@@ -198,8 +198,8 @@ func (w *worker) applyLimits(start *driverpb.Start) error {
 	return nil
 }
 
-// pooledSpec returns the spec of a kept container with that cgroup, and its file systems that programs may write to.
-func (t *template) pooledSpec(start *driverpb.Start, held []detachedMount,
+// pooledSpec returns the spec of a pooled container with that cgroup, and its file systems that programs may write to.
+func (t *template) pooledSpec(start *driverpb.Start, detached []detachedMount,
 	group, binary, socket, dir string) (_ *specs.Spec, tmpfs []specs.Mount, err error) {
 	emptyDir, emptyFile, err := createPlaceholders(dir)
 	if err != nil {
@@ -212,7 +212,7 @@ func (t *template) pooledSpec(start *driverpb.Start, held []detachedMount,
 	}
 	// Each mount needs an existing mount point, since the root is read-only.
 	cwd := t.spec.Process.Cwd
-	for _, h := range held {
+	for _, h := range detached {
 		if strings.HasPrefix(cwd, h.target+"/") {
 			cwd = "/" // the image's directory is created when its mount is in place
 		}
@@ -268,7 +268,7 @@ func supervisorUID(t *template) uint32 {
 	return supervisor.UID - 1
 }
 
-// createPlaceholders returns an empty directory and an empty file, which serve as mount points in a kept container.
+// createPlaceholders returns an empty directory and an empty file, which serve as mount points in a pooled container.
 func createPlaceholders(dir string) (emptyDir, emptyFile string, err error) {
 	emptyDir, emptyFile = filepath.Join(dir, "empty.dir"), filepath.Join(dir, "empty.file")
 	if err := os.MkdirAll(emptyDir, 0o755); err != nil {
@@ -281,7 +281,7 @@ func createPlaceholders(dir string) (emptyDir, emptyFile string, err error) {
 	return emptyDir, emptyFile, f.Close()
 }
 
-// runPooled runs an execution in a kept container.
+// runPooled runs an execution in a pooled container.
 func (s *session) runPooled(e *execution) *driverpb.Exited {
 	if err := s.resolveWorkDir(e); err != nil {
 		return notStarted(err)
@@ -289,7 +289,7 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 	if err := chownMounts(e.start, s.imageUser(e.start)); err != nil {
 		return notStarted(err)
 	}
-	for range maxIdle + 1 { // all kept containers may have ended meanwhile, for example by hand
+	for range maxIdle + 1 { // all pooled containers may have ended meanwhile, for example by hand
 		mounts, err := detachMounts(e.start)
 		if err != nil {
 			closeMounts(mounts)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// ProgramsVariable names a folder with the programs of Build, for machines without Go: linux-386/program.
+// ProgramsVariable names a directory with the programs of Build, for machines without Go: linux-386/program.
 const ProgramsVariable = "SHEAF_TEST_PROGRAMS"
 
 // Build compiles the suite's program, statically, and returns its path. The operating system and architecture

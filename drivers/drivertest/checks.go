@@ -101,8 +101,9 @@ func testExitCodes(t *testing.T, b *fixture) {
 		r := b.session.Run(b.start(t, "exit", fmt.Sprint(code)))
 		wantExit(t, r, code)
 		// Both sides use the machine's clock.
-		if at := r.Exited.GetStartedUnixMs(); at < before-1 || at > time.Now().UnixMilli()+1 || r.Exited.GetDurationMs() < 0 {
-			t.Errorf("started at %d for %d ms, want since %d", at, r.Exited.GetDurationMs(), before)
+		if startedMs := r.Exited.GetStartedUnixMs(); startedMs < before-1 || startedMs > time.Now().UnixMilli()+1 ||
+			r.Exited.GetDurationMs() < 0 {
+			t.Errorf("started at %d for %d ms, want since %d", startedMs, r.Exited.GetDurationMs(), before)
 		}
 	}
 }

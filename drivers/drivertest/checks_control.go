@@ -137,23 +137,23 @@ func startNeighbor(t *testing.T, b *fixture) (id string) {
 	return start.GetExecution()
 }
 
-// wantNeighborAlive expects the neighbour to be still running, and a task within the same limits to succeed.
-func wantNeighborAlive(t *testing.T, b *fixture, neighbour string) {
+// wantNeighborAlive expects the neighbor to be still running, and a task within the same limits to succeed.
+func wantNeighborAlive(t *testing.T, b *fixture, neighbor string) {
 	t.Helper()
 	wantExit(t, b.session.Run(b.start(t, "exit", "0")), 0)
-	if x := b.session.exited(neighbour); x != nil {
+	if x := b.session.exited(neighbor); x != nil {
 		t.Fatalf("the neighbour exited = %v before it was stopped", x)
 	}
 	if !b.Can.Signals {
-		b.session.Stop(neighbour, "SIGKILL", 0)
-		x := b.session.Wait(neighbour).Exited
+		b.session.Stop(neighbor, "SIGKILL", 0)
+		x := b.session.Wait(neighbor).Exited
 		if x.GetSignal() != "SIGKILL" || x.GetOutOfMemory() || x.GetOutOfPids() || x.GetNotStarted() {
 			t.Errorf("the neighbour exited = %v, want SIGKILL by its own Stop", x)
 		}
 		return
 	}
-	b.session.Stop(neighbour, "SIGTERM", waitTimeout)
-	wantExit(t, b.session.Wait(neighbour), 5)
+	b.session.Stop(neighbor, "SIGTERM", waitTimeout)
+	wantExit(t, b.session.Wait(neighbor), 5)
 }
 
 func testUsage(t *testing.T, b *fixture) {

@@ -77,7 +77,7 @@ func testCancel(t *testing.T, b *fixture) {
 	}
 }
 
-// testRecover leaves two tasks to a second driver process that knows of one. That one must go on, and the
+// testRecover leaves two tasks to a second driver process that knows of one. That one must continue, and the
 // other must have ended when Recover returns.
 func testRecover(t *testing.T, s Subject) {
 	stateDir := t.TempDir()

@@ -23,7 +23,7 @@ type Subject struct {
 	// Config returns the task config (JSON) that runs the suite's program with args. args[0] is the verb.
 	Config func(t *testing.T, args ...string) []byte
 
-	// Bad lists configs that Prepare must refuse with class sheaf.Invalid, by their mistake.
+	// Bad lists configs that Prepare must reject with class sheaf.Invalid, by their error.
 	Bad map[string][]byte
 
 	// Can lists the driver's capabilities; the suite checks them.

@@ -256,8 +256,8 @@ func TestKilledDriver(t *testing.T) {
 	s := drivertest.Open(t, first)
 	s.Start(shell(t, "r.0.1", "setsid sleep 1000 >/dev/null 2>&1 & echo $! $$ ready; wait"))
 	s.Printed("r.0.1", "ready")
-	var stray, main int
-	if _, err := fmt.Sscan(s.Stdout("r.0.1"), &stray, &main); err != nil {
+	var orphanPid, main int
+	if _, err := fmt.Sscan(s.Stdout("r.0.1"), &orphanPid, &main); err != nil {
 		t.Fatal(err)
 	}
 	groups := driverCgroups(t, main)
@@ -272,7 +272,7 @@ func TestKilledDriver(t *testing.T) {
 	}
 	second := drivertest.Hosted(t, "exec")
 	recoverAt(t, second, state)
-	for _, pid := range []int{stray, main} {
+	for _, pid := range []int{orphanPid, main} {
 		waitGone(t, pid)
 	}
 	for _, dir := range groups {

@@ -42,7 +42,7 @@ func BenchmarkTrue(b *testing.B) {
 func report(b *testing.B) { b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "executions/s") }
 
 // run keeps this many executions running.
-func run(b *testing.B, d drivers.Driver, atOnce int, mounts []*driverpb.Mount) {
+func run(b *testing.B, d drivers.Driver, concurrency int, mounts []*driverpb.Mount) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	if _, err := d.Recover(ctx, &driverpb.RecoverRequest{StateDir: b.TempDir()}); err != nil {
@@ -64,7 +64,7 @@ func run(b *testing.B, d drivers.Driver, atOnce int, mounts []*driverpb.Mount) {
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
-	for range atOnce {
+	for range concurrency {
 		start()
 	}
 	for ended := 0; ended < b.N; {

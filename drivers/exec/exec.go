@@ -3,7 +3,7 @@
 // programs find their files through variables.
 //
 // An execution's processes end with it, whatever they do to escape: they are killed through their cgroup or,
-// unprivileged, as descendants of this process (strays.go). They also end with the driver, and Recover ends
+// unprivileged, as descendants of this process (orphans.go). They also end with the driver, and Recover ends
 // the leftovers of a killed driver.
 //
 // Launching is the hot path. Each running execution has a thread (slot.go) that lives in a cgroup, forks the

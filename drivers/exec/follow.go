@@ -15,7 +15,7 @@ import (
 var pipeDrainTimeout = time.Second
 
 // maxLateBytes bounds the bytes read from the pipes after that time. The program's own output in them, which may
-// wait for a slow client, is less. Strays may print forever.
+// wait for a slow client, is less. Orphans may print forever.
 const maxLateBytes = 8 << 20
 
 // follow forwards a program's output until it ends, ends its leftover processes, and fills in its result.
@@ -118,7 +118,7 @@ func (t *slot) read(e *execution, c *child, i int) int {
 	}
 	t.sendStarted(e, c)
 	if e.window.Take(t.session.ctx, int64(n)) != nil {
-		return n // nobody receives events any more
+		return n // the event stream is closed
 	}
 	t.session.send(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{
 		Execution: e.start.GetExecution(), Stderr: i == 1, Data: append([]byte(nil), t.buf[:n]...),

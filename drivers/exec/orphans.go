@@ -190,8 +190,8 @@ func processStartTime(pid int) uint64 {
 
 // cwdUnder reports whether the working directory of a process is dir or below it.
 func cwdUnder(pid int, dir string) bool {
-	at, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/cwd")
-	return err == nil && dir != "" && (at == dir || strings.HasPrefix(at, dir+"/"))
+	cwd, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/cwd")
+	return err == nil && dir != "" && (cwd == dir || strings.HasPrefix(cwd, dir+"/"))
 }
 
 // killProcesses kills leftover processes of a killed driver's programs. They use its directories, which no other

@@ -22,7 +22,7 @@ done
 until [ "$(cat ids 2>/dev/null | wc -w)" = 6 ]; do sleep 0.01; done
 cat ids; echo ready; `
 
-// Processes of an attempt that was killed at its timeout must not go on beside the next attempt.
+// Processes of an attempt that was killed at its timeout must not continue beside the next attempt.
 func TestOrphansExitWithExecution(t *testing.T) {
 	s := open(t)
 	const others = "r.1.1"

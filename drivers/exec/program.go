@@ -25,11 +25,11 @@ func lookPath(command, dir, path string) (string, error) {
 		}
 		return "/" + command, nil
 	}
-	for at := range strings.SplitSeq(path, ":") {
-		if !strings.HasPrefix(at, "/") {
+	for binDir := range strings.SplitSeq(path, ":") {
+		if !strings.HasPrefix(binDir, "/") {
 			continue // relative to an arbitrary directory
 		}
-		if candidate := at + "/" + command; isExecutable(candidate) {
+		if candidate := binDir + "/" + command; isExecutable(candidate) {
 			return candidate, nil
 		}
 	}

@@ -59,7 +59,7 @@ func TestLeftFiles(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o444); err != nil {
 		t.Fatal(err)
 	}
-	travels := &driverpb.Mount{Source: file, Target: "sub/file", ReadOnly: true}
+	jobFile := &driverpb.Mount{Source: file, Target: "sub/file", ReadOnly: true}
 	for i, tt := range []struct {
 		script, workDir string
 		mounts          []*driverpb.Mount
@@ -71,8 +71,8 @@ func TestLeftFiles(t *testing.T) {
 		{"echo >$TMPDIR/x", "", nil, false},
 		{"true", t.TempDir(), nil, false},
 		{"echo >x", t.TempDir(), nil, true},
-		{"cat sub/file", "", []*driverpb.Mount{travels}, false},
-		{"echo >x", "", []*driverpb.Mount{travels}, true},
+		{"cat sub/file", "", []*driverpb.Mount{jobFile}, false},
+		{"echo >x", "", []*driverpb.Mount{jobFile}, true},
 		{"echo >x", "", []*driverpb.Mount{{Source: out, Target: "."}}, false},
 	} {
 		start := shell(t, fmt.Sprint("r.", i, ".1"), tt.script)

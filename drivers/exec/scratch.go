@@ -50,7 +50,7 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 	}
 	r := &scratchRoots{work: work, lock: -1}
 	defer func() {
-		if err != nil { // the next execution tries again
+		if err != nil { // the next execution retries
 			err = errors.Join(err, r.remove())
 		}
 	}()
@@ -76,12 +76,12 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 const rootMode = 0o711
 
 // lockDir opens and flocks a directory. The descriptor is -1 on error.
-func lockDir(path string, how int) (int, error) {
+func lockDir(path string, operation int) (int, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, err
 	}
-	if err := unix.Flock(fd, how); err != nil {
+	if err := unix.Flock(fd, operation); err != nil {
 		closeFD(fd)
 		return -1, err
 	}
@@ -159,8 +159,8 @@ func (s *scratchDir) ensure() error {
 
 // pathMatches reports whether the path still leads to the directory that is describes.
 func (s *scratchDir) pathMatches(stat *unix.Stat_t) bool {
-	var at unix.Stat_t
-	return unix.Lstat(s.path, &at) == nil && at.Ino == stat.Ino && at.Dev == stat.Dev
+	var pathStat unix.Stat_t
+	return unix.Lstat(s.path, &pathStat) == nil && pathStat.Ino == stat.Ino && pathStat.Dev == stat.Dev
 }
 
 // checkClean reports whether the directory is still as new after an execution that began at the given time.

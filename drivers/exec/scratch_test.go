@@ -20,15 +20,15 @@ func TestOwnWorkingDirectory(t *testing.T) {
 	const claim = `pwd; set -e; [ -z "$(ls -A)$(ls -A "$TMPDIR")" ]; set -C; echo mine > scratch; mkdir sub; chmod 0 sub`
 	used := map[string]bool{}
 	for round := range 3 {
-		var at []string
+		var entryPath []string
 		for i := range 3 {
 			start := shell(t, fmt.Sprintf("r%d.%d.1", round, i), claim+"; echo ready; exec sleep 1000")
 			s.Start(start)
 			s.Printed(start.GetExecution(), "ready")
-			at = append(at, start.GetExecution())
+			entryPath = append(entryPath, start.GetExecution())
 		}
 		existing := map[string]bool{}
-		for _, id := range at {
+		for _, id := range entryPath {
 			dir, _, _ := strings.Cut(s.Stdout(id), "\n")
 			if existing[dir] || !filepath.IsAbs(dir) || dir == "/" {
 				t.Errorf("%s began in %q, as others do", id, dir)
@@ -50,9 +50,9 @@ func TestOwnWorkingDirectory(t *testing.T) {
 
 // A program may delete, move or replace its directories: the next one finds its own.
 func TestRemovedScratchDirectories(t *testing.T) {
-	s, kept := open(t), t.TempDir()
+	s, cached := open(t), t.TempDir()
 	for i, script := range []string{
-		`cd /; rmdir "$OLDPWD" "$TMPDIR"`, `mv "$PWD" ` + kept + `/moved`, `cd /; rmdir "$OLDPWD"; ln -s ` + kept + ` "$OLDPWD"`,
+		`cd /; rmdir "$OLDPWD" "$TMPDIR"`, `mv "$PWD" ` + cached + `/moved`, `cd /; rmdir "$OLDPWD"; ln -s ` + cached + ` "$OLDPWD"`,
 		`chmod 500 . "$TMPDIR"`, `cd "$TMPDIR"; touch -- -rf "a b" "$(printf '\377\n')"`, "true",
 	} {
 		if r := s.Run(shell(t, fmt.Sprintf("r.%d.1", i),
@@ -60,7 +60,7 @@ func TestRemovedScratchDirectories(t *testing.T) {
 			t.Errorf("before %s: %v, stderr %q", script, r.Exited, r.Stderr)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(kept, "moved")); err != nil {
+	if _, err := os.Stat(filepath.Join(cached, "moved")); err != nil {
 		t.Errorf("what a program kept is gone: %v", err)
 	}
 }

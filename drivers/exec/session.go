@@ -214,7 +214,7 @@ func (e *execution) wait(pid int) (status syscall.WaitStatus, usage syscall.Rusa
 	}
 }
 
-// send sends an event, or drops it if nobody receives events any more.
+// send sends an event, or drops it if the event stream is closed.
 func (s *session) send(ev *driverpb.Event) {
 	select {
 	case s.events <- ev:

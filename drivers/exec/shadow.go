@@ -147,15 +147,15 @@ func shadowRoot(points []mountPoint) error {
 
 // resolveExisting resolves the symlinks in the existing part of path.
 func resolveExisting(path string) (string, error) {
-	for at, rest := path, ""; ; {
-		real, err := filepath.EvalSymlinks(at)
+	for entryPath, rest := path, ""; ; {
+		real, err := filepath.EvalSymlinks(entryPath)
 		if err == nil {
 			return filepath.Join(real, rest), nil
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
 			return "", fmt.Errorf("%s: %w", path, err)
 		}
-		at, rest = filepath.Dir(at), filepath.Join(filepath.Base(at), rest)
+		entryPath, rest = filepath.Dir(entryPath), filepath.Join(filepath.Base(entryPath), rest)
 	}
 }
 
@@ -171,7 +171,7 @@ func collectEntries(n *pathNode, path string, parts *[]rootEntry) error {
 	}
 	existing := map[string]bool{}
 	for _, e := range entries {
-		at := filepath.Join(path, e.Name())
+		entryPath := filepath.Join(path, e.Name())
 		existing[e.Name()] = true
 		info, err := e.Info()
 		if err != nil {
@@ -180,31 +180,31 @@ func collectEntries(n *pathNode, path string, parts *[]rootEntry) error {
 			}
 			return err
 		}
-		p := rootEntry{path: at, info: info, dir: e.IsDir(), tree: -1}
+		p := rootEntry{path: entryPath, info: info, dir: e.IsDir(), tree: -1}
 		child := n.children[e.Name()]
 		switch {
 		case e.Type()&fs.ModeSymlink != 0:
-			p.link, err = os.Readlink(at)
+			p.link, err = os.Readlink(entryPath)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}
 			if err != nil {
 				return err
 			}
-		case child != nil && e.IsDir() && child.missing(at):
+		case child != nil && e.IsDir() && child.missing(entryPath):
 			*parts = append(*parts, p)
-			if err := collectEntries(child, at, parts); err != nil {
+			if err := collectEntries(child, entryPath, parts); err != nil {
 				return err
 			}
 			continue
 		default:
-			p.tree, err = unix.OpenTree(unix.AT_FDCWD, at,
+			p.tree, err = unix.OpenTree(unix.AT_FDCWD, entryPath,
 				unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE|unix.AT_SYMLINK_NOFOLLOW)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}
 			if err != nil {
-				return fmt.Errorf("hold %s: %w", at, err)
+				return fmt.Errorf("hold %s: %w", entryPath, err)
 			}
 		}
 		*parts = append(*parts, p)

@@ -36,14 +36,14 @@ func (t *slot) enterView(run string, mounts []*driverpb.Mount, extraMounts bool)
 	if len(mounts) == 0 {
 		run = ""
 	}
-	kept, state := views.take(run, key)
-	if kept != nil {
-		if kept.reenter(mounts) == nil {
-			t.view = kept
+	cached, state := views.take(run, key)
+	if cached != nil {
+		if cached.reenter(mounts) == nil {
+			t.view = cached
 			return func() { returnToHost(t.hostNS) }, nil
 		}
 		returnToHost(t.hostNS) // a new view works, or reports the reason
-		kept.close()
+		cached.close()
 	}
 	if leave, err = views.enter(t.hostNS, mounts); err == nil {
 		t.view = captureView(run, key, state)
@@ -63,7 +63,7 @@ func (t *slot) leaveView(cleared bool) {
 }
 
 // viewKey identifies the mount points, and the sources of the read-only ones. A view holds its sources, so no other file
-// can get their numbers. It reports false if a mount lies on or within another one: their order matters then.
+// can get their numbers. It reports false if a mount is on or within another one: their order matters then.
 func viewKey(mounts []*driverpb.Mount) (string, bool) {
 	var key []byte
 	for i, m := range mounts {

@@ -49,13 +49,13 @@ func attachFiles(dir string, mounts []detachedMount) error {
 		return errors.New("an input hides the directory for the files of the job: mount it elsewhere")
 	}
 	for _, h := range mounts {
-		at := filepath.Join(dir, h.target)
-		f, err := createFile(at, 0o644)
+		entryPath := filepath.Join(dir, h.target)
+		f, err := createFile(entryPath, 0o644)
 		if err == nil {
 			err = f.Close()
 		}
 		if err == nil {
-			err = unix.MoveMount(h.fd, "", unix.AT_FDCWD, at, unix.MOVE_MOUNT_F_EMPTY_PATH)
+			err = unix.MoveMount(h.fd, "", unix.AT_FDCWD, entryPath, unix.MOVE_MOUNT_F_EMPTY_PATH)
 		}
 		if err != nil {
 			return fmt.Errorf("put file %q of the job in place: %w", h.target, err)

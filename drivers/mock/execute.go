@@ -131,14 +131,14 @@ func (s *session) run(start *driverpb.Start, c *config, e *execution, duration t
 	s.finish(start, c, signal, startTime)
 }
 
-func (s *session) print(e *execution, id, text string, stderr bool) {
-	for len(text) > 0 {
-		n := min(len(text), drivers.MaxLog)
+func (s *session) print(e *execution, id, data string, stderr bool) {
+	for len(data) > 0 {
+		n := min(len(data), drivers.MaxLog)
 		if e.window.Take(e.ctx, int64(n)) != nil {
 			return
 		}
-		s.send(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: id, Stderr: stderr, Data: []byte(text[:n])}}})
-		text = text[n:]
+		s.send(&driverpb.Event{Body: &driverpb.Event_Log{Log: &driverpb.Log{Execution: id, Stderr: stderr, Data: []byte(data[:n])}}})
+		data = data[n:]
 	}
 }
 

@@ -119,7 +119,7 @@ func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, er
 	return &driverpb.FingerprintResponse{Name: "mock", Healthy: true}, nil
 }
 
-// Prepare parses the config, so that mistakes are found before anything runs. The handle is the config
+// Prepare parses the config, so that errors are found before anything runs. The handle is the config
 // itself.
 func (d *Driver) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
 	c, err := parse(req.GetConfigJson())

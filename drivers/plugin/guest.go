@@ -82,7 +82,7 @@ func (g *guest) Recover(ctx context.Context, req *driverpb.RecoverRequest) (*dri
 	return resp, toStatus(err)
 }
 
-// Execute adapts the driver's channels to the stream. The driver's context ends when the host cancels it or
+// Execute adapts the driver's channels to the stream. The driver's context is done when the host cancels it or
 // disappears, and its commands are closed when the host closes its side. The stream ends when the driver's
 // Execute has returned.
 func (g *guest) Execute(stream grpc.BidiStreamingServer[driverpb.Commands, driverpb.Events]) error {
@@ -125,7 +125,7 @@ func (g *guest) Execute(stream grpc.BidiStreamingServer[driverpb.Commands, drive
 	return toStatus(err)
 }
 
-// sendEvents sends events until the channel is closed. If the stream breaks or ctx ends, it still receives
+// sendEvents sends events until the channel is closed. If the stream breaks or ctx is done, it still receives
 // events, so that the driver never blocks on them.
 func sendEvents(ctx context.Context, stream grpc.BidiStreamingServer[driverpb.Commands, driverpb.Events], events <-chan *driverpb.Event) {
 	for ev := range events {

@@ -67,7 +67,7 @@ func NewHost(cfg Config) *Host {
 	return &Host{cfg: cfg, running: make(chan struct{})}
 }
 
-// Run allows processes to start until ctx ends. Then it ends the current process with its whole tree, waits
+// Run allows processes to start until ctx is done. Then it ends the current process with its whole tree, waits
 // until this and earlier ones are gone, and returns ctx's error. It may be called once.
 func (h *Host) Run(ctx context.Context) error {
 	close(h.running)
@@ -172,7 +172,7 @@ func (h *Host) Recover(ctx context.Context, req *driverpb.RecoverRequest) (*driv
 	return resp, nil
 }
 
-// checkRecovered refuses a process that was started after the one that recovered: it does not know the running
+// checkRecovered rejects a process that was started after the one that recovered: it does not know the running
 // executions.
 func (h *Host) checkRecovered(p *process) error {
 	h.mu.Lock()

@@ -40,7 +40,7 @@ func (p peerCredentials) Clone() credentials.TransportCredentials {
 	return peerCredentials{p.TransportCredentials.Clone(), p.pid}
 }
 
-// check refuses a connection that another process has opened.
+// check rejects a connection that another process has opened.
 func (p peerCredentials) check(conn net.Conn) error {
 	socket, ok := conn.(*net.UnixConn)
 	if !ok {

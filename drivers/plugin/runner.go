@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/proctree"
 )
 
-// outputGrace is how long output of an ended process may still arrive. After it only strays can hold its
+// outputGrace is how long output of an ended process may still arrive. After it only orphans can hold its
 // pipes.
 const outputGrace = time.Second
 
@@ -122,7 +122,7 @@ func (d *drainReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// readRemaining reads without blocking. It does not wait for strays that keep writing.
+// readRemaining reads without blocking. It does not wait for orphans that keep writing.
 func (d *drainReader) readRemaining(b []byte) (n int, err error) {
 	raw, err := d.SyscallConn()
 	if err != nil {

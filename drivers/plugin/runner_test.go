@@ -16,8 +16,8 @@ func TestOutputIsReadLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	said := bytes.Repeat([]byte("the disk is on fire\n"), 1000)
-	if _, err := w.Write(said); err != nil {
+	output := bytes.Repeat([]byte("the disk is on fire\n"), 1000)
+	if _, err := w.Write(output); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.SetReadDeadline(time.Unix(1, 0)); err != nil {
@@ -25,8 +25,8 @@ func TestOutputIsReadLate(t *testing.T) {
 	}
 	d := &drainReader{File: r, drained: make(chan struct{})}
 	defer d.Close()
-	if got, err := io.ReadAll(d); err != nil || !bytes.Equal(got, said) {
-		t.Errorf("%d of %d bytes were read, %v", len(got), len(said), err)
+	if got, err := io.ReadAll(d); err != nil || !bytes.Equal(got, output) {
+		t.Errorf("%d of %d bytes were read, %v", len(got), len(output), err)
 	}
 	<-d.drained
 }

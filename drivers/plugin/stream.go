@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
-// cancelTimeout is how long a driver may take to end its executions once Execute's context has ended, for
+// cancelTimeout is how long a driver may take to end its executions once Execute's context is done, for
 // example to remove its containers from a busy disk. After it the stream is cut.
 const cancelTimeout = 30 * time.Second
 
@@ -30,7 +30,7 @@ func call[Req, Resp any](ctx context.Context, h *Host, req Req,
 }
 
 // Execute calls the Execute of the process that Recover was called for. It returns ErrCrashed if the process
-// dies: executions without an Exited are lost. When ctx ends, it waits until the driver has ended the
+// dies: executions without an Exited are lost. When ctx is done, it waits until the driver has ended the
 // executions that cannot be recovered.
 func (h *Host) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	p, err := h.process(ctx)
@@ -69,7 +69,7 @@ func (h *Host) Execute(ctx context.Context, commands <-chan *driverpb.Command, e
 	return h.convertError(ctx, p, err)
 }
 
-// sendCommands sends until commands is closed, ctx ends or the stream is over.
+// sendCommands sends until commands is closed, ctx is done or the stream is over.
 func sendCommands(ctx context.Context, stream driverpb.Driver_ExecuteClient, commands <-chan *driverpb.Command) {
 	for {
 		select {
@@ -96,7 +96,7 @@ func sendCommands(ctx context.Context, stream driverpb.Driver_ExecuteClient, com
 	}
 }
 
-// receiveEvents passes events on until the stream ends. Once ctx has ended it drops them.
+// receiveEvents passes events on until the stream ends. Once ctx is done it drops them.
 func receiveEvents(ctx context.Context, stream driverpb.Driver_ExecuteClient, events chan<- *driverpb.Event) error {
 	for {
 		msg, err := stream.Recv()

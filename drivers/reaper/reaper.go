@@ -1,4 +1,4 @@
-// Package reaper builds the program that is process 1 of a container with one task. Process 1 becomes the
+// Package reaper builds the program that is PID 1 of a container with one task. PID 1 becomes the
 // parent of every orphan and has to wait for it. Few programs do, and zombies count against the container's
 // limit of processes. The reaper passes signals on and ends with the task. Its exit code is the task's, or
 // 128 plus the number of the signal that ended the task.
@@ -22,8 +22,8 @@ const loadAddress = 0x400000
 
 // Program returns the reaper as an ELF file; nil on architectures without one.
 func Program() []byte {
-	text := code()
-	if text == nil {
+	machineCode := code()
+	if machineCode == nil {
 		return nil
 	}
 	const headerSize = 64 + 2*56 // the sizes of an ELF header and two program headers
@@ -39,7 +39,7 @@ func Program() []byte {
 		{Type: uint32(elf.PT_GNU_STACK), Flags: uint32(elf.PF_R | elf.PF_W), Align: 16},
 	}
 	var b bytes.Buffer
-	for _, part := range []any{file, segments, text} {
+	for _, part := range []any{file, segments, machineCode} {
 		if err := binary.Write(&b, binary.LittleEndian, part); err != nil {
 			panic("write an ELF file: " + err.Error()) // impossible: all parts have a fixed size
 		}

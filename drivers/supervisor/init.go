@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// initProcess is the supervisor, as process 1 of its container. It has its own thread.
+// initProcess is the supervisor, as PID 1 of its container. It has its own thread.
 type initProcess struct {
 	socket          int
 	reader          frameReader
@@ -25,9 +25,9 @@ type initProcess struct {
 	signalFD        int    // readable after a signal, such as SIGCHLD
 }
 
-// Main runs the supervisor as process 1 of a container. Its one argument is the path of the socket. It
+// Main runs the supervisor as PID 1 of a container. Its one argument is the path of the socket. It
 // returns when the driver closes the connection, and the container ends with it. It must be started as
-// another user than the programs. It refuses to run as any process but 1, since it kills every process that
+// another user than the programs. It rejects to run as any process but 1, since it kills every process that
 // it can when a program ends.
 func Main(args []string) int {
 	if len(args) != 1 || os.Getpid() != 1 {
@@ -222,7 +222,7 @@ func (s *initProcess) watch(pidfd int, f *processTree) error {
 	}
 }
 
-// processTree is a program with all its descendants. As process 1 the supervisor is the parent of all orphans, so
+// processTree is a program with all its descendants. As PID 1 the supervisor is the parent of all orphans, so
 // if it has no children, no process is left.
 type processTree struct {
 	program int

@@ -1,5 +1,5 @@
 // Package supervisor runs one program after another inside a container that stays. [Main] is the container's
-// process 1 and forks the programs. [Conn] is the driver's end of the socket between the two. A program runs
+// PID 1 and forks the programs. [Conn] is the driver's end of the socket between the two. A program runs
 // exactly as if the container had been started for it: with its own user and capabilities, no new privileges,
 // the container's system call filter, and a session of its own.
 //

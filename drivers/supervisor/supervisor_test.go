@@ -96,7 +96,7 @@ func TestFrameTooLong(t *testing.T) {
 	}
 }
 
-// TestForeignPeersAreRejected: Accept ignores connections of other processes than the container's process 1, and reports a
+// TestForeignPeersAreRejected: Accept ignores connections of other processes than the container's PID 1, and reports a
 // supervisor of another version.
 func TestForeignPeersAreRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(),
@@ -161,7 +161,7 @@ func TestConnections(t *testing.T) {
 	}
 }
 
-// TestMainIsForContainers: outside a container the supervisor must refuse to run, since it kills every
+// TestMainIsForContainers: outside a container the supervisor must reject to run, since it kills every
 // process that it can.
 func TestMainIsForContainers(t *testing.T) {
 	if code := Main([]string{filepath.Join(t.TempDir(), "socket")}); code != 2 {

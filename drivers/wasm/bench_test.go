@@ -14,14 +14,14 @@ import (
 	"github.com/sheaf-run/agent/drivers/drivertest"
 )
 
-// inFlight is how many executions of 100 MHz each a client runs at once on two processors of 2,500 MHz.
+// inFlight is how many executions of 100 MHz each a client runs at once on two CPUs of 2,500 MHz.
 const inFlight = 50
 
 func BenchmarkNoop(b *testing.B)      { benchmark(b, noop) }
 func BenchmarkGoProgram(b *testing.B) { benchmark(b, goModule(b), "exit", "0") }
 
 // benchmark runs a module with the driver, and for comparison in this process with wazero alone, on as many
-// goroutines as there are processors.
+// goroutines as there are CPUs.
 func benchmark(b *testing.B, code []byte, args ...string) {
 	var raw float64
 	b.Run("wazero", func(b *testing.B) { raw = benchWazero(b, code, args) })
@@ -30,9 +30,9 @@ func benchmark(b *testing.B, code []byte, args ...string) {
 		"driver as plugin": func(t testing.TB) drivers.Driver { return drivertest.Hosted(t, Name) },
 	} {
 		b.Run(name, func(b *testing.B) {
-			ours := benchDriver(b, d(b), code, args)
+			driverRate := benchDriver(b, d(b), code, args)
 			if raw > 0 {
-				b.ReportMetric(ours/raw, "of-wazero")
+				b.ReportMetric(driverRate/raw, "of-wazero")
 			}
 		})
 	}

@@ -111,7 +111,7 @@ func (l *dataLimit) set(bytes uint64) error {
 // canConfine reports whether the kernel has Landlock.
 func canConfine() bool { return landlockABI() > 0 }
 
-// landlockABI returns the kernel's version of Landlock, 0 without it. From version 4 on (Linux 6.7) it also refuses
+// landlockABI returns the kernel's version of Landlock, 0 without it. From version 4 on (Linux 6.7) it also rejects
 // TCP connections.
 func landlockABI() int {
 	const createRulesetVersion = 1 // LANDLOCK_CREATE_RULESET_VERSION

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/cgroup"
 )
 
-// cgroupManager creates cgroups for long executions, so that they share the processors by their cpu. Short ones need none,
+// cgroupManager creates cgroups for long executions, so that they share the CPUs by their cpu. Short ones need none,
 // and the kernel takes longer to switch between groups.
 type cgroupManager struct {
 	mu          sync.Mutex
@@ -84,7 +84,7 @@ func removeStaleCgroups(stateDir string) {
 	}
 }
 
-// cpuShare is an execution's share of the processors.
+// cpuShare is an execution's share of the CPUs.
 type cpuShare struct {
 	groups *cgroupManager
 	pid    int // of its worker

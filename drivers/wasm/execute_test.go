@@ -194,7 +194,7 @@ func TestIdleWorkersEnd(t *testing.T) {
 }
 
 // waitFor waits until is returns true. It polls because other processes change the state.
-// Long executions share the processors by their cpu, like those of other drivers.
+// Long executions share the CPUs by their cpu, like those of other drivers.
 func TestCPUShareOfLongExecutions(t *testing.T) {
 	if err := cgroup.Settle(); err != nil {
 		t.Fatal(err)
@@ -245,16 +245,16 @@ func readCPUShare(t *testing.T, pid int) string {
 	return ""
 }
 
-func waitFor(t testing.TB, what string, is func() bool) {
+func waitFor(t testing.TB, desc string, cond func() bool) {
 	t.Helper()
 	deadline := time.After(time.Minute)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for !is() {
+	for !cond() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("not after a minute: %s", what)
+			t.Fatalf("not after a minute: %s", desc)
 		}
 	}
 }

@@ -215,7 +215,7 @@ func (e *execution) finish(x *driverpb.Exited) {
 // reject reports an execution that cannot begin.
 func (e *execution) reject(err error) { e.finish(e.rejectedExit(err)) }
 
-// rejectAsync is refuse in a goroutine, so that the reader of commands does not wait for the reader of events.
+// rejectAsync is reject in a goroutine, so that the reader of commands does not wait for the reader of events.
 func (e *execution) rejectAsync(err error) { go e.reject(err) }
 
 // finishStopped reports an execution that was stopped before it began.

@@ -79,7 +79,7 @@ func TestPeekLogNeedsWholeFrame(t *testing.T) {
 	}
 }
 
-// FuzzFrames feeds arbitrary bytes to the decoders of driver and worker. They must refuse or decode them in
+// FuzzFrames feeds arbitrary bytes to the decoders of driver and worker. They must reject or decode them in
 // bounded memory, and a decoded value must encode to the same bytes.
 func FuzzFrames(f *testing.F) {
 	r := runMessage{module: moduleRef{"d", "/d"}, args: []string{"a"}, mounts: []mount{{"/s", "/t", true}}}

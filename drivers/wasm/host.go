@@ -39,7 +39,7 @@ type host struct {
 	cpu      uint64    // cpuTime then
 }
 
-// cpuClockReuse is the longest pause between two executions that counts as processor time of the second. Times are
+// cpuClockReuse is the longest pause between two executions that counts as CPU time of the second. Times are
 // reported in milliseconds, and reading the clock takes a tenth of a short execution.
 const cpuClockReuse = 100 * time.Microsecond
 
@@ -156,7 +156,7 @@ func exitFromError(err error) exitMessage {
 	return exitMessage{code: -1, trapped: true, message: firstLines(err.Error(), trapLines)}
 }
 
-// cpuTime returns the processor time of this process in ns.
+// cpuTime returns the CPU time of this process in ns.
 func cpuTime() uint64 {
 	var t unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t) // every Linux has this clock

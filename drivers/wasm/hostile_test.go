@@ -20,7 +20,7 @@ func prepare(t testing.TB, d *Driver, stateDir, module string) (*driverpb.Prepar
 	})
 }
 
-// Prepare refuses each of these with its mistake and a hint how to build a proper module.
+// Prepare rejects each of these with its error and a hint how to build a proper module.
 func TestPrepareRejectsInvalidModules(t *testing.T) {
 	self, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
@@ -135,15 +135,15 @@ func TestPrepareChecksTheRun(t *testing.T) {
 // another program replaces the compiler.
 func TestPrepareOutlivesItsCompiler(t *testing.T) {
 	module := writeFile(t, "m.wasm", noop)
-	for script, says := range map[string]string{
+	for script, wantMsg := range map[string]string{
 		"exit 3":                                "crashed its compiler",
 		"echo 'fatal error: out of memory' >&2": "too much memory",
 		"kill -SEGV $$":                         "crashed its compiler",
 		`printf '\377\377\377\377\377\377' >&4`: "crashed its compiler",
 	} {
 		d := newDriver(t, Options{Worker: []string{"/bin/sh", "-c", script}})
-		if _, err := prepare(t, d, newState(t), module); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v, want %q of class invalid", script, err, says)
+		if _, err := prepare(t, d, newState(t), module); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), wantMsg) {
+			t.Errorf("%s: %v, want %q of class invalid", script, err, wantMsg)
 		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// buildHint helps with most mistakes in modules.
+// buildHint helps with most errors in modules.
 const buildHint = "build a command for WASI preview 1: with Go, GOOS=wasip1 GOARCH=wasm go build; with C or C++, wasi-sdk; with Rust, --target wasm32-wasip1"
 
 // invalidModule returns a fault of the module itself.
@@ -119,7 +119,7 @@ func missingImport(module, name string) *fault {
 	return f
 }
 
-// compileFault explains why wazero refused a module.
+// compileFault explains why wazero rejected a module.
 func compileFault(err error) *fault {
 	msg := firstLines(err.Error(), 1)
 	if strings.Contains(msg, "EOF") || strings.Contains(msg, "unexpected end") {

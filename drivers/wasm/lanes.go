@@ -7,10 +7,10 @@ const (
 	// between checks. If the execution is mostly waiting, another worker takes its lane. The time equals some
 	// hundred short executions, and is little beside the start of a process.
 	slowAfter = 5 * time.Millisecond
-	// minCPUFraction defines a waiting execution: it uses or awaits a processor for less than one part in this
+	// minCPUFraction defines a waiting execution: it uses or awaits a CPU for less than one part in this
 	// many of the time.
 	minCPUFraction = 2
-	// longAfter is when an execution gives up its lane in any case. Before that, more workers than processors
+	// longAfter is when an execution gives up its lane in any case. Before that, more workers than CPUs
 	// would only slow all of them down.
 	longAfter = 250 * time.Millisecond
 )
@@ -21,7 +21,7 @@ type assignment struct {
 	since     time.Time
 	slow      bool
 	lastCheck time.Time     // last check
-	cpuDemand time.Duration // the worker's processor time at the last check
+	cpuDemand time.Duration // the worker's CPU time at the last check
 }
 
 // assign records that the worker starts an execution. The caller holds mu.

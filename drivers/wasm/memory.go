@@ -22,15 +22,15 @@ const (
 	retainedMapping = 64 << 20
 )
 
-// guestMemory is the linear memory of the one running guest. It lies outside Go's heap: it is free as soon as
-// the guest ends, and the garbage collector neither copies nor scans it. It refuses to grow beyond limit.
+// guestMemory is the linear memory of the one running guest. It is outside Go's heap: it is free as soon as
+// the guest ends, and the garbage collector neither copies nor scans it. It rejects to grow beyond limit.
 type guestMemory struct {
 	region     []byte // reserved bytes
 	mapped     uint64 // accessible prefix of region
 	size       uint64
 	limit      uint64
 	peak       uint64
-	growFailed bool // a growth was refused since begin
+	growFailed bool // a growth was rejected since begin
 }
 
 var (

@@ -111,7 +111,7 @@ func TestCompiledOnce(t *testing.T) {
 	}
 }
 
-// A run uses the copy of the module from its preparation, and a damaged copy is reported.
+// A run uses the copy of the module from its preparation, and a corrupt copy is reported.
 func TestStoreKeepsTheModule(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 1})
 	start := s.start(exits)
@@ -135,8 +135,8 @@ func TestStoreKeepsTheModule(t *testing.T) {
 		t.Errorf("without the compile cache: exited = %v, want 7", x)
 	}
 
-	damaged := s.start(noop)
-	copied := filepath.Join(s.state, storeName, damaged.Handle, moduleFile)
+	corrupt := s.start(noop)
+	copied := filepath.Join(s.state, storeName, corrupt.Handle, moduleFile)
 	b, err := os.ReadFile(copied)
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +145,7 @@ func TestStoreKeepsTheModule(t *testing.T) {
 	if err := os.WriteFile(copied, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if x := s.Run(damaged).Exited; !x.NotStarted || !strings.Contains(x.Error, "damaged") {
+	if x := s.Run(corrupt).Exited; !x.NotStarted || !strings.Contains(x.Error, "damaged") {
 		t.Errorf("with a flipped bit: exited = %v, want not started and damaged", x)
 	}
 }

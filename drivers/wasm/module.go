@@ -61,7 +61,7 @@ func (h *host) module(ref moduleRef) (*module, *fault) {
 	}
 	m, f := h.compile(ref, code, true)
 	if f != nil && !h.compiler {
-		// The cache is missing or damaged, and this worker may not write a new one.
+		// The cache is missing or corrupt, and this worker may not write a new one.
 		m, f = h.compile(ref, code, false)
 	}
 	if f != nil {

@@ -92,15 +92,15 @@ func (m *moduleCache) acquire(ctx context.Context, ref moduleRef) (*preparedModu
 		if p != nil && p.ref != ref && p.idle() {
 			p = nil // it was compiled in another store
 		}
-		mine := p == nil
-		if mine {
+		first := p == nil
+		if first {
 			m.markUsed(ref.digest)
 			p = &preparedModule{ref: ref, ready: make(chan struct{})}
 			m.byDigest[ref.digest] = p
 			m.compilations++
 		}
 		m.mu.Unlock()
-		if mine {
+		if first {
 			p.minMemory, p.err = m.spawner.compile(ctx, ref)
 			if p.err != nil {
 				m.mu.Lock()
@@ -122,7 +122,7 @@ func (m *moduleCache) acquire(ctx context.Context, ref moduleRef) (*preparedModu
 			m.markUsed(ref.digest)
 			m.mu.Unlock()
 			return p, nil
-		case mine || sheaf.ClassOf(p.err) == sheaf.Invalid:
+		case first || sheaf.ClassOf(p.err) == sheaf.Invalid:
 			return nil, p.err
 		}
 		// The other caller's compilation was abandoned, so this caller tries.

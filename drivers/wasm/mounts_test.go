@@ -129,7 +129,7 @@ func TestLinksOfTheHost(t *testing.T) {
 	}
 }
 
-// Executions with neighbouring staging directories share workers, although each worker is confined.
+// Executions with neighboring staging directories share workers, although each worker is confined.
 func TestConfinedWorkersAreReused(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 1})
 	base := filepath.Dir(s.state)
@@ -202,19 +202,19 @@ func TestInputsAreReadOnly(t *testing.T) {
 	}
 }
 
-// Refusing memory to one guest does not affect the others.
+// Rejecting memory to one guest does not affect the others.
 func TestMemoryOfNeighbours(t *testing.T) {
 	s := newFixture(t, Options{Lanes: 2})
-	neighbour := s.start(goModule(t), "sleep", "3600")
-	s.Start(neighbour)
-	s.Printed(neighbour.Execution, "ready")
-	grow := s.again(neighbour)
+	neighbor := s.start(goModule(t), "sleep", "3600")
+	s.Start(neighbor)
+	s.Printed(neighbor.Execution, "ready")
+	grow := s.again(neighbor)
 	grow.ConfigJson = moduleConfig(t, "/program.wasm", "grow", "256")
 	if x := s.Run(grow).Exited; !x.OutOfMemory || x.ExitCode != 2 || x.PeakMemoryBytes > 32<<20 {
 		t.Errorf("exited = %v, want Go's own exit code 2 and out of memory", x)
 	}
-	s.Stop(neighbour.Execution, "", 0)
-	if x := s.Wait(neighbour.Execution).Exited; x.OutOfMemory || x.Signal != "SIGKILL" {
+	s.Stop(neighbor.Execution, "", 0)
+	if x := s.Wait(neighbor.Execution).Exited; x.OutOfMemory || x.Signal != "SIGKILL" {
 		t.Errorf("the neighbour exited = %v", x)
 	}
 }

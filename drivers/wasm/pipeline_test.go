@@ -91,16 +91,16 @@ func TestClaims(t *testing.T) {
 		taken <- n
 	}()
 	const all = 100_000
-	ours := 0
+	driverRate := 0
 	for range all {
 		number := driver.offer()
 		numbers <- number
 		if driver.take(number) {
-			ours++
+			driverRate++
 		}
 	}
 	close(numbers)
-	if childFiles := <-taken; ours+childFiles != all {
-		t.Errorf("of %d executions the driver has %d and the worker %d", all, ours, childFiles)
+	if childFiles := <-taken; driverRate+childFiles != all {
+		t.Errorf("of %d executions the driver has %d and the worker %d", all, driverRate, childFiles)
 	}
 }

@@ -22,21 +22,21 @@ func tryConfined(dir string) {
 	if err := restrict(s); err != nil {
 		fmt.Println(err)
 	}
-	try := func(what string, err error) { fmt.Println(what, err == nil) }
+	attempt := func(desc string, err error) { fmt.Println(desc, err == nil) }
 	_, err := os.ReadFile(dir + "/ro/file")
-	try("read-only: read", err)
-	try("read-only: write", os.WriteFile(dir+"/ro/new", nil, 0o644))
-	try("writable: write", os.WriteFile(dir+"/rw/new", nil, 0o644))
-	try("writable: move", errors.Join(os.Mkdir(dir+"/rw/d", 0o755), os.Rename(dir+"/rw/new", dir+"/rw/d/new")))
+	attempt("read-only: read", err)
+	attempt("read-only: write", os.WriteFile(dir+"/ro/new", nil, 0o644))
+	attempt("writable: write", os.WriteFile(dir+"/rw/new", nil, 0o644))
+	attempt("writable: move", errors.Join(os.Mkdir(dir+"/rw/d", 0o755), os.Rename(dir+"/rw/new", dir+"/rw/d/new")))
 	_, err = os.ReadFile(dir + "/file")
-	try("outside: read", err)
+	attempt("outside: read", err)
 	_, err = os.ReadFile("/etc/passwd")
-	try("host: read", err)
+	attempt("host: read", err)
 	conn, err := net.Dial("tcp", os.Getenv("LISTENER"))
 	if err == nil {
 		conn.Close()
 	}
-	try("network: connect", err)
+	attempt("network: connect", err)
 	os.Exit(0)
 }
 
@@ -56,7 +56,7 @@ func TestConfinement(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	// Without Landlock nothing is refused; guestfs and wazero are the barriers then.
+	// Without Landlock nothing is rejected; guestfs and wazero are the barriers then.
 	free := fmt.Sprint(!canConfine())
 	want := "read-only: read true\nread-only: write " + free + "\nwritable: write true\nwritable: move true\n" +
 		"outside: read " + free + "\nhost: read " + free + "\nnetwork: connect " + fmt.Sprint(landlockABI() < 4) + "\n"
@@ -158,14 +158,14 @@ func TestRecoverKillsLeftovers(t *testing.T) {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		return err == nil && !strings.Contains(string(stat), ") Z ")
 	}
-	ours, other := leave(state), leave(filepath.Dir(state))
-	waitFor(t, "both are shells", func() bool { return len(commandLine(ours)) == 5 && len(commandLine(other)) == 5 })
+	driverRate, other := leave(state), leave(filepath.Dir(state))
+	waitFor(t, "both are shells", func() bool { return len(commandLine(driverRate)) == 5 && len(commandLine(other)) == 5 })
 	d := newDriver(t, Options{Worker: script})
 	r, err := d.Recover(context.Background(), &driverpb.RecoverRequest{StateDir: state, Known: []*driverpb.Known{{Execution: "a"}}})
 	if err != nil || len(r.Running) > 0 {
 		t.Errorf("recover = %v, %v, want nothing running", r, err)
 	}
-	waitFor(t, "the leftover is gone", func() bool { return !runs(ours) })
+	waitFor(t, "the leftover is gone", func() bool { return !runs(driverRate) })
 	if !runs(other) {
 		t.Error("another agent's worker was ended")
 	}

@@ -90,7 +90,7 @@ func (p *pool) newWorker() (*workerProcess, error) {
 	return c, nil
 }
 
-// maxQueueScan is how far into the queue a worker looks for an execution of a module that it holds. If it finds
+// maxQueueScan is how far into the queue a worker searches for an execution of a module that it holds. If it finds
 // none, it takes the first.
 const maxQueueScan = 16
 

@@ -136,17 +136,17 @@ func (s store) evict(drop func(digest string, remove func() error) bool) {
 		if err != nil || !e.IsDir() {
 			continue
 		}
-		it := item{name: e.Name(), bytes: treeBytes(filepath.Join(s.dir, e.Name())), modTime: info.ModTime()}
-		total += it.bytes
-		items = append(items, it)
+		entry := item{name: e.Name(), bytes: treeBytes(filepath.Join(s.dir, e.Name())), modTime: info.ModTime()}
+		total += entry.bytes
+		items = append(items, entry)
 	}
 	slices.SortFunc(items, func(a, b item) int { return cmp.Or(a.modTime.Compare(b.modTime), cmp.Compare(a.name, b.name)) })
-	for _, it := range items {
+	for _, entry := range items {
 		if total <= maxStoreBytes {
 			return
 		}
-		if drop(it.name, func() error { return os.RemoveAll(filepath.Join(s.dir, it.name)) }) {
-			total -= it.bytes
+		if drop(entry.name, func() error { return os.RemoveAll(filepath.Join(s.dir, entry.name)) }) {
+			total -= entry.bytes
 		}
 	}
 }

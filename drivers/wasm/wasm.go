@@ -29,7 +29,7 @@ type Options struct {
 	// arguments "plugin" and "wasm-worker".
 	Worker []string
 
-	// Lanes is how many workers serve short executions; by default one for each processor. Long executions
+	// Lanes is how many workers serve short executions; by default one for each CPU. Long executions
 	// get additional workers.
 	Lanes int
 
@@ -92,7 +92,7 @@ func wazeroVersion() string {
 }
 
 // Prepare implements [drivers.Driver]: it copies the module into the state
-// directory, checks it and compiles it. Mistakes in the module or the config
+// directory, checks it and compiles it. Errors in the module or the config
 // are errors of class sheaf.Invalid, sheaf.TooLarge or sheaf.Unsupported.
 func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
 	return d.modules.prepare(ctx, req)

@@ -76,15 +76,15 @@ func (s *spawner) spawn(setup setupMessage) (c *workerProcess, err error) {
 			err = fmt.Errorf("start wasm worker: %w", err)
 		}
 	}()
-	pipe := func(mine **os.File, childReads bool) {
+	pipe := func(parentEnd **os.File, childReads bool) {
 		r, w, e := os.Pipe()
 		switch {
 		case e != nil:
 			err = e
 		case childReads:
-			*mine, childFiles = w, append(childFiles, r)
+			*parentEnd, childFiles = w, append(childFiles, r)
 		default:
-			*mine, childFiles = r, append(childFiles, w)
+			*parentEnd, childFiles = r, append(childFiles, w)
 		}
 	}
 	var output *os.File
@@ -181,7 +181,7 @@ func (c *workerProcess) closeFiles() {
 	}
 }
 
-// cpuDemand returns for how long the worker's thread has run or waited for a processor; 0 if the kernel does not
+// cpuDemand returns for how long the worker's thread has run or waited for a CPU; 0 if the kernel does not
 // report it.
 func (c *workerProcess) cpuDemand() time.Duration {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/schedstat", c.cmd.Process.Pid, c.thread))

@@ -17,7 +17,7 @@ var tested = []struct{ pkg, skip string }{
 	{"drivers/cgroup", "TestUnitInV1"},
 	{"client/fingerprint", ""},
 	{"drivers/exec", ""},
-	{"drivers/wasm", "TestPrepareRefusesLocations"},
+	{"drivers/wasm", "TestPrepareRejectsLocations"},
 }
 
 // TestPackages runs the tests of packages in the machine.
@@ -29,7 +29,7 @@ func TestPackages(t *testing.T) {
 }
 
 // containerdTests are the driver's tests of limits, file systems and restarts. All of its tests take an hour in the machine.
-const containerdTests = "^(TestLimitsAreVisible|TestSameLimits|TestEarlierCgroup|TestKilledBeforeTheAgent|TestSnapshotter|TestSnapshotterFallback|TestKeptConfinement|TestKilledDaemon)$"
+const containerdTests = "^(TestLimitsAreVisible|TestSameLimits|TestEarlierCgroup|TestKilledBeforeTheAgent|TestSnapshotter|TestSnapshotterFallback|TestPooledConfinement|TestKilledDaemon)$"
 
 // TestContainerd runs the driver's tests with the versions of containerd that its users have: Debian's, and two that
 // make vm-test builds.

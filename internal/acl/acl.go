@@ -43,14 +43,14 @@ var Namespaced = []Capability{ReadJobs, ReadOutputs, SubmitJobs, PreviewFiles, R
 // InNamespace reports whether a capability is granted in a namespace and not globally.
 func (c Capability) InNamespace() bool { return slices.Contains(Namespaced, c) }
 
-// ACL holds the rights of a caller. It is immutable; nil allows only Anyone.
+// ACL holds the permissions of a caller. It is immutable; nil allows only Anyone.
 type ACL struct {
 	management bool
 	global     map[Capability]bool
 	rules      []rule // for namespaces, most specific first
 }
 
-// rule holds the rights in the namespaces that match a pattern.
+// rule holds the permissions in the namespaces that match a pattern.
 type rule struct {
 	pattern string
 	deny    bool

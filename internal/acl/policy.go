@@ -17,7 +17,7 @@ import (
 // Limits on a policy, because servers parse policies written by users.
 const (
 	MaxRules   = 48 << 10 // bytes; with its name it fits into a log entry
-	maxNesting = 4        // nested brackets: a block, a list in it, and room for mistakes
+	maxNesting = 4        // nested brackets: a block, a list in it, and room for errors
 	maxBlocks  = 256      // every request to a namespace may check all of them
 )
 
@@ -74,7 +74,7 @@ var literalTokens = []hclsyntax.TokenType{
 	hclsyntax.TokenOQuote, hclsyntax.TokenCQuote, hclsyntax.TokenQuotedLit, hclsyntax.TokenEOF,
 }
 
-// checkLiterals refuses a source that contains anything but names and strings, or is nested too deeply.
+// checkLiterals rejects a source that contains anything but names and strings, or is nested too deeply.
 func checkLiterals(name string, src []byte) error {
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos) // malformed text results in tokens that are not allowed
 	depth := 0
@@ -163,7 +163,7 @@ func decodePolicy(name string, body *hclsyntax.Body) (*Policy, error) {
 	return p, nil
 }
 
-// decodeBlock reads the rights that a block grants.
+// decodeBlock reads the permissions that a block grants.
 func decodeBlock(name string, b *hclsyntax.Block, known map[string][]Capability) (rule, error) {
 	r := rule{grants: map[Capability]bool{}}
 	for _, inner := range b.Body.Blocks {
@@ -274,7 +274,7 @@ func isTypo(a, b string) bool {
 }
 
 // Join returns the ACL of a caller with these policies. For each namespace, the blocks with the most specific matching
-// pattern decide: the one with the most characters besides *. If several policies have this pattern, their rights add
+// pattern decide: the one with the most characters besides *. If several policies have this pattern, their permissions add
 // up, but a deny overrides them.
 func Join(policies ...*Policy) *ACL {
 	a := &ACL{global: map[Capability]bool{}}

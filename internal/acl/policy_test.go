@@ -18,7 +18,7 @@ func parse(t *testing.T, src string) *acl.Policy {
 	return p
 }
 
-// TestAllows: the most specific pattern decides, a deny wins among equal patterns, and rights must be granted.
+// TestAllows: the most specific pattern decides, a deny wins among equal patterns, and permissions must be granted.
 func TestAllows(t *testing.T) {
 	const team = `namespace "team-*" { policy = "write" }
 namespace "team-secret" { policy = "deny" }
@@ -83,7 +83,7 @@ node { policy = "read" }`
 	}
 }
 
-// TestParseErrors: each mistake is refused with its position and a remedy.
+// TestParseErrors: each error is rejected with its position and a remedy.
 func TestParseErrors(t *testing.T) {
 	for _, c := range []struct{ src, says, hint string }{
 		{``, "is empty", "write blocks"},
@@ -127,14 +127,14 @@ func TestParseErrors(t *testing.T) {
 		{"node { policy = \"re\xffad\" }", "not valid UTF-8", ""},
 	} {
 		_, err := acl.Parse("p", []byte(c.src))
-		var ours *sheaf.Error
-		if !errors.As(err, &ours) || ours.Field != "rules" {
+		var sheafErr *sheaf.Error
+		if !errors.As(err, &sheafErr) || sheafErr.Field != "rules" {
 			t.Errorf("%.60q: %v", c.src, err)
 			continue
 		}
-		if hint := strings.Replace(c.hint, "literal", "a policy consists of", 1); !strings.Contains(ours.Error(), c.says) ||
-			!strings.Contains(ours.Hint, hint) {
-			t.Errorf("%.60q:\n got %.300s\n   %s\nwant %s\n   %s", c.src, ours.Error(), ours.Hint, c.says, hint)
+		if hint := strings.Replace(c.hint, "literal", "a policy consists of", 1); !strings.Contains(sheafErr.Error(), c.says) ||
+			!strings.Contains(sheafErr.Hint, hint) {
+			t.Errorf("%.60q:\n got %.300s\n   %s\nwant %s\n   %s", c.src, sheafErr.Error(), sheafErr.Hint, c.says, hint)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func (s *Signer) Sign(c *wire.DataClaims) []byte {
 	return append(ed25519.Sign(s.key, append([]byte(domain), b...)), b...)
 }
 
-// Keys holds the public keys that a node received from its leaders. The zero value has none, and refuses every token.
+// Keys holds the public keys that a node received from its leaders. The zero value has none, and rejects every token.
 type Keys struct {
 	mu        sync.Mutex
 	public    []ed25519.PublicKey // newest last

@@ -36,12 +36,12 @@ func TestTamperedTokensAreRejected(t *testing.T) {
 			t.Errorf("with byte %d changed: %v", i, err)
 		}
 	}
-	for what, bad := range map[string][]byte{
+	for desc, bad := range map[string][]byte{
 		"nothing": nil, "short": good[:40], "the signature alone": good[:64], "cut": good[:len(good)-1],
 		"longer": append(bytes.Clone(good), 0), "huge": make([]byte, 1<<20), "another leader's": datatoken.NewSigner().Sign(claims()),
 	} {
 		if _, err := k.Check(bad); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", desc, err)
 		}
 	}
 }

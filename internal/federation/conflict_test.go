@@ -11,11 +11,11 @@ import (
 )
 
 // awaitErr waits until the member lists a conflict about a region that contains all texts.
-func (m *member) awaitErr(region string, texts ...string) {
+func (m *member) awaitErr(region string, messages ...string) {
 	m.t.Helper()
-	m.await(strings.Join(texts, " and "), func() bool {
+	m.await(strings.Join(messages, " and "), func() bool {
 		err := m.region(region).Err
-		for _, data := range texts {
+		for _, data := range messages {
 			if err == nil || !strings.Contains(err.Error(), data) {
 				return false
 			}
@@ -24,7 +24,7 @@ func (m *member) awaitErr(region string, texts ...string) {
 	})
 }
 
-// TestRejectedServers: servers that do not go together say why, on both sides, and regions that were there before go on.
+// TestRejectedServers: servers that do not go together say why, on both sides, and regions that were there before continue.
 func TestRejectedServers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -63,9 +63,9 @@ func TestRejectedServers(t *testing.T) {
 			ap := w.start(w.config("ap", eu.Address()))
 			eu.awaitReachable("ap")
 			ap.awaitReachable("eu")
-			wrong := w.config("us", eu.Address(), ap.Address())
-			c.change(w, &wrong)
-			us := w.start(wrong)
+			invalid := w.config("us", eu.Address(), ap.Address())
+			c.change(w, &invalid)
+			us := w.start(invalid)
 			us.awaitErr(us.Name(), c.says...)
 			eu.awaitErr("eu", c.says...)
 			ap.await("the refused cluster", func() bool {
@@ -85,7 +85,7 @@ func TestRejectedServers(t *testing.T) {
 	}
 }
 
-// TestForeignServer: a server with a certificate of another authority or region cannot join the servers of a region.
+// TestForeignServer: a server with a certificate of another CA or region cannot join the servers of a region.
 func TestForeignServer(t *testing.T) {
 	t.Parallel()
 	w := newTestNetwork(t, "eu", "us", "ap")
@@ -106,7 +106,7 @@ func TestForeignServer(t *testing.T) {
 	}
 }
 
-// TestUnknownCA: nobody without a certificate of a trusted authority gets through, nor do clients.
+// TestUnknownCA: nobody without a certificate of a trusted CA gets through, nor do clients.
 func TestUnknownCA(t *testing.T) {
 	t.Parallel()
 	w := newTestNetwork(t, "eu", "us")
@@ -122,16 +122,16 @@ func TestUnknownCA(t *testing.T) {
 		"a client": keys(w.authorities["us"], pki.Client)} {
 		c := w.config("us", eu.Address())
 		c.Trust = trust
-		stranger := w.start(c)
+		foreigner := w.start(c)
 		us := w.start(w.config("us", eu.Address()))
 		eu.awaitReachable("us") // by then, the stranger has tried
 		if r := eu.region("us"); len(r.Servers) != 1 || r.Servers[0].Address != us.Address() {
 			t.Errorf("%s got in: %+v", name, r)
 		}
-		if list := stranger.List(); len(list) != 1 {
+		if list := foreigner.List(); len(list) != 1 {
 			t.Errorf("%s found %+v", name, list)
 		}
-		stranger.stop()
+		foreigner.stop()
 		us.stop()
 		eu.await("that us is gone", func() bool { return !eu.region("us").Reachable })
 	}

@@ -26,8 +26,8 @@ func TestConnectErrors(t *testing.T) {
 		{"no server", "start a server with a federation block there", nil},
 		{"no TLS", "use TLS in all regions or in none", func(_ *testNetwork, c *federation.Config) { c.Trust = nil }},
 		{"unknown authority", "add the ca.pem of its region", func(w *testNetwork, c *federation.Config) {
-			strangers := newTestNetwork(t, "us")
-			trust, err := pki.LoadTrust(strangers.authorities["us"].Keys(pki.Server, "global", "s1"), w.ca)
+			foreigners := newTestNetwork(t, "us")
+			trust, err := pki.LoadTrust(foreigners.authorities["us"].Keys(pki.Server, "global", "s1"), w.ca)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -46,9 +46,9 @@ func TestConnectErrors(t *testing.T) {
 			}
 			stop := func() {}
 			if c.there != nil {
-				wrong := config()
-				c.there(w, &wrong)
-				stop = w.start(wrong).stop
+				invalid := config()
+				c.there(w, &invalid)
+				stop = w.start(invalid).stop
 			}
 			eu := w.start(w.config("eu", address))
 			eu.await("the problem", func() bool {

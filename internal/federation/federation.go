@@ -138,7 +138,7 @@ func checkJoin(address string) error {
 // Serve sets the handler of requests from other regions. Call it before Run.
 func (f *Federation) Serve(api http.Handler) { f.api = api }
 
-// Run takes part in the federation until ctx ends, and then leaves it. It fails only if the port cannot be used.
+// Run takes part in the federation until ctx is done, and then leaves it. It fails only if the port cannot be used.
 func (f *Federation) Run(ctx context.Context) error {
 	list, err := f.pool.start()
 	if err != nil {

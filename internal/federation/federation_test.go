@@ -23,12 +23,12 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// testNetwork has the authorities of some regions, which trust each other.
+// testNetwork has the CAs of some regions, which trust each other.
 type testNetwork struct {
 	t           *testing.T
 	key         []byte
 	authorities map[string]*pkitest.Authority // by federation name
-	ca          string                        // file with all authorities; empty without TLS
+	ca          string                        // file with all CAs; empty without TLS
 	log         *output
 }
 
@@ -54,7 +54,7 @@ func (o *output) close() {
 	o.to = nil
 }
 
-// newTestNetwork creates an authority for each region, and without names a world without TLS.
+// newTestNetwork creates a CA for each region, and without names a world without TLS.
 func newTestNetwork(t *testing.T, names ...string) *testNetwork {
 	t.Helper()
 	w := &testNetwork{t: t, key: make([]byte, 32), authorities: map[string]*pkitest.Authority{}, log: &output{to: t.Output()}}
@@ -152,18 +152,18 @@ func (m *member) region(name string) federation.Region {
 const waitTimeout = 30 * time.Second
 
 // await waits until the member's view satisfies a condition.
-func (m *member) await(what string, is func() bool) {
+func (m *member) await(desc string, cond func() bool) {
 	m.t.Helper()
 	late := time.After(waitTimeout)
 	for {
 		changed := m.Changed()
-		if is() {
+		if cond() {
 			return
 		}
 		select {
 		case <-changed:
 		case <-late:
-			m.t.Fatalf("%s never sees %s: %+v", m.Name(), what, m.List())
+			m.t.Fatalf("%s never sees %s: %+v", m.Name(), desc, m.List())
 		}
 	}
 }
@@ -219,7 +219,7 @@ func TestRenamedRegion(t *testing.T) {
 	}
 }
 
-// TestCARotation: while a region replaces its authority, its servers have certificates of both.
+// TestCARotation: while a region replaces its CA, its servers have certificates of both.
 func TestCARotation(t *testing.T) {
 	t.Parallel()
 	w := newTestNetwork(t, "eu", "old", "new")

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// helloPath is where servers introduce themselves to each other. It lies outside of the API.
+	// helloPath is where servers introduce themselves to each other. It is outside of the API.
 	helloPath = "/federation/hello"
 	// maxHelloBytes limits the size of a card in JSON.
 	maxHelloBytes = 16 << 10

@@ -30,10 +30,10 @@ func TestUnresponsiveRegion(t *testing.T) {
 	us.Advertise = relayHost
 	hangs := make(chan struct{})
 	t.Cleanup(func() { close(hangs) })
-	there := w.start(us, serving(func(http.ResponseWriter, *http.Request) { <-hangs }), func(f *federation.Federation) {
+	remote := w.start(us, serving(func(http.ResponseWriter, *http.Request) { <-hangs }), func(f *federation.Federation) {
 		grpc_health_v1.RegisterHealthServer(f, &health{hangs: hangs})
 	})
-	eu := w.start(w.config("eu", there.Address()))
+	eu := w.start(w.config("eu", remote.Address()))
 	eu.awaitReachable("us")
 
 	to, err := eu.To("us")
@@ -57,8 +57,8 @@ func TestUnresponsiveRegion(t *testing.T) {
 	network.freeze(true)
 	cut := time.Now()
 	eu.await("that us is lost", func() bool { return !eu.region("us").Reachable })
-	if took := time.Since(cut); took > limit {
-		t.Errorf("noticed after %s", took)
+	if elapsed := time.Since(cut); elapsed > limit {
+		t.Errorf("noticed after %s", elapsed)
 	}
 	if err := <-waits; sheaf.ClassOf(err) != sheaf.Unavailable || time.Since(cut) > limit {
 		t.Errorf("a request under way ended after %s: %v", time.Since(cut), err)
@@ -66,10 +66,10 @@ func TestUnresponsiveRegion(t *testing.T) {
 	if err := <-calls; status.Code(err) != codes.Unavailable || time.Since(cut) > limit {
 		t.Errorf("a call under way ended after %s: %v", time.Since(cut), err)
 	}
-	if logged := eu.region("us").Problem(); !strings.Contains(logged, there.Address()+": it does not answer; open port ") {
+	if logged := eu.region("us").Problem(); !strings.Contains(logged, remote.Address()+": it does not answer; open port ") {
 		t.Errorf("the problem of the lost region is %q", logged)
 	}
-	begun := time.Now()
+	started := time.Now()
 	_, err = eu.To("us")
 	if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), "last heard of ") {
 		t.Errorf("To: %v", err)
@@ -80,8 +80,8 @@ func TestUnresponsiveRegion(t *testing.T) {
 	if _, err = to.RoundTrip(request(t, http.MethodGet, "/v1/jobs", nil)); sheaf.ClassOf(err) != sheaf.Unavailable {
 		t.Errorf("a new request: %v", err)
 	}
-	if took := time.Since(begun); took > time.Second {
-		t.Errorf("requests to a lost region took %s", took)
+	if elapsed := time.Since(started); elapsed > time.Second {
+		t.Errorf("requests to a lost region took %s", elapsed)
 	}
 	network.freeze(false)
 	eu.awaitReachable("us")
@@ -125,7 +125,7 @@ func TestRestartDuringPartition(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	there := func(join ...string) federation.Config {
+	remote := func(join ...string) federation.Config {
 		c := w.config("us", join...)
 		c.Sockets.Close()
 		if c.Sockets, err = federation.Listen("127.0.0.1", number); err != nil {
@@ -133,7 +133,7 @@ func TestRestartDuringPartition(t *testing.T) {
 		}
 		return c
 	}
-	us := w.start(there(eu.Address()))
+	us := w.start(remote(eu.Address()))
 	eu.awaitReachable("us")
 	us.stop()
 	eu.stop()
@@ -144,7 +144,7 @@ func TestRestartDuringPartition(t *testing.T) {
 	if _, err := eu.To("us"); sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), "last heard of ") {
 		t.Errorf("To a region from before the restart: %v", err)
 	}
-	w.start(there())
+	w.start(remote())
 	eu.awaitReachable("us")
 	eu.stop()
 

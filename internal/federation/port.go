@@ -31,7 +31,7 @@ var protocols = []wire.Protocol{
 const (
 	// dialTimeout limits the time to set up a connection, including the handshake.
 	dialTimeout = 3 * time.Second
-	// rejectLogInterval is the minimum time between two records of refused connections, so that nobody can flood the log.
+	// rejectLogInterval is the minimum time between two records of rejected connections, so that nobody can flood the log.
 	rejectLogInterval = time.Second
 )
 
@@ -51,7 +51,7 @@ func (f *Federation) newPort(l net.Listener) *wire.Port {
 		return err
 	}, names...)
 	epoch := time.Now().Add(-rejectLogInterval)
-	var last atomic.Int64 // when the last refusal was logged, since began
+	var last atomic.Int64 // when the last rejection was logged, since began
 	return wire.NewPort(l, secured, func(from net.Addr, err error) {
 		now := int64(time.Since(epoch))
 		if before := last.Load(); now-before >= int64(rejectLogInterval) && last.CompareAndSwap(before, now) {

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// conflictTTL is how long a conflict is reported after it was last seen. Refused servers try again more often.
+	// conflictTTL is how long a conflict is reported after it was last seen. Rejected servers try again more often.
 	conflictTTL = time.Minute
 	// deadServerTTL is how long a server that does not answer is remembered while others of its region do. Without them, it
-	// is remembered for good: it may be the only way to find its region again.
+	// is remembered permanently: it may be the only way to find its region again.
 	deadServerTTL = 24 * time.Hour
 )
 
@@ -30,7 +30,7 @@ type Region struct {
 	Reachable bool          // requests from here get through
 	RoundTrip time.Duration // to the server that To chooses
 	Heard     time.Time     // when one of its servers was last in contact; zero if never
-	Err       error         // a conflict about its name, or the reason why it refuses this server or cannot be reached; nil if none
+	Err       error         // a conflict about its name, or the reason why it rejects this server or cannot be reached; nil if none
 }
 
 // Problem returns the error with its remedy in one line, or "".
@@ -48,7 +48,7 @@ type region struct {
 	name            string
 	cluster         string
 	region          string
-	caIDs           []string // IDs of the authorities that sign its certificates; empty without TLS
+	caIDs           []string // IDs of the CAs that sign its certificates; empty without TLS
 	self            bool
 	servers         map[string]*server // by name
 	reachable       bool
@@ -151,7 +151,7 @@ func (r *region) ownsCertificate(h pki.Holder) bool {
 }
 
 // sharesCA reports whether a certificate of another region would also pass for one of this region. Of other regions, only
-// the authority counts whose certificates they have shown.
+// the CA counts whose certificates they have shown.
 func (r *region) sharesCA(h pki.Holder) bool {
 	if r.self {
 		return r.ownsCertificate(h)
@@ -255,13 +255,13 @@ func (f *Federation) pickServer(name string, tried ...*server) (*region, *server
 	if s := r.best(tried...); s != nil {
 		return r, s, nil
 	}
-	heard := "it has not answered since this server started"
+	lastContact := "it has not answered since this server started"
 	if !r.lastContact.IsZero() {
-		heard = fmt.Sprintf("last heard of %s ago, at %s",
+		lastContact = fmt.Sprintf("last heard of %s ago, at %s",
 			time.Since(r.lastContact).Round(time.Second), r.lastContact.UTC().Format(time.RFC3339))
 	}
 	_, port, _ := net.SplitHostPort(f.address)
-	return nil, nil, sheaf.Unavailable.Errorf("region %q cannot be reached: %s", name, heard).WithCause(r.recentConflict()).
+	return nil, nil, sheaf.Unavailable.Errorf("region %q cannot be reached: %s", name, lastContact).WithCause(r.recentConflict()).
 		WithField("region").
 		WithHint("check its servers and the network between the regions: port " + port + ", TCP and UDP")
 }

@@ -258,7 +258,7 @@ func writeError(w http.ResponseWriter, code int, err error) {
 	}{http.StatusText(code), code, e})
 }
 
-// serveHTTP serves the API for other regions until ctx ends.
+// serveHTTP serves the API for other regions until ctx is done.
 func (f *Federation) serveHTTP(ctx context.Context) error {
 	s := &http.Server{
 		Handler: f, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,

@@ -144,7 +144,7 @@ func TestLeaderFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asks := func(verify string) {
+	requester := func(verify string) {
 		t.Helper()
 		transport, err := eu.To("us")
 		if err != nil {
@@ -166,7 +166,7 @@ func TestLeaderFirst(t *testing.T) {
 	for i, name := range []string{"s2", "s3"} {
 		servers[1+i].Lead(true)
 		eu.await(name+" as the leader", func() bool { return eu.region("us").Servers[1+i].Leader })
-		asks(name)
+		requester(name)
 	}
 	servers[2].stop()
 	servers[1].Lead(false)
@@ -179,7 +179,7 @@ func TestLeaderFirst(t *testing.T) {
 		}
 		return true
 	})
-	asks("")
+	requester("")
 }
 
 // health is a service that answers with its server's name and the caller's region.

@@ -23,7 +23,7 @@ type serverInfo struct {
 	Leader        bool     `json:"leader,omitempty"`
 	Authoritative string   `json:"authoritative"`
 	Keys          []string `json:"keys,omitempty"`        // IDs of its gossip keys; the first one encrypts
-	Authorities   []string `json:"authorities,omitempty"` // IDs of the authorities that sign its region's certificates
+	Authorities   []string `json:"authorities,omitempty"` // IDs of the CAs that sign its region's certificates
 	Refused       string   `json:"refused,omitempty"`     // in an answer: why it does not accept the other server
 }
 
@@ -120,7 +120,7 @@ func (f *Federation) isRenamed(r *region, c serverInfo, h pki.Holder) bool {
 	return !r.self && !r.reachable && c.Cluster != "" && r.cluster == c.Cluster && (f.conf.Trust == nil || r.ownsCertificate(h))
 }
 
-// maxCAs is how many authorities a region may have: usually one, and two while one is being replaced.
+// maxCAs is how many CAs a region may have: usually one, and two while one is being replaced.
 const maxCAs = 8
 
 // sameKeys reports whether each side can decrypt the gossip of the other.

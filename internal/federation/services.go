@@ -219,7 +219,7 @@ type authInfo struct {
 // AuthType returns the name of this type.
 func (authInfo) AuthType() string { return "federation" }
 
-// serveServices serves gRPC until ctx ends. It cuts off calls in progress, because streams do not end by themselves.
+// serveServices serves gRPC until ctx is done. It cuts off calls in progress, because streams do not end by themselves.
 func (f *Federation) serveServices(ctx context.Context) error {
 	stopped := make(chan struct{})
 	go func() {

@@ -81,7 +81,7 @@ func (t *transport) WriteTo(b []byte, address string) (time.Time, error) {
 	}
 	_, err = t.f.conf.Sockets.Packets.WriteTo(b, net.UDPAddrFromAddrPort(to))
 	if errors.Is(err, net.ErrClosed) {
-		err = nil // memberlist goes on for a moment after Shutdown, and would log each packet
+		err = nil // memberlist continues for a moment after Shutdown, and would log each packet
 	}
 	return time.Now(), err
 }

@@ -175,7 +175,7 @@ func (f *Federation) discover(ctx context.Context, address string) error {
 	return nil
 }
 
-// startWatch starts to watch a server, until ctx ends or the server is dropped. The caller must hold f.mu.
+// startWatch starts to watch a server, until ctx is done or the server is dropped. The caller must hold f.mu.
 func (f *Federation) startWatch(ctx context.Context, r *region, s *server) {
 	ctx, s.stop = context.WithCancel(ctx)
 	f.watchers.Go(func() { f.watch(ctx, r, s) })
@@ -213,7 +213,7 @@ func (f *Federation) acceptResponse(c serverInfo, h pki.Holder) (*region, error)
 	return r, nil
 }
 
-// watch checks a server until ctx ends.
+// watch checks a server until ctx is done.
 func (f *Federation) watch(ctx context.Context, r *region, s *server) {
 	transport := f.newProbeTransport()
 	defer transport.CloseIdleConnections()

@@ -67,7 +67,7 @@ type Pool struct {
 	lost      map[string]lostMember    // gone, by name
 	claims    map[string]string        // by name of a live member: another address that has claimed the name
 	responded map[string]bool          // addresses to join that have answered
-	foreign   map[string]foreignMember // refused agents of other clusters, by name
+	foreign   map[string]foreignMember // rejected agents of other clusters, by name
 	responses map[string]joinResponse  // last answers to joining, by address
 
 	joining   bool   // an attempt to join is in progress
@@ -103,7 +103,7 @@ func New(c Config) (*Pool, error) {
 			return nil, err
 		}
 	}
-	// The label separates pools of different regions that reach each other by mistake.
+	// The label separates pools of different regions that reach each other by accident.
 	conf.Label = "sheaf/" + c.Self.Region
 	if len(conf.Label) > memberlist.LabelMaxSize {
 		return nil, sheaf.Invalid.Errorf("region name %q is too long", c.Self.Region).WithField("region")
@@ -124,7 +124,7 @@ func New(c Config) (*Pool, error) {
 	return p, nil
 }
 
-// Run takes part in the pool until ctx ends, and then leaves it. It fails only if its address cannot be bound; it
+// Run takes part in the pool until ctx is done, and then leaves it. It fails only if its address cannot be bound; it
 // continues trying to join for as long as necessary.
 func (p *Pool) Run(ctx context.Context) error {
 	list, err := memberlist.Create(p.conf)

@@ -67,7 +67,7 @@ func startLogged(t *testing.T, c gossip.Config) testPool {
 }
 
 // await waits until ok returns true for the pool's members.
-func await(t *testing.T, p testPool, what string, ok func([]gossip.Member) bool) []gossip.Member {
+func await(t *testing.T, p testPool, desc string, ok func([]gossip.Member) bool) []gossip.Member {
 	t.Helper()
 	deadline := time.After(waitTimeout)
 	for {
@@ -79,7 +79,7 @@ func await(t *testing.T, p testPool, what string, ok func([]gossip.Member) bool)
 		select {
 		case <-changed:
 		case <-deadline:
-			t.Fatalf("%s: members stayed %+v", what, members)
+			t.Fatalf("%s: members stayed %+v", desc, members)
 		}
 	}
 }
@@ -173,9 +173,9 @@ func TestMembersAreJoinedAgain(t *testing.T) {
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	at, err := port.Free()
+	addr, err := port.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprintf("127.0.0.1:%d", at)
+	return fmt.Sprintf("127.0.0.1:%d", addr)
 }

@@ -153,7 +153,7 @@ func (p *Pool) Silent(ctx context.Context) []string {
 	})
 }
 
-// coveredAddresses returns the addresses that need no attempt to join: those of live members, and of agents that were refused
+// coveredAddresses returns the addresses that need no attempt to join: those of live members, and of agents that were rejected
 // recently. The caller must hold p.mu.
 func (p *Pool) coveredAddresses(own string) map[string]bool {
 	covered := map[string]bool{own: true}

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// TestRejoinAddresses: the agent looks for missing members, with one address for each.
+// TestRejoinAddresses: the agent searches for missing members, with one address for each.
 func TestRejoinAddresses(t *testing.T) {
 	p, err := New(Config{Self: Member{Name: "self"}, Bind: "127.0.0.1:1",
 		Join: []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "no port"}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	check := func(what string, want ...string) {
+	check := func(desc string, want ...string) {
 		t.Helper()
 		if got := p.rejoinAddresses(t.Context(), "127.0.0.1:1"); !slices.Equal(got, want) {
-			t.Errorf("%s: %v are absent, want %v", what, got, want)
+			t.Errorf("%s: %v are absent, want %v", desc, got, want)
 		}
 	}
 	p.setMember("two", Member{Gossip: "127.0.0.1:2"}, true)

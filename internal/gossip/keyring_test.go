@@ -25,10 +25,10 @@ func newKey(t *testing.T) []byte {
 	return key
 }
 
-func must(t *testing.T, what string, err error) {
+func must(t *testing.T, desc string, err error) {
 	t.Helper()
 	if err != nil {
-		t.Fatalf("%s: %v", what, err)
+		t.Fatalf("%s: %v", desc, err)
 	}
 }
 
@@ -99,13 +99,13 @@ func TestKeyringSaveFailure(t *testing.T) {
 	// A file cannot have files below it, so all writes fail.
 	must(t, "remove", os.RemoveAll(dir))
 	must(t, "write", os.WriteFile(dir, nil, 0o600))
-	for what, change := range map[string]func() error{
+	for desc, change := range map[string]func() error{
 		"install": func() error { return p.InstallKey(third) },
 		"use":     func() error { return p.UseKey(gossip.KeyID(second)) },
 		"remove":  func() error { return p.RemoveKey(gossip.KeyID(second)) },
 	} {
 		if err := change(); err == nil || keys(p) != before {
-			t.Errorf("%s: %v; the keys are %s, and were %s", what, err, keys(p), before)
+			t.Errorf("%s: %v; the keys are %s, and were %s", desc, err, keys(p), before)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (l *lineLogger) Write(line []byte) (int, error) {
 			switch string(name) {
 			case "DEBUG":
 				level = slog.LevelDebug
-			case "WARN", "ERR", "ERROR": // memberlist tries again
+			case "WARN", "ERR", "ERROR": // memberlist retries
 				level = slog.LevelWarn
 			}
 		}

@@ -20,7 +20,7 @@ const (
 	maxForeignMembers = 64
 )
 
-// errOtherCluster is the reason for refusing agents of another cluster. memberlist preserves only the text of errors.
+// errOtherCluster is the reason for rejecting agents of another cluster. memberlist preserves only the text of errors.
 var errOtherCluster = errors.New("the agents there belong to another cluster")
 
 // foreignMember is an agent of another cluster, with the time of its last contact.
@@ -41,7 +41,7 @@ func (p *Pool) cluster() string {
 	return p.self.Cluster
 }
 
-// Strangers returns the refused servers of other clusters, sorted by name. The gossip of two clusters must not mix:
+// Strangers returns the rejected servers of other clusters, sorted by name. The gossip of two clusters must not mix:
 // their agents may have the same names, and each cluster would look for the lost agents of the other.
 func (p *Pool) Strangers() []Member {
 	p.mu.Lock()
@@ -80,7 +80,7 @@ func decodeMember(n *memberlist.Node) (Member, bool) {
 	return m, true
 }
 
-// NotifyMerge refuses to join a pool that has agents of another cluster but none of this agent's.
+// NotifyMerge rejects to join a pool that has agents of another cluster but none of this agent's.
 func (d delegate) NotifyMerge(peers []*memberlist.Node) error {
 	d.p.mu.Lock()
 	defer d.p.mu.Unlock()

@@ -14,8 +14,8 @@ func names(members []gossip.Member) (list []string) {
 	return list
 }
 
-// TestClustersAreIsolated: if an agent joins another cluster by mistake, and the agents of both have the same names,
-// neither cluster must mistake the other's agents for its own.
+// TestClustersAreIsolated: if an agent joins another cluster by accident, and the agents of both have the same names,
+// neither cluster must error the other's agents for its own.
 func TestClustersAreIsolated(t *testing.T) {
 	member := func(name, cluster string) gossip.Member {
 		m := gossip.Member{Name: name, Region: "eu", Cluster: cluster}

@@ -14,7 +14,7 @@ import (
 const maxRejoinBackoff = 10 * time.Minute
 
 // The first byte of the state that two agents exchange when one joins at the other. The name of its sender follows.
-// Agents of the first release send no such state, and ignore it.
+// Agents of 0.1.0 send no such state, and ignore it.
 const (
 	stateResponder = 'a' // the sender has been joined
 	stateJoiner    = 'j' // the sender joins, or has been joined while it joins elsewhere
@@ -76,14 +76,14 @@ func (p *Pool) isCovered(address string, now time.Time) bool {
 	return len(p.members) > 1 && now.Before(a.retryAt)
 }
 
-// pruneResponses removes the answers at addresses that nobody looks for. The caller must hold p.mu.
+// pruneResponses removes the answers at addresses that nobody searches for. The caller must hold p.mu.
 func (p *Pool) pruneResponses() {
-	wanted := map[string]bool{}
+	inUse := map[string]bool{}
 	for _, address := range p.join {
-		wanted[address] = true
+		inUse[address] = true
 	}
 	for _, a := range p.lost {
-		wanted[a.address] = true
+		inUse[a.address] = true
 	}
-	maps.DeleteFunc(p.responses, func(address string, _ joinResponse) bool { return !wanted[address] })
+	maps.DeleteFunc(p.responses, func(address string, _ joinResponse) bool { return !inUse[address] })
 }

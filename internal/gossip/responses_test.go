@@ -62,10 +62,10 @@ func (f *forwarder) pass(c net.Conn) {
 	}
 	defer d.Close()
 	var both sync.WaitGroup
-	for _, way := range [][2]net.Conn{{c, d}, {d, c}} {
+	for _, route := range [][2]net.Conn{{c, d}, {d, c}} {
 		both.Go(func() {
-			_, _ = io.Copy(way[0], way[1])
-			_ = way[0].(*net.TCPConn).CloseWrite()
+			_, _ = io.Copy(route[0], route[1])
+			_ = route[0].(*net.TCPConn).CloseWrite()
 		})
 	}
 	both.Wait()
@@ -135,7 +135,7 @@ func awaitGone(t *testing.T, p *Pool, name string) {
 	}
 }
 
-// TestJoiningItselfThroughLoadBalancer: an agent behind the address to join may reach itself there. It tries again to
+// TestJoiningItselfThroughLoadBalancer: an agent behind the address to join may reach itself there. It retries to
 // find others, less and less often.
 func TestJoiningItselfThroughLoadBalancer(t *testing.T) {
 	vip := newForwarder(t)
@@ -153,15 +153,15 @@ func TestJoiningItselfThroughLoadBalancer(t *testing.T) {
 	}
 	p.setMember("client", Member{Gossip: "127.0.0.1:1"}, true)
 	now := time.Now()
-	var pauses []time.Duration
+	var delays []time.Duration
 	for range 9 {
 		p.recordResponse(address, "server", now)
 		if !p.isCovered(address, now) || p.isCovered(address, now.Add(maxRejoinBackoff)) {
-			t.Errorf("after %v: it is tried at once or never", pauses)
+			t.Errorf("after %v: it is tried at once or never", delays)
 		}
-		pauses = append(pauses, p.responses[address].backoff)
+		delays = append(delays, p.responses[address].backoff)
 	}
-	if pauses[0] < rejoinInterval || !slices.IsSorted(pauses) || pauses[8] != maxRejoinBackoff {
-		t.Errorf("the pauses are %v", pauses)
+	if delays[0] < rejoinInterval || !slices.IsSorted(delays) || delays[8] != maxRejoinBackoff {
+		t.Errorf("the pauses are %v", delays)
 	}
 }

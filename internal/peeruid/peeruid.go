@@ -2,7 +2,7 @@
 // each socket, so a program needs no token to show who runs it.
 //
 // The answer is about the process that opened the connection. A proxy or a port forward opens connections of its own,
-// and so lends its user's rights to everyone it serves.
+// and so lends its user's permissions to everyone it serves.
 package peeruid
 
 import "errors"

@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 }
 
 // accept lets dial connect to a new listener, and returns the listener's end of the connection.
-func accept(t *testing.T, address string, dial func(at *net.TCPAddr)) net.Conn {
+func accept(t *testing.T, address string, dial func(addr *net.TCPAddr)) net.Conn {
 	t.Helper()
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -65,10 +65,10 @@ func accept(t *testing.T, address string, dial func(at *net.TCPAddr)) net.Conn {
 
 // dialAs connects as another user, until the test ends.
 func dialAs(t *testing.T, uid uint32) func(*net.TCPAddr) {
-	return func(at *net.TCPAddr) {
+	return func(addr *net.TCPAddr) {
 		t.Helper()
 		cmd := exec.Command("/proc/self/exe") // others may lack access to the path of the test binary
-		cmd.Env = []string{dialed + "=" + at.String()}
+		cmd.Env = []string{dialed + "=" + addr.String()}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 		in, err := cmd.StdinPipe()
 		if err != nil {
@@ -87,17 +87,17 @@ func dialAs(t *testing.T, uid uint32) func(*net.TCPAddr) {
 				t.Errorf("connect as user %d: %v", uid, err)
 			}
 		})
-		if said, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-			t.Fatalf("connect as user %d: %q, %v", uid, said, err)
+		if output, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+			t.Fatalf("connect as user %d: %q, %v", uid, output, err)
 		}
 	}
 }
 
 // direct connects from this process, until the test ends.
 func direct(t *testing.T) func(*net.TCPAddr) {
-	return func(at *net.TCPAddr) {
+	return func(addr *net.TCPAddr) {
 		t.Helper()
-		c, err := net.Dial("tcp", at.String())
+		c, err := net.Dial("tcp", addr.String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,15 +107,15 @@ func direct(t *testing.T) func(*net.TCPAddr) {
 
 // mapped connects by IPv4 from an IPv6 socket, as Java does.
 func mapped(t *testing.T) func(*net.TCPAddr) {
-	return func(at *net.TCPAddr) {
+	return func(addr *net.TCPAddr) {
 		t.Helper()
 		fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { unix.Close(fd) })
-		to := &unix.SockaddrInet6{Port: at.Port}
-		copy(to.Addr[:], at.IP.To16())
+		to := &unix.SockaddrInet6{Port: addr.Port}
+		copy(to.Addr[:], addr.IP.To16())
 		if err := unix.Connect(fd, to); err != nil {
 			t.Fatal(err)
 		}
@@ -131,8 +131,8 @@ func TestLookup(t *testing.T) {
 	}{
 		{"IPv4", "127.0.0.1:0", direct(t), self},
 		{"IPv6", "[::1]:0", direct(t), self},
-		{"IPv4 to a listener for both", "[::]:0", func(at *net.TCPAddr) {
-			direct(t)(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: at.Port})
+		{"IPv4 to a listener for both", "[::]:0", func(addr *net.TCPAddr) {
+			direct(t)(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: addr.Port})
 		}, self},
 		{"IPv4 from an IPv6 socket", "127.0.0.1:0", mapped(t), self},
 		{"another user", "127.0.0.1:0", dialAs(t, otherUID), otherUID},
@@ -156,8 +156,8 @@ func TestLookup(t *testing.T) {
 func TestClosed(t *testing.T) {
 	for _, reset := range []bool{false, true} {
 		var from *net.TCPAddr
-		conn := accept(t, "127.0.0.1:0", func(at *net.TCPAddr) {
-			c, err := net.DialTCP("tcp", nil, at)
+		conn := accept(t, "127.0.0.1:0", func(addr *net.TCPAddr) {
+			c, err := net.DialTCP("tcp", nil, addr)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -234,7 +234,7 @@ func TestInUserNamespace(t *testing.T) {
 	if !lines.Scan() {
 		t.Fatal("it does not listen")
 	}
-	at, err := net.ResolveTCPAddr("tcp", lines.Text())
+	addr, err := net.ResolveTCPAddr("tcp", lines.Text())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -245,7 +245,7 @@ func TestInUserNamespace(t *testing.T) {
 		{"its root", "0 <nil>", direct(t)},
 		{"a user outside", "does not exist in this user namespace", dialAs(t, otherUID)},
 	} {
-		c.dial(at)
+		c.dial(addr)
 		if lines.Scan(); !strings.Contains(lines.Text(), c.says) {
 			t.Errorf("%s: %s; want %s", c.name, lines.Text(), c.says)
 		}

@@ -21,7 +21,7 @@ const (
 	inodeColumn = 9
 )
 
-// searchProc looks for a socket in the kernel's lists in /proc. A line may have the inode of an open socket, and the user of
+// searchProc searches for a socket in the kernel's lists in /proc. A line may have the inode of an open socket, and the user of
 // the same socket after it was closed, which is root. So the socket must still be open afterwards.
 func searchProc(p addrPair) (socket, error) {
 	s, err := searchProcOnce(p)

@@ -1,8 +1,8 @@
 // Package pki identifies agents and people by X.509 certificates, and creates such certificates. A cluster has its own
-// small authority. Each certificate contains role, region and name in DNS names that end in ".sheaf", which does not
+// small CA. Each certificate contains role, region and name in DNS names that end in ".sheaf", which does not
 // exist in the DNS.
 //
-// [Keys] holds an agent's own certificate and the authorities that it trusts. It may be used while it is reloaded. The
+// [Keys] holds an agent's own certificate and the CAs that it trusts. It may be used while it is reloaded. The
 // callers decide what a role may do.
 package pki
 

@@ -31,8 +31,8 @@ const (
 // Pair is a certificate with its private key, both in PEM.
 type Pair struct{ Cert, Key []byte }
 
-// NewAuthority creates a certificate authority that is valid from now, for the given duration. It can sign
-// certificates of agents and people, but not of other authorities.
+// NewAuthority creates a CA that is valid from now, for the given duration. It can sign
+// certificates of agents and people, but not of other CAs.
 func NewAuthority(now time.Time, validity time.Duration) (Pair, error) {
 	return issue(&x509.Certificate{
 		Subject:               pkix.Name{CommonName: "Sheaf cluster authority"},
@@ -51,7 +51,7 @@ type Request struct {
 	Lasts time.Duration
 }
 
-// Issue creates a certificate signed by the authority.
+// Issue creates a certificate signed by the CA.
 func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
 	if err := r.Check(); err != nil {
 		return Pair{}, err
@@ -73,7 +73,7 @@ func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
 		return Pair{}, sheaf.Invalid.Errorf("the certificate has %d additional names", n).WithField("dns, ip").
 			WithLimit(fmt.Sprint(maxNames))
 	}
-	// A certificate with as many days as its authority was asked for a moment later: it ends with the authority.
+	// A certificate with as many days as its CA was asked for a moment later: it ends with the CA.
 	excess := max(0, now.Add(r.Lasts).Sub(ca.NotAfter))
 	if excess > 0 && excess >= min(24*time.Hour, r.Lasts) {
 		return Pair{}, sheaf.Invalid.New("the certificate would outlive its authority, which ends on " + ca.NotAfter.Format(time.DateOnly)).
@@ -93,7 +93,7 @@ func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
 	}, now, r.Lasts-excess, ca, key)
 }
 
-// checkDNS refuses names that no client can look up. The first label may be "*", a wildcard.
+// checkDNS rejects names that no client can look up. The first label may be "*", a wildcard.
 func checkDNS(name string) error {
 	rest := strings.TrimPrefix(name, "*.")
 	for label := range strings.SplitSeq(rest, ".") {

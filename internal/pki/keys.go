@@ -18,12 +18,12 @@ const maxFile = 1 << 20
 
 // Files names the files with an agent's keys, in PEM.
 type Files struct {
-	CA   string // the trusted authorities: one, or two while the authority is being replaced
+	CA   string // the trusted CAs: one, or two while the CA is being replaced
 	Cert string // this agent's certificate, followed by its intermediates, if any
 	Key  string // its private key
 }
 
-// Keys holds an agent's identity and the authorities that it trusts. All methods may be called concurrently.
+// Keys holds an agent's identity and the CAs that it trusts. All methods may be called concurrently.
 type Keys struct {
 	files    Files
 	now      func() time.Time
@@ -36,7 +36,7 @@ type keyMaterial struct {
 	cert     *tls.Certificate
 	identity Identity
 	cas      []*x509.Certificate
-	roots    *x509.CertPool // of authorities
+	roots    *x509.CertPool // of CAs
 }
 
 // LoadKeys reads and checks the files. Errors name the file.
@@ -136,7 +136,7 @@ func (k *Keys) Certificate() *tls.Certificate { return k.material.Load().cert }
 // Expires returns the expiry of the certificate.
 func (k *Keys) Expires() time.Time { return k.material.Load().cert.Leaf.NotAfter }
 
-// AuthorityExpires returns when the first of the trusted authorities expires.
+// AuthorityExpires returns when the first of the trusted CAs expires.
 func (k *Keys) AuthorityExpires() time.Time { return firstExpiry(k.material.Load().cas) }
 
 // firstExpiry returns when the first of some certificates expires, or zero without any.
@@ -152,7 +152,7 @@ func firstExpiry(certs []*x509.Certificate) (first time.Time) {
 // Files returns the names of the files, which are empty for private keys.
 func (k *Keys) Files() Files { return k.files }
 
-// Verify checks another party's certificate chain, leaf first, against the trusted authorities and the clock, and
+// Verify checks another party's certificate chain, leaf first, against the trusted CAs and the clock, and
 // returns its identity. The certificate must allow the given usage.
 func (k *Keys) Verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Identity, error) {
 	return verify(chain, k.material.Load().roots, k.now(), usage)

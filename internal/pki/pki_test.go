@@ -28,7 +28,7 @@ func parse(t *testing.T, p pki.Pair) *x509.Certificate {
 func TestIdentityIsReadStrictly(t *testing.T) {
 	for _, c := range []struct {
 		names string
-		want  string // an identity, or empty if the certificate is refused
+		want  string // an identity, or empty if the certificate is rejected
 	}{
 		{"server.global.sheaf s1.server.global.sheaf", "s1.server.global.sheaf"},
 		{"s1.server.global.sheaf localhost server.global.sheaf www.example.com", "s1.server.global.sheaf"},
@@ -86,7 +86,7 @@ func TestCertificates(t *testing.T) {
 	}
 }
 
-// TestSameDays: an authority and its certificates can have the same number of days.
+// TestSameDays: a CA and its certificates can have the same number of days.
 func TestSameDays(t *testing.T) {
 	now := time.Now()
 	issuer, err := pki.NewAuthority(now, year)
@@ -216,7 +216,7 @@ func overwrite(t *testing.T, f *pki.Files, p pki.Pair) {
 	put(t, f.Key, p.Key)
 }
 
-// Certificates expire, and authorities are replaced, while agents run.
+// Certificates expire, and CAs are replaced, while agents run.
 func TestReload(t *testing.T) {
 	a, next := pkitest.New(t), pkitest.New(t)
 	id := pki.Identity{Role: pki.Server, Region: "eu", Name: "s1"}
@@ -243,21 +243,21 @@ func TestReload(t *testing.T) {
 		t.Errorf("reload of a new certificate: %v, %v", changed, err)
 	}
 
-	// Both authorities are trusted while the certificates are replaced one by one.
-	stranger := []*x509.Certificate{parse(t, next.Issue(id, time.Now()))}
-	if _, err := keys.Verify(stranger, x509.ExtKeyUsageClientAuth); err == nil {
+	// Both CAs are trusted while the certificates are replaced one by one.
+	foreign := []*x509.Certificate{parse(t, next.Issue(id, time.Now()))}
+	if _, err := keys.Verify(foreign, x509.ExtKeyUsageClientAuth); err == nil {
 		t.Error("the next authority is trusted already")
 	}
 	put(t, f.CA, append(a.Pair().Cert, next.Pair().Cert...))
 	if changed, err := keys.Reload(); !changed || err != nil {
 		t.Errorf("reload with two authorities: %v, %v", changed, err)
 	}
-	if _, err := keys.Verify(stranger, x509.ExtKeyUsageClientAuth); err != nil {
+	if _, err := keys.Verify(foreign, x509.ExtKeyUsageClientAuth); err != nil {
 		t.Errorf("the next authority: %v", err)
 	}
 }
 
-// TestTrust: the authorities of other clusters are told apart, and replaced while agents run.
+// TestTrust: the CAs of other clusters are told apart, and replaced while agents run.
 func TestTrust(t *testing.T) {
 	own, other, next := pkitest.New(t), pkitest.New(t), pkitest.New(t)
 	file := t.TempDir() + "/regions.pem"
@@ -270,13 +270,13 @@ func TestTrust(t *testing.T) {
 	verify := func(a *pkitest.Authority) (pki.Holder, error) {
 		return trust.Verify([]*x509.Certificate{parse(t, a.Issue(id, time.Now()))}, x509.ExtKeyUsageClientAuth)
 	}
-	mine, err := verify(own)
-	if err != nil || mine.Identity != id || len(trust.OwnCAIDs()) != 1 || mine.CAID != trust.OwnCAIDs()[0] {
-		t.Errorf("a server of the own cluster: %+v, %v", mine, err)
+	local, err := verify(own)
+	if err != nil || local.Identity != id || len(trust.OwnCAIDs()) != 1 || local.CAID != trust.OwnCAIDs()[0] {
+		t.Errorf("a server of the own cluster: %+v, %v", local, err)
 	}
-	theirs, err := verify(other)
-	if err != nil || theirs.Identity != id || theirs.CAID == mine.CAID {
-		t.Errorf("a server of another cluster: %+v, %v", theirs, err)
+	remote, err := verify(other)
+	if err != nil || remote.Identity != id || remote.CAID == local.CAID {
+		t.Errorf("a server of another cluster: %+v, %v", remote, err)
 	}
 	if _, err := verify(next); err == nil {
 		t.Error("an authority that is not in the file is trusted")
@@ -334,7 +334,8 @@ func TestPrivateKeys(t *testing.T) {
 			}
 		}
 		for _, years := range []int{-10, 10} {
-			if at, leaf := time.Now().AddDate(years, 0, 0), k.Certificate().Leaf; at.Before(leaf.NotBefore) || at.After(leaf.NotAfter) {
+			if when, leaf := time.Now().AddDate(years, 0, 0), k.Certificate().Leaf; when.Before(leaf.NotBefore) ||
+				when.After(leaf.NotAfter) {
 				t.Errorf("valid from %s to %s", leaf.NotBefore, leaf.NotAfter)
 			}
 		}

@@ -16,7 +16,7 @@ type Private struct {
 	ca     Pair
 }
 
-// NewPrivate creates an authority for a region whose agents all run in this process.
+// NewPrivate creates a CA for a region whose agents all run in this process.
 func NewPrivate(region string) (*Private, error) {
 	ca, err := NewAuthority(time.Now().Add(-privateValidity), 3*privateValidity)
 	if err != nil {

@@ -14,20 +14,20 @@ import (
 )
 
 // Holder identifies the holder of a certificate among several clusters: two clusters may use the same region and the
-// same names, but each has an authority of its own.
+// same names, but each has a CA of its own.
 type Holder struct {
 	Identity
-	CAID string // ID of the authority that signed the certificate
+	CAID string // ID of the CA that signed the certificate
 }
 
-// caIDLen is the length of an authority's ID in bytes. The ID is the beginning of its public key's SHA-256.
+// caIDLen is the length of a CA's ID in bytes. The ID is the beginning of its public key's SHA-256.
 const caIDLen = 16
 
 // Trust verifies certificates of other clusters, and those of this agent's own cluster. All methods may be called
 // concurrently.
 type Trust struct {
 	own     *Keys
-	path    string // file with the authorities of the other clusters; may be empty
+	path    string // file with the CAs of the other clusters; may be empty
 	foreign atomic.Pointer[caBundle]
 }
 
@@ -36,8 +36,8 @@ type caBundle struct {
 	certs []*x509.Certificate
 }
 
-// LoadTrust reads and checks the file with the authorities of other clusters. Without a path, only the agent's own
-// authorities are trusted.
+// LoadTrust reads and checks the file with the CAs of other clusters. Without a path, only the agent's own
+// CAs are trusted.
 func LoadTrust(own *Keys, path string) (*Trust, error) {
 	t := &Trust{own: own, path: path}
 	t.foreign.Store(&caBundle{})
@@ -47,7 +47,7 @@ func LoadTrust(own *Keys, path string) (*Trust, error) {
 	return t, nil
 }
 
-// Reload reads the file again and reports whether it has changed. It keeps the old authorities if the new ones are
+// Reload reads the file again and reports whether it has changed. It keeps the old CAs if the new ones are
 // invalid.
 func (t *Trust) Reload() (changed bool, err error) {
 	if t.path == "" {
@@ -75,7 +75,7 @@ func (t *Trust) Reload() (changed bool, err error) {
 	return true, nil
 }
 
-// OwnCAIDs returns the IDs of the authorities of this agent's own cluster: one, or two while the authority is being
+// OwnCAIDs returns the IDs of the CAs of this agent's own cluster: one, or two while the CA is being
 // replaced.
 func (t *Trust) OwnCAIDs() []string {
 	var ids []string
@@ -106,7 +106,7 @@ func (t *Trust) Verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Holde
 	return Holder{Identity: id, CAID: caID(verified[0][len(verified[0])-1])}, err
 }
 
-// OthersExpire returns when the first authority of the other clusters expires, or zero if there is none.
+// OthersExpire returns when the first CA of the other clusters expires, or zero if there is none.
 func (t *Trust) OthersExpire() time.Time { return firstExpiry(t.foreign.Load().certs) }
 
 // Keys returns this agent's own keys.
@@ -117,7 +117,7 @@ func caID(c *x509.Certificate) string {
 	return hex.EncodeToString(sum[:caIDLen])
 }
 
-// verifyChains returns the chains from a certificate, the first of a list, to the trusted authorities.
+// verifyChains returns the chains from a certificate, the first of a list, to the trusted CAs.
 func verifyChains(list []*x509.Certificate, roots *x509.CertPool, now time.Time, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	intermediates := x509.NewCertPool()
 	for _, c := range list[1:] {

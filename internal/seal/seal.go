@@ -100,7 +100,7 @@ func Parse(data []byte) (*Keys, error) {
 	return k, nil
 }
 
-// Load reads a key file. It refuses a file that other users can read.
+// Load reads a key file. It rejects a file that other users can read.
 func Load(path string) (*Keys, error) {
 	invalid := func(err error) error {
 		return sheaf.Invalid.New("read the key file for secrets, " + path).WithCause(err).WithField("server.secrets_key_file").

@@ -60,7 +60,7 @@ func TestSeal(t *testing.T) {
 func TestKeyFiles(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "server", "secrets.key")
-	made, err := LoadOrMake(path)
+	created, err := LoadOrMake(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestKeyFiles(t *testing.T) {
 		t.Errorf("the file made is %v, %v", info.Mode(), err)
 	}
 	again, err := LoadOrMake(path)
-	if err != nil || again.Newest() != made.Newest() {
+	if err != nil || again.Newest() != created.Newest() {
 		t.Errorf("a second start has another key: %v", err)
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "server", ".key-*")); err != nil || len(left) > 0 {

@@ -20,7 +20,7 @@ var (
 	agents = callers{pki.Server, pki.Client}
 )
 
-// methods lists the roles that may call each method of each service. A method without a row is refused, so that a new
+// methods lists the roles that may call each method of each service. A method without a row is rejected, so that a new
 // method requires a decision.
 var methods = map[string]callers{
 	Servers_Register_FullMethodName:     agents,
@@ -50,7 +50,7 @@ var methods = map[string]callers{
 	Peers_Leave_FullMethodName: servers,
 }
 
-// authorize refuses callers whose role may not call the method. Without TLS callers have no identity, and everybody
+// authorize rejects callers whose role may not call the method. Without TLS callers have no identity, and everybody
 // who reaches the port may call. The agent allows this only on loopback, or with "insecure".
 func authorize(ctx context.Context, method string) error {
 	allowed, ok := methods[method]

@@ -22,13 +22,13 @@ var muxProtocols = []Protocol{{Name: raftProtocol, First: RaftByte}, {Name: grpc
 func NewMux(l net.Listener) *Mux { return &Mux{NewPort(l, nil, nil, muxProtocols...)} }
 
 // NewTLSMux returns a mux like NewMux, but accepts only callers with a certificate of this agent's region. It calls
-// refused for all others; refused must not block.
+// rejected for all others; rejected must not block.
 func NewTLSMux(l net.Listener, keys *pki.Keys, onReject func(from net.Addr, err error)) *Mux {
 	return &Mux{NewPort(l, acceptTLS(keys), onReject, muxProtocols...)}
 }
 
-// Raft returns the listener for raft. After closing it, further connections are refused.
+// Raft returns the listener for raft. After closing it, further connections are rejected.
 func (m *Mux) Raft() net.Listener { return m.Listener(0) }
 
-// GRPC returns the listener for gRPC. After closing it, further connections are refused.
+// GRPC returns the listener for gRPC. After closing it, further connections are rejected.
 func (m *Mux) GRPC() net.Listener { return m.Listener(1) }

@@ -46,7 +46,7 @@ type Port struct {
 }
 
 // NewPort returns a port that takes ownership of l. It accepts connections once Run is called. If secured is set, it
-// must check the callers' certificates; the port calls refused for each failed handshake, which must not block.
+// must check the callers' certificates; the port calls rejected for each failed handshake, which must not block.
 func NewPort(l net.Listener, secured *tls.Config, onReject func(from net.Addr, err error), protocols ...Protocol) *Port {
 	p := &Port{base: l, tls: secured, onReject: onReject, protocols: protocols, firstByteTimeout: firstByteTimeout}
 	for range protocols {
@@ -55,13 +55,13 @@ func NewPort(l net.Listener, secured *tls.Config, onReject func(from net.Addr, e
 	return p
 }
 
-// Listener returns the listener for the i-th protocol. After closing it, further connections are refused.
+// Listener returns the listener for the i-th protocol. After closing it, further connections are rejected.
 func (p *Port) Listener(i int) net.Listener { return p.listeners[i] }
 
 // Addr returns the address of all protocols.
 func (p *Port) Addr() net.Addr { return p.base.Addr() }
 
-// Run accepts connections until ctx ends. Then it closes the listener and all connections that were not accepted by
+// Run accepts connections until ctx is done. Then it closes the listener and all connections that were not accepted by
 // their protocol. It returns an error only if accepting fails permanently.
 func (p *Port) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)

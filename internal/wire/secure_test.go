@@ -22,7 +22,7 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// startSecure runs a TLS mux on loopback until the test ends. It sends the errors of refused connections to the
+// startSecure runs a TLS mux on loopback until the test ends. It sends the errors of rejected connections to the
 // channel.
 func startSecure(t *testing.T, keys *pki.Keys) (*wire.Mux, <-chan error) {
 	t.Helper()

@@ -33,9 +33,9 @@ type Daemon struct {
 	log     *bytes.Buffer
 }
 
-// Start starts a daemon that keeps all its files below a new folder. The caller must stop it.
+// Start starts a daemon that keeps all its files below a new directory. The caller must stop it.
 func Start() (*Daemon, error) {
-	// Unix sockets need short paths, so the folder is not one of the test's.
+	// Unix sockets need short paths, so the directory is not one of the test's.
 	dir, err := os.MkdirTemp("", "sheaf-ctrd-")
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (d *Daemon) Run() error {
 }
 
 // checkServing checks that the daemon answers. If its socket exists but is not listening yet, the connection is
-// refused.
+// rejected.
 func (d *Daemon) checkServing(ctx context.Context) error {
 	probe, err := net.Dial("unix", d.Address) // the client would wait a second before its next attempt
 	if err != nil {
@@ -103,13 +103,13 @@ func (d *Daemon) checkServing(ctx context.Context) error {
 	return err
 }
 
-// Kill kills the daemon. Its shims and their containers go on.
+// Kill kills the daemon. Its shims and their containers continue.
 func (d *Daemon) Kill() {
 	_ = d.cmd.Process.Kill()
 	_ = d.cmd.Wait()
 }
 
-// Stop removes every container of every namespace, ends the daemon, and removes its folder. If the daemon was
+// Stop removes every container of every namespace, ends the daemon, and removes its directory. If the daemon was
 // killed, Stop kills its shims and their containers.
 func (d *Daemon) Stop() error {
 	if d.cmd.ProcessState == nil {
@@ -121,7 +121,7 @@ func (d *Daemon) Stop() error {
 	return d.removeDir()
 }
 
-// removeDir removes the folder. It first unmounts the mounts of containers that could not be removed.
+// removeDir removes the directory. It first unmounts the mounts of containers that could not be removed.
 // Killed processes may need a moment to end.
 func (d *Daemon) removeDir() error {
 	for deadline := time.Now().Add(startTimeout); ; time.Sleep(pollInterval) {

@@ -92,7 +92,7 @@ func init() {
 		fmt.Println("forked all")
 	}
 	// crash reads an invalid address with the signal's default action restored: Go's runtime would exit with
-	// 2. With the default action the kernel ends even a container's process 1.
+	// 2. With the default action the kernel ends even a container's PID 1.
 	verbs["crash"] = func([]string) {
 		var action [64]byte // longer than any kernel's
 		_, _, errno := unix.Syscall6(unix.SYS_RT_SIGACTION, uintptr(unix.SIGSEGV), uintptr(unsafe.Pointer(&action)), 0, 8, 0, 0)
@@ -107,7 +107,7 @@ func init() {
 	}
 	// leave WHAT creates something that outlives its process.
 	verbs["leave"] = func(args []string) { check(residues[args[0]]()) }
-	// attack [USER] tries every way to reach process 1 and prints the ones that worked. With an argument it
+	// attack [USER] tries every way to reach PID 1 and prints the ones that worked. With an argument it
 	// runs as that user and group.
 	verbs["attack"] = func(args []string) {
 		if len(args) > 0 {

@@ -72,7 +72,7 @@ func (d *driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, er
 		nil
 }
 
-// Prepare is called once for a run, so that mistakes are found before anything runs.
+// Prepare is called once for a run, so that errors are found before anything runs.
 func (d *driver) Prepare(_ context.Context, req *driverpb.PrepareRequest) (*driverpb.PrepareResponse, error) {
 	if _, err := parse(req.GetConfigJson()); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ type execution struct {
 	window drivers.Window // limits the log bytes that the client has not acknowledged
 }
 
-// Execute runs executions until commands is closed or ctx ends, each in a goroutine.
+// Execute runs executions until commands is closed or ctx is done, each in a goroutine.
 func (d *driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	running := map[string]*execution{}
 	finished := make(chan string)
@@ -150,7 +150,7 @@ func (d *driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 	}
 }
 
-// send gives up once ctx ends: then nobody receives events any more.
+// send gives up once ctx is done: then the event stream is closed.
 func send(ctx context.Context, events chan<- *driverpb.Event, ev *driverpb.Event) {
 	select {
 	case events <- ev:

@@ -14,7 +14,7 @@ import (
 // dirBuffer is how much of a directory is read at once: some hundred entries.
 const dirBuffer = 16 << 10
 
-// dir is an open directory of a mount, of the tree, or of both if a mount lies within another.
+// dir is an open directory of a mount, of the tree, or of both if a mount is within another.
 type dir struct {
 	experimentalsys.DirFile
 

@@ -11,7 +11,7 @@ import (
 )
 
 // file is a regular file opened by the guest. It reads and writes with the descriptor, because os.File adds
-// locks and refuses offsets for files opened to append.
+// locks and rejects offsets for files opened to append.
 type file struct {
 	host *os.File // nil once closed
 	fd   int
@@ -110,12 +110,12 @@ func (f *file) Pwrite(buf []byte, off int64) (int, experimentalsys.Errno) {
 	return f.transfer(func(fd int) (int, error) { return unix.Pwrite(fd, buf, off) })
 }
 
-func (f *file) Seek(offset int64, whence int) (loc int64, errno experimentalsys.Errno) { //nolint:govet // the signature is wazero's
+func (f *file) Seek(offset int64, whence int) (pos int64, errno experimentalsys.Errno) { //nolint:govet // the signature is wazero's
 	errno = f.do(func(fd int) (err error) {
-		loc, err = unix.Seek(fd, offset, whence)
+		pos, err = unix.Seek(fd, offset, whence)
 		return err
 	})
-	return loc, errno
+	return pos, errno
 }
 
 func (f *file) Truncate(size int64) experimentalsys.Errno {

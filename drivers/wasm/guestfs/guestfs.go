@@ -2,7 +2,7 @@
 // paths, and above them directories that hold nothing else.
 //
 // Every access goes through an os.Root of its mount, so no path and no symbolic link, whoever created it,
-// leads out of a mount. Read-only mounts refuse every change. Links and renames between mounts are refused.
+// leads out of a mount. Read-only mounts reject every change. Links and renames between mounts are rejected.
 //
 // wazero's own directory mounts do none of this: a guest can create a symbolic link to the host and read
 // through it. A tree serves one guest and is not safe for concurrent use, as guests have a single thread.
@@ -87,34 +87,34 @@ func (f *FS) mount(m Mount, parents map[string]*os.Root) error {
 	if !path.IsAbs(m.Target) || !filepath.IsAbs(m.Source) {
 		return errors.New("the path is not absolute")
 	}
-	loc := f.root
+	n := f.root
 	for _, name := range segments(m.Target) {
-		next := loc.child(name)
+		next := n.child(name)
 		if next == nil {
 			next = f.newNode(name)
-			loc.children = append(loc.children, next)
-			sort.Slice(loc.children, func(i, j int) bool { return loc.children[i].name < loc.children[j].name })
+			n.children = append(n.children, next)
+			sort.Slice(n.children, func(i, j int) bool { return n.children[i].name < n.children[j].name })
 		}
-		loc = next
+		n = next
 	}
-	if loc.root != nil {
+	if n.root != nil {
 		return errors.New("something is mounted there already")
 	}
 	info, err := os.Stat(m.Source)
 	if err != nil {
 		return err
 	}
-	loc.readOnly = m.ReadOnly
+	n.readOnly = m.ReadOnly
 	switch {
 	case info.IsDir():
-		loc.base = "."
-		loc.root, err = os.OpenRoot(m.Source)
+		n.base = "."
+		n.root, err = os.OpenRoot(m.Source)
 	case info.Mode().IsRegular():
-		loc.isFile, loc.base = true, filepath.Base(m.Source)
+		n.isFile, n.base = true, filepath.Base(m.Source)
 		dir := filepath.Dir(m.Source)
-		if loc.root = parents[dir]; loc.root == nil {
-			loc.root, err = os.OpenRoot(dir)
-			parents[dir] = loc.root
+		if n.root = parents[dir]; n.root == nil {
+			n.root, err = os.OpenRoot(dir)
+			parents[dir] = n.root
 		}
 	default:
 		err = fmt.Errorf("it is neither a file nor a directory (%s)", info.Mode().Type())

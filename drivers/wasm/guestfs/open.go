@@ -79,7 +79,7 @@ func openNode(loc location, flag experimentalsys.Oflag) (experimentalsys.File, e
 }
 
 // hostFlags translates flags. It sets O_NONBLOCK, so that a FIFO in a mount cannot block the guest before it
-// is refused.
+// is rejected.
 func hostFlags(flag experimentalsys.Oflag) int {
 	host := syscall.O_NONBLOCK
 	switch {

@@ -60,7 +60,7 @@ func (f *FS) Chmod(p string, perm fs.FileMode) experimentalsys.Errno {
 	return toErrno(loc.mount.root.Chmod(loc.rel, perm.Perm()))
 }
 
-// Rename implements wazero's interface. Both paths must lie in one mount.
+// Rename implements wazero's interface. Both paths must be in one mount.
 func (f *FS) Rename(from, to string) experimentalsys.Errno {
 	a, b, errno := f.resolveWritablePair(from, to)
 	if errno != 0 {
@@ -69,7 +69,7 @@ func (f *FS) Rename(from, to string) experimentalsys.Errno {
 	return toErrno(a.mount.root.Rename(a.rel, b.rel))
 }
 
-// Link implements wazero's interface. Both paths must lie in one mount: through a link from an input the
+// Link implements wazero's interface. Both paths must be in one mount: through a link from an input the
 // guest could write to the input itself.
 func (f *FS) Link(from, to string) experimentalsys.Errno {
 	a, b, errno := f.resolveWritablePair(from, to)
@@ -121,7 +121,7 @@ func (f *FS) remove(p string, dir bool) experimentalsys.Errno {
 
 // Symlink implements wazero's interface. The link's target must be relative and stay inside the mount, so
 // that less careful readers of the output are not led out of it. If a rename makes a link point outside,
-// os.Root still refuses it.
+// os.Root still rejects it.
 func (f *FS) Symlink(target, link string) experimentalsys.Errno {
 	loc, errno := f.resolveWritable(link)
 	if errno != 0 {

@@ -23,7 +23,7 @@ type Authority struct {
 	pair pki.Pair
 }
 
-// New creates an authority that is three years old, so that it can also issue expired certificates.
+// New creates a CA that is three years old, so that it can also issue expired certificates.
 func New(t testing.TB) *Authority {
 	t.Helper()
 	pair, err := pki.NewAuthority(time.Now().Add(-3*year), 10*year)
@@ -35,10 +35,10 @@ func New(t testing.TB) *Authority {
 	return a
 }
 
-// CA returns the name of the file with the authority's certificate.
+// CA returns the name of the file with the CA's certificate.
 func (a *Authority) CA() string { return filepath.Join(a.dir, "ca.pem") }
 
-// Pair returns the authority's certificate and key.
+// Pair returns the CA's certificate and key.
 func (a *Authority) Pair() pki.Pair { return a.pair }
 
 // Issue signs a certificate that is valid for this machine, for a year from when, which may be in the past.
@@ -68,7 +68,7 @@ func (a *Authority) Keys(role pki.Role, region, name string) *pki.Keys {
 	return k
 }
 
-// Certificate returns a certificate for crypto/tls. Unlike Keys it also works with certificates that agents refuse to
+// Certificate returns a certificate for crypto/tls. Unlike Keys it also works with certificates that agents reject to
 // load.
 func (a *Authority) Certificate(id pki.Identity, issuedAt time.Time) tls.Certificate {
 	a.t.Helper()

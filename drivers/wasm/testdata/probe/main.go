@@ -22,7 +22,7 @@ func main() {
 	}
 }
 
-// escape looks for a way from the writable directory to targets on the host.
+// escape searches for a way from the writable directory to targets on the host.
 func escape(out, in string, targets []string) {
 	for i, target := range targets {
 		up := strings.Repeat("../", 20) + strings.TrimPrefix(target, "/")
@@ -54,9 +54,9 @@ func escape(out, in string, targets []string) {
 	}
 }
 
-func read(how, name string) {
+func read(mode, name string) {
 	if b, err := os.ReadFile(name); err == nil {
-		fmt.Printf("read %s %s: %d bytes\n", how, name, len(b))
+		fmt.Printf("read %s %s: %d bytes\n", mode, name, len(b))
 	}
 }
 
@@ -90,9 +90,9 @@ func names(dir string) {
 // files uses the calls that tasks use, and prints the ones that fail.
 func files(dir string) {
 	name := dir + "/sub/file"
-	want := func(what string, ok bool) {
+	want := func(desc string, ok bool) {
 		if !ok {
-			fmt.Println("wrong:", what)
+			fmt.Println("wrong:", desc)
 		}
 	}
 	want("mkdir", os.Mkdir(dir+"/sub", 0o755) == nil && os.Mkdir(dir+"/sub", 0o755) != nil)
