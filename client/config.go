@@ -125,12 +125,7 @@ func (c Config) filled() (Config, error) {
 		}
 		c.Name = host
 	}
-	if c.Region == "" {
-		c.Region = "global"
-	}
-	if c.Datacenter == "" {
-		c.Datacenter = "dc1"
-	}
+	c.Region, c.Datacenter = cmp.Or(c.Region, "global"), cmp.Or(c.Datacenter, "dc1")
 	if err := sheaf.CheckName("node", c.Name); err != nil {
 		return c, err
 	}
@@ -155,9 +150,7 @@ func (c Config) filled() (Config, error) {
 				WithHint("write it from the root, as in /data/photos")
 		}
 	}
-	if c.CacheBytes == 0 {
-		c.CacheBytes = DefaultCache
-	}
+	c.CacheBytes = cmp.Or(c.CacheBytes, DefaultCache)
 	c.Room.Disk, c.Room.Inodes = cmp.Or(c.Room.Disk, DefaultRoom.Disk), cmp.Or(c.Room.Inodes, DefaultRoom.Inodes)
 	c.LookEvery = cmp.Or(c.LookEvery, DefaultLook)
 	if c.Logger == nil {

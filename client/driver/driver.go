@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/plugin"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -197,10 +198,7 @@ func (d *Driver) Send(cs ...*driverpb.Command) {
 		d.queue = append(d.queue, cs...)
 	}
 	d.mu.Unlock()
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	wait.Notify(d.wake)
 }
 
 // Prepare makes a run's task ready; see drivers.Driver.

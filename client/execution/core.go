@@ -2,6 +2,7 @@ package execution
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -160,14 +161,7 @@ func aligned(x *wire.Executions) bool {
 
 // settleActive removes runs without waiting executions from the active ones.
 func (c *Core) settleActive() {
-	keep := c.active[:0]
-	for _, r := range c.active {
-		if r.waiting() > 0 {
-			keep = append(keep, r)
-		}
-	}
-	clear(c.active[len(keep):])
-	c.active = keep
+	c.active = slices.DeleteFunc(c.active, func(r *Run) bool { return r.waiting() == 0 })
 }
 
 // Lease allows executions to begin until the given time.
@@ -238,8 +232,8 @@ func (c *Core) FetchFailed(r *Run, now time.Time) {
 	r.refetch = now.Add(fetchPause)
 }
 
-// find returns the live execution with an ID that drivers use.
-func (c *Core) find(id string) *Execution {
+// Find returns the live execution with an ID that drivers use, or nil.
+func (c *Core) Find(id string) *Execution {
 	run, partition, attempt, ok := ParseID(id)
 	if !ok {
 		return nil
@@ -251,9 +245,6 @@ func (c *Core) find(id string) *Execution {
 	}
 	return nil
 }
-
-// Find returns the live execution of that ID, nil if there is none.
-func (c *Core) Find(id string) *Execution { return c.find(id) }
 
 // RunEnd ends a run: nothing more of it will be assigned, and its running executions are stopped. With
 // deleted, its data is no longer wanted either.

@@ -37,42 +37,25 @@ type Fetch struct {
 
 // Empty reports whether there is no work.
 func (f *Effects) Empty() bool {
-	return len(f.Prepare) == 0 && len(f.Fetch) == 0 && len(f.Stage) == 0 && len(f.Start) == 0 &&
-		len(f.Stop) == 0 && len(f.Harvest) == 0 && len(f.Store) == 0 && len(f.Send) == 0 &&
-		len(f.Keep) == 0 && len(f.Drop) == 0 && len(f.Own) == 0 && len(f.End) == 0 &&
-		len(f.Forget) == 0 && len(f.Reports) == 0 && len(f.Save) == 0 && len(f.Watch) == 0 && len(f.Hung) == 0 && len(f.Unstage) == 0 &&
-		len(f.Leave) == 0 && len(f.Ahead) == 0 &&
-		len(f.StageAhead) == 0
+	return len(f.Prepare)+len(f.Fetch)+len(f.Leave)+len(f.Ahead)+len(f.StageAhead)+len(f.Stage)+len(f.Unstage)+len(f.Start)+
+		len(f.Stop)+len(f.Harvest)+len(f.Store)+len(f.Send)+len(f.Keep)+len(f.Drop)+len(f.Own)+len(f.End)+len(f.Forget)+
+		len(f.Reports)+len(f.Save)+len(f.Watch)+len(f.Hung) == 0
 }
 
 // reset empties the batches and keeps their memory.
 func (f *Effects) reset() {
-	clear(f.Prepare)
-	clear(f.Fetch)
-	clear(f.Stage)
-	clear(f.Start)
-	clear(f.Stop)
-	clear(f.Harvest)
-	clear(f.Store)
-	clear(f.Send)
-	clear(f.Keep)
-	clear(f.Drop)
-	clear(f.Own)
-	clear(f.End)
-	clear(f.Forget)
-	clear(f.Reports)
-	clear(f.Save)
-	clear(f.Watch)
-	clear(f.Hung)
-	clear(f.Unstage)
-	clear(f.Leave)
-	clear(f.Ahead)
-	clear(f.StageAhead)
-	f.Prepare, f.Fetch, f.Stage, f.Start = f.Prepare[:0], f.Fetch[:0], f.Stage[:0], f.Start[:0]
-	f.Stop, f.Harvest, f.Store, f.Send = f.Stop[:0], f.Harvest[:0], f.Store[:0], f.Send[:0]
-	f.Keep, f.Drop, f.Own, f.End = f.Keep[:0], f.Drop[:0], f.Own[:0], f.End[:0]
-	f.Forget, f.Reports, f.Save, f.Watch = f.Forget[:0], f.Reports[:0], f.Save[:0], f.Watch[:0]
-	f.Hung, f.Unstage, f.Leave, f.Ahead, f.StageAhead = f.Hung[:0], f.Unstage[:0], f.Leave[:0], f.Ahead[:0], f.StageAhead[:0]
+	truncate(&f.Prepare, &f.Forget)
+	truncate(&f.Fetch)
+	truncate(&f.Leave, &f.Ahead, &f.StageAhead)
+	truncate(&f.Stage, &f.Unstage, &f.Start, &f.Stop, &f.Harvest, &f.Store, &f.Own, &f.End, &f.Reports, &f.Save, &f.Watch, &f.Hung)
+	truncate(&f.Send, &f.Keep, &f.Drop)
+}
+
+func truncate[T any](batches ...*[]T) {
+	for _, b := range batches {
+		clear(*b)
+		*b = (*b)[:0]
+	}
 }
 
 // Shards are fetched shards, from partition First on; nil for a missing one.

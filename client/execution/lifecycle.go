@@ -44,7 +44,7 @@ func (c *Core) StageFailed(e *Execution, kind sheaf.FailureKind, msg string) {
 // Started stores the state by which the driver would find e after a restart. A driver's report may name
 // anything: IDs that do not run here are ignored.
 func (c *Core) Started(id string, state []byte) {
-	if e := c.find(id); e != nil && e.Phase == Running {
+	if e := c.Find(id); e != nil && e.Phase == Running {
 		e.State = state
 	}
 }
@@ -52,7 +52,7 @@ func (c *Core) Started(id string, state []byte) {
 // Exited takes the driver's final report on an execution. It returns the execution, or nil if none of that ID
 // runs here. For a failure the caller sets the last stderr lines in its Result before the next Effects.
 func (c *Core) Exited(x *driverpb.Exited) *Execution {
-	e := c.find(x.GetExecution())
+	e := c.Find(x.GetExecution())
 	if e == nil || e.Phase != Running {
 		return nil
 	}

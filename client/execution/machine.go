@@ -2,6 +2,7 @@ package execution
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -124,13 +125,10 @@ var next = [...][]Phase{
 
 // step moves e to the next phase.
 func (e *Execution) step(to Phase) {
-	for _, p := range next[e.Phase] {
-		if p == to {
-			e.Phase = to
-			return
-		}
+	if !slices.Contains(next[e.Phase], to) {
+		panic(fmt.Sprintf("execution: %s cannot go from %v to %v", e.ID, e.Phase, to))
 	}
-	panic(fmt.Sprintf("execution: %s cannot go from %v to %v", e.ID, e.Phase, to))
+	e.Phase = to
 }
 
 // Deadline is when e exceeds its timeout; zero if it has none.

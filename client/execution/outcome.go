@@ -1,7 +1,9 @@
 package execution
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -15,9 +17,9 @@ import (
 // the cause.
 func judge(e *Execution, x *driverpb.Exited, r *Result) {
 	r.ExitCode = x.ExitCode
-	r.DurationMs = uint32(min(max(x.DurationMs, 0), int64(^uint32(0))))
-	r.CPUMs = uint32(min(max(x.CpuMs, 0), int64(^uint32(0))))
-	r.PeakKiB = uint32(min(max(x.PeakMemoryBytes, 0)>>10, int64(^uint32(0))))
+	r.DurationMs = uint32(min(max(x.DurationMs, 0), math.MaxUint32))
+	r.CPUMs = uint32(min(max(x.CpuMs, 0), math.MaxUint32))
+	r.PeakKiB = uint32(min(max(x.PeakMemoryBytes, 0)>>10, math.MaxUint32))
 	r.StartedMs = x.StartedUnixMs
 	if r.StartedMs == 0 && !e.Started.IsZero() {
 		r.StartedMs = e.Started.UnixMilli()
@@ -45,7 +47,7 @@ func cause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) {
 	case e.Stop == StopStdout:
 		return sheaf.FailDisk, "killed: its stdout cannot be kept: " + e.unkept
 	case x.NotStarted:
-		return sheaf.FailDriver, "could not be started: " + said(x.Error, "the driver gives no reason")
+		return sheaf.FailDriver, "could not be started: " + cmp.Or(x.Error, "the driver gives no reason")
 	case x.ExitCode == 0 && x.Signal == "" && x.Error == "" && x.OutOfMemory:
 		// For example one step of a pipeline, so that the rest of its output is missing.
 		return sheaf.FailMemory,
@@ -65,15 +67,8 @@ func cause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) {
 	case x.ExitCode > 0:
 		return sheaf.FailExit, fmt.Sprintf("exit code %d", x.ExitCode) + behind(x.Error)
 	default:
-		return sheaf.FailDriver, said(x.Error, "ended without an exit code")
+		return sheaf.FailDriver, cmp.Or(x.Error, "ended without an exit code")
 	}
-}
-
-func said(s, otherwise string) string {
-	if s == "" {
-		return otherwise
-	}
-	return s
 }
 
 func behind(s string) string {
@@ -128,5 +123,5 @@ func elapsedMs(a, b time.Time) uint32 {
 	if a.IsZero() || b.Before(a) {
 		return 0
 	}
-	return uint32(min(b.Sub(a).Milliseconds(), int64(^uint32(0))))
+	return uint32(min(b.Sub(a).Milliseconds(), math.MaxUint32))
 }

@@ -1,5 +1,7 @@
 package execution
 
+import "slices"
+
 // span is count partitions from first on, all at the same attempt and generation. Queued executions are kept
 // only in this form.
 type span struct {
@@ -101,16 +103,14 @@ func (q *queue) remove(s span) int {
 		switch {
 		case left.count > 0 && right.count > 0:
 			q.spans[i] = left
-			q.spans = append(q.spans, span{})
-			copy(q.spans[i+2:], q.spans[i+1:])
-			q.spans[i+1] = right
+			q.spans = slices.Insert(q.spans, i+1, right)
 			i++
 		case left.count > 0:
 			q.spans[i] = left
 		case right.count > 0:
 			q.spans[i] = right
 		default:
-			q.spans = append(q.spans[:i], q.spans[i+1:]...)
+			q.spans = slices.Delete(q.spans, i, i+1)
 			i--
 		}
 	}

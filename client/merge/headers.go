@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/merge"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -108,7 +109,7 @@ func (m *Merge) readHeader(ctx context.Context, f *sheaf.File, p sheaf.Part, lin
 		if u := (&unread{err}); ctx.Err() != nil || !u.patient(&since) {
 			return err
 		}
-		if err := pause(ctx); err != nil {
+		if err := wait.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -119,7 +120,7 @@ func (m *Merge) seal(ctx context.Context, req *wire.SealResultRequest) error {
 		} else if final(err) {
 			return fmt.Errorf("seal the result: %w", err)
 		}
-		if err := pause(ctx); err != nil {
+		if err := wait.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}
@@ -132,13 +133,4 @@ func final(err error) bool {
 		return true
 	}
 	return false
-}
-
-func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(retryPause):
-		return nil
-	}
 }

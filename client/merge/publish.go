@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/internal/datatoken"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -42,7 +43,7 @@ func (m *Merge) first(ctx context.Context) (*wire.Outputs, error) {
 		case final(err) || status.Code(err) == codes.Unknown:
 			return nil, err
 		}
-		if err := pause(ctx); err != nil {
+		if err := wait.Sleep(ctx, retryPause); err != nil {
 			return nil, err
 		}
 	}

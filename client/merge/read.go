@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/merge"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/datatoken"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -54,7 +55,7 @@ func (m *Merge) recorded(ctx context.Context) iter.Seq2[merge.Partition, error] 
 			case ctx.Err() != nil:
 				err = ctx.Err()
 			case errors.As(err, &u) && u.patient(&since):
-				if err = pause(ctx); err == nil {
+				if err = wait.Sleep(ctx, retryPause); err == nil {
 					continue
 				}
 			case errors.As(err, &u):
@@ -62,7 +63,7 @@ func (m *Merge) recorded(ctx context.Context) iter.Seq2[merge.Partition, error] 
 			case status.Code(err) == codes.Aborted:
 				err = ErrSuperseded
 			case !final(err) && status.Code(err) != codes.Unknown:
-				if err = pause(ctx); err == nil {
+				if err = wait.Sleep(ctx, retryPause); err == nil {
 					continue
 				}
 			}

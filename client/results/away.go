@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -44,10 +45,7 @@ func patiently[T any](ctx context.Context, read func(again bool) (T, error)) (T,
 		if got, err = read(true); !isAway(err) || time.Now().After(until) {
 			break
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(awayPause):
-		}
+		_ = wait.Sleep(ctx, awayPause) // the loop checks ctx
 	}
 	return got, err
 }

@@ -2,6 +2,7 @@ package secret
 
 import (
 	"bytes"
+	"slices"
 	"sort"
 )
 
@@ -41,9 +42,7 @@ func newMatcher(texts [][]byte) *matcher {
 				m.nodes = append(m.nodes, state{depth: m.nodes[at].depth + 1})
 				n := &m.nodes[at]
 				i := sort.Search(len(n.edges), func(i int) bool { return n.edges[i].b >= b })
-				n.edges = append(n.edges, edge{})
-				copy(n.edges[i+1:], n.edges[i:])
-				n.edges[i] = edge{b, next}
+				n.edges = slices.Insert(n.edges, i, edge{b, next})
 			}
 			at = next
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
@@ -22,10 +23,7 @@ func (o *Outbox) Add(m *wire.FromClient) {
 	o.mu.Lock()
 	o.queue = append(o.queue, m)
 	o.mu.Unlock()
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	wait.Notify(o.wake)
 }
 
 // sender is the part of a stream that pump needs.

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -169,7 +170,7 @@ func (s *Session) Run(ctx context.Context) error {
 				s.cfg.Logger.Error("the servers refuse this node for now; retrying", "server", address, "error", err)
 			} else {
 				level := slog.LevelDebug
-				if strings.Contains(err.Error(), "handshake failed") || strings.Contains(err.Error(), "tls: ") {
+				if isTLSError(err) {
 					level = slog.LevelWarn // a later attempt will not succeed by itself
 				}
 				s.cfg.Logger.Log(ctx, level, "cannot open a session", "server", address, "error", err)
@@ -180,15 +181,16 @@ func (s *Session) Run(ctx context.Context) error {
 			continue
 		}
 		redirects = 0
-		timer := time.NewTimer(spread + pause/2 + rand.N(pause))
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			return nil
-		case <-timer.C:
+		if wait.Sleep(ctx, spread+pause/2+rand.N(pause)) != nil {
+			return nil //nolint:nilerr // the end of ctx is a normal shutdown
 		}
 		pause = min(pause*3/2, longestPause)
 	}
+}
+
+// isTLSError reports whether a TLS handshake failed. gRPC flattens that error into the message of a status, so only its text tells.
+func isTLSError(err error) bool {
+	return strings.Contains(err.Error(), "handshake failed") || strings.Contains(err.Error(), "tls: ")
 }
 
 // afterLoss returns which of the known servers to try first after a stream has ended, and how much longer to wait for that.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -31,9 +32,7 @@ type durable struct {
 	ended   []*execution.Execution
 	acks    map[*runData][]store.Key
 	deletes []deletion
-	jobs    []func()
-	wake    chan struct{} // of size 1; of run
-	more    chan struct{} // of size 1; of runJobs
+	wake    chan struct{} // of size 1
 }
 
 type deletion struct {
@@ -42,7 +41,7 @@ type deletion struct {
 }
 
 func newDurable(w *Worker) *durable {
-	return &durable{w: w, acks: map[*runData][]store.Key{}, wake: make(chan struct{}, 1), more: make(chan struct{}, 1)}
+	return &durable{w: w, acks: map[*runData][]store.Key{}, wake: make(chan struct{}, 1)}
 }
 
 // add queues records to write and answers to mark. The loop calls it.
@@ -74,48 +73,9 @@ func (d *durable) add(ended []*execution.Execution, keep, drop []*execution.Resu
 	}
 	d.mu.Unlock()
 	if urgent {
-		signal(d.wake)
+		wait.Notify(d.wake)
 	} else if first {
-		time.AfterFunc(linger, func() { signal(d.wake) })
-	}
-}
-
-// later queues a job to run beside the writing. Jobs run one after the other.
-func (d *durable) later(job func()) {
-	d.mu.Lock()
-	d.jobs = append(d.jobs, job)
-	d.mu.Unlock()
-	signal(d.more)
-}
-
-func signal(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}
-
-// runJobs runs jobs that may take long, such as deleting the files of a run, so that no result waits for
-// them. It returns when ctx has ended and no job is left.
-func (d *durable) runJobs(ctx context.Context) {
-	for {
-		d.mu.Lock()
-		jobs := d.jobs
-		d.jobs = nil
-		d.mu.Unlock()
-		for _, job := range jobs {
-			job()
-		}
-		if len(jobs) > 0 {
-			continue
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		select {
-		case <-d.more:
-		case <-ctx.Done():
-		}
+		time.AfterFunc(linger, func() { wait.Notify(d.wake) })
 	}
 }
 
@@ -186,10 +146,8 @@ func (d *durable) write(ctx context.Context, ended []*execution.Execution) error
 				full = true
 				d.w.post(func() { d.w.refuse(err) })
 			}
-			select {
-			case <-ctx.Done():
-				return nil // a result that is not durable is not sent, and its partition runs again
-			case <-time.After(noRoomPause):
+			if wait.Sleep(ctx, noRoomPause) != nil {
+				return nil //nolint:nilerr // a result that is not durable is not sent, and its partition runs again
 			}
 		}
 	}
@@ -202,7 +160,7 @@ func (d *durable) write(ctx context.Context, ended []*execution.Execution) error
 	if err := again(d.w.cfg.Store.Sync); err != nil {
 		return fmt.Errorf("make %d records durable: %w", len(ended), err)
 	}
-	list := append([]*execution.Execution(nil), ended...)
+	list := slices.Clone(ended)
 	d.w.post(func() {
 		if full {
 			d.w.refuse(nil)

@@ -59,7 +59,7 @@ func (w *Worker) Crowded(c *wire.Crowded) {
 // deleteRun deletes all local data of a run, and confirms it.
 func (w *Worker) deleteRun(id sheaf.RunID) {
 	w.deleting++
-	w.durable.later(func() {
+	w.deletions.add(func() {
 		err := w.cfg.Store.DeleteRun(id)
 		w.post(func() {
 			w.deleting--

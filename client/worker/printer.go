@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/sheaf-run/agent/client/driver"
 	"github.com/sheaf-run/agent/client/execution"
@@ -11,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -214,10 +214,7 @@ func (p *printer) wait(ctx context.Context, err error) bool {
 		return false
 	}
 	p.tell(func() { p.w.refuse(err) })
-	select {
-	case <-time.After(noRoomPause):
-	case <-ctx.Done():
-	}
+	_ = wait.Sleep(ctx, noRoomPause) // the next call checks ctx
 	p.tell(func() { p.w.refuse(nil) })
 	return true
 }

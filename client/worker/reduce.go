@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sheaf-run/agent/client/execution"
-	"github.com/sheaf-run/agent/client/merge"
+
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -57,13 +57,7 @@ func (m merged) Local(rel string) (string, bool) { return filepath.Join(string(m
 
 // gather returns the function that writes the merged outputs of all partitions for an attempt at the reduce.
 func (w *Worker) gather(x *execution.Execution) func(context.Context, string) ([]stage.Input, error) {
-	run := x.Run.Of()
-	d, inputs := dataOf(w.core.Run(run)), dataOf(x.Run).job.Inputs
-	m := &merge.Merge{
-		Run: run, Generation: x.Generation, Attempt: x.Attempt, Reduce: true, Node: w.cfg.Place.NodeID, Job: d.job,
-		Dir: w.cfg.TempDir, Store: d.store, Leader: w.session.Leader, Peer: w.cfg.Peer, Logger: w.log,
-		Stores: w.cfg.Store.Run, Lacks: w.Lacks,
-	}
+	m, inputs := w.newMerge(x, dataOf(w.core.Run(x.Run.Of()))), dataOf(x.Run).job.Inputs
 	return func(ctx context.Context, dir string) ([]stage.Input, error) {
 		if err := m.Gather(ctx, dir); err != nil {
 			return nil, fmt.Errorf("gather the outputs of the partitions: %w", err)

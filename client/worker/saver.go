@@ -1,9 +1,7 @@
 package worker
 
 import (
-	"context"
 	"log/slog"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -19,53 +17,24 @@ type saver struct {
 	file *checkpoint.File
 	log  *slog.Logger
 
-	mu    sync.Mutex
-	queue []func() error
-	wake  chan struct{} // of size 1
+	queue *serialQueue
 }
 
 func newSaver(file *checkpoint.File, log *slog.Logger) *saver {
-	return &saver{file: file, log: log, wake: make(chan struct{}, 1)}
+	return &saver{file: file, log: log, queue: newSerialQueue()}
 }
 
-func (s *saver) add(f func() error) {
-	s.mu.Lock()
-	s.queue = append(s.queue, f)
-	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+// add queues a write. A failure is only logged: it costs a restart no more than running the executions again.
+func (s *saver) add(write func() error) {
+	s.queue.add(func() {
+		if err := write(); err != nil {
+			s.log.Warn("checkpoint not written", "error", err)
+		}
+	})
 }
 
 func (s *saver) remove(id string)         { s.add(func() error { return s.file.Remove([]string{id}) }) }
 func (s *saver) removeRun(id sheaf.RunID) { s.add(func() error { return s.file.RemoveRun(id) }) }
-
-// run writes until ctx ends, and then the rest of the queue. If the checkpoint cannot be written, a restart
-// only has to run its executions again.
-func (s *saver) run(ctx context.Context) {
-	for {
-		s.mu.Lock()
-		queue := s.queue
-		s.queue = nil
-		s.mu.Unlock()
-		for _, f := range queue {
-			if err := f(); err != nil {
-				s.log.Warn("checkpoint not written", "error", err)
-			}
-		}
-		if len(queue) > 0 {
-			continue
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-		}
-	}
-}
 
 // save writes executions to the checkpoint, and syncs their logs, so that the next process finds both.
 func (w *Worker) save(list []*execution.Execution) {

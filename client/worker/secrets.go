@@ -2,7 +2,7 @@ package worker
 
 import (
 	"context"
-	"fmt"
+
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -42,10 +43,8 @@ func (w *Worker) readSecrets(ctx context.Context, run sheaf.RunID, job *sheaf.Jo
 		if err == nil || sheaf.ClassOf(err) != sheaf.Unavailable || time.Now().After(until) {
 			return set, err
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(secretsPause):
+		if err := wait.Sleep(ctx, secretsPause); err != nil {
+			return nil, err
 		}
 	}
 }
@@ -190,7 +189,7 @@ func (s secrets) maskError(err error) error {
 	}
 	text := err.Error()
 	if clean := s.set.Mask(text); clean != text {
-		return fmt.Errorf("%w", sheaf.ClassOf(err).New(clean))
+		return sheaf.ClassOf(err).New(clean)
 	}
 	return err
 }

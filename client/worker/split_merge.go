@@ -65,12 +65,7 @@ func (w *Worker) runChore(ctx context.Context, cancel context.CancelFunc, x *exe
 		}
 		run = u.Do
 	case wire.Kind_KIND_MERGE:
-		m := &merge.Merge{
-			Run: x.Run.ID, Generation: x.Generation, Attempt: x.Attempt, Node: w.cfg.Place.NodeID, Job: d.job,
-			Dir: w.cfg.TempDir, Store: d.store, Leader: w.session.Leader, Peer: w.cfg.Peer, Places: w.cfg.Places, Logger: w.log,
-			Stores: w.cfg.Store.Run, Lacks: w.Lacks,
-		}
-		run = m.Do
+		run = w.newMerge(x, d).Do
 	default:
 		run = func(context.Context) error {
 			return sheaf.Unsupported.New("this client does not know executions of kind " + x.Kind.String())
@@ -81,6 +76,15 @@ func (w *Worker) runChore(ctx context.Context, cancel context.CancelFunc, x *exe
 		err := run(ctx)
 		w.post(func() { w.choreEnded(x, err, ctx.Err() != nil) })
 	})
+}
+
+// newMerge returns the merge for x, which merges or reduces the outputs of the run d.
+func (w *Worker) newMerge(x *execution.Execution, d *runData) *merge.Merge {
+	return &merge.Merge{
+		Run: x.Run.Of(), Generation: x.Generation, Attempt: x.Attempt, Reduce: x.Kind == wire.Kind_KIND_REDUCE, Node: w.cfg.Place.NodeID,
+		Job: d.job, Dir: w.cfg.TempDir, Store: d.store, Leader: w.session.Leader, Peer: w.cfg.Peer, Places: w.cfg.Places,
+		Logger: w.log, Stores: w.cfg.Store.Run, Lacks: w.Lacks,
+	}
 }
 
 func (w *Worker) choreEnded(x *execution.Execution, err error, cancelled bool) {
@@ -99,9 +103,5 @@ func (w *Worker) choreEnded(x *execution.Execution, err error, cancelled bool) {
 	default:
 		kind = sheaf.FailStage
 	}
-	msg := err.Error()
-	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint != "" {
-		msg += "; " + e.Hint
-	}
-	w.core.ChoreFailed(x, sheaf.OutcomeFailed, kind, msg, w.now)
+	w.core.ChoreFailed(x, sheaf.OutcomeFailed, kind, withHint(err), w.now)
 }

@@ -98,12 +98,13 @@ type Worker struct {
 	inbox  chan func()
 	done   chan struct{} // closed when the loop has ended: later posts are dropped
 
-	durable *durable
-	saver   *saver
-	pool    chan struct{} // a token for each running disk job
-	handOff chan func()   // to the goroutines that wait for a disk job
-	waiting atomic.Int32  // their number
-	jobs    sync.WaitGroup
+	durable   *durable
+	saver     *saver
+	deletions *serialQueue  // of runs; they may take long, and no result must wait for them
+	pool      chan struct{} // a token for each running disk job
+	handOff   chan func()   // to the goroutines that wait for a disk job
+	waiting   atomic.Int32  // their number
+	jobs      sync.WaitGroup
 
 	transfers chan struct{} // a token for each batch being copied
 	searches  chan struct{} // a token for the one running search for outputs
@@ -141,7 +142,7 @@ func New(cfg Config) *Worker {
 	}
 	w.core.FetchAhead(cfg.Ahead)
 	w.setDevices(cfg.Devices)
-	w.durable = newDurable(w)
+	w.durable, w.deletions = newDurable(w), newSerialQueue()
 	w.saver = newSaver(cfg.Checkpoint, cfg.Logger)
 	w.reader = manifest.New(func(ctx context.Context) (wire.ServersClient, error) {
 		leader, _, err := w.session.Leader(ctx)
@@ -171,8 +172,8 @@ func (w *Worker) Run(ctx context.Context, announce func([]sheaf.NodeDriver)) err
 		engines.Go(func() error { return e.driver.Run(tail) })
 	}
 	disk.Go(func() error { return w.durable.run(tail) })
-	disk.Go(func() error { w.durable.runJobs(tail); return nil })
-	disk.Go(func() error { w.saver.run(tail); return nil })
+	disk.Go(func() error { w.deletions.run(tail); return nil })
+	disk.Go(func() error { w.saver.queue.run(tail); return nil })
 
 	err := w.recover(loopCtx)
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -73,7 +74,7 @@ func Harvest(ctx context.Context, dirs []Dir, limits Limits) (Manifest, error) {
 			return Manifest{}, fmt.Errorf("harvest output %q: %w", d.Name, err)
 		}
 	}
-	sortFiles(h.found.Files)
+	slices.SortFunc(h.found.Files, Compare)
 	return h.found, nil
 }
 

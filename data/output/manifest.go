@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -97,6 +96,3 @@ func Clip(name string) string {
 	}
 	return name[:most] + "…"
 }
-
-// sortFiles sorts files in the order of Compare.
-func sortFiles(files []sheaf.File) { slices.SortFunc(files, Compare) }

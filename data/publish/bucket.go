@@ -12,6 +12,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -57,10 +58,8 @@ func (b *bucketPlace) again(ctx context.Context, step, right string, do func() e
 		if err == nil || try == tries || ctx.Err() != nil || sheaf.ClassOf(err) != sheaf.Unavailable {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause/2+rand.N(pause)) != nil {
 			return err
-		case <-time.After(pause/2 + rand.N(pause)):
 		}
 		pause *= 2
 	}

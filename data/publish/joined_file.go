@@ -9,6 +9,7 @@ import (
 	"hash"
 	"io"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -93,7 +94,7 @@ func (j *joined) bad(p sheaf.Part, err error) error {
 }
 
 func (j *joined) damaged(p sheaf.Part, reason string) error {
-	j.in.Damaged(p, fmt.Sprintf("%q of output %q: %s", clip(cmp.Or(p.Path, j.file.Path)), j.file.Output, reason))
+	j.in.Damaged(p, fmt.Sprintf("%q of output %q: %s", output.Clip(cmp.Or(p.Path, j.file.Path)), j.file.Output, reason))
 	return j.bad(p, errors.New(reason))
 }
 

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/source/car"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -43,7 +44,7 @@ func (w *writer) pack(ctx context.Context, d *dirPlace, list io.Writer) (root st
 	err = w.inOrder(ctx, func(x *fetched) error {
 		line, err := w.packOne(ctx, c, x)
 		if err != nil {
-			return failedFile(fmt.Sprintf("publish %q of output %q", clip(x.file.Path), x.file.Output), err)
+			return failedFile(fmt.Sprintf("publish %q of output %q", output.Clip(x.file.Path), x.file.Output), err)
 		}
 		w.count++
 		w.bytes += line.Size
@@ -150,7 +151,7 @@ func (w *writer) inOrder(ctx context.Context, fn func(*fetched) error) error {
 					return err
 				})
 				if err != nil {
-					return fmt.Errorf("publish %q of output %q: %w", clip(f.Path), f.Output, err)
+					return fmt.Errorf("publish %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 				}
 				close(x.done)
 				return nil

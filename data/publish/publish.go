@@ -33,6 +33,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -126,10 +127,8 @@ func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, resul
 			return sheaf.Unavailable.New("write the manifest: other programs keep changing " + name).WithCause(err).WithField("publish.to").
 				WithHint("publish to a separate location")
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
+		if err := wait.Sleep(ctx, pause); err != nil {
+			return err
 		}
 	}
 }
@@ -158,7 +157,7 @@ func sweep(ctx context.Context, p Place, run sheaf.RunID, upTo uint32) error {
 		// The published attempt is complete, so an unfinished upload in it is a leftover whose start was never
 		// confirmed.
 		manifest := path.Join(string(run), ManifestName)
-		return whole && kept != "" && (name == manifest || below(name, kept) || succession(name, manifest))
+		return whole && kept != "" && (name == manifest || strings.HasPrefix(name, kept+"/") || succession(name, manifest))
 	})
 	if err != nil {
 		return fmt.Errorf("delete leftovers of merges: %w", err)
@@ -206,7 +205,7 @@ func clearEarlier(ctx context.Context, p Place, run sheaf.RunID, attempt uint32)
 	}
 	err = p.Clear(ctx, string(run), func(name string, _ bool) bool {
 		n, ok := attemptIn(run, name)
-		return !ok || foreign(run, name) || n >= attempt || whole[n] || kept != "" && below(name, kept)
+		return !ok || foreign(run, name) || n >= attempt || whole[n] || kept != "" && strings.HasPrefix(name, kept+"/")
 	})
 	if err != nil {
 		return fmt.Errorf("delete leftovers of earlier merges: %w", err)
@@ -278,8 +277,4 @@ func decode(data []byte) (Manifest, error) {
 			WithHint("use the version that wrote it, or publish elsewhere")
 	}
 	return m, nil
-}
-
-func below(name, dir string) bool {
-	return len(name) > len(dir) && name[:len(dir)] == dir && name[len(dir)] == '/'
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -32,8 +33,9 @@ func (b *bucketPlace) Put(ctx context.Context, o Object, open func() (io.ReadClo
 		return nil
 	}
 	if len(o.Name) > b.MaxName() {
-		return sheaf.Invalid.Errorf("the key of %s in s3://%s/%s is %d bytes long", clip(o.Name), b.bucket, clip(b.prefix), len(b.prefix)+
-			len(o.Name)).WithField("publish.to").WithLimitf("%d bytes", sheaf.MaxKeyLen).WithHint("publish below a shorter prefix")
+		return sheaf.Invalid.Errorf("the key of %s in s3://%s/%s is %d bytes long",
+			output.Clip(o.Name), b.bucket, output.Clip(b.prefix), len(b.prefix)+
+				len(o.Name)).WithField("publish.to").WithLimitf("%d bytes", sheaf.MaxKeyLen).WithHint("publish below a shorter prefix")
 	}
 	return b.again(ctx, "write "+o.Name, mayWrite, func() error {
 		body, err := open()

@@ -20,6 +20,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -174,7 +176,7 @@ func (w *writer) files(ctx context.Context, list io.Writer) error {
 			workers.Go(func() error {
 				var err error
 				if x.line, err = w.file(ctx, f); err != nil {
-					return fmt.Errorf("publish %q of output %q: %w", clip(f.Path), f.Output, err)
+					return fmt.Errorf("publish %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 				}
 				close(x.done)
 				return nil
@@ -263,10 +265,8 @@ func again(ctx context.Context, do func() error) error {
 		if !errors.As(err, &u) || ctx.Err() != nil || time.Since(since) >= patience {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, patiencePause) != nil {
 			return err
-		case <-time.After(patiencePause):
 		}
 	}
 }
@@ -287,13 +287,4 @@ func (w *writer) name(f *sheaf.File) string {
 	}
 	sum := sha256.Sum256([]byte(p))
 	return dir + ".sha256-" + hex.EncodeToString(sum[:])
-}
-
-// clip shortens a name for a message.
-func clip(name string) string {
-	const most = 200
-	if len(name) <= most {
-		return name
-	}
-	return name[:most] + "…"
 }

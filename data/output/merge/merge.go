@@ -23,6 +23,7 @@ package merge
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -64,9 +65,7 @@ type Summary struct {
 // error the written data is invalid.
 func Merge(ctx context.Context, outputs []sheaf.Output, partitions iter.Seq2[Partition, error], w io.Writer,
 	opts Options) (Summary, error) {
-	if opts.Memory == 0 {
-		opts.Memory = DefaultMemory
-	}
+	opts.Memory = cmp.Or(opts.Memory, DefaultMemory)
 	rules := make([]rule, len(outputs))
 	byName := make(map[string]int, len(outputs))
 	for i, o := range outputs {

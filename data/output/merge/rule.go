@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -16,15 +17,9 @@ type rule struct {
 }
 
 func newRule(o sheaf.Output) (rule, error) {
-	r := rule{name: o.Name, merge: o.Merge, conflict: o.OnConflict}
+	r := rule{name: o.Name, merge: cmp.Or(o.Merge, sheaf.MergeUnion), conflict: cmp.Or(o.OnConflict, sheaf.ConflictError)}
 	if r.merge == sheaf.MergeConcat {
 		r.header = o.Header
-	}
-	if r.merge == "" {
-		r.merge = sheaf.MergeUnion
-	}
-	if r.conflict == "" {
-		r.conflict = sheaf.ConflictError
 	}
 	switch r.merge {
 	case sheaf.MergeUnion, sheaf.MergeConcat, sheaf.MergeNone:

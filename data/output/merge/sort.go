@@ -259,11 +259,9 @@ func (it *item) encode(b []byte) []byte {
 	}
 	b = binary.AppendVarint(b, it.file.Modified.Unix())
 	b = binary.AppendUvarint(b, uint64(it.file.Modified.Nanosecond()))
-	for i, is := range [...]bool{it.aimed, it.gone, it.asks, it.file.NoNewline} {
-		if i == 0 {
-			b = append(b, 0)
-		}
-		if is {
+	b = append(b, 0)
+	for i, flag := range [...]bool{it.aimed, it.gone, it.asks, it.file.NoNewline} {
+		if flag {
 			b[len(b)-1] |= 1 << i
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 // lockPoll is the interval between attempts to lock a folder. A blocking call could not be interrupted.
@@ -17,10 +19,8 @@ func lock(ctx context.Context, dir string) (unlock func(), err error) {
 		if unlock, err = tryLock(dir); !errors.Is(err, errBusy) {
 			return unlock, err
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(lockPoll):
+		if err := wait.Sleep(ctx, lockPoll); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -136,9 +136,7 @@ func (r *Run) prepare() error {
 					p.skip = d.rec.Attempt == p.key.Attempt
 					return !p.skip, nil
 				})
-				var damage *Damage
-				if errors.As(err, &damage) {
-					r.store.found(damage)
+				if r.heal(err) {
 					err = nil
 				}
 				return e, false, err

@@ -148,20 +148,11 @@ func (x *index) page(first int, fn func(slots []byte, first int) (dirty bool, er
 		return err
 	}
 	end := pageLen
-	for end > n && allZero(x.buf[end-entryLen:end]) {
+	for end > n && [entryLen]byte(x.buf[end-entryLen:]) == [entryLen]byte{} {
 		end -= entryLen
 	}
 	_, err = x.f.WriteAt(x.buf[:end], off)
 	return err
-}
-
-func allZero(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
 }
 
 // get reads one entry.

@@ -146,10 +146,7 @@ func (l *Logs) write(i int, data []byte) (taken int, behind *os.File, err error)
 	}
 	before := g.end
 	err = g.write(data, l.run.logName(l.key, i))
-	if l.changed != nil {
-		close(l.changed)
-		l.changed = nil
-	}
+	l.wakeReaders()
 	if g.f != nil && g.unflushed >= flushEvery {
 		g.unflushed, behind = 0, g.f
 	}

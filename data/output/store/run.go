@@ -245,12 +245,7 @@ func (r *Run) ackLate(keys []Key) error {
 			}
 			return false, r.markAnswered(at)
 		})
-		var damage *Damage
-		if errors.As(err, &damage) {
-			r.store.found(damage)
-			continue
-		}
-		if err != nil {
+		if err != nil && !r.heal(err) {
 			return err
 		}
 	}

@@ -99,6 +99,10 @@ func (l *Logs) finish(parts *[2]logPart) (err error) {
 
 func (l *Logs) end() {
 	l.ended = true
+	l.wakeReaders()
+}
+
+func (l *Logs) wakeReaders() {
 	if l.changed != nil {
 		close(l.changed)
 		l.changed = nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -265,10 +266,7 @@ func (s *Store) Sync() error {
 		s.mu.Unlock()
 		return err
 	}
-	runs := make([]*Run, 0, len(s.dirty))
-	for r := range s.dirty {
-		runs = append(runs, r)
-	}
+	runs := slices.AppendSeq(make([]*Run, 0, len(s.dirty)), maps.Keys(s.dirty))
 	clear(s.dirty)
 	s.mu.Unlock()
 
