@@ -15,8 +15,15 @@ export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -tr
 # `make lint` vets the tests.
 TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 30m
 
-.PHONY: help build demo test check bench bench-peers bench-scale simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test power-test vm-test windows-test command-lines generate time-zones lint pictures system-packages packages packages-test
+# Tests that mount file systems and start containers run as root, which has a build cache of its own.
+ifneq ($(shell id -u),0)
+AS_ROOT = sudo env PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) GOMODCACHE="$$($(GO) env GOMODCACHE)"
+endif
+LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
+.PHONY: help build demo test test-quick test-tools check lint generate time-zones pictures system-packages
+.PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test power-test vm-test windows-test
+.PHONY: bench bench-peers bench-scale command-lines packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
@@ -27,17 +34,17 @@ PAGE_TOOLS := e2e/page/node_modules/.package-lock.json
 
 SYSTEMS ?= darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 
-command-lines: ## the command line for macOS and Windows, as bin/agent-SYSTEM-ARCH; takes minutes
+command-lines: ## build the command line for macOS and Windows, as bin/agent-SYSTEM-ARCH; takes minutes
 	@for system in $(SYSTEMS); do \
 	  out=bin/agent-$${system/\//-}; [[ $$system != windows/* ]] || out+=.exe; echo "$$out"; \
 	  GOOS=$${system%/*} GOARCH=$${system#*/} $(MAKE) --no-print-directory -s build OUT=$$out; \
 	done
 
-packages: $(TOOLS)/nfpm ## make packages in bin/packages; ARCHS=amd64 FORMATS=deb makes only that one
+packages: $(TOOLS)/nfpm ## build packages in bin/packages; ARCHS=amd64 FORMATS=deb builds only that one
 	packaging/build '$(VERSION)' '$(ARCHS)' '$(FORMATS)'
 
-packages-test: ## install what `make packages` made where it belongs, and run a job with each; takes minutes
-	packaging/test
+packages-test: ## install each package of `make packages` in a fresh system, and run a job with it; takes minutes
+	$(AS_ROOT) packaging/test
 
 ARCHS   ?= amd64 arm64
 FORMATS ?= deb rpm tar image kubernetes
@@ -45,23 +52,34 @@ FORMATS ?= deb rpm tar image kubernetes
 $(TOOLS)/nfpm: tools/packaging/go.mod
 	cd tools/packaging && $(GO) build -o $@ github.com/goreleaser/nfpm/v2/cmd/nfpm
 
-demo: build ## run a real job on real files and check its result
+demo: build ## run a real job on real files and check its result; needs no root
 	@$(GO) run ./e2e/demo -agent bin/agent
 
-# Tests wait half of their time, so more packages run at once than there are cores. Those of whole clusters need more of
+# Tests wait half of their time, so more packages run concurrently than there are cores. Tests of whole clusters get more of
 # the machine: their servers must elect leaders in time.
-test: system-packages build $(TOOLS)/versitygw $(TOOLS)/gotestsum $(PAGE_TOOLS) ## install what the tests need, then run all of them
-	tools/run-tests "$$($(GO) list ./... | grep -v /e2e | tr '\n' ' ')" $(TEST_FLAGS) -p $$((2 * $$(nproc)))
-	@# Tests that build the agent themselves: Go's cache of results does not see that it changed.
-	tools/run-tests ./e2e/... $(TEST_FLAGS) -p $$((1 + $$(nproc))) -count 1
+test: build test-tools ## install what the tests need, then run all of them; uses sudo unless you are root
+	$(AS_ROOT) tools/private-tmp tools/run-tests "$$($(GO) list ./... | grep -v /e2e | tr '\n' ' ')" $(TEST_FLAGS) -p $$((2 * $$(nproc)))
+	@# These build the agent themselves, so Go's test cache does not see that it changed.
+	$(AS_ROOT) tools/private-tmp tools/run-tests ./e2e/... $(TEST_FLAGS) -p $$((1 + $$(nproc))) -count 1
 
-system-packages: ## Debian packages that the tests use
+# The packages that test-quick leaves to test, as regular expressions.
+NEED_ROOT  := agent/audit client client/scratch data/output/store drivers/containerd e2e e2e/.*
+NEED_TOOLS := data/publish
+SLOW       := drivers/wasm server server/simtest/regions
+
+test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
+	@tools/private-tmp $(GO) test $(TEST_FLAGS) -p $$((2 * $$(nproc))) \
+	  $$($(GO) list ./... | grep -vx $(foreach p,$(NEED_ROOT) $(NEED_TOOLS) $(SLOW),-e '$(shell $(GO) list -m)/$(p)'))
+
+test-tools: system-packages $(TOOLS)/versitygw $(TOOLS)/gotestsum $(PAGE_TOOLS) ## install what the tests need
+	$(GO) mod download
+system-packages: ## install the Debian packages that the tests use
 	@./e2e/install-packages
 
-generate: $(TOOLS)/protoc-gen-go ## regenerate what is generated
+generate: $(TOOLS)/protoc-gen-go ## regenerate all generated code
 	$(GO) generate ./...
 
-time-zones: ## take the time zone database of this Go toolchain; do it before a release
+time-zones: ## copy the time zone database from this Go toolchain; do it before a release
 	cat $$($(GO) env GOROOT)/lib/time/zoneinfo.zip > internal/cron/zoneinfo.zip
 	sed -n 's/^DATA=//p' $$($(GO) env GOROOT)/lib/time/update.bash > internal/cron/zoneinfo.version
 
@@ -85,48 +103,50 @@ lint: $(TOOLS)/golangci-lint $(PAGE_TOOLS)
 $(PAGE_TOOLS): e2e/page/package-lock.json | system-packages
 	cd e2e/page && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error
 
-pictures: build $(PAGE_TOOLS) ## take the pictures of docs/page.md again
-	SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e
+pictures: build $(PAGE_TOOLS) ## retake the screenshots of docs/page.md
+	$(AS_ROOT) SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e
 
-check: system-packages generate lint ## format, lint, wording, regenerate, tidy; fail on a dirty tree
-	$(GO) test $(TEST_FLAGS) ./internal/archtest ./command -run 'TestPlainEnglish|TestSummaries'
+check: system-packages generate lint ## format, lint, check names, regenerate, tidy; fail on a dirty tree
+	$(GO) test $(TEST_FLAGS) ./internal/archtest ./command -run 'TestBannedIdentifiers|TestSummaries'
 	$(GO) mod tidy
 	@# Programs are not linked here: lint checks them, and the tests build and run them.
 	$(GO) build -buildmode=archive -tags $(TAGS) ./...
-	@git diff --exit-code --stat || { echo "make check changed the tree: commit what it made"; exit 1; }
+	@git diff --exit-code --stat || { echo "make check changed the tree: commit the changes"; exit 1; }
 	@test -z "$$(git status --porcelain)" || { git status --short; echo "the tree is not clean"; exit 1; }
 
-simtest: ## the protocol under 10,000 seeds, the three planted faults, and a year of schedules in all time zones
+simtest: ## simulate the protocol with 10,000 seeds and three planted faults, and a year of schedules in all time zones
 	$(GO) test ./server/simtest -count 1 -v -run 'TestSeeds$$' -seeds 10000
 	$(GO) test ./server/simtest -count 1 -v -run TestPlantedFaultsAreFound
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 
-e2e-single: system-packages ## the drivers against each other with a partition for every file; takes minutes
-	SHEAF_BATCH_SIZES=1 $(GO) test -tags $(TAGS) -timeout 60m -count 1 -v -run TestDriversAgree ./e2e
+e2e-single: system-packages ## compare the drivers, with one partition per file; takes minutes
+	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run TestDriversAgree ./e2e
 
-e2e-buckets: system-packages $(TOOLS)/versitygw ## 20,000 objects with each driver, results published to another bucket; takes minutes
-	SHEAF_OBJECTS=20000 $(GO) test -tags $(TAGS) -timeout 60m -count 1 -v -run 'TestPublish' ./e2e
+e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them; takes minutes
+	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e
 
-e2e-table: system-packages $(TOOLS)/versitygw ## a table of 5 GiB cut on disk and in a bucket, plain and compressed; takes minutes and 16 GB of disk
-	SHEAF_TABLE_MIB=5120 $(GO) test -tags $(TAGS) -timeout 120m -count 1 -v -run 'TestHugeTable' ./e2e
+e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes minutes and 16 GB of disk
+	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e
 
-windows-test: build ## the Windows program's commands under Wine, against an agent on this machine; takes minutes
+windows-test: build ## run the Windows command line under Wine, against a local agent; takes minutes
 	@./e2e/wine/install
 	$(GO) run ./e2e/wine -agent bin/agent
 
-cluster-test: system-packages ## three servers and five clients under every fault, at full length; takes an hour or two
-	$(GO) test -tags $(TAGS) -timeout 4h -count 1 -v ./e2e/cluster -long
+cluster-test: system-packages ## test three servers and five clients under every fault; takes an hour or two
+	$(AS_ROOT) $(LONG_TEST) -timeout 4h ./e2e/cluster -long -logs $(CURDIR)/bin/logs
 
-region-test: system-packages ## three regions with 80 ms between them, cut off, slowed down and killed, at full length; takes minutes
-	$(GO) test -tags $(TAGS) -timeout 1h -count 1 -v ./e2e/regions -long
+region-test: system-packages ## test three regions 80 ms apart under partitions, delays and kills; takes minutes
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/regions -long -logs $(CURDIR)/bin/logs
 
-power-test: system-packages ## 50 power failures in mid-stream, on ext4 and xfs; takes minutes
-	$(GO) test -tags $(TAGS) -timeout 1h -count 1 -v ./e2e/power -long
+power-test: system-packages ## cut the power of a busy agent 50 times, on ext4 and xfs; takes minutes
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/power -long
 
-upgrade-test: ## clusters of each release become clusters of this version, in every order; takes minutes
-	$(GO) test -tags $(TAGS) -timeout 30m -count 1 -v ./e2e/upgrade -long
+upgrade-test: ## upgrade clusters of each release, in every order; takes minutes
+	$(LONG_TEST) -timeout 30m ./e2e/upgrade -long
 
-vm-test: $(TOOLS)/containerd-1.7/containerd $(TOOLS)/containerd-2/containerd ## the package, its unit and the drivers in a virtual machine with cgroup v2; takes minutes
+CONTAINERDS := $(TOOLS)/containerd-1.7/containerd $(TOOLS)/containerd-2/containerd
+
+vm-test: $(CONTAINERDS) ## test the package, its unit and the drivers in a virtual machine with cgroup v2; takes minutes
 	@./e2e/vm/install-packages
 	$(MAKE) packages ARCHS=amd64 FORMATS=deb
 	$(GO) test -tags $(TAGS),vm -timeout 2h -count 1 -v ./e2e/vm
@@ -135,11 +155,12 @@ $(TOOLS)/containerd-%/containerd: tools/containerd-%/go.mod
 	mkdir -p $(@D)
 	cd tools/containerd-$* && $(GO) build -trimpath -tags 'no_btrfs no_cri no_zfs no_aufs' -ldflags '-s -w' -o $(@D)/ tool
 
-bench-peers: ## Debian packages that make bench compares with
+bench-peers: ## install the Debian packages that make bench compares with
 	@./e2e/bench/install-peers
 
-bench: build bench-peers ## print figures beside their limits and peers; takes minutes
-	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,results,growth,remote,prefixes,objects,placement,files,containers,tails
+bench: build bench-peers ## measure performance against targets, limits and peers; takes minutes
+	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,results,growth,remote,prefixes,objects,placement,files,containers,tails
 
-bench-scale: build $(PAGE_TOOLS) ## the same with a thousand clients, a million files, ten million partitions
+bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse
