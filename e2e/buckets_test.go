@@ -107,11 +107,11 @@ func TestBuckets(t *testing.T) {
 	})
 	write(t, gate, "")
 	a.MustRun("job", "wait", run)
-	for source, says := range map[string]string{
+	for source, wantMessage := range map[string]string{
 		"s3://data/nothing/": "matched nothing",
 		"s3://other/in/":     "s3",
 	} {
-		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, says) {
+		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, wantMessage) {
 			t.Errorf("%s: exit %d, %s", source, r.Code, r.Stderr)
 		}
 	}

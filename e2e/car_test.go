@@ -24,18 +24,18 @@ func TestContentAddressed(t *testing.T) {
 		write(t, filepath.Join(dir, fmt.Sprintf("in/%d/part %02d.txt", i/10, i)), text)
 	}
 	data := t.TempDir()
-	good := filepath.Join(data, "good.car")
-	gateway := blockGateway(t, good)
+	valid := filepath.Join(data, "good.car")
+	gateway := startIPFSGateway(t, valid)
 	a := startCombined(t, execOnly, fmt.Sprintf(`  file_root %q {
   }
   ipfs {
     gateways = ["http://127.0.0.1:1", %q]
   }`, data, gateway))
-	root := strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", good))
-	if again := strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", good)); again != root || !strings.HasPrefix(root, "bafybei") {
+	root := strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", valid))
+	if again := strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", valid)); again != root || !strings.HasPrefix(root, "bafybei") {
 		t.Fatalf("the CID is %q, and then %q", root, again)
 	}
-	bytes := []byte(read(t, good))
+	bytes := []byte(read(t, valid))
 	at := strings.Index(string(bytes), "file 17\n")
 	bytes[at] = 'F'
 	write(t, filepath.Join(data, "flipped.car"), string(bytes))
@@ -61,7 +61,7 @@ func TestContentAddressed(t *testing.T) {
   }
 }`, source, glob))
 	}
-	for _, c := range [][2]string{{"car://" + good, "/in/*/*.txt"}, {"car://" + good + "#/in", "/*"}, {"ipfs://" + root, "/*/*"},
+	for _, c := range [][2]string{{"car://" + valid, "/in/*/*.txt"}, {"car://" + valid + "#/in", "/*"}, {"ipfs://" + root, "/*/*"},
 		{"ipfs://" + root + "/in", "/*/*.txt"}} {
 		out := filepath.Join(t.TempDir(), "result")
 		a.MustRun("job", "run", "-o", out, job(c[0], c[1]))
@@ -69,12 +69,12 @@ func TestContentAddressed(t *testing.T) {
 			t.Errorf("%s %s: the tasks read %q", c[0], c[1], got)
 		}
 	}
-	for source, says := range map[string]string{
-		"ipfs://not-a-cid":            "not a CID",
-		"car://" + good + "#/nothing": "nothing",
-		"car:///etc/passwd":           "no directory in its configuration contains it",
+	for source, wantMessage := range map[string]string{
+		"ipfs://not-a-cid":             "not a CID",
+		"car://" + valid + "#/nothing": "nothing",
+		"car:///etc/passwd":            "no directory in its configuration contains it",
 	} {
-		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, says) {
+		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, wantMessage) {
 			t.Errorf("%s: exit %d, %s", source, r.Code, r.Stderr)
 		}
 	}
@@ -90,8 +90,8 @@ func TestContentAddressed(t *testing.T) {
 	}
 }
 
-// blockGateway serves the blocks of a CAR file, which may be created after the gateway.
-func blockGateway(t *testing.T, path string) string {
+// startIPFSGateway serves the blocks of a CAR file, which may be created after the gateway.
+func startIPFSGateway(t *testing.T, path string) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f, err := os.Open(path)

@@ -69,15 +69,15 @@ func TestChain(t *testing.T) {
 	for i := range n {
 		write(t, filepath.Join(f.Shared, fmt.Sprintf("%02d", i)), fmt.Sprintf("word %d\n", i))
 	}
-	text1, text2 := chainJobs(f.Shared)
-	first, second := jobspec(t, text1), jobspec(t, text2)
+	firstHCL, secondHCL := chainJobs(f.Shared)
+	first, second := jobspec(t, firstHCL), jobspec(t, secondHCL)
 	a := f.server
 
 	if r := a.Run("job", "run", second); r.Code != 2 || !strings.Contains(r.Stderr, `no run or job "first"`) {
 		t.Errorf("before there is a result: exit %d\n%s", r.Code, r.Stderr)
 	}
 	a.MustRun("job", "run", "-id", "first-1", first)
-	if r := a.Run("job", "plan", jobspec(t, strings.Replace(text2, "first/out", "first/outs", 1))); r.Code != 2 ||
+	if r := a.Run("job", "plan", jobspec(t, strings.Replace(secondHCL, "first/out", "first/outs", 1))); r.Code != 2 ||
 		!strings.Contains(r.Stderr, `it has "out", "joined"`) {
 		t.Errorf("an output that is not there: exit %d\n%s", r.Code, r.Stderr)
 	}
@@ -126,7 +126,7 @@ func TestChain(t *testing.T) {
 
 	// A task without a split reads a file that all partitions have written to from all of them.
 	a.MustRun("job", "run", "-id", "join", "-o", filepath.Join(t.TempDir(), "join"),
-		jobspec(t, shell("join", 1, `cat $SHEAF_INPUT_ALL/all`, `
+		jobspec(t, shellJob("join", 1, `cat $SHEAF_INPUT_ALL/all`, `
   input "all" {
     source = "job://first/joined"
     mount  = "/all"
@@ -136,7 +136,7 @@ func TestChain(t *testing.T) {
 	}
 
 	// Results that a run still reads are kept; results read only by finished runs may be deleted.
-	held := jobspec(t, shell("held", 1, waiting(f.gate()), `
+	held := jobspec(t, shellJob("held", 1, waitForFile(f.gate()), `
   input "all" {
     source = "job://first-1/joined"
     mount  = "/all"

@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// combined joins samples with their references, and adds one model to every tuple.
-const combined = `
+// tuplesJob joins samples with their references, and adds one model to every tuple.
+const tuplesJob = `
 job "tuples" {
   input "samples" {
     source = "file://%s"
@@ -66,7 +66,7 @@ func TestCombine(t *testing.T) {
 			`args = ["sh", "-c", "` + script + `"]`,
 	} {
 		spec := jobspec(t,
-			fmt.Sprintf(combined, samples, models, fmt.Sprintf("task \"t\" {\n driver = %q\n config {\n %s\n }\n }", driver, config)))
+			fmt.Sprintf(tuplesJob, samples, models, fmt.Sprintf("task \"t\" {\n driver = %q\n config {\n %s\n }\n }", driver, config)))
 		var got []int
 		for line := range strings.Lines(a.MustRun("input", "preview", "-json", spec)) {
 			var s shardJSON

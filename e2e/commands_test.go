@@ -16,8 +16,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// waiting returns a script that waits for a file.
-func waiting(gate string) string { return "while [ ! -e " + gate + " ]; do sleep 0.02; done" }
+// waitForFile returns a script that waits for a file.
+func waitForFile(gate string) string { return "while [ ! -e " + gate + " ]; do sleep 0.02; done" }
 
 // TestFileChanges: a file that changes between split and run fails only its own partition, with the reason.
 func TestFileChanges(t *testing.T) {
@@ -68,9 +68,9 @@ func TestStop(t *testing.T) {
 	in := t.TempDir()
 	held := filepath.Join(in, "held")
 	write(t, held, "")
-	w := watch(t, held)
+	w := watchOpens(t, held)
 	a.MustRun("job", "run", "-detach", "-id", "stopped",
-		jobspec(t, shell("stopped", 2, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; sleep 1000; fi`, "")))
+		jobspec(t, shellJob("stopped", 2, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; sleep 1000; fi`, "")))
 	a.WaitRun("stopped", "one is committed and one runs", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == 1 && len(w.running()) == 1
 	})
@@ -89,7 +89,7 @@ func TestStop(t *testing.T) {
 // TestJobTimeout: a run that exceeds its own timeout fails, and says so.
 func TestJobTimeout(t *testing.T) {
 	a := harness.StartDev(t)
-	r := a.Run("job", "run", jobspec(t, shell("late", 3, "sleep 1000", `timeout = "500ms"`)))
+	r := a.Run("job", "run", jobspec(t, shellJob("late", 3, "sleep 1000", `timeout = "500ms"`)))
 	if s := a.Status("late"); r.Code != 3 || s.Status != sheaf.RunFailed || !strings.Contains(r.Stderr, "500ms") {
 		t.Errorf("exit %d, %+v:\n%s", r.Code, s.RunStub, r.Stderr)
 	}
@@ -98,9 +98,9 @@ func TestJobTimeout(t *testing.T) {
 // TestStopAfter: after stop_after failures, the remaining partitions are cancelled without starting.
 func TestStopAfter(t *testing.T) {
 	a := harness.StartDev(t)
-	begun := t.TempDir()
+	started := t.TempDir()
 	r := a.Run("job", "run", "-id", "hopeless",
-		jobspec(t, shell("hopeless", 2000, `: > `+begun+`/$SHEAF_PARTITION_INDEX; exit 9`,
+		jobspec(t, shellJob("hopeless", 2000, `: > `+started+`/$SHEAF_PARTITION_INDEX; exit 9`,
 			"failure {\n stop_after = 5\n }\n retry {\n attempts = 1\n }")))
 	s := a.Status("hopeless")
 	if r.Code != 3 || s.Status != sheaf.RunFailed {
@@ -109,16 +109,16 @@ func TestStopAfter(t *testing.T) {
 	if p := s.Partitions; p.Failed <= 5 || p.Cancelled == 0 || p.Failed+p.Cancelled != 2000 {
 		t.Errorf("partitions are %+v", p)
 	}
-	files, err := os.ReadDir(begun)
+	files, err := os.ReadDir(started)
 	if err != nil || len(files) < 6 || len(files) >= 2000 {
 		t.Errorf("%d partitions were begun, %v", len(files), err)
 	}
 }
 
-// TestNames: a run is named by its ID, a unique prefix of it, its job's name or `last`; one ID is one run.
-func TestNames(t *testing.T) {
+// TestRunReferences: a run is named by its ID, a unique prefix of it, its job's name or `last`; one ID is one run.
+func TestRunReferences(t *testing.T) {
 	a := harness.StartDev(t)
-	spec := jobspec(t, shell("named", 1, "true", ""))
+	spec := jobspec(t, shellJob("named", 1, "true", ""))
 	a.MustRun("job", "run", "-id", "first-1", spec)
 	a.MustRun("job", "run", "-id", "second-2", spec)
 	for ref, want := range map[string]sheaf.RunID{"first-1": "first-1", "first": "first-1", "f": "first-1", "named": "second-2",
@@ -143,7 +143,7 @@ func TestNames(t *testing.T) {
 	if got := a.Partitions("first-1")[0].Attempt; got != 1 {
 		t.Errorf("a run submitted twice ran %d times", got)
 	}
-	r := a.Run("job", "run", "-id", "first-1", jobspec(t, shell("named", 2, "true", "")))
+	r := a.Run("job", "run", "-id", "first-1", jobspec(t, shellJob("named", 2, "true", "")))
 	if r.Code != 2 || !strings.Contains(r.Stderr, "first-1") {
 		t.Errorf("another job under the same ID: exit %d:\n%s", r.Code, r.Stderr)
 	}
@@ -156,11 +156,11 @@ func TestRetryCommand(t *testing.T) {
 	script := `echo try >> ` + dir + `/$SHEAF_PARTITION_INDEX
         if [ $SHEAF_PARTITION_INDEX -ge 3 ] && [ ! -e ` + dir + `/mended ]; then echo broken >&2; exit 9; fi
         echo result > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`
-	spec := jobspec(t, shell("mend", 6, script, outBlock+"\n retry {\n attempts = 1\n }"))
+	spec := jobspec(t, shellJob("mend", 6, script, outBlock+"\n retry {\n attempts = 1\n }"))
 	if r := a.Run("job", "run", "-id", "mend", spec); r.Code != 3 {
 		t.Fatalf("exit %d, want 3:\n%s", r.Code, r.Stderr)
 	}
-	tries := func() (n []int) {
+	attempts := func() (n []int) {
 		for i := range 6 {
 			n = append(n, strings.Count(read(t, dir, fmt.Sprint(i)), "try"))
 		}
@@ -173,13 +173,13 @@ func TestRetryCommand(t *testing.T) {
 	if r := a.Run("job", "wait", "mend"); r.Code != 3 {
 		t.Errorf("the partition fails again: exit %d, want 3:\n%s", r.Code, r.Stderr)
 	}
-	if got, want := tries(), []int{1, 1, 1, 1, 2, 1}; !slices.Equal(got, want) {
+	if got, want := attempts(), []int{1, 1, 1, 1, 2, 1}; !slices.Equal(got, want) {
 		t.Errorf("tries are %v, want %v", got, want)
 	}
 	write(t, filepath.Join(dir, "mended"), "")
 	a.MustRun("job", "retry", "-failed", "mend")
 	a.MustRun("job", "wait", "mend")
-	if got, want := tries(), []int{1, 1, 1, 2, 3, 2}; !slices.Equal(got, want) {
+	if got, want := attempts(), []int{1, 1, 1, 2, 3, 2}; !slices.Equal(got, want) {
 		t.Errorf("tries are %v, want %v", got, want)
 	}
 	out := filepath.Join(t.TempDir(), "result")
@@ -191,9 +191,9 @@ func TestRetryCommand(t *testing.T) {
 	}
 }
 
-// TestPartial: committed outputs can be downloaded during the run, all or by partition. A wait that times out exits
+// TestPartialResults: committed outputs can be downloaded during the run, all or by partition. A wait that times out exits
 // with 124. Logs of running and failed partitions are readable.
-func TestPartial(t *testing.T) {
+func TestPartialResults(t *testing.T) {
 	a := harness.StartDev(t)
 	dir := t.TempDir()
 	gate := filepath.Join(dir, "gate")
@@ -201,9 +201,10 @@ func TestPartial(t *testing.T) {
         echo first; echo second; echo third
         case $SHEAF_PARTITION_INDEX in
         1) echo bad luck >&2; exit 9;;
-        2) ` + waiting(gate) + `;;
+        2) ` + waitForFile(gate) + `;;
         esac; echo last`
-	a.MustRun("job", "run", "-detach", "-id", "partial", jobspec(t, shell("partial", 3, script, outBlock+"\n retry {\n attempts = 1\n }")))
+	a.MustRun("job", "run", "-detach", "-id", "partial",
+		jobspec(t, shellJob("partial", 3, script, outBlock+"\n retry {\n attempts = 1\n }")))
 	a.WaitRun("partial", "two are done", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == 1 && s.Partitions.Failed == 1 && s.Partitions.Running == 1
 	})
@@ -297,16 +298,16 @@ job "giant" {
 	a.WaitRun("giant", "it says what it waits for", func(s sheaf.RunSummary) bool {
 		return strings.Contains(strings.Join(s.Waiting, "\n"), "memory")
 	})
-	var why struct {
+	var explanation struct {
 		Reasons []struct {
 			What string `json:"what"`
 		} `json:"reasons"`
 	}
-	if err := json.Unmarshal([]byte(a.MustRun("job", "explain", "-json", "giant")), &why); err != nil {
+	if err := json.Unmarshal([]byte(a.MustRun("job", "explain", "-json", "giant")), &explanation); err != nil {
 		t.Fatal(err)
 	}
-	if len(why.Reasons) == 0 || !strings.Contains(fmt.Sprint(why.Reasons), "memory") {
-		t.Errorf("the explanation is %+v", why)
+	if len(explanation.Reasons) == 0 || !strings.Contains(fmt.Sprint(explanation.Reasons), "memory") {
+		t.Errorf("the explanation is %+v", explanation)
 	}
 	if r := harness.Run("job", "run", "-local", spec); r.Code != 5 || !strings.Contains(r.Stderr, "memory") {
 		t.Errorf("a job that cannot be placed, run locally: exit %d, want 5:\n%s", r.Code, r.Stderr)

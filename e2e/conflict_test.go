@@ -12,16 +12,17 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// meeting is a job in which partitions 0 and 1 write the same path, the second one once the file `second` exists, while
+// conflictJob is a job in which partitions 0 and 1 write the same path, the second one once the file `second` exists, while
 // the others wait for the gate.
-func meeting(second, gate, more string) string {
-	return shell("meeting", 4, fmt.Sprintf(`case $SHEAF_PARTITION_INDEX in
+func conflictJob(second, gate, more string) string {
+	return shellJob("meeting", 4, fmt.Sprintf(`case $SHEAF_PARTITION_INDEX in
 0) ;;
 1) %s ;;
 *) %s ;;
 esac
 mkdir $SHEAF_OUTPUT_OUT/d; echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/d/$SHEAF_PARTITION_INDEX
-if [ $SHEAF_PARTITION_INDEX -lt 2 ]; then echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/d/same; fi`, waiting(second), waiting(gate)), `
+if [ $SHEAF_PARTITION_INDEX -lt 2 ]; then echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/d/same; fi`,
+		waitForFile(second), waitForFile(gate)), `
   backups = false
   output "out" {
     path = "/out"
@@ -29,12 +30,12 @@ if [ $SHEAF_PARTITION_INDEX -lt 2 ]; then echo $SHEAF_PARTITION_INDEX > $SHEAF_O
 `+more)
 }
 
-// TestConflictNamed: two partitions have written the same path. This is visible as soon as the second is committed,
+// TestConflictIsReported: two partitions have written the same path. This is visible as soon as the second is committed,
 // while others still run. The agent is killed in between, so it must read the first one's manifest again.
-func TestConflictNamed(t *testing.T) {
+func TestConflictIsReported(t *testing.T) {
 	a := harness.StartDev(t)
 	second, gate := filepath.Join(t.TempDir(), "second"), filepath.Join(t.TempDir(), "gate")
-	a.MustRun("job", "run", "-detach", "-id", "m", jobspec(t, meeting(second, gate, "")))
+	a.MustRun("job", "run", "-detach", "-id", "m", jobspec(t, conflictJob(second, gate, "")))
 	a.WaitRun("m", "the first is committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 1 })
 	if s := a.Status("m"); s.Conflict != nil {
 		t.Errorf("of one output: %+v", s.Conflict)
@@ -91,7 +92,7 @@ func TestConflictEndsRun(t *testing.T) {
 	a := harness.StartDev(t)
 	second, gate := filepath.Join(t.TempDir(), "second"), filepath.Join(t.TempDir(), "gate")
 	write(t, second, "")
-	r := a.Run("job", "run", "-id", "m", jobspec(t, meeting(second, gate, "failure {\n stop_after = 2\n }\n")))
+	r := a.Run("job", "run", "-id", "m", jobspec(t, conflictJob(second, gate, "failure {\n stop_after = 2\n }\n")))
 	if r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, `"d/same" was written by both partitions 0 and 1`) {
 		t.Errorf("exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
@@ -128,7 +129,7 @@ job "named" {
     path = "/out"
   }
 }
-`, in, waiting(gate)))
+`, in, waitForFile(gate)))
 	a.MustRun("job", "run", "-id", "first", spec)
 	write(t, filepath.Join(in, "3"), "wait")
 	write(t, filepath.Join(in, "4"), "y")

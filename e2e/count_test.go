@@ -52,10 +52,10 @@ job "count" {
 	}
 	t.Run("tasks keep the usual timer slack", func(t *testing.T) {
 		want := strings.Repeat(read(t, "/proc/self", "timerslack_ns"), 8)
-		for _, where := range []string{"-local", "-unordered"} {
-			if r := a.Run("job", "run", where, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.Code != 0 ||
+		for _, mode := range []string{"-local", "-unordered"} {
+			if r := a.Run("job", "run", mode, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.Code != 0 ||
 				r.Stdout != want {
-				t.Errorf("%s: exit %d, stdout %q, stderr %q", where, r.Code, r.Stdout, r.Stderr)
+				t.Errorf("%s: exit %d, stdout %q, stderr %q", mode, r.Code, r.Stdout, r.Stderr)
 			}
 		}
 	})

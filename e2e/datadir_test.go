@@ -13,9 +13,9 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// contents returns the bytes of all files below a directory, by path, except for lock files, whose content is
+// readTree returns the bytes of all files below a directory, by path, except for lock files, whose content is
 // meaningless.
-func contents(t *testing.T, dir string) map[string]string {
+func readTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -32,7 +32,7 @@ func contents(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-func same(a, b map[string]string) (diff string) {
+func diffTrees(a, b map[string]string) (diff string) {
 	for path := range b {
 		if _, ok := a[path]; !ok {
 			diff += path + " is new\n"
@@ -67,11 +67,11 @@ func TestDataDirectories(t *testing.T) {
 	a.Start() // the refused agents have not damaged its directory
 	a.Stop()
 
-	before := contents(t, a.DataDir)
+	before := readTree(t, a.DataDir)
 	if r := start(a.DataDir, inRegion("elsewhere", server)); r.Code == 0 || !strings.Contains(r.Stderr, `belongs to region "here"`) {
 		t.Errorf("of another region: exit %d, %s", r.Code, r.Stderr)
 	}
-	if diff := same(before, contents(t, a.DataDir)); diff != "" {
+	if diff := diffTrees(before, readTree(t, a.DataDir)); diff != "" {
 		t.Errorf("of another region: touched:\n%s", diff)
 	}
 
@@ -87,33 +87,33 @@ func TestDataDirectories(t *testing.T) {
 	if err := os.WriteFile(identity, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	before = contents(t, a.DataDir)
+	before = readTree(t, a.DataDir)
 	if r := start(a.DataDir, inRegion("here", server)); r.Code == 0 || !strings.Contains(r.Stderr, "written by a newer version") {
 		t.Errorf("of a newer version: exit %d, %s", r.Code, r.Stderr)
 	}
-	if diff := same(before, contents(t, a.DataDir)); diff != "" {
+	if diff := diffTrees(before, readTree(t, a.DataDir)); diff != "" {
 		t.Errorf("of a newer version: touched:\n%s", diff)
 	}
 
 	// The client of the first cluster starts next to the server of a second one.
 	second := harness.StartAgent(t, harness.Config{Name: "second", Body: inRegion("here", server)})
-	before = contents(t, a.DataDir)
+	before = readTree(t, a.DataDir)
 	if r := start(a.DataDir, inRegion("here", client), second.GossipAddress()); r.Code != 1 ||
 		!strings.Contains(r.Stderr, "the node belongs to cluster") {
 		t.Errorf("of another cluster, by a client: exit %d, %s", r.Code, r.Stderr)
 	}
-	if diff := same(before, contents(t, a.DataDir)); diff != "" {
+	if diff := diffTrees(before, readTree(t, a.DataDir)); diff != "" {
 		t.Errorf("of another cluster: touched:\n%s", diff)
 	}
 
 	file := filepath.Join(t.TempDir(), "file")
 	write(t, file, "precious")
-	for what, dir := range map[string]string{"a file": file, "below a file": filepath.Join(file, "x"),
+	for name, dir := range map[string]string{"a file": file, "below a file": filepath.Join(file, "x"),
 		"where nothing can be made": "/proc/sheaf"} {
 		for _, role := range []string{server, client} {
 			if r := start(dir, inRegion("here", role)); r.Code == 0 || r.Code == 124 || !strings.Contains(r.Stderr, "data directory") ||
 				!strings.Contains(r.Stderr, dir) {
-				t.Errorf("%s as data directory of a %.6s: exit %d, %s", what, role, r.Code, r.Stderr)
+				t.Errorf("%s as data directory of a %.6s: exit %d, %s", name, role, r.Code, r.Stderr)
 			}
 		}
 	}

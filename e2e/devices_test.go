@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// specification describes two harmless devices. Their containers see the directory %s.
-const specification = `cdiVersion: "0.6.0"
+// cdiSpec describes two harmless devices. Their containers see the directory %s.
+const cdiSpec = `cdiVersion: "0.6.0"
 kind: example.com/card
 annotations: {model: Example 100, memory: 1GiB}
 containerEdits: {mounts: [{hostPath: %s, containerPath: /shared, options: [bind, rw]}]}
@@ -32,7 +32,7 @@ func TestDevices(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write(t, file, fmt.Sprintf(specification, shared))
+	write(t, file, fmt.Sprintf(cdiSpec, shared))
 	a := startCombined(t, `drivers = ["containerd"]`, fmt.Sprintf("device_dirs = [%q]", filepath.Dir(file)))
 	image := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
 	run := func(name string, count int) {
@@ -89,7 +89,7 @@ job %q {
 	}
 	write(t, filepath.Join(shared, "open-first"), "")
 	a.WaitRun("first", "its task has gone on", done)
-	write(t, file, fmt.Sprintf(specification, shared))
+	write(t, file, fmt.Sprintf(cdiSpec, shared))
 	write(t, filepath.Join(shared, "open-third"), "")
 	a.WaitRun("third", "the cards have returned", done)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// smallDisk returns the directory of a new in-memory file system.
-func smallDisk(t *testing.T, mib int) (dir string) {
+// mountTmpfs returns the directory of a new in-memory file system.
+func mountTmpfs(t *testing.T, mib int) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", mib)); err != nil {
@@ -29,12 +29,12 @@ func smallDisk(t *testing.T, mib int) (dir string) {
 	return dir
 }
 
-// TestDiskOfAClient: when a client's disk exceeds its limit, the oldest finished runs are deleted with their outputs,
+// TestClientDiskGC: when a client's disk exceeds its limit, the oldest finished runs are deleted with their outputs,
 // only as many as necessary. Newer runs and those in progress are untouched.
-func TestDiskOfAClient(t *testing.T) {
+func TestClientDiskGC(t *testing.T) {
 	// All runs together fit on the disk, in case deletion is late. Three of them and the live one fill a third of it.
-	const disk, full, each, runs = 96, 33, 8, 7 // MiB, percent, MiB, and number of runs
-	dir := smallDisk(t, disk)
+	const disk, full, outputMiB, runs = 96, 33, 8, 7 // MiB, percent, MiB, and number of runs
+	dir := mountTmpfs(t, disk)
 	server := harness.StartAgent(t, harness.Config{Name: "server", Body: harness.ServerBlock(`retention { least = "1ms" }`)})
 	gc := fmt.Sprintf("gc {\n disk_usage = %d\n interval = \"200ms\"\n}", full)
 	harness.StartAgent(t, harness.Config{
@@ -42,13 +42,13 @@ func TestDiskOfAClient(t *testing.T) {
 		Body: harness.ClientBlock(execOnly, `resources { disk = "1GiB" }`, gc),
 	})
 	gate := filepath.Join(t.TempDir(), "gate")
-	writing := func(name string, n int) string {
+	writerJob := func(name string, n int) string {
 		script := fmt.Sprintf(
 			"if [ $SHEAF_PARTITION_INDEX = 1 ]; then %s; fi; head -c %d /dev/zero > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX",
-			waiting(gate), each<<20)
-		return jobspec(t, shell(name, n, script, "output \"out\" {\n path = \"/out\"\n }\n"))
+			waitForFile(gate), outputMiB<<20)
+		return jobspec(t, shellJob(name, n, script, "output \"out\" {\n path = \"/out\"\n }\n"))
 	}
-	server.MustRun("job", "run", "-q", "-detach", "-id", "live", writing("live", 2))
+	server.MustRun("job", "run", "-q", "-detach", "-id", "live", writerJob("live", 2))
 	harness.WaitFor(t, "the live run has an output", func() bool {
 		return len(server.Partitions("live")) == 2 && server.Partitions("live")[0].State == sheaf.PartitionSucceeded
 	})
@@ -56,7 +56,7 @@ func TestDiskOfAClient(t *testing.T) {
 	for i := range runs {
 		id := fmt.Sprintf("r%d", i)
 		all = append(all, id)
-		server.MustRun("job", "run", "-q", "-id", id, writing(id, 1))
+		server.MustRun("job", "run", "-q", "-id", id, writerJob(id, 1))
 	}
 	left := func() (list []string) {
 		for _, id := range strings.Fields(server.MustRun("job", "list", "-q")) {
@@ -89,7 +89,7 @@ func TestDiskOfAClient(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "out")
 		server.MustRun("job", "results", "-o", out, run)
 		for i := range files {
-			if info, err := os.Stat(filepath.Join(out, "outputs", "out", fmt.Sprint(i))); err != nil || info.Size() != each<<20 {
+			if info, err := os.Stat(filepath.Join(out, "outputs", "out", fmt.Sprint(i))); err != nil || info.Size() != outputMiB<<20 {
 				t.Errorf("output %d of %s is %v, %v", i, run, info, err)
 			}
 		}

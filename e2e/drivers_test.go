@@ -26,7 +26,7 @@ func TestDriversAgree(t *testing.T) {
 		t.Fatal(err)
 	}
 	source := filepath.Join(strings.TrimSpace(string(root)), "src")
-	native := goBuild(t, "./demo/linecount")
+	native := buildProgram(t, "./demo/linecount")
 	program, err := os.ReadFile(native)
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestDriversAgree(t *testing.T) {
 		Entrypoint: []string{"/bin/linecount"}}
 	configs := []struct{ driver, sizes, config string }{
 		{"exec", "7,1000", `command = "` + native + `"`},
-		{"wasm", "7,1000", `module = "` + goModule(t, "./demo/linecount") + `"`},
+		{"wasm", "7,1000", `module = "` + buildWasm(t, "./demo/linecount") + `"`},
 		// A hundred containers take as long as thousands of programs. `make e2e-single` starts one for each file.
 		{"containerd", "70,1000", `image = "docker-archive:` + containerdtest.DockerArchive(t, linecount) + `"`},
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// shell returns a job of n partitions that run a shell script, with additional blocks.
-func shell(name string, n int, script, blocks string) string {
+// shellJob returns a job of n partitions that run a shell script, with additional blocks.
+func shellJob(name string, n int, script, blocks string) string {
 	return fmt.Sprintf(`
 job %q {
   count = %d
@@ -38,23 +38,23 @@ const quickRetry = `retry {
 // TestRetries: one of five partitions fails twice and succeeds on its third attempt, while the others run once.
 func TestRetries(t *testing.T) {
 	a := harness.StartDev(t)
-	tries := t.TempDir()
-	script := `echo try >> ` + tries + `/$SHEAF_PARTITION_INDEX
+	attempts := t.TempDir()
+	script := `echo try >> ` + attempts + `/$SHEAF_PARTITION_INDEX
         if [ $SHEAF_PARTITION_INDEX = 3 ] && [ $SHEAF_ATTEMPT -lt 3 ]; then echo not yet >&2; exit 7; fi`
-	a.MustRun("job", "run", "-id", "retries", jobspec(t, shell("retries", 5, script, quickRetry)))
+	a.MustRun("job", "run", "-id", "retries", jobspec(t, shellJob("retries", 5, script, quickRetry)))
 	for _, p := range a.Partitions("retries") {
 		want := 1
 		if p.Index == 3 {
 			want = 3
 		}
-		if got := strings.Count(read(t, tries, fmt.Sprint(p.Index)), "try"); got != want || p.State != sheaf.PartitionSucceeded ||
+		if got := strings.Count(read(t, attempts, fmt.Sprint(p.Index)), "try"); got != want || p.State != sheaf.PartitionSucceeded ||
 			p.Attempt != uint32(want) {
 			t.Errorf("partition %d ran %d times, is %s at attempt %d; want %d", p.Index, got, p.State, p.Attempt, want)
 		}
 	}
 }
 
-const poison = `if [ $SHEAF_PARTITION_INDEX = 4 ]; then echo the input is poison >&2; exit 9; fi
+const poisonScript = `if [ $SHEAF_PARTITION_INDEX = 4 ]; then echo the input is poison >&2; exit 9; fi
         echo result of $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX.txt`
 
 const outBlock = `output "out" {
@@ -76,7 +76,7 @@ func TestPoison(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			out := filepath.Join(t.TempDir(), "result")
 			r := a.Run("job", "run", "-id", c.name, "-o", out,
-				jobspec(t, shell(c.name, 10, poison, quickRetry+"\n"+outBlock+"\n"+c.failure)))
+				jobspec(t, shellJob(c.name, 10, poisonScript, quickRetry+"\n"+outBlock+"\n"+c.failure)))
 			if r.Code != c.code {
 				t.Fatalf("exit %d, want %d:\n%s", r.Code, c.code, r.Stderr)
 			}

@@ -10,24 +10,24 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-func TestTravellingFiles(t *testing.T) {
+func TestFilesSentWithJob(t *testing.T) {
 	a := harness.StartDev(t, "-clients", "3")
-	t.Run("to three nodes", func(t *testing.T) { toThreeNodes(t, a) })
-	t.Run("into a container", func(t *testing.T) { collectFromContainer(t, a) })
-	t.Run("edited", func(t *testing.T) { editedScript(t, a) })
+	t.Run("to three nodes", func(t *testing.T) { testScriptOnThreeNodes(t, a) })
+	t.Run("into a container", func(t *testing.T) { testCollectFromContainer(t, a) })
+	t.Run("edited", func(t *testing.T) { testEditedScript(t, a) })
 }
 
-// toThreeNodes runs a script with its table on three nodes. Both lie only in the person's folder, which is deleted
+// testScriptOnThreeNodes runs a script with its table on three nodes. Both lie only in the person's folder, which is deleted
 // before the partitions run. The files that they leave are the result.
-func toThreeNodes(t *testing.T, a *harness.Agent) {
-	folder := t.TempDir()
-	script := filepath.Join(folder, "greet")
+func testScriptOnThreeNodes(t *testing.T, a *harness.Agent) {
+	dir := t.TempDir()
+	script := filepath.Join(dir, "greet")
 	write(t, script, "#!/bin/sh\nread word < lib/words.txt\necho $word $1 | tee $SHEAF_PARTITION_INDEX.txt\n")
 	if err := os.Chmod(script, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(folder, "lib/words.txt"), "hello\n")
-	job := filepath.Join(folder, "job.hcl")
+	write(t, filepath.Join(dir, "lib/words.txt"), "hello\n")
+	job := filepath.Join(dir, "job.hcl")
 	write(t, job, `
 job "greet" {
   type = "ops"
@@ -44,7 +44,7 @@ job "greet" {
   }
 }`)
 	run := strings.TrimSpace(a.MustRun("job", "run", "-hold", job))
-	if err := os.RemoveAll(folder); err != nil {
+	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
 	a.MustRun("job", "release", run)
@@ -65,12 +65,12 @@ job "greet" {
 	}
 }
 
-// collectFromContainer collects the working directory of a container, without the files that it came with.
-func collectFromContainer(t *testing.T, a *harness.Agent) {
-	folder := t.TempDir()
-	write(t, filepath.Join(folder, "lib/words.txt"), "hello\n")
-	image, out := "docker-archive:"+containerdtest.DockerArchive(t, containerdtest.Busybox(t)), filepath.Join(folder, "out")
-	a.MustRun("job", "run", "-image", image, "-file", filepath.Join(folder, "lib"), "-collect", "-o", out, "--", "sh", "-c",
+// testCollectFromContainer collects the working directory of a container, without the files that it came with.
+func testCollectFromContainer(t *testing.T, a *harness.Agent) {
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "lib/words.txt"), "hello\n")
+	image, out := "docker-archive:"+containerdtest.DockerArchive(t, containerdtest.Busybox(t)), filepath.Join(dir, "out")
+	a.MustRun("job", "run", "-image", image, "-file", filepath.Join(dir, "lib"), "-collect", "-o", out, "--", "sh", "-c",
 		"cp lib/words.txt made.txt; ls /bin/busybox >>made.txt; echo x >>lib/words.txt; true")
 	if text := read(t, out, "outputs/files/made.txt"); text != "hello\n/bin/busybox\n" {
 		t.Errorf("the container made %q", text)
@@ -80,15 +80,15 @@ func collectFromContainer(t *testing.T, a *harness.Agent) {
 	}
 }
 
-// editedScript checks that a job with reuse runs again after its script was edited, and that the plan says so.
-func editedScript(t *testing.T, a *harness.Agent) {
-	folder := t.TempDir()
-	script, job := filepath.Join(folder, "greet"), filepath.Join(folder, "job.hcl")
+// testEditedScript checks that a job with reuse runs again after its script was edited, and that the plan says so.
+func testEditedScript(t *testing.T, a *harness.Agent) {
+	dir := t.TempDir()
+	script, job := filepath.Join(dir, "greet"), filepath.Join(dir, "job.hcl")
 	write(t, script, "echo one\n")
 	if err := os.Chmod(script, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(folder, "in/a"), "a")
+	write(t, filepath.Join(dir, "in/a"), "a")
 	write(t, job, `
 job "edited" {
   reuse = true

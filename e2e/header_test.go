@@ -58,7 +58,7 @@ func TestOneHeader(t *testing.T) {
 	if got := read(t, dir, "outputs/out/all.csv"); got != want {
 		t.Errorf("the result is %q", got)
 	}
-	checkPublished(t, to, "once", map[string]string{"all.csv": digestOf(want)})
+	checkPublished(t, to, "once", map[string]string{"all.csv": sha256Hex(want)})
 
 	next := jobspec(t, `
 job "next" {

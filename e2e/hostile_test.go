@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// oneTry returns a job with one task, a single attempt and an output.
-func oneTry(name string, count int, driver, config, task, blocks string) string {
+// singleAttemptJob returns a job with one task, a single attempt and an output.
+func singleAttemptJob(name string, count int, driver, config, task, blocks string) string {
 	return fmt.Sprintf(`
 job %q {
   count = %d
@@ -42,8 +42,8 @@ func shellConfig(script string) string {
 // names the cause.
 func TestHostileTasks(t *testing.T) {
 	dir := t.TempDir()
-	native := goBuild(t, "./testdata/hostile")
-	module := goModule(t, "./testdata/hostile")
+	native := buildProgram(t, "./testdata/hostile")
+	module := buildWasm(t, "./testdata/hostile")
 	whole, err := os.ReadFile(module)
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestHostileTasks(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := a.Run("job", "run", "-id", c.name, "-timeout", harness.Timeout.String(),
-				jobspec(t, oneTry(c.name, c.count, c.driver, c.config, c.task, "")))
+				jobspec(t, singleAttemptJob(c.name, c.count, c.driver, c.config, c.task, "")))
 			if r.Code != 3 {
 				t.Fatalf("exit %d, want 3:\n%s%s", r.Code, r.Stdout, r.Stderr)
 			}
@@ -129,7 +129,8 @@ func TestHostileTasks(t *testing.T) {
 			}
 		})
 	}
-	if r := a.Run("job", "run", "-id", "after", jobspec(t, oneTry("after", 1, "exec", shellConfig("true"), "", ""))); r.Code != 0 {
+	if r := a.Run("job", "run", "-id", "after",
+		jobspec(t, singleAttemptJob("after", 1, "exec", shellConfig("true"), "", ""))); r.Code != 0 {
 		t.Errorf("the agent does not work after all this: exit %d\n%s", r.Code, r.Stderr)
 	}
 }

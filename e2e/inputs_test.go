@@ -12,9 +12,9 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// volumes creates two directories of images and other files, for the jobspec reference's example with two local
+// createVolumes creates two directories of images and other files, for the jobspec reference's example with two local
 // volumes.
-func volumes(t *testing.T) (one, two string) {
+func createVolumes(t *testing.T) (one, two string) {
 	t.Helper()
 	one, two = t.TempDir(), t.TempDir()
 	for i := range 5 {
@@ -27,7 +27,7 @@ func volumes(t *testing.T) (one, two string) {
 	return one, two
 }
 
-func twoVolumes(one, two, task, blocks string) string {
+func twoVolumesJob(one, two, task, blocks string) string {
 	return fmt.Sprintf(`
 job "thumbnails" {
   input "volume1" {
@@ -70,8 +70,8 @@ var wantShards = [][]string{
 
 // TestPreview: the preview prints the partitions of the example with two volumes, one JSON line each.
 func TestPreview(t *testing.T) {
-	one, two := volumes(t)
-	spec := jobspec(t, twoVolumes(one, two, `task "t" {
+	one, two := createVolumes(t)
+	spec := jobspec(t, twoVolumesJob(one, two, `task "t" {
     driver = "exec"
     config {
       command = "true"
@@ -108,14 +108,14 @@ func TestPreview(t *testing.T) {
 			}
 		}
 	}
-	for what, text := range map[string]string{
-		"nothing matched": strings.ReplaceAll(twoVolumes(one, two, `task "t" {
+	for name, text := range map[string]string{
+		"nothing matched": strings.ReplaceAll(twoVolumesJob(one, two, `task "t" {
     driver = "exec"
     config {
       command = "true"
     }
   }`, ""), "image*.jpg", "*.gif"),
-		"malformed glob": strings.ReplaceAll(twoVolumes(one, two, `task "t" {
+		"malformed glob": strings.ReplaceAll(twoVolumesJob(one, two, `task "t" {
     driver = "exec"
     config {
       command = "true"
@@ -124,26 +124,26 @@ func TestPreview(t *testing.T) {
 	} {
 		if r := a.Run("input", "preview", "-json", jobspec(t, text)); r.Code != 2 || r.Stdout != "" ||
 			!strings.Contains(r.Stderr, "glob") && !strings.Contains(r.Stderr, ".gif") {
-			t.Errorf("%s: exit %d\n%s%s", what, r.Code, r.Stdout, r.Stderr)
+			t.Errorf("%s: exit %d\n%s%s", name, r.Code, r.Stdout, r.Stderr)
 		}
 	}
 }
 
 // TestTasksSeeTheirOwnFiles: with each driver, a task sees only the files of its shard, and cannot change them.
 func TestTasksSeeTheirOwnFiles(t *testing.T) {
-	one, two := volumes(t)
+	one, two := createVolumes(t)
 	script := `find /input_images -type f; for f in $(find /input_images -type f); do if echo changed 2>/dev/null > $f; then echo WROTE $f; fi; done; if touch /input_images/volume1/new 2>/dev/null; then echo MADE; fi`
 	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
 		"exec": `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
 		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
 			`args = ["sh", "-c", "` + script + `"]`,
-		"wasm": `module = "` + goModule(t, "./testdata/lister") + `"`,
+		"wasm": `module = "` + buildWasm(t, "./testdata/lister") + `"`,
 	} {
 		t.Run(driver, func(t *testing.T) {
 			task := fmt.Sprintf("task \"list\" {\n driver = %q\n config {\n %s\n }\n }", driver, config)
 			out := filepath.Join(t.TempDir(), "result")
-			a.MustRun("job", "run", "-o", out, jobspec(t, twoVolumes(one, two, task, "")))
+			a.MustRun("job", "run", "-o", out, jobspec(t, twoVolumesJob(one, two, task, "")))
 			for i, want := range wantShards {
 				got := strings.Fields(read(t, out, "partitions", fmt.Sprint(i), "stdout"))
 				slices.Sort(got)

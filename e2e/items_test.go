@@ -13,9 +13,9 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestItems: each file of a folder reaches a program of its own, whatever its name is: with root, without, and in a
+// TestOneFilePerProgram: each file of a folder reaches a program of its own, whatever its name is: with root, without, and in a
 // container.
-func TestItems(t *testing.T) {
+func TestOneFilePerProgram(t *testing.T) {
 	dir := harness.TempDir(t)                                                                          // another user reads it
 	names := []string{"$HOME `id`${x}", "-rf", "a b", "caf\xe9", "it's \"quoted\"", "new\nline", "{}"} // in order
 	want := ""

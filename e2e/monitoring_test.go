@@ -31,9 +31,9 @@ func TestAlerts(t *testing.T) {
 		t.Fatalf("found only %d alerts", len(alerts))
 	}
 	for _, a := range alerts {
-		for what, end := range map[string]string{"fires": `\n`, "does not fire": ` \[\]\n`} {
+		for name, end := range map[string]string{"fires": `\n`, "does not fire": ` \[\]\n`} {
 			if !regexp.MustCompile(`alertname: ` + a[1] + `\n\s+eval_time: .*\n\s+exp_alerts:` + end).MatchString(cases) {
-				t.Errorf("alerts_test.yml has no time at which %s %s", a[1], what)
+				t.Errorf("alerts_test.yml has no time at which %s %s", a[1], name)
 			}
 		}
 		if !strings.Contains(manual, "\n### "+a[1]+"\n") ||
@@ -51,7 +51,7 @@ type prometheus struct {
 
 // startPrometheus starts Prometheus with the configuration that operators install, but with short intervals, and with the
 // agents at these addresses.
-func startPrometheus(t *testing.T, authority string, targets ...string) *prometheus {
+func startPrometheus(t *testing.T, caFile string, targets ...string) *prometheus {
 	t.Helper()
 	dir := t.TempDir()
 	list, err := json.Marshal(targets)
@@ -61,7 +61,7 @@ func startPrometheus(t *testing.T, authority string, targets ...string) *prometh
 	conf := strings.NewReplacer("scheme: https", "scheme: http", "15s", "200ms").Replace(read(t, monitoringDir+"/prometheus.yml"))
 	write(t, dir+"/prometheus.yml", regexp.MustCompile(`targets: .*`).ReplaceAllString(conf, "targets: "+string(list)))
 	write(t, dir+"/alerts.yml", read(t, monitoringDir+"/alerts.yml"))
-	write(t, dir+"/ca.pem", read(t, authority))
+	write(t, dir+"/ca.pem", read(t, caFile))
 	write(t, dir+"/token", "none")
 	if out, err := exec.Command(harness.Tool(t, "promtool"), "check", "config", dir+"/prometheus.yml").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -90,14 +90,14 @@ func (p *prometheus) get(path string, data any) {
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	answer := struct {
+	reply := struct {
 		Status, Error string
 		Data          any
 	}{Data: data}
 	if err == nil {
-		err = json.Unmarshal(b, &answer)
+		err = json.Unmarshal(b, &reply)
 	}
-	if err != nil || answer.Status != "success" {
+	if err != nil || reply.Status != "success" {
 		p.t.Fatalf("%s: %v %s", path, err, b)
 	}
 }

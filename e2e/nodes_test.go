@@ -52,11 +52,11 @@ func (f *fleet) node(name string) sheaf.Node {
 	return n
 }
 
-// writing is a job of n partitions that each write and print a line; partitions from held on wait for the gate.
-func (f *fleet) writing(name string, n, held int) string {
-	return jobspec(f.T, shell(name, n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX -ge %d ]; then %s; fi
+// gatedJob is a job of n partitions that each write and print a line; partitions from held on wait for the gate.
+func (f *fleet) gatedJob(name string, n, held int) string {
+	return jobspec(f.T, shellJob(name, n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX -ge %d ]; then %s; fi
 echo "said by $SHEAF_PARTITION_INDEX"
-echo "written by $SHEAF_PARTITION_INDEX" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, held, waiting(f.gate())), `
+echo "written by $SHEAF_PARTITION_INDEX" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, held, waitForFile(f.gate())), `
   backups = false
   input "in" {
     source = "file://`+f.Shared+`"
@@ -70,25 +70,25 @@ echo "written by $SHEAF_PARTITION_INDEX" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_IN
 
 func (f *fleet) gate() string { return filepath.Join(f.Shared, "gate") }
 
-// check downloads a result and compares it with the partitions' expected output.
-func (f *fleet) check(run string, n int) {
+// checkResult downloads a result and compares it with the partitions' expected output.
+func (f *fleet) checkResult(run string, n int) {
 	f.T.Helper()
 	out := filepath.Join(f.T.TempDir(), "result")
 	f.server.MustRun("job", "results", "-o", out, run)
-	var said strings.Builder
+	var output strings.Builder
 	for i := range n {
 		if got, want := read(f.T, out, "outputs", "out", strconv.Itoa(i)), fmt.Sprintf("written by %d\n", i); got != want {
 			f.T.Errorf("partition %d wrote %q", i, got)
 		}
-		fmt.Fprintf(&said, "said by %d\n", i)
+		fmt.Fprintf(&output, "said by %d\n", i)
 	}
-	if got := read(f.T, out, "stdout"); got != said.String() {
+	if got := read(f.T, out, "stdout"); got != output.String() {
 		f.T.Errorf("stdout is %q", got)
 	}
 }
 
-// on returns the partitions whose latest execution is on a node.
-func (f *fleet) on(run, name string) (list []sheaf.Partition) {
+// partitionsOn returns the partitions whose latest execution is on a node.
+func (f *fleet) partitionsOn(run, name string) (list []sheaf.Partition) {
 	f.T.Helper()
 	id := f.node(name).ID
 	for _, p := range f.server.Partitions(run) {
@@ -104,13 +104,13 @@ func (f *fleet) on(run, name string) (list []sheaf.Partition) {
 func TestDrain(t *testing.T) {
 	f := startFleet(t, 3)
 	write(t, f.gate(), "")
-	f.server.MustRun("job", "run", "-q", "-id", "earlier", f.writing("earlier", 12, 12))
+	f.server.MustRun("job", "run", "-q", "-id", "earlier", f.gatedJob("earlier", 12, 12))
 	if err := os.Remove(f.gate()); err != nil {
 		t.Fatal(err)
 	}
-	f.server.MustRun("job", "run", "-detach", "-id", "live", f.writing("live", 24, 8))
+	f.server.MustRun("job", "run", "-detach", "-id", "live", f.gatedJob("live", 24, 8))
 	busy := func(name string) (n int) {
-		for _, p := range f.on("live", name) {
+		for _, p := range f.partitionsOn("live", name) {
 			if p.State == sheaf.PartitionAssigned || p.State == sheaf.PartitionRunning {
 				n++
 			}
@@ -120,7 +120,7 @@ func TestDrain(t *testing.T) {
 	victim := -1
 	harness.WaitFor(t, "a node runs as much as it can and has more", func() bool {
 		for i := range f.Clients {
-			if name := "w" + strconv.Itoa(i); busy(name) > 2 && len(f.on("earlier", name)) > 0 {
+			if name := "w" + strconv.Itoa(i); busy(name) > 2 && len(f.partitionsOn("earlier", name)) > 0 {
 				victim = i
 			}
 		}
@@ -139,7 +139,7 @@ func TestDrain(t *testing.T) {
 	f.server.MustRun("node", "drain", name)
 	f.server.MustRun("job", "wait", "live")
 	for _, run := range []string{"earlier", "live"} {
-		if on := f.on(run, name); len(on) > 0 {
+		if on := f.partitionsOn(run, name); len(on) > 0 {
 			t.Errorf("%d outputs of run %s lie on %s still", len(on), run, name)
 		}
 	}
@@ -160,18 +160,18 @@ func TestDrain(t *testing.T) {
 	if r := f.server.Run("node", "status", name); r.Code == 0 {
 		t.Error("a node that was forgotten is there")
 	}
-	f.check("earlier", 12)
-	f.check("live", 24)
+	f.checkResult("earlier", 12)
+	f.checkResult("live", 24)
 }
 
 // TestDrainForced: the executions on a node are ended at once and run elsewhere, without counting as retries. A node
 // whose drain is cancelled is used again.
 func TestDrainForced(t *testing.T) {
 	f := startFleet(t, 2)
-	f.server.MustRun("job", "run", "-detach", "-id", "held", f.writing("held", 4, 0))
+	f.server.MustRun("job", "run", "-detach", "-id", "held", f.gatedJob("held", 4, 0))
 	f.server.WaitRun("held", "all slots are full", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
 	f.server.MustRun("node", "drain", "-force", "w0")
-	if on := f.on("held", "w0"); len(on) > 0 {
+	if on := f.partitionsOn("held", "w0"); len(on) > 0 {
 		t.Errorf("on w0 are %+v", on)
 	}
 	if got := f.node("w0"); got.Eligible || got.Drain == nil || got.Drain.Done == nil {
@@ -180,9 +180,9 @@ func TestDrainForced(t *testing.T) {
 	f.server.MustRun("node", "drain", "-cancel", "w0")
 	write(t, f.gate(), "")
 	f.server.MustRun("job", "wait", "held")
-	f.server.MustRun("job", "run", "-detach", "-id", "again", f.writing("again", 4, 4))
+	f.server.MustRun("job", "run", "-detach", "-id", "again", f.gatedJob("again", 4, 4))
 	f.server.MustRun("job", "wait", "again")
-	if on := f.on("again", "w0"); len(on) == 0 {
+	if on := f.partitionsOn("again", "w0"); len(on) == 0 {
 		t.Error("w0 is not used again")
 	}
 	for _, p := range f.server.Partitions("held") {
@@ -190,17 +190,17 @@ func TestDrainForced(t *testing.T) {
 			t.Errorf("partition %d paid for it: %+v", p.Index, p)
 		}
 	}
-	f.check("held", 4)
+	f.checkResult("held", 4)
 }
 
-// TestLackedOutputs: if the merge finds a damaged record, the node reports it and the output is made again. Outputs
+// TestMissingOutputs: if the merge finds a damaged record, the node reports it and the output is made again. Outputs
 // found missing after the run are counted, and made again on request.
-func TestLackedOutputs(t *testing.T) {
+func TestMissingOutputs(t *testing.T) {
 	f := startFleet(t, 2)
-	f.server.MustRun("job", "run", "-detach", "-id", "r", f.writing("r", 8, 7))
+	f.server.MustRun("job", "run", "-detach", "-id", "r", f.gatedJob("r", 8, 7))
 	f.server.WaitRun("r", "all but one are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 7 })
 	for i, a := range f.Clients {
-		if len(f.on("r", "w"+strconv.Itoa(i))) == 0 {
+		if len(f.partitionsOn("r", "w"+strconv.Itoa(i))) == 0 {
 			continue
 		}
 		segments, err := filepath.Glob(filepath.Join(a.DataDir, "client", "store", "runs", "r", "seg-*"))
@@ -231,7 +231,7 @@ func TestLackedOutputs(t *testing.T) {
 	if again == 0 {
 		t.Error("nothing was made again")
 	}
-	f.check("r", 8)
+	f.checkResult("r", 8)
 
 	victim := f.server.Partitions("r")[3]
 	gone := 0
@@ -253,7 +253,7 @@ func TestLackedOutputs(t *testing.T) {
 	harness.WaitFor(t, "the loss is counted", func() bool { return f.server.Status("r").Unreached == 1 })
 	f.server.MustRun("job", "retry", "-lost", "r")
 	f.server.MustRun("job", "wait", "r")
-	f.check("r", 8)
+	f.checkResult("r", 8)
 	if got := f.server.Status("r"); got.Unreached != 0 || got.Generation != 2 {
 		t.Errorf("afterwards the run is %+v", got)
 	}
@@ -263,21 +263,21 @@ func TestLackedOutputs(t *testing.T) {
 // again.
 func TestLostNodeOutputs(t *testing.T) {
 	f := startFleet(t, 2)
-	f.server.MustRun("job", "run", "-detach", "-id", "r", f.writing("r", 8, 6))
+	f.server.MustRun("job", "run", "-detach", "-id", "r", f.gatedJob("r", 8, 6))
 	f.server.WaitRun("r", "all but two are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 6 })
-	if len(f.on("r", "w0")) == 0 {
+	if len(f.partitionsOn("r", "w0")) == 0 {
 		t.Fatal("w0 has nothing")
 	}
 	f.Clients[0].Kill()
 	harness.WaitFor(t, "w0 is down", func() bool { return f.node("w0").Status == sheaf.NodeDown })
 	write(t, f.gate(), "")
 	f.server.MustRun("job", "wait", "r")
-	f.check("r", 8)
+	f.checkResult("r", 8)
 	f.Clients[0].Start()
 }
 
-// TestDeleted: the outputs of deleted runs disappear from every node's disk, even if the node was away at that time.
-func TestDeleted(t *testing.T) {
+// TestDeletedRunsLeaveNodes: the outputs of deleted runs disappear from every node's disk, even if the node was away at that time.
+func TestDeletedRunsLeaveNodes(t *testing.T) {
 	f := startFleet(t, 2)
 	write(t, f.gate(), "")
 	dirs := func() (n int) {
@@ -288,7 +288,7 @@ func TestDeleted(t *testing.T) {
 		}
 		return n
 	}
-	f.server.MustRun("job", "run", "-q", "-id", "r", f.writing("r", 8, 8))
+	f.server.MustRun("job", "run", "-q", "-id", "r", f.gatedJob("r", 8, 8))
 	if dirs() != 2 {
 		t.Fatalf("%d nodes keep something of the run", dirs())
 	}
@@ -299,9 +299,9 @@ func TestDeleted(t *testing.T) {
 	harness.WaitFor(t, "the node that was away has deleted it", func() bool { return dirs() == 0 })
 }
 
-// TestTwoOfOneNode: of two live nodes with the same name, the second is refused and says why. So is a second agent with
+// TestDuplicateNodes: of two live nodes with the same name, the second is refused and says why. So is a second agent with
 // a copy of the first one's data directory, even while the first is away, until an operator adopts the copy.
-func TestTwoOfOneNode(t *testing.T) {
+func TestDuplicateNodes(t *testing.T) {
 	f := startFleet(t, 1)
 	spawn := func(name, dataDir string) *harness.Agent {
 		a := f.NewClient(name)
@@ -316,15 +316,15 @@ func TestTwoOfOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Clients[0].Start()
-	f.server.MustRun("job", "run", "-detach", "-id", "held", f.writing("held", 2, 0))
+	f.server.MustRun("job", "run", "-detach", "-id", "held", f.gatedJob("held", 2, 0))
 	f.server.WaitRun("held", "both run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 2 })
 
-	for what, x := range map[string]struct{ name, dir, want string }{
+	for name, x := range map[string]struct{ name, dir, want string }{
 		"the same name": {"w0", t.TempDir(), "another node is called w0"},
 		"the same data": {"w1", copied, "another agent runs with this node's identity"},
 	} {
 		a := spawn(x.name, x.dir)
-		harness.WaitFor(t, what+" is refused", func() bool { return strings.Contains(a.Log(), x.want) })
+		harness.WaitFor(t, name+" is refused", func() bool { return strings.Contains(a.Log(), x.want) })
 		a.Stop()
 	}
 	write(t, f.gate(), "")
@@ -349,14 +349,14 @@ func TestTwoOfOneNode(t *testing.T) {
 	a.Stop()
 }
 
-// TestFrozen: an agent and its children are frozen for longer than the lease, and then continue. By then, its work has
+// TestFrozenClient: an agent and its children are frozen for longer than the lease, and then continue. By then, its work has
 // run elsewhere: each partition is committed once, and the outputs of the thawed agent are deleted.
-func TestFrozen(t *testing.T) {
+func TestFrozenClient(t *testing.T) {
 	f := startFleet(t, 2)
-	f.server.MustRun("job", "run", "-detach", "-id", "r", f.writing("r", 4, 0))
+	f.server.MustRun("job", "run", "-detach", "-id", "r", f.gatedJob("r", 4, 0))
 	f.server.WaitRun("r", "all run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
-	had := f.on("r", "w0")
-	if len(had) == 0 {
+	assigned := f.partitionsOn("r", "w0")
+	if len(assigned) == 0 {
 		t.Fatal("w0 runs nothing")
 	}
 	thaw := freeze(t, f.Clients[0].Process().PID())
@@ -374,12 +374,12 @@ func TestFrozen(t *testing.T) {
 			t.Errorf("partition %d is %+v", p.Index, p)
 		}
 	}
-	for _, p := range had {
+	for _, p := range assigned {
 		if now := f.server.Partitions("r")[p.Index]; now.Attempt < 2 || now.Losses != 1 {
 			t.Errorf("partition %d, which was frozen, is %+v", p.Index, now)
 		}
 	}
-	f.check("r", 4)
+	f.checkResult("r", 4)
 }
 
 // freeze stops a process and its descendants, and returns a function that continues them, which otherwise happens at

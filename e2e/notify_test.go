@@ -17,7 +17,7 @@ import (
 // receiver learns of each end once or more, with the same ID, and neither the status nor the request shows anything secret.
 func TestNotifications(t *testing.T) {
 	var mu sync.Mutex
-	ids, refused, works := map[string]map[string]bool{}, 0, false // IDs by event and run
+	ids, rejected, healthy := map[string]map[string]bool{}, 0, false // IDs by event and run
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
 		var n sheaf.Notification
@@ -32,8 +32,8 @@ func TestNotifications(t *testing.T) {
 			ids[key] = map[string]bool{}
 		}
 		ids[key][n.ID] = true
-		if !works {
-			refused++
+		if !healthy {
+			rejected++
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
@@ -66,7 +66,7 @@ job "notify" {
   }
 }`)
 	}
-	bad, good := file("echo printed by the task >&2; exit 1"), file("true")
+	bad, valid := file("echo printed by the task >&2; exit 1"), file("true")
 	if r := a.Run("job", "run", "-detach", bad); r.Code == 0 || !strings.Contains(r.Stderr, `"hook"`) {
 		t.Errorf("without the secret, the job is taken: %+v", r)
 	}
@@ -78,14 +78,14 @@ job "notify" {
 	}
 	store("hook", receiver.URL+path)
 	a.Run("job", "run", "-id", "first", bad)
-	a.MustRun("job", "run", "-id", "second", good)
+	a.MustRun("job", "run", "-id", "second", valid)
 	harness.WaitFor(t, "the status names the problem", func() bool {
 		s := a.MustRun("job", "status", "second")
 		return strings.Contains(s, "2 notifications wait: ") && strings.Contains(s, "status 503") && !strings.Contains(s, "very-secret")
 	})
 	a.Kill()
 	mu.Lock()
-	works = true
+	healthy = true
 	mu.Unlock()
 	a.Start()
 	harness.WaitFor(t, "the receiver has both notifications", func() bool {
@@ -93,8 +93,8 @@ job "notify" {
 		defer mu.Unlock()
 		return ids["failed first"]["taken"] && ids["recovered second"]["taken"]
 	})
-	if len(ids) != 2 || len(ids["failed first"]) != 2 || len(ids["recovered second"]) != 2 || refused == 0 {
-		t.Errorf("after %d refusals, the IDs are %v", refused, ids)
+	if len(ids) != 2 || len(ids["failed first"]) != 2 || len(ids["recovered second"]) != 2 || rejected == 0 {
+		t.Errorf("after %d refusals, the IDs are %v", rejected, ids)
 	}
 	harness.WaitFor(t, "the log knows that they were taken", func() bool {
 		return !strings.Contains(a.MustRun("job", "status", "second"), "notification")

@@ -24,13 +24,13 @@ func TestPage(t *testing.T) {
 		t.Fatalf("no token for reading: %s%s", r.Stdout, r.Stderr)
 	}
 
-	mended := filepath.Join(t.TempDir(), "mended")
-	runsForPage(c, mended)
+	fixed := filepath.Join(t.TempDir(), "mended")
+	createPageRuns(c, fixed)
 
 	cmd := exec.CommandContext(t.Context(), "node", "page/tour.mjs")
 	cmd.Env = append(os.Environ(), "SHEAF_TOKEN="+c.Token, "AGENT="+harness.Binary, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token,
 		"READER="+reader.Secret,
-		"MENDED="+mended, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "LOOKS="+os.Getenv("SHEAF_LOOKS"))
+		"MENDED="+fixed, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "LOOKS="+os.Getenv("SHEAF_LOOKS"))
 	out, err := cmd.CombinedOutput()
 	t.Log(strings.TrimSpace(string(out)))
 	if err != nil {
@@ -38,20 +38,20 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// runsForPage makes the runs and standing jobs that the tour looks at. Some fail until the file mended exists.
-func runsForPage(c *trio, mended string) {
+// createPageRuns makes the runs and standing jobs that the tour looks at. Some fail until the file mended exists.
+func createPageRuns(c *trio, fixed string) {
 	t, a := c.T, c.Servers[0]
 	c.mustRetry(a, "namespace", "apply", "lab")
 	const out, yearly, once = "output \"out\" {\n path = \"/out\"\n}\n", "periodic {\n cron = \"30 2 29 2 *\"\n}\n", "retry {\n attempts = 1\n}\n"
-	reads := func(job string) string {
+	readerJob := func(job string) string {
 		return fmt.Sprintf("input %q {\n source = \"job://%[1]s/out\"\n mount = \"/%[1]s\"\n}\n", job)
 	}
 	for _, job := range []string{
-		shell("photos", 1, `for i in $(seq 0 119); do head -c $((i*i)) /dev/zero > $SHEAF_OUTPUT_OUT/$(printf IMG_%04d.heic $i); done`,
+		shellJob("photos", 1, `for i in $(seq 0 119); do head -c $((i*i)) /dev/zero > $SHEAF_OUTPUT_OUT/$(printf IMG_%04d.heic $i); done`,
 			yearly+out),
-		shell("index", 1, "ls /photos > /out/names", reads("photos")+out+"trigger {\n on_change = [\"photos\"]\n}\n"),
-		shell("album", 1, "true", reads("index")+reads("photos")+yearly),
-		shell("backup", 1, "[ -e "+mended+" ] || { echo the disk is not mounted >&2; exit 1; }",
+		shellJob("index", 1, "ls /photos > /out/names", readerJob("photos")+out+"trigger {\n on_change = [\"photos\"]\n}\n"),
+		shellJob("album", 1, "true", readerJob("index")+readerJob("photos")+yearly),
+		shellJob("backup", 1, "[ -e "+fixed+" ] || { echo the disk is not mounted >&2; exit 1; }",
 			yearly+once+"parameter \"disk\" {\n default = \"a\"\n}\n"),
 	} {
 		c.mustRetry(a, "job", "run", jobspec(t, job))
@@ -62,15 +62,15 @@ func runsForPage(c *trio, mended string) {
 	a.Run("job", "wait", "backup")
 
 	// Names and texts with markup must stay text everywhere.
-	c.mustRetry(a, "job", "run", "-id", "tables-1", jobspec(t, shell("tables", 5, `n=$SHEAF_PARTITION_INDEX; cd /files
+	c.mustRetry(a, "job", "run", "-id", "tables-1", jobspec(t, shellJob("tables", 5, `n=$SHEAF_PARTITION_INDEX; cd /files
 		printf 'name,value\n<img src=x onerror=window.hacked=%d>,"a, b"\n' $n > "<b>$n & 'q\".csv"
 		printf 'n;square\n%d;%d' $n $((n*n)) > /all/all.csv
 		[ $n != 4 ] || { echo >> /all/all.csv; printf 'caf\351 au lait' > "$(printf 'caf\351\n\033%%41+#.txt')"
 		echo '<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>' > dot.svg; }`,
 		"output \"files\" {\n path = \"/files\"\n}\noutput \"all\" {\n path = \"/all\"\n merge = \"concat\"\n header = 1\n}\n")))
-	thumbnails := shell("thumbnails", 1, `f=$(ls /photos); [ -e `+mended+` ] || case $SHEAF_PARTITION_INDEX in
+	thumbnails := shellJob("thumbnails", 1, `f=$(ls /photos); [ -e `+fixed+` ] || case $SHEAF_PARTITION_INDEX in
 		3) echo "cannot decode <i>$f</i>" >&2; exit 3;; 4[012]) echo "$f is truncated" >&2; exit 4;; 7) sleep 2;; *) sleep 0.03;; esac`,
-		reads("photos")+once+"split {\n glob = \"/*.heic\"\n batch_size = 1\n}\n")
+		readerJob("photos")+once+"split {\n glob = \"/*.heic\"\n batch_size = 1\n}\n")
 	if r := a.Run("job", "run", "-id", "thumbnails-1",
 		jobspec(t, strings.Replace(thumbnails, "count = 1", "", 1))); !strings.Contains(r.Stderr, "116 succeeded, 4 failed") {
 		t.Fatal(r.Stderr)

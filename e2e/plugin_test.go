@@ -11,12 +11,12 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-func listed(name, sum, more string) string {
+func pluginBlock(name, sum, more string) string {
 	return fmt.Sprintf("  plugin %q {\n    sha256 = %q\n    %s\n  }\n", name, sum, more)
 }
 
-// pluginFile writes a program to a plugin directory and returns its checksum.
-func pluginFile(t *testing.T, dir, name string, program []byte) string {
+// writePlugin writes a program to a plugin directory and returns its checksum.
+func writePlugin(t *testing.T, dir, name string, program []byte) string {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, name), program, 0o755); err != nil {
 		t.Fatal(err)
@@ -28,20 +28,21 @@ func pluginFile(t *testing.T, dir, name string, program []byte) string {
 // another protocol or never answers, is reported with the reason; everything else keeps working.
 func TestPlugins(t *testing.T) {
 	dir := t.TempDir()
-	program, err := os.ReadFile(goBuild(t, "../drivers/plugin/example"))
+	program, err := os.ReadFile(buildProgram(t, "../drivers/plugin/example"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := listed("example", pluginFile(t, dir, "example", program), `config = { greeting = "hello from" }`)
-	pluginFile(t, dir, "changed", program)
-	blocks += listed("changed", strings.Repeat("ab", 32), "")
-	blocks += listed("crash", pluginFile(t, dir, "crash", []byte("#!/bin/sh\necho the disk is on fire >&2\nexit 3\n")), "")
-	blocks += listed("future", pluginFile(t, dir, "future", []byte("#!/bin/sh\necho '1|99|unix|/nowhere|grpc|'\nexec sleep 600\n")), "")
-	blocks += listed("silent", pluginFile(t, dir, "silent", []byte("#!/bin/sh\nexec sleep 600\n")), "")
-	pluginFile(t, dir, "unlisted", program)
+	blocks := pluginBlock("example", writePlugin(t, dir, "example", program), `config = { greeting = "hello from" }`)
+	writePlugin(t, dir, "changed", program)
+	blocks += pluginBlock("changed", strings.Repeat("ab", 32), "")
+	blocks += pluginBlock("crash", writePlugin(t, dir, "crash", []byte("#!/bin/sh\necho the disk is on fire >&2\nexit 3\n")), "")
+	blocks += pluginBlock("future", writePlugin(t, dir, "future", []byte("#!/bin/sh\necho '1|99|unix|/nowhere|grpc|'\nexec sleep 600\n")),
+		"")
+	blocks += pluginBlock("silent", writePlugin(t, dir, "silent", []byte("#!/bin/sh\nexec sleep 600\n")), "")
+	writePlugin(t, dir, "unlisted", program)
 	a := startCombined(t, `drivers = ["mock"]`, fmt.Sprintf("plugin_dir = %q", dir), blocks)
 	status := a.MustRun("node", "status", nodeName(t, a))
-	for name, says := range map[string]string{
+	for name, wantMessage := range map[string]string{
 		"example": "healthy", "mock": "healthy", "changed": "does not have the sha256", "crash": "the disk is on fire", "future": "version",
 		"silent": "timeout",
 	} {
@@ -51,8 +52,8 @@ func TestPlugins(t *testing.T) {
 				line = l
 			}
 		}
-		if !strings.Contains(line, says) || (says == "healthy") == strings.Contains(line, "not healthy") {
-			t.Errorf("driver %s is %q, want %q in it\n%s", name, line, says, status)
+		if !strings.Contains(line, wantMessage) || (wantMessage == "healthy") == strings.Contains(line, "not healthy") {
+			t.Errorf("driver %s is %q, want %q in it\n%s", name, line, wantMessage, status)
 		}
 	}
 	if strings.Contains(status, "unlisted") {
@@ -71,7 +72,7 @@ job "j" {
 }`, driver))
 	}
 	a.MustRun("job", "run", "-id", "r", job("example"))
-	if out := a.MustRun("job", "logs", "-partition", "2", "r"); ofPartition.ReplaceAllString(out, "") != "hello from partition 2\n" {
+	if out := a.MustRun("job", "logs", "-partition", "2", "r"); logPrefix.ReplaceAllString(out, "") != "hello from partition 2\n" {
 		t.Errorf("the plugin printed %q", out)
 	}
 	if r := a.Run("job", "run", job("unlisted")); r.Code != 2 || !strings.Contains(r.Stderr, `there is no driver "unlisted"`) {
@@ -102,12 +103,12 @@ func nodeName(t *testing.T, a *harness.Agent) string {
 func TestPluginConfiguration(t *testing.T) {
 	ok := strings.Repeat("ab", 32)
 	open := t.TempDir()
-	pluginFile(t, open, "p", []byte("#!/bin/sh\n"))
+	writePlugin(t, open, "p", []byte("#!/bin/sh\n"))
 	shared := t.TempDir()
-	pluginFile(t, shared, "p", []byte("#!/bin/sh\n"))
+	writePlugin(t, shared, "p", []byte("#!/bin/sh\n"))
 	linked := t.TempDir()
 	others := t.TempDir()
-	pluginFile(t, others, "p", []byte("#!/bin/sh\n"))
+	writePlugin(t, others, "p", []byte("#!/bin/sh\n"))
 	plain := t.TempDir()
 	for _, err := range []error{
 		os.Chmod(filepath.Join(open, "p"), 0o775),
@@ -121,17 +122,17 @@ func TestPluginConfiguration(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct{ dir, plugins, says string }{
-		"file others can write":      {open, listed("p", ok, ""), "other users can write to"},
-		"directory others can write": {shared, listed("p", ok, ""), "other users can write to"},
-		"link":                       {linked, listed("p", ok, ""), "is not an executable file"},
-		"somebody's directory":       {others, listed("p", ok, ""), "does not belong to root"},
-		"not executable":             {plain, listed("p", ok, ""), "is not an executable file"},
-		"not there":                  {t.TempDir(), listed("p", ok, ""), "there is no file"},
-		"relative":                   {"plugins", listed("p", ok, ""), "is not absolute"},
-		"shadow":                     {plain, listed("exec", ok, ""), "belongs to a built-in driver"},
-		"twice":                      {plain, listed("p", ok, "") + listed("p", ok, ""), "it is listed twice"},
-		"climbing":                   {plain, listed("../p", ok, ""), "may not hold"},
-		"short sum":                  {plain, listed("p", ok[:62], ""), "64 hexadecimal digits"},
+		"file others can write":      {open, pluginBlock("p", ok, ""), "other users can write to"},
+		"directory others can write": {shared, pluginBlock("p", ok, ""), "other users can write to"},
+		"link":                       {linked, pluginBlock("p", ok, ""), "is not an executable file"},
+		"somebody's directory":       {others, pluginBlock("p", ok, ""), "does not belong to root"},
+		"not executable":             {plain, pluginBlock("p", ok, ""), "is not an executable file"},
+		"not there":                  {t.TempDir(), pluginBlock("p", ok, ""), "there is no file"},
+		"relative":                   {"plugins", pluginBlock("p", ok, ""), "is not absolute"},
+		"shadow":                     {plain, pluginBlock("exec", ok, ""), "belongs to a built-in driver"},
+		"twice":                      {plain, pluginBlock("p", ok, "") + pluginBlock("p", ok, ""), "it is listed twice"},
+		"climbing":                   {plain, pluginBlock("../p", ok, ""), "may not hold"},
+		"short sum":                  {plain, pluginBlock("p", ok[:62], ""), "64 hexadecimal digits"},
 		"no sum":                     {plain, "  plugin \"p\" {\n  }\n", "sha256"},
 	} {
 		r := startRejected(t, harness.Config{Body: harness.ClientBlock(fmt.Sprintf("plugin_dir = %q", c.dir), c.plugins)})

@@ -43,15 +43,15 @@ job "trace" {
 `, in)
 }
 
-// traced is the -json output for a file.
-type traced struct {
+// provenanceReply is the -json output for a file.
+type provenanceReply struct {
 	api.ProvenanceFile
 	MadeOf []api.ProvenancePart `json:"made_of"`
 }
 
-func provenance(a *harness.Agent, run, path string, more ...string) traced {
+func provenance(a *harness.Agent, run, path string, more ...string) provenanceReply {
 	a.T.Helper()
-	var got traced
+	var got provenanceReply
 	a.RunJSON(&got, append([]string{"job", "results", "-json", "-provenance", path, run}, more...)...)
 	return got
 }
@@ -75,7 +75,7 @@ func TestProvenance(t *testing.T) {
 	a.MustRun("job", "run", "-id", "first", spec)
 	node := a.Partitions("first")[0].Node
 
-	check := func(run string, got traced, made string, parts ...int) {
+	check := func(run string, got provenanceReply, made string, parts ...int) {
 		t.Helper()
 		if string(got.Run) != run || got.Job != "trace" || got.Task != "copy" || got.Driver != "exec" ||
 			got.Config["command"] != "/bin/sh" || len(got.MadeOf) != len(parts) || got.Parts != len(parts) {

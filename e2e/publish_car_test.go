@@ -16,7 +16,7 @@ import (
 
 // carJob returns a job that makes files and publishes them as CAR files in a directory.
 func carJob(t *testing.T, name, script, to, blocks string) string {
-	return jobspec(t, shell(name, 3, script, fmt.Sprintf(`
+	return jobspec(t, shellJob(name, 3, script, fmt.Sprintf(`
   output "out" {
     path = "/out"
   }
@@ -39,7 +39,7 @@ func TestPublishAsCar(t *testing.T) {
   }
   ipfs {
     gateways = [%q]
-  }`, to, blockGateway(t, car)))
+  }`, to, startIPFSGateway(t, car)))
 	script := `mkdir $SHEAF_OUTPUT_OUT/d; for i in 0 1 2 3 4; do echo $SHEAF_PARTITION_INDEX-$i > "$SHEAF_OUTPUT_OUT/d/part $SHEAF_PARTITION_INDEX$i.txt"; done; : > $SHEAF_OUTPUT_OUT/empty-$SHEAF_PARTITION_INDEX`
 	spec, out := carJob(t, "make", script, to, ""), filepath.Join(t.TempDir(), "result")
 	if r := a.Run("job", "plan", carJob(t, "make", script, "/elsewhere", "")); r.Code != 5 ||
@@ -61,9 +61,9 @@ func TestPublishAsCar(t *testing.T) {
 	a.MustRun("job", "delete", "one")
 	checkCar(t, to, "one", cid)
 	checkCar(t, to, "two", cid)
-	reads := func(name, source string) string {
+	readerJob := func(name, source string) string {
 		return jobspec(t,
-			strings.ReplaceAll(shell(name, 1, "cd /in; find . -type f | sort | while read -r f; do echo \"$f:\"; cat \"$f\"; done",
+			strings.ReplaceAll(shellJob(name, 1, "cd /in; find . -type f | sort | while read -r f; do echo \"$f:\"; cat \"$f\"; done",
 				fmt.Sprintf(`
   input "in" {
     source = %q
@@ -73,7 +73,7 @@ func TestPublishAsCar(t *testing.T) {
 	var want string
 	for i, source := range []string{"car://" + car + "#/out", "car://" + car + "#" + cid + "/out", "ipfs://" + cid + "/out"} {
 		dir := filepath.Join(t.TempDir(), "read")
-		a.MustRun("job", "run", "-o", dir, reads(fmt.Sprint("read-", i), source))
+		a.MustRun("job", "run", "-o", dir, readerJob(fmt.Sprint("read-", i), source))
 		got := read(t, dir, "stdout")
 		if want == "" {
 			want = got
@@ -94,12 +94,12 @@ func checkCar(t *testing.T, dir, run, cid string) {
 	if err := json.Unmarshal([]byte(read(t, dir, run, "manifest.json")), &m); err != nil {
 		t.Fatal(err)
 	}
-	if list := read(t, dir, run, m.List); m.Run != run || m.Root != cid || digestOf(list) != m.ListSHA256 ||
+	if list := read(t, dir, run, m.List); m.Run != run || m.Root != cid || sha256Hex(list) != m.ListSHA256 ||
 		strings.Count(list, `"cid":"ba`) != strings.Count(list, "\n") {
 		t.Errorf("the manifest is %+v for %s, and the list:\n%s", m, cid, list)
 	}
 	folder := filepath.Dir(m.List)
-	if got, want := filesIn(t, filepath.Join(dir, run)),
+	if got, want := listFiles(t, filepath.Join(dir, run)),
 		[]string{m.List, m.Car, folder + "/result.json", "manifest.json"}; !slices.Equal(got, want) {
 		t.Errorf("of %s there is %q, not %q", run, got, want)
 	}
@@ -120,34 +120,34 @@ func TestCarPublisherIsKilled(t *testing.T) {
 	})
 	script := `mkdir $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX; head -c 20000000 /dev/zero > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX/zeros`
 	run := ""
-	for try := 0; run == ""; try++ { // until the client was killed while writing
-		if try == 10 {
+	for attempt := 0; run == ""; attempt++ { // until the client was killed while writing
+		if attempt == 10 {
 			t.Fatal("the publisher ended before it was killed, each time")
 		}
-		run = fmt.Sprint("killed-", try)
+		run = fmt.Sprint("killed-", attempt)
 		worker.MustRun("job", "run", "-detach", "-id", run, carJob(t, "killed", script, to, ""))
 		part := filepath.Join(to, run, "1", ".result.car.part")
 		harness.WaitFor(t, "a CAR file is being written", func() bool {
 			for range 1000 { // checks as often as possible, because writing takes only a moment
-				_, begun := os.Stat(part)
+				_, started := os.Stat(part)
 				_, over := os.Stat(filepath.Join(to, run, "manifest.json"))
-				if begun == nil || over == nil {
+				if started == nil || over == nil {
 					return true
 				}
 			}
 			return false
 		})
 		one.Kill()
-		if left := filesIn(t, filepath.Join(to, run)); !slices.Equal(left, []string{"1/.result.car.part"}) {
+		if left := listFiles(t, filepath.Join(to, run)); !slices.Equal(left, []string{"1/.result.car.part"}) {
 			t.Logf("too late: there is %q", left)
 			run = ""
 			one.Start()
 		}
 	}
-	began := time.Now()
+	start := time.Now()
 	publisher("two")
 	worker.MustRun("job", "wait", run)
-	t.Logf("published by another after %s", time.Since(began).Round(100*time.Millisecond))
+	t.Logf("published by another after %s", time.Since(start).Round(100*time.Millisecond))
 	out := filepath.Join(t.TempDir(), "result")
 	worker.MustRun("job", "results", "-o", out, run)
 	cid := strings.TrimSpace(worker.MustRun("input", "pack", filepath.Join(out, "outputs"), "-o", filepath.Join(t.TempDir(), "x.car")))

@@ -35,23 +35,23 @@ const (
 	s3Secret = "secretsecret"
 )
 
-// gateway is an S3 service in its own process that stores objects as files.
-type gateway struct {
+// s3Gateway is an S3 service in its own process that stores objects as files.
+type s3Gateway struct {
 	dir string // contains a directory for each bucket
 	url *url.URL
 }
 
-// startGateway starts a service with these buckets. It stops when the test ends.
-func startGateway(t *testing.T, buckets ...string) *gateway {
+// startS3Gateway starts a service with these buckets. It stops when the test ends.
+func startS3Gateway(t *testing.T, buckets ...string) *s3Gateway {
 	t.Helper()
-	return startGatewayWith(t, nil, buckets...)
+	return startS3GatewayWith(t, nil, buckets...)
 }
 
-// startGatewayWith is startGateway with options for the storage.
-func startGatewayWith(t *testing.T, options []string, buckets ...string) *gateway {
+// startS3GatewayWith is startS3Gateway with options for the storage.
+func startS3GatewayWith(t *testing.T, options []string, buckets ...string) *s3Gateway {
 	t.Helper()
 	address := fmt.Sprint("127.0.0.1:", harness.FreePort(t))
-	g := &gateway{dir: t.TempDir(), url: &url.URL{Scheme: "http", Host: address}}
+	g := &s3Gateway{dir: t.TempDir(), url: &url.URL{Scheme: "http", Host: address}}
 	for _, b := range buckets {
 		if err := os.Mkdir(filepath.Join(g.dir, b), 0o755); err != nil {
 			t.Fatal(err)
@@ -72,21 +72,21 @@ func startGatewayWith(t *testing.T, options []string, buckets ...string) *gatewa
 
 // proxy starts a proxy for the service. It does not forward requests that answers has answered, for which answers
 // returns true.
-func (g *gateway) proxy(t *testing.T, answers func(http.ResponseWriter, *http.Request) bool) string {
+func (g *s3Gateway) proxy(t *testing.T, intercept func(http.ResponseWriter, *http.Request) bool) string {
 	t.Helper()
-	through := httputil.NewSingleHostReverseProxy(g.url)
-	through.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	proxy := httputil.NewSingleHostReverseProxy(g.url)
+	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !answers(w, r) {
-			through.ServeHTTP(w, r)
+		if !intercept(w, r) {
+			proxy.ServeHTTP(w, r)
 		}
 	}))
 	t.Cleanup(s.Close)
 	return s.URL
 }
 
-// failing answers every tenth request with an error.
-func failing() func(http.ResponseWriter, *http.Request) bool {
+// failEveryTenth answers every tenth request with an error.
+func failEveryTenth() func(http.ResponseWriter, *http.Request) bool {
 	var requests atomic.Int64
 	return func(w http.ResponseWriter, _ *http.Request) bool {
 		if requests.Add(1)%10 != 0 {
@@ -98,7 +98,7 @@ func failing() func(http.ResponseWriter, *http.Request) bool {
 }
 
 // client returns a client that bypasses any proxy.
-func (g *gateway) client(t *testing.T) *minio.Client {
+func (g *s3Gateway) client(t *testing.T) *minio.Client {
 	t.Helper()
 	c, err := minio.New(g.url.Host,
 		&minio.Options{Creds: credentials.NewStaticV4(s3Key, s3Secret, ""), Region: "us-east-1", BucketLookup: minio.BucketLookupPath})
@@ -109,7 +109,7 @@ func (g *gateway) client(t *testing.T) *minio.Client {
 }
 
 // fill writes n objects of a few bytes below in/ to a bucket, and returns their digests by path.
-func (g *gateway) fill(t *testing.T, bucket string, n int) map[string]string {
+func (g *s3Gateway) fill(t *testing.T, bucket string, n int) map[string]string {
 	t.Helper()
 	c := g.client(t)
 	want := map[string]string{}
@@ -117,7 +117,7 @@ func (g *gateway) fill(t *testing.T, bucket string, n int) map[string]string {
 	puts.SetLimit(16)
 	for i := range n {
 		name, content := fmt.Sprintf("%03d/object-%05d.txt", i/100, i), fmt.Sprintf("content of %d\n", i)
-		want[name] = digestOf(content)
+		want[name] = sha256Hex(content)
 		puts.Go(func() error {
 			_, err := c.PutObject(ctx, bucket, "in/"+name, strings.NewReader(content), int64(len(content)),
 				minio.PutObjectOptions{DisableMultipart: true})
@@ -130,8 +130,8 @@ func (g *gateway) fill(t *testing.T, bucket string, n int) map[string]string {
 	return want
 }
 
-// unfinished returns the keys of a bucket's incomplete multipart uploads.
-func (g *gateway) unfinished(t *testing.T, bucket string) (keys []string) {
+// incompleteUploads returns the keys of a bucket's incomplete multipart uploads.
+func (g *s3Gateway) incompleteUploads(t *testing.T, bucket string) (keys []string) {
 	t.Helper()
 	for u := range g.client(t).ListIncompleteUploads(t.Context(), bucket, "", true) {
 		if u.Err != nil {
@@ -168,27 +168,27 @@ func copyJob(driver, config string, batch int, to string) string {
 }`, batch, driver, config, to)
 }
 
-// objectsOr returns the number of objects in SHEAF_OBJECTS, or n.
-func objectsOr(t *testing.T, n int) int {
+// objectCount returns the number of objects in SHEAF_OBJECTS, or n.
+func objectCount(t *testing.T, n int) int {
 	t.Helper()
-	set := os.Getenv("SHEAF_OBJECTS")
-	if set == "" {
+	value := os.Getenv("SHEAF_OBJECTS")
+	if value == "" {
 		return n
 	}
-	n, err := strconv.Atoi(set)
+	n, err := strconv.Atoi(value)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return n
 }
 
-func digestOf(content string) string {
+func sha256Hex(content string) string {
 	sum := sha256.Sum256([]byte(content))
 	return hex.EncodeToString(sum[:])
 }
 
-// buckets returns the part of a client's configuration that gives access to the service.
-func buckets(t *testing.T, endpoint string) string {
+// s3Block returns the part of a client's configuration that gives access to the service.
+func s3Block(t *testing.T, endpoint string) string {
 	secret := filepath.Join(t.TempDir(), "secret")
 	write(t, secret, s3Secret)
 	return fmt.Sprintf(`
@@ -215,7 +215,7 @@ func checkPublished(t *testing.T, dir, run string, want map[string]string) {
 		t.Fatal(err)
 	}
 	list := read(t, dir, run, manifest.List)
-	if manifest.Run != run || digestOf(list) != manifest.ListSHA256 || manifest.Files != len(want) {
+	if manifest.Run != run || sha256Hex(list) != manifest.ListSHA256 || manifest.Files != len(want) {
 		t.Errorf("the manifest is %+v for %d files", manifest, len(want))
 	}
 	named := map[string]bool{"manifest.json": true, manifest.List: true, filepath.Join(filepath.Dir(manifest.List), "result.json"): true}
@@ -229,19 +229,19 @@ func checkPublished(t *testing.T, dir, run string, want map[string]string) {
 			t.Fatal(err)
 		}
 		named[f.Name] = true
-		if got := digestOf(read(t, dir, run, f.Name)); got != want[f.Path] || f.SHA256 != got {
+		if got := sha256Hex(read(t, dir, run, f.Name)); got != want[f.Path] || f.SHA256 != got {
 			t.Errorf("%s has the digest %s, is listed with %s and should have %s", f.Path, got, f.SHA256, want[f.Path])
 		}
 	}
-	for _, path := range filesIn(t, dir) {
+	for _, path := range listFiles(t, dir) {
 		if rel, ok := strings.CutPrefix(path, run+"/"); !ok || !named[rel] {
 			t.Errorf("%s was left behind", path)
 		}
 	}
 }
 
-// filesIn lists the files below a directory.
-func filesIn(t *testing.T, dir string) (files []string) {
+// listFiles lists the files below a directory.
+func listFiles(t *testing.T, dir string) (files []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -261,8 +261,8 @@ func filesIn(t *testing.T, dir string) (files []string) {
 // request fails. All digests match, and nothing else remains there. SHEAF_OBJECTS sets the number of objects, and also
 // enables the wasm and containerd drivers.
 func TestPublishToBucket(t *testing.T) {
-	n := objectsOr(t, 2000)
-	copier := goBuild(t, "./testdata/copier")
+	n := objectCount(t, 2000)
+	copier := buildProgram(t, "./testdata/copier")
 	configs := [][2]string{{"exec", `command = "` + copier + `"`}}
 	if os.Getenv("SHEAF_OBJECTS") != "" {
 		program, err := os.ReadFile(copier)
@@ -272,21 +272,21 @@ func TestPublishToBucket(t *testing.T) {
 		image := containerdtest.Image{Ref: "sheaf.test/copier:1", Files: map[string][]byte{"bin/copier": program},
 			Entrypoint: []string{"/bin/copier"}}
 		configs = append(configs,
-			[2]string{"wasm", `module = "` + goModule(t, "./testdata/copier") + `"`},
+			[2]string{"wasm", `module = "` + buildWasm(t, "./testdata/copier") + `"`},
 			[2]string{"containerd", `image = "docker-archive:` + containerdtest.DockerArchive(t, image) + `"`})
 	}
-	g := startGateway(t, "data", "results")
+	g := startS3Gateway(t, "data", "results")
 	want := g.fill(t, "data", n)
-	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, buckets(t, g.proxy(t, failing())))
+	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, s3Block(t, g.proxy(t, failEveryTenth())))
 	for _, c := range configs {
-		began := time.Now()
+		start := time.Now()
 		a.MustRun("job", "run", "-id", "copy-"+c[0], jobspec(t, copyJob(c[0], c[1], 100, c[0]+"/")))
-		t.Logf("%s: %d objects copied and published in %s", c[0], n, time.Since(began).Round(100*time.Millisecond))
+		t.Logf("%s: %d objects copied and published in %s", c[0], n, time.Since(start).Round(100*time.Millisecond))
 		if got, want := a.Status("copy-"+c[0]).Published, "s3://results/"+c[0]+"/copy-"+c[0]+"/manifest.json"; got != want {
 			t.Errorf("%s: published is %q, not %q", c[0], got, want)
 		}
 		checkPublished(t, filepath.Join(g.dir, "results", c[0]), "copy-"+c[0], want)
-		if left := g.unfinished(t, "results"); len(left) > 0 {
+		if left := g.incompleteUploads(t, "results"); len(left) > 0 {
 			t.Errorf("uploads were left unfinished: %q", left)
 		}
 	}
@@ -302,13 +302,13 @@ const shortLease = `heartbeat {
 // TestPublisherIsKilled: a client is killed while it publishes, with some files written and one incomplete. It leaves
 // nothing that looks like a result. Another client publishes everything, and nothing of the first one's remains.
 func TestPublisherIsKilled(t *testing.T) {
-	n := objectsOr(t, 400)
+	n := objectCount(t, 400)
 	// The publisher is killed after this many puts. While the first file waits, at most publish.ahead others follow it.
-	enough := int64(min(n/8, 200))
-	g := startGateway(t, "data", "results")
+	killAfterPuts := int64(min(n/8, 200))
+	g := startS3Gateway(t, "data", "results")
 	want := g.fill(t, "data", n)
 	large := strings.Repeat("0123456789abcde\n", 33<<20/16) // uploaded in three parts, and the first to be published
-	want["00/large.txt"] = digestOf(large)
+	want["00/large.txt"] = sha256Hex(large)
 	if _, err := g.client(t).PutObject(t.Context(), "data", "in/00/large.txt", strings.NewReader(large), int64(len(large)),
 		minio.PutObjectOptions{}); err != nil {
 		t.Fatal(err)
@@ -320,7 +320,7 @@ func TestPublisherIsKilled(t *testing.T) {
 	reached := make(chan string, 2) // the client that has written enough and waits
 	for _, name := range []string{"one", "two"} {
 		var puts atomic.Int64
-		var written, parted sync.Once
+		var written, secondPart sync.Once
 		both := make(chan struct{}, 2)
 		go func() {
 			for range 2 {
@@ -332,7 +332,7 @@ func TestPublisherIsKilled(t *testing.T) {
 			}
 			reached <- name
 		}()
-		fails := failing()
+		fails := failEveryTenth()
 		endpoint := g.proxy(t, func(w http.ResponseWriter, r *http.Request) bool {
 			select {
 			case <-gone:
@@ -344,8 +344,8 @@ func TestPublisherIsKilled(t *testing.T) {
 			}
 			switch part := r.URL.Query().Get("partNumber"); {
 			case part == "2":
-				parted.Do(func() { both <- struct{}{} })
-			case part != "" || puts.Add(1) < enough:
+				secondPart.Do(func() { both <- struct{}{} })
+			case part != "" || puts.Add(1) < killAfterPuts:
 				return fails(w, r)
 			default:
 				written.Do(func() { both <- struct{}{} })
@@ -355,34 +355,34 @@ func TestPublisherIsKilled(t *testing.T) {
 			return true
 		})
 		t.Cleanup(release) // before the proxy closes
-		clients[name] = startClient(t, server, name, execOnly, buckets(t, endpoint))
+		clients[name] = startClient(t, server, name, execOnly, s3Block(t, endpoint))
 	}
 	c := server.API
 	harness.WaitFor(t, "both clients are ready", func() bool {
 		nodes, _, err := c.Nodes(t.Context(), api.Read{})
 		return err == nil && len(nodes) == 2
 	})
-	began := time.Now()
+	start := time.Now()
 	server.MustRun("job", "run", "-detach", "-id", "killed",
-		jobspec(t, copyJob("exec", `command = "`+goBuild(t, "./testdata/copier")+`"`, 40, "")))
+		jobspec(t, copyJob("exec", `command = "`+buildProgram(t, "./testdata/copier")+`"`, 40, "")))
 	var publisher string
 	select {
 	case publisher = <-reached:
 	case <-time.After(10 * harness.Timeout):
 		t.Fatalf("nothing is being published: %s", server.Run("job", "explain", "killed").Stdout)
 	}
-	found := strings.Join(filesIn(t, filepath.Join(g.dir, "results", "killed")), "\n")
+	found := strings.Join(listFiles(t, filepath.Join(g.dir, "results", "killed")), "\n")
 	if strings.Contains(found, "manifest.json") || !strings.Contains(found, "/outputs/out/") {
 		t.Errorf("half-way there is:\n%s", found)
 	}
-	if half := g.unfinished(t, "results"); len(half) != 1 {
+	if half := g.incompleteUploads(t, "results"); len(half) != 1 {
 		t.Errorf("half-way these uploads in parts are begun, not one: %q", half)
 	}
 	clients[publisher].Kill()
 	release()
 	server.MustRun("job", "wait", "killed")
-	t.Logf("%d objects copied and published, the publisher killed in between, in %s", n+1, time.Since(began).Round(100*time.Millisecond))
-	if left := g.unfinished(t, "results"); len(left) > 0 {
+	t.Logf("%d objects copied and published, the publisher killed in between, in %s", n+1, time.Since(start).Round(100*time.Millisecond))
+	if left := g.incompleteUploads(t, "results"); len(left) > 0 {
 		t.Errorf("uploads were left unfinished: %q", left)
 	}
 	if err := os.RemoveAll(filepath.Join(g.dir, "results", ".sgwtmp")); err != nil { // the service's temporary files
@@ -394,8 +394,8 @@ func TestPublisherIsKilled(t *testing.T) {
 // TestPublishToDirectory: cancelled and failed runs publish nothing, and deleting a run keeps its publication.
 func TestPublishToDirectory(t *testing.T) {
 	a, to := harness.StartDev(t), t.TempDir()
-	publishing := func(name, script string) string {
-		return jobspec(t, shell(name, 3, script, fmt.Sprintf(`
+	publishJob := func(name, script string) string {
+		return jobspec(t, shellJob(name, 3, script, fmt.Sprintf(`
   retry {
     attempts = 1
   }
@@ -408,17 +408,17 @@ func TestPublishToDirectory(t *testing.T) {
   }`, to)))
 	}
 	if r := a.Run("job", "run", "-id", "bad",
-		publishing("bad", "echo x > $SHEAF_OUTPUT_OUT/all; exit $SHEAF_PARTITION_INDEX")); r.Code != 3 {
+		publishJob("bad", "echo x > $SHEAF_OUTPUT_OUT/all; exit $SHEAF_PARTITION_INDEX")); r.Code != 3 {
 		t.Errorf("exit %d: %s", r.Code, r.Stderr)
 	}
-	if left := filesIn(t, to); len(left) > 0 {
+	if left := listFiles(t, to); len(left) > 0 {
 		t.Errorf("a run that failed has published %q", left)
 	}
-	r := a.Run("job", "run", "-id", "good", publishing("good", "echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/all"))
+	r := a.Run("job", "run", "-id", "good", publishJob("good", "echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/all"))
 	if r.Code != 0 || !strings.Contains(r.Stderr, "published: file://"+to+"/good/manifest.json") {
 		t.Errorf("exit %d, without saying where the result is:\n%s", r.Code, r.Stderr)
 	}
-	want := map[string]string{"all": digestOf("0\n1\n2\n")}
+	want := map[string]string{"all": sha256Hex("0\n1\n2\n")}
 	checkPublished(t, to, "good", want)
 	a.MustRun("job", "delete", "good")
 	a.MustRun("job", "delete", "bad")

@@ -24,7 +24,7 @@ import (
 func TestRanges(t *testing.T) {
 	a := harness.StartDev(t)
 	a.MustRun("job", "run", "-id", "file",
-		jobspec(t, shell("file", 1, `printf 0123456789 > $SHEAF_OUTPUT_OUT/f; : > $SHEAF_OUTPUT_OUT/empty`, outBlock)))
+		jobspec(t, shellJob("file", 1, `printf 0123456789 > $SHEAF_OUTPUT_OUT/f; : > $SHEAF_OUTPUT_OUT/empty`, outBlock)))
 	sum := sha256.Sum256([]byte("0123456789"))
 	tag := fmt.Sprintf("\"%x\"", sum)
 	get := func(path string, header map[string]string) (*http.Response, string) {
@@ -123,11 +123,11 @@ func TestRanges(t *testing.T) {
 	}
 }
 
-// TestCutDownloads: a result arrives complete through a server that cuts off each transfer of a file.
-func TestCutDownloads(t *testing.T) {
-	const lines, most = 40_000, 100_000 // bytes per transfer
+// TestResumedDownloads: a result arrives complete through a server that cuts off each transfer of a file.
+func TestResumedDownloads(t *testing.T) {
+	const lines, limit = 40_000, 100_000 // bytes per transfer
 	a := harness.StartDev(t)
-	a.MustRun("job", "run", "-id", "cut", jobspec(t, shell("cut", 2, fmt.Sprintf(`seq -f "%%07.0f" %d > $SHEAF_OUTPUT_OUT/all`, lines), `
+	a.MustRun("job", "run", "-id", "cut", jobspec(t, shellJob("cut", 2, fmt.Sprintf(`seq -f "%%07.0f" %d > $SHEAF_OUTPUT_OUT/all`, lines), `
   output "out" {
     path  = "/out"
     merge = "concat"
@@ -145,7 +145,7 @@ func TestCutDownloads(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			transfers++
-			r.Body = &cutBody{Reader: io.LimitReader(r.Body, most), Closer: r.Body, whole: r.ContentLength <= most}
+			r.Body = &truncatedBody{Reader: io.LimitReader(r.Body, limit), Closer: r.Body, complete: r.ContentLength <= limit}
 		}
 		return nil
 	}
@@ -169,16 +169,16 @@ func TestCutDownloads(t *testing.T) {
 	}
 }
 
-// cutBody ends with an error unless it is complete, so that the connection breaks.
-type cutBody struct {
+// truncatedBody ends with an error unless it is complete, so that the connection breaks.
+type truncatedBody struct {
 	io.Reader
 	io.Closer
-	whole bool
+	complete bool
 }
 
-func (c *cutBody) Read(b []byte) (int, error) {
+func (c *truncatedBody) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
-	if errors.Is(err, io.EOF) && !c.whole {
+	if errors.Is(err, io.EOF) && !c.complete {
 		err = errors.New("cut")
 	}
 	return n, err

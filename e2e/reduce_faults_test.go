@@ -16,14 +16,14 @@ import (
 // TestReduceOfDrivers: every driver can run a reduce, which sees the merged outputs at their paths and whose output is
 // kept.
 func TestReduceOfDrivers(t *testing.T) {
-	native := goBuild(t, "./testdata/adder")
+	native := buildProgram(t, "./testdata/adder")
 	program, err := os.ReadFile(native)
 	if err != nil {
 		t.Fatal(err)
 	}
 	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
-		"wasm": `module = "` + goModule(t, "./testdata/adder") + `"`,
+		"wasm": `module = "` + buildWasm(t, "./testdata/adder") + `"`,
 		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/adder:1",
 			Files: map[string][]byte{"bin/adder": program}, Entrypoint: []string{"/bin/adder"}}) + `"`,
 	} {
@@ -62,14 +62,14 @@ job "adder" {
 	}
 }
 
-// reducing submits a job of six partitions and waits until its reduce runs and waits for the gate. It returns the index
+// startReduce submits a job of six partitions and waits until its reduce runs and waits for the gate. It returns the index
 // of the client that runs it.
-func (f *fleet) reducing(run string) (at int) {
+func (f *fleet) startReduce(run string) (at int) {
 	f.T.Helper()
-	begun := filepath.Join(f.Shared, "begun-"+run)
-	f.server.MustRun("job", "run", "-detach", "-id", run, jobspec(f.T, reduceJob(run, 6, "echo > "+begun+"; "+waiting(f.gate()))))
+	started := filepath.Join(f.Shared, "begun-"+run)
+	f.server.MustRun("job", "run", "-detach", "-id", run, jobspec(f.T, reduceJob(run, 6, "echo > "+started+"; "+waitForFile(f.gate()))))
 	harness.WaitFor(f.T, "the reduce of "+run+" runs", func() bool {
-		_, err := os.Stat(begun)
+		_, err := os.Stat(started)
 		return err == nil
 	})
 	r := f.server.Status(run).Reduce
@@ -82,8 +82,8 @@ func (f *fleet) reducing(run string) (at int) {
 	return 0
 }
 
-// reduced opens the gate, and checks that the run's result is complete and was made once.
-func (f *fleet) reduced(run string) *sheaf.Partition {
+// finishReduce opens the gate, and checks that the run's result is complete and was made once.
+func (f *fleet) finishReduce(run string) *sheaf.Partition {
 	f.T.Helper()
 	write(f.T, f.gate(), "")
 	f.server.MustRun("job", "wait", run)
@@ -112,30 +112,30 @@ func TestReduceThroughFaults(t *testing.T) {
 	f := startFleet(t, 2)
 	name := func(i int) string { return "w" + strconv.Itoa(i) }
 
-	at := f.reducing("drained")
+	at := f.startReduce("drained")
 	f.server.MustRun("node", "drain", "-force", name(at))
-	if r := f.reduced("drained"); r.Node == f.node(name(at)).ID || r.Attempt < 2 {
+	if r := f.finishReduce("drained"); r.Node == f.node(name(at)).ID || r.Attempt < 2 {
 		t.Errorf("after the drain the reduce is %+v", r)
 	}
 	f.server.MustRun("node", "drain", "-cancel", name(at))
 
-	at = f.reducing("restarted")
+	at = f.startReduce("restarted")
 	f.Clients[at].Kill()
 	f.Clients[at].Start()
 	// A slow restart counts as a lost node. The attempts then start anew, with the inputs gathered again.
-	if r := f.reduced("restarted"); r.Attempt < 2 {
+	if r := f.finishReduce("restarted"); r.Attempt < 2 {
 		t.Errorf("after the restart the reduce is %+v", r)
 	}
 
-	at = f.reducing("lost")
+	at = f.startReduce("lost")
 	f.Clients[at].Kill()
 	harness.WaitFor(t, name(at)+" is down", func() bool { return f.node(name(at)).Status == sheaf.NodeDown })
-	if r := f.reduced("lost"); r.Node == f.node(name(at)).ID || r.Attempt < 2 {
+	if r := f.finishReduce("lost"); r.Node == f.node(name(at)).ID || r.Attempt < 2 {
 		t.Errorf("without its node the reduce is %+v", r)
 	}
 	next := func(id string) {
 		t.Helper()
-		f.server.MustRun("job", "run", "-q", "-id", id, jobspec(t, shell("next", 1, "cat $SHEAF_INPUT_SUM/sum", `
+		f.server.MustRun("job", "run", "-q", "-id", id, jobspec(t, shellJob("next", 1, "cat $SHEAF_INPUT_SUM/sum", `
   input "sum" {
     source = "job://lost/total"
     mount  = "/sum"

@@ -90,8 +90,8 @@ func TestReduce(t *testing.T) {
 		t.Errorf("the numbers come from %+v", got)
 	}
 
-	mended := filepath.Join(dir, "mended")
-	spec := jobspec(t, reduceJob("broken", 3, "[ -e "+mended+" ] || { echo no luck >&2; exit 9; }"))
+	fixed := filepath.Join(dir, "mended")
+	spec := jobspec(t, reduceJob("broken", 3, "[ -e "+fixed+" ] || { echo no luck >&2; exit 9; }"))
 	if r := a.Run("job", "run", "-id", "broken", spec); r.Code != 3 || !strings.Contains(r.Stderr+r.Stdout, "no luck") {
 		t.Errorf("a reduce that fails: exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
@@ -99,7 +99,7 @@ func TestReduce(t *testing.T) {
 	if got := read(t, dir, "broken", "outputs", "all", "numbers"); got != "0\n1\n2\n" {
 		t.Errorf("the numbers of the run whose reduce failed are %q", got)
 	}
-	write(t, mended, "")
+	write(t, fixed, "")
 	a.MustRun("job", "retry", "-failed", "broken")
 	a.MustRun("job", "wait", "broken")
 	a.MustRun("job", "results", "-o", filepath.Join(dir, "broken"), "broken")
@@ -111,7 +111,7 @@ func TestReduce(t *testing.T) {
 	}
 
 	gate := filepath.Join(dir, "gate")
-	a.MustRun("job", "run", "-detach", "-id", "stopped", jobspec(t, reduceJob("stopped", 2, waiting(gate))))
+	a.MustRun("job", "run", "-detach", "-id", "stopped", jobspec(t, reduceJob("stopped", 2, waitForFile(gate))))
 	a.WaitRun("stopped", "the reduce is at the node", func(s sheaf.RunSummary) bool {
 		return s.Status == sheaf.RunReducing && s.Reduce != nil && s.Reduce.State == sheaf.PartitionAssigned
 	})

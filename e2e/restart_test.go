@@ -18,29 +18,29 @@ import (
 // at a time wait for the gate, and the rest waits for those.
 const gatedCount, gatedFree, gatedSlots = 12, 4, 4
 
-// gated is a run in progress whose tasks are observed.
-type gated struct {
-	*witness
-	a      *harness.Agent
-	driver string
-	in     string
-	unread map[string]int32 // containers whose last output nobody could read
+// gatedRun is a run in progress whose tasks are observed.
+type gatedRun struct {
+	*openWatcher
+	agent    *harness.Agent
+	driver   string
+	inputDir string
+	unread   map[string]int32 // containers whose last output nobody could read
 }
 
 // startGated submits the run and waits until some partitions are committed and the slots are full.
-func startGated(t *testing.T, driver, config string) *gated {
+func startGated(t *testing.T, driver, config string) *gatedRun {
 	t.Helper()
-	g := &gated{a: harness.StartDev(t), driver: driver, in: t.TempDir()}
+	g := &gatedRun{agent: harness.StartDev(t), driver: driver, inputDir: t.TempDir()}
 	var files []string
 	for i := range gatedCount {
-		path := filepath.Join(g.in, strconv.Itoa(i))
+		path := filepath.Join(g.inputDir, strconv.Itoa(i))
 		write(t, path, "")
 		files = append(files, path)
 	}
 	var nodes []sheaf.Node
-	g.a.RunJSON(&nodes, "node", "list", "-json")
-	g.witness = watch(t, files...)
-	g.a.MustRun("job", "run", "-detach", "-id", "gated", jobspec(t, fmt.Sprintf(`
+	g.agent.RunJSON(&nodes, "node", "list", "-json")
+	g.openWatcher = watchOpens(t, files...)
+	g.agent.MustRun("job", "run", "-detach", "-id", "gated", jobspec(t, fmt.Sprintf(`
 job "gated" {
   count = %d
   input "in" {
@@ -65,19 +65,19 @@ job "gated" {
   retry {
     attempts = 1
   }
-}`, gatedCount, g.in, driver, config, gatedFree, nodes[0].Resources.CPU/gatedSlots)))
-	g.a.WaitRun("gated", "the first partitions are committed and the slots are full", func(s sheaf.RunSummary) bool {
+}`, gatedCount, g.inputDir, driver, config, gatedFree, nodes[0].Resources.CPU/gatedSlots)))
+	g.agent.WaitRun("gated", "the first partitions are committed and the slots are full", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == gatedFree && len(g.running()) == gatedSlots
 	})
 	return g
 }
 
-// settle waits until a restart would keep all running executions: the agent has saved them, which it does after they
+// waitCheckpoint waits until a restart would keep all running executions: the agent has saved them, which it does after they
 // have run for a while.
-func (g *gated) settle() {
+func (g *gatedRun) waitCheckpoint() {
 	g.t.Helper()
 	harness.WaitFor(g.t, "the checkpoint has all running executions", func() bool {
-		list := g.a.Checkpoint()
+		list := g.agent.Checkpoint()
 		runs, found := g.running(), 0
 		for _, x := range list {
 			if _, ok := runs[strconv.Itoa(int(x.Partition))]; ok {
@@ -101,7 +101,7 @@ func pluginPID(a *harness.Agent, driver string) int {
 			continue
 		}
 		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		if parent(pid) == a.Process().PID() {
+		if parentPID(pid) == a.Process().PID() {
 			return pid
 		}
 	}
@@ -123,8 +123,8 @@ func openPipes(a *harness.Agent, driver string) int {
 	return n
 }
 
-// parent returns the parent's PID, or 0 if the process is gone.
-func parent(pid int) int {
+// parentPID returns the parent's PID, or 0 if the process is gone.
+func parentPID(pid int) int {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0
@@ -135,34 +135,34 @@ func parent(pid int) int {
 	return ppid
 }
 
-func (g *gated) openGate() { write(g.t, filepath.Join(g.in, "gate"), "") }
+func (g *gatedRun) openGate() { write(g.t, filepath.Join(g.inputDir, "gate"), "") }
 
 // finish opens the gate, waits until the run ends, and checks what must hold whatever was killed: nothing ran twice at
 // once, committed partitions did not run again, and the result is complete.
-func (g *gated) finish(before []sheaf.Partition) []sheaf.Partition {
+func (g *gatedRun) finish(before []sheaf.Partition) []sheaf.Partition {
 	t := g.t
 	t.Helper()
 	g.openGate()
 	out := filepath.Join(t.TempDir(), "result")
-	g.a.MustRun("job", "wait", "gated")
-	g.a.MustRun("job", "results", "-o", out, "gated")
-	after := g.a.Partitions("gated")
+	g.agent.MustRun("job", "wait", "gated")
+	g.agent.MustRun("job", "results", "-o", out, "gated")
+	after := g.agent.Partitions("gated")
 	started := g.started()
 	g.check()
 	stdout := ""
 	for i, p := range after {
 		name := strconv.Itoa(i)
-		this := fmt.Sprintf("%d.%d", i, p.Attempt)
-		if got := read(t, out, "outputs", "out", name); got != this+"\n" {
+		execution := fmt.Sprintf("%d.%d", i, p.Attempt)
+		if got := read(t, out, "outputs", "out", name); got != execution+"\n" {
 			t.Errorf("partition %d, committed at attempt %d, has output %q", i, p.Attempt, got)
 		}
-		printed := "begun " + this + "\ndone " + this + "\n"
+		printed := "begun " + execution + "\ndone " + execution + "\n"
 		got := read(t, out, "partitions", name, "stdout")
 		if _, unread := g.unread[name]; got != printed && !(unread && strings.HasPrefix(printed, got)) {
 			t.Errorf("partition %d, committed at attempt %d, printed %q", i, p.Attempt, got)
 		}
-		if said := read(t, out, "partitions", name, "stderr"); got != printed && !strings.Contains(said, "may be missing") {
-			t.Errorf("partition %d lost what it printed last, and its stderr does not say so: %q", i, said)
+		if output := read(t, out, "partitions", name, "stderr"); got != printed && !strings.Contains(output, "may be missing") {
+			t.Errorf("partition %d lost what it printed last, and its stderr does not say so: %q", i, output)
 		}
 		stdout += got
 		if b := before[i]; b.State == sheaf.PartitionSucceeded &&
@@ -183,19 +183,19 @@ func (g *gated) finish(before []sheaf.Partition) []sheaf.Partition {
 }
 
 // checkReruns compares the end of the run with the processes that ran when something was killed.
-func (g *gated) checkReruns(after []sheaf.Partition, ran map[string]int32, survive bool) {
+func (g *gatedRun) checkReruns(after []sheaf.Partition, running map[string]int32, survive bool) {
 	g.t.Helper()
 	started := g.started()
 	for i, p := range after {
 		name := strconv.Itoa(i)
 		starts, losses := 1, 0
-		if _, was := ran[name]; was && !survive {
+		if _, wasRunning := running[name]; wasRunning && !survive {
 			starts, losses = 2, 1
 		}
 		if len(started[name]) != starts {
 			g.t.Errorf("partition %d was begun by %v, want %d of them", i, started[name], starts)
 		}
-		if _, was := ran[name]; was && (int(p.Attempt) != starts || p.Losses != losses) {
+		if _, wasRunning := running[name]; wasRunning && (int(p.Attempt) != starts || p.Losses != losses) {
 			g.t.Errorf("partition %d ran when its keeper was killed, and is %+v: want attempt %d and %d losses", i, p, starts, losses)
 		}
 	}
@@ -204,7 +204,7 @@ func (g *gated) checkReruns(after []sheaf.Partition, ran map[string]int32, survi
 // gatedConfigs returns the task's config for each driver.
 func gatedConfigs(t *testing.T) map[string]string {
 	t.Helper()
-	native := goBuild(t, "./testdata/gated")
+	native := buildProgram(t, "./testdata/gated")
 	program, err := os.ReadFile(native)
 	if err != nil {
 		t.Fatal(err)
@@ -213,7 +213,7 @@ func gatedConfigs(t *testing.T) map[string]string {
 		containerdtest.Image{Ref: "sheaf.test/gated:1", Files: map[string][]byte{"bin/gated": program}, Entrypoint: []string{"/bin/gated"}})
 	return map[string]string{
 		"exec":       `command = "` + native + `"`,
-		"wasm":       `module = "` + goModule(t, "./testdata/gated") + `"`,
+		"wasm":       `module = "` + buildWasm(t, "./testdata/gated") + `"`,
 		"containerd": `image = "docker-archive:` + archive + `"`,
 	}
 }
@@ -232,28 +232,28 @@ func TestKills(t *testing.T) {
 				g := startGated(t, driver, configs[driver])
 				survive := driver == "containerd"
 				if survive {
-					g.settle()
+					g.waitCheckpoint()
 				}
-				before, ran := g.a.Partitions("gated"), g.running()
-				g.killed(victim)
+				before, running := g.agent.Partitions("gated"), g.running()
+				g.killAndRestart(victim)
 				if survive {
-					g.stillRun(ran)
+					g.checkReattached(running)
 				} else {
-					g.refilled(ran)
+					g.waitReplaced(running)
 				}
-				g.checkReruns(g.finish(before), ran, survive)
+				g.checkReruns(g.finish(before), running, survive)
 			})
 		}
 	}
 }
 
-// killed kills the victim and, unless something else does, restarts it.
-func (g *gated) killed(victim string) {
+// killAndRestart kills the victim and, unless something else does, restarts it.
+func (g *gatedRun) killAndRestart(victim string) {
 	g.t.Helper()
 	switch victim {
 	case "agent":
-		g.a.Kill()
-		g.a.Start()
+		g.agent.Kill()
+		g.agent.Start()
 		return
 	case "containerd":
 		harness.Containerd.Kill()
@@ -262,22 +262,22 @@ func (g *gated) killed(victim string) {
 		}
 		return
 	}
-	pid := pluginPID(g.a, g.driver)
+	pid := pluginPID(g.agent, g.driver)
 	if pid == 0 {
 		g.t.Fatalf("the agent has no process of driver %s", g.driver)
 	}
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		g.t.Fatal(err)
 	}
-	harness.WaitFor(g.t, "the driver's process is gone", func() bool { return parent(pid) == 0 })
+	harness.WaitFor(g.t, "the driver's process is gone", func() bool { return parentPID(pid) == 0 })
 }
 
-// refilled waits until the killed executions have ended and new ones run in their place.
-func (g *gated) refilled(ran map[string]int32) {
+// waitReplaced waits until the killed executions have ended and new ones run in their place.
+func (g *gatedRun) waitReplaced(running map[string]int32) {
 	g.t.Helper()
 	harness.WaitFor(g.t, "the slots are full again", func() bool {
 		now := g.running()
-		for name, pid := range ran {
+		for name, pid := range running {
 			if now[name] == pid {
 				return false
 			}
@@ -286,13 +286,15 @@ func (g *gated) refilled(ran map[string]int32) {
 	})
 }
 
-// stillRun waits until the driver reads the containers' output again, and checks that they are still the same
+// checkReattached waits until the driver reads the containers' output again, and checks that they are still the same
 // processes.
-func (g *gated) stillRun(ran map[string]int32) {
+func (g *gatedRun) checkReattached(running map[string]int32) {
 	g.t.Helper()
-	harness.WaitFor(g.t, "the driver reads the output of the containers", func() bool { return openPipes(g.a, g.driver) >= 2*len(ran) })
+	harness.WaitFor(g.t, "the driver reads the output of the containers", func() bool {
+		return openPipes(g.agent, g.driver) >= 2*len(running)
+	})
 	now := g.running()
-	for name, pid := range ran {
+	for name, pid := range running {
 		if now[name] != pid {
 			g.t.Errorf("partition %s ran as process %d, now as %d", name, pid, now[name])
 		}
@@ -306,21 +308,21 @@ func (g *gated) stillRun(ran map[string]int32) {
 // that they print in the meantime may be lost.
 func TestEndsWhileDead(t *testing.T) {
 	g := startGated(t, "containerd", gatedConfigs(t)["containerd"])
-	g.settle()
-	before, ran := g.a.Partitions("gated"), g.running()
-	g.unread = ran
-	g.a.Kill()
+	g.waitCheckpoint()
+	before, running := g.agent.Partitions("gated"), g.running()
+	g.unread = running
+	g.agent.Kill()
 	g.openGate()
 	harness.WaitFor(t, "the containers have ended", func() bool { return len(g.running()) == 0 })
-	g.a.Start()
-	g.checkReruns(g.finish(before), ran, true)
+	g.agent.Start()
+	g.checkReruns(g.finish(before), running, true)
 }
 
 // TestKillYoungContainers: containers that had just started when the agent was killed are adopted or ended, and never
 // run next to their successors.
 func TestKillYoungContainers(t *testing.T) {
 	g := startGated(t, "containerd", gatedConfigs(t)["containerd"])
-	before := g.a.Partitions("gated")
-	g.killed("agent")
+	before := g.agent.Partitions("gated")
+	g.killAndRestart("agent")
 	g.finish(before)
 }

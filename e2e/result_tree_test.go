@@ -16,7 +16,7 @@ import (
 func TestResultTree(t *testing.T) {
 	a := harness.StartDev(t)
 	a.MustRun("job", "run", "-id", "tree",
-		jobspec(t, shell("tree", 3, `cd /out; n=$SHEAF_PARTITION_INDEX; mkdir a; echo $n | tee a/$n a.txt a-$n > a0`,
+		jobspec(t, shellJob("tree", 3, `cd /out; n=$SHEAF_PARTITION_INDEX; mkdir a; echo $n | tee a/$n a.txt a-$n > a0`,
 			"output \"out\" {\n path = \"/out\"\n merge = \"concat\"\n}\n")))
 	c, listed := a.API, ""
 	for r := (api.Read{Params: url.Values{"per_page": {"2"}}}); ; {

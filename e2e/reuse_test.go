@@ -13,7 +13,7 @@ import (
 
 // reuseJob concatenates the files of each partition to one file, named after the first. Tasks whose first file sorts
 // after `upTo` wait for the gate.
-func reuseJob(in, gate, upTo string) string {
+func reuseJob(in, gate, lastUngated string) string {
 	return fmt.Sprintf(`
 job "sums" {
   reuse = true
@@ -37,7 +37,7 @@ job "sums" {
     path = "/out"
   }
 }
-`, in, upTo, gate)
+`, in, lastUngated, gate)
 }
 
 // TestReuse: of 10,000 files, one is added, one changes and one is removed, and only the partitions concerned run. The
@@ -61,7 +61,7 @@ func TestReuse(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "result")
 		a.MustRun(append([]string{"job", "run", "-id", id, "-o", dir, spec}, args...)...)
 		result = map[string]string{"stdout": read(t, dir, "stdout")}
-		for path, text := range contents(t, filepath.Join(dir, "outputs")) {
+		for path, text := range readTree(t, filepath.Join(dir, "outputs")) {
 			rel, err := filepath.Rel(dir, path)
 			if err != nil {
 				t.Fatal(err)
@@ -74,11 +74,11 @@ func TestReuse(t *testing.T) {
 	if p.Reused < done || p.Reused+p.Succeeded != p.Total || p.Total < 80 {
 		t.Errorf("after a run that was cancelled with %d done: %+v", done, p)
 	}
-	anew, p := run("anew", "-rerun")
+	rerun, p := run("anew", "-rerun")
 	if p.Succeeded != p.Total {
 		t.Errorf("-rerun has taken something over: %+v", p)
 	}
-	if diff := same(anew, first); diff != "" {
+	if diff := diffTrees(rerun, first); diff != "" {
 		t.Errorf("beside a run from nothing:\n%s", diff)
 	}
 
@@ -95,11 +95,11 @@ func TestReuse(t *testing.T) {
 	if p.Succeeded < 1 || p.Succeeded > 6 || p.Reused+p.Succeeded != p.Total {
 		t.Errorf("one file came, one changed, one went: %+v", p)
 	}
-	anew, _ = run("anew2", "-rerun")
-	if diff := same(anew, second); diff != "" {
+	rerun, _ = run("anew2", "-rerun")
+	if diff := diffTrees(rerun, second); diff != "" {
 		t.Errorf("after the changes, beside a run from nothing:\n%s", diff)
 	}
-	if diff := same(first, second); strings.Count(diff, "\n") > 8 || diff == "" {
+	if diff := diffTrees(first, second); strings.Count(diff, "\n") > 8 || diff == "" {
 		t.Errorf("the changes lead to other changes:\n%s", diff)
 	}
 
@@ -107,7 +107,7 @@ func TestReuse(t *testing.T) {
 	if p.Reused != p.Total {
 		t.Errorf("nothing has changed: %+v", p)
 	}
-	if diff := same(second, third); diff != "" {
+	if diff := diffTrees(second, third); diff != "" {
 		t.Errorf("nothing has changed but:\n%s", diff)
 	}
 	// It takes over what ran last, the times of the files with it.
@@ -128,8 +128,8 @@ func TestReuse(t *testing.T) {
 		t.Errorf("the log of a reused partition is %q", got)
 	}
 	// A run whose outputs are reused cannot be deleted.
-	maker := string(a.Partitions("third")[0].MadeBy.Run)
-	if r := a.Run("job", "delete", maker); r.Code == 0 || !strings.Contains(r.Stderr, "taken over") {
+	producer := string(a.Partitions("third")[0].MadeBy.Run)
+	if r := a.Run("job", "delete", producer); r.Code == 0 || !strings.Contains(r.Stderr, "taken over") {
 		t.Errorf("a run that others hold is deleted: exit %d\n%s", r.Code, r.Stderr)
 	}
 }
@@ -143,7 +143,7 @@ func TestReuseOverNodes(t *testing.T) {
 	for i := range partitions * batch {
 		name, content := fmt.Sprintf("%02d", i), fmt.Sprintf("file %d\n", i)
 		write(t, filepath.Join(f.Shared, "files", name), content)
-		want[name] = digestOf(content)
+		want[name] = sha256Hex(content)
 	}
 	job := func(id string) (spec, to string) {
 		to = filepath.Join(f.Shared, "published-"+id)
@@ -177,22 +177,24 @@ job "over" {
 	}
 	spec, to := job("first")
 	f.server.MustRun("job", "run", "-detach", "-id", "first", spec)
-	harness.WaitFor(t, "both nodes have some of it", func() bool { return len(f.on("first", "w0")) > 0 && len(f.on("first", "w1")) > 0 })
+	harness.WaitFor(t, "both nodes have some of it", func() bool {
+		return len(f.partitionsOn("first", "w0")) > 0 && len(f.partitionsOn("first", "w1")) > 0
+	})
 	write(t, f.gate(), "")
 	f.server.MustRun("job", "wait", "first")
 	checkPublished(t, to, "first", want)
 
-	again := func(id string, ran int) {
+	again := func(id string, running int) {
 		t.Helper()
 		spec, to := job(id)
 		f.server.MustRun("job", "run", "-id", id, spec)
-		if p := f.server.Status(id).Partitions; p.Total != partitions || p.Succeeded != ran || p.Reused != partitions-ran {
-			t.Errorf("%s: %+v, and %d should have run", id, p, ran)
+		if p := f.server.Status(id).Partitions; p.Total != partitions || p.Succeeded != running || p.Reused != partitions-running {
+			t.Errorf("%s: %+v, and %d should have run", id, p, running)
 		}
 		checkPublished(t, to, id, want)
 	}
 	again("second", 0)
-	lost := len(f.on("first", "w0"))
+	lost := len(f.partitionsOn("first", "w0"))
 	f.Clients[0].Kill()
 	harness.WaitFor(t, "the node is given up", func() bool { return f.node("w0").Status == sheaf.NodeDown })
 	again("third", lost)
@@ -204,10 +206,10 @@ func TestReuseOfCounts(t *testing.T) {
 	a := harness.StartDev(t)
 	in := t.TempDir()
 	write(t, filepath.Join(in, "word"), "one\n")
-	said := filepath.Join(t.TempDir(), "said")
+	output := filepath.Join(t.TempDir(), "said")
 	job := func(count int, inputs string) string {
-		return jobspec(t, shell("counted", count, `echo $SHEAF_PARTITION_INDEX >> `+said+`
-[ $SHEAF_PARTITION_INDEX != 2 ] || [ -e `+said+`.may ] || exit 1
+		return jobspec(t, shellJob("counted", count, `echo $SHEAF_PARTITION_INDEX >> `+output+`
+[ $SHEAF_PARTITION_INDEX != 2 ] || [ -e `+output+`.may ] || exit 1
 echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/dev}/word 2> /dev/null)" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`,
 			`
   reuse = true
@@ -233,32 +235,32 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
 		}
 	}
 	run("first", job(5, ""), 3, 0)
-	write(t, said+".may", "")
+	write(t, output+".may", "")
 	if got := a.MustRun("job", "plan", "-diff", job(5, "")); !strings.Contains(got, "reused from run first") {
 		t.Errorf("the plan says:\n%s", got)
 	}
 	run("second", job(5, ""), 0, 4)
-	explains := func(partition, says string) {
+	checkExplain := func(partition, wantMessage string) {
 		t.Helper()
-		if got := a.MustRun("job", "explain", partition); !strings.Contains(got, says) {
+		if got := a.MustRun("job", "explain", partition); !strings.Contains(got, wantMessage) {
 			t.Errorf("%s is explained so:\n%s", partition, got)
 		}
 	}
-	explains("first/0", "not reused from an earlier run: no earlier run")
-	explains("second/2", "failed before: partition 2 of run first")
-	explains("second/1", "reused from partition 1 of run first")
+	checkExplain("first/0", "not reused from an earlier run: no earlier run")
+	checkExplain("second/2", "failed before: partition 2 of run first")
+	checkExplain("second/1", "reused from partition 1 of run first")
 	run("third", job(5, ""), 0, 5)
 	if got := a.MustRun("job", "plan", "-diff", job(6, "")); !strings.Contains(got, "changed count: it was 5") {
 		t.Errorf("the plan of one more says:\n%s", got)
 	}
 	run("more", job(6, ""), 0, 0)
-	explains("more/0", "changed count: it was 5 in run third")
+	checkExplain("more/0", "changed count: it was 5 in run third")
 	run("reads", job(6, input), 0, 0)
-	explains("reads/0", "changed task since run more: input.in.mount")
+	checkExplain("reads/0", "changed task since run more: input.in.mount")
 	run("again", job(6, input), 0, 6)
 	write(t, filepath.Join(in, "word"), "other\n")
 	run("changed", job(6, input), 0, 0)
-	explains("changed/3", "changed: /in")
+	checkExplain("changed/3", "changed: /in")
 	run("anew", job(6, input), 0, 6)
 	out := filepath.Join(t.TempDir(), "out")
 	a.MustRun("job", "results", "-o", out, "changed")
@@ -269,7 +271,7 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
 	if got := read(t, out, "outputs", "out", "4"); got != "4 of 5 \n" {
 		t.Errorf("the partition that was taken over has made %q", got)
 	}
-	if lines := strings.Fields(read(t, said)); len(lines) != 5+1+6+6+6 {
+	if lines := strings.Fields(read(t, output)); len(lines) != 5+1+6+6+6 {
 		t.Errorf("tasks ran %d times: %v", len(lines), lines)
 	}
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// ofPartition matches the prefix of a log's lines.
-var ofPartition = regexp.MustCompile(`(?m)^\d+@[0-9a-f]+\| `)
+// logPrefix matches the prefix of a log's lines.
+var logPrefix = regexp.MustCompile(`(?m)^\d+@[0-9a-f]+\| `)
 
 // TestSecrets: tasks of every driver get a secret as a variable and as a file. It appears nowhere else: in no log,
 // status or file of the agent.
@@ -57,7 +57,7 @@ job %q {
   }
 }`, name, driver, config, env))
 	}
-	native := goBuild(t, "./testdata/secrets")
+	native := buildProgram(t, "./testdata/secrets")
 	program, err := os.ReadFile(native)
 	if err != nil {
 		t.Fatal(err)
@@ -68,14 +68,14 @@ job %q {
 		Files: map[string][]byte{"bin/secrets": program}, Entrypoint: []string{"/bin/secrets"}, User: "1234:1234"})
 	configs := map[string]struct{ driver, config string }{
 		"exec":       {"exec", `command = "` + native + `"`},
-		"wasm":       {"wasm", `module = "` + goModule(t, "./testdata/secrets") + `"`},
+		"wasm":       {"wasm", `module = "` + buildWasm(t, "./testdata/secrets") + `"`},
 		"containerd": {"containerd", `image = "docker-archive:` + archive + `"`},
 		"user":       {"containerd", `image = "docker-archive:` + user + `"`},
 	}
 
-	early := a.Run("job", "run", job("exec-1", "exec", configs["exec"].config, ""))
-	if early.Code == 0 || !strings.Contains(early.Stderr, `has no secret "token"`) {
-		t.Errorf("without its secrets: exit %d, %s", early.Code, early.Stderr)
+	withoutSecrets := a.Run("job", "run", job("exec-1", "exec", configs["exec"].config, ""))
+	if withoutSecrets.Code == 0 || !strings.Contains(withoutSecrets.Stderr, `has no secret "token"`) {
+		t.Errorf("without its secrets: exit %d, %s", withoutSecrets.Code, withoutSecrets.Stderr)
 	}
 	for _, r := range []harness.Result{put("token", token, "-job", "*-1"), put("key", key),
 		put("other", "for another job", "-job", "other")} {
@@ -99,7 +99,7 @@ job %q {
 	for name, c := range configs {
 		a.MustRun("job", "run", "-id", name, job(name+"-1", c.driver, c.config, ""))
 		out, errs := a.MustRun("job", "logs", "-partition", "1", name), a.MustRun("job", "logs", "-partition", "1", "-stderr", name)
-		out, errs = ofPartition.ReplaceAllString(out, ""), ofPartition.ReplaceAllString(errs, "")
+		out, errs = logPrefix.ReplaceAllString(out, ""), logPrefix.ReplaceAllString(errs, "")
 		if out != sums+"the token is ***.\n***\n" || errs != "it failed with ***\n" {
 			t.Errorf("%s printed %q and %q", name, out, errs)
 		}
@@ -120,7 +120,7 @@ job %q {
 		!strings.Contains(gone.Stderr, `has no secret "key"`) {
 		t.Errorf("after it was deleted: exit %d, %s", gone.Code, gone.Stderr)
 	}
-	shown.WriteString(said(t, a))
+	shown.WriteString(eventsAndDebugBundle(t, a))
 	left := func() []string {
 		var all []string
 		for _, p := range []string{"/run", "/dev/shm", os.Getenv("XDG_RUNTIME_DIR")} {
@@ -164,8 +164,8 @@ job %q {
 	}
 }
 
-// said returns everything that an agent reveals about itself: its events until a secret is deleted, and a debug bundle.
-func said(t *testing.T, a *harness.Agent) string {
+// eventsAndDebugBundle returns everything that an agent reveals about itself: its events until a secret is deleted, and a debug bundle.
+func eventsAndDebugBundle(t *testing.T, a *harness.Agent) string {
 	t.Helper()
 	var all strings.Builder
 	deleted := false

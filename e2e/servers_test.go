@@ -25,13 +25,13 @@ type trio struct {
 func startTrio(t *testing.T, acl bool) *trio {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 3, Clients: 1, ClientSettings: execOnly, ACL: acl})
-	return &trio{c, c.Clients[0], jobspec(t, shell("small", 1, "echo done", ""))}
+	return &trio{c, c.Clients[0], jobspec(t, shellJob("small", 1, "echo done", ""))}
 }
 
 // peers returns the servers as one agent sees them.
-func (c *trio) peers(asked *harness.Agent) (list []api.Server) {
+func (c *trio) peers(agent *harness.Agent) (list []api.Server) {
 	c.T.Helper()
-	r := asked.Run("operator", "raft", "list-peers", "-json")
+	r := agent.Run("operator", "raft", "list-peers", "-json")
 	if r.Code != 0 {
 		return nil // no leader at the moment
 	}
@@ -41,8 +41,8 @@ func (c *trio) peers(asked *harness.Agent) (list []api.Server) {
 	return list
 }
 
-// voting waits until exactly these servers vote, one leads, and all are healthy.
-func (c *trio) voting(servers ...*harness.Agent) (ids map[*harness.Agent]string, leader *harness.Agent) {
+// waitVoters waits until exactly these servers vote, one leads, and all are healthy.
+func (c *trio) waitVoters(servers ...*harness.Agent) (ids map[*harness.Agent]string, leader *harness.Agent) {
 	c.T.Helper()
 	harness.WaitFor(c.T, fmt.Sprintf("%d servers that vote", len(servers)), func() bool {
 		ids, leader = map[*harness.Agent]string{}, nil
@@ -62,8 +62,8 @@ func (c *trio) voting(servers ...*harness.Agent) (ids map[*harness.Agent]string,
 	return ids, leader
 }
 
-// same waits until these servers have the same state.
-func (c *trio) same(servers ...*harness.Agent) {
+// waitSameState waits until these servers have the same state.
+func (c *trio) waitSameState(servers ...*harness.Agent) {
 	c.T.Helper()
 	harness.WaitFor(c.T, "one state", func() bool {
 		var first api.State
@@ -84,7 +84,7 @@ func (c *trio) mustRetry(a *harness.Agent, args ...string) {
 	c.T.Helper()
 	var last harness.Result
 	harness.WaitFor(c.T, fmt.Sprintf("agent %s succeeds", strings.Join(args, " ")), func() bool {
-		if last = a.Run(args...); last.Code != 0 && !unavailable(last) {
+		if last = a.Run(args...); last.Code != 0 && !isUnavailable(last) {
 			c.T.Fatalf("agent %s: exit %d\n%s%s\nthe agent's log:\n%s",
 				strings.Join(args, " "), last.Code, last.Stdout, last.Stderr, a.Log())
 		}
@@ -92,8 +92,8 @@ func (c *trio) mustRetry(a *harness.Agent, args ...string) {
 	})
 }
 
-// unavailable reports whether a command failed because there was no leader.
-func unavailable(r harness.Result) bool {
+// isUnavailable reports whether a command failed because there was no leader.
+func isUnavailable(r harness.Result) bool {
 	return r.Code == 1 && (strings.Contains(r.Stderr, "leader") || strings.Contains(r.Stderr, "try again") ||
 		strings.Contains(r.Stderr, "asking again is safe"))
 }
@@ -101,7 +101,7 @@ func unavailable(r harness.Result) bool {
 // TestOperatingServers performs an operator's tasks on three servers, with only the command line.
 func TestOperatingServers(t *testing.T) {
 	c := startTrio(t, false)
-	ids, leader := c.voting(c.Servers...)
+	ids, leader := c.waitVoters(c.Servers...)
 	c.mustRetry(leader, "operator", "autopilot", "set-config", "-server-stabilization-time", "0s")
 
 	// Every agent accepts requests, whichever server leads.
@@ -109,7 +109,7 @@ func TestOperatingServers(t *testing.T) {
 		harness.WaitFor(t, "the next server leads", func() bool { // on an overloaded machine, another server may be elected
 			if leader != next {
 				c.client.Run("operator", "raft", "transfer-leadership", "-id", ids[next])
-				_, leader = c.voting(c.Servers...)
+				_, leader = c.waitVoters(c.Servers...)
 			}
 			return leader == next
 		})
@@ -117,13 +117,13 @@ func TestOperatingServers(t *testing.T) {
 			c.mustRetry(a, "job", "run", "-q", "-id", fmt.Sprintf("led-%d-%d", i, j), c.job)
 		}
 	}
-	_, leader = c.voting(c.Servers...)
+	_, leader = c.waitVoters(c.Servers...)
 
 	// SIGTERM transfers leadership; an agent that gets a request in the meantime waits for the new leader.
 	leader.Stop()
 	c.mustRetry(c.client, "job", "run", "-q", "-id", "handed-on", c.job)
 	leader.Start()
-	_, leader = c.voting(c.Servers...)
+	_, leader = c.waitVoters(c.Servers...)
 
 	// A saved state can be restored.
 	saved := filepath.Join(t.TempDir(), "state.snap")
@@ -149,62 +149,62 @@ func TestOperatingServers(t *testing.T) {
 	}
 	c.mustRetry(c.client, "job", "status", "handed-on")
 	c.mustRetry(c.client, "job", "run", "-q", "-id", "restored", c.job)
-	c.same(c.Servers...)
+	c.waitSameState(c.Servers...)
 
 	// A damaged store: its server prints the command to run, and afterwards rejoins the other two.
-	ids, leader = c.voting(c.Servers...)
-	hurt := c.Servers[0]
-	if hurt == leader {
-		hurt = c.Servers[1]
+	ids, leader = c.waitVoters(c.Servers...)
+	corrupted := c.Servers[0]
+	if corrupted == leader {
+		corrupted = c.Servers[1]
 	}
-	hurt.Kill()
-	log := filepath.Join(hurt.DataDir, "server", "raft", "log.db")
+	corrupted.Kill()
+	log := filepath.Join(corrupted.DataDir, "server", "raft", "log.db")
 	b := []byte(read(t, log))
 	b[40] ^= 1 // in the first page, which is read at each start
 	if err := os.WriteFile(log, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	hurt.Spawn()
-	if _, err := harness.Call(hurt.Process().WaitReady); err == nil || hurt.Running() {
+	corrupted.Spawn()
+	if _, err := harness.Call(corrupted.Process().WaitReady); err == nil || corrupted.Running() {
 		t.Fatalf("got error %v, want the server to exit because of its corrupt log", err)
 	}
-	said := regexp.MustCompile("run `agent (operator raft reset [^`]*)`").FindStringSubmatch(hurt.Log())
-	if said == nil || !strings.Contains(hurt.Log(), log) {
-		t.Fatalf("the damage is told as\n%s", hurt.Log())
+	output := regexp.MustCompile("run `agent (operator raft reset [^`]*)`").FindStringSubmatch(corrupted.Log())
+	if output == nil || !strings.Contains(corrupted.Log(), log) {
+		t.Fatalf("the damage is told as\n%s", corrupted.Log())
 	}
-	if r := harness.Run(strings.Fields(said[1])...); r.Code != 0 {
-		t.Fatalf("agent %s: exit %d\n%s", said[1], r.Code, r.Stderr)
+	if r := harness.Run(strings.Fields(output[1])...); r.Code != 0 {
+		t.Fatalf("agent %s: exit %d\n%s", output[1], r.Code, r.Stderr)
 	}
-	hurt.Start()
-	now, leader := c.voting(c.Servers...)
-	if now[hurt] == ids[hurt] {
+	corrupted.Start()
+	now, leader := c.waitVoters(c.Servers...)
+	if now[corrupted] == ids[corrupted] {
 		t.Error("the server that forgot came back under its old ID")
 	}
-	c.same(c.Servers...)
+	c.waitSameState(c.Servers...)
 
 	// A server leaves, and returns.
-	away := c.Servers[2]
+	leaver := c.Servers[2]
 	harness.WaitFor(t, "a server leaves", func() bool {
-		return !away.Running() || away.Run("server", "leave").Code == 0 // its response may be lost
+		return !leaver.Running() || leaver.Run("server", "leave").Code == 0 // its response may be lost
 	})
-	if code := away.Process().State().ExitCode(); code != 0 {
-		t.Errorf("having left, the agent exits with %d:\n%s", code, away.Log())
+	if code := leaver.Process().State().ExitCode(); code != 0 {
+		t.Errorf("having left, the agent exits with %d:\n%s", code, leaver.Log())
 	}
-	c.voting(c.Servers[:2]...)
-	away.Start()
-	ids, leader = c.voting(c.Servers...)
+	c.waitVoters(c.Servers[:2]...)
+	leaver.Start()
+	ids, leader = c.waitVoters(c.Servers...)
 
 	// A lost quorum: writes fail, stale reads succeed, and the remaining server becomes a new cluster.
 	left := c.Servers[0]
 	for _, s := range c.Servers[1:] {
 		s.Kill()
 	}
-	began := time.Now()
+	start := time.Now()
 	// At first, the connection to the old leader may just break.
 	harness.WaitFor(t, "a job is refused for want of a quorum", func() bool {
 		r := left.Run("job", "run", "-detach", "-id", "lost", c.job)
 		if r.Code == 0 {
-			t.Fatalf("without a quorum a job is taken after %v", time.Since(began))
+			t.Fatalf("without a quorum a job is taken after %v", time.Since(start))
 		}
 		return strings.Contains(r.Stderr, "leader") || strings.Contains(r.Stderr, "agree")
 	})
@@ -214,7 +214,7 @@ func TestOperatingServers(t *testing.T) {
 	}
 	left.Stop()
 	peer := ""
-	for _, p := range c.recorded(left) {
+	for _, p := range c.storedPeers(left) {
 		if p.ID == ids[left] {
 			peer = p.ID + "=" + p.Address
 		}
@@ -226,13 +226,13 @@ func TestOperatingServers(t *testing.T) {
 		t.Fatalf("recover: exit %d, %s", r.Code, r.Stderr)
 	}
 	left.Start()
-	c.voting(left)
+	c.waitVoters(left)
 	left.MustRun("job", "status", "restored")
 	left.MustRun("job", "run", "-q", "-id", "recovered", c.job)
 }
 
-// recorded returns the servers listed in a server's data directory.
-func (c *trio) recorded(a *harness.Agent) (list []struct{ ID, Address string }) {
+// storedPeers returns the servers listed in a server's data directory.
+func (c *trio) storedPeers(a *harness.Agent) (list []struct{ ID, Address string }) {
 	c.T.Helper()
 	if err := json.Unmarshal([]byte(read(c.T, a.DataDir, "server", "raft", "servers.json")), &list); err != nil {
 		c.T.Fatal(err)

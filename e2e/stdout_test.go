@@ -14,15 +14,15 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestPrinted: 100 MB of stdout from one partition and 70,000 files from another arrive byte for byte. If a stderr
+// TestLargeLogs: 100 MB of stdout from one partition and 70,000 files from another arrive byte for byte. If a stderr
 // exceeds the limit, the status, a warning and the manifest say how much is missing.
-func TestPrinted(t *testing.T) {
+func TestLargeLogs(t *testing.T) {
 	const lines, files, stderr = 6_250_000, 70_000, 12 << 20 // a line has 16 bytes
 	a := harness.StartDev(t)
 	out := filepath.Join(t.TempDir(), "result")
 	script := fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = 0 ]; then seq -f %%015.0f %d; head -c %d /dev/zero >&2
         else cd $SHEAF_OUTPUT_OUT; seq 1 %d | split -l 1 -a 4 - f; fi`, lines, stderr, files)
-	r := a.Run("job", "run", "-id", "printed", "-o", out, jobspec(t, shell("printed", 2, script, outBlock)))
+	r := a.Run("job", "run", "-id", "printed", "-o", out, jobspec(t, shellJob("printed", 2, script, outBlock)))
 	if r.Code != 0 {
 		t.Fatalf("exit %d\n%s", r.Code, r.Stderr)
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// tableTexts are fields of a table that are hard to cut: some have newlines, or look like the end of a record.
-var tableTexts = []string{"short", "with, comma", `said ""yes""`, "two lines,\nand 7",
+// tableFields are fields of a table that are hard to cut: some have newlines, or look like the end of a record.
+var tableFields = []string{"short", "with, comma", `said ""yes""`, "two lines,\nand 7",
 	"a much longer text that fills the row, as descriptions do", ""}
 
 // writeTable writes a table of about size bytes, plain or compressed in parts of 1 MiB. It returns the number of rows
@@ -53,7 +53,7 @@ func writeTable(to io.Writer, suffix string, size int64) (rows, sum int64, err e
 		random ^= random << 17
 		amount := int64(random>>20) % 1_000_000
 		before := part.Len()
-		fmt.Fprintf(&part, "%d,\"%s\",%d\n", rows, tableTexts[random%uint64(len(tableTexts))], amount)
+		fmt.Fprintf(&part, "%d,\"%s\",%d\n", rows, tableFields[random%uint64(len(tableFields))], amount)
 		written += int64(part.Len() - before)
 		if sum += amount; part.Len() >= 1<<20 {
 			if err := flush(); err != nil {
@@ -68,14 +68,14 @@ func writeTable(to io.Writer, suffix string, size int64) (rows, sum int64, err e
 // once to cut it and once for the tasks. SHEAF_TABLE_MIB sets its size, and adds compressed tables.
 func TestHugeTable(t *testing.T) {
 	size, piece, suffixes := int64(6), "1MiB", []string{""}
-	if set := os.Getenv("SHEAF_TABLE_MIB"); set != "" {
+	if value := os.Getenv("SHEAF_TABLE_MIB"); value != "" {
 		var err error
-		if size, err = strconv.ParseInt(set, 10, 64); err != nil {
+		if size, err = strconv.ParseInt(value, 10, 64); err != nil {
 			t.Fatal(err)
 		}
 		piece, suffixes = "64MiB", []string{"", ".gz", ".zst"}
 	}
-	g := startGateway(t, "data")
+	g := startS3Gateway(t, "data")
 	var requested atomic.Int64 // bytes of objects
 	service := g.proxy(t, func(_ http.ResponseWriter, r *http.Request) bool {
 		var from, to int64
@@ -151,11 +151,11 @@ func TestHugeTable(t *testing.T) {
 					source, suffix, len(lines), gotRows, gotSum, rows, sum)
 			}
 			// Each piece also reads the beginning of the table, for the header.
-			if most := 2*object.Size + int64(len(lines))*(1<<20); requested.Load() > most {
+			if limit := 2*object.Size + int64(len(lines))*(1<<20); requested.Load() > limit {
 				t.Errorf("%s%s: %d bytes were requested of an object of %d", source, suffix, requested.Load(), object.Size)
 			}
 			t.Logf("%s%s: %d bytes, %d pieces, %d bytes requested, %s",
-				source, suffix, object.Size, len(lines), requested.Load(), peak(t, a))
+				source, suffix, object.Size, len(lines), requested.Load(), peakMemory(t, a))
 		}
 		if err := os.Remove(filepath.Join(dir, "table.csv"+suffix)); err != nil {
 			t.Fatal(err)
@@ -163,8 +163,8 @@ func TestHugeTable(t *testing.T) {
 	}
 }
 
-// peak returns the most memory that an agent has used.
-func peak(t *testing.T, a *harness.Agent) string {
+// peakMemory returns the most memory that an agent has used.
+func peakMemory(t *testing.T, a *harness.Agent) string {
 	t.Helper()
 	for line := range strings.Lines(read(t, "/proc", strconv.Itoa(a.Process().PID()), "status")) {
 		if strings.HasPrefix(line, "VmHWM") {

@@ -22,7 +22,7 @@ import (
 func TestTaskFiles(t *testing.T) {
 	in, site, data := t.TempDir(), t.TempDir(), t.TempDir()
 	write(t, filepath.Join(in, "word"), "a word\n")
-	module := []byte(read(t, goModule(t, "./testdata/copier")))
+	module := []byte(read(t, buildWasm(t, "./testdata/copier")))
 	image := []byte(read(t, containerdtest.DockerArchive(t, containerdtest.Busybox(t))))
 	backend := s3mem.New()
 	if err := backend.CreateBucket("data"); err != nil {
@@ -39,7 +39,7 @@ func TestTaskFiles(t *testing.T) {
 	}
 	bucket := httptest.NewServer(gofakes3.New(backend).Server())
 	t.Cleanup(bucket.Close)
-	web, ca := website(t, site)
+	web, ca := startFlakyWebServer(t, site)
 	header := filepath.Join(t.TempDir(), "header")
 	write(t, header, "Authorization: Bearer t0ken\n")
 	packed := filepath.Join(data, "site.car")
@@ -61,7 +61,7 @@ func TestTaskFiles(t *testing.T) {
   }
   ipfs {
     gateways = [%q]
-  }`, in, data, bucket.URL, ca, header, blockGateway(t, packed)))
+  }`, in, data, bucket.URL, ca, header, startIPFSGateway(t, packed)))
 	job := func(driver, config string) string {
 		return jobspec(t, fmt.Sprintf(`job "copy" {
   input "in" {

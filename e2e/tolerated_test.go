@@ -13,8 +13,9 @@ import (
 // A result without its tolerated partitions looked complete where it was published, and two jobs downstream.
 func TestToleratedFailuresAreReportedDownstream(t *testing.T) {
 	a, to := harness.StartDev(t), t.TempDir()
-	a.MustRun("job", "run", "-id", "first", jobspec(t, shell("first", 3, "echo x > $SHEAF_OUTPUT_OUT/all; test $SHEAF_PARTITION_INDEX != 1",
-		fmt.Sprintf(`
+	a.MustRun("job", "run", "-id", "first",
+		jobspec(t, shellJob("first", 3, "echo x > $SHEAF_OUTPUT_OUT/all; test $SHEAF_PARTITION_INDEX != 1",
+			fmt.Sprintf(`
   retry { attempts = 1 }
   failure { tolerate = 1 }
   output "out" {

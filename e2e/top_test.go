@@ -35,7 +35,7 @@ func TestTop(t *testing.T) {
 	}
 	tmux("new-session", "-d", "-x", "80", "-y", "24", fmt.Sprintf(`%q top; echo "exit code $?"; cat`, harness.Binary))
 	defer tmux("kill-server")
-	shows := func(want string, keys ...string) {
+	waitScreen := func(want string, keys ...string) {
 		t.Helper()
 		if len(keys) > 0 {
 			tmux(append([]string{"send-keys"}, keys...)...)
@@ -47,25 +47,25 @@ func TestTop(t *testing.T) {
 			return strings.Contains(screen, want)
 		})
 	}
-	shows("> working")
+	waitScreen("> working")
 	a.MustRun("job", "run", "-id", "later", "-q", "--", "true")
-	shows("3 runs")
-	shows("> broken", "j") // the cursor stayed with its run
-	shows("1 of 3 runs: failed", "f")
-	shows("1 × partition 1: exit code 3", "Enter")
-	shows("stderr\n\nno \\x1b[2Jgood", "Enter")
-	shows("fine", "e")
-	shows("1 × partition 1", "Escape")
-	shows("1 of 3 runs: failed", "Escape")
-	shows("1 of 3 runs: wor", "f", "/", "worq", "BSpace", "Enter")
-	shows("malformed filter", "/", " ==", "Enter")
-	shows("later", "Escape")
-	shows("Esc back", "n")
-	shows("1 node")
+	waitScreen("3 runs")
+	waitScreen("> broken", "j") // the cursor stayed with its run
+	waitScreen("1 of 3 runs: failed", "f")
+	waitScreen("1 × partition 1: exit code 3", "Enter")
+	waitScreen("stderr\n\nno \\x1b[2Jgood", "Enter")
+	waitScreen("fine", "e")
+	waitScreen("1 × partition 1", "Escape")
+	waitScreen("1 of 3 runs: failed", "Escape")
+	waitScreen("1 of 3 runs: wor", "f", "/", "worq", "BSpace", "Enter")
+	waitScreen("malformed filter", "/", " ==", "Enter")
+	waitScreen("later", "Escape")
+	waitScreen("Esc back", "n")
+	waitScreen("1 node")
 	tmux("resize-window", "-x", "10", "-y", "2")
-	shows("Esc back", "j")
+	waitScreen("Esc back", "j")
 	tmux("resize-window", "-x", "80", "-y", "24")
 	a.Stop()
-	shows("not updated since")
-	shows("exit code 0", "q")
+	waitScreen("not updated since")
+	waitScreen("exit code 0", "q")
 }

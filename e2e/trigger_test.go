@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// triggered returns a job that copies its input file by file, and starts when that changes.
-func triggered(name, source, split string) string {
+// triggeredJob returns a job that copies its input file by file, and starts when that changes.
+func triggeredJob(name, source, split string) string {
 	return fmt.Sprintf(`
 job %q {
   reuse = true
@@ -45,9 +45,9 @@ job %q {
 // job matches, and a new result with the same files start nothing.
 func TestChainOfTriggers(t *testing.T) {
 	const objects = 8
-	each := "\n  split {\n    glob = \"/*.txt\"\n  }"
+	outputMiB := "\n  split {\n    glob = \"/*.txt\"\n  }"
 	names := []string{"thumbs", "index", "report"}
-	g := startGateway(t, "photos")
+	g := startS3Gateway(t, "photos")
 	put := func(name, content string) {
 		t.Helper()
 		if _, err := g.client(t).PutObject(t.Context(), "photos", name, strings.NewReader(content), int64(len(content)),
@@ -58,15 +58,15 @@ func TestChainOfTriggers(t *testing.T) {
 	for i := range objects {
 		put(fmt.Sprintf("%d.txt", i), fmt.Sprintf("photo %d\n", i))
 	}
-	a := startCombined(t, execOnly, buckets(t, g.url.String()))
+	a := startCombined(t, execOnly, s3Block(t, g.url.String()))
 	// The last jobs come first: they wait for results.
-	a.MustRun("job", "run", jobspec(t, triggered("report", "job://index/out", "")))
-	a.MustRun("job", "run", jobspec(t, triggered("index", "job://thumbs/out", each)))
-	if r := a.Run("job", "run", jobspec(t, triggered("thumbs", "job://report/out", each))); r.Code != 2 ||
+	a.MustRun("job", "run", jobspec(t, triggeredJob("report", "job://index/out", "")))
+	a.MustRun("job", "run", jobspec(t, triggeredJob("index", "job://thumbs/out", outputMiB)))
+	if r := a.Run("job", "run", jobspec(t, triggeredJob("thumbs", "job://report/out", outputMiB))); r.Code != 2 ||
 		!strings.Contains(r.Stderr, "start each other without end") {
 		t.Errorf("a circle: exit %d\n%s", r.Code, r.Stderr)
 	}
-	a.MustRun("job", "run", jobspec(t, triggered("thumbs", "s3://photos/", each)))
+	a.MustRun("job", "run", jobspec(t, triggeredJob("thumbs", "s3://photos/", outputMiB)))
 
 	runs := func() map[string][]sheaf.RunStub {
 		t.Helper()
@@ -105,16 +105,16 @@ func TestChainOfTriggers(t *testing.T) {
 
 	put("notes.md", "no photo")
 	put("3.txt", "another photo\n") // the same content again
-	looked := time.Now()
+	polledAt := time.Now()
 	harness.WaitFor(t, "the leader has looked at the bucket again", func() bool {
 		x, err := a.API.Standing(t.Context(), "", "thumbs")
-		return err == nil && x.Watch != nil && x.Watch.Looked != nil && x.Watch.Looked.After(looked)
+		return err == nil && x.Watch != nil && x.Watch.Looked != nil && x.Watch.Looked.After(polledAt)
 	})
-	looked = time.Now()
+	polledAt = time.Now()
 	a.MustRun("standing", "start", "thumbs") // a new result with the same files
 	harness.WaitFor(t, "the next job has looked at the new result", func() bool {
 		x, err := a.API.Standing(t.Context(), "", "index")
-		return err == nil && x.Watch != nil && x.Watch.Looked != nil && x.Watch.Looked.After(looked)
+		return err == nil && x.Watch != nil && x.Watch.Looked != nil && x.Watch.Looked.After(polledAt)
 	})
 	of := runs()
 	if len(of["thumbs"]) != 3 || len(of["index"]) != 2 || len(of["report"]) != 2 {

@@ -14,7 +14,7 @@ import (
 // TestVersionsOfObjects: in a versioned bucket, objects that are overwritten or deleted between the split and the tasks
 // are read as they were listed. A job may also name a version of an object.
 func TestVersionsOfObjects(t *testing.T) {
-	g := startGatewayWith(t, []string{"--versioning-dir", t.TempDir()}, "data", "results")
+	g := startS3GatewayWith(t, []string{"--versioning-dir", t.TempDir()}, "data", "results")
 	c := g.client(t)
 	if err := c.EnableVersioning(t.Context(), "data"); err != nil {
 		t.Fatal(err)
@@ -33,8 +33,8 @@ func TestVersionsOfObjects(t *testing.T) {
 		return false
 	})
 	t.Cleanup(release) // before the proxy closes
-	a := startCombined(t, execOnly, buckets(t, endpoint))
-	copier := `command = "` + goBuild(t, "./testdata/copier") + `"`
+	a := startCombined(t, execOnly, s3Block(t, endpoint))
+	copier := `command = "` + buildProgram(t, "./testdata/copier") + `"`
 	a.MustRun("job", "run", "-detach", "-id", "listed", jobspec(t, copyJob("exec", copier, 7, "")))
 	<-reading
 	for i := range n {

@@ -17,27 +17,27 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// website serves a directory over TLS. Every seventh request fails and every eleventh is cut off, but never three times
+// startFlakyWebServer serves a directory over TLS. Every seventh request fails and every eleventh is cut off, but never three times
 // in a row for the same file, because the number of attempts is limited.
-func website(t *testing.T, dir string) (url, ca string) {
+func startFlakyWebServer(t *testing.T, dir string) (url, ca string) {
 	t.Helper()
 	files := http.FileServer(http.Dir(dir))
 	var mu sync.Mutex
 	requests, failed := 0, map[string]int{} // in a row, by path
-	fails := func(path string) (refused, cut bool) {
+	fails := func(path string) (rejected, cut bool) {
 		mu.Lock()
 		defer mu.Unlock()
 		requests++
-		refused, cut = requests%7 == 0, requests%11 == 0
-		if failed[path]++; !refused && !cut || failed[path] > 2 {
+		rejected, cut = requests%7 == 0, requests%11 == 0
+		if failed[path]++; !rejected && !cut || failed[path] > 2 {
 			failed[path] = 0
 			return false, false
 		}
-		return refused, cut
+		return rejected, cut
 	}
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch refused, cut := fails(r.URL.Path); {
-		case refused:
+		switch rejected, cut := fails(r.URL.Path); {
+		case rejected:
 			w.WriteHeader(http.StatusServiceUnavailable)
 		case cut:
 			panic(http.ErrAbortHandler)
@@ -84,7 +84,7 @@ func TestWeb(t *testing.T) {
 	write(t, filepath.Join(dir, "all.tar.zst"), packed.String())
 	write(t, filepath.Join(dir, "list"), list.String())
 	write(t, filepath.Join(dir, "one.txt"), want.String())
-	site, ca := website(t, dir)
+	site, ca := startFlakyWebServer(t, dir)
 	header := filepath.Join(t.TempDir(), "header")
 	write(t, header, "Authorization: Bearer t0ken\n")
 	a := startCombined(t, execOnly, fmt.Sprintf(`  https "127.0.0.1" {
@@ -130,13 +130,13 @@ func TestWeb(t *testing.T) {
 	if r := a.Run("job", "run", wrong); r.Code != 3 || !strings.Contains(r.Stderr, hex.EncodeToString(sum[:])) {
 		t.Errorf("a file of another digest: exit %d, %s", r.Code, r.Stderr)
 	}
-	for source, says := range map[string]string{
+	for source, wantMessage := range map[string]string{
 		site + "/nothing":                        "404",
 		site + "/one.txt#unpack":                 "not an archive",
 		"https://localhost" + site[17:] + "/one": "private",
 	} {
 		r := a.Run("input", "preview", job(source, "/*"))
-		if r.Code == 0 || !strings.Contains(r.Stderr, says) {
+		if r.Code == 0 || !strings.Contains(r.Stderr, wantMessage) {
 			t.Errorf("%s: exit %d, %s", source, r.Code, r.Stderr)
 		}
 	}

@@ -44,9 +44,10 @@ func TestSmoke(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	b := &bench{agent: agent, scale: smokeScale, out: &out, keep: filepath.Join(dir, "profiles"), plot: filepath.Join(dir, "plot.svg")}
+	b := &bench{binary: agent, scale: smokeScale, out: &out, profileDir: filepath.Join(dir, "profiles"),
+		plot: filepath.Join(dir, "plot.svg")}
 	results := filepath.Join(dir, "results.json")
-	if _, err := b.all(t.Context(), strings.Join(smokeParts(t), ","), state, results); err != nil {
+	if _, err := b.run(t.Context(), strings.Join(smokeParts(t), ","), state, results); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	text, err := os.ReadFile(results)
@@ -59,21 +60,21 @@ func TestSmoke(t *testing.T) {
 	}
 	for key, p := range r.Promises {
 		// With so little work, the difference of two measurements may be zero or negative.
-		some := p.Value > 0 || slices.Contains([]string{"P7.memory", "P11.waiting", "P14", "P14.server", "P19"}, key)
-		if !some || math.IsNaN(p.Value) || math.IsInf(p.Value, 0) || p.Target <= 0 {
+		positive := p.Value > 0 || slices.Contains([]string{"P7.memory", "P11.waiting", "P14", "P14.server", "P19"}, key)
+		if !positive || math.IsNaN(p.Value) || math.IsInf(p.Value, 0) || p.Target <= 0 {
 			t.Errorf("%s: %+v, want a value and a target", key, p)
 		}
 	}
 	checkPromises(t, r)
-	if drawn, err := os.ReadFile(b.plot); err != nil || !bytes.Contains(drawn, []byte(seriesMock)) ||
-		!bytes.Contains(drawn, []byte(seriesServer)) {
-		t.Errorf("the plot: %v, %s", err, drawn)
+	if svg, err := os.ReadFile(b.plot); err != nil || !bytes.Contains(svg, []byte(seriesMock)) ||
+		!bytes.Contains(svg, []byte(seriesServer)) {
+		t.Errorf("the plot: %v, %s", err, svg)
 	}
 	seen := map[string]Figure{}
 	for _, f := range r.Figures {
-		seen[f.What] = f
+		seen[f.Name] = f
 	}
-	for what, detail := range map[string]string{
+	for name, detail := range map[string]string{
 		"agent dev until ready":                                     "",
 		"one no-op from submission to seen commit, median":          "2 runs",
 		"no-op WASM partitions of one run, one agent":               "200 partitions",
@@ -85,26 +86,26 @@ func TestSmoke(t *testing.T) {
 		"20 waiting runs when a node comes":                         "",
 		"2000 files on disk split, median":                          "",
 	} {
-		f, ok := seen[what]
+		f, ok := seen[name]
 		if !ok || f.Value <= 0 || !strings.Contains(f.Detail, detail) {
-			t.Errorf("%q: %+v, want a value and %q in its detail", what, f, detail)
+			t.Errorf("%q: %+v, want a value and %q in its detail", name, f, detail)
 		}
-		if !strings.Contains(out.String(), what) {
-			t.Errorf("%q is not in the table", what)
+		if !strings.Contains(out.String(), name) {
+			t.Errorf("%q is not in the table", name)
 		}
 	}
 	if left, err := os.ReadDir(state); err != nil || len(left) > 0 {
 		t.Errorf("%s holds %v afterwards (%v)", state, left, err)
 	}
 	for _, p := range []string{"wasm", "server", "client"} {
-		if info, err := os.Stat(filepath.Join(b.keep, p+".prof")); err != nil || info.Size() == 0 {
+		if info, err := os.Stat(filepath.Join(b.profileDir, p+".prof")); err != nil || info.Size() == 0 {
 			t.Errorf("the profile of %s: %v, %v", p, info, err)
 		}
 	}
 }
 
-// named returns the parts that a target of the GNUmakefile runs.
-func named(t *testing.T, target string) []string {
+// makeTargetParts returns the parts that a target of the GNUmakefile runs.
+func makeTargetParts(t *testing.T, target string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "GNUmakefile"))
 	if err != nil {
@@ -122,8 +123,8 @@ func named(t *testing.T, target string) []string {
 // smokeParts returns all parts that the targets run, except those that take long at any scale: the benchmarks of other
 // packages, and the peers.
 func smokeParts(t *testing.T) []string {
-	return slices.DeleteFunc(append(named(t, "bench"), named(t, "bench-scale")...), func(name string) bool {
-		return name == "peers" || slices.ContainsFunc(units, func(u unit) bool { return u.part == name })
+	return slices.DeleteFunc(append(makeTargetParts(t, "bench"), makeTargetParts(t, "bench-scale")...), func(name string) bool {
+		return name == "peers" || slices.ContainsFunc(packageBenchmarks, func(u packageBenchmark) bool { return u.part == name })
 	})
 }
 
@@ -131,14 +132,14 @@ func smokeParts(t *testing.T) []string {
 // measurements and other packages' benchmarks.
 func checkPromises(t *testing.T, r Results) {
 	t.Helper()
-	kept := map[string]bool{}
+	covered := map[string]bool{}
 	for key := range r.Promises {
-		kept[key] = true
+		covered[key] = true
 	}
-	for _, part := range append(named(t, "bench"), named(t, "bench-scale")...) {
-		for _, u := range units {
+	for _, part := range append(makeTargetParts(t, "bench"), makeTargetParts(t, "bench-scale")...) {
+		for _, u := range packageBenchmarks {
 			if u.part == part {
-				kept[u.key] = true
+				covered[u.key] = true
 			}
 		}
 	}
@@ -147,21 +148,22 @@ func checkPromises(t *testing.T, r Results) {
 		if key == "P14" { // a run this small ends before the client uses measurable CPU time
 			key = "P14.server"
 		}
-		if !kept[key] {
+		if !covered[key] {
 			t.Errorf("nothing that make bench and make bench-scale run has a figure for %s", key)
 		}
 	}
 }
 
-// TestMetrics parses the output of benchmarks, and checks that every benchmark used exists in the sources.
-func TestMetrics(t *testing.T) {
-	got := metrics("./x", []byte("goos: linux\nBenchmarkA/cp_-rl-2 \t 5\t 1500000 ns/op\nBenchmarkB-16 7 2.5 stage-ms 30 ns/op\nPASS\n"))
+// TestParseMetrics parses the output of benchmarks, and checks that every benchmark used exists in the sources.
+func TestParseMetrics(t *testing.T) {
+	got := parseMetrics("./x",
+		[]byte("goos: linux\nBenchmarkA/cp_-rl-2 \t 5\t 1500000 ns/op\nBenchmarkB-16 7 2.5 stage-ms 30 ns/op\nPASS\n"))
 	want := map[metric]float64{{"./x", "BenchmarkA/cp_-rl", "ns/op"}: 1500000, {"./x", "BenchmarkB", "stage-ms"}: 2.5,
 		{"./x", "BenchmarkB", "ns/op"}: 30}
 	if !maps.Equal(got, want) {
 		t.Errorf("metrics %v, want %v", got, want)
 	}
-	for _, u := range units {
+	for _, u := range packageBenchmarks {
 		for _, m := range []metric{u.measured, u.limit} {
 			if m == (metric{}) {
 				continue
@@ -229,28 +231,28 @@ func TestMet(t *testing.T) {
 	}
 }
 
-// TestWhole rejects figures of runs that left work undone.
-func TestWhole(t *testing.T) {
+// TestCheckComplete rejects figures of runs that left work undone.
+func TestCheckComplete(t *testing.T) {
 	good := sheaf.RunSummary{RunStub: sheaf.RunStub{Status: sheaf.RunSucceeded, Partitions: sheaf.PartitionCounts{Total: 5, Succeeded: 5}}}
-	if err := whole(good, 5); err != nil {
+	if err := checkComplete(good, 5); err != nil {
 		t.Error(err)
 	}
 	fewer, failed := good, good
 	fewer.Partitions.Succeeded = 4
 	failed.Status = sheaf.RunFailed
 	for _, s := range []sheaf.RunSummary{fewer, failed} {
-		if whole(s, 5) == nil {
+		if checkComplete(s, 5) == nil {
 			t.Errorf("%+v counts as whole", s)
 		}
 	}
-	if whole(good, 6) == nil {
+	if checkComplete(good, 6) == nil {
 		t.Error("a run of 5 counts as one of 6")
 	}
 }
 
-func TestAmount(t *testing.T) {
+func TestFormatAmount(t *testing.T) {
 	for v, want := range map[float64]string{1234567: "1,234,567 /s", 123: "123 /s", 12.34: "12.3 /s", -1234: "-1,234 /s", -123: "-123 /s"} {
-		if got := amount(v, "/s"); got != want {
+		if got := formatAmount(v, "/s"); got != want {
 			t.Errorf("amount(%v) = %q, want %q", v, got, want)
 		}
 	}

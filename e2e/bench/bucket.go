@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	bucketName = "bench"
-	bucketDir  = 1000 // objects per prefix
-	bucketPage = 1000 // maximum keys in a page of a listing, as in S3
+	bucketName    = "bench"
+	objectsPerDir = 1000 // objects per prefix
+	maxKeys       = 1000 // maximum keys in a page of a listing, as in S3
 )
 
 // bucket is an S3 service with one bucket of n objects, which it computes instead of storing.
 type bucket struct {
 	*httptest.Server
-	n    int
-	full bool          // each object contains its key; otherwise it is empty
-	away time.Duration // time that each answer takes
+	n           int
+	withContent bool          // each object contains its key; otherwise it is empty
+	latency     time.Duration // time that each answer takes
 }
 
 func newBucket(n int) *bucket {
@@ -34,9 +34,9 @@ func newBucket(n int) *bucket {
 	return b
 }
 
-// newFarBucket returns a bucket of objects that contain their keys, whose service takes a while to answer.
-func newFarBucket(n int, away time.Duration) *bucket {
-	b := &bucket{n: n, full: true, away: away}
+// newSlowBucket returns a bucket of objects that contain their keys, whose service takes a while to answer.
+func newSlowBucket(n int, latency time.Duration) *bucket {
+	b := &bucket{n: n, withContent: true, latency: latency}
 	b.Server = httptest.NewServer(b)
 	return b
 }
@@ -49,7 +49,7 @@ func (b *bucket) config() string {
 }
 
 // key returns the key of object i. Keys are in ascending order.
-func (*bucket) key(i int) string { return fmt.Sprintf("in/%04d/%09d.bin", i/bucketDir, i) }
+func (*bucket) key(i int) string { return fmt.Sprintf("in/%04d/%09d.bin", i/objectsPerDir, i) }
 
 // etag returns an MD5 like the ETags of small S3 objects, but of the key.
 func (*bucket) etag(key string) string {
@@ -59,7 +59,7 @@ func (*bucket) etag(key string) string {
 
 // content returns the content of an object.
 func (b *bucket) content(key string) string {
-	if b.full {
+	if b.withContent {
 		return key
 	}
 	return ""
@@ -67,7 +67,7 @@ func (b *bucket) content(key string) string {
 
 // ServeHTTP lists the bucket, or sends an object or its headers.
 func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !delayResponse(r, b.away) {
+	if !delayResponse(r, b.latency) {
 		return
 	}
 	key, ok := strings.CutPrefix(r.URL.Path, "/"+bucketName+"/")
@@ -77,7 +77,7 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case key == "":
 		b.list(w, r)
 	default:
-		i := b.from(key)
+		i := b.lowerBound(key)
 		if i == b.n || b.key(i) != key {
 			w.WriteHeader(http.StatusNotFound)
 			return
@@ -95,29 +95,29 @@ func delayResponse(r *http.Request, latency time.Duration) bool {
 // bucketTime is the modification time of all objects.
 var bucketTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// from returns the first object whose key is at least the given one, or n.
-func (b *bucket) from(key string) int {
+// lowerBound returns the first object whose key is at least the given one, or n.
+func (b *bucket) lowerBound(key string) int {
 	return sort.Search(b.n, func(i int) bool { return b.key(i) >= key })
 }
 
-// afterAll sorts after the rest of every key.
-const afterAll = "\xff"
+// maxKeySuffix sorts after the rest of every key.
+const maxKeySuffix = "\xff"
 
 // list answers ListObjectsV2. It writes the XML itself, so that an encoder's time is not measured.
 func (b *bucket) list(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	prefix, delimiter, most := q.Get("prefix"), q.Get("delimiter"), bucketPage
+	prefix, delimiter, limit := q.Get("prefix"), q.Get("delimiter"), maxKeys
 	if n, err := strconv.Atoi(q.Get("max-keys")); err == nil {
-		most = min(n, most)
+		limit = min(n, limit)
 	}
-	i := b.from(prefix)
+	i := b.lowerBound(prefix)
 	for _, after := range []string{q.Get("start-after"), q.Get("continuation-token")} {
 		switch {
 		case after == "":
 		case delimiter != "" && len(after) > len(prefix) && strings.HasSuffix(after, delimiter): // everything below was listed as one
-			i = max(i, b.from(after+afterAll))
+			i = max(i, b.lowerBound(after+maxKeySuffix))
 		default:
-			i = max(i, b.from(after+"\x00"))
+			i = max(i, b.lowerBound(after+"\x00"))
 		}
 	}
 	var contents strings.Builder
@@ -128,13 +128,13 @@ func (b *bucket) list(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(key, prefix) {
 			break
 		}
-		if more = n == most; more {
+		if more = n == limit; more {
 			break
 		}
-		if dir, _, below := strings.Cut(key[len(prefix):], delimiter); delimiter != "" && below {
+		if dir, _, nested := strings.Cut(key[len(prefix):], delimiter); delimiter != "" && nested {
 			last, n = prefix+dir+delimiter, n+1
 			contents.WriteString("<CommonPrefixes><Prefix>" + last + "</Prefix></CommonPrefixes>")
-			i = b.from(last+afterAll) - 1
+			i = b.lowerBound(last+maxKeySuffix) - 1
 			continue
 		}
 		last, n = key, n+1
@@ -149,5 +149,5 @@ func (b *bucket) list(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/xml")
 	fmt.Fprintf(w, `<?xml version="1.0" encoding="UTF-8"?>
 <ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Name>%s</Name><Prefix>%s</Prefix><KeyCount>%d</KeyCount><MaxKeys>%d</MaxKeys><IsTruncated>%t</IsTruncated>%s%s</ListBucketResult>`,
-		bucketName, prefix, n, most, more, next, contents.String())
+		bucketName, prefix, n, limit, more, next, contents.String())
 }

@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tick is the unit in which the kernel reports the CPU time of ended processes, on every machine.
-const tick = time.Second / 100
+// clockTick is the unit in which the kernel reports the CPU time of ended processes, on every machine.
+const clockTick = time.Second / 100
 
-// computed returns the CPU time of a process and its descendants, including ended ones that it has waited for.
-func computed(pid int) time.Duration {
+// cpuTime returns the CPU time of a process and its descendants, including ended ones that it has waited for.
+func cpuTime(pid int) time.Duration {
 	tree, err := descendants(pid)
 	if err != nil {
 		return 0
@@ -21,22 +21,22 @@ func computed(pid int) time.Duration {
 	var sum time.Duration
 	for _, p := range tree {
 		var own unix.Timespec
-		if unix.ClockGettime(processorClock(p), &own) == nil {
+		if unix.ClockGettime(cpuClockID(p), &own) == nil {
 			sum += time.Duration(own.Nano())
 		}
-		_, stat, _ := strings.Cut(content(fmt.Sprintf("/proc/%d/stat", p)), ") ")
+		_, stat, _ := strings.Cut(readTrimmed(fmt.Sprintf("/proc/%d/stat", p)), ") ")
 		for i, f := range strings.Fields(stat) {
 			if n, err := strconv.ParseInt(f, 10, 64); err == nil && (i == 13 || i == 14) { // cutime, cstime
-				sum += time.Duration(n) * tick
+				sum += time.Duration(n) * clockTick
 			}
 		}
 	}
 	return sum
 }
 
-// processorClock returns the clock of a process's total CPU time, like clock_getcpuclockid(3). It has nanoseconds,
+// cpuClockID returns the clock of a process's total CPU time, like clock_getcpuclockid(3). It has nanoseconds,
 // while /proc has ticks.
-func processorClock(pid int) int32 {
+func cpuClockID(pid int) int32 {
 	const scheduled = 2
 	return int32(^pid<<3 | scheduled)
 }
@@ -45,6 +45,6 @@ func processorClock(pid int) int32 {
 // Unlike a rate, it is about the same on a busy machine. The agent must have stopped.
 func (b *bench) addCPU(a *process, kind string, n int) {
 	s := a.State()
-	b.add(Figure{What: "processor time of all of it for a " + kind,
+	b.add(Figure{Name: "processor time of all of it for a " + kind,
 		Value: float64((s.UserTime() + s.SystemTime()).Microseconds()) / float64(n), Unit: "µs", AtMost: true})
 }

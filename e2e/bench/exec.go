@@ -25,10 +25,10 @@ func (b *bench) exec(ctx context.Context) error {
 	}
 	defer a.stop()
 	n := b.scaled(execPartitions)
-	if err := a.warm(ctx, "exec", `command = "/bin/true"`, n); err != nil {
+	if err := a.warmUp(ctx, "exec", `command = "/bin/true"`, n); err != nil {
 		return err
 	}
-	job, err := a.job(ctx, "exec", n, `command = "/bin/true"`)
+	job, err := a.parseNoopJob(ctx, "exec", n, `command = "/bin/true"`)
 	if err != nil {
 		return err
 	}
@@ -36,10 +36,10 @@ func (b *bench) exec(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var took [2]time.Duration
+	var elapsed [2]time.Duration
 	for i, isolation := range []string{sheaf.IsolationPartition, sheaf.IsolationRun} {
 		job.Isolation = isolation
-		if took[i], err = a.runJob(ctx, job, watchPause, nil); err != nil {
+		if elapsed[i], err = a.runJob(ctx, job, watchInterval, nil); err != nil {
 			return err
 		}
 	}
@@ -49,11 +49,11 @@ func (b *bench) exec(ctx context.Context) error {
 	}
 	limit := (before + after) / 2
 	for i, f := range []Figure{
-		{Key: "P3", What: "/bin/true of one run, one agent", Target: execTarget * limit},
-		{Key: "P3.run", What: `/bin/true of one run with isolation "run", one agent`, Target: execRunTarget * limit},
+		{Key: "P3", Name: "/bin/true of one run, one agent", Target: execTarget * limit},
+		{Key: "P3.run", Name: `/bin/true of one run with isolation "run", one agent`, Target: execRunTarget * limit},
 	} {
-		f.Value, f.Unit, f.Limit, f.LimitWhat = float64(n)/took[i].Seconds(), "/s", limit, "xargs -n1 -P2"
-		f.Detail = fmt.Sprintf("%s in %.2f s", amount(float64(n), "partitions"), took[i].Seconds())
+		f.Value, f.Unit, f.Limit, f.LimitName = float64(n)/elapsed[i].Seconds(), "/s", limit, "xargs -n1 -P2"
+		f.Detail = fmt.Sprintf("%s in %.2f s", formatAmount(float64(n), "partitions"), elapsed[i].Seconds())
 		b.add(f)
 	}
 	a.stop()
@@ -61,9 +61,9 @@ func (b *bench) exec(ctx context.Context) error {
 	return nil
 }
 
-// warm runs a few partitions first, so that one-time startup costs are not measured.
-func (p *process) warm(ctx context.Context, driver, config string, most int) error {
-	job, err := p.job(ctx, driver, min(most, 100), config)
+// warmUp runs a few partitions first, so that one-time startup costs are not measured.
+func (p *process) warmUp(ctx context.Context, driver, config string, limit int) error {
+	job, err := p.parseNoopJob(ctx, driver, min(limit, 100), config)
 	if err != nil {
 		return err
 	}
@@ -75,9 +75,9 @@ func (p *process) warm(ctx context.Context, driver, config string, most int) err
 func xargs(ctx context.Context, n int) (float64, error) {
 	cmd := exec.CommandContext(ctx, "xargs", "-n1", "-P2", "/bin/true")
 	cmd.Stdin = strings.NewReader(strings.Repeat("x\n", n))
-	began := time.Now()
+	start := time.Now()
 	if err := cmd.Run(); err != nil {
 		return 0, fmt.Errorf("xargs: %w", err)
 	}
-	return float64(n) / time.Since(began).Seconds(), nil
+	return float64(n) / time.Since(start).Seconds(), nil
 }

@@ -21,7 +21,7 @@ const (
 
 // failover kills one leader after another, each during a run, and reports the median time until work goes on.
 func (b *bench) failover(ctx context.Context) error {
-	s, err := b.newSwarm(ctx)
+	s, err := b.startSimCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -29,15 +29,15 @@ func (b *bench) failover(ctx context.Context) error {
 	var times []time.Duration
 	kills := max(2, b.scaled(failovers))
 	for range kills {
-		took, err := b.succeed(ctx, s)
+		elapsed, err := b.killLeader(ctx, s)
 		if err != nil {
 			return err
 		}
-		times = append(times, took)
+		times = append(times, elapsed)
 	}
 	slices.Sort(times)
 	b.add(Figure{
-		Key: "P13", What: "work goes on after the leader's SIGKILL", Value: milliseconds((times[(kills-1)/2] + times[kills/2]) / 2),
+		Key: "P13", Name: "work goes on after the leader's SIGKILL", Value: milliseconds((times[(kills-1)/2] + times[kills/2]) / 2),
 		Unit: "ms", Target: failoverTarget, AtMost: true,
 		Detail: fmt.Sprintf(
 			"median of %d, from %.0f to %.0f ms, until the next leader has committed partitions that it placed or that went on; %d simulated clients",
@@ -46,10 +46,10 @@ func (b *bench) failover(ctx context.Context) error {
 	return nil
 }
 
-// succeed kills the leader during a run, measures the time until its successor has committed more partitions, and
+// killLeader kills the leader during a run, measures the time until its successor has committed more partitions, and
 // starts the killed server again.
-func (b *bench) succeed(ctx context.Context, s *swarm) (time.Duration, error) {
-	job, err := s.job(ctx, b.fleetSize()*fleetSlots*int(failoverLength/fleetMean))
+func (b *bench) killLeader(ctx context.Context, s *simCluster) (time.Duration, error) {
+	job, err := s.job(ctx, b.fleetSize()*fleetSlots*int(failoverLength/fleetMeanDuration))
 	if err != nil {
 		return 0, err
 	}
@@ -69,23 +69,23 @@ func (b *bench) succeed(ctx context.Context, s *swarm) (time.Duration, error) {
 	survivor := s.servers[(leader+1)%len(s.servers)]
 	killed := time.Now()
 	s.servers[leader].Kill()
-	before := s.computed()
-	took, err := survivor.resumed(ctx, id, killed)
+	before := s.cpuTime()
+	elapsed, err := survivor.timeToResume(ctx, id, killed)
 	if err != nil {
 		return 0, err
 	}
-	b.note("the leader was killed: work went on after %.0f ms, and %.0f ms of processor time",
-		milliseconds(took), milliseconds(s.computed()-before))
-	if err := s.unnoticed(ctx, survivor, id, job.Count); err != nil {
+	b.logf("the leader was killed: work went on after %.0f ms, and %.0f ms of processor time",
+		milliseconds(elapsed), milliseconds(s.cpuTime()-before))
+	if err := s.checkNoLosses(ctx, survivor, id, job.Count); err != nil {
 		return 0, err
 	}
 	s.servers[leader].api.Close()
 	s.servers[leader], err = b.startConfig(ctx, s.servers[leader].conf)
-	return took, err
+	return elapsed, err
 }
 
-// resumed returns how long after the leader's end its successor had committed more of a run.
-func (p *process) resumed(ctx context.Context, id string, killed time.Time) (time.Duration, error) {
+// timeToResume returns how long after the leader's end its successor had committed more of a run.
+func (p *process) timeToResume(ctx context.Context, id string, killed time.Time) (time.Duration, error) {
 	first := -1 // the count that the new leader starts with
 	for {
 		sum, _, err := p.api.Summary(ctx, id, api.Read{})
@@ -103,11 +103,11 @@ func (p *process) resumed(ctx context.Context, id string, killed time.Time) (tim
 	}
 }
 
-// unnoticed waits until a run ends, and checks that no partition was lost.
-func (s *swarm) unnoticed(ctx context.Context, p *process, id string, count int) error {
+// checkNoLosses waits until a run ends, and checks that no partition was lost.
+func (s *simCluster) checkNoLosses(ctx context.Context, p *process, id string, count int) error {
 	run, err := p.watch(ctx, id, 1, 0, harness.Finished)
 	if err == nil {
-		err = whole(run, count)
+		err = checkComplete(run, count)
 	}
 	if err != nil {
 		return err

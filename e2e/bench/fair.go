@@ -29,11 +29,11 @@ func (b *bench) fair(ctx context.Context) error {
 	defer server.stop()
 	defer client.stop()
 	config := fmt.Sprintf("duration = %q", fairTask)
-	large, err := server.job(ctx, "mock", millionPartitions, config)
+	large, err := server.parseNoopJob(ctx, "mock", millionPartitions, config)
 	if err != nil {
 		return err
 	}
-	small, err := server.job(ctx, "mock", fairSmall, config)
+	small, err := server.parseNoopJob(ctx, "mock", fairSmall, config)
 	if err != nil {
 		return err
 	}
@@ -44,14 +44,14 @@ func (b *bench) fair(ctx context.Context) error {
 	}
 	var waits []float64
 	for range b.scaled(fairRuns) {
-		delay, err := server.begun(ctx, small)
+		delay, err := server.timeToLastStart(ctx, small)
 		if err != nil {
 			return err
 		}
 		waits = append(waits, milliseconds(delay))
 	}
 	slices.Sort(waits)
-	b.add(Figure{What: "ten partitions behind a million, until the last has begun", Value: waits[len(waits)-1], Unit: "ms",
+	b.add(Figure{Name: "ten partitions behind a million, until the last has begun", Value: waits[len(waits)-1], Unit: "ms",
 		Target: fairTarget, AtMost: true,
 		Detail: fmt.Sprintf("the worst of %d, median %.0f ms, of %v each on %d slots",
 			len(waits), quantile(waits, 0.5), fairTask, fairSlots)})
@@ -61,13 +61,13 @@ func (b *bench) fair(ctx context.Context) error {
 	return nil
 }
 
-// begun submits a run, waits until it ends, and returns the time from the submission to the start of its last
+// timeToLastStart submits a run, waits until it ends, and returns the time from the submission to the start of its last
 // partition.
-func (p *process) begun(ctx context.Context, job sheaf.Job) (time.Duration, error) {
+func (p *process) timeToLastStart(ctx context.Context, job sheaf.Job) (time.Duration, error) {
 	at := time.Now()
 	s, _, err := p.runUntil(ctx, job, 0, harness.Finished)
 	if err == nil {
-		err = whole(s, job.Count)
+		err = checkComplete(s, job.Count)
 	}
 	if err != nil {
 		return 0, err

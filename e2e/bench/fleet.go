@@ -24,25 +24,25 @@ import (
 )
 
 const (
-	fleetClients    = 1000
-	fleetLeast      = 20 // minimum number of clients at any scale
-	fleetProcesses  = 2
-	fleetGossiping  = 100 // clients that take part in gossip; on one machine, a thousand do not converge
-	fleetSlots      = 16
-	fleetMean       = 500 * time.Millisecond // mean duration of a task
-	fleetFailing    = 0.01
-	fleetPartitions = 1_000_000
-	fleetServers    = 3
+	fleetClients      = 1000
+	minFleetClients   = 20 // minimum number of clients at any scale
+	fleetProcesses    = 2
+	fleetGossiping    = 100 // clients that take part in gossip; on one machine, a thousand do not converge
+	fleetSlots        = 16
+	fleetMeanDuration = 500 * time.Millisecond // mean duration of a task
+	fleetFailureRate  = 0.01
+	fleetPartitions   = 1_000_000
+	fleetServers      = 3
 
 	fleetTarget       = 20_000 // partitions per second
 	fleetMemoryTarget = 4096   // MB, servers and clients together
 
-	fleetLook = 500 * time.Millisecond
+	fleetSampleInterval = 500 * time.Millisecond
 )
 
 // fleet runs a million partitions on a thousand simulated clients.
 func (b *bench) fleet(ctx context.Context) error {
-	s, err := b.newSwarm(ctx)
+	s, err := b.startSimCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -54,9 +54,9 @@ func (b *bench) fleet(ctx context.Context) error {
 	var peak int64
 	var last time.Time
 	var failed error
-	before := s.computed()
-	took, err := s.servers[0].runJob(ctx, job, watchPause, func(sheaf.RunSummary) {
-		if time.Since(last) < fleetLook {
+	before := s.cpuTime()
+	elapsed, err := s.servers[0].runJob(ctx, job, watchInterval, func(sheaf.RunSummary) {
+		if time.Since(last) < fleetSampleInterval {
 			return
 		}
 		last = time.Now()
@@ -68,20 +68,20 @@ func (b *bench) fleet(ctx context.Context) error {
 		return err
 	}
 	b.add(Figure{
-		Key: "P5", What: fmt.Sprintf("mock partitions on %d simulated clients, %d servers", b.fleetSize(), fleetServers),
-		Value: float64(job.Count) / took.Seconds(), Unit: "/s", Target: fleetTarget,
+		Key: "P5", Name: fmt.Sprintf("mock partitions on %d simulated clients, %d servers", b.fleetSize(), fleetServers),
+		Value: float64(job.Count) / elapsed.Seconds(), Unit: "/s", Target: fleetTarget,
 		Detail: fmt.Sprintf("%s in %.1f s; tasks take %v, exponentially distributed, %.0f %% fail; %d slots a client",
-			amount(float64(job.Count), "partitions"), took.Seconds(), fleetMean, 100*fleetFailing, fleetSlots),
+			formatAmount(float64(job.Count), "partitions"), elapsed.Seconds(), fleetMeanDuration, 100*fleetFailureRate, fleetSlots),
 	})
-	b.add(Figure{What: "processor time of servers and clients for a partition",
-		Value: float64((s.computed() - before).Microseconds()) / float64(job.Count), Unit: "µs", AtMost: true})
-	b.add(Figure{Key: "P5.memory", What: "memory of servers and clients together, at most", Value: megabytes(peak), Unit: "MB",
+	b.add(Figure{Name: "processor time of servers and clients for a partition",
+		Value: float64((s.cpuTime() - before).Microseconds()) / float64(job.Count), Unit: "µs", AtMost: true})
+	b.add(Figure{Key: "P5.memory", Name: "memory of servers and clients together, at most", Value: megabytes(peak), Unit: "MB",
 		Target: fleetMemoryTarget, AtMost: true})
 	return nil
 }
 
 // job returns a job whose tasks may fail a few times.
-func (s *swarm) job(ctx context.Context, count int) (j sheaf.Job, err error) {
+func (s *simCluster) job(ctx context.Context, count int) (j sheaf.Job, err error) {
 	text := api.ParseRequest{HCL: fmt.Sprintf(`
 job "fleet" {
   count = %d
@@ -130,17 +130,17 @@ func fleetMain() error {
 	return fleet.Run(ctx, c, func() { fmt.Println("ready") })
 }
 
-// swarm is a cluster of servers and simulated clients.
-type swarm struct {
+// simCluster is a cluster of servers and simulated clients.
+type simCluster struct {
 	servers []*process
 	rpc     []string // their addresses
 	gossip  []string
 	clients []*exec.Cmd
-	closes  []io.Closer
+	stdins  []io.Closer
 }
 
-func (s *swarm) stop() {
-	for _, c := range s.closes {
+func (s *simCluster) stop() {
+	for _, c := range s.stdins {
 		_ = c.Close() // ends the clients
 	}
 	for _, c := range s.clients {
@@ -153,20 +153,20 @@ func (s *swarm) stop() {
 	}
 }
 
-func (b *bench) fleetSize() int { return max(fleetLeast, b.scaled(fleetClients)) }
+func (b *bench) fleetSize() int { return max(minFleetClients, b.scaled(fleetClients)) }
 
 // memory returns the proportional set size of all processes, in bytes.
-func (s *swarm) memory() (int64, error) {
+func (s *simCluster) memory() (int64, error) {
 	var sum int64
 	for _, p := range s.servers {
-		n, err := proportional(p.PID())
+		n, err := totalPSS(p.PID())
 		if err != nil {
 			return 0, err
 		}
 		sum += n
 	}
 	for _, c := range s.clients {
-		n, err := proportional(c.Process.Pid)
+		n, err := totalPSS(c.Process.Pid)
 		if err != nil {
 			return 0, err
 		}
@@ -175,20 +175,20 @@ func (s *swarm) memory() (int64, error) {
 	return sum, nil
 }
 
-// computed returns the CPU time of all processes so far.
-func (s *swarm) computed() (sum time.Duration) {
+// cpuTime returns the CPU time of all processes so far.
+func (s *simCluster) cpuTime() (sum time.Duration) {
 	for _, p := range s.servers {
-		sum += computed(p.PID())
+		sum += cpuTime(p.PID())
 	}
 	for _, c := range s.clients {
-		sum += computed(c.Process.Pid)
+		sum += cpuTime(c.Process.Pid)
 	}
 	return sum
 }
 
-// newSwarm starts three servers and the clients, and waits until every client has a session.
-func (b *bench) newSwarm(ctx context.Context) (_ *swarm, err error) {
-	s := &swarm{servers: make([]*process, fleetServers)}
+// startSimCluster starts three servers and the clients, and waits until every client has a session.
+func (b *bench) startSimCluster(ctx context.Context) (_ *simCluster, err error) {
+	s := &simCluster{servers: make([]*process, fleetServers)}
 	defer func() {
 		if err != nil {
 			s.stop()
@@ -228,11 +228,11 @@ func (b *bench) newSwarm(ctx context.Context) (_ *swarm, err error) {
 		c := fleet.Config{
 			First: first, Count: next - first, Gossiping: min(fleetGossiping/fleetProcesses, next-first), Servers: s.rpc, Join: s.gossip,
 			Dir:  dir,
-			Work: fleet.Work{Mean: fleetMean, Failing: fleetFailing, Slots: fleetSlots},
+			Work: fleet.Work{Mean: fleetMeanDuration, FailureRate: fleetFailureRate, Slots: fleetSlots},
 		}
 		cmd := exec.Command(self, fleetArgument)
-		if b.keep != "" {
-			cmd.Args = append(cmd.Args, filepath.Join(b.keep, fmt.Sprintf("clients-%d.prof", i+1)))
+		if b.profileDir != "" {
+			cmd.Args = append(cmd.Args, filepath.Join(b.profileDir, fmt.Sprintf("clients-%d.prof", i+1)))
 		}
 		cmd.Stderr = os.Stderr
 		// A thousand machines would each have their own scheduler and heap; these clients share two CPUs with the
@@ -249,7 +249,7 @@ func (b *bench) newSwarm(ctx context.Context) (_ *swarm, err error) {
 		if err := cmd.Start(); err != nil {
 			return nil, fmt.Errorf("start clients: %w", err)
 		}
-		s.clients, s.closes = append(s.clients, cmd), append(s.closes, in)
+		s.clients, s.stdins = append(s.clients, cmd), append(s.stdins, in)
 		if err := json.NewEncoder(in).Encode(c); err != nil {
 			return nil, fmt.Errorf("start clients: %w", err)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// job has the agent parse a job of count partitions with a driver's config.
-func (p *process) job(ctx context.Context, driver string, count int, config string) (sheaf.Job, error) {
+// parseNoopJob has the agent parse a job of count partitions with a driver's config.
+func (p *process) parseNoopJob(ctx context.Context, driver string, count int, config string) (sheaf.Job, error) {
 	j, err := p.api.Parse(ctx, api.ParseRequest{HCL: fmt.Sprintf(`
 job "bench" {
   count = %d
@@ -28,8 +28,8 @@ job "bench" {
 	return j, nil
 }
 
-// blockFor is how long a read waits for changes; the agent's own limit is longer.
-const blockFor = 10 * time.Second
+// blockingWait is how long a read waits for changes; the agent's own limit is longer.
+const blockingWait = 10 * time.Second
 
 // runJob submits a job, waits until all its partitions have succeeded, and returns the time from the request to the response
 // that showed the end. interval is that of watch; observe may be nil.
@@ -44,7 +44,7 @@ func (p *process) runJob(ctx context.Context, job sheaf.Job, interval time.Durat
 	if err != nil {
 		return 0, err
 	}
-	return elapsed, whole(s, job.Count)
+	return elapsed, checkComplete(s, job.Count)
 }
 
 // runUntil submits a job, watches its run, and returns the time since the request.
@@ -66,7 +66,7 @@ func (p *process) watch(ctx context.Context, id string, index uint64, interval t
 	if err := harness.Poll(ctx, interval, func() (bool, error) {
 		err := p.retry(ctx, func() (err error) {
 			var m api.Meta
-			s, m, err = p.api.Summary(ctx, id, api.Read{Index: index, Wait: blockFor})
+			s, m, err = p.api.Summary(ctx, id, api.Read{Index: index, Wait: blockingWait})
 			index = max(index, m.Index)
 			return err
 		})
@@ -104,19 +104,19 @@ func (p *process) submit(ctx context.Context, job sheaf.Job) (reply api.SubmitRe
 	return reply, nil
 }
 
-// whole checks that a run did all of its work. Figures of incomplete runs are meaningless.
-func whole(s sheaf.RunSummary, count int) error {
+// checkComplete checks that a run did all of its work. Figures of incomplete runs are meaningless.
+func checkComplete(s sheaf.RunSummary, count int) error {
 	if s.Status != sheaf.RunSucceeded || s.Partitions.Total != count || s.Partitions.Succeeded != count {
 		return fmt.Errorf("run %s is %s with %d of %d partitions succeeded: %s", s.ID, s.Status, s.Partitions.Succeeded, count, s.Error)
 	}
 	return nil
 }
 
-// clientReady waits until the server has a node to place work on.
-func (p *process) clientReady(ctx context.Context) error {
+// waitNodeReady waits until the server has a node to place work on.
+func (p *process) waitNodeReady(ctx context.Context) error {
 	var index uint64
 	for {
-		nodes, m, err := p.api.Nodes(ctx, api.Read{Index: index, Wait: blockFor})
+		nodes, m, err := p.api.Nodes(ctx, api.Read{Index: index, Wait: blockingWait})
 		if err != nil {
 			return fmt.Errorf("wait for the client: %w", err)
 		}

@@ -33,32 +33,34 @@ func (b *bench) latency(ctx context.Context) error {
 		return err
 	}
 	defer a.stop()
-	job, err := a.job(ctx, "wasm", 1, config)
+	job, err := a.parseNoopJob(ctx, "wasm", 1, config)
 	if err != nil {
 		return err
 	}
-	var took []float64
+	var elapsed []float64
 	for i := range latencyWarmup + b.scaled(latencyRuns) {
 		d, err := a.runJob(ctx, job, 0, nil)
 		if err != nil {
 			return err
 		}
 		if i >= latencyWarmup {
-			took = append(took, milliseconds(d))
+			elapsed = append(elapsed, milliseconds(d))
 		}
 	}
 	limit, err := syncTime(b.root)
 	if err != nil {
 		return err
 	}
-	slices.Sort(took)
+	slices.Sort(elapsed)
 	b.add(Figure{
-		Key: "P1", What: "one no-op from submission to seen commit, median", Value: quantile(took, 0.5), Unit: "ms", Target: latencyTarget,
+		Key: "P1", Name: "one no-op from submission to seen commit, median", Value: quantile(elapsed, 0.5), Unit: "ms",
+		Target: latencyTarget,
 		AtMost: true,
-		Limit:  latencySyncs * limit, LimitWhat: fmt.Sprintf("%d syncs of 1 KiB, one after another", latencySyncs),
-		Detail: fmt.Sprintf("%d runs, from %s to %s", len(took), amount(took[0], "ms"), amount(took[len(took)-1], "ms")),
+		Limit:  latencySyncs * limit, LimitName: fmt.Sprintf("%d syncs of 1 KiB, one after another", latencySyncs),
+		Detail: fmt.Sprintf("%d runs, from %s to %s",
+			len(elapsed), formatAmount(elapsed[0], "ms"), formatAmount(elapsed[len(elapsed)-1], "ms")),
 	})
-	b.add(Figure{What: "the same, 99th percentile", Value: quantile(took, 0.99), Unit: "ms", AtMost: true})
+	b.add(Figure{Name: "the same, 99th percentile", Value: quantile(elapsed, 0.99), Unit: "ms", AtMost: true})
 	return nil
 }
 
@@ -86,17 +88,17 @@ func syncTime(dir string) (float64, error) {
 	if err := f.Truncate(syncSamples << 10); err != nil {
 		return 0, fmt.Errorf("measure syncs: %w", err)
 	}
-	var took []float64
+	var elapsed []float64
 	for i := range syncSamples {
-		began := time.Now()
+		start := time.Now()
 		if _, err := f.WriteAt(block, int64(i)<<10); err != nil {
 			return 0, fmt.Errorf("measure syncs: %w", err)
 		}
 		if err := unix.Fdatasync(int(f.Fd())); err != nil {
 			return 0, fmt.Errorf("measure syncs: %w", err)
 		}
-		took = append(took, milliseconds(time.Since(began)))
+		elapsed = append(elapsed, milliseconds(time.Since(start)))
 	}
-	slices.Sort(took)
-	return quantile(took, 0.5), nil
+	slices.Sort(elapsed)
+	return quantile(elapsed, 0.5), nil
 }

@@ -25,18 +25,18 @@ const (
 
 // input is a large number of empty files, on disk or in a bucket, for jobs to read.
 type input struct {
-	what    string
-	files   int
-	source  string // URL
-	client  string // the part of a client's configuration that gives access to source
-	sources source.Config
+	name           string
+	files          int
+	source         string // URL
+	clientSettings string // the part of a client's configuration that gives access to source
+	sources        source.Config
 }
 
-// inBucket returns an input of n objects in a bucket, and a function that removes the bucket.
-func inBucket(n int) (*input, func()) {
+// bucketInput returns an input of n objects in a bucket, and a function that removes the bucket.
+func bucketInput(n int) (*input, func()) {
 	bucket := newBucket(n)
 	return &input{
-		what: "objects of a bucket", files: n, source: "s3://" + bucketName + "/in/", client: bucket.config(),
+		name: "objects of a bucket", files: n, source: "s3://" + bucketName + "/in/", clientSettings: bucket.config(),
 		sources: source.Config{
 			Others: map[string]source.Opener{"s3": s3.Opener([]s3.Bucket{{Pattern: bucketName, Endpoint: bucket.URL, Region: "us-east-1",
 				PathStyle: true, Anonymous: true}})},
@@ -44,15 +44,15 @@ func inBucket(n int) (*input, func()) {
 	}, bucket.Close
 }
 
-// onDisk returns an input of a million files.
-func (b *bench) onDisk(ctx context.Context) (*input, error) {
+// diskInput returns an input of a million files.
+func (b *bench) diskInput(ctx context.Context) (*input, error) {
 	n := b.scaled(listedObjects)
 	dir, err := b.emptyFiles(ctx, n)
 	if err != nil {
 		return nil, err
 	}
 	return &input{
-		what: "files on disk", files: n, source: "file://" + dir, client: fmt.Sprintf("  file_root %q {}\n", dir),
+		name: "files on disk", files: n, source: "file://" + dir, clientSettings: fmt.Sprintf("  file_root %q {}\n", dir),
 		sources: source.Config{Files: []source.Root{{Path: dir}}},
 	}, nil
 }
@@ -63,10 +63,10 @@ func (b *bench) emptyFiles(ctx context.Context, n int) (string, error) {
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
-	b.note("making %d files …", n)
+	b.logf("making %d files …", n)
 	for i := range n {
-		name := filepath.Join(dir, fmt.Sprintf("%04d", i/bucketDir), fmt.Sprintf("%09d.bin", i))
-		if i%bucketDir == 0 {
+		name := filepath.Join(dir, fmt.Sprintf("%04d", i/objectsPerDir), fmt.Sprintf("%09d.bin", i))
+		if i%objectsPerDir == 0 {
 			if err := errors.Join(ctx.Err(), os.MkdirAll(filepath.Dir(name), 0o755)); err != nil {
 				return "", fmt.Errorf("make files: %w", err)
 			}
@@ -84,7 +84,7 @@ const filesSuffix = "-files"
 
 // list measures how long it takes to only list an input.
 func (in *input) list(ctx context.Context) (time.Duration, error) {
-	began := time.Now()
+	start := time.Now()
 	tree, err := source.OpenTree([]sheaf.Input{{Name: "in", Source: in.source, Mount: "/in"}}, in.sources)
 	if err != nil {
 		return 0, err
@@ -100,13 +100,13 @@ func (in *input) list(ctx context.Context) (time.Duration, error) {
 		return nil
 	})
 	if err == nil && files != in.files {
-		err = fmt.Errorf("%d %s were listed, not %d", files, in.what, in.files)
+		err = fmt.Errorf("%d %s were listed, not %d", files, in.name, in.files)
 	}
-	return time.Since(began), err
+	return time.Since(start), err
 }
 
-// reading has the agent parse a job that ignores its input and writes one file per partition.
-func (p *process) reading(ctx context.Context, in *input, batch int) (sheaf.Job, error) {
+// parseInputJob has the agent parse a job that ignores its input and writes one file per partition.
+func (p *process) parseInputJob(ctx context.Context, in *input, batch int) (sheaf.Job, error) {
 	j, err := p.api.Parse(ctx, api.ParseRequest{HCL: fmt.Sprintf(`
 job "reading" {
   reuse = true
@@ -138,16 +138,16 @@ job "reading" {
 // listing measures how long it takes to split a million files, and how much memory the client and the server, as
 // separate processes, need for it.
 func (b *bench) listing(ctx context.Context) error {
-	bucket, done := inBucket(b.scaled(listedObjects))
+	bucket, done := bucketInput(b.scaled(listedObjects))
 	defer done()
-	disk, err := b.onDisk(ctx)
+	disk, err := b.diskInput(ctx)
 	if err != nil {
 		return err
 	}
 	for _, in := range []*input{bucket, disk} {
 		for _, batch := range []int{1, 100} {
 			if err := b.splitInput(ctx, in, batch); err != nil {
-				return fmt.Errorf("%s: %w", in.what, err)
+				return fmt.Errorf("%s: %w", in.name, err)
 			}
 		}
 	}
@@ -156,31 +156,31 @@ func (b *bench) listing(ctx context.Context) error {
 
 // splitInput measures the split of one input on freshly started agents.
 func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
-	server, client, err := b.startPair(ctx, "", millionSlots, in.client)
+	server, client, err := b.startPair(ctx, "", millionSlots, in.clientSettings)
 	if err != nil {
 		return err
 	}
 	defer server.stop()
 	defer client.stop()
-	job, err := server.reading(ctx, in, batch)
+	job, err := server.parseInputJob(ctx, in, batch)
 	if err != nil {
 		return err
 	}
 	n := in.files
-	alone, err := in.list(ctx)
+	listTimes, err := in.list(ctx)
 	if err != nil {
 		return err
 	}
-	before, err := peaks(server, client)
+	before, err := peakRSS(server, client)
 	if err != nil {
 		return err
 	}
-	s, took, err := server.runUntil(ctx, job, 0, isSplit)
+	s, elapsed, err := server.runUntil(ctx, job, 0, isSplit)
 	if err != nil {
 		return err
 	}
 	id, want := string(s.ID), (n+batch-1)/batch
-	memory, err := peaks(server, client)
+	memory, err := peakRSS(server, client)
 	if err != nil {
 		return err
 	}
@@ -190,33 +190,33 @@ func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
 	if _, err := server.api.Stop(ctx, id); err != nil {
 		return fmt.Errorf("stop the run: %w", err)
 	}
-	what := fmt.Sprintf("%s split, %d a partition", in.what, batch)
+	name := fmt.Sprintf("%s split, %d a partition", in.name, batch)
 	b.add(Figure{
-		What: what + ", until sealed", Value: took.Seconds(), Unit: "s", AtMost: true,
-		Limit: alone.Seconds(), LimitWhat: "listing alone",
-		Detail: fmt.Sprintf("%s, %s", amount(float64(n), "files"), amount(float64(want), "partitions")),
+		Name: name + ", until sealed", Value: elapsed.Seconds(), Unit: "s", AtMost: true,
+		Limit: listTimes.Seconds(), LimitName: "listing alone",
+		Detail: fmt.Sprintf("%s, %s", formatAmount(float64(n), "files"), formatAmount(float64(want), "partitions")),
 	})
 	for i, m := range []struct {
 		who    string
 		target float64
 	}{{"server", splitServerTarget}, {"client", splitClientTarget}} {
 		b.add(Figure{
-			What: what + ", the " + m.who + "'s memory", Value: megabytes(memory[i]), Unit: "MB", Target: m.target, AtMost: true,
-			Detail: fmt.Sprintf("the most that was resident of it and its drivers; %s before", amount(megabytes(before[i]), "MB")),
+			Name: name + ", the " + m.who + "'s memory", Value: megabytes(memory[i]), Unit: "MB", Target: m.target, AtMost: true,
+			Detail: fmt.Sprintf("the most that was resident of it and its drivers; %s before", formatAmount(megabytes(before[i]), "MB")),
 		})
 	}
 	return nil
 }
 
-// peaks returns the peak resident memory of each agent and its children, in bytes. Pages shared by several processes
+// peakRSS returns the peak resident memory of each agent and its children, in bytes. Pages shared by several processes
 // count for each.
-func peaks(agents ...*process) (all []int64, err error) {
+func peakRSS(agents ...*process) (all []int64, err error) {
 	for _, a := range agents {
-		most, err := rollup(a.PID(), "status", "VmHWM:")
+		limit, err := sumProcField(a.PID(), "status", "VmHWM:")
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, most)
+		all = append(all, limit)
 	}
 	return all, nil
 }

@@ -22,11 +22,11 @@ const (
 	localPairs   = 9 // single pairs differ by a tenth, and targets are a few hundredths from xargs
 )
 
-// errand is work on files that both xargs and `agent job run -local` do.
-type errand struct {
-	key, what string
+// xargsCase is work on files that both xargs and `agent job run -local` do.
+type xargsCase struct {
+	key, name string
 	dir       string // of the files
-	each      int    // files a program
+	batchSize int    // files a program
 	script    string // for sh: its arguments are the files, and it writes to $out
 	output    bool   // the script's files are wanted
 	target    float64
@@ -35,33 +35,33 @@ type errand struct {
 // local compares `agent job run -local` with xargs, as a person runs both: whole commands, from their start to their
 // end. The work is to compress logs, many or one at a time, and to copy small files.
 func (b *bench) local(ctx context.Context) error {
-	logs, err := b.written("logs", b.scaled(localLogs), localLogSize)
+	logs, err := b.writeLogFiles("logs", b.scaled(localLogs), localLogSize)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(logs)
-	notes, err := b.written("notes", b.scaled(localNotes), 1_000)
+	notes, err := b.writeLogFiles("notes", b.scaled(localNotes), 1_000)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(notes)
-	const squeeze, keep = `gzip -c "$@" >/dev/null`, `gzip -c "$@" >"$out/${1##*/}.gz"`
-	for _, e := range []errand{
-		{"P15", "logs compressed, 50 a partition", logs, 50, squeeze, false, 0.97},
+	const discard, keep = `gzip -c "$@" >/dev/null`, `gzip -c "$@" >"$out/${1##*/}.gz"`
+	for _, e := range []xargsCase{
+		{"P15", "logs compressed, 50 a partition", logs, 50, discard, false, 0.97},
 		{"P15.output", "logs compressed, 50 a partition, with -o", logs, 50, keep, true, 0.95},
-		{"P16", "logs compressed, one a partition", logs, 1, squeeze, false, 0.93},
+		{"P16", "logs compressed, one a partition", logs, 1, discard, false, 0.93},
 		{"P16.output", "logs compressed, one a partition, with -o", logs, 1, keep, true, 0.93},
 		{"P17", "small files copied, one a partition, with -o", notes, 1, `cp "$1" "$out"`, true, 0.9},
 	} {
-		if err := b.beside(ctx, e); err != nil {
-			return fmt.Errorf("%s: %w", e.what, err)
+		if err := b.compareWithXargs(ctx, e); err != nil {
+			return fmt.Errorf("%s: %w", e.name, err)
 		}
 	}
 	return nil
 }
 
-// written makes a folder of n files that look like logs and are equal in each run of the benchmark.
-func (b *bench) written(name string, n, size int) (string, error) {
+// writeLogFiles makes a folder of n files that look like logs and are equal in each run of the benchmark.
+func (b *bench) writeLogFiles(name string, n, size int) (string, error) {
 	dir := filepath.Join(b.root, name)
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return "", fmt.Errorf("make a folder: %w", err)
@@ -80,90 +80,91 @@ func (b *bench) written(name string, n, size int) (string, error) {
 	return dir, nil
 }
 
-// beside measures an errand in pairs, in turn with xargs first and second, so that a busy machine slows down both.
-func (b *bench) beside(ctx context.Context, e errand) error {
+// compareWithXargs measures an errand in pairs, in turn with xargs first and second, so that a busy machine slows down both.
+func (b *bench) compareWithXargs(ctx context.Context, e xargsCase) error {
 	var ratios, cpu []float64
-	var ours, theirs spent
+	var ours, theirs runCost
 	pairs := max(2, b.scaled(localPairs))
 	for i := range pairs {
-		of := map[bool]spent{}
+		costs := map[bool]runCost{}
 		for _, xargs := range []bool{i%2 == 0, i%2 != 0} {
 			var err error
-			if of[xargs], err = b.did(ctx, e, xargs); err != nil {
+			if costs[xargs], err = b.runXargsCase(ctx, e, xargs); err != nil {
 				return err
 			}
 		}
-		ours, theirs = ours.plus(of[false]), theirs.plus(of[true])
-		ratios = append(ratios, of[true].wall.Seconds()/of[false].wall.Seconds())
-		cpu = append(cpu, of[true].cpu.Seconds()/of[false].cpu.Seconds())
+		ours, theirs = ours.plus(costs[false]), theirs.plus(costs[true])
+		ratios = append(ratios, costs[true].wall.Seconds()/costs[false].wall.Seconds())
+		cpu = append(cpu, costs[true].cpu.Seconds()/costs[false].cpu.Seconds())
 	}
 	slices.Sort(ratios)
 	slices.Sort(cpu)
 	b.add(Figure{
-		Key: e.key, What: e.what + ", beside xargs", Value: quantile(ratios, 0.5), Unit: "x", Target: e.target, Limit: 1,
-		LimitWhat: fmt.Sprintf("xargs -P2 -n%d", e.each),
+		Key: e.key, Name: e.name + ", beside xargs", Value: quantile(ratios, 0.5), Unit: "x", Target: e.target, Limit: 1,
+		LimitName: fmt.Sprintf("xargs -P2 -n%d", e.batchSize),
 		Detail: fmt.Sprintf("median of %d pairs, from %.2f to %.2f; by CPU time %.2f; on average %v, xargs %v",
 			pairs, ratios[0], ratios[pairs-1],
-			quantile(cpu, 0.5), ours.per(pairs), theirs.per(pairs)),
+			quantile(cpu, 0.5), ours.mean(pairs), theirs.mean(pairs)),
 	})
 	return nil
 }
 
-// spent is the time that a command took, and the CPU time and context switches of all its processes.
-type spent struct {
+// runCost is the time that a command took, and the CPU time and context switches of all its processes.
+type runCost struct {
 	wall, cpu time.Duration
 	switches  int64
 }
 
-func (s spent) plus(o spent) spent {
-	return spent{s.wall + o.wall, s.cpu + o.cpu, s.switches + o.switches}
+func (s runCost) plus(o runCost) runCost {
+	return runCost{s.wall + o.wall, s.cpu + o.cpu, s.switches + o.switches}
 }
 
-func (s spent) per(n int) string {
+func (s runCost) mean(n int) string {
 	return fmt.Sprintf("%.2f s (%.2f s of CPU, %d context switches)",
 		s.wall.Seconds()/float64(n), s.cpu.Seconds()/float64(n), s.switches/int64(n))
 }
 
-// did does an errand once and checks the number of files that it wrote.
-func (b *bench) did(ctx context.Context, e errand, xargs bool) (spent, error) {
+// runXargsCase does an errand once and checks the number of files that it wrote.
+func (b *bench) runXargsCase(ctx context.Context, e xargsCase, xargs bool) (runCost, error) {
 	files, err := filepath.Glob(filepath.Join(e.dir, "*"))
 	if err != nil {
-		return spent{}, fmt.Errorf("list %s: %w", e.dir, err)
+		return runCost{}, fmt.Errorf("list %s: %w", e.dir, err)
 	}
 	out, err := os.MkdirTemp(b.root, "out-")
 	if err != nil {
-		return spent{}, fmt.Errorf("make a folder: %w", err)
+		return runCost{}, fmt.Errorf("make a folder: %w", err)
 	}
 	defer os.RemoveAll(out)
-	cmd := e.agent(ctx, b.agent, out)
+	cmd := e.localCommand(ctx, b.binary, out)
 	written := filepath.Join(out, "outputs", "out", "*")
 	if xargs {
-		cmd = exec.CommandContext(ctx, "xargs", "-P2", fmt.Sprintf("-n%d", e.each), "sh", "-c", e.script, "sh")
+		cmd = exec.CommandContext(ctx, "xargs", "-P2", fmt.Sprintf("-n%d", e.batchSize), "sh", "-c", e.script, "sh")
 		cmd.Env = append(os.Environ(), "out="+out)
 		cmd.Stdin = strings.NewReader(strings.Join(files, "\n"))
 		written = filepath.Join(out, "*")
 	}
-	began := time.Now()
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return spent{}, fmt.Errorf("%s: %w: %s", cmd, err, lastOf(string(said)))
+	start := time.Now()
+	if stderr, err := cmd.CombinedOutput(); err != nil {
+		return runCost{}, fmt.Errorf("%s: %w: %s", cmd, err, tail(string(stderr)))
 	}
-	took := spent{wall: time.Since(began), cpu: cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
+	elapsed := runCost{wall: time.Since(start), cpu: cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
 	if u, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
-		took.switches = u.Nvcsw + u.Nivcsw
+		elapsed.switches = u.Nvcsw + u.Nivcsw
 	}
 	if !e.output {
-		return took, nil
+		return elapsed, nil
 	}
 	wrote, err := filepath.Glob(written)
-	if want := (len(files) + e.each - 1) / e.each; err == nil && len(wrote) != want {
+	if want := (len(files) + e.batchSize - 1) / e.batchSize; err == nil && len(wrote) != want {
 		err = fmt.Errorf("%s wrote %d files instead of %d", cmd, len(wrote), want)
 	}
-	return took, err
+	return elapsed, err
 }
 
-// agent returns the errand as a local run, which writes its files to out.
-func (e errand) agent(ctx context.Context, agent, out string) *exec.Cmd {
-	args := []string{"job", "run", "-local", "-q", "-j", "2", "-input", e.dir + ":/in", "-glob", "/*", "-batch-size", strconv.Itoa(e.each)}
+// localCommand returns the errand as a local run, which writes its files to out.
+func (e xargsCase) localCommand(ctx context.Context, agent, out string) *exec.Cmd {
+	args := []string{"job", "run", "-local", "-q", "-j", "2", "-input", e.dir + ":/in", "-glob", "/*", "-batch-size",
+		strconv.Itoa(e.batchSize)}
 	script := `set -- "$SHEAF_INPUT_INPUT"/*; ` + e.script
 	if e.output {
 		args = append(args, "-output", "out:/out", "-o", out)

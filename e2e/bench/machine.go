@@ -31,8 +31,8 @@ func (m Machine) String() string {
 // tmpfsMagic is the type that statfs reports for an in-memory file system.
 const tmpfsMagic = 0x01021994
 
-// describe describes this machine. It refuses a directory in memory, where syncs cost nothing.
-func describe(dir string) (Machine, error) {
+// describeMachine describes this machine. It refuses a directory in memory, where syncs cost nothing.
+func describeMachine(dir string) (Machine, error) {
 	var fsys syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fsys); err != nil {
 		return Machine{}, fmt.Errorf("look at the file system of %s: %w", dir, err)
@@ -44,24 +44,24 @@ func describe(dir string) (Machine, error) {
 		return Machine{}, fmt.Errorf("%s has %d MB free, and %d may be needed: name another by -dir", dir, free>>20, int64(maxDisk)>>20)
 	}
 	m := Machine{Processors: runtime.NumCPU(), Go: runtime.Version()}
-	m.CPU = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(field("/proc/cpuinfo", "model name")), ":"))
-	if kb, err := strconv.ParseInt(strings.Fields(field("/proc/meminfo", "MemTotal:") + " 0")[0], 10, 64); err == nil {
+	m.CPU = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(readField("/proc/cpuinfo", "model name")), ":"))
+	if kb, err := strconv.ParseInt(strings.Fields(readField("/proc/meminfo", "MemTotal:") + " 0")[0], 10, 64); err == nil {
 		m.MemoryMB = kb >> 10
 	}
-	m.Kernel = content("/proc/sys/kernel/osrelease")
-	if load := strings.Fields(content("/proc/loadavg")); len(load) > 0 {
+	m.Kernel = readTrimmed("/proc/sys/kernel/osrelease")
+	if load := strings.Fields(readTrimmed("/proc/loadavg")); len(load) > 0 {
 		m.Load = load[0]
 	}
 	return m, nil
 }
 
-func content(path string) string {
+func readTrimmed(path string) string {
 	b, _ := os.ReadFile(path)
 	return strings.TrimSpace(string(b))
 }
 
-// field returns the rest of the first line of a file that begins with key, or "".
-func field(path, key string) string {
+// readField returns the rest of the first line of a file that begins with key, or "".
+func readField(path, key string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return ""
@@ -79,14 +79,14 @@ func field(path, key string) string {
 // more is a leak that must not fill the machine's disk.
 const maxDisk = 4 << 30
 
-// diskEvery is how often the written bytes are counted.
-const diskEvery = 2 * time.Second
+// diskCheckInterval is how often the written bytes are counted.
+const diskCheckInterval = 2 * time.Second
 
 // guardDisk fails a part that writes too much. Counting its files would disturb the measurement, so that happens only
 // once the file system has lost as much space.
 func guardDisk(ctx context.Context, dir string, fail context.CancelCauseFunc) {
 	before := diskFree(dir)
-	tick := time.NewTicker(diskEvery)
+	tick := time.NewTicker(diskCheckInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -41,15 +41,15 @@ var parts = []part{
 	{"failover", "the leader killed ten times while a thousand simulated clients work", (*bench).failover},
 	{"submit", "ten million partitions submitted", (*bench).submit},
 	{"rows", "a table with a hundred thousand rows", (*bench).rows},
-	{"placement", "a million partitions planned over a thousand nodes", unitsOf("placement")},
-	{"table", "ten million partitions committed in random order", unitsOf("table")},
-	{"files", "a shard staged, and results made, beside cp", unitsOf("files")},
-	{"containers", "containers that do nothing, beside containerd alone", unitsOf("containers")},
-	{"tails", "simulated runs of very unequal partitions, beside doing nothing about them", unitsOf("tails")},
+	{"placement", "a million partitions planned over a thousand nodes", packagePart("placement")},
+	{"table", "ten million partitions committed in random order", packagePart("table")},
+	{"files", "a shard staged, and results made, beside cp", packagePart("files")},
+	{"containers", "containers that do nothing, beside containerd alone", packagePart("containers")},
+	{"tails", "simulated runs of very unequal partitions, beside doing nothing about them", packagePart("tails")},
 }
 
-// namedParts run only if named: they take long, or need packages that few machines have.
-var namedParts = []part{
+// optionalParts run only if named: they take long, or need packages that few machines have.
+var optionalParts = []part{
 	{"peers", "the same work by GNU parallel, Slurm, Dask, and raft alone", (*bench).peers},
 	{"listing", "a million files split, in a bucket and on disk, and what memory that takes", (*bench).listing},
 	{"standing", "ten thousand jobs with a schedule that wait, and that are due at once", (*bench).standing},
@@ -59,8 +59,8 @@ var namedParts = []part{
 
 // part is one measurement.
 type part struct {
-	name, about string
-	run         func(*bench, context.Context) error
+	name, summary string
+	run           func(*bench, context.Context) error
 }
 
 // partTimeout ends a part that hangs. The slowest takes a few minutes if it barely misses its targets.
@@ -68,12 +68,12 @@ const partTimeout = 20 * time.Minute
 
 // bench is one run of the program.
 type bench struct {
-	agent string  // the binary
-	root  string  // directory for everything written
-	scale float64 // factor for the targets' numbers of partitions and runs
-	out   io.Writer
-	keep  string // directory for the agents' CPU profiles; "" for none
-	plot  string // file for a plot by size; "" for none
+	binary     string  // the binary
+	root       string  // directory for everything written
+	scale      float64 // factor for the targets' numbers of partitions and runs
+	out        io.Writer
+	profileDir string // directory for the agents' CPU profiles; "" for none
+	plot       string // file for a plot by size; "" for none
 
 	figures []Figure
 }
@@ -91,12 +91,12 @@ func main() {
 	scale := flag.Float64("scale", 1, "this share of the partitions and runs; targets are for 1")
 	dir := flag.String("dir", "", "where agents keep their state; a disk, not memory (default: the system's temporary directory)")
 	results := flag.String("o", "", "file for the figures (default e2e/bench/results/<date>.json)")
-	drawn := flag.String("plot", "", "file for a plot of what was measured by size, as SVG")
+	svg := flag.String("plot", "", "file for a plot of what was measured by size, as SVG")
 	profiles := flag.String("cpu-profiles", "", "folder for CPU profiles of the agents")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: go run ./e2e/bench [flags]\n\nparts:")
-		for _, p := range slices.Concat(parts, namedParts) {
-			fmt.Fprintf(os.Stderr, "  %-10s %s\n", p.name, p.about)
+		for _, p := range slices.Concat(parts, optionalParts) {
+			fmt.Fprintf(os.Stderr, "  %-10s %s\n", p.name, p.summary)
 		}
 		fmt.Fprintln(os.Stderr, "\nflags:")
 		flag.PrintDefaults()
@@ -111,8 +111,8 @@ func main() {
 		}
 		*results = filepath.Join("e2e", "bench", "results", name+".json")
 	}
-	b := &bench{agent: *agent, scale: *scale, out: os.Stdout, keep: *profiles, plot: *drawn}
-	met, err := b.all(ctx, *only, *dir, *results)
+	b := &bench{binary: *agent, scale: *scale, out: os.Stdout, profileDir: *profiles, plot: *svg}
+	met, err := b.run(ctx, *only, *dir, *results)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
@@ -122,19 +122,19 @@ func main() {
 	}
 }
 
-// all runs the chosen parts, prints the table and writes it to a file. It reports whether every target was met.
-func (b *bench) all(ctx context.Context, only, dir, results string) (bool, error) {
-	chosen, err := choose(only)
+// run runs the chosen parts, prints the table and writes it to a file. It reports whether every target was met.
+func (b *bench) run(ctx context.Context, only, dir, results string) (bool, error) {
+	chosen, err := selectParts(only)
 	if err != nil {
 		return false, err
 	}
 	if b.scale <= 0 || b.scale > 1 {
 		return false, fmt.Errorf("-scale %v: give more than 0 and at most 1", b.scale)
 	}
-	if b.agent, err = filepath.Abs(b.agent); err != nil {
+	if b.binary, err = filepath.Abs(b.binary); err != nil {
 		return false, fmt.Errorf("find the agent: %w", err)
 	}
-	if _, err := os.Stat(b.agent); err != nil {
+	if _, err := os.Stat(b.binary); err != nil {
 		return false, fmt.Errorf("find the agent: %w; `make build` makes it", err)
 	}
 	if b.root, err = os.MkdirTemp(dir, "sheaf-bench-"); err != nil {
@@ -142,18 +142,18 @@ func (b *bench) all(ctx context.Context, only, dir, results string) (bool, error
 	}
 	defer os.RemoveAll(b.root)
 	defer os.RemoveAll(b.root + filesSuffix)
-	machine, err := describe(b.root)
+	machine, err := describeMachine(b.root)
 	if err != nil {
 		return false, err
 	}
 	fmt.Fprintf(b.out, "%s\n", machine)
 	var failed error
-	for _, p := range slices.Concat(parts, namedParts) {
+	for _, p := range slices.Concat(parts, optionalParts) {
 		if !slices.Contains(chosen, p.name) {
 			continue
 		}
-		fmt.Fprintf(b.out, "%s: %s …\n", p.name, p.about)
-		if err := b.part(ctx, p.run); err != nil {
+		fmt.Fprintf(b.out, "%s: %s …\n", p.name, p.summary)
+		if err := b.runPart(ctx, p.run); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", p.name, err))
 		}
 	}
@@ -172,7 +172,7 @@ func (b *bench) all(ctx context.Context, only, dir, results string) (bool, error
 	return met, failed
 }
 
-func (b *bench) part(ctx context.Context, run func(*bench, context.Context) error) error {
+func (b *bench) runPart(ctx context.Context, run func(*bench, context.Context) error) error {
 	ctx, stop := context.WithTimeout(ctx, partTimeout)
 	defer stop()
 	ctx, fail := context.WithCancelCause(ctx)
@@ -187,7 +187,7 @@ func (b *bench) part(ctx context.Context, run func(*bench, context.Context) erro
 	return nil
 }
 
-func choose(only string) ([]string, error) {
+func selectParts(only string) ([]string, error) {
 	var names []string
 	for _, p := range parts {
 		names = append(names, p.name)
@@ -195,7 +195,7 @@ func choose(only string) ([]string, error) {
 	if only == "" {
 		return names, nil
 	}
-	for _, p := range namedParts {
+	for _, p := range optionalParts {
 		names = append(names, p.name)
 	}
 	chosen := strings.Split(only, ",")
@@ -216,6 +216,6 @@ func (b *bench) add(f Figure) {
 	fmt.Fprintf(b.out, "  %s\n", f)
 }
 
-func (b *bench) note(format string, args ...any) {
+func (b *bench) logf(format string, args ...any) {
 	fmt.Fprintf(b.out, "  "+format+"\n", args...)
 }

@@ -10,23 +10,23 @@ import (
 	"strings"
 )
 
-// anonymous returns the anonymous part of the proportional set size of a process and its descendants, in bytes: the
+// anonymousPSS returns the anonymous part of the proportional set size of a process and its descendants, in bytes: the
 // memory that only they use.
-func anonymous(pid int) (int64, error) { return rollup(pid, "smaps_rollup", "Pss_Anon:") }
+func anonymousPSS(pid int) (int64, error) { return sumProcField(pid, "smaps_rollup", "Pss_Anon:") }
 
-// proportional returns the whole proportional set size of a process and its descendants, in bytes. It includes the
+// totalPSS returns the whole proportional set size of a process and its descendants, in bytes. It includes the
 // binary's pages, divided among the processes that map them.
-func proportional(pid int) (int64, error) { return rollup(pid, "smaps_rollup", "Pss:") }
+func totalPSS(pid int) (int64, error) { return sumProcField(pid, "smaps_rollup", "Pss:") }
 
-// rollup sums a line of a file in /proc/PID, in kB, over a process and its descendants.
-func rollup(pid int, file, key string) (int64, error) {
+// sumProcField sums a line of a file in /proc/PID, in kB, over a process and its descendants.
+func sumProcField(pid int, file, key string) (int64, error) {
 	tree, err := descendants(pid)
 	if err != nil {
 		return 0, err
 	}
 	var sum int64
 	for i, p := range tree {
-		text := field(fmt.Sprintf("/proc/%d/%s", p, file), key)
+		text := readField(fmt.Sprintf("/proc/%d/%s", p, file), key)
 		kb, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(text, "kB")), 10, 64)
 		if err != nil {
 			if i > 0 {
@@ -78,31 +78,31 @@ type sample struct {
 
 // floors divides the run after the share from into equal stretches, and returns the lowest memory of each: the memory
 // in use without garbage and without batches in transit. It omits stretches without a sample.
-func floors(samples []sample, from float64, stretches int) []sample {
-	least := make([]sample, stretches)
-	for i := range least {
-		least[i] = sample{done: from + (1-from)*(float64(i)+0.5)/float64(stretches), memory: math.Inf(1)}
+func floors(samples []sample, from float64, intervals int) []sample {
+	minima := make([]sample, intervals)
+	for i := range minima {
+		minima[i] = sample{done: from + (1-from)*(float64(i)+0.5)/float64(intervals), memory: math.Inf(1)}
 	}
 	for _, s := range samples {
 		if s.done >= from {
-			i := min(stretches-1, int((s.done-from)/(1-from)*float64(stretches)))
-			least[i].memory = min(least[i].memory, s.memory)
+			i := min(intervals-1, int((s.done-from)/(1-from)*float64(intervals)))
+			minima[i].memory = min(minima[i].memory, s.memory)
 		}
 	}
-	return slices.DeleteFunc(least, func(s sample) bool { return math.IsInf(s.memory, 1) })
+	return slices.DeleteFunc(minima, func(s sample) bool { return math.IsInf(s.memory, 1) })
 }
 
 // growth fits a line through the floors of the samples after the share from, and returns its memory at from and at the
 // end. The heap's ups and downs between collections exceed the growth by a leak, but a leak raises the floor.
 func growth(samples []sample, from float64) (begin, end float64, ok bool) {
 	var n, sx, sy, sxx, sxy float64
-	for _, s := range floors(samples, from, stretches) {
+	for _, s := range floors(samples, from, floorIntervals) {
 		n++
 		sx, sy = sx+s.done, sy+s.memory
 		sxx, sxy = sxx+s.done*s.done, sxy+s.done*s.memory
 	}
 	d := n*sxx - sx*sx
-	if n < stretches || d == 0 {
+	if n < floorIntervals || d == 0 {
 		return 0, 0, false
 	}
 	slope := (n*sxy - sx*sy) / d
@@ -110,6 +110,6 @@ func growth(samples []sample, from float64) (begin, end float64, ok bool) {
 	return at(from), at(1), true
 }
 
-// stretches is how many parts the last half of a run is divided into: each is long enough to contain an undisturbed
+// floorIntervals is how many parts the last half of a run is divided into: each is long enough to contain an undisturbed
 // moment, and there are enough of them to fit a line.
-const stretches = 4
+const floorIntervals = 4

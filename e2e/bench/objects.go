@@ -14,46 +14,46 @@ import (
 )
 
 const (
-	readObjects = 20_000
-	readBatch   = 200                   // objects of a partition
-	readAway    = 20 * time.Millisecond // time that the service takes for each request
-	readAtOnce  = 64                    // concurrent requests of the bare loop
-	readTarget  = 0.9                   // of the loop's rate
-	readRounds  = 3
+	readObjects     = 20_000
+	readBatch       = 200                   // objects of a partition
+	readLatency     = 20 * time.Millisecond // time that the service takes for each request
+	readConcurrency = 64                    // concurrent requests of the bare loop
+	readTarget      = 0.9                   // of the loop's rate
+	readRounds      = 3
 )
 
 // objects measures tasks that read many small objects of a far bucket, beside a bare loop that only gets them.
 func (b *bench) objects(ctx context.Context) error {
 	n := b.scaled(readObjects)
-	far := newFarBucket(n, readAway)
-	defer far.Close()
+	bucket := newSlowBucket(n, readLatency)
+	defer bucket.Close()
 	var ours, loops []float64
 	for range readRounds { // each on a new node, whose cache is empty
-		loop, err := far.getAll(ctx)
+		loop, err := bucket.getAll(ctx)
 		if err != nil {
 			return err
 		}
-		took, err := b.readAll(ctx, far)
+		elapsed, err := b.readAll(ctx, bucket)
 		if err != nil {
 			return err
 		}
-		ours, loops = append(ours, float64(n)/took.Seconds()), append(loops, float64(n)/loop.Seconds())
+		ours, loops = append(ours, float64(n)/elapsed.Seconds()), append(loops, float64(n)/loop.Seconds())
 	}
 	slices.Sort(ours)
 	slices.Sort(loops)
 	limit := quantile(loops, 0.5)
 	b.add(Figure{
-		Key: "P21", What: "objects of a far bucket read by tasks", Value: quantile(ours, 0.5), Unit: "/s", Target: readTarget * limit,
-		Limit: limit, LimitWhat: fmt.Sprintf("a loop that gets them, %d at once", readAtOnce),
+		Key: "P21", Name: "objects of a far bucket read by tasks", Value: quantile(ours, 0.5), Unit: "/s", Target: readTarget * limit,
+		Limit: limit, LimitName: fmt.Sprintf("a loop that gets them, %d at once", readConcurrency),
 		Detail: fmt.Sprintf("%s, %d a partition, %s a request; from the submission to the end",
-			amount(float64(n), "objects"), readBatch, readAway),
+			formatAmount(float64(n), "objects"), readBatch, readLatency),
 	})
 	return nil
 }
 
 // readAll returns the time of a run whose tasks read the whole bucket.
-func (b *bench) readAll(ctx context.Context, far *bucket) (time.Duration, error) {
-	a, err := b.startCombined(ctx, `drivers = ["exec"]`, far.config())
+func (b *bench) readAll(ctx context.Context, bucket *bucket) (time.Duration, error) {
+	a, err := b.startCombined(ctx, `drivers = ["exec"]`, bucket.config())
 	if err != nil {
 		return 0, err
 	}
@@ -79,16 +79,16 @@ job "objects" {
 	if err != nil {
 		return 0, fmt.Errorf("read the job: %w", err)
 	}
-	return a.runSplitJob(ctx, job, (far.n+readBatch-1)/readBatch)
+	return a.runSplitJob(ctx, job, (bucket.n+readBatch-1)/readBatch)
 }
 
 // getAll gets every object, and returns the time.
 func (b *bucket) getAll(ctx context.Context) (time.Duration, error) {
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: readAtOnce}}
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: readConcurrency}}
 	defer client.CloseIdleConnections()
-	began := time.Now()
+	start := time.Now()
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readAtOnce)
+	g.SetLimit(readConcurrency)
 	for i := range b.n {
 		g.Go(func() error {
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet, b.URL+"/"+bucketName+"/"+b.key(i), nil)
@@ -107,5 +107,5 @@ func (b *bucket) getAll(ctx context.Context) (time.Duration, error) {
 	if err := g.Wait(); err != nil {
 		return 0, fmt.Errorf("get the objects: %w", err)
 	}
-	return time.Since(began), nil
+	return time.Since(start), nil
 }

@@ -25,17 +25,17 @@ const (
 	peerMock      = 100_000
 )
 
-// needed is a program that a peer needs, with its Debian package.
-type needed struct{ program, debian string }
+// dependency is a program that a peer needs, with its Debian package.
+type dependency struct{ program, debian string }
 
-// peersNeed are the programs that not every machine has.
-var peersNeed = []needed{
+// peerDependencies are the programs that not every machine has.
+var peerDependencies = []dependency{
 	{"parallel", "parallel"}, {"munged", "munge"}, {"slurmctld", "slurmctld"}, {"slurmd", "slurmd"}, {"sbatch", "slurm-client"},
 	{"dask-scheduler", "python3-distributed"}, {debianPython, "python3-distributed"},
 }
 
-// present returns an error that names the missing packages.
-func present(programs []needed, find func(string) (string, error)) error {
+// checkInstalled returns an error that names the missing packages.
+func checkInstalled(programs []dependency, find func(string) (string, error)) error {
 	var all error
 	for _, p := range programs {
 		if _, err := find(p.program); err != nil {
@@ -49,10 +49,10 @@ func present(programs []needed, find func(string) (string, error)) error {
 // peers runs the same programs as partitions of one run and with other tools for such work, each set up and stopped in
 // turn. It also compares raft alone with partitions that do nothing.
 func (b *bench) peers(ctx context.Context) error {
-	if err := present(peersNeed, exec.LookPath); err != nil {
+	if err := checkInstalled(peerDependencies, exec.LookPath); err != nil {
 		return err
 	}
-	programs, functions, err := b.ours(ctx)
+	programs, functions, err := b.ownRates(ctx)
 	if err != nil {
 		return err
 	}
@@ -69,48 +69,48 @@ func (b *bench) peers(ctx context.Context) error {
 		{"partitions that do nothing", "Dask's functions that do nothing", functions, func(ctx context.Context) (float64, error) {
 			return b.dask(ctx, "function", b.scaled(daskTasks))
 		}},
-		{"partitions that do nothing", "entries of 1 KiB in raft alone, one voter, 64 at once", functions, b.rawRaft},
+		{"partitions that do nothing", "entries of 1 KiB in raft alone, one voter, 64 at once", functions, b.raftRate},
 	} {
-		theirs, err := p.within(ctx)
+		theirs, err := p.measure(ctx)
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
-		b.add(Figure{What: p.what + " beside " + p.name, Value: p.ours, Unit: "/s", Limit: theirs, LimitWhat: p.name})
+		b.add(Figure{Name: p.workload + " beside " + p.name, Value: p.ours, Unit: "/s", Limit: theirs, LimitName: p.name})
 	}
 	return nil
 }
 
 // peer is another tool for the same work.
 type peer struct {
-	what, name string
-	ours       float64 // per second
-	rate       func(context.Context) (float64, error)
+	workload, name string
+	ours           float64 // per second
+	rate           func(context.Context) (float64, error)
 }
 
-// within measures the peer's rate, within a time limit.
-func (p *peer) within(ctx context.Context) (float64, error) {
+// measure measures the peer's rate, within a time limit.
+func (p *peer) measure(ctx context.Context) (float64, error) {
 	ctx, stop := context.WithTimeoutCause(ctx, peerTimeout, fmt.Errorf("it took longer than %v", peerTimeout))
 	defer stop()
 	return p.rate(ctx)
 }
 
-// ours returns the agent's rates for programs and for partitions that do nothing.
-func (b *bench) ours(ctx context.Context) (programs, functions float64, err error) {
+// ownRates returns the agent's rates for programs and for partitions that do nothing.
+func (b *bench) ownRates(ctx context.Context) (programs, functions float64, err error) {
 	a, err := b.startDev(ctx, "peers")
 	if err != nil {
 		return 0, 0, err
 	}
 	defer a.stop()
 	rate := func(driver, config string, n int) (float64, error) {
-		if err := a.warm(ctx, driver, config, n); err != nil {
+		if err := a.warmUp(ctx, driver, config, n); err != nil {
 			return 0, err
 		}
-		job, err := a.job(ctx, driver, n, config)
+		job, err := a.parseNoopJob(ctx, driver, n, config)
 		if err != nil {
 			return 0, err
 		}
-		took, err := a.runJob(ctx, job, watchPause, nil)
-		return float64(n) / took.Seconds(), err
+		elapsed, err := a.runJob(ctx, job, watchInterval, nil)
+		return float64(n) / elapsed.Seconds(), err
 	}
 	if programs, err = rate("exec", `command = "/bin/true"`, b.scaled(execPartitions)); err != nil {
 		return 0, 0, err
@@ -135,11 +135,11 @@ func (b *bench) parallel(ctx context.Context, n int) (float64, error) {
 		fmt.Fprintln(&input, i)
 	}
 	cmd.Stdin = strings.NewReader(input.String())
-	began := time.Now()
+	start := time.Now()
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return 0, fmt.Errorf("%w: %s", orCause(ctx, err), lastOf(string(out)))
+		return 0, fmt.Errorf("%w: %s", orCause(ctx, err), tail(string(out)))
 	}
-	return float64(n) / time.Since(began).Seconds(), nil
+	return float64(n) / time.Since(start).Seconds(), nil
 }
 
 // debianPython is the interpreter that finds Debian's modules.
@@ -149,22 +149,22 @@ const debianPython = "/usr/bin/python3"
 var daskProgram []byte
 
 // dask returns how many functions per second Dask runs, on two single-process workers.
-func (b *bench) dask(ctx context.Context, what string, n int) (float64, error) {
+func (b *bench) dask(ctx context.Context, name string, n int) (float64, error) {
 	program := filepath.Join(b.root, "daskpeer.py") // its workers import it
 	if err := os.WriteFile(program, daskProgram, 0o600); err != nil {
 		return 0, fmt.Errorf("write Dask's program: %w", err)
 	}
-	cmd := exec.CommandContext(ctx, debianPython, program, what, strconv.Itoa(n))
+	cmd := exec.CommandContext(ctx, debianPython, program, name, strconv.Itoa(n))
 	cmd.WaitDelay = time.Second
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return 0, fmt.Errorf("%w: %s", orCause(ctx, err), lastOf(said.String()))
+		return 0, fmt.Errorf("%w: %s", orCause(ctx, err), tail(stderr.String()))
 	}
 	seconds, err := strconv.ParseFloat(strings.TrimSpace(string(out)), 64)
 	if err != nil || seconds <= 0 {
-		return 0, fmt.Errorf("it printed %q, which is no time: %s", out, lastOf(said.String()))
+		return 0, fmt.Errorf("it printed %q, which is no time: %s", out, tail(stderr.String()))
 	}
 	return float64(n) / seconds, nil
 }

@@ -9,32 +9,32 @@ import (
 )
 
 const (
-	farObjectsListed = 1_000_000             // in a thousand directories
-	farPage          = 50 * time.Millisecond // time that the service takes for each request
-	prefixesTarget   = 15                    // s
+	prefixesObjects = 1_000_000             // in a thousand directories
+	prefixesLatency = 50 * time.Millisecond // time that the service takes for each request
+	prefixesTarget  = 15                    // s
 )
 
 // prefixes measures how long it takes to list and split a bucket whose service is far away, from the submission until
 // the partitions exist. Beside it stands one page after another, without any work on the pages.
 func (b *bench) prefixes(ctx context.Context) error {
-	n := b.scaled(farObjectsListed)
-	objects := newFarBucket(n, farPage)
+	n := b.scaled(prefixesObjects)
+	objects := newSlowBucket(n, prefixesLatency)
 	defer objects.Close()
-	took, err := b.medianOf(farRuns, func() (time.Duration, error) { return b.splitFar(ctx, objects) })
+	elapsed, err := b.measureMedian(remoteRounds, func() (time.Duration, error) { return b.splitSlowBucket(ctx, objects) })
 	if err != nil {
 		return err
 	}
-	pages := (n + bucketPage - 1) / bucketPage
+	pages := (n + maxKeys - 1) / maxKeys
 	b.add(Figure{
-		Key: "P20", What: "a far bucket listed and split", Value: took.Seconds(), Unit: "s", Target: prefixesTarget, AtMost: true,
-		Limit: (time.Duration(pages) * farPage).Seconds(), LimitWhat: "one page after another, alone",
-		Detail: fmt.Sprintf("%s, %d a directory, %s a request", amount(float64(n), "objects"), bucketDir, farPage),
+		Key: "P20", Name: "a far bucket listed and split", Value: elapsed.Seconds(), Unit: "s", Target: prefixesTarget, AtMost: true,
+		Limit: (time.Duration(pages) * prefixesLatency).Seconds(), LimitName: "one page after another, alone",
+		Detail: fmt.Sprintf("%s, %d a directory, %s a request", formatAmount(float64(n), "objects"), objectsPerDir, prefixesLatency),
 	})
 	return nil
 }
 
-// splitFar measures one split on a new node.
-func (b *bench) splitFar(ctx context.Context, objects *bucket) (time.Duration, error) {
+// splitSlowBucket measures one split on a new node.
+func (b *bench) splitSlowBucket(ctx context.Context, objects *bucket) (time.Duration, error) {
 	a, err := b.startCombined(ctx, mockOnly, objects.config())
 	if err != nil {
 		return 0, err

@@ -23,13 +23,13 @@ type process struct {
 
 // launch starts an agent and waits until it is ready. The caller must stop it.
 func (b *bench) launch(ctx context.Context, conf harness.Config, args ...string) (p *process, err error) {
-	if b.keep != "" {
-		if err := os.MkdirAll(b.keep, 0o755); err != nil {
+	if b.profileDir != "" {
+		if err := os.MkdirAll(b.profileDir, 0o755); err != nil {
 			return nil, fmt.Errorf("create the directory for profiles: %w", err)
 		}
-		args = append(args, "-cpu-profile", filepath.Join(b.keep, conf.Name+".prof"))
+		args = append(args, "-cpu-profile", filepath.Join(b.profileDir, conf.Name+".prof"))
 	}
-	cmd := exec.Command(b.agent, args...)
+	cmd := exec.Command(b.binary, args...)
 	cmd.Env = append(os.Environ(), "TMPDIR="+b.root)
 	p = &process{conf: conf}
 	start := time.Now()
@@ -95,7 +95,7 @@ func (b *bench) startCombined(ctx context.Context, settings ...string) (*process
 	if err != nil {
 		return nil, err
 	}
-	if err := p.clientReady(ctx); err != nil {
+	if err := p.waitNodeReady(ctx); err != nil {
 		p.stop()
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (b *bench) startClient(ctx context.Context, server *process, slots int, set
 	if err != nil {
 		return nil, err
 	}
-	if err := server.clientReady(ctx); err != nil {
+	if err := server.waitNodeReady(ctx); err != nil {
 		client.stop()
 		return nil, err
 	}

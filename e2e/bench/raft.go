@@ -16,22 +16,22 @@ import (
 )
 
 const (
-	raftEntry  = 1 << 10 // bytes
-	raftAtOnce = 64
+	raftEntry       = 1 << 10 // bytes
+	raftConcurrency = 64
 )
 
-// nothing is a state machine without state.
-type nothing struct{}
+// noopFSM is a state machine without state.
+type noopFSM struct{}
 
-func (nothing) Apply(*raft.Log) any { return nil }
-func (nothing) Snapshot() (raft.FSMSnapshot, error) {
+func (noopFSM) Apply(*raft.Log) any { return nil }
+func (noopFSM) Snapshot() (raft.FSMSnapshot, error) {
 	return nil, errors.New("there is nothing to keep")
 }
-func (nothing) Restore(r io.ReadCloser) error { return r.Close() }
+func (noopFSM) Restore(r io.ReadCloser) error { return r.Close() }
 
-// rawRaft returns how many entries of 1 KiB a single voter of hashicorp/raft commits to disk per second, with 64
+// raftRate returns how many entries of 1 KiB a single voter of hashicorp/raft commits to disk per second, with 64
 // concurrent requests, in this process and without any other work.
-func (b *bench) rawRaft(ctx context.Context) (rate float64, err error) {
+func (b *bench) raftRate(ctx context.Context) (rate float64, err error) {
 	dir, err := os.MkdirTemp(b.root, "raft-")
 	if err != nil {
 		return 0, fmt.Errorf("make a directory: %w", err)
@@ -51,7 +51,7 @@ func (b *bench) rawRaft(ctx context.Context) (rate float64, err error) {
 		raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: address}}}); err != nil {
 		return 0, fmt.Errorf("begin raft: %w", err)
 	}
-	node, err := raft.NewRaft(config, nothing{}, store, store, snapshots, transport)
+	node, err := raft.NewRaft(config, noopFSM{}, store, store, snapshots, transport)
 	if err != nil {
 		return 0, fmt.Errorf("begin raft: %w", err)
 	}
@@ -63,11 +63,11 @@ func (b *bench) rawRaft(ctx context.Context) (rate float64, err error) {
 	}
 	var entries atomic.Int64
 	var all sync.WaitGroup
-	errs := make(chan error, raftAtOnce)
-	entry, began := make([]byte, raftEntry), time.Now()
-	for range raftAtOnce {
+	errs := make(chan error, raftConcurrency)
+	entry, start := make([]byte, raftEntry), time.Now()
+	for range raftConcurrency {
 		all.Go(func() {
-			for time.Since(began) < rawFor {
+			for time.Since(start) < baselineDuration {
 				if err := node.Apply(entry, partTimeout).Error(); err != nil {
 					errs <- fmt.Errorf("commit to raft: %w", err)
 					return
@@ -77,7 +77,7 @@ func (b *bench) rawRaft(ctx context.Context) (rate float64, err error) {
 		})
 	}
 	all.Wait()
-	took := time.Since(began)
+	elapsed := time.Since(start)
 	close(errs)
-	return float64(entries.Load()) / took.Seconds(), <-errs
+	return float64(entries.Load()) / elapsed.Seconds(), <-errs
 }

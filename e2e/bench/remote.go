@@ -22,39 +22,39 @@ const (
 	remoteTarget = 17 // s
 )
 
-// farInput is an input whose service takes a while to answer.
-type farInput struct {
-	over   string // the protocol
-	source string // URL
-	client string // the part of a client's configuration that gives access to source
+// slowInput is an input whose service takes a while to answer.
+type slowInput struct {
+	protocol       string // the protocol
+	source         string // URL
+	clientSettings string // the part of a client's configuration that gives access to source
 }
 
 // remote measures runs whose files come from slow services: one a partition, each a second away and with a second of
 // work.
 func (b *bench) remote(ctx context.Context) error {
 	second := time.Duration(b.scale * float64(time.Second))
-	for _, open := range []func(time.Duration) (*farInput, func(), error){b.farWeb, farObjects, b.farBlocks} {
+	for _, open := range []func(time.Duration) (*slowInput, func(), error){b.slowHTTPS, slowS3, b.slowIPFS} {
 		in, done, err := open(second)
 		if err != nil {
 			return err
 		}
-		took, err := b.medianOf(farRuns, func() (time.Duration, error) { return b.remoteRun(ctx, in, second) })
+		elapsed, err := b.measureMedian(remoteRounds, func() (time.Duration, error) { return b.remoteRun(ctx, in, second) })
 		done()
 		if err != nil {
-			return fmt.Errorf("over %s: %w", in.over, err)
+			return fmt.Errorf("over %s: %w", in.protocol, err)
 		}
 		b.add(Figure{
-			Key: "P18", What: "partitions with a second of work on a file that takes a second to come over " + in.over,
-			Value: took.Seconds(), Unit: "s", Target: remoteTarget, AtMost: true,
-			Limit: (second * remoteFiles / remoteSlots).Seconds(), LimitWhat: "the work alone",
+			Key: "P18", Name: "partitions with a second of work on a file that takes a second to come over " + in.protocol,
+			Value: elapsed.Seconds(), Unit: "s", Target: remoteTarget, AtMost: true,
+			Limit: (second * remoteFiles / remoteSlots).Seconds(), LimitName: "the work alone",
 			Detail: fmt.Sprintf("%d files, %d slots", remoteFiles, remoteSlots),
 		})
 	}
 	return nil
 }
 
-// farWeb serves the files from a web server, which lists them at once.
-func (b *bench) farWeb(away time.Duration) (*farInput, func(), error) {
+// slowHTTPS serves the files from a web server, which lists them at once.
+func (b *bench) slowHTTPS(latency time.Duration) (*slowInput, func(), error) {
 	web := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/list" {
 			for i := range remoteFiles {
@@ -62,7 +62,7 @@ func (b *bench) farWeb(away time.Duration) (*farInput, func(), error) {
 			}
 			return
 		}
-		if delayResponse(r, away) {
+		if delayResponse(r, latency) {
 			w.Header().Set("ETag", fmt.Sprintf("%q", r.URL.Path))
 			http.ServeContent(w, r, "", bucketTime, strings.NewReader(r.URL.Path))
 		}
@@ -72,21 +72,21 @@ func (b *bench) farWeb(away time.Duration) (*farInput, func(), error) {
 		web.Close()
 		return nil, nil, fmt.Errorf("write the web server's certificate: %w", err)
 	}
-	return &farInput{
-		over: "HTTPS", source: web.URL + "/list#list",
-		client: fmt.Sprintf("  https \"127.0.0.1\" {\n    private = true\n    ca_file = %q\n  }\n", ca),
+	return &slowInput{
+		protocol: "HTTPS", source: web.URL + "/list#list",
+		clientSettings: fmt.Sprintf("  https \"127.0.0.1\" {\n    private = true\n    ca_file = %q\n  }\n", ca),
 	}, web.Close, nil
 }
 
-// farObjects serves the files from a bucket. Listing them takes as long as reading one.
-func farObjects(away time.Duration) (*farInput, func(), error) {
-	objects := newFarBucket(remoteFiles, away)
-	return &farInput{over: "S3", source: "s3://" + bucketName + "/in/", client: objects.config()}, objects.Close, nil
+// slowS3 serves the files from a bucket. Listing them takes as long as reading one.
+func slowS3(latency time.Duration) (*slowInput, func(), error) {
+	objects := newSlowBucket(remoteFiles, latency)
+	return &slowInput{protocol: "S3", source: "s3://" + bucketName + "/in/", clientSettings: objects.config()}, objects.Close, nil
 }
 
 // remoteRun measures one run on a new node.
-func (b *bench) remoteRun(ctx context.Context, in *farInput, second time.Duration) (time.Duration, error) {
-	a, err := b.startCombined(ctx, mockOnly, fmt.Sprint("slots = ", remoteSlots), in.client)
+func (b *bench) remoteRun(ctx context.Context, in *slowInput, second time.Duration) (time.Duration, error) {
+	a, err := b.startCombined(ctx, mockOnly, fmt.Sprint("slots = ", remoteSlots), in.clientSettings)
 	if err != nil {
 		return 0, err
 	}
@@ -120,5 +120,5 @@ func (p *process) runSplitJob(ctx context.Context, job sheaf.Job, partitions int
 	if err != nil {
 		return 0, err
 	}
-	return elapsed, whole(s, partitions)
+	return elapsed, checkComplete(s, partitions)
 }

@@ -16,14 +16,14 @@ import (
 type Figure struct {
 	// Key names the promise that the figure belongs to, such as P1 or P11.memory; "" for none.
 	Key    string  `json:"key,omitempty"`
-	What   string  `json:"what"`
+	Name   string  `json:"what"`
 	Value  float64 `json:"value"`
 	Unit   string  `json:"unit"`
 	Target float64 `json:"target,omitempty"` // in the same unit; 0 for informational figures
 	AtMost bool    `json:"at_most"`          // Target is an upper bound; otherwise a lower one
 
 	Limit     float64 `json:"limit,omitempty"` // the best that the parts below can do, in the same unit; 0 for none
-	LimitWhat string  `json:"limit_what,omitempty"`
+	LimitName string  `json:"limit_what,omitempty"`
 	Detail    string  `json:"detail,omitempty"`
 
 	// Series names the plot line that the figure belongs to; Size is its position: the number of partitions.
@@ -58,9 +58,9 @@ func (f Figure) target() string {
 	case f.Target == 0:
 		return ""
 	case f.AtMost:
-		return "≤ " + amount(f.Target, f.Unit)
+		return "≤ " + formatAmount(f.Target, f.Unit)
 	default:
-		return "≥ " + amount(f.Target, f.Unit)
+		return "≥ " + formatAmount(f.Target, f.Unit)
 	}
 }
 
@@ -76,15 +76,15 @@ func (f Figure) verdict() string {
 }
 
 func (f Figure) String() string {
-	s := f.What + ": " + amount(f.Value, f.Unit)
+	s := f.Name + ": " + formatAmount(f.Value, f.Unit)
 	if f.Detail != "" {
 		s += " (" + f.Detail + ")"
 	}
 	return s
 }
 
-// amount formats a number with meaningful precision.
-func amount(v float64, unit string) string {
+// formatAmount formats a number with meaningful precision.
+func formatAmount(v float64, unit string) string {
 	digits := 0
 	switch {
 	case unit == "x", unit == "s" && v < 1: // a factor is usually near 1
@@ -94,12 +94,12 @@ func amount(v float64, unit string) string {
 	}
 	s := strconv.FormatFloat(v, 'f', digits, 64)
 	if digits == 0 {
-		s = thousands(s)
+		s = groupThousands(s)
 	}
 	return s + " " + unit
 }
 
-func thousands(s string) string {
+func groupThousands(s string) string {
 	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
 		s = s[:i] + "," + s[i:]
 	}
@@ -112,13 +112,14 @@ func writeTable(w io.Writer, figures []Figure) {
 	for _, f := range figures {
 		limit, share := "", ""
 		if f.Limit != 0 {
-			limit = amount(f.Limit, f.Unit)
+			limit = formatAmount(f.Limit, f.Unit)
 		}
 		if r := f.ratio(); r != 0 {
 			share = strconv.FormatFloat(r, 'f', 2, 64)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", f.Key, f.What, amount(f.Value, f.Unit), f.target(), f.verdict(), limit, share,
-			f.LimitWhat)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", f.Key, f.Name, formatAmount(f.Value, f.Unit), f.target(), f.verdict(), limit,
+			share,
+			f.LimitName)
 	}
 	_ = t.Flush()
 	fmt.Fprintln(w)
@@ -163,7 +164,7 @@ func (r *Results) write(path string) error {
 	before := Results{}
 	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &before) == nil && before.Scale == r.Scale {
 		r.Figures = append(slices.DeleteFunc(before.Figures, func(old Figure) bool {
-			return slices.ContainsFunc(r.Figures, func(f Figure) bool { return f.What == old.What })
+			return slices.ContainsFunc(r.Figures, func(f Figure) bool { return f.Name == old.Name })
 		}), r.Figures...)
 		r.Promises = promises(r.Figures)
 	}

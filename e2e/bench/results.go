@@ -42,17 +42,17 @@ job "results" {
 }`, size), 0o600); err != nil {
 		return fmt.Errorf("write the job: %w", err)
 	}
-	var took, cpu [2][]time.Duration // without and with -o
+	var elapsed, cpu [2][]time.Duration // without and with -o
 	var renamed time.Duration
 	for range resultPairs {
 		for i, more := range [][]string{nil, {"-o", out}} {
-			used, err := b.command(ctx, nil, append([]string{"job", "run", "-local", spec}, more...)...)
+			used, err := b.runCommand(ctx, nil, append([]string{"job", "run", "-local", spec}, more...)...)
 			if err != nil {
 				return err
 			}
-			took[i], cpu[i] = append(took[i], used.took), append(cpu[i], used.cpu)
+			elapsed[i], cpu[i] = append(elapsed[i], used.elapsed), append(cpu[i], used.cpu)
 		}
-		if renamed, err = renaming(filepath.Join(out, "outputs", "files"), int64(size)); err != nil {
+		if renamed, err = timeRenames(filepath.Join(out, "outputs", "files"), int64(size)); err != nil {
 			return err
 		}
 		if err := os.RemoveAll(out); err != nil {
@@ -60,28 +60,28 @@ job "results" {
 		}
 	}
 	b.add(Figure{
-		Key: "P19", What: "-o for two large outputs of a local run", Value: (median(took[1]) - median(took[0])).Seconds(), Unit: "s",
+		Key: "P19", Name: "-o for two large outputs of a local run", Value: (median(elapsed[1]) - median(elapsed[0])).Seconds(), Unit: "s",
 		Target: resultTarget, AtMost: true,
-		Limit: renamed.Seconds(), LimitWhat: "a rename", Detail: fmt.Sprintf("two files of %s, %.1f s without -o; %d ms of CPU more",
-			amount(float64(size)/1e6, "MB"), median(took[0]).Seconds(), (median(cpu[1]) - median(cpu[0])).Milliseconds()),
+		Limit: renamed.Seconds(), LimitName: "a rename", Detail: fmt.Sprintf("two files of %s, %.1f s without -o; %d ms of CPU more",
+			formatAmount(float64(size)/1e6, "MB"), median(elapsed[0]).Seconds(), (median(cpu[1]) - median(cpu[0])).Milliseconds()),
 	})
 	return nil
 }
 
-// renaming checks the two files of a result, and returns how long it takes to rename both.
-func renaming(dir string, size int64) (time.Duration, error) {
-	began := time.Now()
+// timeRenames checks the two files of a result, and returns how long it takes to rename both.
+func timeRenames(dir string, size int64) (time.Duration, error) {
+	start := time.Now()
 	for _, name := range []string{"0", "1"} {
 		at := filepath.Join(dir, name)
 		if err := os.Rename(at, at+".moved"); err != nil {
 			return 0, fmt.Errorf("rename a result: %w", err)
 		}
 	}
-	took := time.Since(began)
+	elapsed := time.Since(start)
 	for _, name := range []string{"0", "1"} {
 		if st, err := os.Stat(filepath.Join(dir, name+".moved")); err != nil || st.Size() != size {
 			return 0, fmt.Errorf("a result is incomplete: %v, %w", st, err)
 		}
 	}
-	return took, nil
+	return elapsed, nil
 }

@@ -17,69 +17,69 @@ const reuseTarget = 2
 const reuseRuns = 7
 
 const (
-	// reusedObjects and reusedSingly are less than a million, because the first run fetches every object, and every
+	// reusedObjects and reusedUnbatched are less than a million, because the first run fetches every object, and every
 	// single-object partition costs it milliseconds.
-	reusedObjects = 100_000
-	reusedSingly  = 10_000
+	reusedObjects   = 100_000
+	reusedUnbatched = 10_000
 )
 
 // reuse compares a run over files that were all processed before with listing them.
 func (b *bench) reuse(ctx context.Context) error {
-	disk, err := b.onDisk(ctx)
+	disk, err := b.diskInput(ctx)
 	if err != nil {
 		return err
 	}
-	objects, close100 := inBucket(b.scaled(reusedObjects))
-	defer close100()
-	few, close1 := inBucket(b.scaled(reusedSingly))
-	defer close1()
+	objects, closeObjects := bucketInput(b.scaled(reusedObjects))
+	defer closeObjects()
+	few, closeFew := bucketInput(b.scaled(reusedUnbatched))
+	defer closeFew()
 	for _, c := range []struct {
 		key   string
 		in    *input
 		batch int
 	}{{"P9", disk, 100}, {"P9.bucket", objects, 100}, {"P9.single", few, 1}} {
-		if err := b.unchanged(ctx, c.key, c.in, c.batch); err != nil {
-			return fmt.Errorf("%s: %w", c.in.what, err)
+		if err := b.unchangedRun(ctx, c.key, c.in, c.batch); err != nil {
+			return fmt.Errorf("%s: %w", c.in.name, err)
 		}
 	}
 	return nil
 }
 
-func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int) error {
-	server, client, err := b.startPair(ctx, "", millionSlots, in.client)
+func (b *bench) unchangedRun(ctx context.Context, key string, in *input, batch int) error {
+	server, client, err := b.startPair(ctx, "", millionSlots, in.clientSettings)
 	if err != nil {
 		return err
 	}
 	defer server.stop()
 	defer client.stop()
-	job, err := server.reading(ctx, in, batch)
+	job, err := server.parseInputJob(ctx, in, batch)
 	if err != nil {
 		return err
 	}
 	n := in.files
 	want := (n + batch - 1) / batch
-	whole := func(s sheaf.RunSummary, p sheaf.PartitionCounts) error {
+	check := func(s sheaf.RunSummary, p sheaf.PartitionCounts) error {
 		if s.Status != sheaf.RunSucceeded || s.Partitions.Total != want || s.Partitions.Succeeded != p.Succeeded ||
 			s.Partitions.Reused != p.Reused {
 			return fmt.Errorf("run %s is %s with %+v of %d partitions: %s", s.ID, s.Status, s.Partitions, want, s.Error)
 		}
 		return nil
 	}
-	s, first, err := server.runUntil(ctx, job, watchPause, harness.Finished)
+	s, first, err := server.runUntil(ctx, job, watchInterval, harness.Finished)
 	if err == nil {
-		err = whole(s, sheaf.PartitionCounts{Succeeded: want})
+		err = check(s, sheaf.PartitionCounts{Succeeded: want})
 	}
 	if err != nil {
 		return err
 	}
-	b.note("%s, %d a partition: the first run took %.1f s", in.what, batch, first.Seconds())
-	var took, alone, sealed []float64
+	b.logf("%s, %d a partition: the first run took %.1f s", in.name, batch, first.Seconds())
+	var elapsed, listTimes, sealed []float64
 	for range max(2, b.scaled(reuseRuns)) {
 		d, err := in.list(ctx)
 		if err != nil {
 			return err
 		}
-		alone = append(alone, d.Seconds())
+		listTimes = append(listTimes, d.Seconds())
 		var split time.Duration
 		start := time.Now()
 		// No interval: the run seldom changes, and may be shorter than one.
@@ -90,23 +90,23 @@ func (b *bench) unchanged(ctx context.Context, key string, in *input, batch int)
 			return false
 		})
 		if err == nil {
-			err = whole(s, sheaf.PartitionCounts{Reused: want})
+			err = check(s, sheaf.PartitionCounts{Reused: want})
 		}
 		if err != nil {
 			return err
 		}
-		took, sealed = append(took, d.Seconds()), append(sealed, split.Seconds())
+		elapsed, sealed = append(elapsed, d.Seconds()), append(sealed, split.Seconds())
 	}
-	for _, s := range [][]float64{took, alone, sealed} {
+	for _, s := range [][]float64{elapsed, listTimes, sealed} {
 		slices.Sort(s)
 	}
-	limit := quantile(alone, 0.5)
+	limit := quantile(listTimes, 0.5)
 	b.add(Figure{
-		Key: key, What: fmt.Sprintf("an unchanged run with reuse, %s, %d a partition", in.what, batch), Value: quantile(took, 0.5),
+		Key: key, Name: fmt.Sprintf("an unchanged run with reuse, %s, %d a partition", in.name, batch), Value: quantile(elapsed, 0.5),
 		Unit:   "s",
-		Target: reuseTarget * limit, AtMost: true, Limit: limit, LimitWhat: "listing alone",
+		Target: reuseTarget * limit, AtMost: true, Limit: limit, LimitName: "listing alone",
 		Detail: fmt.Sprintf("%s, %s; split and sealed after %.3f s",
-			amount(float64(n), "files"), amount(float64(want), "partitions"), quantile(sealed, 0.5)),
+			formatAmount(float64(n), "files"), formatAmount(float64(want), "partitions"), quantile(sealed, 0.5)),
 	})
 	return nil
 }

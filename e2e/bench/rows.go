@@ -44,17 +44,17 @@ job "rows" {
 		table.Values = append(table.Values, []string{fmt.Sprintf("experiment-%06d", i*7919%n), "0." + strconv.Itoa(i%97), strconv.Itoa(i)})
 	}
 	job.Split.Rows = table
-	var took []float64
+	var elapsed []float64
 	for range tableRounds {
 		once, err := a.splitOnce(ctx, job, n)
 		if err != nil {
 			return err
 		}
-		took = append(took, milliseconds(once))
+		elapsed = append(elapsed, milliseconds(once))
 	}
-	slices.Sort(took)
+	slices.Sort(elapsed)
 	b.add(Figure{
-		Key: "P8.rows", What: fmt.Sprintf("%d rows of a table become partitions, median", n), Value: quantile(took, 0.5), Unit: "ms",
+		Key: "P8.rows", Name: fmt.Sprintf("%d rows of a table become partitions, median", n), Value: quantile(elapsed, 0.5), Unit: "ms",
 		Target: tableTarget, AtMost: true,
 		Detail: fmt.Sprintf("%d rounds; from the submission to the partitions", tableRounds),
 	})

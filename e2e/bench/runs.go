@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	smallRuns      = 20_000 // with one partition each
-	smallAsked     = 32     // concurrent submissions
-	smallTarget    = 300    // runs per second, from the first submission to the last end
-	waitingRuns    = 10_000 // submitted before a node exists
-	waitingTarget  = 300
-	smallRetention = "retention { runs = 1000000 }"
+	smallRuns         = 20_000 // with one partition each
+	submitConcurrency = 32     // concurrent submissions
+	smallTarget       = 300    // runs per second, from the first submission to the last end
+	waitingRuns       = 10_000 // submitted before a node exists
+	waitingTarget     = 300
+	keepAllRuns       = "retention { runs = 1000000 }"
 )
 
 // runs measures many runs of one partition each: as they arrive, and after all of them have waited for a node.
 func (b *bench) runs(ctx context.Context) error {
-	server, err := b.startAgent(ctx, "server", harness.ServerBlock(smallRetention))
+	server, err := b.startAgent(ctx, "server", harness.ServerBlock(keepAllRuns))
 	if err != nil {
 		return err
 	}
 	defer server.stop()
-	job, err := server.job(ctx, "mock", 1, "")
+	job, err := server.parseNoopJob(ctx, "mock", 1, "")
 	if err != nil {
 		return err
 	}
 	n := b.scaled(waitingRuns)
-	if err := server.askFor(ctx, job, n); err != nil {
+	if err := server.submitMany(ctx, job, n); err != nil {
 		return err
 	}
 	client, err := b.startClient(ctx, server, millionSlots, "")
@@ -42,34 +42,34 @@ func (b *bench) runs(ctx context.Context) error {
 		return err
 	}
 	defer client.stop()
-	began := time.Now()
+	start := time.Now()
 	if err := server.waitAllRuns(ctx); err != nil {
 		return err
 	}
-	b.add(Figure{What: fmt.Sprintf("%d waiting runs when a node comes", n), Value: float64(n) / time.Since(began).Seconds(), Unit: "/s",
+	b.add(Figure{Name: fmt.Sprintf("%d waiting runs when a node comes", n), Value: float64(n) / time.Since(start).Seconds(), Unit: "/s",
 		Target: waitingTarget})
 
 	more := b.scaled(smallRuns)
-	began = time.Now()
-	if err := server.askFor(ctx, job, more); err != nil {
+	start = time.Now()
+	if err := server.submitMany(ctx, job, more); err != nil {
 		return err
 	}
-	asked := time.Since(began)
+	asked := time.Since(start)
 	if err := server.waitAllRuns(ctx); err != nil {
 		return err
 	}
-	b.add(Figure{What: fmt.Sprintf("%d runs of one partition, submitted to ended", more),
-		Value: float64(more) / time.Since(began).Seconds(), Unit: "/s", Target: smallTarget,
-		Detail: fmt.Sprintf("acknowledged at %.0f/s, %d asked for at once", float64(more)/asked.Seconds(), smallAsked)})
+	b.add(Figure{Name: fmt.Sprintf("%d runs of one partition, submitted to ended", more),
+		Value: float64(more) / time.Since(start).Seconds(), Unit: "/s", Target: smallTarget,
+		Detail: fmt.Sprintf("acknowledged at %.0f/s, %d asked for at once", float64(more)/asked.Seconds(), submitConcurrency)})
 	return nil
 }
 
-// askFor submits a job n times.
-func (p *process) askFor(ctx context.Context, job sheaf.Job, n int) error {
+// submitMany submits a job n times.
+func (p *process) submitMany(ctx context.Context, job sheaf.Job, n int) error {
 	g, ctx := errgroup.WithContext(ctx)
-	for s := range smallAsked {
+	for s := range submitConcurrency {
 		g.Go(func() error {
-			for i := s; i < n; i += smallAsked {
+			for i := s; i < n; i += submitConcurrency {
 				if _, err := p.api.Submit(ctx, api.SubmitRequest{Job: job}); err != nil {
 					return fmt.Errorf("submit: %w", err)
 				}
@@ -83,7 +83,7 @@ func (p *process) askFor(ctx context.Context, job sheaf.Job, n int) error {
 // waitAllRuns waits until every run has ended, and returns an error if one did not succeed.
 func (p *process) waitAllRuns(ctx context.Context) error {
 	params := url.Values{"filter": {`status != "succeeded"`}, "newest": {"true"}, "per_page": {"1"}}
-	return harness.Poll(ctx, watchPause, func() (bool, error) {
+	return harness.Poll(ctx, watchInterval, func() (bool, error) {
 		open, _, err := p.api.Runs(ctx, api.Read{Params: params})
 		if err != nil {
 			return false, fmt.Errorf("list the runs: %w", err)

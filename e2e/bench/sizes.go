@@ -14,8 +14,8 @@ import (
 // runSizes are the numbers of partitions at which rate and memory are plotted.
 var runSizes = []int{1_000, 10_000, 100_000, 1_000_000}
 
-// mostWasm is the largest size measured with WebAssembly partitions: a million take more than a minute.
-const mostWasm = 100_000
+// maxWasmSize is the largest size measured with WebAssembly partitions: a million take more than a minute.
+const maxWasmSize = 100_000
 
 // The lines of the plot.
 const (
@@ -33,11 +33,11 @@ func (b *bench) sizes(ctx context.Context) error {
 		return err
 	}
 	for _, size := range runSizes {
-		if err := b.mockOf(ctx, b.scaled(size)); err != nil {
+		if err := b.mockSize(ctx, b.scaled(size)); err != nil {
 			return err
 		}
-		if size <= mostWasm {
-			if err := b.wasmOf(ctx, b.scaled(size), config); err != nil {
+		if size <= maxWasmSize {
+			if err := b.wasmSize(ctx, b.scaled(size), config); err != nil {
 				return err
 			}
 		}
@@ -45,73 +45,74 @@ func (b *bench) sizes(ctx context.Context) error {
 	return nil
 }
 
-// mockOf runs n partitions that do nothing on a server and a client as separate processes.
-func (b *bench) mockOf(ctx context.Context, n int) error {
+// mockSize runs n partitions that do nothing on a server and a client as separate processes.
+func (b *bench) mockSize(ctx context.Context, n int) error {
 	server, client, err := b.startPair(ctx, "", millionSlots, "")
 	if err != nil {
 		return err
 	}
 	defer server.stop()
 	defer client.stop()
-	job, err := server.job(ctx, "mock", n, "")
+	job, err := server.parseNoopJob(ctx, "mock", n, "")
 	if err != nil {
 		return err
 	}
-	f := follower{n: n, server: server.PID(), client: client.PID()}
-	took, err := server.runJob(ctx, job, pauseFor(n), f.look)
+	f := memorySampler{n: n, server: server.PID(), client: client.PID()}
+	elapsed, err := server.runJob(ctx, job, intervalForSize(n), f.observe)
 	if err != nil {
 		return err
 	}
 	if f.err != nil {
 		return f.err
 	}
-	b.add(point(seriesMock, n, float64(n)/took.Seconds(), perSecond))
+	b.add(point(seriesMock, n, float64(n)/elapsed.Seconds(), perSecond))
 	b.add(point(seriesServer, n, megabytes(f.peak), "MB"))
 	b.add(point(seriesClient, n, megabytes(f.clientPeak), "MB"))
 	return nil
 }
 
-// wasmOf runs n WebAssembly partitions that do nothing on a warmed-up agent.
-func (b *bench) wasmOf(ctx context.Context, n int, config string) error {
+// wasmSize runs n WebAssembly partitions that do nothing on a warmed-up agent.
+func (b *bench) wasmSize(ctx context.Context, n int, config string) error {
 	a, err := b.startDev(ctx, "sizes")
 	if err != nil {
 		return err
 	}
 	defer a.stop()
-	if err := a.warm(ctx, "wasm", config, n); err != nil {
+	if err := a.warmUp(ctx, "wasm", config, n); err != nil {
 		return err
 	}
-	job, err := a.job(ctx, "wasm", n, config)
+	job, err := a.parseNoopJob(ctx, "wasm", n, config)
 	if err != nil {
 		return err
 	}
-	took, err := a.runJob(ctx, job, pauseFor(n), nil)
+	elapsed, err := a.runJob(ctx, job, intervalForSize(n), nil)
 	if err != nil {
 		return err
 	}
-	b.add(point(seriesWasm, n, float64(n)/took.Seconds(), perSecond))
+	b.add(point(seriesWasm, n, float64(n)/elapsed.Seconds(), perSecond))
 	return nil
 }
 
-// pauseFor is the interval between reads of a run of this size: the end of a small run must be seen at once, while
+// intervalForSize is the interval between reads of a run of this size: the end of a small run must be seen at once, while
 // reads slow down a large one.
-func pauseFor(n int) time.Duration {
+func intervalForSize(n int) time.Duration {
 	if n < runSizes[2] {
 		return 0
 	}
-	return watchPause
+	return watchInterval
 }
 
 func point(series string, size int, value float64, unit string) Figure {
-	return Figure{What: fmt.Sprintf("%s, a run of %s", series, strings.TrimSpace(amount(float64(size), ""))), Value: value, Unit: unit,
+	return Figure{Name: fmt.Sprintf("%s, a run of %s", series, strings.TrimSpace(formatAmount(float64(size), ""))), Value: value,
+		Unit:   unit,
 		AtMost: unit != perSecond, Series: series, Size: size}
 }
 
 // draw plots the figures that belong to a series: rates next to memory, both by size.
 func (r *Results) draw(path string) error {
 	panels := []plot.Panel{
-		{Title: "Partitions a second", Below: "partitions of a run"},
-		{Title: "Memory at most, MB, of partitions that do nothing", Below: "partitions of a run"},
+		{Title: "Partitions a second", XLabel: "partitions of a run"},
+		{Title: "Memory at most, MB, of partitions that do nothing", XLabel: "partitions of a run"},
 	}
 	figures := slices.Clone(r.Figures)
 	slices.SortStableFunc(figures, func(a, b Figure) int { return a.Size - b.Size })

@@ -16,12 +16,12 @@ import (
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
-// slurmAtOnce is how many tasks Slurm may run at once. It starts new ones about once a second, so this limit determines
+// slurmConcurrency is how many tasks Slurm may run at once. It starts new ones about once a second, so this limit determines
 // its rate. With the default of one per CPU, it runs two per second.
-const slurmAtOnce = 100
+const slurmConcurrency = 100
 
-// slurmPoll is how often Slurm is asked what is left of an array. Its own command for waiting sleeps for ten seconds.
-const slurmPoll = 200 * time.Millisecond
+// slurmPollInterval is how often Slurm is asked what is left of an array. Its own command for waiting sleeps for ten seconds.
+const slurmPollInterval = 200 * time.Millisecond
 
 // slurmConfig configures a cluster of only this machine, whose daemons keep everything in dir.
 func slurmConfig(dir, host string, controller, node int) string {
@@ -55,7 +55,7 @@ MaxJobCount=20000
 ReturnToService=2
 NodeName=%[2]s NodeAddr=127.0.0.1 CPUs=%[5]d State=UNKNOWN
 PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP
-`, dir, host, controller, node, slurmAtOnce)
+`, dir, host, controller, node, slurmConcurrency)
 }
 
 // slurm returns how many tasks of an array Slurm runs per second, on its own cluster on this machine.
@@ -108,45 +108,45 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 		}
 		daemons = append([]*harness.Process{d}, daemons...) // the last one started is the first to stop
 	}
-	ask := func(name string, args ...string) (string, error) {
+	runSlurm := func(name string, args ...string) (string, error) {
 		cmd := exec.CommandContext(ctx, name, args...)
 		cmd.Env = env
-		var said bytes.Buffer
-		cmd.Stderr = &said
+		var stderr bytes.Buffer
+		cmd.Stderr = &stderr
 		out, err := cmd.Output()
 		if err != nil {
-			return "", fmt.Errorf("%s: %w: %s", name, err, lastOf(said.String()))
+			return "", fmt.Errorf("%s: %w: %s", name, err, tail(stderr.String()))
 		}
 		return strings.TrimSpace(string(out)), nil
 	}
 	for {
-		if state, err := ask("sinfo", "-h", "-o", "%T"); err == nil && state == "idle" {
+		if state, err := runSlurm("sinfo", "-h", "-o", "%T"); err == nil && state == "idle" {
 			break
 		} else if ctx.Err() != nil {
 			return 0, fmt.Errorf("wait for Slurm's node, which is %q: %w", state, errors.Join(err, context.Cause(ctx)))
 		}
-		if err := wait.Sleep(ctx, slurmPoll); err != nil {
+		if err := wait.Sleep(ctx, slurmPollInterval); err != nil {
 			return 0, fmt.Errorf("wait for Slurm: %w", err)
 		}
 	}
-	began := time.Now()
-	if _, err := ask("sbatch", fmt.Sprintf("--array=0-%d", n-1), "--output=/dev/null", "--error=/dev/null", "--chdir=/",
+	start := time.Now()
+	if _, err := runSlurm("sbatch", fmt.Sprintf("--array=0-%d", n-1), "--output=/dev/null", "--error=/dev/null", "--chdir=/",
 		"--wrap=/bin/true"); err != nil {
 		return 0, err
 	}
 	for {
-		states, err := ask("squeue", "-h", "-r", "-t", "all", "-o", "%T")
+		states, err := runSlurm("squeue", "-h", "-r", "-t", "all", "-o", "%T")
 		if err != nil {
 			return 0, err
 		}
 		if strings.Count(states, "COMPLETED") == n {
-			return float64(n) / time.Since(began).Seconds(), nil
+			return float64(n) / time.Since(start).Seconds(), nil
 		}
-		if err := wait.Sleep(ctx, slurmPoll); err != nil {
+		if err := wait.Sleep(ctx, slurmPollInterval); err != nil {
 			return 0, fmt.Errorf("wait for Slurm's tasks, of which %d of %d are over: %w", strings.Count(states, "COMPLETED"), n, err)
 		}
 	}
 }
 
-// lastOf returns the end of a program's output, for errors.
-func lastOf(text string) string { return strings.TrimSpace(text[max(0, len(text)-1000):]) }
+// tail returns the end of a program's output, for errors.
+func tail(text string) string { return strings.TrimSpace(text[max(0, len(text)-1000):]) }

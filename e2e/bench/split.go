@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	splitFiles   = 1_000_000
-	splitPerDir  = 1000
-	splitBatch   = 1000
-	splitRounds  = 3
-	splitBytes   = 8   // a file and its identity, on the server's disk
-	splitAtLeast = 1.0 // relative to the speed of find
+	splitFiles  = 1_000_000
+	splitPerDir = 1000
+	splitBatch  = 1000
+	splitRounds = 3
+	splitBytes  = 8   // a file and its identity, on the server's disk
+	splitTarget = 1.0 // relative to the speed of find
 )
 
 // split measures how long a glob over a million files on disk takes, including their sizes and times, from the
@@ -73,7 +73,7 @@ job "split" {
 		if err != nil {
 			return err
 		}
-		took, err := a.splitOnce(ctx, job, (n+splitBatch-1)/splitBatch)
+		elapsed, err := a.splitOnce(ctx, job, (n+splitBatch-1)/splitBatch)
 		if err != nil {
 			return err
 		}
@@ -81,18 +81,18 @@ job "split" {
 		if err != nil {
 			return err
 		}
-		ours, finds, manifest = append(ours, milliseconds(took)), append(finds, milliseconds(find)), max(manifest, after-before)
+		ours, finds, manifest = append(ours, milliseconds(elapsed)), append(finds, milliseconds(find)), max(manifest, after-before)
 	}
 	slices.Sort(ours)
 	slices.Sort(finds)
 	b.add(Figure{
-		Key: "P8", What: fmt.Sprintf("%d files on disk split, median", n), Value: quantile(ours, 0.5), Unit: "ms",
-		Target: quantile(finds, 0.5) / splitAtLeast, AtMost: true,
-		Limit: quantile(finds, 0.5), LimitWhat: "find -printf '%s %T@ %p'",
+		Key: "P8", Name: fmt.Sprintf("%d files on disk split, median", n), Value: quantile(ours, 0.5), Unit: "ms",
+		Target: quantile(finds, 0.5) / splitTarget, AtMost: true,
+		Limit: quantile(finds, 0.5), LimitName: "find -printf '%s %T@ %p'",
 		Detail: fmt.Sprintf("%d rounds, each beside find; from the submission to the partitions", splitRounds),
 	})
 	b.add(Figure{
-		Key: "P8.state", What: "the state on disk for it, a file", Value: float64(manifest) / float64(n), Unit: "B", Target: splitBytes,
+		Key: "P8.state", Name: "the state on disk for it, a file", Value: float64(manifest) / float64(n), Unit: "B", Target: splitBytes,
 		AtMost: true,
 		Detail: "all that the agent's directory grew by",
 	})
@@ -135,11 +135,11 @@ func manyFiles(ctx context.Context, dir string, n int) error {
 
 func timedFind(ctx context.Context, dir string) (time.Duration, error) {
 	cmd := exec.CommandContext(ctx, "find", dir, "-type", "f", "-printf", "%s %T@ %p\n")
-	began := time.Now()
+	start := time.Now()
 	if err := cmd.Run(); err != nil { // its output is discarded
 		return 0, fmt.Errorf("find: %w", err)
 	}
-	return time.Since(began), nil
+	return time.Since(start), nil
 }
 
 // directorySize returns the disk space of the files below a directory, in bytes. It ignores files deleted in the

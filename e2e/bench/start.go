@@ -18,25 +18,25 @@ const (
 	startTarget       = 500 // ms
 	idleTarget        = 60  // MB
 	waitingCoreTarget = 1   // percent of a core
-	waitingFor        = 20 * time.Second
+	idleDuration      = 20 * time.Second
 )
 
 // start measures how long an agent takes until it accepts work, and the memory of its process tree when idle.
 func (b *bench) start(ctx context.Context) error {
 	var ready, idle, bare []float64
 	for range max(1, b.scaled(starts)) {
-		began := time.Now()
-		if err := exec.CommandContext(ctx, b.agent, "version").Run(); err != nil {
+		start := time.Now()
+		if err := exec.CommandContext(ctx, b.binary, "version").Run(); err != nil {
 			return err
 		}
-		bare = append(bare, milliseconds(time.Since(began)))
+		bare = append(bare, milliseconds(time.Since(start)))
 		a, err := b.startDev(ctx, "start")
 		if err != nil {
 			return err
 		}
 		ready = append(ready, milliseconds(a.startup))
-		_ = wait.Sleep(ctx, settle) // the next start reports a cancellation
-		pss, err := proportional(a.PID())
+		_ = wait.Sleep(ctx, settleTime) // the next start reports a cancellation
+		pss, err := totalPSS(a.PID())
 		a.stop()
 		if err != nil {
 			return err
@@ -47,16 +47,16 @@ func (b *bench) start(ctx context.Context) error {
 		slices.Sort(s)
 	}
 	b.add(Figure{
-		Key: "P11", What: "agent dev until ready", Value: quantile(ready, 0.5), Unit: "ms", Target: startTarget, AtMost: true,
-		Limit: quantile(bare, 0.5), LimitWhat: "agent version",
+		Key: "P11", Name: "agent dev until ready", Value: quantile(ready, 0.5), Unit: "ms", Target: startTarget, AtMost: true,
+		Limit: quantile(bare, 0.5), LimitName: "agent version",
 	})
-	b.add(Figure{Key: "P11.memory", What: "agent dev idle, whole process tree (PSS)", Value: quantile(idle, 0.5), Unit: "MB",
+	b.add(Figure{Key: "P11.memory", Name: "agent dev idle, whole process tree (PSS)", Value: quantile(idle, 0.5), Unit: "MB",
 		Target: idleTarget, AtMost: true})
-	return b.waiting(ctx)
+	return b.blockedRunCPU(ctx)
 }
 
-// waiting measures an agent's CPU time while a million partitions wait that no node can run.
-func (b *bench) waiting(ctx context.Context) error {
+// blockedRunCPU measures an agent's CPU time while a million partitions wait that no node can run.
+func (b *bench) blockedRunCPU(ctx context.Context) error {
 	a, err := b.startDev(ctx, "waiting")
 	if err != nil {
 		return err
@@ -80,16 +80,16 @@ job "waits" {
 	if err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	for _, d := range []time.Duration{settle, max(settle, time.Duration(b.scale*float64(waitingFor)))} {
-		before, began := computed(a.PID()), time.Now()
+	for _, d := range []time.Duration{settleTime, max(settleTime, time.Duration(b.scale*float64(idleDuration)))} {
+		before, start := cpuTime(a.PID()), time.Now()
 		if err := wait.Sleep(ctx, d); err != nil {
 			return err
 		}
-		if d == settle && b.scale == 1 {
+		if d == settleTime && b.scale == 1 {
 			continue // gives the agent time to become idle
 		}
-		share := 100 * float64(computed(a.PID())-before) / float64(time.Since(began))
-		b.add(Figure{Key: "P11.waiting", What: "a million partitions wait, share of a core", Value: share, Unit: "%",
+		share := 100 * float64(cpuTime(a.PID())-before) / float64(time.Since(start))
+		b.add(Figure{Key: "P11.waiting", Name: "a million partitions wait, share of a core", Value: share, Unit: "%",
 			Target: waitingCoreTarget, AtMost: true})
 		break
 	}

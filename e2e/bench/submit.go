@@ -28,28 +28,28 @@ func (b *bench) submit(ctx context.Context) error {
 	}
 	defer server.stop()
 	n := b.scaled(submitPartitions)
-	job, err := server.job(ctx, "mock", n, "")
+	job, err := server.parseNoopJob(ctx, "mock", n, "")
 	if err != nil {
 		return err
 	}
-	base, err := anonymous(server.PID())
+	base, err := anonymousPSS(server.PID())
 	if err != nil {
 		return err
 	}
-	began := time.Now()
+	start := time.Now()
 	reply, err := server.api.Submit(ctx, api.SubmitRequest{Job: job})
 	if err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	b.add(Figure{Key: "P7", What: fmt.Sprintf("submit count = %d until acknowledged", n), Value: milliseconds(time.Since(began)),
+	b.add(Figure{Key: "P7", Name: fmt.Sprintf("submit count = %d until acknowledged", n), Value: milliseconds(time.Since(start)),
 		Unit: "ms", Target: submitTarget, AtMost: true})
-	after, err := anonymous(server.PID())
+	after, err := anonymousPSS(server.PID())
 	if err != nil {
 		return err
 	}
 	var reads []float64
 	for range submitReads {
-		began := time.Now()
+		start := time.Now()
 		s, _, err := server.api.Summary(ctx, string(reply.Run.ID), api.Read{})
 		if err != nil {
 			return fmt.Errorf("read the status: %w", err)
@@ -57,13 +57,13 @@ func (b *bench) submit(ctx context.Context) error {
 		if s.Partitions.Total != n {
 			return fmt.Errorf("the run has %d partitions of %d", s.Partitions.Total, n)
 		}
-		reads = append(reads, milliseconds(time.Since(began)))
+		reads = append(reads, milliseconds(time.Since(start)))
 	}
 	slices.Sort(reads)
-	b.add(Figure{Key: "P7.status", What: "its status, 99th percentile", Value: quantile(reads, 0.99), Unit: "ms", Target: statusTarget,
+	b.add(Figure{Key: "P7.status", Name: "its status, 99th percentile", Value: quantile(reads, 0.99), Unit: "ms", Target: statusTarget,
 		AtMost: true,
 		Detail: fmt.Sprintf("%d reads, median %.2f ms", len(reads), quantile(reads, 0.5))})
-	b.add(Figure{Key: "P7.memory", What: "the server's memory for it, growth", Value: megabytes(after - base), Unit: "MB",
+	b.add(Figure{Key: "P7.memory", Name: "the server's memory for it, growth", Value: megabytes(after - base), Unit: "MB",
 		Target: submitMemoryTarget, AtMost: true})
 	return nil
 }

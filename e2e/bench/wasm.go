@@ -14,8 +14,8 @@ import (
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 )
 
-// noop is a module with one page of memory and a _start that returns.
-var noop = []byte{
+// noopWasm is a module with one page of memory and a _start that returns.
+var noopWasm = []byte{
 	0x00, 'a', 's', 'm', 0x01, 0x00, 0x00, 0x00,
 	0x01, 0x04, 0x01, 0x60, 0x00, 0x00, // a type: no parameters, no results
 	0x03, 0x02, 0x01, 0x00, // a function of this type
@@ -29,47 +29,47 @@ var noop = []byte{
 // wasmConfig writes the module to disk and returns the config of a task that runs it.
 func (b *bench) wasmConfig() (string, error) {
 	path := filepath.Join(b.root, "noop.wasm")
-	if err := os.WriteFile(path, noop, 0o644); err != nil {
+	if err := os.WriteFile(path, noopWasm, 0o644); err != nil {
 		return "", fmt.Errorf("write the module: %w", err)
 	}
 	return fmt.Sprintf("module = %q", "file://"+path), nil
 }
 
-// rawFor is how long the bare loop is measured, before the agent and after it.
-const rawFor = 2 * time.Second
+// baselineDuration is how long the bare loop is measured, before the agent and after it.
+const baselineDuration = 2 * time.Second
 
-// rawRate returns how many instances of the module wazero creates, runs and closes per second, in this process on all
+// wazeroRate returns how many instances of the module wazero creates, runs and closes per second, in this process on all
 // CPUs, without any other work.
-func rawRate(ctx context.Context) (float64, error) {
-	var made atomic.Int64
+func wazeroRate(ctx context.Context) (float64, error) {
+	var instances atomic.Int64
 	var all sync.WaitGroup
 	errs := make(chan error, runtime.NumCPU())
-	began := time.Now()
+	start := time.Now()
 	for range runtime.NumCPU() {
-		all.Go(func() { errs <- rawLoop(ctx, began.Add(rawFor), &made) })
+		all.Go(func() { errs <- wazeroLoop(ctx, start.Add(baselineDuration), &instances) })
 	}
 	all.Wait()
-	took := time.Since(began)
+	elapsed := time.Since(start)
 	for range runtime.NumCPU() {
 		if err := <-errs; err != nil {
 			return 0, fmt.Errorf("run the module bare: %w", err)
 		}
 	}
-	return float64(made.Load()) / took.Seconds(), nil
+	return float64(instances.Load()) / elapsed.Seconds(), nil
 }
 
-func rawLoop(ctx context.Context, until time.Time, made *atomic.Int64) error {
+func wazeroLoop(ctx context.Context, deadline time.Time, instances *atomic.Int64) error {
 	r := wazero.NewRuntime(ctx)
 	defer r.Close(ctx)
 	wasi_snapshot_preview1.MustInstantiate(ctx, r)
-	m, err := r.CompileModule(ctx, noop)
+	m, err := r.CompileModule(ctx, noopWasm)
 	if err != nil {
 		return err
 	}
 	config := wazero.NewModuleConfig().WithName("").WithArgs("noop.wasm")
 	for n := int64(0); ; n++ {
-		if n%256 == 0 && time.Now().After(until) {
-			made.Add(n)
+		if n%256 == 0 && time.Now().After(deadline) {
+			instances.Add(n)
 			return nil
 		}
 		instance, err := r.InstantiateModule(ctx, m, config)
@@ -87,9 +87,9 @@ const (
 	wasmWarmup     = 2_000 // partitions for the warm-up
 	wasmShare      = 0.5   // target: this share of the rate of wazero alone
 
-	// watchPause is the interval between reads of a run whose rate is measured. It is the maximum delay in noticing the
+	// watchInterval is the interval between reads of a run whose rate is measured. It is the maximum delay in noticing the
 	// run's end.
-	watchPause = 50 * time.Millisecond
+	watchInterval = 50 * time.Millisecond
 )
 
 // wasm measures how fast one agent runs the partitions of one run, from the request to the response that shows them all
@@ -99,7 +99,7 @@ func (b *bench) wasm(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before, err := rawRate(ctx)
+	before, err := wazeroRate(ctx)
 	if err != nil {
 		return err
 	}
@@ -110,11 +110,11 @@ func (b *bench) wasm(ctx context.Context) error {
 	defer a.stop()
 	n := b.scaled(wasmPartitions)
 	for _, count := range []int{min(n, wasmWarmup), n} {
-		job, err := a.job(ctx, "wasm", count, config)
+		job, err := a.parseNoopJob(ctx, "wasm", count, config)
 		if err != nil {
 			return err
 		}
-		took, err := a.runJob(ctx, job, watchPause, nil)
+		elapsed, err := a.runJob(ctx, job, watchInterval, nil)
 		if err != nil {
 			return err
 		}
@@ -122,16 +122,16 @@ func (b *bench) wasm(ctx context.Context) error {
 			continue
 		}
 		a.stop() // so that the bare loop has the machine to itself
-		after, err := rawRate(ctx)
+		after, err := wazeroRate(ctx)
 		if err != nil {
 			return err
 		}
 		limit := (before + after) / 2
 		b.add(Figure{
-			Key: "P2", What: "no-op WASM partitions of one run, one agent", Value: float64(n) / took.Seconds(), Unit: "/s",
+			Key: "P2", Name: "no-op WASM partitions of one run, one agent", Value: float64(n) / elapsed.Seconds(), Unit: "/s",
 			Target: wasmShare * limit,
-			Limit:  limit, LimitWhat: "wazero alone, all processors",
-			Detail: fmt.Sprintf("%s in %.2f s", amount(float64(n), "partitions"), took.Seconds()),
+			Limit:  limit, LimitName: "wazero alone, all processors",
+			Detail: fmt.Sprintf("%s in %.2f s", formatAmount(float64(n), "partitions"), elapsed.Seconds()),
 		})
 		b.addCPU(a, "no-op WebAssembly partition", n+min(n, wasmWarmup))
 		break

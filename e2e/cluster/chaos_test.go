@@ -20,8 +20,8 @@ func TestLedger(t *testing.T) {
 	})
 }
 
-// records returns the number of records in a ledger.
-func records() int { return harness.Scale(400, 2000) }
+// recordCount returns the number of records in a ledger.
+func recordCount() int { return harness.Scale(400, 2000) }
 
 // undisturbed: every client commits some of 2,000 partitions, and the result is complete. Even while 30 % of all gossip
 // is lost, no live agent is taken for dead (G3, G20).
@@ -29,11 +29,11 @@ func undisturbed(c *cluster, t *testing.T) {
 	for _, a := range c.All() {
 		a.Machine.DropPercent(30, a.Ports.Gossip)
 	}
-	began := time.Now()
+	start := time.Now()
 	l := newLedger(c, t, "undisturbed", 2000, 10*time.Millisecond)
 	l.release()
-	const leastLooks = 10
-	for looks, lossy := 0, harness.Scale(20*time.Second, 5*time.Minute); looks < leastLooks || time.Since(began) < lossy; looks++ {
+	const minPolls = 10
+	for polls, lossy := 0, harness.Scale(20*time.Second, 5*time.Minute); polls < minPolls || time.Since(start) < lossy; polls++ {
 		time.Sleep(time.Second)
 		for _, a := range c.All() {
 			members, err := harness.Probe(a.API.Members)
@@ -41,12 +41,12 @@ func undisturbed(c *cluster, t *testing.T) {
 				continue // only answers matter here
 			}
 			if len(members) != len(c.All()) {
-				t.Fatalf("after %s of lossy gossip %s knows of %d agents alive: %+v", time.Since(began), a.Name, len(members), members)
+				t.Fatalf("after %s of lossy gossip %s knows of %d agents alive: %+v", time.Since(start), a.Name, len(members), members)
 			}
 		}
 		for name, n := range c.Nodes() {
 			if n.Status != sheaf.NodeReady {
-				t.Fatalf("after %s of lossy gossip node %s is %s", time.Since(began), name, n.Status)
+				t.Fatalf("after %s of lossy gossip node %s is %s", time.Since(start), name, n.Status)
 			}
 		}
 	}
@@ -57,12 +57,12 @@ func undisturbed(c *cluster, t *testing.T) {
 		a.Machine.Heal()
 	}
 	partitions := l.check()
-	l.fetch(partitions)
-	l.chain()
-	by := l.committers(partitions)
+	l.checkDownload(partitions)
+	l.checkChainedJob()
+	byNode := l.commitsByNode(partitions)
 	for _, a := range c.Clients {
-		if by[a.Name] == 0 {
-			t.Errorf("%s committed nothing: %v", a.Name, by)
+		if byNode[a.Name] == 0 {
+			t.Errorf("%s committed nothing: %v", a.Name, byNode)
 		}
 	}
 	for _, p := range partitions {
@@ -70,15 +70,15 @@ func undisturbed(c *cluster, t *testing.T) {
 			t.Errorf("undisturbed, partition %d is %+v", p.Index, p)
 		}
 	}
-	if begun, _ := count(l.heard()); begun != len(l.nonces) {
-		t.Errorf("undisturbed, %d partitions were begun %d times", len(l.nonces), begun)
+	if started, _ := countEvents(l.events()); started != len(l.nonces) {
+		t.Errorf("undisturbed, %d partitions were begun %d times", len(l.nonces), started)
 	}
 }
 
 // leaderKilled: the run continues under the next leader, and nothing runs again because of the change (G1 to G3).
 func leaderKilled(c *cluster, t *testing.T) {
-	l := newLedger(c, t, "leader-killed", records(), 800*time.Millisecond)
-	l.midway()
+	l := newLedger(c, t, "leader-killed", recordCount(), 800*time.Millisecond)
+	l.waitMidway()
 	leader := c.Leader()
 	leader.Kill()
 	l.release()
@@ -95,10 +95,10 @@ func leaderKilled(c *cluster, t *testing.T) {
 
 // clientKilled: a client vanishes with everything that it runs; other clients run it again (G4).
 func clientKilled(c *cluster, t *testing.T) {
-	l := newLedger(c, t, "client-killed", records(), 800*time.Millisecond)
-	l.midway()
-	victim := l.busiest()
-	t.Logf("what the killed client held ran elsewhere after %s", c.lose(l, victim, false))
+	l := newLedger(c, t, "client-killed", recordCount(), 800*time.Millisecond)
+	l.waitMidway()
+	victim := l.busiestClient()
+	t.Logf("what the killed client held ran elsewhere after %s", c.killClient(l, victim, false))
 	victim.Spawn() // with its committed outputs
 	l.check()
 }
@@ -106,17 +106,17 @@ func clientKilled(c *cluster, t *testing.T) {
 // clientFrozen: an agent and all its processes are frozen for longer than the lease, and other clients run its work.
 // When they continue, their late reports change nothing (G2, G3).
 func clientFrozen(c *cluster, t *testing.T) {
-	l := newLedger(c, t, "client-frozen", records(), 800*time.Millisecond)
-	victim := l.busiest()
+	l := newLedger(c, t, "client-frozen", recordCount(), 800*time.Millisecond)
+	victim := l.busiestClient()
 	victim.Machine.Freeze()
 	l.release()
-	held := holding(l.heard(), victim.Name)
+	held := runningOn(l.events(), victim.Name)
 	if len(held) == 0 {
 		t.Fatalf("%s had just ended all that it ran: the fault did not hit", victim.Name)
 	}
 	harness.WaitFor(t, "what the frozen client held has begun elsewhere", func() bool {
-		for _, s := range l.heard() {
-			if _, was := held[s.partition]; was && s.node != victim.Name {
+		for _, s := range l.events() {
+			if _, previous := held[s.partition]; previous && s.node != victim.Name {
 				return true
 			}
 		}
@@ -124,14 +124,14 @@ func clientFrozen(c *cluster, t *testing.T) {
 	})
 	victim.Machine.Thaw()
 	l.check()
-	begun, ended := 0, 0
+	started, ended := 0, 0
 	harness.WaitFor(t, "the frozen tasks have ended too", func() bool {
-		begun, ended = count(l.heard())
-		return len(holding(l.heard(), victim.Name)) == 0 || victim.Healthy()
+		started, ended = countEvents(l.events())
+		return len(runningOn(l.events(), victim.Name)) == 0 || victim.Healthy()
 	})
-	t.Logf("%d partitions were begun %d times and ended %d times", len(l.nonces), begun, ended)
-	if begun <= len(l.nonces) {
-		t.Errorf("%d partitions were begun %d times: nothing was executed twice", len(l.nonces), begun)
+	t.Logf("%d partitions were begun %d times and ended %d times", len(l.nonces), started, ended)
+	if started <= len(l.nonces) {
+		t.Errorf("%d partitions were begun %d times: nothing was executed twice", len(l.nonces), started)
 	}
 }
 
@@ -148,16 +148,16 @@ func serverCut(c *cluster, t *testing.T) {
 		[]cut{{"leader-unheard", true, harness.Outbound}, {"leader-deaf", true, harness.Inbound},
 			{"follower-unheard", false, harness.Outbound}, {"follower-deaf", false, harness.Inbound}},
 	) {
-		l := newLedger(c, t, cut.name, records(), 800*time.Millisecond)
-		l.midway()
+		l := newLedger(c, t, cut.name, recordCount(), 800*time.Millisecond)
+		l.waitMidway()
 		victim := c.Leader()
 		if !cut.leader {
 			victim = c.OtherServers(victim)[0]
 		}
 		victim.Machine.Cut(cut.way)
 		l.release()
-		rest := c.OtherServers(victim)
-		harness.WaitFor(t, "another server leads", func() bool { return harness.LeaderAmong(rest...) != nil })
+		others := c.OtherServers(victim)
+		harness.WaitFor(t, "another server leads", func() bool { return harness.LeaderAmong(others...) != nil })
 		l.waitFor(l.run+" goes on without it", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= len(l.nonces)*3/4 })
 		if victim.Machine.Dropped() == 0 {
 			t.Errorf("nothing of %s was dropped", victim.Name)

@@ -20,20 +20,20 @@ func clocksJump(c *cluster, t *testing.T) {
 		return a.API.CreateToken(ctx, api.TokenRequest{Name: "short", Type: sheaf.TokenManagement, TTL: sheaf.Duration(hour)})
 	})
 	l := newLedger(c, t, "clocks", 100, 100*time.Millisecond)
-	l.midway()
+	l.waitMidway()
 	leader := c.Leader()
 	// The certificates of the test are valid since an hour ago.
 	jumps := map[*harness.Agent]time.Duration{leader: days, c.OtherServers(leader)[0]: -hour * 9 / 10, c.OtherServers(leader)[1]: days,
 		c.Clients[0]: days,
 		c.Clients[1]: -hour * 9 / 10}
-	for a, by := range jumps {
-		a.SetClock(by)
+	for a, byNode := range jumps {
+		a.SetClock(byNode)
 	}
 	c.waitAccepted("after-the-jump", c.Servers...)
 	leader.Stop()
-	rest := c.OtherServers(leader)
+	others := c.OtherServers(leader)
 	harness.WaitFor(t, "a server leads and notices that its clock has jumped", func() bool {
-		next := harness.LeaderAmong(rest...)
+		next := harness.LeaderAmong(others...)
 		return next != nil && strings.Contains(next.Log(), "this machine's clock jumped")
 	})
 	leader.Start()
@@ -43,7 +43,7 @@ func clocksJump(c *cluster, t *testing.T) {
 			t.Errorf("jumping clocks cost partition %d a try: %+v", p.Index, p)
 		}
 	}
-	for _, a := range append(rest, c.Clients...) {
+	for _, a := range append(others, c.Clients...) {
 		client := a.NewClient(api.Config{Token: token.Secret})
 		if _, err := harness.Probe(client.ACLSelf); err != nil {
 			t.Errorf("%s refuses a token that is valid for an hour: %v", a.Name, err)
@@ -51,6 +51,6 @@ func clocksJump(c *cluster, t *testing.T) {
 		a.SetClock(0)
 	}
 	c.waitAccepted("clocks-are-right", c.Servers...)
-	c.acknowledged(map[string]bool{"after-the-jump": true, "clocks-are-right": true})
+	c.checkAcknowledged(map[string]bool{"after-the-jump": true, "clocks-are-right": true})
 	l.check()
 }

@@ -85,12 +85,12 @@ func (c *cluster) compareStates() {
 	c.T.Helper()
 	seen := map[uint64]map[string]string{} // index, server, digest
 	harness.WaitFor(c.T, "all servers have told of one index", func() bool {
-		asked := 0
+		queried := 0
 		for _, s := range c.Servers {
 			if !s.Running() {
 				continue
 			}
-			asked++
+			queried++
 			st, err := harness.Probe(s.API.State)
 			if err != nil {
 				continue
@@ -105,8 +105,8 @@ func (c *cluster) compareStates() {
 				}
 			}
 		}
-		for _, at := range seen {
-			if len(at) == asked {
+		for _, when := range seen {
+			if len(when) == queried {
 				return true
 			}
 		}

@@ -15,10 +15,10 @@ import (
 
 // figure is a measured time and the guaranteed one.
 type figure struct {
-	what     string
-	took     []time.Duration
-	of       string // "median" or "worst"
-	promised time.Duration
+	name      string
+	samples   []time.Duration
+	statistic string // "median" or "worst"
+	limit     time.Duration
 }
 
 var (
@@ -26,35 +26,36 @@ var (
 	figures   []figure
 )
 
-// measured records a figure. In the long form, a broken guarantee fails the test.
-func measured(t *testing.T, f figure) {
+// recordFigure records a figure. In the long form, a broken guarantee fails the test.
+func recordFigure(t *testing.T, f figure) {
 	t.Helper()
-	slices.Sort(f.took)
+	slices.Sort(f.samples)
 	figuresMu.Lock()
 	figures = append(figures, f)
 	figuresMu.Unlock()
 	t.Log(f)
-	if harness.Long && f.promised > 0 && f.value() > f.promised {
-		t.Errorf("%s: promised are %s", f, f.promised)
+	if harness.Long && f.limit > 0 && f.value() > f.limit {
+		t.Errorf("%s: promised are %s", f, f.limit)
 	}
 }
 
 func (f figure) value() time.Duration {
-	if len(f.took) == 0 {
+	if len(f.samples) == 0 {
 		return 0
 	}
-	if f.of == "median" {
-		return f.took[len(f.took)/2]
+	if f.statistic == "median" {
+		return f.samples[len(f.samples)/2]
 	}
-	return f.took[len(f.took)-1]
+	return f.samples[len(f.samples)-1]
 }
 
 func (f figure) String() string {
 	var all []string
-	for _, d := range f.took {
+	for _, d := range f.samples {
 		all = append(all, d.Round(time.Millisecond).String())
 	}
-	return fmt.Sprintf("%s: %s %s of %d (%s)", f.what, f.of, f.value().Round(time.Millisecond), len(f.took), strings.Join(all, ", "))
+	return fmt.Sprintf("%s: %s %s of %d (%s)",
+		f.name, f.statistic, f.value().Round(time.Millisecond), len(f.samples), strings.Join(all, ", "))
 }
 
 func writeFigures(out io.Writer) error {
@@ -66,11 +67,11 @@ func writeFigures(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(w, "measured\t\t\tpromised")
 	for _, f := range figures {
-		promised := ""
-		if f.promised > 0 {
-			promised = f.promised.String()
+		limit := ""
+		if f.limit > 0 {
+			limit = f.limit.String()
 		}
-		fmt.Fprintf(w, "%s\t%s of %d\t%s\t%s\n", f.what, f.of, len(f.took), f.value().Round(time.Millisecond), promised)
+		fmt.Fprintf(w, "%s\t%s of %d\t%s\t%s\n", f.name, f.statistic, len(f.samples), f.value().Round(time.Millisecond), limit)
 	}
 	return w.Flush()
 }

@@ -21,21 +21,21 @@ import (
 // ledger is a run of the ledger job with its expected result: record i contains a nonce, and its entry is the nonce's
 // hash.
 type ledger struct {
-	c       *cluster
-	t       *testing.T
-	run     string
-	nonces  []string
-	witness string // file in which tasks record when they start and end
-	gate    string // file that the later partitions wait for
-	free    int    // first partition that waits
+	c          *cluster
+	t          *testing.T
+	run        string
+	nonces     []string
+	eventLog   string // file in which tasks record when they start and end
+	gate       string // file that the later partitions wait for
+	firstGated int    // first partition that waits
 }
 
 // newLedger submits a run with this many records, whose tasks take at least hold each. The later half waits for
 // release, so that the run is still in progress when the test's faults happen, however slow the machine.
 func newLedger(c *cluster, t *testing.T, name string, records int, hold time.Duration) *ledger {
 	t.Helper()
-	l := &ledger{c: c, t: t, run: name, witness: filepath.Join(c.Dir, name+".witness"), gate: filepath.Join(c.Dir, name+".gate"),
-		free: records / 2}
+	l := &ledger{c: c, t: t, run: name, eventLog: filepath.Join(c.Dir, name+".witness"), gate: filepath.Join(c.Dir, name+".gate"),
+		firstGated: records / 2}
 	in := filepath.Join(c.Shared, name)
 	if err := os.Mkdir(in, 0o755); err != nil {
 		t.Fatal(err)
@@ -80,8 +80,8 @@ job "ledger" {
     path  = "/book"
     merge = "concat"
   }
-}`, in, ledgerTask, l.witness, hold, l.gate, l.free, taskCPU))
-	c.submit(spec, name)
+}`, in, ledgerTask, l.eventLog, hold, l.gate, l.firstGated, taskCPU))
+	c.submitFile(spec, name)
 	return l
 }
 
@@ -91,18 +91,18 @@ func (l *ledger) release() {
 	harness.WriteFile(l.t, l.gate, "")
 }
 
-// submit submits a run to one agent after another until one accepts it. The run has an ID, so repeated requests create
+// submitFile submits a run to one agent after another until one accepts it. The run has an ID, so repeated requests create
 // only one run.
-func (c *cluster) submit(spec, run string) {
+func (c *cluster) submitFile(spec, run string) {
 	c.T.Helper()
 	harness.Query(c.Cluster, "to take run "+run, func(_ context.Context, a *harness.Agent) (string, error) {
 		return a.Run("job", "run", "-detach", "-id", run, spec).Output()
 	})
 }
 
-// results downloads the result of a run with the command line, from one agent after another. Files already downloaded
+// downloadResult downloads the result of a run with the command line, from one agent after another. Files already downloaded
 // are not fetched again.
-func (c *cluster) results(run, out string) {
+func (c *cluster) downloadResult(run, out string) {
 	c.T.Helper()
 	harness.Query(c.Cluster, "the result of "+run, func(_ context.Context, a *harness.Agent) (string, error) {
 		return a.Run("job", "results", "-o", out, run).Output()
@@ -115,26 +115,26 @@ func (l *ledger) waitFor(desc string, cond func(sheaf.RunSummary) bool) sheaf.Ru
 	return l.c.WaitRun(l.run, desc, cond)
 }
 
-// midway waits until a share of the run is committed. Work is still in progress, because some partitions wait for
+// waitMidway waits until a share of the run is committed. Work is still in progress, because some partitions wait for
 // release.
-func (l *ledger) midway() {
+func (l *ledger) waitMidway() {
 	l.t.Helper()
 	l.waitFor(l.run+" is under way", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded*10 >= len(l.nonces) })
 }
 
-// testimony is a line of the witness file.
-type testimony struct {
+// taskEvent is a line of the witness file.
+type taskEvent struct {
 	ended     bool
 	partition int
 	attempt   uint32
 	node      string
-	at        time.Time
+	time      time.Time
 }
 
-// heard returns the tasks' records so far, in order.
-func (l *ledger) heard() (all []testimony) {
+// events returns the tasks' records so far, in order.
+func (l *ledger) events() (all []taskEvent) {
 	l.t.Helper()
-	f, err := os.Open(l.witness)
+	f, err := os.Open(l.eventLog)
 	if os.IsNotExist(err) {
 		return nil
 	}
@@ -143,32 +143,32 @@ func (l *ledger) heard() (all []testimony) {
 	}
 	defer f.Close()
 	for lines := bufio.NewScanner(f); lines.Scan(); {
-		var t testimony
-		var what string
-		var at int64
-		if _, err := fmt.Sscan(lines.Text(), &what, &t.partition, &t.attempt, &t.node, &at); err != nil {
+		var t taskEvent
+		var kind string
+		var when int64
+		if _, err := fmt.Sscan(lines.Text(), &kind, &t.partition, &t.attempt, &t.node, &when); err != nil {
 			l.t.Fatalf("the witness says %q: %v", lines.Text(), err)
 		}
-		t.ended, t.at = what == "ended", time.Unix(0, at)
+		t.ended, t.time = kind == "ended", time.Unix(0, when)
 		all = append(all, t)
 	}
 	return all
 }
 
-// count returns how many executions started, and how many of them ended.
-func count(all []testimony) (begun, ended int) {
+// countEvents returns how many executions started, and how many of them ended.
+func countEvents(all []taskEvent) (started, ended int) {
 	for _, t := range all {
 		if t.ended {
 			ended++
 		} else {
-			begun++
+			started++
 		}
 	}
-	return begun, ended
+	return started, ended
 }
 
-// holding returns the partitions that started on a node and have not ended there, with their attempts.
-func holding(all []testimony, node string) map[int]uint32 {
+// runningOn returns the partitions that started on a node and have not ended there, with their attempts.
+func runningOn(all []taskEvent, node string) map[int]uint32 {
 	held := map[int]uint32{}
 	for _, t := range all {
 		if t.node != node {
@@ -183,29 +183,29 @@ func holding(all []testimony, node string) map[int]uint32 {
 	return held
 }
 
-// busiest waits until most clients run partitions of the run. It returns the client that runs the most, among those
+// busiestClient waits until most clients run partitions of the run. It returns the client that runs the most, among those
 // that run an unreleased one, because that client will still be busy when a fault hits it.
-func (l *ledger) busiest() (most *harness.Agent) {
+func (l *ledger) busiestClient() (busiest *harness.Agent) {
 	l.t.Helper()
 	l.waitFor("most clients run partitions of "+l.run, func(sheaf.RunSummary) bool {
-		all, n, busy := l.heard(), 0, 0
-		most = nil
+		all, n, busy := l.events(), 0, 0
+		busiest = nil
 		for _, a := range l.c.Clients {
-			held := holding(all, a.Name)
+			held := runningOn(all, a.Name)
 			if len(held) > 0 {
 				busy++
 			}
 			waits := false
 			for partition := range held {
-				waits = waits || partition >= l.free
+				waits = waits || partition >= l.firstGated
 			}
 			if waits && len(held) > n {
-				most, n = a, len(held)
+				busiest, n = a, len(held)
 			}
 		}
-		return most != nil && busy > len(l.c.Clients)/2
+		return busiest != nil && busy > len(l.c.Clients)/2
 	})
-	return most
+	return busiest
 }
 
 // check waits until the run ends and compares its result with the expected one: exactly one entry per record, by name
@@ -269,8 +269,8 @@ func (l *ledger) line(i int, attempt uint32) string {
 	return fmt.Sprintf("%d %d %s", i, attempt, l.entry(i))
 }
 
-func digest(text string) string {
-	sum := sha256.Sum256([]byte(text))
+func digest(environ string) string {
+	sum := sha256.Sum256([]byte(environ))
 	return hex.EncodeToString(sum[:])
 }
 
@@ -285,11 +285,11 @@ func (l *ledger) files(_ context.Context, a *harness.Agent) (files []sheaf.File,
 	return files, err
 }
 
-// fetch downloads the whole result with the command line, which verifies it, and checks the bytes.
-func (l *ledger) fetch(partitions []sheaf.Partition) {
+// checkDownload downloads the whole result with the command line, which verifies it, and checks the bytes.
+func (l *ledger) checkDownload(partitions []sheaf.Partition) {
 	l.t.Helper()
 	out := filepath.Join(l.c.Dir, l.run+".result")
-	l.c.results(l.run, out)
+	l.c.downloadResult(l.run, out)
 	entries, err := os.ReadDir(filepath.Join(out, "outputs", "entries"))
 	if err != nil || len(entries) != len(l.nonces) {
 		l.t.Fatalf("the result that was fetched has %d entries, want %d (%v)", len(entries), len(l.nonces), err)
@@ -306,8 +306,8 @@ func (l *ledger) fetch(partitions []sheaf.Partition) {
 	}
 }
 
-// chain runs another job that reads the entries of the result from all nodes that hold some.
-func (l *ledger) chain() {
+// checkChainedJob runs another job that reads the entries of the result from all nodes that hold some.
+func (l *ledger) checkChainedJob() {
 	l.t.Helper()
 	spec := filepath.Join(l.c.Dir, l.run+".chain.hcl")
 	harness.WriteFile(l.t, spec, `
@@ -329,11 +329,11 @@ job "chain" {
   }
 }`)
 	run, out := l.run+"-chain", filepath.Join(l.c.Dir, l.run+".chain")
-	l.c.submit(spec, run)
+	l.c.submitFile(spec, run)
 	if s := l.c.WaitRun(run, "it ends", harness.Finished); s.Status != sheaf.RunSucceeded {
 		l.t.Fatalf("the run that reads the result of %s ended as %+v", l.run, s)
 	}
-	l.c.results(run, out)
+	l.c.downloadResult(run, out)
 	var want strings.Builder
 	for i := range l.nonces {
 		want.WriteString(l.entry(i))
@@ -343,16 +343,16 @@ job "chain" {
 	}
 }
 
-// committers returns how many partitions each node has committed, by node name.
-func (l *ledger) committers(partitions []sheaf.Partition) map[string]int {
+// commitsByNode returns how many partitions each node has committed, by node name.
+func (l *ledger) commitsByNode(partitions []sheaf.Partition) map[string]int {
 	l.t.Helper()
 	names := map[sheaf.NodeID]string{}
 	for name, n := range l.c.Nodes() {
 		names[n.ID] = name
 	}
-	by := map[string]int{}
+	byNode := map[string]int{}
 	for _, p := range partitions {
-		by[names[p.Node]]++
+		byNode[names[p.Node]]++
 	}
-	return by
+	return byNode
 }

@@ -12,8 +12,8 @@ import (
 // has a line of level ERROR, because nobody has to act.
 func rollingRestart(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "rolling-restart", 200, 100*time.Millisecond)
-	acked, count, stop := c.storm("rolling", 8, 40)
-	l.midway()
+	acked, count, stop := c.startSubmitters("rolling", 8, 40)
+	l.waitMidway()
 	for _, a := range c.All() {
 		before := count()
 		a.Stop()
@@ -23,7 +23,7 @@ func rollingRestart(c *cluster, t *testing.T) {
 	l.release()
 	stop()
 	l.check()
-	c.acknowledged(acked)
+	c.checkAcknowledged(acked)
 	for _, a := range c.All() {
 		for line := range strings.Lines(harness.ReadFile(t, a.LogFile)) {
 			if strings.Contains(line, "level=ERROR") {

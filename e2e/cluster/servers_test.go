@@ -25,7 +25,7 @@ func TestServers(t *testing.T) {
 		{"no quorum", noQuorum},
 		{"all killed at once", allKilled},
 		{"leader frozen", leaderFrozen},
-		{"all reported twice", replayed},
+		{"all reported twice", duplicateReports},
 		{"old attempts", oldAttempt},
 	})
 }
@@ -53,46 +53,46 @@ func (c *cluster) waitAccepted(run string, agents ...*harness.Agent) time.Durati
 
 // elections measures the time from the leader's death until the next one has accepted a run.
 func elections(c *cluster, t *testing.T) {
-	var took []time.Duration
+	var samples []time.Duration
 	for i := range harness.Scale(3, 10) {
 		leader := c.Leader()
-		rest := c.OtherServers(leader)
+		others := c.OtherServers(leader)
 		leader.Crash()
-		took = append(took, c.waitAccepted(fmt.Sprintf("elected-%d", i), rest...))
+		samples = append(samples, c.waitAccepted(fmt.Sprintf("elected-%d", i), others...))
 		leader.Spawn()
 		c.Recover()
 		c.compareStates()
 	}
-	measured(t, figure{"from SIGKILL of the leader to a job that the next one accepted", took, "median", 3 * time.Second})
+	recordFigure(t, figure{"from SIGKILL of the leader to a job that the next one accepted", samples, "median", 3 * time.Second})
 }
 
 // noQuorum: with two of three servers dead, writes fail and say why, and stale reads say that they are stale.
 // Afterwards, everything acknowledged before is still there, and so is the clients' work from the meantime (G5).
 func noQuorum(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "no-quorum", 100, time.Second)
-	l.busiest()
+	l.busiestClient()
 	const known = "before-the-loss"
 	c.waitAccepted(known, c.Servers...)
 	leader := c.Leader()
 	followers := c.OtherServers(leader)
-	left := followers[1]
+	survivor := followers[1]
 	stale := func() (m api.Meta, err error) {
 		ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
 		defer stop()
-		_, m, err = left.API.Run(ctx, known, api.Read{Stale: true})
+		_, m, err = survivor.API.Run(ctx, known, api.Read{Stale: true})
 		return m, err
 	}
-	harness.WaitFor(t, left.Name+" has heard of "+known, func() bool { _, err := stale(); return err == nil })
+	harness.WaitFor(t, survivor.Name+" has heard of "+known, func() bool { _, err := stale(); return err == nil })
 	for _, v := range []*harness.Agent{followers[0], leader} {
 		v.Crash()
 	}
 	l.release()
 	var failing []time.Duration
-	alone := false // it takes the remaining server a while to notice that
-	for began := time.Now(); time.Since(began) < harness.Scale(8*time.Second, time.Minute) ||
-		!alone && time.Since(began) < harness.Timeout; {
-		for _, a := range []*harness.Agent{left, c.Clients[0]} {
-			asked := time.Now()
+	leaderless := false // it takes the remaining server a while to notice that
+	for start := time.Now(); time.Since(start) < harness.Scale(8*time.Second, time.Minute) ||
+		!leaderless && time.Since(start) < harness.Timeout; {
+		for _, a := range []*harness.Agent{survivor, c.Clients[0]} {
+			queried := time.Now()
 			ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
 			_, err := a.API.Submit(ctx, api.SubmitRequest{ID: "without-quorum", Job: c.noopJob})
 			stop()
@@ -102,24 +102,24 @@ func noQuorum(c *cluster, t *testing.T) {
 			if sheaf.ClassOf(err) != sheaf.Unavailable {
 				t.Errorf("without a quorum %s answers %v, of class %s", a.Name, err, sheaf.ClassOf(err))
 			}
-			failing = append(failing, time.Since(asked))
+			failing = append(failing, time.Since(queried))
 		}
 		m, err := stale()
-		if err != nil || alone && m.KnownLeader {
+		if err != nil || leaderless && m.KnownLeader {
 			t.Errorf("a stale read without a quorum: %v, knows of a leader: %v", err, m.KnownLeader)
 		}
-		alone = alone || !m.KnownLeader
+		leaderless = leaderless || !m.KnownLeader
 		time.Sleep(time.Second)
 	}
-	if !alone {
-		t.Errorf("%s knows of a leader %s after two of three servers were killed", left.Name, harness.Timeout)
+	if !leaderless {
+		t.Errorf("%s knows of a leader %s after two of three servers were killed", survivor.Name, harness.Timeout)
 	}
 	if len(failing) < harness.Scale(2, 12) { // each waits a while for a leader
 		t.Errorf("only %d writes were tried", len(failing))
 	}
-	measured(t, figure{"until a write without a quorum has failed", failing, "worst", 5 * time.Second})
+	recordFigure(t, figure{"until a write without a quorum has failed", failing, "worst", 5 * time.Second})
 	c.Recover()
-	c.acknowledged(map[string]bool{known: true})
+	c.checkAcknowledged(map[string]bool{known: true})
 	for _, p := range l.check() {
 		if p.Failures != 0 {
 			t.Errorf("the loss of the quorum cost partition %d a try: %+v", p.Index, p)
@@ -128,11 +128,11 @@ func noQuorum(c *cluster, t *testing.T) {
 	c.waitAccepted("after-the-loss", c.Servers...)
 }
 
-// acknowledged waits until all runs, of one partition each, exist and have succeeded.
-func (c *cluster) acknowledged(runs map[string]bool) {
+// checkAcknowledged waits until all runs, of one partition each, exist and have succeeded.
+func (c *cluster) checkAcknowledged(runs map[string]bool) {
 	c.T.Helper()
 	var open []sheaf.RunStub
-	look := func() (string, bool) {
+	check := func() (string, bool) {
 		open = harness.Query(c.Cluster, "which runs are not over", func(ctx context.Context, a *harness.Agent) ([]sheaf.RunStub, error) {
 			list, _, err := a.API.Runs(ctx, api.Read{Params: map[string][]string{"filter": {`status != "succeeded"`}, "per_page": {"10"}}})
 			return list, err
@@ -148,13 +148,13 @@ func (c *cluster) acknowledged(runs map[string]bool) {
 		}
 		return ids, len(open) == 0
 	}
-	if !harness.EventuallyOrStalled(look) {
+	if !harness.EventuallyOrStalled(check) {
 		for _, r := range open {
-			why := harness.Query(c.Cluster, "why "+string(r.ID)+" waits",
+			explanation := harness.Query(c.Cluster, "why "+string(r.ID)+" waits",
 				func(ctx context.Context, a *harness.Agent) (api.Explanation, error) {
 					return a.API.Explain(ctx, string(r.ID), -1)
 				})
-			c.T.Errorf("run %+v is not over: %+v; its partition is %+v", r, why, c.Partition(string(r.ID), 0))
+			c.T.Errorf("run %+v is not over: %+v; its partition is %+v", r, explanation, c.Partition(string(r.ID), 0))
 		}
 		c.T.FailNow()
 	}
@@ -173,32 +173,32 @@ func (c *cluster) acknowledged(runs map[string]bool) {
 
 // allKilled: all servers are killed at once while they accept runs, and resume (G6).
 func allKilled(c *cluster, t *testing.T) {
-	var took []time.Duration
+	var samples []time.Duration
 	for i := range harness.Scale(3, 50) {
-		acked, count, stop := c.storm(fmt.Sprintf("together-%d", i), 4, 0)
+		acked, count, stop := c.startSubmitters(fmt.Sprintf("together-%d", i), 4, 0)
 		harness.WaitFor(t, "a run is acknowledged", func() bool { return count() > 0 })
 		time.Sleep(time.Duration(200+rand.IntN(1500)) * time.Millisecond)
-		var crashing sync.WaitGroup
+		var wg sync.WaitGroup
 		for _, s := range c.Servers {
-			crashing.Go(s.Crash)
+			wg.Go(s.Crash)
 		}
-		crashing.Wait()
+		wg.Wait()
 		stop()
 		for _, s := range c.Servers {
 			s.Spawn()
 		}
-		took = append(took, c.waitAccepted(fmt.Sprintf("resumed-%d", i), c.Servers...))
+		samples = append(samples, c.waitAccepted(fmt.Sprintf("resumed-%d", i), c.Servers...))
 		c.Recover()
-		c.acknowledged(acked)
+		c.checkAcknowledged(acked)
 		c.compareStates()
 	}
-	measured(t, figure{"from the start of all servers to a job accepted", took, "worst", 20 * time.Second})
+	recordFigure(t, figure{"from the start of all servers to a job accepted", samples, "worst", 20 * time.Second})
 }
 
-// storm submits runs from several submitters until stopped. Each retries a run until it is acknowledged or the storm
+// startSubmitters submits runs from several submitters until stopped. Each retries a run until it is acknowledged or the storm
 // ends. perSecond bounds the rate; 0 means no bound. count returns how many are acknowledged so far; acked may be read
 // only after stop.
-func (c *cluster) storm(name string, submitters, perSecond int) (acked map[string]bool, count func() int, stop func()) {
+func (c *cluster) startSubmitters(name string, submitters, perSecond int) (acked map[string]bool, count func() int, stop func()) {
 	acked = map[string]bool{}
 	ctx, cancel := context.WithCancel(context.Background())
 	var mu sync.Mutex
@@ -213,7 +213,7 @@ func (c *cluster) storm(name string, submitters, perSecond int) (acked map[strin
 			}
 			for n := 0; ctx.Err() == nil; n++ {
 				run := fmt.Sprintf("%s-%d-%d", name, s, n)
-				created := c.insist(ctx, run)
+				created := c.submitUntilAcked(ctx, run)
 				if created == 0 {
 					return
 				}
@@ -237,10 +237,10 @@ func (c *cluster) storm(name string, submitters, perSecond int) (acked map[strin
 	return acked, count, func() { cancel(); all.Wait() }
 }
 
-// insist submits a run until it is acknowledged, and in one case of ten once more: the second acknowledgement must be
+// submitUntilAcked submits a run until it is acknowledged, and in one case of ten once more: the second acknowledgement must be
 // for the same run. It returns the number of answers.
-func (c *cluster) insist(ctx context.Context, run string) (answers int) {
-	for again := false; ctx.Err() == nil; {
+func (c *cluster) submitUntilAcked(ctx context.Context, run string) (acks int) {
+	for repeat := false; ctx.Err() == nil; {
 		a := c.Servers[rand.IntN(len(c.Servers))]
 		if rand.IntN(4) == 0 {
 			a = c.Clients[rand.IntN(len(c.Clients))]
@@ -249,30 +249,30 @@ func (c *cluster) insist(ctx context.Context, run string) (answers int) {
 		if err != nil {
 			continue
 		}
-		answers++
-		if again && reply.Created || string(reply.Run.ID) != run {
+		acks++
+		if repeat && reply.Created || string(reply.Run.ID) != run {
 			c.T.Errorf("the second submission of %s made %+v (created %v)", run, reply.Run, reply.Created)
 		}
-		if again || rand.IntN(10) > 0 {
-			return answers
+		if repeat || rand.IntN(10) > 0 {
+			return acks
 		}
-		again = true
+		repeat = true
 	}
-	return answers
+	return acks
 }
 
 // leaderFrozen: the leader is frozen for ten seconds, and another is elected. When the first continues, none of its
 // pending decisions take effect (G7).
 func leaderFrozen(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "leader-frozen", harness.Scale(200, 2000), 500*time.Millisecond)
-	l.midway()
-	acked, _, stop := c.storm("frozen", 4, 100)
+	l.waitMidway()
+	acked, _, stop := c.startSubmitters("frozen", 4, 100)
 	leader := c.Leader()
-	rest := c.OtherServers(leader)
+	others := c.OtherServers(leader)
 	leader.Machine.Freeze()
 	l.release()
 	frozen := time.Now()
-	harness.WaitFor(t, "another leads", func() bool { return harness.LeaderAmong(rest...) != nil })
+	harness.WaitFor(t, "another leads", func() bool { return harness.LeaderAmong(others...) != nil })
 	t.Logf("the next leader was there %s after the first had been frozen", time.Since(frozen).Round(time.Millisecond))
 	time.Sleep(10*time.Second - time.Since(frozen))
 	leader.Machine.Thaw()
@@ -284,7 +284,7 @@ func leaderFrozen(c *cluster, t *testing.T) {
 		}
 		var got api.SubmitReply
 		harness.WaitFor(t, "another answers for "+run, func() (answered bool) {
-			for _, a := range rest {
+			for _, a := range others {
 				var err error
 				if got, err = c.submitNoop(a, run); err == nil {
 					return true
@@ -298,7 +298,7 @@ func leaderFrozen(c *cluster, t *testing.T) {
 	}
 	stop()
 	c.Recover()
-	c.acknowledged(acked)
+	c.checkAcknowledged(acked)
 	for _, p := range l.check() {
 		if p.Failures != 0 {
 			t.Errorf("the frozen leader cost partition %d a try: %+v", p.Index, p)

@@ -46,12 +46,12 @@ func standingJobs(c *cluster, t *testing.T) {
 		return err == nil && strings.Contains(x.Delayed, "the leader's clock is 1h0m0s ahead of the servers' median")
 	})
 	time.Sleep(due.Sub(l.now()) + time.Second)
-	if n := len(l.made()[due.UTC()]); n > 0 && harness.LeaderAmong(c.Servers...) == leader {
+	if n := len(l.runsByTime()[due.UTC()]); n > 0 && harness.LeaderAmong(c.Servers...) == leader {
 		t.Errorf("%d jobs were started by a leader whose clock is an hour ahead", n)
 	}
 	leader.SetClock(l.ahead)
 	l.waitStarted(first, due)
-	l.end()
+	l.cleanUp()
 }
 
 // schedules are standing jobs that start every minute, by clocks that the test sets ahead.
@@ -86,38 +86,38 @@ func (l *schedules) submit(priority int) {
 	}
 }
 
-// made returns the jobs with a run for each scheduled time, with the number of their runs.
-func (l *schedules) made() map[time.Time]map[string]int {
+// runsByTime returns the jobs with a run for each scheduled time, with the number of their runs.
+func (l *schedules) runsByTime() map[time.Time]map[string]int {
 	all := map[time.Time]map[string]int{}
 	for _, r := range l.Runs() {
 		if !strings.HasPrefix(r.Name, "minutely-") {
 			continue
 		}
-		at, known := l.due[r.ID]
+		when, known := l.due[r.ID]
 		if !known {
-			at = l.scheduled(r.ID)
-			l.due[r.ID] = at
+			when = l.scheduledTime(r.ID)
+			l.due[r.ID] = when
 		}
-		if all[at] == nil {
-			all[at] = map[string]int{}
+		if all[when] == nil {
+			all[when] = map[string]int{}
 		}
-		all[at][r.Name]++
+		all[when][r.Name]++
 	}
 	return all
 }
 
-// scheduled returns the time for which a run was started.
-func (l *schedules) scheduled(id sheaf.RunID) time.Time {
+// scheduledTime returns the time for which a run was started.
+func (l *schedules) scheduledTime(id sheaf.RunID) time.Time {
 	l.T.Helper()
 	run := harness.Query(l.Cluster, "why "+string(id)+" was started", func(ctx context.Context, a *harness.Agent) (api.Run, error) {
 		run, _, err := a.API.Run(ctx, string(id), api.Read{})
 		return run, err
 	})
-	at, err := time.Parse(time.RFC3339, run.Job.Task.Env["SHEAF_SCHEDULED_AT"])
+	when, err := time.Parse(time.RFC3339, run.Job.Task.Env["SHEAF_SCHEDULED_AT"])
 	if err != nil {
 		l.T.Fatal(err)
 	}
-	return at
+	return when
 }
 
 // standing returns the jobs as the servers see them.
@@ -129,8 +129,8 @@ func (l *schedules) standing() []sheaf.Standing {
 		})
 }
 
-// end deletes the jobs, and corrects the clocks.
-func (l *schedules) end() {
+// cleanUp deletes the jobs, and corrects the clocks.
+func (l *schedules) cleanUp() {
 	l.T.Helper()
 	for i := range l.jobs {
 		harness.Query(l.Cluster, "that "+l.name(i)+" is deleted", func(ctx context.Context, a *harness.Agent) (struct{}, error) {
@@ -159,17 +159,17 @@ func (l *schedules) waitStarted(first, due time.Time) {
 		}
 		return n == l.jobs
 	})
-	made := l.made()
-	for at := first; !at.After(due); at = at.Add(time.Minute) {
+	byTime := l.runsByTime()
+	for when := first; !when.After(due); when = when.Add(time.Minute) {
 		for i := range l.jobs {
-			if n := made[at.UTC()][l.name(i)]; n != 1 {
-				l.T.Errorf("%s has %d runs for %s", l.name(i), n, at.Format(time.TimeOnly))
+			if n := byTime[when.UTC()][l.name(i)]; n != 1 {
+				l.T.Errorf("%s has %d runs for %s", l.name(i), n, when.Format(time.TimeOnly))
 			}
 		}
 	}
-	for at := range made {
-		if at.Before(first) || at.After(l.now()) {
-			l.T.Errorf("%d jobs have runs for %s, and it is %s", len(made[at]), at, l.now())
+	for when := range byTime {
+		if when.Before(first) || when.After(l.now()) {
+			l.T.Errorf("%d jobs have runs for %s, and it is %s", len(byTime[when]), when, l.now())
 		}
 	}
 }

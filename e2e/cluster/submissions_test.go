@@ -8,11 +8,11 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// offered is how many submissions are made per second; 200 are guaranteed.
-func offered() int { return harness.Scale(80, 300) }
+// submitRate is how many submissions are made per second; 200 are guaranteed.
+func submitRate() int { return harness.Scale(80, 300) }
 
-// leastKills and leastRuns are the minimum for a meaningful campaign.
-const leastKills, leastRuns = 3, 500
+// minKills and minRuns are the minimum for a meaningful campaign.
+const minKills, minRuns = 3, 500
 
 // TestSubmissions: one of the servers is killed every three to eight seconds while hundreds of runs per second are
 // submitted. Every acknowledged run exists exactly once, and succeeds (G1).
@@ -21,11 +21,11 @@ func TestSubmissions(t *testing.T) {
 	c := startCluster(t, harness.ClusterConfig{Servers: 3, Clients: harness.Scale(3, 8), ServerSettings: "retention {\n runs = 1000000\n }",
 		ClientSettings: "slots = 64"})
 	length := harness.Scale(20*time.Second, 5*time.Minute)
-	began := time.Now()
-	acked, count, stop := c.storm("storm", 64, offered())
+	start := time.Now()
+	acked, count, stop := c.startSubmitters("storm", 64, submitRate())
 	kills := 0
 	// On a busy machine, the campaign continues until it has enough kills and runs.
-	for time.Since(began) < length || (kills < leastKills || count() < leastRuns) && time.Since(began) < harness.Timeout {
+	for time.Since(start) < length || (kills < minKills || count() < minRuns) && time.Since(start) < harness.Timeout {
 		time.Sleep(3*time.Second + time.Duration(rand.Int64N(int64(5*time.Second))))
 		victim := c.Servers[rand.IntN(len(c.Servers))]
 		victim.Crash()
@@ -33,15 +33,15 @@ func TestSubmissions(t *testing.T) {
 		victim.Start()
 	}
 	stop()
-	rate := float64(len(acked)) / time.Since(began).Seconds()
+	rate := float64(len(acked)) / time.Since(start).Seconds()
 	t.Logf("%d runs acknowledged, %.0f a second, under %d kills of a server", len(acked), rate, kills)
-	if kills < leastKills || len(acked) < leastRuns {
+	if kills < minKills || len(acked) < minRuns {
 		t.Errorf("%d kills and %d acknowledged runs are too few to say anything", kills, len(acked))
 	}
 	if harness.Long && rate < 200 {
 		t.Errorf("%.0f runs a second were acknowledged, and 200 is promised", rate)
 	}
 	c.Recover()
-	c.acknowledged(acked)
+	c.checkAcknowledged(acked)
 	c.compareStates()
 }

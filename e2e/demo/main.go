@@ -46,7 +46,7 @@ func demo(ctx context.Context, agent, result string, batch int) error {
 	fmt.Println("building the task for WebAssembly …")
 	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", module, "./e2e/demo/linecount")
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0")
-	if err := show(build); err != nil {
+	if err := runAttached(build); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(result); err != nil {
@@ -57,11 +57,11 @@ func demo(ctx context.Context, agent, result string, batch int) error {
 		"-var", "source=" + source, "-var", "module=" + module, "-var", fmt.Sprint("batch_size=", batch), "e2e/demo/demo.hcl",
 	}
 	fmt.Println("$", agent, strings.Join(args, " "))
-	began := time.Now()
-	if err := show(exec.CommandContext(ctx, agent, args...)); err != nil {
+	start := time.Now()
+	if err := runAttached(exec.CommandContext(ctx, agent, args...)); err != nil {
 		return err
 	}
-	took := time.Since(began).Round(10 * time.Millisecond)
+	elapsed := time.Since(start).Round(10 * time.Millisecond)
 	counts := filepath.Join(result, "outputs", "counts", "counts.tsv")
 	got, err := os.ReadFile(counts)
 	if err != nil {
@@ -76,11 +76,11 @@ func demo(ctx context.Context, agent, result string, batch int) error {
 	}
 	lines := bytes.Count(got, []byte("\n"))
 	fmt.Printf("\n%s\n  …\n%d files counted in %s; the merged table equals a plain recount.\nThe result is in %s, the table in %s\n",
-		head(got, 4), lines, took, result, counts)
+		head(got, 4), lines, elapsed, result, counts)
 	return nil
 }
 
-func show(cmd *exec.Cmd) error {
+func runAttached(cmd *exec.Cmd) error {
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s: %w", strings.Join(cmd.Args, " "), err)

@@ -15,39 +15,39 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// kind returns the action for a block, which depends on its content.
-func (r *reader) kind(b block) func(i int) {
+// actionFor returns the action for a block, which depends on its content.
+func (r *reader) actionFor(b block) func(i int) {
 	switch b.kind {
 	case "text":
 		return func(int) {}
 	case "sh":
 		if words := strings.Fields(b.text); words[0] == "make" || words[0] == "go" {
-			return r.contribute
+			return r.runInCheckout
 		}
-		return r.commands
+		return r.runCommands
 	case "yaml", "python":
-		return r.file
+		return r.writeFile
 	case "json":
 		if strings.Contains(b.text, `"task": {`) {
-			return r.job
+			return r.runJob
 		}
-		return r.reply
+		return r.checkReply
 	case "hcl":
-		top := topLevel(b.text)
+		top := topLevelNames(b.text)
 		switch {
 		case slices.Contains(top, "job"):
-			return r.job
+			return r.runJob
 		case strings.Contains(b.text, "policy = ") || strings.Contains(b.text, "capabilities = "):
-			return r.file
+			return r.writeFile
 		case len(top) > 0:
-			return func(i int) { r.configuration(r.blocks[i]) }
+			return func(i int) { r.startWithConfig(r.blocks[i]) }
 		}
 	}
 	return nil
 }
 
-// topLevel returns the names of the outermost blocks and arguments.
-func topLevel(text string) (names []string) {
+// topLevelNames returns the names of the outermost blocks and arguments.
+func topLevelNames(text string) (names []string) {
 	file, diags := hclsyntax.ParseConfig([]byte(text), "", hcl.InitialPos)
 	body, ok := file.Body.(*hclsyntax.Body)
 	if diags.HasErrors() || !ok {
@@ -62,32 +62,32 @@ func topLevel(text string) (names []string) {
 	return names
 }
 
-// file writes a block to the file that the page names; later commands must use it.
-func (r *reader) file(i int) {
+// writeFile writes a block to the file that the page names; later commands must use it.
+func (r *reader) writeFile(i int) {
 	b := r.blocks[i]
-	if b.file == "" || !r.later(i, b.file) {
+	if b.file == "" || !r.mentionedLater(i, b.file) {
 		r.s.t.Errorf("%s:%d: the paragraph before it names no file that commands behind it use", b.page, b.line)
 		return
 	}
 	r.s.write(r.machine+r.dir()+b.file, b.text)
 }
 
-// job runs a job until it ends, or leaves that to the page's commands if they use its file. Every output must then have
+// runJob runs a job until it ends, or leaves that to the page's commands if they use its file. Every output must then have
 // files.
-func (r *reader) job(i int) {
+func (r *reader) runJob(i int) {
 	b := r.blocks[i]
-	name, outputs := describe(b)
+	name, outputs := jobNames(b)
 	if b.file != "" {
-		if !r.later(i, "job run "+b.file) && !r.later(i, "job run -local "+b.file) {
+		if !r.mentionedLater(i, "job run "+b.file) && !r.mentionedLater(i, "job run -local "+b.file) {
 			r.s.t.Errorf("%s:%d: no command behind it runs %s", b.page, b.line, b.file)
 		}
-		r.file(i)
+		r.writeFile(i)
 		return
 	}
 	path := name + "." + b.kind
 	r.s.write(r.machine+r.dir()+path, b.text)
-	if name == r.refused {
-		out, err := r.s.try(r.machine, "agent job run "+path)
+	if name == r.rejectedJob {
+		out, err := r.s.output(r.machine, "agent job run "+path)
 		if err == nil || !strings.Contains(out, "is not supported in this version") {
 			r.s.t.Errorf("%s:%d: it is not refused: %v\n%s", b.page, b.line, err, out)
 		}
@@ -95,7 +95,7 @@ func (r *reader) job(i int) {
 	}
 	r.results++
 	result := fmt.Sprintf("results/%d", r.results)
-	out, err := r.s.try(r.machine, fmt.Sprintf("agent job run %s -o %s", path, result))
+	out, err := r.s.output(r.machine, fmt.Sprintf("agent job run %s -o %s", path, result))
 	if err != nil {
 		r.s.t.Errorf("%s:%d: job %q: %v\n%s\n--- printed\n%s", b.page, b.line, name, err, b.text, out)
 		return
@@ -107,8 +107,8 @@ func (r *reader) job(i int) {
 	}
 }
 
-// describe returns the names of a job and its outputs.
-func describe(b block) (name string, outputs []string) {
+// jobNames returns the names of a job and its outputs.
+func jobNames(b block) (name string, outputs []string) {
 	if b.kind == "json" {
 		var job struct{ Name string }
 		_ = json.Unmarshal([]byte(b.text), &job)
@@ -133,8 +133,8 @@ func describe(b block) (name string, outputs []string) {
 	return name, outputs
 }
 
-// base is the configuration that partial examples are combined with.
-const base = `server {
+// baseConfig is the configuration that partial examples are combined with.
+const baseConfig = `server {
   enabled = true
 }
 client {
@@ -143,11 +143,11 @@ client {
 }
 `
 
-// configuration starts an agent with a configuration, replacing the running one. The data directory is named after the
+// startWithConfig starts an agent with a configuration, replacing the running one. The data directory is named after the
 // machine: an agent kills the leftovers of an earlier one with the same directory, and machines see each other's
 // processes.
-func (r *reader) configuration(b block) {
-	r.s.write(r.machine+"/root/base.hcl", base)
+func (r *reader) startWithConfig(b block) {
+	r.s.write(r.machine+"/root/base.hcl", baseConfig)
 	r.s.write(r.machine+"/etc/sheaf.d/agent.hcl", b.text)
 	r.s.write(r.machine+"/root/own.hcl", fmt.Sprintf("data_dir = %q\n", "/var/lib/"+r.machine))
 	r.start("agent start -config /root/base.hcl -config /etc/sheaf.d -config /root/own.hcl")
@@ -156,7 +156,7 @@ func (r *reader) configuration(b block) {
 // start starts an agent, replacing the running one and its data, and waits until it is ready.
 func (r *reader) start(agent string) {
 	r.s.t.Helper()
-	out, err := r.s.try(r.machine, fmt.Sprintf(`
+	out, err := r.s.output(r.machine, fmt.Sprintf(`
 		if systemctl is-active agent 2>/dev/null; then systemctl stop agent; fi
 		rm -rf /var/lib/%s
 		printf '[Service]\nExecStart=%%s\n' %q > /etc/systemd/system/agent.service
@@ -169,13 +169,13 @@ func (r *reader) start(agent string) {
 }
 
 var (
-	isAgent  = regexp.MustCompile(`^agent (dev|start)\b[^#&]*`)
-	exitCode = regexp.MustCompile(`# exit code (\d+)$`)
+	agentCommand = regexp.MustCompile(`^agent (dev|start)\b[^#&]*`)
+	exitCode     = regexp.MustCompile(`# exit code (\d+)$`)
 )
 
-// commands types the page's commands. All must succeed, except lines for which the page says how they end. An agent
+// runCommands types the page's commands. All must succeed, except lines for which the page says how they end. An agent
 // that runs until stopped gets its own terminal.
-func (r *reader) commands(i int) {
+func (r *reader) runCommands(i int) {
 	b := r.blocks[i]
 	r.printed = ""
 	script := ""
@@ -183,7 +183,7 @@ func (r *reader) commands(i int) {
 		if script == "" {
 			return
 		}
-		out, err := r.s.try(r.machine, script)
+		out, err := r.s.output(r.machine, script)
 		if err != nil {
 			r.s.t.Fatalf("%s:%d, %q: %v\n%s\n--- printed\n%s", b.page, b.line, b.section, err, b.text, out)
 		}
@@ -193,7 +193,7 @@ func (r *reader) commands(i int) {
 	}
 	for line := range strings.Lines(b.text) {
 		line = strings.TrimSuffix(line, "\n")
-		if agent := isAgent.FindString(line); agent != "" {
+		if agent := agentCommand.FindString(line); agent != "" {
 			flush()
 			r.start(strings.TrimSpace(agent))
 		} else if m := exitCode.FindStringSubmatch(line); m != nil {
@@ -203,48 +203,48 @@ func (r *reader) commands(i int) {
 		}
 	}
 	flush()
-	refusal := strings.Contains(r.printed, `"code":"`) && strings.Contains(r.printed, `"title":"`)
-	if expected := i+1 < len(r.blocks) && r.blocks[i+1].kind == "json"; refusal && !expected {
+	rejected := strings.Contains(r.printed, `"code":"`) && strings.Contains(r.printed, `"title":"`)
+	if expected := i+1 < len(r.blocks) && r.blocks[i+1].kind == "json"; rejected && !expected {
 		r.s.t.Errorf("%s:%d: a request is refused: %s", b.page, b.line, r.printed)
 	}
 }
 
-// reply checks a block that shows the output of the commands before it.
-func (r *reader) reply(i int) {
-	if b := r.blocks[i]; !same(b.text, r.printed) {
+// checkReply checks a block that shows the output of the commands before it.
+func (r *reader) checkReply(i int) {
+	if b := r.blocks[i]; !equalJSON(b.text, r.printed) {
 		r.s.t.Errorf("%s:%d: the page says\n%s\nand the answer is\n%s", b.page, b.line, b.text, r.printed)
 	}
 }
 
-// inCheckout maps the commands for a checkout to what the test runs instead. For commands that take minutes or run this
+// checkoutCommands maps the commands for a checkout to what the test runs instead. For commands that take minutes or run this
 // test, it checks only that their targets and flags exist. Other commands are errors.
-var inCheckout = []struct{ command, stead string }{
+var checkoutCommands = []struct{ command, stead string }{
 	{`make demo`, `make -n demo && go run ./e2e/demo -agent $AGENT -o $RESULT`},
 	{`make ([a-z0-9-]+)`, `make -n $1`},
 	{`go run (\./e2e/[a-z]+)( .*)?`, `go run $1$2 -h`},
 }
 
-// contribute runs the commands for a checkout.
-func (r *reader) contribute(i int) {
+// runInCheckout runs the commands for a checkout.
+func (r *reader) runInCheckout(i int) {
 	b := r.blocks[i]
 	for line := range strings.Lines(b.text) {
 		line, _, _ = strings.Cut(line, "#")
 		line = strings.TrimSpace(line)
-		stead := ""
-		for _, c := range inCheckout {
-			if known := regexp.MustCompile("^" + c.command + "$"); stead == "" && known.MatchString(line) {
-				stead = known.ReplaceAllString(line,
+		substitute := ""
+		for _, c := range checkoutCommands {
+			if known := regexp.MustCompile("^" + c.command + "$"); substitute == "" && known.MatchString(line) {
+				substitute = known.ReplaceAllString(line,
 					strings.NewReplacer("$AGENT", harness.Binary, "$RESULT", r.s.path("demo")).Replace(c.stead))
 			}
 		}
-		if stead == "" {
+		if substitute == "" {
 			r.s.t.Errorf("%s:%d: nobody knows what to do with %q", b.page, b.line, line)
 			continue
 		}
-		cmd := exec.Command("sh", "-ec", stead)
+		cmd := exec.Command("sh", "-ec", substitute)
 		cmd.Dir = "../.."
 		if out, err := cmd.CombinedOutput(); err != nil {
-			r.s.t.Errorf("%s:%d: %s, that is %s: %v\n%s", b.page, b.line, line, stead, err, out)
+			r.s.t.Errorf("%s:%d: %s, that is %s: %v\n%s", b.page, b.line, line, substitute, err, out)
 		}
 	}
 }

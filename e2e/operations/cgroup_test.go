@@ -52,7 +52,7 @@ func newGroups(t testing.TB, machines []machine) (site string, mounts []string) 
 		}
 	})
 	for _, mount := range mounts {
-		for _, dir := range append([]string{site}, below(site, machines)...) {
+		for _, dir := range append([]string{site}, machineGroups(site, machines)...) {
 			if err := newGroup(filepath.Join(mount, dir)); err != nil {
 				t.Fatal(err)
 			}
@@ -61,7 +61,7 @@ func newGroups(t testing.TB, machines []machine) (site string, mounts []string) 
 	return site, mounts
 }
 
-func below(site string, machines []machine) (dirs []string) {
+func machineGroups(site string, machines []machine) (dirs []string) {
 	for _, m := range machines {
 		dirs = append(dirs, filepath.Join(site, m.name))
 	}
@@ -117,8 +117,8 @@ func sweep() error {
 	for _, mount := range mounts {
 		dirs, _ := filepath.Glob(filepath.Join(mount, prefix+"*"))
 		for _, dir := range dirs {
-			pid, bad := strconv.Atoi(strings.TrimPrefix(filepath.Base(dir), prefix))
-			if bad == nil && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
+			pid, parseErr := strconv.Atoi(strings.TrimPrefix(filepath.Base(dir), prefix))
+			if parseErr == nil && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 				err = errors.Join(err, removeGroup(dir))
 			}
 		}

@@ -13,14 +13,14 @@ const (
 	regionsFile = "../../docs/regions.md"
 )
 
-// task is a block of commands in the guide.
-type task struct {
+// guideBlock is a block of commands in the guide.
+type guideBlock struct {
 	block
-	where string // such as "every server"
+	target string // such as "every server"
 }
 
 // readGuide returns a guide's commands in order, and its headings.
-func readGuide(t testing.TB, file string) (tasks []task, headings []string) {
+func readGuide(t testing.TB, file string) (tasks []guideBlock, headings []string) {
 	t.Helper()
 	blocks, headings := readPage(t, file)
 	for _, b := range blocks {
@@ -29,7 +29,7 @@ func readGuide(t testing.TB, file string) (tasks []task, headings []string) {
 		if b.kind != "sh" || !ok {
 			t.Fatalf("%s:%d: these are no commands that begin with `# on …`, which says where they belong", file, b.line)
 		}
-		tasks = append(tasks, task{block: b, where: where})
+		tasks = append(tasks, guideBlock{block: b, target: where})
 	}
 	if len(tasks) == 0 {
 		t.Fatalf("%s holds no commands", file)
@@ -42,11 +42,11 @@ const desk = "desk"
 
 // machines returns the machines on which the commands run. The reader's notes say which servers and clients exist at
 // the moment.
-func (k task) machines(s *site) (names []string) {
+func (k guideBlock) machines(s *site) (names []string) {
 	s.t.Helper()
-	role, every := strings.CutPrefix(k.where, "every ")
+	role, every := strings.CutPrefix(k.target, "every ")
 	switch {
-	case k.where == "your own machine":
+	case k.target == "your own machine":
 		return []string{desk}
 	case every && (role == "server" || role == "client"):
 		for line := range strings.Lines(s.read(desk + "/root/cluster/machines")) {
@@ -55,10 +55,10 @@ func (k task) machines(s *site) (names []string) {
 			}
 		}
 	case !every:
-		names = strings.Split(k.where, " and ")
+		names = strings.Split(k.target, " and ")
 	}
 	if len(names) == 0 {
-		s.t.Fatalf("%s:%d: nobody knows where `# on %s` is", k.page, k.line, k.where)
+		s.t.Fatalf("%s:%d: nobody knows where `# on %s` is", k.page, k.line, k.target)
 	}
 	if i := slices.IndexFunc(names, func(n string) bool { return !exists(s.path(n)) }); i >= 0 {
 		s.t.Fatalf("%s:%d: there is no machine %q", k.page, k.line, names[i])
@@ -69,8 +69,8 @@ func (k task) machines(s *site) (names []string) {
 // step adds to a section of a guide: the event before it, and the checks after it.
 type step struct{ before, after func(*site) }
 
-// follow runs the commands of a guide in order, with the steps of their sections.
-func follow(s *site, file string, steps map[string]step) {
+// followGuide runs the commands of a guide in order, with the steps of their sections.
+func followGuide(s *site, file string, steps map[string]step) {
 	s.t.Helper()
 	tasks, headings := readGuide(s.t, file)
 	for section := range steps {
@@ -79,27 +79,27 @@ func follow(s *site, file string, steps map[string]step) {
 		}
 	}
 	for i, k := range tasks {
-		began := time.Now()
+		start := time.Now()
 		if i == 0 || tasks[i-1].section != k.section {
 			if before := steps[k.section].before; before != nil {
 				before(s)
 			}
 		}
-		k.do(s)
+		k.run(s)
 		if i == len(tasks)-1 || tasks[i+1].section != k.section {
 			if after := steps[k.section].after; after != nil {
 				after(s)
 			}
 		}
-		s.t.Logf("%q took %s", k.section, time.Since(began).Round(time.Millisecond))
+		s.t.Logf("%q took %s", k.section, time.Since(start).Round(time.Millisecond))
 	}
 }
 
-// do runs the commands on their machines.
-func (k task) do(s *site) {
+// run runs the commands on their machines.
+func (k guideBlock) run(s *site) {
 	s.t.Helper()
 	for _, name := range k.machines(s) {
-		out, err := s.try(name, k.text)
+		out, err := s.output(name, k.text)
 		if err != nil {
 			s.t.Fatalf("%s:%d, %q, on %s: %v\n%s\n--- printed\n%s", k.page, k.line, k.section, name, err, k.text, out)
 		}

@@ -16,21 +16,21 @@ import (
 // TestGuide follows the whole guide, starting with empty machines.
 func TestGuide(t *testing.T) {
 	steps := map[string]step{
-		"Servers":                  {after: foundedByThree},
-		"Clients":                  {after: strangersAreRefused},
-		"A team and its first job": {after: ranOnBothClients},
+		"Servers":                  {after: checkBootstrapped},
+		"Clients":                  {after: checkCertificateRequired},
+		"A team and its first job": {after: checkRanOnBothClients},
 		"Backup":                   {after: func(s *site) { s.run(desk, "agent namespace apply mistake") }},
-		"Restore":                  {after: mistakeUndone},
-		"Add a machine":            {after: func(s *site) { servers(s, "server-1", "server-2", "server-3", "server-4") }},
-		"Take a server away":       {after: serverLeft},
-		"Upgrade":                  {before: notePIDs, after: allReplaced},
-		"New certificates":         {before: noteCertificates, after: newCertificates},
-		"A new gossip key":         {after: oneGossipKey},
-		"A new key for secrets":    {after: secretsUseNewKey},
-		"A new token":              {after: oldTokenIsRefused},
-		"A damaged store":          {before: damage, after: func(s *site) { servers(s, "server-2", "server-3", "server-4") }},
-		"Lost quorum":              {before: loseTwo, after: nothingWasLost},
-		"All servers lost":         {before: loseAll, after: runsAreBack},
+		"Restore":                  {after: checkRestored},
+		"Add a machine":            {after: func(s *site) { waitServers(s, "server-1", "server-2", "server-3", "server-4") }},
+		"Take a server away":       {after: checkServerLeft},
+		"Upgrade":                  {before: savePIDs, after: checkRestarted},
+		"New certificates":         {before: saveCertificates, after: checkCertificatesReloaded},
+		"A new gossip key":         {after: checkOneGossipKey},
+		"A new key for secrets":    {after: checkSecretsKeyRotated},
+		"A new token":              {after: checkTokenReplaced},
+		"A damaged store":          {before: corruptLog, after: func(s *site) { waitServers(s, "server-2", "server-3", "server-4") }},
+		"Lost quorum":              {before: destroyTwoServers, after: checkNothingLost},
+		"All servers lost":         {before: destroyAllServers, after: checkRunsRestored},
 	}
 	s := newSite(t, []machine{
 		{desk, "10.20.0.2"}, {"server-1", "10.20.0.11"}, {"server-2", "10.20.0.12"}, {"server-3", "10.20.0.13"}, {"server-4", "10.20.0.14"},
@@ -42,7 +42,7 @@ func TestGuide(t *testing.T) {
 			t.Log(s.logs())
 		}
 	})
-	follow(s, guideFile, steps)
+	followGuide(s, guideFile, steps)
 	stopAll(s)
 }
 
@@ -63,23 +63,23 @@ func checkout(s *site) {
 	}
 }
 
-// eventually repeats a command on the reader's machine until its output is good.
-func eventually(s *site, command string, good func(out string) bool) {
+// waitOutput repeats a command on the reader's machine until its output is good.
+func waitOutput(s *site, command string, cond func(out string) bool) {
 	s.t.Helper()
 	last := ""
 	if !harness.Eventually(harness.Timeout, func() bool {
-		out, err := s.try(desk, command)
+		out, err := s.output(desk, command)
 		last = fmt.Sprint(out, err)
-		return err == nil && good(strings.TrimSpace(out))
+		return err == nil && cond(strings.TrimSpace(out))
 	}) {
 		s.t.Fatalf("waited %s in vain; the last answer of\n%s\nwas\n%s", harness.Timeout, command, last)
 	}
 }
 
-// servers waits until the cluster has exactly these servers, all alive, and each considers itself a server.
-func servers(s *site, names ...string) {
+// waitServers waits until the cluster has exactly these servers, all alive, and each considers itself a server.
+func waitServers(s *site, names ...string) {
 	s.t.Helper()
-	eventually(s, "agent operator raft list-peers -t '{{range .}}{{.id}} {{.name}} {{.alive}}\n{{end}}' | sort -k 2",
+	waitOutput(s, "agent operator raft list-peers -t '{{range .}}{{.id}} {{.name}} {{.alive}}\n{{end}}' | sort -k 2",
 		func(out string) bool {
 			want := ""
 			for _, name := range names {
@@ -93,43 +93,43 @@ func servers(s *site, names ...string) {
 		})
 }
 
-func foundedByThree(s *site) {
-	servers(s, "server-1", "server-2", "server-3")
-	eventually(s, "agent operator raft list-peers -t '{{range .}}{{.voter}} {{end}}'", func(out string) bool {
+func checkBootstrapped(s *site) {
+	waitServers(s, "server-1", "server-2", "server-3")
+	waitOutput(s, "agent operator raft list-peers -t '{{range .}}{{.voter}} {{end}}'", func(out string) bool {
 		return out == "true true true"
 	})
-	if out, err := s.try(desk, "agent acl bootstrap"); err == nil {
+	if out, err := s.output(desk, "agent acl bootstrap"); err == nil {
 		s.t.Errorf("the first token can be made twice: %s", out)
 	}
-	if out, err := s.try(desk, "HOME=/nowhere agent node list"); err == nil {
+	if out, err := s.output(desk, "HOME=/nowhere agent node list"); err == nil {
 		s.t.Errorf("without a token nodes are listed: %s", out)
 	}
 }
 
-// strangersAreRefused: on servers and clients, RPC accepts only certificates of the authority.
-func strangersAreRefused(s *site) {
+// checkCertificateRequired: on servers and clients, RPC accepts only certificates of the authority.
+func checkCertificateRequired(s *site) {
 	for _, address := range []string{"10.20.0.11:7611", "10.20.0.21:7611"} {
 		conn, err := s.dial(address)
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		stranger := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		_ = stranger.SetDeadline(time.Now().Add(harness.Timeout))
+		anonymous := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
+		_ = anonymous.SetDeadline(time.Now().Add(harness.Timeout))
 		// TLS 1.3 reports a missing certificate only on the first read.
-		if err = stranger.Handshake(); err == nil {
-			_, err = stranger.Read(make([]byte, 1))
+		if err = anonymous.Handshake(); err == nil {
+			_, err = anonymous.Read(make([]byte, 1))
 		}
 		conn.Close()
 		if err == nil || !strings.Contains(err.Error(), "certificate required") {
 			s.t.Errorf("%s answers who shows no certificate: %v", address, err)
 		}
 	}
-	if out, err := s.try(desk, "SHEAF_CACERT= agent node list"); err == nil || !strings.Contains(out, "certificate") {
+	if out, err := s.output(desk, "SHEAF_CACERT= agent node list"); err == nil || !strings.Contains(out, "certificate") {
 		s.t.Errorf("HTTPS is taken without the authority: %v %s", err, out)
 	}
 }
 
-func ranOnBothClients(s *site) {
+func checkRanOnBothClients(s *site) {
 	lines := strings.Split(strings.TrimSpace(s.read(desk+"/root/cluster/hello/outputs/greetings/line")), "\n")
 	if len(lines) != 8 || lines[0] != "partition 0" || lines[7] != "partition 7" {
 		s.t.Errorf("the merged result is %q", lines)
@@ -139,28 +139,28 @@ func ranOnBothClients(s *site) {
 	if nodes = slices.Compact(nodes); len(nodes) != 2 {
 		s.t.Errorf("the job ran on the nodes %v", nodes)
 	}
-	if out, err := s.try(desk, "SHEAF_TOKEN=$(cat ann.token) agent namespace apply theirs"); err == nil {
+	if out, err := s.output(desk, "SHEAF_TOKEN=$(cat ann.token) agent namespace apply theirs"); err == nil {
 		s.t.Errorf("a member of a team makes namespaces: %s", out)
 	}
 }
 
-func mistakeUndone(s *site) {
+func checkRestored(s *site) {
 	list := s.run(desk, "agent namespace list -q")
 	if strings.Contains(list, "mistake") || !strings.Contains(list, "photos") {
 		s.t.Errorf("after the restore the namespaces are %s", list)
 	}
 }
 
-func serverLeft(s *site) {
-	servers(s, "server-2", "server-3", "server-4")
+func checkServerLeft(s *site) {
+	waitServers(s, "server-2", "server-3", "server-4")
 	harness.WaitFor(s.t, "the agent of server-1 has ended", func() bool {
-		_, err := s.try("server-1", "systemctl is-active sheaf")
+		_, err := s.output("server-1", "systemctl is-active sheaf")
 		return err != nil
 	})
 }
 
-// agents returns the machines that run an agent at the moment, by name, with its process.
-func agents(s *site) map[string]string {
+// agentPIDs returns the machines that run an agent at the moment, by name, with its process.
+func agentPIDs(s *site) map[string]string {
 	s.t.Helper()
 	pids := map[string]string{}
 	for line := range strings.Lines(s.read(desk + "/root/cluster/machines")) {
@@ -170,25 +170,25 @@ func agents(s *site) map[string]string {
 	return pids
 }
 
-// noted saves a text for the second half of a step.
-func (s *site) noted(name, text string) { s.write("noted/"+name, text) }
+// saveNote saves a text for the second half of a step.
+func (s *site) saveNote(name, text string) { s.write("noted/"+name, text) }
 
-func notePIDs(s *site) {
-	for name, pid := range agents(s) {
-		s.noted(name, pid)
+func savePIDs(s *site) {
+	for name, pid := range agentPIDs(s) {
+		s.saveNote(name, pid)
 	}
 }
 
-func allReplaced(s *site) {
-	for name, pid := range agents(s) {
-		if was := s.read("noted/" + name); was == pid {
-			s.t.Errorf("the agent of %s is still process %s", name, was)
+func checkRestarted(s *site) {
+	for name, pid := range agentPIDs(s) {
+		if previous := s.read("noted/" + name); previous == pid {
+			s.t.Errorf("the agent of %s is still process %s", name, previous)
 		}
 	}
 }
 
-// certificate returns the serial number of the certificate on a machine's API port.
-func certificate(s *site, address string) string {
+// certificateSerial returns the serial number of the certificate on a machine's API port.
+func certificateSerial(s *site, address string) string {
 	s.t.Helper()
 	conn, err := s.dial(address + ":7610")
 	if err != nil {
@@ -203,38 +203,38 @@ func certificate(s *site, address string) string {
 	return c.ConnectionState().PeerCertificates[0].SerialNumber.String()
 }
 
-func noteCertificates(s *site) {
+func saveCertificates(s *site) {
 	for _, a := range []string{"10.20.0.12", "10.20.0.21"} {
-		s.noted(a, certificate(s, a))
+		s.saveNote(a, certificateSerial(s, a))
 	}
-	notePIDs(s)
+	savePIDs(s)
 }
 
-func newCertificates(s *site) {
+func checkCertificatesReloaded(s *site) {
 	for _, a := range []string{"10.20.0.12", "10.20.0.21"} {
-		harness.WaitFor(s.t, a+" shows its new certificate", func() bool { return certificate(s, a) != s.read("noted/"+a) })
+		harness.WaitFor(s.t, a+" shows its new certificate", func() bool { return certificateSerial(s, a) != s.read("noted/"+a) })
 	}
-	for name, pid := range agents(s) {
-		if was := s.read("noted/" + name); was != pid {
-			s.t.Errorf("the agent of %s was restarted: process %s, now %s", name, was, pid)
+	for name, pid := range agentPIDs(s) {
+		if previous := s.read("noted/" + name); previous != pid {
+			s.t.Errorf("the agent of %s was restarted: process %s, now %s", name, previous, pid)
 		}
 	}
 }
 
-func oneGossipKey(s *site) {
-	eventually(s, "agent operator keyring list -t '{{len .keys}} {{(index .keys 0).primary}}'", func(out string) bool {
+func checkOneGossipKey(s *site) {
+	waitOutput(s, "agent operator keyring list -t '{{len .keys}} {{(index .keys 0).primary}}'", func(out string) bool {
 		return out == "1 5"
 	})
 }
 
-func secretsUseNewKey(s *site) {
+func checkSecretsKeyRotated(s *site) {
 	if strings.Count(s.read("server-3/etc/sheaf.d/secrets.key"), "\n") != 1 {
 		s.t.Error("the servers still have the old key")
 	}
 	s.run(desk, "agent job run hello.hcl -o again")
 }
 
-func oldTokenIsRefused(s *site) {
+func checkTokenReplaced(s *site) {
 	s.run(desk, "SHEAF_TOKEN=$(cat ann.token) agent -namespace photos job list")
 	if list := s.run(desk, "agent acl token list -t '{{range .}}{{.name}} {{end}}'"); strings.Count(list, "ann") != 1 {
 		s.t.Errorf("the tokens are %s", list)
@@ -247,8 +247,8 @@ func crash(s *site, name string) {
 	s.run(name, "kill -KILL $(cat /run/units/sheaf.pid); while systemctl is-active sheaf; do sleep 0.1; done")
 }
 
-// damage corrupts a server's log while the server is down.
-func damage(s *site) {
+// corruptLog corrupts a server's log while the server is down.
+func corruptLog(s *site) {
 	crash(s, "server-4")
 	logs, err := filepath.Glob(s.path("server-4/var/lib/sheaf/server/raft/*.db"))
 	if err != nil || len(logs) != 1 {
@@ -270,19 +270,19 @@ func damage(s *site) {
 	})
 }
 
-// loseTwo destroys two of three servers with their data.
-func loseTwo(s *site) {
+// destroyTwoServers destroys two of three servers with their data.
+func destroyTwoServers(s *site) {
 	for _, name := range []string{"server-2", "server-4"} {
 		crash(s, name)
 		s.run(name, "rm -rf /var/lib/sheaf")
 	}
-	if out, err := s.try(desk, "agent namespace apply impossible -address https://10.20.0.13:7610"); err == nil {
+	if out, err := s.output(desk, "agent namespace apply impossible -address https://10.20.0.13:7610"); err == nil {
 		s.t.Fatalf("a write succeeds without a quorum: %s", out)
 	}
 }
 
-func nothingWasLost(s *site) {
-	servers(s, "server-2", "server-3", "server-4")
+func checkNothingLost(s *site) {
+	waitServers(s, "server-2", "server-3", "server-4")
 	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list,
 		" succeeded") != 2 {
 		s.t.Errorf("after the loss the runs are %s", list)
@@ -290,16 +290,16 @@ func nothingWasLost(s *site) {
 	s.run(desk, "agent job run hello.hcl -o once-more")
 }
 
-// loseAll destroys all servers with their data.
-func loseAll(s *site) {
+// destroyAllServers destroys all servers with their data.
+func destroyAllServers(s *site) {
 	for _, name := range []string{"server-2", "server-3", "server-4"} {
 		crash(s, name)
 		s.run(name, "rm -rf /var/lib/sheaf")
 	}
 }
 
-func runsAreBack(s *site) {
-	servers(s, "server-2", "server-3", "server-4")
+func checkRunsRestored(s *site) {
+	waitServers(s, "server-2", "server-3", "server-4")
 	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list,
 		"hello-") == 0 {
 		s.t.Errorf("after the restore the runs are %q", list)
@@ -308,13 +308,13 @@ func runsAreBack(s *site) {
 
 // stopAll stops every agent, and checks that none leaves a process behind.
 func stopAll(s *site) {
-	for name := range agents(s) {
+	for name := range agentPIDs(s) {
 		s.run(name, "systemctl stop sheaf")
 	}
 	left := ""
 	if !harness.Eventually(harness.Timeout, func() (gone bool) {
 		var err error
-		left, err = s.try(desk, "grep -alz '^/usr/local/bin/agent$' /proc/[0-9]*/cmdline")
+		left, err = s.output(desk, "grep -alz '^/usr/local/bin/agent$' /proc/[0-9]*/cmdline")
 		return err != nil
 	}) {
 		s.t.Errorf("agents that were stopped left processes:\n%s", left)

@@ -12,19 +12,19 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// page is the environment of a page's reader. testdata/pages creates the files and programs that the examples name.
-type page struct {
-	agent   string                  // the command that runs the agent when the reader starts
-	example bool                    // the same, with the last configuration of docs/agent.md
-	before  map[string]string       // commands to run before a section, by its heading
-	after   map[string]string       // commands that must succeed after it
-	swap    func(s *site) [2]string // text on the page, and its replacement, for values that change each time
-	refused string                  // the job that this version refuses
-	folder  string                  // the reader's directory, if not the home directory
+// pageSetup is the environment of a page's reader. testdata/pages creates the files and programs that the examples name.
+type pageSetup struct {
+	agent       string                  // the command that runs the agent when the reader starts
+	example     bool                    // the same, with the last configuration of docs/agent.md
+	before      map[string]string       // commands to run before a section, by its heading
+	after       map[string]string       // commands that must succeed after it
+	swap        func(s *site) [2]string // text on the page, and its replacement, for values that change each time
+	rejectedJob string                  // the job that this version refuses
+	workDir     string                  // the reader's directory, if not the home directory
 }
 
-// around has the pages that need an environment. All others start on a machine with only the binary.
-var around = map[string]page{
+// pageSetups has the pages that need an environment. All others start on a machine with only the binary.
+var pageSetups = map[string]pageSetup{
 	"readme": {
 		after: map[string]string{"A job": "[ $(ls result/outputs/thumbs | wc -l) = 3 ]"},
 	},
@@ -35,7 +35,7 @@ var around = map[string]page{
 			"Without an agent": "cmp result/outputs/counts/words.txt result2/outputs/counts/words.txt",
 		},
 	},
-	"jobspec": {example: true, refused: "later", folder: "/srv/jobs/",
+	"jobspec": {example: true, rejectedJob: "later", workDir: "/srv/jobs/",
 		before: map[string]string{"secret": `
 			printf %s drowssap | agent secret put db-password -job load
 			printf %s key | agent secret put tls-key -job load
@@ -94,15 +94,15 @@ func TestPages(t *testing.T) {
 	files := slices.DeleteFunc(pages(t), func(f string) bool { return f == guideFile || f == regionsFile })
 	var machines []machine
 	for i, f := range files {
-		machines = append(machines, machine{machineOf(f), "10.20.0." + string(rune('0'+i/10+1)) + string(rune('0'+i%10))})
+		machines = append(machines, machine{machineName(f), "10.20.0." + string(rune('0'+i/10+1)) + string(rune('0'+i%10))})
 	}
-	for name := range around {
+	for name := range pageSetups {
 		if !slices.ContainsFunc(machines, func(m machine) bool { return m.name == name }) {
 			t.Errorf("there is no page %q", name)
 		}
 	}
 	s := newSite(t, machines)
-	furnish(s, s.path("jobspec/srv/photos.car"))
+	startServices(s, s.path("jobspec/srv/photos.car"))
 	for path, b := range builds {
 		env := []string{"GOOS=" + b.goos}
 		if b.goarch != "" {
@@ -122,12 +122,12 @@ func TestPages(t *testing.T) {
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
-			mine := *s
-			mine.t = t
-			r := newReader(&mine, file)
+			own := *s
+			own.t = t
+			r := newReader(&own, file)
 			defer func() {
 				if t.Failed() {
-					t.Log(mine.logs())
+					t.Log(own.logs())
 				}
 			}()
 			r.read()
@@ -135,13 +135,13 @@ func TestPages(t *testing.T) {
 	}
 }
 
-func machineOf(file string) string {
+func machineName(file string) string {
 	return strings.ToLower(strings.TrimSuffix(filepath.Base(file), ".md"))
 }
 
 // reader follows a page on a machine.
 type reader struct {
-	page
+	pageSetup
 	s       *site
 	machine string
 	blocks  []block
@@ -151,8 +151,8 @@ type reader struct {
 
 func newReader(s *site, file string) *reader {
 	s.t.Helper()
-	r := &reader{s: s, machine: machineOf(file)}
-	r.page = around[r.machine]
+	r := &reader{s: s, machine: machineName(file)}
+	r.pageSetup = pageSetups[r.machine]
 	var headings []string
 	r.blocks, headings = readPage(s.t, file)
 	for _, hooks := range []map[string]string{r.before, r.after} {
@@ -167,8 +167,8 @@ func newReader(s *site, file string) *reader {
 
 // dir returns the reader's directory.
 func (r *reader) dir() string {
-	if r.folder != "" {
-		return r.folder
+	if r.workDir != "" {
+		return r.workDir
 	}
 	return "/root/"
 }
@@ -177,13 +177,13 @@ func (r *reader) read() {
 	if len(r.blocks) == 0 {
 		return
 	}
-	r.settle()
+	r.prepare()
 	for i, b := range r.blocks {
-		began := time.Now()
+		start := time.Now()
 		if i == 0 || r.blocks[i-1].section != b.section {
 			r.run(r.before[b.section])
 		}
-		if what := r.kind(b); what == nil {
+		if what := r.actionFor(b); what == nil {
 			r.s.t.Errorf("%s:%d: nobody knows what this is:\n%s", b.page, b.line, b.text)
 		} else {
 			what(i)
@@ -191,13 +191,13 @@ func (r *reader) read() {
 		if i == len(r.blocks)-1 || r.blocks[i+1].section != b.section {
 			r.run(r.after[b.section])
 		}
-		r.s.t.Logf("%s:%d took %s", b.page, b.line, time.Since(began).Round(time.Millisecond))
+		r.s.t.Logf("%s:%d took %s", b.page, b.line, time.Since(start).Round(time.Millisecond))
 	}
 	r.run("if systemctl is-active agent 2>/dev/null; then systemctl stop agent; fi")
 }
 
-// settle prepares the machine for the reader.
-func (r *reader) settle() {
+// prepare prepares the machine for the reader.
+func (r *reader) prepare() {
 	r.s.t.Helper()
 	if err := os.Link(harness.Binary, r.s.path(r.machine+"/usr/local/bin/agent")); err != nil {
 		r.s.t.Fatal(err)
@@ -227,7 +227,7 @@ func (r *reader) settle() {
 	}
 	if r.example {
 		blocks, _ := readPage(r.s.t, "../../docs/agent.md")
-		r.configuration(blocks[len(blocks)-1])
+		r.startWithConfig(blocks[len(blocks)-1])
 	}
 }
 
@@ -239,13 +239,13 @@ func (r *reader) run(commands string) {
 	}
 }
 
-// later reports whether a command after a block mentions something.
-func (r *reader) later(i int, what string) bool {
+// mentionedLater reports whether a command after a block mentions something.
+func (r *reader) mentionedLater(i int, what string) bool {
 	return slices.ContainsFunc(r.blocks[i+1:], func(b block) bool { return b.kind == "sh" && strings.Contains(b.text, what) })
 }
 
-// same compares JSON.
-func same(a, b string) bool {
+// equalJSON compares JSON.
+func equalJSON(a, b string) bool {
 	var x, y any
 	if json.Unmarshal([]byte(a), &x) != nil || json.Unmarshal([]byte(b), &y) != nil {
 		return false

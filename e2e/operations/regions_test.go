@@ -19,9 +19,9 @@ func TestRegions(t *testing.T) {
 			t.Log(s.logs())
 		}
 	})
-	follow(s, regionsFile, map[string]step{
-		"Connect running clusters":   {before: workInBoth, after: nothingLostInBoth},
-		"One job in several regions": {after: ranInBoth},
+	followGuide(s, regionsFile, map[string]step{
+		"Connect running clusters":   {before: startRunsInBoth, after: checkRunsSurvived},
+		"One job in several regions": {after: checkRanInBoth},
 		"Inputs that stay in their region": {after: func(s *site) {
 			if got := s.read(desk + "/root/regions/count/outputs/counts/words"); got != "4 /in/eu/log\n4 /in/us/log\n" {
 				s.t.Errorf("the counts of both regions are %q", got)
@@ -33,8 +33,8 @@ func TestRegions(t *testing.T) {
 	}
 }
 
-// gated is a job of 20 partitions. The first half ends at once, the others when the file /srv/go exists on their machine.
-const gated = `
+// gatedJob is a job of 20 partitions. The first half ends at once, the others when the file /srv/go exists on their machine.
+const gatedJob = `
 job "gated" {
   count = 20
   task "wait" {
@@ -50,58 +50,59 @@ job "gated" {
   }
 }`
 
-// by makes a command use the agent of a region, with the token in a file.
-func by(region, token, command string) string {
+// inRegion makes a command use the agent of a region, with the token in a file.
+func inRegion(region, token, command string) string {
 	return fmt.Sprintf("(cd ~/regions; export SHEAF_ADDR=https://%s:7610 SHEAF_CACERT=%s/ca.pem SHEAF_TOKEN=$(cat %s); %s)",
 		regionMachines[region].address, region, token, command)
 }
 
-// workInBoth finishes a run in each cluster, and begins another one that is under way while they are connected.
-func workInBoth(s *site) {
-	s.write(desk+"/root/regions/gated.hcl", gated)
+// startRunsInBoth finishes a run in each cluster, and begins another one that is under way while they are connected.
+func startRunsInBoth(s *site) {
+	s.write(desk+"/root/regions/gated.hcl", gatedJob)
 	for region := range regionMachines {
 		own := region + "/token"
-		if name := s.run(desk, by(region, own, "agent region list -t '{{range .}}{{.name}}{{end}}'")); strings.TrimSpace(name) != "global" {
+		if name := s.run(desk,
+			inRegion(region, own, "agent region list -t '{{range .}}{{.name}}{{end}}'")); strings.TrimSpace(name) != "global" {
 			s.t.Fatalf("the cluster of %s calls itself %q", region, name)
 		}
-		s.run(desk, by(region, own, "agent job run -name earlier -exec -- echo earlier in "+region))
-		s.run(desk, by(region, own, "agent job run -detach gated.hcl"))
-		eventually(s, by(region, own, "agent job status gated -t '{{.status}} {{.partitions.succeeded}}'"), func(out string) bool {
+		s.run(desk, inRegion(region, own, "agent job run -name earlier -exec -- echo earlier in "+region))
+		s.run(desk, inRegion(region, own, "agent job run -detach gated.hcl"))
+		waitOutput(s, inRegion(region, own, "agent job status gated -t '{{.status}} {{.partitions.succeeded}}'"), func(out string) bool {
 			return out == "running 10"
 		})
 	}
 }
 
-// nothingLostInBoth: the runs go on, and their results are whole and can be read from both regions. The restarts count as no
+// checkRunsSurvived: the runs go on, and their results are whole and can be read from both regions. The restarts count as no
 // failure of a partition.
-func nothingLostInBoth(s *site) {
+func checkRunsSurvived(s *site) {
 	for region, m := range regionMachines {
 		if status := s.run(desk,
-			by(region, region+"/token", "agent job status gated -t '{{.status}}'")); strings.TrimSpace(status) != "running" {
+			inRegion(region, region+"/token", "agent job status gated -t '{{.status}}'")); strings.TrimSpace(status) != "running" {
 			s.t.Errorf("after the regions were connected, the run in %s is %s", region, status)
 		}
 		s.run(m.name, "touch /srv/go")
-		s.run(desk, by(region, "token", "agent job wait gated"))
+		s.run(desk, inRegion(region, "token", "agent job wait gated"))
 	}
-	for here := range regionMachines {
+	for via := range regionMachines {
 		for region, m := range regionMachines {
-			dir := "from-" + here + "-in-" + region
-			s.run(desk, by(here, "token", fmt.Sprintf("agent job results gated -region %s -o %s", region, dir)))
+			dir := "from-" + via + "-in-" + region
+			s.run(desk, inRegion(via, "token", fmt.Sprintf("agent job results gated -region %s -o %s", region, dir)))
 			want := ""
 			for i := range 20 {
 				want += fmt.Sprintf("%d on %s\n", i, m.name)
 			}
 			if got := s.read(desk + "/root/regions/" + dir + "/outputs/out/line"); got != want {
-				s.t.Errorf("the result of the run in %s is, read from %s,\n%s", region, here, got)
+				s.t.Errorf("the result of the run in %s is, read from %s,\n%s", region, via, got)
 			}
-			if here == region {
+			if via == region {
 				continue
 			}
-			if out := s.run(desk, by(here, "token", "agent job logs earlier -region "+region)); !strings.Contains(out,
+			if out := s.run(desk, inRegion(via, "token", "agent job logs earlier -region "+region)); !strings.Contains(out,
 				"earlier in "+region) {
-				s.t.Errorf("the log of the finished run in %s is, read from %s, %q", region, here, out)
+				s.t.Errorf("the log of the finished run in %s is, read from %s, %q", region, via, out)
 			}
-			if out := s.run(desk, by(here, "token",
+			if out := s.run(desk, inRegion(via, "token",
 				"agent partition list gated -t '{{range .}}{{.failures}}{{end}}' -region "+region)); strings.Trim(out, "0\n") != "" {
 				s.t.Errorf("the partitions of the run in %s have failed: %s", region, out)
 			}
@@ -109,8 +110,8 @@ func nothingLostInBoth(s *site) {
 	}
 }
 
-// ranInBoth: each partition of the run over both regions is in the result once, with the regions' shares as written.
-func ranInBoth(s *site) {
+// checkRanInBoth: each partition of the run over both regions is in the result once, with the regions' shares as written.
+func checkRanInBoth(s *site) {
 	want := ""
 	for i := range 20 {
 		want += fmt.Sprintf("partition %d on %s\n", i, map[bool]string{true: "eu-1", false: "us-1"}[i < 12])

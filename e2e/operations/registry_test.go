@@ -24,20 +24,20 @@ import (
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 )
 
-// elsewhere is the registry's address, from a range reserved for documentation (RFC 5737).
-const elsewhere = "192.0.2.80"
+// servicesAddress is the registry's address, from a range reserved for documentation (RFC 5737).
+const servicesAddress = "192.0.2.80"
 
-// names are the DNS names of the services at that address.
-var names = []string{"registry-1.docker.io", "registry.example", "data.example.org", "ipfs.example.org", "s3.example.org"}
+// serviceNames are the DNS names of the services at that address.
+var serviceNames = []string{"registry-1.docker.io", "registry.example", "data.example.org", "ipfs.example.org", "s3.example.org"}
 
 // imageRegistry is a registry with the documentation's images, under their real names, with an authority that the
 // machines trust. Other names at its address belong to other services.
 type imageRegistry struct {
-	authority string // PEM
-	key       string // PEM
-	cert      tls.Certificate
-	handler   http.Handler
-	others    map[string]http.Handler // by name
+	caPEM   string // PEM
+	key     string // PEM
+	cert    tls.Certificate
+	handler http.Handler
+	others  map[string]http.Handler // by name
 }
 
 // ServeHTTP implements http.Handler.
@@ -59,7 +59,7 @@ func newRegistry(t *testing.T) *imageRegistry {
 	}
 	// The certificate is its own authority.
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "registry"}, DNSNames: names,
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "registry"}, DNSNames: serviceNames,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
@@ -68,7 +68,7 @@ func newRegistry(t *testing.T) *imageRegistry {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.authority = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	r.caPEM = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	r.cert = tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
@@ -82,7 +82,7 @@ func newRegistry(t *testing.T) *imageRegistry {
 // pool returns a pool with the registry's authority.
 func (r *imageRegistry) pool() *x509.CertPool {
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM([]byte(r.authority))
+	pool.AppendCertsFromPEM([]byte(r.caPEM))
 	return pool
 }
 
@@ -114,8 +114,8 @@ func (r *imageRegistry) RoundTrip(req *http.Request) (*http.Response, error) {
 func (r *imageRegistry) serve(s *site) {
 	s.t.Helper()
 	var l net.Listener
-	if err := s.inside(func() (err error) {
-		l, err = net.Listen("tcp4", elsewhere+":443")
+	if err := s.inNetwork(func() (err error) {
+		l, err = net.Listen("tcp4", servicesAddress+":443")
 		return err
 	}); err != nil {
 		s.t.Fatal(err)

@@ -27,11 +27,11 @@ type machine struct{ name, address string }
 
 // site is a set of machines on a switch. They live in namespaces that end with one process, which ends with the test.
 type site struct {
-	t     *testing.T
-	dir   string // contains each machine's disk
-	pid   int    // the process that holds the switch
-	tools string
-	world *imageRegistry
+	t        *testing.T
+	dir      string // contains each machine's disk
+	pid      int    // the process that holds the switch
+	tools    string
+	registry *imageRegistry
 }
 
 // newSite starts machines with only an operating system and containerd.
@@ -46,17 +46,17 @@ func newSite(t *testing.T, machines []machine) *site {
 	if err := os.Mkdir(filepath.Join(s.dir, "machines"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	hosts := fmt.Sprintf("127.0.0.1 localhost\n%s %s\n", elsewhere, strings.Join(names, " "))
+	hosts := fmt.Sprintf("127.0.0.1 localhost\n%s %s\n", servicesAddress, strings.Join(serviceNames, " "))
 	args := append(append([]string{s.dir, group}, mounts...), "--")
 	for _, m := range machines {
 		hosts += m.address + " " + m.name + "\n"
 		args = append(args, m.name, m.address)
 	}
-	s.world = newRegistry(t)
+	s.registry = newRegistry(t)
 	s.write("hosts", hosts)
-	s.write("authority.pem", s.world.authority)
+	s.write("authority.pem", s.registry.caPEM)
 	s.start(exec.Command(filepath.Join(tools, "site"), args...))
-	s.world.serve(s)
+	s.registry.serve(s)
 	return s
 }
 
@@ -65,11 +65,11 @@ func (s *site) start(cmd *exec.Cmd) {
 	s.t.Helper()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET |
 		syscall.CLONE_NEWUTS}
-	hold, err := cmd.StdinPipe() // closes when this process ends, for whatever reason
+	stdin, err := cmd.StdinPipe() // closes when this process ends, for whatever reason
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	said, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -82,11 +82,11 @@ func (s *site) start(cmd *exec.Cmd) {
 	s.t.Cleanup(func() {
 		_ = cmd.Process.Kill() // it is the init process of its PID namespace, so the kernel kills all others
 		_ = cmd.Wait()
-		hold.Close()
+		stdin.Close()
 	})
 	ready := make(chan bool, 1)
 	go func() {
-		line, _ := bufio.NewReader(said).ReadString('\n')
+		line, _ := bufio.NewReader(stdout).ReadString('\n')
 		ready <- line == "ready\n"
 	}()
 	select {
@@ -120,8 +120,8 @@ set -eu
 { export -p; echo "cd '$PWD'"; umask | sed 's/^/umask /'; } >/run/session
 `
 
-// try runs commands in a machine's session, and returns their output.
-func (s *site) try(name, commands string) (string, error) {
+// output runs commands in a machine's session, and returns their output.
+func (s *site) output(name, commands string) (string, error) {
 	ctx, stop := context.WithTimeout(context.Background(), 5*harness.Timeout)
 	defer stop()
 	cmd := exec.CommandContext(ctx, "nsenter", "--target", strconv.Itoa(s.pid), "--mount", "--pid", "--net", "--",
@@ -139,15 +139,15 @@ func (s *site) try(name, commands string) (string, error) {
 // run is try for commands that must succeed.
 func (s *site) run(name, commands string) string {
 	s.t.Helper()
-	out, err := s.try(name, commands)
+	out, err := s.output(name, commands)
 	if err != nil {
 		s.t.Fatalf("on %s: %v\n%s\n---\n%s", name, err, commands, out)
 	}
 	return out
 }
 
-// inside calls a function in the switch's network namespace.
-func (s *site) inside(do func() error) error {
+// inNetwork calls a function in the switch's network namespace.
+func (s *site) inNetwork(fn func() error) error {
 	result := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
@@ -161,14 +161,14 @@ func (s *site) inside(do func() error) error {
 			result <- fmt.Errorf("enter the switch's network: %w", err)
 			return
 		}
-		result <- do()
+		result <- fn()
 	}()
 	return <-result
 }
 
 // dial connects to a machine from the switch.
 func (s *site) dial(address string) (conn net.Conn, err error) {
-	err = s.inside(func() error {
+	err = s.inNetwork(func() error {
 		// Go dials addresses that need no resolution on the calling thread.
 		conn, err = (&net.Dialer{Timeout: harness.Timeout}).Dial("tcp4", address)
 		return err

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { harness.Suite{Tools: []string{"parallel"}}.Main(m)
 
 // TestCommands: both commands of each row have the same results.
 func TestCommands(t *testing.T) {
-	rows := rowsOf(t, "../../docs/from-parallel.md")
+	rows := readRows(t, "../../docs/from-parallel.md")
 	if len(rows) < 20 {
 		t.Fatalf("the page has only %d rows with two commands", len(rows))
 	}
@@ -66,8 +66,8 @@ func (r result) String() string {
 		r.failed, strings.Join(r.printed, ""), strings.Join(r.files, ""), strings.ReplaceAll(r.errors, "\n", "\n  "))
 }
 
-// logs are files with what tasks printed: of sbatch, of hq, and of the agent with -o.
-var logs = regexp.MustCompile(`^(slurm-.*\.out|job-1/.*\.stdout|[^/]*/stdout)$`)
+// logFile are files with what tasks printed: of sbatch, of hq, and of the agent with -o.
+var logFile = regexp.MustCompile(`^(slurm-.*\.out|job-1/.*\.stdout|[^/]*/stdout)$`)
 
 // run runs a command in a copy of testdata/folder.
 func run(t *testing.T, command string) result {
@@ -80,8 +80,8 @@ func run(t *testing.T, command string) result {
 		tried), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	before := filesIn(t, dir)
-	stands, err := filepath.Abs("testdata/bin")
+	before := readTree(t, dir)
+	fakeBin, err := filepath.Abs("testdata/bin")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,19 +90,19 @@ func run(t *testing.T, command string) result {
 	c := exec.CommandContext(t.Context(), "bash", "-c", command)
 	c.Dir, c.Stdout, c.Stderr = dir, &out, &errs
 	// All commands share a home directory, where GNU parallel caches facts about the machine.
-	c.Env = append(os.Environ(), "HOME="+harness.Dir, "PATH="+filepath.Dir(harness.Binary)+":"+stands+":"+os.Getenv("PATH"))
+	c.Env = append(os.Environ(), "HOME="+harness.Dir, "PATH="+filepath.Dir(harness.Binary)+":"+fakeBin+":"+os.Getenv("PATH"))
 	err = c.Run()
-	if ended := new(exec.ExitError); err != nil && !errors.As(err, &ended) {
+	if exitErr := new(exec.ExitError); err != nil && !errors.As(err, &exitErr) {
 		t.Fatal(err)
 	}
 	r := result{failed: err != nil, printed: lines(out.String()), errors: errs.String()}
-	for name, content := range filesIn(t, dir) {
+	for name, content := range readTree(t, dir) {
 		if _, old := before[name]; old {
 			continue
 		}
 		parts := strings.Split(name, "/")
 		switch {
-		case logs.MatchString(name):
+		case logFile.MatchString(name):
 			r.printed = append(r.printed, lines(content)...)
 			continue
 		case !strings.Contains(command, "agent "):
@@ -117,8 +117,8 @@ func run(t *testing.T, command string) result {
 
 func lines(text string) []string { return slices.Collect(strings.Lines(text)) }
 
-// filesIn returns the content of all files below dir. Those with gzip are unpacked.
-func filesIn(t *testing.T, dir string) map[string]string {
+// readTree returns the content of all files below dir. Those with gzip are unpacked.
+func readTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -127,7 +127,7 @@ func filesIn(t *testing.T, dir string) map[string]string {
 		}
 		b, err := os.ReadFile(path)
 		if err == nil && strings.HasSuffix(path, ".gz") {
-			b, err = unpacked(b)
+			b, err = gunzip(b)
 		}
 		name, _ := filepath.Rel(dir, path)
 		files[name] = string(b)
@@ -139,7 +139,7 @@ func filesIn(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-func unpacked(b []byte) ([]byte, error) {
+func gunzip(b []byte) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(b))
 	if err != nil {
 		return nil, err

@@ -18,8 +18,8 @@ var (
 	cell = regexp.MustCompile(`(?:[^|\\]|\\.)+`)
 )
 
-// rowsOf returns the rows of a page's tables whose last two cells are commands.
-func rowsOf(t *testing.T, page string) (rows []row) {
+// readRows returns the rows of a page's tables whose last two cells are commands.
+func readRows(t *testing.T, page string) (rows []row) {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -32,11 +32,11 @@ func rowsOf(t *testing.T, page string) (rows []row) {
 		}
 		theirs, ours := code.FindStringSubmatch(strings.TrimSpace(cells[1])), code.FindStringSubmatch(strings.TrimSpace(cells[2]))
 		if theirs != nil && ours != nil && strings.Contains(ours[1], "agent job run ") {
-			rows = append(rows, row{strings.TrimSpace(cells[0]), unescaped(theirs[1]), unescaped(ours[1])})
+			rows = append(rows, row{strings.TrimSpace(cells[0]), unescape(theirs[1]), unescape(ours[1])})
 		}
 	}
 	return rows
 }
 
-// unescaped returns the code of a cell, in which a | is written as \|.
-func unescaped(code string) string { return strings.ReplaceAll(code, `\|`, "|") }
+// unescape returns the code of a cell, in which a | is written as \|.
+func unescape(code string) string { return strings.ReplaceAll(code, `\|`, "|") }

@@ -15,7 +15,7 @@ import (
 func TestSVG(t *testing.T) {
 	linear := Scale{From: 0, To: 10, Ticks: []float64{0, 10}}
 	got := SVG([]Panel{
-		{Title: "<up>", X: linear, Y: linear, Lines: []Line{{"a & b", [][2]float64{{0, 0}, {5, 5}, {20, -3}}}}, Level: 5},
+		{Title: "<up>", X: linear, Y: linear, Lines: []Line{{"a & b", [][2]float64{{0, 0}, {5, 5}, {20, -3}}}}, Reference: 5},
 		{Title: "again", X: linear, Y: Scale{From: 1, To: 100, Log: true},
 			Lines: []Line{{"a & b", [][2]float64{{0, 1}, {10, 10}}}, {"c", [][2]float64{{0, 0}, {1, 1}}}}},
 	})

@@ -12,11 +12,11 @@ import (
 // The ports are below the kernel's range of ephemeral ports: repeated attempts to connect to an ephemeral port can
 // connect to themselves and thereby occupy it.
 const (
-	lowest  = 10_000
-	highest = 30_000
+	minPort = 10_000
+	maxPort = 30_000
 
-	// block is how many ports a process claims at once. The first one stays open to mark the claim.
-	block = 100
+	// blockSize is how many ports a process claims at once. The first one stays open to mark the claim.
+	blockSize = 100
 )
 
 var claimed struct {
@@ -39,7 +39,7 @@ func Free() (int, error) {
 		}
 		at := claimed.next
 		claimed.next++
-		if free(at) {
+		if isFree(at) {
 			return at, nil
 		}
 	}
@@ -47,20 +47,20 @@ func Free() (int, error) {
 
 // claim claims the next block that no other process has.
 func claim() error {
-	for at := max(claimed.above, lowest); at < highest; at += block {
-		claimed.above = at + block
+	for at := max(claimed.above, minPort); at < maxPort; at += blockSize {
+		claimed.above = at + blockSize
 		l, err := net.Listen("tcp", address(at))
 		if err != nil {
 			continue
 		}
 		claimed.sign = append(claimed.sign, l)
-		claimed.next, claimed.end = at+1, at+block
+		claimed.next, claimed.end = at+1, at+blockSize
 		return nil
 	}
-	return errors.New("no port is free from " + strconv.Itoa(lowest) + " to " + strconv.Itoa(highest))
+	return errors.New("no port is free from " + strconv.Itoa(minPort) + " to " + strconv.Itoa(maxPort))
 }
 
-func free(at int) bool {
+func isFree(at int) bool {
 	l, err := net.Listen("tcp", address(at))
 	if err != nil {
 		return false

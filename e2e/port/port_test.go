@@ -12,11 +12,11 @@ import (
 	"github.com/sheaf-run/agent/e2e/port"
 )
 
-// asked is an environment variable that makes a process print ports and hold its claim until stdin closes.
-const asked = "SHEAF_TEST_PORTS"
+// childEnv is an environment variable that makes a process print ports and hold its claim until stdin closes.
+const childEnv = "SHEAF_TEST_PORTS"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asked) == "" {
+	if os.Getenv(childEnv) == "" {
 		os.Exit(m.Run())
 	}
 	for range perProcess {
@@ -33,11 +33,11 @@ func TestMain(m *testing.M) {
 
 const perProcess = 150 // more than a block
 
-func TestNoTwoAreGivenOne(t *testing.T) {
+func TestPortsAreUniqueAcrossProcesses(t *testing.T) {
 	seen := map[string]bool{}
 	for range 4 {
 		c := exec.Command(os.Args[0])
-		c.Env = append(os.Environ(), asked+"=1")
+		c.Env = append(os.Environ(), childEnv+"=1")
 		hold, err := c.StdinPipe()
 		if err != nil {
 			t.Fatal(err)
@@ -72,7 +72,7 @@ func TestNoTwoAreGivenOne(t *testing.T) {
 	}
 }
 
-func TestTakenIsLeftOut(t *testing.T) {
+func TestUsedPortIsSkipped(t *testing.T) {
 	at, err := port.Free()
 	if err != nil {
 		t.Fatal(err)

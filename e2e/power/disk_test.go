@@ -16,29 +16,29 @@ import (
 // diskSize is the size of the image, which is sparse. xfs needs 300 MiB.
 const diskSize = 1 << 30
 
-// goingDown is the ioctl that shuts a file system down, EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN.
-const goingDown = 0x8004587d
+// ioctlShutdown is the ioctl that shuts a file system down, EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN.
+const ioctlShutdown = 0x8004587d
 
-// cut is the flag of the ioctl: how much the file system may still write.
-type cut int
+// shutdownMode is the flag of the ioctl: how much the file system may still write.
+type shutdownMode int
 
 const (
-	flushLog cut = 1 // its journal: the power fails just after a commit
-	flushNot cut = 2 // nothing
+	flushLog     shutdownMode = 1 // its journal: the power fails just after a commit
+	flushNothing shutdownMode = 2 // nothing
 )
 
 // disk is a file system of its own.
 type disk struct {
-	t     testing.TB
-	kind  string // "ext4" or "xfs"
-	image string
-	dir   string // where it is mounted
-	cuts  int
+	t      testing.TB
+	fsType string // "ext4" or "xfs"
+	image  string
+	dir    string // where it is mounted
+	cuts   int
 }
 
 func newDisk(t testing.TB, kind string) *disk {
 	t.Helper()
-	d := &disk{t: t, kind: kind, image: filepath.Join(harness.Dir, kind+".image"), dir: filepath.Join(harness.Dir, kind)}
+	d := &disk{t: t, fsType: kind, image: filepath.Join(harness.Dir, kind+".image"), dir: filepath.Join(harness.Dir, kind)}
 	f, err := os.Create(d.image)
 	if err == nil {
 		err = errors.Join(f.Truncate(diskSize), f.Close(), os.Mkdir(d.dir, 0o755))
@@ -66,7 +66,7 @@ func (d *disk) replace() {
 	d.unmount()
 	d.cuts++
 	old := d.image
-	d.image = filepath.Join(harness.Dir, fmt.Sprintf("%s-%d.image", d.kind, d.cuts))
+	d.image = filepath.Join(harness.Dir, fmt.Sprintf("%s-%d.image", d.fsType, d.cuts))
 	d.run("cp", "--sparse=always", old, d.image)
 	if err := os.Remove(old); err != nil {
 		d.t.Fatal(err)
@@ -78,12 +78,12 @@ func (d *disk) replace() {
 func (d *disk) mount() {
 	d.t.Helper()
 	options := "loop"
-	if d.kind == "xfs" {
+	if d.fsType == "xfs" {
 		options += ",nouuid" // the image that it was copied from may still be in use
 	}
-	d.run("mount", "-t", d.kind, "-o", options, d.image, d.dir)
-	var at, above unix.Stat_t
-	if err := errors.Join(unix.Stat(d.dir, &at), unix.Stat(filepath.Dir(d.dir), &above)); err != nil || at.Dev == above.Dev {
+	d.run("mount", "-t", d.fsType, "-o", options, d.image, d.dir)
+	var at, parent unix.Stat_t
+	if err := errors.Join(unix.Stat(d.dir, &at), unix.Stat(filepath.Dir(d.dir), &parent)); err != nil || at.Dev == parent.Dev {
 		d.t.Fatalf("%s is not mounted on %s (%v)", d.image, d.dir, err)
 	}
 }
@@ -100,15 +100,15 @@ func (d *disk) unmount() {
 	})
 }
 
-// cut cuts the file system off from its disk. Later reads and writes fail.
-func (d *disk) cut(how cut) {
+// shutDown cuts the file system off from its disk. Later reads and writes fail.
+func (d *disk) shutDown(mode shutdownMode) {
 	d.t.Helper()
 	f, err := os.Open(d.dir)
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	defer f.Close()
-	if err := unix.IoctlSetPointerInt(int(f.Fd()), goingDown, int(how)); err != nil {
+	if err := unix.IoctlSetPointerInt(int(f.Fd()), ioctlShutdown, int(mode)); err != nil {
 		d.t.Fatalf("shut %s down: %v", d.dir, err)
 	}
 }

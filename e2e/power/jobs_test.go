@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// kind is a kind of job whose result is known in advance from the name of its run.
-type kind struct {
+// jobKind is a kind of job whose result is known in advance from the name of its run.
+type jobKind struct {
 	name       string
 	partitions int
 	job        sheaf.Job
@@ -27,8 +27,8 @@ type kind struct {
 // longLog is more than fits into a record of the client's store.
 const longLog = 3000
 
-// kinds returns jobs that reach the disk in different ways.
-func (a *agent) kinds() []kind {
+// jobKinds returns jobs that reach the disk in different ways.
+func (a *agent) jobKinds() []jobKind {
 	a.T.Helper()
 	for i := range 5 {
 		if err := os.WriteFile(filepath.Join(a.inputs, fmt.Sprint(i)), []byte(fmt.Sprintf("input %d\n", i)), 0o644); err != nil {
@@ -36,7 +36,7 @@ func (a *agent) kinds() []kind {
 		}
 	}
 	none := func(string, int) string { return "" }
-	list := []kind{
+	list := []jobKind{
 		{ // few files, which are synced one by one
 			name: "few", partitions: 3,
 			files: func(run string) map[string]string {
@@ -94,13 +94,13 @@ job %q {
   output "out" {
     path = "/out"
   }
-}`, list[i].name, a.shape(list[i]), strings.ReplaceAll(script, "${", "$${")))
+}`, list[i].name, a.partitionBlocks(list[i]), strings.ReplaceAll(script, "${", "$${")))
 	}
 	return list
 }
 
-// shape returns the part of a jobspec that makes its partitions.
-func (a *agent) shape(k kind) string {
+// partitionBlocks returns the part of a jobspec that makes its partitions.
+func (a *agent) partitionBlocks(k jobKind) string {
 	if !k.publishes {
 		return fmt.Sprintf("count = %d", k.partitions)
 	}
@@ -118,14 +118,14 @@ func (a *agent) parse(hcl string) sheaf.Job {
 	return job
 }
 
-// named returns the job for a run, which writes the run's name.
-func (k kind) named(run string) sheaf.Job {
+// forRun returns the job for a run, which writes the run's name.
+func (k jobKind) forRun(run string) sheaf.Job {
 	job := k.job
 	job.Task.Env = map[string]string{"RUN": run}
 	return job
 }
 
-func digest(text string) string {
-	sum := sha256.Sum256([]byte(text))
+func digest(content string) string {
+	sum := sha256.Sum256([]byte(content))
 	return hex.EncodeToString(sum[:])
 }

@@ -17,9 +17,9 @@ func TestPowerLoss(t *testing.T) {
 			t.Parallel()
 			a := newAgent(t, newDisk(t, kind))
 			a.Start()
-			w := &witness{agent: a, kinds: a.kinds()}
+			w := &ackTracker{agent: a, kinds: a.jobKinds()}
 			for round := range rounds {
-				w.fail(round)
+				w.cutPower(round)
 				w.check(false)
 			}
 			w.check(true)
@@ -30,22 +30,22 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// fail cuts the power in mid-stream, and starts the agent again.
-func (w *witness) fail(round int) {
+// cutPower cuts the power in mid-stream, and starts the agent again.
+func (w *ackTracker) cutPower(round int) {
 	w.T.Helper()
-	working, stop := context.WithCancel(context.Background())
+	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	wait := w.work(working)
+	wait := w.work(ctx)
 	harness.WaitFor(w.T, "the agent has acknowledged something of everything", func() bool {
 		n := w.tally(true)
 		return n.results > 3 && n.published > 0 && n.runs > n.results
 	})
 	time.Sleep(rand.N(300 * time.Millisecond)) // any moment may be the wrong one
-	how := flushNot
+	mode := flushNothing
 	if round%3 == 2 {
-		how = flushLog
+		mode = flushLog
 	}
-	w.disk.cut(how)
+	w.disk.shutDown(mode)
 	if round%2 == 1 { // what the agent says without a disk must be true as well
 		time.Sleep(rand.N(300 * time.Millisecond))
 	}

@@ -22,46 +22,46 @@ import (
 // operation is an endpoint, as the agent describes it.
 type operation struct {
 	method, path string
-	needs        string // capability; "" for endpoints that anyone may use
+	capability   string // capability; "" for endpoints that anyone may use
 	required     map[string]bool
 }
 
-// anyone is the capability of endpoints that need none.
-const anyone = ""
+// noCapability is the capability of endpoints that need none.
+const noCapability = ""
 
-// endpoints: every endpoint, called through another region without a token, with one of too few rights and with a good
+// endpointPermissions: every endpoint, called through another region without a token, with one of too few rights and with a good
 // one, answers as it does directly.
-func endpoints(f *federation, t *testing.T) {
-	things, weak := f.things(t)
-	there := f.eu.Leader()
-	direct := f.caller(t, there, "/v1")
-	abroad := map[string]caller{}
+func endpointPermissions(f *federation, t *testing.T) {
+	objects, weak := f.createObjects(t)
+	target := f.eu.Leader()
+	direct := f.caller(t, target, "/v1")
+	proxies := map[string]caller{}
 	for _, a := range []*harness.Agent{f.us.Leader(), f.ap.Clients[0]} {
-		abroad[a.Name] = f.caller(t, a, "/v1/region/eu")
+		proxies[a.Name] = f.caller(t, a, "/v1/region/eu")
 	}
-	all := described(t, there)
+	all := listEndpoints(t, target)
 	var calls sync.WaitGroup
-	turns := make(chan struct{}, 16)
+	semaphore := make(chan struct{}, 16)
 	for _, op := range all {
 		for _, token := range []struct {
 			kind, secret string
 			allowed      bool
 		}{
-			{"no", "", op.needs == anyone},
-			{"a weak", weak, op.needs == anyone || op.needs == weakRight},
-			{"a good", f.root, true},
+			{"no", "", op.capability == noCapability},
+			{"a weak", weak, op.capability == noCapability || op.capability == weakCapability},
+			{"a good", f.rootToken, true},
 		} {
 			calls.Go(func() {
-				turns <- struct{}{}
-				defer func() { <-turns }()
-				path := op.fill(things, token.allowed)
+				semaphore <- struct{}{}
+				defer func() { <-semaphore }()
+				path := op.fill(objects, token.allowed)
 				want := direct(op.method, path, token.secret)
-				if want.refused() == token.allowed {
+				if want.rejected() == token.allowed {
 					t.Errorf("%s %s with %s token: %s", op.method, path, token.kind, want)
 				}
-				for by, call := range abroad {
-					if got := call(op.method, path, token.secret); !got.like(want) {
-						t.Errorf("%s %s with %s token, through %s: %s\ndirectly: %s", op.method, path, token.kind, by, got, want)
+				for via, call := range proxies {
+					if got := call(op.method, path, token.secret); !got.equal(want) {
+						t.Errorf("%s %s with %s token, through %s: %s\ndirectly: %s", op.method, path, token.kind, via, got, want)
 					}
 				}
 			})
@@ -71,20 +71,20 @@ func endpoints(f *federation, t *testing.T) {
 	t.Logf("called %d endpoints", len(all))
 }
 
-// weakRight is the only capability of the weak token.
-const weakRight = "read-nodes"
+// weakCapability is the only capability of the weak token.
+const weakCapability = "read-nodes"
 
-// things creates one of everything that endpoints name in region eu. It returns the values for the parameters, and a
+// createObjects creates one of everything that endpoints name in region eu. It returns the values for the parameters, and a
 // token with few rights.
-func (f *federation) things(t *testing.T) (values map[string]string, weak string) {
+func (f *federation) createObjects(t *testing.T) (values map[string]string, weak string) {
 	t.Helper()
 	const name = "thing"
-	f.eu.Submit(name, noop(1))
+	f.eu.Submit(name, noopJob(1))
 	f.eu.WaitSuccess(name)
-	standing := f.eu.Parse(noop(1))
+	standing := f.eu.Parse(noopJob(1))
 	standing.Name, standing.Periodic = name, &sheaf.Periodic{Cron: "@yearly"}
-	weak, accessor := f.tokenFor(t, name, fmt.Sprintf("node {\n  capabilities = [%q]\n}", weakRight))
-	c := connect(f.eu.Clients[0], "", f.root)
+	weak, accessor := f.createToken(t, name, fmt.Sprintf("node {\n  capabilities = [%q]\n}", weakCapability))
+	c := connect(f.eu.Clients[0], "", f.rootToken)
 	nodes, err := harness.Call(func(ctx context.Context) ([]sheaf.Node, error) {
 		if _, err := c.PutStanding(ctx, standing); err != nil {
 			return nil, err
@@ -104,8 +104,8 @@ func (f *federation) things(t *testing.T) (values map[string]string, weak string
 	}, weak
 }
 
-// described returns all endpoints that an agent describes.
-func described(t *testing.T, a *harness.Agent) (all []operation) {
+// listEndpoints returns all endpoints that an agent describes.
+func listEndpoints(t *testing.T, a *harness.Agent) (all []operation) {
 	t.Helper()
 	raw, err := harness.Call(connect(a, "", "").OpenAPI)
 	if err != nil {
@@ -126,9 +126,9 @@ func described(t *testing.T, a *harness.Agent) (all []operation) {
 	}
 	for path, methods := range doc.Paths {
 		for method, x := range methods {
-			o := operation{method: strings.ToUpper(method), path: path, needs: x.Capability, required: map[string]bool{}}
+			o := operation{method: strings.ToUpper(method), path: path, capability: x.Capability, required: map[string]bool{}}
 			if len(x.Security) == 0 {
-				o.needs = anyone
+				o.capability = noCapability
 			}
 			for _, p := range x.Parameters {
 				if p.In == "query" && p.Required {
@@ -138,16 +138,16 @@ func described(t *testing.T, a *harness.Agent) (all []operation) {
 			all = append(all, o)
 		}
 	}
-	const least = 60
-	if len(all) < least {
+	const minimum = 60
+	if len(all) < minimum {
 		t.Fatalf("only %d endpoints are described", len(all))
 	}
 	return all
 }
 
-// unknown is a query parameter that no endpoint has. An agent refuses it once it has checked the caller's rights, so
+// unknownParameter is a query parameter that no endpoint has. An agent refuses it once it has checked the caller's rights, so
 // that a request with a good token changes nothing.
-const unknown = "no-such-parameter"
+const unknownParameter = "no-such-parameter"
 
 // fill returns the path with values for its parameters. A request with sufficient rights is harmless.
 func (o operation) fill(values map[string]string, allowed bool) string {
@@ -159,7 +159,7 @@ func (o operation) fill(values map[string]string, allowed bool) string {
 		}
 	}
 	if allowed && o.method != http.MethodGet {
-		query.Set(unknown, "1")
+		query.Set(unknownParameter, "1")
 	}
 	if len(query) == 0 {
 		return path
@@ -167,32 +167,32 @@ func (o operation) fill(values map[string]string, allowed bool) string {
 	return path + "?" + query.Encode()
 }
 
-// answer is the beginning of a response.
-type answer struct {
-	status int
-	kind   string
-	body   string // of errors
-	err    error
+// response is the beginning of a response.
+type response struct {
+	status      int
+	contentType string
+	body        string // of errors
+	err         error
 }
 
-func (a answer) String() string {
+func (a response) String() string {
 	if a.err != nil {
 		return a.err.Error()
 	}
-	return fmt.Sprintf("%d %s %s", a.status, a.kind, a.body)
+	return fmt.Sprintf("%d %s %s", a.status, a.contentType, a.body)
 }
 
-// refused reports whether the caller lacks the rights, or must not know whether the thing exists.
-func (a answer) refused() bool {
+// rejected reports whether the caller lacks the rights, or must not know whether the thing exists.
+func (a response) rejected() bool {
 	return a.status == http.StatusUnauthorized || a.status == http.StatusForbidden || a.status == http.StatusNotFound
 }
 
-func (a answer) like(b answer) bool {
-	return a.err == nil && b.err == nil && a.status == b.status && a.kind == b.kind && a.body == b.body
+func (a response) equal(b response) bool {
+	return a.err == nil && b.err == nil && a.status == b.status && a.contentType == b.contentType && a.body == b.body
 }
 
 // caller sends a request to an endpoint.
-type caller func(method, path, token string) answer
+type caller func(method, path, token string) response
 
 // caller returns a function that sends requests to an agent, with base instead of /v1 at the beginning of their paths.
 func (f *federation) caller(t *testing.T, a *harness.Agent, base string) caller {
@@ -202,9 +202,9 @@ func (f *federation) caller(t *testing.T, a *harness.Agent, base string) caller 
 	roots.AppendCertsFromPEM(ca)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: 16}}
 	t.Cleanup(client.CloseIdleConnections)
-	return func(method, path, token string) answer {
-		if below, ok := strings.CutPrefix(path, "/v1"); ok {
-			path = base + below
+	return func(method, path, token string) response {
+		if rest, ok := strings.CutPrefix(path, "/v1"); ok {
+			path = base + rest
 		} else if base != "/v1" {
 			path = base + path
 		}
@@ -212,17 +212,17 @@ func (f *federation) caller(t *testing.T, a *harness.Agent, base string) caller 
 		defer stop()
 		req, err := http.NewRequestWithContext(ctx, method, a.Address+path, nil)
 		if err != nil {
-			return answer{err: err}
+			return response{err: err}
 		}
 		if token != "" {
 			req.Header.Set(api.HeaderToken, token)
 		}
 		resp, err := client.Do(req)
 		if err != nil {
-			return answer{err: err}
+			return response{err: err}
 		}
 		defer resp.Body.Close()
-		got := answer{status: resp.StatusCode, kind: resp.Header.Get("Content-Type")}
+		got := response{status: resp.StatusCode, contentType: resp.Header.Get("Content-Type")}
 		if got.status >= http.StatusBadRequest {
 			b, err := io.ReadAll(resp.Body)
 			got.body, got.err = string(bytes.TrimSpace(b)), err

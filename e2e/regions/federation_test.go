@@ -21,7 +21,7 @@ type federation struct {
 	dir        string
 	wan        *wan
 	us, eu, ap *region // us is authoritative
-	root       string  // a global management token
+	rootToken  string  // a global management token
 }
 
 // startFederation starts the regions, and waits until each reaches the others.
@@ -31,7 +31,7 @@ func startFederation(t *testing.T) *federation {
 	// Four subnets of 32 addresses: the wide area network, and one for each region.
 	const bits = 27
 	all := harness.ClaimSubnet(t)
-	subnet := func(n int) netip.Prefix { return netip.PrefixFrom(at(all, n<<(32-bits)), bits) }
+	subnet := func(n int) netip.Prefix { return netip.PrefixFrom(nthAddress(all, n<<(32-bits)), bits) }
 	f.wan = newWAN(f.t, subnet(0))
 	f.us, f.eu, f.ap = f.newRegion("us", subnet(1), 3), f.newRegion("eu", subnet(2), 1), f.newRegion("ap", subnet(3), 1)
 	key := f.us.Config.Keys.Generate("gossip", "federation.key")
@@ -52,14 +52,14 @@ func startFederation(t *testing.T) *federation {
 	for _, r := range f.regions() {
 		r.WaitReady()
 	}
-	f.connected()
+	f.waitConnected()
 	token, err := harness.Call(func(ctx context.Context) (api.NewToken, error) {
 		return f.us.Leader().API.CreateToken(ctx, api.TokenRequest{Name: "root", Type: sheaf.TokenManagement, Global: true})
 	})
 	if err != nil || len(token.Missing) > 0 {
 		t.Fatalf("create a global token: %v, missing in %v", err, token.Missing)
 	}
-	f.root = token.Secret
+	f.rootToken = token.Secret
 	return f
 }
 
@@ -74,18 +74,18 @@ federation {
 
 func (f *federation) regions() []*region { return []*region{f.us, f.eu, f.ap} }
 
-// connected waits until every server reaches all regions.
-func (f *federation) connected() {
+// waitConnected waits until every server reaches all regions.
+func (f *federation) waitConnected() {
 	f.t.Helper()
 	for _, r := range f.regions() {
 		for _, s := range r.Servers {
-			harness.WaitFor(f.t, s.Name+" reaches all regions", func() bool { return len(reaches(s)) == len(f.regions()) })
+			harness.WaitFor(f.t, s.Name+" reaches all regions", func() bool { return len(reachableRegions(s)) == len(f.regions()) })
 		}
 	}
 }
 
-// reaches returns the other regions that the agent says it reaches, and its own, with their round trips.
-func reaches(a *harness.Agent) map[string]time.Duration {
+// reachableRegions returns the other regions that the agent says it reaches, and its own, with their round trips.
+func reachableRegions(a *harness.Agent) map[string]time.Duration {
 	list, err := harness.Probe(a.API.RegionStatus)
 	if err != nil {
 		return nil
@@ -101,7 +101,7 @@ func reaches(a *harness.Agent) map[string]time.Duration {
 
 // command runs a command against an agent with the global management token, and returns its stdout.
 func (f *federation) command(a *harness.Agent, args ...string) (string, error) {
-	return harness.Command{Env: append(a.Env(), "SHEAF_TOKEN="+f.root)}.Run(args...).Output()
+	return harness.Command{Env: append(a.Env(), "SHEAF_TOKEN="+f.rootToken)}.Run(args...).Output()
 }
 
 // recover undoes all faults.
@@ -111,5 +111,5 @@ func (f *federation) recover() {
 		r.heal()
 		r.Recover()
 	}
-	f.connected()
+	f.waitConnected()
 }

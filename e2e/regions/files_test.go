@@ -22,14 +22,14 @@ func filesOverRegions(f *federation, t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range harness.Scale(20, 1000) {
-			text := fmt.Sprintf("%s %04d", r.name, i)
-			harness.WriteFile(t, filepath.Join(dir, text+".log"), text+"\n")
-			want = append(want, text)
+			content := fmt.Sprintf("%s %04d", r.name, i)
+			harness.WriteFile(t, filepath.Join(dir, content+".log"), content+"\n")
+			want = append(want, content)
 		}
 		inputs += fmt.Sprintf("  input %[1]q {\n    source = %[2]q\n    mount  = \"/in/%[1]s\"\n    region = %[1]q\n  }\n", r.name, dir)
 		shares += fmt.Sprintf("    region %q {\n    }\n", r.name)
 	}
-	f.eu.cut(inward, outward)
+	f.eu.cut(inbound, outbound)
 	f.us.Submit("files", fmt.Sprintf(`
 job "files" {
 %s
@@ -58,11 +58,11 @@ job "files" {
 }`, inputs, shares))
 	home := f.us.Clients[0]
 	harness.WaitFor(t, "the run waits for eu", func() bool {
-		said, err := f.command(home, "job", "explain", "files")
-		return err == nil && strings.Contains(said, "region eu") || strings.Contains(said, "region.eu")
+		out, err := f.command(home, "job", "explain", "files")
+		return err == nil && strings.Contains(out, "region eu") || strings.Contains(out, "region.eu")
 	})
 	f.eu.heal()
-	f.connected()
+	f.waitConnected()
 	f.us.WaitSuccess("files")
 
 	out := filepath.Join(f.dir, "files")
@@ -80,10 +80,10 @@ job "files" {
 		t.Errorf("the result has %d lines, want %d: %.1000q", len(got), len(want), got)
 	}
 	for _, p := range f.us.Partitions("files") {
-		made, err := os.ReadFile(filepath.Join(out, "outputs", "nodes", fmt.Sprint(p.Index)))
+		created, err := os.ReadFile(filepath.Join(out, "outputs", "nodes", fmt.Sprint(p.Index)))
 		region := f.regions()[p.Index/harness.Scale(10, 500)].name
-		if err != nil || p.State != sheaf.PartitionSucceeded || !strings.HasPrefix(string(made), region+"-") {
-			t.Errorf("partition %d has files of %s, is %s and ran on %q (%v)", p.Index, region, p.State, made, err)
+		if err != nil || p.State != sheaf.PartitionSucceeded || !strings.HasPrefix(string(created), region+"-") {
+			t.Errorf("partition %d has files of %s, is %s and ran on %q (%v)", p.Index, region, p.State, created, err)
 		}
 	}
 }

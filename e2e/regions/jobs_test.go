@@ -2,8 +2,8 @@ package regions
 
 import "fmt"
 
-// noop returns a job whose partitions take a tenth of a second and write a short file.
-func noop(partitions int) string {
+// noopJob returns a job whose partitions take a tenth of a second and write a short file.
+func noopJob(partitions int) string {
 	return fmt.Sprintf(`
 job "noop" {
   count = %d

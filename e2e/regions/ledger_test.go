@@ -17,18 +17,18 @@ import (
 // ledger is a run over all regions. Each execution adds a line to a file of its node, and writes the same line to its
 // output. The merged result is a book with the line of each partition in order.
 type ledger struct {
-	f        *federation
-	t        *testing.T
-	home     *region
-	run      string
-	size     int    // in partitions
-	executed string // directory with a file for each node
-	gate     string // file that the first partitions of each region wait for
+	f            *federation
+	t            *testing.T
+	home         *region
+	run          string
+	size         int    // in partitions
+	executionDir string // directory with a file for each node
+	gate         string // file that the first partitions of each region wait for
 }
 
-// held is how many partitions of each region wait for release, so that all regions are busy when a test's faults
+// gatedPerRegion is how many partitions of each region wait for release, so that all regions are busy when a test's faults
 // happen.
-const held = 4
+const gatedPerRegion = 4
 
 // script is the task. It uses the shell's own commands, since starting programs is slow.
 const script = `echo "$SHEAF_PARTITION_INDEX $SHEAF_ATTEMPT" >>"$EXECUTED"
@@ -38,8 +38,8 @@ echo "$SHEAF_PARTITION_INDEX $SHEAF_ATTEMPT" >"$SHEAF_OUTPUT_BOOK/book"`
 // newLedger submits a ledger to its home region, with a share of that many partitions for each region.
 func (f *federation) newLedger(t *testing.T, name string, home *region, share int, unreachable string) *ledger {
 	t.Helper()
-	l := &ledger{f: f, t: t, home: home, run: name, executed: filepath.Join(f.dir, name), gate: filepath.Join(f.dir, name+".gate")}
-	if err := os.Mkdir(l.executed, 0o755); err != nil {
+	l := &ledger{f: f, t: t, home: home, run: name, executionDir: filepath.Join(f.dir, name), gate: filepath.Join(f.dir, name+".gate")}
+	if err := os.Mkdir(l.executionDir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	shares := ""
@@ -79,12 +79,12 @@ job "ledger" {
   failure {
     tolerate = "50%%"
   }
-}`, shares, unreachable, grace, escaped(script), l.executed, l.gate, share, held))
+}`, shares, unreachable, grace, escapeHCL(script), l.executionDir, l.gate, share, gatedPerRegion))
 	return l
 }
 
-// escaped protects references to shell variables from HCL.
-func escaped(text string) string { return strings.ReplaceAll(text, "${", "$${") }
+// escapeHCL protects references to shell variables from HCL.
+func escapeHCL(content string) string { return strings.ReplaceAll(content, "${", "$${") }
 
 // release lets the partitions that wait end.
 func (l *ledger) release() {
@@ -95,43 +95,43 @@ func (l *ledger) release() {
 // waitFor waits until the run satisfies cond.
 func (l *ledger) waitFor(desc string, cond func(sheaf.RunSummary) bool) sheaf.RunSummary {
 	l.t.Helper()
-	home := connect(l.home.Clients[0], l.home.name, l.f.root)
+	home := connect(l.home.Clients[0], l.home.name, l.f.rootToken)
 	return harness.WaitRun(l.t, desc, func() (sheaf.RunSummary, error) { return harness.ReadRun(home, l.run) }, cond)
 }
 
-// midway waits until every region runs all its partitions that wait for release, and others are committed.
-func (l *ledger) midway() {
+// waitMidway waits until every region runs all its partitions that wait for release, and others are committed.
+func (l *ledger) waitMidway() {
 	l.t.Helper()
 	l.waitFor("the run is under way everywhere", func(s sheaf.RunSummary) bool {
 		share, waiting := l.size/len(l.f.regions()), 0
-		for _, lines := range l.heard() {
+		for _, lines := range l.executions() {
 			for _, line := range lines {
 				var index, attempt int
-				if _, err := fmt.Sscan(line, &index, &attempt); err == nil && index%share < held {
+				if _, err := fmt.Sscan(line, &index, &attempt); err == nil && index%share < gatedPerRegion {
 					waiting++
 				}
 			}
 		}
-		return s.Partitions.Succeeded > 0 && waiting >= held*len(l.f.regions())
+		return s.Partitions.Succeeded > 0 && waiting >= gatedPerRegion*len(l.f.regions())
 	})
 }
 
-// ended waits for the end of the run.
-func (l *ledger) ended() sheaf.RunSummary {
+// waitEnd waits for the end of the run.
+func (l *ledger) waitEnd() sheaf.RunSummary {
 	l.t.Helper()
 	return l.waitFor("it is over", harness.Finished)
 }
 
-// heard returns the line of each execution, by node.
-func (l *ledger) heard() map[string][]string {
+// executions returns the line of each execution, by node.
+func (l *ledger) executions() map[string][]string {
 	l.t.Helper()
-	entries, err := os.ReadDir(l.executed)
+	entries, err := os.ReadDir(l.executionDir)
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	all := map[string][]string{}
 	for _, e := range entries {
-		b, err := os.ReadFile(filepath.Join(l.executed, e.Name()))
+		b, err := os.ReadFile(filepath.Join(l.executionDir, e.Name()))
 		if err != nil {
 			l.t.Fatal(err)
 		}
@@ -143,18 +143,18 @@ func (l *ledger) heard() map[string][]string {
 // check compares the merged result, downloaded through another region, with what was executed. It has one line for each
 // partition that has succeeded, in order, and each line is from exactly one execution. check returns how many
 // executions there were.
-func (l *ledger) check(by *region) (executions int) {
+func (l *ledger) check(via *region) (executions int) {
 	l.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	defer func() {
-		l.t.Logf("%s: %d executions, checked in %s", l.run, executions, time.Since(began).Round(time.Millisecond))
+		l.t.Logf("%s: %d executions, checked in %s", l.run, executions, time.Since(start).Round(time.Millisecond))
 	}()
 	want := l.succeeded()
 	out, err := os.MkdirTemp(l.f.dir, "result-")
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	if _, err := l.f.command(by.Clients[1], "job", "results", "-region", l.home.name, "-o", out, l.run); err != nil {
+	if _, err := l.f.command(via.Clients[1], "job", "results", "-region", l.home.name, "-o", out, l.run); err != nil {
 		l.t.Fatal(err)
 	}
 	book, err := os.ReadFile(filepath.Join(out, "outputs", "book", "book"))
@@ -162,7 +162,7 @@ func (l *ledger) check(by *region) (executions int) {
 		l.t.Fatal(err)
 	}
 	times := map[string]int{}
-	for _, lines := range l.heard() {
+	for _, lines := range l.executions() {
 		for _, line := range lines {
 			times[line]++
 			executions++
@@ -181,17 +181,17 @@ func (l *ledger) check(by *region) (executions int) {
 	return executions
 }
 
-// repeated lists the executions of partitions that were executed more than once.
-func (l *ledger) repeated() (all []string) {
+// duplicates lists the executions of partitions that were executed more than once.
+func (l *ledger) duplicates() (all []string) {
 	l.t.Helper()
-	by := map[string][]string{} // executions by partition
-	for node, lines := range l.heard() {
+	via := map[string][]string{} // executions by partition
+	for node, lines := range l.executions() {
 		for _, line := range lines {
 			index, attempt, _ := strings.Cut(line, " ")
-			by[index] = append(by[index], fmt.Sprintf("%s (attempt %s on %s)", index, attempt, node))
+			via[index] = append(via[index], fmt.Sprintf("%s (attempt %s on %s)", index, attempt, node))
 		}
 	}
-	for _, executions := range by {
+	for _, executions := range via {
 		if len(executions) > 1 {
 			all = append(all, executions...)
 		}

@@ -16,20 +16,20 @@ func TestRegions(t *testing.T) {
 		long bool // only in the long form
 	}{
 		{"round trips", roundTrips, false},
-		{"requests from everywhere", everywhere, false},
-		{"rights at every endpoint", endpoints, false},
-		{"a run over regions", overRegions, true},
+		{"requests from everywhere", requestsFromEverywhere, false},
+		{"rights at every endpoint", endpointPermissions, false},
+		{"a run over regions", runOverRegions, true},
 		{"a schedule over regions", standingOverRegions, false},
 		{"files of several regions", filesOverRegions, false},
-		{"rates of one and two regions", rates, true},
+		{"rates of one and two regions", compareRates, true},
 		{"a region cut off", cutOff, false},
 		{"a region cut off one way", cutOneWay, true},
-		{"the authoritative region cut off", withoutAuthority, false},
+		{"the authoritative region cut off", authoritativeRegionCutOff, false},
 		{"a killed leader", leaderKilled, false},
 		{"a run whose home is down", homeDown, true},
-		{"a frozen server", frozen, true},
-		{"a distant region", slow, true},
-		{"a snapshot restored from afar", restored, false},
+		{"a frozen server", frozenServer, true},
+		{"a distant region", distantRegion, true},
+		{"a snapshot restored from afar", remoteRestore, false},
 	} {
 		if s.long && !harness.Long {
 			continue
@@ -50,9 +50,10 @@ func roundTrips(f *federation, t *testing.T) {
 				continue
 			}
 			harness.WaitFor(t, "a round trip from "+r.name+" to "+other.name+" takes little more than the delay", func() bool {
-				trip, reached := reaches(s)[other.name]
-				if least := roundTrip - 5*time.Millisecond; reached && trip < least { // the delays are whole milliseconds by another clock
-					t.Fatalf("%s says that a round trip to %s takes %s, and it takes at least %s", r.name, other.name, trip, least)
+				trip, reached := reachableRegions(s)[other.name]
+				// the delays are whole milliseconds by another clock
+				if minimum := roundTrip - 5*time.Millisecond; reached && trip < minimum {
+					t.Fatalf("%s says that a round trip to %s takes %s, and it takes at least %s", r.name, other.name, trip, minimum)
 				}
 				return reached && trip < 2*roundTrip
 			})

@@ -19,30 +19,30 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// everywhere: people use any region through the agents of any other one, servers and clients alike.
-func everywhere(f *federation, t *testing.T) {
+// requestsFromEverywhere: people use any region through the agents of any other one, servers and clients alike.
+func requestsFromEverywhere(f *federation, t *testing.T) {
 	var pairs sync.WaitGroup
 	for i, from := range f.regions() {
 		for j, to := range f.regions() {
-			by := from.Clients[0]
+			via := from.Clients[0]
 			if (i+j)%2 == 0 {
-				by = from.Servers[len(from.Servers)-1] // no leader, where there are several
+				via = from.Servers[len(from.Servers)-1] // no leader, where there are several
 			}
 			if from != to {
-				pairs.Go(func() { f.uses(t, by, to) })
+				pairs.Go(func() { f.useRegion(t, via, to) })
 			}
 		}
 	}
 	pairs.Wait()
 }
 
-// uses submits a job to a region through an agent of another one, follows its log, waits for its end with a blocking
+// useRegion submits a job to a region through an agent of another one, follows its log, waits for its end with a blocking
 // read, and downloads its result.
-func (f *federation) uses(t *testing.T, by *harness.Agent, to *region) {
-	c, run := connect(by, to.name, f.root), "from-"+by.Name
-	failed := func(what string, err error) bool {
+func (f *federation) useRegion(t *testing.T, via *harness.Agent, to *region) {
+	c, run := connect(via, to.name, f.rootToken), "from-"+via.Name
+	failed := func(step string, err error) bool {
 		if err != nil {
-			t.Errorf("through %s in region %s: %s: %v", by.Name, to.name, what, err)
+			t.Errorf("through %s in region %s: %s: %v", via.Name, to.name, step, err)
 		}
 		return err != nil
 	}
@@ -98,14 +98,15 @@ job "greet" {
 		t.Errorf("%s in %s ended before it was released: %+v", run, to.name, s)
 	}
 	harness.WriteFile(t, gate, "")
-	for began := time.Now(); !s.Status.Terminal(); {
+	for start := time.Now(); !s.Status.Terminal(); {
 		const wait = 30 * time.Second
-		asked := time.Now()
+		sent := time.Now()
 		if s, m, err = c.Summary(ctx, run, api.Read{Index: m.Index, Wait: wait}); failed("wait for a change", err) {
 			return
 		}
-		if took := time.Since(asked); took >= wait {
-			t.Errorf("a blocking read of %s in %s returned after %s, not with the change; in all %s", run, to.name, took, time.Since(began))
+		if elapsed := time.Since(sent); elapsed >= wait {
+			t.Errorf("a blocking read of %s in %s returned after %s, not with the change; in all %s",
+				run, to.name, elapsed, time.Since(start))
 		}
 	}
 	digest, err := lines.ReadString('\n')
@@ -114,7 +115,7 @@ job "greet" {
 		return
 	}
 	out := filepath.Join(f.dir, run+"-"+to.name)
-	if _, err := f.command(by, "job", "results", "-region", to.name, "-o", out, run); failed("download its result", err) {
+	if _, err := f.command(via, "job", "results", "-region", to.name, "-o", out, run); failed("download its result", err) {
 		return
 	}
 	got, err := os.ReadFile(filepath.Join(out, "outputs", "bytes", "random"))
@@ -123,10 +124,10 @@ job "greet" {
 	}
 }
 
-// restored: the largest upload, a snapshot, reaches another region whole. Its state is then the one at the time of the
+// remoteRestore: the largest upload, a snapshot, reaches another region whole. Its state is then the one at the time of the
 // snapshot.
-func restored(f *federation, t *testing.T) {
-	c := connect(f.eu.Clients[0], f.ap.name, f.root)
+func remoteRestore(f *federation, t *testing.T) {
+	c := connect(f.eu.Clients[0], f.ap.name, f.rootToken)
 	ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
 	defer stop()
 	put := func(secret string) {

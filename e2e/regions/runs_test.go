@@ -13,101 +13,104 @@ import (
 // grace is how long a region may be silent in these runs.
 const grace = 5 * time.Second
 
-// share is how many partitions of a ledger each region gets.
-func share() int { return harness.Scale(40, 1000) }
+// partitionsPerRegion is how many partitions of a ledger each region gets.
+func partitionsPerRegion() int { return harness.Scale(40, 1000) }
 
-// whole checks that the run has succeeded with all partitions, and returns how many executions that took.
-func (l *ledger) whole(by *region) (executions int) {
+// checkComplete checks that the run has succeeded with all partitions, and returns how many executions that took.
+func (l *ledger) checkComplete(via *region) (executions int) {
 	l.t.Helper()
-	if s := l.ended(); s.Status != sheaf.RunSucceeded || s.Partitions.Succeeded != l.size {
+	if s := l.waitEnd(); s.Status != sheaf.RunSucceeded || s.Partitions.Succeeded != l.size {
 		l.t.Fatalf("%s ended as %+v", l.run, s)
 	}
-	return l.check(by)
+	return l.check(via)
 }
 
-// once checks that the run has succeeded and executed no partition twice.
-func (l *ledger) once(by *region) {
+// checkExactlyOnce checks that the run has succeeded and executed no partition twice.
+func (l *ledger) checkExactlyOnce(via *region) {
 	l.t.Helper()
-	if n := l.whole(by); n != l.size {
-		l.t.Errorf("the %d partitions of %s were executed %d times; more than once: %s", l.size, l.run, n, strings.Join(l.repeated(), ", "))
+	if n := l.checkComplete(via); n != l.size {
+		l.t.Errorf("the %d partitions of %s were executed %d times; more than once: %s",
+			l.size, l.run, n, strings.Join(l.duplicates(), ", "))
 	}
 }
 
-// overRegions: a run over all regions executes each partition once, and has one result, which all regions can read.
-func overRegions(f *federation, t *testing.T) {
-	l := f.newLedger(t, "undisturbed", f.us, share(), sheaf.UnreachableWait)
+// runOverRegions: a run over all regions executes each partition once, and has one result, which all regions can read.
+func runOverRegions(f *federation, t *testing.T) {
+	l := f.newLedger(t, "undisturbed", f.us, partitionsPerRegion(), sheaf.UnreachableWait)
 	l.release()
-	l.once(f.ap)
+	l.checkExactlyOnce(f.ap)
 }
 
-// away is how long the home of a run is away.
-func away() time.Duration { return harness.Scale(grace, 2*time.Minute) }
+// outageDuration is how long the home of a run is away.
+func outageDuration() time.Duration { return harness.Scale(grace, 2*time.Minute) }
 
 // homeDown: all servers of a run's home are killed. The other regions were never silent for the next leader, so it
 // moves nothing, however long the home was down.
 func homeDown(f *federation, t *testing.T) {
-	l := f.newLedger(t, "home-down", f.us, share(), sheaf.UnreachableMove)
-	l.midway()
+	l := f.newLedger(t, "home-down", f.us, partitionsPerRegion(), sheaf.UnreachableMove)
+	l.waitMidway()
 	for _, s := range f.us.Servers {
 		s.Kill()
 	}
 	l.release()
-	time.Sleep(away())
+	time.Sleep(outageDuration())
 	for _, s := range f.us.Servers {
 		s.Spawn()
 	}
-	l.once(f.eu)
+	l.checkExactlyOnce(f.eu)
 }
 
-// choices are runs of region us that choose differently what happens when a region is silent for longer than their
+// policyRuns are runs of region us that choose differently what happens when a region is silent for longer than their
 // grace.
-type choices struct {
+type policyRuns struct {
 	f                          *federation
 	t                          *testing.T
 	fails, skips, moves, waits *ledger
 }
 
-// choices begins the runs, and waits until all are under way in all regions.
-func (f *federation) choices(t *testing.T) choices {
+// startPolicyRuns begins the runs, and waits until all are under way in all regions.
+func (f *federation) startPolicyRuns(t *testing.T) policyRuns {
 	t.Helper()
-	begin := func(choice string) *ledger { return f.newLedger(t, "silent-"+choice, f.us, share(), choice) }
-	c := choices{f, t, begin(sheaf.UnreachableFail), begin(sheaf.UnreachableSkip), begin(sheaf.UnreachableMove),
-		begin(sheaf.UnreachableWait)}
+	start := func(policy string) *ledger {
+		return f.newLedger(t, "silent-"+policy, f.us, partitionsPerRegion(), policy)
+	}
+	c := policyRuns{f, t, start(sheaf.UnreachableFail), start(sheaf.UnreachableSkip), start(sheaf.UnreachableMove),
+		start(sheaf.UnreachableWait)}
 	for _, l := range c.all() {
-		l.midway()
+		l.waitMidway()
 	}
 	return c
 }
 
-func (c choices) all() []*ledger { return []*ledger{c.fails, c.skips, c.moves, c.waits} }
+func (c policyRuns) all() []*ledger { return []*ledger{c.fails, c.skips, c.moves, c.waits} }
 
-// whileSilent checks what happens while region eu is cut off. It finishes its share meanwhile.
-func (c choices) whileSilent(cut time.Time) {
+// checkDuringOutage checks what happens while region eu is cut off. It finishes its share meanwhile.
+func (c policyRuns) checkDuringOutage(cut time.Time) {
 	c.t.Helper()
 	for _, l := range c.all() {
 		l.release()
 	}
-	if s := c.fails.ended(); s.Status != sheaf.RunFailed || time.Since(cut) < grace {
+	if s := c.fails.waitEnd(); s.Status != sheaf.RunFailed || time.Since(cut) < grace {
 		c.t.Errorf("with fail, the run ended after %s as %+v", time.Since(cut), s)
 	}
-	if s := c.skips.ended(); s.Status != sheaf.RunSucceeded || s.Partitions.Failed < held ||
+	if s := c.skips.waitEnd(); s.Status != sheaf.RunSucceeded || s.Partitions.Failed < gatedPerRegion ||
 		s.Partitions.Succeeded+s.Partitions.Failed != c.skips.size {
 		c.t.Errorf("with skip, the run ended as %+v", s)
 	}
-	if n := c.moves.whole(c.f.ap); n < c.moves.size+held {
-		c.t.Errorf("with move, the %d partitions were executed %d times, and at least %d were cut off", c.moves.size, n, held)
+	if n := c.moves.checkComplete(c.f.ap); n < c.moves.size+gatedPerRegion {
+		c.t.Errorf("with move, the %d partitions were executed %d times, and at least %d were cut off", c.moves.size, n, gatedPerRegion)
 	}
 	if s, err := c.f.us.Summary(c.waits.run); err != nil || s.Status.Terminal() {
 		c.t.Errorf("with wait, the run is %+v while a region is silent (%v)", s, err)
 	}
 }
 
-// afterwards checks the runs once the region has reported what it did. That changes no result, and completes the run
+// checkAfterOutage checks the runs once the region has reported what it did. That changes no result, and completes the run
 // that waits.
-func (c choices) afterwards() {
+func (c policyRuns) checkAfterOutage() {
 	c.t.Helper()
 	var checks sync.WaitGroup
-	checks.Go(func() { c.waits.once(c.f.ap) })
+	checks.Go(func() { c.waits.checkExactlyOnce(c.f.ap) })
 	checks.Go(func() { c.skips.check(c.f.eu) })
 	checks.Go(func() { c.moves.check(c.f.eu) })
 	checks.Wait()

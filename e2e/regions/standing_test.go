@@ -40,13 +40,13 @@ job "spread" {
   }
 }`)
 	// Through another region, as from a laptop that is configured for it.
-	far := connect(f.us.Clients[0], "eu", f.root)
-	if _, err := harness.Call(func(ctx context.Context) (sheaf.Standing, error) { return far.PutStanding(ctx, job) }); err != nil {
+	remote := connect(f.us.Clients[0], "eu", f.rootToken)
+	if _, err := harness.Call(func(ctx context.Context) (sheaf.Standing, error) { return remote.PutStanding(ctx, job) }); err != nil {
 		t.Fatal(err)
 	}
 	var run sheaf.RunStub
 	harness.WaitFor(t, "the run of "+due.Format(time.TimeOnly)+" has succeeded", func() bool {
-		x, err := harness.Probe(func(ctx context.Context) (sheaf.Standing, error) { return far.Standing(ctx, "", "spread") })
+		x, err := harness.Probe(func(ctx context.Context) (sheaf.Standing, error) { return remote.Standing(ctx, "", "spread") })
 		if err != nil || x.Run == nil {
 			return false
 		}
@@ -75,7 +75,7 @@ job "spread" {
 		}
 	}
 	if _, err := harness.Call(func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, far.DeleteStanding(ctx, "", "spread")
+		return struct{}{}, remote.DeleteStanding(ctx, "", "spread")
 	}); err != nil {
 		t.Error(err)
 	}

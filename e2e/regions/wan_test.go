@@ -19,11 +19,11 @@ const roundTrip = 80 * time.Millisecond
 // wan connects the networks of the regions. Each has a virtual switch with a device in the region's namespace. A wire
 // with a delay leads from there to the switch in the middle.
 type wan struct {
-	t      testing.TB
-	dir    string // for the switches' sockets
-	middle string
-	subnet netip.Prefix
-	links  []*link
+	t          testing.TB
+	dir        string // for the switches' sockets
+	coreSwitch string
+	subnet     netip.Prefix
+	links      []*link
 }
 
 // link connects one region. Packets between two regions pass two links.
@@ -40,9 +40,9 @@ const device = "wan"
 func newWAN(t testing.TB, subnet netip.Prefix) *wan {
 	t.Helper()
 	w := &wan{t: t, dir: harness.TempDir(t), subnet: subnet}
-	w.middle = filepath.Join(w.dir, "middle")
-	w.run(exec.Command("vde_switch", "-s", w.middle))
-	w.awaitSwitch(w.middle)
+	w.coreSwitch = filepath.Join(w.dir, "middle")
+	w.run(exec.Command("vde_switch", "-s", w.coreSwitch))
+	w.waitForSwitch(w.coreSwitch)
 	return w
 }
 
@@ -57,7 +57,7 @@ func (w *wan) run(cmd *exec.Cmd) io.Writer {
 	return in
 }
 
-func (w *wan) awaitSwitch(path string) {
+func (w *wan) waitForSwitch(path string) {
 	w.t.Helper()
 	harness.WaitFor(w.t, "there is a switch at "+path, func() bool {
 		_, err := os.Stat(filepath.Join(path, "ctl"))
@@ -68,11 +68,11 @@ func (w *wan) awaitSwitch(path string) {
 // connect makes a region's network reach the others. Its namespace becomes the router.
 func (w *wan) connect(n *harness.Network) *link {
 	w.t.Helper()
-	l := &link{t: w.t, network: n, address: at(w.subnet, len(w.links)+1)}
-	own := filepath.Join(w.dir, fmt.Sprint(len(w.links)))
-	w.run(n.Command("vde_switch", "-s", own, "-t", device))
-	w.awaitSwitch(own)
-	l.commands = w.run(exec.Command("wirefilter", "-v", own+":"+w.middle, "-d", delay(roundTrip)))
+	l := &link{t: w.t, network: n, address: nthAddress(w.subnet, len(w.links)+1)}
+	socket := filepath.Join(w.dir, fmt.Sprint(len(w.links)))
+	w.run(n.Command("vde_switch", "-s", socket, "-t", device))
+	w.waitForSwitch(socket)
+	l.commands = w.run(exec.Command("wirefilter", "-v", socket+":"+w.coreSwitch, "-d", delay(roundTrip)))
 	n.IP("addr", "add", netip.PrefixFrom(l.address, w.subnet.Bits()).String(), "dev", device)
 	n.IP("link", "set", device, "up")
 	n.IP("addr", "add", n.CIDR(router(n)), "dev", harness.Bridge)
@@ -92,7 +92,7 @@ func router(n *harness.Network) netip.Addr {
 	return n.Address(1<<(32-n.Subnet.Bits()) - 2)
 }
 
-func at(subnet netip.Prefix, number int) netip.Addr {
+func nthAddress(subnet netip.Prefix, number int) netip.Addr {
 	b := subnet.Addr().As4()
 	b[3] += byte(number)
 	return netip.AddrFrom4(b)
@@ -103,28 +103,28 @@ func delay(roundTrip time.Duration) string {
 	return fmt.Sprint((roundTrip / 4).Milliseconds())
 }
 
-// slow changes the delay between this region and the others. The round trip is half of this one, and half of the usual
+// setRoundTrip changes the delay between this region and the others. The round trip is half of this one, and half of the usual
 // one.
-func (l *link) slow(roundTrip time.Duration) {
+func (l *link) setRoundTrip(roundTrip time.Duration) {
 	l.t.Helper()
 	if _, err := fmt.Fprintf(l.commands, "delay %s\n", delay(roundTrip)); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// way is a direction of packets, seen from a region.
-type way string
+// direction is a direction of packets, seen from a region.
+type direction string
 
 const (
-	inward  way = "iifname"
-	outward way = "oifname"
+	inbound  direction = "iifname"
+	outbound direction = "oifname"
 )
 
 // cut drops all packets between this region and the others, in one direction or in both.
-func (l *link) cut(ways ...way) {
+func (l *link) cut(directions ...direction) {
 	l.t.Helper()
 	rules := ""
-	for i, w := range ways {
+	for i, w := range directions {
 		if i > 0 {
 			rules += "; "
 		}
@@ -137,5 +137,5 @@ func (l *link) cut(ways ...way) {
 func (l *link) heal() {
 	l.t.Helper()
 	l.network.Heal()
-	l.slow(roundTrip)
+	l.setRoundTrip(roundTrip)
 }

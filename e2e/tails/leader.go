@@ -10,29 +10,29 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// look runs the leader: it places pending partitions and handles the tail.
-func (w *world) look() {
+// runLeader runs the leader: it places pending partitions and handles the tail.
+func (w *simulation) runLeader() {
 	w.schedule()
-	if w.measures == nothing {
+	if w.mitigation == noMitigation {
 		return
 	}
 	switch {
-	case w.now < w.rest:
-		w.later(w.rest - w.now)
+	case w.now < w.nextCheck:
+		w.wakeLeader(w.nextCheck - w.now)
 		return
-	case len(w.pending) > 0 && w.now < w.again:
+	case len(w.pending) > 0 && w.now < w.nextPendingCheck:
 		return
 	}
 	plan := straggler.Decide(w.request())
-	w.rest, w.again = w.now+pause, w.now+max(pause, plan.Again.Milliseconds())
+	w.nextCheck, w.nextPendingCheck = w.now+minCheckInterval, w.now+max(minCheckInterval, plan.Again.Milliseconds())
 	for _, b := range plan.Backups {
 		w.outcome.backups++
 		if b.Instead {
-			w.giveUp(b.Partition)
+			w.abandonBackup(b.Partition)
 		}
 		w.place(b.Partition, w.index(string(b.Node)), true)
 	}
-	back := false
+	retracted := false
 	for _, t := range plan.TakeBack {
 		n := &w.nodes[w.index(string(t.Node))]
 		for range min(t.Most, len(n.queued)) {
@@ -41,65 +41,65 @@ func (w *world) look() {
 			if len(w.tasks[a.task].attempts) == 0 {
 				w.pending = w.pending.Union(sheaf.Ranges{{First: a.task, Last: a.task}})
 			}
-			w.outcome.taken++
-			back = true
+			w.outcome.retracted++
+			retracted = true
 		}
 	}
-	if back {
+	if retracted {
 		w.schedule()
 	}
-	w.later(w.again - w.now)
+	w.wakeLeader(w.nextPendingCheck - w.now)
 }
 
-// giveUp ends the second attempt at a task.
-func (w *world) giveUp(task int) {
+// abandonBackup ends the second attempt at a task.
+func (w *simulation) abandonBackup(task int) {
 	for _, a := range w.tasks[task].attempts {
-		if a.spare {
-			w.outcome.wasted += float64(w.now - a.began)
-			w.paired += float64(w.now - a.began)
+		if a.backup {
+			w.outcome.wasted += float64(w.now - a.start)
+			w.paired += float64(w.now - a.start)
 			w.drop(a)
-			w.tasks[task].tried++
-			w.outcome.givenUp++
+			w.tasks[task].abandoned++
+			w.outcome.abandoned++
 			return
 		}
 	}
 }
 
-func (w *world) index(id string) int {
-	return sort.Search(len(w.list), func(i int) bool { return string(w.list[i].ID) >= id })
+func (w *simulation) index(id string) int {
+	return sort.Search(len(w.schedulerNodes), func(i int) bool { return string(w.schedulerNodes[i].ID) >= id })
 }
 
 // schedule places pending partitions, the large ones first.
-func (w *world) schedule() {
+func (w *simulation) schedule() {
 	first := scheduler.Largest(w.large, tasks, func(p int) bool { return w.tasks[p].fence == 0 })
-	if w.give(first) == 0 {
-		w.give(w.pending)
+	if w.placeReady(first) == 0 {
+		w.placeReady(w.pending)
 	}
 }
 
-// give places partitions that are ready, and returns how many do not fit.
-func (w *world) give(ready sheaf.Ranges) (left int) {
+// placeReady places partitions that are ready, and returns how many do not fit.
+func (w *simulation) placeReady(ready sheaf.Ranges) (left int) {
 	if len(ready) == 0 {
 		return 0
 	}
-	for i := range w.list {
+	for i := range w.schedulerNodes {
 		n := &w.nodes[i]
-		w.list[i].Assigned = len(n.running) + len(n.queued)
+		w.schedulerNodes[i].Assigned = len(n.running) + len(n.queued)
 	}
-	plan := scheduler.Schedule(scheduler.Request{Job: w.job, Ready: ready, Nodes: w.list})
+	plan := scheduler.Schedule(scheduler.Request{Job: w.job, Ready: ready, Nodes: w.schedulerNodes})
 	for _, p := range plan.Placements {
 		for _, x := range p.Partitions {
 			for i := x.First; i <= x.Last; i++ {
 				w.place(i, w.index(string(p.Node)), false)
 			}
-			w.pending = minus(w.pending, x)
+			w.pending = subtractRange(w.pending, x)
 		}
 	}
 	return plan.Left
 }
 
-// minus returns the ranges without those in x.
-func minus(ranges sheaf.Ranges, x sheaf.Range) (out sheaf.Ranges) {
+// subtractRange returns the ranges without those in x.
+func subtractRange(ranges sheaf.Ranges, x sheaf.Range) (out sheaf.Ranges) {
 	for _, r := range ranges {
 		if r.Last < x.First || r.First > x.Last {
 			out = append(out, r)
@@ -115,64 +115,66 @@ func minus(ranges sheaf.Ranges, x sheaf.Range) (out sheaf.Ranges) {
 	return out
 }
 
-func (w *world) running() (list []straggler.Running, under, doubles int, extra float64) {
-	w.order = slices.DeleteFunc(w.order, func(a *attempt) bool { return a.over })
+func (w *simulation) running() (list []straggler.Running, inFlight, backupCount int, extra float64) {
+	w.order = slices.DeleteFunc(w.order, func(a *attempt) bool { return a.done })
 	extra = w.paired
 	for _, a := range w.order {
-		under++
-		if a.spare {
-			doubles++
+		inFlight++
+		if a.backup {
+			backupCount++
 			for _, other := range w.tasks[a.task].attempts {
-				if other != a && other.began >= 0 {
-					extra += float64(w.now - max(a.began, other.began))
+				if other != a && other.start >= 0 {
+					extra += float64(w.now - max(a.start, other.start))
 				}
 			}
 			continue
 		}
 		if len(list) < straggler.MaxLooked {
-			x := straggler.Running{Partition: a.task, Attempt: uint32(a.number), Node: w.list[a.node].ID,
-				Age: time.Duration(w.now-a.began) * time.Millisecond, Doubled: len(w.tasks[a.task].attempts) > 1}
+			x := straggler.Running{Partition: a.task, Attempt: uint32(a.number), Node: w.schedulerNodes[a.node].ID,
+				Age: time.Duration(w.now-a.start) * time.Millisecond, Doubled: len(w.tasks[a.task].attempts) > 1}
 			for _, other := range w.tasks[a.task].attempts {
-				if other.spare && other.began >= 0 {
-					x.Second = straggler.Second{Node: w.list[other.node].ID, Age: time.Duration(w.now-other.began) * time.Millisecond,
-						Tried: w.tasks[a.task].tried}
+				if other.backup && other.start >= 0 {
+					x.Second = straggler.Second{Node: w.schedulerNodes[other.node].ID,
+						Age:   time.Duration(w.now-other.start) * time.Millisecond,
+						Tried: w.tasks[a.task].abandoned}
 				}
 			}
 			list = append(list, x)
 		}
 	}
-	return list, under, doubles, extra
+	return list, inFlight, backupCount, extra
 }
 
-func (w *world) request() straggler.Request {
-	r := straggler.Request{Backups: w.measures >= backups, Pending: w.pending.Len(), Durations: &w.took}
+func (w *simulation) request() straggler.Request {
+	r := straggler.Request{Backups: w.mitigation >= backups, Pending: w.pending.Len(), Durations: &w.durations}
 	extra := 0.0
 	r.Running, r.Under, r.Doubles, extra = w.running()
 	r.Extra = time.Duration(extra) * time.Millisecond
-	r.Nodes = w.forTails
+	r.Nodes = w.stragglerNodes
 	return r
 }
 
-func (w *world) forTails() (list []straggler.Node) {
+func (w *simulation) stragglerNodes() (list []straggler.Node) {
 	for i := range w.nodes {
 		n := &w.nodes[i]
 		assigned := len(n.running) + len(n.queued)
 		list = append(list,
-			straggler.Node{ID: w.list[i].ID, Able: true, Slots: w.slots, Assigned: assigned, Load: float64(assigned) / float64(w.slots)})
+			straggler.Node{ID: w.schedulerNodes[i].ID, Able: true, Slots: w.slots, Assigned: assigned,
+				Load: float64(assigned) / float64(w.slots)})
 	}
 	return list
 }
 
-// foresee records the ETA.
-func (w *world) foresee(share float64) {
-	a := straggler.Ahead{Backups: w.measures >= backups, Durations: &w.took, Slots: w.setup.nodes * w.slots, Within: window}
+// recordETA records the ETA.
+func (w *simulation) recordETA(share float64) {
+	a := straggler.Ahead{Backups: w.mitigation >= backups, Durations: &w.durations, Slots: w.setup.nodes * w.slots, Within: window}
 	a.Running, _, _, _ = w.running()
 	for i := range w.tasks {
-		if t := &w.tasks[i]; !t.done && !slices.ContainsFunc(t.attempts, func(a *attempt) bool { return a.began >= 0 }) {
+		if t := &w.tasks[i]; !t.done && !slices.ContainsFunc(t.attempts, func(a *attempt) bool { return a.start >= 0 }) {
 			a.Waiting++
 		}
 	}
-	for i := len(w.ends) - 1; i >= 0 && w.ends[i] > w.now-window.Milliseconds(); i-- {
+	for i := len(w.commitTimes) - 1; i >= 0 && w.commitTimes[i] > w.now-window.Milliseconds(); i-- {
 		a.Ends++
 	}
 	low, high, ok := straggler.ETA(a)
@@ -181,8 +183,8 @@ func (w *world) foresee(share float64) {
 	}
 }
 
-// pause is the minimum time between two checks of the tail, in ms.
-const pause = 100
+// minCheckInterval is the minimum time between two checks of the tail, in ms.
+const minCheckInterval = 100
 
 // window is the period over which the leader measures rates.
 const window = 10 * time.Second

@@ -17,22 +17,22 @@ import (
 
 // The target: 100 nodes, 10,000 partitions, with a random slowness for each attempt and node.
 const (
-	nodes     = 100
-	tasks     = 10_000
-	shape     = 1.5
-	atMost    = 1.15 // relative to the ideal schedule
-	atMostTwo = 0.05 // share of the work that may be done twice
+	nodes               = 100
+	tasks               = 10_000
+	paretoShape         = 1.5
+	makespanTarget      = 1.15 // relative to the ideal schedule
+	duplicateWorkTarget = 0.05 // share of the work that may be done twice
 )
 
 // load describes how long partitions take.
 type load struct {
-	name string
-	took func(r *rand.Rand, node int) float64 // ms
-	size func(r *rand.Rand) float64           // of a partition, a factor for its duration; nil means 1
+	name     string
+	duration func(r *rand.Rand, node int) float64 // ms
+	size     func(r *rand.Rand) float64           // of a partition, a factor for its duration; nil means 1
 }
 
 var loads = []load{
-	{"pareto", func(r *rand.Rand, _ int) float64 { return 1000 * math.Pow(1-r.Float64(), -1/shape) }, nil},
+	{"pareto", func(r *rand.Rand, _ int) float64 { return 1000 * math.Pow(1-r.Float64(), -1/paretoShape) }, nil},
 	{"uniform", func(r *rand.Rand, _ int) float64 { return 1000 * (0.5 + r.Float64()) }, nil},
 	{"exponential", func(r *rand.Rand, _ int) float64 { return 1000 * r.ExpFloat64() }, nil},
 	{"slow nodes", func(r *rand.Rand, node int) float64 {
@@ -47,8 +47,9 @@ var loads = []load{
 	}},
 }
 
-// measures names the measures against tails.
-var measures = []string{nothing: "nothing", takeBack: "taking back", backups: "and backups", largest: "and the largest first"}
+// mitigationNames names the measures against tails.
+var mitigationNames = []string{noMitigation: "nothing", retract: "taking back", backups: "and backups",
+	largestFirst: "and the largest first"}
 
 func main() {
 	seeds := flag.Int("seeds", 20, "simulations of each kind")
@@ -66,12 +67,12 @@ func run(out io.Writer, seeds int, plot string) error {
 		"LOAD\tMEASURES\tTIMES THE IDEAL\tWORST\tIN VAIN\tWORST\tSIDE BY SIDE\tWORST\tIN ALL\tWORST\tBACKUPS\tFIRST\tGIVEN UP\tTAKEN BACK\tETA RIGHT AT 25 %\t50 %\t75 %\t90 %\tITS RANGE")
 	for _, l := range loads {
 		var all [][]outcome
-		for m := range measures {
-			if m == largest && l.size == nil {
+		for m := range mitigationNames {
+			if m == largestFirst && l.size == nil {
 				continue
 			}
 			all = append(all, simulations(l, m, seeds))
-			fmt.Fprintf(t, "%s\t%s\t%s\n", l.name, measures[m], row(all[m]))
+			fmt.Fprintf(t, "%s\t%s\t%s\n", l.name, mitigationNames[m], row(all[m]))
 		}
 		if plot != "" && l.name == "pareto" {
 			if err := os.WriteFile(plot, draw(all), 0o644); err != nil {
@@ -82,9 +83,9 @@ func run(out io.Writer, seeds int, plot string) error {
 	return t.Flush()
 }
 
-func simulations(l load, measures, seeds int) (list []outcome) {
+func simulations(l load, mitigation, seeds int) (list []outcome) {
 	for s := range seeds {
-		list = append(list, simulate(setup{nodes: nodes, slots: 1, tasks: tasks, measures: measures, seed: uint64(s + 1), load: l}))
+		list = append(list, simulate(setup{nodes: nodes, slots: 1, tasks: tasks, mitigation: mitigation, seed: uint64(s + 1), load: l}))
 	}
 	return list
 }
@@ -92,50 +93,51 @@ func simulations(l load, measures, seeds int) (list []outcome) {
 // ideal returns the end of a schedule without gaps and without wasted work, in ms.
 func (o *outcome) ideal() float64 { return o.committed / nodes }
 
-func (o *outcome) ratio() float64  { return o.makespan / o.ideal() }
-func (o *outcome) inVain() float64 { return o.wasted / o.committed }
-func (o *outcome) side() float64   { return o.paired / (o.committed + o.wasted) }
+func (o *outcome) ratio() float64       { return o.makespan / o.ideal() }
+func (o *outcome) wastedShare() float64 { return o.wasted / o.committed }
+func (o *outcome) pairedShare() float64 { return o.paired / (o.committed + o.wasted) }
 
-// inAll returns the work of all attempts, relative to that of the first attempts if they had all run to the end.
-func (o *outcome) inAll() float64 { return (o.committed + o.wasted) / o.first }
+// totalWork returns the work of all attempts, relative to that of the first attempts if they had all run to the end.
+func (o *outcome) totalWork() float64 { return (o.committed + o.wasted) / o.first }
 
-// right reports whether the end was within the predicted range.
-func (o *outcome) right(e eta) bool {
-	left := o.makespan - e.at
+// etaHolds reports whether the end was within the predicted range.
+func (o *outcome) etaHolds(e eta) bool {
+	left := o.makespan - e.time
 	return left >= e.low-500 && left <= e.high+500 // the agent shows whole seconds
 }
 
 func row(list []outcome) string {
 	n := float64(len(list))
-	var made, won, given, taken, factor float64
+	var backupCount, won, abandoned, retracted, factor float64
 	counts := map[float64]float64{}
 	for i := range list {
 		o := &list[i]
-		made, won, given, taken = made+float64(o.backups)/n, won+float64(o.won)/n, given+float64(o.givenUp)/n, taken+float64(o.taken)/n
+		backupCount, won, abandoned, retracted = backupCount+float64(o.backups)/n, won+float64(o.won)/n, abandoned+float64(o.abandoned)/n,
+			retracted+float64(o.retracted)/n
 		for _, e := range o.etas {
-			if o.right(e) {
+			if o.etaHolds(e) {
 				counts[e.share]++
 			}
 			factor += math.Log(max(e.high, 1000)/max(e.low, 1000)) / n / float64(len(o.etas))
 		}
 	}
-	ratio, worst := middle(list, (*outcome).ratio)
-	vain, most := middle(list, (*outcome).inVain)
-	side, sideMost := middle(list, (*outcome).side)
-	all, allMost := middle(list, (*outcome).inAll)
+	ratio, worst := medianAndMax(list, (*outcome).ratio)
+	wasted, most := medianAndMax(list, (*outcome).wastedShare)
+	paired, worstPaired := medianAndMax(list, (*outcome).pairedShare)
+	all, worstTotal := medianAndMax(list, (*outcome).totalWork)
 	s := fmt.Sprintf("%.3f\t%.3f\t%.1f %%\t%.1f %%\t%.2f %%\t%.2f %%\t%.3f\t%.3f\t%.0f\t%.0f\t%.0f\t%.0f",
-		ratio, worst, vain*100, most*100, side*100, sideMost*100, all, allMost, made, won, given, taken)
-	for _, share := range etaAt {
+		ratio, worst, wasted*100, most*100, paired*100, worstPaired*100, all, worstTotal, backupCount, won, abandoned, retracted)
+	for _, share := range etaCheckpoints {
 		s += fmt.Sprintf("\t%.0f %%", counts[share]/n*100)
 	}
 	return s + fmt.Sprintf("\tx %.2f", math.Exp(factor))
 }
 
-// middle returns the median and the maximum of a figure.
-func middle(list []outcome, of func(*outcome) float64) (median, most float64) {
+// medianAndMax returns the median and the maximum of a figure.
+func medianAndMax(list []outcome, metric func(*outcome) float64) (median, worst float64) {
 	var all []float64
 	for i := range list {
-		all = append(all, of(&list[i]))
+		all = append(all, metric(&list[i]))
 	}
 	slices.Sort(all)
 	return all[len(all)/2], all[len(all)-1]

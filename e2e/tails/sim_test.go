@@ -14,11 +14,11 @@ import (
 func TestTarget(t *testing.T) {
 	var all [][]outcome
 	for m := range backups + 1 {
-		all = append(all, simulations(loads[0], m, map[int]int{nothing: 1, takeBack: 1, backups: 3}[m]))
+		all = append(all, simulations(loads[0], m, map[int]int{noMitigation: 1, retract: 1, backups: 3}[m]))
 	}
 	// With this seed, a second attempt is very slow as well.
-	both := simulate(setup{nodes: nodes, slots: 1, tasks: tasks, measures: backups, seed: 15, load: loads[0]})
-	if all[backups] = append(all[backups], both); both.givenUp == 0 {
+	both := simulate(setup{nodes: nodes, slots: 1, tasks: tasks, mitigation: backups, seed: 15, load: loads[0]})
+	if all[backups] = append(all[backups], both); both.abandoned == 0 {
 		t.Error("no second attempt was given up")
 	}
 	for m, list := range all {
@@ -26,17 +26,17 @@ func TestTarget(t *testing.T) {
 			o := &list[i]
 			if o.backups > 0 != (m == backups) || o.ratio() < 1 || len(o.etas) == 0 {
 				t.Errorf("with %s, simulation %d: %d backups, %.3f times the ideal, %d ETAs",
-					measures[m], i+1, o.backups, o.ratio(), len(o.etas))
+					mitigationNames[m], i+1, o.backups, o.ratio(), len(o.etas))
 			}
 		}
 	}
-	without, _ := middle(all[nothing], (*outcome).ratio)
-	_, with := middle(all[backups], (*outcome).ratio)
-	_, inAll := middle(all[backups], (*outcome).inAll)
-	_, extra := middle(all[backups], (*outcome).side)
-	if with > atMost || extra > atMostTwo || inAll > 1+atMostTwo || with > without {
+	without, _ := medianAndMax(all[noMitigation], (*outcome).ratio)
+	_, with := medianAndMax(all[backups], (*outcome).ratio)
+	_, total := medianAndMax(all[backups], (*outcome).totalWork)
+	_, extra := medianAndMax(all[backups], (*outcome).pairedShare)
+	if with > makespanTarget || extra > duplicateWorkTarget || total > 1+duplicateWorkTarget || with > without {
 		t.Errorf("%.3f times the ideal schedule with %.1f %% of the work done twice and %.3f times the work in all, %.3f without backups",
-			with, extra*100, inAll, without)
+			with, extra*100, total, without)
 	}
 	for d := xml.NewDecoder(bytes.NewReader(draw(all))); ; {
 		if _, err := d.Token(); errors.Is(err, io.EOF) {
@@ -49,7 +49,7 @@ func TestTarget(t *testing.T) {
 
 // TestSimulationIsExact: the run time of a single slot equals the sum of its attempts' durations.
 func TestSimulationIsExact(t *testing.T) {
-	o := simulate(setup{nodes: 1, slots: 1, tasks: 50, measures: backups, seed: 1, load: loads[0]})
+	o := simulate(setup{nodes: 1, slots: 1, tasks: 50, mitigation: backups, seed: 1, load: loads[0]})
 	if math.Abs(o.makespan-o.committed) > 1 || o.wasted != 0 || o.backups != 0 {
 		t.Errorf("a lone node ends at %v with %v of work: %+v", o.makespan, o.committed, o.backups)
 	}
@@ -59,9 +59,9 @@ func TestSimulationIsExact(t *testing.T) {
 // the largest go first.
 func TestLargestFirst(t *testing.T) {
 	l := loads[slices.IndexFunc(loads, func(l load) bool { return l.size != nil })]
-	_, with := middle(simulations(l, largest, 2), (*outcome).ratio)
-	without, _ := middle(simulations(l, backups, 2), (*outcome).ratio)
-	if with > atMost || with > without {
+	_, with := medianAndMax(simulations(l, largestFirst, 2), (*outcome).ratio)
+	without, _ := medianAndMax(simulations(l, backups, 2), (*outcome).ratio)
+	if with > makespanTarget || with > without {
 		t.Errorf("%.3f times the ideal schedule at worst, and with no order %.3f", with, without)
 	}
 }

@@ -28,7 +28,7 @@ func startCluster(t *testing.T, from *release, servers, clients int) *cluster {
 	c.Start()
 	c.waitHealthy()
 	if from.level > 0 {
-		c.atLevel(from.level)
+		c.waitLevel(from.level)
 	}
 	return c
 }
@@ -67,8 +67,8 @@ func staleClient(server *harness.Agent) *api.Client {
 	return server.NewClient(api.Config{Token: server.Token, Stale: true})
 }
 
-// serverOf returns the first server of the raft configuration that satisfies good, or nil.
-func (c *cluster) serverOf(good func(api.Server) bool) *harness.Agent {
+// findServer returns the first server of the raft configuration that satisfies good, or nil.
+func (c *cluster) findServer(match func(api.Server) bool) *harness.Agent {
 	for _, a := range c.All() {
 		if !a.Running() {
 			continue
@@ -78,7 +78,7 @@ func (c *cluster) serverOf(good func(api.Server) bool) *harness.Agent {
 			continue
 		}
 		for _, p := range peers {
-			if good(p) {
+			if match(p) {
 				for _, s := range c.Servers {
 					if s.Name == p.Name {
 						return s
@@ -91,15 +91,15 @@ func (c *cluster) serverOf(good func(api.Server) bool) *harness.Agent {
 	return nil
 }
 
-// lead makes a server the leader.
-func (c *cluster) lead(next *harness.Agent) {
+// transferLeadership makes a server the leader.
+func (c *cluster) transferLeadership(next *harness.Agent) {
 	c.T.Helper()
 	harness.WaitFor(c.T, next.Name+" leads", func() bool {
 		id := ""
-		if c.serverOf(func(s api.Server) bool { id = s.ID; return s.Name == next.Name && s.Leader }) != nil {
+		if c.findServer(func(s api.Server) bool { id = s.ID; return s.Name == next.Name && s.Leader }) != nil {
 			return true
 		}
-		if c.serverOf(func(s api.Server) bool { id = s.ID; return s.Name == next.Name }) != nil {
+		if c.findServer(func(s api.Server) bool { id = s.ID; return s.Name == next.Name }) != nil {
 			_, _ = harness.Probe(func(ctx context.Context) (any, error) { return nil, next.API.TransferLeadership(ctx, id) })
 		}
 		return false

@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// digests compares the states of all servers at every index at which they report them. It also checks that the log stays
+// digestChecker compares the states of all servers at every index at which they report them. It also checks that the log stays
 // at the release's level until it may rise.
-type digests struct {
+type digestChecker struct {
 	c       *cluster
 	mayRise atomic.Bool
 
@@ -24,13 +24,13 @@ type digests struct {
 }
 
 // watchDigests compares states until the test ends.
-func watchDigests(t *testing.T, c *cluster) *digests {
-	d := &digests{c: c, seen: map[uint64]map[string]string{}}
+func watchDigests(t *testing.T, c *cluster) *digestChecker {
+	d := &digestChecker{c: c, seen: map[uint64]map[string]string{}}
 	done := make(chan struct{})
-	var watching sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, s := range c.Servers {
 		stale := staleClient(s)
-		watching.Go(func() {
+		wg.Go(func() {
 			for {
 				select {
 				case <-done:
@@ -53,35 +53,35 @@ func watchDigests(t *testing.T, c *cluster) *digests {
 	}
 	t.Cleanup(func() {
 		close(done)
-		watching.Wait()
+		wg.Wait()
 		t.Logf("the states of two servers were compared %d times", d.compared)
 	})
 	return d
 }
 
-func (d *digests) add(t *testing.T, server string, st api.State) {
+func (d *digestChecker) add(t *testing.T, server string, st api.State) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	at := d.seen[st.Index]
-	if at == nil {
-		at = map[string]string{}
-		d.seen[st.Index] = at
+	byServer := d.seen[st.Index]
+	if byServer == nil {
+		byServer = map[string]string{}
+		d.seen[st.Index] = byServer
 	}
 	d.newest = max(d.newest, st.Index)
-	if at[server] == st.Digest {
+	if byServer[server] == st.Digest {
 		return
 	}
-	at[server] = st.Digest
-	for other, digest := range at {
+	byServer[server] = st.Digest
+	for other, digest := range byServer {
 		if digest != st.Digest {
 			t.Errorf("at index %d the state of %s is %s, and that of %s is %s", st.Index, server, st.Digest, other, digest)
 		}
 	}
-	d.compared += len(at) - 1
+	d.compared += len(byServer) - 1
 }
 
-// compare waits until all running servers have reported the same new index.
-func (d *digests) compare() {
+// waitCompared waits until all running servers have reported the same new index.
+func (d *digestChecker) waitCompared() {
 	d.c.T.Helper()
 	d.mu.Lock()
 	from := d.newest
@@ -89,8 +89,9 @@ func (d *digests) compare() {
 	harness.WaitFor(d.c.T, "all servers have reported their state at one index", func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		for index, at := range d.seen {
-			if index >= from && !slices.ContainsFunc(d.c.Servers, func(s *harness.Agent) bool { return s.Running() && at[s.Name] == "" }) {
+		for index, byServer := range d.seen {
+			if index >= from &&
+				!slices.ContainsFunc(d.c.Servers, func(s *harness.Agent) bool { return s.Running() && byServer[s.Name] == "" }) {
 				return true
 			}
 		}

@@ -12,42 +12,42 @@ import (
 
 // followEvents counts the commits of each run's partitions until the test ends. When an agent stops, it continues with
 // the next one where the last one ended.
-func (w *work) followEvents() {
+func (w *workload) followEvents() {
 	ctx, stop := context.WithCancel(context.Background())
-	var following sync.WaitGroup
-	following.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
 			a := w.c.All()[n%len(w.c.All())]
 			if !a.Running() {
 				_ = wait.Sleep(ctx, harness.PollInterval)
 				continue
 			}
-			after := w.read
+			after := w.lastEventIndex
 			for line, err := range a.API.Events(ctx, api.EventOptions{Topics: []sheaf.Topic{sheaf.TopicPartition}, After: &after}) {
 				if err != nil {
 					break
 				}
-				w.count(a, line)
+				w.countEvents(a, line)
 			}
 			_ = wait.Sleep(ctx, harness.PollInterval)
 		}
 	})
 	w.t.Cleanup(func() {
 		stop()
-		following.Wait()
+		wg.Wait()
 	})
 }
 
-func (w *work) count(a *harness.Agent, line api.EventLine) {
+func (w *workload) countEvents(a *harness.Agent, line api.EventLine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if line.Gap != nil {
 		w.t.Errorf("%s lacks the events from %d to %d", a.Name, line.Gap.After, line.Gap.Until)
 	}
-	if line.Index < w.read || line.Index == w.read && len(line.Events) > 0 {
-		w.t.Errorf("after index %d, %s sends events of index %d: %+v", w.read, a.Name, line.Index, line.Events)
+	if line.Index < w.lastEventIndex || line.Index == w.lastEventIndex && len(line.Events) > 0 {
+		w.t.Errorf("after index %d, %s sends events of index %d: %+v", w.lastEventIndex, a.Name, line.Index, line.Events)
 	}
-	w.read = max(w.read, line.Index)
+	w.lastEventIndex = max(w.lastEventIndex, line.Index)
 	for _, e := range line.Events {
 		if e.Type == "PartitionsSucceeded" {
 			w.committed[e.Key] += e.Count
@@ -55,12 +55,12 @@ func (w *work) count(a *harness.Agent, line api.EventLine) {
 	}
 }
 
-// committedOnce checks that the events announce each partition's commit once. The events of a last run arrive after all
+// checkCommittedOnce checks that the events announce each partition's commit once. The events of a last run arrive after all
 // others.
-func (w *work) committedOnce() {
+func (w *workload) checkCommittedOnce() {
 	w.t.Helper()
 	const last = "last"
-	if !w.one(last, 2, 1) {
+	if !w.runOne(last, 2, 1) {
 		w.t.FailNow()
 	}
 	harness.WaitFor(w.t, "all events have arrived", func() bool {

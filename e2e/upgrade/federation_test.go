@@ -20,72 +20,72 @@ import (
 
 // The names of two clusters in their federation: the upgraded one, which is authoritative, and another one.
 const (
-	upgraded = "eu"
-	distant  = "us"
+	homeRegion   = "eu"
+	remoteRegion = "us"
 )
 
 // joinFederation connects the upgraded cluster to another one while it works, and runs a job in both. old lists runs of
 // the earlier release.
-func (u *campaign) joinFederation(old []finished) {
+func (u *rollingUpgrade) joinFederation(old []finishedRun) {
 	u.t.Helper()
-	began := time.Now()
-	far := newCluster(u.t, u.from, harness.ClusterConfig{Servers: 1, NamePrefix: "far-"})
-	s := far.Servers[0]
-	s.Body += far.ClientBlock()
-	federate(u.t, u.cluster, far)
+	start := time.Now()
+	remote := newCluster(u.t, u.from, harness.ClusterConfig{Servers: 1, NamePrefix: "far-"})
+	s := remote.Servers[0]
+	s.Body += remote.ClientBlock()
+	federate(u.t, u.cluster, remote)
 	s.Spawn()
-	u.refusedByFormer(u.Servers[0]) // which restarts it
+	u.checkDowngradeRejected(u.Servers[0]) // which restarts it
 	for _, a := range u.Servers[1:] {
 		u.restart(a, harness.Binary)
 	}
-	far.WaitReady()
+	remote.WaitReady()
 	for _, a := range append(u.Servers[:len(u.Servers):len(u.Servers)], s) {
 		harness.WaitFor(u.t, a.Name+" reaches both regions", func() bool {
 			list, err := harness.Probe(a.API.RegionStatus)
 			return err == nil && len(list) == 2 && list[0].Reachable && list[1].Reachable
 		})
 	}
-	far.SetToken(harness.Query(u.Cluster, "create a global token", func(ctx context.Context, a *harness.Agent) (api.NewToken, error) {
+	remote.SetToken(harness.Query(u.Cluster, "create a global token", func(ctx context.Context, a *harness.Agent) (api.NewToken, error) {
 		return a.API.CreateToken(ctx, api.TokenRequest{Name: "root", Type: sheaf.TokenManagement, Global: true})
 	}).Secret)
-	harness.WaitFor(u.t, distant+" knows the global token", func() bool {
+	harness.WaitFor(u.t, remoteRegion+" knows the global token", func() bool {
 		_, err := harness.Probe(s.API.AutopilotState)
 		return err == nil
 	})
-	u.t.Logf("the regions were connected after %s", time.Since(began).Round(time.Millisecond))
-	var reading sync.WaitGroup
-	defer reading.Wait()
-	reading.Go(func() { u.readFrom(far, old) })
-	u.runInBoth(far)
-	u.t.Logf("runs of both regions had ended after %s", time.Since(began).Round(time.Millisecond))
+	u.t.Logf("the regions were connected after %s", time.Since(start).Round(time.Millisecond))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { u.checkOldResults(remote, old) })
+	u.runInBoth(remote)
+	u.t.Logf("runs of both regions had ended after %s", time.Since(start).Round(time.Millisecond))
 	for _, a := range u.Clients {
-		u.asks(a, far)
+		u.checkForwarding(a, remote)
 	}
 }
 
-// asks checks that a client's agent gives access to the other region, also if it is of the earlier release.
-func (u *campaign) asks(a *harness.Agent, far *cluster) {
+// checkForwarding checks that a client's agent gives access to the other region, also if it is of the earlier release.
+func (u *rollingUpgrade) checkForwarding(a *harness.Agent, remote *cluster) {
 	u.t.Helper()
-	nodes, err := harness.ReadNodes(a.NewClient(api.Config{Token: far.Token, Region: distant}))
-	if err != nil || len(nodes) != 1 || nodes[0].Name != far.Servers[0].Name {
-		u.t.Errorf("%s shows these nodes of region %s: %+v, %v", a.Name, distant, nodes, err)
+	nodes, err := harness.ReadNodes(a.NewClient(api.Config{Token: remote.Token, Region: remoteRegion}))
+	if err != nil || len(nodes) != 1 || nodes[0].Name != remote.Servers[0].Name {
+		u.t.Errorf("%s shows these nodes of region %s: %+v, %v", a.Name, remoteRegion, nodes, err)
 	}
 }
 
 // federate gives the servers of both clusters the federation block.
-func federate(t *testing.T, c, far *cluster) {
+func federate(t *testing.T, c, remote *cluster) {
 	t.Helper()
-	authorities, join := "", []string{}
-	for _, x := range []*cluster{c, far} {
-		authorities += harness.ReadFile(t, x.Config.Keys.CACert)
+	certs, join := "", []string{}
+	for _, x := range []*cluster{c, remote} {
+		certs += harness.ReadFile(t, x.Config.Keys.CACert)
 		for _, s := range x.Servers {
 			s.Ports.Federation = harness.FreePort(t)
 			join = append(join, strconv.Quote(s.FederationAddress()))
 		}
 	}
-	ca, key := filepath.Join(far.Dir, "regions.pem"), far.Config.Keys.Generate("gossip", "federation.key")
-	harness.WriteFile(t, ca, authorities)
-	for name, x := range map[string]*cluster{upgraded: c, distant: far} {
+	ca, key := filepath.Join(remote.Dir, "regions.pem"), remote.Config.Keys.Generate("gossip", "federation.key")
+	harness.WriteFile(t, ca, certs)
+	for name, x := range map[string]*cluster{homeRegion: c, remoteRegion: remote} {
 		for _, s := range x.Servers {
 			s.Body += fmt.Sprintf(`
 federation {
@@ -95,14 +95,14 @@ federation {
   ca            = %q
   key_file      = %q
 }
-`, name, strings.Join(join, ", "), upgraded, ca, key)
+`, name, strings.Join(join, ", "), homeRegion, ca, key)
 		}
 	}
 }
 
-// readFrom checks that results of the earlier release can be read through the other region: one of each kind, or all in
+// checkOldResults checks that results of the earlier release can be read through the other region: one of each kind, or all in
 // the long form.
-func (u *campaign) readFrom(far *cluster, old []finished) {
+func (u *rollingUpgrade) checkOldResults(remote *cluster, old []finishedRun) {
 	u.t.Helper()
 	seen := map[int]bool{}
 	for _, d := range old {
@@ -110,8 +110,8 @@ func (u *campaign) readFrom(far *cluster, old []finished) {
 			continue
 		}
 		seen[d.kind] = true
-		u.same(d.run, d.kind, func(run string) (map[string]string, error) {
-			return far.download(harness.Binary, run, "-region", upgraded)
+		u.checkFiles(d.run, d.kind, func(run string) (map[string]string, error) {
+			return remote.download(harness.Binary, run, "-region", homeRegion)
 		})
 	}
 	if len(seen) != len(kinds) {
@@ -119,11 +119,11 @@ func (u *campaign) readFrom(far *cluster, old []finished) {
 	}
 }
 
-// filesEach is the number of files that each region reads in a run over both.
-const filesEach = 6
+// filesPerRegion is the number of files that each region reads in a run over both.
+const filesPerRegion = 6
 
-// both reads files of two regions. Each partition writes its number, its node and its file.
-const both = `job "both" {
+// twoRegionJob reads files of two regions. Each partition writes its number, its node and its file.
+const twoRegionJob = `job "both" {
   input "near" {
     source = "file://%s"
     mount  = "/near"
@@ -157,8 +157,8 @@ const both = `job "both" {
   }
 }`
 
-// again reads the result of a run over two regions.
-const again = `job "again" {
+// readerJob reads the result of a run over two regions.
+const readerJob = `job "again" {
   count = 4
   input "book" {
     source = "job://both/book"
@@ -179,64 +179,64 @@ const again = `job "again" {
 
 // runInBoth runs a job over both regions, and another that reads its result. Clients of the first release get no work
 // of either.
-func (u *campaign) runInBoth(far *cluster) {
+func (u *rollingUpgrade) runInBoth(remote *cluster) {
 	u.t.Helper()
 	var want []string
 	dirs := map[string]string{}
-	for name, shared := range map[string]string{upgraded: u.Shared, distant: far.Shared} {
+	for name, shared := range map[string]string{homeRegion: u.Shared, remoteRegion: remote.Shared} {
 		dirs[name] = filepath.Join(shared, "both")
 		if err := os.Mkdir(dirs[name], 0o755); err != nil {
 			u.t.Fatal(err)
 		}
-		for i := range filesEach {
+		for i := range filesPerRegion {
 			text := fmt.Sprintf("%s-%d", name, i)
 			harness.WriteFile(u.t, filepath.Join(dirs[name], text), text+"\n")
 			want = append(want, text)
 		}
 	}
-	u.succeeds("both", fmt.Sprintf(both, dirs[upgraded], dirs[distant]))
-	got, err := far.download(harness.Binary, "both", "-region", upgraded)
+	u.mustSucceed("both", fmt.Sprintf(twoRegionJob, dirs[homeRegion], dirs[remoteRegion]))
+	got, err := remote.download(harness.Binary, "both", "-region", homeRegion)
 	if err != nil {
 		u.t.Fatal(err)
 	}
-	var texts []string
+	var names []string
 	for i, line := range strings.Split(strings.TrimSpace(got["book/book"]), "\n") {
 		var index int
 		var node, text string
 		if _, err := fmt.Sscan(line, &index, &node, &text); err != nil || index != i {
 			u.t.Errorf("line %d of the merged result is %q (%v)", i, line, err)
 		}
-		if strings.HasPrefix(text, distant) != (node == far.Servers[0].Name) {
+		if strings.HasPrefix(text, remoteRegion) != (node == remote.Servers[0].Name) {
 			u.t.Errorf("%s read the file %s", node, text)
 		}
-		u.supports(node)
-		texts = append(texts, text)
+		u.checkSupportsRegions(node)
+		names = append(names, text)
 	}
-	slices.Sort(texts)
+	slices.Sort(names)
 	slices.Sort(want)
-	if !slices.Equal(texts, want) {
-		u.t.Errorf("the merged result has the files %q, want %q", texts, want)
+	if !slices.Equal(names, want) {
+		u.t.Errorf("the merged result has the files %q, want %q", names, want)
 	}
 
-	u.succeeds("again", again)
+	u.mustSucceed("again", readerJob)
 	if got, err = u.cluster.download(harness.Binary, "again"); err != nil {
 		u.t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimSpace(got["lines/lines"]), "\n")
 	for _, line := range lines {
 		node, n, _ := strings.Cut(line, " ")
-		if n != fmt.Sprint(2*filesEach) {
+		if n != fmt.Sprint(2*filesPerRegion) {
 			u.t.Errorf("%s counts %q lines in the merged result", node, n)
 		}
-		u.supports(node)
+		u.checkSupportsRegions(node)
 	}
 	if len(lines) != 4 {
 		u.t.Errorf("the run that reads the merged result wrote %q", lines)
 	}
 }
 
-// supports checks that a client is not of the first release.
-func (u *campaign) supports(node string) {
+// checkSupportsRegions checks that a client is not of the first release.
+func (u *rollingUpgrade) checkSupportsRegions(node string) {
 	u.t.Helper()
 	for _, a := range u.Clients {
 		if a.Name == node && a.Binary != harness.Binary && u.from.level < level.Regions {
@@ -245,10 +245,10 @@ func (u *campaign) supports(node string) {
 	}
 }
 
-// succeeds submits a run and waits until it has succeeded.
-func (u *campaign) succeeds(run, text string) {
+// mustSucceed submits a run and waits until it has succeeded.
+func (u *rollingUpgrade) mustSucceed(run, text string) {
 	u.t.Helper()
-	if p := u.finish(run, text).Partitions; p.Succeeded != p.Total {
+	if p := u.runJob(run, text).Partitions; p.Succeeded != p.Total {
 		u.t.Fatalf("%s: got %+v, want all succeeded", run, p)
 	}
 }

@@ -54,9 +54,9 @@ func (r *release) build() (agent, replay string, err error) {
 	if _, err := os.Stat(dir); err == nil {
 		return agent, replay, nil
 	}
-	if said, err := exec.Command("git", "cat-file", "-e", r.commit+"^{commit}").CombinedOutput(); err != nil {
+	if output, err := exec.Command("git", "cat-file", "-e", r.commit+"^{commit}").CombinedOutput(); err != nil {
 		return "", "", fmt.Errorf("this test builds commit %.12s, which is missing from the git history: %w\n%s"+
-			"clone the repository with its whole history, or run `git fetch --unshallow`", r.commit, err, said)
+			"clone the repository with its whole history, or run `git fetch --unshallow`", r.commit, err, output)
 	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", "", fmt.Errorf("create the cache for earlier releases: %w", err)
@@ -82,8 +82,8 @@ func (r *release) build() (agent, replay string, err error) {
 		build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "hashicorpmetrics",
 			"-ldflags", "-w -X main.version="+r.version, "-o", filepath.Join(built, name), pkg)
 		build.Dir, build.Env = files, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "PWD="+files)
-		if said, err := build.CombinedOutput(); err != nil {
-			return "", "", fmt.Errorf("build %s of release %s: %w\n%s", name, r.version, err, said)
+		if output, err := build.CombinedOutput(); err != nil {
+			return "", "", fmt.Errorf("build %s of release %s: %w\n%s", name, r.version, err, output)
 		}
 	}
 	// Renaming makes both programs appear at once, also if another test builds them at the same time.
@@ -99,11 +99,11 @@ func checkOut(commit, dir string) error {
 	if err != nil {
 		return fmt.Errorf("find the root of the repository: %w", err)
 	}
-	var files, said bytes.Buffer
+	var files, output bytes.Buffer
 	archive := exec.Command("git", "-C", strings.TrimSpace(string(root)), "archive", commit)
-	archive.Stdout, archive.Stderr = &files, &said
+	archive.Stdout, archive.Stderr = &files, &output
 	if err := archive.Run(); err != nil {
-		return fmt.Errorf("read commit %.12s: %w\n%s", commit, err, said.Bytes())
+		return fmt.Errorf("read commit %.12s: %w\n%s", commit, err, output.Bytes())
 	}
 	unpack := exec.Command("tar", "-x", "-C", dir)
 	unpack.Stdin = &files

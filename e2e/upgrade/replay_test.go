@@ -13,9 +13,9 @@ import (
 	"github.com/sheaf-run/agent/server/simtest"
 )
 
-// TestLogsApplyAlike: a release and this version derive the same state from each entry of a log at the release's level, and
+// TestLogsApplyIdentically: a release and this version derive the same state from each entry of a log at the release's level, and
 // write the same snapshot. The logs come from simulations that use all parts of the protocol, with crashes and lost messages.
-func TestLogsApplyAlike(t *testing.T) {
+func TestLogsApplyIdentically(t *testing.T) {
 	var logs [][][]byte
 	for seed := range harness.Scale[uint64](30, 500) {
 		out, err := simtest.Run(seed)
@@ -35,9 +35,9 @@ func TestLogsApplyAlike(t *testing.T) {
 			if r.level > level.First {
 				log = slices.Insert(slices.Clone(log), 1, raise)
 			}
-			number(&input, len(log))
+			writeUint32(&input, len(log))
 			for _, entry := range log {
-				number(&input, len(entry))
+				writeUint32(&input, len(entry))
 				input.Write(entry)
 			}
 			entries += len(log)
@@ -55,18 +55,18 @@ func TestLogsApplyAlike(t *testing.T) {
 	})
 }
 
-func replay(t *testing.T, program string, logs []byte) [][]byte {
+func replay(t *testing.T, binary string, logs []byte) [][]byte {
 	t.Helper()
 	var stderr bytes.Buffer
-	cmd := exec.Command(program)
+	cmd := exec.Command(binary)
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(logs), &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", program, err, stderr.Bytes())
+		t.Fatalf("%s: %v\n%s", binary, err, stderr.Bytes())
 	}
 	return bytes.Split(out, []byte("\n"))
 }
 
-func number(to *bytes.Buffer, n int) {
+func writeUint32(to *bytes.Buffer, n int) {
 	to.Write(binary.BigEndian.AppendUint32(nil, uint32(n)))
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// incremental copies its files to its output. It takes the job's name, the source and further blocks.
-const incremental = `job %q {
+// incrementalJob copies its files to its output. It takes the job's name, the source and further blocks.
+const incrementalJob = `job %q {
   reuse = true
   input "in" {
     source = %q
@@ -70,10 +70,10 @@ func TestOutputsStayReusable(t *testing.T) {
 		put("b", strings.Repeat("b,\"1\"\n", 500))
 
 		runs := 0
-		runAll := func(when string, unchanged bool) {
+		runAll := func(stage string, unchanged bool) {
 			t.Helper()
 			if runs > 0 {
-				c.awaitOutputs("files-1")
+				c.waitOutputsReachable("files-1")
 			}
 			for _, s := range splits {
 				if s.level > from.level {
@@ -81,19 +81,19 @@ func TestOutputsStayReusable(t *testing.T) {
 				}
 				runs++
 				id := fmt.Sprint(s.name, "-", runs)
-				p := c.finish(id, fmt.Sprintf(incremental, s.name, dir, s.block)).Partitions
+				p := c.runJob(id, fmt.Sprintf(incrementalJob, s.name, dir, s.block)).Partitions
 				if (p.Reused == p.Total) != unchanged {
-					t.Errorf("%s, %s: got %+v, want all reused: %v", when, id, p, unchanged)
+					t.Errorf("%s, %s: got %+v, want all reused: %v", stage, id, p, unchanged)
 				}
 				if got, err := c.download(harness.Binary, id); err != nil || got["out/all"] != files["a"]+files["b"] {
-					t.Errorf("%s, %s: got %.20q, %v, want %.20q", when, id, got["out/all"], err, files["a"]+files["b"])
+					t.Errorf("%s, %s: got %.20q, %v, want %.20q", stage, id, got["out/all"], err, files["a"]+files["b"])
 				}
 			}
 		}
 		runAll("in the release", false)
 		triggered := func(string, int) {}
 		if from.level >= level.Starts {
-			triggered = c.trigger(fmt.Sprintf(incremental, "watch", dir, "trigger {\non_change = [\"in\"]\npoll = \"1s\"\n}"))
+			triggered = c.startTrigger(fmt.Sprintf(incrementalJob, "watch", dir, "trigger {\non_change = [\"in\"]\npoll = \"1s\"\n}"))
 			triggered("in the release", 1)
 		}
 
@@ -101,7 +101,7 @@ func TestOutputsStayReusable(t *testing.T) {
 		runAll("with the old server", true)
 		triggered("with the old server", 1)
 		c.restart(server, harness.Binary)
-		c.atLevel(level.Newest)
+		c.waitLevel(level.Newest)
 		if harness.Long {
 			c.restart(client, from.agent)
 			runAll("with the old client", true)
@@ -120,9 +120,9 @@ func TestOutputsStayReusable(t *testing.T) {
 	})
 }
 
-// awaitOutputs waits until the leader reaches the nodes that store a run's outputs. After a restart it needs a moment to
+// waitOutputsReachable waits until the leader reaches the nodes that store a run's outputs. After a restart it needs a moment to
 // reconnect, and does not reuse the outputs of a node that does not respond.
-func (c *cluster) awaitOutputs(run string) {
+func (c *cluster) waitOutputsReachable(run string) {
 	c.T.Helper()
 	harness.WaitFor(c.T, "the nodes of "+run+" respond", func() bool {
 		s, err := harness.TryQuery(c.Cluster, func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
@@ -136,21 +136,21 @@ func (c *cluster) awaitOutputs(run string) {
 	})
 }
 
-// finish submits a run and returns it once it has succeeded.
-func (c *cluster) finish(run, text string) (s sheaf.RunSummary) {
+// runJob submits a run and returns it once it has succeeded.
+func (c *cluster) runJob(run, text string) (s sheaf.RunSummary) {
 	c.T.Helper()
 	c.Submit(run, text)
 	s = c.WaitRun(run, run+" ends", harness.Finished)
 	if s.Status != sheaf.RunSucceeded {
-		why, err := c.Servers[0].Run("job", "status", run).Output()
-		c.T.Fatalf("%s ended as %+v:\n%s%v", run, s, why, err)
+		status, err := c.Servers[0].Run("job", "status", run).Output()
+		c.T.Fatalf("%s ended as %+v:\n%s%v", run, s, status, err)
 	}
 	return s
 }
 
-// trigger submits the standing job "watch". The function that it returns waits for the job's next poll that finds no change, and
+// startTrigger submits the standing job "watch". The function that it returns waits for the job's next poll that finds no change, and
 // checks how many runs it has started.
-func (c *cluster) trigger(text string) func(when string, want int) {
+func (c *cluster) startTrigger(text string) func(stage string, want int) {
 	c.T.Helper()
 	harness.Query(c.Cluster, "submit a standing job", func(ctx context.Context, a *harness.Agent) (sheaf.Standing, error) {
 		job, err := a.API.Parse(ctx, api.ParseRequest{HCL: text})
@@ -159,15 +159,15 @@ func (c *cluster) trigger(text string) func(when string, want int) {
 		}
 		return a.API.PutStanding(ctx, job)
 	})
-	return func(when string, want int) {
+	return func(stage string, want int) {
 		c.T.Helper()
-		began := time.Now()
-		harness.WaitFor(c.T, "the trigger has polled "+when, func() bool {
+		start := time.Now()
+		harness.WaitFor(c.T, "the trigger has polled "+stage, func() bool {
 			x, err := harness.Probe(func(ctx context.Context) (sheaf.Standing, error) {
 				return c.Servers[0].API.Standing(ctx, "default", "watch")
 			})
 			w := x.Watch
-			return err == nil && w != nil && w.Looked != nil && w.Looked.After(began) && w.Changed == nil && w.Problem == "" &&
+			return err == nil && w != nil && w.Looked != nil && w.Looked.After(start) && w.Changed == nil && w.Problem == "" &&
 				x.Run != nil && x.Run.Status.Terminal()
 		})
 		got := 0
@@ -177,7 +177,7 @@ func (c *cluster) trigger(text string) func(when string, want int) {
 			}
 		}
 		if got != want {
-			c.T.Errorf("%s: got %d runs of the trigger, want %d", when, got, want)
+			c.T.Errorf("%s: got %d runs of the trigger, want %d", stage, got, want)
 		}
 	}
 }

@@ -41,107 +41,108 @@ func TestUpgrade(t *testing.T) {
 	})
 }
 
-// campaign is an upgrade in progress.
-type campaign struct {
+// rollingUpgrade is an upgrade in progress.
+type rollingUpgrade struct {
 	t *testing.T
 	*cluster
-	*digests
-	*work
-	newer  []byte // snapshot of another cluster, at the newest level
-	member string // token that may only use jobs
+	*digestChecker
+	*workload
+	newerSnapshot []byte // snapshot of another cluster, at the newest level
+	memberToken   string // token that may only use jobs
 }
 
 func upgradeAll(t *testing.T, from *release, o order) {
 	c := startCluster(t, from, 3, 2)
-	u := &campaign{t: t, cluster: c, digests: watchDigests(t, c), work: beginWork(t, c), member: c.newMember()}
-	elsewhere := c.startSibling()
-	elsewhere.atLevel(level.Newest)
-	u.newer = elsewhere.save()
-	before := c.save()
-	u.goesOn()
-	old := u.ended()
+	u := &rollingUpgrade{t: t, cluster: c, digestChecker: watchDigests(t, c), workload: startWorkload(t, c),
+		memberToken: c.createMemberToken()}
+	sibling := c.startSibling()
+	sibling.waitLevel(level.Newest)
+	u.newerSnapshot = sibling.saveSnapshot()
+	before := c.saveSnapshot()
+	u.waitProgress()
+	old := u.finishedRuns()
 	if o.clientsFirst {
 		u.upgradeClients(func() {})
 	}
 
-	first := u.next(o)
+	first := u.nextServer(o)
 	u.restart(first, harness.Binary)
 	if harness.Long {
 		u.restart(first, u.from.agent)
-		u.settled()
+		u.checkStable()
 		u.restart(first, harness.Binary)
 	}
-	u.underEither(first)
-	u.restart(u.next(o), harness.Binary)
-	u.lastServer(u.next(o), first)
+	u.checkMixedLeaders(first)
+	u.restart(u.nextServer(o), harness.Binary)
+	u.upgradeLastServer(u.nextServer(o), first)
 	switch {
 	case o.clientsFirst:
 		u.joinFederation(old)
 	case from.level < level.Regions || harness.Long:
 		u.upgradeClients(func() { u.joinFederation(old) })
 	default:
-		u.upgradeClients(func() { u.refusedByFormer(u.Servers[0]) })
+		u.upgradeClients(func() { u.checkDowngradeRejected(u.Servers[0]) })
 	}
 
-	u.settled()
-	newcomerRefused(c)
-	u.work.stop()
-	u.whole()
-	u.committedOnce()
-	elsewhere.restore(before, c)
+	u.checkStable()
+	checkOldServerRejected(c)
+	u.workload.stop()
+	u.checkAll()
+	u.checkCommittedOnce()
+	sibling.restore(before, c)
 }
 
-// next returns the server to upgrade next: among those of the earlier release, the leader or one that follows.
-func (u *campaign) next(o order) *harness.Agent {
+// nextServer returns the server to upgrade next: among those of the earlier release, the leader or one that follows.
+func (u *rollingUpgrade) nextServer(o order) *harness.Agent {
 	u.t.Helper()
 	leader := u.Leader()
-	var left []*harness.Agent
+	var remaining []*harness.Agent
 	for _, s := range u.Servers {
 		if s.Binary == u.from.agent && s != leader {
-			left = append(left, s)
+			remaining = append(remaining, s)
 		}
 	}
-	if leader.Binary == u.from.agent && (!o.leaderLast || len(left) == 0) {
+	if leader.Binary == u.from.agent && (!o.leaderLast || len(remaining) == 0) {
 		return leader
 	}
-	return left[0]
+	return remaining[0]
 }
 
-// settled checks that work goes on, that all servers agree, and that rights are as before.
-func (u *campaign) settled() {
+// checkStable checks that work goes on, that all servers agree, and that rights are as before.
+func (u *rollingUpgrade) checkStable() {
 	u.t.Helper()
-	u.goesOn()
-	u.compare()
-	u.mayOnlyUseJobs(u.member)
+	u.waitProgress()
+	u.waitCompared()
+	u.checkMemberPermissions(u.memberToken)
 }
 
-// underEither lets a server of each version lead. Neither accepts a snapshot of a level that not all servers support.
-func (u *campaign) underEither(upgraded *harness.Agent) {
+// checkMixedLeaders lets a server of each version lead. Neither accepts a snapshot of a level that not all servers support.
+func (u *rollingUpgrade) checkMixedLeaders(upgraded *harness.Agent) {
 	u.t.Helper()
 	for _, s := range u.Servers {
 		if s != upgraded {
-			u.lead(s)
+			u.transferLeadership(s)
 			break
 		}
 	}
-	u.refuses(u.newer)
+	u.checkSnapshotRejected(u.newerSnapshot)
 	harness.WaitFor(u.t, "the leader is named as the server to upgrade", func() bool {
 		l, err := harness.Probe(upgraded.API.Levels)
 		named := len(l.Waits) == 1 && l.Waits[0].Leader
 		return err == nil && l.Level == u.from.level && (named || u.from.level > level.First) // later leaders reply themselves
 	})
-	u.settled()
-	u.lead(upgraded)
-	u.refuses(u.newer)
-	u.settled()
+	u.checkStable()
+	u.transferLeadership(upgraded)
+	u.checkSnapshotRejected(u.newerSnapshot)
+	u.checkStable()
 }
 
-// lastServer upgrades the last server. The level waits for it, also while it is down and while its operator keeps the
+// upgradeLastServer upgrades the last server. The level waits for it, also while it is down and while its operator keeps the
 // way back open.
-func (u *campaign) lastServer(last, away *harness.Agent) {
+func (u *rollingUpgrade) upgradeLastServer(last, down *harness.Agent) {
 	t := u.t
 	t.Helper()
-	waits := func(alive bool) {
+	waitBlocked := func(alive bool) {
 		t.Helper()
 		harness.WaitFor(t, "the level waits for "+last.Name, func() bool {
 			l, err := harness.TryQuery(u.Cluster, func(ctx context.Context, a *harness.Agent) (api.Levels, error) {
@@ -152,77 +153,77 @@ func (u *campaign) lastServer(last, away *harness.Agent) {
 		})
 	}
 	last.Stop()
-	waits(false)
-	u.settled()
+	waitBlocked(false)
+	u.checkStable()
 	body := last.Body
 	last.Body = strings.Replace(body, "server {", fmt.Sprint("server {\nmax_level = ", u.from.level), 1)
 	u.restart(last, harness.Binary)
 	last.Body = body
-	waits(true)
+	waitBlocked(true)
 	u.restart(last, u.from.agent)
-	u.compare()
+	u.waitCompared()
 	u.mayRise.Store(true)
 	if harness.Long {
-		u.riseWithout(away, last)
+		u.raiseLevelWhileDown(down, last)
 	}
 	u.restart(last, harness.Binary)
-	began := time.Now()
-	u.atLevel(level.Newest)
-	t.Logf("all servers reached the next level %s after the last one was healthy", time.Since(began).Round(time.Millisecond))
+	start := time.Now()
+	u.waitLevel(level.Newest)
+	t.Logf("all servers reached the next level %s after the last one was healthy", time.Since(start).Round(time.Millisecond))
 }
 
-// riseWithout upgrades the last server while another one is down, which had reported that it supports the next level. That
+// raiseLevelWhileDown upgrades the last server while another one is down, which had reported that it supports the next level. That
 // one can no longer go back: the earlier release ends when it reads the new level in the log. This version then continues
 // with the same data.
-func (u *campaign) riseWithout(away, last *harness.Agent) {
+func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 	u.t.Helper()
 	var third *harness.Agent
 	for _, s := range u.Servers {
-		if s != away && s != last {
+		if s != down && s != last {
 			third = s
 		}
 	}
-	u.lead(third)
-	harness.WaitFor(u.t, third.Name+" has heard from "+away.Name, func() bool {
+	u.transferLeadership(third)
+	harness.WaitFor(u.t, third.Name+" has heard from "+down.Name, func() bool {
 		l, err := harness.Probe(third.API.Levels)
 		return err == nil && len(l.Waits) == 1
 	})
-	away.Stop()
+	down.Stop()
 	last.Stop()
 	last.Binary = harness.Binary
 	last.Spawn()
 	stale := staleClient(last)
-	harness.WaitFor(u.t, "the level rises while "+away.Name+" is down", func() bool {
-		u.lead(third) // only this server has heard from the one that is down
+	harness.WaitFor(u.t, "the level rises while "+down.Name+" is down", func() bool {
+		u.transferLeadership(third) // only this server has heard from the one that is down
 		l, err := harness.Probe(stale.Levels)
 		return err == nil && l.Level == level.Newest
 	})
-	away.Binary = u.from.agent
-	away.Spawn()
+	down.Binary = u.from.agent
+	down.Spawn()
 	select {
-	case <-away.Process().Exited():
+	case <-down.Process().Exited():
 	case <-time.After(harness.Timeout):
-		u.t.Errorf("the earlier release goes on with a log of a newer level:\n%s", away.Process().Tail())
+		u.t.Errorf("the earlier release goes on with a log of a newer level:\n%s", down.Process().Tail())
 	}
-	if said := away.Process().Tail(); !strings.Contains(said, "start a newer one") {
-		u.t.Errorf("the earlier release does not say why it ends:\n%s", said)
+	if output := down.Process().Tail(); !strings.Contains(output, "start a newer one") {
+		u.t.Errorf("the earlier release does not say why it ends:\n%s", output)
 	}
-	u.restart(away, harness.Binary)
-	u.settled()
+	u.restart(down, harness.Binary)
+	u.checkStable()
 }
 
 // upgradeClients upgrades the clients. Outputs move between clients of different versions, and a client can go back.
 // halfway is called while one client is still of the earlier release.
-func (u *campaign) upgradeClients(halfway func()) {
+func (u *rollingUpgrade) upgradeClients(halfway func()) {
 	u.t.Helper()
 	u.restart(u.Clients[0], harness.Binary)
 	halfway()
 	u.drain(u.Clients[0])
 	u.drain(u.Clients[1])
 	if harness.Long {
-		u.settled()
+		u.checkStable()
 		u.restart(u.Clients[0], u.from.agent)
-		u.settled()
+		u.checkStable()
 		u.restart(u.Clients[0], harness.Binary)
 	}
 	u.restart(u.Clients[1], harness.Binary)
@@ -246,8 +247,8 @@ func (c *cluster) drain(a *harness.Agent) {
 	})
 }
 
-// atLevel waits until all servers are at a level.
-func (c *cluster) atLevel(want int) {
+// waitLevel waits until all servers are at a level.
+func (c *cluster) waitLevel(want int) {
 	c.T.Helper()
 	for _, s := range c.Servers {
 		stale := staleClient(s)
@@ -258,8 +259,8 @@ func (c *cluster) atLevel(want int) {
 	}
 }
 
-// save returns a snapshot of the cluster.
-func (c *cluster) save() []byte {
+// saveSnapshot returns a snapshot of the cluster.
+func (c *cluster) saveSnapshot() []byte {
 	c.T.Helper()
 	return harness.Query(c.Cluster, "save a snapshot", func(ctx context.Context, a *harness.Agent) ([]byte, error) {
 		var b bytes.Buffer

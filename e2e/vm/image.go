@@ -16,10 +16,10 @@ import (
 )
 
 //go:embed image.sh
-var makeDisks string
+var imageScript string
 
-// cacheFolder keeps images and downloaded packages.
-func cacheFolder() (string, error) {
+// cacheDir keeps images and downloaded packages.
+func cacheDir() (string, error) {
 	base, err := os.UserCacheDir()
 	if err != nil {
 		base = os.TempDir()
@@ -31,7 +31,7 @@ func cacheFolder() (string, error) {
 // image returns the folder with a booted machine. It makes and boots one if there is none, or if the source of the
 // guest's program, the disks or the machine changed.
 func image(ctx context.Context) (string, error) {
-	cache, err := cacheFolder()
+	cache, err := cacheDir()
 	if err != nil {
 		return "", err
 	}
@@ -55,24 +55,24 @@ func image(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	sum := sha256.Sum256(fmt.Append(program, makeDisks, hardware))
+	sum := sha256.Sum256(fmt.Append(program, imageScript, hardware))
 	dir := filepath.Join(cache, hex.EncodeToString(sum[:8]))
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
 	fmt.Fprintln(os.Stderr, "making a virtual machine for the cache; this takes minutes")
-	made := filepath.Join(work, "image")
+	built := filepath.Join(work, "image")
 	// Mounts below the root disk must end with the script, or a deletion of the folder would reach this host's files.
-	cmd := exec.CommandContext(ctx, "unshare", "--mount", "bash", "-c", makeDisks, "image.sh", made, filepath.Join(cache, "packages"),
+	cmd := exec.CommandContext(ctx, "unshare", "--mount", "bash", "-c", imageScript, "image.sh", built, filepath.Join(cache, "packages"),
 		guest)
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("make the machine's disks: %w", err)
 	}
-	if err := bootOnce(ctx, made); err != nil {
+	if err := bootOnce(ctx, built); err != nil {
 		return "", err
 	}
-	return dir, os.Rename(made, dir)
+	return dir, os.Rename(built, dir)
 }
 
 // bootOnce boots the machine and saves its state, so that each use continues a booted machine: a boot takes minutes
@@ -81,8 +81,8 @@ func bootOnce(ctx context.Context, dir string) error {
 	for _, disk := range []string{"root", "swap"} {
 		cmd := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", disk+".img",
 			filepath.Join(dir, disk+".qcow2"))
-		if said, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("qemu-img: %w\n%s", err, said)
+		if output, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("qemu-img: %w\n%s", err, output)
 		}
 	}
 	m, err := start(ctx, dir, false)
@@ -90,7 +90,7 @@ func bootOnce(ctx context.Context, dir string) error {
 		return err
 	}
 	defer func() { _ = m.Close() }()
-	if err := m.ready(); err != nil {
+	if err := m.waitReady(); err != nil {
 		return err
 	}
 	return m.save(filepath.Join(dir, "state"))

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	machines = 2                      // that run on a host at once: each has two processors and 3 GB of memory
-	askEvery = 100 * time.Millisecond // for whatever qemu or another process has to do first
+	maxMachines  = 2                      // that run on a host at once: each has two processors and 3 GB of memory
+	pollInterval = 100 * time.Millisecond // for whatever qemu or another process has to do first
 )
 
 // Machine is a running virtual machine.
@@ -30,7 +30,7 @@ type Machine struct {
 	dir           string
 	unlock        func()
 	conn, control net.Conn
-	answers       *bufio.Reader
+	replies       *bufio.Reader
 	hasPrograms   bool // that the tests of packages use
 }
 
@@ -40,7 +40,7 @@ func Start(ctx context.Context) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := place(ctx)
+	unlock, err := acquireSlot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -57,14 +57,14 @@ func Start(ctx context.Context) (*Machine, error) {
 	return m, nil
 }
 
-// place waits for one of the places of this host.
-func place(ctx context.Context) (unlock func(), err error) {
-	cache, err := cacheFolder()
+// acquireSlot waits for one of the places of this host.
+func acquireSlot(ctx context.Context) (unlock func(), err error) {
+	cache, err := cacheDir()
 	if err != nil {
 		return nil, err
 	}
 	for {
-		for i := range machines {
+		for i := range maxMachines {
 			f, err := os.OpenFile(filepath.Join(cache, fmt.Sprintf("machine-%d.lock", i)), os.O_CREATE|os.O_RDWR, 0o600)
 			if err != nil {
 				return nil, err
@@ -74,14 +74,14 @@ func place(ctx context.Context) (unlock func(), err error) {
 			}
 			_ = f.Close()
 		}
-		if err := wait.Sleep(ctx, askEvery); err != nil {
+		if err := wait.Sleep(ctx, pollInterval); err != nil {
 			return nil, fmt.Errorf("wait for another virtual machine to exit: %w", err)
 		}
 	}
 }
 
-// ready waits until the services have started, and fails if one of them failed.
-func (m *Machine) ready() error {
+// waitReady waits until the services have started, and fails if one of them failed.
+func (m *Machine) waitReady() error {
 	if err := m.Do("systemctl", "is-system-running", "--wait"); err != nil {
 		var failed bytes.Buffer
 		_, _ = m.Run(&failed, "systemctl", "--failed", "--no-legend")
@@ -92,11 +92,11 @@ func (m *Machine) ready() error {
 
 // Run runs a command as root, copies its output to out and returns its exit code.
 func (m *Machine) Run(out io.Writer, args ...string) (int, error) {
-	return channel.Ask(m.conn, m.answers, channel.Command{Args: args}, nil, out)
+	return channel.Call(m.conn, m.replies, channel.Command{Args: args}, nil, out)
 }
 
 // Do runs a command that must succeed.
-func (m *Machine) Do(args ...string) error { return m.feed(nil, 0, args...) }
+func (m *Machine) Do(args ...string) error { return m.runWithInput(nil, 0, args...) }
 
 // RunUnit is like Run for a command in a unit of its own, with properties such as "MemoryMax=1G".
 func (m *Machine) RunUnit(out io.Writer, properties []string, args ...string) (int, error) {
@@ -107,7 +107,7 @@ func (m *Machine) RunUnit(out io.Writer, properties []string, args ...string) (i
 	return m.Run(out, append(append(unit, "--"), args...)...)
 }
 
-func failure(args []string, code int, err error, out []byte) error {
+func commandError(args []string, code int, err error, out []byte) error {
 	if err != nil {
 		return fmt.Errorf("run %q in the virtual machine: %w", args, err)
 	}
@@ -128,11 +128,11 @@ func (m *Machine) Copy(from, to string) error {
 	if err != nil {
 		return err
 	}
-	return m.feed(f, info.Size(), "install", "-D", "-m", strconv.FormatUint(uint64(info.Mode().Perm()), 8), "/dev/stdin", to)
+	return m.runWithInput(f, info.Size(), "install", "-D", "-m", strconv.FormatUint(uint64(info.Mode().Perm()), 8), "/dev/stdin", to)
 }
 
-// CopyFolder copies a folder of the host into the machine.
-func (m *Machine) CopyFolder(ctx context.Context, from, to string) error {
+// CopyDir copies a folder of the host into the machine.
+func (m *Machine) CopyDir(ctx context.Context, from, to string) error {
 	files, err := exec.CommandContext(ctx, "tar", "-C", from, "-c", ".").Output()
 	if err != nil {
 		return fmt.Errorf("pack %s: %w", from, err)
@@ -140,14 +140,14 @@ func (m *Machine) CopyFolder(ctx context.Context, from, to string) error {
 	if err := m.Do("mkdir", "-p", to); err != nil {
 		return err
 	}
-	return m.feed(bytes.NewReader(files), int64(len(files)), "tar", "-C", to, "--no-same-owner", "-x")
+	return m.runWithInput(bytes.NewReader(files), int64(len(files)), "tar", "-C", to, "--no-same-owner", "-x")
 }
 
-// feed runs a command that must succeed, with size bytes of input.
-func (m *Machine) feed(input io.Reader, size int64, args ...string) error {
+// runWithInput runs a command that must succeed, with size bytes of input.
+func (m *Machine) runWithInput(input io.Reader, size int64, args ...string) error {
 	var out bytes.Buffer
-	code, err := channel.Ask(m.conn, m.answers, channel.Command{Args: args, Input: size}, input, &out)
-	return failure(args, code, err, out.Bytes())
+	code, err := channel.Call(m.conn, m.replies, channel.Command{Args: args, Input: size}, input, &out)
+	return commandError(args, code, err, out.Bytes())
 }
 
 // Close ends the machine at once.

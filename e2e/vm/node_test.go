@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// patience bounds each wait in the machine: under emulation, on a busy host, everything takes long.
-const patience = 10 * time.Minute
+// vmTimeout bounds each wait in the machine: under emulation, on a busy host, everything takes long.
+const vmTimeout = 10 * time.Minute
 
 // node is a machine with the installed package.
 type node struct {
@@ -56,21 +56,21 @@ func (n *node) sh(script string, args ...any) string {
 
 func (n *node) try(script string, args ...any) (out string, code int) {
 	n.t.Helper()
-	var said bytes.Buffer
-	code, err := n.m.Run(&said, "bash", "-c", "export HOME=/root SHEAF_ADDR=http://127.0.0.1:7610; "+fmt.Sprintf(script, args...))
+	var output bytes.Buffer
+	code, err := n.m.Run(&output, "bash", "-c", "export HOME=/root SHEAF_ADDR=http://127.0.0.1:7610; "+fmt.Sprintf(script, args...))
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	return strings.TrimSpace(said.String()), code
+	return strings.TrimSpace(output.String()), code
 }
 
-// await waits until a condition of bash holds.
-func (n *node) await(condition string, args ...any) {
+// waitFor waits until a condition of bash holds.
+func (n *node) waitFor(condition string, args ...any) {
 	n.t.Helper()
 	condition = fmt.Sprintf(condition, args...)
-	if out, code := n.try("timeout %d bash -c %s", int(patience.Seconds()), quote("until "+condition+"; do sleep 0.2; done")); code != 0 {
+	if out, code := n.try("timeout %d bash -c %s", int(vmTimeout.Seconds()), quote("until "+condition+"; do sleep 0.2; done")); code != 0 {
 		log, _ := n.try("journalctl --no-pager -u sheaf -o cat | tail -n 40")
-		n.t.Fatalf("waited %s in vain for: %s\n%s\nthe agent's log:\n%s", patience, condition, out, log)
+		n.t.Fatalf("waited %s in vain for: %s\n%s\nthe agent's log:\n%s", vmTimeout, condition, out, log)
 	}
 }
 
@@ -110,9 +110,9 @@ mv global-server-$(hostname)-key.pem agent-key.pem
 sed -i '/^#data_dir/,$s/^#//' sheaf.hcl
 sed -i 's/^  file_root/  drivers = ["exec", "wasm", "containerd"]\n  file_root/; s/^server {/server {\n  heartbeat {\n    lease = "3m"\n    grace = "1m"\n  }/' sheaf.hcl
 systemctl enable --now sheaf`)
-	n.await("curl -sf $SHEAF_ADDR/readyz")
+	n.waitFor("curl -sf $SHEAF_ADDR/readyz")
 	n.sh("umask 077; mkdir -p ~/.config/sheaf; agent acl bootstrap -q > ~/.config/sheaf/token")
-	n.await("agent node list | grep -q 'containerd, exec, wasm'")
+	n.waitFor("agent node list | grep -q 'containerd, exec, wasm'")
 }
 
 // status returns the progress of a run.
@@ -169,7 +169,7 @@ func (n *node) goSource(part, to string) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	if err := n.m.CopyFolder(context.Background(), filepath.Join(strings.TrimSpace(string(root)), "src", part), to); err != nil {
+	if err := n.m.CopyDir(context.Background(), filepath.Join(strings.TrimSpace(string(root)), "src", part), to); err != nil {
 		n.t.Fatal(err)
 	}
 }

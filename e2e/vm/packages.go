@@ -21,8 +21,8 @@ const (
 	programs = "/usr/local/lib/sheaf-test-programs" // in the machine
 )
 
-// builtInTests are the programs that tests compile: the machine has no Go.
-var builtInTests = []struct{ pkg, goos, goarch string }{
+// testPrograms are the programs that tests compile: the machine has no Go.
+var testPrograms = []struct{ pkg, goos, goarch string }{
 	{module + "drivers/drivertest/program", "linux", "amd64"},
 	{module + "drivers/drivertest/program", "linux", "386"},
 	{module + "drivers/drivertest/program", "wasip1", "wasm"},
@@ -41,8 +41,8 @@ func (m *Machine) Test(ctx context.Context, out io.Writer, properties []string, 
 	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-s -w", "-o", binary,
 		module+pkg)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return 0, fmt.Errorf("build the tests of %s: %w\n%s", pkg, err, said)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return 0, fmt.Errorf("build the tests of %s: %w\n%s", pkg, err, output)
 	}
 	if err := m.copyPrograms(work); err != nil {
 		return 0, err
@@ -70,7 +70,7 @@ func (m *Machine) copyPrograms(work string) error {
 	if m.hasPrograms {
 		return nil
 	}
-	for _, p := range builtInTests {
+	for _, p := range testPrograms {
 		out := filepath.Join(work, "program")
 		if err := harness.Build(out, p.pkg, "GOOS="+p.goos, "GOARCH="+p.goarch); err != nil {
 			return err
@@ -92,5 +92,5 @@ func (m *Machine) copyTestdata(ctx context.Context, pkg, dir string) error {
 	if _, err := os.Stat(testdata); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return m.CopyFolder(ctx, testdata, path.Join(dir, "testdata"))
+	return m.CopyDir(ctx, testdata, path.Join(dir, "testdata"))
 }

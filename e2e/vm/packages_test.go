@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// tested are the packages whose tests depend on the kernel, on systemd or on containerd. Tests in skip need
+// testedPackages are the packages whose tests depend on the kernel, on systemd or on containerd. Tests in skip need
 // cgroup v1, or name an address outside the machine.
-var tested = []struct{ pkg, skip string }{
+var testedPackages = []struct{ pkg, skip string }{
 	{"drivers/cgroup", "TestUnitInV1"},
 	{"client/fingerprint", ""},
 	{"drivers/exec", ""},
@@ -23,7 +23,7 @@ var tested = []struct{ pkg, skip string }{
 // TestPackages runs the tests of packages in the machine.
 func TestPackages(t *testing.T) {
 	m := startMachine(t)
-	for _, p := range tested {
+	for _, p := range testedPackages {
 		t.Run(p.pkg, func(t *testing.T) { (&node{t, m}).testPackage(p.pkg, "-test.skip", "^("+p.skip+")$") })
 	}
 }
@@ -54,7 +54,7 @@ func TestContainerd(t *testing.T) {
 // testPackage runs the tests of a package.
 func (n *node) testPackage(pkg string, flags ...string) {
 	n.t.Helper()
-	r := &report{t: n.t}
+	r := &testReport{t: n.t}
 	code, err := n.m.Test(context.Background(), r, nil, pkg, append(flags, "-test.v", "-test.timeout=30m")...)
 	if err != nil {
 		n.t.Fatalf("%v\n%s", err, &r.all)
@@ -64,8 +64,8 @@ func (n *node) testPackage(pkg string, flags ...string) {
 	}
 }
 
-// report reads the output of tests and logs the end of each.
-type report struct {
+// testReport reads the output of tests and logs the end of each.
+type testReport struct {
 	t      *testing.T
 	all    bytes.Buffer
 	line   []byte
@@ -73,18 +73,18 @@ type report struct {
 	failed []string
 }
 
-var ended = regexp.MustCompile(`^--- (PASS|FAIL): (\S+) .*`)
+var resultLine = regexp.MustCompile(`^--- (PASS|FAIL): (\S+) .*`)
 
-func (r *report) Write(p []byte) (int, error) {
+func (r *testReport) Write(p []byte) (int, error) {
 	r.all.Write(p)
 	r.line = append(r.line, p...)
 	for {
-		line, rest, whole := bytes.Cut(r.line, []byte("\n"))
-		if !whole {
+		line, rest, found := bytes.Cut(r.line, []byte("\n"))
+		if !found {
 			return len(p), nil
 		}
 		r.line = rest
-		if end := ended.FindSubmatch(line); end != nil {
+		if end := resultLine.FindSubmatch(line); end != nil {
 			r.t.Log(string(end[0]))
 			if string(end[1]) == "PASS" {
 				r.passed++

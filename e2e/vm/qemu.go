@@ -57,7 +57,7 @@ func start(ctx context.Context, dir string, resume bool) (*Machine, error) {
 		_ = m.Close()
 		return nil, fmt.Errorf("connect to the virtual machine: %w", err)
 	}
-	m.answers = bufio.NewReader(m.conn)
+	m.replies = bufio.NewReader(m.conn)
 	return m, nil
 }
 
@@ -65,7 +65,7 @@ func start(ctx context.Context, dir string, resume bool) (*Machine, error) {
 func dial(ctx context.Context, socket string) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()
-	timeout := harness.Poll(ctx, askEvery, func() (bool, error) {
+	timeout := harness.Poll(ctx, pollInterval, func() (bool, error) {
 		conn, err = net.Dial("unix", socket)
 		return err == nil, nil
 	})
@@ -74,8 +74,8 @@ func dial(ctx context.Context, socket string) (conn net.Conn, err error) {
 
 // save writes the memory and devices of the running machine to a file, and ends it.
 func (m *Machine) save(path string) error {
-	answers := json.NewDecoder(m.control)
-	ask := func(command string, arguments map[string]any) (status string, err error) {
+	replies := json.NewDecoder(m.control)
+	execute := func(command string, arguments map[string]any) (status string, err error) {
 		if err := json.NewEncoder(m.control).Encode(map[string]any{"execute": command, "arguments": arguments}); err != nil {
 			return "", err
 		}
@@ -84,7 +84,7 @@ func (m *Machine) save(path string) error {
 				Return *struct{ Status string }
 				Error  *struct{ Desc string }
 			}
-			if err := answers.Decode(&a); err != nil {
+			if err := replies.Decode(&a); err != nil {
 				return "", fmt.Errorf("%s: %w", command, err)
 			}
 			if a.Error != nil {
@@ -95,22 +95,22 @@ func (m *Machine) save(path string) error {
 			}
 		}
 	}
-	if _, err := ask("qmp_capabilities", map[string]any{}); err != nil {
+	if _, err := execute("qmp_capabilities", map[string]any{}); err != nil {
 		return err
 	}
-	if _, err := ask("migrate", map[string]any{"uri": "exec:cat > " + path}); err != nil {
+	if _, err := execute("migrate", map[string]any{"uri": "exec:cat > " + path}); err != nil {
 		return err
 	}
 	for {
-		switch status, err := ask("query-migrate", map[string]any{}); {
+		switch status, err := execute("query-migrate", map[string]any{}); {
 		case err != nil:
 			return err
 		case status == "completed":
-			_, err := ask("quit", map[string]any{})
+			_, err := execute("quit", map[string]any{})
 			return err
 		case status == "failed" || status == "cancelled":
 			return fmt.Errorf("save the virtual machine: %s", status)
 		}
-		time.Sleep(askEvery)
+		time.Sleep(pollInterval)
 	}
 }

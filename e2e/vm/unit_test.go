@@ -177,7 +177,7 @@ job "gated" {
 }`, driver, configs[driver]))
 		before := n.sh("pgrep -x gated || true")
 		n.sh("agent job run -detach -id %s /root/gated.hcl", id)
-		n.await(`[ "$(pgrep -x gated | wc -l)" = %d ]`, len(strings.Fields(before))+1)
+		n.waitFor(`[ "$(pgrep -x gated | wc -l)" = %d ]`, len(strings.Fields(before))+1)
 		for _, pid = range strings.Fields(n.sh("pgrep -x gated")) {
 			if !strings.Contains(before, pid) {
 				return pid
@@ -198,7 +198,7 @@ job "gated" {
 	for _, end := range []string{"systemctl restart sheaf", "systemctl kill --kill-whom=main --signal=KILL sheaf"} {
 		before := n.mainPID()
 		n.sh("%s", end)
-		n.await(`[ "$(systemctl show -P MainPID sheaf)" != %s ] && systemctl is-active -q sheaf && curl -sf $SHEAF_ADDR/readyz`, before)
+		n.waitFor(`[ "$(systemctl show -P MainPID sheaf)" != %s ] && systemctl is-active -q sheaf && curl -sf $SHEAF_ADDR/readyz`, before)
 		if got := n.sh("pgrep -x gated | grep -x %s || true", container); got == "" {
 			n.t.Fatalf("%s ended the container", end)
 		}

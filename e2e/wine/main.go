@@ -27,8 +27,8 @@ func main() {
 	}
 }
 
-// world is a Windows machine next to a running agent.
-type world struct {
+// windows is a Windows machine next to a running agent.
+type windows struct {
 	dir     string // the working directory of the commands
 	program string
 	env     []string
@@ -44,7 +44,7 @@ func run(ctx context.Context, agent string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	w := &world{dir: dir, program: filepath.Join(dir, "agent.exe")}
+	w := &windows{dir: dir, program: filepath.Join(dir, "agent.exe")}
 	fmt.Println("building the program for Windows …")
 	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags", "-s -w -checklinkname=0", "-o",
 		w.program, "./e2e/wine/agent")
@@ -76,7 +76,7 @@ func run(ctx context.Context, agent string) error {
 				strings.Join(s.args, " "), code, s.code, s.want, out))
 		}
 	}
-	for _, result := range []string{"run", "prefix/drive_c/" + long} {
+	for _, result := range []string{"run", "prefix/drive_c/" + longPath} {
 		failed = append(failed, check(filepath.Join(dir, result)))
 	}
 	return errors.Join(failed...)
@@ -84,7 +84,7 @@ func run(ctx context.Context, agent string) error {
 
 // install sets up Windows. Wine 8 lacks a library from which Go reads random numbers: another one has the same function
 // under another name.
-func (w *world) install(ctx context.Context) error {
+func (w *windows) install(ctx context.Context) error {
 	library := "prefix/drive_c/windows/system32/bcryptprimitives.dll"
 	definition := "LIBRARY bcryptprimitives.dll\nEXPORTS\n  ProcessPrng = advapi32.SystemFunction036\n"
 	if err := errors.Join(
@@ -109,7 +109,7 @@ func (w *world) install(ctx context.Context) error {
 }
 
 // command runs a command of the Windows program, and returns its output and exit code.
-func (w *world) command(ctx context.Context, args ...string) (string, int) {
+func (w *windows) command(ctx context.Context, args ...string) (string, int) {
 	cmd := exec.CommandContext(ctx, "wine", append([]string{w.program}, args...)...)
 	cmd.Dir, cmd.Env, cmd.Stdin = w.dir, w.env, strings.NewReader(job)
 	out, err := cmd.CombinedOutput()

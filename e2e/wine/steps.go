@@ -25,8 +25,8 @@ const job = `job "names" {
 }
 `
 
-// long is a folder whose path exceeds Windows' old limit of 260 characters.
-var long = strings.Repeat("a-folder-with-a-long-name/", 12) + "result"
+// longPath is a folder whose path exceeds Windows' old limit of 260 characters.
+var longPath = strings.Repeat("a-folder-with-a-long-name/", 12) + "result"
 
 // steps are commands in their order, with the expected exit code and a part of the output.
 var steps = []struct {
@@ -40,8 +40,8 @@ var steps = []struct {
 	{[]string{"job", "plan", "job.hcl"}, 0, "would run 1 partition"},
 	{[]string{"input", "preview", "job.hcl"}, 0, "1 partition"},
 	{[]string{"job", "run", "job.hcl", "-o", "run"}, 0, "manifest.json has the original ones"},
-	{[]string{"job", "results", "last", "-o", `C:\` + strings.ReplaceAll(long, "/", `\`)}, 0, "4 files of output"},
-	{[]string{"job", "results", "last", "-o", `C:\` + strings.ReplaceAll(long, "/", `\`)}, 0, "4 files of output"},
+	{[]string{"job", "results", "last", "-o", `C:\` + strings.ReplaceAll(longPath, "/", `\`)}, 0, "4 files of output"},
+	{[]string{"job", "results", "last", "-o", `C:\` + strings.ReplaceAll(longPath, "/", `\`)}, 0, "4 files of output"},
 	{[]string{"job", "results", "last"}, 0, "a:b?"},
 	{[]string{"job", "logs", "last"}, 0, "printed"},
 	{[]string{"job", "list", "-q"}, 0, "names-"},

@@ -30,9 +30,9 @@ const levelFatal = slog.LevelError + 4
 func Run(ctx context.Context, c Config, ready func()) error {
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: levelFatal}))
 	g, ctx := errgroup.WithContext(ctx)
-	var members []*member
+	var members []*client
 	for i := range c.Count {
-		m := newMember(c.First+i, c.Work, c.Servers, c.Dir, log)
+		m := newClient(c.First+i, c.Work, c.Servers, c.Dir, log)
 		members = append(members, m)
 		g.Go(func() error { return m.run(ctx) })
 		if i >= c.Gossiping {
@@ -68,15 +68,15 @@ type mergeStore struct {
 }
 
 func openStore(dir string) (*mergeStore, error) {
-	own, err := os.MkdirTemp(dir, "merge-")
+	storeDir, err := os.MkdirTemp(dir, "merge-")
 	if err != nil {
 		return nil, fmt.Errorf("make a directory for a merge: %w", err)
 	}
-	s, err := store.Open(own, store.Options{})
+	s, err := store.Open(storeDir, store.Options{})
 	if err != nil {
 		return nil, fmt.Errorf("keep what is merged: %w", err)
 	}
-	return &mergeStore{s, own}, nil
+	return &mergeStore{s, storeDir}, nil
 }
 
 func (s *mergeStore) close() {

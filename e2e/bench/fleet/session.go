@@ -19,31 +19,31 @@ import (
 var noFiles = output.Digest(nil)
 
 // Registration implements session.Handler.
-func (m *member) Registration() (*wire.RegisterRequest, error) {
+func (m *client) Registration() (*wire.RegisterRequest, error) {
 	node, err := m.node()
 	return &wire.RegisterRequest{NodeJson: node, ClusterId: m.cluster}, err
 }
 
 // Registered implements session.Handler.
-func (m *member) Registered(r *wire.RegisterResponse) error {
+func (m *client) Registered(r *wire.RegisterResponse) error {
 	m.cluster = r.GetClusterId()
 	return nil
 }
 
 // Hello implements session.Handler.
-func (m *member) Hello(ctx context.Context, number uint64, out *session.Outbox) (*wire.Hello, error) {
+func (m *client) Hello(ctx context.Context, number uint64, out *session.Outbox) (*wire.Hello, error) {
 	var h *wire.Hello
-	err := m.ask(ctx, func() {
+	err := m.call(ctx, func() {
 		l := m.core.Hello()
 		h = &wire.Hello{Node: string(m.id), Queued: l.Queued, Executing: l.Executing, Finished: l.Finished}
-		m.out, m.num = out, number
+		m.out, m.sessionNumber = out, number
 	})
 	return h, err
 }
 
 // Closed implements session.Handler.
-func (m *member) Closed(ctx context.Context, out *session.Outbox) {
-	_ = m.ask(ctx, func() { // an error means that the loop has ended
+func (m *client) Closed(ctx context.Context, out *session.Outbox) {
+	_ = m.call(ctx, func() { // an error means that the loop has ended
 		if m.out == out {
 			m.out = nil
 		}
@@ -51,21 +51,21 @@ func (m *member) Closed(ctx context.Context, out *session.Outbox) {
 }
 
 // Receive implements session.Handler.
-func (m *member) Receive(ctx context.Context, x *wire.FromServer) error {
+func (m *client) Receive(ctx context.Context, x *wire.FromServer) error {
 	var err error
-	if asked := m.ask(ctx, func() { err = m.receive(x) }); asked != nil {
-		return asked
+	if callErr := m.call(ctx, func() { err = m.receive(x) }); callErr != nil {
+		return callErr
 	}
 	return err
 }
 
-func (m *member) receive(x *wire.FromServer) error {
+func (m *client) receive(x *wire.FromServer) error {
 	switch b := x.GetBody().(type) {
 	case *wire.FromServer_Welcome:
 		m.lease = time.Duration(b.Welcome.GetLeaseMs()) * time.Millisecond
 		m.core.Welcome(b.Welcome, m.now)
-		m.pulse = time.Time{}
-		m.beat()
+		m.lastHeartbeat = time.Time{}
+		m.heartbeat()
 		m.once.Do(func() { close(m.welcomed) })
 	case *wire.FromServer_Run:
 		return m.addRun(b.Run)
@@ -96,7 +96,7 @@ func (m *member) receive(x *wire.FromServer) error {
 	return nil
 }
 
-func (m *member) addRun(spec *wire.RunSpec) error {
+func (m *client) addRun(spec *wire.RunSpec) error {
 	job := &sheaf.Job{}
 	if err := json.Unmarshal(spec.GetJobJson(), job); err != nil {
 		return fmt.Errorf("read the job of run %s: %w", spec.GetRun(), err)
@@ -109,8 +109,8 @@ func (m *member) addRun(spec *wire.RunSpec) error {
 	return nil
 }
 
-// beginOwn merges like any client. Outputs without files need not be read.
-func (m *member) beginOwn(x *execution.Execution) {
+// startMerge merges like any client. Outputs without files need not be read.
+func (m *client) startMerge(x *execution.Execution) {
 	ctx, cancel := context.WithCancel(m.ctx)
 	x.Data = cancel
 	job := x.Run.Data.(*sheaf.Job)
@@ -128,7 +128,7 @@ func (m *member) beginOwn(x *execution.Execution) {
 	})
 }
 
-func (m *member) merge(ctx context.Context, kind wire.Kind, job *sheaf.Job, run sheaf.RunID, generation, attempt uint32) error {
+func (m *client) merge(ctx context.Context, kind wire.Kind, job *sheaf.Job, run sheaf.RunID, generation, attempt uint32) error {
 	if kind != wire.Kind_KIND_MERGE {
 		return sheaf.Unsupported.New("a simulated client has no files to split")
 	}
@@ -141,12 +141,12 @@ func (m *member) merge(ctx context.Context, kind wire.Kind, job *sheaf.Job, run 
 	if err != nil {
 		return fmt.Errorf("keep what is merged: %w", err)
 	}
-	merging := merge.Merge{
+	task := merge.Merge{
 		Run: run, Generation: generation, Attempt: attempt, Node: m.id, Job: job, Dir: s.dir, Store: st, Leader: m.session.Leader,
 		Logger: m.log,
 		Peer: func(id sheaf.NodeID) (wire.NodesClient, func(), error) {
 			return nil, nil, sheaf.NotFound.Errorf("node %s is simulated and keeps nothing", id)
 		},
 	}
-	return merging.Do(ctx)
+	return task.Do(ctx)
 }

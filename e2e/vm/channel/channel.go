@@ -43,15 +43,15 @@ func Serve(conn io.ReadWriter) error {
 		if err := json.Unmarshal(line, &c); err != nil {
 			return fmt.Errorf("read a command: %w", err)
 		}
-		if err := carryOut(c, in, conn); err != nil {
+		if err := execute(c, in, conn); err != nil {
 			return err
 		}
 	}
 }
 
-func carryOut(c Command, in io.Reader, conn io.Writer) error {
+func execute(c Command, in io.Reader, conn io.Writer) error {
 	input := io.LimitReader(in, c.Input)
-	out := &framed{conn: conn}
+	out := &frameWriter{conn: conn}
 	end := frame{Done: true}
 	cmd := exec.Command(c.Args[0], c.Args[1:]...)
 	cmd.Stdout, cmd.Stderr = out, out
@@ -76,13 +76,13 @@ func carryOut(c Command, in io.Reader, conn io.Writer) error {
 	return writeLine(conn, end)
 }
 
-// framed writes output as frames.
-type framed struct {
+// frameWriter writes output as frames.
+type frameWriter struct {
 	conn io.Writer
 	err  error
 }
 
-func (f *framed) Write(p []byte) (int, error) {
+func (f *frameWriter) Write(p []byte) (int, error) {
 	if f.err = writeLine(f.conn, frame{Output: len(p)}); f.err == nil {
 		_, f.err = f.conn.Write(p)
 	}
@@ -98,8 +98,8 @@ func writeLine(w io.Writer, v any) error {
 	return err
 }
 
-// Ask sends a command and copies its output to out. It returns the command's exit code.
-func Ask(conn io.Writer, answers *bufio.Reader, c Command, input io.Reader, out io.Writer) (int, error) {
+// Call sends a command and copies its output to out. It returns the command's exit code.
+func Call(conn io.Writer, replies *bufio.Reader, c Command, input io.Reader, out io.Writer) (int, error) {
 	if err := writeLine(conn, c); err != nil {
 		return 0, err
 	}
@@ -109,7 +109,7 @@ func Ask(conn io.Writer, answers *bufio.Reader, c Command, input io.Reader, out 
 		sent <- err
 	}()
 	for {
-		line, err := answers.ReadBytes('\n')
+		line, err := replies.ReadBytes('\n')
 		if err != nil {
 			return 0, err
 		}
@@ -117,7 +117,7 @@ func Ask(conn io.Writer, answers *bufio.Reader, c Command, input io.Reader, out 
 		if err := json.Unmarshal(line, &f); err != nil {
 			return 0, fmt.Errorf("answer of the guest %q: %w", line, err)
 		}
-		if _, err := io.CopyN(out, answers, int64(f.Output)); err != nil {
+		if _, err := io.CopyN(out, replies, int64(f.Output)); err != nil {
 			return 0, err
 		}
 		if !f.Done {

@@ -12,7 +12,7 @@ func TestCommands(t *testing.T) {
 	host, guest := net.Pipe()
 	served := make(chan error, 1)
 	go func() { served <- Serve(guest) }()
-	answers := bufio.NewReader(host)
+	replies := bufio.NewReader(host)
 	long := strings.Repeat("0123456789abcdef\n", 1<<16)
 	for _, c := range []struct {
 		name, input string
@@ -30,7 +30,7 @@ func TestCommands(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer
-			exit, err := Ask(host, answers, Command{Args: c.args, Input: int64(len(c.input))}, strings.NewReader(c.input), &out)
+			exit, err := Call(host, replies, Command{Args: c.args, Input: int64(len(c.input))}, strings.NewReader(c.input), &out)
 			if c.fails != "" {
 				if err == nil || !strings.Contains(err.Error(), c.fails) {
 					t.Fatalf("error %v, want one about %q", err, c.fails)

@@ -14,10 +14,10 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// witness gets the kernel's events for every opening and closing of some files, by any process, container or sandbox,
+// openWatcher gets the kernel's events for every opening and closing of some files, by any process, container or sandbox,
 // in order. It thereby sees the start and the end of tasks that hold a file open while they run. The kernel merges
 // unread events of the same process, but not those of different processes.
-type witness struct {
+type openWatcher struct {
 	t  *testing.T
 	fd int
 
@@ -27,8 +27,8 @@ type witness struct {
 	overlaps []string
 }
 
-// watch creates a witness of the files.
-func watch(t *testing.T, paths ...string) *witness {
+// watchOpens creates a witness of the files.
+func watchOpens(t *testing.T, paths ...string) *openWatcher {
 	t.Helper()
 	fd, err := unix.FanotifyInit(unix.FAN_CLASS_NOTIF|unix.FAN_CLOEXEC|unix.FAN_NONBLOCK, unix.O_RDONLY|unix.O_LARGEFILE|unix.O_CLOEXEC)
 	if err != nil {
@@ -39,7 +39,7 @@ func watch(t *testing.T, paths ...string) *witness {
 			t.Fatalf("watch %s: %v", path, err)
 		}
 	}
-	w := &witness{t: t, fd: fd, starts: map[string][]int32{}, holders: map[string][]int32{}}
+	w := &openWatcher{t: t, fd: fd, starts: map[string][]int32{}, holders: map[string][]int32{}}
 	events := os.NewFile(uintptr(fd), "fanotify")
 	done := make(chan struct{})
 	go func() {
@@ -59,7 +59,7 @@ func watch(t *testing.T, paths ...string) *witness {
 	return w
 }
 
-func (w *witness) read(b []byte) {
+func (w *openWatcher) read(b []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for len(b) >= int(unsafe.Sizeof(unix.FanotifyEventMetadata{})) {
@@ -75,11 +75,11 @@ func (w *witness) read(b []byte) {
 			w.overlaps = append(w.overlaps, err.Error())
 			continue
 		}
-		w.saw(filepath.Base(path), e.Mask, e.Pid)
+		w.record(filepath.Base(path), e.Mask, e.Pid)
 	}
 }
 
-func (w *witness) saw(name string, mask uint64, pid int32) {
+func (w *openWatcher) record(name string, mask uint64, pid int32) {
 	if mask&unix.FAN_OPEN != 0 {
 		if len(w.holders[name]) > 0 {
 			w.overlaps = append(w.overlaps, fmt.Sprintf("process %d began %s while %d ran", pid, name, w.holders[name]))
@@ -93,7 +93,7 @@ func (w *witness) saw(name string, mask uint64, pid int32) {
 }
 
 // running returns the files that are held open, with the process that opened each.
-func (w *witness) running() map[string]int32 {
+func (w *openWatcher) running() map[string]int32 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := map[string]int32{}
@@ -106,14 +106,14 @@ func (w *witness) running() map[string]int32 {
 }
 
 // started returns the processes that have opened each file so far.
-func (w *witness) started() map[string][]int32 {
+func (w *openWatcher) started() map[string][]int32 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return maps.Clone(w.starts)
 }
 
 // check fails the test if a file was opened while another process had it open.
-func (w *witness) check() {
+func (w *openWatcher) check() {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -122,11 +122,11 @@ func (w *witness) check() {
 	}
 }
 
-// TestWitness: opening a file that is already open is an overlap; opening it again later is not.
-func TestWitness(t *testing.T) {
+// TestOpenWatcher: opening a file that is already open is an overlap; opening it again later is not.
+func TestOpenWatcher(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	write(t, path, "")
-	w := watch(t, path)
+	w := watchOpens(t, path)
 	var files []*os.File
 	// The kernel merges unread events of the same process, so the test waits for each one.
 	step := func(open bool, opened, held int) {

@@ -24,25 +24,25 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// pieces are the parts of random names: everything that Linux allows, including characters that are special in shells,
+// nameFragments are the parts of random names: everything that Linux allows, including characters that are special in shells,
 // globs, URLs, templates and archives.
-var pieces = []string{
+var nameFragments = []string{
 	"a", "B", "7", " ", "  ", ".", "..x", "-", "_", "%", "%41", "%%", "#", "?", "*", "[a]", "{b,c}", "\\", "\\n", "'", `"`, "`", "$HOME",
 	"${x}", "&", ";", "|", "<", ">", "~", "!", "=", ":", ",", "+", "@",
 	"ä", "a\u0308", "한", "日本", "😀", "\u200b", "\u202e", "ſ", "\xff", "\xc3", "\n", "\t", "\x1b[31m", "\x7f", strings.Repeat("long", 40),
 }
 
-// tree writes files with random names, contents and directories below dir. It skips names that the source does not
+// writeRandomTree writes files with random names, contents and directories below dir. It skips names that the source does not
 // support.
-func tree(t *testing.T, r *rand.Rand, dir string, files int, legal func(name string) bool) {
+func writeRandomTree(t *testing.T, r *rand.Rand, dir string, files int, supported func(name string) bool) {
 	t.Helper()
 	name := func() string {
 		for {
 			s := ""
 			for range 1 + r.IntN(4) {
-				s += pieces[r.IntN(len(pieces))]
+				s += nameFragments[r.IntN(len(nameFragments))]
 			}
-			if len(s) <= 255 && s != "." && s != ".." && legal(s) {
+			if len(s) <= 255 && s != "." && s != ".." && supported(s) {
 				return s
 			}
 		}
@@ -74,8 +74,8 @@ func tree(t *testing.T, r *rand.Rand, dir string, files int, legal func(name str
 	}
 }
 
-// sums returns the digests of the files below a directory, in the format of sha256sum.
-func sums(t *testing.T, dir string) map[string]string {
+// sha256Tree returns the digests of the files below a directory, in the format of sha256sum.
+func sha256Tree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	find := exec.Command("sh", "-c", "find . -type f -print0 | xargs -0r sha256sum -z --")
 	find.Dir = dir
@@ -91,25 +91,25 @@ func sums(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// TestExact: any tree of files with any legal names, read from every source and by every driver, comes back with the
+// TestArbitraryFileNames: any tree of files with any legal names, read from every source and by every driver, comes back with the
 // digests that sha256sum prints. SHEAF_SEED selects other trees.
-func TestExact(t *testing.T) {
+func TestArbitraryFileNames(t *testing.T) {
 	const files = 40
-	digester := goBuild(t, "./testdata/digester")
+	digester := buildProgram(t, "./testdata/digester")
 	program := []byte(read(t, digester))
 	image := containerdtest.Image{Ref: "sheaf.test/digester:1", Files: map[string][]byte{"bin/digester": program},
 		Entrypoint: []string{"/bin/digester"}}
 	drivers := [][2]string{
 		{"exec", fmt.Sprintf("command = %q", digester)},
-		{"wasm", fmt.Sprintf("module = %q", goModule(t, "./testdata/digester"))},
+		{"wasm", fmt.Sprintf("module = %q", buildWasm(t, "./testdata/digester"))},
 		{"containerd", fmt.Sprintf("image = %q", "docker-archive:"+containerdtest.DockerArchive(t, image))},
 	}
-	copier := fmt.Sprintf("command = %q", goBuild(t, "./testdata/copier"))
+	copier := fmt.Sprintf("command = %q", buildProgram(t, "./testdata/copier"))
 	data, web := t.TempDir(), t.TempDir()
-	site, ca := website(t, web)
+	site, ca := startFlakyWebServer(t, web)
 	header := filepath.Join(t.TempDir(), "header")
 	write(t, header, "Authorization: Bearer t0ken\n")
-	service := startGateway(t, "data")
+	service := startS3Gateway(t, "data")
 	client := service.client(t)
 	pack := filepath.Join(data, "tree.car")
 	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, fmt.Sprintf(`  file_root %q {
@@ -121,7 +121,7 @@ func TestExact(t *testing.T) {
     private     = true
     ca_file     = %q
     header_file = %q
-  }`, data, blockGateway(t, pack), ca, header)+buckets(t, service.url.String()))
+  }`, data, startIPFSGateway(t, pack), ca, header)+s3Block(t, service.url.String()))
 
 	anyName := func(string) bool { return true }
 	text := utf8.ValidString
@@ -163,7 +163,7 @@ func TestExact(t *testing.T) {
 		{"list", text, func(t *testing.T, id, dir string) string {
 			var list strings.Builder
 			i := 0
-			for path := range sums(t, dir) {
+			for path := range sha256Tree(t, dir) {
 				i++
 				write(t, filepath.Join(web, fmt.Sprintf("%s-%d.dat", id, i)), read(t, dir, path))
 				fmt.Fprintf(&list, "%s-%d.dat %s\n", id, i, strings.ReplaceAll(url.PathEscape(path), "%2F", "/"))
@@ -172,7 +172,7 @@ func TestExact(t *testing.T) {
 			return site + "/" + id + ".list#list"
 		}},
 		{"bucket", printable, func(t *testing.T, id, dir string) string {
-			for path := range sums(t, dir) {
+			for path := range sha256Tree(t, dir) {
 				if _, err := client.FPutObject(t.Context(), "data", id+"/"+path, filepath.Join(dir, path),
 					minio.PutObjectOptions{}); err != nil {
 					t.Fatalf("%q: %v", path, err)
@@ -197,10 +197,10 @@ func TestExact(t *testing.T) {
 				}
 				seed++
 				r := rand.New(rand.NewPCG(seed, 0))
-				tree(t, r, dir, files, func(name string) bool {
+				writeRandomTree(t, r, dir, files, func(name string) bool {
 					return source.legal(name) && (d[0] != "wasm" || text(name)) // WASI names are UTF-8
 				})
-				want := sums(t, dir)
+				want := sha256Tree(t, dir)
 				from := source.offer(t, id, dir)
 				run := a.Run("job", "run", "-id", id, "-o", out, jobspec(t, exactJob(id, from, d[0], d[1], 1+r.IntN(20))))
 				if run.Code != 0 {
@@ -236,11 +236,11 @@ job %q {
   retry {
     attempts = 1
   }
-}`, name, hclText(source), batch, driver, config)
+}`, name, hclString(source), batch, driver, config)
 }
 
-// hclText returns a string as an HCL literal.
-func hclText(s string) string {
+// hclString returns a string as an HCL literal.
+func hclString(s string) string {
 	return strings.NewReplacer("${", "$${", "%{", "%%{").Replace(fmt.Sprintf("%q", s))
 }
 

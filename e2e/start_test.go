@@ -19,8 +19,8 @@ func startPair(t *testing.T, allowed string) (server, client *harness.Agent) {
 	return server, startClient(t, server, "worker", `drivers = ["exec", "wasm"]`, fmt.Sprintf("file_root %q {\n shared = true\n}", allowed))
 }
 
-// listing is a job that prints the names of the files below a directory.
-func listing(name, dir string) string {
+// listingJob is a job that prints the names of the files below a directory.
+func listingJob(name, dir string) string {
 	return fmt.Sprintf(`
 job %q {
   input "in" {
@@ -53,10 +53,10 @@ func TestServerAndClient(t *testing.T) {
 	write(t, filepath.Join(forbidden, "secret"), "secret\n")
 	server, client := startPair(t, allowed)
 
-	for _, asked := range []*harness.Agent{client, server} {
+	for _, agent := range []*harness.Agent{client, server} {
 		harness.WaitFor(t, "both are members", func() bool { // on an overloaded machine, gossip may lose a member for a while
 			var members []api.Member
-			asked.RunJSON(&members, "server", "members", "-json")
+			agent.RunJSON(&members, "server", "members", "-json")
 			roles := map[string]string{}
 			for _, m := range members {
 				roles[m.Name] = fmt.Sprint(m.Role, ", leads ", m.Leader)
@@ -65,10 +65,10 @@ func TestServerAndClient(t *testing.T) {
 		})
 	}
 
-	for _, asked := range []*harness.Agent{client, server} {
-		run := "asked-" + asked.Name
+	for _, agent := range []*harness.Agent{client, server} {
+		run := "asked-" + agent.Name
 		out := filepath.Join(t.TempDir(), "result")
-		asked.MustRun("job", "run", "-id", run, "-o", out, jobspec(t, listing("list", allowed)))
+		agent.MustRun("job", "run", "-id", run, "-o", out, jobspec(t, listingJob("list", allowed)))
 		if got := read(t, out, "stdout"); got != "a\nb\nc\n" {
 			t.Errorf("stdout is %q", got)
 		}
@@ -95,8 +95,8 @@ func TestServerAndClient(t *testing.T) {
 		allowed + "/link": "link",
 	} {
 		for name, r := range map[string]harness.Result{
-			"preview": client.Run("input", "preview", "-json", jobspec(t, listing("denied", dir))),
-			"plan":    client.Run("job", "plan", jobspec(t, listing("denied", dir))),
+			"preview": client.Run("input", "preview", "-json", jobspec(t, listingJob("denied", dir))),
+			"plan":    client.Run("job", "plan", jobspec(t, listingJob("denied", dir))),
 		} {
 			if r.Code != 2 || strings.Contains(r.Stdout+r.Stderr, "secret") || !strings.Contains(r.Stderr, want) {
 				t.Errorf("%s of %s: exit %d, want 2 and %q\n%s%s", name, dir, r.Code, want, r.Stdout, r.Stderr)
@@ -111,10 +111,11 @@ func TestServerKilled(t *testing.T) {
 	held := filepath.Join(in, "held")
 	write(t, held, "")
 	server, client := startPair(t, in)
-	w := watch(t, held)
+	w := watchOpens(t, held)
 	gate := filepath.Join(in, "gate")
 	client.MustRun("job", "run", "-detach", "-id", "orphan",
-		jobspec(t, shell("orphan", 3, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; `+waiting(gate)+`; fi; echo done`, "")))
+		jobspec(t,
+			shellJob("orphan", 3, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; `+waitForFile(gate)+`; fi; echo done`, "")))
 	server.WaitRun("orphan", "two are committed and one runs", func(s sheaf.RunSummary) bool {
 		return s.Partitions.Succeeded == 2 && len(w.running()) == 1
 	})
@@ -136,7 +137,7 @@ func TestServerKilled(t *testing.T) {
 
 // TestConfiguration: mistakes in a configuration are reported with their position, and the agent does not start.
 func TestConfiguration(t *testing.T) {
-	for what, c := range map[string]struct{ config, want string }{
+	for name, c := range map[string]struct{ config, want string }{
 		"no role":          {``, "no role"},
 		"unknown argument": {"colour = \"red\"\n", "colour"},
 		"open to others":   {"bind = \"0.0.0.0\"\nserver {\n enabled = true\n }\n", "insecure"},
@@ -144,7 +145,7 @@ func TestConfiguration(t *testing.T) {
 		"relative root":    {"client {\n enabled = true\n file_root \"data\" {\n }\n }\n", "absolute"},
 	} {
 		if r := startRejected(t, harness.Config{Body: c.config}); r.Code == 0 || r.Code == 124 || !strings.Contains(r.Stderr, c.want) {
-			t.Errorf("%s: exit %d\n%s", what, r.Code, r.Stderr)
+			t.Errorf("%s: exit %d\n%s", name, r.Code, r.Stderr)
 		}
 	}
 	if r := harness.Run("start", "-server"); r.Code != 2 || !strings.Contains(r.Stderr, "data_dir") {

@@ -27,8 +27,8 @@ func TestReattach(t *testing.T) {
 	archive := containerdtest.DockerArchive(t, containerdtest.Image{
 		Ref: "sheaf.test/waiter:1", Files: map[string][]byte{"bin/waiter": program}, Entrypoint: []string{"/bin/waiter"},
 	})
-	each := harness.Scale(slots, 2*slots)
-	total := each * len(c.Clients)
+	perClient := harness.Scale(slots, 2*slots)
+	total := perClient * len(c.Clients)
 	in := filepath.Join(c.Shared, "gate")
 	if err := os.Mkdir(in, 0o755); err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestReattach(t *testing.T) {
   output "out" {
     path = "/out"
   }
-}`, total, in, archive, c.Config.Network.Name, slots*taskCPU/each))
+}`, total, in, archive, c.Config.Network.Name, slots*taskCPU/perClient))
 	var before map[string]container
 	harness.WaitFor(t, "all containers run", func() bool {
 		before = c.containers(t)
@@ -69,21 +69,21 @@ func TestReattach(t *testing.T) {
 	})
 	victim, held := c.Clients[0], 0
 	// A restarted agent does not know containers that started after its last checkpoint.
-	harness.WaitFor(t, "the checkpoint has them", func() bool { return len(victim.Checkpoint()) == each })
+	harness.WaitFor(t, "the checkpoint has them", func() bool { return len(victim.Checkpoint()) == perClient })
 	for _, x := range before {
 		if x.node == victim.Name {
 			held++
 		}
 	}
-	if held != each {
-		t.Fatalf("%d containers run on %s, want %d", held, victim.Name, each)
+	if held != perClient {
+		t.Fatalf("%d containers run on %s, want %d", held, victim.Name, perClient)
 	}
 	victim.Kill()
 	victim.Start()
 	c.WaitNodes()
-	for partition, was := range before {
-		if is := c.containers(t)[partition]; is != was {
-			t.Errorf("the container of partition %s was %+v and is %+v", partition, was, is)
+	for partition, previous := range before {
+		if current := c.containers(t)[partition]; current != previous {
+			t.Errorf("the container of partition %s was %+v and is %+v", partition, previous, current)
 		}
 	}
 	harness.WriteFile(t, filepath.Join(in, "gate"), "")
@@ -117,8 +117,8 @@ func (c *cluster) containers(t *testing.T) map[string]container {
 		t.Fatal(err)
 	}
 	for _, path := range paths {
-		text, err := os.ReadFile(path)
-		if err != nil || !bytes.Contains(text, []byte("CLUSTER="+c.Config.Network.Name+"\x00")) {
+		environ, err := os.ReadFile(path)
+		if err != nil || !bytes.Contains(environ, []byte("CLUSTER="+c.Config.Network.Name+"\x00")) {
 			continue
 		}
 		command, _ := os.ReadFile(filepath.Join(filepath.Dir(path), "cmdline"))
@@ -128,7 +128,7 @@ func (c *cluster) containers(t *testing.T) map[string]container {
 			continue
 		}
 		env := map[string]string{}
-		for _, line := range bytes.Split(text, []byte{0}) {
+		for _, line := range bytes.Split(environ, []byte{0}) {
 			name, value, _ := bytes.Cut(line, []byte("="))
 			env[string(name)] = string(value)
 		}

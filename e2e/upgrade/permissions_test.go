@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// newMember creates a token that may use jobs and nothing else.
-func (c *cluster) newMember() string {
+// createMemberToken creates a token that may use jobs and nothing else.
+func (c *cluster) createMemberToken() string {
 	c.T.Helper()
 	harness.Query(c.Cluster, "write a policy", func(ctx context.Context, a *harness.Agent) (any, error) {
 		return nil, a.API.PutPolicy(ctx, "member", api.PolicyRequest{Rules: `namespace "default" { policy = "write" }`})
@@ -19,26 +19,26 @@ func (c *cluster) newMember() string {
 	}).Secret
 }
 
-// mayOnlyUseJobs checks the rights of a member's token at each agent.
-func (c *cluster) mayOnlyUseJobs(token string) {
+// checkMemberPermissions checks the rights of a member's token at each agent.
+func (c *cluster) checkMemberPermissions(token string) {
 	c.T.Helper()
 	for _, a := range c.All() {
 		if !a.Running() {
 			continue
 		}
-		as := a.NewClient(api.Config{Token: token})
+		client := a.NewClient(api.Config{Token: token})
 		if runs, err := harness.Probe(func(ctx context.Context) ([]sheaf.RunStub, error) {
-			runs, _, err := as.Runs(ctx, api.Read{})
+			runs, _, err := client.Runs(ctx, api.Read{})
 			return runs, err
 		}); err != nil || len(runs) == 0 {
 			c.T.Errorf("%s shows a member %d runs: %v", a.Name, len(runs), err)
 		}
 		if _, err := harness.Probe(func(ctx context.Context) ([]sheaf.Token, error) {
-			tokens, _, err := as.Tokens(ctx, api.Read{})
+			tokens, _, err := client.Tokens(ctx, api.Read{})
 			return tokens, err
 		}); sheaf.ClassOf(err) != sheaf.Denied {
 			c.T.Errorf("%s shows a member the tokens: %v", a.Name, err)
 		}
-		as.Close()
+		client.Close()
 	}
 }

@@ -10,20 +10,20 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// withoutAuthority: while the authoritative region is cut off, all policies and global tokens go on working in the
+// authoritativeRegionCutOff: while the authoritative region is cut off, all policies and global tokens go on working in the
 // others, also between them. Nobody can change them, and local tokens can still be made.
 //
 // The region is the home of a run, too. The others finish what they have of it, and keep it until the home answers.
-func withoutAuthority(f *federation, t *testing.T) {
-	reader, _ := f.tokenFor(t, "reads-jobs", `namespace "default" {
+func authoritativeRegionCutOff(f *federation, t *testing.T) {
+	reader, _ := f.createToken(t, "reads-jobs", `namespace "default" {
   policy = "read"
 }`)
-	l := f.newLedger(t, "home-away", f.us, share(), sheaf.UnreachableWait)
-	l.midway()
-	f.us.cut(inward, outward)
+	l := f.newLedger(t, "home-away", f.us, partitionsPerRegion(), sheaf.UnreachableWait)
+	l.waitMidway()
+	f.us.cut(inbound, outbound)
 	cut := time.Now()
 	l.release()
-	f.unreachable(t, f.us, cut)
+	f.checkUnreachable(t, f.us, cut)
 	for _, pair := range [][2]*region{{f.eu, f.ap}, {f.ap, f.eu}} {
 		from, to := pair[0], pair[1]
 		for _, region := range []string{"", to.name} {
@@ -39,16 +39,16 @@ func withoutAuthority(f *federation, t *testing.T) {
 			}); sheaf.ClassOf(err) != sheaf.Denied && sheaf.ClassOf(err) != sheaf.NotFound {
 				t.Errorf("from %s, a global token that may only read stops a run in region %q: %v", from.name, region, err)
 			}
-			if _, err := harness.Call(connect(from.Clients[0], region, f.root).ACLAuthority); err != nil {
+			if _, err := harness.Call(connect(from.Clients[0], region, f.rootToken).ACLAuthority); err != nil {
 				t.Errorf("from %s, the global management token fails in region %q: %v", from.name, region, err)
 			}
 		}
-		began := time.Now()
+		start := time.Now()
 		ctx, stop := context.WithTimeout(context.Background(), harness.Timeout)
 		defer stop()
-		err := connect(from.Clients[0], "", f.root).PutPolicy(ctx, "new", api.PolicyRequest{Rules: "node {\n  policy = \"read\"\n}"})
-		if took := time.Since(began); sheaf.ClassOf(err) != sheaf.Unavailable || took > noticed {
-			t.Errorf("a policy written in %s without the authoritative region is answered after %s: %v", from.name, took, err)
+		err := connect(from.Clients[0], "", f.rootToken).PutPolicy(ctx, "new", api.PolicyRequest{Rules: "node {\n  policy = \"read\"\n}"})
+		if elapsed := time.Since(start); sheaf.ClassOf(err) != sheaf.Unavailable || elapsed > detectionLimit {
+			t.Errorf("a policy written in %s without the authoritative region is answered after %s: %v", from.name, elapsed, err)
 		}
 		if _, err := from.Clients[0].API.CreateToken(ctx,
 			api.TokenRequest{Name: "local", Type: sheaf.TokenManagement}); err != nil {
@@ -58,23 +58,23 @@ func withoutAuthority(f *federation, t *testing.T) {
 	if f.us.network.Dropped() == 0 {
 		t.Error("no packet was dropped: the fault did not happen")
 	}
-	time.Sleep(away() - time.Since(cut))
+	time.Sleep(outageDuration() - time.Since(cut))
 	f.us.heal()
-	l.once(f.eu)
+	l.checkExactlyOnce(f.eu)
 }
 
-// tokenFor creates a global token with a policy of its own, and returns its secret and accessor.
-func (f *federation) tokenFor(t *testing.T, name, rules string) (secret, accessor string) {
+// createToken creates a global token with a policy of its own, and returns its secret and accessor.
+func (f *federation) createToken(t *testing.T, name, rules string) (secret, accessor string) {
 	t.Helper()
-	c := connect(f.us.Leader(), "", f.root)
-	made, err := harness.Call(func(ctx context.Context) (api.NewToken, error) {
+	c := connect(f.us.Leader(), "", f.rootToken)
+	created, err := harness.Call(func(ctx context.Context) (api.NewToken, error) {
 		if err := c.PutPolicy(ctx, name, api.PolicyRequest{Rules: rules}); err != nil {
 			return api.NewToken{}, err
 		}
 		return c.CreateToken(ctx, api.TokenRequest{Name: name, Type: sheaf.TokenClient, Policies: []string{name}, Global: true})
 	})
-	if err != nil || len(made.Missing) > 0 {
-		t.Fatalf("create global token %s: %v, not known in %v", name, err, made.Missing)
+	if err != nil || len(created.Missing) > 0 {
+		t.Fatalf("create global token %s: %v, not known in %v", name, err, created.Missing)
 	}
-	return made.Secret, made.Accessor
+	return created.Secret, created.Accessor
 }

@@ -22,26 +22,26 @@ const (
 	// columnBytes is the maximum memory per partition on a server, everything included.
 	columnBytes = 96
 
-	memoryEvery = 50 * time.Millisecond
-	settle      = 3 * time.Second // time after the start before the initial memory is measured
+	sampleInterval = 50 * time.Millisecond
+	settleTime     = 3 * time.Second // time after the start before the initial memory is measured
 )
 
 // million runs a million partitions that do nothing, on a server and a client as separate processes, and tracks the
 // memory of each.
 func (b *bench) million(ctx context.Context) error {
-	runs := make([]*follower, max(1, b.scaled(millionRuns)))
+	runs := make([]*memorySampler, max(1, b.scaled(millionRuns)))
 	for i := range runs {
 		var err error
 		if runs[i], err = b.millionOnce(ctx); err != nil {
 			return err
 		}
 	}
-	slices.SortFunc(runs, func(x, y *follower) int { return cmp.Compare(x.clientGrowth(), y.clientGrowth()) })
-	b.report(runs)
+	slices.SortFunc(runs, func(x, y *memorySampler) int { return cmp.Compare(x.clientGrowth(), y.clientGrowth()) })
+	b.addMemoryFigures(runs)
 	return nil
 }
 
-func (b *bench) millionOnce(ctx context.Context) (*follower, error) {
+func (b *bench) millionOnce(ctx context.Context) (*memorySampler, error) {
 	server, client, err := b.startPair(ctx, "", millionSlots, "")
 	if err != nil {
 		return nil, err
@@ -49,48 +49,48 @@ func (b *bench) millionOnce(ctx context.Context) (*follower, error) {
 	defer server.stop()
 	defer client.stop()
 	n := b.scaled(millionPartitions)
-	job, err := server.job(ctx, "mock", n, "")
+	job, err := server.parseNoopJob(ctx, "mock", n, "")
 	if err != nil {
 		return nil, err
 	}
-	if err := wait.Sleep(ctx, settle); err != nil {
+	if err := wait.Sleep(ctx, settleTime); err != nil {
 		return nil, err
 	}
-	base, err := anonymous(server.PID())
+	base, err := anonymousPSS(server.PID())
 	if err != nil {
 		return nil, err
 	}
-	f := &follower{n: n, server: server.PID(), client: client.PID(), base: base}
-	if f.took, err = server.runJob(ctx, job, watchPause, f.look); err != nil {
+	f := &memorySampler{n: n, server: server.PID(), client: client.PID(), base: base}
+	if f.elapsed, err = server.runJob(ctx, job, watchInterval, f.observe); err != nil {
 		return nil, err
 	}
 	return f, f.err
 }
 
-// follower samples the memory of server and client during a run.
-type follower struct {
+// memorySampler samples the memory of server and client during a run.
+type memorySampler struct {
 	n                 int
 	server, client    int // processes
 	last              time.Time
-	took              time.Duration
+	elapsed           time.Duration
 	base, peak, atEnd int64 // of the server, in bytes
 	clients           []sample
 	clientPeak        int64
 	err               error
 }
 
-func (f *follower) look(s sheaf.RunSummary) {
+func (f *memorySampler) observe(s sheaf.RunSummary) {
 	over := s.Status.Terminal()
-	if f.err != nil || !over && time.Since(f.last) < memoryEvery {
+	if f.err != nil || !over && time.Since(f.last) < sampleInterval {
 		return
 	}
 	f.last = time.Now()
-	server, err := anonymous(f.server)
+	server, err := anonymousPSS(f.server)
 	if err != nil {
 		f.err = err
 		return
 	}
-	client, err := anonymous(f.client)
+	client, err := anonymousPSS(f.client)
 	if err != nil {
 		f.err = err
 		return
@@ -101,39 +101,40 @@ func (f *follower) look(s sheaf.RunSummary) {
 }
 
 // clientGrowth is in percent.
-func (f *follower) clientGrowth() float64 {
+func (f *memorySampler) clientGrowth() float64 {
 	begin, end, _ := growth(f.clients, 0.5)
 	return 100 * (end - begin) / begin
 }
 
-// report adds the figures of the middle one of runs, which are sorted by the client's growth.
-func (b *bench) report(runs []*follower) {
+// addMemoryFigures adds the figures of the middle one of runs, which are sorted by the client's growth.
+func (b *bench) addMemoryFigures(runs []*memorySampler) {
 	f := runs[len(runs)/2]
-	base, took := f.base, f.took
+	base, elapsed := f.base, f.elapsed
 	n := float64(f.n)
 	b.add(Figure{
-		What: "mock partitions of one run, server and client apart", Value: n / took.Seconds(), Unit: "/s",
-		Detail: fmt.Sprintf("%s in %.1f s", amount(n, "partitions"), took.Seconds()),
+		Name: "mock partitions of one run, server and client apart", Value: n / elapsed.Seconds(), Unit: "/s",
+		Detail: fmt.Sprintf("%s in %.1f s", formatAmount(n, "partitions"), elapsed.Seconds()),
 	})
 	b.add(Figure{
-		Key: "P14.server", What: "the server's memory, growth to its peak", Value: megabytes(f.peak - base), Unit: "MB",
+		Key: "P14.server", Name: "the server's memory, growth to its peak", Value: megabytes(f.peak - base), Unit: "MB",
 		Target: serverGrowthTarget, AtMost: true,
-		Limit: n * columnBytes / (1 << 20), LimitWhat: fmt.Sprintf("%d bytes a partition", columnBytes),
+		Limit: n * columnBytes / (1 << 20), LimitName: fmt.Sprintf("%d bytes a partition", columnBytes),
 		Detail: fmt.Sprintf("from %s to %s, %s at the end",
-			amount(megabytes(base), "MB"), amount(megabytes(f.peak), "MB"), amount(megabytes(f.atEnd), "MB")),
+			formatAmount(megabytes(base), "MB"), formatAmount(megabytes(f.peak), "MB"), formatAmount(megabytes(f.atEnd), "MB")),
 	})
 	begin, end, ok := growth(f.clients, 0.5)
 	if !ok {
-		b.note("the run was too short to tell how the client's memory grows")
+		b.logf("the run was too short to tell how the client's memory grows")
 		return
 	}
 	b.add(Figure{
-		Key: "P14", What: "the client's memory, growth over the last half", Value: f.clientGrowth(), Unit: "%",
+		Key: "P14", Name: "the client's memory, growth over the last half", Value: f.clientGrowth(), Unit: "%",
 		Target: clientGrowthTarget, AtMost: true,
 		Detail: fmt.Sprintf(
 			"median of %d, from %.1f to %.1f %%; with its drivers, its floor from %s to %s by a line, at most %s, %d samples",
 			len(runs), runs[0].clientGrowth(), runs[len(runs)-1].clientGrowth(),
-			amount(begin/(1<<20), "MB"), amount(end/(1<<20), "MB"), amount(megabytes(f.clientPeak), "MB"), len(f.clients)),
+			formatAmount(begin/(1<<20), "MB"), formatAmount(end/(1<<20), "MB"), formatAmount(megabytes(f.clientPeak), "MB"),
+			len(f.clients)),
 	})
 }
 

@@ -14,7 +14,7 @@ func TestBackup(t *testing.T) {
 	f := startFleet(t, 2)
 	const n, slow = 12, 5
 	f.server.MustRun("job", "run", "-q", "-id", "r",
-		jobspec(t, shell("tail", n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = %d ] && [ $SHEAF_ATTEMPT = 1 ]; then sleep 1000; fi
+		jobspec(t, shellJob("tail", n, fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = %d ] && [ $SHEAF_ATTEMPT = 1 ]; then sleep 1000; fi
 echo "said by $SHEAF_PARTITION_INDEX"
 echo "attempt $SHEAF_ATTEMPT" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, slow), `
   backups = true
@@ -24,7 +24,7 @@ echo "attempt $SHEAF_ATTEMPT" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, slow)
 `)))
 	out := filepath.Join(t.TempDir(), "result")
 	f.server.MustRun("job", "results", "-o", out, "r")
-	said := ""
+	output := ""
 	for _, p := range f.server.Partitions("r") {
 		// On an overloaded machine, other partitions may hang long enough, too.
 		if p.State != sheaf.PartitionSucceeded || p.Index == slow && p.Attempt == 1 || p.Failures != 0 || p.Losses != 0 {
@@ -33,9 +33,9 @@ echo "attempt $SHEAF_ATTEMPT" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, slow)
 		if got, want := read(t, out, "outputs", "out", strconv.Itoa(p.Index)), fmt.Sprintf("attempt %d\n", p.Attempt); got != want {
 			t.Errorf("partition %d was committed by attempt %d, and what is kept was written by %q", p.Index, p.Attempt, got)
 		}
-		said += fmt.Sprintf("said by %d\n", p.Index)
+		output += fmt.Sprintf("said by %d\n", p.Index)
 	}
-	if got := read(t, out, "stdout"); got != said {
+	if got := read(t, out, "stdout"); got != output {
 		t.Errorf("stdout is %q", got)
 	}
 }

@@ -22,21 +22,21 @@ func TestLostNodes(t *testing.T) {
 		{"a killed client's partitions run elsewhere", false, harness.Scale(1, 20), 15 * time.Second},
 		{"the same with the leader killed", true, harness.Scale(1, 20), 30 * time.Second},
 	} {
-		var took []time.Duration
+		var samples []time.Duration
 		for i := range f.rounds {
 			l := newLedger(c, t, fmt.Sprintf("lost-%v-%d", f.leaderToo, i), 120, time.Second)
-			took = append(took, c.lose(l, l.busiest(), f.leaderToo))
+			samples = append(samples, c.killClient(l, l.busiestClient(), f.leaderToo))
 			c.Recover()
 			l.check()
 			c.compareStates()
 		}
-		measured(t, figure{f.what, took, "worst", f.promised})
+		recordFigure(t, figure{f.what, samples, "worst", f.promised})
 	}
 }
 
-// lose kills a client while it runs partitions of the run, and optionally the leader as well. It returns the time until
+// killClient kills a client while it runs partitions of the run, and optionally the leader as well. It returns the time until
 // other clients have started all of the client's work.
-func (c *cluster) lose(l *ledger, victim *harness.Agent, leaderToo bool) time.Duration {
+func (c *cluster) killClient(l *ledger, victim *harness.Agent, leaderToo bool) time.Duration {
 	l.t.Helper()
 	var held map[int]uint32
 	leader := c.Leader()
@@ -46,27 +46,27 @@ func (c *cluster) lose(l *ledger, victim *harness.Agent, leaderToo bool) time.Du
 	}
 	victim.Crash()
 	l.release()
-	held = holding(l.heard(), victim.Name)
+	held = runningOn(l.events(), victim.Name)
 	if len(held) == 0 {
 		l.t.Fatalf("%s had just ended all that it ran: the fault did not hit", victim.Name)
 	}
 	var last time.Time
 	harness.WaitFor(l.t, "others have begun what the killed client held", func() bool {
-		begun := map[int]time.Time{}
-		for _, t := range l.heard() {
-			if attempt, was := held[t.partition]; was && !t.ended && t.node != victim.Name && t.attempt > attempt &&
-				begun[t.partition].IsZero() {
-				begun[t.partition] = t.at
+		started := map[int]time.Time{}
+		for _, t := range l.events() {
+			if attempt, previous := held[t.partition]; previous && !t.ended && t.node != victim.Name && t.attempt > attempt &&
+				started[t.partition].IsZero() {
+				started[t.partition] = t.time
 			}
 		}
-		for _, at := range begun {
-			if at.After(last) {
-				last = at
+		for _, when := range started {
+			if when.After(last) {
+				last = when
 			}
 		}
 		// Partitions that ended just before the client was killed may have been committed.
 		for p := range held {
-			if !begun[p].IsZero() {
+			if !started[p].IsZero() {
 				continue
 			}
 			if got := c.Partition(l.run, p); got.State != sheaf.PartitionSucceeded || got.Attempt != held[p] {

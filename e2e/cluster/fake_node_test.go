@@ -15,9 +15,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// puppet is a node that speaks the clients' protocol with its own certificate but runs nothing. The test decides what
+// fakeNode is a node that speaks the clients' protocol with its own certificate but runs nothing. The test decides what
 // it reports, and how often.
-type puppet struct {
+type fakeNode struct {
 	c      *cluster
 	name   string
 	dialer wire.Dialer
@@ -38,20 +38,20 @@ type execution struct {
 	generation, partition, attempt uint32
 }
 
-// newPuppet creates a puppet with a certificate.
-func newPuppet(c *cluster, name string) *puppet {
+// newFakeNode creates a puppet with a certificate.
+func newFakeNode(c *cluster, name string) *fakeNode {
 	c.T.Helper()
 	cert, key := c.Config.Keys.Issue("client", name, c.Config.Network.Host.String())
 	keys, err := pki.LoadKeys(pki.Files{CA: c.Config.Keys.CACert, Cert: cert, Key: key})
 	if err != nil {
 		c.T.Fatal(err)
 	}
-	return &puppet{c: c, name: name, dialer: wire.Dialer{Keys: keys}, reported: map[execution][]sheaf.Outcome{},
+	return &fakeNode{c: c, name: name, dialer: wire.Dialer{Keys: keys}, reported: map[execution][]sheaf.Outcome{},
 		verdicts: map[execution][]wire.Verdict{}}
 }
 
 // start opens sessions one after another, and repeats all earlier reports in each.
-func (p *puppet) start() {
+func (p *fakeNode) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	p.stop = func() {
@@ -69,7 +69,7 @@ func (p *puppet) start() {
 }
 
 // session runs one stream to a server, until it ends.
-func (p *puppet) session(ctx context.Context, server *harness.Agent) error {
+func (p *fakeNode) session(ctx context.Context, server *harness.Agent) error {
 	conn, err := p.dialer.Server(server.RPCAddress())
 	if err != nil {
 		return err
@@ -102,13 +102,13 @@ func (p *puppet) session(ctx context.Context, server *harness.Agent) error {
 	defer stop()
 	sender.Go(func() { p.send(ctx, st, out) })
 	hello := &wire.Hello{Node: p.name, Session: registered.Session, BootId: p.name}
-	again := p.again()
-	for x := range again {
-		hello.Finished = append(hello.Finished, x.named())
+	repeat := p.beginSession()
+	for x := range repeat {
+		hello.Finished = append(hello.Finished, x.toWire())
 	}
 	out <- &wire.FromClient{Body: &wire.FromClient_Hello{Hello: hello}}
-	for x, outcomes := range again {
-		p.tell(out, x, registered.Session, outcomes)
+	for x, outcomes := range repeat {
+		p.report(out, x, registered.Session, outcomes)
 	}
 	for {
 		m, err := st.Recv()
@@ -120,29 +120,29 @@ func (p *puppet) session(ctx context.Context, server *harness.Agent) error {
 			for i, first := range b.Assign.First {
 				for n := range b.Assign.Count[i] {
 					x := execution{b.Assign.Run, b.Assign.Generation, first + n, b.Assign.Attempt[i]}
-					p.tell(out, x, registered.Session, p.decide(x))
+					p.report(out, x, registered.Session, p.outcomesFor(x))
 				}
 			}
 		case *wire.FromServer_Answers:
-			p.note(b.Answers)
+			p.recordVerdicts(b.Answers)
 		}
 	}
 }
 
 // send sends the messages from out, and renews the lease.
-func (p *puppet) send(ctx context.Context, st wire.Servers_SessionClient, out <-chan *wire.FromClient) {
-	pulse := time.NewTicker(time.Second)
-	defer pulse.Stop()
-	greeted := false
+func (p *fakeNode) send(ctx context.Context, st wire.Servers_SessionClient, out <-chan *wire.FromClient) {
+	heartbeat := time.NewTicker(time.Second)
+	defer heartbeat.Stop()
+	sentHello := false
 	for {
 		m := &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{}}}
 		select {
 		case <-ctx.Done():
 			return
 		case m = <-out:
-			greeted = true
-		case <-pulse.C:
-			if !greeted {
+			sentHello = true
+		case <-heartbeat.C:
+			if !sentHello {
 				continue
 			}
 		}
@@ -152,8 +152,8 @@ func (p *puppet) send(ctx context.Context, st wire.Servers_SessionClient, out <-
 	}
 }
 
-// decide asks react what to report of an execution, and remembers it.
-func (p *puppet) decide(x execution) []sheaf.Outcome {
+// outcomesFor asks react what to report of an execution, and remembers it.
+func (p *fakeNode) outcomesFor(x execution) []sheaf.Outcome {
 	outcomes := p.react(x)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,8 +161,8 @@ func (p *puppet) decide(x execution) []sheaf.Outcome {
 	return outcomes
 }
 
-// again returns the reports of earlier sessions, and starts a new session.
-func (p *puppet) again() map[execution][]sheaf.Outcome {
+// beginSession returns the reports of earlier sessions, and starts a new session.
+func (p *fakeNode) beginSession() map[execution][]sheaf.Outcome {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sessions++
@@ -175,19 +175,19 @@ func (p *puppet) again() map[execution][]sheaf.Outcome {
 	return all
 }
 
-// change replaces the reports about assigned executions, starting with the next session.
-func (p *puppet) change(outcomes ...sheaf.Outcome) (of []execution) {
+// setOutcomes replaces the reports about assigned executions, starting with the next session.
+func (p *fakeNode) setOutcomes(outcomes ...sheaf.Outcome) (list []execution) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for x := range p.reported {
 		p.reported[x] = outcomes
-		of = append(of, x)
+		list = append(list, x)
 	}
-	return of
+	return list
 }
 
-// note records the servers' verdicts.
-func (p *puppet) note(a *wire.Answers) {
+// recordVerdicts records the servers' verdicts.
+func (p *fakeNode) recordVerdicts(a *wire.Answers) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, v := range a.Verdict {
@@ -197,7 +197,7 @@ func (p *puppet) note(a *wire.Answers) {
 }
 
 // verdict returns the last verdict on an execution, and how often each verdict was given.
-func (p *puppet) verdict(x execution) (last wire.Verdict, counts map[wire.Verdict]int) {
+func (p *fakeNode) verdict(x execution) (last wire.Verdict, counts map[wire.Verdict]int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	counts = map[wire.Verdict]int{}
@@ -209,11 +209,11 @@ func (p *puppet) verdict(x execution) (last wire.Verdict, counts map[wire.Verdic
 }
 
 // replays returns how often the servers have answered that an execution is already committed.
-func (p *puppet) replays() (n int) {
+func (p *fakeNode) replays() (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, of := range p.verdicts {
-		for _, v := range of {
+	for _, list := range p.verdicts {
+		for _, v := range list {
 			if v == wire.Verdict_VERDICT_ALREADY {
 				n++
 			}
@@ -222,27 +222,27 @@ func (p *puppet) replays() (n int) {
 	return n
 }
 
-// held returns how many executions have been assigned to it so far.
-func (p *puppet) held() int {
+// assignedCount returns how many executions have been assigned to it so far.
+func (p *fakeNode) assignedCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.reported)
 }
 
-// begun returns how many sessions it has opened so far.
-func (p *puppet) begun() int {
+// sessionCount returns how many sessions it has opened so far.
+func (p *fakeNode) sessionCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.sessions
 }
 
-func (x execution) named() *wire.Executions {
+func (x execution) toWire() *wire.Executions {
 	return &wire.Executions{Run: x.run, Generation: x.generation, First: []uint32{x.partition}, Count: []uint32{1},
 		Attempt: []uint32{x.attempt}}
 }
 
-// tell reports that an execution runs and how it ended, in the order of outcomes.
-func (p *puppet) tell(out chan<- *wire.FromClient, x execution, session uint64, outcomes []sheaf.Outcome) {
+// report reports that an execution runs and how it ended, in the order of outcomes.
+func (p *fakeNode) report(out chan<- *wire.FromClient, x execution, session uint64, outcomes []sheaf.Outcome) {
 	for _, o := range outcomes {
 		r := &wire.Results{
 			Run: x.run, Generation: x.generation, Node: p.name, Session: session,
@@ -255,16 +255,16 @@ func (p *puppet) tell(out chan<- *wire.FromClient, x execution, session uint64, 
 		} else {
 			copy(r.Digest, fmt.Sprint(x))
 		}
-		out <- &wire.FromClient{Body: &wire.FromClient_Running{Running: x.named()}}
+		out <- &wire.FromClient{Body: &wire.FromClient_Running{Running: x.toWire()}}
 		out <- &wire.FromClient{Body: &wire.FromClient_Results{Results: r}}
 	}
 }
 
-// replayed: a node sends every report two or three times, also to the next leader, and later reports committed
+// duplicateReports: a node sends every report two or three times, also to the next leader, and later reports committed
 // executions as failed. Each success is committed once, and each failure is counted once (G19).
-func replayed(c *cluster, t *testing.T) {
+func duplicateReports(c *cluster, t *testing.T) {
 	const total, everyTenth = 400, 10
-	p := newPuppet(c, "stutterer")
+	p := newFakeNode(c, "stutterer")
 	failed := map[uint32]bool{}
 	p.react = func(x execution) []sheaf.Outcome {
 		if x.partition%everyTenth == 0 && !failed[x.partition] {
@@ -293,10 +293,10 @@ func replayed(c *cluster, t *testing.T) {
     other_node = false
   }
 }`, total, p.name, taskCPU))
-	harness.WaitFor(t, "a quarter of the run is reported", func() bool { return p.held() >= total/4 })
+	harness.WaitFor(t, "a quarter of the run is reported", func() bool { return p.assignedCount() >= total/4 })
 	leader := c.Leader()
 	leader.Crash()
-	harness.WaitFor(t, "all is reported to the next leader", func() bool { return p.begun() > 1 })
+	harness.WaitFor(t, "all is reported to the next leader", func() bool { return p.sessionCount() > 1 })
 	s := c.WaitRun("replayed", "it ends", harness.Finished)
 	leader.Spawn()
 	if s.Status != sheaf.RunSucceeded || s.Partitions != (sheaf.PartitionCounts{Total: total, Succeeded: total}) {
@@ -327,13 +327,13 @@ func replayed(c *cluster, t *testing.T) {
 		replays = p.replays()
 		return replays >= total
 	})
-	t.Logf("%d commits were reported again, in %d sessions", replays, p.begun())
+	t.Logf("%d commits were reported again, in %d sessions", replays, p.sessionCount())
 }
 
 // oldAttempt: a lost node returns and reports, in a new session, on its earlier executions. Other nodes have taken over
 // the work, so every report is refused (G7).
 func oldAttempt(c *cluster, t *testing.T) {
-	p := newPuppet(c, "latecomer")
+	p := newFakeNode(c, "latecomer")
 	p.react = func(execution) []sheaf.Outcome { return nil }
 	p.start()
 	node := func() sheaf.Node { return c.Nodes()[p.name] }
@@ -351,11 +351,11 @@ func oldAttempt(c *cluster, t *testing.T) {
     }
   }
 }`, (len(c.Clients)+1)*slots, taskCPU))
-	harness.WaitFor(t, "the puppet holds work", func() bool { return p.held() > 0 })
+	harness.WaitFor(t, "the puppet holds work", func() bool { return p.assignedCount() > 0 })
 	p.stop()
 	harness.WaitFor(t, "the puppet counts as lost", func() bool { return node().Status != sheaf.NodeReady })
 	p.react = func(execution) []sheaf.Outcome { return []sheaf.Outcome{sheaf.OutcomeSucceeded} }
-	old := p.change(sheaf.OutcomeSucceeded)
+	old := p.setOutcomes(sheaf.OutcomeSucceeded)
 	for _, x := range old {
 		harness.WaitFor(t, fmt.Sprintf("partition %d is tried anew", x.partition), func() bool {
 			return c.Partition(x.run, int(x.partition)).Attempt > x.attempt

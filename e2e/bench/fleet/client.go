@@ -23,19 +23,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// tickEvery is how often a member checks its timers. Real clients check more often, but a thousand members on two CPUs
+// tickInterval is how often a member checks its timers. Real clients check more often, but a thousand members on two CPUs
 // would then do little else.
-const tickEvery = 250 * time.Millisecond
+const tickInterval = 250 * time.Millisecond
 
 // Work describes the tasks of a member.
 type Work struct {
-	Mean    time.Duration // mean duration of a task; durations are exponentially distributed
-	Failing float64       // share of the tasks that fail
-	Slots   int           // concurrent tasks
+	Mean        time.Duration // mean duration of a task; durations are exponentially distributed
+	FailureRate float64       // share of the tasks that fail
+	Slots       int           // concurrent tasks
 }
 
-// member is a simulated client.
-type member struct {
+// client is a simulated client.
+type client struct {
 	id   sheaf.NodeID
 	work Work
 	rng  *rand.Rand
@@ -47,31 +47,31 @@ type member struct {
 	jobs    sync.WaitGroup
 
 	// Used only by the loop.
-	ctx   context.Context
-	now   time.Time
-	core  *execution.Core
-	fx    execution.Effects
-	ends  ends
-	out   *session.Outbox // nil without a welcomed stream
-	num   uint64          // number of the session
-	lease time.Duration
-	pulse time.Time // the last one
-	seq   uint64
+	ctx           context.Context
+	now           time.Time
+	core          *execution.Core
+	fx            execution.Effects
+	exits         exitHeap
+	out           *session.Outbox // nil without a welcomed stream
+	sessionNumber uint64          // number of the session
+	lease         time.Duration
+	lastHeartbeat time.Time // the last one
+	seq           uint64
 
 	cluster  string
 	welcomed chan struct{} // closed on the first welcome
 	once     sync.Once
 }
 
-// newMember creates the member with this number; servers are the addresses of RPC listeners.
-func newMember(number int, work Work, servers []string, dir string, log *slog.Logger) *member {
-	m := &member{
+// newClient creates the member with this number; servers are the addresses of RPC listeners.
+func newClient(number int, work Work, servers []string, dir string, log *slog.Logger) *client {
+	m := &client{
 		id: sheaf.NodeID(fmt.Sprintf("fleet-%04d", number)), work: work, rng: rand.New(rand.NewPCG(uint64(number), 1)), log: log, dir: dir,
 		inbox: make(chan func(), 64), welcomed: make(chan struct{}),
 		core: execution.New(execution.NewAccountant(execution.NeedOf(resources(work.Slots)), work.Slots)),
 	}
-	at := number % len(servers)
-	known := append(append([]string(nil), servers[at:]...), servers[:at]...)
+	first := number % len(servers)
+	known := append(append([]string(nil), servers[first:]...), servers[:first]...)
 	m.session = session.New(session.Config{
 		Servers: func() []string { return known }, Dial: func(a string) (*grpc.ClientConn, error) { return wire.Dialer{}.Server(a) },
 		BootID: string(m.id), Handler: m, Logger: log,
@@ -85,14 +85,14 @@ func resources(slots int) sheaf.Resources {
 }
 
 // run runs the member until ctx ends.
-func (m *member) run(ctx context.Context) error {
+func (m *client) run(ctx context.Context) error {
 	m.ctx = ctx
 	done := make(chan error, 1)
 	go func() { done <- m.session.Run(ctx) }()
 	defer m.jobs.Wait()
-	timer := time.NewTimer(tickEvery)
+	timer := time.NewTimer(tickInterval)
 	defer timer.Stop()
-	ticked := time.Now()
+	lastTick := time.Now()
 	for {
 		select {
 		case f := <-m.inbox:
@@ -114,33 +114,33 @@ func (m *member) run(ctx context.Context) error {
 			}
 			return fmt.Errorf("%s: %w", m.id, err)
 		}
-		for len(m.ends) > 0 && !m.ends[0].at.After(m.now) {
-			m.exit(heap.Pop(&m.ends).(end).id, "")
+		for len(m.exits) > 0 && !m.exits[0].time.After(m.now) {
+			m.exit(heap.Pop(&m.exits).(taskExit).id, "")
 		}
-		if m.now.Sub(ticked) >= tickEvery {
-			ticked = m.now
+		if m.now.Sub(lastTick) >= tickInterval {
+			lastTick = m.now
 			m.core.Tick(m.now, func(*execution.Run) time.Duration { return 0 })
-			m.beat()
+			m.heartbeat()
 		}
-		m.carryOut()
-		next := ticked.Add(tickEvery)
-		if len(m.ends) > 0 && m.ends[0].at.Before(next) {
-			next = m.ends[0].at
+		m.applyEffects()
+		next := lastTick.Add(tickInterval)
+		if len(m.exits) > 0 && m.exits[0].time.Before(next) {
+			next = m.exits[0].time
 		}
 		timer.Reset(time.Until(next))
 	}
 }
 
 // post makes the loop call f.
-func (m *member) post(f func()) {
+func (m *client) post(f func()) {
 	select {
 	case m.inbox <- f:
 	case <-m.ctx.Done():
 	}
 }
 
-// ask is like post, but waits until f has returned.
-func (m *member) ask(ctx context.Context, f func()) error {
+// call is like post, but waits until f has returned.
+func (m *client) call(ctx context.Context, f func()) error {
 	done := make(chan struct{})
 	m.post(func() { f(); close(done) })
 	select {
@@ -154,22 +154,22 @@ func (m *member) ask(ctx context.Context, f func()) error {
 }
 
 // exit ends a task; by says who ended it early.
-func (m *member) exit(id, by string) {
+func (m *client) exit(id, killedBy string) {
 	x := m.core.Find(id)
 	if x == nil || x.Phase != execution.Running {
 		return
 	}
-	told := &driverpb.Exited{Execution: id, StartedUnixMs: x.Started.UnixMilli(), DurationMs: m.now.Sub(x.Started).Milliseconds()}
-	if by != "" {
-		told.Signal = "SIGKILL"
-	} else if m.rng.Float64() < m.work.Failing {
-		told.ExitCode = 1
+	exited := &driverpb.Exited{Execution: id, StartedUnixMs: x.Started.UnixMilli(), DurationMs: m.now.Sub(x.Started).Milliseconds()}
+	if killedBy != "" {
+		exited.Signal = "SIGKILL"
+	} else if m.rng.Float64() < m.work.FailureRate {
+		exited.ExitCode = 1
 	}
-	m.core.Exited(told)
+	m.core.Exited(exited)
 }
 
-// carryOut executes the core's actions until it has no more.
-func (m *member) carryOut() {
+// applyEffects executes the core's actions until it has no more.
+func (m *client) applyEffects() {
 	for {
 		m.core.Effects(m.now, &m.fx)
 		if m.fx.Empty() {
@@ -182,7 +182,7 @@ func (m *member) carryOut() {
 			m.core.Staged(x, m.now)
 		}
 		for _, x := range m.fx.Start {
-			heap.Push(&m.ends, end{m.now.Add(m.draw()), x.ID})
+			heap.Push(&m.exits, taskExit{m.now.Add(m.randomDuration()), x.ID})
 		}
 		for _, x := range m.fx.Stop {
 			m.exit(x.ID, "the servers")
@@ -193,11 +193,11 @@ func (m *member) carryOut() {
 		for _, x := range m.fx.Store {
 			m.core.Stored(x)
 		}
-		for _, c := range execution.Columns(m.fx.Send, m.id, m.num) {
+		for _, c := range execution.Columns(m.fx.Send, m.id, m.sessionNumber) {
 			m.send(&wire.FromClient{Body: &wire.FromClient_Results{Results: c}})
 		}
 		for _, x := range m.fx.Own {
-			m.beginOwn(x)
+			m.startMerge(x)
 		}
 		for _, x := range m.fx.End {
 			x.Data.(context.CancelFunc)()
@@ -206,13 +206,13 @@ func (m *member) carryOut() {
 	}
 }
 
-// draw returns a random task duration.
-func (m *member) draw() time.Duration {
+// randomDuration returns a random task duration.
+func (m *client) randomDuration() time.Duration {
 	return time.Duration(-math.Log(1-m.rng.Float64()) * float64(m.work.Mean))
 }
 
 // report tells the server which tasks run.
-func (m *member) report(list []*execution.Execution) {
+func (m *client) report(list []*execution.Execution) {
 	byRun := map[*execution.Run]*wire.Executions{}
 	for _, x := range list {
 		e := byRun[x.Run]
@@ -227,9 +227,9 @@ func (m *member) report(list []*execution.Execution) {
 	}
 }
 
-// beat renews the lease when a third of it has passed.
-func (m *member) beat() {
-	if m.out == nil || m.now.Sub(m.pulse) < m.lease/3 {
+// heartbeat renews the lease when a third of it has passed.
+func (m *client) heartbeat() {
+	if m.out == nil || m.now.Sub(m.lastHeartbeat) < m.lease/3 {
 		return
 	}
 	m.seq++
@@ -239,42 +239,42 @@ func (m *member) beat() {
 			p.Runs = append(p.Runs, &wire.RunRate{Run: string(r.ID), Rate: r.Rate(), Slots: uint32(m.core.Slots(r))})
 		}
 	}
-	m.pulse = m.now
+	m.lastHeartbeat = m.now
 	m.send(&wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: p}})
 }
 
-func (m *member) send(x *wire.FromClient) {
+func (m *client) send(x *wire.FromClient) {
 	if m.out != nil {
 		m.out.Add(x)
 	}
 }
 
 // node describes the member to the servers.
-func (m *member) node() ([]byte, error) {
+func (m *client) node() ([]byte, error) {
 	return json.Marshal(sheaf.Node{
 		ID: m.id, Name: string(m.id), Region: "global", Datacenter: "dc1", Address: "127.0.0.1:1",
 		Resources: resources(m.work.Slots), Drivers: []sheaf.NodeDriver{{Name: "mock", Healthy: true}},
 	})
 }
 
-// end is the time when a task ends.
-type end struct {
-	at time.Time
-	id string
+// taskExit is the time when a task ends.
+type taskExit struct {
+	time time.Time
+	id   string
 }
 
-// ends is a heap, the next one first.
-type ends []end
+// exitHeap is a heap, the next one first.
+type exitHeap []taskExit
 
-func (h ends) Len() int           { return len(h) }
-func (h ends) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
-func (h ends) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h exitHeap) Len() int           { return len(h) }
+func (h exitHeap) Less(i, j int) bool { return h[i].time.Before(h[j].time) }
+func (h exitHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 
 // Push implements heap.Interface.
-func (h *ends) Push(x any) { *h = append(*h, x.(end)) }
+func (h *exitHeap) Push(x any) { *h = append(*h, x.(taskExit)) }
 
 // Pop implements heap.Interface.
-func (h *ends) Pop() any {
+func (h *exitHeap) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last

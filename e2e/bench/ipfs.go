@@ -17,8 +17,8 @@ import (
 	"github.com/sheaf-run/agent/data/source/car"
 )
 
-// farBlocks serves the files from a gateway to IPFS, which takes a while for each block.
-func (b *bench) farBlocks(away time.Duration) (*farInput, func(), error) {
+// slowIPFS serves the files from a gateway to IPFS, which takes a while for each block.
+func (b *bench) slowIPFS(latency time.Duration) (*slowInput, func(), error) {
 	dir, err := os.MkdirTemp(b.root, "blocks-")
 	if err != nil {
 		return nil, nil, fmt.Errorf("make a directory: %w", err)
@@ -37,7 +37,7 @@ func (b *bench) farBlocks(away time.Duration) (*farInput, func(), error) {
 		return nil, nil, fmt.Errorf("read the packed files: %w", err)
 	}
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !delayResponse(r, away) {
+		if !delayResponse(r, latency) {
 			return
 		}
 		c, err := cid.Decode(strings.TrimPrefix(r.URL.Path, "/ipfs/"))
@@ -52,9 +52,9 @@ func (b *bench) farBlocks(away time.Duration) (*farInput, func(), error) {
 		}
 		_, _ = w.Write(block) // the client notices a block that is cut
 	}))
-	return &farInput{
-		over: "IPFS", source: "ipfs://" + root.String(),
-		client: fmt.Sprintf("  ipfs {\n    gateways = [%q]\n  }\n", gateway.URL),
+	return &slowInput{
+		protocol: "IPFS", source: "ipfs://" + root.String(),
+		clientSettings: fmt.Sprintf("  ipfs {\n    gateways = [%q]\n  }\n", gateway.URL),
 	}, func() { gateway.Close(); done() }, nil
 }
 

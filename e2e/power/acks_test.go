@@ -19,20 +19,20 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// witness submits runs and remembers everything that the agent has acknowledged.
-type witness struct {
+// ackTracker submits runs and remembers everything that the agent has acknowledged.
+type ackTracker struct {
 	*agent
-	kinds []kind
+	kinds []jobKind
 
 	mu    sync.Mutex
-	runs  []*seen
+	runs  []*ackedRun
 	count int
 }
 
-// seen is what the agent has said about a run.
-type seen struct {
+// ackedRun is what the agent has said about a run.
+type ackedRun struct {
 	id         string
-	kind       kind
+	kind       jobKind
 	partitions map[int]sheaf.Partition // committed outputs
 	result     string                  // digest of the sealed result
 	published  bool
@@ -43,7 +43,7 @@ type seen struct {
 const submitters = 4
 
 // work submits runs until stop, and follows them.
-func (w *witness) work(ctx context.Context) (wait func()) {
+func (w *ackTracker) work(ctx context.Context) (wait func()) {
 	var g sync.WaitGroup
 	for range submitters {
 		g.Go(func() {
@@ -56,16 +56,16 @@ func (w *witness) work(ctx context.Context) (wait func()) {
 }
 
 // follow submits a run and notes what becomes of it.
-func (w *witness) follow(ctx context.Context) {
+func (w *ackTracker) follow(ctx context.Context) {
 	w.mu.Lock()
 	k := w.kinds[w.count%len(w.kinds)]
 	w.count++
 	id := fmt.Sprintf("%s-%d", k.name, w.count)
 	w.mu.Unlock()
-	if _, err := w.API.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(id), Job: k.named(id)}); err != nil {
+	if _, err := w.API.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(id), Job: k.forRun(id)}); err != nil {
 		return
 	}
-	s := &seen{id: id, kind: k, partitions: map[int]sheaf.Partition{}}
+	s := &ackedRun{id: id, kind: k, partitions: map[int]sheaf.Partition{}}
 	w.mu.Lock()
 	w.runs = append(w.runs, s)
 	w.mu.Unlock()
@@ -99,7 +99,7 @@ func (w *witness) follow(ctx context.Context) {
 // tally is how much was acknowledged.
 type tally struct{ runs, outputs, results, published int }
 
-func (w *witness) tally(unchecked bool) (n tally) {
+func (w *ackTracker) tally(unchecked bool) (n tally) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range w.runs {
@@ -120,13 +120,13 @@ func (w *witness) tally(unchecked bool) (n tally) {
 
 // check compares the agent's state with everything that it acknowledged, either since the last check or ever. Runs that
 // had not ended must end well.
-func (w *witness) check(all bool) {
+func (w *ackTracker) check(all bool) {
 	w.T.Helper()
 	for _, s := range w.runs {
 		if s.checked && !all {
 			continue
 		}
-		if err := w.whole(s); err != nil {
+		if err := w.checkRun(s); err != nil {
 			w.T.Errorf("run %s: %v", s.id, err)
 		}
 		s.checked = true
@@ -138,8 +138,8 @@ func (w *witness) check(all bool) {
 	}
 }
 
-// whole waits until a run has ended and checks it.
-func (w *witness) whole(s *seen) error {
+// checkRun waits until a run has ended and checks it.
+func (w *ackTracker) checkRun(s *ackedRun) error {
 	var sum sheaf.RunSummary
 	for at := uint64(0); !sum.Status.Terminal(); {
 		var m api.Meta
@@ -164,16 +164,16 @@ func (w *witness) whole(s *seen) error {
 	if err != nil || len(partitions) != s.kind.partitions {
 		return fmt.Errorf("it has %d partitions, want %d (%w)", len(partitions), s.kind.partitions, err)
 	}
-	for i, was := range s.partitions {
-		if p := partitions[i]; p.State != sheaf.PartitionSucceeded || p.Attempt != was.Attempt || p.Output != was.Output {
-			return fmt.Errorf("the output of partition %d was acknowledged as %+v, and is %+v", i, was, p)
+	for i, acked := range s.partitions {
+		if p := partitions[i]; p.State != sheaf.PartitionSucceeded || p.Attempt != acked.Attempt || p.Output != acked.Output {
+			return fmt.Errorf("the output of partition %d was acknowledged as %+v, and is %+v", i, acked, p)
 		}
 	}
-	return errors.Join(w.outputs(s), w.logs(s), w.publication(s))
+	return errors.Join(w.checkOutputs(s), w.checkLogs(s), w.checkPublication(s))
 }
 
-// outputs reads every file of the result.
-func (w *witness) outputs(s *seen) error {
+// checkOutputs reads every file of the result.
+func (w *ackTracker) checkOutputs(s *ackedRun) error {
 	want := s.kind.files(s.id)
 	var files []sheaf.File
 	_, err := harness.Call(func(ctx context.Context) (struct{}, error) {
@@ -204,8 +204,8 @@ func (w *witness) outputs(s *seen) error {
 	return nil
 }
 
-// logs reads the stdout of every partition.
-func (w *witness) logs(s *seen) error {
+// checkLogs reads the stdout of every partition.
+func (w *ackTracker) checkLogs(s *ackedRun) error {
 	for i := range s.kind.partitions {
 		got, err := readAll(func(ctx context.Context) (io.ReadCloser, error) { return w.API.Log(ctx, s.id, i, api.LogOptions{}) })
 		if want := s.kind.stdout(s.id, i); err != nil || got != want {
@@ -215,16 +215,16 @@ func (w *witness) logs(s *seen) error {
 	return nil
 }
 
-// publication reads the published files from the disk.
-func (w *witness) publication(s *seen) error {
+// checkPublication reads the published files from the disk.
+func (w *ackTracker) checkPublication(s *ackedRun) error {
 	if !s.kind.publishes {
 		return nil
 	}
 	dir := filepath.Join(w.publishDir(), s.id)
-	text, err := os.ReadFile(filepath.Join(dir, publish.ManifestName))
+	content, err := os.ReadFile(filepath.Join(dir, publish.ManifestName))
 	var m publish.Manifest
 	if err == nil {
-		err = json.Unmarshal(text, &m)
+		err = json.Unmarshal(content, &m)
 	}
 	if err != nil {
 		return fmt.Errorf("its published manifest: %w", err)

@@ -36,12 +36,12 @@ func pages(t testing.TB) (files []string) {
 	return files
 }
 
-// kinds are the permitted types of blocks. All but text are run, so nothing runnable may be marked as text.
-var kinds = []string{"sh", "hcl", "json", "yaml", "python", "text"}
+// blockKinds are the permitted types of blocks. All but text are run, so nothing runnable may be marked as text.
+var blockKinds = []string{"sh", "hcl", "json", "yaml", "python", "text"}
 
 var (
-	called  = regexp.MustCompile("`([a-z0-9-]+\\.(?:hcl|json|yaml|py))`")
-	command = regexp.MustCompile(`(?m)^\s*[$#>]?\s*(agent|make|go|curl|git|apt|systemctl|sudo|export) `)
+	fileMention = regexp.MustCompile("`([a-z0-9-]+\\.(?:hcl|json|yaml|py))`")
+	commandLine = regexp.MustCompile(`(?m)^\s*[$#>]?\s*(agent|make|go|curl|git|apt|systemctl|sudo|export) `)
 )
 
 // readPage returns a page's blocks in order, and its headings.
@@ -51,16 +51,16 @@ func readPage(t testing.TB, file string) (blocks []block, headings []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks, headings, faults := parsePage(file, string(text))
-	if len(faults) > 0 {
-		t.Fatal(strings.Join(faults, "\n"))
+	blocks, headings, problems := parsePage(file, string(text))
+	if len(problems) > 0 {
+		t.Fatal(strings.Join(problems, "\n"))
 	}
 	return blocks, headings
 }
 
 // parsePage parses a page, and reports text that looks like an example but is not in a runnable block.
-func parsePage(file, text string) (blocks []block, headings, faults []string) {
-	fault := func(line int, what string) { faults = append(faults, fmt.Sprintf("%s:%d: %s", file, line, what)) }
+func parsePage(file, text string) (blocks []block, headings, problems []string) {
+	problem := func(line int, what string) { problems = append(problems, fmt.Sprintf("%s:%d: %s", file, line, what)) }
 	var open *block
 	section, paragraph, before := "", "", ""
 	for i, line := range strings.Split(text, "\n") {
@@ -72,17 +72,17 @@ func parsePage(file, text string) (blocks []block, headings, faults []string) {
 			open.text += line + "\n"
 		case isFence:
 			open = &block{page: filepath.Base(file), section: section, line: i + 1, kind: fence}
-			if names := called.FindAllStringSubmatch(paragraph, -1); names != nil {
+			if names := fileMention.FindAllStringSubmatch(paragraph, -1); names != nil {
 				open.file = names[len(names)-1][1]
 			}
-			if !slices.Contains(kinds, fence) {
-				fault(i+1, fmt.Sprintf("a block is called %q, and must be one of %q", fence, kinds))
+			if !slices.Contains(blockKinds, fence) {
+				problem(i+1, fmt.Sprintf("a block is called %q, and must be one of %q", fence, blockKinds))
 			}
 		case strings.HasPrefix(line, "#"):
 			section = strings.TrimSpace(strings.TrimLeft(line, "#"))
 			headings = append(headings, section)
 		case strings.HasPrefix(strings.TrimSpace(line), "```"), before == "" && strings.HasPrefix(line, "    "):
-			fault(i+1, "write a block between fences at the beginning of lines, with its kind")
+			problem(i+1, "write a block between fences at the beginning of lines, with its kind")
 		case line != "" && before == "" && i > 0:
 			paragraph = line
 		default:
@@ -91,19 +91,19 @@ func parsePage(file, text string) (blocks []block, headings, faults []string) {
 		before = line
 	}
 	if open != nil {
-		fault(open.line, "the block does not end")
+		problem(open.line, "the block does not end")
 	}
 	for _, b := range blocks {
-		if b.kind == "text" && command.MatchString(b.text) {
-			fault(b.line, "this is no text but commands")
+		if b.kind == "text" && commandLine.MatchString(b.text) {
+			problem(b.line, "this is no text but commands")
 		}
 	}
-	return blocks, headings, faults
+	return blocks, headings, problems
 }
 
-// TestNoExampleHides: text that looks like an example is run, or the page fails the test.
-func TestNoExampleHides(t *testing.T) {
-	for text, fault := range map[string]string{
+// TestParsePage: text that looks like an example is run, or the page fails the test.
+func TestParsePage(t *testing.T) {
+	for text, problem := range map[string]string{
 		"# A\n\nThis is `a.hcl`:\n\n```hcl\na = 1\n```\n": "",
 		"Say:\n\n```\nagent dev\n```\n":                   `is called ""`,
 		"Say:\n\n```console\nagent dev\n```\n":            `is called "console"`,
@@ -113,11 +113,11 @@ func TestNoExampleHides(t *testing.T) {
 		"- Say:\n\n  ```sh\n  agent dev\n  ```\n":         "between fences",
 		"Say:\n\n```sh\nagent dev\n":                      "does not end",
 	} {
-		blocks, headings, faults := parsePage("a.md", text)
-		if got := strings.Join(faults, "\n"); fault == "" && got != "" || !strings.Contains(got, fault) {
-			t.Errorf("of the page\n%s\nthe faults are %q, want %q", text, got, fault)
+		blocks, headings, problems := parsePage("a.md", text)
+		if got := strings.Join(problems, "\n"); problem == "" && got != "" || !strings.Contains(got, problem) {
+			t.Errorf("of the page\n%s\nthe faults are %q, want %q", text, got, problem)
 		}
-		if fault == "" && (len(blocks) != 1 || blocks[0] != (block{"a.md", "A", 5, "hcl", "a.hcl", "a = 1\n"}) || len(headings) != 1) {
+		if problem == "" && (len(blocks) != 1 || blocks[0] != (block{"a.md", "A", 5, "hcl", "a.hcl", "a = 1\n"}) || len(headings) != 1) {
 			t.Errorf("the page is read as %+v", blocks)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 func TestClientFromOldBackup(t *testing.T) {
 	f := startFleet(t, 1)
 	write(t, f.gate(), "")
-	f.server.MustRun("job", "run", "-q", "-id", "old", f.writing("old", 6, 6))
+	f.server.MustRun("job", "run", "-q", "-id", "old", f.gatedJob("old", 6, 6))
 	client := f.Clients[0]
 	disk, backup := filepath.Join(client.DataDir, "client"), filepath.Join(t.TempDir(), "client")
 	client.Stop()
@@ -23,7 +23,7 @@ func TestClientFromOldBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.Start()
-	f.server.MustRun("job", "run", "-q", "-id", "new", f.writing("new", 6, 6))
+	f.server.MustRun("job", "run", "-q", "-id", "new", f.gatedJob("new", 6, 6))
 	client.Kill()
 	if err := os.RemoveAll(disk); err != nil {
 		t.Fatal(err)
@@ -38,8 +38,8 @@ func TestClientFromOldBackup(t *testing.T) {
 	}
 	f.server.MustRun("job", "retry", "-lost", "new")
 	f.server.MustRun("job", "wait", "new")
-	f.check("new", 6)
-	f.check("old", 6)
+	f.checkResult("new", 6)
+	f.checkResult("old", 6)
 }
 
 // TestWrongSnapshot: an operator restores an old snapshot by mistake, and then the right one. All results are still
@@ -49,7 +49,7 @@ func TestWrongSnapshot(t *testing.T) {
 	write(t, f.gate(), "")
 	wrong, right := filepath.Join(t.TempDir(), "wrong"), filepath.Join(t.TempDir(), "right")
 	f.server.MustRun("operator", "snapshot", "save", wrong)
-	f.server.MustRun("job", "run", "-q", "-id", "r", f.writing("r", 6, 6))
+	f.server.MustRun("job", "run", "-q", "-id", "r", f.gatedJob("r", 6, 6))
 	f.server.MustRun("operator", "snapshot", "save", right)
 	f.server.MustRun("operator", "snapshot", "restore", wrong)
 	harness.WaitFor(t, "the client hears that the run is unknown", func() bool {
@@ -57,7 +57,7 @@ func TestWrongSnapshot(t *testing.T) {
 	})
 	f.server.MustRun("operator", "snapshot", "restore", right)
 	harness.WaitFor(t, "the client is back", func() bool { return f.node("w0").Status == sheaf.NodeReady })
-	f.check("r", 6)
+	f.checkResult("r", 6)
 	if got := f.server.Status("r"); got.Unreached != 0 || got.Generation != 1 {
 		t.Errorf("afterwards the run is %+v", got)
 	}

@@ -26,9 +26,9 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// furnish provides everything that the documentation's examples read: images, an archive on a web server, buckets, and
+// startServices provides everything that the documentation's examples read: images, an archive on a web server, buckets, and
 // an IPFS gateway with the blocks of a CAR file, which may be created later.
-func furnish(s *site, car string) {
+func startServices(s *site, car string) {
 	s.t.Helper()
 	program := func(script string) containerdtest.Image {
 		image := containerdtest.Busybox(s.t)
@@ -37,26 +37,26 @@ func furnish(s *site, car string) {
 		return image
 	}
 	// As in -resize 100x100 -path /thumbs /photos/*.jpg, where the program itself expands the pattern.
-	s.world.put(s.t, "dpokidov/imagemagick:7",
+	s.registry.put(s.t, "dpokidov/imagemagick:7",
 		program(`[ "$1 $2 $3" = "-resize 100x100 -path" ]; for f in $5; do head -c 100 $f > $4/${f##*/}; done`))
-	s.world.put(s.t, "team/loader:3", program(`[ -n "$PGPASSWORD" ]; cat /secrets/key.pem > /dev/null; echo loaded`))
-	s.world.others["registry.example"] = closed("team:drowssap", s.world.handler)
-	s.world.others["data.example.org"] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s.registry.put(s.t, "team/loader:3", program(`[ -n "$PGPASSWORD" ]; cat /secrets/key.pem > /dev/null; echo loaded`))
+	s.registry.others["registry.example"] = requireLogin("team:drowssap", s.registry.handler)
+	s.registry.others["data.example.org"] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/census/2024.tar.gz" {
 			http.NotFound(w, r)
 			return
 		}
 		http.ServeContent(w, r, "2024.tar.gz", time.Unix(1700000000, 0),
-			bytes.NewReader(archive(s.t, "north/a.csv", "south/b.csv", "south/readme.txt")))
+			bytes.NewReader(tarGz(s.t, "north/a.csv", "south/b.csv", "south/readme.txt")))
 	})
-	s.world.others["ipfs.example.org"] = blocks(car)
+	s.registry.others["ipfs.example.org"] = blockGateway(car)
 	s.write("splitting/srv/images/align.tar",
 		string(ociArchive(s.t, program(`[ $1 = --shard-file ]; cat $SHEAF_SHARD_FILE > /sam/$SHEAF_PARTITION_INDEX`))))
 	serveBuckets(s, map[string][]string{"photos": {"2024/may/a.jpg", "2024/may/b.jpg", "2024/june/c.jpg"}, "results": nil, "texts": nil})
 }
 
-// closed admits only requests with this user and password.
-func closed(login string, inner http.Handler) http.Handler {
+// requireLogin admits only requests with this user and password.
+func requireLogin(login string, inner http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user+":"+password != login {
 			w.Header().Set("WWW-Authenticate", `Basic realm="registry"`)
@@ -67,8 +67,8 @@ func closed(login string, inner http.Handler) http.Handler {
 	})
 }
 
-// archive returns a tar.gz of files that contain their names.
-func archive(t testing.TB, names ...string) []byte {
+// tarGz returns a tar.gz of files that contain their names.
+func tarGz(t testing.TB, names ...string) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
@@ -89,8 +89,8 @@ func archive(t testing.TB, names ...string) []byte {
 	return b.Bytes()
 }
 
-// blocks serves the blocks of a CAR file by CID.
-func blocks(path string) http.Handler {
+// blockGateway serves the blocks of a CAR file by CID.
+func blockGateway(path string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f, err := os.Open(path)
 		if err != nil {
@@ -139,27 +139,27 @@ func ociArchive(t testing.TB, image containerdtest.Image) []byte {
 	return b.Bytes()
 }
 
-// disk is the directory of the S3 service's buckets: a machine sees them as files.
-const disk = "results/opt/buckets/"
+// bucketDir is the directory of the S3 service's buckets: a machine sees them as files.
+const bucketDir = "results/opt/buckets/"
 
 // serveBuckets runs an S3 service until the test ends. The objects in its buckets contain their names.
 func serveBuckets(s *site, buckets map[string][]string) {
 	s.t.Helper()
 	program := harness.Tool(s.t, "versitygw")
-	if err := os.MkdirAll(s.path(disk), 0o755); err != nil {
+	if err := os.MkdirAll(s.path(bucketDir), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
-	s.write("s3.key", s.world.key)
+	s.write("s3.key", s.registry.key)
 	if err := os.Chmod(s.path("s3.key"), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
 	cmd := exec.Command("nsenter", "--target", strconv.Itoa(s.pid), "--net", "--", program, "--quiet",
-		"--port", elsewhere+":9000", "--cert", s.path("authority.pem"), "--key", s.path("s3.key"), "posix", s.path(disk))
+		"--port", servicesAddress+":9000", "--cert", s.path("authority.pem"), "--key", s.path("s3.key"), "posix", s.path(bucketDir))
 	cmd.Env = append(os.Environ(), "ROOT_ACCESS_KEY=sheaf", "ROOT_SECRET_KEY=drowssap")
 	harness.StartDaemon(s.t, cmd)
 	harness.WaitFor(s.t, "the S3 service listens", func() bool {
 		var conn net.Conn
-		conn, err := s.dial(elsewhere + ":9000")
+		conn, err := s.dial(servicesAddress + ":9000")
 		if err == nil {
 			conn.Close()
 		}
@@ -168,8 +168,8 @@ func serveBuckets(s *site, buckets map[string][]string) {
 	client, err := minio.New("s3.example.org:9000", &minio.Options{
 		Creds: credentials.NewStaticV4("sheaf", "drowssap", ""), Secure: true,
 		Transport: &http.Transport{
-			DialContext:     func(context.Context, string, string) (net.Conn, error) { return s.dial(elsewhere + ":9000") },
-			TLSClientConfig: &tls.Config{RootCAs: s.world.pool()},
+			DialContext:     func(context.Context, string, string) (net.Conn, error) { return s.dial(servicesAddress + ":9000") },
+			TLSClientConfig: &tls.Config{RootCAs: s.registry.pool()},
 		},
 	})
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 // of another run. `count` needs many attempts: clients of the first release do not wait for a result whose client
 // restarts.
 const (
-	ledger = `job "ledger" {
+	ledgerJob = `job "ledger" {
   backups = false
   input "lines" {
     source = "file://%s"
@@ -60,7 +60,7 @@ const (
     delay    = "10ms"
   }
 }`
-	count = `job "count" {
+	countJob = `job "count" {
   count = 3
   input "book" {
     source = "job://ledger/book"
@@ -93,7 +93,7 @@ const (
     }
   }
 }`
-	many = `job "many" {
+	manyJob = `job "many" {
   count = 200
   task "nothing" {
     driver = "mock"
@@ -116,24 +116,24 @@ var kinds = []struct {
 	partitions int
 }{{"ledger", pages}, {"count", 3}, {"many", 200}}
 
-// work submits runs without a pause and checks each result.
-type work struct {
+// workload submits runs without a pause and checks each result.
+type workload struct {
 	t     *testing.T
 	c     *cluster
 	specs []string    // files for the command line
 	jobs  []sheaf.Job // the same for the API
 
-	mu        sync.Mutex
-	done      []finished
-	committed map[string]int // partitions of a run whose commit was announced as an event
-	read      uint64         // index of the last event
+	mu             sync.Mutex
+	done           []finishedRun
+	committed      map[string]int // partitions of a run whose commit was announced as an event
+	lastEventIndex uint64         // index of the last event
 
 	stopping chan struct{}
 	workers  sync.WaitGroup
 }
 
-// finished is a run that has ended and was checked.
-type finished struct {
+// finishedRun is a run that has ended and was checked.
+type finishedRun struct {
 	run   string
 	kind  int
 	after int // number of runs that had ended when it was submitted
@@ -142,10 +142,10 @@ type finished struct {
 // workers is the number of runs in progress at any time.
 const workers = 2
 
-// beginWork creates the jobs, and keeps submitting them until stop.
-func beginWork(t *testing.T, c *cluster) *work {
+// startWorkload creates the jobs, and keeps submitting them until stop.
+func startWorkload(t *testing.T, c *cluster) *workload {
 	t.Helper()
-	w := &work{t: t, c: c, committed: map[string]int{}, stopping: make(chan struct{})}
+	w := &workload{t: t, c: c, committed: map[string]int{}, stopping: make(chan struct{})}
 	lines := filepath.Join(c.Shared, "lines")
 	if err := os.Mkdir(lines, 0o755); err != nil {
 		t.Fatal(err)
@@ -155,7 +155,7 @@ func beginWork(t *testing.T, c *cluster) *work {
 			t.Fatal(err)
 		}
 	}
-	for i, text := range []string{fmt.Sprintf(ledger, lines), count, many} {
+	for i, text := range []string{fmt.Sprintf(ledgerJob, lines), countJob, manyJob} {
 		w.specs = append(w.specs, filepath.Join(c.Dir, kinds[i].name+".hcl"))
 		harness.WriteFile(t, w.specs[i], text)
 		w.jobs = append(w.jobs, c.Parse(text))
@@ -163,7 +163,7 @@ func beginWork(t *testing.T, c *cluster) *work {
 	harness.Query(c.Cluster, "store a secret", func(ctx context.Context, a *harness.Agent) (sheaf.SecretStub, error) {
 		return a.API.PutSecret(ctx, "default", "word", api.SecretPut{Value: []byte("abracadabra"), Jobs: []string{"*"}})
 	})
-	w.one("first", 0, 0) // whose result the others read
+	w.runOne("first", 0, 0) // whose result the others read
 	for i := range workers {
 		w.workers.Go(func() {
 			for n := i; ; n++ {
@@ -172,7 +172,7 @@ func beginWork(t *testing.T, c *cluster) *work {
 					return
 				default:
 				}
-				if !w.one(fmt.Sprintf("run-%d-%d", i, n), n%len(kinds), n) {
+				if !w.runOne(fmt.Sprintf("run-%d-%d", i, n), n%len(kinds), n) {
 					return
 				}
 			}
@@ -184,7 +184,7 @@ func beginWork(t *testing.T, c *cluster) *work {
 }
 
 // stop waits for the runs in progress.
-func (w *work) stop() {
+func (w *workload) stop() {
 	select {
 	case <-w.stopping:
 	default:
@@ -193,8 +193,8 @@ func (w *work) stop() {
 	w.workers.Wait()
 }
 
-// one submits a run, waits for its end, and checks the result. It reports whether the run succeeded.
-func (w *work) one(run string, kind, n int) bool {
+// runOne submits a run, waits for its end, and checks the result. It reports whether the run succeeded.
+func (w *workload) runOne(run string, kind, n int) bool {
 	w.mu.Lock()
 	after := len(w.done)
 	w.mu.Unlock()
@@ -213,20 +213,20 @@ func (w *work) one(run string, kind, n int) bool {
 		w.t.Errorf("%s does not end: %+v", run, s)
 		return false
 	}
-	if w.t.Failed() || !w.check(run, kind, s, w.version(n+1)) {
+	if w.t.Failed() || !w.check(run, kind, s, w.binaryFor(n+1)) {
 		return false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.done = append(w.done, finished{run, kind, after})
+	w.done = append(w.done, finishedRun{run, kind, after})
 	return true
 }
 
 // submit submits a run. Every other ledger uses the command line, of one version or the other.
-func (w *work) submit(run string, kind, n int) error {
+func (w *workload) submit(run string, kind, n int) error {
 	_, err := harness.TryQuery(w.c.Cluster, func(ctx context.Context, a *harness.Agent) (struct{}, error) {
-		if program := w.version(n); kind == 0 && program != "" {
-			_, err := harness.Command{Binary: program, Env: a.Env()}.Run("job", "run", "-detach", "-id", run, w.specs[kind]).Output()
+		if binary := w.binaryFor(n); kind == 0 && binary != "" {
+			_, err := harness.Command{Binary: binary, Env: a.Env()}.Run("job", "run", "-detach", "-id", run, w.specs[kind]).Output()
 			return struct{}{}, err
 		}
 		_, err := a.API.Submit(ctx, api.SubmitRequest{ID: sheaf.RunID(run), Job: w.jobs[kind]})
@@ -235,25 +235,27 @@ func (w *work) submit(run string, kind, n int) error {
 	return err
 }
 
-// version returns the command line to use for the nth run: of the earlier release, of this version, or "" for the API.
-func (w *work) version(n int) string { return []string{w.c.from.agent, "", harness.Binary, ""}[n%4] }
+// binaryFor returns the command line to use for the nth run: of the earlier release, of this version, or "" for the API.
+func (w *workload) binaryFor(n int) string {
+	return []string{w.c.from.agent, "", harness.Binary, ""}[n%4]
+}
 
 // check reads a result, with a command line if there is one, and compares it with the expected one.
-func (w *work) check(run string, kind int, s sheaf.RunSummary, program string) bool {
+func (w *workload) check(run string, kind int, s sheaf.RunSummary, binary string) bool {
 	n := kinds[kind].partitions
 	if s.Status != sheaf.RunSucceeded || s.Partitions != (sheaf.PartitionCounts{Total: n, Succeeded: n}) {
 		w.t.Errorf("%s ended as %+v", run, s)
 		return false
 	}
 	read := w.files
-	if program != "" {
-		read = func(run string) (map[string]string, error) { return w.c.download(program, run) }
+	if binary != "" {
+		read = func(run string) (map[string]string, error) { return w.c.download(binary, run) }
 	}
-	return w.same(run, kind, read)
+	return w.checkFiles(run, kind, read)
 }
 
-// same reads a result, and compares it with the expected one.
-func (w *work) same(run string, kind int, read func(run string) (map[string]string, error)) bool {
+// checkFiles reads a result, and compares it with the expected one.
+func (w *workload) checkFiles(run string, kind int, read func(run string) (map[string]string, error)) bool {
 	want := map[string]string{}
 	switch kind {
 	case 0:
@@ -276,7 +278,7 @@ func (w *work) same(run string, kind int, read func(run string) (map[string]stri
 }
 
 // files reads a result with the API.
-func (w *work) files(run string) (map[string]string, error) {
+func (w *workload) files(run string) (map[string]string, error) {
 	return harness.TryQuery(w.c.Cluster, func(ctx context.Context, a *harness.Agent) (map[string]string, error) {
 		all := map[string]string{}
 		err := a.API.Result(ctx, run, func(f sheaf.File) error {
@@ -298,14 +300,14 @@ func (w *work) files(run string) (map[string]string, error) {
 }
 
 // download reads a result with a command line.
-func (c *cluster) download(program, run string, flags ...string) (map[string]string, error) {
+func (c *cluster) download(binary, run string, flags ...string) (map[string]string, error) {
 	dir, err := os.MkdirTemp(c.Dir, "result-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
 	if _, err := harness.TryQuery(c.Cluster, func(_ context.Context, a *harness.Agent) (string, error) {
-		return harness.Command{Binary: program,
+		return harness.Command{Binary: binary,
 			Env: a.Env()}.Run(append([]string{"job", "results", "-o", filepath.Join(dir, "result"), run}, flags...)...).Output()
 	}); err != nil {
 		return nil, err
@@ -320,15 +322,15 @@ func (c *cluster) download(program, run string, flags ...string) (map[string]str
 	return all, err
 }
 
-// ended returns the runs that have ended and were checked.
-func (w *work) ended() []finished {
+// finishedRuns returns the runs that have ended and were checked.
+func (w *workload) finishedRuns() []finishedRun {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.done)
 }
 
-// goesOn waits until a run of each kind, submitted from now on, has succeeded.
-func (w *work) goesOn() {
+// waitProgress waits until a run of each kind, submitted from now on, has succeeded.
+func (w *workload) waitProgress() {
 	w.t.Helper()
 	w.mu.Lock()
 	from := len(w.done)
@@ -347,26 +349,26 @@ func (w *work) goesOn() {
 	})
 }
 
-// whole checks that every run still exists as it ended, and that all results read back.
-func (w *work) whole() {
+// checkAll checks that every run still exists as it ended, and that all results read back.
+func (w *workload) checkAll() {
 	w.t.Helper()
 	w.mu.Lock()
 	done := w.done
 	w.mu.Unlock()
-	turns := make(chan struct{}, workers)
-	var checking sync.WaitGroup
+	semaphore := make(chan struct{}, workers)
+	var wg sync.WaitGroup
 	for i, d := range done {
-		turns <- struct{}{}
-		checking.Go(func() {
-			defer func() { <-turns }()
+		semaphore <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-semaphore }()
 			s, err := w.c.Summary(d.run)
 			if err != nil {
 				w.t.Errorf("%s had succeeded: %v", d.run, err)
 				return
 			}
-			w.check(d.run, d.kind, s, w.version(i))
+			w.check(d.run, d.kind, s, w.binaryFor(i))
 		})
 	}
-	checking.Wait()
+	wg.Wait()
 	w.t.Logf("%d runs are whole", len(done))
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// refuses checks that the cluster does not accept a snapshot.
-func (c *cluster) refuses(snapshot []byte) {
+// checkSnapshotRejected checks that the cluster does not accept a snapshot.
+func (c *cluster) checkSnapshotRejected(snapshot []byte) {
 	c.T.Helper()
 	leader := c.Leader()
 	got, err := harness.Probe(func(ctx context.Context) (api.RestoredSnapshot, error) {
@@ -33,7 +33,7 @@ func (c *cluster) refuses(snapshot []byte) {
 
 // restore replaces the state of this cluster with a snapshot of one of the earlier release. This cluster then knows its
 // runs, tokens and secrets, and rises to the newest level again.
-func (c *cluster) restore(snapshot []byte, of *cluster) {
+func (c *cluster) restore(snapshot []byte, source *cluster) {
 	c.T.Helper()
 	s := c.Servers[0]
 	if _, err := harness.Probe(func(ctx context.Context) (api.RestoredSnapshot, error) {
@@ -41,7 +41,7 @@ func (c *cluster) restore(snapshot []byte, of *cluster) {
 	}); err != nil {
 		c.T.Fatalf("restore a snapshot of the earlier release: %v", err)
 	}
-	c.SetToken(of.Token)
+	c.SetToken(source.Token)
 	run := harness.Query(c.Cluster, "the first run", func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
 		run, _, err := a.API.Summary(ctx, "first", api.Read{})
 		return run, err
@@ -53,22 +53,22 @@ func (c *cluster) restore(snapshot []byte, of *cluster) {
 		secret, _, err := a.API.Secret(ctx, "default", "word", api.Read{})
 		return secret, err
 	})
-	c.atLevel(level.Newest)
+	c.waitLevel(level.Newest)
 }
 
-// refusedByFormer checks that the earlier release refuses the data directory of a newer level, and changes nothing in it.
-func (c *cluster) refusedByFormer(s *harness.Agent) {
+// checkDowngradeRejected checks that the earlier release refuses the data directory of a newer level, and changes nothing in it.
+func (c *cluster) checkDowngradeRejected(s *harness.Agent) {
 	t := c.T
 	t.Helper()
 	s.Stop()
-	before := contents(t, s.DataDir)
+	before := digestTree(t, s.DataDir)
 	ctx, stop := context.WithTimeout(t.Context(), harness.Timeout)
 	defer stop()
 	out, err := exec.CommandContext(ctx, c.from.agent, "start", "-config", s.ConfigFile).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), s.DataDir) || !strings.Contains(string(out), "newer version") {
 		t.Errorf("the earlier release starts with the data of a newer level: %v\n%s", err, out)
 	}
-	if after := contents(t, s.DataDir); !maps.Equal(before, after) {
+	if after := digestTree(t, s.DataDir); !maps.Equal(before, after) {
 		for name := range after {
 			if before[name] != after[name] {
 				t.Errorf("the earlier release changed %s", name)
@@ -83,8 +83,8 @@ func (c *cluster) refusedByFormer(s *harness.Agent) {
 	c.restart(s, harness.Binary)
 }
 
-// contents returns the digests of all files in a directory, by path.
-func contents(t testing.TB, dir string) map[string]string {
+// digestTree returns the digests of all files in a directory, by path.
+func digestTree(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	if err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -100,9 +100,9 @@ func contents(t testing.TB, dir string) map[string]string {
 	return all
 }
 
-// newcomerRefused checks that the cluster does not take in a new server of the earlier release, and that the leader says
+// checkOldServerRejected checks that the cluster does not take in a new server of the earlier release, and that the leader says
 // why.
-func newcomerRefused(c *cluster) {
+func checkOldServerRejected(c *cluster) {
 	c.T.Helper()
 	s := c.NewServer("server-late")
 	s.Spawn()
@@ -112,7 +112,7 @@ func newcomerRefused(c *cluster) {
 		return strings.Contains(log, "refusing a new server: upgrade it") &&
 			strings.Contains(log, "server=server-late")
 	})
-	if at := c.serverOf(func(p api.Server) bool { return p.Name == s.Name }); at != nil {
+	if byServer := c.findServer(func(p api.Server) bool { return p.Name == s.Name }); byServer != nil {
 		c.T.Errorf("%s was taken in", s.Name)
 	}
 	s.Stop()

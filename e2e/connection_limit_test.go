@@ -22,7 +22,7 @@ func TestOutOfConnections(t *testing.T) {
 
 	address := strings.TrimPrefix(a.Address, "http://")
 	var open []net.Conn
-	served, refused, cut := 0, 0, 0
+	served, rejected, cut := 0, 0, 0
 	for range 600 {
 		c, err := net.DialTimeout("tcp", address, 10*time.Second)
 		if err != nil {
@@ -44,13 +44,13 @@ func TestOutOfConnections(t *testing.T) {
 		case strings.HasPrefix(line, "HTTP/1.1 200 "):
 			served++
 		case strings.HasPrefix(line, "HTTP/1.1 429 "), strings.HasPrefix(line, "HTTP/1.1 503 "):
-			refused++
+			rejected++
 		default:
 			t.Fatalf("answered %q", line)
 		}
 	}
-	if served == 0 || served > 256/4/4 || refused == 0 {
-		t.Errorf("of 600 connections %d were served, %d refused and %d cut off", served, refused, cut)
+	if served == 0 || served > 256/4/4 || rejected == 0 {
+		t.Errorf("of 600 connections %d were served, %d refused and %d cut off", served, rejected, cut)
 	}
 	if got := a.Run("job", "list"); got.Code != 1 || !strings.Contains(got.Stderr, "too many connections") {
 		t.Errorf("one more: exit %d\n%s", got.Code, got.Stderr)

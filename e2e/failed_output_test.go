@@ -8,12 +8,12 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestOutputsOfFailedTries: a partition fails once and then succeeds. Its first output can be listed and fetched until
+// TestOutputsOfFailedAttempts: a partition fails once and then succeeds. Its first output can be listed and fetched until
 // the run is deleted. The run says how, and that files in working directories are not kept.
-func TestOutputsOfFailedTries(t *testing.T) {
+func TestOutputsOfFailedAttempts(t *testing.T) {
 	a, dir := harness.StartDev(t), filepath.Join(t.TempDir(), "failed")
 	spec := jobspec(t,
-		shell("half", 2,
+		shellJob("half", 2,
 			`echo $SHEAF_PARTITION_INDEX.$SHEAF_ATTEMPT > "$SHEAF_OUTPUT_OUT/a b$SHEAF_PARTITION_INDEX"; echo rest > rest; [ $SHEAF_PARTITION_INDEX.$SHEAF_ATTEMPT != 1.1 ]`,
 			`
   retry {
@@ -30,8 +30,8 @@ func TestOutputsOfFailedTries(t *testing.T) {
 	if r.Code != 0 || strings.Count(r.Stderr, "files that tasks leave in their working directory are not kept") != 1 {
 		t.Errorf("exit %d:\n%s", r.Code, r.Stderr)
 	}
-	if why := a.MustRun("job", "explain", "half/1"); !strings.Contains(why, "agent job results half -failed -partition 1") {
-		t.Errorf("it is not explained how to fetch the output:\n%s", why)
+	if explanation := a.MustRun("job", "explain", "half/1"); !strings.Contains(explanation, "agent job results half -failed -partition 1") {
+		t.Errorf("it is not explained how to fetch the output:\n%s", explanation)
 	}
 	if list := strings.Fields(a.MustRun("job", "results", "half", "-failed")); strings.Join(list[5:], " ") != "1 1 out 4 a b1" {
 		t.Errorf("listed: %q", list)
@@ -40,7 +40,7 @@ func TestOutputsOfFailedTries(t *testing.T) {
 	if text := read(t, dir, "outputs/out/1/attempt-1/a b1"); text != "1.1\n" {
 		t.Errorf("the first try's output is %q", text)
 	}
-	if files := filesIn(t, dir); len(files) != 2 { // with manifest.json
+	if files := listFiles(t, dir); len(files) != 2 { // with manifest.json
 		t.Errorf("fetched %q", files)
 	}
 	a.MustRun("job", "delete", "half")
