@@ -67,14 +67,14 @@ type Agent struct {
 	keys         *pki.Keys    // nil without TLS
 	private      *pki.Private // issued keys; nil unless the agent is private
 	dialer       wire.Dialer
-	pool         *gossip.Pool
+	gossip       *gossip.Pool
 	grpc         *grpc.Server
 	server       *server.Server         // nil if this agent is not a server
 	federation   *federation.Federation // nil without a federation block
 	sockets      federation.Sockets     // of federation
 	trust        *pki.Trust             // of federation; nil without TLS
-	clients      []node
-	extra        []*satellite // dev mode: clients after the first, each with its own listener
+	clients      []clientNode
+	extraClients []*extraClient // dev mode: clients after the first, each with its own listener
 	http         *http.Server
 	registry     *prometheus.Registry
 	diskUsage    *diskUsage // nil without a data directory
@@ -108,7 +108,7 @@ func New(conf Config, opts Options) (_ *Agent, err error) {
 			a.closeListeners()
 		}
 	}()
-	if err := a.secure(); err != nil {
+	if err := a.setupTLS(); err != nil {
 		return nil, err
 	}
 	if err := a.openAudit(); err != nil {
@@ -120,12 +120,12 @@ func New(conf Config, opts Options) (_ *Agent, err error) {
 	if a.rpcListener, err = a.listen("rpc", conf.Ports.RPC); err != nil {
 		return nil, err
 	}
-	if err := a.tryGossipPort(); err != nil {
+	if err := a.checkGossipPort(); err != nil {
 		return nil, err
 	}
 	a.mux = a.newMux(a.rpcListener, a.keys)
 	a.grpc = newGRPC()
-	if err := a.buildParts(); err != nil {
+	if err := a.buildComponents(); err != nil {
 		return nil, err
 	}
 	return a, nil
@@ -135,12 +135,12 @@ func New(conf Config, opts Options) (_ *Agent, err error) {
 func (a *Agent) listen(what string, port int) (net.Listener, error) {
 	l, err := net.Listen("tcp", net.JoinHostPort(a.conf.Bind, strconv.Itoa(port)))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		way := fmt.Sprintf("set another port in the configuration: ports { %s = … }", what)
+		remedy := fmt.Sprintf("set another port in the configuration: ports { %s = … }", what)
 		if a.opts.Dev {
-			way = fmt.Sprintf("set another port with -%s-port; 0 picks a free one", what)
+			remedy = fmt.Sprintf("set another port with -%s-port; 0 picks a free one", what)
 		}
 		return nil, sheaf.Unavailable.Errorf("port %d for %s is already in use", port, what).WithField("ports." + what).
-			WithHint("stop the other program, or " + way)
+			WithHint("stop the other program, or " + remedy)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen for %s: %w", what, err)
@@ -148,8 +148,8 @@ func (a *Agent) listen(what string, port int) (net.Listener, error) {
 	return l, nil
 }
 
-// tryGossipPort checks that the gossip port is free, because gossip opens it only after everything else is running.
-func (a *Agent) tryGossipPort() error {
+// checkGossipPort checks that the gossip port is free, because gossip opens it only after everything else is running.
+func (a *Agent) checkGossipPort() error {
 	l, err := a.listen("gossip", a.conf.Ports.Gossip)
 	if err != nil {
 		return err
@@ -166,8 +166,8 @@ func (a *Agent) advertised(l net.Listener) string {
 	return net.JoinHostPort(a.conf.Advertise, port)
 }
 
-// buildParts creates gossip, server, clients and the HTTP API, in this order: each depends on the ones before it.
-func (a *Agent) buildParts() error {
+// buildComponents creates gossip, server, clients and the HTTP API, in this order: each depends on the ones before it.
+func (a *Agent) buildComponents() error {
 	rpc := a.advertised(a.rpcListener)
 	self := gossip.Member{Name: a.conf.Name, Region: a.conf.Region, Address: rpc, HTTP: a.advertised(a.httpListener),
 		HTTPS: a.conf.TLS.https(), Version: a.opts.Version}
@@ -176,7 +176,7 @@ func (a *Agent) buildParts() error {
 		if err != nil {
 			return err
 		}
-		self.Server, self.Expect = id, a.conf.expect()
+		self.Server, self.Expect = id, a.conf.bootstrapExpect()
 		if a.conf.Federation != nil {
 			self.Federation = a.conf.Federation.Name
 		}
@@ -192,8 +192,8 @@ func (a *Agent) buildParts() error {
 	if err != nil {
 		return err
 	}
-	a.pool = pool
-	wire.RegisterAgentsServer(a.grpc, agents{pool: pool})
+	a.gossip = pool
+	wire.RegisterAgentsServer(a.grpc, agentsServer{pool: pool})
 	if a.conf.Server.Enabled {
 		heartbeat, err := a.conf.Server.Heartbeat.heartbeat()
 		if err != nil {
@@ -214,14 +214,14 @@ func (a *Agent) buildParts() error {
 		if a.server, err = server.New(server.Config{
 			Heartbeat: heartbeat, Retention: retention, Notify: receivers,
 			ID: self.Server, Region: a.conf.Region, Address: rpc, Expect: self.Expect,
-			DataDir: cmp.Or(below(a.conf.DataDir, "server"), a.opts.ServerDir), Temporary: a.conf.DataDir == "",
+			DataDir: cmp.Or(dataPath(a.conf.DataDir, "server"), a.opts.ServerDir), Temporary: a.conf.DataDir == "",
 			Raft: a.mux.Raft(), Dialer: a.dialer, Gossip: pool, Logger: a.log.With("part", "server"),
 			Keys: keys, MaxLevel: a.conf.Server.MaxLevel, ACL: a.conf.ACL != nil && a.conf.ACL.Enabled,
 		}); err != nil {
 			return err
 		}
 		a.server.Register(a.grpc)
-		a.registry.MustRegister(a.server.Metrics(), stateCollector{measuring{a.server}}, libraryMetrics())
+		a.registry.MustRegister(a.server.Metrics(), stateCollector{progressSource{a.server}}, libraryMetrics())
 		if err := a.buildFederation(); err != nil {
 			return err
 		}
@@ -235,10 +235,10 @@ func (a *Agent) buildParts() error {
 	return err
 }
 
-// measuring provides the leader's measurements of a run to the metrics.
-type measuring struct{ *server.Server }
+// progressSource provides the leader's measurements of a run to the metrics.
+type progressSource struct{ *server.Server }
 
-func (m measuring) Measured(run sheaf.RunID) (running int, rate float64) {
+func (m progressSource) RunProgress(run sheaf.RunID) (running int, rate float64) {
 	p := m.Progress(run)
 	return p.Running.Len(), p.Rate
 }
@@ -249,14 +249,14 @@ func (a *Agent) buildHTTP() (*http.Server, error) {
 		return nil, err
 	}
 	conf := httpapi.Config{
-		Gossip: a.pool, Self: a.self, Health: a.health, Parse: a.parseJob, ReadJob: a.readJob, Metrics: a.registry,
+		Gossip: a.gossip, Self: a.self, Health: a.health, Parse: a.parseJob, ReadJob: a.readJob, Metrics: a.registry,
 		Logger: a.log.With("part", "http"), Keyring: a.keyring, Leave: a.leave, Settings: a.conf.Show, LeaderTLS: a.dialer.ServerTLS(),
 		AgentTLS: a.dialer.AgentTLS, HTTPS: a.conf.TLS.https(),
 		Log: a.monitor, Limits: limits, Hosts: a.hosts(),
 		ACL: a.conf.ACL != nil && a.conf.ACL.Enabled, Server: a.server,
 	}
 	if a.private != nil {
-		conf.Admit = admitOwner
+		conf.Admit = checkOwner
 	}
 	if a.federation != nil {
 		conf.Regions = a.federation
@@ -264,16 +264,16 @@ func (a *Agent) buildHTTP() (*http.Server, error) {
 	if a.audit != nil {
 		conf.Audit = a.audit.Write
 	}
-	served := httpapi.New(conf)
-	a.serveRegions(served)
-	a.httpListener = served.Limit(a.httpListener)
-	s := served.HTTPServer()
-	s.TLSConfig = a.secureHTTP()
+	httpAPI := httpapi.New(conf)
+	a.serveRegions(httpAPI)
+	a.httpListener = httpAPI.Limit(a.httpListener)
+	s := httpAPI.HTTPServer()
+	s.TLSConfig = a.httpTLSConfig()
 	return s, nil
 }
 
-// below returns a subdirectory of the data directory, or "" without a data directory.
-func below(dataDir, name string) string {
+// dataPath returns a subdirectory of the data directory, or "" without a data directory.
+func dataPath(dataDir, name string) string {
 	if dataDir == "" {
 		return ""
 	}
@@ -334,25 +334,25 @@ func runStages(ctx context.Context, stages []func(context.Context) error) error 
 	defer fail(nil)
 	var errs []error
 	var mu sync.Mutex
-	ended := make(chan struct{})
-	go func() { <-failed.Done(); close(ended) }()
-	after := ended // closed when the later stages have returned
-	var all sync.WaitGroup
+	stopping := make(chan struct{})
+	go func() { <-failed.Done(); close(stopping) }()
+	laterStopped := stopping // closed when the later stages have returned
+	var wg sync.WaitGroup
 	for i := len(stages) - 1; i >= 0; i-- {
-		stage, previous, done := stages[i], after, make(chan struct{})
-		after = done
-		all.Go(func() {
+		stage, previous, done := stages[i], laterStopped, make(chan struct{})
+		laterStopped = done
+		wg.Go(func() {
 			defer close(done)
-			own, stop := context.WithCancel(context.WithoutCancel(ctx))
+			stageCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 			defer stop()
 			go func() {
 				select {
 				case <-previous:
 					stop()
-				case <-own.Done():
+				case <-stageCtx.Done():
 				}
 			}()
-			if err := stage(own); err != nil && own.Err() == nil {
+			if err := stage(stageCtx); err != nil && stageCtx.Err() == nil {
 				mu.Lock()
 				errs = append(errs, err)
 				mu.Unlock()
@@ -361,20 +361,20 @@ func runStages(ctx context.Context, stages []func(context.Context) error) error 
 			<-previous
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 
 func (a *Agent) runListeners(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.mux.Run(ctx) })
-	g.Go(func() error { return a.pool.Run(ctx) })
-	g.Go(func() error { return a.keepKeys(ctx) })
+	g.Go(func() error { return a.gossip.Run(ctx) })
+	g.Go(func() error { return a.reloadKeysLoop(ctx) })
 	if a.diskUsage != nil {
 		g.Go(func() error { return a.diskUsage.Run(ctx) })
 	}
 	g.Go(func() error { return serveGRPC(ctx, a.grpc, a.mux.GRPC()) })
-	for _, s := range a.extra {
+	for _, s := range a.extraClients {
 		g.Go(func() error { return s.mux.Run(ctx) })
 		g.Go(func() error { return serveGRPC(ctx, s.grpc, s.mux.GRPC()) })
 	}
@@ -438,7 +438,7 @@ func (a *Agent) closeListeners() {
 			_ = l.Close()
 		}
 	}
-	for _, s := range a.extra {
+	for _, s := range a.extraClients {
 		_ = s.listener.Close()
 	}
 	_ = a.sockets.Close()

@@ -49,9 +49,9 @@ func (c agentCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	gauge(metricBuild, 1, a.opts.Version, strconv.Itoa(level.Newest), runtime.Version())
-	expires := func(certificate string, at time.Time) {
-		if !at.IsZero() {
-			gauge(metricExpiry, float64(at.Unix()), certificate)
+	expires := func(certificate string, expiry time.Time) {
+		if !expiry.IsZero() {
+			gauge(metricExpiry, float64(expiry.Unix()), certificate)
 		}
 	}
 	if a.keys != nil {

@@ -27,7 +27,7 @@ func (a *AuditConfig) config(dataDir string) (*audit.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("audit.max_size: %w", err)
 		}
-		if conf.MaxSize = int64(size); conf.MaxSize < audit.LeastSize {
+		if conf.MaxSize = int64(size); conf.MaxSize < audit.MinSize {
 			return nil, sheaf.Invalid.Errorf("max_size is %q", a.MaxSize).WithField("audit.max_size").WithLimit("at least 1MiB")
 		}
 	}
@@ -41,7 +41,7 @@ func (a *AuditConfig) config(dataDir string) (*audit.Config, error) {
 		if dataDir == "" {
 			return nil, nil
 		}
-		conf.File = below(dataDir, filepath.Join("audit", "audit.log"))
+		conf.File = dataPath(dataDir, filepath.Join("audit", "audit.log"))
 	}
 	return &conf, nil
 }

@@ -15,18 +15,18 @@ import (
 // TestAccessInTwoRegions: access rules are written from any region with a global token, and everything that exists goes
 // on while the authoritative region is away.
 func TestAccessInTwoRegions(t *testing.T) {
-	authorities := map[string]*pkitest.Authority{"eu": pkitest.New(t), "us": pkitest.New(t)}
-	ca, key := put(t, string(authorities["eu"].Pair().Cert)+string(authorities["us"].Pair().Cert)), put(t, gossip.NewKey())
+	cas := map[string]*pkitest.Authority{"eu": pkitest.New(t), "us": pkitest.New(t)}
+	ca, key := writeTemp(t, string(cas["eu"].Pair().Cert)+string(cas["us"].Pair().Cert)), writeTemp(t, gossip.NewKey())
 	member := func(name string, join ...string) *Agent {
-		conf := secured(authorities[name], pki.Server, "s1", gossip.NewKey())
+		conf := securedConfig(cas[name], pki.Server, "s1", gossip.NewKey())
 		conf.ACL = &ACLConfig{Enabled: true}
 		conf.Federation = &FederationConfig{Name: name, Authoritative: "eu", CA: ca, KeyFile: key, Join: join}
-		return begin(t, conf)
+		return startAgent(t, conf)
 	}
 	agents := map[string]*Agent{"eu": member("eu")}
 	agents["us"] = member("us", agents["eu"].federation.Address())
 	in := func(region, secret string) *api.Client {
-		c, err := api.New(api.Config{Address: agents[region].HTTPAddress(), CACert: authorities[region].CA(), Token: secret})
+		c, err := api.New(api.Config{Address: agents[region].HTTPAddress(), CACert: cas[region].CA(), Token: secret})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,29 +34,29 @@ func TestAccessInTwoRegions(t *testing.T) {
 		return c
 	}
 	ctx := t.Context()
-	check := func(what string, err error, class sheaf.Class, says string) {
+	check := func(what string, err error, class sheaf.Class, wantMsg string) {
 		t.Helper()
 		if err == nil && class == "" {
 			return
 		}
-		if err == nil || sheaf.ClassOf(err) != class || !strings.Contains(said(err), says) {
-			t.Errorf("%s: %s; want %s %q", what, said(err), class, says)
+		if err == nil || sheaf.ClassOf(err) != class || !strings.Contains(errorWithHint(err), wantMsg) {
+			t.Errorf("%s: %s; want %s %q", what, errorWithHint(err), class, wantMsg)
 		}
 	}
 	first := map[string]string{}
 	for region := range agents {
-		made, err := in(region, "").BootstrapACL(ctx, "")
+		created, err := in(region, "").BootstrapACL(ctx, "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		first[region] = made.Secret
+		first[region] = created.Secret
 	}
-	for late := time.Now().Add(patience); ; {
-		is, err := in("us", first["us"]).ACLAuthority(ctx)
-		if err != nil || is.Region != "eu" || is.Here || time.Now().After(late) {
-			t.Fatalf("us says %+v, %v", is, err)
+	for deadline := time.Now().Add(testTimeout); ; {
+		got, err := in("us", first["us"]).ACLAuthority(ctx)
+		if err != nil || got.Region != "eu" || got.Here || time.Now().After(deadline) {
+			t.Fatalf("us says %+v, %v", got, err)
 		}
-		if is.Follows {
+		if got.Follows {
 			break
 		}
 		time.Sleep(20 * time.Millisecond) // polls: us hears of it over the network
@@ -79,14 +79,14 @@ func TestAccessInTwoRegions(t *testing.T) {
 			t.Errorf("%s has %+v, %v", region, p, err)
 		}
 	}
-	through, err := api.New(api.Config{Address: agents["eu"].HTTPAddress(), CACert: authorities["eu"].CA(), Token: global.Secret,
+	forwarding, err := api.New(api.Config{Address: agents["eu"].HTTPAddress(), CACert: cas["eu"].CA(), Token: global.Secret,
 		Region: "us"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(through.Close)
-	check("a policy through two regions", through.PutPolicy(ctx, "team", api.PolicyRequest{Rules: rules}), sheaf.Invalid, "-region eu")
-	everywhere, err := root.CreateToken(ctx, api.TokenRequest{Type: sheaf.TokenClient, Policies: []string{"team"}, Global: true})
+	t.Cleanup(forwarding.Close)
+	check("a policy through two regions", forwarding.PutPolicy(ctx, "team", api.PolicyRequest{Rules: rules}), sheaf.Invalid, "-region eu")
+	globalToken, err := root.CreateToken(ctx, api.TokenRequest{Type: sheaf.TokenClient, Policies: []string{"team"}, Global: true})
 	check("a global token from us", err, "", "")
 	local, err := in("us", first["us"]).CreateToken(ctx, api.TokenRequest{Type: sheaf.TokenClient, Policies: []string{"team"}})
 	check("a local token", err, "", "")
@@ -94,8 +94,8 @@ func TestAccessInTwoRegions(t *testing.T) {
 		_, _, err := in(region, secret).Runs(ctx, api.Read{})
 		return err
 	}
-	check("global in eu", jobs("eu", everywhere.Secret), "", "")
-	check("global in us", jobs("us", everywhere.Secret), "", "")
+	check("global in eu", jobs("eu", globalToken.Secret), "", "")
+	check("global in us", jobs("us", globalToken.Secret), "", "")
 	check("local in us", jobs("us", local.Secret), "", "")
 	check("local in eu", jobs("eu", local.Secret), sheaf.NoIdentity, "not known")
 	check("a namespace is deleted", root.DeleteNamespace(ctx, "lab"), "", "")
@@ -103,28 +103,28 @@ func TestAccessInTwoRegions(t *testing.T) {
 
 	eu := agents["eu"]
 	eu.leftOnce.Do(func() { close(eu.left) })
-	for late := time.After(patience); ; {
+	for deadline := time.After(testTimeout); ; {
 		changed := agents["us"].federation.Changed()
 		if _, err := agents["us"].federation.To("eu"); err != nil {
 			break
 		}
 		select {
 		case <-changed:
-		case <-late:
+		case <-deadline:
 			t.Fatal("us does not notice that eu has stopped")
 		}
 	}
-	began := time.Now()
+	start := time.Now()
 	check("a policy while eu is away", root.PutPolicy(ctx, "team", api.PolicyRequest{Rules: rules}), sheaf.Unavailable,
 		`written in region "eu"`)
-	check("a token is deleted meanwhile", root.DeleteToken(ctx, everywhere.Accessor), sheaf.Unavailable, `written in region "eu"`)
-	if took := time.Since(began); took > 6*time.Second {
+	check("a token is deleted meanwhile", root.DeleteToken(ctx, globalToken.Accessor), sheaf.Unavailable, `written in region "eu"`)
+	if took := time.Since(start); took > 6*time.Second {
 		t.Errorf("it took %v to fail", took)
 	}
-	check("the global token still works", jobs("us", everywhere.Secret), "", "")
+	check("the global token still works", jobs("us", globalToken.Secret), "", "")
 	_, err = in("us", first["us"]).CreateToken(ctx, api.TokenRequest{Type: sheaf.TokenClient, Policies: []string{"team"}})
 	check("another local token", err, "", "")
 	check("a local token is deleted", root.DeleteToken(ctx, local.Accessor), "", "")
-	check("a global token is revoked here", root.RevokeHere(ctx, everywhere.Accessor), "", "")
-	check("it no longer works", jobs("us", everywhere.Secret), sheaf.NoIdentity, "not known")
+	check("a global token is revoked here", root.RevokeHere(ctx, globalToken.Accessor), "", "")
+	check("it no longer works", jobs("us", globalToken.Secret), sheaf.NoIdentity, "not known")
 }

@@ -13,23 +13,23 @@ import (
 )
 
 // sources adds the configured remote sources (S3, HTTPS, IPFS) and their cache to the client's configuration.
-func (c *ClientConfig) sources(to *client.Config) error {
+func (c *ClientConfig) sources(dst *client.Config) error {
 	for _, b := range c.S3 {
 		bucket, err := b.bucket()
 		if err != nil {
 			return err
 		}
-		to.Buckets = append(to.Buckets, bucket)
+		dst.Buckets = append(dst.Buckets, bucket)
 	}
 	for _, h := range c.HTTPS {
 		host, err := h.host()
 		if err != nil {
 			return err
 		}
-		to.Web = append(to.Web, host)
+		dst.Web = append(dst.Web, host)
 	}
 	if c.IPFS != nil {
-		to.Gateways = c.IPFS.Gateways
+		dst.Gateways = c.IPFS.Gateways
 	}
 	if c.Cache == "" {
 		return nil
@@ -39,7 +39,7 @@ func (c *ClientConfig) sources(to *client.Config) error {
 		return sheaf.Invalid.Errorf("invalid cache size %q", c.Cache).WithField("client.cache").
 			WithHint(`write a size with its unit, for example "20GiB"`)
 	}
-	to.CacheBytes = int64(size)
+	dst.CacheBytes = int64(size)
 	return nil
 }
 
@@ -59,8 +59,8 @@ func (c S3Config) bucket() (s3.Bucket, error) {
 		return b, invalid("malformed bucket pattern", `write a name, or "*" for any`)
 	}
 	sources := 0
-	for _, given := range []bool{c.Anonymous, c.AccessKey != "" || c.SecretKeyFile != "", c.CredentialsFile != "", len(c.Credentials) > 0} {
-		if given {
+	for _, isSet := range []bool{c.Anonymous, c.AccessKey != "" || c.SecretKeyFile != "", c.CredentialsFile != "", len(c.Credentials) > 0} {
+		if isSet {
 			sources++
 		}
 	}
@@ -85,13 +85,13 @@ func (c S3Config) bucket() (s3.Bucket, error) {
 		b.Credentials = s3.SecretKeyFile(c.AccessKey, c.SecretKeyFile)
 	}
 	// The service that provides a profile's role may be reachable later.
-	if _, err := b.Credentials.GetWithContext(nil); err != nil && !unreachable(err) {
+	if _, err := b.Credentials.GetWithContext(nil); err != nil && !isUnavailable(err) {
 		return b, sheaf.Invalid.New("read credentials").WithCause(err).WithField(field).WithHint("check the file that the block names")
 	}
 	return b, nil
 }
 
-func unreachable(err error) bool {
+func isUnavailable(err error) bool {
 	e, ok := errors.AsType[*sheaf.Error](err)
 	return ok && e.Class == sheaf.Unavailable
 }

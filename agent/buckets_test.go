@@ -12,9 +12,9 @@ import (
 
 func TestCredentialSources(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"secret": "s\n", "empty": "",
+	for name, data := range map[string]string{"secret": "s\n", "empty": "",
 		"file": "[p]\naws_access_key_id = of-p\naws_secret_access_key = s\n"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(data), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,9 +40,9 @@ func TestCredentialSources(t *testing.T) {
 	} {
 		c.Pattern = "*"
 		b, err := c.bucket()
-		if own, ok := errors.AsType[*sheaf.Error](err); ok {
-			if own.Class != sheaf.Invalid || !strings.Contains(err.Error()+own.Hint, c.want) {
-				t.Errorf("%+v: %v (%s)", c.S3Config, err, own.Hint)
+		if stageCtx, ok := errors.AsType[*sheaf.Error](err); ok {
+			if stageCtx.Class != sheaf.Invalid || !strings.Contains(err.Error()+stageCtx.Hint, c.want) {
+				t.Errorf("%+v: %v (%s)", c.S3Config, err, stageCtx.Hint)
 			}
 			continue
 		}

@@ -27,9 +27,9 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// worst returns the most harmful request that a client with a valid certificate could send to a method: one that speaks
+// hostileMessages returns the most harmful request that a client with a valid certificate could send to a method: one that speaks
 // for the node c1 or reads data without a token. Methods without an entry are called without a message.
-func worst(victim string) map[string]proto.Message {
+func hostileMessages(victim string) map[string]proto.Message {
 	node := fmt.Appendf(nil, `{"id":%q,"name":"c1","region":"eu"}`, victim)
 	return map[string]proto.Message{
 		wire.Servers_Register_FullMethodName: &wire.RegisterRequest{NodeJson: node, BootId: "b"},
@@ -55,7 +55,7 @@ func worst(victim string) map[string]proto.Message {
 // invoke calls a method with one message and returns its final error.
 func invoke(t *testing.T, conn *grpc.ClientConn, method string, m proto.Message) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	st, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
 	if err != nil {
@@ -74,8 +74,8 @@ func invoke(t *testing.T, conn *grpc.ClientConn, method string, m proto.Message)
 	}
 }
 
-// showing dials with these certificates and accepts any server certificate.
-func showing(certs ...tls.Certificate) func(string) (*grpc.ClientConn, error) {
+// dialerWithCerts dials with these certificates and accepts any server certificate.
+func dialerWithCerts(certs ...tls.Certificate) func(string) (*grpc.ClientConn, error) {
 	return func(address string) (*grpc.ClientConn, error) {
 		conf := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, Certificates: certs}
 		return grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(credentials.NewTLS(conf)))
@@ -85,29 +85,29 @@ func showing(certs ...tls.Certificate) func(string) (*grpc.ClientConn, error) {
 // TestEveryMethodOfAnAgent calls every RPC method that a server and a client register, as callers that must not use it.
 // Each method refuses everyone except servers, and clients that ask only for their own data.
 func TestEveryMethodOfAnAgent(t *testing.T) {
-	authority, foreign := pkitest.New(t), pkitest.New(t)
+	ca, foreign := pkitest.New(t), pkitest.New(t)
 	key := gossip.NewKey()
-	server := begin(t, secured(authority, pki.Server, "s1", key))
-	client := begin(t, secured(authority, pki.Client, "c1", key, server.pool.Address()))
+	server := startAgent(t, securedConfig(ca, pki.Server, "s1", key))
+	client := startAgent(t, securedConfig(ca, pki.Client, "c1", key, server.gossip.Address()))
 	victim := string(client.clients[0].ID())
-	messages := worst(victim)
+	messages := hostileMessages(victim)
 
 	now := time.Now()
 	person := pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}
-	stranger := pki.Identity{Role: pki.Server, Region: "us", Name: "s1"}
+	foreignServer := pki.Identity{Role: pki.Server, Region: "us", Name: "s1"}
 	peer := pki.Identity{Role: pki.Server, Region: "eu", Name: "s2"}
 	callers := []struct {
 		name    string
 		dial    func(string) (*grpc.ClientConn, error)
 		refusal codes.Code
 	}{
-		{"nobody", showing(), codes.Unavailable},
+		{"nobody", dialerWithCerts(), codes.Unavailable},
 		{"plain text", wire.Dialer{}.Server, codes.Unavailable},
-		{"a server of another region", showing(authority.Certificate(stranger, now)), codes.Unavailable},
-		{"a server of another cluster", showing(foreign.Certificate(peer, now)), codes.Unavailable},
-		{"a server whose certificate has ended", showing(authority.Certificate(peer, now.AddDate(-2, 0, 0))), codes.Unavailable},
-		{"a person", showing(authority.Certificate(person, now)), codes.PermissionDenied},
-		{"another client", showing(authority.Certificate(pki.Identity{Role: pki.Client, Region: "eu", Name: "thief"}, now)),
+		{"a server of another region", dialerWithCerts(ca.Certificate(foreignServer, now)), codes.Unavailable},
+		{"a server of another cluster", dialerWithCerts(foreign.Certificate(peer, now)), codes.Unavailable},
+		{"a server whose certificate has ended", dialerWithCerts(ca.Certificate(peer, now.AddDate(-2, 0, 0))), codes.Unavailable},
+		{"a person", dialerWithCerts(ca.Certificate(person, now)), codes.PermissionDenied},
+		{"another client", dialerWithCerts(ca.Certificate(pki.Identity{Role: pki.Client, Region: "eu", Name: "thief"}, now)),
 			codes.PermissionDenied},
 	}
 	seen := map[string]bool{}
@@ -159,17 +159,17 @@ func TestEveryMethodOfAnAgent(t *testing.T) {
 // from the table that it serves. It calls each without a certificate, with another region's, and with a valid one but
 // no token.
 func TestEveryEndpointByCertificateAndToken(t *testing.T) {
-	authority := pkitest.New(t)
-	conf := secured(authority, pki.Server, "s1", gossip.NewKey())
+	ca := pkitest.New(t)
+	conf := securedConfig(ca, pki.Server, "s1", gossip.NewKey())
 	conf.TLS.VerifyHTTPSClient, conf.ACL = true, &ACLConfig{Enabled: true}
-	a := begin(t, conf)
+	a := startAgent(t, conf)
 	now := time.Now()
-	jane := authority.Files(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"})
+	jane := ca.Files(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"})
 	good, err := tls.LoadX509KeyPair(jane.Cert, jane.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := api.New(api.Config{Address: a.HTTPAddress(), CACert: authority.CA(), ClientCert: jane.Cert, ClientKey: jane.Key})
+	c, err := api.New(api.Config{Address: a.HTTPAddress(), CACert: ca.CA(), ClientCert: jane.Cert, ClientKey: jane.Key})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -186,10 +186,10 @@ func TestEveryEndpointByCertificateAndToken(t *testing.T) {
 	if err := json.Unmarshal(raw, &described); err != nil {
 		t.Fatal(err)
 	}
-	try := func(certs []tls.Certificate, method, path string) (int, error) {
+	send := func(certs []tls.Certificate, method, path string) (int, error) {
 		transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, Certificates: certs}}
 		defer transport.CloseIdleConnections()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		req, err := http.NewRequestWithContext(ctx, strings.ToUpper(method), a.HTTPAddress()+path, nil)
 		if err != nil {
@@ -205,25 +205,25 @@ func TestEveryEndpointByCertificateAndToken(t *testing.T) {
 	open := []string{}
 	for path, methods := range described.Paths {
 		for method, endpoint := range methods {
-			at := method + " " + path
+			label := method + " " + path
 			filled := strings.NewReplacer("{n}", "0", "{", "", "}", "").Replace(path)
 			for name, certs := range map[string][]tls.Certificate{
 				"without a certificate": nil,
-				"with another region's": {authority.Certificate(pki.Identity{Role: pki.CLI, Region: "us", Name: "jane"}, now)},
-				"with a certificate that is ended": {authority.Certificate(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"},
+				"with another region's": {ca.Certificate(pki.Identity{Role: pki.CLI, Region: "us", Name: "jane"}, now)},
+				"with a certificate that is ended": {ca.Certificate(pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"},
 					now.AddDate(-2, 0, 0))},
 			} {
-				if code, err := try(certs, method, filled); err == nil {
-					t.Errorf("%s %s is answered %d", at, name, code)
+				if code, err := send(certs, method, filled); err == nil {
+					t.Errorf("%s %s is answered %d", label, name, code)
 				}
 			}
-			code, err := try([]tls.Certificate{good}, method, filled)
+			code, err := send([]tls.Certificate{good}, method, filled)
 			if endpoint.Capability == "anyone" {
-				if open = append(open, at); code == http.StatusUnauthorized || err != nil {
-					t.Errorf("%s is for anyone, and answers %d, %v", at, code, err)
+				if open = append(open, label); code == http.StatusUnauthorized || err != nil {
+					t.Errorf("%s is for anyone, and answers %d, %v", label, code, err)
 				}
 			} else if code != http.StatusUnauthorized {
-				t.Errorf("%s without a token: %d, %v", at, code, err)
+				t.Errorf("%s without a token: %d, %v", label, code, err)
 			}
 		}
 	}

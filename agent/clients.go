@@ -25,9 +25,9 @@ import (
 type discovery struct{ *Agent }
 
 func (d discovery) Servers() []string {
-	servers := d.pool.Servers()
+	servers := d.gossip.Servers()
 	if len(servers) == 0 {
-		servers = d.strangers()
+		servers = d.foreignServers()
 	}
 	var addrs []string
 	for _, m := range servers {
@@ -39,19 +39,19 @@ func (d discovery) Servers() []string {
 // lookupTimeout bounds the DNS lookup of the addresses to join.
 const lookupTimeout = 2 * time.Second
 
-// strangers returns the servers of another cluster if every address to join has answered and all belong to that
+// foreignServers returns the servers of another cluster if every address to join has answered and all belong to that
 // cluster. This agent's client then dials them, and their refusal explains the mistake.
-func (a *Agent) strangers() []gossip.Member {
-	if !isClosed(a.pool.Tried()) {
+func (a *Agent) foreignServers() []gossip.Member {
+	if !isClosed(a.gossip.Tried()) {
 		return nil
 	}
-	others := a.pool.Strangers()
+	others := a.gossip.Strangers()
 	if len(others) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	if len(a.pool.Silent(ctx)) > 0 {
+	if len(a.gossip.Silent(ctx)) > 0 {
 		return nil
 	}
 	return others
@@ -64,10 +64,10 @@ func (d discovery) NodeAddress(id sheaf.NodeID) (string, bool) {
 		case i == 0:
 			return d.advertised(d.rpcListener), true
 		default:
-			return d.advertised(d.extra[i-1].listener), true
+			return d.advertised(d.extraClients[i-1].listener), true
 		}
 	}
-	for _, m := range d.pool.Members() {
+	for _, m := range d.gossip.Members() {
 		if m.Node == id {
 			return m.Address, true
 		}
@@ -84,10 +84,10 @@ func (a *Agent) buildClients(rpc string) error {
 			if err != nil {
 				return err
 			}
-			s := &satellite{listener: l, grpc: newGRPC()}
-			a.extra = append(a.extra, s)
+			s := &extraClient{listener: l, grpc: newGRPC()}
+			a.extraClients = append(a.extraClients, s)
 			address, registrar, name = a.advertised(l), s.grpc, fmt.Sprintf("%s-%d", a.conf.Name, i+1)
-			if dialer, err = a.satelliteDialer(name); err != nil {
+			if dialer, err = a.extraClientDialer(name); err != nil {
 				return err
 			}
 			s.mux = a.newMux(l, dialer.Keys)
@@ -106,15 +106,15 @@ func (a *Agent) buildClients(rpc string) error {
 		a.registry.MustRegister(c.Metrics())
 	}
 	if a.server == nil {
-		a.pool.Update(func(m *gossip.Member) { m.Cluster = a.clients[0].Cluster() })
+		a.gossip.Update(func(m *gossip.Member) { m.Cluster = a.clients[0].Cluster() })
 	}
 	return nil
 }
 
-// joined announces this agent's client in gossip once the servers know it. Before that, its ID may be a copy of another
+// onClientJoined announces this agent's client in gossip once the servers know it. Before that, its ID may be a copy of another
 // node's.
-func (a *Agent) joined(cluster string) {
-	a.pool.Update(func(m *gossip.Member) {
+func (a *Agent) onClientJoined(cluster string) {
+	a.gossip.Update(func(m *gossip.Member) {
 		m.Node = a.clients[0].ID()
 		if a.server == nil {
 			m.Cluster = cluster
@@ -142,13 +142,13 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		Discovery: discovery{a}, Dialer: dialer, Logger: a.log.With("part", "client"),
 	}
 	if i == 0 {
-		conf.Joined = a.joined
+		conf.Joined = a.onClientJoined
 		conf.DeviceDirs = append([]string{"/etc/cdi", "/var/run/cdi"}, cc.DeviceDirs...) // further clients would share the devices
 	}
 	if a.conf.DataDir != "" {
-		conf.DataDir = below(a.conf.DataDir, "client")
+		conf.DataDir = dataPath(a.conf.DataDir, "client")
 		if i > 0 {
-			conf.DataDir = below(a.conf.DataDir, fmt.Sprintf("client-%d", i+1))
+			conf.DataDir = dataPath(a.conf.DataDir, fmt.Sprintf("client-%d", i+1))
 		}
 	}
 	conf.KeepDrivers = a.opts.Job != nil
@@ -156,7 +156,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		conf.AtMost = job.Parallelism.Constant
 	}
 	for _, d := range cc.Drivers {
-		if a.opts.Job != nil && !uses(a.opts.Job, d) {
+		if a.opts.Job != nil && !usesDriver(a.opts.Job, d) {
 			continue
 		}
 		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d),
@@ -170,15 +170,15 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 	for _, r := range cc.FileRoots {
 		conf.FileRoots = append(conf.FileRoots, client.FileRoot{Path: r.Path, Shared: r.Shared, Writable: r.Writable})
 	}
-	if err := cc.GC.set(&conf.Room.Disk, &conf.Room.Inodes, &conf.LookEvery); err != nil {
+	if err := cc.GC.apply(&conf.Room.Disk, &conf.Room.Inodes, &conf.LookEvery); err != nil {
 		return client.Config{}, err
 	}
 	err = cc.sources(&conf)
 	return conf, err
 }
 
-// uses reports whether a job has a task for a driver.
-func uses(job *sheaf.Job, driver string) bool {
+// usesDriver reports whether a job has a task for a driver.
+func usesDriver(job *sheaf.Job, driver string) bool {
 	return job.Task.Driver == driver || job.Reduce != nil && job.Reduce.Task.Driver == driver
 }
 

@@ -64,12 +64,12 @@ type Ports struct {
 	Federation int `hcl:"federation,optional"`
 }
 
-// fill sets the defaults of ports that a file leaves out.
-func (p *Ports) fill() {
-	for port, usual := range map[*int]int{&p.HTTP: DefaultHTTPPort, &p.RPC: DefaultRPCPort, &p.Gossip: DefaultGossipPort,
+// setDefaults sets the defaults of ports that a file leaves out.
+func (p *Ports) setDefaults() {
+	for port, def := range map[*int]int{&p.HTTP: DefaultHTTPPort, &p.RPC: DefaultRPCPort, &p.Gossip: DefaultGossipPort,
 		&p.Federation: DefaultFederationPort} {
 		if *port == 0 {
-			*port = usual
+			*port = def
 		}
 	}
 }
@@ -97,8 +97,8 @@ type ServerConfig struct {
 // loss of three.
 const maxExpect = 7
 
-// expect returns BootstrapExpect or its default.
-func (c Config) expect() int {
+// bootstrapExpect returns BootstrapExpect or its default.
+func (c Config) bootstrapExpect() int {
 	if c.Server.BootstrapExpect == 0 && len(c.Join) == 0 {
 		return 1
 	}
@@ -208,17 +208,17 @@ func LoadConfig(paths []string) (Config, error) {
 	}
 	var conf Config
 	for _, body := range bodies {
-		var one Config
-		if diags := gohcl.DecodeBody(body, configContext, &one); diags.HasErrors() {
+		var file Config
+		if diags := gohcl.DecodeBody(body, configContext, &file); diags.HasErrors() {
 			return Config{}, configError(parser, diags)
 		}
-		if one.Ports != nil {
-			one.Ports.fill()
+		if file.Ports != nil {
+			file.Ports.setDefaults()
 		}
-		if err := expandHome(reflect.ValueOf(&one)); err != nil {
+		if err := expandHome(reflect.ValueOf(&file)); err != nil {
 			return Config{}, err
 		}
-		conf = conf.over(one)
+		conf = conf.merge(file)
 	}
 	return conf, nil
 }
@@ -249,9 +249,9 @@ func configError(parser *hclparse.Parser, diags hcl.Diagnostics) error {
 	return sheaf.Invalid.New("the configuration has mistakes:\n" + strings.TrimSpace(b.String())).WithField("config")
 }
 
-// over returns c overridden by a later file: its settings and blocks replace earlier ones; file roots, addresses to
+// merge returns c overridden by a later file: its settings and blocks replace earlier ones; file roots, addresses to
 // join, and S3 and HTTPS blocks accumulate.
-func (c Config) over(o Config) Config {
+func (c Config) merge(o Config) Config {
 	set := func(dst *string, v string) {
 		if v != "" {
 			*dst = v
@@ -380,7 +380,7 @@ func (c Config) check() error {
 	if err := c.Client.checkPlugins(); err != nil {
 		return err
 	}
-	if err := c.Client.GC.set(new(int), new(int), new(time.Duration)); err != nil {
+	if err := c.Client.GC.apply(new(int), new(int), new(time.Duration)); err != nil {
 		return err
 	}
 	if err := c.Client.Containerd.check(); err != nil {
@@ -436,6 +436,6 @@ func (c *ContainerdConfig) check() error {
 				WithHint("write an absolute path")
 		}
 	}
-	var kept time.Duration
-	return durations("client.containerd", time.Minute, map[string]duration{"images": {c.Images, &kept}})
+	var retention time.Duration
+	return parseDurations("client.containerd", time.Minute, map[string]durationSetting{"images": {c.Images, &retention}})
 }

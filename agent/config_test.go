@@ -10,19 +10,19 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func load(t *testing.T, files ...string) (Config, error) {
+func loadFiles(t *testing.T, files ...string) (Config, error) {
 	t.Helper()
 	dir := t.TempDir()
-	for i, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, string(rune('a'+i))+".hcl"), []byte(text), 0o600); err != nil {
+	for i, data := range files {
+		if err := os.WriteFile(filepath.Join(dir, string(rune('a'+i))+".hcl"), []byte(data), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return LoadConfig([]string{dir})
 }
 
-func TestLaterFilesAreLaidOver(t *testing.T) {
-	got, err := load(t, "name = \"one\"\nregion = \"r\"\njoin = [\"a:1\"]\nclient {\n enabled = true\n file_root \"/a\" {}\n}\n",
+func TestLaterFilesOverride(t *testing.T) {
+	got, err := loadFiles(t, "name = \"one\"\nregion = \"r\"\njoin = [\"a:1\"]\nclient {\n enabled = true\n file_root \"/a\" {}\n}\n",
 		"name = \"two\"\njoin = [\"b:1\"]\nports {\n http = 7000\n}\nclient {\n enabled = true\n file_root \"/b\" {}\n}\n")
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestLaterFilesAreLaidOver(t *testing.T) {
 // TestEnvironment: a configuration can use variables of the agent's environment, which must be set.
 func TestEnvironment(t *testing.T) {
 	t.Setenv("SHEAF_TEST_POD", "pod-1")
-	got, err := load(t, "name = env(\"SHEAF_TEST_POD\")\njoin = [\"${env(\"SHEAF_TEST_POD\")}.example:1\"]\n")
+	got, err := loadFiles(t, "name = env(\"SHEAF_TEST_POD\")\njoin = [\"${env(\"SHEAF_TEST_POD\")}.example:1\"]\n")
 	if err != nil || got.Name != "pod-1" || got.Join[0] != "pod-1.example:1" {
 		t.Errorf("got %+v (%v)", got, err)
 	}
@@ -47,7 +47,7 @@ func TestEnvironment(t *testing.T) {
 // data_dir = "~/sheaf" made a directory named ~.
 func TestPathsInTheHomeDirectory(t *testing.T) {
 	t.Setenv("HOME", "/home/u")
-	got, err := load(t, `data_dir = "~/sheaf"
+	got, err := loadFiles(t, `data_dir = "~/sheaf"
 client {
   device_dirs = ["~", "/a/~/b"]
   file_root "~/data" {}
@@ -62,8 +62,8 @@ tls { ca = "~/ca.pem" }`)
 	}
 }
 
-func TestConfigMistakes(t *testing.T) {
-	for text, says := range map[string]string{
+func TestConfigErrors(t *testing.T) {
+	for data, wantMsg := range map[string]string{
 		"nope = 1":                         "a.hcl:1",
 		"name = ":                          "a.hcl:1",
 		"name = env(\"SHEAF_TEST_UNSET\")": `environment variable "SHEAF_TEST_UNSET" is not set`,
@@ -80,20 +80,20 @@ func TestConfigMistakes(t *testing.T) {
 		"client {\n enabled = true\n drivers = [\"x\"]\n}":                  "known: ",
 		"client {\n enabled = true\n file_root \"x\" {}\n}":                 "not absolute",
 	} {
-		conf, err := load(t, text)
+		conf, err := loadFiles(t, data)
 		if err == nil {
 			_, err = conf.Filled()
 		}
-		var said string
+		var msg string
 		if err != nil {
-			said = err.Error()
+			msg = err.Error()
 			var e *sheaf.Error
 			if errors.As(err, &e) {
-				said += e.Field + e.Hint
+				msg += e.Field + e.Hint
 			}
 		}
-		if !strings.Contains(strings.ReplaceAll(said, "a.hcl line ", "a.hcl:"), says) {
-			t.Errorf("%q: %v; want %q", text, err, says)
+		if !strings.Contains(strings.ReplaceAll(msg, "a.hcl line ", "a.hcl:"), wantMsg) {
+			t.Errorf("%q: %v; want %q", data, err, wantMsg)
 		}
 	}
 }

@@ -32,9 +32,9 @@ func DevConfig(dataDir string, ports Ports) Config {
 	}
 }
 
-// makePrivate creates the keys that protect RPC and raft. They exist only in memory: each start makes new ones, and
+// initPrivateKeys creates the keys that protect RPC and raft. They exist only in memory: each start makes new ones, and
 // nothing in the data directory depends on them.
-func (a *Agent) makePrivate() error {
+func (a *Agent) initPrivateKeys() error {
 	private, err := pki.NewPrivate(a.conf.Region)
 	if err != nil {
 		return err
@@ -47,9 +47,9 @@ func (a *Agent) makePrivate() error {
 	return nil
 }
 
-// satelliteDialer returns the dialer of an additional client. A private agent gives each client a certificate of its
+// extraClientDialer returns the dialer of an additional client. A private agent gives each client a certificate of its
 // own, because a node's certificate must have its name.
-func (a *Agent) satelliteDialer(name string) (wire.Dialer, error) {
+func (a *Agent) extraClientDialer(name string) (wire.Dialer, error) {
 	if a.private == nil {
 		return a.dialer, nil
 	}
@@ -64,7 +64,7 @@ func (a *Agent) gossipKeys() (key []byte, keyringFile string, err error) {
 		return key, "", err
 	}
 	key, err = a.conf.Gossip.key()
-	return key, below(a.conf.DataDir, "gossip/keyring.json"), err
+	return key, dataPath(a.conf.DataDir, "gossip/keyring.json"), err
 }
 
 // ClientDir returns the data directory of the agent's first client, which is temporary if the agent has none.
@@ -75,8 +75,8 @@ func (a *Agent) OpenOutput(run sheaf.RunID, partition int, attempt uint32, outpu
 	return a.clients[0].OpenOutput(run, partition, attempt, output, path)
 }
 
-// admitOwner refuses connections of other users than this process's own and root.
-func admitOwner(c net.Conn) error {
+// checkOwner refuses connections of other users than this process's own and root.
+func checkOwner(c net.Conn) error {
 	uid, err := peeruid.Of(c)
 	if err == nil && (uid == 0 || uid == os.Geteuid()) {
 		return nil

@@ -23,14 +23,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// stranger is another user than the one who runs the tests.
-const stranger = 65534
+// otherUID is another user than the one who runs the tests.
+const otherUID = 65534
 
-// askedByStranger is the environment variable that makes the test binary ask the agent at an address.
-const askedByStranger = "SHEAF_TEST_ASK"
+// otherUserEnv is the environment variable that makes the test binary ask the agent at an address.
+const otherUserEnv = "SHEAF_TEST_ASK"
 
-// askAsStranger tries to submit a job and to create the first token, and prints the answers.
-func askAsStranger(address string) {
+// callAsOtherUser tries to submit a job and to create the first token, and prints the answers.
+func callAsOtherUser(address string) {
 	c, err := api.New(api.Config{Address: address})
 	if err != nil {
 		fmt.Println(err)
@@ -38,17 +38,17 @@ func askAsStranger(address string) {
 	}
 	defer c.Close()
 	_, err = c.Submit(context.Background(), api.SubmitRequest{Job: sheaf.Job{Name: "x"}})
-	fmt.Println("submit:", said(err))
+	fmt.Println("submit:", errorWithHint(err))
 	_, err = c.BootstrapACL(context.Background(), "")
-	fmt.Println("bootstrap:", said(err))
+	fmt.Println("bootstrap:", errorWithHint(err))
 }
 
-// strangerAsks returns the output of askAsStranger in a process of another user.
-func strangerAsks(t *testing.T, address string) string {
+// runAsOtherUser returns the output of callAsOtherUser in a process of another user.
+func runAsOtherUser(t *testing.T, address string) string {
 	t.Helper()
 	cmd := exec.Command("/proc/self/exe") // others may lack access to the path of the test binary
-	cmd.Env = []string{askedByStranger + "=" + address}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: stranger, Gid: stranger}}
+	cmd.Env = []string{otherUserEnv + "=" + address}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: otherUID, Gid: otherUID}}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("ask as another user: %v: %s", err, out)
@@ -56,8 +56,8 @@ func strangerAsks(t *testing.T, address string) string {
 	return string(out)
 }
 
-// beginDev runs a dev agent with two clients until the test ends.
-func beginDev(t *testing.T, opts Options, change func(*Config)) *Agent {
+// startDev runs a dev agent with two clients until the test ends.
+func startDev(t *testing.T, opts Options, change func(*Config)) *Agent {
 	t.Helper()
 	conf := DevConfig("", Ports{})
 	conf.Client.Drivers = []string{}
@@ -65,7 +65,7 @@ func beginDev(t *testing.T, opts Options, change func(*Config)) *Agent {
 		change(&conf)
 	}
 	opts.Dev, opts.Clients = true, 2
-	return beginWith(t, conf, opts)
+	return startAgentWith(t, conf, opts)
 }
 
 // ping reports whether an agent's gossip answers a packet without a key.
@@ -79,39 +79,39 @@ func ping(t *testing.T, a *Agent) error {
 		t.Fatal(err)
 	}
 	defer list.Shutdown()
-	at, err := net.ResolveUDPAddr("udp", a.pool.Address())
+	addr, err := net.ResolveUDPAddr("udp", a.gossip.Address())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := list.Ping(a.conf.Name, at); err != nil {
+	if _, err := list.Ping(a.conf.Name, addr); err != nil {
 		return err
 	}
-	_, err = list.Join([]string{a.pool.Address()})
+	_, err = list.Join([]string{a.gossip.Address()})
 	return err
 }
 
 // TestDevIsPrivate: a dev agent runs any program for its callers, so other users of the machine get nothing from any of
 // its ports. Its own user needs no token.
 func TestDevIsPrivate(t *testing.T) {
-	a := beginDev(t, Options{}, nil)
-	if err := ask(t, api.Config{Address: a.HTTPAddress(), Token: "set by habit"}); err != nil {
+	a := startDev(t, Options{}, nil)
+	if err := getSelf(t, api.Config{Address: a.HTTPAddress(), Token: "set by habit"}); err != nil {
 		t.Errorf("its own user: %v", err)
 	}
-	if got := strangerAsks(t, a.HTTPAddress()); strings.Count(got, "this agent answers only") != 2 || !strings.Contains(got, "-open") {
+	if got := runAsOtherUser(t, a.HTTPAddress()); strings.Count(got, "this agent answers only") != 2 || !strings.Contains(got, "-open") {
 		t.Errorf("another user: %s", got)
 	}
-	for _, address := range []string{a.rpcListener.Addr().String(), a.extra[0].listener.Addr().String()} {
+	for _, address := range []string{a.rpcListener.Addr().String(), a.extraClients[0].listener.Addr().String()} {
 		conn, err := wire.Dialer{}.Server(address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for method, message := range worst(string(a.clients[0].ID())) {
+		for method, message := range hostileMessages(string(a.clients[0].ID())) {
 			if err := invoke(t, conn, method, message); status.Code(err) != codes.Unavailable {
 				t.Errorf("%s without a key: %v", method, err)
 			}
 		}
 		conn.Close()
-		if err := speakRaft(t, address); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
+		if err := sendRaftHeartbeat(t, address); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("raft without a key: %v", err)
 		}
 	}
@@ -120,8 +120,8 @@ func TestDevIsPrivate(t *testing.T) {
 	}
 }
 
-// speakRaft sends a heartbeat of raft's, and returns the error of reading the answer.
-func speakRaft(t *testing.T, address string) error {
+// sendRaftHeartbeat sends a heartbeat of raft's, and returns the error of reading the answer.
+func sendRaftHeartbeat(t *testing.T, address string) error {
 	t.Helper()
 	conn, err := wire.Dialer{}.Raft(t.Context(), address)
 	if err != nil {
@@ -131,7 +131,7 @@ func speakRaft(t *testing.T, address string) error {
 	if _, err := conn.Write(make([]byte, 64)); err != nil {
 		return err
 	}
-	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	_, err = io.ReadAll(conn)
@@ -143,8 +143,8 @@ func speakRaft(t *testing.T, address string) error {
 
 // TestDevWithACL: others may use tokens, but only the agent's user can create the first one.
 func TestDevWithACL(t *testing.T) {
-	a := beginDev(t, Options{}, func(c *Config) { c.ACL = &ACLConfig{Enabled: true} })
-	got := strangerAsks(t, a.HTTPAddress())
+	a := startDev(t, Options{}, func(c *Config) { c.ACL = &ACLConfig{Enabled: true} })
+	got := runAsOtherUser(t, a.HTTPAddress())
 	if !strings.Contains(got, "submit: the request needs a token") || !strings.Contains(got, "bootstrap: this agent answers only") {
 		t.Errorf("another user: %s", got)
 	}
@@ -160,15 +160,16 @@ func TestDevWithACL(t *testing.T) {
 
 // TestOpenDev: with -open, every user of the machine can use the agent, and other agents can join it.
 func TestOpenDev(t *testing.T) {
-	a := beginDev(t, Options{Open: true}, nil)
-	if got := strangerAsks(t, a.HTTPAddress()); strings.Contains(got, "this agent answers only") {
+	a := startDev(t, Options{Open: true}, nil)
+	if got := runAsOtherUser(t, a.HTTPAddress()); strings.Contains(got, "this agent answers only") {
 		t.Errorf("another user: %s", got)
 	}
 	if err := ping(t, a); err != nil {
 		t.Errorf("gossip without a key: %v", err)
 	}
-	begin(t,
-		Config{Name: "other", Ports: &Ports{}, Join: []string{a.pool.Address()}, Client: &ClientConfig{Enabled: true, Drivers: []string{}}})
+	startAgent(t,
+		Config{Name: "other", Ports: &Ports{}, Join: []string{a.gossip.Address()},
+			Client: &ClientConfig{Enabled: true, Drivers: []string{}}})
 }
 
 // TestDevKeepsItsData: the keys are new at each start, and the data directory works with all of them, also with and

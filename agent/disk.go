@@ -13,8 +13,8 @@ type GCConfig struct {
 	Interval   string `hcl:"interval,optional"`    // 1m: time between two checks
 }
 
-// set checks the settings and copies them: the percentages and the time between two checks.
-func (c *GCConfig) set(disk, inodes *int, interval *time.Duration) error {
+// apply checks the settings and copies them: the percentages and the time between two checks.
+func (c *GCConfig) apply(disk, inodes *int, interval *time.Duration) error {
 	if c == nil {
 		return nil
 	}
@@ -28,5 +28,5 @@ func (c *GCConfig) set(disk, inodes *int, interval *time.Duration) error {
 		}
 		*p.to = p.percent
 	}
-	return durations("client.gc", 100*time.Millisecond, map[string]duration{"interval": {c.Interval, interval}})
+	return parseDurations("client.gc", 100*time.Millisecond, map[string]durationSetting{"interval": {c.Interval, interval}})
 }

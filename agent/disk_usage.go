@@ -15,33 +15,33 @@ import (
 )
 
 const (
-	// measureEvery is the least time between two measurements of the data directory's parts.
-	measureEvery = 5 * time.Minute
-	// measureShare is how many times longer than a measurement the pause after it is, so that millions of files cost
+	// minMeasureInterval is the least time between two measurements of the data directory's parts.
+	minMeasureInterval = 5 * time.Minute
+	// measureDelayFactor is how many times longer than a measurement the pause after it is, so that millions of files cost
 	// at most a hundredth of a core and disk.
-	measureShare = 100
-	// entriesAtOnce bounds the memory for a directory of a million files.
-	entriesAtOnce = 1024
+	measureDelayFactor = 100
+	// readDirBatchSize bounds the memory for a directory of a million files.
+	readDirBatchSize = 1024
 )
 
 // diskUsage measures the size of the parts of a data directory. It works only while somebody reads the result.
 type diskUsage struct {
-	dir string
-	log *slog.Logger
-	ask chan struct{} // of size 1
+	dir      string
+	log      *slog.Logger
+	requests chan struct{} // of size 1
 
 	mu    sync.Mutex
 	bytes map[string]int64 // by part; nil until measured
 }
 
 func newDiskUsage(dir string, log *slog.Logger) *diskUsage {
-	return &diskUsage{dir: dir, log: log, ask: make(chan struct{}, 1)}
+	return &diskUsage{dir: dir, log: log, requests: make(chan struct{}, 1)}
 }
 
 // Last returns the latest measurement, or nil, and asks for a newer one.
 func (u *diskUsage) Last() map[string]int64 {
 	select {
-	case u.ask <- struct{}{}:
+	case u.requests <- struct{}{}:
 	default: // it is asked for already
 	}
 	u.mu.Lock()
@@ -53,11 +53,11 @@ func (u *diskUsage) Last() map[string]int64 {
 func (u *diskUsage) Run(ctx context.Context) error {
 	for {
 		select {
-		case <-u.ask:
+		case <-u.requests:
 		case <-ctx.Done():
 			return nil
 		}
-		began := time.Now()
+		start := time.Now()
 		bytes := map[string]int64{}
 		if err := measureParts(ctx, u.dir, bytes); err != nil {
 			if ctx.Err() != nil {
@@ -69,33 +69,33 @@ func (u *diskUsage) Run(ctx context.Context) error {
 			u.bytes = bytes
 			u.mu.Unlock()
 		}
-		pause := time.NewTimer(max(measureEvery, measureShare*time.Since(began)))
+		timer := time.NewTimer(max(minMeasureInterval, measureDelayFactor*time.Since(start)))
 		select {
-		case <-pause.C:
+		case <-timer.C:
 		case <-ctx.Done():
-			pause.Stop()
+			timer.Stop()
 			return nil
 		}
 	}
 }
 
-// partOf returns the part of the data directory that a path belongs to. It returns "" for paths that are not measured,
+// dataDirPart returns the part of the data directory that a path belongs to. It returns "" for paths that are not measured,
 // such as the surroundings of running tasks, where files of other disks are mounted.
-func partOf(path string) string {
+func dataDirPart(path string) string {
 	names := strings.Split(path, string(filepath.Separator))
-	under := func(i int, name string) bool { return len(names) > i && names[i] == name }
+	hasSegment := func(i int, name string) bool { return len(names) > i && names[i] == name }
 	switch isClient := strings.HasPrefix(names[0], "client"); {
-	case under(0, "audit"):
+	case hasSegment(0, "audit"):
 		return "audit"
-	case under(0, "server") && (under(1, "raft") || under(1, "replaced")):
+	case hasSegment(0, "server") && (hasSegment(1, "raft") || hasSegment(1, "replaced")):
 		return "raft"
-	case under(0, "server") && under(1, "manifests"):
+	case hasSegment(0, "server") && hasSegment(1, "manifests"):
 		return "manifests"
-	case isClient && under(1, "cache"):
+	case isClient && hasSegment(1, "cache"):
 		return "cache"
-	case isClient && under(1, "store") && under(2, "runs") && under(4, "log"):
+	case isClient && hasSegment(1, "store") && hasSegment(2, "runs") && hasSegment(4, "log"):
 		return "logs"
-	case isClient && under(1, "store"):
+	case isClient && hasSegment(1, "store"):
 		return "outputs"
 	}
 	return ""
@@ -111,7 +111,7 @@ func measureParts(ctx context.Context, dir string, bytes map[string]int64) error
 		}
 		defer f.Close()
 		for {
-			entries, err := f.ReadDir(entriesAtOnce)
+			entries, err := f.ReadDir(readDirBatchSize)
 			if errors.Is(err, io.EOF) {
 				return nil
 			}
@@ -122,8 +122,8 @@ func measureParts(ctx context.Context, dir string, bytes map[string]int64) error
 				return err
 			}
 			for _, e := range entries {
-				at := filepath.Join(path, e.Name())
-				part := partOf(at)
+				child := filepath.Join(path, e.Name())
+				part := dataDirPart(child)
 				if part != "" {
 					if info, err := e.Info(); err == nil {
 						bytes[part] += usedBytes(info)
@@ -132,7 +132,7 @@ func measureParts(ctx context.Context, dir string, bytes map[string]int64) error
 				if !e.IsDir() || part == "" && depth > 0 {
 					continue
 				}
-				if err := walk(at, depth+1); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				if err := walk(child, depth+1); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					return err
 				}
 			}

@@ -40,8 +40,8 @@ func TestDiskUsage(t *testing.T) {
 	}
 }
 
-// TestDiskUsageIsRead: nothing is measured until somebody asks, and then not again for minutes.
-func TestDiskUsageIsRead(t *testing.T) {
+// TestDiskUsageIsMeasuredOnDemand: nothing is measured until somebody asks, and then not again for minutes.
+func TestDiskUsageIsMeasuredOnDemand(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		u := newDiskUsage(dir, slog.New(slog.DiscardHandler))
@@ -61,7 +61,7 @@ func TestDiskUsageIsRead(t *testing.T) {
 			t.Errorf("measured %v", got)
 		}
 		put("client/cache")
-		time.Sleep(measureEvery - time.Second)
+		time.Sleep(minMeasureInterval - time.Second)
 		if got := parts(); !slices.Equal(got, []string{"audit"}) {
 			t.Errorf("measured again too early: %v", got)
 		}

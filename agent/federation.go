@@ -39,7 +39,7 @@ func (c Config) checkFederation() error {
 		return sheaf.Invalid.New("only servers take part in a federation, and this agent is a client").WithField("federation").
 			WithHint("remove the federation block")
 	}
-	if f.CA != "" && !c.TLS.on() {
+	if f.CA != "" && !c.TLS.enabled() {
 		return sheaf.Invalid.New("the agent has no certificate of its own to show to other regions").WithField("federation.ca").
 			WithHint("add a tls block, or remove ca")
 	}
@@ -59,22 +59,22 @@ func (f *FederationConfig) keys() ([][]byte, error) {
 	if f.KeyFile == "" {
 		return nil, nil
 	}
-	wrong := func(msg string, err error) error {
+	invalid := func(msg string, err error) error {
 		return sheaf.Invalid.New(msg).WithCause(err).WithField("federation.key_file").WithHint("`agent gossip keygen` prints a key")
 	}
 	b, err := os.ReadFile(f.KeyFile)
 	if err != nil {
-		return nil, wrong("read the gossip keys of the federation", err)
+		return nil, invalid("read the gossip keys of the federation", err)
 	}
 	lines := strings.Fields(string(b))
 	if len(lines) == 0 || len(lines) > maxFederationKeys {
-		return nil, wrong(fmt.Sprintf("%s has %d keys, not 1 to %d", f.KeyFile, len(lines), maxFederationKeys), nil)
+		return nil, invalid(fmt.Sprintf("%s has %d keys, not 1 to %d", f.KeyFile, len(lines), maxFederationKeys), nil)
 	}
 	var keys [][]byte
 	for i, line := range lines {
 		key, err := gossip.ParseKey(line)
 		if err != nil {
-			return nil, wrong(fmt.Sprintf("%s: key %d cannot be used", f.KeyFile, i+1), err)
+			return nil, invalid(fmt.Sprintf("%s: key %d cannot be used", f.KeyFile, i+1), err)
 		}
 		keys = append(keys, key)
 	}
@@ -109,7 +109,7 @@ func (a *Agent) buildFederation() error {
 	if a.federation, err = federation.New(federation.Config{
 		Name: c.Name, Region: a.conf.Region, Cluster: a.server.Cluster, Server: a.conf.Name, Version: a.opts.Version,
 		Authoritative: c.Authoritative, Join: c.Join, Keys: keys, Trust: trust, Sockets: sockets, Advertise: a.conf.Advertise,
-		KnownFile: below(a.conf.DataDir, filepath.Join("federation", "regions.json")),
+		KnownFile: dataPath(a.conf.DataDir, filepath.Join("federation", "regions.json")),
 		Logger:    a.log.With("part", "federation"),
 	}); err != nil {
 		return err
@@ -120,9 +120,9 @@ func (a *Agent) buildFederation() error {
 }
 
 // serveRegions lets other regions use the API.
-func (a *Agent) serveRegions(served *httpapi.API) {
+func (a *Agent) serveRegions(httpAPI *httpapi.API) {
 	if a.federation != nil {
-		a.federation.Serve(served.RegionHandler())
+		a.federation.Serve(httpAPI.RegionHandler())
 	}
 }
 

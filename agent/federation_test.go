@@ -23,18 +23,18 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// put writes a file and returns its path.
-func put(t *testing.T, text string) string {
+// writeTemp writes a file and returns its path.
+func writeTemp(t *testing.T, data string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(data), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return path
 }
 
-func TestFederationMistakes(t *testing.T) {
-	short, empty, many := put(t, "c2hvcnQ=\n"), put(t, "\n"), put(t, strings.Repeat(gossip.NewKey()+"\n", 9))
+func TestFederationConfigErrors(t *testing.T) {
+	short, empty, many := writeTemp(t, "c2hvcnQ=\n"), writeTemp(t, "\n"), writeTemp(t, strings.Repeat(gossip.NewKey()+"\n", 9))
 	for _, c := range []struct {
 		conf Config
 		says string
@@ -52,8 +52,8 @@ func TestFederationMistakes(t *testing.T) {
 		if c.conf.Server == nil {
 			c.conf.Server = &ServerConfig{Enabled: true}
 		}
-		if _, err := c.conf.Filled(); !strings.Contains(said(err), c.says) {
-			t.Errorf("%+v: %v; want %q", c.conf.Federation, said(err), c.says)
+		if _, err := c.conf.Filled(); !strings.Contains(errorWithHint(err), c.says) {
+			t.Errorf("%+v: %v; want %q", c.conf.Federation, errorWithHint(err), c.says)
 		}
 	}
 	for _, c := range []struct {
@@ -64,8 +64,8 @@ func TestFederationMistakes(t *testing.T) {
 		{FederationConfig{Name: "eu", Authoritative: "e/u"}, `"e/u"`},
 	} {
 		if _, err := New(Config{Name: "s1", Ports: &Ports{}, Server: &ServerConfig{Enabled: true}, Federation: &c.conf},
-			Options{Logger: slog.New(slog.DiscardHandler)}); !strings.Contains(said(err), c.says) {
-			t.Errorf("%+v: %v; want %q", c.conf, said(err), c.says)
+			Options{Logger: slog.New(slog.DiscardHandler)}); !strings.Contains(errorWithHint(err), c.says) {
+			t.Errorf("%+v: %v; want %q", c.conf, errorWithHint(err), c.says)
 		}
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -76,25 +76,25 @@ func TestFederationMistakes(t *testing.T) {
 	port := l.Addr().(*net.TCPAddr).Port
 	_, err = New(Config{Name: "s1", Ports: &Ports{Federation: port}, Server: &ServerConfig{Enabled: true},
 		Federation: &FederationConfig{Name: "eu"}}, Options{Logger: slog.New(slog.DiscardHandler)})
-	if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(said(err), strconv.Itoa(port)) {
-		t.Errorf("with a port in use: %v", said(err))
+	if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(errorWithHint(err), strconv.Itoa(port)) {
+		t.Errorf("with a port in use: %v", errorWithHint(err))
 	}
 }
 
 // TestFederation: two clusters that are both called eu in their certificates reach each other's API. But the certificate
 // of one opens nothing else of the other: not raft, not the services for nodes with their secrets.
 func TestFederation(t *testing.T) {
-	one, two := pkitest.New(t), pkitest.New(t)
-	ca, key := put(t, string(one.Pair().Cert)+string(two.Pair().Cert)), put(t, gossip.NewKey())
+	file, two := pkitest.New(t), pkitest.New(t)
+	ca, key := writeTemp(t, string(file.Pair().Cert)+string(two.Pair().Cert)), writeTemp(t, gossip.NewKey())
 	member := func(a *pkitest.Authority, name string, join ...string) *Agent {
-		conf := secured(a, pki.Server, "s1", gossip.NewKey())
+		conf := securedConfig(a, pki.Server, "s1", gossip.NewKey())
 		conf.Federation = &FederationConfig{Name: name, Authoritative: "paris", CA: ca, KeyFile: key, Join: join}
-		return begin(t, conf)
+		return startAgent(t, conf)
 	}
-	paris := member(one, "paris")
+	paris := member(file, "paris")
 	tokyo := member(two, "tokyo", paris.federation.Address())
 
-	late := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		changed := paris.federation.Changed()
 		list := paris.federation.List()
@@ -103,11 +103,11 @@ func TestFederation(t *testing.T) {
 		}
 		select {
 		case <-changed:
-		case <-late:
+		case <-deadline:
 			t.Fatalf("paris sees %+v", list)
 		}
 	}
-	by, err := paris.federation.To("tokyo")
+	transport, err := paris.federation.To("tokyo")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func TestFederation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := by.RoundTrip(r)
+	resp, err := transport.RoundTrip(r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,23 +130,23 @@ func TestFederation(t *testing.T) {
 		t.Error("raft accepts a server of another cluster")
 	}
 	// Also callers that ignore the certificate of the port are refused.
-	careless := func(address string, protocol string) error {
+	dialUnverified := func(address string, protocol string) error {
 		conn, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true,
 			Certificates: []tls.Certificate{*paris.keys.Certificate()}, NextProtos: []string{protocol}})
 		if err != nil {
 			return err
 		}
 		defer conn.Close()
-		conn.SetReadDeadline(time.Now().Add(patience))
+		conn.SetReadDeadline(time.Now().Add(testTimeout))
 		_, err = conn.Read(make([]byte, 1))
 		return err
 	}
 	for _, protocol := range []string{"h2", "sheaf-raft"} {
-		if err := careless(rpc, protocol); err == nil || !strings.Contains(err.Error(), "certificate") {
+		if err := dialUnverified(rpc, protocol); err == nil || !strings.Contains(err.Error(), "certificate") {
 			t.Errorf("%s on the RPC port: %v", protocol, err)
 		}
 	}
-	if err := careless(tokyo.federation.Address(), "sheaf-raft"); err == nil {
+	if err := dialUnverified(tokyo.federation.Address(), "sheaf-raft"); err == nil {
 		t.Error("the federation port speaks raft")
 	}
 	conn, err := paris.federation.Connect("tokyo")
@@ -161,7 +161,7 @@ func TestFederation(t *testing.T) {
 			t.Errorf("a service of the RPC port answers on the federation port: %v", err)
 		}
 	}
-	if err := ask(t, api.Config{Address: tokyo.HTTPAddress(), CACert: one.CA()}); err == nil {
+	if err := getSelf(t, api.Config{Address: tokyo.HTTPAddress(), CACert: file.CA()}); err == nil {
 		t.Error("tokyo's HTTPS port shows a certificate of paris")
 	}
 }

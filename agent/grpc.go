@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// satellite is the listener of an additional client of a dev agent.
-type satellite struct {
+// extraClient is the listener of an additional client of a dev agent.
+type extraClient struct {
 	listener net.Listener
 	mux      *wire.Mux
 	grpc     *grpc.Server

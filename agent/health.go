@@ -20,22 +20,22 @@ func (a *Agent) readJob(data []byte) (*sheaf.Job, error) { return jobspec.ParseJ
 // health says whether the agent can do its work, and why not.
 func (a *Agent) health() api.Health {
 	h := api.Health{Live: true, Ready: true}
-	no := func(reason string) { h.Ready, h.Reasons = false, append(h.Reasons, reason) }
+	notReady := func(reason string) { h.Ready, h.Reasons = false, append(h.Reasons, reason) }
 	if a.server != nil {
 		if leader, _ := a.server.Leader(); leader == "" {
-			no("the servers have no leader at present")
+			notReady("the servers have no leader at present")
 		}
-		if why := a.server.Waiting(); why != "" {
-			no("this server waits for a cluster: " + why)
+		if reason := a.server.Waiting(); reason != "" {
+			notReady("this server waits for a cluster: " + reason)
 		}
-	} else if len(a.pool.Servers()) == 0 {
-		no("no server is known yet")
-		for _, m := range a.pool.Strangers() {
-			no(fmt.Sprintf("server %s at %s belongs to another cluster", m.Name, m.Address))
+	} else if len(a.gossip.Servers()) == 0 {
+		notReady("no server is known yet")
+		for _, m := range a.gossip.Strangers() {
+			notReady(fmt.Sprintf("server %s at %s belongs to another cluster", m.Name, m.Address))
 		}
 	}
 	if len(a.clients) > 0 && !isClosed(a.ready) {
-		no("the client is not registered yet")
+		notReady("the client is not registered yet")
 	}
 	return h
 }

@@ -14,7 +14,7 @@ type HTTPConfig struct {
 	MaxPerAddress  int    `hcl:"max_connections_per_address,optional"` // 1024, or a quarter of the default max_connections
 	MaxWaits       int    `hcl:"max_waits,optional"`                   // concurrent blocking reads and streams; 4096
 	HeaderTimeout  string `hcl:"header_timeout,optional"`              // 10s
-	Beat           string `hcl:"heartbeat,optional"`                   // interval on idle streams; 10s
+	Heartbeat      string `hcl:"heartbeat,optional"`                   // interval on idle streams; 10s
 }
 
 // limits returns the configured limits, checked.
@@ -34,7 +34,7 @@ func (h *HTTPConfig) limits() (httpapi.Limits, error) {
 	for _, d := range []struct {
 		name, text string
 		into       *time.Duration
-	}{{"header_timeout", h.HeaderTimeout, &l.Header}, {"heartbeat", h.Beat, &l.Beat}} {
+	}{{"header_timeout", h.HeaderTimeout, &l.Header}, {"heartbeat", h.Heartbeat, &l.Beat}} {
 		if d.text == "" {
 			continue
 		}

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// keyringAtOnce is how many agents are asked at once: it covers a thousand agents in seconds and bounds the open
+	// keyringConcurrency is how many agents are asked at once: it covers a thousand agents in seconds and bounds the open
 	// connections.
-	keyringAtOnce = 32
+	keyringConcurrency = 32
 	// keyringTimeout bounds one agent's answer, so that an agent that hangs delays the others only this long.
 	keyringTimeout = 5 * time.Second
 )
@@ -43,14 +43,14 @@ var keyringChanges = map[string]func(*gossip.Pool, *wire.KeyringRequest) error{
 	api.KeyRemove: func(p *gossip.Pool, r *wire.KeyringRequest) error { return p.RemoveKey(r.Id) },
 }
 
-// agents is the gRPC service that every agent offers to servers.
-type agents struct {
+// agentsServer is the gRPC service that every agent offers to servers.
+type agentsServer struct {
 	wire.UnimplementedAgentsServer
 	pool *gossip.Pool
 }
 
 // Keyring implements wire.AgentsServer.
-func (s agents) Keyring(_ context.Context, r *wire.KeyringRequest) (*wire.KeyringResponse, error) {
+func (s agentsServer) Keyring(_ context.Context, r *wire.KeyringRequest) (*wire.KeyringResponse, error) {
 	change, ok := keyringChanges[r.Operation]
 	if !ok {
 		return nil, status.Errorf(codes.InvalidArgument, "the keyring knows no operation %q", r.Operation)
@@ -69,25 +69,25 @@ func (a *Agent) keyring(ctx context.Context, change *api.KeyringChange) (api.Key
 	if err != nil {
 		return api.Keyring{}, err
 	}
-	if _, primary := a.pool.KeyIDs(); primary == "" {
+	if _, primary := a.gossip.KeyIDs(); primary == "" {
 		return api.Keyring{}, sheaf.Conflict.New("gossip is not encrypted, so there are no keys").
 			WithHint("set gossip { key } in the configuration of every agent and restart them")
 	}
 	if request.Operation == api.KeyUse {
 		// Agents without the key would be cut off from those that start to use it.
-		report := a.askKeyring(ctx, &wire.KeyringRequest{Operation: listKeys})
-		has := 0
+		report := a.broadcastKeyring(ctx, &wire.KeyringRequest{Operation: listKeys})
+		installed := 0
 		for _, k := range report.Keys {
 			if k.ID == request.Id {
-				has = k.Installed
+				installed = k.Installed
 			}
 		}
-		if has < report.Answered || has == 0 {
+		if installed < report.Answered || installed == 0 {
 			return report, sheaf.Conflict.Errorf("key %s is installed on %d of %d agents, and the others would be cut off",
-				request.Id, has, report.Members).WithField("key").WithHint("install it first: agent operator keyring install KEY")
+				request.Id, installed, report.Members).WithField("key").WithHint("install it first: agent operator keyring install KEY")
 		}
 	}
-	return a.askKeyring(ctx, request), nil
+	return a.broadcastKeyring(ctx, request), nil
 }
 
 func keyringRequest(change *api.KeyringChange) (*wire.KeyringRequest, error) {
@@ -114,9 +114,9 @@ func keyringRequest(change *api.KeyringChange) (*wire.KeyringRequest, error) {
 	return r, nil
 }
 
-// askKeyring sends the same request to every agent and counts the answers.
-func (a *Agent) askKeyring(ctx context.Context, request *wire.KeyringRequest) api.Keyring {
-	members := a.pool.Members()
+// broadcastKeyring sends the same request to every agent and counts the answers.
+func (a *Agent) broadcastKeyring(ctx context.Context, request *wire.KeyringRequest) api.Keyring {
+	members := a.gossip.Members()
 	report := api.Keyring{Members: len(members), Keys: []api.GossipKey{}}
 	keys := map[string]*api.GossipKey{}
 	key := func(id string) *api.GossipKey {
@@ -127,10 +127,10 @@ func (a *Agent) askKeyring(ctx context.Context, request *wire.KeyringRequest) ap
 	}
 	var mu sync.Mutex
 	var g errgroup.Group
-	g.SetLimit(keyringAtOnce)
+	g.SetLimit(keyringConcurrency)
 	for _, m := range members {
 		g.Go(func() error {
-			answer, err := a.askMember(ctx, m, request)
+			resp, err := a.callKeyring(ctx, m, request)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -138,11 +138,11 @@ func (a *Agent) askKeyring(ctx context.Context, request *wire.KeyringRequest) ap
 				return nil
 			}
 			report.Answered++
-			for _, id := range answer.Ids {
+			for _, id := range resp.Ids {
 				key(id).Installed++
 			}
-			if answer.Primary != "" {
-				key(answer.Primary).Primary++
+			if resp.Primary != "" {
+				key(resp.Primary).Primary++
 			}
 			return nil
 		})
@@ -158,11 +158,11 @@ func (a *Agent) askKeyring(ctx context.Context, request *wire.KeyringRequest) ap
 	return report
 }
 
-func (a *Agent) askMember(ctx context.Context, m gossip.Member, request *wire.KeyringRequest) (*wire.KeyringResponse, error) {
+func (a *Agent) callKeyring(ctx context.Context, m gossip.Member, request *wire.KeyringRequest) (*wire.KeyringResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, keyringTimeout)
 	defer cancel()
 	if m.Name == a.conf.Name {
-		return agents{pool: a.pool}.Keyring(ctx, request)
+		return agentsServer{pool: a.gossip}.Keyring(ctx, request)
 	}
 	conn, err := a.dialer.Node(m.Address, m.Name)
 	if err != nil {

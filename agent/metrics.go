@@ -29,11 +29,11 @@ var (
 // stateServer is the part of a server that the collector uses.
 type stateServer interface {
 	Snapshot() *state.Snapshot
-	Measured(sheaf.RunID) (running int, rate float64)
+	RunProgress(sheaf.RunID) (running int, rate float64)
 }
 
 // stateCollector counts runs and partitions of a snapshot.
-type stateCollector struct{ from stateServer }
+type stateCollector struct{ server stateServer }
 
 // Describe implements prometheus.Collector.
 func (stateCollector) Describe(out chan<- *prometheus.Desc) {
@@ -50,7 +50,7 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	var all sheaf.PartitionCounts
 	running, ready, rate := 0, 0, 0.0
-	for r := range c.from.Snapshot().Runs() {
+	for r := range c.server.Snapshot().Runs() {
 		if r.Share != nil {
 			continue // its home region counts it
 		}
@@ -63,10 +63,10 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 		all.Cancelled += p.Cancelled
 		all.Reused += p.Reused
 		if !r.Status.Terminal() {
-			n, perSecond := c.from.Measured(r.ID)
+			n, perSecond := c.server.RunProgress(r.ID)
 			running, rate = running+n, rate+perSecond
 			if !r.Adjusted.Paused && len(r.Waits) == 0 {
-				ready += waiting(r)
+				ready += readyExecutions(r)
 			}
 		}
 	}
@@ -87,8 +87,8 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(metricRate, rate)
 }
 
-// waiting returns how many executions of an unfinished run wait for a node.
-func waiting(r *state.Run) int {
+// readyExecutions returns how many executions of an unfinished run wait for a node.
+func readyExecutions(r *state.Run) int {
 	switch {
 	case r.Split.Active || r.Reduce.Active || r.Merge.Active:
 		return 0
@@ -98,13 +98,13 @@ func waiting(r *state.Run) int {
 	return r.Counts().Pending
 }
 
-// raftMetricsKept is how long a metric of raft or memberlist is exported after its last update.
-const raftMetricsKept = 10 * time.Minute
+// libraryMetricsTTL is how long a metric of raft or memberlist is exported after its last update.
+const libraryMetricsTTL = 10 * time.Minute
 
 // libraryMetrics collects the metrics of raft and memberlist, sheaf_raft_… and sheaf_memberlist_…. These libraries
 // report to one global sink per process, so there is only one collector.
 var libraryMetrics = sync.OnceValue(func() prometheus.Collector {
-	sink, err := prom.NewPrometheusSinkFrom(prom.PrometheusOpts{Expiration: raftMetricsKept, Registerer: prometheus.NewRegistry()})
+	sink, err := prom.NewPrometheusSinkFrom(prom.PrometheusOpts{Expiration: libraryMetricsTTL, Registerer: prometheus.NewRegistry()})
 	if err != nil {
 		panic("register in an empty registry: " + err.Error())
 	}

@@ -20,7 +20,7 @@ func TestWholeRunExecutionsCountAsWaiting(t *testing.T) {
 		"merge waits":  {state.Run{Job: job, Status: sheaf.RunMerging}, 1},
 		"merge runs":   {state.Run{Job: job, Status: sheaf.RunMerging, Merge: state.Exec{Active: true}}, 0},
 	} {
-		if got := waiting(&c.run); got != c.want {
+		if got := readyExecutions(&c.run); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}

@@ -63,9 +63,9 @@ func TestAllServersMove(t *testing.T) {
 				}
 				ports, join = append(ports, p), append(join, fmt.Sprint("127.0.0.1:", p.Gossip))
 			}
-			authority, key, dir := pkitest.New(t), gossip.NewKey(), t.TempDir()
+			ca, key, dir := pkitest.New(t), gossip.NewKey(), t.TempDir()
 			config := func(role pki.Role, name string, join []string) Config {
-				conf := secured(authority, role, name, key, join...)
+				conf := securedConfig(ca, role, name, key, join...)
 				conf.DataDir, conf.Server.BootstrapExpect = filepath.Join(dir, name), 3
 				if !c.tls {
 					conf.TLS = nil
@@ -85,15 +85,15 @@ func TestAllServersMove(t *testing.T) {
 					servers, stops = append(servers, a), append(stops, stop)
 				}
 				return servers, func() {
-					var all sync.WaitGroup
+					var wg sync.WaitGroup
 					for _, stop := range stops {
-						all.Go(stop)
+						wg.Go(stop)
 					}
-					all.Wait()
+					wg.Wait()
 				}
 			}
 			// await waits until a leader has recorded the servers' addresses, and the client has a session after the given one.
-			await := func(servers []*Agent, client *Agent, after uint64) (session uint64) {
+			await := func(servers []*Agent, client *Agent, laterStopped uint64) (session uint64) {
 				t.Helper()
 				for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
 					for _, leader := range servers {
@@ -106,7 +106,7 @@ func TestAllServersMove(t *testing.T) {
 						if !recorded || leader.server.VerifyRead(t.Context()) != nil {
 							continue
 						}
-						if node := leader.server.Snapshot().Node(client.clients[0].ID()); node != nil && node.Session > after {
+						if node := leader.server.Snapshot().Node(client.clients[0].ID()); node != nil && node.Session > laterStopped {
 							return node.Session
 						}
 					}

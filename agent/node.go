@@ -7,9 +7,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// node is a client of this process. Package client implements it, and only files for Linux import that package, because
+// clientNode is a client of this process. Package client implements it, and only files for Linux import that package, because
 // its drivers need Linux.
-type node interface {
+type clientNode interface {
 	Run(context.Context) error
 	Ready() <-chan struct{}
 	ID() sheaf.NodeID

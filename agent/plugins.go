@@ -18,15 +18,15 @@ type PluginConfig struct {
 	Config map[string]string `hcl:"config,optional" show:"hidden"` // options for the plugin; see plugin.Options
 }
 
-func wrongPlugin(name, msg, hint string) error {
+func pluginError(name, msg, hint string) error {
 	return sheaf.Invalid.Errorf("plugin %q: %s", name, msg).WithField("client.plugin." + name).WithHint(hint)
 }
 
-// sum returns the checksum as bytes.
-func (p PluginConfig) sum() ([]byte, error) {
+// checksum returns the checksum as bytes.
+func (p PluginConfig) checksum() ([]byte, error) {
 	b, err := hex.DecodeString(p.SHA256)
 	if err != nil || len(b) != 32 {
-		return nil, wrongPlugin(p.Name, "sha256 is not 64 hexadecimal digits", "copy it from the output of sha256sum")
+		return nil, pluginError(p.Name, "sha256 is not 64 hexadecimal digits", "copy it from the output of sha256sum")
 	}
 	return b, nil
 }
@@ -43,14 +43,14 @@ func (c *ClientConfig) checkPlugins() error {
 			return err
 		}
 		if slices.Contains(schema.Names(), p.Name) {
-			return wrongPlugin(p.Name, "the name belongs to a built-in driver",
+			return pluginError(p.Name, "the name belongs to a built-in driver",
 				"rename the plugin; the built-in drivers are "+strings.Join(schema.Names(), ", "))
 		}
 		if seen[p.Name] {
-			return wrongPlugin(p.Name, "it is listed twice", "keep one of the blocks")
+			return pluginError(p.Name, "it is listed twice", "keep one of the blocks")
 		}
 		seen[p.Name] = true
-		if _, err := p.sum(); err != nil {
+		if _, err := p.checksum(); err != nil {
 			return err
 		}
 	}

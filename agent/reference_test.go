@@ -11,14 +11,14 @@ import (
 
 // arguments lists the arguments of a block and its nested blocks as "block.argument". Blocks are named by their path,
 // which is empty for the outermost.
-func arguments(block string, of reflect.Type) (list, blocks []string) {
-	for i := range of.NumField() {
-		name, kind, _ := strings.Cut(of.Field(i).Tag.Get("hcl"), ",")
+func arguments(block string, settings reflect.Type) (list, blocks []string) {
+	for i := range settings.NumField() {
+		name, kind, _ := strings.Cut(settings.Field(i).Tag.Get("hcl"), ",")
 		path := strings.TrimPrefix(block+"."+name, ".")
 		switch kind {
 		case "label":
 		case "block":
-			inner := of.Field(i).Type
+			inner := settings.Field(i).Type
 			for inner.Kind() == reflect.Pointer || inner.Kind() == reflect.Slice {
 				inner = inner.Elem()
 			}
@@ -31,16 +31,16 @@ func arguments(block string, of reflect.Type) (list, blocks []string) {
 	return list, blocks
 }
 
-var row = regexp.MustCompile("^\\| `([a-z0-9_]+)` \\|")
+var referenceRow = regexp.MustCompile("^\\| `([a-z0-9_]+)` \\|")
 
 // TestReferenceIsComplete: docs/agent.md has exactly one row for each argument of the configuration, below a heading
 // for its block.
 func TestReferenceIsComplete(t *testing.T) {
-	text, err := os.ReadFile("../docs/agent.md")
+	data, err := os.ReadFile("../docs/agent.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, reference, found := strings.Cut(string(text), "\n## Configuration\n")
+	_, reference, found := strings.Cut(string(data), "\n## Configuration\n")
 	if !found {
 		t.Fatal("docs/agent.md has no section about the configuration")
 	}
@@ -52,7 +52,7 @@ func TestReferenceIsComplete(t *testing.T) {
 			block = strings.TrimSpace(heading)
 			headings = append(headings, block)
 		}
-		if m := row.FindStringSubmatch(line); m != nil {
+		if m := referenceRow.FindStringSubmatch(line); m != nil {
 			documented = append(documented, strings.TrimPrefix(block+"."+m[1], "."))
 		}
 	}

@@ -16,20 +16,20 @@ type HeartbeatConfig struct {
 
 // RetentionConfig says how long to keep finished runs and their outputs.
 type RetentionConfig struct {
-	Runs  int    `hcl:"runs,optional"`  // 1000: maximum number
-	Age   string `hcl:"age,optional"`   // 168h: maximum age
-	Least string `hcl:"least,optional"` // 1m: minimum age, however many there are
+	Runs   int    `hcl:"runs,optional"`  // 1000: maximum number
+	Age    string `hcl:"age,optional"`   // 168h: maximum age
+	MinAge string `hcl:"least,optional"` // 1m: minimum age, however many there are
 }
 
-// leastLease is longer than a loaded machine's usual delays.
-const leastLease = 500 * time.Millisecond
+// minLease is longer than a loaded machine's usual delays.
+const minLease = 500 * time.Millisecond
 
 func (h *HeartbeatConfig) heartbeat() (server.Heartbeat, error) {
 	var out server.Heartbeat
 	if h == nil {
 		return out, nil
 	}
-	return out, durations("server.heartbeat", leastLease, map[string]duration{
+	return out, parseDurations("server.heartbeat", minLease, map[string]durationSetting{
 		"lease": {h.Lease, &out.Lease}, "grace": {h.Grace, &out.Grace}, "outputs": {h.Outputs, &out.Outputs},
 	})
 }
@@ -43,27 +43,27 @@ func (r *RetentionConfig) retention() (server.Retention, error) {
 		return out, sheaf.Invalid.Errorf("runs is %d", r.Runs).WithField("server.retention.runs").WithLimit("at least 1").
 			WithHint("set how many finished runs to keep")
 	}
-	return out, durations("server.retention", time.Millisecond,
-		map[string]duration{"age": {r.Age, &out.Age}, "least": {r.Least, &out.Least}})
+	return out, parseDurations("server.retention", time.Millisecond,
+		map[string]durationSetting{"age": {r.Age, &out.Age}, "least": {r.MinAge, &out.Least}})
 }
 
-type duration struct {
-	text string
-	to   *time.Duration
+type durationSetting struct {
+	value string
+	dst   *time.Duration
 }
 
-// durations parses the durations that are set.
-func durations(block string, least time.Duration, of map[string]duration) error {
-	for name, d := range of {
-		if d.text == "" {
+// parseDurations parses the durations that are set.
+func parseDurations(block string, minimum time.Duration, settings map[string]durationSetting) error {
+	for name, d := range settings {
+		if d.value == "" {
 			continue
 		}
-		v, err := time.ParseDuration(d.text)
-		if err != nil || v < least {
-			return sheaf.Invalid.Errorf("invalid duration %q", d.text).WithField(block + "." + name).
-				WithLimit("at least " + least.String()).WithHint(`write a duration, for example "9s" or "5m"`)
+		v, err := time.ParseDuration(d.value)
+		if err != nil || v < minimum {
+			return sheaf.Invalid.Errorf("invalid duration %q", d.value).WithField(block + "." + name).
+				WithLimit("at least " + minimum.String()).WithHint(`write a duration, for example "9s" or "5m"`)
 		}
-		*d.to = v
+		*d.dst = v
 	}
 	return nil
 }

@@ -19,11 +19,11 @@ func (a *Agent) secretKeys() (rpc.Keys, error) {
 			return nil, err
 		}
 		return func() (*seal.Keys, error) { return seal.Load(file) }, nil
-	case a.conf.expect() != 1:
+	case a.conf.bootstrapExpect() != 1:
 		return nil, nil
 	case a.conf.DataDir == "":
 		return sync.OnceValues(func() (*seal.Keys, error) { return seal.Parse([]byte(seal.NewKey())) }), nil
 	}
-	own := below(a.conf.DataDir, "server/secrets.key")
-	return func() (*seal.Keys, error) { return seal.LoadOrMake(own) }, nil
+	stageCtx := dataPath(a.conf.DataDir, "server/secrets.key")
+	return func() (*seal.Keys, error) { return seal.LoadOrMake(stageCtx) }, nil
 }

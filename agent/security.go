@@ -35,24 +35,24 @@ type GossipConfig struct {
 }
 
 const (
-	// keysLookedAt is how often the certificate and key files are checked for changes.
-	keysLookedAt = 30 * time.Second
-	// endsSoon is how long before its expiry a certificate causes a warning, at each start and daily.
-	endsSoon = 14 * 24 * time.Hour
-	// refusalsLogged is the minimum time between two records of refused connections, so that nobody can flood the log.
-	refusalsLogged = time.Second
+	// keyReloadInterval is how often the certificate and key files are checked for changes.
+	keyReloadInterval = 30 * time.Second
+	// expiryWarningWindow is how long before its expiry a certificate causes a warning, at each start and daily.
+	expiryWarningWindow = 14 * 24 * time.Hour
+	// rejectionLogInterval is the minimum time between two records of refused connections, so that nobody can flood the log.
+	rejectionLogInterval = time.Second
 	// maxKeyFile bounds the size of a gossip key's file.
 	maxKeyFile = 4 << 10
 )
 
-// on reports whether RPC uses TLS.
-func (t *TLSConfig) on() bool { return t != nil && t.CA != "" && t.Cert != "" && t.Key != "" }
+// enabled reports whether RPC uses TLS.
+func (t *TLSConfig) enabled() bool { return t != nil && t.CA != "" && t.Cert != "" && t.Key != "" }
 
 // https reports whether the HTTP API uses TLS.
-func (t *TLSConfig) https() bool { return t.on() && (t.HTTP == nil || *t.HTTP) }
+func (t *TLSConfig) https() bool { return t.enabled() && (t.HTTP == nil || *t.HTTP) }
 
 func (t *TLSConfig) check() error {
-	if t == nil || t.on() {
+	if t == nil || t.enabled() {
 		return nil
 	}
 	var missing []string
@@ -70,7 +70,7 @@ func (g *GossipConfig) key() ([]byte, error) {
 	if g == nil || g.Key == "" && g.KeyFile == "" {
 		return nil, nil
 	}
-	text, field := g.Key, "gossip.key"
+	data, field := g.Key, "gossip.key"
 	if g.KeyFile != "" {
 		if g.Key != "" {
 			return nil, sheaf.Invalid.New("the gossip block has both key and key_file").WithField("gossip").WithHint("give one of them")
@@ -84,9 +84,9 @@ func (g *GossipConfig) key() ([]byte, error) {
 		if len(b) > maxKeyFile {
 			return nil, sheaf.TooLarge.New(g.KeyFile+" is too long for a gossip key").WithField(field).WithLimitf("%d bytes", maxKeyFile)
 		}
-		text = strings.TrimSpace(string(b))
+		data = strings.TrimSpace(string(b))
 	}
-	key, err := gossip.ParseKey(text)
+	key, err := gossip.ParseKey(data)
 	if err != nil {
 		return nil, sheaf.Invalid.New("the gossip key cannot be used").WithCause(err).WithField(field).
 			WithHint("`agent gossip keygen` prints one")
@@ -94,10 +94,10 @@ func (g *GossipConfig) key() ([]byte, error) {
 	return key, nil
 }
 
-// missing lists the protections that a publicly reachable agent lacks, each with the way to add it.
-func (c Config) missing() []string {
+// missingProtections lists the protections that a publicly reachable agent lacks, each with the way to add it.
+func (c Config) missingProtections() []string {
 	var list []string
-	if !c.TLS.on() {
+	if !c.TLS.enabled() {
 		role := "-client"
 		if c.Server.Enabled {
 			role = "-server"
@@ -125,7 +125,7 @@ func (c Config) checkExposure() error {
 				WithHint("for example: 127.0.0.1 or 10.0.0.5")
 		}
 	}
-	if missing := c.missing(); len(missing) > 0 && !c.loopback() && !c.Insecure {
+	if missing := c.missingProtections(); len(missing) > 0 && !c.loopback() && !c.Insecure {
 		return sheaf.Invalid.Errorf("%s can be reached by others, but the configuration lacks\n  %s",
 			c.Bind, strings.Join(missing, "\n  ")).WithField("bind").
 			WithHint("add the missing settings, or bind a loopback address, or use -insecure on a network you trust")
@@ -143,7 +143,7 @@ func (c Config) loopback() bool {
 
 // loadKeys reads the agent's TLS keys, nil without TLS, and checks that they belong to this agent.
 func loadKeys(c Config) (*pki.Keys, error) {
-	if !c.TLS.on() {
+	if !c.TLS.enabled() {
 		return nil, nil
 	}
 	keys, err := pki.LoadKeys(pki.Files{CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key})
@@ -151,7 +151,7 @@ func loadKeys(c Config) (*pki.Keys, error) {
 		return nil, err
 	}
 	id := keys.Identity()
-	wrong := func(format string, args ...any) error {
+	invalid := func(format string, args ...any) error {
 		role := pki.Client
 		if c.Server.Enabled {
 			role = pki.Server
@@ -161,29 +161,29 @@ func loadKeys(c Config) (*pki.Keys, error) {
 	}
 	switch {
 	case id.Region != c.Region:
-		return nil, wrong("this agent is in region %q", c.Region)
+		return nil, invalid("this agent is in region %q", c.Region)
 	case id.Name != c.Name:
-		return nil, wrong("this agent is called %q", c.Name)
+		return nil, invalid("this agent is called %q", c.Name)
 	case c.Server.Enabled && id.Role != pki.Server:
-		return nil, wrong("this agent is a server")
+		return nil, invalid("this agent is a server")
 	case id.Role == pki.CLI:
-		return nil, wrong("this is an agent")
+		return nil, invalid("this is an agent")
 	}
 	return keys, nil
 }
 
-// secure loads the TLS keys, or creates those of a private agent. At every start, it logs warnings about missing protection, readable keys
-// and expiring certificates.
-func (a *Agent) secure() error {
+// setupTLS loads the TLS keys, or creates those of a private agent. At every start, it logs warnings about missing protection, readable
+// keys and expiring certificates.
+func (a *Agent) setupTLS() error {
 	if a.opts.Dev && !a.opts.Open {
-		return a.makePrivate()
+		return a.initPrivateKeys()
 	}
 	keys, err := loadKeys(a.conf)
 	if err != nil {
 		return err
 	}
 	a.keys, a.dialer = keys, wire.Dialer{Keys: keys}
-	if missing := strings.Join(a.conf.missing(), "; "); missing != "" && !a.opts.Dev {
+	if missing := strings.Join(a.conf.missingProtections(), "; "); missing != "" && !a.opts.Dev {
 		if a.conf.loopback() {
 			a.log.Warn("every user of this machine can run programs through this agent", "missing", missing)
 		} else {
@@ -196,13 +196,13 @@ func (a *Agent) secure() error {
 			a.log.Warn("others on this machine can read the private key; run chmod 600", "file", keys.Files().Key,
 				"mode", info.Mode().Perm())
 		}
-		a.warnOfEnd()
+		a.warnIfExpiring()
 	}
 	return nil
 }
 
-func (a *Agent) warnOfEnd() {
-	if end := a.keys.Expires(); time.Until(end) < endsSoon {
+func (a *Agent) warnIfExpiring() {
+	if end := a.keys.Expires(); time.Until(end) < expiryWarningWindow {
 		a.log.Warn("the certificate expires soon: replace the file; the agent loads it without a restart", "file", a.keys.Files().Cert,
 			"ends", end)
 	}
@@ -213,18 +213,18 @@ func (a *Agent) newMux(l net.Listener, keys *pki.Keys) *wire.Mux {
 	if keys == nil {
 		return wire.NewMux(l)
 	}
-	began := time.Now().Add(-refusalsLogged)
+	start := time.Now().Add(-rejectionLogInterval)
 	var last atomic.Int64 // when the last refusal was logged, since began
 	return wire.NewTLSMux(l, keys, func(from net.Addr, err error) {
-		now := int64(time.Since(began))
-		if before := last.Load(); now-before >= int64(refusalsLogged) && last.CompareAndSwap(before, now) {
+		now := int64(time.Since(start))
+		if before := last.Load(); now-before >= int64(rejectionLogInterval) && last.CompareAndSwap(before, now) {
 			a.log.Warn("refused a connection to the RPC port", "from", from, "error", err)
 		}
 	})
 }
 
-// secureHTTP returns the TLS configuration of the HTTP listener, or nil without HTTPS.
-func (a *Agent) secureHTTP() *tls.Config {
+// httpTLSConfig returns the TLS configuration of the HTTP listener, or nil without HTTPS.
+func (a *Agent) httpTLSConfig() *tls.Config {
 	if !a.conf.TLS.https() {
 		return nil
 	}
@@ -262,24 +262,24 @@ func (a *Agent) Reload() error {
 	return errors.Join(err, trustErr)
 }
 
-// keepKeys loads changed keys until ctx ends.
-func (a *Agent) keepKeys(ctx context.Context) error {
+// reloadKeysLoop loads changed keys until ctx ends.
+func (a *Agent) reloadKeysLoop(ctx context.Context) error {
 	if a.keys == nil {
 		return nil
 	}
-	look, warn := time.NewTicker(keysLookedAt), time.NewTicker(24*time.Hour)
-	defer look.Stop()
+	reload, warn := time.NewTicker(keyReloadInterval), time.NewTicker(24*time.Hour)
+	defer reload.Stop()
 	defer warn.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-look.C:
+		case <-reload.C:
 			if err := a.Reload(); err != nil {
 				a.log.Error("the new TLS keys are unusable; keeping the old ones", "error", err)
 			}
 		case <-warn.C:
-			a.warnOfEnd()
+			a.warnIfExpiring()
 		}
 	}
 }

@@ -25,25 +25,25 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if address := os.Getenv(askedByStranger); address != "" {
-		askAsStranger(address)
+	if address := os.Getenv(otherUserEnv); address != "" {
+		callAsOtherUser(address)
 		return
 	}
 	// memberlist's last probe over TCP outlives Shutdown.
 	leaktest.Main(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
-// said returns an error as people see it, with its hint.
-func said(err error) string {
+// errorWithHint returns an error as people see it, with its hint.
+func errorWithHint(err error) string {
 	if err == nil {
 		return ""
 	}
-	text := err.Error()
+	data := err.Error()
 	var e *sheaf.Error
 	if errors.As(err, &e) {
-		text += "\n" + e.Hint
+		data += "\n" + e.Hint
 	}
-	return text
+	return data
 }
 
 // TestExposure: an address that others can reach needs TLS, a gossip key and ACLs, or -insecure.
@@ -80,16 +80,17 @@ func TestExposure(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
-		for what, way := range map[string]string{"tls": "agent tls cert -client -region global -name n1", "gossip": "agent gossip keygen",
-			"acl": "agent acl bootstrap"} {
-			if lacks := slices.Contains(strings.Fields(c.lacks), what); lacks != strings.Contains(said(err), way) {
-				t.Errorf("%s: the error speaks of %q: %v\n%s", c.name, way, !lacks, said(err))
+		for what, remedy := range map[string]string{"tls": "agent tls cert -client -region global -name n1",
+			"gossip": "agent gossip keygen",
+			"acl":    "agent acl bootstrap"} {
+			if missing := slices.Contains(strings.Fields(c.lacks), what); missing != strings.Contains(errorWithHint(err), remedy) {
+				t.Errorf("%s: the error speaks of %q: %v\n%s", c.name, remedy, !missing, errorWithHint(err))
 			}
 		}
 	}
 }
 
-func TestSecurityMistakes(t *testing.T) {
+func TestSecurityConfigErrors(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(file, []byte("not a key\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -113,15 +114,15 @@ func TestSecurityMistakes(t *testing.T) {
 		{Config{Bind: "0.0.0.0", Insecure: true}, "set advertise"},
 	} {
 		c.conf.Server = &ServerConfig{Enabled: true}
-		if _, err := c.conf.Filled(); !strings.Contains(said(err), c.says) {
-			t.Errorf("%+v: %v; want %q", c.conf, said(err), c.says)
+		if _, err := c.conf.Filled(); !strings.Contains(errorWithHint(err), c.says) {
+			t.Errorf("%+v: %v; want %q", c.conf, errorWithHint(err), c.says)
 		}
 	}
 }
 
-// TestKeysAreTheAgentsOwn: another agent's keys are refused at startup, not at the first connection.
-func TestKeysAreTheAgentsOwn(t *testing.T) {
-	authority := pkitest.New(t)
+// TestKeysMatchTheAgent: another agent's keys are refused at startup, not at the first connection.
+func TestKeysMatchTheAgent(t *testing.T) {
+	ca := pkitest.New(t)
 	for _, c := range []struct {
 		id     pki.Identity
 		server bool
@@ -135,21 +136,21 @@ func TestKeysAreTheAgentsOwn(t *testing.T) {
 		{pki.Identity{Role: pki.Client, Region: "us", Name: "n1"}, false, `in region "eu"`},
 		{pki.Identity{Role: pki.Client, Region: "eu", Name: "n2"}, false, `called "n1"`},
 	} {
-		f := authority.Files(c.id)
+		f := ca.Files(c.id)
 		conf := Config{Name: "n1", Region: "eu", Server: &ServerConfig{Enabled: c.server},
 			TLS: &TLSConfig{CA: f.CA, Cert: f.Cert, Key: f.Key}}
 		_, err := loadKeys(conf)
-		if c.says == "" && err != nil || c.says != "" && !strings.Contains(said(err), c.says) {
-			t.Errorf("%s on a server (%v): %q; want %q", c.id, c.server, said(err), c.says)
+		if c.says == "" && err != nil || c.says != "" && !strings.Contains(errorWithHint(err), c.says) {
+			t.Errorf("%s on a server (%v): %q; want %q", c.id, c.server, errorWithHint(err), c.says)
 		}
 	}
 }
 
-// patience bounds waits for things that take milliseconds.
-const patience = time.Minute
+// testTimeout bounds waits for things that take milliseconds.
+const testTimeout = time.Minute
 
-// secured returns the configuration of an agent on loopback with TLS and a gossip key.
-func secured(a *pkitest.Authority, role pki.Role, name, key string, join ...string) Config {
+// securedConfig returns the configuration of an agent on loopback with TLS and a gossip key.
+func securedConfig(a *pkitest.Authority, role pki.Role, name, key string, join ...string) Config {
 	f := a.Files(pki.Identity{Role: role, Region: "eu", Name: name})
 	return Config{
 		Name: name, Region: "eu", Ports: &Ports{}, Join: join,
@@ -159,13 +160,13 @@ func secured(a *pkitest.Authority, role pki.Role, name, key string, join ...stri
 	}
 }
 
-// begin runs an agent until the test ends, and waits until it is ready.
-func begin(t *testing.T, conf Config) *Agent {
+// startAgent runs an agent until the test ends, and waits until it is ready.
+func startAgent(t *testing.T, conf Config) *Agent {
 	t.Helper()
-	return beginWith(t, conf, Options{})
+	return startAgentWith(t, conf, Options{})
 }
 
-func beginWith(t *testing.T, conf Config, opts Options) *Agent {
+func startAgentWith(t *testing.T, conf Config, opts Options) *Agent {
 	t.Helper()
 	opts.Version, opts.Logger = "test", slog.New(slog.DiscardHandler)
 	a, err := New(conf, opts)
@@ -186,15 +187,15 @@ func beginWith(t *testing.T, conf Config, opts Options) *Agent {
 	case err := <-done:
 		done <- nil
 		t.Fatalf("agent %s ended at once: %v", conf.Name, err)
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatalf("agent %s did not become ready", conf.Name)
 	}
-	<-a.pool.Ready() // its address is known
+	<-a.gossip.Ready() // its address is known
 	return a
 }
 
-// ask asks the agent at an address who it is.
-func ask(t *testing.T, conf api.Config) error {
+// getSelf asks the agent at an address who it is.
+func getSelf(t *testing.T, conf api.Config) error {
 	t.Helper()
 	c, err := api.New(conf)
 	if err != nil {
@@ -206,9 +207,9 @@ func ask(t *testing.T, conf api.Config) error {
 }
 
 func TestHTTPS(t *testing.T) {
-	authority, foreign := pkitest.New(t), pkitest.New(t)
-	address := begin(t, secured(authority, pki.Server, "s1", gossip.NewKey())).HTTPAddress()
-	plain := begin(t, Config{Name: "p1", Ports: &Ports{}, Server: &ServerConfig{Enabled: true}}).HTTPAddress()
+	ca, foreign := pkitest.New(t), pkitest.New(t)
+	address := startAgent(t, securedConfig(ca, pki.Server, "s1", gossip.NewKey())).HTTPAddress()
+	plain := startAgent(t, Config{Name: "p1", Ports: &Ports{}, Server: &ServerConfig{Enabled: true}}).HTTPAddress()
 	host := strings.TrimPrefix(address, "https://")
 	if host == address {
 		t.Fatalf("the agent serves %s", address)
@@ -218,29 +219,29 @@ func TestHTTPS(t *testing.T) {
 		conf api.Config
 		says string
 	}{
-		{"trusted", api.Config{Address: address, CACert: authority.CA()}, ""},
-		{"without a scheme", api.Config{Address: host, CACert: authority.CA()}, ""},
-		{"by its role", api.Config{Address: address, CACert: authority.CA(), TLSServerName: "server.eu.sheaf"}, ""},
+		{"trusted", api.Config{Address: address, CACert: ca.CA()}, ""},
+		{"without a scheme", api.Config{Address: host, CACert: ca.CA()}, ""},
+		{"by its role", api.Config{Address: address, CACert: ca.CA(), TLSServerName: "server.eu.sheaf"}, ""},
 		{"plain HTTP", api.Config{Address: "http://" + host}, "write SHEAF_ADDR with https://"},
 		{"no authority", api.Config{Address: address}, "SHEAF_CACERT"},
 		{"another authority", api.Config{Address: address, CACert: foreign.CA()}, "is this the right cluster?"},
-		{"another name", api.Config{Address: address, CACert: authority.CA(), TLSServerName: "c1.client.eu.sheaf"}, "127.0.0.1"},
-		{"HTTPS to plain HTTP", api.Config{Address: "https://" + strings.TrimPrefix(plain, "http://"), CACert: authority.CA()},
+		{"another name", api.Config{Address: address, CACert: ca.CA(), TLSServerName: "c1.client.eu.sheaf"}, "127.0.0.1"},
+		{"HTTPS to plain HTTP", api.Config{Address: "https://" + strings.TrimPrefix(plain, "http://"), CACert: ca.CA()},
 			"set SHEAF_ADDR=http://"},
 		{"no such file", api.Config{Address: address, CACert: "/nowhere"}, "no such file"},
-		{"half a client certificate", api.Config{Address: address, CACert: authority.CA(), ClientCert: "x"}, "set both"},
+		{"half a client certificate", api.Config{Address: address, CACert: ca.CA(), ClientCert: "x"}, "set both"},
 	} {
-		err := ask(t, c.conf)
-		if c.says == "" && err != nil || c.says != "" && !strings.Contains(said(err), c.says) {
-			t.Errorf("%s: %q; want %q", c.name, said(err), c.says)
+		err := getSelf(t, c.conf)
+		if c.says == "" && err != nil || c.says != "" && !strings.Contains(errorWithHint(err), c.says) {
+			t.Errorf("%s: %q; want %q", c.name, errorWithHint(err), c.says)
 		}
 	}
 }
 
-// TestHTTPSUnderItsNames: browsers may use the names in the certificate; any other name that points here is DNS
+// TestHTTPSHostNames: browsers may use the names in the certificate; any other name that points here is DNS
 // rebinding.
-func TestHTTPSUnderItsNames(t *testing.T) {
-	a := begin(t, secured(pkitest.New(t), pki.Server, "s1", gossip.NewKey()))
+func TestHTTPSHostNames(t *testing.T) {
+	a := startAgent(t, securedConfig(pkitest.New(t), pki.Server, "s1", gossip.NewKey()))
 	c := &http.Client{Transport: &http.Transport{TLSClientConfig: a.dialer.ServerTLS()}}
 	defer c.CloseIdleConnections()
 	for host, want := range map[string]int{"s1.server.eu.sheaf": 200, "S1.server.eu.sheaf:7610": 200, "localhost": 200, "10.1.2.3": 200,
@@ -262,33 +263,33 @@ func TestHTTPSUnderItsNames(t *testing.T) {
 }
 
 func TestHTTPSByCertificateOnly(t *testing.T) {
-	authority, foreign := pkitest.New(t), pkitest.New(t)
-	conf := secured(authority, pki.Server, "s1", gossip.NewKey())
+	ca, foreign := pkitest.New(t), pkitest.New(t)
+	conf := securedConfig(ca, pki.Server, "s1", gossip.NewKey())
 	conf.TLS.VerifyHTTPSClient = true
-	address := begin(t, conf).HTTPAddress()
+	address := startAgent(t, conf).HTTPAddress()
 	jane := pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}
 	for _, c := range []struct {
 		name  string
 		files pki.Files
 		says  string
 	}{
-		{"a person", authority.Files(jane), ""},
-		{"a client", authority.Files(pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}), ""},
+		{"a person", ca.Files(jane), ""},
+		{"a client", ca.Files(pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}), ""},
 		{"nobody", pki.Files{}, "agent tls cert -cli"},
-		{"another region", authority.Files(pki.Identity{Role: pki.CLI, Region: "us", Name: "jane"}), "refuses the certificate"},
+		{"another region", ca.Files(pki.Identity{Role: pki.CLI, Region: "us", Name: "jane"}), "refuses the certificate"},
 		{"another cluster", foreign.Files(jane), "refuses the certificate"},
 	} {
-		err := ask(t, api.Config{Address: address, CACert: authority.CA(), ClientCert: c.files.Cert, ClientKey: c.files.Key})
-		if c.says == "" && err != nil || c.says != "" && !strings.Contains(said(err), c.says) {
-			t.Errorf("%s: %q; want %q", c.name, said(err), c.says)
+		err := getSelf(t, api.Config{Address: address, CACert: ca.CA(), ClientCert: c.files.Cert, ClientKey: c.files.Key})
+		if c.says == "" && err != nil || c.says != "" && !strings.Contains(errorWithHint(err), c.says) {
+			t.Errorf("%s: %q; want %q", c.name, errorWithHint(err), c.says)
 		}
 	}
 }
 
 // TestNewCertificateWithoutRestart: certificates expire while agents run.
 func TestNewCertificateWithoutRestart(t *testing.T) {
-	authority := pkitest.New(t)
-	a := begin(t, secured(authority, pki.Server, "s1", gossip.NewKey()))
+	ca := pkitest.New(t)
+	a := startAgent(t, securedConfig(ca, pki.Server, "s1", gossip.NewKey()))
 	serial := func() string {
 		c := &http.Client{Transport: &http.Transport{TLSClientConfig: a.dialer.ServerTLS()}}
 		defer c.CloseIdleConnections()
@@ -300,7 +301,7 @@ func TestNewCertificateWithoutRestart(t *testing.T) {
 		return resp.TLS.PeerCertificates[0].SerialNumber.String()
 	}
 	before := serial()
-	files := authority.Files(pki.Identity{Role: pki.Server, Region: "eu", Name: "s1"}) // overwrites the old ones
+	files := ca.Files(pki.Identity{Role: pki.Server, Region: "eu", Name: "s1"}) // overwrites the old ones
 	if err := a.Reload(); err != nil || serial() == before {
 		t.Errorf("after the reload (%v) the old certificate is shown", err)
 	}
@@ -313,50 +314,50 @@ func TestNewCertificateWithoutRestart(t *testing.T) {
 	}
 }
 
-// heard is a log that tests can wait for.
-type heard struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-	more chan struct{} // buffered, size 1
+// logBuffer is a log that tests can wait for.
+type logBuffer struct {
+	mu      sync.Mutex
+	buf     bytes.Buffer
+	written chan struct{} // buffered, size 1
 }
 
-func newHeard() *heard { return &heard{more: make(chan struct{}, 1)} }
+func newLogBuffer() *logBuffer { return &logBuffer{written: make(chan struct{}, 1)} }
 
-func (h *heard) Write(p []byte) (int, error) {
+func (h *logBuffer) Write(p []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	select {
-	case h.more <- struct{}{}:
+	case h.written <- struct{}{}:
 	default:
 	}
-	return h.text.Write(p)
+	return h.buf.Write(p)
 }
 
-func (h *heard) await(t *testing.T, says string) {
+func (h *logBuffer) waitFor(t *testing.T, wantMsg string) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		h.mu.Lock()
-		text := h.text.String()
+		data := h.buf.String()
 		h.mu.Unlock()
-		if strings.Contains(text, says) {
+		if strings.Contains(data, wantMsg) {
 			return
 		}
 		select {
-		case <-h.more:
+		case <-h.written:
 		case <-deadline:
-			t.Fatalf("the log does not say %q:\n%s", says, text)
+			t.Fatalf("the log does not say %q:\n%s", wantMsg, data)
 		}
 	}
 }
 
 // TestForeignCluster: a client of another cluster that has the gossip key finds the servers, but cannot connect.
 func TestForeignCluster(t *testing.T) {
-	authority, foreign := pkitest.New(t), pkitest.New(t)
+	ca, foreign := pkitest.New(t), pkitest.New(t)
 	key := gossip.NewKey()
-	server := begin(t, secured(authority, pki.Server, "s1", key))
-	log := newHeard()
-	a, err := New(secured(foreign, pki.Client, "c1", key, server.pool.Address()),
+	server := startAgent(t, securedConfig(ca, pki.Server, "s1", key))
+	log := newLogBuffer()
+	a, err := New(securedConfig(foreign, pki.Client, "c1", key, server.gossip.Address()),
 		Options{Version: "test", Logger: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
 		t.Fatal(err)
@@ -364,7 +365,7 @@ func TestForeignCluster(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- a.Run(ctx) }()
-	log.await(t, "unknown authority")
+	log.waitFor(t, "unknown authority")
 	stop()
 	if err := <-done; err != nil {
 		t.Errorf("the stranger ended with %v", err)
@@ -379,26 +380,26 @@ func TestInsecureIsLoggedAtEveryStart(t *testing.T) {
 	for _, c := range []struct{ advertise, says string }{
 		{"192.0.2.1", "INSECURE"}, {"192.0.2.1", "INSECURE"}, {"127.0.0.1", "every user of this machine can run programs"},
 	} {
-		log := newHeard()
+		log := newLogBuffer()
 		a, err := New(Config{Name: "n1", Bind: "127.0.0.1", Advertise: c.advertise, Insecure: true, Ports: &Ports{},
 			Server: &ServerConfig{Enabled: true}}, Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
 		if err != nil {
 			t.Fatal(err)
 		}
 		a.closeListeners()
-		log.await(t, c.says)
+		log.waitFor(t, c.says)
 	}
 }
 
 // TestSecuredCluster: a client registers with its certificate, forwards requests over HTTPS, and takes part in a
 // rotation of the gossip key.
 func TestSecuredCluster(t *testing.T) {
-	authority := pkitest.New(t)
+	ca := pkitest.New(t)
 	first, second := gossip.NewKey(), gossip.NewKey()
-	server := begin(t, secured(authority, pki.Server, "s1", first))
-	client := begin(t, secured(authority, pki.Client, "c1", first, server.pool.Address()))
+	server := startAgent(t, securedConfig(ca, pki.Server, "s1", first))
+	client := startAgent(t, securedConfig(ca, pki.Client, "c1", first, server.gossip.Address()))
 
-	c, err := api.New(api.Config{Address: client.HTTPAddress(), CACert: authority.CA()})
+	c, err := api.New(api.Config{Address: client.HTTPAddress(), CACert: ca.CA()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -409,29 +410,29 @@ func TestSecuredCluster(t *testing.T) {
 	}
 
 	// An agent's log is available through any other agent, client or server, which its certificate identifies.
-	direct, err := api.New(api.Config{Address: server.HTTPAddress(), CACert: authority.CA()})
+	direct, err := api.New(api.Config{Address: server.HTTPAddress(), CACert: ca.CA()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer direct.Close()
-	for _, asked := range []*api.Client{c, direct} {
+	for _, via := range []*api.Client{c, direct} {
 		for _, name := range []string{"s1", "c1"} {
 			lines := 0
-			for _, err := range asked.Monitor(t.Context(), api.MonitorOptions{Agent: name}) {
+			for _, err := range via.Monitor(t.Context(), api.MonitorOptions{Agent: name}) {
 				if err != nil {
-					t.Errorf("the log of %s by way of %s: %v", name, asked.Address(), err)
+					t.Errorf("the log of %s by way of %s: %v", name, via.Address(), err)
 				}
 				lines++
 				break
 			}
 			if lines == 0 {
-				t.Errorf("the log of %s by way of %s says nothing", name, asked.Address())
+				t.Errorf("the log of %s by way of %s says nothing", name, via.Address())
 			}
 		}
 	}
 
-	key := func(text string) string {
-		k, err := gossip.ParseKey(text)
+	key := func(data string) string {
+		k, err := gossip.ParseKey(data)
 		if err != nil {
 			t.Fatal(err)
 		}

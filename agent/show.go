@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// hidden replaces settings that are or may contain secrets.
-const hidden = "(hidden)"
+// redacted replaces settings that are or may contain secrets.
+const redacted = "(hidden)"
 
 // Show returns the effective configuration, with the names used in files and without secrets, which are the fields with
 // the tag `show:"hidden"`.
@@ -31,7 +31,7 @@ func show(v reflect.Value) any {
 			switch {
 			case !tagged || v.Field(i).IsZero():
 			case f.Tag.Get("show") == hiddenTag:
-				fields[name] = hidden
+				fields[name] = redacted
 			default:
 				fields[name] = show(v.Field(i))
 			}

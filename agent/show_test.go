@@ -17,8 +17,8 @@ func TestShowHidesSecrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := string(b); strings.Contains(text, "precious") || strings.Contains(text, "password") {
-		t.Error("it shows", text)
+	if data := string(b); strings.Contains(data, "precious") || strings.Contains(data, "password") {
+		t.Error("it shows", data)
 	}
 	const want = `{"client":{"plugin":[{"config":"(hidden)","name":"p"}],"s3":[{"access_key":"(hidden)","bucket":"logs-*","secret_key_file":"/k"}]},"gossip":{"key":"(hidden)"},"join":["a:1"],"name":"n"}`
 	if string(b) != want {

@@ -19,7 +19,7 @@ func TestStagesStopInReverse(t *testing.T) {
 				fail := errors.New("broken")
 				trigger := make(chan struct{})
 				var mu sync.Mutex
-				var ended []int
+				var stopping []int
 				var stages []func(context.Context) error
 				for i := range 3 {
 					stages = append(stages, func(ctx context.Context) error {
@@ -35,7 +35,7 @@ func TestStagesStopInReverse(t *testing.T) {
 						}
 						mu.Lock()
 						defer mu.Unlock()
-						ended = append(ended, i)
+						stopping = append(stopping, i)
 						return err
 					})
 				}
@@ -55,8 +55,8 @@ func TestStagesStopInReverse(t *testing.T) {
 				if (err != nil) != (broken >= 0) {
 					t.Errorf("ended with %v", err)
 				}
-				if !slices.Equal(ended, want) {
-					t.Errorf("ended in the order %v, want %v", ended, want)
+				if !slices.Equal(stopping, want) {
+					t.Errorf("ended in the order %v, want %v", stopping, want)
 				}
 			})
 		})

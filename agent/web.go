@@ -18,22 +18,22 @@ func (c HTTPSConfig) host() (https.Host, error) {
 	field := fmt.Sprintf("client.https %q", c.Pattern)
 	h := https.Host{Pattern: c.Pattern, Private: c.Private}
 	if c.CAFile != "" {
-		text, err := os.ReadFile(c.CAFile)
+		data, err := os.ReadFile(c.CAFile)
 		if err != nil {
 			return h, fmt.Errorf("%s: read the authorities: %w", field, err)
 		}
-		h.CAs = text
+		h.CAs = data
 	}
 	if c.HeaderFile == "" {
 		return h, nil
 	}
-	text, err := os.ReadFile(c.HeaderFile)
+	data, err := os.ReadFile(c.HeaderFile)
 	if err != nil {
 		return h, fmt.Errorf("%s: read the headers: %w", field, err)
 	}
 	h.Headers = map[string]string{}
 	n := 0
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) { // Windows editors add a BOM
+	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) { // Windows editors add a BOM
 		n++
 		if line = strings.TrimSpace(line); line == "" {
 			continue

@@ -14,8 +14,8 @@ import (
 func TestHeaderFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "headers")
 	c := HTTPSConfig{Pattern: "*", HeaderFile: path}
-	write := func(text string) {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	write := func(data string) {
+		if err := os.WriteFile(path, []byte(data), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

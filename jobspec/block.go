@@ -17,21 +17,22 @@ import (
 // present or not; end then reports the unknown ones.
 type block struct {
 	*decoder
-	kind   string // as written: "task"
-	label  string
-	path   string // JSON path, "" for the job
-	header hcl.Range
-	body   *hclsyntax.Body
-	args   map[string]bool // read so far
-	blocks map[string]bool
+	kind        string // as written: "task"
+	label       string
+	path        string // JSON path, "" for the job
+	header      hcl.Range
+	body        *hclsyntax.Body
+	knownArgs   map[string]bool // read so far
+	knownBlocks map[string]bool
 }
 
 func (d *decoder) block(b *hclsyntax.Block, path string) *block {
 	header := hcl.RangeBetween(b.TypeRange, b.DefRange())
-	if _, ok := d.at[path]; !ok {
-		d.at[path] = header
+	if _, ok := d.positions[path]; !ok {
+		d.positions[path] = header
 	}
-	return &block{decoder: d, kind: b.Type, path: path, header: header, body: b.Body, args: map[string]bool{}, blocks: map[string]bool{}}
+	return &block{decoder: d, kind: b.Type, path: path, header: header, body: b.Body, knownArgs: map[string]bool{},
+		knownBlocks: map[string]bool{}}
 }
 
 // field returns the JSON path of an argument.
@@ -44,44 +45,44 @@ func (b *block) field(name string) string {
 
 // expr returns the expression of an argument, or nil if it is missing.
 func (b *block) expr(name string) hclsyntax.Expression {
-	b.args[name] = true
+	b.knownArgs[name] = true
 	a := b.body.Attributes[name]
 	if a == nil {
 		return nil
 	}
-	b.at[b.field(name)] = a.Expr.Range()
+	b.positions[b.field(name)] = a.Expr.Range()
 	return a.Expr
 }
 
 // value returns the value of an argument. ok is false if it is missing, null (which means the same) or wrong.
-func (b *block) value(name string) (v cty.Value, ok bool) { return b.valueBy(name, b.eval) }
+func (b *block) value(name string) (v cty.Value, ok bool) { return b.evalArg(name, b.eval) }
 
-// textValue is like value, for arguments that are text.
-func (b *block) textValue(name string) (v cty.Value, ok bool) { return b.valueBy(name, b.evalText) }
+// stringValue is like value, for arguments that are text.
+func (b *block) stringValue(name string) (v cty.Value, ok bool) { return b.evalArg(name, b.evalString) }
 
-func (b *block) valueBy(name string, eval func(string, hclsyntax.Expression) (cty.Value, bool)) (v cty.Value, ok bool) {
+func (b *block) evalArg(name string, eval func(string, hclsyntax.Expression) (cty.Value, bool)) (v cty.Value, ok bool) {
 	e := b.expr(name)
 	if e == nil {
 		return cty.NilVal, false
 	}
 	v, ok = eval(b.field(name), e)
 	if ok && v.IsNull() {
-		delete(b.at, b.field(name))
+		delete(b.positions, b.field(name))
 		return cty.NilVal, false
 	}
 	return v, ok
 }
 
-// wrong reports a mistake in the value of an argument.
-func (b *block) wrong(name, msg, limit, hint string) {
+// reportArg reports a mistake in the value of an argument.
+func (b *block) reportArg(name, msg, limit, hint string) {
 	field := b.field(name)
-	b.report(b.at[field], sheaf.Invalid.New(msg).WithField(field).WithLimit(limit).WithHint(hint))
+	b.report(b.positions[field], sheaf.Invalid.New(msg).WithField(field).WithLimit(limit).WithHint(hint))
 }
 
-// each calls read for every inner block of a kind, in order. Blocks of a list have the path field[i]. labels is 0 or
+// eachBlock calls read for every inner block of a kind, in order. Blocks of a list have the path field[i]. labels is 0 or
 // 1.
-func (b *block) each(kind, field string, labels int, read func(in *block)) {
-	b.blocks[kind] = true
+func (b *block) eachBlock(kind, field string, labels int, read func(in *block)) {
+	b.knownBlocks[kind] = true
 	n := 0
 	for _, x := range b.body.Blocks {
 		if x.Type != kind {
@@ -89,15 +90,15 @@ func (b *block) each(kind, field string, labels int, read func(in *block)) {
 		}
 		in := b.decoder.block(x, fmt.Sprintf("%s[%d]", b.field(field), n))
 		n++
-		if in.labelled(x, labels) {
+		if in.checkLabels(x, labels) {
 			read(in)
 		}
 	}
 }
 
-// one calls read for an inner block that may occur only once.
-func (b *block) one(kind string, labels int, read func(in *block)) (found bool) {
-	b.blocks[kind] = true
+// singleBlock calls read for an inner block that may occur only once.
+func (b *block) singleBlock(kind string, labels int, read func(in *block)) (found bool) {
+	b.knownBlocks[kind] = true
 	for _, x := range b.body.Blocks {
 		if x.Type != kind {
 			continue
@@ -109,20 +110,20 @@ func (b *block) one(kind string, labels int, read func(in *block)) (found bool) 
 		}
 		found = true
 		in := b.decoder.block(x, b.field(kind))
-		if in.labelled(x, labels) {
+		if in.checkLabels(x, labels) {
 			read(in)
 		}
 	}
 	return found
 }
 
-// labelled checks the number of labels and stores the label.
-func (b *block) labelled(x *hclsyntax.Block, labels int) bool {
+// checkLabels checks the number of labels and stores the label.
+func (b *block) checkLabels(x *hclsyntax.Block, labels int) bool {
 	switch {
 	case len(x.Labels) == labels:
 		if labels == 1 {
 			b.label = x.Labels[0]
-			b.at[b.field("name")] = x.LabelRanges[0]
+			b.positions[b.field("name")] = x.LabelRanges[0]
 		}
 		return true
 	case labels == 0:
@@ -140,17 +141,17 @@ func (b *block) labelled(x *hclsyntax.Block, labels int) bool {
 	return true
 }
 
-// end reports unknown arguments and blocks.
-func (b *block) end() {
-	for _, a := range sorted(b.body.Attributes) {
-		if b.args[a.Name] {
+// reportUnknown reports unknown arguments and blocks.
+func (b *block) reportUnknown() {
+	for _, a := range attributesInOrder(b.body.Attributes) {
+		if b.knownArgs[a.Name] {
 			continue
 		}
 		p := &sheaf.Error{Class: sheaf.Invalid, Field: b.field(a.Name)}
-		if b.blocks[a.Name] {
+		if b.knownBlocks[a.Name] {
 			p.Msg = fmt.Sprintf("%s is a block, not an argument", a.Name)
 			p.Hint = fmt.Sprintf("write %s { … } without the =, one argument a line", a.Name)
-			b.spoiled[b.field(a.Name)] = true
+			b.failedPaths[b.field(a.Name)] = true
 		} else {
 			p.Msg = fmt.Sprintf("%s has no argument %s", b.title(), quoted(a.Name))
 			p.Hint = b.suggestion(a.Name)
@@ -158,11 +159,11 @@ func (b *block) end() {
 		b.report(a.NameRange, p)
 	}
 	for _, x := range b.body.Blocks {
-		if b.blocks[x.Type] {
+		if b.knownBlocks[x.Type] {
 			continue
 		}
 		p := &sheaf.Error{Class: sheaf.Invalid, Field: b.field(x.Type)}
-		if b.args[x.Type] {
+		if b.knownArgs[x.Type] {
 			p.Msg = fmt.Sprintf("%s is an argument, not a block", x.Type)
 			p.Hint = fmt.Sprintf("write %s = …", x.Type)
 			if x.Type == "env" || x.Type == "meta" {
@@ -186,8 +187,8 @@ func (b *block) title() string {
 
 // suggestion returns a hint with the known name most similar to name, or with all names allowed here.
 func (b *block) suggestion(name string) string {
-	args, blocks := slices.Sorted(maps.Keys(b.args)), slices.Sorted(maps.Keys(b.blocks))
-	if n := nearest(name, append(slices.Clone(args), blocks...)); n != "" {
+	args, blocks := slices.Sorted(maps.Keys(b.knownArgs)), slices.Sorted(maps.Keys(b.knownBlocks))
+	if n := Nearest(name, append(slices.Clone(args), blocks...)); n != "" {
 		return "did you mean " + quoted(n) + "?"
 	}
 	s := ""
@@ -203,8 +204,8 @@ func (b *block) suggestion(name string) string {
 	return s
 }
 
-// sorted returns the arguments in the order of the file.
-func sorted(attrs hclsyntax.Attributes) []*hclsyntax.Attribute {
+// attributesInOrder returns the arguments in the order of the file.
+func attributesInOrder(attrs hclsyntax.Attributes) []*hclsyntax.Attribute {
 	return slices.SortedFunc(maps.Values(attrs), func(a, b *hclsyntax.Attribute) int {
 		return a.NameRange.Start.Byte - b.NameRange.Start.Byte
 	})

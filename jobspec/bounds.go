@@ -42,14 +42,14 @@ const (
 	maxBlocks = 64 // for inputs and for outputs: each is a mount in every execution
 )
 
-// span is the range of an integer argument.
-type span struct{ min, max int64 }
+// intRange is the range of an integer argument.
+type intRange struct{ min, max int64 }
 
-func (s span) String() string { return grouped(s.min) + " to " + grouped(s.max) }
+func (s intRange) String() string { return formatThousands(s.min) + " to " + formatThousands(s.max) }
 
-// spans has the range of every integer argument, by its JSON path without indexes. Decoders and rules use the same
+// intRanges has the range of every integer argument, by its JSON path without indexes. Decoders and rules use the same
 // row.
-var spans = map[string]span{
+var intRanges = map[string]intRange{
 	"count":                        {1, sheaf.MaxPartitions},
 	"priority":                     {1, 100},
 	"keep":                         {1, 1000},
@@ -68,40 +68,40 @@ var spans = map[string]span{
 	"multiregion.regions.count":    {1, sheaf.MaxPartitions},
 }
 
-// sizeSpan is the range of a size argument.
-type sizeSpan struct{ min, max sheaf.Size }
+// sizeRange is the range of a size argument.
+type sizeRange struct{ min, max sheaf.Size }
 
-func (s sizeSpan) String() string {
+func (s sizeRange) String() string {
 	if s.max == maxSize {
 		return s.min.String() + " or more"
 	}
 	return s.min.String() + " to " + s.max.String()
 }
 
-// thresholds describes the values of an argument of type [sheaf.Threshold].
-const thresholds = "a non-negative integer, or 0% to 100%"
+// thresholdRange describes the values of an argument of type [sheaf.Threshold].
+const thresholdRange = "a non-negative integer, or 0% to 100%"
 
 // maxSize is the largest value of a size.
 const maxSize sheaf.Size = math.MaxInt64
 
-// sizeSpans has the range of every size argument, like spans.
-var sizeSpans = map[string]sizeSpan{
+// sizeRanges has the range of every size argument, like spans.
+var sizeRanges = map[string]sizeRange{
 	"split.max_bytes":       {1, maxSize},
 	"task.resources.memory": {4 << 20, 64 << 40}, // from a container's own process to the largest machine
 	"task.resources.disk":   {1 << 20, 1 << 50},
 }
 
-func sizeSpanOf(path string) sizeSpan {
-	s, ok := sizeSpans[strings.TrimPrefix(withoutIndexes(path), "reduce.")]
+func sizeRangeFor(path string) sizeRange {
+	s, ok := sizeRanges[strings.TrimPrefix(withoutIndexes(path), "reduce.")]
 	if !ok {
 		panic(fmt.Sprintf("jobspec: no span for size %q", path))
 	}
 	return s
 }
 
-// spanOf returns the range of the argument at path. Every task has the same ranges.
-func spanOf(path string) span {
-	s, ok := spans[strings.TrimPrefix(withoutIndexes(path), "reduce.")]
+// intRangeFor returns the range of the argument at path. Every task has the same ranges.
+func intRangeFor(path string) intRange {
+	s, ok := intRanges[strings.TrimPrefix(withoutIndexes(path), "reduce.")]
 	if !ok {
 		panic(fmt.Sprintf("jobspec: no span for %q", path))
 	}
@@ -120,10 +120,10 @@ func withoutIndexes(path string) string {
 	}
 }
 
-// grouped formats n with commas between groups of digits.
-func grouped(n int64) string {
+// formatThousands formats n with commas between groups of digits.
+func formatThousands(n int64) string {
 	if n < 0 {
-		return "-" + grouped(-n)
+		return "-" + formatThousands(-n)
 	}
 	s := strconv.FormatInt(n, 10)
 	for i := len(s) - 3; i > 0; i -= 3 {

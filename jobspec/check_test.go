@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// plainJob returns a small valid job, modified by edit.
-func plainJob(edit func(*sheaf.Job)) *sheaf.Job {
+// validJob returns a small valid job, modified by edit.
+func validJob(edit func(*sheaf.Job)) *sheaf.Job {
 	j := &sheaf.Job{Name: "j", Task: sheaf.Task{Name: "t", Driver: "exec", Config: map[string]any{"command": "true"}}}
 	Defaults(j)
 	if edit != nil {
@@ -23,7 +23,7 @@ func plainJob(edit func(*sheaf.Job)) *sheaf.Job {
 // TestCheckNamesTheField checks jobs without a jobspec: the first *sheaf.Error has the JSON path, so that the HTTP API
 // can return it.
 func TestCheckNamesTheField(t *testing.T) {
-	if err := Check(plainJob(nil), drivers); err != nil {
+	if err := Check(validJob(nil), drivers); err != nil {
 		t.Fatal(err)
 	}
 	in := sheaf.Input{Name: "in", Source: "file:///data", Mount: "/in"}
@@ -70,7 +70,7 @@ func TestCheckNamesTheField(t *testing.T) {
 		},
 		"": func(j *sheaf.Job) { j.Meta = map[string]string{"a": strings.Repeat("x", MaxJob)} },
 	} {
-		err := Check(plainJob(edit), drivers)
+		err := Check(validJob(edit), drivers)
 		var p *sheaf.Error
 		if !errors.As(err, &p) || p.Field != field || p.Class != sheaf.Invalid || p.Hint == "" {
 			t.Errorf("%s: got field %q: %v", field, p.Field, err)
@@ -78,28 +78,28 @@ func TestCheckNamesTheField(t *testing.T) {
 	}
 }
 
-// TestRefusalsComeLast checks that unsupported features determine the class only if there are no mistakes.
-func TestRefusalsComeLast(t *testing.T) {
-	later := plainJob(func(j *sheaf.Job) { j.Task.Network = sheaf.NetworkBridge })
-	if err := Check(later, drivers); sheaf.ClassOf(err) != sheaf.Unsupported {
+// TestUnsupportedFeaturesComeLast checks that unsupported features determine the class only if there are no mistakes.
+func TestUnsupportedFeaturesComeLast(t *testing.T) {
+	unsupported := validJob(func(j *sheaf.Job) { j.Task.Network = sheaf.NetworkBridge })
+	if err := Check(unsupported, drivers); sheaf.ClassOf(err) != sheaf.Unsupported {
 		t.Errorf("got %v", err)
 	}
-	later.Name = ""
-	if err := Check(later, drivers); sheaf.ClassOf(err) != sheaf.Invalid {
+	unsupported.Name = ""
+	if err := Check(unsupported, drivers); sheaf.ClassOf(err) != sheaf.Invalid {
 		t.Errorf("got %v", err)
 	}
 }
 
 // TestWithoutSchemas checks that drivers are not checked without their schemas.
 func TestWithoutSchemas(t *testing.T) {
-	j := plainJob(func(j *sheaf.Job) { j.Task.Driver, j.Task.Config = "other", map[string]any{"x": 1.0} })
+	j := validJob(func(j *sheaf.Job) { j.Task.Driver, j.Task.Config = "other", map[string]any{"x": 1.0} })
 	if err := Check(j, nil); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestDefaultsOfRetry checks that zeros with a meaning are preserved.
-func TestDefaultsOfRetry(t *testing.T) {
+// TestRetryDefaults checks that zeros with a meaning are preserved.
+func TestRetryDefaults(t *testing.T) {
 	var j sheaf.Job
 	Defaults(&j)
 	if want := (sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(time.Second), Backoff: "exponential", MaxDelay: sheaf.Duration(time.Minute),
@@ -113,8 +113,8 @@ func TestDefaultsOfRetry(t *testing.T) {
 	}
 }
 
-// TestDiagnosticsTravel checks that a child's diagnostics are the same after encoding to JSON.
-func TestDiagnosticsTravel(t *testing.T) {
+// TestDiagnosticsRoundTrip checks that a child's diagnostics are the same after encoding to JSON.
+func TestDiagnosticsRoundTrip(t *testing.T) {
 	_, _, err := Eval(source("job \"j\" {\n  count = -1\n}\n"), Options{})
 	b, _ := json.Marshal(err)
 	var ds Diagnostics
@@ -125,7 +125,7 @@ func TestDiagnosticsTravel(t *testing.T) {
 
 // TestLargeTable: the rows of a table do not count as a part of the job, because servers store them apart.
 func TestLargeTable(t *testing.T) {
-	j := plainJob(func(j *sheaf.Job) {
+	j := validJob(func(j *sheaf.Job) {
 		j.Count, j.Split = 0, &sheaf.Split{BatchSize: 1, Rows: &sheaf.Rows{Columns: []string{"a"}}}
 		for range 100 {
 			j.Split.Rows.Values = append(j.Split.Rows.Values, []string{strings.Repeat("x", MaxJob/50)})

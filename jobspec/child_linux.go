@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// childPatience is the maximum running time of a child, in case it neither computes nor ends. The kernel limits its
+// childTimeout is the maximum running time of a child, in case it neither computes nor ends. The kernel limits its
 // CPU time, which does not advance while the child waits on a busy machine.
-const childPatience = time.Minute
+const childTimeout = time.Minute
 
 // limitProcess sets the limits that the kernel enforces. RLIMIT_DATA counts writable memory. RLIMIT_AS would also
 // count the address space that Go reserves but never uses.
@@ -19,8 +19,8 @@ func limitProcess() error {
 		resource int
 		max      uint64
 	}{
-		{"data", unix.RLIMIT_DATA, childData},
-		{"cpu", unix.RLIMIT_CPU, uint64(childTime.Seconds()) + 1},
+		{"data", unix.RLIMIT_DATA, childDataLimit},
+		{"cpu", unix.RLIMIT_CPU, uint64(childCPULimit.Seconds()) + 1},
 		{"core", unix.RLIMIT_CORE, 0},
 		{"file size", unix.RLIMIT_FSIZE, 0},
 	} {

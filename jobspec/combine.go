@@ -10,55 +10,55 @@ import (
 // The kinds of combinations, except for leaves, which name an input.
 var combinators = []string{"cross", "union", "join", "group"}
 
-const leaf = "over"
+const leafKind = "over"
 
 // combinations reads the cross, union, join and group blocks in order, each with its inner blocks.
 func (b *block) combinations(path string) []sheaf.Combine {
 	for _, kind := range combinators {
-		b.blocks[kind] = true
+		b.knownBlocks[kind] = true
 	}
 	var list []sheaf.Combine
 	for _, x := range b.body.Blocks {
 		switch {
 		case slices.Contains(combinators, x.Type):
-			at := path
+			field := path
 			if b.kind != "split" {
-				at = fmt.Sprintf("%s[%d]", path, len(list))
+				field = fmt.Sprintf("%s[%d]", path, len(list))
 			}
-			in := b.decoder.block(x, at)
-			if !in.labelled(x, 0) {
+			in := b.decoder.block(x, field)
+			if !in.checkLabels(x, 0) {
 				continue
 			}
-			in.blocks[leaf] = true
+			in.knownBlocks[leafKind] = true
 			c := sheaf.Combine{Kind: x.Type, Of: in.combinations(in.field("of"))}
-			in.end()
+			in.reportUnknown()
 			list = append(list, c)
-		case x.Type == leaf && b.kind != "split":
+		case x.Type == leafKind && b.kind != "split":
 			in := b.decoder.block(x, fmt.Sprintf("%s[%d]", path, len(list)))
-			if !in.labelled(x, 1) {
+			if !in.checkLabels(x, 1) {
 				continue
 			}
-			in.path += "." + leaf
+			in.path += "." + leafKind
 			o := &sheaf.Over{Input: in.label}
-			b.at[in.field("input")] = in.header
-			in.startText("glob", &o.Glob)
-			in.text("match", &o.Match)
-			in.text("key", &o.Key)
-			in.flag("outer", &o.Outer)
-			in.end()
-			list = append(list, sheaf.Combine{Kind: leaf, Over: o})
+			b.positions[in.field("input")] = in.header
+			in.startTemplateArg("glob", &o.Glob)
+			in.stringArg("match", &o.Match)
+			in.stringArg("key", &o.Key)
+			in.boolArg("outer", &o.Outer)
+			in.reportUnknown()
+			list = append(list, sheaf.Combine{Kind: leafKind, Over: o})
 		}
 	}
 	return list
 }
 
 func (w *writer) combine(x *sheaf.Combine) {
-	if x.Kind == leaf && x.Over != nil {
-		w.open(leaf, x.Over.Input)
-		w.startText("glob", x.Over.Glob)
-		w.text("match", x.Over.Match, "")
-		w.text("key", x.Over.Key, "")
-		w.flag("outer", x.Over.Outer, false)
+	if x.Kind == leafKind && x.Over != nil {
+		w.open(leafKind, x.Over.Input)
+		w.startTemplateArg("glob", x.Over.Glob)
+		w.stringArg("match", x.Over.Match, "")
+		w.stringArg("key", x.Over.Key, "")
+		w.boolArg("outer", x.Over.Outer, false)
 		w.close()
 		return
 	}

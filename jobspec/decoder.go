@@ -20,13 +20,13 @@ type decoder struct {
 	schemas map[string]sheaf.ConfigSchema
 	ctx     *hcl.EvalContext
 
-	at      map[string]hcl.Range // JSON path to position; "" is the job's header
-	spoiled map[string]bool      // paths with a reported mistake: the rules skip them
-	secret  map[string]bool      // paths with values of sensitive variables
-	broken  map[int]bool         // lines with a syntax error: no other mistakes are reported there
+	positions        map[string]hcl.Range // JSON path to position; "" is the job's header
+	failedPaths      map[string]bool      // paths with a reported mistake: the rules skip them
+	sensitivePaths   map[string]bool      // paths with values of sensitive variables
+	syntaxErrorLines map[int]bool         // lines with a syntax error: no other mistakes are reported there
 
-	respelled map[string]respelledSource // by file name: sources whose strings were prepared for evaluation
-	numerals  []*numeral                 // of all sources
+	encodedSources map[string]encodedSource // by file name: sources whose strings were prepared for evaluation
+	numberLiterals []*numberLiteral         // of all sources
 
 	parameters []string // references to the parameters of the job
 
@@ -34,59 +34,59 @@ type decoder struct {
 	warnings Warnings
 }
 
-// sensitive marks the values of sensitive variables during evaluation.
-type sensitive struct{}
+// sensitiveMark marks the values of sensitive variables during evaluation.
+type sensitiveMark struct{}
 
 // report records a mistake at a range, and marks its field as spoiled.
 func (d *decoder) report(rng hcl.Range, p *sheaf.Error) {
-	if d.secret[p.Field] {
+	if d.sensitivePaths[p.Field] {
 		p.Msg = p.Field + " is not accepted (its value is sensitive and not shown)"
 	}
-	d.spoiled[p.Field] = true
-	if d.broken[rng.Start.Line] && rng.Filename == d.file {
+	d.failedPaths[p.Field] = true
+	if d.syntaxErrorLines[rng.Start.Line] && rng.Filename == d.file {
 		return
 	}
-	d.diags = append(d.diags, d.pointAt(rng, p))
+	d.diags = append(d.diags, d.diagnosticAt(rng, p))
 }
 
-func (d *decoder) pointAt(rng hcl.Range, p *sheaf.Error) Diagnostic {
+func (d *decoder) diagnosticAt(rng hcl.Range, p *sheaf.Error) Diagnostic {
 	src, ok := d.sources[rng.Filename]
 	if !ok {
 		return Diagnostic{File: rng.Filename, Problem: p}
 	}
-	from, to := rng.Start.Byte, rng.End.Byte
-	if r, ok := d.respelled[rng.Filename]; ok {
-		src, from, to = r.written, r.offset(from), r.offset(to)
+	from, dst := rng.Start.Byte, rng.End.Byte
+	if r, ok := d.encodedSources[rng.Filename]; ok {
+		src, from, dst = r.original, r.offset(from), r.offset(dst)
 	}
-	return pointAt(rng.Filename, src, from, to, p)
+	return diagnosticAt(rng.Filename, src, from, dst, p)
 }
 
 // parse parses HCL and prepares it so that evaluation preserves the spelling of strings and numbers.
 func (d *decoder) parse(name string, src []byte) (*hclsyntax.Body, hcl.Diagnostics) {
-	text, respelled := respellSource(name, src)
-	d.sources[name], d.respelled[name] = text, respelled
+	text, encoded := encodeSource(name, src)
+	d.sources[name], d.encodedSources[name] = text, encoded
 	file, diags := hclsyntax.ParseConfig(text, name, hcl.InitialPos)
 	body, ok := file.Body.(*hclsyntax.Body)
 	if !ok || body == nil {
 		return nil, diags
 	}
-	d.keepNumerals(body, text)
+	d.preserveNumberLiterals(body, text)
 	return body, diags
 }
 
-// textOf returns the source text of a range.
-func (d *decoder) textOf(rng hcl.Range) string {
+// sourceText returns the source text of a range.
+func (d *decoder) sourceText(rng hcl.Range) string {
 	src := d.sources[rng.Filename]
 	if rng.Start.Byte < 0 || rng.End.Byte > len(src) || rng.Start.Byte > rng.End.Byte {
 		return ""
 	}
-	return spelled(string(src[rng.Start.Byte:rng.End.Byte]))
+	return decodeNonNFC(string(src[rng.Start.Byte:rng.End.Byte]))
 }
 
 // locate returns the position of path, or of the closest value around it.
 func (d *decoder) locate(path string) (rng hcl.Range, exact bool) {
-	for p := path; ; p = parentOf(p) {
-		if rng, ok := d.at[p]; ok {
+	for p := path; ; p = parentPath(p) {
+		if rng, ok := d.positions[p]; ok {
 			return rng, p == path
 		}
 		if p == "" {
@@ -95,19 +95,19 @@ func (d *decoder) locate(path string) (rng hcl.Range, exact bool) {
 	}
 }
 
-// parentOf returns path without its last key or index.
-func parentOf(path string) string {
+// parentPath returns path without its last key or index.
+func parentPath(path string) string {
 	return path[:max(0, strings.LastIndexAny(path, ".["))]
 }
 
-// isSpoiled reports whether a mistake was reported at path, or in a value around or within it.
-func (d *decoder) isSpoiled(path string) bool {
-	for p := path; p != ""; p = parentOf(p) {
-		if d.spoiled[p] {
+// hasError reports whether a mistake was reported at path, or in a value around or within it.
+func (d *decoder) hasError(path string) bool {
+	for p := path; p != ""; p = parentPath(p) {
+		if d.failedPaths[p] {
 			return true
 		}
 	}
-	for s := range d.spoiled {
+	for s := range d.failedPaths {
 		if rest, ok := strings.CutPrefix(s, path); ok && rest != "" && (rest[0] == '.' || rest[0] == '[') {
 			return true
 		}
@@ -115,28 +115,28 @@ func (d *decoder) isSpoiled(path string) bool {
 	return false
 }
 
-// written reports whether the jobspec sets path.
-func (d *decoder) written(path string) bool {
-	_, ok := d.at[path]
+// isSet reports whether the jobspec sets path.
+func (d *decoder) isSet(path string) bool {
+	_, ok := d.positions[path]
 	return ok
 }
 
-// judge applies the rules to the job.
-func (d *decoder) judge(job *sheaf.Job) {
-	for _, p := range problems(job, d.schemas, d.dir != "") {
-		if d.isSpoiled(p.Field) {
+// validate applies the rules to the job.
+func (d *decoder) validate(job *sheaf.Job) {
+	for _, p := range validate(job, d.schemas, d.dir != "") {
+		if d.hasError(p.Field) {
 			continue
 		}
 		rng, exact := d.locate(p.Field)
-		if len(d.broken) > 0 && (!exact || d.broken[rng.Start.Line]) {
+		if len(d.syntaxErrorLines) > 0 && (!exact || d.syntaxErrorLines[rng.Start.Line]) {
 			continue // a value that seems missing may be in the unreadable part
 		}
-		if d.secret[p.Field] {
+		if d.sensitivePaths[p.Field] {
 			p.Msg = p.Field + " is not accepted (its value is sensitive and not shown)"
 		}
-		d.diags = append(d.diags, d.pointAt(rng, p))
+		d.diags = append(d.diags, d.diagnosticAt(rng, p))
 	}
-	slices.SortStableFunc(d.diags, byPlace)
+	slices.SortStableFunc(d.diags, comparePositions)
 	d.diags = slices.CompactFunc(d.diags, func(a, b Diagnostic) bool {
 		return a.File == b.File && a.Line == b.Line && a.Column == b.Column && a.Problem.Msg == b.Problem.Msg
 	})
@@ -145,7 +145,7 @@ func (d *decoder) judge(job *sheaf.Job) {
 // eval returns the value of an expression for path. The value is known and has no marks. If it cannot be evaluated,
 // eval reports this and ok is false.
 func (d *decoder) eval(path string, e hclsyntax.Expression) (v cty.Value, ok bool) {
-	v, ok = d.marked(path, e)
+	v, ok = d.evalMarked(path, e)
 	if !ok {
 		return cty.NilVal, false
 	}
@@ -153,28 +153,28 @@ func (d *decoder) eval(path string, e hclsyntax.Expression) (v cty.Value, ok boo
 	return v, true
 }
 
-// evalText is like eval, for arguments that are text: it preserves the spelling of numbers.
-func (d *decoder) evalText(path string, e hclsyntax.Expression) (v cty.Value, ok bool) {
-	v, ok = d.marked(path, e)
+// evalString is like eval, for arguments that are text: it preserves the spelling of numbers.
+func (d *decoder) evalString(path string, e hclsyntax.Expression) (v cty.Value, ok bool) {
+	v, ok = d.evalMarked(path, e)
 	if !ok {
 		return cty.NilVal, false
 	}
-	v, _ = writtenText(v).UnmarkDeep()
+	v, _ = literalsToStrings(v).UnmarkDeep()
 	return v, true
 }
 
-// marked is like eval, but leaves the marks on the value. It records if path depends on a sensitive variable.
-func (d *decoder) marked(path string, e hclsyntax.Expression) (v cty.Value, ok bool) {
+// evalMarked is like eval, but leaves the marks on the value. It records if path depends on a sensitive variable.
+func (d *decoder) evalMarked(path string, e hclsyntax.Expression) (v cty.Value, ok bool) {
 	v, diags := e.Value(d.ctx)
 	if diags.HasErrors() {
-		d.adopt(path, diags)
+		d.reportHCL(path, diags)
 		return cty.NilVal, false
 	}
-	if v.HasMarkDeep(sensitive{}) {
-		d.secret[path] = true
+	if v.HasMarkDeep(sensitiveMark{}) {
+		d.sensitivePaths[path] = true
 	}
 	if !v.IsWhollyKnown() { // from an expression with a syntax error
-		d.spoiled[path] = true
+		d.failedPaths[path] = true
 		return cty.NilVal, false
 	}
 	return v, true
@@ -184,30 +184,30 @@ func (d *decoder) marked(path string, e hclsyntax.Expression) (v cty.Value, ok b
 func evaluate(src Source, opts Options) (*sheaf.Job, Warnings, Diagnostics) {
 	d := &decoder{
 		file: src.Name, dir: src.Dir, home: src.Home, schemas: opts.Drivers,
-		sources: map[string][]byte{}, respelled: map[string]respelledSource{},
-		at: map[string]hcl.Range{}, spoiled: map[string]bool{}, secret: map[string]bool{},
+		sources: map[string][]byte{}, encodedSources: map[string]encodedSource{},
+		positions: map[string]hcl.Range{}, failedPaths: map[string]bool{}, sensitivePaths: map[string]bool{},
 	}
 	body, diags := d.parse(src.Name, src.Data)
-	d.adopt("", diags)
-	clear(d.spoiled)
-	d.broken = map[int]bool{}
+	d.reportHCL("", diags)
+	clear(d.failedPaths)
+	d.syntaxErrorLines = map[int]bool{}
 	for _, x := range d.diags {
-		d.broken[x.Line] = true
+		d.syntaxErrorLines[x.Line] = true
 	}
 	if body == nil {
-		return nil, nil, d.diags.cut()
+		return nil, nil, d.diags.truncate()
 	}
 	job := d.document(body, opts)
-	for _, p := range zeros(job, d.written) {
-		if rng, _ := d.locate(p.Field); !d.isSpoiled(p.Field) {
+	for _, p := range explicitZeroErrors(job, d.isSet) {
+		if rng, _ := d.locate(p.Field); !d.hasError(p.Field) {
 			d.report(rng, p)
 		}
 	}
-	defaults(job, d.written)
+	applyDefaults(job, d.isSet)
 	d.resolve(job)
-	d.judge(job)
-	d.warnSpellings(src)
-	d.warnNumerals()
+	d.validate(job)
+	d.warnMixedNormalization(src)
+	d.warnChangedNumbers()
 	d.warnSchedule(job)
-	return job, d.warnings, d.diags.cut()
+	return job, d.warnings, d.diags.truncate()
 }

@@ -31,87 +31,87 @@ var allDatacenters = []string{"*"}
 // Defaults sets the defaults of a job in place, for every zero value with a different default. Retry gets defaults
 // only if all of it is zero, because zero delays and other_node = false are valid values.
 func Defaults(job *sheaf.Job) {
-	whole := job.Retry == sheaf.Retry{}
-	defaults(job, func(path string) bool {
+	allZero := job.Retry == sheaf.Retry{}
+	applyDefaults(job, func(path string) bool {
 		switch path {
 		case "retry.delay", "retry.max_delay", "retry.other_node":
-			return !whole
+			return !allZero
 		}
 		return false
 	})
 }
 
-// fill sets *to to value if it is zero and the jobspec does not set path.
-func fill[T comparable](written func(string) bool, path string, to *T, value T) {
+// setDefault sets *to to value if it is zero and the jobspec does not set path.
+func setDefault[T comparable](isSet func(string) bool, path string, dst *T, value T) {
 	var zero T
-	if *to == zero && !written(path) {
-		*to = value
+	if *dst == zero && !isSet(path) {
+		*dst = value
 	}
 }
 
-func defaults(j *sheaf.Job, written func(path string) bool) {
+func applyDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	j.SettleTemplates()
-	fill(written, "type", &j.Type, sheaf.JobBatch)
-	fill(written, "namespace", &j.Namespace, defaultNamespace)
-	if j.Datacenters == nil && !written("datacenters") {
+	setDefault(isSet, "type", &j.Type, sheaf.JobBatch)
+	setDefault(isSet, "namespace", &j.Namespace, defaultNamespace)
+	if j.Datacenters == nil && !isSet("datacenters") {
 		j.Datacenters = append([]string(nil), allDatacenters...)
 	}
-	fill(written, "priority", &j.Priority, defaultPriority)
-	fill(written, "isolation", &j.Isolation, defaultIsolation(j))
+	setDefault(isSet, "priority", &j.Priority, defaultPriority)
+	setDefault(isSet, "isolation", &j.Isolation, defaultIsolation(j))
 	if s := j.Split; s == nil {
 		if j.Type != sheaf.JobOps { // an ops job runs once on every node
-			fill(written, "count", &j.Count, 1)
+			setDefault(isSet, "count", &j.Count, 1)
 		}
 	} else {
-		fill(written, "split.batch_size", &s.BatchSize, defaultBatch(s))
-		fill(written, "split.group_rest", &s.GroupRest, defaultGroupRest(s))
+		setDefault(isSet, "split.batch_size", &s.BatchSize, defaultBatch(s))
+		setDefault(isSet, "split.group_rest", &s.GroupRest, defaultGroupRest(s))
 	}
-	taskDefaults("task", &j.Task, written)
-	fill(written, "backups", &j.Backups, defaultBackups(j))
-	outputDefaults("outputs", j.Outputs, written)
-	fill(written, "retry.attempts", &j.Retry.Attempts, defaultAttempts)
-	fill(written, "retry.delay", &j.Retry.Delay, defaultDelay)
-	fill(written, "retry.backoff", &j.Retry.Backoff, sheaf.BackoffExponential)
-	fill(written, "retry.max_delay", &j.Retry.MaxDelay, defaultMaxDelay(j.Retry.Delay))
-	fill(written, "retry.other_node", &j.Retry.OtherNode, true)
+	taskDefaults("task", &j.Task, isSet)
+	setDefault(isSet, "backups", &j.Backups, defaultBackups(j))
+	outputDefaults("outputs", j.Outputs, isSet)
+	setDefault(isSet, "retry.attempts", &j.Retry.Attempts, defaultAttempts)
+	setDefault(isSet, "retry.delay", &j.Retry.Delay, defaultDelay)
+	setDefault(isSet, "retry.backoff", &j.Retry.Backoff, sheaf.BackoffExponential)
+	setDefault(isSet, "retry.max_delay", &j.Retry.MaxDelay, defaultMaxDelay(j.Retry.Delay))
+	setDefault(isSet, "retry.other_node", &j.Retry.OtherNode, true)
 	for i := range j.Constraints {
-		fill(written, fmt.Sprintf("constraints[%d].operator", i), &j.Constraints[i].Operator, "=")
+		setDefault(isSet, fmt.Sprintf("constraints[%d].operator", i), &j.Constraints[i].Operator, "=")
 	}
 	for i := range j.Affinities {
-		fill(written, fmt.Sprintf("affinities[%d].operator", i), &j.Affinities[i].Operator, "=")
+		setDefault(isSet, fmt.Sprintf("affinities[%d].operator", i), &j.Affinities[i].Operator, "=")
 	}
 	if r := j.Reduce; r != nil {
-		taskDefaults("reduce.task", &r.Task, written)
-		outputDefaults("reduce.outputs", r.Outputs, written)
+		taskDefaults("reduce.task", &r.Task, isSet)
+		outputDefaults("reduce.outputs", r.Outputs, isSet)
 	}
 	if j.Multiregion != nil {
-		multiregionDefaults(j, written)
+		multiregionDefaults(j, isSet)
 	}
 	if t := j.Trigger; t != nil {
-		fill(written, "trigger.poll", &t.Poll, defaultPoll)
+		setDefault(isSet, "trigger.poll", &t.Poll, defaultPoll)
 	}
 }
 
-func taskDefaults(path string, t *sheaf.Task, written func(string) bool) {
+func taskDefaults(path string, t *sheaf.Task, isSet func(string) bool) {
 	if t.Name == "" && t.Driver == "" {
 		return // there is no retry block
 	}
-	fill(written, path+".kill_signal", &t.KillSignal, defaultKillSignal)
-	fill(written, path+".kill_timeout", &t.KillTimeout, defaultKillTimeout)
-	fill(written, path+".network", &t.Network, sheaf.NetworkNone)
-	secretDefaults(path+".secrets", t.Secrets, written)
+	setDefault(isSet, path+".kill_signal", &t.KillSignal, defaultKillSignal)
+	setDefault(isSet, path+".kill_timeout", &t.KillTimeout, defaultKillTimeout)
+	setDefault(isSet, path+".network", &t.Network, sheaf.NetworkNone)
+	secretDefaults(path+".secrets", t.Secrets, isSet)
 	path += ".resources"
-	fill(written, path+".cpu", &t.Resources.CPU, defaultCPU)
-	fill(written, path+".memory", &t.Resources.Memory, defaultMemory)
-	fill(written, path+".disk", &t.Resources.Disk, defaultDisk)
-	fill(written, path+".pids", &t.Resources.Pids, defaultPids)
+	setDefault(isSet, path+".cpu", &t.Resources.CPU, defaultCPU)
+	setDefault(isSet, path+".memory", &t.Resources.Memory, defaultMemory)
+	setDefault(isSet, path+".disk", &t.Resources.Disk, defaultDisk)
+	setDefault(isSet, path+".pids", &t.Resources.Pids, defaultPids)
 }
 
-func outputDefaults(path string, outputs []sheaf.Output, written func(string) bool) {
+func outputDefaults(path string, outputs []sheaf.Output, isSet func(string) bool) {
 	for i := range outputs {
-		at := fmt.Sprintf("%s[%d]", path, i)
-		fill(written, at+".merge", &outputs[i].Merge, sheaf.MergeUnion)
-		fill(written, at+".on_conflict", &outputs[i].OnConflict, sheaf.ConflictError)
+		field := fmt.Sprintf("%s[%d]", path, i)
+		setDefault(isSet, field+".merge", &outputs[i].Merge, sheaf.MergeUnion)
+		setDefault(isSet, field+".on_conflict", &outputs[i].OnConflict, sheaf.ConflictError)
 	}
 }
 
@@ -142,24 +142,24 @@ func defaultMaxDelay(delay sheaf.Duration) sheaf.Duration {
 	return max(sheaf.Duration(time.Minute), delay)
 }
 
-// zeros returns errors for explicit zeros of fields in which a job's zero means "not set". The rules cannot detect
+// explicitZeroErrors returns errors for explicit zeros of fields in which a job's zero means "not set". The rules cannot detect
 // them.
-func zeros(j *sheaf.Job, written func(path string) bool) []*sheaf.Error {
+func explicitZeroErrors(j *sheaf.Job, isSet func(path string) bool) []*sheaf.Error {
 	var found []*sheaf.Error
 	check := func(path, name string, zero bool, limit string) {
-		if zero && written(path) {
+		if zero && isSet(path) {
 			found = append(found, sheaf.Invalid.New(name+" is 0").WithField(path).WithLimit(limit).
 				WithHint("write a value within the limit, or leave it out"))
 		}
 	}
-	timeouts := "1ms to " + hours(MaxTimeout)
+	timeouts := "1ms to " + formatDuration(MaxTimeout)
 	check("timeout", "timeout", j.Timeout == 0, timeouts)
 	check("task.timeout", "timeout", j.Task.Timeout == 0, timeouts)
-	check("count", "count", j.Count == 0, spanOf("count").String())
+	check("count", "count", j.Count == 0, intRangeFor("count").String())
 	if s := j.Split; s != nil {
-		check("split.batch_size", "batch_size", s.BatchSize == 0, spanOf("split.batch_size").String())
-		check("split.partitions", "partitions", s.Partitions == 0, spanOf("split.partitions").String())
-		check("split.max_bytes", "max_bytes", s.MaxBytes == 0, sizeSpanOf("split.max_bytes").String())
+		check("split.batch_size", "batch_size", s.BatchSize == 0, intRangeFor("split.batch_size").String())
+		check("split.partitions", "partitions", s.Partitions == 0, intRangeFor("split.partitions").String())
+		check("split.max_bytes", "max_bytes", s.MaxBytes == 0, sizeRangeFor("split.max_bytes").String())
 	}
 	return found
 }

@@ -24,14 +24,14 @@ type Diagnostic struct {
 
 // Error returns position, message and limit on one line.
 func (d Diagnostic) Error() string {
-	place := printable(d.File)
+	position := escapeControl(d.File)
 	if d.Line > 0 {
-		place += fmt.Sprintf(":%d:%d", d.Line, d.Column)
+		position += fmt.Sprintf(":%d:%d", d.Line, d.Column)
 	}
-	if place != "" {
-		place += ": "
+	if position != "" {
+		position += ": "
 	}
-	return place + printable(d.Problem.Error())
+	return position + escapeControl(d.Problem.Error())
 }
 
 // Unwrap returns the mistake without its position.
@@ -48,20 +48,20 @@ func (d Diagnostic) Text() string {
 	b.WriteString(d.Error())
 	b.WriteByte('\n')
 	if d.Line > 0 {
-		runes, at := []rune(d.Source), max(0, min(d.Column-1, utf8.RuneCountInString(d.Source)))
-		width := max(1, min(d.Width, len(runes)-at))
-		from := max(0, min(at-sourceColumns/2, len(runes)-sourceColumns))
-		to := min(len(runes), from+sourceColumns)
-		before, marked, after := printable(string(runes[from:at])), printable(string(runes[at:min(at+width, to)])), ""
-		if at+width < to {
-			after = printable(string(runes[at+width : to]))
+		runes, column := []rune(d.Source), max(0, min(d.Column-1, utf8.RuneCountInString(d.Source)))
+		width := max(1, min(d.Width, len(runes)-column))
+		from := max(0, min(column-sourceColumns/2, len(runes)-sourceColumns))
+		dst := min(len(runes), from+sourceColumns)
+		before, marked, after := escapeControl(string(runes[from:column])), escapeControl(string(runes[column:min(column+width, dst)])), ""
+		if column+width < dst {
+			after = escapeControl(string(runes[column+width : dst]))
 		}
 		fmt.Fprintf(&b, "%5d | %s%s%s\n", d.Line, before, marked, after)
 		fmt.Fprintf(&b, "      | %s%s\n",
 			strings.Repeat(" ", utf8.RuneCountInString(before)), strings.Repeat("^", max(1, utf8.RuneCountInString(marked))))
 	}
 	if d.Problem.Hint != "" {
-		fmt.Fprintf(&b, "      = %s\n", printable(d.Problem.Hint))
+		fmt.Fprintf(&b, "      = %s\n", escapeControl(d.Problem.Hint))
 	}
 	return b.String()
 }
@@ -91,8 +91,8 @@ func (ds Diagnostics) Unwrap() []error {
 	return errs
 }
 
-// byPlace orders diagnostics by position.
-func byPlace(a, b Diagnostic) int {
+// comparePositions orders diagnostics by position.
+func comparePositions(a, b Diagnostic) int {
 	return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 }
 
@@ -111,8 +111,8 @@ type Warnings []Diagnostic
 // file must not cause megabytes of text.
 const maxDiagnostics = 50
 
-// cut removes the diagnostics beyond maxDiagnostics and reports their number.
-func (ds Diagnostics) cut() Diagnostics {
+// truncate removes the diagnostics beyond maxDiagnostics and reports their number.
+func (ds Diagnostics) truncate() Diagnostics {
 	if len(ds) <= maxDiagnostics {
 		return ds
 	}
@@ -133,21 +133,21 @@ func lineAt(src []byte, offset int) (line, column int, text string) {
 		"\r")
 }
 
-// pointAt returns a diagnostic for a range of bytes of src.
-func pointAt(file string, src []byte, from, to int, p *sheaf.Error) Diagnostic {
+// diagnosticAt returns a diagnostic for a range of bytes of src.
+func diagnosticAt(file string, src []byte, from, dst int, p *sheaf.Error) Diagnostic {
 	line, column, text := lineAt(src, from)
-	from, to = max(0, min(from, len(src))), max(0, min(to, len(src)))
+	from, dst = max(0, min(from, len(src))), max(0, min(dst, len(src)))
 	width := 1
-	if to > from {
-		shown, _, _ := strings.Cut(string(src[from:to]), "\n")
+	if dst > from {
+		shown, _, _ := strings.Cut(string(src[from:dst]), "\n")
 		width = max(1, utf8.RuneCountInString(shown))
 	}
 	return Diagnostic{Problem: p, File: file, Line: line, Column: column, Width: width, Source: text}
 }
 
-// printable escapes control characters, which could affect a terminal. It replaces a tab with a space, to keep the
+// escapeControl escapes control characters, which could affect a terminal. It replaces a tab with a space, to keep the
 // marker aligned.
-func printable(s string) string {
+func escapeControl(s string) string {
 	if utf8.ValidString(s) && strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) && r != utf8.RuneError }) < 0 {
 		return s
 	}

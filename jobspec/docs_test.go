@@ -59,7 +59,7 @@ func fences(t *testing.T) []fence {
 // TestDocs parses every HCL block in the documents, so that the examples stay valid. Jobspecs may use features of
 // later versions, but must not have other mistakes.
 func TestDocs(t *testing.T) {
-	jobs, later := 0, 0
+	jobs, unsupported := 0, 0
 	for _, f := range fences(t) {
 		if !strings.HasPrefix(f.kind, "hcl") && f.kind != "json" {
 			continue
@@ -83,10 +83,10 @@ func TestDocs(t *testing.T) {
 		_, _, err := Eval(source(text), Options{Drivers: known})
 		var ds Diagnostics
 		if errors.As(err, &ds) && strings.Contains(text, `job "later"`) {
-			later++
-			for _, r := range refusals {
-				if !slices.ContainsFunc(ds, func(d Diagnostic) bool { return strings.HasPrefix(d.Problem.Msg, r.what) }) {
-					t.Errorf("%s:%d: it leaves out %s", f.file, f.line, r.what)
+			unsupported++
+			for _, r := range unsupportedFeatures {
+				if !slices.ContainsFunc(ds, func(d Diagnostic) bool { return strings.HasPrefix(d.Problem.Msg, r.syntax) }) {
+					t.Errorf("%s:%d: it leaves out %s", f.file, f.line, r.syntax)
 				}
 			}
 			ds = slices.DeleteFunc(ds, func(d Diagnostic) bool { return d.Problem.Class == sheaf.Unsupported })
@@ -96,8 +96,8 @@ func TestDocs(t *testing.T) {
 			t.Errorf("%s:%d: %v", f.file, f.line, err)
 		}
 	}
-	if jobs < 5 || later != 1 {
-		t.Errorf("%d jobspecs are in the documents, %d of them for later versions", jobs, later)
+	if jobs < 5 || unsupported != 1 {
+		t.Errorf("%d jobspecs are in the documents, %d of them for later versions", jobs, unsupported)
 	}
 }
 
@@ -125,7 +125,7 @@ func asJob(text string) string {
 		}
 	}
 	if !has["task"] {
-		text += plainTask + "\n"
+		text += minimalTask + "\n"
 	}
 	if has["split"] && !has["input"] {
 		text += "input \"in\" {\n  source = \"/data\"\n  mount = \"/input\"\n}\n"

@@ -36,7 +36,7 @@ func TestExecLimits(t *testing.T) {
 			t.Driver, t.Config = "wasm", map[string]any{"module": "file:///m.wasm", "args": []any{text(200_000)}}
 		}, "", ""},
 	} {
-		err := Check(plainJob(func(j *sheaf.Job) { c.edit(&j.Task) }), drivers)
+		err := Check(validJob(func(j *sheaf.Job) { c.edit(&j.Task) }), drivers)
 		if c.field == "" {
 			if err != nil {
 				t.Errorf("%s: %.200v", name, err)

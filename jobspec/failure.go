@@ -8,20 +8,20 @@ import (
 
 // failure reads the failure block.
 func (b *block) failure(f *sheaf.Failure) {
-	b.threshold("tolerate", &f.Tolerate)
+	b.thresholdArg("tolerate", &f.Tolerate)
 	var stop sheaf.Threshold
-	if b.threshold("stop_after", &stop) {
+	if b.thresholdArg("stop_after", &stop) {
 		f.StopAfter = &stop
 	}
-	b.each("on_exit", "on_exit", 0, func(in *block) {
+	b.eachBlock("on_exit", "on_exit", 0, func(in *block) {
 		var p sheaf.ExitPolicy
-		in.wholes("codes", &p.Codes)
-		in.text("action", &p.Action)
-		in.end()
+		in.intListArg("codes", &p.Codes)
+		in.stringArg("action", &p.Action)
+		in.reportUnknown()
 		f.OnExit = append(f.OnExit, p)
 	})
-	b.flag("keep_output", &f.KeepOutput)
-	b.end()
+	b.boolArg("keep_output", &f.KeepOutput)
+	b.reportUnknown()
 }
 
 func (c *checker) failure(f *sheaf.Failure) {
@@ -31,41 +31,41 @@ func (c *checker) failure(f *sheaf.Failure) {
 	}
 	seen := map[int]bool{}
 	for i, p := range f.OnExit {
-		at := fmt.Sprintf("failure.on_exit[%d]", i)
+		path := fmt.Sprintf("failure.on_exit[%d]", i)
 		if len(p.Codes) == 0 {
-			c.bad(at+".codes", "codes is missing or empty", spanOf(at+".codes").String(), "write codes = [1, 2]")
+			c.fail(path+".codes", "codes is missing or empty", intRangeFor(path+".codes").String(), "write codes = [1, 2]")
 		}
 		for k, code := range p.Codes {
-			field := fmt.Sprintf("%s.codes[%d]", at, k)
-			c.whole(field, "an exit code", code)
+			field := fmt.Sprintf("%s.codes[%d]", path, k)
+			c.intValue(field, "an exit code", code)
 			if seen[code] {
-				c.bad(field, fmt.Sprintf("exit code %d is given twice", code), "", "give it in one on_exit block only")
+				c.fail(field, fmt.Sprintf("exit code %d is given twice", code), "", "give it in one on_exit block only")
 			}
 			seen[code] = true
 		}
-		c.oneOf(at+".action", "action", p.Action, sheaf.ActionRetry, sheaf.ActionFailPartition, sheaf.ActionFailJob, sheaf.ActionIgnore)
+		c.oneOf(path+".action", "action", p.Action, sheaf.ActionRetry, sheaf.ActionFailPartition, sheaf.ActionFailJob, sheaf.ActionIgnore)
 	}
 }
 
 func (c *checker) threshold(path, name string, t sheaf.Threshold) {
 	if t.Count < 0 || t.Count > sheaf.MaxPartitions || t.Percent < 0 || t.Percent > 100 {
-		c.bad(path, fmt.Sprintf("%s is %s", name, t), fmt.Sprintf("0 to %s, or 0%% to 100%%", grouped(sheaf.MaxPartitions)),
+		c.fail(path, fmt.Sprintf("%s is %s", name, t), fmt.Sprintf("0 to %s, or 0%% to 100%%", formatThousands(sheaf.MaxPartitions)),
 			`write a whole number of partitions, or a share such as "1%"`)
 	}
 }
 
 func (w *writer) failure(f sheaf.Failure) {
 	w.open("failure", "")
-	w.threshold("tolerate", f.Tolerate, false)
+	w.thresholdArg("tolerate", f.Tolerate, false)
 	if f.StopAfter != nil {
-		w.threshold("stop_after", *f.StopAfter, true)
+		w.thresholdArg("stop_after", *f.StopAfter, true)
 	}
 	for _, p := range f.OnExit {
 		w.open("on_exit", "")
-		w.wholes("codes", p.Codes)
-		w.text("action", p.Action, "")
+		w.intListArg("codes", p.Codes)
+		w.stringArg("action", p.Action, "")
 		w.close()
 	}
-	w.flag("keep_output", f.KeepOutput, false)
+	w.boolArg("keep_output", f.KeepOutput, false)
 	w.close()
 }

@@ -15,12 +15,12 @@ import (
 func drawFiles(r *rapid.T) []sheaf.JobFile {
 	var files []sheaf.JobFile
 	for i := range rapid.IntRange(0, 3).Draw(r, "files") {
-		f := sheaf.JobFile{Path: strings.ReplaceAll(drawText.Draw(r, "file"), "/", "") + string(rune('a'+i)),
+		f := sheaf.JobFile{Path: strings.ReplaceAll(drawString.Draw(r, "file"), "/", "") + string(rune('a'+i)),
 			Executable: rapid.Bool().Draw(r, "executable")}
 		if i > 0 {
 			f.Path = "lib/" + f.Path
 		}
-		f.Data = rapid.OneOf(rapid.SliceOf(rapid.Byte()), rapid.Map(rapid.SliceOf(drawText), func(lines []string) []byte {
+		f.Data = rapid.OneOf(rapid.SliceOf(rapid.Byte()), rapid.Map(rapid.SliceOf(drawString), func(lines []string) []byte {
 			return []byte(strings.Join(append(lines, ""), "\n"))
 		})).Draw(r, "data")
 		if f.Data == nil {
@@ -31,7 +31,7 @@ func drawFiles(r *rapid.T) []sheaf.JobFile {
 	return files
 }
 
-const withFiles = `job "j" {
+const jobWithFiles = `job "j" {
   task "t" {
     driver = "mock"
     FILES
@@ -60,7 +60,7 @@ func TestTaskFiles(t *testing.T) {
 		{"file \"x\" {}\nfile \"x\" {}", nil, `two files "x"`},
 		{"file \"x/y/z\" {}\nfile \"x\" {}", nil, `file "x/y/z" needs a directory where the file "x" is`},
 	} {
-		job, _, err := Eval(Source{Name: "job.hcl", Dir: "/srv", Data: []byte(strings.Replace(withFiles, "FILES", tt.files, 1))},
+		job, _, err := Eval(Source{Name: "job.hcl", Dir: "/srv", Data: []byte(strings.Replace(jobWithFiles, "FILES", tt.files, 1))},
 			Options{Drivers: drivers})
 		if tt.wrong != "" {
 			if err == nil || !strings.Contains(err.Error(), tt.wrong) {
@@ -90,7 +90,7 @@ func TestUnreadFiles(t *testing.T) {
 	if _, err := ParseJSON(text, drivers); err == nil || !strings.Contains(err.Error(), `"x" has no data`) {
 		t.Errorf("ParseJSON: %v", err)
 	}
-	if _, _, err := Eval(Source{Name: "job.hcl", Data: []byte(strings.Replace(withFiles, "FILES", `file "x" {}`, 1))},
+	if _, _, err := Eval(Source{Name: "job.hcl", Data: []byte(strings.Replace(jobWithFiles, "FILES", `file "x" {}`, 1))},
 		Options{}); err == nil {
 		t.Error("Eval accepts a file without a directory to read it from")
 	}

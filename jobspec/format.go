@@ -17,8 +17,8 @@ func Format(name string, src []byte) ([]byte, error) {
 		return nil, ds
 	}
 	if isJSON(data) {
-		if p, at := measureJSON(data); p != nil {
-			return nil, Diagnostics{pointAt(name, data, at, at+1, p)}
+		if p, offset := checkJSONSyntax(data); p != nil {
+			return nil, Diagnostics{diagnosticAt(name, data, offset, offset+1, p)}
 		}
 		var out bytes.Buffer
 		if err := json.Indent(&out, bytes.TrimSpace(data), "", "  "); err != nil {
@@ -27,13 +27,13 @@ func Format(name string, src []byte) ([]byte, error) {
 		out.WriteByte('\n')
 		return out.Bytes(), nil
 	}
-	if ds := measure(name, data); len(ds) > 0 {
+	if ds := checkComplexity(name, data); len(ds) > 0 {
 		return nil, ds
 	}
 	if _, diags := hclsyntax.ParseConfig(data, name, hcl.InitialPos); diags.HasErrors() {
-		d := &decoder{file: name, sources: map[string][]byte{name: data}, spoiled: map[string]bool{}}
-		d.adopt("", diags)
-		return nil, d.diags.cut()
+		d := &decoder{file: name, sources: map[string][]byte{name: data}, failedPaths: map[string]bool{}}
+		d.reportHCL("", diags)
+		return nil, d.diags.truncate()
 	}
 	// Without a \n at the end, the formatter leaves spaces at the end of the last line.
 	out := hclwrite.Format(append(data, '\n'))

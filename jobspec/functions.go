@@ -69,12 +69,13 @@ var functions = map[string]function.Function{
 	"zipmap":          stdlib.ZipmapFunc,
 }
 
-// impure lists functions that other tools have, and that users may try.
-var impure = []string{"file", "fileexists", "fileset", "filebase64", "templatefile", "env", "timestamp", "uuid", "abspath", "pathexpand"}
+// impureFunctions lists functions that other tools have, and that users may try.
+var impureFunctions = []string{"file", "fileexists", "fileset", "filebase64", "templatefile", "env", "timestamp", "uuid", "abspath",
+	"pathexpand"}
 
 // functionHint returns a hint for an unknown function.
 func functionHint(name string) string {
-	if slices.Contains(impure, name) {
+	if slices.Contains(impureFunctions, name) {
 		return "a jobspec reads no files, clock or environment; pass the value with -var"
 	}
 	return didYouMean(name, slices.Collect(maps.Keys(functions)))

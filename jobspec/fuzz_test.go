@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func seeds(f *testing.F) {
+func addSeeds(f *testing.F) {
 	files, err := filepath.Glob("testdata/parse/*.txt")
 	if err != nil {
 		f.Fatal(err)
@@ -34,7 +34,7 @@ func seeds(f *testing.F) {
 // FuzzParse parses arbitrary bytes. The result is a complete and valid job, or a list of mistakes, each with a class
 // and printable text.
 func FuzzParse(f *testing.F) {
-	seeds(f)
+	addSeeds(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if len(data) > 4<<10 || strings.Contains(string(data), "for") {
 			return // evaluated in this process, which loops could block
@@ -66,29 +66,29 @@ func checkParsed(t *testing.T, job *sheaf.Job) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := ParseJSON(want, drivers)
+	reparsed, err := ParseJSON(want, drivers)
 	if err != nil {
 		t.Fatalf("%s is refused: %v", want, err)
 	}
-	if got, _ := json.Marshal(again); string(got) != string(want) {
+	if got, _ := json.Marshal(reparsed); string(got) != string(want) {
 		t.Fatalf("got %s, want %s", got, want)
 	}
 }
 
 // FuzzFormat checks that formatting is stable and preserves the meaning of a file.
 func FuzzFormat(f *testing.F) {
-	seeds(f)
+	addSeeds(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		once, err := Format("job.hcl", data)
 		if err != nil {
 			return
 		}
-		twice, err := Format("job.hcl", once)
+		duplicate, err := Format("job.hcl", once)
 		if err != nil {
 			t.Fatalf("the result is refused: %v\n%s", err, once)
 		}
-		if string(once) != string(twice) {
-			t.Fatalf("formatting again changes\n%q to\n%q", once, twice)
+		if string(once) != string(duplicate) {
+			t.Fatalf("formatting again changes\n%q to\n%q", once, duplicate)
 		}
 	})
 }

@@ -9,32 +9,32 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// sane is a valid job, in which the tests replace one value at a time.
-const sane = `{"name": "j", "inputs": [{"name": "in", "source": "file:///data", "mount": "/in"}], "split": {"glob": "/*", "batch_size": 1},
+// validJSON is a valid job, in which the tests replace one value at a time.
+const validJSON = `{"name": "j", "inputs": [{"name": "in", "source": "file:///data", "mount": "/in"}], "split": {"glob": "/*", "batch_size": 1},
 	"outputs": [{"name": "out", "path": "/out"}], "task": {"name": "t", "driver": "exec", "config": {"command": "true"}}}`
 
-// with returns the sane job with another value at a path of keys and indexes.
-func with(t *testing.T, path, value string) []byte {
+// withValue returns the sane job with another value at a path of keys and indexes.
+func withValue(t *testing.T, path, value string) []byte {
 	t.Helper()
 	var job any
-	if err := json.Unmarshal([]byte(sane), &job); err != nil {
+	if err := json.Unmarshal([]byte(validJSON), &job); err != nil {
 		t.Fatal(err)
 	}
-	at := job.(map[string]any)
+	object := job.(map[string]any)
 	keys := strings.Split(path, ".")
 	for _, k := range keys[:len(keys)-1] {
 		name, isList := strings.CutSuffix(k, "[0]")
 		switch {
 		case isList:
-			at = at[name].([]any)[0].(map[string]any)
+			object = object[name].([]any)[0].(map[string]any)
 		default:
-			if at[name] == nil {
-				at[name] = map[string]any{}
+			if object[name] == nil {
+				object[name] = map[string]any{}
 			}
-			at = at[name].(map[string]any)
+			object = object[name].(map[string]any)
 		}
 	}
-	at[keys[len(keys)-1]] = json.RawMessage(value)
+	object[keys[len(keys)-1]] = json.RawMessage(value)
 	if path == "count" {
 		delete(job.(map[string]any), "split")
 	}
@@ -48,7 +48,7 @@ func with(t *testing.T, path, value string) []byte {
 // TestHostileValues replaces one value at a time in the API's JSON form. The error must name the field, the value, the
 // limit if there is one, and a remedy.
 func TestHostileValues(t *testing.T) {
-	if _, err := ParseJSON([]byte(sane), drivers); err != nil {
+	if _, err := ParseJSON([]byte(validJSON), drivers); err != nil {
 		t.Fatal(err)
 	}
 	const counts = "1 to 10,000,000"
@@ -115,7 +115,7 @@ func TestHostileValues(t *testing.T) {
 		{"outputs[0].path", `"/` + strings.Repeat("p", 2000) + `"`, "2001 bytes", "1024 bytes"},
 		{"outputs[0].path", `"/o\u0000"`, `"/o\x00"`, ""},
 	} {
-		_, err := ParseJSON(with(t, c.field, c.value), drivers)
+		_, err := ParseJSON(withValue(t, c.field, c.value), drivers)
 		var ds Diagnostics
 		if !errors.As(err, &ds) || len(ds) != 1 {
 			t.Errorf("%s = %.40s: %v, want one mistake", c.field, c.value, err)
@@ -145,22 +145,23 @@ func TestHostileJSON(t *testing.T) {
 		"5 MB":              {`{"name": "` + strings.Repeat("x", 5<<20) + `"}`, "", "bytes long", "786,432 bytes", sheaf.TooLarge},
 		"20,000 deep":       {strings.Repeat(`{"meta":`, 20_000), "", "nested too deeply", "64", sheaf.Invalid},
 		"20,000 lists":      {`{"task":` + strings.Repeat(`[`, 20_000), "", "nested too deeply", "64", sheaf.Invalid},
-		"a key twice": {strings.Replace(sane, `"name": "j"`, `"name": "j", "name": "k"`, 1), "name", `"name" is given twice`, "",
+		"a key twice": {strings.Replace(validJSON, `"name": "j"`, `"name": "j", "name": "k"`, 1), "name", `"name" is given twice`, "",
 			sheaf.Invalid},
-		"an inner key twice": {strings.Replace(sane, `"name": "t"`, `"name": "t", "name": "t"`, 1), "task.name",
+		"an inner key twice": {strings.Replace(validJSON, `"name": "t"`, `"name": "t", "name": "t"`, 1), "task.name",
 			`"name" is given twice`, "", sheaf.Invalid},
-		"a key spelt twice": {strings.Replace(sane, `"name": "j"`, `"name": "j", "n\u0061me": "k"`, 1), "name", `"name" is given twice`,
+		"a key spelt twice": {strings.Replace(validJSON, `"name": "j"`, `"name": "j", "n\u0061me": "k"`, 1), "name",
+			`"name" is given twice`,
 			"", sheaf.Invalid},
-		"an unknown key": {strings.Replace(sane, `"name": "j"`, `"name": "j", "colour": 1`, 1), "colour", `unknown key "colour"`, "",
+		"an unknown key": {strings.Replace(validJSON, `"name": "j"`, `"name": "j", "colour": 1`, 1), "colour", `unknown key "colour"`, "",
 			sheaf.Invalid},
-		"a key in capitals": {strings.Replace(sane, `"name": "j"`, `"Name": "j"`, 1), "Name", `unknown key "Name"`, "", sheaf.Invalid},
-		"an unknown key deep": {strings.Replace(sane, `"path": "/out"`, `"path": "/out", "mode": 1`, 1), "outputs[0].mode",
+		"a key in capitals": {strings.Replace(validJSON, `"name": "j"`, `"Name": "j"`, 1), "Name", `unknown key "Name"`, "", sheaf.Invalid},
+		"an unknown key deep": {strings.Replace(validJSON, `"path": "/out"`, `"path": "/out", "mode": 1`, 1), "outputs[0].mode",
 			`unknown key "mode"`, "", sheaf.Invalid},
-		"invalid UTF-8":    {strings.Replace(sane, `"j"`, "\"j\xff\"", 1), "", "0xff is not valid UTF-8", "", sheaf.Invalid},
-		"a NUL byte":       {strings.Replace(sane, `"j"`, "\"j\x00\"", 1), "", "NUL byte", "", sheaf.Invalid},
-		"half a surrogate": {strings.Replace(sane, `"j"`, `"\ud800"`, 1), "name", "name", "", sheaf.Invalid},
-		"two values":       {sane + sane, "", "after top-level value", "", sheaf.Invalid},
-		"cut off":          {sane[:len(sane)-1], "", "malformed JSON", "", sheaf.Invalid},
+		"invalid UTF-8":    {strings.Replace(validJSON, `"j"`, "\"j\xff\"", 1), "", "0xff is not valid UTF-8", "", sheaf.Invalid},
+		"a NUL byte":       {strings.Replace(validJSON, `"j"`, "\"j\x00\"", 1), "", "NUL byte", "", sheaf.Invalid},
+		"half a surrogate": {strings.Replace(validJSON, `"j"`, `"\ud800"`, 1), "name", "name", "", sheaf.Invalid},
+		"two values":       {validJSON + validJSON, "", "after top-level value", "", sheaf.Invalid},
+		"cut off":          {validJSON[:len(validJSON)-1], "", "malformed JSON", "", sheaf.Invalid},
 	} {
 		job, err := ParseJSON([]byte(c.text), drivers)
 		var p *sheaf.Error
@@ -175,7 +176,7 @@ func TestHostileJSON(t *testing.T) {
 			t.Errorf("%s: the error is %d bytes long", name, len(err.Error()))
 		}
 	}
-	if _, err := ParseJSON([]byte("\ufeff"+strings.ReplaceAll(sane, "\n", "\r\n")), drivers); err != nil {
+	if _, err := ParseJSON([]byte("\ufeff"+strings.ReplaceAll(validJSON, "\n", "\r\n")), drivers); err != nil {
 		t.Errorf("with a byte order mark and CRLF: %v", err)
 	}
 }

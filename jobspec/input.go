@@ -9,16 +9,16 @@ import (
 // input reads an input block.
 func (b *block) input() sheaf.Input {
 	in := sheaf.Input{Name: b.label}
-	b.startText("source", &in.Source)
-	b.treePath("mount", &in.Mount)
-	b.text("region", &in.Region)
-	b.end()
+	b.startTemplateArg("source", &in.Source)
+	b.pathArg("mount", &in.Mount)
+	b.stringArg("region", &in.Region)
+	b.reportUnknown()
 	return in
 }
 
 func (c *checker) inputs(inputs []sheaf.Input) {
 	if len(inputs) > maxBlocks {
-		c.bad("inputs", fmt.Sprintf("there are %d inputs", len(inputs)), fmt.Sprint(maxBlocks),
+		c.fail("inputs", fmt.Sprintf("there are %d inputs", len(inputs)), fmt.Sprint(maxBlocks),
 			"put files that belong together below one source")
 	}
 	var names []string
@@ -30,17 +30,17 @@ func (c *checker) inputs(inputs []sheaf.Input) {
 		names = append(names, in.Name)
 	}
 	c.unique("inputs", "input", names)
-	c.variables("inputs", "input", names)
+	c.uniqueVariables("inputs", "input", names)
 }
 
-// variables checks that no two names lead to the same variable of the task.
-func (c *checker) variables(path, what string, names []string) {
+// uniqueVariables checks that no two names lead to the same variable of the task.
+func (c *checker) uniqueVariables(path, kind string, names []string) {
 	seen := map[string]string{}
 	for i, n := range names {
-		v := sheaf.VariableName("SHEAF_" + what + "_" + n)
+		v := sheaf.VariableName("SHEAF_" + kind + "_" + n)
 		if other, ok := seen[v]; ok && other != n {
-			c.bad(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("%ss %s and %s use the same variable %s",
-				what, quoted(other), quoted(n), v), "", "give one of them another name")
+			c.fail(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("%ss %s and %s use the same variable %s",
+				kind, quoted(other), quoted(n), v), "", "give one of them another name")
 		}
 		seen[v] = n
 	}
@@ -48,8 +48,8 @@ func (c *checker) variables(path, what string, names []string) {
 
 func (w *writer) input(in sheaf.Input) {
 	w.open("input", in.Name)
-	w.startText("source", in.Source)
-	w.text("mount", in.Mount, "")
-	w.text("region", in.Region, "")
+	w.startTemplateArg("source", in.Source)
+	w.stringArg("mount", in.Mount, "")
+	w.stringArg("region", in.Region, "")
 	w.close()
 }

@@ -20,60 +20,60 @@ func (b *block) sweep(s *sheaf.Split) {
 		return
 	}
 	path := b.field("sweep")
-	if object, ok := behind(e).(*hclsyntax.ObjectConsExpr); ok {
+	if object, ok := unwrapOperation(e).(*hclsyntax.ObjectConsExpr); ok {
 		for _, x := range object.Items {
 			if name, ok := b.literalKey(path, x.KeyExpr); ok {
-				b.parameter(s, path, name, x.ValueExpr)
+				b.sweepParameter(s, path, name, x.ValueExpr)
 			}
 		}
 	} else {
-		v, ok := b.evalText(path, e)
+		v, ok := b.evalString(path, e)
 		switch {
 		case !ok:
 			return
 		case v.IsNull():
-			delete(b.at, path)
+			delete(b.positions, path)
 			return
 		case !v.Type().IsObjectType() && !v.Type().IsMapType():
-			b.wrong("sweep", "sweep is "+kindOf(v), "", `write sweep = { NAME = [VALUE, VALUE], OTHER = "1..20" }`)
+			b.reportArg("sweep", "sweep is "+describeType(v), "", `write sweep = { NAME = [VALUE, VALUE], OTHER = "1..20" }`)
 			return
 		}
 		for it := v.ElementIterator(); it.Next(); { // by name: an evaluated map has no other order
 			name, values := it.Element()
-			b.addParameter(s, path, spelled(name.AsString()), values)
+			b.addSweepParameter(s, path, decodeNonNFC(name.AsString()), values)
 		}
 	}
-	if len(s.Sweep) == 0 && !b.isSpoiled(path) {
-		b.wrong("sweep", "sweep has no parameters", "", `write sweep = { NAME = [VALUE, VALUE], OTHER = "1..20" }`)
+	if len(s.Sweep) == 0 && !b.hasError(path) {
+		b.reportArg("sweep", "sweep has no parameters", "", `write sweep = { NAME = [VALUE, VALUE], OTHER = "1..20" }`)
 	}
 }
 
-// parameter reads the values of a parameter from their expression.
-func (b *block) parameter(s *sheaf.Split, path, name string, e hclsyntax.Expression) {
-	at := fmt.Sprintf("%s[%d]", path, len(s.Sweep))
-	b.at[at] = e.Range()
-	if v, ok := b.evalText(at, e); ok {
-		b.addParameter(s, path, name, v)
+// sweepParameter reads the values of a parameter from their expression.
+func (b *block) sweepParameter(s *sheaf.Split, path, name string, e hclsyntax.Expression) {
+	field := fmt.Sprintf("%s[%d]", path, len(s.Sweep))
+	b.positions[field] = e.Range()
+	if v, ok := b.evalString(field, e); ok {
+		b.addSweepParameter(s, path, name, v)
 	}
 }
 
-// addParameter adds a parameter whose values are a list, or a single value.
-func (b *block) addParameter(s *sheaf.Split, path, name string, v cty.Value) {
+// addSweepParameter adds a parameter whose values are a list, or a single value.
+func (b *block) addSweepParameter(s *sheaf.Split, path, name string, v cty.Value) {
 	p := sheaf.Parameter{Name: name, Values: []string{}}
 	list := []cty.Value{v}
 	if t := v.Type(); !v.IsNull() && (t.IsListType() || t.IsTupleType() || t.IsSetType()) {
 		list = v.AsValueSlice()
 	}
 	for _, x := range list {
-		text, ok := asString(x)
+		s2, ok := asString(x)
 		if !ok {
-			at := fmt.Sprintf("%s[%d]", path, len(s.Sweep))
-			rng, _ := b.locate(at)
-			b.report(rng, sheaf.Invalid.Errorf("a value of parameter %s is %s", quoted(name), kindOf(x)).WithField(at).
+			field := fmt.Sprintf("%s[%d]", path, len(s.Sweep))
+			rng, _ := b.locate(field)
+			b.report(rng, sheaf.Invalid.Errorf("a value of parameter %s is %s", quoted(name), describeType(x)).WithField(field).
 				WithHintf(`write strings or numbers, as in %s = [0.1, 0.01] or %s = "1..20"`, mapKey(name), mapKey(name)))
-			text = "" // keeps the parameter, so that references to it are no mistakes
+			s2 = "" // keeps the parameter, so that references to it are no mistakes
 		}
-		p.Values = append(p.Values, text)
+		p.Values = append(p.Values, s2)
 	}
 	s.Sweep = append(s.Sweep, p)
 }
@@ -110,40 +110,40 @@ func isItemReference(name string) bool {
 
 // itemReference checks that the partitions of the job have what a reference names.
 func (c *checker) itemReference(path, name string) {
-	s := c.splits
+	s := c.jobSplit
 	if strings.HasPrefix(path, "reduce.") {
 		s = nil
 	}
 	known := (&sheaf.Job{Split: s}).References()[len(sheaf.References):]
-	column, ofRow := sheaf.ReferredColumn(name)
-	unread := s != nil && s.Rows != nil && len(s.Rows.Columns) == 0 // the table is read later
-	if slices.Contains(known, name) || unread && (ofRow || slices.Contains(sheaf.ItemReferences, name)) {
+	column, isColumn := sheaf.ReferredColumn(name)
+	pendingFiles := s != nil && s.Rows != nil && len(s.Rows.Columns) == 0 // the table is read later
+	if slices.Contains(known, name) || pendingFiles && (isColumn || slices.Contains(sheaf.ItemReferences, name)) {
 		return
 	}
-	written, columns, hint := writtenReference(name), s.Columns(), ""
+	reference, columns, hint := hclReference(name), s.Columns(), ""
 	switch {
-	case ofRow && columns != nil:
+	case isColumn && columns != nil:
 		hint = didYouMean(column, columns)
-	case ofRow:
+	case isColumn:
 		hint = `it needs rows = "FILE" or sweep = { NAME = [VALUE] } in split`
 	case len(known) == 0:
 		hint = "it needs each = true in split"
 	default:
 		hint = didYouMean(name, known)
 	}
-	c.bad(path, "unknown run-time reference ${"+written+"}", "", hint)
+	c.fail(path, "unknown run-time reference ${"+reference+"}", "", hint)
 }
 
 // isItemVariable reports whether the job's tasks have a variable with that name for their item.
 func (c *checker) isItemVariable(name string) bool {
-	return c.splits.HasItem() && name == "SHEAF_ITEM" || slices.ContainsFunc(c.splits.Columns(), func(column string) bool {
+	return c.jobSplit.HasItem() && name == "SHEAF_ITEM" || slices.ContainsFunc(c.jobSplit.Columns(), func(column string) bool {
 		return sheaf.RowVariable(column) == name
 	})
 }
 
-// writtenReference returns a reference as it is written in HCL: a column whose name is no identifier stands in
+// hclReference returns a reference as it is written in HCL: a column whose name is no identifier stands in
 // brackets.
-func writtenReference(name string) string {
+func hclReference(name string) string {
 	column, ok := sheaf.ReferredColumn(name)
 	if !ok || hclsyntax.ValidIdentifier(column) {
 		return name
@@ -159,9 +159,9 @@ func rowReference(t hcl.Traversal) (name string, ok bool) {
 	}
 	switch step := t[1].(type) {
 	case hcl.TraverseAttr:
-		return sheaf.RowReference(spelled(step.Name)), true
+		return sheaf.RowReference(decodeNonNFC(step.Name)), true
 	case hcl.TraverseIndex:
-		column, ok := asString(writtenText(step.Key))
+		column, ok := asString(literalsToStrings(step.Key))
 		return sheaf.RowReference(column), ok
 	}
 	return "", false

@@ -16,18 +16,18 @@ import (
 // jsonReader decodes the JSON form of a job. Unlike encoding/json it refuses unknown keys, duplicate keys and keys in
 // the wrong case, reports all mistakes, and records the position of each value.
 type jsonReader struct {
-	file    string
-	src     []byte
-	at      map[string][2]int // JSON path to the byte range of its value
-	spoiled map[string]bool
-	diags   Diagnostics
+	file        string
+	src         []byte
+	positions   map[string][2]int // JSON path to the byte range of its value
+	failedPaths map[string]bool
+	diags       Diagnostics
 }
 
 // decodeFile reads a job file in JSON: a job, or a run with its job as `agent job inspect` prints it.
 func decodeFile(src Source, drivers map[string]sheaf.ConfigSchema) (*sheaf.Job, Diagnostics) {
-	if p, _ := measureJSON(src.Data); p == nil && valueAt(src.Data, "task") < 0 {
-		if at := valueAt(src.Data, "job"); at >= 0 && src.Data[at] == '{' {
-			return decodeJSONAt(src, at, drivers)
+	if p, _ := checkJSONSyntax(src.Data); p == nil && valueOffset(src.Data, "task") < 0 {
+		if offset := valueOffset(src.Data, "job"); offset >= 0 && src.Data[offset] == '{' {
+			return decodeJSONAt(src, offset, drivers)
 		}
 	}
 	return decodeJSON(src, drivers)
@@ -40,67 +40,67 @@ func decodeJSON(src Source, drivers map[string]sheaf.ConfigSchema) (*sheaf.Job, 
 
 // decodeJSONAt is like decodeJSON, for a job that begins at an offset of src.
 func decodeJSONAt(src Source, start int, drivers map[string]sheaf.ConfigSchema) (*sheaf.Job, Diagnostics) {
-	r := &jsonReader{file: src.Name, src: src.Data, at: map[string][2]int{}, spoiled: map[string]bool{}}
-	if p, at := measureJSON(src.Data); p != nil {
-		return nil, Diagnostics{pointAt(src.Name, src.Data, at, at+1, p)}
+	r := &jsonReader{file: src.Name, src: src.Data, positions: map[string][2]int{}, failedPaths: map[string]bool{}}
+	if p, offset := checkJSONSyntax(src.Data); p != nil {
+		return nil, Diagnostics{diagnosticAt(src.Name, src.Data, offset, offset+1, p)}
 	}
 	job := &sheaf.Job{}
-	s := scanner{src: src.Data, at: start}
+	s := jsonScanner{src: src.Data, pos: start}
 	r.value(&s, "", reflect.ValueOf(job).Elem())
-	d := &decoder{file: src.Name, dir: src.Dir, home: src.Home, schemas: drivers, spoiled: r.spoiled}
-	for _, p := range zeros(job, r.written) {
-		if !d.isSpoiled(p.Field) {
+	d := &decoder{file: src.Name, dir: src.Dir, home: src.Home, schemas: drivers, failedPaths: r.failedPaths}
+	for _, p := range explicitZeroErrors(job, r.isSet) {
+		if !d.hasError(p.Field) {
 			r.report(p.Field, p)
 		}
 	}
-	if !r.written("templated") && isUnfilled(job) {
+	if !r.isSet("templated") && needsStartValues(job) {
 		job.Templated = true
 	}
-	defaults(job, r.written)
+	applyDefaults(job, r.isSet)
 	d.resolve(job)
 	for _, x := range d.diags {
 		r.report(x.Problem.Field, x.Problem)
 	}
-	d.spoiled = maps.Clone(r.spoiled)
-	for _, p := range problems(job, drivers, src.Dir != "") {
-		if !d.isSpoiled(p.Field) {
+	d.failedPaths = maps.Clone(r.failedPaths)
+	for _, p := range validate(job, drivers, src.Dir != "") {
+		if !d.hasError(p.Field) {
 			r.report(p.Field, p)
 		}
 	}
-	slices.SortStableFunc(r.diags, byPlace)
+	slices.SortStableFunc(r.diags, comparePositions)
 	if len(r.diags) > 0 {
-		return nil, r.diags.cut()
+		return nil, r.diags.truncate()
 	}
 	return job, nil
 }
 
-// isUnfilled reports whether a job waits for the values of a start. The job of a run has them already.
-func isUnfilled(j *sheaf.Job) bool {
+// needsStartValues reports whether a job waits for the values of a start. The job of a run has them already.
+func needsStartValues(j *sheaf.Job) bool {
 	return j.Stands() || slices.ContainsFunc(j.Parameters, func(p sheaf.JobParameter) bool { return p.SetBy == "" })
 }
 
-func (r *jsonReader) written(path string) bool { _, ok := r.at[path]; return ok }
+func (r *jsonReader) isSet(path string) bool { _, ok := r.positions[path]; return ok }
 
 // report records a mistake at the value of path, or at the closest value around it.
 func (r *jsonReader) report(path string, p *sheaf.Error) {
 	p.Field = path
-	at := path
-	for at != "" {
-		if _, ok := r.at[at]; ok {
+	field := path
+	for field != "" {
+		if _, ok := r.positions[field]; ok {
 			break
 		}
-		at = parentOf(at)
+		field = parentPath(field)
 	}
-	span := r.at[at]
-	if at == "" {
+	span := r.positions[field]
+	if field == "" {
 		span = [2]int{0, 1}
 	}
-	r.spoiled[path] = true
+	r.failedPaths[path] = true
 	if r.file == "" {
 		r.diags = append(r.diags, Diagnostic{Problem: p})
 		return
 	}
-	r.diags = append(r.diags, pointAt(r.file, r.src, span[0], span[1], p))
+	r.diags = append(r.diags, diagnosticAt(r.file, r.src, span[0], span[1], p))
 }
 
 var (
@@ -109,15 +109,15 @@ var (
 )
 
 // value decodes the value at the scanner's position into v.
-func (r *jsonReader) value(s *scanner, path string, v reflect.Value) {
-	s.space()
-	start := s.at
-	first := s.src[s.at]
-	r.at[path] = [2]int{start, start + 1}
-	defer func() { r.at[path] = [2]int{start, s.at} }()
+func (r *jsonReader) value(s *jsonScanner, path string, v reflect.Value) {
+	s.skipSpace()
+	start := s.pos
+	first := s.src[s.pos]
+	r.positions[path] = [2]int{start, start + 1}
+	defer func() { r.positions[path] = [2]int{start, s.pos} }()
 	if first == 'n' && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Slice || v.Kind() == reflect.Map ||
 		v.Kind() == reflect.Interface) {
-		s.skip()
+		s.skipValue()
 		return
 	}
 	if v.Kind() == reflect.Pointer {
@@ -129,47 +129,48 @@ func (r *jsonReader) value(s *scanner, path string, v reflect.Value) {
 	case custom:
 		r.leaf(s, path, v)
 	case v.Kind() == reflect.Struct && first == '{':
-		fields := fieldsOf(v)
-		r.object(s, path, func(key, at string) {
+		fields := jsonFields(v)
+		r.object(s, path, func(key, path string) {
 			f, ok := fields[key]
 			if !ok {
-				start := s.at
-				s.skip()
-				r.at[at] = [2]int{start, s.at}
-				r.report(at, sheaf.Invalid.Errorf("unknown key %s", quoted(key)).WithHint(didYouMean(key, keysOf(fields))))
+				start := s.pos
+				s.skipValue()
+				r.positions[path] = [2]int{start, s.pos}
+				r.report(path, sheaf.Invalid.Errorf("unknown key %s", quoted(key)).
+					WithHint(didYouMean(key, slices.Collect(maps.Keys(fields)))))
 				return
 			}
-			r.value(s, at, f)
+			r.value(s, path, f)
 		})
 	case v.Kind() == reflect.Map && first == '{':
 		m := reflect.MakeMap(v.Type())
-		r.object(s, path, func(key, at string) {
+		r.object(s, path, func(key, path string) {
 			item := reflect.New(v.Type().Elem()).Elem()
-			r.value(s, at, item)
+			r.value(s, path, item)
 			m.SetMapIndex(reflect.ValueOf(key), item)
 		})
 		v.Set(m)
 	case v.Kind() == reflect.Slice && first == '[':
 		list := reflect.MakeSlice(v.Type(), 0, 0)
-		r.array(s, path, func(at string) {
+		r.array(s, path, func(path string) {
 			item := reflect.New(v.Type().Elem()).Elem()
-			r.value(s, at, item)
+			r.value(s, path, item)
 			list = reflect.Append(list, item)
 		})
 		v.Set(list)
 	case v.Kind() == reflect.Interface && first == '{':
 		m := map[string]any{}
-		r.object(s, path, func(key, at string) {
+		r.object(s, path, func(key, path string) {
 			var item any
-			r.value(s, at, reflect.ValueOf(&item).Elem())
+			r.value(s, path, reflect.ValueOf(&item).Elem())
 			m[key] = item
 		})
 		v.Set(reflect.ValueOf(m))
 	case v.Kind() == reflect.Interface && first == '[':
 		list := []any{}
-		r.array(s, path, func(at string) {
+		r.array(s, path, func(path string) {
 			var item any
-			r.value(s, at, reflect.ValueOf(&item).Elem())
+			r.value(s, path, reflect.ValueOf(&item).Elem())
 			list = append(list, item)
 		})
 		v.Set(reflect.ValueOf(list))
@@ -179,50 +180,50 @@ func (r *jsonReader) value(s *scanner, path string, v reflect.Value) {
 }
 
 // object reads an object's keys; read must read or skip each value.
-func (r *jsonReader) object(s *scanner, path string, read func(key, at string)) {
+func (r *jsonReader) object(s *jsonScanner, path string, read func(key, path string)) {
 	seen := map[string]bool{}
-	s.at++
-	for s.space(); s.src[s.at] != '}'; s.space() {
-		if s.src[s.at] == ',' {
-			s.at++
+	s.pos++
+	for s.skipSpace(); s.src[s.pos] != '}'; s.skipSpace() {
+		if s.src[s.pos] == ',' {
+			s.pos++
 			continue
 		}
-		start := s.at
-		s.skip()
-		key, err := strconv.Unquote(string(s.src[start:s.at]))
+		start := s.pos
+		s.skipValue()
+		key, err := strconv.Unquote(string(s.src[start:s.pos]))
 		if err != nil {
-			_ = json.Unmarshal(s.src[start:s.at], &key)
+			_ = json.Unmarshal(s.src[start:s.pos], &key)
 		}
-		keyAt := [2]int{start, s.at}
-		s.space()
-		s.at++ // the colon
-		s.space()
-		at := key
+		keyRange := [2]int{start, s.pos}
+		s.skipSpace()
+		s.pos++ // the colon
+		s.skipSpace()
+		field := key
 		if path != "" {
-			at = path + "." + key
+			field = path + "." + key
 		}
 		if seen[key] {
-			s.skip()
-			r.at[at] = keyAt
-			r.report(at, sheaf.Invalid.Errorf("key %s is given twice", quoted(key)).WithHint("give it once"))
+			s.skipValue()
+			r.positions[field] = keyRange
+			r.report(field, sheaf.Invalid.Errorf("key %s is given twice", quoted(key)).WithHint("give it once"))
 			continue
 		}
 		seen[key] = true
-		read(key, at)
+		read(key, field)
 	}
-	s.at++
+	s.pos++
 }
 
-func (r *jsonReader) array(s *scanner, path string, read func(at string)) {
-	s.at++
+func (r *jsonReader) array(s *jsonScanner, path string, read func(path string)) {
+	s.pos++
 	for n := 0; ; {
-		s.space()
-		switch s.src[s.at] {
+		s.skipSpace()
+		switch s.src[s.pos] {
 		case ']':
-			s.at++
+			s.pos++
 			return
 		case ',':
-			s.at++
+			s.pos++
 		default:
 			read(fmt.Sprintf("%s[%d]", path, n))
 			n++
@@ -230,15 +231,15 @@ func (r *jsonReader) array(s *scanner, path string, read func(at string)) {
 	}
 }
 
-// fieldsOf returns the fields of a struct by JSON key, including those of embedded structs.
-func fieldsOf(v reflect.Value) map[string]reflect.Value {
+// jsonFields returns the fields of a struct by JSON key, including those of embedded structs.
+func jsonFields(v reflect.Value) map[string]reflect.Value {
 	fields := map[string]reflect.Value{}
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
 		case f.Anonymous && name == "":
-			for k, x := range fieldsOf(v.Field(i)) {
+			for k, x := range jsonFields(v.Field(i)) {
 				fields[k] = x
 			}
 		case name != "" && name != "-":
@@ -246,12 +247,4 @@ func fieldsOf(v reflect.Value) map[string]reflect.Value {
 		}
 	}
 	return fields
-}
-
-func keysOf(fields map[string]reflect.Value) []string {
-	var keys []string
-	for k := range fields {
-		keys = append(keys, k)
-	}
-	return keys
 }

@@ -22,14 +22,14 @@ func (d *decoder) locals(body *hclsyntax.Body, ctx *hcl.EvalContext) {
 			continue
 		}
 		b := d.block(x, "locals")
-		if !b.labelled(x, 0) {
+		if !b.checkLabels(x, 0) {
 			continue
 		}
 		for _, in := range x.Body.Blocks {
 			d.report(in.TypeRange, sheaf.Invalid.New("locals holds arguments only, no blocks").WithField("locals."+in.Type).
 				WithHint("write NAME = VALUE, one a line"))
 		}
-		for _, a := range sorted(x.Body.Attributes) {
+		for _, a := range attributesInOrder(x.Body.Attributes) {
 			if l.attrs[a.Name] != nil {
 				d.report(a.NameRange, sheaf.Invalid.Errorf("local %s is defined twice", quoted(a.Name)).WithField("locals."+a.Name).
 					WithHint("keep one of them"))
@@ -40,7 +40,7 @@ func (d *decoder) locals(body *hclsyntax.Body, ctx *hcl.EvalContext) {
 		}
 	}
 	for _, name := range order {
-		l.need(name)
+		l.evalLocal(name)
 	}
 	ctx.Variables["local"] = cty.ObjectVal(l.values)
 }
@@ -50,32 +50,32 @@ type localSet struct {
 	ctx    *hcl.EvalContext
 	attrs  map[string]*hclsyntax.Attribute
 	values map[string]cty.Value // evaluated
-	under  []string             // being evaluated, outermost first
+	stack  []string             // being evaluated, outermost first
 }
 
-// need evaluates a local and its dependencies.
-func (l *localSet) need(name string) {
+// evalLocal evaluates a local and its dependencies.
+func (l *localSet) evalLocal(name string) {
 	a := l.attrs[name]
 	if _, done := l.values[name]; done || a == nil {
 		return
 	}
-	for i, u := range l.under {
+	for i, u := range l.stack {
 		if u == name {
-			cycle := append(append([]string(nil), l.under[i:]...), name)
+			cycle := append(append([]string(nil), l.stack[i:]...), name)
 			l.report(a.NameRange, sheaf.Invalid.New("locals refer to each other in a circle: "+strings.Join(cycle, " → ")).
 				WithField("locals."+name).WithHint("give one of them a value of its own"))
 			l.values[name] = cty.DynamicVal
 			return
 		}
 	}
-	if len(l.under) >= maxLocalChain {
+	if len(l.stack) >= maxLocalChain {
 		l.report(a.NameRange, sheaf.Invalid.New("locals refer to each other in a chain that is too long").WithField("locals."+name).
 			WithLimit(fmt.Sprint(maxLocalChain)).WithHint("shorten it"))
 		l.values[name] = cty.DynamicVal
 		return
 	}
-	l.under = append(l.under, name)
-	refers := map[string]cty.Value{} // only these: an object of all locals would be created for each
+	l.stack = append(l.stack, name)
+	dependencies := map[string]cty.Value{} // only these: an object of all locals would be created for each
 	for _, t := range a.Expr.Variables() {
 		if t.RootName() != "local" {
 			continue
@@ -85,23 +85,23 @@ func (l *localSet) need(name string) {
 			step, ok = t[1].(hcl.TraverseAttr)
 		}
 		if !ok {
-			maps.Copy(refers, l.values)
+			maps.Copy(dependencies, l.values)
 			continue
 		}
-		l.need(step.Name)
-		if v, there := l.values[step.Name]; there {
-			refers[step.Name] = v
+		l.evalLocal(step.Name)
+		if v, ok := l.values[step.Name]; ok {
+			dependencies[step.Name] = v
 		}
 	}
-	l.under = l.under[:len(l.under)-1]
+	l.stack = l.stack[:len(l.stack)-1]
 	if _, done := l.values[name]; done {
 		return // part of a cycle
 	}
-	l.ctx.Variables["local"] = cty.ObjectVal(refers)
+	l.ctx.Variables["local"] = cty.ObjectVal(dependencies)
 	v, diags := a.Expr.Value(l.ctx)
 	if diags.HasErrors() {
 		l.ctx.Variables["local"] = cty.ObjectVal(l.values) // for the message, which lists them
-		l.adopt("locals."+name, diags)
+		l.reportHCL("locals."+name, diags)
 		v = cty.DynamicVal
 	}
 	l.values[name] = v

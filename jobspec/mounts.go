@@ -25,10 +25,10 @@ func NamedMounts(job *sheaf.Job) []NamedMount {
 		jobs = append(jobs, job.Reducing())
 	}
 	for _, j := range jobs {
-		text := textOfTask(&j.Task)
+		strs := taskStrings(&j.Task)
 		add := func(prefix, name, path string) {
 			if path != "" && path != "/" && path != sheaf.WorkingDir &&
-				slices.ContainsFunc(text, func(s string) bool { return namesPath(s, path) }) {
+				slices.ContainsFunc(strs, func(s string) bool { return containsPath(s, path) }) {
 				found = append(found, NamedMount{j.Task.Name, j.Task.Driver, path, prefix + sheaf.VariableName(name)})
 			}
 		}
@@ -44,26 +44,26 @@ func NamedMounts(job *sheaf.Job) []NamedMount {
 
 // NodeAttributes returns the references below "node.attr." in a job's tasks, sorted.
 func NodeAttributes(job *sheaf.Job) []string {
-	texts := textOfTask(&job.Task)
+	strs := taskStrings(&job.Task)
 	if job.Reduce != nil {
-		texts = append(texts, textOfTask(&job.Reduce.Task)...)
+		strs = append(strs, taskStrings(&job.Reduce.Task)...)
 	}
 	var refs []string
-	for _, text := range texts {
-		names, _ := sheaf.TemplateReferences(text) // Check reports errors
+	for _, strs := range strs {
+		names, _ := sheaf.TemplateReferences(strs) // Check reports errors
 		refs = append(refs, slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "node.attr.") })...)
 	}
 	slices.Sort(refs)
 	return slices.Compact(refs)
 }
 
-func textOfTask(t *sheaf.Task) []string {
-	text := slices.Collect(maps.Values(t.Env))
+func taskStrings(t *sheaf.Task) []string {
+	strs := slices.Collect(maps.Values(t.Env))
 	var add func(v any)
 	add = func(v any) {
 		switch v := v.(type) {
 		case string:
-			text = append(text, v)
+			strs = append(strs, v)
 		case []any:
 			for _, x := range v {
 				add(x)
@@ -75,17 +75,17 @@ func textOfTask(t *sheaf.Task) []string {
 		}
 	}
 	add(t.Config)
-	return text
+	return strs
 }
 
-// namesPath reports whether text contains path on its own, and not as part of another path.
-func namesPath(text, path string) bool {
-	for rest := text; ; {
+// containsPath reports whether text contains path on its own, and not as part of another path.
+func containsPath(strs, path string) bool {
+	for rest := strs; ; {
 		i := strings.Index(rest, path)
 		if i < 0 {
 			return false
 		}
-		before, after := text[:len(text)-len(rest)+i], rest[i+len(path):]
+		before, after := strs[:len(strs)-len(rest)+i], rest[i+len(path):]
 		if !endsInName(before) && (after == "" || !isNameByte(after[0])) {
 			return true
 		}

@@ -10,23 +10,23 @@ import (
 
 // multiregion reads the multiregion block.
 func (b *block) multiregion(m *sheaf.Multiregion) {
-	b.each("region", "regions", 1, func(in *block) {
+	b.eachBlock("region", "regions", 1, func(in *block) {
 		r := sheaf.RegionCount{Name: in.label}
-		in.whole("count", &r.Count)
-		in.end()
+		in.intArg("count", &r.Count)
+		in.reportUnknown()
 		m.Regions = append(m.Regions, r)
 	})
-	b.text("unreachable", &m.Unreachable)
-	b.duration("grace", &m.Grace)
-	b.end()
+	b.stringArg("unreachable", &m.Unreachable)
+	b.durationArg("grace", &m.Grace)
+	b.reportUnknown()
 }
 
 // multiregionDefaults sets the defaults of the block. The shares of the regions add up to the job's count.
-func multiregionDefaults(j *sheaf.Job, written func(string) bool) {
+func multiregionDefaults(j *sheaf.Job, isSet func(string) bool) {
 	m := j.Multiregion
-	fill(written, "multiregion.unreachable", &m.Unreachable, sheaf.UnreachableFail)
-	fill(written, "multiregion.grace", &m.Grace, defaultGrace)
-	if m.HasShares() && j.Split == nil && !written("count") {
+	setDefault(isSet, "multiregion.unreachable", &m.Unreachable, sheaf.UnreachableFail)
+	setDefault(isSet, "multiregion.grace", &m.Grace, defaultGrace)
+	if m.HasShares() && j.Split == nil && !isSet("count") {
 		j.Count = 0
 		for _, r := range m.Regions {
 			j.Count += r.Count
@@ -37,25 +37,25 @@ func multiregionDefaults(j *sheaf.Job, written func(string) bool) {
 func (c *checker) multiregion(j *sheaf.Job) {
 	m := j.Multiregion
 	if len(m.Regions) == 0 {
-		c.bad("multiregion.regions", "multiregion names no region", "1 or more", `write region "NAME" { }`)
+		c.fail("multiregion.regions", "multiregion names no region", "1 or more", `write region "NAME" { }`)
 	}
 	var names []string
 	total := 0
 	if len(m.Regions) > maxRegions {
-		c.bad("multiregion.regions", fmt.Sprintf("multiregion names %d regions", len(m.Regions)), fmt.Sprint(maxRegions), "split the job")
+		c.fail("multiregion.regions", fmt.Sprintf("multiregion names %d regions", len(m.Regions)), fmt.Sprint(maxRegions), "split the job")
 	}
 	for i, r := range m.Regions {
-		at := fmt.Sprintf("multiregion.regions[%d]", i)
-		c.name(at+".name", "region", r.Name)
+		path := fmt.Sprintf("multiregion.regions[%d]", i)
+		c.name(path+".name", "region", r.Name)
 		if r.Name == "global" {
-			c.bad(at+".name", `region "global" is ambiguous: every cluster calls itself that by default`, "",
+			c.fail(path+".name", `region "global" is ambiguous: every cluster calls itself that by default`, "",
 				"write its name in the federation: `agent region list` shows it")
 		}
 		if m.HasShares() && r.Count == 0 {
-			c.bad(at+".count", fmt.Sprintf("region %s has no count, and others have", quoted(r.Name)), "",
+			c.fail(path+".count", fmt.Sprintf("region %s has no count, and others have", quoted(r.Name)), "",
 				"give every region a count, or only the job")
 		} else if r.Count != 0 {
-			c.whole(at+".count", "count", r.Count)
+			c.intValue(path+".count", "count", r.Count)
 		}
 		total += r.Count
 		names = append(names, r.Name)
@@ -66,24 +66,24 @@ func (c *checker) multiregion(j *sheaf.Job) {
 	c.duration("multiregion.grace", "grace", m.Grace, minGrace, maxGrace)
 	switch {
 	case j.Type == sheaf.JobOps:
-		c.bad("multiregion", `a job of type "ops" runs in one region`, "", "submit it to each region: agent job run -region NAME")
+		c.fail("multiregion", `a job of type "ops" runs in one region`, "", "submit it to each region: agent job run -region NAME")
 	case j.Split != nil && m.HasShares():
-		c.bad("multiregion.regions", "regions have a count, and the job has a split, which makes the partitions from the files", "",
+		c.fail("multiregion.regions", "regions have a count, and the job has a split, which makes the partitions from the files", "",
 			"leave count out of the regions")
 	case m.HasShares() && j.Count != total:
-		c.bad("count", fmt.Sprintf("count is %d, and the regions have %d partitions together", j.Count, total), "",
+		c.fail("count", fmt.Sprintf("count is %d, and the regions have %d partitions together", j.Count, total), "",
 			"leave count out of the job")
 	}
 	if j.Split != nil && j.Split.Combine != nil && len(j.Inputs) > len(j.InputsIn(j.Inputs[0].Region)) {
-		c.bad("split.combine", "combine does not work for inputs of different regions yet", "",
+		c.fail("split.combine", "combine does not work for inputs of different regions yet", "",
 			"give all inputs the same region, or leave region out of all of them")
 	}
 	if j.Reuse {
-		c.bad("reuse", "reuse does not work over several regions yet", "", "leave out reuse or multiregion")
+		c.fail("reuse", "reuse does not work over several regions yet", "", "leave out reuse or multiregion")
 	}
 	for i, in := range j.Inputs {
 		if _, _, result := sheaf.CutResult(in.Source); result {
-			c.bad(fmt.Sprintf("inputs[%d].source", i), "a run over several regions cannot read the result of another run yet", "",
+			c.fail(fmt.Sprintf("inputs[%d].source", i), "a run over several regions cannot read the result of another run yet", "",
 				"publish that result, and read it from there")
 		}
 	}
@@ -92,20 +92,20 @@ func (c *checker) multiregion(j *sheaf.Job) {
 // inputRegions checks the regions of inputs.
 func (c *checker) inputRegions(j *sheaf.Job) {
 	for i, in := range j.Inputs {
-		at := fmt.Sprintf("inputs[%d].region", i)
+		path := fmt.Sprintf("inputs[%d].region", i)
 		switch {
 		case in.Region == "":
 		case j.Multiregion == nil:
-			c.bad(at, fmt.Sprintf("input %s names a region, and the job has no multiregion block", quoted(in.Name)), "",
+			c.fail(path, fmt.Sprintf("input %s names a region, and the job has no multiregion block", quoted(in.Name)), "",
 				fmt.Sprintf("add a multiregion block with region %s { }", quoted(in.Region)))
 		case !slices.ContainsFunc(j.Multiregion.Regions, func(r sheaf.RegionCount) bool { return r.Name == in.Region }):
-			c.bad(at, fmt.Sprintf("the multiregion block does not list region %s", quoted(in.Region)), "",
+			c.fail(path, fmt.Sprintf("the multiregion block does not list region %s", quoted(in.Region)), "",
 				fmt.Sprintf("add region %s { } to it", quoted(in.Region)))
 		case j.Split == nil:
-			c.bad(at, fmt.Sprintf("every partition of a job with count reads input %s, in every region", quoted(in.Name)), "",
+			c.fail(path, fmt.Sprintf("every partition of a job with count reads input %s, in every region", quoted(in.Name)), "",
 				"add a split, or leave out region")
 		case j.Split.Columns() != nil:
-			c.bad(at, fmt.Sprintf("every row and combination reads input %s, in every region", quoted(in.Name)), "", "leave out region")
+			c.fail(path, fmt.Sprintf("every row and combination reads input %s, in every region", quoted(in.Name)), "", "leave out region")
 		}
 	}
 }
@@ -114,11 +114,11 @@ func (w *writer) multiregion(m *sheaf.Multiregion) {
 	w.open("multiregion", "")
 	for _, r := range m.Regions {
 		w.open("region", r.Name)
-		w.whole("count", r.Count, 0)
+		w.intArg("count", r.Count, 0)
 		w.close()
 	}
-	w.text("unreachable", m.Unreachable, sheaf.UnreachableFail)
-	w.duration("grace", m.Grace, defaultGrace)
+	w.stringArg("unreachable", m.Unreachable, sheaf.UnreachableFail)
+	w.durationArg("grace", m.Grace, defaultGrace)
 	w.close()
 }
 

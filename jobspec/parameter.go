@@ -14,20 +14,20 @@ import (
 // maxParameters limits the parameters of a job: each is a variable of every task.
 const maxParameters = 100
 
-// startParameter reads a parameter block.
-func (b *block) startParameter() sheaf.JobParameter {
+// parameter reads a parameter block.
+func (b *block) parameter() sheaf.JobParameter {
 	p := sheaf.JobParameter{Name: b.label}
 	b.parameters = append(b.parameters, sheaf.ParameterReference(b.label))
 	if a := b.body.Attributes["default"]; a != nil && refersToStart(a.Expr) {
-		if s, ok := b.startTextOf(b.field("default"), b.expr("default")); ok {
+		if s, ok := b.decodeStartTemplate(b.field("default"), b.expr("default")); ok {
 			p.Default = &s
 		}
-	} else if s, ok := b.anyText("default"); ok {
+	} else if s, ok := b.rawStringArg("default"); ok {
 		s = sheaf.EscapeStart(s)
 		p.Default = &s
 	}
-	b.text("description", &p.Description)
-	b.end()
+	b.stringArg("description", &p.Description)
+	b.reportUnknown()
 	return p
 }
 
@@ -41,18 +41,18 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 		return j
 	}
 	if len(j.Parameters) > maxParameters {
-		c.bad("parameters", fmt.Sprintf("there are %d parameters", len(j.Parameters)), fmt.Sprint(maxParameters),
+		c.fail("parameters", fmt.Sprintf("there are %d parameters", len(j.Parameters)), fmt.Sprint(maxParameters),
 			"put values that belong together into one of them")
 	}
 	known := sheaf.ScheduleReferences()
 	seen := map[string]string{}
 	values := map[string]string{}
 	for i, p := range j.Parameters {
-		at := fmt.Sprintf("parameters[%d]", i)
-		c.parameter(at, p, j.Stands())
+		path := fmt.Sprintf("parameters[%d]", i)
+		c.parameter(path, p, j.Stands())
 		variable := sheaf.ParameterVariable(p.Name)
-		if other, twice := seen[variable]; twice {
-			c.bad(at+".name", fmt.Sprintf("parameters %s and %s use the same variable %s", quoted(other), quoted(p.Name), variable), "",
+		if other, duplicate := seen[variable]; duplicate {
+			c.fail(path+".name", fmt.Sprintf("parameters %s and %s use the same variable %s", quoted(other), quoted(p.Name), variable), "",
 				"give one of them another name")
 		}
 		seen[variable] = p.Name
@@ -63,12 +63,12 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 	}
 	for _, r := range j.StartReferences() {
 		if !slices.Contains(known, r.Name) {
-			c.bad(r.Path, fmt.Sprintf("unknown reference ${%s}", r.Name), "", didYouMean(r.Name, known))
+			c.fail(r.Path, fmt.Sprintf("unknown reference ${%s}", r.Name), "", didYouMean(r.Name, known))
 		}
 	}
 	for i, in := range j.Inputs {
 		if _, name, _ := sheaf.CutStartReference(in.Source); j.Templated && name != "" && scheme(in.Source) == "job" {
-			c.bad(fmt.Sprintf("inputs[%d].source", i), fmt.Sprintf("the job that source names depends on ${%s}", name), "",
+			c.fail(fmt.Sprintf("inputs[%d].source", i), fmt.Sprintf("the job that source names depends on ${%s}", name), "",
 				"write the name of the job and its output")
 		}
 	}
@@ -76,38 +76,38 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 	if j.Periodic != nil {
 		start.Previous = sampleStart.AddDate(0, 0, -1)
 	}
-	if len(c.found) == 0 {
-		var wrong *sheaf.Error
-		given, err := j.SetParameters(values)
+	if len(c.errs) == 0 {
+		var invalid *sheaf.Error
+		present, err := j.SetParameters(values)
 		if err == nil {
-			_, err = given.Fill(start)
+			_, err = present.Fill(start)
 		}
-		if errors.As(err, &wrong) {
-			c.found = append(c.found, wrong)
+		if errors.As(err, &invalid) {
+			c.errs = append(c.errs, invalid)
 		}
 	}
 	return j.Sample(start)
 }
 
-func (c *checker) parameter(at string, p sheaf.JobParameter, stands bool) {
+func (c *checker) parameter(path string, p sheaf.JobParameter, standing bool) {
 	switch {
 	case !hclsyntax.ValidIdentifier(p.Name) || len(p.Name) > sheaf.MaxNameLen:
-		c.bad(at+".name", fmt.Sprintf("%s cannot be the name of a parameter", quoted(p.Name)),
+		c.fail(path+".name", fmt.Sprintf("%s cannot be the name of a parameter", quoted(p.Name)),
 			fmt.Sprintf("%d characters", sheaf.MaxNameLen), "begin with a letter and go on with letters, digits, - and _")
-	case stands && p.Default == nil:
-		c.bad(at, fmt.Sprintf("parameter %s has no default, and a start on schedule sets no values", quoted(p.Name)), "",
+	case standing && p.Default == nil:
+		c.fail(path, fmt.Sprintf("parameter %s has no default, and a start on schedule sets no values", quoted(p.Name)), "",
 			`write default = "VALUE"`)
 	}
-	c.text(at+".description", "description", p.Description)
+	c.noNUL(path+".description", "description", p.Description)
 }
 
-// withoutRepeated removes the mistakes from the index on whose field has an earlier one.
-func (c *checker) withoutRepeated(from int) {
+// dropDuplicates removes the mistakes from the index on whose field has an earlier one.
+func (c *checker) dropDuplicates(from int) {
 	fields := map[string]bool{}
-	for _, p := range c.found[:from] {
+	for _, p := range c.errs[:from] {
 		fields[p.Field] = true
 	}
-	c.found = append(c.found[:from:from], slices.DeleteFunc(c.found[from:], func(p *sheaf.Error) bool { return fields[p.Field] })...)
+	c.errs = append(c.errs[:from:from], slices.DeleteFunc(c.errs[from:], func(p *sheaf.Error) bool { return fields[p.Field] })...)
 }
 
 func (w *writer) parameters(list []sheaf.JobParameter) {
@@ -116,9 +116,9 @@ func (w *writer) parameters(list []sheaf.JobParameter) {
 		if p.Value != nil { // of a run: its other texts are filled in
 			w.arg("default", quote(*p.Value))
 		} else if p.Default != nil {
-			w.arg("default", quoteStart(*p.Default))
+			w.arg("default", quoteStartTemplate(*p.Default))
 		}
-		w.text("description", p.Description, "")
+		w.stringArg("description", p.Description, "")
 		w.close()
 	}
 }

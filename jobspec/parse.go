@@ -45,22 +45,22 @@ func Parse(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings,
 	src.Data = data
 	if isJSON(data) {
 		job, ds := decodeFile(src, opts.Drivers)
-		return job, unusedByJSON(opts), errorOf(job, ds)
+		return job, unusedVariableWarnings(opts), resultError(job, ds)
 	}
-	ds = measure(src.Name, data)
+	ds = checkComplexity(src.Name, data)
 	opts.VarFiles = slices.DeleteFunc(slices.Clone(opts.VarFiles), func(f Source) bool { // an empty file sets nothing
 		return len(bytes.TrimSpace(bytes.TrimPrefix(f.Data, []byte("\ufeff")))) == 0
 	})
 	for i, f := range opts.VarFiles {
 		fdata, fds := normalize(f.Name, f.Data, MaxSource)
 		if len(fds) == 0 {
-			fds = measure(f.Name, fdata)
+			fds = checkComplexity(f.Name, fdata)
 		}
 		opts.VarFiles[i].Data = fdata
 		ds = append(ds, fds...)
 	}
-	opts.Env = variablesOf(opts.Env)
-	ds = append(ds, measureVariables(opts)...)
+	opts.Env = slices.DeleteFunc(slices.Clone(opts.Env), func(e string) bool { return !strings.HasPrefix(e, envPrefix) })
+	ds = append(ds, checkVariables(opts)...)
 	if len(ds) > 0 {
 		return nil, nil, ds
 	}
@@ -77,13 +77,13 @@ func Eval(src Source, opts Options) (*sheaf.Job, Warnings, error) {
 	src.Data = data
 	if isJSON(data) {
 		job, ds := decodeFile(src, opts.Drivers)
-		return job, unusedByJSON(opts), errorOf(job, ds)
+		return job, unusedVariableWarnings(opts), resultError(job, ds)
 	}
-	if ds := append(measure(src.Name, data), measureVariables(opts)...); len(ds) > 0 {
+	if ds := append(checkComplexity(src.Name, data), checkVariables(opts)...); len(ds) > 0 {
 		return nil, nil, ds
 	}
 	job, warnings, ds := evaluate(src, opts)
-	if err := errorOf(job, ds); err != nil {
+	if err := resultError(job, ds); err != nil {
 		return nil, nil, err
 	}
 	return job, warnings, nil
@@ -97,11 +97,11 @@ func ParseJSON(data []byte, drivers map[string]sheaf.ConfigSchema) (*sheaf.Job, 
 		return nil, ds
 	}
 	job, ds := decodeJSON(Source{Data: data}, drivers)
-	return job, errorOf(job, ds)
+	return job, resultError(job, ds)
 }
 
-// unusedByJSON warns about variables that are set for a job in JSON, which has none.
-func unusedByJSON(opts Options) (warnings Warnings) {
+// unusedVariableWarnings warns about variables that are set for a job in JSON, which has none.
+func unusedVariableWarnings(opts Options) (warnings Warnings) {
 	add := func(flag string) {
 		warnings = append(warnings, Diagnostic{Problem: &sheaf.Error{Msg: flag + " has no effect: a job in JSON has no variables"}})
 	}
@@ -114,22 +114,11 @@ func unusedByJSON(opts Options) (warnings Warnings) {
 	return warnings
 }
 
-func errorOf(job *sheaf.Job, ds Diagnostics) error {
+func resultError(job *sheaf.Job, ds Diagnostics) error {
 	if job == nil && len(ds) == 0 {
 		return errors.New("jobspec: neither a job nor a mistake")
 	}
 	return ds.orNil()
-}
-
-// variablesOf returns the environment variables that set jobspec variables.
-func variablesOf(env []string) []string {
-	var keep []string
-	for _, e := range env {
-		if strings.HasPrefix(e, envPrefix) {
-			keep = append(keep, e)
-		}
-	}
-	return keep
 }
 
 // envPrefix is the prefix of environment variables that set jobspec variables.

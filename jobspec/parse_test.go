@@ -103,9 +103,9 @@ func checkComplete(t *testing.T, job *sheaf.Job) {
 		t.Errorf("Check refuses what Parse gave: %v", err)
 	}
 	want, _ := json.Marshal(job)
-	again := *job
-	Defaults(&again)
-	if got, _ := json.Marshal(again); !bytes.Equal(got, want) {
+	reparsed := *job
+	Defaults(&reparsed)
+	if got, _ := json.Marshal(reparsed); !bytes.Equal(got, want) {
 		t.Errorf("Defaults changed\n%s to\n%s", want, got)
 	}
 	fromJSON, err := ParseJSON(want, drivers)
@@ -121,7 +121,7 @@ func checkComplete(t *testing.T, job *sheaf.Job) {
 
 // TestChild parses in a real child process. The result must be the same as in this process.
 func TestChild(t *testing.T) {
-	for _, file := range []string{"testdata/parse/full.txt", "testdata/parse/mistakes.txt"} {
+	for _, file := range []string{"testdata/parse/full.txt", "testdata/parse/errors.txt"} {
 		data, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -134,9 +134,9 @@ func TestChild(t *testing.T) {
 	}
 }
 
-// TestMistakesInVariables: a mistake in a variable must not cause an additional "has no value".
-func TestMistakesInVariables(t *testing.T) {
-	text := source("variable \"color\" {\n  type = string\n}\n" + plainText("var.color"))
+// TestVariableErrors: a mistake in a variable must not cause an additional "has no value".
+func TestVariableErrors(t *testing.T) {
+	text := source("variable \"color\" {\n  type = string\n}\n" + jobWithArg("var.color"))
 	for file, want := range map[string]string{
 		"color = red":       "in quotes",
 		"color = \"red":     "string",
@@ -157,25 +157,25 @@ func TestMistakesInVariables(t *testing.T) {
 	}
 }
 
-// plainText returns a jobspec whose task has this argument.
-func plainText(arg string) string {
+// jobWithArg returns a jobspec whose task has this argument.
+func jobWithArg(arg string) string {
 	return "job \"j\" {\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n      args    = [" + arg +
 		"]\n    }\n  }\n}\n"
 }
 
 // TestRunAsJobFile: the output of `agent job inspect` is a valid job file, and mistakes in it have positions.
 func TestRunAsJobFile(t *testing.T) {
-	job, _, err := Eval(source(plainText(`"a"`)), Options{Drivers: drivers})
+	job, _, err := Eval(source(jobWithArg(`"a"`)), Options{Drivers: drivers})
 	if err != nil {
 		t.Fatal(err)
 	}
 	run, _ := json.MarshalIndent(map[string]any{"id": "j-1", "status": "failed", "job": job, "z": []int{1}}, "", "  ")
-	again, _, err := Parse(context.Background(), source(string(run)), Options{Drivers: drivers})
+	reparsed, _, err := Parse(context.Background(), source(string(run)), Options{Drivers: drivers})
 	if err != nil {
 		t.Fatal(err)
 	}
 	want, _ := json.Marshal(job)
-	if got, _ := json.Marshal(again); !bytes.Equal(got, want) {
+	if got, _ := json.Marshal(reparsed); !bytes.Equal(got, want) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	_, _, err = Eval(source(strings.Replace(string(run), `"priority": 50`, `"priority": 500`, 1)), Options{Drivers: drivers})
@@ -187,8 +187,8 @@ func TestRunAsJobFile(t *testing.T) {
 	}
 }
 
-// TestPathsOfWindows: clients run on Linux, wherever the command line does.
-func TestPathsOfWindows(t *testing.T) {
+// TestWindowsPaths: clients run on Linux, wherever the command line does.
+func TestWindowsPaths(t *testing.T) {
 	for _, c := range []struct{ dir, path, want string }{
 		{`/jobs`, `C:\\data`, `path "C:\data" is on Windows`},
 		{`/jobs`, `\\\\host\\share`, `is on Windows`},

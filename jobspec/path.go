@@ -14,19 +14,19 @@ import (
 // cleanPath returns p without redundant parts ("//", "/./", a slash at the end). It does not change relative paths and
 // paths with "..", so that the rules can report them.
 func cleanPath(p string) string {
-	if !strings.HasPrefix(p, "/") || climbs(p) {
+	if !strings.HasPrefix(p, "/") || hasDotDot(p) {
 		return p
 	}
 	return path.Clean(p)
 }
 
-// climbs reports whether a segment is "..".
-func climbs(p string) bool { return slices.Contains(strings.Split(p, "/"), "..") }
+// hasDotDot reports whether a segment is "..".
+func hasDotDot(p string) bool { return slices.Contains(strings.Split(p, "/"), "..") }
 
-// System directories, at which nothing can be mounted. Mounts below closedDirs are not possible either; the others may
+// System directories, at which nothing can be mounted. Mounts below reservedDirs are not possible either; the others may
 // contain user data.
 var (
-	closedDirs = []string{"/bin", "/boot", "/dev", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/proc", "/sbin", "/sys",
+	reservedDirs = []string{"/bin", "/boot", "/dev", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/proc", "/sbin", "/sys",
 		"/usr/bin", "/usr/lib", "/usr/lib32", "/usr/lib64", "/usr/libexec", "/usr/sbin"}
 	systemDirs = []string{"/home", "/opt", "/root", "/run", "/tmp", "/usr", "/usr/local", "/var", "/var/lib", "/var/run"}
 )
@@ -35,21 +35,21 @@ var (
 func (c *checker) mountPath(field, name, p, example string) bool {
 	switch {
 	case p == "":
-		c.bad(field, name+" is missing", "", fmt.Sprintf(`write %s = "%s"`, name, example))
+		c.fail(field, name+" is missing", "", fmt.Sprintf(`write %s = "%s"`, name, example))
 	case !strings.HasPrefix(p, "/"):
-		c.bad(field, fmt.Sprintf("%s %s is not absolute", name, quoted(p)), "", fmt.Sprintf(`begin it with /, as in "%s"`, example))
-	case climbs(p):
-		c.bad(field, fmt.Sprintf("%s %s climbs with ..", name, quoted(p)), "", "write the path that it leads to")
+		c.fail(field, fmt.Sprintf("%s %s is not absolute", name, quoted(p)), "", fmt.Sprintf(`begin it with /, as in "%s"`, example))
+	case hasDotDot(p):
+		c.fail(field, fmt.Sprintf("%s %s climbs with ..", name, quoted(p)), "", "write the path that it leads to")
 	case strings.IndexFunc(p, func(r rune) bool { return r < 0x20 || r == 0x7f }) >= 0:
-		c.bad(field, fmt.Sprintf("%s %s holds a control character", name, quoted(p)), "", "leave it out")
+		c.fail(field, fmt.Sprintf("%s %s holds a control character", name, quoted(p)), "", "leave it out")
 	case p != path.Clean(p):
-		c.bad(field, fmt.Sprintf("%s %s is not in its shortest form", name, quoted(p)), "", "write "+quoted(path.Clean(p)))
+		c.fail(field, fmt.Sprintf("%s %s is not in its shortest form", name, quoted(p)), "", "write "+quoted(path.Clean(p)))
 	case len(p) > maxPath:
-		c.bad(field, fmt.Sprintf("%s is %d bytes long", name, len(p)), fmt.Sprintf("%d bytes", maxPath), "shorten it")
-	case p == "/" || slices.Contains(systemDirs, p) || slices.ContainsFunc(closedDirs, func(d string) bool {
+		c.fail(field, fmt.Sprintf("%s is %d bytes long", name, len(p)), fmt.Sprintf("%d bytes", maxPath), "shorten it")
+	case p == "/" || slices.Contains(systemDirs, p) || slices.ContainsFunc(reservedDirs, func(d string) bool {
 		return sheaf.PathWithin(p, d)
 	}):
-		c.bad(field, fmt.Sprintf("%s %s is a directory of the system", name, quoted(p)), "",
+		c.fail(field, fmt.Sprintf("%s %s is a directory of the system", name, quoted(p)), "",
 			fmt.Sprintf(`use a separate directory, as in "%s"`, example))
 	default:
 		return true
@@ -60,30 +60,30 @@ func (c *checker) mountPath(field, name, p, example string) bool {
 // maxPath leaves room for file names below the path within the kernel's limit of 4096 bytes.
 const maxPath = 1024
 
-// place is a path at which the task sees a directory.
-type place struct{ field, what, path string }
+// mountPoint is a path at which the task sees a directory.
+type mountPoint struct{ field, owner, path string }
 
 // overlap checks that no mount, output or secrets directory is at or below another one.
 func (c *checker) overlap(job *sheaf.Job) {
-	var places []place
-	add := func(p place) {
+	var mounts []mountPoint
+	add := func(p mountPoint) {
 		if (&checker{}).mountPath("", "", p.path, "") { // other mistakes are reported separately
-			places = append(places, p)
+			mounts = append(mounts, p)
 		}
 	}
 	for i, in := range job.Inputs {
-		add(place{fmt.Sprintf("inputs[%d].mount", i), "input " + quoted(in.Name), in.Mount})
+		add(mountPoint{fmt.Sprintf("inputs[%d].mount", i), "input " + quoted(in.Name), in.Mount})
 	}
 	for i, out := range job.Outputs {
-		add(place{fmt.Sprintf("outputs[%d].path", i), "output " + quoted(out.Name), out.Path})
+		add(mountPoint{fmt.Sprintf("outputs[%d].path", i), "output " + quoted(out.Name), out.Path})
 	}
-	for _, p := range secretPlaces("task.secrets", job.Task.Secrets) {
+	for _, p := range secretMountPoints("task.secrets", job.Task.Secrets) {
 		add(p)
 	}
-	for i, b := range places {
-		for _, a := range places[:i] {
+	for i, b := range mounts {
+		for _, a := range mounts[:i] {
 			if sheaf.PathWithin(a.path, b.path) || sheaf.PathWithin(b.path, a.path) {
-				c.bad(b.field, fmt.Sprintf("%s of %s overlaps %s of %s", quoted(b.path), b.what, quoted(a.path), a.what), "",
+				c.fail(b.field, fmt.Sprintf("%s of %s overlaps %s of %s", quoted(b.path), b.owner, quoted(a.path), a.owner), "",
 					"give each a directory of its own, none within another")
 			}
 		}
@@ -110,7 +110,7 @@ func scheme(s string) string {
 // fileURL checks the URL of a file for a driver.
 func (c *checker) fileURL(field, name, s string) {
 	if kind := scheme(s); kind == "job" {
-		c.bad(field, fmt.Sprintf("%s %s is the result of a job", name, quoted(s)), "",
+		c.fail(field, fmt.Sprintf("%s %s is the result of a job", name, quoted(s)), "",
 			"publish the file, and name it by file://, https://, s3://, ipfs:// or car://")
 		return
 	}
@@ -120,47 +120,47 @@ func (c *checker) fileURL(field, name, s string) {
 // locationURL checks the URL of a source or module.
 func (c *checker) locationURL(field, name, s string) {
 	if s == "" {
-		c.bad(field, name+" is missing", "", fmt.Sprintf(`write %s = "file:///data/photos"`, name))
+		c.fail(field, name+" is missing", "", fmt.Sprintf(`write %s = "file:///data/photos"`, name))
 		return
 	}
 	kind := scheme(s)
 	known := schemes.Lookup(kind)
 	switch {
 	case kind == "":
-		c.bad(field, fmt.Sprintf("%s %s is not a URL", name, quoted(s)), "", "write file:// and the absolute path")
-	case otherClouds[kind] != (otherCloud{}):
-		c.bad(field, fmt.Sprintf("%s %s %s", name, quoted(s), otherClouds[kind].problem), "", otherClouds[kind].hint)
+		c.fail(field, fmt.Sprintf("%s %s is not a URL", name, quoted(s)), "", "write file:// and the absolute path")
+	case foreignSchemes[kind] != (foreignScheme{}):
+		c.fail(field, fmt.Sprintf("%s %s %s", name, quoted(s), foreignSchemes[kind].problem), "", foreignSchemes[kind].hint)
 	case known.Name == "":
-		c.bad(field, fmt.Sprintf("%s %s is of an unknown kind", name, quoted(s)), "", "known: "+strings.Join(schemeNames(), ", "))
+		c.fail(field, fmt.Sprintf("%s %s is of an unknown kind", name, quoted(s)), "", "known: "+strings.Join(schemeNames(), ", "))
 	case strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f }) >= 0:
-		c.bad(field, fmt.Sprintf("%s %s holds a control character", name, quoted(s)), "", "write it as %XX, or leave it out")
+		c.fail(field, fmt.Sprintf("%s %s holds a control character", name, quoted(s)), "", "write it as %XX, or leave it out")
 	case len(s) > maxURL:
-		c.bad(field, fmt.Sprintf("%s is %d bytes long", name, len(s)), fmt.Sprintf("%d bytes", maxURL), "shorten it")
+		c.fail(field, fmt.Sprintf("%s is %d bytes long", name, len(s)), fmt.Sprintf("%d bytes", maxURL), "shorten it")
 	default:
 		u, err := url.Parse(s)
 		onClients := known.Root == schemes.Directory
 		switch {
 		case err != nil:
-			c.bad(field, fmt.Sprintf("%s %s is not a valid URL", name, quoted(s)), "", "write % as %25, as in "+known.Example)
+			c.fail(field, fmt.Sprintf("%s %s is not a valid URL", name, quoted(s)), "", "write % as %25, as in "+known.Example)
 		case u.User != nil:
-			c.bad(field, name+" holds a user or password", "", "credentials belong in the clients' configuration")
+			c.fail(field, name+" holds a user or password", "", "credentials belong in the clients' configuration")
 		case kind == "job":
-			of, output, ok := sheaf.CutResult(s)
-			if !ok || sheaf.CheckName("job", of) != nil || sheaf.CheckName("output", output) != nil {
-				c.bad(field, fmt.Sprintf("%s %s names no output of a job", name, quoted(s)), "",
+			producer, output, ok := sheaf.CutResult(s)
+			if !ok || sheaf.CheckName("job", producer) != nil || sheaf.CheckName("output", output) != nil {
+				c.fail(field, fmt.Sprintf("%s %s names no output of a job", name, quoted(s)), "",
 					"write it as in "+known.Example+"; what lies below is chosen by the glob")
 			}
 		case onClients && u.Host != "" && u.Host != "localhost":
-			c.bad(field, fmt.Sprintf("%s %s names a host", name, quoted(s)), "",
+			c.fail(field, fmt.Sprintf("%s %s names a host", name, quoted(s)), "",
 				"write three slashes and an absolute path, as in "+known.Example)
 		case onClients && (u.RawQuery != "" || kind == "file" && u.Fragment != "" || u.ForceQuery):
-			c.bad(field, fmt.Sprintf("%s %s holds a ? or #", name, quoted(s)), "", "write ? as %3F and # as %23")
-		case onClients && (!strings.HasPrefix(u.Path, "/") || climbs(u.Path)):
-			c.bad(field, fmt.Sprintf("%s %s is not an absolute path without ..", name, quoted(s)), "", "write it as in "+known.Example)
+			c.fail(field, fmt.Sprintf("%s %s holds a ? or #", name, quoted(s)), "", "write ? as %3F and # as %23")
+		case onClients && (!strings.HasPrefix(u.Path, "/") || hasDotDot(u.Path)):
+			c.fail(field, fmt.Sprintf("%s %s is not an absolute path without ..", name, quoted(s)), "", "write it as in "+known.Example)
 		case onClients && strings.IndexByte(u.Path, 0) >= 0:
-			c.bad(field, fmt.Sprintf("%s %s holds a NUL", name, quoted(s)), "", "leave it out")
+			c.fail(field, fmt.Sprintf("%s %s holds a NUL", name, quoted(s)), "", "leave it out")
 		case !onClients && u.Host == "":
-			c.bad(field, fmt.Sprintf("%s %s is incomplete", name, quoted(s)), "", "write it as in "+known.Example)
+			c.fail(field, fmt.Sprintf("%s %s is incomplete", name, quoted(s)), "", "write it as in "+known.Example)
 		}
 	}
 }
@@ -194,7 +194,7 @@ func (d *decoder) resolveConfig(field string, task *sheaf.Task) {
 		// has no literal form.
 		s, restore := sheaf.ShieldTemplate(s)
 		if archive, p, ok := sheaf.CutArchive(s); ok {
-			if scheme(p) == "" && d.absolute(field+"."+a.Name, &p) {
+			if scheme(p) == "" && d.makeAbsolute(field+"."+a.Name, &p) {
 				task.Config[a.Name] = restore(archive + p)
 			}
 			continue
@@ -209,26 +209,26 @@ func (d *decoder) resolveConfig(field string, task *sheaf.Task) {
 // resolveURL converts a path to a file:// URL, and cleans a file:// URL.
 func (d *decoder) resolveURL(field string, s *string) {
 	switch kind := scheme(*s); {
-	case *s == "" || d.isSpoiled(field):
+	case *s == "" || d.hasError(field):
 	case kind == "":
-		if d.absolute(field, s) {
+		if d.makeAbsolute(field, s) {
 			*s = sheaf.FileURL(*s)
 		}
 	case kind == "file":
 		if u, err := url.Parse(*s); err == nil && (u.Host == "" || u.Host == "localhost") && u.RawQuery == "" && u.Fragment == "" &&
-			!u.ForceQuery && u.User == nil && strings.HasPrefix(u.Path, "/") && !climbs(u.Path) {
+			!u.ForceQuery && u.User == nil && strings.HasPrefix(u.Path, "/") && !hasDotDot(u.Path) {
 			*s = sheaf.FileURL(path.Clean(u.Path))
 		}
 	}
 }
 
-// absolute resolves a relative path against the jobspec's directory.
-func (d *decoder) absolute(field string, p *string) bool {
-	*p = inHome(*p, d.home)
+// makeAbsolute resolves a relative path against the jobspec's directory.
+func (d *decoder) makeAbsolute(field string, p *string) bool {
+	*p = expandHome(*p, d.home)
 	if !strings.HasPrefix(*p, "/") {
 		msg, hint := "", "write a path that the clients can read, such as /srv/data, or copy the files to a bucket"
 		switch onWindows := d.dir != "" && !strings.HasPrefix(d.dir, "/"); {
-		case windowsPath(*p, onWindows):
+		case isWindowsPath(*p, onWindows):
 			msg = fmt.Sprintf("path %s is on Windows, but clients run on Linux", quoted(*p))
 		case onWindows:
 			msg = fmt.Sprintf("path %s is relative to %s on this machine, but clients run on Linux", quoted(*p), d.dir)
@@ -246,7 +246,7 @@ func (d *decoder) absolute(field string, p *string) bool {
 	return true
 }
 
-// windowsPath reports whether a path begins with a drive or a network share. Elsewhere, C:/ may be a directory.
-func windowsPath(p string, onWindows bool) bool {
+// isWindowsPath reports whether a path begins with a drive or a network share. Elsewhere, C:/ may be a directory.
+func isWindowsPath(p string, onWindows bool) bool {
 	return strings.HasPrefix(p, `\\`) || len(p) > 2 && p[1] == ':' && (p[2] == '\\' || onWindows && p[2] == '/')
 }

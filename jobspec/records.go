@@ -8,16 +8,16 @@ import (
 
 // records reads the arguments that cut files between their records.
 func (b *block) records(s *sheaf.Split) {
-	b.text("records", &s.Records)
-	b.whole("header", &s.Header)
-	b.text("separator", &s.Separator)
-	b.text("quotes", &s.Quotes)
+	b.stringArg("records", &s.Records)
+	b.intArg("header", &s.Header)
+	b.stringArg("separator", &s.Separator)
+	b.stringArg("quotes", &s.Quotes)
 }
 
 // dialect checks the arguments that say how a table is written.
 func (c *checker) dialect(s *sheaf.Split) {
 	if p := sheaf.CheckDialect(s.Separator, s.Quotes); p != nil {
-		c.bad(p.Field, p.Msg, "", p.Hint)
+		c.fail(p.Field, p.Msg, "", p.Hint)
 		return
 	}
 	if s.Records == sheaf.RecordsCSV || s.Rows != nil && s.Rows.File != "" {
@@ -25,7 +25,7 @@ func (c *checker) dialect(s *sheaf.Split) {
 	}
 	for _, arg := range [][2]string{{"separator", s.Separator}, {"quotes", s.Quotes}} {
 		if arg[1] != "" {
-			c.bad("split."+arg[0], arg[0]+" is set, but the split reads no table", "",
+			c.fail("split."+arg[0], arg[0]+" is set, but the split reads no table", "",
 				`add records = "csv" or rows = "FILE", or leave it out`)
 		}
 	}
@@ -34,11 +34,11 @@ func (c *checker) dialect(s *sheaf.Split) {
 func (c *checker) records(s *sheaf.Split) {
 	c.dialect(s)
 	if s.Header != 0 {
-		c.whole("split.header", "header", s.Header)
+		c.intValue("split.header", "header", s.Header)
 	}
 	if s.Records == "" {
 		if s.Header != 0 {
-			c.bad("split.header", "header is set without records", "", `add records = "csv", or leave header out`)
+			c.fail("split.header", "header is set without records", "", `add records = "csv", or leave header out`)
 		}
 		return
 	}
@@ -53,18 +53,18 @@ func (c *checker) records(s *sheaf.Split) {
 		{"each", "leave it out: each piece has a partition of its own", s.Each},
 	} {
 		if x.set {
-			c.bad("split."+x.name, x.name+" cannot be used together with records, which cuts files into pieces", "", x.hint)
+			c.fail("split."+x.name, x.name+" cannot be used together with records, which cuts files into pieces", "", x.hint)
 		}
 	}
 	if s.Match != "" && s.Match != sheaf.MatchFiles {
-		c.bad("split.match", fmt.Sprintf("match is %s, and records cuts only files", quoted(s.Match)), "",
+		c.fail("split.match", fmt.Sprintf("match is %s, and records cuts only files", quoted(s.Match)), "",
 			`leave it out, or write match = "files"`)
 	}
 }
 
 func (w *writer) records(s *sheaf.Split) {
-	w.text("records", s.Records, "")
-	w.whole("header", s.Header, 0)
-	w.text("separator", s.Separator, "")
-	w.text("quotes", s.Quotes, "")
+	w.stringArg("records", s.Records, "")
+	w.intArg("header", s.Header, 0)
+	w.stringArg("separator", s.Separator, "")
+	w.stringArg("quotes", s.Quotes, "")
 }

@@ -18,27 +18,27 @@ import (
 var runtimeRoots = map[string]bool{"partition": true, "job": true, "execution": true, "attempt": true, "node": true, "item": true,
 	"row": true, "param": true, "schedule": true}
 
-// templated builds a string for [sheaf.Expand]: it keeps references and escapes the text around them. It collects the
+// templateBuilder builds a string for [sheaf.Expand]: it keeps references and escapes the text around them. It collects the
 // text up to the next reference, because "$" and "{" in adjacent parts have a meaning together.
-type templated struct {
-	out  strings.Builder
-	text strings.Builder
+type templateBuilder struct {
+	out     strings.Builder
+	pending strings.Builder
 
-	ofStart bool // a text that a start fills in, and that has no other references
+	startOnly bool // a text that a start fills in, and that has no other references
 }
 
-func (t *templated) flush() {
-	if t.ofStart {
-		t.out.WriteString(sheaf.EscapeStart(t.text.String()))
+func (t *templateBuilder) flush() {
+	if t.startOnly {
+		t.out.WriteString(sheaf.EscapeStart(t.pending.String()))
 	} else {
-		t.out.WriteString(sheaf.EscapeTemplate(t.text.String()))
+		t.out.WriteString(sheaf.EscapeTemplate(t.pending.String()))
 	}
-	t.text.Reset()
+	t.pending.Reset()
 }
 
-// templateOf reads e as a string with run-time references.
-func (d *decoder) templateOf(path string, e hclsyntax.Expression) (string, bool) {
-	var t templated
+// decodeTemplate reads e as a string with run-time references.
+func (d *decoder) decodeTemplate(path string, e hclsyntax.Expression) (string, bool) {
+	var t templateBuilder
 	if !d.template(path, e, &t) {
 		return "", false
 	}
@@ -46,12 +46,12 @@ func (d *decoder) templateOf(path string, e hclsyntax.Expression) (string, bool)
 	return t.out.String(), true
 }
 
-func (d *decoder) template(path string, e hclsyntax.Expression, t *templated) bool {
+func (d *decoder) template(path string, e hclsyntax.Expression, t *templateBuilder) bool {
 	switch e := e.(type) {
 	case *hclsyntax.ParenthesesExpr:
 		return d.template(path, e.Expression, t)
 	case *hclsyntax.ConditionalExpr:
-		if branch := d.branch(path, e); branch != nil {
+		if branch := d.selectedBranch(path, e); branch != nil {
 			return d.template(path, branch, t)
 		}
 		return false
@@ -65,28 +65,28 @@ func (d *decoder) template(path string, e hclsyntax.Expression, t *templated) bo
 		return ok
 	case *hclsyntax.ScopeTraversalExpr:
 		if runtimeRoots[e.Traversal.RootName()] {
-			d.report(e.Range(), sheaf.Invalid.Errorf("run-time reference %s is outside a string", d.textOf(e.Range())).WithField(path).
-				WithHintf(`write "${%s}"`, d.textOf(e.Range())))
+			d.report(e.Range(), sheaf.Invalid.Errorf("run-time reference %s is outside a string", d.sourceText(e.Range())).WithField(path).
+				WithHintf(`write "${%s}"`, d.sourceText(e.Range())))
 			return false
 		}
 	}
-	v, ok := d.evalText(path, e)
+	v, ok := d.evalString(path, e)
 	if !ok {
 		return false
 	}
 	s, ok := asString(v)
 	if !ok {
-		d.report(e.Range(), sheaf.Invalid.Errorf("%s cannot be used in a string", kindOf(v)).WithField(path).
+		d.report(e.Range(), sheaf.Invalid.Errorf("%s cannot be used in a string", describeType(v)).WithField(path).
 			WithHint("write a string in quotes; join makes one of a list"))
 		return false
 	}
-	t.text.WriteString(s)
+	t.pending.WriteString(s)
 	return true
 }
 
 // interpolation reads the content of ${…}, or a piece of text between two of them.
-func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *templated) bool {
-	e = behind(e)
+func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *templateBuilder) bool {
+	e = unwrapOperation(e)
 	ref, ok := e.(*hclsyntax.ScopeTraversalExpr)
 	if !ok || !runtimeRoots[ref.Traversal.RootName()] {
 		return d.template(path, e, t)
@@ -99,24 +99,24 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 		known, ok = sheaf.ItemReferences, slices.Contains(sheaf.ItemReferences, name) ||
 			strings.Count(name, ".") > 1 && strings.HasSuffix(name, ".path")
 	}
-	if start := sheaf.IsStartReference(name); start || t.ofStart {
+	if start := sheaf.IsStartReference(name); start || t.startOnly {
 		known = d.startReferences(path)
 		ok = start && slices.Contains(known, name)
 	}
-	if ofNode(path) {
+	if isNodeCondition(path) {
 		known, ok = append([]string{"node.attr.…", "node.driver.…"}, sheaf.NodeProperties...), sheaf.IsNodeProperty(name)
 	}
-	if t.ofStart && !sheaf.IsStartReference(name) {
-		msg, hint := d.unknownName(d.textOf(e.Range()))
+	if t.startOnly && !sheaf.IsStartReference(name) {
+		msg, hint := d.unknownName(d.sourceText(e.Range()))
 		d.report(e.Range(), sheaf.Invalid.New(msg).WithField(path).WithHint(hint))
 		return false
 	}
 	if !dotted || !ok {
-		d.report(e.Range(), sheaf.Invalid.Errorf("unknown run-time reference ${%s}", d.textOf(e.Range())).WithField(path).
+		d.report(e.Range(), sheaf.Invalid.Errorf("unknown run-time reference ${%s}", d.sourceText(e.Range())).WithField(path).
 			WithHint(didYouMean(name, known)))
 		return false
 	}
-	if strings.HasSuffix(t.text.String(), "$") {
+	if strings.HasSuffix(t.pending.String(), "$") {
 		d.report(e.Range(), sheaf.Invalid.Errorf("there is a $ directly before ${%s}", name).WithField(path).
 			WithHint("put something between them, or write $${ for a plain ${"))
 		return false
@@ -126,19 +126,19 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 	return true
 }
 
-// ofNode reports whether the value at path may refer to properties of a node, and to nothing else.
-func ofNode(path string) bool {
+// isNodeCondition reports whether the value at path may refer to properties of a node, and to nothing else.
+func isNodeCondition(path string) bool {
 	return strings.HasPrefix(path, "constraints[") || strings.HasPrefix(path, "affinities[")
 }
 
-// branch returns the side of a conditional that its condition selects; nil if the condition is invalid.
-func (d *decoder) branch(path string, e *hclsyntax.ConditionalExpr) hclsyntax.Expression {
+// selectedBranch returns the side of a conditional that its condition selects; nil if the condition is invalid.
+func (d *decoder) selectedBranch(path string, e *hclsyntax.ConditionalExpr) hclsyntax.Expression {
 	v, ok := d.eval(path, e.Condition)
 	if !ok {
 		return nil
 	}
 	if v.IsNull() || v.Type() != cty.Bool {
-		d.report(e.Condition.Range(), sheaf.Invalid.Errorf("the condition is %s, neither true nor false", show(v)).WithField(path).
+		d.report(e.Condition.Range(), sheaf.Invalid.Errorf("the condition is %s, neither true nor false", formatValue(v)).WithField(path).
 			WithHint("compare with == or another operator"))
 		return nil
 	}
@@ -161,24 +161,24 @@ func dottedName(t hcl.Traversal) (string, bool) {
 	return name, true
 }
 
-// templateMap reads a map of strings that may contain run-time references.
-func (b *block) templateMap(name string, to *map[string]string) {
+// templateMapArg reads a map of strings that may contain run-time references.
+func (b *block) templateMapArg(name string, dst *map[string]string) {
 	e := b.expr(name)
 	if e == nil {
 		return
 	}
-	v, ok := b.anyOf(b.field(name), e)
+	v, ok := b.configValue(b.field(name), e)
 	if !ok || v == nil {
 		return
 	}
 	m, ok := v.(map[string]any)
 	if !ok {
-		b.wrong(name, name+" is not a map", "", name+` = { KEY = "value" }`)
+		b.reportArg(name, name+" is not a map", "", name+` = { KEY = "value" }`)
 		return
 	}
-	*to = map[string]string{}
+	*dst = map[string]string{}
 	for key, x := range m {
-		s, ok := scalarText(x)
+		s, ok := scalarString(x)
 		if !ok {
 			path := b.field(name) + "." + key
 			rng, _ := b.locate(path)
@@ -186,6 +186,6 @@ func (b *block) templateMap(name string, to *map[string]string) {
 				WithHint(`write a string in quotes`))
 			continue
 		}
-		(*to)[key] = s
+		(*dst)[key] = s
 	}
 }

@@ -13,35 +13,35 @@ const mebibyte sheaf.Size = 1 << 20
 
 // resources reads a resources block.
 func (b *block) resources(r *sheaf.Resources) {
-	b.whole("cpu", &r.CPU)
-	b.whole("cores", &r.Cores)
-	b.size("memory", mebibyte, &r.Memory)
-	b.size("disk", mebibyte, &r.Disk)
-	b.whole("pids", &r.Pids)
-	b.each("device", "devices", 1, func(in *block) {
+	b.intArg("cpu", &r.CPU)
+	b.intArg("cores", &r.Cores)
+	b.sizeArg("memory", mebibyte, &r.Memory)
+	b.sizeArg("disk", mebibyte, &r.Disk)
+	b.intArg("pids", &r.Pids)
+	b.eachBlock("device", "devices", 1, func(in *block) {
 		d := sheaf.Device{Name: in.label, Count: 1}
-		in.whole("count", &d.Count)
-		in.text("memory", &d.Memory)
-		in.text("model", &d.Model)
-		in.flag("mixed", &d.Mixed)
-		in.end()
+		in.intArg("count", &d.Count)
+		in.stringArg("memory", &d.Memory)
+		in.stringArg("model", &d.Model)
+		in.boolArg("mixed", &d.Mixed)
+		in.reportUnknown()
 		r.Devices = append(r.Devices, d)
 	})
-	b.end()
+	b.reportUnknown()
 }
 
 func (c *checker) resources(path string, r *sheaf.Resources) {
-	c.whole(path+".cpu", "cpu", r.CPU)
+	c.intValue(path+".cpu", "cpu", r.CPU)
 	if r.Cores != 0 {
-		c.whole(path+".cores", "cores", r.Cores)
+		c.intValue(path+".cores", "cores", r.Cores)
 	}
 	c.size(path+".memory", "memory", r.Memory)
 	c.size(path+".disk", "disk", r.Disk)
-	c.whole(path+".pids", "pids", r.Pids)
+	c.intValue(path+".pids", "pids", r.Pids)
 	for i, d := range r.Devices {
 		c.device(fmt.Sprintf("%s.devices[%d]", path, i), d)
 		if slices.ContainsFunc(r.Devices[:i], func(x sheaf.Device) bool { return x.Kind() == d.Kind() }) {
-			c.bad(fmt.Sprintf("%s.devices[%d].name", path, i), fmt.Sprintf("there is a second device block for %s", quoted(d.Kind())), "1",
+			c.fail(fmt.Sprintf("%s.devices[%d].name", path, i), fmt.Sprintf("there is a second device block for %s", quoted(d.Kind())), "1",
 				"raise count in the first one; mixed = true allows different models")
 		}
 	}
@@ -50,36 +50,36 @@ func (c *checker) resources(path string, r *sheaf.Resources) {
 // deviceKind is the form of a kind of device in CDI specifications: a vendor and a class.
 var deviceKind = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*/[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-func (c *checker) device(at string, d sheaf.Device) {
+func (c *checker) device(path string, d sheaf.Device) {
 	switch {
 	case len(d.Name) > sheaf.MaxNameLen:
-		c.bad(at+".name", fmt.Sprintf("device %s has a long name", quoted(d.Name)), fmt.Sprintf("%d bytes", sheaf.MaxNameLen),
+		c.fail(path+".name", fmt.Sprintf("device %s has a long name", quoted(d.Name)), fmt.Sprintf("%d bytes", sheaf.MaxNameLen),
 			`write its vendor and class, as in "nvidia.com/gpu"`)
 	case !deviceKind.MatchString(d.Name):
-		c.bad(at+".name", fmt.Sprintf("device %s is not a kind of device", quoted(d.Name)), "",
+		c.fail(path+".name", fmt.Sprintf("device %s is not a kind of device", quoted(d.Name)), "",
 			`write its vendor and class, as in "nvidia.com/gpu"`)
 	}
-	c.whole(at+".count", "count", d.Count)
-	if least, err := d.LeastMemory(); err != nil || least < 0 {
-		c.bad(at+".memory", fmt.Sprintf("memory %s is not a condition", quoted(d.Memory)), "",
+	c.intValue(path+".count", "count", d.Count)
+	if minimum, err := d.LeastMemory(); err != nil || minimum < 0 {
+		c.fail(path+".memory", fmt.Sprintf("memory %s is not a condition", quoted(d.Memory)), "",
 			`write the least that each device needs, as in ">= 40GiB"`)
 	}
-	c.text(at+".model", "model", d.Model)
+	c.noNUL(path+".model", "model", d.Model)
 }
 
 func (w *writer) resources(r sheaf.Resources) {
 	w.open("resources", "")
-	w.whole("cpu", r.CPU, defaultCPU)
-	w.whole("cores", r.Cores, 0)
-	w.size("memory", r.Memory, defaultMemory)
-	w.size("disk", r.Disk, defaultDisk)
-	w.whole("pids", r.Pids, defaultPids)
+	w.intArg("cpu", r.CPU, defaultCPU)
+	w.intArg("cores", r.Cores, 0)
+	w.sizeArg("memory", r.Memory, defaultMemory)
+	w.sizeArg("disk", r.Disk, defaultDisk)
+	w.intArg("pids", r.Pids, defaultPids)
 	for _, d := range r.Devices {
 		w.open("device", d.Name)
-		w.whole("count", d.Count, 1)
-		w.text("memory", d.Memory, "")
-		w.text("model", d.Model, "")
-		w.flag("mixed", d.Mixed, false)
+		w.intArg("count", d.Count, 1)
+		w.stringArg("memory", d.Memory, "")
+		w.stringArg("model", d.Model, "")
+		w.boolArg("mixed", d.Mixed, false)
 		w.close()
 	}
 	w.close()

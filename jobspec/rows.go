@@ -16,49 +16,49 @@ const rowsHint = `write rows = "runs.csv", or rows = [{ NAME = VALUE }, { NAME =
 
 // rows reads the table of a split: the name of its file, which is read later, or the rows themselves.
 func (b *block) rows(s *sheaf.Split) {
-	v, ok := b.textValue("rows")
+	v, ok := b.stringValue("rows")
 	if !ok {
 		return
 	}
 	if v.Type() == cty.String {
 		file, _ := asString(v)
 		if strings.TrimSpace(file) == "" {
-			b.wrong("rows", "rows is empty", "", rowsHint)
+			b.reportArg("rows", "rows is empty", "", rowsHint)
 			return
 		}
 		s.Rows = &sheaf.Rows{File: file}
 		return
 	}
 	if t := v.Type(); !t.IsTupleType() && !t.IsListType() && !t.IsSetType() {
-		b.wrong("rows", "rows is "+kindOf(v)+", neither a file nor a list of rows", "", rowsHint)
+		b.reportArg("rows", "rows is "+describeType(v)+", neither a file nor a list of rows", "", rowsHint)
 		return
 	}
-	table := &sheaf.Rows{Columns: b.columnsAsWritten(), Values: [][]string{}}
+	table := &sheaf.Rows{Columns: b.columnsInSourceOrder(), Values: [][]string{}}
 	s.Rows = table // also with mistakes, so that references to its columns are none
 	for i, x := range v.AsValueSlice() {
-		row, err := rowOf(table, x)
+		row, err := decodeRow(table, x)
 		if err != "" {
 			b.locateItems("rows")
-			at := fmt.Sprintf("%s[%d]", b.field("rows"), i)
-			rng, _ := b.locate(at)
+			path := fmt.Sprintf("%s[%d]", b.field("rows"), i)
+			rng, _ := b.locate(path)
 			b.report(rng, sheaf.Invalid.Errorf("row %d %s", i+1, err).WithField(b.field("rows")).WithHint(rowsHint))
 			return
 		}
 		table.Values = append(table.Values, row)
 	}
 	if len(table.Values) == 0 {
-		b.wrong("rows", "rows has no rows", "", rowsHint)
+		b.reportArg("rows", "rows has no rows", "", rowsHint)
 	}
 }
 
-// columnsAsWritten returns the names in the first row in the order of the source, if it is written out there. An
+// columnsInSourceOrder returns the names in the first row in the order of the source, if it is written out there. An
 // evaluated object has no order.
-func (b *block) columnsAsWritten() []string {
-	list, ok := behind(b.body.Attributes["rows"].Expr).(*hclsyntax.TupleConsExpr)
+func (b *block) columnsInSourceOrder() []string {
+	list, ok := unwrapOperation(b.body.Attributes["rows"].Expr).(*hclsyntax.TupleConsExpr)
 	if !ok || len(list.Exprs) == 0 {
 		return nil
 	}
-	first, ok := behind(list.Exprs[0]).(*hclsyntax.ObjectConsExpr)
+	first, ok := unwrapOperation(list.Exprs[0]).(*hclsyntax.ObjectConsExpr)
 	if !ok {
 		return nil
 	}
@@ -73,47 +73,47 @@ func (b *block) columnsAsWritten() []string {
 	return names
 }
 
-// rowOf returns the values of a row in the order of the table's columns, which the first row names.
-func rowOf(table *sheaf.Rows, v cty.Value) (row []string, wrong string) {
-	if text, ok := asString(v); ok { // a list of values has one column
+// decodeRow returns the values of a row in the order of the table's columns, which the first row names.
+func decodeRow(table *sheaf.Rows, v cty.Value) (row []string, invalid string) {
+	if str, ok := asString(v); ok { // a list of values has one column
 		if table.Columns == nil {
 			table.Columns = []string{"1"}
 		}
 		if len(table.Columns) != 1 || table.Columns[0] != "1" {
 			return nil, "is a value, and the others have names"
 		}
-		return []string{text}, ""
+		return []string{str}, ""
 	}
 	if v.IsNull() || !v.Type().IsObjectType() && !v.Type().IsMapType() {
-		return nil, "is " + kindOf(v)
+		return nil, "is " + describeType(v)
 	}
 	fields := v.AsValueMap()
 	if table.Columns == nil {
 		for name := range fields {
-			table.Columns = append(table.Columns, spelled(name))
+			table.Columns = append(table.Columns, decodeNonNFC(name))
 		}
 		slices.Sort(table.Columns)
 	}
 	row = make([]string, len(table.Columns))
 	found, names := 0, []string(nil)
 	for name, x := range fields {
-		i := slices.Index(table.Columns, spelled(name))
+		i := slices.Index(table.Columns, decodeNonNFC(name))
 		if i < 0 {
-			return nil, "has " + quoted(spelled(name)) + ", and the first row has not"
+			return nil, "has " + quoted(decodeNonNFC(name)) + ", and the first row has not"
 		}
 		found++
 		if x.IsNull() {
 			continue // an empty value
 		}
-		text, ok := asString(x)
+		str, ok := asString(x)
 		if !ok {
-			return nil, fmt.Sprintf("has %s for %s, not a string or number", kindOf(x), quoted(spelled(name)))
+			return nil, fmt.Sprintf("has %s for %s, not a string or number", describeType(x), quoted(decodeNonNFC(name)))
 		}
-		row[i] = text
+		row[i] = str
 	}
 	if found < len(row) {
 		for name := range fields {
-			names = append(names, spelled(name))
+			names = append(names, decodeNonNFC(name))
 		}
 		missing := slices.IndexFunc(table.Columns, func(name string) bool { return !slices.Contains(names, name) })
 		return nil, "has no " + quoted(table.Columns[missing])
@@ -129,11 +129,11 @@ func (c *checker) rows(s *sheaf.Split) {
 		return
 	}
 	if len(t.Columns) == 0 && (t.File == "" || len(t.Values) > 0) {
-		c.bad("split.rows.columns", "the table has no columns", "", "name them")
+		c.fail("split.rows.columns", "the table has no columns", "", "name them")
 	}
 	for i, row := range t.Values {
 		if len(row) != len(t.Columns) {
-			c.bad(fmt.Sprintf("split.rows.values[%d]", i), fmt.Sprintf("row %d has %d values, and the table has %d columns",
+			c.fail(fmt.Sprintf("split.rows.values[%d]", i), fmt.Sprintf("row %d has %d values, and the table has %d columns",
 				i+1, len(row), len(t.Columns)), "", "give each row a value for every column")
 			return
 		}

@@ -9,17 +9,17 @@ import (
 
 // split reads the split block.
 func (b *block) split(s *sheaf.Split) {
-	b.treePath("base_path", &s.BasePath)
-	b.startText("glob", &s.Glob)
-	b.text("match", &s.Match)
-	b.whole("batch_size", &s.BatchSize)
-	b.size("max_bytes", 1, &s.MaxBytes)
-	b.whole("partitions", &s.Partitions)
-	b.flag("stable", &s.Stable)
-	b.text("group_by", &s.GroupBy)
-	b.text("group_rest", &s.GroupRest)
-	b.flag("allow_empty", &s.AllowEmpty)
-	b.flag("each", &s.Each)
+	b.pathArg("base_path", &s.BasePath)
+	b.startTemplateArg("glob", &s.Glob)
+	b.stringArg("match", &s.Match)
+	b.intArg("batch_size", &s.BatchSize)
+	b.sizeArg("max_bytes", 1, &s.MaxBytes)
+	b.intArg("partitions", &s.Partitions)
+	b.boolArg("stable", &s.Stable)
+	b.stringArg("group_by", &s.GroupBy)
+	b.stringArg("group_rest", &s.GroupRest)
+	b.boolArg("allow_empty", &s.AllowEmpty)
+	b.boolArg("each", &s.Each)
 	b.sweep(s)
 	b.rows(s)
 	b.records(s)
@@ -31,40 +31,40 @@ func (b *block) split(s *sheaf.Split) {
 		b.report(b.header, sheaf.Invalid.New("split holds more than one of cross, union, join and group").WithField(b.field("combine")).
 			WithLimit("1").WithHint("put one into the other"))
 	}
-	b.end()
+	b.reportUnknown()
 }
 
 // split checks a split with the same code that runs it. spans has the ranges of its numbers.
 func (c *checker) split(j *sheaf.Job) {
 	s := j.Split
 	if s.BatchSize != 0 {
-		c.whole("split.batch_size", "batch_size", s.BatchSize)
+		c.intValue("split.batch_size", "batch_size", s.BatchSize)
 	}
 	if s.MaxBytes != 0 {
 		c.size("split.max_bytes", "max_bytes", s.MaxBytes)
 	}
 	if s.Partitions != 0 {
-		c.whole("split.partitions", "partitions", s.Partitions)
+		c.intValue("split.partitions", "partitions", s.Partitions)
 	}
 	if s.BasePath != "" && s.BasePath != "/" {
-		c.treeDir("split.base_path", "base_path", s.BasePath)
+		c.basePath("split.base_path", "base_path", s.BasePath)
 	}
 	c.records(s)
 	c.rows(s)
-	said := map[string]bool{}
-	for _, p := range c.found {
-		said[p.Field] = true
+	reported := map[string]bool{}
+	for _, p := range c.errs {
+		reported[p.Field] = true
 	}
 	for _, p := range shard.Check(j) {
-		ofMount := s.BasePath == "" && strings.HasSuffix(p.Field, ".base_path") // already reported for the mount
-		if !said[p.Field] && !ofMount {
-			c.found = append(c.found, p)
+		fromMount := s.BasePath == "" && strings.HasSuffix(p.Field, ".base_path") // already reported for the mount
+		if !reported[p.Field] && !fromMount {
+			c.errs = append(c.errs, p)
 		}
 	}
 }
 
-// treeDir checks the form of a path in the tree. Nothing is mounted there, so system directories are allowed.
-func (c *checker) treeDir(path, name, p string) {
+// basePath checks the form of a path in the tree. Nothing is mounted there, so system directories are allowed.
+func (c *checker) basePath(path, name, p string) {
 	if probe := (&checker{}); p[0] != '/' || !probe.mountPath(path, name, "/x"+p, "/input") {
 		c.mountPath(path, name, p, "/input")
 	}
@@ -72,17 +72,17 @@ func (c *checker) treeDir(path, name, p string) {
 
 func (w *writer) split(s *sheaf.Split) {
 	w.open("split", "")
-	w.text("base_path", s.BasePath, "")
-	w.startText("glob", s.Glob)
-	w.text("match", s.Match, "")
-	w.whole("batch_size", s.BatchSize, defaultBatch(s))
-	w.size("max_bytes", s.MaxBytes, 0)
-	w.whole("partitions", s.Partitions, 0)
-	w.flag("stable", s.Stable, false)
-	w.text("group_by", s.GroupBy, "")
-	w.text("group_rest", s.GroupRest, defaultGroupRest(s))
-	w.flag("allow_empty", s.AllowEmpty, false)
-	w.flag("each", s.Each, false)
+	w.stringArg("base_path", s.BasePath, "")
+	w.startTemplateArg("glob", s.Glob)
+	w.stringArg("match", s.Match, "")
+	w.intArg("batch_size", s.BatchSize, defaultBatch(s))
+	w.sizeArg("max_bytes", s.MaxBytes, 0)
+	w.intArg("partitions", s.Partitions, 0)
+	w.boolArg("stable", s.Stable, false)
+	w.stringArg("group_by", s.GroupBy, "")
+	w.stringArg("group_rest", s.GroupRest, defaultGroupRest(s))
+	w.boolArg("allow_empty", s.AllowEmpty, false)
+	w.boolArg("each", s.Each, false)
 	w.sweep(s.Sweep)
 	w.rows(s.Rows)
 	w.records(s)

@@ -31,17 +31,17 @@ func TestValidSplitsRun(t *testing.T) {
 			BatchSize: rapid.IntRange(0, 3).Draw(r, "batch_size"), Partitions: rapid.IntRange(0, 1).Draw(r, "partitions"),
 			Stable: rapid.Bool().Draw(r, "stable"),
 		}
-		job := plainJob(func(j *sheaf.Job) {
+		job := validJob(func(j *sheaf.Job) {
 			j.Count, j.Split = 0, s
 			j.Inputs = []sheaf.Input{{Name: "in", Source: "file:///data", Mount: "/in"}}
 		})
-		said, runs := Check(job, nil), error(nil)
-		if _, runs = shard.Compile(job); runs == nil {
+		reported, compileErr := Check(job, nil), error(nil)
+		if _, compileErr = shard.Compile(job); compileErr == nil {
 			valid++
 		}
-		onlyForm := said != nil && strings.Contains(said.Error(), "base_path") // the form of paths is a rule of its own
-		if (said == nil) != (runs == nil) && !onlyForm {
-			r.Fatalf("%+v: validation says %v, the run %v", *s, said, runs)
+		pathFormOnly := reported != nil && strings.Contains(reported.Error(), "base_path") // the form of paths is a rule of its own
+		if (reported == nil) != (compileErr == nil) && !pathFormOnly {
+			r.Fatalf("%+v: validation says %v, the run %v", *s, reported, compileErr)
 		}
 	})
 	if valid == 0 {

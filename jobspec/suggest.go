@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// nearest returns the known name that was probably meant, or "" if none is similar: at most a third of the letters may
+// Nearest returns the known name that was probably meant, or "" if none is similar: at most a third of the letters may
 // differ.
-func nearest(name string, known []string) string {
+func Nearest(name string, known []string) string {
 	best, bestDistance := "", len(name)/3+1
 	if len(name) > 64 {
 		return ""
@@ -16,15 +16,15 @@ func nearest(name string, known []string) string {
 		if strings.EqualFold(k, name) {
 			return k
 		}
-		if d := distance(name, k); d < bestDistance || d == bestDistance && best == "" && len(name) > 2 {
+		if d := editDistance(name, k); d < bestDistance || d == bestDistance && best == "" && len(name) > 2 {
 			best, bestDistance = k, d
 		}
 	}
 	return best
 }
 
-// distance returns the number of letters to insert, delete or replace (Levenshtein).
-func distance(a, b string) int {
+// editDistance returns the number of letters to insert, delete or replace (Levenshtein).
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
@@ -48,7 +48,7 @@ func distance(a, b string) int {
 func didYouMean(name string, known []string) string {
 	known = slices.Clone(known)
 	slices.Sort(known)
-	if n := nearest(name, known); n != "" {
+	if n := Nearest(name, known); n != "" {
 		return "did you mean " + quoted(n) + "? Known: " + strings.Join(known, ", ")
 	}
 	return "known: " + strings.Join(known, ", ")
@@ -56,12 +56,9 @@ func didYouMean(name string, known []string) string {
 
 // quoted returns s in quotes for a message. It shortens long text and escapes control characters.
 func quoted(s string) string {
-	const most = 80
-	if len(s) > most {
-		s = strings.ToValidUTF8(s[:most], "") + "…"
+	const limit = 80
+	if len(s) > limit {
+		s = strings.ToValidUTF8(s[:limit], "") + "…"
 	}
-	return `"` + printable(s) + `"`
+	return `"` + escapeControl(s) + `"`
 }
-
-// Nearest returns the known name that was probably meant, or "" if none is similar.
-func Nearest(name string, known []string) string { return nearest(name, known) }

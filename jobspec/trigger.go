@@ -16,11 +16,11 @@ const maxSettle = 24 * time.Hour
 
 // trigger reads the trigger block.
 func (b *block) trigger(t *sheaf.Trigger) {
-	b.texts("on_change", &t.OnChange)
-	b.duration("poll", &t.Poll)
-	b.duration("settle", &t.Settle)
-	b.text("when", &t.When)
-	b.end()
+	b.stringListArg("on_change", &t.OnChange)
+	b.durationArg("poll", &t.Poll)
+	b.durationArg("settle", &t.Settle)
+	b.stringArg("when", &t.When)
+	b.reportUnknown()
 }
 
 func (c *checker) trigger(t *sheaf.Trigger, inputs []sheaf.Input) {
@@ -29,15 +29,15 @@ func (c *checker) trigger(t *sheaf.Trigger, inputs []sheaf.Input) {
 		names = append(names, in.Name)
 	}
 	if len(t.OnChange) == 0 {
-		c.bad("trigger.on_change", "on_change names no input", "1 or more", `write on_change = ["INPUT"]`)
+		c.fail("trigger.on_change", "on_change names no input", "1 or more", `write on_change = ["INPUT"]`)
 	}
 	for i, n := range t.OnChange {
-		at := fmt.Sprintf("trigger.on_change[%d]", i)
+		path := fmt.Sprintf("trigger.on_change[%d]", i)
 		switch {
 		case !slices.Contains(names, n):
-			c.bad(at, fmt.Sprintf("there is no input %s", quoted(n)), "", didYouMean(n, names))
+			c.fail(path, fmt.Sprintf("there is no input %s", quoted(n)), "", didYouMean(n, names))
 		case slices.Contains(t.OnChange[:i], n):
-			c.bad(at, fmt.Sprintf("on_change names input %s twice", quoted(n)), "", "leave one of them out")
+			c.fail(path, fmt.Sprintf("on_change names input %s twice", quoted(n)), "", "leave one of them out")
 		}
 	}
 	c.duration("trigger.poll", "poll", t.Poll, time.Second, MaxDelay)
@@ -45,9 +45,9 @@ func (c *checker) trigger(t *sheaf.Trigger, inputs []sheaf.Input) {
 	if t.When == "" {
 		return
 	}
-	c.text("trigger.when", "when", t.When)
+	c.noNUL("trigger.when", "when", t.When)
 	if !fs.ValidPath(t.When) || t.When == "." || strings.ContainsAny(t.When, "*?[") || strings.Contains(t.When, "${") {
-		c.bad("trigger.when", fmt.Sprintf("when %s is not the plain path of a file within the input", quoted(t.When)), "",
+		c.fail("trigger.when", fmt.Sprintf("when %s is not the plain path of a file within the input", quoted(t.When)), "",
 			`write when = "_SUCCESS"`)
 	}
 	results := 0
@@ -57,7 +57,7 @@ func (c *checker) trigger(t *sheaf.Trigger, inputs []sheaf.Input) {
 		}
 	}
 	if results > 0 && results == len(t.OnChange) {
-		c.bad("trigger.when", "when has no effect: results of other jobs start a run only when they are complete", "", "leave when out")
+		c.fail("trigger.when", "when has no effect: results of other jobs start a run only when they are complete", "", "leave when out")
 	}
 }
 
@@ -68,15 +68,15 @@ func (d *decoder) warnSchedule(job *sheaf.Job) {
 	}
 	if warning := cron.Ambiguity(job.Periodic.Cron); warning != nil {
 		rng, _ := d.locate(warning.Field)
-		d.warnings = append(d.warnings, d.pointAt(rng, warning))
+		d.warnings = append(d.warnings, d.diagnosticAt(rng, warning))
 	}
 }
 
 func (w *writer) trigger(t *sheaf.Trigger) {
 	w.open("trigger", "")
-	w.texts("on_change", t.OnChange)
-	w.duration("poll", t.Poll, defaultPoll)
-	w.duration("settle", t.Settle, 0)
-	w.text("when", t.When, "")
+	w.stringListArg("on_change", t.OnChange)
+	w.durationArg("poll", t.Poll, defaultPoll)
+	w.durationArg("settle", t.Settle, 0)
+	w.stringArg("when", t.When, "")
 	w.close()
 }

@@ -14,26 +14,26 @@ var (
 	joinedDigits = regexp.MustCompile(`^[0-9.]+((-[0-9.]+)+|(/[0-9]+){2,})$|^(0[0-9]+|[0-9]{4})/[0-9]{2}$|^[0-9]{2}/[0-9]{4}$`)
 )
 
-// unquoted handles text without quotes that HCL reads as arithmetic. A date stays text. Other digits with hyphens or
+// fixUnquotedString handles text without quotes that HCL reads as arithmetic. A date stays text. Other digits with hyphens or
 // slashes are computed, with a warning if the result is used as text.
-func (w numeralWalker) unquoted(e *hclsyntax.BinaryOpExpr) {
+func (w numberLiteralWalker) fixUnquotedString(e *hclsyntax.BinaryOpExpr) {
 	if e.SrcRange.End.Byte-e.SrcRange.Start.Byte > maxJoinedDigits || e.SrcRange.End.Byte > len(w.src) || e.SrcRange.Empty() {
 		return
 	}
-	written, op := w.written(e.SrcRange), e.Op
+	source, op := w.source(e.SrcRange), e.Op
 	switch {
-	case isoDate.MatchString(written):
-		e.Op = binaryOperation(cty.String, func([]cty.Value) (cty.Value, error) { return cty.StringVal(written), nil })
-	case joinedDigits.MatchString(written):
-		n := &numeral{written: written, rng: e.SrcRange, computed: true}
-		w.numerals = append(w.numerals, n)
+	case isoDate.MatchString(source):
+		e.Op = binaryOperation(cty.String, func([]cty.Value) (cty.Value, error) { return cty.StringVal(source), nil })
+	case joinedDigits.MatchString(source):
+		n := &numberLiteral{source: source, rng: e.SrcRange, computed: true}
+		w.numberLiterals = append(w.numberLiterals, n)
 		e.Op = binaryOperation(cty.Number, func(args []cty.Value) (cty.Value, error) {
 			v, err := op.Impl.Call(args)
 			if err != nil {
 				return v, err
 			}
 			n.value = v.AsBigFloat()
-			n.plain = n.value.Text('f', -1)
+			n.canonical = n.value.Text('f', -1)
 			return v.Mark(n), nil
 		})
 	}
@@ -42,10 +42,10 @@ func (w numeralWalker) unquoted(e *hclsyntax.BinaryOpExpr) {
 // maxJoinedDigits is longer than any date or ID. It keeps the cost of a long sum linear.
 const maxJoinedDigits = 64
 
-func binaryOperation(result cty.Type, do func([]cty.Value) (cty.Value, error)) *hclsyntax.Operation {
+func binaryOperation(result cty.Type, fn func([]cty.Value) (cty.Value, error)) *hclsyntax.Operation {
 	return &hclsyntax.Operation{Type: result, Impl: function.New(&function.Spec{
 		Params: []function.Parameter{{Name: "a", Type: cty.Number}, {Name: "b", Type: cty.Number}},
 		Type:   function.StaticReturnType(result),
-		Impl:   func(args []cty.Value, _ cty.Type) (cty.Value, error) { return do(args) },
+		Impl:   func(args []cty.Value, _ cty.Type) (cty.Value, error) { return fn(args) },
 	})}
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestUnquotedTextIsKeptOrReported: a date without quotes was subtracted, and reached the task as 2017.
-func TestUnquotedTextIsKeptOrReported(t *testing.T) {
+// TestUnquotedStringIsKeptOrReported: a date without quotes was subtracted, and reached the task as 2017.
+func TestUnquotedStringIsKeptOrReported(t *testing.T) {
 	for _, tt := range []struct {
 		written, want string
 		warns         bool
@@ -15,7 +15,7 @@ func TestUnquotedTextIsKeptOrReported(t *testing.T) {
 		{"2024-03", "2021", true}, {"1-20", "-19", true}, {"04-03-2024", "-2023", true}, {"8/4/2", "1", true}, {"555-1234", "-679", true},
 		{"2024 - 3 - 4", "2017", false}, {"1/2", "0.5", false}, {"2*3", "6", false},
 	} {
-		for place, source := range map[string]struct{ variable, expression, file string }{
+		for origin, source := range map[string]struct{ variable, expression, file string }{
 			"argument": {expression: tt.written},
 			"template": {expression: `"${` + tt.written + `}"`},
 			"function": {expression: `join("", distinct([` + tt.written + `]))`},
@@ -29,9 +29,9 @@ func TestUnquotedTextIsKeptOrReported(t *testing.T) {
 			job, warnings, err := Eval(Source{Name: "j.hcl", Data: []byte(text)},
 				Options{VarFiles: []Source{{Name: "v", Data: []byte(source.file)}}})
 			if err != nil {
-				t.Errorf("%s in %s: got %v, want a job", tt.written, place, err)
+				t.Errorf("%s in %s: got %v, want a job", tt.written, origin, err)
 			} else if got := job.Task.Env["X"]; got != tt.want || len(warnings) > 0 != tt.warns {
-				t.Errorf("%s in %s: got %s and %v, want %s and a warning %t", tt.written, place, got, warnings, tt.want, tt.warns)
+				t.Errorf("%s in %s: got %s and %v, want %s and a warning %t", tt.written, origin, got, warnings, tt.want, tt.warns)
 			}
 		}
 	}

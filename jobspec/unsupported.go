@@ -2,41 +2,27 @@ package jobspec
 
 import "github.com/sheaf-run/agent/sheaf"
 
-// refusal is a feature that this version parses and checks, but cannot run yet.
-type refusal struct {
-	what string // as users write it
-	in   func(j *sheaf.Job) []string
+// unsupportedFeature is a feature that this version parses and checks, but cannot run yet.
+type unsupportedFeature struct {
+	syntax string // as users write it
+	field  string // JSON path below a task
+	hint   string
+	usedBy func(*sheaf.Task) bool
 }
 
-// refusals lists all of them. When a version adds support for a feature, only its row is removed.
-var refusals = []refusal{
-	{`network = "bridge"`, func(j *sheaf.Job) []string {
-		return append(at(j.Task.Network == sheaf.NetworkBridge, "task.network"),
-			at(j.Reduce != nil && j.Reduce.Task.Network == sheaf.NetworkBridge, "reduce.task.network")...)
+// unsupportedFeatures lists all of them. When a version adds support for a feature, only its row is removed.
+var unsupportedFeatures = []unsupportedFeature{
+	{`network = "bridge"`, "network", `write network = "host" or "none"`, func(t *sheaf.Task) bool {
+		return t.Network == sheaf.NetworkBridge
 	}},
 }
 
-// refuse reports the features that need a later version.
-func (c *checker) refuse(j *sheaf.Job) {
-	for _, r := range refusals {
-		for _, path := range r.in(j) {
-			c.found = append(c.found, sheaf.Unsupported.New(r.what+" is not supported in this version").WithField(path).
-				WithHint(unsupportedHint(path)))
+// unsupportedFeatures reports the features of the task at path that need a later version.
+func (c *checker) unsupportedFeatures(path string, t *sheaf.Task) {
+	for _, f := range unsupportedFeatures {
+		if f.usedBy(t) {
+			c.errs = append(c.errs, sheaf.Unsupported.New(f.syntax+" is not supported in this version").WithField(path+"."+f.field).
+				WithHint(f.hint))
 		}
 	}
-}
-
-func unsupportedHint(path string) string {
-	switch withoutIndexes(path) {
-	case "task.network", "reduce.task.network":
-		return `write network = "host" or "none"`
-	}
-	return "leave it out"
-}
-
-func at(there bool, path string) []string {
-	if there {
-		return []string{path}
-	}
-	return nil
 }

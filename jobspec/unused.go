@@ -48,9 +48,9 @@ func (d *decoder) warnUnused(body *hclsyntax.Body, opts Options) {
 func (d *decoder) warnRepeatedKeys(object *hclsyntax.ObjectConsExpr) {
 	seen := map[string]bool{}
 	for _, item := range object.Items {
-		key := strings.Trim(d.textOf(item.KeyExpr.Range()), `"`)
+		key := strings.Trim(d.sourceText(item.KeyExpr.Range()), `"`)
 		if seen[key] && len(d.warnings) < maxDiagnostics {
-			d.warnings = append(d.warnings, d.pointAt(item.KeyExpr.Range(), &sheaf.Error{
+			d.warnings = append(d.warnings, d.diagnosticAt(item.KeyExpr.Range(), &sheaf.Error{
 				Msg: fmt.Sprintf("key %s is set twice, and only its last value counts", quoted(key)), Hint: "keep one of them",
 			}))
 		}

@@ -17,7 +17,7 @@ func asString(v cty.Value) (string, bool) {
 	if err != nil {
 		return "", false
 	}
-	return spelled(s.AsString()), true
+	return decodeNonNFC(s.AsString()), true
 }
 
 // asNumber returns a number, or the number in a string; otherwise nil.
@@ -32,35 +32,26 @@ func asNumber(v cty.Value) *big.Float {
 	return n.AsBigFloat()
 }
 
-func allSet(list cty.Value) bool {
-	for _, v := range list.AsValueSlice() {
-		if v.IsNull() {
-			return false
-		}
-	}
-	return true
-}
-
 // maxPlainDigits is the maximum number of digits of a number that is shown without an exponent.
 const maxPlainDigits = 20
 
-// show formats a value for a message.
-func show(v cty.Value) string {
+// formatValue formats a value for a message.
+func formatValue(v cty.Value) string {
 	switch {
 	case v.IsNull():
 		return "null"
 	case v.Type() == cty.String:
-		return quoted(spelled(v.AsString()))
+		return quoted(decodeNonNFC(v.AsString()))
 	case v.Type() == cty.Number:
-		return showNumber(v.AsBigFloat())
+		return abbreviateNumber(v.AsBigFloat())
 	case v.Type() == cty.Bool:
 		s, _ := asString(v)
 		return s
 	}
-	return kindOf(v)
+	return describeType(v)
 }
 
-func showNumber(f *big.Float) string {
+func abbreviateNumber(f *big.Float) string {
 	if f.MantExp(nil) < 64 {
 		if s := f.Text('f', -1); len(s) <= maxPlainDigits {
 			return s
@@ -69,8 +60,8 @@ func showNumber(f *big.Float) string {
 	return f.Text('g', 6)
 }
 
-// kindOf describes the type of v for a message.
-func kindOf(v cty.Value) string {
+// describeType describes the type of v for a message.
+func describeType(v cty.Value) string {
 	t := v.Type()
 	switch {
 	case v.IsNull():
@@ -80,12 +71,12 @@ func kindOf(v cty.Value) string {
 	case t.IsListType() || t.IsTupleType() || t.IsSetType():
 		return "a list"
 	}
-	return show(v)
+	return formatValue(v)
 }
 
 // literalKey returns the key of an object's item, if it can be evaluated.
 func (d *decoder) literalKey(path string, e hclsyntax.Expression) (string, bool) {
-	v, ok := d.evalText(path, e)
+	v, ok := d.evalString(path, e)
 	if !ok {
 		return "", false
 	}

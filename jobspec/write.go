@@ -25,7 +25,6 @@ func Write(job *sheaf.Job) []byte {
 type writer struct {
 	out     bytes.Buffer
 	pending []string // headers of blocks that are still empty
-	depth   int
 
 	templated bool // the job's texts may refer to values of a start
 }
@@ -49,11 +48,9 @@ func (w *writer) open(kind, label string) {
 	if label != "" {
 		w.flush()
 	}
-	w.depth++
 }
 
 func (w *writer) close() {
-	w.depth--
 	if n := len(w.pending); n > 0 {
 		w.pending = w.pending[:n-1]
 		return
@@ -66,37 +63,37 @@ func (w *writer) arg(name, value string) {
 	fmt.Fprintf(&w.out, "%s = %s\n", name, value)
 }
 
-func (w *writer) text(name, value, def string) {
+func (w *writer) stringArg(name, value, def string) {
 	if value != def {
 		w.arg(name, quote(value))
 	}
 }
 
-func (w *writer) whole(name string, value, def int) {
+func (w *writer) intArg(name string, value, def int) {
 	if value != def {
 		w.arg(name, strconv.Itoa(value))
 	}
 }
 
-func (w *writer) flag(name string, value, def bool) {
+func (w *writer) boolArg(name string, value, def bool) {
 	if value != def {
 		w.arg(name, strconv.FormatBool(value))
 	}
 }
 
-func (w *writer) duration(name string, value, def sheaf.Duration) {
+func (w *writer) durationArg(name string, value, def sheaf.Duration) {
 	if value != def {
 		w.arg(name, quote(value.String()))
 	}
 }
 
-func (w *writer) size(name string, value, def sheaf.Size) {
+func (w *writer) sizeArg(name string, value, def sheaf.Size) {
 	if value != def {
 		w.arg(name, quote(value.String()))
 	}
 }
 
-func (w *writer) threshold(name string, t sheaf.Threshold, always bool) {
+func (w *writer) thresholdArg(name string, t sheaf.Threshold, always bool) {
 	switch {
 	case t.Percent > 0:
 		w.arg(name, quote(t.String()))
@@ -105,7 +102,7 @@ func (w *writer) threshold(name string, t sheaf.Threshold, always bool) {
 	}
 }
 
-func (w *writer) texts(name string, list []string) {
+func (w *writer) stringListArg(name string, list []string) {
 	if list == nil {
 		return
 	}
@@ -116,7 +113,7 @@ func (w *writer) texts(name string, list []string) {
 	w.arg(name, "["+strings.Join(q, ", ")+"]")
 }
 
-func (w *writer) wholes(name string, list []int) {
+func (w *writer) intListArg(name string, list []int) {
 	var q []string
 	for _, n := range list {
 		q = append(q, strconv.Itoa(n))
@@ -124,7 +121,7 @@ func (w *writer) wholes(name string, list []int) {
 	w.arg(name, "["+strings.Join(q, ", ")+"]")
 }
 
-func (w *writer) textMap(name string, m map[string]string, quoteValue func(string) string) {
+func (w *writer) stringMapArg(name string, m map[string]string, quoteValue func(string) string) {
 	if m == nil {
 		return
 	}
@@ -137,26 +134,26 @@ func (w *writer) textMap(name string, m map[string]string, quoteValue func(strin
 	w.arg(name, b.String())
 }
 
-// any returns a config value as HCL.
-func (w *writer) any(v any) string {
+// configValue returns a config value as HCL.
+func (w *writer) configValue(v any) string {
 	switch v := v.(type) {
 	case string:
 		return quoteTemplate(v)
 	case bool:
 		return strconv.FormatBool(v)
 	case float64:
-		return number(v)
+		return formatFloat(v)
 	case []any:
 		var q []string
 		for _, x := range v {
-			q = append(q, w.any(x))
+			q = append(q, w.configValue(x))
 		}
 		return "[" + strings.Join(q, ", ") + "]"
 	case map[string]any:
 		var b strings.Builder
 		b.WriteString("{\n")
 		for _, key := range slices.Sorted(maps.Keys(v)) {
-			fmt.Fprintf(&b, "%s = %s\n", mapKey(key), w.any(v[key]))
+			fmt.Fprintf(&b, "%s = %s\n", mapKey(key), w.configValue(v[key]))
 		}
 		b.WriteString("}")
 		return b.String()
@@ -164,7 +161,7 @@ func (w *writer) any(v any) string {
 	return "null"
 }
 
-func number(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }
+func formatFloat(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }
 
 var plainKey = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
@@ -184,7 +181,7 @@ func quoteTemplate(s string) string {
 		if !found {
 			return `"` + b.String() + escape(literal+rest) + `"`
 		}
-		b.WriteString(escape(literal) + "${" + writtenReference(name) + "}")
+		b.WriteString(escape(literal) + "${" + hclReference(name) + "}")
 		s = rest
 	}
 }

@@ -38,7 +38,7 @@ func TestWriteProperty(t *testing.T) {
 var (
 	drawName = rapid.StringMatching(`[a-zA-Z0-9][a-zA-Z0-9._-]{0,8}`)
 	// Include text that has a special meaning in HCL and templates.
-	drawText = rapid.Map(rapid.SliceOf(rapid.OneOf(
+	drawString = rapid.Map(rapid.SliceOf(rapid.OneOf(
 		rapid.SampledFrom([]string{"$", "%", "{", "}", "${", "%{",
 			"$${", `\`, `"`, "\n", "\t", "é", "e\u0301", "\u0308", "\u212b", "~", "EOT", "\x7f", "\u200b", "𝄞"}),
 		rapid.StringN(0, 3, 12))), func(parts []string) string {
@@ -59,31 +59,31 @@ var (
 // drawTemplate generates text and references in the form of [sheaf.Expand]. HCL cannot express a reference directly
 // after a $, so none is generated.
 func drawTemplate(r *rapid.T, label string) string {
-	s := sheaf.EscapeTemplate(drawText.Draw(r, label))
+	s := sheaf.EscapeTemplate(drawString.Draw(r, label))
 	for range rapid.IntRange(0, 2).Draw(r, label+" references") {
 		s += " ${" + rapid.SampledFrom(append([]string{"node.attr.a.b"}, sheaf.References...)).Draw(r, label) + "}"
-		s += sheaf.EscapeTemplate(drawText.Draw(r, label))
+		s += sheaf.EscapeTemplate(drawString.Draw(r, label))
 	}
 	return s
 }
 
 func drawJob(r *rapid.T) *sheaf.Job {
-	whole := func(label string, min, max int) int { return rapid.IntRange(min, max).Draw(r, label) }
+	allZero := func(label string, min, max int) int { return rapid.IntRange(min, max).Draw(r, label) }
 	duration := func(label string, min, max time.Duration) sheaf.Duration {
 		return sheaf.Duration(rapid.Int64Range(int64(min), int64(max)).Draw(r, label))
 	}
 	flag := func(label string) bool { return rapid.Bool().Draw(r, label) }
 	j := &sheaf.Job{
-		Name: drawName.Draw(r, "name"), Priority: whole("priority", 1, 100),
+		Name: drawName.Draw(r, "name"), Priority: allZero("priority", 1, 100),
 		Task: sheaf.Task{
 			Name: drawName.Draw(r, "task"), Driver: "mock",
 			Config: map[string]any{
 				"run_for": drawTemplate(r, "run_for"), "exit": rapid.Float64Range(-1e300, 1e300).Draw(r, "exit"), "fail": flag("fail"),
-				"labels": map[string]any{drawText.Draw(r, "label"): drawTemplate(r, "label value")},
+				"labels": map[string]any{drawString.Draw(r, "label"): drawTemplate(r, "label value")},
 			},
 			Network: rapid.SampledFrom([]string{"", "none", "host"}).Draw(r, "network"),
-			Resources: sheaf.Resources{CPU: whole("cpu", 0, 1000), Memory: sheaf.Size(rapid.Int64Range(4<<20, 1<<40).Draw(r, "memory")),
-				Pids: whole("pids", 0, 9)},
+			Resources: sheaf.Resources{CPU: allZero("cpu", 0, 1000), Memory: sheaf.Size(rapid.Int64Range(4<<20, 1<<40).Draw(r, "memory")),
+				Pids: allZero("pids", 0, 9)},
 		},
 	}
 	j.Task.Files = drawFiles(r)
@@ -91,7 +91,7 @@ func drawJob(r *rapid.T) *sheaf.Job {
 		j.Task.Env = map[string]string{rapid.StringMatching(`[A-Z_.-]{1,5}`).Draw(r, "env key"): drawTemplate(r, "env")}
 	}
 	if flag("meta") {
-		j.Meta = map[string]string{"k" + drawText.Draw(r, "meta key"): drawText.Draw(r, "meta")}
+		j.Meta = map[string]string{"k" + drawString.Draw(r, "meta key"): drawString.Draw(r, "meta")}
 	}
 	if flag("timeouts") {
 		j.Timeout, j.Task.Timeout = duration("timeout", time.Millisecond, MaxTimeout),
@@ -101,37 +101,37 @@ func drawJob(r *rapid.T) *sheaf.Job {
 	if flag("split") {
 		j.Inputs = []sheaf.Input{{Name: "in", Source: sheaf.FileURL("/" + drawName.Draw(r, "source")), Mount: "/in"}}
 		j.Split = &sheaf.Split{Glob: "/**/*.jpg", AllowEmpty: flag("empty")}
-		switch whole("kind", 0, 6) {
+		switch allZero("kind", 0, 6) {
 		case 0:
-			j.Split.BatchSize = whole("batch", 0, 100)
+			j.Split.BatchSize = allZero("batch", 0, 100)
 		case 1:
 			j.Split.MaxBytes = sheaf.Size(rapid.Int64Range(1, 1<<50).Draw(r, "bytes"))
 		case 2:
-			j.Split.Partitions = whole("partitions", 1, sheaf.MaxPartitions)
+			j.Split.Partitions = allZero("partitions", 1, sheaf.MaxPartitions)
 		case 3:
 			j.Split.GroupBy, j.Split.GroupRest = `^/(\d+)\\`, rapid.SampledFrom([]string{"", "error", "keep", "drop"}).Draw(r, "rest")
 		case 4:
 			j.Split.Each = true
 			j.Task.Config["run_for"] = "${item.path} ${item.key}"
 		case 6:
-			table := &sheaf.Rows{Columns: []string{"a", "b" + drawText.Draw(r, "column")}, Values: [][]string{}}
-			for range whole("rows", 1, 3) {
-				table.Values = append(table.Values, []string{drawText.Draw(r, "value"), drawText.Draw(r, "value")})
+			table := &sheaf.Rows{Columns: []string{"a", "b" + drawString.Draw(r, "column")}, Values: [][]string{}}
+			for range allZero("rows", 1, 3) {
+				table.Values = append(table.Values, []string{drawString.Draw(r, "value"), drawString.Draw(r, "value")})
 			}
 			j.Split = &sheaf.Split{Rows: table}
 		case 5:
 			j.Split = &sheaf.Split{}
-			for i := range whole("parameters", 1, 3) {
-				p := sheaf.Parameter{Name: string(rune('a'+i)) + drawText.Draw(r, "parameter"),
-					Values: []string{"1..3", drawText.Draw(r, "value")}}
+			for i := range allZero("parameters", 1, 3) {
+				p := sheaf.Parameter{Name: string(rune('a'+i)) + drawString.Draw(r, "parameter"),
+					Values: []string{"1..3", drawString.Draw(r, "value")}}
 				j.Split.Sweep = append(j.Split.Sweep, p)
 				j.Task.Config["run_for"] = "x ${" + sheaf.RowReference(p.Name) + "}"
 			}
 		}
 	} else {
-		j.Count = whole("count", 0, sheaf.MaxPartitions)
+		j.Count = allZero("count", 0, sheaf.MaxPartitions)
 	}
-	for i := range whole("outputs", 0, 2) {
+	for i := range allZero("outputs", 0, 2) {
 		out := sheaf.Output{Name: "o" + string(rune('a'+i)), Path: "/out/" + string(rune('a'+i)),
 			Merge: rapid.SampledFrom([]string{"", "union", "concat", "none"}).Draw(r, "merge")}
 		if out.Merge == "union" {
@@ -141,7 +141,7 @@ func drawJob(r *rapid.T) *sheaf.Job {
 	}
 	if flag("retry") {
 		delay := duration("delay", 0, MaxDelay/2)
-		j.Retry = sheaf.Retry{Attempts: whole("attempts", 1, 100), Delay: delay, MaxDelay: delay + duration("more", 0, MaxDelay/2),
+		j.Retry = sheaf.Retry{Attempts: allZero("attempts", 1, 100), Delay: delay, MaxDelay: delay + duration("more", 0, MaxDelay/2),
 			OtherNode: flag("other")}
 	}
 	if flag("parameters") {
@@ -153,7 +153,7 @@ func drawJob(r *rapid.T) *sheaf.Job {
 		j.Failure.StopAfter = &stop
 	}
 	if flag("exit") {
-		j.Failure.OnExit = []sheaf.ExitPolicy{{Codes: []int{whole("code", 0, 255)}, Action: "fail_job"}}
+		j.Failure.OnExit = []sheaf.ExitPolicy{{Codes: []int{allZero("code", 0, 255)}, Action: "fail_job"}}
 	}
 	return j
 }
@@ -161,11 +161,12 @@ func drawJob(r *rapid.T) *sheaf.Job {
 // drawStart adds references to values of a start.
 func drawStart(r *rapid.T, j *sheaf.Job) {
 	text := func(label string) string {
-		return sheaf.EscapeStart(drawText.Draw(r, label)+"${param.x}") + " ${param.a} ${schedule.date}" +
-			sheaf.EscapeStart(drawText.Draw(r, label))
+		return sheaf.EscapeStart(drawString.Draw(r, label)+"${param.x}") + " ${param.a} ${schedule.date}" +
+			sheaf.EscapeStart(drawString.Draw(r, label))
 	}
-	fallback := sheaf.EscapeStart(drawText.Draw(r, "default")) + " ${schedule.time}"
-	j.Parameters = []sheaf.JobParameter{{Name: "a", Default: &fallback, Description: "d" + drawText.Draw(r, "description")}, {Name: "b-c"}}
+	fallback := sheaf.EscapeStart(drawString.Draw(r, "default")) + " ${schedule.time}"
+	j.Parameters = []sheaf.JobParameter{{Name: "a", Default: &fallback, Description: "d" + drawString.Draw(r, "description")},
+		{Name: "b-c"}}
 	j.Templated = true
 	for key, s := range j.Meta {
 		j.Meta[key] = sheaf.EscapeStart(s)

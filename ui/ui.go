@@ -18,12 +18,12 @@ var files embed.FS
 // Root is the path below which the page is served.
 const Root = "/ui/"
 
-// policy lets the page load only its own files and talk only to its own agent. Pictures of results are blobs, or data
+// contentSecurityPolicy lets the page load only its own files and talk only to its own agent. Pictures of results are blobs, or data
 // URLs for SVG.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' blob: data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' blob: data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// kinds are the media types of the page's files, whatever types the machine has registered.
-var kinds = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8",
+// contentTypes are the media types of the page's files, whatever types the machine has registered.
+var contentTypes = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8",
 	".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
 // Handler serves the page's files below [Root]. Any other path there gets the page, which shows the view that the
@@ -42,8 +42,8 @@ func Handler() http.Handler {
 		}
 		sum := sha256.Sum256(data)
 		h := w.Header()
-		h.Set("Content-Type", kinds[path.Ext(name)])
-		h.Set("Content-Security-Policy", policy)
+		h.Set("Content-Type", contentTypes[path.Ext(name)])
+		h.Set("Content-Security-Policy", contentSecurityPolicy)
 		h.Set("Cache-Control", "no-cache") // ask each time, so that an upgraded agent has its own page
 		h.Set("ETag", `"`+hex.EncodeToString(sum[:8])+`"`)
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(data))
@@ -52,5 +52,5 @@ func Handler() http.Handler {
 
 // isFile reports whether a name has the extension of a file, or leaves the page's directory.
 func isFile(name string) bool {
-	return kinds[path.Ext(name)] != "" || !strings.HasPrefix(name+"/", "page/")
+	return contentTypes[path.Ext(name)] != "" || !strings.HasPrefix(name+"/", "page/")
 }

@@ -22,17 +22,17 @@ import (
 )
 
 const (
-	// files is how many files share the limit: a rotation drops at most a quarter of the records.
-	files = 4
-	// LeastSize is the lowest limit: some thousand records.
-	LeastSize = 1 << 20
+	// numFiles is how many files share the limit: a rotation drops at most a quarter of the records.
+	numFiles = 4
+	// MinSize is the lowest limit: some thousand records.
+	MinSize = 1 << 20
 	// DefaultSize is the default limit: some 200,000 records, more than a year of a small team.
 	DefaultSize = 64 << 20
 
-	// refusedBurst is how many requests of callers without rights are recorded at once, and refusedPause the time in
+	// rejectedBurst is how many requests of callers without rights are recorded at once, and rejectedInterval the time in
 	// which one more may be.
-	refusedBurst = 100
-	refusedPause = time.Second
+	rejectedBurst    = 100
+	rejectedInterval = time.Second
 )
 
 // Config configures a log.
@@ -54,16 +54,16 @@ type Log struct {
 	size    int64
 	failing bool
 
-	allowed float64 // how many requests of callers without rights may be recorded now
-	since   time.Time
-	omitted int
+	tokens     float64 // how many requests of callers without rights may be recorded now
+	lastRefill time.Time
+	omitted    int
 
 	written, lost uint64
 }
 
 // Open opens the log, whose directory is created if needed.
 func Open(conf Config) (*Log, error) {
-	l := &Log{conf: conf, now: time.Now, allowed: refusedBurst}
+	l := &Log{conf: conf, now: time.Now, tokens: rejectedBurst}
 	err := os.MkdirAll(filepath.Dir(conf.File), 0o700)
 	if err == nil {
 		err = l.open()
@@ -108,7 +108,7 @@ func (l *Log) Write(r Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.Time = l.now().UTC()
-	if (r.Result == Refused || r.Result == Failed && r.Token == "") && !l.allow(r.Time) {
+	if (r.Result == Rejected || r.Result == Failed && r.Token == "") && !l.allow(r.Time) {
 		l.omitted++
 		return
 	}
@@ -138,12 +138,12 @@ func (l *Log) Write(r Record) {
 
 // allow reports whether a request of a caller without rights may be recorded now.
 func (l *Log) allow(now time.Time) bool {
-	l.allowed = min(l.allowed+float64(now.Sub(l.since))/float64(refusedPause), refusedBurst)
-	l.since = now
-	if l.allowed < 1 {
+	l.tokens = min(l.tokens+float64(now.Sub(l.lastRefill))/float64(rejectedInterval), rejectedBurst)
+	l.lastRefill = now
+	if l.tokens < 1 {
 		return false
 	}
-	l.allowed--
+	l.tokens--
 	return true
 }
 
@@ -151,11 +151,11 @@ func (l *Log) allow(now time.Time) bool {
 func (l *Log) append(line []byte) error {
 	if l.file != nil {
 		// Somebody may have moved the file away or deleted it.
-		if at, err := os.Stat(l.conf.File); err != nil || !os.SameFile(at, l.info) {
+		if info, err := os.Stat(l.conf.File); err != nil || !os.SameFile(info, l.info) {
 			l.close()
 		}
 	}
-	if l.file != nil && l.size > 0 && l.size+int64(len(line)) > l.conf.MaxSize/files {
+	if l.file != nil && l.size > 0 && l.size+int64(len(line)) > l.conf.MaxSize/numFiles {
 		if err := l.rotate(); err != nil {
 			return err
 		}
@@ -185,7 +185,7 @@ func (l *Log) rotate() error {
 		}
 		return l.conf.File + "." + strconv.Itoa(i)
 	}
-	for i := files - 2; i >= 0; i-- {
+	for i := numFiles - 2; i >= 0; i-- {
 		if err := os.Rename(name(i), name(i+1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("rotate the audit log: %w", err)
 		}

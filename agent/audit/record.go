@@ -15,9 +15,9 @@ type Result string
 
 // The results.
 const (
-	Done    Result = "done"
-	Refused Result = "refused" // the caller lacks a right, or is unknown
-	Failed  Result = "failed"  // anything else prevented it: Status and Code say what
+	Done     Result = "done"
+	Rejected Result = "refused" // the caller lacks a right, or is unknown
+	Failed   Result = "failed"  // anything else prevented it: Status and Code say what
 )
 
 // Record describes a request. Its text may come from the caller.
@@ -49,19 +49,19 @@ type Record struct {
 	Omitted int `json:"omitted,omitempty"`
 }
 
-// maxText bounds each text in a record, in bytes. Names are shorter.
-const maxText = 512
+// maxStringLen bounds each text in a record, in bytes. Names are shorter.
+const maxStringLen = 512
 
 // line returns the record as a line of JSON that consists of printable characters alone.
 func (r Record) line() ([]byte, error) {
 	for _, s := range []*string{&r.Request, &r.Code, &r.Token, &r.TokenName, &r.Certificate, &r.Address, &r.From, &r.Method, &r.Endpoint,
 		&r.Kind, &r.Object, &r.Namespace} {
-		*s = cut(*s)
+		*s = truncate(*s)
 	}
 	for i := range r.Via {
-		r.Via[i] = cut(r.Via[i])
+		r.Via[i] = truncate(r.Via[i])
 	}
-	if len(r.Change) > maxText {
+	if len(r.Change) > maxStringLen {
 		r.Change = json.RawMessage(`"too long"`)
 	}
 	b, err := json.Marshal(r)
@@ -71,11 +71,11 @@ func (r Record) line() ([]byte, error) {
 	return append(escape(b), '\n'), nil
 }
 
-func cut(s string) string {
-	if len(s) <= maxText {
+func truncate(s string) string {
+	if len(s) <= maxStringLen {
 		return s
 	}
-	end := maxText
+	end := maxStringLen
 	for end > 0 && !utf8.RuneStart(s[end]) {
 		end--
 	}

@@ -85,7 +85,7 @@ func (a *API) audited(next http.Handler) http.Handler {
 		}
 		j.Status, j.Result, j.Code = out.status, audit.Done, out.code()
 		if refused {
-			j.Result = audit.Refused
+			j.Result = audit.Rejected
 		} else if out.status >= http.StatusBadRequest {
 			j.Result = audit.Failed
 		}

@@ -101,7 +101,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		what, path := e.Method+" "+e.Path, paths.Replace(e.Path)
 		if e.Needs != acl.Anyone {
 			status, header, _ := s.try(e.Method, path, "", "")
-			if got := log.next(); len(got) != 1 || got[0].Result != audit.Refused || got[0].Endpoint != e.Path || got[0].Object == "" ||
+			if got := log.next(); len(got) != 1 || got[0].Result != audit.Rejected || got[0].Endpoint != e.Path || got[0].Object == "" ||
 				got[0].Status != status || got[0].Code != "no_identity" || got[0].Request != header.Get("X-Request-Id") {
 				t.Errorf("%s without a token: %+v", what, got)
 			}
@@ -112,7 +112,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		changing++
 		status, _, body := s.try(e.Method, path, "{}", firstSecret)
 		got := log.next()
-		if len(got) != 1 || got[0].Result == audit.Refused || (got[0].Result == audit.Done) != (status < 400) ||
+		if len(got) != 1 || got[0].Result == audit.Rejected || (got[0].Result == audit.Done) != (status < 400) ||
 			got[0].Endpoint != e.Path || got[0].Object == "" || e.Needs != acl.Anyone && got[0].Token != made.Accessor {
 			t.Errorf("%s: %d %s\n%+v", what, status, body, got)
 		}

@@ -52,7 +52,7 @@ func types(events []sheaf.Event) string {
 }
 
 func TestEvents(t *testing.T) {
-	s := serve(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{Beat: "20ms"} })
+	s := serve(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{Heartbeat: "20ms"} })
 	c := s.client()
 	s.done("first", 3)
 	status, _, body := s.call("DELETE", "/v1/job/first", "")
@@ -149,7 +149,7 @@ func TestServerSentEvents(t *testing.T) {
 }
 
 func TestMonitor(t *testing.T) {
-	s := serve(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{Beat: "20ms"} })
+	s := serve(t, func(c *agent.Config) { c.HTTP = &agent.HTTPConfig{Heartbeat: "20ms"} })
 	ran := false
 	for line, err := range s.client().Monitor(t.Context(), api.MonitorOptions{Level: "debug"}) {
 		if err != nil {

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// kept is how many past records a new follower gets: the cause of a mistake is usually among them.
-	kept = 256
-	// queued is how many records may wait for one follower.
-	queued = 1024
-	// maxText bounds the length of a message and of an attribute, in bytes.
-	maxText = 4 << 10
+	// ringSize is how many past records a new follower gets: the cause of a mistake is usually among them.
+	ringSize = 256
+	// queueSize is how many records may wait for one follower.
+	queueSize = 1024
+	// maxStringLen bounds the length of a message and of an attribute, in bytes.
+	maxStringLen = 4 << 10
 )
 
 // timeFormat is RFC 3339 with milliseconds.
@@ -39,23 +39,23 @@ type hub struct {
 	level atomic.Int64 // the lowest level that anyone follows
 
 	mu        sync.Mutex
-	ring      []line
-	at        int // index of the ring's oldest record, once it is full
+	ring      []record
+	oldest    int // index of the ring's oldest record, once it is full
 	followers map[*Follower]struct{}
 }
 
-type line struct {
+type record struct {
 	level slog.Level
 	api.LogLine
 }
 
-// nobody is above the level of every record.
-const nobody = slog.Level(1 << 20)
+// levelOff is above the level of every record.
+const levelOff = slog.Level(1 << 20)
 
 // New puts a Log in front of a handler.
 func New(next slog.Handler) *Log {
 	l := &Log{next: next, hub: &hub{followers: map[*Follower]struct{}{}}}
-	l.hub.level.Store(int64(nobody))
+	l.hub.level.Store(int64(levelOff))
 	return l
 }
 
@@ -66,7 +66,7 @@ func (l *Log) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (l *Log) Handle(ctx context.Context, r slog.Record) error {
-	x := line{r.Level, api.LogLine{Time: r.Time.Format(timeFormat), Level: r.Level.String(), Message: cut(r.Message)}}
+	x := record{r.Level, api.LogLine{Time: r.Time.Format(timeFormat), Level: r.Level.String(), Message: truncate(r.Message)}}
 	add := func(prefix string, a slog.Attr) {
 		if x.Attrs == nil {
 			x.Attrs = map[string]string{}
@@ -87,23 +87,23 @@ func (l *Log) Handle(ctx context.Context, r slog.Record) error {
 	return l.next.Handle(ctx, r)
 }
 
-func flatten(into map[string]string, prefix string, a slog.Attr) {
+func flatten(dst map[string]string, prefix string, a slog.Attr) {
 	v := a.Value.Resolve()
 	if v.Kind() != slog.KindGroup {
-		into[prefix+a.Key] = cut(v.String())
+		dst[prefix+a.Key] = truncate(v.String())
 		return
 	}
 	if a.Key != "" {
 		prefix += a.Key + "."
 	}
 	for _, x := range v.Group() {
-		flatten(into, prefix, x)
+		flatten(dst, prefix, x)
 	}
 }
 
-func cut(s string) string {
-	if len(s) > maxText {
-		return s[:maxText] + "…"
+func truncate(s string) string {
+	if len(s) > maxStringLen {
+		return s[:maxStringLen] + "…"
 	}
 	return s
 }
@@ -130,14 +130,14 @@ func (l *Log) WithGroup(name string) slog.Handler {
 	return &c
 }
 
-func (h *hub) publish(x line) {
+func (h *hub) publish(x record) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.ring) < kept {
+	if len(h.ring) < ringSize {
 		h.ring = append(h.ring, x)
 	} else {
-		h.ring[h.at] = x
-		h.at = (h.at + 1) % kept
+		h.ring[h.oldest] = x
+		h.oldest = (h.oldest + 1) % ringSize
 	}
 	for f := range h.followers {
 		f.offer(x)
@@ -146,23 +146,23 @@ func (h *hub) publish(x line) {
 
 // Follower receives records from C until it is closed.
 type Follower struct {
-	C     chan api.LogLine
-	hub   *hub
-	level slog.Level
-	lost  uint64
+	C       chan api.LogLine
+	hub     *hub
+	level   slog.Level
+	dropped uint64
 }
 
 // Follow returns a follower of records at a level or above, starting with the ones kept. The caller must close it.
 func (l *Log) Follow(level slog.Level) *Follower {
-	f := &Follower{C: make(chan api.LogLine, queued), hub: l.hub, level: level}
+	f := &Follower{C: make(chan api.LogLine, queueSize), hub: l.hub, level: level}
 	h := l.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := range h.ring {
-		f.offer(h.ring[(h.at+i)%len(h.ring)])
+		f.offer(h.ring[(h.oldest+i)%len(h.ring)])
 	}
 	h.followers[f] = struct{}{}
-	h.relevel()
+	h.updateLevel()
 	return f
 }
 
@@ -171,11 +171,11 @@ func (f *Follower) Close() {
 	f.hub.mu.Lock()
 	defer f.hub.mu.Unlock()
 	delete(f.hub.followers, f)
-	f.hub.relevel()
+	f.hub.updateLevel()
 }
 
-func (h *hub) relevel() {
-	lowest := nobody
+func (h *hub) updateLevel() {
+	lowest := levelOff
 	for f := range h.followers {
 		lowest = min(lowest, f.level)
 	}
@@ -183,15 +183,15 @@ func (h *hub) relevel() {
 }
 
 // offer passes a record to a follower, unless its queue is full.
-func (f *Follower) offer(x line) {
+func (f *Follower) offer(x record) {
 	if x.level < f.level {
 		return
 	}
-	x.Dropped = f.lost
+	x.Dropped = f.dropped
 	select {
 	case f.C <- x.LogLine:
-		f.lost = 0
+		f.dropped = 0
 	default:
-		f.lost++
+		f.dropped++
 	}
 }

@@ -56,10 +56,10 @@ func TestSlowFollower(t *testing.T) {
 	f := l.Follow(slog.LevelInfo)
 	defer f.Close()
 	log := slog.New(l)
-	for i := range queued + 5 {
+	for i := range queueSize + 5 {
 		log.Info("x", "i", i)
 	}
-	if n := len(drain(f)); n != queued {
+	if n := len(drain(f)); n != queueSize {
 		t.Fatalf("%d records are queued", n)
 	}
 	log.Info("next")
@@ -73,13 +73,13 @@ func TestRing(t *testing.T) {
 	l := New(slog.DiscardHandler)
 	watch := l.Follow(slog.LevelInfo) // so that records are created at all
 	defer watch.Close()
-	for i := range kept + 10 {
+	for i := range ringSize + 10 {
 		slog.New(l).Info(fmt.Sprint(i))
 	}
 	f := l.Follow(slog.LevelInfo)
 	defer f.Close()
 	got := drain(f)
-	if len(got) != kept || got[0].Message != "10" || got[kept-1].Message != fmt.Sprint(kept+9) {
+	if len(got) != ringSize || got[0].Message != "10" || got[ringSize-1].Message != fmt.Sprint(ringSize+9) {
 		t.Errorf("%d records from %s to %s", len(got), got[0].Message, got[len(got)-1].Message)
 	}
 }

@@ -14,11 +14,11 @@ import (
 type Schedule struct {
 	minutes, hours, days, months, weekdays uint64 // a bit for each value
 
-	elapsed  bool // the hour has a * or steps: the schedule follows the time that passes
-	either   bool // days and weekdays are both restricted: a date needs only one of them
-	lastDay  bool // the day has L: the last day of each month
-	extended bool // see [Extended]
-	zone     *time.Location
+	followsElapsedTime bool // the hour has a * or steps: the schedule follows the time that passes
+	dayOrWeekday       bool // days and weekdays are both restricted: a date needs only one of them
+	lastDay            bool // the day has L: the last day of each month
+	extended           bool // see [Extended]
+	zone               *time.Location
 }
 
 // field is one of the five fields of an expression.
@@ -52,45 +52,46 @@ const maxExpression = 1024
 func Parse(cron, zone string) (*Schedule, error) {
 	s := &Schedule{}
 	if len(cron) > maxExpression {
-		return nil, wrong("cron", fmt.Sprintf("cron is %d bytes long", len(cron)), fmt.Sprintf("write at most %d bytes", maxExpression))
+		return nil, argumentError("cron", fmt.Sprintf("cron is %d bytes long", len(cron)),
+			fmt.Sprintf("write at most %d bytes", maxExpression))
 	}
 	text := strings.ToLower(strings.TrimSpace(cron))
 	if strings.HasPrefix(text, "@") {
 		full, ok := macros[text]
 		if !ok {
-			return nil, wrong("cron", fmt.Sprintf("there is no schedule %q", cron),
+			return nil, argumentError("cron", fmt.Sprintf("there is no schedule %q", cron),
 				`write @hourly, @daily, @weekly, @monthly or @yearly, or five fields as in "*/10 * * * *"`)
 		}
 		text = full
 	}
 	parts := strings.Fields(text)
 	if len(parts) != len(fields) {
-		return nil, wrong("cron", fmt.Sprintf("cron %q has %d fields instead of 5", cron, len(parts)),
+		return nil, argumentError("cron", fmt.Sprintf("cron %q has %d fields instead of 5", cron, len(parts)),
 			`write minute, hour, day, month and weekday, as in "0 4 * * *", or "@daily"`)
 	}
 	for i, to := range []*uint64{&s.minutes, &s.hours, &s.days, &s.months, &s.weekdays} {
 		set, err := fields[i].parse(parts[i], s)
 		if err != nil {
-			return nil, wrong("cron", fmt.Sprintf("%s of cron %q: %v", fields[i].name, cron, err),
+			return nil, argumentError("cron", fmt.Sprintf("%s of cron %q: %v", fields[i].name, cron, err),
 				fmt.Sprintf("write numbers from %d to %d, lists 1,2, ranges 1-5, steps */2, or *", fields[i].min, fields[i].max))
 		}
 		*to = set
 	}
 	s.weekdays |= s.weekdays >> 7 & 1
-	s.elapsed = strings.ContainsAny(parts[1], "*?/")
-	s.either = !free(parts[2]) && !free(parts[4])
+	s.followsElapsedTime = strings.ContainsAny(parts[1], "*?/")
+	s.dayOrWeekday = !isWildcard(parts[2]) && !isWildcard(parts[4])
 	var err error
 	if s.zone, err = timeZones().load(zone); err != nil {
-		return nil, wrong("time_zone", fmt.Sprintf("there is no time zone %q", zone),
+		return nil, argumentError("time_zone", fmt.Sprintf("there is no time zone %q", zone),
 			`write a name of the IANA database, as in "Europe/Berlin" or "UTC"`)
 	}
-	if s.never() {
-		return nil, wrong("cron", fmt.Sprintf("cron %q names a date that does not exist", cron), "correct the day or the month")
+	if s.isImpossible() {
+		return nil, argumentError("cron", fmt.Sprintf("cron %q names a date that does not exist", cron), "correct the day or the month")
 	}
 	return s, nil
 }
 
-func wrong(argument, msg, hint string) error {
+func argumentError(argument, msg, hint string) error {
 	return sheaf.Invalid.New(msg).WithField("periodic." + argument).WithHint(hint)
 }
 
@@ -104,7 +105,7 @@ func Extended(cron string) bool {
 // with a step, as in */2, cronie requires both fields to match. Kubernetes and Nomad require only one.
 func Ambiguity(cron string) *sheaf.Error {
 	s, err := Parse(cron, "")
-	if err != nil || s.either {
+	if err != nil || s.dayOrWeekday {
 		return nil
 	}
 	parts := strings.Fields(cron)
@@ -113,10 +114,10 @@ func Ambiguity(cron string) *sheaf.Error {
 		return nil
 	}
 	day, weekday := parts[2], parts[4]
-	if free(day) {
+	if isWildcard(day) {
 		parts[2] = "1-31" + day[1:]
 	}
-	if free(weekday) {
+	if isWildcard(weekday) {
 		parts[4] = "0-6" + weekday[1:]
 	}
 	return &sheaf.Error{
@@ -127,9 +128,9 @@ func Ambiguity(cron string) *sheaf.Error {
 	}
 }
 
-// free reports whether a field of days does not restrict them. As in cronie, */2 does not make the other field an
+// isWildcard reports whether a field of days does not restrict them. As in cronie, */2 does not make the other field an
 // alternative.
-func free(text string) bool { return text[0] == '*' || text[0] == '?' }
+func isWildcard(text string) bool { return text[0] == '*' || text[0] == '?' }
 
 // parse returns a bit for each value that the text of a field selects. It notes in s what bits cannot express.
 func (f field) parse(text string, s *Schedule) (set uint64, err error) {
@@ -139,12 +140,12 @@ func (f field) parse(text string, s *Schedule) (set uint64, err error) {
 			continue
 		}
 		span, step, stepped := strings.Cut(item, "/")
-		every := 1
+		stride := 1
 		if stepped {
-			if every, err = strconv.Atoi(step); err != nil || every < 1 || every > f.maxStep {
+			if stride, err = strconv.Atoi(step); err != nil || stride < 1 || stride > f.maxStep {
 				return 0, fmt.Errorf("step %q is not a number from 1 to %d", step, f.maxStep)
 			}
-			s.extended = s.extended || every > f.max
+			s.extended = s.extended || stride > f.max
 		}
 		first, last := f.min, f.max
 		if f.max == 7 {
@@ -170,7 +171,7 @@ func (f field) parse(text string, s *Schedule) (set uint64, err error) {
 				return 0, fmt.Errorf("range %q ends before it begins", span)
 			}
 		}
-		for v := first; v <= last; v += every {
+		for v := first; v <= last; v += stride {
 			set |= 1 << v
 		}
 	}
@@ -191,23 +192,23 @@ func (f field) value(text string) (int, error) {
 	return n, nil
 }
 
-// never reports whether no date has a selected day and month, as in "0 0 30 2 *".
-func (s *Schedule) never() bool {
-	if s.either || s.lastDay {
+// isImpossible reports whether no date has a selected day and month, as in "0 0 30 2 *".
+func (s *Schedule) isImpossible() bool {
+	if s.dayOrWeekday || s.lastDay {
 		return false // every week has the weekday, and every month a last day
 	}
 	first := bits.TrailingZeros64(s.days)
 	for m := 1; m <= 12; m++ {
-		if has(s.months, m) && first <= longest(m) {
+		if hasBit(s.months, m) && first <= maxDaysInMonth(m) {
 			return false
 		}
 	}
 	return true
 }
 
-// longest returns the number of days that a month has at most.
-func longest(month int) int {
+// maxDaysInMonth returns the number of days that a month has at most.
+func maxDaysInMonth(month int) int {
 	return time.Date(2000, time.Month(month)+1, 0, 0, 0, 0, 0, time.UTC).Day()
 }
 
-func has(set uint64, v int) bool { return set>>v&1 == 1 }
+func hasBit(set uint64, v int) bool { return set>>v&1 == 1 }

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func at(t *testing.T, zone, text string) time.Time {
+func parseTime(t *testing.T, zone, text string) time.Time {
 	t.Helper()
 	loc, err := time.LoadLocation(zone)
 	if err != nil {
@@ -51,18 +51,18 @@ func TestNext(t *testing.T) {
 			continue
 		}
 		var got []string
-		x := at(t, tt.zone, tt.after)
+		x := parseTime(t, tt.zone, tt.after)
 		for range strings.Count(tt.want, ",") + 1 {
 			x = s.Next(x)
 			got = append(got, x.Format("02 15:04 -07"))
 		}
-		if is := strings.Join(got, ", "); is != tt.want {
-			t.Errorf("%s in %s after %s: %s, want %s", tt.cron, tt.zone, tt.after, is, tt.want)
+		if joined := strings.Join(got, ", "); joined != tt.want {
+			t.Errorf("%s in %s after %s: %s, want %s", tt.cron, tt.zone, tt.after, joined, tt.want)
 		}
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for _, tt := range []struct{ cron, zone, want string }{
 		{"0 4 * *", "", "has 4 fields"},
 		{"0 0 4 * * *", "", "has 6 fields"},
@@ -95,7 +95,7 @@ var zones = []string{
 // TestClockChanges compares the starts around each change of the clocks in a year with the clock of every minute.
 func TestClockChanges(t *testing.T) {
 	for _, zone := range zones {
-		for change := at(t, zone, "2026-01-01 00:00"); change.Year() < 2027; {
+		for change := parseTime(t, zone, "2026-01-01 00:00"); change.Year() < 2027; {
 			from, to := change.AddDate(0, 0, -2), change.AddDate(0, 0, 2)
 			for _, cron := range []string{"7 * * * *", "*/30 */3 * * *", "45 1,2 * * *", "0 0 * * *", "30 2 * * 0"} {
 				s, err := Parse(cron, zone)
@@ -119,18 +119,18 @@ func TestClockChanges(t *testing.T) {
 
 // minuteByMinute returns the starts in (from, to) by looking at the clock every minute.
 func minuteByMinute(s *Schedule, from, to time.Time) (starts []time.Time) {
-	shown := func(t time.Time) time.Time { return t.Add(s.offset(t)).UTC() }
+	wallClock := func(t time.Time) time.Time { return t.Add(s.offset(t)).UTC() }
 	matches := func(clock time.Time) bool {
-		return s.selects(clock) && has(s.hours, clock.Hour()) && has(s.minutes, clock.Minute())
+		return s.matchesDate(clock) && hasBit(s.hours, clock.Hour()) && hasBit(s.minutes, clock.Minute())
 	}
-	latest := shown(from) // the latest time that the clock has shown
+	latest := wallClock(from) // the latest time that the clock has shown
 	for x := from.Add(time.Minute); x.Before(to); x = x.Add(time.Minute) {
-		clock, due := shown(x), false
-		if s.elapsed {
+		clock, due := wallClock(x), false
+		if s.followsElapsedTime {
 			due = matches(clock)
 		}
 		for ; latest.Before(clock); latest = latest.Add(time.Minute) {
-			due = due || !s.elapsed && matches(latest.Add(time.Minute))
+			due = due || !s.followsElapsedTime && matches(latest.Add(time.Minute))
 		}
 		if due {
 			starts = append(starts, x)

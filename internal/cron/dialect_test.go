@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestOtherCrons: expressions that cronie, Kubernetes or Nomad accept mean the same here.
-func TestOtherCrons(t *testing.T) {
+// TestOtherDialects: expressions that cronie, Kubernetes or Nomad accept mean the same here.
+func TestOtherDialects(t *testing.T) {
 	for cron, want := range map[string]string{
 		"0 */24 * * *": "2028-01-31 00:00, 2028-02-01 00:00, 2028-02-02 00:00",
 		"*/60 * * * *": "2028-01-30 13:00, 2028-01-30 14:00, 2028-01-30 15:00",
@@ -24,9 +24,9 @@ func TestOtherCrons(t *testing.T) {
 			t.Fatal(err)
 		}
 		var starts []string
-		for at := time.Date(2028, 1, 30, 12, 0, 0, 0, time.UTC); len(starts) < 3; {
-			at = s.Next(at)
-			starts = append(starts, at.Format("2006-01-02 15:04"))
+		for candidate := time.Date(2028, 1, 30, 12, 0, 0, 0, time.UTC); len(starts) < 3; {
+			candidate = s.Next(candidate)
+			starts = append(starts, candidate.Format("2006-01-02 15:04"))
 		}
 		if got := strings.Join(starts, ", "); got != want || !Extended(cron) {
 			t.Errorf("%s: got %s, extended %v, want %s, extended", cron, got, Extended(cron), want)
@@ -52,7 +52,7 @@ func TestAmbiguity(t *testing.T) {
 		if (got == nil) != (remedy == "") || got != nil && !strings.Contains(got.Hint, `"`+remedy+`"`) {
 			t.Errorf("%s: got %#v, want the remedy %q", cron, got, remedy)
 		}
-		if s, err := Parse(remedy, ""); remedy != "" && (err != nil || !s.either) {
+		if s, err := Parse(remedy, ""); remedy != "" && (err != nil || !s.dayOrWeekday) {
 			t.Errorf("%s: got %v, want a schedule for which either field is enough", remedy, err)
 		}
 	}

@@ -52,17 +52,17 @@ type converter struct {
 	notes []Note
 	err   error
 
-	spread *value // the partitioning of an input
-	filter string // the glob that replaced a wildcard in an input's key
-	begins string // the beginning of the file names before the wildcard
+	partitioning *yamlValue // the partitioning of an input
+	glob         string     // the glob that replaced a wildcard in an input's key
+	namePrefix   string     // the beginning of the file names before the wildcard
 }
 
-func (c *converter) note(at *value, format string, args ...any) {
-	c.notes = append(c.notes, Note{Line: at.line, Path: line(at.path), Text: line(fmt.Sprintf(format, args...))})
+func (c *converter) note(v *yamlValue, format string, args ...any) {
+	c.notes = append(c.notes, Note{Line: v.line, Path: oneLine(v.path), Text: oneLine(fmt.Sprintf(format, args...))})
 }
 
-// line returns s on a single line: strings in a file may contain any character.
-func line(s string) string {
+// oneLine returns s on a single line: strings in a file may contain any character.
+func oneLine(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
@@ -71,58 +71,58 @@ func line(s string) string {
 	}, s)
 }
 
-func (c *converter) fail(at *value, class sheaf.Class, hint, format string, args ...any) {
+func (c *converter) fail(v *yamlValue, class sheaf.Class, hint, format string, args ...any) {
 	if c.err == nil {
-		c.err = class.New(fmt.Sprintf("line %d: ", at.line) + fmt.Sprintf(format, args...)).WithField(at.path).WithHint(hint)
+		c.err = class.New(fmt.Sprintf("line %d: ", v.line) + fmt.Sprintf(format, args...)).WithField(v.path).WithHint(hint)
 	}
 }
 
-// twinless notes every unused key of a mapping.
-func (c *converter) twinless(v *value) {
+// noteUnused notes every unused key of a mapping.
+func (c *converter) noteUnused(v *yamlValue) {
 	for _, key := range v.unused() {
 		c.note(key, "has no equivalent here and was left out")
 	}
 }
 
-func (c *converter) file(root *value, fallback string) {
-	if wrapped := root.get("Job"); wrapped.there() { // the format of the API
-		c.twinless(root)
+func (c *converter) file(root *yamlValue, fallback string) {
+	if wrapped := root.get("Job"); wrapped.exists() { // the format of the API
+		c.noteUnused(root)
 		root = wrapped
 	}
-	if !root.mapping() {
+	if !root.isMapping() {
 		c.fail(root, sheaf.Invalid, "write Name, Type, Count and Tasks at the top", "a job is a mapping")
 		return
 	}
-	if root.get("APIVersion").there() || root.get("Spec").there() {
+	if root.get("APIVersion").exists() || root.get("Spec").exists() {
 		c.fail(root, sheaf.Unsupported, "convert it with `bacalhau` 1.4 or later",
 			"this is a job file of the old format, with APIVersion and Spec")
 		return
 	}
 	c.name(root.get("Name"), root, fallback)
-	c.kind(root.get("Type"))
-	c.job.Namespace = c.named(root.get("Namespace"))
+	c.jobType(root.get("Type"))
+	c.job.Namespace = c.validName(root.get("Namespace"))
 	c.priority(root.get("Priority"))
 	c.meta(root.get("Meta"))
 	c.meta(root.get("Labels"))
 	c.constraints(root.get("Constraints"))
-	count := c.whole(root.get("Count"), 1)
-	for _, unasked := range []string{"ID", "State", "Version", "Revision", "CreateTime", "ModifyTime"} {
-		root.get(unasked) // written by the orchestrator
+	count := c.integer(root.get("Count"), 1)
+	for _, ignored := range []string{"ID", "State", "Version", "Revision", "CreateTime", "ModifyTime"} {
+		root.get(ignored) // written by the orchestrator
 	}
 	tasks := root.get("Tasks").list()
 	if len(tasks) != 1 {
 		c.fail(root.get("Tasks"), sheaf.Invalid, "write a job for each", "there are %d tasks, and a job has one", len(tasks))
 		return
 	}
-	c.twinless(root)
+	c.noteUnused(root)
 	c.task(tasks[0])
 	c.split(root.get("Count"), count)
 	c.job.Compat = []string{"bacalhau"}
 }
 
 // meta converts a job's labels and metadata.
-func (c *converter) meta(v *value) {
-	for key, s := range c.texts(v) {
+func (c *converter) meta(v *yamlValue) {
+	for key, s := range c.stringMap(v) {
 		if c.job.Meta == nil {
 			c.job.Meta = map[string]string{}
 		}
@@ -130,9 +130,9 @@ func (c *converter) meta(v *value) {
 	}
 }
 
-// kind converts the type of a job.
-func (c *converter) kind(v *value) {
-	switch kind := strings.ToLower(v.text("batch")); kind {
+// jobType converts the type of a job.
+func (c *converter) jobType(v *yamlValue) {
+	switch kind := strings.ToLower(v.scalar("batch")); kind {
 	case sheaf.JobBatch, sheaf.JobOps:
 		c.job.Type = kind
 	default:
@@ -140,18 +140,18 @@ func (c *converter) kind(v *value) {
 	}
 }
 
-var improper = regexp.MustCompile(`[^a-zA-Z0-9._-]+`)
+var invalidNameChars = regexp.MustCompile(`[^a-zA-Z0-9._-]+`)
 
-// proper returns s as a valid name, with as few changes as possible.
-func proper(s string) string {
-	s = strings.TrimLeft(improper.ReplaceAllString(s, "-"), "._-")
+// sanitizeName returns s as a valid name, with as few changes as possible.
+func sanitizeName(s string) string {
+	s = strings.TrimLeft(invalidNameChars.ReplaceAllString(s, "-"), "._-")
 	return s[:min(len(s), 64)]
 }
 
-func (c *converter) name(v, root *value, fallback string) {
-	name := v.text("")
-	if c.job.Name = proper(name); c.job.Name == "" {
-		c.job.Name = proper(fallback)
+func (c *converter) name(v, root *yamlValue, fallback string) {
+	name := v.scalar("")
+	if c.job.Name = sanitizeName(name); c.job.Name == "" {
+		c.job.Name = sanitizeName(fallback)
 	}
 	switch {
 	case name == "":
@@ -161,58 +161,58 @@ func (c *converter) name(v, root *value, fallback string) {
 	}
 }
 
-// named returns the text of v as a valid name.
-func (c *converter) named(v *value) string {
-	name := v.text("")
-	p := proper(name)
+// validName returns the text of v as a valid name.
+func (c *converter) validName(v *yamlValue) string {
+	name := v.scalar("")
+	p := sanitizeName(name)
 	if p != name {
 		c.note(v, "%q is not a valid name here: it became %q", name, p)
 	}
 	return p
 }
 
-func (c *converter) priority(v *value) {
-	if !v.there() {
+func (c *converter) priority(v *yamlValue) {
+	if !v.exists() {
 		return
 	}
-	p := c.whole(v, 0)
+	p := c.integer(v, 0)
 	if c.job.Priority = min(max(p+50, 1), 100); p != 0 {
 		c.note(v, "priorities are 1 to 100 here, 50 the usual one: %d became %d", p, c.job.Priority)
 	}
 }
 
 // split converts the way in which partitions are formed.
-func (c *converter) split(at *value, count int) {
+func (c *converter) split(v *yamlValue, count int) {
 	j := c.job
 	if j.Type == sheaf.JobOps {
 		if count > 1 {
-			c.note(at, "an ops job runs once on every node that matches: left out")
+			c.note(v, "an ops job runs once on every node that matches: left out")
 		}
 		return
 	}
 	for i := range j.Outputs {
-		if count > 1 || c.spread != nil {
+		if count > 1 || c.partitioning != nil {
 			j.Outputs[i].Merge = sheaf.MergeNone // a directory for each partition, as in Bacalhau's results
 		}
 	}
-	if c.spread == nil && c.filter == "" {
+	if c.partitioning == nil && c.glob == "" {
 		j.Count = count
 		return
 	}
 	if len(j.Inputs) > 1 {
-		c.fail(at, sheaf.Unsupported, "remove the Partition or the wildcard, and write the split block yourself afterwards",
+		c.fail(v, sheaf.Unsupported, "remove the Partition or the wildcard, and write the split block yourself afterwards",
 			"several inputs cannot be partitioned automatically")
 		return
 	}
 	j.Split = &sheaf.Split{Glob: "/**", Partitions: count}
-	if c.filter != "" {
-		j.Split.Glob = c.filter
+	if c.glob != "" {
+		j.Split.Glob = c.glob
 	}
-	if c.spread == nil {
+	if c.partitioning == nil {
 		if count > 1 {
-			c.note(at, "every execution got all objects there; here each gets its share of them")
+			c.note(v, "every execution got all objects there; here each gets its share of them")
 		}
 		return
 	}
-	c.group(c.spread)
+	c.group(c.partitioning)
 }

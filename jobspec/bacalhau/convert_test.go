@@ -53,8 +53,8 @@ func TestConvert(t *testing.T) {
 			if !bytes.Equal(got.Bytes(), want) {
 				t.Errorf("got\n%s\nwant\n%s", got.Bytes(), want)
 			}
-			if mistakes := check(text); len(mistakes) > 0 {
-				t.Errorf("what was written is wrong: %v", mistakes)
+			if errs := check(text); len(errs) > 0 {
+				t.Errorf("what was written is wrong: %v", errs)
 			}
 		})
 	}
@@ -74,7 +74,7 @@ func check(text []byte) (list []error) {
 
 const task = "Tasks: [{Name: main, Engine: {Type: docker, Params: {Image: a}}"
 
-func TestRefused(t *testing.T) {
+func TestRejected(t *testing.T) {
 	for name, tt := range map[string]struct{ src, want string }{
 		"empty":               {"", "empty"},
 		"no YAML":             {"Name: [", "did not find"},
@@ -136,9 +136,9 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// TestGroupsBehindAWildcard: partitions depend on the part of a name after the wildcard's prefix, which all names
+// TestGroupsAfterWildcard: partitions depend on the part of a name after the wildcard's prefix, which all names
 // share.
-func TestGroupsBehindAWildcard(t *testing.T) {
+func TestGroupsAfterWildcard(t *testing.T) {
 	const file = `Tasks: [{Name: main, Engine: {Type: docker, Params: {Image: a}}, InputSources: [{Target: /in, Source: {Type: s3, Params: {Bucket: b, Key: "app/log-*", Partition: {%s}}}}]}]`
 	for _, c := range []struct{ partition, path, group string }{
 		{"Type: substring, StartIndex: 0, EndIndex: 2", "/log-de-1.csv", "de"},

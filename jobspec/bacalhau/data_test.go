@@ -6,8 +6,8 @@ import (
 	"github.com/sheaf-run/agent/jobspec/bacalhau"
 )
 
-// TestSourcesKeepTheirNames: a directory or key with %, ? or # in its name must not turn into the URL of another one.
-func TestSourcesKeepTheirNames(t *testing.T) {
+// TestSourcesAreEscaped: a directory or key with %, ? or # in its name must not turn into the URL of another one.
+func TestSourcesAreEscaped(t *testing.T) {
 	for source, want := range map[string]string{
 		"{Type: local, Params: {SourcePath: '/a%20b/c?#1'}}":                     "file:///a%2520b/c%3F%231",
 		"{Type: s3, Params: {Bucket: b, Key: 'a%20b/c?#1/'}}":                    "s3://b/a%2520b/c%3F%231/",

@@ -13,13 +13,13 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// megahertz is the assumed speed of a core, because Bacalhau counts cores.
-const megahertz = 1000
+// mhzPerCore is the assumed speed of a core, because Bacalhau counts cores.
+const mhzPerCore = 1000
 
-func (c *converter) task(v *value) {
+func (c *converter) task(v *yamlValue) {
 	t := &c.job.Task
 	name := v.get("Name")
-	if t.Name = c.named(name); t.Name == "" {
+	if t.Name = c.validName(name); t.Name == "" {
 		t.Name = "main"
 	}
 	c.meta(v.get("Meta"))
@@ -31,27 +31,27 @@ func (c *converter) task(v *value) {
 	c.resources(v.get("Resources"))
 	c.network(v.get("Network"))
 	c.timeouts(v.get("Timeouts"))
-	c.twinless(v)
+	c.noteUnused(v)
 }
 
-func (c *converter) engine(v *value) {
+func (c *converter) engine(v *yamlValue) {
 	t := &c.job.Task
 	p := v.get("Params")
-	switch kind := v.get("Type"); strings.ToLower(kind.text("")) {
+	switch kind := v.get("Type"); strings.ToLower(kind.scalar("")) {
 	case "docker":
 		t.Driver = "containerd"
-		t.Config = map[string]any{"image": sheaf.EscapeTemplate(image(p.get("Image").text("")))}
-		if p.get("Image").text("") == "" {
+		t.Config = map[string]any{"image": sheaf.EscapeTemplate(qualifyImage(p.get("Image").scalar("")))}
+		if p.get("Image").scalar("") == "" {
 			c.fail(p.get("Image"), sheaf.Invalid, "name the image", "the docker engine has no Image")
 		}
 		c.arguments("entrypoint", p.get("Entrypoint"))
 		c.arguments("args", p.get("Parameters"))
-		for _, s := range p.get("EnvironmentVariables").words() {
+		for _, s := range p.get("EnvironmentVariables").stringList() {
 			key, value, _ := strings.Cut(s, "=")
 			c.variable(p.get("EnvironmentVariables"), key, value)
 		}
-		if dir := p.get("WorkingDirectory"); dir.text("") != "" {
-			c.note(dir, "a task begins in the image's own working directory; begin its command with `cd %s`", dir.text(""))
+		if dir := p.get("WorkingDirectory"); dir.scalar("") != "" {
+			c.note(dir, "a task begins in the image's own working directory; begin its command with `cd %s`", dir.scalar(""))
 		}
 	case "wasm":
 		t.Driver = "wasm"
@@ -60,21 +60,21 @@ func (c *converter) engine(v *value) {
 		c.arguments("args", p.get("Parameters"))
 		variables := p.get("EnvironmentVariables")
 		c.env(variables)
-		if f := p.get("EntryPoint"); !oneOf(f.text("_start"), "_start", "") {
+		if f := p.get("EntryPoint"); !oneOf(f.scalar("_start"), "_start", "") {
 			c.note(f, "a module always starts at _start: build it as a command")
 		}
 		if m := p.get("ImportModules"); len(m.list()) > 0 {
 			c.note(m, "a module imports nothing but WASI: link these into it")
 		}
 	default:
-		c.fail(kind, sheaf.Unsupported, "docker and wasm can be converted", "the engine is %q", kind.text(""))
+		c.fail(kind, sheaf.Unsupported, "docker and wasm can be converted", "the engine is %q", kind.scalar(""))
 	}
-	c.twinless(p)
-	c.twinless(v)
+	c.noteUnused(p)
+	c.noteUnused(v)
 }
 
-// image returns the full reference of an image, because short names exist only in Docker.
-func image(s string) string {
+// qualifyImage returns the full reference of an image, because short names exist only in Docker.
+func qualifyImage(s string) string {
 	first, rest, found := strings.Cut(s, "/")
 	switch {
 	case s == "":
@@ -87,9 +87,9 @@ func image(s string) string {
 	return s
 }
 
-func (c *converter) arguments(name string, v *value) {
+func (c *converter) arguments(name string, v *yamlValue) {
 	var list []any
-	for _, s := range v.words() {
+	for _, s := range v.stringList() {
 		list = append(list, sheaf.EscapeTemplate(s))
 	}
 	if list != nil {
@@ -97,21 +97,21 @@ func (c *converter) arguments(name string, v *value) {
 	}
 }
 
-func (c *converter) env(v *value) {
-	m := c.texts(v)
+func (c *converter) env(v *yamlValue) {
+	m := c.stringMap(v)
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		c.variable(v, key, m[key])
 	}
 }
 
-func (c *converter) variable(at *value, name, s string) {
+func (c *converter) variable(v *yamlValue, name, s string) {
 	if host, ok := strings.CutPrefix(s, "env:"); ok {
-		c.note(at, "%s was to come from the node's variable %s: write a `secret` block instead, and store it with `agent secret put`",
+		c.note(v, "%s was to come from the node's variable %s: write a `secret` block instead, and store it with `agent secret put`",
 			name, host)
 		return
 	}
 	if strings.HasPrefix(strings.ToUpper(name), "BACALHAU_") {
-		c.note(at, "%s is given to every task: left out", name)
+		c.note(v, "%s is given to every task: left out", name)
 		return
 	}
 	if c.job.Task.Env == nil {
@@ -121,32 +121,32 @@ func (c *converter) variable(at *value, name, s string) {
 }
 
 // resources converts cores to megahertz, and sizes to bytes.
-func (c *converter) resources(v *value) {
+func (c *converter) resources(v *yamlValue) {
 	r := &c.job.Task.Resources
-	if cpu := v.get("CPU"); cpu.text("") != "" {
-		if cores, ok := cores(cpu.text("")); ok {
-			r.CPU = max(1, int(math.Round(cores*megahertz)))
-			c.note(cpu, "cpu is in MHz here: a core was taken for %d", megahertz)
+	if cpu := v.get("CPU"); cpu.scalar("") != "" {
+		if cores, ok := cores(cpu.scalar("")); ok {
+			r.CPU = max(1, int(math.Round(cores*mhzPerCore)))
+			c.note(cpu, "cpu is in MHz here: a core was taken for %d", mhzPerCore)
 		} else {
-			c.fail(cpu, sheaf.Invalid, `write "0.5" or "500m"`, "%q is not a number of cores", cpu.text(""))
+			c.fail(cpu, sheaf.Invalid, `write "0.5" or "500m"`, "%q is not a number of cores", cpu.scalar(""))
 		}
 	}
 	for key, to := range map[string]*sheaf.Size{"Memory": &r.Memory, "Disk": &r.Disk} {
 		s := v.get(key)
-		if s.text("") == "" {
+		if s.scalar("") == "" {
 			continue
 		}
-		size, err := parseSize(s.text(""))
+		size, err := parseSize(s.scalar(""))
 		if err != nil {
-			c.fail(s, sheaf.Invalid, `write "512MB" or "1Gi"`, "%q is not a size", s.text(""))
+			c.fail(s, sheaf.Invalid, `write "512MB" or "1Gi"`, "%q is not a size", s.scalar(""))
 			continue
 		}
 		*to = size
 	}
-	if gpu := v.get("GPU"); !oneOf(gpu.text("0"), "0", "") {
-		r.Devices = []sheaf.Device{{Name: "nvidia/gpu", Count: c.whole(gpu, 0)}}
+	if gpu := v.get("GPU"); !oneOf(gpu.scalar("0"), "0", "") {
+		r.Devices = []sheaf.Device{{Name: "nvidia/gpu", Count: c.integer(gpu, 0)}}
 	}
-	c.twinless(v)
+	c.noteUnused(v)
 }
 
 func cores(s string) (float64, bool) {
@@ -168,9 +168,9 @@ func parseSize(s string) (sheaf.Size, error) {
 	return sheaf.ParseSize(t)
 }
 
-func (c *converter) network(v *value) {
+func (c *converter) network(v *yamlValue) {
 	kind := v.get("Type")
-	switch name := kind.text(""); {
+	switch name := kind.scalar(""); {
 	case oneOf(name, "", "Default") && c.job.Task.Driver == "containerd":
 		c.job.Task.Network = sheaf.NetworkHost
 		c.note(kind,
@@ -189,20 +189,20 @@ func (c *converter) network(v *value) {
 		c.fail(kind, sheaf.Unsupported, "write None, Host or HTTP", "the network is %q", name)
 	}
 	v.get("Domains")
-	c.twinless(v)
+	c.noteUnused(v)
 }
 
-func (c *converter) timeouts(v *value) {
+func (c *converter) timeouts(v *yamlValue) {
 	c.job.Task.Timeout = c.seconds(v.get("ExecutionTimeout"))
 	c.job.Timeout = c.seconds(v.get("TotalTimeout"))
 	if q := v.get("QueueTimeout"); c.seconds(q) > 0 {
 		c.note(q, "a run waits in the queue until its own timeout: left out")
 	}
-	c.twinless(v)
+	c.noteUnused(v)
 }
 
-func (c *converter) seconds(v *value) sheaf.Duration {
-	n := c.whole(v, 0)
+func (c *converter) seconds(v *yamlValue) sheaf.Duration {
+	n := c.integer(v, 0)
 	if n < 0 || n > int(math.MaxInt64/time.Second) {
 		c.fail(v, sheaf.Invalid, "write seconds", "%d is not a valid time", n)
 		return 0
@@ -211,18 +211,18 @@ func (c *converter) seconds(v *value) sheaf.Duration {
 }
 
 // constraints converts selectors of node labels.
-func (c *converter) constraints(v *value) {
+func (c *converter) constraints(v *yamlValue) {
 	for _, s := range v.list() {
-		key, values := s.get("Key").text(""), s.get("Values").words()
-		x := sheaf.Constraint{Attribute: "${node.attr." + property(key) + "}", Operator: "="}
+		key, values := s.get("Key").scalar(""), s.get("Values").stringList()
+		x := sheaf.Constraint{Attribute: "${node.attr." + nodeAttribute(key) + "}", Operator: "="}
 		operator := s.get("Operator")
-		switch op := strings.ToLower(operator.text("=")); {
+		switch op := strings.ToLower(operator.scalar("=")); {
 		case oneOf(op, "=", "==", "in") && len(values) == 1:
 			x.Value = values[0]
 		case oneOf(op, "!=", "notin") && len(values) == 1:
 			x.Operator, x.Value = "!=", values[0]
 		case op == "in" && len(values) > 1:
-			x.Operator, x.Value = "regexp", anyOf(values)
+			x.Operator, x.Value = "regexp", alternation(values)
 		case op == "gt" && len(values) == 1, op == "lt" && len(values) == 1:
 			x.Operator, x.Value = map[string]string{"gt": ">", "lt": "<"}[op], values[0]
 		case op == "exists":
@@ -233,12 +233,12 @@ func (c *converter) constraints(v *value) {
 		}
 		x.Value = sheaf.EscapeTemplate(x.Value)
 		c.job.Constraints = append(c.job.Constraints, x)
-		c.twinless(s)
+		c.noteUnused(s)
 	}
 }
 
-// property returns the node attribute that corresponds to a label of Bacalhau.
-func property(label string) string {
+// nodeAttribute returns the node attribute that corresponds to a label of Bacalhau.
+func nodeAttribute(label string) string {
 	switch strings.ToLower(label) {
 	case "architecture":
 		return "cpu.arch"
@@ -248,7 +248,7 @@ func property(label string) string {
 	return label
 }
 
-func anyOf(values []string) string {
+func alternation(values []string) string {
 	var list []string
 	for _, s := range values {
 		list = append(list, regexp.QuoteMeta(s))

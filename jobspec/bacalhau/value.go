@@ -16,44 +16,44 @@ import (
 // maxDepth is the maximum nesting depth of a file.
 const maxDepth = 64
 
-// value is a part of the file, with its position. Reading a key marks it as used. The case of keys does not matter, as
+// yamlValue is a part of the file, with its position. Reading a key marks it as used. The case of keys does not matter, as
 // in Bacalhau.
-type value struct {
+type yamlValue struct {
 	path   string
 	line   int
 	node   *yaml.Node // nil if the value is missing
-	fields map[string]*value
+	fields map[string]*yamlValue
 	order  []string
-	asked  map[string]bool
+	used   map[string]bool
 }
 
 // parse parses a file with a single document. It refuses aliases, because they can expand to any size.
-func parse(src []byte) (*value, error) {
+func parse(src []byte) (*yamlValue, error) {
 	d := yaml.NewDecoder(strings.NewReader(string(src)))
 	var doc, second yaml.Node
 	switch err := d.Decode(&doc); {
 	case errors.Is(err, io.EOF):
 		return nil, sheaf.Invalid.New("the file is empty").WithHint("name a Bacalhau job file, YAML or JSON")
 	case err != nil:
-		return nil, template(strings.TrimPrefix(err.Error(), "yaml: "))
+		return nil, templateError(strings.TrimPrefix(err.Error(), "yaml: "))
 	}
 	if err := d.Decode(&second); !errors.Is(err, io.EOF) {
 		return nil, sheaf.Invalid.New("the file holds more than one document").WithHint("write each job into a file of its own")
 	}
-	if err := plain(&doc, 0); err != nil {
+	if err := checkTree(&doc, 0); err != nil {
 		return nil, err
 	}
 	return newValue("", doc.Content[0]), nil
 }
 
-// template returns the error for a file that is probably a template of a YAML file.
-func template(msg string) error {
+// templateError returns the error for a file that is probably a template of a YAML file.
+func templateError(msg string) error {
 	return sheaf.Invalid.New(msg).
 		WithHint("fix the YAML; a file with {{…}} in it is a template, which `bacalhau job run --dry-run` fills in")
 }
 
-// plain refuses aliases, deep nesting and duplicate keys, so that the file contains only what its text shows.
-func plain(n *yaml.Node, depth int) error {
+// checkTree refuses aliases, deep nesting and duplicate keys, so that the file contains only what its text shows.
+func checkTree(n *yaml.Node, depth int) error {
 	if n.Kind == yaml.AliasNode || depth > maxDepth {
 		return sheaf.Invalid.Errorf("line %d: an alias, or nesting beyond %d", n.Line, maxDepth).
 			WithHint("write in full what the alias stands for")
@@ -62,7 +62,7 @@ func plain(n *yaml.Node, depth int) error {
 	for i, child := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 {
 			if child.Kind != yaml.ScalarNode { // {{.name}} is a mapping whose key is a mapping
-				return template(fmt.Sprintf("line %d: a mapping is the key of another", child.Line))
+				return templateError(fmt.Sprintf("line %d: a mapping is the key of another", child.Line))
 			}
 			lower := strings.ToLower(child.Value)
 			if keys[lower] {
@@ -70,19 +70,19 @@ func plain(n *yaml.Node, depth int) error {
 			}
 			keys[lower] = true
 		}
-		if err := plain(child, depth+1); err != nil {
+		if err := checkTree(child, depth+1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func newValue(path string, n *yaml.Node) *value {
-	v := &value{path: path, line: n.Line, node: n, asked: map[string]bool{}}
+func newValue(path string, n *yaml.Node) *yamlValue {
+	v := &yamlValue{path: path, line: n.Line, node: n, used: map[string]bool{}}
 	if n.Kind != yaml.MappingNode {
 		return v
 	}
-	v.fields = map[string]*value{}
+	v.fields = map[string]*yamlValue{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
 		child := newValue(strings.TrimPrefix(path+"."+key.Value, "."), n.Content[i+1])
@@ -94,73 +94,73 @@ func newValue(path string, n *yaml.Node) *value {
 	return v
 }
 
-func (v *value) there() bool { return v.node != nil && v.node.Tag != "!!null" }
+func (v *yamlValue) exists() bool { return v.node != nil && v.node.Tag != "!!null" }
 
-func (v *value) mapping() bool { return v.there() && v.node.Kind == yaml.MappingNode }
+func (v *yamlValue) isMapping() bool { return v.exists() && v.node.Kind == yaml.MappingNode }
 
 // get returns the value of a key, or a missing value.
-func (v *value) get(key string) *value {
+func (v *yamlValue) get(key string) *yamlValue {
 	lower := strings.ToLower(key)
-	if v.asked != nil {
-		v.asked[lower] = true
+	if v.used != nil {
+		v.used[lower] = true
 	}
 	if child := v.fields[lower]; child != nil {
 		return child
 	}
-	return &value{path: strings.TrimPrefix(v.path+"."+key, "."), line: v.line}
+	return &yamlValue{path: strings.TrimPrefix(v.path+"."+key, "."), line: v.line}
 }
 
 // unused returns the keys that were not read, in order, except for those with empty values.
-func (v *value) unused() []*value {
-	var list []*value
+func (v *yamlValue) unused() []*yamlValue {
+	var list []*yamlValue
 	for _, key := range v.order {
-		if child := v.fields[key]; !v.asked[key] && !child.hollow() {
+		if child := v.fields[key]; !v.used[key] && !child.isEmpty() {
 			list = append(list, child)
 		}
 	}
 	return list
 }
 
-// hollow reports whether the value is empty: null, "", [] or {}.
-func (v *value) hollow() bool {
-	return !v.there() || v.node.Value == "" && len(v.node.Content) == 0
+// isEmpty reports whether the value is empty: null, "", [] or {}.
+func (v *yamlValue) isEmpty() bool {
+	return !v.exists() || v.node.Value == "" && len(v.node.Content) == 0
 }
 
-// text returns a scalar, or def if there is none.
-func (v *value) text(def string) string {
-	if !v.there() || v.node.Kind != yaml.ScalarNode {
+// scalar returns a scalar, or def if there is none.
+func (v *yamlValue) scalar(def string) string {
+	if !v.exists() || v.node.Kind != yaml.ScalarNode {
 		return def
 	}
 	return v.node.Value
 }
 
 // list returns the elements of a sequence.
-func (v *value) list() []*value {
-	if !v.there() || v.node.Kind != yaml.SequenceNode {
+func (v *yamlValue) list() []*yamlValue {
+	if !v.exists() || v.node.Kind != yaml.SequenceNode {
 		return nil
 	}
-	var list []*value
+	var list []*yamlValue
 	for i, n := range v.node.Content {
 		list = append(list, newValue(fmt.Sprintf("%s[%d]", v.path, i), n))
 	}
 	return list
 }
 
-// words returns the strings of a sequence, or a single string.
-func (v *value) words() []string {
-	if s := v.text(""); s != "" {
+// stringList returns the strings of a sequence, or a single string.
+func (v *yamlValue) stringList() []string {
+	if s := v.scalar(""); s != "" {
 		return []string{s}
 	}
 	var list []string
 	for _, e := range v.list() {
-		list = append(list, e.text(""))
+		list = append(list, e.scalar(""))
 	}
 	return list
 }
 
-// texts returns the strings of a mapping.
-func (c *converter) texts(v *value) map[string]string {
-	if !v.mapping() {
+// stringMap returns the strings of a mapping.
+func (c *converter) stringMap(v *yamlValue) map[string]string {
+	if !v.isMapping() {
 		return nil
 	}
 	m := map[string]string{}
@@ -170,9 +170,9 @@ func (c *converter) texts(v *value) map[string]string {
 	return m
 }
 
-// whole returns an integer, or def if the value is missing.
-func (c *converter) whole(v *value, def int) int {
-	s := v.text("")
+// integer returns an integer, or def if the value is missing.
+func (c *converter) integer(v *yamlValue, def int) int {
+	s := v.scalar("")
 	if s == "" {
 		return def
 	}

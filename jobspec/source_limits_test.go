@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const plainTask = `task "t" {
+const minimalTask = `task "t" {
     driver = "exec"
     config {
       command = "true"
@@ -22,7 +22,7 @@ const plainTask = `task "t" {
 // child if the source alone shows the problem.
 func TestHostile(t *testing.T) {
 	meta := func(expr string) string {
-		return "job \"j\" {\n  meta = { a = " + expr + " }\n  " + plainTask + "\n}\n"
+		return "job \"j\" {\n  meta = { a = " + expr + " }\n  " + minimalTask + "\n}\n"
 	}
 	loops := func(n int) string {
 		s := "1"
@@ -67,10 +67,10 @@ func TestHostile(t *testing.T) {
 		{"exponent beyond int", meta("1e99999999999999999999"), "out of range", sheaf.Invalid, false},
 		{"million products", meta("length(setproduct(range(1000), range(1000), range(1000)))"), "", sheaf.Invalid, true},
 		{"text of a gigabyte", meta(`format("%1000000000s", "x")`), "", sheaf.Invalid, true},
-		{"number of half a gigabyte", "locals {\n  a0 = 1e1000\n" + repeated(19, "*") +
-			"}\njob \"j\" {\n  meta = { a = \"${local.a40}\" }\n  " + plainTask + "\n}\n", "", sheaf.Invalid, true},
-		{"text that doubles", "locals {\n  a0 = \"xxxxxxxxxxxxxxxx\"\n" + repeated(40, "") +
-			"}\njob \"j\" {\n  meta = { a = local.a40 }\n  " + plainTask + "\n}\n", "", sheaf.Invalid, true},
+		{"number of half a gigabyte", "locals {\n  a0 = 1e1000\n" + doublingLocals(19, "*") +
+			"}\njob \"j\" {\n  meta = { a = \"${local.a40}\" }\n  " + minimalTask + "\n}\n", "", sheaf.Invalid, true},
+		{"text that doubles", "locals {\n  a0 = \"xxxxxxxxxxxxxxxx\"\n" + doublingLocals(40, "") +
+			"}\njob \"j\" {\n  meta = { a = local.a40 }\n  " + minimalTask + "\n}\n", "", sheaf.Invalid, true},
 		{"job of megabytes", meta(`join("", [for a in range(1000) : format("%2000s", a)])`), "JSON form", sheaf.Invalid, true},
 		{"reads a file", meta(`file("/etc/shadow")`), "reads no files", sheaf.Invalid, true},
 	}
@@ -88,7 +88,7 @@ func TestHostile(t *testing.T) {
 			if sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("class %s: %s", sheaf.ClassOf(err), err)
 			}
-			if p := ds[0].Problem; p.Hint == "" || !limitTold(p) {
+			if p := ds[0].Problem; p.Hint == "" || !namesLimit(p) {
 				t.Errorf("limit %q, hint %q: %s", p.Limit, p.Hint, err)
 			}
 			if len(err.Error()) > 64<<10 {
@@ -99,8 +99,8 @@ func TestHostile(t *testing.T) {
 	}
 }
 
-// limitTold reports whether a mistake has a limit, if it is about size or depth.
-func limitTold(p *sheaf.Error) bool {
+// namesLimit reports whether a mistake has a limit, if it is about size or depth.
+func namesLimit(p *sheaf.Error) bool {
 	for _, s := range []string{"too ", "out of range", "bytes long"} {
 		if strings.Contains(p.Msg, s) {
 			return p.Limit != ""
@@ -109,9 +109,9 @@ func limitTold(p *sheaf.Error) bool {
 	return p.Class != sheaf.TooLarge || p.Limit != ""
 }
 
-// repeated returns n locals from a0 to a40. Each combines the previous one twice, with operator, or as text if
+// doublingLocals returns n locals from a0 to a40. Each combines the previous one twice, with operator, or as text if
 // operator is "".
-func repeated(n int, operator string) string {
+func doublingLocals(n int, operator string) string {
 	var b strings.Builder
 	before := "a0"
 	for i := 1; i <= n; i++ {
@@ -131,16 +131,16 @@ func repeated(n int, operator string) string {
 
 // TestAccepted parses unusual but valid sources.
 func TestAccepted(t *testing.T) {
-	plain := "job \"j\" {\n  meta = { a = <<EOT\nx\ny\nEOT\n }\n  " + plainTask + "\n}\n"
+	plain := "job \"j\" {\n  meta = { a = <<EOT\nx\ny\nEOT\n }\n  " + minimalTask + "\n}\n"
 	for name, text := range map[string]string{
 		"byte order mark": "\ufeff" + plain,
 		"CRLF":            strings.ReplaceAll(plain, "\n", "\r\n"),
 		"both":            "\ufeff" + strings.ReplaceAll(plain, "\n", "\r\n"),
 		"JSON with both":  "\ufeff\r\n{\"name\":\"j\",\"meta\":{\"a\":\"x\\ny\\n\"},\r\n\"task\":{\"name\":\"t\",\"driver\":\"exec\",\"config\":{\"command\":\"true\"}}}",
 		"two nested for": "job \"j\" {\n  meta = { a = <<EOT\nx\ny\nEOT\n }\n  priority = length([for a in range(10) : [for b in range(10) : a]]) * 5\n" +
-			plainTask + "\n}\n",
+			minimalTask + "\n}\n",
 		"brackets in strings": "job \"j\" { # " + strings.Repeat("(", 300) + "\n  meta = { a = replace(\"x\\ny\\n\", \"" +
-			strings.Repeat("([{", 100) + "\", \"\") }\n  " + plainTask + "\n}\n",
+			strings.Repeat("([{", 100) + "\", \"\") }\n  " + minimalTask + "\n}\n",
 	} {
 		job, _, err := Parse(context.Background(), source(text), Options{Drivers: drivers})
 		if err != nil {
@@ -155,7 +155,7 @@ func TestAccepted(t *testing.T) {
 
 // TestChildFaults starts children that misbehave.
 func TestChildFaults(t *testing.T) {
-	src := source("job \"j\" {\n  " + plainTask + "\n}\n")
+	src := source("job \"j\" {\n  " + minimalTask + "\n}\n")
 	for name, argv := range map[string][]string{
 		"ends without an answer": {"/bin/false"},
 		"is killed":              {"/bin/sh", "-c", "kill -9 $$"},
@@ -180,8 +180,8 @@ func TestChildFaults(t *testing.T) {
 	}
 }
 
-// TestPrintable: escape sequences in a source line must not reach the terminal.
-func TestPrintable(t *testing.T) {
+// TestControlCharactersAreEscaped: escape sequences in a source line must not reach the terminal.
+func TestControlCharactersAreEscaped(t *testing.T) {
 	_, _, err := Eval(Source{Name: "evil\x1b[2J.hcl", Dir: "/", Data: []byte("job \"\x1b[31mred\" {\n\tcount = -1\n}\n")}, Options{})
 	if err == nil || bytes.ContainsAny([]byte(err.Error()), "\x1b\t\a") {
 		t.Errorf("control characters reach the terminal: %q", err)

@@ -9,16 +9,16 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// oneALine is the hint for two arguments on one line.
-const oneALine = "HCL takes one argument a line inside a block: put each on a line of its own"
+// onePerLineHint is the hint for two arguments on one line.
+const onePerLineHint = "HCL takes one argument a line inside a block: put each on a line of its own"
 
-// hints has remedies for errors of the HCL parser and evaluator, by their summary. Other errors keep the library's
+// hclHints has remedies for errors of the HCL parser and evaluator, by their summary. Other errors keep the library's
 // detail.
-var hints = map[string]string{
-	"Missing newline after argument":           oneALine,
-	"Unexpected comma after argument":          oneALine + ", without commas",
-	"Invalid single-argument block definition": oneALine,
-	"Argument definition required":             oneALine + "; a block inside a block begins on a line of its own",
+var hclHints = map[string]string{
+	"Missing newline after argument":           onePerLineHint,
+	"Unexpected comma after argument":          onePerLineHint + ", without commas",
+	"Invalid single-argument block definition": onePerLineHint,
+	"Argument definition required":             onePerLineHint + "; a block inside a block begins on a line of its own",
 	"Missing newline after block definition":   "end the line after the closing }",
 	"Attribute redefined":                      "give the argument once",
 	"Unclosed configuration block":             "close the block with }",
@@ -26,22 +26,22 @@ var hints = map[string]string{
 	"Variables not allowed":                    "put text in quotes",
 }
 
-// adopt converts a diagnostic of the HCL library. at overrides the path that is marked as spoiled.
-func (d *decoder) adopt(path string, diags hcl.Diagnostics) {
+// reportHCL converts a diagnostic of the HCL library. at overrides the path that is marked as spoiled.
+func (d *decoder) reportHCL(path string, diags hcl.Diagnostics) {
 	for _, h := range diags {
 		if h.Severity != hcl.DiagError {
 			continue
 		}
-		p := sheaf.Invalid.New(lowerFirst(strings.TrimSuffix(h.Summary, "."))).WithField(path).WithHint(hints[h.Summary])
+		p := sheaf.Invalid.New(lowerFirst(strings.TrimSuffix(h.Summary, "."))).WithField(path).WithHint(hclHints[h.Summary])
 		rng := hcl.Range{Filename: d.file, Start: hcl.InitialPos, End: hcl.InitialPos}
 		if h.Subject != nil {
 			rng = *h.Subject
 		}
-		text := d.textOf(rng)
+		text := d.sourceText(rng)
 		switch h.Summary {
 		case "Unknown variable", "Unsupported attribute":
-			rng = d.wholeName(rng)
-			p.Msg, p.Hint = d.unknownName(d.textOf(rng))
+			rng = d.expandToName(rng)
+			p.Msg, p.Hint = d.unknownName(d.sourceText(rng))
 		case "Call to unknown function":
 			name, _, _ := strings.Cut(text, "(")
 			p.Msg, p.Hint = fmt.Sprintf("there is no function %s", quoted(name)), functionHint(name)
@@ -75,16 +75,16 @@ func (d *decoder) unknownName(name string) (msg, hint string) {
 		return fmt.Sprintf("${%s} cannot be used here: it is known only while the task runs", name),
 			`run-time references may be used in strings of config, env and constraints, alone or in longer text, as in "part-${partition.index}"`
 	}
-	escape := fmt.Sprintf("; for a shell's own write $${%s}, and %%%%{ for %%{", printable(name))
-	if known := d.known(root); known != "" {
+	escape := fmt.Sprintf("; for a shell's own write $${%s}, and %%%%{ for %%{", escapeControl(name))
+	if known := d.declaredNames(root); known != "" {
 		return fmt.Sprintf("%s is not defined", quoted(name)), known + escape
 	}
 	return fmt.Sprintf("unknown name %s",
 		quoted(name)), "known are var.NAME, local.NAME and run-time references such as ${partition.index}" + escape
 }
 
-// wholeName extends a range to the entire dotted name around it.
-func (d *decoder) wholeName(rng hcl.Range) hcl.Range {
+// expandToName extends a range to the entire dotted name around it.
+func (d *decoder) expandToName(rng hcl.Range) hcl.Range {
 	src := d.sources[rng.Filename]
 	part := func(i int) bool {
 		return i >= 0 && i < len(src) && (src[i] == '.' || src[i] == '_' || src[i] == '-' || src[i] >= '0' && src[i] <= '9' ||

@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// argsOf evaluates a job with these args. The jobspec may begin with other blocks.
-func argsOf(t interface {
+// evalArgs evaluates a job with these args. The jobspec may begin with other blocks.
+func evalArgs(t interface {
 	Helper()
 	Fatalf(string, ...any)
 }, before, args string, opts Options) ([]any, Warnings) {
@@ -29,8 +29,8 @@ func argsOf(t interface {
 	return job.Task.Config["args"].([]any), slices.DeleteFunc(warnings, func(w Diagnostic) bool { return w.File == "" })
 }
 
-// TestNumbersAsText: numbers must not lose digits when they become text, as in 1.10, 08001 and 1234567890123456789.
-func TestNumbersAsText(t *testing.T) {
+// TestNumbersAsStrings: numbers must not lose digits when they become text, as in 1.10, 08001 and 1234567890123456789.
+func TestNumbersAsStrings(t *testing.T) {
 	const before = `
 variable "given" {
 }
@@ -121,41 +121,41 @@ locals {
 		`parseint("08", 10)`:                                     "8",
 		`parseint("1010", 02)`:                                   "10",
 	} {
-		got, warnings := argsOf(t, before, "["+expression+"]", opts)
+		got, warnings := evalArgs(t, before, "["+expression+"]", opts)
 		if got[0] != want || len(warnings) > 0 {
 			t.Errorf("%s gives %q, want %q; warnings %v", expression, got[0], want, warnings)
 		}
 	}
 }
 
-// TestChangedNumbersAreNamed: a number with an exponent is passed on in digits, as programs expect it, and JSON does
+// TestChangedNumbersWarn: a number with an exponent is passed on in digits, as programs expect it, and JSON does
 // not allow leading zeros. Both cause a warning.
-func TestChangedNumbersAreNamed(t *testing.T) {
+func TestChangedNumbersWarn(t *testing.T) {
 	for expression, want := range map[string]string{
 		`12e5`:                "1200000",
 		`"v${1e3}"`:           "v1000",
 		`jsonencode([08001])`: "[8001]",
 	} {
-		got, warnings := argsOf(t, "", "["+expression+"]", Options{})
+		got, warnings := evalArgs(t, "", "["+expression+"]", Options{})
 		if got[0] != want || len(warnings) != 1 || !strings.Contains(warnings[0].Text(), "in quotes") {
 			t.Errorf("%s gives %q, want %q and one warning: %v", expression, got[0], want, warnings)
 		}
 	}
 	for _, expression := range []string{`"${1e3 + 1}"`, `"${length([for x in [1e3] : x if x > 1e2])}"`, `jsonencode([1e3])`} {
-		if _, warnings := argsOf(t, "", "["+expression+"]", Options{}); len(warnings) > 0 {
+		if _, warnings := evalArgs(t, "", "["+expression+"]", Options{}); len(warnings) > 0 {
 			t.Errorf("%s: %v", expression, warnings)
 		}
 	}
 	const secret = "variable \"key\" {\n  type      = string\n  sensitive = true\n}"
-	if got, warnings := argsOf(t, secret, "[var.key]",
+	if got, warnings := evalArgs(t, secret, "[var.key]",
 		Options{VarFiles: []Source{{Name: "vars.hcl", Data: []byte("key = 12e5")}}}); len(warnings) > 0 || got[0] != "1200000" {
 		t.Errorf("a sensitive value gives %v and %v", got, warnings)
 	}
 }
 
-// TestNumbersOfOtherPlaces covers text besides args: env, meta, names and constraints, and numbers of drivers that
+// TestNumbersOutsideArgs covers text besides args: env, meta, names and constraints, and numbers of drivers that
 // accept any argument.
-func TestNumbersOfOtherPlaces(t *testing.T) {
+func TestNumbersOutsideArgs(t *testing.T) {
 	const text = `job "j" {
   meta = { version = 1.10, 007 = "bond" }
   input "in" {
@@ -202,14 +202,14 @@ func TestNumbersOfOtherPlaces(t *testing.T) {
 func TestNumbersArriveAsWritten(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		number := rapid.StringMatching(`-?[0-9]{1,25}(\.[0-9]{1,25})?`).Draw(r, "number")
-		way := rapid.SampledFrom([]string{"%s", `"${%s}"`, `"x${%s}"`, "local.a", `"${local.a}"`, `format("%%s", %s)`, `join("", [%s])`,
+		form := rapid.SampledFrom([]string{"%s", `"${%s}"`, `"x${%s}"`, "local.a", `"${local.a}"`, `format("%%s", %s)`, `join("", [%s])`,
 			"element([%s], 0)",
 			`{ a = %s }.a`, `{ a = [%s] }["a"][0]`, "true ? %s : 0", `[for x in [%s] : x][0]`, `coalesce(null, %s)`}).Draw(r, "way")
-		expression := strings.Replace(strings.ReplaceAll(way, "%%", "%"), "%s", number, 1)
-		if strings.HasPrefix(way, "format") {
+		expression := strings.Replace(strings.ReplaceAll(form, "%%", "%"), "%s", number, 1)
+		if strings.HasPrefix(form, "format") {
 			expression = fmt.Sprintf(`format("%%s", %s)`, number)
 		}
-		got, _ := argsOf(r, "locals {\n  a = "+number+"\n}", "["+expression+"]", Options{})
+		got, _ := evalArgs(r, "locals {\n  a = "+number+"\n}", "["+expression+"]", Options{})
 		if text := strings.TrimPrefix(got[0].(string), "x"); text != number {
 			r.Fatalf("%s gives %q", expression, text)
 		}

@@ -18,10 +18,10 @@ func (c *checker) config(path, driver string, config map[string]any) {
 	if !ok {
 		if driver != "" {
 			hint := didYouMean(driver, slices.Collect(maps.Keys(c.drivers)))
-			if nearest(driver, []string{"docker", "podman", "containers"}) != "" {
+			if Nearest(driver, []string{"docker", "podman", "containers"}) != "" {
 				hint = `containers are run by "containerd"; ` + hint
 			}
-			c.bad(parentOf(path)+".driver", fmt.Sprintf("there is no driver %s", quoted(driver)), "", hint)
+			c.fail(parentPath(path)+".driver", fmt.Sprintf("there is no driver %s", quoted(driver)), "", hint)
 		}
 		return
 	}
@@ -32,34 +32,34 @@ func (c *checker) config(path, driver string, config map[string]any) {
 	var names []string
 	for _, a := range schema.Attributes {
 		names = append(names, a.Name)
-		v, given := config[a.Name]
+		v, present := config[a.Name]
 		switch {
-		case given:
+		case present:
 			c.configValue(path+"."+a.Name, a, v)
 		case a.Required:
-			c.bad(path, fmt.Sprintf("driver %s needs %s in config", quoted(driver), quoted(a.Name)), "",
+			c.fail(path, fmt.Sprintf("driver %s needs %s in config", quoted(driver), quoted(a.Name)), "",
 				fmt.Sprintf("%s is a %s: %s", a.Name, a.Kind, a.Doc))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(config)) {
 		if !slices.Contains(names, name) {
-			c.bad(path+"."+name, fmt.Sprintf("driver %s has no argument %s", quoted(driver), quoted(name)), "", didYouMean(name, names))
+			c.fail(path+"."+name, fmt.Sprintf("driver %s has no argument %s", quoted(driver), quoted(name)), "", didYouMean(name, names))
 		}
 	}
 }
 
 func (c *checker) configValue(path string, a sheaf.ConfigAttribute, v any) {
-	fits := false
+	valid := false
 	switch a.Kind {
 	case sheaf.ConfigString:
 		var s string
-		if s, fits = v.(string); fits && s == "" && a.Required {
-			c.bad(path, a.Name+" is empty", "", "give it a value")
+		if s, valid = v.(string); valid && s == "" && a.Required {
+			c.fail(path, a.Name+" is empty", "", "give it a value")
 			return
 		}
 		_, archive, isArchive := sheaf.CutArchive(s)
 		switch {
-		case !fits:
+		case !valid:
 		case a.Name == "image" && isArchive:
 			if scheme(archive) != "" {
 				c.fileURL(path, a.Name, archive)
@@ -69,27 +69,27 @@ func (c *checker) configValue(path string, a sheaf.ConfigAttribute, v any) {
 		}
 	case sheaf.ConfigStrings:
 		var list []any
-		if list, fits = v.([]any); fits {
+		if list, valid = v.([]any); valid {
 			for _, x := range list {
-				_, isText := x.(string)
-				fits = fits && isText
+				_, isString := x.(string)
+				valid = valid && isString
 			}
 		}
 	case sheaf.ConfigMap:
 		var m map[string]any
-		if m, fits = v.(map[string]any); fits {
+		if m, valid = v.(map[string]any); valid {
 			for _, x := range m {
-				_, isText := x.(string)
-				fits = fits && isText
+				_, isString := x.(string)
+				valid = valid && isString
 			}
 		}
 	case sheaf.ConfigNumber:
-		_, fits = v.(float64)
+		_, valid = v.(float64)
 	case sheaf.ConfigBool:
-		_, fits = v.(bool)
+		_, valid = v.(bool)
 	}
-	if !fits {
-		c.bad(path, fmt.Sprintf("%s is not a %s", a.Name, a.Kind), "",
+	if !valid {
+		c.fail(path, fmt.Sprintf("%s is not a %s", a.Name, a.Kind), "",
 			fmt.Sprintf("write %s = %s (%s)", a.Name, kindExamples[a.Kind], a.Doc))
 		return
 	}

@@ -12,9 +12,9 @@ import (
 // decomposed is a city's name in the encoding that Macs use for file names.
 var decomposed = norm.NFD.String("Zürich")
 
-// TestNamesKeepTheirSpelling: names must reach the node unchanged. HCL composes its strings, so a directory with a
+// TestNamesAreNotNormalized: names must reach the node unchanged. HCL composes its strings, so a directory with a
 // decomposed name would not be found, even if the name was copied from ls.
-func TestNamesKeepTheirSpelling(t *testing.T) {
+func TestNamesAreNotNormalized(t *testing.T) {
 	const before = `
 variable "dir" {
 }
@@ -44,16 +44,16 @@ locals {
 		`"\u212b"`: "\u212b", // ANGSTROM SIGN, which becomes Å when composed
 	} {
 		expression, want = strings.ReplaceAll(expression, "CITY", decomposed), strings.ReplaceAll(want, "CITY", decomposed)
-		got, _ := argsOf(t, strings.ReplaceAll(before, "CITY", decomposed), "["+expression+"]", opts)
+		got, _ := evalArgs(t, strings.ReplaceAll(before, "CITY", decomposed), "["+expression+"]", opts)
 		if got[0] != want {
 			t.Errorf("%s gives %+q, want %+q", expression, got[0], want)
 		}
 	}
 }
 
-// TestMistakesBehindRespelledText: positions refer to the original file, also after text that has another form during
+// TestPositionsAfterEncodedStrings: positions refer to the original file, also after text that has another form during
 // evaluation.
-func TestMistakesBehindRespelledText(t *testing.T) {
+func TestPositionsAfterEncodedStrings(t *testing.T) {
 	_, _, err := Eval(source(`job "j" { meta = { a = "`+decomposed+`", b = nope } }`), Options{})
 	if want := "job.hcl:1:39: unknown name \"nope\""; err == nil || !strings.Contains(err.Error(), want) ||
 		!strings.Contains(err.Error(), decomposed) {
@@ -61,14 +61,14 @@ func TestMistakesBehindRespelledText(t *testing.T) {
 	}
 }
 
-// TestSpellingSurvives passes arbitrary text through the library's strings.
-func TestSpellingSurvives(t *testing.T) {
+// TestNonNFCRoundTrip passes arbitrary text through the library's strings.
+func TestNonNFCRoundTrip(t *testing.T) {
 	pieces := rapid.SampledFrom([]string{"a", "e", "\u0301", "\u0308", "\u0323", "é", "\u212b", "\ufa19", "가", "\u1100", "\u1161", "\u11a8",
 		"❤\ufe0f",
-		spellingMark, string(spellingDigit), "\n", `"`, "$", "{", "\u034f", strings.Repeat("\u0301", 40)})
+		encodingMark, string(encodingDigit), "\n", `"`, "$", "{", "\u034f", strings.Repeat("\u0301", 40)})
 	rapid.Check(t, func(r *rapid.T) {
 		text := strings.Join(rapid.SliceOf(pieces).Draw(r, "text"), "") + rapid.String().Draw(r, "more")
-		if got := spelled(cty.StringVal(keepSpelling(text)).AsString()); got != text {
+		if got := decodeNonNFC(cty.StringVal(encodeNonNFC(text)).AsString()); got != text {
 			r.Fatalf("%+q came back as %+q", text, got)
 		}
 	})

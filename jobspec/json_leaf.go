@@ -11,15 +11,15 @@ import (
 )
 
 // leaf decodes a value without keys, or with its own JSON form.
-func (r *jsonReader) leaf(s *scanner, path string, v reflect.Value) {
-	start := s.at
-	s.skip()
-	raw := s.src[start:s.at]
+func (r *jsonReader) leaf(s *jsonScanner, path string, v reflect.Value) {
+	start := s.pos
+	s.skipValue()
+	raw := s.src[start:s.pos]
 	err := json.Unmarshal(raw, v.Addr().Interface())
 	if err == nil && v.Kind() == reflect.Interface && (raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9') {
 		if n, _, err := big.ParseFloat(string(raw), 10, 512, big.ToNearestEven); err == nil {
 			if _, ok := exactFloat(n); !ok {
-				r.report(path, inexact(path, string(raw)))
+				r.report(path, inexactNumberError(path, string(raw)))
 			}
 		}
 		return
@@ -32,31 +32,31 @@ func (r *jsonReader) leaf(s *scanner, path string, v reflect.Value) {
 	switch {
 	case v.Kind() == reflect.Int && raw[0] != '"' && raw[0] != '{' && raw[0] != '[' && v.Type() == reflect.TypeFor[int]():
 		f, _, _ := big.ParseFloat(string(raw), 10, 200, big.ToNearestEven)
-		_, p = wholeNumber(name, path, printable(string(raw)), f)
+		_, p = toInt(name, path, escapeControl(string(raw)), f)
 		if p == nil {
-			p = sheaf.Invalid.Errorf("%s is %s", name, raw).WithLimit(spanOf(path).String()).
+			p = sheaf.Invalid.Errorf("%s is %s", name, raw).WithLimit(intRangeFor(path).String()).
 				WithHint("write it without a fraction or exponent")
 		}
 	case v.Type() == reflect.TypeFor[int]():
-		_, p = wholeNumber(name, path, printable(shorten(string(raw))), nil)
+		_, p = toInt(name, path, escapeControl(shorten(string(raw))), nil)
 	case v.Type() == reflect.TypeFor[sheaf.Duration]() && raw[0] == '"':
-		var text string
-		_ = json.Unmarshal(raw, &text)
-		_, p = parseDuration(name, text)
+		var str string
+		_ = json.Unmarshal(raw, &str)
+		_, p = parseDuration(name, str)
 	case v.Type() == reflect.TypeFor[sheaf.Size]() && raw[0] == '"':
-		var text string
-		_ = json.Unmarshal(raw, &text)
-		_, p = parseSize(name, path, text, 0)
+		var str string
+		_ = json.Unmarshal(raw, &str)
+		_, p = parseSize(name, path, str, 0)
 	case errors.As(err, &p):
 		c := *p
 		c.Msg = name + ": " + c.Msg
 		if v.Type() == reflect.TypeFor[sheaf.Threshold]() {
-			c.Limit = thresholds
+			c.Limit = thresholdRange
 		}
 		p = &c
 	}
 	if p == nil {
-		p = sheaf.Invalid.Errorf("%s is %s", name, printable(shorten(string(raw)))).WithHint("write a " + jsonKind(v.Type()))
+		p = sheaf.Invalid.Errorf("%s is %s", name, escapeControl(shorten(string(raw)))).WithHint("write a " + jsonKind(v.Type()))
 	}
 	r.report(path, p)
 }

@@ -17,17 +17,17 @@ import (
 
 // variable is a declared variable.
 type variable struct {
-	name      string
-	typ       cty.Type
-	fallback  cty.Value // NilVal if a value is required
-	sensitive bool
-	rng       hcl.Range
-	value     cty.Value
+	name         string
+	typ          cty.Type
+	defaultValue cty.Value // NilVal if a value is required
+	sensitive    bool
+	rng          hcl.Range
+	value        cty.Value
 }
 
-// excuse sets the variable to an unknown value. It has no value because of a mistake that was already reported, so
+// markUnknown sets the variable to an unknown value. It has no value because of a mistake that was already reported, so
 // "has no value" would be misleading.
-func (v *variable) excuse() {
+func (v *variable) markUnknown() {
 	if v.value == cty.NilVal {
 		v.value = cty.DynamicVal
 	}
@@ -41,7 +41,7 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 			continue
 		}
 		b := d.block(x, "variable")
-		if !b.labelled(x, 1) {
+		if !b.checkLabels(x, 1) {
 			continue
 		}
 		b.path = "variable." + b.label
@@ -53,7 +53,7 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 		}
 		vars[v.name] = v
 	}
-	d.assign(vars, opts)
+	d.assignVariables(vars, opts)
 
 	values := map[string]cty.Value{}
 	for name, v := range vars {
@@ -63,10 +63,10 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 			v.value = cty.DynamicVal
 		}
 		if v.sensitive {
-			for n := range cty.ValueMarksOfTypeDeep[*numeral](v.value) {
-				n.secret = true
+			for n := range cty.ValueMarksOfTypeDeep[*numberLiteral](v.value) {
+				n.sensitive = true
 			}
-			v.value = v.value.Mark(sensitive{})
+			v.value = v.value.Mark(sensitiveMark{})
 		}
 		values[name] = v.value
 	}
@@ -78,55 +78,56 @@ func (d *decoder) scope(body *hclsyntax.Body, opts Options) *hcl.EvalContext {
 
 // variable reads a variable block.
 func (b *block) variable() *variable {
-	v := &variable{name: b.label, typ: cty.DynamicPseudoType, fallback: cty.NilVal, rng: b.header}
+	v := &variable{name: b.label, typ: cty.DynamicPseudoType, defaultValue: cty.NilVal, rng: b.header}
 	if !hclsyntax.ValidIdentifier(v.name) {
-		b.report(b.at[b.field("name")], sheaf.Invalid.Errorf("%s cannot be a variable's name", quoted(v.name)).WithField(b.field("name")).
+		b.report(b.positions[b.field("name")], sheaf.Invalid.Errorf("%s cannot be a variable's name", quoted(v.name)).
+			WithField(b.field("name")).
 			WithHint("begin with a letter and go on with letters, digits, - and _"))
 	}
 	b.ctx = &hcl.EvalContext{Functions: functions}
 	if e := b.expr("type"); e != nil {
 		t, diags := typeexpr.TypeConstraint(e)
 		if diags.HasErrors() {
-			b.wrong("type", fmt.Sprintf("%s is not a type", quoted(b.textOf(e.Range()))), "",
+			b.reportArg("type", fmt.Sprintf("%s is not a type", quoted(b.sourceText(e.Range()))), "",
 				"write string, number, bool, list(string), map(string) or any, without quotes")
 		} else {
 			v.typ = t
 		}
 	}
-	b.flag("sensitive", &v.sensitive)
+	b.boolArg("sensitive", &v.sensitive)
 	var description string
-	b.text("description", &description)
+	b.stringArg("description", &description)
 	if e := b.expr("default"); e != nil {
-		if x, ok := b.marked(b.field("default"), e); ok {
+		if x, ok := b.evalMarked(b.field("default"), e); ok {
 			x, err := convert.Convert(x, v.typ)
 			if err != nil {
-				b.wrong("default", "default does not fit the type: "+err.Error(), "", "make it a "+typeexpr.TypeString(v.typ))
+				b.reportArg("default", "default does not fit the type: "+err.Error(), "", "make it a "+typeexpr.TypeString(v.typ))
 				x = cty.DynamicVal
 			}
-			v.fallback = x
+			v.defaultValue = x
 		} else {
-			v.fallback = cty.DynamicVal // already reported
+			v.defaultValue = cty.DynamicVal // already reported
 		}
 	}
-	b.end()
-	v.value = v.fallback
+	b.reportUnknown()
+	v.value = v.defaultValue
 	return v
 }
 
-// assign sets variables from the environment, then files, then flags.
-func (d *decoder) assign(vars map[string]*variable, opts Options) {
+// assignVariables sets variables from the environment, then files, then flags.
+func (d *decoder) assignVariables(vars map[string]*variable, opts Options) {
 	for _, e := range opts.Env {
-		name, text, _ := strings.Cut(e, "=")
+		name, raw, _ := strings.Cut(e, "=")
 		if v := vars[strings.TrimPrefix(name, envPrefix)]; v != nil && strings.HasPrefix(name, envPrefix) {
-			d.set(v, name, text)
+			d.setVariable(v, name, raw)
 		}
 	}
 	for _, f := range opts.VarFiles {
 		body, diags := d.parse(f.Name, f.Data)
-		d.adopt("", diags)
+		d.reportHCL("", diags)
 		if body == nil || diags.HasErrors() {
 			for _, v := range vars {
-				v.excuse() // the unreadable file may set it
+				v.markUnknown() // the unreadable file may set it
 			}
 			continue
 		}
@@ -134,78 +135,78 @@ func (d *decoder) assign(vars map[string]*variable, opts Options) {
 			d.report(x.TypeRange, sheaf.Invalid.Errorf("a file of variables holds no block %s", quoted(x.Type)).
 				WithHint("write NAME = VALUE, one a line"))
 		}
-		for _, a := range sorted(body.Attributes) {
+		for _, a := range attributesInOrder(body.Attributes) {
 			v := vars[a.Name]
 			if v == nil {
-				d.report(a.NameRange, d.undeclared(a.Name, vars))
+				d.report(a.NameRange, d.undeclaredError(a.Name, vars))
 				continue
 			}
 			value, diags := a.Expr.Value(nil)
 			if diags.HasErrors() {
-				d.adopt("variable."+a.Name, diags)
-				v.excuse()
+				d.reportHCL("variable."+a.Name, diags)
+				v.markUnknown()
 				continue
 			}
-			d.fit(v, value, a.Expr.Range())
+			d.convertVariable(v, value, a.Expr.Range())
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(opts.Vars)) {
 		if v := vars[name]; v != nil {
-			d.set(v, "-var "+name, opts.Vars[name])
+			d.setVariable(v, "-var "+name, opts.Vars[name])
 		} else {
-			d.report(hcl.Range{Filename: "-var " + name}, d.undeclared(name, vars))
+			d.report(hcl.Range{Filename: "-var " + name}, d.undeclaredError(name, vars))
 		}
 	}
 }
 
-// undeclared returns the error for setting a variable that the jobspec does not declare. If its name looks misspelled,
+// undeclaredError returns the error for setting a variable that the jobspec does not declare. If its name looks misspelled,
 // the variable that was probably meant is not reported as missing.
-func (d *decoder) undeclared(name string, vars map[string]*variable) *sheaf.Error {
+func (d *decoder) undeclaredError(name string, vars map[string]*variable) *sheaf.Error {
 	p := sheaf.Invalid.Errorf("the jobspec declares no variable %s", quoted(name)).WithField("variable." + name)
 	known := slices.Collect(maps.Keys(vars))
-	if meant := vars[nearest(name, known)]; meant != nil {
-		meant.excuse()
+	if intended := vars[Nearest(name, known)]; intended != nil {
+		intended.markUnknown()
 	}
 	if len(vars) == 0 {
-		p.Hint = fmt.Sprintf(`declare it: variable "%s" { … }`, printable(name))
+		p.Hint = fmt.Sprintf(`declare it: variable "%s" { … }`, escapeControl(name))
 	} else {
 		p.Hint = didYouMean(name, known)
 	}
 	return p
 }
 
-// set sets a variable from the text of a flag or of the environment. A string variable gets the text itself; other
+// setVariable sets a variable from the text of a flag or of the environment. A string variable gets the text itself; other
 // types are parsed as HCL expressions.
-func (d *decoder) set(v *variable, place, text string) {
+func (d *decoder) setVariable(v *variable, origin, raw string) {
 	if v.typ == cty.String || v.typ == cty.DynamicPseudoType {
-		v.value = cty.StringVal(keepSpelling(text))
+		v.value = cty.StringVal(encodeNonNFC(raw))
 		return
 	}
 	if v.sensitive {
-		d.secret["variable."+v.name] = true
+		d.sensitivePaths["variable."+v.name] = true
 	}
-	if ds := measure(place, []byte(text)); len(ds) > 0 { // only here is the text HCL: a string may be 3e81234
+	if ds := checkComplexity(origin, []byte(raw)); len(ds) > 0 { // only here is the text HCL: a string may be 3e81234
 		d.diags, v.value = append(d.diags, ds...), cty.DynamicVal
 		return
 	}
-	rng := hcl.Range{Filename: place}
-	src, _ := respellSource(place, []byte(text))
-	e, diags := hclsyntax.ParseExpression(src, place, hcl.InitialPos)
+	rng := hcl.Range{Filename: origin}
+	src, _ := encodeSource(origin, []byte(raw))
+	e, diags := hclsyntax.ParseExpression(src, origin, hcl.InitialPos)
 	if !diags.HasErrors() {
-		d.keepNumerals(e, src)
+		d.preserveNumberLiterals(e, src)
 		value, more := e.Value(nil)
 		if diags = more; !diags.HasErrors() {
-			d.fit(v, value, rng)
+			d.convertVariable(v, value, rng)
 			return
 		}
 	}
-	d.report(rng, sheaf.Invalid.Errorf("%s is not a value of type %s", quoted(text), typeexpr.TypeString(v.typ)).
+	d.report(rng, sheaf.Invalid.Errorf("%s is not a value of type %s", quoted(raw), typeexpr.TypeString(v.typ)).
 		WithField("variable."+v.name).WithHint(`write it in HCL syntax, as in '["a", "b"]'`))
 	v.value = cty.DynamicVal
 }
 
-// fit converts value to the variable's type.
-func (d *decoder) fit(v *variable, value cty.Value, rng hcl.Range) {
+// convertVariable converts value to the variable's type.
+func (d *decoder) convertVariable(v *variable, value cty.Value, rng hcl.Range) {
 	x, err := convert.Convert(value, v.typ)
 	if err != nil {
 		d.report(rng, sheaf.Invalid.Errorf("variable %s: %s", quoted(v.name), err).WithField("variable."+v.name).
@@ -215,8 +216,8 @@ func (d *decoder) fit(v *variable, value cty.Value, rng hcl.Range) {
 	v.value = x
 }
 
-// known lists the names declared under var or local, for a message.
-func (d *decoder) known(root string) string {
+// declaredNames lists the names declared under var or local, for a message.
+func (d *decoder) declaredNames(root string) string {
 	if d.ctx == nil || root != "var" && root != "local" {
 		return ""
 	}

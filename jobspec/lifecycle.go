@@ -15,42 +15,44 @@ import (
 // reduce reads a reduce block: a task with its own outputs.
 func (b *block) reduce(r *sheaf.Reduce) {
 	r.Name = b.label
-	b.one("task", 1, func(in *block) { in.task(&r.Task) })
-	b.each("output", "outputs", 1, func(in *block) { r.Outputs = append(r.Outputs, in.output()) })
-	b.end()
+	b.singleBlock("task", 1, func(in *block) { in.task(&r.Task) })
+	b.eachBlock("output", "outputs", 1, func(in *block) { r.Outputs = append(r.Outputs, in.output()) })
+	b.reportUnknown()
 }
 
 // periodic reads the periodic block.
 func (b *block) periodic(p *sheaf.Periodic) {
-	b.text("cron", &p.Cron)
-	b.text("time_zone", &p.TimeZone)
-	b.flag("prohibit_overlap", &p.ProhibitOverlap)
-	b.text("overlap", &p.Overlap)
-	b.text("catch_up", &p.CatchUp)
-	b.end()
+	b.stringArg("cron", &p.Cron)
+	b.stringArg("time_zone", &p.TimeZone)
+	b.boolArg("prohibit_overlap", &p.ProhibitOverlap)
+	b.stringArg("overlap", &p.Overlap)
+	b.stringArg("catch_up", &p.CatchUp)
+	b.reportUnknown()
 }
 
 // reduce checks a reduce together with its job: the reduce reads the job's outputs at their original paths, and its
 // own outputs are next to them in the result.
 func (c *checker) reduce(j *sheaf.Job) {
 	if len(j.Outputs) == 0 {
-		c.bad("reduce", "there is nothing to reduce: the job has no outputs", "", "add an output to the job")
+		c.fail("reduce", "there is nothing to reduce: the job has no outputs", "", "add an output to the job")
 	}
 	for i, o := range j.Reduce.Outputs {
-		at := fmt.Sprintf("reduce.outputs[%d]", i)
+		path := fmt.Sprintf("reduce.outputs[%d]", i)
 		for _, x := range j.Reducing().Inputs {
 			if x.Name == o.Name && o.Name != "" {
-				c.bad(at+".name", "the job also has an output "+quoted(o.Name)+", and the result contains both", "", "give it another name")
+				c.fail(path+".name", "the job also has an output "+quoted(o.Name)+", and the result contains both", "",
+					"give it another name")
 			}
 			if sheaf.PathWithin(x.Mount, o.Path) || sheaf.PathWithin(o.Path, x.Mount) {
-				c.bad(at+".path", quoted(o.Path)+" overlaps "+quoted(x.Mount)+", where the reduce reads the job's output "+quoted(x.Name),
+				c.fail(path+".path",
+					quoted(o.Path)+" overlaps "+quoted(x.Mount)+", where the reduce reads the job's output "+quoted(x.Name),
 					"", "choose another path")
 			}
 		}
 	}
 }
 
-func (c *checker) later(j *sheaf.Job) {
+func (c *checker) lifecycleBlocks(j *sheaf.Job) {
 	if j.Publish != nil {
 		c.publish(j)
 	}
@@ -73,36 +75,36 @@ func (c *checker) later(j *sheaf.Job) {
 
 // publish checks the destination of the result. A job without outputs cannot have one.
 func (c *checker) publish(j *sheaf.Job) {
-	to := j.Publish.To
-	c.locationURL("publish.to", "to", to)
-	switch kind := scheme(to); {
-	case otherClouds[kind] != (otherCloud{}): // reported above
+	dst := j.Publish.To
+	c.locationURL("publish.to", "to", dst)
+	switch kind := scheme(dst); {
+	case foreignSchemes[kind] != (foreignScheme{}): // reported above
 	case kind != "" && kind != "s3" && kind != "file" && kind != "car":
-		c.bad("publish.to", fmt.Sprintf("results cannot be published to %s://", kind), "s3://, file:// or car://",
+		c.fail("publish.to", fmt.Sprintf("results cannot be published to %s://", kind), "s3://, file:// or car://",
 			`write to = "s3://BUCKET/PREFIX"`)
-	case kind == "car" && strings.Contains(to, "#"):
-		c.bad("publish.to", fmt.Sprintf("to %s holds a #", quoted(to)), "a directory", "write # as %23")
-	case kind == "car" && strings.HasSuffix(strings.TrimSuffix(to, "/"), ".car"):
-		c.bad("publish.to", fmt.Sprintf("to is %s, but each run writes its own CAR file", quoted(to)), "a directory",
+	case kind == "car" && strings.Contains(dst, "#"):
+		c.fail("publish.to", fmt.Sprintf("to %s holds a #", quoted(dst)), "a directory", "write # as %23")
+	case kind == "car" && strings.HasSuffix(strings.TrimSuffix(dst, "/"), ".car"):
+		c.fail("publish.to", fmt.Sprintf("to is %s, but each run writes its own CAR file", quoted(dst)), "a directory",
 			"write the directory for these files")
-	case kind == "s3" && keyLen(to) > longestPrefix(j):
-		c.bad("publish.to", fmt.Sprintf("the prefix in to is %d bytes long, and the names of the result's objects follow it", keyLen(to)),
-			fmt.Sprintf("%d bytes", longestPrefix(j)), "shorten it")
+	case kind == "s3" && keyLen(dst) > maxPublishPrefix(j):
+		c.fail("publish.to", fmt.Sprintf("the prefix in to is %d bytes long, and the names of the result's objects follow it", keyLen(dst)),
+			fmt.Sprintf("%d bytes", maxPublishPrefix(j)), "shorten it")
 	case len(j.Outputs) == 0:
-		c.bad("publish", "there is no output to publish", "", "add an output block, or leave publish out")
+		c.fail("publish", "there is no output to publish", "", "add an output block, or leave publish out")
 	}
 }
 
-// longestPrefix returns the maximum length in bytes of a prefix in a bucket, so that the names of the result's objects
+// maxPublishPrefix returns the maximum length in bytes of a prefix in a bucket, so that the names of the result's objects
 // fit after it.
-func longestPrefix(j *sheaf.Job) int {
+func maxPublishPrefix(j *sheaf.Job) int {
 	run := min(len(j.Name)+len("-0123456789"), sheaf.MaxNameLen)
 	return sheaf.MaxKeyLen - len("/") - run - len("/1/files.jsonl")
 }
 
 // keyLen returns the length of the key in the URL of a bucket.
-func keyLen(to string) int {
-	u, err := url.Parse(to)
+func keyLen(dst string) int {
+	u, err := url.Parse(dst)
 	if err != nil { // reported as a separate mistake
 		return 0
 	}
@@ -110,15 +112,15 @@ func keyLen(to string) int {
 }
 
 func (c *checker) periodic(p *sheaf.Periodic) {
-	var wrong *sheaf.Error
-	if _, err := cron.Parse(p.Cron, p.TimeZone); errors.As(err, &wrong) {
-		c.found = append(c.found, wrong)
+	var invalid *sheaf.Error
+	if _, err := cron.Parse(p.Cron, p.TimeZone); errors.As(err, &invalid) {
+		c.errs = append(c.errs, invalid)
 	}
 	if p.Overlap != "" {
 		c.oneOf("periodic.overlap", "overlap", p.Overlap, sheaf.OverlapAllow, sheaf.OverlapSkip, sheaf.OverlapReplace)
 	}
 	if p.ProhibitOverlap && p.Overlap != "" && p.Overlap != sheaf.OverlapSkip {
-		c.bad("periodic.overlap", fmt.Sprintf("overlap is %s, and prohibit_overlap is true", quoted(p.Overlap)), "",
+		c.fail("periodic.overlap", fmt.Sprintf("overlap is %s, and prohibit_overlap is true", quoted(p.Overlap)), "",
 			"leave prohibit_overlap out")
 	}
 	if p.CatchUp != "" {
@@ -126,10 +128,10 @@ func (c *checker) periodic(p *sheaf.Periodic) {
 	}
 }
 
-func (w *writer) later(j *sheaf.Job) {
+func (w *writer) lifecycleBlocks(j *sheaf.Job) {
 	if j.Publish != nil {
 		w.open("publish", "")
-		w.startText("to", j.Publish.To)
+		w.startTemplateArg("to", j.Publish.To)
 		w.close()
 	}
 	if r := j.Reduce; r != nil {
@@ -145,11 +147,11 @@ func (w *writer) later(j *sheaf.Job) {
 	}
 	if p := j.Periodic; p != nil {
 		w.open("periodic", "")
-		w.text("cron", p.Cron, "")
-		w.text("time_zone", p.TimeZone, "")
-		w.flag("prohibit_overlap", p.ProhibitOverlap, false)
-		w.text("overlap", p.Overlap, "")
-		w.text("catch_up", p.CatchUp, "")
+		w.stringArg("cron", p.Cron, "")
+		w.stringArg("time_zone", p.TimeZone, "")
+		w.boolArg("prohibit_overlap", p.ProhibitOverlap, false)
+		w.stringArg("overlap", p.Overlap, "")
+		w.stringArg("catch_up", p.CatchUp, "")
 		w.close()
 	}
 	if j.Trigger != nil {

@@ -20,7 +20,7 @@ func TestOtherClouds(t *testing.T) {
 			"inputs[0].source": func(j *sheaf.Job) { j.Inputs = []sheaf.Input{{Name: "in", Source: url, Mount: "/in"}} },
 			"publish.to":       func(j *sheaf.Job) { j.Publish = &sheaf.Publish{To: url} },
 		} {
-			err := Check(plainJob(edit), drivers)
+			err := Check(validJob(edit), drivers)
 			if e, ok := errors.AsType[*sheaf.Error](err); !ok || e.Field != field || !strings.Contains(e.Msg+e.Hint, want) {
 				t.Errorf("%s in %s: got %v, want %q", url, field, err, want)
 			}

@@ -15,7 +15,7 @@ func (c *checker) encoding(path string, v reflect.Value) {
 	case reflect.String:
 		if s := v.String(); !utf8.ValidString(s) {
 			path = strings.TrimPrefix(path, ".")
-			c.bad(path, fmt.Sprintf("%s is not valid UTF-8: %q", path, s[:min(len(s), sourceColumns)]), "",
+			c.fail(path, fmt.Sprintf("%s is not valid UTF-8: %q", path, s[:min(len(s), sourceColumns)]), "",
 				"convert it to UTF-8; a file with such a name can be an input, and -each passes its name unchanged")
 		}
 	case reflect.Pointer, reflect.Interface:
@@ -38,7 +38,7 @@ func (c *checker) encoding(path string, v reflect.Value) {
 	case reflect.Map:
 		for it := v.MapRange(); it.Next(); {
 			c.encoding(path, it.Key())
-			c.encoding(path+"."+printable(it.Key().String()), it.Value())
+			c.encoding(path+"."+escapeControl(it.Key().String()), it.Value())
 		}
 	default:
 	}

@@ -22,27 +22,27 @@ func isJSON(data []byte) bool {
 // maxJSON bytes.
 func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
 	data = bytes.TrimPrefix(data, []byte("\ufeff"))
-	limit, what := MaxSource, "the jobspec"
+	limit, kind := MaxSource, "the jobspec"
 	if isJSON(data) {
-		limit, what = maxJSON, "the job"
+		limit, kind = maxJSON, "the job"
 	}
-	refuse := func(p *sheaf.Error) ([]byte, Diagnostics) {
+	reject := func(p *sheaf.Error) ([]byte, Diagnostics) {
 		return nil, Diagnostics{{File: name, Problem: p}}
 	}
-	if len(data) > maxJSON || len(data)-packedLen(data) > limit {
-		return refuse(sheaf.TooLarge.Errorf("%s is %s bytes long", what, grouped(int64(len(data)))).
-			WithLimit(grouped(int64(limit)) + " bytes").WithHint("name many files by a glob instead of listing them"))
+	if len(data) > maxJSON || len(data)-base64LiteralBytes(data) > limit {
+		return reject(sheaf.TooLarge.Errorf("%s is %s bytes long", kind, formatThousands(int64(len(data)))).
+			WithLimit(formatThousands(int64(limit)) + " bytes").WithHint("name many files by a glob instead of listing them"))
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
-		return refuse(sheaf.Invalid.New(what + " is empty").WithHint(`begin with job "NAME" { … }; "agent job init" writes an example`))
+		return reject(sheaf.Invalid.New(kind + " is empty").WithHint(`begin with job "NAME" { … }; "agent job init" writes an example`))
 	}
 	if i := bytes.IndexByte(data, 0); i >= 0 {
-		return nil, Diagnostics{pointAt(name, data, i, i+1, sheaf.Invalid.New("a jobspec cannot contain a NUL byte").
+		return nil, Diagnostics{diagnosticAt(name, data, i, i+1, sheaf.Invalid.New("a jobspec cannot contain a NUL byte").
 			WithHint("save the file as UTF-8 text"))}
 	}
 	if !utf8.Valid(data) {
-		i := firstBadUTF8(data)
-		return nil, Diagnostics{pointAt(name, data, i, i+1, sheaf.Invalid.Errorf("byte 0x%02x is not valid UTF-8", data[i]).
+		i := indexInvalidUTF8(data)
+		return nil, Diagnostics{diagnosticAt(name, data, i, i+1, sheaf.Invalid.Errorf("byte 0x%02x is not valid UTF-8", data[i]).
 			WithHint("save the file as UTF-8 text"))}
 	}
 	if isJSON(data) {
@@ -51,7 +51,7 @@ func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
 	return bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), nil
 }
 
-func firstBadUTF8(data []byte) int {
+func indexInvalidUTF8(data []byte) int {
 	for i := 0; i < len(data); {
 		r, n := utf8.DecodeRune(data[i:])
 		if r == utf8.RuneError && n == 1 {
@@ -62,32 +62,32 @@ func firstBadUTF8(data []byte) int {
 	return len(data)
 }
 
-// frame is an open bracket, or the body of a file.
-type frame struct {
+// bracketFrame is an open bracket, or the body of a file.
+type bracketFrame struct {
 	open      hclsyntax.TokenType
 	loops     int // `for` in this bracket, and in its open template directives
 	branches  int // open template `if` directives
 	operators int // since the last comma or, in a body, since the start of the line
 }
 
-// measure refuses HCL that would make the parser or the evaluator exceed limits on recursion or work. It uses the
+// checkComplexity refuses HCL that would make the parser or the evaluator exceed limits on recursion or work. It uses the
 // parser's own scanner, which is not recursive, so both see the same brackets.
-func measure(name string, src []byte) Diagnostics {
+func checkComplexity(name string, src []byte) Diagnostics {
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos)
-	refuse := func(t hclsyntax.Token, msg, limit, hint string) Diagnostics {
-		return Diagnostics{pointAt(name, src, t.Range.Start.Byte, t.Range.End.Byte,
+	reject := func(t hclsyntax.Token, msg, limit, hint string) Diagnostics {
+		return Diagnostics{diagnosticAt(name, src, t.Range.Start.Byte, t.Range.End.Byte,
 			sheaf.Invalid.New(msg).WithLimit(limit).WithHint(hint))}
 	}
-	stack := []frame{{}}
+	stack := []bracketFrame{{}}
 	tooLong := func(t hclsyntax.Token) Diagnostics {
-		return refuse(t, "the expression has too many operators", strconv.Itoa(maxOperators), "split it over several locals")
+		return reject(t, "the expression has too many operators", strconv.Itoa(maxOperators), "split it over several locals")
 	}
 	for i, t := range tokens {
 		top := &stack[len(stack)-1]
 		switch t.Type {
 		case hclsyntax.TokenOBrace, hclsyntax.TokenOBrack, hclsyntax.TokenOParen, hclsyntax.TokenOQuote, hclsyntax.TokenOHeredoc,
 			hclsyntax.TokenTemplateInterp, hclsyntax.TokenTemplateControl:
-			f := frame{open: t.Type}
+			f := bracketFrame{open: t.Type}
 			switch word := nextWord(tokens, i); {
 			case t.Type == hclsyntax.TokenTemplateControl:
 				top.directive(word)
@@ -98,12 +98,12 @@ func measure(name string, src []byte) Diagnostics {
 				return tooLong(t)
 			}
 			stack = append(stack, f)
-			depth, loops := depthOf(stack)
+			depth, loops := nestingDepth(stack)
 			if depth > maxNesting {
-				return refuse(t, "brackets are nested too deeply", strconv.Itoa(maxNesting), "give inner parts names in a locals block")
+				return reject(t, "brackets are nested too deeply", strconv.Itoa(maxNesting), "give inner parts names in a locals block")
 			}
 			if loops > maxFor {
-				return refuse(t, "for-expressions are nested too deeply", strconv.Itoa(maxFor),
+				return reject(t, "for-expressions are nested too deeply", strconv.Itoa(maxFor),
 					"each level multiplies the work; give inner lists names in a locals block")
 			}
 		case hclsyntax.TokenCBrace, hclsyntax.TokenCBrack, hclsyntax.TokenCParen, hclsyntax.TokenCQuote, hclsyntax.TokenCHeredoc,
@@ -118,8 +118,8 @@ func measure(name string, src []byte) Diagnostics {
 				top.operators = 0
 			}
 		case hclsyntax.TokenNumberLit:
-			if exponentOf(string(t.Bytes)) > maxExponent {
-				return refuse(t, fmt.Sprintf("number %s is out of range", t.Bytes), fmt.Sprintf("1e%d", maxExponent),
+			if decimalExponent(string(t.Bytes)) > maxExponent {
+				return reject(t, fmt.Sprintf("number %s is out of range", t.Bytes), fmt.Sprintf("1e%d", maxExponent),
 					"write a smaller exponent")
 			}
 		case hclsyntax.TokenIdent, hclsyntax.TokenEqual, hclsyntax.TokenColon, hclsyntax.TokenQuotedLit, hclsyntax.TokenStringLit,
@@ -134,7 +134,7 @@ func measure(name string, src []byte) Diagnostics {
 }
 
 // directive counts the for and if directives of a template, which nest without brackets.
-func (f *frame) directive(word string) {
+func (f *bracketFrame) directive(word string) {
 	switch word {
 	case "for":
 		f.loops++
@@ -147,7 +147,7 @@ func (f *frame) directive(word string) {
 	}
 }
 
-func depthOf(stack []frame) (depth, loops int) {
+func nestingDepth(stack []bracketFrame) (depth, loops int) {
 	depth = len(stack) - 1
 	for _, f := range stack {
 		loops += f.loops
@@ -170,9 +170,9 @@ func nextWord(tokens hclsyntax.Tokens, i int) string {
 	return ""
 }
 
-// exponentOf returns the decimal exponent of a number literal, including the digits before it; MaxInt if it is
+// decimalExponent returns the decimal exponent of a number literal, including the digits before it; MaxInt if it is
 // unreadable.
-func exponentOf(lit string) int {
+func decimalExponent(lit string) int {
 	digits, exp, ok := strings.Cut(strings.ToLower(lit), "e")
 	n := len(digits)
 	if ok {
@@ -185,14 +185,14 @@ func exponentOf(lit string) int {
 	return n - 1
 }
 
-// measureVariables limits the size of the variables set from outside, and checks that they are text.
-func measureVariables(opts Options) Diagnostics {
+// checkVariables limits the size of the variables set from outside, and checks that they are text.
+func checkVariables(opts Options) Diagnostics {
 	var ds Diagnostics
 	total := 0
-	check := func(place, value string) {
+	check := func(origin, value string) {
 		total += len(value)
 		if !utf8.ValidString(value) || strings.IndexByte(value, 0) >= 0 {
-			ds = append(ds, Diagnostic{File: place, Problem: sheaf.Invalid.New("the value is not text").
+			ds = append(ds, Diagnostic{File: origin, Problem: sheaf.Invalid.New("the value is not text").
 				WithHint("give it in UTF-8, without NUL")})
 		}
 	}
@@ -205,7 +205,7 @@ func measureVariables(opts Options) Diagnostics {
 	}
 	if total > maxVariables {
 		ds = append(ds, Diagnostic{File: "-var", Problem: sheaf.TooLarge.New("the values of variables are too large").
-			WithLimit(grouped(maxVariables) + " bytes")})
+			WithLimit(formatThousands(maxVariables) + " bytes")})
 	}
 	return ds
 }

@@ -17,15 +17,15 @@ var jsonEncode = function.New(&function.Spec{
 		AllowMarked: true}},
 	Type: function.StaticReturnType(cty.String),
 	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
-		v := replaceNumerals(args[0], nil, func(n *numeral, v cty.Value) cty.Value {
+		v := replaceLiterals(args[0], nil, func(n *numberLiteral, v cty.Value) cty.Value {
 			switch {
 			case v.Type() == cty.String:
-				return cty.StringVal(n.text())
-			case strings.ContainsAny(n.written, "eE"):
-			case json.Valid([]byte(n.written)):
-				return cty.StringVal(spellingMark + n.written + spellingMark)
+				return cty.StringVal(n.String())
+			case strings.ContainsAny(n.source, "eE"):
+			case json.Valid([]byte(n.source)):
+				return cty.StringVal(encodingMark + n.source + encodingMark)
 			default:
-				n.became = numberText(n.value)
+				n.replacement = formatNumber(n.value)
 			}
 			return v
 		})
@@ -39,7 +39,7 @@ var jsonEncode = function.New(&function.Spec{
 })
 
 // markedNumber matches a number that is marked because the library's encoder would change its spelling.
-var markedNumber = regexp.MustCompile(`"` + spellingMark + `([-0-9.]+)` + spellingMark + `"`)
+var markedNumber = regexp.MustCompile(`"` + encodingMark + `([-0-9.]+)` + encodingMark + `"`)
 
 // jsonDecode is the library's jsondecode, but records the spelling of numbers.
 var jsonDecode = function.New(&function.Spec{
@@ -64,13 +64,13 @@ func fromJSON(v any) cty.Value {
 	case bool:
 		return cty.BoolVal(v)
 	case string:
-		return cty.StringVal(keepSpelling(spelled(v)))
+		return cty.StringVal(encodeNonNFC(decodeNonNFC(v)))
 	case json.Number:
 		x, err := cty.ParseNumberVal(v.String())
 		if err != nil {
 			return cty.DynamicVal
 		}
-		if n := numeralOf(x, v.String()); n != nil {
+		if n := newNumberLiteral(x, v.String()); n != nil {
 			return x.Mark(n)
 		}
 		return x

@@ -30,20 +30,20 @@ func refersToStart(e hclsyntax.Expression) bool {
 	return false
 }
 
-// startText is like text, but the string may refer to values of a start. It has the form of [sheaf.CutStartReference].
-func (b *block) startText(name string, to *string) {
+// startTemplateArg is like text, but the string may refer to values of a start. It has the form of [sheaf.CutStartReference].
+func (b *block) startTemplateArg(name string, dst *string) {
 	if a := b.body.Attributes[name]; a != nil && refersToStart(a.Expr) {
-		if s, ok := b.startTextOf(b.field(name), b.expr(name)); ok {
-			*to = s
+		if s, ok := b.decodeStartTemplate(b.field(name), b.expr(name)); ok {
+			*dst = s
 		}
 		return
 	}
-	b.text(name, to)
-	*to = sheaf.EscapeStart(*to)
+	b.stringArg(name, dst)
+	*dst = sheaf.EscapeStart(*dst)
 }
 
-func (d *decoder) startTextOf(path string, e hclsyntax.Expression) (string, bool) {
-	t := templated{ofStart: true}
+func (d *decoder) decodeStartTemplate(path string, e hclsyntax.Expression) (string, bool) {
+	t := templateBuilder{startOnly: true}
 	if !d.template(path, e, &t) {
 		return "", false
 	}
@@ -51,54 +51,54 @@ func (d *decoder) startTextOf(path string, e hclsyntax.Expression) (string, bool
 	return t.out.String(), true
 }
 
-// startTextMap is like textMap, but the strings of a literal map may refer to values of a start.
-func (b *block) startTextMap(name string, to *map[string]string) {
+// startTemplateMapArg is like stringMapArg, but the strings of a literal map may refer to values of a start.
+func (b *block) startTemplateMapArg(name string, dst *map[string]string) {
 	a := b.body.Attributes[name]
 	if a != nil && refersToStart(a.Expr) {
-		if object, ok := behind(a.Expr).(*hclsyntax.ObjectConsExpr); ok {
-			b.startTexts(name, object, to)
+		if object, ok := unwrapOperation(a.Expr).(*hclsyntax.ObjectConsExpr); ok {
+			b.startTemplateObject(name, object, dst)
 			return
 		}
 	}
-	b.textMap(name, to)
-	for key, s := range *to {
-		(*to)[key] = sheaf.EscapeStart(s)
+	b.stringMapArg(name, dst)
+	for key, s := range *dst {
+		(*dst)[key] = sheaf.EscapeStart(s)
 	}
 }
 
-func (b *block) startTexts(name string, object *hclsyntax.ObjectConsExpr, to *map[string]string) {
+func (b *block) startTemplateObject(name string, object *hclsyntax.ObjectConsExpr, dst *map[string]string) {
 	b.expr(name)
-	*to = map[string]string{}
+	*dst = map[string]string{}
 	for _, x := range object.Items {
 		key, ok := b.literalKey(b.field(name), x.KeyExpr)
 		if !ok {
 			continue
 		}
 		path := b.field(name) + "." + key
-		b.at[path] = x.ValueExpr.Range()
-		if s, ok := b.startTextOf(path, x.ValueExpr); ok {
-			(*to)[key] = s
+		b.positions[path] = x.ValueExpr.Range()
+		if s, ok := b.decodeStartTemplate(path, x.ValueExpr); ok {
+			(*dst)[key] = s
 		}
 	}
 }
 
-// startText writes a text that may refer to values of a start.
-func (w *writer) startText(name, value string) {
+// startTemplateArg writes a text that may refer to values of a start.
+func (w *writer) startTemplateArg(name, value string) {
 	if value != "" {
-		w.arg(name, w.quoteStart(value))
+		w.arg(name, w.quoteStartTemplate(value))
 	}
 }
 
-// quoteStart returns a text outside the tasks as HCL.
-func (w *writer) quoteStart(s string) string {
+// quoteStartTemplate returns a text outside the tasks as HCL.
+func (w *writer) quoteStartTemplate(s string) string {
 	if !w.templated {
 		return quote(s)
 	}
-	return quoteStart(s)
+	return quoteStartTemplate(s)
 }
 
-// quoteStart returns a text in the form of [sheaf.CutStartReference] as HCL.
-func quoteStart(s string) string {
+// quoteStartTemplate returns a text in the form of [sheaf.CutStartReference] as HCL.
+func quoteStartTemplate(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')
 	for {
