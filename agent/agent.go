@@ -1,6 +1,5 @@
-// Package agent assembles one process: it reads the configuration, opens the listeners, joins the gossip pool, and runs
-// a server, a client, or both behind one RPC port and one HTTP port. Parts start in dependency order and stop in
-// reverse order.
+// Package agent assembles one process: it reads the configuration, opens the listeners, joins the gossip pool, and runs a server,
+// a client, or both behind one RPC port and one HTTP port. Components start in dependency order and stop in reverse order.
 package agent
 
 import (
@@ -45,8 +44,8 @@ type Options struct {
 	Open    bool // in dev mode: everyone who reaches the ports may use and join the agent
 	Clients int  // in dev mode: the number of clients; default 1
 	Logger  *slog.Logger
-	// Job is the only job that the agent will run, if not nil: the agent starts no other drivers than the job's, and
-	// keeps their processes for it. The client runs at most as many executions at once as the job's parallelism says.
+	// Job is the only job that the agent will run, if not nil: the agent starts no other drivers than the job's, and keeps their
+	// processes for it. The client runs at most as many concurrent executions as the job's parallelism allows.
 	Job *sheaf.Job
 	// ServerDir is where the server of an agent without a data directory keeps its state. If empty, that is in memory.
 	ServerDir string
@@ -86,7 +85,7 @@ type Agent struct {
 	leftOnce  sync.Once
 }
 
-// New opens the listeners and builds the parts; nothing runs before Run. If New fails, it leaves nothing open.
+// New opens the listeners and builds the components; nothing runs before Run. If New fails, it leaves nothing open.
 func New(conf Config, opts Options) (_ *Agent, err error) {
 	if conf, err = conf.Filled(); err != nil {
 		return nil, err
@@ -292,9 +291,8 @@ func (a *Agent) HTTPAddress() string {
 // Ready is closed once the agent accepts jobs and, if it is a client, can run them.
 func (a *Agent) Ready() <-chan struct{} { return a.ready }
 
-// Run runs the agent until ctx ends or a part fails permanently. The API stops first, so that it accepts no work that
-// cannot be done; then the clients, while their server still takes results; then the server; gossip and the listeners
-// last.
+// Run runs the agent until ctx ends or a component fails permanently. The API stops first, so that it accepts no work that cannot
+// be done; then the clients, while their server still takes results; then the server; gossip and the listeners last.
 func (a *Agent) Run(ctx context.Context) error {
 	defer a.closeListeners()
 	stages := []func(context.Context) error{
@@ -334,9 +332,7 @@ func runStages(ctx context.Context, stages []func(context.Context) error) error 
 	defer fail(nil)
 	var errs []error
 	var mu sync.Mutex
-	stopping := make(chan struct{})
-	go func() { <-failed.Done(); close(stopping) }()
-	laterStopped := stopping // closed when the later stages have returned
+	laterStopped := failed.Done() // closed when the later stages have returned
 	var wg sync.WaitGroup
 	for i := len(stages) - 1; i >= 0; i-- {
 		stage, previous, done := stages[i], laterStopped, make(chan struct{})

@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// AuditConfig configures the audit log: who changed what, and who was refused.
+// AuditConfig configures the audit log: who changed what, and who was rejected.
 type AuditConfig struct {
 	Enabled *bool  `hcl:"enabled,optional"`  // true, unless the agent has no data directory
 	File    string `hcl:"file,optional"`     // audit/audit.log in the data directory

@@ -42,12 +42,12 @@ func TestCredentialSources(t *testing.T) {
 		b, err := c.bucket()
 		if stageCtx, ok := errors.AsType[*sheaf.Error](err); ok {
 			if stageCtx.Class != sheaf.Invalid || !strings.Contains(err.Error()+stageCtx.Hint, c.want) {
-				t.Errorf("%+v: %v (%s)", c.S3Config, err, stageCtx.Hint)
+				t.Errorf("%+v: got %v (%s), want an invalid error with %q", c.S3Config, err, stageCtx.Hint, c.want)
 			}
 			continue
 		}
 		if v, verr := b.Credentials.GetWithContext(nil); err != nil || verr != nil || v.AccessKeyID != c.want {
-			t.Errorf("%+v: %q, %v, %v", c.S3Config, v.AccessKeyID, err, verr)
+			t.Errorf("%+v: got %q, %v, %v, want access key %q", c.S3Config, v.AccessKeyID, err, verr, c.want)
 		}
 	}
 	t.Setenv("AWS_ACCESS_KEY_ID", "of-environment")
@@ -57,6 +57,6 @@ func TestCredentialSources(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v, err := b.Credentials.GetWithContext(nil); err != nil || v.AccessKeyID != "of-environment" {
-		t.Errorf("of the environment: %q, %v", v.AccessKeyID, err)
+		t.Errorf("environment: got %q, %v, want of-environment", v.AccessKeyID, err)
 	}
 }

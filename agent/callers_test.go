@@ -82,8 +82,8 @@ func dialerWithCerts(certs ...tls.Certificate) func(string) (*grpc.ClientConn, e
 	}
 }
 
-// TestEveryMethodOfAnAgent calls every RPC method that a server and a client register, as callers that must not use it.
-// Each method refuses everyone except servers, and clients that ask only for their own data.
+// TestEveryMethodOfAnAgent calls every RPC method that a server and a client register, as callers that must not use it. Each
+// method rejects everyone except servers, and clients that request only their own data.
 func TestEveryMethodOfAnAgent(t *testing.T) {
 	ca, foreign := pkitest.New(t), pkitest.New(t)
 	key := gossip.NewKey()
@@ -97,9 +97,9 @@ func TestEveryMethodOfAnAgent(t *testing.T) {
 	foreignServer := pki.Identity{Role: pki.Server, Region: "us", Name: "s1"}
 	peer := pki.Identity{Role: pki.Server, Region: "eu", Name: "s2"}
 	callers := []struct {
-		name    string
-		dial    func(string) (*grpc.ClientConn, error)
-		refusal codes.Code
+		name     string
+		dial     func(string) (*grpc.ClientConn, error)
+		wantCode codes.Code
 	}{
 		{"nobody", dialerWithCerts(), codes.Unavailable},
 		{"plain text", wire.Dialer{}.Server, codes.Unavailable},
@@ -125,8 +125,8 @@ func TestEveryMethodOfAnAgent(t *testing.T) {
 					if message == nil {
 						message = &emptypb.Empty{}
 					}
-					if err := invoke(t, conn, method, message); status.Code(err) != c.refusal {
-						t.Errorf("%s calls %s of %s: %v; want %v", c.name, method, a.conf.Name, err, c.refusal)
+					if err := invoke(t, conn, method, message); status.Code(err) != c.wantCode {
+						t.Errorf("%s calls %s of %s: got %v, want %v", c.name, method, a.conf.Name, err, c.wantCode)
 					}
 				}
 			}
@@ -151,7 +151,7 @@ func TestEveryMethodOfAnAgent(t *testing.T) {
 		}
 	}
 	if n := server.server.Snapshot().Node(client.clients[0].ID()); n == nil || n.Name != "c1" {
-		t.Errorf("the node has become %+v", n)
+		t.Errorf("got node %+v, want c1 unchanged", n)
 	}
 }
 
@@ -214,25 +214,25 @@ func TestEveryEndpointByCertificateAndToken(t *testing.T) {
 					now.AddDate(-2, 0, 0))},
 			} {
 				if code, err := send(certs, method, filled); err == nil {
-					t.Errorf("%s %s is answered %d", label, name, code)
+					t.Errorf("%s %s: got status %d, want a TLS error", label, name, code)
 				}
 			}
 			code, err := send([]tls.Certificate{good}, method, filled)
 			if endpoint.Capability == "anyone" {
 				if open = append(open, label); code == http.StatusUnauthorized || err != nil {
-					t.Errorf("%s is for anyone, and answers %d, %v", label, code, err)
+					t.Errorf("%s is open to anyone: got %d, %v, want no 401", label, code, err)
 				}
 			} else if code != http.StatusUnauthorized {
-				t.Errorf("%s without a token: %d, %v", label, code, err)
+				t.Errorf("%s without a token: got %d, %v, want 401", label, code, err)
 			}
 		}
 	}
 	slices.Sort(open)
 	if want := []string{"get /livez", "get /readyz", "get /v1/acl/self", "get /v1/agent/health", "get /v1/openapi.json", "get /v1/regions",
 		"post /v1/acl/bootstrap"}; !slices.Equal(open, want) {
-		t.Errorf("anyone may use %v; want %v", open, want)
+		t.Errorf("got open endpoints %v, want %v", open, want)
 	}
 	if len(described.Paths) < 40 {
-		t.Errorf("only %d paths are described", len(described.Paths))
+		t.Errorf("got %d paths, want at least 40", len(described.Paths))
 	}
 }

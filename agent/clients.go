@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// discovery answers clients from gossip. Gossip knows only the first client of a process, so discovery looks up the
-// process's own clients itself.
+// discovery resolves addresses for clients from gossip. Gossip knows only the first client of a process, so discovery looks up
+// the process's own clients itself.
 type discovery struct{ *Agent }
 
 func (d discovery) Servers() []string {
@@ -39,8 +39,8 @@ func (d discovery) Servers() []string {
 // lookupTimeout bounds the DNS lookup of the addresses to join.
 const lookupTimeout = 2 * time.Second
 
-// foreignServers returns the servers of another cluster if every address to join has answered and all belong to that
-// cluster. This agent's client then dials them, and their refusal explains the mistake.
+// foreignServers returns the servers of another cluster if every address to join has responded and all belong to that cluster.
+// This agent's client then dials them, and their rejection reveals the misconfiguration.
 func (a *Agent) foreignServers() []gossip.Member {
 	if !isClosed(a.gossip.Tried()) {
 		return nil
@@ -228,8 +228,7 @@ func (c *ClientConfig) driverEnv(driver string) []string {
 	return env
 }
 
-// AdoptNode lets the client of a copied data directory take the place of the original node; see [client.Adopt]. The
-// agent must not be running.
+// AdoptNode lets the client of a copied data directory replace the original node; see [client.Adopt]. The agent must not be running.
 func AdoptNode(dataDir string) (sheaf.NodeID, error) {
 	return client.Adopt(filepath.Join(dataDir, "client"))
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -30,8 +31,8 @@ const (
 // defaultRegion is the name of a cluster whose configuration sets none.
 const defaultRegion = "global"
 
-// Config is an agent's configuration. Files are HCL; later files override earlier ones, and a directory stands for its
-// *.hcl files in order of name.
+// Config is an agent's configuration. Files are HCL; later files override earlier ones, and a directory means its *.hcl files in
+// order of name.
 type Config struct {
 	Name       string `hcl:"name,optional"`       // the host's name
 	Region     string `hcl:"region,optional"`     // "global"
@@ -77,12 +78,12 @@ func (p *Ports) setDefaults() {
 // ServerConfig configures the server role.
 type ServerConfig struct {
 	Enabled bool `hcl:"enabled,optional"`
-	// BootstrapExpect is the number of servers that found the cluster together, the same on each of them. It matters
-	// only once: a server that has data or finds a cluster joins that cluster. Without it, a server with addresses to
-	// join waits to be added, and one without founds its own cluster.
+	// BootstrapExpect is the number of servers that bootstrap the cluster together, the same on each of them. It matters only
+	// once: a server that has data or finds a cluster joins that cluster. Without it, a server with addresses to join waits to be
+	// added, and one without bootstraps its own cluster.
 	BootstrapExpect int `hcl:"bootstrap_expect,optional"`
-	// SecretsKeyFile holds the keys that secrets are sealed with, the same on all servers of the region. By default, a
-	// server that founds its cluster alone creates one in its data directory.
+	// SecretsKeyFile holds the keys that secrets are sealed with, the same on all servers of the region. By default, a server
+	// that bootstraps its cluster alone creates one in its data directory.
 	SecretsKeyFile string `hcl:"secrets_key_file,optional"`
 
 	// MaxLevel keeps the log of the cluster at this level or below, so that its servers can go back to earlier versions.
@@ -93,8 +94,7 @@ type ServerConfig struct {
 	Notify    *NotifyConfig    `hcl:"notify,block"`
 }
 
-// maxExpect bounds the number of founding servers: each additional server slows down every write, and seven survive the
-// loss of three.
+// maxExpect bounds the number of bootstrapping servers: each additional server slows down every write, and seven survive the loss of three.
 const maxExpect = 7
 
 // bootstrapExpect returns BootstrapExpect or its default.
@@ -151,7 +151,7 @@ type S3Config struct {
 	Profile         string `hcl:"profile,optional"`                  // in CredentialsFile or AWS's own files; "default"
 	Writable        bool   `hcl:"writable,optional"`                 // runs may publish results there
 
-	Credentials []string `hcl:"credentials,optional"` // where to look for credentials, in order
+	Credentials []string `hcl:"credentials,optional"` // sources of credentials, in order
 
 	RequesterPays        bool   `hcl:"requester_pays,optional"`         // accept the charges of Requester Pays buckets
 	ServerSideEncryption string `hcl:"server_side_encryption,optional"` // of uploads: "AES256", "aws:kms" or "aws:kms:dsse"
@@ -162,7 +162,7 @@ type S3Config struct {
 type HTTPSConfig struct {
 	Pattern    string `hcl:"host,label"`           // as in "*.example.org"
 	Private    bool   `hcl:"private,optional"`     // allows hosts at loopback and private addresses
-	CAFile     string `hcl:"ca_file,optional"`     // trusted authorities, in PEM; default: the system's
+	CAFile     string `hcl:"ca_file,optional"`     // trusted CAs, in PEM; default: the system's
 	HeaderFile string `hcl:"header_file,optional"` // lines of "Name: value" for every request, such as Authorization
 }
 
@@ -227,14 +227,14 @@ func configFiles(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, sheaf.Invalid.New("read configuration").WithCause(err).WithField("config").
-			WithHint("name a file or a folder with *.hcl files")
+			WithHint("name a file or a directory with *.hcl files")
 	}
 	if !info.IsDir() {
 		return []string{path}, nil
 	}
 	files, err := filepath.Glob(filepath.Join(path, "*.hcl"))
 	if err != nil {
-		return nil, fmt.Errorf("list configuration folder: %w", err)
+		return nil, fmt.Errorf("list configuration directory: %w", err)
 	}
 	slices.Sort(files)
 	return files, nil
@@ -246,50 +246,29 @@ func configError(parser *hclparse.Parser, diags hcl.Diagnostics) error {
 	if err := w.WriteDiagnostics(diags); err != nil {
 		return fmt.Errorf("describe the configuration's errors: %w", err)
 	}
-	return sheaf.Invalid.New("the configuration has mistakes:\n" + strings.TrimSpace(b.String())).WithField("config")
+	return sheaf.Invalid.New("the configuration has errors:\n" + strings.TrimSpace(b.String())).WithField("config")
 }
 
 // merge returns c overridden by a later file: its settings and blocks replace earlier ones; file roots, addresses to
 // join, and S3 and HTTPS blocks accumulate.
 func (c Config) merge(o Config) Config {
-	set := func(dst *string, v string) {
-		if v != "" {
-			*dst = v
-		}
-	}
-	set(&c.Name, o.Name)
-	set(&c.Region, o.Region)
-	set(&c.Datacenter, o.Datacenter)
-	set(&c.DataDir, o.DataDir)
-	set(&c.Bind, o.Bind)
-	set(&c.Advertise, o.Advertise)
-	set(&c.LogLevel, o.LogLevel)
+	c.Name = cmp.Or(o.Name, c.Name)
+	c.Region = cmp.Or(o.Region, c.Region)
+	c.Datacenter = cmp.Or(o.Datacenter, c.Datacenter)
+	c.DataDir = cmp.Or(o.DataDir, c.DataDir)
+	c.Bind = cmp.Or(o.Bind, c.Bind)
+	c.Advertise = cmp.Or(o.Advertise, c.Advertise)
+	c.LogLevel = cmp.Or(o.LogLevel, c.LogLevel)
 	c.Insecure = c.Insecure || o.Insecure
 	c.Join = append(c.Join, o.Join...)
-	if o.Ports != nil {
-		c.Ports = o.Ports
-	}
-	if o.Server != nil {
-		c.Server = o.Server
-	}
-	if o.TLS != nil {
-		c.TLS = o.TLS
-	}
-	if o.HTTP != nil {
-		c.HTTP = o.HTTP
-	}
-	if o.ACL != nil {
-		c.ACL = o.ACL
-	}
-	if o.Audit != nil {
-		c.Audit = o.Audit
-	}
-	if o.Gossip != nil {
-		c.Gossip = o.Gossip
-	}
-	if o.Federation != nil {
-		c.Federation = o.Federation
-	}
+	c.Ports = cmp.Or(o.Ports, c.Ports)
+	c.Server = cmp.Or(o.Server, c.Server)
+	c.TLS = cmp.Or(o.TLS, c.TLS)
+	c.HTTP = cmp.Or(o.HTTP, c.HTTP)
+	c.ACL = cmp.Or(o.ACL, c.ACL)
+	c.Audit = cmp.Or(o.Audit, c.Audit)
+	c.Gossip = cmp.Or(o.Gossip, c.Gossip)
+	c.Federation = cmp.Or(o.Federation, c.Federation)
 	if o.Client != nil {
 		if c.Client != nil {
 			o.Client.FileRoots = append(c.Client.FileRoots, o.Client.FileRoots...)
@@ -310,16 +289,11 @@ func (c Config) Filled() (Config, error) {
 		}
 		c.Name = host
 	}
-	orDefault := func(dst *string, v string) {
-		if *dst == "" {
-			*dst = v
-		}
-	}
-	orDefault(&c.Region, defaultRegion)
-	orDefault(&c.Datacenter, "dc1")
-	orDefault(&c.Bind, "127.0.0.1")
-	orDefault(&c.Advertise, c.Bind)
-	orDefault(&c.LogLevel, "info")
+	c.Region = cmp.Or(c.Region, defaultRegion)
+	c.Datacenter = cmp.Or(c.Datacenter, "dc1")
+	c.Bind = cmp.Or(c.Bind, "127.0.0.1")
+	c.Advertise = cmp.Or(c.Advertise, c.Bind)
+	c.LogLevel = cmp.Or(c.LogLevel, "info")
 	if c.Ports == nil {
 		c.Ports = &Ports{HTTP: DefaultHTTPPort, RPC: DefaultRPCPort, Gossip: DefaultGossipPort, Federation: DefaultFederationPort}
 	}
@@ -425,7 +399,7 @@ func (r *ResourcesConfig) resources(field string) (sheaf.Resources, error) {
 	return out, nil
 }
 
-// check reports mistakes that the driver itself could only ignore.
+// check reports errors that the driver itself could only ignore.
 func (c *ContainerdConfig) check() error {
 	if c == nil {
 		return nil

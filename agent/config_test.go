@@ -28,10 +28,10 @@ func TestLaterFilesOverride(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got.Name != "two" || got.Region != "r" || strings.Join(got.Join, " ") != "a:1 b:1" || len(got.Client.FileRoots) != 2 {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want the later name, the earlier region, and both lists joined", got)
 	}
 	if *got.Ports != (Ports{HTTP: 7000, RPC: DefaultRPCPort, Gossip: DefaultGossipPort, Federation: DefaultFederationPort}) {
-		t.Errorf("ports left out are %+v", *got.Ports)
+		t.Errorf("got ports %+v, want the defaults for those not set", *got.Ports)
 	}
 }
 
@@ -40,7 +40,7 @@ func TestEnvironment(t *testing.T) {
 	t.Setenv("SHEAF_TEST_POD", "pod-1")
 	got, err := loadFiles(t, "name = env(\"SHEAF_TEST_POD\")\njoin = [\"${env(\"SHEAF_TEST_POD\")}.example:1\"]\n")
 	if err != nil || got.Name != "pod-1" || got.Join[0] != "pod-1.example:1" {
-		t.Errorf("got %+v (%v)", got, err)
+		t.Errorf("got %+v (%v), want the variable in name and join", got, err)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestConfigErrors(t *testing.T) {
 			}
 		}
 		if !strings.Contains(strings.ReplaceAll(msg, "a.hcl line ", "a.hcl:"), wantMsg) {
-			t.Errorf("%q: %v; want %q", data, err, wantMsg)
+			t.Errorf("%q: got %v, want %q", data, err, wantMsg)
 		}
 	}
 }

@@ -14,12 +14,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// DevConfig is the configuration of an agent for trying things out: server and client in one, on loopback, with every
-// driver enabled, every file readable and writable, all public web servers readable, notifications to this machine
-// allowed, and nothing deleted to free disk space. With an empty data directory, nothing is kept after it stops.
+// DevConfig is the configuration of an agent for experiments: server and client in one, on loopback, with every driver enabled,
+// every file readable and writable, all public web servers readable, notifications to this machine allowed, and nothing deleted
+// to free disk space. With an empty data directory, nothing is kept after it stops.
 //
-// Such an agent is private unless Options.Open is set: it runs any program for its callers, so it answers only its own
-// user and root.
+// Such an agent is private unless Options.Open is set: it runs any program for its callers, so it serves only its own user and root.
 func DevConfig(dataDir string, ports Ports) Config {
 	return Config{
 		Name: "dev", DataDir: dataDir, Ports: &ports,
@@ -32,8 +31,8 @@ func DevConfig(dataDir string, ports Ports) Config {
 	}
 }
 
-// initPrivateKeys creates the keys that protect RPC and raft. They exist only in memory: each start makes new ones, and
-// nothing in the data directory depends on them.
+// initPrivateKeys creates the keys that protect RPC and raft. They exist only in memory: each start creates new ones, and nothing
+// in the data directory depends on them.
 func (a *Agent) initPrivateKeys() error {
 	private, err := pki.NewPrivate(a.conf.Region)
 	if err != nil {
@@ -75,7 +74,7 @@ func (a *Agent) OpenOutput(run sheaf.RunID, partition int, attempt uint32, outpu
 	return a.clients[0].OpenOutput(run, partition, attempt, output, path)
 }
 
-// checkOwner refuses connections of other users than this process's own and root.
+// checkOwner rejects connections of other users than this process's own and root.
 func checkOwner(c net.Conn) error {
 	uid, err := peeruid.Of(c)
 	if err == nil && (uid == 0 || uid == os.Geteuid()) {
@@ -91,7 +90,8 @@ func checkOwner(c net.Conn) error {
 	}
 	return sheaf.Denied.Errorf("this agent answers only %s, not %s", owners, userName(uid)).
 		WithHint(
-			"start your own with `agent dev`, or use sudo; to let others use this one, start it with -acl (with tokens) or -open (everyone)")
+			"start your own with `agent dev`, or use sudo; to let others use this one, " +
+				"start it with -acl (with tokens) or -open (everyone)")
 }
 
 // userName returns a user's name, or the ID if the user has none.

@@ -26,10 +26,10 @@ import (
 // otherUID is another user than the one who runs the tests.
 const otherUID = 65534
 
-// otherUserEnv is the environment variable that makes the test binary ask the agent at an address.
+// otherUserEnv is the environment variable that makes the test binary call the agent at an address.
 const otherUserEnv = "SHEAF_TEST_ASK"
 
-// callAsOtherUser tries to submit a job and to create the first token, and prints the answers.
+// callAsOtherUser tries to submit a job and to create the first token, and prints the responses.
 func callAsOtherUser(address string) {
 	c, err := api.New(api.Config{Address: address})
 	if err != nil {
@@ -51,7 +51,7 @@ func runAsOtherUser(t *testing.T, address string) string {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: otherUID, Gid: otherUID}}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("ask as another user: %v: %s", err, out)
+		t.Fatalf("call as another user: %v: %s", err, out)
 	}
 	return string(out)
 }
@@ -68,7 +68,7 @@ func startDev(t *testing.T, opts Options, change func(*Config)) *Agent {
 	return startAgentWith(t, conf, opts)
 }
 
-// ping reports whether an agent's gossip answers a packet without a key.
+// ping reports whether an agent's gossip responds to a packet without a key.
 func ping(t *testing.T, a *Agent) error {
 	t.Helper()
 	conf := memberlist.DefaultLocalConfig()
@@ -95,10 +95,10 @@ func ping(t *testing.T, a *Agent) error {
 func TestDevIsPrivate(t *testing.T) {
 	a := startDev(t, Options{}, nil)
 	if err := getSelf(t, api.Config{Address: a.HTTPAddress(), Token: "set by habit"}); err != nil {
-		t.Errorf("its own user: %v", err)
+		t.Errorf("owner: got %v, want no error", err)
 	}
 	if got := runAsOtherUser(t, a.HTTPAddress()); strings.Count(got, "this agent answers only") != 2 || !strings.Contains(got, "-open") {
-		t.Errorf("another user: %s", got)
+		t.Errorf("another user: got unexpected output %s", got)
 	}
 	for _, address := range []string{a.rpcListener.Addr().String(), a.extraClients[0].listener.Addr().String()} {
 		conn, err := wire.Dialer{}.Server(address)
@@ -107,20 +107,20 @@ func TestDevIsPrivate(t *testing.T) {
 		}
 		for method, message := range hostileMessages(string(a.clients[0].ID())) {
 			if err := invoke(t, conn, method, message); status.Code(err) != codes.Unavailable {
-				t.Errorf("%s without a key: %v", method, err)
+				t.Errorf("%s without a key: got %v, want Unavailable", method, err)
 			}
 		}
 		conn.Close()
 		if err := sendRaftHeartbeat(t, address); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("raft without a key: %v", err)
+			t.Errorf("raft without a key: got %v, want a closed connection", err)
 		}
 	}
 	if err := ping(t, a); err == nil {
-		t.Error("gossip answers without a key")
+		t.Error("gossip without a key: got a response, want none")
 	}
 }
 
-// sendRaftHeartbeat sends a heartbeat of raft's, and returns the error of reading the answer.
+// sendRaftHeartbeat sends a heartbeat of raft's, and returns the error of reading the response.
 func sendRaftHeartbeat(t *testing.T, address string) error {
 	t.Helper()
 	conn, err := wire.Dialer{}.Raft(t.Context(), address)
@@ -146,7 +146,7 @@ func TestDevWithACL(t *testing.T) {
 	a := startDev(t, Options{}, func(c *Config) { c.ACL = &ACLConfig{Enabled: true} })
 	got := runAsOtherUser(t, a.HTTPAddress())
 	if !strings.Contains(got, "submit: the request needs a token") || !strings.Contains(got, "bootstrap: this agent answers only") {
-		t.Errorf("another user: %s", got)
+		t.Errorf("another user: got unexpected output %s", got)
 	}
 	c, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err != nil {
@@ -154,7 +154,7 @@ func TestDevWithACL(t *testing.T) {
 	}
 	defer c.Close()
 	if _, err := c.BootstrapACL(t.Context(), ""); err != nil {
-		t.Errorf("its own user: %v", err)
+		t.Errorf("owner: got %v, want no error", err)
 	}
 }
 
@@ -162,10 +162,10 @@ func TestDevWithACL(t *testing.T) {
 func TestOpenDev(t *testing.T) {
 	a := startDev(t, Options{Open: true}, nil)
 	if got := runAsOtherUser(t, a.HTTPAddress()); strings.Contains(got, "this agent answers only") {
-		t.Errorf("another user: %s", got)
+		t.Errorf("another user: got unexpected output %s", got)
 	}
 	if err := ping(t, a); err != nil {
-		t.Errorf("gossip without a key: %v", err)
+		t.Errorf("gossip without a key: got %v, want no error", err)
 	}
 	startAgent(t,
 		Config{Name: "other", Ports: &Ports{}, Join: []string{a.gossip.Address()},
@@ -190,18 +190,18 @@ func TestDevKeepsItsData(t *testing.T) {
 		select {
 		case <-a.Ready():
 		case err := <-done:
-			t.Fatalf("with open %v it ended: %v", open, err)
+			t.Fatalf("open=%v: got an early exit with %v, want the agent ready", open, err)
 		}
 		id := string(a.clients[0].ID())
 		if node == "" {
 			node = id
 		}
 		if id != node || a.server.Snapshot().Node(a.clients[0].ID()) == nil {
-			t.Errorf("with open %v the node is %s, and was %s", open, id, node)
+			t.Errorf("open=%v: got node %s, want %s", open, id, node)
 		}
 		stop()
 		if err := <-done; err != nil {
-			t.Errorf("with open %v it ended with %v", open, err)
+			t.Errorf("open=%v: got %v from Run, want no error", open, err)
 		}
 	}
 }

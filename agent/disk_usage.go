@@ -12,13 +12,15 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 const (
-	// minMeasureInterval is the least time between two measurements of the data directory's parts.
+	// minMeasureInterval is the minimum time between two measurements of the data directory's parts.
 	minMeasureInterval = 5 * time.Minute
-	// measureDelayFactor is how many times longer than a measurement the pause after it is, so that millions of files cost
-	// at most a hundredth of a core and disk.
+	// measureDelayFactor is how many times longer than a measurement the delay after it is, so that millions of files cost at
+	// most a hundredth of a core and disk.
 	measureDelayFactor = 100
 	// readDirBatchSize bounds the memory for a directory of a million files.
 	readDirBatchSize = 1024
@@ -38,18 +40,15 @@ func newDiskUsage(dir string, log *slog.Logger) *diskUsage {
 	return &diskUsage{dir: dir, log: log, requests: make(chan struct{}, 1)}
 }
 
-// Last returns the latest measurement, or nil, and asks for a newer one.
+// Last returns the latest measurement, or nil, and requests a newer one.
 func (u *diskUsage) Last() map[string]int64 {
-	select {
-	case u.requests <- struct{}{}:
-	default: // it is asked for already
-	}
+	wait.Notify(u.requests)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return maps.Clone(u.bytes)
 }
 
-// Run measures when asked, with long pauses, until ctx ends.
+// Run measures on request, with a rate limit, until ctx is done.
 func (u *diskUsage) Run(ctx context.Context) error {
 	for {
 		select {
@@ -69,18 +68,14 @@ func (u *diskUsage) Run(ctx context.Context) error {
 			u.bytes = bytes
 			u.mu.Unlock()
 		}
-		timer := time.NewTimer(max(minMeasureInterval, measureDelayFactor*time.Since(start)))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return nil
+		if wait.Sleep(ctx, max(minMeasureInterval, measureDelayFactor*time.Since(start))) != nil {
+			return nil //nolint:nilerr // ctx is done
 		}
 	}
 }
 
-// dataDirPart returns the part of the data directory that a path belongs to. It returns "" for paths that are not measured,
-// such as the surroundings of running tasks, where files of other disks are mounted.
+// dataDirPart returns the part of the data directory that a path belongs to. It returns "" for paths that are not measured, such
+// as the sandboxes of running tasks, where files of other disks are mounted.
 func dataDirPart(path string) string {
 	names := strings.Split(path, string(filepath.Separator))
 	hasSegment := func(i int, name string) bool { return len(names) > i && names[i] == name }
@@ -101,7 +96,7 @@ func dataDirPart(path string) string {
 	return ""
 }
 
-// measureParts adds up the disk usage of the parts below dir. It ignores what vanishes meanwhile.
+// measureParts adds up the disk usage of the parts below dir. It ignores files that are deleted meanwhile.
 func measureParts(ctx context.Context, dir string, bytes map[string]int64) error {
 	var walk func(path string, depth int) error
 	walk = func(path string, depth int) error {

@@ -40,7 +40,7 @@ func TestDiskUsage(t *testing.T) {
 	}
 }
 
-// TestDiskUsageIsMeasuredOnDemand: nothing is measured until somebody asks, and then not again for minutes.
+// TestDiskUsageIsMeasuredOnDemand: nothing is measured until the result is requested, and then not again for minutes.
 func TestDiskUsageIsMeasuredOnDemand(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -58,16 +58,16 @@ func TestDiskUsageIsMeasuredOnDemand(t *testing.T) {
 		}
 		put("audit")
 		if got := parts(); !slices.Equal(got, []string{"audit"}) {
-			t.Errorf("measured %v", got)
+			t.Errorf("got parts %v, want audit", got)
 		}
 		put("client/cache")
 		time.Sleep(minMeasureInterval - time.Second)
 		if got := parts(); !slices.Equal(got, []string{"audit"}) {
-			t.Errorf("measured again too early: %v", got)
+			t.Errorf("before the interval: got parts %v, want audit", got)
 		}
 		time.Sleep(time.Second)
 		if got := parts(); !slices.Equal(got, []string{"audit", "cache"}) {
-			t.Errorf("not measured again: %v", got)
+			t.Errorf("after the interval: got parts %v, want audit and cache", got)
 		}
 	})
 }

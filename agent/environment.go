@@ -9,8 +9,8 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// configContext is what expressions of a configuration may use: env("NAME") is a variable of the agent's environment, for
-// example a pod's address. It must be set, so that a mistake does not leave an argument empty.
+// configContext is what expressions of a configuration may use: env("NAME") is a variable of the agent's environment, for example
+// a pod's address. It must be set, so that a typo does not leave an argument empty.
 var configContext = &hcl.EvalContext{Functions: map[string]function.Function{
 	"env": function.New(&function.Spec{
 		Params: []function.Parameter{{Name: "name", Type: cty.String}},

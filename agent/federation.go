@@ -23,7 +23,7 @@ type FederationConfig struct {
 	Name          string   `hcl:"name"`                   // of this region in the federation
 	Join          []string `hcl:"join,optional"`          // federation addresses of servers in other regions
 	Authoritative string   `hcl:"authoritative,optional"` // region whose access rules apply everywhere; Name
-	CA            string   `hcl:"ca,optional"`            // file with the authorities of the other regions
+	CA            string   `hcl:"ca,optional"`            // file with the CAs of the other regions
 	KeyFile       string   `hcl:"key_file,optional"`      // file with the federation's gossip keys, one a line
 }
 

@@ -36,8 +36,8 @@ func writeTemp(t *testing.T, data string) string {
 func TestFederationConfigErrors(t *testing.T) {
 	short, empty, many := writeTemp(t, "c2hvcnQ=\n"), writeTemp(t, "\n"), writeTemp(t, strings.Repeat(gossip.NewKey()+"\n", 9))
 	for _, c := range []struct {
-		conf Config
-		says string
+		conf    Config
+		wantMsg string
 	}{
 		{Config{Federation: &FederationConfig{Name: "e u"}}, `"e u"`},
 		{Config{Federation: &FederationConfig{Name: "global"}}, "is ambiguous"},
@@ -52,20 +52,20 @@ func TestFederationConfigErrors(t *testing.T) {
 		if c.conf.Server == nil {
 			c.conf.Server = &ServerConfig{Enabled: true}
 		}
-		if _, err := c.conf.Filled(); !strings.Contains(errorWithHint(err), c.says) {
-			t.Errorf("%+v: %v; want %q", c.conf.Federation, errorWithHint(err), c.says)
+		if _, err := c.conf.Filled(); !strings.Contains(errorWithHint(err), c.wantMsg) {
+			t.Errorf("%+v: got %v, want %q", c.conf.Federation, errorWithHint(err), c.wantMsg)
 		}
 	}
 	for _, c := range []struct {
-		conf FederationConfig
-		says string
+		conf    FederationConfig
+		wantMsg string
 	}{
 		{FederationConfig{Name: "eu", Join: []string{"us1.example.com"}}, "host:7613"},
 		{FederationConfig{Name: "eu", Authoritative: "e/u"}, `"e/u"`},
 	} {
 		if _, err := New(Config{Name: "s1", Ports: &Ports{}, Server: &ServerConfig{Enabled: true}, Federation: &c.conf},
-			Options{Logger: slog.New(slog.DiscardHandler)}); !strings.Contains(errorWithHint(err), c.says) {
-			t.Errorf("%+v: %v; want %q", c.conf, errorWithHint(err), c.says)
+			Options{Logger: slog.New(slog.DiscardHandler)}); !strings.Contains(errorWithHint(err), c.wantMsg) {
+			t.Errorf("%+v: got %v, want %q", c.conf, errorWithHint(err), c.wantMsg)
 		}
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -77,7 +77,7 @@ func TestFederationConfigErrors(t *testing.T) {
 	_, err = New(Config{Name: "s1", Ports: &Ports{Federation: port}, Server: &ServerConfig{Enabled: true},
 		Federation: &FederationConfig{Name: "eu"}}, Options{Logger: slog.New(slog.DiscardHandler)})
 	if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(errorWithHint(err), strconv.Itoa(port)) {
-		t.Errorf("with a port in use: %v", errorWithHint(err))
+		t.Errorf("with a port in use: got %v, want an unavailable error with the port", errorWithHint(err))
 	}
 }
 
@@ -104,7 +104,7 @@ func TestFederation(t *testing.T) {
 		select {
 		case <-changed:
 		case <-deadline:
-			t.Fatalf("paris sees %+v", list)
+			t.Fatalf("got regions %+v, want tokyo reachable with a leader", list)
 		}
 	}
 	transport, err := paris.federation.To("tokyo")
@@ -121,15 +121,15 @@ func TestFederation(t *testing.T) {
 	}
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		t.Errorf("the API of tokyo answers %s", resp.Status)
+		t.Errorf("API of tokyo: got %s, want 200", resp.Status)
 	}
 
 	foreign, rpc := wire.Dialer{Keys: paris.keys}, tokyo.rpcListener.Addr().String()
 	if conn, err := foreign.Raft(t.Context(), rpc); err == nil {
 		conn.Close()
-		t.Error("raft accepts a server of another cluster")
+		t.Error("raft from another cluster: got a connection, want an error")
 	}
-	// Also callers that ignore the certificate of the port are refused.
+	// Also callers that ignore the certificate of the port are rejected.
 	dialUnverified := func(address string, protocol string) error {
 		conn, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true,
 			Certificates: []tls.Certificate{*paris.keys.Certificate()}, NextProtos: []string{protocol}})
@@ -143,11 +143,11 @@ func TestFederation(t *testing.T) {
 	}
 	for _, protocol := range []string{"h2", "sheaf-raft"} {
 		if err := dialUnverified(rpc, protocol); err == nil || !strings.Contains(err.Error(), "certificate") {
-			t.Errorf("%s on the RPC port: %v", protocol, err)
+			t.Errorf("%s on the RPC port: got %v, want a certificate error", protocol, err)
 		}
 	}
 	if err := dialUnverified(tokyo.federation.Address(), "sheaf-raft"); err == nil {
-		t.Error("the federation port speaks raft")
+		t.Error("raft on the federation port: got a response, want an error")
 	}
 	conn, err := paris.federation.Connect("tokyo")
 	if err != nil {
@@ -158,10 +158,10 @@ func TestFederation(t *testing.T) {
 	_, leaveErr := wire.NewPeersClient(conn).Leave(t.Context(), &wire.LeaveRequest{})
 	for _, err := range []error{registerErr, secretsErr, leaveErr} {
 		if status.Code(err) != codes.Unimplemented {
-			t.Errorf("a service of the RPC port answers on the federation port: %v", err)
+			t.Errorf("RPC service on the federation port: got %v, want Unimplemented", err)
 		}
 	}
 	if err := getSelf(t, api.Config{Address: tokyo.HTTPAddress(), CACert: file.CA()}); err == nil {
-		t.Error("tokyo's HTTPS port shows a certificate of paris")
+		t.Error("HTTPS to tokyo with the CA of paris: got no error, want one")
 	}
 }

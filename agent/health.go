@@ -17,7 +17,7 @@ func (a *Agent) parseJob(ctx context.Context, src jobspec.Source, vars map[strin
 
 func (a *Agent) readJob(data []byte) (*sheaf.Job, error) { return jobspec.ParseJSON(data, a.schemas()) }
 
-// health says whether the agent can do its work, and why not.
+// health reports whether the agent can do its work, and why not.
 func (a *Agent) health() api.Health {
 	h := api.Health{Live: true, Ready: true}
 	notReady := func(reason string) { h.Ready, h.Reasons = false, append(h.Reasons, reason) }

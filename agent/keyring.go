@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// keyringConcurrency is how many agents are asked at once: it covers a thousand agents in seconds and bounds the open
+	// keyringConcurrency is how many agents are called concurrently: it covers a thousand agents in seconds and bounds the open
 	// connections.
 	keyringConcurrency = 32
-	// keyringTimeout bounds one agent's answer, so that an agent that hangs delays the others only this long.
+	// keyringTimeout bounds one agent's response, so that an agent that hangs delays the others only this long.
 	keyringTimeout = 5 * time.Second
 )
 
@@ -53,7 +53,7 @@ type agentsServer struct {
 func (s agentsServer) Keyring(_ context.Context, r *wire.KeyringRequest) (*wire.KeyringResponse, error) {
 	change, ok := keyringChanges[r.Operation]
 	if !ok {
-		return nil, status.Errorf(codes.InvalidArgument, "the keyring knows no operation %q", r.Operation)
+		return nil, status.Errorf(codes.InvalidArgument, "unknown keyring operation %q", r.Operation)
 	}
 	if err := change(s.pool, r); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
@@ -114,7 +114,7 @@ func keyringRequest(change *api.KeyringChange) (*wire.KeyringRequest, error) {
 	return r, nil
 }
 
-// broadcastKeyring sends the same request to every agent and counts the answers.
+// broadcastKeyring sends the same request to every agent and tallies the responses.
 func (a *Agent) broadcastKeyring(ctx context.Context, request *wire.KeyringRequest) api.Keyring {
 	members := a.gossip.Members()
 	report := api.Keyring{Members: len(members), Keys: []api.GossipKey{}}

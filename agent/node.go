@@ -18,6 +18,6 @@ type clientNode interface {
 	OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
 }
 
-// errNeedsLinux is the answer to running tasks on another system.
+// errNeedsLinux is the error for running tasks on another system.
 var errNeedsLinux = sheaf.Unsupported.New("this system cannot run tasks: clients need Linux").WithField("client").
 	WithHint("use a cluster: set SHEAF_ADDR or -address to one of its agents")

@@ -58,19 +58,19 @@ func TestReferenceIsComplete(t *testing.T) {
 	}
 	args, blocks := arguments("", reflect.TypeFor[Config]())
 	if len(args) < 40 || len(blocks) < 10 {
-		t.Fatalf("found only %d arguments in %d blocks", len(args), len(blocks))
+		t.Fatalf("got %d arguments in %d blocks, want at least 40 in 10", len(args), len(blocks))
 	}
 	for _, c := range []struct {
-		what      string
-		is, wants []string
+		what               string
+		actual, documented []string
 	}{{"argument", args, documented}, {"block", blocks, headings}} {
-		for _, x := range c.is {
-			if !slices.Contains(c.wants, x) {
+		for _, x := range c.actual {
+			if !slices.Contains(c.documented, x) {
 				t.Errorf("the configuration has the %s %s, which docs/agent.md leaves out", c.what, x)
 			}
 		}
-		for _, x := range c.wants {
-			if !slices.Contains(c.is, x) {
+		for _, x := range c.documented {
+			if !slices.Contains(c.actual, x) {
 				t.Errorf("docs/agent.md has the %s %s, which the configuration leaves out", c.what, x)
 			}
 		}

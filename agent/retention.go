@@ -11,7 +11,7 @@ import (
 type HeartbeatConfig struct {
 	Lease   string `hcl:"lease,optional"`   // 9s: a node without contact for this long starts nothing new
 	Grace   string `hcl:"grace,optional"`   // 3s: after the lease, until the node is declared lost
-	Outputs string `hcl:"outputs,optional"` // 5m: after that, until needed outputs that exist only there are made again
+	Outputs string `hcl:"outputs,optional"` // 5m: after that, until needed outputs that exist only there are recomputed
 }
 
 // RetentionConfig says how long to keep finished runs and their outputs.

@@ -7,10 +7,9 @@ import (
 	"github.com/sheaf-run/agent/server/rpc"
 )
 
-// secretKeys returns a function that loads the keys of secrets. The configured file is read for every use, so that
-// replacing keys needs no restart, and once here, so that a bad file is reported at startup. A server that founds its
-// cluster alone creates its own key: beside its log or, without a data directory, in memory. Other servers have no keys
-// until configured.
+// secretKeys returns a function that loads the keys of secrets. The configured file is read for every use, so that replacing keys
+// needs no restart, and once here, so that a bad file is reported at startup. A server that bootstraps its cluster alone creates
+// its own key: next to its log or, without a data directory, in memory. Other servers have no keys until configured.
 func (a *Agent) secretKeys() (rpc.Keys, error) {
 	file := a.conf.Server.SecretsKeyFile
 	switch {

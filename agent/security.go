@@ -17,9 +17,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TLSConfig configures this agent's certificate and the authorities that it trusts.
+// TLSConfig configures this agent's certificate and the CAs that it trusts.
 type TLSConfig struct {
-	CA   string `hcl:"ca,optional"`   // file with the trusted authorities
+	CA   string `hcl:"ca,optional"`   // file with the trusted CAs
 	Cert string `hcl:"cert,optional"` // file with this agent's certificate
 	Key  string `hcl:"key,optional"`  // file with its private key
 	// HTTP enables HTTPS for the API; default true.
@@ -39,7 +39,7 @@ const (
 	keyReloadInterval = 30 * time.Second
 	// expiryWarningWindow is how long before its expiry a certificate causes a warning, at each start and daily.
 	expiryWarningWindow = 14 * 24 * time.Hour
-	// rejectionLogInterval is the minimum time between two records of refused connections, so that nobody can flood the log.
+	// rejectionLogInterval is the minimum time between two records of rejected connections, so that nobody can flood the log.
 	rejectionLogInterval = time.Second
 	// maxKeyFile bounds the size of a gossip key's file.
 	maxKeyFile = 4 << 10
@@ -73,7 +73,7 @@ func (g *GossipConfig) key() ([]byte, error) {
 	data, field := g.Key, "gossip.key"
 	if g.KeyFile != "" {
 		if g.Key != "" {
-			return nil, sheaf.Invalid.New("the gossip block has both key and key_file").WithField("gossip").WithHint("give one of them")
+			return nil, sheaf.Invalid.New("the gossip block has both key and key_file").WithField("gossip").WithHint("set only one of them")
 		}
 		field = "gossip.key_file"
 		b, err := os.ReadFile(g.KeyFile)
@@ -94,7 +94,7 @@ func (g *GossipConfig) key() ([]byte, error) {
 	return key, nil
 }
 
-// missingProtections lists the protections that a publicly reachable agent lacks, each with the way to add it.
+// missingProtections lists the protections that the configuration is missing, each with its remedy.
 func (c Config) missingProtections() []string {
 	var list []string
 	if !c.TLS.enabled() {
@@ -214,11 +214,11 @@ func (a *Agent) newMux(l net.Listener, keys *pki.Keys) *wire.Mux {
 		return wire.NewMux(l)
 	}
 	start := time.Now().Add(-rejectionLogInterval)
-	var last atomic.Int64 // when the last refusal was logged, since began
+	var last atomic.Int64 // when the last rejection was logged, since began
 	return wire.NewTLSMux(l, keys, func(from net.Addr, err error) {
 		now := int64(time.Since(start))
 		if before := last.Load(); now-before >= int64(rejectionLogInterval) && last.CompareAndSwap(before, now) {
-			a.log.Warn("refused a connection to the RPC port", "from", from, "error", err)
+			a.log.Warn("rejected a connection to the RPC port", "from", from, "error", err)
 		}
 	})
 }
@@ -243,7 +243,7 @@ func (a *Agent) hosts() []string {
 	return names
 }
 
-// Reload reads certificate, key and authorities again. If they are unusable, the old ones stay in use.
+// Reload reads certificate, key and CAs again. If they are unusable, the old ones stay in use.
 func (a *Agent) Reload() error {
 	if a.keys == nil {
 		return nil
@@ -257,12 +257,12 @@ func (a *Agent) Reload() error {
 	}
 	changed, trustErr := a.trust.Reload()
 	if changed {
-		a.log.Info("loaded new authorities of other regions")
+		a.log.Info("loaded new CAs of other regions")
 	}
 	return errors.Join(err, trustErr)
 }
 
-// reloadKeysLoop loads changed keys until ctx ends.
+// reloadKeysLoop reloads changed keys until ctx is done.
 func (a *Agent) reloadKeysLoop(ctx context.Context) error {
 	if a.keys == nil {
 		return nil

@@ -52,9 +52,9 @@ func TestExposure(t *testing.T) {
 	key := &GossipConfig{Key: gossip.NewKey()}
 	acl := &ACLConfig{Enabled: true}
 	for _, c := range []struct {
-		name  string
-		conf  Config
-		lacks string // from "tls gossip acl"; "-" if the configuration is allowed
+		name    string
+		conf    Config
+		missing string // from "tls gossip acl"; "-" if the configuration is allowed
 	}{
 		{"loopback", Config{Bind: "127.0.0.1"}, "-"},
 		{"loopback, version 6", Config{Bind: "::1"}, "-"},
@@ -70,7 +70,7 @@ func TestExposure(t *testing.T) {
 	} {
 		c.conf.Name, c.conf.Client = "n1", &ClientConfig{Enabled: true}
 		_, err := c.conf.Filled()
-		if c.lacks == "-" {
+		if c.missing == "-" {
 			if err != nil {
 				t.Errorf("%s: %v", c.name, err)
 			}
@@ -83,8 +83,8 @@ func TestExposure(t *testing.T) {
 		for what, remedy := range map[string]string{"tls": "agent tls cert -client -region global -name n1",
 			"gossip": "agent gossip keygen",
 			"acl":    "agent acl bootstrap"} {
-			if missing := slices.Contains(strings.Fields(c.lacks), what); missing != strings.Contains(errorWithHint(err), remedy) {
-				t.Errorf("%s: the error speaks of %q: %v\n%s", c.name, remedy, !missing, errorWithHint(err))
+			if missing := slices.Contains(strings.Fields(c.missing), what); missing != strings.Contains(errorWithHint(err), remedy) {
+				t.Errorf("%s: error mentions %q: got %v, want the opposite\n%s", c.name, remedy, !missing, errorWithHint(err))
 			}
 		}
 	}
@@ -100,8 +100,8 @@ func TestSecurityConfigErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		conf Config
-		says string
+		conf    Config
+		wantMsg string
 	}{
 		{Config{TLS: &TLSConfig{CA: "a"}}, "lacks cert, key"},
 		{Config{TLS: &TLSConfig{}}, "lacks ca, cert, key"},
@@ -114,19 +114,19 @@ func TestSecurityConfigErrors(t *testing.T) {
 		{Config{Bind: "0.0.0.0", Insecure: true}, "set advertise"},
 	} {
 		c.conf.Server = &ServerConfig{Enabled: true}
-		if _, err := c.conf.Filled(); !strings.Contains(errorWithHint(err), c.says) {
-			t.Errorf("%+v: %v; want %q", c.conf, errorWithHint(err), c.says)
+		if _, err := c.conf.Filled(); !strings.Contains(errorWithHint(err), c.wantMsg) {
+			t.Errorf("%+v: got %v, want %q", c.conf, errorWithHint(err), c.wantMsg)
 		}
 	}
 }
 
-// TestKeysMatchTheAgent: another agent's keys are refused at startup, not at the first connection.
+// TestKeysMatchTheAgent: another agent's keys are rejected at startup, not at the first connection.
 func TestKeysMatchTheAgent(t *testing.T) {
 	ca := pkitest.New(t)
 	for _, c := range []struct {
-		id     pki.Identity
-		server bool
-		says   string
+		id      pki.Identity
+		server  bool
+		wantMsg string
 	}{
 		{pki.Identity{Role: pki.Server, Region: "eu", Name: "n1"}, true, ""},
 		{pki.Identity{Role: pki.Server, Region: "eu", Name: "n1"}, false, ""},
@@ -140,8 +140,8 @@ func TestKeysMatchTheAgent(t *testing.T) {
 		conf := Config{Name: "n1", Region: "eu", Server: &ServerConfig{Enabled: c.server},
 			TLS: &TLSConfig{CA: f.CA, Cert: f.Cert, Key: f.Key}}
 		_, err := loadKeys(conf)
-		if c.says == "" && err != nil || c.says != "" && !strings.Contains(errorWithHint(err), c.says) {
-			t.Errorf("%s on a server (%v): %q; want %q", c.id, c.server, errorWithHint(err), c.says)
+		if c.wantMsg == "" && err != nil || c.wantMsg != "" && !strings.Contains(errorWithHint(err), c.wantMsg) {
+			t.Errorf("%s on a server (%v): got %q, want %q", c.id, c.server, errorWithHint(err), c.wantMsg)
 		}
 	}
 }
@@ -179,14 +179,14 @@ func startAgentWith(t *testing.T, conf Config, opts Options) *Agent {
 	t.Cleanup(func() {
 		stop()
 		if err := <-done; err != nil {
-			t.Errorf("agent %s ended with %v", conf.Name, err)
+			t.Errorf("agent %s: got %v from Run, want no error", conf.Name, err)
 		}
 	})
 	select {
 	case <-a.Ready():
 	case err := <-done:
 		done <- nil
-		t.Fatalf("agent %s ended at once: %v", conf.Name, err)
+		t.Fatalf("agent %s exited before it was ready: %v", conf.Name, err)
 	case <-time.After(testTimeout):
 		t.Fatalf("agent %s did not become ready", conf.Name)
 	}
@@ -194,7 +194,7 @@ func startAgentWith(t *testing.T, conf Config, opts Options) *Agent {
 	return a
 }
 
-// getSelf asks the agent at an address who it is.
+// getSelf requests the identity of the agent at an address.
 func getSelf(t *testing.T, conf api.Config) error {
 	t.Helper()
 	c, err := api.New(conf)
@@ -212,12 +212,12 @@ func TestHTTPS(t *testing.T) {
 	plain := startAgent(t, Config{Name: "p1", Ports: &Ports{}, Server: &ServerConfig{Enabled: true}}).HTTPAddress()
 	host := strings.TrimPrefix(address, "https://")
 	if host == address {
-		t.Fatalf("the agent serves %s", address)
+		t.Fatalf("got address %s, want HTTPS", address)
 	}
 	for _, c := range []struct {
-		name string
-		conf api.Config
-		says string
+		name    string
+		conf    api.Config
+		wantMsg string
 	}{
 		{"trusted", api.Config{Address: address, CACert: ca.CA()}, ""},
 		{"without a scheme", api.Config{Address: host, CACert: ca.CA()}, ""},
@@ -232,8 +232,8 @@ func TestHTTPS(t *testing.T) {
 		{"half a client certificate", api.Config{Address: address, CACert: ca.CA(), ClientCert: "x"}, "set both"},
 	} {
 		err := getSelf(t, c.conf)
-		if c.says == "" && err != nil || c.says != "" && !strings.Contains(errorWithHint(err), c.says) {
-			t.Errorf("%s: %q; want %q", c.name, errorWithHint(err), c.says)
+		if c.wantMsg == "" && err != nil || c.wantMsg != "" && !strings.Contains(errorWithHint(err), c.wantMsg) {
+			t.Errorf("%s: got %q, want %q", c.name, errorWithHint(err), c.wantMsg)
 		}
 	}
 }
@@ -257,7 +257,7 @@ func TestHTTPSHostNames(t *testing.T) {
 		}
 		resp.Body.Close()
 		if resp.StatusCode != want {
-			t.Errorf("addressed as %s: %d, want %d", host, resp.StatusCode, want)
+			t.Errorf("addressed as %s: got %d, want %d", host, resp.StatusCode, want)
 		}
 	}
 }
@@ -269,9 +269,9 @@ func TestHTTPSByCertificateOnly(t *testing.T) {
 	address := startAgent(t, conf).HTTPAddress()
 	jane := pki.Identity{Role: pki.CLI, Region: "eu", Name: "jane"}
 	for _, c := range []struct {
-		name  string
-		files pki.Files
-		says  string
+		name    string
+		files   pki.Files
+		wantMsg string
 	}{
 		{"a person", ca.Files(jane), ""},
 		{"a client", ca.Files(pki.Identity{Role: pki.Client, Region: "eu", Name: "c1"}), ""},
@@ -280,8 +280,8 @@ func TestHTTPSByCertificateOnly(t *testing.T) {
 		{"another cluster", foreign.Files(jane), "refuses the certificate"},
 	} {
 		err := getSelf(t, api.Config{Address: address, CACert: ca.CA(), ClientCert: c.files.Cert, ClientKey: c.files.Key})
-		if c.says == "" && err != nil || c.says != "" && !strings.Contains(errorWithHint(err), c.says) {
-			t.Errorf("%s: %q; want %q", c.name, errorWithHint(err), c.says)
+		if c.wantMsg == "" && err != nil || c.wantMsg != "" && !strings.Contains(errorWithHint(err), c.wantMsg) {
+			t.Errorf("%s: got %q, want %q", c.name, errorWithHint(err), c.wantMsg)
 		}
 	}
 }
@@ -303,14 +303,14 @@ func TestNewCertificateWithoutRestart(t *testing.T) {
 	before := serial()
 	files := ca.Files(pki.Identity{Role: pki.Server, Region: "eu", Name: "s1"}) // overwrites the old ones
 	if err := a.Reload(); err != nil || serial() == before {
-		t.Errorf("after the reload (%v) the old certificate is shown", err)
+		t.Errorf("after the reload (%v): got the old certificate, want the new one", err)
 	}
 	now := serial()
 	if err := os.WriteFile(files.Cert, []byte("broken"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.Reload(); err == nil || serial() != now {
-		t.Errorf("a broken file was taken up: %v", err)
+		t.Errorf("reloading a broken file: got %v, want an error and the old certificate", err)
 	}
 }
 
@@ -346,7 +346,7 @@ func (h *logBuffer) waitFor(t *testing.T, wantMsg string) {
 		select {
 		case <-h.written:
 		case <-deadline:
-			t.Fatalf("the log does not say %q:\n%s", wantMsg, data)
+			t.Fatalf("want %q in the log, got:\n%s", wantMsg, data)
 		}
 	}
 }
@@ -368,16 +368,16 @@ func TestForeignCluster(t *testing.T) {
 	log.waitFor(t, "unknown authority")
 	stop()
 	if err := <-done; err != nil {
-		t.Errorf("the stranger ended with %v", err)
+		t.Errorf("foreign client: got %v from Run, want no error", err)
 	}
 	for n := range server.server.Snapshot().Nodes() {
-		t.Errorf("node %s was let in", n.Name)
+		t.Errorf("got node %s, want none", n.Name)
 	}
 }
 
 // TestInsecureIsLoggedAtEveryStart: every start without protection logs a warning.
 func TestInsecureIsLoggedAtEveryStart(t *testing.T) {
-	for _, c := range []struct{ advertise, says string }{
+	for _, c := range []struct{ advertise, wantMsg string }{
 		{"192.0.2.1", "INSECURE"}, {"192.0.2.1", "INSECURE"}, {"127.0.0.1", "every user of this machine can run programs"},
 	} {
 		log := newLogBuffer()
@@ -387,7 +387,7 @@ func TestInsecureIsLoggedAtEveryStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.closeListeners()
-		log.waitFor(t, c.says)
+		log.waitFor(t, c.wantMsg)
 	}
 }
 
@@ -406,7 +406,7 @@ func TestSecuredCluster(t *testing.T) {
 	defer c.Close()
 	nodes, _, err := c.Nodes(t.Context(), api.Read{})
 	if err != nil || len(nodes) != 1 || nodes[0].Name != "c1" {
-		t.Fatalf("nodes, asked by way of a client: %+v, %v", nodes, err)
+		t.Fatalf("nodes through a client: got %+v, %v, want c1", nodes, err)
 	}
 
 	// An agent's log is available through any other agent, client or server, which its certificate identifies.
@@ -420,13 +420,13 @@ func TestSecuredCluster(t *testing.T) {
 			lines := 0
 			for _, err := range via.Monitor(t.Context(), api.MonitorOptions{Agent: name}) {
 				if err != nil {
-					t.Errorf("the log of %s by way of %s: %v", name, via.Address(), err)
+					t.Errorf("log of %s through %s: got %v, want no error", name, via.Address(), err)
 				}
 				lines++
 				break
 			}
 			if lines == 0 {
-				t.Errorf("the log of %s by way of %s says nothing", name, via.Address())
+				t.Errorf("log of %s through %s: got no lines, want some", name, via.Address())
 			}
 		}
 	}
@@ -441,7 +441,7 @@ func TestSecuredCluster(t *testing.T) {
 	expect := func(what string, got api.Keyring, err error, want ...api.GossipKey) {
 		t.Helper()
 		if err != nil || got.Members != 2 || got.Answered != 2 || len(got.Failed) > 0 || !slices.Equal(got.Keys, want) {
-			t.Fatalf("%s: %+v, %v; want %+v", what, got, err, want)
+			t.Fatalf("%s: got %+v, %v, want %+v", what, got, err, want)
 		}
 	}
 	change := func(operation, k string) (api.Keyring, error) {
@@ -450,15 +450,15 @@ func TestSecuredCluster(t *testing.T) {
 	got, err := c.Keyring(t.Context())
 	expect("list", got, err, api.GossipKey{ID: key(first), Installed: 2, Primary: 2})
 	if _, err := change(api.KeyUse, second); sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("use of a key that nobody has: %v", err)
+		t.Errorf("using a key that is not installed: got %v, want a conflict", err)
 	}
 	for _, k := range []string{"", "x", key(second)} {
 		if _, err := change(api.KeyInstall, k); sheaf.ClassOf(err) != sheaf.Invalid {
-			t.Errorf("install %q: %v", k, err)
+			t.Errorf("install %q: got %v, want an invalid error", k, err)
 		}
 	}
 	if _, err := change("list", first); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("an unknown operation: %v", err)
+		t.Errorf("an unknown operation: got %v, want an invalid error", err)
 	}
 	got, err = change(api.KeyInstall, second)
 	two := []api.GossipKey{{ID: key(first), Installed: 2, Primary: 2}, {ID: key(second), Installed: 2}}
@@ -467,7 +467,7 @@ func TestSecuredCluster(t *testing.T) {
 	expect("use", got, err, api.GossipKey{ID: key(second), Installed: 2, Primary: 2}, api.GossipKey{ID: key(first), Installed: 2})
 	got, err = change(api.KeyRemove, key(second))
 	if err != nil || got.Answered != 0 || len(got.Failed) != 2 || !strings.Contains(got.Failed[0].Error, "in use") {
-		t.Errorf("remove the one in use: %+v, %v", got, err)
+		t.Errorf("removing the primary key: got %+v, %v, want both agents to fail", got, err)
 	}
 	got, err = change(api.KeyRemove, key(first))
 	expect("remove", got, err, api.GossipKey{ID: key(second), Installed: 2, Primary: 2})

@@ -18,10 +18,11 @@ func TestShowHidesSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if data := string(b); strings.Contains(data, "precious") || strings.Contains(data, "password") {
-		t.Error("it shows", data)
+		t.Error("want no secrets, got", data)
 	}
-	const want = `{"client":{"plugin":[{"config":"(hidden)","name":"p"}],"s3":[{"access_key":"(hidden)","bucket":"logs-*","secret_key_file":"/k"}]},"gossip":{"key":"(hidden)"},"join":["a:1"],"name":"n"}`
+	const want = `{"client":{"plugin":[{"config":"(hidden)","name":"p"}],"s3":[{"access_key":"(hidden)","bucket":"logs-*",` +
+		`"secret_key_file":"/k"}]},"gossip":{"key":"(hidden)"},"join":["a:1"],"name":"n"}`
 	if string(b) != want {
-		t.Errorf("it shows %s", b)
+		t.Errorf("got %s, want %s", b, want)
 	}
 }

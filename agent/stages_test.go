@@ -53,10 +53,10 @@ func TestStagesStopInReverse(t *testing.T) {
 				}
 				err := <-done
 				if (err != nil) != (broken >= 0) {
-					t.Errorf("ended with %v", err)
+					t.Errorf("got %v, want an error only if a stage fails", err)
 				}
 				if !slices.Equal(stopping, want) {
-					t.Errorf("ended in the order %v, want %v", stopping, want)
+					t.Errorf("got stop order %v, want %v", stopping, want)
 				}
 			})
 		})

@@ -20,7 +20,7 @@ func (c HTTPSConfig) host() (https.Host, error) {
 	if c.CAFile != "" {
 		data, err := os.ReadFile(c.CAFile)
 		if err != nil {
-			return h, fmt.Errorf("%s: read the authorities: %w", field, err)
+			return h, fmt.Errorf("%s: read the CA file: %w", field, err)
 		}
 		h.CAs = data
 	}

@@ -23,11 +23,11 @@ func TestHeaderFile(t *testing.T) {
 	h, err := c.host()
 	if want := map[string]string{"Authorization": "Bearer x:y", "User-Agent": "crawler (me@example.org)"}; err != nil ||
 		!maps.Equal(h.Headers, want) {
-		t.Errorf("%q, %v", h.Headers, err)
+		t.Errorf("got %q, %v, want %q", h.Headers, err, want)
 	}
 	write("A: b\nsecret")
 	if _, err := c.host(); sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), "line 2") ||
 		strings.Contains(err.Error(), "secret") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want an invalid error that names line 2 without its content", err)
 	}
 }

@@ -24,13 +24,13 @@ func (b *block) stringArg(name string, dst *string) {
 	case !ok:
 		b.reportArg(name, fmt.Sprintf("%s is %s, not a string", name, describeType(v)), "", `write a string in quotes: `+name+` = "…"`)
 	case s == "":
-		b.reportArg(name, name+" is empty", "", "give it a value, or leave it out")
+		b.reportArg(name, name+" is empty", "", "set a value, or leave it out")
 	default:
 		*dst = s
 	}
 }
 
-// pathArg reads a path of the tree, and cleans it if possible.
+// pathArg reads a path in the task's file tree, and cleans it if possible.
 func (b *block) pathArg(name string, dst *string) {
 	b.stringArg(name, dst)
 	*dst = cleanPath(*dst)

@@ -13,8 +13,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// block reads a block of the grammar. The caller reads each possible argument and inner block once, whether it is
-// present or not; end then reports the unknown ones.
+// block reads a block of the grammar. The caller reads each possible argument and inner block once, whether it is present or not;
+// reportUnknown then reports the unknown ones.
 type block struct {
 	*decoder
 	kind        string // as written: "task"
@@ -54,10 +54,10 @@ func (b *block) expr(name string) hclsyntax.Expression {
 	return a.Expr
 }
 
-// value returns the value of an argument. ok is false if it is missing, null (which means the same) or wrong.
+// value returns the value of an argument. ok is false if it is missing, null (which means the same) or invalid.
 func (b *block) value(name string) (v cty.Value, ok bool) { return b.evalArg(name, b.eval) }
 
-// stringValue is like value, for arguments that are text.
+// stringValue is like value, for string arguments.
 func (b *block) stringValue(name string) (v cty.Value, ok bool) { return b.evalArg(name, b.evalString) }
 
 func (b *block) evalArg(name string, eval func(string, hclsyntax.Expression) (cty.Value, bool)) (v cty.Value, ok bool) {
@@ -73,7 +73,7 @@ func (b *block) evalArg(name string, eval func(string, hclsyntax.Expression) (ct
 	return v, ok
 }
 
-// reportArg reports a mistake in the value of an argument.
+// reportArg reports an error in the value of an argument.
 func (b *block) reportArg(name, msg, limit, hint string) {
 	field := b.field(name)
 	b.report(b.positions[field], sheaf.Invalid.New(msg).WithField(field).WithLimit(limit).WithHint(hint))

@@ -35,7 +35,7 @@ const (
 const (
 	// MaxTimeout is the maximum of every timeout: a longer one is probably in the wrong unit.
 	MaxTimeout = 365 * 24 * time.Hour
-	// MaxDelay is the maximum delay between tries, and before a kill: a partition that waits for more than a day looks
+	// MaxDelay is the maximum delay between attempts, and before a kill: a partition that waits for more than a day looks
 	// lost.
 	MaxDelay = 24 * time.Hour
 
@@ -60,7 +60,7 @@ var intRanges = map[string]intRange{
 	"parallelism.constant":         {1, sheaf.MaxPartitions},
 	"task.resources.cpu":           {1, 10_000_000}, // MHz, 3,000 cores
 	"task.resources.cores":         {1, 100_000},
-	"task.resources.pids":          {1, 4_194_304}, // the limit of the kernel
+	"task.resources.pids":          {1, 4_194_304}, // the kernel's limit
 	"task.resources.devices.count": {1, 1024},
 	"retry.attempts":               {1, 100},
 	"failure.on_exit.codes":        {0, 255},
@@ -84,7 +84,7 @@ const thresholdRange = "a non-negative integer, or 0% to 100%"
 // maxSize is the largest value of a size.
 const maxSize sheaf.Size = math.MaxInt64
 
-// sizeRanges has the range of every size argument, like spans.
+// sizeRanges has the range of every size argument, like intRanges.
 var sizeRanges = map[string]sizeRange{
 	"split.max_bytes":       {1, maxSize},
 	"task.resources.memory": {4 << 20, 64 << 40}, // from a container's own process to the largest machine
@@ -94,7 +94,7 @@ var sizeRanges = map[string]sizeRange{
 func sizeRangeFor(path string) sizeRange {
 	s, ok := sizeRanges[strings.TrimPrefix(withoutIndexes(path), "reduce.")]
 	if !ok {
-		panic(fmt.Sprintf("jobspec: no span for size %q", path))
+		panic(fmt.Sprintf("jobspec: no range for size %q", path))
 	}
 	return s
 }
@@ -103,7 +103,7 @@ func sizeRangeFor(path string) sizeRange {
 func intRangeFor(path string) intRange {
 	s, ok := intRanges[strings.TrimPrefix(withoutIndexes(path), "reduce.")]
 	if !ok {
-		panic(fmt.Sprintf("jobspec: no span for %q", path))
+		panic(fmt.Sprintf("jobspec: no range for %q", path))
 	}
 	return s
 }

@@ -24,7 +24,7 @@ func Check(job *sheaf.Job, drivers map[string]sheaf.ConfigSchema) error {
 	return ds.truncate().orNil()
 }
 
-// checker collects mistakes. Its methods are the rules, each next to the code for its block of the grammar.
+// checker collects errors. Its methods are the rules, each next to the code for its block of the grammar.
 type checker struct {
 	drivers          map[string]sheaf.ConfigSchema
 	jobSplit         *sheaf.Split // of the job
@@ -33,10 +33,10 @@ type checker struct {
 	fileSizes        []FileSize // of the tasks so far
 }
 
-// validate returns the mistakes of a job, followed by its unsupported features. unread allows files without data, which
-// the caller of [Parse] reads.
-func validate(job *sheaf.Job, drivers map[string]sheaf.ConfigSchema, pendingFiles bool) []*sheaf.Error {
-	c := &checker{drivers: drivers, allowUnreadFiles: pendingFiles}
+// validate returns the errors of a job, followed by its unsupported features. allowUnread permits files without data, which the
+// caller of [Parse] reads.
+func validate(job *sheaf.Job, drivers map[string]sheaf.ConfigSchema, allowUnread bool) []*sheaf.Error {
+	c := &checker{drivers: drivers, allowUnreadFiles: allowUnread}
 	sample := c.parameters(job)
 	before := len(c.errs)
 	c.job(sample)
@@ -47,7 +47,7 @@ func validate(job *sheaf.Job, drivers map[string]sheaf.ConfigSchema, pendingFile
 	}
 	c.encoding("", reflect.ValueOf(withoutRows(job)))
 	if b, err := json.Marshal(withoutRowValues(job)); err != nil {
-		c.fail("", "the job has no JSON form", "", "leave out values that are no text or number")
+		c.fail("", "the job has no JSON form", "", "remove values that are neither strings nor numbers")
 	} else if len(b) > MaxJob {
 		c.fail("", fmt.Sprintf("the job is %s bytes long in its JSON form", formatThousands(int64(len(b)))),
 			formatThousands(MaxJob)+" bytes",
@@ -66,7 +66,7 @@ func classOrder(c sheaf.Class) int {
 	return 0
 }
 
-// fail records a mistake at a JSON path.
+// fail records an error at a JSON path.
 func (c *checker) fail(path, msg, limit, hint string) {
 	c.errs = append(c.errs, sheaf.Invalid.New(msg).WithField(path).WithLimit(limit).WithHint(hint))
 }
@@ -84,7 +84,7 @@ func (c *checker) unique(path, kind string, names []string) {
 	for i, n := range names {
 		if seen[n] {
 			c.fail(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("there are two %ss named %s", kind, quoted(n)), "",
-				"give one of them another name")
+				"rename one of them")
 		}
 		seen[n] = true
 	}
@@ -146,7 +146,7 @@ func (c *checker) size(path, name string, n sheaf.Size) {
 // template checks the run-time references of a string.
 func (c *checker) template(path, s string) {
 	if strings.IndexByte(s, 0) >= 0 {
-		c.fail(path, "the text holds a NUL character", "", "leave it out: no program can be given one")
+		c.fail(path, "the string contains a NUL character", "", "remove it: it cannot be passed to a program")
 		return
 	}
 	_, err := sheaf.Expand(s, func(name string) (string, bool) {
@@ -161,10 +161,10 @@ func (c *checker) template(path, s string) {
 	}
 }
 
-// noNUL checks a string that people or programs read unchanged.
+// noNUL checks that a string has no NUL character.
 func (c *checker) noNUL(path, name, s string) {
 	if strings.IndexByte(s, 0) >= 0 {
-		c.fail(path, name+" holds a NUL character", "", "leave it out")
+		c.fail(path, name+" contains a NUL character", "", "leave it out")
 	}
 }
 
@@ -179,7 +179,7 @@ func withField(path string, err error) *sheaf.Error {
 	return &p
 }
 
-// withoutRowValues returns the job as servers log it: they store the rows of a table apart.
+// withoutRowValues returns the job as it is stored in the log: servers store the rows of a table separately.
 func withoutRowValues(job *sheaf.Job) *sheaf.Job {
 	if job.Split == nil || job.Split.Rows == nil {
 		return job

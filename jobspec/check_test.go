@@ -73,20 +73,20 @@ func TestCheckNamesTheField(t *testing.T) {
 		err := Check(validJob(edit), drivers)
 		var p *sheaf.Error
 		if !errors.As(err, &p) || p.Field != field || p.Class != sheaf.Invalid || p.Hint == "" {
-			t.Errorf("%s: got field %q: %v", field, p.Field, err)
+			t.Errorf("%s: got field %q in %v, want an invalid error at that field, with a hint", field, p.Field, err)
 		}
 	}
 }
 
-// TestUnsupportedFeaturesComeLast checks that unsupported features determine the class only if there are no mistakes.
+// TestUnsupportedFeaturesComeLast checks that unsupported features determine the class only if there are no errors.
 func TestUnsupportedFeaturesComeLast(t *testing.T) {
 	unsupported := validJob(func(j *sheaf.Job) { j.Task.Network = sheaf.NetworkBridge })
 	if err := Check(unsupported, drivers); sheaf.ClassOf(err) != sheaf.Unsupported {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want not_supported", err)
 	}
 	unsupported.Name = ""
 	if err := Check(unsupported, drivers); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want invalid", err)
 	}
 }
 
@@ -104,12 +104,12 @@ func TestRetryDefaults(t *testing.T) {
 	Defaults(&j)
 	if want := (sheaf.Retry{Attempts: 3, Delay: sheaf.Duration(time.Second), Backoff: "exponential", MaxDelay: sheaf.Duration(time.Minute),
 		OtherNode: true}); j.Retry != want {
-		t.Errorf("got %+v", j.Retry)
+		t.Errorf("got %+v, want %+v", j.Retry, want)
 	}
 	j.Retry = sheaf.Retry{Attempts: 2, Backoff: "constant"}
 	want := j.Retry
 	if Defaults(&j); j.Retry != want {
-		t.Errorf("got %+v", j.Retry)
+		t.Errorf("got %+v, want %+v", j.Retry, want)
 	}
 }
 

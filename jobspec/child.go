@@ -23,7 +23,7 @@ const (
 	childHeapLimit   = 192 << 20       // soft limit of Go's garbage collector
 	childDataLimit   = 512 << 20       // hard limit of the kernel
 	childStackLimit  = 64 << 20        // recursion ends here instead of at Go's default of 1 GB
-	maxChildResponse = 4 * MaxJob      // a larger answer cannot be a valid job
+	maxChildResponse = 4 * MaxJob      // a larger response cannot be a valid job
 	maxChildRequest  = 4 * MaxSource   // source, variables and schemas
 )
 
@@ -46,7 +46,7 @@ type childResponse struct {
 // IsChild reports whether a process with these arguments (os.Args) must call ChildMain.
 func IsChild(args []string) bool { return len(args) > 1 && args[1] == ChildArg }
 
-// ChildMain evaluates the request from in, writes the answer to out, and returns the exit code. It permanently limits
+// ChildMain evaluates the request from in, writes the response to out, and returns the exit code. It permanently limits
 // the memory and CPU time of this process.
 func ChildMain(_ []string, in io.Reader, out io.Writer) int {
 	debug.SetMaxStack(childStackLimit)
@@ -83,8 +83,8 @@ func handleChildRequest(req childRequest) (a childResponse) {
 	return a
 }
 
-// runChild evaluates a jobspec in a child process. A child that ends without an answer has reached one of its limits,
-// which is the fault of the source.
+// runChild evaluates a jobspec in a child process. A child that exits without a response has reached one of its limits, which is
+// the fault of the source.
 func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings, error) {
 	argv, err := opts.childCommand()
 	if err != nil {
@@ -128,7 +128,7 @@ func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnin
 	}
 	var a childResponse
 	if err := json.Unmarshal(stdout.buf.Bytes(), &a); err != nil {
-		return nil, nil, fmt.Errorf("read the answer of the process that evaluates jobspecs: %w", err)
+		return nil, nil, fmt.Errorf("read the response of the process that evaluates jobspecs: %w", err)
 	}
 	if a.Fault != "" {
 		return nil, nil, fmt.Errorf("evaluate %s: %s", src.Name, a.Fault)
@@ -137,7 +137,7 @@ func runChild(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnin
 		return nil, nil, a.Diagnostics
 	}
 	if a.Job == nil {
-		return nil, nil, errors.New("the process that evaluates jobspecs gave no answer")
+		return nil, nil, errors.New("the process that evaluates jobspecs returned no job")
 	}
 	return a.Job, a.Warnings, nil
 }
@@ -147,8 +147,8 @@ func limitDiagnostic(src Source, msg, limit string) Diagnostic {
 		WithHint("look for for-expressions and functions that multiply lists or text, and write out what they make")}
 }
 
-// errTooLong is the error of [bounded] for a write beyond its limit.
-var errTooLong = errors.New("answer is too long")
+// errTooLong is the error of [limitedBuffer] for a write beyond its limit.
+var errTooLong = errors.New("response is too long")
 
 // limitedBuffer is a buffer for at most max bytes. It does not embed bytes.Buffer, because io.Copy would bypass Write and
 // call its ReadFrom.

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// childTimeout is the maximum running time of a child, in case it neither computes nor ends. The kernel limits its
-// CPU time, which does not advance while the child waits on a busy machine.
+// childTimeout is the maximum running time of a child, in case it blocks. The kernel limits its CPU time, which does not advance
+// while the child waits on a busy machine.
 const childTimeout = time.Minute
 
 // limitProcess sets the limits that the kernel enforces. RLIMIT_DATA counts writable memory. RLIMIT_AS would also

@@ -31,7 +31,7 @@ func (b *block) config(driver string, dst *map[string]any) {
 		(*dst)[a.Name] = b.toFloats(path, v)
 	}
 	for _, x := range b.body.Blocks {
-		b.report(x.TypeRange, sheaf.Invalid.New("config holds arguments only, no blocks").WithField(b.field(x.Type)).
+		b.report(x.TypeRange, sheaf.Invalid.New("config takes arguments only, no blocks").WithField(b.field(x.Type)).
 			WithHintf("write %s = …", x.Type))
 	}
 }
@@ -58,7 +58,7 @@ func (d *decoder) configValue(path string, e hclsyntax.Expression) (any, bool) {
 		return d.configValue(path, e.Wrapped)
 	case *hclsyntax.ScopeTraversalExpr:
 		if runtimeRoots[e.Traversal.RootName()] {
-			s, ok := d.decodeTemplate(path, e) // reports the mistake
+			s, ok := d.decodeTemplate(path, e) // reports the error
 			return s, ok
 		}
 	case *hclsyntax.TupleConsExpr:
@@ -156,8 +156,8 @@ func inexactNumberError(path, text string) *sheaf.Error {
 		WithHint("write it in quotes")
 }
 
-// toConfigValue converts an evaluated value to the form of a config. It escapes text, because an evaluated value contains
-// no references. around has the numerals of the enclosing value.
+// toConfigValue converts an evaluated value to the form of a config. It escapes text, because an evaluated value contains no
+// references. parent has the number literals of the enclosing value.
 func toConfigValue(v cty.Value, parent *literalScope) (any, *sheaf.Error) {
 	v, scope, _ := parent.enter(v)
 	t := v.Type()

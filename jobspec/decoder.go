@@ -21,11 +21,11 @@ type decoder struct {
 	ctx     *hcl.EvalContext
 
 	positions        map[string]hcl.Range // JSON path to position; "" is the job's header
-	failedPaths      map[string]bool      // paths with a reported mistake: the rules skip them
+	failedPaths      map[string]bool      // paths with a reported error: the rules skip them
 	sensitivePaths   map[string]bool      // paths with values of sensitive variables
-	syntaxErrorLines map[int]bool         // lines with a syntax error: no other mistakes are reported there
+	syntaxErrorLines map[int]bool         // lines with a syntax error: no other errors are reported there
 
-	encodedSources map[string]encodedSource // by file name: sources whose strings were prepared for evaluation
+	encodedSources map[string]encodedSource // by file name: sources whose non-NFC strings were encoded for evaluation
 	numberLiterals []*numberLiteral         // of all sources
 
 	parameters []string // references to the parameters of the job
@@ -37,7 +37,7 @@ type decoder struct {
 // sensitiveMark marks the values of sensitive variables during evaluation.
 type sensitiveMark struct{}
 
-// report records a mistake at a range, and marks its field as spoiled.
+// report records an error at a range, and marks its field as failed.
 func (d *decoder) report(rng hcl.Range, p *sheaf.Error) {
 	if d.sensitivePaths[p.Field] {
 		p.Msg = p.Field + " is not accepted (its value is sensitive and not shown)"
@@ -100,7 +100,7 @@ func parentPath(path string) string {
 	return path[:max(0, strings.LastIndexAny(path, ".["))]
 }
 
-// hasError reports whether a mistake was reported at path, or in a value around or within it.
+// hasError reports whether an error was reported at path, or in a value around or within it.
 func (d *decoder) hasError(path string) bool {
 	for p := path; p != ""; p = parentPath(p) {
 		if d.failedPaths[p] {
@@ -153,7 +153,7 @@ func (d *decoder) eval(path string, e hclsyntax.Expression) (v cty.Value, ok boo
 	return v, true
 }
 
-// evalString is like eval, for arguments that are text: it preserves the spelling of numbers.
+// evalString is like eval, for string arguments: it preserves the spelling of numbers.
 func (d *decoder) evalString(path string, e hclsyntax.Expression) (v cty.Value, ok bool) {
 	v, ok = d.evalMarked(path, e)
 	if !ok {
@@ -180,7 +180,7 @@ func (d *decoder) evalMarked(path string, e hclsyntax.Expression) (v cty.Value, 
 	return v, true
 }
 
-// evaluate reads HCL that [measure] has accepted. The job is valid only if there are no diagnostics.
+// evaluate reads HCL that [checkComplexity] has accepted. The job is valid only if there are no diagnostics.
 func evaluate(src Source, opts Options) (*sheaf.Job, Warnings, Diagnostics) {
 	d := &decoder{
 		file: src.Name, dir: src.Dir, home: src.Home, schemas: opts.Drivers,

@@ -7,7 +7,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// The defaults of the language.
+// Defaults of the jobspec language.
 const (
 	defaultNamespace   = "default"
 	defaultPriority    = 50
@@ -94,7 +94,7 @@ func applyDefaults(j *sheaf.Job, isSet func(path string) bool) {
 
 func taskDefaults(path string, t *sheaf.Task, isSet func(string) bool) {
 	if t.Name == "" && t.Driver == "" {
-		return // there is no retry block
+		return // there is no task block
 	}
 	setDefault(isSet, path+".kill_signal", &t.KillSignal, defaultKillSignal)
 	setDefault(isSet, path+".kill_timeout", &t.KillTimeout, defaultKillTimeout)
@@ -115,8 +115,8 @@ func outputDefaults(path string, outputs []sheaf.Output, isSet func(string) bool
 	}
 }
 
-// defaultBackups returns true if a second attempt at a partition is harmless, because the task accesses only its
-// inputs and outputs. With exec, and maybe with a plugin, it has the machine's network whatever the job says.
+// defaultBackups returns true if a second attempt at a partition is harmless, because the task accesses only its inputs and
+// outputs. With exec, and maybe with a plugin, it has the machine's network whatever the job sets.
 func defaultBackups(j *sheaf.Job) bool {
 	isolated := j.Task.Driver == "wasm" || j.Task.Driver == "containerd" || j.Task.Driver == "mock"
 	return isolated && j.Task.Network == sheaf.NetworkNone && j.Type == sheaf.JobBatch

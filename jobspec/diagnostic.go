@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Diagnostic is a mistake or a warning, with its position. Line and Column start at 1. They are 0 if there is no
+// Diagnostic is an error or a warning, with its position. Line and Column start at 1. They are 0 if there is no
 // position, for example for a flag.
 type Diagnostic struct {
 	Problem *sheaf.Error `json:"problem"`
@@ -34,7 +34,7 @@ func (d Diagnostic) Error() string {
 	return position + escapeControl(d.Problem.Error())
 }
 
-// Unwrap returns the mistake without its position.
+// Unwrap returns the error without its position.
 func (d Diagnostic) Unwrap() error { return d.Problem }
 
 // sourceColumns is the maximum length of a source line in a message. Longer lines are cut around the position, so that
@@ -66,7 +66,7 @@ func (d Diagnostic) Text() string {
 	return b.String()
 }
 
-// Diagnostics are mistakes sorted by position. The class of the error is that of the first one, which errors.As
+// Diagnostics are errors sorted by position. The class of the error is that of the first one, which errors.As
 // returns as a *sheaf.Error.
 type Diagnostics []Diagnostic
 
@@ -107,7 +107,7 @@ func (ds Diagnostics) orNil() error {
 // Warnings report valid but suspicious parts of a jobspec.
 type Warnings []Diagnostic
 
-// maxDiagnostics is the maximum number of reported mistakes. More of them usually have the same cause, and a malicious
+// maxDiagnostics is the maximum number of reported errors. More of them usually have the same cause, and a malicious
 // file must not cause megabytes of text.
 const maxDiagnostics = 50
 
@@ -118,7 +118,7 @@ func (ds Diagnostics) truncate() Diagnostics {
 	}
 	rest := len(ds) - maxDiagnostics
 	return append(ds[:maxDiagnostics:maxDiagnostics],
-		Diagnostic{File: ds[0].File, Problem: sheaf.Invalid.Errorf("and %d more mistakes", rest).WithLimit(fmt.Sprint(maxDiagnostics))})
+		Diagnostic{File: ds[0].File, Problem: sheaf.Invalid.Errorf("and %d more errors", rest).WithLimit(fmt.Sprint(maxDiagnostics))})
 }
 
 // lineAt returns the 1-based line and column of a byte offset, and the text of the line.

@@ -57,7 +57,7 @@ func fences(t *testing.T) []fence {
 }
 
 // TestDocs parses every HCL block in the documents, so that the examples stay valid. Jobspecs may use features of
-// later versions, but must not have other mistakes.
+// later versions, but must not have other errors.
 func TestDocs(t *testing.T) {
 	jobs, unsupported := 0, 0
 	for _, f := range fences(t) {
@@ -67,7 +67,7 @@ func TestDocs(t *testing.T) {
 		text := f.text
 		if f.kind != "json" {
 			if formatted, err := Format(f.file, []byte(text)); err != nil || string(formatted) != text {
-				t.Errorf("%s:%d: not in the canonical layout: %v\n%s", f.file, f.line, err, formatted)
+				t.Errorf("%s:%d: got error %v, want the canonical layout:\n%s", f.file, f.line, err, formatted)
 			}
 			if text = asJob(text); text == "" {
 				continue // another program's configuration: only its syntax is checked
@@ -86,7 +86,7 @@ func TestDocs(t *testing.T) {
 			unsupported++
 			for _, r := range unsupportedFeatures {
 				if !slices.ContainsFunc(ds, func(d Diagnostic) bool { return strings.HasPrefix(d.Problem.Msg, r.syntax) }) {
-					t.Errorf("%s:%d: it leaves out %s", f.file, f.line, r.syntax)
+					t.Errorf("%s:%d: got no error for %s, want the example to use every unsupported feature", f.file, f.line, r.syntax)
 				}
 			}
 			ds = slices.DeleteFunc(ds, func(d Diagnostic) bool { return d.Problem.Class == sheaf.Unsupported })
@@ -97,7 +97,7 @@ func TestDocs(t *testing.T) {
 		}
 	}
 	if jobs < 5 || unsupported != 1 {
-		t.Errorf("%d jobspecs are in the documents, %d of them for later versions", jobs, unsupported)
+		t.Errorf("got %d jobspecs in the documents, %d of them unsupported, want at least 5 and exactly 1", jobs, unsupported)
 	}
 }
 

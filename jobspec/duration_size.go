@@ -98,7 +98,7 @@ func (b *block) sizeArg(name string, defaultUnit sheaf.Size, dst *sheaf.Size) {
 	}
 }
 
-// parseSize parses a size with its unit. bare is the unit of a number without one; 0 refuses such a number.
+// parseSize parses a size with its unit. bare is the unit of a number without one; 0 rejects such a number.
 func parseSize(name, path, s string, defaultUnit sheaf.Size) (sheaf.Size, *sheaf.Error) {
 	v, err := sheaf.ParseSize(s)
 	if err == nil {

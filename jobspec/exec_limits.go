@@ -18,7 +18,7 @@ const (
 	execOverhead = 1 + 8
 )
 
-// execLimits refuses arguments and variables that are too long for the kernel. It does not count the values of
+// execLimits rejects arguments and variables that are too long for the kernel. It does not count the values of
 // references.
 func (c *checker) execLimits(path string, t *sheaf.Task) {
 	if !c.drivers[t.Driver].StartsProgram {

@@ -12,9 +12,9 @@ import (
 func TestExecLimits(t *testing.T) {
 	text := func(n int) string { return strings.Repeat("x", n) }
 	for name, c := range map[string]struct {
-		edit  func(*sheaf.Task)
-		field string // "" if the job is valid
-		says  string
+		edit    func(*sheaf.Task)
+		field   string // "" if the job is valid
+		wantMsg string
 	}{
 		"the longest argument": {func(t *sheaf.Task) { t.Config["args"] = []any{text(131_071)} }, "", ""},
 		"a longer one": {func(t *sheaf.Task) {
@@ -39,13 +39,13 @@ func TestExecLimits(t *testing.T) {
 		err := Check(validJob(func(j *sheaf.Job) { c.edit(&j.Task) }), drivers)
 		if c.field == "" {
 			if err != nil {
-				t.Errorf("%s: %.200v", name, err)
+				t.Errorf("%s: got %.200v, want no error", name, err)
 			}
 			continue
 		}
 		var p *sheaf.Error
-		if !errors.As(err, &p) || p.Field != c.field || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s gives %.200v, want %q at %s", name, err, c.says, c.field)
+		if !errors.As(err, &p) || p.Field != c.field || !strings.Contains(err.Error(), c.wantMsg) {
+			t.Errorf("%s: got %.200v, want %q at %s", name, err, c.wantMsg, c.field)
 		}
 	}
 }

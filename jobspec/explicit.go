@@ -13,11 +13,11 @@ func Sets(src Source, path ...string) bool {
 	data, _ := normalize(src.Name, src.Data, MaxJob)
 	path = append([]string{"job"}, path...)
 	if isJSON(data) {
-		if valueAt(data, "task") >= 0 { // the job itself, not a run
+		if valueOffset(data, "task") >= 0 { // the job itself, not a run
 			path = path[1:]
 		}
 		for _, key := range path {
-			offset := valueAt(data, key)
+			offset := valueOffset(data, key)
 			if offset < 0 || data[offset] == 'n' { // null
 				return false
 			}
@@ -25,7 +25,7 @@ func Sets(src Source, path ...string) bool {
 		}
 		return true
 	}
-	text, _ := respellSource(src.Name, data)
+	text, _ := encodeSource(src.Name, data)
 	file, _ := hclsyntax.ParseConfig(text, src.Name, hcl.InitialPos)
 	body := file.Body.(*hclsyntax.Body)
 	for _, name := range path[:len(path)-1] {

@@ -39,7 +39,7 @@ func (c *checker) failure(f *sheaf.Failure) {
 			field := fmt.Sprintf("%s.codes[%d]", path, k)
 			c.intValue(field, "an exit code", code)
 			if seen[code] {
-				c.fail(field, fmt.Sprintf("exit code %d is given twice", code), "", "give it in one on_exit block only")
+				c.fail(field, fmt.Sprintf("exit code %d is listed twice", code), "", "list it in one on_exit block only")
 			}
 			seen[code] = true
 		}

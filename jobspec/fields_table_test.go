@@ -23,7 +23,7 @@ const (
 	printed, notPrinted     = true, false
 )
 
-// reuseRule says why outputs are not reused after a change of the field, or why they may be.
+// reuseRule explains why outputs are not reused after a change of the field, or why they may be.
 type reuseRule string
 
 const (

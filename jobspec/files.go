@@ -15,9 +15,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Limits on the files that travel with a job.
+// Limits on the files that are embedded in a job.
 const (
-	// MaxFileBytes is the maximum size of all files of a job. In base64 they leave room for the rest within MaxJob.
+	// MaxFileBytes is the maximum size of all files of a job. In base64 they leave space for the rest within MaxJob.
 	MaxFileBytes = 512 << 10
 	// MaxFiles is the maximum number of files of a task: each is a mount in every execution.
 	MaxFiles = 1000
@@ -99,7 +99,7 @@ func (c *checker) files(field string, files []sheaf.JobFile) {
 		for dir := path.Dir(f.Path); dir != "." && dir != "/"; dir = path.Dir(dir) {
 			if seen[dir] {
 				c.fail(fmt.Sprintf("%s[%d].path", field, i), fmt.Sprintf("file %s needs a directory where the file %s is",
-					quoted(f.Path), quoted(dir)), "", "give one of them another name")
+					quoted(f.Path), quoted(dir)), "", "rename one of them")
 				break
 			}
 		}
@@ -120,7 +120,7 @@ func (c *checker) filePath(field, p string) {
 		c.fail(field, fmt.Sprintf("path %s of a file is absolute", quoted(p)), "",
 			"write where the task finds it, relative to its working directory")
 	case hasDotDot(p):
-		c.fail(field, fmt.Sprintf("path %s of a file climbs with ..", quoted(p)), "",
+		c.fail(field, fmt.Sprintf("path %s of a file contains ..", quoted(p)), "",
 			"write a path in the working directory; agent job run -file also takes files from elsewhere")
 	case path.Clean(p) != p:
 		c.fail(field, fmt.Sprintf("path %s of a file is not in its shortest form", quoted(p)), "", "write "+quoted(path.Clean(p)))
@@ -133,7 +133,7 @@ func (c *checker) filePath(field, p string) {
 	}
 }
 
-// FileSize is the size of a file that travels with a job.
+// FileSize is the size of a file that is embedded in a job.
 type FileSize struct {
 	Path  string
 	Bytes int64
@@ -168,7 +168,7 @@ func (c *checker) outputPath(path, p string, others []sheaf.Output) {
 	}
 }
 
-// maxReadableFileBytes limits the text that Write leaves readable. The rest is written in base64, which [measure] does not count.
+// maxReadableFileBytes limits the text that Write leaves readable. The rest is written in base64, which [checkComplexity] does not count.
 const maxReadableFileBytes = 64 << 10
 
 func (w *writer) files(files []sheaf.JobFile) {
@@ -185,7 +185,7 @@ func (w *writer) files(files []sheaf.JobFile) {
 			if f.Template {
 				w.arg("content", quoteStartHeredoc(text))
 				_, name, _ := sheaf.CutStartReference(text)
-				f.Template = name == "" // a reference says it
+				f.Template = name == "" // implied by the reference
 				break
 			}
 			w.arg("content", quoteHeredoc(text))
@@ -212,7 +212,7 @@ func quoteHeredoc(s string) string {
 // escapeHeredoc escapes text for a heredoc.
 func escapeHeredoc(s string) string { return strings.NewReplacer("${", "$${", "%{", "%%{").Replace(s) }
 
-// quoteStartHeredoc is like document, for a text that may refer to values of a start.
+// quoteStartHeredoc is like quoteHeredoc, for a string that may refer to values of a start.
 func quoteStartHeredoc(s string) string {
 	var text, body strings.Builder
 	for rest := s; ; {
@@ -250,7 +250,7 @@ func isBase64(c byte) bool {
 	return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || c == '+' || c == '/' || c == '='
 }
 
-// expandHome replaces ~ at the beginning of a path by the home directory of the person.
+// expandHome replaces ~ at the beginning of a path with the user's home directory.
 func expandHome(p, home string) string {
 	if rest, ok := strings.CutPrefix(p, "~"); ok && home != "" && (rest == "" || rest[0] == '/') {
 		return filepath.ToSlash(home) + rest

@@ -40,9 +40,9 @@ const jobWithFiles = `job "j" {
 
 func TestTaskFiles(t *testing.T) {
 	for _, tt := range []struct {
-		files string
-		want  []sheaf.JobFile
-		wrong string
+		files   string
+		want    []sheaf.JobFile
+		wantErr string
 	}{
 		{`file "lib/a b.json" {}`, []sheaf.JobFile{{Path: "lib/a b.json"}}, ""},
 		{"file \"u\u0308$\U000E01EFu\u0308\" {}", []sheaf.JobFile{{Path: "u\u0308$\U000E01EFu\u0308"}}, ""}, // names are bytes
@@ -54,7 +54,7 @@ func TestTaskFiles(t *testing.T) {
 		{"file \"x\" {\n base64 = \"\"\n content = \"\"\n}", nil, "both content and base64"},
 		{"file \"x\" {\n content = [1]\n}", nil, "not a string"},
 		{`file "/etc/passwd" {}`, nil, `"/etc/passwd" of a file is absolute`},
-		{`file "../x" {}`, nil, `"../x" of a file climbs`},
+		{`file "../x" {}`, nil, `"../x" of a file contains ..`},
 		{`file "a//b" {}`, nil, `write "a/b"`},
 		{`file "" {}`, nil, "no name"},
 		{"file \"x\" {}\nfile \"x\" {}", nil, `two files "x"`},
@@ -62,9 +62,9 @@ func TestTaskFiles(t *testing.T) {
 	} {
 		job, _, err := Eval(Source{Name: "job.hcl", Dir: "/srv", Data: []byte(strings.Replace(jobWithFiles, "FILES", tt.files, 1))},
 			Options{Drivers: drivers})
-		if tt.wrong != "" {
-			if err == nil || !strings.Contains(err.Error(), tt.wrong) {
-				t.Errorf("%s: %v, want %q", tt.files, err, tt.wrong)
+		if tt.wantErr != "" {
+			if err == nil || !strings.Contains(err.Error(), tt.wantErr) {
+				t.Errorf("%s: got %v, want %q", tt.files, err, tt.wantErr)
 			}
 			continue
 		}
@@ -74,7 +74,7 @@ func TestTaskFiles(t *testing.T) {
 		}
 		got, _ := json.Marshal(job.Task.Files)
 		if want, _ := json.Marshal(tt.want); !bytes.Equal(got, want) {
-			t.Errorf("%s: %s, want %s", tt.files, got, want)
+			t.Errorf("%s: got %s, want %s", tt.files, got, want)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestUnreadFiles(t *testing.T) {
 	}
 	if _, _, err := Eval(Source{Name: "job.hcl", Data: []byte(strings.Replace(jobWithFiles, "FILES", `file "x" {}`, 1))},
 		Options{}); err == nil {
-		t.Error("Eval accepts a file without a directory to read it from")
+		t.Error("got no error, want one for a file without a directory to read it from")
 	}
 }
 
@@ -117,11 +117,11 @@ func TestLargestFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text, _ := json.Marshal(got); !bytes.Equal(text, want) {
-		t.Error("the job from its HCL differs")
+		t.Error("got a different job from its HCL, want the same")
 	}
 	job.Task.Files = append(job.Task.Files, sheaf.JobFile{Path: "c", Data: []byte{1}})
 	if err := Check(job, drivers); err == nil || !strings.Contains(err.Error(), `"a" with 262,144`) {
-		t.Errorf("one byte more: %v", err)
+		t.Errorf("one byte more: got %v, want an error that names the largest file", err)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestHome(t *testing.T) {
 	for home, want := range map[string]string{"/home/ann": "file:///home/ann/data", "": "file:///srv/~/data"} {
 		job, _, err := Eval(Source{Name: "job.hcl", Dir: "/srv", Home: home, Data: []byte(text)}, Options{Drivers: drivers})
 		if err != nil || job.Inputs[0].Source != want {
-			t.Errorf("home %q: %+v, %v, want %s", home, job, err, want)
+			t.Errorf("home %q: got %+v, %v, want %s", home, job, err, want)
 		}
 	}
 }

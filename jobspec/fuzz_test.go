@@ -31,7 +31,7 @@ func addSeeds(f *testing.F) {
 	}
 }
 
-// FuzzParse parses arbitrary bytes. The result is a complete and valid job, or a list of mistakes, each with a class
+// FuzzParse parses arbitrary bytes. The result is a complete and valid job, or a list of errors, each with a class
 // and printable text.
 func FuzzParse(f *testing.F) {
 	addSeeds(f)
@@ -46,14 +46,14 @@ func FuzzParse(f *testing.F) {
 		}
 		var ds Diagnostics
 		if !errors.As(err, &ds) || job != nil || len(ds) == 0 || len(ds) > maxDiagnostics+1 {
-			t.Fatalf("got %v and %T %v", job, err, err)
+			t.Fatalf("got %v and %T %v, want diagnostics and no job", job, err, err)
 		}
 		for _, d := range ds {
 			if d.Problem.Class != sheaf.Invalid && d.Problem.Class != sheaf.Unsupported && d.Problem.Class != sheaf.TooLarge {
-				t.Errorf("class %q of %v", d.Problem.Class, d)
+				t.Errorf("got class %q in %v, want invalid, not_supported or too_large", d.Problem.Class, d)
 			}
 			if text := d.Text(); !utf8.ValidString(text) || strings.ContainsAny(text, "\x1b\r\x00") {
-				t.Errorf("text %q", text)
+				t.Errorf("got text %q, want printable UTF-8", text)
 			}
 		}
 	})
@@ -68,7 +68,7 @@ func checkParsed(t *testing.T, job *sheaf.Job) {
 	}
 	reparsed, err := ParseJSON(want, drivers)
 	if err != nil {
-		t.Fatalf("%s is refused: %v", want, err)
+		t.Fatalf("%s: got %v, want no error", want, err)
 	}
 	if got, _ := json.Marshal(reparsed); string(got) != string(want) {
 		t.Fatalf("got %s, want %s", got, want)
@@ -85,10 +85,10 @@ func FuzzFormat(f *testing.F) {
 		}
 		duplicate, err := Format("job.hcl", once)
 		if err != nil {
-			t.Fatalf("the result is refused: %v\n%s", err, once)
+			t.Fatalf("formatting the result: got %v, want no error\n%s", err, once)
 		}
 		if string(once) != string(duplicate) {
-			t.Fatalf("formatting again changes\n%q to\n%q", once, duplicate)
+			t.Fatalf("formatted once: %q\ngot %q the second time, want no change", once, duplicate)
 		}
 	})
 }

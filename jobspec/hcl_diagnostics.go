@@ -26,7 +26,7 @@ var hclHints = map[string]string{
 	"Variables not allowed":                    "put text in quotes",
 }
 
-// reportHCL converts a diagnostic of the HCL library. at overrides the path that is marked as spoiled.
+// reportHCL converts and reports the errors of the HCL library, and marks path as failed.
 func (d *decoder) reportHCL(path string, diags hcl.Diagnostics) {
 	for _, h := range diags {
 		if h.Severity != hcl.DiagError {
@@ -52,7 +52,7 @@ func (d *decoder) reportHCL(path string, diags hcl.Diagnostics) {
 			}
 		case "Invalid expression":
 			if n := len(d.diags); n > 0 && h.Subject != nil && d.diags[n-1].Line == h.Subject.Start.Line {
-				continue // a consequence of the previous mistake
+				continue // a consequence of the previous error
 			}
 		case "Invalid character", "Unsupported operator":
 			p.Msg, p.Hint = fmt.Sprintf("%s is not allowed here", quoted(text)), h.Detail
@@ -69,11 +69,13 @@ func (d *decoder) unknownName(name string) (msg, hint string) {
 	root, _, _ := strings.Cut(strings.TrimSpace(name), ".")
 	if root == "param" || root == "schedule" {
 		return fmt.Sprintf("${%s} cannot be used here: it is known only when a run starts", name),
-			`it may be used in strings of config, env, meta, source, glob, publish and the content of files, as in "report-${schedule.date}"`
+			`it may be used in strings of config, env, meta, source, glob, publish and the content of files, ` +
+				`as in "report-${schedule.date}"`
 	}
 	if runtimeRoots[root] {
 		return fmt.Sprintf("${%s} cannot be used here: it is known only while the task runs", name),
-			`run-time references may be used in strings of config, env and constraints, alone or in longer text, as in "part-${partition.index}"`
+			`run-time references may be used in strings of config, env and constraints, alone or in longer text, ` +
+				`as in "part-${partition.index}"`
 	}
 	escape := fmt.Sprintf("; for a shell's own write $${%s}, and %%%%{ for %%{", escapeControl(name))
 	if known := d.declaredNames(root); known != "" {

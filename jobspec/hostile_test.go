@@ -10,7 +10,8 @@ import (
 )
 
 // validJSON is a valid job, in which the tests replace one value at a time.
-const validJSON = `{"name": "j", "inputs": [{"name": "in", "source": "file:///data", "mount": "/in"}], "split": {"glob": "/*", "batch_size": 1},
+const validJSON = `{"name": "j", "inputs": [{"name": "in", "source": "file:///data", "mount": "/in"}],
+"split": {"glob": "/*", "batch_size": 1},
 	"outputs": [{"name": "out", "path": "/out"}], "task": {"name": "t", "driver": "exec", "config": {"command": "true"}}}`
 
 // withValue returns the sane job with another value at a path of keys and indexes.
@@ -52,7 +53,7 @@ func TestHostileValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	const counts = "1 to 10,000,000"
-	for _, c := range []struct{ field, value, says, limit string }{
+	for _, c := range []struct{ field, value, wantMsg, limit string }{
 		{"count", `0`, "is 0", counts},
 		{"count", `-1`, "is -1", counts},
 		{"count", `1.5`, "is 1.5", counts},
@@ -118,15 +119,16 @@ func TestHostileValues(t *testing.T) {
 		_, err := ParseJSON(withValue(t, c.field, c.value), drivers)
 		var ds Diagnostics
 		if !errors.As(err, &ds) || len(ds) != 1 {
-			t.Errorf("%s = %.40s: %v, want one mistake", c.field, c.value, err)
+			t.Errorf("%s = %.40s: got %v, want one mistake", c.field, c.value, err)
 			continue
 		}
 		p := ds[0].Problem
 		if p.Class != sheaf.Invalid || !strings.HasPrefix(p.Field, c.field) || p.Hint == "" {
-			t.Errorf("%s = %.40s: class %s, field %q, hint %q", c.field, c.value, p.Class, p.Field, p.Hint)
+			t.Errorf("%s = %.40s: got class %s, field %q, hint %q, want an invalid error at that field, with a hint",
+				c.field, c.value, p.Class, p.Field, p.Hint)
 		}
-		if !strings.Contains(p.Msg, c.says) || !strings.Contains(p.Limit, c.limit) || c.limit == "" && p.Limit != "" {
-			t.Errorf("%s = %.40s: %q with the limit %q, want %q with %q", c.field, c.value, p.Msg, p.Limit, c.says, c.limit)
+		if !strings.Contains(p.Msg, c.wantMsg) || !strings.Contains(p.Limit, c.limit) || c.limit == "" && p.Limit != "" {
+			t.Errorf("%s = %.40s: got %q with the limit %q, want %q with %q", c.field, c.value, p.Msg, p.Limit, c.wantMsg, c.limit)
 		}
 	}
 }
@@ -134,8 +136,8 @@ func TestHostileValues(t *testing.T) {
 // TestHostileJSON parses JSON that is not a job, as the API may receive it.
 func TestHostileJSON(t *testing.T) {
 	for name, c := range map[string]struct {
-		text, field, says, limit string
-		class                    sheaf.Class
+		text, field, wantMsg, limit string
+		class                       sheaf.Class
 	}{
 		"empty":             {"", "", "is empty", "", sheaf.Invalid},
 		"nothing but blank": {" \r\n\t", "", "is empty", "", sheaf.Invalid},
@@ -166,17 +168,17 @@ func TestHostileJSON(t *testing.T) {
 		job, err := ParseJSON([]byte(c.text), drivers)
 		var p *sheaf.Error
 		if job != nil || !errors.As(err, &p) {
-			t.Errorf("%s: %v, %v", name, job, err)
+			t.Errorf("%s: got %v, %v, want an error and no job", name, job, err)
 			continue
 		}
-		if p.Class != c.class || p.Field != c.field || p.Hint == "" || !strings.Contains(p.Msg, c.says) || p.Limit != c.limit {
-			t.Errorf("%s: class %s, field %q, limit %q, hint %q: %.200q", name, p.Class, p.Field, p.Limit, p.Hint, p.Msg)
+		if p.Class != c.class || p.Field != c.field || p.Hint == "" || !strings.Contains(p.Msg, c.wantMsg) || p.Limit != c.limit {
+			t.Errorf("%s: got %#.200v, want class %s, field %q, limit %q, a hint and %q", name, p, c.class, c.field, c.limit, c.wantMsg)
 		}
 		if len(err.Error()) > 16<<10 {
-			t.Errorf("%s: the error is %d bytes long", name, len(err.Error()))
+			t.Errorf("%s: got an error of %d bytes, want at most 16 KiB", name, len(err.Error()))
 		}
 	}
 	if _, err := ParseJSON([]byte("\ufeff"+strings.ReplaceAll(validJSON, "\n", "\r\n")), drivers); err != nil {
-		t.Errorf("with a byte order mark and CRLF: %v", err)
+		t.Errorf("with a byte order mark and CRLF: got %v, want no error", err)
 	}
 }

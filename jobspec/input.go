@@ -40,7 +40,7 @@ func (c *checker) uniqueVariables(path, kind string, names []string) {
 		v := sheaf.VariableName("SHEAF_" + kind + "_" + n)
 		if other, ok := seen[v]; ok && other != n {
 			c.fail(fmt.Sprintf("%s[%d].name", path, i), fmt.Sprintf("%ss %s and %s use the same variable %s",
-				kind, quoted(other), quoted(n), v), "", "give one of them another name")
+				kind, quoted(other), quoted(n), v), "", "rename one of them")
 		}
 		seen[v] = n
 	}

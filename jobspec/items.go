@@ -12,8 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// sweep reads the parameters of a sweep, in the order of the source. Their values are texts: numbers keep their
-// spelling.
+// sweep reads the parameters of a sweep, in the order of the source. Their values are strings, and numbers keep their spelling.
 func (b *block) sweep(s *sheaf.Split) {
 	e := b.expr("sweep")
 	if e == nil {
@@ -71,7 +70,7 @@ func (b *block) addSweepParameter(s *sheaf.Split, path, name string, v cty.Value
 			rng, _ := b.locate(field)
 			b.report(rng, sheaf.Invalid.Errorf("a value of parameter %s is %s", quoted(name), describeType(x)).WithField(field).
 				WithHintf(`write strings or numbers, as in %s = [0.1, 0.01] or %s = "1..20"`, mapKey(name), mapKey(name)))
-			s2 = "" // keeps the parameter, so that references to it are no mistakes
+			s2 = "" // keeps the parameter, so that references to it cause no further errors
 		}
 		p.Values = append(p.Values, s2)
 	}
@@ -116,8 +115,8 @@ func (c *checker) itemReference(path, name string) {
 	}
 	known := (&sheaf.Job{Split: s}).References()[len(sheaf.References):]
 	column, isColumn := sheaf.ReferredColumn(name)
-	pendingFiles := s != nil && s.Rows != nil && len(s.Rows.Columns) == 0 // the table is read later
-	if slices.Contains(known, name) || pendingFiles && (isColumn || slices.Contains(sheaf.ItemReferences, name)) {
+	tableUnread := s != nil && s.Rows != nil && len(s.Rows.Columns) == 0 // the table is read later
+	if slices.Contains(known, name) || tableUnread && (isColumn || slices.Contains(sheaf.ItemReferences, name)) {
 		return
 	}
 	reference, columns, hint := hclReference(name), s.Columns(), ""
@@ -141,8 +140,7 @@ func (c *checker) isItemVariable(name string) bool {
 	})
 }
 
-// hclReference returns a reference as it is written in HCL: a column whose name is no identifier stands in
-// brackets.
+// hclReference returns a reference as it is written in HCL: a column whose name is not an identifier is in brackets.
 func hclReference(name string) string {
 	column, ok := sheaf.ReferredColumn(name)
 	if !ok || hclsyntax.ValidIdentifier(column) {

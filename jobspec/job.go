@@ -122,7 +122,7 @@ func (c *checker) job(j *sheaf.Job) {
 	c.name("name", "job", j.Name)
 	if j.Type == "service" {
 		c.fail("type", `type "service" is not a kind of job here: a job ends`, "",
-			`write type = "batch"; for a task without an end another scheduler is the right place`)
+			`write type = "batch"; use another scheduler for long-running services`)
 	} else {
 		c.oneOf("type", "type", j.Type, sheaf.JobBatch, sheaf.JobOps)
 	}

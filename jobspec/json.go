@@ -13,8 +13,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// jsonReader decodes the JSON form of a job. Unlike encoding/json it refuses unknown keys, duplicate keys and keys in
-// the wrong case, reports all mistakes, and records the position of each value.
+// jsonReader decodes the JSON form of a job. Unlike encoding/json it rejects unknown keys, duplicate keys and keys that differ in
+// case, reports all errors, and records the position of each value.
 type jsonReader struct {
 	file        string
 	src         []byte
@@ -81,7 +81,7 @@ func needsStartValues(j *sheaf.Job) bool {
 
 func (r *jsonReader) isSet(path string) bool { _, ok := r.positions[path]; return ok }
 
-// report records a mistake at the value of path, or at the closest value around it.
+// report records an error at the value of path, or at the closest value around it.
 func (r *jsonReader) report(path string, p *sheaf.Error) {
 	p.Field = path
 	field := path

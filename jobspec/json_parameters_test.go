@@ -12,7 +12,8 @@ import (
 func TestParametersInJSON(t *testing.T) {
 	job, err := ParseJSON(
 		[]byte(
-			`{"name":"j","parameters":[{"name":"x","value":"${param.x}"}],"meta":{"m":"<${param.x}>"},"task":{"name":"t","driver":"exec","config":{"command":"true"}}}`),
+			`{"name":"j","parameters":[{"name":"x","value":"${param.x}"}],"meta":{"m":"<${param.x}>"},"task":{"name":"t",`+
+				`"driver":"exec","config":{"command":"true"}}}`),
 		drivers)
 	if err != nil {
 		t.Fatal(err)
@@ -20,14 +21,14 @@ func TestParametersInJSON(t *testing.T) {
 	for range 2 {
 		run, err := job.Fill(sheaf.StartTime{At: sampleStart})
 		if err != nil || run.Meta["m"] != "<${param.x}>" || run.Task.Env["SHEAF_PARAM_X"] != "$${param.x}" {
-			t.Fatalf("the run's job is %+v, %v", run, err)
+			t.Fatalf("got job %+v, %v, want the reference filled in once", run, err)
 		}
 		b, err := json.Marshal(run)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if job, err = ParseJSON(b, drivers); err != nil || job.Templated {
-			t.Fatalf("the run's job came back as %+v, %v", job, err)
+			t.Fatalf("parsing the run's job: got %+v, %v, want a job that is not templated", job, err)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// The settings around a single run: the destination of its result, and the jobs and events before and after it.
+// The blocks that control a run's lifecycle: when it starts, and what happens to its outputs.
 
 // reduce reads a reduce block: a task with its own outputs.
 func (b *block) reduce(r *sheaf.Reduce) {
@@ -83,7 +83,7 @@ func (c *checker) publish(j *sheaf.Job) {
 		c.fail("publish.to", fmt.Sprintf("results cannot be published to %s://", kind), "s3://, file:// or car://",
 			`write to = "s3://BUCKET/PREFIX"`)
 	case kind == "car" && strings.Contains(dst, "#"):
-		c.fail("publish.to", fmt.Sprintf("to %s holds a #", quoted(dst)), "a directory", "write # as %23")
+		c.fail("publish.to", fmt.Sprintf("to %s contains a #", quoted(dst)), "a directory", "write # as %23")
 	case kind == "car" && strings.HasSuffix(strings.TrimSuffix(dst, "/"), ".car"):
 		c.fail("publish.to", fmt.Sprintf("to is %s, but each run writes its own CAR file", quoted(dst)), "a directory",
 			"write the directory for these files")
@@ -105,7 +105,7 @@ func maxPublishPrefix(j *sheaf.Job) int {
 // keyLen returns the length of the key in the URL of a bucket.
 func keyLen(dst string) int {
 	u, err := url.Parse(dst)
-	if err != nil { // reported as a separate mistake
+	if err != nil { // reported as a separate error
 		return 0
 	}
 	return len(strings.Trim(u.Path, "/"))

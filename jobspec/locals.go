@@ -26,7 +26,7 @@ func (d *decoder) locals(body *hclsyntax.Body, ctx *hcl.EvalContext) {
 			continue
 		}
 		for _, in := range x.Body.Blocks {
-			d.report(in.TypeRange, sheaf.Invalid.New("locals holds arguments only, no blocks").WithField("locals."+in.Type).
+			d.report(in.TypeRange, sheaf.Invalid.New("locals takes arguments only, no blocks").WithField("locals."+in.Type).
 				WithHint("write NAME = VALUE, one a line"))
 		}
 		for _, a := range attributesInOrder(x.Body.Attributes) {
@@ -62,7 +62,7 @@ func (l *localSet) evalLocal(name string) {
 	for i, u := range l.stack {
 		if u == name {
 			cycle := append(append([]string(nil), l.stack[i:]...), name)
-			l.report(a.NameRange, sheaf.Invalid.New("locals refer to each other in a circle: "+strings.Join(cycle, " → ")).
+			l.report(a.NameRange, sheaf.Invalid.New("locals refer to each other in a cycle: "+strings.Join(cycle, " → ")).
 				WithField("locals."+name).WithHint("give one of them a value of its own"))
 			l.values[name] = cty.DynamicVal
 			return

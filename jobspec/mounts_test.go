@@ -16,7 +16,7 @@ func TestNamedMounts(t *testing.T) {
 			Task: sheaf.Task{Name: "t", Driver: "exec", Config: map[string]any{"args": []any{"-c", text}}}}
 		got := NamedMounts(job)
 		if (len(got) == 1) != want || want && got[0] != (NamedMount{"t", "exec", "/in", "SHEAF_INPUT_MY_IN"}) {
-			t.Errorf("%q: %+v, want %v", text, got, want)
+			t.Errorf("%q: got %+v, want %v", text, got, want)
 		}
 	}
 	reducing := &sheaf.Job{
@@ -27,6 +27,6 @@ func TestNamedMounts(t *testing.T) {
 	}
 	if got := NamedMounts(reducing); len(got) != 3 || got[0].Variable != "SHEAF_OUTPUT_PARTS" || got[1].Variable != "SHEAF_INPUT_PARTS" ||
 		got[2].Variable != "SHEAF_OUTPUT_SUM" {
-		t.Errorf("a job with a reduce: %+v", got)
+		t.Errorf("a job with a reduce: got %+v, want the variables of three mounts", got)
 	}
 }

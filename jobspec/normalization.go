@@ -11,9 +11,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Unicode has several encodings of text that looks the same, and HCL values support only one of them (NFC). File names
-// are bytes, so a job must preserve the original encoding. Text that HCL would change is evaluated in NFC, as HCL's
-// functions expect, followed by the original bytes in invisible characters.
+// Unicode has several encodings of text that looks the same, and HCL values support only one of them (NFC). File names are bytes,
+// so a job must preserve the original encoding. Text that HCL would change is evaluated in NFC, as HCL's functions expect,
+// followed by the original bytes in invisible characters.
 
 // encodingMark surrounds the original bytes. It is VARIATION SELECTOR-256, which no script uses.
 const encodingMark = "\U000E01EF"
@@ -21,7 +21,7 @@ const encodingMark = "\U000E01EF"
 // encodingDigit is the 0 of the sixteen digits that encode the original bytes.
 const encodingDigit = '\U000E0100'
 
-// encodeNonNFC returns s in a form that HCL values do not change. [spelled] reverses it.
+// encodeNonNFC returns s in a form that HCL values do not change. [decodeNonNFC] reverses it.
 func encodeNonNFC(s string) string {
 	if toNFC(s) == s {
 		return s
@@ -41,7 +41,7 @@ func encodeNonNFC(s string) string {
 	return encodeSegment(s) // more combining characters on a letter than the library supports
 }
 
-// encodeSegment returns a piece of text as HCL's functions see it, followed by the original bytes if they differ.
+// encodeSegment returns a segment as HCL's functions see it, followed by the original bytes if they differ.
 func encodeSegment(segment string) string {
 	normalized := toNFC(segment)
 	if normalized == segment {
@@ -54,12 +54,12 @@ func encodeSegment(segment string) string {
 	return string(b) + encodingMark
 }
 
-// toNFC returns a piece of text as HCL's functions see it.
+// toNFC returns a segment as HCL's functions see it.
 func toNFC(segment string) string {
 	return norm.NFC.String(strings.ReplaceAll(segment, encodingMark, ""))
 }
 
-// decodeNonNFC returns evaluated text with its original bytes. A piece that a function has changed stays changed.
+// decodeNonNFC returns evaluated text with its original bytes. A segment that a function has changed stays changed.
 func decodeNonNFC(s string) string { return stripEncoding(s, true) }
 
 // stripEncoding removes the encoded original bytes from s. If restore is set, they replace the text to which they belong.
@@ -96,7 +96,7 @@ type encodedSource struct {
 	changes  []replacement
 }
 
-// replacement records that length bytes at start of the evaluated text replace written bytes of the source.
+// replacement records that length bytes at start of the evaluated text replace originalLength bytes of the source.
 type replacement struct{ start, length, originalLength int }
 
 // encodeSource prepares a source for evaluation. It does not change labels, because they are names.

@@ -46,7 +46,7 @@ locals {
 		expression, want = strings.ReplaceAll(expression, "CITY", decomposed), strings.ReplaceAll(want, "CITY", decomposed)
 		got, _ := evalArgs(t, strings.ReplaceAll(before, "CITY", decomposed), "["+expression+"]", opts)
 		if got[0] != want {
-			t.Errorf("%s gives %+q, want %+q", expression, got[0], want)
+			t.Errorf("%s: got %+q, want %+q", expression, got[0], want)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestNonNFCRoundTrip(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		text := strings.Join(rapid.SliceOf(pieces).Draw(r, "text"), "") + rapid.String().Draw(r, "more")
 		if got := decodeNonNFC(cty.StringVal(encodeNonNFC(text)).AsString()); got != text {
-			r.Fatalf("%+q came back as %+q", text, got)
+			r.Fatalf("%+q: got %+q, want it unchanged", text, got)
 		}
 	})
 }

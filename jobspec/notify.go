@@ -6,7 +6,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxNotify is the maximum number of notify blocks: the log entry that ends a run queues a notice for each.
+// maxNotify is the maximum number of notify blocks: the log entry that ends a run queues a notification for each.
 const maxNotify = 8
 
 // notify reads a notify block.

@@ -23,11 +23,11 @@ import (
 type numberLiteral struct {
 	source    string
 	value     *big.Float
-	canonical string // the HCL library's text of the value
+	canonical string // the value as the HCL library formats it
 	rng       hcl.Range
 
 	replacement string // the text that replaced the original spelling, if it differs
-	computed    bool   // written is a computation, such as 2024-03
+	computed    bool   // source is a computation, such as 2024-03
 	sensitive   bool   // part of a sensitive value, which must not be shown
 }
 
@@ -42,7 +42,7 @@ func (d *decoder) markNumberLiteral(v cty.Value, source string, rng hcl.Range) c
 	return v.Mark(n)
 }
 
-// newNumberLiteral returns the numeral of a number, or nil if its value results in the same text.
+// newNumberLiteral returns the literal of a number, or nil if its value results in the same text.
 func newNumberLiteral(v cty.Value, source string) *numberLiteral {
 	n := &numberLiteral{source: source, value: v.AsBigFloat()}
 	if n.canonical = n.value.Text('f', -1); source == n.canonical && source == formatNumber(n.value) {
@@ -198,7 +198,7 @@ func unaryOperation(fn func(cty.Value) cty.Value) *hclsyntax.Operation {
 	})}
 }
 
-// wrapInOperation wraps an expression in an operation. It applies the operation to a literal at once.
+// wrapInOperation wraps an expression in an operation. It applies the operation to a literal immediately.
 func wrapInOperation(op *hclsyntax.Operation, e *hclsyntax.Expression) {
 	switch x := (*e).(type) {
 	case *hclsyntax.LiteralValueExpr:
@@ -223,14 +223,14 @@ func unwrapOperation(e hclsyntax.Expression) hclsyntax.Expression {
 	return e
 }
 
-// literalScope holds the numerals of a value and of the values around it, by their text according to the library. The
-// items of a set have the marks of the set.
+// literalScope holds the number literals of a value and of its enclosing values, by their canonical form. The items of a set have
+// the marks of the set.
 type literalScope struct {
 	literals map[string]*numberLiteral
 	parent   *literalScope
 }
 
-// enter separates the numerals from the other marks of a value.
+// enter separates the literals from the other marks of a value.
 func (s *literalScope) enter(v cty.Value) (cty.Value, *literalScope, cty.ValueMarks) {
 	v, marks := v.Unmark()
 	own := map[string]*numberLiteral{}
@@ -250,7 +250,7 @@ func (s *literalScope) enter(v cty.Value) (cty.Value, *literalScope, cty.ValueMa
 	return v, &literalScope{own, s}, marks
 }
 
-// find returns the numeral of a number, or of the library's text of a number; nil if there is none.
+// find returns the literal of a number, or of the library's text of a number; nil if there is none.
 func (s *literalScope) find(v cty.Value) *numberLiteral {
 	if s == nil {
 		return nil
@@ -269,13 +269,12 @@ func (s *literalScope) find(v cty.Value) *numberLiteral {
 	return nil
 }
 
-// literalsToStrings returns v with its numerals as text.
+// literalsToStrings returns v with its number literals as strings.
 func literalsToStrings(v cty.Value) cty.Value {
 	return replaceLiterals(v, nil, func(n *numberLiteral, _ cty.Value) cty.Value { return cty.StringVal(n.String()) })
 }
 
-// replaceLiterals replaces each number in v that has a numeral with the result of with. around has the numerals of the
-// values around v.
+// replaceLiterals replaces each number in v that has a literal with the result of replace. parent has the literals of the enclosing values.
 func replaceLiterals(v cty.Value, parent *literalScope, replace func(*numberLiteral, cty.Value) cty.Value) cty.Value {
 	if parent == nil && !v.ContainsMarked() {
 		return v
@@ -303,7 +302,7 @@ func replaceLiterals(v cty.Value, parent *literalScope, replace func(*numberLite
 	return v.WithMarks(others)
 }
 
-// stripLiterals returns v without its numerals and spellings, for computation and comparison.
+// stripLiterals returns v without its literal marks and encoded bytes, for computation and comparison.
 func stripLiterals(v cty.Value) cty.Value {
 	v, _ = v.WrangleMarksDeep(func(mark any, _ cty.Path) (ctymarks.WrangleAction, error) {
 		if _, ok := mark.(*numberLiteral); ok {

@@ -123,7 +123,7 @@ locals {
 	} {
 		got, warnings := evalArgs(t, before, "["+expression+"]", opts)
 		if got[0] != want || len(warnings) > 0 {
-			t.Errorf("%s gives %q, want %q; warnings %v", expression, got[0], want, warnings)
+			t.Errorf("%s: got %q, want %q; warnings %v", expression, got[0], want, warnings)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func TestChangedNumbersWarn(t *testing.T) {
 	} {
 		got, warnings := evalArgs(t, "", "["+expression+"]", Options{})
 		if got[0] != want || len(warnings) != 1 || !strings.Contains(warnings[0].Text(), "in quotes") {
-			t.Errorf("%s gives %q, want %q and one warning: %v", expression, got[0], want, warnings)
+			t.Errorf("%s: got %q, want %q and one warning: %v", expression, got[0], want, warnings)
 		}
 	}
 	for _, expression := range []string{`"${1e3 + 1}"`, `"${length([for x in [1e3] : x if x > 1e2])}"`, `jsonencode([1e3])`} {
@@ -149,7 +149,7 @@ func TestChangedNumbersWarn(t *testing.T) {
 	const secret = "variable \"key\" {\n  type      = string\n  sensitive = true\n}"
 	if got, warnings := evalArgs(t, secret, "[var.key]",
 		Options{VarFiles: []Source{{Name: "vars.hcl", Data: []byte("key = 12e5")}}}); len(warnings) > 0 || got[0] != "1200000" {
-		t.Errorf("a sensitive value gives %v and %v", got, warnings)
+		t.Errorf("sensitive value: got %v and %v, want 1200000 and no warning", got, warnings)
 	}
 }
 
@@ -183,22 +183,23 @@ func TestNumbersOutsideArgs(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _ := json.Marshal([]any{job.Meta, job.Inputs[0].Source, job.Constraints[0].Value, job.Task.Config, job.Task.Env})
-	const want = `[{"007":"bond","version":"1.10"},"file:///jobs/2024.10","5.10",{"big":9007199254740992,"size":1.1},{"08":"1","ID":"1234567890123456789","PYTHON":"3.10"}]`
+	const want = `[{"007":"bond","version":"1.10"},"file:///jobs/2024.10","5.10",{"big":9007199254740992,"size":1.1},{"08":"1",` +
+		`"ID":"1234567890123456789","PYTHON":"3.10"}]`
 	if string(got) != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 	if _, _, err := Eval(source(fmt.Sprintf(text, "1234567890123456789")), Options{Drivers: open}); err == nil ||
 		!strings.Contains(err.Error(), "in quotes") {
-		t.Errorf("a number that cannot be kept: %v", err)
+		t.Errorf("inexact number: got %v, want a hint to quote it", err)
 	}
 	asJSON, _ := json.Marshal(job)
 	if _, err := ParseJSON([]byte(strings.Replace(string(asJSON), "9007199254740992", "1234567890123456789", 1)), open); err == nil ||
 		!strings.Contains(err.Error(), "1234567890123456789") {
-		t.Errorf("the same in JSON: %v", err)
+		t.Errorf("inexact number in JSON: got %v, want an error with the number", err)
 	}
 }
 
-// TestNumbersArriveAsWritten tests random numerals with different conversions to text.
+// TestNumbersArriveAsWritten tests random literals with different conversions to text.
 func TestNumbersArriveAsWritten(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		number := rapid.StringMatching(`-?[0-9]{1,25}(\.[0-9]{1,25})?`).Draw(r, "number")
@@ -211,7 +212,7 @@ func TestNumbersArriveAsWritten(t *testing.T) {
 		}
 		got, _ := evalArgs(r, "locals {\n  a = "+number+"\n}", "["+expression+"]", Options{})
 		if text := strings.TrimPrefix(got[0].(string), "x"); text != number {
-			r.Fatalf("%s gives %q", expression, text)
+			r.Fatalf("%s: got %q, want %q", expression, text, number)
 		}
 	})
 }

@@ -26,7 +26,7 @@ func (c *checker) outputs(path string, outputs []sheaf.Output) {
 	for i, out := range outputs {
 		field := fmt.Sprintf("%s[%d]", path, i)
 		c.name(field+".name", "output", out.Name)
-		c.outputPath(field+".field", out.Path, outputs[:i])
+		c.outputPath(field+".path", out.Path, outputs[:i])
 		c.oneOf(field+".merge", "merge", out.Merge, sheaf.MergeUnion, sheaf.MergeConcat, sheaf.MergeNone)
 		c.oneOf(field+".on_conflict", "on_conflict", out.OnConflict, sheaf.ConflictError, sheaf.ConflictRename, sheaf.ConflictLast)
 		if out.OnConflict != sheaf.ConflictError && out.Merge != sheaf.MergeUnion && out.Merge != "" {

@@ -53,7 +53,7 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 		variable := sheaf.ParameterVariable(p.Name)
 		if other, duplicate := seen[variable]; duplicate {
 			c.fail(path+".name", fmt.Sprintf("parameters %s and %s use the same variable %s", quoted(other), quoted(p.Name), variable), "",
-				"give one of them another name")
+				"rename one of them")
 		}
 		seen[variable] = p.Name
 		known = append(known, sheaf.ParameterReference(p.Name))
@@ -93,7 +93,7 @@ func (c *checker) parameter(path string, p sheaf.JobParameter, standing bool) {
 	switch {
 	case !hclsyntax.ValidIdentifier(p.Name) || len(p.Name) > sheaf.MaxNameLen:
 		c.fail(path+".name", fmt.Sprintf("%s cannot be the name of a parameter", quoted(p.Name)),
-			fmt.Sprintf("%d characters", sheaf.MaxNameLen), "begin with a letter and go on with letters, digits, - and _")
+			fmt.Sprintf("%d characters", sheaf.MaxNameLen), "begin with a letter and continue with letters, digits, - and _")
 	case standing && p.Default == nil:
 		c.fail(path, fmt.Sprintf("parameter %s has no default, and a start on schedule sets no values", quoted(p.Name)), "",
 			`write default = "VALUE"`)
@@ -101,7 +101,7 @@ func (c *checker) parameter(path string, p sheaf.JobParameter, standing bool) {
 	c.noNUL(path+".description", "description", p.Description)
 }
 
-// dropDuplicates removes the mistakes from the index on whose field has an earlier one.
+// dropDuplicates removes the errors at or after index from whose field already has an error before that index.
 func (c *checker) dropDuplicates(from int) {
 	fields := map[string]bool{}
 	for _, p := range c.errs[:from] {
@@ -113,7 +113,7 @@ func (c *checker) dropDuplicates(from int) {
 func (w *writer) parameters(list []sheaf.JobParameter) {
 	for _, p := range list {
 		w.open("parameter", p.Name)
-		if p.Value != nil { // of a run: its other texts are filled in
+		if p.Value != nil { // of a run: its other strings are filled in
 			w.arg("default", quote(*p.Value))
 		} else if p.Default != nil {
 			w.arg("default", quoteStartTemplate(*p.Default))

@@ -14,8 +14,8 @@ import (
 // Source is the text of a jobspec.
 type Source struct {
 	Name string // for messages: the file's name, or "-"
-	Dir  string // absolute; the base of relative paths. "" refuses relative paths, and files without content
-	Home string // absolute; stands for ~ at the beginning of a path. "" leaves it as it is
+	Dir  string // absolute; the base of relative paths. "" rejects relative paths, and files without content
+	Home string // absolute; replaces a leading ~ in paths; "" leaves it unchanged
 	Data []byte
 }
 
@@ -34,9 +34,9 @@ type Options struct {
 	Exec []string
 }
 
-// Parse parses a jobspec, HCL or JSON, sets the defaults and checks the job. A source that begins with '{' is JSON.
-// The error has the type [Diagnostics] if the source has mistakes; any other error means that it could not be
-// evaluated. Files of a task whose Data is nil lie beside the jobspec: the caller reads them, and calls [Check].
+// Parse parses a jobspec, HCL or JSON, sets the defaults and checks the job. A source that begins with '{' is JSON. The error has
+// the type [Diagnostics] if the source has errors; any other error means that it could not be evaluated. Files of a task whose
+// Data is nil are next to the jobspec: the caller reads them, and calls [Check].
 func Parse(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings, error) {
 	data, ds := normalize(src.Name, src.Data, MaxJob)
 	if len(ds) > 0 {
@@ -67,8 +67,8 @@ func Parse(ctx context.Context, src Source, opts Options) (*sheaf.Job, Warnings,
 	return runChild(ctx, src, opts)
 }
 
-// Eval is like [Parse], but evaluates HCL in this process. It is for the child process and for tests: a malicious
-// source can consume any amount of memory and time.
+// Eval is like [Parse], but evaluates HCL in this process. It is meant for the child process and for tests: a malicious source
+// can consume any amount of memory and time.
 func Eval(src Source, opts Options) (*sheaf.Job, Warnings, error) {
 	data, ds := normalize(src.Name, src.Data, MaxJob)
 	if len(ds) > 0 {
@@ -90,7 +90,7 @@ func Eval(src Source, opts Options) (*sheaf.Job, Warnings, error) {
 }
 
 // ParseJSON parses the JSON form of a job strictly, sets the defaults and checks the job. The error has the type
-// [Diagnostics], and its Field is the JSON path. Relative paths are refused, because there is no base directory.
+// [Diagnostics], and its Field is the JSON path. Relative paths are rejected, because there is no base directory.
 func ParseJSON(data []byte, drivers map[string]sheaf.ConfigSchema) (*sheaf.Job, error) {
 	data, ds := normalize("", data, MaxJob)
 	if len(ds) > 0 {
@@ -116,7 +116,7 @@ func unusedVariableWarnings(opts Options) (warnings Warnings) {
 
 func resultError(job *sheaf.Job, ds Diagnostics) error {
 	if job == nil && len(ds) == 0 {
-		return errors.New("jobspec: neither a job nor a mistake")
+		return errors.New("jobspec: neither a job nor a diagnostic")
 	}
 	return ds.orNil()
 }

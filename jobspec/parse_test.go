@@ -24,7 +24,7 @@ const divider = "\n---- expected ----\n"
 func TestFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/parse/*.txt")
 	if err != nil || len(files) < 30 {
-		t.Fatalf("found %d files: %v", len(files), err)
+		t.Fatalf("got %d files, %v, want at least 30", len(files), err)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestFiles(t *testing.T) {
 			text, want, _ := strings.Cut(string(data), divider)
 			job, warnings, err := Eval(source(text+"\n"), optionsFor(text))
 			if err != nil && strings.Contains(err.Error(), "hidden-value") {
-				t.Errorf("the sensitive value is shown:\n%s", err)
+				t.Errorf("got the sensitive value in\n%s\nwant it hidden", err)
 			}
 			got := describe(t, job, warnings, err)
 			if *update {
@@ -75,11 +75,11 @@ func describe(t *testing.T, job *sheaf.Job, warnings Warnings, err error) string
 	if err != nil {
 		var ds Diagnostics
 		if !errors.As(err, &ds) {
-			t.Fatalf("error is %T: %v", err, err)
+			t.Fatalf("got error %T: %v, want Diagnostics", err, err)
 		}
 		for _, d := range ds {
 			if d.Problem.Hint == "" && !strings.HasPrefix(d.Problem.Msg, "and ") {
-				t.Errorf("no way out of: %s", d.Error())
+				t.Errorf("got no hint for %s, want one", d.Error())
 			}
 			if d.Problem.Class == sheaf.Unsupported {
 				b.WriteString("not supported: ")
@@ -100,22 +100,22 @@ func describe(t *testing.T, job *sheaf.Job, warnings Warnings, err error) string
 func checkComplete(t *testing.T, job *sheaf.Job) {
 	t.Helper()
 	if err := Check(job, drivers); err != nil {
-		t.Errorf("Check refuses what Parse gave: %v", err)
+		t.Errorf("Check of a parsed job: got %v, want no error", err)
 	}
 	want, _ := json.Marshal(job)
 	reparsed := *job
 	Defaults(&reparsed)
 	if got, _ := json.Marshal(reparsed); !bytes.Equal(got, want) {
-		t.Errorf("Defaults changed\n%s to\n%s", want, got)
+		t.Errorf("Defaults of\n%s\ngot %s, want no change", want, got)
 	}
 	fromJSON, err := ParseJSON(want, drivers)
 	if got, _ := json.Marshal(fromJSON); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("JSON came back as\n%s, %v, want\n%s", got, err, want)
+		t.Errorf("JSON round trip: got\n%s, %v, want\n%s", got, err, want)
 	}
 	hcl := Write(job)
 	fromHCL, _, err := Eval(source(string(hcl)), Options{Drivers: drivers})
 	if got, _ := json.Marshal(fromHCL); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("HCL\n%s came back as\n%s, %v, want\n%s", hcl, got, err, want)
+		t.Errorf("HCL round trip of\n%s\ngot %s, %v, want\n%s", hcl, got, err, want)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestChild(t *testing.T) {
 	}
 }
 
-// TestVariableErrors: a mistake in a variable must not cause an additional "has no value".
+// TestVariableErrors: an error in a variable must not cause an additional "has no value".
 func TestVariableErrors(t *testing.T) {
 	text := source("variable \"color\" {\n  type = string\n}\n" + jobWithArg("var.color"))
 	for file, want := range map[string]string{
@@ -146,14 +146,14 @@ func TestVariableErrors(t *testing.T) {
 		_, _, err := Eval(text, Options{VarFiles: []Source{{Name: "vars.hcl", Data: []byte(file)}}, Drivers: drivers})
 		if err == nil || !strings.HasPrefix(err.Error(), "vars.hcl:1:") || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "no value") {
-			t.Errorf("%s gives\n%v", file, err)
+			t.Errorf("%s: got %v, want only %q", file, err, want)
 		}
 	}
 	if _, _, err := Eval(text, Options{Vars: map[string]string{"colr": "red"}}); err == nil || strings.Contains(err.Error(), "no value") {
-		t.Errorf("a name that is mistaken gives\n%v", err)
+		t.Errorf("misspelled name: got %v, want only an error about the name", err)
 	}
 	if _, _, err := Eval(text, Options{}); err == nil || !strings.Contains(err.Error(), "no value") {
-		t.Errorf("no value gives\n%v", err)
+		t.Errorf("missing value: got %v, want an error about it", err)
 	}
 }
 
@@ -163,7 +163,7 @@ func jobWithArg(arg string) string {
 		"]\n    }\n  }\n}\n"
 }
 
-// TestRunAsJobFile: the output of `agent job inspect` is a valid job file, and mistakes in it have positions.
+// TestRunAsJobFile: the output of `agent job inspect` is a valid job file, and errors in it have positions.
 func TestRunAsJobFile(t *testing.T) {
 	job, _, err := Eval(source(jobWithArg(`"a"`)), Options{Drivers: drivers})
 	if err != nil {
@@ -180,10 +180,10 @@ func TestRunAsJobFile(t *testing.T) {
 	}
 	_, _, err = Eval(source(strings.Replace(string(run), `"priority": 50`, `"priority": 500`, 1)), Options{Drivers: drivers})
 	if err == nil || !strings.Contains(err.Error(), "job.hcl:10:17: priority is 500") {
-		t.Errorf("a mistake in it: %v", err)
+		t.Errorf("invalid run: got %v, want the position of the priority", err)
 	}
 	if _, err := ParseJSON(run, drivers); err == nil {
-		t.Error("the API takes a run for a job")
+		t.Error("ParseJSON of a run: got no error, want one")
 	}
 }
 
@@ -201,7 +201,7 @@ func TestWindowsPaths(t *testing.T) {
 			"\"\n    mount = \"/i\"\n  }\n  task \"t\" {\n    driver = \"exec\"\n    config {\n      command = \"true\"\n    }\n  }\n}\n"
 		_, _, err := Eval(Source{Name: "job.hcl", Dir: c.dir, Data: []byte(text)}, Options{Drivers: drivers})
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%s in %s: %v, want %q", c.path, c.dir, err, c.want)
+			t.Errorf("%s in %s: got %v, want %q", c.path, c.dir, err, c.want)
 		}
 	}
 }

@@ -39,9 +39,9 @@ func (c *checker) mountPath(field, name, p, example string) bool {
 	case !strings.HasPrefix(p, "/"):
 		c.fail(field, fmt.Sprintf("%s %s is not absolute", name, quoted(p)), "", fmt.Sprintf(`begin it with /, as in "%s"`, example))
 	case hasDotDot(p):
-		c.fail(field, fmt.Sprintf("%s %s climbs with ..", name, quoted(p)), "", "write the path that it leads to")
+		c.fail(field, fmt.Sprintf("%s %s contains ..", name, quoted(p)), "", "write the path that it leads to")
 	case strings.IndexFunc(p, func(r rune) bool { return r < 0x20 || r == 0x7f }) >= 0:
-		c.fail(field, fmt.Sprintf("%s %s holds a control character", name, quoted(p)), "", "leave it out")
+		c.fail(field, fmt.Sprintf("%s %s contains a control character", name, quoted(p)), "", "leave it out")
 	case p != path.Clean(p):
 		c.fail(field, fmt.Sprintf("%s %s is not in its shortest form", name, quoted(p)), "", "write "+quoted(path.Clean(p)))
 	case len(p) > maxPath:
@@ -49,7 +49,7 @@ func (c *checker) mountPath(field, name, p, example string) bool {
 	case p == "/" || slices.Contains(systemDirs, p) || slices.ContainsFunc(reservedDirs, func(d string) bool {
 		return sheaf.PathWithin(p, d)
 	}):
-		c.fail(field, fmt.Sprintf("%s %s is a directory of the system", name, quoted(p)), "",
+		c.fail(field, fmt.Sprintf("%s %s is a system directory", name, quoted(p)), "",
 			fmt.Sprintf(`use a separate directory, as in "%s"`, example))
 	default:
 		return true
@@ -57,7 +57,7 @@ func (c *checker) mountPath(field, name, p, example string) bool {
 	return false
 }
 
-// maxPath leaves room for file names below the path within the kernel's limit of 4096 bytes.
+// maxPath leaves space for file names below the path within the kernel's limit of 4096 bytes.
 const maxPath = 1024
 
 // mountPoint is a path at which the task sees a directory.
@@ -67,7 +67,7 @@ type mountPoint struct{ field, owner, path string }
 func (c *checker) overlap(job *sheaf.Job) {
 	var mounts []mountPoint
 	add := func(p mountPoint) {
-		if (&checker{}).mountPath("", "", p.path, "") { // other mistakes are reported separately
+		if (&checker{}).mountPath("", "", p.path, "") { // other errors are reported separately
 			mounts = append(mounts, p)
 		}
 	}
@@ -133,7 +133,7 @@ func (c *checker) locationURL(field, name, s string) {
 	case known.Name == "":
 		c.fail(field, fmt.Sprintf("%s %s is of an unknown kind", name, quoted(s)), "", "known: "+strings.Join(schemeNames(), ", "))
 	case strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f }) >= 0:
-		c.fail(field, fmt.Sprintf("%s %s holds a control character", name, quoted(s)), "", "write it as %XX, or leave it out")
+		c.fail(field, fmt.Sprintf("%s %s contains a control character", name, quoted(s)), "", "write it as %XX, or leave it out")
 	case len(s) > maxURL:
 		c.fail(field, fmt.Sprintf("%s is %d bytes long", name, len(s)), fmt.Sprintf("%d bytes", maxURL), "shorten it")
 	default:
@@ -143,22 +143,22 @@ func (c *checker) locationURL(field, name, s string) {
 		case err != nil:
 			c.fail(field, fmt.Sprintf("%s %s is not a valid URL", name, quoted(s)), "", "write % as %25, as in "+known.Example)
 		case u.User != nil:
-			c.fail(field, name+" holds a user or password", "", "credentials belong in the clients' configuration")
+			c.fail(field, name+" contains a user or password", "", "credentials belong in the clients' configuration")
 		case kind == "job":
 			producer, output, ok := sheaf.CutResult(s)
 			if !ok || sheaf.CheckName("job", producer) != nil || sheaf.CheckName("output", output) != nil {
 				c.fail(field, fmt.Sprintf("%s %s names no output of a job", name, quoted(s)), "",
-					"write it as in "+known.Example+"; what lies below is chosen by the glob")
+					"write it as in "+known.Example+"; the glob selects files below it")
 			}
 		case onClients && u.Host != "" && u.Host != "localhost":
 			c.fail(field, fmt.Sprintf("%s %s names a host", name, quoted(s)), "",
 				"write three slashes and an absolute path, as in "+known.Example)
 		case onClients && (u.RawQuery != "" || kind == "file" && u.Fragment != "" || u.ForceQuery):
-			c.fail(field, fmt.Sprintf("%s %s holds a ? or #", name, quoted(s)), "", "write ? as %3F and # as %23")
+			c.fail(field, fmt.Sprintf("%s %s contains a ? or #", name, quoted(s)), "", "write ? as %3F and # as %23")
 		case onClients && (!strings.HasPrefix(u.Path, "/") || hasDotDot(u.Path)):
 			c.fail(field, fmt.Sprintf("%s %s is not an absolute path without ..", name, quoted(s)), "", "write it as in "+known.Example)
 		case onClients && strings.IndexByte(u.Path, 0) >= 0:
-			c.fail(field, fmt.Sprintf("%s %s holds a NUL", name, quoted(s)), "", "leave it out")
+			c.fail(field, fmt.Sprintf("%s %s contains a NUL", name, quoted(s)), "", "leave it out")
 		case !onClients && u.Host == "":
 			c.fail(field, fmt.Sprintf("%s %s is incomplete", name, quoted(s)), "", "write it as in "+known.Example)
 		}

@@ -28,7 +28,7 @@ func (c *checker) parallelism(p *sheaf.Parallelism) {
 	}
 }
 
-// maxCoefficient is far above the number of partitions that a node can run at once.
+// maxCoefficient is far above the number of partitions that a node can run concurrently.
 const maxCoefficient = 1e6
 
 // constraint reads a constraint block.
@@ -84,7 +84,7 @@ func (c *checker) condition(path string, x *sheaf.Constraint) {
 	}
 }
 
-// ops refuses settings that make no sense for a job that runs once on every node.
+// ops rejects settings that make no sense for a job that runs once on every node.
 func (c *checker) ops(j *sheaf.Job) {
 	if j.Split != nil {
 		c.fail("split", `a job of type "ops" has no split: it runs once on every node that matches`, "",

@@ -24,7 +24,7 @@ type templateBuilder struct {
 	out     strings.Builder
 	pending strings.Builder
 
-	startOnly bool // a text that a start fills in, and that has no other references
+	startOnly bool // a string that a start fills in, and that has no other references
 }
 
 func (t *templateBuilder) flush() {

@@ -53,7 +53,8 @@ var deviceKind = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*/[A-Za-z0-9][A-Za
 func (c *checker) device(path string, d sheaf.Device) {
 	switch {
 	case len(d.Name) > sheaf.MaxNameLen:
-		c.fail(path+".name", fmt.Sprintf("device %s has a long name", quoted(d.Name)), fmt.Sprintf("%d bytes", sheaf.MaxNameLen),
+		c.fail(path+".name", fmt.Sprintf("device %s has a name that is too long", quoted(d.Name)),
+			fmt.Sprintf("%d bytes", sheaf.MaxNameLen),
 			`write its vendor and class, as in "nvidia.com/gpu"`)
 	case !deviceKind.MatchString(d.Name):
 		c.fail(path+".name", fmt.Sprintf("device %s is not a kind of device", quoted(d.Name)), "",
@@ -62,7 +63,7 @@ func (c *checker) device(path string, d sheaf.Device) {
 	c.intValue(path+".count", "count", d.Count)
 	if minimum, err := d.LeastMemory(); err != nil || minimum < 0 {
 		c.fail(path+".memory", fmt.Sprintf("memory %s is not a condition", quoted(d.Memory)), "",
-			`write the least that each device needs, as in ">= 40GiB"`)
+			`write the minimum that each device needs, as in ">= 40GiB"`)
 	}
 	c.noNUL(path+".model", "model", d.Model)
 }

@@ -34,7 +34,7 @@ func (b *block) rows(s *sheaf.Split) {
 		return
 	}
 	table := &sheaf.Rows{Columns: b.columnsInSourceOrder(), Values: [][]string{}}
-	s.Rows = table // also with mistakes, so that references to its columns are none
+	s.Rows = table // even if it is invalid, so that references to its columns cause no further errors
 	for i, x := range v.AsValueSlice() {
 		row, err := decodeRow(table, x)
 		if err != "" {
@@ -121,8 +121,7 @@ func decodeRow(table *sheaf.Rows, v cty.Value) (row []string, invalid string) {
 	return row, ""
 }
 
-// rows checks the table of a split, as far as it is there: a file may not have been read yet, and servers keep the values
-// apart.
+// rows checks the parts of a split's table that are present: a file may not have been read yet, and servers store the values separately.
 func (c *checker) rows(s *sheaf.Split) {
 	t := s.Rows
 	if t == nil {

@@ -36,7 +36,7 @@ func secretDefaults(field string, list []sheaf.TaskSecret, isSet func(string) bo
 func (c *checker) secrets(field string, t *sheaf.Task) {
 	if len(t.Secrets) > sheaf.MaxTaskSecrets {
 		c.fail(field, fmt.Sprintf("there are %d secrets", len(t.Secrets)), fmt.Sprint(sheaf.MaxTaskSecrets),
-			"put what belongs together into one secret")
+			"combine related values into one secret")
 	}
 	vars, files, shown := map[string]string{}, map[string]string{}, map[string]string{}
 	for i, s := range t.Secrets {
@@ -44,7 +44,7 @@ func (c *checker) secrets(field string, t *sheaf.Task) {
 		c.name(path+".name", "secret", s.Name)
 		switch {
 		case s.Env != "" && s.File != "":
-			c.fail(path, fmt.Sprintf("secret %s is a variable and a file at once", quoted(s.Name)), "",
+			c.fail(path, fmt.Sprintf("secret %s is both a variable and a file", quoted(s.Name)), "",
 				"write a block for each, with the same name")
 		case s.Env == "" && s.File == "":
 			c.fail(path, fmt.Sprintf("secret %s is neither a variable nor a file", quoted(s.Name)), "",
@@ -57,7 +57,7 @@ func (c *checker) secrets(field string, t *sheaf.Task) {
 			if other, ok := shown[v]; ok {
 				c.fail(path+".name", fmt.Sprintf("the files of secrets %s and %s use the same variable %s",
 					quoted(other), quoted(s.Name), v),
-					"", "give one of them another name, or make it a variable")
+					"", "rename one of them, or make it a variable")
 			}
 			shown[v] = s.Name
 		}
@@ -71,7 +71,7 @@ func (c *checker) secretEnv(path string, s sheaf.TaskSecret, env, vars map[strin
 	c.envName(path, s.Env)
 	if other, ok := vars[s.Env]; ok {
 		c.fail(path, fmt.Sprintf("secrets %s and %s are the same variable %s", quoted(other), quoted(s.Name), quoted(s.Env)), "",
-			"give one of them another")
+			"change one of them")
 	}
 	vars[s.Env] = s.Name
 	if _, ok := env[s.Env]; ok {
@@ -90,7 +90,7 @@ func (c *checker) secretFile(field string, s sheaf.TaskSecret, files map[string]
 	}
 	if other, ok := files[s.File]; ok {
 		c.fail(field, fmt.Sprintf("secrets %s and %s are the same file %s", quoted(other), quoted(s.Name), quoted(s.File)), "",
-			"give one of them another")
+			"change one of them")
 	}
 	files[s.File] = s.Name
 }

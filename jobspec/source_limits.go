@@ -18,7 +18,7 @@ func isJSON(data []byte) bool {
 	return bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte{'{'})
 }
 
-// normalize refuses invalid text, removes a byte order mark and converts line endings to \n. JSON may have up to
+// normalize rejects invalid text, removes a byte order mark and converts line endings to \n. JSON may have up to
 // maxJSON bytes.
 func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
 	data = bytes.TrimPrefix(data, []byte("\ufeff"))
@@ -70,8 +70,8 @@ type bracketFrame struct {
 	operators int // since the last comma or, in a body, since the start of the line
 }
 
-// checkComplexity refuses HCL that would make the parser or the evaluator exceed limits on recursion or work. It uses the
-// parser's own scanner, which is not recursive, so both see the same brackets.
+// checkComplexity rejects HCL that would make the parser or the evaluator exceed limits on recursion or work. It uses the
+// parser's own lexer, which is not recursive, so both see the same brackets.
 func checkComplexity(name string, src []byte) Diagnostics {
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos)
 	reject := func(t hclsyntax.Token, msg, limit, hint string) Diagnostics {

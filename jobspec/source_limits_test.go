@@ -18,7 +18,7 @@ const minimalTask = `task "t" {
     }
   }`
 
-// TestHostile parses malicious sources. Parse must refuse each with a limit or a position, and without starting a
+// TestHostile parses malicious sources. Parse must reject each with a limit or a position, and without starting a
 // child if the source alone shows the problem.
 func TestHostile(t *testing.T) {
 	meta := func(expr string) string {
@@ -83,23 +83,23 @@ func TestHostile(t *testing.T) {
 			job, _, err := Parse(context.Background(), source(c.text), opts)
 			var ds Diagnostics
 			if job != nil || !errors.As(err, &ds) {
-				t.Fatalf("got %v, %v", job, err)
+				t.Fatalf("got %v, %v, want diagnostics and no job", job, err)
 			}
 			if sheaf.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("class %s: %s", sheaf.ClassOf(err), err)
+				t.Errorf("got class %s: %s, want %s with %q", sheaf.ClassOf(err), err, c.class, c.want)
 			}
 			if p := ds[0].Problem; p.Hint == "" || !namesLimit(p) {
-				t.Errorf("limit %q, hint %q: %s", p.Limit, p.Hint, err)
+				t.Errorf("got limit %q, hint %q in %s, want both", p.Limit, p.Hint, err)
 			}
 			if len(err.Error()) > 64<<10 {
-				t.Errorf("the error is %d bytes long", len(err.Error()))
+				t.Errorf("got an error of %d bytes, want at most 64 KiB", len(err.Error()))
 			}
 			t.Log(err)
 		})
 	}
 }
 
-// namesLimit reports whether a mistake has a limit, if it is about size or depth.
+// namesLimit reports whether an error has a limit, if it is about size or depth.
 func namesLimit(p *sheaf.Error) bool {
 	for _, s := range []string{"too ", "out of range", "bytes long"} {
 		if strings.Contains(p.Msg, s) {
@@ -136,8 +136,10 @@ func TestAccepted(t *testing.T) {
 		"byte order mark": "\ufeff" + plain,
 		"CRLF":            strings.ReplaceAll(plain, "\n", "\r\n"),
 		"both":            "\ufeff" + strings.ReplaceAll(plain, "\n", "\r\n"),
-		"JSON with both":  "\ufeff\r\n{\"name\":\"j\",\"meta\":{\"a\":\"x\\ny\\n\"},\r\n\"task\":{\"name\":\"t\",\"driver\":\"exec\",\"config\":{\"command\":\"true\"}}}",
-		"two nested for": "job \"j\" {\n  meta = { a = <<EOT\nx\ny\nEOT\n }\n  priority = length([for a in range(10) : [for b in range(10) : a]]) * 5\n" +
+		"JSON with both": "\ufeff\r\n{\"name\":\"j\",\"meta\":{\"a\":\"x\\ny\\n\"},\r\n" +
+			"\"task\":{\"name\":\"t\",\"driver\":\"exec\",\"config\":{\"command\":\"true\"}}}",
+		"two nested for": "job \"j\" {\n  meta = { a = <<EOT\nx\ny\nEOT\n }\n  priority = length([for a in range(10) : " +
+			"[for b in range(10) : a]]) * 5\n" +
 			minimalTask + "\n}\n",
 		"brackets in strings": "job \"j\" { # " + strings.Repeat("(", 300) + "\n  meta = { a = replace(\"x\\ny\\n\", \"" +
 			strings.Repeat("([{", 100) + "\", \"\") }\n  " + minimalTask + "\n}\n",
@@ -148,7 +150,7 @@ func TestAccepted(t *testing.T) {
 			continue
 		}
 		if got := job.Meta["a"]; got != "x\ny\n" {
-			t.Errorf("%s: meta is %q", name, got)
+			t.Errorf("%s: got meta %q, want two lines", name, got)
 		}
 	}
 }
@@ -166,17 +168,17 @@ func TestChildFaults(t *testing.T) {
 		var ds Diagnostics
 		if !errors.As(err, &ds) || ds[0].Problem.Limit == "" ||
 			strings.Contains(err.Error(), "takes too long") != (name == "computes for ever") {
-			t.Errorf("a child that %s gives %v", name, err)
+			t.Errorf("child that %s: got %v, want a diagnostic with its limit", name, err)
 		}
 	}
 	if _, _, err := Parse(context.Background(), src, Options{Exec: []string{"/nonexistent"}}); err == nil ||
 		sheaf.ClassOf(err) != sheaf.Internal {
-		t.Errorf("a child that is not there gives %v", err)
+		t.Errorf("missing child: got %v, want an internal error", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, _, err := Parse(ctx, src, Options{}); !errors.Is(err, context.Canceled) {
-		t.Errorf("a cancelled context gives %v", err)
+		t.Errorf("cancelled context: got %v, want context.Canceled", err)
 	}
 }
 
@@ -184,6 +186,6 @@ func TestChildFaults(t *testing.T) {
 func TestControlCharactersAreEscaped(t *testing.T) {
 	_, _, err := Eval(Source{Name: "evil\x1b[2J.hcl", Dir: "/", Data: []byte("job \"\x1b[31mred\" {\n\tcount = -1\n}\n")}, Options{})
 	if err == nil || bytes.ContainsAny([]byte(err.Error()), "\x1b\t\a") {
-		t.Errorf("control characters reach the terminal: %q", err)
+		t.Errorf("got %q, want an error without control characters", err)
 	}
 }

@@ -28,13 +28,13 @@ func (b *block) split(s *sheaf.Split) {
 		s.Combine = &combined[0]
 	}
 	if len(combined) > 1 {
-		b.report(b.header, sheaf.Invalid.New("split holds more than one of cross, union, join and group").WithField(b.field("combine")).
+		b.report(b.header, sheaf.Invalid.New("split has more than one of cross, union, join and group").WithField(b.field("combine")).
 			WithLimit("1").WithHint("put one into the other"))
 	}
 	b.reportUnknown()
 }
 
-// split checks a split with the same code that runs it. spans has the ranges of its numbers.
+// split checks a split with the same code that runs it. intRanges has the ranges of its numbers.
 func (c *checker) split(j *sheaf.Job) {
 	s := j.Split
 	if s.BatchSize != 0 {

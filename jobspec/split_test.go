@@ -41,10 +41,10 @@ func TestValidSplitsRun(t *testing.T) {
 		}
 		pathFormOnly := reported != nil && strings.Contains(reported.Error(), "base_path") // the form of paths is a rule of its own
 		if (reported == nil) != (compileErr == nil) && !pathFormOnly {
-			r.Fatalf("%+v: validation says %v, the run %v", *s, reported, compileErr)
+			r.Fatalf("%+v: got %v from Check and %v from Compile, want them to agree", *s, reported, compileErr)
 		}
 	})
 	if valid == 0 {
-		t.Error("no valid split was drawn")
+		t.Error("got no valid split, want some")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Sources, globs and other texts outside the tasks may refer to the values of a start, and to nothing else.
+// Sources, globs and other strings outside the tasks may refer to the values of a start, and to nothing else.
 
 // startReferences returns the references that a start fills in at a path.
 func (d *decoder) startReferences(path string) []string {
@@ -30,7 +30,7 @@ func refersToStart(e hclsyntax.Expression) bool {
 	return false
 }
 
-// startTemplateArg is like text, but the string may refer to values of a start. It has the form of [sheaf.CutStartReference].
+// startTemplateArg is like stringArg, but the string may refer to values of a start. It has the form of [sheaf.CutStartReference].
 func (b *block) startTemplateArg(name string, dst *string) {
 	if a := b.body.Attributes[name]; a != nil && refersToStart(a.Expr) {
 		if s, ok := b.decodeStartTemplate(b.field(name), b.expr(name)); ok {
@@ -82,14 +82,14 @@ func (b *block) startTemplateObject(name string, object *hclsyntax.ObjectConsExp
 	}
 }
 
-// startTemplateArg writes a text that may refer to values of a start.
+// startTemplateArg writes a string that may refer to values of a start.
 func (w *writer) startTemplateArg(name, value string) {
 	if value != "" {
 		w.arg(name, w.quoteStartTemplate(value))
 	}
 }
 
-// quoteStartTemplate returns a text outside the tasks as HCL.
+// quoteStartTemplate returns a string outside the tasks as HCL.
 func (w *writer) quoteStartTemplate(s string) string {
 	if !w.templated {
 		return quote(s)
@@ -97,7 +97,7 @@ func (w *writer) quoteStartTemplate(s string) string {
 	return quoteStartTemplate(s)
 }
 
-// quoteStartTemplate returns a text in the form of [sheaf.CutStartReference] as HCL.
+// quoteStartTemplate returns a string in the form of [sheaf.CutStartReference] as HCL.
 func quoteStartTemplate(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')

@@ -25,7 +25,7 @@ func (b *block) task(t *sheaf.Task) {
 	b.reportUnknown()
 }
 
-// killSignals lists the signals that can ask a program to exit.
+// killSignals lists the signals that may be sent to stop a task.
 var killSignals = []string{"SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGKILL", "SIGABRT", "SIGALRM", "SIGUSR1", "SIGUSR2", "SIGWINCH"}
 
 func (c *checker) task(path string, t *sheaf.Task) {
@@ -48,7 +48,7 @@ func (c *checker) task(path string, t *sheaf.Task) {
 	c.oneOf(path+".network", "network", t.Network, sheaf.NetworkNone, sheaf.NetworkHost, sheaf.NetworkBridge)
 	c.resources(path+".resources", &t.Resources)
 	if t.Driver == "wasm" && len(t.Resources.Devices) > 0 {
-		c.fail(path+".resources.devices[0]", "driver \"wasm\" gives its modules no devices", "",
+		c.fail(path+".resources.devices[0]", "driver \"wasm\" does not support devices", "",
 			"use exec or containerd, or leave out the device block")
 	}
 }
@@ -76,9 +76,10 @@ func (c *checker) envName(path, name string) {
 	case name == "":
 		c.fail(path, "a name of env is empty", "", "give it a name")
 	case strings.ContainsFunc(name, func(r rune) bool { return r == '=' || r < 0x21 || r == 0x7f }):
-		c.fail(path, fmt.Sprintf("env name %s holds a space, an = or a control character", quoted(name)), "", "write letters, digits and _")
+		c.fail(path, fmt.Sprintf("env name %s contains a space, an = or a control character", quoted(name)), "",
+			"write letters, digits and _")
 	case isTaskVariable(name), c.isItemVariable(name):
-		c.fail(path, fmt.Sprintf("env name %s is one that every task is given", quoted(name)), "", "take another name")
+		c.fail(path, fmt.Sprintf("env name %s is reserved: every task has it", quoted(name)), "", "choose another name")
 	}
 }
 

@@ -15,7 +15,7 @@ func TestTemplates(t *testing.T) {
 		}
 		formatted, err := Format(name, text)
 		if err != nil || !bytes.Equal(formatted, text) {
-			t.Errorf("%s is not in the canonical layout, which is\n%s%v", name, formatted, err)
+			t.Errorf("%s: got another layout, want\n%s%v", name, formatted, err)
 		}
 		job, _, err := Eval(source(string(text)), Options{Drivers: drivers})
 		if err != nil {
@@ -25,6 +25,6 @@ func TestTemplates(t *testing.T) {
 		checkComplete(t, job)
 	}
 	if _, err := Template("globb"); sheaf.ClassOf(err) != sheaf.Invalid {
-		t.Errorf("an unknown template gives %v", err)
+		t.Errorf("unknown template: got %v, want an invalid error", err)
 	}
 }

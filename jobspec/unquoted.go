@@ -10,7 +10,7 @@ import (
 
 var (
 	isoDate = regexp.MustCompile(`^[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$`)
-	// joinedDigits matches dates, ranges and IDs, such as 2024-03, 1-20 and 04/03/2024. A fraction such as 1/3 is none.
+	// joinedDigits matches dates, ranges and IDs, such as 2024-03, 1-20 and 04/03/2024. It does not match a fraction such as 1/3.
 	joinedDigits = regexp.MustCompile(`^[0-9.]+((-[0-9.]+)+|(/[0-9]+){2,})$|^(0[0-9]+|[0-9]{4})/[0-9]{2}$|^[0-9]{2}/[0-9]{4}$`)
 )
 

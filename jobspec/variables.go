@@ -25,7 +25,7 @@ type variable struct {
 	value        cty.Value
 }
 
-// markUnknown sets the variable to an unknown value. It has no value because of a mistake that was already reported, so
+// markUnknown sets the variable to an unknown value. It has no value because of an error that was already reported, so
 // "has no value" would be misleading.
 func (v *variable) markUnknown() {
 	if v.value == cty.NilVal {
@@ -82,7 +82,7 @@ func (b *block) variable() *variable {
 	if !hclsyntax.ValidIdentifier(v.name) {
 		b.report(b.positions[b.field("name")], sheaf.Invalid.Errorf("%s cannot be a variable's name", quoted(v.name)).
 			WithField(b.field("name")).
-			WithHint("begin with a letter and go on with letters, digits, - and _"))
+			WithHint("begin with a letter and continue with letters, digits, - and _"))
 	}
 	b.ctx = &hcl.EvalContext{Functions: functions}
 	if e := b.expr("type"); e != nil {
@@ -132,7 +132,7 @@ func (d *decoder) assignVariables(vars map[string]*variable, opts Options) {
 			continue
 		}
 		for _, x := range body.Blocks {
-			d.report(x.TypeRange, sheaf.Invalid.Errorf("a file of variables holds no block %s", quoted(x.Type)).
+			d.report(x.TypeRange, sheaf.Invalid.Errorf("block %s is not allowed in a file of variables", quoted(x.Type)).
 				WithHint("write NAME = VALUE, one a line"))
 		}
 		for _, a := range attributesInOrder(body.Attributes) {

@@ -26,7 +26,7 @@ type writer struct {
 	out     bytes.Buffer
 	pending []string // headers of blocks that are still empty
 
-	templated bool // the job's texts may refer to values of a start
+	templated bool // the job's strings may refer to values of a start
 }
 
 func (w *writer) flush() {

@@ -17,17 +17,17 @@ func TestWriteProperty(t *testing.T) {
 		job := drawJob(r)
 		Defaults(job)
 		if err := Check(job, drivers); err != nil {
-			r.Fatalf("drawn job is wrong: %v", err)
+			r.Fatalf("generated job: got %v, want no error", err)
 		}
 		want, _ := json.Marshal(job)
 		text := Write(job)
 		formatted, err := Format("job.hcl", text)
 		if err != nil || string(formatted) != string(text) {
-			r.Fatalf("not in canonical layout: %v\n%s", err, text)
+			r.Fatalf("got %v or another layout, want the canonical layout\n%s", err, text)
 		}
 		got, _, err := Eval(Source{Name: "job.hcl", Data: text}, Options{Drivers: drivers})
 		if err != nil {
-			r.Fatalf("%v\n%s", err, text)
+			r.Fatalf("got %v, want no error\n%s", err, text)
 		}
 		if got, _ := json.Marshal(got); string(got) != string(want) {
 			r.Fatalf("got\n%s\nwant\n%s\nfrom\n%s", got, want, text)

@@ -20,7 +20,8 @@ const Root = "/ui/"
 
 // contentSecurityPolicy lets the page load only its own files and talk only to its own agent. Pictures of results are blobs, or data
 // URLs for SVG.
-const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' blob: data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; " +
+	"img-src 'self' blob: data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // contentTypes are the media types of the page's files, whatever types the machine has registered.
 var contentTypes = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8",
@@ -44,7 +45,7 @@ func Handler() http.Handler {
 		h := w.Header()
 		h.Set("Content-Type", contentTypes[path.Ext(name)])
 		h.Set("Content-Security-Policy", contentSecurityPolicy)
-		h.Set("Cache-Control", "no-cache") // ask each time, so that an upgraded agent has its own page
+		h.Set("Cache-Control", "no-cache") // revalidate each time, so that an upgraded agent has its own page
 		h.Set("ETag", `"`+hex.EncodeToString(sum[:8])+`"`)
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(data))
 	})

@@ -29,11 +29,11 @@ func TestHandler(t *testing.T) {
 		r.Header.Set("Accept", tt.accept)
 		Handler().ServeHTTP(w, r)
 		if got := w.Header().Get("Content-Type"); w.Code != tt.code || tt.kind != "" && got != tt.kind {
-			t.Errorf("%s: %d %s", tt.path, w.Code, got)
+			t.Errorf("%s: got %d %s, want %d %s", tt.path, w.Code, got, tt.code, tt.kind)
 		}
 		if csp := w.Header().Get("Content-Security-Policy"); tt.code == 200 &&
 			(strings.Contains(csp, "unsafe") || !strings.HasPrefix(csp, "default-src 'none'")) {
-			t.Errorf("%s has the policy %q", tt.path, csp)
+			t.Errorf("%s: got policy %q, want a strict one", tt.path, csp)
 		}
 	}
 }

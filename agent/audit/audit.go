@@ -1,15 +1,14 @@
 // Package audit writes an agent's audit log: a line of JSON for each request that changes something, and for each one
-// that was refused. The files never exceed their limit: the oldest records go first.
+// that was rejected. The files never exceed their limit: the oldest records go first.
 //
-// Work never waits for the log. If its disk is full or broken, records go to the agent's own log until the disk takes
-// them again. Refused requests, and those that fail without a token, are only counted beyond a rate, so that nobody
-// without rights can push out the records of others. All methods may be called concurrently.
+// Requests never wait for the log. If its disk is full or broken, records go to the agent's own log until writes succeed again.
+// Rejected requests, and those that fail without a token, are only counted beyond a rate, so that nobody without permissions can
+// push out the records of others. All methods may be called concurrently.
 package audit
 
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -29,8 +28,8 @@ const (
 	// DefaultSize is the default limit: some 200,000 records, more than a year of a small team.
 	DefaultSize = 64 << 20
 
-	// rejectedBurst is how many requests of callers without rights are recorded at once, and rejectedInterval the time in
-	// which one more may be.
+	// rejectedBurst is how many requests of callers without permissions may be recorded in a burst. After that, one is recorded
+	// per rejectedInterval.
 	rejectedBurst    = 100
 	rejectedInterval = time.Second
 )
@@ -39,7 +38,7 @@ const (
 type Config struct {
 	File    string       // older records are in File.1 and so on
 	MaxSize int64        // bytes, of all files together
-	Logger  *slog.Logger // for problems, and for records that the disk does not take
+	Logger  *slog.Logger // for problems, and for records that cannot be written
 	Copy    bool         // write every record to Logger too
 }
 
@@ -54,7 +53,7 @@ type Log struct {
 	size    int64
 	failing bool
 
-	tokens     float64 // how many requests of callers without rights may be recorded now
+	tokens     float64 // token bucket for requests of callers without permissions
 	lastRefill time.Time
 	omitted    int
 
@@ -75,7 +74,7 @@ func Open(conf Config) (*Log, error) {
 	return l, nil
 }
 
-// open opens the file for appending, readable by its owner alone, and ends a line that a crash has cut.
+// open opens the file for appending, readable by its owner alone, and terminates a line that a crash has truncated.
 func (l *Log) open() error {
 	f, err := os.OpenFile(l.conf.File, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
@@ -127,7 +126,7 @@ func (l *Log) Write(r Record) {
 		l.lost++
 		if !l.failing {
 			l.failing = true
-			l.conf.Logger.Error("the audit log cannot be written: until its disk has room, records go only to this log",
+			l.conf.Logger.Error("the audit log cannot be written: until its disk has free space, records go only to this log",
 				"file", l.conf.File, "error", err)
 		}
 	}
@@ -136,7 +135,7 @@ func (l *Log) Write(r Record) {
 	}
 }
 
-// allow reports whether a request of a caller without rights may be recorded now.
+// allow reports whether a request of a caller without permissions may be recorded now.
 func (l *Log) allow(now time.Time) bool {
 	l.tokens = min(l.tokens+float64(now.Sub(l.lastRefill))/float64(rejectedInterval), rejectedBurst)
 	l.lastRefill = now
@@ -200,14 +199,12 @@ func (l *Log) close() {
 	}
 }
 
-// Stats returns how many records were written to the file, and how many it lacks because of its disk.
+// Stats returns how many records were written to the file, and how many were lost to disk errors.
 func (l *Log) Stats() (written, lost uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.written, l.lost
 }
-
-var _ io.Closer = (*Log)(nil)
 
 // Close closes the file. A later Write opens it again.
 func (l *Log) Close() error {

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openLog opens a log whose clock stands still until the test moves it.
+// openLog opens a log with a fake clock.
 func openLog(t *testing.T, file string, maxSize int64) (*Log, *time.Time, *bytes.Buffer) {
 	t.Helper()
 	var agentLog bytes.Buffer
@@ -38,7 +38,7 @@ func readRecords(t *testing.T, file string) (all []Record) {
 	for line := range strings.Lines(string(b)) {
 		var r Record
 		if err := json.Unmarshal([]byte(line), &r); err != nil || !strings.HasSuffix(line, "\n") {
-			t.Fatalf("%s has the line %q: %v", file, line, err)
+			t.Fatalf("%s: got line %q (%v), want a complete JSON record", file, line, err)
 		}
 		all = append(all, r)
 	}
@@ -54,17 +54,17 @@ func TestRecordIsOneLine(t *testing.T) {
 	got := readRecords(t, file)
 	if len(got) != 1 || got[0].Object != strings.ToValidUTF8(forged, "\ufffd") || got[0].TokenName != got[0].Object ||
 		len(got[0].Code) > maxStringLen+len("…") {
-		t.Errorf("read %+v", got)
+		t.Errorf("got %+v, want one record with the strings intact or truncated", got)
 	}
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if s := strings.TrimSuffix(string(b), "\n"); strings.ContainsAny(s, "\n\r\u2028\u009b\x1b\u202e\x00") {
-		t.Errorf("control characters in %q", s)
+		t.Errorf("got %q, want no control characters", s)
 	}
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the file has mode %v, %v", info.Mode(), err)
+		t.Errorf("got mode %v, %v, want 0600", info.Mode(), err)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestSize(t *testing.T) {
 		total += info.Size()
 	}
 	if total > 40_000 || total < 30_000-1000 || len(entries) != numFiles {
-		t.Errorf("%d files with %d bytes", len(entries), total)
+		t.Errorf("got %d files with %d bytes, want 4 with 29,000 to 40,000", len(entries), total)
 	}
 	var all []Record
 	for i := numFiles - 1; i > 0; i-- {
@@ -99,12 +99,12 @@ func TestSize(t *testing.T) {
 	all = append(all, readRecords(t, file)...)
 	for i, r := range all {
 		if want := fmt.Sprint(records - len(all) + i); r.Object != want {
-			t.Fatalf("record %d of %d is %s, want %s", i, len(all), r.Object, want)
+			t.Fatalf("record %d of %d: got %s, want %s", i, len(all), r.Object, want)
 		}
 	}
 }
 
-// TestRejectedRequestsAreRateLimited: a flood of requests without rights is counted, and leaves room for what others do.
+// TestRejectedRequestsAreRateLimited: a flood of requests without permissions is counted, and does not displace other records.
 func TestRejectedRequestsAreRateLimited(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "audit.log")
 	l, now, _ := openLog(t, file, MinSize)
@@ -119,11 +119,11 @@ func TestRejectedRequestsAreRateLimited(t *testing.T) {
 	got := readRecords(t, file)
 	if len(got) != rejectedBurst+2 || got[rejectedBurst].Omitted != 10_000-rejectedBurst || got[rejectedBurst+1].Result != Rejected ||
 		got[rejectedBurst+1].Omitted != 0 {
-		t.Errorf("%d records, the last two are %+v", len(got), got[len(got)-2:])
+		t.Errorf("got %d records ending in %+v, want the burst, then a count of the omitted ones", len(got), got[len(got)-2:])
 	}
 }
 
-// TestReopen: a line that a crash has cut does not damage the next one, and a log that was moved away starts anew.
+// TestReopen: a line that a crash has truncated does not corrupt the next one, and a log that was moved away starts anew.
 func TestReopen(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "audit.log")
 	if err := os.WriteFile(file, []byte(`{"object":"cut`), 0o644); err != nil {
@@ -133,17 +133,17 @@ func TestReopen(t *testing.T) {
 	l.Write(Record{Object: "one"})
 	b, err := os.ReadFile(file)
 	if err != nil || !strings.HasPrefix(string(b), "{\"object\":\"cut\n{") {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("got %q, %v, want the truncated line terminated", b, err)
 	}
 	if err := os.Rename(file, file+".moved"); err != nil {
 		t.Fatal(err)
 	}
 	l.Write(Record{Object: "two"})
 	if got := readRecords(t, file); len(got) != 1 || got[0].Object != "two" {
-		t.Errorf("the new file has %+v", got)
+		t.Errorf("new file: got %+v, want only the second record", got)
 	}
 	if info, err := os.Stat(file + ".moved"); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("an existing file has mode %v, %v", info.Mode(), err)
+		t.Errorf("existing file: got mode %v, %v, want 0600", info.Mode(), err)
 	}
 }
 
@@ -174,20 +174,21 @@ func TestFullDisk(t *testing.T) {
 	}
 	written, lost := l.Stats()
 	if lost == 0 || written+lost != 51 || uint64(len(readRecords(t, file))) != written {
-		t.Errorf("%d records written, %d lost, %d in the file", written, lost, len(readRecords(t, file)))
+		t.Errorf("got %d records written, %d lost, %d in the file, want 51 in all, and the written ones in the file",
+			written, lost, len(readRecords(t, file)))
 	}
 	if n := strings.Count(agentLog.String(), `\"object\":\"during\"`); uint64(n) != lost {
-		t.Errorf("the agent's log has %d of %d lost records", n, lost)
+		t.Errorf("got %d lost records in the agent's log, want %d", n, lost)
 	}
 	if n := strings.Count(agentLog.String(), "level=ERROR"); n != 1 {
-		t.Errorf("%d errors for one full disk", n)
+		t.Errorf("got %d errors for one full disk, want 1", n)
 	}
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
 	l.Write(Record{Object: "after"})
 	if got := readRecords(t, file); got[len(got)-1].Object != "after" || !strings.Contains(agentLog.String(), "written again") {
-		t.Errorf("after the disk has room, the last record is %+v", got[len(got)-1])
+		t.Errorf("after freeing space: got last record %+v, want the new one", got[len(got)-1])
 	}
 	l.Close()
 }

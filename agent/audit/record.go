@@ -16,11 +16,11 @@ type Result string
 // The results.
 const (
 	Done     Result = "done"
-	Rejected Result = "refused" // the caller lacks a right, or is unknown
-	Failed   Result = "failed"  // anything else prevented it: Status and Code say what
+	Rejected Result = "refused" // the caller is missing a permission, or is unknown
+	Failed   Result = "failed"  // anything else prevented it: see Status and Code
 )
 
-// Record describes a request. Its text may come from the caller.
+// Record describes a request. Its strings may come from the caller.
 type Record struct {
 	Time    time.Time `json:"time"`
 	Request string    `json:"request"` // ID; every agent on the way uses the same
@@ -33,10 +33,10 @@ type Record struct {
 	Certificate string `json:"certificate,omitempty"` // name in the caller's certificate
 	Address     string `json:"address"`               // of the caller
 
-	Region string   `json:"region"`                // in which it was carried out
-	From   string   `json:"from_region,omitempty"` // region that passed it on
-	Agent  string   `json:"agent"`                 // that carried it out or refused it
-	Via    []string `json:"via,omitempty"`         // agents of its region that passed it on
+	Region string   `json:"region"`                // that served it
+	From   string   `json:"from_region,omitempty"` // region that forwarded it
+	Agent  string   `json:"agent"`                 // that served or rejected it
+	Via    []string `json:"via,omitempty"`         // agents of its region that forwarded it
 
 	Method    string          `json:"method"`
 	Endpoint  string          `json:"endpoint"` // as in the description of the API
@@ -45,11 +45,11 @@ type Record struct {
 	Namespace string          `json:"namespace,omitempty"`
 	Change    json.RawMessage `json:"change,omitempty"` // the request's body, if it holds no secrets
 
-	// Omitted is how many requests before this one have no record: too many were refused, or failed without a token.
+	// Omitted is how many requests before this one have no record: too many were rejected, or failed without a token.
 	Omitted int `json:"omitted,omitempty"`
 }
 
-// maxStringLen bounds each text in a record, in bytes. Names are shorter.
+// maxStringLen bounds each string in a record, in bytes. Names are shorter.
 const maxStringLen = 512
 
 // line returns the record as a line of JSON that consists of printable characters alone.

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// ringSize is how many past records a new follower gets: the cause of a mistake is usually among them.
+	// ringSize is how many past records a new follower gets: the cause of an error is usually among them.
 	ringSize = 256
 	// queueSize is how many records may wait for one follower.
 	queueSize = 1024
@@ -152,7 +152,7 @@ type Follower struct {
 	dropped uint64
 }
 
-// Follow returns a follower of records at a level or above, starting with the ones kept. The caller must close it.
+// Follow returns a follower of records at a level or above, starting with those in the ring. The caller must close it.
 func (l *Log) Follow(level slog.Level) *Follower {
 	f := &Follower{C: make(chan api.LogLine, queueSize), hub: l.hub, level: level}
 	h := l.hub

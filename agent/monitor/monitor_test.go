@@ -31,21 +31,21 @@ func TestFollow(t *testing.T) {
 	for _, want := range []string{"INFO before map[n:1 part:http]", "DEBUG detail map[g.a:b part:http]",
 		"WARN careful map[part:http run.id:x]"} {
 		if !strings.Contains(got, want) {
-			t.Errorf("%s is missing in %s", want, got)
+			t.Errorf("want %s, got %s", want, got)
 		}
 	}
 	if strings.Contains(got, "unheard") {
-		t.Errorf("made though nobody wanted it: %s", got)
+		t.Errorf("got %s, want no debug record from before the follower", got)
 	}
 	if got := drain(warn); len(got) != 1 || got[0].Message != "careful" {
 		t.Errorf("of warn: %v", got)
 	}
 	debug.Close()
 	if log.Enabled(t.Context(), slog.LevelDebug) {
-		t.Error("debug is still made after its follower left")
+		t.Error("got debug enabled after its follower left, want it disabled")
 	}
 	if s := out.String(); strings.Contains(s, "detail") || !strings.Contains(s, "careful") {
-		t.Errorf("written: %s", s)
+		t.Errorf("got log %s, want the warning and no debug record", s)
 	}
 	warn.Close()
 }
@@ -60,11 +60,11 @@ func TestSlowFollower(t *testing.T) {
 		log.Info("x", "i", i)
 	}
 	if n := len(drain(f)); n != queueSize {
-		t.Fatalf("%d records are queued", n)
+		t.Fatalf("got %d queued records, want %d", n, queueSize)
 	}
 	log.Info("next")
 	if got := drain(f); len(got) != 1 || got[0].Dropped != 5 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want one record that counts 5 dropped ones", got)
 	}
 }
 
@@ -80,6 +80,6 @@ func TestRing(t *testing.T) {
 	defer f.Close()
 	got := drain(f)
 	if len(got) != ringSize || got[0].Message != "10" || got[ringSize-1].Message != fmt.Sprint(ringSize+9) {
-		t.Errorf("%d records from %s to %s", len(got), got[0].Message, got[len(got)-1].Message)
+		t.Errorf("got %d records from %s to %s, want the newest %d", len(got), got[0].Message, got[len(got)-1].Message, ringSize)
 	}
 }

@@ -14,7 +14,7 @@ import (
 type Schedule struct {
 	minutes, hours, days, months, weekdays uint64 // a bit for each value
 
-	followsElapsedTime bool // the hour has a * or steps: the schedule follows the time that passes
+	followsElapsedTime bool // the hour has a * or steps, so daylight saving changes add or drop starts
 	dayOrWeekday       bool // days and weekdays are both restricted: a date needs only one of them
 	lastDay            bool // the day has L: the last day of each month
 	extended           bool // see [Extended]
@@ -95,7 +95,7 @@ func argumentError(argument, msg, hint string) error {
 	return sheaf.Invalid.New(msg).WithField("periodic." + argument).WithHint(hint)
 }
 
-// Extended reports whether a valid expression has L, or a step that spans all minutes or hours. Version 0.2 rejects these.
+// Extended reports whether a valid expression has L, or a step that spans all minutes or hours. Version 0.2.0 rejects these.
 func Extended(cron string) bool {
 	s, err := Parse(cron, "")
 	return err == nil && s.extended
@@ -132,7 +132,7 @@ func Ambiguity(cron string) *sheaf.Error {
 // alternative.
 func isWildcard(text string) bool { return text[0] == '*' || text[0] == '?' }
 
-// parse returns a bit for each value that the text of a field selects. It notes in s what bits cannot express.
+// parse returns a bit for each value that the text of a field selects. It records in s what the bits cannot express.
 func (f field) parse(text string, s *Schedule) (set uint64, err error) {
 	for item := range strings.SplitSeq(text, ",") {
 		if item == "l" && f.name == "day" {

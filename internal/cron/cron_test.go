@@ -57,7 +57,7 @@ func TestNext(t *testing.T) {
 			got = append(got, x.Format("02 15:04 -07"))
 		}
 		if joined := strings.Join(got, ", "); joined != tt.want {
-			t.Errorf("%s in %s after %s: %s, want %s", tt.cron, tt.zone, tt.after, joined, tt.want)
+			t.Errorf("%s in %s after %s: got %s, want %s", tt.cron, tt.zone, tt.after, joined, tt.want)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestParseErrors(t *testing.T) {
 	} {
 		_, err := Parse(tt.cron, tt.zone)
 		if sheaf.ClassOf(err) != sheaf.Invalid || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%.30q in %q: %v, want %s", tt.cron, tt.zone, err, tt.want)
+			t.Errorf("%.30q in %q: got %v, want %s", tt.cron, tt.zone, err, tt.want)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestClockChanges(t *testing.T) {
 					got = append(got, x)
 				}
 				if want := minuteByMinute(s, from, to); !slices.EqualFunc(got, want, time.Time.Equal) {
-					t.Errorf("%s in %s starts at %v, want %v", cron, zone, got, want)
+					t.Errorf("%s in %s: got %v, want %v", cron, zone, got, want)
 				}
 			}
 			if _, change = change.ZoneBounds(); change.IsZero() {
@@ -150,7 +150,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if next := s.Next(now); !next.After(now) {
-			t.Errorf("%q starts at %v, after %v", cron, next, now)
+			t.Errorf("%q: got a start at %v, want one after %v", cron, next, now)
 		}
 	})
 }

@@ -2,7 +2,7 @@ package cron
 
 import "time"
 
-// horizonDays is how many days Next looks ahead. 29 February is missing for up to eight years, and with a weekday for up to 40.
+// horizonDays is how many days Next searches. 29 February is missing for up to eight years, and with a weekday for up to 40.
 const horizonDays = 41 * 366
 
 // Zone returns the time zone of the schedule.
@@ -87,8 +87,8 @@ func (s *Schedule) nextOnDate(date, t time.Time) time.Time {
 // offsetWindow is longer than any offset from UTC, and shorter than the time between two changes of the clocks.
 const offsetWindow = 15 * time.Hour
 
-// resolveWallClock returns the first time at which clocks of the zone show clock, whose own zone is UTC. If the clocks were set forward
-// over it, start returns the time of that change. A later clock never gives an earlier start.
+// resolveWallClock returns the first time at which clocks of the zone show clock, whose own zone is UTC. If the clocks were set
+// forward over it, start returns the time of that change. A later clock never results in an earlier start.
 func (s *Schedule) resolveWallClock(clock time.Time) time.Time {
 	before, after := s.offset(clock.Add(-offsetWindow)), s.offset(clock.Add(offsetWindow))
 	if candidate := clock.Add(-before); s.offset(candidate) == before {

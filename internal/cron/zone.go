@@ -33,7 +33,7 @@ type zoneDatabase struct {
 func newZoneDatabase(machine fs.FS) *zoneDatabase {
 	builtIn, err := zip.NewReader(strings.NewReader(builtInZones), int64(len(builtInZones)))
 	if err != nil {
-		panic("schedule: the built-in time zones are corrupt: " + err.Error())
+		panic("cron: the built-in time zones are corrupt: " + err.Error())
 	}
 	if zoneVersion(machine) > strings.TrimSpace(builtInVersion) {
 		return &zoneDatabase{sources: []fs.FS{machine, builtIn}}

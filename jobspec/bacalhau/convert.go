@@ -54,7 +54,7 @@ type converter struct {
 
 	partitioning *yamlValue // the partitioning of an input
 	glob         string     // the glob that replaced a wildcard in an input's key
-	namePrefix   string     // the beginning of the file names before the wildcard
+	namePrefix   string     // the prefix of the file names before the wildcard
 }
 
 func (c *converter) note(v *yamlValue, format string, args ...any) {
@@ -136,7 +136,8 @@ func (c *converter) jobType(v *yamlValue) {
 	case sheaf.JobBatch, sheaf.JobOps:
 		c.job.Type = kind
 	default:
-		c.fail(v, sheaf.Unsupported, "batch and ops jobs can be converted", "a job of type %q runs without end, and jobs here end", kind)
+		c.fail(v, sheaf.Unsupported, "batch and ops jobs can be converted", "a job of type %q runs without end, which is not supported",
+			kind)
 	}
 }
 
@@ -161,7 +162,7 @@ func (c *converter) name(v, root *yamlValue, fallback string) {
 	}
 }
 
-// validName returns the text of v as a valid name.
+// validName returns v as a valid name.
 func (c *converter) validName(v *yamlValue) string {
 	name := v.scalar("")
 	p := sanitizeName(name)

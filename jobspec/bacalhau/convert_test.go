@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "write what is expected anew")
 func TestConvert(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.[yj]*")
 	if err != nil || len(files) < 6 {
-		t.Fatalf("%d files, %v", len(files), err)
+		t.Fatalf("got %d files, %v, want at least 6", len(files), err)
 	}
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
@@ -54,13 +54,13 @@ func TestConvert(t *testing.T) {
 				t.Errorf("got\n%s\nwant\n%s", got.Bytes(), want)
 			}
 			if errs := check(text); len(errs) > 0 {
-				t.Errorf("what was written is wrong: %v", errs)
+				t.Errorf("converted jobspec: got %v, want no errors", errs)
 			}
 		})
 	}
 }
 
-// check returns the mistakes of a jobspec, except for features of later versions.
+// check returns the errors of a jobspec, except for features of later versions.
 func check(text []byte) (list []error) {
 	_, _, err := jobspec.Eval(jobspec.Source{Name: "job.hcl", Data: text}, jobspec.Options{Drivers: schema.BuiltIn()})
 	ds, _ := err.(jobspec.Diagnostics) //nolint:errorlint // Eval's error is of this type
@@ -113,7 +113,7 @@ func TestRejected(t *testing.T) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 			if c := sheaf.ClassOf(err); c != sheaf.Invalid && c != sheaf.Unsupported && c != sheaf.TooLarge {
-				t.Errorf("class %v", c)
+				t.Errorf("got class %v, want invalid, not_supported or too_large", c)
 			}
 		})
 	}
@@ -131,7 +131,7 @@ func TestSizes(t *testing.T) {
 	for text, want := range map[string]sheaf.Size{`"1073741824"`: 1 << 30, "1Gi": 1 << 30, "512MB": 512_000_000, "1g": 1_000_000_000} {
 		job, _, err := bacalhau.Convert([]byte(task+", Resources: {Memory: "+text+"}}]"), "fallback")
 		if err != nil || job.Task.Resources.Memory != want {
-			t.Errorf("%s: %v, want %v; %v", text, job, want, err)
+			t.Errorf("%s: got %v, want %v; %v", text, job, want, err)
 		}
 	}
 }
@@ -139,7 +139,8 @@ func TestSizes(t *testing.T) {
 // TestGroupsAfterWildcard: partitions depend on the part of a name after the wildcard's prefix, which all names
 // share.
 func TestGroupsAfterWildcard(t *testing.T) {
-	const file = `Tasks: [{Name: main, Engine: {Type: docker, Params: {Image: a}}, InputSources: [{Target: /in, Source: {Type: s3, Params: {Bucket: b, Key: "app/log-*", Partition: {%s}}}}]}]`
+	const file = `Tasks: [{Name: main, Engine: {Type: docker, Params: {Image: a}}, InputSources: [{Target: /in, Source: {Type: ` +
+		`s3, Params: {Bucket: b, Key: "app/log-*", Partition: {%s}}}}]}]`
 	for _, c := range []struct{ partition, path, group string }{
 		{"Type: substring, StartIndex: 0, EndIndex: 2", "/log-de-1.csv", "de"},
 		{"Type: substring, StartIndex: 0, EndIndex: 2", "/log-/fr/1.csv", "fr"},
@@ -153,7 +154,7 @@ func TestGroupsAfterWildcard(t *testing.T) {
 			t.Fatalf("%s: %v", c.partition, err)
 		}
 		if m := regexp.MustCompile(job.Split.GroupBy).FindStringSubmatch(c.path); len(m) != 2 || m[1] != c.group {
-			t.Errorf("%s: %s groups %s by %q, want %q", c.partition, job.Split.GroupBy, c.path, m, c.group)
+			t.Errorf("%s: got %s groups %s by %q, want %q", c.partition, job.Split.GroupBy, c.path, m, c.group)
 		}
 	}
 }
@@ -162,11 +163,11 @@ func TestGroupsAfterWildcard(t *testing.T) {
 func TestNotesAreOneLine(t *testing.T) {
 	_, notes, err := bacalhau.Convert([]byte("\"Odd\\njob \\\"x\\\" {\": 1\n"+task+"}]"), "fallback")
 	if err != nil || len(notes) != 3 {
-		t.Fatalf("%v, %v", notes, err)
+		t.Fatalf("got %v, %v, want 3 notes", notes, err)
 	}
 	for _, n := range notes {
 		if strings.ContainsAny(n.String(), "\n\r") {
-			t.Errorf("%q", n)
+			t.Errorf("got %q, want one line", n)
 		}
 	}
 }
@@ -186,7 +187,7 @@ func FuzzConvert(f *testing.F) {
 	f.Fuzz(func(t *testing.T, src []byte) {
 		job, _, err := bacalhau.Convert(src, "fallback")
 		if err == nil && len(jobspec.Write(job)) == 0 {
-			t.Error("a job of nothing")
+			t.Error("got an empty jobspec, want a job")
 		}
 	})
 }

@@ -160,7 +160,7 @@ func (c *converter) group(v *yamlValue) {
 	case oneOf(name, "substring"):
 		from, to := c.integer(v.get("StartIndex"), 0), c.integer(v.get("EndIndex"), 0)
 		if from < 0 || to <= from || to > 1000 {
-			c.fail(v, sheaf.Invalid, "write 0 <= StartIndex < EndIndex", "characters %d to %d are none", from, to)
+			c.fail(v, sheaf.Invalid, "write 0 <= StartIndex < EndIndex", "the range of characters %d to %d is invalid", from, to)
 			return
 		}
 		s.GroupBy = fmt.Sprintf("%s.{%d}(.{%d})", c.anchor(), from, to-from)
@@ -246,7 +246,8 @@ func (c *converter) publisher(v *yamlValue) {
 	case oneOf(name, "ipfs"):
 		c.job.Publish = &sheaf.Publish{To: defaultCARLocation}
 		c.note(v,
-			"the merged result becomes a CAR file and has a CID, which `agent job status` shows; `ipfs dag import FILE` takes it to a node. "+
+			"the merged result becomes a CAR file and has a CID, which `agent job status` shows; "+
+				"`ipfs dag import FILE` takes it to a node. "+
 				"%q is a directory of your choice, which a client's configuration allows: `client { file_root %q { writable = true } }`",
 			defaultCARLocation, strings.TrimPrefix(defaultCARLocation, "car://"))
 	case oneOf(name, "s3"):

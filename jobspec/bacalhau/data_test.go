@@ -19,7 +19,7 @@ func TestSourcesAreEscaped(t *testing.T) {
 			continue
 		}
 		if got := job.Inputs[0].Source; got != want {
-			t.Errorf("%s became %q, want %q", source, got, want)
+			t.Errorf("%s: got %q, want %q", source, got, want)
 		}
 	}
 }

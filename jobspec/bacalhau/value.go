@@ -27,7 +27,7 @@ type yamlValue struct {
 	used   map[string]bool
 }
 
-// parse parses a file with a single document. It refuses aliases, because they can expand to any size.
+// parse parses a file with a single document. It rejects aliases, because they can expand to any size.
 func parse(src []byte) (*yamlValue, error) {
 	d := yaml.NewDecoder(strings.NewReader(string(src)))
 	var doc, second yaml.Node
@@ -38,7 +38,7 @@ func parse(src []byte) (*yamlValue, error) {
 		return nil, templateError(strings.TrimPrefix(err.Error(), "yaml: "))
 	}
 	if err := d.Decode(&second); !errors.Is(err, io.EOF) {
-		return nil, sheaf.Invalid.New("the file holds more than one document").WithHint("write each job into a file of its own")
+		return nil, sheaf.Invalid.New("the file contains more than one document").WithHint("write each job into a file of its own")
 	}
 	if err := checkTree(&doc, 0); err != nil {
 		return nil, err
@@ -52,11 +52,11 @@ func templateError(msg string) error {
 		WithHint("fix the YAML; a file with {{…}} in it is a template, which `bacalhau job run --dry-run` fills in")
 }
 
-// checkTree refuses aliases, deep nesting and duplicate keys, so that the file contains only what its text shows.
+// checkTree rejects aliases, deep nesting and duplicate keys, so that the file contains only what its text shows.
 func checkTree(n *yaml.Node, depth int) error {
 	if n.Kind == yaml.AliasNode || depth > maxDepth {
 		return sheaf.Invalid.Errorf("line %d: an alias, or nesting beyond %d", n.Line, maxDepth).
-			WithHint("write in full what the alias stands for")
+			WithHint("replace the alias with its value")
 	}
 	keys := map[string]bool{}
 	for i, child := range n.Content {
