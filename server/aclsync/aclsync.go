@@ -2,8 +2,8 @@
 // tokens. They are written in one region, the authoritative one. There, the leader is a [Publisher]. The leader of every
 // other region is a [Follower], which copies the rules into its own log.
 //
-// Both compare what exists, not a history. So a follower continues where its predecessor stopped, and catches up with a
-// region that was restored from an older snapshot.
+// Both compare state, not a history. So a follower continues where its predecessor stopped, and catches up with a region that was restored
+// from an older snapshot.
 package aclsync
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// The kinds of rules, as they stand in names.
+// The kinds of rules, as prefixes of their names.
 const (
 	kindPolicy    = "policy/"
 	kindNamespace = "namespace/"

@@ -56,7 +56,7 @@ func (c *cluster) token(accessor string, global bool) {
 	c.write(&fsm.WriteACL{PutTokens: []*fsm.ACLToken{{Accessor: accessor, SecretSha256: d[:], Policies: []string{"p0"}, Global: global}}})
 }
 
-// TestChangesFitIntoTheLog: rules of any size and number are copied in entries of the log, tokens behind their policies.
+// TestChangesFitIntoTheLog: rules of any size and number are copied in entries of the log, tokens after their policies.
 func TestChangesFitIntoTheLog(t *testing.T) {
 	remote, local := newCluster(t, "there"), newCluster(t, "here")
 	long := "node {}" + strings.Repeat(" ", acl.MaxRules-7)
@@ -82,19 +82,19 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 	all := known.diff(remote.snap())
 	for _, changes := range all {
 		if len(changes.PutTokens) > 0 && local.snap().Policy("p0") == nil {
-			t.Error("a token comes before its policy")
+			t.Error("got a token before its policy, want the policy first")
 		}
 		follow(changes)
 	}
 	if len(all) < 12 || len(all) > 40 {
-		t.Errorf("%d entries", len(all))
+		t.Errorf("got %d entries, want 12 to 40", len(all))
 	}
 	if n := len(slices.Collect(local.snap().Tokens())); n != 499 || local.snap().Token("t007") != nil ||
 		len(local.snap().Policy("p1").Rules) != len(long) {
-		t.Errorf("%d tokens were copied", n)
+		t.Errorf("got %d tokens, want the 499 global ones, and complete policies", n)
 	}
 
-	// A follower that begins again gets only the differences.
+	// A follower that restarts gets only the differences.
 	remote.write(&fsm.WriteACL{DeletePolicies: []string{"p1"}, DeleteTokens: []string{"t001"}})
 	remote.token("new", true)
 	if known, err = parseHello(followerHello(local.snap())); err != nil {
@@ -103,17 +103,17 @@ func TestChangesFitIntoTheLog(t *testing.T) {
 	all = known.diff(remote.snap())
 	if len(all) != 1 || !slices.Equal(all[0].DeletePolicies, []string{"p1"}) || !slices.Equal(all[0].DeleteTokens, []string{"t001"}) ||
 		len(all[0].PutTokens) != 1 || len(all[0].PutPolicies) != 0 {
-		t.Errorf("changes %v", all)
+		t.Errorf("got changes %v, want one message that deletes p1 and t001 and adds one token", all)
 	}
 	if all = known.diff(remote.snap()); len(all) != 0 {
-		t.Errorf("the same again: %v", all)
+		t.Errorf("second diff: got %v, want no changes", all)
 	}
 	if _, err := parseHello(&wire.AccessFollower{Names: []string{"policy/x"}, Digests: []byte("short")}); err == nil {
-		t.Error("a wrong number of digests is accepted")
+		t.Error("wrong number of digests: got no error, want one")
 	}
 }
 
-// TestClosedNamespaces: a namespace that was deleted in the authoritative region goes once nothing here uses it.
+// TestClosedNamespaces: a namespace that was deleted in the authoritative region is deleted once nothing here uses it.
 func TestClosedNamespaces(t *testing.T) {
 	c := newCluster(t, "here")
 	f := &Follower{Snapshot: c.snap, Apply: func(_ context.Context, x *fsm.FollowAccess) error {
@@ -139,11 +139,11 @@ func TestClosedNamespaces(t *testing.T) {
 	}
 	previous := c.index
 	if err := f.reapClosed(t.Context()); err != nil || c.index != previous || !c.snap().Namespace("lab").Closed {
-		t.Errorf("%v, and the namespace is %+v", err, c.snap().Namespace("lab"))
+		t.Errorf("while in use: got %v and namespace %+v, want it closed and no new entry", err, c.snap().Namespace("lab"))
 	}
 	secret(fsm.WriteSecret_WHAT_DELETE)
 	if err := f.reapClosed(t.Context()); err != nil || c.snap().Namespace("lab") != nil {
-		t.Errorf("%v, and the namespace is %+v", err, c.snap().Namespace("lab"))
+		t.Errorf("once unused: got %v and namespace %+v, want it deleted", err, c.snap().Namespace("lab"))
 	}
 }
 
@@ -165,6 +165,6 @@ func TestLaterVersions(t *testing.T) {
 	}
 	follow(changes)
 	if c.snap().Policy("p") == nil {
-		t.Error("the policy is missing")
+		t.Error("got no policy, want p")
 	}
 }

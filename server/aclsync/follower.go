@@ -23,15 +23,15 @@ import (
 )
 
 const (
-	// retryBackoff is the pause before the next attempt, after a stream broke.
+	// retryBackoff is the delay before reconnecting after a stream failed.
 	retryBackoff = time.Second
-	// restartDelay is the pause after something has changed. More changes may follow.
+	// restartDelay is the delay before restarting a stream after a change. More changes may follow.
 	restartDelay = 50 * time.Millisecond
-	// maxDifferences is how many differences are kept for people to read.
+	// maxDifferences is how many differences are kept for operators to read.
 	maxDifferences = 100
 	// reapInterval is how often to check whether closed namespaces can be deleted.
 	reapInterval = time.Minute
-	// maxReapBatch is how many closed namespaces are deleted at once.
+	// maxReapBatch is how many closed namespaces are deleted per command.
 	maxReapBatch = 100
 )
 
@@ -42,7 +42,7 @@ type Follower struct {
 	Snapshot func() *state.Snapshot
 	Apply    func(context.Context, *fsm.FollowAccess) error
 	Connect  func(region string) (*grpc.ClientConn, error)
-	Changed  func() <-chan struct{} // closed when Connect may give another answer
+	Changed  func() <-chan struct{} // closed when Connect may return another result
 	Level    func() <-chan struct{} // closed when the level of the log may have changed
 	Logger   *slog.Logger
 
@@ -56,7 +56,7 @@ type Problem struct {
 	Differences []Difference
 }
 
-// errRestart ends a stream that must begin again, for what it began with has changed.
+// errRestart ends a stream that must restart, because the state that it started from has changed.
 var errRestart = errors.New("the rules or the level of the log have changed")
 
 // Problem returns the current problem.
@@ -66,7 +66,7 @@ func (f *Follower) Problem() Problem {
 	return f.problem
 }
 
-// setProblem records a problem, or that there is none. It logs what needs a decision by people, once.
+// setProblem records or clears the problem. It logs a problem that needs an operator once.
 func (f *Follower) setProblem(p Problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -198,8 +198,8 @@ func (f *Follower) session(ctx context.Context, conn *grpc.ClientConn) error {
 	}
 }
 
-// watch cancels a session when its snapshot no longer serves. raised is closed when the level of the log may have changed;
-// it is nil if the region follows already, so that its own rules do not matter either.
+// watch cancels a session when its snapshot is outdated. raised is closed when the level of the log may have changed; it is nil if the
+// region follows already, so that its own rules do not matter either.
 func watch(ctx context.Context, snap *state.Snapshot, raised <-chan struct{}, cancel context.CancelCauseFunc) {
 	var policies, namespaces <-chan struct{}
 	if raised != nil {
@@ -256,7 +256,7 @@ func (f *Follower) startFollowing(ctx context.Context, stream grpc.BidiStreaming
 				Err: sheaf.Conflict.Errorf("region %q has other policies or namespaces with the same names", f.Region).
 					WithField("federation").
 					WithHint(
-						"make each the same in both regions, or give it another name in one of them; until then this region keeps its own rules")})
+						"make them equal in both regions, or rename them in one; until then this region keeps its own rules")})
 	case snap.Level() < level.Regions:
 		return f.reject(stream,
 			Problem{Err: sheaf.Conflict.Errorf("shared access rules need level %d of the log, and it is at level %d", level.Regions,
@@ -272,7 +272,7 @@ func (f *Follower) startFollowing(ctx context.Context, stream grpc.BidiStreaming
 	return errRestart
 }
 
-// applyUpdate takes over changes.
+// applyUpdate applies changes and acknowledges them.
 func (f *Follower) applyUpdate(ctx context.Context, stream grpc.BidiStreamingClient[wire.AccessFollower, wire.AccessUpdate],
 	u *wire.AccessUpdate) error {
 	if u.Changes != nil {

@@ -28,18 +28,18 @@ type Publisher struct {
 
 	mu      sync.Mutex
 	streams map[string]*progress // by region
-	changed chan struct{}        // closed and replaced when a region has come further
+	changed chan struct{}        // closed and replaced when a region makes progress
 }
 
-// progress is how far a region has come.
+// progress is the last index that a region has applied.
 type progress struct{ applied uint64 }
 
-// NewPublisher returns the publisher of a term, which ends with ctx. acl says whether this region checks tokens.
+// NewPublisher returns the publisher of a term, which ends with ctx. acl is set if this region checks tokens.
 func NewPublisher(ctx context.Context, snapshot func() *state.Snapshot, acl bool) *Publisher {
 	return &Publisher{snapshot: snapshot, acl: acl, termCtx: ctx, streams: map[string]*progress{}, changed: make(chan struct{})}
 }
 
-// Applied reports whether all rules up to an index are in force in a region, or the region does not take them over.
+// Applied reports whether all rules up to an index are in force in a region, or the region does not replicate them.
 func (p *Publisher) Applied(region string, index uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,7 +117,7 @@ func (p *Publisher) message(snap *state.Snapshot, changes *wire.AccessChanges, i
 	return &wire.AccessUpdate{Cluster: snap.Cluster().ID, Predecessor: snap.Predecessor(), Acl: p.acl, Changes: changes, Index: index}
 }
 
-// replica are the rules that a region has, by kind and name.
+// replica holds the rules that a region has, by kind and name.
 type replica map[string]rule
 
 type rule struct {
@@ -125,7 +125,7 @@ type rule struct {
 	digest digest
 }
 
-// parseHello returns the rules that a region says it has.
+// parseHello returns the rules that a region reports.
 func parseHello(m *wire.AccessFollower) (replica, error) {
 	if len(m.Digests) != len(m.Names)*len(digest{}) {
 		return nil, sheaf.Invalid.New("the digests do not match the names of the rules")

@@ -98,8 +98,8 @@ func (n *Node) takeSnapshot(ctx context.Context, r *raft.Raft) (*raft.SnapshotMe
 // restoreTimeout is how long the servers may take to restore a snapshot.
 const restoreTimeout = 10 * time.Minute
 
-// Restore replaces the state of all servers with the body of an archive, which has the given size. This server leads
-// before and after, and restarts the work of its term. Earlier log entries are lost.
+// Restore replaces the state of all servers with the body of an archive, which has the given size. This server remains the leader, and
+// restarts Config.Lead. Earlier log entries are lost.
 func (n *Node) Restore(ctx context.Context, a Archive, body io.Reader) error {
 	r, err := n.leaderRaft()
 	if err != nil {
@@ -127,8 +127,7 @@ func (n *Node) recordSnapshot() error {
 	return nil
 }
 
-// Scratch returns a directory for received files, on the same disk as the state; "" is the system's temporary
-// directory.
+// ScratchDir returns a directory for received files, on the same disk as the state; "" is the system's temporary directory.
 func (n *Node) Scratch() string {
 	if n.config.DataDir == "" {
 		return ""

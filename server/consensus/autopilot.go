@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// healthInterval is how often the leader asks each server for its state. One request per second is cheap, and soon
-	// shows that a new server is stable.
+	// healthInterval is how often the leader polls the state of each server. One request per second is cheap, and soon shows that a new
+	// server is stable.
 	healthInterval = time.Second
 	// reconcileInterval is how often autopilot promotes and removes servers.
 	reconcileInterval = 2 * time.Second
@@ -75,7 +75,7 @@ func (*failedOnlyPromoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *au
 	return f
 }
 
-// autopilotDelegate gives autopilot information about the servers, for one term.
+// autopilotDelegate reports the servers and their state to autopilot, for one term.
 type autopilotDelegate struct {
 	node *Node
 	raft *raft.Raft

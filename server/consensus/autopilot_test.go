@@ -15,7 +15,7 @@ func TestOnlyFailedServersAreRemoved(t *testing.T) {
 		&autopilot.FailedServers{FailedVoters: servers(), FailedNonVoters: servers()})
 	for _, list := range [][]*autopilot.Server{got.FailedVoters, got.FailedNonVoters} {
 		if len(list) != 1 || list[0].ID != "gone" {
-			t.Errorf("to be removed are %+v", list)
+			t.Errorf("got %+v, want only the failed server removed", list)
 		}
 	}
 }

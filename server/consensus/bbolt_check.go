@@ -10,8 +10,8 @@ import (
 	"os"
 )
 
-// The format of a bbolt file, as far as checkPages needs it to find damage on which bbolt would crash or that it would
-// ignore. The file has pages of a fixed size: two meta pages, and a B+ tree whose leaves contain the keys and values.
+// The format of a bbolt file, as far as checkPages needs it to find corruption on which bbolt would crash or that it would ignore. The file
+// has pages of a fixed size: two meta pages, and a B+ tree whose leaves contain the keys and values.
 const (
 	metaMagic          = 0xED0CDAED
 	metaVersion        = 2
@@ -25,7 +25,7 @@ const (
 	metaPage           = 4
 	bucketFlag         = 1
 	maxPageSize        = 64 << 10
-	maxTreeDepth       = 64 // a loop of pages is damage, not a deep tree
+	maxTreeDepth       = 64 // a cycle of pages is corruption, not a deep tree
 )
 
 var native = binary.NativeEndian
@@ -37,9 +37,9 @@ func pageError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errPages, fmt.Sprintf(format, args...))
 }
 
-// checkPages reads every used page of the bbolt file, and returns an error for the first page that is truncated or
-// contradicts its neighbours. It must run before bbolt opens the file: bbolt maps the file, and reading a truncated
-// page would crash the process. The values have their own checksums.
+// checkPages reads every used page of the bbolt file, and returns an error for the first page that is truncated or inconsistent with its
+// neighbours. It must run before bbolt opens the file: bbolt maps the file, and reading a truncated page would crash the process. The
+// values have their own checksums.
 func checkPages(f *os.File) error {
 	st, err := f.Stat()
 	if err != nil {
@@ -90,8 +90,8 @@ func (p *pageReader) read(b []byte, offset int64) error {
 	return err
 }
 
-// meta reads one of the two meta pages. Both must be valid: if the newer one is damaged, bbolt uses the older one and
-// loses acknowledged entries.
+// meta reads one of the two meta pages. Both must be valid: if the newer one is corrupt, bbolt uses the older one and loses acknowledged
+// entries.
 func (p *pageReader) meta(number uint64) ([]byte, error) {
 	b := make([]byte, pageHeader+metaSize)
 	if err := p.read(b, int64(number)*p.pageSize); err != nil {

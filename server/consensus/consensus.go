@@ -1,7 +1,6 @@
-// Package consensus replicates the log of commands with raft and applies it to a state machine. It owns the raft
-// directory: entries and votes have checksums, and snapshots are verified as a whole. Damage leads to an error that
-// names the file, never to a crash, and is never skipped. An entry is durable on a majority of the servers when Apply
-// returns. Package fsm defines the meaning of the commands.
+// Package consensus replicates the log of commands with raft and applies it to a state machine. It owns the raft directory: entries and
+// votes have checksums, and snapshots are verified as a whole. Corruption leads to an error that names the file, never to a crash, and is
+// never skipped. An entry is durable on a majority of the servers when Apply returns. Package fsm defines the meaning of the commands.
 package consensus
 
 import (
@@ -37,26 +36,24 @@ type Config struct {
 	Listener  net.Listener // raft's part of the RPC listener
 	Machine   Machine
 	Logger    *slog.Logger
-	// Election is how long a follower waits for a silent leader; 0 means 600 ms. A machine that stalls for longer
-	// causes a change of leader.
+	// Election is the heartbeat and election timeout; 0 means 600 ms. A machine that stalls for longer causes a change of leader.
 	Election time.Duration
 
 	// Dial connects to another server's raft; nil connects without TLS.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Founders returns the servers that found the cluster, including this one. Every founder must get the same list.
-	// It is called in a goroutine, and only while this server does not belong to a cluster. If nil, this server founds
-	// a cluster alone.
+	// BootstrapPeers returns the servers that bootstrap the cluster, including this one. Each of them must get the same list. It is called
+	// in a goroutine, and only while this server does not belong to a cluster. If nil, this server bootstraps a cluster alone.
 	Founders func(ctx context.Context) ([]Peer, error)
-	// Lead is called for each term that this server leads, once everything committed in earlier terms is applied. Its
-	// context ends with the leadership. The server does not give up leadership voluntarily before Lead returns.
+	// Lead is called for each term that this server leads, once everything committed in earlier terms is applied. Its context ends with the
+	// leadership. The server does not step down voluntarily before Lead returns.
 	Lead func(ctx context.Context, term uint64) error
 
 	// Members returns the live servers of the region, and a channel that is closed when they change. The leader adds
 	// new ones to the configuration. If nil, the servers do not change, and Stats and Autopilot are not called.
 	Members func() ([]Member, <-chan struct{})
-	// Stats asks the server at address for the state of its log.
+	// Stats queries the server at address for the state of its log.
 	Stats func(ctx context.Context, address string) (Stats, error)
-	// Unfit returns why a new server cannot join the cluster, or ""; nil accepts all.
+	// RejectReason returns why a new server cannot join the cluster, or ""; nil accepts all.
 	Unfit func(ctx context.Context, m Member) (reason string)
 	// Autopilot returns the current settings.
 	Autopilot func() sheaf.Autopilot
@@ -83,8 +80,8 @@ type Node struct {
 	applied      atomic.Uint64 // index of the last entry that the machine has applied
 	snapIndex    atomic.Uint64 // of the latest snapshot
 	snapBytes    atomic.Int64
-	snapshotDue  chan struct{}                       // of size 1: the log has exceeded its limit
-	exclusiveOps chan func()                         // functions to run while the work of a term is paused
+	snapshotDue  chan struct{}                       // of size 1: the log has reached its limit
+	exclusiveOps chan func()                         // run while Lead is stopped
 	autopilot    atomic.Pointer[autopilot.Autopilot] // while this server leads
 
 	mu      sync.Mutex    // guards changed and changes of cluster
@@ -105,8 +102,8 @@ func New(c Config) (*Node, error) {
 	return n, nil
 }
 
-// Run opens the log and takes part in the cluster until ctx ends. Then it transfers leadership, if another server can
-// take it, and closes the log. An error is fatal for the process, because it is unknown which data is durable.
+// Run opens the log and takes part in the cluster until ctx ends. Then it transfers leadership, if another server can take it, and closes
+// the log. An error is fatal to the process, because it is unknown which data is durable.
 func (n *Node) Run(ctx context.Context) error {
 	closeStore, configuration, err := n.open()
 	if err != nil {
@@ -195,7 +192,7 @@ func (n *Node) voters() int {
 	return voters
 }
 
-// hasOtherVoter reports whether another voter can take over leadership.
+// hasOtherVoter reports whether another voter can become the leader.
 func (n *Node) hasOtherVoter() bool {
 	return slices.ContainsFunc(n.Peers(), func(p Peer) bool { return p.Voter && p.ID != n.config.Identity.Server })
 }
@@ -309,7 +306,7 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 	return func() { n.store.Close(); lock.Close() }, configuration, nil
 }
 
-// fatal ends Run with err. It ignores later errors, which follow from the first.
+// fatal stops Run with err. It ignores later errors, which follow from the first.
 func (n *Node) fatal(err error) {
 	select {
 	case n.failed <- err:
@@ -345,7 +342,7 @@ func (n *Node) setCluster(id string) error {
 	return nil
 }
 
-// SetLevel records that the log is at a level. Versions that do not support it refuse the data directory from then on.
+// SetLevel records that the log is at a level. Versions that do not support it reject the data directory from then on.
 func (n *Node) SetLevel(level uint32) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -373,9 +370,9 @@ func (n *Node) writeIdentity(cluster string, format int) error {
 func crc(s string) uint32 { return crc32.Checksum([]byte(s), castagnoli) }
 
 const (
-	// maxInFlight is the maximum number of append messages in flight to a server. With raft's default of 2, its
-	// channels have no buffer. A leader that was frozen then learns from one answer that its term is over, blocks
-	// forever on sending the next message, and raft waits for it at shutdown.
+	// maxInFlight is the maximum number of append messages in flight to a server. With raft's default of 2, its channels have no buffer. A
+	// leader that was frozen then learns from one response that its term has ended, blocks forever on sending the next message, and raft
+	// waits for it at shutdown.
 	maxInFlight = 130
 	// maxPool is the maximum number of idle connections to each server.
 	maxPool = 3

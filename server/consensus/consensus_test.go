@@ -184,9 +184,9 @@ func (m *member) awaitLeadership(t *testing.T) *member {
 	case <-m.terms:
 	case err := <-m.done:
 		m.done <- err
-		t.Fatalf("the server ended: %v", err)
+		t.Fatalf("got Run to return %v, want the server to lead", err)
 	case <-time.After(waitTimeout):
-		t.Fatal("the server did not come to lead")
+		t.Fatal("timed out waiting for the server to lead")
 	}
 	return m
 }
@@ -203,7 +203,7 @@ func (m *member) awaitLeaderAddress(t *testing.T, leader string) {
 		select {
 		case <-changed:
 		case <-deadline:
-			t.Fatalf("a follower has not heard of the leader at %s", leader)
+			t.Fatalf("timed out waiting for a follower to learn of the leader at %s", leader)
 		}
 	}
 }
@@ -227,19 +227,19 @@ func TestAloneInMemory(t *testing.T) {
 	m := start(t, options{}).awaitLeadership(t)
 	reply, index, err := m.Apply(t.Context(), []byte("a"))
 	if err != nil || reply != 1 || index == 0 {
-		t.Fatalf("apply: reply %v at %d, %v", reply, index, err)
+		t.Fatalf("Apply: got reply %v at index %d (%v), want 1 at a nonzero index", reply, index, err)
 	}
 	if err := m.VerifyLeader(t.Context()); err != nil {
-		t.Errorf("verify: %v", err)
+		t.Errorf("VerifyLeader: got %v, want no error", err)
 	}
 	if a, self := m.Leader(); !self || a == "" {
-		t.Errorf("leader is %q, self %t", a, self)
+		t.Errorf("got leader %q (self: %t), want this server", a, self)
 	}
 	if err := m.stop(); err != nil {
-		t.Errorf("Run: %v", err)
+		t.Errorf("Run: got %v, want no error", err)
 	}
 	if _, _, err := m.Apply(t.Context(), []byte("b")); sheaf.ClassOf(err) != sheaf.Unavailable {
-		t.Errorf("apply after the end: %v", err)
+		t.Errorf("Apply after shutdown: got %v, want Unavailable", err)
 	}
 }
 
@@ -258,10 +258,10 @@ func TestRestartKeepsEverything(t *testing.T) {
 	}
 	m = start(t, options{dir: dir}).awaitLeadership(t)
 	if got := m.machine.all(); fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("after a restart there are %d commands, want the same %d", len(got), len(want))
+		t.Errorf("after a restart: got %d commands, want the same %d", len(got), len(want))
 	}
 	if err := m.SetCluster("decade"); !errors.Is(err, consensus.ErrForeign) {
-		t.Errorf("another cluster's log in this directory: %v", err)
+		t.Errorf("SetCluster with another ID: got %v, want ErrForeign", err)
 	}
 }
 
@@ -280,12 +280,12 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 	}
 	found, err := filepath.Glob(filepath.Join(dir, "raft", "snapshots", "*.snap"))
 	if err != nil || len(found) == 0 || len(found) > 2 {
-		t.Fatalf("snapshots: %v, %v", found, err)
+		t.Fatalf("got snapshots %v (%v), want one or two", found, err)
 	}
 	m = start(t, options{dir: dir}).awaitLeadership(t)
 	got := m.machine.all()
 	if len(got) != 700 || binary.BigEndian.Uint32(got[699]) != 699 {
-		t.Errorf("restored %d commands", len(got))
+		t.Errorf("got %d restored commands, want 700 in order", len(got))
 	}
 }
 
@@ -294,23 +294,23 @@ func TestHaltedMachineStopsServer(t *testing.T) {
 	m := start(t, options{dir: dir, haltOn: "from the future"}).awaitLeadership(t)
 	m.apply(t, "a")
 	if _, _, err := m.Apply(t.Context(), []byte("from the future")); err == nil {
-		t.Error("a command that was not applied was acknowledged")
+		t.Error("halting command: got no error, want one")
 	}
 	select {
 	case err := <-m.done:
 		if err == nil {
-			t.Error("Run ended without saying why")
+			t.Error("Run: got no error, want the cause of the halt")
 		}
 		m.done <- nil
 	case <-time.After(waitTimeout):
-		t.Fatal("the server went on after its machine halted")
+		t.Fatal("timed out waiting for the server to stop after its machine halted")
 	}
 }
 
 // stableElectionTimeout is longer than a loaded machine stalls, so that the leader changes only when a test causes it.
 const stableElectionTimeout = 3 * time.Second
 
-// startThree starts three servers that found a cluster together.
+// startThree starts three servers that bootstrap a cluster together.
 func startThree(t *testing.T) []*member {
 	t.Helper()
 	var peers []consensus.Peer
@@ -346,7 +346,7 @@ func awaitLeader(t *testing.T, members []*member) *member {
 		case <-changed:
 		case <-time.After(20 * time.Millisecond):
 		case <-deadline:
-			t.Fatal("no leader")
+			t.Fatal("timed out waiting for a leader")
 		}
 	}
 }
@@ -368,7 +368,7 @@ func TestLeaderFailover(t *testing.T) {
 			_, _, err := m.Apply(t.Context(), []byte("no"))
 			var le *consensus.LeaderError
 			if sheaf.ClassOf(err) != sheaf.NotLeader || !errors.As(err, &le) || le.Address != address {
-				t.Errorf("a follower answers %v, want where the leader is", err)
+				t.Errorf("Apply on a follower: got %v, want NotLeader with the leader's address", err)
 			}
 		}
 	}
@@ -381,7 +381,7 @@ func TestLeaderFailover(t *testing.T) {
 		next.apply(t, string(c))
 	}
 	if got := next.machine.all(); fmt.Sprint(got) != fmt.Sprint(append(want, more...)) {
-		t.Errorf("the new leader has %d commands, want 150 in order", len(got))
+		t.Errorf("new leader: got %d commands, want 150 in order", len(got))
 	}
 	// Without a quorum, writes fail instead of hanging.
 	for _, m := range rest {
@@ -396,7 +396,7 @@ func TestLeaderFailover(t *testing.T) {
 		if class := sheaf.ClassOf(err); class == sheaf.Unavailable || class == sheaf.NotLeader {
 			break
 		} else if err != nil {
-			t.Fatalf("apply without a quorum: %v", err)
+			t.Fatalf("Apply without a quorum: got %v, want Unavailable or NotLeader", err)
 		}
 	}
 }
@@ -421,7 +421,7 @@ func TestRestartWithoutQuorum(t *testing.T) {
 		<-time.After(time.Millisecond)
 	}
 	if alone.AwaitCatchUp(t.Context()) == nil {
-		t.Error("a server without a quorum says that it knows what was committed")
+		t.Error("AwaitCatchUp without a quorum: got no error, want one")
 	}
 }
 
@@ -437,21 +437,21 @@ func TestForeignDirectory(t *testing.T) {
 	}
 	for _, c := range []struct{ id, region string }{{"one", "us"}, {"two", "eu"}} {
 		if _, err := consensus.ReadIdentity(dir, c.id, c.region); !errors.Is(err, consensus.ErrForeign) {
-			t.Errorf("as %s in %s: %v, want a refusal", c.id, c.region, err)
+			t.Errorf("as %s in %s: got %v, want ErrForeign", c.id, c.region, err)
 		}
 	}
 	if identity, err := consensus.ReadIdentity(dir, "", "eu"); err != nil || identity.Server != "one" {
-		t.Errorf("as itself: %+v, %v", identity, err)
+		t.Errorf("as the owner: got %+v (%v), want server one", identity, err)
 	}
 	newer := bytes.Replace(before, []byte(`"format":1`), []byte(`"format":99`), 1)
 	if err := os.WriteFile(path, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := consensus.ReadIdentity(dir, "", "eu"); !errors.Is(err, consensus.ErrForeign) {
-		t.Errorf("a newer version's directory: %v", err)
+		t.Errorf("newer format: got %v, want ErrForeign", err)
 	}
 	if after, _ := os.ReadFile(path); !bytes.Equal(after, newer) {
-		t.Error("the refused directory was changed")
+		t.Error("got a modified identity file, want it unchanged")
 	}
 }
 
@@ -460,7 +460,7 @@ func TestDirectoryInUse(t *testing.T) {
 	start(t, options{dir: dir}).awaitLeadership(t)
 	second := start(t, options{dir: dir})
 	if err := <-second.done; sheaf.ClassOf(err) != sheaf.Conflict {
-		t.Errorf("a second server on the same directory: %v", err)
+		t.Errorf("second server on the same directory: got %v, want Conflict", err)
 	}
 	second.done <- nil
 }

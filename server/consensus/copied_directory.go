@@ -21,10 +21,10 @@ func LastAddress(dataDir, id string) string {
 	return peerAddress(peers, id)
 }
 
-// MarkCopy marks a data directory as a copy, because the server with its ID was alive elsewhere; original describes
-// that server. From then on the directory is refused, even while the original is away: a copy votes in the original's
-// name, but lacks the entries that the original has acknowledged since. MarkCopy returns the error that explains this.
-// If another agent uses the directory, that agent is the original, and MarkCopy leaves the directory unchanged.
+// MarkCopy marks a data directory as a copy, because the server with its ID was alive elsewhere; original describes that server. From then
+// on the directory is rejected, even while the original is offline: a copy votes in the original's name, but lacks the entries that the
+// original has acknowledged since. MarkCopy returns the error that explains this. If another agent uses the directory, that agent is the
+// original, and MarkCopy leaves the directory unchanged.
 func MarkCopy(dataDir, original string) error {
 	dir := filepath.Join(dataDir, "raft")
 	lock, err := lockDirectory(dir)
@@ -51,8 +51,8 @@ func copiedDirError(dataDir, original string) error {
 			"` and start it: it gets the state from the others")
 }
 
-// isStaleCopy reports whether a server at a new address has a shorter log than this leader has already seen from it. Its
-// directory is then an older copy, and the original may only be away.
+// isStaleCopy reports whether a server at a new address has a shorter log than this leader has already seen from it. Its directory is then
+// an older copy, and the original may only be offline.
 func (n *Node) isStaleCopy(ctx context.Context, m Member) (bool, error) {
 	servers, _, _ := n.Health()
 	i := slices.IndexFunc(servers, func(h Health) bool { return h.ID == m.ID })

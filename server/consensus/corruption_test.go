@@ -38,7 +38,7 @@ func reopen(t *testing.T, dir string) ([][]byte, error) {
 		m.done <- nil
 		return nil, err
 	case <-time.After(waitTimeout):
-		t.Fatal("the server neither leads nor refuses")
+		t.Fatal("timed out waiting for the server to lead or fail")
 	}
 	got := m.machine.all()
 	return got, m.stop()
@@ -93,13 +93,13 @@ func TestFlippedBytesOfTheLog(t *testing.T) {
 		case errors.Is(err, consensus.ErrCorrupt):
 			detected++
 		case err != nil:
-			t.Fatalf("byte %d flipped: %v, want a damaged store", i, err)
+			t.Fatalf("byte %d flipped: got %v, want ErrCorrupt", i, err)
 		case len(got) < len(want) || fmt.Sprint(got[:len(want)]) != fmt.Sprint(want):
-			t.Fatalf("byte %d flipped: %d commands came back instead of %d, and no error", i, len(got), len(want))
+			t.Fatalf("byte %d flipped: got %d commands and no error, want %d", i, len(got), len(want))
 		}
 	}
 	if detected < 50 {
-		t.Errorf("only %d of %d flips were noticed: the test flips bytes that nothing uses", detected, len(offsets))
+		t.Errorf("got %d of %d flips detected, want at least 50: the test flips unused bytes", detected, len(offsets))
 	}
 }
 
@@ -115,19 +115,18 @@ func TestTruncatedLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
-			t.Errorf("cut to %d bytes: %d commands and %v, want a damaged store", n, len(got), err)
+			t.Errorf("truncated to %d bytes: got %d commands and %v, want ErrCorrupt", n, len(got), err)
 		}
 	}
 	if err := os.Remove(log); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
-		t.Errorf("removed: %v", err)
+		t.Errorf("log removed: got %v, want ErrCorrupt", err)
 	}
 }
 
-// A damaged latest snapshot is reported. The server must not use the older one instead: the log entries after that are
-// gone.
+// A corrupt latest snapshot is reported. The server must not use the older one instead: the log entries after that are gone.
 func TestCorruptSnapshot(t *testing.T) {
 	t.Parallel() // it waits for the disk
 	dir := t.TempDir()
@@ -137,7 +136,7 @@ func TestCorruptSnapshot(t *testing.T) {
 	applied := 0
 	for len(found) < 2 { // the number of entries depends on when the first snapshot starts
 		if applied == 5000 {
-			t.Fatalf("%d commands of 60 kB made %d snapshots", applied, len(found))
+			t.Fatalf("after %d commands of 60 kB: got %d snapshots, want 2", applied, len(found))
 		}
 		m.apply(t, big)
 		applied++
@@ -154,7 +153,7 @@ func TestCorruptSnapshot(t *testing.T) {
 	// back beyond both.
 	const minGap = 16 << 20 / (60 << 10)
 	if a, b := snapshotIndex(t, found[0]), snapshotIndex(t, newest); b-a < minGap {
-		t.Fatalf("the second snapshot was taken %d entries after the first; %d of 60 kB call for one", b-a, minGap)
+		t.Fatalf("got %d entries between snapshots, want at least %d", b-a, minGap)
 	}
 	intact, err := os.ReadFile(newest)
 	if err != nil {
@@ -167,7 +166,7 @@ func TestCorruptSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) && !errors.Is(err, consensus.ErrForeign) {
-			t.Errorf("byte %d flipped: %v", i, err)
+			t.Errorf("byte %d flipped: got %v, want ErrCorrupt or ErrForeign", i, err)
 		}
 	}
 	later := bytes.Replace(intact, []byte("sheaf-raft-snapshot 1"), []byte("sheaf-raft-snapshot 2"), 1)
@@ -175,17 +174,17 @@ func TestCorruptSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrForeign) {
-		t.Errorf("of a newer version: %v", err)
+		t.Errorf("newer format: got %v, want ErrForeign", err)
 	}
 	if after, err := os.ReadFile(newest); err != nil || !bytes.Equal(after, later) {
-		t.Errorf("a newer version's snapshot was touched: %v", err)
+		t.Errorf("newer format: got a modified snapshot (%v), want it unchanged", err)
 	}
 	for _, n := range []int{0, 10, 40, len(intact) - 1} {
 		if err := os.WriteFile(newest, intact[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
-			t.Errorf("cut to %d bytes: %v", n, err)
+			t.Errorf("truncated to %d bytes: got %v, want ErrCorrupt", n, err)
 		}
 	}
 	newer := bytes.Replace(intact, []byte("snapshot 1\n"), []byte("snapshot 2\n"), 1)
@@ -193,22 +192,22 @@ func TestCorruptSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrForeign) || errors.Is(err, consensus.ErrCorrupt) {
-		t.Errorf("of a newer version: %v", err)
+		t.Errorf("newer format: got %v, want only ErrForeign", err)
 	}
 	if after, err := os.ReadFile(newest); err != nil || !bytes.Equal(after, newer) || bytes.Equal(newer, intact) {
-		t.Errorf("the snapshot of a newer version was changed: %v", err)
+		t.Errorf("newer format: got a modified snapshot (%v), want it unchanged", err)
 	}
 	if err := os.Remove(newest); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := reopen(t, dir); !errors.Is(err, consensus.ErrCorrupt) {
-		t.Errorf("removed: %v", err)
+		t.Errorf("snapshot removed: got %v, want ErrCorrupt", err)
 	}
 	if err := os.WriteFile(newest, intact, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := reopen(t, dir); err != nil || len(got) != applied {
-		t.Errorf("made whole again: %d commands, %v", len(got), err)
+		t.Errorf("snapshot restored: got %d commands (%v), want %d", len(got), err, applied)
 	}
 }
 

@@ -19,14 +19,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// dirFormat returns the format of a data directory whose log is at a level; see package level. Programs that do not
-// support the level refuse the directory by its format.
+// dirFormat returns the format of a data directory whose log is at a level; see package level. Programs that do not support the level
+// reject the directory by its format.
 func dirFormat(level uint32) int { return 1 + int(level) }
 
 // lockTimeout is how long to wait for an agent that is being replaced to release its directory.
 const lockTimeout = time.Second
 
-// lockPollInterval is the pause between attempts: the kernel does not report the release of a lock.
+// lockPollInterval is the delay between attempts: the kernel does not report the release of a lock.
 const lockPollInterval = 10 * time.Millisecond
 
 // Identity identifies the owner of a data directory. It is written before any other file, and read before any other

@@ -18,7 +18,7 @@ var ErrForeign = errors.New("not this server's data directory")
 
 var errChecksum = errors.New("it does not match its checksum")
 
-// corruptionError returns an error with the damaged part, its file and a remedy.
+// corruptionError returns an error with the corrupt part, its file and a remedy.
 func corruptionError(file, part string, cause error) error {
 	return sheaf.Internal.Errorf("the raft store is corrupt: %s in %s", part, file).WithCause(fmt.Errorf("%w: %w", ErrCorrupt, cause)).
 		WithField(file).

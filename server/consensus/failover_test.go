@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/server/consensus"
 )
 
-// box is the network side of a process that can be killed: its connections end, and its port refuses new ones.
+// box is the network side of a process that can be killed: its connections end, and its port rejects new ones.
 type box struct {
 	net.Listener
 
@@ -83,6 +83,6 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 	next := awaitLeader(t, rest)
 	next.apply(t, "second")
 	if got := next.machine.all(); len(got) != 2 {
-		t.Errorf("the log has %q, want both commands", got)
+		t.Errorf("got log %q, want both commands", got)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errLocked says that another process has locked the file.
+// errLocked means that another process has locked the file.
 const errLocked = unix.EWOULDBLOCK
 
 // tryLock locks a file until it is closed, or returns errLocked.

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// errLocked says that another process has locked the file.
+// errLocked means that another process has locked the file.
 const errLocked = windows.ERROR_LOCK_VIOLATION
 
 // tryLock locks a file until it is closed, or returns errLocked.

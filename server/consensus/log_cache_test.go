@@ -51,7 +51,7 @@ func TestLogCacheMatchesStore(t *testing.T) {
 				bytes += entryBytes(l)
 			}
 			if len(r.logs) > maxCacheEntries || bytes > maxCacheBytes || bytes != r.bytes {
-				t.Fatalf("%d entries of %d bytes are kept, counted as %d; want at most %d of %d",
+				t.Fatalf("got %d entries of %d bytes, counted as %d, want at most %d of %d",
 					len(r.logs), bytes, r.bytes, maxCacheEntries, maxCacheBytes)
 			}
 		}
@@ -60,7 +60,7 @@ func TestLogCacheMatchesStore(t *testing.T) {
 			errGot, errWant := r.GetLog(i, &got), store.GetLog(i, &want)
 			if fmt.Sprint(errGot) != fmt.Sprint(errWant) || got.Index != want.Index || got.Term != want.Term ||
 				len(got.Data) != len(want.Data) {
-				t.Fatalf("entry %d of term %d, %v; want term %d, %v", i, got.Term, errGot, want.Term, errWant)
+				t.Fatalf("entry %d: got term %d (%v), want %d (%v)", i, got.Term, errGot, want.Term, errWant)
 			}
 		}
 	})
@@ -80,9 +80,9 @@ func TestLogCacheHit(t *testing.T) {
 	}
 	var l raft.Log
 	if err := r.GetLog(1000-maxCacheEntries+1, &l); err != nil {
-		t.Errorf("the oldest that is kept: %v", err)
+		t.Errorf("oldest cached entry: got %v, want a hit", err)
 	}
 	if err := r.GetLog(1000-maxCacheEntries, &l); err == nil {
-		t.Error("an older one is kept as well")
+		t.Error("evicted entry: got a hit, want an error")
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The store below does not notice a flipped byte, so entries and values get checksums here. The checksum of an entry
-// is in its Extensions field, which is otherwise unused: a format byte and a CRC-32C of all other fields.
+// The underlying store does not detect a flipped byte, so entries and values get checksums here. The checksum of an entry is in its
+// Extensions field, which is otherwise unused: a format byte and a CRC-32C of all other fields.
 const (
 	checksumFormat = 1
 	checksumSize   = 5
@@ -139,8 +139,8 @@ func (s *checkedStore) DeleteRange(minIndex, maxIndex uint64) error {
 	return nil
 }
 
-// writeError returns an error from which raft recovers if the disk is full. Any other error ends the process: after a
-// failed sync it is unknown which data is durable.
+// writeError returns an error from which raft recovers if the disk is full. Any other error is fatal: after a failed sync it is unknown
+// which data is durable.
 func (s *checkedStore) writeError(step string, err error) error {
 	err = fmt.Errorf("%s to %s: %w", step, s.name, err)
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
@@ -159,8 +159,7 @@ func (s *checkedStore) Set(key, value []byte) error {
 	return nil
 }
 
-// Get reads a value and verifies its checksum. For a missing value it returns the error "not found", which raft
-// recognizes by its text.
+// Get reads a value and verifies its checksum. For a missing value it returns the error "not found", which raft recognizes by its message.
 func (s *checkedStore) Get(key []byte) ([]byte, error) {
 	b, err := s.base.Get(key)
 	if err != nil {

@@ -25,16 +25,18 @@ func (d *fullDisk) StoreLogs(logs []*raft.Log) error {
 // as healthy.
 func TestFullDiskIsReported(t *testing.T) {
 	disk := &fullDisk{InmemStore: raft.NewInmemStore()}
-	s := &checkedStore{base: disk, onAppend: func() {}, fatal: func(err error) { t.Errorf("a full disk ended the process: %v", err) }}
+	s := &checkedStore{base: disk, onAppend: func() {}, fatal: func(err error) {
+		t.Errorf("got fatal error %v, want none for a full disk", err)
+	}}
 	index := uint64(0)
 	for _, full := range []bool{false, true, true, false} {
 		index++
 		disk.full = full
 		if err := s.StoreLog(&raft.Log{Index: index, Term: 1}); (err != nil) != full {
-			t.Fatalf("with a full disk %v: %v", full, err)
+			t.Fatalf("full = %v: got %v, want an error only if the disk is full", full, err)
 		}
 		if (s.fullFor() > 0) != full {
-			t.Errorf("with a full disk %v it has been full for %v", full, s.fullFor())
+			t.Errorf("full = %v: got fullFor() = %v, want a positive time only if the disk is full", full, s.fullFor())
 		}
 	}
 }

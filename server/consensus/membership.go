@@ -19,7 +19,7 @@ type Member struct {
 	Address string // host:port of its raft
 	Cluster string // ID of its cluster; empty if it has none
 	Version string
-	Leaving bool // it has asked to be removed
+	Leaving bool // it has requested its removal
 }
 
 // Stats is the state of a server's log.
@@ -27,13 +27,13 @@ type Stats struct {
 	LastContact time.Duration // time since the last contact with the leader; 0 on the leader, negative if never
 	LastTerm    uint64        // of the last entry
 	LastIndex   uint64
-	Server      string // ID of the server that answered; earlier versions don't send it
+	Server      string // ID of the responding server; 0.2.0 and earlier do not send it
 }
 
 const (
 	// changeTimeout limits how long a configuration change may wait in the queue.
 	changeTimeout = 10 * time.Second
-	// addServerBackoff is the pause after a server could not be added.
+	// addServerBackoff is the delay before another attempt to add a server.
 	addServerBackoff = 2 * time.Second
 )
 
@@ -51,7 +51,7 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-// lastTerm returns the term of the last entry, which raft provides only as text.
+// lastTerm returns the term of the last entry, which raft provides only as a string.
 func lastTerm(r *raft.Raft) uint64 {
 	term, err := strconv.ParseUint(r.Stats()["last_log_term"], 10, 64)
 	if err != nil {
@@ -88,8 +88,8 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 	return n.await(ctx, r.RemoveServer(raft.ServerID(id), 0, changeTimeout))
 }
 
-// Transfer transfers leadership to the server id, or to the most up-to-date one if id is empty. It returns once this
-// server has given up leadership.
+// Transfer transfers leadership to the server id, or to the most up-to-date one if id is empty. It returns once this server has stepped
+// down.
 func (n *Node) Transfer(ctx context.Context, id string) error {
 	r, err := n.leaderRaft()
 	if err != nil {
@@ -114,7 +114,7 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 	return n.runExclusive(ctx, transfer)
 }
 
-// runExclusive runs f while the work of a term is paused. If this server still leads, the work then starts again.
+// runExclusive stops Config.Lead and runs f. If this server still leads, Lead then starts again.
 func (n *Node) runExclusive(ctx context.Context, f func() error) error {
 	failed := make(chan error, 1)
 	select {

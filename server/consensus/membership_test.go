@@ -22,14 +22,14 @@ func TestPlanChanges(t *testing.T) {
 		alive []string
 		want  string
 	}{
-		{"one that is there", Member{ID: "b", Address: "h2:1"}, []string{"a", "b", "c"}, ""},
-		{"a new one", Member{ID: "d", Address: "h4:1"}, []string{"a", "b", "c", "d"}, "adding a server as a nonvoter d"},
+		{"existing server", Member{ID: "b", Address: "h2:1"}, []string{"a", "b", "c"}, ""},
+		{"new server", Member{ID: "d", Address: "h4:1"}, []string{"a", "b", "c", "d"}, "adding a server as a nonvoter d"},
 		{"a voter that moved", Member{ID: "b", Address: "h9:1"}, []string{"a", "b", "c"}, "updating the address of a voter b"},
 		{"a nonvoter that moved", Member{ID: "c", Address: "h9:1"}, []string{"a", "b", "c"}, "updating the address of a nonvoter c"},
-		{"in the place of one that is gone", Member{ID: "d", Address: "h2:1"}, []string{"a", "c", "d"},
+		{"at a dead server's address", Member{ID: "d", Address: "h2:1"}, []string{"a", "c", "d"},
 			"removing a server that was replaced b, adding a server as a nonvoter d"},
-		{"in the place of one that is alive", Member{ID: "d", Address: "h2:1"}, []string{"a", "b", "c", "d"}, ""},
-		{"in the leader's place", Member{ID: "d", Address: "h1:1"}, []string{"b", "c", "d"}, ""},
+		{"at a live server's address", Member{ID: "d", Address: "h2:1"}, []string{"a", "b", "c", "d"}, ""},
+		{"at the leader's address", Member{ID: "d", Address: "h1:1"}, []string{"b", "c", "d"}, ""},
 		{
 			"two that exchanged addresses", Member{ID: "b", Address: "h3:1"}, []string{"b@h3:1", "c@h2:1"},
 			"releasing the old address of a server that moved c, updating the address of a voter b",
@@ -48,7 +48,7 @@ func TestPlanChanges(t *testing.T) {
 			got += fmt.Sprint(x.description, " ", x.id)
 		}
 		if got != c.want {
-			t.Errorf("%s: %q, want %q", c.name, got, c.want)
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestTwoClustersInOnePool(t *testing.T) {
 		{pool("ours", "ours", "theirs", "other", "other", "other"), true},
 	} {
 		if got := outnumbered(c.members, "ours"); got != c.want {
-			t.Errorf("among %v: %v", c.members, got)
+			t.Errorf("outnumbered(%v): got %v, want %v", c.members, got, c.want)
 		}
 	}
 	for _, c := range []struct {
@@ -85,11 +85,11 @@ func TestTwoClustersInOnePool(t *testing.T) {
 		{"ours", "ours", false, autopilot.NodeAlive},
 		{"", "ours", false, autopilot.NodeUnknown},
 		{"theirs", "ours", false, autopilot.NodeFailed},
-		{"", "", false, autopilot.NodeAlive}, // the founders, before the log has the ID of their cluster
+		{"", "", false, autopilot.NodeAlive}, // the initial servers, before the log has the ID of their cluster
 		{"", "ours", true, autopilot.NodeAlive},
 	} {
 		if got := liveStatus(c.cluster, c.local, c.voter); got != c.want {
-			t.Errorf("%q in %q, votes %v: %s", c.cluster, c.local, c.voter, got)
+			t.Errorf("liveStatus(%q, %q, %v): got %s, want %s", c.cluster, c.local, c.voter, got, c.want)
 		}
 	}
 }
@@ -120,10 +120,10 @@ func TestFirstHandshakeSetsCluster(t *testing.T) {
 		bound    string
 	}{{"", true, ""}, {first, true, first}, {second, false, first}, {"", true, first}, {first, true, first}} {
 		if err := handshake(c.cluster); (err == nil) != c.accepted || *n.cluster.Load() != c.bound {
-			t.Errorf("greeting %d: %v, bound to %q", i, err, *n.cluster.Load())
+			t.Errorf("handshake %d: got %v and cluster %q, want %+v", i, err, *n.cluster.Load(), c)
 		}
 	}
 	if identity, err := ReadIdentity(n.config.DataDir, "s", "r"); err != nil || identity.Cluster != first {
-		t.Errorf("after a restart it is %+v, %v", identity, err)
+		t.Errorf("after a restart: got %+v (%v), want cluster %s", identity, err, first)
 	}
 }

@@ -17,8 +17,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// serversName is the file with the last known list of servers. It is for people, and for Reset, which cannot read it
-// from a damaged log.
+// serversName is the file with the last known list of servers. It is for operators, and for Reset, which cannot read it from a corrupt log.
 const serversName = "servers.json"
 
 // writeServers writes a configuration to that file. The file is not part of raft's own state, so a failure is only
@@ -77,7 +76,7 @@ func Reset(dataDir, newID string, force bool) (moved string, err error) {
 		return "", fmt.Errorf("move the raft directory aside: %w", err)
 	}
 	if identity.Region == "" {
-		return moved, nil // the identity file is damaged: it starts as a new server and finds its cluster by gossip
+		return moved, nil // the identity file is corrupt: it starts as a new server and finds its cluster by gossip
 	}
 	return moved, Identity{Format: dirFormat(level.First), Server: newID, Region: identity.Region, Cluster: identity.Cluster}.write(dataDir)
 }

@@ -58,7 +58,7 @@ func dropCopies(routes map[string]route, health []Health, ages map[Peer]time.Dur
 	for id, r := range routes {
 		moved := Peer{ID: id, Address: r.to}
 		next[moved] = ages[moved] + elapsed
-		// A leader that has seen the server's log compares it with the log at the new address first; see behind.
+		// A leader that has seen the server's log compares it with the log at the new address first; see isStaleCopy.
 		seen := slices.ContainsFunc(health, func(h Health) bool { return h.ID == id && h.LastIndex > 0 })
 		if seen || next[moved] >= maxUnrecordedAge {
 			delete(routes, id)
@@ -100,7 +100,7 @@ func aliasAddress(address string) string {
 	return address[:port] + "0" + address[port:]
 }
 
-// canonicalAddress undoes alias.
+// canonicalAddress undoes aliasAddress.
 func canonicalAddress(address string) string {
 	if !strings.Contains(address, ":0") {
 		return address

@@ -37,7 +37,7 @@ func TestNoServerCountsTwice(t *testing.T) {
 	}{
 		{"b", "h2:1", "b", true},
 		{"b", "h2:1", "c", false},
-		{"b", "h2:1", "new", true}, // a replacement: see ballot
+		{"b", "h2:1", "new", true}, // a replacement: see voteFilter
 		{"c", "h3:1", "c", false},  // this server's own address
 		{"c", aliasAddress("h3:1"), "c", false},
 	} {
@@ -49,7 +49,7 @@ func TestNoServerCountsTwice(t *testing.T) {
 	}
 }
 
-// TestNoRouteToCopy: an older copy must neither acknowledge entries nor vote while its original is away.
+// TestNoRouteToCopy: an older copy must neither acknowledge entries nor vote while its original is offline.
 func TestNoRouteToCopy(t *testing.T) {
 	var ages map[Peer]time.Duration
 	for _, step := range []struct {

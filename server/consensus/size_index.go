@@ -8,8 +8,8 @@ import (
 const (
 	// entryOverhead is the size of an entry without its data: its other fields and its share of the store's pages.
 	entryOverhead = 96
-	// markInterval is the number of entries per mark of a sizeIndex. The index needs 16 bytes for each mark, and its
-	// answers are accurate to one mark.
+	// markInterval is the number of entries per mark of a sizeIndex. The index needs 16 bytes for each mark, and its estimates are accurate
+	// to one mark.
 	markInterval = 64
 )
 

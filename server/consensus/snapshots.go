@@ -36,8 +36,8 @@ const (
 	snapshotBuffer    = 256 << 10 // fewer, larger writes
 )
 
-// snapshotFiles is a raft.SnapshotStore in a directory. Unlike raft's own it never replaces a damaged snapshot by an
-// older one: the log entries after the older one are gone.
+// snapshotFiles is a raft.SnapshotStore in a directory. Unlike raft's own it never replaces a corrupt snapshot by an older one: the log
+// entries after the older one are gone.
 type snapshotFiles struct {
 	dir        string
 	verifiedID string // ID of the snapshot that verifyNewest has just verified

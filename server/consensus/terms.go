@@ -26,12 +26,12 @@ const (
 	snapshotThreshold = 16 << 20
 	// shutdownSnapshotThreshold is the same limit for a server that shuts down.
 	shutdownSnapshotThreshold = 1 << 20
-	// trailingBytes is the size of the entries that remain after a snapshot, so that a follower that was briefly away
-	// does not need the entire state.
+	// trailingBytes is the size of the entries that remain after a snapshot, so that a follower that was briefly offline does not need the
+	// entire state.
 	trailingBytes = 4 << 20
-	// snapshotBackoff is the pause after a failed snapshot, for example on a full disk.
+	// snapshotBackoff is the delay after a failed snapshot, for example on a full disk.
 	snapshotBackoff = 10 * time.Second
-	// leadBackoff is the pause before the work of a term restarts after a failure.
+	// leadBackoff is the delay before Config.Lead restarts after a failure.
 	leadBackoff = time.Second
 	// never disables raft's own snapshot timer, which counts entries.
 	never = 365 * 24 * time.Hour
@@ -51,7 +51,7 @@ func (n *Node) raftConfig(alone bool) *raft.Config {
 	return c
 }
 
-// bootstrapAlone founds a cluster with this server as the only member.
+// bootstrapAlone bootstraps a cluster with this server as the only member.
 func (n *Node) bootstrapAlone(t raft.Transport) error {
 	err := raft.BootstrapCluster(n.raftConfig(true), n.store, n.store, n.snaps, t, raft.Configuration{Servers: []raft.Server{{
 		ID: raft.ServerID(n.config.Identity.Server), Address: raft.ServerAddress(n.config.Address),
@@ -62,8 +62,8 @@ func (n *Node) bootstrapAlone(t raft.Transport) error {
 	return nil
 }
 
-// bootstrap waits for the other founders and founds the cluster with them. It does nothing if this server has found a
-// leader meanwhile.
+// bootstrap waits for the other initial servers and bootstraps the cluster with them. It does nothing if this server has found a leader
+// meanwhile.
 func (n *Node) bootstrap(ctx context.Context, r *raft.Raft) error {
 	peers, err := n.config.Founders(ctx)
 	if err != nil {
@@ -106,7 +106,7 @@ func (n *Node) runLeadership(ctx context.Context, r *raft.Raft) error {
 	}
 }
 
-// startTerm starts the work of a term, and returns a function that ends it and waits.
+// startTerm starts Config.Lead and the membership loop, and returns a function that stops them and waits.
 func (n *Node) startTerm(ctx context.Context, r *raft.Raft) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done, membershipDone := make(chan struct{}), make(chan struct{})
@@ -145,7 +145,7 @@ func (n *Node) leadOnce(ctx context.Context, r *raft.Raft) error {
 // runSnapshots takes a snapshot whenever the log has grown by enough bytes.
 func (n *Node) runSnapshots(ctx context.Context, r *raft.Raft) error {
 	n.checkLogSize()
-	level := slog.LevelWarn // raft refuses a snapshot until it has applied the latest change of members
+	level := slog.LevelWarn // raft rejects a snapshot until it has applied the latest change of members
 	for {
 		select {
 		case <-ctx.Done():
@@ -198,7 +198,7 @@ func (n *Node) checkLogSize() {
 	}
 }
 
-// watchLeader announces changes of the leader.
+// watchLeader calls NotifyChanged whenever the leader changes.
 func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) error {
 	seen := make(chan raft.Observation, 16)
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
@@ -218,7 +218,7 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) error {
 	}
 }
 
-// Announce wakes the callers that wait for Changed.
+// NotifyChanged wakes the callers that wait for Changed.
 func (n *Node) Announce() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -226,8 +226,7 @@ func (n *Node) Announce() {
 	n.changed = make(chan struct{})
 }
 
-// Changed returns a channel that is closed when the leader changes, and by Announce. Call it before asking for the
-// leader.
+// Changed returns a channel that is closed when the leader changes, and by NotifyChanged. Call it before Leader.
 func (n *Node) Changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()

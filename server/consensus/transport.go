@@ -14,15 +14,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A raft connection begins with this greeting: a format byte and the ID of the dialer's cluster, or zeros if it has
-// none. If servers of different clusters reach each other by mistake, the connection ends here, before raft sees a
-// higher term from the other cluster. A server without a cluster joins the cluster of the first server that greets it,
-// so entries of two clusters never end up in one log.
+// A raft connection begins with this handshake: a format byte and the ID of the dialer's cluster, or zeros if it has none. If servers of
+// different clusters reach each other by accident, the connection ends here, before raft sees a higher term from the other cluster. A
+// server without a cluster joins the cluster of the first server that connects to it, so entries of two clusters never end up in one log.
 const (
 	handshakeFormat = 1
 	clusterIDSize   = 32
 	handshakeSize   = 1 + clusterIDSize
-	// handshakeTimeout limits the time to write the greeting, which fits any socket buffer.
+	// handshakeTimeout limits the time to write the handshake, which fits any socket buffer.
 	handshakeTimeout = 5 * time.Second
 )
 
@@ -36,12 +35,12 @@ type streamLayer struct {
 	log     *slog.Logger
 
 	mu     sync.Mutex
-	open   map[*raftConn]bool // raft leaves its connections to the other side
+	open   map[*raftConn]bool // raft does not close accepted connections itself
 	closed bool
 	done   chan struct{} // closed by Close
 }
 
-// Close ends all open connections and refuses new ones.
+// Close closes all open connections and rejects new ones.
 func (s *streamLayer) Close() error {
 	err := s.Listener.Close()
 	s.mu.Lock()
@@ -58,7 +57,7 @@ func (s *streamLayer) Close() error {
 	return err
 }
 
-// track registers a connection, so that Close ends it.
+// track registers a connection, so that Close closes it.
 func (s *streamLayer) track(c *raftConn) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,20 +103,19 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 	return s.track(&raftConn{Conn: conn, layer: s, handshakeDone: true})
 }
 
-// Accept returns a connection whose greeting is checked at the first read.
+// Accept returns a connection whose handshake is checked at the first read.
 func (s *streamLayer) Accept() (net.Conn, error) {
 	conn, err := s.Listener.Accept()
 	if err != nil {
 		if errors.Is(err, net.ErrClosed) {
-			<-s.done // wait for Close: raft would call Accept again and again
+			<-s.done // wait for Close: raft would call Accept in a busy loop
 		}
 		return nil, err
 	}
 	return s.track(&raftConn{Conn: conn, layer: s})
 }
 
-// raftConn is a raft connection. An accepted one checks its greeting at the first Read. Like all raft connections, it
-// has one reader.
+// raftConn is a raft connection. An accepted one checks its handshake at the first Read. Like all raft connections, it has one reader.
 type raftConn struct {
 	net.Conn
 	layer         *streamLayer
@@ -161,8 +159,8 @@ func (c *raftConn) readHandshake() error {
 	return fmt.Errorf("%s belongs to cluster %s, not %s", c.RemoteAddr(), remote, ownCluster)
 }
 
-// raftLogger returns a logger for raft that writes to log. A lone server's warnings are logged at level debug, because
-// they are about its own election at every start.
+// raftLogger returns a logger for raft that writes to log. A sole voter's warnings are logged at level debug, because they are about its
+// own election at every start.
 func raftLogger(log *slog.Logger, alone bool) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Output: io.Discard, Level: hclog.Off})
 	l.RegisterSink(slogSink{log, alone})
@@ -183,7 +181,7 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 		if !s.alone {
 			l = slog.LevelWarn
 		}
-	case hclog.Error: // raft tries again; errors of the disk end the process
+	case hclog.Error: // raft retries; disk errors are fatal
 		l = slog.LevelWarn
 	}
 	ctx := context.Background()

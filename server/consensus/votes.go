@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// voteFilter is raft's transport. It counts a vote only if it comes from the server that was asked. Raft asks by address:
-// if a server's disk was replaced, an empty server answers at that address and votes for anybody, and entries that its
-// predecessor had acknowledged would be lost silently.
+// voteFilter is raft's transport. It counts a vote only if it comes from the server that the request was meant for. Raft dials by address:
+// if a server's disk was replaced, an empty server responds at that address and votes for anybody, and entries that its predecessor had
+// acknowledged would be lost silently.
 type voteFilter struct {
 	*router
 	voters func() int
@@ -43,8 +43,8 @@ func (b *voteFilter) RequestPreVote(id raft.ServerID, target raft.ServerAddress,
 	return err
 }
 
-// retryClosed repeats a request whose connection had been closed. The transport keeps idle connections, and those to a
-// server that has restarted since would each cost its vote, and often a whole election.
+// retryClosed retries a request whose connection had been closed. The transport keeps idle connections, and those to a server that has
+// restarted since would each cost its vote, and often a whole election.
 func retryClosed(request func() error) (err error) {
 	for range maxPool + 1 {
 		err = request()
@@ -55,9 +55,8 @@ func retryClosed(request func() error) (err error) {
 	return err
 }
 
-// counts reports whether a vote of the server voter counts as the vote of id, which was asked. With an even number of
-// voters, the vote of one replacement may count: the other votes still outnumber the servers that can lack a committed
-// entry.
+// counts reports whether a vote of the server voter counts as the vote of id, the addressee. With an even number of voters, the vote of one
+// replacement may count: the other votes still outnumber the servers that can lack a committed entry.
 func (b *voteFilter) counts(id raft.ServerID, voter string, target raft.ServerAddress, term uint64, pre bool) bool {
 	if voter == "" || voter == string(id) {
 		return true

@@ -67,7 +67,7 @@ func TestReplacementServerVoteIsIgnored(t *testing.T) {
 	stop(behind)
 	leader.apply(t, "second")
 	stop(replaced)
-	stop(leader) // there is no server left to take over leadership
+	stop(leader) // there is no server left to transfer leadership to
 
 	restart(replaced, options{dir: t.TempDir(), id: "successor", awaitJoin: true})
 	warning := logWatcher{Handler: slog.DiscardHandler, want: "ignoring the vote of a server that replaced another",
@@ -78,9 +78,9 @@ func TestReplacementServerVoteIsIgnored(t *testing.T) {
 	select {
 	case <-warning.seen:
 	case <-behind.terms:
-		t.Fatal("the server that is behind leads by the vote of an empty one")
+		t.Fatal("got the lagging server as leader, want the empty server's vote ignored")
 	case <-time.After(waitTimeout):
-		t.Fatal("nobody was asked for a vote")
+		t.Fatal("timed out waiting for a vote request")
 	}
 	restarted := restart(leader, optionsByMember[leader]).awaitLeadership(t)
 	restarted.apply(t, "third")
@@ -89,6 +89,6 @@ func TestReplacementServerVoteIsIgnored(t *testing.T) {
 		got = append(got, string(c))
 	}
 	if want := []string{"first", "second", "third"}; !slices.Equal(got, want) {
-		t.Errorf("the log has %v, want %v", got, want)
+		t.Errorf("got log %v, want %v", got, want)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // together with the names of the runs.
 const maxRanges = 2048
 
-// buildReleases builds the commands that end executions of a node. If the session is reconciled, the last command says so.
+// buildReleases builds the commands that end executions of a node. If the session is reconciled, the last command reports that.
 func buildReleases(node sheaf.NodeID, session uint64, free, lost []*wire.Executions, reconciled bool) []*fsm.Release {
 	newRelease := func() *fsm.Release { return &fsm.Release{Node: string(node), Session: session} }
 	all := []*fsm.Release{newRelease()}

@@ -1,10 +1,8 @@
-// Package dispatch holds the leader's state of the node sessions, without their streams: the executions queued for
-// each node, those delivered to each start of a client, and the work being taken back. It also reconciles both sides
-// when a stream begins. It has no clock and no network; package rpc provides them. A Core lives for one term and
-// belongs to one goroutine at a time.
+// Package dispatch holds the leader's state of the node sessions, without their streams: the executions queued for each node, those
+// delivered to each start of a client, and the work being retracted. It also reconciles both sides when a stream begins. It has no clock
+// and no network; package rpc provides them. A Core lives for one term and belongs to one goroutine at a time.
 //
-// An attempt is never sent twice: it leaves the queue when it is sent, and from then on only the client reports its
-// fate.
+// An attempt is never sent twice: it leaves the queue when it is sent, and from then on only the client reports its outcome.
 package dispatch
 
 import (
@@ -32,7 +30,7 @@ type nodeState struct {
 	queue          []*wire.Executions // placed in this term and never sent, in order
 	queued         int                // executions in queue
 	sent           map[string]*sentRun
-	retractions    map[string]uint64 // runs with an unanswered Retract on this stream, and its ID
+	retractions    map[string]uint64 // ID of the outstanding request on this stream, by run
 	lastRetraction uint64
 }
 
@@ -60,8 +58,7 @@ func (c *Core) nodeState(id sheaf.NodeID) *nodeState {
 	return b
 }
 
-// Placed queues the executions that a plan placed on a node. Call it for each fsm.Placed with Executions, in log
-// order.
+// Placed queues the executions that a plan placed on a node. Call it for each fsm.PlacementResult with Executions, in log order.
 func (c *Core) Placed(node sheaf.NodeID, e *wire.Executions) {
 	b := c.nodeState(node)
 	b.queue = append(b.queue, e)
@@ -84,7 +81,7 @@ func (c *Core) Outdated(node sheaf.NodeID, snap *state.Snapshot) bool {
 	return b != nil && b.open && (n == nil || n.Session != b.session)
 }
 
-// Lost forgets a node that was declared lost: none of its executions are valid any more.
+// Lost forgets a node that was declared lost: none of its executions are valid anymore.
 func (c *Core) Lost(node sheaf.NodeID) { delete(c.nodes, node) }
 
 // Waiting returns the number of executions that wait to be sent to a node.
@@ -146,8 +143,8 @@ func (c *Core) Next(node sheaf.NodeID, limit int, snap *state.Snapshot) []*wire.
 	return out
 }
 
-// Withdraw removes at most `most` executions of a run from the node's queue, the last placed first. The returned
-// commands free them. The client is not involved.
+// Withdraw removes up to limit executions of a run from the node's queue, the last placed first. The returned commands free them. The
+// client is not involved.
 func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, limit int) []*fsm.Release {
 	b := c.nodes[node]
 	if b == nil {
@@ -175,8 +172,8 @@ func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, limi
 	return buildReleases(node, session, free, nil, false)
 }
 
-// Retract asks the node to return at most `most` queued executions of a run. It returns nil if the node has no open
-// stream, or has not answered an earlier Retract for the run.
+// Retract returns a request for the node to drop up to limit queued executions of a run. It returns nil if the node has no open stream, or
+// has not responded to an earlier request for the run.
 func (c *Core) Retract(node sheaf.NodeID, run sheaf.RunID, generation uint32, limit uint32) *wire.TakeBack {
 	b := c.nodes[node]
 	if b == nil || !b.open || limit == 0 || b.retractions[string(run)] != 0 {
@@ -187,9 +184,9 @@ func (c *Core) Retract(node sheaf.NodeID, run sheaf.RunID, generation uint32, li
 	return &wire.TakeBack{Id: b.lastRetraction, Run: string(run), Generation: generation, Most: limit}
 }
 
-// Retracted handles the client's answer to a Retract. The returned commands free the executions that the client
-// dropped. There are none if it dropped none, or if it answers a question of another stream. A client that is stopping
-// returns its queue unasked, with ID 0.
+// Retracted handles the client's response to a retraction. The returned commands free the executions that the client dropped. There are
+// none if it dropped none, or if it responds to a request of another stream. A client that is stopping returns its queue unsolicited, with
+// ID 0.
 func (c *Core) Retracted(node sheaf.NodeID, t *wire.TakenBack) []*fsm.Release {
 	b := c.nodes[node]
 	if b == nil || !b.open || t.Dropped == nil || t.Id != 0 && b.retractions[t.Dropped.Run] != t.Id {

@@ -24,7 +24,8 @@ func newFixture(t *testing.T) *fixture {
 	b.register("boot1")
 	b.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r",
 		JobJson: []byte(
-			`{"name":"j","count":20,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
+			`{"name":"j","count":20,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},` +
+				`"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
 	return b
 }
 
@@ -95,7 +96,7 @@ func (b *fixture) want(label string, got []*wire.Executions, want string) {
 		formatted = formatted[:len(formatted)-1]
 	}
 	if formatted != want {
-		b.t.Errorf("%s: %q, not %q", label, formatted, want)
+		b.t.Errorf("%s: got %q, want %q", label, formatted, want)
 	}
 }
 
@@ -108,12 +109,12 @@ func TestNothingIsSentTwice(t *testing.T) {
 	b.want("rest", b.core.Next("n", 9, b.snap()), "2-4@1")
 	b.want("again", b.core.Next("n", 9, b.snap()), "")
 	if n := b.core.Delivered("n"); n != 5 {
-		t.Errorf("%d are delivered", n)
+		t.Errorf("got %d delivered, want 5", n)
 	}
 	b.core.Answered("n", &wire.Answers{Run: "r", Partition: []uint32{0, 1}, Attempt: []uint32{1, 1},
 		Verdict: []byte{byte(wire.Verdict_VERDICT_COMMITTED), byte(wire.Verdict_VERDICT_RESEND)}})
 	if n := b.core.Delivered("n"); n != 4 {
-		t.Errorf("%d are delivered behind an answer and a resend", n)
+		t.Errorf("after a commit and a resend: got %d delivered, want 4", n)
 	}
 }
 
@@ -129,13 +130,13 @@ func TestReconnectedClient(t *testing.T) {
 	b.want("start", rec.Start, "0-1@1")
 	b.want("kill", rec.Kill, "")
 	if len(rec.Release) != 1 || len(rec.Release[0].Lost) != 0 {
-		t.Fatalf("%v", rec.Release)
+		t.Fatalf("got releases %v, want one without losses", rec.Release)
 	}
 	b.want("free", rec.Release[0].Free, "4-5@1")
 	b.release(rec.Release)
 	b.want("sent", b.core.Next("n", 9, b.snap()), "6-7@1")
 	if row := b.snap().Run("r").Row(4); row.State != sheaf.PartitionPending || row.Losses != 0 {
-		t.Errorf("%+v", row)
+		t.Errorf("got %+v, want pending without losses", row)
 	}
 }
 
@@ -149,20 +150,20 @@ func TestRestartedClient(t *testing.T) {
 	b.place(3, 2, true)
 	b.register("boot2")
 	if b.core.Outdated("n", b.snap()) != true {
-		t.Error("the stream of the session before is not outdated")
+		t.Error("old session's stream: got current, want outdated")
 	}
 	b.want("on a stream of an old session", b.core.Next("n", 9, b.snap()), "")
 	rec := b.hello("boot2", nil, list(2, 1, 1), nil)
 	if len(rec.Release) != 1 || !rec.Release[0].Reconciled || len(rec.Release[0].Free) != 0 {
-		t.Fatalf("%v", rec.Release)
+		t.Fatalf("got releases %v, want one that reconciles and frees nothing", rec.Release)
 	}
 	b.want("lost", rec.Release[0].Lost, "0-1@1")
 	b.release(rec.Release)
 	if !b.snap().Node("n").Placeable() {
-		t.Error("the node is not open for placements")
+		t.Error("got a node that is not placeable, want it placeable")
 	}
 	if row := b.snap().Run("r").Row(0); row.Losses != 1 {
-		t.Errorf("%+v", row)
+		t.Errorf("got %+v, want 1 loss", row)
 	}
 	b.want("what was never sent", b.core.Next("n", 9, b.snap()), "3-4@1")
 
@@ -224,23 +225,23 @@ func TestRetract(t *testing.T) {
 	}
 	request := b.core.Retract("n", "r", 1, 2)
 	if request == nil || b.core.Retract("n", "r", 1, 2) != nil {
-		t.Fatal("it is asked twice, or not once")
+		t.Fatal("got no request or two, want exactly one")
 	}
 	response := &wire.TakenBack{Id: request.Id, Dropped: list(2, 2, 1)[0]}
 	all := b.core.Retracted("n", response)
 	b.want("taken back", all[0].Free, "2-3@1")
 	b.release(all)
 	if got := b.core.Retracted("n", response); got != nil {
-		t.Errorf("an answer counts twice: %v", got)
+		t.Errorf("duplicate response: got %v, want no commands", got)
 	}
 	if got := b.snap().Run("r").Ranges(sheaf.PartitionPending).String(); got != "2-3,5-19" {
-		t.Errorf("pending are %s", got)
+		t.Errorf("got pending %s, want 2-3,5-19", got)
 	}
-	// An answer on a closed stream is ignored: the next Hello reports the executions.
+	// A response on a closed stream is ignored: the next Hello reports the executions.
 	request = b.core.Retract("n", "r", 1, 1)
 	b.core.Closed("n", rec.Stream)
 	if got := b.core.Retracted("n", &wire.TakenBack{Id: request.Id, Dropped: list(1, 1, 1)[0]}); got != nil {
-		t.Errorf("%v", got)
+		t.Errorf("response on a closed stream: got %v, want no commands", got)
 	}
 	next := b.hello("boot1", list(0, 1, 1), nil, nil)
 	b.core.Closed("n", rec.Stream) // the old stream ends late
@@ -255,12 +256,12 @@ func TestHelloOfAnOldSession(t *testing.T) {
 	for _, h := range []*wire.Hello{{Node: "n", Session: 1, BootId: "boot1"}, {Node: "n", Session: 2, BootId: "boot9"},
 		{Node: "x", Session: 1}} {
 		if _, err := b.core.Hello(h, b.snap()); sheaf.ClassOf(err) != sheaf.Conflict {
-			t.Errorf("%v: %v", h, err)
+			t.Errorf("%v: got %v, want Conflict", h, err)
 		}
 	}
 	b.apply(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: "n", Session: 2}}})
 	if _, err := b.core.Hello(&wire.Hello{Node: "n", Session: 2, BootId: "boot1"}, b.snap()); err == nil {
-		t.Error("a node that was declared lost goes on without registering")
+		t.Error("Hello of a lost node: got no error, want one")
 	}
 }
 
@@ -271,7 +272,8 @@ func TestReleasesFitCommands(t *testing.T) {
 	const n = 5000
 	b.apply(&fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "wide",
 		JobJson: []byte(
-			`{"name":"j","count":20000,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
+			`{"name":"j","count":20000,"retry":{"attempts":1,"delay":"0s","max_delay":"0s"},` +
+				`"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`)}}})
 	p := &fsm.Placement{Run: "wide", Node: "n", Session: 1}
 	for i := range uint32(n) {
 		p.First, p.Count = append(p.First, 2*i), append(p.Count, 1)
@@ -280,15 +282,15 @@ func TestReleasesFitCommands(t *testing.T) {
 	b.register("boot2")
 	rec := b.hello("boot2", nil, nil, nil)
 	if len(rec.Release) < 2 {
-		t.Fatalf("%d commands", len(rec.Release))
+		t.Fatalf("got %d commands, want at least 2", len(rec.Release))
 	}
 	for i, r := range rec.Release {
 		if r.Reconciled != (i == len(rec.Release)-1) {
-			t.Errorf("command %d of %d: reconciled %v", i+1, len(rec.Release), r.Reconciled)
+			t.Errorf("command %d of %d: got reconciled = %v, want it only in the last", i+1, len(rec.Release), r.Reconciled)
 		}
 	}
 	b.release(rec.Release)
 	if c := b.snap().Run("wide").Counts(); c.Assigned != 0 {
-		t.Errorf("%+v", c)
+		t.Errorf("got %+v, want none assigned", c)
 	}
 }

@@ -23,9 +23,9 @@ type Reconciliation struct {
 	Release []*fsm.Release
 }
 
-// Hello begins a stream. It compares the executions that the client lists with snap, which must contain everything
-// committed before the Hello arrived. The node's previous stream is over: the caller must not handle any more of its
-// messages. A Conflict error means that the client must register again.
+// Hello begins a stream. It compares the executions that the client lists with snap, which must contain everything committed before the
+// Hello arrived. It replaces the node's previous stream: the caller must not handle anymore of its messages. A Conflict error means that
+// the client must register again.
 //
 // Some executions are valid on the node according to the log, but not listed by the client. Those still queued here
 // were never sent and stay queued. Those sent to an earlier start of the client count as lost. Those sent to the same
@@ -82,7 +82,7 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 	for r := range snap.LiveRuns() {
 		for _, e := range snap.ValidOn(r, n.Number) {
 			if n.Remote != "" && e.Kind != wire.Kind_KIND_PARTITION {
-				continue // the leader asks the region for its list of files until it has it
+				continue // the leader requests the region's list of files until it has it
 			}
 			m := emptyLike(e)
 			each(e, func(x item) {
@@ -111,7 +111,7 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 	return rec, nil
 }
 
-// classify divides the executions that the client lists into valid and not, and counts the valid ones as delivered.
+// classify divides the executions that the client lists into valid and invalid ones, and counts the valid ones as delivered.
 func (b *nodeState) classify(e *wire.Executions, n *state.Node, snap *state.Snapshot, valid, invalid *[]*wire.Executions) {
 	r := snap.Run(sheaf.RunID(e.Run))
 	good, bad := emptyLike(e), emptyLike(e)
@@ -195,8 +195,8 @@ func (c *Core) Kills(node sheaf.NodeID, snap *state.Snapshot) []*wire.Executions
 	return kills
 }
 
-// isRecorded reports whether the log has the result of an attempt. Its answer is on the way. A region that was told to kill
-// the attempt would delete its output.
+// isRecorded reports whether the log has the result of an attempt. Its answer is in flight. A region that received a kill for the attempt
+// would delete its output.
 func isRecorded(r *state.Run, x item) bool {
 	if x.kind != wire.Kind_KIND_PARTITION || r.Partitions == nil || int(x.partition) >= r.Partitions.Len() {
 		return false
@@ -205,8 +205,8 @@ func isRecorded(r *state.Run, x item) bool {
 	return row.Attempt == x.attempt && (row.State == sheaf.PartitionSucceeded || row.State == sheaf.PartitionFailed)
 }
 
-// Ended removes executions that a command ended (Reply.Ended), and returns the ones for the client to kill. Executions
-// that the client itself gave up need no kill.
+// Ended removes executions that a command ended (Reply.Ended), and returns the ones for the client to kill. Executions that the client
+// itself dropped need no kill.
 func (c *Core) Ended(node sheaf.NodeID, ended []*wire.Executions) []*wire.Executions {
 	b := c.nodes[node]
 	if b == nil {
@@ -250,7 +250,7 @@ func (b *nodeState) removeItems(run string, items []item) []*wire.Executions {
 	return out
 }
 
-// IsForeign reports whether a region keeps another run under this ID than the one that its home has now.
+// IsForeign reports whether the run that a region stores as h.Kept[i] differs from the home's current run with that ID.
 func IsForeign(h *wire.Hello, i int, snap *state.Snapshot) bool {
 	r := snap.Run(sheaf.RunID(h.Kept[i]))
 	if r == nil {
@@ -260,7 +260,7 @@ func IsForeign(h *wire.Hello, i int, snap *state.Snapshot) bool {
 		string(h.Manifest[i]) != string(r.Manifest.Root[:])
 }
 
-// withoutForeign returns the Hello of a region without executions of strangers.
+// withoutForeign returns the Hello of a region without the executions of foreign runs.
 func withoutForeign(h *wire.Hello, snap *state.Snapshot) *wire.Hello {
 	foreign := map[string]bool{}
 	for i, run := range h.Kept {

@@ -23,8 +23,8 @@ func CommittedOn(r *state.Run, n *state.Node, e *wire.Executions) *wire.Executio
 	return valid
 }
 
-// NeedsResync reports whether a region must list its outputs again after a retry. before is the run before that retry, which
-// forgets the lost outputs that it does not make again. It also forgets them if there were too many to record.
+// NeedsResync reports whether a region must list its outputs again after a retry. before is the run before that retry, which forgets the
+// lost outputs that it does not rerun. It also forgets them if there were too many to record.
 func NeedsResync(before *state.Run, retriesLost bool) bool {
 	return before.Spread != nil && len(before.Lost) > 0 && (!retriesLost || len(before.Lost) == state.MaxLost)
 }

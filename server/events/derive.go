@@ -16,7 +16,7 @@ type deriver struct {
 	index     uint64
 	time      time.Time
 	after     *state.Snapshot
-	requester string // who asked for the entry
+	requester string // who requested the entry
 	events    []sheaf.Event
 }
 
@@ -41,7 +41,7 @@ var tableHandlers = map[string]func(*deriver, state.Change){
 	"namespaces": nameOnly(sheaf.TopicNamespace, "Namespace", func(x *state.Namespace) (string, string) { return x.Name, x.Name }),
 }
 
-// nameOnly returns a function for rows whose events say nothing but the row's name.
+// nameOnly returns a function for rows whose events contain only the row's name.
 func nameOnly[T any](topic sheaf.Topic, noun string, call func(*T) (name, namespace string)) func(*deriver, state.Change) {
 	return typed(func(d *deriver, before, after *T) {
 		eventType := "Changed"
@@ -67,7 +67,7 @@ func tokenChanged(d *deriver, c state.Change) {
 	nameOnly(sheaf.TopicACL, "Token", func(x *state.Token) (string, string) { return x.Accessor, "" })(d, c)
 }
 
-// typed turns a function for rows of one type into one for changes.
+// typed adapts a handler for rows of one type to a handler for changes.
 func typed[T any](f func(d *deriver, before, after *T)) func(*deriver, state.Change) {
 	return func(d *deriver, c state.Change) {
 		before, _ := c.Before.(*T)

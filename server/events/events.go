@@ -1,11 +1,10 @@
-// Package events derives the cluster's events from the log. A [Log] gets every entry that its server applied, derives
-// the events, and keeps the newest ones. It has a ring of limited size for each topic, so that a busy run does not
-// push out the loss of a node.
+// Package events derives the cluster's events from the log. A [Log] gets every entry that its server applied, derives the events, and keeps
+// the newest ones. It has a ring of limited size for each topic, so that a busy run does not evict the loss of a node.
 //
-// Events are a function of the log alone: the same entries give the same events on every server, and an index to
-// continue from means the same everywhere. Only the name of the person who asked for an entry is known just to the server
-// that wrote it. A server that starts from a snapshot, or a reader that is too slow, misses
-// some events; [Log.Since] then says so. All methods of a Log may be called concurrently.
+// Events are a function of the log alone: the same entries give the same events on every server, and an index to continue from means the
+// same everywhere. Only the name of the user who requested an entry is known only to the server that wrote it. A server that starts from a
+// snapshot, or a reader that is too slow, misses some events; [Log.Since] then reports a gap. All methods of a Log may be called
+// concurrently.
 package events
 
 import (
@@ -27,7 +26,7 @@ const (
 	partitionRingBytes = 16 << 20
 )
 
-// Gap says that events are missing, from entries after After up to Until.
+// Gap reports that events are missing, from entries after After up to Until.
 type Gap struct{ After, Until uint64 }
 
 // Log keeps events. The zero value is not usable; see [New].
@@ -40,7 +39,7 @@ type Log struct {
 	servers map[string]Server // of the newest configuration
 }
 
-// New makes an empty log.
+// New returns an empty log.
 func New() *Log {
 	l := &Log{rings: map[sheaf.Topic]*ring{}, watches: map[*Watch]struct{}{}}
 	for _, t := range sheaf.Topics {
@@ -53,7 +52,7 @@ func New() *Log {
 // Applied derives the events of an entry. It must be called for every entry, in order.
 func (l *Log) Applied(a fsm.Applied) { l.AppliedFor("", a) }
 
-// AppliedFor is Applied for an entry that somebody asked for. Only the server that wrote the entry knows the name.
+// AppliedFor is Applied for an entry that a user requested. Only the server that wrote the entry knows the name.
 func (l *Log) AppliedFor(name string, a fsm.Applied) {
 	var d deriver
 	if a.Reply.Err == nil {
@@ -91,16 +90,16 @@ func (l *Log) add(index uint64, events []sheaf.Event) {
 	l.wake(topics)
 }
 
-// Index returns the index of the newest entry whose events are here.
+// Index returns the index of the newest entry whose events were derived.
 func (l *Log) Index() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.index
 }
 
-// Since returns about `most` events of the topics at most, starting after an entry. It never splits the events of one
-// entry. They are in the order of their entries, and within an entry in the order of [sheaf.Topics]. until is the
-// entry to continue after. A gap says that earlier events are not here any more.
+// Since returns up to about limit events of the topics, starting after an entry. It never splits the events of one entry. They are in the
+// order of their entries, and within an entry in the order of [sheaf.Topics]. until is the entry to continue after. A gap reports that
+// earlier events were evicted.
 func (l *Log) Since(after uint64, topics []sheaf.Topic, limit int) (events []sheaf.Event, until uint64, gap *Gap) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

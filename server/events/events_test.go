@@ -114,7 +114,7 @@ func trace(events []sheaf.Event) string {
 	return b.String()
 }
 
-// runLifecycle takes a run and a node through their whole lives.
+// runLifecycle takes a run and a node through their lifecycles.
 func runLifecycle(c *cluster) {
 	c.node("n1")
 	c.node("n2")
@@ -126,7 +126,7 @@ func runLifecycle(c *cluster) {
 	c.results("r", "n1", outcomeMap([]uint32{0}, nil)) // reported before
 	c.do(&fsm.Command{Body: &fsm.Command_NodeLost{NodeLost: &fsm.NodeLost{Node: "n2", Session: 1}}})
 	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "r"}}})
-	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "nope"}}}) // refused
+	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "nope"}}}) // rejected
 	c.do(&fsm.Command{Body: &fsm.Command_RetryRun{RetryRun: &fsm.RetryRun{Run: "r"}}})
 	c.do(&fsm.Command{Body: &fsm.Command_CancelRun{CancelRun: &fsm.CancelRun{Run: "r"}}})
 	c.do(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: "r"}}})
@@ -156,10 +156,10 @@ func TestLifecycle(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	if until != 14 || gap != nil {
-		t.Errorf("until %d, gap %v", until, gap)
+		t.Errorf("got until %d and gap %v, want 14 and none", until, gap)
 	}
 	if e := events[2]; e.Namespace != "default" || e.Job != "job" || e.Time.Unix() != 3 {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want namespace default, job job and time 3", e)
 	}
 }
 
@@ -205,8 +205,8 @@ func TestDrainedNode(t *testing.T) {
 	}
 }
 
-// byRows lists the commands whose changed rows tell everything. The method command reports the effects of other
-// commands on partitions.
+// byRows lists the commands whose changed rows yield all their events. The method command reports the effects of other commands on
+// partitions.
 var byRows = []string{
 	"bootstrap", "register_node", "set_node_eligibility", "node_lost", "register_job", "put_chunk", "seal_manifest", "cancel_run",
 	"retry_run", "seal_result",
@@ -227,7 +227,7 @@ func TestEveryCommandIsCovered(t *testing.T) {
 		name := string(kinds.Get(i).Name())
 		if slices.Contains(byRows, name) == slices.Contains(byCommand, name) {
 			t.Errorf(
-				"command %s is in none of byRows and byCommand, or in both: give command() a case, or say that the rows tell everything",
+				"command %s must be in exactly one of byRows and byCommand",
 				name)
 		}
 	}
@@ -245,7 +245,7 @@ func TestServersAgree(t *testing.T) {
 	a, _, _ := c.log.Since(0, sheaf.Topics, 1000)
 	b, _, _ := other.log.Since(0, sheaf.Topics, 1000)
 	if len(a) == 0 || !reflect.DeepEqual(a, b) {
-		t.Errorf("one server has\n%sthe other\n%s", trace(a), trace(b))
+		t.Errorf("got\n%swant\n%s", trace(b), trace(a))
 	}
 }
 
@@ -262,7 +262,7 @@ func TestManyRanges(t *testing.T) {
 	c.results("r", "n1", outcomeMap(odd, nil))
 	events, _, _ := c.log.Since(3, []sheaf.Topic{sheaf.TopicPartition}, 1000)
 	if e := events[0]; e.Count != 500 || !e.More || len(e.Partitions) != maxRanges || e.Partitions[1].First != 3 {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want a count of 500 and the first %d ranges", e, maxRanges)
 	}
 }
 
@@ -306,12 +306,12 @@ func TestSince(t *testing.T) {
 	} {
 		events, until, gap := l.Since(c.after, c.topics, c.limit)
 		if got := indexes(events); got != c.want || until != c.until || !reflect.DeepEqual(gap, c.gap) {
-			t.Errorf("%v after %d: %s until %d, gap %v; want %s until %d, gap %v",
+			t.Errorf("%v after %d: got %s until %d, gap %v; want %s until %d, gap %v",
 				c.topics, c.after, got, until, gap, c.want, c.until, c.gap)
 		}
 	}
 	if r := l.rings[sheaf.TopicPartition]; r.bytes > r.maxBytes {
-		t.Errorf("%d bytes are kept", r.bytes)
+		t.Errorf("got %d bytes in the ring, want at most %d", r.bytes, r.maxBytes)
 	}
 }
 
@@ -323,13 +323,13 @@ func TestWatches(t *testing.T) {
 	c.run("r", 1)
 	c.run("r2", 1)
 	if len(nodes.C) != 0 || len(runs.C) != 1 {
-		t.Errorf("%d and %d wakes", len(nodes.C), len(runs.C))
+		t.Errorf("got %d node and %d run signals, want 0 and 1", len(nodes.C), len(runs.C))
 	}
 	<-runs.C
 	runs.Close()
 	c.run("r3", 1)
 	if len(runs.C) != 0 {
-		t.Error("woken after it was closed")
+		t.Error("got a signal after Close, want none")
 	}
 }
 
@@ -339,7 +339,7 @@ func TestRestoredIsAGap(t *testing.T) {
 	other := New()
 	other.Restored(c.m.Store().Snapshot())
 	if _, until, gap := other.Since(3, sheaf.Topics, 10); until != 14 || gap == nil || *gap != (Gap{3, 14}) {
-		t.Errorf("until %d, gap %v", until, gap)
+		t.Errorf("got until %d and gap %v, want 14 and {3 14}", until, gap)
 	}
 }
 
@@ -350,7 +350,9 @@ func TestConfigured(t *testing.T) {
 	l.Configured(3, []Server{{"a", "1:1", true}, {"b", "1:2", true}})
 	l.Configured(4, []Server{{"b", "1:2", true}})
 	events, _, _ := l.Since(0, sheaf.Topics, 10)
-	want := "2 server ServerJoined b status=nonvoter reason=1:2\n3 server ServerRoleChanged b was=nonvoter status=voter reason=1:2\n4 server ServerLeft a was=voter reason=1:1\n"
+	want := "2 server ServerJoined b status=nonvoter reason=1:2\n" +
+		"3 server ServerRoleChanged b was=nonvoter status=voter reason=1:2\n" +
+		"4 server ServerLeft a was=voter reason=1:1\n"
 	if got := trace(events); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
@@ -360,7 +362,7 @@ func TestConfigured(t *testing.T) {
 func TestEveryTableIsCovered(t *testing.T) {
 	for _, name := range state.TableNames() {
 		if _, ok := tableHandlers[name]; !ok {
-			t.Errorf("changes of table %q make no event: add a line to rows in derive.go, nil if they should make none", name)
+			t.Errorf("table %q is missing from tableHandlers: add it, with nil if it has no events", name)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxRanges is how many ranges of partitions an event lists. Its count covers all partitions. A client usually
-// reports a few ranges at once, and a reader who needs every partition can ask for them.
+// maxRanges is how many ranges of partitions an event lists. Its count covers all partitions. A client usually reports a few ranges per
+// batch, and a reader who needs every partition can query them.
 const maxRanges = 64
 
 // command adds the events for an entry's effects on partitions: one for each run, node and outcome, however many

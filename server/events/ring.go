@@ -38,8 +38,8 @@ func (r *ring) push(e sheaf.Event) {
 	}
 }
 
-// since returns the events of the entries after an index. It never splits the events of one entry. whole is the last
-// entry whose events are complete.
+// since returns the events of the entries after an index. It never splits the events of one entry. complete is the last entry whose events
+// are complete.
 func (r *ring) since(after uint64, limit int) (events []sheaf.Event, complete uint64) {
 	first, _ := slices.BinarySearchFunc(r.events, after, func(e sheaf.Event, after uint64) int {
 		if e.Index > after {

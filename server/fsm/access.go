@@ -19,8 +19,7 @@ const (
 	maxReapedTokens     = 1000 // per entry, so that none takes long
 )
 
-// writeACL changes policies and tokens. It makes all changes or none: the transaction of a refused command is
-// dropped.
+// writeACL changes policies and tokens. It makes all changes or none: the transaction of a rejected command is dropped.
 func (s *step) writeACL(c *WriteACL) error {
 	if c.Bootstrap {
 		if err := s.checkACLBootstrap(c); err != nil {
@@ -68,7 +67,8 @@ func (s *step) checkACLBootstrap(c *WriteACL) error {
 	if index := s.ACLBootstrap(); index != 0 && index != c.ResetIndex {
 		return sheaf.Conflict.Errorf("ACLs are bootstrapped already (reset index %d)", index).
 			WithHintf(
-				"if the first token is lost, write %d into the file server/acl-bootstrap-reset in the leader's data directory, and bootstrap again",
+				"if the first token is lost, write %d into the file server/acl-bootstrap-reset "+
+					"in the leader's data directory, and bootstrap again",
 				index)
 	}
 	return nil

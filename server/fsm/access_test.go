@@ -52,7 +52,7 @@ func (s *script) writeACL(f []string) *fsm.WriteACL {
 	case "reap":
 		return &fsm.WriteACL{ReapExpired: true}
 	}
-	s.t.Fatalf("no such change: acl %s", f[0])
+	s.t.Fatalf("unknown change: acl %s", f[0])
 	return nil
 }
 
@@ -124,7 +124,7 @@ func (s *script) followAccess(f []string) *fsm.FollowAccess {
 		case "-token":
 			w.Changes.DeleteTokens = append(w.Changes.DeleteTokens, name)
 		default:
-			s.t.Fatalf("no such change: %s", x)
+			s.t.Fatalf("unknown change %s", x)
 		}
 	}
 	return w
@@ -143,12 +143,12 @@ func TestAccessIsRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, want := restored.access(), s.access(); got != want || !strings.Contains(got, "token second") {
-		t.Errorf("restored:\n%swas:\n%s", got, want)
+		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	if got, want := restored.snap().Digest(), s.snap().Digest(); got != want {
-		t.Errorf("the digest is %s, was %s", got, want)
+		t.Errorf("got digest %s, want %s", got, want)
 	}
 	if x := restored.snap().TokenBySecret(sha256.Sum256([]byte("second"))); x == nil || x.Accessor != "second" {
-		t.Errorf("found %+v", x)
+		t.Errorf("got token %+v, want second", x)
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// MaxLosses is how many losses within a generation fail a partition, split, merge or reduce. An execution that takes
-// its node down every time must not be placed for ever.
+// MaxLosses is how many losses within a generation fail a partition, split, merge or reduce. An execution that takes its node down every
+// time must not be placed forever.
 const MaxLosses = 5
 
-// isAttemptEnd says how an attempt ends without a commit: freed, lost or failed.
+// isAttemptEnd describes how an attempt ends without a commit: endFree, endLoss or *endFailure.
 type attemptEnd interface{ isAttemptEnd() }
 
 // endFree ends an attempt at no cost.
@@ -84,8 +84,8 @@ func (s *step) endAttempt(r *state.RunTxn, i int, attempt uint32, n *state.Node,
 	s.retryOrFail(r, i, row, policy, n, ending)
 }
 
-// retryOrFail settles a partition whose last valid attempt ended without a commit. Its row is pending, but StartedMs is
-// still that of the attempt.
+// retryOrFail decides the state of a partition whose last valid attempt ended without a commit. Its row is pending, but StartedMs is still
+// that of the attempt.
 func (s *step) retryOrFail(r *state.RunTxn, i int, row table.Row, policy string, n *state.Node, ending attemptEnd) {
 	t := r.Table()
 	switch {
@@ -115,7 +115,7 @@ func lastAttempt(job *sheaf.Job, policy string, failures int) bool {
 	return policy == sheaf.ActionFailPartition || policy == sheaf.ActionFailJob || failures >= job.Retry.Attempts
 }
 
-// applyFailurePolicy stops a run after a partition failed, if its job says so.
+// applyFailurePolicy stops a run after a partition failed, if the job's failure policy requires it.
 func (s *step) applyFailurePolicy(r *state.RunTxn, policy string) {
 	t := r.Table()
 	switch {
@@ -209,8 +209,8 @@ func (s *step) endExec(r *state.RunTxn, k wire.Kind, ending attemptEnd) {
 	}
 }
 
-// finalFailure reports whether retrying a split or merge is pointless: the inputs are not as the job says, or outputs
-// conflict. A reduce that cannot stage its inputs is retried like a partition.
+// finalFailure reports whether retrying a split or merge is pointless: the inputs do not match the job, or outputs conflict. A reduce that
+// cannot stage its inputs is retried like a partition.
 func finalFailure(k wire.Kind, f sheaf.FailureKind) bool {
 	return k == wire.Kind_KIND_SPLIT && f == sheaf.FailStage || k == wire.Kind_KIND_MERGE && f == sheaf.FailOutput
 }

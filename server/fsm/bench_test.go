@@ -22,7 +22,7 @@ func TestTenMillionPartitionsAreOneRecord(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); grown > 1<<20 {
-		t.Errorf("it takes %d bytes", grown)
+		t.Errorf("got %d bytes, want at most 1 MiB", grown)
 	}
 	s.line("place r n1 0-9")
 	s.line("cancel r")
@@ -33,7 +33,7 @@ func TestTenMillionPartitionsAreOneRecord(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); grown > 4<<20 {
-		t.Errorf("with one of them tried again it takes %d bytes", grown)
+		t.Errorf("after retrying one partition: got %d bytes, want at most 4 MiB", grown)
 	}
 	runtime.KeepAlive(s)
 }
@@ -78,7 +78,8 @@ func placedMachine(b *testing.B, total int) (*fsm.Machine, uint64) {
 		{Body: &fsm.Command_RegisterNode{RegisterNode: &fsm.RegisterNode{NodeJson: []byte(`{"id":"n1","drivers":[]}`), BootId: "a"}}},
 		{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r",
 			JobJson: fmt.Appendf(nil,
-				`{"name":"j","count":%d,"retry":{"attempts":3,"delay":"1s","max_delay":"1m","backoff":"constant"},"task":{"kill_timeout":"5s"},"failure":{"tolerate":0}}`,
+				`{"name":"j","count":%d,"retry":{"attempts":3,"delay":"1s","max_delay":"1m","backoff":"constant"},`+
+					`"task":{"kill_timeout":"5s"},"failure":{"tolerate":0}}`,
 				total)}}},
 		{Body: &fsm.Command_ApplyPlan{ApplyPlan: &fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n1", Session: 1,
 			First: []uint32{0}, Count: []uint32{uint32(total)}}}}}},

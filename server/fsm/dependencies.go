@@ -57,7 +57,7 @@ func dependencyError(dependency *state.Run) string {
 	return truncate(reason, maxMessage)
 }
 
-// releaseDependents tells the runs that wait for a run about its end: they stop waiting for it, or fail with it.
+// releaseDependents updates the runs that wait for a run that has ended: they stop waiting for it, or fail with it.
 func (s *step) releaseDependents(ended *state.RunTxn) {
 	for _, id := range s.WaitingRuns() {
 		if !slices.Contains(s.Peek(id).Waits, ended.ID) {

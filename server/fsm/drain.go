@@ -28,7 +28,7 @@ func (s *step) changeNode(c *ChangeNode) error {
 	return sheaf.Invalid.Errorf("the command does not say how to change node %s", c.Node)
 }
 
-// drain starts to drain a node, or changes the deadline of a drain under way.
+// drain starts to drain a node, or changes the deadline of a drain in progress.
 func (s *step) drain(n *state.Node, c *ChangeNode_Drain) error {
 	if n.Status == sheaf.NodeDown {
 		return sheaf.Conflict.Errorf("node %s is down: nothing runs there, and its outputs cannot be read", n.ID).
@@ -77,7 +77,7 @@ func (s *step) outputsOn(node uint32) int {
 	return n
 }
 
-// purge forgets a node. Rows still refer to its number, which reads as a node that is down for good.
+// purge forgets a node. Rows still refer to its number, which reads as a node that is down permanently.
 func (s *step) purge(n *state.Node, c *ChangeNode_Purge) error {
 	if n.Status != sheaf.NodeDown {
 		return sheaf.Conflict.Errorf("node %s is %s", n.ID, n.Status).
@@ -91,8 +91,8 @@ func (s *step) purge(n *state.Node, c *ChangeNode_Purge) error {
 	return nil
 }
 
-// moveOutputs records that outputs now lie on another node, which has copied them. It skips outputs that have changed
-// since they were copied.
+// moveOutputs records that outputs are now stored on another node, which has copied them. It skips outputs that have changed since they
+// were copied.
 func (s *step) moveOutputs(c *MoveOutputs) error {
 	o := c.Outputs
 	if o == nil || len(o.First) != len(o.Count) || len(o.First) != len(o.Attempt) {

@@ -93,7 +93,7 @@ func checkGroups(t *testing.T, r *state.Run, failed map[int]int) {
 		}
 		for other := range r.Counts().Total {
 			if got, ok := failed[other]; g.Partitions.Contains(other) && (!ok || got != cause) {
-				t.Errorf("partition %d is in the group of cause %d, but has not failed by it", other, cause)
+				t.Errorf("got partition %d in the group of cause %d, want only partitions that failed by it", other, cause)
 			}
 		}
 	}
@@ -111,7 +111,7 @@ func checkGroups(t *testing.T, r *state.Run, failed map[int]int) {
 	}
 }
 
-// A retry completed a run whose published copy lacked a tolerated failure, and nothing said that the copy was older.
+// A retry completed a run whose published copy lacked a tolerated failure, and nothing recorded that the copy was older.
 func TestRetryAfterPublishingIsRecorded(t *testing.T) {
 	s := newScript(t)
 	for _, line := range []string{

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// followAccess begins or ends to follow the access rules of another cluster, or takes over changes of them.
+// followAccess starts or stops following the access rules of another cluster, or applies their changes.
 func (s *step) followAccess(c *FollowAccess) error {
 	if err := s.requireRegionsLevel("shared access rules"); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (s *step) followAccess(c *FollowAccess) error {
 	return nil
 }
 
-// requireRegionsLevel refuses something that servers of the first release cannot read.
+// requireRegionsLevel rejects a feature that servers of 0.1.0 cannot read.
 func (s *step) requireRegionsLevel(feature string) error {
 	if s.Level() >= level.Regions {
 		return nil
@@ -84,7 +84,7 @@ func (s *step) follow(c *FollowAccess) error {
 	return nil
 }
 
-// reassignOrigin changes the origin of rows from one cluster to another. Of this cluster's own rows, for which was is empty, only
+// reassignOrigin changes the origin of rows from one cluster to another. Of this cluster's own rows, for which oldCluster is empty, only
 // global tokens change: a token that the other one has deleted must not stay valid here.
 func (s *step) reassignOrigin(oldCluster, newCluster string) {
 	for _, t := range s.Tokens() {
@@ -135,7 +135,7 @@ func (s *step) importToken(c *wire.SharedToken, cluster string) error {
 	return nil
 }
 
-// revoke deletes a token. Of a token from another cluster, it keeps a row, until the token would have expired.
+// revoke deletes a token. A token from another cluster keeps its row until the token would have expired.
 func (s *step) revoke(t *state.Token) {
 	if t.From == "" || t.Expired(s.TimeMs()) {
 		s.DeleteToken(t)
@@ -146,7 +146,7 @@ func (s *step) revoke(t *state.Token) {
 	s.PutToken(&revoked)
 }
 
-// pruneRevoked limits the number of revoked tokens. It forgets the oldest ones.
+// pruneRevoked limits the number of revoked tokens. It deletes the oldest ones.
 func (s *step) pruneRevoked() {
 	revoked := slices.DeleteFunc(s.Tokens(), func(t *state.Token) bool { return !t.Revoked })
 	slices.SortStableFunc(revoked, func(a, b *state.Token) int { return cmp.Compare(a.CreatedMs, b.CreatedMs) })
@@ -169,8 +169,8 @@ func (s *step) closeNamespace(n *state.Namespace) {
 	}
 }
 
-// checkLocalWrite refuses to write a policy or namespace that this cluster takes over from another one. from is the cluster that
-// the existing one is from.
+// checkLocalWrite rejects to write a policy or namespace that this cluster replicates from another one. from is the cluster that the
+// existing one is from.
 func (s *step) checkLocalWrite(field, name, from string, deletes bool) error {
 	if s.Authority() == "" || deletes && from != s.Authority() {
 		return nil

@@ -1,9 +1,9 @@
-// Package fsm decides. It is the only writer of package state. Each entry of the log is a command, and Apply turns
-// the previous state and the command into the next state and a reply. It reads no clock and no random source, and
-// never depends on the order of a map. So all servers that apply the same log hold the same state, to the byte.
+// Package fsm is the replicated state machine, and the only writer of package state. Each entry of the log is a command, and Apply turns
+// the previous state and the command into the next state and a reply. It uses no clock and no random source, and never depends on the order
+// of a map. So all servers that apply the same log hold the same state, to the byte.
 //
-// Apply refuses commands that ask for something impossible. The reply then holds a *sheaf.Error, and nothing changes
-// but cluster time. If a command is unknown, or a disk fails, the machine halts instead: it never skips a command.
+// Apply rejects commands that cannot be applied. The reply then holds a *sheaf.Error, and nothing changes but cluster time. If a command is
+// unknown, or a disk fails, the machine halts instead: it never skips a command.
 package fsm
 
 import (
@@ -29,7 +29,7 @@ type Machine struct {
 	haltErr error
 }
 
-// Applied is an applied entry with its effects.
+// AppliedEntry is an applied entry with its effects.
 type Applied struct {
 	Index   uint64
 	Command *Command
@@ -42,7 +42,7 @@ type Applied struct {
 // Apply.
 func (m *Machine) Observe(f func(Applied)) { m.observe = f }
 
-// New makes a machine over a store.
+// New returns a machine over a store.
 func New(store *state.Store) *Machine { return &Machine{store: store} }
 
 // Store returns the store that the machine writes to. Any goroutine may read it.
@@ -128,14 +128,14 @@ type step struct {
 	*state.Txn
 	reply         Reply
 	feasibleCount map[sheaf.RunID]int // number of nodes that can take a run, by run
-	// lastInvalidated is the run that last gave up an output.
+	// lastInvalidated is the run that last invalidated an output.
 	lastInvalidated *state.RunTxn
 }
 
 // Reply is the outcome of a command. Fields that do not apply to the command are zero.
 type Reply struct {
 	Index uint64
-	// Err says why the command was refused, as a *sheaf.Error. Nothing has changed then.
+	// Err is the reason why the command was rejected, as a *sheaf.Error. Nothing has changed then.
 	Err error
 
 	Session    uint64             // RegisterNode: the new session
@@ -150,18 +150,18 @@ type Reply struct {
 	Freed      []sheaf.RunID
 	Status     sheaf.RunStatus // RegisterJob, CancelRun, RetryRun: the run's status after the command
 	Partitions int             // RetryRun, InvalidateOutput: number of partitions that run again
-	Adopted    int             // AdoptOutputs: number of partitions taken over
-	Digest     string          // SetImageDigest: the digest in force
+	Adopted    int             // AdoptOutputs: number of partitions reused
+	Digest     string          // SetImageDigest: the pinned digest
 	Moved      int             // MoveOutputs: number of outputs that moved
 	Lost       int             // InvalidateOutput with note: number of outputs newly known to be lost
 }
 
-// Placed is the outcome of one placement.
+// PlacementResult is the outcome of one placement.
 type Placed struct {
 	// Executions lists the placed executions with their attempts; nil if there are none.
 	Executions *wire.Executions
 	Refused    int    // number of partitions that were not placed
-	Reason     string // why the first of them was refused
+	Reason     string // why the first of them was rejected
 }
 
 // runNotFound returns the error for a command about a run that does not exist.

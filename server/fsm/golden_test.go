@@ -20,7 +20,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// initialScript is the short life of a cluster. It uses every kind of command in the first release's log.
+// initialScript is a short history of a cluster. It uses every kind of command of 0.1.0.
 var initialScript = []string{
 	"bootstrap c1 here", "node n1 boot=a", "node n2 boot=a", "eligible n2 false", "eligible n2 true",
 	"job r count=6 attempts=2 tolerate=1 outputs", "job s split", "job slow count=1 timeout=1s", "job gone count=1",
@@ -97,12 +97,12 @@ func TestCommandBytes(t *testing.T) {
 			first[k] = hex.EncodeToString(b)
 		}
 	}
-	var value strings.Builder
+	var buf strings.Builder
 	for _, k := range order {
-		fmt.Fprintf(&value, "%s %s\n", k, first[k])
+		fmt.Fprintf(&buf, "%s %s\n", k, first[k])
 	}
-	if want := golden(t, "commands.txt", []byte(value.String())); value.String() != string(want) {
-		t.Errorf("commands are encoded otherwise now:\n%s", value.String())
+	if want := golden(t, "commands.txt", []byte(buf.String())); buf.String() != string(want) {
+		t.Errorf("got a different encoding, want that of commands.txt:\n%s", buf.String())
 	}
 	for _, k := range fsm.KindNames() {
 		if first[k] == "" {
@@ -110,12 +110,12 @@ func TestCommandBytes(t *testing.T) {
 		}
 	}
 	if n := len(fsm.KindNames()); n >= 40 {
-		t.Errorf("%d kinds of command", n)
+		t.Errorf("got %d kinds of command, want fewer than 40", n)
 	}
 }
 
-// TestGoldenLogReplays applies the log of the first release and compares the state with its digest. A snapshot of
-// that release must lead to the same state.
+// TestGoldenLogReplays applies the log of 0.1.0 and compares the state with its digest. A snapshot of that release must lead to the same
+// state.
 func TestGoldenLogReplays(t *testing.T) {
 	s, log := runGolden(t, initialScript...)
 	var file bytes.Buffer
@@ -141,25 +141,25 @@ func TestGoldenLogReplays(t *testing.T) {
 		}
 	}
 	if got := m.Store().Snapshot().Digest(); got != digest {
-		t.Errorf("the log leads to %s, not to %s", got, digest)
+		t.Errorf("replayed log: got digest %s, want %s", got, digest)
 	}
 	restored := fsm.New(state.New(&state.MemoryChunks{}))
 	if err := restored.Restore(bytes.NewReader(oldImage)); err != nil {
 		t.Fatal(err)
 	}
 	if got := restored.Store().Snapshot().Digest(); got != digest {
-		t.Errorf("the snapshot holds %s, not %s", got, digest)
+		t.Errorf("restored snapshot: got digest %s, want %s", got, digest)
 	}
 	var second bytes.Buffer
 	if _, err := restored.Image().WriteTo(&second); err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(second.Bytes(), image.Bytes()) {
-		t.Error("what was restored is written otherwise")
+		t.Error("got different bytes after a restore, want the same snapshot")
 	}
 	run := restored.Store().Snapshot().Run("s")
 	if b, err := restored.Store().Chunk(run, 1); err != nil || string(b) != "chunk 1" {
-		t.Errorf("chunk 1 of the manifest is %q, %v", b, err)
+		t.Errorf("got chunk %q (%v), want chunk 1", b, err)
 	}
 }
 
@@ -186,23 +186,23 @@ func TestUnknownCommandsHalt(t *testing.T) {
 		m := fsm.New(state.New(&state.MemoryChunks{}))
 		_, err := m.Apply(1, b)
 		if err == nil {
-			t.Errorf("%s is applied", name)
+			t.Errorf("%s: got no error, want a halt", name)
 			continue
 		}
 		if name != "bytes that are no command" && !errors.Is(err, fsm.ErrUnknownCommand) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrUnknownCommand", name, err)
 		}
 		if _, second := m.Apply(2, known); second == nil {
-			t.Errorf("%s: the machine goes on behind it", name)
+			t.Errorf("%s: got the next entry applied, want the machine halted", name)
 		}
 		if m.Store().Snapshot().Index() != 0 || m.Store().Snapshot().Cluster().ID != "" {
-			t.Errorf("%s: the state has changed", name)
+			t.Errorf("%s: got a changed state, want it unchanged", name)
 		}
 	}
 }
 
-// TestLevels: a level is only raised, and a machine that does not support it halts. The snapshot of a higher level has
-// a higher version, so that programs of earlier levels refuse it as a whole.
+// TestLevels: a level is only raised, and a machine that does not support it halts. The snapshot of a higher level has a higher version, so
+// that programs of earlier levels reject it as a whole.
 func TestLevels(t *testing.T) {
 	s := newScript(t)
 	version := func() byte {
@@ -215,28 +215,28 @@ func TestLevels(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, want := m.Store().Snapshot().Level(), s.snap().Level(); got != want {
-			t.Errorf("restored level %d, not %d", got, want)
+			t.Errorf("got restored level %d, want %d", got, want)
 		}
 		return b.Bytes()[len("SHEAFSTA")]
 	}
 	s.line("bootstrap c1 here")
 	if v := version(); v != 1 {
-		t.Errorf("level 0 is written as version %d", v)
+		t.Errorf("level 0: got version %d, want 1", v)
 	}
 	s.line("level 1")
 	s.line("level 0")
 	if v := version(); s.snap().Level() != 1 || v != 2 {
-		t.Errorf("level %d is written as version %d", s.snap().Level(), v)
+		t.Errorf("got level %d and version %d, want 1 and 2", s.snap().Level(), v)
 	}
 	b, err := fsm.Encode(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: level.Newest + 1}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.m.Apply(s.index+1, b); !errors.Is(err, fsm.ErrUnknownCommand) || !strings.Contains(err.Error(), "start a newer one") {
-		t.Errorf("a level that is not supported: %v", err)
+		t.Errorf("unsupported level: got %v, want ErrUnknownCommand with a remedy", err)
 	}
 	if _, err := s.m.Apply(s.index+2, b); err == nil {
-		t.Error("the machine goes on")
+		t.Error("got the next entry applied, want the machine halted")
 	}
 }
 
@@ -245,7 +245,7 @@ func TestCommandsAreBounded(t *testing.T) {
 		CommitPartitions: &fsm.CommitPartitions{Results: []*wire.Results{{Run: "r", Digest: make([]byte, fsm.MaxCommand)}}},
 	}}
 	if _, err := fsm.Encode(&big); sheaf.ClassOf(err) != sheaf.TooLarge {
-		t.Errorf("64 KiB and more are taken: %v", err)
+		t.Errorf("command over 64 KiB: got %v, want TooLarge", err)
 	}
 	job := func(n int) error {
 		c := fsm.Command{Body: &fsm.Command_RegisterJob{RegisterJob: &fsm.RegisterJob{Run: "r", JobJson: make([]byte, n)}}}
@@ -256,6 +256,6 @@ func TestCommandsAreBounded(t *testing.T) {
 		t.Error(err)
 	}
 	if err := job(fsm.MaxRegisterJob); sheaf.ClassOf(err) != sheaf.TooLarge {
-		t.Errorf("a job of 1 MiB and more is taken: %v", err)
+		t.Errorf("job over 1 MiB: got %v, want TooLarge", err)
 	}
 }

@@ -15,8 +15,8 @@ import (
 // maxWarnings limits how many warnings of a split are kept.
 const maxWarnings = 100
 
-// putChunk stores the next chunk of a manifest. It ignores a chunk that is already stored. If chunks are missing
-// before this one, the reply says where to resume.
+// putChunk stores the next chunk of a manifest. It ignores a chunk that is already stored. If chunks are missing before this one, the reply
+// reports where to resume.
 func (s *step) putChunk(c *PutChunk) error {
 	k := c.Chunk
 	if k == nil {
@@ -62,8 +62,8 @@ func currentDraft(r *state.Run) draft {
 	return d
 }
 
-// addChunk adds a chunk to the draft of a split attempt, and drops the draft of an earlier attempt. If chunks are missing
-// before this one, it only says where to resume.
+// addChunk adds a chunk to the draft of a split attempt, and drops the draft of an earlier attempt. If chunks are missing before this one,
+// it only reports where to resume.
 func (s *step) addChunk(r *state.RunTxn, k *wire.ManifestChunk) error {
 	d := currentDraft(r.Run)
 	m := &r.Change().Manifest
@@ -100,7 +100,7 @@ func (s *step) addChunk(r *state.RunTxn, k *wire.ManifestChunk) error {
 	return nil
 }
 
-// checkSplitWriter refuses any writer except the run's valid split.
+// checkSplitWriter rejects any writer except the run's valid split.
 func (s *step) checkSplitWriter(r *state.RunTxn, attempt uint32, node string, session uint64) error {
 	n := s.Node(sheaf.NodeID(node))
 	switch {
@@ -236,7 +236,7 @@ func manifestRoot(chunks []state.Chunk) (root table.Digest, parts uint32) {
 	return table.Digest(h.Sum(nil)), parts
 }
 
-// checkLargest refuses a seal whose largest partitions do not exist or are listed twice.
+// checkLargest rejects a seal whose largest partitions do not exist or are listed twice.
 func checkLargest(k *wire.ManifestSeal, first uint32) error {
 	if len(k.Largest) > sheaf.MaxLargest {
 		return sheaf.Invalid.Errorf("the seal of run %s names %d large partitions; at most %d may be",
@@ -257,7 +257,7 @@ const (
 	maxStderr  = 2 << 10
 )
 
-// truncate cuts s to at most n bytes, between runes.
+// truncate limits s to n bytes, at a rune boundary.
 func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -265,7 +265,7 @@ func truncate(s string, n int) string {
 	return strings.ToValidUTF8(s[:n], "")
 }
 
-// tail cuts s to at most its last n bytes, between runes.
+// tail returns at most the last n bytes of s, at a rune boundary.
 func tail(s string, n int) string {
 	if len(s) <= n {
 		return s

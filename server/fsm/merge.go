@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxRoot limits the text of a CID, which takes 59 bytes, so that a seal stays small.
+// maxRoot limits the length of a CID, which takes 59 bytes, so that a seal stays small.
 const maxRoot = 128
 
 // sealResult is the point of no return: from then on the run has its result. This ends the run, unless its result
@@ -94,8 +94,7 @@ func (s *step) confirmPublished(r *state.RunTxn, n *state.Node, k *wire.SealResu
 	return nil
 }
 
-// invalidateOutput has lost committed outputs made again. It skips outputs whose committed attempt differs: they have
-// been made again already.
+// invalidateOutput reruns the partitions of lost outputs. It skips outputs whose committed attempt differs: those were rerun already.
 func (s *step) invalidateOutput(c *InvalidateOutput) error {
 	o := c.Outputs
 	if o == nil || len(o.First) != len(o.Count) || len(o.First) != len(o.Attempt) {
@@ -123,7 +122,7 @@ func (s *step) invalidateOutput(c *InvalidateOutput) error {
 		end := min(int(first)+int(o.Count[i]), t.Len())
 		for p := int(first); p < end; p++ {
 			row := t.Row(p)
-			// Outputs that were taken over have no attempt here. Once given up, they are never taken over again.
+			// Outputs that were reused have no attempt here. Once invalidated, they are never reused again.
 			if row.State == sheaf.PartitionSucceeded && row.Attempt == o.Attempt[i] || row.State == sheaf.PartitionReused &&
 				o.Attempt[i] == 0 {
 				s.invalidate(r, p, row)

@@ -22,8 +22,8 @@ func (s *step) bootstrap(c *Bootstrap) error {
 	return nil
 }
 
-// registerNode raises the session. Executions assigned to the node stay assigned: the client's next Hello says which
-// of them it still has.
+// registerNode raises the session. Executions assigned to the node stay assigned: the client's next Hello reports which of them it still
+// has.
 func (s *step) registerNode(c *RegisterNode) error {
 	n := &state.Node{}
 	if err := json.Unmarshal(c.NodeJson, &n.Node); err != nil {

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// maxNotifications limits the notices that wait for their receivers: some 10 MB in the memory of every server. When there
-	// are more, the oldest are dropped.
+	// maxNotifications limits the notifications that wait for their receivers: some 10 MB in the memory of every server. When there are
+	// more, the oldest are dropped.
 	maxNotifications = 10_000
-	// notificationTTL is how long a notice stays at most. After a day the leader gives it up; it then shows the problem for some
-	// days more.
+	// notificationTTL is how long a notification stays at most. After a day the leader abandons it; it then shows the error for some days
+	// more.
 	notificationTTL = 7 * 24 * time.Hour
 )
 
-// notifyEnd queues the notices about the end of a run. A run that belongs to another region notifies from there.
+// notifyEnd queues the notifications about the end of a run. A run that belongs to another region notifies from there.
 func (s *step) notifyEnd(r *state.RunTxn) {
 	afterFailedStart := s.clearFailedStart(r)
 	if len(r.Job.Notify) == 0 || r.Share != nil || s.Level() < level.Starts {
@@ -47,8 +47,8 @@ func (s *step) notifyEnd(r *state.RunTxn) {
 	s.notify(r.Job, n, events...)
 }
 
-// clearFailedStart reports whether a run that ends was started after a failed start of its standing job. From now on the run
-// tells whether the job works.
+// clearFailedStart reports whether a run that ends was started after a failed start of its standing job. From now on the run shows whether
+// the job works.
 func (s *step) clearFailedStart(r *state.RunTxn) bool {
 	if r.Standing == nil || r.Status == sheaf.RunCancelled {
 		return false
@@ -63,16 +63,16 @@ func (s *step) clearFailedStart(r *state.RunTxn) bool {
 	return true
 }
 
-// notifyReadable queues the notices about a trigger that can read its inputs again and has nothing to start. If the latest run
-// has failed, only a successful one recovers the job.
+// notifyReadable queues the notifications about a trigger that can read its inputs again and has nothing to start. If the latest run has
+// failed, only a successful one recovers the job.
 func (s *step) notifyReadable(x *state.Standing) {
 	if last := s.EndedLast(x.Namespace, x.Name, ""); last == nil || last.Status != sheaf.RunFailed {
 		s.notify(x.Job(), state.Notice{Message: "its inputs can be read again"}, sheaf.NotifyRecovered)
 	}
 }
 
-// notifyLate queues the notices about a start that was skipped, and a scheduled one that was late or found an earlier run
-// unfinished. before is the standing job as it was before the start. A start that failed is also a failure of the job.
+// notifyLate queues the notifications about a start that was skipped, and a scheduled one that was late or found an earlier run unfinished.
+// before is the standing job as it was before the start. A start that failed is also a failure of the job.
 func (s *step) notifyLate(before, after *state.Standing, c *StartStanding, failed bool) {
 	if c.DueMs == 0 && !c.Changed || s.Level() < level.Starts {
 		return
@@ -107,7 +107,7 @@ func (s *step) notifyLate(before, after *state.Standing, c *StartStanding, faile
 	}
 }
 
-// notify queues n for each receiver of a job that asks for one of the events. Each gets the first of them.
+// notify queues n for each receiver of a job that subscribes to one of the events. Each gets the first of them.
 func (s *step) notify(job *sheaf.Job, n state.Notice, events ...string) {
 	for _, receiver := range job.Notify {
 		i := slices.IndexFunc(events, func(e string) bool { return slices.Contains(receiver.On, e) })
@@ -125,14 +125,14 @@ func (s *step) notify(job *sheaf.Job, n state.Notice, events ...string) {
 }
 
 func (s *step) dropNotification(n *state.Notice) {
-	if !n.Abandoned { // else it was counted when the leader gave it up
+	if !n.Abandoned { // else it was counted when the leader abandoned it
 		s.CountDropped()
 	}
 	s.DeleteNotification(n)
 }
 
-// recovers reports whether a run that succeeds follows a failure: its own before a retry, or that of the job's run that
-// ended last. Cancelled runs say nothing about the job.
+// recovers reports whether a run that succeeds follows a failure: its own before a retry, or that of the job's run that ended last.
+// Cancelled runs are ignored.
 func (s *step) recovers(r *state.RunTxn) bool {
 	last := s.EndedLast(r.Job.Namespace, r.Job.Name, r.ID)
 	return r.FailedBefore || last != nil && last.Status == sheaf.RunFailed
@@ -145,7 +145,7 @@ func (s *step) recordFailedGeneration(r *state.Run) {
 	}
 }
 
-// confirmNotices removes notices that were delivered, and records problems with others.
+// confirmNotices removes notifications that were delivered, and records the errors of others.
 func (s *step) confirmNotices(c *ConfirmNotices) error {
 	if s.Level() < level.Starts {
 		return sheaf.Conflict.Errorf("notices need level %d of the log, and it is at level %d", level.Starts, s.Level())

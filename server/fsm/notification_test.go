@@ -24,7 +24,7 @@ func confirmNotices(f []string) *fsm.Command {
 	return &fsm.Command{Body: &fsm.Command_ConfirmNotices{ConfirmNotices: c}}
 }
 
-// notices lists the notices, and how many were dropped.
+// notifications lists the notifications, and how many were dropped.
 func (s *script) notices() string {
 	var b strings.Builder
 	for n := range s.snap().Notices() {
@@ -46,15 +46,15 @@ func (s *script) notices() string {
 	return b.String()
 }
 
-// TestNoticesAreBounded: a receiver that never answers must not fill the memory of all servers. The oldest notices go,
-// and are counted. A snapshot keeps the rest, with the counters.
+// TestNoticesAreBounded: a receiver that never answers must not fill the memory of all servers. The oldest notifications are dropped and
+// counted. A snapshot keeps the rest, with the counters.
 func TestNoticesAreBounded(t *testing.T) {
-	const limit, more = 10_000, 5
+	const limit, excess = 10_000, 5
 	s := newScript(t)
 	for _, line := range []string{"bootstrap c1 here", "level 3", "secret put default hook sealed", "standing put tick 1 allow late"} {
 		s.line(line)
 	}
-	for i := 1; i <= limit+more; i++ {
+	for i := 1; i <= limit+excess; i++ {
 		s.line(fmt.Sprintf("start tick - due=%d next=%d skip=missed", i, i+1))
 	}
 	count := func(snap *state.Snapshot) (n int, first uint64) {
@@ -66,8 +66,9 @@ func TestNoticesAreBounded(t *testing.T) {
 		}
 		return n, first
 	}
-	if n, first := count(s.snap()); n != limit || first != more+1 || s.snap().DroppedNotices() != more {
-		t.Errorf("%d notices from %d on, %d dropped", n, first, s.snap().DroppedNotices())
+	if n, first := count(s.snap()); n != limit || first != excess+1 || s.snap().DroppedNotices() != excess {
+		t.Errorf("got %d notifications from number %d and %d dropped, want %d, %d and %d",
+			n, first, s.snap().DroppedNotices(), limit, excess+1, excess)
 	}
 	var image bytes.Buffer
 	if _, err := s.m.Image().WriteTo(&image); err != nil {
@@ -78,11 +79,11 @@ func TestNoticesAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if snap := m.Store().Snapshot(); snap.Digest() != s.snap().Digest() {
-		t.Error("the restored state differs")
+		t.Error("got a different digest after a restore, want the same")
 	}
-	s.line("time +170h") // a week after the leader should have given them up
+	s.line("time +170h") // a week after the leader should have abandoned them
 	s.line("confirm")
-	if n, _ := count(s.snap()); n != 0 || s.snap().DroppedNotices() != limit+more {
-		t.Errorf("%d notices are left after a week, %d dropped", n, s.snap().DroppedNotices())
+	if n, _ := count(s.snap()); n != 0 || s.snap().DroppedNotices() != limit+excess {
+		t.Errorf("after a week: got %d notifications and %d dropped, want all dropped", n, s.snap().DroppedNotices())
 	}
 }

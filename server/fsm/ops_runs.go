@@ -62,8 +62,8 @@ func (s *step) spareParallelism(r *state.RunTxn) int {
 	return max(0, bound-r.InFlight())
 }
 
-// failBound fails the partition of an ops run that is bound to the given node, if it is not over. The partition must
-// have no valid attempt.
+// failBound fails the partition of an ops run that is bound to the given node, if it has not ended. The partition must have no valid
+// attempt.
 func (s *step) failBound(r *state.RunTxn, n *state.Node, kind sheaf.FailureKind, reason string) {
 	i := r.PartitionFor(n.Number)
 	if i < 0 || r.Stopping() || r.Status.Terminal() {

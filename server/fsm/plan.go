@@ -49,7 +49,7 @@ func (s *step) place(p *Placement) Placed {
 	return placed
 }
 
-// placementError returns why nothing of a placement is possible, or "" if some of it may be.
+// placementError returns why a placement is rejected as a whole, or "" if some of it may succeed.
 func (s *step) placementError(r *state.RunTxn, n *state.Node, p *Placement) string {
 	switch {
 	case r == nil:
@@ -223,7 +223,7 @@ func newExecutions(r *state.RunTxn) *wire.Executions {
 	return &wire.Executions{Run: string(r.ID), Generation: r.Generation}
 }
 
-// clip returns the end of a range, limited to n partitions, and refuses the rest of the range.
+// clip returns the end of a range, limited to n partitions, and rejects the rest of the range.
 func (p *Placed) clip(n int, first, count uint32) int {
 	end := int(first) + int(count)
 	if end <= n {

@@ -39,9 +39,9 @@ func (s *step) nodePrepareFailed(c *NodePrepareFailed) error {
 	return nil
 }
 
-// markPrepare counts a failure to prepare a run on a node. While the delay after the last failure lasts, further
-// reports are echoes of it and do not count. The run is tried there again as retry specifies. It fails once every
-// node that could run it has given up, or if no node can ever prepare it.
+// markPrepare counts a failure to prepare a run on a node. While the delay after the last failure lasts, further reports are duplicates and
+// do not count. The run is retried there as retry specifies. It fails once the attempts on every node that could run it are exhausted, or
+// if no node can ever prepare it.
 func (s *step) markPrepare(r *state.RunTxn, n *state.Node, reason string, invalid bool) {
 	if r.Status.Terminal() || r.Stop != state.StopNone {
 		return
@@ -102,7 +102,7 @@ func (s *step) preparableLocally(r *state.RunTxn) bool {
 	})
 }
 
-// clearPrepareMarks allows runs to be tried again on a node that has restarted.
+// clearPrepareMarks allows runs to be retried on a node that has restarted.
 func (s *step) clearPrepareMarks(node uint32) {
 	for _, id := range s.LiveRuns() {
 		old := s.Peek(id).Prepare

@@ -22,7 +22,7 @@ func (s *step) startReduceOrMerge(r *state.RunTxn) {
 	row.Prepare = nil // the marks belong to another task
 }
 
-// restartReduceOrMerge starts that step again after an output was given up, since the reduce may have read it.
+// restartReduceOrMerge starts that step again after an output was invalidated, since the reduce may have read it.
 func (s *step) restartReduceOrMerge(r *state.RunTxn) {
 	row := r.Change()
 	row.Reduce = row.Reduce.Reset()
@@ -56,7 +56,7 @@ func recordReduceFailure(e *state.Reduce, f *endFailure) {
 	e.DurationMs, e.CPUMs, e.PeakKiB = f.durationMs, f.cpuMs, f.peakKiB
 }
 
-// reduceLost reports whether the output of the reduce is lost, or lies on a node that is down.
+// reduceLost reports whether the output of the reduce is lost, or is on a node that is down.
 func (s *step) reduceLost(r *state.RunTxn) bool {
 	if !r.Reduce.Done {
 		return false

@@ -12,15 +12,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// These commands belong to runs over several regions. Their home region places partitions on another region like on a
-// node, with the same attempts, sessions and answers. A region is never lost like a node: the job decides what happens
-// to the share of a region that does not answer.
+// These commands belong to runs over several regions. Their home region places partitions on another region like on a node, with the same
+// attempts, sessions and answers. A region is never lost like a node: the job decides what happens to the share of an unreachable region.
 
 // epochAttempts is the number of attempts at a partition that one epoch has. After a restore, attempts continue at the
 // next multiple, so that none repeats the number of an attempt that the log has forgotten.
 const epochAttempts = 1 << 16
 
-// checkRegion refuses a registration that mixes up nodes and regions.
+// checkRegion rejects a registration that mixes up nodes and regions.
 func (s *step) checkRegion(n *state.Node, region string) error {
 	switch {
 	case s.Level() < level.Regions && region != "":
@@ -36,7 +35,7 @@ func (s *step) checkRegion(n *state.Node, region string) error {
 	return nil
 }
 
-// clearSilence gives partitions to a region again that was silent for too long.
+// clearSilence makes a region that was silent for too long eligible for partitions again.
 func (s *step) clearSilence(n *state.Node) {
 	for _, id := range s.LiveRuns() {
 		if x := s.Peek(id).Spread; x != nil && slices.Contains(x.Silent, n.Number) {
@@ -85,8 +84,8 @@ func (s *step) distribute(r *state.Run, home string) error {
 	return nil
 }
 
-// regionSilent applies the job's choice for a region that has not answered for too long. A region that never registered
-// is silent too. No run waits for a region that was removed.
+// regionSilent applies the job's choice for a region that has been silent for too long. A region that never registered is silent too. No
+// run waits for a region that was removed.
 func (s *step) regionSilent(c *RegionSilent) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	n := s.Node(sheaf.RegionNode(c.Region))
@@ -224,7 +223,7 @@ func (s *step) skipRegion(r *state.RunTxn, n *state.Node, reason string) {
 	s.resume(r, invalidated)
 }
 
-// stopForRegion fails a run because of a region. Outputs that lie there are given up, so that the others can be merged.
+// stopForRegion fails a run because of a region. Outputs stored there are invalidated, so that the others can be merged.
 func (s *step) stopForRegion(r *state.RunTxn, n *state.Node, reason string) {
 	if r.Partitions != nil {
 		s.invalidateOn(r, n)
@@ -243,7 +242,7 @@ func (s *step) rowsOn(r *state.RunTxn, n *state.Node, want sheaf.PartitionState)
 	}
 }
 
-// resume continues a run of which outputs were given up, or settles it.
+// resume resumes a run whose outputs were invalidated, or advances it.
 func (s *step) resume(r *state.RunTxn, invalidated int) {
 	if invalidated > 0 && (r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing) {
 		row := r.Change()
@@ -305,7 +304,7 @@ func (s *step) failUnpreparable(r *state.RunTxn) {
 	s.advance(r)
 }
 
-// removeRegion ends all claims of a region. Committed outputs that lie there are lost.
+// removeRegion ends all claims of a region. Committed outputs stored there are lost.
 func (s *step) removeRegion(c *RemoveRegion) error {
 	if _, known := s.Home(c.Region); !known && s.Node(sheaf.RegionNode(c.Region)) == nil {
 		return sheaf.NotFound.Errorf("region %q has no claims here", c.Region).WithField("region").

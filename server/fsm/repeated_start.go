@@ -7,7 +7,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// repeatStart answers a start by request whose run exists. It is the same start if it has the same job and values.
+// repeatStart makes a manual start idempotent if its run exists. It is the same start if it has the same job and values.
 func (s *step) repeatStart(old *state.Run, c *StartStanding) error {
 	job := new(sheaf.Job)
 	if err := json.Unmarshal(c.JobJson, job); err != nil {

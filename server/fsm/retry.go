@@ -155,8 +155,8 @@ func selection(r *state.Run, c *RetryRun) (sheaf.Ranges, error) {
 	return wanted, nil
 }
 
-// remainingFailures returns how many failed and cancelled partitions remain after a retry. If the run was over, masked
-// partitions that the retry does not name become cancelled for good.
+// remainingFailures returns how many failed and cancelled partitions remain after a retry. If the run had finished, masked partitions that
+// the retry does not name become cancelled permanently.
 func (s *step) remainingFailures(r *state.RunTxn, wanted sheaf.Ranges, finished bool) int {
 	t := r.Table()
 	if finished {
@@ -175,7 +175,7 @@ func (s *step) remainingFailures(r *state.RunTxn, wanted sheaf.Ranges, finished 
 	return c[sheaf.PartitionFailed] + c[sheaf.PartitionCancelled]
 }
 
-// retryLost runs the partitions again whose committed outputs are lost or lie on nodes that are down.
+// retryLost runs the partitions again whose committed outputs are lost or are on nodes that are down.
 func (s *step) retryLost(r *state.RunTxn) int {
 	t := r.Table()
 	if r.Status.Terminal() && t.Len() > 0 {
@@ -211,7 +211,7 @@ func (s *step) retryLost(r *state.RunTxn) int {
 	return count
 }
 
-// uncommitted returns the row of a partition whose committed or reused output must be made again.
+// uncommitted returns the row of a partition whose committed or reused output must be produced again.
 func uncommitted(row table.Row) table.Row {
 	row.State, row.StartedMs, row.Attempt, row.Node = sheaf.PartitionPending, 0, 0, 0
 	row.Generation++
@@ -251,7 +251,7 @@ func (s *step) nextGeneration(r *state.RunTxn) *state.Run {
 	row.Result.Superseded = row.Result.Published && s.Level() >= level.Recovery
 	row.Merge, row.Reduce = state.Exec{Fence: row.Merge.Fence}, row.Reduce.Reset()
 	if row.Spread != nil && s.Level() >= level.Recovery {
-		s.writableSpread(r).Silent = nil // a region that came back while the run was over has not cleared its mark
+		s.writableSpread(r).Silent = nil // a region that came back while the run was finished has not cleared its mark
 	}
 	return row
 }

@@ -10,9 +10,8 @@ import (
 
 var pending = table.Set(sheaf.PartitionPending)
 
-// adoptOutputs takes over outputs that earlier runs made from equal shards. The leader has compared the manifests and
-// vouches that the shards are equal. Everything else is checked here, when it counts. The reply says how many outputs
-// were taken over.
+// adoptOutputs reuses outputs that earlier runs produced from equal shards. The leader has compared the manifests and is trusted that the
+// shards are equal. Everything else is checked here. The reply reports how many outputs were reused.
 func (s *step) adoptOutputs(c *AdoptOutputs) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
@@ -45,22 +44,22 @@ func (s *step) adoptOutputs(c *AdoptOutputs) error {
 	return nil
 }
 
-// adoption takes over the outputs that one entry names.
+// adoption reuses the outputs that one entry names.
 type adoption struct {
 	*step
 	r        *state.RunTxn
 	reuse    state.Reuse
 	ranges   []state.Taken
 	key      [32]byte
-	eligible map[*state.Run]bool // whether a run may have outputs to take over; only looked up, never ranged over
+	eligible map[*state.Run]bool // whether a run may have outputs to reuse; only looked up, never ranged over
 
 	origins      *state.Origins
-	lastProducer *state.Run // the last maker that was found
-	lastIndex    uint32     // its index in Makers
+	lastProducer *state.Run // the last producer that was found
+	lastIndex    uint32     // its index in Producers
 }
 
-// canReuse reports whether the run can take over outputs of source: source must be an earlier run of the same job,
-// with partitions and the same task.
+// canReuse reports whether the run can reuse outputs of source: source must be an earlier run of the same job, with partitions and the same
+// task.
 func (a *adoption) canReuse(source *state.Run) bool {
 	ok, known := a.eligible[source]
 	if !known {
@@ -71,7 +70,7 @@ func (a *adoption) canReuse(source *state.Run) bool {
 	return ok
 }
 
-// producerIndex returns the index of a maker, and false if it is not allowed or there is no room.
+// producerIndex returns the index of a producer, and false if it is not allowed or the list is full.
 func (a *adoption) producerIndex(r *state.Run) (index uint32, ok bool) {
 	if r == a.lastProducer {
 		return a.lastIndex, true
@@ -90,11 +89,11 @@ func taskKey(r *state.Run) [32]byte {
 	return sheaf.TaskKey(sheaf.TaskFacts(r.Job, r.Image, int(r.Manifest.Partitions)))
 }
 
-// adopt takes over the outputs in a range that are committed and reachable now. If source took over an output itself,
-// adopt refers to the run that made it, so that chains never grow longer than one link.
+// adopt reuses the outputs in a range that are committed and reachable now. If source reused an output itself, adopt refers to the run that
+// produced it, so that chains never grow longer than one link.
 func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 	t := a.r.Table()
-	var next state.Taken // the current stretch; Count is 0 if there is none
+	var next state.Taken // the current range; Count is 0 if there is none
 	end := func() {
 		if next.Count > 0 {
 			t.Turn(int(next.First), int(next.First+next.Count)-1, pending, sheaf.PartitionReused, false)
@@ -109,7 +108,7 @@ func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 			break
 		}
 		if row := t.Row(int(p)); row.State != sheaf.PartitionPending || row.Fence != 0 {
-			continue // already placed or taken over
+			continue // already placed or reused
 		}
 		m, ok := a.origins.Of(source, int(q))
 		if !ok || !a.origins.Reached(m) {
@@ -128,9 +127,8 @@ func (a *adoption) adopt(source *state.Run, first, count, sourceFirst uint32) {
 	end()
 }
 
-// invalidate has an output made again by this run, no matter which run made it before. Merges and reduces of other runs
-// that use this run's outputs start again, since they may have read the lost output. A merge whose result is sealed
-// continues.
+// invalidate makes this run produce an output again, whichever run produced it before. Merges and reduces of other runs that use this run's
+// outputs start again, since they may have read the lost output. A merge whose result is sealed continues.
 func (s *step) invalidate(r *state.RunTxn, i int, row table.Row) {
 	r.Table().Set(i, uncommitted(row))
 	if !r.Job.Reuse {

@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// rowsTimeout is how long a run waits for the next rows of its table. Servers send them within seconds, and a
-// submission that broke off is usually repeated at once.
+// rowsTimeout is how long a run waits for the next rows of its table. Servers send them within seconds, and a submission that was
+// interrupted is usually retried immediately.
 const rowsTimeout = 10 * time.Minute
 
 // awaitRows checks the table of a new run. The run fails if its rows do not arrive.
@@ -26,8 +26,8 @@ func (s *step) awaitRows(r *state.Run) error {
 	return nil
 }
 
-// putRows stores the next rows of a run's table. It ignores rows that are already stored. If rows are missing before
-// these, the reply says where to resume.
+// putRows stores the next rows of a run's table. It ignores rows that are already stored. If rows are missing before these, the reply
+// reports where to resume.
 func (s *step) putRows(r *state.RunTxn, k *wire.ManifestChunk) error {
 	table := (*sheaf.Rows)(nil)
 	if r.Job.Split != nil && r.Share == nil {

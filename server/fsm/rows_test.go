@@ -39,23 +39,23 @@ func TestRowsInSnapshots(t *testing.T) {
 			s.line(line)
 		}
 		if a, b := s.snap().Digest(), other.Store().Snapshot().Digest(); a != b {
-			t.Errorf("the states differ after %q", lines[len(lines)-1])
+			t.Errorf("after %q: got different digests, want the same", lines[len(lines)-1])
 		}
 	}
 	apply("chunk r - 0 2 3 2", "split r n1", "chunk r n1 1 0 0 5")
 	r := other.Store().Snapshot().Run("r")
 	for i, want := range []string{"chunk 0", "chunk 1", "chunk 2"} {
 		if b, err := other.Store().RowsChunk(r, i); err != nil || string(b) != want {
-			t.Errorf("chunk %d of the rows is %q, %v", i, b, err)
+			t.Errorf("rows chunk %d: got %q (%v), want %q", i, b, err, want)
 		}
 	}
 	apply("seal r n1 1 1 5")
 	for name, store := range map[string]*state.Store{"first": s.m.Store(), "other": other.Store()} {
 		if b, err := store.Chunks().Get("r", state.RowsAttempt, 0, 1); err == nil {
-			t.Errorf("the %s server still has rows: %q", name, b)
+			t.Errorf("%s server: got rows %q, want them deleted", name, b)
 		}
 		if b, err := store.Chunk(store.Snapshot().Run("r"), 0); err != nil || string(b) != "chunk 0" {
-			t.Errorf("the %s server has the manifest %q, %v", name, b, err)
+			t.Errorf("%s server: got manifest %q (%v), want chunk 0", name, b, err)
 		}
 	}
 }

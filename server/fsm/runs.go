@@ -87,8 +87,7 @@ func (s *step) registerJob(c *RegisterJob) error {
 	return nil
 }
 
-// cancelRun ends a run at once. It does not change a run that is over, nor one whose result is sealed and only needs
-// to be published.
+// cancelRun ends a run immediately. It does not change a finished run, nor one whose result is sealed and only needs to be published.
 func (s *step) cancelRun(c *CancelRun) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	if r == nil {
@@ -192,8 +191,8 @@ func (s *step) setImageDigest(c *SetImageDigest) error {
 	return nil
 }
 
-// stop ends all partitions of a run at once and fails the run. If why is empty, it is derived from the failures.
-// Committed outputs are still merged.
+// stop ends all partitions of a run and fails the run. If why is empty, it is derived from the failures. Committed outputs are still
+// merged.
 func (s *step) stop(r *state.RunTxn, reason state.StopReason, why string) {
 	if r.Stop != state.StopNone || r.Status.Terminal() || r.Result.Publishing {
 		return

@@ -56,12 +56,12 @@ func TestScenarios(t *testing.T) {
 				}
 				return
 			}
-			t.Errorf("it goes otherwise now (go test ./server/fsm -run TestScenarios -update, and review the diff):\n%s", got.String())
+			t.Errorf("got a different trace (run go test ./server/fsm -run TestScenarios -update, and review the diff):\n%s", got.String())
 		})
 	}
 }
 
-// formatReply returns a reply in words, or "" if it says nothing.
+// formatReply formats a reply, or returns "" if it is empty.
 func formatReply(r fsm.Reply) string {
 	var b strings.Builder
 	if r.Err != nil {
@@ -303,7 +303,7 @@ func jobJSON(t *testing.T, options []string) []byte {
 			outputs = append(outputs,
 				map[string]any{"name": "out", "path": "/out", "merge": sheaf.MergeUnion, "on_conflict": sheaf.ConflictError})
 		default:
-			t.Fatalf("no option %q", k)
+			t.Fatalf("unknown option %q", k)
 		}
 	}
 	failure["on_exit"], job["outputs"] = exits, outputs

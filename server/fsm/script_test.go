@@ -19,7 +19,8 @@ import (
 //	node N [boot=B]                register
 //	joined N                       the session is reconciled
 //	lost N · eligible N true|false
-//	job R [count=3] [attempts=3] [tolerate=0] [stop_after=1] [timeout=10s] [delay=0s] [exit=2:fail_job] [split] [allow_empty] [outputs] [publish]
+//	job R [count=3] [attempts=3] [tolerate=0] [stop_after=1] [timeout=10s] [delay=0s] [exit=2:fail_job]
+//	      [split] [allow_empty] [outputs] [publish]
 //	      [held] [rerun] [reuse] [env=V] [ops] [only=NODES] [after=R,…] [reads=NAME/OUTPUT,…] [parallelism=N] [coefficient=N]
 //	place R N 0-2 [backup] · split R N · merge R N
 //	result R N[@SESSION] 0@1=ok 1@1=exit:2 2@1=lost 3@1=prepare [kind=split|merge]
@@ -36,7 +37,8 @@ import (
 //	conflict R OUTPUT PATH 0 1 [other]  between the committed outputs of the two partitions, or other outputs
 //	drain N [10s] · drained N · undrain N · purge N [force] · move R FROM TO result=ATTEMPT|0@1 …
 //	lacking R 0@1 …                note that outputs of a finished run are lost
-//	acl bootstrap A [RESET] · acl policy NAME RULES · acl token|global A management|POLICY,… [+1s] · acl delete-policy|delete-token NAME · acl reap
+//	acl bootstrap A [RESET] · acl policy NAME RULES · acl token|global A management|POLICY,… [+1s]
+//	acl delete-policy|delete-token NAME · acl reap
 //	namespace put|delete NAME [DESCRIPTION]
 //	level N                        raise the level of the log
 //	region NAME [CLUSTER]          register a region, whose row is called region.NAME
@@ -282,7 +284,7 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 			case "parallelism":
 				c.Parallelism = &n
 			default:
-				s.t.Fatalf("no change %q", name)
+				s.t.Fatalf("unknown change %q", name)
 			}
 		}
 		return &fsm.Command{Body: &fsm.Command_ChangeRun{ChangeRun: c}}
@@ -323,7 +325,7 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 	case "bootstrap":
 		return &fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: arg(1), Region: arg(2)}}}
 	}
-	s.t.Fatalf("no command %q", f[0])
+	s.t.Fatalf("unknown command %q", f[0])
 	return nil
 }
 
@@ -386,7 +388,7 @@ func (s *script) results(f []string) *wire.Results {
 		case "driver":
 			o, failure, exit = sheaf.OutcomeFailed, sheaf.FailDriver, -1
 		default:
-			s.t.Fatalf("no outcome %q", kind)
+			s.t.Fatalf("unknown outcome %q", kind)
 		}
 		if o == sheaf.OutcomeFailed {
 			digest = [32]byte{}

@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// secretNotFound returns the error for a job that uses a secret which it has no grant for, or which does not exist. The
-// error does not say which of the two, and other namespaces are not searched.
+// secretNotFound returns the error for a job that uses a secret which it has no grant for, or which does not exist. The error does not
+// reveal which of the two, and other namespaces are not searched.
 func secretNotFound(namespace, name, job string) *sheaf.Error {
 	return sheaf.NotFound.Errorf("namespace %q has no secret %q for job %q", namespace, name, job).WithField("task.secrets").
 		WithHintf("agent secret put %s -namespace %s -job %s", name, namespace, job)

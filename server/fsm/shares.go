@@ -14,7 +14,7 @@ import (
 //
 // Another kind of share only lists inputs that no other region can read. It has a split and no partitions.
 
-// sameShare answers the registration of a run that exists, if one of the two is a share.
+// sameShare handles the registration of a run that exists, if one of the two is a share.
 func (s *step) sameShare(old *state.Run, c *Share) error {
 	if old.Share == nil || c == nil || old.Share.Home != c.Home || old.Share.Cluster != c.Cluster || old.Share.Created != c.Created ||
 		string(old.Share.Manifest[:]) != string(c.manifest()) {
@@ -73,7 +73,7 @@ func (s *step) findLister(r *state.Run) uint32 {
 	return node
 }
 
-// copyManifest adds to the list of files that the home has made. Until it is complete, no partition is placed.
+// copyManifest adds to the home's list of files. Until it is complete, no partition is placed.
 func (s *step) copyManifest(r *state.RunTxn, c *ChangeShare) error {
 	if !r.WaitsForFiles() {
 		return nil
@@ -99,8 +99,8 @@ func (s *step) copyManifest(r *state.RunTxn, c *ChangeShare) error {
 	return nil
 }
 
-// acceptHome refuses work of a region that continues from a restored snapshot or as another cluster, until an operator
-// accepts it: it may have forgotten runs whose outputs lie here.
+// acceptHome rejects work of a region that continues from a restored snapshot or as another cluster, until an operator accepts it: it may
+// have forgotten runs whose outputs are stored here.
 func (s *step) acceptHome(c *Share) error {
 	if c.Home == "" || c.Cluster == "" {
 		return sheaf.Invalid.New("the home region is not named")

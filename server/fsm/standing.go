@@ -15,7 +15,7 @@ import (
 // maxStanding limits the standing jobs of a cluster: each may hold a job of up to 1 MiB in the memory of every server.
 const maxStanding = 100_000
 
-// writeStanding creates, changes, pauses, resumes or deletes a standing job. The runs that it started go on.
+// writeStanding creates, changes, pauses, resumes or deletes a standing job. The runs that it started continue.
 func (s *step) writeStanding(c *WriteStanding) error {
 	if s.Level() < level.Items {
 		return sheaf.Conflict.Errorf("standing jobs need level %d of the log, and it is at level %d", level.Items, s.Level())
@@ -131,7 +131,7 @@ func (s *step) carryOver(old, x *state.Standing, job *sheaf.Job, nextMs int64) {
 	}
 }
 
-// stillDue reports whether a job that changes keeps its next start: the schedule is the same, and the start is due but not made
+// stillDue reports whether a job that changes keeps its next start: the schedule is the same, and the start is due but has not happened
 // yet. nextMs is the one after it.
 func stillDue(old *state.Standing, job *sheaf.Job, nextMs int64) bool {
 	if old == nil || old.NextMs == 0 || old.NextMs >= nextMs {
@@ -141,8 +141,8 @@ func stillDue(old *state.Standing, job *sheaf.Job, nextMs int64) bool {
 	return previous != nil && current != nil && previous.Cron == current.Cron && previous.TimeZone == current.TimeZone
 }
 
-// startStanding registers a run of a standing job, and stores the next start and the data that the run starts on. A start on
-// schedule or because of a change that makes no run is recorded with the reason.
+// startStanding registers a run of a standing job, and stores the next start and the data that the run starts on. A start on schedule or
+// because of a change that creates no run is recorded with the reason.
 func (s *step) startStanding(c *StartStanding) error {
 	if old := s.Peek(sheaf.RunID(c.Run)); c.Run != "" && c.DueMs == 0 && !c.Changed && old != nil {
 		return s.repeatStart(old, c)
@@ -194,15 +194,15 @@ func (s *step) startStanding(c *StartStanding) error {
 		s.notifyReadable(&x)
 		x.FailedMs, x.Unreadable = 0, false
 	case x.Run != old.Run:
-		x.Unreadable = false // the end of the run tells whether the job has recovered
+		x.Unreadable = false // the end of the run shows whether the job has recovered
 	}
 	s.notifyLate(old, &x, c, failed)
 	s.PutStanding(&x)
 	return nil
 }
 
-// skipResults applies a change that starts no run on the results in c.Reads: they have the same files as those before, or c.Skip
-// says why not.
+// skipResults applies a change that starts no run on the results in c.Reads: they have the same files as those before, or c.Skip has the
+// reason.
 func (s *step) skipResults(x *state.Standing, c *StartStanding) {
 	var runs []sheaf.RunID
 	for _, id := range c.Reads {
@@ -218,8 +218,8 @@ func (s *step) skipResults(x *state.Standing, c *StartStanding) {
 	}
 }
 
-// skip records a start that made no run. A start because of a change is tried again and again, so that its reason is recorded
-// only once after each run.
+// skip records a start that created no run. A start because of a change is retried repeatedly, so that its reason is recorded only once
+// after each run.
 func (s *step) skip(x *state.Standing, c *StartStanding, dueMs int64, reason string) {
 	if c.Changed {
 		dueMs = s.TimeMs()
@@ -234,9 +234,9 @@ func (s *step) skip(x *state.Standing, c *StartStanding, dueMs int64, reason str
 }
 
 var (
-	// errEarlierRunActive refuses a start that waits for earlier runs: a late one, or one because of a change.
+	// errEarlierRunActive rejects a start that waits for earlier runs: a late one, or one because of a change.
 	errEarlierRunActive = sheaf.Conflict.New("an earlier run goes on, and this start waits for it")
-	// errSameData refuses a start because of a change that another start has already taken along.
+	// errSameData rejects a start because of a change that an earlier start has already covered.
 	errSameData = sheaf.Conflict.New("the latest run was started on the same data")
 )
 

@@ -57,7 +57,7 @@ func (s *script) startStanding(f []string) *fsm.Command {
 		case "day": // a parameter that the start sets
 			c.JobJson = s.startedJob(f[1], value)
 		default:
-			s.t.Fatalf("start has no %s", name)
+			s.t.Fatalf("unknown option of start: %s", name)
 		}
 	}
 	return &fsm.Command{Body: &fsm.Command_StartStanding{StartStanding: c}}

@@ -7,8 +7,8 @@ import (
 	"github.com/sheaf-run/agent/server/state"
 )
 
-// storedText is a text that enters the replicated state. Servers of all versions must store the same bytes, so it has the
-// wording of earlier levels beside that of [level.Recovery].
+// storedText is a message that enters the replicated state. Servers of all versions must store the same bytes, so it has both the wording
+// of earlier levels and that of [level.Recovery].
 type storedText struct{ legacy, current string }
 
 var (
@@ -21,7 +21,7 @@ var (
 	textReduceUnprepared = storedText{"the reduce cannot be made ready", "the reduce cannot be prepared"}
 )
 
-// text returns a text as the level of the log words it.
+// text returns the wording for the level of the log.
 func (s *step) text(t storedText) string {
 	if s.Level() < level.Recovery {
 		return t.legacy

@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// triggerCycle returns the standing jobs that would start each other without end if job were stored, beginning and ending with
-// job; nil if there are none.
+// triggerCycle returns the standing jobs that would trigger each other in a cycle if job were stored, beginning and ending with job; nil if
+// there are none.
 func (s *step) triggerCycle(job *sheaf.Job) []string {
 	seen := map[string]bool{}
 	var search func(x *sheaf.Job) []string
@@ -33,7 +33,7 @@ func (s *step) triggerCycle(job *sheaf.Job) []string {
 	return search(job)
 }
 
-// cycleError refuses a circle of jobs.
+// cycleError returns the error for a cycle of jobs.
 func cycleError(cycle []string) error {
 	e := &sheaf.Error{Class: sheaf.Invalid, Field: "trigger.on_change",
 		Hint: "leave one of these inputs out of on_change: it is still read"}

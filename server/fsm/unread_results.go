@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxUnread is how many results wait for a standing job, like the starts that a schedule makes up for. Retention keeps
-	// their runs, so that a paused job must not collect them without end.
+	// maxUnread is how many results wait for a standing job, like the catch-up starts of a schedule. Retention keeps their runs, so that a
+	// paused job must not accumulate them without limit.
 	maxUnread = 100
 	// maxCompared is how many pairs of runs [step.sameWork] compares on its way up a pipeline.
 	maxCompared = 64

@@ -73,7 +73,7 @@ func TestUnreadThroughAPipeline(t *testing.T) {
 	s.wantUnread("[]", "the result of run m2 was not read: the job no longer starts on such results")
 }
 
-// TestUnreadIsBounded: a paused job does not keep the runs of another one without end.
+// TestUnreadIsBounded: a paused job does not keep the runs of another one without limit.
 func TestUnreadIsBounded(t *testing.T) {
 	s := newFollowerScript(t, 4)
 	var want []string
@@ -84,7 +84,7 @@ func TestUnreadIsBounded(t *testing.T) {
 	s.wantUnread(fmt.Sprint(want[1:]), "the result of run m0 was not read: more than 100 results were waiting")
 }
 
-// TestUnreadNeedsItsLevel: servers of version 0.2 apply the same entries, and must reach the same state.
+// TestUnreadNeedsItsLevel: servers of 0.2.0 apply the same entries, and must reach the same state.
 func TestUnreadNeedsItsLevel(t *testing.T) {
 	s := newFollowerScript(t, 3)
 	s.complete("m0", "name=mid")
@@ -96,7 +96,7 @@ func TestUnreadNeedsItsLevel(t *testing.T) {
 	}
 }
 
-// TestOverdueStartsAreRecorded: starts that wait to be made up for do not vanish with their schedule.
+// TestOverdueStartsAreRecorded: pending catch-up starts do not vanish with their schedule.
 func TestOverdueStartsAreRecorded(t *testing.T) {
 	s := newFollowerScript(t, 4)
 	s.lines("standing put tick 10", "standing watch tick")

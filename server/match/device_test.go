@@ -37,10 +37,10 @@ func TestLacksDevices(t *testing.T) {
 	} {
 		code, text := match.Of(job(func(j *sheaf.Job) { j.Task.Resources = c.need })).Lacks(n, level.Newest)
 		if code != c.code || !strings.Contains(text, c.text) {
-			t.Errorf("%s: %s %q", c.name, code, text)
+			t.Errorf("%s: got %s %q, want %s %q", c.name, code, text, c.code, c.text)
 		}
 		if slots, _ := match.Slots(n, c.need); slots != c.slots {
-			t.Errorf("%s: %d fit at once, want %d", c.name, slots, c.slots)
+			t.Errorf("%s: got %d slots, want %d", c.name, slots, c.slots)
 		}
 	}
 }

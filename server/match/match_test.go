@@ -74,10 +74,10 @@ func TestConditions(t *testing.T) {
 		for range 2 { // the second result comes from its memory
 			code, text := r.Lacks(node(), level.Newest)
 			if (code == "") != c.met {
-				t.Errorf("%s %s %q: %s %s", c.attribute, c.operator, c.value, code, text)
+				t.Errorf("%s %s %q: got %s %q, want met = %t", c.attribute, c.operator, c.value, code, text, c.met)
 			}
 			if code != "" && (code != match.Constraint || !strings.Contains(text, c.attribute)) {
-				t.Errorf("%s %s %q is refused by %s: %s", c.attribute, c.operator, c.value, code, text)
+				t.Errorf("%s %s %q: got %s %q, want a constraint that names the attribute", c.attribute, c.operator, c.value, code, text)
 			}
 		}
 	}
@@ -114,7 +114,7 @@ func TestLacks(t *testing.T) {
 	} {
 		code, text := match.Of(job(c.job)).Lacks(node(), level.Newest)
 		if code != c.code || !strings.Contains(text, c.text) {
-			t.Errorf("%s: %s %q", c.name, code, text)
+			t.Errorf("%s: got %s %q, want %s %q", c.name, code, text, c.code, c.text)
 		}
 	}
 }
@@ -130,13 +130,13 @@ func TestPreference(t *testing.T) {
 		}
 	}))
 	if got := r.Preference(node()); got != 0 {
-		t.Errorf("a node that is liked as much as not is preferred by %v", got)
+		t.Errorf("opposite weights: got preference %v, want 0", got)
 	}
 	if got := r.Preference(node(func(n *sheaf.Node) { n.Class = "cpu" })); got != 0.5 {
-		t.Errorf("of weights 100 of 200, the preference is %v", got)
+		t.Errorf("weight 100 of 200: got preference %v, want 0.5", got)
 	}
 	if got := match.Of(job()).Preference(node()); got != 0 {
-		t.Errorf("without affinities the preference is %v", got)
+		t.Errorf("no affinities: got preference %v, want 0", got)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestAble(t *testing.T) {
 	nodes := []*sheaf.Node{node(), node(func(n *sheaf.Node) { n.Status = sheaf.NodeDown }),
 		node(func(n *sheaf.Node) { n.Eligible = false }), node(func(n *sheaf.Node) { n.Drivers = nil })}
 	if got := match.Of(job()).Able(nodes, level.Newest); len(got) != 1 || got[0] != nodes[0] {
-		t.Errorf("%d nodes are able", len(got))
+		t.Errorf("got %d feasible nodes, want only the first", len(got))
 	}
 }
 
@@ -166,7 +166,7 @@ func FuzzConditions(f *testing.F) {
 			}
 			if met["="] == met["!="] || strings.Contains(wants, "$") {
 				if !strings.Contains(wants, "$") {
-					t.Fatalf("%q and %q are equal and different", has, wants)
+					t.Fatalf("%q and %q: got the same result for = and !=, want opposite ones", has, wants)
 				}
 				return
 			}
@@ -177,7 +177,7 @@ func FuzzConditions(f *testing.F) {
 				}
 			}
 			if one != 1 {
-				t.Fatalf("%q and %q: %v", has, wants, met)
+				t.Fatalf("%q and %q: got %v, want exactly one of <, = and >", has, wants, met)
 			}
 		}
 	})
@@ -197,7 +197,7 @@ func TestRemoteInputs(t *testing.T) {
 	} {
 		in := match.Inputs(&sheaf.Job{Inputs: []sheaf.Input{{Name: "in", Source: url}}})
 		if _, got := in[0].SourceOf(n); got != want {
-			t.Errorf("%s: %v, want %v", url, got, want)
+			t.Errorf("%s: got %v, want %v", url, got, want)
 		}
 	}
 }

@@ -37,8 +37,8 @@ func chatText(m sheaf.Notification) string {
 	return s
 }
 
-// markupEscaper replaces what is active even in a code span. No escape works in all services: Slack decodes entities there, and the
-// others show them. So these characters become look-alikes, or are followed by a space without width.
+// markupEscaper replaces characters that are interpreted even in a code span. No escape works in all services: Slack decodes entities
+// there, and the others show them. So these characters become look-alikes, or are followed by a zero-width space.
 var markupEscaper = strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "@\u200b", "&", "&\u200b")
 
 // codeSpan returns s as inline code, in which no service finds markup or mentions.

@@ -18,13 +18,13 @@ type Hosts struct{ allowed []host }
 // host is an entry of the configuration.
 type host struct {
 	scheme   string
-	name     string // lower case; with anyBelow, the domain that contains the allowed names
+	name     string // lower case; with wildcard, the domain that contains the allowed names
 	wildcard bool   // the entry began with "*."
 	port     string // "" allows every port
 }
 
-// ParseHosts reads entries such as "hooks.example.com", "*.example.com:8443" and "http://10.0.0.7:*". Without a scheme, an
-// entry allows only https; without a port, only the usual one.
+// ParseHosts reads entries such as "hooks.example.com", "*.example.com:8443" and "http://10.0.0.7:*". Without a scheme, an entry allows
+// only https; without a port, only the default one.
 func ParseHosts(entries []string) (Hosts, error) {
 	var h Hosts
 	for _, entry := range entries {
@@ -79,8 +79,7 @@ func urlPort(u *url.URL) string {
 var errHost = sheaf.Denied.New("the servers may not post to the host in its URL").WithField("notify.url_secret").
 	WithHint("an operator can allow it: server { notify { hosts = [\"HOST\"] } } in the configuration of every server")
 
-// Check parses the URL of a receiver, and refuses it if the configuration does not allow its host. The error never shows the
-// URL.
+// Check parses the URL of a receiver, and rejects it if the configuration does not allow its host. The error never shows the URL.
 func (h Hosts) Check(entry string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(entry))
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
@@ -110,14 +109,14 @@ func (h Hosts) match(u *url.URL) (found host, ok bool) {
 	return found, ok
 }
 
-// local reports whether the entry itself is an address, or localhost: the operator then knows where it leads.
+// local reports whether the entry itself is an address, or localhost: the operator then knows what it resolves to.
 func (h host) local() bool {
 	_, err := netip.ParseAddr(h.name)
 	return !h.wildcard && (err == nil || h.name == "localhost")
 }
 
-// internalRanges are addresses that lead into a server's own machine, to services of its cloud, or to more than one machine. A
-// name that leads there could have been chosen for that by the owner of the name.
+// internalRanges contains the addresses of a server's own machine and of its cloud's services, and multicast. Names must not resolve to
+// them, since whoever owns a name could use it for SSRF.
 var internalRanges = prefixes("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "240.0.0.0/4", "100.100.100.200/32",
 	"192.0.0.192/32",
 	"::/128", "::1/128", "fe80::/10", "fec0::/10", "ff00::/8", "fd00:ec2::/32", "fd20:ce::/32", "2001::/32")
@@ -140,7 +139,7 @@ func inRanges(a netip.Addr, ranges []netip.Prefix) bool {
 	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// isInternal reports whether no name may lead to an address.
+// isInternal reports whether an address is forbidden as the result of a DNS lookup.
 func isInternal(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	if inRanges(a, internalRanges) {

@@ -34,25 +34,24 @@ func TestHosts(t *testing.T) {
 	} {
 		_, err := hosts.Check(url)
 		if (err == nil) != want {
-			t.Errorf("%q: %v", url, err)
+			t.Errorf("%q: got %v, want allowed = %t", url, err, want)
 		}
 		if err != nil && strings.Contains(err.Error(), "secretpath") {
-			t.Errorf("the error shows the URL: %v", err)
+			t.Errorf("got %v, want an error without the URL", err)
 		}
 	}
 	if _, err := (Hosts{}).Check("https://hooks.example.com/"); err == nil {
-		t.Error("without a configuration, something is allowed")
+		t.Error("empty configuration: got no error, want every host rejected")
 	}
 	for _, invalid := range []string{"", "*", "*.", "a.*.com", "https://example.com/path", "ftp://example.com", "https://user@example.com",
 		"exa mple.com", "example.com:x"} {
 		if _, err := ParseHosts([]string{invalid}); err == nil {
-			t.Errorf("host %q is taken", invalid)
+			t.Errorf("host %q: got no error, want one", invalid)
 		}
 	}
 }
 
-// TestInternalAddresses: a name must not lead into the servers' machines, also not by an IPv6 address that a gateway
-// translates.
+// TestInternalAddresses: a name must not resolve to the servers' own machines, also not by an IPv6 address that a gateway translates.
 func TestInternalAddresses(t *testing.T) {
 	for s, want := range map[string]bool{
 		"127.0.0.1": true, "127.9.9.9": true, "::1": true, "::ffff:127.0.0.1": true, "0.0.0.0": true, "::": true, "169.254.7.7": true,
@@ -61,7 +60,7 @@ func TestInternalAddresses(t *testing.T) {
 		"2001:db8::1": false, "64:ff9b::a00:7": false,
 	} {
 		if got := isInternal(netip.MustParseAddr(s)); got != want {
-			t.Errorf("%s: internal %v", s, got)
+			t.Errorf("isInternal(%s): got %v, want %v", s, got, want)
 		}
 	}
 }

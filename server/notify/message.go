@@ -23,11 +23,12 @@ const (
 	headerSignature = "Webhook-Signature"
 )
 
-// base64KeyPrefix begins a key in base64, with or without padding, as Standard Webhooks writes it. Other keys are taken as they are.
+// base64KeyPrefix is the prefix of a key in base64, with or without padding, as Standard Webhooks writes it. Other keys are used as they
+// are.
 const base64KeyPrefix = "whsec_"
 
-// Message returns the notification of a notice. Its ID depends only on the event and the receiver, so that repeated
-// deliveries have the same ID, whoever makes them. home is the name of this region in its federation, or "".
+// Message returns the payload of a notification. Its ID depends only on the event and the receiver, so that repeated deliveries have the
+// same ID, whoever makes them. home is the name of this region in its federation, or "".
 func Message(cluster state.Cluster, home string, n *state.Notice) sheaf.Notification {
 	m := sheaf.Notification{
 		ID: messageID(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run,
@@ -41,7 +42,7 @@ func Message(cluster state.Cluster, home string, n *state.Notice) sheaf.Notifica
 	return m
 }
 
-// apiPath returns the path at which any agent of the federation serves the subject of a notice.
+// apiPath returns the path at which any agent of the federation serves the subject of a notification.
 func apiPath(home string, n *state.Notice) string {
 	u, query := url.URL{Path: "/v1/job/" + string(n.Run)}, url.Values{}
 	if n.Run == "" {
@@ -71,7 +72,7 @@ func messageID(cluster string, n *state.Notice) string {
 		strconv.FormatInt(n.ScheduledMs, 10)} {
 		fmt.Fprintf(h, "%d %s", len(part), part)
 	}
-	if n.Run == "" && n.ScheduledMs == 0 { // nothing else tells two events of a trigger apart
+	if n.Run == "" && n.ScheduledMs == 0 { // nothing else distinguishes two events of a trigger
 		fmt.Fprintf(h, "%d %d", n.Number, n.QueuedMs)
 	}
 	return "ntf_" + hex.EncodeToString(h.Sum(nil)[:16])

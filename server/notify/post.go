@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// postTimeout is how long a receiver may take, from its name to its answer. Standard Webhooks recommends 15 to 30 seconds.
+// postTimeout limits a request, from the DNS lookup to the response. Standard Webhooks recommends 15 to 30 seconds.
 const postTimeout = 30 * time.Second
 
 // Poster posts notifications to the receivers that its configuration allows.
@@ -28,7 +28,7 @@ type Poster struct {
 	client  http.Client
 }
 
-// errInternal is the error for a name that leads to an address which only the configuration may name.
+// errInternal is the error for a name that resolves to an internal address.
 var errInternal = errors.New("its name leads to an address inside the servers' own machines or their cloud")
 
 // NewPoster returns a poster. It uses no proxy, since it has to check the addresses of receivers.
@@ -41,7 +41,7 @@ func NewPoster(hosts Hosts) *Poster {
 			MaxIdleConnsPerHost:    1,
 			MaxResponseHeaderBytes: 64 << 10,
 		},
-		// A redirect would send the notification to a place that nobody has allowed.
+		// A redirect would send the notification to a host that is not allowed.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return p
@@ -91,11 +91,10 @@ func (p *Poster) dial(ctx context.Context, network, address string) (net.Conn, e
 	return nil, lastErr
 }
 
-// allowInternalKey is the key of a context's value: whether the configuration names the address itself, or localhost.
+// allowInternalKey is the context key for whether the configuration names the address itself, or localhost.
 type allowInternalKey struct{}
 
-// Post delivers a notification. key signs it; without a key it has no signature. The error says why the receiver has not taken
-// it, and never shows the URL.
+// Post delivers a notification. key signs it; without a key it has no signature. The error never contains the URL.
 func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.Notification, now time.Time) error {
 	target, err := p.hosts.Check(string(receiver.Reveal()))
 	if err != nil {
@@ -126,8 +125,8 @@ func (p *Poster) Post(ctx context.Context, receiver, key sheaf.Secret, m sheaf.N
 	return responseError(resp, target, now)
 }
 
-// redactError describes an error without the URL, the names and the addresses in it: they are secret, and addresses would make each
-// text different.
+// redactError describes an error without the URL, the names and the addresses in it: they are secret, and addresses would make each message
+// different.
 func redactError(err error) error {
 	var urlErr *url.Error
 	if errors.As(err, &urlErr) && urlErr.Timeout() {

@@ -43,18 +43,18 @@ func TestPost(t *testing.T) {
 	}
 	if m.ID != message.ID || m.Run != "thumbs-1" || m.Counts.Failed != 1 || m.Path != "/v1/job/thumbs-1" ||
 		!m.Ended.Equal(time.UnixMilli(61_000)) || m.Scheduled != nil {
-		t.Errorf("the body is %s", body)
+		t.Errorf("got body %s, want the fields of %+v", body, message)
 	}
 	if h := got.Header; got.URL.Path != "/T0/x" || h.Get("webhook-id") != m.ID || h.Get("webhook-timestamp") != "1700000000" ||
 		h.Get("webhook-signature") != Sign([]byte("s3cret"), m.ID, 1700000000, body) {
-		t.Errorf("the request is %s with %v", got.URL, h)
+		t.Errorf("got a request to %s with %v, want /T0/x with ID, timestamp and signature", got.URL, h)
 	}
 	retried := *sample
 	retried.Number, retried.LastError = 99, "status 500"
 	other := *sample
 	other.Generation = 2
 	if Message(state.Cluster{ID: "c"}, "", &retried).ID != m.ID || Message(state.Cluster{ID: "c"}, "", &other).ID == m.ID {
-		t.Error("the ID does not follow the event")
+		t.Error("got an unstable or ambiguous ID, want one per event")
 	}
 }
 
@@ -63,13 +63,15 @@ func TestSign(t *testing.T) {
 	got := Sign([]byte("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"), "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330,
 		[]byte(`{"test": 2432232314}`))
 	if want := "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="; got != want {
-		t.Errorf("%s, not %s", got, want)
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
-// TestPostIsBounded: a receiver, or the owner of its name, must not lead notifications elsewhere, nor hold up a server.
+// TestPostIsBounded: a receiver, or the owner of its name, must not redirect notifications or block a server.
 func TestPostIsBounded(t *testing.T) {
-	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a notification went elsewhere") }))
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("got a request at the redirect's target, want none")
+	}))
 	defer elsewhere.Close()
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -102,7 +104,7 @@ func TestPostIsBounded(t *testing.T) {
 		receiver.URL + "/endless":                "",
 		receiver.URL + "/broken":                 "the connection failed",
 		"https://127.0.0.1:" + port + "/x":       "it does not speak TLS",
-		"http://hooks.example.com:" + port + "/": errInternal.Error(), // the resolver below leads it to this machine
+		"http://hooks.example.com:" + port + "/": errInternal.Error(), // the resolver below returns the loopback address
 		"http://" + closed.Addr().String():       "it refused the connection",
 		"http://none.example.com/":               errHost.Msg,
 	} {
@@ -112,14 +114,14 @@ func TestPostIsBounded(t *testing.T) {
 			got = err.Error()
 		}
 		if got != want {
-			t.Errorf("%s: %q, not %q", url, got, want)
+			t.Errorf("%s: got %q, want %q", url, got, want)
 		}
 	}
 }
 
 func secret(s string) sheaf.Secret { return sheaf.NewSecret([]byte(s)) }
 
-// poster returns a poster for which every name leads to this machine.
+// poster returns a poster for which every name resolves to the loopback address.
 func poster(t *testing.T, hosts ...string) *Poster {
 	t.Helper()
 	h, err := ParseHosts(hosts)

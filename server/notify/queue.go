@@ -1,6 +1,5 @@
-// Package notify tells people and programs how the runs of jobs end. The log queues a notice for each event; the leader posts
-// them, and the log forgets those that were taken. [Queue] decides which notice is posted when, without a clock or a network;
-// [Poster] posts.
+// Package notify delivers webhook notifications about jobs. The state machine queues a notification for each event, the leader posts it,
+// and the state machine deletes it once it is delivered. [Queue] schedules the attempts, without a clock or a network; [Poster] sends them.
 package notify
 
 import (
@@ -15,14 +14,14 @@ import (
 )
 
 const (
-	// initialBackoff is the time between the first two tries. It doubles with every further failure, up to maxBackoff.
+	// initialBackoff is the delay after the first failed attempt. It doubles with every further failure, up to maxBackoff.
 	initialBackoff = 2 * time.Second
 	// maxBackoff is short enough that a receiver which works again soon learns what it missed.
 	maxBackoff = 5 * time.Minute
-	// maxAge is how long a notice is tried. Later, somebody has noticed in another way.
+	// maxAge is how long delivery is retried. After that the notification is stale.
 	maxAge = 24 * time.Hour
 
-	// maxRejections is how often a receiver may reject the body of a notice while later ones of its job wait for it. With the
+	// maxRejections is how often a receiver may reject the body of a notification while later ones of its job wait for it. With the
 	// backoff, this takes some minutes.
 	maxRejections = 8
 
@@ -31,8 +30,8 @@ const (
 	maxProblems  = 100
 )
 
-// Queue knows the notices that wait, and how earlier tries went. Times are cluster time in Unix milliseconds. A new leader
-// begins with an empty queue, and tries everything at once.
+// Queue tracks the pending notifications and their earlier attempts. Times are cluster time in Unix milliseconds. A new leader begins with
+// an empty queue, and retries everything immediately.
 type Queue struct {
 	entries   map[uint64]*entry
 	order     []*entry // oldest first
@@ -41,30 +40,30 @@ type Queue struct {
 	problems  []*fsm.NoticeProblem
 }
 
-// entry is a notice that the log still holds.
+// entry is a notification that the log still holds.
 type entry struct {
 	retryState
 	notification *state.Notice
-	receiver     *retryState // at any notice for its receiver
-	problem      string      // as the log knows it, or soon will
-	rejections   int         // responses that blame this notice, not the receiver
-	done         bool        // it was taken or given up, and the log will hear of it
+	receiver     *retryState // shared by all notifications for its receiver
+	problem      string      // as recorded in the log, or about to be
+	rejections   int         // responses that reject this notification, not the receiver
+	done         bool        // delivered or dropped, but not yet confirmed in the log
 }
 
-// receiver identifies the receiver of notices: everything in the same secret goes to the same place.
+// receiver identifies the receiver of notifications: everything in the same secret goes to the same URL.
 type receiver struct{ namespace, secret string }
 
-// stream identifies the notices that arrive in order: those of one job for one receiver.
+// stream identifies the notifications that arrive in order: those of one job for one receiver.
 type stream struct {
 	receiver
 	job string
 }
 
-// retryState remembers tries that failed, one after another.
+// retryState tracks consecutive failed attempts.
 type retryState struct {
 	failures int
 	nextMs   int64
-	inFlight bool // a try is under way
+	inFlight bool // an attempt is in progress
 }
 
 func (a *retryState) recordFailure(nowMs int64, retryAfter time.Duration) {
@@ -80,7 +79,7 @@ func NewQueue() *Queue {
 
 func receiverKey(n *state.Notice) receiver { return receiver{n.Namespace, n.URLSecret} }
 
-// Update takes over the notices of a newer state.
+// Update loads the notifications of a newer state.
 func (q *Queue) Update(notifications iter.Seq[*state.Notice]) {
 	entries, receivers := make(map[uint64]*entry, len(q.entries)), map[receiver]*retryState{}
 	for r, a := range q.receivers {
@@ -110,9 +109,9 @@ func (q *Queue) Update(notifications iter.Seq[*state.Notice]) {
 	q.entries, q.receivers = entries, receivers
 }
 
-// Next returns a notice to post now, or nil and how long to wait before asking again; 0 means until something changes. Each
-// receiver gets one notice at a time, and those of a job in order. After a failure it gets one of another job next, so that a
-// notice that it rejects does not delay other jobs.
+// Next returns a notification to post now, or nil and how long to wait before the next call; 0 means until something changes. Each receiver
+// gets one notification at a time, and those of a job in order. After a failure it gets one of another job next, so that a notification
+// that it rejects does not delay other jobs.
 func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
 	var best *entry
 	var next int64
@@ -142,8 +141,8 @@ func (q *Queue) Next(nowMs int64) (*state.Notice, time.Duration) {
 
 func (w *entry) expiresMs() int64 { return w.notification.QueuedMs + maxAge.Milliseconds() }
 
-// heads returns the first notice of each stream, oldest first. It gives up those that have expired, and those that were
-// rejected too often and delay others.
+// heads returns the first notification of each stream, oldest first. It drops those that have expired, and those that were rejected too
+// often and delay others.
 func (q *Queue) heads(nowMs int64) []*entry {
 	var heads []*entry
 	index := map[stream]int{}
@@ -173,7 +172,7 @@ func (q *Queue) drop(w *entry) {
 	q.problems = append(q.problems, &fsm.NoticeProblem{Notice: w.notification.Number, Problem: w.problem, GaveUp: true})
 }
 
-// Taken records that a receiver has taken a notice.
+// Delivered records that a receiver has accepted a notification.
 func (q *Queue) Taken(n *state.Notice) {
 	if r := q.receivers[receiverKey(n)]; r != nil {
 		*r = retryState{}
@@ -184,7 +183,7 @@ func (q *Queue) Taken(n *state.Notice) {
 	q.delivered = append(q.delivered, n.Number)
 }
 
-// Failed records that a try failed. The log hears of it only if it does not know the problem yet.
+// Failed records a failed attempt. The error is written to the log only if it has changed.
 func (q *Queue) Failed(n *state.Notice, err error, nowMs int64) {
 	response := &StatusError{}
 	errors.As(err, &response)
@@ -193,7 +192,7 @@ func (q *Queue) Failed(n *state.Notice, err error, nowMs int64) {
 	}
 	w := q.entries[n.Number]
 	if w == nil {
-		return // dropped meanwhile, because too many wait
+		return // dropped meanwhile, because too many are pending
 	}
 	w.recordFailure(nowMs, 0)
 	switch response.Status {
@@ -209,7 +208,7 @@ func (q *Queue) Failed(n *state.Notice, err error, nowMs int64) {
 	}
 }
 
-// Confirm returns the next command about notices that were tried, or nil. The caller repeats it until the log has it.
+// Confirm returns the next command that reports attempts, or nil. The caller repeats it until the log has it.
 func (q *Queue) Confirm() *fsm.ConfirmNotices {
 	if len(q.delivered)+len(q.problems) == 0 {
 		return nil

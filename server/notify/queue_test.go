@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/server/state"
 )
 
-// queued returns notices with these numbers for one receiver.
+// queued returns notifications with these numbers for one receiver.
 func queued(secret string, numbers ...uint64) iter.Seq[*state.Notice] {
 	var all []*state.Notice
 	for _, n := range numbers {
@@ -18,7 +18,7 @@ func queued(secret string, numbers ...uint64) iter.Seq[*state.Notice] {
 	return slices.Values(all)
 }
 
-// TestRejectedNotification: a notice that its receiver always refuses must not hold up other jobs, nor be tried all the time.
+// TestRejectedNotification: a notification that its receiver always rejects must not block other jobs, and is retried with backoff.
 func TestRejectedNotification(t *testing.T) {
 	q := NewQueue()
 	notifications := slices.Collect(queued("hook", 1, 2, 3))
@@ -38,27 +38,27 @@ func TestRejectedNotification(t *testing.T) {
 			q.Failed(n, &StatusError{Status: 400}, now)
 		default:
 			if now > time.Minute.Milliseconds() {
-				t.Errorf("notice %d waited for %v", n.Number, time.Duration(now)*time.Millisecond)
+				t.Errorf("notification %d: got a delay of %v, want at most a minute", n.Number, time.Duration(now)*time.Millisecond)
 			}
 			delivered = append(delivered, n.Number)
 			q.Taken(n)
-			q.Update(slices.Values(notifications)) // the log has not heard of it yet
+			q.Update(slices.Values(notifications)) // not yet confirmed in the log
 		}
 	}
 	if !slices.Equal(delivered, []uint64{2, 3}) || attempts < 100 || attempts > 400 {
-		t.Errorf("taken %v, %d tries of the other", delivered, attempts)
+		t.Errorf("got %v delivered and %d attempts at the first, want [2 3] and 100 to 400", delivered, attempts)
 	}
 	c := q.Confirm()
 	if c == nil || !slices.Equal(c.Delivered, []uint64{2, 3}) || len(c.Problems) != 2 || c.Problems[0].GaveUp || !c.Problems[1].GaveUp ||
 		c.Problems[1].Problem != "it answered with status 400" {
-		t.Errorf("the log hears %v", c)
+		t.Errorf("got %v, want 2 and 3 delivered, and 1 failed and then dropped", c)
 	}
 	if c := q.Confirm(); c != nil {
-		t.Errorf("and then %v", c)
+		t.Errorf("second Confirm: got %v, want nil", c)
 	}
 }
 
-// TestOneAtATime: a receiver gets one notice at a time, and one that hangs does not hold up the others.
+// TestOneAtATime: a receiver gets one notification at a time, and one that hangs does not block the others.
 func TestOneAtATime(t *testing.T) {
 	q := NewQueue()
 	both := func(yield func(*state.Notice) bool) {
@@ -69,24 +69,24 @@ func TestOneAtATime(t *testing.T) {
 	slow, _ := q.Next(0)
 	fast, _ := q.Next(0)
 	if n, wait := q.Next(0); slow.Number != 1 || fast.Number != 3 || n != nil || wait != 0 {
-		t.Fatalf("%v, %v, then %v after %v", slow, fast, n, wait)
+		t.Fatalf("got %v, %v, then %v after %v, want 1, 3, then nothing", slow, fast, n, wait)
 	}
 	q.Update(queued("fast", 3, 4)) // too many wait, so that the oldest were dropped
 	q.Update(both)
 	if n, _ := q.Next(0); n != nil {
-		t.Errorf("%v is posted beside another", n)
+		t.Errorf("got %v while both receivers are busy, want nil", n)
 	}
 	q.Taken(fast)
 	if n, _ := q.Next(0); n == nil || n.Number != 4 {
-		t.Errorf("%v follows", n)
+		t.Errorf("got %v, want notification 4", n)
 	}
 }
 
-// TestRetries: the response decides when the first of two notices is posted again, and when the second follows.
+// TestRetries: the response decides when the first of two notifications is posted again, and when the second follows.
 func TestRetries(t *testing.T) {
 	for name, c := range map[string]struct {
 		response       StatusError
-		attempts       int           // at the first notice
+		attempts       int           // at the first notification
 		secondNotAfter time.Duration // from the first attempt
 	}{
 		"gone":        {StatusError{Status: 410}, 1, initialBackoff},

@@ -28,7 +28,7 @@ const (
 type StatusError struct {
 	Status     int
 	Reason     string        // from the body, without any part of the URL
-	RetryAfter time.Duration // 0 if the receiver asks for no delay
+	RetryAfter time.Duration // 0 if the receiver requests no delay
 }
 
 func (e *StatusError) Error() string {

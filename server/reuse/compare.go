@@ -1,6 +1,6 @@
-// Package reuse compares a run with earlier runs of its job. It finds the partitions that read the same data as a
-// committed one, and explains why each of the others runs. It reads manifests by their fingerprints, and holds a
-// limited part of them at a time. The state machine decides whether to take over the outputs that this package finds.
+// Package reuse compares a run with earlier runs of its job. It finds the partitions that read the same data as a committed one, and
+// explains why each of the others runs. It reads manifests by their fingerprints, and holds a limited part of them at a time. The state
+// machine decides whether to reuse the outputs that this package finds.
 package reuse
 
 import (
@@ -14,8 +14,8 @@ const (
 	// blockLen is how many partitions of a run are compared at a time, with one pass over the earlier manifests for
 	// each block: some 80 MB.
 	blockLen = 1 << 20
-	// maxSources is how many earlier runs are considered, newest first. A run that took over most of its outputs
-	// stands for the runs before it. Only outputs that none of these runs has are made again.
+	// maxSources is how many earlier runs are considered, newest first. A run that reused most of its outputs represents the runs before
+	// it. Only outputs that none of these runs has are produced again.
 	maxSources = 32
 )
 
@@ -36,8 +36,8 @@ type Chunks interface {
 // runs again.
 type StdoutCheck func(state.Made) bool
 
-// Earlier returns the runs of a job whose manifests can be compared, newest first. It returns only runs made before
-// the given run, or all if that is nil. A run with Rerun invalidates those before it, even if it did not succeed.
+// Earlier returns the runs of a job whose manifests can be compared, newest first. It returns only runs created before the given run, or
+// all if that is nil. A run with Rerun invalidates those before it, even if it did not succeed.
 func Earlier(snap *state.Snapshot, namespace, name string, before *state.Run) []*state.Run {
 	var all []*state.Run
 	for r := range snap.RunsOfJob(namespace, name) {
@@ -65,9 +65,8 @@ func Sources(earlier []*state.Run, key [32]byte) []*state.Run {
 	return all
 }
 
-// Compare finds outputs to take over for a newly split run. It passes them to yield in ascending order, one block of
-// partitions at a time. If several sources have made a partition, the newest wins. With keep, the outputs come from at most
-// that many runs.
+// Compare finds outputs to reuse for a newly split run. It passes them to yield in ascending order, one block of partitions at a time. If
+// several sources have a partition, the newest wins. With keep, the outputs come from at most that many runs.
 //
 // Compare does not read chunks that are identical to those of a source, so it reads no manifest if nothing has
 // changed. Of other chunks it reads the fingerprints.
@@ -186,7 +185,7 @@ type block struct {
 	ignoreStamps bool
 }
 
-// location says where a partition was made: the index in sources plus 1, and the partition there.
+// location identifies a matching partition: the index in sources plus 1, and the partition there.
 type location struct{ source, partition uint32 }
 
 func newBlock(origins outputs, first, n int) *block {
@@ -227,8 +226,8 @@ func (b *block) markFound(i, q uint32) {
 	b.remaining--
 }
 
-// matchEqualChunks finds the partitions in chunks that the newest source also has, at the same place. A chunk holds the
-// fingerprints of all partitions that begin in it, and the number of the first one.
+// matchEqualChunks finds the partitions in chunks that the newest source also has, at the same position. A chunk holds the fingerprints of
+// all partitions that begin in it, and the number of the first one.
 func (b *block) matchEqualChunks(r, source *state.Run) {
 	sourceChunks := source.Manifest.Chunks
 	for seq := r.ChunkIndex(b.first); seq < min(len(r.Manifest.Chunks), len(sourceChunks)); seq++ {

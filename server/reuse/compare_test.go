@@ -131,7 +131,7 @@ func TestCompare(t *testing.T) {
 				for i := range m.Count {
 					p := int(m.First + i)
 					if p <= last {
-						t.Fatalf("partition %d after %d", p, last)
+						t.Fatalf("got partition %d after %d, want ascending order", p, last)
 					}
 					last = p
 					found[p] = produced{m.Source.ID, int(m.MadeAs + i)}
@@ -145,7 +145,7 @@ func TestCompare(t *testing.T) {
 		for i, r := range reads {
 			got, ok := found[i]
 			if ok != (newest[r] != "") || ok && (got.run != newest[r] || !slices.Contains(locations[r], got)) {
-				t.Fatalf("partition %d reads %s: found %v %v; made by %v", i, r, got, ok, locations[r])
+				t.Fatalf("partition %d reads %s: got %v (%v), want the newest of %v", i, r, got, ok, locations[r])
 			}
 		}
 	})
@@ -185,7 +185,7 @@ func TestCompareChunks(t *testing.T) {
 	w.run("changed", "same", changed, func(int) bool { return false })
 	snap := w.store.Snapshot()
 	if chunks := len(snap.Run("unchanged").Manifest.Chunks); chunks < 4 {
-		t.Fatalf("%d chunks are too few for this test", chunks)
+		t.Fatalf("got %d chunks, want at least 4 for this test", chunks)
 	}
 	for _, c := range []struct {
 		run      sheaf.RunID
@@ -204,29 +204,30 @@ func TestCompareChunks(t *testing.T) {
 					p, q := int(m.First+i), int(m.MadeAs+i)
 					if c.reads[p] != all[q] || (m.Source.ID == "newest") == (q%1000 == 7) ||
 						!newOutputs(snap, alwaysComplete, m.Source.Job).available(m.Source, q) {
-						t.Fatalf("%s: partition %d reads %s and is %d of %s", c.run, p, c.reads[p], q, m.Source.ID)
+						t.Fatalf("%s: partition %d reads %s: got partition %d of %s, want the newest available output with that content",
+							c.run, p, c.reads[p], q, m.Source.ID)
 					}
 				}
 			}
 			return nil
 		})
 		if err != nil || got != c.want || chunks.read > c.maxReads {
-			t.Errorf("%s: %d of %d found, %d chunks read, of %d at most; %v", c.run, got, c.want, chunks.read, c.maxReads, err)
+			t.Errorf("%s: got %d matches and %d chunk reads (%v), want %d and at most %d", c.run, got, chunks.read, err, c.want, c.maxReads)
 		}
 	}
-	stdoutComplete := &countingChunks{Chunks: w.store}
+	counting := &countingChunks{Chunks: w.store}
 	w.run("done", "same", all, func(int) bool { return true })
 	w.run("again", "same", all, func(int) bool { return false })
 	snap = w.store.Snapshot()
 	var found []Match
-	if err := Compare(t.Context(), stdoutComplete, snap, alwaysComplete, snap.Run("again"), func(matches []Match) error {
+	if err := Compare(t.Context(), counting, snap, alwaysComplete, snap.Run("again"), func(matches []Match) error {
 		found = append(found, matches...)
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if len(found) != 1 || found[0].Count != n || stdoutComplete.read > 1 {
-		t.Errorf("of what is unchanged %d chunks are read, and it comes in %d ranges", stdoutComplete.read, len(found))
+	if len(found) != 1 || found[0].Count != n || counting.read > 1 {
+		t.Errorf("unchanged run: got %d chunk reads and %d ranges, want at most 1 and 1", counting.read, len(found))
 	}
 }
 

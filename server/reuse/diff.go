@@ -19,17 +19,16 @@ const (
 	maxListed = 3
 )
 
-// Line tells the fate of a range of partitions: taken over from an earlier run, or executed.
+// Line describes a range of partitions that are either reused from an earlier run, or executed.
 type Line struct {
 	First, Last int
-	From        sheaf.RunID // the run that the output is taken over from; empty if the partitions run
+	From        sheaf.RunID // the run that the output is reused from; empty if the partitions run
 	MadeAs      int         // the partition of From that corresponds to First
 	Reasons     []string    // why they run
 }
 
-// Diff says for each partition of a planned job whether it would run, and why. manifest holds the chunks that a split
-// makes now, with fingerprints. An image or module is resolved only when the job runs, so Diff assumes that it has
-// not changed.
+// Diff reports for each partition of a planned job whether it would run, and why. manifest holds the chunks that a split produces now, with
+// fingerprints. An image or module is resolved only when the job runs, so Diff assumes that it has not changed.
 func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, job *sheaf.Job, manifest [][]byte,
 	yield func(Line) error) error {
 	d := &differ{yield: yield, available: map[shard.ID]partitionRef{}, unavailable: map[shard.ID]string{},
@@ -100,8 +99,7 @@ type differ struct {
 	unknown []int // indexes in lines of the partitions whose atoms have to be compared
 }
 
-// index records the partitions that runs of the same task have made, or tried to make.
-// stamped says that the planned manifest has stamps.
+// index records the partitions that runs of the same task have produced or attempted. stamped is set if the planned manifest has stamps.
 func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlier []*state.Run, key [32]byte, stamped bool) error {
 	full := func() bool { return len(d.available)+len(d.unavailable)+len(d.stamped) >= maxIndexed }
 	for n, r := range earlier {
@@ -224,7 +222,7 @@ func (d *differ) loadPreviousAtoms(ctx context.Context, store Chunks, wanted map
 		}
 		chunks = append(chunks, data)
 		if seq+1 < len(m.Chunks) && m.Chunks[seq+1].Count == 0 {
-			continue // the last partition goes on in the next chunk
+			continue // the last partition continues in the next chunk
 		}
 		first, count := m.Chunks[seq+1-len(chunks)].First, uint32(0)
 		for i := range chunks {

@@ -21,7 +21,7 @@ func TestReasonOfUnchangedFiles(t *testing.T) {
 	} {
 		d := &differ{last: &state.Run{ID: "r", Job: &sheaf.Job{Split: tt.split}}}
 		if got := d.compare(v, map[string]string{"/in/a": "1"}); !slices.Equal(got, []string{tt.want}) {
-			t.Errorf("%+v: %q, want %q", tt.split, got, tt.want)
+			t.Errorf("%+v: got %q, want %q", tt.split, got, tt.want)
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Why explains why a partition of a run with reuse was not taken over, as far as the remaining earlier runs can tell.
-// It returns nothing if that is not known yet.
+// Explain returns why a partition of a run with reuse was not reused, as far as the remaining earlier runs show. It returns nothing if that
+// is not known yet.
 func Why(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run, p int) ([]string, error) {
 	switch {
 	case !r.Job.Reuse || !r.Manifest.Sealed || r.Reuse.Waits || r.Partitions == nil || r.Row(p).State == sheaf.PartitionReused:

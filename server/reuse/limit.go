@@ -9,10 +9,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// A run whose outputs others use cannot be deleted. If each run of a daily job took over something from all runs before, none
-// of them could ever go. So a run of a job with keep takes over outputs of at most that many runs, and makes the rest again.
+// A run whose outputs others use cannot be deleted. If each run of a daily job reused something from all earlier runs, none of them could
+// ever be deleted. So a run of a job with keep reuses outputs of at most that many runs, and produces the rest again.
 
-// chooseProducers chooses the runs whose outputs r may take over: those that made most of its partitions. It returns nil if there is no
+// chooseProducers chooses the runs whose outputs r may reuse: those that produced most of its partitions. It returns nil if there is no
 // need to choose.
 func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run,
 	sources []*state.Run) (map[sheaf.RunID]bool, error) {
@@ -39,7 +39,7 @@ func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, s
 	for id := range produced {
 		order = append(order, snap.Run(id))
 	}
-	slices.SortFunc(order, func(a, b *state.Run) int { // of equal ones, the newer: the older can go sooner
+	slices.SortFunc(order, func(a, b *state.Run) int { // of equal ones, the newer: the older can be deleted sooner
 		return cmp.Or(cmp.Compare(produced[b.ID], produced[a.ID]), cmp.Compare(b.Created, a.Created))
 	})
 	chosen := map[sheaf.RunID]bool{}
@@ -49,7 +49,7 @@ func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, s
 	return chosen, nil
 }
 
-// mayExceedProducers reports whether the outputs of some runs may come from more than most runs.
+// mayExceedProducers reports whether the outputs of some runs may come from more than limit runs.
 func mayExceedProducers(sources []*state.Run, limit int) bool {
 	seen := map[sheaf.RunID]bool{}
 	for _, s := range sources {
@@ -61,7 +61,7 @@ func mayExceedProducers(sources []*state.Run, limit int) bool {
 	return len(seen) > limit
 }
 
-// filterByProducer returns the parts of matches whose outputs the chosen runs made.
+// filterByProducer returns the parts of matches whose outputs the chosen runs produced.
 func filterByProducer(origins *state.Origins, chosen map[sheaf.RunID]bool, found []Match) []Match {
 	var kept []Match
 	for _, m := range found {

@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// findMatches takes over what Compare finds for a run, and makes the rest. It returns the matches.
+// findMatches returns the matches that Compare finds for a run with the given keep.
 func (w *fixture) findMatches(t interface{ Fatal(...any) }, id sheaf.RunID, keep int) []Match {
 	snap := w.store.Snapshot()
 	r := snap.Run(id)
@@ -52,8 +52,8 @@ func (w *fixture) storeMatches(id sheaf.RunID, found []Match) {
 	})
 }
 
-// TestKeepLimitsSources: a run that takes over something from every earlier run would keep all of them for ever. With keep it
-// uses at most that many, those that made most of it; if fewer are needed, keep changes nothing.
+// TestKeepLimitsSources: a run that reuses something from every earlier run would keep all of them forever. With keep it uses at most that
+// many, those that produced most of it; if fewer are needed, keep changes nothing.
 func TestKeepLimitsSources(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w, keep := newFixture(), rapid.IntRange(1, 4).Draw(t, "keep")
@@ -77,7 +77,7 @@ func TestKeepLimitsSources(t *testing.T) {
 					for i := range m.Count {
 						o, ok := origins.Of(m.Source, int(m.MadeAs+i))
 						if !ok {
-							t.Fatal("an output without an origin")
+							t.Fatal("got a match without an origin, want one")
 						}
 						byProducer[o.Run.ID]++
 					}
@@ -86,18 +86,19 @@ func TestKeepLimitsSources(t *testing.T) {
 			}
 			before, after := produced(all), produced(matches)
 			if len(before) <= keep && fmt.Sprint(all) != fmt.Sprint(matches) || len(before) > keep && len(after) != keep {
-				t.Fatalf("day %d: %v without keep, %v with %d", day, before, after, keep)
+				t.Fatalf("day %d: got producers %v without keep and %v with keep = %d, want only the excess dropped",
+					day, before, after, keep)
 			}
 			fewest := len(reads)
 			for id, n := range after {
 				fewest = min(fewest, n)
 				if before[id] != n {
-					t.Fatalf("day %d: %d of %d outputs of %s are used", day, n, before[id], id)
+					t.Fatalf("day %d: got %d of %d outputs of %s reused, want all", day, n, before[id], id)
 				}
 			}
 			for id, n := range before {
 				if after[id] == 0 && n > fewest {
-					t.Fatalf("day %d: %s made %d outputs and is left out: %v", day, id, n, after)
+					t.Fatalf("day %d: got %s with %d outputs left out of %v, want the largest producers", day, id, n, after)
 				}
 			}
 			w.storeMatches(id, matches)

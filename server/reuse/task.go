@@ -16,7 +16,7 @@ import (
 // The state machine compares sheaf.TaskFacts, and those can never change. The rules in this file are stricter. They need no level,
 // because the leader may always reuse less.
 
-// These end the names of variables, also of those for Bacalhau.
+// Suffixes of variable names, including those for Bacalhau.
 const (
 	indexVariable = "_PARTITION_INDEX"
 	countVariable = "_PARTITION_COUNT"
@@ -140,8 +140,8 @@ func (m *manifests) loadPrograms(r *state.Run) error {
 	return err
 }
 
-// trusted reports whether an earlier run can be compared by fingerprints alone. It must have begun after the job's programs were
-// modified. It must also have read the same buckets and URLs, because a fingerprint takes equal ETags for equal content.
+// trusted reports whether an earlier run can be compared by fingerprints alone. It must have begun after the job's programs were modified.
+// It must also have read the same buckets and URLs, because a fingerprint treats equal ETags as equal content.
 func (m manifests) trusted(earlier *state.Run) bool {
 	if m.programsMs > earlier.SubmittedMs {
 		return false

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// authorizeNode refuses a caller that acts for another node: a certificate is valid only for the node that it names.
-// Without TLS it cannot check this.
+// authorizeNode rejects a caller that acts for another node: a certificate is valid only for the node that it names. Without TLS it cannot
+// check this.
 func authorizeNode(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured {
@@ -25,8 +25,7 @@ func authorizeNode(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) e
 	return checkNodeName(caller, n.Name, id)
 }
 
-// authorizeRun refuses a client that has no executions of the run: it must not learn about the run, not even whether it
-// exists.
+// authorizeRun rejects a client that has no executions of the run: it must not learn about the run, not even whether it exists.
 func authorizeRun(ctx context.Context, snap *state.Snapshot, r *state.Run) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured || caller.Role == pki.Server {
@@ -42,7 +41,7 @@ func authorizeRun(ctx context.Context, snap *state.Snapshot, r *state.Run) error
 	return sheaf.Denied.Errorf("%s has no execution of this run", caller).WithField("run")
 }
 
-// authorizeReader refuses a client that acts for another node, or for none.
+// authorizeReader rejects a client that acts for another node, or for none.
 func authorizeReader(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID) error {
 	if caller, secured := wire.PeerOf(ctx); !secured || caller.Role == pki.Server {
 		return nil
@@ -50,8 +49,8 @@ func authorizeReader(ctx context.Context, snap *state.Snapshot, id sheaf.NodeID)
 	return authorizeNode(ctx, snap, id)
 }
 
-// authorizeMerger refuses a client unless it runs the merge or the reduce of the run: the list of outputs comes with a token to
-// read them all.
+// authorizeMerger rejects a client unless it runs the merge or the reduce of the run: the list of outputs comes with a token to read them
+// all.
 func authorizeMerger(ctx context.Context, reader *state.Node, r *state.Run, merge, reduce uint32) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured || caller.Role == pki.Server || merge != 0 && r.Merge.Node == reader.Number ||
@@ -69,9 +68,8 @@ func checkNodeName(caller pki.Identity, name string, id sheaf.NodeID) error {
 		WithHint("give the agent a certificate with its own name")
 }
 
-// authorizeRegistration refuses a registration under a different name than the certificate's, and one with an ID that belongs to
-// a node of another name: the new owner of an ID could report the old one's results. See RATIONALE.md, "A node's ID
-// belongs to a name".
+// authorizeRegistration rejects a registration under a different name than the certificate's, and one with an ID that belongs to a node of
+// another name: the new owner of an ID could report the old one's results. See RATIONALE.md, "A node's ID belongs to a name".
 func authorizeRegistration(ctx context.Context, snap *state.Snapshot, n *sheaf.Node) error {
 	caller, secured := wire.PeerOf(ctx)
 	if !secured {

@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// maxCommitBytes is the maximum size of the results in one command. The rest of fsm.MaxCommand is for its frame.
+	// maxCommitBytes is the maximum size of the results in one command. The rest of fsm.MaxCommand is for its envelope.
 	maxCommitBytes = fsm.MaxCommand - 1024
 	// maxCommitsInFlight is the maximum number of full commands in flight: enough to hide the latency of a sync, few
 	// enough to keep the total latency low.
 	maxCommitsInFlight = 4
-	// maxQueuedParts is the maximum number of waiting pieces. When it is reached, the readers of the streams wait.
+	// maxQueuedParts is the maximum number of queued parts. When it is reached, the stream readers block.
 	maxQueuedParts = 64
-	// itemBytes is the approximate size of a result without its text. It includes the digest of 32 bytes.
+	// itemBytes is the approximate size of a result without its message and stderr. It includes the digest of 32 bytes.
 	itemBytes = 72
-	// maxPartBytes is the maximum size of a piece of a client's results. Small pieces fill commands well.
+	// maxPartBytes is the maximum size of a part of a client's results. Small parts fill commands well.
 	maxPartBytes = 16 << 10
 )
 
@@ -29,8 +29,8 @@ type Applier interface {
 	Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error)
 }
 
-// committer combines the results of all clients into few commands. Under light load it commits each result at once;
-// under heavy load results accumulate while earlier ones are written.
+// committer combines the results of all clients into few commands. Under light load it commits each result immediately; under heavy load
+// results accumulate while earlier ones are written.
 type committer struct {
 	log         Applier
 	queue       chan resultPart
@@ -38,7 +38,7 @@ type committer struct {
 	sendAnswers func(batch []resultPart, answers []*wire.Answers)
 }
 
-// resultPart is a part of one client's results that fits a command.
+// resultPart is a subset of one client's results that fits in a command.
 type resultPart struct {
 	results *wire.Results
 	bytes   int
@@ -120,7 +120,7 @@ func (c *committer) run(ctx context.Context) error {
 	}
 }
 
-// commit applies one command and answers its clients. If it cannot be applied, their streams end, and the clients send
+// commit applies one command and sends the answers to its clients. If it cannot be applied, their streams are closed, and the clients send
 // the results again on the next stream.
 func (c *committer) commit(ctx context.Context, batch []resultPart) {
 	command := &fsm.CommitPartitions{Results: make([]*wire.Results, len(batch))}
@@ -146,7 +146,7 @@ func (c *committer) commit(ctx context.Context, batch []resultPart) {
 	}
 }
 
-// splitResults cuts results into pieces that fit commands well. It returns small results unchanged.
+// splitResults splits results into parts that pack well into commands. It returns small results unchanged.
 func splitResults(r *wire.Results) []*wire.Results {
 	n := len(r.Partition)
 	texts := 0

@@ -39,7 +39,7 @@ func results(first, n, textEvery, textSize int) *wire.Results {
 	return r
 }
 
-// The pieces are well-formed, fit a command, and together contain every result once and in order.
+// The parts are well-formed, fit in a command, and together contain every result once and in order.
 func TestSplitResults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 3000).Draw(t, "n")
@@ -50,23 +50,23 @@ func TestSplitResults(t *testing.T) {
 				t.Fatal(err)
 			}
 			if size := proto.Size(p); size > maxCommitBytes {
-				t.Fatalf("a piece of %d items has %d bytes", len(p.Partition), size)
+				t.Fatalf("part of %d items: got %d bytes, want at most %d", len(p.Partition), size, maxCommitBytes)
 			}
 			for _, i := range p.Partition {
 				if int(i) != next {
-					t.Fatalf("partition %d where %d is next", i, next)
+					t.Fatalf("got partition %d, want %d", i, next)
 				}
 				next++
 			}
 			for _, x := range p.Text {
 				if len(r.Text) <= texts || r.Text[texts].Message != x.Message || p.Partition[x.Item] != r.Partition[r.Text[texts].Item] {
-					t.Fatalf("text %d belongs to another item", texts)
+					t.Fatalf("text %d: got it at another item, want it at its own", texts)
 				}
 				texts++
 			}
 		}
 		if next != 5+n || texts != len(r.Text) {
-			t.Fatalf("%d of %d items and %d of %d texts came", next-5, n, texts, len(r.Text))
+			t.Fatalf("got %d items and %d texts, want %d and %d", next-5, texts, n, len(r.Text))
 		}
 	})
 }
@@ -128,17 +128,17 @@ func TestGroupCommit(t *testing.T) {
 		}
 		synctest.Wait()
 		if got := fmt.Sprint(log.sizes); got != "[1]" {
-			t.Fatalf("commands of %s results, want the first alone", got)
+			t.Fatalf("got command sizes %s, want [1]", got)
 		}
 		log.released <- struct{}{}
 		synctest.Wait()
 		if got := fmt.Sprint(log.sizes); got != "[1 40]" || answered != 1 {
-			t.Fatalf("commands of %s results, %d answered; want the rest together", got, answered)
+			t.Fatalf("got command sizes %s and %d answered, want [1 40] and 1", got, answered)
 		}
 		go add(5000)
 		synctest.Wait()
 		if len(log.sizes) != 4+1 {
-			t.Fatalf("commands of %v results, want %d under way at once", log.sizes, maxCommitsInFlight)
+			t.Fatalf("got command sizes %v, want %d in flight", log.sizes, maxCommitsInFlight)
 		}
 		for answered < next {
 			log.released <- struct{}{}
@@ -147,7 +147,7 @@ func TestGroupCommit(t *testing.T) {
 		cancel()
 		synctest.Wait()
 		if got := len(s.outbox); answered != 5041 || got < 41 {
-			t.Errorf("%d answered in %d messages", answered, got)
+			t.Errorf("got %d answers in %d messages, want 5041 in at least 41", answered, got)
 		}
 	})
 }
@@ -185,13 +185,12 @@ func (instantLog) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {
 	return reply, nil
 }
 
-// TestBatchDelay: clients gather results for longer the more clients there are, so that the leader's message rate stays
-// the same.
+// TestBatchDelay: clients batch results for longer the more clients there are, so that the leader's message rate stays the same.
 func TestBatchDelay(t *testing.T) {
 	for clients, want := range map[int]time.Duration{1: minBatchDelay, 500: minBatchDelay, 1000: 500 * time.Millisecond,
 		100_000: maxBatchDelay} {
 		if got := batchDelay(clients); got != want {
-			t.Errorf("%d clients gather for %v, want %v", clients, got, want)
+			t.Errorf("batchDelay(%d): got %v, want %v", clients, got, want)
 		}
 	}
 }

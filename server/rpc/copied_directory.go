@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// isStaleCopy reports whether a node registers from an older copy of its data directory: the copy has an earlier session
-// than the log. An agent that repeats its registration after a lost answer has the same boot ID as before.
+// isStaleCopy reports whether a node registers from an older copy of its data directory: the copy has an earlier session than the log. An
+// agent that repeats its registration after a lost response has the same boot ID as before.
 func isStaleCopy(old *state.Node, req *wire.RegisterRequest) bool {
 	return old != nil && req.LastSession != 0 && req.LastSession < old.Session && req.BootId != old.BootID
 }
@@ -22,9 +22,8 @@ func hasMoved(old *state.Node, n *sheaf.Node) bool {
 	return old != nil && (old.Name != n.Name || old.Address != n.Address)
 }
 
-// checkStaleCopy refuses an older copy of a data directory at a different name or address. The original may be away only
-// for a moment, and its outputs would be out of reach if the copy took its place. At the original's own name and
-// address the copy is a restored disk.
+// checkStaleCopy rejects an older copy of a data directory at a different name or address. The original may be offline only briefly, and
+// its outputs would be unreachable if the copy replaced it. At the original's own name and address the copy is a restored disk.
 func checkStaleCopy(old *state.Node, n *sheaf.Node, req *wire.RegisterRequest) error {
 	if !isStaleCopy(old, req) || !hasMoved(old, n) || req.Adopted {
 		return nil
@@ -34,8 +33,8 @@ func checkStaleCopy(old *state.Node, n *sheaf.Node, req *wire.RegisterRequest) e
 		WithHint("give this agent an empty data directory; if the other machine is permanently lost, run `agent node adopt` here")
 }
 
-// markCopied records that an agent elsewhere uses the node's current session. Either somebody copied the directory of the
-// running agent, or the node has just died and its disk was moved. The node's next pulse decides which.
+// markCopied records that an agent elsewhere uses the node's current session. Either somebody copied the directory of the running agent, or
+// the node has just died and its disk was moved. The node's next heartbeat decides which.
 func (h *Hub) markCopied(node sheaf.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -44,8 +43,8 @@ func (h *Hub) markCopied(node sheaf.NodeID) {
 	}
 }
 
-// fenceCopy handles a pulse. If the node's directory was copied, it registers the node again, which ends this
-// session. The copy is then older than the log and cannot take the node's place while the node is away.
+// fenceCopy handles a heartbeat. If the node's directory was copied, it registers the node again, which ends this session. The copy is then
+// older than the log and cannot replace the node while it is offline.
 func (s *session) fenceCopy(ctx context.Context) error {
 	h := s.hub
 	h.mu.Lock()

@@ -13,14 +13,13 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// LeaderTrailer is the trailer of a FAILED_PRECONDITION answer with the leader's address. It is empty if there is no
-// leader.
+// LeaderTrailer is the trailer of a FAILED_PRECONDITION response with the leader's address. It is empty if there is no leader.
 const LeaderTrailer = "sheaf-leader"
 
 // HintTrailer is the trailer with the hint of an error.
 const HintTrailer = "sheaf-hint-bin"
 
-// grpcCode returns the gRPC code of a class. FAILED_PRECONDITION always means: ask the leader.
+// grpcCode returns the gRPC code of a class. FAILED_PRECONDITION always means: retry at the leader.
 func grpcCode(c sheaf.Class) codes.Code {
 	switch c {
 	case sheaf.Invalid, sheaf.TooLarge, sheaf.Unsupported:

@@ -10,14 +10,14 @@ import (
 // expectedPerMessage is the number of outputs in one message, about 90 KiB with their digests.
 const expectedPerMessage = 2048
 
-// requireOutputCheck marks a node whose disk may lack outputs. The node checks for them when its next session opens.
+// requireOutputCheck marks a node whose disk may be missing outputs. The node checks for them when its next session opens.
 func (h *Hub) requireOutputCheck(node sheaf.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.outputCheckDue[node] = true
 }
 
-// takeOutputCheck reports whether a node must check its outputs, once for each mark.
+// takeOutputCheck reports whether a node must check its outputs, and clears the mark.
 func (h *Hub) takeOutputCheck(node sheaf.NodeID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -26,9 +26,8 @@ func (h *Hub) takeOutputCheck(node sheaf.NodeID) bool {
 	return due || h.Restored && !checked
 }
 
-// LookFor asks a node to check that it has the outputs of a run that the log places there; an empty run means all
-// runs. The node answers with Lacking if some are missing. Agents of earlier versions do not answer: a missing output
-// is then found when somebody reads it.
+// CheckOutputs makes a node verify that it has the outputs of a run that the log records for it; an empty run means all runs. The node
+// responds with Lacking if some are missing. Older agents do not respond: a missing output is then found when somebody reads it.
 func (h *Hub) LookFor(node sheaf.NodeID, run sheaf.RunID) {
 	snap := h.Snapshot()
 	n := snap.Node(node)

@@ -1,7 +1,6 @@
-// Package rpc implements the gRPC service that clients use: registration, the session that carries assignments down
-// and results up, and the streams of manifests and outputs. Its sessions wrap package dispatch: they own the
-// goroutines, the buffers and the order of messages, and make no decisions. A Hub has the sessions of one term, and
-// ends them with the term.
+// Package rpc implements the gRPC service that clients use: registration, the session that carries assignments to the client and results
+// back, and the streams of manifests and outputs. Its sessions wrap package dispatch: they own the goroutines, the buffers and the order of
+// messages, and make no decisions. A Hub has the sessions of one term, and ends them with the term.
 package rpc
 
 import (
@@ -26,17 +25,17 @@ type Observer interface {
 	Started(node sheaf.NodeID, e *wire.Executions)
 	// Ended reports results and the verdicts on them.
 	Ended(r *wire.Results, a *wire.Answers)
-	// Pulse reports a node's own measurement of its rate and capacity.
+	// Heartbeat reports a node's own measurement of its rate and capacity.
 	Pulse(node sheaf.NodeID, p *wire.Pulse)
 	// Connected reports that a node's session has begun or ended.
 	Connected(node sheaf.NodeID, connected bool)
 	// Fetched reports the outputs that a node has copied on request.
 	Fetched(node sheaf.NodeID, f *wire.Fetched)
-	// Lacking reports committed outputs that a node no longer has.
+	// OutputsMissing reports committed outputs that a node no longer has.
 	Lacking(node sheaf.NodeID, l *wire.Lacking)
 	// Deleted reports that a node has deleted all data of deleted runs.
 	Deleted(node sheaf.NodeID, runs []string)
-	// Crowded reports that a node's disk is too full, and how much of it runs use.
+	// DiskPressure reports that a node's disk is too full, and how much of it runs use.
 	Crowded(node sheaf.NodeID, c *wire.Crowded)
 }
 
@@ -50,7 +49,7 @@ type HubConfig struct {
 	// everything that was committed before the call.
 	Verify  func(context.Context) error
 	Barrier func(context.Context) error
-	// Renew records that a node was heard from at a time and got a lease.
+	// Renew records that a node's lease was renewed at the given time.
 	Renew    func(node sheaf.NodeID, now time.Time)
 	Observer Observer
 	// Unstarted returns the executions in lost that a node cannot have started before it restarted. It may be nil.
@@ -73,8 +72,8 @@ type Hub struct {
 	mu             sync.Mutex
 	core           *dispatch.Core
 	sessions       map[sheaf.NodeID]*session // open or opening, the latest of each node
-	outputCheckDue map[sheaf.NodeID]bool     // see doubt; false means that the node was asked
-	closed         bool                      // the term is over
+	outputCheckDue map[sheaf.NodeID]bool     // false once the check was requested
+	closed         bool                      // the term has ended
 	serving        sync.WaitGroup            // sessions
 }
 
@@ -110,7 +109,7 @@ func (h *Hub) Run(ctx context.Context) error {
 	return err
 }
 
-// Placed queues the executions that a plan placed. Call it in log order.
+// Placed queues the executions that a plan placed. It must be called in log order.
 func (h *Hub) Placed(node sheaf.NodeID, e *wire.Executions) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -155,8 +154,8 @@ func (h *Hub) CloseOutdated(node sheaf.NodeID) {
 	}
 }
 
-// hasOtherBoot reports whether another start of the node's agent has an open session. An agent that was just killed may
-// appear open for a moment, or until its silence is noticed.
+// hasOtherBoot reports whether another start of the node's agent has an open session. An agent that was just killed may appear open for a
+// moment, or until its lease expires.
 func (h *Hub) hasOtherBoot(node sheaf.NodeID, boot string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -173,7 +172,7 @@ func (h *Hub) CheckKills() {
 	}
 }
 
-// Paired reports that second attempts of a run were placed. The first attempt of a pair may be over already.
+// BackupsPlaced reports that backups of a run were placed. The original attempt may have ended already.
 func (h *Hub) Paired(run sheaf.RunID) {
 	h.mu.Lock()
 	h.core.BackupsPlaced(run)
@@ -181,7 +180,7 @@ func (h *Hub) Paired(run sheaf.RunID) {
 	h.CheckKills()
 }
 
-// RunOver tells the nodes that know the run that it has ended.
+// RunEnded notifies the nodes that know the run that it has ended.
 func (h *Hub) RunOver(run sheaf.RunID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -198,8 +197,8 @@ func (h *Hub) Connected(node sheaf.NodeID) bool {
 	return s != nil && s.open
 }
 
-// DeleteOutputs tells a node to delete all data of a run. If unpublished is not empty and the node can write to that
-// URL, the node also deletes the remains of the run's merges there. It returns false if the node has no session.
+// DeleteOutputs makes a node delete all data of a run. If unpublished is not empty and the node can write to that URL, the node also
+// deletes the remains of the run's merges there. It returns false if the node has no session.
 func (h *Hub) DeleteOutputs(node sheaf.NodeID, run sheaf.RunID, unpublished string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -211,8 +210,7 @@ func (h *Hub) DeleteOutputs(node sheaf.NodeID, run sheaf.RunID, unpublished stri
 	return true
 }
 
-// Fetch tells a node to copy outputs from another node, and passes a token to read them. It returns false if the node
-// has no session.
+// Fetch makes a node copy outputs from another node, and passes a token to read them. It returns false if the node has no session.
 func (h *Hub) Fetch(node, from *sheaf.Node, f *wire.Fetch) bool {
 	f.From, f.Address = string(from.ID), from.Address
 	f.Token = h.token(node, sheaf.RunID(f.Outputs.Run), f.Outputs)
@@ -248,7 +246,7 @@ func (h *Hub) Free(ctx context.Context, node sheaf.NodeID) error {
 	return h.free(ctx, n, free)
 }
 
-// GiveUp ends second attempts of a run, by partition, without counting them as losses, and makes the node kill them.
+// CancelBackups ends backups of a run, which must be sorted by partition, without counting them as losses, and makes the node kill them.
 func (h *Hub) GiveUp(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, backups []*state.Backup) error {
 	snap := h.Snapshot()
 	r, n := snap.Run(run), snap.Node(node)
@@ -291,8 +289,8 @@ func (h *Hub) Ping(node sheaf.NodeID) {
 	}
 }
 
-// addSession makes s the node's session and waits until the previous one is over, so that none of its messages are handled
-// after the Hello.
+// addSession makes s the node's session and waits until the previous one has ended, so that none of its messages are handled after the
+// Hello.
 func (h *Hub) addSession(ctx context.Context, s *session) error {
 	for {
 		h.mu.Lock()
@@ -327,7 +325,7 @@ func (h *Hub) removeSession(s *session) {
 	close(s.done)
 }
 
-// propose applies a command of a session. If the command is refused, the error is the reason.
+// propose applies a command of a session. If the command is rejected, the error is the reason.
 func (h *Hub) propose(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 	reply, err := h.Log.Apply(ctx, c)
 	if err == nil && reply.Err != nil {
@@ -336,7 +334,7 @@ func (h *Hub) propose(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 	return reply, err
 }
 
-// coalescer combines concurrent calls of Verify into one. A new leader gets a thousand of them at once.
+// coalescer combines concurrent calls of a function, such as Verify, into one. A new leader gets a thousand of them simultaneously.
 type coalescer struct {
 	operation string
 	call      func(context.Context) error
@@ -374,7 +372,7 @@ func (v *coalescer) run(ctx context.Context) {
 	}
 }
 
-// do returns once a Verify that began after this call has succeeded.
+// do returns once a call that began after this call has succeeded.
 func (v *coalescer) do(ctx context.Context) error {
 	c := make(chan error, 1)
 	select {

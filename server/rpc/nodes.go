@@ -31,8 +31,8 @@ func NewNodes(dialer wire.Dialer) *Nodes {
 	return &Nodes{dialer: dialer, conns: map[sheaf.NodeID]*nodeConn{}}
 }
 
-// Client returns the service of a node at its current address. The first call connects; while the node is unreachable,
-// calls fail at once.
+// Client returns the service of a node at its current address. The first call connects; while the node is unreachable, calls fail
+// immediately.
 func (p *Nodes) Client(n *sheaf.Node) (wire.NodesClient, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

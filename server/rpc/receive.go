@@ -109,24 +109,24 @@ func (s *session) handleHeartbeat(ctx context.Context, p *wire.Pulse) error {
 }
 
 const (
-	// batchDelayPerClient is how much longer clients gather results for each connected client. This limits the leader to 2,000
-	// messages per second: their frames and wake-ups cost more than their contents.
+	// batchDelayPerClient is how much longer clients batch results for each connected client. This limits the leader to 2,000 messages per
+	// second: their frames and wake-ups cost more than their contents.
 	batchDelayPerClient = 500 * time.Microsecond
-	// minBatchDelay is the time for a few clients. maxBatchDelay corresponds to the work that a node has queued: it must
-	// not run out before the leader hears that its queue is shorter.
+	// minBatchDelay applies to small clusters. maxBatchDelay corresponds to the work that a node has queued: it must not run out before the
+	// leader learns that its queue is shorter.
 	minBatchDelay = 250 * time.Millisecond
 	maxBatchDelay = 750 * time.Millisecond
 )
 
-// batchDelay returns how long each client gathers results, for a number of connected clients.
+// batchDelay returns how long each client batches results, for a number of connected clients.
 func batchDelay(clients int) time.Duration {
 	return min(max(time.Duration(clients)*batchDelayPerClient, minBatchDelay), maxBatchDelay)
 }
 
-// handlePrepared records the digest to which a run's image was resolved, or that this node cannot prepare it. If the command
-// is refused, the run is gone or the session is over; neither is the client's fault.
+// handlePrepared records the digest to which a run's image was resolved, or that this node cannot prepare it. If the command is rejected,
+// the run is gone or the session has ended; neither is the client's fault.
 func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) error {
-	if s.hub.Snapshot().Level() < level.Recovery { // earlier servers halt at fields that they do not know
+	if s.hub.Snapshot().Level() < level.Recovery { // older servers halt at unknown fields
 		p.Warning, p.RetryAfterMs = "", 0
 	}
 	c := &fsm.Command{}

@@ -72,7 +72,7 @@ func (s *session) unsupported(r *state.Run) string {
 	return ""
 }
 
-// authorizeRegion refuses a caller that acts for another region, and a client that acts for any.
+// authorizeRegion rejects a caller that acts for another region, and a client that acts for any.
 func authorizeRegion(region string, id sheaf.NodeID) error {
 	if region != "" && id == sheaf.RegionNode(region) {
 		return nil
@@ -80,7 +80,7 @@ func authorizeRegion(region string, id sheaf.NodeID) error {
 	return sheaf.Denied.Errorf("only the region itself may act as node %s", id).WithField("node")
 }
 
-// invalidateOutputs has committed outputs made again that a region no longer has. For a finished run it records the loss.
+// invalidateOutputs invalidates committed outputs that a region no longer has. For a finished run it records the loss.
 func (s *session) invalidateOutputs(ctx context.Context, lost []*wire.Executions) error {
 	for _, e := range lost {
 		for lo := 0; lo < len(e.First); lo += rangesPerCommand {

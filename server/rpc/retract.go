@@ -18,9 +18,8 @@ func (h *Hub) RunChanged(run sheaf.RunID) {
 	}
 }
 
-// Retract takes back at most `most` executions of a run that a node has not started. It frees unsent executions at
-// once. For the others it asks the client, and frees them when the client confirms. Without an open session it takes
-// back only the unsent ones.
+// Retract retracts up to limit executions of a run that a node has not started. It frees unsent executions immediately. For the others it
+// sends a request to the client, and frees them when the client confirms. Without an open session it retracts only the unsent ones.
 func (h *Hub) TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, limit int) error {
 	snap := h.Snapshot()
 	r, n := snap.Run(run), snap.Node(node)
@@ -41,7 +40,7 @@ func (h *Hub) TakeBack(ctx context.Context, node sheaf.NodeID, run sheaf.RunID, 
 		if _, err := h.propose(ctx, &fsm.Command{Body: &fsm.Command_Release{Release: c}}); err != nil {
 			var rejection *sheaf.Error
 			if errors.As(err, &rejection) && (rejection.Class == sheaf.NotFound || rejection.Class == sheaf.Conflict) {
-				return nil // the session is over: the next one reconciles
+				return nil // the session has ended: the next one reconciles
 			}
 			return err
 		}

@@ -21,7 +21,7 @@ import (
 // maxNodeJSON is the maximum size of a client's description of itself. With its envelope it fits in a command.
 const maxNodeJSON = 48 << 10
 
-// Service answers clients. It has no state of a term, but gets the current term's hub for each call.
+// Service handles the requests of clients. It has no per-term state, and looks up the current term's hub for each call.
 type Service struct {
 	wire.UnimplementedServersServer
 	region    string
@@ -33,8 +33,8 @@ type Service struct {
 	registrationLocks *nodeLocks
 }
 
-// NewService returns the service. leading returns the hub while this server leads, and otherwise an error that names
-// the leader. keys returns the keys for secrets.
+// NewService returns the service. leaderHub returns the hub while this server leads, and otherwise an error that names the leader. keys
+// returns the keys for secrets.
 func NewService(region string, leading func() (*Hub, error), store *state.Store, keys Keys) *Service {
 	return &Service{region: region, leaderHub: leading, store: store, keys: keys, registrationLocks: newNodeLocks()}
 }

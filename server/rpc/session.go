@@ -27,8 +27,7 @@ const (
 	// assignBatchSize is how many executions are taken from a node's queue at a time. They count as delivered, so it
 	// should not be much more than one send transfers.
 	assignBatchSize = 8192
-	// maxOutbox is the maximum number of unsent answers and notices. Beyond it, the messages of a slow reader wait
-	// too.
+	// maxOutbox is the maximum number of unsent messages. Beyond it, the session stops receiving from a client that reads slowly.
 	maxOutbox = 1024
 )
 
@@ -36,30 +35,29 @@ const (
 type session struct {
 	hub    *Hub
 	node   sheaf.NodeID
-	region string // the region that the node stands for; empty for a client
+	region string // the region that the node represents; empty for a client
 	level  uint32 // the highest that a region supports
 	number uint64
 	boot   string
 	cancel context.CancelCauseFunc
-	done   chan struct{} // closed by Hub.finish
+	done   chan struct{} // closed by Hub.removeSession
 
 	open   bool   // guarded by Hub.mu: reconciled, so messages may be sent
 	stream uint64 // guarded by Hub.mu: its number in the core; 0 before Hello
-	copied bool   // guarded by Hub.mu: see Hub.copied
+	copied bool   // guarded by Hub.mu: see Hub.markCopied
 
 	mu           sync.Mutex
-	outbox       []*wire.FromServer // answers and notices, in order
+	outbox       []*wire.FromServer // unsent messages, in order
 	lease        *wire.Lease        // only the latest matters
 	workDue      bool               // check for executions to start
 	killsDue     bool               // check for executions to kill
 	endedRuns    map[sheaf.RunID]bool
 	changedSpecs map[sheaf.RunID]bool // runs with a changed RunSpec
-	resendSpecs  map[sheaf.RunID]bool // runs that a region has refused: it needs the RunSpec again
+	resendSpecs  map[sheaf.RunID]bool // runs that a region has rejected: it needs the RunSpec again
 	wakeup       chan struct{}        // of size 1
-	drained      chan struct{}        // of size 1: out was emptied
+	drained      chan struct{}        // of size 1: the outbox was emptied
 
-	// handling is locked while a message is handled. serve acquires it at the end, so that no message is handled after
-	// the session.
+	// handling is locked while a message is handled. session.serve acquires it at the end, so that no message is handled after the session.
 	handling sync.Mutex
 
 	// Used only by the sender: the version of each RunSpec that was sent, and the runs of which the client has
@@ -225,8 +223,8 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	return err
 }
 
-// freeUnstarted returns commands that free the executions which releases count as lost although they only waited. Applied
-// first, they leave nothing of those executions for the releases to end.
+// freeUnstarted returns commands that free the executions which releases count as lost although they were only queued. Applied first, they
+// leave nothing of those executions for the releases to end.
 func (s *session) freeUnstarted(releases []*fsm.Release) []*fsm.Release {
 	if s.hub.Unstarted == nil {
 		return nil
@@ -242,7 +240,7 @@ func (s *session) freeUnstarted(releases []*fsm.Release) []*fsm.Release {
 	return dispatch.Free(s.node, s.number, free)
 }
 
-// stop ends the session. Only the first cause counts.
+// stop closes the session. Only the first cause counts.
 func (s *session) stop(cause error) {
 	if cause == nil {
 		cause = io.EOF
@@ -250,7 +248,7 @@ func (s *session) stop(cause error) {
 	s.cancel(cause)
 }
 
-// catchUp tells the client what happened to its runs while it was disconnected.
+// catchUp notifies the client of what happened to its runs while it was disconnected.
 func (s *session) catchUp(st stream, hello *wire.Hello, start []*wire.Executions) error {
 	snap := s.hub.Snapshot()
 	for _, list := range [][]*wire.Executions{start, hello.Executing} {

@@ -1,6 +1,5 @@
-// Package runlist keeps lists of runs up to date for readers that ask again and again, such as the web page. The first
-// read of a list looks at every run. Later ones look only at the runs that changed since, so a filter over 100,000 runs
-// is evaluated once, however many people watch it.
+// Package runlist caches filtered lists of runs for readers that poll, such as the web page. The first read of a list scans every run.
+// Later ones check only the runs that changed since, so a filter over 100,000 runs is evaluated once, however many people watch it.
 package runlist
 
 import (
@@ -32,8 +31,7 @@ type Query struct {
 	Filter    string // identifies the Match function
 }
 
-// Match reports whether a run passes the filter. For a run without assigned partitions, the answer may depend only on the
-// run's row.
+// Match reports whether a run passes the filter. For a run without assigned partitions, the result may depend only on the run's row.
 type Match func(*state.Run) (bool, error)
 
 // Entry is a run of a list, with the fields by which readers count.
@@ -45,7 +43,7 @@ type Entry struct {
 	Status    unique.Handle[sheaf.RunStatus]
 }
 
-// Lists holds the lists that were read lately. The zero value is ready, and may be used concurrently.
+// Lists is a cache of the recently read lists. The zero value is ready, and may be used concurrently.
 type Lists struct {
 	mu    sync.Mutex
 	lists map[Query]*list
@@ -99,7 +97,7 @@ func (c *Lists) updateSize(l *list) {
 	c.evict()
 }
 
-// evict drops the lists that were read longest ago, until the limits hold or one is left.
+// evict drops the least recently used lists, until the limits hold or one is left.
 func (c *Lists) evict() {
 	for len(c.lists) > 1 {
 		var oldest Query
@@ -164,7 +162,7 @@ func (q Query) Selects(r *state.Run) bool {
 		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace)
 }
 
-// replace removes the entries of changed runs and adds fresh ones, in place. Both are oldest first.
+// replace removes the entries of changed runs and adds the updated ones, in place. Both are oldest first.
 func (l *list) replace(changed []state.RunChange, updated []Entry) {
 	if len(changed) == 0 {
 		return
@@ -192,7 +190,7 @@ func (l *list) replace(changed []state.RunChange, updated []Entry) {
 	}
 }
 
-// Before returns the number of entries that were created before a raft index.
+// CountBefore returns the number of entries that were created before a raft index.
 func Before(entries []Entry, index uint64) int {
 	n, _ := slices.BinarySearchFunc(entries, index, func(e Entry, index uint64) int { return cmp.Compare(e.Created, index) })
 	return n

@@ -86,13 +86,13 @@ func TestOnlyChangedRunsAreMatched(t *testing.T) {
 			return true, nil
 		}, func(*state.Snapshot, []Entry) {})
 		if err != nil || matched > changes {
-			t.Errorf("%d runs were matched after %d changes: %v", matched, changes, err)
+			t.Errorf("got %d calls of match after %d changes (%v), want at most one per change", matched, changes, err)
 		}
 	}
 	for i := range 2 * maxLists {
 		lists.list(Query{Prefix: fmt.Sprint(i)})
 	}
 	if len(lists.lists) > maxLists {
-		t.Errorf("%d lists are kept", len(lists.lists))
+		t.Errorf("got %d cached lists, want at most %d", len(lists.lists), maxLists)
 	}
 }

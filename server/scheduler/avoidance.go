@@ -3,18 +3,16 @@ package scheduler
 import "time"
 
 const (
-	// unreliableRate is the share of failures from which a node gets no work that has only one chance.
+	// unreliableRate is the failure rate from which a node gets no backups, and is the last choice for a split, merge or reduce.
 	unreliableRate = 0.5
-	// healthyRate is the share of the run's own executions that may fail on a node while the run still counts as doing
-	// well there.
+	// healthyRate is the highest failure rate of the run's own executions at which a node still counts as healthy for that run.
 	healthyRate = 0.1
-	// avoidPenalty is how much fuller than it is an avoided node counts, in units of its slots. So other nodes are filled
-	// first.
+	// avoidPenalty is added to the occupancy of an avoided node, in units of its slots, so that other nodes are filled first.
 	avoidPenalty = 1.0
 )
 
-// failureRate returns the share of executions expected to fail through the node's fault, or 0 if it does not stand out. The
-// run's own results there count more than those of other runs.
+// failureRate returns the fraction of executions expected to fail because of the node, or 0 if it is not an outlier. The run's own results
+// there count more than those of other runs.
 func (c *candidate) failureRate() float64 {
 	if ended := c.Succeeded + c.Failed; ended >= minSamples && float64(c.Failed) <= healthyRate*float64(ended) {
 		return 0
@@ -24,7 +22,7 @@ func (c *candidate) failureRate() float64 {
 
 func (c *candidate) unreliable() bool { return c.failureRate() >= unreliableRate }
 
-// honorCooldown reports whether to leave resting nodes alone, because another node can take the work, even if only later.
+// honorCooldown reports whether to skip nodes that are in a cooldown, because another node can take the work, even if only later.
 func honorCooldown(candidates []candidate) bool {
 	for i := range candidates {
 		if c := &candidates[i]; c.Rests <= 0 || !c.unreliable() {
@@ -34,7 +32,7 @@ func honorCooldown(candidates []candidate) bool {
 	return false
 }
 
-// penalizeFailing lowers the preference of avoided candidates, so that others are filled first, and says why.
+// penalizeFailing lowers the preference of avoided candidates, so that others are filled first, and returns the reasons.
 func penalizeFailing(candidates []candidate) []Reason {
 	var list reasonSet
 	for i := range candidates {

@@ -2,8 +2,8 @@ package scheduler
 
 import "fmt"
 
-// penalizeBusyDevices lowers the preference of candidates on which other runs use the devices that the job needs, and says so.
-// Work that is placed there all the same waits on the node for its turn.
+// penalizeBusyDevices lowers the preference of candidates on which other runs use the devices that the job needs, and returns the reasons.
+// Work that is placed there anyway is queued on the node.
 func penalizeBusyDevices(r *Request, candidates []candidate) []Reason {
 	need := r.Job.Task.Resources.Devices
 	if len(need) == 0 || r.Kind == Split || r.Kind == Merge {

@@ -21,18 +21,18 @@ func TestDevicesInUse(t *testing.T) {
 	nodes := []scheduler.Node{node("busy", with("4 x/gpu 0B", 3)), node("free", with("4 x/gpu 0B", 2)), node("none")}
 	plan := scheduler.Schedule(scheduler.Request{Job: need, Ready: upTo(1), Nodes: nodes})
 	if len(plan.Placements) != 1 || plan.Placements[0].Node != "free" {
-		t.Errorf("placed %v", plan.Placements)
+		t.Errorf("got placements %v, want one on node free", plan.Placements)
 	}
 	e := plan.Explanation
 	if e.Feasible != 2 || len(e.Reasons) != 1 || e.Reasons[0].Code != scheduler.Devices || e.Reasons[0].Nodes[0] != "none" {
-		t.Errorf("refused %+v", e.Reasons)
+		t.Errorf("got reasons %+v, want only node none rejected, for its devices", e.Reasons)
 	}
 	if len(e.Preferred) != 1 || e.Preferred[0].Code != scheduler.Full ||
 		!strings.Contains(e.Preferred[0].Text, "3 of its 4 x/gpu are in use") {
-		t.Errorf("preferred %+v", e.Preferred)
+		t.Errorf("got preferences %+v, want one about the devices in use", e.Preferred)
 	}
 	plan = scheduler.Schedule(scheduler.Request{Job: need, Ready: upTo(100), Nodes: nodes[1:]})
 	if got := plan.Placements[0].Partitions.Len(); got != 4 {
-		t.Errorf("2 fit at once and 2 may wait there, but it got %d", got)
+		t.Errorf("got %d partitions, want 4: 2 running and 2 queued", got)
 	}
 }

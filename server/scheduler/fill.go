@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// maxLookahead limits the queue of one run on one node. Queued executions must be taken back or waited for before
-	// another node can have them.
+	// maxLookahead limits the queue of one run on one node. Queued executions must be retracted or waited for before another node can have
+	// them.
 	maxLookahead = 32_768
 	// lookaheadSeconds is how many seconds of work, at its measured rate, a node gets ahead of its running
 	// executions, so that it never waits for the leader.
@@ -19,10 +19,9 @@ const (
 	minSamples = 4
 )
 
-// budget returns how many executions of the run a node may hold, including queued ones. A node on which most
-// executions of the run fail gets only a few, so that a broken node does not use up the retries of all partitions by
-// failing fast. A node that stands out by failures of other runs gets as many as are expected to succeed, at least
-// one, and no lookahead.
+// budget returns how many executions of the run a node may hold, including queued ones. A node on which most executions of the run fail
+// gets only a few, so that a broken node does not use up the retries of all partitions by failing fast. A node that is an outlier by the
+// failures of other runs gets as many as are expected to succeed, at least one, and no lookahead.
 func budget(c *candidate) int {
 	if ended := c.Succeeded + c.Failed; ended >= minSamples && c.Failed*2 > ended {
 		return max(1, c.slots/(1+c.Failed/minSamples))
@@ -34,8 +33,8 @@ func budget(c *candidate) int {
 	return c.slots + max(c.slots, ahead)
 }
 
-// fill decides how many of n executions each candidate gets. It evens out how full the nodes are, by their slots and
-// their other work, as water finds its level: first to the same share of slots, then of lookahead.
+// fill decides how many of n executions each candidate gets. It uses water-filling to equalize the occupancy of the nodes, which includes
+// their other work: first their slots, then their lookahead.
 func fill(candidates []candidate, n int) {
 	total := 0
 	for i := range candidates {
@@ -113,9 +112,9 @@ func totalAtLevel(candidates []candidate, level float64) int {
 	return n
 }
 
-// assignRanges hands ranges of ready to the candidates, as many partitions as each is to get. Retries go first, to a different
-// node than the one that failed them. If all other nodes are full they wait, since running work ends and makes room.
-// The rest is cut in order, so that each node gets few, long ranges. cut returns the partitions that no node gets.
+// assignRanges distributes ready among the candidates, up to the quota of each. Retries go first, to a different node than the one that
+// failed them. If all other nodes are full they wait, since running work ends and frees capacity. The rest is cut in order, so that each
+// node gets few, long ranges. It returns the partitions that no node gets.
 func assignRanges(candidates []candidate, ready sheaf.Ranges, retries []Retry, otherNode bool) (rest sheaf.Ranges) {
 	var assigned, held sheaf.Ranges // retries that a node gets, and retries that wait
 	if otherNode && len(candidates) > 1 {
@@ -166,8 +165,7 @@ func coalesce(r sheaf.Ranges) sheaf.Ranges {
 	return out
 }
 
-// nextOther returns the next candidate in turn, except node, that is still to get executions, or else one that has room
-// for one more.
+// nextOther returns the next candidate in round-robin order, except node, that is below its quota, or else one with spare capacity.
 func nextOther(candidates []candidate, next *int, node sheaf.NodeID) *candidate {
 	var fallback *candidate
 	for range candidates {

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxReasonsPerCode limits the number of texts per code. Nodes whose texts each differ by a name share one text beyond it.
+// maxReasonsPerCode limits the distinct reasons per code, which may differ only by a node's name. Further nodes share a generic one.
 const maxReasonsPerCode = 16
 
 // reasonSet groups nodes by reason.
@@ -70,7 +70,7 @@ func filter(r *Request) ([]candidate, Explanation) {
 // to a node that has to fetch the data rather than wait for a full one.
 const localityWeight = 0.25
 
-// preferLocal prefers candidates that already have data of the run, in proportion to its size, and says which they are.
+// preferLocal prefers candidates that already have data of the run, in proportion to its size, and returns them as reasons.
 func preferLocal(r *Request, candidates []candidate) []Reason {
 	if r.Kind != Partitions {
 		return nil
@@ -94,7 +94,7 @@ func preferLocal(r *Request, candidates []candidate) []Reason {
 	return list
 }
 
-// rejectNode says why a node cannot do the work, regardless of its other work.
+// rejectNode returns why a node cannot do the work, regardless of its other work.
 func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string) {
 	switch {
 	case n.Status == sheaf.NodeDown:
@@ -139,7 +139,7 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 	return "", ""
 }
 
-// rejectPublisher says why a node cannot publish the result.
+// rejectPublisher returns why a node cannot publish the result.
 func rejectPublisher(r *Request, n *Node) (Code, string) {
 	if code, reason := match.LacksPlace(n.Node, r.Publish); code != "" {
 		return code, reason
@@ -165,7 +165,7 @@ func applyPin(r *Request, candidates []candidate, in []match.Input, rejected *re
 		!slices.ContainsFunc(in, func(x match.Input) bool { return x.Scheme == "file" }) {
 		return candidates
 	}
-	var regions []candidate // each looks after its own files
+	var regions []candidate // each region pins its own files
 	candidates = slices.DeleteFunc(candidates, func(c candidate) bool {
 		if c.Region {
 			regions = append(regions, c)
@@ -175,7 +175,7 @@ func applyPin(r *Request, candidates []candidate, in []match.Input, rejected *re
 	return append(applyLocalPin(r, candidates, in, rejected), regions...)
 }
 
-// applyLocalPin does the work of pin for the nodes of this region.
+// applyLocalPin is applyPin for the nodes of this region.
 func applyLocalPin(r *Request, candidates []candidate, in []match.Input, rejected *reasonSet) []candidate {
 	pinIndex := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == r.Pin })
 	exclusive := pinIndex >= 0 && readsPrivateFiles(&r.Nodes[pinIndex], in)
@@ -210,11 +210,11 @@ func applyLocalPin(r *Request, candidates []candidate, in []match.Input, rejecte
 	})
 }
 
-// initialRegionSlots is how many executions a region gets before it has said how many it can run.
+// initialRegionSlots is how many executions a region gets before it has reported its capacity.
 const initialRegionSlots = 16
 
-// slots returns how many executions of the job a node runs at once, as measured there or else as its resources allow,
-// and the resource that limits them.
+// slots returns how many executions of the job a node runs concurrently, as measured there or else as its resources allow, and the resource
+// that limits them.
 func slots(n *Node, j *sheaf.Job) (int, string) {
 	fit, resource := match.Slots(n.Node, j.Task.Resources)
 	switch {

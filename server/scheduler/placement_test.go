@@ -26,10 +26,10 @@ func TestReasonsAreGrouped(t *testing.T) {
 	}
 	e := scheduler.Schedule(scheduler.Request{Job: job(constraint("node.class", "=", "tpu")), Ready: upTo(1), Nodes: nodes}).Explanation
 	if len(e.Reasons) != 3 || len(e.Reasons[0].Nodes) != 34 || e.Reasons[0].Code != scheduler.Constraint {
-		t.Errorf("%+v", e.Reasons)
+		t.Errorf("got %+v, want 3 constraint reasons, the first for 34 nodes", e.Reasons)
 	}
 	if want := `34 nodes: node.class is "cpu", and the job asks for = "tpu"`; !strings.Contains(e.Text(), want) {
-		t.Errorf("%q does not say %q", e.Text(), want)
+		t.Errorf("got %q, want it to contain %q", e.Text(), want)
 	}
 	e = scheduler.Schedule(scheduler.Request{Job: job(constraint("node.id", "=", "x")), Ready: upTo(1), Nodes: nodes}).Explanation
 	total := 0
@@ -37,7 +37,7 @@ func TestReasonsAreGrouped(t *testing.T) {
 		total += len(r.Nodes)
 	}
 	if len(e.Reasons) > 20 || total != 100 {
-		t.Errorf("%d reasons for %d nodes", len(e.Reasons), total)
+		t.Errorf("got %d reasons for %d nodes, want at most 20 for 100", len(e.Reasons), total)
 	}
 }
 
@@ -63,13 +63,13 @@ func TestAffinitiesAreFilledFirst(t *testing.T) {
 			got[p.Node] = p.Partitions.Len()
 		}
 		if fmt.Sprint(got) != fmt.Sprint(c.want) {
-			t.Errorf("%d partitions go to %v, not %v", c.partitions, got, c.want)
+			t.Errorf("%d partitions: got %v, want %v", c.partitions, got, c.want)
 		}
 	}
 	for _, k := range []scheduler.Kind{scheduler.Split, scheduler.Merge} {
 		if p := scheduler.Schedule(scheduler.Request{Job: j, Kind: k, Nodes: nodes}).Placements; len(p) != 1 ||
 			p[0].Node != "c" && k == scheduler.Split {
-			t.Errorf("kind %d goes to %v", k, p)
+			t.Errorf("kind %d: got %v, want one placement, on c for a split", k, p)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestBoundPartitions(t *testing.T) {
 	plan := scheduler.Schedule(scheduler.Request{Job: job(reads("file:///data/x")),
 		Ready: sheaf.Ranges{{First: 2, Last: 3}, {First: 7, Last: 7}}, Bound: []sheaf.NodeID{"c", "b", "a"}, Nodes: nodes})
 	if plan.Left != 1 || fmt.Sprint(plan.Placements) != "[{c 1 2} {a 1 7}]" {
-		t.Errorf("%v, %d left", plan.Placements, plan.Left)
+		t.Errorf("got %v with %d unplaced, want [{c 1 2} {a 1 7}] with 1", plan.Placements, plan.Left)
 	}
 }
 
@@ -124,8 +124,8 @@ func writes(sources ...sheaf.NodeSource) func(*scheduler.Node) {
 	}
 }
 
-// TestMergePublishesWhereItMayWrite: a merge that publishes goes to a node that may write there. If the result lies
-// in a directory that is not shared, only the node that wrote it can finish.
+// TestMergePublishesWhereItMayWrite: a merge that publishes goes to a node that may write there. If the result is in a directory that is
+// not shared, only the node that wrote it can finish.
 func TestMergePublishesWhereItMayWrite(t *testing.T) {
 	own, shared := sheaf.NodeSource{Scheme: "file", Root: "/out"}, sheaf.NodeSource{Scheme: "file", Root: "/mnt", Shared: true}
 	bucket := sheaf.NodeSource{Scheme: "s3", Root: "results-*", Shared: true}
@@ -156,7 +156,7 @@ func TestMergePublishesWhereItMayWrite(t *testing.T) {
 			got += string(p.Node)
 		}
 		if got != c.want || !strings.Contains(plan.Explanation.Text(), c.explanation) {
-			t.Errorf("%q, written by %q, goes to %q, not %q: %s", c.publish, c.wrote, got, c.want, plan.Explanation.Text())
+			t.Errorf("%q, written by %q: got node %q, want %q: %s", c.publish, c.wrote, got, c.want, plan.Explanation.Text())
 		}
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Code says why a node was refused, for programs; Reason.Text says it for people.
+// Code is the machine-readable reason why a node was rejected; Reason.Text is the readable one.
 type Code = match.Code
 
 // The codes, in the order in which a node is tested; the first one that applies is reported. The codes of package
 // match name requirements that the node itself does not meet.
 const (
 	Down         Code = "down"       // declared lost, or considered dead by gossip
-	Ineligible   Code = "ineligible" // a person has excluded it from new work
+	Ineligible   Code = "ineligible" // an operator has excluded it from new work
 	Joining      Code = "joining"    // registered, but not reconciled yet
 	Outdated     Code = "outdated"   // its version does not support the run
 	Datacenter        = match.Datacenter
@@ -39,7 +39,7 @@ const (
 	DataLocality Code = "near"           // has data of the run: a reason for the node, not against it
 )
 
-// Reason says why one or more nodes take no further work of a run.
+// Reason explains why one or more nodes take no further work of a run.
 type Reason struct {
 	Code  Code           `json:"code"`
 	Text  string         `json:"text"` // one sentence, with the numbers
@@ -49,7 +49,7 @@ type Reason struct {
 // Explanation describes the nodes as one evaluation saw them.
 type Explanation struct {
 	Nodes    int      `json:"nodes"`    // all known nodes
-	Feasible int      `json:"feasible"` // could take the work, now or once they have room
+	Feasible int      `json:"feasible"` // could take the work, now or once they have capacity
 	Reasons  []Reason `json:"reasons,omitempty"`
 	// Preferred lists nodes that get work before or after others, and why.
 	Preferred []Reason `json:"preferred,omitempty"`

@@ -29,23 +29,23 @@ type Node struct {
 	Blocked   string // why this run cannot be prepared there; empty if it can
 	Outdated  bool   // the run needs a newer version of the client
 	LogLevel  uint32 // the level of the cluster's log
-	// Region says that the node stands for another region. Its own servers decide which of its nodes suit the job.
+	// Region is set if the node represents another region. Its own servers decide which of its nodes suit the job.
 	Region bool
 
 	Assigned    int     // valid executions of this run there
 	Load        float64 // executions of all runs there, as a share of its capacity
-	Slots       int     // how many of this run's executions it runs at once, as measured; 0 if not measured
+	Slots       int     // how many of this run's executions it runs concurrently, as measured; 0 if not measured
 	Rate        float64 // executions of this run that end there per second, recently
 	Succeeded   int     // executions of this run that succeeded there recently
 	Failed      int
-	Committed   int   // outputs of this run that lie there
+	Committed   int   // outputs of this run that are stored there
 	CachedBytes int64 // bytes there that were fetched from the origins of this run's inputs
 	// DevicesInUse counts the devices that executions of other runs use there, by kind. It is nil for a job without devices.
 	DevicesInUse map[string]int
 
-	Avoid    float64       // share of all runs' executions that fail through the node's fault, if it stands out; else 0
-	AvoidWhy string        // the same in words
-	Rests    time.Duration // how long it gets no work that others can take; 0 if it does not rest
+	Avoid    float64       // of all runs, through the node's fault; 0 unless it is an outlier
+	AvoidWhy string        // explains FailureRate
+	Rests    time.Duration // how long it gets no work that other nodes can take
 }
 
 // Retry is a range of partitions whose last attempt failed on a node.
@@ -61,16 +61,15 @@ type Request struct {
 	// Ready lists pending partitions that may be placed, in order. There may be more than are listed; list as many as
 	// the nodes could take.
 	Ready sheaf.Ranges
-	// Retries lists the partitions in Ready that failed before, ascending. If the job says so, they should go to
-	// another node.
+	// Retries lists the partitions in Ready that failed before, ascending. With retry.other_node, they should go to another node.
 	Retries []Retry
 	// Bound names, for a run of type ops, the only node for each partition in Ready, in the same order. It is nil for
 	// other runs. Nodes needs to contain only these nodes.
 	Bound []sheaf.NodeID
 	// Pin is the node whose listing of unshared files this run follows; empty if there is none yet.
 	Pin sheaf.NodeID
-	// Publish is the URL below which the merge publishes the result; empty if it does not. Wrote is the node that has
-	// already written a sealed result there; empty if none has.
+	// Publish is the URL below which the merge publishes the result; empty if it does not. Writer is the node that has already written a
+	// sealed result there; empty if none has.
 	Publish string
 	Wrote   sheaf.NodeID
 	// Nodes lists all nodes, in any order that is always the same for the same state.
@@ -84,11 +83,11 @@ type Placement struct {
 	Partitions sheaf.Ranges
 }
 
-// Plan is the answer to a request.
+// Plan is the result of scheduling a request.
 type Plan struct {
 	Placements []Placement // at most one per node
 	Left       int         // partitions of Ready that were not placed
-	// Again is how long it is until a resting node may get some of the partitions that are left; 0 means never.
+	// RetryAfter is the time until a node's cooldown ends and it may get unplaced partitions; 0 means never.
 	Again       time.Duration
 	Explanation Explanation
 }
@@ -98,8 +97,7 @@ type candidate struct {
 	*Node
 	slots int
 	limit string // the resource that limits slots: cpu, memory, disk or pids
-	// preference says how well the node meets the job's affinities, from -1 to 1, plus a little for data that it
-	// already has.
+	// preference scores how well the node meets the job's affinities, from -1 to 1, plus a little for data that it already has.
 	preference float64
 
 	budget int // executions of this run that it may hold, including queued ones
@@ -108,8 +106,7 @@ type candidate struct {
 	ranges sheaf.Ranges
 }
 
-// assign gives the candidate partitions from first on, up to last at most, until it has all that it is to get. It
-// returns how many it gave.
+// assign adds the partitions first to last to the candidate, up to its quota. It returns how many it added.
 func (c *candidate) assign(first, last int) int {
 	n := min(c.quota-c.placed, last-first+1)
 	c.placed += n
@@ -120,7 +117,7 @@ func (c *candidate) assign(first, last int) int {
 // spare returns how many more executions the node may get.
 func (c *candidate) spare() int { return max(0, c.budget-c.Assigned-c.quota) }
 
-// Schedule places the executions that the request asks for. The same request always gives the same plan.
+// Schedule places the executions of a request. It is deterministic.
 func Schedule(r Request) Plan {
 	candidates, explanation := filter(&r)
 	plan := Plan{Explanation: explanation}
@@ -170,8 +167,8 @@ func Schedule(r Request) Plan {
 	return plan
 }
 
-// Able returns the nodes that can take a second attempt of the run, however busy they are, with the number of its
-// executions that each runs at once. It leaves out nodes on which most executions fail.
+// BackupCandidates returns the nodes that can take a backup of the run, however busy they are, with their slots. It leaves out nodes on
+// which most executions fail.
 func Able(r Request) map[sheaf.NodeID]int {
 	candidates, _ := filter(&r)
 	feasible := make(map[sheaf.NodeID]int, len(candidates))
@@ -203,8 +200,8 @@ func placeBound(r *Request, candidates []candidate) (placements []Placement, lef
 	return placements, left
 }
 
-// pick chooses the node for a split, merge or reduce. Merges and reduces go where most of the outputs lie; apart from
-// that, the least busy node is chosen.
+// pick chooses the node for a split, merge or reduce. Merges and reduces go where most of the outputs are stored; apart from that, the
+// least busy node is chosen.
 func pick(k Kind, candidates []candidate) *candidate {
 	if len(candidates) == 0 {
 		return nil

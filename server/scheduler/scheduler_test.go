@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// node returns a healthy node with room for ten of job's executions.
+// node returns a healthy node with capacity for ten of job's executions.
 func node(id string, change ...func(*scheduler.Node)) scheduler.Node {
 	n := scheduler.Node{Joined: true, Node: &sheaf.Node{
 		ID: sheaf.NodeID(id), Status: sheaf.NodeReady, Eligible: true, Session: 1,
@@ -60,7 +60,7 @@ func TestFilterReasons(t *testing.T) {
 		{"joining", func(n *scheduler.Node) { n.Joined = false }, nil, scheduler.Joining, "not connected"},
 		{"outdated", func(n *scheduler.Node) { n.Outdated = true }, nil, scheduler.Outdated, "upgrade it"},
 		{"driver", nil, func(j *sheaf.Job) { j.Task.Driver = "nope" }, scheduler.NoDriver, `"nope"`},
-		{"sick driver", func(n *scheduler.Node) {
+		{"unhealthy driver", func(n *scheduler.Node) {
 			n.Drivers[0].Healthy, n.Drivers[0].Reason = false, "no socket"
 		}, nil, scheduler.Unhealthy, "no socket"},
 		{"source", nil, reads("s3://bucket/x"), scheduler.NoSource, "s3://"},
@@ -82,11 +82,11 @@ func TestFilterReasons(t *testing.T) {
 			}
 			plan := scheduler.Schedule(scheduler.Request{Job: j, Ready: upTo(1), Nodes: []scheduler.Node{n}})
 			if len(plan.Placements) != 0 || plan.Left != 1 || plan.Explanation.Feasible != 0 {
-				t.Fatalf("placed on a node that cannot: %+v", plan)
+				t.Fatalf("got %+v, want no placement", plan)
 			}
 			r := plan.Explanation.Reasons
 			if len(r) != 1 || r[0].Code != c.code || !strings.Contains(r[0].Text, c.text) || len(r[0].Nodes) != 1 {
-				t.Errorf("reasons %+v, want one of code %s with %q", r, c.code, c.text)
+				t.Errorf("got reasons %+v, want one of code %s with %q", r, c.code, c.text)
 			}
 		})
 	}
@@ -110,30 +110,30 @@ func TestSpread(t *testing.T) {
 		nodes []scheduler.Node
 		want  string
 	}{
-		{"a few go everywhere", 4, []scheduler.Node{node("a"), node("b")}, "map[a:2 b:2]"},
-		{"an odd one", 1, []scheduler.Node{node("a"), node("b")}, "map[a:1]"},
+		{"small runs are spread", 4, []scheduler.Node{node("a"), node("b")}, "map[a:2 b:2]"},
+		{"one partition", 1, []scheduler.Node{node("a"), node("b")}, "map[a:1]"},
 		{"the idle node first", 5, []scheduler.Node{node("a", busy(1)), node("b")}, "map[b:5]"},
 		{"then both", 15, []scheduler.Node{node("a", busy(1)), node("b")}, "map[a:3 b:12]"},
 		{"many fill slots and lookahead", 1000, []scheduler.Node{node("a"), node("b")}, "map[a:20 b:20]"},
 		{"a fast node gets a second's work", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Rate = 300 })}, "map[a:310]"},
-		{"one that has enough waits", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Assigned = 15 }), node("b")},
+		{"a node with enough work gets none", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Assigned = 15 }), node("b")},
 			"map[b:20]"},
-		{"one that fails everything gets a trickle", 1000,
+		{"a node that fails everything is throttled", 1000,
 			[]scheduler.Node{node("a", func(n *scheduler.Node) { n.Failed = 40 }), node("b")}, "map[a:1 b:20]"},
-		{"the one with the data first", 2, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[b:2]"},
-		{"as much as is worth fetching less", 5, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[a:1 b:4]"},
+		{"the node with the data first", 2, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[b:2]"},
+		{"locality is only a preference", 5, []scheduler.Node{node("a"), node("b", held(1<<30))}, "map[a:1 b:4]"},
 		{"less of the data, less of the work", 10, []scheduler.Node{node("a", held(1<<20)), node("b", held(1<<30))}, "map[a:4 b:6]"},
 		{"data does not make up for a busy node", 5, []scheduler.Node{node("a"), node("b", held(1<<30), busy(1))}, "map[a:5]"},
-		{"a node that stands out by failures comes last", 3, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[b:3]"},
-		{"and gets what others have no slots for", 13, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[a:1 b:12]"},
-		{"up to what may end well, nothing ahead", 1000, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[a:8 b:20]"},
-		{"one that mostly fails, a trickle", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, 0)), node("b")}, "map[a:1 b:20]"},
-		{"and not before it has rested", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second)), node("b")}, "map[b:20]"},
-		{"unless there is no other", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second))}, "map[a:1]"},
-		{"nor any that does better", 1000,
+		{"a failing node comes last", 3, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[b:3]"},
+		{"a failing node gets the overflow", 13, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[a:1 b:12]"},
+		{"a failing node gets no lookahead", 1000, []scheduler.Node{node("a", penalizeFailing(0.2, 0)), node("b")}, "map[a:8 b:20]"},
+		{"an unreliable node is throttled", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, 0)), node("b")}, "map[a:1 b:20]"},
+		{"no work during a cooldown", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second)), node("b")}, "map[b:20]"},
+		{"no cooldown for the only node", 1000, []scheduler.Node{node("a", penalizeFailing(0.97, time.Second))}, "map[a:1]"},
+		{"no cooldown if all nodes are unreliable", 1000,
 			[]scheduler.Node{node("a", penalizeFailing(0.97, time.Second)), node("b", penalizeFailing(0.97, time.Minute))},
 			"map[a:1 b:1]"},
-		{"where the run itself goes well it is as good as any", 1000,
+		{"the run's own successes override the failure rate", 1000,
 			[]scheduler.Node{node("a", penalizeFailing(0.97, time.Second), func(n *scheduler.Node) { n.Succeeded = 20 }), node("b")},
 			"map[a:20 b:20]"},
 		{"measured slots count", 1000, []scheduler.Node{node("a", func(n *scheduler.Node) { n.Slots = 3 })}, "map[a:6]"},
@@ -147,7 +147,7 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// penalizeFailing makes a node one that rests, and on which a share of executions fails.
+// penalizeFailing gives a node a failure rate and a cooldown.
 func penalizeFailing(rate float64, cooldown time.Duration) func(*scheduler.Node) {
 	return func(n *scheduler.Node) { n.Avoid, n.AvoidWhy, n.Rests = rate, "9 of 10 failed", cooldown }
 }
@@ -159,23 +159,23 @@ func TestAvoidedNodes(t *testing.T) {
 		Nodes: []scheduler.Node{node("a", penalizeFailing(0.9, 3*time.Second)), node("b", penalizeFailing(0.9, 2*time.Second)), node("c")}}
 	plan := scheduler.Schedule(r)
 	if plan.Again != 2*time.Second || !strings.Contains(plan.Explanation.Text(), "2 nodes: is in a cooldown") {
-		t.Errorf("again after %v: %s", plan.Again, plan.Explanation.Text())
+		t.Errorf("got a retry after %v (%s), want 2s because of the cooldown", plan.Again, plan.Explanation.Text())
 	}
 	if p := plan.Explanation.Preferred; len(p) != 1 || p[0].Code != scheduler.Failing || len(p[0].Nodes) != 2 ||
 		p[0].Text != "other nodes are preferred: 9 of 10 failed" {
-		t.Errorf("%+v", p)
+		t.Errorf("got preferences %+v, want one about 2 failing nodes", p)
 	}
 	if feasible := scheduler.Able(r); len(feasible) != 1 || feasible["c"] == 0 {
-		t.Errorf("second attempts may go to %v", feasible)
+		t.Errorf("got backup candidates %v, want only c", feasible)
 	}
 	r.Ready = upTo(5)
 	if plan := scheduler.Schedule(r); plan.Left != 0 || plan.Again != 0 {
-		t.Errorf("%d left, again after %v", plan.Left, plan.Again)
+		t.Errorf("got %d unplaced and a retry after %v, want neither", plan.Left, plan.Again)
 	}
 	r.Kind = scheduler.Split
 	r.Nodes[2].Load = 5
 	if plan := scheduler.Schedule(r); plan.Placements[0].Node != "c" {
-		t.Errorf("the split goes to %v", plan.Placements)
+		t.Errorf("got the split on %v, want node c", plan.Placements)
 	}
 }
 
@@ -201,18 +201,18 @@ func TestRetriesPreferAnotherNode(t *testing.T) {
 	plan := scheduler.Schedule(r)
 	for _, p := range plan.Placements {
 		if p.Node == "a" && (p.Partitions.Contains(0) || p.Partitions.Contains(1)) || p.Node == "b" && p.Partitions.Contains(4) {
-			t.Errorf("a retry went back to the node that failed it: %+v", plan.Placements)
+			t.Errorf("got %+v, want no retry on the node where it failed", plan.Placements)
 		}
 	}
 	// Retries wait for the other node while it is full, but not for a node that cannot take them.
 	full := r
 	full.Nodes = []scheduler.Node{node("a"), node("b", func(n *scheduler.Node) { n.Assigned = 20 })}
 	if plan := scheduler.Schedule(full); plan.Left != 2 || plan.Placements[0].Partitions.Contains(0) {
-		t.Errorf("with the other node full: %+v", plan)
+		t.Errorf("other node full: got %+v, want 2 retries unplaced", plan)
 	}
 	r.Nodes = r.Nodes[:1]
 	if got := fmt.Sprint(count(scheduler.Schedule(r))); got != "map[a:6]" {
-		t.Errorf("with one node only: %s, want everything there all the same", got)
+		t.Errorf("single node: got %s, want map[a:6]", got)
 	}
 }
 
@@ -224,10 +224,11 @@ func TestFilesPinTheWork(t *testing.T) {
 		nodes []scheduler.Node
 		want  string
 	}{
-		{"private files stay with whoever listed them", "b", []scheduler.Node{node("a"), node("b")}, "map[b:8]"},
+		{"private files stay on the node that listed them", "b", []scheduler.Node{node("a"), node("b")}, "map[b:8]"},
 		{"shared files go anywhere", "b", []scheduler.Node{node("a", shared), node("b", shared)}, "map[a:4 b:4]"},
-		{"not to those that see others", "b", []scheduler.Node{node("a"), node("b", shared), node("c", shared)}, "map[b:4 c:4]"},
-		{"nor anywhere when the node is gone", "x", []scheduler.Node{node("a"), node("b")}, "map[]"},
+		{"shared files exclude nodes with private ones", "b", []scheduler.Node{node("a"), node("b", shared), node("c", shared)},
+			"map[b:4 c:4]"},
+		{"no placement if the pinned node is gone", "x", []scheduler.Node{node("a"), node("b")}, "map[]"},
 		{"unlisted ones choose one node", "", []scheduler.Node{node("a"), node("b")}, "map[a:8]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -251,18 +252,18 @@ func TestSplitAndMerge(t *testing.T) {
 		return p[0].Node
 	}
 	if got := place(scheduler.Split, job(reads("file:///data"))); got != "b" {
-		t.Errorf("the split went to %q, want the least busy node that can run the job", got)
+		t.Errorf("got the split on %q, want b, the least busy feasible node", got)
 	}
 	if got := place(scheduler.Split, job(reads("s3://x"))); got != "" {
-		t.Errorf("the split went to %q, which cannot read the input", got)
+		t.Errorf("got the split on %q, want none: no node can read the input", got)
 	}
 	if got := place(scheduler.Merge, job()); got != "c" {
-		t.Errorf("the merge went to %q, want where the outputs lie", got)
+		t.Errorf("got the merge on %q, want c, which stores the outputs", got)
 	}
 }
 
-// TestScheduleProperties: for all nodes and needs, each partition goes to at most one node, which can run it, within
-// the node's budget. No partition is left over while there is room.
+// TestScheduleProperties: for all nodes and needs, each partition goes to at most one node, which can run it, within the node's budget. No
+// partition is left over while there is capacity.
 func TestScheduleProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var nodes []scheduler.Node
@@ -295,35 +296,35 @@ func TestScheduleProperties(t *testing.T) {
 		r := scheduler.Request{Job: job(func(j *sheaf.Job) { j.Retry.OtherNode = true }), Ready: ready, Retries: retries, Nodes: nodes}
 		plan := scheduler.Schedule(r)
 		if second := scheduler.Schedule(r); fmt.Sprint(second) != fmt.Sprint(plan) {
-			t.Fatalf("twice the same request, two plans:\n%v\n%v", plan, second)
+			t.Fatalf("got two plans for one request, want the same:\n%v\n%v", plan, second)
 		}
 		seen := map[int]sheaf.NodeID{}
 		for _, p := range plan.Placements {
 			last := -2
 			for _, x := range p.Partitions {
 				if x.First <= last+1 || x.Last < x.First {
-					t.Fatalf("ranges of %s are out of order or touch: %v", p.Node, p.Partitions)
+					t.Fatalf("%s: got ranges %v, want them ascending and not adjacent", p.Node, p.Partitions)
 				}
 				last = x.Last
 				for i := x.First; i <= x.Last; i++ {
 					if other, ok := seen[i]; ok || !ready.Contains(i) {
-						t.Fatalf("partition %d went to %s, and to %s", i, p.Node, other)
+						t.Fatalf("got partition %d on %s and %q, want only ready partitions, once each", i, p.Node, other)
 					}
 					seen[i] = p.Node
 				}
 			}
 		}
 		if len(seen)+plan.Left != ready.Len() {
-			t.Fatalf("%d placed and %d left of %d", len(seen), plan.Left, ready.Len())
+			t.Fatalf("got %d placed and %d unplaced, want %d in total", len(seen), plan.Left, ready.Len())
 		}
 		got := count(plan)
 		for _, n := range nodes {
 			limit := n.Slots + max(n.Slots, int(n.Rate)+1)
 			if n.Assigned+got[n.ID] > limit && got[n.ID] > 0 {
-				t.Fatalf("%s holds %d and got %d more, over %d", n.ID, n.Assigned, got[n.ID], limit)
+				t.Fatalf("%s: got %d assigned and %d more, want at most %d", n.ID, n.Assigned, got[n.ID], limit)
 			}
 			if !n.Eligible && got[n.ID] > 0 {
-				t.Fatalf("%s is not eligible and got %d", n.ID, got[n.ID])
+				t.Fatalf("ineligible node %s: got %d partitions, want 0", n.ID, got[n.ID])
 			}
 			pending := 0 // retries that this node failed
 			for _, x := range retries {
@@ -333,7 +334,7 @@ func TestScheduleProperties(t *testing.T) {
 			}
 			cooldown := n.Avoid >= 0.5 && n.Rests > 0 && plan.Again > 0
 			if n.Eligible && n.Assigned == 0 && got[n.ID] == 0 && plan.Left > pending && !cooldown {
-				t.Fatalf("%s is idle while %d are left", n.ID, plan.Left)
+				t.Fatalf("got %s idle with %d unplaced, want it used", n.ID, plan.Left)
 			}
 		}
 	})

@@ -26,7 +26,7 @@ type bucket struct {
 	unresponsive bool              // requests have no effect
 }
 
-// object is the content of a name, and the deed that wrote it.
+// object is the content of a name, and the coroutine that wrote it.
 type object struct {
 	data    string
 	version string
@@ -83,7 +83,7 @@ func (b *bucket) replace(name, data, version string, writer *coroutine) error {
 		b.w.fail("the manifest of %s goes from %+v to %+v", m.Run, previous, m)
 	}
 	if b.sealed[attemptKey(string(m.Run), m.Attempt)] != m.Result {
-		b.w.fail("the manifest of %s is put, which no seal has made good: %+v", m.Run, m)
+		b.w.fail("the manifest of %s is put, but its result is not sealed: %+v", m.Run, m)
 	}
 	b.put(name, data, writer)
 	b.w.out.Published++
@@ -141,7 +141,7 @@ func digest(data string) string {
 // compare checks that every result that is published according to the log can be read.
 func (b *bucket) compare(run *state.Run) {
 	if _, ok := b.published(string(run.ID)); !ok && run.Result.Published {
-		b.w.fail("run %s is published, and there is nothing", run.ID)
+		b.w.fail("run %s is published, but has no manifest", run.ID)
 	}
 	if run.Status == sheaf.RunSucceeded && run.Job.Publish != nil && run.Result.Sealed && !run.Result.Published {
 		b.w.fail("run %s has succeeded unpublished", run.ID)

@@ -160,7 +160,7 @@ func (c *client) welcome(kill, start []*wire.Executions) {
 	}
 	for _, x := range c.queue {
 		if !ok[x] {
-			c.w.fail("%s was told neither to start nor to kill %v", c.id, x)
+			c.w.fail("%s got neither a start nor a kill for %v", c.id, x)
 		}
 	}
 	c.welcomed = true

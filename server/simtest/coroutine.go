@@ -35,7 +35,7 @@ type bucketRequest struct {
 	response chan error
 }
 
-// maxAttempts is the maximum number of tries of a request, as in the product.
+// maxAttempts is the maximum number of attempts per request, as in the product.
 const maxAttempts = 3
 
 var errNoResponse = sheaf.Unavailable.New("the bucket did not answer")
@@ -53,7 +53,7 @@ func (c *client) do(wanted func() bool, f func(context.Context, publish.Place) e
 	d.next()
 }
 
-// crashed reports whether the client has crashed since the deed began, so that nobody receives an answer.
+// crashed reports whether the client has crashed since the coroutine began, so that nobody receives an answer.
 func (d *coroutine) crashed() bool { return !d.c.alive || d.c.boot != d.boot }
 
 // next waits until the code makes a request or returns.
@@ -95,7 +95,7 @@ func (d *coroutine) injectFault(requestDelay, responseDelay *int64) {
 				w.crashClient(d.c)
 			}
 		})
-	case 2, 3: // it hangs for so long that the leader gives it up and others take over
+	case 2, 3: // it hangs for so long that the leader declares it lost and others continue
 		stallMs, c := w.between(leaseMs, 4*leaseMs), d.c
 		c.partitioned = true
 		if c.stream != nil {
@@ -142,7 +142,7 @@ func (d *coroutine) abandon() {
 	}
 }
 
-// request sends a request to the bucket, and repeats it up to tries times if there is no answer.
+// request sends a request to the bucket, and makes up to maxAttempts attempts if there is no response.
 func (d *coroutine) request(effect func() error) error {
 	for attempt := 1; ; attempt++ {
 		x := &bucketRequest{effect: effect, response: make(chan error)}

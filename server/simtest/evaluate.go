@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxReady is the maximum number of pending partitions in an evaluation: no simulated cluster takes more at once.
+// maxReady is the maximum number of pending partitions in an evaluation: no simulated cluster takes more in one plan.
 const maxReady = 64
 
 // evaluate passes the runs that are due to the scheduler, and its plans to the log.
@@ -71,14 +71,14 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 		req.Job, req.Kind, kind = r.Job.Reducing(), scheduler.Reduce, wire.Kind_KIND_REDUCE
 	case need.Ready > 0:
 		limit := maxReady
-		if bound := r.Bound(eligibleNodes(snap)); bound > 0 && !w.chance(4) { // otherwise the state machine must refuse it
+		if bound := r.Bound(eligibleNodes(snap)); bound > 0 && !w.chance(4) { // otherwise the state machine must reject it
 			limit = min(limit, max(0, bound-r.UnderWay()))
 		}
 		if limit == 0 {
 			return nil
 		}
 		req.Ready = r.Ready(snap.TimeMs(), 0, limit)
-		bind := !w.chance(4) // otherwise the state machine must refuse placements on wrong nodes
+		bind := !w.chance(4) // otherwise the state machine must reject placements on wrong nodes
 		for _, x := range req.Ready {
 			for i := x.First; i <= x.Last && r.Nodes != nil && bind; i++ {
 				req.Bound = append(req.Bound, snap.NodeByNumber(r.Nodes[i]).ID)
@@ -127,7 +127,7 @@ func eligibleNodes(snap *state.Snapshot) int {
 	return n
 }
 
-// retract asks every node to return the queued executions of a paused run.
+// retract retracts from every node the queued executions of a paused run.
 func (l *leader) retract(run sheaf.RunID) {
 	r := l.w.snap().Run(run)
 	if r == nil || !r.Paused() {
@@ -143,8 +143,8 @@ func (l *leader) retract(run sheaf.RunID) {
 	}
 }
 
-// mergeable reports whether every committed output is reachable. Outputs on nodes that were gone for longer than the
-// grace period are created again.
+// mergeable reports whether every committed output is reachable. Outputs on nodes that were gone for longer than the grace period are
+// invalidated.
 func (l *leader) mergeable(r *state.Run) bool {
 	snap := l.w.snap()
 	ok := true
@@ -190,7 +190,7 @@ func (l *leader) mergeable(r *state.Run) bool {
 	return ok
 }
 
-// mitigate occasionally starts a backup of a partition, or takes queued work back.
+// mitigate occasionally starts a backup of a partition, or retracts queued work.
 func (l *leader) mitigate(snap *state.Snapshot) {
 	w := l.w
 	if w.faultsStopped || !w.chance(6) {

@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// startQueued starts queued executions while there is room. An attempt waits while another attempt at the same partition is
-// running on this node.
+// startQueued starts queued executions while slots are free. An attempt waits while another attempt at the same partition is running on
+// this node.
 func (c *client) startQueued() {
 	if !c.welcomed {
 		return

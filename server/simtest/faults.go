@@ -55,8 +55,8 @@ func (w *world) fault() {
 	}
 }
 
-// crashClient kills a client's agent. Some executions survive and are found after the restart. The client asks the log
-// about files of which it has no record.
+// crashClient kills a client's agent. Some executions survive and are found after the restart. The client reports files to the leader of
+// which it has no record.
 func (w *world) crashClient(c *client) {
 	if !c.alive {
 		return

@@ -30,7 +30,7 @@ type step struct {
 	attempt uint32
 	outcome sheaf.Outcome
 	prepare bool
-	redo    bool // reset: a committed output is given up
+	redo    bool // reset: a committed output is invalidated
 	retry   bool // reset: by a retry, which removes the mask
 }
 

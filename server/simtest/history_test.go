@@ -13,10 +13,12 @@ import (
 // impossible.
 func TestModelRejectsImpossibleHistories(t *testing.T) {
 	place := func(timeMs int64, attempt uint32) porcupine.Operation {
-		return porcupine.Operation{Input: step{kind: "place", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: timeMs, Return: timeMs}
+		return porcupine.Operation{Input: step{kind: "place", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: timeMs,
+			Return: timeMs}
 	}
 	end := func(timeMs int64, attempt uint32) porcupine.Operation {
-		return porcupine.Operation{Input: step{kind: "end", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: timeMs, Return: timeMs}
+		return porcupine.Operation{Input: step{kind: "end", attempt: attempt}, Output: wire.Verdict_VERDICT_UNKNOWN, Call: timeMs,
+			Return: timeMs}
 	}
 	commit := func(call, ret int64, attempt uint32, v wire.Verdict) porcupine.Operation {
 		return porcupine.Operation{Input: step{kind: "commit", attempt: attempt, outcome: sheaf.OutcomeSucceeded}, Output: v, Call: call,
@@ -43,7 +45,7 @@ func TestModelRejectsImpossibleHistories(t *testing.T) {
 		{"an attempt below the last", []porcupine.Operation{place(1, 2), end(2, 2), place(3, 3), place(4, 1)}, false},
 	} {
 		if ok := porcupine.CheckOperations(model, c.ops); ok != c.ok {
-			t.Errorf("%s: %v", c.name, ok)
+			t.Errorf("%s: got linearizable = %v, want %v", c.name, ok, c.ok)
 		}
 	}
 }

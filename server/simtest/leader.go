@@ -46,7 +46,7 @@ func (w *world) elect() {
 	}
 	w.leader = l
 	for n := range w.snap().Nodes() {
-		l.lastContact[n.ID] = w.now // one full period for every known node
+		l.lastContact[n.ID] = w.now // one full period forevery known node
 	}
 	if w.snap().Cluster().ID == "" {
 		l.propose(&fsm.Command{Body: &fsm.Command_Bootstrap{Bootstrap: &fsm.Bootstrap{ClusterId: "c1", Region: "here"}}}, nil)

@@ -4,8 +4,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// stream is the connection of a session. Its messages arrive in order or not at all. When it breaks, messages in
-// transit are lost, and each side notices at a different time.
+// stream is the connection of a session. Its messages arrive in order or not at all. When it breaks, messages in transit are lost, and each
+// side notifications at a different time.
 type stream struct {
 	w        *world
 	open     bool
@@ -56,7 +56,7 @@ func (s *stream) down(f func(*client)) {
 	})
 }
 
-// cut breaks the stream. The client notices after a while, and continues its work until then.
+// cut breaks the stream. The client notifications after a while, and continues its work until then.
 func (s *stream) cut() {
 	if !s.open {
 		return
@@ -70,8 +70,8 @@ func (s *stream) cut() {
 	})
 }
 
-// call is a request from a client to the leader. Request and answer may be lost or late, and the request may arrive
-// twice. f runs at the leader.
+// call is a request from a client to the leader. Request and response may be lost or late, and the request may arrive twice. f runs at the
+// leader.
 func (w *world) call(c *client, f func(*leader)) {
 	times := 1
 	if w.chance(8) {
@@ -92,7 +92,7 @@ func (w *world) call(c *client, f func(*leader)) {
 	}
 }
 
-// respond sends the answer to a call.
+// respond sends the response to a call.
 func (w *world) respond(c *client, f func()) {
 	boot := c.boot
 	if !w.faultsStopped && w.chance(12) {

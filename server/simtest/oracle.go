@@ -12,8 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// oracle keeps its own book of the log's decisions, based on the documented rules, and compares it with the state
-// after every command.
+// oracle keeps its own model of the log's decisions, based on the documented rules, and compares it with the state after every command.
 type oracle struct {
 	w        *world
 	runs     map[string]*shadowRun
@@ -24,13 +23,13 @@ type oracle struct {
 	nodes     map[string]map[string]uint32
 }
 
-// shadowRun is a run in the book.
+// shadowRun is a run in the model.
 type shadowRun struct {
 	parts                []shadow
 	split, merge, reduce shadow
 }
 
-// shadow is the book's entry for a partition, a split, a merge or a reduce.
+// shadow is the model's entry for a partition, a split, a merge or a reduce.
 type shadow struct {
 	fence         uint32
 	valid         []placement
@@ -39,7 +38,7 @@ type shadow struct {
 	failures      int             // number of different failures since the last reset
 	losses        int
 	adopted       bool   // the output was reused
-	invalidations uint16 // number of times that a committed output was given up
+	invalidations uint16 // number of times that a committed output was invalidated
 	commits       map[uint16]uint32
 }
 
@@ -54,7 +53,7 @@ func newOracle(w *world) *oracle {
 		sessions: map[string]uint64{}, history: newHistory(w.out.Seed)}
 }
 
-// shadow returns the book's entry for an execution, or nil if the partition does not exist.
+// shadow returns the model's entry for an execution, or nil if the partition does not exist.
 func (o *oracle) shadow(run string, k wire.Kind, p uint32) *shadow {
 	r := o.runs[run]
 	switch {
@@ -78,7 +77,7 @@ func (s *shadow) find(attempt uint32, node string) int {
 
 func (s *shadow) end(i int) { s.valid = slices.Delete(s.valid, i, i+1) }
 
-// applied compares a command and its reply with the book.
+// applied compares a command and its reply with the model.
 func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snapshot) {
 	if r.Err == nil {
 		switch b := c.Body.(type) {
@@ -124,7 +123,7 @@ func (o *oracle) applied(c *fsm.Command, r fsm.Reply, before, after *state.Snaps
 			o.history.deleted(before.Run(sheaf.RunID(b.DeleteRun.Run)))
 		}
 	} else if before.Digest() != after.Digest() && before.TimeMs() == after.TimeMs() {
-		o.w.fail("a refused command changed the state: %v", r.Err)
+		o.w.fail("a rejected command changed the state: %v", r.Err)
 	}
 	o.w.out.Unblocked += len(r.Freed)
 	for run := range after.Runs() {
@@ -146,8 +145,8 @@ func (o *oracle) registered(c *fsm.RegisterNode, r fsm.Reply) {
 	o.sessions[id] = r.Session
 }
 
-// placed checks that every placement has a higher attempt number, and that two attempts are valid at once only as a
-// backup on another node.
+// placed checks that every placement has a higher attempt number, and that two attempts are valid at the same time only as a backup on
+// another node.
 func (o *oracle) placed(c *fsm.ApplyPlan, r fsm.Reply) {
 	for i, p := range c.Placements {
 		e := r.Placed[i].Executions
@@ -163,10 +162,10 @@ func (o *oracle) placed(c *fsm.ApplyPlan, r fsm.Reply) {
 				o.w.fail("%v is placed after attempt %d", x, s.fence)
 			}
 			if len(s.valid) > 0 && !(p.Backup && len(s.valid) == 1 && s.valid[0].node != p.Node) {
-				o.w.fail("%v is placed on %s beside %v", x, p.Node, s.valid)
+				o.w.fail("%v is placed on %s while %v is valid", x, p.Node, s.valid)
 			}
 			if s.adopted {
-				o.w.fail("%v is placed though its output was taken over", x)
+				o.w.fail("%v is placed though its output is reused", x)
 			}
 			if s.committed != 0 && x.kind == wire.Kind_KIND_PARTITION {
 				o.w.fail("%v is placed though attempt %d is committed", x, s.committed)
@@ -187,7 +186,7 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 		s := o.shadow(x.Run, x.Kind, p)
 		if s == nil {
 			if v == wire.Verdict_VERDICT_COMMITTED {
-				o.w.fail("partition %d of %s is committed, and is not there", p, x.Run)
+				o.w.fail("partition %d of %s is committed, but does not exist", p, x.Run)
 			}
 			continue
 		}
@@ -216,7 +215,7 @@ func (o *oracle) answered(x *wire.Results, a *wire.Answers, after *state.Snapsho
 			o.w.out.Commits++
 		case wire.Verdict_VERDICT_RESEND:
 			if validIndex < 0 || currentSession {
-				violation = "is not of an old session alone"
+				violation = "is invalid, or of the current session"
 			}
 		case wire.Verdict_VERDICT_SUPERSEDED:
 			if validIndex >= 0 || s.committed == x.Attempt[i] {
@@ -327,13 +326,13 @@ func (o *oracle) sealed(k *wire.SealResultRequest, r fsm.Reply, before, after *s
 	}
 	if k.Published {
 		if old := before.Run(run.ID); !old.Result.Publishing || old.Result.Digest != table.Digest(k.Digest) {
-			o.w.fail("what %s is said to have published is not what is sealed: %+v", k.Run, old.Result)
+			o.w.fail("the published result of %s differs from the sealed one: %+v", k.Run, old.Result)
 		}
 		s.committed, s.valid = k.MergeAttempt, nil
 		return
 	}
 	if resultDigest(after, run) != [32]byte(k.Digest) {
-		o.w.fail("the merged result of %s is not what is committed", k.Run)
+		o.w.fail("the merged result of %s differs from the committed outputs", k.Run)
 	}
 	o.w.out.Merges++
 	if run.Result.Publishing { // the attempt continues

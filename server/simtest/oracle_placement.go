@@ -7,8 +7,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// scheduled checks placements: the run is not paused and is due, the node is allowed, and the run stays within its
-// limit. The book counts the valid executions itself.
+// scheduled checks placements: the run is not paused and is due, the node is allowed, and the run stays within its limit. The model counts
+// the valid executions itself.
 func (o *oracle) scheduled(c *fsm.ApplyPlan, r fsm.Reply, before *state.Snapshot) {
 	seen := map[string]bool{}
 	for i, p := range c.Placements {
@@ -17,7 +17,7 @@ func (o *oracle) scheduled(c *fsm.ApplyPlan, r fsm.Reply, before *state.Snapshot
 		}
 		run := before.Run(sheaf.RunID(p.Run))
 		if run.Reuse.Waits && p.Kind == wire.Kind_KIND_PARTITION {
-			o.w.fail("run %s is yet to be compared, and %v was placed", p.Run, r.Placed[i].Executions)
+			o.w.fail("run %s has not been compared, but %v was placed", p.Run, r.Placed[i].Executions)
 		}
 		if run.Paused() {
 			o.w.fail("run %s is held, and %v was placed", p.Run, r.Placed[i].Executions)

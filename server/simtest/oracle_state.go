@@ -32,7 +32,7 @@ func (o *oracle) restarted(before, after *state.Run) {
 	}
 }
 
-// compare compares a changed run with the book.
+// compare compares a changed run with the model.
 func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 	w := o.w
 	r := o.runs[string(run.ID)]
@@ -57,7 +57,7 @@ func (o *oracle) compare(before, after *state.Snapshot, run *state.Run) {
 	if run.Status == sheaf.RunRunning {
 		r.merge.valid = nil // the running merge is no longer valid
 	}
-	if previous != nil && previous.Reduce.Done && !run.Reduce.Done { // its input or its output was given up
+	if previous != nil && previous.Reduce.Done && !run.Reduce.Done { // its input or its output was invalidated
 		r.reduce.committed = 0
 		r.reduce.invalidations++
 	}
@@ -126,7 +126,7 @@ func asCounts(n int, c table.Counts) sheaf.PartitionCounts {
 		Reused: c[6]}
 }
 
-// compareRow compares one partition with the book, and returns its number of backups.
+// compareRow compares one partition with the model, and returns its number of backups.
 func (o *oracle) compareRow(after *state.Snapshot, run *state.Run, i int, row table.Row, s *shadow) int {
 	w := o.w
 	if row.Fence != s.fence {
@@ -142,7 +142,7 @@ func (o *oracle) compareRow(after *state.Snapshot, run *state.Run, i int, row ta
 		w.fail("partition %d of %s is %v by attempt %d; committed is %d", i, run.ID, row.State, row.Attempt, s.committed)
 	}
 	if row.State == sheaf.PartitionReused != s.adopted {
-		w.fail("partition %d of %s is %v, by the book %+v", i, run.ID, row.State, s)
+		w.fail("partition %d of %s is %v, expected %+v", i, run.ID, row.State, s)
 	}
 	if run.Stopping() {
 		return 0
@@ -157,7 +157,7 @@ func (o *oracle) compareRow(after *state.Snapshot, run *state.Run, i int, row ta
 		}
 	}
 	if len(valid) != len(s.valid) || slices.ContainsFunc(valid, func(p placement) bool { return !slices.Contains(s.valid, p) }) {
-		w.fail("partition %d of %s: valid are %v, by the book %v", i, run.ID, valid, s.valid)
+		w.fail("partition %d of %s: valid are %v, expected %v", i, run.ID, valid, s.valid)
 	}
 	if row.State == sheaf.PartitionPending && (int(row.Failures) >= run.Job.Retry.Attempts || row.Losses >= 5) {
 		w.fail("partition %d of %s is pending with %d failures and %d losses", i, run.ID, row.Failures, row.Losses)
@@ -167,7 +167,7 @@ func (o *oracle) compareRow(after *state.Snapshot, run *state.Run, i int, row ta
 
 func (o *oracle) compareExec(run *state.Run, kind string, s *shadow, e state.Exec) {
 	if e.Fence != s.fence || e.Active != (len(s.valid) == 1) || e.Active && e.Attempt != s.valid[0].attempt {
-		o.w.fail("the %s of %s is %+v; by the book attempt %d, valid %v", kind, run.ID, e, s.fence, s.valid)
+		o.w.fail("the %s of %s is %+v; expected attempt %d, valid %v", kind, run.ID, e, s.fence, s.valid)
 	}
 }
 
@@ -194,7 +194,7 @@ func (o *oracle) checkLifecycle(old, run *state.Run) {
 		}
 	case sheaf.RunFailed:
 		if run.Error == "" {
-			w.fail("run %s has failed and does not say why", run.ID)
+			w.fail("run %s has failed without an error", run.ID)
 		}
 	case sheaf.RunMerging, sheaf.RunReducing:
 		if c.Pending+c.Assigned > 0 {
@@ -206,8 +206,7 @@ func (o *oracle) checkLifecycle(old, run *state.Run) {
 	}
 }
 
-// final checks the end state against the book: no acknowledged result is missing, and committed outputs are where the
-// log says.
+// final checks the end state against the model: no acknowledged result is missing, and committed outputs are where the log says.
 func (o *oracle) final() {
 	w, snap := o.w, o.w.snap()
 	for _, r := range w.user.runs {
@@ -224,7 +223,7 @@ func (o *oracle) final() {
 			c := w.client(snap.NodeByNumber(row.Node).ID)
 			x := execution{string(run.ID), wire.Kind_KIND_PARTITION, uint32(i), row.Attempt}
 			if row.Output != table.Digest(nonce(x, c.id)) && row.Output != (table.Digest{}) {
-				w.fail("%v is committed with the output of another", x)
+				w.fail("%v is committed with another execution's output", x)
 			}
 			if row.Output != (table.Digest{}) && !c.outputs[x] && !c.lostOutputs[x] {
 				w.fail("%v is committed on %s, which has deleted it", x, c.id)
@@ -235,7 +234,7 @@ func (o *oracle) final() {
 			c := w.client(snap.NodeByNumber(e.Node).ID)
 			x := execution{string(run.ID), wire.Kind_KIND_REDUCE, uint32(run.Partitions.Len()), e.Attempt}
 			if e.Output != (table.Digest{}) && (e.Output != table.Digest(nonce(x, c.id)) || !c.outputs[x] && !c.lostOutputs[x]) {
-				w.fail("%v is committed with the output of another, or %s has deleted it", x, c.id)
+				w.fail("%v is committed with another execution's output, or %s has deleted it", x, c.id)
 			}
 		}
 		if run.Job.Splits() {

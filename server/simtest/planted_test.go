@@ -18,10 +18,10 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", c.tag, "-run", "^TestSeeds$",
 				"-seeds", "200", ".").CombinedOutput()
 			if err == nil {
-				t.Fatalf("200 seeds do not find it:\n%s", out)
+				t.Fatalf("got no violation in 200 seeds, want one:\n%s", out)
 			}
 			if data := string(out); !strings.Contains(data, c.finding) || !strings.Contains(data, "-run TestSeeds -seed ") {
-				t.Fatalf("it is not found for what it is:\n%s", out)
+				t.Fatalf("got\n%s\nwant %q and the seed", out, c.finding)
 			}
 		})
 	}

@@ -14,13 +14,13 @@ func TestSeedReplaysExactly(t *testing.T) {
 			t.Fatal(err)
 		}
 		if a.Hash != b.Hash || a.Digest != b.Digest || a.Commands != b.Commands {
-			t.Errorf("seed %d: %x with %d commands and state %s, then %x with %d and %s",
+			t.Errorf("seed %d: got %x with %d commands and state %s, then %x with %d and %s, want the same",
 				s, a.Hash, a.Commands, a.Digest, b.Hash, b.Commands, b.Digest)
 		}
 	}
 	a, _ := Run(1)
 	b, _ := Run(2)
 	if a.Hash == b.Hash {
-		t.Error("two seeds do the same")
+		t.Error("got the same hash for two seeds, want different ones")
 	}
 }

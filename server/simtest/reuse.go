@@ -24,8 +24,8 @@ func (w *world) content(run sheaf.RunID, partition int) [2]uint64 {
 	return [2]uint64{shifted, w.seededHash("version %s %d", run, shifted) % 5 / 4}
 }
 
-// compareRuns reuses outputs of earlier runs for runs that were just split. Occasionally it asks for nonexistent
-// outputs, asks twice, or in pieces.
+// compareRuns reuses outputs of earlier runs for runs that were just split. Occasionally it requests nonexistent outputs, repeats a
+// request, or splits it.
 func (l *leader) compareRuns() {
 	w, snap := l.w, l.w.snap()
 	for r := range snap.LiveRuns() {
@@ -69,7 +69,7 @@ func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 		}
 		s := o.shadow(c.Run, wire.Kind_KIND_PARTITION, uint32(i))
 		if run.Partitions.Row(i).State != sheaf.PartitionReused || s.fence != 0 || s.committed != 0 || old.Stopping() || !old.Reuse.Waits {
-			w.fail("partition %d of %s is taken over as %+v, by the book %+v", i, c.Run, run.Partitions.Row(i), s)
+			w.fail("partition %d of %s is reused as %+v, expected %+v", i, c.Run, run.Partitions.Row(i), s)
 		}
 		t, _ := run.ReusedRangeAt(i)
 		producer := before.Run(run.Reuse.Makers[t.Maker])
@@ -77,16 +77,16 @@ func (o *oracle) adopted(c *fsm.AdoptOutputs, before, after *state.Snapshot) {
 		produced := o.shadow(string(producer.ID), wire.Kind_KIND_PARTITION, uint32(producerPartition))
 		switch {
 		case produced == nil || produced.committed == 0:
-			w.fail("partition %d of %s is taken over from partition %d of %s, which has no output",
+			w.fail("partition %d of %s is reused from partition %d of %s, which has no output",
 				i, c.Run, producerPartition, producer.ID)
 		case producer.Job.Name != run.Job.Name || producer.Job.Namespace != run.Job.Namespace || !producer.Job.Reuse ||
 			producer.Created >= run.Created:
-			w.fail("run %s takes over from %s, which is none of its job before it", c.Run, producer.ID)
+			w.fail("run %s reuses outputs of %s, which is not an earlier run of its job", c.Run, producer.ID)
 		case !slices.Equal(sheaf.TaskFacts(producer.Job, producer.Image, producer.Partitions.Len()),
 			sheaf.TaskFacts(run.Job, run.Image, run.Partitions.Len())):
-			w.fail("run %s takes over from %s, whose task is another", c.Run, producer.ID)
+			w.fail("run %s reuses outputs of %s, whose task differs", c.Run, producer.ID)
 		case w.content(run.ID, i) != w.content(producer.ID, producerPartition):
-			w.fail("partition %d of %s is taken over from partition %d of %s, which read something else",
+			w.fail("partition %d of %s is reused from partition %d of %s, which read something else",
 				i, c.Run, producerPartition, producer.ID)
 		}
 		s.adopted = true
@@ -103,7 +103,7 @@ func (o *oracle) checkProducers(after *state.Snapshot, run *state.Run) {
 	}
 }
 
-// checkInvalidation checks that a run's merges start again when it gives up an output, unless their result is already sealed.
+// checkInvalidation checks that a run's merges start again when it invalidates an output, unless their result is already sealed.
 func (o *oracle) checkInvalidation(id sheaf.RunID, before, after *state.Snapshot) {
 	if before.Run(id).Invalidated == after.Run(id).Invalidated {
 		return

@@ -1,7 +1,7 @@
-// Package simtest runs the protocol in a simulation. The state machine, dispatch core, broker queue and scheduler are
-// real; the clients are models; and a seed determines the clock and the network. The simulation crashes clients and
-// leaders, and it disconnects, delays, repeats and loses messages. After every command it compares the log's decisions
-// with its own book. The same seed always produces the same log, byte for byte.
+// Package simtest runs the protocol in a simulation. The state machine, dispatch core, broker queue and scheduler are real; the clients are
+// models; and a seed determines the clock and the network. The simulation crashes clients and leaders, and it disconnects, delays, repeats
+// and loses messages. After every command it compares the log's decisions with its own model. The same seed always produces the same log,
+// byte for byte.
 package simtest
 
 import (
@@ -39,7 +39,7 @@ type Outcome struct {
 	Backups     int
 	Retracted   int
 	Retries     int
-	Invalidated int // outputs that were created again
+	Invalidated int // outputs that were invalidated
 	Changes     int // to the scheduling of runs
 	Bounded     int // placements of runs with a limit
 	Ops         int // placements of runs for given nodes
@@ -82,7 +82,7 @@ type world struct {
 	oracle        *oracle
 	user          *user
 	bucket        *bucket
-	coroutines    []*coroutine // under way
+	coroutines    []*coroutine // in progress
 	faultsStopped bool
 	hash          hash.Hash64
 	out           Outcome
@@ -167,7 +167,7 @@ func (w *world) after(d int64, f func()) {
 func (w *world) step() {
 	timeMs, do, ok := w.events.Next()
 	if !ok {
-		w.fail("nothing is left to happen")
+		w.fail("no events are left")
 	}
 	w.now = timeMs
 	do()

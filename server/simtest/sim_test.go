@@ -23,7 +23,7 @@ func TestSeeds(t *testing.T) {
 			t.Fatal(err)
 		}
 		if out.Commands < minCommands || out.Crashes < 1 || out.Duplicates < 1 {
-			t.Fatalf("seed %d proves too little: %+v", s, out)
+			t.Fatalf("seed %d: got %+v, want enough commands, a crash and a duplicate", s, out)
 		}
 		if p, ok := out.History.Linearizable(); !ok {
 			t.Fatalf("seed %d: the history of partition %s is not linearizable", s, p)
@@ -50,19 +50,22 @@ func TestSeeds(t *testing.T) {
 		all.Inherited += out.Inherited
 	}
 	t.Logf(
-		"%d seeds: %d commands, %d commits, %d merges, %d crashes, %d duplicates, %d losses, %d backups, %d taken back, %d retries, %d outputs made again, %d restores, %d changes, %d bounded placements, %d on given nodes, %d let go, %d taken over, %d results unchanged, %d published, %d of them begun by an earlier attempt",
+		"%d seeds: %d commands, %d commits, %d merges, %d crashes, %d duplicates, %d losses, %d backups, "+
+			"%d retracted, %d retries, %d invalidated, %d restores, %d changes, %d bounded placements, "+
+			"%d on given nodes, %d unblocked, %d reused, %d results unchanged, %d published, %d of them begun by an earlier attempt",
 		n, all.Commands, all.Commits, all.Merges, all.Crashes, all.Duplicates, all.Losses, all.Backups, all.Retracted, all.Retries,
 		all.Invalidated, all.Restores, all.Changes, all.Bounded, all.Ops, all.Unblocked, all.Reused, all.Unchanged, all.Published,
 		all.Inherited)
 	if *seed < 0 {
 		for label, n := range map[string]int{"commits": all.Commits, "merges": all.Merges, "reduces": all.Reduces, "losses": all.Losses,
-			"backups": all.Backups, "taken back": all.Retracted, "retries": all.Retries, "outputs made again": all.Invalidated,
+			"backups": all.Backups, "retractions": all.Retracted, "retries": all.Retries, "invalidations": all.Invalidated,
 			"restores": all.Restores,
-			"changes":  all.Changes, "bounded placements": all.Bounded, "placements on given nodes": all.Ops, "runs let go": all.Unblocked,
-			"outputs taken over": all.Reused, "unchanged results": all.Unchanged, "results published": all.Published,
+			"changes":  all.Changes, "bounded placements": all.Bounded, "placements on given nodes": all.Ops,
+			"unblocked runs": all.Unblocked,
+			"reused outputs": all.Reused, "unchanged results": all.Unchanged, "results published": all.Published,
 			"publications inherited": all.Inherited} {
 			if n == 0 {
-				t.Errorf("no seed had any %s", label)
+				t.Errorf("got no %s in any seed, want some", label)
 			}
 		}
 	}

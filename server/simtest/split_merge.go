@@ -43,7 +43,7 @@ func (c *client) split(x execution) {
 		if !c.isRunning(x) {
 			return
 		}
-		c.later(w.between(200, 600), push) // until it is sealed or given up
+		c.later(w.between(200, 600), push) // until it is sealed or killed
 		cmd := &fsm.Command{}
 		if next < len(chunks) {
 			k := *chunkMessage(chunks[next], c)
@@ -59,7 +59,7 @@ func (c *client) split(x execution) {
 					case r.Sealed:
 						c.end(x, result{execution: x, outcome: sheaf.OutcomeSucceeded, code: -1})
 					case r.Err != nil && r.Verdict == wire.Verdict_VERDICT_UNKNOWN:
-						w.fail("the split of %s is refused: %v", x.run, r.Err)
+						w.fail("the split of %s is rejected: %v", x.run, r.Err)
 					case r.Err != nil && r.Verdict != wire.Verdict_VERDICT_RESEND:
 						c.running = without(c.running, x)
 						c.startQueued()
@@ -97,7 +97,7 @@ func (c *client) merge(x execution) {
 		return
 	}
 	w := c.w
-	c.later(w.between(200, 600), func() { c.merge(x) }) // until it is sealed or given up
+	c.later(w.between(200, 600), func() { c.merge(x) }) // until it is sealed or killed
 	w.call(c, func(l *leader) {
 		snap := w.snap()
 		r := snap.Run(sheaf.RunID(x.run))
@@ -121,7 +121,7 @@ func (c *client) merge(x execution) {
 			for i := part.First; i <= part.Last; i++ {
 				producer, holder := w.origin(snap, r, i)
 				if holder == nil || !holder.alive || holder.partitioned {
-					return // the client cannot be asked now
+					return // the client is unreachable now
 				}
 				if !holder.outputs[producer] {
 					attempt := producer.attempt

@@ -23,7 +23,7 @@ type submission struct {
 	namespace     string
 	held          bool // submitted as paused
 	rerun         bool
-	mayBeRejected bool // may be refused: the run before it, or its nodes, may not exist
+	mayBeRejected bool // may be rejected: the run before it, or its nodes, may not exist
 	rejected      bool
 	acked         bool // acknowledged: from now on the run must exist
 	deleted       bool
@@ -89,7 +89,7 @@ func (u *user) act() {
 		u.propose(u.adjust(r.id))
 	case 15:
 		if s := w.snap().Run(sheaf.RunID(r.id)); s != nil && s.Status.Terminal() && w.chance(2) {
-			if free, _ := w.snap().Deletable([]sheaf.RunID{s.ID}); len(free) == 0 { // refused, unless nobody needs it by then
+			if free, _ := w.snap().Deletable([]sheaf.RunID{s.ID}); len(free) == 0 { // rejected, unless nobody needs it by then
 				u.propose(&fsm.Command{Body: &fsm.Command_DeleteRun{DeleteRun: &fsm.DeleteRun{Run: r.id}}})
 				r.deleted = true
 				return
@@ -252,7 +252,7 @@ func (u *user) put(r *submission, other bool) {
 			w.fail("run %s was registered again with another job", id)
 		}
 		if !other && rep.Err != nil && !r.deleted && (r.acked || !r.mayBeRejected) {
-			w.fail("run %s is refused: %v", id, rep.Err)
+			w.fail("run %s is rejected: %v", id, rep.Err)
 		}
 		r.acked = r.acked || !other && rep.Err == nil
 		r.rejected = !other && rep.Err != nil

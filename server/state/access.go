@@ -15,7 +15,7 @@ type Policy struct {
 	Description string `json:"description,omitempty"`
 	Rules       string `json:"rules"` // HCL
 	Modified    uint64 `json:"modified"`
-	From        string `json:"from,omitempty"` // ID of the cluster that it was taken over from; see Authority
+	From        string `json:"from,omitempty"` // ID of the cluster that it was replicated from; see Authority
 }
 
 // SecretDigest is the SHA-256 of a token's secret. The secret itself is not kept.
@@ -44,7 +44,7 @@ type Token struct {
 	Secret     SecretDigest `json:"secret"`
 
 	Global bool   `json:"global,omitempty"` // valid in every region of the federation
-	From   string `json:"from,omitempty"`   // ID of the cluster that it was taken over from
+	From   string `json:"from,omitempty"`   // ID of the cluster that it was replicated from
 	// Revoked is set once a token from another cluster was deleted. Its row stays, so that the token never comes back,
 	// even if that cluster still has it, or has it again.
 	Revoked bool `json:"revoked,omitempty"`
@@ -53,7 +53,7 @@ type Token struct {
 // Expired reports whether the token has expired at nowMs.
 func (t *Token) Expired(nowMs int64) bool { return t.ExpiresMs > 0 && t.ExpiresMs <= nowMs }
 
-// Show returns the token as the API shows it.
+// Public returns the API form of the token.
 func (t *Token) Show() sheaf.Token {
 	out := sheaf.Token{Accessor: t.Accessor, Name: t.Name, Type: sheaf.TokenClient, Policies: t.Policies, Global: t.Global,
 		Created: time.UnixMilli(t.CreatedMs).UTC(), Expires: optionalTime(t.ExpiresMs)}
@@ -68,7 +68,7 @@ type Namespace struct {
 	Name        string `json:"name"`
 	Description string `json:"description,omitempty"`
 	Modified    uint64 `json:"modified"`
-	From        string `json:"from,omitempty"` // ID of the cluster that it was taken over from; see Authority
+	From        string `json:"from,omitempty"` // ID of the cluster that it was replicated from; see Authority
 	// Closed is set once that cluster has deleted the namespace while it still holds runs or secrets here. It takes no new
 	// jobs then.
 	Closed bool `json:"closed,omitempty"`
@@ -79,8 +79,8 @@ type Namespace struct {
 // follows none.
 func (s *Snapshot) Authority() string { return s.meta.Authority }
 
-// Predecessor returns the ID of the cluster whose rules this one has taken over for good, because it followed it before, or
-// because its state was restored from there.
+// Predecessor returns the ID of the cluster whose rules this one has inherited, because it followed it before, or because its state was
+// restored from there.
 func (s *Snapshot) Predecessor() string { return s.meta.Predecessor }
 
 // Authority is like [Snapshot.Authority], within the transaction.
@@ -96,8 +96,7 @@ func (t *Txn) SetAuthority(cluster string) {
 	t.meta.Authority = cluster
 }
 
-// ACLBootstrap returns the index of the entry that made the first management token, or replaced it; 0 if there is
-// none.
+// ACLBootstrap returns the index of the entry that created the first management token, or replaced it; 0 if there is none.
 func (s *Snapshot) ACLBootstrap() uint64 { return s.meta.ACLBootstrap }
 
 // Policy returns the policy with that name, or nil.
@@ -196,7 +195,7 @@ func (s *Snapshot) WatchNamespaces() <-chan struct{} { return s.watch(tableNames
 // ACLBootstrap is like [Snapshot.ACLBootstrap], within the transaction.
 func (t *Txn) ACLBootstrap() uint64 { return t.meta.ACLBootstrap }
 
-// SetACLBootstrap records that this entry made the first management token.
+// SetACLBootstrap records that this entry created the first management token.
 func (t *Txn) SetACLBootstrap() { t.meta.ACLBootstrap = t.meta.Index }
 
 // Policy returns a policy for reading, or nil.

@@ -185,7 +185,7 @@ func (r *Run) PrepareBlocked(node uint32, nowMs int64) (reason string, blocked b
 	return "", false
 }
 
-// GaveUp reports whether the run has given up preparing on a node.
+// PrepareExhausted reports whether all attempts to prepare the run on a node have failed.
 func (r *Run) GaveUp(node uint32) bool {
 	return slices.ContainsFunc(r.Prepare, func(m PrepareMark) bool { return m.Node == node && m.Exhausted })
 }

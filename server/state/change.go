@@ -1,7 +1,7 @@
 package state
 
-// Change is the change that an entry made to one row of a table: a *Run, a *Node, or a row of another table. Before
-// is nil for a new row, After for a deleted one.
+// Change is an entry's change of one row of a table: a *Run, a *Node, or a row of another table. Before is nil for a new row, After for a
+// deleted one.
 type Change struct {
 	Table  string
 	Before any

@@ -5,8 +5,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Conflict names two committed outputs that cannot be merged. It refers to their exact bytes. So it holds as long as
-// both are committed, and again if they are made again with the same bytes.
+// Conflict names two committed outputs that cannot be merged. It refers to their exact bytes. So it holds as long as both are committed,
+// and again if they are produced again with the same bytes.
 type Conflict struct {
 	Output     string          `json:"output"`
 	Path       []byte          `json:"path"`
@@ -38,7 +38,7 @@ func (s *Snapshot) Conflict(r *Run) *sheaf.OutputConflict {
 	return c.Public(r.Job)
 }
 
-// Public returns the conflict as the API shows it.
+// Public returns the API form of the conflict.
 func (c *Conflict) Public(job *sheaf.Job) *sheaf.OutputConflict {
 	x := &sheaf.OutputConflict{Output: c.Output, Path: string(c.Path), Partitions: c.Partitions, Directory: c.Directory}
 	x.Message = x.Text() + ", and they cannot be merged; " + x.Hint(job.MergeOf(c.Output))

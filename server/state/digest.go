@@ -8,9 +8,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Digest returns a text that is equal on two servers exactly if they hold the same state. The index of the last log
-// entry does not affect it. Rows and pages are hashed once, so that the cost of a call depends on the changes
-// since the last one.
+// Digest returns a string that is equal on two servers exactly if they hold the same state. The index of the last log entry does not affect
+// it. Rows and pages are hashed once, so that the cost of a call depends on the changes since the last one.
 func (s *Snapshot) Digest() string {
 	h := xxh3.New()
 	m := s.meta

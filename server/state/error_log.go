@@ -14,8 +14,8 @@ import (
 const (
 	MaxErrorGroups = 10  // the last of them takes all other causes
 	MaxErrorRanges = 256 // ranges per group; a full group only counts further partitions
-	// maxCauses is how many groups may differ only in stderr. A program that words every failure differently must leave
-	// groups for other exit codes.
+	// maxCauses is how many groups may differ only in stderr. A program that prints a different error every time must leave groups for
+	// other exit codes.
 	maxCauses = 5
 )
 
@@ -27,9 +27,9 @@ const (
 	causeMark = "\n"
 )
 
-// ErrorLog holds the failures of a run's partitions that have not succeeded since, grouped by cause, in order of
-// appearance. It never changes once it is in a snapshot. A group whose ranges are full counts further partitions
-// without listing them, and only once they have failed permanently: it could not tell later that they succeeded.
+// ErrorLog holds the failures of a run's partitions that have not succeeded since, grouped by cause, in order of appearance. It never
+// changes once it is in a snapshot. A group whose ranges are full counts further partitions without listing them, and only once they have
+// failed permanently: it could not detect later that they succeeded.
 //
 // Below [level.Recovery], stderr is not part of the cause, the example is the first one, and full groups count every
 // attempt.
@@ -179,8 +179,8 @@ func (e *ErrorEntry) generalText() (message, stderr string) {
 	return generalize(e.Group.Message), generalize(CauseLine(e.Group.Example))
 }
 
-// TextOf returns the message and the stderr of a failed partition, as far as they are on record. It does not return
-// the names and numbers of another partition.
+// Text returns the message and the stderr of a failed partition, as far as they are on record. It does not return the names and numbers of
+// another partition.
 func (l *ErrorLog) TextOf(i int) (message, stderr string) {
 	if l == nil {
 		return "", ""

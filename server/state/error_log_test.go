@@ -40,14 +40,14 @@ func TestFailuresAreGroupedByCause(t *testing.T) {
 		r.Succeeded(5)
 	})
 	if len(groups) != 2 {
-		t.Fatalf("%d groups: %+v", len(groups), groups)
+		t.Fatalf("got %d groups, want 2: %+v", len(groups), groups)
 	}
 	if g := groups[0].Group; g.Count != 8 || g.Partitions.String() != "0-2,4,6-9" || *g.ExitCode != 1 ||
 		g.Message != "cannot read part-0000" || g.Example == "" {
-		t.Errorf("%+v", g)
+		t.Errorf("got %+v, want 8 partitions (0-2,4,6-9) with exit code 1 and the first message", g)
 	}
 	if g := groups[1].Group; g.Count != 2 || g.Partitions.String() != "3,20" {
-		t.Errorf("%+v", g)
+		t.Errorf("got %+v, want partitions 3,20", g)
 	}
 }
 
@@ -58,14 +58,14 @@ func TestFailuresAreBounded(t *testing.T) {
 		}
 	})
 	if len(groups) != state.MaxErrorGroups {
-		t.Fatalf("%d groups", len(groups))
+		t.Fatalf("got %d groups, want %d", len(groups), state.MaxErrorGroups)
 	}
 	n := 0
 	for _, g := range groups {
 		n += g.Group.Count
 	}
 	if n != 300 {
-		t.Errorf("they count %d failures of 300", n)
+		t.Errorf("got %d failures, want 300", n)
 	}
 
 	groups = errorGroups(t, func(r *state.RunTxn) {
@@ -74,7 +74,7 @@ func TestFailuresAreBounded(t *testing.T) {
 		}
 	})
 	if g := groups[0].Group; len(g.Partitions) > state.MaxErrorRanges || g.Count != 2000 || g.ExitCode != nil {
-		t.Errorf("%d ranges, %d failures", len(g.Partitions), g.Count)
+		t.Errorf("got %d ranges and %d failures, want at most %d and 2000", len(g.Partitions), g.Count, state.MaxErrorRanges)
 	}
 }
 
@@ -83,6 +83,6 @@ func TestSuccessClearsFailure(t *testing.T) {
 		r.Failed(1, state.ErrorItem{Kind: sheaf.FailExit, Message: "no"})
 		r.Succeeded(1)
 	}); len(groups) != 0 {
-		t.Errorf("%+v", groups)
+		t.Errorf("got %+v, want no groups", groups)
 	}
 }

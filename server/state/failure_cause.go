@@ -8,8 +8,8 @@ import (
 // The functions in this file decide how failures are grouped and quoted in the replicated state. Changing their results
 // needs a new level.
 
-// CauseLine returns the line of stderr that says why a program failed. That is usually the last one, but many runtimes
-// follow their error with a stack trace or a fixed trailer, such as R's "Execution halted".
+// CauseLine returns the line of stderr that explains why a program failed. That is usually the last one, but many runtimes follow their
+// error with a stack trace or a fixed trailer, such as R's "Execution halted".
 func CauseLine(stderr string) string {
 	lines := strings.FieldsFunc(stderr, func(c rune) bool { return c == '\n' || c == '\r' })
 	last := ""
@@ -31,7 +31,7 @@ func CauseLine(stderr string) string {
 	return last
 }
 
-// startsFatalError reports whether a line begins as the fatal errors of common runtimes do.
+// startsFatalError reports whether a line starts like the fatal errors of common runtimes.
 func startsFatalError(line string) bool {
 	word, _, _ := strings.Cut(line, " ")
 	word = strings.TrimSuffix(word, ":")
@@ -40,8 +40,8 @@ func startsFatalError(line string) bool {
 		word == "thread" && strings.Contains(line, " panicked at ")
 }
 
-// isTrailer reports whether the lines after an error end as a runtime's stack trace or farewell does. Otherwise the program
-// went on after that error, and its last line is the cause.
+// isTrailer reports whether the lines after an error end like a runtime's stack trace or exit message. Otherwise the program continued
+// after that error, and its last line is the cause.
 func isTrailer(lines []string) bool {
 	for i := len(lines) - 1; i >= 0; i-- {
 		line := strings.TrimRightFunc(lines[i], unicode.IsSpace)

@@ -11,13 +11,13 @@ import (
 	"github.com/sheaf-run/agent/internal/level"
 )
 
-// The format of a snapshot: a header, followed by sections. A section consists of its kind, its length, its bytes,
-// and an xxh3 checksum of all three. The last section, kindEnd, holds the number of sections before it. Versions only
-// add to the format: a reader refuses versions and kinds newer than its own.
+// The format of a snapshot: a header, followed by sections. A section consists of its kind, its length, its bytes, and an xxh3 checksum of
+// all three. The last section, kindEnd, holds the number of sections before it. Versions only add to the format: a reader rejects versions
+// and kinds newer than its own.
 const magic = "SHEAFSTA"
 
-// snapshotVersion returns the version in the header of a snapshot. It follows the level of the state, so that programs
-// which do not support the level refuse the snapshot by its version.
+// snapshotVersion returns the version in the header of a snapshot. It follows the level of the state, so that programs which do not support
+// the level reject the snapshot by its version.
 func snapshotVersion(level uint32) uint32 { return 1 + level }
 
 // The kinds of sections. Pages, chunks and rows belong to the run before them.

@@ -82,10 +82,10 @@ func Inspect(r io.Reader) (Summary, error) {
 	}
 }
 
-// Adopt copies a snapshot for a restore: it changes the cluster to c, and raises the epoch above after, so that other
-// regions notice that the state went back. It ends this region's shares of their runs, because it may have reported
-// results since that the snapshot lacks; their homes then assign the partitions again. It ends listings of inputs for runs
-// over several regions, because the files may have changed since. It refuses a snapshot of another region.
+// Adopt copies a snapshot for a restore: it changes the cluster to c, and raises the epoch above after, so that other regions detect the
+// rollback. It ends this region's shares of their runs, because it may have reported results since that the snapshot lacks; their homes
+// then assign the partitions again. It ends listings of inputs for runs over several regions, because the files may have changed since. It
+// rejects a snapshot of another region.
 func Adopt(w io.Writer, r io.Reader, c Cluster, after uint32) error {
 	in := &frameReader{r: bufio.NewReaderSize(r, 1<<20)}
 	if err := in.header(); err != nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// internJob lets r use the memory of the latest run of its job for equal parts. A job may carry files of half a mebibyte, and
-// people run it again and again.
+// internJob makes r share identical parts of its job with the job's latest run, to save memory. A job may carry 512 KiB of files, and may
+// run many times.
 func (r *Run) internJob(mem *memdb.Txn) {
 	row, err := mem.Last(tableRuns, byJob+"_prefix", jobKey(r.Job.Namespace, r.Job.Name))
 	must(err)

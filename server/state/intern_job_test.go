@@ -37,7 +37,7 @@ func TestRunsShareTheirJob(t *testing.T) {
 		for _, id := range []sheaf.RunID{"r1", "r2"} {
 			r := snap.Run(id)
 			if &r.JobJSON[0] != &first.JobJSON[0] || &r.Job.Task.Files[0].Data[0] != &first.Job.Task.Files[0].Data[0] {
-				t.Errorf("run %s has its own copy of the job", id)
+				t.Errorf("run %s: got a copy of the job, want it shared", id)
 			}
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// journalLen is the least number of changes that a snapshot remembers: several seconds of the busiest cluster.
+// journalLen is the minimum number of changes that a snapshot remembers: several seconds of the busiest cluster.
 const journalLen = 1 << 14
 
 // RunChange names a run that was added, changed or deleted.
@@ -15,8 +15,8 @@ type RunChange struct {
 	Created uint64
 }
 
-// journal lists the latest changes of runs, so that a reader can update its conclusions without reading every run. It is
-// not part of the replicated state. Snapshots share the array: each sees only its own length.
+// journal lists the latest changes of runs, so that a reader can update its cache without reading every run. It is not part of the
+// replicated state. Snapshots share the array: each sees only its own length.
 type journal struct {
 	dropped uint64 // changes before the first one of the list
 	changes []RunChange
@@ -40,8 +40,8 @@ func (s *Snapshot) Mark() Mark {
 	return Mark{s.abandoned, s.journal.dropped + uint64(len(s.journal.changes))}
 }
 
-// RunsChangedSince lists the changes since an earlier snapshot; a run may occur several times. It reports false if they
-// are not known any more. The caller must not change the slice.
+// RunsChangedSince lists the changes since an earlier snapshot; a run may occur several times. It reports false if they are not known
+// anymore. The caller must not change the slice.
 func (s *Snapshot) RunsChangedSince(m Mark) ([]RunChange, bool) {
 	if m.state != s.abandoned || m.changes < s.journal.dropped || m.changes > s.Mark().changes {
 		return nil, false

@@ -11,7 +11,7 @@ import (
 // those of each region that reads its own. The groups have the order of the job. Each has a split of its own, and
 // continues the manifest.
 
-// listingGroups returns the regions of the groups. "" stands for inputs that every region can read; the home lists them.
+// listingGroups returns the regions of the groups. "" means inputs that every region can read; the home lists them.
 func listingGroups(job *sheaf.Job) []string {
 	if job.Split != nil && job.Split.Columns() != nil { // every partition gets all inputs
 		return []string{""}
@@ -55,7 +55,7 @@ func (r *Run) Unlisted() []string {
 	return all[min(int(r.Spread.Listed), len(all)):]
 }
 
-// FirstListed returns the number of the first partition that the run's split makes.
+// FirstListed returns the number of the first partition that the run's split creates.
 func (r *Run) FirstListed() uint32 {
 	switch {
 	case r.Share != nil:
@@ -67,8 +67,8 @@ func (r *Run) FirstListed() uint32 {
 	return 0
 }
 
-// JobHere returns the job for the nodes of this region, without inputs that only other regions can read. For a split it
-// has the inputs to be listed.
+// LocalJob returns the job for the nodes of this region, without inputs that only other regions can read. For a split it has the inputs to
+// be listed.
 func (r *Run) JobHere() *sheaf.Job {
 	switch {
 	case r.Spread == nil || r.Job.Split == nil:
@@ -82,8 +82,8 @@ func (r *Run) JobHere() *sheaf.Job {
 	return &clone
 }
 
-// listingJob returns a job that only lists the inputs of a region. Whether no files are enough is decided once all inputs
-// are listed.
+// listingJob returns a job that only lists the inputs of a region. Whether an empty listing is allowed is decided once all inputs are
+// listed.
 func listingJob(job *sheaf.Job, region string) *sheaf.Job {
 	clone, split := *job, *job.Split
 	split.AllowEmpty = true

@@ -26,7 +26,8 @@ func TestRegionsUseSameBasePath(t *testing.T) {
 		}
 		for where, job := range map[string]*sheaf.Job{"home": listingJob(r.Job, "us"), "us": &elsewhere} {
 			if job.Split.BasePath != c.want || len(job.Inputs) != 1 || job.Inputs[0].Name != "us" || job.Multiregion != nil {
-				t.Errorf("%s: for %s, base_path is %q and the inputs are %+v", c.name, where, job.Split.BasePath, job.Inputs)
+				t.Errorf("%s, %s: got base_path %q and inputs %+v, want %q and only input us",
+					c.name, where, job.Split.BasePath, job.Inputs, c.want)
 			}
 		}
 	}

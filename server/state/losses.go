@@ -19,8 +19,8 @@ func (r *Run) LossError(class sheaf.Class, msg string) *sheaf.Error {
 	return class.New(msg).WithHint("`agent job retry -lost " + r.Arguments() + "` makes it again")
 }
 
-// OutputLoss returns why the committed output of a partition, or of the reduce, cannot be read, or nil. It finds the outputs
-// that [Snapshot.Unreached] counts. The class is Unavailable while the output may come back, and NotFound otherwise.
+// OutputLoss returns why the committed output of a partition, or of the reduce, cannot be read, or nil. It finds the outputs that
+// [Snapshot.CountUnreachable] counts. The class is Unavailable while the output may come back, and NotFound otherwise.
 func (s *Snapshot) OutputLoss(r *Run, i int) *sheaf.Error {
 	subject, node, missing := fmt.Sprintf("the output of partition %d", i), uint32(0), false
 	switch {

@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Notice is an event of a job that a receiver is told about. It stays until the receiver has taken it. A Notice in a
-// snapshot never changes.
+// Notification is an event of a job that is queued for a receiver. It stays until it is delivered. A Notification in a snapshot never
+// changes.
 type Notice struct {
 	Number    uint64 `json:"number"` // ascending
 	Event     string `json:"event"`  // sheaf.NotifyFailed, …
@@ -29,36 +29,36 @@ type Notice struct {
 	EndedMs     int64                 `json:"ended,omitempty"`
 
 	QueuedMs  int64  `json:"queued"`            // cluster time
-	LastError string `json:"problem,omitempty"` // why the last try that was recorded failed
-	Abandoned bool   `json:"gaveUp,omitempty"`  // it is not tried again, and stays only to show the problem
+	LastError string `json:"problem,omitempty"` // of the last recorded attempt
+	Abandoned bool   `json:"gaveUp,omitempty"`  // it is not retried, and stays only to show the error
 }
 
-// notificationCounts counts the notices of a cluster.
+// notificationCounts counts the notifications of a cluster.
 type notificationCounts struct {
-	Last    uint64 `json:"last,omitempty"`    // the highest number ever given
+	Last    uint64 `json:"last,omitempty"`    // the highest number ever assigned
 	Stored  int    `json:"stored,omitempty"`  // rows of the table
-	Dropped uint64 `json:"dropped,omitempty"` // notices that were never delivered, ever
+	Dropped uint64 `json:"dropped,omitempty"` // notifications that were never delivered, ever
 }
 
 func notificationKey(number uint64) []byte { return binary.BigEndian.AppendUint64(nil, number) }
 
-// SameReceiver reports whether two notices of a job go to the same receiver.
+// SameReceiver reports whether two notifications of a job go to the same receiver.
 func (n *Notice) SameReceiver(o *Notice) bool {
 	return n.Job == o.Job && n.Namespace == o.Namespace && n.URLSecret == o.URLSecret
 }
 
-// Notices returns all notices, oldest first.
+// Notifications returns all notifications, oldest first.
 func (s *Snapshot) Notices() iter.Seq[*Notice] {
 	return scan[*Notice](s, tableNotifications, byID, nil)
 }
 
-// WatchNotices returns a channel that is closed when any notice changes.
+// WatchNotifications returns a channel that is closed when any notification changes.
 func (s *Snapshot) WatchNotices() <-chan struct{} { return s.watch(tableNotifications) }
 
-// DroppedNotices returns how many notices were never delivered: they were too old, or too many waited.
+// DroppedNotifications returns how many notifications were never delivered: they were too old, or too many were pending.
 func (s *Snapshot) DroppedNotices() uint64 { return s.meta.Notifications.Dropped }
 
-// WaitingNotices returns how many notices wait for their receivers.
+// PendingNotifications returns how many notifications await delivery.
 func (s *Snapshot) WaitingNotices() (n int) {
 	for x := range s.Notices() {
 		if !x.Abandoned {
@@ -68,8 +68,8 @@ func (s *Snapshot) WaitingNotices() (n int) {
 	return n
 }
 
-// UndeliveredNotices says why notices of a job were not delivered, in one line. It returns "" if there was no problem since the
-// last delivery.
+// NotificationError returns why notifications of a job were not delivered, in one line. It returns "" if there was no error since the last
+// delivery.
 func (s *Snapshot) UndeliveredNotices(namespace, job string) string {
 	waiting, last := 0, (*Notice)(nil)
 	for n := range s.Notices() {
@@ -94,23 +94,23 @@ func (s *Snapshot) UndeliveredNotices(namespace, job string) string {
 	return fmt.Sprintf("%d notifications wait: %s", waiting, last.LastError)
 }
 
-// Notification returns a notice for reading, or nil.
+// Notification returns a notification for reading, or nil.
 func (t *Txn) Notification(number uint64) *Notice {
 	return firstIn[*Notice](t, tableNotifications, byID, notificationKey(number))
 }
 
-// CountNotifications returns the number of notices.
+// CountNotifications returns the number of notifications.
 func (t *Txn) CountNotifications() int { return t.meta.Notifications.Stored }
 
-// OldestNotification returns the oldest notice for reading, or nil.
+// OldestNotification returns the oldest notification for reading, or nil.
 func (t *Txn) OldestNotification() *Notice {
 	return firstIn[*Notice](t, tableNotifications, byID+"_prefix", []byte(nil))
 }
 
-// AllNotifications returns all notices for reading, oldest first.
+// AllNotifications returns all notifications for reading, oldest first.
 func (t *Txn) AllNotifications() []*Notice { return listIn[*Notice](t, tableNotifications, byID, nil) }
 
-// PutNotification stores n. The caller must not change n afterwards. A new notice gets its number.
+// PutNotification stores n. The caller must not change n afterwards. A new notification gets its number.
 func (t *Txn) PutNotification(n *Notice) {
 	if n.Number == 0 {
 		t.meta.Notifications.Last++
@@ -120,13 +120,13 @@ func (t *Txn) PutNotification(n *Notice) {
 	must(t.mem.Insert(tableNotifications, n))
 }
 
-// DeleteNotification removes a notice.
+// DeleteNotification removes a notification.
 func (t *Txn) DeleteNotification(n *Notice) {
 	t.meta.Notifications.Stored--
 	must(t.mem.Delete(tableNotifications, n))
 }
 
-// CountDropped counts a notice that will never be delivered.
+// CountDropped counts a notification that will never be delivered.
 func (t *Txn) CountDropped() { t.meta.Notifications.Dropped++ }
 
 // EndedLast returns the run of a job that ended last before this entry, for reading, or nil. It ignores cancelled runs, those

@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// RunsFrom returns the runs whose ID begins with prefix, by ID or in reverse, beginning with the ID from; "" begins with
-// the first. It looks at no others, so that the last page of a list costs no more than the first.
+// RunsFrom returns the runs whose ID begins with prefix, by ID or in reverse, beginning with the ID from; "" begins with the first. It
+// scans no others, so that the last page of a list costs no more than the first.
 func (s *Snapshot) RunsFrom(prefix string, from sheaf.RunID, reverse bool) iter.Seq[*Run] {
 	return func(yield func(*Run) bool) {
 		var it memdb.ResultIterator
@@ -19,7 +19,7 @@ func (s *Snapshot) RunsFrom(prefix string, from sheaf.RunID, reverse bool) iter.
 		case !reverse:
 			it, err = txn.LowerBound(tableRuns, byID, []byte(max(string(from), prefix)))
 		case from == "" || string(from) > prefix+"\xff":
-			it, err = txn.ReverseLowerBound(tableRuns, byID, []byte(prefix+"\xff")) // behind all names
+			it, err = txn.ReverseLowerBound(tableRuns, byID, []byte(prefix+"\xff")) // after all names
 		default:
 			it, err = txn.ReverseLowerBound(tableRuns, byID, nameKey(from))
 		}

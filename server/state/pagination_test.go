@@ -9,8 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestPagesOfRuns checks that pages begin where they are asked to, also at IDs that no run has any more, and that none
-// leaves out a run.
+// TestPagesOfRuns checks that pages start at the requested ID, also at IDs that no run has anymore, and that none leaves out a run.
 func TestPagesOfRuns(t *testing.T) {
 	s := newStore(t, &state.MemoryChunks{}, 120).Snapshot() // r1 begins r10 and r100
 	var ids []string
@@ -33,7 +32,7 @@ func TestPagesOfRuns(t *testing.T) {
 					got = append(got, string(r.ID))
 				}
 				if !slices.Equal(got, want) {
-					t.Errorf("prefix %q from %q, reverse %v: %v, want %v", prefix, from, reverse, got, want)
+					t.Errorf("prefix %q from %q, reverse %v: got %v, want %v", prefix, from, reverse, got, want)
 				}
 			}
 		}

@@ -158,8 +158,8 @@ func (s *Store) Restore(r io.Reader) error {
 	return s.chunks.Sync()
 }
 
-// loader puts sections into a new database. It writes the bytes of manifests to the chunk store at once. They either
-// replace the same bytes, or belong to a run that Retain deletes.
+// loader puts sections into a new database. It writes the bytes of manifests to the chunk store immediately. They either replace the same
+// bytes, or belong to a run that Retain deletes.
 type loader struct {
 	chunks ChunkStore
 	db     *memdb.MemDB
@@ -251,8 +251,8 @@ func insert[T any](mem *memdb.Txn, table string, data []byte, row *T) error {
 	return nil
 }
 
-// decodeStrict decodes a row. It refuses fields that this version does not know: without them this server's state would
-// differ from the others'.
+// decodeStrict decodes a row. It rejects fields that this version does not know: without them this server's state would differ from the
+// others'.
 func decodeStrict(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()

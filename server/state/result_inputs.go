@@ -40,8 +40,8 @@ func (r *Run) SpecJSON() []byte {
 	return b
 }
 
-// Pin pins the results that the run's job reads to runs. Runs that the job comes after may still be under way; all
-// others must be complete. The error names the input whose result does not exist.
+// Pin pins the results that the run's job reads to runs. Runs that the job comes after may still be active; all others must be complete.
+// The error names the input whose result does not exist.
 func (t *Txn) Pin(r *Run) error {
 	after := make([]*Run, 0, len(r.After))
 	for _, id := range r.After {

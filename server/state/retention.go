@@ -2,8 +2,8 @@ package state
 
 import "github.com/sheaf-run/agent/sheaf"
 
-// Keep returns how many finished runs of a job stay whatever the servers' retention says, as submitted last; 0 if the job does
-// not say so.
+// Keep returns how many finished runs of a job are kept regardless of the servers' retention, according to its latest version; 0 if it has
+// no keep.
 func (s *Snapshot) Keep(namespace, name string) int {
 	keep, since := 0, uint64(0)
 	for r := range s.RunsOfJob(namespace, name) { // oldest first
@@ -17,8 +17,8 @@ func (s *Snapshot) Keep(namespace, name string) int {
 	return keep
 }
 
-// AwaitsRecovery reports whether a run is needed to tell later that its standing job has recovered: it failed, and no run of
-// the job has ended since.
+// AwaitsRecovery reports whether a run is needed to detect later that its standing job has recovered: it failed, and no run of the job has
+// ended since.
 func (s *Snapshot) AwaitsRecovery(r *Run) bool {
 	if r.Status != sheaf.RunFailed || !r.Job.Notifies(sheaf.NotifyRecovered) || s.Standing(r.Job.Namespace, r.Job.Name) == nil {
 		return false

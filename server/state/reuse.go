@@ -10,37 +10,36 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Limits of the outputs that one run takes over from others.
+// Limits on the outputs that one run reuses from others.
 const (
-	// MaxProducers is how many runs one run may take over outputs from: three years of a daily run that adds a file.
-	// Outputs of further runs are made again.
+	// MaxProducers is how many runs one run may reuse outputs from: three years of a daily run that adds a file. Outputs of further runs
+	// are produced again.
 	MaxProducers = 1024
-	// MaxReusedRanges is how many ranges of partitions a run may take over. A row with that many takes some MiB in a
-	// snapshot.
+	// MaxReusedRanges is how many ranges of partitions a run may reuse. A row with that many takes some MiB in a snapshot.
 	MaxReusedRanges = 1 << 17
 )
 
-// Reuse describes the outputs that a run has taken over from earlier runs of its job.
+// Reuse describes the outputs that a run has reused from earlier runs of its job.
 type Reuse struct {
-	// Waits says that the run was not compared with earlier ones yet. Nothing of it is placed until then.
+	// Pending is set while the run has not been compared with earlier ones yet. Nothing of it is placed until then.
 	Waits bool `json:"waits,omitempty"`
-	// Makers lists the runs that made the outputs. They exist as long as this run does, and made those outputs
-	// themselves rather than taking them over. All are "" once the run has released them: see [Snapshot.Releasable].
+	// Producers lists the runs that produced the outputs. They exist as long as this run does, and did not reuse those outputs themselves.
+	// All are "" once the run has released them: see [Snapshot.Releasable].
 	Makers []sheaf.RunID `json:"makers,omitempty"`
-	// Ranges lists the partitions that were taken over, ascending by First and without overlaps. It does not change
-	// when an output is lost and made here: the state of the partition decides.
+	// Ranges lists the reused partitions, ascending by First and without overlaps. It does not change when an output is lost and produced
+	// here: the state of the partition decides.
 	Ranges []Taken `json:"taken,omitempty"`
 }
 
-// Taken is a range of partitions that another run made in the same order.
+// ReusedRange is a range of partitions that another run produced in the same order.
 type Taken struct {
 	First  uint32 `json:"f"`
 	Count  uint32 `json:"n"`
-	Maker  uint32 `json:"m"` // index in Makers
-	MadeAs uint32 `json:"a"` // the maker's partition that corresponds to First
+	Maker  uint32 `json:"m"` // index in Producers
+	MadeAs uint32 `json:"a"` // the producer's partition that corresponds to First
 }
 
-// Made says where a committed output comes from: the run itself, or the run that it was taken over from.
+// Origin identifies the producer of a committed output: the run itself, or the run that it was reused from.
 type Made struct {
 	Run       *Run
 	Partition int
@@ -70,8 +69,7 @@ func (r *Run) reusedRangeIndex(i int) (index int, ok bool) {
 
 func (t *Taken) contains(i int) bool { return int(t.First) <= i && i < int(t.First)+int(t.Count) }
 
-// Take adds ranges of partitions that were taken over, and joins adjacent ones. None of the partitions may have been
-// taken over before.
+// AddRanges adds ranges of reused partitions, and joins adjacent ones. None of the partitions may have been reused before.
 func (r *Reuse) Take(more []Taken) {
 	all := append(slices.Clone(r.Ranges), more...)
 	slices.SortFunc(all, func(a, b Taken) int { return cmp.Compare(a.First, b.First) })
@@ -87,7 +85,7 @@ func (r *Reuse) Take(more []Taken) {
 	r.Ranges = kept
 }
 
-// MakerOf returns the index of a run in Makers, and adds the run if necessary. It returns false if there is no room.
+// ProducerIndex returns the index of a run in Producers, and adds the run if necessary. It returns false if the list is full.
 func (r *Reuse) MakerOf(id sheaf.RunID) (uint32, bool) {
 	if i := slices.Index(r.Makers, id); i >= 0 {
 		return uint32(i), true
@@ -99,27 +97,27 @@ func (r *Reuse) MakerOf(id sheaf.RunID) (uint32, bool) {
 	return uint32(len(r.Makers) - 1), true
 }
 
-// Origins finds out where the outputs of partitions come from. It is fast when asked for the partitions of a run in
-// order, even for a million of them. It is valid only until runs or nodes change, and only for one goroutine.
+// Origins looks up the producers of outputs. It is fast if the partitions of a run are looked up in order, even for a million of them. It
+// is valid only until runs or nodes change, and only for one goroutine.
 type Origins struct {
 	run  func(sheaf.RunID) *Run
 	node func(uint32) *Node
 
 	lastRun       *Run // the run of the last call
-	rangeIndex    int  // index in its Taken
+	rangeIndex    int  // index in its Ranges
 	producerIndex uint32
-	producer      *Run            // the run Makers[by]; nil if not looked up yet
+	producer      *Run            // the run Producers[producerIndex]; nil if not looked up yet
 	up            map[uint32]bool // nodes that are up, by number
 }
 
 // Origins returns the origins as of the snapshot.
 func (s *Snapshot) Origins() *Origins { return &Origins{run: s.Run, node: s.NodeByNumber} }
 
-// Origins returns the origins as of before this entry. It must not be asked about rows that the entry changes.
+// Origins returns the origins as of before this entry. It must not be used for rows that the entry changes.
 func (t *Txn) Origins() *Origins { return &Origins{run: t.Peek, node: t.NodeByNumber} }
 
-// Of finds out where the committed output of partition i comes from. It returns false if there is none, or none any
-// more. For an output that was taken over and is gone, Made still holds the run and partition that made it.
+// Lookup returns the origin of the committed output of partition i. It returns false if there is none, or none anymore. For an output that
+// was reused and is gone, the Origin still holds the run and partition that produced it.
 func (o *Origins) Of(r *Run, i int) (Made, bool) {
 	row := r.Partitions.Row(i)
 	switch row.State {
@@ -137,7 +135,7 @@ func (o *Origins) Of(r *Run, i int) (Made, bool) {
 	return Made{}, false
 }
 
-// findRange returns the range that holds partition i and the run that made it, or nil if that run is gone.
+// findRange returns the range that holds partition i and the run that produced it, or nil if that run is gone.
 func (o *Origins) findRange(r *Run, i int) (Taken, *Run) {
 	if o.lastRun != r {
 		o.lastRun, o.rangeIndex, o.producer = r, 0, nil
@@ -160,7 +158,7 @@ func (o *Origins) findRange(r *Run, i int) (Taken, *Run) {
 	return t, o.producer
 }
 
-// Reached reports whether an output can be read: it lies on a node that is up, and is not known to be lost.
+// Reachable reports whether an output can be read: it is on a node that is up, and is not known to be lost.
 func (o *Origins) Reached(m Made) bool {
 	if m.Run.Lost.Contains(m.Partition) {
 		return false
@@ -177,10 +175,10 @@ func (o *Origins) Reached(m Made) bool {
 	return up
 }
 
-// Origin finds out where the committed output of a single partition comes from; see [Origins.Of].
+// Origin is [Origins.Lookup] for a single partition.
 func (s *Snapshot) Origin(r *Run, i int) (Made, bool) { return s.Origins().Of(r, i) }
 
-// UnreachableReused yields the partitions whose output was taken over and is gone, or lies on a node that is down.
+// UnreachableReused yields the partitions whose output was reused and is gone, or is on a node that is down.
 func (s *Snapshot) UnreachedReused(r *Run) iter.Seq2[int, Made] {
 	return s.Origins().unreachableReused(r)
 }
@@ -215,8 +213,7 @@ func (o *Origins) unreachableReused(r *Run) iter.Seq2[int, Made] {
 	}
 }
 
-// allReachable reports whether a run still has every output that it ever committed, so that nobody has to check each of
-// them.
+// allReachable reports whether a run still has every output that it ever committed, so that they need not be checked one by one.
 func allReachable(r *Run, node func(uint32) *Node) bool {
 	if r == nil || r.Partitions == nil || len(r.Lost) > 0 || r.Invalidated > 0 {
 		return false
@@ -229,7 +226,7 @@ func allReachable(r *Run, node func(uint32) *Node) bool {
 	return true
 }
 
-// ReusedBy returns a run that took over outputs of r, or nil. As long as there is one, r cannot be deleted.
+// ReusedBy returns a run that reused outputs of r, or nil. As long as there is one, r cannot be deleted.
 func (t *Txn) ReusedBy(r *Run) *Run {
 	it, err := t.mem.Get(tableRuns, byJob+"_prefix", jobKey(r.Job.Namespace, r.Job.Name))
 	must(err)
@@ -276,8 +273,8 @@ func (s *Snapshot) reusedByOthers(r *Run, deleted map[sheaf.RunID]bool) bool {
 	return false
 }
 
-// Releasable returns those of the expired runs that hold another expired run, whose outputs no run needs that has not expired.
-// Expired runs are finished and past their retention. A run whose result is being read does not count as expired.
+// Releasable returns those of the expired runs that reuse outputs of another expired run which no unexpired run needs. Expired runs are
+// finished and past their retention. A run whose result is being read does not count as expired.
 func (s *Snapshot) Releasable(expired []sheaf.RunID) []sheaf.RunID {
 	if len(expired) == 0 {
 		return nil

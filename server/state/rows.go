@@ -2,8 +2,8 @@ package state
 
 import "github.com/sheaf-run/agent/sheaf"
 
-// The rows of a run's table lie in the chunk store like a manifest of their own, until the run's manifest is sealed.
-// Each has one shard, whose key is the row.
+// The rows of a run's table are kept in the chunk store like a manifest of their own, until the run's manifest is sealed. Each has one
+// shard, whose key is the row.
 
 // RowsAttempt is the split attempt under which the chunk store holds a run's rows. Attempts at a split begin at 1.
 const RowsAttempt = 0

@@ -35,28 +35,28 @@ type Run struct {
 	ImageWarning       string `json:"imageWarning,omitempty"`
 	ReduceImageWarning string `json:"reduceImageWarning,omitempty"`
 
-	// Adjusted holds changes to the run's scheduling since its submission.
+	// Adjustments holds changes to the run's scheduling since its submission.
 	Adjusted Adjusted `json:"adjusted,omitzero"`
-	// After lists the runs that this one comes after: its job names them, and submission resolved the names. Waits
-	// lists those among them that have not succeeded yet.
+	// After lists the runs that this one comes after: its job names them, and submission resolved the names. WaitsFor lists those among
+	// them that have not succeeded yet.
 	After []sheaf.RunID `json:"after,omitempty"`
 	Waits []sheaf.RunID `json:"waits,omitempty"`
 	// Reads lists the runs whose results are inputs, in the order of those inputs. They were pinned at submission.
 	// Job names these runs; JobJSON is as submitted.
 	Reads []sheaf.RunID `json:"reads,omitempty"`
-	// Rerun says that the run takes nothing over although its job has reuse.
+	// Rerun is set if the run reuses nothing although its job has reuse.
 	Rerun bool  `json:"rerun,omitempty"`
 	Reuse Reuse `json:"reuse,omitzero"`
-	// Invalidated counts the committed outputs that a run of a job with reuse has given up. While it is 0, everything that
-	// others took over from this run is still committed.
+	// Invalidated counts the committed outputs that a run of a job with reuse has invalidated. While it is 0, everything that others reused
+	// from this run is still committed.
 	Invalidated int `json:"remade,omitempty"`
-	// Spread says which regions run which partitions; nil for a run of one region.
+	// Spread assigns partitions to regions; nil for a run of one region.
 	Spread *Spread `json:"spread,omitempty"`
 	// Share identifies the run of another region that this one belongs to; nil for runs of this region.
 	Share *Share `json:"share,omitempty"`
-	// Standing says how a standing job started the run; nil for other runs.
+	// Standing records how a standing job started the run; nil for other runs.
 	Standing *sheaf.StartedBy `json:"standing,omitempty"`
-	// FailedBefore says that the generation before this one failed; only for jobs with notify.
+	// FailedBefore is set if the generation before this one failed; only for jobs with notify.
 	FailedBefore bool `json:"failedBefore,omitempty"`
 	// Nodes holds, for each partition of an ops run, the number of the only node that may run it. It is nil for other
 	// runs.
@@ -72,7 +72,7 @@ type Run struct {
 	Conflict *Conflict `json:"conflict,omitempty"`
 
 	Error   string        `json:"error,omitempty"` // the root cause
-	Lost    sheaf.Ranges  `json:"lost,omitempty"`  // outputs that nodes lack after the run's end; at most MaxLost ranges
+	Lost    sheaf.Ranges  `json:"lost,omitempty"`  // outputs that nodes report missing after the run's end; at most MaxLost ranges
 	Errors  *ErrorLog     `json:"errors,omitempty"`
 	Prepare []PrepareMark `json:"prepare,omitempty"` // ascending by node number
 
@@ -83,14 +83,13 @@ type Run struct {
 // found missing when they are read.
 const MaxLost = 1024
 
-// StopReason says why all of a run's partitions ended at once. While it is set, pending and assigned partitions read
-// as cancelled.
+// StopReason is the reason why a run was stopped early. While it is set, pending and assigned partitions read as cancelled.
 type StopReason uint8
 
 // The reasons. Their order is part of the snapshot's format.
 const (
 	StopNone      StopReason = iota
-	StopCancelled            // cancelled by a person
+	StopCancelled            // cancelled by a user
 	StopAfter                // more partitions failed than failure.stop_after allows
 	StopExit                 // a task exited with a code whose action is fail_job
 	StopTimeout              // the job's timeout passed
@@ -98,10 +97,10 @@ const (
 	StopSplit                // the split failed
 	StopAfterRun             // a run that this one comes after did not succeed
 	StopConflict             // two partitions committed outputs that cannot be merged, and the job has failure.stop_after
-	StopRegion               // a region did not answer for too long, and the job has unreachable = "fail"
+	StopRegion               // a region was unreachable for too long, and the job has unreachable = "fail"
 )
 
-// Adjusted holds changes to a run's scheduling. The zero value means that the job's own settings apply.
+// Adjustments holds changes to a run's scheduling. The zero value means that the job's own settings apply.
 type Adjusted struct {
 	Paused      bool `json:"held,omitempty"` // paused: nothing more of it is placed
 	Priority    int  `json:"priority,omitempty"`
@@ -184,18 +183,18 @@ type Chunk struct {
 type Result struct {
 	Sealed  bool         `json:"sealed,omitempty"`
 	Attempt uint32       `json:"attempt,omitempty"` // of the merge
-	Node    uint32       `json:"node,omitempty"`    // where the merged manifest lies
+	Node    uint32       `json:"node,omitempty"`    // where the merged manifest is stored
 	Digest  table.Digest `json:"digest"`
 	Files   uint64       `json:"files,omitempty"`
 	Bytes   uint64       `json:"bytes,omitempty"`
-	// Publishing says that the run does not end before its result is published. Published says that a result has been
-	// published, in this generation or an earlier one: a run is published only once.
+	// Publishing is set while the run waits for its sealed result to be published. Published is set once a result has been published, in
+	// this generation or an earlier one: a run is published only once.
 	Publishing bool `json:"publishing,omitempty"`
 	Published  bool `json:"published,omitempty"`
 	// Car is the CAR file that was published, if the result is published as one. Like Published, it may be of an
 	// earlier generation.
 	Car Car `json:"car,omitzero"`
-	// Superseded says that the run was retried after it was published.
+	// Superseded is set if the run was retried after it was published.
 	Superseded bool `json:"superseded,omitempty"`
 }
 

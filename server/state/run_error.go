@@ -81,7 +81,7 @@ func LastLine(stderr string) string {
 	return strings.TrimSpace(stderr[strings.LastIndexByte(stderr, '\n')+1:])
 }
 
-// Quoting appends a line of stderr to a message. Either may be empty.
+// AppendCause appends a line of stderr to a message. Either may be empty.
 func Quoting(message, line string) string {
 	if message == "" || line == "" {
 		return message + line

@@ -33,7 +33,7 @@ const (
 	byNext   = "next"   // standing jobs by their next start
 )
 
-// keyFunc makes an index from a function that returns a row's key. If it returns false, the index leaves the row out.
+// keyFunc builds an index from a function that returns a row's key. If it returns false, the index leaves the row out.
 type keyFunc[T any] func(T) ([]byte, bool)
 
 // FromObject implements memdb.SingleIndexer.

@@ -67,8 +67,8 @@ func (r *Run) WaitsIndefinitely() bool {
 	return r.Job.Multiregion.Unreachable == sheaf.UnreachableWait && r.Stop != StopTimeout
 }
 
-// SilenceMatters reports whether the command RegionSilent would change an unfinished run over several regions. The answer
-// depends on the state alone, so a leader finds every such run, no matter how it came to need the region.
+// SilenceMatters reports whether the command RegionSilent would change an unfinished run over several regions. The result depends on the
+// state alone, so a leader finds every such run, no matter how it came to need the region.
 func (s *Snapshot) SilenceMatters(r *Run, region string) bool {
 	n := s.Node(sheaf.RegionNode(region))
 	switch {

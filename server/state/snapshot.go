@@ -29,8 +29,8 @@ func (s *Snapshot) Cluster() Cluster { return s.meta.Cluster }
 // Level returns the level of the log; see package level.
 func (s *Snapshot) Level() uint32 { return s.meta.Level }
 
-// Abandoned returns a channel that is closed when a snapshot from elsewhere replaces the whole state. Channels from
-// earlier Watch calls do not fire any more then.
+// Abandoned returns a channel that is closed when a snapshot from elsewhere replaces the whole state. Channels from earlier Watch calls do
+// not fire anymore then.
 func (s *Snapshot) Abandoned() <-chan struct{} { return s.abandoned }
 
 // Run returns the run with that ID, or nil.
@@ -155,7 +155,7 @@ func scan[T any](s *Snapshot, table, index string, prefix []byte) iter.Seq[T] {
 	}
 }
 
-// must panics on errors of go-memdb, which only a wrong table or index name causes.
+// must panics on errors of go-memdb, which only an invalid table or index name causes.
 func must(err error) {
 	if err != nil {
 		panic("state: " + err.Error())

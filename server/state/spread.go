@@ -13,8 +13,8 @@ type Spread struct {
 	Home string `json:"home"` // the name of this region in the federation
 	// Parts covers all partitions, ascending. It is empty while their number is unknown.
 	Parts []Part `json:"parts,omitempty"`
-	// Silent lists the numbers of regions that get nothing until they answer again, ascending: they were silent for
-	// longer than the job allows.
+	// Silent lists the numbers of regions that get nothing until they reconnect, ascending: they were silent for longer than the job
+	// allows.
 	Silent []uint32 `json:"silent,omitempty"`
 	// Removed lists the regions of the job that an operator has removed. An entry counts until a region of that name
 	// registers again.
@@ -37,13 +37,13 @@ type Part struct {
 	Bound  bool   `json:"bound,omitempty"`  // only Region can read the inputs, so that no other region ever runs it
 }
 
-// PartOf returns the part with partition i.
+// PartAt returns the part with partition i.
 func (s *Spread) PartOf(i int) *Part {
 	index := sort.Search(len(s.Parts), func(k int) bool { return int(s.Parts[k].First)+int(s.Parts[k].Count) > i })
 	return &s.Parts[index]
 }
 
-// RegionOf returns the name of a node's region in the federation.
+// NodeRegion returns the name of a node's region in the federation.
 func (s *Spread) RegionOf(n *Node) string {
 	if n.Remote != "" {
 		return n.Remote

@@ -28,7 +28,7 @@ type Standing struct {
 	Read         []sheaf.RunID `json:"read,omitempty"`       // those whose results were handled last, at most one of each job
 	FailedMs     int64         `json:"failed,omitempty"`     // when a start failed, in cluster time; 0 once the job has recovered
 	Unreadable   bool          `json:"unreadable,omitempty"` // that start failed because its trigger could not read the inputs
-	PausedNextMs int64         `json:"pausedNext,omitempty"` // while paused: the first start on schedule that is not made
+	PausedNextMs int64         `json:"pausedNext,omitempty"` // while paused: the first start on schedule that is skipped
 }
 
 // InputDigest identifies the data of an input.
@@ -48,7 +48,7 @@ func (x *Standing) Changed(data []InputDigest) []string {
 	return names
 }
 
-// Skipped is a start that made no run.
+// SkippedStart is a start that created no run.
 type Skipped struct {
 	DueMs  int64  `json:"due"`
 	Reason string `json:"reason"`
@@ -57,7 +57,7 @@ type Skipped struct {
 // MaxSkipped is how many skipped starts are kept of each standing job: the latest ones.
 const MaxSkipped = 10
 
-// Skip records a start that made no run. It changes x, which must be a copy.
+// Skip records a start that created no run. It changes x, which must be a copy.
 func (x *Standing) Skip(dueMs int64, reason string) {
 	last := x.Skipped[max(0, len(x.Skipped)-MaxSkipped+1):]
 	x.Skipped = append(last[:len(last):len(last)], Skipped{DueMs: dueMs, Reason: reason})
@@ -113,7 +113,7 @@ func (s *Snapshot) AllStanding() iter.Seq[*Standing] {
 // Due returns the standing jobs that have a next start, the earliest first.
 func (s *Snapshot) Due() iter.Seq[*Standing] { return scan[*Standing](s, tableStanding, byNext, nil) }
 
-// GoesOn reports whether a run that the standing job started is unfinished.
+// HasLiveRun reports whether a run that the standing job started is unfinished.
 func (s *Snapshot) GoesOn(x *Standing) bool {
 	for r := range s.RunsOfJob(x.Namespace, x.Name) {
 		if r.Standing != nil && !r.Status.Terminal() {

@@ -23,7 +23,8 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 func job(name string) (*sheaf.Job, []byte) {
 	return &sheaf.Job{Name: name, Namespace: "default", Count: 300},
 		fmt.Appendf(nil,
-			`{"name":%q,"namespace":"default","count":300,"retry":{"delay":"0s","max_delay":"0s"},"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`,
+			`{"name":%q,"namespace":"default","count":300,"retry":{"delay":"0s","max_delay":"0s"},`+
+				`"task":{"kill_timeout":"0s"},"failure":{"tolerate":0}}`,
 			name)
 }
 
@@ -82,32 +83,32 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	select {
 	case <-old.Abandoned():
 	default:
-		t.Error("those who watched the state before are not told")
+		t.Error("got Abandoned open after a restore, want it closed")
 	}
 	snap := second.Snapshot()
 	if snap.Digest() != s.Snapshot().Digest() || snap.Index() != s.Snapshot().Index() || snap.TimeMs() != s.Snapshot().TimeMs() {
-		t.Error("the state that comes back is another")
+		t.Error("got a different state after a restore, want the same")
 	}
 	r := snap.Run("r1")
 	if c := r.Counts(); c.Assigned != 1 || c.Pending != 299 {
-		t.Errorf("counts are %+v", c)
+		t.Errorf("got counts %+v, want 1 assigned and 299 pending", c)
 	}
 	if got := snap.AssignedOn(r, 1); got != 2 {
-		t.Errorf("%d executions are on the node, not the one and its backup", got)
+		t.Errorf("got %d executions on the node, want 2 with the backup", got)
 	}
 	if b, err := second.Chunk(r, 0); err != nil || string(b) != "the manifest of run 1" {
-		t.Errorf("the manifest is %q, %v", b, err)
+		t.Errorf("got manifest %q (%v), want that of run 1", b, err)
 	}
 	if _, err := files.Get("left-over", 1, 0, 1); err == nil {
-		t.Error("the manifest of a run that is gone is still there")
+		t.Error("got the manifest of a deleted run, want it removed")
 	}
 	if !bytes.Equal(image(t, second), image(t, s)) {
-		t.Error("it is written otherwise")
+		t.Error("got different bytes after a restore, want the same snapshot")
 	}
 }
 
-// TestCorruptSnapshotsAreRejected flips bytes of a snapshot or cuts it off, at one place at a time. Restore must
-// notice each damage and leave the state unchanged.
+// TestCorruptSnapshotsAreRejected flips bytes of a snapshot or cuts it off, at one offset at a time. Restore must detect each corruption
+// and leave the state unchanged.
 func TestCorruptSnapshotsAreRejected(t *testing.T) {
 	good := image(t, newStore(t, &state.MemoryChunks{}, 1))
 	s := newStore(t, &state.MemoryChunks{}, 2)
@@ -116,21 +117,21 @@ func TestCorruptSnapshotsAreRejected(t *testing.T) {
 		bad := slices.Clone(good)
 		bad[offset] ^= 0x41
 		if err := s.Restore(bytes.NewReader(bad)); err == nil {
-			t.Fatalf("a flipped byte at %d of %d is not noticed", offset, len(good))
+			t.Fatalf("byte %d of %d flipped: got no error, want one", offset, len(good))
 		}
 		if err := s.Restore(bytes.NewReader(good[:offset])); !errors.Is(err, state.ErrCorrupt) {
-			t.Fatalf("cut at %d: %v", offset, err)
+			t.Fatalf("truncated at %d: got %v, want ErrCorrupt", offset, err)
 		}
 	}
 	for version, want := range map[uint32]error{2: state.ErrCorrupt, 99: state.ErrNewer} { // 2 is for level 1
 		other := slices.Clone(good)
 		binary.LittleEndian.PutUint32(other[8:], version)
 		if err := s.Restore(bytes.NewReader(other)); !errors.Is(err, want) {
-			t.Errorf("version %d: %v", version, err)
+			t.Errorf("version %d: got %v, want %v", version, err, want)
 		}
 	}
 	if s.Snapshot().Digest() != before {
-		t.Error("the state has changed")
+		t.Error("got a changed state after failed restores, want it unchanged")
 	}
 }
 
@@ -154,16 +155,16 @@ func TestChunksAreCheckedAgainstTheirDigest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Chunk(s.Snapshot().Run("r0"), 0); err == nil || !strings.Contains(err.Error(), "corrupt") {
-		t.Errorf("a flipped byte: %v", err)
+		t.Errorf("flipped byte: got %v, want an error about corruption", err)
 	}
 	if err := os.Truncate(path, 4); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Chunk(s.Snapshot().Run("r0"), 0); err == nil {
-		t.Error("a cut file is read")
+		t.Error("truncated file: got no error, want one")
 	}
 	if _, err := s.Chunk(s.Snapshot().Run("r0"), 1); sheaf.ClassOf(err) != sheaf.NotFound {
-		t.Errorf("a chunk that is not there: %v", err)
+		t.Errorf("missing chunk: got %v, want NotFound", err)
 	}
 }
 
@@ -185,25 +186,25 @@ func TestChunkStores(t *testing.T) {
 			put("r", 2, 0, "new")
 			put("q", 1, 0, "other")
 			if b, err := s.Get("r", 1, 2, 4); err != nil || string(b) != "etwo" {
-				t.Errorf("%q, %v", b, err)
+				t.Errorf("got %q (%v), want etwo", b, err)
 			}
 			if _, err := s.Get("r", 1, 4, 4); err == nil {
-				t.Error("bytes behind the end are read")
+				t.Error("read past the end: got no error, want one")
 			}
 			if err := s.Delete("r", 2); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := s.Get("r", 1, 0, 1); err == nil {
-				t.Error("an abandoned attempt is still there")
+				t.Error("deleted attempt: got no error, want one")
 			}
 			if b, err := s.Get("r", 2, 0, 3); err != nil || string(b) != "new" {
-				t.Errorf("%q, %v", b, err)
+				t.Errorf("got %q (%v), want new", b, err)
 			}
 			if err := s.Retain(func(r sheaf.RunID) bool { return r == "q" }); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := s.Get("r", 2, 0, 1); err == nil {
-				t.Error("a run that is not kept is there")
+				t.Error("run that was not retained: got no error, want one")
 			}
 			if _, err := s.Get("q", 1, 0, 5); err != nil {
 				t.Error(err)
@@ -224,11 +225,11 @@ func TestSnapshotsAreImmutable(t *testing.T) {
 		readers.Go(func() {
 			for range 200 {
 				if c := old.Run("r0").Counts(); c.Succeeded != 0 {
-					t.Error("a snapshot changes")
+					t.Error("got a change in an old snapshot, want none")
 				}
 				now := s.Snapshot()
 				if c := now.Run("r0").Counts(); c.Pending+c.Assigned+c.Succeeded != 300 {
-					t.Errorf("counts are %+v", c)
+					t.Errorf("got counts %+v, want a total of 300", c)
 				}
 				now.Digest()
 			}
@@ -246,10 +247,10 @@ func TestSnapshotsAreImmutable(t *testing.T) {
 	select {
 	case <-changed:
 	default:
-		t.Error("the watch of a run that has changed is silent")
+		t.Error("got the watch open after a change, want it closed")
 	}
 	if run.Counts().Succeeded != 0 || s.Snapshot().Run("r0").Counts().Succeeded != 200 {
-		t.Error("a change shows where it should not, or does not where it should")
+		t.Error("got the wrong counts, want 0 succeeded in the old snapshot and 200 in the new one")
 	}
 }
 
@@ -261,10 +262,10 @@ func TestAbortLeavesNothing(t *testing.T) {
 	x.Abort()
 	snap := s.Snapshot()
 	if snap.Run("r0").Status != sheaf.RunRunning || snap.Node("n2") != nil {
-		t.Error("an aborted change shows")
+		t.Error("got the changes of an aborted transaction, want none")
 	}
 	if snap.Index() != 50 || snap.TimeMs() != 5000 {
-		t.Errorf("index %d and time %d of a refused entry do not count", snap.Index(), snap.TimeMs())
+		t.Errorf("got index %d and time %d, want 50 and 5000", snap.Index(), snap.TimeMs())
 	}
 }
 
@@ -281,12 +282,12 @@ func TestLiveRunsAndRunsOfAJob(t *testing.T) {
 		all = append(all, r.ID)
 	}
 	if !slices.Equal(live, []sheaf.RunID{"r0", "r2"}) || !slices.Equal(all, []sheaf.RunID{"r0", "r1", "r2"}) {
-		t.Errorf("live are %v of %v", live, all)
+		t.Errorf("got live runs %v of %v, want r0 and r2 of r0 to r2", live, all)
 	}
 	if r := s.Snapshot().LatestRun("default", "j"); r == nil || r.ID != "r2" {
-		t.Errorf("the latest is %v", r)
+		t.Errorf("got latest run %v, want r2", r)
 	}
 	if r := s.Snapshot().LatestRun("default", "jo"); r != nil {
-		t.Errorf("another job's latest is %v", r.ID)
+		t.Errorf("unknown job: got latest run %v, want none", r.ID)
 	}
 }

@@ -26,7 +26,7 @@ type meta struct {
 	Index   uint64  `json:"index"` // of the last entry applied
 	TimeMs  int64   `json:"time"`  // cluster time, Unix ms
 	Cluster Cluster `json:"cluster"`
-	Nodes   uint32  `json:"nodes"` // highest node number ever given
+	Nodes   uint32  `json:"nodes"` // highest node number ever assigned
 
 	// Level is the format of the log; see package level. Snapshots of level 0 do not contain it.
 	Level uint32 `json:"level,omitempty"`
@@ -35,11 +35,11 @@ type meta struct {
 	// Homes lists the regions that have assigned work to this one, by name.
 	Homes []Home `json:"homes,omitempty"`
 
-	// Notifications counts the notices of jobs.
+	// Notifications counts the notifications of jobs.
 	Notifications notificationCounts `json:"notices,omitzero"`
 
 	Operator *Operator `json:"operator,omitempty"` // nil until set
-	// ACLBootstrap is the index at which the first management token was made; 0 if there was none.
+	// ACLBootstrap is the index at which the first management token was created; 0 if there was none.
 	ACLBootstrap uint64 `json:"aclBootstrap,omitempty"`
 	// Authority is the ID of the cluster whose access rules apply here; see Snapshot.Authority.
 	Authority string `json:"authority,omitempty"`
@@ -54,7 +54,7 @@ type Store struct {
 	now    atomic.Pointer[Snapshot]
 }
 
-// New makes an empty store that keeps the chunks of manifests in chunks.
+// New returns an empty store that keeps the chunks of manifests in chunks.
 func New(chunks ChunkStore) *Store {
 	s := &Store{chunks: chunks}
 	s.reset(newDB(), meta{})
@@ -67,7 +67,7 @@ func (s *Store) Snapshot() *Snapshot { return s.now.Load() }
 // Chunks returns the store for the bytes of manifests.
 func (s *Store) Chunks() ChunkStore { return s.chunks }
 
-// reset replaces the state with db, and tells readers of the old one to look again.
+// reset replaces the state with db, and notifies readers of the old one.
 func (s *Store) reset(db *memdb.MemDB, m meta) {
 	s.db = db
 	mem := db.Txn(true)
@@ -79,7 +79,7 @@ func (s *Store) reset(db *memdb.MemDB, m meta) {
 	}
 }
 
-// Tombstone stands for a deleted run until its outputs are deleted too.
+// Tombstone marks a deleted run until its outputs are deleted too.
 type Tombstone struct {
 	// Unpublished is a URL below which merges of the run may have left files that do not belong to its published
 	// result. It is empty if there are none.

@@ -10,16 +10,15 @@ import (
 // without a change, the first one checked matches.
 const maxCompared = 32
 
-// Unchanged returns an earlier run of the job whose sealed result equals the merge of r's outputs, or nil. For that,
-// all of r must have been taken over, the earlier run must have the same outputs under the same numbers, all of them
-// must be readable, and the merge rules must be equal. The cost depends on the number of ranges that were taken over,
-// not on the number of partitions.
+// Unchanged returns an earlier run of the job whose sealed result equals the merge of r's outputs, or nil. For that, all of r must have
+// been reused, the earlier run must have the same outputs under the same numbers, all of them must be readable, and the merge rules must be
+// equal. The cost depends on the number of ranges that were reused, not on the number of partitions.
 func (s *Snapshot) Unchanged(r *Run) *Run {
 	if !r.Job.Reuse || r.Job.Reduce != nil || r.Partitions == nil || r.Partitions.Counts()[sheaf.PartitionReused] != r.Partitions.Len() {
 		return nil
 	}
 	if slices.ContainsFunc(r.Job.Outputs, func(o sheaf.Output) bool { return o.Header > 0 }) {
-		return nil // an earlier version may have merged that result, and taken other bytes for the header
+		return nil // an earlier version may have merged that result, and detected a different header
 	}
 	for _, id := range r.Reuse.Makers {
 		if !allReachable(s.Run(id), s.NodeByNumber) {
@@ -43,14 +42,14 @@ func (s *Snapshot) Unchanged(r *Run) *Run {
 	return nil
 }
 
-// hasSameOutputs reports whether r, which has taken over all its outputs, has exactly the outputs of the complete run x.
+// hasSameOutputs reports whether r, which has reused all its outputs, has exactly the outputs of the complete run x.
 func (x *Run) hasSameOutputs(r *Run) bool {
 	c := x.Counts()
 	if !x.Job.Reuse || x.Job.Reduce != nil || x.Invalidated > 0 || len(x.Lost) > 0 || c.Succeeded+c.Reused != r.Partitions.Len() ||
 		c.Total != r.Partitions.Len() || !slices.Equal(x.Job.Outputs, r.Job.Outputs) {
 		return false
 	}
-	// x has given up nothing, so it made every output itself that it did not take over.
+	// x has invalidated nothing, so it produced every output that it did not reuse.
 	next, rangeIndex := 0, 0
 	same := func(producer sheaf.RunID, first, count, producerFirst uint32) bool {
 		if count == 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestUnchanged checks which earlier run has the result of a run whose partitions were all taken over.
+// TestUnchanged checks which earlier run has the result of a run whose partitions were all reused.
 func TestUnchanged(t *testing.T) {
 	const n = 300
 	outputs := func(merge string) []sheaf.Output {
@@ -16,41 +16,43 @@ func TestUnchanged(t *testing.T) {
 	all := []Taken{{First: 0, Count: n, Maker: 0, MadeAs: 0}}
 	mixed := []Taken{{First: 10, Count: 90, Maker: 0, MadeAs: 10}, {First: 100, Count: 50, Maker: 0, MadeAs: 120}}
 	for name, c := range map[string]struct {
-		first  func(r *Run) // the run that made all outputs, "first"
-		second func(r *Run) // another run in between, if set; it made the outputs that it did not take over
+		first  func(r *Run) // the run that produced all outputs, "first"
+		second func(r *Run) // another run in between, if set; it produced the outputs that it did not reuse
 		node   sheaf.NodeStatus
 		last   func(r *Run) // the run in question
 		want   sheaf.RunID
 	}{
-		"the run that made all": {want: "first"},
-		"one that took over all as well": {second: func(r *Run) {
+		"the producer of all outputs": {want: "first"},
+		"a run that also reused all": {second: func(r *Run) {
 			r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all}
 		}, want: "second"},
-		"one that made all, and nobody has it": {second: func(*Run) {}, want: "first"},
-		"one that took over some, as the last": {
+		"a later producer that nobody reuses": {second: func(*Run) {}, want: "first"},
+		"a run that reused the same ranges": {
 			second: func(r *Run) { r.Reuse = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: mixed} },
 			last: func(r *Run) {
 				r.Reuse = Reuse{Makers: []sheaf.RunID{"second", "first"}, Ranges: []Taken{
 					{0, 10, 0, 0}, {10, 90, 1, 10}, {100, 50, 1, 120}, {150, n - 150, 0, 150},
 				}}
 			}, want: "second"},
-		"the same made at other places": {last: func(r *Run) {
+		"same outputs in other partitions": {last: func(r *Run) {
 			r.Reuse.Ranges = []Taken{{0, 100, 0, 100}, {100, 100, 0, 0}, {200, n - 200, 0, 200}}
 		}},
-		"of one made anew":      {second: func(*Run) {}, last: func(r *Run) { r.Reuse.Makers[0] = "second" }, want: "second"},
-		"not all is taken over": {last: func(r *Run) { setState(r, 0, sheaf.PartitionFailed) }},
-		"without reuse":         {last: func(r *Run) { r.Job.Reuse = false }},
-		"with a reduce":         {last: func(r *Run) { r.Job.Reduce = &sheaf.Reduce{} }},
-		"merged by other rules": {last: func(r *Run) { r.Job.Outputs = outputs(sheaf.MergeConcat) }},
-		"with a header":         {first: func(r *Run) { r.Job.Outputs[0].Header = 1 }, last: func(r *Run) { r.Job.Outputs[0].Header = 1 }},
-		"a reduce in that run":  {first: func(r *Run) { r.Job.Reduce = &sheaf.Reduce{} }},
-		"that run failed":       {first: func(r *Run) { r.Status = sheaf.RunFailed }},
-		"it is not sealed":      {first: func(r *Run) { r.Result.Sealed = false }},
-		"it made some again":    {first: func(r *Run) { r.Invalidated = 1 }},
-		"it lost some":          {first: func(r *Run) { r.Lost = sheaf.Ranges{{First: 7, Last: 7}} }},
-		"it has more":           {first: func(r *Run) { r.Partitions = table.New(n + 1) }},
-		"one of it failed":      {first: func(r *Run) { setState(r, 4, sheaf.PartitionFailed) }},
-		"its node is down":      {node: sheaf.NodeDown},
+		"reused from a later producer": {second: func(*Run) {}, last: func(r *Run) { r.Reuse.Makers[0] = "second" }, want: "second"},
+		"not all reused":               {last: func(r *Run) { setState(r, 0, sheaf.PartitionFailed) }},
+		"without reuse":                {last: func(r *Run) { r.Job.Reuse = false }},
+		"with a reduce":                {last: func(r *Run) { r.Job.Reduce = &sheaf.Reduce{} }},
+		"merged by other rules":        {last: func(r *Run) { r.Job.Outputs = outputs(sheaf.MergeConcat) }},
+		"with a header": {first: func(r *Run) { r.Job.Outputs[0].Header = 1 }, last: func(r *Run) {
+			r.Job.Outputs[0].Header = 1
+		}},
+		"a reduce in that run":         {first: func(r *Run) { r.Job.Reduce = &sheaf.Reduce{} }},
+		"that run failed":              {first: func(r *Run) { r.Status = sheaf.RunFailed }},
+		"it is not sealed":             {first: func(r *Run) { r.Result.Sealed = false }},
+		"it invalidated outputs":       {first: func(r *Run) { r.Invalidated = 1 }},
+		"it lost some":                 {first: func(r *Run) { r.Lost = sheaf.Ranges{{First: 7, Last: 7}} }},
+		"it has more":                  {first: func(r *Run) { r.Partitions = table.New(n + 1) }},
+		"one of its partitions failed": {first: func(r *Run) { setState(r, 4, sheaf.PartitionFailed) }},
+		"its node is down":             {node: sheaf.NodeDown},
 		"the result's node is gone, and an older one is not": {
 			second: func(r *Run) {
 				r.Reuse, r.Result.Node = Reuse{Makers: []sheaf.RunID{"first"}, Ranges: all}, 9
@@ -108,7 +110,7 @@ func TestUnchanged(t *testing.T) {
 			got = x.ID
 		}
 		if got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 // Stopping reports whether pending and assigned partitions read as cancelled.
 func (r *Run) Stopping() bool { return r.Stop != StopNone }
 
-// Paused reports whether a person has paused the run: nothing more of it is placed.
+// Paused reports whether a user has paused the run: nothing more of it is placed.
 func (r *Run) Paused() bool { return r.Adjusted.Paused }
 
 // Priority returns the run's current priority.
@@ -39,8 +39,7 @@ func (r *Run) Unpublished() string {
 	return r.Job.Publish.To
 }
 
-// Bound returns how many executions of the run may be under way at once if `eligible` nodes can take it; 0 means no
-// limit.
+// MaxInFlight returns how many executions of the run may be in flight if `eligible` nodes can take it; 0 means no limit.
 func (r *Run) Bound(eligible int) int {
 	p := r.Job.Parallelism
 	switch {
@@ -54,7 +53,7 @@ func (r *Run) Bound(eligible int) int {
 	return int(max(1, min(p.Coefficient*float64(eligible), sheaf.MaxPartitions)))
 }
 
-// BoundByNodes reports whether Bound depends on the number of nodes that can take the run.
+// LimitDependsOnNodes reports whether MaxInFlight depends on the number of nodes that can take the run.
 func (r *Run) BoundByNodes() bool {
 	return r.Adjusted.Parallelism == nil && r.Job.Parallelism != nil && r.Job.Parallelism.Constant == 0
 }
@@ -62,7 +61,7 @@ func (r *Run) BoundByNodes() bool {
 // PartitionFor returns the partition of an ops run that is bound to a node, or -1.
 func (r *Run) PartitionFor(node uint32) int { return slices.Index(r.Nodes, node) }
 
-// UnderWay returns the number of valid executions of the run's partitions, including backups.
+// InFlight returns the number of valid executions of the run's partitions, including backups.
 func (r *Run) UnderWay() int { return r.Counts().Assigned + r.Backups }
 
 // Counts returns the number of partitions in each state; they add up to Total. Running is always 0, since clients
@@ -115,7 +114,7 @@ func (r *Run) Row(i int) table.Row {
 // Ranges returns the partitions in a state.
 func (r *Run) Ranges(state sheaf.PartitionState) sheaf.Ranges { return r.RangesFrom(state, 0, 0) }
 
-// RangesFrom is like Ranges, but starts at partition `from` and returns at most `most` ranges; 0 means no limit.
+// RangesFrom is like Ranges, but starts at partition `from` and returns at most limit ranges; 0 means no limit.
 func (r *Run) RangesFrom(state sheaf.PartitionState, from, limit int) sheaf.Ranges {
 	if r.Partitions == nil {
 		return nil
@@ -132,8 +131,8 @@ func (r *Run) RangesFrom(state sheaf.PartitionState, from, limit int) sheaf.Rang
 	return r.Partitions.Ranges(set, from, limit)
 }
 
-// Committed returns the partitions that have an output, either of their own or taken over. It starts at partition
-// `from` and returns at most `most` ranges; 0 means no limit.
+// Committed returns the partitions that have an output, either their own or a reused one. It starts at partition `from` and returns at most
+// limit ranges; 0 means no limit.
 func (r *Run) Committed(from, limit int) sheaf.Ranges {
 	if r.Partitions == nil {
 		return nil
@@ -173,7 +172,7 @@ func (r *Run) OutputsOn(node uint32) int {
 	return n
 }
 
-// Unreached returns the number of committed outputs that lie on nodes that are down, or are known to be lost.
+// CountUnreachable returns the number of committed outputs that are on nodes that are down, or are known to be lost.
 func (s *Snapshot) Unreached(r *Run) int {
 	lost := 0
 	for _, l := range r.Lost {
@@ -200,7 +199,7 @@ func (s *Snapshot) Unreached(r *Run) int {
 	return lost
 }
 
-// reduceUnreachable reports whether the output of the reduce lies on a node that is down, or is known to be lost.
+// reduceUnreachable reports whether the output of the reduce is on a node that is down, or is known to be lost.
 func (s *Snapshot) reduceUnreachable(r *Run) bool {
 	if !r.Reduce.Done {
 		return false

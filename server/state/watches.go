@@ -1,21 +1,20 @@
 package state
 
-// lastChange records the last change of something. A caller that waits for a change of one namespace's runs sleeps
-// through all other entries, and gets an index that only moves when there is news. It is not part of the state:
-// snapshots do not hold it.
+// lastChange records the last change of something. A caller that waits for a change of one namespace's runs is not woken by other entries,
+// and gets an index that only advances with such a change. It is not part of the state: snapshots do not hold it.
 type lastChange struct {
 	Key   string
 	Index uint64
 }
 
-// Keys of touched. The runs of a namespace have the key touchedRuns followed by its name.
+// Keys of lastChange. The runs of a namespace have the key touchedRuns followed by its name.
 const (
 	touchedSince = "since" // where this server's record of the other keys begins
 	touchedRuns  = "runs/"
 	touchedNodes = "nodes"
 )
 
-// AllNamespaces stands for runs of any namespace.
+// AllNamespaces selects runs of any namespace.
 const AllNamespaces = "*"
 
 func (t *Txn) touch(key string) {
@@ -49,7 +48,7 @@ func (s *Snapshot) watchTouched(key string) (uint64, <-chan struct{}) {
 	return s.Loaded(), ch
 }
 
-// Loaded returns the index at which this server loaded the state. It does not know when earlier changes were made.
+// LoadIndex returns the index at which this server loaded the state. It does not know when earlier changes were made.
 func (s *Snapshot) Loaded() uint64 {
 	return first[*lastChange](s, tableTouched, byID, nameKey(touchedSince)).Index
 }

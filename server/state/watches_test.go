@@ -59,22 +59,22 @@ func TestWatchersIgnoreUnrelatedChanges(t *testing.T) {
 		change(func(x *Txn) { x.Run("other").Change().Error = fmt.Sprint(index) })
 	}
 	if a, b, c := woken(runs), woken(namespaces), woken(nodes); a+b+c != 0 {
-		t.Errorf("woken for nothing: %d who wait for a run, %d for a namespace, %d for the nodes", a, b, c)
+		t.Errorf("unrelated change: got %d run, %d namespace and %d node watchers woken, want none", a, b, c)
 	}
 	if after, _ := s.Snapshot().WatchRunsOf("mine"); after != before {
-		t.Errorf("the namespace's index moved from %d to %d without news", before, after)
+		t.Errorf("unrelated change: got namespace index %d, want %d", after, before)
 	}
 	if all, _ := s.Snapshot().WatchRunsOf(AllNamespaces); all != index {
-		t.Errorf("the last change of any run is at %d, not %d", all, index)
+		t.Errorf("all namespaces: got index %d, want %d", all, index)
 	}
 	change(func(x *Txn) { x.Run("mine").Change().Error = "x" })
 	if a, b, c := woken(runs), woken(namespaces), woken(nodes); a != len(runs) || b != len(namespaces) || c != 0 {
-		t.Errorf("woken by their own change: %d, %d and %d of %d", a, b, c, len(runs))
+		t.Errorf("got %d run, %d namespace and %d node watchers woken, want all but the node watchers (%d each)", a, b, c, len(runs))
 	}
 	_, deleted := s.Snapshot().WatchRunsOf("mine")
 	change(func(x *Txn) { x.DeleteRun(x.Run("mine"), &Tombstone{Run: "mine"}) })
 	if after, _ := s.Snapshot().WatchRunsOf("mine"); !isClosed(deleted) || after != index {
-		t.Errorf("a run that went: %v, index %d of %d", isClosed(deleted), after, index)
+		t.Errorf("deleted run: got closed = %v and index %d, want true and %d", isClosed(deleted), after, index)
 	}
 }
 
@@ -82,10 +82,10 @@ func TestWatchersIgnoreUnrelatedChanges(t *testing.T) {
 func TestWatchIndexAfterRestore(t *testing.T) {
 	s := New(new(MemoryChunks))
 	if index, _ := s.Snapshot().WatchRunsOf("x"); index == 0 {
-		t.Error("an index of 0 would not let a reader wait")
+		t.Error("got index 0, want a positive one to wait on")
 	}
 	s.reset(newDB(), meta{Index: 77})
 	if index, _ := s.Snapshot().WatchRunsOf("x"); index != 77 {
-		t.Errorf("the index is %d", index)
+		t.Errorf("got index %d, want 77", index)
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// listRetryMs is how long a home waits for a list of files before it asks again.
+// listRetryMs is how long a home waits for a list of files before it retries.
 const listRetryMs = 1500
 
-// addInputs makes inputs for a job with a split. Some are read by one region only.
+// addInputs creates inputs for a job with a split. Some are read by one region only.
 func (w *world) addInputs(j *sheaf.Job) {
 	j.Count, j.Split = 0, &sheaf.Split{Glob: "/*"}
 	for i := range 1 + w.rng.IntN(4) {
@@ -25,7 +25,7 @@ func (w *world) addInputs(j *sheaf.Job) {
 	}
 }
 
-// list asks a region for its files, and again if there is no answer.
+// list requests a region's list of files, and retries if there is no response.
 func (l *leader) list(r *state.Run) {
 	n := l.snap().NodeByNumber(r.Split.Node)
 	if !r.Split.Active || n == nil || n.Remote == "" || l.listRequestedAt[r.ID] > l.w.now-listRetryMs {

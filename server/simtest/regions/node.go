@@ -116,7 +116,7 @@ func (n *node) start(e *wire.Executions) {
 	}
 }
 
-// end makes the output of a partition.
+// end produces the output of a partition.
 func (n *node) end(run string, generation, partition, attempt uint32) {
 	r := n.region.snap().Run(sheaf.RunID(run))
 	if r == nil {
@@ -159,7 +159,7 @@ func (n *node) send() {
 	})
 }
 
-// merge reads all outputs of a run, wherever they lie, and seals the result. If a region does not answer, it waits.
+// merge reads all outputs of a run, wherever they are stored, and seals the result. If a region is unreachable, it waits.
 func (n *node) merge(run string, generation, attempt uint32, attempts int) {
 	w, l := n.region.w, n.region.leader
 	r := n.region.snap().Run(sheaf.RunID(run))
@@ -184,7 +184,7 @@ func (n *node) merge(run string, generation, attempt uint32, attempts int) {
 				return
 			}
 			if reason := other.checkOutput(r, i, row); reason != "" {
-				if attempts > 20 { // a region that continues from an older state has just told the home
+				if attempts > 20 { // a region that continues from an older state has just notified the home
 					w.fail("%s", reason)
 				}
 				n.mergeLater(run, generation, attempt, attempts+1)

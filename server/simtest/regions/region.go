@@ -35,7 +35,7 @@ type leader struct {
 	workers         map[string]*session   // regions that run partitions for this one
 	homes           map[string]*session   // regions for which this one runs partitions
 	disconnectedAt  map[string]int64      // since when a region has no session here
-	listRequestedAt map[sheaf.RunID]int64 // when a region was asked for its files
+	listRequestedAt map[sheaf.RunID]int64 // when a region's list of files was requested
 	outages         map[string]outage
 	inflight        []*proposal
 }
@@ -251,7 +251,7 @@ func (l *leader) canReap(x *state.Tombstone) bool {
 	return true
 }
 
-// place adds placements for a run to a plan. Which node gets a partition is left to chance.
+// place adds placements for a run to a plan. Which node gets a partition is random.
 func (l *leader) place(plan *fsm.ApplyPlan, r *state.Run) {
 	need := r.Need(l.w.now)
 	if need.Merge {
@@ -304,7 +304,7 @@ func (l *leader) placed(id sheaf.NodeID, e *wire.Executions) {
 		return
 	}
 	if sheaf.IsRegionNode(id) && e.Kind == wire.Kind_KIND_SPLIT {
-		return // tick asks for the files
+		return // tick requests the files
 	}
 	if sheaf.IsRegionNode(id) {
 		l.core.Placed(id, e)
@@ -317,8 +317,8 @@ func (l *leader) placed(id sheaf.NodeID, e *wire.Executions) {
 	}
 }
 
-// checkSilentRegions tells the log about regions that a run needs and that have not answered for longer than the grace. The time
-// counts from the beginning of this leader's term at the earliest.
+// checkSilentRegions proposes RegionSilent for regions that a run needs and that have been silent for longer than the grace period. The
+// time counts from the beginning of this leader's term at the earliest.
 func (l *leader) checkSilentRegions(r *state.Run) {
 	for _, x := range r.Job.Multiregion.Regions {
 		if !l.snap().SilenceMatters(r, x.Name) {

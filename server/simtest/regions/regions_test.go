@@ -42,7 +42,7 @@ func TestSeeds(t *testing.T) {
 	t.Logf("%d seeds: %+v", n, all)
 	if *seed < 0 && min(all.Commits, all.Silent, all.Moved, all.Restores, all.ReusedIDs, all.Listed,
 		all.Retries, all.Replaced, all.Corrupted, all.Destroyed) == 0 {
-		t.Error("the seeds prove too little")
+		t.Error("got a kind of event that never happened, want all of them covered")
 	}
 }
 
@@ -50,7 +50,7 @@ func TestSeeds(t *testing.T) {
 func TestFormerFailures(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		245: "a home killed attempts in the share of another home's run with the same ID",
-		664: "a run waited for ever after the last region that could prepare it was removed",
+		664: "a run waited forever after the last region that could prepare it was removed",
 	} {
 		if _, err := Run(seed); err != nil {
 			t.Errorf("%s: got %v, want no violation", fault, err)
@@ -70,10 +70,10 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", c.tag, "-run", "^TestSeeds$",
 				"-from", c.from, "-seeds", "300", ".").CombinedOutput()
 			if err == nil {
-				t.Fatalf("300 seeds do not find it:\n%s", out)
+				t.Fatalf("got no violation in 300 seeds, want one:\n%s", out)
 			}
 			if text := string(out); !strings.Contains(text, c.finding) || !strings.Contains(text, "-run TestSeeds -seed ") {
-				t.Fatalf("it is not found for what it is:\n%s", out)
+				t.Fatalf("got\n%s\nwant %q and the seed", out, c.finding)
 			}
 		})
 	}

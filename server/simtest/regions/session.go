@@ -175,7 +175,7 @@ func (s *session) register(spec *wire.RunSpec, ref *fsm.Share) {
 
 func (s *session) unprepared(p *wire.PrepareResult) {
 	s.up(func() {
-		delete(s.specs, sheaf.RunID(p.Run)) // it gets the job again with the next try
+		delete(s.specs, sheaf.RunID(p.Run)) // it gets the job again with the next attempt
 		n := s.home.snap().Node(s.node)
 		s.home.propose(&fsm.Command{Body: &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{Run: p.Run,
 			Node: string(s.node), Session: n.Session, Error: p.Error}}}, func(r fsm.Reply) {

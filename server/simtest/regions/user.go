@@ -24,7 +24,7 @@ func (u *user) start() {
 	}
 }
 
-// submit registers a run, and asks again until it is known.
+// submit registers a run, and retries until it is acknowledged.
 func (u *user) submit(id string) {
 	w := u.w
 	home := w.regions[w.rng.IntN(len(w.regions))]
@@ -94,7 +94,7 @@ func (u *user) watch(home *region, id string) {
 		case !r.Status.Terminal() || home.leader == nil:
 			u.watch(home, id)
 		case w.chance(2):
-			w.after(w.between(0, 3*graceMs), func() { // a region that was away may be back by then
+			w.after(w.between(0, 3*graceMs), func() { // a region that was unreachable may be back by then
 				if home.leader != nil && !w.faultsStopped {
 					home.leader.retry(r.ID, []fsm.RetryRun_Which{fsm.RetryRun_WHICH_FAILED, fsm.RetryRun_WHICH_LOST}[w.rng.IntN(2)])
 				}
@@ -135,7 +135,7 @@ func (r *region) check(c *fsm.Command, reply fsm.Reply, before *state.Snapshot) 
 		}
 		if n := after.Node(sheaf.RegionNode(b.Region)); (n == nil && b.Session == 0 || n != nil && n.Session == b.Session) &&
 			!current.Status.Terminal() && after.SilenceMatters(current, b.Region) && current.Stop == old.Stop {
-			r.w.fail("the silence of region %s still matters for run %s: the leader would log it for ever", b.Region, b.Run)
+			r.w.fail("the silence of region %s still matters for run %s: the leader would log it forever", b.Region, b.Run)
 		}
 	}
 	for run := range after.Runs() {
@@ -204,7 +204,7 @@ func (u *user) final() {
 	}
 }
 
-// recover follows the advice for every run. Unless a region is gone, that makes its result complete. A result is readable
+// recover follows the advice forevery run. Unless a region is gone, that makes its result complete. A result is readable
 // in any case.
 func (u *user) recover() {
 	w := u.w

@@ -1,8 +1,8 @@
-// Package regions simulates runs over several regions. The state machine, the dispatch core and package share are real.
-// The rest is modelled: leaders, clients, and the network between regions. A seed determines everything. The simulation
-// cuts regions off, crashes leaders and nodes, loses clients, outputs and whole regions, restores old snapshots, retries
-// runs, and deletes runs and submits others under their IDs. It compares every output that a home commits with the run and
-// the partition that made it. Once the faults stop, every run must end, and retries must make every result readable.
+// Package regions simulates runs over several regions. The state machine, the dispatch core and package share are real. The rest is
+// modelled: leaders, clients, and the network between regions. A seed determines everything. The simulation cuts regions off, crashes
+// leaders and nodes, loses clients, outputs and whole regions, restores old snapshots, retries runs, and deletes runs and submits others
+// under their IDs. It compares every output that a home commits with the run and the partition that produced it. Once the faults stop,
+// every run must end, and retries must make every result readable.
 package regions
 
 import (
@@ -21,7 +21,7 @@ const (
 	chaosMs        = 60_000
 	drainTimeoutMs = 400_000 // after this time without faults everything must have ended
 	graceMs        = 3_000   // of every job
-	outputGraceMs  = 2_000   // until outputs on a node that is down are made again
+	outputGraceMs  = 2_000   // until outputs on a node that is down are invalidated
 	acceptMs       = 2_000   // until an operator accepts a restored region
 )
 
@@ -186,7 +186,7 @@ func (w *world) unfinished() string {
 	return ""
 }
 
-// output makes the output of an execution. No two are equal.
+// output produces the output of an execution. No two are equal.
 func (w *world) output(token string, partition int) table.Digest {
 	d := table.Digest(sha256.Sum256(binary.LittleEndian.AppendUint64([]byte(token), w.rng.Uint64())))
 	w.origins[d] = output{token, partition}

@@ -13,7 +13,7 @@ type PageInfo struct {
 	Written    uint64 // raft index of its last change; 0 if it is uniform, or unchanged since the table was decoded
 }
 
-// Stretches yields all pages in order, so that a reader can skip the rows that it knows.
+// Pages yields all pages in order, so that a reader can skip unchanged rows.
 func (t *Table) Stretches() iter.Seq[PageInfo] {
 	return func(yield func(PageInfo) bool) {
 		for k := range t.pageCount() {

@@ -29,7 +29,7 @@ func (e *Edit) Table() *Table {
 	return &t
 }
 
-// Changed reports whether Set or Turn has changed anything.
+// Changed reports whether Set or Transition has changed anything.
 func (e *Edit) Changed() bool { return e.ownsGroups }
 
 // Len returns the number of partitions.
@@ -68,8 +68,8 @@ func (e *Edit) Set(i int, r Row) {
 	p.set(k, &r)
 }
 
-// Turn changes the state of each partition in first..last from any state in from to `to`. A valid attempt ends
-// without a result. With clean, Turn also resets failures, losses and delay. It turns untouched pages as a whole.
+// Transition changes the state of each partition in first..last from any state in from to `to`. A valid attempt ends without a result. With
+// reset, it also clears failures, losses and delay. It changes untouched pages as a whole.
 func (e *Edit) Turn(first, last int, from States, to sheaf.PartitionState, reset bool) {
 	for k := first / pageSize; k <= last/pageSize; k++ {
 		lo, hi := max(first-k*pageSize, 0), min(last-k*pageSize, e.t.pageLen(k)-1)

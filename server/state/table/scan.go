@@ -6,8 +6,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Ranges returns the partitions whose state is in set, starting at partition `from`, in at most `most` ranges; 0
-// means no limit.
+// Ranges returns the partitions whose state is in set, starting at partition `from`, in at most limit ranges; 0 means no limit.
 func (t *Table) Ranges(set States, from, limit int) sheaf.Ranges {
 	var r sheaf.Ranges
 	t.eachPage(set, func(k int, p *page) bool {

@@ -35,8 +35,7 @@ type Row struct {
 	Output     Digest
 }
 
-// NotBeforeMs returns the cluster time before which a pending partition is not placed again; 0 if it may be placed at
-// once.
+// NotBeforeMs returns the cluster time before which a pending partition is not placed again; 0 if it may be placed immediately.
 func (r Row) NotBeforeMs() int64 {
 	if r.State != sheaf.PartitionPending {
 		return 0
@@ -66,7 +65,7 @@ func (s States) Has(x sheaf.PartitionState) bool { return s>>x&1 != 0 }
 type NodeCount struct {
 	Node      uint32
 	Assigned  uint32 // valid attempts in the columns, without backups
-	Committed uint32 // succeeded partitions whose output lies there
+	Committed uint32 // succeeded partitions whose output is stored there
 }
 
 // initialRow returns the row of an untouched partition.
@@ -93,12 +92,12 @@ type group struct {
 	delayed uint32
 }
 
-// token is an Edit's right to write in place.
+// token identifies the Edit that may write in place.
 type token struct {
 	index uint64 // see Edit.Stamp
 }
 
-// New makes a table of n pending partitions.
+// New returns a table of n pending partitions.
 func New(n int) *Table {
 	t := &Table{n: n, groups: make([]*group, (n+groupSize*pageSize-1)/(groupSize*pageSize))}
 	t.counts[sheaf.PartitionPending] = n

@@ -44,12 +44,12 @@ func TestMillionPartitionsTakeAtMost96BytesEach(t *testing.T) {
 		return table
 	})
 	if each := heap / n; each > 96 {
-		t.Errorf("%d bytes a partition", each)
+		t.Errorf("got %d bytes per partition, want at most 96", each)
 	} else {
 		t.Logf("%.1f bytes a partition", float64(heap)/n)
 	}
 	if c := keep.(*Table).Counts()[sheaf.PartitionSucceeded]; c != n {
-		t.Errorf("%d of %d have succeeded", c, n)
+		t.Errorf("got %d succeeded, want %d", c, n)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestSmallRunsTakeSmallTables(t *testing.T) {
 	})
 	const fixed = 512 // directory, counts and headers of one table
 	if each := heap / runs; each > fixed+3*96 {
-		t.Errorf("a table of three takes %d bytes", each)
+		t.Errorf("got %d bytes for three partitions, want at most %d", each, fixed+3*96)
 	} else {
 		t.Logf("a table of three takes %d bytes", each)
 	}
@@ -80,16 +80,16 @@ func TestSmallRunsTakeSmallTables(t *testing.T) {
 func TestTenMillionUntouchedTakeKilobytes(t *testing.T) {
 	heap, keep := heapGrowth(func() any { return New(sheaf.MaxPartitions) })
 	if heap > 64<<10 {
-		t.Errorf("%d bytes", heap)
+		t.Errorf("got %d bytes, want at most 64 KiB", heap)
 	}
 	e := keep.(*Table).Edit()
 	e.Turn(0, sheaf.MaxPartitions-1, Set(sheaf.PartitionPending), sheaf.PartitionCancelled, false)
 	heap, cancelled := heapGrowth(func() any { return e.Table() })
 	if heap > 1<<20 {
-		t.Errorf("cancelled: %d bytes", heap)
+		t.Errorf("after cancelling: got %d bytes, want at most 1 MiB", heap)
 	}
 	if got := cancelled.(*Table).Ranges(Set(sheaf.PartitionCancelled), 0, 0).String(); got != "0-9999999" {
-		t.Errorf("cancelled are %s", got)
+		t.Errorf("got cancelled %s, want 0-9999999", got)
 	}
 	runtime.KeepAlive(keep)
 }
@@ -145,12 +145,12 @@ func drawRow(t *rapid.T) Row {
 
 func check(t *rapid.T, table *Table, m model) {
 	if table.Counts() != m.counts() {
-		t.Fatalf("counts are %v, not %v", table.Counts(), m.counts())
+		t.Fatalf("got counts %v, want %v", table.Counts(), m.counts())
 	}
 	nodes := map[uint32]NodeCount{}
 	for i, want := range m {
 		if got := table.Row(i); got != want {
-			t.Fatalf("partition %d is %+v, not %+v", i, got, want)
+			t.Fatalf("partition %d: got %+v, want %+v", i, got, want)
 		}
 		if want.Node == 0 {
 			continue
@@ -168,32 +168,32 @@ func check(t *rapid.T, table *Table, m model) {
 		nodes[want.Node] = c
 	}
 	if len(nodes) != len(table.NodeCounts()) {
-		t.Fatalf("nodes are %v, not %v", table.NodeCounts(), nodes)
+		t.Fatalf("got node counts %v, want %v", table.NodeCounts(), nodes)
 	}
 	for _, c := range table.NodeCounts() {
 		if nodes[c.Node] != c {
-			t.Fatalf("a node holds %v, not %v", c, nodes[c.Node])
+			t.Fatalf("got node count %v, want %v", c, nodes[c.Node])
 		}
 		held := 0
 		for i, r := range table.RowsOn(sheaf.PartitionAssigned, c.Node) {
 			if r != m[i] || r.Node != c.Node {
-				t.Fatalf("partition %d is held as %+v", i, r)
+				t.Fatalf("RowsOn, partition %d: got %+v, want %+v", i, r, m[i])
 			}
 			held++
 		}
 		if held != int(c.Assigned) {
-			t.Fatalf("%d are held of %v", held, c)
+			t.Fatalf("RowsOn: got %d rows, want those of %v", held, c)
 		}
 	}
 	for _, set := range []States{Set(0), Set(1), Set(3), Set(0, 1, 5)} {
 		if got, want := table.Ranges(set, 0, 0).String(), m.ranges(set).String(); got != want {
-			t.Fatalf("ranges of %b are %s, not %s", set, got, want)
+			t.Fatalf("ranges of %b: got %s, want %s", set, got, want)
 		}
 	}
 	now := rapid.Int64Range(0, 60).Draw(t, "now")
 	from, limit := rapid.IntRange(0, len(m)).Draw(t, "from"), rapid.IntRange(0, 600).Draw(t, "limit")
 	if got, want := table.Ready(now, from, limit).String(), m.ready(now, from, limit).String(); got != want {
-		t.Fatalf("ready at %d from %d, at most %d: %s, not %s", now, from, limit, got, want)
+		t.Fatalf("Ready(%d, %d, %d): got %s, want %s", now, from, limit, got, want)
 	}
 	ready, next := table.Waiting(now)
 	wantNext := int64(0)
@@ -203,7 +203,7 @@ func check(t *rapid.T, table *Table, m model) {
 		}
 	}
 	if want := m.ready(now, 0, len(m)).Len(); ready != want || next != wantNext {
-		t.Fatalf("%d wait until %d, not %d until %d", ready, next, want, wantNext)
+		t.Fatalf("Waiting: got %d and %d, want %d and %d", ready, next, want, wantNext)
 	}
 }
 
@@ -248,12 +248,12 @@ func TestTableMatchesModel(t *testing.T) {
 		decoded := d.Table()
 		check(t, decoded, m)
 		if decoded.Digest() != table.Digest() {
-			t.Fatal("the digest changes on the way")
+			t.Fatal("got a different digest after decoding, want the same")
 		}
 	})
 }
 
-// transitioned returns a row after Turn.
+// transitioned returns a row after Transition.
 func transitioned(r Row, to sheaf.PartitionState, reset bool) Row {
 	if !Set(0, 1, 4).Has(r.State) || r.State == to && !reset {
 		return r
@@ -284,7 +284,7 @@ func TestDecoderRejectsInvalidPages(t *testing.T) {
 		{"a uniform page of an unknown state", 0, []byte{77}},
 	} {
 		if err := NewDecoder(257).Page(c.page, c.b); err == nil {
-			t.Errorf("%s is taken", c.name)
+			t.Errorf("%s: got no error, want one", c.name)
 		}
 	}
 	d := NewDecoder(257)
@@ -292,7 +292,7 @@ func TestDecoderRejectsInvalidPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := d.Page(1, []byte{byte(sheaf.PartitionCancelled)}); err == nil {
-		t.Error("a page is taken twice")
+		t.Error("duplicate page: got no error, want one")
 	}
 }
 
