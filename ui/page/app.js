@@ -3,12 +3,12 @@ import { h, show } from './element.js';
 import { listKeys, listen, onKeys } from './keys.js';
 import { moveRow } from './list.js';
 import { read } from './request.js';
-import { controlled, learnRights, lockedOut } from './rights.js';
-import { go, here, href, link, route, start } from './router.js';
+import { aclEnabled, loadPermissions, lockedOut } from './permissions.js';
+import { navigate, currentURL, href, link, route, start } from './router.js';
 import { setting, signIn, token } from './session.js';
 
 /** The main views, with the key that follows g. @type {[string, string, string][]} */
-const main = [['/', 'Jobs', 'j'], ['/pipelines', 'Pipelines', 'p'], ['/cluster', 'Cluster', 'c'], ['/new', 'New run', 'n']];
+const mainViews = [['/', 'Jobs', 'j'], ['/pipelines', 'Pipelines', 'p'], ['/cluster', 'Cluster', 'c'], ['/new', 'New run', 'n']];
 
 route('/', () => import('./views/jobs.js'));
 route('/run/:run', () => import('./views/run.js'));
@@ -21,50 +21,50 @@ route('/new', () => import('./views/new.js'));
 route('/sign-in', () => import('./views/sign_in.js'));
 
 const bar = /** @type {HTMLElement} */ (document.getElementById('bar'));
-const brand = h('span'), nav = h('nav', { 'aria-label': 'Views' }), places = h('span', { class: 'places' }), me = h('span', { class: 'places' });
-bar.append(brand, nav, places, me);
+const brand = h('span'), nav = h('nav', { 'aria-label': 'Views' }), scopeSelects = h('span', { class: 'places' }), account = h('span', { class: 'places' });
+bar.append(brand, nav, scopeSelects, account);
 
 /** Prepares the page for a view. It returns another address if that must come first. @param {string} path */
 async function enter(path) {
-  const current = main.find(([to]) => to === path || to === '/' && path.startsWith('/run'));
+  const current = mainViews.find(([to]) => to === path || to === '/' && path.startsWith('/run'));
   document.title = current ? current[1] + ' · Sheaf' : 'Sheaf';
   show(brand, link('/', [h('img', { src: '/ui/icon.svg', alt: '', width: 22, height: 22 }), 'Sheaf'], 'brand'));
-  show(nav, main.map((view) => h('a', { href: href(view[0]), 'aria-current': view === current && 'page' }, view[1])));
-  if (await learnRights()) void choices();
+  show(nav, mainViews.map((view) => h('a', { href: href(view[0]), 'aria-current': view === current && 'page' }, view[1])));
+  if (await loadPermissions()) void showScopeSelects();
   const signOut = () => {
     signIn('');
-    go(href('/sign-in'));
+    navigate(href('/sign-in'));
   };
-  show(me, h('button', { class: 'with-keyboard', onclick: listKeys }, 'Keys'),
-    token() ? h('button', { onclick: signOut }, 'Sign out') : controlled() && path !== '/sign-in' && link('/sign-in', 'Sign in', '', { back: here() }));
-  return lockedOut() && !token() && path !== '/sign-in' ? href('/sign-in', { back: here() }) : '';
+  show(account, h('button', { class: 'with-keyboard', onclick: listKeys }, 'Keys'),
+    token() ? h('button', { onclick: signOut }, 'Sign out') : aclEnabled() && path !== '/sign-in' && link('/sign-in', 'Sign in', '', { back: currentURL() }));
+  return lockedOut() && !token() && path !== '/sign-in' ? href('/sign-in', { back: currentURL() }) : '';
 }
 
 /** @param {'namespace' | 'region'} name @param {string[]} all @param {string} unset */
-function chooser(name, all, unset) {
+function scopeSelect(name, all, unset) {
   const select = h('select', { 'aria-label': name },
     all.map((value) => h('option', { value, selected: value === setting(name) }, value === '' ? unset : value === '*' ? 'all namespaces' : value)));
   select.onchange = () => {
     const path = location.pathname.slice('/ui'.length);
-    go(href(path.startsWith('/run') ? '/' : path, { [name]: select.value })); // a run exists in one place only
+    navigate(href(path.startsWith('/run') ? '/' : path, { [name]: select.value })); // a run exists in only one region and namespace
   };
   return select;
 }
 
 /** Shows the choice of region and namespace where there is one. */
-async function choices() {
+async function showScopeSelects() {
   const [namespaces, regions] = await Promise.all([
     read('/namespaces', { per_page: 10_000 }).then((a) => /** @type {{ name: string }[]} */ (a.data).map((n) => n.name).filter((n) => n !== 'default'), () => []),
     read('/regions').then((a) => /** @type {string[]} */ (a.data), () => [setting('region')]),
   ]);
-  const focused = places.contains(document.activeElement) && document.activeElement?.ariaLabel;
-  places.replaceChildren();
-  if (regions.length > 1 || setting('region')) places.append(chooser('region', ['', ...regions], 'this region'));
-  if (namespaces.length) places.append(chooser('namespace', ['', '*', ...namespaces], 'default'));
-  for (const select of places.querySelectorAll('select')) if (select.ariaLabel === focused) select.focus();
+  const focused = scopeSelects.contains(document.activeElement) && document.activeElement?.ariaLabel;
+  scopeSelects.replaceChildren();
+  if (regions.length > 1 || setting('region')) scopeSelects.append(scopeSelect('region', ['', ...regions], 'this region'));
+  if (namespaces.length) scopeSelects.append(scopeSelect('namespace', ['', '*', ...namespaces], 'default'));
+  for (const select of scopeSelects.querySelectorAll('select')) if (select.ariaLabel === focused) select.focus();
 }
 
-for (const [to, name, key] of main) onKeys('g ' + key, 'show ' + name, () => go(href(to)));
+for (const [to, name, key] of mainViews) onKeys('g ' + key, 'show ' + name, () => navigate(href(to)));
 onKeys('/', 'search', () => /** @type {HTMLElement | null} */ (document.querySelector('input[type=search]'))?.focus());
 onKeys('j', 'next row', () => moveRow(1));
 onKeys('k', 'previous row', () => moveRow(-1));

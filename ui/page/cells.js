@@ -6,9 +6,9 @@ export const states = ['pending', 'assigned', 'running', 'succeeded', 'failed', 
 /** The bytes for 0, and for a partition that has not changed. */
 const firstCell = 48, sameCell = 45;
 
-/** @param {Uint8Array} packed @param {(cell: number, at: number, count: number) => void} each @returns {number} The number of partitions. */
-function eachRun(packed, each) {
-  let at = 0;
+/** @param {Uint8Array} packed @param {(cell: number, at: number, count: number) => void} visit @returns {number} The number of partitions. */
+function eachRun(packed, visit) {
+  let offset = 0;
   for (let i = 0; i < packed.length;) {
     const cell = packed[i++];
     let count = 0, shift = 0, byte;
@@ -17,21 +17,21 @@ function eachRun(packed, each) {
       count |= (byte & 127) << shift;
       shift += 7;
     } while (byte > 127);
-    each(cell, at, count);
-    at += count;
+    visit(cell, offset, count);
+    offset += count;
   }
-  return at;
+  return offset;
 }
 
 /**
  * Applies a packed grid to the cells of the one before, in place if they are as many.
- * @param {Uint8Array} packed @param {Uint8Array} before
+ * @param {Uint8Array} packed @param {Uint8Array} previous
  */
-export function unpack(packed, before) {
+export function unpack(packed, previous) {
   const total = eachRun(packed, () => {});
-  const cells = total === before.length ? before : new Uint8Array(total);
-  eachRun(packed, (cell, at, count) => {
-    if (cell !== sameCell) for (let i = at; i < at + count; i++) cells[i] = cell - firstCell;
+  const cells = total === previous.length ? previous : new Uint8Array(total);
+  eachRun(packed, (cell, offset, count) => {
+    if (cell !== sameCell) for (let i = offset; i < offset + count; i++) cells[i] = cell - firstCell;
   });
   return cells;
 }

@@ -1,20 +1,20 @@
 // The command that does the same as an action of the page.
-import { openDialog, say } from './dialog.js';
+import { openDialog, toast } from './dialog.js';
 import { h } from './element.js';
 import { setting } from './session.js';
 
 /** Quotes a word for a shell, if it needs that. @param {string} word */
-export function quoted(word) { return /^[\w.,:/@%+=-]+$/.test(word) ? word : "'" + word.replaceAll("'", `'\\''`) + "'"; }
+export function shellQuote(word) { return /^[\w.,:/@%+=-]+$/.test(word) ? word : "'" + word.replaceAll("'", `'\\''`) + "'"; }
 
 /**
  * Returns a command line for the page's region.
  * @param {string} name As in "job stop". @param {(string | false)[]} args @param {string} [namespace]
  */
 export function command(name, args, namespace = setting('namespace')) {
-  const place = [];
-  if (setting('region')) place.push('-region', setting('region'));
-  if (namespace && namespace !== 'default' && namespace !== '*') place.push('-namespace', namespace);
-  return ['agent', name, ...[...place, ...args].filter((a) => a !== false).map(quoted)].join(' ');
+  const scopeFlags = [];
+  if (setting('region')) scopeFlags.push('-region', setting('region'));
+  if (namespace && namespace !== 'default' && namespace !== '*') scopeFlags.push('-namespace', namespace);
+  return ['agent', name, ...[...scopeFlags, ...args].filter((a) => a !== false).map(shellQuote)].join(' ');
 }
 
 /** A button that copies a command to the clipboard. @param {() => string} line */
@@ -24,7 +24,7 @@ export function copyButton(line) {
     onclick: async () => {
       try {
         await navigator.clipboard.writeText(line());
-        say('Copied: ' + line().slice(0, 200));
+        toast('Copied: ' + line().slice(0, 200));
       } catch { // browsers allow it only over HTTPS and on localhost
         openDialog('Copy this command', h('pre', { tabindex: 0 }, line()));
       }

@@ -1,15 +1,15 @@
-// Dialogs, and short messages in the corner.
+// Dialogs and toasts.
 import { h, show } from './element.js';
-import { remember } from './router.js';
+import { updateQuery } from './router.js';
 
-let fading = 0;
+let toastTimer = 0;
 
-/** Says something in the corner of the page, also to screen readers. @param {string} text */
-export function say(text) {
-  const corner = /** @type {HTMLElement} */ (document.getElementById('said'));
-  show(corner, text);
-  clearTimeout(fading);
-  fading = window.setTimeout(() => show(corner), 4000);
+/** Shows a toast, which screen readers also announce. @param {string} text */
+export function toast(text) {
+  const toastElement = /** @type {HTMLElement} */ (document.getElementById('said'));
+  show(toastElement, text);
+  clearTimeout(toastTimer);
+  toastTimer = window.setTimeout(() => show(toastElement), 4000);
 }
 
 /**
@@ -34,10 +34,10 @@ export function openDialog(title, ...content) {
 export function openPanel({ title, kind, address, view }, ...content) {
   const dialog = openDialog(title, content), open = new AbortController();
   dialog.classList.add(kind);
-  remember(address);
+  updateQuery(address);
   dialog.addEventListener('close', () => {
     open.abort();
-    remember(Object.fromEntries(Object.keys(address).map((name) => [name, ''])));
+    updateQuery(Object.fromEntries(Object.keys(address).map((name) => [name, ''])));
   }, { signal: view });
   return { dialog, signal: AbortSignal.any([view, open.signal]) };
 }

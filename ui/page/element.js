@@ -1,10 +1,10 @@
-// Makes and updates elements. Text is always text: nothing here parses markup.
-import { visible } from './words.js';
+// Creates and updates elements. Text is always text: nothing here parses markup.
+import { escapeControl } from './format.js';
 
 /** @typedef {Node | string | number | null | undefined | false | Child[]} Child */
 /** Functions listen to events, as in onclick, and style is an object. @typedef {Record<string, any>} Attributes */
 
-/** The events that show passes on to the elements that it keeps. */
+/** The event handlers that show copies to the elements that it reuses. */
 const events = ['onclick', 'onchange', 'onsubmit'];
 
 /**
@@ -12,15 +12,15 @@ const events = ['onclick', 'onchange', 'onsubmit'];
  * @param {K} tag @param {Attributes} [attributes] @param {...Child} children
  * @returns {HTMLElementTagNameMap[K]}
  */
-export function h(tag, attributes = {}, ...children) { return filled(document.createElement(tag), attributes, children); }
+export function h(tag, attributes = {}, ...children) { return populate(document.createElement(tag), attributes, children); }
 
 /** Like h, for drawings. @param {keyof SVGElementTagNameMap} tag @param {Attributes} attributes @param {...Child} children */
 export function svg(tag, attributes, ...children) {
-  return filled(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
+  return populate(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
 }
 
 /** @template {HTMLElement | SVGElement} E @param {E} element @param {Attributes} attributes @param {Child} children */
-function filled(element, attributes, children) {
+function populate(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (typeof value === 'function') Reflect.set(element, name, value);
     else if (name === 'style') Object.assign(element.style, value); // the security policy forbids the attribute
@@ -31,16 +31,16 @@ function filled(element, attributes, children) {
   return element;
 }
 
-/** @param {ParentNode} to @param {Child} child */
-function add(to, child) {
-  if (Array.isArray(child)) for (const c of child) add(to, c);
-  else if (child instanceof Node) to.append(child);
-  else if (child || child === 0) to.append(visible(String(child)));
+/** @param {ParentNode} target @param {Child} child */
+function add(target, child) {
+  if (Array.isArray(child)) for (const c of child) add(target, c);
+  else if (child instanceof Node) target.append(child);
+  else if (child || child === 0) target.append(escapeControl(String(child)));
 }
 
 /**
- * Makes the content of an element look like the given children. It changes the elements that are there, so that the
- * focus, a selection and a click in progress survive. An element with data-key only ever stands for that key. The
+ * Patches the content of an element to match the given children. It updates the existing elements, so that the
+ * focus, a selection and a click in progress survive. An element with data-key is reused only for that key. The
  * children themselves may be dropped: append elements that you want to refer to later.
  * @param {Element} parent @param {...Child} children
  */
@@ -51,40 +51,40 @@ export function show(parent, ...children) {
 }
 
 /** @param {Node} node */
-function keyOf(node) { return node.nodeName + ' ' + (node instanceof Element ? node.getAttribute('data-key') ?? node.id : ''); }
+function nodeKey(node) { return node.nodeName + ' ' + (node instanceof Element ? node.getAttribute('data-key') ?? node.id : ''); }
 
 /** @param {Node} parent @param {Node} fresh */
 function patchChildren(parent, fresh) {
   /** @type {Map<string, ChildNode[]>} */
   const old = new Map();
   for (const node of [...parent.childNodes].reverse()) {
-    const same = old.get(keyOf(node));
-    if (same) same.push(node); else old.set(keyOf(node), [node]);
+    const same = old.get(nodeKey(node));
+    if (same) same.push(node); else old.set(nodeKey(node), [node]);
   }
   const wanted = [...fresh.childNodes].map((node) => {
-    const kept = old.get(keyOf(node))?.pop();
-    if (kept) patch(kept, node);
-    return kept ?? node;
+    const existing = old.get(nodeKey(node))?.pop();
+    if (existing) patch(existing, node);
+    return existing ?? node;
   });
-  for (const gone of [...old.values()].flat()) gone.remove();
-  let at = parent.firstChild;
+  for (const stale of [...old.values()].flat()) stale.remove();
+  let cursor = parent.firstChild;
   for (const node of wanted) {
-    if (node === at) at = node.nextSibling; else parent.insertBefore(node, at);
+    if (node === cursor) cursor = node.nextSibling; else parent.insertBefore(node, cursor);
   }
 }
 
-/** @param {Node} node @param {Node} like */
-function patch(node, like) {
+/** @param {Node} node @param {Node} source */
+function patch(node, source) {
   if (!(node instanceof Element)) {
-    if (node.nodeValue !== like.nodeValue) node.nodeValue = like.nodeValue;
+    if (node.nodeValue !== source.nodeValue) node.nodeValue = source.nodeValue;
     return;
   }
-  const to = /** @type {HTMLElement} */ (node), from = /** @type {HTMLElement} */ (like);
-  for (const name of to.getAttributeNames()) if (!from.hasAttribute(name)) to.removeAttribute(name);
+  const target = /** @type {HTMLElement} */ (node), from = /** @type {HTMLElement} */ (source);
+  for (const name of target.getAttributeNames()) if (!from.hasAttribute(name)) target.removeAttribute(name);
   for (const { name, value } of from.attributes) {
-    if (to.getAttribute(name) === value) continue;
-    if (name === 'style') to.style.cssText = value; else to.setAttribute(name, value);
+    if (target.getAttribute(name) === value) continue;
+    if (name === 'style') target.style.cssText = value; else target.setAttribute(name, value);
   }
-  for (const name of events) Reflect.set(to, name, Reflect.get(from, name));
-  patchChildren(to, from);
+  for (const name of events) Reflect.set(target, name, Reflect.get(from, name));
+  patchChildren(target, from);
 }

@@ -2,7 +2,7 @@
 import { h } from './element.js';
 import { openDialog } from './dialog.js';
 
-/** @typedef {{ keys: string, does: string, run: () => void }} Shortcut */
+/** @typedef {{ keys: string, description: string, run: () => void }} Shortcut */
 
 /** @type {Set<Shortcut>} */
 const shortcuts = new Set();
@@ -11,16 +11,16 @@ let typedAt = 0;
 
 /**
  * Adds a shortcut until the signal ends. keys are one or two characters, such as "f" or "g j", or the name of a key.
- * @param {string} keys @param {string} does @param {() => void} run @param {AbortSignal} [signal]
+ * @param {string} keys @param {string} description @param {() => void} run @param {AbortSignal} [signal]
  */
-export function onKeys(keys, does, run, signal) {
-  const shortcut = { keys, does, run };
+export function onKeys(keys, description, run, signal) {
+  const shortcut = { keys, description, run };
   shortcuts.add(shortcut);
   signal?.addEventListener('abort', () => shortcuts.delete(shortcut));
 }
 
 /** @param {EventTarget | null} target */
-function takesText(target) {
+function isTextInput(target) {
   return target instanceof HTMLElement && (target.matches('input:not([type=checkbox]), textarea, select') || target.isContentEditable);
 }
 
@@ -28,17 +28,17 @@ function takesText(target) {
 export function listen() {
   document.addEventListener('keydown', (event) => {
     if (event.ctrlKey || event.altKey || event.metaKey || document.querySelector('dialog[open]')) return;
-    if (takesText(event.target)) {
+    if (isTextInput(event.target)) {
       if (event.key !== 'Escape') return;
       event.preventDefault(); // it would clear a search
       /** @type {HTMLElement} */ (event.target).blur();
       return;
     }
     const now = Date.now();
-    const both = now - typedAt < 1000 ? typed + ' ' + event.key : '';
+    const sequence = now - typedAt < 1000 ? typed + ' ' + event.key : '';
     typed = event.key;
     typedAt = now;
-    const found = [...shortcuts].findLast((s) => s.keys === both) ?? [...shortcuts].findLast((s) => s.keys === event.key);
+    const found = [...shortcuts].findLast((s) => s.keys === sequence) ?? [...shortcuts].findLast((s) => s.keys === event.key);
     if (!found) return;
     event.preventDefault();
     typed = '';
@@ -48,6 +48,6 @@ export function listen() {
 
 /** Shows the keys of the present view. */
 export function listKeys() {
-  const rows = [...shortcuts].map((s) => h('tr', {}, h('td', {}, s.keys.split(' ').map((k) => [h('kbd', {}, k), ' '])), h('td', {}, s.does)));
+  const rows = [...shortcuts].map((s) => h('tr', {}, h('td', {}, s.keys.split(' ').map((k) => [h('kbd', {}, k), ' '])), h('td', {}, s.description)));
   openDialog('Keys', h('table', { class: 'keys' }, h('tbody', {}, rows)));
 }

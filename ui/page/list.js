@@ -1,8 +1,8 @@
 // Tables, their pages and their search fields.
 import { h, show } from './element.js';
-import { remember } from './router.js';
+import { updateQuery } from './router.js';
 
-/** Makes a table with a body that views fill with rows. @param {string} caption @param {string[]} heading */
+/** Creates a table with a body that views fill with rows. @param {string} caption @param {string[]} heading */
 export function table(caption, heading) {
   const body = h('tbody');
   const element = h('table', { class: 'list' }, h('caption', { class: 'hidden' }, caption),
@@ -12,70 +12,70 @@ export function table(caption, heading) {
     event.preventDefault();
     moveRow(event.key === 'ArrowDown' ? 1 : -1);
   });
-  /** @param {HTMLElement[]} rows @param {import('./element.js').Child} otherwise */
-  const fill = (rows, otherwise) => show(body, rows.length ? rows : h('tr', {}, h('td', { colspan: heading.length, class: 'quiet' }, otherwise)));
+  /** @param {HTMLElement[]} rows @param {import('./element.js').Child} emptyText */
+  const fill = (rows, emptyText) => show(body, rows.length ? rows : h('tr', {}, h('td', { colspan: heading.length, class: 'quiet' }, emptyText)));
   return { element, fill, inUse: () => body.matches(':hover, :focus-within') };
 }
 
-/** Moves the focus to the next or previous row of the view, across its tables. @param {number} by */
-export function moveRow(by) {
+/** Moves the focus to the next or previous row of the view, across its tables. @param {number} step */
+export function moveRow(step) {
   const control = 'a, button:enabled';
   const rows = [...document.querySelectorAll('main :is(tbody tr, .card, .failure, li)')].filter((r) => r.querySelector(control));
-  const at = rows.findIndex((r) => r.contains(document.activeElement));
-  /** @type {HTMLElement | null | undefined} */ (rows[Math.max(at + by, 0)]?.querySelector(control))?.focus();
+  const index = rows.findIndex((r) => r.contains(document.activeElement));
+  /** @type {HTMLElement | null | undefined} */ (rows[Math.max(index + step, 0)]?.querySelector(control))?.focus();
 }
 
 /** Buttons that turn the pages of a list. The page is part of the address. */
 export class Pager {
-  /** @param {URLSearchParams} query @param {string} name Of its parameter. @param {() => void} turned */
-  constructor(query, name, turned) {
+  /** @param {URLSearchParams} query @param {string} name Of its parameter. @param {() => void} onChange */
+  constructor(query, name, onChange) {
     this.name = name;
-    this.turned = turned;
+    this.onChange = onChange;
     this.token = query.get(name) ?? '';
     /** @type {string[]} */
-    this.before = [];
+    this.history = [];
     this.element = h('p', { class: 'tools' });
   }
 
-  /** Returns to the first page, for another question. */
+  /** Returns to the first page, for another query. */
   reset() {
-    this.before = [];
+    this.history = [];
     this.turn('');
   }
 
   /** @param {string} token */
   turn(token) {
     this.token = token;
-    remember({ [this.name]: token });
-    this.turned();
+    updateQuery({ [this.name]: token });
+    this.onChange();
   }
 
   /** @param {string} next The token of the next page. @param {string} total */
   update(next, total) {
-    const forth = () => {
+    const nextPage = () => {
       if (this.token === next) return;
-      this.before.push(this.token);
+      this.history.push(this.token);
       this.turn(next);
     };
     show(this.element, h('span', { class: 'quiet' }, total),
-      this.token && h('button', { 'data-key': 'back', onclick: () => this.turn(this.before.pop() ?? '') }, this.before.length ? 'Previous page' : 'First page'),
-      next && h('button', { 'data-key': 'next', onclick: forth }, 'Next page'));
+      this.token && h('button', { 'data-key': 'back', onclick: () => this.turn(this.history.pop() ?? '') }, this.history.length ? 'Previous page' : 'First page'),
+      next && h('button', { 'data-key': 'next', onclick: nextPage }, 'Next page'));
   }
 }
 
 /**
  * A field that searches when its user stops typing. The text is part of the address.
- * @param {import('./types').Place} place @param {string} label @param {string} placeholder @param {() => void} changed
+ * @param {import('./types').ViewContext} place @param {string} label @param {string} placeholder @param {() => void} onChange
  */
-export function searchField({ query, signal }, label, placeholder, changed) {
+export function searchField({ query, signal }, label, placeholder, onChange) {
   let timer = 0;
   const field = h('input', { type: 'search', value: query.get('search'), placeholder, 'aria-label': label, spellcheck: 'false' });
   field.oninput = () => {
     clearTimeout(timer);
     timer = window.setTimeout(() => {
       if (signal.aborted) return;
-      remember({ search: field.value.trim() });
-      changed();
+      updateQuery({ search: field.value.trim() });
+      onChange();
     }, 250);
   };
   return field;

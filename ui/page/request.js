@@ -1,18 +1,18 @@
 // Requests to the HTTP API of the agent that serves the page.
 import { setting, token } from './session.js';
 
-/** @typedef {import('./types').Said} Said */
+/** @typedef {import('./types').Problem} Problem */
 
-/** An answer that the agent refused, in its own words. */
-export class Refusal extends Error {
-  /** @param {Partial<Said>} said @param {number} status */
-  constructor(said, status) {
-    super(said.detail || `the agent answered ${status}`);
+/** An error response of the agent. */
+export class APIError extends Error {
+  /** @param {Partial<Problem>} problem @param {number} status */
+  constructor(problem, status) {
+    super(problem.detail || `the agent answered ${status}`);
     this.status = status;
-    this.code = said.code ?? '';
-    this.hint = said.hint ?? '';
-    this.limit = said.limit ?? '';
-    this.field = said.field ?? '';
+    this.code = problem.code ?? '';
+    this.hint = problem.hint ?? '';
+    this.limit = problem.limit ?? '';
+    this.field = problem.field ?? '';
   }
 }
 
@@ -36,7 +36,7 @@ function address(path, query = {}) {
 }
 
 /**
- * Sends a request, and throws a Refusal unless it succeeds.
+ * Sends a request, and throws an APIError unless it succeeds.
  * @param {string} method @param {string} path @param {{ query?: Query, body?: unknown, signal?: AbortSignal, headers?: Record<string, string> }} [options]
  */
 export async function send(method, path, { query, body, signal, headers = {} } = {}) {
@@ -45,16 +45,16 @@ export async function send(method, path, { query, body, signal, headers = {} } =
   if (token()) all['X-Sheaf-Token'] = token();
   if (body !== undefined) all['Content-Type'] = 'application/json';
   const response = await fetch(address(path, query), { method, headers: all, signal, body: body === undefined ? undefined : JSON.stringify(body) })
-    .catch(() => { throw new Refusal({ detail: 'The agent does not answer, so this page may be out of date.' }, 503); });
+    .catch(() => { throw new APIError({ detail: 'The agent does not answer, so this page may be out of date.' }, 503); });
   if (response.ok) return response;
-  /** @type {Partial<Said>} */
-  let said = {};
-  try { said = await response.json(); } catch { /* not the agent: a proxy in between */ }
-  throw new Refusal(said, response.status);
+  /** @type {Partial<Problem>} */
+  let problem = {};
+  try { problem = await response.json(); } catch { /* not the agent: a proxy in between */ }
+  throw new APIError(problem, response.status);
 }
 
 /**
- * Reads JSON, with the index at which it was true, the token of the next page, and the totals of a list.
+ * Reads JSON, with its state index, the token of the next page, and the totals of a list.
  * @param {string} path @param {Query} [query] @param {AbortSignal} [signal]
  */
 export async function read(path, query, signal) {
@@ -67,18 +67,18 @@ export async function read(path, query, signal) {
 /** Reads a stream of JSON, one object a line. @param {Response} response */
 export async function* lines(response) {
   let rest = '';
-  for await (const piece of texts(response)) {
-    const parts = (rest + piece).split('\n');
+  for await (const chunk of textChunks(response)) {
+    const parts = (rest + chunk).split('\n');
     rest = parts.pop() ?? '';
     for (const item of parts.filter(Boolean).map((line) => JSON.parse(line))) {
-      if (item.error) throw new Refusal(item.error, 200);
+      if (item.error) throw new APIError(item.error, 200);
       yield item;
     }
   }
 }
 
 /** Reads text as it arrives. @param {Response} response */
-export async function* texts(response) {
+export async function* textChunks(response) {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   while (reader) {
     const { value, done } = await reader.read();

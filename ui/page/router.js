@@ -4,7 +4,7 @@ import { h } from './element.js';
 /** @typedef {{ path: RegExp, names: string[], load: () => Promise<{ view: import('./types').View }> }} Route */
 
 /** Settings that links keep, because they hold for the whole page. */
-const kept = ['region', 'namespace'];
+const preservedParams = ['region', 'namespace'];
 
 /** @type {AbortController} */
 let current = new AbortController();
@@ -17,11 +17,11 @@ export function route(path, load) {
   routes.push({ path: new RegExp('^' + path.replace(/:\w+/g, '([^/]+)') + '/?$'), names, load });
 }
 
-/** Returns the address of a place. @param {string} path @param {Record<string, string>} [query] */
+/** Returns the URL of a view. @param {string} path @param {Record<string, string>} [query] */
 export function href(path, query = {}) {
   const all = new URLSearchParams();
-  const now = new URLSearchParams(location.search);
-  for (const name of kept) if (now.get(name)) all.set(name, /** @type {string} */ (now.get(name)));
+  const currentParams = new URLSearchParams(location.search);
+  for (const name of preservedParams) if (currentParams.get(name)) all.set(name, /** @type {string} */ (currentParams.get(name)));
   for (const [name, value] of Object.entries(query)) if (value) all.set(name, value); else all.delete(name);
   const text = all.toString();
   return '/ui' + path + (text ? '?' + text : '');
@@ -31,16 +31,16 @@ export function href(path, query = {}) {
 export function link(path, text, kind = '', query = {}) { return h('a', { href: href(path, query), class: kind || undefined }, text); }
 
 /** Returns the present address. */
-export function here() { return location.pathname + location.search; }
+export function currentURL() { return location.pathname + location.search; }
 
 /** @param {string} address */
-export function go(address) {
-  if (address !== here()) history.pushState(null, '', address);
+export function navigate(address) {
+  if (address !== currentURL()) history.pushState(null, '', address);
   void render();
 }
 
 /** Changes the query of the address without leaving the view. @param {Record<string, string>} changes */
-export function remember(changes) {
+export function updateQuery(changes) {
   const url = new URL(location.href);
   for (const [name, value] of Object.entries(changes)) if (value) url.searchParams.set(name, value); else url.searchParams.delete(name);
   history.replaceState(null, '', url);
@@ -58,10 +58,10 @@ async function render() {
   const path = location.pathname.replace(/^\/ui/, '') || '/';
   const found = routes.find((r) => r.path.test(path));
   for (const dialog of document.querySelectorAll('dialog')) dialog.remove();
-  const [instead, module] = await Promise.all([enter(path), found?.load().catch(() => null)]);
+  const [redirect, module] = await Promise.all([enter(path), found?.load().catch(() => null)]);
   if (signal.aborted) return;
-  if (instead) {
-    history.replaceState(null, '', instead);
+  if (redirect) {
+    history.replaceState(null, '', redirect);
     await render();
     return;
   }
@@ -85,7 +85,7 @@ export function start(prepare) {
     const a = event.target instanceof Element ? event.target.closest('a') : null;
     if (!a || event.defaultPrevented || event.button !== 0 || event.ctrlKey || event.metaKey || event.shiftKey || a.origin !== location.origin || !a.pathname.startsWith('/ui') || a.hash) return;
     event.preventDefault();
-    go(a.pathname + a.search);
+    navigate(a.pathname + a.search);
     window.scrollTo(0, 0);
   });
   window.addEventListener('popstate', () => void render());

@@ -1,5 +1,5 @@
 // Filters that people have named. They stay in this browser.
-import { openDialog, say } from './dialog.js';
+import { openDialog, toast } from './dialog.js';
 import { h, show } from './element.js';
 import { link } from './router.js';
 
@@ -30,7 +30,7 @@ export function savedFilters(current) {
     try {
       localStorage.setItem(storageKey, JSON.stringify([...all]));
     } catch {
-      say('This browser does not let the page save anything. Bookmark the address instead.');
+      toast('This browser does not let the page save anything. Bookmark the address instead.');
     }
     draw();
   }

@@ -1,13 +1,13 @@
 // States, times, links and facts, as all views show them.
 import { h } from './element.js';
 import { link } from './router.js';
-import { exactly, number, oneLine, shapes, size, when } from './words.js';
+import { fullTime, number, oneLine, shapes, size, relativeTime } from './format.js';
 
 /** @param {string} state @param {string} [text] */
 export function badge(state, text = state) { return h('span', { class: 'badge ' + state }, h('span', { 'aria-hidden': 'true' }, (shapes[state] ?? '·') + ' '), text); }
 
-/** @param {string | undefined} at */
-export function time(at) { return at ? h('time', { datetime: at, title: exactly(at) }, when(at)) : '–'; }
+/** @param {string | undefined} timestamp */
+export function time(timestamp) { return timestamp ? h('time', { datetime: timestamp, title: fullTime(timestamp) }, relativeTime(timestamp)) : '–'; }
 
 /** The states in the order in which a bar shows them. */
 export const barOrder = /** @type {const} */ (['succeeded', 'reused', 'failed', 'cancelled', 'running', 'assigned', 'pending']);

@@ -32,7 +32,7 @@ export interface Partition {
   output_digest?: string; made_by?: { run: string; partition: number };
 }
 
-export interface Try {
+export interface Attempt {
   attempt: number; node: string; node_name?: string; outcome: string; exit_code?: number; reason?: string; stderr?: string;
   started: string; duration_ms: number;
 }
@@ -42,9 +42,9 @@ export interface Explanation { subject: string; state: string; reasons: { what: 
 export interface Timeline { start?: string; end?: string; bucket_ms: number; others: number; slow_ms: number; slow?: number; lanes: Lane[] }
 export interface Lane {
   node: string; name: string; ended: number; failed: number; now: number; busy?: number[];
-  tries?: TimelineTry[]; slowest?: TimelineTry[];
+  tries?: TimelineAttempt[]; slowest?: TimelineAttempt[];
 }
-export interface TimelineTry { partition: number; start_ms: number; duration_ms: number; failed?: boolean }
+export interface TimelineAttempt { partition: number; start_ms: number; duration_ms: number; failed?: boolean }
 
 export interface Entry { name: string; escaped: string; dir?: boolean; link?: string; files: number; size: number }
 
@@ -64,10 +64,10 @@ export interface Node {
 export interface Server { id: string; name?: string; version?: string; address: string; leader: boolean; voter: boolean; alive: boolean; health?: { healthy: boolean; last_contact: string } }
 export interface FederatedRegion { name: string; here: boolean; reachable: boolean; round_trip_ms?: number; problem?: string; not_accepted?: string; servers: { name: string; reachable: boolean; leader: boolean }[] }
 
-export interface Said { title: string; status: number; code: string; detail: string; field?: string; limit?: string; hint?: string }
+export interface Problem { title: string; status: number; code: string; detail: string; field?: string; limit?: string; hint?: string }
 
 /** What a view gets. Everything that it starts ends with the signal. */
-export interface Place {
+export interface ViewContext {
   root: HTMLElement;
   /** The parts of the path that the route names. */
   params: Record<string, string>;
@@ -75,4 +75,4 @@ export interface Place {
   signal: AbortSignal;
 }
 
-export type View = (place: Place) => void | Promise<void>;
+export type View = (place: ViewContext) => void | Promise<void>;

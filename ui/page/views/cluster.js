@@ -1,64 +1,64 @@
-// Nodes, servers and regions: how full they are, and why they refuse work.
+// Nodes, servers and regions: how full they are, and why they reject work.
 import { actionButton } from '../action.js';
 import { command } from '../command.js';
 import { h, show } from '../element.js';
-import { follow } from '../follow.js';
+import { poll } from '../poll.js';
 import { Pager, table } from '../list.js';
 import { read, runPath, send } from '../request.js';
-import { lacks, may } from '../rights.js';
+import { missingCapabilityMessage, hasCapability } from '../permissions.js';
 import { link } from '../router.js';
 import { badge, runLink } from '../status.js';
-import { bytesIn, counted, number, oneLine, size } from '../words.js';
+import { parseBytes, pluralize, number, oneLine, size } from '../format.js';
 
 /** @typedef {import('../types').Node} Node */
 /** @typedef {import('../action.js').Action} Action */
 
 const perPage = 50;
 /** Milliseconds between reads of things that seldom change. */
-const seldom = 5000;
+const slowInterval = 5000;
 /** The runs of which no partition is on a node, and how many of them are explained. */
-const unplaced = 'partitions.assigned + partitions.running == 0', explained = 5;
+const unplaced = 'partitions.assigned + partitions.running == 0', maxExplained = 5;
 
-/** @param {import('../types').Place} place */
+/** @param {import('../types').ViewContext} place */
 export function view({ root, query, signal }) {
-  /** @param {string} title @param {string} capability @param {HTMLElement[]} content @param {Parameters<typeof follow>[2]} load */
+  /** @param {string} title @param {string} capability @param {HTMLElement[]} content @param {Parameters<typeof poll>[2]} load */
   function section(title, capability, content, load) {
     const problem = h('div');
-    root.append(h('section', { 'aria-label': title }, h('h2', {}, title), problem, may(capability) ? content : h('p', { class: 'quiet' }, lacks(capability))));
-    return may(capability) ? follow(signal, problem, load) : () => {};
+    root.append(h('section', { 'aria-label': title }, h('h2', {}, title), problem, hasCapability(capability) ? content : h('p', { class: 'quiet' }, missingCapabilityMessage(capability))));
+    return hasCapability(capability) ? poll(signal, problem, load) : () => {};
   }
   root.append(h('h1', {}, 'Cluster'));
 
-  const nodes = table('Nodes', ['Node', 'Status', 'Load', 'Resources', 'Drivers', '']), pager = new Pager(query, 'page', () => again());
-  const again = section('Nodes', 'read-nodes', [nodes.element, pager.element], async (reading) => {
-    const { data, next, total, troubled } = await read('/nodes', { troubled_first: true, per_page: perPage, next_token: pager.token }, reading);
+  const nodes = table('Nodes', ['Node', 'Status', 'Load', 'Resources', 'Drivers', '']), pager = new Pager(query, 'page', () => reload());
+  const reload = section('Nodes', 'read-nodes', [nodes.element, pager.element], async (pollSignal) => {
+    const { data, next, total, troubled } = await read('/nodes', { troubled_first: true, per_page: perPage, next_token: pager.token }, pollSignal);
     nodes.fill(data.map(nodeRow), 'No client has joined yet.');
-    pager.update(next, counted(total, 'node') + (troubled ? `; ${counted(troubled, 'needs', 'need')} a look` : ''));
+    pager.update(next, pluralize(total, 'node') + (troubled ? `; ${pluralize(troubled, 'needs', 'need')} a look` : ''));
   });
 
   const waiting = h('div');
-  section('Runs that wait', 'read-jobs', [waiting], async (reading) => {
-    const { data, next } = await read('/jobs', { status: 'unfinished', filter: unplaced, newest: true, per_page: explained }, reading);
+  section('Runs that wait', 'read-jobs', [waiting], async (pollSignal) => {
+    const { data, next } = await read('/jobs', { status: 'unfinished', filter: unplaced, newest: true, per_page: maxExplained }, pollSignal);
     const items = await Promise.all(/** @type {import('../types').RunStub[]} */ (data).map(async (run) => {
-      const why = /** @type {import('../types').Explanation} */ ((await read(runPath(run, 'explain'), { namespace: run.namespace }, reading)).data);
-      return h('li', { 'data-key': run.id }, runLink(run), ': ', why.reasons.filter((r) => !r.name).map((r) => r.what).join('; '));
+      const reason = /** @type {import('../types').Explanation} */ ((await read(runPath(run, 'explain'), { namespace: run.namespace }, pollSignal)).data);
+      return h('li', { 'data-key': run.id }, runLink(run), ': ', reason.reasons.filter((r) => !r.name).map((r) => r.what).join('; '));
     }));
     show(waiting, items.length ? h('ul', { class: 'pre' }, items) : h('p', { class: 'quiet' }, 'None.'), next && link('/', 'Show all that wait', '', { only: 'unfinished', search: unplaced }));
-    return seldom;
+    return slowInterval;
   });
 
   const servers = table('Servers', ['Server', 'State', 'Address', 'Version']), tolerance = h('p', { class: 'quiet' });
-  section('Servers', 'read-operator', [servers.element, tolerance], async (reading) => {
-    const { data } = await read('/operator/autopilot/state', {}, reading);
+  section('Servers', 'read-operator', [servers.element, tolerance], async (pollSignal) => {
+    const { data } = await read('/operator/autopilot/state', {}, pollSignal);
     servers.fill(data.servers.map(serverRow), '');
-    show(tolerance, `${counted(data.failure_tolerance, 'server')} may fail without an outage.`);
-    return seldom;
+    show(tolerance, `${pluralize(data.failure_tolerance, 'server')} may fail without an outage.`);
+    return slowInterval;
   });
 
   const regions = table('Regions', ['Region', 'State', 'Servers', 'Round trip']);
-  section('Regions', 'read-agent', [regions.element], async (reading) => {
-    regions.fill((await read('/regions/status', {}, reading)).data.map(regionRow), 'This cluster is not in a federation.');
-    return seldom;
+  section('Regions', 'read-agent', [regions.element], async (pollSignal) => {
+    regions.fill((await read('/regions/status', {}, pollSignal)).data.map(regionRow), 'This cluster is not in a federation.');
+    return slowInterval;
   });
 }
 
@@ -70,22 +70,22 @@ function serverRow(s) {
 
 /** @param {import('../types').FederatedRegion} r */
 function regionRow(r) {
-  const why = r.problem || r.not_accepted;
+  const reason = r.problem || r.not_accepted;
   return h('tr', { 'data-key': r.name }, h('td', {}, r.name, r.here && h('b', {}, ' this one')),
-    h('td', {}, r.reachable ? badge('ready', 'reachable') : badge('down', 'unreachable'), why && h('span', { class: 'why', title: why }, why)),
+    h('td', {}, r.reachable ? badge('ready', 'reachable') : badge('down', 'unreachable'), reason && h('span', { class: 'why', title: reason }, reason)),
     h('td', { 'data-label': 'servers' }, r.servers.length), h('td', {}, r.round_trip_ms ? `${Math.round(r.round_trip_ms)} ms` : '–'));
 }
 
 /** @param {Node} n */
 function nodeRow(n) {
-  const draining = Boolean(n.drain && !n.drain.done), load = Math.min(n.load ?? 0, 1), why = n.refuses || n.avoided && 'avoided: ' + n.avoided;
+  const draining = Boolean(n.drain && !n.drain.done), load = Math.min(n.load ?? 0, 1), reason = n.refuses || n.avoided && 'avoided: ' + n.avoided;
   const state = n.status === 'down' ? badge('down') : draining ? badge('running', 'draining') : n.eligible && !n.refuses ? badge('ready') : badge('paused', 'no new work');
   return h('tr', { 'data-key': n.id },
     h('td', {}, h('b', {}, oneLine(n.name)), h('small', { class: 'quiet' }, n.address)),
-    h('td', {}, state, why && h('span', { class: 'why', title: why }, why)),
+    h('td', {}, state, reason && h('span', { class: 'why', title: reason }, reason)),
     h('td', {}, h('span', { class: 'progress' }, h('span', { class: 'bar' }, load > 0 && h('span', { class: 'running', style: { width: load * 100 + '%' } })),
       h('span', { class: 'nowrap' }, load === 1 ? 'full' : load ? `${Math.ceil(load * 100)} %` : 'idle'))),
-    h('td', {}, [n.resources.cpu && `${number(n.resources.cpu)} MHz`, n.resources.memory && size(bytesIn(n.resources.memory))].filter(Boolean).join(' · ')),
+    h('td', {}, [n.resources.cpu && `${number(n.resources.cpu)} MHz`, n.resources.memory && size(parseBytes(n.resources.memory))].filter(Boolean).join(' · ')),
     h('td', {}, n.drivers.filter((d) => d.healthy).map((d) => d.name).join(', '),
       n.drivers.filter((d) => !d.healthy).map((d) => h('span', { class: 'why', title: d.reason }, `✕ ${d.name}: ${d.reason}`))),
     h('td', { class: 'buttons' }, !draining && actionButton(n.eligible ? 'No new work' : 'Give it work', 'write-nodes', () => eligibility(n), { 'data-key': 'eligibility' }),
@@ -96,7 +96,7 @@ function nodeRow(n) {
 function eligibility({ id, name, eligible }) {
   return {
     title: `Give ${name} ${eligible ? 'no new work' : 'work again'}`, verb: eligible ? 'Stop new work' : 'Give it work', done: 'Changed ' + name,
-    touches: eligible ? 'Running partitions go on. New ones are placed on other nodes.' : 'Partitions may be placed on the node again.',
+    impact: eligible ? 'Running partitions go on. New ones are placed on other nodes.' : 'Partitions may be placed on the node again.',
     command: () => command('node eligibility', [eligible ? '-disable' : '-enable', id], ''),
     run: () => send('POST', `/node/${encodeURIComponent(id)}/eligibility`, { body: { eligible: !eligible } }),
   };
@@ -107,7 +107,7 @@ async function drain({ id, name }, cancel) {
   const path = `/node/${encodeURIComponent(id)}/drain`, { running, outputs } = (await read(path)).data;
   return {
     title: (cancel ? 'Cancel the drain of ' : 'Drain ') + name, verb: cancel ? 'Cancel the drain' : 'Drain', done: 'Changed ' + name,
-    touches: cancel ? 'The node gets work again.' : `It gets no new work. ${counted(running, 'execution')} will finish or move, and ${counted(outputs, 'output')} will move to other nodes.`,
+    impact: cancel ? 'The node gets work again.' : `It gets no new work. ${pluralize(running, 'execution')} will finish or move, and ${pluralize(outputs, 'output')} will move to other nodes.`,
     command: () => command('node drain', [cancel && '-cancel', id], ''), run: () => send('POST', path, { body: { cancel } }),
   };
 }

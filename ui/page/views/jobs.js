@@ -1,13 +1,13 @@
 // The first view: whether jobs work, the standing ones, and all runs, newest first.
 import { h, show } from '../element.js';
-import { follow } from '../follow.js';
+import { poll } from '../poll.js';
 import { onKeys } from '../keys.js';
 import { Pager, searchField, table } from '../list.js';
 import { read } from '../request.js';
-import { remember } from '../router.js';
+import { updateQuery } from '../router.js';
 import { savedFilters } from '../saved_filters.js';
 import { badge, progress, runLink, time } from '../status.js';
-import { counted, duration, number, over } from '../words.js';
+import { pluralize, duration, number, isTerminal } from '../format.js';
 import { standingJobs } from './standing.js';
 
 /** @typedef {import('../types').RunStub} RunStub */
@@ -16,39 +16,39 @@ import { standingJobs } from './standing.js';
 const perPage = 50;
 const statuses = ['', 'unfinished', 'failed', 'succeeded', 'cancelled'];
 
-/** A word is looked for at the beginning of IDs, which begin with the job's name. Anything else is an expression. @param {string} text */
+/** A word matches the prefix of IDs, which begin with the job's name. Anything else is an expression. @param {string} text */
 function asQuery(text) { return /^[\w.-]*$/.test(text) ? { prefix: text } : { filter: text }; }
 
-/** Counts the runs that a status selects. @param {Totals} totals @param {string} only */
-function countOf(totals, only) {
-  return Object.entries(totals.status).reduce((n, [s, k]) => !only || s === only || only === 'unfinished' && !over(s) ? n + k : n, 0);
+/** Counts the runs that a status selects. @param {Totals} totals @param {string} statusFilter */
+function countRuns(totals, statusFilter) {
+  return Object.entries(totals.status).reduce((n, [s, k]) => !statusFilter || s === statusFilter || statusFilter === 'unfinished' && !isTerminal(s) ? n + k : n, 0);
 }
 
-/** @param {import('../types').Place} place */
-export function view(place) {
-  const { root, query, signal } = place;
-  let only = statuses.find((s) => s === query.get('only')) ?? '';
+/** @param {import('../types').ViewContext} context */
+export function view(context) {
+  const { root, query, signal } = context;
+  let statusFilter = statuses.find((s) => s === query.get('only')) ?? '';
   /** The runs as shown. New ones wait behind a button, so that nothing moves under the mouse. @type {(RunStub & { deleted?: boolean })[]} */
   let rows = [];
   let next = '';
   const relist = () => {
     rows = [];
-    again();
+    reload();
   };
 
   const tiles = h('div', { class: 'tiles' }), problem = h('div'), fresh = h('span');
   const pager = new Pager(query, 'page', relist);
-  const search = searchField(place, 'Search runs', 'Name, or an expression: partitions.failed > 0', () => pager.reset());
-  const saved = savedFilters(() => ({ only, search: search.value.trim() }));
+  const search = searchField(context, 'Search runs', 'Name, or an expression: partitions.failed > 0', () => pager.reset());
+  const saved = savedFilters(() => ({ only: statusFilter, search: search.value.trim() }));
   const buttons = h('span', { class: 'choice', role: 'group', 'aria-label': 'Which runs' });
   const list = table('Runs', ['Status', 'Run', 'Partitions', 'Submitted', 'Took']);
-  root.append(h('h1', {}, 'Jobs'), tiles, standingJobs(place), h('section', { 'aria-label': 'Runs' }, h('div', { class: 'head' }, h('h2', {}, 'Runs'), fresh),
+  root.append(h('h1', {}, 'Jobs'), tiles, standingJobs(context), h('section', { 'aria-label': 'Runs' }, h('div', { class: 'head' }, h('h2', {}, 'Runs'), fresh),
     h('div', { class: 'tools' }, buttons, search, saved.button), saved.list, problem, list.element, pager.element));
 
   /** @param {string} status */
   function choose(status) {
-    only = status;
-    remember({ only });
+    statusFilter = status;
+    updateQuery({ only: statusFilter });
     pager.reset();
   }
 
@@ -57,31 +57,31 @@ export function view(place) {
     const tile = (/** @type {string} */ status, /** @type {number} */ n, /** @type {string} */ text) =>
       h('button', { class: 'tile ' + (n ? status : ''), onclick: () => choose(status) }, h('b', {}, number(n)), ' ', text);
     show(tiles, tile('failed', all.last_day.failed ?? 0, 'failed in 24 h'), tile('succeeded', all.last_day.succeeded ?? 0, 'succeeded in 24 h'),
-      tile('unfinished', countOf(all, 'unfinished'), 'unfinished'));
+      tile('unfinished', countRuns(all, 'unfinished'), 'unfinished'));
   }
 
-  /** Updates each row in its place, even if its run has left the page. @param {RunStub[]} page @param {AbortSignal} reading */
-  async function update(page, reading) {
+  /** Updates each row in its place, even if its run has left the page. @param {RunStub[]} page @param {AbortSignal} pollSignal */
+  async function update(page, pollSignal) {
     const ids = rows.filter((r) => !r.deleted && !page.some((p) => p.id === r.id)).map((r) => r.id).join(',');
-    const now = page.concat(ids ? (await read('/jobs', { ids }, reading)).data : []);
-    rows = rows.map((r) => now.find((p) => p.id === r.id) ?? { ...r, deleted: true });
+    const current = page.concat(ids ? (await read('/jobs', { ids }, pollSignal)).data : []);
+    rows = rows.map((r) => current.find((p) => p.id === r.id) ?? { ...r, deleted: true });
   }
 
-  const again = follow(signal, problem, async (reading) => {
-    show(buttons, statuses.map((s) => h('button', { 'aria-pressed': String(s === only), onclick: () => choose(s) }, s || 'all')));
+  const reload = poll(signal, problem, async (pollSignal) => {
+    show(buttons, statuses.map((s) => h('button', { 'aria-pressed': String(s === statusFilter), onclick: () => choose(s) }, s || 'all')));
     if (!rows.length && !pager.element.firstChild) list.fill([], 'Reading the runs…');
-    const words = new URLSearchParams(location.search).get('search') ?? '', asked = asQuery(words);
+    const searchText = new URLSearchParams(location.search).get('search') ?? '', searchQuery = asQuery(searchText);
     const [page, all, matching] = await Promise.all([
-      read('/jobs', { ...asked, status: only, newest: true, per_page: perPage, next_token: pager.token }, reading),
-      read('/jobs/totals', {}, reading).then((totals) => { showTiles(totals.data); return totals; }), // a new expression takes longer
-      words ? read('/jobs/totals', asked, reading) : null]);
-    if (rows.length) await update(page.data, reading); else [rows, next] = [page.data, page.next];
+      read('/jobs', { ...searchQuery, status: statusFilter, newest: true, per_page: perPage, next_token: pager.token }, pollSignal),
+      read('/jobs/totals', {}, pollSignal).then((totals) => { showTiles(totals.data); return totals; }), // a new expression takes longer
+      searchText ? read('/jobs/totals', searchQuery, pollSignal) : null]);
+    if (rows.length) await update(page.data, pollSignal); else [rows, next] = [page.data, page.next];
     const added = /** @type {RunStub[]} */ (page.data).filter((p) => !rows.some((r) => r.id === p.id)).length;
-    show(fresh, added > 0 && h('button', { class: 'main', onclick: relist }, `Show ${added === perPage ? added + ' or more new runs' : counted(added, 'new run')}`));
-    list.fill(rows.map(row), only || words ? 'No run matches.' : ['No runs yet. In a terminal: ', h('code', {}, 'agent job run -count 3 -- echo hello')]);
-    pager.update(next, (only || words ? `${number(countOf((matching ?? all).data, only))} of ` : '') + counted(all.data.total, 'run'));
+    show(fresh, added > 0 && h('button', { class: 'main', onclick: relist }, `Show ${added === perPage ? added + ' or more new runs' : pluralize(added, 'new run')}`));
+    list.fill(rows.map(row), statusFilter || searchText ? 'No run matches.' : ['No runs yet. In a terminal: ', h('code', {}, 'agent job run -count 3 -- echo hello')]);
+    pager.update(next, (statusFilter || searchText ? `${number(countRuns((matching ?? all).data, statusFilter))} of ` : '') + pluralize(all.data.total, 'run'));
   });
-  onKeys('f', 'show only failed runs', () => choose(only === 'failed' ? '' : 'failed'), signal);
+  onKeys('f', 'show only failed runs', () => choose(statusFilter === 'failed' ? '' : 'failed'), signal);
   onKeys('n', 'show new runs', relist, signal);
   onKeys('s', 'save the filter', () => saved.button.click(), signal);
 }
@@ -90,7 +90,7 @@ export function view(place) {
 function row(r) {
   const took = r.started ? duration((r.ended ? Date.parse(r.ended) : Date.now()) - Date.parse(r.started)) : '–';
   return h('tr', { 'data-key': r.id },
-    h('td', {}, r.deleted ? badge('cancelled', 'deleted') : [badge(r.status), r.held && !over(r.status) && badge('paused')]),
+    h('td', {}, r.deleted ? badge('cancelled', 'deleted') : [badge(r.status), r.held && !isTerminal(r.status) && badge('paused')]),
     h('td', {}, runLink(r), r.namespace !== 'default' && h('span', { class: 'quiet' }, ' ' + r.namespace), r.error && h('span', { class: 'why', title: r.error }, r.error)),
     h('td', { class: 'broad' }, progress(r.partitions)), h('td', {}, time(r.submitted)), h('td', { class: 'nowrap', 'data-label': 'took' }, took));
 }

@@ -3,19 +3,19 @@ import { command, copyButton } from '../command.js';
 import { openPanel } from '../dialog.js';
 import { downloadButton } from '../download.js';
 import { h, show } from '../element.js';
-import { follow } from '../follow.js';
+import { poll } from '../poll.js';
 import { problemText } from '../problem.js';
-import { read, runPath, send, texts } from '../request.js';
-import { remember } from '../router.js';
-import { counted, number } from '../words.js';
+import { read, runPath, send, textChunks } from '../request.js';
+import { updateQuery } from '../router.js';
+import { pluralize, number } from '../format.js';
 
 /** @typedef {import('../types').RunStub} RunStub */
 
 /** How many lines and characters stay in the page. A download has the earlier ones. */
-const keptLines = 5000, keptCharacters = 1 << 20;
+const maxLines = 5000, maxCharacters = 1 << 20;
 
 /** Splits a log into lines as a terminal shows them: without colours, and with only the last state of a progress bar. @param {string} text */
-function linesOf(text) {
+function terminalLines(text) {
   // eslint-disable-next-line no-control-regex
   const plain = text.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)/g, '').replace(/\n$/, '');
   return plain ? plain.split('\n').map((line) => line.split('\r').findLast(Boolean) ?? '') : [];
@@ -38,55 +38,55 @@ export async function openFirstLog(run, view) {
 /** @param {RunStub} run @param {number} partition @param {boolean} stderr @param {AbortSignal} view */
 export function openLog(run, partition, stderr, view) {
   const text = h('pre', { class: 'log', tabindex: 0 }), state = h('p', { class: 'quiet' }), problem = h('div');
-  const failed = (/** @type {unknown} */ said) => show(problem, problemText(said));
+  const failed = (/** @type {unknown} */ error) => show(problem, problemText(error));
   const stream = () => stderr ? 'stderr' : 'stdout';
   const search = h('input', { type: 'search', placeholder: 'Search', 'aria-label': 'Search the log', value: new URLSearchParams(location.search).get('find') });
   const address = () => ({ log: String(partition), stream: stream(), find: search.value });
-  const which = h('input', { type: 'number', min: 0, max: run.partitions.total - 1, required: true });
+  const partitionInput = h('input', { type: 'number', min: 0, max: run.partitions.total - 1, required: true });
   const streams = h('span', { class: 'choice' });
-  const nextFailed = async () => turnTo(await firstIn(run, 'failed', partition + 1) ?? await firstIn(run, 'failed') ?? partition);
+  const nextFailed = async () => selectPartition(await firstIn(run, 'failed', partition + 1) ?? await firstIn(run, 'failed') ?? partition);
   const { signal } = openPanel({ title: `Logs of ${run.id}`, kind: 'wide', address: address(), view },
-    h('div', { class: 'tools' }, h('label', { class: 'inline' }, 'Partition', which),
+    h('div', { class: 'tools' }, h('label', { class: 'inline' }, 'Partition', partitionInput),
       run.partitions.failed > 0 && h('button', { onclick: () => nextFailed().catch(failed) }, 'Next failed'), streams, search,
       downloadButton(() => `${run.id}-${partition}-${stream()}.log`, () => send('GET', runPath(run, 'logs'), { query: { partition, stderr } }), failed),
       copyButton(() => command('job logs', [stderr && '-stderr', `${run.id}/${partition}`]))),
     problem, text, state);
-  which.onchange = () => which.reportValidity() && turnTo(which.valueAsNumber);
+  partitionInput.onchange = () => partitionInput.reportValidity() && selectPartition(partitionInput.valueAsNumber);
   search.oninput = () => {
-    remember(address());
+    updateQuery(address());
     draw();
   };
 
-  let printed = '', drawing = 0;
+  let printed = '', drawTimer = 0;
   function draw() {
-    drawing = 0;
-    const lines = linesOf(printed).slice(-keptLines), wanted = search.value.toLowerCase();
+    drawTimer = 0;
+    const lines = terminalLines(printed).slice(-maxLines), wanted = search.value.toLowerCase();
     const shown = lines.filter((l) => l.toLowerCase().includes(wanted));
     const atEnd = text.scrollTop + text.clientHeight >= text.scrollHeight - 8;
     show(text, shown.join('\n'));
     if (atEnd) text.scrollTop = text.scrollHeight;
-    show(state, wanted && `${number(shown.length)} of `, counted(lines.length, 'line'),
-      (lines.length === keptLines || printed.length === keptCharacters) && ', the newest ones. The download has all.');
+    show(state, wanted && `${number(shown.length)} of `, pluralize(lines.length, 'line'),
+      (lines.length === maxLines || printed.length === maxCharacters) && ', the newest ones. The download has all.');
   }
 
   /** @param {number} n */
-  function turnTo(n) {
+  function selectPartition(n) {
     partition = n;
-    again();
+    reload();
   }
 
-  const again = follow(signal, problem, async (reading) => {
-    remember(address());
-    which.value = String(partition);
-    show(streams, ['stdout', 'stderr'].map((name) => h('button', { 'aria-pressed': String(name === stream()), onclick: () => { stderr = name === 'stderr'; again(); } }, name)));
+  const reload = poll(signal, problem, async (pollSignal) => {
+    updateQuery(address());
+    partitionInput.value = String(partition);
+    show(streams, ['stdout', 'stderr'].map((name) => h('button', { 'aria-pressed': String(name === stream()), onclick: () => { stderr = name === 'stderr'; reload(); } }, name)));
     printed = '';
     show(problem);
     draw();
-    const response = await send('GET', runPath(run, 'logs'), { query: { partition, stderr, follow: true, tail: keptLines }, signal: reading });
-    for await (const piece of texts(response)) {
-      if (reading.aborted) break;
-      printed = (printed + piece).slice(-keptCharacters);
-      drawing ||= window.setTimeout(draw, 100);
+    const response = await send('GET', runPath(run, 'logs'), { query: { partition, stderr, follow: true, tail: maxLines }, signal: pollSignal });
+    for await (const chunk of textChunks(response)) {
+      if (pollSignal.aborted) break;
+      printed = (printed + chunk).slice(-maxCharacters);
+      drawTimer ||= window.setTimeout(draw, 100);
     }
     return Infinity;
   });

@@ -1,14 +1,14 @@
-// A new run from a jobspec, with its mistakes in place and the plan before it runs.
-import { ask } from '../action.js';
-import { command, quoted } from '../command.js';
+// A new run from a jobspec, with its errors inline and the plan before it runs.
+import { confirmAction } from '../action.js';
+import { command, shellQuote } from '../command.js';
 import { h, show } from '../element.js';
 import { onKeys } from '../keys.js';
 import { problemText } from '../problem.js';
 import { lines, send } from '../request.js';
-import { may, needs } from '../rights.js';
-import { go, href } from '../router.js';
+import { hasCapability, requireCapability } from '../permissions.js';
+import { navigate, href } from '../router.js';
 import { setting } from '../session.js';
-import { counted, number, size } from '../words.js';
+import { pluralize, number, size } from '../format.js';
 
 /** Where the text stays until it is submitted, so that leaving the view loses nothing. */
 const draftKey = 'sheaf-draft';
@@ -25,16 +25,16 @@ const example = `job "hello" {
 }
 `;
 
-/** @param {import('../types').Place} place */
+/** @param {import('../types').ViewContext} place */
 export function view({ root, signal }) {
   const text = h('textarea', { spellcheck: 'false', autocapitalize: 'off', wrap: 'off', 'aria-label': 'Jobspec', rows: 20 });
-  const gutter = h('div', { class: 'gutter', 'aria-hidden': 'true' }), said = h('div', { 'aria-live': 'polite' });
+  const gutter = h('div', { class: 'gutter', 'aria-hidden': 'true' }), output = h('div', { 'aria-live': 'polite' });
   root.append(h('h1', {}, 'New run'), h('div', { class: 'editor' }, gutter, text), h('p', { class: 'actions' },
-    h('button', { onclick: () => check(false) }, 'Check and plan'), h('button', { class: 'main', onclick: () => check(true), ...needs('submit-jobs') }, 'Run…')), said);
+    h('button', { onclick: () => check(false) }, 'Check and plan'), h('button', { class: 'main', onclick: () => check(true), ...requireCapability('submit-jobs') }, 'Run…')), output);
 
-  /** @param {number[]} wrong The lines with mistakes. */
-  function numberLines(wrong) {
-    show(gutter, text.value.split('\n').map((_, i) => wrong.includes(i + 1) ? h('div', { class: 'wrong' }, '✕ ', i + 1) : h('div', {}, i + 1)));
+  /** @param {number[]} errorLines The lines with errors. */
+  function numberLines(errorLines) {
+    show(gutter, text.value.split('\n').map((_, i) => errorLines.includes(i + 1) ? h('div', { class: 'wrong' }, '✕ ', i + 1) : h('div', {}, i + 1)));
     gutter.scrollTop = text.scrollTop;
   }
   text.value = sessionStorage.getItem(draftKey) ?? example;
@@ -45,12 +45,12 @@ export function view({ root, signal }) {
   };
   numberLines([]);
 
-  /** Marks the lines with mistakes, and puts the cursor at the first one. @param {Error} problem */
+  /** Marks the lines with errors, and puts the cursor at the first one. @param {Error} problem */
   function mark(problem) {
-    const places = [...problem.message.matchAll(/jobspec:(\d+):(\d+):/g)].map((m) => [Number(m[1]), Number(m[2])]);
-    numberLines(places.map(([line]) => line));
-    if (!places.length) return;
-    const [line, column] = places[0], from = text.value.split('\n').slice(0, line - 1).reduce((n, l) => n + l.length + 1, column - 1);
+    const positions = [...problem.message.matchAll(/jobspec:(\d+):(\d+):/g)].map((m) => [Number(m[1]), Number(m[2])]);
+    numberLines(positions.map(([line]) => line));
+    if (!positions.length) return;
+    const [line, column] = positions[0], from = text.value.split('\n').slice(0, line - 1).reduce((n, l) => n + l.length + 1, column - 1);
     text.focus();
     text.setSelectionRange(from, from);
     text.scrollTop = text.scrollHeight * (line - 5) / gutter.childElementCount;
@@ -61,17 +61,17 @@ export function view({ root, signal }) {
   async function check(andRun) {
     checking.abort();
     checking = new AbortController();
-    const reading = AbortSignal.any([signal, checking.signal]), hcl = text.value;
-    show(said, h('p', { class: 'quiet' }, 'Planning…'));
+    const pollSignal = AbortSignal.any([signal, checking.signal]), hcl = text.value;
+    show(output, h('p', { class: 'quiet' }, 'Planning…'));
     try {
-      const job = await (await send('POST', '/jobs/parse', { body: { hcl }, signal: reading })).json();
+      const job = await (await send('POST', '/jobs/parse', { body: { hcl }, signal: pollSignal })).json();
       if (job.namespace === 'default' && !['', '*'].includes(setting('namespace'))) job.namespace = setting('namespace');
-      const plan = await planOf(job, reading);
-      show(said, !andRun && plan);
+      const plan = await describePlan(job, pollSignal);
+      show(output, !andRun && plan);
       if (andRun) submit(job, hcl, plan);
     } catch (problem) {
-      if (reading.aborted) return;
-      show(said, problemText(problem));
+      if (pollSignal.aborted) return;
+      show(output, problemText(problem));
       mark(/** @type {Error} */ (problem));
     }
   }
@@ -79,38 +79,38 @@ export function view({ root, signal }) {
 }
 
 /** Describes a run of a job. @param {any} job @param {AbortSignal} signal */
-async function planOf(job, signal) {
-  const stands = job.periodic || job.trigger, warning = (/** @type {string} */ text) => h('p', { class: 'note warning' }, text);
-  const intro = stands && h('p', {}, `The cluster would keep ${job.name}, in place of any standing job of that name.`);
+async function describePlan(job, signal) {
+  const isStanding = job.periodic || job.trigger, warning = (/** @type {string} */ text) => h('p', { class: 'note warning' }, text);
+  const intro = isStanding && h('p', {}, `The cluster would keep ${job.name}, in place of any standing job of that name.`);
   try {
     const plan = await (await send('POST', '/jobs/plan', { body: job, signal })).json();
     let total;
-    if (job.split && may('preview-files')) {
+    if (job.split && hasCapability('preview-files')) {
       const response = await send('POST', '/inputs/preview', { body: { job, limit: 1 }, headers: { Prefer: 'return=minimal' }, signal });
       for await (const line of lines(response)) total = line.total ?? total;
     }
     const count = job.split ? total?.partitions : job.count;
-    return [intro, h('p', {}, h('b', {}, `${count === undefined ? 'The job' : counted(count, 'partition')} would run`),
-      total?.bytes > 0 && ` over ${counted(total.atoms, 'file')} with ${size(total.bytes)}`, ` on ${counted(plan.eligible_nodes, 'node')}`, plan.slots > 0 && `, up to ${number(plan.slots)} at once`, '.'),
+    return [intro, h('p', {}, h('b', {}, `${count === undefined ? 'The job' : pluralize(count, 'partition')} would run`),
+      total?.bytes > 0 && ` over ${pluralize(total.atoms, 'file')} with ${size(total.bytes)}`, ` on ${pluralize(plan.eligible_nodes, 'node')}`, plan.slots > 0 && `, up to ${number(plan.slots)} at once`, '.'),
     [...(plan.obstacles ?? []).map((/** @type {{ what: string }} */ o) => o.what), ...plan.warnings ?? [], ...total?.warnings ?? []].map(warning)];
   } catch (problem) {
-    if (!stands || signal.aborted) throw problem;
+    if (!isStanding || signal.aborted) throw problem;
     return [intro, warning('It could not run now: ' + /** @type {Error} */ (problem).message)]; // its data may come later
   }
 }
 
 /** @param {any} job @param {string} hcl @param {import('../element.js').Child} plan */
 function submit(job, hcl, plan) {
-  const stands = job.periodic || job.trigger, namespace = job.namespace === 'default' ? '' : job.namespace;
-  // With an ID, a second try after a lost answer makes no second run.
+  const isStanding = job.periodic || job.trigger, namespace = job.namespace === 'default' ? '' : job.namespace;
+  // The ID makes the request idempotent, so a retry after a lost response creates no second run.
   const id = job.name.slice(0, 48) + '-' + [...crypto.getRandomValues(new Uint8Array(8))].map((b) => (b % 32).toString(32)).join('');
-  ask({
-    title: `Run ${job.name}`, verb: 'Run', touches: plan, done: stands ? `The cluster keeps ${job.name} now` : 'Submitted ' + id,
-    command: () => `printf %s ${quoted(hcl)} | ${command('job run', ['-'])}`,
+  confirmAction({
+    title: `Run ${job.name}`, verb: 'Run', impact: plan, done: isStanding ? `The cluster keeps ${job.name} now` : 'Submitted ' + id,
+    command: () => `printf %s ${shellQuote(hcl)} | ${command('job run', ['-'])}`,
     run: async () => {
-      await send('PUT', stands ? '/standing' : '/jobs', { body: stands ? { job } : { id, job } });
+      await send('PUT', isStanding ? '/standing' : '/jobs', { body: isStanding ? { job } : { id, job } });
       sessionStorage.removeItem(draftKey);
-      go(href(stands ? '/' : '/run/' + id, { namespace }));
+      navigate(href(isStanding ? '/' : '/run/' + id, { namespace }));
     },
   });
 }

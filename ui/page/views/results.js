@@ -1,48 +1,48 @@
 // The merged result of a run as folders.
 import { command, copyButton } from '../command.js';
 import { h } from '../element.js';
-import { follow } from '../follow.js';
+import { poll } from '../poll.js';
 import { Pager, searchField, table } from '../list.js';
 import { read, runPath } from '../request.js';
 import { link } from '../router.js';
-import { counted, oneLine, over, size } from '../words.js';
+import { pluralize, oneLine, isTerminal, size } from '../format.js';
 import { openPreview } from './preview.js';
 import { head } from './run_head.js';
 
 /** @typedef {import('../types').Entry} Entry */
 
 /** Names need not be UTF-8, so the view keeps them as the agent has escaped them. @param {string} escaped */
-function nameOf(escaped) { return oneLine(new URLSearchParams('name=' + escaped).get('name') ?? ''); }
+function unescapeName(escaped) { return oneLine(new URLSearchParams('name=' + escaped).get('name') ?? ''); }
 
-/** @param {import('../types').Place} place */
-export async function view(place) {
-  const { root, params, query, signal } = place;
-  const latest = await head(place, '/results');
-  const here = `/run/${encodeURIComponent(params.run)}/results`;
+/** @param {import('../types').ViewContext} context */
+export async function view(context) {
+  const { root, params, query, signal } = context;
+  const latest = await head(context, '/results');
+  const basePath = `/run/${encodeURIComponent(params.run)}/results`;
   const parts = (query.get('folder') ?? '').split('/').filter(Boolean);
-  const pathOf = (/** @type {string} */ name) => [...parts, name].join('/');
+  const entryPath = (/** @type {string} */ name) => [...parts, name].join('/');
   const problem = h('div'), list = table('Files', ['Name', 'Size']);
   let shown = '', linked = query.get('file');
   const pager = new Pager(query, 'page', () => {
     shown = '';
-    again();
+    reload();
   });
-  const search = searchField(place, 'Search this folder', 'Beginning of a name', () => pager.reset());
-  root.append(h('p', { class: 'pre' }, link(here, 'result'), parts.map((p, i) => [' / ', link(here, nameOf(p), '', { folder: parts.slice(0, i + 1).join('/') })])),
+  const search = searchField(context, 'Search this folder', 'Beginning of a name', () => pager.reset());
+  root.append(h('p', { class: 'pre' }, link(basePath, 'result'), parts.map((p, i) => [' / ', link(basePath, unescapeName(p), '', { folder: parts.slice(0, i + 1).join('/') })])),
     h('div', { class: 'tools' }, search, copyButton(() => command('job results', ['-o', 'result', latest.run.id]))), problem, list.element, pager.element);
-  const open = (/** @type {Entry} */ e) => openPreview(latest.run, e, pathOf(e.escaped), signal);
+  const open = (/** @type {Entry} */ e) => openPreview(latest.run, e, entryPath(e.escaped), signal);
 
-  const again = follow(signal, problem, async (reading) => {
+  const reload = poll(signal, problem, async (pollSignal) => {
     const { run } = latest;
     if (!run.result_sha) {
-      list.fill([], over(run.status) ? 'This run has no merged files. "Logs" shows the text that it printed.' : 'The result appears here when the run has ended.');
+      list.fill([], isTerminal(run.status) ? 'This run has no merged files. "Logs" shows the text that it printed.' : 'The result appears here when the run has ended.');
       pager.update('', '');
     } else if (shown !== run.result_sha) {
       if (!list.inUse()) list.fill([], 'Reading the list of files…');
-      const { data, next } = await read(runPath(run, 'folder'), { path: { escaped: parts.join('/') }, prefix: search.value.trim(), next_token: pager.token }, reading);
+      const { data, next } = await read(runPath(run, 'folder'), { path: { escaped: parts.join('/') }, prefix: search.value.trim(), next_token: pager.token }, pollSignal);
       const entries = /** @type {Entry[]} */ (data.entries);
       list.fill(entries.map(row), 'No files here.');
-      pager.update(next, `${data.names === data.files ? '' : counted(data.names, 'name') + ' with '}${counted(data.files, 'file')}, ${size(data.size)}`);
+      pager.update(next, `${data.names === data.files ? '' : pluralize(data.names, 'name') + ' with '}${pluralize(data.files, 'file')}, ${size(data.size)}`);
       entries.filter((e) => e.escaped === linked).forEach(open);
       linked = null;
     }
@@ -53,8 +53,8 @@ export async function view(place) {
   /** @param {Entry} e */
   function row(e) {
     const name = oneLine(e.name);
-    const entry = e.dir ? link(here, name + '/', '', { folder: pathOf(e.escaped) })
+    const entry = e.dir ? link(basePath, name + '/', '', { folder: entryPath(e.escaped) })
       : e.link ? [name, h('span', { class: 'quiet' }, ' → ' + oneLine(e.link))] : h('button', { class: 'open', onclick: () => open(e) }, name);
-    return h('tr', { 'data-key': e.escaped }, h('td', {}, entry), h('td', {}, size(e.size), e.dir && h('span', { class: 'quiet' }, ` in ${counted(e.files, 'file')}`)));
+    return h('tr', { 'data-key': e.escaped }, h('td', {}, entry), h('td', {}, size(e.size), e.dir && h('span', { class: 'quiet' }, ` in ${pluralize(e.files, 'file')}`)));
   }
 }

@@ -3,32 +3,32 @@ import { actionButton } from '../action.js';
 import { states, unpack } from '../cells.js';
 import { command } from '../command.js';
 import { runPath, send } from '../request.js';
-import { go, href } from '../router.js';
-import { countOf, counted, over, spansOf } from '../words.js';
+import { navigate, href } from '../router.js';
+import { countPartitions, pluralize, isTerminal, parseRanges } from '../format.js';
 
 /** @typedef {import('../types').RunStub} RunStub */
 /** @typedef {import('../action.js').Action} Action */
 
 /** @param {RunStub} run */
-export function actionsOf(run) {
+export function runActions(run) {
   const retry = retryButton(run.partitions.failed ? 'Retry failed' : 'Retry cancelled', run, '', { id: 'retry' });
-  if (over(run.status)) return [retry, actionButton('Delete', 'submit-jobs', () => remove(run))];
+  if (isTerminal(run.status)) return [retry, actionButton('Delete', 'submit-jobs', () => remove(run))];
   return [retry, actionButton(run.held ? 'Resume' : 'Pause', 'submit-jobs', () => pause(run), { 'data-key': 'pause' }), actionButton('Stop', 'submit-jobs', () => stop(run))];
 }
 
 /**
  * Offers to run failed and cancelled partitions again.
- * @param {string} text @param {RunStub} run @param {string} among As in "3,7-9"; empty for all that failed.
+ * @param {string} text @param {RunStub} run @param {string} ranges As in "3,7-9"; empty for all that failed.
  * @param {import('../element.js').Attributes} [attributes]
  */
-export function retryButton(text, run, among, attributes) {
+export function retryButton(text, run, ranges, attributes) {
   const all = run.partitions.failed + run.partitions.cancelled;
   return all > 0 && run.status !== 'merging' && run.status !== 'reducing' && actionButton(text, 'submit-jobs', async () => {
-    const partitions = among && await retriable(run, among), count = counted(among ? countOf(partitions) : all, 'partition');
-    if (among && !partitions) throw new Error('None of these partitions has failed or was cancelled.');
+    const partitions = ranges && await retriable(run, ranges), count = pluralize(ranges ? countPartitions(partitions) : all, 'partition');
+    if (ranges && !partitions) throw new Error('None of these partitions has failed or was cancelled.');
     return {
       title: 'Retry', verb: 'Retry', done: 'Retrying ' + count,
-      touches: `${count} of ${run.id} will run again. Only failed and cancelled ones do; all outputs stay.`,
+      impact: `${count} of ${run.id} will run again. Only failed and cancelled ones do; all outputs stay.`,
       command: () => command('job retry', [...partitions ? ['-partition', partitions] : ['-failed'], run.id]),
       run: () => send('POST', runPath(run, 'retry'), { body: partitions ? { partitions } : { failed: true } }),
     };
@@ -40,7 +40,7 @@ async function retriable(run, partitions) {
   const response = await send('GET', runPath(run, 'grid'), { query: { packed: true } });
   const cells = unpack(new Uint8Array(await response.arrayBuffer()), new Uint8Array(0));
   const wanted = (/** @type {number} */ i) => states[cells[i]] === 'failed' || states[cells[i]] === 'cancelled', ranges = [];
-  for (const { first, last } of spansOf(partitions)) {
+  for (const { first, last } of parseRanges(partitions)) {
     for (let i = first; i <= Math.min(last, cells.length); i++) {
       if (!wanted(i)) continue;
       const from = i;
@@ -56,7 +56,7 @@ function pause(run) {
   const [verb, name] = run.held ? ['Resume', 'release'] : ['Pause', 'hold'];
   return {
     title: verb + ' the run', verb, done: `${verb}d ${run.id}`,
-    touches: counted(run.partitions.pending, 'waiting partition') + (run.held ? ' may start again.' : ' will not start. Running ones go on.'),
+    impact: pluralize(run.partitions.pending, 'waiting partition') + (run.held ? ' may start again.' : ' will not start. Running ones go on.'),
     command: () => command('job ' + name, [run.id]), run: () => send('POST', runPath(run, name), { body: {} }),
   };
 }
@@ -66,7 +66,7 @@ function stop(run) {
   const { pending, assigned, running } = run.partitions;
   return {
     title: 'Stop the run', verb: 'Stop', danger: true, done: 'Stopped ' + run.id,
-    touches: `${counted(pending + assigned + running, 'unfinished partition')} will be cancelled. Outputs of finished ones stay.`,
+    impact: `${pluralize(pending + assigned + running, 'unfinished partition')} will be cancelled. Outputs of finished ones stay.`,
     command: () => command('job stop', [run.id]), run: () => send('POST', runPath(run, 'stop'), { body: {} }),
   };
 }
@@ -75,8 +75,8 @@ function stop(run) {
 function remove(run) {
   return {
     title: 'Delete the run', verb: 'Delete', danger: true, done: 'Deleted ' + run.id,
-    touches: `${run.id} will be deleted, with the logs and outputs of its ${counted(run.partitions.total, 'partition')}. Published results stay.`,
+    impact: `${run.id} will be deleted, with the logs and outputs of its ${pluralize(run.partitions.total, 'partition')}. Published results stay.`,
     command: () => command('job delete', [run.id]),
-    run: () => send('DELETE', runPath(run)).then(() => go(href('/'))),
+    run: () => send('DELETE', runPath(run)).then(() => navigate(href('/'))),
   };
 }

@@ -1,14 +1,14 @@
 // The top of every view of a run: its state, its actions, and the way to its other views.
 import { h, show } from '../element.js';
-import { follow } from '../follow.js';
+import { poll } from '../poll.js';
 import { onKeys } from '../keys.js';
 import { read, runPath } from '../request.js';
-import { needs } from '../rights.js';
-import { go, href } from '../router.js';
+import { requireCapability } from '../permissions.js';
+import { navigate, href } from '../router.js';
 import { badge, progress } from '../status.js';
-import { over } from '../words.js';
+import { isTerminal } from '../format.js';
 import { openFirstLog, openLog } from './log.js';
-import { actionsOf } from './run_actions.js';
+import { runActions } from './run_actions.js';
 
 /** @typedef {import('../types').Summary} Summary */
 
@@ -18,35 +18,35 @@ const views = [['', 'Overview', '1'], ['/partitions', 'Partitions', '2'], ['/tim
 /**
  * Shows the head of a run and keeps it up to date. It resolves with the first summary, to an object that always has the
  * latest one and its index.
- * @param {import('../types').Place} place @param {string} here @param {(run: Summary) => void} [pass] Gets each summary.
+ * @param {import('../types').ViewContext} place @param {string} activeTab @param {(run: Summary) => void} [onSummary] Gets each summary.
  * @returns {Promise<{ run: Summary, index: string }>}
  */
-export function head({ root, params, query, signal }, here, pass) {
+export function head({ root, params, query, signal }, activeTab, onSummary) {
   const base = '/run/' + encodeURIComponent(params.run);
   const title = h('h1', {}, params.run), state = h('div', { class: 'state' }), actions = h('div', { class: 'actions' }), problem = h('div');
   root.append(h('div', { class: 'head' }, title, actions), state, problem, h('nav', { 'aria-label': 'Views of the run', class: 'tabs' },
-    views.map(([path, name]) => h('a', { href: href(base + path), 'aria-current': path === here && 'page' }, name))));
-  for (const [path, name, key] of views) onKeys(key, name.toLowerCase() + ' of the run', () => go(href(base + path)), signal);
+    views.map(([path, name]) => h('a', { href: href(base + path), 'aria-current': path === activeTab && 'page' }, name))));
+  for (const [path, name, key] of views) onKeys(key, name.toLowerCase() + ' of the run', () => navigate(href(base + path)), signal);
   onKeys('l', 'show logs, failed ones first', () => document.getElementById('logs')?.click(), signal);
   onKeys('r', 'retry the failed partitions', () => document.getElementById('retry')?.click(), signal);
-  if (here !== '/partitions') onKeys('f', 'show only the failures', () => go(href(base, { only: query.get('only') ? '' : 'failed' })), signal);
+  if (activeTab !== '/partitions') onKeys('f', 'show only the failures', () => navigate(href(base, { only: query.get('only') ? '' : 'failed' })), signal);
 
   /** @type {{ run: Summary, index: string } | undefined} */
   let latest;
-  return new Promise((resolve) => follow(signal, problem, async (reading) => {
+  return new Promise((resolve) => poll(signal, problem, async (pollSignal) => {
     // A job's name means its latest run. The view stays with that one.
-    const { data, index } = await read(runPath(latest?.run ?? { id: params.run }, 'summary'), {}, reading);
+    const { data, index } = await read(runPath(latest?.run ?? { id: params.run }, 'summary'), {}, pollSignal);
     const run = /** @type {Summary} */ (data);
     show(title, run.id);
     document.title = run.id + ' · Sheaf';
-    show(state, badge(run.status), run.held && !over(run.status) && badge('paused'), progress(run.partitions));
-    show(actions, run.partitions.total > 0 && h('button', { id: 'logs', onclick: () => openFirstLog(run, signal), ...needs('read-outputs') }, 'Logs'), actionsOf(run));
-    if (!latest && query.has('log')) { // after the view's own panels, so that it lies on top
+    show(state, badge(run.status), run.held && !isTerminal(run.status) && badge('paused'), progress(run.partitions));
+    show(actions, run.partitions.total > 0 && h('button', { id: 'logs', onclick: () => openFirstLog(run, signal), ...requireCapability('read-outputs') }, 'Logs'), runActions(run));
+    if (!latest && query.has('log')) { // after the view's own panels, so that it is on top
       setTimeout(() => signal.aborted || openLog(run, Number(query.get('log')), query.get('stream') === 'stderr', signal));
     }
     latest = Object.assign(latest ?? {}, { run, index });
     resolve(latest);
-    pass?.(run);
-    return over(run.status) ? undefined : 1000;
+    onSummary?.(run);
+    return isTerminal(run.status) ? undefined : 1000;
   }));
 }

@@ -2,10 +2,10 @@
 import { h, show } from '../element.js';
 import { problemText } from '../problem.js';
 import { read } from '../request.js';
-import { go, href } from '../router.js';
+import { navigate, href } from '../router.js';
 import { signIn } from '../session.js';
 
-/** @param {import('../types').Place} place */
+/** @param {import('../types').ViewContext} place */
 export function view({ root, query }) {
   const secret = h('input', { type: 'password', id: 'secret', autocomplete: 'current-password', required: true, pattern: '[ -~]+' });
   const problem = h('div');
@@ -17,10 +17,10 @@ export function view({ root, query }) {
       try {
         await read('/acl/self');
         const back = query.get('back');
-        go(back?.startsWith('/ui/') ? back : href('/'));
-      } catch (said) {
+        navigate(back?.startsWith('/ui/') ? back : href('/'));
+      } catch (error) {
         signIn('');
-        show(problem, problemText(said));
+        show(problem, problemText(error));
       }
     },
   }, h('label', { for: 'secret' }, 'Token'), secret, problem, h('p', { class: 'quiet' }, 'It stays in this tab until you close it. ', h('code', {}, 'agent acl token create'), ' makes one.'), h('button', { class: 'main' }, 'Sign in')));

@@ -2,28 +2,28 @@
 import { actionButton } from '../action.js';
 import { command } from '../command.js';
 import { h } from '../element.js';
-import { follow } from '../follow.js';
+import { poll } from '../poll.js';
 import { Pager, table } from '../list.js';
 import { read, send } from '../request.js';
 import { badge, runLink, time } from '../status.js';
-import { counted, number } from '../words.js';
+import { pluralize, number } from '../format.js';
 
 /** @typedef {import('../types').Standing} Standing */
 /** @typedef {import('../action.js').Action} Action */
 
 const perPage = 10;
 
-/** @param {import('../types').Place} place */
+/** @param {import('../types').ViewContext} place */
 export function standingJobs({ query, signal }) {
   const list = table('Standing jobs', ['Last outcome', 'Job', 'Starts', 'Next start', '']), problem = h('div');
-  const pager = new Pager(query, 'standing', () => again());
+  const pager = new Pager(query, 'standing', () => reload());
   const section = h('section', { 'aria-label': 'Standing jobs', hidden: true }, h('h2', {}, 'Standing jobs'), problem, list.element, pager.element);
-  const again = follow(signal, problem, async (reading) => {
-    const { data, next, total, troubled } = await read('/standing', { troubled_first: true, per_page: perPage, next_token: pager.token }, reading);
+  const reload = poll(signal, problem, async (pollSignal) => {
+    const { data, next, total, troubled } = await read('/standing', { troubled_first: true, per_page: perPage, next_token: pager.token }, pollSignal);
     section.hidden = !total;
     list.fill(data.map(row), 'No more jobs.');
-    pager.update(next, counted(total, 'standing job') + (troubled ? `; the last run of ${number(troubled)} failed` : ''));
-    return Math.max(3000, total); // the server looks at each
+    pager.update(next, pluralize(total, 'standing job') + (troubled ? `; the last run of ${number(troubled)} failed` : ''));
+    return Math.max(3000, total); // the server checks each
   });
   return section;
 }
@@ -36,7 +36,7 @@ export function starts(x) {
   return [x.cron && `${x.cron} ${x.time_zone ?? ''}`.trim(), x.on_change?.length && `when ${x.on_change.join(' or ')} changes`].filter(Boolean).join(', ');
 }
 
-/** Says why a job does not start as it should. @param {Standing} x */
+/** Explains why a job does not start as it should. @param {Standing} x */
 export function obstacle(x) {
   const skipped = x.skipped?.at(-1), since = skipped && (!x.run || Date.parse(skipped.due) > Date.parse(x.run.submitted));
   const text = x.delayed || x.watch?.problem || since && 'skipped a start: ' + skipped.reason;
@@ -57,12 +57,12 @@ async function start({ name, namespace }) {
   /** @type {{ name: string, default?: string, description?: string }[]} */
   const parameters = (await read(path, { namespace })).data.job.parameters ?? [];
   const inputs = parameters.map((p) => h('input', { name: p.name, placeholder: p.default, required: p.default === undefined }));
-  const given = () => inputs.filter((i) => i.value).map((i) => [i.name, i.value]);
+  const params = () => inputs.filter((i) => i.value).map((i) => [i.name, i.value]);
   return {
-    title: `Start ${name}`, verb: 'Start', done: 'Started ' + name, touches: 'This starts one run now. The schedule stays as it is.',
+    title: `Start ${name}`, verb: 'Start', done: 'Started ' + name, impact: 'This starts one run now. The schedule stays as it is.',
     fields: parameters.map((p, i) => h('label', {}, p.name, p.description && h('span', { class: 'quiet' }, p.description), inputs[i])),
-    command: () => command('standing start', [...given().flatMap((pair) => ['-param', pair.join('=')]), name], namespace),
-    run: () => send('POST', path + '/start', { query: { namespace }, body: { params: Object.fromEntries(given()) } }),
+    command: () => command('standing start', [...params().flatMap((pair) => ['-param', pair.join('=')]), name], namespace),
+    run: () => send('POST', path + '/start', { query: { namespace }, body: { params: Object.fromEntries(params()) } }),
   };
 }
 
@@ -70,7 +70,7 @@ async function start({ name, namespace }) {
 function pause({ name, namespace, paused }) {
   const verb = paused ? 'Resume' : 'Pause';
   return {
-    title: `${verb} ${name}`, verb, done: `${verb}d ${name}`, touches: paused ? 'The job starts by itself again.' : 'The job no longer starts by itself. Its runs go on.',
+    title: `${verb} ${name}`, verb, done: `${verb}d ${name}`, impact: paused ? 'The job starts by itself again.' : 'The job no longer starts by itself. Its runs go on.',
     command: () => command('standing ' + verb.toLowerCase(), [name], namespace),
     run: () => send('PATCH', '/standing/' + encodeURIComponent(name), { query: { namespace }, body: { paused: !paused } }),
   };
