@@ -35,7 +35,7 @@ job "index" {
 	made := time.Date(2001, 2, 3, 4, 5, 6, 789e6, time.UTC)
 	for name, want := range map[string]time.Time{"a.bam": made, "a.bam.bai": made.Truncate(time.Second).Add(time.Second)} {
 		if info, err := os.Stat(filepath.Join(dir, "outputs", "out", name)); err != nil || !info.ModTime().Equal(want) {
-			t.Errorf("%s: %v, %v, want it from %v", name, info, err, want)
+			t.Errorf("%s: got %v, %v, want modification time %v", name, info, err, want)
 		}
 	}
 	next := filepath.Join(t.TempDir(), "result")
@@ -55,6 +55,6 @@ job "use" {
 }
 `))
 	if got := read(t, next, "stdout"); got != "981173106\n981173107\nit runs\nlinked\n" {
-		t.Errorf("the next job finds %q", got)
+		t.Errorf("the next job: got stdout %q, want both times, the tool's output and the linked file", got)
 	}
 }

@@ -28,14 +28,14 @@ echo "attempt $SHEAF_ATTEMPT" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`, slow)
 	for _, p := range f.server.Partitions("r") {
 		// On an overloaded machine, other partitions may hang long enough, too.
 		if p.State != sheaf.PartitionSucceeded || p.Index == slow && p.Attempt == 1 || p.Failures != 0 || p.Losses != 0 {
-			t.Errorf("partition %d is %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want a success without failures or losses, by a backup if it hangs", p.Index, p)
 		}
 		if got, want := read(t, out, "outputs", "out", strconv.Itoa(p.Index)), fmt.Sprintf("attempt %d\n", p.Attempt); got != want {
-			t.Errorf("partition %d was committed by attempt %d, and what is kept was written by %q", p.Index, p.Attempt, got)
+			t.Errorf("partition %d: want the output of attempt %d, got %q", p.Index, p.Attempt, got)
 		}
 		output += fmt.Sprintf("said by %d\n", p.Index)
 	}
 	if got := read(t, out, "stdout"); got != output {
-		t.Errorf("stdout is %q", got)
+		t.Errorf("got stdout %q, want %q", got, output)
 	}
 }

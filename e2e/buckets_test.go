@@ -81,10 +81,10 @@ func TestBuckets(t *testing.T) {
 		before := objects.Load()
 		a.MustRun("job", "run", "-o", out, job("s3://data/in/", glob))
 		if got := read(t, out, "stdout"); got != want.String() {
-			t.Errorf("%s: the tasks read %d bytes, want %d", glob, len(got), want.Len())
+			t.Errorf("%s: got %d bytes of stdout, want %d", glob, len(got), want.Len())
 		}
 		if n := objects.Load() - before; i > 0 && n > 2 {
-			t.Errorf("%s: %d objects were fetched again", glob, n)
+			t.Errorf("%s: got %d objects fetched again, want at most 2", glob, n)
 		}
 	}
 	// A node's cached objects are a reason to place a run there.
@@ -102,7 +102,7 @@ func TestBuckets(t *testing.T) {
     }
   }
 }`, gate))))
-	harness.WaitFor(t, "the node being preferred", func() bool {
+	harness.WaitFor(t, "the node is preferred", func() bool {
 		return strings.Contains(a.MustRun("job", "explain", run), "is preferred: it has")
 	})
 	write(t, gate, "")
@@ -112,7 +112,7 @@ func TestBuckets(t *testing.T) {
 		"s3://other/in/":     "s3",
 	} {
 		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, wantMessage) {
-			t.Errorf("%s: exit %d, %s", source, r.Code, r.Stderr)
+			t.Errorf("%s: got exit code %d, want a failure and the expected message\n%s", source, r.Code, r.Stderr)
 		}
 	}
 }

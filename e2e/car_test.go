@@ -14,14 +14,14 @@ import (
 )
 
 // TestContentAddressed: a directory is packed into a CAR file with a CID, and read by path from that file and from a
-// gateway. A corrupted block is refused because of its CID.
+// gateway. A corrupted block is rejected because of its CID.
 func TestContentAddressed(t *testing.T) {
 	dir := t.TempDir()
 	var want strings.Builder
 	for i := range 30 {
-		text := fmt.Sprintf("file %d\n", i)
-		want.WriteString(text)
-		write(t, filepath.Join(dir, fmt.Sprintf("in/%d/part %02d.txt", i/10, i)), text)
+		content := fmt.Sprintf("file %d\n", i)
+		want.WriteString(content)
+		write(t, filepath.Join(dir, fmt.Sprintf("in/%d/part %02d.txt", i/10, i)), content)
 	}
 	data := t.TempDir()
 	valid := filepath.Join(data, "good.car")
@@ -33,11 +33,11 @@ func TestContentAddressed(t *testing.T) {
   }`, data, gateway))
 	root := strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", valid))
 	if again := strings.TrimSpace(a.MustRun("input", "pack", dir, "-o", valid)); again != root || !strings.HasPrefix(root, "bafybei") {
-		t.Fatalf("the CID is %q, and then %q", root, again)
+		t.Fatalf("got CIDs %q and %q, want the same CIDv1 twice", root, again)
 	}
 	bytes := []byte(read(t, valid))
-	at := strings.Index(string(bytes), "file 17\n")
-	bytes[at] = 'F'
+	index := strings.Index(string(bytes), "file 17\n")
+	bytes[index] = 'F'
 	write(t, filepath.Join(data, "flipped.car"), string(bytes))
 	job := func(source, glob string) string {
 		return jobspec(t, fmt.Sprintf(`job "content" {
@@ -66,7 +66,7 @@ func TestContentAddressed(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "result")
 		a.MustRun("job", "run", "-o", out, job(c[0], c[1]))
 		if got := read(t, out, "stdout"); got != want.String() {
-			t.Errorf("%s %s: the tasks read %q", c[0], c[1], got)
+			t.Errorf("%s %s: got stdout %q, want all files in order", c[0], c[1], got)
 		}
 	}
 	for source, wantMessage := range map[string]string{
@@ -75,7 +75,7 @@ func TestContentAddressed(t *testing.T) {
 		"car:///etc/passwd":            "no directory in its configuration contains it",
 	} {
 		if r := a.Run("input", "preview", job(source, "/*")); r.Code == 0 || !strings.Contains(r.Stderr, wantMessage) {
-			t.Errorf("%s: exit %d, %s", source, r.Code, r.Stderr)
+			t.Errorf("%s: got exit code %d, want a failure and the expected message\n%s", source, r.Code, r.Stderr)
 		}
 	}
 	// Cached blocks are identified by their CIDs; only the corrupted block is read from the corrupted file.
@@ -86,7 +86,7 @@ func TestContentAddressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := fresh.Run("job", "run", jobspec(t, other)); r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, flipped.String()) {
-		t.Errorf("a flipped block: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
+		t.Errorf("corrupt block: got exit code %d, want 3 and the block's CID\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 // chainJobs returns two jobs. The second reads the first one's results: one file per input, and one that all partitions
 // have written to.
-func chainJobs(in string) (first, second string) {
+func chainJobs(inputDir string) (first, second string) {
 	task := func(name, script string) string {
 		return `
   task "` + name + `" {
@@ -40,9 +40,10 @@ job "first" {
     merge = "concat"
   }
 }
-`, in,
+`, inputDir,
 		task("shout",
-			`for f in $SHEAF_INPUT_IN/*; do b=${f##*/}; mkdir -p $SHEAF_OUTPUT_OUT/d; tr a-z A-Z < $f > $SHEAF_OUTPUT_OUT/d/$b; echo "$b was $(cat $f)" > $SHEAF_OUTPUT_JOINED/all; done`))
+			`for f in $SHEAF_INPUT_IN/*; do b=${f##*/}; mkdir -p $SHEAF_OUTPUT_OUT/d; tr a-z A-Z < $f > `+
+				`$SHEAF_OUTPUT_OUT/d/$b; echo "$b was $(cat $f)" > $SHEAF_OUTPUT_JOINED/all; done`))
 	second = fmt.Sprintf(`
 job "second" {
   reuse = true
@@ -74,26 +75,26 @@ func TestChain(t *testing.T) {
 	a := f.server
 
 	if r := a.Run("job", "run", second); r.Code != 2 || !strings.Contains(r.Stderr, `no run or job "first"`) {
-		t.Errorf("before there is a result: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("before the first job has run: got exit code %d, want 2 and the expected message\n%s", r.Code, r.Stderr)
 	}
 	a.MustRun("job", "run", "-id", "first-1", first)
 	if r := a.Run("job", "plan", jobspec(t, strings.Replace(secondHCL, "first/out", "first/outs", 1))); r.Code != 2 ||
 		!strings.Contains(r.Stderr, `it has "out", "joined"`) {
-		t.Errorf("an output that is not there: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("unknown output: got exit code %d, want 2 and the expected message\n%s", r.Code, r.Stderr)
 	}
 	if got := a.MustRun("job", "plan", second); !strings.Contains(got, "result of run first-1") ||
 		!strings.Contains(got, fmt.Sprintf("%d partitions", n)) {
-		t.Errorf("the plan says:\n%s", got)
+		t.Errorf("got plan\n%s\nwant the source run and the number of partitions", got)
 	}
-	want := func(word7 string) (text string) {
+	want := func(word7 string) (content string) {
 		for i := range n {
 			word := fmt.Sprintf("WORD %d\n", i)
 			if i == 7 {
 				word = word7
 			}
-			text += word + word
+			content += word + word
 		}
-		return text
+		return content
 	}
 	chain := func(id, word7 string) sheaf.PartitionCounts {
 		t.Helper()
@@ -104,24 +105,24 @@ func TestChain(t *testing.T) {
 			got.WriteString(read(t, dir, "outputs", "out", fmt.Sprintf("%02d", i)))
 		}
 		if got.String() != want(word7) {
-			t.Errorf("%s has made %q", id, got.String())
+			t.Errorf("%s: got %q, want %q", id, got.String(), want(word7))
 		}
 		return a.Status(id).Partitions
 	}
 	if p := chain("second-1", "WORD 7\n"); p.Succeeded != n {
-		t.Errorf("the first run of the second job: %+v", p)
+		t.Errorf("first run of the second job: got %+v, want all succeeded", p)
 	}
 	if got := a.MustRun("job", "inspect", "second-1"); !strings.Contains(got, "job://first-1/out") {
-		t.Errorf("the run does not say what it reads:\n%s", got)
+		t.Errorf("got\n%s\nwant the source pinned to run first-1", got)
 	}
 
 	write(t, filepath.Join(f.Shared, "07"), "other 7\n")
 	a.MustRun("job", "run", "-id", "first-2", first)
 	if p := a.Status("first-2").Partitions; p.Reused != n-1 || p.Succeeded != 1 {
-		t.Errorf("one file of the first job's has changed: %+v", p)
+		t.Errorf("first job after one change: got %+v, want all but one reused", p)
 	}
 	if p := chain("second-2", "OTHER 7\n"); p.Reused != n-1 || p.Succeeded != 1 {
-		t.Errorf("one file of the second job's has changed: %+v", p)
+		t.Errorf("second job after one change: got %+v, want all but one reused", p)
 	}
 
 	// A task without a split reads a file that all partitions have written to from all of them.
@@ -132,7 +133,7 @@ func TestChain(t *testing.T) {
     mount  = "/all"
   }`)))
 	if got := a.MustRun("job", "logs", "join"); strings.Count(got, " was ") != n || !strings.Contains(got, "07 was other 7") {
-		t.Errorf("the joined file is\n%s", got)
+		t.Errorf("got\n%s\nwant a line for each partition", got)
 	}
 
 	// Results that a run still reads are kept; results read only by finished runs may be deleted.
@@ -144,7 +145,7 @@ func TestChain(t *testing.T) {
 	a.MustRun("job", "run", "-detach", "-id", "held", held)
 	if r := a.Run("job", "delete", "first-1"); r.Code == 0 || !strings.Contains(r.Stderr, "held reads the result") &&
 		!strings.Contains(r.Stderr, "taken over") {
-		t.Errorf("what is read was deleted: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("delete a result that is being read: got exit code %d, want a failure and the expected message\n%s", r.Code, r.Stderr)
 	}
 	a.MustRun("job", "stop", "held")
 }

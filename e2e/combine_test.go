@@ -76,7 +76,7 @@ func TestCombine(t *testing.T) {
 			got = append(got, len(s.Atoms))
 		}
 		if !slices.Equal(got, []int{6, 5, 5}) {
-			t.Errorf("%s: the partitions have %v atoms", driver, got)
+			t.Errorf("%s: got %v atoms per partition, want [6 5 5]", driver, got)
 		}
 		out := filepath.Join(t.TempDir(), "result")
 		a.MustRun("job", "run", "-o", out, spec)
@@ -97,7 +97,7 @@ func TestCombine(t *testing.T) {
 			t.Errorf("%s:\n got %q\nwant %q", driver, tuples, want)
 		}
 		if n := strings.Count(stdout, "weights"); n != 2 {
-			t.Errorf("%s: the shared directory was seen in %d partitions, want 2:\n%s", driver, n, stdout)
+			t.Errorf("%s: got the shared directory in %d partitions, want 2:\n%s", driver, n, stdout)
 		}
 	}
 }

@@ -22,13 +22,13 @@ func waitForFile(gate string) string { return "while [ ! -e " + gate + " ]; do s
 // TestFileChanges: a file that changes between split and run fails only its own partition, with the reason.
 func TestFileChanges(t *testing.T) {
 	a := harness.StartDev(t)
-	in := t.TempDir()
+	inputDir := t.TempDir()
 	for i := range 3 {
-		write(t, filepath.Join(in, fmt.Sprint(i)), "as it was listed\n")
+		write(t, filepath.Join(inputDir, fmt.Sprint(i)), "as it was listed\n")
 	}
 	// The first partition to run changes another's file, which the split has already recorded.
-	script := "if [ $SHEAF_PARTITION_INDEX = 0 ]; then echo more >> " + in +
-		"/2; fi; if [ $SHEAF_PARTITION_INDEX = 2 ]; then while [ $(wc -c < " + in + "/2) = 17 ]; do sleep 0.02; done; fi"
+	script := "if [ $SHEAF_PARTITION_INDEX = 0 ]; then echo more >> " + inputDir +
+		"/2; fi; if [ $SHEAF_PARTITION_INDEX = 2 ]; then while [ $(wc -c < " + inputDir + "/2) = 17 ]; do sleep 0.02; done; fi"
 	r := a.Run("job", "run", "-id", "changes", jobspec(t, fmt.Sprintf(`
 job "changes" {
   input "in" {
@@ -47,16 +47,16 @@ job "changes" {
   retry {
     attempts = 1
   }
-}`, in, shellConfig(script))))
+}`, inputDir, shellConfig(script))))
 	if r.Code != 3 || !strings.Contains(r.Stderr, "changed") || !strings.Contains(r.Stderr, "/in/2") {
-		t.Errorf("exit %d, want 3 and the file's name:\n%s", r.Code, r.Stderr)
+		t.Errorf("got exit code %d, want 3 and the file's name:\n%s", r.Code, r.Stderr)
 	}
 	if strings.Contains(r.Stderr, "job retry") || !strings.Contains(r.Stderr, "submit the job again") {
-		t.Errorf("a retry is advised, which would fail again:\n%s", r.Stderr)
+		t.Errorf("got\n%s\nwant advice to resubmit: a retry would fail again", r.Stderr)
 	}
 	for i, want := range []sheaf.PartitionState{sheaf.PartitionSucceeded, sheaf.PartitionSucceeded, sheaf.PartitionFailed} {
 		if p := a.Partitions("changes")[i]; p.State != want {
-			t.Errorf("partition %d is %+v, want %s", i, p, want)
+			t.Errorf("partition %d: got %+v, want %s", i, p, want)
 		}
 	}
 }
@@ -65,8 +65,8 @@ job "changes" {
 // it again is not an error.
 func TestStop(t *testing.T) {
 	a := harness.StartDev(t)
-	in := t.TempDir()
-	held := filepath.Join(in, "held")
+	inputDir := t.TempDir()
+	held := filepath.Join(inputDir, "held")
 	write(t, held, "")
 	w := watchOpens(t, held)
 	a.MustRun("job", "run", "-detach", "-id", "stopped",
@@ -77,21 +77,21 @@ func TestStop(t *testing.T) {
 	for range 2 {
 		a.MustRun("job", "stop", "stopped")
 	}
-	harness.WaitFor(t, "the task is gone", func() bool { return len(w.running()) == 0 })
+	harness.WaitFor(t, "the task has exited", func() bool { return len(w.running()) == 0 })
 	if r := a.Run("job", "wait", "stopped"); r.Code != 4 {
-		t.Errorf("waiting for a cancelled run: exit %d, want 4:\n%s", r.Code, r.Stderr)
+		t.Errorf("wait for a cancelled run: got exit code %d, want 4:\n%s", r.Code, r.Stderr)
 	}
 	if s := a.Status("stopped"); s.Status != sheaf.RunCancelled || s.Partitions.Succeeded != 1 || s.Partitions.Cancelled != 1 {
-		t.Errorf("the run is %+v", s.RunStub)
+		t.Errorf("got %+v, want one partition succeeded and one cancelled", s.RunStub)
 	}
 }
 
-// TestJobTimeout: a run that exceeds its own timeout fails, and says so.
+// TestJobTimeout: a run that exceeds its own timeout fails with that reason.
 func TestJobTimeout(t *testing.T) {
 	a := harness.StartDev(t)
 	r := a.Run("job", "run", jobspec(t, shellJob("late", 3, "sleep 1000", `timeout = "500ms"`)))
 	if s := a.Status("late"); r.Code != 3 || s.Status != sheaf.RunFailed || !strings.Contains(r.Stderr, "500ms") {
-		t.Errorf("exit %d, %+v:\n%s", r.Code, s.RunStub, r.Stderr)
+		t.Errorf("got exit code %d, want 3 and the expected message; the run is %+v:\n%s", r.Code, s.RunStub, r.Stderr)
 	}
 }
 
@@ -104,14 +104,14 @@ func TestStopAfter(t *testing.T) {
 			"failure {\n stop_after = 5\n }\n retry {\n attempts = 1\n }")))
 	s := a.Status("hopeless")
 	if r.Code != 3 || s.Status != sheaf.RunFailed {
-		t.Fatalf("exit %d, %+v", r.Code, s.RunStub)
+		t.Fatalf("got exit code %d, want 3; the run is %+v", r.Code, s.RunStub)
 	}
 	if p := s.Partitions; p.Failed <= 5 || p.Cancelled == 0 || p.Failed+p.Cancelled != 2000 {
-		t.Errorf("partitions are %+v", p)
+		t.Errorf("got %+v, want more than 5 failed and the rest cancelled", p)
 	}
 	files, err := os.ReadDir(started)
 	if err != nil || len(files) < 6 || len(files) >= 2000 {
-		t.Errorf("%d partitions were begun, %v", len(files), err)
+		t.Errorf("got %d started partitions, %v, want more than 5 and not all", len(files), err)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestRunReferences(t *testing.T) {
 	for ref, want := range map[string]sheaf.RunID{"first-1": "first-1", "first": "first-1", "f": "first-1", "named": "second-2",
 		"last": "second-2", "sec": "second-2"} {
 		if got := a.Status(ref).ID; got != want {
-			t.Errorf("%q means %s, want %s", ref, got, want)
+			t.Errorf("%q: got %s, want %s", ref, got, want)
 		}
 	}
 	a.MustRun("job", "run", "-id", "first-2", spec)
@@ -135,17 +135,17 @@ func TestRunReferences(t *testing.T) {
 		r := a.Run("job", "status", c.ref)
 		for _, want := range c.wants {
 			if r.Code != 2 || !strings.Contains(r.Stderr, want) {
-				t.Errorf("status of %q: exit %d:\n%s", c.ref, r.Code, r.Stderr)
+				t.Errorf("status of %q: got exit code %d, want 2 and the expected message:\n%s", c.ref, r.Code, r.Stderr)
 			}
 		}
 	}
 	a.MustRun("job", "run", "-id", "first-1", spec)
 	if got := a.Partitions("first-1")[0].Attempt; got != 1 {
-		t.Errorf("a run submitted twice ran %d times", got)
+		t.Errorf("got %d attempts of a run submitted twice, want 1", got)
 	}
 	r := a.Run("job", "run", "-id", "first-1", jobspec(t, shellJob("named", 2, "true", "")))
 	if r.Code != 2 || !strings.Contains(r.Stderr, "first-1") {
-		t.Errorf("another job under the same ID: exit %d:\n%s", r.Code, r.Stderr)
+		t.Errorf("another job under the same ID: got exit code %d, want 2 and the expected message:\n%s", r.Code, r.Stderr)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestRetryCommand(t *testing.T) {
         echo result > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`
 	spec := jobspec(t, shellJob("mend", 6, script, outBlock+"\n retry {\n attempts = 1\n }"))
 	if r := a.Run("job", "run", "-id", "mend", spec); r.Code != 3 {
-		t.Fatalf("exit %d, want 3:\n%s", r.Code, r.Stderr)
+		t.Fatalf("got exit code %d, want 3:\n%s", r.Code, r.Stderr)
 	}
 	attempts := func() (n []int) {
 		for i := range 6 {
@@ -167,26 +167,26 @@ func TestRetryCommand(t *testing.T) {
 		return n
 	}
 	if r := a.Run("job", "retry", "-partition", "0", "mend"); r.Code != 2 {
-		t.Errorf("retrying what succeeded: exit %d, want 2:\n%s", r.Code, r.Stderr)
+		t.Errorf("retry a succeeded partition: got exit code %d, want 2:\n%s", r.Code, r.Stderr)
 	}
 	a.MustRun("job", "retry", "-partition", "4", "mend")
 	if r := a.Run("job", "wait", "mend"); r.Code != 3 {
-		t.Errorf("the partition fails again: exit %d, want 3:\n%s", r.Code, r.Stderr)
+		t.Errorf("the partition fails again: got exit code %d, want 3:\n%s", r.Code, r.Stderr)
 	}
 	if got, want := attempts(), []int{1, 1, 1, 1, 2, 1}; !slices.Equal(got, want) {
-		t.Errorf("tries are %v, want %v", got, want)
+		t.Errorf("got attempts %v, want %v", got, want)
 	}
 	write(t, filepath.Join(dir, "mended"), "")
 	a.MustRun("job", "retry", "-failed", "mend")
 	a.MustRun("job", "wait", "mend")
 	if got, want := attempts(), []int{1, 1, 1, 2, 3, 2}; !slices.Equal(got, want) {
-		t.Errorf("tries are %v, want %v", got, want)
+		t.Errorf("got attempts %v, want %v", got, want)
 	}
 	out := filepath.Join(t.TempDir(), "result")
 	a.MustRun("job", "results", "-o", out, "mend")
 	for i := range 6 {
 		if got := read(t, out, "outputs", "out", fmt.Sprint(i)); got != "result\n" {
-			t.Errorf("partition %d wrote %q", i, got)
+			t.Errorf("partition %d: got %q, want \"result\\n\"", i, got)
 		}
 	}
 }
@@ -209,44 +209,44 @@ func TestPartialResults(t *testing.T) {
 		return s.Partitions.Succeeded == 1 && s.Partitions.Failed == 1 && s.Partitions.Running == 1
 	})
 	if r := a.Run("job", "wait", "-timeout", "100ms", "partial"); r.Code != 124 {
-		t.Errorf("a wait of limited time: exit %d, want 124:\n%s", r.Code, r.Stderr)
+		t.Errorf("wait with a timeout: got exit code %d, want 124:\n%s", r.Code, r.Stderr)
 	}
 	if r := a.Run("job", "results", "-o", filepath.Join(dir, "no"), "partial"); r.Code != 2 {
-		t.Errorf("the result of a run that goes on: exit %d, want 2:\n%s", r.Code, r.Stderr)
+		t.Errorf("results of an unfinished run: got exit code %d, want 2:\n%s", r.Code, r.Stderr)
 	}
 	for flag, args := range map[string][]string{"partial": {"-partial"}, "partition": {"-partition", "0"}} {
 		out := filepath.Join(dir, flag)
 		a.MustRun(append(append([]string{"job", "results", "-o", out}, args...), "partial")...)
 		if got := read(t, out, "outputs", "out", "0", "0"); got != "result\n" {
-			t.Errorf("%s: partition 0 wrote %q", flag, got)
+			t.Errorf("%s: got %q from partition 0, want \"result\\n\"", flag, got)
 		}
 		if _, err := os.Stat(filepath.Join(out, "outputs", "out", "2")); err == nil {
-			t.Errorf("%s: what is not committed is in the result", flag)
+			t.Errorf("%s: the result has an uncommitted output", flag)
 		}
 	}
 	if got := a.MustRun("job", "logs", "-failed", "partial"); !strings.HasPrefix(got, "1@") || !strings.HasSuffix(got, "| bad luck\n") ||
 		strings.Count(got, "\n") != 1 {
-		t.Errorf("the log of what failed is %q", got)
+		t.Errorf("got %q, want the stderr of partition 1", got)
 	}
 	if got := a.MustRun("job", "logs", "-partition", "0", "-tail", "2", "partial"); strings.Count(got, "\n") != 2 ||
 		!strings.Contains(got, "| third\n") || !strings.HasSuffix(got, "| last\n") {
-		t.Errorf("the tail is %q", got)
+		t.Errorf("got %q, want the last two lines", got)
 	}
 	followed := follow(a, "job", "logs", "-f", "-partition", "2", "partial")
 	for _, want := range []string{"first", "second", "third"} {
 		if got := <-followed; !strings.HasSuffix(got, "| "+want) {
-			t.Errorf("followed %q, want %q", got, want)
+			t.Errorf("got line %q, want %q", got, want)
 		}
 	}
 	write(t, gate, "")
 	if got := <-followed; !strings.HasSuffix(got, "| last") {
-		t.Errorf("followed %q, want the last line", got)
+		t.Errorf("got %q, want the last line", got)
 	}
 	if got, more := <-followed; more {
-		t.Errorf("followed %q after the end", got)
+		t.Errorf("got %q, want the end of the log", got)
 	}
 	if r := a.Run("job", "wait", "partial"); r.Code != 3 {
-		t.Errorf("exit %d, want 3:\n%s", r.Code, r.Stderr)
+		t.Errorf("got exit code %d, want 3:\n%s", r.Code, r.Stderr)
 	}
 }
 
@@ -279,7 +279,7 @@ func follow(a *harness.Agent, args ...string) <-chan string {
 	return lines
 }
 
-// TestUnplaceable: a job that fits on no node waits and says what for; -local exits with code 5.
+// TestUnplaceable: a job that fits on no node waits and reports why; -local exits with code 5.
 func TestUnplaceable(t *testing.T) {
 	a := harness.StartDev(t)
 	spec := jobspec(t, `
@@ -295,7 +295,7 @@ job "giant" {
   }
 }`)
 	a.MustRun("job", "run", "-detach", "-id", "giant", spec)
-	a.WaitRun("giant", "it says what it waits for", func(s sheaf.RunSummary) bool {
+	a.WaitRun("giant", "it reports why it waits", func(s sheaf.RunSummary) bool {
 		return strings.Contains(strings.Join(s.Waiting, "\n"), "memory")
 	})
 	var explanation struct {
@@ -307,9 +307,9 @@ job "giant" {
 		t.Fatal(err)
 	}
 	if len(explanation.Reasons) == 0 || !strings.Contains(fmt.Sprint(explanation.Reasons), "memory") {
-		t.Errorf("the explanation is %+v", explanation)
+		t.Errorf("got %+v, want a reason about memory", explanation)
 	}
 	if r := harness.Run("job", "run", "-local", spec); r.Code != 5 || !strings.Contains(r.Stderr, "memory") {
-		t.Errorf("a job that cannot be placed, run locally: exit %d, want 5:\n%s", r.Code, r.Stderr)
+		t.Errorf("unplaceable local job: got exit code %d, want 5 and the expected message:\n%s", r.Code, r.Stderr)
 	}
 }

@@ -38,15 +38,15 @@ func TestConflictIsReported(t *testing.T) {
 	a.MustRun("job", "run", "-detach", "-id", "m", jobspec(t, conflictJob(second, gate, "")))
 	a.WaitRun("m", "the first is committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 1 })
 	if s := a.Status("m"); s.Conflict != nil {
-		t.Errorf("of one output: %+v", s.Conflict)
+		t.Errorf("got conflict %+v with one output, want none", s.Conflict)
 	}
 	a.Kill()
 	a.Start()
 	write(t, second, "")
-	s := a.WaitRun("m", "the conflict is named", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
-	const text = `output "out": "d/same" was written by both partitions 0 and 1`
+	s := a.WaitRun("m", "the conflict is reported", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
+	const content = `output "out": "d/same" was written by both partitions 0 and 1`
 	if c := s.Conflict; c.Output != "out" || c.Path != "d/same" || c.Partitions != [2]int{0, 1} || c.Directory ||
-		!strings.HasPrefix(c.Message, text) || s.Partitions.Succeeded != 2 || s.Status != sheaf.RunRunning {
+		!strings.HasPrefix(c.Message, content) || s.Partitions.Succeeded != 2 || s.Status != sheaf.RunRunning {
 		t.Errorf("%+v of %+v", c, s)
 	}
 	for _, shown := range []struct {
@@ -56,8 +56,8 @@ func TestConflictIsReported(t *testing.T) {
 		{"status", []string{"job", "status", "m"}}, {"explain of the run", []string{"job", "explain", "m"}},
 		{"explain of a partition", []string{"job", "explain", "m/1"}},
 	} {
-		if got := a.MustRun(shown.args...); !strings.Contains(got, text) || !strings.Contains(got, "on_conflict") {
-			t.Errorf("%s says %s", shown.in, got)
+		if got := a.MustRun(shown.args...); !strings.Contains(got, content) || !strings.Contains(got, "on_conflict") {
+			t.Errorf("%s: got %s, want the conflict and its remedy", shown.in, got)
 		}
 	}
 	for line, err := range a.API.Events(t.Context(), api.EventOptions{After: new(uint64), Filter: `type == "RunConflict"`}) {
@@ -67,8 +67,8 @@ func TestConflictIsReported(t *testing.T) {
 		if len(line.Events) == 0 {
 			continue
 		}
-		if e := line.Events[0]; e.Key != "m" || e.Partitions.String() != "0-1" || !strings.HasPrefix(e.Reason, text) {
-			t.Errorf("the event is %+v", e)
+		if e := line.Events[0]; e.Key != "m" || e.Partitions.String() != "0-1" || !strings.HasPrefix(e.Reason, content) {
+			t.Errorf("got event %+v, want the conflict of partitions 0-1", e)
 		}
 		break
 	}
@@ -76,11 +76,11 @@ func TestConflictIsReported(t *testing.T) {
 	a.Kill()
 	a.Start()
 	if s := a.Status("m"); s.Conflict == nil || s.Status != sheaf.RunRunning {
-		t.Errorf("after a restart: %+v", s)
+		t.Errorf("after a restart: got %+v, want a running run with a conflict", s)
 	}
 	write(t, gate, "")
 	if r := a.Run("job", "wait", "m"); r.Code != 3 {
-		t.Errorf("exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
+		t.Errorf("got exit code %d, want 3\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	if s := a.Status("m"); s.Partitions.Succeeded != 4 || !strings.Contains(s.Error, `"d/same" was written by both partitions 0 and 1`) {
 		t.Errorf("%+v", s)
@@ -94,7 +94,7 @@ func TestConflictEndsRun(t *testing.T) {
 	write(t, second, "")
 	r := a.Run("job", "run", "-id", "m", jobspec(t, conflictJob(second, gate, "failure {\n stop_after = 2\n }\n")))
 	if r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, `"d/same" was written by both partitions 0 and 1`) {
-		t.Errorf("exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
+		t.Errorf("got exit code %d, want 3 and the expected message\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	if s := a.Status("m"); s.Status != sheaf.RunFailed || s.Partitions.Succeeded != 2 || s.Partitions.Cancelled != 2 ||
 		s.Partitions.Failed != 0 {
@@ -105,9 +105,9 @@ func TestConflictEndsRun(t *testing.T) {
 // TestConflictWithReused: a reused output conflicts with a new one, and no other pair is reported.
 func TestConflictWithReused(t *testing.T) {
 	a := harness.StartDev(t)
-	in, gate := t.TempDir(), filepath.Join(t.TempDir(), "gate")
-	write(t, filepath.Join(in, "1"), "x")
-	write(t, filepath.Join(in, "2"), "y")
+	inputDir, gate := t.TempDir(), filepath.Join(t.TempDir(), "gate")
+	write(t, filepath.Join(inputDir, "1"), "x")
+	write(t, filepath.Join(inputDir, "2"), "y")
 	spec := jobspec(t, fmt.Sprintf(`
 job "named" {
   reuse = true
@@ -129,12 +129,12 @@ job "named" {
     path = "/out"
   }
 }
-`, in, waitForFile(gate)))
+`, inputDir, waitForFile(gate)))
 	a.MustRun("job", "run", "-id", "first", spec)
-	write(t, filepath.Join(in, "3"), "wait")
-	write(t, filepath.Join(in, "4"), "y")
+	write(t, filepath.Join(inputDir, "3"), "wait")
+	write(t, filepath.Join(inputDir, "4"), "y")
 	a.MustRun("job", "run", "-detach", "-id", "second", spec)
-	s := a.WaitRun("second", "the conflict is named", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
+	s := a.WaitRun("second", "the conflict is reported", func(s sheaf.RunSummary) bool { return s.Conflict != nil })
 	if s.Conflict.Path != "y" || !slices.Equal(s.Conflict.Partitions[:], []int{1, 3}) || s.Partitions.Reused != 2 ||
 		s.Partitions.Succeeded != 1 {
 		t.Errorf("%+v of %+v", s.Conflict, s)

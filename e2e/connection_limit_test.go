@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestOutOfConnections: an agent with a low limit on open files refuses callers early, keeps working, and accepts
+// TestOutOfConnections: an agent with a low limit on open files rejects callers early, keeps working, and accepts
 // connections again when they have closed.
 func TestOutOfConnections(t *testing.T) {
 	a := harness.NewDev(t)
@@ -46,14 +46,14 @@ func TestOutOfConnections(t *testing.T) {
 		case strings.HasPrefix(line, "HTTP/1.1 429 "), strings.HasPrefix(line, "HTTP/1.1 503 "):
 			rejected++
 		default:
-			t.Fatalf("answered %q", line)
+			t.Fatalf("got response %q, want status 200, 429 or 503", line)
 		}
 	}
 	if served == 0 || served > 256/4/4 || rejected == 0 {
-		t.Errorf("of 600 connections %d were served, %d refused and %d cut off", served, rejected, cut)
+		t.Errorf("600 connections: got %d served, %d rejected and %d closed, want 1 to 16 served and some rejected", served, rejected, cut)
 	}
 	if got := a.Run("job", "list"); got.Code != 1 || !strings.Contains(got.Stderr, "too many connections") {
-		t.Errorf("one more: exit %d\n%s", got.Code, got.Stderr)
+		t.Errorf("one more connection: got exit code %d, want 1 and the expected message\n%s", got.Code, got.Stderr)
 	}
 	for _, c := range open {
 		c.Close()
@@ -64,13 +64,13 @@ func TestOutOfConnections(t *testing.T) {
 		return got.Code != 1
 	})
 	if got.Code != 0 || strings.TrimSpace(got.Stdout) != "succeeded 20" {
-		t.Errorf("the work from before: exit %d, %s%s", got.Code, got.Stdout, got.Stderr)
+		t.Errorf("earlier run: got exit code %d, want 0\n%s%s", got.Code, got.Stdout, got.Stderr)
 	}
-	harness.WaitFor(t, "it takes work again", func() bool {
+	harness.WaitFor(t, "it accepts work again", func() bool {
 		got = a.Run("job", "run", "-id", "after", "-exec", "-count", "3", "--", "true")
 		return got.Code != 1
 	})
 	if got.Code != 0 {
-		t.Errorf("the work from afterwards: exit %d, %s%s", got.Code, got.Stdout, got.Stderr)
+		t.Errorf("later run: got exit code %d, want 0\n%s%s", got.Code, got.Stdout, got.Stderr)
 	}
 }

@@ -37,15 +37,15 @@ job "count" {
 			out := filepath.Join(t.TempDir(), "result")
 			a.MustRun("job", "run", "-o", out, spec)
 			if got := read(t, out, "stdout"); got != "Partition=0\nPartition=1\nPartition=2\n" {
-				t.Errorf("stdout is %q", got)
+				t.Errorf("got stdout %q, want partitions 0 to 2 in order", got)
 			}
 			for i, want := range []string{"Partition=0\n", "Partition=1\n", "Partition=2\n"} {
 				dir := filepath.Join(out, "partitions", string(rune('0'+i)))
 				if got := read(t, dir, "stdout"); got != want {
-					t.Errorf("partition %d printed %q", i, got)
+					t.Errorf("partition %d: got stdout %q, want %q", i, got, want)
 				}
 				if got := read(t, dir, "exit_code"); got != "0\n" && got != "0" {
-					t.Errorf("partition %d has exit code %q", i, got)
+					t.Errorf("partition %d: got exit code %q, want 0", i, got)
 				}
 			}
 		})
@@ -55,14 +55,14 @@ job "count" {
 		for _, mode := range []string{"-local", "-unordered"} {
 			if r := a.Run("job", "run", mode, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.Code != 0 ||
 				r.Stdout != want {
-				t.Errorf("%s: exit %d, stdout %q, stderr %q", mode, r.Code, r.Stdout, r.Stderr)
+				t.Errorf("%s: got exit code %d, want 0, stdout %q, stderr %q", mode, r.Code, r.Stdout, r.Stderr)
 			}
 		}
 	})
 	t.Run("one line", func(t *testing.T) {
 		r := a.Run("job", "run", "-local", "-exec", "-count", "3", "--", "sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX")
 		if r.Code != 0 || r.Stdout != "Partition=0\nPartition=1\nPartition=2\n" {
-			t.Errorf("exit %d, stdout %q, stderr %q", r.Code, r.Stdout, r.Stderr)
+			t.Errorf("got exit code %d, want 0, stdout %q, stderr %q", r.Code, r.Stdout, r.Stderr)
 		}
 	})
 }

@@ -38,17 +38,17 @@ func diffTrees(a, b map[string]string) (diff string) {
 			diff += path + " is new\n"
 		}
 	}
-	for path, text := range a {
+	for path, content := range a {
 		if now, ok := b[path]; !ok {
 			diff += path + " is gone\n"
-		} else if now != text {
+		} else if now != content {
 			diff += path + " has changed\n"
 		}
 	}
 	return diff
 }
 
-// TestDataDirectories: a data directory that belongs to another agent or is unusable is refused with the reason, and
+// TestDataDirectories: a data directory that belongs to another agent or is unusable is rejected with the reason, and
 // nothing in it changes.
 func TestDataDirectories(t *testing.T) {
 	server, client := harness.ServerBlock(), harness.ClientBlock(`drivers = ["mock"]`)
@@ -58,41 +58,41 @@ func TestDataDirectories(t *testing.T) {
 	}
 	a := harness.StartAgent(t, harness.Config{Body: inRegion("here", server+client)})
 	if r := start(a.DataDir, inRegion("here", server)); r.Code == 0 || !strings.Contains(r.Stderr, "in use by another agent") {
-		t.Errorf("in use, by a server: exit %d, %s", r.Code, r.Stderr)
+		t.Errorf("in use, started as a server: got exit code %d, want a failure and the expected message\n%s", r.Code, r.Stderr)
 	}
 	if r := start(a.DataDir, inRegion("here", client)); r.Code == 0 || !strings.Contains(r.Stderr, "another process uses") {
-		t.Errorf("in use, by a client: exit %d, %s", r.Code, r.Stderr)
+		t.Errorf("in use, started as a client: got exit code %d, want a failure and the expected message\n%s", r.Code, r.Stderr)
 	}
 	a.Stop()
-	a.Start() // the refused agents have not damaged its directory
+	a.Start() // the rejected agents have not corrupted its directory
 	a.Stop()
 
 	before := readTree(t, a.DataDir)
 	if r := start(a.DataDir, inRegion("elsewhere", server)); r.Code == 0 || !strings.Contains(r.Stderr, `belongs to region "here"`) {
-		t.Errorf("of another region: exit %d, %s", r.Code, r.Stderr)
+		t.Errorf("another region: got exit code %d, want a failure and the expected message\n%s", r.Code, r.Stderr)
 	}
 	if diff := diffTrees(before, readTree(t, a.DataDir)); diff != "" {
-		t.Errorf("of another region: touched:\n%s", diff)
+		t.Errorf("another region: the directory changed:\n%s", diff)
 	}
 
 	identity := filepath.Join(a.DataDir, "server", "raft", "identity.json")
-	text, err := os.ReadFile(identity)
+	content, err := os.ReadFile(identity)
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := regexp.MustCompile(`"format":\d+`).ReplaceAll(text, []byte(`"format":99`))
-	if bytes.Equal(newer, text) {
-		t.Fatalf("%s has no format: %s", identity, text)
+	newer := regexp.MustCompile(`"format":\d+`).ReplaceAll(content, []byte(`"format":99`))
+	if bytes.Equal(newer, content) {
+		t.Fatalf("%s has no format: %s", identity, content)
 	}
 	if err := os.WriteFile(identity, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	before = readTree(t, a.DataDir)
 	if r := start(a.DataDir, inRegion("here", server)); r.Code == 0 || !strings.Contains(r.Stderr, "written by a newer version") {
-		t.Errorf("of a newer version: exit %d, %s", r.Code, r.Stderr)
+		t.Errorf("newer version: got exit code %d, want a failure and the expected message\n%s", r.Code, r.Stderr)
 	}
 	if diff := diffTrees(before, readTree(t, a.DataDir)); diff != "" {
-		t.Errorf("of a newer version: touched:\n%s", diff)
+		t.Errorf("newer version: the directory changed:\n%s", diff)
 	}
 
 	// The client of the first cluster starts next to the server of a second one.
@@ -100,10 +100,10 @@ func TestDataDirectories(t *testing.T) {
 	before = readTree(t, a.DataDir)
 	if r := start(a.DataDir, inRegion("here", client), second.GossipAddress()); r.Code != 1 ||
 		!strings.Contains(r.Stderr, "the node belongs to cluster") {
-		t.Errorf("of another cluster, by a client: exit %d, %s", r.Code, r.Stderr)
+		t.Errorf("another cluster: got exit code %d, want 1 and the expected message\n%s", r.Code, r.Stderr)
 	}
 	if diff := diffTrees(before, readTree(t, a.DataDir)); diff != "" {
-		t.Errorf("of another cluster: touched:\n%s", diff)
+		t.Errorf("another cluster: the directory changed:\n%s", diff)
 	}
 
 	file := filepath.Join(t.TempDir(), "file")
@@ -113,11 +113,12 @@ func TestDataDirectories(t *testing.T) {
 		for _, role := range []string{server, client} {
 			if r := start(dir, inRegion("here", role)); r.Code == 0 || r.Code == 124 || !strings.Contains(r.Stderr, "data directory") ||
 				!strings.Contains(r.Stderr, dir) {
-				t.Errorf("%s as data directory of a %.6s: exit %d, %s", name, role, r.Code, r.Stderr)
+				t.Errorf("%s as data directory of a %.6s: got exit code %d, want a failure and the expected message\n%s",
+					name, role, r.Code, r.Stderr)
 			}
 		}
 	}
 	if b, err := os.ReadFile(file); err != nil || string(b) != "precious" {
-		t.Errorf("the file is %q, %v", b, err)
+		t.Errorf("got %q, %v, want the file unchanged", b, err)
 	}
 }

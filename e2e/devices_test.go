@@ -44,7 +44,8 @@ job %q {
     driver = "containerd"
     config {
       image = "docker-archive:%s"
-      args  = ["sh", "-c", "test -c /dev/card && echo $CARD && echo $CARD > /shared/%s && until test -e /shared/open-%s; do sleep 0.05; done"]
+      args  = ["sh", "-c", "test -c /dev/card && echo $CARD && echo $CARD > /shared/%s && until test -e /shared/open-%s; `+
+			`do sleep 0.05; done"]
     }
     resources {
       device "example.com/card" {
@@ -63,7 +64,7 @@ job %q {
 
 	run("first", 1)
 	harness.WaitFor(t, "a task has a card", func() bool { return card("first") != "" })
-	harness.WaitFor(t, "the agent has written down which", func() bool { return savedDevices(a) == "example.com/card="+card("first") })
+	harness.WaitFor(t, "the checkpoint has the card", func() bool { return savedDevices(a) == "example.com/card="+card("first") })
 	a.Kill()
 	a.Start()
 	write(t, filepath.Join(shared, "open-second"), "")
@@ -72,7 +73,7 @@ job %q {
 	for i := range 4 {
 		if got := a.MustRun("job", "logs", fmt.Sprint("second/", i)); !strings.HasSuffix(strings.TrimSpace(got),
 			fmt.Sprint(1-int(card("first")[0]-'0'))) {
-			t.Errorf("partition %d printed %q, and card %s is in use", i, got, card("first"))
+			t.Errorf("partition %d: got %q, want another card than %s", i, got, card("first"))
 		}
 	}
 
@@ -85,10 +86,10 @@ job %q {
 	run("third", 1)
 	if got := a.MustRun("job", "explain", "third"); !strings.Contains(got,
 		`needs 1 example.com/card of model "example" with 1GiB, the node has none`) {
-		t.Errorf("explained as %s", got)
+		t.Errorf("got %s, want the missing device as the reason", got)
 	}
 	write(t, filepath.Join(shared, "open-first"), "")
-	a.WaitRun("first", "its task has gone on", done)
+	a.WaitRun("first", "its task has finished", done)
 	write(t, file, fmt.Sprintf(cdiSpec, shared))
 	write(t, filepath.Join(shared, "open-third"), "")
 	a.WaitRun("third", "the cards have returned", done)

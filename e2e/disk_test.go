@@ -58,7 +58,7 @@ func TestClientDiskGC(t *testing.T) {
 		all = append(all, id)
 		server.MustRun("job", "run", "-q", "-id", id, writerJob(id, 1))
 	}
-	left := func() (list []string) {
+	remaining := func() (list []string) {
 		for _, id := range strings.Fields(server.MustRun("job", "list", "-q")) {
 			if id != "live" {
 				list = append(list, id)
@@ -67,7 +67,7 @@ func TestClientDiskGC(t *testing.T) {
 		slices.Sort(list)
 		return list
 	}
-	harness.WaitFor(t, "the disk has room again", func() bool {
+	harness.WaitFor(t, "the disk usage is below the limit", func() bool {
 		var st unix.Statfs_t
 		if err := unix.Statfs(dir, &st); err != nil {
 			t.Fatal(err)
@@ -75,9 +75,9 @@ func TestClientDiskGC(t *testing.T) {
 		return st.Blocks-st.Bfree <= st.Blocks*full/100
 	})
 	// At most three of seven runs of 8 MiB fit into a third of 96 MiB, next to the live one.
-	got := left()
+	got := remaining()
 	if len(got) == 0 || len(got) > 3 || !slices.Equal(got, all[runs-len(got):]) {
-		t.Errorf("%v are left, want the newest", got)
+		t.Errorf("got runs %v, want the newest", got)
 	}
 	write(t, gate, "")
 	server.MustRun("job", "wait", "live")
@@ -90,11 +90,11 @@ func TestClientDiskGC(t *testing.T) {
 		server.MustRun("job", "results", "-o", out, run)
 		for i := range files {
 			if info, err := os.Stat(filepath.Join(out, "outputs", "out", fmt.Sprint(i))); err != nil || info.Size() != outputMiB<<20 {
-				t.Errorf("output %d of %s is %v, %v", i, run, info, err)
+				t.Errorf("output %d of %s: got %v, %v, want the complete file", i, run, info, err)
 			}
 		}
 	}
 	if r := server.Run("job", "status", "r0"); r.Code == 0 || !strings.Contains(r.Stderr, "r0") {
-		t.Errorf("the oldest run: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
+		t.Errorf("the oldest run: got exit code %d, want a failure and the expected message\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 }

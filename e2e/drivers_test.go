@@ -69,14 +69,14 @@ job "linecount" {
 }`, source, size, c.driver, c.config)))
 			table := []byte(read(t, out, "outputs", "counts", "counts.tsv"))
 			if n := bytes.Count(table, []byte("\n")); n < minFiles {
-				t.Fatalf("%s: only %d files: the comparison is of too few", name, n)
+				t.Fatalf("%s: got %d files, want at least %d", name, n, minFiles)
 			}
 			got := sha256.Sum256(table)
 			if first == "" {
 				first, want = name, got
 			}
 			if got != want {
-				t.Errorf("%s: the table has digest %x, that of %s %x", name, got, first, want)
+				t.Errorf("%s: got digest %x, want that of %s, %x", name, got, first, want)
 			}
 			s := a.Status(name)
 			t.Logf("%s: %d partitions in %s", name, s.Partitions.Total, s.Ended.Sub(s.Submitted))

@@ -49,7 +49,7 @@ func TestRetries(t *testing.T) {
 		}
 		if got := strings.Count(read(t, attempts, fmt.Sprint(p.Index)), "try"); got != want || p.State != sheaf.PartitionSucceeded ||
 			p.Attempt != uint32(want) {
-			t.Errorf("partition %d ran %d times, is %s at attempt %d; want %d", p.Index, got, p.State, p.Attempt, want)
+			t.Errorf("partition %d: got %d starts, state %s and attempt %d, want %d starts", p.Index, got, p.State, p.Attempt, want)
 		}
 	}
 }
@@ -78,14 +78,14 @@ func TestPoison(t *testing.T) {
 			r := a.Run("job", "run", "-id", c.name, "-o", out,
 				jobspec(t, shellJob(c.name, 10, poisonScript, quickRetry+"\n"+outBlock+"\n"+c.failure)))
 			if r.Code != c.code {
-				t.Fatalf("exit %d, want %d:\n%s", r.Code, c.code, r.Stderr)
+				t.Fatalf("got exit code %d, want %d:\n%s", r.Code, c.code, r.Stderr)
 			}
 			if !strings.Contains(r.Stderr, "the input is poison") {
-				t.Errorf("the partition's stderr is not shown:\n%s", r.Stderr)
+				t.Errorf("got\n%s\nwant the partition's stderr", r.Stderr)
 			}
 			s := a.Status(c.name)
 			if s.Status != c.status || s.Partitions.Succeeded != 9 || s.Partitions.Failed != 1 {
-				t.Errorf("run is %+v", s.RunStub)
+				t.Errorf("got %+v, want 9 succeeded and 1 failed", s.RunStub)
 			}
 			for i := range 10 {
 				path := filepath.Join(out, "outputs", "out", fmt.Sprintf("%d.txt", i))
@@ -96,11 +96,11 @@ func TestPoison(t *testing.T) {
 					continue
 				}
 				if got := read(t, path); got != fmt.Sprintf("result of %d\n", i) {
-					t.Errorf("partition %d wrote %q", i, got)
+					t.Errorf("partition %d: got %q, want its own result", i, got)
 				}
 			}
 			if p := a.Partitions(c.name)[4]; p.Attempt != 3 || p.ExitCode == nil || *p.ExitCode != 9 {
-				t.Errorf("the poisoned partition is %+v", p)
+				t.Errorf("got %+v, want attempt 3 with exit code 9", p)
 			}
 		})
 	}

@@ -49,19 +49,19 @@ func writeRandomTree(t *testing.T, r *rand.Rand, dir string, files int, supporte
 	}
 	dirs := []string{dir}
 	for range files {
-		in := dirs[r.IntN(len(dirs))]
-		if r.IntN(4) == 0 && len(in)-len(dir) < 600 {
-			sub := filepath.Join(in, name())
+		inputDir := dirs[r.IntN(len(dirs))]
+		if r.IntN(4) == 0 && len(inputDir)-len(dir) < 600 {
+			sub := filepath.Join(inputDir, name())
 			if os.Mkdir(sub, 0o755) == nil {
 				dirs = append(dirs, sub)
-				in = sub
+				inputDir = sub
 			}
 		}
 		content := make([]byte, []int{0, 1, 100, 70_000, 1 << 20, 1<<20 + 1}[r.IntN(6)])
 		for i := range content {
 			content[i] = byte(r.Uint32())
 		}
-		f, err := os.OpenFile(filepath.Join(in, name()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+		f, err := os.OpenFile(filepath.Join(inputDir, name()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 		if err != nil {
 			continue // the name is taken
 		}
@@ -124,9 +124,9 @@ func TestArbitraryFileNames(t *testing.T) {
   }`, data, startIPFSGateway(t, pack), ca, header)+s3Block(t, service.url.String()))
 
 	anyName := func(string) bool { return true }
-	text := utf8.ValidString
+	content := utf8.ValidString
 	printable := func(s string) bool {
-		return text(s) && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f })
+		return content(s) && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f })
 	}
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SHEAF_SEED"), "0"), 10, 64)
 	if err != nil {
@@ -148,7 +148,7 @@ func TestArbitraryFileNames(t *testing.T) {
 			}
 			return site + "/" + id + ".tgz#unpack"
 		}},
-		{"zip", func(s string) bool { return text(s) && !strings.Contains(s, "\\") }, func(t *testing.T, id, dir string) string {
+		{"zip", func(s string) bool { return content(s) && !strings.Contains(s, "\\") }, func(t *testing.T, id, dir string) string {
 			var b bytes.Buffer
 			w := zip.NewWriter(&b)
 			if err := w.AddFS(os.DirFS(dir)); err != nil {
@@ -160,7 +160,7 @@ func TestArbitraryFileNames(t *testing.T) {
 			write(t, filepath.Join(web, id+".zip"), b.String())
 			return site + "/" + id + ".zip#unpack"
 		}},
-		{"list", text, func(t *testing.T, id, dir string) string {
+		{"list", content, func(t *testing.T, id, dir string) string {
 			var list strings.Builder
 			i := 0
 			for path := range sha256Tree(t, dir) {
@@ -198,13 +198,13 @@ func TestArbitraryFileNames(t *testing.T) {
 				seed++
 				r := rand.New(rand.NewPCG(seed, 0))
 				writeRandomTree(t, r, dir, files, func(name string) bool {
-					return source.legal(name) && (d[0] != "wasm" || text(name)) // WASI names are UTF-8
+					return source.legal(name) && (d[0] != "wasm" || content(name)) // WASI names are UTF-8
 				})
 				want := sha256Tree(t, dir)
 				from := source.offer(t, id, dir)
 				run := a.Run("job", "run", "-id", id, "-o", out, jobspec(t, exactJob(id, from, d[0], d[1], 1+r.IntN(20))))
 				if run.Code != 0 {
-					t.Errorf("%s: exit %d\n%s", id, run.Code, run.Stderr)
+					t.Errorf("%s: got exit code %d, want 0\n%s", id, run.Code, run.Stderr)
 					continue
 				}
 				compareDigests(t, id, filepath.Join(out, "outputs", "out"), want)
@@ -247,7 +247,7 @@ func hclString(s string) string {
 // compareDigests compares the digests in a result with the expected ones.
 func compareDigests(t *testing.T, id, result string, want map[string]string) {
 	t.Helper()
-	var wrong []string
+	var invalid []string
 	found := 0
 	err := filepath.WalkDir(result, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -261,12 +261,12 @@ func compareDigests(t *testing.T, id, result string, want map[string]string) {
 		}
 		defer f.Close()
 		if got, err := io.ReadAll(f); err != nil || string(got) != want[rel] {
-			wrong = append(wrong, fmt.Sprintf("%q is %.12s, not %.12s", rel, got, want[rel]))
+			invalid = append(invalid, fmt.Sprintf("%q is %.12s, not %.12s", rel, got, want[rel]))
 		}
 		return nil
 	})
-	if err != nil || found != len(want) || wrong != nil {
-		slices.Sort(wrong)
-		t.Errorf("%s: %d files of %d, %v\n%s", id, found, len(want), err, strings.Join(wrong[:min(len(wrong), 5)], "\n"))
+	if err != nil || found != len(want) || invalid != nil {
+		slices.Sort(invalid)
+		t.Errorf("%s: got %d files, want %d (%v)\n%s", id, found, len(want), err, strings.Join(invalid[:min(len(invalid), 5)], "\n"))
 	}
 }

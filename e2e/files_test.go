@@ -17,8 +17,8 @@ func TestFilesSentWithJob(t *testing.T) {
 	t.Run("edited", func(t *testing.T) { testEditedScript(t, a) })
 }
 
-// testScriptOnThreeNodes runs a script with its table on three nodes. Both lie only in the person's folder, which is deleted
-// before the partitions run. The files that they leave are the result.
+// testScriptOnThreeNodes runs a script with its table on three nodes. Both exist only in the user's directory, which is deleted before the
+// partitions run. The files that they leave are the result.
 func testScriptOnThreeNodes(t *testing.T, a *harness.Agent) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "greet")
@@ -53,15 +53,15 @@ job "greet" {
 	a.MustRun("job", "results", run, "-o", result)
 	nodes := map[string]bool{}
 	for _, name := range []string{"0.txt", "1.txt", "2.txt"} {
-		text := read(t, result, "outputs/files", name)
-		if !strings.HasPrefix(text, "hello ") {
-			t.Errorf("%s is %q", name, text)
+		content := read(t, result, "outputs/files", name)
+		if !strings.HasPrefix(content, "hello ") {
+			t.Errorf("%s is %q", name, content)
 		}
-		nodes[text] = true
+		nodes[content] = true
 	}
 	files, err := os.ReadDir(filepath.Join(result, "outputs/files"))
 	if err != nil || len(files) != 3 || len(nodes) != 3 {
-		t.Errorf("the result has %v from the nodes %v, %v", files, nodes, err)
+		t.Errorf("got files %v from nodes %v, %v, want 3 of each", files, nodes, err)
 	}
 }
 
@@ -72,15 +72,15 @@ func testCollectFromContainer(t *testing.T, a *harness.Agent) {
 	image, out := "docker-archive:"+containerdtest.DockerArchive(t, containerdtest.Busybox(t)), filepath.Join(dir, "out")
 	a.MustRun("job", "run", "-image", image, "-file", filepath.Join(dir, "lib"), "-collect", "-o", out, "--", "sh", "-c",
 		"cp lib/words.txt made.txt; ls /bin/busybox >>made.txt; echo x >>lib/words.txt; true")
-	if text := read(t, out, "outputs/files/made.txt"); text != "hello\n/bin/busybox\n" {
-		t.Errorf("the container made %q", text)
+	if content := read(t, out, "outputs/files/made.txt"); content != "hello\n/bin/busybox\n" {
+		t.Errorf("got %q, want the sent file and the listing", content)
 	}
 	if files, err := os.ReadDir(filepath.Join(out, "outputs/files")); err != nil || len(files) != 1 {
-		t.Errorf("the result has %v, %v", files, err)
+		t.Errorf("got %v, %v, want one file", files, err)
 	}
 }
 
-// testEditedScript checks that a job with reuse runs again after its script was edited, and that the plan says so.
+// testEditedScript checks that a job with reuse runs again after its script was edited, and that the plan reports it.
 func testEditedScript(t *testing.T, a *harness.Agent) {
 	dir := t.TempDir()
 	script, job := filepath.Join(dir, "greet"), filepath.Join(dir, "job.hcl")
@@ -104,15 +104,15 @@ job "edited" {
   }
 }`)
 	a.MustRun("job", "run", job)
-	if text := a.MustRun("job", "plan", "-diff", job); !strings.Contains(text, "would run 0 of 1") {
-		t.Errorf("the plan of the same job says %s", text)
+	if content := a.MustRun("job", "plan", "-diff", job); !strings.Contains(content, "would run 0 of 1") {
+		t.Errorf("unchanged job: got plan %s, want nothing to run", content)
 	}
 	write(t, script, "echo two\n")
-	if text := a.MustRun("job", "plan", "-diff", job); !strings.Contains(text, "file greet") {
-		t.Errorf("the plan after the edit says %s", text)
+	if content := a.MustRun("job", "plan", "-diff", job); !strings.Contains(content, "file greet") {
+		t.Errorf("after the edit: got plan %s, want it to name the script", content)
 	}
 	a.MustRun("job", "run", job)
-	if text := a.MustRun("job", "logs", "last"); !strings.Contains(text, "two") {
-		t.Errorf("the edited script printed %s", text)
+	if content := a.MustRun("job", "logs", "last"); !strings.Contains(content, "two") {
+		t.Errorf("got log %s, want that of the edited script", content)
 	}
 }

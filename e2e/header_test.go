@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// tablesJob copies each table of a folder to one that all partitions write to.
-func tablesJob(in, header, publish string) string {
+// tablesJob copies each table of a directory to one that all partitions write to.
+func tablesJob(inputDir, header, publish string) string {
 	return fmt.Sprintf(`
 job "tables" {
   reuse = true
@@ -35,28 +35,29 @@ job "tables" {
   }
   %s
 }
-`, in, header, publish)
+`, inputDir, header, publish)
 }
 
 // TestOneHeader: joined tables have their header once, in the result, for the next job and where it is published,
 // although most outputs are reused from a run without a header.
 func TestOneHeader(t *testing.T) {
 	a := harness.StartDev(t)
-	in, dir, to := t.TempDir(), filepath.Join(t.TempDir(), "result"), t.TempDir()
-	for name, text := range map[string]string{"a": "", "b": "name,n\n", "c": "name,n\nx,1", "d": "name,n\ny,2\n", "e": "name,n\nold,3\n"} {
-		write(t, filepath.Join(in, name), text)
+	inputDir, dir, to := t.TempDir(), filepath.Join(t.TempDir(), "result"), t.TempDir()
+	for name, content := range map[string]string{"a": "", "b": "name,n\n", "c": "name,n\nx,1", "d": "name,n\ny,2\n",
+		"e": "name,n\nold,3\n"} {
+		write(t, filepath.Join(inputDir, name), content)
 	}
-	a.MustRun("job", "run", jobspec(t, tablesJob(in, "", "")))
-	write(t, filepath.Join(in, "e"), "name,n\n\"new\nline\",4")
+	a.MustRun("job", "run", jobspec(t, tablesJob(inputDir, "", "")))
+	write(t, filepath.Join(inputDir, "e"), "name,n\n\"new\nline\",4")
 
 	a.MustRun("job", "run", "-id", "once", "-o", dir,
-		jobspec(t, tablesJob(in, "header = 1", fmt.Sprintf("publish {\n to = \"file://%s\"\n }", to))))
+		jobspec(t, tablesJob(inputDir, "header = 1", fmt.Sprintf("publish {\n to = \"file://%s\"\n }", to))))
 	if p := a.Status("once").Partitions; p.Reused != 4 || p.Succeeded != 1 {
-		t.Errorf("partitions: %+v", p)
+		t.Errorf("got %+v, want 4 reused and 1 succeeded", p)
 	}
 	want := "name,n\nx,1\ny,2\n\"new\nline\",4"
 	if got := read(t, dir, "outputs/out/all.csv"); got != want {
-		t.Errorf("the result is %q", got)
+		t.Errorf("got %q, want %q", got, want)
 	}
 	checkPublished(t, to, "once", map[string]string{"all.csv": sha256Hex(want)})
 
@@ -77,6 +78,6 @@ job "next" {
 `)
 	a.MustRun("job", "run", "-o", dir+"2", next)
 	if got := read(t, dir+"2", "stdout"); got != want {
-		t.Errorf("the next job reads %q", got)
+		t.Errorf("the next job: got %q, want %q", got, want)
 	}
 }

@@ -113,24 +113,24 @@ func TestHostileTasks(t *testing.T) {
 			r := a.Run("job", "run", "-id", c.name, "-timeout", harness.Timeout.String(),
 				jobspec(t, singleAttemptJob(c.name, c.count, c.driver, c.config, c.task, "")))
 			if r.Code != 3 {
-				t.Fatalf("exit %d, want 3:\n%s%s", r.Code, r.Stdout, r.Stderr)
+				t.Fatalf("got exit code %d, want 3:\n%s%s", r.Code, r.Stdout, r.Stderr)
 			}
 			s := a.Status(c.name)
 			if s.Status != sheaf.RunFailed || !regexp.MustCompile(c.want).MatchString(s.Error) {
-				t.Errorf("the run is %s: %q lacks %s\nshown:\n%s", s.Status, s.Error, c.want, r.Stderr)
+				t.Errorf("got status %s and error %q, want a failure that matches %s\n%s", s.Status, s.Error, c.want, r.Stderr)
 			}
 			if !regexp.MustCompile(c.want).MatchString(r.Stderr) {
-				t.Errorf("what is shown lacks %s:\n%s", c.want, r.Stderr)
+				t.Errorf("want stderr to match %s, got\n%s", c.want, r.Stderr)
 			}
 			for _, p := range a.Partitions(c.name) {
 				if p.Attempt > 1 {
-					t.Errorf("partition %d was tried %d times", p.Index, p.Attempt)
+					t.Errorf("partition %d: got %d attempts, want 1", p.Index, p.Attempt)
 				}
 			}
 		})
 	}
 	if r := a.Run("job", "run", "-id", "after",
 		jobspec(t, singleAttemptJob("after", 1, "exec", shellConfig("true"), "", ""))); r.Code != 0 {
-		t.Errorf("the agent does not work after all this: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("a normal job afterwards: got exit code %d, want 0\n%s", r.Code, r.Stderr)
 	}
 }

@@ -83,12 +83,12 @@ func TestPreview(t *testing.T) {
 		"without an agent": harness.Command{Env: []string{"SHEAF_ADDR="}}.Run("input", "preview", "-json", spec),
 	} {
 		if r.Code != 0 {
-			t.Errorf("%s: exit %d: %s", name, r.Code, r.Stderr)
+			t.Errorf("%s: got exit code %d, want 0\n%s", name, r.Code, r.Stderr)
 			continue
 		}
 		lines := strings.Split(strings.TrimSpace(r.Stdout), "\n")
 		if len(lines) != len(wantShards) {
-			t.Errorf("%s: %d partitions, want %d:\n%s", name, len(lines), len(wantShards), r.Stdout)
+			t.Errorf("%s: got %d partitions, want %d:\n%s", name, len(lines), len(wantShards), r.Stdout)
 			continue
 		}
 		for i, line := range lines {
@@ -100,15 +100,15 @@ func TestPreview(t *testing.T) {
 			for _, atom := range s.Atoms {
 				got = append(got, strings.TrimPrefix(atom.Path, "/input_images/"))
 				if atom.Dir || atom.Size != 5 || !strings.HasPrefix(atom.Path, "/input_images/"+atom.Input+"/") {
-					t.Errorf("%s: partition %d has atom %+v", name, i, atom)
+					t.Errorf("%s, partition %d: got atom %+v, want a file of 5 bytes in its input", name, i, atom)
 				}
 			}
 			if s.Index != i || s.Bytes != int64(5*len(got)) || !slices.Equal(got, wantShards[i]) {
-				t.Errorf("%s: partition %d is %s", name, i, line)
+				t.Errorf("%s, partition %d: got %s, want %q", name, i, line, wantShards[i])
 			}
 		}
 	}
-	for name, text := range map[string]string{
+	for name, content := range map[string]string{
 		"nothing matched": strings.ReplaceAll(twoVolumesJob(one, two, `task "t" {
     driver = "exec"
     config {
@@ -122,9 +122,9 @@ func TestPreview(t *testing.T) {
     }
   }`, ""), "image*.jpg", "image[.jpg"),
 	} {
-		if r := a.Run("input", "preview", "-json", jobspec(t, text)); r.Code != 2 || r.Stdout != "" ||
+		if r := a.Run("input", "preview", "-json", jobspec(t, content)); r.Code != 2 || r.Stdout != "" ||
 			!strings.Contains(r.Stderr, "glob") && !strings.Contains(r.Stderr, ".gif") {
-			t.Errorf("%s: exit %d\n%s%s", name, r.Code, r.Stdout, r.Stderr)
+			t.Errorf("%s: got exit code %d, want 2 and the expected message\n%s%s", name, r.Code, r.Stdout, r.Stderr)
 		}
 	}
 }
@@ -132,7 +132,8 @@ func TestPreview(t *testing.T) {
 // TestTasksSeeTheirOwnFiles: with each driver, a task sees only the files of its shard, and cannot change them.
 func TestTasksSeeTheirOwnFiles(t *testing.T) {
 	one, two := createVolumes(t)
-	script := `find /input_images -type f; for f in $(find /input_images -type f); do if echo changed 2>/dev/null > $f; then echo WROTE $f; fi; done; if touch /input_images/volume1/new 2>/dev/null; then echo MADE; fi`
+	script := `find /input_images -type f; for f in $(find /input_images -type f); do if echo changed 2>/dev/null > $f; ` +
+		`then echo WROTE $f; fi; done; if touch /input_images/volume1/new 2>/dev/null; then echo MADE; fi`
 	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
 		"exec": `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
@@ -151,12 +152,12 @@ func TestTasksSeeTheirOwnFiles(t *testing.T) {
 					got[k] = strings.TrimPrefix(got[k], "/input_images/")
 				}
 				if !slices.Equal(got, want) {
-					t.Errorf("partition %d saw %q, want %q", i, got, want)
+					t.Errorf("partition %d: got files %q, want %q", i, got, want)
 				}
 			}
 			for i := range 5 {
 				if got := read(t, one, fmt.Sprintf("image%d.jpg", i)); got != fmt.Sprintf("one %d", i) {
-					t.Errorf("image%d.jpg was changed to %q", i, got)
+					t.Errorf("image%d.jpg: got %q, want it unchanged", i, got)
 				}
 			}
 		})

@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestOneFilePerProgram: each file of a folder reaches a program of its own, whatever its name is: with root, without, and in a
+// TestOneFilePerProgram: each file of a directory reaches a program of its own, whatever its name is: with root, without, and in a
 // container.
 func TestOneFilePerProgram(t *testing.T) {
 	dir := harness.TempDir(t)                                                                          // another user reads it
@@ -33,7 +33,7 @@ func TestOneFilePerProgram(t *testing.T) {
 		out := filepath.Join(t.TempDir(), id)
 		a.MustRun(append(append([]string{"job", "run", "-id", id, "-o", out}, kind...), command...)...)
 		if got := read(t, out, "stdout"); got != want {
-			t.Errorf("%s print %q, want %q", id, got, want)
+			t.Errorf("%s: got %q, want %q", id, got, want)
 		}
 	}
 
@@ -43,6 +43,6 @@ func TestOneFilePerProgram(t *testing.T) {
 	var errs strings.Builder
 	cmd.Stderr = &errs
 	if got, err := cmd.Output(); err != nil || string(got) != want {
-		t.Errorf("without root, programs print %q, want %q: %v\n%s", got, want, err, errs.String())
+		t.Errorf("without root: got %q, want %q: %v\n%s", got, want, err, errs.String())
 	}
 }

@@ -29,6 +29,6 @@ func TestShardLargerThanAChunk(t *testing.T) {
 		"wc -l < $SHEAF_SHARD_FILE; ls /in | wc -l")
 	if got, want := strings.Fields(read(t, out, "stdout")),
 		fmt.Sprint([]int{files * 2 / 3, files * 2 / 3, files / 3, files / 3}); fmt.Sprint(got) != want {
-		t.Errorf("the tasks saw %v, want %s", got, want)
+		t.Errorf("got %v, want %s", got, want)
 	}
 }

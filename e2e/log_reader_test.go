@@ -36,6 +36,6 @@ func TestLogReaderEnds(t *testing.T) {
 	}
 	// A program that writes into a closed pipe is ended by the signal, as in any shell, so the task's `yes` ends.
 	if got := a.MustRun("job", "run", "-q", "-exec", "--", "sh", "-c", "yes | head -n 1"); got == "" {
-		t.Error("no run was made")
+		t.Error("got no run ID")
 	}
 }

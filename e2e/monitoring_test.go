@@ -28,7 +28,7 @@ func TestAlerts(t *testing.T) {
 	cases, manual := read(t, monitoringDir+"/alerts_test.yml"), read(t, "../docs/monitoring.md")
 	alerts := regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(read(t, monitoringDir+"/alerts.yml"), -1)
 	if len(alerts) < 5 {
-		t.Fatalf("found only %d alerts", len(alerts))
+		t.Fatalf("got %d alerts, want at least 5", len(alerts))
 	}
 	for _, a := range alerts {
 		for name, end := range map[string]string{"fires": `\n`, "does not fire": ` \[\]\n`} {
@@ -81,7 +81,7 @@ func startPrometheus(t *testing.T, caFile string, targets ...string) *prometheus
 	return p
 }
 
-// get reads the data of an answer.
+// get reads the data of a response.
 func (p *prometheus) get(path string, data any) {
 	p.t.Helper()
 	resp, err := http.Get(p.base + path)
@@ -155,7 +155,7 @@ tls {
 		}
 	}
 	if expressions < 20 {
-		t.Errorf("the dashboard has only %d expressions", expressions)
+		t.Errorf("got %d expressions in the dashboard, want at least 20", expressions)
 	}
 
 	var rules struct {

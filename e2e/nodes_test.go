@@ -78,12 +78,12 @@ func (f *fleet) checkResult(run string, n int) {
 	var output strings.Builder
 	for i := range n {
 		if got, want := read(f.T, out, "outputs", "out", strconv.Itoa(i)), fmt.Sprintf("written by %d\n", i); got != want {
-			f.T.Errorf("partition %d wrote %q", i, got)
+			f.T.Errorf("partition %d: got %q, want %q", i, got, want)
 		}
 		fmt.Fprintf(&output, "said by %d\n", i)
 	}
 	if got := read(f.T, out, "stdout"); got != output.String() {
-		f.T.Errorf("stdout is %q", got)
+		f.T.Errorf("got stdout %q, want %q", got, output.String())
 	}
 }
 
@@ -100,7 +100,7 @@ func (f *fleet) partitionsOn(run, name string) (list []sheaf.Partition) {
 }
 
 // TestDrain: a node is drained during a run. Its executions end there, nothing new starts, and the outputs of this and
-// an earlier run move. When the node is gone for good, nothing is missing.
+// an earlier run move. When the node is gone permanently, nothing is missing.
 func TestDrain(t *testing.T) {
 	f := startFleet(t, 3)
 	write(t, f.gate(), "")
@@ -128,28 +128,28 @@ func TestDrain(t *testing.T) {
 	})
 	name := "w" + strconv.Itoa(victim)
 	f.server.MustRun("node", "drain", "-no-wait", name)
-	harness.WaitFor(t, "what "+name+" has not begun is elsewhere", func() bool { return busy(name) == 2 })
+	harness.WaitFor(t, "what "+name+" has not started has moved", func() bool { return busy(name) == 2 })
 	if got := f.server.MustRun("node", "status", name); !strings.Contains(got, "draining: 2 executions") {
-		t.Errorf("while two run the status is\n%s", got)
+		t.Errorf("got status\n%s\nwant two executions draining", got)
 	}
 	if r := f.server.Run("node", "eligibility", "-enable", name); r.Code == 0 || !strings.Contains(r.Stderr, "-cancel") {
-		t.Errorf("a node that is drained is made eligible: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("enable a draining node: got exit code %d, want a failure and the expected message\n%s", r.Code, r.Stderr)
 	}
 	write(t, f.gate(), "")
 	f.server.MustRun("node", "drain", name)
 	f.server.MustRun("job", "wait", "live")
 	for _, run := range []string{"earlier", "live"} {
-		if on := f.partitionsOn(run, name); len(on) > 0 {
-			t.Errorf("%d outputs of run %s lie on %s still", len(on), run, name)
+		if assigned := f.partitionsOn(run, name); len(assigned) > 0 {
+			t.Errorf("got %d outputs of run %s on %s, want 0", len(assigned), run, name)
 		}
 	}
 	for _, p := range f.server.Partitions("live") {
 		if p.Failures != 0 || p.Losses != 0 {
-			t.Errorf("partition %d paid for it: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures or losses", p.Index, p)
 		}
 	}
 	if r := f.server.Run("node", "purge", name); r.Code == 0 {
-		t.Error("a node that is ready is forgotten")
+		t.Error("purged a ready node, want an error")
 	}
 	f.Clients[victim].Kill()
 	if err := os.RemoveAll(f.Clients[victim].DataDir); err != nil {
@@ -158,21 +158,21 @@ func TestDrain(t *testing.T) {
 	harness.WaitFor(t, name+" is down", func() bool { return f.node(name).Status == sheaf.NodeDown })
 	f.server.MustRun("node", "purge", name)
 	if r := f.server.Run("node", "status", name); r.Code == 0 {
-		t.Error("a node that was forgotten is there")
+		t.Error("the purged node still exists")
 	}
 	f.checkResult("earlier", 12)
 	f.checkResult("live", 24)
 }
 
-// TestDrainForced: the executions on a node are ended at once and run elsewhere, without counting as retries. A node
+// TestDrainForced: the executions on a node are killed immediately and run elsewhere, without counting as retries. A node
 // whose drain is cancelled is used again.
 func TestDrainForced(t *testing.T) {
 	f := startFleet(t, 2)
 	f.server.MustRun("job", "run", "-detach", "-id", "held", f.gatedJob("held", 4, 0))
 	f.server.WaitRun("held", "all slots are full", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
 	f.server.MustRun("node", "drain", "-force", "w0")
-	if on := f.partitionsOn("held", "w0"); len(on) > 0 {
-		t.Errorf("on w0 are %+v", on)
+	if assigned := f.partitionsOn("held", "w0"); len(assigned) > 0 {
+		t.Errorf("got %+v on w0, want nothing", assigned)
 	}
 	if got := f.node("w0"); got.Eligible || got.Drain == nil || got.Drain.Done == nil {
 		t.Errorf("w0 is %+v", got)
@@ -182,19 +182,19 @@ func TestDrainForced(t *testing.T) {
 	f.server.MustRun("job", "wait", "held")
 	f.server.MustRun("job", "run", "-detach", "-id", "again", f.gatedJob("again", 4, 4))
 	f.server.MustRun("job", "wait", "again")
-	if on := f.partitionsOn("again", "w0"); len(on) == 0 {
-		t.Error("w0 is not used again")
+	if assigned := f.partitionsOn("again", "w0"); len(assigned) == 0 {
+		t.Error("got no partitions on w0 after its drain was cancelled, want some")
 	}
 	for _, p := range f.server.Partitions("held") {
 		if p.Failures != 0 || p.Losses != 0 {
-			t.Errorf("partition %d paid for it: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures or losses", p.Index, p)
 		}
 	}
 	f.checkResult("held", 4)
 }
 
-// TestMissingOutputs: if the merge finds a damaged record, the node reports it and the output is made again. Outputs
-// found missing after the run are counted, and made again on request.
+// TestMissingOutputs: if the merge finds a corrupt record, the node reports it and the output is recreated. Outputs found missing after the
+// run are counted, and recreated on request.
 func TestMissingOutputs(t *testing.T) {
 	f := startFleet(t, 2)
 	f.server.MustRun("job", "run", "-detach", "-id", "r", f.gatedJob("r", 8, 7))
@@ -208,11 +208,11 @@ func TestMissingOutputs(t *testing.T) {
 			t.Fatalf("no segment: %v", err)
 		}
 		b := []byte(read(t, segments[0]))
-		at := strings.Index(string(b), `"output":"out"`) // in the first record's manifest
-		if at < 0 {
-			t.Fatal("no manifest is found")
+		index := strings.Index(string(b), `"output":"out"`) // in the first record's manifest
+		if index < 0 {
+			t.Fatal("the segment has no manifest")
 		}
-		b[at+3] ^= 0x20
+		b[index+3] ^= 0x20
 		if err := os.WriteFile(segments[0], b, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -225,11 +225,11 @@ func TestMissingOutputs(t *testing.T) {
 			again++
 		}
 		if p.Failures != 0 {
-			t.Errorf("partition %d failed: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures", p.Index, p)
 		}
 	}
 	if again == 0 {
-		t.Error("nothing was made again")
+		t.Error("got no second attempts, want the corrupt outputs recreated")
 	}
 	f.checkResult("r", 8)
 
@@ -245,28 +245,27 @@ func TestMissingOutputs(t *testing.T) {
 		}
 	}
 	if gone != 1 {
-		t.Fatalf("output 3 lay on %d nodes", gone)
+		t.Fatalf("got output 3 on %d nodes, want 1", gone)
 	}
 	if r := f.server.Run("job", "results", "-o", filepath.Join(t.TempDir(), "result"), "r"); r.Code == 0 {
-		t.Fatal("a result without one of its outputs is downloaded")
+		t.Fatal("downloaded a result with a missing output, want an error")
 	}
 	harness.WaitFor(t, "the loss is counted", func() bool { return f.server.Status("r").Unreached == 1 })
 	f.server.MustRun("job", "retry", "-lost", "r")
 	f.server.MustRun("job", "wait", "r")
 	f.checkResult("r", 8)
 	if got := f.server.Status("r"); got.Unreached != 0 || got.Generation != 2 {
-		t.Errorf("afterwards the run is %+v", got)
+		t.Errorf("got %+v, want generation 2 with all outputs", got)
 	}
 }
 
-// TestLostNodeOutputs: a merge that needs outputs on a lost node waits for the grace period, and then has them made
-// again.
+// TestLostNodeOutputs: a merge that needs outputs on a lost node waits for the grace period, and then has them recreated.
 func TestLostNodeOutputs(t *testing.T) {
 	f := startFleet(t, 2)
 	f.server.MustRun("job", "run", "-detach", "-id", "r", f.gatedJob("r", 8, 6))
 	f.server.WaitRun("r", "all but two are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 6 })
 	if len(f.partitionsOn("r", "w0")) == 0 {
-		t.Fatal("w0 has nothing")
+		t.Fatal("got no outputs on w0, want some")
 	}
 	f.Clients[0].Kill()
 	harness.WaitFor(t, "w0 is down", func() bool { return f.node("w0").Status == sheaf.NodeDown })
@@ -290,7 +289,7 @@ func TestDeletedRunsLeaveNodes(t *testing.T) {
 	}
 	f.server.MustRun("job", "run", "-q", "-id", "r", f.gatedJob("r", 8, 8))
 	if dirs() != 2 {
-		t.Fatalf("%d nodes keep something of the run", dirs())
+		t.Fatalf("got the run's data on %d nodes, want 2", dirs())
 	}
 	f.Clients[1].Kill()
 	f.server.MustRun("job", "delete", "r")
@@ -299,7 +298,7 @@ func TestDeletedRunsLeaveNodes(t *testing.T) {
 	harness.WaitFor(t, "the node that was away has deleted it", func() bool { return dirs() == 0 })
 }
 
-// TestDuplicateNodes: of two live nodes with the same name, the second is refused and says why. So is a second agent with
+// TestDuplicateNodes: of two live nodes with the same name, the second is rejected with the reason. So is a second agent with
 // a copy of the first one's data directory, even while the first is away, until an operator adopts the copy.
 func TestDuplicateNodes(t *testing.T) {
 	f := startFleet(t, 1)
@@ -324,24 +323,24 @@ func TestDuplicateNodes(t *testing.T) {
 		"the same data": {"w1", copied, "another agent runs with this node's identity"},
 	} {
 		a := spawn(x.name, x.dir)
-		harness.WaitFor(t, name+" is refused", func() bool { return strings.Contains(a.Log(), x.want) })
+		harness.WaitFor(t, name+" is rejected", func() bool { return strings.Contains(a.Log(), x.want) })
 		a.Stop()
 	}
 	write(t, f.gate(), "")
 	f.server.MustRun("job", "wait", "held")
 	for _, p := range f.server.Partitions("held") {
 		if p.Attempt != 1 {
-			t.Errorf("partition %d was begun again: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want one attempt", p.Index, p)
 		}
 	}
 
 	id := f.node("w0").ID
 	f.Clients[0].Stop()
 	a := spawn("w1", copied)
-	harness.WaitFor(t, "the copy is refused while the original is away", func() bool { return strings.Contains(a.Log(), "older copy") })
+	harness.WaitFor(t, "the copy is rejected while the original is down", func() bool { return strings.Contains(a.Log(), "older copy") })
 	a.Stop()
 	if got := a.Log(); !strings.Contains(got, "agent node adopt") {
-		t.Errorf("the copy ends with\n%s", got)
+		t.Errorf("got log\n%s\nwant the command that adopts the copy", got)
 	}
 	f.server.MustRun("node", "adopt", "-data-dir", copied)
 	a = spawn("w1", copied)
@@ -357,7 +356,7 @@ func TestFrozenClient(t *testing.T) {
 	f.server.WaitRun("r", "all run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
 	assigned := f.partitionsOn("r", "w0")
 	if len(assigned) == 0 {
-		t.Fatal("w0 runs nothing")
+		t.Fatal("got no tasks on w0, want some")
 	}
 	thaw := freeze(t, f.Clients[0].Process().PID())
 	harness.WaitFor(t, "w0 is down", func() bool { return f.node("w0").Status == sheaf.NodeDown })
@@ -365,18 +364,18 @@ func TestFrozenClient(t *testing.T) {
 	f.server.MustRun("job", "wait", "r")
 	thaw()
 	harness.WaitFor(t, "w0 is back", func() bool { return f.node("w0").Status == sheaf.NodeReady })
-	harness.WaitFor(t, "what the thawed made is deleted", func() bool {
-		left, err := filepath.Glob(filepath.Join(f.Clients[0].DataDir, "client", "store", "runs", "r", "out", "*"))
-		return err == nil && len(left) == 0
+	harness.WaitFor(t, "the thawed client's outputs are deleted", func() bool {
+		remaining, err := filepath.Glob(filepath.Join(f.Clients[0].DataDir, "client", "store", "runs", "r", "out", "*"))
+		return err == nil && len(remaining) == 0
 	})
 	for _, p := range f.server.Partitions("r") {
 		if p.State != sheaf.PartitionSucceeded || p.Node != f.node("w1").ID {
-			t.Errorf("partition %d is %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want it succeeded on w1", p.Index, p)
 		}
 	}
 	for _, p := range assigned {
 		if now := f.server.Partitions("r")[p.Index]; now.Attempt < 2 || now.Losses != 1 {
-			t.Errorf("partition %d, which was frozen, is %+v", p.Index, now)
+			t.Errorf("frozen partition %d: got %+v, want another attempt and one loss", p.Index, now)
 		}
 	}
 	f.checkResult("r", 4)

@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestNotifications: the receiver of a job's notifications refuses them, and the agent is killed. After both work again, the
+// TestNotifications: the receiver of a job's notifications rejects them, and the agent is killed. After both work again, the
 // receiver learns of each end once or more, with the same ID, and neither the status nor the request shows anything secret.
 func TestNotifications(t *testing.T) {
 	var mu sync.Mutex
@@ -23,7 +23,7 @@ func TestNotifications(t *testing.T) {
 		var n sheaf.Notification
 		if err := json.Unmarshal(b, &n); err != nil || strings.Contains(string(b), "printed by the task") ||
 			r.Header.Get("Webhook-Signature") == "" {
-			t.Errorf("%v: the request is %v %s", err, r.Header, b)
+			t.Errorf("got %v, %v and body %s, want a signed notification without the task's output", err, r.Header, b)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -68,13 +68,13 @@ job "notify" {
 	}
 	bad, valid := file("echo printed by the task >&2; exit 1"), file("true")
 	if r := a.Run("job", "run", "-detach", bad); r.Code == 0 || !strings.Contains(r.Stderr, `"hook"`) {
-		t.Errorf("without the secret, the job is taken: %+v", r)
+		t.Errorf("missing secret: got %+v, want the job rejected", r)
 	}
 	store("hook", "https://hooks.example.com"+path)
 	store("key", "key")
 	if r := a.Run("job", "run", "-detach", bad); r.Code == 0 || !strings.Contains(r.Stderr, "may not post") ||
 		strings.Contains(r.Stderr, "very-secret") {
-		t.Errorf("a host that nobody has allowed: %+v", r)
+		t.Errorf("host not allowed: got %+v, want the job rejected without showing the URL", r)
 	}
 	store("hook", receiver.URL+path)
 	a.Run("job", "run", "-id", "first", bad)
@@ -94,9 +94,9 @@ job "notify" {
 		return ids["failed first"]["taken"] && ids["recovered second"]["taken"]
 	})
 	if len(ids) != 2 || len(ids["failed first"]) != 2 || len(ids["recovered second"]) != 2 || rejected == 0 {
-		t.Errorf("after %d refusals, the IDs are %v", rejected, ids)
+		t.Errorf("got %d rejections and IDs %v, want some rejections and one ID per event", rejected, ids)
 	}
-	harness.WaitFor(t, "the log knows that they were taken", func() bool {
+	harness.WaitFor(t, "the deliveries are logged", func() bool {
 		return !strings.Contains(a.MustRun("job", "status", "second"), "notification")
 	})
 }

@@ -27,7 +27,7 @@ type openWatcher struct {
 	overlaps []string
 }
 
-// watchOpens creates a witness of the files.
+// watchOpens starts watching the files.
 func watchOpens(t *testing.T, paths ...string) *openWatcher {
 	t.Helper()
 	fd, err := unix.FanotifyInit(unix.FAN_CLASS_NOTIF|unix.FAN_CLOEXEC|unix.FAN_NONBLOCK, unix.O_RDONLY|unix.O_LARGEFILE|unix.O_CLOEXEC)
@@ -141,7 +141,7 @@ func TestOpenWatcher(t *testing.T) {
 			files[0].Close()
 			files = files[1:]
 		}
-		harness.WaitFor(t, "the witness has heard of it", func() bool {
+		harness.WaitFor(t, "the watcher has seen the event", func() bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			return len(w.starts["file"]) == opened && len(w.holders["file"]) == held
@@ -151,12 +151,12 @@ func TestOpenWatcher(t *testing.T) {
 	step(false, 1, 0)
 	step(true, 2, 1)
 	if len(w.overlaps) != 0 {
-		t.Errorf("one after the other is an overlap: %q", w.overlaps)
+		t.Errorf("sequential opens: got overlaps %q, want none", w.overlaps)
 	}
 	step(true, 3, 2)
 	step(false, 3, 1)
 	step(false, 3, 0)
 	if len(w.overlaps) != 1 {
-		t.Errorf("two at once are %q", w.overlaps)
+		t.Errorf("concurrent opens: got overlaps %q, want one", w.overlaps)
 	}
 }

@@ -21,16 +21,16 @@ func TestPage(t *testing.T) {
 	r := c.Servers[0].Run("acl", "token", "create", "-policy", "reader", "-json")
 	var reader struct{ Secret string }
 	if err := json.Unmarshal([]byte(r.Stdout), &reader); err != nil || reader.Secret == "" {
-		t.Fatalf("no token for reading: %s%s", r.Stdout, r.Stderr)
+		t.Fatalf("create a read-only token: %s%s", r.Stdout, r.Stderr)
 	}
 
-	fixed := filepath.Join(t.TempDir(), "mended")
+	fixed := filepath.Join(t.TempDir(), "fixed")
 	createPageRuns(c, fixed)
 
 	cmd := exec.CommandContext(t.Context(), "node", "page/tour.mjs")
 	cmd.Env = append(os.Environ(), "SHEAF_TOKEN="+c.Token, "AGENT="+harness.Binary, "PAGE="+c.Servers[1].Address, "TOKEN="+c.Token,
 		"READER="+reader.Secret,
-		"MENDED="+fixed, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "LOOKS="+os.Getenv("SHEAF_LOOKS"))
+		"FIXED="+fixed, "PICTURES="+os.Getenv("SHEAF_PICTURES"), "SCREENSHOTS="+os.Getenv("SHEAF_LOOKS"))
 	out, err := cmd.CombinedOutput()
 	t.Log(strings.TrimSpace(string(out)))
 	if err != nil {
@@ -38,11 +38,15 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// createPageRuns makes the runs and standing jobs that the tour looks at. Some fail until the file mended exists.
+// createPageRuns creates the runs and standing jobs that the tour visits. Some fail until the file fixed exists.
 func createPageRuns(c *trio, fixed string) {
 	t, a := c.T, c.Servers[0]
 	c.mustRetry(a, "namespace", "apply", "lab")
-	const out, yearly, once = "output \"out\" {\n path = \"/out\"\n}\n", "periodic {\n cron = \"30 2 29 2 *\"\n}\n", "retry {\n attempts = 1\n}\n"
+	const (
+		out    = "output \"out\" {\n path = \"/out\"\n}\n"
+		yearly = "periodic {\n cron = \"30 2 29 2 *\"\n}\n"
+		once   = "retry {\n attempts = 1\n}\n"
+	)
 	readerJob := func(job string) string {
 		return fmt.Sprintf("input %q {\n source = \"job://%[1]s/out\"\n mount = \"/%[1]s\"\n}\n", job)
 	}

@@ -24,8 +24,8 @@ func writePlugin(t *testing.T, dir, name string, program []byte) string {
 	return fmt.Sprintf("%x", sha256.Sum256(program))
 }
 
-// TestPlugins: a plugin with a listed checksum runs jobs. One with another checksum, and one that crashes, speaks
-// another protocol or never answers, is reported with the reason; everything else keeps working.
+// TestPlugins: a plugin with a listed checksum runs jobs. One with another checksum, and one that crashes, speaks another protocol or never
+// responds, is reported with the reason; everything else keeps working.
 func TestPlugins(t *testing.T) {
 	dir := t.TempDir()
 	program, err := os.ReadFile(buildProgram(t, "../drivers/plugin/example"))
@@ -53,11 +53,11 @@ func TestPlugins(t *testing.T) {
 			}
 		}
 		if !strings.Contains(line, wantMessage) || (wantMessage == "healthy") == strings.Contains(line, "not healthy") {
-			t.Errorf("driver %s is %q, want %q in it\n%s", name, line, wantMessage, status)
+			t.Errorf("driver %s: got %q, want %q in it\n%s", name, line, wantMessage, status)
 		}
 	}
 	if strings.Contains(status, "unlisted") {
-		t.Errorf("a plugin that is not listed is known:\n%s", status)
+		t.Errorf("got an unlisted plugin:\n%s", status)
 	}
 	job := func(driver string) string {
 		return jobspec(t, fmt.Sprintf(`
@@ -73,10 +73,10 @@ job "j" {
 	}
 	a.MustRun("job", "run", "-id", "r", job("example"))
 	if out := a.MustRun("job", "logs", "-partition", "2", "r"); logPrefix.ReplaceAllString(out, "") != "hello from partition 2\n" {
-		t.Errorf("the plugin printed %q", out)
+		t.Errorf("got log %q, want the plugin's greeting", out)
 	}
 	if r := a.Run("job", "run", job("unlisted")); r.Code != 2 || !strings.Contains(r.Stderr, `there is no driver "unlisted"`) {
-		t.Errorf("a driver that nobody has: exit %d, %s", r.Code, r.Stderr)
+		t.Errorf("unknown driver: got exit code %d, want 2 and the expected message\n%s", r.Code, r.Stderr)
 	}
 	bad := jobspec(t, `
 job "j" {
@@ -89,7 +89,7 @@ job "j" {
   }
 }`)
 	if r := a.Run("job", "run", bad); r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, "shout") {
-		t.Errorf("an argument that the plugin does not have: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
+		t.Errorf("unknown argument: got exit code %d, want 3 and the expected message\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestPluginConfiguration(t *testing.T) {
 	} {
 		r := startRejected(t, harness.Config{Body: harness.ClientBlock(fmt.Sprintf("plugin_dir = %q", c.dir), c.plugins)})
 		if r.Code == 0 || !strings.Contains(r.Stderr, c.says) {
-			t.Errorf("%s: exit %d, %s; want %q", name, r.Code, r.Stderr, c.says)
+			t.Errorf("%s: got exit code %d and %s, want a failure with %q", name, r.Code, r.Stderr, c.says)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // provenanceJob copies each file of a partition to its own directory, and concatenates all of them to one file.
-func provenanceJob(in string) string {
+func provenanceJob(inputDir string) string {
 	return fmt.Sprintf(`
 job "trace" {
   reuse = true
@@ -29,7 +29,8 @@ job "trace" {
     driver = "exec"
     config {
       command = "/bin/sh"
-      args    = ["-c", "cd $SHEAF_INPUT_IN; for f in *; do mkdir -p $SHEAF_OUTPUT_EACH/d/$f; cp $f $SHEAF_OUTPUT_EACH/d/$f/copy; done; cat * > $SHEAF_OUTPUT_ALL/joined"]
+      args    = ["-c", "cd $SHEAF_INPUT_IN; for f in *; do mkdir -p $SHEAF_OUTPUT_EACH/d/$f; `+
+		`cp $f $SHEAF_OUTPUT_EACH/d/$f/copy; done; cat * > $SHEAF_OUTPUT_ALL/joined"]
     }
   }
   output "each" {
@@ -40,7 +41,7 @@ job "trace" {
     merge = "concat"
   }
 }
-`, in)
+`, inputDir)
 }
 
 // provenanceReply is the -json output for a file.
@@ -56,22 +57,22 @@ func provenance(a *harness.Agent, run, path string, more ...string) provenanceRe
 	return got
 }
 
-// TestProvenance: for every file of a result, the reported partition, attempt, node and inputs are those that made it,
-// also if an earlier run did.
+// TestProvenance: for every file of a result, the reported partition, attempt, node and inputs are those that produced it, also if an
+// earlier run did.
 func TestProvenance(t *testing.T) {
 	a := harness.StartDev(t)
-	in := t.TempDir()
+	inputDir := t.TempDir()
 	names := []string{"a", "b", "c", "d", "e"}
 	identity := map[string]string{}
 	for i, name := range names {
-		write(t, filepath.Join(in, name), strings.Repeat(name, i+1))
-		st, err := os.Stat(filepath.Join(in, name))
+		write(t, filepath.Join(inputDir, name), strings.Repeat(name, i+1))
+		st, err := os.Stat(filepath.Join(inputDir, name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		identity["/in/"+name] = fmt.Sprintf("stat:%d:%d", st.Size(), st.ModTime().UnixNano())
 	}
-	spec := jobspec(t, provenanceJob(in))
+	spec := jobspec(t, provenanceJob(inputDir))
 	a.MustRun("job", "run", "-id", "first", spec)
 	node := a.Partitions("first")[0].Node
 
@@ -81,22 +82,22 @@ func TestProvenance(t *testing.T) {
 			got.Config["command"] != "/bin/sh" || len(got.MadeOf) != len(parts) || got.Parts != len(parts) {
 			t.Fatalf("%s: %+v", got.Path, got)
 		}
-		at := int64(0)
+		offset := int64(0)
 		for i, p := range got.MadeOf {
 			if p.Partition != parts[i] || p.Attempt != 1 || p.Node != node || p.NodeName == "" || p.Started == nil ||
-				p.Offset != at && got.Files == 0 {
-				t.Errorf("%s: part %d is %+v", got.Path, i, p)
+				p.Offset != offset && got.Files == 0 {
+				t.Errorf("%s, part %d: got %+v, want attempt 1 on the only node", got.Path, i, p)
 			}
-			at += p.Size
+			offset += p.Size
 			if made == "" != (p.MadeBy == nil) || p.MadeBy != nil && (string(p.MadeBy.Run) != made || p.MadeBy.Partition != p.Partition) {
-				t.Errorf("%s: part %d is made by %+v", got.Path, i, p.MadeBy)
+				t.Errorf("%s, part %d: got producer %+v, want run %q", got.Path, i, p.MadeBy, made)
 			}
 			if want := names[2*parts[i] : min(2*parts[i]+2, len(names))]; len(p.Atoms) != len(want) || p.AtomsAll != len(want) {
-				t.Errorf("%s: partition %d has read %+v", got.Path, p.Partition, p.Atoms)
+				t.Errorf("%s, partition %d: got atoms %+v, want %v", got.Path, p.Partition, p.Atoms, want)
 			}
 			for j, x := range p.Atoms {
 				if want := "/in/" + names[2*parts[i]+j]; x.Path != want || x.Identity != identity[want] || x.Input != "in" {
-					t.Errorf("%s: partition %d has read %+v", got.Path, p.Partition, x)
+					t.Errorf("%s, partition %d: got atom %+v, want %s", got.Path, p.Partition, x, want)
 				}
 			}
 		}
@@ -105,7 +106,7 @@ func TestProvenance(t *testing.T) {
 		got := provenance(a, "first", "each/d/"+name+"/copy")
 		check("first", got, "", i/2)
 		if want := fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Repeat(name, i+1)))); got.SHA256 != want || got.Size != int64(i+1) {
-			t.Errorf("%s has digest %s, want %s", name, got.SHA256, want)
+			t.Errorf("%s: got digest %s, want %s", name, got.SHA256, want)
 		}
 	}
 	check("first", provenance(a, "first", "all/joined"), "", 0, 1, 2)
@@ -114,31 +115,31 @@ func TestProvenance(t *testing.T) {
 	check("first", provenance(a, "first", "stdout"), "", 0, 1, 2)
 	check("first", provenance(a, "first", "partitions/1/stderr"), "", 1)
 	if got := provenance(a, "first", "each"); got.Files != 5 || got.Size != 15 || got.Partitions.String() != "0-2" {
-		t.Errorf("the whole output: %+v", got)
+		t.Errorf("whole output: got %+v, want 5 files of 15 bytes from partitions 0-2", got)
 	}
 	if got := provenance(a, "first", "all/joined", "-n", "2"); len(got.MadeOf) != 2 || got.Parts != 3 || got.Partitions.String() != "0-2" {
-		t.Errorf("two of three parts: %+v", got)
+		t.Errorf("got %+v, want two of three parts", got)
 	}
 
-	// Reused outputs name the run that made them; new ones do not.
-	write(t, filepath.Join(in, "e"), "changed")
+	// Reused outputs name the run that produced them; new ones do not.
+	write(t, filepath.Join(inputDir, "e"), "changed")
 	a.MustRun("job", "run", "-id", "second", spec)
 	check("second", provenance(a, "second", "each/d/b/copy"), "first", 0)
 	check("second", provenance(a, "second", "partitions/0/stdout"), "first", 0)
 	if got := provenance(a, "second", "each/d/e/copy"); got.MadeOf[0].MadeBy != nil || got.MadeOf[0].Partition != 2 ||
 		got.MadeOf[0].Atoms[0].Identity == identity["/in/e"] {
-		t.Errorf("what ran anew: %+v", got)
+		t.Errorf("rerun partition: got %+v, want no producer and a new identity", got)
 	}
-	text := a.MustRun("job", "results", "-provenance", "each/d/b/copy", "second")
+	content := a.MustRun("job", "results", "-provenance", "each/d/b/copy", "second")
 	for _, want := range []string{"partition 0, attempt 1", "run first", "read /in/a", identity["/in/b"], `merge = "union"`} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q is not in\n%s", want, text)
+		if !strings.Contains(content, want) {
+			t.Errorf("want %q in\n%s", want, content)
 		}
 	}
 	for path, want := range map[string]string{"each/nothing": "no file", "nope/x": "no output", "each/d/": "",
 		"partitions/9/stdout": "no ended partition 9", "partitions/x": "no output", "stdout": ""} {
 		if r := a.Run("job", "results", "-provenance", path, "second"); (r.Code == 0) != (want == "") || !strings.Contains(r.Stderr, want) {
-			t.Errorf("%s: exit %d\n%s", path, r.Code, r.Stderr)
+			t.Errorf("%s: got exit code %d\n%s", path, r.Code, r.Stderr)
 		}
 	}
 }

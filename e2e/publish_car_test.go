@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// carJob returns a job that makes files and publishes them as CAR files in a directory.
+// carJob returns a job that writes files and publishes them as CAR files in a directory.
 func carJob(t *testing.T, name, script, to, blocks string) string {
 	return jobspec(t, shellJob(name, 3, script, fmt.Sprintf(`
   output "out" {
@@ -40,23 +40,24 @@ func TestPublishAsCar(t *testing.T) {
   ipfs {
     gateways = [%q]
   }`, to, startIPFSGateway(t, car)))
-	script := `mkdir $SHEAF_OUTPUT_OUT/d; for i in 0 1 2 3 4; do echo $SHEAF_PARTITION_INDEX-$i > "$SHEAF_OUTPUT_OUT/d/part $SHEAF_PARTITION_INDEX$i.txt"; done; : > $SHEAF_OUTPUT_OUT/empty-$SHEAF_PARTITION_INDEX`
+	script := `mkdir $SHEAF_OUTPUT_OUT/d; for i in 0 1 2 3 4; do echo $SHEAF_PARTITION_INDEX-$i > ` +
+		`"$SHEAF_OUTPUT_OUT/d/part $SHEAF_PARTITION_INDEX$i.txt"; done; : > $SHEAF_OUTPUT_OUT/empty-$SHEAF_PARTITION_INDEX`
 	spec, out := carJob(t, "make", script, to, ""), filepath.Join(t.TempDir(), "result")
 	if r := a.Run("job", "plan", carJob(t, "make", script, "/elsewhere", "")); r.Code != 5 ||
 		!strings.Contains(r.Stdout+r.Stderr, "may not write to car:///elsewhere") {
-		t.Errorf("a place that nobody may write to: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
+		t.Errorf("forbidden destination: got exit code %d, want 5 and the expected message\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	r := a.Run("job", "run", "-id", "one", "-o", out, spec)
 	if r.Code != 0 || !strings.Contains(r.Stderr, "published: car://"+car) {
-		t.Fatalf("exit %d, without saying where the CAR file is:\n%s", r.Code, r.Stderr)
+		t.Fatalf("got exit code %d, want 0 and the CAR file's URL:\n%s", r.Code, r.Stderr)
 	}
 	cid := strings.TrimSpace(a.MustRun("input", "pack", filepath.Join(out, "outputs"), "-o", filepath.Join(t.TempDir(), "x.car")))
 	if got := a.Status("one"); got.PublishedCID != cid || got.Published != "car://"+car || !strings.Contains(r.Stderr, "cid: "+cid) {
-		t.Errorf("the CID of the files is %s, and the run's %+v\n%s", cid, got, r.Stderr)
+		t.Errorf("want CID %s, got %+v\n%s", cid, got, r.Stderr)
 	}
 	a.MustRun("job", "run", "-id", "two", spec)
 	if got := a.Status("two").PublishedCID; got != cid {
-		t.Errorf("the same job has then the CID %s, not %s", got, cid)
+		t.Errorf("second run: got CID %s, want %s", got, cid)
 	}
 	a.MustRun("job", "delete", "one")
 	checkCar(t, to, "one", cid)
@@ -79,7 +80,7 @@ func TestPublishAsCar(t *testing.T) {
 			want = got
 		}
 		if got != want || strings.Count(got, "\n") != 3*(5*2+1) || !strings.Contains(got, "./d/part 24.txt:\n2-4\n") {
-			t.Errorf("%s: the task reads %q", source, got)
+			t.Errorf("%s: got stdout %q, want all files", source, got)
 		}
 	}
 }
@@ -96,12 +97,12 @@ func checkCar(t *testing.T, dir, run, cid string) {
 	}
 	if list := read(t, dir, run, m.List); m.Run != run || m.Root != cid || sha256Hex(list) != m.ListSHA256 ||
 		strings.Count(list, `"cid":"ba`) != strings.Count(list, "\n") {
-		t.Errorf("the manifest is %+v for %s, and the list:\n%s", m, cid, list)
+		t.Errorf("got manifest %+v, want root %s and the digest of this list:\n%s", m, cid, list)
 	}
-	folder := filepath.Dir(m.List)
+	attemptDir := filepath.Dir(m.List)
 	if got, want := listFiles(t, filepath.Join(dir, run)),
-		[]string{m.List, m.Car, folder + "/result.json", "manifest.json"}; !slices.Equal(got, want) {
-		t.Errorf("of %s there is %q, not %q", run, got, want)
+		[]string{m.List, m.Car, attemptDir + "/result.json", "manifest.json"}; !slices.Equal(got, want) {
+		t.Errorf("%s: got files %q, want %q", run, got, want)
 	}
 }
 
@@ -122,7 +123,7 @@ func TestCarPublisherIsKilled(t *testing.T) {
 	run := ""
 	for attempt := 0; run == ""; attempt++ { // until the client was killed while writing
 		if attempt == 10 {
-			t.Fatal("the publisher ended before it was killed, each time")
+			t.Fatal("the publisher always finished before it was killed")
 		}
 		run = fmt.Sprint("killed-", attempt)
 		worker.MustRun("job", "run", "-detach", "-id", run, carJob(t, "killed", script, to, ""))
@@ -130,16 +131,16 @@ func TestCarPublisherIsKilled(t *testing.T) {
 		harness.WaitFor(t, "a CAR file is being written", func() bool {
 			for range 1000 { // checks as often as possible, because writing takes only a moment
 				_, started := os.Stat(part)
-				_, over := os.Stat(filepath.Join(to, run, "manifest.json"))
-				if started == nil || over == nil {
+				_, manifestErr := os.Stat(filepath.Join(to, run, "manifest.json"))
+				if started == nil || manifestErr == nil {
 					return true
 				}
 			}
 			return false
 		})
 		one.Kill()
-		if left := listFiles(t, filepath.Join(to, run)); !slices.Equal(left, []string{"1/.result.car.part"}) {
-			t.Logf("too late: there is %q", left)
+		if remaining := listFiles(t, filepath.Join(to, run)); !slices.Equal(remaining, []string{"1/.result.car.part"}) {
+			t.Logf("too late: there is %q", remaining)
 			run = ""
 			one.Start()
 		}
@@ -152,7 +153,7 @@ func TestCarPublisherIsKilled(t *testing.T) {
 	worker.MustRun("job", "results", "-o", out, run)
 	cid := strings.TrimSpace(worker.MustRun("input", "pack", filepath.Join(out, "outputs"), "-o", filepath.Join(t.TempDir(), "x.car")))
 	if got := worker.Status(run).PublishedCID; got != cid {
-		t.Errorf("the CID is %s, and that of the files %s", got, cid)
+		t.Errorf("got CID %s, want %s", got, cid)
 	}
 	checkCar(t, to, run, cid)
 }

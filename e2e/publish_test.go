@@ -70,8 +70,7 @@ func startS3GatewayWith(t *testing.T, options []string, buckets ...string) *s3Ga
 	return g
 }
 
-// proxy starts a proxy for the service. It does not forward requests that answers has answered, for which answers
-// returns true.
+// proxy starts a proxy for the service. It forwards a request unless intercept has handled it and returned true.
 func (g *s3Gateway) proxy(t *testing.T, intercept func(http.ResponseWriter, *http.Request) bool) string {
 	t.Helper()
 	proxy := httputil.NewSingleHostReverseProxy(g.url)
@@ -85,7 +84,7 @@ func (g *s3Gateway) proxy(t *testing.T, intercept func(http.ResponseWriter, *htt
 	return s.URL
 }
 
-// failEveryTenth answers every tenth request with an error.
+// failEveryTenth fails every tenth request.
 func failEveryTenth() func(http.ResponseWriter, *http.Request) bool {
 	var requests atomic.Int64
 	return func(w http.ResponseWriter, _ *http.Request) bool {
@@ -216,12 +215,12 @@ func checkPublished(t *testing.T, dir, run string, want map[string]string) {
 	}
 	list := read(t, dir, run, manifest.List)
 	if manifest.Run != run || sha256Hex(list) != manifest.ListSHA256 || manifest.Files != len(want) {
-		t.Errorf("the manifest is %+v for %d files", manifest, len(want))
+		t.Errorf("got manifest %+v, want %d files", manifest, len(want))
 	}
 	named := map[string]bool{"manifest.json": true, manifest.List: true, filepath.Join(filepath.Dir(manifest.List), "result.json"): true}
 	lines := strings.Split(strings.TrimSpace(list), "\n")
 	if len(lines) != len(want) {
-		t.Errorf("%d files are listed, not %d", len(lines), len(want))
+		t.Errorf("got %d listed files, want %d", len(lines), len(want))
 	}
 	for _, line := range lines {
 		var f struct{ Path, SHA256, Name string }
@@ -230,7 +229,7 @@ func checkPublished(t *testing.T, dir, run string, want map[string]string) {
 		}
 		named[f.Name] = true
 		if got := sha256Hex(read(t, dir, run, f.Name)); got != want[f.Path] || f.SHA256 != got {
-			t.Errorf("%s has the digest %s, is listed with %s and should have %s", f.Path, got, f.SHA256, want[f.Path])
+			t.Errorf("%s: got digest %s, listed as %s, want %s", f.Path, got, f.SHA256, want[f.Path])
 		}
 	}
 	for _, path := range listFiles(t, dir) {
@@ -283,11 +282,11 @@ func TestPublishToBucket(t *testing.T) {
 		a.MustRun("job", "run", "-id", "copy-"+c[0], jobspec(t, copyJob(c[0], c[1], 100, c[0]+"/")))
 		t.Logf("%s: %d objects copied and published in %s", c[0], n, time.Since(start).Round(100*time.Millisecond))
 		if got, want := a.Status("copy-"+c[0]).Published, "s3://results/"+c[0]+"/copy-"+c[0]+"/manifest.json"; got != want {
-			t.Errorf("%s: published is %q, not %q", c[0], got, want)
+			t.Errorf("%s: got %q, want %q", c[0], got, want)
 		}
 		checkPublished(t, filepath.Join(g.dir, "results", c[0]), "copy-"+c[0], want)
-		if left := g.incompleteUploads(t, "results"); len(left) > 0 {
-			t.Errorf("uploads were left unfinished: %q", left)
+		if remaining := g.incompleteUploads(t, "results"); len(remaining) > 0 {
+			t.Errorf("got incomplete uploads %q, want none", remaining)
 		}
 	}
 }
@@ -315,7 +314,7 @@ func TestPublisherIsKilled(t *testing.T) {
 	}
 	server := harness.StartAgent(t, harness.Config{Name: "server", Body: harness.ServerBlock(shortLease)})
 	clients := map[string]*harness.Agent{}
-	gone := make(chan struct{}) // closed when the client that waits for an answer has been killed
+	gone := make(chan struct{}) // closed when the client that waits for a response has been killed
 	release := sync.OnceFunc(func() { close(gone) })
 	reached := make(chan string, 2) // the client that has written enough and waits
 	for _, name := range []string{"one", "two"} {
@@ -373,17 +372,17 @@ func TestPublisherIsKilled(t *testing.T) {
 	}
 	found := strings.Join(listFiles(t, filepath.Join(g.dir, "results", "killed")), "\n")
 	if strings.Contains(found, "manifest.json") || !strings.Contains(found, "/outputs/out/") {
-		t.Errorf("half-way there is:\n%s", found)
+		t.Errorf("got\n%s\nwant some outputs and no manifest", found)
 	}
 	if half := g.incompleteUploads(t, "results"); len(half) != 1 {
-		t.Errorf("half-way these uploads in parts are begun, not one: %q", half)
+		t.Errorf("got incomplete uploads %q, want one", half)
 	}
 	clients[publisher].Kill()
 	release()
 	server.MustRun("job", "wait", "killed")
 	t.Logf("%d objects copied and published, the publisher killed in between, in %s", n+1, time.Since(start).Round(100*time.Millisecond))
-	if left := g.incompleteUploads(t, "results"); len(left) > 0 {
-		t.Errorf("uploads were left unfinished: %q", left)
+	if remaining := g.incompleteUploads(t, "results"); len(remaining) > 0 {
+		t.Errorf("got incomplete uploads %q, want none", remaining)
 	}
 	if err := os.RemoveAll(filepath.Join(g.dir, "results", ".sgwtmp")); err != nil { // the service's temporary files
 		t.Fatal(err)
@@ -409,14 +408,14 @@ func TestPublishToDirectory(t *testing.T) {
 	}
 	if r := a.Run("job", "run", "-id", "bad",
 		publishJob("bad", "echo x > $SHEAF_OUTPUT_OUT/all; exit $SHEAF_PARTITION_INDEX")); r.Code != 3 {
-		t.Errorf("exit %d: %s", r.Code, r.Stderr)
+		t.Errorf("got exit code %d, want 3\n%s", r.Code, r.Stderr)
 	}
-	if left := listFiles(t, to); len(left) > 0 {
-		t.Errorf("a run that failed has published %q", left)
+	if remaining := listFiles(t, to); len(remaining) > 0 {
+		t.Errorf("failed run: got published files %q, want none", remaining)
 	}
 	r := a.Run("job", "run", "-id", "good", publishJob("good", "echo $SHEAF_PARTITION_INDEX > $SHEAF_OUTPUT_OUT/all"))
 	if r.Code != 0 || !strings.Contains(r.Stderr, "published: file://"+to+"/good/manifest.json") {
-		t.Errorf("exit %d, without saying where the result is:\n%s", r.Code, r.Stderr)
+		t.Errorf("got exit code %d, want 0 and the manifest's URL:\n%s", r.Code, r.Stderr)
 	}
 	want := map[string]string{"all": sha256Hex("0\n1\n2\n")}
 	checkPublished(t, to, "good", want)

@@ -20,7 +20,7 @@ import (
 )
 
 // TestRanges: HTTP clients can read parts of a result's file, which its digest identifies. Ranges outside the file are
-// refused.
+// rejected.
 func TestRanges(t *testing.T) {
 	a := harness.StartDev(t)
 	a.MustRun("job", "run", "-id", "file",
@@ -84,15 +84,16 @@ func TestRanges(t *testing.T) {
 		resp, body := get(file+c.path, header)
 		if resp.StatusCode != c.status || resp.Header.Get("Content-Range") != c.content ||
 			c.status < 300 && (body != c.body || resp.ContentLength != int64(len(c.body))) {
-			t.Errorf("%s with %v: %d, %q, %q of %d bytes; want %d, %q, %q",
+			t.Errorf("%s with %v: got %d, %q, %q of %d bytes, want %d, %q, %q",
 				c.path, header, resp.StatusCode, resp.Header.Get("Content-Range"), body, resp.ContentLength, c.status, c.content, c.body)
 		}
 		if c.path == "f" && c.status < 300 && (resp.Header.Get("ETag") != tag ||
 			resp.Header.Get("Repr-Digest") != "sha-256=:"+base64.StdEncoding.EncodeToString(sum[:])+":") {
-			t.Errorf("%s with %v has tag %s and digest %s", c.path, header, resp.Header.Get("ETag"), resp.Header.Get("Repr-Digest"))
+			t.Errorf("%s with %v: got ETag %s and digest %s, want the file's",
+				c.path, header, resp.Header.Get("ETag"), resp.Header.Get("Repr-Digest"))
 		}
 		if c.status >= 400 && !strings.HasPrefix(body, "{") {
-			t.Errorf("%s with %v is refused with %q", c.path, header, body)
+			t.Errorf("%s with %v: got body %q, want a JSON error", c.path, header, body)
 		}
 	}
 	for _, c := range []struct {
@@ -112,14 +113,14 @@ func TestRanges(t *testing.T) {
 			c.status = 206
 		}
 		if resp.StatusCode != c.status || resp.Header.Get("ETag") != tag || c.status == http.StatusNotModified && body != "" {
-			t.Errorf("%s %s: %d, %q with tag %s; want %d", c.header, c.value, resp.StatusCode, body, resp.Header.Get("ETag"), c.status)
+			t.Errorf("%s %s: got %d, %q with ETag %s, want %d", c.header, c.value, resp.StatusCode, body, resp.Header.Get("ETag"), c.status)
 		}
 	}
 	if resp, body := get("/v1/job/file/results", nil); resp.Header.Get("ETag") != fmt.Sprintf("\"%x\"", sha256.Sum256([]byte(body))) {
-		t.Errorf("the result's manifest has the tag %s", resp.Header.Get("ETag"))
+		t.Errorf("manifest: got ETag %s, want its digest", resp.Header.Get("ETag"))
 	} else if resp, _ := get("/v1/job/file/results",
 		map[string]string{"If-None-Match": resp.Header.Get("ETag")}); resp.StatusCode != http.StatusNotModified {
-		t.Errorf("the same manifest again: %d", resp.StatusCode)
+		t.Errorf("unchanged manifest: got status %d, want 304", resp.StatusCode)
 	}
 }
 
@@ -153,7 +154,7 @@ func TestResumedDownloads(t *testing.T) {
 	defer server.Close()
 	dir := filepath.Join(t.TempDir(), "result")
 	if r := a.Run("job", "results", "-address", server.URL, "-o", dir, "cut"); r.Code != 0 {
-		t.Fatalf("exit %d\n%s%s", r.Code, r.Stdout, r.Stderr)
+		t.Fatalf("got exit code %d, want 0\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	var want strings.Builder
 	for range 2 {
@@ -162,10 +163,10 @@ func TestResumedDownloads(t *testing.T) {
 		}
 	}
 	if got := read(t, dir, "outputs", "out", "all"); got != want.String() {
-		t.Errorf("the file has %d bytes, not %d, or others", len(got), want.Len())
+		t.Errorf("got %d bytes, want %d with the same content", len(got), want.Len())
 	}
 	if transfers < 8 { // at least four for each of the two parts, which are longer than one transfer
-		t.Errorf("it came in %d transfers", transfers)
+		t.Errorf("got %d transfers, want at least 8", transfers)
 	}
 }
 

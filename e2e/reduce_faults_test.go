@@ -54,17 +54,17 @@ job "adder" {
   }
 }`, driver, config)))
 		if got := read(t, out, "outputs", "total", "sum"); got != "10" {
-			t.Errorf("by %s the sum is %q", driver, got)
+			t.Errorf("%s: got sum %q, want 10", driver, got)
 		}
 		if got := a.MustRun("job", "logs", "-reduce", driver); !strings.Contains(got, "added up 5") {
-			t.Errorf("by %s the reduce printed %q", driver, got)
+			t.Errorf("%s: got log %q, want 5 numbers added", driver, got)
 		}
 	}
 }
 
 // startReduce submits a job of six partitions and waits until its reduce runs and waits for the gate. It returns the index
 // of the client that runs it.
-func (f *fleet) startReduce(run string) (at int) {
+func (f *fleet) startReduce(run string) (index int) {
 	f.T.Helper()
 	started := filepath.Join(f.Shared, "begun-"+run)
 	f.server.MustRun("job", "run", "-detach", "-id", run, jobspec(f.T, reduceJob(run, 6, "echo > "+started+"; "+waitForFile(f.gate()))))
@@ -78,11 +78,11 @@ func (f *fleet) startReduce(run string) (at int) {
 			return i
 		}
 	}
-	f.T.Fatalf("the reduce of %s is %+v", run, r)
+	f.T.Fatalf("reduce of %s: got %+v, want it on a client", run, r)
 	return 0
 }
 
-// finishReduce opens the gate, and checks that the run's result is complete and was made once.
+// finishReduce opens the gate, and checks that the run's result is complete and was produced once.
 func (f *fleet) finishReduce(run string) *sheaf.Partition {
 	f.T.Helper()
 	write(f.T, f.gate(), "")
@@ -90,48 +90,47 @@ func (f *fleet) finishReduce(run string) *sheaf.Partition {
 	out := filepath.Join(f.T.TempDir(), run)
 	f.server.MustRun("job", "results", "-o", out, run)
 	if got := read(f.T, out, "outputs", "total", "sum"); got != "15\n" {
-		f.T.Errorf("the sum of %s is %q", run, got)
+		f.T.Errorf("%s: got sum %q, want 15", run, got)
 	}
 	if got := f.server.MustRun("job", "logs", "-reduce", run); strings.Count(got, "reduced 0 of 1") != 1 {
-		f.T.Errorf("the reduce of %s printed %q", run, got)
+		f.T.Errorf("reduce of %s: got log %q, want one execution", run, got)
 	}
 	if err := os.Remove(f.gate()); err != nil {
 		f.T.Fatal(err)
 	}
 	r := f.server.Status(run).Reduce
 	if r == nil || r.State != sheaf.PartitionSucceeded || r.Failures != 0 {
-		f.T.Fatalf("the reduce of %s is %+v", run, r)
+		f.T.Fatalf("reduce of %s: got %+v, want a success without failures", run, r)
 	}
 	return r
 }
 
-// TestReduceThroughFaults: during a reduce, its node is drained, its agent is killed and restarted, or its node is lost
-// for good with its outputs. Each time, the reduce runs again without counting as a failure, exactly one result is
-// kept, and another job can read it.
+// TestReduceThroughFaults: during a reduce, its node is drained, its agent is killed and restarted, or its node is lost permanently with
+// its outputs. Each time, the reduce runs again without counting as a failure, exactly one result is kept, and another job can read it.
 func TestReduceThroughFaults(t *testing.T) {
 	f := startFleet(t, 2)
 	name := func(i int) string { return "w" + strconv.Itoa(i) }
 
-	at := f.startReduce("drained")
-	f.server.MustRun("node", "drain", "-force", name(at))
-	if r := f.finishReduce("drained"); r.Node == f.node(name(at)).ID || r.Attempt < 2 {
-		t.Errorf("after the drain the reduce is %+v", r)
+	index := f.startReduce("drained")
+	f.server.MustRun("node", "drain", "-force", name(index))
+	if r := f.finishReduce("drained"); r.Node == f.node(name(index)).ID || r.Attempt < 2 {
+		t.Errorf("after the drain: got %+v, want a later attempt on another node", r)
 	}
-	f.server.MustRun("node", "drain", "-cancel", name(at))
+	f.server.MustRun("node", "drain", "-cancel", name(index))
 
-	at = f.startReduce("restarted")
-	f.Clients[at].Kill()
-	f.Clients[at].Start()
-	// A slow restart counts as a lost node. The attempts then start anew, with the inputs gathered again.
+	index = f.startReduce("restarted")
+	f.Clients[index].Kill()
+	f.Clients[index].Start()
+	// A slow restart counts as a lost node. The attempts then start over, with the inputs gathered again.
 	if r := f.finishReduce("restarted"); r.Attempt < 2 {
-		t.Errorf("after the restart the reduce is %+v", r)
+		t.Errorf("after the restart: got %+v, want a later attempt", r)
 	}
 
-	at = f.startReduce("lost")
-	f.Clients[at].Kill()
-	harness.WaitFor(t, name(at)+" is down", func() bool { return f.node(name(at)).Status == sheaf.NodeDown })
-	if r := f.finishReduce("lost"); r.Node == f.node(name(at)).ID || r.Attempt < 2 {
-		t.Errorf("without its node the reduce is %+v", r)
+	index = f.startReduce("lost")
+	f.Clients[index].Kill()
+	harness.WaitFor(t, name(index)+" is down", func() bool { return f.node(name(index)).Status == sheaf.NodeDown })
+	if r := f.finishReduce("lost"); r.Node == f.node(name(index)).ID || r.Attempt < 2 {
+		t.Errorf("after the node's loss: got %+v, want a later attempt on another node", r)
 	}
 	next := func(id string) {
 		t.Helper()
@@ -141,12 +140,12 @@ func TestReduceThroughFaults(t *testing.T) {
     mount  = "/sum"
   }`)))
 		if got := f.server.MustRun("job", "logs", id); !strings.HasSuffix(got, " 15\n") {
-			t.Errorf("%s has read %q", id, got)
+			t.Errorf("%s: got log %q, want the sum 15", id, got)
 		}
 	}
 	next("next")
-	f.Clients[at].Start()
-	harness.WaitFor(t, name(at)+" is back", func() bool { return f.node(name(at)).Status == sheaf.NodeReady })
+	f.Clients[index].Start()
+	harness.WaitFor(t, name(index)+" is back", func() bool { return f.node(name(index)).Status == sheaf.NodeReady })
 	for _, run := range []string{"drained", "restarted", "lost"} {
 		harness.WaitFor(t, "one output of the reduce of "+run+" is kept", func() bool {
 			n := 0

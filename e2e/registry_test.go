@@ -19,8 +19,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestRegistryLimit: the node's mirror and credential helper are used. At a rate limit a run takes the node's copy with a
-// warning, and a run of another image waits, says why, and sends no further requests.
+// TestRegistryLimit: the node's mirror and credential helper are used. At a rate limit a run takes the node's copy with a warning, and a
+// run of another image waits, reports why, and sends no further requests.
 func TestRegistryLimit(t *testing.T) {
 	inner := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	direct := httptest.NewServer(inner)
@@ -83,7 +83,7 @@ job "j" {
 		}
 	}
 	a.MustRun("job", "run", "-detach", "-id", "waits", job("other:1"))
-	harness.WaitFor(t, "the run says why it waits", func() bool {
+	harness.WaitFor(t, "the run reports why it waits", func() bool {
 		return strings.Contains(a.MustRun("job", "explain", "waits"), "limits requests until")
 	})
 	if got := rejected.Load(); got != 1 {

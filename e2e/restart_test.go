@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// gatedCount is the number of partitions in the restart tests' runs: the first gatedFree end at once, then gatedSlots
-// at a time wait for the gate, and the rest waits for those.
+// gatedCount is the number of partitions in the restart tests' runs: the first gatedFree end immediately, then gatedSlots at a time wait
+// for the gate, and the rest waits for those.
 const gatedCount, gatedFree, gatedSlots = 12, 4, 4
 
 // gatedRun is a run in progress whose tasks are observed.
@@ -137,8 +137,8 @@ func parentPID(pid int) int {
 
 func (g *gatedRun) openGate() { write(g.t, filepath.Join(g.inputDir, "gate"), "") }
 
-// finish opens the gate, waits until the run ends, and checks what must hold whatever was killed: nothing ran twice at
-// once, committed partitions did not run again, and the result is complete.
+// finish opens the gate, waits until the run ends, and checks what must hold whatever was killed: nothing ran twice concurrently, committed
+// partitions did not run again, and the result is complete.
 func (g *gatedRun) finish(before []sheaf.Partition) []sheaf.Partition {
 	t := g.t
 	t.Helper()
@@ -154,30 +154,30 @@ func (g *gatedRun) finish(before []sheaf.Partition) []sheaf.Partition {
 		name := strconv.Itoa(i)
 		execution := fmt.Sprintf("%d.%d", i, p.Attempt)
 		if got := read(t, out, "outputs", "out", name); got != execution+"\n" {
-			t.Errorf("partition %d, committed at attempt %d, has output %q", i, p.Attempt, got)
+			t.Errorf("partition %d: want the output of attempt %d, got %q", i, p.Attempt, got)
 		}
 		printed := "begun " + execution + "\ndone " + execution + "\n"
 		got := read(t, out, "partitions", name, "stdout")
 		if _, unread := g.unread[name]; got != printed && !(unread && strings.HasPrefix(printed, got)) {
-			t.Errorf("partition %d, committed at attempt %d, printed %q", i, p.Attempt, got)
+			t.Errorf("partition %d: want the stdout of attempt %d, got %q", i, p.Attempt, got)
 		}
 		if output := read(t, out, "partitions", name, "stderr"); got != printed && !strings.Contains(output, "may be missing") {
-			t.Errorf("partition %d lost what it printed last, and its stderr does not say so: %q", i, output)
+			t.Errorf("partition %d lost the end of its stdout: got stderr %q, want a warning", i, output)
 		}
 		stdout += got
 		if b := before[i]; b.State == sheaf.PartitionSucceeded &&
 			(p.Attempt != b.Attempt || !p.Ended.Equal(*b.Ended) || p.Output != b.Output || len(started[name]) != 1) {
-			t.Errorf("partition %d was committed, and is run again: before %+v, after %+v, begun by %v", i, b, p, started[name])
+			t.Errorf("committed partition %d ran again: before %+v, after %+v, started by %v", i, b, p, started[name])
 		}
 		if p.State != sheaf.PartitionSucceeded || p.Failures != 0 {
-			t.Errorf("partition %d is %+v", i, p)
+			t.Errorf("partition %d: got %+v, want a success without failures", i, p)
 		}
 	}
 	if got := read(t, out, "stdout"); got != stdout {
-		t.Errorf("stdout of all is %q, want %q", got, stdout)
+		t.Errorf("got stdout %q, want %q", got, stdout)
 	}
 	if files, err := os.ReadDir(filepath.Join(out, "outputs", "out")); err != nil || len(files) != gatedCount {
-		t.Errorf("the result has %d files, %v", len(files), err)
+		t.Errorf("got %d files, %v, want %d", len(files), err, gatedCount)
 	}
 	return after
 }
@@ -193,10 +193,10 @@ func (g *gatedRun) checkReruns(after []sheaf.Partition, running map[string]int32
 			starts, losses = 2, 1
 		}
 		if len(started[name]) != starts {
-			g.t.Errorf("partition %d was begun by %v, want %d of them", i, started[name], starts)
+			g.t.Errorf("partition %d: got processes %v, want %d", i, started[name], starts)
 		}
 		if _, wasRunning := running[name]; wasRunning && (int(p.Attempt) != starts || p.Losses != losses) {
-			g.t.Errorf("partition %d ran when its keeper was killed, and is %+v: want attempt %d and %d losses", i, p, starts, losses)
+			g.t.Errorf("interrupted partition %d: got %+v, want attempt %d and %d losses", i, p, starts, losses)
 		}
 	}
 }
@@ -296,7 +296,7 @@ func (g *gatedRun) checkReattached(running map[string]int32) {
 	now := g.running()
 	for name, pid := range running {
 		if now[name] != pid {
-			g.t.Errorf("partition %s ran as process %d, now as %d", name, pid, now[name])
+			g.t.Errorf("partition %s: want PID %d, got %d", name, pid, now[name])
 		}
 		if err := syscall.Kill(int(pid), 0); err != nil {
 			g.t.Errorf("process %d of partition %s: %v", pid, name, err)

@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestClientFromOldBackup: a client's disk is restored from a backup older than the last run. The loss is counted
-// before anybody reads the result, and one retry makes everything again.
+// TestClientFromOldBackup: a client's disk is restored from a backup older than the last run. The loss is counted before anybody reads the
+// result, and one retry recreates everything.
 func TestClientFromOldBackup(t *testing.T) {
 	f := startFleet(t, 1)
 	write(t, f.gate(), "")
@@ -34,7 +34,7 @@ func TestClientFromOldBackup(t *testing.T) {
 	client.Start()
 	harness.WaitFor(t, "the loss is counted", func() bool { return f.server.Status("new").Unreached == 6 })
 	if r := f.server.Run("job", "results", "new"); r.Code == 0 || !strings.Contains(r.Stderr, "agent job retry -lost new") {
-		t.Errorf("the lost result: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("lost result: got exit code %d, want a failure and the expected message\n%s", r.Code, r.Stderr)
 	}
 	f.server.MustRun("job", "retry", "-lost", "new")
 	f.server.MustRun("job", "wait", "new")
@@ -47,18 +47,18 @@ func TestClientFromOldBackup(t *testing.T) {
 func TestWrongSnapshot(t *testing.T) {
 	f := startFleet(t, 1)
 	write(t, f.gate(), "")
-	wrong, right := filepath.Join(t.TempDir(), "wrong"), filepath.Join(t.TempDir(), "right")
-	f.server.MustRun("operator", "snapshot", "save", wrong)
+	invalid, right := filepath.Join(t.TempDir(), "wrong"), filepath.Join(t.TempDir(), "right")
+	f.server.MustRun("operator", "snapshot", "save", invalid)
 	f.server.MustRun("job", "run", "-q", "-id", "r", f.gatedJob("r", 6, 6))
 	f.server.MustRun("operator", "snapshot", "save", right)
-	f.server.MustRun("operator", "snapshot", "restore", wrong)
-	harness.WaitFor(t, "the client hears that the run is unknown", func() bool {
+	f.server.MustRun("operator", "snapshot", "restore", invalid)
+	harness.WaitFor(t, "the client learns that the run is unknown", func() bool {
 		return strings.Contains(f.Clients[0].Log(), "keeping the results for now")
 	})
 	f.server.MustRun("operator", "snapshot", "restore", right)
 	harness.WaitFor(t, "the client is back", func() bool { return f.node("w0").Status == sheaf.NodeReady })
 	f.checkResult("r", 6)
 	if got := f.server.Status("r"); got.Unreached != 0 || got.Generation != 1 {
-		t.Errorf("afterwards the run is %+v", got)
+		t.Errorf("got %+v, want generation 1 with all outputs", got)
 	}
 }

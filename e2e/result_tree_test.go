@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestResultTree lists a result's directories a page at a time, and reads a joined file. A damaged part is an error.
+// TestResultTree lists a result's directories a page at a time, and reads a joined file. A corrupt part is an error.
 func TestResultTree(t *testing.T) {
 	a := harness.StartDev(t)
 	a.MustRun("job", "run", "-id", "tree",
@@ -32,7 +32,7 @@ func TestResultTree(t *testing.T) {
 		}
 	}
 	if want := "a-0:1:2 a-1:1:2 a-2:1:2 a.txt:1:6 a:3:6 a0:1:6 "; listed != want {
-		t.Errorf("listed %q, want %q", listed, want)
+		t.Errorf("got %q, want %q", listed, want)
 	}
 	read := func(path string) (string, error) {
 		body, err := c.MergedFile(t.Context(), "tree", path)
@@ -40,11 +40,11 @@ func TestResultTree(t *testing.T) {
 			return "", err
 		}
 		defer body.Close()
-		text, err := io.ReadAll(body)
-		return string(text), err
+		content, err := io.ReadAll(body)
+		return string(content), err
 	}
-	if text, err := read("out/a.txt"); err != nil || text != "0\n1\n2\n" {
-		t.Errorf("%q, %v", text, err)
+	if content, err := read("out/a.txt"); err != nil || content != "0\n1\n2\n" {
+		t.Errorf("%q, %v", content, err)
 	}
 	for _, path := range []string{"out/a", "out/b", "out", "other/a.txt"} {
 		if _, err := read(path); sheaf.ClassOf(err) != sheaf.NotFound {
@@ -56,7 +56,7 @@ func TestResultTree(t *testing.T) {
 		t.Fatal(last, err)
 	}
 	write(t, last[0], "9\n")
-	if text, err := read("out/a.txt"); err == nil {
-		t.Errorf("a damaged file was read as %q", text)
+	if content, err := read("out/a.txt"); err == nil {
+		t.Errorf("corrupt file: got %q, want an error", content)
 	}
 }

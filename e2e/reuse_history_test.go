@@ -53,8 +53,8 @@ func TestReuseEqualsRerun(t *testing.T) {
 				webEdits[0].apply(h)
 			}
 			var edits []edit
-			for _, some := range c.edits {
-				edits = append(edits, some...)
+			for _, group := range c.edits {
+				edits = append(edits, group...)
 			}
 			rand.New(rand.NewPCG(*historySeed, uint64(n))).Shuffle(len(edits), func(i, j int) { edits[i], edits[j] = edits[j], edits[i] })
 			h.run(h.name)
@@ -313,9 +313,9 @@ func (h *history) arguments(job string) []string {
 	for placeholder, value := range h.values {
 		pairs = append(pairs, placeholder, value)
 	}
-	text := strings.NewReplacer(pairs...).Replace(strings.NewReplacer("SPLIT", h.split, "REDUCE", reduce).Replace(historyJob))
+	content := strings.NewReplacer(pairs...).Replace(strings.NewReplacer("SPLIT", h.split, "REDUCE", reduce).Replace(historyJob))
 	h.runs++
-	return []string{"job", "run", "-id", h.lastRun(), "-param", "day=" + h.values["PARAMETER"], jobspec(h.a.T, text)}
+	return []string{"job", "run", "-id", h.lastRun(), "-param", "day=" + h.values["PARAMETER"], jobspec(h.a.T, content)}
 }
 
 // run runs the job and returns its result. The runs with -rerun have another name, so that the others cannot reuse them.

@@ -13,7 +13,7 @@ import (
 
 // reuseJob concatenates the files of each partition to one file, named after the first. Tasks whose first file sorts
 // after `upTo` wait for the gate.
-func reuseJob(in, gate, lastUngated string) string {
+func reuseJob(inputDir, gate, lastUngated string) string {
 	return fmt.Sprintf(`
 job "sums" {
   reuse = true
@@ -30,28 +30,29 @@ job "sums" {
     driver = "exec"
     config {
       command = "/bin/sh"
-      args    = ["-c", "cd $SHEAF_INPUT_IN; set -- *; echo $1 $#; until [ $1 '<' %s ] || [ -e %s ]; do sleep 0.05; done; cat \"$@\" > $SHEAF_OUTPUT_OUT/$1"]
+      args    = ["-c", "cd $SHEAF_INPUT_IN; set -- *; echo $1 $#; until [ $1 '<' %s ] || [ -e %s ]; do sleep 0.05; done; `+
+		`cat \"$@\" > $SHEAF_OUTPUT_OUT/$1"]
     }
   }
   output "out" {
     path = "/out"
   }
 }
-`, in, lastUngated, gate)
+`, inputDir, lastUngated, gate)
 }
 
 // TestReuse: of 10,000 files, one is added, one changes and one is removed, and only the partitions concerned run. The
 // result is the same as without reuse, byte for byte. Outputs of a cancelled run are reused, too.
 func TestReuse(t *testing.T) {
 	a := harness.StartDev(t)
-	in, gate := t.TempDir(), filepath.Join(t.TempDir(), "gate")
+	inputDir, gate := t.TempDir(), filepath.Join(t.TempDir(), "gate")
 	for i := range 10_000 {
-		write(t, filepath.Join(in, fmt.Sprintf("%05d", i)), fmt.Sprintf("file %d\n", i))
+		write(t, filepath.Join(inputDir, fmt.Sprintf("%05d", i)), fmt.Sprintf("file %d\n", i))
 	}
-	spec := jobspec(t, reuseJob(in, gate, "03000"))
+	spec := jobspec(t, reuseJob(inputDir, gate, "03000"))
 
 	a.MustRun("job", "run", "-detach", "-id", "half", spec)
-	a.WaitRun("half", "what does not wait is done", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= 20 })
+	a.WaitRun("half", "the ungated partitions are done", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= 20 })
 	a.MustRun("job", "stop", "half")
 	write(t, gate, "")
 	done := a.Status("half").Partitions.Succeeded
@@ -61,76 +62,76 @@ func TestReuse(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "result")
 		a.MustRun(append([]string{"job", "run", "-id", id, "-o", dir, spec}, args...)...)
 		result = map[string]string{"stdout": read(t, dir, "stdout")}
-		for path, text := range readTree(t, filepath.Join(dir, "outputs")) {
+		for path, content := range readTree(t, filepath.Join(dir, "outputs")) {
 			rel, err := filepath.Rel(dir, path)
 			if err != nil {
 				t.Fatal(err)
 			}
-			result[rel] = text
+			result[rel] = content
 		}
 		return result, a.Status(id).Partitions
 	}
 	first, p := run("first")
 	if p.Reused < done || p.Reused+p.Succeeded != p.Total || p.Total < 80 {
-		t.Errorf("after a run that was cancelled with %d done: %+v", done, p)
+		t.Errorf("after a cancelled run with %d commits: got %+v, want those reused", done, p)
 	}
 	rerun, p := run("anew", "-rerun")
 	if p.Succeeded != p.Total {
-		t.Errorf("-rerun has taken something over: %+v", p)
+		t.Errorf("-rerun: got %+v, want nothing reused", p)
 	}
 	if diff := diffTrees(rerun, first); diff != "" {
-		t.Errorf("beside a run from nothing:\n%s", diff)
+		t.Errorf("the result differs from a rerun:\n%s", diff)
 	}
 
-	if err := os.Remove(filepath.Join(in, "02500")); err != nil {
+	if err := os.Remove(filepath.Join(inputDir, "02500")); err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(in, "05000"), "this one has changed\n")
-	write(t, filepath.Join(in, "07500a"), "this one is new\n")
+	write(t, filepath.Join(inputDir, "05000"), "this one has changed\n")
+	write(t, filepath.Join(inputDir, "07500a"), "this one is new\n")
 	if got := a.MustRun("job", "plan", "-diff", spec); !strings.Contains(got, "new: /in/07500a") ||
 		!strings.Contains(got, "changed: /in/05000") || !strings.Contains(got, "reused from run anew") {
-		t.Errorf("the plan does not say what runs, and why:\n%s", got)
+		t.Errorf("got plan\n%s\nwant the new and changed files and the reused run", got)
 	}
 	second, p := run("second")
 	if p.Succeeded < 1 || p.Succeeded > 6 || p.Reused+p.Succeeded != p.Total {
-		t.Errorf("one file came, one changed, one went: %+v", p)
+		t.Errorf("one file added, changed and removed: got %+v, want 1 to 6 partitions run", p)
 	}
 	rerun, _ = run("anew2", "-rerun")
 	if diff := diffTrees(rerun, second); diff != "" {
-		t.Errorf("after the changes, beside a run from nothing:\n%s", diff)
+		t.Errorf("after the changes, the result differs from a rerun:\n%s", diff)
 	}
 	if diff := diffTrees(first, second); strings.Count(diff, "\n") > 8 || diff == "" {
-		t.Errorf("the changes lead to other changes:\n%s", diff)
+		t.Errorf("got differences\n%s\nwant 1 to 8", diff)
 	}
 
 	third, p := run("third")
 	if p.Reused != p.Total {
-		t.Errorf("nothing has changed: %+v", p)
+		t.Errorf("no changes: got %+v, want all reused", p)
 	}
 	if diff := diffTrees(second, third); diff != "" {
-		t.Errorf("nothing has changed but:\n%s", diff)
+		t.Errorf("no changes: got differences\n%s", diff)
 	}
-	// It takes over what ran last, the times of the files with it.
+	// It reuses the latest outputs, including the modification times of their files.
 	if a.Status("third").ResultSHA == "" || a.Status("third").ResultSHA != a.Status("anew2").ResultSHA {
-		t.Errorf("nothing has changed, and the results are %q and %q", a.Status("anew2").ResultSHA, a.Status("third").ResultSHA)
+		t.Errorf("no changes: got result digests %q and %q, want the same", a.Status("anew2").ResultSHA, a.Status("third").ResultSHA)
 	}
 	for _, x := range a.Partitions("third") {
 		if x.MadeBy == nil || x.MadeBy.Run == "second" && x.MadeBy.Partition != x.Index || x.State != sheaf.PartitionReused ||
 			x.Node == "" {
-			t.Fatalf("partition %d is %+v, made by %+v", x.Index, x, x.MadeBy)
+			t.Fatalf("partition %d: got %+v with producer %+v, want it reused", x.Index, x, x.MadeBy)
 		}
 	}
 	if got := a.MustRun("partition", "status", "third/0"); !strings.Contains(got, "reused because") {
-		t.Errorf("partition status does not say where it comes from:\n%s", got)
+		t.Errorf("got\n%s\nwant the reason for the reuse", got)
 	}
 	line, _, _ := strings.Cut(third["stdout"], "\n")
 	if got := a.MustRun("job", "logs", "-partition", "0", "third"); line == "" || !strings.Contains(got, line) {
-		t.Errorf("the log of a reused partition is %q", got)
+		t.Errorf("reused partition: got log %q, want its producer's", got)
 	}
 	// A run whose outputs are reused cannot be deleted.
 	producer := string(a.Partitions("third")[0].MadeBy.Run)
 	if r := a.Run("job", "delete", producer); r.Code == 0 || !strings.Contains(r.Stderr, "taken over") {
-		t.Errorf("a run that others hold is deleted: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("delete a reused run: got exit code %d, want a failure and the expected message\n%s", r.Code, r.Stderr)
 	}
 }
 
@@ -189,14 +190,14 @@ job "over" {
 		spec, to := job(id)
 		f.server.MustRun("job", "run", "-id", id, spec)
 		if p := f.server.Status(id).Partitions; p.Total != partitions || p.Succeeded != running || p.Reused != partitions-running {
-			t.Errorf("%s: %+v, and %d should have run", id, p, running)
+			t.Errorf("%s: got %+v, want %d run and the rest reused", id, p, running)
 		}
 		checkPublished(t, to, id, want)
 	}
 	again("second", 0)
 	lost := len(f.partitionsOn("first", "w0"))
 	f.Clients[0].Kill()
-	harness.WaitFor(t, "the node is given up", func() bool { return f.node("w0").Status == sheaf.NodeDown })
+	harness.WaitFor(t, "the node is down", func() bool { return f.node("w0").Status == sheaf.NodeDown })
 	again("third", lost)
 	again("fourth", 0)
 }
@@ -204,13 +205,14 @@ job "over" {
 // TestReuseOfCounts: without a split, partitions are just numbers, and each reads all inputs.
 func TestReuseOfCounts(t *testing.T) {
 	a := harness.StartDev(t)
-	in := t.TempDir()
-	write(t, filepath.Join(in, "word"), "one\n")
+	inputDir := t.TempDir()
+	write(t, filepath.Join(inputDir, "word"), "one\n")
 	output := filepath.Join(t.TempDir(), "said")
 	job := func(count int, inputs string) string {
 		return jobspec(t, shellJob("counted", count, `echo $SHEAF_PARTITION_INDEX >> `+output+`
 [ $SHEAF_PARTITION_INDEX != 2 ] || [ -e `+output+`.may ] || exit 1
-echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/dev}/word 2> /dev/null)" > $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`,
+echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/dev}/word 2> /dev/null)" > `+
+			`$SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`,
 			`
   reuse = true
   retry {
@@ -224,26 +226,26 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
   input "in" {
     source = "file://%s"
     mount  = "/in"
-  }`, in)
+  }`, inputDir)
 	run := func(id, spec string, code, reused int) {
 		t.Helper()
 		if r := a.Run("job", "run", "-id", id, spec); r.Code != code {
-			t.Fatalf("%s: exit %d\n%s%s", id, r.Code, r.Stdout, r.Stderr)
+			t.Fatalf("%s: got exit code %d\n%s%s\nwant %d", id, r.Code, r.Stdout, r.Stderr, code)
 		}
 		if p := a.Status(id).Partitions; p.Reused != reused || p.Total != p.Reused+p.Succeeded+p.Failed {
-			t.Errorf("%s has taken over %d, want %d: %+v", id, p.Reused, reused, p)
+			t.Errorf("%s: got %d reused, want %d: %+v", id, p.Reused, reused, p)
 		}
 	}
 	run("first", job(5, ""), 3, 0)
 	write(t, output+".may", "")
 	if got := a.MustRun("job", "plan", "-diff", job(5, "")); !strings.Contains(got, "reused from run first") {
-		t.Errorf("the plan says:\n%s", got)
+		t.Errorf("got plan\n%s\nwant reuse from run first", got)
 	}
 	run("second", job(5, ""), 0, 4)
 	checkExplain := func(partition, wantMessage string) {
 		t.Helper()
 		if got := a.MustRun("job", "explain", partition); !strings.Contains(got, wantMessage) {
-			t.Errorf("%s is explained so:\n%s", partition, got)
+			t.Errorf("explain %s: got\n%s\nwant %q", partition, got, wantMessage)
 		}
 	}
 	checkExplain("first/0", "not reused from an earlier run: no earlier run")
@@ -251,27 +253,27 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
 	checkExplain("second/1", "reused from partition 1 of run first")
 	run("third", job(5, ""), 0, 5)
 	if got := a.MustRun("job", "plan", "-diff", job(6, "")); !strings.Contains(got, "changed count: it was 5") {
-		t.Errorf("the plan of one more says:\n%s", got)
+		t.Errorf("got plan\n%s\nwant the changed count", got)
 	}
 	run("more", job(6, ""), 0, 0)
 	checkExplain("more/0", "changed count: it was 5 in run third")
 	run("reads", job(6, input), 0, 0)
 	checkExplain("reads/0", "changed task since run more: input.in.mount")
 	run("again", job(6, input), 0, 6)
-	write(t, filepath.Join(in, "word"), "other\n")
+	write(t, filepath.Join(inputDir, "word"), "other\n")
 	run("changed", job(6, input), 0, 0)
 	checkExplain("changed/3", "changed: /in")
 	run("anew", job(6, input), 0, 6)
 	out := filepath.Join(t.TempDir(), "out")
 	a.MustRun("job", "results", "-o", out, "changed")
 	if got := read(t, out, "outputs", "out", "5"); got != "5 of 6 other\n" {
-		t.Errorf("partition 5 has made %q", got)
+		t.Errorf("partition 5: got %q, want the changed input", got)
 	}
 	a.MustRun("job", "results", "-o", out, "third")
 	if got := read(t, out, "outputs", "out", "4"); got != "4 of 5 \n" {
-		t.Errorf("the partition that was taken over has made %q", got)
+		t.Errorf("reused partition: got %q, want its first output", got)
 	}
 	if lines := strings.Fields(read(t, output)); len(lines) != 5+1+6+6+6 {
-		t.Errorf("tasks ran %d times: %v", len(lines), lines)
+		t.Errorf("got %d executions, want 24: %v", len(lines), lines)
 	}
 }

@@ -46,19 +46,19 @@ job "simulate" {
 		"a,\"-1,5\",\"two\nlines\",succeeded,0,lines|\n" +
 		"b,007,'=1+1,succeeded,0,007|=1+1|\n"
 	if got := results("one"); got != want {
-		t.Errorf("results.csv is\n%s, want\n%s", got, want)
+		t.Errorf("results.csv: got\n%s\nwant\n%s", got, want)
 	}
 	write(t, table, "name;temp (C);note\nnew;3;x\na;-1,5;\"two\nlines\"\nb;007;=1+1\n")
 	if got := results("two"); !strings.Contains(got, "new,3,x,succeeded,0,3|x|\n") ||
 		!strings.Contains(got, "b,007,'=1+1,reused,0,007|=1+1|\n") {
-		t.Errorf("with a new row, results.csv is\n%s", got)
+		t.Errorf("results.csv: got\n%s\nwant the new row run and the others reused", got)
 	}
 	if got := a.MustRun("partition", "list", "two"); !strings.Contains(got, `name=new temp (C)=3 note=x`) {
-		t.Errorf("the list of partitions is\n%s", got)
+		t.Errorf("got\n%s\nwant the values of the new row", got)
 	}
 	write(t, table, "name;temp (C);note\na;1\n")
 	if r := a.Run("job", "run", spec); r.Code != 2 ||
 		!strings.Contains(r.Stderr, "runs.csv:2: the table has 3 columns, and this row has 2") {
-		t.Errorf("exit code %d:\n%s", r.Code, r.Stderr)
+		t.Errorf("got exit code %d, want 2 and the expected message:\n%s", r.Code, r.Stderr)
 	}
 }

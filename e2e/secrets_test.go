@@ -75,23 +75,24 @@ job %q {
 
 	withoutSecrets := a.Run("job", "run", job("exec-1", "exec", configs["exec"].config, ""))
 	if withoutSecrets.Code == 0 || !strings.Contains(withoutSecrets.Stderr, `has no secret "token"`) {
-		t.Errorf("without its secrets: exit %d, %s", withoutSecrets.Code, withoutSecrets.Stderr)
+		t.Errorf("missing secrets: got exit code %d, want a failure and the expected message\n%s",
+			withoutSecrets.Code, withoutSecrets.Stderr)
 	}
 	for _, r := range []harness.Result{put("token", token, "-job", "*-1"), put("key", key),
 		put("other", "for another job", "-job", "other")} {
 		if r.Code != 0 || strings.Contains(r.Stdout, token) {
-			t.Fatalf("put: exit %d, %s", r.Code, r.Stdout)
+			t.Fatalf("put: got exit code %d, want 0\n%s", r.Code, r.Stdout)
 		}
 	}
 	if r := put("large", strings.Repeat("x", 40<<10)); r.Code != 2 || !strings.Contains(r.Stdout, "32 KiB") {
-		t.Errorf("40 KiB: exit %d, %s", r.Code, r.Stdout)
+		t.Errorf("40 KiB: got exit code %d, want 2 and the expected message\n%s", r.Code, r.Stdout)
 	}
 	if r := put("../x", "x"); r.Code != 2 {
-		t.Errorf("a name that is none: exit %d, %s", r.Code, r.Stdout)
+		t.Errorf("invalid name: got exit code %d, want 2\n%s", r.Code, r.Stdout)
 	}
 	denied := a.Run("job", "run", job("not-granted", "exec", configs["exec"].config, ""))
 	if denied.Code == 0 || !strings.Contains(denied.Stderr, `has no secret "token" for job "not-granted"`) {
-		t.Errorf("not granted: exit %d, %s", denied.Code, denied.Stderr)
+		t.Errorf("not granted: got exit code %d, want a failure and the expected message\n%s", denied.Code, denied.Stderr)
 	}
 
 	var shown strings.Builder
@@ -101,27 +102,27 @@ job %q {
 		out, errs := a.MustRun("job", "logs", "-partition", "1", name), a.MustRun("job", "logs", "-partition", "1", "-stderr", name)
 		out, errs = logPrefix.ReplaceAllString(out, ""), logPrefix.ReplaceAllString(errs, "")
 		if out != sums+"the token is ***.\n***\n" || errs != "it failed with ***\n" {
-			t.Errorf("%s printed %q and %q", name, out, errs)
+			t.Errorf("%s: got stdout %q and stderr %q, want the secrets redacted", name, out, errs)
 		}
 		shown.WriteString(out + errs + a.MustRun("job", "inspect", name) + a.MustRun("job", "explain", name))
 	}
 	failed := a.Run("job", "run", "-id", "failed", job("failed-1", "exec", configs["exec"].config, "yes"))
 	if failed.Code != 3 || !strings.Contains(failed.Stdout+failed.Stderr, "it failed with ***") {
-		t.Errorf("a failure: exit %d\n%s%s", failed.Code, failed.Stdout, failed.Stderr)
+		t.Errorf("failing task: got exit code %d, want 3 and the expected message\n%s%s", failed.Code, failed.Stdout, failed.Stderr)
 	}
 	shown.WriteString(failed.Stdout + failed.Stderr + a.MustRun("job", "status", "failed") + a.MustRun("job", "status", "-json", "failed") +
 		a.MustRun("secret", "list") + a.MustRun("secret", "list", "-json"))
 	if list := a.MustRun("secret", "list"); !strings.Contains(list, "token") || !strings.Contains(list, "*-1") {
-		t.Errorf("the list is\n%s", list)
+		t.Errorf("got\n%s\nwant the secret and its jobs", list)
 	}
 
 	a.MustRun("secret", "delete", "key")
 	if gone := a.Run("job", "run", job("exec-1", "exec", configs["exec"].config, "")); gone.Code == 0 ||
 		!strings.Contains(gone.Stderr, `has no secret "key"`) {
-		t.Errorf("after it was deleted: exit %d, %s", gone.Code, gone.Stderr)
+		t.Errorf("deleted secret: got exit code %d, want a failure and the expected message\n%s", gone.Code, gone.Stderr)
 	}
 	shown.WriteString(eventsAndDebugBundle(t, a))
-	left := func() []string {
+	remaining := func() []string {
 		var all []string
 		for _, p := range []string{"/run", "/dev/shm", os.Getenv("XDG_RUNTIME_DIR")} {
 			if p == "" {
@@ -136,15 +137,15 @@ job %q {
 		return all
 	}
 	a.Stop()
-	for _, path := range left() {
+	for _, path := range remaining() {
 		if b, err := os.ReadFile(path); err == nil && string(b) == key {
-			t.Errorf("%s is left", path)
+			t.Errorf("%s was not removed", path)
 		}
 	}
 	shown.WriteString(a.Log())
 	for _, s := range []string{token, "c2VjcmV0IGxpbmUgb25l"} {
 		if strings.Contains(shown.String(), s) {
-			t.Errorf("%q is shown in\n%s", s, shown.String())
+			t.Errorf("%q leaked in\n%s", s, shown.String())
 		}
 	}
 	files := 0
@@ -155,7 +156,7 @@ job %q {
 		files++
 		b, err := os.ReadFile(path)
 		if bytes.Contains(b, []byte(token)) || bytes.Contains(b, []byte("c2VjcmV0IGxpbmUgb25l")) {
-			t.Errorf("%s holds a secret", path)
+			t.Errorf("%s contains a secret", path)
 		}
 		return err
 	})
@@ -180,7 +181,7 @@ func eventsAndDebugBundle(t *testing.T, a *harness.Agent) string {
 		}
 	}
 	if !deleted {
-		t.Error("the deletion of a secret is no event")
+		t.Error("got no event for the deleted secret")
 	}
 	bundle := filepath.Join(t.TempDir(), "bundle.tar.gz")
 	a.MustRun("operator", "debug", "-duration", "1s", "-o", bundle)
@@ -194,7 +195,7 @@ func eventsAndDebugBundle(t *testing.T, a *harness.Agent) string {
 		t.Fatal(err)
 	}
 	if n, err := io.Copy(&all, plain); err != nil || n == 0 {
-		t.Errorf("the bundle has %d bytes, %v", n, err)
+		t.Errorf("got a bundle of %d bytes, %v, want some", n, err)
 	}
 	return all.String()
 }

@@ -44,7 +44,7 @@ func (c *trio) peers(agent *harness.Agent) (list []api.Server) {
 // waitVoters waits until exactly these servers vote, one leads, and all are healthy.
 func (c *trio) waitVoters(servers ...*harness.Agent) (ids map[*harness.Agent]string, leader *harness.Agent) {
 	c.T.Helper()
-	harness.WaitFor(c.T, fmt.Sprintf("%d servers that vote", len(servers)), func() bool {
+	harness.WaitFor(c.T, fmt.Sprintf("%d servers vote", len(servers)), func() bool {
 		ids, leader = map[*harness.Agent]string{}, nil
 		list := c.peers(servers[0])
 		for _, p := range list {
@@ -65,7 +65,7 @@ func (c *trio) waitVoters(servers ...*harness.Agent) (ids map[*harness.Agent]str
 // waitSameState waits until these servers have the same state.
 func (c *trio) waitSameState(servers ...*harness.Agent) {
 	c.T.Helper()
-	harness.WaitFor(c.T, "one state", func() bool {
+	harness.WaitFor(c.T, "all servers have the same state", func() bool {
 		var first api.State
 		for i, a := range servers {
 			s, err := a.API.State(context.Background())
@@ -85,7 +85,7 @@ func (c *trio) mustRetry(a *harness.Agent, args ...string) {
 	var last harness.Result
 	harness.WaitFor(c.T, fmt.Sprintf("agent %s succeeds", strings.Join(args, " ")), func() bool {
 		if last = a.Run(args...); last.Code != 0 && !isUnavailable(last) {
-			c.T.Fatalf("agent %s: exit %d\n%s%s\nthe agent's log:\n%s",
+			c.T.Fatalf("agent %s: got exit code %d, want 0\n%s%s\nthe agent's log:\n%s",
 				strings.Join(args, " "), last.Code, last.Stdout, last.Stderr, a.Log())
 		}
 		return last.Code == 0
@@ -137,21 +137,21 @@ func TestOperatingServers(t *testing.T) {
 	for _, args := range [][]string{{"inspect", saved + ".broken"}, {"restore", saved + ".broken"}, {"inspect", c.job}} {
 		if r := c.client.Run(append([]string{"operator", "snapshot"}, args...)...); r.Code != 2 ||
 			!strings.Contains(r.Stderr, "not a complete snapshot") {
-			t.Errorf("%v: exit %d, %s", args, r.Code, r.Stderr)
+			t.Errorf("%v: got exit code %d, want 2 and the expected message\n%s", args, r.Code, r.Stderr)
 		}
 	}
 	if out := harness.Run("operator", "snapshot", "inspect", saved).Stdout; !regexp.MustCompile(`(?m)^runs +7$`).MatchString(out) {
-		t.Errorf("the snapshot holds\n%s", out)
+		t.Errorf("got\n%s\nwant 7 runs", out)
 	}
 	c.mustRetry(c.client, "operator", "snapshot", "restore", saved)
 	if r := c.client.Run("job", "status", "too-late"); r.Code == 0 {
-		t.Error("what came after the snapshot is there")
+		t.Error("a run from after the snapshot still exists")
 	}
 	c.mustRetry(c.client, "job", "status", "handed-on")
 	c.mustRetry(c.client, "job", "run", "-q", "-id", "restored", c.job)
 	c.waitSameState(c.Servers...)
 
-	// A damaged store: its server prints the command to run, and afterwards rejoins the other two.
+	// A corrupt store: its server prints the command to run, and afterwards rejoins the other two.
 	ids, leader = c.waitVoters(c.Servers...)
 	corrupted := c.Servers[0]
 	if corrupted == leader {
@@ -170,15 +170,15 @@ func TestOperatingServers(t *testing.T) {
 	}
 	output := regexp.MustCompile("run `agent (operator raft reset [^`]*)`").FindStringSubmatch(corrupted.Log())
 	if output == nil || !strings.Contains(corrupted.Log(), log) {
-		t.Fatalf("the damage is told as\n%s", corrupted.Log())
+		t.Fatalf("got log\n%s\nwant the corrupt file and the reset command", corrupted.Log())
 	}
 	if r := harness.Run(strings.Fields(output[1])...); r.Code != 0 {
-		t.Fatalf("agent %s: exit %d\n%s", output[1], r.Code, r.Stderr)
+		t.Fatalf("agent %s: got exit code %d, want 0\n%s", output[1], r.Code, r.Stderr)
 	}
 	corrupted.Start()
 	now, leader := c.waitVoters(c.Servers...)
 	if now[corrupted] == ids[corrupted] {
-		t.Error("the server that forgot came back under its old ID")
+		t.Error("the reset server rejoined with its old ID")
 	}
 	c.waitSameState(c.Servers...)
 
@@ -188,47 +188,47 @@ func TestOperatingServers(t *testing.T) {
 		return !leaver.Running() || leaver.Run("server", "leave").Code == 0 // its response may be lost
 	})
 	if code := leaver.Process().State().ExitCode(); code != 0 {
-		t.Errorf("having left, the agent exits with %d:\n%s", code, leaver.Log())
+		t.Errorf("after leaving: got exit code %d, want 0:\n%s", code, leaver.Log())
 	}
 	c.waitVoters(c.Servers[:2]...)
 	leaver.Start()
 	ids, leader = c.waitVoters(c.Servers...)
 
 	// A lost quorum: writes fail, stale reads succeed, and the remaining server becomes a new cluster.
-	left := c.Servers[0]
+	remaining := c.Servers[0]
 	for _, s := range c.Servers[1:] {
 		s.Kill()
 	}
 	start := time.Now()
 	// At first, the connection to the old leader may just break.
-	harness.WaitFor(t, "a job is refused for want of a quorum", func() bool {
-		r := left.Run("job", "run", "-detach", "-id", "lost", c.job)
+	harness.WaitFor(t, "a job is rejected without a quorum", func() bool {
+		r := remaining.Run("job", "run", "-detach", "-id", "lost", c.job)
 		if r.Code == 0 {
-			t.Fatalf("without a quorum a job is taken after %v", time.Since(start))
+			t.Fatalf("a job was accepted without a quorum after %v", time.Since(start))
 		}
 		return strings.Contains(r.Stderr, "leader") || strings.Contains(r.Stderr, "agree")
 	})
-	harness.WaitFor(t, "the last server knows that nobody leads", func() bool { return left.Run("job", "list").Code != 0 })
-	if list := left.MustRun("job", "list", "-stale", "-q"); !strings.Contains(list, "restored\n") {
-		t.Errorf("a stale list is %q", list)
+	harness.WaitFor(t, "the last server reports no leader", func() bool { return remaining.Run("job", "list").Code != 0 })
+	if list := remaining.MustRun("job", "list", "-stale", "-q"); !strings.Contains(list, "restored\n") {
+		t.Errorf("got stale list %q, want run restored in it", list)
 	}
-	left.Stop()
+	remaining.Stop()
 	peer := ""
-	for _, p := range c.storedPeers(left) {
-		if p.ID == ids[left] {
+	for _, p := range c.storedPeers(remaining) {
+		if p.ID == ids[remaining] {
 			peer = p.ID + "=" + p.Address
 		}
 	}
-	if r := harness.Run("operator", "raft", "recover", "-data-dir", left.DataDir, "-peer", "somebody=127.0.0.1:1"); r.Code != 2 {
-		t.Errorf("recovered without this server: exit %d, %s", r.Code, r.Stderr)
+	if r := harness.Run("operator", "raft", "recover", "-data-dir", remaining.DataDir, "-peer", "somebody=127.0.0.1:1"); r.Code != 2 {
+		t.Errorf("recover without this server: got exit code %d, want 2\n%s", r.Code, r.Stderr)
 	}
-	if r := harness.Run("operator", "raft", "recover", "-data-dir", left.DataDir, "-peer", peer); r.Code != 0 {
-		t.Fatalf("recover: exit %d, %s", r.Code, r.Stderr)
+	if r := harness.Run("operator", "raft", "recover", "-data-dir", remaining.DataDir, "-peer", peer); r.Code != 0 {
+		t.Fatalf("recover: got exit code %d, want 0\n%s", r.Code, r.Stderr)
 	}
-	left.Start()
-	c.waitVoters(left)
-	left.MustRun("job", "status", "restored")
-	left.MustRun("job", "run", "-q", "-id", "recovered", c.job)
+	remaining.Start()
+	c.waitVoters(remaining)
+	remaining.MustRun("job", "status", "restored")
+	remaining.MustRun("job", "run", "-q", "-id", "recovered", c.job)
 }
 
 // storedPeers returns the servers listed in a server's data directory.

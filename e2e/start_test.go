@@ -70,19 +70,19 @@ func TestServerAndClient(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "result")
 		agent.MustRun("job", "run", "-id", run, "-o", out, jobspec(t, listingJob("list", allowed)))
 		if got := read(t, out, "stdout"); got != "a\nb\nc\n" {
-			t.Errorf("stdout is %q", got)
+			t.Errorf("got stdout %q, want a, b and c", got)
 		}
 		for i := range 3 {
 			if got := read(t, out, "outputs", "out", fmt.Sprint(i)); got != fmt.Sprintf("content %d\n", i) {
-				t.Errorf("partition %d wrote %q", i, got)
+				t.Errorf("partition %d: got %q, want its input", i, got)
 			}
 		}
 		for _, reader := range []*harness.Agent{client, server} {
 			if got := reader.Status(run); got.Status != sheaf.RunSucceeded || got.Partitions.Succeeded != 3 {
-				t.Errorf("the run is %+v", got.RunStub)
+				t.Errorf("got %+v, want 3 succeeded partitions", got.RunStub)
 			}
 			if got := reader.MustRun("job", "logs", "-partition", "1", run); !strings.HasSuffix(got, "| b\n") {
-				t.Errorf("the log of partition 1 is %q", got)
+				t.Errorf("partition 1: got log %q, want b", got)
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func TestServerAndClient(t *testing.T) {
 			"plan":    client.Run("job", "plan", jobspec(t, listingJob("denied", dir))),
 		} {
 			if r.Code != 2 || strings.Contains(r.Stdout+r.Stderr, "secret") || !strings.Contains(r.Stderr, want) {
-				t.Errorf("%s of %s: exit %d, want 2 and %q\n%s%s", name, dir, r.Code, want, r.Stdout, r.Stderr)
+				t.Errorf("%s of %s: got exit code %d, want 2 and %q\n%s%s", name, dir, r.Code, want, r.Stdout, r.Stderr)
 			}
 		}
 	}
@@ -107,12 +107,12 @@ func TestServerAndClient(t *testing.T) {
 
 // TestServerKilled: while the server is dead, its client's tasks keep running; nothing starts twice.
 func TestServerKilled(t *testing.T) {
-	in := t.TempDir()
-	held := filepath.Join(in, "held")
+	inputDir := t.TempDir()
+	held := filepath.Join(inputDir, "held")
 	write(t, held, "")
-	server, client := startPair(t, in)
+	server, client := startPair(t, inputDir)
 	w := watchOpens(t, held)
-	gate := filepath.Join(in, "gate")
+	gate := filepath.Join(inputDir, "gate")
 	client.MustRun("job", "run", "-detach", "-id", "orphan",
 		jobspec(t,
 			shellJob("orphan", 3, `if [ $SHEAF_PARTITION_INDEX = 1 ]; then exec 3<`+held+`; `+waitForFile(gate)+`; fi; echo done`, "")))
@@ -127,15 +127,15 @@ func TestServerKilled(t *testing.T) {
 	w.check()
 	for _, p := range server.Partitions("orphan") {
 		if p.State != sheaf.PartitionSucceeded || p.Attempt != 1 || p.Losses != 0 {
-			t.Errorf("partition %d is %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want a success at attempt 1", p.Index, p)
 		}
 	}
 	if n := len(w.started()["held"]); n != 1 {
-		t.Errorf("the task was begun %d times", n)
+		t.Errorf("got %d starts, want 1", n)
 	}
 }
 
-// TestConfiguration: mistakes in a configuration are reported with their position, and the agent does not start.
+// TestConfiguration: errors in a configuration are reported with their position, and the agent does not start.
 func TestConfiguration(t *testing.T) {
 	for name, c := range map[string]struct{ config, want string }{
 		"no role":          {``, "no role"},
@@ -145,10 +145,10 @@ func TestConfiguration(t *testing.T) {
 		"relative root":    {"client {\n enabled = true\n file_root \"data\" {\n }\n }\n", "absolute"},
 	} {
 		if r := startRejected(t, harness.Config{Body: c.config}); r.Code == 0 || r.Code == 124 || !strings.Contains(r.Stderr, c.want) {
-			t.Errorf("%s: exit %d\n%s", name, r.Code, r.Stderr)
+			t.Errorf("%s: got exit code %d, want a failure and the expected message\n%s", name, r.Code, r.Stderr)
 		}
 	}
 	if r := harness.Run("start", "-server"); r.Code != 2 || !strings.Contains(r.Stderr, "data_dir") {
-		t.Errorf("no data directory: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("no data directory: got exit code %d, want 2 and the expected message\n%s", r.Code, r.Stderr)
 	}
 }

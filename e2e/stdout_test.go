@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestLargeLogs: 100 MB of stdout from one partition and 70,000 files from another arrive byte for byte. If a stderr
-// exceeds the limit, the status, a warning and the manifest say how much is missing.
+// TestLargeLogs: 100 MB of stdout from one partition and 70,000 files from another arrive byte for byte. If a stderr exceeds the limit, the
+// status, a warning and the manifest report how much is missing.
 func TestLargeLogs(t *testing.T) {
 	const lines, files, stderr = 6_250_000, 70_000, 12 << 20 // a line has 16 bytes
 	a := harness.StartDev(t)
@@ -24,7 +24,7 @@ func TestLargeLogs(t *testing.T) {
         else cd $SHEAF_OUTPUT_OUT; seq 1 %d | split -l 1 -a 4 - f; fi`, lines, stderr, files)
 	r := a.Run("job", "run", "-id", "printed", "-o", out, jobspec(t, shellJob("printed", 2, script, outBlock)))
 	if r.Code != 0 {
-		t.Fatalf("exit %d\n%s", r.Code, r.Stderr)
+		t.Fatalf("got exit code %d, want 0\n%s", r.Code, r.Stderr)
 	}
 	want := sha256.New()
 	w := bufio.NewWriter(want)
@@ -39,24 +39,24 @@ func TestLargeLogs(t *testing.T) {
 		}
 		got := sha256.New()
 		if n, err := io.Copy(got, f); err != nil || hex.EncodeToString(got.Sum(nil)) != hex.EncodeToString(want.Sum(nil)) {
-			t.Errorf("%s has %d bytes, %v, and others than were printed", name, n, err)
+			t.Errorf("%s: got %d bytes, %v, want what was printed", name, n, err)
 		}
 		f.Close()
 	}
 	entries, err := os.ReadDir(filepath.Join(out, "outputs", "out"))
 	if err != nil || len(entries) != files {
-		t.Fatalf("%d files, %v", len(entries), err)
+		t.Fatalf("got %d files, %v, want %d", len(entries), err, files)
 	}
 	for i, e := range entries { // split names them in order
 		if got := read(t, out, "outputs", "out", e.Name()); got != fmt.Sprintln(i+1) {
-			t.Fatalf("%s holds %q", e.Name(), got)
+			t.Fatalf("%s: got %q, want %d", e.Name(), got, i+1)
 		}
 	}
 
 	const missing = stderr - 8<<20
-	for of, text := range map[string]string{"the run": r.Stdout + r.Stderr, "status": a.MustRun("job", "status", "printed")} {
-		if !strings.Contains(text, "4,194,304 bytes are missing in the stderr of partition 0") {
-			t.Errorf("%s does not warn of missing bytes:\n%s", of, text)
+	for source, content := range map[string]string{"the run": r.Stdout + r.Stderr, "status": a.MustRun("job", "status", "printed")} {
+		if !strings.Contains(content, "4,194,304 bytes are missing in the stderr of partition 0") {
+			t.Errorf("%s does not warn of missing bytes:\n%s", source, content)
 		}
 	}
 	// The manifest reports it for the partition, and for all.

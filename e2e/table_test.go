@@ -97,14 +97,15 @@ func TestHugeTable(t *testing.T) {
     secret_key_file = %q
   }`, dir, service, s3Key, secret))
 	for _, suffix := range suffixes {
-		in, out := io.Pipe()
+		inputDir, out := io.Pipe()
 		var rows, sum int64
 		go func() {
 			var err error
 			rows, sum, err = writeTable(out, suffix, size<<20)
 			out.CloseWithError(err)
 		}()
-		object, err := g.client(t).PutObject(t.Context(), "data", "table.csv"+suffix, in, -1, minio.PutObjectOptions{PartSize: 16 << 20})
+		object, err := g.client(t).PutObject(t.Context(), "data", "table.csv"+suffix, inputDir, -1,
+			minio.PutObjectOptions{PartSize: 16 << 20})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -142,17 +143,17 @@ func TestHugeTable(t *testing.T) {
 			for _, line := range lines {
 				var n, s int64
 				if _, err := fmt.Sscan(line, &n, &s); err != nil {
-					t.Fatalf("a task printed %q", line)
+					t.Fatalf("got line %q, want a count and a sum", line)
 				}
 				gotRows, gotSum = gotRows+n, gotSum+s
 			}
 			if gotRows != rows || gotSum != sum || int64(len(lines)) < size/64 || len(lines) < 5 {
-				t.Errorf("%s%s: %d pieces have %d rows with the sum %d, want %d and %d",
+				t.Errorf("%s%s: got %d pieces with %d rows and sum %d, want %d and %d",
 					source, suffix, len(lines), gotRows, gotSum, rows, sum)
 			}
 			// Each piece also reads the beginning of the table, for the header.
 			if limit := 2*object.Size + int64(len(lines))*(1<<20); requested.Load() > limit {
-				t.Errorf("%s%s: %d bytes were requested of an object of %d", source, suffix, requested.Load(), object.Size)
+				t.Errorf("%s%s: got %d requested bytes, want about twice the object's %d", source, suffix, requested.Load(), object.Size)
 			}
 			t.Logf("%s%s: %d bytes, %d pieces, %d bytes requested, %s",
 				source, suffix, object.Size, len(lines), requested.Load(), peakMemory(t, a))

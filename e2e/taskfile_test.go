@@ -20,8 +20,8 @@ import (
 // TestTaskFiles: modules and image archives can come from every source of inputs, and are verified against their
 // digest.
 func TestTaskFiles(t *testing.T) {
-	in, site, data := t.TempDir(), t.TempDir(), t.TempDir()
-	write(t, filepath.Join(in, "word"), "a word\n")
+	inputDir, site, data := t.TempDir(), t.TempDir(), t.TempDir()
+	write(t, filepath.Join(inputDir, "word"), "a word\n")
 	module := []byte(read(t, buildWasm(t, "./testdata/copier")))
 	image := []byte(read(t, containerdtest.DockerArchive(t, containerdtest.Busybox(t))))
 	backend := s3mem.New()
@@ -61,7 +61,7 @@ func TestTaskFiles(t *testing.T) {
   }
   ipfs {
     gateways = [%q]
-  }`, in, data, bucket.URL, ca, header, startIPFSGateway(t, packed)))
+  }`, inputDir, data, bucket.URL, ca, header, startIPFSGateway(t, packed)))
 	job := func(driver, config string) string {
 		return jobspec(t, fmt.Sprintf(`job "copy" {
   input "in" {
@@ -77,7 +77,7 @@ func TestTaskFiles(t *testing.T) {
   output "out" {
     path = "/out"
   }
-}`, in, driver, config))
+}`, inputDir, driver, config))
 	}
 	wasm := func(url string) string { return job("wasm", fmt.Sprintf("module = %q", url)) }
 	archive := func(url string) string {
@@ -97,9 +97,9 @@ func TestTaskFiles(t *testing.T) {
 	} {
 		out := filepath.Join(t.TempDir(), "result")
 		if r := a.Run("job", "run", "-o", out, spec); r.Code != 0 {
-			t.Errorf("%s: exit %d, %s%s", name, r.Code, r.Stdout, r.Stderr)
+			t.Errorf("%s: got exit code %d, want 0\n%s%s", name, r.Code, r.Stdout, r.Stderr)
 		} else if got := read(t, out, "outputs", "out", "word"); got != "a word\n" {
-			t.Errorf("%s: it has copied %q", name, got)
+			t.Errorf("%s: got %q, want the input", name, got)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -114,12 +114,12 @@ func TestTaskFiles(t *testing.T) {
 		"no module":     {wasm("s3://data/bin/busybox.tar"), "not a WebAssembly module"},
 	} {
 		if r := a.Run("job", "run", c.spec); r.Code != 3 || !strings.Contains(r.Stdout+r.Stderr, c.says) {
-			t.Errorf("%s: exit %d, %s%s", name, r.Code, r.Stdout, r.Stderr)
+			t.Errorf("%s: got exit code %d, want 3 and the expected message\n%s%s", name, r.Code, r.Stdout, r.Stderr)
 		}
 	}
 	// Only nodes with access to a module's source can run it.
 	if r := a.Run("job", "plan", wasm("https://elsewhere.example/copier.wasm")); r.Code != 5 ||
 		!strings.Contains(r.Stdout+r.Stderr, "cannot fetch the module by https://") {
-		t.Errorf("a module that no node can fetch: exit %d, %s%s", r.Code, r.Stdout, r.Stderr)
+		t.Errorf("unreachable module: got exit code %d, want 5 and the expected message\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 }

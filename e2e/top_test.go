@@ -19,7 +19,7 @@ func TestTop(t *testing.T) {
 	a.MustRun("job", "run", "-id", "working", "-q", "--", "true")
 	if once := a.MustRun("top"); !strings.Contains(once, "1 failed, 1 succeeded") || !strings.Contains(once, "broken") ||
 		strings.Contains(once, "\x1b") {
-		t.Errorf("without a terminal:\n%s", once)
+		t.Errorf("without a terminal: got\n%s\nwant both runs and no escape sequences", once)
 	}
 
 	socket := filepath.Join(t.TempDir(), "tmux")

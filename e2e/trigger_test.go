@@ -64,7 +64,7 @@ func TestChainOfTriggers(t *testing.T) {
 	a.MustRun("job", "run", jobspec(t, triggeredJob("index", "job://thumbs/out", outputMiB)))
 	if r := a.Run("job", "run", jobspec(t, triggeredJob("thumbs", "job://report/out", outputMiB))); r.Code != 2 ||
 		!strings.Contains(r.Stderr, "start each other without end") {
-		t.Errorf("a circle: exit %d\n%s", r.Code, r.Stderr)
+		t.Errorf("cycle: got exit code %d, want 2 and the expected message\n%s", r.Code, r.Stderr)
 	}
 	a.MustRun("job", "run", jobspec(t, triggeredJob("thumbs", "s3://photos/", outputMiB)))
 
@@ -74,24 +74,24 @@ func TestChainOfTriggers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		of := map[string][]sheaf.RunStub{}
+		byName := map[string][]sheaf.RunStub{}
 		for _, r := range all {
-			of[r.Name] = append(of[r.Name], r)
+			byName[r.Name] = append(byName[r.Name], r)
 		}
-		return of
+		return byName
 	}
 	ended := func(n int) map[string][]sheaf.RunStub {
 		t.Helper()
-		var of map[string][]sheaf.RunStub
+		var byName map[string][]sheaf.RunStub
 		harness.WaitFor(t, fmt.Sprintf("each job has ended %d runs", n), func() bool {
-			of = runs()
+			byName = runs()
 			return !slices.ContainsFunc(names, func(name string) bool {
-				return len(of[name]) < n || slices.ContainsFunc(of[name], func(r sheaf.RunStub) bool {
+				return len(byName[name]) < n || slices.ContainsFunc(byName[name], func(r sheaf.RunStub) bool {
 					return r.Status != sheaf.RunSucceeded
 				})
 			})
 		})
-		return of
+		return byName
 	}
 	ended(1)
 
@@ -99,28 +99,30 @@ func TestChainOfTriggers(t *testing.T) {
 	for name, list := range ended(2) {
 		slices.SortFunc(list, func(a, b sheaf.RunStub) int { return a.Submitted.Compare(b.Submitted) })
 		if c := list[1].Partitions; len(list) != 2 || c.Total-c.Reused != 1 {
-			t.Errorf("%s: %d runs, and the second ran %d of %d partitions", name, len(list), c.Total-c.Reused, c.Total)
+			t.Errorf("%s: got %d runs, the second with %d of %d partitions run, want 2 runs and 1 partition",
+				name, len(list), c.Total-c.Reused, c.Total)
 		}
 	}
 
 	put("notes.md", "no photo")
 	put("3.txt", "another photo\n") // the same content again
 	polledAt := time.Now()
-	harness.WaitFor(t, "the leader has looked at the bucket again", func() bool {
+	harness.WaitFor(t, "the leader has polled the bucket again", func() bool {
 		x, err := a.API.Standing(t.Context(), "", "thumbs")
 		return err == nil && x.Watch != nil && x.Watch.Looked != nil && x.Watch.Looked.After(polledAt)
 	})
 	polledAt = time.Now()
 	a.MustRun("standing", "start", "thumbs") // a new result with the same files
-	harness.WaitFor(t, "the next job has looked at the new result", func() bool {
+	harness.WaitFor(t, "the next job has checked the new result", func() bool {
 		x, err := a.API.Standing(t.Context(), "", "index")
 		return err == nil && x.Watch != nil && x.Watch.Looked != nil && x.Watch.Looked.After(polledAt)
 	})
-	of := runs()
-	if len(of["thumbs"]) != 3 || len(of["index"]) != 2 || len(of["report"]) != 2 {
-		t.Errorf("unchanged data started runs: %d, %d and %d", len(of["thumbs"]), len(of["index"]), len(of["report"]))
+	byName := runs()
+	if len(byName["thumbs"]) != 3 || len(byName["index"]) != 2 || len(byName["report"]) != 2 {
+		t.Errorf("unchanged data: got %d, %d and %d runs, want 3, 2 and 2",
+			len(byName["thumbs"]), len(byName["index"]), len(byName["report"]))
 	}
-	if text := a.MustRun("job", "graph"); text != "s3://photos/\n└─→ thumbs\n   └─→ index\n      └─→ report\n" {
-		t.Errorf("the graph is\n%s", text)
+	if content := a.MustRun("job", "graph"); content != "s3://photos/\n└─→ thumbs\n   └─→ index\n      └─→ report\n" {
+		t.Errorf("got graph\n%s\nwant the chain of three jobs", content)
 	}
 }

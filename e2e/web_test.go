@@ -65,15 +65,15 @@ func TestWeb(t *testing.T) {
 	}
 	tw := tar.NewWriter(z)
 	for i := range 40 {
-		text := fmt.Sprintf("file %d\n", i)
-		want.WriteString(text)
-		write(t, filepath.Join(dir, fmt.Sprintf("%d.dat", i)), text)
+		content := fmt.Sprintf("file %d\n", i)
+		want.WriteString(content)
+		write(t, filepath.Join(dir, fmt.Sprintf("%d.dat", i)), content)
 		fmt.Fprintf(&list, "%d.dat  %d/part%%20%02d.txt\n", i, i/10, i)
 		if err := tw.WriteHeader(&tar.Header{Name: fmt.Sprintf("./%d/part %02d.txt", i/10, i), Typeflag: tar.TypeReg, Mode: 0o644,
-			Size: int64(len(text))}); err != nil {
+			Size: int64(len(content))}); err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprint(tw, text)
+		fmt.Fprint(tw, content)
 	}
 	if err := tw.Close(); err != nil {
 		t.Fatal(err)
@@ -122,13 +122,13 @@ func TestWeb(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "result")
 		a.MustRun("job", "run", "-o", out, job(c[0], c[1]))
 		if got := read(t, out, "stdout"); got != want.String() {
-			t.Errorf("%s %s: the tasks read %q", c[0], c[1], got)
+			t.Errorf("%s %s: got stdout %q, want all files in order", c[0], c[1], got)
 		}
 	}
-	wrong := jobspec(t, strings.Replace(read(t, job(site+"/one.txt#sha256="+strings.Repeat("ab", 32), "/*")), `split {`,
+	invalid := jobspec(t, strings.Replace(read(t, job(site+"/one.txt#sha256="+strings.Repeat("ab", 32), "/*")), `split {`,
 		"retry {\n    attempts = 1\n  }\n  split {", 1))
-	if r := a.Run("job", "run", wrong); r.Code != 3 || !strings.Contains(r.Stderr, hex.EncodeToString(sum[:])) {
-		t.Errorf("a file of another digest: exit %d, %s", r.Code, r.Stderr)
+	if r := a.Run("job", "run", invalid); r.Code != 3 || !strings.Contains(r.Stderr, hex.EncodeToString(sum[:])) {
+		t.Errorf("digest mismatch: got exit code %d, want 3 and the expected message\n%s", r.Code, r.Stderr)
 	}
 	for source, wantMessage := range map[string]string{
 		site + "/nothing":                        "404",
@@ -137,7 +137,7 @@ func TestWeb(t *testing.T) {
 	} {
 		r := a.Run("input", "preview", job(source, "/*"))
 		if r.Code == 0 || !strings.Contains(r.Stderr, wantMessage) {
-			t.Errorf("%s: exit %d, %s", source, r.Code, r.Stderr)
+			t.Errorf("%s: got exit code %d, want a failure and the expected message\n%s", source, r.Code, r.Stderr)
 		}
 	}
 }

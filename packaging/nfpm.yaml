@@ -1,4 +1,4 @@
-# The deb and the rpm. packaging/build sets the variables, and runs nfpm in a folder with the built files.
+# The deb and the rpm. packaging/build sets the variables, and runs nfpm in a directory with the built files.
 name: sheaf
 arch: ${ARCH}
 version: ${PACKAGE_VERSION}

@@ -50,56 +50,56 @@ func TestSmoke(t *testing.T) {
 	if _, err := b.run(t.Context(), strings.Join(smokeParts(t), ","), state, results); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
-	text, err := os.ReadFile(results)
+	content, err := os.ReadFile(results)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var r Results
-	if err := json.Unmarshal(text, &r); err != nil {
+	if err := json.Unmarshal(content, &r); err != nil {
 		t.Fatal(err)
 	}
 	for key, p := range r.Promises {
 		// With so little work, the difference of two measurements may be zero or negative.
-		positive := p.Value > 0 || slices.Contains([]string{"P7.memory", "P11.waiting", "P14", "P14.server", "P19"}, key)
+		positive := p.Value > 0 || slices.Contains([]string{"submit.memory", "start.waiting", "mock.client", "mock.server", "results"}, key)
 		if !positive || math.IsNaN(p.Value) || math.IsInf(p.Value, 0) || p.Target <= 0 {
-			t.Errorf("%s: %+v, want a value and a target", key, p)
+			t.Errorf("%s: got %+v, want a value and a target", key, p)
 		}
 	}
 	checkPromises(t, r)
 	if svg, err := os.ReadFile(b.plot); err != nil || !bytes.Contains(svg, []byte(seriesMock)) ||
 		!bytes.Contains(svg, []byte(seriesServer)) {
-		t.Errorf("the plot: %v, %s", err, svg)
+		t.Errorf("got %v and plot %s, want the mock and server series", err, svg)
 	}
 	seen := map[string]Figure{}
 	for _, f := range r.Figures {
 		seen[f.Name] = f
 	}
 	for name, detail := range map[string]string{
-		"agent dev until ready":                                     "",
-		"one no-op from submission to seen commit, median":          "2 runs",
-		"no-op WASM partitions of one run, one agent":               "200 partitions",
-		"mock partitions of one run, server and client apart":       "2,000 partitions",
-		"submit count = 20000 until acknowledged":                   "",
-		"ten partitions behind a million, until the last has begun": "on 16 slots",
-		"mock partitions on 20 simulated clients, 3 servers":        "2,000 partitions",
-		"work goes on after the leader's SIGKILL":                   "",
-		"20 waiting runs when a node comes":                         "",
-		"2000 files on disk split, median":                          "",
+		"agent dev until ready":                                       "",
+		"one no-op from submission to seen commit, median":            "2 runs",
+		"no-op WASM partitions of one run, one agent":                 "200 partitions",
+		"mock partitions of one run, server and client apart":         "2,000 partitions",
+		"submit count = 20000 until acknowledged":                     "",
+		"ten partitions behind a million, until the last has started": "on 16 slots",
+		"mock partitions on 20 simulated clients, 3 servers":          "2,000 partitions",
+		"work resumes after the leader's SIGKILL":                     "",
+		"20 waiting runs when a node joins":                           "",
+		"2000 files on disk split, median":                            "",
 	} {
 		f, ok := seen[name]
 		if !ok || f.Value <= 0 || !strings.Contains(f.Detail, detail) {
-			t.Errorf("%q: %+v, want a value and %q in its detail", name, f, detail)
+			t.Errorf("%q: got %+v, want a value and %q in its detail", name, f, detail)
 		}
 		if !strings.Contains(out.String(), name) {
 			t.Errorf("%q is not in the table", name)
 		}
 	}
 	if left, err := os.ReadDir(state); err != nil || len(left) > 0 {
-		t.Errorf("%s holds %v afterwards (%v)", state, left, err)
+		t.Errorf("%s: got %v (%v), want an empty directory", state, left, err)
 	}
 	for _, p := range []string{"wasm", "server", "client"} {
 		if info, err := os.Stat(filepath.Join(b.profileDir, p+".prof")); err != nil || info.Size() == 0 {
-			t.Errorf("the profile of %s: %v, %v", p, info, err)
+			t.Errorf("profile of %s: got %v, %v, want a non-empty file", p, info, err)
 		}
 	}
 }
@@ -107,11 +107,11 @@ func TestSmoke(t *testing.T) {
 // makeTargetParts returns the parts that a target of the GNUmakefile runs.
 func makeTargetParts(t *testing.T, target string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "GNUmakefile"))
+	content, err := os.ReadFile(filepath.Join("..", "..", "GNUmakefile"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(text), "\n"+target+":")
+	_, rest, _ := strings.Cut(string(content), "\n"+target+":")
 	rule, _, _ := strings.Cut(rest, "\n\n")
 	_, rest, found := strings.Cut(rule, " -only ")
 	if !found {
@@ -128,8 +128,8 @@ func smokeParts(t *testing.T) []string {
 	})
 }
 
-// checkPromises checks that the two targets produce a figure for each of the fourteen promises, from the small run's
-// measurements and other packages' benchmarks.
+// checkPromises checks that the two make targets produce a figure for each published target, from the small run's measurements and other
+// packages' benchmarks.
 func checkPromises(t *testing.T, r Results) {
 	t.Helper()
 	covered := map[string]bool{}
@@ -143,13 +143,11 @@ func checkPromises(t *testing.T, r Results) {
 			}
 		}
 	}
-	for i := range 14 {
-		key := fmt.Sprintf("P%d", i+1)
-		if key == "P14" { // a run this small ends before the client uses measurable CPU time
-			key = "P14.server"
-		}
+	// mock.client is missing: a run this small ends before the client's memory has been sampled often enough.
+	for key := range strings.FieldsSeq(`latency wasm exec containers fleet placement submit split reuse files.stage start tails failover
+		mock.server`) {
 		if !covered[key] {
-			t.Errorf("nothing that make bench and make bench-scale run has a figure for %s", key)
+			t.Errorf("neither make bench nor make bench-scale measures %s", key)
 		}
 	}
 }
@@ -161,7 +159,7 @@ func TestParseMetrics(t *testing.T) {
 	want := map[metric]float64{{"./x", "BenchmarkA/cp_-rl", "ns/op"}: 1500000, {"./x", "BenchmarkB", "stage-ms"}: 2.5,
 		{"./x", "BenchmarkB", "ns/op"}: 30}
 	if !maps.Equal(got, want) {
-		t.Errorf("metrics %v, want %v", got, want)
+		t.Errorf("got %v, want %v", got, want)
 	}
 	for _, u := range packageBenchmarks {
 		for _, m := range []metric{u.measured, u.limit} {
@@ -174,8 +172,8 @@ func TestParseMetrics(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !slices.ContainsFunc(files, func(f string) bool {
-				text, err := os.ReadFile(f)
-				return err == nil && bytes.Contains(text, []byte("func "+top+"(b *testing.B)"))
+				content, err := os.ReadFile(f)
+				return err == nil && bytes.Contains(content, []byte("func "+top+"(b *testing.B)"))
 			}) {
 				t.Errorf("%s: there is no %s in %s", u.key, top, m.pkg)
 			}
@@ -185,9 +183,10 @@ func TestParseMetrics(t *testing.T) {
 
 // TestPromises: if several figures have the same key, the one that misses its target counts.
 func TestPromises(t *testing.T) {
-	good, bad := Figure{Key: "P1", Value: 1, Target: 2, AtMost: true}, Figure{Key: "P1", Value: 3, Target: 2, AtMost: true, Limit: 1.5}
+	good, bad := Figure{Key: "latency", Value: 1, Target: 2, AtMost: true},
+		Figure{Key: "latency", Value: 3, Target: 2, AtMost: true, Limit: 1.5}
 	for _, list := range [][]Figure{{good, bad}, {bad, good}, {bad, {Value: 9}}} {
-		if got := promises(list); len(got) != 1 || got["P1"] != (Promise{Value: 3, Target: 2, Limit: 1.5, Ratio: 0.5}) {
+		if got := promises(list); len(got) != 1 || got["latency"] != (Promise{Value: 3, Target: 2, Limit: 1.5, Ratio: 0.5}) {
 			t.Errorf("of %v: %+v", list, got)
 		}
 	}
@@ -206,11 +205,11 @@ func TestGrowth(t *testing.T) {
 	for _, perRun := range []float64{0, 50, -30} {
 		begin, end, ok := growth(sawtooth(perRun), 0.5)
 		if got, want := end-begin, perRun/2; !ok || math.Abs(got-want) > 1 {
-			t.Errorf("with %v over the run, the last half grows by %v (%v), want %v", perRun, got, ok, want)
+			t.Errorf("growth of %v per run: got %v (%v) over the last half, want %v", perRun, got, ok, want)
 		}
 	}
 	if _, _, ok := growth(sawtooth(0)[:150], 0.5); ok {
-		t.Error("a run without samples at its end has a growth")
+		t.Error("got a growth for a run without samples at its end, want none")
 	}
 }
 
@@ -226,7 +225,7 @@ func TestMet(t *testing.T) {
 		{Figure{Value: 3.1, Target: 3, AtMost: true}, false},
 	} {
 		if c.f.Met() != c.want {
-			t.Errorf("%+v is met: %v", c.f, !c.want)
+			t.Errorf("%+v: got Met() = %v, want %v", c.f, !c.want, c.want)
 		}
 	}
 }
@@ -242,18 +241,18 @@ func TestCheckComplete(t *testing.T) {
 	failed.Status = sheaf.RunFailed
 	for _, s := range []sheaf.RunSummary{fewer, failed} {
 		if checkComplete(s, 5) == nil {
-			t.Errorf("%+v counts as whole", s)
+			t.Errorf("%+v: got no error, want one", s)
 		}
 	}
 	if checkComplete(good, 6) == nil {
-		t.Error("a run of 5 counts as one of 6")
+		t.Error("5 of 6 partitions: got no error, want one")
 	}
 }
 
 func TestFormatAmount(t *testing.T) {
 	for v, want := range map[float64]string{1234567: "1,234,567 /s", 123: "123 /s", 12.34: "12.3 /s", -1234: "-1,234 /s", -123: "-123 /s"} {
 		if got := formatAmount(v, "/s"); got != want {
-			t.Errorf("amount(%v) = %q, want %q", v, got, want)
+			t.Errorf("formatAmount(%v): got %q, want %q", v, got, want)
 		}
 	}
 }

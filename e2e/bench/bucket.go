@@ -25,7 +25,7 @@ type bucket struct {
 	*httptest.Server
 	n           int
 	withContent bool          // each object contains its key; otherwise it is empty
-	latency     time.Duration // time that each answer takes
+	latency     time.Duration // of each response
 }
 
 func newBucket(n int) *bucket {
@@ -34,7 +34,7 @@ func newBucket(n int) *bucket {
 	return b
 }
 
-// newSlowBucket returns a bucket of objects that contain their keys, whose service takes a while to answer.
+// newSlowBucket returns a bucket of objects that contain their keys, and that responds with this latency.
 func newSlowBucket(n int, latency time.Duration) *bucket {
 	b := &bucket{n: n, withContent: true, latency: latency}
 	b.Server = httptest.NewServer(b)
@@ -103,7 +103,7 @@ func (b *bucket) lowerBound(key string) int {
 // maxKeySuffix sorts after the rest of every key.
 const maxKeySuffix = "\xff"
 
-// list answers ListObjectsV2. It writes the XML itself, so that an encoder's time is not measured.
+// list serves ListObjectsV2. It writes the XML itself, so that an encoder's time is not measured.
 func (b *bucket) list(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	prefix, delimiter, limit := q.Get("prefix"), q.Get("delimiter"), maxKeys
@@ -148,6 +148,7 @@ func (b *bucket) list(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/xml")
 	fmt.Fprintf(w, `<?xml version="1.0" encoding="UTF-8"?>
-<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Name>%s</Name><Prefix>%s</Prefix><KeyCount>%d</KeyCount><MaxKeys>%d</MaxKeys><IsTruncated>%t</IsTruncated>%s%s</ListBucketResult>`,
+<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">
+<Name>%s</Name><Prefix>%s</Prefix><KeyCount>%d</KeyCount><MaxKeys>%d</MaxKeys><IsTruncated>%t</IsTruncated>%s%s</ListBucketResult>`,
 		bucketName, prefix, n, limit, more, next, contents.String())
 }

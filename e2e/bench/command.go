@@ -15,11 +15,11 @@ import (
 // usage is what a command of the agent took.
 type usage struct {
 	elapsed time.Duration
-	cpu     time.Duration // of the command, and of the agent that it asked
-	memory  int64         // the most that the command had at once, in bytes
+	cpu     time.Duration // of the command, and of the agent that it called
+	memory  int64         // peak resident size of the command, in bytes
 }
 
-// runCommand runs a command of the agent's binary. a is the agent that it asks, or nil.
+// runCommand runs a command of the agent's binary. a is the agent that it calls, or nil.
 func (b *bench) runCommand(ctx context.Context, a *process, args ...string) (usage, error) {
 	cmd := exec.CommandContext(ctx, b.binary, args...)
 	cmd.Env = append(os.Environ(), "TMPDIR="+b.root)

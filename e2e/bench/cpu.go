@@ -45,6 +45,6 @@ func cpuClockID(pid int) int32 {
 // Unlike a rate, it is about the same on a busy machine. The agent must have stopped.
 func (b *bench) addCPU(a *process, kind string, n int) {
 	s := a.State()
-	b.add(Figure{Name: "processor time of all of it for a " + kind,
+	b.add(Figure{Name: "total CPU time per " + kind,
 		Value: float64((s.UserTime() + s.SystemTime()).Microseconds()) / float64(n), Unit: "µs", AtMost: true})
 }

@@ -49,8 +49,8 @@ func (b *bench) exec(ctx context.Context) error {
 	}
 	limit := (before + after) / 2
 	for i, f := range []Figure{
-		{Key: "P3", Name: "/bin/true of one run, one agent", Target: execTarget * limit},
-		{Key: "P3.run", Name: `/bin/true of one run with isolation "run", one agent`, Target: execRunTarget * limit},
+		{Key: "exec", Name: "/bin/true of one run, one agent", Target: execTarget * limit},
+		{Key: "exec.run", Name: `/bin/true of one run with isolation "run", one agent`, Target: execRunTarget * limit},
 	} {
 		f.Value, f.Unit, f.Limit, f.LimitName = float64(n)/elapsed[i].Seconds(), "/s", limit, "xargs -n1 -P2"
 		f.Detail = fmt.Sprintf("%s in %.2f s", formatAmount(float64(n), "partitions"), elapsed[i].Seconds())

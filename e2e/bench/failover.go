@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// failovers is how often the leader is killed. A single time depends on when its successor last heard from it.
+	// failovers is how often the leader is killed. A single time depends on when its successor got its last heartbeat.
 	failovers      = 10
 	failoverLength = 5 * time.Second // minimum length of a run during which the leader is killed
 	failoverTarget = 3000            // ms
 )
 
-// failover kills one leader after another, each during a run, and reports the median time until work goes on.
+// failover kills one leader after another, each during a run, and reports the median time until work resumes.
 func (b *bench) failover(ctx context.Context) error {
 	s, err := b.startSimCluster(ctx)
 	if err != nil {
@@ -37,10 +37,10 @@ func (b *bench) failover(ctx context.Context) error {
 	}
 	slices.Sort(times)
 	b.add(Figure{
-		Key: "P13", Name: "work goes on after the leader's SIGKILL", Value: milliseconds((times[(kills-1)/2] + times[kills/2]) / 2),
+		Key: "failover", Name: "work resumes after the leader's SIGKILL", Value: milliseconds((times[(kills-1)/2] + times[kills/2]) / 2),
 		Unit: "ms", Target: failoverTarget, AtMost: true,
 		Detail: fmt.Sprintf(
-			"median of %d, from %.0f to %.0f ms, until the next leader has committed partitions that it placed or that went on; %d simulated clients",
+			"median of %d, from %.0f to %.0f ms, until the next leader has committed partitions of the run; %d simulated clients",
 			kills, milliseconds(times[0]), milliseconds(times[kills-1]), b.fleetSize()),
 	})
 	return nil
@@ -62,7 +62,7 @@ func (b *bench) killLeader(ctx context.Context, s *simCluster) (time.Duration, e
 	for leader < 0 { // there is no leader during an election
 		var address string
 		if err := s.servers[0].retry(ctx, func() (err error) { address, err = s.servers[0].api.Leader(ctx); return err }); err != nil {
-			return 0, fmt.Errorf("ask for the leader: %w", err)
+			return 0, fmt.Errorf("query the leader: %w", err)
 		}
 		leader = slices.Index(s.rpc, address)
 	}
@@ -74,7 +74,7 @@ func (b *bench) killLeader(ctx context.Context, s *simCluster) (time.Duration, e
 	if err != nil {
 		return 0, err
 	}
-	b.logf("the leader was killed: work went on after %.0f ms, and %.0f ms of processor time",
+	b.logf("the leader was killed: work resumed after %.0f ms, and %.0f ms of CPU time",
 		milliseconds(elapsed), milliseconds(s.cpuTime()-before))
 	if err := s.checkNoLosses(ctx, survivor, id, job.Count); err != nil {
 		return 0, err
@@ -94,7 +94,7 @@ func (p *process) timeToResume(ctx context.Context, id string, killed time.Time)
 			return 0, context.Cause(ctx)
 		case err != nil: // there is no leader yet
 		case sum.Status.Terminal():
-			return 0, errors.New("the run was over before another leader committed more of it: it is too short")
+			return 0, errors.New("the run is too short: it ended before the next leader committed anything")
 		case first < 0:
 			first = sum.Partitions.Succeeded
 		case sum.Partitions.Succeeded > first:
@@ -117,10 +117,10 @@ func (s *simCluster) checkNoLosses(ctx context.Context, p *process, id string, c
 		lost, _, err = p.api.Partitions(ctx, id, api.Read{Params: map[string][]string{"filter": {"losses > 0"}, "per_page": {"10"}}})
 		return err
 	}); err != nil {
-		return fmt.Errorf("look for partitions that were lost: %w", err)
+		return fmt.Errorf("list lost partitions: %w", err)
 	}
 	if len(lost) > 0 {
-		return fmt.Errorf("a leader's end cost executions, of partition %d for one; the log of a server that went on:\n%s",
+		return fmt.Errorf("the failover lost an execution of partition %d; a surviving server's log:\n%s",
 			lost[0].Index, p.Tail())
 	}
 	return nil

@@ -51,7 +51,7 @@ func (b *bench) fair(ctx context.Context) error {
 		waits = append(waits, milliseconds(delay))
 	}
 	slices.Sort(waits)
-	b.add(Figure{Name: "ten partitions behind a million, until the last has begun", Value: waits[len(waits)-1], Unit: "ms",
+	b.add(Figure{Name: "ten partitions behind a million, until the last has started", Value: waits[len(waits)-1], Unit: "ms",
 		Target: fairTarget, AtMost: true,
 		Detail: fmt.Sprintf("the worst of %d, median %.0f ms, of %v each on %d slots",
 			len(waits), quantile(waits, 0.5), fairTask, fairSlots)})
@@ -64,7 +64,7 @@ func (b *bench) fair(ctx context.Context) error {
 // timeToLastStart submits a run, waits until it ends, and returns the time from the submission to the start of its last
 // partition.
 func (p *process) timeToLastStart(ctx context.Context, job sheaf.Job) (time.Duration, error) {
-	at := time.Now()
+	submitted := time.Now()
 	s, _, err := p.runUntil(ctx, job, 0, harness.Finished)
 	if err == nil {
 		err = checkComplete(s, job.Count)
@@ -77,11 +77,11 @@ func (p *process) timeToLastStart(ctx context.Context, job sheaf.Job) (time.Dura
 	if err != nil {
 		return 0, fmt.Errorf("list partitions of %s: %w", id, err)
 	}
-	last := at
+	last := submitted
 	for _, x := range all {
 		if x.Started != nil && x.Started.After(last) {
 			last = *x.Started
 		}
 	}
-	return last.Sub(at), nil
+	return last.Sub(submitted), nil
 }

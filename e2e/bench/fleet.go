@@ -68,21 +68,21 @@ func (b *bench) fleet(ctx context.Context) error {
 		return err
 	}
 	b.add(Figure{
-		Key: "P5", Name: fmt.Sprintf("mock partitions on %d simulated clients, %d servers", b.fleetSize(), fleetServers),
+		Key: "fleet", Name: fmt.Sprintf("mock partitions on %d simulated clients, %d servers", b.fleetSize(), fleetServers),
 		Value: float64(job.Count) / elapsed.Seconds(), Unit: "/s", Target: fleetTarget,
 		Detail: fmt.Sprintf("%s in %.1f s; tasks take %v, exponentially distributed, %.0f %% fail; %d slots a client",
 			formatAmount(float64(job.Count), "partitions"), elapsed.Seconds(), fleetMeanDuration, 100*fleetFailureRate, fleetSlots),
 	})
-	b.add(Figure{Name: "processor time of servers and clients for a partition",
+	b.add(Figure{Name: "CPU time of servers and clients per partition",
 		Value: float64((s.cpuTime() - before).Microseconds()) / float64(job.Count), Unit: "µs", AtMost: true})
-	b.add(Figure{Key: "P5.memory", Name: "memory of servers and clients together, at most", Value: megabytes(peak), Unit: "MB",
+	b.add(Figure{Key: "fleet.memory", Name: "memory of servers and clients together, at most", Value: megabytes(peak), Unit: "MB",
 		Target: fleetMemoryTarget, AtMost: true})
 	return nil
 }
 
 // job returns a job whose tasks may fail a few times.
 func (s *simCluster) job(ctx context.Context, count int) (j sheaf.Job, err error) {
-	text := api.ParseRequest{HCL: fmt.Sprintf(`
+	content := api.ParseRequest{HCL: fmt.Sprintf(`
 job "fleet" {
   count = %d
   task "wait" {
@@ -93,8 +93,8 @@ job "fleet" {
     delay    = "100ms"
   }
 }`, count)}
-	if err := s.servers[0].retry(ctx, func() (err error) { j, err = s.servers[0].api.Parse(ctx, text); return err }); err != nil {
-		return j, fmt.Errorf("read the job: %w", err)
+	if err := s.servers[0].retry(ctx, func() (err error) { j, err = s.servers[0].api.Parse(ctx, content); return err }); err != nil {
+		return j, fmt.Errorf("parse the job: %w", err)
 	}
 	return j, nil
 }
@@ -108,7 +108,7 @@ func fleetMain() error {
 	var c fleet.Config
 	in := json.NewDecoder(os.Stdin)
 	if err := in.Decode(&c); err != nil {
-		return fmt.Errorf("read what clients to be: %w", err)
+		return fmt.Errorf("read the fleet configuration: %w", err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -223,7 +223,7 @@ func (b *bench) startSimCluster(ctx context.Context) (_ *simCluster, err error) 
 		first, next := clients*i/fleetProcesses, clients*(i+1)/fleetProcesses
 		dir, err := os.MkdirTemp(b.root, "fleet-")
 		if err != nil {
-			return nil, fmt.Errorf("make a directory: %w", err)
+			return nil, fmt.Errorf("create a directory: %w", err)
 		}
 		c := fleet.Config{
 			First: first, Count: next - first, Gossiping: min(fleetGossiping/fleetProcesses, next-first), Servers: s.rpc, Join: s.gossip,

@@ -21,7 +21,7 @@ import (
 func (b *bench) slowIPFS(latency time.Duration) (*slowInput, func(), error) {
 	dir, err := os.MkdirTemp(b.root, "blocks-")
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a directory: %w", err)
+		return nil, nil, fmt.Errorf("create a directory: %w", err)
 	}
 	packed, root, err := pack(dir)
 	if err != nil {
@@ -62,12 +62,12 @@ func (b *bench) slowIPFS(latency time.Duration) (*slowInput, func(), error) {
 func pack(dir string) (*os.File, cid.Cid, error) {
 	files := filepath.Join(dir, "in")
 	if err := os.Mkdir(files, 0o755); err != nil {
-		return nil, cid.Undef, fmt.Errorf("make files: %w", err)
+		return nil, cid.Undef, fmt.Errorf("create files: %w", err)
 	}
 	for i := range remoteFiles {
 		name := fmt.Sprintf("%02d.bin", i)
 		if err := os.WriteFile(filepath.Join(files, name), []byte(name), 0o600); err != nil {
-			return nil, cid.Undef, fmt.Errorf("make files: %w", err)
+			return nil, cid.Undef, fmt.Errorf("create files: %w", err)
 		}
 	}
 	packed, err := os.Create(filepath.Join(dir, "blocks.car"))

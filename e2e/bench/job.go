@@ -23,7 +23,7 @@ job "bench" {
   }
 }`, count, driver, config)})
 	if err != nil {
-		return j, fmt.Errorf("read the job: %w", err)
+		return j, fmt.Errorf("parse the job: %w", err)
 	}
 	return j, nil
 }

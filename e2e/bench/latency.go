@@ -53,7 +53,7 @@ func (b *bench) latency(ctx context.Context) error {
 	}
 	slices.Sort(elapsed)
 	b.add(Figure{
-		Key: "P1", Name: "one no-op from submission to seen commit, median", Value: quantile(elapsed, 0.5), Unit: "ms",
+		Key: "latency", Name: "one no-op from submission to seen commit, median", Value: quantile(elapsed, 0.5), Unit: "ms",
 		Target: latencyTarget,
 		AtMost: true,
 		Limit:  latencySyncs * limit, LimitName: fmt.Sprintf("%d syncs of 1 KiB, one after another", latencySyncs),

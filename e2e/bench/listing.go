@@ -63,16 +63,16 @@ func (b *bench) emptyFiles(ctx context.Context, n int) (string, error) {
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
-	b.logf("making %d files …", n)
+	b.logf("creating %d files …", n)
 	for i := range n {
 		name := filepath.Join(dir, fmt.Sprintf("%04d", i/objectsPerDir), fmt.Sprintf("%09d.bin", i))
 		if i%objectsPerDir == 0 {
 			if err := errors.Join(ctx.Err(), os.MkdirAll(filepath.Dir(name), 0o755)); err != nil {
-				return "", fmt.Errorf("make files: %w", err)
+				return "", fmt.Errorf("create files: %w", err)
 			}
 		}
 		if err := os.WriteFile(name, nil, 0o644); err != nil {
-			return "", fmt.Errorf("make files: %w", err)
+			return "", fmt.Errorf("create files: %w", err)
 		}
 	}
 	unix.Sync() // pending writes would take CPU time from the measurement
@@ -130,7 +130,7 @@ job "reading" {
   }
 }`, in.source, batch)})
 	if err != nil {
-		return j, fmt.Errorf("read the job: %w", err)
+		return j, fmt.Errorf("parse the job: %w", err)
 	}
 	return j, nil
 }
@@ -202,7 +202,7 @@ func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
 	}{{"server", splitServerTarget}, {"client", splitClientTarget}} {
 		b.add(Figure{
 			Name: name + ", the " + m.who + "'s memory", Value: megabytes(memory[i]), Unit: "MB", Target: m.target, AtMost: true,
-			Detail: fmt.Sprintf("the most that was resident of it and its drivers; %s before", formatAmount(megabytes(before[i]), "MB")),
+			Detail: fmt.Sprintf("peak RSS with its drivers; %s before", formatAmount(megabytes(before[i]), "MB")),
 		})
 	}
 	return nil

@@ -32,8 +32,8 @@ type xargsCase struct {
 	target    float64
 }
 
-// local compares `agent job run -local` with xargs, as a person runs both: whole commands, from their start to their
-// end. The work is to compress logs, many or one at a time, and to copy small files.
+// local compares `agent job run -local` with xargs, as a user runs both: whole commands, from their start to their end. The work is to
+// compress logs, many or one at a time, and to copy small files.
 func (b *bench) local(ctx context.Context) error {
 	logs, err := b.writeLogFiles("logs", b.scaled(localLogs), localLogSize)
 	if err != nil {
@@ -47,11 +47,11 @@ func (b *bench) local(ctx context.Context) error {
 	defer os.RemoveAll(notes)
 	const discard, keep = `gzip -c "$@" >/dev/null`, `gzip -c "$@" >"$out/${1##*/}.gz"`
 	for _, e := range []xargsCase{
-		{"P15", "logs compressed, 50 a partition", logs, 50, discard, false, 0.97},
-		{"P15.output", "logs compressed, 50 a partition, with -o", logs, 50, keep, true, 0.95},
-		{"P16", "logs compressed, one a partition", logs, 1, discard, false, 0.93},
-		{"P16.output", "logs compressed, one a partition, with -o", logs, 1, keep, true, 0.93},
-		{"P17", "small files copied, one a partition, with -o", notes, 1, `cp "$1" "$out"`, true, 0.9},
+		{"local.batched", "logs compressed, 50 a partition", logs, 50, discard, false, 0.97},
+		{"local.batched.output", "logs compressed, 50 a partition, with -o", logs, 50, keep, true, 0.95},
+		{"local.single", "logs compressed, one a partition", logs, 1, discard, false, 0.93},
+		{"local.single.output", "logs compressed, one a partition, with -o", logs, 1, keep, true, 0.93},
+		{"local.copy", "small files copied, one a partition, with -o", notes, 1, `cp "$1" "$out"`, true, 0.9},
 	} {
 		if err := b.compareWithXargs(ctx, e); err != nil {
 			return fmt.Errorf("%s: %w", e.name, err)
@@ -60,27 +60,27 @@ func (b *bench) local(ctx context.Context) error {
 	return nil
 }
 
-// writeLogFiles makes a folder of n files that look like logs and are equal in each run of the benchmark.
+// writeLogFiles creates a directory of n files that look like logs and are equal in each run of the benchmark.
 func (b *bench) writeLogFiles(name string, n, size int) (string, error) {
 	dir := filepath.Join(b.root, name)
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		return "", fmt.Errorf("make a folder: %w", err)
+		return "", fmt.Errorf("create a directory: %w", err)
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range n {
-		var text bytes.Buffer
-		for text.Len() < size {
-			fmt.Fprintf(&text, "2026-03-%02d 10:%02d:%02d GET /item/%d 200 %dms\n",
-				i%28+1, text.Len()/60%60, text.Len()%60, random.IntN(1e6), random.IntN(900))
+		var content bytes.Buffer
+		for content.Len() < size {
+			fmt.Fprintf(&content, "2026-03-%02d 10:%02d:%02d GET /item/%d 200 %dms\n",
+				i%28+1, content.Len()/60%60, content.Len()%60, random.IntN(1e6), random.IntN(900))
 		}
-		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%04d.log", i)), text.Bytes()[:size], 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%04d.log", i)), content.Bytes()[:size], 0o600); err != nil {
 			return "", fmt.Errorf("write a file: %w", err)
 		}
 	}
 	return dir, nil
 }
 
-// compareWithXargs measures an errand in pairs, in turn with xargs first and second, so that a busy machine slows down both.
+// compareWithXargs measures a case in pairs, in turn with xargs first and second, so that a busy machine slows down both.
 func (b *bench) compareWithXargs(ctx context.Context, e xargsCase) error {
 	var ratios, cpu []float64
 	var ours, theirs runCost
@@ -100,7 +100,7 @@ func (b *bench) compareWithXargs(ctx context.Context, e xargsCase) error {
 	slices.Sort(ratios)
 	slices.Sort(cpu)
 	b.add(Figure{
-		Key: e.key, Name: e.name + ", beside xargs", Value: quantile(ratios, 0.5), Unit: "x", Target: e.target, Limit: 1,
+		Key: e.key, Name: e.name + ", vs. xargs", Value: quantile(ratios, 0.5), Unit: "x", Target: e.target, Limit: 1,
 		LimitName: fmt.Sprintf("xargs -P2 -n%d", e.batchSize),
 		Detail: fmt.Sprintf("median of %d pairs, from %.2f to %.2f; by CPU time %.2f; on average %v, xargs %v",
 			pairs, ratios[0], ratios[pairs-1],
@@ -124,7 +124,7 @@ func (s runCost) mean(n int) string {
 		s.wall.Seconds()/float64(n), s.cpu.Seconds()/float64(n), s.switches/int64(n))
 }
 
-// runXargsCase does an errand once and checks the number of files that it wrote.
+// runXargsCase runs a case once and checks the number of files that it outputs.
 func (b *bench) runXargsCase(ctx context.Context, e xargsCase, xargs bool) (runCost, error) {
 	files, err := filepath.Glob(filepath.Join(e.dir, "*"))
 	if err != nil {
@@ -132,7 +132,7 @@ func (b *bench) runXargsCase(ctx context.Context, e xargsCase, xargs bool) (runC
 	}
 	out, err := os.MkdirTemp(b.root, "out-")
 	if err != nil {
-		return runCost{}, fmt.Errorf("make a folder: %w", err)
+		return runCost{}, fmt.Errorf("create a directory: %w", err)
 	}
 	defer os.RemoveAll(out)
 	cmd := e.localCommand(ctx, b.binary, out)
@@ -154,14 +154,14 @@ func (b *bench) runXargsCase(ctx context.Context, e xargsCase, xargs bool) (runC
 	if !e.output {
 		return elapsed, nil
 	}
-	wrote, err := filepath.Glob(written)
-	if want := (len(files) + e.batchSize - 1) / e.batchSize; err == nil && len(wrote) != want {
-		err = fmt.Errorf("%s wrote %d files instead of %d", cmd, len(wrote), want)
+	outputs, err := filepath.Glob(written)
+	if want := (len(files) + e.batchSize - 1) / e.batchSize; err == nil && len(outputs) != want {
+		err = fmt.Errorf("%s outputs %d files instead of %d", cmd, len(outputs), want)
 	}
 	return elapsed, err
 }
 
-// localCommand returns the errand as a local run, which writes its files to out.
+// localCommand returns the case as a local run, which writes its files to out.
 func (e xargsCase) localCommand(ctx context.Context, agent, out string) *exec.Cmd {
 	args := []string{"job", "run", "-local", "-q", "-j", "2", "-input", e.dir + ":/in", "-glob", "/*", "-batch-size",
 		strconv.Itoa(e.batchSize)}

@@ -25,23 +25,23 @@ type Machine struct {
 }
 
 func (m Machine) String() string {
-	return fmt.Sprintf("%s, %d processors, %d MB, Linux %s, %s; load before: %s", m.CPU, m.Processors, m.MemoryMB, m.Kernel, m.Go, m.Load)
+	return fmt.Sprintf("%s, %d CPUs, %d MB, Linux %s, %s; load before: %s", m.CPU, m.Processors, m.MemoryMB, m.Kernel, m.Go, m.Load)
 }
 
 // tmpfsMagic is the type that statfs reports for an in-memory file system.
 const tmpfsMagic = 0x01021994
 
-// describeMachine describes this machine. It refuses a directory in memory, where syncs cost nothing.
+// describeMachine describes this machine. It rejects a directory in memory, where syncs cost nothing.
 func describeMachine(dir string) (Machine, error) {
 	var fsys syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fsys); err != nil {
-		return Machine{}, fmt.Errorf("look at the file system of %s: %w", dir, err)
+		return Machine{}, fmt.Errorf("stat the file system of %s: %w", dir, err)
 	}
 	if fsys.Type == tmpfsMagic {
-		return Machine{}, fmt.Errorf("%s is in memory, where nothing is durable: name a directory on disk by -dir", dir)
+		return Machine{}, fmt.Errorf("%s is on tmpfs, where syncs are free: choose a directory on disk with -dir", dir)
 	}
 	if free := int64(fsys.Bavail) * fsys.Bsize; free < maxDisk {
-		return Machine{}, fmt.Errorf("%s has %d MB free, and %d may be needed: name another by -dir", dir, free>>20, int64(maxDisk)>>20)
+		return Machine{}, fmt.Errorf("%s has %d MB free, and %d may be needed: choose another with -dir", dir, free>>20, int64(maxDisk)>>20)
 	}
 	m := Machine{Processors: runtime.NumCPU(), Go: runtime.Version()}
 	m.CPU = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(readField("/proc/cpuinfo", "model name")), ":"))
@@ -97,7 +97,7 @@ func guardDisk(ctx context.Context, dir string, fail context.CancelCauseFunc) {
 				continue
 			}
 			if n := diskUsed(dir); n > maxDisk {
-				fail(fmt.Errorf("the agents wrote %d MB, and %d is the most that they may", n>>20, int64(maxDisk)>>20))
+				fail(fmt.Errorf("the agents wrote %d MB, more than the limit of %d MB", n>>20, int64(maxDisk)>>20))
 				return
 			}
 		}

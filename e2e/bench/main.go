@@ -25,36 +25,36 @@ var parts = []part{
 	{"start", "starting an agent, and its memory when idle", (*bench).start},
 	{"latency", "one no-op from submission to seen commit", (*bench).latency},
 	{"wasm", "no-op WebAssembly partitions on one agent", (*bench).wasm},
-	{"exec", "programs that do nothing, beside xargs", (*bench).exec},
+	{"exec", "programs that do nothing, vs. xargs", (*bench).exec},
 	{"mock", "a million partitions, server and client apart", (*bench).million},
 	{"sizes", "rate and memory by the size of a run", (*bench).sizes},
 	{"fair", "ten partitions behind a million", (*bench).fair},
 	{"split", "a million files on disk split", (*bench).split},
 	{"runs", "many runs of one partition", (*bench).runs},
-	{"local", "work on files with -local, beside xargs", (*bench).local},
-	{"results", "large results of a local run, beside a rename", (*bench).results},
+	{"local", "work on files with -local, vs. xargs", (*bench).local},
+	{"results", "large results of a local run, vs. a rename", (*bench).results},
 	{"growth", "the cost of an item at ten times the usual size", (*bench).growth},
-	{"remote", "files that take a second to come", (*bench).remote},
-	{"prefixes", "a million objects of a far bucket listed", (*bench).prefixes},
-	{"objects", "small objects of a far bucket read by tasks, beside a bare loop", (*bench).objects},
+	{"remote", "files that take a second to fetch", (*bench).remote},
+	{"prefixes", "a million objects of a slow bucket listed", (*bench).prefixes},
+	{"objects", "small objects of a slow bucket read by tasks, vs. a bare loop", (*bench).objects},
 	{"fleet", "a million partitions on a thousand simulated clients", (*bench).fleet},
 	{"failover", "the leader killed ten times while a thousand simulated clients work", (*bench).failover},
 	{"submit", "ten million partitions submitted", (*bench).submit},
 	{"rows", "a table with a hundred thousand rows", (*bench).rows},
 	{"placement", "a million partitions planned over a thousand nodes", packagePart("placement")},
 	{"table", "ten million partitions committed in random order", packagePart("table")},
-	{"files", "a shard staged, and results made, beside cp", packagePart("files")},
-	{"containers", "containers that do nothing, beside containerd alone", packagePart("containers")},
-	{"tails", "simulated runs of very unequal partitions, beside doing nothing about them", packagePart("tails")},
+	{"files", "a shard staged, and results written, vs. cp", packagePart("files")},
+	{"containers", "containers that do nothing, vs. containerd alone", packagePart("containers")},
+	{"tails", "simulated runs of very unequal partitions, vs. doing nothing about them", packagePart("tails")},
 }
 
 // optionalParts run only if named: they take long, or need packages that few machines have.
 var optionalParts = []part{
 	{"peers", "the same work by GNU parallel, Slurm, Dask, and raft alone", (*bench).peers},
 	{"listing", "a million files split, in a bucket and on disk, and what memory that takes", (*bench).listing},
-	{"standing", "ten thousand jobs with a schedule that wait, and that are due at once", (*bench).standing},
+	{"standing", "ten thousand jobs with a schedule that wait, and that are due together", (*bench).standing},
 	{"page", "the web page with 100,000 runs and a million partitions, in Chromium", (*bench).page},
-	{"reuse", "an unchanged run over a million files, beside listing them", (*bench).reuse},
+	{"reuse", "an unchanged run over a million files, vs. listing them", (*bench).reuse},
 }
 
 // part is one measurement.
@@ -92,7 +92,7 @@ func main() {
 	dir := flag.String("dir", "", "where agents keep their state; a disk, not memory (default: the system's temporary directory)")
 	results := flag.String("o", "", "file for the figures (default e2e/bench/results/<date>.json)")
 	svg := flag.String("plot", "", "file for a plot of what was measured by size, as SVG")
-	profiles := flag.String("cpu-profiles", "", "folder for CPU profiles of the agents")
+	profiles := flag.String("cpu-profiles", "", "directory for CPU profiles of the agents")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: go run ./e2e/bench [flags]\n\nparts:")
 		for _, p := range slices.Concat(parts, optionalParts) {
@@ -129,16 +129,16 @@ func (b *bench) run(ctx context.Context, only, dir, results string) (bool, error
 		return false, err
 	}
 	if b.scale <= 0 || b.scale > 1 {
-		return false, fmt.Errorf("-scale %v: give more than 0 and at most 1", b.scale)
+		return false, fmt.Errorf("-scale %v: must be greater than 0 and at most 1", b.scale)
 	}
 	if b.binary, err = filepath.Abs(b.binary); err != nil {
 		return false, fmt.Errorf("find the agent: %w", err)
 	}
 	if _, err := os.Stat(b.binary); err != nil {
-		return false, fmt.Errorf("find the agent: %w; `make build` makes it", err)
+		return false, fmt.Errorf("find the agent: %w; run `make build`", err)
 	}
 	if b.root, err = os.MkdirTemp(dir, "sheaf-bench-"); err != nil {
-		return false, fmt.Errorf("make a directory: %w", err)
+		return false, fmt.Errorf("create a directory: %w", err)
 	}
 	defer os.RemoveAll(b.root)
 	defer os.RemoveAll(b.root + filesSuffix)
@@ -210,7 +210,7 @@ func selectParts(only string) ([]string, error) {
 // scaled returns n at the current scale, at least 1.
 func (b *bench) scaled(n int) int { return max(1, int(float64(n)*b.scale)) }
 
-// add records a figure and prints it at once.
+// add records a figure and prints it immediately.
 func (b *bench) add(f Figure) {
 	b.figures = append(b.figures, f)
 	fmt.Fprintf(b.out, "  %s\n", f)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// remoteRounds is how often work on far data is measured. Most of its time is waiting, which varies little.
+// remoteRounds is how often work on remote data is measured. Most of its time is waiting, which varies little.
 const remoteRounds = 3
 
 // median returns the middle one of some durations.

@@ -26,13 +26,13 @@ func sumProcField(pid int, file, key string) (int64, error) {
 	}
 	var sum int64
 	for i, p := range tree {
-		text := readField(fmt.Sprintf("/proc/%d/%s", p, file), key)
-		kb, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(text, "kB")), 10, 64)
+		content := readField(fmt.Sprintf("/proc/%d/%s", p, file), key)
+		kb, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(content, "kB")), 10, 64)
 		if err != nil {
 			if i > 0 {
 				continue // a child that has ended
 			}
-			return 0, fmt.Errorf("read the memory of process %d: it has ended, or the kernel does not tell", p)
+			return 0, fmt.Errorf("read the memory of process %d: it has exited, or the kernel does not report it", p)
 		}
 		sum += kb << 10
 	}
@@ -76,8 +76,8 @@ type sample struct {
 	memory float64 // bytes
 }
 
-// floors divides the run after the share from into equal stretches, and returns the lowest memory of each: the memory
-// in use without garbage and without batches in transit. It omits stretches without a sample.
+// floors divides the run after the share from into equal intervals, and returns the lowest memory of each: the memory in use without
+// garbage and without batches in transit. It omits intervals without a sample.
 func floors(samples []sample, from float64, intervals int) []sample {
 	minima := make([]sample, intervals)
 	for i := range minima {
@@ -106,8 +106,8 @@ func growth(samples []sample, from float64) (begin, end float64, ok bool) {
 		return 0, 0, false
 	}
 	slope := (n*sxy - sx*sy) / d
-	at := func(x float64) float64 { return sy/n + slope*(x-sx/n) }
-	return at(from), at(1), true
+	fit := func(x float64) float64 { return sy/n + slope*(x-sx/n) }
+	return fit(from), fit(1), true
 }
 
 // floorIntervals is how many parts the last half of a run is divided into: each is long enough to contain an undisturbed

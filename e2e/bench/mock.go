@@ -116,7 +116,7 @@ func (b *bench) addMemoryFigures(runs []*memorySampler) {
 		Detail: fmt.Sprintf("%s in %.1f s", formatAmount(n, "partitions"), elapsed.Seconds()),
 	})
 	b.add(Figure{
-		Key: "P14.server", Name: "the server's memory, growth to its peak", Value: megabytes(f.peak - base), Unit: "MB",
+		Key: "mock.server", Name: "the server's memory, growth to its peak", Value: megabytes(f.peak - base), Unit: "MB",
 		Target: serverGrowthTarget, AtMost: true,
 		Limit: n * columnBytes / (1 << 20), LimitName: fmt.Sprintf("%d bytes a partition", columnBytes),
 		Detail: fmt.Sprintf("from %s to %s, %s at the end",
@@ -124,11 +124,11 @@ func (b *bench) addMemoryFigures(runs []*memorySampler) {
 	})
 	begin, end, ok := growth(f.clients, 0.5)
 	if !ok {
-		b.logf("the run was too short to tell how the client's memory grows")
+		b.logf("the run was too short to measure the client's memory growth")
 		return
 	}
 	b.add(Figure{
-		Key: "P14", Name: "the client's memory, growth over the last half", Value: f.clientGrowth(), Unit: "%",
+		Key: "mock.client", Name: "the client's memory, growth over the last half", Value: f.clientGrowth(), Unit: "%",
 		Target: clientGrowthTarget, AtMost: true,
 		Detail: fmt.Sprintf(
 			"median of %d, from %.1f to %.1f %%; with its drivers, its floor from %s to %s by a line, at most %s, %d samples",

@@ -22,7 +22,7 @@ const (
 	readRounds      = 3
 )
 
-// objects measures tasks that read many small objects of a far bucket, beside a bare loop that only gets them.
+// objects measures tasks that read many small objects of a slow bucket, compared with a bare loop that only gets them.
 func (b *bench) objects(ctx context.Context) error {
 	n := b.scaled(readObjects)
 	bucket := newSlowBucket(n, readLatency)
@@ -43,7 +43,7 @@ func (b *bench) objects(ctx context.Context) error {
 	slices.Sort(loops)
 	limit := quantile(loops, 0.5)
 	b.add(Figure{
-		Key: "P21", Name: "objects of a far bucket read by tasks", Value: quantile(ours, 0.5), Unit: "/s", Target: readTarget * limit,
+		Key: "objects", Name: "objects of a slow bucket read by tasks", Value: quantile(ours, 0.5), Unit: "/s", Target: readTarget * limit,
 		Limit: limit, LimitName: fmt.Sprintf("a loop that gets them, %d at once", readConcurrency),
 		Detail: fmt.Sprintf("%s, %d a partition, %s a request; from the submission to the end",
 			formatAmount(float64(n), "objects"), readBatch, readLatency),
@@ -77,7 +77,7 @@ job "objects" {
   }
 }`, bucketName, readBatch)})
 	if err != nil {
-		return 0, fmt.Errorf("read the job: %w", err)
+		return 0, fmt.Errorf("parse the job: %w", err)
 	}
 	return a.runSplitJob(ctx, job, (bucket.n+readBatch-1)/readBatch)
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// packageBenchmark is a promise about a single part, which that part's own benchmark measures. Both those benchmarks and this
+// packageBenchmark is a figure that a package's own Go benchmark measures. Both those benchmarks and this
 // program need the source code.
 type packageBenchmark struct {
 	part, key, name string
@@ -40,39 +40,40 @@ const (
 
 // packageBenchmarks are in the order in which they are measured. Each target applies to a whole machine.
 var packageBenchmarks = []packageBenchmark{
-	{part: "placement", key: "P6", name: "1,000,000 partitions planned over 1,000 nodes",
+	{part: "placement", key: "placement", name: "1,000,000 partitions planned over 1,000 nodes",
 		measured: metric{schedulerPkg, "BenchmarkThousandNodes", "ns/op"}, unit: "ms", factor: 1e-6, target: 50, atMost: true},
-	{part: "table", key: "P7.committed", name: "10,000,000 partitions committed in random order, heap", measured: metric{fsmPkg,
+	{part: "table", key: "table", name: "10,000,000 partitions committed in random order, heap", measured: metric{fsmPkg,
 		"BenchmarkTenMillionInRandomOrder", "heap-MB"}, unit: "MB", factor: 1, target: 1000, atMost: true, once: true},
-	{part: "files", key: "P10", name: "a shard of 1,000 files staged by links",
+	{part: "files", key: "files.stage", name: "a shard of 1,000 files staged by links",
 		measured: metric{stagePkg, "BenchmarkStage1000/link", "stage-ms"}, unit: "ms", factor: 1, target: 20, atMost: true,
 		limit: metric{stagePkg, "BenchmarkStage1000/linkat", "ns/op"}, limitName: "the links alone"},
-	{part: "files", name: "a shard of 1,000 files staged by links, beside a peer",
+	{part: "files", name: "a shard of 1,000 files staged by links, vs. a peer",
 		measured: metric{stagePkg, "BenchmarkStage1000/link", "stage-ms"}, unit: "ms", factor: 1, atMost: true,
 		limit: metric{stagePkg, "BenchmarkStage1000/cp_-rl", "ns/op"}, limitName: "cp -rl"},
-	{part: "files", key: "P10.merge", name: "100,000 outputs merged", measured: metric{mergePkg, "BenchmarkMerge/memory", "files/s"},
+	{part: "files", key: "files.merge", name: "100,000 outputs merged", measured: metric{mergePkg, "BenchmarkMerge/memory", "files/s"},
 		unit: "/s", factor: 1, target: 0.8,
 		limit: metric{resultPkg, "BenchmarkWrite", "cp-files/s"}, limitName: "cp -r"},
-	{part: "files", key: "P10.result", name: "the folder of a result of 10,000 files",
+	{part: "files", key: "files.result", name: "the directory of a result of 10,000 files",
 		measured: metric{resultPkg, "BenchmarkWrite", "files/s"}, unit: "/s", factor: 1, target: 0.8,
 		limit: metric{resultPkg, "BenchmarkWrite", "cp-files/s"}, limitName: "cp -r"},
-	{part: "containers", key: "P4", name: "containers that do nothing", measured: metric{containerdPkg, "BenchmarkCold", "containers/s"},
-		unit: "/s", factor: 1, target: 0.9,
+	{part: "containers", key: "containers", name: "containers that do nothing",
+		measured: metric{containerdPkg, "BenchmarkCold", "containers/s"},
+		unit:     "/s", factor: 1, target: 0.9,
 		limit: metric{containerdPkg, "BenchmarkCold", "raw/s"}, limitName: "containerd alone, as many at once as is best"},
-	{part: "containers", key: "P4.warm", name: "programs that do nothing in kept containers",
+	{part: "containers", key: "containers.kept", name: "programs that do nothing in kept containers",
 		measured: metric{containerdPkg, "BenchmarkKept", "programs/s"}, unit: "/s", factor: 1, target: 0.4,
 		limit: metric{containerdPkg, "BenchmarkKept", "forks/s"}, limitName: "fork and exec by a shell in one of them"},
-	{part: "tails", key: "P12", name: "10,000 partitions of very unequal length on 100 nodes, times the ideal schedule, median of 40",
+	{part: "tails", key: "tails", name: "10,000 partitions of very unequal length on 100 nodes, times the ideal schedule, median of 40",
 		measured: metric{tailsPkg, "BenchmarkTarget", "with"}, unit: "x", factor: 1, target: 1.15, atMost: true, once: true,
 		limit: metric{tailsPkg, "BenchmarkTarget", "without"}, limitName: "nothing done about tails"},
 	{part: "tails", name: "the same, the worst of 40", measured: metric{tailsPkg, "BenchmarkTarget", "with-at-most"}, unit: "x", factor: 1,
 		atMost: true, once: true,
 		limit: metric{tailsPkg, "BenchmarkTarget", "without-at-most"}, limitName: "nothing done about tails"},
-	{part: "tails", key: "P12.extra", name: "the same, work of attempts that do not count, median of 40",
-		measured: metric{tailsPkg, "BenchmarkTarget", "in-vain-%"}, unit: "%", factor: 1, target: 5, atMost: true, once: true},
+	{part: "tails", key: "tails.wasted", name: "the same, work of attempts that do not count, median of 40",
+		measured: metric{tailsPkg, "BenchmarkTarget", "wasted-%"}, unit: "%", factor: 1, target: 5, atMost: true, once: true},
 }
 
-// packagePart returns a function that measures the units of a part.
+// packagePart returns a function that runs the package benchmarks of a part.
 func packagePart(part string) func(*bench, context.Context) error {
 	return func(b *bench, ctx context.Context) error {
 		cache := map[string]map[metric]float64{}
@@ -122,7 +123,7 @@ func readMetric(ctx context.Context, cache map[string]map[metric]float64, m metr
 	}
 	v, ok := cache[m.pkg+" "+top][m]
 	if !ok {
-		return 0, fmt.Errorf("%s of %s does not tell %s", m.bench, m.pkg, m.name)
+		return 0, fmt.Errorf("%s of %s does not report %s", m.bench, m.pkg, m.name)
 	}
 	return v, nil
 }

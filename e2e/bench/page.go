@@ -84,7 +84,7 @@ func (b *bench) page(ctx context.Context) error {
 	return nil
 }
 
-// fillForPage makes finished runs. The last one is large, its durations are random, and a few of its partitions fail.
+// fillForPage creates finished runs. The last one is large, its durations are random, and a few of its partitions fail.
 func (p *process) fillForPage(ctx context.Context, runs, partitions int) (string, error) {
 	small, err := p.parseNoopJob(ctx, "mock", 1, "")
 	if err != nil {
@@ -124,7 +124,7 @@ func (b *bench) cpuDuringRetries(ctx context.Context, server *process, id string
 	return 100 * (cpuTime(server.PID()) - before).Seconds() / time.Since(start).Seconds(), nil
 }
 
-// browse runs e2e/page/measure.mjs against an agent, and calls ready when that says so.
+// browse runs e2e/page/measure.mjs against an agent, and calls ready when the script prints "ready".
 func (b *bench) browse(ctx context.Context, a *process, ready func() error, args ...string) (loads []pageLoad, err error) {
 	module, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
 	if err != nil {

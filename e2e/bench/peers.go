@@ -39,7 +39,7 @@ func checkInstalled(programs []dependency, find func(string) (string, error)) er
 	var all error
 	for _, p := range programs {
 		if _, err := find(p.program); err != nil {
-			all = errors.Join(all, fmt.Errorf("%s is not there: install Debian's package %s, as e2e/bench/install-peers does: %w",
+			all = errors.Join(all, fmt.Errorf("%s is missing: install Debian's package %s, as e2e/bench/install-peers does: %w",
 				p.program, p.debian, err))
 		}
 	}
@@ -75,7 +75,7 @@ func (b *bench) peers(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
-		b.add(Figure{Name: p.workload + " beside " + p.name, Value: p.ours, Unit: "/s", Limit: theirs, LimitName: p.name})
+		b.add(Figure{Name: p.workload + " vs. " + p.name, Value: p.ours, Unit: "/s", Limit: theirs, LimitName: p.name})
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (b *bench) ownRates(ctx context.Context) (programs, functions float64, err 
 func (b *bench) parallel(ctx context.Context, n int) (float64, error) {
 	dir, err := os.MkdirTemp(b.root, "parallel-")
 	if err != nil {
-		return 0, fmt.Errorf("make a directory: %w", err)
+		return 0, fmt.Errorf("create a directory: %w", err)
 	}
 	defer os.RemoveAll(dir)
 	cmd := exec.CommandContext(ctx, "parallel", "--will-cite", "-j2", "--joblog", filepath.Join(dir, "log"), "--results",
@@ -164,7 +164,7 @@ func (b *bench) dask(ctx context.Context, name string, n int) (float64, error) {
 	}
 	seconds, err := strconv.ParseFloat(strings.TrimSpace(string(out)), 64)
 	if err != nil || seconds <= 0 {
-		return 0, fmt.Errorf("it printed %q, which is no time: %s", out, tail(stderr.String()))
+		return 0, fmt.Errorf("it printed %q, want a duration: %s", out, tail(stderr.String()))
 	}
 	return float64(n) / seconds, nil
 }

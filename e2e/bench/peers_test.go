@@ -34,6 +34,6 @@ func TestMissingPeers(t *testing.T) {
 func TestRaftRate(t *testing.T) {
 	b := &bench{root: t.TempDir()}
 	if rate, err := b.raftRate(t.Context()); err != nil || rate <= 0 {
-		t.Errorf("%v entries a second, %v", rate, err)
+		t.Errorf("got %v entries per second, %v, want a positive rate", rate, err)
 	}
 }

@@ -14,8 +14,8 @@ const (
 	prefixesTarget  = 15                    // s
 )
 
-// prefixes measures how long it takes to list and split a bucket whose service is far away, from the submission until
-// the partitions exist. Beside it stands one page after another, without any work on the pages.
+// prefixes measures how long it takes to list and split a bucket with a high latency, from the submission until the partitions exist. The
+// limit is fetching one page after another, without processing them.
 func (b *bench) prefixes(ctx context.Context) error {
 	n := b.scaled(prefixesObjects)
 	objects := newSlowBucket(n, prefixesLatency)
@@ -26,7 +26,7 @@ func (b *bench) prefixes(ctx context.Context) error {
 	}
 	pages := (n + maxKeys - 1) / maxKeys
 	b.add(Figure{
-		Key: "P20", Name: "a far bucket listed and split", Value: elapsed.Seconds(), Unit: "s", Target: prefixesTarget, AtMost: true,
+		Key: "prefixes", Name: "a slow bucket listed and split", Value: elapsed.Seconds(), Unit: "s", Target: prefixesTarget, AtMost: true,
 		Limit: (time.Duration(pages) * prefixesLatency).Seconds(), LimitName: "one page after another, alone",
 		Detail: fmt.Sprintf("%s, %d a directory, %s a request", formatAmount(float64(n), "objects"), objectsPerDir, prefixesLatency),
 	})
@@ -58,7 +58,7 @@ job "prefixes" {
   }
 }`, bucketName, splitBatch)})
 	if err != nil {
-		return 0, fmt.Errorf("read the job: %w", err)
+		return 0, fmt.Errorf("parse the job: %w", err)
 	}
 	return a.splitOnce(ctx, job, (objects.n+splitBatch-1)/splitBatch)
 }

@@ -25,7 +25,7 @@ type noopFSM struct{}
 
 func (noopFSM) Apply(*raft.Log) any { return nil }
 func (noopFSM) Snapshot() (raft.FSMSnapshot, error) {
-	return nil, errors.New("there is nothing to keep")
+	return nil, errors.New("snapshots are not supported")
 }
 func (noopFSM) Restore(r io.ReadCloser) error { return r.Close() }
 
@@ -34,12 +34,12 @@ func (noopFSM) Restore(r io.ReadCloser) error { return r.Close() }
 func (b *bench) raftRate(ctx context.Context) (rate float64, err error) {
 	dir, err := os.MkdirTemp(b.root, "raft-")
 	if err != nil {
-		return 0, fmt.Errorf("make a directory: %w", err)
+		return 0, fmt.Errorf("create a directory: %w", err)
 	}
 	defer os.RemoveAll(dir)
 	store, err := raftboltdb.NewBoltStore(filepath.Join(dir, "log"))
 	if err != nil {
-		return 0, fmt.Errorf("make raft's log: %w", err)
+		return 0, fmt.Errorf("create raft's log: %w", err)
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	config := raft.DefaultConfig()
@@ -49,11 +49,11 @@ func (b *bench) raftRate(ctx context.Context) (rate float64, err error) {
 	snapshots := raft.NewDiscardSnapshotStore()
 	if err := raft.BootstrapCluster(config, store, store, snapshots, transport,
 		raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: address}}}); err != nil {
-		return 0, fmt.Errorf("begin raft: %w", err)
+		return 0, fmt.Errorf("start raft: %w", err)
 	}
 	node, err := raft.NewRaft(config, noopFSM{}, store, store, snapshots, transport)
 	if err != nil {
-		return 0, fmt.Errorf("begin raft: %w", err)
+		return 0, fmt.Errorf("start raft: %w", err)
 	}
 	defer func() { err = errors.Join(err, node.Shutdown().Error()) }()
 	select {

@@ -22,7 +22,7 @@ const (
 	remoteTarget = 17 // s
 )
 
-// slowInput is an input whose service takes a while to answer.
+// slowInput is an input with a high latency.
 type slowInput struct {
 	protocol       string // the protocol
 	source         string // URL
@@ -44,7 +44,7 @@ func (b *bench) remote(ctx context.Context) error {
 			return fmt.Errorf("over %s: %w", in.protocol, err)
 		}
 		b.add(Figure{
-			Key: "P18", Name: "partitions with a second of work on a file that takes a second to come over " + in.protocol,
+			Key: "remote", Name: "partitions with a second of work on a file that takes a second to fetch over " + in.protocol,
 			Value: elapsed.Seconds(), Unit: "s", Target: remoteTarget, AtMost: true,
 			Limit: (second * remoteFiles / remoteSlots).Seconds(), LimitName: "the work alone",
 			Detail: fmt.Sprintf("%d files, %d slots", remoteFiles, remoteSlots),
@@ -53,7 +53,7 @@ func (b *bench) remote(ctx context.Context) error {
 	return nil
 }
 
-// slowHTTPS serves the files from a web server, which lists them at once.
+// slowHTTPS serves the files from a web server, which lists them without delay.
 func (b *bench) slowHTTPS(latency time.Duration) (*slowInput, func(), error) {
 	web := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/list" {
@@ -109,7 +109,7 @@ job "remote" {
   }
 }`, in.source, second)})
 	if err != nil {
-		return 0, fmt.Errorf("read the job: %w", err)
+		return 0, fmt.Errorf("parse the job: %w", err)
 	}
 	return a.runSplitJob(ctx, job, remoteFiles)
 }

@@ -14,7 +14,7 @@ import (
 
 // Figure is one measured value.
 type Figure struct {
-	// Key names the promise that the figure belongs to, such as P1 or P11.memory; "" for none.
+	// Key names the promise that the figure belongs to, such as "latency" or "start.memory"; "" for none.
 	Key    string  `json:"key,omitempty"`
 	Name   string  `json:"what"`
 	Value  float64 `json:"value"`

@@ -19,7 +19,7 @@ const (
 func (b *bench) results(ctx context.Context) error {
 	dir, err := os.MkdirTemp(b.root, "results-")
 	if err != nil {
-		return fmt.Errorf("make a directory: %w", err)
+		return fmt.Errorf("create a directory: %w", err)
 	}
 	size, out := b.scaled(resultSize), filepath.Join(dir, "out")
 	spec := filepath.Join(dir, "job.hcl")
@@ -60,7 +60,8 @@ job "results" {
 		}
 	}
 	b.add(Figure{
-		Key: "P19", Name: "-o for two large outputs of a local run", Value: (median(elapsed[1]) - median(elapsed[0])).Seconds(), Unit: "s",
+		Key: "results", Name: "-o for two large outputs of a local run", Value: (median(elapsed[1]) - median(elapsed[0])).Seconds(),
+		Unit:   "s",
 		Target: resultTarget, AtMost: true,
 		Limit: renamed.Seconds(), LimitName: "a rename", Detail: fmt.Sprintf("two files of %s, %.1f s without -o; %d ms of CPU more",
 			formatAmount(float64(size)/1e6, "MB"), median(elapsed[0]).Seconds(), (median(cpu[1]) - median(cpu[0])).Milliseconds()),
@@ -72,8 +73,8 @@ job "results" {
 func timeRenames(dir string, size int64) (time.Duration, error) {
 	start := time.Now()
 	for _, name := range []string{"0", "1"} {
-		at := filepath.Join(dir, name)
-		if err := os.Rename(at, at+".moved"); err != nil {
+		path := filepath.Join(dir, name)
+		if err := os.Rename(path, path+".moved"); err != nil {
 			return 0, fmt.Errorf("rename a result: %w", err)
 		}
 	}

@@ -37,7 +37,7 @@ func (b *bench) reuse(ctx context.Context) error {
 		key   string
 		in    *input
 		batch int
-	}{{"P9", disk, 100}, {"P9.bucket", objects, 100}, {"P9.single", few, 1}} {
+	}{{"reuse", disk, 100}, {"reuse.bucket", objects, 100}, {"reuse.single", few, 1}} {
 		if err := b.unchangedRun(ctx, c.key, c.in, c.batch); err != nil {
 			return fmt.Errorf("%s: %w", c.in.name, err)
 		}

@@ -36,7 +36,7 @@ job "rows" {
   }
 }`})
 	if err != nil {
-		return fmt.Errorf("read the job: %w", err)
+		return fmt.Errorf("parse the job: %w", err)
 	}
 	n := b.scaled(tableRows)
 	table := &sheaf.Rows{Columns: []string{"name", "rate", "seed"}}
@@ -54,7 +54,7 @@ job "rows" {
 	}
 	slices.Sort(elapsed)
 	b.add(Figure{
-		Key: "P8.rows", Name: fmt.Sprintf("%d rows of a table become partitions, median", n), Value: quantile(elapsed, 0.5), Unit: "ms",
+		Key: "rows", Name: fmt.Sprintf("%d rows of a table become partitions, median", n), Value: quantile(elapsed, 0.5), Unit: "ms",
 		Target: tableTarget, AtMost: true,
 		Detail: fmt.Sprintf("%d rounds; from the submission to the partitions", tableRounds),
 	})

@@ -46,7 +46,7 @@ func (b *bench) runs(ctx context.Context) error {
 	if err := server.waitAllRuns(ctx); err != nil {
 		return err
 	}
-	b.add(Figure{Name: fmt.Sprintf("%d waiting runs when a node comes", n), Value: float64(n) / time.Since(start).Seconds(), Unit: "/s",
+	b.add(Figure{Name: fmt.Sprintf("%d waiting runs when a node joins", n), Value: float64(n) / time.Since(start).Seconds(), Unit: "/s",
 		Target: waitingTarget})
 
 	more := b.scaled(smallRuns)
@@ -60,7 +60,7 @@ func (b *bench) runs(ctx context.Context) error {
 	}
 	b.add(Figure{Name: fmt.Sprintf("%d runs of one partition, submitted to ended", more),
 		Value: float64(more) / time.Since(start).Seconds(), Unit: "/s", Target: smallTarget,
-		Detail: fmt.Sprintf("acknowledged at %.0f/s, %d asked for at once", float64(more)/asked.Seconds(), submitConcurrency)})
+		Detail: fmt.Sprintf("acknowledged at %.0f/s, %d submitted concurrently", float64(more)/asked.Seconds(), submitConcurrency)})
 	return nil
 }
 

@@ -31,7 +31,7 @@ const (
 type scalingCase struct {
 	name string
 	size int // the usual size
-	// cost makes work of a size, and returns what it took.
+	// cost runs work of a size, and returns its resource usage.
 	cost           func(ctx context.Context, size int) (usage, error)
 	constantMemory bool // the command's memory should not grow
 }
@@ -95,7 +95,7 @@ func (b *bench) addGrowth(name string, n int, one, usual, large time.Duration) {
 		Detail: fmt.Sprintf("%d: %d ms of CPU, %d: %d ms", n, usual.Milliseconds(), growthFactor*n, large.Milliseconds())})
 }
 
-// scalingBench makes the work.
+// scalingBench provides the cases.
 type scalingBench struct {
 	*bench
 	agent *process
@@ -104,26 +104,26 @@ type scalingBench struct {
 // writeJob writes a job whose task does nothing. before is in the job, config in the config of its driver.
 func (g scalingBench) writeJob(name, before, config string) (string, error) {
 	file := filepath.Join(g.root, name+".hcl")
-	text := fmt.Sprintf("%s\n  task \"t\" {\n    driver = \"mock\"\n    config {\n%s\n    }\n  }\n}\n", before, config)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+	content := fmt.Sprintf("%s\n  task \"t\" {\n    driver = \"mock\"\n    config {\n%s\n    }\n  }\n}\n", before, config)
+	if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 		return "", fmt.Errorf("write a job: %w", err)
 	}
 	return file, nil
 }
 
 func (g scalingBench) locals(ctx context.Context, n int) (usage, error) {
-	var text strings.Builder
+	var content strings.Builder
 	for i := range n {
-		fmt.Fprintf(&text, "  l%d = \"a\"\n", i)
+		fmt.Fprintf(&content, "  l%d = \"a\"\n", i)
 	}
-	file, err := g.writeJob("locals", "locals {\n"+text.String()+"}\njob \"locals\" {", "")
+	file, err := g.writeJob("locals", "locals {\n"+content.String()+"}\njob \"locals\" {", "")
 	if err != nil {
 		return usage{}, err
 	}
 	return g.medianCommand(ctx, nil, "job", "validate", file)
 }
 
-// runFileWriter runs a job whose partitions make n files each, in a folder of their own.
+// runFileWriter runs a job whose partitions write n files each, in a directory of their own.
 func (g scalingBench) runFileWriter(ctx context.Context, name string, partitions, n int) error {
 	var files strings.Builder
 	for i := range n {
@@ -145,7 +145,7 @@ func (g scalingBench) fetch(ctx context.Context, n int) (usage, error) {
 	return g.runCommand(ctx, g.agent, "job", "results", name, "-o", filepath.Join(g.root, name))
 }
 
-// browse lists the folders of a result, one a page, and reads a file of each.
+// browse lists the directories of a result, one a page, and reads a file of each.
 func (g scalingBench) browse(ctx context.Context, n int) (usage, error) {
 	const each = 100
 	name, folders := fmt.Sprint("browsed", n), max(1, n/each)
@@ -172,22 +172,23 @@ func (g scalingBench) browse(ctx context.Context, n int) (usage, error) {
 	return usage{cpu: cpuTime(g.agent.PID()) - before}, nil
 }
 
-// writeInputJob returns a job with one partition that has all files of a folder.
+// writeInputJob returns a job with one partition that has all files of a directory.
 func (g scalingBench) writeInputJob(name, dir string) (string, error) {
 	return g.writeJob(name,
 		fmt.Sprintf(
-			"job %q {\n  input \"in\" {\n    source = %q\n    mount  = \"/in\"\n  }\n  split {\n    glob       = \"/**\"\n    batch_size = 1000000\n  }",
+			"job %q {\n  input \"in\" {\n    source = %q\n    mount  = \"/in\"\n  }\n  split {\n    glob       = \"/**\"\n"+
+				"    batch_size = 1000000\n  }",
 			name, dir), "")
 }
 
-// createFiles makes empty files in a folder.
+// createFiles creates empty files in a directory.
 func (g scalingBench) createFiles(dir string, n int) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("make a folder: %w", err)
+		return fmt.Errorf("create a directory: %w", err)
 	}
 	for i := range n {
 		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("f%07d", i)), nil, 0o600); err != nil {
-			return fmt.Errorf("make a file: %w", err)
+			return fmt.Errorf("create a file: %w", err)
 		}
 	}
 	return nil
@@ -251,7 +252,7 @@ const (
 	listedRequests = 2
 )
 
-// requests counts how often a web server is asked for each file of a list of URLs, the first time that a node reads it.
+// requests counts the requests that a web server gets for each file of a list of URLs, the first time that a node reads it.
 func (b *bench) requests(ctx context.Context) error {
 	n := b.scaled(listedFiles)
 	var asked atomic.Int64
@@ -288,11 +289,11 @@ func (b *bench) requests(ctx context.Context) error {
 	return nil
 }
 
-// oldRuns is how many runs of a cluster are over.
+// oldRuns is the usual number of finished runs in a cluster.
 const oldRuns = 300
 
-// oldRuns measures what runs that are over cost: the list of all runs, and a restart until the next run has ended, after
-// an orderly end and after a kill.
+// oldRuns measures the cost of finished runs: the list of all runs, and a restart until the next run has ended, after an orderly end and
+// after a kill.
 func (b *bench) oldRuns(ctx context.Context) error {
 	conf, err := b.newConfig("old-runs", harness.ServerBlock(keepAllRuns)+harness.ClientBlock(mockOnly))
 	if err != nil {
@@ -346,8 +347,8 @@ func (b *bench) oldRuns(ctx context.Context) error {
 			return err
 		}
 	}
-	b.addGrowth("runs that are over, listed", n, list[0], list[1], list[2])
-	b.addGrowth("runs that are over, at a restart", n, afterStop[0], afterStop[1], afterStop[2])
-	b.addGrowth("runs that are over, at a restart after a kill", n, killed[0], killed[1], killed[2])
+	b.addGrowth("finished runs, listed", n, list[0], list[1], list[2])
+	b.addGrowth("finished runs, at a restart", n, afterStop[0], afterStop[1], afterStop[2])
+	b.addGrowth("finished runs, at a restart after a kill", n, killed[0], killed[1], killed[2])
 	return nil
 }

@@ -93,8 +93,8 @@ func (b *bench) wasmSize(ctx context.Context, n int, config string) error {
 	return nil
 }
 
-// intervalForSize is the interval between reads of a run of this size: the end of a small run must be seen at once, while
-// reads slow down a large one.
+// intervalForSize is the interval between reads of a run of this size: the end of a small run must be seen immediately, while reads slow
+// down a large one.
 func intervalForSize(n int) time.Duration {
 	if n < runSizes[2] {
 		return 0
@@ -137,8 +137,8 @@ func (r *Results) draw(path string) error {
 		}
 		var x, y []float64
 		for _, l := range panels[i].Lines {
-			for _, at := range l.Points {
-				x, y = append(x, at[0]), append(y, at[1])
+			for _, xy := range l.Points {
+				x, y = append(x, xy[0]), append(y, xy[1])
 			}
 		}
 		panels[i].X, panels[i].Y = plot.Decades(x), plot.Decades(y)

@@ -16,11 +16,11 @@ import (
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
-// slurmConcurrency is how many tasks Slurm may run at once. It starts new ones about once a second, so this limit determines
+// slurmConcurrency is how many tasks Slurm may run concurrently. It starts new ones about once a second, so this limit determines
 // its rate. With the default of one per CPU, it runs two per second.
 const slurmConcurrency = 100
 
-// slurmPollInterval is how often Slurm is asked what is left of an array. Its own command for waiting sleeps for ten seconds.
+// slurmPollInterval is how often Slurm's queue is polled. Its own command for waiting sleeps for ten seconds.
 const slurmPollInterval = 200 * time.Millisecond
 
 // slurmConfig configures a cluster of only this machine, whose daemons keep everything in dir.
@@ -62,12 +62,12 @@ PartitionName=all Nodes=ALL Default=YES MaxTime=INFINITE State=UP
 func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 	dir, err := os.MkdirTemp(b.root, "slurm-")
 	if err != nil {
-		return 0, fmt.Errorf("make a directory: %w", err)
+		return 0, fmt.Errorf("create a directory: %w", err)
 	}
 	defer os.RemoveAll(dir)
 	host, err := os.Hostname()
 	if err != nil {
-		return 0, fmt.Errorf("ask for the machine's name: %w", err)
+		return 0, fmt.Errorf("read the hostname: %w", err)
 	}
 	host, _, _ = strings.Cut(host, ".")
 	ports, err := harness.FreePorts()
@@ -143,10 +143,10 @@ func (b *bench) slurm(ctx context.Context, n int) (rate float64, err error) {
 			return float64(n) / time.Since(start).Seconds(), nil
 		}
 		if err := wait.Sleep(ctx, slurmPollInterval); err != nil {
-			return 0, fmt.Errorf("wait for Slurm's tasks, of which %d of %d are over: %w", strings.Count(states, "COMPLETED"), n, err)
+			return 0, fmt.Errorf("wait for Slurm's tasks, %d of %d completed: %w", strings.Count(states, "COMPLETED"), n, err)
 		}
 	}
 }
 
 // tail returns the end of a program's output, for errors.
-func tail(text string) string { return strings.TrimSpace(text[max(0, len(text)-1000):]) }
+func tail(content string) string { return strings.TrimSpace(content[max(0, len(content)-1000):]) }

@@ -60,7 +60,7 @@ job "split" {
   }
 }`, files, splitBatch)})
 	if err != nil {
-		return fmt.Errorf("read the job: %w", err)
+		return fmt.Errorf("parse the job: %w", err)
 	}
 	var ours, finds []float64
 	var manifest int64
@@ -86,13 +86,13 @@ job "split" {
 	slices.Sort(ours)
 	slices.Sort(finds)
 	b.add(Figure{
-		Key: "P8", Name: fmt.Sprintf("%d files on disk split, median", n), Value: quantile(ours, 0.5), Unit: "ms",
+		Key: "split", Name: fmt.Sprintf("%d files on disk split, median", n), Value: quantile(ours, 0.5), Unit: "ms",
 		Target: quantile(finds, 0.5) / splitTarget, AtMost: true,
 		Limit: quantile(finds, 0.5), LimitName: "find -printf '%s %T@ %p'",
-		Detail: fmt.Sprintf("%d rounds, each beside find; from the submission to the partitions", splitRounds),
+		Detail: fmt.Sprintf("%d rounds, alternating with find; from the submission to the partitions", splitRounds),
 	})
 	b.add(Figure{
-		Key: "P8.state", Name: "the state on disk for it, a file", Value: float64(manifest) / float64(n), Unit: "B", Target: splitBytes,
+		Key: "split.state", Name: "the state on disk for it, a file", Value: float64(manifest) / float64(n), Unit: "B", Target: splitBytes,
 		AtMost: true,
 		Detail: "all that the agent's directory grew by",
 	})
@@ -117,17 +117,17 @@ func (p *process) splitOnce(ctx context.Context, job sheaf.Job, partitions int) 
 // manyFiles creates n files of a few bytes, a thousand per directory.
 func manyFiles(ctx context.Context, dir string, n int) error {
 	for i := range n {
-		at := filepath.Join(dir, fmt.Sprintf("d%04d", i/splitPerDir))
+		path := filepath.Join(dir, fmt.Sprintf("d%04d", i/splitPerDir))
 		if i%splitPerDir == 0 {
-			if err := os.MkdirAll(at, 0o700); err != nil {
-				return fmt.Errorf("make files: %w", err)
+			if err := os.MkdirAll(path, 0o700); err != nil {
+				return fmt.Errorf("create files: %w", err)
 			}
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
 		}
-		if err := os.WriteFile(filepath.Join(at, fmt.Sprintf("record-%07d.json", i)), nil, 0o600); err != nil {
-			return fmt.Errorf("make files: %w", err)
+		if err := os.WriteFile(filepath.Join(path, fmt.Sprintf("record-%07d.json", i)), nil, 0o600); err != nil {
+			return fmt.Errorf("create files: %w", err)
 		}
 	}
 	return nil

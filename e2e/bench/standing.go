@@ -23,7 +23,7 @@ const (
 	standingPollInterval = 2 * time.Second
 )
 
-// standing measures what jobs with a schedule cost a server while they wait, and how they start when all are due at once.
+// standing measures what jobs with a schedule cost a server while they wait, and how they start when all are due at the same time.
 func (b *bench) standing(ctx context.Context) error {
 	server, client, err := b.startPair(ctx, keepAllRuns, millionSlots, "")
 	if err != nil {
@@ -96,10 +96,10 @@ func (b *bench) simultaneousStarts(ctx context.Context, server *process, other s
 		polledAt = time.Now()
 	}
 	slices.Sort(waits)
-	b.add(Figure{Key: "standing.due", Name: fmt.Sprintf("%d standing jobs due at once, until the last has begun", n),
+	b.add(Figure{Key: "standing.due", Name: fmt.Sprintf("%d standing jobs due together, until the last has started", n),
 		Value: last.Sub(due).Seconds(), Unit: "s", AtMost: true})
 	b.add(Figure{
-		Key: "standing.others", Name: "another run meanwhile, until it has begun", Value: waits[len(waits)-1], Unit: "ms",
+		Key: "standing.others", Name: "another run meanwhile, until it has started", Value: waits[len(waits)-1], Unit: "ms",
 		Target: standingDelayTarget, AtMost: true,
 		Detail: fmt.Sprintf("the worst of %d, median %.0f ms", len(waits), quantile(waits, 0.5)),
 	})
@@ -125,7 +125,7 @@ func (p *process) putStandingJobs(ctx context.Context, job sheaf.Job, n int, due
 	return g.Wait()
 }
 
-// lastStandingStart reports whether n standing jobs have begun a run, and when the last of them did.
+// lastStandingStart reports whether n standing jobs have started a run, and when the last of them did.
 func (p *process) lastStandingStart(ctx context.Context, n int) (last time.Time, all bool, err error) {
 	started := 0
 	for token := ""; ; {

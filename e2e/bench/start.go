@@ -47,10 +47,10 @@ func (b *bench) start(ctx context.Context) error {
 		slices.Sort(s)
 	}
 	b.add(Figure{
-		Key: "P11", Name: "agent dev until ready", Value: quantile(ready, 0.5), Unit: "ms", Target: startTarget, AtMost: true,
+		Key: "start", Name: "agent dev until ready", Value: quantile(ready, 0.5), Unit: "ms", Target: startTarget, AtMost: true,
 		Limit: quantile(bare, 0.5), LimitName: "agent version",
 	})
-	b.add(Figure{Key: "P11.memory", Name: "agent dev idle, whole process tree (PSS)", Value: quantile(idle, 0.5), Unit: "MB",
+	b.add(Figure{Key: "start.memory", Name: "agent dev idle, whole process tree (PSS)", Value: quantile(idle, 0.5), Unit: "MB",
 		Target: idleTarget, AtMost: true})
 	return b.blockedRunCPU(ctx)
 }
@@ -74,7 +74,7 @@ job "waits" {
   }
 }`, b.scaled(millionPartitions))})
 	if err != nil {
-		return fmt.Errorf("read the job: %w", err)
+		return fmt.Errorf("parse the job: %w", err)
 	}
 	reply, err := a.api.Submit(ctx, api.SubmitRequest{Job: job})
 	if err != nil {
@@ -89,7 +89,7 @@ job "waits" {
 			continue // gives the agent time to become idle
 		}
 		share := 100 * float64(cpuTime(a.PID())-before) / float64(time.Since(start))
-		b.add(Figure{Key: "P11.waiting", Name: "a million partitions wait, share of a core", Value: share, Unit: "%",
+		b.add(Figure{Key: "start.waiting", Name: "a million partitions wait, share of a core", Value: share, Unit: "%",
 			Target: waitingCoreTarget, AtMost: true})
 		break
 	}
@@ -98,7 +98,7 @@ job "waits" {
 		return fmt.Errorf("read the status: %w", err)
 	}
 	if s.Partitions.Pending != job.Count {
-		return fmt.Errorf("of %d partitions %d wait", job.Count, s.Partitions.Pending)
+		return fmt.Errorf("want %d pending partitions, got %d", job.Count, s.Partitions.Pending)
 	}
 	return nil
 }

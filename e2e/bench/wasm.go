@@ -128,9 +128,9 @@ func (b *bench) wasm(ctx context.Context) error {
 		}
 		limit := (before + after) / 2
 		b.add(Figure{
-			Key: "P2", Name: "no-op WASM partitions of one run, one agent", Value: float64(n) / elapsed.Seconds(), Unit: "/s",
+			Key: "wasm", Name: "no-op WASM partitions of one run, one agent", Value: float64(n) / elapsed.Seconds(), Unit: "/s",
 			Target: wasmShare * limit,
-			Limit:  limit, LimitName: "wazero alone, all processors",
+			Limit:  limit, LimitName: "wazero alone, all CPUs",
 			Detail: fmt.Sprintf("%s in %.2f s", formatAmount(float64(n), "partitions"), elapsed.Seconds()),
 		})
 		b.addCPU(a, "no-op WebAssembly partition", n+min(n, wasmWarmup))

@@ -23,8 +23,8 @@ func TestLedger(t *testing.T) {
 // recordCount returns the number of records in a ledger.
 func recordCount() int { return harness.Scale(400, 2000) }
 
-// undisturbed: every client commits some of 2,000 partitions, and the result is complete. Even while 30 % of all gossip
-// is lost, no live agent is taken for dead (G3, G20).
+// undisturbed: every client commits some of 2,000 partitions, and the result is complete. Even while 30 % of all gossip is lost, no live
+// agent is declared dead.
 func undisturbed(c *cluster, t *testing.T) {
 	for _, a := range c.All() {
 		a.Machine.DropPercent(30, a.Ports.Gossip)
@@ -38,21 +38,22 @@ func undisturbed(c *cluster, t *testing.T) {
 		for _, a := range c.All() {
 			members, err := harness.Probe(a.API.Members)
 			if err != nil {
-				continue // only answers matter here
+				continue // only responses matter here
 			}
 			if len(members) != len(c.All()) {
-				t.Fatalf("after %s of lossy gossip %s knows of %d agents alive: %+v", time.Since(start), a.Name, len(members), members)
+				t.Fatalf("after %s of lossy gossip, %s: got %d live members, want all: %+v",
+					time.Since(start), a.Name, len(members), members)
 			}
 		}
 		for name, n := range c.Nodes() {
 			if n.Status != sheaf.NodeReady {
-				t.Fatalf("after %s of lossy gossip node %s is %s", time.Since(start), name, n.Status)
+				t.Fatalf("after %s of lossy gossip, node %s: got status %s, want ready", time.Since(start), name, n.Status)
 			}
 		}
 	}
 	for _, a := range c.All() {
 		if a.Machine.Dropped() == 0 {
-			t.Errorf("no gossip to %s was lost", a.Name)
+			t.Errorf("%s: got no dropped gossip packets, want some", a.Name)
 		}
 		a.Machine.Heal()
 	}
@@ -62,20 +63,20 @@ func undisturbed(c *cluster, t *testing.T) {
 	byNode := l.commitsByNode(partitions)
 	for _, a := range c.Clients {
 		if byNode[a.Name] == 0 {
-			t.Errorf("%s committed nothing: %v", a.Name, byNode)
+			t.Errorf("%s: got no commits, want some: %v", a.Name, byNode)
 		}
 	}
 	for _, p := range partitions {
 		if p.Failures != 0 || p.Losses != 0 { // work that has not started may move from a busy node to an idle one
-			t.Errorf("undisturbed, partition %d is %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures or losses", p.Index, p)
 		}
 	}
 	if started, _ := countEvents(l.events()); started != len(l.nonces) {
-		t.Errorf("undisturbed, %d partitions were begun %d times", len(l.nonces), started)
+		t.Errorf("%d partitions: got %d starts, want one each", len(l.nonces), started)
 	}
 }
 
-// leaderKilled: the run continues under the next leader, and nothing runs again because of the change (G1 to G3).
+// leaderKilled: the run continues under the next leader, and nothing runs again because of the change.
 func leaderKilled(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "leader-killed", recordCount(), 800*time.Millisecond)
 	l.waitMidway()
@@ -83,40 +84,40 @@ func leaderKilled(c *cluster, t *testing.T) {
 	leader.Kill()
 	l.release()
 	if next := c.Leader(); next == leader {
-		t.Fatalf("%s was killed and leads", leader.Name)
+		t.Fatalf("%s still leads after it was killed", leader.Name)
 	}
 	leader.Spawn()
 	for _, p := range l.check() {
 		if p.Losses != 0 || p.Failures != 0 {
-			t.Errorf("the change of leader cost partition %d: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures or losses", p.Index, p)
 		}
 	}
 }
 
-// clientKilled: a client vanishes with everything that it runs; other clients run it again (G4).
+// clientKilled: a client vanishes with everything that it runs; other clients run it again.
 func clientKilled(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "client-killed", recordCount(), 800*time.Millisecond)
 	l.waitMidway()
 	victim := l.busiestClient()
-	t.Logf("what the killed client held ran elsewhere after %s", c.killClient(l, victim, false))
+	t.Logf("the killed client's partitions ran elsewhere after %s", c.killClient(l, victim, false))
 	victim.Spawn() // with its committed outputs
 	l.check()
 }
 
 // clientFrozen: an agent and all its processes are frozen for longer than the lease, and other clients run its work.
-// When they continue, their late reports change nothing (G2, G3).
+// When they continue, their late reports change nothing.
 func clientFrozen(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "client-frozen", recordCount(), 800*time.Millisecond)
 	victim := l.busiestClient()
 	victim.Machine.Freeze()
 	l.release()
-	held := runningOn(l.events(), victim.Name)
-	if len(held) == 0 {
-		t.Fatalf("%s had just ended all that it ran: the fault did not hit", victim.Name)
+	running := runningOn(l.events(), victim.Name)
+	if len(running) == 0 {
+		t.Fatalf("%s was running no tasks, so the fault had no effect", victim.Name)
 	}
-	harness.WaitFor(t, "what the frozen client held has begun elsewhere", func() bool {
+	harness.WaitFor(t, "the frozen client's partitions have started elsewhere", func() bool {
 		for _, s := range l.events() {
-			if _, previous := held[s.partition]; previous && s.node != victim.Name {
+			if _, previous := running[s.partition]; previous && s.node != victim.Name {
 				return true
 			}
 		}
@@ -129,14 +130,13 @@ func clientFrozen(c *cluster, t *testing.T) {
 		started, ended = countEvents(l.events())
 		return len(runningOn(l.events(), victim.Name)) == 0 || victim.Healthy()
 	})
-	t.Logf("%d partitions were begun %d times and ended %d times", len(l.nonces), started, ended)
+	t.Logf("%d partitions started %d times and ended %d times", len(l.nonces), started, ended)
 	if started <= len(l.nonces) {
-		t.Errorf("%d partitions were begun %d times: nothing was executed twice", len(l.nonces), started)
+		t.Errorf("%d partitions: got %d starts, want some started twice", len(l.nonces), started)
 	}
 }
 
-// serverCut: a server that can only receive, or only send, neither stops the others nor commits anything by itself (G3,
-// G7, G17).
+// serverCut: a server that can only receive, or only send, neither stops the others nor commits anything by itself.
 func serverCut(c *cluster, t *testing.T) {
 	type cut struct {
 		name   string
@@ -144,9 +144,9 @@ func serverCut(c *cluster, t *testing.T) {
 		way    harness.Hook
 	}
 	for _, cut := range harness.Scale(
-		[]cut{{"leader-unheard", true, harness.Outbound}},
-		[]cut{{"leader-unheard", true, harness.Outbound}, {"leader-deaf", true, harness.Inbound},
-			{"follower-unheard", false, harness.Outbound}, {"follower-deaf", false, harness.Inbound}},
+		[]cut{{"leader-outbound", true, harness.Outbound}},
+		[]cut{{"leader-outbound", true, harness.Outbound}, {"leader-inbound", true, harness.Inbound},
+			{"follower-outbound", false, harness.Outbound}, {"follower-inbound", false, harness.Inbound}},
 	) {
 		l := newLedger(c, t, cut.name, recordCount(), 800*time.Millisecond)
 		l.waitMidway()
@@ -160,12 +160,12 @@ func serverCut(c *cluster, t *testing.T) {
 		harness.WaitFor(t, "another server leads", func() bool { return harness.LeaderAmong(others...) != nil })
 		l.waitFor(l.run+" goes on without it", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded >= len(l.nonces)*3/4 })
 		if victim.Machine.Dropped() == 0 {
-			t.Errorf("nothing of %s was dropped", victim.Name)
+			t.Errorf("%s: got no dropped packets, want some", victim.Name)
 		}
 		victim.Machine.Heal()
 		for _, p := range l.check() {
 			if p.Failures != 0 {
-				t.Errorf("%s cost partition %d a try: %+v", cut.name, p.Index, p)
+				t.Errorf("%s, partition %d: got %+v, want no failures", cut.name, p.Index, p)
 			}
 		}
 		c.Recover()

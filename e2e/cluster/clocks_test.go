@@ -12,11 +12,10 @@ import (
 )
 
 // clocksJump: the clocks of all agents jump while they work, each in its own way, and later back. Then agents lead whose
-// clocks have jumped. No work is lost or repeated, no run is deleted, and a token that is valid for an hour stays valid
-// (G15).
+// clocks have jumped. No work is lost or repeated, no run is deleted, and a token that is valid for an hour stays valid.
 func clocksJump(c *cluster, t *testing.T) {
 	const hour, days = time.Hour, 9 * 24 * time.Hour
-	token := harness.Query(c.Cluster, "a token", func(ctx context.Context, a *harness.Agent) (api.NewToken, error) {
+	token := harness.Query(c.Cluster, "create a token", func(ctx context.Context, a *harness.Agent) (api.NewToken, error) {
 		return a.API.CreateToken(ctx, api.TokenRequest{Name: "short", Type: sheaf.TokenManagement, TTL: sheaf.Duration(hour)})
 	})
 	l := newLedger(c, t, "clocks", 100, 100*time.Millisecond)
@@ -40,7 +39,7 @@ func clocksJump(c *cluster, t *testing.T) {
 	l.release()
 	for _, p := range l.check() {
 		if p.Failures != 0 || p.Losses != 0 {
-			t.Errorf("jumping clocks cost partition %d a try: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures or losses", p.Index, p)
 		}
 	}
 	for _, a := range append(others, c.Clients...) {

@@ -84,7 +84,7 @@ func (c *cluster) logStates() {
 func (c *cluster) compareStates() {
 	c.T.Helper()
 	seen := map[uint64]map[string]string{} // index, server, digest
-	harness.WaitFor(c.T, "all servers have told of one index", func() bool {
+	harness.WaitFor(c.T, "all servers have reported the same index", func() bool {
 		queried := 0
 		for _, s := range c.Servers {
 			if !s.Running() {
@@ -101,7 +101,7 @@ func (c *cluster) compareStates() {
 			seen[st.Index][s.Name] = st.Digest
 			for other, digest := range seen[st.Index] {
 				if digest != st.Digest {
-					c.T.Fatalf("at index %d %s holds %s and %s holds %s", st.Index, s.Name, st.Digest, other, digest)
+					c.T.Fatalf("index %d: %s has state %s and %s has %s, want the same", st.Index, s.Name, st.Digest, other, digest)
 				}
 			}
 		}

@@ -38,7 +38,7 @@ type execution struct {
 	generation, partition, attempt uint32
 }
 
-// newFakeNode creates a puppet with a certificate.
+// newFakeNode creates a fake node with a certificate.
 func newFakeNode(c *cluster, name string) *fakeNode {
 	c.T.Helper()
 	cert, key := c.Config.Keys.Issue("client", name, c.Config.Network.Host.String())
@@ -152,7 +152,7 @@ func (p *fakeNode) send(ctx context.Context, st wire.Servers_SessionClient, out 
 	}
 }
 
-// outcomesFor asks react what to report of an execution, and remembers it.
+// outcomesFor calls react for an execution, and remembers the result.
 func (p *fakeNode) outcomesFor(x execution) []sheaf.Outcome {
 	outcomes := p.react(x)
 	p.mu.Lock()
@@ -208,7 +208,7 @@ func (p *fakeNode) verdict(x execution) (last wire.Verdict, counts map[wire.Verd
 	return last, counts
 }
 
-// replays returns how often the servers have answered that an execution is already committed.
+// replays returns how often the servers have replied that an execution is already committed.
 func (p *fakeNode) replays() (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -261,7 +261,7 @@ func (p *fakeNode) report(out chan<- *wire.FromClient, x execution, session uint
 }
 
 // duplicateReports: a node sends every report two or three times, also to the next leader, and later reports committed
-// executions as failed. Each success is committed once, and each failure is counted once (G19).
+// executions as failed. Each success is committed once, and each failure is counted once.
 func duplicateReports(c *cluster, t *testing.T) {
 	const total, everyTenth = 400, 10
 	p := newFakeNode(c, "stutterer")
@@ -300,7 +300,7 @@ func duplicateReports(c *cluster, t *testing.T) {
 	s := c.WaitRun("replayed", "it ends", harness.Finished)
 	leader.Spawn()
 	if s.Status != sheaf.RunSucceeded || s.Partitions != (sheaf.PartitionCounts{Total: total, Succeeded: total}) {
-		t.Errorf("of %d partitions that were reported thrice the run says %+v", total, s)
+		t.Errorf("want all %d partitions succeeded, got %+v", total, s)
 	}
 	for i, got := range c.Partitions("replayed") {
 		failures := 0
@@ -310,34 +310,34 @@ func duplicateReports(c *cluster, t *testing.T) {
 		// Executions that the old leader placed but never sent are placed again, without counting as failures.
 		if got.Index != i || got.Failures != failures || got.Losses != 0 || int(got.Attempt) <= failures ||
 			got.State != sheaf.PartitionSucceeded {
-			t.Errorf("partition %d, of which each report was sent thrice, is %+v", i, got)
+			t.Errorf("partition %d: got %+v, want one success and each failure counted once", i, got)
 		}
 		x := execution{"replayed", 1, uint32(i), got.Attempt}
-		harness.WaitFor(t, fmt.Sprintf("partition %d is answered", i), func() bool {
+		harness.WaitFor(t, fmt.Sprintf("partition %d has a verdict", i), func() bool {
 			last, counts := p.verdict(x)
 			return counts[wire.Verdict_VERDICT_COMMITTED]+counts[wire.Verdict_VERDICT_ALREADY] > 0 && last != wire.Verdict_VERDICT_RESEND
 		})
 		_, counts := p.verdict(x)
 		if counts[wire.Verdict_VERDICT_COMMITTED] > 1 {
-			t.Errorf("partition %d was committed anew: %v", i, counts)
+			t.Errorf("partition %d: got verdicts %v, want one commit", i, counts)
 		}
 	}
 	replays := 0
-	harness.WaitFor(t, "enough replays are answered", func() bool {
+	harness.WaitFor(t, "enough duplicates have verdicts", func() bool {
 		replays = p.replays()
 		return replays >= total
 	})
 	t.Logf("%d commits were reported again, in %d sessions", replays, p.sessionCount())
 }
 
-// oldAttempt: a lost node returns and reports, in a new session, on its earlier executions. Other nodes have taken over
-// the work, so every report is refused (G7).
+// oldAttempt: a lost node returns and reports, in a new session, on its earlier executions. The work has moved to other nodes, so every
+// report is rejected.
 func oldAttempt(c *cluster, t *testing.T) {
 	p := newFakeNode(c, "latecomer")
 	p.react = func(execution) []sheaf.Outcome { return nil }
 	p.start()
 	node := func() sheaf.Node { return c.Nodes()[p.name] }
-	harness.WaitFor(t, "the puppet is ready", func() bool { return node().Status == sheaf.NodeReady })
+	harness.WaitFor(t, "the fake node is ready", func() bool { return node().Status == sheaf.NodeReady })
 	c.Submit("old-attempt", fmt.Sprintf(`job "old-attempt" {
   count   = %d
   backups = false
@@ -351,32 +351,35 @@ func oldAttempt(c *cluster, t *testing.T) {
     }
   }
 }`, (len(c.Clients)+1)*slots, taskCPU))
-	harness.WaitFor(t, "the puppet holds work", func() bool { return p.assignedCount() > 0 })
+	harness.WaitFor(t, "the fake node has work", func() bool { return p.assignedCount() > 0 })
 	p.stop()
-	harness.WaitFor(t, "the puppet counts as lost", func() bool { return node().Status != sheaf.NodeReady })
+	harness.WaitFor(t, "the fake node is down", func() bool { return node().Status != sheaf.NodeReady })
 	p.react = func(execution) []sheaf.Outcome { return []sheaf.Outcome{sheaf.OutcomeSucceeded} }
 	old := p.setOutcomes(sheaf.OutcomeSucceeded)
 	for _, x := range old {
-		harness.WaitFor(t, fmt.Sprintf("partition %d is tried anew", x.partition), func() bool {
+		harness.WaitFor(t, fmt.Sprintf("partition %d has a new attempt", x.partition), func() bool {
 			return c.Partition(x.run, int(x.partition)).Attempt > x.attempt
 		})
 	}
 	p.start()
 	defer p.stop()
 	for _, x := range old {
-		harness.WaitFor(t, fmt.Sprintf("partition %d is answered", x.partition), func() bool { last, _ := p.verdict(x); return last != 0 })
+		harness.WaitFor(t, fmt.Sprintf("partition %d has a verdict", x.partition), func() bool {
+			last, _ := p.verdict(x)
+			return last != 0
+		})
 		if last, counts := p.verdict(x); last != wire.Verdict_VERDICT_SUPERSEDED || len(counts) != 1 {
-			t.Errorf("the old attempt %+v was answered %v", x, counts)
+			t.Errorf("old attempt %+v: got verdicts %v, want only superseded", x, counts)
 		}
 	}
 	if s := c.WaitRun("old-attempt", "it ends", harness.Finished); s.Status != sheaf.RunSucceeded {
-		t.Errorf("the run ended as %+v", s)
+		t.Errorf("got %+v, want a successful run", s)
 	}
 	all := c.Partitions("old-attempt")
 	for _, x := range old {
 		if got := all[x.partition]; got.Attempt <= x.attempt || got.Failures != 0 || got.Losses != 1 {
-			t.Errorf("partition %d, which an old attempt was reported of, is %+v", x.partition, got)
+			t.Errorf("partition %d: got %+v, want a later attempt, no failure and one loss", x.partition, got)
 		}
 	}
-	t.Logf("%d reports of old attempts were refused", len(old))
+	t.Logf("%d reports of old attempts were rejected", len(old))
 }

@@ -35,7 +35,7 @@ func recordFigure(t *testing.T, f figure) {
 	figuresMu.Unlock()
 	t.Log(f)
 	if harness.Long && f.limit > 0 && f.value() > f.limit {
-		t.Errorf("%s: promised are %s", f, f.limit)
+		t.Errorf("got %s, want at most %s", f, f.limit)
 	}
 }
 

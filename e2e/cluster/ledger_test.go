@@ -34,7 +34,7 @@ type ledger struct {
 // release, so that the run is still in progress when the test's faults happen, however slow the machine.
 func newLedger(c *cluster, t *testing.T, name string, records int, hold time.Duration) *ledger {
 	t.Helper()
-	l := &ledger{c: c, t: t, run: name, eventLog: filepath.Join(c.Dir, name+".witness"), gate: filepath.Join(c.Dir, name+".gate"),
+	l := &ledger{c: c, t: t, run: name, eventLog: filepath.Join(c.Dir, name+".events"), gate: filepath.Join(c.Dir, name+".gate"),
 		firstGated: records / 2}
 	in := filepath.Join(c.Shared, name)
 	if err := os.Mkdir(in, 0o755); err != nil {
@@ -62,7 +62,7 @@ job "ledger" {
       command = %q
     }
     env = {
-      WITNESS = %q
+      EVENT_LOG = %q
       HOLD    = %q
       GATE    = %q
       FREE    = "%d"
@@ -95,7 +95,7 @@ func (l *ledger) release() {
 // only one run.
 func (c *cluster) submitFile(spec, run string) {
 	c.T.Helper()
-	harness.Query(c.Cluster, "to take run "+run, func(_ context.Context, a *harness.Agent) (string, error) {
+	harness.Query(c.Cluster, "submit "+run, func(_ context.Context, a *harness.Agent) (string, error) {
 		return a.Run("job", "run", "-detach", "-id", run, spec).Output()
 	})
 }
@@ -104,7 +104,7 @@ func (c *cluster) submitFile(spec, run string) {
 // are not fetched again.
 func (c *cluster) downloadResult(run, out string) {
 	c.T.Helper()
-	harness.Query(c.Cluster, "the result of "+run, func(_ context.Context, a *harness.Agent) (string, error) {
+	harness.Query(c.Cluster, "read the result of "+run, func(_ context.Context, a *harness.Agent) (string, error) {
 		return a.Run("job", "results", "-o", out, run).Output()
 	})
 }
@@ -122,7 +122,7 @@ func (l *ledger) waitMidway() {
 	l.waitFor(l.run+" is under way", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded*10 >= len(l.nonces) })
 }
 
-// taskEvent is a line of the witness file.
+// taskEvent is a line of the event log.
 type taskEvent struct {
 	ended     bool
 	partition int
@@ -147,7 +147,7 @@ func (l *ledger) events() (all []taskEvent) {
 		var kind string
 		var when int64
 		if _, err := fmt.Sscan(lines.Text(), &kind, &t.partition, &t.attempt, &t.node, &when); err != nil {
-			l.t.Fatalf("the witness says %q: %v", lines.Text(), err)
+			l.t.Fatalf("parse event %q: %v", lines.Text(), err)
 		}
 		t.ended, t.time = kind == "ended", time.Unix(0, when)
 		all = append(all, t)
@@ -169,18 +169,18 @@ func countEvents(all []taskEvent) (started, ended int) {
 
 // runningOn returns the partitions that started on a node and have not ended there, with their attempts.
 func runningOn(all []taskEvent, node string) map[int]uint32 {
-	held := map[int]uint32{}
+	running := map[int]uint32{}
 	for _, t := range all {
 		if t.node != node {
 			continue
 		}
 		if t.ended {
-			delete(held, t.partition)
+			delete(running, t.partition)
 		} else {
-			held[t.partition] = t.attempt
+			running[t.partition] = t.attempt
 		}
 	}
-	return held
+	return running
 }
 
 // busiestClient waits until most clients run partitions of the run. It returns the client that runs the most, among those
@@ -191,16 +191,16 @@ func (l *ledger) busiestClient() (busiest *harness.Agent) {
 		all, n, busy := l.events(), 0, 0
 		busiest = nil
 		for _, a := range l.c.Clients {
-			held := runningOn(all, a.Name)
-			if len(held) > 0 {
+			running := runningOn(all, a.Name)
+			if len(running) > 0 {
 				busy++
 			}
 			waits := false
-			for partition := range held {
+			for partition := range running {
 				waits = waits || partition >= l.firstGated
 			}
-			if waits && len(held) > n {
-				busiest, n = a, len(held)
+			if waits && len(running) > n {
+				busiest, n = a, len(running)
 			}
 		}
 		return busiest != nil && busy > len(l.c.Clients)/2
@@ -212,27 +212,27 @@ func (l *ledger) busiestClient() (busiest *harness.Agent) {
 // and digest, the book in order, and for each partition the output of the committed attempt.
 func (l *ledger) check() []sheaf.Partition {
 	l.t.Helper()
-	s := l.waitFor(l.run+" is over", harness.Finished)
+	s := l.waitFor(l.run+" ends", harness.Finished)
 	n := len(l.nonces)
 	if s.Status != sheaf.RunSucceeded || s.Partitions.Total != n || s.Partitions.Succeeded != n {
-		l.t.Fatalf("the run of %d records ended as %+v", n, s)
+		l.t.Fatalf("want %d succeeded partitions, got %+v", n, s)
 	}
 	partitions := l.c.Partitions(l.run)
 	if len(partitions) != n {
-		l.t.Fatalf("a run of %d records has %d partitions", n, len(partitions))
+		l.t.Fatalf("want %d partitions, got %d", n, len(partitions))
 	}
 	for i, p := range partitions {
 		if p.Index != i || p.State != sheaf.PartitionSucceeded {
-			l.t.Errorf("at place %d of the partitions is %+v", i, p)
+			l.t.Errorf("partition %d: got %+v, want it succeeded", i, p)
 		}
 	}
 	entries, book := map[string]bool{}, false
-	for _, f := range harness.Query(l.c.Cluster, "the result of "+l.run, l.files) {
+	for _, f := range harness.Query(l.c.Cluster, "read the result of "+l.run, l.files) {
 		switch f.Output {
 		case "entries":
 			i, err := strconv.Atoi(f.Path)
 			if err != nil || i < 0 || i >= n || f.SHA256 != digest(l.entry(i)) || entries[f.Path] {
-				l.t.Errorf("the result has entry %s with digest %s", f.Path, f.SHA256)
+				l.t.Errorf("unexpected or duplicate entry %s with digest %s", f.Path, f.SHA256)
 			}
 			entries[f.Path] = true
 		case "book":
@@ -241,7 +241,7 @@ func (l *ledger) check() []sheaf.Partition {
 		}
 	}
 	if len(entries) != n || !book {
-		l.t.Errorf("the result has %d entries, want %d, and a book: %v", len(entries), n, book)
+		l.t.Errorf("got %d entries, want %d; has a book: %v", len(entries), n, book)
 	}
 	return partitions
 }
@@ -250,11 +250,11 @@ func (l *ledger) check() []sheaf.Partition {
 func (l *ledger) checkBook(f sheaf.File, partitions []sheaf.Partition) {
 	l.t.Helper()
 	if f.Path != "book" || len(f.Parts) != len(partitions) {
-		l.t.Fatalf("the book is %s in %d parts, want %d", f.Path, len(f.Parts), len(partitions))
+		l.t.Fatalf("got book %s in %d parts, want %d", f.Path, len(f.Parts), len(partitions))
 	}
 	for i, part := range f.Parts {
 		if part.Partition != i || part.Attempt != partitions[i].Attempt || part.SHA256 != digest(l.line(i, part.Attempt)) {
-			l.t.Errorf("part %d of the book is %+v; the partition is %+v", i, part, partitions[i])
+			l.t.Errorf("part %d of the book: got %+v, want the output of %+v", i, part, partitions[i])
 		}
 	}
 }
@@ -292,17 +292,17 @@ func (l *ledger) checkDownload(partitions []sheaf.Partition) {
 	l.c.downloadResult(l.run, out)
 	entries, err := os.ReadDir(filepath.Join(out, "outputs", "entries"))
 	if err != nil || len(entries) != len(l.nonces) {
-		l.t.Fatalf("the result that was fetched has %d entries, want %d (%v)", len(entries), len(l.nonces), err)
+		l.t.Fatalf("download: got %d entries, want %d (%v)", len(entries), len(l.nonces), err)
 	}
 	book := ""
 	for i, p := range partitions {
 		book += l.line(i, p.Attempt)
 		if got := harness.ReadFile(l.t, filepath.Join(out, "outputs", "entries", fmt.Sprintf("%06d", i))); got != l.entry(i) {
-			l.t.Errorf("entry %d is %q", i, got)
+			l.t.Errorf("entry %d: got %q, want %q", i, got, l.entry(i))
 		}
 	}
 	if got := harness.ReadFile(l.t, filepath.Join(out, "outputs", "book", "book")); got != book {
-		l.t.Errorf("the book is %q", got)
+		l.t.Errorf("got book %q, want %q", got, book)
 	}
 }
 
@@ -331,7 +331,7 @@ job "chain" {
 	run, out := l.run+"-chain", filepath.Join(l.c.Dir, l.run+".chain")
 	l.c.submitFile(spec, run)
 	if s := l.c.WaitRun(run, "it ends", harness.Finished); s.Status != sheaf.RunSucceeded {
-		l.t.Fatalf("the run that reads the result of %s ended as %+v", l.run, s)
+		l.t.Fatalf("reader of %s: got %+v, want a successful run", l.run, s)
 	}
 	l.c.downloadResult(run, out)
 	var want strings.Builder
@@ -339,7 +339,7 @@ job "chain" {
 		want.WriteString(l.entry(i))
 	}
 	if got := harness.ReadFile(l.t, filepath.Join(out, "stdout")); got != want.String() {
-		l.t.Errorf("the entries, as another job reads them, are %d bytes, want %d", len(got), want.Len())
+		l.t.Errorf("the reader's stdout: got %d bytes, want %d", len(got), want.Len())
 	}
 }
 

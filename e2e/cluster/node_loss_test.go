@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// TestLostNodes: other clients start the work of a killed client, even if the leader dies with it (G4).
+// TestLostNodes: other clients start the work of a killed client, even if the leader dies with it.
 func TestLostNodes(t *testing.T) {
 	parallel(t)
 	c := startCluster(t, harness.ClusterConfig{Servers: 3, Clients: 3})
@@ -38,7 +38,7 @@ func TestLostNodes(t *testing.T) {
 // other clients have started all of the client's work.
 func (c *cluster) killClient(l *ledger, victim *harness.Agent, leaderToo bool) time.Duration {
 	l.t.Helper()
-	var held map[int]uint32
+	var running map[int]uint32
 	leader := c.Leader()
 	killed := time.Now()
 	if leaderToo {
@@ -46,15 +46,15 @@ func (c *cluster) killClient(l *ledger, victim *harness.Agent, leaderToo bool) t
 	}
 	victim.Crash()
 	l.release()
-	held = runningOn(l.events(), victim.Name)
-	if len(held) == 0 {
-		l.t.Fatalf("%s had just ended all that it ran: the fault did not hit", victim.Name)
+	running = runningOn(l.events(), victim.Name)
+	if len(running) == 0 {
+		l.t.Fatalf("%s was running no tasks, so the fault had no effect", victim.Name)
 	}
 	var last time.Time
-	harness.WaitFor(l.t, "others have begun what the killed client held", func() bool {
+	harness.WaitFor(l.t, "the killed client's partitions have started elsewhere", func() bool {
 		started := map[int]time.Time{}
 		for _, t := range l.events() {
-			if attempt, previous := held[t.partition]; previous && !t.ended && t.node != victim.Name && t.attempt > attempt &&
+			if attempt, previous := running[t.partition]; previous && !t.ended && t.node != victim.Name && t.attempt > attempt &&
 				started[t.partition].IsZero() {
 				started[t.partition] = t.time
 			}
@@ -65,11 +65,11 @@ func (c *cluster) killClient(l *ledger, victim *harness.Agent, leaderToo bool) t
 			}
 		}
 		// Partitions that ended just before the client was killed may have been committed.
-		for p := range held {
+		for p := range running {
 			if !started[p].IsZero() {
 				continue
 			}
-			if got := c.Partition(l.run, p); got.State != sheaf.PartitionSucceeded || got.Attempt != held[p] {
+			if got := c.Partition(l.run, p); got.State != sheaf.PartitionSucceeded || got.Attempt != running[p] {
 				return false
 			}
 		}

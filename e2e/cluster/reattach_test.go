@@ -14,7 +14,7 @@ import (
 )
 
 // TestReattach: an agent is killed and restarted while its containers run. They continue as the same processes, and the
-// servers do not run their partitions again, neither there nor elsewhere (G12).
+// servers do not run their partitions again, neither there nor elsewhere.
 func TestReattach(t *testing.T) {
 	parallel(t)
 	program, err := os.ReadFile(gatedTask)
@@ -67,37 +67,37 @@ func TestReattach(t *testing.T) {
 		before = c.containers(t)
 		return len(before) == total
 	})
-	victim, held := c.Clients[0], 0
+	victim, running := c.Clients[0], 0
 	// A restarted agent does not know containers that started after its last checkpoint.
 	harness.WaitFor(t, "the checkpoint has them", func() bool { return len(victim.Checkpoint()) == perClient })
 	for _, x := range before {
 		if x.node == victim.Name {
-			held++
+			running++
 		}
 	}
-	if held != perClient {
-		t.Fatalf("%d containers run on %s, want %d", held, victim.Name, perClient)
+	if running != perClient {
+		t.Fatalf("got %d containers on %s, want %d", running, victim.Name, perClient)
 	}
 	victim.Kill()
 	victim.Start()
 	c.WaitNodes()
 	for partition, previous := range before {
 		if current := c.containers(t)[partition]; current != previous {
-			t.Errorf("the container of partition %s was %+v and is %+v", partition, previous, current)
+			t.Errorf("container of partition %s: want %+v, got %+v", partition, previous, current)
 		}
 	}
 	harness.WriteFile(t, filepath.Join(in, "gate"), "")
 	s := c.WaitRun("reattach", "it ends", harness.Finished)
 	if s.Status != sheaf.RunSucceeded || s.Partitions != (sheaf.PartitionCounts{Total: total, Succeeded: total}) {
-		t.Errorf("the run ended as %+v", s)
+		t.Errorf("got %+v, want all partitions succeeded", s)
 	}
 	for _, p := range c.Partitions("reattach") {
 		if p.Attempt != 1 || p.Losses != 0 || p.Failures != 0 {
-			t.Errorf("partition %d did not go on: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want a single attempt", p.Index, p)
 		}
 	}
 	c.compareStates()
-	t.Logf("%d of %d containers went on while their agent was killed and started", held, total)
+	t.Logf("%d of %d containers survived the restart of their agent", running, total)
 }
 
 // container is a process that runs a partition.

@@ -8,8 +8,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// rollingRestart: all agents are restarted one after another under load, as for an upgrade. No work is lost, and no log
-// has a line of level ERROR, because nobody has to act.
+// rollingRestart: all agents are restarted one after another under load, as for an upgrade. No work is lost, and no log has a line of level
+// ERROR, because no operator has to act.
 func rollingRestart(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "rolling-restart", 200, 100*time.Millisecond)
 	acked, count, stop := c.startSubmitters("rolling", 8, 40)

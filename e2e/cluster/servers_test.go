@@ -66,8 +66,8 @@ func elections(c *cluster, t *testing.T) {
 	recordFigure(t, figure{"from SIGKILL of the leader to a job that the next one accepted", samples, "median", 3 * time.Second})
 }
 
-// noQuorum: with two of three servers dead, writes fail and say why, and stale reads say that they are stale.
-// Afterwards, everything acknowledged before is still there, and so is the clients' work from the meantime (G5).
+// noQuorum: with two of three servers dead, writes fail as unavailable, and stale reads report that there is no leader.
+// Afterwards, everything acknowledged before is still there, and so is the clients' work from the meantime.
 func noQuorum(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "no-quorum", 100, time.Second)
 	l.busiestClient()
@@ -82,7 +82,7 @@ func noQuorum(c *cluster, t *testing.T) {
 		_, m, err = survivor.API.Run(ctx, known, api.Read{Stale: true})
 		return m, err
 	}
-	harness.WaitFor(t, survivor.Name+" has heard of "+known, func() bool { _, err := stale(); return err == nil })
+	harness.WaitFor(t, survivor.Name+" has replicated "+known, func() bool { _, err := stale(); return err == nil })
 	for _, v := range []*harness.Agent{followers[0], leader} {
 		v.Crash()
 	}
@@ -97,32 +97,32 @@ func noQuorum(c *cluster, t *testing.T) {
 			_, err := a.API.Submit(ctx, api.SubmitRequest{ID: "without-quorum", Job: c.noopJob})
 			stop()
 			if err == nil {
-				t.Fatalf("%s took a run without a quorum", a.Name)
+				t.Fatalf("%s accepted a run without a quorum", a.Name)
 			}
 			if sheaf.ClassOf(err) != sheaf.Unavailable {
-				t.Errorf("without a quorum %s answers %v, of class %s", a.Name, err, sheaf.ClassOf(err))
+				t.Errorf("%s without a quorum: got %v of class %s, want unavailable", a.Name, err, sheaf.ClassOf(err))
 			}
 			failing = append(failing, time.Since(queried))
 		}
 		m, err := stale()
 		if err != nil || leaderless && m.KnownLeader {
-			t.Errorf("a stale read without a quorum: %v, knows of a leader: %v", err, m.KnownLeader)
+			t.Errorf("stale read without a quorum: got %v and KnownLeader = %v, want success and no leader", err, m.KnownLeader)
 		}
 		leaderless = leaderless || !m.KnownLeader
 		time.Sleep(time.Second)
 	}
 	if !leaderless {
-		t.Errorf("%s knows of a leader %s after two of three servers were killed", survivor.Name, harness.Timeout)
+		t.Errorf("%s still reports a leader %s after two of three servers were killed", survivor.Name, harness.Timeout)
 	}
 	if len(failing) < harness.Scale(2, 12) { // each waits a while for a leader
-		t.Errorf("only %d writes were tried", len(failing))
+		t.Errorf("got %d write attempts, want more", len(failing))
 	}
 	recordFigure(t, figure{"until a write without a quorum has failed", failing, "worst", 5 * time.Second})
 	c.Recover()
 	c.checkAcknowledged(map[string]bool{known: true})
 	for _, p := range l.check() {
 		if p.Failures != 0 {
-			t.Errorf("the loss of the quorum cost partition %d a try: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures", p.Index, p)
 		}
 	}
 	c.waitAccepted("after-the-loss", c.Servers...)
@@ -133,13 +133,13 @@ func (c *cluster) checkAcknowledged(runs map[string]bool) {
 	c.T.Helper()
 	var open []sheaf.RunStub
 	check := func() (string, bool) {
-		open = harness.Query(c.Cluster, "which runs are not over", func(ctx context.Context, a *harness.Agent) ([]sheaf.RunStub, error) {
+		open = harness.Query(c.Cluster, "list the unfinished runs", func(ctx context.Context, a *harness.Agent) ([]sheaf.RunStub, error) {
 			list, _, err := a.API.Runs(ctx, api.Read{Params: map[string][]string{"filter": {`status != "succeeded"`}, "per_page": {"10"}}})
 			return list, err
 		})
 		for _, r := range open {
 			if r.Status.Terminal() {
-				c.T.Fatalf("run %s is %+v", r.ID, r)
+				c.T.Fatalf("run %s: got %+v, want it to succeed", r.ID, r)
 			}
 		}
 		ids := ""
@@ -150,11 +150,11 @@ func (c *cluster) checkAcknowledged(runs map[string]bool) {
 	}
 	if !harness.EventuallyOrStalled(check) {
 		for _, r := range open {
-			explanation := harness.Query(c.Cluster, "why "+string(r.ID)+" waits",
+			explanation := harness.Query(c.Cluster, "explain "+string(r.ID),
 				func(ctx context.Context, a *harness.Agent) (api.Explanation, error) {
 					return a.API.Explain(ctx, string(r.ID), -1)
 				})
-			c.T.Errorf("run %+v is not over: %+v; its partition is %+v", r, explanation, c.Partition(string(r.ID), 0))
+			c.T.Errorf("run %+v does not end: %+v; its partition is %+v", r, explanation, c.Partition(string(r.ID), 0))
 		}
 		c.T.FailNow()
 	}
@@ -164,14 +164,14 @@ func (c *cluster) checkAcknowledged(runs map[string]bool) {
 	}
 	for id := range runs {
 		if r, ok := found[id]; !ok {
-			c.T.Errorf("run %s was acknowledged and is not there", id)
+			c.T.Errorf("acknowledged run %s is missing", id)
 		} else if r.Status != sheaf.RunSucceeded || r.Partitions.Total != 1 || r.Partitions.Succeeded != 1 {
-			c.T.Errorf("run %s is %+v", id, r)
+			c.T.Errorf("run %s: got %+v, want one succeeded partition", id, r)
 		}
 	}
 }
 
-// allKilled: all servers are killed at once while they accept runs, and resume (G6).
+// allKilled: all servers are killed simultaneously while they accept runs, and resume.
 func allKilled(c *cluster, t *testing.T) {
 	var samples []time.Duration
 	for i := range harness.Scale(3, 50) {
@@ -195,9 +195,8 @@ func allKilled(c *cluster, t *testing.T) {
 	recordFigure(t, figure{"from the start of all servers to a job accepted", samples, "worst", 20 * time.Second})
 }
 
-// startSubmitters submits runs from several submitters until stopped. Each retries a run until it is acknowledged or the storm
-// ends. perSecond bounds the rate; 0 means no bound. count returns how many are acknowledged so far; acked may be read
-// only after stop.
+// startSubmitters submits runs from several submitters until stopped. Each retries a run until it is acknowledged or stop is called.
+// perSecond bounds the rate; 0 means no bound. count returns how many are acknowledged so far; acked may be read only after stop.
 func (c *cluster) startSubmitters(name string, submitters, perSecond int) (acked map[string]bool, count func() int, stop func()) {
 	acked = map[string]bool{}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -238,7 +237,7 @@ func (c *cluster) startSubmitters(name string, submitters, perSecond int) (acked
 }
 
 // submitUntilAcked submits a run until it is acknowledged, and in one case of ten once more: the second acknowledgement must be
-// for the same run. It returns the number of answers.
+// for the same run. It returns the number of acknowledgements.
 func (c *cluster) submitUntilAcked(ctx context.Context, run string) (acks int) {
 	for repeat := false; ctx.Err() == nil; {
 		a := c.Servers[rand.IntN(len(c.Servers))]
@@ -251,7 +250,7 @@ func (c *cluster) submitUntilAcked(ctx context.Context, run string) (acks int) {
 		}
 		acks++
 		if repeat && reply.Created || string(reply.Run.ID) != run {
-			c.T.Errorf("the second submission of %s made %+v (created %v)", run, reply.Run, reply.Created)
+			c.T.Errorf("resubmit %s: got %+v (created: %v), want the same run", run, reply.Run, reply.Created)
 		}
 		if repeat || rand.IntN(10) > 0 {
 			return acks
@@ -262,7 +261,7 @@ func (c *cluster) submitUntilAcked(ctx context.Context, run string) (acks int) {
 }
 
 // leaderFrozen: the leader is frozen for ten seconds, and another is elected. When the first continues, none of its
-// pending decisions take effect (G7).
+// pending decisions take effect.
 func leaderFrozen(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "leader-frozen", harness.Scale(200, 2000), 500*time.Millisecond)
 	l.waitMidway()
@@ -272,7 +271,7 @@ func leaderFrozen(c *cluster, t *testing.T) {
 	leader.Machine.Freeze()
 	l.release()
 	frozen := time.Now()
-	harness.WaitFor(t, "another leads", func() bool { return harness.LeaderAmong(others...) != nil })
+	harness.WaitFor(t, "another server leads", func() bool { return harness.LeaderAmong(others...) != nil })
 	t.Logf("the next leader was there %s after the first had been frozen", time.Since(frozen).Round(time.Millisecond))
 	time.Sleep(10*time.Second - time.Since(frozen))
 	leader.Machine.Thaw()
@@ -283,7 +282,7 @@ func leaderFrozen(c *cluster, t *testing.T) {
 			continue
 		}
 		var got api.SubmitReply
-		harness.WaitFor(t, "another answers for "+run, func() (answered bool) {
+		harness.WaitFor(t, "another server responds for "+run, func() (answered bool) {
 			for _, a := range others {
 				var err error
 				if got, err = c.submitNoop(a, run); err == nil {
@@ -293,7 +292,7 @@ func leaderFrozen(c *cluster, t *testing.T) {
 			return false
 		})
 		if got.Created {
-			t.Errorf("the deposed leader acknowledged %s and the others had never heard of it", run)
+			t.Errorf("the deposed leader acknowledged %s, which is missing from the others' log", run)
 		}
 	}
 	stop()
@@ -301,7 +300,7 @@ func leaderFrozen(c *cluster, t *testing.T) {
 	c.checkAcknowledged(acked)
 	for _, p := range l.check() {
 		if p.Failures != 0 {
-			t.Errorf("the frozen leader cost partition %d a try: %+v", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures", p.Index, p)
 		}
 	}
 }

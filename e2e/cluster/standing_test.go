@@ -16,8 +16,8 @@ import (
 // beforeMinute is how long before a full minute the servers' clocks are set, so that no test waits for one.
 const beforeMinute = 4 * time.Second
 
-// standingJobs: twenty jobs are due every minute, and around that moment their leader dies. Each makes exactly one run for each
-// minute. A leader whose clock is an hour ahead starts none of them before their time.
+// standingJobs: twenty jobs are due every minute, and around that moment their leader dies. Each starts exactly one run for each minute. A
+// leader whose clock is an hour ahead starts none of them before their time.
 func standingJobs(c *cluster, t *testing.T) {
 	l := &schedules{cluster: c, jobs: 20, due: map[sheaf.RunID]time.Time{}}
 	l.advance()
@@ -41,13 +41,13 @@ func standingJobs(c *cluster, t *testing.T) {
 	due := l.now().Truncate(time.Minute).Add(time.Minute)
 	leader.SetClock(l.ahead + time.Hour)
 	l.submit(60) // computes the next starts by the median of the clocks
-	harness.WaitFor(t, "a job says why it does not start", func() bool {
+	harness.WaitFor(t, "a job reports why it is delayed", func() bool {
 		x, err := harness.Probe(func(ctx context.Context) (sheaf.Standing, error) { return leader.API.Standing(ctx, "", l.name(0)) })
 		return err == nil && strings.Contains(x.Delayed, "the leader's clock is 1h0m0s ahead of the servers' median")
 	})
 	time.Sleep(due.Sub(l.now()) + time.Second)
 	if n := len(l.runsByTime()[due.UTC()]); n > 0 && harness.LeaderAmong(c.Servers...) == leader {
-		t.Errorf("%d jobs were started by a leader whose clock is an hour ahead", n)
+		t.Errorf("got %d jobs started by a leader whose clock is an hour ahead, want 0", n)
 	}
 	leader.SetClock(l.ahead)
 	l.waitStarted(first, due)
@@ -80,7 +80,7 @@ func (l *schedules) submit(priority int) {
 	for i := range l.jobs {
 		job := l.noopJob
 		job.Name, job.Priority, job.Periodic = l.name(i), priority, &sheaf.Periodic{Cron: "* * * * *", CatchUp: sheaf.CatchUpAll}
-		harness.Query(l.Cluster, "that "+job.Name+" is kept", func(ctx context.Context, a *harness.Agent) (sheaf.Standing, error) {
+		harness.Query(l.Cluster, "put "+job.Name, func(ctx context.Context, a *harness.Agent) (sheaf.Standing, error) {
 			return a.API.PutStanding(ctx, job)
 		})
 	}
@@ -109,7 +109,7 @@ func (l *schedules) runsByTime() map[time.Time]map[string]int {
 // scheduledTime returns the time for which a run was started.
 func (l *schedules) scheduledTime(id sheaf.RunID) time.Time {
 	l.T.Helper()
-	run := harness.Query(l.Cluster, "why "+string(id)+" was started", func(ctx context.Context, a *harness.Agent) (api.Run, error) {
+	run := harness.Query(l.Cluster, "read run "+string(id), func(ctx context.Context, a *harness.Agent) (api.Run, error) {
 		run, _, err := a.API.Run(ctx, string(id), api.Read{})
 		return run, err
 	})
@@ -133,10 +133,10 @@ func (l *schedules) standing() []sheaf.Standing {
 func (l *schedules) cleanUp() {
 	l.T.Helper()
 	for i := range l.jobs {
-		harness.Query(l.Cluster, "that "+l.name(i)+" is deleted", func(ctx context.Context, a *harness.Agent) (struct{}, error) {
+		harness.Query(l.Cluster, "delete "+l.name(i), func(ctx context.Context, a *harness.Agent) (struct{}, error) {
 			err := a.API.DeleteStanding(ctx, "", l.name(i))
 			if sheaf.ClassOf(err) == sheaf.NotFound {
-				err = nil // by a request whose answer was lost
+				err = nil // by a request whose response was lost
 			}
 			return struct{}{}, err
 		})
@@ -163,13 +163,13 @@ func (l *schedules) waitStarted(first, due time.Time) {
 	for when := first; !when.After(due); when = when.Add(time.Minute) {
 		for i := range l.jobs {
 			if n := byTime[when.UTC()][l.name(i)]; n != 1 {
-				l.T.Errorf("%s has %d runs for %s", l.name(i), n, when.Format(time.TimeOnly))
+				l.T.Errorf("%s: got %d runs for %s, want 1", l.name(i), n, when.Format(time.TimeOnly))
 			}
 		}
 	}
 	for when := range byTime {
 		if when.Before(first) || when.After(l.now()) {
-			l.T.Errorf("%d jobs have runs for %s, and it is %s", len(byTime[when]), when, l.now())
+			l.T.Errorf("got runs of %d jobs for %s at %s, want none", len(byTime[when]), when, l.now())
 		}
 	}
 }

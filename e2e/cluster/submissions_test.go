@@ -11,11 +11,11 @@ import (
 // submitRate is how many submissions are made per second; 200 are guaranteed.
 func submitRate() int { return harness.Scale(80, 300) }
 
-// minKills and minRuns are the minimum for a meaningful campaign.
+// minKills and minRuns are the minimum for a meaningful scenario.
 const minKills, minRuns = 3, 500
 
 // TestSubmissions: one of the servers is killed every three to eight seconds while hundreds of runs per second are
-// submitted. Every acknowledged run exists exactly once, and succeeds (G1).
+// submitted. Every acknowledged run exists exactly once, and succeeds.
 func TestSubmissions(t *testing.T) {
 	parallel(t)
 	c := startCluster(t, harness.ClusterConfig{Servers: 3, Clients: harness.Scale(3, 8), ServerSettings: "retention {\n runs = 1000000\n }",
@@ -24,7 +24,7 @@ func TestSubmissions(t *testing.T) {
 	start := time.Now()
 	acked, count, stop := c.startSubmitters("storm", 64, submitRate())
 	kills := 0
-	// On a busy machine, the campaign continues until it has enough kills and runs.
+	// On a busy machine, the scenario continues until it has enough kills and runs.
 	for time.Since(start) < length || (kills < minKills || count() < minRuns) && time.Since(start) < harness.Timeout {
 		time.Sleep(3*time.Second + time.Duration(rand.Int64N(int64(5*time.Second))))
 		victim := c.Servers[rand.IntN(len(c.Servers))]
@@ -36,10 +36,10 @@ func TestSubmissions(t *testing.T) {
 	rate := float64(len(acked)) / time.Since(start).Seconds()
 	t.Logf("%d runs acknowledged, %.0f a second, under %d kills of a server", len(acked), rate, kills)
 	if kills < minKills || len(acked) < minRuns {
-		t.Errorf("%d kills and %d acknowledged runs are too few to say anything", kills, len(acked))
+		t.Errorf("got %d kills and %d acknowledged runs, want at least %d and %d", kills, len(acked), minKills, minRuns)
 	}
 	if harness.Long && rate < 200 {
-		t.Errorf("%.0f runs a second were acknowledged, and 200 is promised", rate)
+		t.Errorf("got %.0f acknowledged runs per second, want at least 200", rate)
 	}
 	c.Recover()
 	c.checkAcknowledged(acked)

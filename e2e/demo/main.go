@@ -19,7 +19,7 @@ import (
 
 func main() {
 	agent := flag.String("agent", "bin/agent", "the agent's binary")
-	result := flag.String("o", "demo-result", "folder for the result")
+	result := flag.String("o", "demo-result", "directory for the result")
 	batch := flag.Int("batch-size", 200, "files per partition")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -33,7 +33,7 @@ func main() {
 func demo(ctx context.Context, agent, result string, batch int) error {
 	out, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
-		return fmt.Errorf("ask go for GOROOT: %w", err)
+		return fmt.Errorf("find GOROOT: %w", err)
 	}
 	source, err := filepath.EvalSymlinks(filepath.Join(strings.TrimSpace(string(out)), "src"))
 	if err != nil {

@@ -47,8 +47,8 @@ func (r *reader) actionFor(b block) func(i int) {
 }
 
 // topLevelNames returns the names of the outermost blocks and arguments.
-func topLevelNames(text string) (names []string) {
-	file, diags := hclsyntax.ParseConfig([]byte(text), "", hcl.InitialPos)
+func topLevelNames(content string) (names []string) {
+	file, diags := hclsyntax.ParseConfig([]byte(content), "", hcl.InitialPos)
 	body, ok := file.Body.(*hclsyntax.Body)
 	if diags.HasErrors() || !ok {
 		return nil
@@ -66,7 +66,7 @@ func topLevelNames(text string) (names []string) {
 func (r *reader) writeFile(i int) {
 	b := r.blocks[i]
 	if b.file == "" || !r.mentionedLater(i, b.file) {
-		r.s.t.Errorf("%s:%d: the paragraph before it names no file that commands behind it use", b.page, b.line)
+		r.s.t.Errorf("%s:%d: the preceding paragraph names no file that later commands use", b.page, b.line)
 		return
 	}
 	r.s.write(r.machine+r.dir()+b.file, b.text)
@@ -79,7 +79,7 @@ func (r *reader) runJob(i int) {
 	name, outputs := jobNames(b)
 	if b.file != "" {
 		if !r.mentionedLater(i, "job run "+b.file) && !r.mentionedLater(i, "job run -local "+b.file) {
-			r.s.t.Errorf("%s:%d: no command behind it runs %s", b.page, b.line, b.file)
+			r.s.t.Errorf("%s:%d: no later command runs %s", b.page, b.line, b.file)
 		}
 		r.writeFile(i)
 		return
@@ -89,7 +89,7 @@ func (r *reader) runJob(i int) {
 	if name == r.rejectedJob {
 		out, err := r.s.output(r.machine, "agent job run "+path)
 		if err == nil || !strings.Contains(out, "is not supported in this version") {
-			r.s.t.Errorf("%s:%d: it is not refused: %v\n%s", b.page, b.line, err, out)
+			r.s.t.Errorf("%s:%d: got %v, want the job rejected\n%s", b.page, b.line, err, out)
 		}
 		return
 	}
@@ -161,7 +161,12 @@ func (r *reader) start(agent string) {
 		rm -rf /var/lib/%s
 		printf '[Service]\nExecStart=%%s\n' %q > /etc/systemd/system/agent.service
 		systemctl start agent
-		ready() { for at in http://127.0.0.1 https://127.0.0.1 https://10.0.0.1; do ! curl -kfs -m 2 -o /dev/null $at:7610/readyz || return 0; done; false; }
+		ready() {
+			for url in http://127.0.0.1 https://127.0.0.1 https://10.0.0.1; do
+				! curl -kfs -m 2 -o /dev/null $url:7610/readyz || return 0
+			done
+			false
+		}
 		until ready; do systemctl is-active agent || { cat /run/units/agent.log; exit 1; }; sleep 0.1; done`, r.machine, agent))
 	if err != nil {
 		r.s.t.Fatalf("%s: %q: %v\n%s", r.machine, agent, err, out)
@@ -173,7 +178,7 @@ var (
 	exitCode     = regexp.MustCompile(`# exit code (\d+)$`)
 )
 
-// runCommands types the page's commands. All must succeed, except lines for which the page says how they end. An agent
+// runCommands types the page's commands. All must succeed, except lines for which the page gives an exit code. An agent
 // that runs until stopped gets its own terminal.
 func (r *reader) runCommands(i int) {
 	b := r.blocks[i]
@@ -205,14 +210,14 @@ func (r *reader) runCommands(i int) {
 	flush()
 	rejected := strings.Contains(r.printed, `"code":"`) && strings.Contains(r.printed, `"title":"`)
 	if expected := i+1 < len(r.blocks) && r.blocks[i+1].kind == "json"; rejected && !expected {
-		r.s.t.Errorf("%s:%d: a request is refused: %s", b.page, b.line, r.printed)
+		r.s.t.Errorf("%s:%d: a request was rejected: %s", b.page, b.line, r.printed)
 	}
 }
 
 // checkReply checks a block that shows the output of the commands before it.
 func (r *reader) checkReply(i int) {
 	if b := r.blocks[i]; !equalJSON(b.text, r.printed) {
-		r.s.t.Errorf("%s:%d: the page says\n%s\nand the answer is\n%s", b.page, b.line, b.text, r.printed)
+		r.s.t.Errorf("%s:%d: want\n%s\ngot\n%s", b.page, b.line, b.text, r.printed)
 	}
 }
 
@@ -238,13 +243,13 @@ func (r *reader) runInCheckout(i int) {
 			}
 		}
 		if substitute == "" {
-			r.s.t.Errorf("%s:%d: nobody knows what to do with %q", b.page, b.line, line)
+			r.s.t.Errorf("%s:%d: unknown command %q: add it to checkoutCommands", b.page, b.line, line)
 			continue
 		}
 		cmd := exec.Command("sh", "-ec", substitute)
 		cmd.Dir = "../.."
 		if out, err := cmd.CombinedOutput(); err != nil {
-			r.s.t.Errorf("%s:%d: %s, that is %s: %v\n%s", b.page, b.line, line, substitute, err, out)
+			r.s.t.Errorf("%s:%d: %s, run as %s: %v\n%s", b.page, b.line, line, substitute, err, out)
 		}
 	}
 }

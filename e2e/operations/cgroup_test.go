@@ -75,11 +75,11 @@ func newGroup(dir string) error {
 		return err
 	}
 	for _, file := range []string{"cpuset.cpus", "cpuset.mems"} {
-		text, err := os.ReadFile(filepath.Join(dir, "..", file))
+		content, err := os.ReadFile(filepath.Join(dir, "..", file))
 		if _, ours := os.Stat(filepath.Join(dir, "cgroup.clone_children")); err != nil || ours != nil {
 			continue
 		}
-		if err := os.WriteFile(filepath.Join(dir, file), text, 0); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, file), content, 0); err != nil {
 			return err
 		}
 		if err := os.WriteFile(filepath.Join(dir, "cgroup.clone_children"), []byte("1"), 0); err != nil {

@@ -27,12 +27,12 @@ func readGuide(t testing.TB, file string) (tasks []guideBlock, headings []string
 		first, _, _ := strings.Cut(b.text, "\n")
 		where, ok := strings.CutPrefix(first, "# on ")
 		if b.kind != "sh" || !ok {
-			t.Fatalf("%s:%d: these are no commands that begin with `# on …`, which says where they belong", file, b.line)
+			t.Fatalf("%s:%d: want commands that begin with `# on …`", file, b.line)
 		}
 		tasks = append(tasks, guideBlock{block: b, target: where})
 	}
 	if len(tasks) == 0 {
-		t.Fatalf("%s holds no commands", file)
+		t.Fatalf("%s has no commands", file)
 	}
 	return tasks, headings
 }
@@ -40,8 +40,7 @@ func readGuide(t testing.TB, file string) (tasks []guideBlock, headings []string
 // desk is the reader's own machine.
 const desk = "desk"
 
-// machines returns the machines on which the commands run. The reader's notes say which servers and clients exist at
-// the moment.
+// machines returns the machines on which the commands run. The reader's notes record which servers and clients exist at the moment.
 func (k guideBlock) machines(s *site) (names []string) {
 	s.t.Helper()
 	role, every := strings.CutPrefix(k.target, "every ")
@@ -58,7 +57,7 @@ func (k guideBlock) machines(s *site) (names []string) {
 		names = strings.Split(k.target, " and ")
 	}
 	if len(names) == 0 {
-		s.t.Fatalf("%s:%d: nobody knows where `# on %s` is", k.page, k.line, k.target)
+		s.t.Fatalf("%s:%d: unknown target `# on %s`", k.page, k.line, k.target)
 	}
 	if i := slices.IndexFunc(names, func(n string) bool { return !exists(s.path(n)) }); i >= 0 {
 		s.t.Fatalf("%s:%d: there is no machine %q", k.page, k.line, names[i])

@@ -31,7 +31,7 @@ func pages(t testing.TB) (files []string) {
 		files = append(files, found...)
 	}
 	if len(files) < 15 {
-		t.Fatalf("only %v are found", files)
+		t.Fatalf("got pages %v, want at least 15", files)
 	}
 	return files
 }
@@ -47,11 +47,11 @@ var (
 // readPage returns a page's blocks in order, and its headings.
 func readPage(t testing.TB, file string) (blocks []block, headings []string) {
 	t.Helper()
-	text, err := os.ReadFile(file)
+	content, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks, headings, problems := parsePage(file, string(text))
+	blocks, headings, problems := parsePage(file, string(content))
 	if len(problems) > 0 {
 		t.Fatal(strings.Join(problems, "\n"))
 	}
@@ -59,11 +59,13 @@ func readPage(t testing.TB, file string) (blocks []block, headings []string) {
 }
 
 // parsePage parses a page, and reports text that looks like an example but is not in a runnable block.
-func parsePage(file, text string) (blocks []block, headings, problems []string) {
-	problem := func(line int, what string) { problems = append(problems, fmt.Sprintf("%s:%d: %s", file, line, what)) }
+func parsePage(file, content string) (blocks []block, headings, problems []string) {
+	problem := func(line int, subject string) {
+		problems = append(problems, fmt.Sprintf("%s:%d: %s", file, line, subject))
+	}
 	var open *block
 	section, paragraph, before := "", "", ""
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(content, "\n") {
 		fence, isFence := strings.CutPrefix(line, "```")
 		switch {
 		case open != nil && isFence:
@@ -103,7 +105,7 @@ func parsePage(file, text string) (blocks []block, headings, problems []string) 
 
 // TestParsePage: text that looks like an example is run, or the page fails the test.
 func TestParsePage(t *testing.T) {
-	for text, problem := range map[string]string{
+	for content, problem := range map[string]string{
 		"# A\n\nThis is `a.hcl`:\n\n```hcl\na = 1\n```\n": "",
 		"Say:\n\n```\nagent dev\n```\n":                   `is called ""`,
 		"Say:\n\n```console\nagent dev\n```\n":            `is called "console"`,
@@ -113,12 +115,12 @@ func TestParsePage(t *testing.T) {
 		"- Say:\n\n  ```sh\n  agent dev\n  ```\n":         "between fences",
 		"Say:\n\n```sh\nagent dev\n":                      "does not end",
 	} {
-		blocks, headings, problems := parsePage("a.md", text)
+		blocks, headings, problems := parsePage("a.md", content)
 		if got := strings.Join(problems, "\n"); problem == "" && got != "" || !strings.Contains(got, problem) {
-			t.Errorf("of the page\n%s\nthe faults are %q, want %q", text, got, problem)
+			t.Errorf("page\n%s\ngot problems %q, want %q", content, got, problem)
 		}
 		if problem == "" && (len(blocks) != 1 || blocks[0] != (block{"a.md", "A", 5, "hcl", "a.hcl", "a = 1\n"}) || len(headings) != 1) {
-			t.Errorf("the page is read as %+v", blocks)
+			t.Errorf("got %+v, want one block of HCL named a.hcl", blocks)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func checkout(s *site) {
 	}
 }
 
-// waitOutput repeats a command on the reader's machine until its output is good.
+// waitOutput repeats a command on the reader's machine until its output satisfies cond.
 func waitOutput(s *site, command string, cond func(out string) bool) {
 	s.t.Helper()
 	last := ""
@@ -72,7 +72,7 @@ func waitOutput(s *site, command string, cond func(out string) bool) {
 		last = fmt.Sprint(out, err)
 		return err == nil && cond(strings.TrimSpace(out))
 	}) {
-		s.t.Fatalf("waited %s in vain; the last answer of\n%s\nwas\n%s", harness.Timeout, command, last)
+		s.t.Fatalf("timed out after %s; the last output of\n%s\nwas\n%s", harness.Timeout, command, last)
 	}
 }
 
@@ -99,14 +99,14 @@ func checkBootstrapped(s *site) {
 		return out == "true true true"
 	})
 	if out, err := s.output(desk, "agent acl bootstrap"); err == nil {
-		s.t.Errorf("the first token can be made twice: %s", out)
+		s.t.Errorf("bootstrapped the ACL system twice: %s", out)
 	}
 	if out, err := s.output(desk, "HOME=/nowhere agent node list"); err == nil {
-		s.t.Errorf("without a token nodes are listed: %s", out)
+		s.t.Errorf("listed nodes without a token: %s", out)
 	}
 }
 
-// checkCertificateRequired: on servers and clients, RPC accepts only certificates of the authority.
+// checkCertificateRequired: on servers and clients, RPC accepts only certificates of the CA.
 func checkCertificateRequired(s *site) {
 	for _, address := range []string{"10.20.0.11:7611", "10.20.0.21:7611"} {
 		conn, err := s.dial(address)
@@ -125,29 +125,29 @@ func checkCertificateRequired(s *site) {
 		}
 	}
 	if out, err := s.output(desk, "SHEAF_CACERT= agent node list"); err == nil || !strings.Contains(out, "certificate") {
-		s.t.Errorf("HTTPS is taken without the authority: %v %s", err, out)
+		s.t.Errorf("HTTPS without the CA: got %v %s, want a certificate error", err, out)
 	}
 }
 
 func checkRanOnBothClients(s *site) {
 	lines := strings.Split(strings.TrimSpace(s.read(desk+"/root/cluster/hello/outputs/greetings/line")), "\n")
 	if len(lines) != 8 || lines[0] != "partition 0" || lines[7] != "partition 7" {
-		s.t.Errorf("the merged result is %q", lines)
+		s.t.Errorf("got %q, want partitions 0 to 7", lines)
 	}
 	nodes := strings.Fields(s.run(desk, "agent -namespace photos partition list hello -t '{{range .}}{{.node}} {{end}}'"))
 	slices.Sort(nodes)
 	if nodes = slices.Compact(nodes); len(nodes) != 2 {
-		s.t.Errorf("the job ran on the nodes %v", nodes)
+		s.t.Errorf("got nodes %v, want both clients", nodes)
 	}
 	if out, err := s.output(desk, "SHEAF_TOKEN=$(cat ann.token) agent namespace apply theirs"); err == nil {
-		s.t.Errorf("a member of a team makes namespaces: %s", out)
+		s.t.Errorf("a team member created a namespace: %s", out)
 	}
 }
 
 func checkRestored(s *site) {
 	list := s.run(desk, "agent namespace list -q")
 	if strings.Contains(list, "mistake") || !strings.Contains(list, "photos") {
-		s.t.Errorf("after the restore the namespaces are %s", list)
+		s.t.Errorf("got namespaces %s, want those of the snapshot", list)
 	}
 }
 
@@ -170,8 +170,8 @@ func agentPIDs(s *site) map[string]string {
 	return pids
 }
 
-// saveNote saves a text for the second half of a step.
-func (s *site) saveNote(name, text string) { s.write("noted/"+name, text) }
+// saveNote saves a value for the second half of a step.
+func (s *site) saveNote(name, content string) { s.write("noted/"+name, content) }
 
 func savePIDs(s *site) {
 	for name, pid := range agentPIDs(s) {
@@ -237,7 +237,7 @@ func checkSecretsKeyRotated(s *site) {
 func checkTokenReplaced(s *site) {
 	s.run(desk, "SHEAF_TOKEN=$(cat ann.token) agent -namespace photos job list")
 	if list := s.run(desk, "agent acl token list -t '{{range .}}{{.name}} {{end}}'"); strings.Count(list, "ann") != 1 {
-		s.t.Errorf("the tokens are %s", list)
+		s.t.Errorf("got tokens %s, want one for ann", list)
 	}
 }
 
@@ -252,7 +252,7 @@ func corruptLog(s *site) {
 	crash(s, "server-4")
 	logs, err := filepath.Glob(s.path("server-4/var/lib/sheaf/server/raft/*.db"))
 	if err != nil || len(logs) != 1 {
-		s.t.Fatalf("the raft log: %v %v", logs, err)
+		s.t.Fatalf("got raft logs %v, %v, want one", logs, err)
 	}
 	f, err := os.OpenFile(logs[0], os.O_RDWR, 0)
 	if err != nil {
@@ -265,7 +265,7 @@ func corruptLog(s *site) {
 		}
 	}
 	s.run("server-4", "systemctl start sheaf")
-	harness.WaitFor(s.t, "server-4 tells of the damage and the way out", func() bool {
+	harness.WaitFor(s.t, "server-4 logs the corruption and its remedy", func() bool {
 		return strings.Contains(s.read("server-4/run/units/sheaf.log"), "agent operator raft reset -data-dir /var/lib/sheaf")
 	})
 }
@@ -277,7 +277,7 @@ func destroyTwoServers(s *site) {
 		s.run(name, "rm -rf /var/lib/sheaf")
 	}
 	if out, err := s.output(desk, "agent namespace apply impossible -address https://10.20.0.13:7610"); err == nil {
-		s.t.Fatalf("a write succeeds without a quorum: %s", out)
+		s.t.Fatalf("a write succeeded without a quorum: %s", out)
 	}
 }
 
@@ -285,7 +285,7 @@ func checkNothingLost(s *site) {
 	waitServers(s, "server-2", "server-3", "server-4")
 	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list,
 		" succeeded") != 2 {
-		s.t.Errorf("after the loss the runs are %s", list)
+		s.t.Errorf("got runs %s, want both succeeded", list)
 	}
 	s.run(desk, "agent job run hello.hcl -o once-more")
 }
@@ -302,7 +302,7 @@ func checkRunsRestored(s *site) {
 	waitServers(s, "server-2", "server-3", "server-4")
 	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list,
 		"hello-") == 0 {
-		s.t.Errorf("after the restore the runs are %q", list)
+		s.t.Errorf("got runs %q, want those of the snapshot", list)
 	}
 }
 

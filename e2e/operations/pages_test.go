@@ -19,7 +19,7 @@ type pageSetup struct {
 	before      map[string]string       // commands to run before a section, by its heading
 	after       map[string]string       // commands that must succeed after it
 	swap        func(s *site) [2]string // text on the page, and its replacement, for values that change each time
-	rejectedJob string                  // the job that this version refuses
+	rejectedJob string                  // the job that this version rejects
 	workDir     string                  // the reader's directory, if not the home directory
 }
 
@@ -56,8 +56,10 @@ var pageSetups = map[string]pageSetup{
 			"Standing jobs": "agent job list | grep report",
 			"Notifications": `timeout 20 sh -c "until grep failed events.log; do sleep 0.1; done"`,
 			"A pipeline of three jobs": `
-				await() { for i in $(seq 60); do eval "$1" && return; sleep 0.5; done; agent standing list; agent standing status words; return 1; }
-				await 'agent job results -o /tmp/sums summary 2>/dev/null && grep "one.txt 5" /tmp/sums/outputs/summary/all.txt || { rm -rf /tmp/sums; false; }'
+				await() { for i in $(seq 60); do eval "$1" && return; sleep 0.5; done
+					agent standing list; agent standing status words; return 1; }
+				await 'agent job results -o /tmp/sums summary 2>/dev/null && grep "one.txt 5" /tmp/sums/outputs/summary/all.txt ||
+					{ rm -rf /tmp/sums; false; }'
 				agent job list | grep counts`,
 		}},
 	"acl": {after: map[string]string{"Policies": "agent acl token list | grep -w ci",
@@ -71,7 +73,8 @@ var pageSetups = map[string]pageSetup{
 	"install": {after: map[string]string{"A single machine": "[ $(wc -l < ~/result/outputs/counts/lines) = 25 ]"}},
 	"secrets": {agent: "agent dev", before: map[string]string{"Secrets": "PASSWORD=drowssap; export PASSWORD"}},
 	"security": {before: map[string]string{
-		"HTTPS": "export SHEAF_ADDR=https://10.0.0.1:7610 SHEAF_CACERT=ca.pem; (umask 077; mkdir -p ~/.config/sheaf; agent acl bootstrap -q > ~/.config/sheaf/token)",
+		"HTTPS": "export SHEAF_ADDR=https://10.0.0.1:7610 SHEAF_CACERT=ca.pem; (umask 077; mkdir -p ~/.config/sheaf; " +
+			"agent acl bootstrap -q > ~/.config/sheaf/token)",
 	}},
 }
 
@@ -183,10 +186,10 @@ func (r *reader) read() {
 		if i == 0 || r.blocks[i-1].section != b.section {
 			r.run(r.before[b.section])
 		}
-		if what := r.actionFor(b); what == nil {
-			r.s.t.Errorf("%s:%d: nobody knows what this is:\n%s", b.page, b.line, b.text)
+		if subject := r.actionFor(b); subject == nil {
+			r.s.t.Errorf("%s:%d: unknown kind of example:\n%s", b.page, b.line, b.text)
 		} else {
-			what(i)
+			subject(i)
 		}
 		if i == len(r.blocks)-1 || r.blocks[i+1].section != b.section {
 			r.run(r.after[b.section])
@@ -240,8 +243,8 @@ func (r *reader) run(commands string) {
 }
 
 // mentionedLater reports whether a command after a block mentions something.
-func (r *reader) mentionedLater(i int, what string) bool {
-	return slices.ContainsFunc(r.blocks[i+1:], func(b block) bool { return b.kind == "sh" && strings.Contains(b.text, what) })
+func (r *reader) mentionedLater(i int, subject string) bool {
+	return slices.ContainsFunc(r.blocks[i+1:], func(b block) bool { return b.kind == "sh" && strings.Contains(b.text, subject) })
 }
 
 // equalJSON compares JSON.

@@ -24,7 +24,7 @@ func TestRegions(t *testing.T) {
 		"One job in several regions": {after: checkRanInBoth},
 		"Inputs that stay in their region": {after: func(s *site) {
 			if got := s.read(desk + "/root/regions/count/outputs/counts/words"); got != "4 /in/eu/log\n4 /in/us/log\n" {
-				s.t.Errorf("the counts of both regions are %q", got)
+				s.t.Errorf("got counts %q, want 4 in each region", got)
 			}
 		}},
 	})
@@ -33,7 +33,7 @@ func TestRegions(t *testing.T) {
 	}
 }
 
-// gatedJob is a job of 20 partitions. The first half ends at once, the others when the file /srv/go exists on their machine.
+// gatedJob is a job of 20 partitions. The first half ends immediately, the others when the file /srv/go exists on their machine.
 const gatedJob = `
 job "gated" {
   count = 20
@@ -41,7 +41,8 @@ job "gated" {
     driver = "exec"
     config {
       command = "/bin/sh"
-      args    = ["-c", "[ ${partition.index} -lt 10 ] || until [ -e /srv/go ]; do sleep 0.1; done; echo ${partition.index} on ${node.name} > /out/line"]
+      args    = ["-c", "[ ${partition.index} -lt 10 ] || until [ -e /srv/go ]; do sleep 0.1; done; ` +
+	`echo ${partition.index} on ${node.name} > /out/line"]
     }
   }
   output "out" {
@@ -63,7 +64,7 @@ func startRunsInBoth(s *site) {
 		own := region + "/token"
 		if name := s.run(desk,
 			inRegion(region, own, "agent region list -t '{{range .}}{{.name}}{{end}}'")); strings.TrimSpace(name) != "global" {
-			s.t.Fatalf("the cluster of %s calls itself %q", region, name)
+			s.t.Fatalf("cluster %s: got name %q, want global", region, name)
 		}
 		s.run(desk, inRegion(region, own, "agent job run -name earlier -exec -- echo earlier in "+region))
 		s.run(desk, inRegion(region, own, "agent job run -detach gated.hcl"))
@@ -73,13 +74,13 @@ func startRunsInBoth(s *site) {
 	}
 }
 
-// checkRunsSurvived: the runs go on, and their results are whole and can be read from both regions. The restarts count as no
+// checkRunsSurvived: the runs continue, and their results are complete and can be read from both regions. The restarts count as no
 // failure of a partition.
 func checkRunsSurvived(s *site) {
 	for region, m := range regionMachines {
 		if status := s.run(desk,
 			inRegion(region, region+"/token", "agent job status gated -t '{{.status}}'")); strings.TrimSpace(status) != "running" {
-			s.t.Errorf("after the regions were connected, the run in %s is %s", region, status)
+			s.t.Errorf("run in %s after federating: got status %s, want running", region, status)
 		}
 		s.run(m.name, "touch /srv/go")
 		s.run(desk, inRegion(region, "token", "agent job wait gated"))
@@ -93,18 +94,18 @@ func checkRunsSurvived(s *site) {
 				want += fmt.Sprintf("%d on %s\n", i, m.name)
 			}
 			if got := s.read(desk + "/root/regions/" + dir + "/outputs/out/line"); got != want {
-				s.t.Errorf("the result of the run in %s is, read from %s,\n%s", region, via, got)
+				s.t.Errorf("result in %s, read from %s: got\n%s\nwant\n%s", region, via, got, want)
 			}
 			if via == region {
 				continue
 			}
 			if out := s.run(desk, inRegion(via, "token", "agent job logs earlier -region "+region)); !strings.Contains(out,
 				"earlier in "+region) {
-				s.t.Errorf("the log of the finished run in %s is, read from %s, %q", region, via, out)
+				s.t.Errorf("log in %s, read from %s: got %q, want the run's output", region, via, out)
 			}
 			if out := s.run(desk, inRegion(via, "token",
 				"agent partition list gated -t '{{range .}}{{.failures}}{{end}}' -region "+region)); strings.Trim(out, "0\n") != "" {
-				s.t.Errorf("the partitions of the run in %s have failed: %s", region, out)
+				s.t.Errorf("run in %s: got failures %s, want none", region, out)
 			}
 		}
 	}
@@ -117,6 +118,6 @@ func checkRanInBoth(s *site) {
 		want += fmt.Sprintf("partition %d on %s\n", i, map[bool]string{true: "eu-1", false: "us-1"}[i < 12])
 	}
 	if got := s.read(desk + "/root/regions/both/outputs/greetings/line"); got != want {
-		s.t.Errorf("the merged result is\n%s", got)
+		s.t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

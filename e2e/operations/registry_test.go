@@ -30,7 +30,7 @@ const servicesAddress = "192.0.2.80"
 // serviceNames are the DNS names of the services at that address.
 var serviceNames = []string{"registry-1.docker.io", "registry.example", "data.example.org", "ipfs.example.org", "s3.example.org"}
 
-// imageRegistry is a registry with the documentation's images, under their real names, with an authority that the
+// imageRegistry is a registry with the documentation's images, under their real names, with a CA that the
 // machines trust. Other names at its address belong to other services.
 type imageRegistry struct {
 	caPEM   string // PEM
@@ -57,7 +57,7 @@ func newRegistry(t *testing.T) *imageRegistry {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The certificate is its own authority.
+	// The certificate is its own CA.
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "registry"}, DNSNames: serviceNames,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
@@ -79,7 +79,7 @@ func newRegistry(t *testing.T) *imageRegistry {
 	return r
 }
 
-// pool returns a pool with the registry's authority.
+// pool returns a pool with the registry's CA.
 func (r *imageRegistry) pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM([]byte(r.caPEM))

@@ -92,10 +92,10 @@ func (s *site) start(cmd *exec.Cmd) {
 	select {
 	case ok := <-ready:
 		if !ok {
-			s.t.Fatalf("the machines cannot be made:\n%s", &stderr)
+			s.t.Fatalf("create the machines:\n%s", &stderr)
 		}
 	case <-time.After(harness.Timeout):
-		s.t.Fatalf("the machines are not there after %s", harness.Timeout)
+		s.t.Fatalf("the machines are not ready after %s", harness.Timeout)
 	}
 }
 
@@ -136,7 +136,7 @@ func (s *site) output(name, commands string) (string, error) {
 	return out.String(), err
 }
 
-// run is try for commands that must succeed.
+// run is output for commands that must succeed.
 func (s *site) run(name, commands string) string {
 	s.t.Helper()
 	out, err := s.output(name, commands)
@@ -181,8 +181,8 @@ func (s *site) logs() string {
 	var b strings.Builder
 	files, _ := filepath.Glob(s.path("*/run/units/*.log"))
 	for _, file := range files {
-		if text, err := os.ReadFile(file); err == nil {
-			lines := strings.Split(string(text), "\n")
+		if content, err := os.ReadFile(file); err == nil {
+			lines := strings.Split(string(content), "\n")
 			fmt.Fprintf(&b, "--- %s\n%s\n", strings.TrimPrefix(file, s.dir), strings.Join(lines[max(0, len(lines)-40):], "\n"))
 		}
 	}

@@ -22,8 +22,8 @@ func TestUnit(t *testing.T) {
 	}{
 		{name: "alone", unit: unit},
 		{name: "of a server", unit: unit, dropIn: read("sheaf-server.conf")},
-		{name: "with a mistake", unit: strings.Replace(unit, "KillMode=mixed", "KillMode=mixd", 1), fault: "mixd"},
-		{name: "of a server with a mistake", unit: unit, dropIn: "[Service]\nProtectSystem=strickt\n", fault: "strickt"},
+		{name: "with a typo", unit: strings.Replace(unit, "KillMode=mixed", "KillMode=mixd", 1), fault: "mixd"},
+		{name: "of a server with a typo", unit: unit, dropIn: "[Service]\nProtectSystem=strickt\n", fault: "strickt"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -38,7 +38,7 @@ func TestUnit(t *testing.T) {
 			if err != nil && len(out) == 0 {
 				t.Fatalf("systemd-analyze (make system-packages installs it): %v", err)
 			}
-			var ours []string // the machine's own units may have mistakes, too
+			var ours []string // the machine's own units may have errors, too
 			for line := range strings.Lines(string(out)) {
 				if strings.Contains(line, dir) || strings.Contains(line, "sheaf.service") {
 					ours = append(ours, line)
@@ -46,9 +46,9 @@ func TestUnit(t *testing.T) {
 			}
 			switch {
 			case c.fault == "" && len(ours) > 0:
-				t.Errorf("systemd says\n%s", strings.Join(ours, ""))
+				t.Errorf("got diagnostics\n%s\nwant none", strings.Join(ours, ""))
 			case c.fault != "" && !strings.Contains(strings.Join(ours, ""), c.fault):
-				t.Errorf("systemd finds no mistake:\n%s", out)
+				t.Errorf("got\n%s\nwant a diagnostic", out)
 			}
 		})
 	}

@@ -1,4 +1,4 @@
-// Opens the web page in Chromium. PAGE is an agent's address, TOKEN a token, and PATIENCE the longest wait in ms.
+// Opens the web page in Chromium. PAGE is an agent's address, TOKEN a token, and TIMEOUT the longest wait in ms.
 import { execFileSync } from 'node:child_process';
 import { chromium } from 'playwright-core';
 
@@ -10,7 +10,7 @@ export const browser = await chromium.launch({
 /** Errors of scripts, violations of the security policy, and requests to other hosts. */
 export const strange = [];
 
-/** Makes a browser profile with an empty cache, signed in with a token. */
+/** Creates a browser profile with an empty cache, signed in with a token. */
 export async function profile({ token = TOKEN, width = 1200, height = 800, dark = false } = {}) {
   const context = await browser.newContext({ viewport: { width, height }, colorScheme: dark ? 'dark' : 'light', permissions: ['clipboard-read', 'clipboard-write'] });
   await context.addInitScript((t) => {
@@ -18,7 +18,7 @@ export async function profile({ token = TOKEN, width = 1200, height = 800, dark 
     sessionStorage.setItem('sheaf-token', t);
     sessionStorage.setItem('seen', '1');
   }, token);
-  context.setDefaultTimeout(Number(process.env.PATIENCE ?? 30_000));
+  context.setDefaultTimeout(Number(process.env.TIMEOUT ?? 30_000));
   context.on('weberror', (e) => strange.push(e.error().stack));
   context.on('console', (m) => { if (m.type() === 'error' && !m.text().startsWith('Failed to load resource')) strange.push(m.text()); });
   context.on('response', (r) => { if (r.status() === 500) strange.push(`status 500 of ${r.url()}`); });

@@ -1,13 +1,13 @@
-// Uses the web page as people do: by keyboard, by mouse, on a phone, in the dark, and with few rights. page_test.go makes
-// the runs. AGENT is the program, READER a token, and MENDED a file that makes the failing jobs work. The manual's
-// pictures go to the directory PICTURES, and one of each view to LOOKS.
+// Uses the web page as users do: by keyboard, by mouse, on a phone, in dark mode, and read-only. page_test.go creates
+// the runs. AGENT is the program, READER a token, and FIXED a file that makes the failing jobs work. The manual's
+// pictures go to the directory PICTURES, and one of each view to SCREENSHOTS.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { PAGE, TOKEN, browser, open, profile, strange } from './browser.mjs';
 
-const { AGENT, READER, MENDED, PICTURES, LOOKS } = process.env;
+const { AGENT, READER, FIXED, PICTURES, SCREENSHOTS } = process.env;
 const axe = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
 /** Runs a line in a shell that has the command agent. */
@@ -15,7 +15,7 @@ function shell(line) {
   return execFileSync('sh', ['-c', `agent() { "$0" "$@"; }; ${line}`, AGENT], { encoding: 'utf8', stdio: 'pipe', env: { ...process.env, SHEAF_ADDR: PAGE, SHEAF_TOKEN: TOKEN } });
 }
 
-const sees = (within, text) => within.getByText(text).first().waitFor();
+const waitForText = (within, text) => within.getByText(text).first().waitFor();
 const button = (within, name) => within.getByRole('button', { name, exact: true });
 const link = (within, name) => within.getByRole('link', { name, exact: true }).first();
 const dialog = (page) => page.getByRole('dialog').last();
@@ -24,7 +24,7 @@ const row = (page, text) => page.getByRole('row').filter({ hasText: text }).firs
 async function picture(page, directory, name) { if (directory) await page.screenshot({ path: `${directory}/${name}.png` }); }
 
 /** Presses Tab until an element has the focus. */
-async function reach(target) {
+async function tabTo(target) {
   for (let i = 0; !await target.evaluate((e) => e === document.activeElement); i++) {
     assert.ok(i < 150, `the keyboard reaches ${target}`);
     await target.page().keyboard.press('Tab');
@@ -33,12 +33,12 @@ async function reach(target) {
 
 /** Uses a button or link by keyboard. */
 async function press(target) {
-  await reach(target);
+  await tabTo(target);
   await target.page().keyboard.press('Enter');
 }
 
 /** Returns the command that a dialog offers, after the program has accepted its flags. */
-async function copied(page) {
+async function offeredCommand(page) {
   await page.evaluate(() => navigator.clipboard.writeText(''));
   await press(button(dialog(page), 'Copy as command'));
   let line = '';
@@ -49,8 +49,8 @@ async function copied(page) {
 
 /** Confirms the action of a dialog by keyboard. It must have named the things that it touches, and its command. */
 async function confirm(page, touches, command, verb) {
-  await sees(dialog(page), touches);
-  assert.match(await copied(page), command);
+  await waitForText(dialog(page), touches);
+  assert.match(await offeredCommand(page), command);
   await press(button(dialog(page), verb));
   await button(page, verb).waitFor({ state: 'detached' });
 }
@@ -78,7 +78,7 @@ const views = {
 
 async function visit(page, [path, ...texts]) {
   await page.goto(PAGE + path);
-  for (const text of texts) await sees(page, text);
+  for (const text of texts) await waitForText(page, text);
 }
 
 const steps = {
@@ -92,14 +92,14 @@ const steps = {
         const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }));
         found.push(...violations.map((v) => `${name}, ${kind}: ${v.id}: ${v.nodes[0].html}`), ...await page.getByRole('alert').allTextContents());
         if (await page.evaluate(() => document.documentElement.scrollWidth > window.innerWidth)) found.push(`${name}, ${kind}: wider than the window`);
-        await picture(page, LOOKS, `${name}-${kind}`);
+        await picture(page, SCREENSHOTS, `${name}-${kind}`);
       }
       await page.context().close();
     }
     assert.deepEqual(found, []);
   },
 
-  // Agents refuse such names for jobs and nodes, so their answers are changed on the way.
+  // Agents reject such names for jobs and nodes, so their responses are rewritten.
   async 'names with markup, quotes and control characters stay text'() {
     const page = await (await profile()).newPage();
     const odd = JSON.stringify('<img src=x>"\'&amp;\x1b\u202e').slice(1, -1), shown = '<img src=x>"\'&amp;\\x1b\\u202e';
@@ -115,7 +115,7 @@ const steps = {
     await visit(page, ['/ui/run/' + encodeURIComponent('<b>x'), 'no run or job is called "<b>x"']);
   },
 
-  // This cluster is in no federation, so the regions are added to the agent's answer.
+  // This cluster is in no federation, so the regions are added to the agent's response.
   async 'a run shows its regions'() {
     const page = await (await profile()).newPage();
     await page.route(/\/summary/, async (route) => {
@@ -134,17 +134,17 @@ const steps = {
     await page.getByLabel('Token').fill(TOKEN);
     await page.keyboard.press('Enter');
     await press(link(page, 'Partition 7'));
-    await sees(dialog(page), 'IMG_0007');
+    await waitForText(dialog(page), 'IMG_0007');
     await page.goBack();
-    await sees(page, 'Stragglers');
+    await waitForText(page, 'Stragglers');
     await press(button(page, 'Sign out'));
     await page.getByLabel('Token').waitFor();
     assert.equal(await page.evaluate(() => sessionStorage.getItem('sheaf-token')), null);
   },
 
-  async 'a token for reading sees that it may not act'() {
+  async 'a token for reading waitForText that it may not act'() {
     const page = await open('/ui/cluster', { token: READER });
-    await sees(page, 'your token lacks the capability read-nodes');
+    await waitForText(page, 'your token lacks the capability read-nodes');
     for (const [view, name] of [[views.new, 'Run…'], [views.run, 'Retry failed…'], [views.jobs, 'Start…']]) {
       await visit(page, view);
       assert.ok(await button(page, name).first().isDisabled(), name);
@@ -154,35 +154,35 @@ const steps = {
 
   async 'the grid tells the story of a partition, with its log'() {
     const page = await open('/ui/run/thumbnails/partitions');
-    await reach(page.getByLabel(/^120 partitions/));
+    await tabTo(page.getByLabel(/^120 partitions/));
     for (let i = 0; i < 4; i++) await page.keyboard.press('ArrowRight');
-    await sees(page, 'Partition 3 failed');
+    await waitForText(page, 'Partition 3 failed');
     await page.keyboard.press('Enter');
-    for (const text of ['cannot decode', '/photos/IMG_0003.heic']) await sees(dialog(page), text);
+    for (const text of ['cannot decode', '/photos/IMG_0003.heic']) await waitForText(dialog(page), text);
     await picture(page, PICTURES, 'partition');
-    assert.equal(await copied(page), 'agent job explain thumbnails-1/3');
+    assert.equal(await offeredCommand(page), 'agent job explain thumbnails-1/3');
     await press(button(dialog(page), 'Log'));
-    await sees(dialog(page), /^1 line$/);
+    await waitForText(dialog(page), /^1 line$/);
     assert.equal(await downloaded(page), 'cannot decode <i>IMG_0003.heic</i>\n');
-    assert.match(shell(await copied(page)), /cannot decode <i>IMG_0003/);
+    assert.match(shell(await offeredCommand(page)), /cannot decode <i>IMG_0003/);
     await press(button(dialog(page), 'Next failed'));
-    await sees(dialog(page), 'IMG_0040.heic is truncated');
+    await waitForText(dialog(page), 'IMG_0040.heic is truncated');
     await page.reload();
-    await sees(dialog(page), 'IMG_0040.heic is truncated');
+    await waitForText(dialog(page), 'IMG_0040.heic is truncated');
   },
 
   async 'a failed partition is understood and retried within five clicks of a cold start'() {
     const page = await open('/');
-    for (const text of views.jobs.slice(1)) await sees(page, text);
+    for (const text of views.jobs.slice(1)) await waitForText(page, text);
     await picture(page, PICTURES, 'jobs');
     await link(page, 'thumbnails-1').click(); // 1
-    await sees(page.getByRole('article'), 'cannot decode <i>IMG_0003.heic</i>');
+    await waitForText(page.getByRole('article'), 'cannot decode <i>IMG_0003.heic</i>');
     await picture(page, PICTURES, 'failure');
-    await writeFile(MENDED, '');
+    await writeFile(FIXED, '');
     await button(page, 'Retry it…').click(); // 2
-    await sees(dialog(page), '1 partition of thumbnails-1');
+    await waitForText(dialog(page), '1 partition of thumbnails-1');
     await button(page, 'Retry').click(); // 3
-    await sees(page, '117 of 120');
+    await waitForText(page, '117 of 120');
   },
 
   async 'partitions are brushed and retried, and the grid follows'() {
@@ -193,13 +193,13 @@ const steps = {
     await page.mouse.move(box.x + 105, box.y + 5);
     await page.mouse.up();
     await page.waitForURL(/select=1-4$/);
-    await sees(page, /^4 partitions$/);
+    await waitForText(page, /^4 partitions$/);
     await page.keyboard.press('Home');
     for (let i = 0; i < 40; i++) await page.keyboard.press('Shift+ArrowRight');
     await page.keyboard.press('Enter');
     await press(button(page, 'Retry these…'));
     await confirm(page, '1 partition of', /job retry -partition 40 thumbnails-1$/, 'Retry');
-    await sees(page, '118 of 120');
+    await waitForText(page, '118 of 120');
     await press(button(page, 'Show all'));
     await press(button(page, 'Next page'));
     await button(page, '99').waitFor();
@@ -208,12 +208,12 @@ const steps = {
     await press(button(page, '41'));
     await press(button(dialog(page), 'Retry it…'));
     await confirm(page, '1 partition of', /-partition 41 /, 'Retry');
-    await sees(dialog(page), 'was committed');
+    await waitForText(dialog(page), 'was committed');
     await page.keyboard.press('Escape');
     await button(page, 'Retry failed…').waitFor();
     await page.keyboard.press('r');
     await confirm(page, '1 partition of', /job retry -failed thumbnails-1$/, 'Retry');
-    await sees(page, '120 of 120');
+    await waitForText(page, '120 of 120');
     await page.waitForFunction(() => { // no square is red any more
       const canvas = document.querySelector('canvas'), { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height);
       return !data.some((red, i) => i % 4 === 0 && red > 190 && data[i + 1] < 70);
@@ -224,20 +224,20 @@ const steps = {
     const page = await open('/ui/');
     await link(page, 'thumbnails-1').waitFor();
     await page.keyboard.type('/partitions.total == 5');
-    await sees(page, /^1 of \d+ runs$/);
+    await waitForText(page, /^1 of \d+ runs$/);
     await page.keyboard.press('Escape');
     await page.keyboard.type('s<b>five\n');
     await page.goto(PAGE + '/ui/');
     await press(link(page, '<b>five'));
-    for (const text of [/^1 of \d+ runs$/, '4 standing jobs']) await sees(page, text);
+    for (const text of [/^1 of \d+ runs$/, '4 standing jobs']) await waitForText(page, text);
     await press(button(page, 'Forget the filter <b>five'));
     await link(page, '<b>five').waitFor({ state: 'detached' });
     await page.keyboard.type('jjjjj\n'); // past the standing jobs
-    await sees(page, 'Overview');
+    await waitForText(page, 'Overview');
     for (const [keys, text] of [['2', /^5 partitions$/], ['3', 'in all'], ['4', 'files/'], ['f', 'No partition has failed'], ['1', 'Submitted'],
       ['gp', '2 pipelines'], ['gc', 'may fail'], ['gn', 'Check and plan'], ['gj', 'failed in 24 h'], ['?', 'save the filter']]) {
       await page.keyboard.type(keys);
-      await sees(page, text);
+      await waitForText(page, text);
     }
   },
 
@@ -250,7 +250,7 @@ const steps = {
     await page.keyboard.press('Escape');
     await press(button(page, 'caf\ufffd\\n\\x1b%41+#.txt'));
     await page.reload();
-    await sees(dialog(page), 'café au lait');
+    await waitForText(dialog(page), 'café au lait');
     await page.keyboard.press('Escape');
     await press(button(page, 'dot.svg'));
     await page.waitForFunction(() => document.querySelector('.picture')?.naturalWidth === 9);
@@ -260,39 +260,39 @@ const steps = {
     await tab.close();
     await visit(page, views.preview);
     assert.equal(await downloaded(page), 'n;square\n0;0\n1;1\n2;4\n3;9\n4;16\n');
-    assert.equal(await copied(page), 'agent job results -o result tables-1');
+    assert.equal(await offeredCommand(page), 'agent job results -o result tables-1');
   },
 
   async 'a jobspec is corrected and run; the run is followed, paused, stopped and deleted'() {
     const page = await open('/ui/new?namespace=lab');
     const text = page.getByLabel('Jobspec');
     await text.fill(`job "typed" {\n  count = 2\n  parallelism { constant = 1 }\n  task "t" {\n    driver = "exec"\n    colour = "red"\n    config {\n      command = "sh"
-      args = ["-c", "echo 'begun'; until [ -e ${MENDED}.more ]; do sleep 0.1; done; printf more; exec sleep 600"]\n    }\n  }\n}\n`);
+      args = ["-c", "echo 'begun'; until [ -e ${FIXED}.more ]; do sleep 0.1; done; printf more; exec sleep 600"]\n    }\n  }\n}\n`);
     await press(button(page, 'Check and plan'));
-    await sees(page.getByRole('alert'), ':6:');
-    await sees(page, '✕ 6');
-    await page.keyboard.type('#'); // the cursor is at the mistake
+    await waitForText(page.getByRole('alert'), ':6:');
+    await waitForText(page, '✕ 6');
+    await page.keyboard.type('#'); // the cursor is at the error
     await press(button(page, 'Run…'));
     await confirm(page, '2 partitions would run', /agent job run -namespace lab -$/, 'Run');
-    await sees(page, '1 running');
+    await waitForText(page, '1 running');
     await page.goto(PAGE + '/ui/?namespace=*');
     await press(page.getByRole('link', { name: /^typed-/ }));
     await press(button(page, 'Logs'));
-    await sees(dialog(page), 'begun');
-    await writeFile(MENDED + '.more', '');
+    await waitForText(dialog(page), 'begun');
+    await writeFile(FIXED + '.more', '');
     await page.getByLabel('Search the log').fill('MORE');
-    await sees(dialog(page), '1 of 2 lines');
+    await waitForText(dialog(page), '1 of 2 lines');
     await press(button(dialog(page), 'Close'));
     for (const [verb, touches, name] of [['Pause', '1 waiting partition will not', 'hold'], ['Resume', 'may start again', 'release'], ['Stop', '2 unfinished partitions', 'stop'], ['Delete', 'its 2 partitions', 'delete']]) {
       await press(button(page, verb + '…'));
       await confirm(page, touches, new RegExp(`^agent job ${name} -namespace lab typed-`), verb);
     }
-    await sees(page, 'No runs yet');
+    await waitForText(page, 'No runs yet');
   },
 
   async 'standing jobs are paused and started, and new runs wait behind a button'() {
     const page = await open('/ui/?search=backup');
-    await sees(page, /^1 of \d+ runs$/);
+    await waitForText(page, /^1 of \d+ runs$/);
     for (const verb of ['Pause', 'Resume']) {
       await press(button(row(page, 'Start…'), verb + '…')); // the failed job comes first
       await confirm(page, 'by itself', new RegExp(`standing ${verb.toLowerCase()} backup$`), verb);
@@ -305,30 +305,30 @@ const steps = {
     await page.keyboard.press('n');
     await page.getByRole('link', { name: /^backup-/ }).nth(1).waitFor();
     await press(page.getByRole('link', { name: /^backup-/ }).first());
-    await sees(page, "disk=it's b");
+    await waitForText(page, "disk=it's b");
   },
 
   async 'a node gets no work, and a run says why it waits'() {
     const page = await open('/ui/cluster');
     await press(button(page, 'No new work…'));
     await confirm(page, 'Running partitions go on', /node eligibility -disable /, 'Stop new work');
-    await sees(page, '1 needs a look');
+    await waitForText(page, '1 needs a look');
     shell('agent job run -id waiting-1 -detach -- true');
-    await sees(page.getByRole('listitem').filter({ hasText: 'waiting-1' }), 'eligible');
+    await waitForText(page.getByRole('listitem').filter({ hasText: 'waiting-1' }), 'eligible');
     await press(button(page, 'Give it work…'));
     await confirm(page, 'may be placed', /node eligibility -enable /, 'Give it work');
     await press(button(page, 'Drain…'));
     await confirm(page, /\d+ outputs will move/, /node drain \S+$/, 'Drain');
     await press(button(page, 'Cancel drain…'));
     await confirm(page, 'gets work again', /node drain -cancel /, 'Cancel the drain');
-    await sees(row(page, 'worker'), 'ready');
+    await waitForText(row(page, 'worker'), 'ready');
   },
 
   async 'the page says when it is out of date, and recovers'() {
     const page = await open('/ui/run/tables');
-    await sees(page, '5 of 5');
+    await waitForText(page, '5 of 5');
     await page.context().setOffline(true);
-    await sees(page, 'may be out of date');
+    await waitForText(page, 'may be out of date');
     await page.context().setOffline(false);
     await page.getByRole('alert').waitFor({ state: 'detached' });
   },

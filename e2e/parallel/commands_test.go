@@ -24,14 +24,14 @@ func TestMain(m *testing.M) { harness.Suite{Tools: []string{"parallel"}}.Main(m)
 func TestCommands(t *testing.T) {
 	rows := readRows(t, "../../docs/from-parallel.md")
 	if len(rows) < 20 {
-		t.Fatalf("the page has only %d rows with two commands", len(rows))
+		t.Fatalf("got %d rows with two commands, want at least 20", len(rows))
 	}
 	for _, r := range rows {
 		t.Run(r.purpose, func(t *testing.T) {
 			t.Parallel()
 			theirs, ours := run(t, r.theirs), run(t, r.ours)
 			if theirs.failed != ours.failed {
-				t.Errorf("one of them fails")
+				t.Errorf("only one of the commands failed")
 			}
 			if !ordered(r.theirs) {
 				slices.Sort(theirs.printed)
@@ -115,7 +115,7 @@ func run(t *testing.T, command string) result {
 	return r
 }
 
-func lines(text string) []string { return slices.Collect(strings.Lines(text)) }
+func lines(content string) []string { return slices.Collect(strings.Lines(content)) }
 
 // readTree returns the content of all files below dir. Those with gzip are unpacked.
 func readTree(t *testing.T, dir string) map[string]string {

@@ -21,11 +21,11 @@ var (
 // readRows returns the rows of a page's tables whose last two cells are commands.
 func readRows(t *testing.T, page string) (rows []row) {
 	t.Helper()
-	text, err := os.ReadFile(page)
+	content, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(content)) {
 		cells := cell.FindAllString(strings.TrimSpace(line), -1)
 		if !strings.HasPrefix(line, "|") || len(cells) != 3 {
 			continue

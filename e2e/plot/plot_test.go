@@ -34,7 +34,7 @@ func TestSVG(t *testing.T) {
 		"stroke-dasharray":                     1,
 	} {
 		if n := strings.Count(string(got), text); n != times {
-			t.Errorf("%q stands %d times in\n%s", text, n, got)
+			t.Errorf("%q: got %d occurrences, want %d in\n%s", text, n, times, got)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func TestDecades(t *testing.T) {
 	} {
 		if got := Decades(c.values); !slices.Equal(got.Ticks, c.ticks) || !got.Log || got.From != c.ticks[0] ||
 			got.To != c.ticks[len(c.ticks)-1] {
-			t.Errorf("for %v: %+v, want ticks %v", c.values, got, c.ticks)
+			t.Errorf("%v: got %+v, want ticks %v", c.values, got, c.ticks)
 		}
 	}
 }

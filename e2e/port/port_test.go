@@ -61,11 +61,11 @@ func TestPortsAreUniqueAcrossProcesses(t *testing.T) {
 		}
 		ports := strings.Fields(string(printed))
 		if len(ports) != perProcess {
-			t.Fatalf("%d ports, not %d", len(ports), perProcess)
+			t.Fatalf("got %d ports, want %d", len(ports), perProcess)
 		}
 		for _, p := range ports {
 			if seen[p] {
-				t.Errorf("port %s was given twice", p)
+				t.Errorf("port %s was returned twice", p)
 			}
 			seen[p] = true
 		}
@@ -87,6 +87,6 @@ func TestUsedPortIsSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	if next <= at+1 {
-		t.Errorf("port %d, which gossip of another has, was given", next)
+		t.Errorf("got port %d, which is in use on UDP", next)
 	}
 }

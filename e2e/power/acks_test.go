@@ -29,7 +29,7 @@ type ackTracker struct {
 	count int
 }
 
-// ackedRun is what the agent has said about a run.
+// ackedRun is what the agent has reported of a run.
 type ackedRun struct {
 	id         string
 	kind       jobKind
@@ -69,12 +69,12 @@ func (w *ackTracker) follow(ctx context.Context) {
 	w.mu.Lock()
 	w.runs = append(w.runs, s)
 	w.mu.Unlock()
-	for at := uint64(0); ctx.Err() == nil; {
-		sum, m, err := w.API.Summary(ctx, id, api.Read{Index: at})
+	for index := uint64(0); ctx.Err() == nil; {
+		sum, m, err := w.API.Summary(ctx, id, api.Read{Index: index})
 		if err != nil {
 			return
 		}
-		at = m.Index
+		index = m.Index
 		list, _, err := w.API.Partitions(ctx, id, api.Read{})
 		if err != nil {
 			return
@@ -89,7 +89,7 @@ func (w *ackTracker) follow(ctx context.Context) {
 		w.mu.Unlock()
 		if sum.Status.Terminal() {
 			if sum.Status != sheaf.RunSucceeded {
-				w.T.Errorf("run %s ended as %+v", id, sum)
+				w.T.Errorf("run %s: got %+v, want it to succeed", id, sum)
 			}
 			return
 		}
@@ -133,7 +133,7 @@ func (w *ackTracker) check(all bool) {
 	}
 	for line := range strings.Lines(w.Log()) {
 		if strings.Contains(line, "level=ERROR") {
-			w.T.Errorf("after the start: %s", line)
+			w.T.Errorf("error after the restart: %s", line)
 		}
 	}
 }
@@ -141,18 +141,18 @@ func (w *ackTracker) check(all bool) {
 // checkRun waits until a run has ended and checks it.
 func (w *ackTracker) checkRun(s *ackedRun) error {
 	var sum sheaf.RunSummary
-	for at := uint64(0); !sum.Status.Terminal(); {
+	for index := uint64(0); !sum.Status.Terminal(); {
 		var m api.Meta
 		var err error
 		sum, err = harness.Call(func(ctx context.Context) (sheaf.RunSummary, error) {
 			var sum sheaf.RunSummary
-			sum, m, err = w.API.Summary(ctx, s.id, api.Read{Index: at})
+			sum, m, err = w.API.Summary(ctx, s.id, api.Read{Index: index})
 			return sum, err
 		})
 		if err != nil {
 			return err
 		}
-		at = m.Index
+		index = m.Index
 	}
 	if sum.Status != sheaf.RunSucceeded || s.result != "" && sum.ResultSHA != s.result {
 		return fmt.Errorf("it was acknowledged with result %q, and is %+v", s.result, sum)

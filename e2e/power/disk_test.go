@@ -59,8 +59,8 @@ func (d *disk) run(program string, args ...string) {
 	}
 }
 
-// replace mounts a copy of the image, as after a power failure. The image itself may stay in use, with its file system
-// shut down: programs that make mount namespaces meanwhile, such as agents of other tests, keep their copy of the mount.
+// replace mounts a copy of the image, as after a power failure. The image itself may stay in use, with its file system shut down: programs
+// that create mount namespaces meanwhile, such as agents of other tests, keep their copy of the mount.
 func (d *disk) replace() {
 	d.t.Helper()
 	d.unmount()
@@ -82,8 +82,8 @@ func (d *disk) mount() {
 		options += ",nouuid" // the image that it was copied from may still be in use
 	}
 	d.run("mount", "-t", d.fsType, "-o", options, d.image, d.dir)
-	var at, parent unix.Stat_t
-	if err := errors.Join(unix.Stat(d.dir, &at), unix.Stat(filepath.Dir(d.dir), &parent)); err != nil || at.Dev == parent.Dev {
+	var mounted, parent unix.Stat_t
+	if err := errors.Join(unix.Stat(d.dir, &mounted), unix.Stat(filepath.Dir(d.dir), &parent)); err != nil || mounted.Dev == parent.Dev {
 		d.t.Fatalf("%s is not mounted on %s (%v)", d.image, d.dir, err)
 	}
 }

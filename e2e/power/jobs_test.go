@@ -74,7 +74,8 @@ func (a *agent) jobKinds() []jobKind {
 	for i, script := range []string{
 		`echo $RUN $SHEAF_PARTITION_INDEX | tee $SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`,
 		fmt.Sprintf(
-			`cd $SHEAF_OUTPUT_OUT; mkdir 0 1 2 3 4 5 6 7 8 9; i=0; while [ $i -lt 200 ]; do echo $RUN $i >$((i%%10))/$i; i=$((i+1)); done; yes $RUN | head -n %d`,
+			`cd $SHEAF_OUTPUT_OUT; mkdir 0 1 2 3 4 5 6 7 8 9; i=0; while [ $i -lt 200 ]; do echo $RUN $i >$((i%%10))/$i; `+
+				`i=$((i+1)); done; yes $RUN | head -n %d`,
 			longLog),
 		`for f in $SHEAF_INPUT_IN/*; do { echo $RUN; cat $f; } >$SHEAF_OUTPUT_OUT/${f##*/}; done`,
 	} {
@@ -99,13 +100,14 @@ job %q {
 	return list
 }
 
-// partitionBlocks returns the part of a jobspec that makes its partitions.
+// partitionBlocks returns the part of a jobspec that defines its partitions.
 func (a *agent) partitionBlocks(k jobKind) string {
 	if !k.publishes {
 		return fmt.Sprintf("count = %d", k.partitions)
 	}
 	return fmt.Sprintf(
-		"input \"in\" {\n source = \"file://%s\"\n mount = \"/in\"\n }\n split {\n glob = \"/*\"\n }\n publish {\n to = \"file://%s\"\n }\n",
+		"input \"in\" {\n source = \"file://%s\"\n mount = \"/in\"\n }\n split {\n glob = \"/*\"\n }\n publish {\n"+
+			" to = \"file://%s\"\n }\n",
 		a.inputs, a.publishDir())
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestPowerLoss: the power fails again and again while an agent works. Everything acknowledged is there afterwards (G8).
+// TestPowerLoss: the power fails again and again while an agent works. Everything acknowledged is there afterwards.
 func TestPowerLoss(t *testing.T) {
 	rounds := harness.Scale(1, 25)
 	for _, kind := range []string{"ext4", "xfs"} {
@@ -36,7 +36,7 @@ func (w *ackTracker) cutPower(round int) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	wait := w.work(ctx)
-	harness.WaitFor(w.T, "the agent has acknowledged something of everything", func() bool {
+	harness.WaitFor(w.T, "the agent has acknowledged runs, results and publications", func() bool {
 		n := w.tally(true)
 		return n.results > 3 && n.published > 0 && n.runs > n.results
 	})
@@ -46,7 +46,7 @@ func (w *ackTracker) cutPower(round int) {
 		mode = flushLog
 	}
 	w.disk.shutDown(mode)
-	if round%2 == 1 { // what the agent says without a disk must be true as well
+	if round%2 == 1 { // what the agent acknowledges without a disk must be true as well
 		time.Sleep(rand.N(300 * time.Millisecond))
 	}
 	w.powerOff()

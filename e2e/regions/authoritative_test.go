@@ -10,10 +10,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// authoritativeRegionCutOff: while the authoritative region is cut off, all policies and global tokens go on working in the
-// others, also between them. Nobody can change them, and local tokens can still be made.
+// authoritativeRegionCutOff: while the authoritative region is cut off, all policies and global tokens keep working in the others, also
+// between them. Nobody can change them, and local tokens can still be created.
 //
-// The region is the home of a run, too. The others finish what they have of it, and keep it until the home answers.
+// The region is the home of a run, too. The others finish what they have of it, and keep it until the home responds.
 func authoritativeRegionCutOff(f *federation, t *testing.T) {
 	reader, _ := f.createToken(t, "reads-jobs", `namespace "default" {
   policy = "read"
@@ -37,7 +37,7 @@ func authoritativeRegionCutOff(f *federation, t *testing.T) {
 			if _, err := harness.Call(func(ctx context.Context) (sheaf.RunStub, error) {
 				return c.Stop(ctx, "none")
 			}); sheaf.ClassOf(err) != sheaf.Denied && sheaf.ClassOf(err) != sheaf.NotFound {
-				t.Errorf("from %s, a global token that may only read stops a run in region %q: %v", from.name, region, err)
+				t.Errorf("from %s, stop a run in region %q with a read-only token: got %v, want it denied", from.name, region, err)
 			}
 			if _, err := harness.Call(connect(from.Clients[0], region, f.rootToken).ACLAuthority); err != nil {
 				t.Errorf("from %s, the global management token fails in region %q: %v", from.name, region, err)
@@ -56,7 +56,7 @@ func authoritativeRegionCutOff(f *federation, t *testing.T) {
 		}
 	}
 	if f.us.network.Dropped() == 0 {
-		t.Error("no packet was dropped: the fault did not happen")
+		t.Error("got no dropped packets, want some")
 	}
 	time.Sleep(outageDuration() - time.Since(cut))
 	f.us.heal()
@@ -74,7 +74,7 @@ func (f *federation) createToken(t *testing.T, name, rules string) (secret, acce
 		return c.CreateToken(ctx, api.TokenRequest{Name: name, Type: sheaf.TokenClient, Policies: []string{name}, Global: true})
 	})
 	if err != nil || len(created.Missing) > 0 {
-		t.Fatalf("create global token %s: %v, not known in %v", name, err, created.Missing)
+		t.Fatalf("create global token %s: %v, missing in %v", name, err, created.Missing)
 	}
 	return created.Secret, created.Accessor
 }

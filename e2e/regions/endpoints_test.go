@@ -29,8 +29,8 @@ type operation struct {
 // noCapability is the capability of endpoints that need none.
 const noCapability = ""
 
-// endpointPermissions: every endpoint, called through another region without a token, with one of too few rights and with a good
-// one, answers as it does directly.
+// endpointPermissions: every endpoint, called through another region without a token, with one with too few permissions and with a
+// management token, responds as it does directly.
 func endpointPermissions(f *federation, t *testing.T) {
 	objects, weak := f.createObjects(t)
 	target := f.eu.Leader()
@@ -57,11 +57,11 @@ func endpointPermissions(f *federation, t *testing.T) {
 				path := op.fill(objects, token.allowed)
 				want := direct(op.method, path, token.secret)
 				if want.rejected() == token.allowed {
-					t.Errorf("%s %s with %s token: %s", op.method, path, token.kind, want)
+					t.Errorf("%s %s with %s token: got %s", op.method, path, token.kind, want)
 				}
 				for via, call := range proxies {
 					if got := call(op.method, path, token.secret); !got.equal(want) {
-						t.Errorf("%s %s with %s token, through %s: %s\ndirectly: %s", op.method, path, token.kind, via, got, want)
+						t.Errorf("%s %s with %s token, through %s: got %s, want %s", op.method, path, token.kind, via, got, want)
 					}
 				}
 			})
@@ -75,7 +75,7 @@ func endpointPermissions(f *federation, t *testing.T) {
 const weakCapability = "read-nodes"
 
 // createObjects creates one of everything that endpoints name in region eu. It returns the values for the parameters, and a
-// token with few rights.
+// token with few permissions.
 func (f *federation) createObjects(t *testing.T) (values map[string]string, weak string) {
 	t.Helper()
 	const name = "thing"
@@ -96,7 +96,7 @@ func (f *federation) createObjects(t *testing.T) (values map[string]string, weak
 		return nodes, err
 	})
 	if err != nil || len(nodes) == 0 {
-		t.Fatalf("create things in region eu, which has the nodes %v: %v", nodes, err)
+		t.Fatalf("create objects in region eu, with nodes %v: %v", nodes, err)
 	}
 	return map[string]string{
 		"job": name, "n": "0", "partition": "0", "path": "out/done", "node": string(nodes[0].ID), "profile": "goroutine",
@@ -140,16 +140,16 @@ func listEndpoints(t *testing.T, a *harness.Agent) (all []operation) {
 	}
 	const minimum = 60
 	if len(all) < minimum {
-		t.Fatalf("only %d endpoints are described", len(all))
+		t.Fatalf("got %d endpoints, want at least %d", len(all), minimum)
 	}
 	return all
 }
 
-// unknownParameter is a query parameter that no endpoint has. An agent refuses it once it has checked the caller's rights, so
-// that a request with a good token changes nothing.
+// unknownParameter is a query parameter that no endpoint has. An agent rejects it once it has checked the caller's permissions, so that a
+// request with a management token changes nothing.
 const unknownParameter = "no-such-parameter"
 
-// fill returns the path with values for its parameters. A request with sufficient rights is harmless.
+// fill returns the path with values for its parameters. A request with sufficient permissions is harmless.
 func (o operation) fill(values map[string]string, allowed bool) string {
 	path, query := o.path, url.Values{}
 	for name, value := range values {
@@ -182,7 +182,7 @@ func (a response) String() string {
 	return fmt.Sprintf("%d %s %s", a.status, a.contentType, a.body)
 }
 
-// rejected reports whether the caller lacks the rights, or must not know whether the thing exists.
+// rejected reports whether the caller lacks the permissions, or must not know whether the object exists.
 func (a response) rejected() bool {
 	return a.status == http.StatusUnauthorized || a.status == http.StatusForbidden || a.status == http.StatusNotFound
 }

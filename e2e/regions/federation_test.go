@@ -84,7 +84,7 @@ func (f *federation) waitConnected() {
 	}
 }
 
-// reachableRegions returns the other regions that the agent says it reaches, and its own, with their round trips.
+// reachableRegions returns the other regions that the agent reports as reachable, and its own, with their round trips.
 func reachableRegions(a *harness.Agent) map[string]time.Duration {
 	list, err := harness.Probe(a.API.RegionStatus)
 	if err != nil {

@@ -77,13 +77,13 @@ job "files" {
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
-		t.Errorf("the result has %d lines, want %d: %.1000q", len(got), len(want), got)
+		t.Errorf("got %d lines, want %d: %.1000q", len(got), len(want), got)
 	}
 	for _, p := range f.us.Partitions("files") {
 		created, err := os.ReadFile(filepath.Join(out, "outputs", "nodes", fmt.Sprint(p.Index)))
 		region := f.regions()[p.Index/harness.Scale(10, 500)].name
 		if err != nil || p.State != sheaf.PartitionSucceeded || !strings.HasPrefix(string(created), region+"-") {
-			t.Errorf("partition %d has files of %s, is %s and ran on %q (%v)", p.Index, region, p.State, created, err)
+			t.Errorf("partition %d: want it succeeded in %s, got %s on %q (%v)", p.Index, region, p.State, created, err)
 		}
 	}
 }

@@ -15,8 +15,8 @@ import (
 // detectionLimit is how soon other regions report that one cannot be reached, and how long a request for it takes at most.
 const detectionLimit = 5 * time.Second
 
-// cutOff: a region that is cut off serves its own jobs undisturbed. The others report it soon, and requests for it
-// fail with the time when it was last heard of. Each run over regions does what it chose for this case.
+// cutOff: a region that is cut off serves its own jobs undisturbed. The others report it soon, and requests for it fail with the time of
+// the last contact. Each run over regions does what it chose for this case.
 func cutOff(f *federation, t *testing.T) {
 	runs := f.startPolicyRuns(t)
 	cut := f.isolateEU(t, "cut-off", inbound, outbound)
@@ -48,17 +48,17 @@ func (f *federation) isolateEU(t *testing.T, run string, directions ...direction
 	f.eu.WaitSuccess(run + "-before")
 	f.eu.WaitSuccess(run + "-during")
 	if f.eu.network.Dropped() == 0 {
-		t.Error("no packet was dropped: the fault did not happen")
+		t.Error("got no dropped packets, want some")
 	}
 	for _, p := range f.eu.Partitions(run + "-before") {
 		if p.Losses != 0 || p.Failures != 0 {
-			t.Errorf("the cut cost a partition: %+v", p)
+			t.Errorf("got %+v, want no failures or losses", p)
 		}
 	}
 	return cut
 }
 
-// frozenServer: a region whose only server stands still is reported like one that is cut off.
+// frozenServer: a region whose only server is frozen is reported like one that is cut off.
 func frozenServer(f *federation, t *testing.T) {
 	f.ap.Servers[0].Machine.Freeze()
 	f.checkUnreachable(t, f.ap, time.Now())
@@ -66,7 +66,7 @@ func frozenServer(f *federation, t *testing.T) {
 	f.waitConnected()
 }
 
-// distantRegion: a region that is far away stays reachable.
+// distantRegion: a region with a high latency stays reachable.
 func distantRegion(f *federation, t *testing.T) {
 	const remote = 800 * time.Millisecond
 	f.ap.setRoundTrip(remote)
@@ -77,12 +77,12 @@ func distantRegion(f *federation, t *testing.T) {
 		}
 	}
 	if trip := reachableRegions(f.us.Leader())[f.ap.name]; trip < remote/2 {
-		t.Errorf("a round trip to %s takes %s, want more than %s", f.ap.name, trip, remote/2)
+		t.Errorf("round trip to %s: got %s, want more than %s", f.ap.name, trip, remote/2)
 	}
 }
 
-// leaderKilled: when the leader of a region is killed, other regions soon use the next one. A run over regions goes on
-// under it, and nothing runs again because of the change.
+// leaderKilled: when the leader of a region is killed, other regions soon use the next one. A run over regions continues under it, and
+// nothing runs again because of the change.
 func leaderKilled(f *federation, t *testing.T) {
 	l := f.newLedger(t, "leader-killed", f.us, partitionsPerRegion(), sheaf.UnreachableMove)
 	l.waitMidway()
@@ -90,13 +90,13 @@ func leaderKilled(f *federation, t *testing.T) {
 	f.us.Leader().Kill()
 	killed := time.Now()
 	l.release()
-	harness.WaitFor(t, "region us takes a run through eu", func() bool {
+	harness.WaitFor(t, "region us accepts a run through eu", func() bool {
 		_, err := harness.Probe(func(ctx context.Context) (api.SubmitReply, error) {
 			return c.Submit(ctx, api.SubmitRequest{ID: "after-the-leader", Job: job})
 		})
 		return err == nil
 	})
-	t.Logf("region us took a run through eu %s after its leader was killed", time.Since(killed).Round(time.Millisecond))
+	t.Logf("region us accepted a run through eu %s after its leader was killed", time.Since(killed).Round(time.Millisecond))
 	f.us.WaitSuccess("after-the-leader")
 	l.checkExactlyOnce(f.eu)
 }
@@ -126,7 +126,7 @@ func (f *federation) checkUnreachable(t *testing.T, lost *region, since time.Tim
 	}
 }
 
-// checkRequestFails checks that a request for a lost region fails in time and says when the region was last heard of.
+// checkRequestFails checks that a request for a lost region fails in time and reports the last contact.
 func (f *federation) checkRequestFails(t *testing.T, via *harness.Agent, lost *region) {
 	t.Helper()
 	start := time.Now()

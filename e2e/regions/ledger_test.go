@@ -119,7 +119,7 @@ func (l *ledger) waitMidway() {
 // waitEnd waits for the end of the run.
 func (l *ledger) waitEnd() sheaf.RunSummary {
 	l.t.Helper()
-	return l.waitFor("it is over", harness.Finished)
+	return l.waitFor("it ends", harness.Finished)
 }
 
 // executions returns the line of each execution, by node.
@@ -170,11 +170,11 @@ func (l *ledger) check(via *region) (executions int) {
 	}
 	lines := strings.Split(strings.TrimSpace(string(book)), "\n")
 	if len(lines) != len(want) {
-		l.t.Errorf("the book of %s has %d lines, want %d", l.run, len(lines), len(want))
+		l.t.Errorf("book of %s: got %d lines, want %d", l.run, len(lines), len(want))
 	}
 	for i := range min(len(lines), len(want)) {
 		if index, _, _ := strings.Cut(lines[i], " "); index != strconv.Itoa(want[i]) || times[lines[i]] != 1 {
-			l.t.Fatalf("line %d of the book of %s is %q, want partition %d; it was executed %d times",
+			l.t.Fatalf("line %d of the book of %s: got %q, want partition %d; it was executed %d times",
 				i, l.run, lines[i], want[i], times[lines[i]])
 		}
 	}

@@ -32,7 +32,7 @@ func compareRates(f *federation, t *testing.T) {
 	ratio := float64(one[rounds/2]) / float64(two[rounds/2])
 	t.Logf("one region %s, two regions %s: %.2f of the rate", one, two, ratio)
 	if ratio < minRateRatio {
-		t.Errorf("a run over two regions reaches %.2f of the rate in one, want %.2f", ratio, minRateRatio)
+		t.Errorf("two regions: got %.2f of the rate of one, want %.2f", ratio, minRateRatio)
 	}
 }
 

@@ -17,7 +17,7 @@ func TestRegions(t *testing.T) {
 	}{
 		{"round trips", roundTrips, false},
 		{"requests from everywhere", requestsFromEverywhere, false},
-		{"rights at every endpoint", endpointPermissions, false},
+		{"permissions at every endpoint", endpointPermissions, false},
 		{"a run over regions", runOverRegions, true},
 		{"a schedule over regions", standingOverRegions, false},
 		{"files of several regions", filesOverRegions, false},
@@ -41,7 +41,7 @@ func TestRegions(t *testing.T) {
 	}
 }
 
-// roundTrips: the regions are as far apart as intended, and say so. Where the machine is busy, some trips take longer.
+// roundTrips: the regions are as far apart as intended, and report it. Where the machine is busy, some trips take longer.
 func roundTrips(f *federation, t *testing.T) {
 	for _, r := range f.regions() {
 		s := r.Leader()
@@ -53,7 +53,7 @@ func roundTrips(f *federation, t *testing.T) {
 				trip, reached := reachableRegions(s)[other.name]
 				// the delays are whole milliseconds by another clock
 				if minimum := roundTrip - 5*time.Millisecond; reached && trip < minimum {
-					t.Fatalf("%s says that a round trip to %s takes %s, and it takes at least %s", r.name, other.name, trip, minimum)
+					t.Fatalf("round trip from %s to %s: got %s, want at least %s", r.name, other.name, trip, minimum)
 				}
 				return reached && trip < 2*roundTrip
 			})

@@ -19,7 +19,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// requestsFromEverywhere: people use any region through the agents of any other one, servers and clients alike.
+// requestsFromEverywhere: users reach any region through the agents of any other one, servers and clients alike.
 func requestsFromEverywhere(f *federation, t *testing.T) {
 	var pairs sync.WaitGroup
 	for i, from := range f.regions() {
@@ -57,7 +57,8 @@ job "greet" {
     driver = "exec"
     config {
       command = "sh"
-      args    = ["-c", "echo one; until [ -e %s ]; do sleep 0.1; done; head -c %d /dev/urandom >$SHEAF_OUTPUT_BYTES/random; sha256sum <$SHEAF_OUTPUT_BYTES/random"]
+      args    = ["-c", "echo one; until [ -e %s ]; do sleep 0.1; done; head -c %d /dev/urandom >$SHEAF_OUTPUT_BYTES/random; `+
+		`sha256sum <$SHEAF_OUTPUT_BYTES/random"]
     }
   }
   output "bytes" {
@@ -87,7 +88,7 @@ job "greet" {
 	defer log.Close()
 	lines := bufio.NewReader(log)
 	if line, err := lines.ReadString('\n'); line != "one\n" {
-		t.Errorf("the followed log of %s in %s begins with %q (%v)", run, to.name, line, err)
+		t.Errorf("log of %s in %s: got %q (%v), want \"one\\n\"", run, to.name, line, err)
 		return
 	}
 	s, m, err := c.Summary(ctx, run, api.Read{})
@@ -105,13 +106,13 @@ job "greet" {
 			return
 		}
 		if elapsed := time.Since(sent); elapsed >= wait {
-			t.Errorf("a blocking read of %s in %s returned after %s, not with the change; in all %s",
+			t.Errorf("blocking read of %s in %s: timed out after %s, want it to return with the change; %s in total",
 				run, to.name, elapsed, time.Since(start))
 		}
 	}
 	digest, err := lines.ReadString('\n')
 	if s.Status != sheaf.RunSucceeded || err != nil {
-		t.Errorf("%s in %s is %+v, and the second line of its log is %q (%v)", run, to.name, s, digest, err)
+		t.Errorf("%s in %s: got %+v and log line %q (%v), want a success", run, to.name, s, digest, err)
 		return
 	}
 	out := filepath.Join(f.dir, run+"-"+to.name)
@@ -120,11 +121,11 @@ job "greet" {
 	}
 	got, err := os.ReadFile(filepath.Join(out, "outputs", "bytes", "random"))
 	if sum, _, _ := strings.Cut(digest, " "); err != nil || len(got) != size || fmt.Sprintf("%x", sha256.Sum256(got)) != sum {
-		t.Errorf("the result of %s in %s has %d bytes with another digest than %s (%v)", run, to.name, len(got), sum, err)
+		t.Errorf("result of %s in %s: got %d bytes, want those with digest %s (%v)", run, to.name, len(got), sum, err)
 	}
 }
 
-// remoteRestore: the largest upload, a snapshot, reaches another region whole. Its state is then the one at the time of the
+// remoteRestore: the largest upload, a snapshot, reaches another region intact. Its state is then the one at the time of the
 // snapshot.
 func remoteRestore(f *federation, t *testing.T) {
 	c := connect(f.eu.Clients[0], f.ap.name, f.rootToken)
@@ -153,13 +154,13 @@ func remoteRestore(f *federation, t *testing.T) {
 	put(after)
 	if _, err := c.RestoreSnapshot(ctx, bytes.NewReader(saved.Bytes()[:saved.Len()-1]), false); sheaf.ClassOf(err) != sheaf.Invalid ||
 		!has(after) {
-		t.Errorf("a snapshot without its last byte is answered %v, and the state is the same: %v", err, has(after))
+		t.Errorf("truncated snapshot: got %v, want it rejected; state unchanged: %v", err, has(after))
 	}
 	if _, err := c.RestoreSnapshot(ctx, &saved, false); err != nil {
 		t.Fatal(err)
 	}
 	if !has(before) || has(after) {
-		t.Errorf("after the snapshot was restored, there is a secret from before it: %v, and one from after it: %v",
+		t.Errorf("after the restore: got earlier secret = %v and later secret = %v, want true and false",
 			has(before), has(after))
 	}
 }

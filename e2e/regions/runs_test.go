@@ -20,7 +20,7 @@ func partitionsPerRegion() int { return harness.Scale(40, 1000) }
 func (l *ledger) checkComplete(via *region) (executions int) {
 	l.t.Helper()
 	if s := l.waitEnd(); s.Status != sheaf.RunSucceeded || s.Partitions.Succeeded != l.size {
-		l.t.Fatalf("%s ended as %+v", l.run, s)
+		l.t.Fatalf("%s: got %+v, want all partitions succeeded", l.run, s)
 	}
 	return l.check(via)
 }
@@ -29,7 +29,7 @@ func (l *ledger) checkComplete(via *region) (executions int) {
 func (l *ledger) checkExactlyOnce(via *region) {
 	l.t.Helper()
 	if n := l.checkComplete(via); n != l.size {
-		l.t.Errorf("the %d partitions of %s were executed %d times; more than once: %s",
+		l.t.Errorf("%d partitions of %s: got %d executions, want one each; duplicates: %s",
 			l.size, l.run, n, strings.Join(l.duplicates(), ", "))
 	}
 }
@@ -91,17 +91,17 @@ func (c policyRuns) checkDuringOutage(cut time.Time) {
 		l.release()
 	}
 	if s := c.fails.waitEnd(); s.Status != sheaf.RunFailed || time.Since(cut) < grace {
-		c.t.Errorf("with fail, the run ended after %s as %+v", time.Since(cut), s)
+		c.t.Errorf("fail, after %s: got %+v, want a failure after the grace period", time.Since(cut), s)
 	}
 	if s := c.skips.waitEnd(); s.Status != sheaf.RunSucceeded || s.Partitions.Failed < gatedPerRegion ||
 		s.Partitions.Succeeded+s.Partitions.Failed != c.skips.size {
-		c.t.Errorf("with skip, the run ended as %+v", s)
+		c.t.Errorf("skip: got %+v, want a success with failed partitions", s)
 	}
 	if n := c.moves.checkComplete(c.f.ap); n < c.moves.size+gatedPerRegion {
-		c.t.Errorf("with move, the %d partitions were executed %d times, and at least %d were cut off", c.moves.size, n, gatedPerRegion)
+		c.t.Errorf("move, %d partitions: got %d executions, want at least %d more", c.moves.size, n, gatedPerRegion)
 	}
 	if s, err := c.f.us.Summary(c.waits.run); err != nil || s.Status.Terminal() {
-		c.t.Errorf("with wait, the run is %+v while a region is silent (%v)", s, err)
+		c.t.Errorf("wait: got %+v (%v) during the outage, want it still running", s, err)
 	}
 }
 

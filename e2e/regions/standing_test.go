@@ -54,7 +54,7 @@ job "spread" {
 		return run.Status == sheaf.RunSucceeded
 	})
 	if run.Partitions.Succeeded != 6 {
-		t.Errorf("the run is %+v", run)
+		t.Errorf("got %+v, want 6 succeeded partitions", run)
 	}
 	for _, r := range f.regions() {
 		c := r.Clients[0].API
@@ -63,7 +63,7 @@ job "spread" {
 			return jobs, err
 		})
 		if want := map[bool]int{true: 1}[r == f.eu]; err != nil || len(jobs) != want {
-			t.Errorf("region %s has standing jobs %+v (%v)", r.name, jobs, err)
+			t.Errorf("region %s: got standing jobs %+v (%v), want %d", r.name, jobs, err, want)
 		}
 		runs, err := harness.Call(func(ctx context.Context) ([]sheaf.RunStub, error) {
 			runs, _, err := c.Runs(ctx,
@@ -71,7 +71,7 @@ job "spread" {
 			return runs, err
 		})
 		if err != nil || len(runs) > 0 {
-			t.Errorf("region %s has other runs of the job: %+v (%v)", r.name, runs, err)
+			t.Errorf("region %s: got other runs %+v (%v), want none", r.name, runs, err)
 		}
 	}
 	if _, err := harness.Call(func(ctx context.Context) (struct{}, error) {

@@ -15,9 +15,9 @@ func BenchmarkTarget(b *testing.B) {
 			list []outcome
 			of   func(*outcome) float64
 		}{
-			"without":   {without, (*outcome).ratio},
-			"with":      {with, (*outcome).ratio},
-			"in-vain-%": {with, func(o *outcome) float64 { return 100 * o.wastedShare() }},
+			"without":  {without, (*outcome).ratio},
+			"with":     {with, (*outcome).ratio},
+			"wasted-%": {with, func(o *outcome) float64 { return 100 * o.wastedShare() }},
 		} {
 			median, worst := medianAndMax(figure.list, figure.of)
 			b.ReportMetric(median, unit)

@@ -64,7 +64,8 @@ func main() {
 func run(out io.Writer, seeds int, plot string) error {
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t,
-		"LOAD\tMEASURES\tTIMES THE IDEAL\tWORST\tIN VAIN\tWORST\tSIDE BY SIDE\tWORST\tIN ALL\tWORST\tBACKUPS\tFIRST\tGIVEN UP\tTAKEN BACK\tETA RIGHT AT 25 %\t50 %\t75 %\t90 %\tITS RANGE")
+		"LOAD\tMITIGATION\tTIMES THE IDEAL\tWORST\tWASTED\tWORST\tPAIRED\tWORST\tTOTAL\tWORST\tBACKUPS\tFIRST\tABANDONED\t"+
+			"RETRACTED\tETA RIGHT AT 25 %\t50 %\t75 %\t90 %\tITS RANGE")
 	for _, l := range loads {
 		var all [][]outcome
 		for m := range mitigationNames {
@@ -122,11 +123,11 @@ func row(list []outcome) string {
 		}
 	}
 	ratio, worst := medianAndMax(list, (*outcome).ratio)
-	wasted, most := medianAndMax(list, (*outcome).wastedShare)
+	wasted, worstWasted := medianAndMax(list, (*outcome).wastedShare)
 	paired, worstPaired := medianAndMax(list, (*outcome).pairedShare)
 	all, worstTotal := medianAndMax(list, (*outcome).totalWork)
 	s := fmt.Sprintf("%.3f\t%.3f\t%.1f %%\t%.1f %%\t%.2f %%\t%.2f %%\t%.3f\t%.3f\t%.0f\t%.0f\t%.0f\t%.0f",
-		ratio, worst, wasted*100, most*100, paired*100, worstPaired*100, all, worstTotal, backupCount, won, abandoned, retracted)
+		ratio, worst, wasted*100, worstWasted*100, paired*100, worstPaired*100, all, worstTotal, backupCount, won, abandoned, retracted)
 	for _, share := range etaCheckpoints {
 		s += fmt.Sprintf("\t%.0f %%", counts[share]/n*100)
 	}

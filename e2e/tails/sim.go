@@ -47,7 +47,7 @@ type task struct {
 	attempts  []*attempt // valid ones
 	fence     int
 	size      float64
-	abandoned int // second attempts that were given up
+	abandoned int // abandoned backups
 	done      bool
 }
 
@@ -104,8 +104,8 @@ type outcome struct {
 	paired    float64 // ms in which two attempts at the same partition ran concurrently
 	backups   int
 	won       int // backups that finished first
-	abandoned int // backups given up for another
-	retracted int // partitions taken back from busy nodes
+	abandoned int // backups abandoned for another
+	retracted int // partitions retracted from busy nodes
 	steps     []step
 	etas      []eta
 }
@@ -187,7 +187,7 @@ func (w *simulation) wakeLeader(ms int64) {
 	}
 }
 
-// place queues the next attempt at a task on a node, and starts it if there is room.
+// place queues the next attempt at a task on a node, and starts it if a slot is free.
 func (w *simulation) place(task, node int, backup bool) {
 	t := &w.tasks[task]
 	t.fence++

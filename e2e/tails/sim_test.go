@@ -19,13 +19,13 @@ func TestTarget(t *testing.T) {
 	// With this seed, a second attempt is very slow as well.
 	both := simulate(setup{nodes: nodes, slots: 1, tasks: tasks, mitigation: backups, seed: 15, load: loads[0]})
 	if all[backups] = append(all[backups], both); both.abandoned == 0 {
-		t.Error("no second attempt was given up")
+		t.Error("got no abandoned backup, want one")
 	}
 	for m, list := range all {
 		for i := range list {
 			o := &list[i]
 			if o.backups > 0 != (m == backups) || o.ratio() < 1 || len(o.etas) == 0 {
-				t.Errorf("with %s, simulation %d: %d backups, %.3f times the ideal, %d ETAs",
+				t.Errorf("%s, simulation %d: got %d backups, %.3f times the ideal and %d ETAs",
 					mitigationNames[m], i+1, o.backups, o.ratio(), len(o.etas))
 			}
 		}
@@ -35,7 +35,7 @@ func TestTarget(t *testing.T) {
 	_, total := medianAndMax(all[backups], (*outcome).totalWork)
 	_, extra := medianAndMax(all[backups], (*outcome).pairedShare)
 	if with > makespanTarget || extra > duplicateWorkTarget || total > 1+duplicateWorkTarget || with > without {
-		t.Errorf("%.3f times the ideal schedule with %.1f %% of the work done twice and %.3f times the work in all, %.3f without backups",
+		t.Errorf("got %.3f times the ideal, %.1f %% duplicate and %.3f times the total work (%.3f without backups), want the targets met",
 			with, extra*100, total, without)
 	}
 	for d := xml.NewDecoder(bytes.NewReader(draw(all))); ; {
@@ -51,7 +51,7 @@ func TestTarget(t *testing.T) {
 func TestSimulationIsExact(t *testing.T) {
 	o := simulate(setup{nodes: 1, slots: 1, tasks: 50, mitigation: backups, seed: 1, load: loads[0]})
 	if math.Abs(o.makespan-o.committed) > 1 || o.wasted != 0 || o.backups != 0 {
-		t.Errorf("a lone node ends at %v with %v of work: %+v", o.makespan, o.committed, o.backups)
+		t.Errorf("one node: got makespan %v for %v of work and %d backups, want no gaps and no backups", o.makespan, o.committed, o.backups)
 	}
 }
 
@@ -62,6 +62,6 @@ func TestLargestFirst(t *testing.T) {
 	_, with := medianAndMax(simulations(l, largestFirst, 2), (*outcome).ratio)
 	without, _ := medianAndMax(simulations(l, backups, 2), (*outcome).ratio)
 	if with > makespanTarget || with > without {
-		t.Errorf("%.3f times the ideal schedule at worst, and with no order %.3f", with, without)
+		t.Errorf("got %.3f times the ideal at worst, want the target met and less than %.3f without ordering", with, without)
 	}
 }

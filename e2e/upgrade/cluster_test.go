@@ -67,7 +67,7 @@ func staleClient(server *harness.Agent) *api.Client {
 	return server.NewClient(api.Config{Token: server.Token, Stale: true})
 }
 
-// findServer returns the first server of the raft configuration that satisfies good, or nil.
+// findServer returns the first server of the raft configuration that matches, or nil.
 func (c *cluster) findServer(match func(api.Server) bool) *harness.Agent {
 	for _, a := range c.All() {
 		if !a.Running() {

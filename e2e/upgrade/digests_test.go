@@ -74,7 +74,7 @@ func (d *digestChecker) add(t *testing.T, server string, st api.State) {
 	byServer[server] = st.Digest
 	for other, digest := range byServer {
 		if digest != st.Digest {
-			t.Errorf("at index %d the state of %s is %s, and that of %s is %s", st.Index, server, st.Digest, other, digest)
+			t.Errorf("index %d: %s has state %s and %s has %s, want the same", st.Index, server, st.Digest, other, digest)
 		}
 	}
 	d.compared += len(byServer) - 1

@@ -42,7 +42,7 @@ func (w *workload) countEvents(a *harness.Agent, line api.EventLine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if line.Gap != nil {
-		w.t.Errorf("%s lacks the events from %d to %d", a.Name, line.Gap.After, line.Gap.Until)
+		w.t.Errorf("%s is missing the events from %d to %d", a.Name, line.Gap.After, line.Gap.Until)
 	}
 	if line.Index < w.lastEventIndex || line.Index == w.lastEventIndex && len(line.Events) > 0 {
 		w.t.Errorf("after index %d, %s sends events of index %d: %+v", w.lastEventIndex, a.Name, line.Index, line.Events)
@@ -72,7 +72,7 @@ func (w *workload) checkCommittedOnce() {
 	defer w.mu.Unlock()
 	for _, d := range w.done {
 		if n := w.committed[d.run]; n != kinds[d.kind].partitions {
-			w.t.Errorf("events announce %d commits of the %d partitions of %s", n, kinds[d.kind].partitions, d.run)
+			w.t.Errorf("got %d commit events, want %d for %s", n, kinds[d.kind].partitions, d.run)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func (u *rollingUpgrade) checkForwarding(a *harness.Agent, remote *cluster) {
 	u.t.Helper()
 	nodes, err := harness.ReadNodes(a.NewClient(api.Config{Token: remote.Token, Region: remoteRegion}))
 	if err != nil || len(nodes) != 1 || nodes[0].Name != remote.Servers[0].Name {
-		u.t.Errorf("%s shows these nodes of region %s: %+v, %v", a.Name, remoteRegion, nodes, err)
+		u.t.Errorf("%s, region %s: got nodes %+v, %v, want its only node", a.Name, remoteRegion, nodes, err)
 	}
 }
 
@@ -115,7 +115,7 @@ func (u *rollingUpgrade) checkOldResults(remote *cluster, old []finishedRun) {
 		})
 	}
 	if len(seen) != len(kinds) {
-		u.t.Errorf("the earlier release ended runs of %d kinds", len(seen))
+		u.t.Errorf("got finished runs of %d kinds from the earlier release, want %d", len(seen), len(kinds))
 	}
 }
 
@@ -148,7 +148,8 @@ const twoRegionJob = `job "both" {
     driver = "exec"
     config {
       command = "sh"
-      args    = ["-c", "echo $SHEAF_PARTITION_INDEX ${node.name} $(cat $(find -L $SHEAF_INPUT_NEAR $SHEAF_INPUT_FAR -type f)) >$SHEAF_OUTPUT_BOOK/book"]
+      args    = ["-c", "echo $SHEAF_PARTITION_INDEX ${node.name} $(cat $(find -L $SHEAF_INPUT_NEAR $SHEAF_INPUT_FAR -type f)) >` +
+	`$SHEAF_OUTPUT_BOOK/book"]
     }
   }
   output "book" {
@@ -177,7 +178,7 @@ const readerJob = `job "again" {
   }
 }`
 
-// runInBoth runs a job over both regions, and another that reads its result. Clients of the first release get no work
+// runInBoth runs a job over both regions, and another that reads its result. Clients of 0.1.0 get no work
 // of either.
 func (u *rollingUpgrade) runInBoth(remote *cluster) {
 	u.t.Helper()
@@ -189,9 +190,9 @@ func (u *rollingUpgrade) runInBoth(remote *cluster) {
 			u.t.Fatal(err)
 		}
 		for i := range filesPerRegion {
-			text := fmt.Sprintf("%s-%d", name, i)
-			harness.WriteFile(u.t, filepath.Join(dirs[name], text), text+"\n")
-			want = append(want, text)
+			content := fmt.Sprintf("%s-%d", name, i)
+			harness.WriteFile(u.t, filepath.Join(dirs[name], content), content+"\n")
+			want = append(want, content)
 		}
 	}
 	u.mustSucceed("both", fmt.Sprintf(twoRegionJob, dirs[homeRegion], dirs[remoteRegion]))
@@ -202,20 +203,20 @@ func (u *rollingUpgrade) runInBoth(remote *cluster) {
 	var names []string
 	for i, line := range strings.Split(strings.TrimSpace(got["book/book"]), "\n") {
 		var index int
-		var node, text string
-		if _, err := fmt.Sscan(line, &index, &node, &text); err != nil || index != i {
-			u.t.Errorf("line %d of the merged result is %q (%v)", i, line, err)
+		var node, content string
+		if _, err := fmt.Sscan(line, &index, &node, &content); err != nil || index != i {
+			u.t.Errorf("line %d of the result: got %q (%v), want that partition's", i, line, err)
 		}
-		if strings.HasPrefix(text, remoteRegion) != (node == remote.Servers[0].Name) {
-			u.t.Errorf("%s read the file %s", node, text)
+		if strings.HasPrefix(content, remoteRegion) != (node == remote.Servers[0].Name) {
+			u.t.Errorf("%s read %s, a file of another region", node, content)
 		}
 		u.checkSupportsRegions(node)
-		names = append(names, text)
+		names = append(names, content)
 	}
 	slices.Sort(names)
 	slices.Sort(want)
 	if !slices.Equal(names, want) {
-		u.t.Errorf("the merged result has the files %q, want %q", names, want)
+		u.t.Errorf("got files %q, want %q", names, want)
 	}
 
 	u.mustSucceed("again", readerJob)
@@ -226,16 +227,16 @@ func (u *rollingUpgrade) runInBoth(remote *cluster) {
 	for _, line := range lines {
 		node, n, _ := strings.Cut(line, " ")
 		if n != fmt.Sprint(2*filesPerRegion) {
-			u.t.Errorf("%s counts %q lines in the merged result", node, n)
+			u.t.Errorf("%s: got %q lines, want %d", node, n, 2*filesPerRegion)
 		}
 		u.checkSupportsRegions(node)
 	}
 	if len(lines) != 4 {
-		u.t.Errorf("the run that reads the merged result wrote %q", lines)
+		u.t.Errorf("got %q, want 4 lines", lines)
 	}
 }
 
-// checkSupportsRegions checks that a client is not of the first release.
+// checkSupportsRegions checks that a client is not of 0.1.0.
 func (u *rollingUpgrade) checkSupportsRegions(node string) {
 	u.t.Helper()
 	for _, a := range u.Clients {
@@ -246,9 +247,9 @@ func (u *rollingUpgrade) checkSupportsRegions(node string) {
 }
 
 // mustSucceed submits a run and waits until it has succeeded.
-func (u *rollingUpgrade) mustSucceed(run, text string) {
+func (u *rollingUpgrade) mustSucceed(run, content string) {
 	u.t.Helper()
-	if p := u.runJob(run, text).Partitions; p.Succeeded != p.Total {
+	if p := u.runJob(run, content).Partitions; p.Succeeded != p.Total {
 		u.t.Fatalf("%s: got %+v, want all succeeded", run, p)
 	}
 }

@@ -19,7 +19,7 @@ func (c *cluster) createMemberToken() string {
 	}).Secret
 }
 
-// checkMemberPermissions checks the rights of a member's token at each agent.
+// checkMemberPermissions checks the permissions of a member's token at each agent.
 func (c *cluster) checkMemberPermissions(token string) {
 	c.T.Helper()
 	for _, a := range c.All() {

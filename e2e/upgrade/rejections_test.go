@@ -42,21 +42,21 @@ func (c *cluster) restore(snapshot []byte, source *cluster) {
 		c.T.Fatalf("restore a snapshot of the earlier release: %v", err)
 	}
 	c.SetToken(source.Token)
-	run := harness.Query(c.Cluster, "the first run", func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
+	run := harness.Query(c.Cluster, "read the first run", func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
 		run, _, err := a.API.Summary(ctx, "first", api.Read{})
 		return run, err
 	})
 	if run.Status != sheaf.RunSucceeded || run.Partitions.Succeeded != kinds[0].partitions {
-		c.T.Errorf("the first run was restored as %+v", run)
+		c.T.Errorf("first run after the restore: got %+v, want it succeeded", run)
 	}
-	harness.Query(c.Cluster, "the secret", func(ctx context.Context, a *harness.Agent) (sheaf.SecretStub, error) {
+	harness.Query(c.Cluster, "read the secret", func(ctx context.Context, a *harness.Agent) (sheaf.SecretStub, error) {
 		secret, _, err := a.API.Secret(ctx, "default", "word", api.Read{})
 		return secret, err
 	})
 	c.waitLevel(level.Newest)
 }
 
-// checkDowngradeRejected checks that the earlier release refuses the data directory of a newer level, and changes nothing in it.
+// checkDowngradeRejected checks that the earlier release rejects the data directory of a newer level, and changes nothing in it.
 func (c *cluster) checkDowngradeRejected(s *harness.Agent) {
 	t := c.T
 	t.Helper()
@@ -100,20 +100,19 @@ func digestTree(t testing.TB, dir string) map[string]string {
 	return all
 }
 
-// checkOldServerRejected checks that the cluster does not take in a new server of the earlier release, and that the leader says
-// why.
+// checkOldServerRejected checks that the cluster rejects a new server of the earlier release, and that the leader says why.
 func checkOldServerRejected(c *cluster) {
 	c.T.Helper()
 	s := c.NewServer("server-late")
 	s.Spawn()
 	leader := c.Leader()
-	harness.WaitFor(c.T, "the leader refuses the old server", func() bool {
+	harness.WaitFor(c.T, "the leader rejects the old server", func() bool {
 		log := leader.Log()
 		return strings.Contains(log, "refusing a new server: upgrade it") &&
 			strings.Contains(log, "server=server-late")
 	})
 	if byServer := c.findServer(func(p api.Server) bool { return p.Name == s.Name }); byServer != nil {
-		c.T.Errorf("%s was taken in", s.Name)
+		c.T.Errorf("%s was admitted to the cluster", s.Name)
 	}
 	s.Stop()
 }

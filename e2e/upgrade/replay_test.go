@@ -44,14 +44,14 @@ func TestLogsApplyIdentically(t *testing.T) {
 		}
 		old, now := replay(t, r.replay, input.Bytes()), replay(t, currentReplay, input.Bytes())
 		if len(old) != len(now) || len(old) < entries {
-			t.Fatalf("%d entries gave %d and %d lines", entries, len(old), len(now))
+			t.Fatalf("%d entries: got %d and %d lines, want the same number", entries, len(old), len(now))
 		}
 		for i := range old {
 			if !bytes.Equal(old[i], now[i]) {
 				t.Fatalf("got %q, want %q as in the release", now[i], old[i])
 			}
 		}
-		t.Logf("%d entries of %d logs apply alike", entries, len(logs))
+		t.Logf("%d entries of %d logs apply identically", entries, len(logs))
 	})
 }
 

@@ -55,13 +55,13 @@ func TestOutputsStayReusable(t *testing.T) {
 		c := startCluster(t, from, 1, 1)
 		server, client, dir := c.Servers[0], c.Clients[0], filepath.Join(c.Shared, "in")
 		files := map[string]string{}
-		put := func(name, text string) {
+		put := func(name, content string) {
 			path := filepath.Join(dir, name, "t.csv")
 			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 				t.Fatal(err)
 			}
-			files[name] = text
-			harness.WriteFile(t, path, text)
+			files[name] = content
+			harness.WriteFile(t, path, content)
 			if err := os.Chtimes(path, time.Unix(1, 0), time.Unix(1, 0)); err != nil {
 				t.Fatal(err)
 			}
@@ -127,7 +127,7 @@ func (c *cluster) waitOutputsReachable(run string) {
 	harness.WaitFor(c.T, "the nodes of "+run+" respond", func() bool {
 		s, err := harness.TryQuery(c.Cluster, func(ctx context.Context, a *harness.Agent) (sheaf.RunSummary, error) {
 			s, _, err := a.API.Summary(ctx, run, api.Read{Params: map[string][]string{"gaps": {"true"}}})
-			if sheaf.ClassOf(err) == sheaf.Invalid { // 0.1.0 has no such parameter, and does not ask the nodes
+			if sheaf.ClassOf(err) == sheaf.Invalid { // 0.1.0 has no such parameter, and does not query the nodes
 				return s, nil
 			}
 			return s, err
@@ -137,23 +137,23 @@ func (c *cluster) waitOutputsReachable(run string) {
 }
 
 // runJob submits a run and returns it once it has succeeded.
-func (c *cluster) runJob(run, text string) (s sheaf.RunSummary) {
+func (c *cluster) runJob(run, content string) (s sheaf.RunSummary) {
 	c.T.Helper()
-	c.Submit(run, text)
+	c.Submit(run, content)
 	s = c.WaitRun(run, run+" ends", harness.Finished)
 	if s.Status != sheaf.RunSucceeded {
 		status, err := c.Servers[0].Run("job", "status", run).Output()
-		c.T.Fatalf("%s ended as %+v:\n%s%v", run, s, status, err)
+		c.T.Fatalf("%s: got %+v, want it to succeed:\n%s%v", run, s, status, err)
 	}
 	return s
 }
 
 // startTrigger submits the standing job "watch". The function that it returns waits for the job's next poll that finds no change, and
 // checks how many runs it has started.
-func (c *cluster) startTrigger(text string) func(stage string, want int) {
+func (c *cluster) startTrigger(content string) func(stage string, want int) {
 	c.T.Helper()
 	harness.Query(c.Cluster, "submit a standing job", func(ctx context.Context, a *harness.Agent) (sheaf.Standing, error) {
-		job, err := a.API.Parse(ctx, api.ParseRequest{HCL: text})
+		job, err := a.API.Parse(ctx, api.ParseRequest{HCL: content})
 		if err != nil {
 			return sheaf.Standing{}, err
 		}

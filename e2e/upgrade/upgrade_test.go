@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// order is an order in which people upgrade machines.
+// order is an order in which operators upgrade machines.
 type order struct {
 	name         string
 	clientsFirst bool
@@ -108,7 +108,7 @@ func (u *rollingUpgrade) nextServer(o order) *harness.Agent {
 	return remaining[0]
 }
 
-// checkStable checks that work goes on, that all servers agree, and that rights are as before.
+// checkStable checks that work continues, that all servers agree, and that permissions are as before.
 func (u *rollingUpgrade) checkStable() {
 	u.t.Helper()
 	u.waitProgress()
@@ -184,7 +184,7 @@ func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 		}
 	}
 	u.transferLeadership(third)
-	harness.WaitFor(u.t, third.Name+" has heard from "+down.Name, func() bool {
+	harness.WaitFor(u.t, third.Name+" knows the level of "+down.Name, func() bool {
 		l, err := harness.Probe(third.API.Levels)
 		return err == nil && len(l.Waits) == 1
 	})
@@ -194,7 +194,7 @@ func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 	last.Spawn()
 	stale := staleClient(last)
 	harness.WaitFor(u.t, "the level rises while "+down.Name+" is down", func() bool {
-		u.transferLeadership(third) // only this server has heard from the one that is down
+		u.transferLeadership(third) // only this server knows the level of the one that is down
 		l, err := harness.Probe(stale.Levels)
 		return err == nil && l.Level == level.Newest
 	})
@@ -203,10 +203,10 @@ func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 	select {
 	case <-down.Process().Exited():
 	case <-time.After(harness.Timeout):
-		u.t.Errorf("the earlier release goes on with a log of a newer level:\n%s", down.Process().Tail())
+		u.t.Errorf("the earlier release keeps running with a log of a newer level:\n%s", down.Process().Tail())
 	}
 	if output := down.Process().Tail(); !strings.Contains(output, "start a newer one") {
-		u.t.Errorf("the earlier release does not say why it ends:\n%s", output)
+		u.t.Errorf("got log\n%s\nwant the reason why the earlier release exits", output)
 	}
 	u.restart(down, harness.Binary)
 	u.checkStable()

@@ -19,9 +19,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// The jobs that work submits in turn. They use splits, secrets, retries, both kinds of merges, a reduce, and the result
-// of another run. `count` needs many attempts: clients of the first release do not wait for a result whose client
-// restarts.
+// The jobs that work submits in turn. They use splits, secrets, retries, both kinds of merges, a reduce, and the result of another run.
+// countJob needs many attempts: clients of 0.1.0 do not wait for a result whose client restarts.
 const (
 	ledgerJob = `job "ledger" {
   backups = false
@@ -116,7 +115,7 @@ var kinds = []struct {
 	partitions int
 }{{"ledger", pages}, {"count", 3}, {"many", 200}}
 
-// workload submits runs without a pause and checks each result.
+// workload submits runs continuously and checks each result.
 type workload struct {
 	t     *testing.T
 	c     *cluster
@@ -155,10 +154,10 @@ func startWorkload(t *testing.T, c *cluster) *workload {
 			t.Fatal(err)
 		}
 	}
-	for i, text := range []string{fmt.Sprintf(ledgerJob, lines), countJob, manyJob} {
+	for i, content := range []string{fmt.Sprintf(ledgerJob, lines), countJob, manyJob} {
 		w.specs = append(w.specs, filepath.Join(c.Dir, kinds[i].name+".hcl"))
-		harness.WriteFile(t, w.specs[i], text)
-		w.jobs = append(w.jobs, c.Parse(text))
+		harness.WriteFile(t, w.specs[i], content)
+		w.jobs = append(w.jobs, c.Parse(content))
 	}
 	harness.Query(c.Cluster, "store a secret", func(ctx context.Context, a *harness.Agent) (sheaf.SecretStub, error) {
 		return a.API.PutSecret(ctx, "default", "word", api.SecretPut{Value: []byte("abracadabra"), Jobs: []string{"*"}})
@@ -244,7 +243,7 @@ func (w *workload) binaryFor(n int) string {
 func (w *workload) check(run string, kind int, s sheaf.RunSummary, binary string) bool {
 	n := kinds[kind].partitions
 	if s.Status != sheaf.RunSucceeded || s.Partitions != (sheaf.PartitionCounts{Total: n, Succeeded: n}) {
-		w.t.Errorf("%s ended as %+v", run, s)
+		w.t.Errorf("%s: got %+v, want all partitions succeeded", run, s)
 		return false
 	}
 	read := w.files
@@ -271,7 +270,7 @@ func (w *workload) checkFiles(run string, kind int, read func(run string) (map[s
 	}
 	got, err := read(run)
 	if err != nil || !maps.Equal(got, want) {
-		w.t.Errorf("the result of %s is %q, %v", run, got, err)
+		w.t.Errorf("%s: got result %q, %v, want %q", run, got, err, want)
 		return false
 	}
 	return true
@@ -287,11 +286,11 @@ func (w *workload) files(run string) (map[string]string, error) {
 				if err != nil {
 					return err
 				}
-				text, err := io.ReadAll(r)
+				content, err := io.ReadAll(r)
 				if err := errors.Join(err, r.Close()); err != nil {
 					return err
 				}
-				all[f.Output+"/"+f.Path] += string(text)
+				all[f.Output+"/"+f.Path] += string(content)
 			}
 			return nil
 		})
@@ -315,9 +314,9 @@ func (c *cluster) download(binary, run string, flags ...string) (map[string]stri
 	all := map[string]string{}
 	files, err := filepath.Glob(filepath.Join(dir, "result", "outputs", "*", "*"))
 	for _, path := range files {
-		text, readErr := os.ReadFile(path)
+		content, readErr := os.ReadFile(path)
 		err = errors.Join(err, readErr)
-		all[filepath.Base(filepath.Dir(path))+"/"+filepath.Base(path)] = string(text)
+		all[filepath.Base(filepath.Dir(path))+"/"+filepath.Base(path)] = string(content)
 	}
 	return all, err
 }
@@ -370,5 +369,5 @@ func (w *workload) checkAll() {
 		})
 	}
 	wg.Wait()
-	w.t.Logf("%d runs are whole", len(done))
+	w.t.Logf("%d runs are intact", len(done))
 }

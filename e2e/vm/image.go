@@ -28,8 +28,8 @@ func cacheDir() (string, error) {
 	return dir, os.MkdirAll(dir, 0o755)
 }
 
-// image returns the folder with a booted machine. It makes and boots one if there is none, or if the source of the
-// guest's program, the disks or the machine changed.
+// image returns the directory with a booted machine. It builds and boots one if there is none, or if the source of the guest's program, the
+// disks or the machine changed.
 func image(ctx context.Context) (string, error) {
 	cache, err := cacheDir()
 	if err != nil {
@@ -40,7 +40,7 @@ func image(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer unlock()
-	// One process at a time uses this folder. A killed one may have left something.
+	// One process at a time uses this directory. A killed one may have left something.
 	work := filepath.Join(cache, "making")
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
 		return "", err
@@ -60,14 +60,14 @@ func image(ctx context.Context) (string, error) {
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
-	fmt.Fprintln(os.Stderr, "making a virtual machine for the cache; this takes minutes")
+	fmt.Fprintln(os.Stderr, "building a virtual machine for the cache; this takes minutes")
 	built := filepath.Join(work, "image")
-	// Mounts below the root disk must end with the script, or a deletion of the folder would reach this host's files.
+	// Mounts below the root disk must end with the script, or a deletion of the directory would reach this host's files.
 	cmd := exec.CommandContext(ctx, "unshare", "--mount", "bash", "-c", imageScript, "image.sh", built, filepath.Join(cache, "packages"),
 		guest)
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("make the machine's disks: %w", err)
+		return "", fmt.Errorf("build the machine's disks: %w", err)
 	}
 	if err := bootOnce(ctx, built); err != nil {
 		return "", err

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	maxMachines  = 2                      // that run on a host at once: each has two processors and 3 GB of memory
+	maxMachines  = 2                      // that run on a host concurrently: each has two CPUs and 3 GB of memory
 	pollInterval = 100 * time.Millisecond // for whatever qemu or another process has to do first
 )
 
@@ -131,7 +131,7 @@ func (m *Machine) Copy(from, to string) error {
 	return m.runWithInput(f, info.Size(), "install", "-D", "-m", strconv.FormatUint(uint64(info.Mode().Perm()), 8), "/dev/stdin", to)
 }
 
-// CopyDir copies a folder of the host into the machine.
+// CopyDir copies a directory of the host into the machine.
 func (m *Machine) CopyDir(ctx context.Context, from, to string) error {
 	files, err := exec.CommandContext(ctx, "tar", "-C", from, "-c", ".").Output()
 	if err != nil {
@@ -150,7 +150,7 @@ func (m *Machine) runWithInput(input io.Reader, size int64, args ...string) erro
 	return commandError(args, code, err, out.Bytes())
 }
 
-// Close ends the machine at once.
+// Close kills the machine.
 func (m *Machine) Close() error {
 	if m.qemu != nil && m.qemu.Process != nil {
 		_ = m.qemu.Process.Kill()

@@ -70,16 +70,16 @@ func (n *node) waitFor(condition string, args ...any) {
 	condition = fmt.Sprintf(condition, args...)
 	if out, code := n.try("timeout %d bash -c %s", int(vmTimeout.Seconds()), quote("until "+condition+"; do sleep 0.2; done")); code != 0 {
 		log, _ := n.try("journalctl --no-pager -u sheaf -o cat | tail -n 40")
-		n.t.Fatalf("waited %s in vain for: %s\n%s\nthe agent's log:\n%s", vmTimeout, condition, out, log)
+		n.t.Fatalf("timed out after %s waiting for: %s\n%s\nthe agent's log:\n%s", vmTimeout, condition, out, log)
 	}
 }
 
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 // write creates a file in the machine.
-func (n *node) write(path, text string) {
+func (n *node) write(path, content string) {
 	n.t.Helper()
-	n.sh("mkdir -p %s && printf %%s %s > %s", filepath.Dir(path), quote(text), path)
+	n.sh("mkdir -p %s && printf %%s %s > %s", filepath.Dir(path), quote(content), path)
 }
 
 // installAgent installs the package as docs/install.md says, and starts containerd.
@@ -88,7 +88,7 @@ func installAgent(t *testing.T) *node {
 	n := &node{t, startMachine(t)}
 	packages, err := filepath.Glob("../../bin/packages/sheaf_*_amd64.deb")
 	if err != nil || len(packages) != 1 {
-		t.Fatalf("want one package in bin/packages, found %q, %v: run make vm-test", packages, err)
+		t.Fatalf("got packages %q, %v, want one in bin/packages: run make vm-test", packages, err)
 	}
 	if err := n.m.Copy(packages[0], "/root/sheaf.deb"); err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func installAgent(t *testing.T) *node {
 	return n
 }
 
-// configure makes the keys of a single machine, and a token. An emulated agent may start slower than a client may be
+// configure creates the keys of a single machine, and a token. An emulated agent may start slower than a client may be
 // silent, so the lease is longer.
 func (n *node) configure() {
 	n.t.Helper()
@@ -108,7 +108,8 @@ mv global-server-$(hostname).pem agent.pem
 mv global-server-$(hostname)-key.pem agent-key.pem
 (umask 077; agent gossip keygen > gossip.key)
 sed -i '/^#data_dir/,$s/^#//' sheaf.hcl
-sed -i 's/^  file_root/  drivers = ["exec", "wasm", "containerd"]\n  file_root/; s/^server {/server {\n  heartbeat {\n    lease = "3m"\n    grace = "1m"\n  }/' sheaf.hcl
+sed -i 's/^  file_root/  drivers = ["exec", "wasm", "containerd"]\n  file_root/' sheaf.hcl
+sed -i 's/^server {/server {\n  heartbeat {\n    lease = "3m"\n    grace = "1m"\n  }/' sheaf.hcl
 systemctl enable --now sheaf`)
 	n.waitFor("curl -sf $SHEAF_ADDR/readyz")
 	n.sh("umask 077; mkdir -p ~/.config/sheaf; agent acl bootstrap -q > ~/.config/sheaf/token")
@@ -118,9 +119,9 @@ systemctl enable --now sheaf`)
 // status returns the progress of a run.
 func (n *node) status(id string) (s sheaf.RunSummary) {
 	n.t.Helper()
-	text := n.sh("agent job status -json %s", id)
-	if err := json.Unmarshal([]byte(text), &s); err != nil {
-		n.t.Fatalf("%v\n%s", err, text)
+	content := n.sh("agent job status -json %s", id)
+	if err := json.Unmarshal([]byte(content), &s); err != nil {
+		n.t.Fatalf("%v\n%s", err, content)
 	}
 	return s
 }
@@ -162,7 +163,7 @@ func (n *node) copyProgram(pkg string, drivers ...string) map[string]string {
 	return configs
 }
 
-// goSource copies a part of Go's source to a folder of the machine.
+// goSource copies a part of Go's source to a directory of the machine.
 func (n *node) goSource(part, to string) {
 	n.t.Helper()
 	root, err := exec.Command("go", "env", "GOROOT").Output()

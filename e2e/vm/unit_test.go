@@ -47,21 +47,21 @@ func (n *node) mainPID() string {
 
 func offersTheUnitsLimits(n *node) {
 	if got, want := n.group(n.mainPID()), "/batch.slice/sheaf.service/sheaf-agent"; got != want {
-		n.t.Errorf("the agent is in %s, want %s", got, want)
+		n.t.Errorf("the agent's cgroup: got %s, want %s", got, want)
 	}
 	if got := n.sh(`agent node status $(agent node list -q) | grep cgroup.limits`); !strings.Contains(got, "enforced") {
-		n.t.Errorf("the node says %q, want that its limits are enforced", got)
+		n.t.Errorf("got %q, want enforced limits", got)
 	}
 	var nodes []sheaf.Node
 	if err := json.Unmarshal([]byte(n.sh("agent node list -json")), &nodes); err != nil || len(nodes) != 1 {
-		n.t.Fatalf("%d nodes, %v", len(nodes), err)
+		n.t.Fatalf("got %d nodes, %v, want 1", len(nodes), err)
 	}
 	processor, err := strconv.ParseFloat(n.sh("awk '/cpu MHz/ {print $4; exit}' /proc/cpuinfo"), 64)
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	if r := nodes[0].Resources; r.Memory > 1<<30 || r.CPU != int(1.5*processor) {
-		n.t.Errorf("the node offers %v of memory and %d MHz, want at most 1 GiB, and 1.5 processors of %v MHz", r.Memory, r.CPU, processor)
+		n.t.Errorf("got %v of memory and %d MHz, want at most 1 GiB, and 1.5 CPUs of %v MHz", r.Memory, r.CPU, processor)
 	}
 }
 
@@ -95,14 +95,14 @@ job "linecount" {
 		table := "/root/result/" + driver + "/outputs/counts/counts.tsv"
 		got := n.sh(`awk '{lines += $2; bytes += $4} END {print NR; print lines, bytes}' %s`, table)
 		if strings.Join(strings.Fields(got), " ") != strings.Join(strings.Fields(want), " ") {
-			n.t.Errorf("%s counted %q files, lines and bytes, want %q", driver, got, want)
+			n.t.Errorf("%s: got %q files, lines and bytes, want %q", driver, got, want)
 		}
 		sum := n.sh("sha256sum < %s", table)
 		if first == "" {
 			first = sum
 		}
 		if sum != first {
-			n.t.Errorf("%s made another table than the first driver", driver)
+			n.t.Errorf("%s: the table differs from the first driver's", driver)
 		}
 		n.t.Logf("%s: %d partitions", driver, n.status("main-"+driver).Partitions.Total)
 	}
@@ -143,7 +143,7 @@ job "limits" {
 			continue
 		}
 		if f := n.status(id).Failures; len(f) != 1 || !strings.Contains(f[0].Message, c.says) {
-			n.t.Errorf("%s: failures %+v, want one that says %q", id, f, c.says)
+			n.t.Errorf("%s: got failures %+v, want one with %q", id, f, c.says)
 		}
 	}
 }
@@ -187,20 +187,20 @@ job "gated" {
 	}
 	container, program := start("container", "containerd"), start("program", "exec")
 	if got := n.group(container); !strings.HasPrefix(got, "/batch.slice/sheaf-containers/") {
-		n.t.Errorf("the container is in %s, want it beside the unit, in its slice", got)
+		n.t.Errorf("the container's cgroup: got %s, want a sibling of the unit", got)
 	}
 	if got := n.sh("cat /sys/fs/cgroup/batch.slice/sheaf-containers/memory.max"); got != strconv.Itoa(1<<30) {
-		n.t.Errorf("all containers may take %s bytes of memory, want the unit's 1 GiB", got)
+		n.t.Errorf("memory limit of all containers: got %s, want the unit's 1 GiB", got)
 	}
 	if got := n.group(program); !strings.HasPrefix(got, "/batch.slice/sheaf.service/sheaf/") {
-		n.t.Errorf("the program is in %s, want it below the unit", got)
+		n.t.Errorf("the program's cgroup: got %s, want a child of the unit", got)
 	}
 	for _, end := range []string{"systemctl restart sheaf", "systemctl kill --kill-whom=main --signal=KILL sheaf"} {
 		before := n.mainPID()
 		n.sh("%s", end)
 		n.waitFor(`[ "$(systemctl show -P MainPID sheaf)" != %s ] && systemctl is-active -q sheaf && curl -sf $SHEAF_ADDR/readyz`, before)
 		if got := n.sh("pgrep -x gated | grep -x %s || true", container); got == "" {
-			n.t.Fatalf("%s ended the container", end)
+			n.t.Fatalf("%s killed the container", end)
 		}
 	}
 	n.sh("touch /srv/gate/gate")
@@ -208,13 +208,13 @@ job "gated" {
 		n.sh("agent job status -watch %s", id)
 		s := n.status(id)
 		if s.Partitions.Succeeded != 1 {
-			n.t.Errorf("%s: %+v, want one success", id, s.Partitions)
+			n.t.Errorf("%s: got %+v, want one success", id, s.Partitions)
 		}
 	}
 	// Another attempt would have written another number.
 	if got := n.sh(
 		"agent job results -o /root/result/container container >&2; cat /root/result/container/outputs/out/0"); !strings.HasSuffix(got,
 		"0.1") {
-		n.t.Errorf("the container's output is %q, want that of its first attempt", got)
+		n.t.Errorf("got output %q, want that of the first attempt", got)
 	}
 }

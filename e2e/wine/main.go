@@ -121,14 +121,14 @@ func (w *windows) command(ctx context.Context, args ...string) (string, int) {
 
 // check compares a result's files with their digests.
 func check(dir string) error {
-	text, err := os.ReadFile(filepath.Join(dir, "manifest.json"))
+	content, err := os.ReadFile(filepath.Join(dir, "manifest.json"))
 	if err != nil {
 		return err
 	}
 	var list struct {
 		Files []struct{ Path, Original, SHA256, Link string }
 	}
-	if err := json.Unmarshal(text, &list); err != nil {
+	if err := json.Unmarshal(content, &list); err != nil {
 		return fmt.Errorf("read manifest.json: %w", err)
 	}
 	renamed := 0
@@ -145,7 +145,7 @@ func check(dir string) error {
 		}
 	}
 	if renamed != 4 { // con/aux.txt, con/a:b?, con/Same, con/same
-		return fmt.Errorf("%d files were renamed, want 4:\n%s", renamed, text)
+		return fmt.Errorf("%d files were renamed, want 4:\n%s", renamed, content)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ const job = `job "names" {
 }
 `
 
-// longPath is a folder whose path exceeds Windows' old limit of 260 characters.
+// longPath is a directory whose path exceeds Windows' old limit of 260 characters.
 var longPath = strings.Repeat("a-folder-with-a-long-name/", 12) + "result"
 
 // steps are commands in their order, with the expected exit code and a part of the output.

@@ -27,7 +27,7 @@ type agent struct {
 	binary []byte
 }
 
-// entry is a file or, with a name that ends in a slash, a folder.
+// entry is a file or, with a name that ends in a slash, a directory.
 type entry struct {
 	name string
 	mode int64

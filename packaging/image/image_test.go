@@ -88,19 +88,19 @@ func TestLayout(t *testing.T) {
 	}
 	images, err := index.IndexManifest()
 	if err != nil || len(images.Manifests) != len(example.agents) {
-		t.Fatalf("the index has %+v (%v)", images, err)
+		t.Fatalf("got index %+v (%v), want an image for each architecture", images, err)
 	}
 	for n, a := range example.agents {
 		d := images.Manifests[n]
 		if d.Platform.Architecture != a.arch {
-			t.Errorf("image %d is for %s, want %s", n, d.Platform, a.arch)
+			t.Errorf("image %d: got architecture %s, want %s", n, d.Platform, a.arch)
 		}
 		i, err := index.Image(d.Digest)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := program(t, i); got != string(a.binary) {
-			t.Errorf("the agent for %s is %q", a.arch, got)
+			t.Errorf("%s: got agent %q, want that architecture's binary", a.arch, got)
 		}
 	}
 }
@@ -129,10 +129,10 @@ func TestDocker(t *testing.T) {
 		config, err := i.ConfigFile()
 		if err != nil || config.Config.Labels["org.opencontainers.image.version"] != "v1.2.3" ||
 			config.Config.Entrypoint[0] != "/usr/bin/agent" {
-			t.Errorf("%s has the configuration %+v (%v)", reference, config, err)
+			t.Errorf("%s: got unexpected configuration %+v (%v)", reference, config, err)
 		}
 		if got := program(t, i); got != want {
-			t.Errorf("%s contains %q, want %q", reference, got, want)
+			t.Errorf("%s: got %q, want %q", reference, got, want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package kubernetes tests the configurations in the manifests of this folder.
+// Package kubernetes tests the configurations in the manifests of this directory.
 package kubernetes
 
 import (
@@ -51,7 +51,7 @@ func TestConfigurations(t *testing.T) {
 			}
 			conf, err := agent.LoadConfig([]string{path})
 			if err == nil {
-				conf, err = conf.Filled() // refuses an address of a network without TLS, a gossip key and ACLs
+				conf, err = conf.Filled() // rejects an address of a network without TLS, a gossip key and ACLs
 			}
 			if err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -60,9 +60,9 @@ func TestConfigurations(t *testing.T) {
 		}
 	}
 	if c := found["server.hcl"]; c.Server == nil || c.Name != "sheaf-server-1" || c.TLS.Cert != keys+"/global-server-sheaf-server-1.pem" {
-		t.Errorf("the server's configuration is %+v", c)
+		t.Errorf("got unexpected server configuration %+v", c)
 	}
 	if c := found["client.hcl"]; c.Client == nil || c.Name != "node-1.example" || c.Advertise != "10.1.2.3" {
-		t.Errorf("the client's configuration is %+v", c)
+		t.Errorf("got unexpected client configuration %+v", c)
 	}
 }

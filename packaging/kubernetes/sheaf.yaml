@@ -73,7 +73,7 @@ data:
       enabled = true
     }
 ---
-# The API, for people and programs in the cluster.
+# The API, for users and programs in the cluster.
 apiVersion: v1
 kind: Service
 metadata:
@@ -185,7 +185,7 @@ spec:
             requests:
               cpu: "1"
               memory: 1Gi
-          # Root without any power: it owns the keys, which nobody else may read.
+          # Root without capabilities: it owns the keys, which nobody else may read.
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

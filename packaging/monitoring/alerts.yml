@@ -29,7 +29,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The agent at {{ $labels.instance }} does not answer
+          summary: The agent at {{ $labels.instance }} does not respond
           description: Read its log with `journalctl -u sheaf` and start it, or remove it from the targets of Prometheus.
           runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafagentdown
 
@@ -40,7 +40,7 @@ groups:
           severity: critical
         annotations:
           summary: "A certificate at {{ $labels.instance }} expires in {{ $value | humanizeDuration }}: {{ $labels.certificate }}"
-          description: Make a new one with `agent tls cert`, replace the file and reload the agent. Agents refuse each other once it has expired.
+          description: Create a new one with `agent tls cert`, replace the file and reload the agent. Agents reject each other once it has expired.
           runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafcertificateexpires
 
       - alert: SheafDiskFull
@@ -101,6 +101,6 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The disk of {{ $labels.instance }} does not take the audit log
-          description: Make room on the disk. Until then, the records are in the agent's own log.
+          summary: The disk of {{ $labels.instance }} has no space for the audit log
+          description: Free space on the disk. Until then, the records are in the agent's own log.
           runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafauditlogincomplete

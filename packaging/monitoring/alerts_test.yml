@@ -51,7 +51,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: sheaf, instance: a}
             exp_annotations:
-              summary: The agent at a does not answer
+              summary: The agent at a does not respond
               description: Read its log with `journalctl -u sheaf` and start it, or remove it from the targets of Prometheus.
               runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafagentdown
 
@@ -96,7 +96,7 @@ tests:
           - exp_labels: {severity: critical, instance: a, certificate: agent}
             exp_annotations:
               summary: "A certificate at a expires in 13d 23h 40m 0s: agent"
-              description: Make a new one with `agent tls cert`, replace the file and reload the agent. Agents refuse each other once it has expired.
+              description: Create a new one with `agent tls cert`, replace the file and reload the agent. Agents reject each other once it has expired.
               runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafcertificateexpires
 
   - name: one disk fills up, and another runs out of inodes
@@ -223,8 +223,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, result: lost}
             exp_annotations:
-              summary: The disk of a does not take the audit log
-              description: Make room on the disk. Until then, the records are in the agent's own log.
+              summary: The disk of a has no space for the audit log
+              description: Free space on the disk. Until then, the records are in the agent's own log.
               runbook_url: https://github.com/sheaf-run/agent/blob/main/docs/monitoring.md#sheafauditlogincomplete
       - alertname: SheafAuditLogIncomplete
         eval_time: 60m

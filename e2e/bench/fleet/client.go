@@ -23,11 +23,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// tickInterval is how often a member checks its timers. Real clients check more often, but a thousand members on two CPUs
+// tickInterval is how often a client checks its timers. Real clients check more often, but a thousand clients on two CPUs
 // would then do little else.
 const tickInterval = 250 * time.Millisecond
 
-// Work describes the tasks of a member.
+// Work describes the tasks of a client.
 type Work struct {
 	Mean        time.Duration // mean duration of a task; durations are exponentially distributed
 	FailureRate float64       // share of the tasks that fail
@@ -63,7 +63,7 @@ type client struct {
 	once     sync.Once
 }
 
-// newClient creates the member with this number; servers are the addresses of RPC listeners.
+// newClient creates the client with this number; servers are the addresses of RPC listeners.
 func newClient(number int, work Work, servers []string, dir string, log *slog.Logger) *client {
 	m := &client{
 		id: sheaf.NodeID(fmt.Sprintf("fleet-%04d", number)), work: work, rng: rand.New(rand.NewPCG(uint64(number), 1)), log: log, dir: dir,
@@ -79,12 +79,12 @@ func newClient(number int, work Work, servers []string, dir string, log *slog.Lo
 	return m
 }
 
-// resources returns the resources of a node with room for this many tasks with default requirements: 100 MHz each.
+// resources returns the resources of a node with capacity for this many tasks with default requirements: 100 MHz each.
 func resources(slots int) sheaf.Resources {
 	return sheaf.Resources{CPU: slots * 100, Memory: sheaf.Size(slots) << 30, Disk: sheaf.Size(slots) << 34, Pids: slots * 4096}
 }
 
-// run runs the member until ctx ends.
+// run runs the client until ctx ends.
 func (m *client) run(ctx context.Context) error {
 	m.ctx = ctx
 	done := make(chan error, 1)
@@ -153,7 +153,7 @@ func (m *client) call(ctx context.Context, f func()) error {
 	}
 }
 
-// exit ends a task; by says who ended it early.
+// exit ends a task; killedBy is not empty if it was killed.
 func (m *client) exit(id, killedBy string) {
 	x := m.core.Find(id)
 	if x == nil || x.Phase != execution.Running {
@@ -211,7 +211,7 @@ func (m *client) randomDuration() time.Duration {
 	return time.Duration(-math.Log(1-m.rng.Float64()) * float64(m.work.Mean))
 }
 
-// report tells the server which tasks run.
+// report sends the running tasks to the server.
 func (m *client) report(list []*execution.Execution) {
 	byRun := map[*execution.Run]*wire.Executions{}
 	for _, x := range list {
@@ -249,7 +249,7 @@ func (m *client) send(x *wire.FromClient) {
 	}
 }
 
-// node describes the member to the servers.
+// node describes the client to the servers.
 func (m *client) node() ([]byte, error) {
 	return json.Marshal(sheaf.Node{
 		ID: m.id, Name: string(m.id), Region: "global", Datacenter: "dc1", Address: "127.0.0.1:1",

@@ -14,7 +14,7 @@ import (
 
 // Config is one process's share of the fleet.
 type Config struct {
-	First, Count int // the numbers of its members
+	First, Count int // the numbers of its clients
 	Gossiping    int // how many of them take part in gossip
 	Servers      []string
 	Join         []string // gossip addresses
@@ -22,18 +22,18 @@ type Config struct {
 	Dir          string // for merges
 }
 
-// levelFatal disables all logging. A member that cannot continue ends Run with an error, and gossip logs errors when
+// levelFatal disables all logging. A client that cannot continue ends Run with an error, and gossip logs errors when
 // its peers leave first.
 const levelFatal = slog.LevelError + 4
 
-// Run runs the members until ctx ends. It calls ready once each has been welcomed by a server.
+// Run runs the clients until ctx ends. It calls ready once each has been welcomed by a server.
 func Run(ctx context.Context, c Config, ready func()) error {
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: levelFatal}))
 	g, ctx := errgroup.WithContext(ctx)
-	var members []*client
+	var clients []*client
 	for i := range c.Count {
 		m := newClient(c.First+i, c.Work, c.Servers, c.Dir, log)
-		members = append(members, m)
+		clients = append(clients, m)
 		g.Go(func() error { return m.run(ctx) })
 		if i >= c.Gossiping {
 			continue
@@ -48,7 +48,7 @@ func Run(ctx context.Context, c Config, ready func()) error {
 		g.Go(func() error { return pool.Run(ctx) })
 	}
 	g.Go(func() error {
-		for _, m := range members {
+		for _, m := range clients {
 			select {
 			case <-m.welcomed:
 			case <-ctx.Done():
@@ -70,11 +70,11 @@ type mergeStore struct {
 func openStore(dir string) (*mergeStore, error) {
 	storeDir, err := os.MkdirTemp(dir, "merge-")
 	if err != nil {
-		return nil, fmt.Errorf("make a directory for a merge: %w", err)
+		return nil, fmt.Errorf("create a directory for a merge: %w", err)
 	}
 	s, err := store.Open(storeDir, store.Options{})
 	if err != nil {
-		return nil, fmt.Errorf("keep what is merged: %w", err)
+		return nil, fmt.Errorf("open the merge store: %w", err)
 	}
 	return &mergeStore{s, storeDir}, nil
 }

@@ -86,7 +86,7 @@ func (m *client) receive(x *wire.FromServer) error {
 		m.core.Gather(time.Duration(b.Lease.GetGatherMs()) * time.Millisecond)
 	case *wire.FromServer_Fetch:
 		m.send(&wire.FromClient{Body: &wire.FromClient_Fetched{Fetched: &wire.Fetched{Id: b.Fetch.GetId(),
-			Error: "a simulated client keeps nothing"}}})
+			Error: "a simulated client stores nothing"}}})
 	case *wire.FromServer_End:
 		m.core.RunEnd(sheaf.RunID(b.End.GetRun()), b.End.GetDelete(), m.now)
 		if b.End.GetDelete() {
@@ -139,13 +139,13 @@ func (m *client) merge(ctx context.Context, kind wire.Kind, job *sheaf.Job, run 
 	defer s.close()
 	st, err := s.Run(run)
 	if err != nil {
-		return fmt.Errorf("keep what is merged: %w", err)
+		return fmt.Errorf("open the merge store: %w", err)
 	}
 	task := merge.Merge{
 		Run: run, Generation: generation, Attempt: attempt, Node: m.id, Job: job, Dir: s.dir, Store: st, Leader: m.session.Leader,
 		Logger: m.log,
 		Peer: func(id sheaf.NodeID) (wire.NodesClient, func(), error) {
-			return nil, nil, sheaf.NotFound.Errorf("node %s is simulated and keeps nothing", id)
+			return nil, nil, sheaf.NotFound.Errorf("node %s is simulated and stores nothing", id)
 		},
 	}
 	return task.Do(ctx)

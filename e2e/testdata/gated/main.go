@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// pollEvery is how often the task checks the gate.
-const pollEvery = 20 * time.Millisecond
+// pollInterval is how often the task checks the gate.
+const pollInterval = 20 * time.Millisecond
 
 func main() {
 	if err := run(os.Getenv("SHEAF_INPUT_IN"), os.Getenv("SHEAF_OUTPUT_OUT")); err != nil {
@@ -40,7 +40,7 @@ func run(in, out string) error {
 		if _, err := os.Stat(filepath.Join(in, "gate")); err == nil {
 			break
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(pollInterval)
 	}
 	if err := os.WriteFile(filepath.Join(out, index), []byte(index+"."+attempt+"\n"), 0o644); err != nil {
 		return err

@@ -1,5 +1,4 @@
-// Secrets prints the secrets that it was given, byte by byte and as a whole. If told to, it fails with them in its
-// error message.
+// Secrets prints the secrets that it was given, byte by byte and as a whole. With FAIL set, it fails with them in its error message.
 package main
 
 import (

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// The host sends a command as a line of JSON, followed by the command's input. The guest answers with frames: a line
-// of JSON, followed by Output bytes of the command's output. The last frame has Done. Commands run one after another.
+// The host sends a command as a line of JSON, followed by the command's input. The guest replies with frames: a line of JSON, followed by
+// Output bytes of the command's output. The last frame has Done. Commands run one after another.
 
-// Command is a command that the guest carries out.
+// Command is a command that the guest executes.
 type Command struct {
 	Args  []string `json:"args"`
 	Input int64    `json:"input"` // length of the standard input
@@ -28,7 +28,7 @@ type frame struct {
 	Error  string `json:"error,omitempty"` // why the command did not start
 }
 
-// Serve carries out the commands that arrive on conn, until conn ends.
+// Serve executes the commands that arrive on conn, until conn ends.
 func Serve(conn io.ReadWriter) error {
 	in := bufio.NewReaderSize(conn, 1<<20)
 	for {
@@ -115,7 +115,7 @@ func Call(conn io.Writer, replies *bufio.Reader, c Command, input io.Reader, out
 		}
 		var f frame
 		if err := json.Unmarshal(line, &f); err != nil {
-			return 0, fmt.Errorf("answer of the guest %q: %w", line, err)
+			return 0, fmt.Errorf("decode the guest's reply %q: %w", line, err)
 		}
 		if _, err := io.CopyN(out, replies, int64(f.Output)); err != nil {
 			return 0, err
@@ -136,7 +136,7 @@ func Call(conn io.Writer, replies *bufio.Reader, c Command, input io.Reader, out
 // Port is the guest's end of the channel.
 const Port = "/dev/virtio-ports/commands"
 
-// ServePort carries out the host's commands.
+// ServePort executes the host's commands.
 func ServePort() error {
 	port, err := os.OpenFile(Port, os.O_RDWR, 0)
 	if err != nil {

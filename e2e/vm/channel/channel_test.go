@@ -33,12 +33,13 @@ func TestCommands(t *testing.T) {
 			exit, err := Call(host, replies, Command{Args: c.args, Input: int64(len(c.input))}, strings.NewReader(c.input), &out)
 			if c.fails != "" {
 				if err == nil || !strings.Contains(err.Error(), c.fails) {
-					t.Fatalf("error %v, want one about %q", err, c.fails)
+					t.Fatalf("got error %v, want one about %q", err, c.fails)
 				}
 				return
 			}
 			if err != nil || exit != c.exit || out.String() != c.output {
-				t.Fatalf("exit code %d, error %v and %d bytes of output; want %d and %d bytes", exit, err, out.Len(), c.exit, len(c.output))
+				t.Fatalf("got exit code %d, error %v and %d bytes of output, want %d and %d bytes",
+					exit, err, out.Len(), c.exit, len(c.output))
 			}
 		})
 	}

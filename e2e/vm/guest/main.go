@@ -1,4 +1,4 @@
-// Guest runs in the virtual machine and carries out commands from the host.
+// Guest runs in the virtual machine and executes commands from the host.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Roots prints the certificate authorities that Mozilla trusts, as PEM. The image of the agent contains them, so that
-// its bytes do not depend on the machine that makes it.
+// Roots prints the certificate authorities that Mozilla trusts, as PEM. The image of the agent contains them, so that its bytes do not
+// depend on the machine that builds it.
 package main
 
 import (

@@ -1,6 +1,5 @@
-// Ledger is the task of the ledger job. It reads its record, "index nonce", writes an entry that requires the nonce,
-// and records in a witness file when it starts and ends. From partition FREE on, it does not end before the file GATE
-// exists.
+// Ledger is the task of the ledger job. It reads its record, "index nonce", writes an entry that requires the nonce, and records in an
+// event log when it starts and ends. From partition FREE on, it does not end before the file GATE exists.
 package main
 
 import (
@@ -13,8 +12,8 @@ import (
 	"time"
 )
 
-// pollEvery is how often a task checks the gate.
-const pollEvery = 50 * time.Millisecond
+// pollInterval is how often a task checks the gate.
+const pollInterval = 50 * time.Millisecond
 
 func main() {
 	if err := run(); err != nil {
@@ -28,7 +27,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	if err := testify("begun"); err != nil {
+	if err := logEvent("begun"); err != nil {
 		return err
 	}
 	records, err := filepath.Glob(filepath.Join(os.Getenv("SHEAF_INPUT_RECORDS"), "*"))
@@ -41,7 +40,7 @@ func run() error {
 	}
 	index, nonce, _ := strings.Cut(strings.TrimSpace(string(b)), " ")
 	time.Sleep(hold)
-	if err := pass(); err != nil {
+	if err := waitForGate(); err != nil {
 		return err
 	}
 	entry := fmt.Sprintf("%s %x\n", index, sha256.Sum256([]byte(nonce)))
@@ -53,11 +52,11 @@ func run() error {
 	if err := os.WriteFile(filepath.Join(os.Getenv("SHEAF_OUTPUT_BOOK"), "book"), []byte(line), 0o644); err != nil {
 		return err
 	}
-	return testify("ended")
+	return logEvent("ended")
 }
 
-// pass waits for the gate if this partition has to.
-func pass() error {
+// waitForGate waits for the gate if this partition has to.
+func waitForGate() error {
 	index, err := strconv.Atoi(os.Getenv("SHEAF_PARTITION_INDEX"))
 	if err != nil {
 		return err
@@ -70,17 +69,17 @@ func pass() error {
 		if _, err := os.Stat(os.Getenv("GATE")); !os.IsNotExist(err) {
 			return err
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(pollInterval)
 	}
 }
 
-// testify appends a line to the witness file. Short appends are atomic.
-func testify(what string) error {
-	f, err := os.OpenFile(os.Getenv("WITNESS"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+// logEvent appends a line to the event log. Short appends are atomic.
+func logEvent(kind string) error {
+	f, err := os.OpenFile(os.Getenv("EVENT_LOG"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	_, err = fmt.Fprintln(f, what, os.Getenv("SHEAF_PARTITION_INDEX"), os.Getenv("SHEAF_ATTEMPT"), os.Getenv("NODE"), time.Now().UnixNano())
+	_, err = fmt.Fprintln(f, kind, os.Getenv("SHEAF_PARTITION_INDEX"), os.Getenv("SHEAF_ATTEMPT"), os.Getenv("NODE"), time.Now().UnixNano())
 	return err
 }
