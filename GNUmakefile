@@ -4,6 +4,7 @@ SHELL       := /bin/bash
 .DEFAULT_GOAL := build
 
 GO     ?= go
+MODULE := github.com/sheaf-run/agent
 TOOLS  := $(CURDIR)/bin/tools
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 TAGS   := hashicorpmetrics
@@ -62,14 +63,13 @@ test: build test-tools ## install what the tests need, then run all of them; use
 	@# These build the agent themselves, so Go's test cache does not see that it changed.
 	$(AS_ROOT) tools/private-tmp tools/run-tests ./e2e/... $(TEST_FLAGS) -p $$((1 + $$(nproc))) -count 1
 
-# The packages that test-quick leaves to test, as regular expressions.
-NEED_ROOT  := agent/audit client client/scratch data/output/store drivers/containerd e2e e2e/.*
-NEED_TOOLS := data/publish
-SLOW       := drivers/wasm server server/simtest/regions
-
+# The packages that test-quick leaves to test.
+NEED_ROOT  := agent/audit client client/scratch data/output/store drivers/containerd e2e e2e/cluster e2e/operations e2e/power e2e/regions
+NEED_TOOLS := data/publish e2e/parallel
+SLOW       := drivers/wasm server server/simtest/regions e2e/bench e2e/tails e2e/upgrade
 test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
 	@tools/private-tmp $(GO) test $(TEST_FLAGS) -p $$((2 * $$(nproc))) \
-	  $$($(GO) list ./... | grep -vx $(foreach p,$(NEED_ROOT) $(NEED_TOOLS) $(SLOW),-e '$(shell $(GO) list -m)/$(p)'))
+	  $$($(GO) list ./... | grep -vx $(foreach p,$(NEED_ROOT) $(NEED_TOOLS) $(SLOW),-e $(MODULE)/$(p)))
 
 test-tools: system-packages $(TOOLS)/versitygw $(TOOLS)/gotestsum $(PAGE_TOOLS) ## install what the tests need
 	$(GO) mod download

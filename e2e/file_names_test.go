@@ -124,9 +124,9 @@ func TestArbitraryFileNames(t *testing.T) {
   }`, data, startIPFSGateway(t, pack), ca, header)+s3Block(t, service.url.String()))
 
 	anyName := func(string) bool { return true }
-	content := utf8.ValidString
+	isUTF8 := utf8.ValidString
 	printable := func(s string) bool {
-		return content(s) && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f })
+		return isUTF8(s) && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f })
 	}
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SHEAF_SEED"), "0"), 10, 64)
 	if err != nil {
@@ -148,7 +148,7 @@ func TestArbitraryFileNames(t *testing.T) {
 			}
 			return site + "/" + id + ".tgz#unpack"
 		}},
-		{"zip", func(s string) bool { return content(s) && !strings.Contains(s, "\\") }, func(t *testing.T, id, dir string) string {
+		{"zip", func(s string) bool { return isUTF8(s) && !strings.Contains(s, "\\") }, func(t *testing.T, id, dir string) string {
 			var b bytes.Buffer
 			w := zip.NewWriter(&b)
 			if err := w.AddFS(os.DirFS(dir)); err != nil {
@@ -160,7 +160,7 @@ func TestArbitraryFileNames(t *testing.T) {
 			write(t, filepath.Join(web, id+".zip"), b.String())
 			return site + "/" + id + ".zip#unpack"
 		}},
-		{"list", content, func(t *testing.T, id, dir string) string {
+		{"list", isUTF8, func(t *testing.T, id, dir string) string {
 			var list strings.Builder
 			i := 0
 			for path := range sha256Tree(t, dir) {
@@ -198,7 +198,7 @@ func TestArbitraryFileNames(t *testing.T) {
 				seed++
 				r := rand.New(rand.NewPCG(seed, 0))
 				writeRandomTree(t, r, dir, files, func(name string) bool {
-					return source.legal(name) && (d[0] != "wasm" || content(name)) // WASI names are UTF-8
+					return source.legal(name) && (d[0] != "wasm" || isUTF8(name)) // WASI names are UTF-8
 				})
 				want := sha256Tree(t, dir)
 				from := source.offer(t, id, dir)

@@ -207,10 +207,10 @@ func TestReuseOfCounts(t *testing.T) {
 	a := harness.StartDev(t)
 	inputDir := t.TempDir()
 	write(t, filepath.Join(inputDir, "word"), "one\n")
-	output := filepath.Join(t.TempDir(), "said")
+	executionLog := filepath.Join(t.TempDir(), "said")
 	job := func(count int, inputs string) string {
-		return jobspec(t, shellJob("counted", count, `echo $SHEAF_PARTITION_INDEX >> `+output+`
-[ $SHEAF_PARTITION_INDEX != 2 ] || [ -e `+output+`.may ] || exit 1
+		return jobspec(t, shellJob("counted", count, `echo $SHEAF_PARTITION_INDEX >> `+executionLog+`
+[ $SHEAF_PARTITION_INDEX != 2 ] || [ -e `+executionLog+`.may ] || exit 1
 echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/dev}/word 2> /dev/null)" > `+
 			`$SHEAF_OUTPUT_OUT/$SHEAF_PARTITION_INDEX`,
 			`
@@ -237,7 +237,7 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
 		}
 	}
 	run("first", job(5, ""), 3, 0)
-	write(t, output+".may", "")
+	write(t, executionLog+".may", "")
 	if got := a.MustRun("job", "plan", "-diff", job(5, "")); !strings.Contains(got, "reused from run first") {
 		t.Errorf("got plan\n%s\nwant reuse from run first", got)
 	}
@@ -273,7 +273,7 @@ echo "$SHEAF_PARTITION_INDEX of $SHEAF_PARTITION_COUNT $(cat ${SHEAF_INPUT_IN:-/
 	if got := read(t, out, "outputs", "out", "4"); got != "4 of 5 \n" {
 		t.Errorf("reused partition: got %q, want its first output", got)
 	}
-	if lines := strings.Fields(read(t, output)); len(lines) != 5+1+6+6+6 {
+	if lines := strings.Fields(read(t, executionLog)); len(lines) != 5+1+6+6+6 {
 		t.Errorf("got %d executions, want 24: %v", len(lines), lines)
 	}
 }

@@ -168,12 +168,12 @@ func TestOperatingServers(t *testing.T) {
 	if _, err := harness.Call(corrupted.Process().WaitReady); err == nil || corrupted.Running() {
 		t.Fatalf("got error %v, want the server to exit because of its corrupt log", err)
 	}
-	output := regexp.MustCompile("run `agent (operator raft reset [^`]*)`").FindStringSubmatch(corrupted.Log())
-	if output == nil || !strings.Contains(corrupted.Log(), log) {
+	advice := regexp.MustCompile("run `agent (operator raft reset [^`]*)`").FindStringSubmatch(corrupted.Log())
+	if advice == nil || !strings.Contains(corrupted.Log(), log) {
 		t.Fatalf("got log\n%s\nwant the corrupt file and the reset command", corrupted.Log())
 	}
-	if r := harness.Run(strings.Fields(output[1])...); r.Code != 0 {
-		t.Fatalf("agent %s: got exit code %d, want 0\n%s", output[1], r.Code, r.Stderr)
+	if r := harness.Run(strings.Fields(advice[1])...); r.Code != 0 {
+		t.Fatalf("agent %s: got exit code %d, want 0\n%s", advice[1], r.Code, r.Stderr)
 	}
 	corrupted.Start()
 	now, leader := c.waitVoters(c.Servers...)

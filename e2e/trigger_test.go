@@ -45,7 +45,7 @@ job %q {
 // job matches, and a new result with the same files start nothing.
 func TestChainOfTriggers(t *testing.T) {
 	const objects = 8
-	outputMiB := "\n  split {\n    glob = \"/*.txt\"\n  }"
+	perFile := "\n  split {\n    glob = \"/*.txt\"\n  }"
 	names := []string{"thumbs", "index", "report"}
 	g := startS3Gateway(t, "photos")
 	put := func(name, content string) {
@@ -61,12 +61,12 @@ func TestChainOfTriggers(t *testing.T) {
 	a := startCombined(t, execOnly, s3Block(t, g.url.String()))
 	// The last jobs come first: they wait for results.
 	a.MustRun("job", "run", jobspec(t, triggeredJob("report", "job://index/out", "")))
-	a.MustRun("job", "run", jobspec(t, triggeredJob("index", "job://thumbs/out", outputMiB)))
-	if r := a.Run("job", "run", jobspec(t, triggeredJob("thumbs", "job://report/out", outputMiB))); r.Code != 2 ||
+	a.MustRun("job", "run", jobspec(t, triggeredJob("index", "job://thumbs/out", perFile)))
+	if r := a.Run("job", "run", jobspec(t, triggeredJob("thumbs", "job://report/out", perFile))); r.Code != 2 ||
 		!strings.Contains(r.Stderr, "start each other without end") {
 		t.Errorf("cycle: got exit code %d, want 2 and the expected message\n%s", r.Code, r.Stderr)
 	}
-	a.MustRun("job", "run", jobspec(t, triggeredJob("thumbs", "s3://photos/", outputMiB)))
+	a.MustRun("job", "run", jobspec(t, triggeredJob("thumbs", "s3://photos/", perFile)))
 
 	runs := func() map[string][]sheaf.RunStub {
 		t.Helper()

@@ -82,7 +82,7 @@ func (b *bench) fleet(ctx context.Context) error {
 
 // job returns a job whose tasks may fail a few times.
 func (s *simCluster) job(ctx context.Context, count int) (j sheaf.Job, err error) {
-	content := api.ParseRequest{HCL: fmt.Sprintf(`
+	request := api.ParseRequest{HCL: fmt.Sprintf(`
 job "fleet" {
   count = %d
   task "wait" {
@@ -93,7 +93,7 @@ job "fleet" {
     delay    = "100ms"
   }
 }`, count)}
-	if err := s.servers[0].retry(ctx, func() (err error) { j, err = s.servers[0].api.Parse(ctx, content); return err }); err != nil {
+	if err := s.servers[0].retry(ctx, func() (err error) { j, err = s.servers[0].api.Parse(ctx, request); return err }); err != nil {
 		return j, fmt.Errorf("parse the job: %w", err)
 	}
 	return j, nil

@@ -212,11 +212,11 @@ func (b *bench) splitInput(ctx context.Context, in *input, batch int) error {
 // count for each.
 func peakRSS(agents ...*process) (all []int64, err error) {
 	for _, a := range agents {
-		limit, err := sumProcField(a.PID(), "status", "VmHWM:")
+		peak, err := sumProcField(a.PID(), "status", "VmHWM:")
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, limit)
+		all = append(all, peak)
 	}
 	return all, nil
 }

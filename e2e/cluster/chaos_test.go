@@ -117,7 +117,7 @@ func clientFrozen(c *cluster, t *testing.T) {
 	}
 	harness.WaitFor(t, "the frozen client's partitions have started elsewhere", func() bool {
 		for _, s := range l.events() {
-			if _, previous := running[s.partition]; previous && s.node != victim.Name {
+			if _, wasRunning := running[s.partition]; wasRunning && s.node != victim.Name {
 				return true
 			}
 		}

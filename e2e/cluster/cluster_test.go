@@ -105,8 +105,8 @@ func (c *cluster) compareStates() {
 				}
 			}
 		}
-		for _, when := range seen {
-			if len(when) == queried {
+		for _, digests := range seen {
+			if len(digests) == queried {
 				return true
 			}
 		}

@@ -54,14 +54,14 @@ func (c *cluster) killClient(l *ledger, victim *harness.Agent, leaderToo bool) t
 	harness.WaitFor(l.t, "the killed client's partitions have started elsewhere", func() bool {
 		started := map[int]time.Time{}
 		for _, t := range l.events() {
-			if attempt, previous := running[t.partition]; previous && !t.ended && t.node != victim.Name && t.attempt > attempt &&
+			if attempt, wasRunning := running[t.partition]; wasRunning && !t.ended && t.node != victim.Name && t.attempt > attempt &&
 				started[t.partition].IsZero() {
 				started[t.partition] = t.time
 			}
 		}
-		for _, when := range started {
-			if when.After(last) {
-				last = when
+		for _, start := range started {
+			if start.After(last) {
+				last = start
 			}
 		}
 		// Partitions that ended just before the client was killed may have been committed.

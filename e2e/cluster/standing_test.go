@@ -93,15 +93,15 @@ func (l *schedules) runsByTime() map[time.Time]map[string]int {
 		if !strings.HasPrefix(r.Name, "minutely-") {
 			continue
 		}
-		when, known := l.due[r.ID]
+		minute, known := l.due[r.ID]
 		if !known {
-			when = l.scheduledTime(r.ID)
-			l.due[r.ID] = when
+			minute = l.scheduledTime(r.ID)
+			l.due[r.ID] = minute
 		}
-		if all[when] == nil {
-			all[when] = map[string]int{}
+		if all[minute] == nil {
+			all[minute] = map[string]int{}
 		}
-		all[when][r.Name]++
+		all[minute][r.Name]++
 	}
 	return all
 }
@@ -113,11 +113,11 @@ func (l *schedules) scheduledTime(id sheaf.RunID) time.Time {
 		run, _, err := a.API.Run(ctx, string(id), api.Read{})
 		return run, err
 	})
-	when, err := time.Parse(time.RFC3339, run.Job.Task.Env["SHEAF_SCHEDULED_AT"])
+	minute, err := time.Parse(time.RFC3339, run.Job.Task.Env["SHEAF_SCHEDULED_AT"])
 	if err != nil {
 		l.T.Fatal(err)
 	}
-	return when
+	return minute
 }
 
 // standing returns the jobs as the servers see them.
@@ -160,16 +160,16 @@ func (l *schedules) waitStarted(first, due time.Time) {
 		return n == l.jobs
 	})
 	byTime := l.runsByTime()
-	for when := first; !when.After(due); when = when.Add(time.Minute) {
+	for minute := first; !minute.After(due); minute = minute.Add(time.Minute) {
 		for i := range l.jobs {
-			if n := byTime[when.UTC()][l.name(i)]; n != 1 {
-				l.T.Errorf("%s: got %d runs for %s, want 1", l.name(i), n, when.Format(time.TimeOnly))
+			if n := byTime[minute.UTC()][l.name(i)]; n != 1 {
+				l.T.Errorf("%s: got %d runs for %s, want 1", l.name(i), n, minute.Format(time.TimeOnly))
 			}
 		}
 	}
-	for when := range byTime {
-		if when.Before(first) || when.After(l.now()) {
-			l.T.Errorf("got runs of %d jobs for %s at %s, want none", len(byTime[when]), when, l.now())
+	for minute := range byTime {
+		if minute.Before(first) || minute.After(l.now()) {
+			l.T.Errorf("got runs of %d jobs for %s at %s, want none", len(byTime[minute]), minute, l.now())
 		}
 	}
 }

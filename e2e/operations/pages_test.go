@@ -186,10 +186,10 @@ func (r *reader) read() {
 		if i == 0 || r.blocks[i-1].section != b.section {
 			r.run(r.before[b.section])
 		}
-		if subject := r.actionFor(b); subject == nil {
+		if action := r.actionFor(b); action == nil {
 			r.s.t.Errorf("%s:%d: unknown kind of example:\n%s", b.page, b.line, b.text)
 		} else {
-			subject(i)
+			action(i)
 		}
 		if i == len(r.blocks)-1 || r.blocks[i+1].section != b.section {
 			r.run(r.after[b.section])
@@ -243,8 +243,8 @@ func (r *reader) run(commands string) {
 }
 
 // mentionedLater reports whether a command after a block mentions something.
-func (r *reader) mentionedLater(i int, subject string) bool {
-	return slices.ContainsFunc(r.blocks[i+1:], func(b block) bool { return b.kind == "sh" && strings.Contains(b.text, subject) })
+func (r *reader) mentionedLater(i int, action string) bool {
+	return slices.ContainsFunc(r.blocks[i+1:], func(b block) bool { return b.kind == "sh" && strings.Contains(b.text, action) })
 }
 
 // equalJSON compares JSON.
