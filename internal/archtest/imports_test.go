@@ -64,7 +64,7 @@ var mayImport = map[string][]string{
 	"server/provenance":        {"sheaf", "data/shard", "server/state"},
 	"server/runlist":           {"sheaf", "server/state"},
 	"server/leader/conflict":   {"sheaf"},
-	"server/fsm":               {"sheaf", "server/match", "server/state", "server/fsm", "internal/wire", "internal/level"},
+	"server/fsm":               {"sheaf", "server/match", "server/state", "server/fsm", "internal/wire", "internal/level", "internal/cron"},
 	"server/simtest":           {"sheaf", "server", "internal", "data/publish"},
 	"client":                   {"sheaf", "client", "data", "drivers", "internal"},
 	"agent": {"sheaf", "agent", "server", "client", "jobspec", "data/source", "data/rows", "drivers/schema", "internal",

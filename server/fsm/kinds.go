@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"reflect"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
@@ -16,112 +17,148 @@ const (
 	MaxRegisterJob = 1 << 20  // of a command with a job, with its environment and configuration
 )
 
-// kind is one kind of command.
+// kind describes one kind of command.
 type kind struct {
-	number protoreflect.FieldNumber // in Command.body; the log's format
-	name   string
-	apply  func(*step, *Command) error
+	number  protoreflect.FieldNumber // in Command.body; part of the log's format
+	name    string
+	apply   func(*step, *Command) error
+	level   func(body proto.Message) (uint32, string)
+	effects func(body proto.Message, e *Effects)
 }
 
-// kinds lists every kind of command. Numbers are never reused.
+// kinds has a row for every kind of command: its number, which is never reused, how it is applied, the level that it requires (see
+// [Command.RequiredLevel]), and the work that it causes on the leader (see [Effects]).
 var kinds = [...]kind{
-	{2, "Bootstrap", on((*Command).GetBootstrap, (*step).bootstrap)},
-	{3, "RegisterNode", on((*Command).GetRegisterNode, (*step).registerNode)},
-	{4, "SetNodeEligibility", on((*Command).GetSetNodeEligibility, (*step).setNodeEligibility)},
-	{5, "NodeLost", on((*Command).GetNodeLost, (*step).nodeLost)},
-	{6, "RegisterJob", on((*Command).GetRegisterJob, (*step).registerJob)},
-	{7, "PutChunk", on((*Command).GetPutChunk, (*step).putChunk)},
-	{8, "SealManifest", on((*Command).GetSealManifest, (*step).sealManifest)},
-	{9, "ApplyPlan", on((*Command).GetApplyPlan, (*step).applyPlan)},
-	{10, "CommitPartitions", on((*Command).GetCommitPartitions, (*step).commitPartitions)},
-	{11, "Release", on((*Command).GetRelease, (*step).release)},
-	{12, "CancelRun", on((*Command).GetCancelRun, (*step).cancelRun)},
-	{13, "RetryRun", on((*Command).GetRetryRun, (*step).retryRun)},
-	{14, "InvalidateOutput", on((*Command).GetInvalidateOutput, (*step).invalidateOutput)},
-	{15, "SealResult", on((*Command).GetSealResult, (*step).sealResult)},
-	{16, "SetImageDigest", on((*Command).GetSetImageDigest, (*step).setImageDigest)},
-	{17, "NodePrepareFailed", on((*Command).GetNodePrepareFailed, (*step).nodePrepareFailed)},
-	{18, "AdvanceTime", on((*Command).GetAdvanceTime, (*step).advanceTime)},
-	{19, "DeleteRun", on((*Command).GetDeleteRun, (*step).deleteRun)},
-	{20, "ReapRuns", on((*Command).GetReapRuns, (*step).reapRuns)},
-	{25, "WriteACL", on((*Command).GetWriteAcl, (*step).writeACL)},
-	{26, "WriteNamespace", on((*Command).GetWriteNamespace, (*step).writeNamespace)},
-	{21, "ChangeRun", on((*Command).GetChangeRun, (*step).changeRun)},
-	{27, "WriteSecret", on((*Command).GetWriteSecret, (*step).writeSecret)},
-	{28, "SetOperator", on((*Command).GetSetOperator, (*step).setOperator)},
-	{23, "ChangeNode", on((*Command).GetChangeNode, (*step).changeNode)},
-	{24, "MoveOutputs", on((*Command).GetMoveOutputs, (*step).moveOutputs)},
-	{30, "AdoptOutputs", on((*Command).GetAdoptOutputs, (*step).adoptOutputs)},
-	{33, "NoteConflict", on((*Command).GetNoteConflict, (*step).noteConflict)},
-	{34, "RaiseLevel", on((*Command).GetRaiseLevel, (*step).raiseLevel)},
-	{35, "FollowAccess", on((*Command).GetFollowAccess, (*step).followAccess)},
-	{40, "ChangeShare", on((*Command).GetChangeShare, (*step).changeShare)},
-	{41, "RegionSilent", on((*Command).GetRegionSilent, (*step).regionSilent)},
-	{42, "RemoveRegion", on((*Command).GetRemoveRegion, (*step).removeRegion)},
-	{43, "AcceptRegion", on((*Command).GetAcceptRegion, (*step).acceptRegion)},
-	{50, "WriteStanding", on((*Command).GetWriteStanding, (*step).writeStanding)},
-	{51, "StartStanding", on((*Command).GetStartStanding, (*step).startStanding)},
-	{52, "ConfirmNotices", on((*Command).GetConfirmNotices, (*step).confirmNotices)},
+	newKind(2, (*step).bootstrap, anyLevel, noEffects),
+	newKind(3, (*step).registerNode, (*RegisterNode).level, changesNodes),
+	newKind(4, (*step).setNodeEligibility, anyLevel, changesNodes),
+	newKind(5, (*step).nodeLost, anyLevel, changesNodesAndAnyRun),
+	newKind(6, (*step).registerJob, (*RegisterJob).level, changesRun),
+	newKind(7, (*step).putChunk, anyLevel, (*PutChunk).effects),
+	newKind(8, (*step).sealManifest, anyLevel, (*SealManifest).effects),
+	newKind(9, (*step).applyPlan, anyLevel, (*ApplyPlan).effects),
+	newKind(10, (*step).commitPartitions, anyLevel, (*CommitPartitions).effects),
+	newKind(11, (*step).release, anyLevel, (*Release).effects),
+	newKind(12, (*step).cancelRun, anyLevel, changesRun),
+	newKind(13, (*step).retryRun, anyLevel, (*RetryRun).effects),
+	newKind(14, (*step).invalidateOutput, anyLevel, (*InvalidateOutput).effects),
+	newKind(15, (*step).sealResult, anyLevel, (*SealResult).effects),
+	newKind(16, (*step).setImageDigest, anyLevel, noEffects),
+	newKind(17, (*step).nodePrepareFailed, anyLevel, (*NodePrepareFailed).effects),
+	newKind(18, (*step).advanceTime, anyLevel, changesNodesAndAnyRun),
+	newKind(19, (*step).deleteRun, (*DeleteRun).level, (*DeleteRun).effects),
+	newKind(20, (*step).reapRuns, anyLevel, noEffects),
+	newKind(21, (*step).changeRun, anyLevel, (*ChangeRun).effects),
+	newKind(23, (*step).changeNode, anyLevel, (*ChangeNode).effects),
+	newKind(24, (*step).moveOutputs, anyLevel, noEffects),
+	newKind(25, (*step).writeACL, (*WriteACL).level, noEffects),
+	newKind(26, (*step).writeNamespace, anyLevel, (*WriteNamespace).effects),
+	newKind(27, (*step).writeSecret, anyLevel, noEffects),
+	newKind(28, (*step).setOperator, anyLevel, noEffects),
+	newKind(30, (*step).adoptOutputs, anyLevel, changesRun),
+	newKind(33, (*step).noteConflict, anyLevel, changesRun),
+	newKind(34, (*step).raiseLevel, anyLevel, noEffects),
+	newKind(35, (*step).followAccess, (*FollowAccess).level, noEffects),
+	newKind(40, (*step).changeShare, regionsLevel, changesRunAndKills),
+	newKind(41, (*step).regionSilent, regionsLevel, changesRunAndKills),
+	newKind(42, (*step).removeRegion, regionsLevel, (*RemoveRegion).effects),
+	newKind(43, (*step).acceptRegion, regionsLevel, noEffects),
+	newKind(50, (*step).writeStanding, (*WriteStanding).level, (*WriteStanding).effects),
+	newKind(51, (*step).startStanding, (*StartStanding).level, changesRun),
+	newKind(52, (*step).confirmNotices, (*ConfirmNotices).level, noEffects),
 }
 
-// KindNames returns the names of all kinds, in the order of the list.
-func KindNames() []string {
-	names := make([]string, len(kinds))
-	for i, k := range kinds {
-		names[i] = k.name
+// newKind returns the row for commands with a body of type T.
+func newKind[T proto.Message](
+	number protoreflect.FieldNumber, apply func(*step, T) error, level func(T) (uint32, string), effects func(T, *Effects),
+) kind {
+	return kind{
+		number: number,
+		name:   reflect.TypeFor[T]().Elem().Name(),
+		apply: func(s *step, c *Command) error {
+			_, body := c.body()
+			return apply(s, body.(T))
+		},
+		level:   func(body proto.Message) (uint32, string) { return level(body.(T)) },
+		effects: func(body proto.Message, e *Effects) { effects(body.(T), e) },
 	}
-	return names
 }
 
-// KindName returns the kind of an entry for logs and metrics, or "unknown".
-func KindName(entry []byte) string {
-	c := new(Command)
-	if err := proto.Unmarshal(entry, c); err == nil {
-		if k, err := kindOf(c); err == nil {
-			return k.name
+// bodyOneof describes Command.body. Descriptors are not available yet while package variables are initialized.
+var bodyOneof = sync.OnceValue(func() protoreflect.OneofDescriptor {
+	return new(Command).ProtoReflect().Descriptor().Oneofs().ByName("body")
+})
+
+// NewCommand returns the command with a body, such as a [*CancelRun]. It panics if no kind of command has a body of that type.
+func NewCommand(body proto.Message) *Command {
+	c, m, fields := new(Command), body.ProtoReflect(), bodyOneof().Fields()
+	for i := range fields.Len() {
+		if f := fields.Get(i); f.Message() == m.Descriptor() {
+			c.ProtoReflect().Set(f, protoreflect.ValueOfMessage(m))
+			return c
 		}
 	}
-	return "unknown"
+	panic(fmt.Sprintf("fsm: %T is not the body of a command", body))
 }
 
-func on[T any](get func(*Command) T, apply func(*step, T) error) func(*step, *Command) error {
-	return func(s *step, c *Command) error { return apply(s, get(c)) }
+// body returns the body of c and its field number, or 0 and nil.
+func (c *Command) body() (protoreflect.FieldNumber, proto.Message) {
+	m := c.ProtoReflect()
+	if f := m.WhichOneof(bodyOneof()); f != nil {
+		return f.Number(), m.Get(f).Message().Interface()
+	}
+	return 0, nil
+}
+
+// JobJSON returns the encoded job that c carries, or nil.
+func (c *Command) JobJSON() []byte {
+	_, body := c.body()
+	if x, ok := body.(interface{ GetJobJson() []byte }); ok {
+		return x.GetJobJson()
+	}
+	return nil
+}
+
+// lookupKind returns the row of c in kinds and the body of c, or nil.
+func lookupKind(c *Command) (*kind, proto.Message) {
+	number, body := c.body()
+	for i := range kinds {
+		if kinds[i].number == number {
+			return &kinds[i], body
+		}
+	}
+	return nil, nil
 }
 
 // kindOf returns the kind of a command. It fails if the command has an unknown field.
-func kindOf(c *Command) (kind, error) {
-	m := c.ProtoReflect()
-	if unknown(m) {
-		return kind{}, fmt.Errorf("%w: start a newer one", ErrUnknownCommand)
+func kindOf(c *Command) (*kind, error) {
+	if hasUnknownFields(c.ProtoReflect()) {
+		return nil, fmt.Errorf("%w: start a newer one", ErrUnknownCommand)
 	}
-	if f := m.WhichOneof(m.Descriptor().Oneofs().ByName("body")); f != nil {
-		for _, k := range kinds {
-			if k.number == f.Number() {
-				return k, nil
-			}
-		}
+	if k, _ := lookupKind(c); k != nil {
+		return k, nil
 	}
-	return kind{}, fmt.Errorf("%w: it has no kind", ErrUnknownCommand)
+	return nil, fmt.Errorf("%w: it has no kind", ErrUnknownCommand)
 }
 
-// unknown reports whether m or a message in it has a field that this version does not know. Ignoring such a field
+// hasUnknownFields reports whether m or a message in it has a field that this version does not know. Ignoring such a field
 // would make servers of different versions diverge.
-func unknown(m protoreflect.Message) bool {
+func hasUnknownFields(m protoreflect.Message) bool {
 	if len(m.GetUnknown()) > 0 {
 		return true
 	}
-	for _, f := range messagesIn(m.Descriptor()) {
+	for _, f := range messageFields(m.Descriptor()) {
 		if !m.Has(f) {
 			continue
 		}
 		if !f.IsList() {
-			if unknown(m.Get(f).Message()) {
+			if hasUnknownFields(m.Get(f).Message()) {
 				return true
 			}
 			continue
 		}
 		for l, i := m.Get(f).List(), 0; i < l.Len(); i++ {
-			if unknown(l.Get(i).Message()) {
+			if hasUnknownFields(l.Get(i).Message()) {
 				return true
 			}
 		}
@@ -129,13 +166,13 @@ func unknown(m protoreflect.Message) bool {
 	return false
 }
 
-// nested caches the fields that hold messages, by the name of the message that has them. Checking all fields of each
+// messageFieldCache caches the fields that hold messages, by the name of the message that has them. Checking all fields of each
 // command would cost as much as decoding it.
-var nested sync.Map // protoreflect.FullName to []protoreflect.FieldDescriptor
+var messageFieldCache sync.Map // protoreflect.FullName to []protoreflect.FieldDescriptor
 
-func messagesIn(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
-	if known, ok := nested.Load(d.FullName()); ok {
-		return known.([]protoreflect.FieldDescriptor)
+func messageFields(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
+	if cached, ok := messageFieldCache.Load(d.FullName()); ok {
+		return cached.([]protoreflect.FieldDescriptor)
 	}
 	var list []protoreflect.FieldDescriptor
 	for i := range d.Fields().Len() {
@@ -143,14 +180,14 @@ func messagesIn(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor
 			list = append(list, f)
 		}
 	}
-	nested.Store(d.FullName(), list)
+	messageFieldCache.Store(d.FullName(), list)
 	return list
 }
 
-// Encode returns the log entry for a command. It refuses a command that exceeds the limit of its kind as TooLarge.
+// Encode returns the log entry for a command. It rejects a command that exceeds the limit of its kind as TooLarge.
 func Encode(c *Command) ([]byte, error) {
 	limit := MaxCommand
-	if c.GetRegisterJob() != nil || c.GetWriteStanding() != nil || c.GetStartStanding() != nil {
+	if len(c.JobJSON()) > 0 {
 		limit = MaxRegisterJob
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(c)

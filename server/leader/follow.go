@@ -1,10 +1,8 @@
 package leader
 
 import (
-	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/leader/broker"
 	"github.com/sheaf-run/agent/server/state"
@@ -34,122 +32,68 @@ func (t *Term) follow(c *fsm.Command, reply fsm.Reply, live []sheaf.RunID) {
 	for _, id := range reply.Freed {
 		t.runChanged(id)
 	}
-	switch b := c.Body.(type) {
-	case *fsm.Command_RegisterJob:
-		t.runChanged(sheaf.RunID(b.RegisterJob.Run))
-	case *fsm.Command_StartStanding:
-		if b.StartStanding.Run != "" {
-			t.runChanged(sheaf.RunID(b.StartStanding.Run))
-		}
-	case *fsm.Command_WriteStanding:
-		t.triggers.changed(snap, b.WriteStanding.Namespace, b.WriteStanding.Name)
-	case *fsm.Command_CommitPartitions:
-		var seen []string
-		for _, r := range b.CommitPartitions.Results {
-			if !slices.Contains(seen, r.Run) {
-				seen = append(seen, r.Run)
-				t.runChanged(sheaf.RunID(r.Run))
-			}
-		}
-	case *fsm.Command_PutChunk:
-		if reply.Sealed && b.PutChunk.Chunk.GetSplitAttempt() == state.RowsAttempt {
-			t.runChanged(sheaf.RunID(b.PutChunk.Chunk.Run))
-		}
-	case *fsm.Command_SealManifest:
-		t.runChanged(sheaf.RunID(b.SealManifest.Seal.GetRun()))
-	case *fsm.Command_SealResult:
-		t.runChanged(sheaf.RunID(b.SealResult.Request.GetRun()))
-	case *fsm.Command_ChangeRun:
-		id := sheaf.RunID(b.ChangeRun.Run)
-		t.hub.RunChanged(id)
-		t.runChanged(id)
-		t.back.add(id)
-	case *fsm.Command_RetryRun:
-		t.runChanged(sheaf.RunID(b.RetryRun.Run))
-		t.gaveUp(sheaf.RunID(b.RetryRun.Run))
-	case *fsm.Command_InvalidateOutput:
-		t.runChanged(sheaf.RunID(b.InvalidateOutput.Outputs.GetRun()))
-		t.gaveUp(sheaf.RunID(b.InvalidateOutput.Outputs.GetRun()))
-	case *fsm.Command_AdoptOutputs:
-		t.runChanged(sheaf.RunID(b.AdoptOutputs.Run))
-	case *fsm.Command_ChangeShare:
-		t.runChanged(sheaf.RunID(b.ChangeShare.Run))
-		t.hub.CheckKills()
-	case *fsm.Command_RegionSilent:
-		t.runChanged(sheaf.RunID(b.RegionSilent.Run))
-		t.hub.CheckKills()
-	case *fsm.Command_RemoveRegion:
-		t.history.gone(sheaf.RegionNode(b.RemoveRegion.Region))
+	e := c.Effects()
+	if e.Adjusted != "" {
+		t.hub.RunChanged(e.Adjusted)
+		t.back.add(e.Adjusted)
+	}
+	if e.Restarted != "" {
+		t.track.gone(e.Restarted, time.Now())
+		poke(t.blames)
+	}
+	if x := e.PrepareFailed; x != nil {
+		t.track.unprepared(sheaf.RunID(x.Run), sheaf.NodeID(x.Node), time.Now())
+		poke(t.blames)
+	}
+	if x := e.Standing; x != nil {
+		t.triggers.changed(snap, x.Namespace, x.Name)
+	}
+	if e.RemovedRegion != "" {
+		t.history.gone(e.RemovedRegion)
+	}
+	if e.DeletesAnyRun {
 		for stone := range snap.Tombstones() {
 			t.history.bury(stone)
 		}
-		t.nodesChanged()
-		t.hub.CheckKills()
 		poke(t.reap)
-	case *fsm.Command_NoteConflict:
-		t.runChanged(sheaf.RunID(b.NoteConflict.Run))
-	case *fsm.Command_NodePrepareFailed:
-		if !b.NodePrepareFailed.Invalid {
-			t.track.unprepared(sheaf.RunID(b.NodePrepareFailed.Run), sheaf.NodeID(b.NodePrepareFailed.Node), time.Now())
-			poke(t.blames)
+	}
+	for _, id := range e.Deleted {
+		if stone := snap.Tombstone(id); stone != nil {
+			t.history.bury(stone)
+			t.runChanged(id)
 		}
-		t.runChanged(sheaf.RunID(b.NodePrepareFailed.Run))
-	case *fsm.Command_CancelRun:
-		t.runChanged(sheaf.RunID(b.CancelRun.Run))
-	case *fsm.Command_DeleteRun:
-		for _, id := range append([]string{b.DeleteRun.Run}, b.DeleteRun.More...) {
-			if stone := snap.Tombstone(sheaf.RunID(id)); stone != nil {
-				t.history.bury(stone)
-				t.runChanged(stone.Run)
-			}
-		}
-	case *fsm.Command_WriteNamespace:
-		if b.WriteNamespace.Delete { // its finished runs were deleted with it
-			for stone := range snap.Tombstones() {
-				t.history.bury(stone)
-			}
-			poke(t.reap)
-		}
-	case *fsm.Command_Release:
-		if b.Release.Reconciled {
-			if len(b.Release.Lost) > 0 {
-				t.track.gone(sheaf.NodeID(b.Release.Node), time.Now())
-				poke(t.blames)
-			}
-			t.nodesChanged()
-		}
-		for _, list := range [][]*wire.Executions{b.Release.Free, b.Release.Lost} {
-			for _, e := range list {
-				t.runChanged(sheaf.RunID(e.Run))
-			}
-		}
-	case *fsm.Command_ApplyPlan:
-		for _, p := range b.ApplyPlan.Placements {
+	}
+	if e.Nodes {
+		t.nodesChanged()
+	}
+	if reply.Sealed && e.RunIfSealed != "" {
+		t.runChanged(e.RunIfSealed)
+	}
+	for _, id := range e.Runs {
+		t.runChanged(id)
+	}
+	if e.Invalidated != "" {
+		t.gaveUp(e.Invalidated)
+	}
+	for _, p := range e.Placements {
+		if r := snap.Run(sheaf.RunID(p.Run)); r != nil {
 			if p.Backup {
-				if r := snap.Run(sheaf.RunID(p.Run)); r != nil {
-					t.tails.fewer(r)
-				}
+				t.tails.fewer(r)
 			}
-			if r := t.Store.Snapshot().Run(sheaf.RunID(p.Run)); r != nil {
-				t.noteDeadline(r)
-			}
+			t.noteDeadline(r)
 		}
-	case *fsm.Command_ChangeNode:
-		if b.ChangeNode.GetTell() != nil {
-			return
-		}
-		t.nodesChanged()
+	}
+	if e.Kills {
+		t.hub.CheckKills()
+	}
+	if e.Drains {
 		poke(t.drains.wake)
-	case *fsm.Command_RegisterNode, *fsm.Command_SetNodeEligibility, *fsm.Command_NodeLost, *fsm.Command_AdvanceTime:
-		t.nodesChanged()
 	}
 }
 
 // mayEndAny returns the live runs if a command may end some of them without naming them.
 func (t *Term) mayEndAny(c *fsm.Command) []sheaf.RunID {
-	switch c.Body.(type) {
-	case *fsm.Command_AdvanceTime, *fsm.Command_NodeLost, *fsm.Command_RemoveRegion:
-	default:
+	if !c.Effects().EndsAnyRun {
 		return nil
 	}
 	var live []sheaf.RunID

@@ -34,7 +34,7 @@ func someKeep(snap *state.Snapshot) bool {
 
 // noteKeep notices when the first job with keep is submitted.
 func (t *Term) noteKeep(c *fsm.Command) {
-	if bytes.Contains(jobIn(c), keepJSON) && !t.keeps.Swap(true) {
+	if bytes.Contains(c.JobJSON(), keepJSON) && !t.keeps.Swap(true) {
 		poke(t.reap)
 	}
 }

@@ -1,0 +1,93 @@
+package fsm
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/sheaf-run/agent/internal/cron"
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// RequiredLevel returns the lowest level at which c may be written to the log, and the feature that requires it. A server that does
+// not support that level would halt at the entry.
+func (c *Command) RequiredLevel() (required uint32, feature string) {
+	if k, body := lookupKind(c); k != nil {
+		return k.level(body)
+	}
+	return level.First, ""
+}
+
+// The functions below fill the level column of [kinds].
+
+func anyLevel[T any](T) (uint32, string) { return level.First, "" }
+
+func regionsLevel[T any](T) (uint32, string) { return level.Regions, "runs over several regions" }
+
+func (*FollowAccess) level() (uint32, string)   { return level.Regions, "shared access rules" }
+func (*ConfirmNotices) level() (uint32, string) { return level.Starts, "notifications" }
+
+func (c *RegisterNode) level() (uint32, string) {
+	if c.Region != "" {
+		return regionsLevel(c)
+	}
+	return level.First, ""
+}
+
+func (c *WriteACL) level() (uint32, string) {
+	if slices.ContainsFunc(c.PutTokens, (*ACLToken).GetGlobal) {
+		return level.Regions, "global tokens"
+	}
+	return level.First, ""
+}
+
+func (c *DeleteRun) level() (uint32, string) {
+	if len(c.Release) > 0 {
+		return level.Recovery, "releases of reused outputs"
+	}
+	return level.First, ""
+}
+
+func (c *RegisterJob) level() (uint32, string) {
+	if required, feature := jobJSONLevel(c.JobJson); required > level.Regions {
+		return required, feature
+	}
+	if c.Home != "" || c.Share != nil {
+		return regionsLevel(c)
+	}
+	return level.First, ""
+}
+
+func (c *WriteStanding) level() (uint32, string) {
+	if required, feature := jobJSONLevel(c.JobJson); required > level.Regions {
+		return required, feature
+	}
+	return level.Items, "standing jobs"
+}
+
+func (c *StartStanding) level() (uint32, string) {
+	switch required, feature := jobJSONLevel(c.JobJson); {
+	case c.Held || c.Rerun:
+		return level.Recovery, "starts of standing jobs with -hold or -rerun"
+	case c.Failed || len(c.Reads) > 0:
+		return level.Recovery, "records of failed starts and of unread results"
+	case required > level.Regions:
+		return required, feature
+	case c.Changed || len(c.Data) > 0:
+		return level.Starts, "triggers"
+	}
+	return level.Items, "standing jobs"
+}
+
+// jobJSONLevel returns the level that an encoded job requires.
+func jobJSONLevel(jobJSON []byte) (uint32, string) {
+	var job sheaf.Job
+	if json.Unmarshal(jobJSON, &job) != nil {
+		return level.First, "" // Apply reports the error
+	}
+	if job.Periodic != nil && cron.Extended(job.Periodic.Cron) {
+		return level.Recovery, "schedules with L, */24 or */60"
+	}
+	required, feature := level.OfJob(&job)
+	return uint32(required), feature
+}
