@@ -18,6 +18,6 @@ func (c *Client) OpenOutput(run sheaf.RunID, partition int, attempt uint32, outp
 	if err != nil {
 		return nil, err
 	}
-	f, _, err := st.OpenSized(store.Key{Partition: partition, Attempt: attempt}, output, path)
+	f, _, err := st.OpenWithSize(store.Key{Partition: partition, Attempt: attempt}, output, path)
 	return f, err
 }

@@ -67,7 +67,7 @@ func (m *Merge) readHeaders(ctx context.Context, headers map[string]int, of []me
 		for i := range p.Files {
 			f := &p.Files[i]
 			lines := headers[f.Output]
-			if recorded := *f; lines == 0 || output.Headed(&recorded, lines) {
+			if recorded := *f; lines == 0 || output.TrimHeader(&recorded, lines) {
 				continue
 			}
 			g.Go(func() error {
@@ -100,9 +100,9 @@ func (m *Merge) readHeader(ctx context.Context, f *sheaf.File, p sheaf.Part, lin
 		begin, err := read(0, min(f.Size, output.MaxHeader))
 		if err == nil {
 			var end []byte
-			if end, err = read(max(f.Size-output.EndSize, 0), min(f.Size, output.EndSize)); err == nil {
+			if end, err = read(max(f.Size-output.TailSize, 0), min(f.Size, output.TailSize)); err == nil {
 				f.Header = output.Header(begin, f.Size, lines, f.Path)
-				f.NoNewline = output.Unended(f.Header, end)
+				f.NoNewline = output.LacksNewline(f.Header, end)
 				return nil
 			}
 		}

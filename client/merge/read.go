@@ -230,7 +230,7 @@ func (m *Merge) manifestOf(next func() (store.Record, error, bool), want merge.P
 	if err == nil && (!ok || rec.Partition != as || rec.Attempt != want.Attempt) {
 		err = errors.New("its node no longer has it")
 	}
-	lacks := store.Lacks(err)
+	lacks := store.MissingReason(err)
 	if err == nil && output.Digest(rec.Manifest) != digest {
 		err = errors.New("its manifest is not the one that was committed")
 		if !here {

@@ -42,7 +42,7 @@ func (m *Merge) takeManifest(ctx context.Context, first *wire.Outputs) error {
 		if err != nil {
 			return err
 		}
-		return m.Store.TakeMerged(m.Attempt, from, first.GetSealedAttempt(), digest)
+		return m.Store.ReuseMerged(m.Attempt, from, first.GetSealedAttempt(), digest)
 	}
 	peer, done, err := m.Peer(node)
 	if err != nil {

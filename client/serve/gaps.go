@@ -24,7 +24,7 @@ func (n *Nodes) ReadGaps(req *wire.ReadGapsRequest, stream grpc.ServerStreamingS
 	if err != nil {
 		return toStatus(err)
 	}
-	m := &wire.Gaps{LeftFiles: st.Left()}
+	m := &wire.Gaps{LeftFiles: st.HasLeftovers()}
 	for rec, err := range st.Gaps() {
 		if err == nil {
 			err = ctx.Err()

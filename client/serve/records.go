@@ -48,7 +48,7 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 	}
 	for rec, err := range st.Records(spans) {
 		if err != nil {
-			if why := store.Lacks(err); why != "" {
+			if why := store.MissingReason(err); why != "" {
 				s.Lacks(run, rec.Partition, rec.Attempt, why)
 			}
 			return toStatus(err)

@@ -24,7 +24,7 @@ func (n *Nodes) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wir
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	records, err := st.Tries(int(req.GetPartition()))
+	records, err := st.Attempts(int(req.GetPartition()))
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -36,7 +36,7 @@ func (n *Nodes) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wir
 			StartedMs: rec.Started.UnixMilli(), DurationMs: uint32(rec.Duration.Milliseconds()), Message: rec.Message,
 		}
 		if rec.Outcome != sheaf.OutcomeSucceeded {
-			end, err := st.StderrEnd(ctx, rec, 2*execution.MaxStderr)
+			end, err := st.StderrTail(ctx, rec, 2*execution.MaxStderr)
 			if err != nil {
 				return nil, toStatus(err)
 			}

@@ -122,7 +122,7 @@ func (d *durable) run(ctx context.Context) error {
 // wait returns when a batch is due or ctx has ended. If none is due yet, it first tidies the store.
 func (d *durable) wait(ctx context.Context) {
 	if len(d.wake) == 0 && ctx.Err() == nil {
-		d.w.cfg.Store.Tidy()
+		d.w.cfg.Store.CloseIdle()
 	}
 	select {
 	case <-d.wake:
@@ -195,7 +195,7 @@ func appendRecord(x *execution.Execution, t *task) error {
 	}
 	st := dataOf(x.Run).store
 	if t != nil && t.left && r.Outcome == sheaf.OutcomeSucceeded {
-		_ = st.NoteLeft() // only a hint
+		_ = st.MarkLeftovers() // only a hint
 	}
 	return st.Append(rec, logs)
 }

@@ -169,7 +169,7 @@ func (p *printer) run(ctx context.Context) {
 			p.write(ctx, i == 1, m.End())
 		}
 	}
-	if err := p.logs.Settle(); err != nil {
+	if err := p.logs.Finalize(); err != nil {
 		p.w.log.Warn("logs not settled", "execution", p.id, "error", err)
 	}
 	then()
@@ -224,7 +224,7 @@ func (p *printer) wait(ctx context.Context, err error) bool {
 func (p *printer) giveUp(err error) {
 	p.unkept = err
 	p.tell(func() { p.w.core.Unkept(p.x, err.Error(), p.w.now) })
-	if err := p.logs.Yield(); err != nil {
+	if err := p.logs.TruncateStdout(); err != nil {
 		p.w.log.Warn("stdout not shortened", "execution", p.id, "error", err)
 	}
 }

@@ -169,7 +169,7 @@ func (w *Worker) adopt(e checkpoint.Execution, spec []byte) error {
 	}
 	w.openLogs(x, t)
 	w.recoverSecrets(r)
-	if !w.cfg.Store.Orderly() {
+	if !w.cfg.Store.CleanShutdown() {
 		w.markGap(x.ID)
 	}
 	return nil
@@ -185,7 +185,7 @@ func (w *Worker) markGap(id string) {
 
 // recoverResults takes over durable results without an answer.
 func (w *Worker) recoverResults() error {
-	return w.cfg.Store.Unanswered(func(id sheaf.RunID, rec store.Record) error {
+	return w.cfg.Store.Unacked(func(id sheaf.RunID, rec store.Record) error {
 		r, err := w.bare(id)
 		if err != nil {
 			return err
@@ -207,7 +207,7 @@ func (w *Worker) recoverResults() error {
 
 // stderrOf reads the last lines of a record's stderr.
 func (w *Worker) stderrOf(st *store.Run, rec store.Record) string {
-	end, err := st.StderrEnd(w.ctx, rec, 2*execution.MaxStderr)
+	end, err := st.StderrTail(w.ctx, rec, 2*execution.MaxStderr)
 	if err != nil {
 		w.log.Warn("stderr not read", "partition", rec.Partition, "error", err)
 	}
@@ -230,7 +230,7 @@ func (w *Worker) leave() {
 	for _, s := range w.strays.waiting {
 		unsettled[s.id] = true
 	}
-	w.cfg.Store.Leave(slices.Sorted(maps.Keys(unsettled)))
+	w.cfg.Store.SetUnsettled(slices.Sorted(maps.Keys(unsettled)))
 }
 
 // Follow makes the logs of a running local execution readable, even if it has not printed yet. It reports

@@ -42,7 +42,7 @@ func (w *Worker) findStrays() error {
 		if err != nil {
 			return fmt.Errorf("open the store of run %s: %w", id, err)
 		}
-		err = st.Strays(func(k store.Key) error {
+		err = st.Orphans(func(k store.Key) error {
 			if w.core.Find(string(sheaf.NewExecutionID(id, k.Partition, k.Attempt))) == nil && len(w.strays.waiting) < maxStrays {
 				w.strays.waiting = append(w.strays.waiting, stray{st, id, k})
 			}
@@ -55,7 +55,7 @@ func (w *Worker) findStrays() error {
 	if n := len(w.strays.waiting); n > 0 {
 		w.log.Info("found outputs without a record; asking the servers which are committed", "attempts", n)
 	}
-	if damage := w.cfg.Store.Damaged(); len(damage) > 0 {
+	if damage := w.cfg.Store.Corruptions(); len(damage) > 0 {
 		w.log.Error("the store is damaged: unreadable results are lost, committed outputs are kept", "places", len(damage),
 			"first", damage[0].Error())
 	}

@@ -31,12 +31,12 @@ func TrimSuffix(file string) string {
 }
 
 // Detect detects gzip and zstd by the first bytes of a file. Other files count as plain.
-func Detect(begin []byte) string {
+func Detect(prefix []byte) string {
 	switch {
-	case bytes.HasPrefix(begin, []byte{0x1f, 0x8b, 8}):
+	case bytes.HasPrefix(prefix, []byte{0x1f, 0x8b, 8}):
 		return sheaf.Gzip
-	case bytes.HasPrefix(begin, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(begin) >= 4 && begin[0]&0xf0 == 0x50 &&
-		bytes.Equal(begin[1:4], []byte{0x2a, 0x4d, 0x18}):
+	case bytes.HasPrefix(prefix, []byte{0x28, 0xb5, 0x2f, 0xfd}), len(prefix) >= 4 && prefix[0]&0xf0 == 0x50 &&
+		bytes.Equal(prefix[1:4], []byte{0x2a, 0x4d, 0x18}):
 		return sheaf.Zstd // pzstd begins its files with a skippable frame
 	}
 	return ""
@@ -45,10 +45,10 @@ func Detect(begin []byte) string {
 // Reader decompresses a file that consists of any number of gzip members or zstd frames. A call of Read returns
 // content of one member only.
 type Reader struct {
-	in     *input
-	from   int64 // where the current member begins
-	member member
-	open   bool
+	in          *input
+	memberStart int64 // where the current member begins
+	member      member
+	open        bool
 }
 
 // member decompresses one member or frame after the other.
@@ -60,12 +60,12 @@ type member interface {
 	end() error
 }
 
-// NewReader returns a reader for compressed data that begins at byte at of its file, where a member begins. The
-// caller must close it. ctx ends the wait for memory that a large zstd window needs.
-func NewReader(ctx context.Context, r io.Reader, compression string, at int64) (*Reader, error) {
-	in := &input{at: at, from: r}
-	in.Reader = bufio.NewReaderSize(counted{in}, readBuffer)
-	z := &Reader{in: in, from: at}
+// NewReader returns a reader for compressed data that begins at the given offset of its file, where a member begins. The
+// caller must close it. ctx cancels the wait for memory that a large zstd window needs.
+func NewReader(ctx context.Context, r io.Reader, compression string, offset int64) (*Reader, error) {
+	in := &input{offset: offset, src: r}
+	in.Reader = bufio.NewReaderSize(countingReader{in}, readBuffer)
+	z := &Reader{in: in, memberStart: offset}
 	switch compression {
 	case sheaf.Gzip:
 		z.member = &gzipMember{in: in}
@@ -84,36 +84,36 @@ func NewReader(ctx context.Context, r io.Reader, compression string, at int64) (
 // input counts the bytes of the file.
 type input struct {
 	*bufio.Reader
-	from io.Reader
-	at   int64 // end of the bytes in the buffer
-	err  error // of the file
+	src    io.Reader
+	offset int64 // end of the bytes in the buffer
+	err    error // of the file
 }
 
-type counted struct{ *input }
+type countingReader struct{ *input }
 
-func (c counted) Read(p []byte) (int, error) {
-	n, err := c.from.Read(p)
-	if c.at += int64(n); err != nil && !errors.Is(err, io.EOF) {
+func (c countingReader) Read(p []byte) (int, error) {
+	n, err := c.src.Read(p)
+	if c.offset += int64(n); err != nil && !errors.Is(err, io.EOF) {
 		c.err = err
 	}
 	return n, err
 }
 
 // pos returns the position of the next byte.
-func (in *input) pos() int64 { return in.at - int64(in.Buffered()) }
+func (in *input) pos() int64 { return in.offset - int64(in.Buffered()) }
 
 // Read decompresses the next bytes. Its errors name the position in the file.
 func (z *Reader) Read(p []byte) (int, error) {
 	for {
 		if !z.open {
-			z.from = z.in.pos()
+			z.memberStart = z.in.pos()
 			if _, err := z.in.Peek(1); errors.Is(err, io.EOF) {
-				return 0, z.failed(z.member.end())
+				return 0, z.wrapError(z.member.end())
 			} else if err != nil {
-				return 0, z.failed(err)
+				return 0, z.wrapError(err)
 			}
 			if err := z.member.next(); err != nil {
-				return 0, z.failed(unexpected(err))
+				return 0, z.wrapError(unexpectedEOF(err))
 			}
 			z.open = true
 		}
@@ -122,20 +122,20 @@ func (z *Reader) Read(p []byte) (int, error) {
 			z.open, err = false, nil
 		}
 		if n > 0 || err != nil {
-			return n, z.failed(err)
+			return n, z.wrapError(err)
 		}
 	}
 }
 
-// unexpected converts the error for the end of a file within a member.
-func unexpected(err error) error {
+// unexpectedEOF converts the error for the end of a file within a member.
+func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) && !errors.Is(err, errPadding) {
 		return io.ErrUnexpectedEOF
 	}
 	return err
 }
 
-func (z *Reader) failed(err error) error {
+func (z *Reader) wrapError(err error) error {
 	switch {
 	case err == nil || errors.Is(err, io.EOF):
 		return err
@@ -149,13 +149,13 @@ func (z *Reader) failed(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the file is truncated")
 	}
-	return sheaf.Invalid.Errorf("its compressed data is damaged near byte %d, in the part that begins at byte %d", z.in.pos(), z.from).
+	return sheaf.Invalid.Errorf("its compressed data is damaged near byte %d, in the part that begins at byte %d",
+		z.in.pos(), z.memberStart).
 		WithCause(err).WithHint("copy or compress the file again")
 }
 
-// Member returns where in the file the member of the content read last begins, and how much of the file gave the
-// content so far.
-func (z *Reader) Member() (from, read int64) { return z.from, z.in.pos() }
+// Member returns the file offset of the member that was read last, and the number of compressed bytes consumed so far.
+func (z *Reader) Member() (from, read int64) { return z.memberStart, z.in.pos() }
 
 // Close releases the decoder.
 func (z *Reader) Close() {

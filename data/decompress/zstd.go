@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// usualWindow is the window that zstd accepts without a flag. The windows of zstd --ultra -22 are no larger.
-	usualWindow = 128 << 20
+	// defaultWindow is the window that zstd accepts without a flag. The windows of zstd --ultra -22 are no larger.
+	defaultWindow = 128 << 20
 	// maxWindow is the window of zstd --long=31. A window takes as much memory as it has content.
 	maxWindow = 2 << 30
 	// maxRatio limits the content of a larger window than usual, as a multiple of its compressed size, once it has filled
@@ -29,16 +29,16 @@ var largeWindow = make(chan struct{}, 1)
 // zstdFrame reads zstd frames. The decoder reads on into the next frame, so zstdFrame finds the end of each from the
 // lengths of its blocks, and ends the decoder's input there. RFC 8878 describes the format.
 type zstdFrame struct {
-	ctx           context.Context
-	large         bool  // it holds largeWindow
-	from, content int64 // where the frame begins, and how much it has given
+	ctx            context.Context
+	large          bool  // it holds largeWindow
+	start, decoded int64 // offset of the frame, and bytes decompressed from it
 
-	in   *input
-	d    *zstd.Decoder
-	left int    // bytes of the current part
-	then func() // finds the length of the next part; nil at the end of the frame
-	sum  bool   // a checksum ends the frame
-	err  error
+	in          *input
+	d           *zstd.Decoder
+	remaining   int    // bytes of the current part
+	nextPart    func() // finds the length of the next part; nil at the end of the frame
+	hasChecksum bool   // a checksum ends the frame
+	err         error
 }
 
 const (
@@ -49,7 +49,7 @@ const (
 
 func (z *zstdFrame) Read(p []byte) (int, error) {
 	n, err := z.d.Read(p)
-	if z.content += int64(n); z.large && z.content > 2*usualWindow+maxRatio*(z.in.pos()-z.from) {
+	if z.decoded += int64(n); z.large && z.decoded > 2*defaultWindow+maxRatio*(z.in.pos()-z.start) {
 		return 0, sheaf.TooLarge.New("it has a large window and expands too much").WithLimitf("%d times its size", maxRatio).
 			WithHint("compress it again without --long")
 	}
@@ -57,11 +57,11 @@ func (z *zstdFrame) Read(p []byte) (int, error) {
 }
 
 func (z *zstdFrame) next() error {
-	z.left, z.sum, z.err, z.from, z.content = 0, false, nil, z.in.pos(), 0
-	z.then = z.begin
+	z.remaining, z.hasChecksum, z.err, z.start, z.decoded = 0, false, nil, z.in.pos(), 0
+	z.nextPart = z.begin
 	var h zstd.Header
 	b, _ := z.in.Peek(zstd.HeaderMaxSize) // the decoder reports a short or invalid header
-	if !z.large && h.Decode(b) == nil && (h.WindowSize > usualWindow || h.SingleSegment && h.FrameContentSize > usualWindow) {
+	if !z.large && h.Decode(b) == nil && (h.WindowSize > defaultWindow || h.SingleSegment && h.FrameContentSize > defaultWindow) {
 		select {
 		case largeWindow <- struct{}{}:
 			z.large = true
@@ -90,17 +90,17 @@ type frameInput zstdFrame
 
 func (f *frameInput) Read(p []byte) (int, error) {
 	z := (*zstdFrame)(f)
-	for z.left == 0 {
+	for z.remaining == 0 {
 		if z.err != nil {
 			return 0, z.err
 		}
-		if z.then == nil {
+		if z.nextPart == nil {
 			return 0, io.EOF
 		}
-		z.then()
+		z.nextPart()
 	}
-	n, err := z.in.Read(p[:min(len(p), z.left)])
-	z.left -= n
+	n, err := z.in.Read(p[:min(len(p), z.remaining)])
+	z.remaining -= n
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
@@ -129,9 +129,9 @@ func (z *zstdFrame) begin() {
 	magic := binary.LittleEndian.Uint32(b)
 	if magic&^0xf == skippable {
 		if b = z.peek(8); b != nil {
-			z.left, z.then = 8, nil
+			z.remaining, z.nextPart = 8, nil
 			if n := binary.LittleEndian.Uint32(b[4:]); n > 0 {
-				z.then = func() { z.left, z.then = int(n), nil }
+				z.nextPart = func() { z.remaining, z.nextPart = int(n), nil }
 			}
 		}
 		return
@@ -142,11 +142,11 @@ func (z *zstdFrame) begin() {
 	}
 	flags := b[4]
 	single := flags>>5&1 == 1
-	z.left = 5 + []int{0, 1, 2, 4}[flags&3] + []int{0, 2, 4, 8}[flags>>6]
+	z.remaining = 5 + []int{0, 1, 2, 4}[flags&3] + []int{0, 2, 4, 8}[flags>>6]
 	if !single || flags>>6 == 0 { // the size of the window, or of the content in one byte
-		z.left++
+		z.remaining++
 	}
-	z.sum, z.then = flags>>2&1 == 1, z.block
+	z.hasChecksum, z.nextPart = flags>>2&1 == 1, z.block
 }
 
 // block finds the length of the next block.
@@ -156,14 +156,14 @@ func (z *zstdFrame) block() {
 		return
 	}
 	head := int(b[0]) | int(b[1])<<8 | int(b[2])<<16
-	z.left = blockHeader + head>>3
+	z.remaining = blockHeader + head>>3
 	if head>>1&3 == 1 { // one repeated byte
-		z.left = blockHeader + 1
+		z.remaining = blockHeader + 1
 	}
 	if head&1 == 1 {
-		z.then = nil
-		if z.sum {
-			z.then = func() { z.left, z.then = 4, nil }
+		z.nextPart = nil
+		if z.hasChecksum {
+			z.nextPart = func() { z.remaining, z.nextPart = 4, nil }
 		}
 	}
 }

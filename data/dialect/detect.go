@@ -18,15 +18,15 @@ const (
 
 // Detect returns the dialect of a table in UTF-8 or another superset of ASCII. The beginning decides the separator and the
 // line end. The whole text decides the quoting, because the first quote may come anywhere.
-func Detect(name string, in io.Reader, set Settings) (Result, error) {
+func Detect(name string, in io.Reader, settings Settings) (Result, error) {
 	var sample bytes.Buffer
 	_, err := io.CopyN(&sample, in, sampleSize)
-	whole := errors.Is(err, io.EOF)
-	if err != nil && !whole {
+	complete := errors.Is(err, io.EOF)
+	if err != nil && !complete {
 		return Result{}, err
 	}
-	r, result := sniff(name, sample.Bytes(), whole, set)
-	if !whole {
+	r, result := sniff(name, sample.Bytes(), complete, settings)
+	if !complete {
 		if _, err := io.Copy(r, in); err != nil {
 			return Result{}, err
 		}
@@ -35,33 +35,33 @@ func Detect(name string, in io.Reader, set Settings) (Result, error) {
 	return r.complete(result), nil
 }
 
-// DetectBeginning is [Detect] for a text of which only the beginning is known, unless whole is set.
-func DetectBeginning(name string, text []byte, whole bool) Result {
-	r, result := sniff(name, text, whole, Settings{})
+// DetectPrefix is [Detect] for a prefix of a text. complete is set if the prefix is the whole text.
+func DetectPrefix(name string, text []byte, complete bool) Result {
+	r, result := sniff(name, text, complete, Settings{})
 	return r.complete(result)
 }
 
-func (r *readings) complete(result Result) Result {
+func (r *candidates) complete(result Result) Result {
 	best := r.best()
-	result.Dialect, result.Doubts = best.Dialect, append(result.Doubts, r.doubts(best)...)
+	result.Dialect, result.Ambiguities = best.Dialect, append(result.Ambiguities, r.ambiguities(best)...)
 	return result
 }
 
-// sniff returns the readings of a sample with its separator and line end.
-func sniff(name string, sample []byte, whole bool, set Settings) (*readings, Result) {
+// sniff detects the separator and line end of a sample, and returns the candidates for its quoting.
+func sniff(name string, sample []byte, complete bool, settings Settings) (*candidates, Result) {
 	text := bytes.TrimPrefix(sample, []byte(ByteOrderMark))
 	declared, text := cutSeparatorLine(text)
 	result := Result{Preamble: len(sample) - len(text)}
-	if hasTabs(name) {
+	if isTSV(name) {
 		declared = cmp.Or(declared, "\t")
 	}
-	choices := cmp.Or(set.Separator, declared, separators)
-	read := func(separator, lineEnd byte) *readings {
-		r := newReadings(separator, lineEnd, set.Quotes)
+	choices := cmp.Or(settings.Separator, declared, separators)
+	read := func(separator, lineEnd byte) *candidates {
+		r := newCandidates(separator, lineEnd, settings.Quotes)
 		if bytes.Contains(sample[:result.Preamble], []byte("=")) {
 			r.all[0].Line++
 		}
-		if _, _ = r.Write(text); whole { // never fails
+		if _, _ = r.Write(text); complete { // never fails
 			r.close()
 		}
 		return r
@@ -69,29 +69,30 @@ func sniff(name string, sample []byte, whole bool, set Settings) (*readings, Res
 	lineEnd := byte('\n')
 	if hasLoneReturn(text) && slices.ContainsFunc([]byte(choices), func(separator byte) bool {
 		return slices.ContainsFunc(read(separator, '\r').all, func(s *Scanner) bool { // any newlines are within values
-			return s.stray.Count == 0 && s.records > 0 && (s.Malformed.Count == 0 || LineEnd(text) == '\r') && s.Line > 1+s.multiline.Count
+			return s.foreignLineEnds.Count == 0 && s.records > 0 && (s.Malformed.Count == 0 || LineEnd(text) == '\r') &&
+				s.Line > 1+s.multiline.Count
 		})
 	}) {
 		lineEnd = '\r'
 	}
-	var all []*readings
+	var all []*candidates
 	for i, separator := range []byte(choices) {
 		if i == 0 || bytes.IndexByte(text, separator) >= 0 {
 			all = append(all, read(separator, lineEnd))
 		}
 	}
 	if len(choices) == 1 {
-		if hasTabs(name) && set.Separator == "" && bytes.IndexByte(text, '\t') < 0 {
+		if isTSV(name) && settings.Separator == "" && bytes.IndexByte(text, '\t') < 0 {
 			for _, separator := range []byte(",;") {
 				if other := read(separator, lineEnd).best(); other.minColumns > 1 && other.ragged == 0 {
-					result.Doubts = append(result.Doubts, separatorDoubt(all[0].best(), other))
+					result.Ambiguities = append(result.Ambiguities, separatorAmbiguity(all[0].best(), other))
 				}
 			}
 		}
 		return all[0], result
 	}
 	prose := commasAreText(text)
-	chosen := slices.MinFunc(all, func(a, b *readings) int { return compareSeparators(a.best(), b.best(), prose) })
+	chosen := slices.MinFunc(all, func(a, b *candidates) int { return compareSeparators(a.best(), b.best(), prose) })
 	best := chosen.best()
 	if best.width() < 2 && best.flaws() > 0 || best.Malformed.Count > 0 { // R separates quoted values by spaces
 		r := read(' ', lineEnd)
@@ -102,16 +103,16 @@ func sniff(name string, sample []byte, whole bool, set Settings) (*readings, Res
 	for _, r := range all {
 		if other := r.best(); r != chosen && other.minColumns > 1 &&
 			(other.flaws() <= best.flaws() || other.Malformed.Count == 0 && best.quoted.Count == 0) {
-			result.Doubts = append(result.Doubts, separatorDoubt(best, other))
+			result.Ambiguities = append(result.Ambiguities, separatorAmbiguity(best, other))
 		}
 	}
 	return chosen, result
 }
 
-func separatorDoubt(best, other *Scanner) Doubt {
-	return Doubt{Values: true, Ends: other.endSum != best.endSum, Text: fmt.Sprintf(
+func separatorAmbiguity(best, other *Scanner) Ambiguity {
+	return Ambiguity{Values: true, Ends: other.endSum != best.endSum, Text: fmt.Sprintf(
 		"%q is read as the separator, but every row has %q\nif that is the separator, %s",
-		string(best.Separator), string(other.Separator), setting("separator", string(other.Separator)))}
+		string(best.Separator), string(other.Separator), settingHint("separator", string(other.Separator)))}
 }
 
 // HasSeparatorLine reports whether a text begins with the line "sep=;" of Excel.
@@ -148,7 +149,7 @@ func (s *Scanner) width() int {
 // flaws counts the quotes that a writer of this dialect would not have written.
 func (s *Scanner) flaws() int64 { return s.Malformed.Count + s.bare.Count + s.textQuotes }
 
-// compareSeparators orders the best readings of two separators, the better one first.
+// compareSeparators orders the best candidates of two separators, the better one first.
 func compareSeparators(a, b *Scanner, commasAreText bool) int {
 	by := func(worse func(*Scanner) bool) int {
 		switch x := worse(a); {

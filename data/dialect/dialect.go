@@ -3,7 +3,7 @@
 //
 // [Detect] reads the text in each plausible dialect and picks the one that fits best: no malformed quotes, then the same
 // number of values in each record, then no quotes within unquoted values. RFC 4180 wins a tie. If another dialect fits as
-// well and gives other values, the result has a [Doubt] that names the setting for it.
+// well and gives other values, the result has an [Ambiguity] that names the setting for it.
 package dialect
 
 import (
@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// Dialect says how a table is written.
+// Dialect describes how a table is written.
 type Dialect struct {
 	Separator byte
 	Quotes    string // sheaf.QuotesDouble, QuotesBackslash, QuotesEscape or QuotesNone
@@ -26,12 +26,12 @@ type Settings struct{ Separator, Quotes string }
 // Result is a detected dialect.
 type Result struct {
 	Dialect
-	Preamble int // bytes before the first record: a UTF-8 byte order mark, and the line "sep=;" of Excel
-	Doubts   []Doubt
+	Preamble    int // bytes before the first record: a UTF-8 byte order mark, and the line "sep=;" of Excel
+	Ambiguities []Ambiguity
 }
 
-// Doubt is a warning that the text may be meant differently.
-type Doubt struct {
+// Ambiguity is a warning that the text may be meant differently.
+type Ambiguity struct {
 	Text   string
 	Values bool // it concerns the values
 	Ends   bool // it concerns where records end
@@ -41,9 +41,9 @@ type Doubt struct {
 const ByteOrderMark = "\uFEFF"
 
 // IsTable reports whether a file's name is that of a table with separators.
-func IsTable(name string) bool { return hasTabs(name) || strings.EqualFold(path.Ext(name), ".csv") }
+func IsTable(name string) bool { return isTSV(name) || strings.EqualFold(path.Ext(name), ".csv") }
 
-func hasTabs(name string) bool {
+func isTSV(name string) bool {
 	ext := strings.ToLower(path.Ext(name))
 	return ext == ".tsv" || ext == ".tab"
 }

@@ -74,8 +74,8 @@ func explained(err error) string {
 }
 
 // asRows returns how the rows differ from the table, and what was reported.
-func asRows(t *testing.T, s style, table [][]string, set dialect.Settings) (problem, message string) {
-	got, warnings, err := rows.Read(t.Context(), s.name(), bytes.NewReader(s.compress(s.text(table))), rows.Options{Settings: set})
+func asRows(t *testing.T, s style, table [][]string, settings dialect.Settings) (problem, message string) {
+	got, warnings, err := rows.Read(t.Context(), s.name(), bytes.NewReader(s.compress(s.text(table))), rows.Options{Settings: settings})
 	if err != nil {
 		return "got an error, want the table", explained(err)
 	}
@@ -86,16 +86,16 @@ func asRows(t *testing.T, s style, table [][]string, set dialect.Settings) (prob
 }
 
 // asRecords returns a piece that is not the header with whole records, and what was reported.
-func asRecords(t *testing.T, s style, table [][]string, set dialect.Settings) (problem, message string) {
-	text, whole := s.text(table), s
-	whole.unended = false
+func asRecords(t *testing.T, s style, table [][]string, settings dialect.Settings) (problem, message string) {
+	text, complete := s.text(table), s
+	complete.unended = false
 	ends := []int64{int64(len(text))}
 	for i := range table {
-		ends = append(ends, int64(len(whole.text(table[:i+1]))))
+		ends = append(ends, int64(len(complete.text(table[:i+1]))))
 	}
 	data := s.compress(text)
 	file := records.File{Name: s.name(), Size: int64(len(data)), Open: func() io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }}
-	rule := records.Rule{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: ends[1] + 1, Settings: set}
+	rule := records.Rule{Kind: sheaf.RecordsCSV, Header: 1, MaxBytes: ends[1] + 1, Settings: settings}
 	pieces, doubts, err := records.Cut(t.Context(), file, rule)
 	if !strings.HasPrefix(s.encoding, "UTF-8") {
 		if err == nil || !strings.Contains(explained(err), "iconv -f "+s.encoding[:6]) {
@@ -128,7 +128,7 @@ func asOutput(t *testing.T, s style, table [][]string) string {
 	_, err := merge.Merge(t.Context(), outputs, func(yield func(merge.Partition, error) bool) {
 		for i, text := range texts {
 			f := sheaf.File{Output: "o", Path: s.name(), Size: int64(len(text)), Header: output.Header(text, int64(len(text)), 1, s.name())}
-			f.NoNewline = output.Unended(f.Header, text)
+			f.NoNewline = output.LacksNewline(f.Header, text)
 			if !yield(merge.Partition{Index: i, Attempt: 1, Node: "n", Files: []sheaf.File{f}}, nil) {
 				return
 			}

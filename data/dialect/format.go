@@ -6,12 +6,12 @@ import (
 	"regexp"
 )
 
-// binaryFormats are the formats that people take for tables, by their first bytes. A pattern must not match text: a
+// binaryFormats are the formats that users mistake for tables, by their first bytes. A pattern must not match text: a
 // column may be called PAR1 or BZh.
 var binaryFormats = []struct {
-	magic string
-	then  *regexp.Regexp
-	what  string
+	magic       string
+	rest        *regexp.Regexp
+	description string
 }{
 	{"\x1f\x8b\x08", nil, "compressed by gzip"},
 	{"\x28\xb5\x2f\xfd", nil, "compressed by zstd"},
@@ -27,10 +27,10 @@ var binaryFormats = []struct {
 }
 
 // BinaryFormat describes a file that is not text by its first bytes, as in "compressed by xz". It returns "" for others.
-func BinaryFormat(begin []byte) string {
+func BinaryFormat(prefix []byte) string {
 	for _, f := range binaryFormats {
-		if rest, ok := bytes.CutPrefix(begin, []byte(f.magic)); ok && (f.then == nil || f.then.Match(rest)) {
-			return f.what
+		if rest, ok := bytes.CutPrefix(prefix, []byte(f.magic)); ok && (f.rest == nil || f.rest.Match(rest)) {
+			return f.description
 		}
 	}
 	return ""
@@ -47,17 +47,17 @@ type Encoding struct {
 const unmarkedUnits = 2
 
 // DetectEncoding returns the encoding of a text by its beginning.
-func DetectEncoding(begin []byte) Encoding {
+func DetectEncoding(prefix []byte) Encoding {
 	wide := []Encoding{{Width: 4}, {Width: 4, BigEndian: true}, {Width: 2}, {Width: 2, BigEndian: true}}
 	for _, e := range wide {
-		if len(begin) >= e.Width && e.Unit(begin) == 0xfeff {
+		if len(prefix) >= e.Width && e.Unit(prefix) == 0xfeff {
 			e.Mark = e.Width
 			return e
 		}
 	}
 	for _, e := range wide {
-		if n := unmarkedUnits * e.Width; len(begin) >= n && !bytes.ContainsAny(e.ASCII(begin[:n]), "\x00\x7f") {
-			if text := e.ASCII(begin); bytes.ContainsAny(text, "\r\n") && bytes.IndexByte(text, 0) < 0 {
+		if n := unmarkedUnits * e.Width; len(prefix) >= n && !bytes.ContainsAny(e.ASCII(prefix[:n]), "\x00\x7f") {
+			if text := e.ASCII(prefix); bytes.ContainsAny(text, "\r\n") && bytes.IndexByte(text, 0) < 0 {
 				return e
 			}
 		}

@@ -9,28 +9,28 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// readings reads a text with one separator and each kind of quoting. A kind gets its scanner only at the first block
-// where it can differ from the others, so a text without quotes and backslashes is read once.
-type readings struct {
+// candidates scans a text with one separator and each kind of quoting. A kind gets its scanner only at the first block where it
+// can differ from the others, so a text without quotes and backslashes is scanned once.
+type candidates struct {
 	all                 []*Scanner // the first has the default quoting, or the one that is set
 	fixed               bool       // the quoting is set
-	quotes, backslashes bool       // the text has had one
+	quotes, backslashes bool       // the text contained one so far
 }
 
-func newReadings(separator, lineEnd byte, quotes string) *readings {
+func newCandidates(separator, lineEnd byte, quotes string) *candidates {
 	d := Dialect{Separator: separator, LineEnd: lineEnd, Quotes: cmp.Or(quotes, sheaf.QuotesDouble)}
-	return &readings{all: []*Scanner{NewScanner(d)}, fixed: quotes != ""}
+	return &candidates{all: []*Scanner{NewScanner(d)}, fixed: quotes != ""}
 }
 
 // fork adds a scanner that continues from the state of s.
-func (r *readings) fork(s *Scanner, quotes string, padded bool) {
+func (r *candidates) fork(s *Scanner, quotes string, padded bool) {
 	c := *s
 	c.setDialect(Dialect{Separator: s.Separator, LineEnd: s.LineEnd, Quotes: quotes, Padded: padded})
 	r.all = append(r.all, &c)
 }
 
 // Write reads the next block.
-func (r *readings) Write(b []byte) (int, error) {
+func (r *candidates) Write(b []byte) (int, error) {
 	if first := r.all[0]; !r.quotes && bytes.IndexByte(b, '"') >= 0 {
 		r.quotes = true
 		if first.Separator != '\t' {
@@ -58,7 +58,7 @@ func (r *readings) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (r *readings) forkBackslashes(s *Scanner) {
+func (r *candidates) forkBackslashes(s *Scanner) {
 	for _, quotes := range []string{sheaf.QuotesBackslash, sheaf.QuotesEscape} {
 		if r.fork(s, quotes, s.Padded); s.doubled { // which it would not have accepted
 			r.all[len(r.all)-1].Malformed.add(s.Line)
@@ -66,7 +66,7 @@ func (r *readings) forkBackslashes(s *Scanner) {
 	}
 }
 
-func (r *readings) close() {
+func (r *candidates) close() {
 	for _, s := range r.all {
 		s.Close()
 	}
@@ -75,8 +75,8 @@ func (r *readings) close() {
 // preference orders kinds of quoting that fit equally well.
 var preference = []string{sheaf.QuotesDouble, sheaf.QuotesBackslash, sheaf.QuotesNone, sheaf.QuotesEscape}
 
-// best returns the reading that fits best. If all are malformed, it is the first.
-func (r *readings) best() *Scanner {
+// best returns the candidate that fits best. If all are malformed, it is the first.
+func (r *candidates) best() *Scanner {
 	best := slices.MinFunc(r.all, func(a, b *Scanner) int {
 		return cmp.Or(
 			cmp.Compare(a.Malformed.Count, b.Malformed.Count), cmp.Compare(a.ragged, b.ragged), cmp.Compare(a.bare.Count, b.bare.Count),
@@ -100,27 +100,27 @@ func (r *readings) best() *Scanner {
 // provesQuoting reports whether the writer of the text evidently quotes values: it quoted a name, or doubled a quote.
 func (s *Scanner) provesQuoting() bool { return s.doubled || s.quoted.Line == 1 }
 
-func (r *readings) find(quotes string, padded bool) *Scanner {
+func (r *candidates) find(quotes string, padded bool) *Scanner {
 	if i := slices.IndexFunc(r.all, func(s *Scanner) bool { return s.Quotes == quotes && s.Padded == padded }); i >= 0 {
 		return r.all[i]
 	}
 	return nil
 }
 
-// doubts returns the warnings about a reading.
-func (r *readings) doubts(best *Scanner) (list []Doubt) {
+// ambiguities returns the warnings about a candidate.
+func (r *candidates) ambiguities(best *Scanner) (list []Ambiguity) {
 	if best.Malformed.Count > 0 {
-		return []Doubt{{Ends: true, Text: fmt.Sprintf("text follows the quoted value that begins in line %d, "+
+		return []Ambiguity{{Ends: true, Text: fmt.Sprintf("text follows the quoted value that begins in line %d, "+
 			"so records may be cut within values\n"+
-			"correct its quotes; or if quotes are text in this file, %s", best.Malformed.Line, setting("quotes", sheaf.QuotesNone))}}
+			"correct its quotes; or if quotes are text in this file, %s", best.Malformed.Line, settingHint("quotes", sheaf.QuotesNone))}}
 	}
-	if best.stray.Count > 0 {
+	if best.foreignLineEnds.Count > 0 {
 		list = append(list,
-			Doubt{Values: true, Text: fmt.Sprintf("line %d has an unquoted carriage return or newline, which is read as text\n"+
-				"if it ends a row, save the file with one kind of line end", best.stray.Line)})
+			Ambiguity{Values: true, Text: fmt.Sprintf("line %d has an unquoted carriage return or newline, which is read as text\n"+
+				"if it ends a row, save the file with one kind of line end", best.foreignLineEnds.Line)})
 	}
 	if best.columns == 1 && best.ragged == 0 && best.bare.Count > 0 {
-		list = append(list, Doubt{Ends: true, Text: fmt.Sprintf("no separator was found, so the quote in line %d is read as text\n"+
+		list = append(list, Ambiguity{Ends: true, Text: fmt.Sprintf("no separator was found, so the quote in line %d is read as text\n"+
 			"if it begins a value, set separator (-separator)", best.bare.Line)})
 	}
 	for _, quotes := range preference {
@@ -128,15 +128,16 @@ func (r *readings) doubts(best *Scanner) (list []Doubt) {
 		if other == nil || other == best || other.Malformed.Count > 0 && best.ragged == 0 {
 			continue
 		}
-		if what := rivalry(best, other); what != "" {
-			return append(list, Doubt{Values: true, Ends: best.endSum != other.endSum, Text: what + ", " + setting("quotes", quotes)})
+		if description := describeDifference(best, other); description != "" {
+			return append(list,
+				Ambiguity{Values: true, Ends: best.endSum != other.endSum, Text: description + ", " + settingHint("quotes", quotes)})
 		}
 	}
 	return list
 }
 
-// rivalry describes how best differs from another plausible reading, up to the remedy. It returns "" if there is no doubt.
-func rivalry(best, other *Scanner) string {
+// describeDifference describes how best differs from another plausible candidate, up to the remedy. It returns "" if there is no ambiguity.
+func describeDifference(best, other *Scanner) string {
 	fits := other.Malformed.Count == 0 && other.ragged <= best.ragged
 	switch {
 	case best.Quotes == sheaf.QuotesNone:
@@ -156,8 +157,8 @@ func rivalry(best, other *Scanner) string {
 	return ""
 }
 
-// setting names an argument of the split with its flag.
-func setting(name, value string) string {
+// settingHint names an argument of the split with its flag.
+func settingHint(name, value string) string {
 	flag := value
 	if len(value) == 1 {
 		flag = "'" + value + "'"

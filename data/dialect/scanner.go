@@ -18,7 +18,7 @@ const (
 	afterClose                 // after a quoted value and some spaces or carriage returns
 )
 
-// Finding counts the places where a text has some property.
+// Finding counts the occurrences of some property in a text.
 type Finding struct {
 	Count int64
 	Line  int64 // of the first one, from 1
@@ -58,20 +58,20 @@ type Scanner struct {
 
 // evidence is what detection compares. Empty lines are not records here.
 type evidence struct {
-	records    int64
-	crlf       int64 // records that end with CRLF
-	endSum     int64 // sum of the lines where records end: equal for dialects that find the same records
-	columns    int   // of the first record
-	minColumns int
-	last       int     // columns of the last record
-	ragged     int64   // records with another number of values than the one before
-	bare       Finding // quotes within unquoted values
-	quoted     Finding // quoted values
-	multiline  Finding // line ends within quoted values
-	stray      Finding // unquoted line ends of the other kind
-	escapes    Finding // backslashes that were removed
-	textQuotes int64   // quotes in a dialect without quoting
-	doubled    bool    // a quoted value has a doubled quote
+	records         int64
+	crlf            int64 // records that end with CRLF
+	endSum          int64 // sum of the lines where records end: equal for dialects that find the same records
+	columns         int   // of the first record
+	minColumns      int
+	last            int     // columns of the last record
+	ragged          int64   // records with another number of values than the one before
+	bare            Finding // quotes within unquoted values
+	quoted          Finding // quoted values
+	multiline       Finding // line ends within quoted values
+	foreignLineEnds Finding // unquoted line ends of the other kind
+	escapes         Finding // backslashes that were removed
+	textQuotes      int64   // quotes in a dialect without quoting
+	doubled         bool    // a quoted value has a doubled quote
 }
 
 // NewScanner returns a scanner at the beginning of a record.
@@ -160,7 +160,7 @@ func (s *Scanner) unquoted(c byte, line int64) bool {
 	}
 	s.filled = true
 	if s.returns > 0 || c == '\n' {
-		s.stray.add(line)
+		s.foreignLineEnds.add(line)
 		s.beginText()
 		for ; s.returns > 0; s.returns-- {
 			s.keep('\r')

@@ -27,8 +27,8 @@ import (
 
 // Limits for the outputs of one attempt.
 const (
-	// MaxFiles is the default limit of files per attempt. Their manifest takes some 200 MB, the most that is worth
-	// holding in memory.
+	// MaxFiles is the default limit of files per attempt. Their manifest takes about 200 MB, which is as much as is worth holding in
+	// memory.
 	MaxFiles = 1_000_000
 	// MaxDepth is the deepest nesting of directories below an output. The walk holds one open descriptor per level.
 	MaxDepth = 128
@@ -36,8 +36,8 @@ const (
 	// them takes about a minute, and they are sent like other bytes.
 	MaxHoles = 64 << 30
 
-	readBuffer = 128 << 10 // bytes read at once; with more, sha256 dominates the cost
-	nameBatch  = 1024      // names read from a directory at once
+	readBuffer = 128 << 10 // bytes per read; with more, sha256 dominates the cost
+	nameBatch  = 1024      // directory entries per read
 )
 
 // Dir is an output directory of an attempt.
@@ -57,7 +57,7 @@ type Limits struct {
 }
 
 // Harvest lists and hashes the files in an attempt's output directories. It follows no links. It keeps a link whose
-// target is in the same output. A link that leads outside or to nothing is an error that names it, as is a FIFO,
+// target is in the same output. A link that points outside or is dangling is an error that names it, as is a FIFO,
 // socket or device. Empty directories are ignored. Harvest checks the limits before it reads a file, so a huge sparse
 // file costs nothing.
 //
@@ -70,36 +70,36 @@ func Harvest(ctx context.Context, dirs []Dir, limits Limits) (Manifest, error) {
 	defer buffers.Put(buf)
 	h := harvester{ctx: ctx, limits: limits, hash: sha256.New(), buf: buf[:]}
 	for _, d := range dirs {
-		if err := h.output(d); err != nil {
+		if err := h.harvestDir(d); err != nil {
 			return Manifest{}, fmt.Errorf("harvest output %q: %w", d.Name, err)
 		}
 	}
-	slices.SortFunc(h.found.Files, Compare)
-	return h.found, nil
+	slices.SortFunc(h.manifest.Files, Compare)
+	return h.manifest, nil
 }
 
 var buffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
 
 type harvester struct {
-	ctx    context.Context
-	limits Limits
-	found  Manifest
-	holes  int64 // bytes of found that do not count
-	dir    Dir
-	top    int      // dir, open
-	root   *os.Root // of dir, for resolving links; nil before the first
-	hash   hash.Hash
-	buf    []byte
-	begin  []byte // of the file that was read last, if its header is wanted
-	end    []byte // of that file
+	ctx      context.Context
+	limits   Limits
+	manifest Manifest
+	holes    int64 // bytes of the manifest's files that do not count towards the limit
+	dir      Dir
+	dirFD    int      // open descriptor of dir
+	root     *os.Root // of dir, for resolving links; nil before the first
+	hash     hash.Hash
+	buf      []byte
+	head     []byte // first bytes of the last file read, if its header is needed
+	tail     []byte // last bytes of that file
 }
 
-func (h *harvester) output(d Dir) error {
+func (h *harvester) harvestDir(d Dir) error {
 	fd, err := unix.Open(d.Host, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return taskFault(sheaf.Invalid, "the output directory cannot be opened", err)
 	}
-	h.dir, h.top, h.root = d, fd, nil
+	h.dir, h.dirFD, h.root = d, fd, nil
 	defer func() {
 		if h.root != nil {
 			_ = h.root.Close()
@@ -122,7 +122,7 @@ func (h *harvester) walk(fd int, prefix string, depth int) error {
 		}
 		entries, err := dir.ReadDir(nameBatch)
 		for _, e := range entries {
-			if err := h.entry(fd, prefix+e.Name(), e, depth); err != nil && !h.leavesOut(err) {
+			if err := h.addEntry(fd, prefix+e.Name(), e, depth); err != nil && !h.skips(err) {
 				return err
 			}
 		}
@@ -135,13 +135,13 @@ func (h *harvester) walk(fd int, prefix string, depth int) error {
 	}
 }
 
-// leavesOut reports whether an entry with this error is left out.
-func (h *harvester) leavesOut(err error) bool {
+// skips reports whether an entry with this error is omitted from the manifest.
+func (h *harvester) skips(err error) bool {
 	class := sheaf.ClassOf(err)
 	return h.limits.Lenient && h.ctx.Err() == nil && (class == sheaf.Invalid || class == sheaf.TooLarge)
 }
 
-func (h *harvester) entry(dirfd int, p string, e fs.DirEntry, depth int) error {
+func (h *harvester) addEntry(dirfd int, p string, e fs.DirEntry, depth int) error {
 	if len(p) > MaxPath {
 		return sheaf.TooLarge.Errorf("path %q is %d bytes long", Clip(p), len(p)).WithLimit(strconv.Itoa(MaxPath) + " bytes").
 			WithHint("shorten the names")
@@ -154,32 +154,32 @@ func (h *harvester) entry(dirfd int, p string, e fs.DirEntry, depth int) error {
 		}
 		return h.walk(fd, p+"/", depth+1)
 	case 0:
-		return h.file(dirfd, p, e.Name())
+		return h.addFile(dirfd, p, e.Name())
 	case fs.ModeSymlink:
-		return h.link(dirfd, p, e.Name())
+		return h.addLink(dirfd, p, e.Name())
 	}
 	return sheaf.Invalid.Errorf("%q is a %s", Clip(p), kindName(e.Type())).WithField("output").
 		WithHint("an output may hold files, directories and links inside it")
 }
 
-// count adds a file that takes allocated bytes on the disk.
-func (h *harvester) count(p string, size, allocated int64) error {
-	if len(h.found.Files) >= h.limits.Files {
+// reserve counts a file against the limits. allocated is its size on disk.
+func (h *harvester) reserve(p string, size, allocated int64) error {
+	if len(h.manifest.Files) >= h.limits.Files {
 		return sheaf.TooLarge.Errorf("the outputs have more than %d files; %q exceeds the limit", h.limits.Files, Clip(p)).
 			WithField("output").WithLimit(strconv.Itoa(h.limits.Files) + " files").
 			WithHint("pack small files into one, or make smaller partitions")
 	}
-	holes, used := min(max(0, size-allocated), MaxHoles-h.holes), h.found.Bytes-h.holes
+	holes, used := min(max(0, size-allocated), MaxHoles-h.holes), h.manifest.Bytes-h.holes
 	if h.limits.Bytes > 0 && size-holes > h.limits.Bytes-used {
 		return sheaf.TooLarge.Errorf("the outputs are too large: %q has %d bytes on top of %d", Clip(p), size, used).WithField("output").
 			WithLimit(sheaf.Size(h.limits.Bytes).String()).WithHint("raise task.resources.disk or write less")
 	}
-	h.found.Bytes += size
+	h.manifest.Bytes += size
 	h.holes += holes
 	return nil
 }
 
-func (h *harvester) file(dirfd int, p, name string) error {
+func (h *harvester) addFile(dirfd int, p, name string) error {
 	// O_NONBLOCK keeps the open from blocking if something else has replaced the file.
 	fd, err := unix.Openat(dirfd, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -193,7 +193,7 @@ func (h *harvester) file(dirfd int, p, name string) error {
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
 		return sheaf.Invalid.Errorf("%q changed its kind while it was harvested", Clip(p))
 	}
-	if err := h.count(p, st.Size, allocated(fd, &st)); err != nil {
+	if err := h.reserve(p, st.Size, allocatedSize(fd, &st)); err != nil {
 		return err
 	}
 	sum, n, err := h.digest(fd, st.Size)
@@ -204,30 +204,30 @@ func (h *harvester) file(dirfd int, p, name string) error {
 		return sheaf.Invalid.Errorf("%q was written to while it was harvested", Clip(p)).
 			WithHint("let the task wait for all processes that it starts")
 	}
-	f := sheaf.File{Output: h.dir.Name, Path: p, Size: n, SHA256: sum, Mode: st.Mode & 0o777, Modified: modified(&st)}
+	f := sheaf.File{Output: h.dir.Name, Path: p, Size: n, SHA256: sum, Mode: st.Mode & 0o777, Modified: modTime(&st)}
 	if h.dir.Header > 0 && n > 0 {
-		f.Header = Header(h.begin, n, h.dir.Header, p)
-		f.NoNewline = Unended(f.Header, h.end)
+		f.Header = Header(h.head, n, h.dir.Header, p)
+		f.NoNewline = LacksNewline(f.Header, h.tail)
 	}
-	h.found.Files = append(h.found.Files, f)
+	h.manifest.Files = append(h.manifest.Files, f)
 	return nil
 }
 
-// allocated returns the bytes that a file takes on the disk. A file without holes counts with its size: file
+// allocatedSize returns the bytes that a file takes on the disk. A file without holes counts with its size: file
 // systems may compress it, or allocate its blocks late.
-func allocated(fd int, st *unix.Stat_t) int64 {
+func allocatedSize(fd int, st *unix.Stat_t) int64 {
 	if st.Blocks*512 >= st.Size {
 		return st.Size
 	}
 	hole, err := unix.Seek(fd, 0, unix.SEEK_HOLE)
-	if _, rewound := unix.Seek(fd, 0, io.SeekStart); err != nil || rewound != nil || hole >= st.Size {
+	if _, rewindErr := unix.Seek(fd, 0, io.SeekStart); err != nil || rewindErr != nil || hole >= st.Size {
 		return st.Size
 	}
 	return st.Blocks * 512
 }
 
-// modified returns a file's modification time, or zero if manifests cannot represent it: years after 9999.
-func modified(st *unix.Stat_t) time.Time {
+// modTime returns a file's modification time, or zero if manifests cannot represent it: years after 9999.
+func modTime(st *unix.Stat_t) time.Time {
 	t := time.Unix(st.Mtim.Sec, st.Mtim.Nsec).UTC()
 	if t.Year() < 1 || t.Year() > 9999 {
 		return time.Time{}
@@ -244,7 +244,7 @@ func (h *harvester) digest(fd int, size int64) (string, int64, error) {
 		return emptySum, 0, nil
 	}
 	h.hash.Reset()
-	h.begin, h.end = h.begin[:0], h.end[:0]
+	h.head, h.tail = h.head[:0], h.tail[:0]
 	var n int64
 	for n <= size {
 		if err := h.ctx.Err(); err != nil {
@@ -262,8 +262,8 @@ func (h *harvester) digest(fd int, size int64) (string, int64, error) {
 		}
 		h.hash.Write(h.buf[:k])
 		if h.dir.Header > 0 {
-			h.begin = append(h.begin, h.buf[:min(k, MaxHeader-len(h.begin))]...)
-			h.end = append(h.end[:copy(h.end, h.end[max(len(h.end)-EndSize, 0):])], h.buf[max(k-EndSize, 0):k]...)
+			h.head = append(h.head, h.buf[:min(k, MaxHeader-len(h.head))]...)
+			h.tail = append(h.tail[:copy(h.tail, h.tail[max(len(h.tail)-TailSize, 0):])], h.buf[max(k-TailSize, 0):k]...)
 		}
 		n += int64(k)
 		if n == size && k < len(h.buf) {
@@ -274,29 +274,29 @@ func (h *harvester) digest(fd int, size int64) (string, int64, error) {
 	return hex.EncodeToString(h.hash.Sum(sum[:0])), n, nil
 }
 
-func (h *harvester) link(dirfd int, p, name string) error {
+func (h *harvester) addLink(dirfd int, p, name string) error {
 	buf := make([]byte, MaxPath+1)
 	n, err := unix.Readlinkat(dirfd, name, buf)
 	if err != nil {
 		return fmt.Errorf("read link %q: %w", Clip(p), err)
 	}
 	target := string(buf[:n])
-	bad := func(why string) error {
-		return sheaf.Invalid.Errorf("link %q leads to %q, %s", Clip(p), Clip(target), why).WithField("output").
+	invalid := func(reason string) error {
+		return sheaf.Invalid.Errorf("link %q leads to %q, %s", Clip(p), Clip(target), reason).WithField("output").
 			WithHint("write the file itself, or a link to a file of the same output")
 	}
 	rel := target
 	if path.IsAbs(target) {
-		inside, ok := below(h.dir.Target, target)
+		inside, ok := relativeTo(h.dir.Target, target)
 		if !ok {
-			return bad("outside of the output")
+			return invalid("outside of the output")
 		}
 		if rel, err = filepath.Rel("/"+path.Dir(p), "/"+inside); err != nil {
-			return bad("outside of the output")
+			return invalid("outside of the output")
 		}
 	}
-	if h.root == nil { // by the descriptor, since the name may lead elsewhere by now
-		if h.root, err = os.OpenRoot("/proc/self/fd/" + strconv.Itoa(h.top)); err != nil {
+	if h.root == nil { // open it by descriptor, since the path may have been replaced
+		if h.root, err = os.OpenRoot("/proc/self/fd/" + strconv.Itoa(h.dirFD)); err != nil {
 			return err
 		}
 	}
@@ -304,23 +304,23 @@ func (h *harvester) link(dirfd int, p, name string) error {
 	info, err := h.root.Stat(path.Dir(p) + "/" + rel)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return bad("which does not exist")
+		return invalid("which does not exist")
 	case errors.Is(err, unix.ELOOP):
-		return bad("which forms a loop")
+		return invalid("which forms a loop")
 	case err != nil:
-		return bad("outside of the output")
+		return invalid("outside of the output")
 	case !info.Mode().IsRegular() && !info.IsDir():
-		return bad("which is a " + kindName(info.Mode().Type()))
+		return invalid("which is a " + kindName(info.Mode().Type()))
 	}
-	if err := h.count(p, 0, 0); err != nil {
+	if err := h.reserve(p, 0, 0); err != nil {
 		return err
 	}
-	h.found.Files = append(h.found.Files, sheaf.File{Output: h.dir.Name, Path: p, Link: rel, Mode: 0o777})
+	h.manifest.Files = append(h.manifest.Files, sheaf.File{Output: h.dir.Name, Path: p, Link: rel, Mode: 0o777})
 	return nil
 }
 
-// below returns p relative to dir if p is dir or lies in it.
-func below(dir, p string) (string, bool) {
+// relativeTo returns p relative to dir if p is dir or is under it.
+func relativeTo(dir, p string) (string, bool) {
 	p = path.Clean(p)
 	if dir == "" {
 		return "", false

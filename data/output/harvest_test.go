@@ -53,12 +53,12 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 	write(t, b, "only", "b")
 	times := map[string]time.Time{"z": time.Unix(0, 0), "d/x": time.Unix(1_700_000_000, 123_456_789), "d.txt": time.Unix(-1, 0),
 		"bad\xff\n": time.Unix(1_700_000_001, 0), "only": time.Unix(5, 0)}
-	for name, at := range times {
+	for name, offset := range times {
 		dir := a
 		if name == "only" {
 			dir = b
 		}
-		if err := os.Chtimes(dir+"/"+name, at, at); err != nil {
+		if err := os.Chtimes(dir+"/"+name, offset, offset); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -98,18 +98,18 @@ func TestHarvestListsEverythingInOrder(t *testing.T) {
 func TestModifiedCanBeWritten(t *testing.T) {
 	st := unix.Stat_t{}
 	st.Mtim.Sec = 1 << 41
-	if at := modified(&st); !at.IsZero() {
-		t.Errorf("a time in the year %d is listed", at.Year())
+	if offset := modTime(&st); !offset.IsZero() {
+		t.Errorf("a time in the year %d is listed", offset.Year())
 	}
 }
 
 func TestHarvestRefuses(t *testing.T) {
 	outside := t.TempDir()
 	write(t, outside, "secret", "s")
-	symlink := func(target, at string) func(*testing.T, string) {
+	symlink := func(target, offset string) func(*testing.T, string) {
 		return func(t *testing.T, d string) {
 			write(t, d, "in/file", "x")
-			if err := os.Symlink(target, d+"/"+at); err != nil {
+			if err := os.Symlink(target, d+"/"+offset); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -161,21 +161,21 @@ func TestHarvestRefuses(t *testing.T) {
 			}
 		}, Limits{Files: 3}, sheaf.TooLarge, "more than 3 files"},
 		"a long path": {func(t *testing.T, d string) {
-			at, err := unix.Open(d, unix.O_RDONLY, 0)
+			offset, err := unix.Open(d, unix.O_RDONLY, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
 			long := strings.Repeat("n", 250)
 			for range MaxPath/len(long) + 1 { // longer than the kernel accepts in one call
-				err := unix.Mkdirat(at, long, 0o755)
-				next, open := unix.Openat(at, long, unix.O_RDONLY, 0)
-				_ = unix.Close(at)
+				err := unix.Mkdirat(offset, long, 0o755)
+				next, open := unix.Openat(offset, long, unix.O_RDONLY, 0)
+				_ = unix.Close(offset)
 				if err != nil || open != nil {
 					t.Fatal(err, open)
 				}
-				at = next
+				offset = next
 			}
-			_ = unix.Close(at)
+			_ = unix.Close(offset)
 		}, Limits{}, sheaf.TooLarge, fmt.Sprintf("limit %d bytes", MaxPath)},
 		"too deep": {func(t *testing.T, d string) {
 			if err := os.MkdirAll(d+strings.Repeat("/d", MaxDepth+2), 0o755); err != nil {

@@ -11,20 +11,20 @@ import (
 // sent in pieces of whole lines.
 const MaxHeader = 64 << 10
 
-// Header returns the first lines of a file, or all of it if it has no more. begin is the beginning of the file: all of
-// it or at least MaxHeader bytes. The result is "" if the header is longer than that.
+// Header returns the first lines of a file, or the whole file if it has no more. prefix is the whole file, or at least its first
+// MaxHeader bytes. The result is "" if the header is longer than that.
 //
 // In a table, line ends within quotes do not count.
-func Header(begin []byte, size int64, lines int, name string) string {
-	begin = begin[:min(len(begin), MaxHeader)]
-	end, whole := plainHeader(begin, lines), int64(len(begin)) == size
+func Header(prefix []byte, size int64, lines int, name string) string {
+	prefix = prefix[:min(len(prefix), MaxHeader)]
+	end, complete := plainHeader(prefix, lines), int64(len(prefix)) == size
 	if end < 0 {
-		e := dialect.DetectEncoding(begin)
-		text := e.ASCII(begin[e.Mark:])
+		e := dialect.DetectEncoding(prefix)
+		data := e.ASCII(prefix[e.Mark:])
 		if dialect.IsTable(name) {
-			end = endOfRecords(text, whole, lines, name)
+			end = endOfRecords(data, complete, lines, name)
 		} else {
-			end = endOfLines(text, lines)
+			end = endOfLines(data, lines)
 		}
 		if end >= 0 {
 			end = e.Mark + end*e.Width
@@ -32,24 +32,24 @@ func Header(begin []byte, size int64, lines int, name string) string {
 	}
 	switch {
 	case end >= 0:
-		return string(begin[:end])
-	case whole:
-		return string(begin)
+		return string(prefix[:end])
+	case complete:
+		return string(prefix)
 	}
 	return ""
 }
 
 // plainHeader returns the length of a header that needs no detection, or -1.
-func plainHeader(begin []byte, lines int) int {
-	if bytes.HasPrefix(begin, []byte("\xff\xfe")) || bytes.HasPrefix(begin, []byte("\xfe\xff")) { // UTF-16
+func plainHeader(prefix []byte, lines int) int {
+	if bytes.HasPrefix(prefix, []byte("\xff\xfe")) || bytes.HasPrefix(prefix, []byte("\xfe\xff")) { // UTF-16
 		return -1
 	}
-	return dialect.PlainLines(begin, lines)
+	return dialect.PlainLines(prefix, lines)
 }
 
-// Headed cuts f.Header to its first lines, and reports whether they are certain to be the file's header. If not, it is
-// unchanged: the file may come from a job with another header, or from a node that knew fewer dialects.
-func Headed(f *sheaf.File, lines int) bool {
+// TrimHeader trims f.Header to its first lines, and reports whether they are certain to be the file's header. If not, it is
+// unchanged: the file may come from a job with another header, or from a node that supported fewer dialects.
+func TrimHeader(f *sheaf.File, lines int) bool {
 	if f.Link != "" || f.Size == 0 {
 		f.Header = ""
 		return true
@@ -61,11 +61,11 @@ func Headed(f *sheaf.File, lines int) bool {
 	return false
 }
 
-// EndSize is how many of a file's last bytes tell whether its last line ends: one unit of UTF-32.
-const EndSize = 4
+// TailSize is the number of trailing bytes that show whether a file's last line is terminated: one unit of UTF-32.
+const TailSize = 4
 
-// Unended reports whether the last line of a file with this header has no line end. end has the file's last bytes.
-func Unended(header string, end []byte) bool {
+// LacksNewline reports whether the last line of a file with this header is unterminated. tail has the file's last bytes.
+func LacksNewline(header string, end []byte) bool {
 	e, lineEnd := Layout(header)
 	return len(end) < e.Width || e.Unit(end[len(end)-e.Width:]) != rune(lineEnd)
 }
@@ -79,10 +79,10 @@ func Layout(header string) (e dialect.Encoding, lineEnd byte) {
 	return e, '\n'
 }
 
-func endOfLines(text []byte, lines int) int {
-	end, lineEnd := 0, dialect.LineEnd(text)
+func endOfLines(data []byte, lines int) int {
+	end, lineEnd := 0, dialect.LineEnd(data)
 	for range lines {
-		i := bytes.IndexByte(text[end:], lineEnd)
+		i := bytes.IndexByte(data[end:], lineEnd)
 		if i < 0 {
 			return -1
 		}
@@ -92,13 +92,13 @@ func endOfLines(text []byte, lines int) int {
 }
 
 // endOfRecords returns the length of a table's first records, or -1.
-func endOfRecords(text []byte, whole bool, records int, name string) int {
-	s := dialect.NewScanner(dialect.DetectBeginning(name, text, whole).Dialect)
-	end := len(text) - len(bytes.TrimPrefix(text, []byte(dialect.ByteOrderMark)))
+func endOfRecords(data []byte, complete bool, records int, name string) int {
+	s := dialect.NewScanner(dialect.DetectPrefix(name, data, complete).Dialect)
+	end := len(data) - len(bytes.TrimPrefix(data, []byte(dialect.ByteOrderMark)))
 	for range records {
-		n, ended := s.Scan(text[end:])
-		if s.InQuotes() { // a quote that never ends is text
-			return endOfLines(text, records)
+		n, ended := s.Scan(data[end:])
+		if s.InQuotes() { // an unterminated quote is literal
+			return endOfLines(data, records)
 		}
 		if end += n; !ended {
 			return -1

@@ -61,17 +61,17 @@ func TestHarvestRecordsHeaders(t *testing.T) {
 
 func FuzzHeader(f *testing.F) {
 	f.Add([]byte("a,\"b\nc\"\n1,2\n"), 1)
-	f.Fuzz(func(t *testing.T, text []byte, lines int) {
+	f.Fuzz(func(t *testing.T, data []byte, lines int) {
 		lines = 1 + (lines&0xff)%4
-		head := Header(text, int64(len(text)), lines, "t.csv")
-		if !strings.HasPrefix(string(text), head) || head == "" && 0 < len(text) && len(text) <= MaxHeader {
-			t.Fatalf("the header of %q is %q", text, head)
+		head := Header(data, int64(len(data)), lines, "t.csv")
+		if !strings.HasPrefix(string(data), head) || head == "" && 0 < len(data) && len(data) <= MaxHeader {
+			t.Fatalf("the header of %q is %q", data, head)
 		}
 		if head == "" {
 			return
 		}
-		again := sheaf.File{Path: "t.csv", Size: int64(len(text)), Header: head}
-		if Headed(&again, lines); again.Header != head {
+		again := sheaf.File{Path: "t.csv", Size: int64(len(data)), Header: head}
+		if TrimHeader(&again, lines); again.Header != head {
 			t.Fatalf("a recorded header %q became %q", head, again.Header)
 		}
 	})

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxHeld is the longest manifest line kept in memory as a whole, in bytes: some four hundred parts.
-	maxHeld = 64 << 10
+	// maxBufferedLine is the longest manifest line kept in memory as a whole, in bytes: about 400 parts.
+	maxBufferedLine = 64 << 10
 	// maxLine is the longest line of a manifest, in bytes: a file joined from a million parts.
 	maxLine = 256 << 20
 )
@@ -24,33 +24,33 @@ type Line struct {
 	sheaf.File       // without Parts
 	Count      int   // number of parts
 	PartBytes  int64 // total size of the parts; -1 if their sizes are invalid
-	held       []sheaf.Part
-	from       *io.SectionReader // the line, if held is nil
+	parts      []sheaf.Part
+	raw        *io.SectionReader // the undecoded line, if parts is nil
 }
 
 // Lines reads a merged manifest of size bytes: JSON lines of sheaf.File in any order. It holds a bounded part in
 // memory and does not validate the fields. fn may keep the lines and use them concurrently while the manifest exists.
 func Lines(manifest io.ReaderAt, size int64, fn func(*Line) error) error {
-	buf := bufio.NewReaderSize(io.NewSectionReader(manifest, 0, size), maxHeld)
-	for n, at := 1, int64(0); ; n++ {
-		begin := at
-		text, err := buf.ReadSlice('\n')
-		for at += int64(len(text)); errors.Is(err, bufio.ErrBufferFull) && at-begin <= maxLine; at += int64(len(text)) {
-			text, err = buf.ReadSlice('\n')
+	buf := bufio.NewReaderSize(io.NewSectionReader(manifest, 0, size), maxBufferedLine)
+	for n, offset := 1, int64(0); ; n++ {
+		begin := offset
+		data, err := buf.ReadSlice('\n')
+		for offset += int64(len(data)); errors.Is(err, bufio.ErrBufferFull) && offset-begin <= maxLine; offset += int64(len(data)) {
+			data, err = buf.ReadSlice('\n')
 		}
 		if errors.Is(err, io.EOF) {
-			if err = nil; at == begin {
+			if err = nil; offset == begin {
 				return nil
 			}
 		}
 		l := &Line{}
 		switch {
 		case err != nil:
-		case at-begin > int64(len(text)):
-			l.from = io.NewSectionReader(manifest, begin, at-begin)
-			err = l.long()
+		case offset-begin > int64(len(data)):
+			l.raw = io.NewSectionReader(manifest, begin, offset-begin)
+			err = l.parseLong()
 		default:
-			err = l.short(text)
+			err = l.parseShort(data)
 		}
 		if err == nil {
 			err = fn(l)
@@ -61,21 +61,21 @@ func Lines(manifest io.ReaderAt, size int64, fn func(*Line) error) error {
 	}
 }
 
-func (l *Line) short(text []byte) error {
-	if err := l.UnmarshalJSON(text); err != nil {
+func (l *Line) parseShort(data []byte) error {
+	if err := l.UnmarshalJSON(data); err != nil {
 		return err
 	}
-	l.held, l.Parts = l.Parts, nil
-	for _, p := range l.held {
-		l.count(p)
+	l.parts, l.Parts = l.Parts, nil
+	for _, p := range l.parts {
+		l.countPart(p)
 	}
 	return nil
 }
 
-// long reads a long line except for its parts, which it counts.
-func (l *Line) long() error {
+// parseLong reads a long line except for its parts, which it counts.
+func (l *Line) parseLong() error {
 	rest := map[string]json.RawMessage{}
-	if err := l.read(func(p sheaf.Part) error { l.count(p); return nil }, rest); err != nil {
+	if err := l.decode(func(p sheaf.Part) error { l.countPart(p); return nil }, rest); err != nil {
 		return err
 	}
 	b, err := json.Marshal(rest)
@@ -85,7 +85,7 @@ func (l *Line) long() error {
 	return json.Unmarshal(b, &l.File)
 }
 
-func (l *Line) count(p sheaf.Part) {
+func (l *Line) countPart(p sheaf.Part) {
 	l.Count++
 	if l.PartBytes < 0 || p.Size < 0 || p.Size > math.MaxInt64-l.PartBytes {
 		l.PartBytes = -1
@@ -96,10 +96,10 @@ func (l *Line) count(p sheaf.Part) {
 
 // Each calls fn for each part, in order.
 func (l *Line) Each(fn func(sheaf.Part) error) error {
-	if l.from != nil {
-		return l.read(fn, nil)
+	if l.raw != nil {
+		return l.decode(fn, nil)
 	}
-	for _, p := range l.held {
+	for _, p := range l.parts {
 		if err := fn(p); err != nil {
 			return err
 		}
@@ -107,10 +107,10 @@ func (l *Line) Each(fn func(sheaf.Part) error) error {
 	return nil
 }
 
-// read parses a long line. It passes parts to part and stores all other fields in rest.
-func (l *Line) read(part func(sheaf.Part) error, rest map[string]json.RawMessage) error {
-	dec := json.NewDecoder(io.NewSectionReader(l.from, 0, l.from.Size()))
-	if err := enter(dec, '{'); err != nil {
+// decode parses a long line. It passes each part to part and stores all other fields in rest.
+func (l *Line) decode(part func(sheaf.Part) error, rest map[string]json.RawMessage) error {
+	dec := json.NewDecoder(io.NewSectionReader(l.raw, 0, l.raw.Size()))
+	if err := expectDelim(dec, '{'); err != nil {
 		return err
 	}
 	for dec.More() {
@@ -128,7 +128,7 @@ func (l *Line) read(part func(sheaf.Part) error, rest map[string]json.RawMessage
 			}
 			continue
 		}
-		if err := enter(dec, '['); err != nil {
+		if err := expectDelim(dec, '['); err != nil {
 			return err
 		}
 		for dec.More() {
@@ -140,17 +140,17 @@ func (l *Line) read(part func(sheaf.Part) error, rest map[string]json.RawMessage
 				return err
 			}
 		}
-		if err := enter(dec, ']'); err != nil {
+		if err := expectDelim(dec, ']'); err != nil {
 			return err
 		}
 	}
-	return enter(dec, '}')
+	return expectDelim(dec, '}')
 }
 
-func enter(dec *json.Decoder, want json.Delim) error {
+func expectDelim(dec *json.Decoder, want json.Delim) error {
 	got, err := dec.Token()
 	if err == nil && got != want {
-		err = fmt.Errorf("%v where a %v should be", got, want)
+		err = fmt.Errorf("got %v, want %v", got, want)
 	}
 	return err
 }

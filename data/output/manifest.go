@@ -45,7 +45,7 @@ func Decode(encoded []byte) (Manifest, error) {
 	for line := 1; len(encoded) > 0; line++ {
 		raw, rest, ok := bytes.Cut(encoded, []byte{'\n'})
 		if !ok {
-			return Manifest{}, fmt.Errorf("output manifest: line %d is cut short", line)
+			return Manifest{}, fmt.Errorf("output manifest: line %d is truncated", line)
 		}
 		encoded = rest
 		var f sheaf.File
@@ -70,29 +70,29 @@ func Decode(encoded []byte) (Manifest, error) {
 // CheckPath checks the path of a file below an output. It must be relative and clean, without ".." and NUL, and at
 // most [MaxPath] bytes long.
 func CheckPath(p string) error {
-	bad := func(why string) error {
-		return sheaf.Invalid.Errorf("output path %q %s", Clip(p), why).WithField("path")
+	invalid := func(reason string) error {
+		return sheaf.Invalid.Errorf("output path %q %s", Clip(p), reason).WithField("path")
 	}
 	switch {
 	case p == "" || p == ".":
-		return bad("is empty")
+		return invalid("is empty")
 	case len(p) > MaxPath:
-		return bad(fmt.Sprintf("is %d bytes long, more than %d", len(p), MaxPath))
+		return invalid(fmt.Sprintf("is %d bytes long, more than %d", len(p), MaxPath))
 	case p[0] == '/':
-		return bad("is absolute")
+		return invalid("is absolute")
 	case strings.IndexByte(p, 0) >= 0:
-		return bad("holds a NUL byte")
+		return invalid("contains a NUL byte")
 	case path.Clean(p) != p, p == "..", strings.HasPrefix(p, "../"):
-		return bad("is not clean")
+		return invalid("is not clean")
 	}
 	return nil
 }
 
 // Clip shortens a name for a message.
 func Clip(name string) string {
-	const most = 200 // bytes: enough to recognize the longest name of a file system
-	if len(name) <= most {
+	const maxLen = 200 // bytes: enough to recognize the longest name of a file system
+	if len(name) <= maxLen {
 		return name
 	}
-	return name[:most] + "…"
+	return name[:maxLen] + "…"
 }

@@ -54,9 +54,9 @@ type countedReader struct {
 	bytes int
 }
 
-func (c *countedReader) ReadAt(b []byte, at int64) (int, error) {
+func (c *countedReader) ReadAt(b []byte, offset int64) (int, error) {
 	c.bytes += len(b)
-	return c.ReaderAt.ReadAt(b, at)
+	return c.ReaderAt.ReadAt(b, offset)
 }
 
 // One file of a result took a pass over the whole manifest.

@@ -17,63 +17,62 @@ import (
 )
 
 const (
-	// tries is how many times a whole operation is tried, in addition to the retries of each request.
-	tries = 5
-	// firstPause is the pause after the first try; it doubles after each further one.
-	firstPause = 250 * time.Millisecond
+	// maxAttempts limits the attempts at a whole operation, in addition to the retries of each request.
+	maxAttempts = 5
+	// baseBackoff is the delay after the first attempt; it doubles after each further one.
+	baseBackoff = 250 * time.Millisecond
 )
 
-// bucketPlace is a prefix in a bucket.
-type bucketPlace struct {
+// bucketDestination is a prefix in a bucket.
+type bucketDestination struct {
 	client *s3.Client
 	bucket string
 	prefix string // ends in a slash, or is empty
 }
 
 // MaxName returns the length limit of S3 keys, less the prefix.
-func (b *bucketPlace) MaxName() int { return sheaf.MaxKeyLen - len(b.prefix) }
+func (b *bucketDestination) MaxName() int { return sheaf.MaxKeyLen - len(b.prefix) }
 
 // Permissions for publishing.
 const (
-	mayRead   = "s3:GetObject and s3:ListBucket" // without the second, S3 answers 403 for a missing object
-	mayWrite  = "s3:PutObject"
-	mayList   = "s3:ListBucket"
-	mayDelete = "s3:DeleteObject"
-	mayFind   = "s3:ListBucketMultipartUploads"
-	mayEnd    = "s3:AbortMultipartUpload"
+	permRead        = "s3:GetObject and s3:ListBucket" // without the second, S3 answers 403 for a missing object
+	permWrite       = "s3:PutObject"
+	permList        = "s3:ListBucket"
+	permDelete      = "s3:DeleteObject"
+	permListUploads = "s3:ListBucketMultipartUploads"
+	permAbortUpload = "s3:AbortMultipartUpload"
 )
 
-// request is the error of a request that needs a different permission from the rest of its step.
-type request struct {
+// permissionError is the error of a request that needs a different permission from the rest of its step.
+type permissionError struct {
 	error
-	right string
+	permission string
 }
 
-// again retries an operation until it succeeds, fails permanently, or was tried often enough. right is the permission
-// that it needs.
-func (b *bucketPlace) again(ctx context.Context, step, right string, do func() error) error {
-	pause := firstPause
-	for try := 1; ; try++ {
-		err := b.failed(step, right, do())
-		if err == nil || try == tries || ctx.Err() != nil || sheaf.ClassOf(err) != sheaf.Unavailable {
+// retry repeats an operation until it succeeds, fails permanently, or runs out of attempts. permission is the one that it needs.
+func (b *bucketDestination) retry(ctx context.Context, step, permission string, do func() error) error {
+	backoff := baseBackoff
+	for attempt := 1; ; attempt++ {
+		err := b.classify(step, permission, do())
+		if err == nil || attempt == maxAttempts || ctx.Err() != nil || sheaf.ClassOf(err) != sheaf.Unavailable {
 			return err
 		}
-		if wait.Sleep(ctx, pause/2+rand.N(pause)) != nil {
+		if wait.Sleep(ctx, backoff/2+rand.N(backoff)) != nil {
 			return err
 		}
-		pause *= 2
+		backoff *= 2
 	}
 }
 
 // Get reads an object.
-func (b *bucketPlace) Get(ctx context.Context, name string) (data []byte, version string, err error) {
-	err = b.again(ctx, "read "+name, mayRead, func() error {
+func (b *bucketDestination) Get(ctx context.Context, name string) (data []byte, version string, err error) {
+	err = b.retry(ctx, "read "+name, permRead, func() error {
 		body, info, header, err := minio.Core{Client: b.client.Client}.GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
 		if err != nil {
 			return err
 		}
 		defer body.Close()
-		data, err = small(body)
+		data, err = readSmall(body)
 		version = b.client.Version(info, header)
 		return err
 	})
@@ -82,9 +81,9 @@ func (b *bucketPlace) Get(ctx context.Context, name string) (data []byte, versio
 
 // Replace sends a conditional PUT. If the service does not support conditions, Replace sends a plain one, right after
 // checking the current version.
-func (b *bucketPlace) Replace(ctx context.Context, name string, data []byte, version string) error {
+func (b *bucketDestination) Replace(ctx context.Context, name string, data []byte, version string) error {
 	conditional := true
-	return b.again(ctx, "write "+name, mayWrite, func() error {
+	return b.retry(ctx, "write "+name, permWrite, func() error {
 		opts := b.client.PutOptions("application/json")
 		if conditional && version == "" {
 			opts.SetMatchETagExcept("*")
@@ -108,25 +107,25 @@ func (b *bucketPlace) Replace(ctx context.Context, name string, data []byte, ver
 }
 
 // Clear deletes objects a page at a time, and aborts unfinished uploads.
-func (b *bucketPlace) Clear(ctx context.Context, dir string, keep func(string, bool) bool) error {
-	return b.again(ctx, "clear "+dir, mayDelete, func() error {
+func (b *bucketDestination) Clear(ctx context.Context, dir string, keep func(string, bool) bool) error {
+	return b.retry(ctx, "clear "+dir, permDelete, func() error {
 		listing, cancel := context.WithCancel(ctx)
 		defer cancel()
-		doomed := make(chan minio.ObjectInfo)
+		toDelete := make(chan minio.ObjectInfo)
 		listed := make(chan error, 1)
 		go func() {
-			defer close(doomed)
+			defer close(toDelete)
 			for o := range b.client.ListObjects(listing, b.bucket,
 				minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true}) {
 				if o.Err != nil {
-					listed <- request{o.Err, mayList}
+					listed <- permissionError{o.Err, permList}
 					return
 				}
 				if keep(strings.TrimPrefix(o.Key, b.prefix), true) {
 					continue
 				}
 				select {
-				case doomed <- o:
+				case toDelete <- o:
 				case <-listing.Done():
 					listed <- listing.Err()
 					return
@@ -134,77 +133,77 @@ func (b *bucketPlace) Clear(ctx context.Context, dir string, keep func(string, b
 			}
 			listed <- nil
 		}()
-		var failed error
-		for r := range b.client.RemoveObjects(ctx, b.bucket, doomed, minio.RemoveObjectsOptions{}) {
-			if failed == nil && minio.ToErrorResponse(r.Err).Code != minio.NoSuchKey {
-				failed = r.Err
+		var firstErr error
+		for r := range b.client.RemoveObjects(ctx, b.bucket, toDelete, minio.RemoveObjectsOptions{}) {
+			if firstErr == nil && minio.ToErrorResponse(r.Err).Code != minio.NoSuchKey {
+				firstErr = r.Err
 			}
 		}
 		cancel()
-		if err := <-listed; failed == nil {
-			failed = err
+		if err := <-listed; firstErr == nil {
+			firstErr = err
 		}
-		if failed != nil {
-			return failed
+		if firstErr != nil {
+			return firstErr
 		}
-		return b.endUploads(ctx, dir, keep)
+		return b.abortUploads(ctx, dir, keep)
 	})
 }
 
-// endUploads aborts unfinished multipart uploads.
-func (b *bucketPlace) endUploads(ctx context.Context, dir string, keep func(string, bool) bool) error {
+// abortUploads aborts unfinished multipart uploads.
+func (b *bucketDestination) abortUploads(ctx context.Context, dir string, keep func(string, bool) bool) error {
 	core := minio.Core{Client: b.client.Client}
 	for u := range b.client.ListIncompleteUploads(ctx, b.bucket, b.prefix+dir+"/", true) {
 		switch {
 		case u.Err != nil && minio.ToErrorResponse(u.Err).Code == minio.NoSuchUpload:
 			return nil // some services return this if there are none
 		case u.Err != nil:
-			return request{u.Err, mayFind}
+			return permissionError{u.Err, permListUploads}
 		case keep(strings.TrimPrefix(u.Key, b.prefix), false):
 			continue
 		}
 		if err := core.AbortMultipartUpload(ctx, b.bucket, u.Key, u.UploadID); err != nil &&
 			minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
-			return request{err, mayEnd}
+			return permissionError{err, permAbortUpload}
 		}
 	}
 	return nil
 }
 
 // Sync does nothing: a successful upload is durable.
-func (*bucketPlace) Sync(context.Context) error { return nil }
+func (*bucketDestination) Sync(context.Context) error { return nil }
 
 // Close does nothing: connections belong to the process.
-func (*bucketPlace) Close() error { return nil }
+func (*bucketDestination) Close() error { return nil }
 
-// failed adds a class, the failed step and a remedy to a service's error.
-func (b *bucketPlace) failed(step, right string, err error) error {
-	var r *reading
-	var own *sheaf.Error
+// classify adds a class, the failed step and a remedy to a service's error.
+func (b *bucketDestination) classify(step, permission string, err error) error {
+	var r *readError
+	var sheafErr *sheaf.Error
 	switch {
 	case err == nil:
 		return nil
 	case errors.As(err, &r):
 		return r.error
-	case errors.Is(err, ErrStands), errors.As(err, &own), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, ErrStands), errors.As(err, &sheafErr), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%s: %w", step, err)
 	}
-	if of, ok := errors.AsType[request](err); ok {
-		err, right = of.error, of.right
+	if permErr, ok := errors.AsType[permissionError](err); ok {
+		err, permission = permErr.error, permErr.permission
 	}
-	e := b.client.Fault("publish.to", step+" in s3://"+b.bucket+"/"+b.prefix, right, err)
+	e := b.client.Fault("publish.to", step+" in s3://"+b.bucket+"/"+b.prefix, permission, err)
 	switch x := minio.ToErrorResponse(err); {
 	case x.Code == minio.NoSuchBucket: // NotFound means a missing object
 		e.Class = sheaf.Invalid
 	case e.Class == sheaf.Unavailable && (x.StatusCode == http.StatusBadRequest || x.StatusCode == http.StatusMethodNotAllowed) &&
-		!passing(x.Code):
+		!isTransient(x.Code):
 		e.Class, e.Hint = sheaf.Invalid, "check what the service allows"
 	}
 	return e
 }
 
-// passing reports whether a request that failed with 400 may succeed when repeated.
-func passing(code string) bool {
+// isTransient reports whether a request that failed with 400 may succeed when retried.
+func isTransient(code string) bool {
 	switch code {
 	case "RequestTimeout", "SlowDown", minio.BadDigest, minio.IncompleteBody, minio.XAmzContentSHA256Mismatch:
 		return true

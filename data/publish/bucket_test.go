@@ -162,12 +162,12 @@ func TestPermissions(t *testing.T) {
 		if err == nil {
 			err = publish.Finish(t.Context(), p, "r", 2, "digest2")
 		}
-		var own *sheaf.Error
+		var sheafErr *sheaf.Error
 		switch {
 		case lacks == "":
 			must(t, err)
-		case sheaf.ClassOf(err) != sheaf.Denied || !errors.As(err, &own) || !strings.Contains(own.Hint, lacks+" "):
-			t.Errorf("without %s: %v (%+v)", lacks, err, own)
+		case sheaf.ClassOf(err) != sheaf.Denied || !errors.As(err, &sheafErr) || !strings.Contains(sheafErr.Hint, lacks+" "):
+			t.Errorf("without %s: %v (%+v)", lacks, err, sheafErr)
 		}
 	}
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// dirPlace is a local directory. All access goes through its os.Root, so no link below it can lead a write out of the
+// dirDestination is a local directory. All access goes through its os.Root, so no link below it can lead a write out of the
 // allowed directories.
-type dirPlace struct {
+type dirDestination struct {
 	root   *os.Root
 	packed bool // write results as CAR files
 
@@ -37,28 +37,28 @@ func (c Config) openDir(p string, packed bool) (Place, error) {
 		}
 		top, err := os.OpenRoot(allowed)
 		if err != nil {
-			return nil, failedFile("open "+allowed, err)
+			return nil, fileError("open "+allowed, err)
 		}
 		defer func() { _ = top.Close() }()
 		rel := strings.TrimPrefix(strings.TrimPrefix(p, path.Clean(allowed)), "/")
 		if rel == "" {
 			rel = "."
 		}
-		if err := makeDurably(top, rel); err != nil {
-			return nil, failedFile("make "+p, err)
+		if err := mkdirDurably(top, rel); err != nil {
+			return nil, fileError("create "+p, err)
 		}
 		root, err := top.OpenRoot(rel)
 		if err != nil {
-			return nil, failedFile("open "+p, err)
+			return nil, fileError("open "+p, err)
 		}
-		return &dirPlace{root: root, packed: packed, dirs: map[string]bool{".": true}}, nil
+		return &dirDestination{root: root, packed: packed, dirs: map[string]bool{".": true}}, nil
 	}
 	return nil, sheaf.Denied.Errorf("the configuration of this client does not allow writing to %s", p).WithField("publish.to").
 		WithHintf("add file_root %q { writable = true } to its client block", p)
 }
 
-// makeDurably creates a directory with its parents below top, and syncs their names.
-func makeDurably(top *os.Root, dir string) error {
+// mkdirDurably creates a directory with its parents below top, and syncs their names.
+func mkdirDurably(top *os.Root, dir string) error {
 	if _, err := top.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -79,10 +79,10 @@ func makeDurably(top *os.Root, dir string) error {
 }
 
 // MaxName returns the system's limit for paths.
-func (*dirPlace) MaxName() int { return unix.PathMax - 1 }
+func (*dirDestination) MaxName() int { return unix.PathMax - 1 }
 
 // Put writes a file in place, since nobody reads files that are in no manifest.
-func (d *dirPlace) Put(ctx context.Context, o Object, open func() (io.ReadCloser, error)) error {
+func (d *dirDestination) Put(ctx context.Context, o Object, open func() (io.ReadCloser, error)) error {
 	if err := d.makeDirs(path.Dir(o.Name)); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (d *dirPlace) Put(ctx context.Context, o Object, open func() (io.ReadCloser
 				err = d.root.Symlink(o.Link, o.Name)
 			}
 		}
-		return failedFile("link "+o.Name, err)
+		return fileError("link "+o.Name, err)
 	}
 	body, err := open()
 	if err != nil {
@@ -102,30 +102,30 @@ func (d *dirPlace) Put(ctx context.Context, o Object, open func() (io.ReadCloser
 	defer body.Close()
 	f, err := d.root.OpenFile(o.Name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
-		return failedFile("write "+o.Name, err)
+		return fileError("write "+o.Name, err)
 	}
 	defer f.Close()
 	w := &sparse.Writer{File: f}
-	if _, err = io.Copy(w, &cancelled{ctx, body}); err == nil {
+	if _, err = io.Copy(w, &contextReader{ctx, body}); err == nil {
 		err = w.Flush()
 	}
 	if err != nil {
-		return failedFile("write "+o.Name, err)
+		return fileError("write "+o.Name, err)
 	}
 	if err := f.Chmod(o.Mode & fs.ModePerm); err != nil {
-		return failedFile("write "+o.Name, err)
+		return fileError("write "+o.Name, err)
 	}
 	if !o.Modified.IsZero() {
 		_ = d.root.Chtimes(o.Name, time.Time{}, o.Modified) // best effort: some file systems do not store times
 	}
 	if err := f.Sync(); err != nil {
-		return failedFile("sync "+o.Name, err)
+		return fileError("sync "+o.Name, err)
 	}
 	return nil
 }
 
 // makeDirs creates a directory and its parents, and records them for Sync.
-func (d *dirPlace) makeDirs(dir string) error {
+func (d *dirDestination) makeDirs(dir string) error {
 	d.mu.Lock()
 	known := d.dirs[dir]
 	d.mu.Unlock()
@@ -133,7 +133,7 @@ func (d *dirPlace) makeDirs(dir string) error {
 		return nil
 	}
 	if err := d.root.MkdirAll(dir, 0o755); err != nil {
-		return failedFile("make "+dir, err)
+		return fileError("create "+dir, err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -144,7 +144,7 @@ func (d *dirPlace) makeDirs(dir string) error {
 }
 
 // Sync syncs the directories. Put has already synced the files.
-func (d *dirPlace) Sync(ctx context.Context) error {
+func (d *dirDestination) Sync(ctx context.Context) error {
 	d.mu.Lock()
 	dirs := d.dirs
 	d.dirs = map[string]bool{}
@@ -160,50 +160,50 @@ func (d *dirPlace) Sync(ctx context.Context) error {
 	return nil
 }
 
-func (d *dirPlace) syncDir(dir string) error {
+func (d *dirDestination) syncDir(dir string) error {
 	f, err := d.root.Open(dir)
 	if err == nil {
 		err = errors.Join(f.Sync(), f.Close())
 	}
-	return failedFile("sync "+dir, err)
+	return fileError("sync "+dir, err)
 }
 
 // Get reads a file. Its version is its digest.
-func (d *dirPlace) Get(_ context.Context, name string) ([]byte, string, error) {
+func (d *dirDestination) Get(_ context.Context, name string) ([]byte, string, error) {
 	f, err := d.root.OpenFile(name, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, "", failedFile("read "+name, err)
+		return nil, "", fileError("read "+name, err)
 	}
 	defer f.Close()
-	data, err := small(f)
+	data, err := readSmall(f)
 	if err != nil {
-		return nil, "", failedFile("read "+name, err)
+		return nil, "", fileError("read "+name, err)
 	}
 	sum := sha256.Sum256(data)
 	return data, hex.EncodeToString(sum[:]), nil
 }
 
 // Clear deletes files and the directories that become empty.
-func (d *dirPlace) Clear(ctx context.Context, dir string, keep func(string, bool) bool) error {
+func (d *dirDestination) Clear(ctx context.Context, dir string, keep func(string, bool) bool) error {
 	_, err := d.clear(ctx, dir, keep)
 	return err
 }
 
 // clear reports whether it deleted dir itself.
-func (d *dirPlace) clear(ctx context.Context, dir string, keep func(string, bool) bool) (gone bool, err error) {
+func (d *dirDestination) clear(ctx context.Context, dir string, keep func(string, bool) bool) (deleted bool, err error) {
 	f, err := d.root.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
 	}
 	if err != nil {
-		return false, failedFile("list "+dir, err)
+		return false, fileError("list "+dir, err)
 	}
 	entries, err := f.ReadDir(-1)
 	f.Close()
 	if err != nil {
-		return false, failedFile("list "+dir, err)
+		return false, fileError("list "+dir, err)
 	}
-	left := 0
+	remaining := 0
 	for _, e := range entries {
 		if err := ctx.Err(); err != nil {
 			return false, err
@@ -211,22 +211,22 @@ func (d *dirPlace) clear(ctx context.Context, dir string, keep func(string, bool
 		name := path.Join(dir, e.Name())
 		switch {
 		case e.IsDir():
-			gone, err := d.clear(ctx, name, keep)
+			deleted, err := d.clear(ctx, name, keep)
 			if err != nil {
 				return false, err
 			}
-			if !gone {
-				left++
+			if !deleted {
+				remaining++
 			}
 		case keep(name, true):
-			left++
+			remaining++
 		default:
 			if err := d.root.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return false, failedFile("delete "+name, err)
+				return false, fileError("delete "+name, err)
 			}
 		}
 	}
-	if left > 0 || keep(dir, true) {
+	if remaining > 0 || keep(dir, true) {
 		return false, nil
 	}
 	d.mu.Lock()
@@ -236,19 +236,19 @@ func (d *dirPlace) clear(ctx context.Context, dir string, keep func(string, bool
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	return true, failedFile("delete "+dir, err)
+	return true, fileError("delete "+dir, err)
 }
 
 // Close closes the root.
-func (d *dirPlace) Close() error { return d.root.Close() }
+func (d *dirDestination) Close() error { return d.root.Close() }
 
-// failedFile adds a class to a file system error.
-func failedFile(step string, err error) error {
+// fileError adds a class to a file system error.
+func fileError(step string, err error) error {
 	if err == nil {
 		return nil
 	}
-	var own *sheaf.Error
-	if errors.As(err, &own) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+	var sheafErr *sheaf.Error
+	if errors.As(err, &sheafErr) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s: %w", step, err)
 	}
 	e := sheaf.Unavailable.New(step).WithCause(err).WithField("publish.to")
@@ -258,13 +258,13 @@ func failedFile(step string, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		e.Class, e.Hint = sheaf.Denied, "let the agent's user write there"
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		e.Hint = "make room there"
+		e.Hint = "free space there"
 	}
 	return e
 }
 
-// small reads a small file or object and fails if it is too large.
-func small(r io.Reader) ([]byte, error) {
+// readSmall reads a small file or object and fails if it is too large.
+func readSmall(r io.Reader) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, maxSmall+1))
 	if err == nil && len(data) > maxSmall {
 		err = sheaf.Invalid.New("it is not a manifest of Sheaf").WithLimitf("%d bytes", maxSmall)
@@ -272,13 +272,13 @@ func small(r io.Reader) ([]byte, error) {
 	return data, err
 }
 
-// cancelled is a reader that fails when its context ends.
-type cancelled struct {
+// contextReader is a reader that fails when its context is done.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (c *cancelled) Read(p []byte) (int, error) {
+func (c *contextReader) Read(p []byte) (int, error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, err
 	}

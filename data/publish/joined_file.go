@@ -13,27 +13,27 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// joined reads the parts of a merged file one after the other, and verifies the digest of each.
-type joined struct {
+// partsReader reads the parts of a merged file one after the other, and verifies the digest of each.
+type partsReader struct {
 	ctx  context.Context // of the write, since Read has none
 	in   *Input
 	file *sheaf.File
 	next int
 	sum  hash.Hash // of the whole file
 
-	part io.ReadCloser
-	own  hash.Hash // of the current part
-	left int64     // bytes left of the current part
+	part      io.ReadCloser
+	partHash  hash.Hash // of the current part
+	remaining int64     // bytes left of the current part
 }
 
-// unread is the error for a part that is currently unreadable. Its node may come back, or the servers may schedule a
-// new execution for the output, which ends the attempt.
-type unread struct{ error }
+// unavailableError is the error for a part that is currently unreadable. Its node may come back, or the servers may schedule a
+// new execution for the output, which cancels the attempt.
+type unavailableError struct{ error }
 
-func (u *unread) Unwrap() error { return u.error }
+func (u *unavailableError) Unwrap() error { return u.error }
 
 // Read reads the next bytes. It returns the last byte of a part only after the part was verified.
-func (j *joined) Read(b []byte) (int, error) {
+func (j *partsReader) Read(b []byte) (int, error) {
 	for {
 		if j.part == nil {
 			if j.next == len(j.file.Parts) {
@@ -48,21 +48,21 @@ func (j *joined) Read(b []byte) (int, error) {
 			return 0, nil
 		}
 		n, err := j.part.Read(b)
-		j.own.Write(b[:n])
+		j.partHash.Write(b[:n])
 		j.sum.Write(b[:n])
-		j.left -= int64(n)
+		j.remaining -= int64(n)
 		p := j.file.Parts[j.next]
 		switch {
-		case j.left < 0:
-			return 0, j.damaged(p, fmt.Sprintf("it has more than its %d bytes", p.Size))
+		case j.remaining < 0:
+			return 0, j.corrupt(p, fmt.Sprintf("it has more than its %d bytes", p.Size))
 		case err != nil && !errors.Is(err, io.EOF):
-			return 0, j.bad(p, err)
-		case errors.Is(err, io.EOF) && j.left > 0:
-			return 0, j.damaged(p, fmt.Sprintf("%d of its %d bytes are missing", j.left, p.Size))
+			return 0, j.unavailable(p, err)
+		case errors.Is(err, io.EOF) && j.remaining > 0:
+			return 0, j.corrupt(p, fmt.Sprintf("%d of its %d bytes are missing", j.remaining, p.Size))
 		}
-		if j.left == 0 {
-			if got := hex.EncodeToString(j.own.Sum(nil)); got != p.SHA256 {
-				return 0, j.damaged(p, fmt.Sprintf("its digest is %s, not %s", got, p.SHA256))
+		if j.remaining == 0 {
+			if got := hex.EncodeToString(j.partHash.Sum(nil)); got != p.SHA256 {
+				return 0, j.corrupt(p, fmt.Sprintf("its digest is %s, not %s", got, p.SHA256))
 			}
 			_ = j.part.Close() // already read to its end
 			j.part = nil
@@ -75,7 +75,7 @@ func (j *joined) Read(b []byte) (int, error) {
 }
 
 // open opens the next part that is not empty.
-func (j *joined) open() error {
+func (j *partsReader) open() error {
 	p := j.file.Parts[j.next]
 	if p.Size == 0 {
 		j.next++
@@ -83,23 +83,23 @@ func (j *joined) open() error {
 	}
 	part, err := j.in.Open(j.ctx, j.file, p)
 	if err != nil {
-		return j.bad(p, err)
+		return j.unavailable(p, err)
 	}
-	j.part, j.own, j.left = part, j.file.Hash(p), p.Size
+	j.part, j.partHash, j.remaining = part, j.file.Hash(p), p.Size
 	return nil
 }
 
-func (j *joined) bad(p sheaf.Part, err error) error {
-	return &unread{fmt.Errorf("read the output of partition %d (attempt %d, node %s): %w", p.Partition, p.Attempt, p.Node, err)}
+func (j *partsReader) unavailable(p sheaf.Part, err error) error {
+	return &unavailableError{fmt.Errorf("read the output of partition %d (attempt %d, node %s): %w", p.Partition, p.Attempt, p.Node, err)}
 }
 
-func (j *joined) damaged(p sheaf.Part, reason string) error {
+func (j *partsReader) corrupt(p sheaf.Part, reason string) error {
 	j.in.Damaged(p, fmt.Sprintf("%q of output %q: %s", output.Clip(cmp.Or(p.Path, j.file.Path)), j.file.Output, reason))
-	return j.bad(p, errors.New(reason))
+	return j.unavailable(p, errors.New(reason))
 }
 
 // Close closes the current part.
-func (j *joined) Close() error {
+func (j *partsReader) Close() error {
 	if j.part == nil {
 		return nil
 	}

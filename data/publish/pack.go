@@ -24,27 +24,27 @@ import (
 const partCar = ".result.car.part"
 
 // pack writes the files to a CAR file and their lines to list, in the order of the manifest. It returns the root.
-func (w *writer) pack(ctx context.Context, d *dirPlace, list io.Writer) (root string, err error) {
+func (w *writer) pack(ctx context.Context, d *dirDestination, list io.Writer) (root string, err error) {
 	part := path.Join(w.dir, partCar)
 	if err := d.makeDirs(w.dir); err != nil {
 		return "", err
 	}
 	f, err := d.root.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
-		return "", failedFile("write "+part, err)
+		return "", fileError("write "+part, err)
 	}
 	defer f.Close()
 	c, err := car.NewWriter(ctx, f, w.in.Dir)
 	if err != nil {
-		return "", failedFile("write "+part, err)
+		return "", fileError("write "+part, err)
 	}
 	defer c.Close()
 	enc := json.NewEncoder(list)
 	enc.SetEscapeHTML(false)
-	err = w.inOrder(ctx, func(x *fetched) error {
+	err = w.eachPrefetched(ctx, func(x *prefetchedFile) error {
 		line, err := w.packOne(ctx, c, x)
 		if err != nil {
-			return failedFile(fmt.Sprintf("publish %q of output %q", output.Clip(x.file.Path), x.file.Output), err)
+			return fileError(fmt.Sprintf("publish %q of output %q", output.Clip(x.file.Path), x.file.Output), err)
 		}
 		w.count++
 		w.bytes += line.Size
@@ -64,14 +64,14 @@ func (w *writer) pack(ctx context.Context, d *dirPlace, list io.Writer) (root st
 		err = d.root.Rename(part, path.Join(w.dir, carName))
 	}
 	if err != nil {
-		return "", failedFile("write "+part, err)
+		return "", fileError("write "+part, err)
 	}
 	return found.String(), nil
 }
 
 // packOne adds a file and returns its line.
-func (w *writer) packOne(ctx context.Context, c *car.Writer, x *fetched) (File, error) {
-	f, line := x.file, lineOf(x.file)
+func (w *writer) packOne(ctx context.Context, c *car.Writer, x *prefetchedFile) (File, error) {
+	f, line := x.file, listEntry(x.file)
 	name := f.Output + "/" + f.Path
 	var root cid.Cid
 	var err error
@@ -82,8 +82,8 @@ func (w *writer) packOne(ctx context.Context, c *car.Writer, x *fetched) (File, 
 		root, err = c.Add(name, bytes.NewReader(x.data))
 		line.SHA256 = x.sha256
 	default:
-		err = again(ctx, func() error {
-			body := w.join(ctx, f)
+		err = retryUnavailable(ctx, func() error {
+			body := w.newPartsReader(ctx, f)
 			defer body.Close()
 			var err error
 			root, err = c.Add(name, body)
@@ -98,19 +98,19 @@ func (w *writer) packOne(ctx context.Context, c *car.Writer, x *fetched) (File, 
 	return line, nil
 }
 
-// fetched is a file in the queue. Its data is ready when done is closed.
-type fetched struct {
+// prefetchedFile is a file in the queue. Its data is ready when done is closed.
+type prefetchedFile struct {
 	file   *sheaf.File
 	done   chan struct{}
 	data   []byte // of a small file; large ones are read when they are written
 	sha256 string // of data, hex
 }
 
-// inOrder calls fn for each file in the order of the manifest. It prefetches small files concurrently.
-func (w *writer) inOrder(ctx context.Context, fn func(*fetched) error) error {
+// eachPrefetched calls fn for each file in the order of the manifest. It prefetches small files concurrently.
+func (w *writer) eachPrefetched(ctx context.Context, fn func(*prefetchedFile) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	queue := make(chan *fetched, atOnce)
-	room := make(chan struct{}, atOnce) // limits the files that are queued or in fn
+	queue := make(chan *prefetchedFile, maxConcurrent)
+	slots := make(chan struct{}, maxConcurrent) // limits the files that are queued or in fn
 	g.Go(func() error {
 		for x := range queue {
 			select {
@@ -121,7 +121,7 @@ func (w *writer) inOrder(ctx context.Context, fn func(*fetched) error) error {
 			if err := fn(x); err != nil {
 				return err
 			}
-			<-room
+			<-slots
 		}
 		return ctx.Err()
 	})
@@ -129,19 +129,19 @@ func (w *writer) inOrder(ctx context.Context, fn func(*fetched) error) error {
 		defer close(queue)
 		return w.each(ctx, func(f *sheaf.File) error {
 			select {
-			case room <- struct{}{}:
+			case slots <- struct{}{}:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-			x := &fetched{file: f, done: make(chan struct{})}
-			queue <- x // never blocks: room limits the queue
-			if f.Link != "" || f.Size > maxHeld {
+			x := &prefetchedFile{file: f, done: make(chan struct{})}
+			queue <- x // never blocks: slots limits the queue
+			if f.Link != "" || f.Size > largeObject {
 				close(x.done)
 				return nil
 			}
 			g.Go(func() error {
-				err := again(ctx, func() error {
-					body := w.join(ctx, f)
+				err := retryUnavailable(ctx, func() error {
+					body := w.newPartsReader(ctx, f)
 					defer body.Close()
 					data, err := io.ReadAll(body)
 					if data == nil {

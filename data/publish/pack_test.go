@@ -53,9 +53,9 @@ func TestRootIsThatOfTheFiles(t *testing.T) {
 	for attempt := uint32(1); attempt < 3; attempt++ {
 		in := r.input(t, attempt)
 		if attempt == 2 { // all first reads fail, that of the large file half-way
-			whole, opened := in.Open, new(atomic.Int64)
+			complete, opened := in.Open, new(atomic.Int64)
 			in.Open = func(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error) {
-				body, err := whole(ctx, f, p)
+				body, err := complete(ctx, f, p)
 				switch n := opened.Add(1); {
 				case n < 3:
 					return nil, errors.New("the node is away")
@@ -103,19 +103,19 @@ func TestHalfACar(t *testing.T) {
 	in := r.input(t, 1)
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
-	whole := in.Open
+	complete := in.Open
 	in.Open = func(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error) {
 		if f.Path == "b" {
 			kill()
 		}
-		return whole(ctx, f, p)
+		return complete(ctx, f, p)
 	}
 	if _, err := publish.Write(ctx, p, in); !errors.Is(err, context.Canceled) {
 		t.Fatalf("a killed attempt: %v", err)
 	}
-	left := tree(t, dir)
-	if _, there := left["r/1/.result.car.part"]; !there || len(left) != 1 {
-		t.Errorf("half-way there is %q", names(left))
+	remaining := tree(t, dir)
+	if _, there := remaining["r/1/.result.car.part"]; !there || len(remaining) != 1 {
+		t.Errorf("half-way there is %q", names(remaining))
 	}
 	must(t, put(t.Context(), p, r.input(t, 2)))
 	must(t, publish.Finish(t.Context(), p, "r", 2, "digest2"))

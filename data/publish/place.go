@@ -16,17 +16,17 @@ import (
 
 // Object is a file to write.
 type Object struct {
-	Name     string // relative to the place, "/"-separated, clean
+	Name     string // relative to the destination, "/"-separated, clean
 	Size     int64
-	Mode     fs.FileMode // permissions, if the place supports them
-	Modified time.Time   // modification time, if the place supports it; zero is the time of writing
-	Link     string      // target of a symbolic link; places without links do not write it
+	Mode     fs.FileMode // permissions, if the destination supports them
+	Modified time.Time   // modification time, if the destination supports it; zero is the time of writing
+	Link     string      // target of a symbolic link; destinations without links do not write it
 }
 
-// Place is a destination. Its methods may be called concurrently. They retry temporary failures themselves, so
-// callers need not.
+// Destination is a bucket or directory that results are published to. Its methods may be called concurrently. They retry temporary failures
+// themselves, so callers need not.
 type Place interface {
-	// Put writes a whole object and replaces an existing one. It calls open for the content, once for each try. The
+	// Put writes a whole object and replaces an existing one. It calls open for the content, once for each attempt. The
 	// object is durable after Sync.
 	Put(ctx context.Context, o Object, open func() (io.ReadCloser, error)) error
 
@@ -34,12 +34,12 @@ type Place interface {
 	Get(ctx context.Context, name string) (data []byte, version string, err error)
 
 	// Replace writes a small object durably if the current one has the given version; "" means that none exists.
-	// Otherwise it writes nothing and returns ErrStands.
+	// Otherwise it writes nothing and returns ErrVersionMismatch.
 	Replace(ctx context.Context, name string, data []byte, version string) error
 
 	// Clear deletes the objects and aborts the unfinished uploads below a directory, except those for which keep
 	// returns true. whole is false for unfinished uploads.
-	Clear(ctx context.Context, dir string, keep func(name string, whole bool) bool) error
+	Clear(ctx context.Context, dir string, keep func(name string, complete bool) bool) error
 
 	// MaxName returns the length limit of object names in bytes.
 	MaxName() int
@@ -47,23 +47,23 @@ type Place interface {
 	// Sync makes all written objects durable.
 	Sync(ctx context.Context) error
 
-	// Close releases the place.
+	// Close releases the destination.
 	Close() error
 }
 
-// ErrStands is returned by Replace if the current object has another version.
+// ErrVersionMismatch is returned by Replace if the current object has another version.
 var ErrStands = errors.New("another version exists there")
 
 // maxSmall is the largest object that Get reads: a manifest.
 const maxSmall = 64 << 10
 
-// Config says where this machine may write.
+// Config describes where this machine may write.
 type Config struct {
 	Dirs    []string // for file:// URLs, absolute; "/" allows any
 	Buckets []s3.Bucket
 }
 
-// Open opens the place at a URL.
+// Open opens the destination at a URL.
 func (c Config) Open(rawURL string) (Place, error) {
 	scheme, _, _ := strings.Cut(rawURL, "://")
 	switch scheme {
@@ -76,7 +76,7 @@ func (c Config) Open(rawURL string) (Place, error) {
 		if prefix != "" {
 			prefix += "/"
 		}
-		return &bucketPlace{client: client, bucket: client.Bucket, prefix: prefix}, nil
+		return &bucketDestination{client: client, bucket: client.Bucket, prefix: prefix}, nil
 	case "file", "car":
 		u, err := url.Parse(rawURL)
 		if err != nil || u.Host != "" && u.Host != "localhost" || !path.IsAbs(u.Path) {

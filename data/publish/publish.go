@@ -16,7 +16,7 @@
 //	<run>/<attempt>/result.car
 //
 // A merge attempt writes only below its own number ([Write]). After the servers have sealed it, only the manifest is
-// missing. [Finish] writes it and needs nothing but the place, so any node can do it, any number of times. Leftovers
+// missing. [Finish] writes it and needs nothing but the destination, so any node can do it, any number of times. Leftovers
 // of other attempts are deleted by the next attempt, after the manifest is written, and when the servers forget the
 // run ([Sweep]).
 package publish
@@ -88,13 +88,13 @@ func attemptDir(run sheaf.RunID, attempt uint32) string {
 }
 
 // Finish publishes the files written by [Write]: it writes the manifest of the sealed attempt, unless it exists, and
-// deletes the leftovers of other attempts. result is the sealed digest. Finish may run repeatedly and concurrently.
+// deletes the leftovers of other attempts. result is the sealed digest. Finish is idempotent, and may run concurrently.
 func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, result string) error {
-	mine, _, err := p.Get(ctx, path.Join(attemptDir(run, attempt), stagedName))
+	staged, _, err := p.Get(ctx, path.Join(attemptDir(run, attempt), stagedName))
 	if err != nil {
 		return fmt.Errorf("read the result of merge attempt %d: %w", attempt, err)
 	}
-	m, err := decode(mine)
+	m, err := decode(staged)
 	if err != nil {
 		return fmt.Errorf("read the result of merge attempt %d: %w", attempt, err)
 	}
@@ -103,39 +103,39 @@ func Finish(ctx context.Context, p Place, run sheaf.RunID, attempt uint32, resul
 			WithHint("another program may write there: publish to a separate location")
 	}
 	name := path.Join(string(run), ManifestName)
-	for pause := firstPause / 8; ; pause *= 2 {
-		stands, version, err := p.Get(ctx, name)
+	for backoff := baseBackoff / 8; ; backoff *= 2 {
+		current, version, err := p.Get(ctx, name)
 		switch {
-		case err == nil && string(stands) == string(mine):
+		case err == nil && string(current) == string(staged):
 			return sweep(ctx, p, run, attempt)
 		case err == nil:
-			if other, err := decode(stands); err == nil &&
+			if other, err := decode(current); err == nil &&
 				(other.Generation > m.Generation || other.Generation == m.Generation && other.Attempt > attempt) {
 				return ErrStale
 			}
 		case sheaf.ClassOf(err) != sheaf.NotFound:
 			return fmt.Errorf("read the manifest: %w", err)
 		}
-		err = p.Replace(ctx, name, mine, version)
+		err = p.Replace(ctx, name, staged, version)
 		if err == nil {
 			return sweep(ctx, p, run, attempt)
 		}
 		if !errors.Is(err, ErrStands) {
 			return fmt.Errorf("write the manifest: %w", err)
 		}
-		if pause > longestPause {
+		if backoff > maxBackoff {
 			return sheaf.Unavailable.New("write the manifest: other programs keep changing " + name).WithCause(err).WithField("publish.to").
 				WithHint("publish to a separate location")
 		}
-		if err := wait.Sleep(ctx, pause); err != nil {
+		if err := wait.Sleep(ctx, backoff); err != nil {
 			return err
 		}
 	}
 }
 
-// longestPause is the longest pause before Finish looks again at a manifest that somebody else has just written. A file
-// server's client may show the previous one for some seconds.
-const longestPause = 10 * time.Second
+// maxBackoff is the longest delay before Finish rereads a manifest that another writer has just replaced. A network file system
+// may serve the previous one for some seconds.
+const maxBackoff = 10 * time.Second
 
 // Sweep deletes everything in a run's folder that is not part of the published result. It is for runs that will not
 // be merged again.
@@ -146,18 +146,19 @@ func Sweep(ctx context.Context, p Place, run sheaf.RunID) error {
 // sweep deletes all files of attempts up to upTo, except the published result. Later attempts may be writing, for
 // another generation.
 func sweep(ctx context.Context, p Place, run sheaf.RunID, upTo uint32) error {
-	kept, err := published(ctx, p, run)
+	publishedPath, err := publishedDir(ctx, p, run)
 	if err != nil {
 		return err
 	}
-	err = p.Clear(ctx, string(run), func(name string, whole bool) bool {
-		if n, ok := attemptIn(run, name); ok && n > upTo || foreign(run, name) {
+	err = p.Clear(ctx, string(run), func(name string, complete bool) bool {
+		if n, ok := attemptIn(run, name); ok && n > upTo || isForeign(run, name) {
 			return true
 		}
 		// The published attempt is complete, so an unfinished upload in it is a leftover whose start was never
 		// confirmed.
 		manifest := path.Join(string(run), ManifestName)
-		return whole && kept != "" && (name == manifest || strings.HasPrefix(name, kept+"/") || succession(name, manifest))
+		return complete && publishedPath != "" &&
+			(name == manifest || strings.HasPrefix(name, publishedPath+"/") || inSuccessionDir(name, manifest))
 	})
 	if err != nil {
 		return fmt.Errorf("delete leftovers of merges: %w", err)
@@ -165,9 +166,9 @@ func sweep(ctx context.Context, p Place, run sheaf.RunID, upTo uint32) error {
 	return nil
 }
 
-// foreign reports whether publishing never creates a file or directory of this name in a run's folder. Users may add files
+// isForeign reports whether publishing never creates a file or directory of this name in a run's folder. Users may add files
 // there, or choose the name of an existing directory as the run's ID.
-func foreign(run sheaf.RunID, name string) bool {
+func isForeign(run sheaf.RunID, name string) bool {
 	if name == string(run) {
 		return false
 	}
@@ -181,8 +182,8 @@ func foreign(run sheaf.RunID, name string) bool {
 
 // attemptIn returns the attempt whose folder contains an object.
 func attemptIn(run sheaf.RunID, name string) (attempt uint32, ok bool) {
-	of, _, _ := strings.Cut(strings.TrimPrefix(name, string(run)+"/"), "/")
-	n, err := strconv.ParseUint(of, 10, 32)
+	dir, _, _ := strings.Cut(strings.TrimPrefix(name, string(run)+"/"), "/")
+	n, err := strconv.ParseUint(dir, 10, 32)
 	return uint32(n), err == nil
 }
 
@@ -190,22 +191,23 @@ func attemptIn(run sheaf.RunID, name string) (attempt uint32, ok bool) {
 // complete attempt may have been sealed for an earlier generation, and a node may be about to write its manifest; it
 // is deleted once a later manifest exists. Later attempts are kept, since this one may be late itself.
 func clearEarlier(ctx context.Context, p Place, run sheaf.RunID, attempt uint32) error {
-	kept, err := published(ctx, p, run)
+	publishedPath, err := publishedDir(ctx, p, run)
 	if err != nil {
 		return err
 	}
-	whole := map[uint32]bool{}
+	complete := map[uint32]bool{}
 	for n := uint32(1); n < attempt; n++ {
 		switch _, _, err := p.Get(ctx, path.Join(attemptDir(run, n), stagedName)); {
 		case err == nil:
-			whole[n] = true
+			complete[n] = true
 		case sheaf.ClassOf(err) != sheaf.NotFound:
 			return fmt.Errorf("check for leftovers of merge attempt %d: %w", n, err)
 		}
 	}
 	err = p.Clear(ctx, string(run), func(name string, _ bool) bool {
 		n, ok := attemptIn(run, name)
-		return !ok || foreign(run, name) || n >= attempt || whole[n] || kept != "" && strings.HasPrefix(name, kept+"/")
+		return !ok || isForeign(run, name) || n >= attempt || complete[n] ||
+			publishedPath != "" && strings.HasPrefix(name, publishedPath+"/")
 	})
 	if err != nil {
 		return fmt.Errorf("delete leftovers of earlier merges: %w", err)
@@ -213,9 +215,9 @@ func clearEarlier(ctx context.Context, p Place, run sheaf.RunID, attempt uint32)
 	return nil
 }
 
-// clearNamesake deletes a different result that an earlier run with the same ID published from an attempt with the same
+// clearSameID deletes a different result that an earlier run with the same ID published from an attempt with the same
 // number. This attempt writes to the same names, so the folder would otherwise mix the files of both.
-func clearNamesake(ctx context.Context, p Place, in *Input) error {
+func clearSameID(ctx context.Context, p Place, in *Input) error {
 	data, _, err := p.Get(ctx, path.Join(attemptDir(in.Run, in.Attempt), stagedName))
 	if err != nil && sheaf.ClassOf(err) == sheaf.NotFound {
 		return nil
@@ -225,11 +227,11 @@ func clearNamesake(ctx context.Context, p Place, in *Input) error {
 	if m, err := decode(data); err != nil || m.Result == in.Result {
 		return err
 	}
-	kept, err := published(ctx, p, in.Run)
-	if err == nil && kept == attemptDir(in.Run, in.Attempt) { // the manifest first: without it, nobody reads the files
+	publishedPath, err := publishedDir(ctx, p, in.Run)
+	if err == nil && publishedPath == attemptDir(in.Run, in.Attempt) { // the manifest first: without it, nobody reads the files
 		err = p.Clear(ctx, string(in.Run), func(name string, _ bool) bool {
 			_, ok := attemptIn(in.Run, name)
-			return ok || foreign(in.Run, name)
+			return ok || isForeign(in.Run, name)
 		})
 	}
 	if err != nil {
@@ -240,18 +242,18 @@ func clearNamesake(ctx context.Context, p Place, in *Input) error {
 
 // Discard deletes the files of an attempt that will not be sealed.
 func Discard(ctx context.Context, p Place, run sheaf.RunID, attempt uint32) error {
-	kept, err := published(ctx, p, run)
-	if err != nil || kept == attemptDir(run, attempt) {
+	publishedPath, err := publishedDir(ctx, p, run)
+	if err != nil || publishedPath == attemptDir(run, attempt) {
 		return err
 	}
-	if err := p.Clear(ctx, attemptDir(run, attempt), func(name string, _ bool) bool { return foreign(run, name) }); err != nil {
+	if err := p.Clear(ctx, attemptDir(run, attempt), func(name string, _ bool) bool { return isForeign(run, name) }); err != nil {
 		return fmt.Errorf("delete the files of merge attempt %d: %w", attempt, err)
 	}
 	return nil
 }
 
-// published returns the folder of the attempt in the run's manifest, or "" without a manifest.
-func published(ctx context.Context, p Place, run sheaf.RunID) (string, error) {
+// publishedDir returns the folder of the attempt in the run's manifest, or "" without a manifest.
+func publishedDir(ctx context.Context, p Place, run sheaf.RunID) (string, error) {
 	data, _, err := p.Get(ctx, path.Join(string(run), ManifestName))
 	if err != nil && sheaf.ClassOf(err) == sheaf.NotFound {
 		return "", nil

@@ -458,7 +458,7 @@ func TestLateFinish(t *testing.T) {
 	}
 }
 
-// TestReplace checks that one of two concurrent writers wins and the other gets ErrStands.
+// TestReplace checks that one of two concurrent writers wins and the other gets ErrVersionMismatch.
 func TestReplace(t *testing.T) {
 	for kind, w := range worlds(t) {
 		t.Run(kind, func(t *testing.T) {
@@ -506,8 +506,8 @@ func TestDamagedPart(t *testing.T) {
 				t.Errorf("told: %q", told)
 			}
 			must(t, publish.Discard(t.Context(), w, "r", 1))
-			if left := names(w.read(t)); len(left) > 0 {
-				t.Errorf("left: %q", left)
+			if remaining := names(w.read(t)); len(remaining) > 0 {
+				t.Errorf("left: %q", remaining)
 			}
 		})
 	}

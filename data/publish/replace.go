@@ -33,44 +33,44 @@ const successionInfix = ".after-"
 // takenName is the file that stays in such a directory.
 const takenName = "taken"
 
-// succession reports whether name is in a directory that decides the next version of an object.
-func succession(name, of string) bool {
-	return strings.HasPrefix(name, path.Join(path.Dir(of), "."+path.Base(of)+successionInfix))
+// inSuccessionDir reports whether name is in a directory that decides the next version of an object.
+func inSuccessionDir(name, object string) bool {
+	return strings.HasPrefix(name, path.Join(path.Dir(object), "."+path.Base(object)+successionInfix))
 }
 
 // Replace implements Place.
-func (d *dirPlace) Replace(ctx context.Context, name string, data []byte, version string) error {
+func (d *dirDestination) Replace(ctx context.Context, name string, data []byte, version string) error {
 	if err := d.makeDirs(path.Dir(name)); err != nil {
 		return err
 	}
-	switch _, stands, err := d.Get(ctx, name); {
+	switch _, current, err := d.Get(ctx, name); {
 	case err != nil && sheaf.ClassOf(err) != sheaf.NotFound:
 		return err
-	case stands != version:
+	case current != version:
 		return ErrStands
 	}
 	next := path.Join(path.Dir(name), "."+path.Base(name)+".new-"+rand.Text())
-	defer func() { _ = d.root.RemoveAll(next) }() // the losers', and the name of the first version
+	defer func() { _ = d.root.RemoveAll(next) }() // a losing proposal, or the temporary name of the first version
 	var err error
 	if version == "" {
-		err = d.first(next, name, data)
+		err = d.createFirst(next, name, data)
 	} else {
-		err = d.succeed(next, name, data, version)
+		err = d.replaceVersion(next, name, data, version)
 	}
 	if errors.Is(err, fs.ErrExist) || errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, fs.ErrNotExist) {
-		return ErrStands // another writer was first, or cleared away what is not published yet
+		return ErrStands // another writer won, or deleted the unpublished files
 	}
-	return failedFile("write "+name, err)
+	return fileError("write "+name, err)
 }
 
-// first writes the first version of an object.
-func (d *dirPlace) first(next, name string, data []byte) error {
+// createFirst writes the first version of an object.
+func (d *dirDestination) createFirst(next, name string, data []byte) error {
 	if err := d.writeDurably(next, data); err != nil {
 		return err
 	}
 	err := d.root.Link(next, name)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) { // a file system without links, such as FAT
-		err = d.renameNew(next, name)
+		err = d.renameNoReplace(next, name)
 	}
 	if err != nil {
 		return err
@@ -78,8 +78,8 @@ func (d *dirPlace) first(next, name string, data []byte) error {
 	return d.syncDir(path.Dir(name))
 }
 
-// renameNew renames a file, but replaces none.
-func (d *dirPlace) renameNew(from, to string) error {
+// renameNoReplace renames a file unless the new name exists.
+func (d *dirDestination) renameNoReplace(from, to string) error {
 	dir, err := d.root.Open(path.Dir(to))
 	if err != nil {
 		return err
@@ -89,25 +89,25 @@ func (d *dirPlace) renameNew(from, to string) error {
 	return os.NewSyscallError("renameat2", unix.Renameat2(fd, path.Base(from), fd, path.Base(to), unix.RENAME_NOREPLACE))
 }
 
-// succeed replaces a version.
-func (d *dirPlace) succeed(next, name string, data []byte, version string) error {
+// replaceVersion replaces an existing version.
+func (d *dirDestination) replaceVersion(next, name string, data []byte, version string) error {
 	if err := d.propose(next, name, data); err != nil {
 		return err
 	}
 	after := path.Join(path.Dir(name), "."+path.Base(name)+successionInfix+version)
-	decided := d.root.Rename(next, after)
-	if decided != nil && !errors.Is(decided, fs.ErrExist) && !errors.Is(decided, unix.ENOTEMPTY) {
-		return decided
+	renameErr := d.root.Rename(next, after)
+	if renameErr != nil && !errors.Is(renameErr, fs.ErrExist) && !errors.Is(renameErr, unix.ENOTEMPTY) {
+		return renameErr
 	}
 	// Install the version that was decided, whoever wrote it, unless this has been done.
 	if err := d.root.Rename(path.Join(after, path.Base(name)), name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return errors.Join(d.syncDir(path.Dir(name)), decided)
+	return errors.Join(d.syncDir(path.Dir(name)), renameErr)
 }
 
-// propose makes the directory of a version.
-func (d *dirPlace) propose(next, name string, data []byte) error {
+// propose creates the directory of a version.
+func (d *dirDestination) propose(next, name string, data []byte) error {
 	if err := d.root.Mkdir(next, 0o755); err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (d *dirPlace) propose(next, name string, data []byte) error {
 	return d.syncDir(next)
 }
 
-func (d *dirPlace) writeDurably(name string, data []byte) error {
+func (d *dirDestination) writeDurably(name string, data []byte) error {
 	f, err := d.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|unix.O_NOFOLLOW, 0o644)
 	if err != nil {
 		return err

@@ -44,18 +44,18 @@ func TestWithoutLocks(t *testing.T) {
 	}
 }
 
-func openPlace(t *testing.T, dir string) *dirPlace {
+func openPlace(t *testing.T, dir string) *dirDestination {
 	t.Helper()
 	p, err := Config{Dirs: []string{dir}}.Open("file://" + dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.Close() })
-	return p.(*dirPlace)
+	return p.(*dirDestination)
 }
 
 // count adds one to the number in an object.
-func count(t *testing.T, p *dirPlace) {
+func count(t *testing.T, p *dirDestination) {
 	t.Helper()
 	for {
 		data, version, err := p.Get(t.Context(), "run/m")
@@ -105,7 +105,7 @@ func TestWriterThatStops(t *testing.T) {
 	must(other.Replace(t.Context(), "m", []byte("three"), two))
 
 	for _, late := range []string{one, two} {
-		if err := stopped.succeed(".m.new-y"+late, "m", []byte("late"), late); err == nil {
+		if err := stopped.replaceVersion(".m.new-y"+late, "m", []byte("late"), late); err == nil {
 			t.Errorf("a late version was accepted")
 		}
 	}

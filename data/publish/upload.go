@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxHeld is the size above which only a few objects are written at once.
-	maxHeld = 1 << 20
+	// largeObject is the size above which only a few objects are written concurrently.
+	largeObject = 1 << 20
 	// partSize is the minimum size of a part and the maximum size of a single request. Each part is in memory while
 	// it is sent. An object has at most ten thousand parts.
 	partSize = 16 << 20
@@ -28,7 +28,7 @@ const (
 )
 
 // Put uploads an object, a large one in parts. Buckets have no links: the target is uploaded under its own name.
-func (b *bucketPlace) Put(ctx context.Context, o Object, open func() (io.ReadCloser, error)) error {
+func (b *bucketDestination) Put(ctx context.Context, o Object, open func() (io.ReadCloser, error)) error {
 	if o.Link != "" {
 		return nil
 	}
@@ -37,10 +37,10 @@ func (b *bucketPlace) Put(ctx context.Context, o Object, open func() (io.ReadClo
 			output.Clip(o.Name), b.bucket, output.Clip(b.prefix), len(b.prefix)+
 				len(o.Name)).WithField("publish.to").WithLimitf("%d bytes", sheaf.MaxKeyLen).WithHint("publish below a shorter prefix")
 	}
-	return b.again(ctx, "write "+o.Name, mayWrite, func() error {
+	return b.retry(ctx, "write "+o.Name, permWrite, func() error {
 		body, err := open()
 		if err != nil {
-			return &reading{err}
+			return &readError{err}
 		}
 		defer body.Close()
 		opts := b.client.PutOptions("application/octet-stream")
@@ -49,25 +49,25 @@ func (b *bucketPlace) Put(ctx context.Context, o Object, open func() (io.ReadClo
 		}
 		data := make([]byte, o.Size)
 		if _, err := io.ReadFull(body, data); err != nil {
-			return &reading{err}
+			return &readError{err}
 		}
-		if err := ended(body); err != nil {
+		if err := expectEOF(body); err != nil {
 			return err
 		}
 		return b.putWhole(ctx, o.Name, data, opts)
 	})
 }
 
-// ended checks that the body ends here. Reading to the end also verifies its last bytes.
-func ended(body io.Reader) error {
+// expectEOF checks that the body ends here. Reading to the end also verifies its last bytes.
+func expectEOF(body io.Reader) error {
 	if _, err := io.ReadFull(body, make([]byte, 1)); !errors.Is(err, io.EOF) {
-		return &reading{errors.Join(err, errors.New("it is longer than expected"))}
+		return &readError{errors.Join(err, errors.New("it is longer than expected"))}
 	}
 	return nil
 }
 
 // putWhole uploads an object in one request.
-func (b *bucketPlace) putWhole(ctx context.Context, name string, data []byte, opts minio.PutObjectOptions) error {
+func (b *bucketDestination) putWhole(ctx context.Context, name string, data []byte, opts minio.PutObjectOptions) error {
 	core := minio.Core{Client: b.client.Client}
 	_, err := core.PutObject(ctx, b.bucket, b.prefix+name, bytes.NewReader(data), int64(len(data)), b.checksum(data), "", opts)
 	return err
@@ -75,7 +75,7 @@ func (b *bucketPlace) putWhole(ctx context.Context, name string, data []byte, op
 
 // putParts uploads an object in parts. The library's PutObject would send it to Google Cloud Storage in one request
 // and buffer it in memory.
-func (b *bucketPlace) putParts(ctx context.Context, o Object, body io.Reader, opts minio.PutObjectOptions) error {
+func (b *bucketDestination) putParts(ctx context.Context, o Object, body io.Reader, opts minio.PutObjectOptions) error {
 	core, key := minio.Core{Client: b.client.Client}, b.prefix+o.Name
 	upload, err := core.NewMultipartUpload(ctx, b.bucket, key, opts)
 	if err != nil {
@@ -83,14 +83,14 @@ func (b *bucketPlace) putParts(ctx context.Context, o Object, body io.Reader, op
 	}
 	var parts []minio.CompletePart
 	buf := make([]byte, max(partSize, (o.Size/maxParts/partSize+1)*partSize))
-	for left := o.Size; left > 0 && err == nil; {
-		data := buf[:min(left, int64(len(buf)))]
+	for remaining := o.Size; remaining > 0 && err == nil; {
+		data := buf[:min(remaining, int64(len(buf)))]
 		if _, err = io.ReadFull(body, data); err != nil {
-			err = &reading{err}
+			err = &readError{err}
 			break
 		}
-		if left -= int64(len(data)); left == 0 {
-			if err = ended(body); err != nil {
+		if remaining -= int64(len(data)); remaining == 0 {
+			if err = expectEOF(body); err != nil {
 				break
 			}
 		}
@@ -113,7 +113,7 @@ func (b *bucketPlace) putParts(ctx context.Context, o Object, body io.Reader, op
 
 // checksum returns the Content-MD5 of an upload, which buckets with Object Lock require. Amazon's directory buckets
 // support neither.
-func (b *bucketPlace) checksum(data []byte) string {
+func (b *bucketDestination) checksum(data []byte) string {
 	if s3utils.IsS3ExpressBucket(b.bucket) {
 		return ""
 	}
@@ -121,7 +121,7 @@ func (b *bucketPlace) checksum(data []byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// reading is an error from reading the object to upload. It is not the service's fault and is returned unchanged.
-type reading struct{ error }
+// readError is an error from reading the object to upload. It is not the service's fault and is returned unchanged.
+type readError struct{ error }
 
-func (r *reading) Unwrap() error { return r.error }
+func (r *readError) Unwrap() error { return r.error }

@@ -26,18 +26,18 @@ import (
 )
 
 const (
-	// atOnce is the number of files written concurrently: enough to hide the round trip to a service.
-	atOnce = 16
-	// largeAtOnce is the number of large files among them: each holds a part of its upload in memory.
-	largeAtOnce = 3
-	// ahead is the most files that are being written or wait for their turn in the list.
-	ahead = 256
-	// patience is how long reading a file is retried while its content is unavailable but the servers still consider
-	// it present. It is longer than the servers wait before they schedule the output again, which ends this attempt.
-	patience = 10 * time.Minute
-	// patiencePause is the pause between these retries.
-	patiencePause = time.Second
-	// maxPath is the longest path, in bytes, used as an object's name if the place allows it.
+	// maxConcurrent is the number of files written concurrently: enough to hide the round trip to a service.
+	maxConcurrent = 16
+	// maxConcurrentLarge is the number of large files among them: each holds a part of its upload in memory.
+	maxConcurrentLarge = 3
+	// maxInFlight limits the files that are being written or wait for their turn in the list.
+	maxInFlight = 256
+	// unavailableTimeout is how long reading a file is retried while its content is unavailable but the servers still consider it
+	// present. It is longer than the servers wait before they schedule the output again, which cancels this attempt.
+	unavailableTimeout = 10 * time.Minute
+	// unavailableDelay is the delay between these retries.
+	unavailableDelay = time.Second
+	// maxPath is the longest path, in bytes, used as an object's name if the destination allows it.
 	maxPath = 900
 )
 
@@ -61,8 +61,8 @@ type Input struct {
 // durable. They are invisible until [Finish]. Write holds a bounded part of the manifest in memory. If the files go
 // to a CAR file, it returns the root, otherwise "".
 func Write(ctx context.Context, p Place, in Input) (root string, err error) {
-	w := writer{place: p, in: &in, dir: attemptDir(in.Run, in.Attempt), hash: sha256.New(), large: make(chan struct{}, largeAtOnce)}
-	if err := clearNamesake(ctx, p, &in); err != nil {
+	w := writer{dest: p, in: &in, dir: attemptDir(in.Run, in.Attempt), hash: sha256.New(), large: make(chan struct{}, maxConcurrentLarge)}
+	if err := clearSameID(ctx, p, &in); err != nil {
 		return "", err
 	}
 	if err := clearEarlier(ctx, p, in.Run, in.Attempt); err != nil {
@@ -77,11 +77,11 @@ func Write(ctx context.Context, p Place, in Input) (root string, err error) {
 		return "", fmt.Errorf("spool the list of files: %w", err)
 	}
 	list := bufio.NewWriterSize(spool, 256<<10)
-	into := io.MultiWriter(list, w.hash)
-	if dir, ok := p.(*dirPlace); ok && dir.packed {
-		root, err = w.pack(ctx, dir, into)
+	listWriter := io.MultiWriter(list, w.hash)
+	if dir, ok := p.(*dirDestination); ok && dir.packed {
+		root, err = w.pack(ctx, dir, listWriter)
 	} else {
-		err = w.files(ctx, into)
+		err = w.writeFiles(ctx, listWriter)
 	}
 	if err != nil {
 		return "", err
@@ -89,16 +89,16 @@ func Write(ctx context.Context, p Place, in Input) (root string, err error) {
 	if err := list.Flush(); err != nil {
 		return "", fmt.Errorf("spool the list of files: %w", err)
 	}
-	return root, w.manifest(ctx, root, spool)
+	return root, w.writeManifest(ctx, root, spool)
 }
 
-// manifest writes the list of files and the manifest that refers to it.
-func (w *writer) manifest(ctx context.Context, root string, list *os.File) error {
+// writeManifest writes the list of files and the manifest that refers to it.
+func (w *writer) writeManifest(ctx context.Context, root string, list *os.File) error {
 	size, err := list.Seek(0, io.SeekCurrent)
 	if err != nil {
 		return fmt.Errorf("spool the list of files: %w", err)
 	}
-	name, p, in := path.Join(w.dir, listName), w.place, w.in
+	name, p, in := path.Join(w.dir, listName), w.dest, w.in
 	if err := p.Put(ctx, Object{Name: name, Size: size, Mode: 0o644}, func() (io.ReadCloser, error) {
 		return io.NopCloser(io.NewSectionReader(list, 0, size)), nil
 	}); err != nil {
@@ -126,7 +126,7 @@ func (w *writer) manifest(ctx context.Context, root string, list *os.File) error
 
 // writer is a Write in progress.
 type writer struct {
-	place Place
+	dest  Place
 	in    *Input
 	dir   string
 	hash  hash.Hash // of the list
@@ -135,16 +135,16 @@ type writer struct {
 	large chan struct{}
 }
 
-// pending is a file being written. Its line is set when done is closed.
-type pending struct {
+// pendingFile is a file being written. Its line is set when done is closed.
+type pendingFile struct {
 	line File
 	done chan struct{}
 }
 
-// files writes several files at once, and their lines in the order of the manifest.
-func (w *writer) files(ctx context.Context, list io.Writer) error {
+// writeFiles writes several files concurrently, and their lines in the order of the manifest.
+func (w *writer) writeFiles(ctx context.Context, list io.Writer) error {
 	g, ctx := errgroup.WithContext(ctx)
-	queue := make(chan *pending, ahead)
+	queue := make(chan *pendingFile, maxInFlight)
 	g.Go(func() error {
 		enc := json.NewEncoder(list)
 		enc.SetEscapeHTML(false)
@@ -165,9 +165,9 @@ func (w *writer) files(ctx context.Context, list io.Writer) error {
 	g.Go(func() error {
 		defer close(queue)
 		workers, ctx := errgroup.WithContext(ctx)
-		workers.SetLimit(atOnce)
+		workers.SetLimit(maxConcurrent)
 		err := w.each(ctx, func(f *sheaf.File) error {
-			x := &pending{done: make(chan struct{})}
+			x := &pendingFile{done: make(chan struct{})}
 			select {
 			case queue <- x:
 			case <-ctx.Done():
@@ -175,7 +175,7 @@ func (w *writer) files(ctx context.Context, list io.Writer) error {
 			}
 			workers.Go(func() error {
 				var err error
-				if x.line, err = w.file(ctx, f); err != nil {
+				if x.line, err = w.writeFile(ctx, f); err != nil {
 					return fmt.Errorf("publish %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 				}
 				close(x.done)
@@ -213,14 +213,14 @@ func (w *writer) each(ctx context.Context, fn func(*sheaf.File) error) error {
 	}
 }
 
-// file writes one file and returns its line.
-func (w *writer) file(ctx context.Context, f *sheaf.File) (File, error) {
-	line := lineOf(f)
-	o := Object{Name: w.name(f), Size: f.Size, Mode: fs.FileMode(f.Mode) & fs.ModePerm, Modified: f.Modified, Link: f.Link}
+// writeFile writes one file and returns its line.
+func (w *writer) writeFile(ctx context.Context, f *sheaf.File) (File, error) {
+	line := listEntry(f)
+	o := Object{Name: w.objectName(f), Size: f.Size, Mode: fs.FileMode(f.Mode) & fs.ModePerm, Modified: f.Modified, Link: f.Link}
 	if f.Link != "" {
-		return line, w.place.Put(ctx, o, nil)
+		return line, w.dest.Put(ctx, o, nil)
 	}
-	if f.Size > maxHeld {
+	if f.Size > largeObject {
 		select {
 		case w.large <- struct{}{}:
 			defer func() { <-w.large }()
@@ -229,10 +229,10 @@ func (w *writer) file(ctx context.Context, f *sheaf.File) (File, error) {
 		}
 	}
 	line.Name = w.relative(o.Name)
-	var body *joined
-	err := again(ctx, func() error {
-		return w.place.Put(ctx, o, func() (io.ReadCloser, error) {
-			body = w.join(ctx, f)
+	var body *partsReader
+	err := retryUnavailable(ctx, func() error {
+		return w.dest.Put(ctx, o, func() (io.ReadCloser, error) {
+			body = w.newPartsReader(ctx, f)
 			return body, nil
 		})
 	})
@@ -243,8 +243,8 @@ func (w *writer) file(ctx context.Context, f *sheaf.File) (File, error) {
 	return line, nil
 }
 
-// lineOf returns the fields of a file's line that do not depend on its content.
-func lineOf(f *sheaf.File) File {
+// listEntry returns the fields of a file's line that do not depend on its content.
+func listEntry(f *sheaf.File) File {
 	line := File{Output: f.Output, Path: f.Path, Size: f.Size, Mode: f.Mode, Modified: f.Modified, Link: f.Link}
 	if !utf8.ValidString(f.Path) {
 		line.Path, line.B64 = "", base64.StdEncoding.EncodeToString([]byte(f.Path))
@@ -252,20 +252,20 @@ func lineOf(f *sheaf.File) File {
 	return line
 }
 
-// join returns a reader of a file's content.
-func (w *writer) join(ctx context.Context, f *sheaf.File) *joined {
-	return &joined{ctx: ctx, in: w.in, file: f, sum: sha256.New()}
+// newPartsReader returns a reader of a file's content.
+func (w *writer) newPartsReader(ctx context.Context, f *sheaf.File) *partsReader {
+	return &partsReader{ctx: ctx, in: w.in, file: f, sum: sha256.New()}
 }
 
-// again retries do until the content is available.
-func again(ctx context.Context, do func() error) error {
+// retryUnavailable retries do until the content is available.
+func retryUnavailable(ctx context.Context, do func() error) error {
 	for since := time.Now(); ; {
 		err := do()
-		var u *unread
-		if !errors.As(err, &u) || ctx.Err() != nil || time.Since(since) >= patience {
+		var u *unavailableError
+		if !errors.As(err, &u) || ctx.Err() != nil || time.Since(since) >= unavailableTimeout {
 			return err
 		}
-		if wait.Sleep(ctx, patiencePause) != nil {
+		if wait.Sleep(ctx, unavailableDelay) != nil {
 			return err
 		}
 	}
@@ -274,15 +274,15 @@ func again(ctx context.Context, do func() error) error {
 // relative returns an object's name relative to the manifest.
 func (w *writer) relative(name string) string { return strings.TrimPrefix(name, string(w.in.Run)+"/") }
 
-// name returns the name of a file's object. Paths that a service would refuse, because they are not UTF-8 or too
+// objectName returns the name of a file's object. Paths that a service would refuse, because they are not UTF-8 or too
 // long, are replaced by their digest; the list has the path.
-func (w *writer) name(f *sheaf.File) string {
+func (w *writer) objectName(f *sheaf.File) string {
 	dir := path.Join(w.dir, outputsName, f.Output) + "/"
 	p := f.Path
-	odd := len(p) > min(maxPath, w.place.MaxName()-len(dir)) || !utf8.ValidString(p) || strings.IndexFunc(p, func(r rune) bool {
+	unsafe := len(p) > min(maxPath, w.dest.MaxName()-len(dir)) || !utf8.ValidString(p) || strings.IndexFunc(p, func(r rune) bool {
 		return r < ' ' || r == 0x7f || r == 0xfffe || r == 0xffff
 	}) >= 0
-	if !odd {
+	if !unsafe {
 		return path.Join(dir, p)
 	}
 	sum := sha256.Sum256([]byte(p))

@@ -51,7 +51,7 @@ func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, doubts []string
 	}); err != nil {
 		return Pieces{}, nil, err
 	}
-	for _, d := range found.Doubts {
+	for _, d := range found.Ambiguities {
 		if d.Ends {
 			doubts = append(doubts, d.Text)
 		}

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// manyDirs is the number of subdirectories from which the rest is deleted concurrently, atOnce at a time. Some file
+	// manyDirs is the number of subdirectories from which the rest is deleted concurrently, maxConcurrent at a time. Some file
 	// systems wait for the disk for each directory.
-	manyDirs = 16
-	atOnce   = 16
+	manyDirs      = 16
+	maxConcurrent = 16
 )
 
 // remove deletes a file, or a directory with its content. It takes the kinds of files from the directories, while
-// [os.RemoveAll] tries to delete each directory as a file first. After an error a part of the tree may be left. alone
-// says that it may start goroutines.
-func remove(parent int, name string, alone bool) error {
+// [os.RemoveAll] tries to delete each directory as a file first. After an error a part of the tree may be left. If parallel is set, it may
+// start goroutines.
+func remove(parent int, name string, parallel bool) error {
 	fd, err := openDir(parent, name)
 	switch {
 	case errors.Is(err, unix.ENOENT):
@@ -30,20 +30,20 @@ func remove(parent int, name string, alone bool) error {
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }() // the kernel frees its blocks then, without a lock on the parent
-	var others errgroup.Group
-	others.SetLimit(atOnce)
+	var group errgroup.Group
+	group.SetLimit(maxConcurrent)
 	dirs := 0
 	err = entries(fd, func(name string, maybeDir bool) error {
 		if !maybeDir {
 			return unix.Unlinkat(fd, name, 0)
 		}
-		if dirs++; !alone || dirs < manyDirs {
-			return remove(fd, name, alone)
+		if dirs++; !parallel || dirs < manyDirs {
+			return remove(fd, name, parallel)
 		}
-		others.Go(func() error { return remove(fd, name, false) })
+		group.Go(func() error { return remove(fd, name, false) })
 		return nil
 	})
-	if err := errors.Join(err, others.Wait()); err != nil {
+	if err := errors.Join(err, group.Wait()); err != nil {
 		return err
 	}
 	return unix.Unlinkat(parent, name, unix.AT_REMOVEDIR)
@@ -69,12 +69,12 @@ func entries(dir int, each func(name string, maybeDir bool) error) error {
 		if err != nil || n == 0 {
 			return err
 		}
-		for at := 0; at < n; at += int(binary.NativeEndian.Uint16(buf[at+entrySize:])) {
-			name, _, _ := bytes.Cut(buf[at+entryName:n], []byte{0})
+		for offset := 0; offset < n; offset += int(binary.NativeEndian.Uint16(buf[offset+entrySize:])) {
+			name, _, _ := bytes.Cut(buf[offset+entryName:n], []byte{0})
 			if s := string(name); s == "." || s == ".." {
 				continue
 			}
-			kind := buf[at+entryKind]
+			kind := buf[offset+entryKind]
 			if err := each(string(name), kind == unix.DT_DIR || kind == unix.DT_UNKNOWN); err != nil {
 				return err
 			}

@@ -22,13 +22,13 @@ func Tree(path string) error {
 	if !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	open(unix.AT_FDCWD, path)
+	makeWritable(unix.AT_FDCWD, path)
 	return os.RemoveAll(path)
 }
 
-// open gives the owner all rights to a directory and its subdirectories, as far as allowed: the deletion reports the
-// rest. It does not follow links, which may lead out of the tree.
-func open(parent int, name string) {
+// makeWritable gives the owner all permissions on a directory and its subdirectories, as far as allowed: the deletion reports the
+// rest. It does not follow links, which may point out of the tree.
+func makeWritable(parent int, name string) {
 	fd, err := unix.Openat(parent, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return
@@ -45,7 +45,7 @@ func open(parent int, name string) {
 		entries, err := dir.ReadDir(1024)
 		for _, e := range entries {
 			if e.IsDir() {
-				open(int(dir.Fd()), e.Name())
+				makeWritable(int(dir.Fd()), e.Name())
 			}
 		}
 		if err != nil { // also at the end

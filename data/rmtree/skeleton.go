@@ -7,26 +7,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// largestKept is the size of the largest directory that is kept, in bytes. Directories do not shrink, and reading a large
-// empty one takes longer than making a new one.
-const largestKept = 64 << 10
+// maxKeptDirSize is the size of the largest directory that is kept, in bytes. Directories do not shrink, and reading a large
+// empty one takes longer than creating a new one.
+const maxKeptDirSize = 64 << 10
 
 // Skeleton is the part of a tree that stays when its content is deleted, by path relative to the tree.
 type Skeleton map[string]identity
 
-// identity changes when a file is replaced, or gets other rights or another name beside its own.
+// identity changes when a file is replaced, or gets other permissions or a hard link.
 type identity struct {
 	inode          uint64
 	mode, uid, gid uint32
-	unfit          bool
+	unusable       bool
 }
 
-func identityOf(st *unix.Stat_t) identity {
-	unfit := st.Nlink != 1
+func statIdentity(st *unix.Stat_t) identity {
+	unusable := st.Nlink != 1
 	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		unfit = st.Size > largestKept
+		unusable = st.Size > maxKeptDirSize
 	}
-	return identity{st.Ino, st.Mode, st.Uid, st.Gid, unfit}
+	return identity{st.Ino, st.Mode, st.Uid, st.Gid, unusable}
 }
 
 // NewSkeleton records the directory and the given paths below it, as they are now.
@@ -37,7 +37,7 @@ func NewSkeleton(dir string, paths []string) (Skeleton, error) {
 		if err := unix.Lstat(path.Join(dir, p), &st); err != nil {
 			return nil, err
 		}
-		s[p] = identityOf(&st)
+		s[p] = statIdentity(&st)
 	}
 	return s, nil
 }
@@ -60,7 +60,7 @@ func (s Skeleton) strip(parent int, name, rel string) (found int, err error) {
 	if err := unix.Fstatat(parent, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return 0, err
 	}
-	if is := identityOf(&st); is != s[rel] || is.unfit {
+	if current := statIdentity(&st); current != s[rel] || current.unusable {
 		return 0, errChanged
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
@@ -72,9 +72,9 @@ func (s Skeleton) strip(parent int, name, rel string) (found int, err error) {
 	}
 	defer func() { _ = unix.Close(fd) }()
 	err = entries(fd, func(name string, maybeDir bool) error {
-		below := path.Join(rel, name)
-		if _, stays := s[below]; stays {
-			n, err := s.strip(fd, name, below)
+		child := path.Join(rel, name)
+		if _, kept := s[child]; kept {
+			n, err := s.strip(fd, name, child)
 			found += n
 			return err
 		}

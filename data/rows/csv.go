@@ -15,39 +15,39 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// csv reads a table with separators. The whole text decides its dialect, so it is held in memory. Each block is released
+// readCSV reads a table with separators. The whole text decides its dialect, so it is held in memory. Each block is released
 // when its rows are packed.
-func (r *reader) csv(name string, o Options) error {
+func (r *reader) readCSV(name string, o Options) error {
 	t := &csvReader{reader: r, noHeader: o.NoHeader}
 	blocks, err := t.readAll()
 	if err != nil {
 		return err
 	}
-	detect := func(set dialect.Settings) dialect.Result {
+	detect := func(settings dialect.Settings) dialect.Result {
 		readers := make([]io.Reader, len(blocks))
 		for i, b := range blocks {
 			readers[i] = bytes.NewReader(b)
 		}
-		found, _ := dialect.Detect(name, io.MultiReader(readers...), set) // memory does not fail
-		return found
+		detected, _ := dialect.Detect(name, io.MultiReader(readers...), settings) // reading from memory cannot fail
+		return detected
 	}
-	found := detect(o.Settings)
-	if o.NoHeader && found.Separator == '|' && o.Separator == "" &&
-		found.Preamble <= len(dialect.ByteOrderMark) && !bytes.ContainsAny(blocks[0], `,"`) {
-		found = detect(dialect.Settings{Separator: ",", Quotes: o.Quotes}) // a list of commands or patterns looks the same
+	detected := detect(o.Settings)
+	if o.NoHeader && detected.Separator == '|' && o.Separator == "" &&
+		detected.Preamble <= len(dialect.ByteOrderMark) && !bytes.ContainsAny(blocks[0], `,"`) {
+		detected = detect(dialect.Settings{Separator: ",", Quotes: o.Quotes}) // a list of commands or patterns looks the same
 		r.warn(`each line is read as one value` + "\n" + `if "|" is the separator, set separator = "|" (-separator '|')`)
 	}
-	for _, d := range found.Doubts {
+	for _, d := range detected.Ambiguities {
 		if d.Values {
 			r.warn(d.Text)
 		}
 	}
-	t.scanner = dialect.NewScanner(found.Dialect)
+	t.scanner = dialect.NewScanner(detected.Dialect)
 	t.scanner.Keep = maxLine
-	if found.Preamble > len(dialect.ByteOrderMark) {
+	if detected.Preamble > len(dialect.ByteOrderMark) {
 		t.scanner.Line, t.scanner.RecordLine = 2, 2
 	}
-	blocks[0] = blocks[0][found.Preamble:]
+	blocks[0] = blocks[0][detected.Preamble:]
 	for i, b := range blocks {
 		for blocks[i] = nil; len(b) > 0; {
 			n, ended := t.scanner.Scan(b)
@@ -66,16 +66,16 @@ func (r *reader) csv(name string, o Options) error {
 
 type csvReader struct {
 	*reader
-	scanner  *dialect.Scanner
-	noHeader bool
-	names    []string // as the header has them, until the first row
-	unnamed  int      // columns at the end without a name: spreadsheets keep columns that once had a value
-	wide     []byte   // a separator of several bytes, for which the text has standIn
-	row      [][]byte
+	scanner       *dialect.Scanner
+	noHeader      bool
+	names         []string // as the header has them, until the first row
+	unnamed       int      // columns at the end without a name: spreadsheets keep columns that once had a value
+	wideSeparator []byte   // a multi-byte separator, which placeholder replaces in the input
+	row           [][]byte
 }
 
-// standIn replaces a separator of several bytes. UTF-8 text never has it.
-var standIn = []byte{0xff}
+// placeholder replaces a separator of several bytes. UTF-8 text never has it.
+var placeholder = []byte{0xff}
 
 // wideSeparator matches the line "sep=§".
 var wideSeparator = regexp.MustCompile(`^\x{FEFF}?sep=([^\x00-\x7f\x{FFFD}])[\r\n]`)
@@ -85,7 +85,7 @@ func (t *csvReader) readAll() (blocks [][]byte, err error) {
 	for {
 		b, err := t.in.Peek(blockSize)
 		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, t.failed(err)
+			return nil, t.readError(err)
 		}
 		for n := len(b) - 1; err == nil && n > len(b)-1-utf8.UTFMax; n-- { // keeps each character in one block
 			if utf8.RuneStart(b[n]) {
@@ -95,16 +95,16 @@ func (t *csvReader) readAll() (blocks [][]byte, err error) {
 		}
 		if blocks == nil {
 			if m := wideSeparator.FindSubmatch(b); m != nil {
-				t.wide = bytes.Clone(m[1])
+				t.wideSeparator = bytes.Clone(m[1])
 			}
 		}
 		switch {
-		case t.wide == nil:
+		case t.wideSeparator == nil:
 			blocks = append(blocks, bytes.Clone(b))
 		case !utf8.Valid(b):
-			return nil, t.wrong(0, "is not UTF-8 text", notUTF8)
+			return nil, t.invalid(0, "is not UTF-8 text", notUTF8)
 		default:
-			blocks = append(blocks, bytes.ReplaceAll(b, t.wide, standIn))
+			blocks = append(blocks, bytes.ReplaceAll(b, t.wideSeparator, placeholder))
 		}
 		if _, _ = t.in.Discard(len(b)); err != nil { // they are buffered
 			return blocks, nil
@@ -112,11 +112,11 @@ func (t *csvReader) readAll() (blocks [][]byte, err error) {
 	}
 }
 
-// record takes the record that has just ended.
+// record handles the record that was just scanned.
 func (t *csvReader) record() error {
 	s, line := t.scanner, t.scanner.RecordLine
 	if s.Malformed.Count > 0 {
-		return t.wrong(line, fmt.Sprintf("the quoted value that begins in line %d does not end properly", s.Malformed.Line),
+		return t.invalid(line, fmt.Sprintf("the quoted value that begins in line %d does not end properly", s.Malformed.Line),
 			`write a quote in it as in "5"" disk"; or if quotes are text in this file, set quotes = "none" (-quotes none)`)
 	}
 	row, ok := s.Values(t.row[:0])
@@ -126,8 +126,8 @@ func (t *csvReader) record() error {
 	if len(row) == 0 || len(row) == 1 && len(t.out.Columns) > 1 && len(bytes.TrimSpace(row[0])) == 0 { // a blank line
 		return nil
 	}
-	for i := 0; t.wide != nil && i < len(row); i++ {
-		row[i] = bytes.ReplaceAll(row[i], standIn, t.wide)
+	for i := 0; t.wideSeparator != nil && i < len(row); i++ {
+		row[i] = bytes.ReplaceAll(row[i], placeholder, t.wideSeparator)
 	}
 	if t.out.Columns == nil && !t.noHeader {
 		var names []string
@@ -146,7 +146,7 @@ func (t *csvReader) record() error {
 		if len(row) > maxColumns {
 			return t.longRow(line)
 		}
-		t.out.Columns = numbered(len(row))
+		t.out.Columns = numberedColumns(len(row))
 	}
 	if t.hasRowNames(row) {
 		t.warn("the first line has one name too few, so the first column is read as row names, as R writes them")
@@ -157,11 +157,11 @@ func (t *csvReader) record() error {
 	t.names = nil
 	n := len(t.out.Columns)
 	if len(row) < n || len(row) > n+t.unnamed {
-		return t.wrong(line, fmt.Sprintf("the table has %d columns, and this row has %d", n, len(row)), t.raggedHint(len(row)))
+		return t.invalid(line, fmt.Sprintf("the table has %d columns, and this row has %d", n, len(row)), t.raggedHint(len(row)))
 	}
 	for i := n; i < len(row); i++ {
 		if len(row[i]) > 0 {
-			return t.wrong(line, fmt.Sprintf("column %d has a value and no name", i+1), "name it in the first line, or delete it")
+			return t.invalid(line, fmt.Sprintf("column %d has a value and no name", i+1), "name it in the first line, or delete it")
 		}
 	}
 	return t.add(line, row[:n])
@@ -190,29 +190,29 @@ func (t *csvReader) raggedHint(values int) string {
 }
 
 func (t *csvReader) separator() string {
-	if t.wide != nil {
-		return string(t.wide)
+	if t.wideSeparator != nil {
+		return string(t.wideSeparator)
 	}
 	return string(rune(t.scanner.Separator))
 }
 
 var number = regexp.MustCompile(`^[-+]?[.,]?[0-9][0-9.,]*([eE][-+]?[0-9]+)?$`)
 
-// header takes the names of the columns. pandas and R leave the first one unnamed, and a join repeats names: such a column
-// is called by its number.
+// header sets the names of the columns. pandas and R leave the first one unnamed, and a join repeats names: such a column is
+// named by its number.
 func (r *reader) header(line int64, names []string) error {
 	if len(names) == 0 {
-		return r.wrong(line, "names no columns", "write their names into the first line, or use -no-header")
+		return r.invalid(line, "names no columns", "write their names into the first line, or use -no-header")
 	}
 	first := make(map[string]int, len(names))
 	for i := range names {
 		if names[i] = strings.TrimSpace(names[i]); !utf8.ValidString(names[i]) {
-			return r.wrong(line, fmt.Sprintf("the name of column %d is not UTF-8 text", i+1), notUTF8)
+			return r.invalid(line, fmt.Sprintf("the name of column %d is not UTF-8 text", i+1), notUTF8)
 		}
 		if strings.IndexByte(names[i], 0) >= 0 {
-			return r.wrong(line, fmt.Sprintf("the name of column %d has a NUL byte", i+1), notUTF8)
+			return r.invalid(line, fmt.Sprintf("the name of column %d has a NUL byte", i+1), notUTF8)
 		}
-		if _, taken := first[names[i]]; !taken {
+		if _, exists := first[names[i]]; !exists {
 			first[names[i]] = i
 		}
 	}
@@ -225,7 +225,7 @@ func (r *reader) header(line int64, names []string) error {
 			continue
 		}
 		names[i] = strconv.Itoa(i + 1)
-		for _, taken := first[names[i]]; taken; _, taken = first[names[i]] {
+		for _, exists := first[names[i]]; exists; _, exists = first[names[i]] {
 			names[i] = "_" + names[i]
 		}
 		if name != "" && !warned {

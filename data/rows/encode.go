@@ -103,7 +103,7 @@ func NewChecker() *Checker { return &Checker{sum: sha256.New()} }
 // Next returns the number of the next row, from 0.
 func (c *Checker) Next() int { return c.next }
 
-// Chunk is Chunks for one of them.
+// Chunk is Chunks for a single chunk.
 func (c *Checker) Chunk(data []byte, first, count int, yield func(row []string) error) error {
 	return c.Chunks([][]byte{data}, first, count, yield)
 }

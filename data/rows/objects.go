@@ -11,10 +11,10 @@ import (
 	"unicode/utf8"
 )
 
-// objects reads a JSON object from each line. The first one names the columns. Numbers keep their spelling.
-func (r *reader) objects(end byte) error {
+// readJSONLines reads a JSON object from each line. The first one names the columns. Numbers keep their spelling.
+func (r *reader) readJSONLines(end byte) error {
 	const sameNames = "give each row the same names; null is an empty value"
-	r.exact = true
+	r.keepEmpty = true
 	var keys []string // of the first row
 	var row [][]byte
 	column := map[string]int{}
@@ -23,17 +23,17 @@ func (r *reader) objects(end byte) error {
 			return nil
 		}
 		if !utf8.Valid(text) {
-			return r.wrong(line, "this line is not UTF-8 text", "save the file as UTF-8")
+			return r.invalid(line, "this line is not UTF-8 text", "save the file as UTF-8")
 		}
 		if escape := LoneSurrogate(text); escape != "" {
-			return r.wrong(line, "the lone surrogate "+escape+" is not UTF-8 text", "write the character that it stands for")
+			return r.invalid(line, "the lone surrogate "+escape+" is not UTF-8 text", "write the character that it stands for")
 		}
-		names, values, err := fields(text)
+		names, values, err := parseObject(text)
 		if errors.Is(err, errTooWide) {
 			return r.longRow(line)
 		}
 		if err != nil {
-			return r.wrong(line, err.Error(), `write an object on each line, as in {"name": "a", "size": 3}`)
+			return r.invalid(line, err.Error(), `write an object on each line, as in {"name": "a", "size": 3}`)
 		}
 		if r.out.Columns == nil {
 			keys, row = names, make([][]byte, len(names))
@@ -46,28 +46,28 @@ func (r *reader) objects(end byte) error {
 		}
 		clear(row)
 		for i, name := range names {
-			at, ok := column[name]
+			index, ok := column[name]
 			if !ok {
-				return r.wrong(line, fmt.Sprintf("the first row has no %q", name), sameNames)
+				return r.invalid(line, fmt.Sprintf("the first row has no %q", name), sameNames)
 			}
-			if row[at] != nil {
-				return r.wrong(line, fmt.Sprintf("%q is given twice", name), "remove one of them")
+			if row[index] != nil {
+				return r.invalid(line, fmt.Sprintf("%q is given twice", name), "remove one of them")
 			}
-			row[at] = append([]byte{}, values[i]...)
+			row[index] = append([]byte{}, values[i]...)
 		}
-		if at := slices.IndexFunc(row, func(v []byte) bool { return v == nil }); at >= 0 {
-			return r.wrong(line, fmt.Sprintf("this row has no %q", keys[at]), sameNames)
+		if index := slices.IndexFunc(row, func(v []byte) bool { return v == nil }); index >= 0 {
+			return r.invalid(line, fmt.Sprintf("this row has no %q", keys[index]), sameNames)
 		}
 		return r.add(line, row)
 	})
 }
 
-// errTooWide ends the reading of an object with more values than fit into a row.
+// errTooWide aborts reading an object with more values than fit into a row.
 var errTooWide = errors.New("the object has too many values")
 
-// fields returns the names and values of a JSON object, in order. Values that are not strings are text as written, and
+// parseObject returns the names and values of a JSON object, in order. Values that are not strings are text as written, and
 // null is empty.
-func fields(text []byte) (names, values []string, err error) {
+func parseObject(text []byte) (names, values []string, err error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	if t, err := d.Token(); err != nil || t != json.Delim('{') {
 		return nil, nil, errors.New("this is not a JSON object")

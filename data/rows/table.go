@@ -24,20 +24,20 @@ const (
 	MaxTable = 256 << 20
 	// maxLine is the longest line of a file in bytes. Besides a row it holds column names, which must fit into a job.
 	maxLine = 2 << 20
-	// maxColumns is the most columns that fit into the key of a row.
+	// maxColumns is the largest number of columns that fit into the key of a row.
 	maxColumns = sheaf.MaxRowKey + 1
 	// blockSize is the size of read buffers and of the blocks of packed rows, in bytes.
 	blockSize = 256 << 10
 )
 
-// Options say how to read a table.
+// Options control how a table is read.
 type Options struct {
 	dialect.Settings      // if one is set, a file of any name is a table with separators
 	NoHeader         bool // the first row has values; the columns are called 1, 2 and so on
 	Null             bool // values end with NUL bytes, not with lines
 }
 
-// Read reads a table as its name says: CSV, tab-separated values (.tsv, .tab), or an object on each line (.jsonl,
+// Read reads a table in the format that its name implies: CSV, tab-separated values (.tsv, .tab), or an object on each line (.jsonl,
 // .ndjson). Any other file has one value on each line. It may be compressed by gzip or zstd. All values are text, and the
 // result has them in Packed. Errors and warnings name the file and the line.
 func Read(ctx context.Context, name string, in io.Reader, o Options) (table *sheaf.Rows, warnings []string, err error) {
@@ -50,7 +50,7 @@ func Read(ctx context.Context, name string, in io.Reader, o Options) (table *she
 		return nil, nil, err
 	}
 	if r.out.Count == 0 {
-		return nil, nil, r.wrong(0, "has no rows", "add at least one")
+		return nil, nil, r.invalid(0, "has no rows", "add at least one")
 	}
 	r.flush()
 	shared := sheaf.SharedVariables(r.out.Columns)
@@ -63,103 +63,103 @@ func Read(ctx context.Context, name string, in io.Reader, o Options) (table *she
 }
 
 type reader struct {
-	name     string
-	in       *bufio.Reader
-	out      *sheaf.Rows
-	warnings []string
-	exact    bool   // rows without any value count, also at the end
-	empty    int    // rows without any value that wait for another row
-	block    []byte // rows that are not in out.Packed yet
-	size     int    // of out.Packed
+	name      string
+	in        *bufio.Reader
+	out       *sheaf.Rows
+	warnings  []string
+	keepEmpty bool   // rows without any value count, also at the end
+	empty     int    // rows without any value that wait for another row
+	block     []byte // rows that are not in out.Packed yet
+	size      int    // of out.Packed
 }
 
 func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
-	begin, err := r.open(&limited{ctx: ctx, in: in, left: MaxTable})
+	prefix, err := r.open(&limitedReader{ctx: ctx, in: in, remaining: MaxTable})
 	if err != nil {
 		return err
 	}
-	if compression := decompress.Detect(begin); compression != "" {
+	if compression := decompress.Detect(prefix); compression != "" {
 		z, err := decompress.NewReader(ctx, r.in, compression, 0)
 		if err != nil {
 			return err
 		}
 		defer z.Close()
-		if begin, err = r.open(&limited{ctx: ctx, in: z, left: MaxTable}); err != nil {
+		if prefix, err = r.open(&limitedReader{ctx: ctx, in: z, remaining: MaxTable}); err != nil {
 			return err
 		}
 	}
 	name := decompress.TrimSuffix(r.name)
 	kind := strings.ToLower(filepath.Ext(name))
 	if kind == ".xlsx" || kind == ".xls" || kind == ".ods" {
-		return r.wrong(0, "is a spreadsheet", "save it as CSV")
+		return r.invalid(0, "is a spreadsheet", "save it as CSV")
 	}
-	if what := dialect.BinaryFormat(begin); what != "" {
-		return r.wrong(0, "is "+what, "save it as CSV, plain or compressed once by gzip or zstd")
+	if problem := dialect.BinaryFormat(prefix); problem != "" {
+		return r.invalid(0, "is "+problem, "save it as CSV, plain or compressed once by gzip or zstd")
 	}
 	separated, objects := o.Settings != dialect.Settings{}, kind == ".jsonl" || kind == ".ndjson"
 	if separated && (o.Null || objects) {
-		return r.wrong(0, "has neither separators nor quotes to set", "leave out separator and quotes")
+		return r.invalid(0, "has neither separators nor quotes to set", "leave out separator and quotes")
 	}
 	if o.Null {
-		r.exact = true
-		return r.list(0)
+		r.keepEmpty = true
+		return r.readList(0)
 	}
-	if e := dialect.DetectEncoding(begin); e.Width > 1 {
-		if _, err := r.open(&limited{ctx: ctx, in: newDecoder(r.in, e), left: MaxTable}); err != nil {
+	if e := dialect.DetectEncoding(prefix); e.Width > 1 {
+		if _, err := r.open(&limitedReader{ctx: ctx, in: newDecoder(r.in, e), remaining: MaxTable}); err != nil {
 			return err
 		}
 	}
 	switch {
 	case separated || dialect.IsTable(name):
-		return r.csv(name, o)
+		return r.readCSV(name, o)
 	case kind == ".json":
-		return r.wrong(0, "is not a table", "write an object on each line, and name the file .jsonl: `jq -c '.[]'` does that")
+		return r.invalid(0, "is not a table", "write an object on each line, and name the file .jsonl: `jq -c '.[]'` does that")
 	}
-	begin, _ = r.in.Peek(blockSize) // open has reported its errors
-	end := dialect.LineEnd(begin)
-	if bytes.HasPrefix(begin, []byte(dialect.ByteOrderMark)) {
+	prefix, _ = r.in.Peek(blockSize) // open has reported its errors
+	end := dialect.LineEnd(prefix)
+	if bytes.HasPrefix(prefix, []byte(dialect.ByteOrderMark)) {
 		_, _ = r.in.Discard(len(dialect.ByteOrderMark)) // they are buffered
 	}
 	if !objects {
-		return r.list(end)
+		return r.readList(end)
 	}
 	if o.NoHeader {
 		r.warn("-no-header has no effect on JSON Lines")
 	}
-	return r.objects(end)
+	return r.readJSONLines(end)
 }
 
 // open continues with another reader, and returns its first bytes.
 func (r *reader) open(in io.Reader) ([]byte, error) {
 	r.in = bufio.NewReaderSize(in, blockSize)
-	begin, err := r.in.Peek(blockSize)
+	prefix, err := r.in.Peek(blockSize)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, r.failed(err)
+		return nil, r.readError(err)
 	}
-	return begin, nil
+	return prefix, nil
 }
 
-func (r *reader) failed(err error) error { return fmt.Errorf("read %s: %w", r.name, err) }
+func (r *reader) readError(err error) error { return fmt.Errorf("read %s: %w", r.name, err) }
 
 func (r *reader) warn(text string) { r.warnings = append(r.warnings, r.name+": "+text) }
 
-// wrong returns a mistake in a line, or in the file as a whole if line is 0.
-func (r *reader) wrong(line int64, what, hint string) *sheaf.Error {
-	at := r.name
+// invalid returns an error for a line, or for the whole file if line is 0.
+func (r *reader) invalid(line int64, problem, hint string) *sheaf.Error {
+	position := r.name
 	if line > 0 {
-		at += ":" + strconv.FormatInt(line, 10) + ":"
+		position += ":" + strconv.FormatInt(line, 10) + ":"
 	}
-	return sheaf.Invalid.New(at + " " + what).WithField("split.rows").WithHint(hint)
+	return sheaf.Invalid.New(position + " " + problem).WithField("split.rows").WithHint(hint)
 }
 
-func (r *reader) tooLarge(how string) error {
-	e := r.wrong(0, "is too large"+how, "divide it among several runs, or put long values into files")
+func (r *reader) tooLarge(detail string) error {
+	e := r.invalid(0, "is too large"+detail, "divide it among several runs, or put long values into files")
 	e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d MiB", MaxTable>>20)
 	return e
 }
 
 func (r *reader) longRow(line int64) error {
-	e := r.wrong(line, "the row is too long", "put long values into files, and their names into the table")
+	e := r.invalid(line, "the row is too long", "put long values into files, and their names into the table")
 	e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d bytes", sheaf.MaxRowKey)
 	return e
 }
@@ -172,14 +172,14 @@ func (r *reader) add(line int64, row [][]byte) error {
 	for i, v := range row {
 		size += len(v)
 		if bytes.IndexByte(v, 0) >= 0 {
-			return r.wrong(line, fmt.Sprintf("column %q has a NUL byte, which no program takes as an argument", r.out.Columns[i]),
+			return r.invalid(line, fmt.Sprintf("column %q has a NUL byte, which no program takes as an argument", r.out.Columns[i]),
 				"if NUL bytes end the values, as with find -print0, add -null")
 		}
 		if !utf8.Valid(v) {
-			return r.wrong(line, fmt.Sprintf("column %q is not UTF-8 text", r.out.Columns[i]), notUTF8)
+			return r.invalid(line, fmt.Sprintf("column %q is not UTF-8 text", r.out.Columns[i]), notUTF8)
 		}
 	}
-	if size == 0 && !r.exact {
+	if size == 0 && !r.keepEmpty {
 		r.empty++
 		return nil
 	}
@@ -187,7 +187,7 @@ func (r *reader) add(line int64, row [][]byte) error {
 		return r.longRow(line)
 	}
 	if r.out.Count+r.empty >= sheaf.MaxPartitions {
-		e := r.wrong(0, "has more rows than a run may have partitions", "divide them among several runs")
+		e := r.invalid(0, "has more rows than a run may have partitions", "divide them among several runs")
 		e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d rows", sheaf.MaxPartitions)
 		return e
 	}
@@ -232,8 +232,8 @@ func (r *reader) flush() {
 	}
 }
 
-// numbered names n columns by their numbers.
-func numbered(n int) []string {
+// numberedColumns names n columns by their numbers.
+func numberedColumns(n int) []string {
 	names := make([]string, n)
 	for i := range names {
 		names[i] = strconv.Itoa(i + 1)
@@ -241,9 +241,9 @@ func numbered(n int) []string {
 	return names
 }
 
-// list reads one value per line, or up to each NUL byte if end is 0.
-func (r *reader) list(end byte) error {
-	r.out.Columns = numbered(1)
+// readList reads one value per line, or up to each NUL byte if end is 0.
+func (r *reader) readList(end byte) error {
+	r.out.Columns = numberedColumns(1)
 	row, warned := make([][]byte, 1), end == 0
 	return r.eachLine(end, func(line int64, text []byte) error {
 		if !warned && bytes.ContainsAny(text, "\r\n") {
@@ -274,7 +274,7 @@ func (r *reader) eachLine(end byte, yield func(line int64, text []byte) error) e
 		if err == nil {
 			text = text[:len(text)-1]
 		} else if !last {
-			return r.failed(err)
+			return r.readError(err)
 		}
 		if end == '\n' {
 			text = bytes.TrimRight(text, "\r")
@@ -288,23 +288,23 @@ func (r *reader) eachLine(end byte, yield func(line int64, text []byte) error) e
 	}
 }
 
-// errTooLong ends the reading of a table that is too large.
+// errTooLong aborts reading a table that is too large.
 var errTooLong = errors.New("the table is too large")
 
-// limited fails after left bytes, and when its context ends. It repeats its first error: a terminal would wait for more
-// input after the end.
-type limited struct {
-	ctx  context.Context
-	in   io.Reader
-	left int64
-	err  error
+// limitedReader fails after remaining bytes, and when its context is done. Its first error is sticky: a terminal would wait for
+// more input after EOF.
+type limitedReader struct {
+	ctx       context.Context
+	in        io.Reader
+	remaining int64
+	err       error
 }
 
-func (l *limited) Read(b []byte) (n int, err error) {
+func (l *limitedReader) Read(b []byte) (n int, err error) {
 	if l.err == nil {
 		n, l.err = l.in.Read(b)
 	}
-	if l.left -= int64(n); l.left < 0 {
+	if l.remaining -= int64(n); l.remaining < 0 {
 		return 0, errTooLong
 	}
 	if err := l.ctx.Err(); err != nil { // Ctrl-C also ends the writer of a pipe, so the table may be incomplete

@@ -149,7 +149,7 @@ func TestLimitsApplyWhileReading(t *testing.T) {
 			t.Errorf("got %v after %d bytes, want %q after at most %d", err, in.read, tc.want, tc.maxRead)
 		}
 	}
-	r := &reader{name: "t", out: &sheaf.Rows{Columns: numbered(1)}, empty: sheaf.MaxPartitions}
+	r := &reader{name: "t", out: &sheaf.Rows{Columns: numberedColumns(1)}, empty: sheaf.MaxPartitions}
 	if err := r.add(1, [][]byte{[]byte("x")}); sheaf.ClassOf(err) != sheaf.TooLarge || r.out.Count > 0 {
 		t.Errorf("a row after too many empty ones: got %v with %d rows, want the limit with none", err, r.out.Count)
 	}

@@ -15,15 +15,15 @@ var zeros [blockSize]byte
 // file may be shorter than its content, until the caller truncates it to its size.
 func WriteAt(f *os.File, b []byte, offset int64) error {
 	from := 0 // the first byte that is neither written nor skipped
-	for at := 0; at < len(b); {
-		end := min(len(b), at+blockSize-int((offset+int64(at))%blockSize))
-		if bytes.Equal(b[at:end], zeros[:end-at]) {
-			if _, err := f.WriteAt(b[from:at], offset+int64(from)); err != nil {
+	for pos := 0; pos < len(b); {
+		end := min(len(b), pos+blockSize-int((offset+int64(pos))%blockSize))
+		if bytes.Equal(b[pos:end], zeros[:end-pos]) {
+			if _, err := f.WriteAt(b[from:pos], offset+int64(from)); err != nil {
 				return err
 			}
 			from = end
 		}
-		at = end
+		pos = end
 	}
 	_, err := f.WriteAt(b[from:], offset+int64(from))
 	return err

@@ -16,71 +16,72 @@ import (
 // without these lines. A file whose last line does not end gets a newline if another file follows. Empty files need no
 // header, and a file that is not joined stays as it is.
 
-// sameHeader checks an item's header against that of its group, which is the one of the first file that is not empty.
-func (r rule) sameHeader(g *group, it *item) error {
-	own, known := it.file.Header, &g.item.file.Header
-	if what := cmp.Or(dialect.BinaryFormat([]byte(own)), dialect.BinaryFormat([]byte(*known))); what != "" {
-		return sheaf.Conflict.Errorf("merge output %q: %q is %s, so its header cannot be removed", r.name, output.Clip(it.file.Path), what).
+// checkHeader compares an item's header with that of its group, which is the header of the first non-empty file.
+func (r rule) checkHeader(g *group, it *item) error {
+	current, want := it.file.Header, &g.item.file.Header
+	if format := cmp.Or(dialect.BinaryFormat([]byte(current)), dialect.BinaryFormat([]byte(*want))); format != "" {
+		return sheaf.Conflict.Errorf("merge output %q: %q is %s, so its header cannot be removed",
+			r.name, output.Clip(it.file.Path), format).
 			WithField("output." + r.name).
 			WithHint("write it as plain text; or remove header from the output, and write the header only in partition 0")
 	}
 	switch {
 	case it.file.Size == 0:
 		return nil
-	case g.item.file.Size == 0 && g.headed == 0:
-		*known = own
-		g.headed = it.partition + 1
+	case g.item.file.Size == 0 && g.headerPartition == 0:
+		*want = current
+		g.headerPartition = it.partition + 1
 		return nil
-	case own != "" && own == *known:
+	case current != "" && current == *want:
 		return nil
-	case own != "" && *known != "" && strings.TrimRight(own, "\r\n") == strings.TrimRight(*known, "\r\n"):
-		if !strings.HasSuffix(own, "\n") { // it has only the header, and that does not end
+	case current != "" && *want != "" && strings.TrimRight(current, "\r\n") == strings.TrimRight(*want, "\r\n"):
+		if !strings.HasSuffix(current, "\n") { // the file is only an unterminated header
 			return nil
 		}
-		if !strings.HasSuffix(*known, "\n") {
-			*known = own
+		if !strings.HasSuffix(*want, "\n") {
+			*want = current
 			return nil
 		}
 	}
 	first := g.item.partition
-	if g.headed > 0 {
-		first = g.headed - 1
+	if g.headerPartition > 0 {
+		first = g.headerPartition - 1
 	}
 	return sheaf.Conflict.Errorf("merge output %q: %q begins with %s in partition %d, and with %s in partition %d",
-		r.name, output.Clip(it.file.Path), shown(*known), first, shown(own), it.partition).WithField("output." + r.name).
+		r.name, output.Clip(it.file.Path), quoteHeader(*want), first, quoteHeader(current), it.partition).WithField("output." + r.name).
 		WithHint("write the same header in every partition, or remove header from the output")
 }
 
-// shown returns a header for a message.
-func shown(header string) string {
+// quoteHeader formats a header for a message.
+func quoteHeader(header string) string {
 	if header == "" {
 		return fmt.Sprintf("a header of more than %s", sheaf.Size(output.MaxHeader))
 	}
 	return fmt.Sprintf("%q", output.Clip(header))
 }
 
-// joined is the state of a file that is joined with a header.
-type joined struct {
-	last    sheaf.Part // not written yet, since it needs a newline if another part follows
-	pending bool
-	open    bool   // the last line of last does not end
-	header  string // of last
-	begun   bool   // a part that is not empty was added
+// concatState is the state of a file with a header while its parts are concatenated.
+type concatState struct {
+	last         sheaf.Part // not written yet, since it needs a newline if another part follows
+	pending      bool
+	unterminated bool   // the last line of last is unterminated
+	header       string // of last
+	started      bool   // a non-empty part was added
 }
 
-// noBytes is the digest of an empty part.
-var noBytes = func() string {
+// emptyDigest is the digest of an empty part.
+var emptyDigest = func() string {
 	sum := sha256.Sum256(nil)
 	return hex.EncodeToString(sum[:])
 }()
 
-// join adds a partition's file to a file with a header.
-func (w *writer) join(f, own *sheaf.File, p sheaf.Part) error {
-	j := &w.joined
+// addWithHeader adds a partition's file to a file with a header.
+func (w *writer) addWithHeader(f, current *sheaf.File, p sheaf.Part) error {
+	j := &w.concat
 	if j.pending {
-		if j.open {
+		if j.unterminated {
 			if e, lineEnd := output.Layout(j.header); e.Width > 1 || lineEnd != '\n' {
-				return unendedError(f, j.last.Partition, e, lineEnd)
+				return unterminatedError(f, j.last.Partition, e, lineEnd)
 			}
 			j.last.Newline = true
 			j.last.Size++
@@ -89,31 +90,31 @@ func (w *writer) join(f, own *sheaf.File, p sheaf.Part) error {
 			return err
 		}
 	}
-	open := own.NoNewline
-	if j.begun && p.Size > 0 {
-		p.Offset = int64(len(own.Header))
+	unterminated := current.NoNewline
+	if j.started && p.Size > 0 {
+		p.Offset = int64(len(current.Header))
 		if p.Size -= p.Offset; p.Size == 0 { // only a header
-			p.SHA256, open = noBytes, false
+			p.SHA256, unterminated = emptyDigest, false
 		} else {
-			f.Header = own.Header
+			f.Header = current.Header
 		}
 	}
-	*j = joined{last: p, pending: true, open: open, begun: j.begun || p.Size > 0, header: own.Header}
+	*j = concatState{last: p, pending: true, unterminated: unterminated, started: j.started || p.Size > 0, header: current.Header}
 	return nil
 }
 
-// unendedError is the error for a file whose missing line end is not the one byte that a part can add.
-func unendedError(f *sheaf.File, partition int, e dialect.Encoding, lineEnd byte) error {
+// unterminatedError is the error for a file whose missing line end is not the one byte that a part can add.
+func unterminatedError(f *sheaf.File, partition int, e dialect.Encoding, lineEnd byte) error {
 	return sheaf.Conflict.Errorf(
 		"merge output %q: the last line of %q in partition %d does not end, and the file is %s with %q at the end of lines",
 		f.Output, output.Clip(f.Path), partition, e, string(rune(lineEnd))).WithField("output." + f.Output).
 		WithHint(`end its last line, or write UTF-8 with "\n" at the end of lines`)
 }
 
-// endJoined adds the last part.
-func (w *writer) endJoined(f *sheaf.File) error {
-	p, pending := w.joined.last, w.joined.pending
-	w.joined = joined{}
+// finishConcat adds the last part.
+func (w *writer) finishConcat(f *sheaf.File) error {
+	p, pending := w.concat.last, w.concat.pending
+	w.concat = concatState{}
 	if !pending {
 		return nil
 	}

@@ -73,16 +73,16 @@ func TestHeaderOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := of[0]
-		begun := of[0] != ""
+		started := of[0] != ""
 		for _, text := range of[1:] {
 			if want != "" && !strings.HasSuffix(want, "\n") {
 				want += "\n"
 			}
-			if begun {
+			if started {
 				text = strings.TrimPrefix(strings.TrimPrefix(text, "a,b"), "\n")
 			}
 			want += text
-			begun = begun || text != ""
+			started = started || text != ""
 		}
 		f := files[0]
 		var got bytes.Buffer

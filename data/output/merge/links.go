@@ -18,17 +18,17 @@ import (
 // file. If files in a linked directory were renamed or replaced, the link becomes a directory of such links and
 // files.
 
-// maxUnfolded is the most files, in a merge, that may replace links to directories.
-const maxUnfolded = 1_000_000
+// maxExpanded limits the files, per merge, that may replace links to directories.
+const maxExpanded = 1_000_000
 
-// aims has the targets of the links in one partition's output.
-type aims struct {
-	of    map[string]string // target by the link's path, with all links resolved
-	goals map[string]bool
+// linkTargets has the targets of the links in one partition's output.
+type linkTargets struct {
+	byLink   map[string]string // target by the link's path, with all links resolved
+	isTarget map[string]bool
 }
 
-// aimsOf returns nil if there are no links.
-func aimsOf(files []sheaf.File) *aims {
+// findLinkTargets returns nil if there are no links.
+func findLinkTargets(files []sheaf.File) *linkTargets {
 	links := map[string]string{}
 	for i := range files {
 		if f := &files[i]; f.Link != "" {
@@ -38,82 +38,82 @@ func aimsOf(files []sheaf.File) *aims {
 	if len(links) == 0 {
 		return nil
 	}
-	a := &aims{of: make(map[string]string, len(links)), goals: make(map[string]bool, len(links))}
+	a := &linkTargets{byLink: make(map[string]string, len(links)), isTarget: make(map[string]bool, len(links))}
 	for from := range links {
-		goal, err := symlink.Resolve(from, func(p string) (string, error) { return links[p], nil })
-		if err == nil { // Harvest never lists such a link, and package result refuses it
-			a.of[from], a.goals[goal] = goal, true
+		target, err := symlink.Resolve(from, func(p string) (string, error) { return links[p], nil })
+		if err == nil { // Harvest never lists an unresolvable link, and package result rejects it
+			a.byLink[from], a.isTarget[target] = target, true
 		}
 	}
 	return a
 }
 
-// note sets the item's fields about links. The item must still have its original path.
-func (a *aims) note(it *item) {
+// annotate sets the item's link fields. The item must still have its original path.
+func (a *linkTargets) annotate(it *item) {
 	if a == nil {
 		return
 	}
-	it.goal = a.of[it.file.Path]
-	it.aimed = it.file.Link != "" || a.goals["."]
-	for at := it.file.Path; !it.aimed && at != "."; at = path.Dir(at) {
-		it.aimed = a.goals[at]
+	it.target = a.byLink[it.file.Path]
+	it.maybeTarget = it.file.Link != "" || a.isTarget["."]
+	for dest := it.file.Path; !it.maybeTarget && dest != "."; dest = path.Dir(dest) {
+		it.maybeTarget = a.isTarget[dest]
 	}
 }
 
-// own returns the item's path in its partition's output.
-func (it *item) own() string { return cmp.Or(it.origin, it.file.Path) }
+// originalPath returns the item's path in its partition's output.
+func (it *item) originalPath() string { return cmp.Or(it.origin, it.file.Path) }
 
 // moved reports whether the partition's file is no longer at its original path.
-func (it *item) moved() bool { return it.gone || it.own() != it.file.Path }
+func (it *item) moved() bool { return it.replaced || it.originalPath() != it.file.Path }
 
-// byOwner sorts the links of a partition's output after all possible targets.
-func byOwner(a, b *item) int {
+// byPartition sorts the links of a partition's output after all possible targets.
+func byPartition(a, b *item) int {
 	order := cmp.Or(cmp.Compare(a.output, b.output), cmp.Compare(a.partition, b.partition))
-	if order == 0 && a.asks != b.asks {
-		if a.asks {
+	if order == 0 && a.needsRelink != b.needsRelink {
+		if a.needsRelink {
 			return 1
 		}
 		return -1
 	}
-	return cmp.Or(order, strings.Compare(a.own(), b.own()))
+	return cmp.Or(order, strings.Compare(a.originalPath(), b.originalPath()))
 }
 
-// settled processes an item whose path in the result is known.
-func (m *merger) settled(it *item) error {
-	if it.aimed {
-		if err := m.linked.add(it); err != nil {
+// accept processes an item whose path in the result is final.
+func (m *merger) accept(it *item) error {
+	if it.maybeTarget {
+		if err := m.links.add(it); err != nil {
 			return err
 		}
 	}
-	if it.goal == "" {
-		return m.written.add(it)
+	if it.target == "" {
+		return m.final.add(it)
 	}
-	asks := *it
-	asks.asks = true
-	return m.linked.add(&asks)
+	link := *it
+	link.needsRelink = true
+	return m.links.add(&link)
 }
 
-// dropped processes an item that another partition's file replaced.
-func (m *merger) dropped(it *item) error {
-	if !it.aimed {
+// drop processes an item that another partition's file replaced.
+func (m *merger) drop(it *item) error {
+	if !it.maybeTarget {
 		return nil
 	}
-	gone := *it
-	gone.gone = true
-	return m.linked.add(&gone)
+	replaced := *it
+	replaced.replaced = true
+	return m.links.add(&replaced)
 }
 
 // relink updates the targets of links and passes the links on.
 func (m *merger) relink() error {
-	r := relinker{keep: m.written.add, rules: m.rules}
-	return m.linked.each(func(it *item) error {
+	r := relinker{keep: m.final.add, rules: m.rules}
+	return m.links.each(func(it *item) error {
 		if it.output != r.output || it.partition != r.partition {
-			r.output, r.partition, r.there, r.moved = it.output, it.partition, r.there[:0], false
+			r.output, r.partition, r.targets, r.moved = it.output, it.partition, r.targets[:0], false
 		}
-		if it.asks {
+		if it.needsRelink {
 			return r.link(it)
 		}
-		r.there = append(r.there, it)
+		r.targets = append(r.targets, it)
 		r.moved = r.moved || it.moved()
 		return m.ctx.Err()
 	})
@@ -125,80 +125,83 @@ type relinker struct {
 	rules []rule
 
 	output, partition uint32
-	there             []*item // possible targets, by original path
+	targets           []*item // possible targets, by original path
 	moved             bool    // some targets were renamed or replaced
-	unfolded          int
+	expanded          int
 }
 
-func (r *relinker) find(own string) *item {
-	i, ok := slices.BinarySearchFunc(r.there, own, func(it *item, own string) int { return strings.Compare(it.own(), own) })
+func (r *relinker) find(original string) *item {
+	i, ok := slices.BinarySearchFunc(r.targets, original, func(it *item, original string) int {
+		return strings.Compare(it.originalPath(), original)
+	})
 	if !ok {
 		return nil
 	}
-	return r.there[i]
+	return r.targets[i]
 }
 
-// below returns the items that were in a directory of the partition's output.
-func (r *relinker) below(dir string) []*item {
+// itemsUnder returns the items that were in a directory of the partition's output.
+func (r *relinker) itemsUnder(dir string) []*item {
 	if dir == "." {
-		return r.there
+		return r.targets
 	}
-	at := func(path string) int {
-		i, _ := slices.BinarySearchFunc(r.there, path, func(it *item, path string) int { return strings.Compare(it.own(), path) })
+	dest := func(path string) int {
+		i, _ := slices.BinarySearchFunc(r.targets, path, func(it *item, path string) int {
+			return strings.Compare(it.originalPath(), path)
+		})
 		return i
 	}
-	return r.there[at(dir+"/"):at(dir+"0")] // '0' follows '/'
+	return r.targets[dest(dir+"/"):dest(dir+"0")] // '0' follows '/'
 }
 
 func (r *relinker) link(l *item) error {
 	if !r.moved {
 		return r.keep(l)
 	}
-	if to := r.find(l.goal); to != nil {
-		return r.keep(r.lead(l, l.file.Path, to))
+	if to := r.find(l.target); to != nil {
+		return r.keep(r.redirect(l, l.file.Path, to))
 	}
-	inside := r.below(l.goal)
+	inside := r.itemsUnder(l.target)
 	if !slices.ContainsFunc(inside, (*item).moved) {
-		r.point(l, l.goal)
+		r.retarget(l, l.target)
 		return r.keep(l)
 	}
 	for _, it := range inside {
-		if r.unfolded++; r.unfolded > maxUnfolded {
-			return r.refuse(l,
+		if r.expanded++; r.expanded > maxExpanded {
+			return r.conflict(l,
 				fmt.Sprintf("leads to a directory with renamed or replaced files, and such links lead to more than %d files in total",
-					maxUnfolded))
+					maxExpanded))
 		}
-		to, way := it, l.file.Path+"/"+strings.TrimPrefix(it.own(), strings.TrimPrefix(l.goal+"/", "./"))
-		if it.gone && it.goal != "" {
-			if to = r.find(it.goal); to == nil {
-				return r.refuse(l, fmt.Sprintf("leads to a directory in which %q, a link to another one, was replaced",
-					output.Clip(it.own())))
+		to, dest := it, l.file.Path+"/"+strings.TrimPrefix(it.originalPath(), strings.TrimPrefix(l.target+"/", "./"))
+		if it.replaced && it.target != "" {
+			if to = r.find(it.target); to == nil {
+				return r.conflict(l, fmt.Sprintf("leads to a directory in which %q, a link to another one, was replaced",
+					output.Clip(it.originalPath())))
 			}
 		}
-		if err := r.keep(r.lead(l, way, to)); err != nil {
+		if err := r.keep(r.redirect(l, dest, to)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// lead returns the item that replaces the link l, or a part of it, at a path: a link to the target, or the file
-// itself if another one replaced it.
-func (r *relinker) lead(l *item, at string, to *item) *item {
+// redirect returns the item that replaces the link l, or a part of it, at dest: a link to the target, or the file itself if
+// another one replaced it.
+func (r *relinker) redirect(l *item, dest string, to *item) *item {
 	x := *l
-	x.file.Path = at
-	if to.gone {
-		x.file, x.origin, x.goal = to.file, to.own(), ""
-		x.file.Path = at
+	x.file.Path = dest
+	if to.replaced {
+		x.file, x.origin, x.target = to.file, to.originalPath(), ""
+		x.file.Path = dest
 		return &x
 	}
-	r.point(&x, to.file.Path)
+	r.retarget(&x, to.file.Path)
 	return &x
 }
 
-// point sets the target of a link to a path of the result. It keeps the link's text if that already leads there
-// directly.
-func (r *relinker) point(l *item, to string) {
+// retarget points a link at a path of the result. It leaves the link unchanged if it already points there directly.
+func (r *relinker) retarget(l *item, to string) {
 	dir := path.Dir(l.file.Path)
 	if path.Join(dir, l.file.Link) == to && !strings.Contains(strings.TrimLeft(l.file.Link, "./"), "..") {
 		return
@@ -208,8 +211,8 @@ func (r *relinker) point(l *item, to string) {
 	}
 }
 
-func (r *relinker) refuse(l *item, why string) error {
+func (r *relinker) conflict(l *item, reason string) error {
 	name := r.rules[l.output].name
-	return sheaf.Conflict.Errorf("merge output %q: link %q of partition %d %s", name, output.Clip(l.own()), l.partition, why).
+	return sheaf.Conflict.Errorf("merge output %q: link %q of partition %d %s", name, output.Clip(l.originalPath()), l.partition, reason).
 		WithField("output." + name).WithHint("link to files instead, or give the directories of each partition unique names")
 }

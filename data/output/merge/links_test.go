@@ -108,9 +108,9 @@ func TestLinksProperty(t *testing.T) {
 				if at == "" {
 					continue // replaced
 				}
-				goal := path.Join(path.Dir(name), own[name].Link)
+				target := path.Join(path.Dir(name), own[name].Link)
 				for _, f := range p.Files {
-					below, inside := strings.CutPrefix(f.Path, goal)
+					below, inside := strings.CutPrefix(f.Path, target)
 					if !inside || f.Link != "" || below != "" && below[0] != '/' {
 						continue
 					}

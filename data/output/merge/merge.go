@@ -50,7 +50,7 @@ type Options struct {
 	Memory int64  // bytes in memory before spilling; 0 is DefaultMemory
 }
 
-// DefaultMemory is how much a merge holds in memory before it spills to disk: some 200,000 files.
+// DefaultMemory is how much a merge holds in memory before it spills to disk: about 200,000 files.
 const DefaultMemory = 64 << 20
 
 // Summary describes a merged manifest.
@@ -76,10 +76,10 @@ func Merge(ctx context.Context, outputs []sheaf.Output, partitions iter.Seq2[Par
 		rules[i], byName[o.Name] = r, i
 	}
 	m := merger{ctx: ctx, rules: rules, opts: opts, nodeIDs: map[sheaf.NodeID]uint32{}}
-	m.written = m.sorter(bytewise)
-	defer m.written.close()
-	m.linked = m.sorter(byOwner)
-	defer m.linked.close()
+	m.final = m.sorter(bytewise)
+	defer m.final.close()
+	m.links = m.sorter(byPartition)
+	defer m.links.close()
 	first := m.sorter(byTree)
 	defer func() { first.close() }()
 
@@ -93,20 +93,20 @@ func Merge(ctx context.Context, outputs []sheaf.Output, partitions iter.Seq2[Par
 		if m.rules[it.output].conflict == sheaf.ConflictRename && m.rules[it.output].merge == sheaf.MergeUnion {
 			return second.add(it)
 		}
-		return m.settled(it)
+		return m.accept(it)
 	}); err != nil {
 		return Summary{}, err
 	}
 	for i := range m.rules {
 		m.rules[i].conflict = sheaf.ConflictError
 	}
-	if err := m.resolve(second, m.settled); err != nil {
+	if err := m.resolve(second, m.accept); err != nil {
 		return Summary{}, err
 	}
 	if err := m.relink(); err != nil {
 		return Summary{}, err
 	}
-	return m.emit(m.written, w)
+	return m.emit(m.final, w)
 }
 
 type merger struct {
@@ -116,8 +116,8 @@ type merger struct {
 	nodes   []sheaf.NodeID
 	nodeIDs map[sheaf.NodeID]uint32
 
-	written *sorter // items of the result
-	linked  *sorter // links with pending targets, and all possible targets
+	final *sorter // items of the result
+	links *sorter // links with pending targets, and all possible targets
 }
 
 // sorter returns a sorter with a quarter of the memory: a merge uses up to four at a time.
@@ -136,7 +136,7 @@ func (m *merger) node(id sheaf.NodeID) uint32 {
 	return n
 }
 
-func (m *merger) collect(byName map[string]int, partitions iter.Seq2[Partition, error], into *sorter) error {
+func (m *merger) collect(byName map[string]int, partitions iter.Seq2[Partition, error], dst *sorter) error {
 	last := -1
 	for p, err := range partitions {
 		if err == nil {
@@ -149,15 +149,15 @@ func (m *merger) collect(byName map[string]int, partitions iter.Seq2[Partition, 
 			panic(fmt.Sprintf("merge: partition %d after %d", p.Index, last))
 		}
 		last = p.Index
-		if err := m.partition(byName, &p, into); err != nil {
+		if err := m.addPartition(byName, &p, dst); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// partition adds the files of a partition, one output after the other.
-func (m *merger) partition(byName map[string]int, p *Partition, into *sorter) error {
+// addPartition adds the files of a partition, one output after the other.
+func (m *merger) addPartition(byName map[string]int, p *Partition, dst *sorter) error {
 	node := m.node(p.Node)
 	for files := p.Files; len(files) > 0; {
 		n := slices.IndexFunc(files, func(f sheaf.File) bool { return f.Output != files[0].Output })
@@ -169,9 +169,9 @@ func (m *merger) partition(byName map[string]int, p *Partition, into *sorter) er
 			return sheaf.Invalid.Errorf("the output manifest of partition %d names an output %q, which the job does not have",
 				p.Index, files[0].Output)
 		}
-		var links *aims
+		var links *linkTargets
 		if m.rules[o].merge == sheaf.MergeUnion && m.rules[o].conflict != sheaf.ConflictError {
-			links = aimsOf(files[:n])
+			links = findLinkTargets(files[:n])
 		}
 		for _, f := range files[:n] {
 			if err := output.CheckPath(f.Path); err != nil {
@@ -182,12 +182,12 @@ func (m *merger) partition(byName map[string]int, p *Partition, into *sorter) er
 				it.origin, it.file.Path = f.Path, fmt.Sprintf("%d/%s", p.Index, f.Path)
 			}
 			if m.rules[o].header > 0 {
-				output.Headed(&it.file, m.rules[o].header)
+				output.TrimHeader(&it.file, m.rules[o].header)
 			} else {
 				it.file.Header, it.file.NoNewline = "", false
 			}
-			links.note(&it)
-			if err := into.add(&it); err != nil {
+			links.annotate(&it)
+			if err := dst.add(&it); err != nil {
 				return err
 			}
 		}
@@ -202,27 +202,27 @@ func (m *merger) emit(from *sorter, w io.Writer) (Summary, error) {
 	defer out.parts.close()
 	out.buf.Reset(io.MultiWriter(w, out.hash))
 	var cur sheaf.File
-	var at uint32
-	begun := false
+	var outputIndex uint32
+	started := false
 	err := from.each(func(it *item) error {
-		if begun && at == it.output && cur.Path == it.file.Path {
+		if started && outputIndex == it.output && cur.Path == it.file.Path {
 			return m.addPart(&cur, it, &out)
 		}
-		if begun {
-			if err := out.file(&cur); err != nil {
+		if started {
+			if err := out.writeFile(&cur); err != nil {
 				return err
 			}
 			if out.sum.Files%1024 == 0 && m.ctx.Err() != nil {
 				return m.ctx.Err()
 			}
 		}
-		begun, at = true, it.output
+		started, outputIndex = true, it.output
 		cur = sheaf.File{Output: m.rules[it.output].name, Path: it.file.Path, Mode: it.file.Mode, Modified: it.file.Modified,
 			Link: it.file.Link}
 		return m.addPart(&cur, it, &out)
 	})
-	if err == nil && begun {
-		err = out.file(&cur)
+	if err == nil && started {
+		err = out.writeFile(&cur)
 	}
 	if err == nil {
 		err = out.buf.Flush()
@@ -247,7 +247,7 @@ func (m *merger) addPart(f *sheaf.File, it *item, to *writer) error {
 		Path: it.origin, Size: it.file.Size, SHA256: it.file.SHA256,
 	}
 	if m.rules[it.output].header > 0 {
-		return to.join(f, &it.file, part)
+		return to.addWithHeader(f, &it.file, part)
 	}
 	return to.add(f, part)
 }
@@ -259,7 +259,7 @@ type writer struct {
 	parts spool // of the next file
 	sum   Summary
 
-	joined joined // the next file, if it has a header
+	concat concatState // the next file, if it has a header
 }
 
 // add adds a part to the next file.
@@ -272,9 +272,9 @@ func (w *writer) add(f *sheaf.File, p sheaf.Part) error {
 	return w.parts.add(p)
 }
 
-// file writes a file whose parts are in the spool, in the format of [sheaf.File.AppendJSON].
-func (w *writer) file(f *sheaf.File) error {
-	if err := w.endJoined(f); err != nil {
+// writeFile writes a file whose parts are in the spool, in the format of [sheaf.File.AppendJSON].
+func (w *writer) writeFile(f *sheaf.File) error {
+	if err := w.finishConcat(f); err != nil {
 		return err
 	}
 	w.line = f.AppendJSON(w.line[:0])

@@ -36,27 +36,27 @@ func newRule(o sheaf.Output) (rule, error) {
 	return r, nil
 }
 
-func (r rule) conflictOf(path string, a, b uint32, how string) error {
+func (r rule) conflictError(path string, a, b uint32, relation string) error {
 	a, b = min(a, b), max(a, b)
-	who := fmt.Sprintf("%s partitions %d and %d", how, a, b)
+	detail := fmt.Sprintf("%s partitions %d and %d", relation, a, b)
 	if a == b { // a renamed file collides with another of the same partition
-		who = fmt.Sprintf("is the new name for a file of partition %d, but already exists", a)
+		detail = fmt.Sprintf("is the new name for a file of partition %d, but already exists", a)
 	}
-	return sheaf.Conflict.Errorf("merge output %q: %q %s", r.name, output.Clip(path), who).WithField("output." + r.name).
+	return sheaf.Conflict.Errorf("merge output %q: %q %s", r.name, output.Clip(path), detail).WithField("output." + r.name).
 		WithHint(sheaf.OutputConflict{}.Hint(r.merge))
 }
 
 // group has the items of one path. One of them waits until all items below the path are known.
 type group struct {
-	item  item   // the first item; with "last", the latest
-	top   uint32 // highest partition that wrote the path
-	below uint32 // highest partition that wrote below the path, plus one
+	item          item   // the first item; with "last", the latest
+	maxPartition  uint32 // highest partition that wrote the path
+	maxDescendant uint32 // highest partition that wrote below the path, plus one
 
-	headed uint32 // partition with the item's header, plus one; 0 if the item has its own
+	headerPartition uint32 // partition with the item's header, plus one; 0 if the item has its own
 }
 
-// resolve reads items in tree order, resolves collisions, and passes the remaining items to keep. Items below a path
-// follow it immediately, so the open groups are those on the path from the root to the current item.
+// resolve reads items in tree order, resolves collisions, and passes the remaining items to keep. Items below a path follow it
+// immediately, so the open groups are those on the path from the root to the current item.
 func (m *merger) resolve(from *sorter, keep func(*item) error) error {
 	var open []group
 	n := 0
@@ -64,8 +64,8 @@ func (m *merger) resolve(from *sorter, keep func(*item) error) error {
 		if n++; n%4096 == 0 && m.ctx.Err() != nil {
 			return m.ctx.Err()
 		}
-		for len(open) > 0 && !open[len(open)-1].holds(it) {
-			if err := m.settle(open, keep); err != nil {
+		for len(open) > 0 && !open[len(open)-1].contains(it) {
+			if err := m.closeGroup(open, keep); err != nil {
 				return err
 			}
 			open = open[:len(open)-1]
@@ -75,53 +75,53 @@ func (m *merger) resolve(from *sorter, keep func(*item) error) error {
 			above, same = open[:k-1], &open[k-1]
 		}
 		for i := range above {
-			if err := m.meets(&above[i], it); err != nil {
+			if err := m.addDescendant(&above[i], it); err != nil {
 				return err
 			}
 		}
 		if same != nil {
-			return m.again(same, it, keep)
+			return m.addDuplicate(same, it, keep)
 		}
-		open = append(open, group{item: *it, top: it.partition})
+		open = append(open, group{item: *it, maxPartition: it.partition})
 		return nil
 	})
 	for err == nil && len(open) > 0 {
-		err = m.settle(open, keep)
+		err = m.closeGroup(open, keep)
 		open = open[:len(open)-1]
 	}
 	return err
 }
 
-// holds reports whether an item has the group's path or lies below it.
-func (g *group) holds(it *item) bool {
+// contains reports whether an item has the group's path or is under it.
+func (g *group) contains(it *item) bool {
 	dir, path := g.item.file.Path, it.file.Path
 	return g.item.output == it.output && strings.HasPrefix(path, dir) && (len(path) == len(dir) || path[len(dir)] == '/')
 }
 
-// meets records that an item lies below the path of g.
-func (m *merger) meets(g *group, it *item) error {
+// addDescendant records that an item is under the path of g.
+func (m *merger) addDescendant(g *group, it *item) error {
 	r := m.rules[it.output]
-	g.below = max(g.below, it.partition+1)
+	g.maxDescendant = max(g.maxDescendant, it.partition+1)
 	if r.merge == sheaf.MergeConcat || r.conflict == sheaf.ConflictError {
-		return r.conflictOf(g.item.file.Path, g.item.partition, it.partition, "is a file in one and a directory in the other of")
+		return r.conflictError(g.item.file.Path, g.item.partition, it.partition, "is a file in one and a directory in the other of")
 	}
 	return nil
 }
 
-// again processes another item with g's path.
-func (m *merger) again(g *group, it *item, keep func(*item) error) error {
+// addDuplicate processes another item with g's path.
+func (m *merger) addDuplicate(g *group, it *item, keep func(*item) error) error {
 	r := m.rules[it.output]
-	g.top = max(g.top, it.partition)
+	g.maxPartition = max(g.maxPartition, it.partition)
 	switch {
 	case r.merge == sheaf.MergeConcat:
 		if g.item.file.Link != it.file.Link {
-			return r.conflictOf(it.file.Path, g.item.partition, it.partition, "is a link, and not the same one, in")
+			return r.conflictError(it.file.Path, g.item.partition, it.partition, "is a link, and not the same one, in")
 		}
 		if it.file.Link != "" {
 			return nil
 		}
 		if r.header > 0 {
-			if err := r.sameHeader(g, it); err != nil {
+			if err := r.checkHeader(g, it); err != nil {
 				return err
 			}
 		}
@@ -132,29 +132,29 @@ func (m *merger) again(g *group, it *item, keep func(*item) error) error {
 	case r.conflict == sheaf.ConflictLast:
 		old := g.item
 		g.item = *it
-		return m.dropped(&old)
+		return m.drop(&old)
 	}
-	return r.conflictOf(it.file.Path, g.item.partition, it.partition, "was written by both")
+	return r.conflictError(it.file.Path, g.item.partition, it.partition, "was written by both")
 }
 
-// settle passes on the waiting item of the innermost group, if it remains.
-func (m *merger) settle(open []group, keep func(*item) error) error {
+// closeGroup passes on the pending item of the innermost group, unless it was replaced.
+func (m *merger) closeGroup(open []group, keep func(*item) error) error {
 	g := &open[len(open)-1]
 	it := &g.item
 	r := m.rules[it.output]
 	if r.merge == sheaf.MergeUnion {
 		switch r.conflict {
 		case sheaf.ConflictRename:
-			if g.below > 0 {
+			if g.maxDescendant > 0 {
 				it.rename()
 			}
 		case sheaf.ConflictLast:
-			if g.below > it.partition+1 {
-				return m.dropped(it)
+			if g.maxDescendant > it.partition+1 {
+				return m.drop(it)
 			}
 			for _, above := range open[:len(open)-1] {
-				if above.top > it.partition {
-					return m.dropped(it)
+				if above.maxPartition > it.partition {
+					return m.drop(it)
 				}
 			}
 		}

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// mostRuns is the most spilled runs merged at once. Each has an open descriptor and a buffer.
-	mostRuns = 64
+	// maxRuns limits the spilled runs in one merge pass. Each has an open descriptor and a buffer.
+	maxRuns = 64
 	// runBuffer is the buffer size for a spilled run in bytes.
 	runBuffer = 64 << 10
 	// itemCost is the memory in bytes for an item and its digest, without its names.
@@ -34,10 +34,10 @@ type item struct {
 	origin    string // path in the partition's output, if it was changed
 	file      sheaf.File
 
-	goal  string // for a link, its target in the partition's output, with all links resolved
-	aimed bool   // it may be the target of a link of the partition
-	gone  bool   // another partition's file replaced it
-	asks  bool   // it is a link whose target must be updated
+	target      string // for a link, its target in the partition's output, with all links resolved
+	maybeTarget bool   // it may be the target of a link of the partition
+	replaced    bool   // another partition's file replaced it
+	needsRelink bool   // it is a link whose target must be updated
 }
 
 // order compares items.
@@ -76,15 +76,15 @@ type sorter struct {
 	limit   int64 // bytes in memory
 	compare order
 	items   []*item
-	held    int64
-	runs    []*spilled
+	size    int64
+	runs    []*sortedRun
 }
 
 func (s *sorter) add(it *item) error {
-	own := *it
-	s.items = append(s.items, &own)
-	s.held += itemCost + int64(len(it.file.Path)+len(it.origin)+len(it.file.Link)+len(it.file.Header))
-	if s.held < s.limit {
+	clone := *it
+	s.items = append(s.items, &clone)
+	s.size += itemCost + int64(len(it.file.Path)+len(it.origin)+len(it.file.Link)+len(it.file.Header))
+	if s.size < s.limit {
 		return nil
 	}
 	s.sort()
@@ -101,8 +101,8 @@ func (s *sorter) add(it *item) error {
 	}
 	s.runs = append(s.runs, run)
 	clear(s.items)
-	s.items, s.held = s.items[:0], 0
-	if len(s.runs) < mostRuns {
+	s.items, s.size = s.items[:0], 0
+	if len(s.runs) < maxRuns {
 		return nil
 	}
 	if run, err = s.spill(s.mergeRuns); err != nil {
@@ -142,8 +142,8 @@ func (s *sorter) close() {
 
 // mergeRuns merges the spilled runs and the items in memory.
 func (s *sorter) mergeRuns(fn func(*item) error) error {
-	var heads []*spilled // a heap; the items in memory are a run without a file
-	all := append(slices.Clone(s.runs), &spilled{items: s.items})
+	var heads []*sortedRun // a heap; the items in memory are a run without a file
+	all := append(slices.Clone(s.runs), &sortedRun{items: s.items})
 	for _, r := range all {
 		ok, err := r.next()
 		if err != nil {
@@ -191,8 +191,8 @@ func (s *sorter) mergeRuns(fn func(*item) error) error {
 	return nil
 }
 
-// spilled is a sorted run.
-type spilled struct {
+// sortedRun is a sorted sequence of items, usually in a file.
+type sortedRun struct {
 	f     *os.File
 	buf   *bufio.Reader
 	items []*item // for a run in memory
@@ -200,7 +200,7 @@ type spilled struct {
 	line  []byte
 }
 
-func (s *sorter) spill(all func(put func(*item) error) error) (*spilled, error) {
+func (s *sorter) spill(all func(put func(*item) error) error) (*sortedRun, error) {
 	f, err := os.CreateTemp(s.dir, "merge-")
 	if err != nil {
 		return nil, fmt.Errorf("spill merge: %w", err)
@@ -225,11 +225,11 @@ func (s *sorter) spill(all func(put func(*item) error) error) (*spilled, error) 
 		f.Close()
 		return nil, fmt.Errorf("spill merge: %w", err)
 	}
-	return &spilled{f: f, buf: bufio.NewReaderSize(f, runBuffer)}, nil
+	return &sortedRun{f: f, buf: bufio.NewReaderSize(f, runBuffer)}, nil
 }
 
 // next reads the next item into head. It returns false at the end.
-func (r *spilled) next() (bool, error) {
+func (r *sortedRun) next() (bool, error) {
 	if r.f == nil {
 		if len(r.items) == 0 {
 			return false, nil
@@ -260,12 +260,12 @@ func (it *item) encode(b []byte) []byte {
 	b = binary.AppendVarint(b, it.file.Modified.Unix())
 	b = binary.AppendUvarint(b, uint64(it.file.Modified.Nanosecond()))
 	b = append(b, 0)
-	for i, flag := range [...]bool{it.aimed, it.gone, it.asks, it.file.NoNewline} {
+	for i, flag := range [...]bool{it.maybeTarget, it.replaced, it.needsRelink, it.file.NoNewline} {
 		if flag {
 			b[len(b)-1] |= 1 << i
 		}
 	}
-	for _, s := range [...]string{it.file.Path, it.origin, it.file.Link, it.file.SHA256, it.goal, it.file.Header} {
+	for _, s := range [...]string{it.file.Path, it.origin, it.file.Link, it.file.SHA256, it.target, it.file.Header} {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
@@ -290,11 +290,11 @@ func decodeItem(b []byte) (it item) {
 	}
 	it.file.Modified = time.Unix(sec, int64(number())).UTC()
 	flags := number()
-	it.aimed, it.gone, it.asks, it.file.NoNewline = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
-	for _, s := range [...]*string{&it.file.Path, &it.origin, &it.file.Link, &it.file.SHA256, &it.goal, &it.file.Header} {
+	it.maybeTarget, it.replaced, it.needsRelink, it.file.NoNewline = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
+	for _, s := range [...]*string{&it.file.Path, &it.origin, &it.file.Link, &it.file.SHA256, &it.target, &it.file.Header} {
 		n := int(number())
-		at := len(b) - r.Len()
-		*s = string(b[at : at+n])
+		offset := len(b) - r.Len()
+		*s = string(b[offset : offset+n])
 		_, _ = r.Seek(int64(n), io.SeekCurrent)
 	}
 	return it

@@ -7,25 +7,25 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxParts is how many bytes of a file's parts are held in memory: some four hundred parts. A file may be joined from
+// maxBufferedParts is how many bytes of a file's parts are held in memory: about 400 parts. A file may be joined from
 // all partitions of a run.
-const maxParts = 64 << 10
+const maxBufferedParts = 64 << 10
 
 // spool collects the parts of a file as items of a JSON array. The file's size comes before its parts but is known
 // only after the last one. Parts that exceed the memory limit go to an unnamed temporary file.
 type spool struct {
-	dir  string
-	n    int    // number of parts
-	held []byte // parts that follow those in f
-	f    *os.File
-	out  int64 // bytes in f
+	dir      string
+	n        int    // number of parts
+	buf      []byte // parts that follow those in f
+	f        *os.File
+	fileSize int64 // bytes in f
 }
 
 func (s *spool) add(p sheaf.Part) error {
 	if s.n++; s.n > 1 {
-		s.held = append(s.held, ',')
+		s.buf = append(s.buf, ',')
 	}
-	if s.held = p.AppendJSON(s.held); len(s.held) < maxParts {
+	if s.buf = p.AppendJSON(s.buf); len(s.buf) < maxBufferedParts {
 		return nil
 	}
 	if s.f == nil {
@@ -38,22 +38,22 @@ func (s *spool) add(p sheaf.Part) error {
 			return err
 		}
 	}
-	if _, err := s.f.WriteAt(s.held, s.out); err != nil {
+	if _, err := s.f.WriteAt(s.buf, s.fileSize); err != nil {
 		return err
 	}
-	s.out, s.held = s.out+int64(len(s.held)), s.held[:0]
+	s.fileSize, s.buf = s.fileSize+int64(len(s.buf)), s.buf[:0]
 	return nil
 }
 
 // drain writes all parts to w and resets the spool.
 func (s *spool) drain(w io.Writer) error {
-	if s.out > 0 {
-		if _, err := io.Copy(w, io.NewSectionReader(s.f, 0, s.out)); err != nil {
+	if s.fileSize > 0 {
+		if _, err := io.Copy(w, io.NewSectionReader(s.f, 0, s.fileSize)); err != nil {
 			return err
 		}
 	}
-	_, err := w.Write(s.held)
-	s.n, s.held, s.out = 0, s.held[:0], 0
+	_, err := w.Write(s.buf)
+	s.n, s.buf, s.fileSize = 0, s.buf[:0], 0
 	return err
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Layout says which files a result will have, as far as that is known before its run.
+// Layout describes which files a result will have, as far as that is known before its run.
 type Layout struct {
 	Outputs bool
 	Logs    bool // see Source.Partitions
@@ -37,7 +37,7 @@ func Check(dir string, l Layout) error {
 		name          string
 		needed, isDir bool
 	}{
-		{staging, true, true}, {listName, true, false}, {outputsDir, l.Outputs, true}, {partitionsDir, l.Logs && !l.Flat, true},
+		{stagingDir, true, true}, {listName, true, false}, {outputsDir, l.Outputs, true}, {partitionsDir, l.Logs && !l.Flat, true},
 		{streams[0], l.Logs, false}, {streams[1], l.Logs, false}, {tableName, l.Logs && l.Flat, false}, {outcomesName, l.Table, false},
 		{reduceLogs[0], l.Reduce, false}, {reduceLogs[1], l.Reduce, false},
 	} {
@@ -56,9 +56,9 @@ func Check(dir string, l Layout) error {
 
 // ownedNames returns the files at the top of a folder that belong to its result, or to one that is being installed.
 func ownedNames(root *os.Root) (map[string]bool, error) {
-	old, err := findEarlier(root, ".")
-	if old == nil && err == nil && isRealDir(root, staging) {
-		old, err = readEarlier(root, installingList)
+	old, err := findPrior(root, ".")
+	if old == nil && err == nil && isRealDir(root, stagingDir) {
+		old, err = readPrior(root, installingList)
 	}
 	if old == nil {
 		return nil, err
@@ -78,7 +78,7 @@ func Walk(dir string, fn func(name string) error) error {
 	}
 	defer func() { _ = root.Close() }()
 	for _, sub := range []string{".", FailedDir} {
-		old, err := findEarlier(root, sub)
+		old, err := findPrior(root, sub)
 		if old != nil {
 			err = (&destination{root: root}).eachFile(old, func(string) {}, func(f listedFile) error { return fn(path.Join(sub, f.name)) })
 			if err == nil {
@@ -89,7 +89,7 @@ func Walk(dir string, fn func(name string) error) error {
 			return err
 		}
 	}
-	for _, sub := range []string{PreviousDir, staging} {
+	for _, sub := range []string{PreviousDir, stagingDir} {
 		if !isRealDir(root, sub) {
 			continue
 		}

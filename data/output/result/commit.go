@@ -22,12 +22,12 @@ const (
 	// FailedDir may have a result of its own, with the outputs of the run's failed attempts. It is removed with the run's result.
 	FailedDir = "failed"
 
-	// staging is the directory in which a result is built. The name of its list says how far the commit has come.
-	staging = ".sheaf-partial"
+	// stagingDir is the directory in which a result is built. The name of its list records the progress of the commit.
+	stagingDir = ".sheaf-partial"
 	// readyList: the staged result is complete, and the earlier one is being removed.
-	readyList = staging + "/ready.json"
+	readyList = stagingDir + "/ready.json"
 	// installingList: the earlier result is gone, and the staged files are being moved into place.
-	installingList = staging + "/installing.json"
+	installingList = stagingDir + "/installing.json"
 	// legacyStaging has the incomplete files of versions up to 0.2.
 	legacyStaging = ".partial"
 )
@@ -35,7 +35,7 @@ const (
 // topLevel has the names that a result may have in its folder, except for its list.
 var topLevel = []string{outputsDir, partitionsDir, streams[0], streams[1], tableName, outcomesName, reduceLogs[0], reduceLogs[1]}
 
-// destination is a locked folder. Each step of its commit can be repeated, so the next writer can finish an interrupted one.
+// destination is a locked folder. Each step of its commit is idempotent, so the next writer can finish an interrupted one.
 type destination struct {
 	root *os.Root
 	sum  *Summary
@@ -45,7 +45,7 @@ type destination struct {
 
 // commit replaces the earlier result with the staged one. It does nothing unless that is complete.
 func (d *destination) commit(ctx context.Context) error {
-	next, err := readEarlier(d.root, readyList)
+	next, err := readPrior(d.root, readyList)
 	if err != nil {
 		return err
 	}
@@ -69,14 +69,15 @@ func (d *destination) commit(ctx context.Context) error {
 	if err := d.step(); err != nil {
 		return err
 	}
-	return d.root.RemoveAll(staging)
+	return d.root.RemoveAll(stagingDir)
 }
 
-// results returns the folder's result and that in PreviousDir, either of which may be nil. keep says that the former must
-// become the latter when next is committed. The latter stays, unless the former is complete or the latter has no success.
-func (d *destination) results(next header) (current, previous *earlier, keep bool, err error) {
-	if current, err = findEarlier(d.root, "."); err == nil {
-		previous, err = findEarlier(d.root, PreviousDir)
+// results returns the directory's current result and the previous one in PreviousDir; either may be nil. keep reports that
+// current must become previous when next is committed. An existing previous result stays, unless current is complete or previous
+// has no successful partition.
+func (d *destination) results(next header) (current, previous *priorResult, keep bool, err error) {
+	if current, err = findPrior(d.root, "."); err == nil {
+		previous, err = findPrior(d.root, PreviousDir)
 	}
 	if err != nil || current == nil || !next.Incomplete {
 		return current, previous, false, err
@@ -116,7 +117,7 @@ func (d *destination) clear(ctx context.Context, next header) error {
 
 // install moves staged entries of a directory into place; nil means all. It merges directories that exist.
 func (d *destination) install(dir string, names []string) error {
-	from, err := openDirectory(d.root, path.Join(staging, dir))
+	from, err := openDirectory(d.root, path.Join(stagingDir, dir))
 	if err != nil {
 		return err
 	}
@@ -191,7 +192,7 @@ func (d *destination) occupied(name string) bool {
 	return d.obstacle(name) != ""
 }
 
-// obstacle returns the path, or that parent of it, that keeps a file from being created there; "" if there is none.
+// obstacle returns the path, or its parent, that prevents creating a file there; "" if there is none.
 func (d *destination) obstacle(name string) string {
 	for i := 0; i <= len(name); i++ {
 		if i < len(name) && name[i] != '/' {
@@ -241,26 +242,26 @@ var legacyStaged = regexp.MustCompile(`^([0-9a-f]{32}|manifest\.json|stdout|stde
 // openStaging opens the staging directory, and creates it if needed. It frees the space that another run's
 // download took, and adopts the directory of an interrupted earlier version.
 func (d *destination) openStaging(run sheaf.RunID) (*os.Root, error) {
-	if tag, err := d.root.ReadFile(staging + "/" + tagName); err == nil && !strings.HasPrefix(string(tag), string(run)+" ") {
-		if err := d.root.RemoveAll(staging); err != nil {
+	if tag, err := d.root.ReadFile(stagingDir + "/" + tagName); err == nil && !strings.HasPrefix(string(tag), string(run)+" ") {
+		if err := d.root.RemoveAll(stagingDir); err != nil {
 			return nil, err
 		}
 	}
-	if isRealDir(d.root, legacyStaging) && !d.occupied(staging) {
+	if isRealDir(d.root, legacyStaging) && !d.occupied(stagingDir) {
 		entries, _ := fs.ReadDir(d.root.FS(), legacyStaging) // if it cannot be read, it is not ours
 		foreign := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !legacyStaged.MatchString(e.Name()) })
 		if line, err := firstLine(d.root, legacyStaging+"/"+listName); err == nil && !foreign {
 			if _, ok := parseHeader(line); ok || len(line) == 0 { // its writes were buffered
-				if err := d.rename(legacyStaging, staging); err != nil {
+				if err := d.rename(legacyStaging, stagingDir); err != nil {
 					return nil, err
 				}
 			}
 		}
 	}
-	if err := d.root.MkdirAll(staging, 0o755); err != nil {
+	if err := d.root.MkdirAll(stagingDir, 0o755); err != nil {
 		return nil, err
 	}
-	return d.root.OpenRoot(staging)
+	return d.root.OpenRoot(stagingDir)
 }
 
 // reusable reports whether the folder has outputs that may share their files with the next result, because they will be deleted.
@@ -275,5 +276,5 @@ func (d *destination) stageExisting(name string, size int64) bool {
 	if err != nil || !info.Mode().IsRegular() || info.Size() != size || !isRealDir(d.root, path.Dir(name)) {
 		return false
 	}
-	return linkOrCopy(d.root, name, staging+"/"+name) == nil
+	return linkOrCopy(d.root, name, stagingDir+"/"+name) == nil
 }

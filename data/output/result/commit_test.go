@@ -88,23 +88,23 @@ func (r *modelRun) source() Source {
 
 // snapshot returns the content of all files in a folder by path; that of a link is "-> target".
 func snapshot(t rapid.TB, dir string) map[string]string {
-	all := map[string]string{}
+	combined := map[string]string{}
 	err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
 		if target, err := os.Readlink(p); err == nil {
-			all[p[len(dir)+1:]] = "-> " + target
+			combined[p[len(dir)+1:]] = "-> " + target
 			return nil
 		}
 		b, err := os.ReadFile(p)
-		all[p[len(dir)+1:]] = string(b)
+		combined[p[len(dir)+1:]] = string(b)
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return all
+	return combined
 }
 
 // folderModel predicts the content of the folder after any history.
@@ -117,8 +117,8 @@ type folderModel struct {
 }
 
 // resultFiles returns the visible files that the user did not write, without lists.
-func resultFiles(all map[string]string) map[string]string {
-	files := maps.Clone(all)
+func resultFiles(combined map[string]string) map[string]string {
+	files := maps.Clone(combined)
 	maps.DeleteFunc(files, func(name, content string) bool {
 		return name == listName || strings.HasPrefix(name, ".sheaf-") || strings.HasPrefix(content, "user")
 	})
@@ -126,9 +126,10 @@ func resultFiles(all map[string]string) map[string]string {
 }
 
 // hasAll reports whether a directory of the folder has all files of a run that the user left alone.
-func (m *folderModel) hasAll(all map[string]string, r *modelRun, dirs ...string) bool {
+func (m *folderModel) hasAll(combined map[string]string, r *modelRun, dirs ...string) bool {
 	for name, content := range r.want {
-		if !m.touched[name] && !slices.ContainsFunc(dirs, func(dir string) bool { got, ok := all[dir+name]; return ok && got == content }) {
+		if !m.touched[name] &&
+			!slices.ContainsFunc(dirs, func(dir string) bool { got, ok := combined[dir+name]; return ok && got == content }) {
 			return false
 		}
 	}
@@ -136,13 +137,13 @@ func (m *folderModel) hasAll(all map[string]string, r *modelRun, dirs ...string)
 }
 
 func (m *folderModel) check(t *rapid.T) {
-	all := snapshot(t, m.dir)
+	combined := snapshot(t, m.dir)
 	for _, content := range m.user {
-		if !slices.Contains(slices.Collect(maps.Values(all)), content) {
-			t.Fatalf("the user's %q is lost: got %q", content, all)
+		if !slices.Contains(slices.Collect(maps.Values(combined)), content) {
+			t.Fatalf("the user's %q is lost: got %q", content, combined)
 		}
 	}
-	visible := resultFiles(all)
+	visible := resultFiles(combined)
 	covers := func(r *modelRun) bool {
 		for name, content := range visible {
 			if want, ok := r.want[name]; !ok || want != content {
@@ -155,10 +156,10 @@ func (m *folderModel) check(t *rapid.T) {
 		t.Fatalf("got %q, want the files of one run", visible)
 	}
 	for _, r := range m.runs {
-		if !strings.HasPrefix(all[listName], `{"run":"`+string(r.id)+`"`) {
+		if !strings.HasPrefix(combined[listName], `{"run":"`+string(r.id)+`"`) {
 			continue
 		}
-		if !covers(r) || !m.hasAll(all, r, "") {
+		if !covers(r) || !m.hasAll(combined, r, "") {
 			t.Fatalf("manifest.json names %s: got %q, want %q", r.id, visible, r.want)
 		}
 		if !r.incomplete {
@@ -170,9 +171,9 @@ func (m *folderModel) check(t *rapid.T) {
 	}
 	// A complete result is only ever replaced by another complete one, which may still be staged.
 	if !slices.ContainsFunc(m.runs, func(r *modelRun) bool {
-		return !r.incomplete && m.hasAll(all, r, "", PreviousDir+"/", staging+"/")
+		return !r.incomplete && m.hasAll(combined, r, "", PreviousDir+"/", stagingDir+"/")
 	}) {
-		t.Fatalf("the result of %s is lost, and there is no other complete one: got %q", m.lastGood.id, all)
+		t.Fatalf("the result of %s is lost, and there is no other complete one: got %q", m.lastGood.id, combined)
 	}
 }
 
@@ -204,11 +205,11 @@ func (m *folderModel) write(t *rapid.T, r *modelRun) {
 		}
 		return fetch(ctx, f, p, offset)
 	}
-	s, err := writeBy(t.Context(), m.dir, src, nil, interrupt)
+	s, err := writeWithRules(t.Context(), m.dir, src, nil, interrupt)
 	after := snapshot(t, m.dir)
 	for name, content := range before {
 		moved := strings.HasPrefix(content, "user") && after[name] != content && after[PreviousDir+"/"+name] != content
-		if moved && s.Moved == 0 && !strings.HasPrefix(name, staging) {
+		if moved && s.Moved == 0 && !strings.HasPrefix(name, stagingDir) {
 			t.Fatalf("%s was moved: got the summary %+v, want it reported", name, s)
 		}
 	}
@@ -286,17 +287,17 @@ func TestFolderHistory(t *testing.T) {
 }
 
 func TestCheckRejectsForeignFiles(t *testing.T) {
-	all, flat := Layout{Outputs: true, Logs: true, Table: true}, Layout{Logs: true, Flat: true}
+	combined, flat := Layout{Outputs: true, Logs: true, Table: true}, Layout{Logs: true, Flat: true}
 	for _, c := range []struct {
 		file     string
 		layout   Layout
 		rejected bool
 	}{
-		{listName, Layout{}, true}, {"stdout", all, true}, {"stdout/x", all, true}, {"stderr", Layout{}, false},
-		{outcomesName, all, true}, {outcomesName, flat, false}, {tableName, flat, true}, {tableName, all, false},
-		{"outputs", all, true}, {"outputs", flat, false}, {"outputs/mine", all, false}, {"partitions", all, true},
+		{listName, Layout{}, true}, {"stdout", combined, true}, {"stdout/x", combined, true}, {"stderr", Layout{}, false},
+		{outcomesName, combined, true}, {outcomesName, flat, false}, {tableName, flat, true}, {tableName, combined, false},
+		{"outputs", combined, true}, {"outputs", flat, false}, {"outputs/mine", combined, false}, {"partitions", combined, true},
 		{"partitions", flat, false},
-		{".partial/x", all, false}, {legacyList, all, false}, {staging, all, true},
+		{".partial/x", combined, false}, {legacyList, combined, false}, {stagingDir, combined, true},
 	} {
 		dir := t.TempDir()
 		put(t, filepath.Join(dir, c.file), `{"run":"mine","files":[]}`+"\n")
@@ -352,8 +353,8 @@ func TestFoldersOfEarlierVersions(t *testing.T) {
 func TestAbandonedDownloadFreesItsSpace(t *testing.T) {
 	dir, w := t.TempDir(), &world{}
 	w.file("small", "x")
-	put(t, filepath.Join(dir, staging, tagName), "other-run digest flat=false\n")
-	rest := filepath.Join(dir, staging, strings.Repeat("0", 32))
+	put(t, filepath.Join(dir, stagingDir, tagName), "other-run digest flat=false\n")
+	rest := filepath.Join(dir, stagingDir, strings.Repeat("0", 32))
 	put(t, rest, "large")
 	src := w.source()
 	src.Progress = func(Summary) {
@@ -395,11 +396,11 @@ func FuzzParseEntry(f *testing.F) {
 	})
 }
 
-func put(t *testing.T, path, text string) {
+func put(t *testing.T, path, linkTarget string) {
 	t.Helper()
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
-		err = os.WriteFile(path, []byte(text), 0o644)
+		err = os.WriteFile(path, []byte(linkTarget), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -16,90 +16,90 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// errMissed is returned if a file that is only being checked has the wrong content.
-var errMissed = errors.New("the content is different")
+// errMismatch is returned if a file that is only being verified has the wrong content.
+var errMismatch = errors.New("the content is different")
 
-// copying creates a file from its parts. It reuses the data from an earlier attempt if the digests of the parts
-// match, and resumes an incomplete part where it ends.
-type copying struct {
-	w     *writer
-	line  *output.Line
-	buf   []byte
-	there *os.File // existing data, from the beginning of the file
-	left  int64    // unused bytes of the existing data
-	to    *os.File // nil only checks the existing data; otherwise the same file as there
+// fileCopy assembles a file from its parts. It reuses the data from an earlier attempt if the digests of the parts match, and
+// resumes an incomplete part where it ends.
+type fileCopy struct {
+	w        *writer
+	line     *output.Line
+	buf      []byte
+	existing *os.File // existing data, from the beginning of the file
+	unread   int64    // unused bytes of the existing data
+	dst      *os.File // nil only verifies the existing data; otherwise the same file as existing
 
-	had     int64 // length of the existing data; behind it, zeros need not be written
-	short   bool  // the last write may have left a hole at the end
-	whole   hash.Hash
-	at      int64 // offset of the next part
-	fetched int64
-	missed  bool // a check failed
+	existingSize int64 // length of the existing data; beyond it, zeros need not be written
+	trailingHole bool  // the last write may have left a hole at the end
+	fileHash     hash.Hash
+	offset       int64 // offset of the next part
+	fetched      int64
+	mismatch     bool // verification failed
 
-	ready *transfer // of the current part, if it was fetched before
+	prefetched *transfer // of the current part, if it was prefetched
 }
 
-// do returns the digest of the whole file.
-func (c *copying) do(ctx context.Context) (string, error) {
-	c.whole, c.had = sha256.New(), c.left
-	each := func(p sheaf.Part) error { return c.part(ctx, p) }
-	if c.to != nil && c.line.Count > 1 {
-		f := c.newPrefetch(ctx)
+// run copies the file and returns its digest.
+func (c *fileCopy) run(ctx context.Context) (string, error) {
+	c.fileHash, c.existingSize = sha256.New(), c.unread
+	each := func(p sheaf.Part) error { return c.copyPart(ctx, p) }
+	if c.dst != nil && c.line.Count > 1 {
+		f := c.newPrefetcher(ctx)
 		defer f.close()
 		each = func(p sheaf.Part) error {
-			c.ready = <-f.next
-			return c.part(ctx, p)
+			c.prefetched = <-f.next
+			return c.copyPart(ctx, p)
 		}
 	}
 	if err := c.line.Each(each); err != nil {
-		if errors.Is(err, errMissed) {
-			c.missed = true
+		if errors.Is(err, errMismatch) {
+			c.mismatch = true
 			return "", nil
 		}
 		return "", err
 	}
-	sum := hex.EncodeToString(c.whole.Sum(nil))
+	sum := hex.EncodeToString(c.fileHash.Sum(nil))
 	if c.line.SHA256 != "" && c.line.SHA256 != sum {
-		if c.to == nil {
-			c.missed = true
+		if c.dst == nil {
+			c.mismatch = true
 			return "", nil
 		}
 		return "", sheaf.Conflict.Errorf("the file has the digest %s, not %s", sum, c.line.SHA256)
 	}
-	if c.to != nil && (c.had > c.at || c.short) {
-		return sum, c.to.Truncate(c.at)
+	if c.dst != nil && (c.existingSize > c.offset || c.trailingHole) {
+		return sum, c.dst.Truncate(c.offset)
 	}
 	return sum, nil
 }
 
-// part copies one part and verifies its size and digest.
-func (c *copying) part(ctx context.Context, p sheaf.Part) error {
-	sum, have := c.line.Hash(p), min(c.left, p.Size)
-	before := c.whole
-	if have > 0 && c.to != nil { // the existing data may be damaged
+// copyPart copies one part and verifies its size and digest.
+func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
+	sum, reusable := c.line.Hash(p), min(c.unread, p.Size)
+	before := c.fileHash
+	if reusable > 0 && c.dst != nil { // the existing data may be damaged
 		var err error
-		if c.whole, err = clone(before); err != nil {
+		if c.fileHash, err = cloneHash(before); err != nil {
 			return err
 		}
 	}
-	if have > 0 {
-		if err := c.add(sum, io.NewSectionReader(c.there, c.at, have), have); err != nil {
+	if reusable > 0 {
+		if err := c.hashExisting(sum, io.NewSectionReader(c.existing, c.offset, reusable), reusable); err != nil {
 			return err
 		}
-		c.left -= have
+		c.unread -= reusable
 	}
-	if c.to != nil && have < p.Size {
-		if err := c.fetch(ctx, p, have, sum); err != nil {
+	if c.dst != nil && reusable < p.Size {
+		if err := c.fetch(ctx, p, reusable, sum); err != nil {
 			return err
 		}
 	}
 	got := hex.EncodeToString(sum.Sum(nil))
-	if got != p.SHA256 && c.to == nil {
-		return errMissed
+	if got != p.SHA256 && c.dst == nil {
+		return errMismatch
 	}
-	if got != p.SHA256 && have > 0 { // the existing data is damaged, and the rest of it may be too
-		c.whole, sum, c.left = before, c.line.Hash(p), 0
-		c.had = max(c.had, c.at+p.Size)
+	if got != p.SHA256 && reusable > 0 { // the existing data is damaged, and the rest of it may be too
+		c.fileHash, sum, c.unread = before, c.line.Hash(p), 0
+		c.existingSize = max(c.existingSize, c.offset+p.Size)
 		if err := c.fetch(ctx, p, 0, sum); err != nil {
 			return err
 		}
@@ -109,13 +109,13 @@ func (c *copying) part(ctx context.Context, p sheaf.Part) error {
 		return sheaf.Conflict.Errorf("partition %d, attempt %d: the bytes have the digest %s, not %s",
 			p.Partition, p.Attempt, got, p.SHA256).WithHint("try again, or run the partition again with agent job retry -partition")
 	}
-	c.at += p.Size
+	c.offset += p.Size
 	return nil
 }
 
-// fetch downloads a part from an offset on. It resumes broken transfers.
-func (c *copying) fetch(ctx context.Context, p sheaf.Part, from int64, sum hash.Hash) error {
-	for failed := 0; from < p.Size; {
+// fetch downloads a part, starting at an offset. It resumes interrupted transfers.
+func (c *fileCopy) fetch(ctx context.Context, p sheaf.Part, from int64, sum hash.Hash) error {
+	for stalls := 0; from < p.Size; {
 		n, err := c.stream(ctx, p, from, sum)
 		from += n
 		c.fetched += n
@@ -125,24 +125,24 @@ func (c *copying) fetch(ctx context.Context, p sheaf.Part, from int64, sum hash.
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case n > 0:
-			failed = 0
+			stalls = 0
 		}
-		if failed++; failed >= stubborn || !broken(err) {
+		if stalls++; stalls >= maxStalledAttempts || !isResumable(err) {
 			return err
 		}
 	}
 	return nil
 }
 
-// broken reports whether a transfer was interrupted, so that it can resume.
-func broken(err error) bool {
-	_, answered := errors.AsType[*sheaf.Error](err)
-	_, here := errors.AsType[*os.PathError](err) // a local error, such as a full disk
-	return !answered && !here
+// isResumable reports whether a transfer was interrupted, so that it can resume.
+func isResumable(err error) bool {
+	_, isRemote := errors.AsType[*sheaf.Error](err)
+	_, isLocal := errors.AsType[*os.PathError](err) // a local error, such as a full disk
+	return !isRemote && !isLocal
 }
 
 // stream copies one transfer and returns its number of bytes.
-func (c *copying) stream(ctx context.Context, p sheaf.Part, from int64, sum hash.Hash) (n int64, err error) {
+func (c *fileCopy) stream(ctx context.Context, p sheaf.Part, from int64, sum hash.Hash) (n int64, err error) {
 	r, err := c.open(ctx, p, from)
 	if err != nil {
 		return 0, err
@@ -151,18 +151,18 @@ func (c *copying) stream(ctx context.Context, p sheaf.Part, from int64, sum hash
 	for n < p.Size-from {
 		k, err := r.Read(c.buf[:min(int64(len(c.buf)), p.Size-from-n)])
 		if k > 0 {
-			if err := c.write(c.buf[:k], c.at+from+n); err != nil {
+			if err := c.write(c.buf[:k], c.offset+from+n); err != nil {
 				return n, err
 			}
-			c.whole.Write(c.buf[:k])
+			c.fileHash.Write(c.buf[:k])
 			sum.Write(c.buf[:k])
 			n += int64(k)
 		}
-		switch left := p.Size - from - n; {
-		case left == 0:
+		switch remaining := p.Size - from - n; {
+		case remaining == 0:
 		case errors.Is(err, io.EOF):
 			return n, fmt.Errorf("partition %d, attempt %d: the transfer ended %d bytes early: %w",
-				p.Partition, p.Attempt, left, io.ErrUnexpectedEOF)
+				p.Partition, p.Attempt, remaining, io.ErrUnexpectedEOF)
 		case err != nil:
 			return n, err
 		}
@@ -171,31 +171,31 @@ func (c *copying) stream(ctx context.Context, p sheaf.Part, from int64, sum hash
 }
 
 // write writes fetched bytes, with holes for zeros unless they replace existing data.
-func (c *copying) write(b []byte, offset int64) error {
-	c.short = b[len(b)-1] == 0
-	if offset >= c.had {
-		return sparse.WriteAt(c.to, b, offset)
+func (c *fileCopy) write(b []byte, offset int64) error {
+	c.trailingHole = b[len(b)-1] == 0
+	if offset >= c.existingSize {
+		return sparse.WriteAt(c.dst, b, offset)
 	}
-	_, err := c.to.WriteAt(b, offset)
+	_, err := c.dst.WriteAt(b, offset)
 	return err
 }
 
-// add reads n bytes of existing data.
-func (c *copying) add(sum hash.Hash, r io.Reader, n int64) error {
+// hashExisting hashes n bytes of existing data.
+func (c *fileCopy) hashExisting(sum hash.Hash, r io.Reader, n int64) error {
 	for n > 0 {
 		k, err := io.ReadFull(r, c.buf[:min(int64(len(c.buf)), n)])
 		if err != nil {
 			return fmt.Errorf("read existing data: %w", err)
 		}
-		c.whole.Write(c.buf[:k])
+		c.fileHash.Write(c.buf[:k])
 		sum.Write(c.buf[:k])
 		n -= int64(k)
 	}
 	return nil
 }
 
-// clone returns a copy of a hash with its state.
-func clone(h hash.Hash) (hash.Hash, error) {
+// cloneHash returns a copy of a hash with its state.
+func cloneHash(h hash.Hash) (hash.Hash, error) {
 	state, err := h.(encoding.BinaryMarshaler).MarshalBinary()
 	if err != nil {
 		return nil, err

@@ -10,21 +10,21 @@ import (
 // open every directory of a path again for each name.
 type directory struct {
 	*os.Root
-	folder *os.Root
-	name   string   // path in the folder
-	file   *os.File // for calls that take two directories
+	top  *os.Root
+	name string   // path in the folder
+	file *os.File // for calls that take two directories
 }
 
-func openDirectory(folder *os.Root, name string) (*directory, error) {
-	root, err := folder.OpenRoot(name)
+func openDirectory(top *os.Root, name string) (*directory, error) {
+	root, err := top.OpenRoot(name)
 	if err != nil {
 		return nil, err
 	}
-	file, err := root.OpenFile(".", os.O_RDONLY|unpolled, 0)
+	file, err := root.OpenFile(".", os.O_RDONLY|noPoll, 0)
 	if err != nil {
 		return nil, cmp.Or(err, root.Close())
 	}
-	return &directory{root, folder, name, file}, nil
+	return &directory{root, top, name, file}, nil
 }
 
 // close closes d unless it is nil.
@@ -34,9 +34,9 @@ func (d *directory) close() {
 	}
 }
 
-// directoryOf returns the directory of a file, and creates it if needed. It closes last, which may be nil, unless it is
+// openParent returns the directory of a file, and creates it if needed. It closes last, which may be nil, unless it is
 // that directory: the next file is usually in the same one.
-func (w *writer) directoryOf(file string, last *directory) (*directory, error) {
+func (w *writer) openParent(file string, last *directory) (*directory, error) {
 	name := path.Dir(file)
 	if last != nil && last.name == name {
 		return last, nil

@@ -20,35 +20,35 @@ const (
 	retiringList = ".sheaf-retiring.json"
 	// legacyList is that name in versions up to 0.2.
 	legacyList = ".previous.json"
-	// maxListLine is how many bytes of a line in a list are read: three paths of the greatest length, all escaped. Only the
-	// parts of a joined file make a line longer.
+	// maxListLine limits the bytes read of a line in a list: three paths of maximum length, all escaped. Only the parts of a joined
+	// file make a line longer.
 	maxListLine = 128 << 10
 )
 
-// earlier is a result that was written before, as its list describes it.
-type earlier struct {
+// priorResult is a result that was written earlier, as its list describes it.
+type priorResult struct {
 	header
 	root    *os.Root
 	list    string // path of the list in root
-	written time.Time
-	edited  bool // the list has lines that no writer wrote; known after each
+	modTime time.Time
+	edited  bool // the list has lines that this package did not write; valid after each
 }
 
-// findEarlier returns the result in a directory of root, or nil if there is none.
-func findEarlier(root *os.Root, dir string) (*earlier, error) {
+// findPrior returns the result in a directory of root, or nil if there is none.
+func findPrior(root *os.Root, dir string) (*priorResult, error) {
 	if !isRealDir(root, dir) {
 		return nil, nil
 	}
 	for _, name := range []string{listName, retiringList, legacyList} {
-		if e, err := readEarlier(root, path.Join(dir, name)); e != nil || err != nil {
+		if e, err := readPrior(root, path.Join(dir, name)); e != nil || err != nil {
 			return e, err
 		}
 	}
 	return nil, nil
 }
 
-// readEarlier reads the first line of a list. It returns nil if the file does not exist, or is not a list.
-func readEarlier(root *os.Root, list string) (*earlier, error) {
+// readPrior reads the first line of a list. It returns nil if the file does not exist, or is not a list.
+func readPrior(root *os.Root, list string) (*priorResult, error) {
 	info, err := lstat(root, list)
 	if info == nil || !info.Mode().IsRegular() {
 		return nil, err
@@ -61,7 +61,7 @@ func readEarlier(root *os.Root, list string) (*earlier, error) {
 	if !ok {
 		return nil, nil
 	}
-	return &earlier{header: h, root: root, list: list, written: info.ModTime()}, nil
+	return &priorResult{header: h, root: root, list: list, modTime: info.ModTime()}, nil
 }
 
 // firstLine returns the first line of a file with its newline, up to maxListLine bytes.
@@ -85,10 +85,10 @@ func parseHeader(line []byte) (h header, ok bool) {
 }
 
 // dir returns the directory of the result in root.
-func (e *earlier) dir() string { return path.Dir(e.list) }
+func (e *priorResult) dir() string { return path.Dir(e.list) }
 
 // each calls fn for each listed file, with its path in the result. With topOnly, it skips files in directories.
-func (e *earlier) each(topOnly bool, fn func(name string, listed entry) error) error {
+func (e *priorResult) each(topOnly bool, fn func(name string, listed entry) error) error {
 	f, err := e.root.Open(e.list)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func (e *earlier) each(topOnly bool, fn func(name string, listed entry) error) e
 		case err != nil && !errors.Is(err, io.EOF):
 			return err
 		case len(line) == 0 && !hasTable && e.hasLegacyTable():
-			return fn(outcomesName, entry{Size: unlisted})
+			return fn(outcomesName, entry{Size: unknownSize})
 		case len(line) == 0:
 			return nil
 		case n == 0, string(line) == "]}\n", topOnly && bytes.IndexByte(line, '/') >= 0:
@@ -138,14 +138,14 @@ func parseEntry(line []byte) (name string, e entry, ok bool) {
 	return name, e, name == path.Clean(name) && slices.Contains(topLevel, top) && nested == (top == outputsDir || top == partitionsDir)
 }
 
-// unlisted is the size in the entry of a results.csv that versions up to 0.2 wrote: their lists omit it.
-const unlisted = -1
+// unknownSize is the size in the entry of a results.csv that versions up to 0.2 wrote: their lists omit it.
+const unknownSize = -1
 
-// legacyTableDelay is how long after the list those versions finished the table. A later change is taken for an edit.
+// legacyTableDelay is how long after the list those versions finished the table. A later change counts as an edit.
 const legacyTableDelay = 100 * time.Millisecond
 
 // hasLegacyTable reports whether the result has a results.csv whose last column is that of a table of outcomes.
-func (e *earlier) hasLegacyTable() bool {
+func (e *priorResult) hasLegacyTable() bool {
 	name := path.Join(e.dir(), outcomesName)
 	if info, _ := lstat(e.root, name); info == nil || !info.Mode().IsRegular() {
 		return false

@@ -14,27 +14,27 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// smallLog is the size of the longest log that waits in memory for its file, in bytes.
+// smallLog is the size of the largest log that is buffered in memory, in bytes.
 const smallLog = 32 << 10
 
-// folders writes a folder for each partition. Creating its files takes far longer than reading their content, so small
+// partitionDirs writes a directory for each partition. Creating its files takes far longer than reading their content, so small
 // ones are created concurrently.
-type folders struct {
+type partitionDirs struct {
 	w       *writer
 	parent  *os.Root
-	ctx     context.Context // ends at the first error
-	todo    chan *folder
+	ctx     context.Context // cancelled by the first error
+	todo    chan *partitionDir
 	workers *errgroup.Group
 }
 
-// folder has the files of a partition that are not written yet.
-type folder struct {
+// partitionDir has the files of a partition that are not written yet.
+type partitionDir struct {
 	name  string
 	files map[string][]byte
 }
 
-// newFolders starts the workers. The caller must call wait.
-func (w *writer) newFolders(ctx context.Context) (*folders, error) {
+// newPartitionDirs starts the workers. The caller must call wait.
+func (w *writer) newPartitionDirs(ctx context.Context) (*partitionDirs, error) {
 	if err := w.makeDir(partitionsDir); err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (w *writer) newFolders(ctx context.Context) (*folders, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &folders{w: w, parent: parent, todo: make(chan *folder, ahead)}
+	f := &partitionDirs{w: w, parent: parent, todo: make(chan *partitionDir, maxInFlight)}
 	f.workers, f.ctx = errgroup.WithContext(ctx)
 	for range Workers {
 		f.workers.Go(func() error {
@@ -58,13 +58,13 @@ func (w *writer) newFolders(ctx context.Context) (*folders, error) {
 }
 
 // wait returns when all files are written.
-func (f *folders) wait() error {
+func (f *partitionDirs) wait() error {
 	close(f.todo)
 	return cmp.Or(f.workers.Wait(), f.parent.Close())
 }
 
-func (f *folders) create(x *folder) error {
-	if err := ownDir(f.parent, x.name); err != nil {
+func (f *partitionDirs) create(x *partitionDir) error {
+	if err := ensureDir(f.parent, x.name); err != nil {
 		return err
 	}
 	dir, err := f.parent.OpenRoot(x.name)
@@ -73,7 +73,7 @@ func (f *folders) create(x *folder) error {
 	}
 	defer func() { _ = dir.Close() }()
 	for name, content := range x.files {
-		file, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unpolled, 0o644)
+		file, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|noPoll, 0o644)
 		if err != nil {
 			return err
 		}
@@ -88,13 +88,13 @@ func (f *folders) create(x *folder) error {
 }
 
 // add lists the files of a partition, and appends its logs to the combined ones.
-func (f *folders) add(p Partition, all [2]*sink, buf []byte) error {
-	x := &folder{name: strconv.Itoa(p.Index), files: map[string][]byte{}}
+func (f *partitionDirs) add(p Partition, combined [2]*sink, buf []byte) error {
+	x := &partitionDir{name: strconv.Itoa(p.Index), files: map[string][]byte{}}
 	for i, from := range []io.Reader{p.Stdout, p.Stderr} {
 		if from == nil {
 			from = bytes.NewReader(nil)
 		}
-		e, err := f.log(x, streams[i], io.TeeReader(from, all[i]), buf)
+		e, err := f.log(x, streams[i], io.TeeReader(from, combined[i]), buf)
 		if err != nil {
 			return fmt.Errorf("partitions/%s/%s: %w", x.name, streams[i], err)
 		}
@@ -103,7 +103,7 @@ func (f *folders) add(p Partition, all [2]*sink, buf []byte) error {
 			return err
 		}
 	}
-	if err := f.list(x, "exit_code", x.hold("exit_code", []byte(strconv.Itoa(p.ExitCode)+"\n")), p); err != nil {
+	if err := f.list(x, "exit_code", x.buffer("exit_code", []byte(strconv.Itoa(p.ExitCode)+"\n")), p); err != nil {
 		return err
 	}
 	select {
@@ -114,31 +114,31 @@ func (f *folders) add(p Partition, all [2]*sink, buf []byte) error {
 	}
 }
 
-func (f *folders) list(x *folder, name string, e entry, p Partition) error {
-	e.of(p.Index, p.Attempt)
+func (f *partitionDirs) list(x *partitionDir, name string, e entry, p Partition) error {
+	e.setOrigin(p.Index, p.Attempt)
 	return f.w.list.add("partitions/"+x.name+"/"+name, e, nil)
 }
 
-// log reads a log. It writes a long one to its file at once.
-func (f *folders) log(x *folder, name string, from io.Reader, buf []byte) (entry, error) {
-	begin, err := io.ReadAll(io.LimitReader(from, smallLog))
-	if err != nil || len(begin) < smallLog {
-		return x.hold(name, begin), err
+// log reads a log. It writes a long one directly to its file.
+func (f *partitionDirs) log(x *partitionDir, name string, from io.Reader, buf []byte) (entry, error) {
+	head, err := io.ReadAll(io.LimitReader(from, smallLog))
+	if err != nil || len(head) < smallLog {
+		return x.buffer(name, head), err
 	}
-	if err := ownDir(f.parent, x.name); err != nil {
+	if err := ensureDir(f.parent, x.name); err != nil {
 		return entry{}, err
 	}
-	own, err := newSink(f.parent, x.name+"/"+name, 0)
+	logFile, err := newSink(f.parent, x.name+"/"+name, 0)
 	if err != nil {
 		return entry{}, err
 	}
-	_, err = io.CopyBuffer(own, struct{ io.Reader }{io.MultiReader(bytes.NewReader(begin), from)}, buf)
-	e, unwritten := own.finish()
-	return e, cmp.Or(err, unwritten, own.f.Close())
+	_, err = io.CopyBuffer(logFile, struct{ io.Reader }{io.MultiReader(bytes.NewReader(head), from)}, buf)
+	e, flushErr := logFile.finish()
+	return e, cmp.Or(err, flushErr, logFile.f.Close())
 }
 
-// hold keeps the content of a small file for a worker.
-func (x *folder) hold(name string, content []byte) entry {
+// buffer keeps the content of a small file in memory until a worker writes it.
+func (x *partitionDir) buffer(name string, content []byte) entry {
 	x.files[name] = content
 	sum := sha256.Sum256(content)
 	return entry{Size: int64(len(content)), SHA256: hex.EncodeToString(sum[:])}

@@ -14,14 +14,13 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// link creates a link to a path in its own output. If the merge gave that name to another file, the link leads
-// nowhere.
-func (w *writer) link(f *sheaf.File, name string) error {
-	bad := sheaf.Invalid.Errorf("link %q of output %q leads to %q, outside of the output",
+// createLink creates a link to a path in its own output. If the merge gave that name to another file, the link dangles.
+func (w *writer) createLink(f *sheaf.File, name string) error {
+	errOutside := sheaf.Invalid.Errorf("link %q of output %q leads to %q, outside of the output",
 		output.Clip(f.Path), f.Output, output.Clip(f.Link))
 	inside := path.Join("/-", path.Dir(f.Path), f.Link)
 	if path.IsAbs(f.Link) || inside != "/-" && !strings.HasPrefix(inside, "/-/") {
-		return bad
+		return errOutside
 	}
 	if err := w.makeDir(path.Dir(name)); err != nil {
 		return err
@@ -29,41 +28,40 @@ func (w *writer) link(f *sheaf.File, name string) error {
 	if err := w.root.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	text, to := f.Link, w.names.find(w.inFolder(f, strings.TrimPrefix(strings.TrimPrefix(inside, "/-"), "/")))
-	if w.src.Flat != nil || w.names.rules != (rules{}) { // its target may have another name here
+	linkTarget, to := f.Link, w.names.find(w.destPath(f, strings.TrimPrefix(strings.TrimPrefix(inside, "/-"), "/")))
+	if w.src.Flat != nil || w.names.nameRules != (nameRules{}) { // its target may have another name here
 		var err error
-		if text, err = filepath.Rel(filepath.FromSlash("/"+path.Dir(name)), filepath.FromSlash("/"+to)); err != nil {
+		if linkTarget, err = filepath.Rel(filepath.FromSlash("/"+path.Dir(name)), filepath.FromSlash("/"+to)); err != nil {
 			return err
 		}
 	}
-	if err := w.root.Symlink(text, name); cannotLink(err) {
-		return w.standIn(to, name)
+	if err := w.root.Symlink(linkTarget, name); cannotLink(err) {
+		return w.replaceLink(to, name)
 	} else if err != nil {
-		return fmt.Errorf("make link %q of output %q: %w", output.Clip(f.Path), f.Output, err)
+		return fmt.Errorf("create link %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 	}
 	top := strings.SplitN(name, "/", 3) // outputs, the output, and the path in it
-	own, err := w.root.OpenRoot(top[0] + "/" + top[1])
+	outputRoot, err := w.root.OpenRoot(top[0] + "/" + top[1])
 	if err != nil {
 		return err
 	}
-	defer func() { _ = own.Close() }()
+	defer func() { _ = outputRoot.Close() }()
 	// Other links may lead the path out of the output.
-	if _, err := own.Stat(top[2]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if _, err := outputRoot.Stat(top[2]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		_ = w.root.Remove(name)
-		return bad
+		return errOutside
 	}
 	return nil
 }
 
-// cannotLink reports whether the file system has no symbolic links, or the user may not make them, as on Windows.
+// cannotLink reports whether the file system has no symbolic links, or the user may not create them, as on Windows.
 func cannotLink(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, errNoPrivilege) ||
 		errors.Is(err, errNoLinks)
 }
 
-// standIn puts the target itself in the place of a link: as another name of the file, or as a copy. It counts links that
-// lead to no file.
-func (w *writer) standIn(to, name string) error {
+// replaceLink substitutes a hard link or a copy of the target for a symbolic link. It counts links whose target is not a file.
+func (w *writer) replaceLink(to, name string) error {
 	st, err := w.root.Stat(to)
 	if err != nil || !st.Mode().IsRegular() {
 		w.sum.Unlinked++

@@ -44,7 +44,7 @@ type entry struct {
 	// The parts follow, see [piece].
 }
 
-type piece struct {
+type partEntry struct {
 	Partition int    `json:"partition"`
 	Attempt   uint32 `json:"attempt"`
 	Size      int64  `json:"size"`
@@ -53,7 +53,9 @@ type piece struct {
 	Newline   bool   `json:"newline,omitempty"`
 }
 
-func (e *entry) of(partition int, attempt uint32) { e.Partition, e.Attempt = &partition, &attempt }
+func (e *entry) setOrigin(partition int, attempt uint32) {
+	e.Partition, e.Attempt = &partition, &attempt
+}
 
 // list writes manifest.json incrementally: one JSON document with a line per file.
 type list struct {
@@ -108,16 +110,16 @@ func (l *list) add(name string, e entry, parts func(func(sheaf.Part) error) erro
 	if _, err := l.buf.Write(l.line.Bytes()); err != nil {
 		return err
 	}
-	before := partsKey
+	separator := partsKey
 	err := parts(func(p sheaf.Part) error {
-		b, err := json.Marshal(piece{p.Partition, p.Attempt, p.Size, p.SHA256, p.Offset, p.Newline})
+		b, err := json.Marshal(partEntry{p.Partition, p.Attempt, p.Size, p.SHA256, p.Offset, p.Newline})
 		if err == nil {
-			_, err = l.buf.WriteString(before)
+			_, err = l.buf.WriteString(separator)
 		}
 		if err == nil {
 			_, err = l.buf.Write(b)
 		}
-		before = ","
+		separator = ","
 		return err
 	})
 	if err == nil {

@@ -8,10 +8,10 @@ import (
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
-// lockPoll is the interval between attempts to lock a folder. A blocking call could not be interrupted.
-const lockPoll = 50 * time.Millisecond
+// lockPollInterval is the interval between attempts to lock a folder. A blocking call could not be interrupted.
+const lockPollInterval = 50 * time.Millisecond
 
-var errBusy = errors.New("another command is writing to the folder")
+var errBusy = errors.New("another command is writing to the directory")
 
 // lock waits until no other writer uses a folder.
 func lock(ctx context.Context, dir string) (unlock func(), err error) {
@@ -19,7 +19,7 @@ func lock(ctx context.Context, dir string) (unlock func(), err error) {
 		if unlock, err = tryLock(dir); !errors.Is(err, errBusy) {
 			return unlock, err
 		}
-		if err := wait.Sleep(ctx, lockPoll); err != nil {
+		if err := wait.Sleep(ctx, lockPollInterval); err != nil {
 			return nil, err
 		}
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 func TestNames(t *testing.T) {
-	linux, mac, windows := rulesOf("linux", false), rulesOf("darwin", true), rulesOf("windows", true)
+	linux, mac, windows := rulesFor("linux", false), rulesFor("darwin", true), rulesFor("windows", true)
 	for _, c := range []struct {
-		rules rules
+		rules nameRules
 		paths string // in their order
 		want  string
 	}{
@@ -29,10 +29,10 @@ func TestNames(t *testing.T) {
 		{mac, "o/Dir/a o/dir/b o/dir/A", "o/Dir/a o/dir/b o/dir/%41"}, // directories may be one, files may not
 		{mac, "o/A o/a/x o/a/y", "o/A o/%61/x o/%61/y"},
 		{mac, "o/A/x o/a", "o/A/x o/%61"},
-		{rulesOf("darwin", false), "o/A o/a", "o/A o/a"},
-		{rulesOf("linux", true), "o/A o/a o/a:b", "o/A o/%61 o/a%3Ab"},
+		{rulesFor("darwin", false), "o/A o/a", "o/A o/a"},
+		{rulesFor("linux", true), "o/A o/a o/a:b", "o/A o/%61 o/a%3Ab"},
 	} {
-		n := newNaming(c.rules)
+		n := newNameMapper(c.rules)
 		var got []string
 		for p := range strings.FieldsSeq(c.paths) {
 			got = append(got, n.file(p))
@@ -40,8 +40,8 @@ func TestNames(t *testing.T) {
 				t.Errorf("%q is stored as %q, but found as %q", p, got[len(got)-1], found)
 			}
 		}
-		if text := strings.Join(got, " "); text != c.want {
-			t.Errorf("%+v:\n got %q\nwant %q", c.rules, text, c.want)
+		if linkTarget := strings.Join(got, " "); linkTarget != c.want {
+			t.Errorf("%+v:\n got %q\nwant %q", c.rules, linkTarget, c.want)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func TestNoNameIsLost(t *testing.T) {
 		return s != "." && s != ".."
 	})
 	rapid.Check(t, func(t *rapid.T) {
-		n := newNaming(rulesOf(rapid.SampledFrom([]string{"windows", "darwin"}).Draw(t, "system"), true))
+		n := newNameMapper(rulesFor(rapid.SampledFrom([]string{"windows", "darwin"}).Draw(t, "system"), true))
 		inUse := map[string]string{} // folded name: "file" or "dir"
 		paths := rapid.SliceOfDistinct(rapid.SliceOfN(component, 1, 3), func(p []string) string { return path.Join(p...) }).Draw(t, "paths")
 		for i, parts := range paths {
@@ -84,9 +84,9 @@ func TestFolderOnWindows(t *testing.T) {
 	w.file("Same", "2")
 	w.file("same", "3")
 	w.link("to", "same")
-	dir, windows := t.TempDir(), rulesOf("windows", true)
+	dir, windows := t.TempDir(), rulesFor("windows", true)
 	for range 2 { // the names are the same again
-		s, err := writeBy(t.Context(), dir, w.source(), &windows, nil)
+		s, err := writeWithRules(t.Context(), dir, w.source(), &windows, nil)
 		if err != nil || s.Renamed != 2 {
 			t.Fatalf("%+v, %v", s, err)
 		}
@@ -96,12 +96,12 @@ func TestFolderOnWindows(t *testing.T) {
 		}
 	}
 	var list struct{ Files []entry }
-	text, err := os.ReadFile(filepath.Join(dir, listName))
+	linkTarget, err := os.ReadFile(filepath.Join(dir, listName))
 	if err == nil {
-		err = json.Unmarshal(text, &list)
+		err = json.Unmarshal(linkTarget, &list)
 	}
 	if err != nil || list.Files[0].Path != "outputs/o/a%3Ab" || list.Files[0].Original != "outputs/o/a:b" || list.Files[1].Original != "" {
-		t.Errorf("%s, %v", text, err)
+		t.Errorf("%s, %v", linkTarget, err)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestFlat(t *testing.T) {
 		"7/b.txt": "7-b.txt", "7/a/b.txt": "a/7-b.txt", "10/1-a/x": "-1-a/10-x", "10/-1-a/x": "--1-a/10-x", "3/1a/x-y": "1a/3-x-y",
 		"top": "top",
 	} {
-		if got := flat(p); got != want {
+		if got := flatten(p); got != want {
 			t.Errorf("%s becomes %s, want %s", p, got, want)
 		}
 	}
@@ -119,11 +119,11 @@ func TestFlat(t *testing.T) {
 		from := map[string]string{}
 		for _, parts := range rapid.SliceOf(rapid.SliceOfN(component, 1, 3)).Draw(t, "paths") {
 			p := "1/" + path.Join(parts...)
-			name := flat(p)
+			name := flatten(p)
 			if was, used := from[name]; used && was != p {
 				t.Fatalf("%q and %q become %q", was, p, name)
 			}
-			if from[name] = p; numbered(path.Dir(name)) && path.Dir(name)[0] != '-' {
+			if from[name] = p; hasNumberPrefix(path.Dir(name)) && path.Dir(name)[0] != '-' {
 				t.Fatalf("%q becomes %q, in a directory with the name of a file", p, name)
 			}
 		}

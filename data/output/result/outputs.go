@@ -11,33 +11,33 @@ import (
 )
 
 const (
-	// ahead is the most files that are being fetched or wait to be listed in order.
-	ahead = 64
-	// stubborn is how many times in a row a part is requested without receiving a byte, before the download fails.
-	stubborn = 3
+	// maxInFlight limits the files that are being fetched or wait to be listed in order.
+	maxInFlight = 64
+	// maxStalledAttempts is how many consecutive requests for a part may return no bytes before the download fails.
+	maxStalledAttempts = 3
 )
 
-// job is a file to fetch.
-type job struct {
+// download is a file to fetch.
+type download struct {
 	line    *output.Line
 	name    string // path in the folder
 	sum     string
-	kept    bool
+	reused  bool
 	fetched int64 // bytes
 	done    chan struct{}
 }
 
-// outputs writes the outputs. It fetches files concurrently and lists them in the manifest's order.
-func (w *writer) outputs(ctx context.Context) error {
+// writeOutputs writes the outputs. It fetches files concurrently and lists them in the manifest's order.
+func (w *writer) writeOutputs(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	todo := make(chan *job, ahead)
-	ordered := make(chan *job, ahead)
-	var links []*job
+	todo := make(chan *download, maxInFlight)
+	ordered := make(chan *download, maxInFlight)
+	var links []*download
 	g.Go(func() error {
 		defer close(todo)
 		defer close(ordered)
-		return w.manifest(func(l *output.Line) error {
-			j := &job{line: l, name: w.names.file(w.inFolder(&l.File, l.Path)), done: make(chan struct{})}
+		return w.eachLine(func(l *output.Line) error {
+			j := &download{line: l, name: w.names.file(w.destPath(&l.File, l.Path)), done: make(chan struct{})}
 			if l.Link != "" {
 				links = append(links, j)
 				close(j.done)
@@ -61,17 +61,17 @@ func (w *writer) outputs(ctx context.Context) error {
 	for range Workers {
 		g.Go(func() error {
 			buf := make([]byte, 256<<10)
-			var at *directory
-			defer func() { at.close() }()
+			var destDir *directory
+			defer func() { destDir.close() }()
 			for j := range todo {
 				err := ctx.Err()
 				if err != nil {
 					return err
 				}
-				if at, err = w.directoryOf(j.name, at); err != nil {
-					return fmt.Errorf("make directory of %q: %w", j.name, err)
+				if destDir, err = w.openParent(j.name, destDir); err != nil {
+					return fmt.Errorf("create directory of %q: %w", j.name, err)
 				}
-				if err := w.file(ctx, j, buf, at); err != nil {
+				if err := w.fetchFile(ctx, j, buf, destDir); err != nil {
 					return err
 				}
 				close(j.done)
@@ -86,7 +86,7 @@ func (w *writer) outputs(ctx context.Context) error {
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-			if err := w.listed(j); err != nil {
+			if err := w.addToList(j); err != nil {
 				return err
 			}
 		}
@@ -96,17 +96,17 @@ func (w *writer) outputs(ctx context.Context) error {
 		return err
 	}
 	for _, j := range links {
-		if err := w.link(&j.line.File, j.name); err != nil {
+		if err := w.createLink(&j.line.File, j.name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *writer) listed(j *job) error {
+func (w *writer) addToList(j *download) error {
 	w.sum.Files++
 	w.sum.Bytes += j.line.Size
-	if j.kept {
+	if j.reused {
 		w.sum.Kept++
 	} else {
 		w.sum.Fetched += j.fetched
@@ -122,15 +122,15 @@ func (w *writer) listed(j *job) error {
 	if j.line.Count > 1 {
 		return w.list.add(j.name, e, j.line.Each)
 	}
-	if err := j.line.Each(func(p sheaf.Part) error { e.of(p.Partition, p.Attempt); return nil }); err != nil {
+	if err := j.line.Each(func(p sheaf.Part) error { e.setOrigin(p.Partition, p.Attempt); return nil }); err != nil {
 		return err
 	}
 	return w.list.add(j.name, e, nil)
 }
 
-// manifest reads the merged manifest.
-func (w *writer) manifest(fn func(*output.Line) error) error {
-	return output.Lines(w.spool, w.spooled, func(l *output.Line) error {
+// eachLine reads the merged manifest.
+func (w *writer) eachLine(fn func(*output.Line) error) error {
+	return output.Lines(w.spool, w.spoolSize, func(l *output.Line) error {
 		if err := checkFile(l); err != nil {
 			return err
 		}

@@ -39,26 +39,26 @@ type row struct {
 	StderrMissing int64  `json:"stderr_missing,omitempty"`
 }
 
-// partitions writes each partition's logs and exit code, and the combined logs.
-func (w *writer) partitions(ctx context.Context) (err error) {
+// writePartitions writes each partition's logs and exit code, and the combined logs.
+func (w *writer) writePartitions(ctx context.Context) (err error) {
 	if w.src.Partitions == nil {
 		return nil
 	}
-	var all [2]*sink
+	var combined [2]*sink
 	for i, name := range streams {
 		s, err := newSink(w.root, name, 64<<10)
 		if err != nil {
 			return err
 		}
 		defer s.f.Close()
-		all[i] = s
+		combined[i] = s
 	}
 	var missing [2]int64
 	var table *sink
-	var each *folders
+	var dirs *partitionDirs
 	if w.src.Flat == nil {
-		if each, err = w.newFolders(ctx); err == nil {
-			defer func() { err = cmp.Or(err, each.wait()) }()
+		if dirs, err = w.newPartitionDirs(ctx); err == nil {
+			defer func() { err = cmp.Or(err, dirs.wait()) }()
 		}
 	} else if table, err = newSink(w.root, tableName, 64<<10); err == nil {
 		defer table.f.Close()
@@ -88,9 +88,9 @@ func (w *writer) partitions(ctx context.Context) (err error) {
 		switch {
 		case err != nil:
 		case table != nil:
-			err = addRow(table, p, all, buf)
+			err = addRow(table, p, combined, buf)
 		default:
-			err = each.add(p, all, buf)
+			err = dirs.add(p, combined, buf)
 		}
 		if err != nil {
 			return fmt.Errorf("write logs of partitions: %w", err)
@@ -101,23 +101,23 @@ func (w *writer) partitions(ctx context.Context) (err error) {
 		}
 	}
 	for i, name := range streams {
-		if err := w.complete(all[i], name, missing[i]); err != nil {
+		if err := w.closeAndList(combined[i], name, missing[i]); err != nil {
 			return err
 		}
 	}
 	if outcomes != nil {
-		if err := cmp.Or(w.src.Table.End(), w.complete(outcomes, outcomesName, 0)); err != nil {
+		if err := cmp.Or(w.src.Table.End(), w.closeAndList(outcomes, outcomesName, 0)); err != nil {
 			return err
 		}
 	}
 	if table != nil {
-		return w.complete(table, tableName, 0)
+		return w.closeAndList(table, tableName, 0)
 	}
 	return nil
 }
 
-// reduce writes the logs of the reduce.
-func (w *writer) reduce(ctx context.Context) error {
+// writeReduceLogs writes the logs of the reduce.
+func (w *writer) writeReduceLogs(ctx context.Context) error {
 	if w.src.Reduce == nil {
 		return nil
 	}
@@ -126,15 +126,15 @@ func (w *writer) reduce(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(w.src.Reduce(ctx, s, i == 1), w.complete(s, name, 0)); err != nil {
+		if err := errors.Join(w.src.Reduce(ctx, s, i == 1), w.closeAndList(s, name, 0)); err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}
 	}
 	return nil
 }
 
-// complete closes a file and lists it.
-func (w *writer) complete(s *sink, name string, missing int64) error {
+// closeAndList closes a file and lists it.
+func (w *writer) closeAndList(s *sink, name string, missing int64) error {
 	e, err := s.finish()
 	e.Missing = missing
 	if err = errors.Join(err, s.f.Close()); err != nil {
@@ -144,20 +144,20 @@ func (w *writer) complete(s *sink, name string, missing int64) error {
 }
 
 // addRow appends a partition's logs to the combined ones, and a row to the file about all partitions.
-func addRow(table *sink, p Partition, all [2]*sink, buf []byte) error {
-	from := [2]int64{all[0].size, all[1].size}
+func addRow(table *sink, p Partition, combined [2]*sink, buf []byte) error {
+	from := [2]int64{combined[0].size, combined[1].size}
 	for i, log := range []io.Reader{p.Stdout, p.Stderr} {
 		if log == nil {
 			continue
 		}
-		if _, err := io.CopyBuffer(struct{ io.Writer }{all[i]}, struct{ io.Reader }{log}, buf); err != nil {
+		if _, err := io.CopyBuffer(struct{ io.Writer }{combined[i]}, struct{ io.Reader }{log}, buf); err != nil {
 			return fmt.Errorf("%s of partition %d: %w", streams[i], p.Index, err)
 		}
 	}
 	return json.NewEncoder(table).Encode(row{
 		Partition: p.Index, Attempt: p.Attempt, ExitCode: p.ExitCode,
-		StdoutOffset: from[0], StdoutSize: all[0].size - from[0], StdoutMissing: p.Missing[0],
-		StderrOffset: from[1], StderrSize: all[1].size - from[1], StderrMissing: p.Missing[1],
+		StdoutOffset: from[0], StdoutSize: combined[0].size - from[0], StdoutMissing: p.Missing[0],
+		StderrOffset: from[1], StderrSize: combined[1].size - from[1], StderrMissing: p.Missing[1],
 	})
 }
 

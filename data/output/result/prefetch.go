@@ -12,13 +12,13 @@ import (
 const (
 	// smallPart is the size up to which parts are fetched before they are needed.
 	smallPart = 64 << 10
-	// early is how many of them are fetched concurrently, for all files together, in addition to Workers.
-	early = 16
+	// maxPrefetches limits the concurrent prefetches of all files together, in addition to Workers.
+	maxPrefetches = 16
 )
 
-// prefetch fetches the small parts of a file before they are needed. Otherwise a file that was joined from thousands of
+// prefetcher fetches the small parts of a file before they are needed. Otherwise a file that was joined from thousands of
 // parts would wait for a round trip for each, which takes minutes if another region has them.
-type prefetch struct {
+type prefetcher struct {
 	next  chan *transfer // one for each part, in order
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
@@ -31,18 +31,18 @@ type transfer struct {
 	err  error
 }
 
-// newPrefetch begins to fetch the parts of a file that lie behind the existing data.
-func (c *copying) newPrefetch(ctx context.Context) *prefetch {
+// newPrefetcher starts to fetch the parts of a file that follow the existing data.
+func (c *fileCopy) newPrefetcher(ctx context.Context) *prefetcher {
 	ctx, stop := context.WithCancel(ctx)
-	f := &prefetch{next: make(chan *transfer, early), stop: stop}
-	left, at := c.left, int64(0)
+	f := &prefetcher{next: make(chan *transfer, maxPrefetches), stop: stop}
+	existingSize, offset := c.unread, int64(0)
 	f.tasks.Go(func() {
 		// If this ends early because the manifest cannot be read, the copy fails for the same reason.
 		_ = c.line.Each(func(p sheaf.Part) error {
 			t := &transfer{}
-			if at >= left && p.Size > 0 && p.Size <= smallPart {
+			if offset >= existingSize && p.Size > 0 && p.Size <= smallPart {
 				select {
-				case c.w.early <- struct{}{}:
+				case c.w.prefetchSlots <- struct{}{}:
 				case <-ctx.Done():
 					return ctx.Err()
 				}
@@ -50,10 +50,10 @@ func (c *copying) newPrefetch(ctx context.Context) *prefetch {
 				f.tasks.Go(func() {
 					defer close(t.done)
 					t.read(ctx, c, p)
-					<-c.w.early
+					<-c.w.prefetchSlots
 				})
 			}
-			at += p.Size
+			offset += p.Size
 			select {
 			case f.next <- t:
 				return nil
@@ -66,13 +66,13 @@ func (c *copying) newPrefetch(ctx context.Context) *prefetch {
 	return f
 }
 
-// close ends all transfers and waits for them.
-func (f *prefetch) close() {
+// close cancels all transfers and waits for them.
+func (f *prefetcher) close() {
 	f.stop()
 	f.tasks.Wait()
 }
 
-func (t *transfer) read(ctx context.Context, c *copying, p sheaf.Part) {
+func (t *transfer) read(ctx context.Context, c *fileCopy, p sheaf.Part) {
 	r, err := c.w.src.Fetch(ctx, c.line.File, p, 0)
 	if err != nil {
 		t.err = err
@@ -85,9 +85,9 @@ func (t *transfer) read(ctx context.Context, c *copying, p sheaf.Part) {
 }
 
 // open opens a part at an offset: the transfer that was already read, or a new one.
-func (c *copying) open(ctx context.Context, p sheaf.Part, from int64) (io.ReadCloser, error) {
-	t := c.ready
-	c.ready = nil
+func (c *fileCopy) open(ctx context.Context, p sheaf.Part, from int64) (io.ReadCloser, error) {
+	t := c.prefetched
+	c.prefetched = nil
 	if t == nil || t.done == nil || from > 0 {
 		return c.w.src.Fetch(ctx, c.line.File, p, from)
 	}
@@ -95,14 +95,14 @@ func (c *copying) open(ctx context.Context, p sheaf.Part, from int64) (io.ReadCl
 	if t.err != nil && len(t.data) == 0 {
 		return nil, t.err
 	}
-	return io.NopCloser(io.MultiReader(bytes.NewReader(t.data), ended{t.err})), nil
+	return io.NopCloser(io.MultiReader(bytes.NewReader(t.data), errReader{t.err})), nil
 }
 
-// ended is a reader that is at its end, or has failed.
-type ended struct{ err error }
+// errReader is a reader that is at EOF, or has failed.
+type errReader struct{ err error }
 
 // Read implements io.Reader.
-func (e ended) Read([]byte) (int, error) {
+func (e errReader) Read([]byte) (int, error) {
 	if e.err == nil || e.err == io.ErrUnexpectedEOF { //nolint:errorlint // from io.ReadFull, which does not wrap it
 		return 0, io.EOF
 	}

@@ -17,19 +17,19 @@ import (
 func TestSmallPartsAreFetchedTogether(t *testing.T) {
 	w := &world{}
 	var parts []string
-	for i := range early {
+	for i := range maxPrefetches {
 		parts = append(parts, fmt.Sprintf("part %d\n", i))
 	}
 	w.file("joined", append(parts, strings.Repeat("a long part ", smallPart))...)
 	src := w.source()
-	fetch, open, all := src.Fetch, atomic.Int32{}, make(chan struct{})
+	fetch, open, combined := src.Fetch, atomic.Int32{}, make(chan struct{})
 	src.Fetch = func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
 		if p.Size <= smallPart {
-			if open.Add(1) == early {
-				close(all)
+			if open.Add(1) == maxPrefetches {
+				close(combined)
 			}
 			select {
-			case <-all:
+			case <-combined:
 			case <-time.After(10 * time.Second):
 				return nil, errors.New("the other parts are not fetched at the same time")
 			}

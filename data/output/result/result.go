@@ -17,7 +17,7 @@
 // [PreviousDir], where it stays until the next complete one, unless none of its partitions succeeded.
 //
 // Names come from tasks and are untrusted: nothing is written outside the folder. Links are created last, and only if
-// they stay within their output. A file that the file system cannot store under its path gets another name; see naming.
+// they stay within their output. A file that the file system cannot store under its path gets another name; see nameMapper.
 package result
 
 import (
@@ -61,16 +61,16 @@ type Source struct {
 	Local func(f sheaf.File, p sheaf.Part) (*os.File, error)
 	// Partitions are in ascending order of index; nil means none.
 	Partitions iter.Seq2[Partition, error]
-	// Flat, if not nil, says which outputs have a folder for each partition in the manifest. Write then puts the
+	// Flat, if not nil, reports which outputs have a folder for each partition in the manifest. Write then puts the
 	// partition's number into the names of their files, and writes one file about all partitions.
 	Flat func(output string) bool
 	// Table, if not nil, writes results.csv while Partitions is read.
 	Table Table
 	// Reduce, if not nil, copies a log of the run's reduce to w.
 	Reduce func(ctx context.Context, w io.Writer, stderr bool) error
-	// Incomplete says that this is not the whole result of a successful run, so that it must not delete an earlier one.
+	// Incomplete is set if this is not the whole result of a successful run, so that it must not delete an earlier one.
 	Incomplete bool
-	// NoneSucceeded says that an incomplete result has no successful partition. In [PreviousDir], it gives way to a later one.
+	// NoneSucceeded is set if an incomplete result has no successful partition. In [PreviousDir], a later one replaces it.
 	NoneSucceeded bool
 	// Progress, if not nil, is called for each completed file. Calls do not overlap.
 	Progress func(Summary)
@@ -92,7 +92,7 @@ type Summary struct {
 	Fetched int64 // bytes fetched
 
 	Renamed  int64 // files that have another name than in the result
-	Unlinked int64 // links to directories, or to nothing, that the file system or the user's rights do not allow
+	Unlinked int64 // links to directories, or dangling ones, that the file system or the user's permissions do not allow
 
 	Moved      int64       // edited or foreign files that were in the way
 	FirstMoved string      // the path of one of them
@@ -117,13 +117,13 @@ const (
 // has class Conflict if content does not match its digest, and Unavailable if the disk is full. Complete data stays for the
 // next attempt.
 func Write(ctx context.Context, dir string, src Source) (Summary, error) {
-	return writeBy(ctx, dir, src, nil, nil)
+	return writeWithRules(ctx, dir, src, nil, nil)
 }
 
-// writeBy writes a result by the rules of a file system; nil finds them out. For interrupt, see [destination].
-func writeBy(ctx context.Context, dir string, src Source, is *rules, interrupt func() error) (Summary, error) {
+// writeWithRules writes a result under the naming rules of a file system; nil detects them. For interrupt, see [destination].
+func writeWithRules(ctx context.Context, dir string, src Source, rules *nameRules, interrupt func() error) (Summary, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return Summary{}, noRoom(dir, err)
+		return Summary{}, wrapNoSpace(dir, err)
 	}
 	unlock, err := lock(ctx, dir)
 	if err != nil {
@@ -135,17 +135,17 @@ func writeBy(ctx context.Context, dir string, src Source, is *rules, interrupt f
 		return Summary{}, err
 	}
 	defer func() { _ = root.Close() }()
-	w := &writer{src: src, early: make(chan struct{}, early), dirs: map[string]bool{}}
+	w := &writer{src: src, prefetchSlots: make(chan struct{}, maxPrefetches), dirs: map[string]bool{}}
 	w.dest = &destination{root: root, sum: &w.sum, interrupt: interrupt}
 	err = w.dest.commit(ctx) // of an interrupted writer
 	if err == nil {
 		w.sum.Previous = ""
-		err = w.stage(ctx, is)
+		err = w.stage(ctx, rules)
 	}
 	if err == nil {
 		err = w.dest.commit(ctx)
 	}
-	return w.sum, noRoom(dir, err)
+	return w.sum, wrapNoSpace(dir, err)
 }
 
 // writer writes one folder.
@@ -158,21 +158,21 @@ type writer struct {
 
 	reuse bool // unchanged outputs of the earlier result need not be fetched
 
-	names   *naming
-	partial *directory // root, for incomplete files
-	spool   *os.File   // the verified merged manifest
-	spooled int64      // its size
+	names     *nameMapper
+	partial   *directory // root, for incomplete files
+	spool     *os.File   // the verified merged manifest
+	spoolSize int64      // its size
 
-	needsNames atomic.Bool // the file system has no files without a name
+	noUnnamedFiles atomic.Bool // the file system does not support unnamed files
 
-	early chan struct{} // has an element for each transfer that is not needed yet
+	prefetchSlots chan struct{} // semaphore for prefetches
 
 	mu   sync.Mutex
 	dirs map[string]bool // existing directories
 }
 
 // stage builds the result in the staging directory, and marks it as ready for the commit.
-func (w *writer) stage(ctx context.Context, is *rules) (err error) {
+func (w *writer) stage(ctx context.Context, rules *nameRules) (err error) {
 	if w.root, err = w.dest.openStaging(w.src.Run); err != nil {
 		return err
 	}
@@ -181,19 +181,19 @@ func (w *writer) stage(ctx context.Context, is *rules) (err error) {
 		return err
 	}
 	defer w.partial.close()
-	if is == nil {
-		found, err := w.ruling()
+	if rules == nil {
+		found, err := w.probeRules()
 		if err != nil {
 			return err
 		}
-		is = &found
+		rules = &found
 	}
-	w.names = newNaming(*is)
+	w.names = newNameMapper(*rules)
 	head := header{Run: w.src.Run, Incomplete: w.src.Incomplete, NoneSucceeded: w.src.Incomplete && w.src.NoneSucceeded}
 	if w.reuse, err = w.dest.reusable(head); err != nil {
 		return err
 	}
-	digest, err := w.takeManifest()
+	digest, err := w.spoolManifest()
 	if err != nil {
 		return err
 	}
@@ -205,19 +205,19 @@ func (w *writer) stage(ctx context.Context, is *rules) (err error) {
 		return err
 	}
 	defer func() { _ = w.list.f.Close() }()
-	if err := w.outputs(ctx); err != nil {
+	if err := w.writeOutputs(ctx); err != nil {
 		return err
 	}
-	if err := w.partitions(ctx); err != nil {
+	if err := w.writePartitions(ctx); err != nil {
 		return err
 	}
-	if err := w.reduce(ctx); err != nil {
+	if err := w.writeReduceLogs(ctx); err != nil {
 		return err
 	}
 	if err := errors.Join(w.list.finish(), w.list.f.Close(), w.spool.Close()); err != nil {
 		return err
 	}
-	return w.dest.rename(staging+"/"+listName, readyList)
+	return w.dest.rename(stagingDir+"/"+listName, readyList)
 }
 
 // reset removes the files of an interrupted writer, except outputs with the same tag and incomplete files.
@@ -234,8 +234,8 @@ func (w *writer) reset(tag string) error {
 	return w.root.WriteFile(tagName, []byte(tag), 0o600)
 }
 
-// takeManifest copies the merged manifest to a file, verifies its digest, and returns it.
-func (w *writer) takeManifest() (string, error) {
+// spoolManifest copies the merged manifest to a file, verifies its digest, and returns it.
+func (w *writer) spoolManifest() (string, error) {
 	if err := w.root.Remove(spoolName); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
@@ -248,7 +248,8 @@ func (w *writer) takeManifest() (string, error) {
 		return "", errors.Join(err, f.Close())
 	}
 	sum := sha256.New()
-	w.spooled, err = io.CopyBuffer(struct{ io.Writer }{io.MultiWriter(f, sum)}, struct{ io.Reader }{w.src.Manifest}, make([]byte, 256<<10))
+	w.spoolSize, err = io.CopyBuffer(struct{ io.Writer }{io.MultiWriter(f, sum)}, struct{ io.Reader }{w.src.Manifest},
+		make([]byte, 256<<10))
 	if err != nil {
 		return "", errors.Join(fmt.Errorf("read merged manifest: %w", err), f.Close())
 	}
@@ -271,7 +272,7 @@ func (w *writer) makeDir(dir string) error {
 		if i < len(dir) && dir[i] != '/' || w.dirs[dir[:i]] {
 			continue
 		}
-		if err := ownDir(w.root, dir[:i]); err != nil {
+		if err := ensureDir(w.root, dir[:i]); err != nil {
 			return err
 		}
 		w.dirs[dir[:i]] = true
@@ -279,17 +280,17 @@ func (w *writer) makeDir(dir string) error {
 	return nil
 }
 
-// ownDir creates a directory unless it exists. It removes a staged link or file in its place, so that
+// ensureDir creates a directory unless it exists. It removes a staged link or file in its place, so that
 // nothing is written through a link.
-func ownDir(root *os.Root, name string) error {
-	unmade := root.Mkdir(name, 0o755)
-	if unmade == nil {
+func ensureDir(root *os.Root, name string) error {
+	mkdirErr := root.Mkdir(name, 0o755)
+	if mkdirErr == nil {
 		return nil
 	}
 	st, err := root.Lstat(name)
 	switch {
 	case err != nil:
-		return unmade
+		return mkdirErr
 	case st.IsDir():
 		return nil
 	}
@@ -299,7 +300,7 @@ func ownDir(root *os.Root, name string) error {
 	return root.Mkdir(name, 0o755)
 }
 
-func noRoom(dir string, err error) error {
+func wrapNoSpace(dir string, err error) error {
 	if errors.Is(err, errFull) || errors.Is(err, errQuota) {
 		return sheaf.Unavailable.New("no room in " + dir).WithCause(err).
 			WithHint("free space there and write the result again; complete files are kept")

@@ -81,7 +81,7 @@ func (w *world) source() Source {
 // tree lists the files in a folder with their content.
 func tree(t *testing.T, dir string) []string {
 	t.Helper()
-	var all []string
+	var combined []string
 	err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -92,17 +92,17 @@ func tree(t *testing.T, dir string) []string {
 		}
 		if d.Type()&fs.ModeSymlink != 0 {
 			target, err := os.Readlink(p)
-			all = append(all, rel+"->"+target)
+			combined = append(combined, rel+"->"+target)
 			return err
 		}
 		b, err := os.ReadFile(p)
-		all = append(all, rel+"="+string(b))
+		combined = append(combined, rel+"="+string(b))
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return all
+	return combined
 }
 
 func write(t *testing.T, dir string, src Source) Summary {
@@ -117,7 +117,7 @@ func write(t *testing.T, dir string, src Source) Summary {
 // listedEntry is a file in manifest.json.
 type listedEntry struct {
 	entry
-	Parts []piece `json:"parts"`
+	Parts []partEntry `json:"parts"`
 }
 
 func TestFolder(t *testing.T) {
@@ -178,7 +178,7 @@ func TestFolder(t *testing.T) {
 		t.Errorf("stdout of 2: %+v", e)
 	}
 	if e := listed["outputs/o/all.txt"]; len(e.Parts) != 2 ||
-		e.Parts[1] != (piece{Partition: 1, Attempt: 2, Size: 7, SHA256: sum("second\n")}) {
+		e.Parts[1] != (partEntry{Partition: 1, Attempt: 2, Size: 7, SHA256: sum("second\n")}) {
 		t.Errorf("joined: %+v", e)
 	}
 	if e := listed["outputs/o/a/b.txt"]; *e.Partition != 0 || *e.Attempt != 1 {
@@ -385,18 +385,18 @@ func BenchmarkWrite(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		src := w.source()
 		src.Fetch = func(_ context.Context, f sheaf.File, _ sheaf.Part, _ int64) (io.ReadCloser, error) {
-			return os.OpenFile(from+"/"+f.Path, os.O_RDONLY|unpolled, 0)
+			return os.OpenFile(from+"/"+f.Path, os.O_RDONLY|noPoll, 0)
 		}
-		began := time.Now()
+		started := time.Now()
 		if _, err := Write(b.Context(), fmt.Sprint(to, "/w", i), src); err != nil {
 			b.Fatal(err)
 		}
-		ours += time.Since(began)
-		began = time.Now()
+		ours += time.Since(started)
+		started = time.Now()
 		if err := exec.Command("cp", "-r", from, fmt.Sprint(to, "/c", i)).Run(); err != nil {
 			b.Fatal(err)
 		}
-		theirs += time.Since(began)
+		theirs += time.Since(started)
 	}
 	b.ReportMetric(float64(n*b.N)/ours.Seconds(), "files/s")
 	b.ReportMetric(float64(n*b.N)/theirs.Seconds(), "cp-files/s")

@@ -109,7 +109,7 @@ func TestStubbornlyCut(t *testing.T) {
 	if s.Fetched > s.Bytes-4000-1500 {
 		t.Errorf("%+v", s)
 	}
-	if list, err := os.ReadDir(filepath.Join(dir, staging)); !errors.Is(err, os.ErrNotExist) {
+	if list, err := os.ReadDir(filepath.Join(dir, stagingDir)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%v is left; %v", list, err)
 	}
 }
@@ -142,11 +142,11 @@ func TestDamagedLeftovers(t *testing.T) {
 		if _, err := Write(context.Background(), dir, none); err == nil {
 			t.Fatal("written of nothing")
 		}
-		list, err := os.ReadDir(filepath.Join(dir, staging))
+		list, err := os.ReadDir(filepath.Join(dir, stagingDir))
 		left := ""
 		for _, e := range list {
 			if len(e.Name()) == 32 {
-				left = filepath.Join(dir, staging, e.Name())
+				left = filepath.Join(dir, stagingDir, e.Name())
 			}
 		}
 		if err != nil || left == "" {
@@ -155,11 +155,11 @@ func TestDamagedLeftovers(t *testing.T) {
 		if err := os.WriteFile(left, []byte(c.left(joined(w))), 0o400); err != nil {
 			t.Fatal(err)
 		}
-		all := &cutting{world: w, after: 1 << 20}
-		s := write(t, dir, all.source())
+		combined := &cutting{world: w, after: 1 << 20}
+		s := write(t, dir, combined.source())
 		w.check(t, dir)
 		if int(s.Fetched) != c.fetched {
-			t.Errorf("%s: %d bytes were fetched, not %d: %v", name, s.Fetched, c.fetched, all.given)
+			t.Errorf("%s: %d bytes were fetched, not %d: %v", name, s.Fetched, c.fetched, combined.given)
 		}
 	}
 }

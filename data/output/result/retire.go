@@ -29,13 +29,13 @@ type listedFile struct {
 // instead of deleting them. withFailed includes the outputs of the run's failed attempts.
 //
 // Only the comparison of the contents can be cancelled. It changes nothing, and the rest takes little time.
-func (d *destination) retire(ctx context.Context, old *earlier, to string, withFailed bool) error {
+func (d *destination) retire(ctx context.Context, old *priorResult, to string, withFailed bool) error {
 	if withFailed {
 		if err := d.retireFailed(ctx, old, to); err != nil {
 			return err
 		}
 	}
-	edited, began, buf := map[string]bool{}, time.Now().Add(-coarsestTime), make([]byte, 256<<10)
+	edited, started, buf := map[string]bool{}, time.Now().Add(-coarsestTime), make([]byte, 256<<10)
 	if to == "" {
 		err := d.eachFile(old, func(string) {}, func(f listedFile) error {
 			if !d.unchanged(ctx, old, f, buf) {
@@ -60,7 +60,7 @@ func (d *destination) retire(ctx context.Context, old *earlier, to string, withF
 			return d.setAside(name) // it was created after an interrupted commit had moved the listed one
 		case to != "":
 			return d.move(name, path.Join(to, f.name))
-		case edited[f.name], f.Link == "" && f.info.ModTime().After(began) && !d.unchanged(context.WithoutCancel(ctx), old, f, buf):
+		case edited[f.name], f.Link == "" && f.info.ModTime().After(started) && !d.unchanged(context.WithoutCancel(ctx), old, f, buf):
 			return d.setAside(name)
 		}
 		if err := d.step(); err != nil {
@@ -86,8 +86,8 @@ func (d *destination) retire(ctx context.Context, old *earlier, to string, withF
 }
 
 // retireFailed retires the result in FailedDir if it is of the same run.
-func (d *destination) retireFailed(ctx context.Context, old *earlier, to string) error {
-	failed, err := findEarlier(d.root, path.Join(old.dir(), FailedDir))
+func (d *destination) retireFailed(ctx context.Context, old *priorResult, to string) error {
+	failed, err := findPrior(d.root, path.Join(old.dir(), FailedDir))
 	if failed == nil || failed.Run != old.Run {
 		return err
 	}
@@ -97,8 +97,8 @@ func (d *destination) retireFailed(ctx context.Context, old *earlier, to string)
 	return d.retire(ctx, failed, to, false)
 }
 
-// eachFile calls fn for the listed files that exist, and left for each directory that the list leaves. It follows no links.
-func (d *destination) eachFile(old *earlier, left func(dir string), fn func(listedFile) error) error {
+// eachFile calls fn for the listed files that exist, and leaveDir after the last file of each directory. It follows no links.
+func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn func(listedFile) error) error {
 	var dir *os.Root // nil if it is gone
 	current := ""
 	leave := func() {
@@ -106,7 +106,7 @@ func (d *destination) eachFile(old *earlier, left func(dir string), fn func(list
 			_ = dir.Close()
 		}
 		if dir = nil; current != "" {
-			left(current)
+			leaveDir(current)
 		}
 	}
 	defer leave()
@@ -130,7 +130,7 @@ func (d *destination) eachFile(old *earlier, left func(dir string), fn func(list
 
 // prune removes a directory and its parents if they are empty, unless the staged result has them too.
 func (d *destination) prune(dir string) {
-	for ; dir != "." && !isRealDir(d.root, staging+"/"+dir); dir = path.Dir(dir) {
+	for ; dir != "." && !isRealDir(d.root, stagingDir+"/"+dir); dir = path.Dir(dir) {
 		if isRealDir(d.root, dir) && d.root.Remove(dir) != nil {
 			return
 		}
@@ -138,25 +138,25 @@ func (d *destination) prune(dir string) {
 }
 
 // unchanged reports whether a file can be deleted without loss: it is as it was written, or the staged result has it too.
-func (d *destination) unchanged(ctx context.Context, old *earlier, f listedFile, buf []byte) bool {
+func (d *destination) unchanged(ctx context.Context, old *priorResult, f listedFile, buf []byte) bool {
 	base := path.Base(f.name)
 	switch {
 	case f.Link != "" && f.info.Mode()&fs.ModeSymlink != 0:
-		text, err := f.dir.Readlink(base)
-		text = filepath.ToSlash(text)
-		renamed := !path.IsAbs(text) && (f.Original != "" || strings.Contains(text, "%")) // the list has the original target
-		return err == nil && (renamed || path.Join(path.Dir(f.name), text) == path.Join(path.Dir(f.name), f.Link))
+		linkTarget, err := f.dir.Readlink(base)
+		linkTarget = filepath.ToSlash(linkTarget)
+		renamed := !path.IsAbs(linkTarget) && (f.Original != "" || strings.Contains(linkTarget, "%")) // the list has the original target
+		return err == nil && (renamed || path.Join(path.Dir(f.name), linkTarget) == path.Join(path.Dir(f.name), f.Link))
 	case !f.info.Mode().IsRegular():
 		return false
-	case f.Link != "": // a copy stands in for it
+	case f.Link != "": // it was replaced by a copy
 		sum := digest(ctx, f.dir, base, buf)
 		return sum != "" && sum == digest(ctx, d.root, path.Join(old.dir(), path.Dir(f.name), f.Link), buf)
-	case f.Size == unlisted:
-		return f.info.ModTime().Sub(old.written).Abs() < legacyTableDelay
+	case f.Size == unknownSize:
+		return f.info.ModTime().Sub(old.modTime).Abs() < legacyTableDelay
 	case f.Size == 0 && f.info.Size() == 0:
 		return true
 	}
-	if staged, err := d.root.Lstat(staging + "/" + f.name); err == nil && os.SameFile(staged, f.info) {
+	if staged, err := d.root.Lstat(stagingDir + "/" + f.name); err == nil && os.SameFile(staged, f.info) {
 		return true
 	}
 	return f.Size == f.info.Size() && f.SHA256 != "" && digest(ctx, f.dir, base, buf) == f.SHA256
@@ -164,7 +164,7 @@ func (d *destination) unchanged(ctx context.Context, old *earlier, f listedFile,
 
 // digest returns the hex sha256 of a file, or "" if it cannot be read or the context ends.
 func digest(ctx context.Context, dir *os.Root, name string, buf []byte) string {
-	f, err := dir.OpenFile(name, os.O_RDONLY|unpolled, 0)
+	f, err := dir.OpenFile(name, os.O_RDONLY|noPoll, 0)
 	if err != nil {
 		return ""
 	}

@@ -21,18 +21,18 @@ const errNoPrivilege = unix.EPERM
 // errNoLinks is the error of disks without symbolic links, such as FAT.
 const errNoLinks = unix.ENOTSUP
 
-// unpolled saves the four calls with which Go finds out that it cannot poll a file. The flag has no other effect on files.
-const unpolled = unix.O_NONBLOCK
+// noPoll saves the four system calls with which Go detects that it cannot poll a file. The flag has no other effect on files.
+const noPoll = unix.O_NONBLOCK
 
 // move renames a file of d to a name in another directory. Neither name has a slash.
-func (d *directory) move(name string, to *directory, as string) error {
+func (d *directory) move(name string, to *directory, newName string) error {
 	for {
-		err := unix.Renameat(int(d.file.Fd()), name, int(to.file.Fd()), as)
+		err := unix.Renameat(int(d.file.Fd()), name, int(to.file.Fd()), newName)
 		if err == nil {
 			return nil
 		}
 		if !errors.Is(err, unix.EINTR) {
-			return &os.LinkError{Op: "rename", Old: d.name + "/" + name, New: to.name + "/" + as, Err: err}
+			return &os.LinkError{Op: "rename", Old: d.name + "/" + name, New: to.name + "/" + newName, Err: err}
 		}
 	}
 }

@@ -20,12 +20,12 @@ const errNoPrivilege = windows.ERROR_PRIVILEGE_NOT_HELD
 // errNoLinks is the error of disks without symbolic links, such as FAT.
 const errNoLinks = windows.ERROR_INVALID_FUNCTION
 
-// unpolled is a flag for opening files that only other systems need.
-const unpolled = 0
+// noPoll is a flag for opening files that only other systems need.
+const noPoll = 0
 
 // move renames a file of d to a name in another directory.
 func (d *directory) move(name string, to *directory, as string) error {
-	return d.folder.Rename(filepath.Join(d.name, name), filepath.Join(to.name, as))
+	return d.top.Rename(filepath.Join(d.name, name), filepath.Join(to.name, as))
 }
 
 // tryLock locks a directory until unlock is called or the process ends. It returns errBusy if another writer has the lock.

@@ -11,12 +11,11 @@ import (
 // maxAttributes bounds the names of a file's extended attributes, in bytes. Files with more are copied.
 const maxAttributes = 1 << 10
 
-// alike reports whether f could pass for a file that this process created in the folder, such as model, if it only had
-// another name: no other name shares its content, and it has the same owner and extended attributes. Those include access
-// lists, labels and the rights of programs.
-func alike(f, model *os.File, is, like os.FileInfo) bool {
-	a, ok := is.Sys().(*syscall.Stat_t)
-	b, ok2 := like.Sys().(*syscall.Stat_t)
+// sameOwnership reports whether f is indistinguishable from model, a file that this process created in the result: it has no
+// other hard link, and the same owner and extended attributes. Those include ACLs, security labels and capabilities.
+func sameOwnership(f, model *os.File, info, modelInfo os.FileInfo) bool {
+	a, ok := info.Sys().(*syscall.Stat_t)
+	b, ok2 := modelInfo.Sys().(*syscall.Stat_t)
 	if !ok || !ok2 || a.Nlink != 1 || a.Uid != b.Uid || a.Gid != b.Gid {
 		return false
 	}

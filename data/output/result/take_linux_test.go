@@ -31,7 +31,7 @@ func TestFilesAreMoved(t *testing.T) {
 			put(t, filepath.Join(folder, "outputs/o/x/y"), "old")
 		}},
 		{name: "after an interrupt", prepare: func(t *testing.T, _, folder string, f *sheaf.File) {
-			put(t, filepath.Join(folder, staging, tempName(&output.Line{File: *f, Count: 1})), "ne")
+			put(t, filepath.Join(folder, stagingDir, tempName(&output.Line{File: *f, Count: 1})), "ne")
 		}},
 		{name: "the task linked its input", copied: true, prepare: func(t *testing.T, kept, _ string, _ *sheaf.File) {
 			if err := os.Link(kept, kept+".input"); err != nil {
@@ -85,8 +85,8 @@ func TestFilesAreMoved(t *testing.T) {
 			if copied := !os.SameFile(before, after); copied != c.copied || copied != (w.fetched.Load() > 0) {
 				t.Errorf("copied is %v, with %d fetches", copied, w.fetched.Load())
 			}
-			if text, err := os.ReadFile(at); err != nil || sum(string(text)) != f.SHA256 {
-				t.Errorf("the file has %q: %v", text, err)
+			if linkTarget, err := os.ReadFile(at); err != nil || sum(string(linkTarget)) != f.SHA256 {
+				t.Errorf("the file has %q: %v", linkTarget, err)
 			}
 			if after.Mode() != os.FileMode(f.Mode) || !after.ModTime().Equal(f.Modified) {
 				t.Errorf("mode %v, changed at %v", after.Mode(), after.ModTime())

@@ -8,4 +8,4 @@ import (
 
 // Only Linux runs tasks, so elsewhere no output is on this machine.
 
-func alike(_, _ *os.File, _, _ os.FileInfo) bool { return false }
+func sameOwnership(_, _ *os.File, _, _ os.FileInfo) bool { return false }

@@ -16,7 +16,7 @@ func createUnnamed(dir *directory) (*os.File, error) {
 	return os.NewFile(uintptr(fd), dir.Name()), nil
 }
 
-// linkTo gives an open file another name, in dir. The descriptor leads to the file itself, whatever happened to its path.
+// linkTo hard-links an open file into dir. The descriptor refers to the file itself, whatever happened to its path.
 func linkTo(f *os.File, dir *directory, name string) error {
 	from, to := int(f.Fd()), int(dir.file.Fd())
 	if unix.Linkat(from, "", to, name, unix.AT_EMPTY_PATH) == nil { // before Linux 6.10 only root may do this

@@ -18,11 +18,11 @@ func TestSmallFileIsHiddenUntilVerified(t *testing.T) {
 		src := w.source()
 		fetch := src.Fetch
 		src.Fetch = func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
-			if names, err := os.ReadDir(dir + "/" + staging + "/outputs/o"); w.fetched.Load() == 0 && (err != nil || len(names) > 0) {
+			if names, err := os.ReadDir(dir + "/" + stagingDir + "/outputs/o"); w.fetched.Load() == 0 && (err != nil || len(names) > 0) {
 				t.Errorf("before the first byte the output has %v, %v", names, err)
 			}
 			if taken {
-				if err := os.WriteFile(dir+"/"+staging+"/outputs/o/a", []byte("in the way"), 0o600); err != nil {
+				if err := os.WriteFile(dir+"/"+stagingDir+"/outputs/o/a", []byte("in the way"), 0o600); err != nil {
 					t.Error(err)
 				}
 			}

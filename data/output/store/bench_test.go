@@ -83,7 +83,7 @@ func BenchmarkMillion(b *testing.B) {
 		s = open(b, dir)
 		r = run(b, s)
 		count := 0
-		must(b, s.Unanswered(func(sheaf.RunID, Record) error { count++; return nil }))
+		must(b, s.Unacked(func(sheaf.RunID, Record) error { count++; return nil }))
 		for _, err := range r.Records([]Span{{0, n, 0}}) {
 			must(b, err)
 			count++

@@ -12,20 +12,20 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// A record on disk has a header of headLen bytes and a payload:
+// A record on disk has a header of headerLen bytes and a payload:
 //
 //	0  crc32c of the segment's salt, bytes 4 to 20 and the payload
 //	4  length of the payload
 //	8  batch: number of the flush that wrote it; the last record of a batch has lastOfBatch set
 //	12 segment and offset of an earlier record of the partition, 0 and 0 for none
-//	20 answered or unanswered: the only byte that is overwritten later, not covered by the checksum
+//	20 acked or unacked: the only byte that is overwritten later, not covered by the checksum
 //
 // The salt is random, so no output of a task can pass for a record.
 const (
-	headLen     = 21
-	answerByte  = 20
-	answered    = 0xA5 // differs from unanswered in eight bits, so no bit flip turns one into the other
-	unanswered  = 0x5A
+	headerLen   = 21
+	ackByte     = 20
+	markAcked   = 0xA5 // differs from unacked in eight bits, so no bit flip turns one into the other
+	markUnacked = 0x5A
 	lastOfBatch = 1 << 31
 	maxPayload  = 1 << 30 // bytes; a manifest of output.MaxFiles files takes a fifth of it
 )
@@ -35,33 +35,33 @@ type loc struct{ seg, off uint32 }
 
 func (l loc) before(m loc) bool { return l.seg < m.seg || l.seg == m.seg && l.off < m.off }
 
-type head struct {
+type recordHeader struct {
 	crc, length, batch uint32
 	last               bool
 	prev               loc
 	mark               byte
 }
 
-func readHead(b []byte) head {
+func readHeader(b []byte) recordHeader {
 	le := binary.LittleEndian
 	batch := le.Uint32(b[8:])
-	return head{
+	return recordHeader{
 		crc: le.Uint32(b), length: le.Uint32(b[4:]), batch: batch &^ lastOfBatch, last: batch&lastOfBatch != 0,
-		prev: loc{le.Uint32(b[12:]), le.Uint32(b[16:])}, mark: b[answerByte],
+		prev: loc{le.Uint32(b[12:]), le.Uint32(b[16:])}, mark: b[ackByte],
 	}
 }
 
-// sealHead writes the header of rec. The payload must be complete.
-func sealHead(rec []byte, salt uint64, batch uint32, last bool, prev loc) {
+// sealHeader writes the header of rec. The payload must be complete.
+func sealHeader(rec []byte, salt uint64, batch uint32, last bool, prev loc) {
 	le := binary.LittleEndian
-	le.PutUint32(rec[4:], uint32(len(rec)-headLen))
+	le.PutUint32(rec[4:], uint32(len(rec)-headerLen))
 	if last {
 		batch |= lastOfBatch
 	}
 	le.PutUint32(rec[8:], batch)
 	le.PutUint32(rec[12:], prev.seg)
 	le.PutUint32(rec[16:], prev.off)
-	rec[answerByte] = unanswered
+	rec[ackByte] = markUnacked
 	le.PutUint32(rec, checksum(rec, salt))
 }
 
@@ -69,8 +69,8 @@ func checksum(rec []byte, salt uint64) uint32 {
 	var s [8]byte
 	binary.LittleEndian.PutUint64(s[:], salt)
 	c := crc32.Update(0, castagnoli, s[:])
-	c = crc32.Update(c, castagnoli, rec[4:answerByte])
-	return crc32.Update(c, castagnoli, rec[headLen:])
+	c = crc32.Update(c, castagnoli, rec[4:ackByte])
+	return crc32.Update(c, castagnoli, rec[headerLen:])
 }
 
 // logPart is the part of a record about one log.
@@ -100,7 +100,7 @@ var emptyDigest = sha256.Sum256(nil)
 
 // appendRecord appends a record whose header is not written yet.
 func appendRecord(b []byte, r *Record, stdout, stderr *logPart) []byte {
-	b = append(b, make([]byte, headLen)...)
+	b = append(b, make([]byte, headerLen)...)
 	var flags byte
 	if r.Digest != [sha256.Size]byte{} {
 		flags |= flagDigest
@@ -167,24 +167,24 @@ func appendLog(b []byte, p *logPart) []byte {
 
 var errPayload = errors.New("the record's payload is invalid")
 
-// decoded is a decoded record.
-type decoded struct {
+// decodedRecord is a record with the descriptions of its logs.
+type decodedRecord struct {
 	rec            Record
 	stdout, stderr logPart
 }
 
 // decodePayload decodes a payload. The byte slices of the result share b's memory.
-func decodePayload(b []byte) (d decoded, err error) {
+func decodePayload(b []byte) (d decodedRecord, err error) {
 	c := cursor{b: b}
 	flags := c.byte()
 	r := &d.rec
 	r.Outcome, r.Failure = sheaf.Outcome(c.byte()), sheaf.FailureKind(c.byte())
-	r.Partition = int(c.below(sheaf.MaxPartitions))
-	r.Attempt = uint32(c.below(1 << 32))
-	r.Generation = uint32(c.below(1 << 32))
-	r.Duration = time.Duration(c.below(maxMillis)) * time.Millisecond
-	r.CPU = time.Duration(c.below(maxMillis)) * time.Millisecond
-	r.PeakMemory = int64(c.below(1<<52)) << 10
+	r.Partition = int(c.uvarint(sheaf.MaxPartitions))
+	r.Attempt = uint32(c.uvarint(1 << 32))
+	r.Generation = uint32(c.uvarint(1 << 32))
+	r.Duration = time.Duration(c.uvarint(maxMillis)) * time.Millisecond
+	r.CPU = time.Duration(c.uvarint(maxMillis)) * time.Millisecond
+	r.PeakMemory = int64(c.uvarint(1<<52)) << 10
 	exit := c.varint()
 	r.ExitCode = int32(exit)
 	if ms := c.varint(); ms != 0 {
@@ -207,11 +207,11 @@ func decodePayload(b []byte) (d decoded, err error) {
 	if flags&flagStderr != 0 {
 		d.stderr = c.log(flags&flagStderrFile != 0)
 	}
-	impossible := flags >= flagsEnd || flags&flagStdoutFile != 0 && flags&flagStdout == 0 ||
+	invalid := flags >= flagsEnd || flags&flagStdoutFile != 0 && flags&flagStdout == 0 ||
 		flags&flagStderrFile != 0 && flags&flagStderr == 0 ||
 		flags&flagManifest != 0 && len(r.Manifest) == 0 || len(r.Message) > MaxMessage || r.Attempt == 0 || int64(r.ExitCode) != exit
-	if c.bad || impossible || len(c.b) != 0 {
-		return decoded{}, errPayload
+	if c.bad || invalid || len(c.b) != 0 {
+		return decodedRecord{}, errPayload
 	}
 	r.Stdout, r.Stderr = d.stdout.info(), d.stderr.info()
 	return d, nil
@@ -242,7 +242,7 @@ func (c *cursor) byte() byte {
 	return 0
 }
 
-func (c *cursor) below(limit uint64) uint64 {
+func (c *cursor) uvarint(limit uint64) uint64 {
 	v, n := binary.Uvarint(c.b)
 	if c.bad || n <= 0 || v >= limit {
 		c.bad = true
@@ -262,10 +262,10 @@ func (c *cursor) varint() int64 {
 	return v
 }
 
-func (c *cursor) bytes() []byte { return c.take(int(c.below(maxPayload))) }
+func (c *cursor) bytes() []byte { return c.take(int(c.uvarint(maxPayload))) }
 
 func (c *cursor) log(file bool) logPart {
-	p := logPart{size: int64(c.below(1 << 62)), dropped: int64(c.below(1 << 62)), head: int64(c.below(1 << 62)), file: file}
+	p := logPart{size: int64(c.uvarint(1 << 62)), dropped: int64(c.uvarint(1 << 62)), head: int64(c.uvarint(1 << 62)), file: file}
 	if file {
 		if v := c.take(4); v != nil {
 			p.crc = binary.LittleEndian.Uint32(v)

@@ -96,7 +96,7 @@ func TestAllAtOnce(t *testing.T) {
 	<-done
 	must(t, s.Sync())
 	n := map[sheaf.RunID]int{}
-	must(t, s.Unanswered(func(id sheaf.RunID, rec Record) error { n[id]++; return nil }))
+	must(t, s.Unacked(func(id sheaf.RunID, rec Record) error { n[id]++; return nil }))
 	for i := range 3 {
 		if got, want := n[sheaf.RunID(fmt.Sprintf("r%d", i))], 2*each*8/10; got != want {
 			t.Errorf("run %d has %d unanswered, want %d", i, got, want)

@@ -44,7 +44,7 @@ func TestCutLogs(t *testing.T) {
 		again()
 		total, kept := head+missing+tail, head+tail
 		if rapid.Bool().Draw(t, "yield") {
-			must(t, l.Yield())
+			must(t, l.TruncateStdout())
 			kept = min(kept, limit)
 			if missing == 0 && rapid.Bool().Draw(t, "more") {
 				write(t, l, false, stream(total, limit))
@@ -52,7 +52,7 @@ func TestCutLogs(t *testing.T) {
 			}
 		}
 		if rapid.Bool().Draw(t, "settle") {
-			must(t, l.Settle())
+			must(t, l.Finalize())
 		}
 		must(t, r.Append(record(1, 1), l))
 		must(t, s.Sync())

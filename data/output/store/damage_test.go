@@ -49,28 +49,28 @@ func copyTree(t *testing.T, from string) string {
 }
 
 // intact counts the records that are read without an error. It fails if one of them has wrong content.
-func intact(t *testing.T, s *Store, what string) (n int) {
+func intact(t *testing.T, s *Store, detail string) (n int) {
 	t.Helper()
 	r := run(t, s)
 	for p := range 3 {
 		for attempt := uint32(1); attempt <= 2; attempt++ {
 			got, err := r.Record(p, attempt)
 			if err != nil {
-				var damage *Damage
-				if !errors.As(err, &damage) && sheaf.ClassOf(err) != sheaf.NotFound {
-					t.Fatalf("%s: record %d.%d: %v", what, p, attempt, err)
+				var corruption *Corruption
+				if !errors.As(err, &corruption) && sheaf.ClassOf(err) != sheaf.NotFound {
+					t.Fatalf("%s: record %d.%d: %v", detail, p, attempt, err)
 				}
 				continue
 			}
 			if got.Message != record(p, attempt).Message || got.Digest != record(p, attempt).Digest ||
 				string(got.Manifest) != "not empty\n" {
-				t.Fatalf("%s: record %d.%d came back as %+v", what, p, attempt, got)
+				t.Fatalf("%s: record %d.%d came back as %+v", detail, p, attempt, got)
 			}
 			lr, err := r.OpenLog(nil, p, attempt, false, false) //nolint:staticcheck // nothing waits without follow
 			if err != nil {
-				var damage *Damage
-				if !errors.As(err, &damage) {
-					t.Fatalf("%s: log %d.%d: %v", what, p, attempt, err)
+				var corruption *Corruption
+				if !errors.As(err, &corruption) {
+					t.Fatalf("%s: log %d.%d: %v", detail, p, attempt, err)
 				}
 				continue
 			}
@@ -106,7 +106,7 @@ func TestEveryFlippedByteIsNamed(t *testing.T) {
 			orig = orig[:entryLen*4] // the rest is preallocated space
 		}
 		for i := 0; i < len(orig); i += step {
-			what := fmt.Sprintf("%s byte %d", name, i)
+			detail := fmt.Sprintf("%s byte %d", name, i)
 			fresh := copyTree(t, dir)
 			path := filepath.Join(fresh, name)
 			f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -115,17 +115,17 @@ func TestEveryFlippedByteIsNamed(t *testing.T) {
 			must(t, err)
 			f.Close()
 			s := open(t, fresh)
-			n := intact(t, s, what)
-			must(t, s.Unanswered(func(sheaf.RunID, Record) error { return nil }))
+			n := intact(t, s, detail)
+			must(t, s.Unacked(func(sheaf.RunID, Record) error { return nil }))
 			named := false
-			for _, d := range s.Damaged() {
+			for _, d := range s.Corruptions() {
 				named = named || d.File == path
 			}
 			if !named {
-				t.Errorf("%s: not named: %v", what, s.Damaged())
+				t.Errorf("%s: not named: %v", detail, s.Corruptions())
 			}
 			if min := 3; n < min && !strings.Contains(name, "seg-") || n < 0 {
-				t.Errorf("%s: only %d records are left", what, n)
+				t.Errorf("%s: only %d records are left", detail, n)
 			}
 			must(t, s.Close())
 			os.RemoveAll(fresh)
@@ -153,8 +153,8 @@ func TestTornTail(t *testing.T) {
 			t.Fatalf("cut at %d leaves %d records, a byte less left %d", cut, n, before)
 		}
 		before = n
-		if cut%2 == 0 && len(s.Damaged()) > 0 {
-			t.Fatalf("cut at %d counts as damage: %v", cut, s.Damaged())
+		if cut%2 == 0 && len(s.Corruptions()) > 0 {
+			t.Fatalf("cut at %d counts as damage: %v", cut, s.Corruptions())
 		}
 		// The store still accepts records.
 		add(t, run(t, s), record(0, 9), "", "")
@@ -182,16 +182,16 @@ func TestDamageBeforeTheTail(t *testing.T) {
 	path := filepath.Join(dir, "runs", "run-1", "seg-00000001")
 	b, err := os.ReadFile(path)
 	must(t, err)
-	at := segmentHead + headLen + int(readHead(b[segmentHead:]).length) // the second record
-	b[at+4] ^= 0xff                                                     // its length
+	pos := segmentHeaderLen + headerLen + int(readHeader(b[segmentHeaderLen:]).length) // the second record
+	b[pos+4] ^= 0xff                                                                   // its length
 	must(t, os.WriteFile(path, b, 0o600))
 	s := open(t, dir)
 	if n := intact(t, s, "damaged"); n != 5 {
 		t.Errorf("%d records are left of 6", n)
 	}
-	d := s.Damaged()
-	if len(d) == 0 || d[0].File != path || d[0].Offset != int64(at) {
-		t.Errorf("damage: %v, want %s at %d", d, path, at)
+	d := s.Corruptions()
+	if len(d) == 0 || d[0].File != path || d[0].Offset != int64(pos) {
+		t.Errorf("damage: %v, want %s at %d", d, path, pos)
 	}
 	must(t, s.Close())
 }
@@ -207,11 +207,11 @@ func TestCutFilesAreNamed(t *testing.T) {
 		s := open(t, fresh)
 		intact(t, s, name)
 		named := false
-		for _, d := range s.Damaged() {
+		for _, d := range s.Corruptions() {
 			named = named || d.File == path
 		}
 		if !named {
-			t.Errorf("%s: not named: %v", name, s.Damaged())
+			t.Errorf("%s: not named: %v", name, s.Corruptions())
 		}
 		must(t, s.Close())
 	}
@@ -221,7 +221,7 @@ func FuzzDecodePayload(f *testing.F) {
 	rec := record(3, 2)
 	b := appendRecord(nil, &rec, &logPart{size: 5, inline: []byte("hello")},
 		&logPart{size: 1 << 20, dropped: 1 << 10, head: 9, file: true, crc: 7})
-	f.Add(b[headLen:])
+	f.Add(b[headerLen:])
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d, err := decodePayload(b)
@@ -229,7 +229,7 @@ func FuzzDecodePayload(f *testing.F) {
 			return
 		}
 		again := appendRecord(nil, &d.rec, &d.stdout, &d.stderr)
-		e, err := decodePayload(again[headLen:])
+		e, err := decodePayload(again[headerLen:])
 		if err != nil {
 			t.Fatalf("%x decoded, and does not after encoding: %v", b, err)
 		}
@@ -243,7 +243,7 @@ func FuzzDecodePayload(f *testing.F) {
 func FuzzOpenSegment(f *testing.F) {
 	f.Add([]byte(segmentMagic), uint16(0))
 	f.Add(make([]byte, 100), uint16(40))
-	f.Fuzz(func(t *testing.T, junk []byte, at uint16) {
+	f.Fuzz(func(t *testing.T, junk []byte, pos uint16) {
 		dir, err := os.MkdirTemp("/dev/shm", "store-fuzz")
 		must(t, err)
 		defer os.RemoveAll(dir)
@@ -254,7 +254,7 @@ func FuzzOpenSegment(f *testing.F) {
 		name := filepath.Join(dir, "runs", "run-1", "seg-00000001")
 		g, err := os.OpenFile(name, os.O_RDWR, 0)
 		must(t, err)
-		_, err = g.WriteAt(junk, int64(at))
+		_, err = g.WriteAt(junk, int64(pos))
 		must(t, err)
 		g.Close()
 		os.Remove(filepath.Join(dir, "runs", "run-1", "index"))
@@ -282,7 +282,7 @@ func TestUnsyncedIndexIsRebuilt(t *testing.T) {
 	}
 	s := open(t, dir)
 	defer s.Close()
-	if n := intact(t, s, "without a header"); n != 6 || len(s.Damaged()) > 0 {
-		t.Errorf("got %d records and the corruption %v, want 6 and none", n, s.Damaged())
+	if n := intact(t, s, "without a header"); n != 6 || len(s.Corruptions()) > 0 {
+		t.Errorf("got %d records and the corruption %v, want 6 and none", n, s.Corruptions())
 	}
 }

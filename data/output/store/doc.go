@@ -4,9 +4,9 @@
 // Files below the store's directory:
 //
 //	LOCK                              locked by the only process that uses the store
-//	runs/<run>/seg-00000001 …         records, append-only except for the byte that marks an answer
+//	runs/<run>/seg-00000001 …         records, append-only except for the ack byte
 //	runs/<run>/index                  16 bytes per partition: its latest record, which links to earlier ones
-//	runs/<run>/mark                   position up to which the index is known to be complete
+//	runs/<run>/mark                   watermark: position up to which the index is known to be complete
 //	runs/<run>/log/<partition>.<attempt>.{out,err}   logs too large for a record, and those of running executions
 //	runs/<run>/out/<partition>.<attempt>/<output>/…  output files
 //	runs/<run>/failed/…               outputs of failed attempts, if the job keeps them

@@ -19,8 +19,8 @@ import (
 // system if there are many files, as long as the duration of the last such sync shows that other programs write
 // little. It never does so where such a sync hides failed writes; see reportsFailures.
 type syncer struct {
-	each  time.Duration // recent duration per file
-	whole time.Duration // duration of the last sync of the file system, decreasing over time
+	perFile       time.Duration // recent duration per file
+	perFileSystem time.Duration // duration of the last sync of the file system, decreasing over time
 	// syncfs syncs the file system of a file; nil if that hides failed writes. Tests replace it.
 	syncfs func(*os.File) error
 	disk   *durable.Disk
@@ -66,34 +66,33 @@ func syncFileSystem(f *os.File) error {
 }
 
 const (
-	assumedEach  = 100 * time.Microsecond // until measured
-	assumedWhole = time.Millisecond
-	// fading reduces the stored duration of a file system sync each time files are synced one by one, so that it is
-	// eventually tried again.
-	fading = 0.9
+	defaultPerFile       = 100 * time.Microsecond // until measured
+	defaultPerFileSystem = time.Millisecond
+	// decay reduces the stored duration of a file system sync each time files are synced one by one, so that it is eventually tried again.
+	decay = 0.9
 )
 
-// sync makes a number of files durable, either by calling singly or by syncing the file system of anyFile.
-func (o *syncer) sync(anyFile *os.File, files int, singly func() error) error {
-	if o.each == 0 {
-		o.each, o.whole = assumedEach, assumedWhole
+// sync makes a number of files durable, either by calling syncEach or by syncing the file system of anyFile.
+func (o *syncer) sync(anyFile *os.File, files int, syncEach func() error) error {
+	if o.perFile == 0 {
+		o.perFile, o.perFileSystem = defaultPerFile, defaultPerFileSystem
 	}
 	if files == 0 || o.disk.IsTemporary() {
 		return nil
 	}
 	begin := time.Now()
-	if o.syncfs != nil && time.Duration(files)*o.each > o.whole {
+	if o.syncfs != nil && time.Duration(files)*o.perFile > o.perFileSystem {
 		if err := o.disk.Do(func() error { return o.syncfs(anyFile) }); err != nil {
-			return syncFailed{err}
+			return syncError{err}
 		}
-		o.whole = time.Since(begin)
+		o.perFileSystem = time.Since(begin)
 		return nil
 	}
-	if err := singly(); err != nil {
+	if err := syncEach(); err != nil {
 		return err
 	}
-	o.each = (3*o.each + time.Since(begin)/time.Duration(files)) / 4
-	o.whole = time.Duration(float64(o.whole) * fading)
+	o.perFile = (3*o.perFile + time.Since(begin)/time.Duration(files)) / 4
+	o.perFileSystem = time.Duration(float64(o.perFileSystem) * decay)
 	return nil
 }
 
@@ -109,7 +108,7 @@ func (r *Run) outputFiles() int {
 	return int(files)
 }
 
-// syncBatch syncs the files of the run's batch one by one. First it asks the kernel to start writing all of them.
+// syncBatch syncs the files of the run's batch one by one. It first starts writeback for all of them.
 func (r *Run) syncBatch() error {
 	dirs := map[string]bool{}
 	for _, step := range []func(string, *os.File) error{beginWrite, r.store.fullSync} {
@@ -134,7 +133,7 @@ func (r *Run) syncBatch() error {
 	}
 	for d := range dirs {
 		if err := r.store.disk.SyncDir(d); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return syncFailed{err}
+			return syncError{err}
 		}
 	}
 	return nil
@@ -148,7 +147,7 @@ func beginWrite(_ string, f *os.File) error {
 
 func (s *Store) fullSync(name string, f *os.File) error {
 	if err := s.disk.Do(f.Sync); err != nil {
-		return syncFailed{&fs.PathError{Op: "sync", Path: name, Err: err}}
+		return syncError{&fs.PathError{Op: "sync", Path: name, Err: err}}
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func TestFileSystemSyncThatHidesFailures(t *testing.T) {
 	if s.syncer, err = newSyncer(dir, "4.18.0-553.el8_10.x86_64", nil); err != nil {
 		t.Fatal(err)
 	}
-	s.syncer.each, s.syncer.whole = time.Hour, time.Nanosecond
+	s.syncer.perFile, s.syncer.perFileSystem = time.Hour, time.Nanosecond
 	s.fsync = func(*os.File) error { return refused }
 	add(t, run(t, s), record(1, 1), "", "")
 	if err := s.Sync(); !errors.Is(err, refused) {

@@ -30,7 +30,7 @@ func TestOneEndlessLine(t *testing.T) {
 		t.Helper()
 		info, err := os.Stat(r.logName(key, 0))
 		must(t, err)
-		if info.Size() > limit+ringSlack+ringHead {
+		if info.Size() > limit+ringSlack+ringHeaderLen {
 			t.Errorf("%s the file has %d bytes, with a limit of %d", when, info.Size(), limit)
 		}
 		lr, err := r.OpenLog(context.Background(), 3, 1, false, false)
@@ -42,15 +42,15 @@ func TestOneEndlessLine(t *testing.T) {
 			!bytes.HasSuffix(all, []byte("xlast")) {
 			t.Errorf("%s %d bytes are kept and %d dropped, from %.8q to %q", when, len(all), dropped, all, all[max(0, len(all)-8):])
 		}
-		cuts, at := 0, int64(0)
+		cuts, pos := 0, int64(0)
 		for i := range off {
-			if off[i] != at {
+			if off[i] != pos {
 				cuts++
 			}
-			at = off[i] + int64(len(data[i]))
+			pos = off[i] + int64(len(data[i]))
 		}
-		if cuts != 1 || at != total {
-			t.Errorf("%s there are %d gaps up to %d", when, cuts, at)
+		if cuts != 1 || pos != total {
+			t.Errorf("%s there are %d gaps up to %d", when, cuts, pos)
 		}
 		lines, err := r.OpenLog(context.Background(), 3, 1, false, false)
 		must(t, err)

@@ -24,8 +24,8 @@ import (
 //
 // They need not survive a crash.
 const (
-	failedDir    = "failed"
-	manifestType = ".jsonl"
+	failedDir      = "failed"
+	manifestSuffix = ".jsonl"
 )
 
 // KeepFailed keeps the output files of a failed attempt, as listed in their manifest.
@@ -36,10 +36,10 @@ func (r *Run) KeepFailed(k Key, manifest output.Manifest) error {
 		err = os.Rename(r.attemptDir("out", k), to)
 	}
 	if err == nil {
-		err = os.WriteFile(to+manifestType, manifest.Encode(), 0o600)
+		err = os.WriteFile(to+manifestSuffix, manifest.Encode(), 0o600)
 	}
 	if err != nil {
-		return noRoom("keep the output of "+string(sheaf.NewExecutionID(r.id, k.Partition, k.Attempt)), r.dir, err)
+		return wrapIOError("keep the output of "+string(sheaf.NewExecutionID(r.id, k.Partition, k.Attempt)), r.dir, err)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (r *Run) Failed() ([]Key, error) {
 	}
 	var keys []Key
 	for _, e := range entries {
-		if name, ok := strings.CutSuffix(e.Name(), manifestType); ok {
+		if name, ok := strings.CutSuffix(e.Name(), manifestSuffix); ok {
 			if k, ok := parseKey(name); ok {
 				keys = append(keys, k)
 			}
@@ -65,7 +65,7 @@ func (r *Run) Failed() ([]Key, error) {
 // FailedManifest reads the encoded manifest of a failed attempt's output. The error has class NotFound if the output is
 // not kept.
 func (r *Run) FailedManifest(k Key) ([]byte, error) {
-	b, err := os.ReadFile(r.attemptDir(failedDir, k) + manifestType)
+	b, err := os.ReadFile(r.attemptDir(failedDir, k) + manifestSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, r.notFound(k)
 	}
@@ -75,7 +75,7 @@ func (r *Run) FailedManifest(k Key) ([]byte, error) {
 // deleteFailed deletes the output of a failed attempt.
 func (r *Run) deleteFailed(k Key) error {
 	dir := r.attemptDir(failedDir, k)
-	if err := os.Remove(dir + manifestType); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(dir + manifestSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return rmtree.Tree(dir)
@@ -83,13 +83,13 @@ func (r *Run) deleteFailed(k Key) error {
 
 // failedOutput is a kept output of any run.
 type failedOutput struct {
-	run *Run
-	key Key
-	at  time.Time
+	run     *Run
+	key     Key
+	modTime time.Time
 }
 
-// DropFailed deletes outputs of failed attempts that were kept before a point in time, and then the oldest of the others
-// until bytes are free. It returns how many bytes it has freed.
+// DropFailed deletes outputs of failed attempts that were stored before the given time, and then the oldest of the others until it has
+// freed the given bytes. It returns how many bytes it has freed.
 func (s *Store) DropFailed(ctx context.Context, before time.Time, bytes int64) (freed int64, err error) {
 	ids, err := s.Runs()
 	if err != nil {
@@ -110,22 +110,22 @@ func (s *Store) DropFailed(ctx context.Context, before time.Time, bytes int64) (
 			return 0, err
 		}
 		for _, e := range entries {
-			name := strings.TrimSuffix(e.Name(), manifestType)
+			name := strings.TrimSuffix(e.Name(), manifestSuffix)
 			k, ok := parseKey(name)
 			info, err := e.Info()
-			if err != nil || !ok || name == e.Name() && exists(filepath.Join(dir, name+manifestType)) {
+			if err != nil || !ok || name == e.Name() && exists(filepath.Join(dir, name+manifestSuffix)) {
 				continue // listed with its manifest
 			}
 			all = append(all, failedOutput{r, k, info.ModTime()})
 		}
 	}
-	slices.SortFunc(all, func(a, b failedOutput) int { return a.at.Compare(b.at) })
+	slices.SortFunc(all, func(a, b failedOutput) int { return a.modTime.Compare(b.modTime) })
 	for _, o := range all {
-		if !o.at.Before(before) && freed >= bytes {
+		if !o.modTime.Before(before) && freed >= bytes {
 			break
 		}
-		if text, err := o.run.FailedManifest(o.key); err == nil {
-			if m, err := output.Decode(text); err == nil {
+		if data, err := o.run.FailedManifest(o.key); err == nil {
+			if m, err := output.Decode(data); err == nil {
 				freed += m.Bytes
 			}
 		}

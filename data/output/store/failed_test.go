@@ -15,13 +15,13 @@ import (
 )
 
 // failing makes the output of an attempt that fails, and keeps it.
-func failing(t *testing.T, r *Run, k Key, text string) {
+func failing(t *testing.T, r *Run, k Key, data string) {
 	t.Helper()
 	dirs, err := r.OutputDirs(k, []string{"o"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dirs[0].Host, "f"), []byte(text), 0o400); err != nil {
+	if err := os.WriteFile(filepath.Join(dirs[0].Host, "f"), []byte(data), 0o400); err != nil {
 		t.Fatal(err)
 	}
 	if err := unix.Mkfifo(filepath.Join(dirs[0].Host, "pipe"), 0o600); err != nil {
@@ -50,15 +50,15 @@ func TestOutputsOfFailedAttempts(t *testing.T) {
 	for _, k := range []Key{old, next, dropped} {
 		failing(t, r, k, "text")
 	}
-	if err := r.Strays(func(k Key) error { t.Errorf("%v is a stray", k); return nil }); err != nil {
+	if err := r.Orphans(func(k Key) error { t.Errorf("%v is a stray", k); return nil }); err != nil {
 		t.Error(err)
 	}
 	f, err := r.OpenFile(next, "o", "f", 1, 2)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text, err := io.ReadAll(f); string(text) != "ex" || f.Close() != nil {
-		t.Errorf("read %q, %v", text, err)
+	if data, err := io.ReadAll(f); string(data) != "ex" || f.Close() != nil {
+		t.Errorf("read %q, %v", data, err)
 	}
 	is := func(step string, want ...Key) {
 		t.Helper()
@@ -79,7 +79,7 @@ func TestOutputsOfFailedAttempts(t *testing.T) {
 	is("after the servers have cancelled one", old, next)
 
 	day := time.Now().Add(-24 * time.Hour)
-	if err := os.Chtimes(r.attemptDir(failedDir, old)+manifestType, day, day); err != nil {
+	if err := os.Chtimes(r.attemptDir(failedDir, old)+manifestSuffix, day, day); err != nil {
 		t.Fatal(err)
 	}
 	if freed, err := s.DropFailed(t.Context(), day.Add(time.Minute), 0); freed != 4 || err != nil {
@@ -89,7 +89,7 @@ func TestOutputsOfFailedAttempts(t *testing.T) {
 	if _, err := r.FailedManifest(old); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("the manifest of a deleted output: %v", err)
 	}
-	if _, _, err := r.OpenSized(old, "o", "f"); sheaf.ClassOf(err) != sheaf.NotFound {
+	if _, _, err := r.OpenWithSize(old, "o", "f"); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("a file of a deleted output: %v", err)
 	}
 	if freed, err := s.DropFailed(context.Background(), time.Time{}, 1); freed != 4 || err != nil {
@@ -109,10 +109,10 @@ func TestLeftFilesAreNoted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Left() != (i > 0) {
-			t.Errorf("process %d: left is %t", i, r.Left())
+		if r.HasLeftovers() != (i > 0) {
+			t.Errorf("process %d: left is %t", i, r.HasLeftovers())
 		}
-		if err := r.NoteLeft(); err != nil || !r.Left() {
+		if err := r.MarkLeftovers(); err != nil || !r.HasLeftovers() {
 			t.Errorf("not noted: %v", err)
 		}
 		if err := s.Close(); err != nil {

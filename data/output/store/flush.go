@@ -14,27 +14,27 @@ import (
 // indexes. The caller holds the runs' flushing locks. Unless the error comes from a sync, unwritten batches stay
 // pending.
 func (s *Store) flush(runs []*Run) error {
-	failed := each(runs, (*Run).write)
+	writeErr := forEachRun(runs, (*Run).write)
 	var written []*Run
 	syncs := 0
 	for _, r := range runs {
 		if r.written {
 			written = append(written, r)
-			syncs += r.syncs()
+			syncs += r.syncCount()
 		}
 	}
-	err := s.syncer.sync(s.lock, syncs, func() error { return each(written, (*Run).sync) })
+	err := s.syncer.sync(s.lock, syncs, func() error { return forEachRun(written, (*Run).sync) })
 	if err != nil {
-		return noRoom("sync results", s.dir, err)
+		return wrapIOError("sync results", s.dir, err)
 	}
 	for _, r := range written {
 		r.newDir = false
 	}
-	return cmp.Or(failed, each(written, (*Run).settle))
+	return cmp.Or(writeErr, forEachRun(written, (*Run).finishBatch))
 }
 
-// each calls step for each run, a few at once, and returns one of the errors.
-func each(runs []*Run, step func(*Run) error) error {
+// forEachRun calls step for each run, a few concurrently, and returns one of the errors.
+func forEachRun(runs []*Run, step func(*Run) error) error {
 	if len(runs) == 1 {
 		return step(runs[0])
 	}
@@ -57,43 +57,43 @@ func (r *Run) write() error {
 		if errors.Is(err, os.ErrNotExist) {
 			return nil // the run was deleted in the meantime
 		}
-		return noRoom(step, r.dir, err)
+		return wrapIOError(step, r.dir, err)
 	}
 	err := r.prepare()
 	r.mu.Unlock()
 	if err != nil {
-		return noRoom(step, r.dir, err)
+		return wrapIOError(step, r.dir, err)
 	}
-	if err := r.put(); err != nil {
-		return noRoom(step, r.dir, err)
+	if err := r.appendBatch(); err != nil {
+		return wrapIOError(step, r.dir, err)
 	}
 	r.written = true
 	return nil
 }
 
-// settle adds the batch, which is now durable, to the index.
-func (r *Run) settle() error {
+// finishBatch adds the batch, which is now durable, to the index.
+func (r *Run) finishBatch() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seg.size += int64(len(r.out))
-	r.unsaved += len(r.placed)
-	r.unindexed = append(r.unindexed, r.placed...)
+	r.unsaved += len(r.updates)
+	r.unindexed = append(r.unindexed, r.updates...)
 	for _, p := range r.batch {
 		if p.logs != nil {
 			delete(r.live, p.key)
-			p.logs.retire()
+			p.logs.release()
 		}
 	}
 	clear(r.batch)
-	r.batch, r.batchBuf, r.out, r.placed = r.batch[:0], r.batchBuf[:0], r.out[:0], r.placed[:0]
-	if cap(r.batchBuf) > keepBuffer {
+	r.batch, r.batchBuf, r.out, r.updates = r.batch[:0], r.batchBuf[:0], r.out[:0], r.updates[:0]
+	if cap(r.batchBuf) > maxRetainedBuffer {
 		r.batchBuf = nil
 	}
-	if cap(r.out) > keepBuffer {
+	if cap(r.out) > maxRetainedBuffer {
 		r.out = nil
 	}
-	if err := r.enter(); err != nil {
-		return noRoom("write results of run "+string(r.id), r.dir, err)
+	if err := r.indexPending(); err != nil {
+		return wrapIOError("write results of run "+string(r.id), r.dir, err)
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func (r *Run) settle() error {
 // prepare prepares a write: the segment, space in the index, and the position of each record's predecessor. The
 // caller holds r.mu.
 func (r *Run) prepare() error {
-	if err := r.enter(); err != nil {
+	if err := r.indexPending(); err != nil {
 		return err
 	}
 	if r.seg != nil && r.seg.size >= segmentSize {
@@ -117,26 +117,28 @@ func (r *Run) prepare() error {
 		r.seg, r.newDir = seg, true
 		r.nextSeg++
 	}
-	slices.SortStableFunc(r.batch, func(a, b pending) int { return a.key.Partition - b.key.Partition })
+	slices.SortStableFunc(r.batch, func(a, b pendingRecord) int { return a.key.Partition - b.key.Partition })
 	rd := r.reader()
 	defer rd.close()
-	return r.healing(func() error {
-		return r.pages(len(r.batch), func(i int) int { return r.batch[i].key.Partition }, func(i int, e entry) (entry, bool, error) {
+	return r.withRepair(func() error {
+		return r.updateEntries(len(r.batch), func(i int) int {
+			return r.batch[i].key.Partition
+		}, func(i int, e entry) (entry, bool, error) {
 			p := &r.batch[i]
 			if err := r.ix.reserve(p.key.Partition); err != nil {
 				return e, false, err
 			}
-			p.prev, p.skip = e.at, false
+			p.prev, p.skip = e.pos, false
 			switch {
 			case e.empty():
 			case e.attempt == p.key.Attempt:
 				p.skip = true
 			case e.attempt > p.key.Attempt || e.flags&flagNotHighest != 0:
-				err := chain(rd, e, p.key.Partition, func(_ loc, d *decoded, _ head) (bool, error) {
+				err := walkChain(rd, e, p.key.Partition, func(_ loc, d *decodedRecord, _ recordHeader) (bool, error) {
 					p.skip = d.rec.Attempt == p.key.Attempt
 					return !p.skip, nil
 				})
-				if r.heal(err) {
+				if r.noteCorruption(err) {
 					err = nil
 				}
 				return e, false, err
@@ -146,9 +148,9 @@ func (r *Run) prepare() error {
 	})
 }
 
-// roll closes the segment. Its content is durable, and the mark avoids reading it again.
+// roll closes the segment. Its content is durable, and the watermark avoids reading it again.
 func (r *Run) roll() error {
-	if err := r.saveMark(); err != nil {
+	if err := r.saveWatermark(); err != nil {
 		return err
 	}
 	r.seg.f.Close()
@@ -156,18 +158,18 @@ func (r *Run) roll() error {
 	return nil
 }
 
-// saveMark syncs the index and writes the mark. The caller holds r.mu.
-func (r *Run) saveMark() error {
+// saveWatermark syncs the index and writes the watermark. The caller holds r.mu.
+func (r *Run) saveWatermark() error {
 	if err := r.store.disk.Do(r.ix.f.Sync); err != nil {
-		return syncFailed{err}
+		return syncError{err}
 	}
 	st, err := r.ix.f.Stat()
 	if err != nil {
 		return err
 	}
-	m := mark{at: loc{r.nextSeg - 1, 0}, batch: r.batchNo, indexLen: st.Size()}
+	m := watermark{pos: loc{r.nextSeg - 1, 0}, batch: r.batchNo, indexLen: st.Size()}
 	if r.seg != nil {
-		m.at = loc{r.seg.n, uint32(r.seg.size)}
+		m.pos = loc{r.seg.n, uint32(r.seg.size)}
 	}
 	if err := m.write(r.store, r.dir); err != nil {
 		return err
@@ -176,31 +178,31 @@ func (r *Run) saveMark() error {
 	return nil
 }
 
-// put writes the batch to the end of the segment.
-func (r *Run) put() error {
+// appendBatch writes the batch to the end of the segment.
+func (r *Run) appendBatch() error {
 	r.batchNo++
-	r.placed, r.out = r.placed[:0], r.out[:0]
+	r.updates, r.out = r.updates[:0], r.out[:0]
 	last := -1
 	for i := range r.batch {
 		if i > 0 && r.batch[i].key.Partition == r.batch[i-1].key.Partition {
-			r.chainBack(i, r.placed)
+			r.linkPrevious(i, r.updates)
 		}
 		if !r.batch[i].skip {
 			last = i
-			at := loc{r.seg.n, uint32(r.seg.size) + uint32(len(r.out))}
+			pos := loc{r.seg.n, uint32(r.seg.size) + uint32(len(r.out))}
 			p := r.batch[i]
 			r.out = append(r.out, r.batchBuf[p.off:p.off+p.len]...)
-			r.placed = append(r.placed, placed{partition: p.key.Partition, attempt: p.key.Attempt, at: at, whole: p.whole})
+			r.updates = append(r.updates, indexUpdate{partition: p.key.Partition, attempt: p.key.Attempt, pos: pos, complete: p.complete})
 		}
 	}
 	if last < 0 {
 		return nil
 	}
-	at := 0
+	pos := 0
 	for i, p := range r.batch {
 		if !p.skip {
-			sealHead(r.out[at:at+p.len], r.seg.salt, r.batchNo, i == last, p.prev)
-			at += p.len
+			sealHeader(r.out[pos:pos+p.len], r.seg.salt, r.batchNo, i == last, p.prev)
+			pos += p.len
 		}
 	}
 	if _, err := r.seg.f.WriteAt(r.out, r.seg.size); err != nil {
@@ -213,8 +215,8 @@ func (r *Run) put() error {
 	return nil
 }
 
-// syncs returns how many files and directories sync will sync.
-func (r *Run) syncs() int {
+// syncCount returns how many files and directories sync will sync.
+func (r *Run) syncCount() int {
 	switch {
 	case len(r.out) == 0:
 		return 0
@@ -227,7 +229,7 @@ func (r *Run) syncs() int {
 // sync syncs the segment and, if it is new, the directories with its name. It does so concurrently, so that they
 // share a commit of the file system's journal.
 func (r *Run) sync() error {
-	if r.syncs() == 0 {
+	if r.syncCount() == 0 {
 		return nil
 	}
 	var g errgroup.Group
@@ -238,28 +240,28 @@ func (r *Run) sync() error {
 	}
 	err := r.store.disk.Do(func() error { return r.store.fsync(r.seg.f) })
 	if err = errors.Join(err, g.Wait()); err != nil {
-		return syncFailed{err}
+		return syncError{err}
 	}
 	return nil
 }
 
-// chainBack links item i of the batch to the previous record of the same partition in the batch.
-func (r *Run) chainBack(i int, list []placed) {
+// linkPrevious links item i of the batch to the previous record of the same partition in the batch.
+func (r *Run) linkPrevious(i int, list []indexUpdate) {
 	p := &r.batch[i]
 	for j := i - 1; j >= 0 && r.batch[j].key.Partition == p.key.Partition; j-- {
 		p.skip = p.skip || r.batch[j].key.Attempt == p.key.Attempt
 	}
 	if n := len(list); n > 0 && list[n-1].partition == p.key.Partition {
-		p.prev = list[n-1].at
+		p.prev = list[n-1].pos
 	}
 }
 
-// enter adds durable records to the index. The caller holds r.mu.
-func (r *Run) enter() error {
+// indexPending adds durable records to the index. The caller holds r.mu.
+func (r *Run) indexPending() error {
 	if len(r.unindexed) == 0 {
 		return nil
 	}
-	if err := r.healing(func() error { return r.index(r.unindexed) }); err != nil {
+	if err := r.withRepair(func() error { return r.index(r.unindexed) }); err != nil {
 		return err
 	}
 	r.unindexed = r.unindexed[:0]
@@ -268,18 +270,18 @@ func (r *Run) enter() error {
 
 // index adds records to the index and skips those that it already has. They must be ordered by partition and, within
 // one, in the order they were appended. The caller holds r.mu.
-func (r *Run) index(list []placed) error {
-	return r.pages(len(list), func(i int) int { return list[i].partition }, func(i int, old entry) (entry, bool, error) {
+func (r *Run) index(list []indexUpdate) error {
+	return r.updateEntries(len(list), func(i int) int { return list[i].partition }, func(i int, old entry) (entry, bool, error) {
 		p := list[i]
-		if !old.empty() && !old.at.before(p.at) {
+		if !old.empty() && !old.pos.before(p.pos) {
 			return old, false, nil
 		}
-		e := entry{at: p.at, attempt: p.attempt}
-		if p.answered {
-			e.flags |= flagAnswered
+		e := entry{pos: p.pos, attempt: p.attempt}
+		if p.acked {
+			e.flags |= flagAcked
 		}
-		if p.whole && (old.empty() || old.flags&flagWhole != 0) {
-			e.flags |= flagWhole
+		if p.complete && (old.empty() || old.flags&flagComplete != 0) {
+			e.flags |= flagComplete
 		}
 		if old.empty() {
 			return e, true, nil
@@ -287,12 +289,12 @@ func (r *Run) index(list []placed) error {
 		if old.attempt > p.attempt || old.flags&flagNotHighest != 0 {
 			e.flags |= flagNotHighest
 		}
-		if old.flags&flagAnswered == 0 || old.flags&flagOlderOpen != 0 {
-			e.flags |= flagOlderOpen
+		if old.flags&flagAcked == 0 || old.flags&flagOlderUnacked != 0 {
+			e.flags |= flagOlderUnacked
 		}
-		// The entry loses its mark of an answer, so the record must get it.
-		if old.flags&flagAnswered != 0 {
-			if err := r.markAnswered(old.at); err != nil {
+		// The entry loses its ack flag, so the record itself must be marked.
+		if old.flags&flagAcked != 0 {
+			if err := r.writeAck(old.pos); err != nil {
 				return old, false, err
 			}
 		}
@@ -300,9 +302,9 @@ func (r *Run) index(list []placed) error {
 	})
 }
 
-// pages iterates over n items, ordered by partition, one page of the index at a time. It writes back the entries that
+// updateEntries iterates over n items, ordered by partition, one page of the index at a time. It writes back the entries that
 // fn changed. The caller holds r.mu.
-func (r *Run) pages(n int, partition func(int) int, fn func(i int, e entry) (entry, bool, error)) error {
+func (r *Run) updateEntries(n int, partition func(int) int, fn func(i int, e entry) (entry, bool, error)) error {
 	for i := 0; i < n; {
 		err := r.ix.page(partition(i)/pageEntries*pageEntries, func(slots []byte, first int) (dirty bool, err error) {
 			for ; i < n && partition(i) < first+pageEntries; i++ {
@@ -310,7 +312,7 @@ func (r *Run) pages(n int, partition func(int) int, fn func(i int, e entry) (ent
 				slot := slots[(p-first)*entryLen:][:entryLen]
 				e, ok := getEntry(slot, p)
 				if !ok {
-					return dirty, r.ix.damage(p)
+					return dirty, r.ix.corruption(p)
 				}
 				e, change, err := fn(i, e)
 				if err != nil {

@@ -86,7 +86,7 @@ func TestFullDisk(t *testing.T) {
 				t.Errorf("record %d: %v", p, err)
 			}
 		}
-		if d := s.Damaged(); len(d) > 0 {
+		if d := s.Corruptions(); len(d) > 0 {
 			t.Errorf("damage: %v", d)
 		}
 	}
@@ -155,18 +155,18 @@ func TestStdoutOnAFullDisk(t *testing.T) {
 		must(t, err)
 		write(t, l, false, stream(0, c.first))
 		free := fill(t, dir, c.but)
-		at, total := c.first, 200<<10
+		pos, total := c.first, 200<<10
 		for range 3 {
 			var n int
-			for err = nil; err == nil; at += n {
-				n, err = l.Write(false, stream(at, min(9000, total-at)))
+			for err = nil; err == nil; pos += n {
+				n, err = l.Write(false, stream(pos, min(9000, total-pos)))
 			}
 			if sheaf.ClassOf(err) != sheaf.Unavailable || !strings.Contains(err.Error(), dir) {
-				t.Fatalf("at %d: %v", at, err)
+				t.Fatalf("at %d: %v", pos, err)
 			}
 		}
 		free()
-		write(t, l, false, stream(at, total-at))
+		write(t, l, false, stream(pos, total-pos))
 		must(t, r.Append(record(k.Partition, 1), l))
 		must(t, s.Sync())
 		if got := readLog(t, r, k.Partition, 1, false); got != string(stream(0, total)) {

@@ -12,7 +12,7 @@ import (
 func (r *Run) Gaps() iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		if err := r.gaps(func(rec Record) bool { return yield(rec, nil) }); err != nil {
-			yield(Record{}, fmt.Errorf("look for gaps in logs of run %s: %w", r.id, err))
+			yield(Record{}, fmt.Errorf("find gaps in logs of run %s: %w", r.id, err))
 		}
 	}
 }
@@ -36,42 +36,42 @@ func (r *Run) gaps(yield func(Record) bool) error {
 		if page, err = r.entries(page[:0], first, min(pageEntries, end-first)); err != nil {
 			return err
 		}
-		var whole []placed // written by a version that did not set flagWhole
+		var complete []indexUpdate // written by a version that did not set flagComplete
 		for i, e := range page {
-			if e.empty() || e.flags&flagWhole != 0 {
+			if e.empty() || e.flags&flagComplete != 0 {
 				continue
 			}
 			found, more := false, true
-			err := chain(rd, e, first+i, func(_ loc, d *decoded, _ head) (bool, error) {
+			err := walkChain(rd, e, first+i, func(_ loc, d *decodedRecord, _ recordHeader) (bool, error) {
 				if d.rec.Stdout.Dropped+d.rec.Stderr.Dropped > 0 {
-					found, more = true, yield(d.rec.own())
+					found, more = true, yield(d.rec.clone())
 				}
 				return more, nil
 			})
 			switch {
-			case err != nil && !r.heal(err): // damage is reported when the record is read
+			case err != nil && !r.noteCorruption(err): // damage is reported when the record is read
 				return err
 			case !more:
 				return nil
 			case err == nil && !found:
-				whole = append(whole, placed{partition: first + i, at: e.at})
+				complete = append(complete, indexUpdate{partition: first + i, pos: e.pos})
 			}
 		}
-		r.noteWhole(whole)
+		r.markComplete(complete)
 	}
 	return nil
 }
 
-// noteWhole sets flagWhole in the index, so that the next call need not read these records.
-func (r *Run) noteWhole(list []placed) {
+// markComplete sets flagComplete in the index, so that the next call need not read these records.
+func (r *Run) markComplete(list []indexUpdate) {
 	if len(list) == 0 || r.lock(false) != nil {
 		return
 	}
 	defer r.mu.Unlock()
-	err := r.pages(len(list), func(i int) int { return list[i].partition }, func(i int, e entry) (entry, bool, error) {
-		same := e.at == list[i].at
+	err := r.updateEntries(len(list), func(i int) int { return list[i].partition }, func(i int, e entry) (entry, bool, error) {
+		same := e.pos == list[i].pos
 		if same {
-			e.flags |= flagWhole
+			e.flags |= flagComplete
 		}
 		return e, same, nil
 	})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestGaps checks that logs with missing bytes are found, including those of versions that did not set flagWhole, and
+// TestGaps checks that logs with missing bytes are found, including those of versions that did not set flagComplete, and
 // that no other records are read.
 func TestGaps(t *testing.T) {
 	dir := t.TempDir()
@@ -27,8 +27,8 @@ func TestGaps(t *testing.T) {
 			must(t, r.lock(false))
 			defer r.mu.Unlock()
 			all := []int{0, 1, 2, 3, 700}
-			must(t, r.pages(len(all), func(i int) int { return all[i] }, func(_ int, e entry) (entry, bool, error) {
-				e.flags &^= flagWhole
+			must(t, r.updateEntries(len(all), func(i int) int { return all[i] }, func(_ int, e entry) (entry, bool, error) {
+				e.flags &^= flagComplete
 				return e, true, nil
 			}))
 		},
@@ -47,7 +47,7 @@ func TestGaps(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: %q, want %q", when, got, want)
 		}
-		if e, err := r.entry(0); err != nil || e.flags&flagWhole == 0 {
+		if e, err := r.entry(0); err != nil || e.flags&flagComplete == 0 {
 			t.Errorf("%s: a record is read each time (%v)", when, err)
 		}
 	}

@@ -17,26 +17,25 @@ import (
 //	8  its attempt
 //	12 flags in the low byte, and a 24-bit checksum of the other fields and the partition
 //
-// An entry of zeros means that there is no record. The index can be rebuilt from the segments, except for marks of
-// answers.
+// An entry of zeros means that there is no record. The index can be rebuilt from the segments, except for the ack flags.
 const (
 	entryLen    = 16
-	pageEntries = 256 // entries read and written at once: a page of the kernel
+	pageEntries = 256 // entries per read or write: one page of the kernel
 	pageLen     = pageEntries * entryLen
-	reserveLen  = 4 << 10 // bytes of the index allocated at once: one block, since most runs are small
+	reserveLen  = 4 << 10 // bytes of the index per allocation: one block, since most runs are small
 	indexMagic  = "SHEAFIX1"
 )
 
 // Flags of an entry.
 const (
-	flagAnswered   = 1 << iota // the record of the entry was answered
-	flagOlderOpen              // an earlier record may be unanswered
-	flagNotHighest             // an earlier record has a higher attempt
-	flagWhole                  // no log of the partition has missing bytes; without the flag, check the records
+	flagAcked        = 1 << iota // the record of the entry was acked
+	flagOlderUnacked             // an earlier record may be unacked
+	flagNotHighest               // an earlier record has a higher attempt
+	flagComplete                 // no log of the partition has missing bytes; without the flag, check the records
 )
 
 type entry struct {
-	at      loc
+	pos     loc
 	attempt uint32
 	flags   byte
 }
@@ -45,8 +44,8 @@ func (e entry) empty() bool { return e.attempt == 0 }
 
 func (e entry) put(b []byte, partition int) {
 	le := binary.LittleEndian
-	le.PutUint32(b, e.at.seg)
-	le.PutUint32(b[4:], e.at.off)
+	le.PutUint32(b, e.pos.seg)
+	le.PutUint32(b[4:], e.pos.off)
 	le.PutUint32(b[8:], e.attempt)
 	b[12] = e.flags
 	c := entryCheck(b, partition)
@@ -55,7 +54,7 @@ func (e entry) put(b []byte, partition int) {
 
 func getEntry(b []byte, partition int) (entry, bool) {
 	le := binary.LittleEndian
-	e := entry{at: loc{le.Uint32(b), le.Uint32(b[4:])}, attempt: le.Uint32(b[8:]), flags: b[12]}
+	e := entry{pos: loc{le.Uint32(b), le.Uint32(b[4:])}, attempt: le.Uint32(b[8:]), flags: b[12]}
 	sum := uint32(b[13]) | uint32(b[14])<<8 | uint32(b[15])<<16
 	if e == (entry{}) && sum == 0 {
 		return e, true
@@ -100,7 +99,7 @@ func openIndex(name string, synced bool) (x *index, fresh bool, err error) {
 		fresh = true
 	case n < entryLen || string(b[:]) != indexMagic+"\x00\x00\x00\x00\x00\x00\x00\x00":
 		f.Close()
-		return nil, false, &Damage{File: name, What: "the index has no valid header"}
+		return nil, false, &Corruption{File: name, Reason: "the index has no valid header"}
 	}
 	if fresh {
 		copy(b[:], indexMagic)
@@ -117,12 +116,12 @@ func entryOffset(partition int) int64 { return int64(partition+1) * entryLen }
 
 // reserve allocates disk space for a partition's entry, so that a later write cannot fail on a full disk.
 func (x *index) reserve(partition int) error {
-	stretch := entryOffset(partition) / reserveLen
-	word, bit := int(stretch/64), uint64(1)<<(stretch%64)
+	block := entryOffset(partition) / reserveLen
+	word, bit := int(block/64), uint64(1)<<(block%64)
 	if word < len(x.reserved) && x.reserved[word]&bit != 0 {
 		return nil
 	}
-	err := unix.Fallocate(int(x.f.Fd()), 0, stretch*reserveLen, reserveLen)
+	err := unix.Fallocate(int(x.f.Fd()), 0, block*reserveLen, reserveLen)
 	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) && !errors.Is(err, unix.ENOSYS) {
 		return &os.PathError{Op: "allocate", Path: x.f.Name(), Err: err}
 	}
@@ -165,7 +164,7 @@ func (x *index) get(partition int) (e entry, err error) {
 	clear(b[n:])
 	e, ok := getEntry(b[:], partition)
 	if !ok {
-		return entry{}, x.damage(partition)
+		return entry{}, x.corruption(partition)
 	}
 	return e, nil
 }
@@ -179,7 +178,8 @@ func (x *index) end() (int, error) {
 	return max(0, int(st.Size()/entryLen)-1), nil
 }
 
-func (x *index) damage(partition int) *Damage {
-	return &Damage{File: x.f.Name(), Offset: entryOffset(partition), What: fmt.Sprintf("the index entry of partition %d fails its check",
-		partition)}
+func (x *index) corruption(partition int) *Corruption {
+	return &Corruption{File: x.f.Name(), Offset: entryOffset(partition),
+		Reason: fmt.Sprintf("the index entry of partition %d fails its check",
+			partition)}
 }

@@ -22,7 +22,7 @@ const (
 	MaxStdout = 16 << 30
 	// MaxStderr is the default limit for stderr, which is written for people.
 	MaxStderr = 8 << 20
-	// pieceLen is the most bytes read at once.
+	// pieceLen is the size of the largest read, in bytes.
 	pieceLen = 64 << 10
 )
 
@@ -37,13 +37,13 @@ type Logs struct {
 	readers int
 	ended   bool  // no more writes are accepted
 	durable bool  // the record is durable, and unneeded files are deleted
-	lost    error // error of a failed sync; the kernel reports it only once, and the data is lost
+	syncErr error // error of a failed sync; the kernel reports it only once, and the data is lost
 
-	settled bool // ended, and parts is set
-	parts   [2]logPart
+	finalized bool // ended, and parts is set
+	parts     [2]logPart
 }
 
-func which(stderr bool) int {
+func streamIndex(stderr bool) int {
 	if stderr {
 		return 1
 	}
@@ -84,21 +84,21 @@ func (r *Run) Logs(k Key) (*Logs, error) {
 		g, err := openRing(f)
 		if err != nil {
 			f.Close()
-			if !r.heal(err) {
+			if !r.noteCorruption(err) {
 				return nil, fmt.Errorf("open log: %w", err)
 			}
 			continue
 		}
-		// An earlier version limited stdout like stderr.
-		if limits := r.store.logLimits; i == which(false) && g.headCap+g.tailCap == limits[which(true)] && g.dropped() == 0 {
-			if err := g.bound(limits[i]); err != nil {
+		// Version 0.1.0 limited stdout like stderr.
+		if limits := r.store.logLimits; i == streamIndex(false) && g.headCap+g.tailCap == limits[streamIndex(true)] && g.dropped() == 0 {
+			if err := g.setLimit(limits[i]); err != nil {
 				f.Close()
 				return nil, l.wrap(err)
 			}
 		}
 		l.rings[i] = g
 	}
-	l.rings[which(true)].yields = true
+	l.rings[streamIndex(true)].lossy = true
 	r.live[k] = l
 	return l, nil
 }
@@ -108,8 +108,8 @@ func (r *Run) Logs(k Key) (*Logs, error) {
 func (r *Run) mayHaveLogs() bool {
 	if r.oldLogs == nil {
 		_, err := os.Stat(filepath.Join(r.dir, "log"))
-		there := err == nil
-		r.oldLogs = &there
+		exists := err == nil
+		r.oldLogs = &exists
 	}
 	return *r.oldLogs
 }
@@ -121,18 +121,18 @@ func (l *Logs) Write(stderr bool, data []byte) (int, error) {
 	if len(data) == 0 {
 		return 0, nil
 	}
-	taken, behind, err := l.write(which(stderr), data)
-	if behind != nil {
-		l.flush(behind)
+	accepted, unflushed, err := l.write(streamIndex(stderr), data)
+	if unflushed != nil {
+		l.flush(unflushed)
 	}
 	if err != nil {
-		return taken, l.wrap(err)
+		return accepted, l.wrap(err)
 	}
-	return taken, nil
+	return accepted, nil
 }
 
 // write also returns the file if it has enough unflushed data.
-func (l *Logs) write(i int, data []byte) (taken int, behind *os.File, err error) {
+func (l *Logs) write(i int, data []byte) (accepted int, unflushed *os.File, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended {
@@ -140,7 +140,7 @@ func (l *Logs) write(i int, data []byte) (taken int, behind *os.File, err error)
 	}
 	g := &l.rings[i]
 	if g.f == nil && g.end+int64(len(data)) > InlineLog {
-		if err := l.makeDir(); err != nil && !full(err) {
+		if err := l.makeDir(); err != nil && !isNoSpace(err) {
 			return 0, nil, err
 		}
 	}
@@ -148,9 +148,9 @@ func (l *Logs) write(i int, data []byte) (taken int, behind *os.File, err error)
 	err = g.write(data, l.run.logName(l.key, i))
 	l.wakeReaders()
 	if g.f != nil && g.unflushed >= flushEvery {
-		g.unflushed, behind = 0, g.f
+		g.unflushed, unflushed = 0, g.f
 	}
-	return int(g.end - before), behind, err
+	return int(g.end - before), unflushed, err
 }
 
 func (l *Logs) makeDir() error {
@@ -166,7 +166,7 @@ func (l *Logs) makeDir() error {
 
 func (l *Logs) wrap(err error) error {
 	id := sheaf.NewExecutionID(l.run.id, l.key.Partition, l.key.Attempt)
-	return noRoom("write log of "+string(id), l.run.dir, err)
+	return wrapIOError("write log of "+string(id), l.run.dir, err)
 }
 
 // Tail returns the last whole lines of a log, at most n bytes. If the last line is longer, it returns the end of that
@@ -174,7 +174,7 @@ func (l *Logs) wrap(err error) error {
 func (l *Logs) Tail(stderr bool, n int) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	g := &l.rings[which(stderr)]
+	g := &l.rings[streamIndex(stderr)]
 	off := max(0, g.end-int64(n))
 	cut := off > 0
 	var tail []byte
@@ -225,7 +225,7 @@ func (l *Logs) Sync() error {
 	if spilled {
 		for _, d := range []string{filepath.Join(l.run.dir, "log"), l.run.dir, filepath.Dir(l.run.dir)} {
 			if err := l.run.store.disk.SyncDir(d); err != nil {
-				return l.wrap(syncFailed{err})
+				return l.wrap(syncError{err})
 			}
 		}
 	}

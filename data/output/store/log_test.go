@@ -64,19 +64,19 @@ func TestLogModel(t *testing.T) {
 			t.Helper()
 			defer lr.Close()
 			off, data, dropped := keptOf(t, lr)
-			at, have := int64(0), int64(0)
+			pos, have := int64(0), int64(0)
 			for i := range off {
 				if !bytes.Equal(data[i], stream(int(off[i]), len(data[i]))) {
 					t.Fatalf("wrong bytes at %d", off[i])
 				}
-				if off[i] < at {
-					t.Fatalf("a piece at %d after %d", off[i], at)
+				if off[i] < pos {
+					t.Fatalf("a piece at %d after %d", off[i], pos)
 				}
-				at = off[i] + int64(len(data[i]))
+				pos = off[i] + int64(len(data[i]))
 				have += int64(len(data[i]))
 			}
-			if at != int64(written) || have+dropped != at {
-				t.Fatalf("read to %d of %d, %d bytes and %d dropped", at, written, have, dropped)
+			if pos != int64(written) || have+dropped != pos {
+				t.Fatalf("read to %d of %d, %d bytes and %d dropped", pos, written, have, dropped)
 			}
 			if want := min(int64(written), limit); have < want || have > max(want, InlineLog) {
 				t.Fatalf("%d bytes are kept of %d with a limit of %d", have, written, limit)
@@ -143,7 +143,7 @@ func TestLogModel(t *testing.T) {
 // TestLongStdout checks that a result is never silently truncated or changed: a long stdout is kept whole although
 // stderr has a lower limit, its checksum needs no second read, and corruption on the disk is noticed.
 func TestLongStdout(t *testing.T) {
-	const total = checkedWhole + 3*flushEvery + 11
+	const total = maxVerifyOnOpen + 3*flushEvery + 11
 	dir, err := os.MkdirTemp("/dev/shm", "store-long")
 	must(t, err)
 	defer os.RemoveAll(dir)
@@ -153,11 +153,11 @@ func TestLongStdout(t *testing.T) {
 	l, err := r.Logs(Key{0, 1})
 	must(t, err)
 	chunk := stream(0, 61*1024)
-	for at := 0; at < total; at += len(chunk) {
-		write(t, l, false, chunk[:min(len(chunk), total-at)])
-		write(t, l, true, chunk[:min(len(chunk), total-at)])
+	for pos := 0; pos < total; pos += len(chunk) {
+		write(t, l, false, chunk[:min(len(chunk), total-pos)])
+		write(t, l, true, chunk[:min(len(chunk), total-pos)])
 	}
-	must(t, l.Settle())
+	must(t, l.Finalize())
 	must(t, r.Append(record(0, 1), l))
 	must(t, s.Sync())
 	rec, err := r.Record(0, 1)
@@ -200,8 +200,8 @@ func TestLongStdout(t *testing.T) {
 	for err == nil {
 		_, err = lr.Next()
 	}
-	var damage *Damage
-	if !errors.As(err, &damage) {
+	var corruption *Corruption
+	if !errors.As(err, &corruption) {
 		t.Errorf("one byte has changed: %v", err)
 	}
 	must(t, s.Close())

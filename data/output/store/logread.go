@@ -20,22 +20,22 @@ type Piece struct {
 
 // LogReader reads a log. It is not safe for concurrent use.
 type LogReader struct {
-	ctx    context.Context
-	follow bool
-	live   *Logs // the log of a running attempt, or nil
-	fixed  kept
-	index  int
-	pos    int64
-	buf    []byte
+	ctx      context.Context
+	follow   bool
+	live     *Logs // the log of a running attempt, or nil
+	finished finishedLog
+	index    int
+	pos      int64
+	buf      []byte
 
-	want   *logPart // set for a long log, which is verified during a sequential read
-	at     int64    // end of the verified data
-	crc    uint32
-	failed error // the error if the checksum does not match
+	want        *logPart // set for a long log, which is verified during a sequential read
+	verified    int64    // end of the verified data
+	crc         uint32
+	checksumErr error // the error if the checksum does not match
 }
 
-// kept is a log that no longer changes.
-type kept interface {
+// finishedLog is a log that no longer changes.
+type finishedLog interface {
 	readAt(off int64, b []byte) (from int64, n int, err error)
 	// bounds returns the end of the head, the start of the tail, and the end of the log.
 	bounds() (cut, tail, end int64)
@@ -57,7 +57,7 @@ func (l inlineLog) bounds() (cut, tail, end int64) { return l.head, l.head + l.d
 // OpenLog opens a log for reading, also that of a running attempt; attempt 0 is the latest known one. With follow,
 // reads wait for more data until the attempt or ctx ends.
 func (r *Run) OpenLog(ctx context.Context, partition int, attempt uint32, stderr, follow bool) (*LogReader, error) {
-	lr := &LogReader{ctx: ctx, follow: follow, index: which(stderr)}
+	lr := &LogReader{ctx: ctx, follow: follow, index: streamIndex(stderr)}
 	if lr.live = r.running(partition, attempt); lr.live != nil {
 		return lr, nil
 	}
@@ -69,7 +69,7 @@ func (r *Run) OpenLog(ctx context.Context, partition int, attempt uint32, stderr
 	defer rd.close()
 	var part logPart
 	var k Key
-	err = r.find(rd, e, Key{partition, attempt}, func(d *decoded) {
+	err = r.find(rd, e, Key{partition, attempt}, func(d *decodedRecord) {
 		part = [2]logPart{d.stdout, d.stderr}[lr.index]
 		part.inline = bytes.Clone(part.inline)
 		k = Key{partition, d.rec.Attempt}
@@ -78,16 +78,16 @@ func (r *Run) OpenLog(ctx context.Context, partition int, attempt uint32, stderr
 		return nil, err
 	}
 	if !part.file {
-		lr.fixed = inlineLog{part}
+		lr.finished = inlineLog{part}
 		return lr, nil
 	}
 	g, err := r.openLogFile(k, lr.index, part)
 	if err != nil {
-		return nil, fmt.Errorf("open log: %w", r.noted(err))
+		return nil, fmt.Errorf("open log: %w", r.observe(err))
 	}
-	lr.fixed = g
-	if part.size-part.dropped > checkedWhole {
-		lr.want, lr.failed = &part, &Damage{File: g.f.Name(), Offset: ringHead, What: "the log fails its checksum"}
+	lr.finished = g
+	if part.size-part.dropped > maxVerifyOnOpen {
+		lr.want, lr.checksumErr = &part, &Corruption{File: g.f.Name(), Offset: ringHeaderLen, Reason: "the log fails its checksum"}
 	}
 	return lr, nil
 }
@@ -114,16 +114,16 @@ func (r *Run) running(partition int, attempt uint32) *Logs {
 	return found
 }
 
-// checkedWhole is the longest log, in bytes, that is verified before any of it is returned. A longer log is verified
-// during a sequential read; partial reads of it are not verified.
-const checkedWhole = MaxStderr
+// maxVerifyOnOpen is the longest log, in bytes, that is verified before any of it is returned. A longer log is verified during a
+// sequential read; partial reads of it are not verified.
+const maxVerifyOnOpen = MaxStderr
 
 // openLogFile opens a finished log, and verifies it unless it is too long.
 func (r *Run) openLogFile(k Key, i int, part logPart) (*ring, error) {
 	name := r.logName(k, i)
 	f, err := os.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, &Damage{File: name, What: "the log is gone"}
+		return nil, &Corruption{File: name, Reason: "the log is gone"}
 	}
 	if err != nil {
 		return nil, err
@@ -132,11 +132,11 @@ func (r *Run) openLogFile(k Key, i int, part logPart) (*ring, error) {
 	var crc uint32
 	if err == nil {
 		if g.end != part.size || g.dropped() != part.dropped {
-			err = &Damage{File: name, Offset: ringHead, What: fmt.Sprintf("the log has %d bytes of %d", g.end, part.size)}
-		} else if part.size-part.dropped > checkedWhole {
+			err = &Corruption{File: name, Offset: ringHeaderLen, Reason: fmt.Sprintf("the log has %d bytes of %d", g.end, part.size)}
+		} else if part.size-part.dropped > maxVerifyOnOpen {
 			return &g, nil
-		} else if err = g.visible(0, func(b []byte) { crc = crc32.Update(crc, castagnoli, b) }); err == nil && crc != part.crc {
-			err = &Damage{File: name, Offset: ringHead, What: "the log fails its checksum"}
+		} else if err = g.each(0, func(b []byte) { crc = crc32.Update(crc, castagnoli, b) }); err == nil && crc != part.crc {
+			err = &Corruption{File: name, Offset: ringHeaderLen, Reason: "the log fails its checksum"}
 		}
 	}
 	if err != nil {
@@ -153,7 +153,7 @@ func (r *LogReader) SeekTo(offset int64) { r.pos = max(0, offset) }
 // read reads from off on, and returns where the data begins.
 func (r *LogReader) read(off int64, b []byte) (from int64, n int, err error) {
 	if r.live == nil {
-		return r.fixed.readAt(off, b)
+		return r.finished.readAt(off, b)
 	}
 	r.live.mu.Lock()
 	defer r.live.mu.Unlock()
@@ -170,21 +170,21 @@ func (r *LogReader) SeekLines(n int) error {
 	if n <= 0 {
 		return nil
 	}
-	for at := end; at > 0; {
+	for pos := end; pos > 0; {
 		first := int64(0)
 		switch {
-		case at == tail:
-			at = cut // skip the dropped part
-		case at > tail:
+		case pos == tail:
+			pos = cut // skip the dropped part
+		case pos > tail:
 			first = tail
 		}
-		first = max(first, at-pieceLen)
-		from, text, err := r.span(first, at)
+		first = max(first, pos-pieceLen)
+		from, data, err := r.readRange(first, pos)
 		if err != nil {
 			return err
 		}
-		for i := len(text) - 1; i >= 0; i-- {
-			if text[i] != '\n' || from+int64(i) == end-1 {
+		for i := len(data) - 1; i >= 0; i-- {
+			if data[i] != '\n' || from+int64(i) == end-1 {
 				continue
 			}
 			if n--; n == 0 {
@@ -192,35 +192,35 @@ func (r *LogReader) SeekLines(n int) error {
 				return nil
 			}
 		}
-		at = first
+		pos = first
 	}
 	r.pos = 0
 	return nil
 }
 
-// span reads the stored data from first up to end, which must not be longer than a piece. It returns where the data
+// readRange reads the stored data from first up to end, which must not be longer than a piece. It returns where the data
 // begins.
-func (r *LogReader) span(first, end int64) (from int64, text []byte, err error) {
-	from, text = first, r.buf[:0]
+func (r *LogReader) readRange(first, end int64) (from int64, data []byte, err error) {
+	from, data = first, r.buf[:0]
 	for off := first; off < end; {
-		at, n, err := r.read(off, r.buf[len(text):end-first])
+		pos, n, err := r.read(off, r.buf[len(data):end-first])
 		if err != nil {
 			return 0, nil, fmt.Errorf("read log: %w", err)
 		}
-		if at != off { // the task wrote more, which replaced some of this data
-			return at, nil, nil
+		if pos != off { // the task wrote more, which replaced some of this data
+			return pos, nil, nil
 		}
 		if n == 0 {
 			break
 		}
-		text, off = r.buf[:len(text)+n], off+int64(n)
+		data, off = r.buf[:len(data)+n], off+int64(n)
 	}
-	return from, text, nil
+	return from, data, nil
 }
 
 func (r *LogReader) bounds() (cut, tail, end int64) {
 	if r.live == nil {
-		return r.fixed.bounds()
+		return r.finished.bounds()
 	}
 	r.live.mu.Lock()
 	defer r.live.mu.Unlock()
@@ -248,8 +248,8 @@ func (r *LogReader) Next() (Piece, error) {
 			r.pos = from + int64(n)
 			return p, nil
 		}
-		if r.want != nil && r.at == r.want.size && r.crc != r.want.crc {
-			return Piece{}, fmt.Errorf("read log: %w", r.failed)
+		if r.want != nil && r.verified == r.want.size && r.crc != r.want.crc {
+			return Piece{}, fmt.Errorf("read log: %w", r.checksumErr)
 		}
 		more, err := r.wait()
 		if err != nil {
@@ -263,9 +263,9 @@ func (r *LogReader) Next() (Piece, error) {
 
 // check updates the checksum if the piece continues the previous ones.
 func (r *LogReader) check(p Piece) {
-	if r.want != nil && r.at == p.Offset-p.Dropped {
+	if r.want != nil && r.verified == p.Offset-p.Dropped {
 		r.crc = crc32.Update(r.crc, castagnoli, p.Data)
-		r.at = p.Offset + int64(len(p.Data))
+		r.verified = p.Offset + int64(len(p.Data))
 	}
 }
 
@@ -300,15 +300,15 @@ func (r *LogReader) wait() (bool, error) {
 // Close closes the log.
 func (r *LogReader) Close() error {
 	if l := r.live; l != nil {
-		r.live, r.fixed = nil, inlineLog{}
+		r.live, r.finished = nil, inlineLog{}
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.readers--
 		l.closeIfDone()
 		return nil
 	}
-	if g, ok := r.fixed.(*ring); ok {
-		r.fixed = inlineLog{}
+	if g, ok := r.finished.(*ring); ok {
+		r.finished = inlineLog{}
 		return g.f.Close()
 	}
 	return nil

@@ -9,48 +9,48 @@ import (
 	"path/filepath"
 )
 
-// The mark is the position up to which the segments were valid and indexed when the index was last synced. Opening a
-// run reads the records after it again.
+// The watermark is the position up to which the segments were valid and indexed when the index was last synced. Opening a run
+// replays the records after it.
 const (
 	markMagic = "SHEAFMK1"
 	markLen   = 32
-	// markWorth is the fewest new records for which closing an inactive run writes the mark. Writing it takes three
-	// syncs, about 300 µs, as long as reading that many records again.
-	markWorth = 512
-	markAny   = 1
-	markNever = math.MaxInt
+	// markThreshold is the minimum of new records for which closing an idle run writes the watermark. Writing it takes three syncs,
+	// about 300 µs, as long as replaying that many records.
+	markThreshold = 512
+	markAny       = 1
+	markNever     = math.MaxInt
 )
 
-type mark struct {
-	at       loc // end of the last segment
+type watermark struct {
+	pos      loc // end of the last segment
 	batch    uint32
 	indexLen int64
 }
 
-// readMark returns the zero mark if there is no file.
-func readMark(dir string) (mark, error) {
+// readWatermark returns the zero watermark if there is no file.
+func readWatermark(dir string) (watermark, error) {
 	name := filepath.Join(dir, "mark")
 	b, err := os.ReadFile(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return mark{}, nil
+		return watermark{}, nil
 	}
 	if err != nil {
-		return mark{}, err
+		return watermark{}, err
 	}
 	le := binary.LittleEndian
 	if len(b) != markLen || string(b[:8]) != markMagic || le.Uint32(b[28:]) != crc32.Checksum(b[:28], castagnoli) {
-		return mark{}, &Damage{File: name, What: "the mark fails its checksum"}
+		return watermark{}, &Corruption{File: name, Reason: "the mark fails its checksum"}
 	}
-	return mark{at: loc{le.Uint32(b[8:]), le.Uint32(b[12:])}, batch: le.Uint32(b[16:]), indexLen: int64(le.Uint64(b[20:]))}, nil
+	return watermark{pos: loc{le.Uint32(b[8:]), le.Uint32(b[12:])}, batch: le.Uint32(b[16:]), indexLen: int64(le.Uint64(b[20:]))}, nil
 }
 
-// write replaces the mark atomically. The index must have been synced before.
-func (m mark) write(s *Store, dir string) error {
+// write replaces the watermark atomically. The index must have been synced before.
+func (m watermark) write(s *Store, dir string) error {
 	var b [markLen]byte
 	le := binary.LittleEndian
 	copy(b[:], markMagic)
-	le.PutUint32(b[8:], m.at.seg)
-	le.PutUint32(b[12:], m.at.off)
+	le.PutUint32(b[8:], m.pos.seg)
+	le.PutUint32(b[12:], m.pos.off)
 	le.PutUint32(b[16:], m.batch)
 	le.PutUint64(b[20:], uint64(m.indexLen))
 	le.PutUint32(b[28:], crc32.Checksum(b[:28], castagnoli))

@@ -36,7 +36,7 @@ func (r *Run) CreateMerged(attempt uint32) (*MergedWriter, error) {
 		f, err = os.OpenFile(name+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	}
 	if err != nil {
-		return nil, noRoom("write merged manifest of run "+string(r.id), r.dir, err)
+		return nil, wrapIOError("write merged manifest of run "+string(r.id), r.dir, err)
 	}
 	return &MergedWriter{run: r, f: f, buf: bufio.NewWriterSize(f, 256<<10), name: name}, nil
 }
@@ -79,7 +79,7 @@ func (w *MergedWriter) Commit() error {
 }
 
 func (w *MergedWriter) wrap(err error) error {
-	return noRoom("write merged manifest of run "+string(w.run.id), w.run.dir, err)
+	return wrapIOError("write merged manifest of run "+string(w.run.id), w.run.dir, err)
 }
 
 // Close closes the file, and deletes it unless it was committed.
@@ -100,10 +100,10 @@ func (r *Run) OpenMerged(attempt uint32) (*os.File, error) {
 	return f, err
 }
 
-// TakeMerged reuses the merged manifest of another attempt, of this or another run, which must be in this store. It
-// links the file instead of copying it. The manifest is durable and readable when TakeMerged returns nil. digest must
+// ReuseMerged reuses the merged manifest of another attempt, of this or another run, which must be in this store. It
+// links the file instead of copying it. The manifest is durable and readable when ReuseMerged returns nil. digest must
 // be the sha256 of its content.
-func (r *Run) TakeMerged(attempt uint32, from *Run, fromAttempt uint32, digest [32]byte) error {
+func (r *Run) ReuseMerged(attempt uint32, from *Run, fromAttempt uint32, digest [32]byte) error {
 	f, err := from.OpenMerged(fromAttempt)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (r *Run) TakeMerged(attempt uint32, from *Run, fromAttempt uint32, digest [
 		return sheaf.Conflict.Errorf("the merged manifest of attempt %d of run %s has the digest %x, not %x",
 			fromAttempt, from.id, got, digest)
 	}
-	// This creates the directories and replaces a file left by an earlier try.
+	// This creates the directories and replaces a file left by an earlier attempt.
 	w, err := r.CreateMerged(attempt)
 	if err != nil {
 		return err

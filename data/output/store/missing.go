@@ -22,18 +22,18 @@ func (r *Run) Missing(spans []Span, digests []byte, fn func(k Key, reason string
 		for p := max(0, span.First); p < end; {
 			var err error
 			if page, err = r.entries(page[:0], p, min(end-p, pageEntries)); err != nil {
-				return fmt.Errorf("look for the records of run %s: %w", r.id, err)
+				return fmt.Errorf("read the records of run %s: %w", r.id, err)
 			}
 			for _, e := range page {
 				if len(digests) < sha256.Size {
 					return sheaf.Invalid.New("the list of outputs has fewer digests than outputs")
 				}
-				why, err := r.missing(rd, e, Key{p, span.Attempt}, [sha256.Size]byte(digests))
+				reason, err := r.missing(rd, e, Key{p, span.Attempt}, [sha256.Size]byte(digests))
 				if err != nil {
 					return err
 				}
-				if why != "" {
-					fn(Key{p, span.Attempt}, why)
+				if reason != "" {
+					fn(Key{p, span.Attempt}, reason)
 				}
 				digests = digests[sha256.Size:]
 				p++
@@ -44,14 +44,14 @@ func (r *Run) Missing(spans []Span, digests []byte, fn func(k Key, reason string
 }
 
 // missing returns why an attempt's committed output is not here, or "" if it is.
-func (r *Run) missing(rd *reader, e entry, k Key, digest [sha256.Size]byte) (why string, err error) {
+func (r *Run) missing(rd *reader, e entry, k Key, digest [sha256.Size]byte) (reason string, err error) {
 	same, files := false, false
-	err = r.find(rd, e, k, func(d *decoded) { same, files = d.rec.Digest == digest, len(d.rec.Manifest) > 0 })
-	if why = Lacks(err); why != "" {
-		return why, nil
+	err = r.find(rd, e, k, func(d *decodedRecord) { same, files = d.rec.Digest == digest, len(d.rec.Manifest) > 0 })
+	if reason = MissingReason(err); reason != "" {
+		return reason, nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("look for the record of %s: %w", sheaf.NewExecutionID(r.id, k.Partition, k.Attempt), err)
+		return "", fmt.Errorf("read the record of %s: %w", sheaf.NewExecutionID(r.id, k.Partition, k.Attempt), err)
 	}
 	if !same {
 		return "its record is of another output", nil

@@ -33,7 +33,7 @@ func TestMissing(t *testing.T) {
 	must(t, s.Sync())
 	must(t, os.RemoveAll(filepath.Join(dir, "runs", "run-1", "out", "3.1")))
 	var got []string
-	note := func(k Key, why string) { got = append(got, fmt.Sprint(k, " ", why)) }
+	note := func(k Key, reason string) { got = append(got, fmt.Sprint(k, " ", reason)) }
 	must(t, r.Missing([]Span{{First: 0, Count: 2, Attempt: 1}, {First: 2, Count: 3, Attempt: 1}}, digests, note))
 	want := []string{"{1 1} its record is gone", "{3 1} its output files are gone", "{4 1} its record is of another output"}
 	if fmt.Sprint(got) != fmt.Sprint(want) {

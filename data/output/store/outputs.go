@@ -24,12 +24,12 @@ func (r *Run) OutputDirs(k Key, outputs []string) ([]output.Dir, error) {
 	if err := k.check(); err != nil {
 		return nil, err
 	}
-	step := "make output directories of " + string(sheaf.NewExecutionID(r.id, k.Partition, k.Attempt))
+	step := "create output directories of " + string(sheaf.NewExecutionID(r.id, k.Partition, k.Attempt))
 	r.mu.Lock()
 	err := r.makeDir()
 	r.mu.Unlock()
 	if err != nil {
-		return nil, noRoom(step, r.dir, err)
+		return nil, wrapIOError(step, r.dir, err)
 	}
 	base := r.attemptDir("out", k)
 	err = os.Mkdir(base, 0o755)
@@ -44,7 +44,7 @@ func (r *Run) OutputDirs(k Key, outputs []string) ([]output.Dir, error) {
 		}
 	}
 	if err != nil {
-		return nil, noRoom(step, r.dir, err)
+		return nil, wrapIOError(step, r.dir, err)
 	}
 	dirs := make([]output.Dir, 0, len(outputs))
 	for _, name := range outputs {
@@ -53,10 +53,10 @@ func (r *Run) OutputDirs(k Key, outputs []string) ([]output.Dir, error) {
 		}
 		d := output.Dir{Name: name, Host: filepath.Join(base, name)}
 		if err := os.Mkdir(d.Host, 0o777); err != nil {
-			return nil, noRoom(step, r.dir, err)
+			return nil, wrapIOError(step, r.dir, err)
 		}
 		if err := os.Chmod(d.Host, 0o777); err != nil { // regardless of the umask
-			return nil, noRoom(step, r.dir, err)
+			return nil, wrapIOError(step, r.dir, err)
 		}
 		dirs = append(dirs, d)
 	}
@@ -72,8 +72,8 @@ func (r *Run) DeleteOutput(k Key) error {
 	return nil
 }
 
-// Strays calls fn for each attempt that has output files here but no record. This includes running attempts.
-func (r *Run) Strays(fn func(Key) error) error {
+// Orphans calls fn for each attempt that has output files here but no record. This includes running attempts.
+func (r *Run) Orphans(fn func(Key) error) error {
 	d, err := os.Open(filepath.Join(r.dir, "out"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -93,12 +93,12 @@ func (r *Run) Strays(fn func(Key) error) error {
 			}
 			e, err := r.entry(k.Partition)
 			if err == nil {
-				err = r.find(rd, e, k, func(*decoded) {})
+				err = r.find(rd, e, k, func(*decodedRecord) {})
 			}
 			if err == nil {
 				continue
 			}
-			if sheaf.ClassOf(err) != sheaf.NotFound && !r.heal(err) {
+			if sheaf.ClassOf(err) != sheaf.NotFound && !r.noteCorruption(err) {
 				return err
 			}
 			if err := fn(k); err != nil {
@@ -128,7 +128,7 @@ func (r *Run) OpenFile(k Key, outputName, path string, offset, length int64) (io
 	if offset < 0 || length < 0 {
 		return nil, sheaf.Invalid.Errorf("offset %d and length %d", offset, length).WithHint("neither may be negative")
 	}
-	f, _, err := r.OpenSized(k, outputName, path)
+	f, _, err := r.OpenWithSize(k, outputName, path)
 	if err != nil {
 		return nil, err
 	}
@@ -147,9 +147,9 @@ func (r *Run) OpenFile(k Key, outputName, path string, offset, length int64) (io
 	}{io.LimitReader(f, length), f}, nil
 }
 
-// OpenSized opens a file of an output, also of a failed attempt if that is kept, and returns its size. The caller closes
+// OpenWithSize opens a file of an output, also of a failed attempt if that is kept, and returns its size. The caller closes
 // it.
-func (r *Run) OpenSized(k Key, outputName, path string) (*os.File, int64, error) {
+func (r *Run) OpenWithSize(k Key, outputName, path string) (*os.File, int64, error) {
 	if err := k.check(); err != nil {
 		return nil, 0, err
 	}
@@ -162,8 +162,8 @@ func (r *Run) OpenSized(k Key, outputName, path string) (*os.File, int64, error)
 	// The root is above the output's directory, since a task that runs as root can replace that directory by a link.
 	root, err := os.OpenRoot(r.attemptDir("out", k))
 	if errors.Is(err, fs.ErrNotExist) {
-		if kept, err2 := os.OpenRoot(r.attemptDir(failedDir, k)); err2 == nil {
-			root, err = kept, nil
+		if failedRoot, err2 := os.OpenRoot(r.attemptDir(failedDir, k)); err2 == nil {
+			root, err = failedRoot, nil
 		}
 	}
 	if err != nil {

@@ -10,29 +10,29 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (r *Run) reader() *reader { return &reader{dir: r.dir, found: r.store.found} }
+func (r *Run) reader() *reader { return &reader{dir: r.dir, onCorruption: r.store.recordCorruption} }
 
-// chain calls fn with the record of e and its predecessors, latest first, until fn returns more as false. The
+// walkChain calls fn with the record of e and its predecessors, latest first, until fn returns more as false. The
 // arguments of fn are valid until it returns.
-func chain(rd *reader, e entry, partition int, fn func(at loc, d *decoded, h head) (more bool, err error)) error {
-	for at := e.at; at != (loc{}); {
-		h, payload, err := rd.at(at)
+func walkChain(rd *reader, e entry, partition int, fn func(pos loc, d *decodedRecord, h recordHeader) (more bool, err error)) error {
+	for pos := e.pos; pos != (loc{}); {
+		h, payload, err := rd.readAt(pos)
 		if err != nil {
 			return err
 		}
 		d, err := decodePayload(payload)
 		if err != nil || d.rec.Partition != partition {
-			return rd.damage(int64(at.off), fmt.Sprintf("there is no record of partition %d", partition))
+			return rd.corruption(int64(pos.off), fmt.Sprintf("there is no record of partition %d", partition))
 		}
-		d.rec.Answered = h.mark == answered || at == e.at && e.flags&flagAnswered != 0
-		more, err := fn(at, &d, h)
+		d.rec.Acked = h.mark == markAcked || pos == e.pos && e.flags&flagAcked != 0
+		more, err := fn(pos, &d, h)
 		if err != nil || !more {
 			return err
 		}
-		if h.prev != (loc{}) && !h.prev.before(at) {
-			return rd.damage(int64(at.off), "a record points forward")
+		if h.prev != (loc{}) && !h.prev.before(pos) {
+			return rd.corruption(int64(pos.off), "a record points forward")
 		}
-		at = h.prev
+		pos = h.prev
 	}
 	return nil
 }
@@ -46,36 +46,36 @@ func (r *Run) entry(partition int) (e entry, err error) {
 		return entry{}, err
 	}
 	defer r.mu.Unlock()
-	err = r.healing(func() (err error) {
+	err = r.withRepair(func() (err error) {
 		e, err = r.ix.get(partition)
 		return err
 	})
 	return e, err
 }
 
-// find calls fn with the record of an attempt; attempt 0 is the highest one. If the index leads to damage, find
-// rebuilds it once, since the index itself may be wrong.
-func (r *Run) find(rd *reader, e entry, k Key, fn func(d *decoded)) error {
+// find calls fn with the record of an attempt; attempt 0 is the highest one. If it finds corruption, it rebuilds the index once,
+// since the index itself may be wrong.
+func (r *Run) find(rd *reader, e entry, k Key, fn func(d *decodedRecord)) error {
 	err := r.findFrom(rd, e, k, fn)
-	if err == nil || !r.heal(err) || !r.remake() {
+	if err == nil || !r.noteCorruption(err) || !r.rebuildOnce() {
 		return err
 	}
 	if e, err = r.entry(k.Partition); err != nil {
 		return err
 	}
 	if err = r.findFrom(rd, e, k, fn); err != nil {
-		r.heal(err)
+		r.noteCorruption(err)
 	}
 	return err
 }
 
-// remake rebuilds the index, unless that was already done since the run was opened.
-func (r *Run) remake() bool {
+// rebuildOnce rebuilds the index, unless that was already done since the run was opened.
+func (r *Run) rebuildOnce() bool {
 	if r.lock(false) != nil {
 		return false
 	}
 	defer r.mu.Unlock()
-	if r.remade {
+	if r.rebuilt {
 		return false
 	}
 	if err := r.rebuild(); err != nil {
@@ -85,12 +85,12 @@ func (r *Run) remake() bool {
 	return true
 }
 
-func (r *Run) findFrom(rd *reader, e entry, k Key, fn func(d *decoded)) error {
+func (r *Run) findFrom(rd *reader, e entry, k Key, fn func(d *decodedRecord)) error {
 	want := k.Attempt
 	if want == 0 && !e.empty() {
 		want = e.attempt
 		if e.flags&flagNotHighest != 0 {
-			err := chain(rd, e, k.Partition, func(_ loc, d *decoded, _ head) (bool, error) {
+			err := walkChain(rd, e, k.Partition, func(_ loc, d *decodedRecord, _ recordHeader) (bool, error) {
 				want = max(want, d.rec.Attempt)
 				return true, nil
 			})
@@ -100,7 +100,7 @@ func (r *Run) findFrom(rd *reader, e entry, k Key, fn func(d *decoded)) error {
 		}
 	}
 	hit := false
-	err := chain(rd, e, k.Partition, func(_ loc, d *decoded, _ head) (bool, error) {
+	err := walkChain(rd, e, k.Partition, func(_ loc, d *decodedRecord, _ recordHeader) (bool, error) {
 		if d.rec.Attempt != want {
 			return true, nil
 		}
@@ -114,9 +114,9 @@ func (r *Run) findFrom(rd *reader, e entry, k Key, fn func(d *decoded)) error {
 	return err
 }
 
-// noted records damage before its error is returned.
-func (r *Run) noted(err error) error {
-	r.heal(err)
+// observe records err if it is corruption, and returns it.
+func (r *Run) observe(err error) error {
+	r.noteCorruption(err)
 	return err
 }
 
@@ -130,12 +130,12 @@ func (r *Run) Record(partition int, attempt uint32) (Record, error) {
 	rd := r.reader()
 	defer rd.close()
 	rec := Record{}
-	err = r.find(rd, e, k, func(d *decoded) { rec = d.rec.own() })
+	err = r.find(rd, e, k, func(d *decodedRecord) { rec = d.rec.clone() })
 	return rec, err
 }
 
-// own returns a copy that does not share memory with the read buffer.
-func (r Record) own() Record {
+// clone returns a copy that does not share memory with the read buffer.
+func (r Record) clone() Record {
 	r.Manifest = bytes.Clone(r.Manifest)
 	return r
 }
@@ -147,14 +147,14 @@ func (r *Run) Records(spans []Span) iter.Seq2[Record, error] {
 		rd := r.reader()
 		defer rd.close()
 		for _, span := range spans {
-			if !r.span(rd, span, yield) {
+			if !r.yieldSpan(rd, span, yield) {
 				return
 			}
 		}
 	}
 }
 
-func (r *Run) span(rd *reader, span Span, yield func(Record, error) bool) bool {
+func (r *Run) yieldSpan(rd *reader, span Span, yield func(Record, error) bool) bool {
 	page := make([]entry, 0, pageEntries)
 	for p := max(0, span.First); p < min(span.First+span.Count, sheaf.MaxPartitions); {
 		n := min(span.First+span.Count-p, pageEntries)
@@ -165,7 +165,7 @@ func (r *Run) span(rd *reader, span Span, yield func(Record, error) bool) bool {
 		}
 		for _, e := range page {
 			rec := Record{Partition: p, Attempt: span.Attempt}
-			err := r.find(rd, e, Key{p, span.Attempt}, func(d *decoded) { rec = d.rec.own() })
+			err := r.find(rd, e, Key{p, span.Attempt}, func(d *decodedRecord) { rec = d.rec.clone() })
 			if !yield(rec, err) {
 				return false
 			}
@@ -184,9 +184,9 @@ func (r *Run) entries(list []entry, first, n int) ([]entry, error) {
 		return list, err
 	}
 	defer r.mu.Unlock()
-	err := r.healing(func() error {
+	err := r.withRepair(func() error {
 		list = list[:0]
-		return r.pages(n, func(i int) int { return first + i }, func(_ int, e entry) (entry, bool, error) {
+		return r.updateEntries(n, func(i int) int { return first + i }, func(_ int, e entry) (entry, bool, error) {
 			list = append(list, e)
 			return e, false, nil
 		})
@@ -194,8 +194,8 @@ func (r *Run) entries(list []entry, first, n int) ([]entry, error) {
 	return list, err
 }
 
-// unanswered calls fn for the records that are not marked as answered.
-func (r *Run) unanswered(fn func(Record) error) error {
+// unacked calls fn for the records that are not acked.
+func (r *Run) unacked(fn func(Record) error) error {
 	if err := r.lock(false); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -215,10 +215,10 @@ func (r *Run) unanswered(fn func(Record) error) error {
 			return err
 		}
 		for i, e := range page {
-			if e.empty() || e.flags&flagAnswered != 0 && e.flags&flagOlderOpen == 0 {
+			if e.empty() || e.flags&flagAcked != 0 && e.flags&flagOlderUnacked == 0 {
 				continue
 			}
-			if err := r.unansweredOf(rd, e, p+i, fn); err != nil {
+			if err := r.unackedInPartition(rd, e, p+i, fn); err != nil {
 				return err
 			}
 		}
@@ -226,15 +226,15 @@ func (r *Run) unanswered(fn func(Record) error) error {
 	return nil
 }
 
-func (r *Run) unansweredOf(rd *reader, e entry, partition int, fn func(Record) error) error {
+func (r *Run) unackedInPartition(rd *reader, e entry, partition int, fn func(Record) error) error {
 	var found []Record
-	err := chain(rd, e, partition, func(_ loc, d *decoded, _ head) (bool, error) {
-		if !d.rec.Answered {
-			found = append(found, d.rec.own())
+	err := walkChain(rd, e, partition, func(_ loc, d *decodedRecord, _ recordHeader) (bool, error) {
+		if !d.rec.Acked {
+			found = append(found, d.rec.clone())
 		}
-		return e.flags&flagOlderOpen != 0, nil
+		return e.flags&flagOlderUnacked != 0, nil
 	})
-	if err != nil && !r.heal(err) {
+	if err != nil && !r.noteCorruption(err) {
 		return err
 	}
 	for i := len(found) - 1; i >= 0; i-- {

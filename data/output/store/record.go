@@ -25,7 +25,7 @@ type Record struct {
 	Digest   [sha256.Size]byte // of Manifest; zeros unless the attempt succeeded
 
 	Stdout, Stderr LogInfo // set by Append from the attempt's logs
-	Answered       bool    // set when reading
+	Acked          bool    // set when reading
 }
 
 // LogInfo describes a log.

@@ -8,18 +8,17 @@ import (
 	"slices"
 )
 
-// indexBatch is how many records are added to the index at once during recovery.
+// indexBatch is the number of records per index update during recovery.
 const indexBatch = 8192
 
-// open opens the run's files, reads the records after the mark again, and truncates a torn tail. The caller holds
-// r.mu.
+// open opens the run's files, replays the records after the watermark, and truncates a torn tail. The caller holds r.mu.
 func (r *Run) open() error {
-	m, err := readMark(r.dir)
+	m, err := readWatermark(r.dir)
 	if err != nil {
-		if !r.heal(err) {
+		if !r.noteCorruption(err) {
 			return err
 		}
-		m = mark{}
+		m = watermark{}
 	}
 	segs, err := segments(r.dir)
 	if err != nil {
@@ -28,7 +27,7 @@ func (r *Run) open() error {
 	name := filepath.Join(r.dir, "index")
 	ix, fresh, err := openIndex(name, m.indexLen > 0)
 	if err != nil {
-		if !r.heal(err) {
+		if !r.noteCorruption(err) {
 			return err
 		}
 		if err := os.Remove(name); err != nil {
@@ -40,20 +39,20 @@ func (r *Run) open() error {
 	}
 	r.ix = ix
 	if st, err := ix.f.Stat(); err == nil && !fresh && st.Size() < m.indexLen {
-		r.store.found(&Damage{File: name, Offset: st.Size(), What: "the index was cut short"})
+		r.store.recordCorruption(&Corruption{File: name, Offset: st.Size(), Reason: "the index is truncated"})
 		fresh = true
 	}
-	r.batchNo, r.remade = m.batch, false
-	from := m.at
+	r.batchNo, r.rebuilt = m.batch, false
+	from := m.pos
 	if fresh {
 		from = loc{}
-		if err := r.dropMark(); err != nil {
+		if err := r.deleteWatermark(); err != nil {
 			ix.f.Close()
 			r.ix = nil
 			return err
 		}
 	}
-	if err := r.healing(func() error { return r.readAgain(segs, from, m.at) }); err != nil {
+	if err := r.withRepair(func() error { return r.replay(segs, from, m.pos) }); err != nil {
 		ix.f.Close()
 		r.ix = nil
 		return err
@@ -61,21 +60,20 @@ func (r *Run) open() error {
 	return nil
 }
 
-// heal reports whether err is damage, which a rebuild may repair, and records it.
-func (r *Run) heal(err error) bool {
-	var damage *Damage
-	if !errors.As(err, &damage) {
+// noteCorruption reports whether err is corruption, which a rebuild may repair, and records it.
+func (r *Run) noteCorruption(err error) bool {
+	var corruption *Corruption
+	if !errors.As(err, &corruption) {
 		return false
 	}
-	r.store.found(damage)
+	r.store.recordCorruption(corruption)
 	return true
 }
 
-// healing runs fn. If fn finds a damaged index, healing rebuilds the index and runs fn once more. The caller holds
-// r.mu.
-func (r *Run) healing(fn func() error) error {
+// withRepair runs fn. If fn finds corruption, withRepair rebuilds the index and runs fn once more. The caller holds r.mu.
+func (r *Run) withRepair(fn func() error) error {
 	err := fn()
-	if err == nil || !r.heal(err) {
+	if err == nil || !r.noteCorruption(err) {
 		return err
 	}
 	if err := r.rebuild(); err != nil {
@@ -86,8 +84,8 @@ func (r *Run) healing(fn func() error) error {
 
 // rebuild rebuilds the index from the segments. The caller holds r.mu.
 func (r *Run) rebuild() error {
-	r.remade = true
-	if err := r.dropMark(); err != nil {
+	r.rebuilt = true
+	if err := r.deleteWatermark(); err != nil {
 		return err
 	}
 	if err := r.ix.f.Truncate(entryLen); err != nil {
@@ -98,11 +96,11 @@ func (r *Run) rebuild() error {
 	if err != nil {
 		return err
 	}
-	return r.readAgain(segs, loc{}, loc{})
+	return r.replay(segs, loc{}, loc{})
 }
 
-// dropMark deletes the mark, which must be gone before the index is rebuilt.
-func (r *Run) dropMark() error {
+// deleteWatermark deletes the watermark, which must be gone before the index is rebuilt.
+func (r *Run) deleteWatermark() error {
 	err := os.Remove(filepath.Join(r.dir, "mark"))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -113,24 +111,23 @@ func (r *Run) dropMark() error {
 	return err
 }
 
-// readAgain indexes the records after a position. It opens the last segment for appending, unless a segment is
-// already open; of that one it reads only the durable part. All data before the mark (vouched) must exist. The caller
-// holds r.mu.
-func (r *Run) readAgain(segs []uint32, from, vouched loc) error {
-	r.nextSeg = max(1, vouched.seg+1)
+// replay indexes the records after a position. It opens the last segment for appending, unless a segment is already open; of that
+// one it reads only the durable part. All data before the watermark (verified) must exist. The caller holds r.mu.
+func (r *Run) replay(segs []uint32, from, verified loc) error {
+	r.nextSeg = max(1, verified.seg+1)
 	if len(segs) > 0 {
 		r.nextSeg = max(r.nextSeg, segs[len(segs)-1]+1)
 	}
-	if vouched.seg > 0 && !slices.Contains(segs, vouched.seg) {
-		r.store.found(&Damage{File: segmentName(r.dir, vouched.seg), What: "the segment is gone"})
+	if verified.seg > 0 && !slices.Contains(segs, verified.seg) {
+		r.store.recordCorruption(&Corruption{File: segmentName(r.dir, verified.seg), Reason: "the segment is gone"})
 	}
-	s := scan{run: r, ended: true}
+	s := segmentScanner{run: r, batchEnded: true}
 	if from != (loc{}) {
 		s.batch = r.batchNo
 	}
-	var list []placed
+	var list []indexUpdate
 	put := func() error {
-		slices.SortStableFunc(list, func(a, b placed) int { return cmp.Compare(a.partition, b.partition) })
+		slices.SortStableFunc(list, func(a, b indexUpdate) int { return cmp.Compare(a.partition, b.partition) })
 		err := r.index(list)
 		list = list[:0]
 		return err
@@ -139,15 +136,15 @@ func (r *Run) readAgain(segs []uint32, from, vouched loc) error {
 		if n < from.seg {
 			continue
 		}
-		start := int64(segmentHead)
+		start := int64(segmentHeaderLen)
 		if n == from.seg && from.off > 0 {
 			start = int64(from.off)
 		}
-		s.last, s.at, s.vouched = i == len(segs)-1, start, 0
-		if n == vouched.seg {
-			s.vouched = int64(vouched.off)
+		s.last, s.offset, s.verified = i == len(segs)-1, start, 0
+		if n == verified.seg {
+			s.verified = int64(verified.off)
 		}
-		err := s.segment(n, func(p placed) error {
+		err := s.segment(n, func(p indexUpdate) error {
 			list = append(list, p)
 			r.unsaved++
 			if len(list) >= indexBatch {
@@ -165,26 +162,26 @@ func (r *Run) readAgain(segs []uint32, from, vouched loc) error {
 	return nil
 }
 
-// scan reads a segment from start to end.
-type scan struct {
-	run     *Run
-	last    bool  // this is the last segment
-	at      int64 // offset of the next record
-	vouched int64 // offset of the mark, before which all data was valid
-	batch   uint32
-	ended   bool // the last record read was the last of its batch
+// segmentScanner reads a segment from start to end.
+type segmentScanner struct {
+	run        *Run
+	last       bool  // this is the last segment
+	offset     int64 // offset of the next record
+	verified   int64 // offset of the watermark, before which all data was valid
+	batch      uint32
+	batchEnded bool // the last record read was the last of its batch
 }
 
-func (s *scan) segment(n uint32, fn func(placed) error) error {
+func (s *segmentScanner) segment(n uint32, fn func(indexUpdate) error) error {
 	r := s.run
 	seg, err := openSegment(r.dir, n, true)
 	if err != nil {
-		var damage *Damage
-		if !errors.As(err, &damage) {
+		var corruption *Corruption
+		if !errors.As(err, &corruption) {
 			return err
 		}
-		if st, err := os.Stat(damage.File); !s.last || s.vouched > 0 || err != nil || st.Size() > segmentHead {
-			r.store.found(damage)
+		if st, err := os.Stat(corruption.File); !s.last || s.verified > 0 || err != nil || st.Size() > segmentHeaderLen {
+			r.store.recordCorruption(corruption)
 		}
 		return nil
 	}
@@ -198,18 +195,18 @@ func (s *scan) segment(n uint32, fn func(placed) error) error {
 			seg.f.Close()
 		}
 	}()
-	if seg.size < s.vouched {
-		r.store.found(&Damage{File: seg.f.Name(), Offset: seg.size, What: "the segment was cut short"})
+	if seg.size < s.verified {
+		r.store.recordCorruption(&Corruption{File: seg.f.Name(), Offset: seg.size, Reason: "the segment is truncated"})
 		return nil
 	}
-	rd := reader{dir: r.dir, seg: seg, found: r.store.found}
+	rd := reader{dir: r.dir, seg: seg, onCorruption: r.store.recordCorruption}
 	clean, read := true, false
-	for s.at < seg.size {
-		h, payload, err := rd.read(s.at)
-		var d decoded
+	for s.offset < seg.size {
+		h, payload, err := rd.read(s.offset)
+		var d decodedRecord
 		if err == nil {
 			if d, err = decodePayload(payload); err != nil {
-				err = rd.damage(s.at, err.Error())
+				err = rd.corruption(s.offset, err.Error())
 			}
 		}
 		if err != nil {
@@ -221,32 +218,32 @@ func (s *scan) segment(n uint32, fn func(placed) error) error {
 			if !clean {
 				break
 			}
-			s.at = next
+			s.offset = next
 			continue
 		}
-		s.batch, s.ended, read = h.batch, h.last, true
+		s.batch, s.batchEnded, read = h.batch, h.last, true
 		r.batchNo = max(r.batchNo, h.batch)
-		p := placed{partition: d.rec.Partition, attempt: d.rec.Attempt, at: loc{n, uint32(s.at)}, answered: h.mark == answered,
-			whole: d.stdout.dropped+d.stderr.dropped == 0}
+		p := indexUpdate{partition: d.rec.Partition, attempt: d.rec.Attempt, pos: loc{n, uint32(s.offset)}, acked: h.mark == markAcked,
+			complete: d.stdout.dropped+d.stderr.dropped == 0}
 		if err := fn(p); err != nil {
 			return err
 		}
-		s.at += headLen + int64(h.length)
+		s.offset += headerLen + int64(h.length)
 	}
 	if current {
 		return nil
 	}
 	if !clean {
-		r.store.log.Warn("truncating an incomplete write at the end of a segment", "file", seg.f.Name(), "offset", s.at,
-			"bytes", seg.size-s.at)
-		if err := seg.f.Truncate(s.at); err != nil {
+		r.store.log.Warn("truncating an incomplete write at the end of a segment", "file", seg.f.Name(), "offset", s.offset,
+			"bytes", seg.size-s.offset)
+		if err := seg.f.Truncate(s.offset); err != nil {
 			return err
 		}
 	}
 	// The records found are reported as durable, but may only be in the page cache, unless all of it was synced.
-	if read && !r.store.inherited.Load() || !clean {
+	if read && !r.store.inheritedSynced.Load() || !clean {
 		if err := r.store.fsync(seg.f); err != nil {
-			return syncFailed{err}
+			return syncError{err}
 		}
 	}
 	if s.last && clean && seg.size < segmentSize && r.seg == nil {
@@ -258,41 +255,41 @@ func (s *scan) segment(n uint32, fn func(placed) error) error {
 // skip finds the next valid record after an invalid one. It returns 0 if there is none, and the tail is then
 // truncated. A batch is written only after the previous one was synced, so invalid data before a later batch is
 // damage, not a torn write.
-func (s *scan) skip(rd *reader, cause error) (int64, error) {
-	var damage *Damage
-	if !errors.As(cause, &damage) {
+func (s *segmentScanner) skip(rd *reader, cause error) (int64, error) {
+	var corruption *Corruption
+	if !errors.As(cause, &corruption) {
 		return 0, cause
 	}
-	bad := s.batch
-	if s.ended {
-		bad++
+	badBatch := s.batch
+	if s.batchEnded {
+		badBatch++
 	}
 	end := rd.seg.size
-	for at := s.at + 1; at+headLen <= end; at++ {
-		b, err := rd.bytes(at, headLen)
-		if err != nil || len(b) < headLen {
+	for pos := s.offset + 1; pos+headerLen <= end; pos++ {
+		b, err := rd.bytes(pos, headerLen)
+		if err != nil || len(b) < headerLen {
 			return 0, err
 		}
-		h := readHead(b)
-		if h.mark != answered && h.mark != unanswered || int64(h.length) > end-at-headLen || h.prev.seg > rd.seg.n {
+		h := readHeader(b)
+		if h.mark != markAcked && h.mark != markUnacked || int64(h.length) > end-pos-headerLen || h.prev.seg > rd.seg.n {
 			continue
 		}
-		h, payload, err := rd.read(at)
+		h, payload, err := rd.read(pos)
 		if err != nil {
 			continue
 		}
 		if _, err := decodePayload(payload); err != nil {
 			continue
 		}
-		if h.batch > bad || !s.last {
-			s.run.store.found(damage)
+		if h.batch > badBatch || !s.last {
+			s.run.store.recordCorruption(corruption)
 		} else {
-			s.run.store.log.Warn("skipping an incomplete write", "file", damage.File, "offset", damage.Offset)
+			s.run.store.log.Warn("skipping an incomplete write", "file", corruption.File, "offset", corruption.Offset)
 		}
-		return at, nil
+		return pos, nil
 	}
-	if !s.last || s.at < s.vouched {
-		s.run.store.found(damage)
+	if !s.last || s.offset < s.verified {
+		s.run.store.recordCorruption(corruption)
 	}
 	if !s.last {
 		return end, nil

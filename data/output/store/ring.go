@@ -13,7 +13,7 @@ import (
 // ring stores the head and the tail of a log. The first headCap bytes stay. The rest goes to a ring buffer of
 // tailCap+slack bytes, of which the last tailCap are valid. Thanks to the slack, a crash between writing data and
 // updating the header does not corrupt valid data. The ring is in memory until it exceeds InlineLog, then in a file
-// with a header of ringHead bytes.
+// with a header of ringHeaderLen bytes.
 type ring struct {
 	mem                     []byte
 	f                       *os.File
@@ -25,22 +25,22 @@ type ring struct {
 	summed       int64
 	sum, headSum uint32
 
-	yields    bool  // on a full disk, reuse the existing space and drop data
+	lossy     bool  // on a full disk, reuse the existing space and drop data
 	unflushed int64 // bytes written since the last flush
 }
 
 const (
-	ringMagic = "SHEAFLG1"
-	ringHead  = 48
-	ringSlack = 64 << 10 // bytes: the largest write of a driver
-	leastRing = 64       // the smallest useful ring in bytes
+	ringMagic     = "SHEAFLG1"
+	ringHeaderLen = 48
+	ringSlack     = 64 << 10 // bytes: the largest write of a driver
+	minRingSize   = 64       // the smallest useful ring in bytes
 )
 
 func newRing(limit int64) ring {
 	return ring{headCap: limit / 2, tailCap: limit - limit/2, slack: ringSlack}
 }
 
-func (g *ring) round() int64 { return g.tailCap + g.slack }
+func (g *ring) capacity() int64 { return g.tailCap + g.slack }
 
 // tailStart returns the start of the valid tail, or headCap if nothing was dropped.
 func (g *ring) tailStart() int64 { return max(g.headCap, g.end-g.tailCap) }
@@ -51,15 +51,15 @@ func (g *ring) bounds() (cut, tail, end int64) {
 	return min(g.end, g.headCap), min(g.end, g.tailStart()), g.end
 }
 
-func (g *ring) wrapped() bool { return g.end > g.headCap+g.round() }
+func (g *ring) wrapped() bool { return g.end > g.headCap+g.capacity() }
 
-// place returns the position of a byte of the log, and the number of contiguous bytes there.
-func (g *ring) place(off int64) (at, n int64) {
+// locate returns the position of a byte of the log in the ring, and the number of contiguous bytes there.
+func (g *ring) locate(off int64) (pos, n int64) {
 	if off < g.headCap {
 		return off, g.headCap - off
 	}
-	at = (off - g.headCap) % g.round()
-	return g.headCap + at, g.round() - at
+	pos = (off - g.headCap) % g.capacity()
+	return g.headCap + pos, g.capacity() - pos
 }
 
 // write appends data. name is the file to create when the log gets too long for memory. After an error, g.end shows
@@ -67,7 +67,7 @@ func (g *ring) place(off int64) (at, n int64) {
 func (g *ring) write(data []byte, name string) error {
 	if g.f == nil && g.slack == ringSlack && g.end+int64(len(data)) > InlineLog {
 		if err := g.spill(name); err != nil {
-			if !full(err) || !g.yields {
+			if !isNoSpace(err) || !g.lossy {
 				return err
 			}
 			g.mem = append(make([]byte, 0, InlineLog), g.mem...)[:InlineLog]
@@ -77,27 +77,27 @@ func (g *ring) write(data []byte, name string) error {
 	for len(data) > 0 {
 		if g.f == nil && g.slack == ringSlack {
 			g.mem = append(g.mem, data...)
-			g.took(data)
+			g.advance(data)
 			return nil
 		}
-		at, n := g.place(g.end)
+		pos, n := g.locate(g.end)
 		n = min(n, g.slack, int64(len(data)))
-		if err := g.put(data[:n], at); err != nil {
-			if !full(err) || !g.yields || g.end > g.headCap+g.round() || !g.shrink(g.end) {
+		if err := g.put(data[:n], pos); err != nil {
+			if !isNoSpace(err) || !g.lossy || g.end > g.headCap+g.capacity() || !g.shrink(g.end) {
 				return err
 			}
-			if err := g.f.Truncate(ringHead + g.end); err != nil {
+			if err := g.f.Truncate(ringHeaderLen + g.end); err != nil {
 				return err
 			}
-			if err := g.note(); err != nil {
+			if err := g.writeHeader(); err != nil {
 				return err
 			}
 			continue
 		}
-		g.took(data[:n])
+		g.advance(data[:n])
 		data = data[n:]
 		if g.f != nil && g.wrapped() {
-			if err := g.note(); err != nil {
+			if err := g.writeHeader(); err != nil {
 				return err
 			}
 		}
@@ -105,8 +105,8 @@ func (g *ring) write(data []byte, name string) error {
 	return nil
 }
 
-// took updates the end and the checksums after a write.
-func (g *ring) took(b []byte) {
+// advance updates the end and the checksums after a write.
+func (g *ring) advance(b []byte) {
 	if g.summed == g.end && g.dropped() == 0 {
 		if g.end < g.headCap {
 			g.headSum = crc32.Update(g.sum, castagnoli, b[:min(int64(len(b)), g.headCap-g.end)])
@@ -118,12 +118,12 @@ func (g *ring) took(b []byte) {
 	g.unflushed += int64(len(b))
 }
 
-func full(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+func isNoSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
 // shrink reduces the ring to n bytes, the available space. It reports whether that is enough.
 func (g *ring) shrink(n int64) bool {
 	head := min(g.headCap, n/2)
-	if n-head < leastRing {
+	if n-head < minRingSize {
 		return false
 	}
 	g.headCap, g.slack = head, (n-head)/4
@@ -132,12 +132,12 @@ func (g *ring) shrink(n int64) bool {
 	return true
 }
 
-func (g *ring) put(b []byte, at int64) error {
+func (g *ring) put(b []byte, pos int64) error {
 	if g.f == nil {
-		copy(g.mem[at:], b)
+		copy(g.mem[pos:], b)
 		return nil
 	}
-	_, err := g.f.WriteAt(b, ringHead+at)
+	_, err := g.f.WriteAt(b, ringHeaderLen+pos)
 	return err
 }
 
@@ -148,9 +148,9 @@ func (g *ring) spill(name string) error {
 		return err
 	}
 	g.f = f
-	err = g.note()
+	err = g.writeHeader()
 	if err == nil {
-		_, err = f.WriteAt(g.mem, ringHead)
+		_, err = f.WriteAt(g.mem, ringHeaderLen)
 	}
 	if err != nil {
 		g.f = nil
@@ -162,9 +162,9 @@ func (g *ring) spill(name string) error {
 	return nil
 }
 
-// note writes the file's header. Until the ring wraps, the end of the log follows from the file's size.
-func (g *ring) note() error {
-	var b [ringHead]byte
+// writeHeader writes the file's header. Until the ring wraps, the end of the log follows from the file's size.
+func (g *ring) writeHeader() error {
+	var b [ringHeaderLen]byte
 	le := binary.LittleEndian
 	copy(b[:], ringMagic)
 	le.PutUint64(b[8:], uint64(g.headCap))
@@ -180,7 +180,7 @@ func (g *ring) note() error {
 
 // openRing reads the header of a ring's file. The ring takes ownership of the file.
 func openRing(f *os.File) (ring, error) {
-	var b [ringHead]byte
+	var b [ringHeaderLen]byte
 	if _, err := f.ReadAt(b[:], 0); err != nil && !errors.Is(err, io.EOF) {
 		return ring{}, err
 	}
@@ -192,12 +192,12 @@ func openRing(f *os.File) (ring, error) {
 		return ring{}, err
 	}
 	if string(b[:8]) != ringMagic || le.Uint32(b[40:]) != crc32.Checksum(b[:40], castagnoli) {
-		return ring{}, &Damage{File: f.Name(), What: "the log has no valid header"}
+		return ring{}, &Corruption{File: f.Name(), Reason: "the log has no valid header"}
 	}
-	if have := st.Size() - ringHead; g.end == 0 {
-		g.end = min(have, g.headCap+g.round())
-	} else if have < g.headCap+g.round() {
-		return ring{}, &Damage{File: f.Name(), Offset: st.Size(), What: "the log was cut short"}
+	if have := st.Size() - ringHeaderLen; g.end == 0 {
+		g.end = min(have, g.headCap+g.capacity())
+	} else if have < g.headCap+g.capacity() {
+		return ring{}, &Corruption{File: f.Name(), Offset: st.Size(), Reason: "the log is truncated"}
 	}
 	return g, nil
 }
@@ -214,20 +214,20 @@ func (g *ring) readAt(off int64, b []byte) (from int64, n int, err error) {
 	if off >= limit {
 		return off, 0, nil
 	}
-	at, k := g.place(off)
+	pos, k := g.locate(off)
 	k = min(k, limit-off, int64(len(b)))
 	if g.f == nil {
-		return off, copy(b[:k], g.mem[at:]), nil
+		return off, copy(b[:k], g.mem[pos:]), nil
 	}
-	n, err = g.f.ReadAt(b[:k], ringHead+at)
+	n, err = g.f.ReadAt(b[:k], ringHeaderLen+pos)
 	if errors.Is(err, io.EOF) && n < int(k) {
-		err = &Damage{File: g.f.Name(), Offset: ringHead + at + int64(n), What: "the log was cut short"}
+		err = &Corruption{File: g.f.Name(), Offset: ringHeaderLen + pos + int64(n), Reason: "the log is truncated"}
 	}
 	return off, n, err
 }
 
-// visible calls fn with all valid data from an offset on, in order.
-func (g *ring) visible(from int64, fn func([]byte)) error {
+// each calls fn with all valid data, starting at an offset, in order.
+func (g *ring) each(from int64, fn func([]byte)) error {
 	buf := make([]byte, min(g.end, pieceLen))
 	for off := from; off < g.end; {
 		from, n, err := g.readAt(off, buf)
@@ -247,7 +247,7 @@ func (g *ring) visible(from int64, fn func([]byte)) error {
 func (g *ring) part() (p logPart, err error) {
 	p = logPart{size: g.end, dropped: g.dropped(), head: min(g.end, g.headCap), file: g.f != nil && g.end > InlineLog}
 	if !p.file {
-		err = g.visible(0, func(b []byte) { p.inline = append(p.inline, b...) })
+		err = g.each(0, func(b []byte) { p.inline = append(p.inline, b...) })
 		return p, err
 	}
 	from := int64(0)
@@ -258,6 +258,6 @@ func (g *ring) part() (p logPart, err error) {
 	case g.summed >= g.headCap:
 		p.crc, from = g.headSum, g.headCap
 	}
-	err = g.visible(from, func(b []byte) { p.crc = crc32.Update(p.crc, castagnoli, b) })
+	err = g.each(from, func(b []byte) { p.crc = crc32.Update(p.crc, castagnoli, b) })
 	return p, err
 }

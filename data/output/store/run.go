@@ -19,27 +19,27 @@ const (
 	// maxPending is the most bytes of records that may wait for a sync in one run. It limits the client's memory
 	// while the disk is full.
 	maxPending = 256 << 20
-	// keepBuffer is the largest buffer that is kept for the next batch.
-	keepBuffer = 1 << 20
+	// maxRetainedBuffer is the largest buffer that is reused for the next batch.
+	maxRetainedBuffer = 1 << 20
 )
 
 // Run is the part of the store for one run.
 type Run struct {
-	store *Store
-	id    sheaf.RunID
-	dir   string
-	left  atomic.Bool // see NoteLeft
+	store     *Store
+	id        sheaf.RunID
+	dir       string
+	leftovers atomic.Bool // see MarkLeftovers
 
-	flushing  sync.Mutex // held while a batch is written; guards the following fields up to mu
-	batch     []pending  // taken from waiting, not durable yet
+	flushing  sync.Mutex      // held while a batch is written; guards the following fields up to mu
+	batch     []pendingRecord // taken from waiting, not durable yet
 	batchBuf  []byte
-	unindexed []placed // durable, but not in the index because the disk is full
-	out       []byte   // the encoded batch
-	placed    []placed // positions of its records
-	written   bool     // out is in the segment, but may not be durable yet
+	unindexed []indexUpdate // durable, but not in the index because the disk is full
+	out       []byte        // the encoded batch
+	updates   []indexUpdate // positions of its records
+	written   bool          // out is in the segment, but may not be durable yet
 
 	mu      sync.Mutex // guards the following fields; locked after flushing and the store's mu
-	waiting []pending
+	waiting []pendingRecord
 	buf     []byte // records of waiting
 	live    map[Key]*Logs
 	oldLogs *bool    // an earlier process left log files; nil until checked
@@ -47,30 +47,30 @@ type Run struct {
 	seg     *segment // the segment for appending; nil until the next flush creates one
 	nextSeg uint32
 	batchNo uint32
-	unsaved int  // records since the last mark
+	unsaved int  // records since the last watermark
 	newDir  bool // the run's directory or a segment is new, and its name not synced
-	remade  bool // the index was rebuilt since the files were opened
+	rebuilt bool // the index was rebuilt since the files were opened
 	deleted bool
 }
 
-// pending is a record that is not durable yet.
-type pending struct {
+// pendingRecord is a record that is not durable yet.
+type pendingRecord struct {
 	key      Key
 	off, len int   // in the buffer
 	files    int64 // number of its output files
 	logs     *Logs
 	prev     loc
 	skip     bool // the attempt already has a record
-	whole    bool // no log has missing bytes
+	complete bool // no log has missing bytes
 }
 
-// placed is a durable record to be added to the index.
-type placed struct {
+// indexUpdate is a durable record to be added to the index.
+type indexUpdate struct {
 	partition int
 	attempt   uint32
-	at        loc
-	answered  bool
-	whole     bool
+	pos       loc
+	acked     bool
+	complete  bool
 }
 
 func (r *Run) attemptDir(kind string, k Key) string {
@@ -86,26 +86,26 @@ func (k Key) check() error {
 
 // notFound returns the error for an attempt without data; attempt 0 is any.
 func (r *Run) notFound(k Key) error {
-	what := fmt.Sprintf("partition %d", k.Partition)
+	detail := fmt.Sprintf("partition %d", k.Partition)
 	if k.Attempt > 0 {
-		what = fmt.Sprintf("attempt %d at partition %d", k.Attempt, k.Partition)
+		detail = fmt.Sprintf("attempt %d at partition %d", k.Attempt, k.Partition)
 	}
-	return sheaf.NotFound.Errorf("nothing is kept here of %s of run %s", what, r.id)
+	return sheaf.NotFound.Errorf("nothing is kept here of %s of run %s", detail, r.id)
 }
 
 // lock opens the run's files if needed and locks r.mu. If the run has no files and create is false, it returns
 // fs.ErrNotExist.
 func (r *Run) lock(create bool) error {
-	r.store.used(r)
+	r.store.touch(r)
 	r.mu.Lock()
-	err := r.ready(create)
+	err := r.ensureOpen(create)
 	if err != nil {
 		r.mu.Unlock()
 	}
 	return err
 }
 
-func (r *Run) ready(create bool) error {
+func (r *Run) ensureOpen(create bool) error {
 	if r.deleted {
 		return fs.ErrNotExist
 	}
@@ -157,12 +157,12 @@ func (r *Run) Append(rec Record, logs *Logs) error {
 	}
 	if len(r.buf) > maxPending {
 		r.mu.Unlock()
-		return sheaf.Unavailable.New("too many results wait to be written to " + r.dir).WithLimit(sheaf.Size(maxPending).String())
+		return sheaf.Unavailable.New("too many results are waiting to be written to " + r.dir).WithLimit(sheaf.Size(maxPending).String())
 	}
 	off := len(r.buf)
 	r.buf = appendRecord(r.buf, &rec, &parts[0], &parts[1])
 	r.waiting = append(r.waiting,
-		pending{key: k, off: off, len: len(r.buf) - off, files: files, logs: logs, whole: parts[0].dropped+parts[1].dropped == 0})
+		pendingRecord{key: k, off: off, len: len(r.buf) - off, files: files, logs: logs, complete: parts[0].dropped+parts[1].dropped == 0})
 	r.mu.Unlock()
 
 	r.store.mu.Lock()
@@ -196,7 +196,7 @@ func (r *Run) takePending() {
 	r.waiting, r.buf = r.waiting[:0], r.buf[:0]
 }
 
-// Ack marks results as answered. The marks are not synced, so a crash may lose some.
+// Ack marks results as acknowledged by the servers. The marks are not synced, so a crash may lose some.
 func (r *Run) Ack(keys []Key) error {
 	keys = slices.Clone(keys)
 	slices.SortFunc(keys, func(a, b Key) int { return a.Partition - b.Partition })
@@ -207,31 +207,31 @@ func (r *Run) Ack(keys []Key) error {
 		return fmt.Errorf("mark answers of run %s: %w", r.id, err)
 	}
 	defer r.mu.Unlock()
-	var late []Key // not the latest of their partition
-	err := r.healing(func() error {
-		late = late[:0]
-		return r.pages(len(keys), func(i int) int { return keys[i].Partition }, func(i int, e entry) (entry, bool, error) {
+	var older []Key // not the latest of their partition
+	err := r.withRepair(func() error {
+		older = older[:0]
+		return r.updateEntries(len(keys), func(i int) int { return keys[i].Partition }, func(i int, e entry) (entry, bool, error) {
 			if e.attempt == keys[i].Attempt {
-				e.flags |= flagAnswered
+				e.flags |= flagAcked
 				return e, true, nil
 			}
 			if !e.empty() {
-				late = append(late, keys[i])
+				older = append(older, keys[i])
 			}
 			return e, false, nil
 		})
 	})
-	if err == nil && len(late) > 0 {
-		err = r.ackLate(late)
+	if err == nil && len(older) > 0 {
+		err = r.ackOlder(older)
 	}
 	if err != nil {
-		return noRoom("mark answers of run "+string(r.id), r.dir, err)
+		return wrapIOError("mark answers of run "+string(r.id), r.dir, err)
 	}
 	return nil
 }
 
-// ackLate marks earlier records of a partition in the segments themselves. The caller holds r.mu.
-func (r *Run) ackLate(keys []Key) error {
+// ackOlder marks earlier records of a partition in the segments themselves. The caller holds r.mu.
+func (r *Run) ackOlder(keys []Key) error {
 	rd := r.reader()
 	defer rd.close()
 	for _, k := range keys {
@@ -239,36 +239,36 @@ func (r *Run) ackLate(keys []Key) error {
 		if err != nil {
 			return err
 		}
-		err = chain(rd, e, k.Partition, func(at loc, d *decoded, _ head) (bool, error) {
+		err = walkChain(rd, e, k.Partition, func(pos loc, d *decodedRecord, _ recordHeader) (bool, error) {
 			if d.rec.Attempt != k.Attempt {
 				return true, nil
 			}
-			return false, r.markAnswered(at)
+			return false, r.writeAck(pos)
 		})
-		if err != nil && !r.heal(err) {
+		if err != nil && !r.noteCorruption(err) {
 			return err
 		}
 	}
 	return nil
 }
 
-// markAnswered overwrites the mark of a record. The caller holds r.mu.
-func (r *Run) markAnswered(at loc) error {
+// writeAck overwrites the mark of a record. The caller holds r.mu.
+func (r *Run) writeAck(pos loc) error {
 	f := (*os.File)(nil)
-	if r.seg != nil && r.seg.n == at.seg {
+	if r.seg != nil && r.seg.n == pos.seg {
 		f = r.seg.f
 	} else {
 		var err error
-		if f, err = os.OpenFile(segmentName(r.dir, at.seg), os.O_RDWR, 0); err != nil {
+		if f, err = os.OpenFile(segmentName(r.dir, pos.seg), os.O_RDWR, 0); err != nil {
 			return err
 		}
 		defer f.Close()
 	}
-	_, err := f.WriteAt([]byte{answered}, int64(at.off)+answerByte)
+	_, err := f.WriteAt([]byte{markAcked}, int64(pos.off)+ackByte)
 	return err
 }
 
-// closeFiles closes the run's files. First it writes the mark if there are at least markFrom new records.
+// closeFiles closes the run's files. First it writes the watermark if there are at least markFrom new records.
 func (r *Run) closeFiles(markFrom int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -277,7 +277,7 @@ func (r *Run) closeFiles(markFrom int) error {
 	}
 	var err error
 	if r.unsaved >= markFrom && len(r.unindexed) == 0 {
-		err = r.saveMark()
+		err = r.saveWatermark()
 	}
 	if r.seg != nil {
 		r.seg.f.Close()

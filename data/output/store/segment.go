@@ -15,10 +15,10 @@ import (
 
 // A segment begins with a header: magic, its number, its salt, and a checksum of these.
 const (
-	segmentMagic = "SHEAFRC1"
-	segmentHead  = 24
-	segmentSize  = 64 << 20 // bytes after which a new segment begins; limits the recovery after a crash
-	blockLen     = 16 << 10 // bytes read at once: about a hundred records without logs
+	segmentMagic     = "SHEAFRC1"
+	segmentHeaderLen = 24
+	segmentSize      = 64 << 20 // bytes after which a new segment begins; limits the recovery after a crash
+	blockLen         = 16 << 10 // bytes per read: about a hundred records without logs
 )
 
 func segmentName(dir string, n uint32) string {
@@ -55,7 +55,7 @@ func createSegment(dir string, n uint32) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	var b [segmentHead]byte
+	var b [segmentHeaderLen]byte
 	copy(b[:], segmentMagic)
 	binary.LittleEndian.PutUint32(b[8:], n)
 	rand.Read(b[12:20])
@@ -65,7 +65,7 @@ func createSegment(dir string, n uint32) (*segment, error) {
 		_ = os.Remove(f.Name())
 		return nil, err
 	}
-	return &segment{f: f, n: n, salt: binary.LittleEndian.Uint64(b[12:]), size: segmentHead}, nil
+	return &segment{f: f, n: n, salt: binary.LittleEndian.Uint64(b[12:]), size: segmentHeaderLen}, nil
 }
 
 // openSegment opens an existing segment. Its size is that of the file.
@@ -78,7 +78,7 @@ func openSegment(dir string, n uint32, write bool) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	var b [segmentHead]byte
+	var b [segmentHeaderLen]byte
 	if _, err := f.ReadAt(b[:], 0); err != nil && !errors.Is(err, io.EOF) {
 		f.Close()
 		return nil, err
@@ -86,7 +86,7 @@ func openSegment(dir string, n uint32, write bool) (*segment, error) {
 	sum := binary.LittleEndian.Uint32(b[20:])
 	if string(b[:8]) != segmentMagic || binary.LittleEndian.Uint32(b[8:]) != n || sum != crc32.Checksum(b[:20], castagnoli) {
 		f.Close()
-		return nil, &Damage{File: f.Name(), What: "the segment has no valid header"}
+		return nil, &Corruption{File: f.Name(), Reason: "the segment has no valid header"}
 	}
 	st, err := f.Stat()
 	if err != nil {
@@ -99,12 +99,12 @@ func openSegment(dir string, n uint32, write bool) (*segment, error) {
 // reader reads records, usually sequentially, with a read-ahead block. It has its own descriptors and is not safe for
 // concurrent use.
 type reader struct {
-	dir   string
-	seg   *segment
-	block []byte // data of seg, from start on
-	start int64
-	buf   []byte
-	found func(*Damage) // called for damage that does not prevent reading a record
+	dir          string
+	seg          *segment
+	block        []byte // data of seg, from start on
+	start        int64
+	buf          []byte
+	onCorruption func(*Corruption) // called for damage that does not prevent reading a record
 }
 
 func (r *reader) close() {
@@ -114,22 +114,22 @@ func (r *reader) close() {
 	}
 }
 
-// at reads the record at l. The bytes are valid until the next call.
-func (r *reader) at(l loc) (head, []byte, error) {
+// readAt reads the record at l. The bytes are valid until the next call.
+func (r *reader) readAt(l loc) (recordHeader, []byte, error) {
 	if r.seg == nil || r.seg.n != l.seg {
 		r.close()
 		seg, err := openSegment(r.dir, l.seg, false)
 		if errors.Is(err, os.ErrNotExist) {
-			return head{}, nil, &Damage{File: segmentName(r.dir, l.seg), What: "the segment is gone"}
+			return recordHeader{}, nil, &Corruption{File: segmentName(r.dir, l.seg), Reason: "the segment is gone"}
 		}
 		if err != nil {
-			return head{}, nil, err
+			return recordHeader{}, nil, err
 		}
 		r.seg, r.block = seg, nil
 	}
 	h, payload, err := r.read(int64(l.off))
-	var damage *Damage
-	if errors.As(err, &damage) {
+	var corruption *Corruption
+	if errors.As(err, &corruption) {
 		// The block may be outdated: a flush that failed on a full disk was truncated, and other records were written
 		// there.
 		r.block = nil
@@ -138,32 +138,32 @@ func (r *reader) at(l loc) (head, []byte, error) {
 	return h, payload, err
 }
 
-func (r *reader) read(off int64) (head, []byte, error) {
-	b, err := r.bytes(off, headLen)
+func (r *reader) read(off int64) (recordHeader, []byte, error) {
+	b, err := r.bytes(off, headerLen)
 	if err != nil {
-		return head{}, nil, err
+		return recordHeader{}, nil, err
 	}
-	if len(b) < headLen {
-		return head{}, nil, r.damage(off, "the file ends within a record")
+	if len(b) < headerLen {
+		return recordHeader{}, nil, r.corruption(off, "the file ends within a record")
 	}
-	h := readHead(b)
+	h := readHeader(b)
 	if h.length > maxPayload {
-		return head{}, nil, r.damage(off, "a record has an impossible length")
+		return recordHeader{}, nil, r.corruption(off, "a record has an impossible length")
 	}
-	if b, err = r.bytes(off, headLen+int(h.length)); err != nil {
-		return head{}, nil, err
+	if b, err = r.bytes(off, headerLen+int(h.length)); err != nil {
+		return recordHeader{}, nil, err
 	}
-	if len(b) < headLen+int(h.length) {
-		return head{}, nil, r.damage(off, "the file ends within a record")
+	if len(b) < headerLen+int(h.length) {
+		return recordHeader{}, nil, r.corruption(off, "the file ends within a record")
 	}
 	if checksum(b, r.seg.salt) != h.crc {
-		return head{}, nil, r.damage(off, "a record fails its checksum")
+		return recordHeader{}, nil, r.corruption(off, "a record fails its checksum")
 	}
-	if h.mark != answered && h.mark != unanswered {
-		r.found(r.damage(off+answerByte, "a record's mark is neither answered nor unanswered"))
-		h.mark = unanswered
+	if h.mark != markAcked && h.mark != markUnacked {
+		r.onCorruption(r.corruption(off+ackByte, "a record's mark is neither answered nor unanswered"))
+		h.mark = markUnacked
 	}
-	return h, b[headLen:], nil
+	return h, b[headerLen:], nil
 }
 
 // bytes returns n bytes from off on, or fewer at the end of the file.
@@ -190,6 +190,6 @@ func (r *reader) bytes(off int64, n int) ([]byte, error) {
 	return r.block[:min(n, k)], nil
 }
 
-func (r *reader) damage(off int64, what string) *Damage {
-	return &Damage{File: r.seg.f.Name(), Offset: off, What: what}
+func (r *reader) corruption(off int64, detail string) *Corruption {
+	return &Corruption{File: r.seg.f.Name(), Offset: off, Reason: detail}
 }

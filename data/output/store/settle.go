@@ -18,22 +18,22 @@ func (l *Logs) flush(f *os.File) {
 		return
 	}
 	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE)
-	if errors.Is(err, unix.EIO) || full(err) { // else the file system does not support it, which only costs time
+	if errors.Is(err, unix.EIO) || isNoSpace(err) { // else the file system does not support it, which only costs time
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.lost = syncFailed{&fs.PathError{Op: "flush", Path: f.Name(), Err: err}}
+		l.syncErr = syncError{&fs.PathError{Op: "flush", Path: f.Name(), Err: err}}
 	}
 }
 
 func (l *Logs) syncLocked() error {
 	for i := range l.rings {
-		if f := l.rings[i].f; f != nil && l.lost == nil {
+		if f := l.rings[i].f; f != nil && l.syncErr == nil {
 			if err := l.run.store.disk.Do(func() error { return dataSync(f) }); err != nil {
-				l.lost = syncFailed{&fs.PathError{Op: "sync", Path: f.Name(), Err: err}}
+				l.syncErr = syncError{&fs.PathError{Op: "sync", Path: f.Name(), Err: err}}
 			}
 		}
 	}
-	return l.lost
+	return l.syncErr
 }
 
 // syncFiles syncs the files of ended logs.
@@ -56,9 +56,9 @@ func (l *Logs) files() int64 {
 	return n
 }
 
-// Settle ends the logs and writes them to disk, so that other records in the same sync need not wait for long logs.
+// Finalize ends the logs and writes them to disk, so that other records in the same sync need not wait for long logs.
 // They remain readable meanwhile.
-func (l *Logs) Settle() error {
+func (l *Logs) Finalize() error {
 	l.mu.Lock()
 	l.end()
 	rings := l.rings // they no longer change
@@ -76,7 +76,7 @@ func (l *Logs) Settle() error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.parts, l.settled = parts, true
+	l.parts, l.finalized = parts, true
 	return nil
 }
 
@@ -85,7 +85,7 @@ func (l *Logs) finish(parts *[2]logPart) (err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.end()
-	if l.settled {
+	if l.finalized {
 		*parts = l.parts
 		return nil
 	}
@@ -109,8 +109,8 @@ func (l *Logs) wakeReaders() {
 	}
 }
 
-// retire runs once the record is durable. It deletes files whose logs are in the record.
-func (l *Logs) retire() {
+// release runs once the record is durable. It deletes files whose logs are in the record.
+func (l *Logs) release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.durable = true

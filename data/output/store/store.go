@@ -25,13 +25,12 @@ import (
 const (
 	// format is the content of the file FORMAT.
 	format = "sheaf client store 1\n"
-	// maxDamage is the most damage that is remembered: a single position already shows that a disk is failing.
-	maxDamage = 100
+	// maxCorruptions limits the corruption that is remembered: a single position already shows that a disk is failing.
+	maxCorruptions = 100
 	// maxOpenRuns is how many runs keep their files open (two each); others are reopened on use.
 	maxOpenRuns = 64
-	// mostOpenRuns is the limit while Tidy is not called: closing a run may take three syncs, which must not delay a
-	// result.
-	mostOpenRuns = 2 * maxOpenRuns
+	// hardMaxOpenRuns is the limit while CloseIdle is not called: closing a run may take three syncs, which must not delay a result.
+	hardMaxOpenRuns = 2 * maxOpenRuns
 	// syncRuns is the number of runs synced concurrently: a disk handles a few syncs in hardly more time than one.
 	syncRuns = 4
 )
@@ -55,20 +54,20 @@ type Store struct {
 
 	syncing sync.Mutex // held by Sync
 
-	mu     sync.Mutex // guards the following fields; locked before a run's mu
-	runs   map[sheaf.RunID]*Run
-	dirty  map[*Run]struct{} // runs with records to sync
-	open   []*Run            // runs with open files, least recently used first
-	broken error
-	closed bool
-	left   []sheaf.RunID // unsettled runs for the next process; nil means all
+	mu            sync.Mutex // guards the following fields; locked before a run's mu
+	runs          map[sheaf.RunID]*Run
+	dirty         map[*Run]struct{} // runs with records to sync
+	open          []*Run            // runs with open files, least recently used first
+	broken        error
+	closed        bool
+	nextUnsettled []sheaf.RunID // unsettled runs for the next process; nil means all
 
 	unsettled []sheaf.RunID // unsettled runs of the previous process; nil means all
-	// inherited says that the data of earlier processes is durable.
-	inherited atomic.Bool
+	// inheritedSynced is set once the data of earlier processes is durable.
+	inheritedSynced atomic.Bool
 
-	damaging sync.Mutex // guards damage; no other lock is taken while it is held
-	damage   []Damage
+	corruptionsMu sync.Mutex // guards damage; no other lock is taken while it is held
+	corruptions   []Corruption
 }
 
 // Open opens the store in dir and creates it if needed. If another process uses the store, the error has class
@@ -83,7 +82,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	}
 	for _, d := range []string{dir, s.path("runs"), s.path("trash")} {
 		if err := s.disk.MkdirAll(d, 0o700); err != nil {
-			return nil, noRoom("open store", dir, err)
+			return nil, wrapIOError("open store", dir, err)
 		}
 	}
 	var err error
@@ -91,7 +90,7 @@ func Open(dir string, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
 	if s.lock, err = os.OpenFile(s.path("LOCK"), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
-		return nil, noRoom("open store", dir, err)
+		return nil, wrapIOError("open store", dir, err)
 	}
 	if err := unix.Flock(int(s.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		s.lock.Close()
@@ -103,15 +102,15 @@ func Open(dir string, opts Options) (*Store, error) {
 	}
 	if err := s.readUnsettled(); err != nil {
 		s.lock.Close()
-		return nil, noRoom("open store", dir, err)
+		return nil, wrapIOError("open store", dir, err)
 	}
 	// Finish the deletions of an earlier process.
-	left, err := os.ReadDir(s.path("trash"))
+	trash, err := os.ReadDir(s.path("trash"))
 	if err != nil {
 		s.lock.Close()
 		return nil, err
 	}
-	for _, e := range left {
+	for _, e := range trash {
 		if err := rmtree.Tree(filepath.Join(s.path("trash"), e.Name())); err != nil {
 			s.log.Warn("cannot remove deleted data", "path", e.Name(), "error", err)
 		}
@@ -126,7 +125,7 @@ func (s *Store) checkFormat() error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := s.replaceFile(s.path("FORMAT"), []byte(format)); err != nil {
-			return noRoom("open store", s.dir, err)
+			return wrapIOError("open store", s.dir, err)
 		}
 		return nil
 	case err != nil:
@@ -138,7 +137,7 @@ func (s *Store) checkFormat() error {
 	return nil
 }
 
-// Close writes the marks, so that the next Open is fast, and releases the directory. It does not sync pending
+// Close writes the watermarks, so that the next Open is fast, and releases the directory. It does not sync pending
 // records.
 func (s *Store) Close() error {
 	s.syncing.Lock()
@@ -180,8 +179,8 @@ func (s *Store) Run(id sheaf.RunID) (*Run, error) {
 	return r, nil
 }
 
-// used records that a run has open files. If too many runs do, it closes those of the least recently used one.
-func (s *Store) used(r *Run) {
+// touch records that a run has open files. If too many runs do, it evicts the least recently used one.
+func (s *Store) touch(r *Run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n := len(s.open); n > 0 && s.open[n-1] == r {
@@ -192,18 +191,18 @@ func (s *Store) used(r *Run) {
 		return
 	}
 	s.open = append(s.open, r)
-	for len(s.open) > mostOpenRuns {
-		old := s.unused()
+	for len(s.open) > hardMaxOpenRuns {
+		old := s.takeIdle()
 		if old == nil {
 			return
 		}
-		s.rest(old)
+		s.evict(old)
 	}
 }
 
-// unused removes the least recently used idle run from s.open and returns it with its flushing lock held, or nil if
+// takeIdle removes the least recently used idle run from s.open and returns it with its flushing lock held, or nil if
 // all are busy. The caller holds s.mu.
-func (s *Store) unused() *Run {
+func (s *Store) takeIdle() *Run {
 	for i, r := range s.open[:len(s.open)-1] {
 		if _, busy := s.dirty[r]; !busy && r.flushing.TryLock() {
 			s.open = slices.Delete(s.open, i, i+1)
@@ -213,30 +212,30 @@ func (s *Store) unused() *Run {
 	return nil
 }
 
-// rest closes the files of a run returned by unused.
-func (s *Store) rest(r *Run) {
-	if err := r.closeFiles(markWorth); err != nil {
+// evict closes the files of a run returned by takeIdle.
+func (s *Store) evict(r *Run) {
+	if err := r.closeFiles(markThreshold); err != nil {
 		s.log.Warn("cannot close the files of an idle run", "run", r.id, "error", err)
 	}
 	r.flushing.Unlock()
 }
 
-// Tidy closes the files of the least recently used runs if many are open. It syncs, so call it while no result is
+// CloseIdle closes the files of the least recently used runs if many are open. It syncs, so call it while no result is
 // waiting. Without it, the next use of another run closes them.
-func (s *Store) Tidy() {
+func (s *Store) CloseIdle() {
 	s.syncing.Lock()
 	defer s.syncing.Unlock()
 	for {
 		s.mu.Lock()
 		var old *Run
 		if len(s.open) > maxOpenRuns && !s.closed && s.broken == nil {
-			old = s.unused()
+			old = s.takeIdle()
 		}
 		s.mu.Unlock()
 		if old == nil {
 			return
 		}
-		s.rest(old)
+		s.evict(old)
 	}
 }
 
@@ -308,7 +307,7 @@ func (s *Store) syncRuns(runs []*Run) error {
 		return nil
 	})
 	if err != nil {
-		return noRoom("sync output files", s.dir, err)
+		return wrapIOError("sync output files", s.dir, err)
 	}
 	return s.flush(runs)
 }
@@ -324,14 +323,14 @@ func (s *Store) usable() error {
 	return nil
 }
 
-// Unanswered calls fn for every durable record that is not marked as answered, by run, then partition, then attempt,
-// without logs. A record appears again if a crash lost its mark. It stops if fn fails. Damage is logged and skipped.
-func (s *Store) Unanswered(fn func(run sheaf.RunID, rec Record) error) error {
+// Unacked calls fn for every durable record that is not acked, by run, then partition, then attempt, without logs. A record
+// appears again if a crash lost its ack. It stops if fn fails. Corruption is logged and skipped.
+func (s *Store) Unacked(fn func(run sheaf.RunID, rec Record) error) error {
 	ids, err := s.Unsettled()
 	if err != nil {
 		return err
 	}
-	if err := s.inherit(len(ids)); err != nil {
+	if err := s.syncInherited(len(ids)); err != nil {
 		return err
 	}
 	for _, id := range ids {
@@ -339,7 +338,7 @@ func (s *Store) Unanswered(fn func(run sheaf.RunID, rec Record) error) error {
 		if err != nil {
 			return err
 		}
-		if err := r.unanswered(func(rec Record) error { return fn(id, rec) }); err != nil {
+		if err := r.unacked(func(rec Record) error { return fn(id, rec) }); err != nil {
 			return fmt.Errorf("list unanswered results of run %s: %w", id, err)
 		}
 	}

@@ -157,7 +157,7 @@ func TestRecordsComeBack(t *testing.T) {
 	s = open(t, dir)
 	r = run(t, s)
 	check()
-	if d := s.Damaged(); len(d) > 0 {
+	if d := s.Corruptions(); len(d) > 0 {
 		t.Errorf("damage: %v", d)
 	}
 	if ids, err := s.Runs(); err != nil || fmt.Sprint(ids) != "[run-1]" {
@@ -190,7 +190,7 @@ func TestManyRunsShareDescriptors(t *testing.T) {
 	s := open(t, t.TempDir())
 	defer s.Close()
 	for round := range 2 {
-		for i := range mostOpenRuns * 2 {
+		for i := range hardMaxOpenRuns * 2 {
 			r, err := s.Run(sheaf.RunID(fmt.Sprintf("r%d", i)))
 			must(t, err)
 			add(t, r, record(round, 1), "x", "")
@@ -200,17 +200,17 @@ func TestManyRunsShareDescriptors(t *testing.T) {
 		}
 		must(t, s.Sync())
 	}
-	if n := len(s.open); n > mostOpenRuns+1 {
+	if n := len(s.open); n > hardMaxOpenRuns+1 {
 		t.Errorf("%d runs are open", n)
 	}
-	s.Tidy()
+	s.CloseIdle()
 	if n := len(s.open); n != maxOpenRuns {
 		t.Errorf("%d runs are open after Tidy, want %d", n, maxOpenRuns)
 	}
 	n := 0
-	must(t, s.Unanswered(func(sheaf.RunID, Record) error { n++; return nil }))
-	if n != mostOpenRuns*4 {
-		t.Errorf("%d records of %d", n, mostOpenRuns*4)
+	must(t, s.Unacked(func(sheaf.RunID, Record) error { n++; return nil }))
+	if n != hardMaxOpenRuns*4 {
+		t.Errorf("%d records of %d", n, hardMaxOpenRuns*4)
 	}
 }
 
@@ -302,7 +302,7 @@ func TestModel(t *testing.T) {
 					if err != nil || got.Message != record(k.Partition, k.Attempt).Message {
 						t.Fatalf("%v: %+v %v", k, got, err)
 					}
-					if it.acked && !got.Answered {
+					if it.acked && !got.Acked {
 						t.Fatalf("%v: the answer is gone", k)
 					}
 					if log := readLog(t, r, k.Partition, k.Attempt, false); len(log) != k.Partition {
@@ -315,7 +315,7 @@ func TestModel(t *testing.T) {
 					}
 				}
 				open := map[Key]bool{}
-				must(t, s.Unanswered(func(_ sheaf.RunID, rec Record) error {
+				must(t, s.Unacked(func(_ sheaf.RunID, rec Record) error {
 					k := Key{rec.Partition, rec.Attempt}
 					if open[k] {
 						t.Fatalf("%v comes twice", k)
@@ -326,7 +326,7 @@ func TestModel(t *testing.T) {
 				for k, it := range model {
 					if it.durable && !it.acked && !open[k] {
 						// Marks that were lost with the index appear only here.
-						if got, _ := r.Record(k.Partition, k.Attempt); !got.Answered {
+						if got, _ := r.Record(k.Partition, k.Attempt); !got.Acked {
 							t.Fatalf("%v is neither answered nor listed", k)
 						}
 					}
@@ -334,7 +334,7 @@ func TestModel(t *testing.T) {
 						t.Fatalf("%v was answered and is listed", k)
 					}
 				}
-				if d := s.Damaged(); len(d) > 0 {
+				if d := s.Corruptions(); len(d) > 0 {
 					t.Fatalf("damage: %v", d)
 				}
 			},
@@ -349,8 +349,8 @@ func TestSyncThatFailsEndsTheStore(t *testing.T) {
 	fail := errors.New("input/output error")
 	failing := func(*os.File) error { return fail }
 	for name, choose := range map[string]func(*syncer){
-		"each file":       func(o *syncer) { o.whole = time.Hour },
-		"the file system": func(o *syncer) { o.each = time.Hour },
+		"each file":       func(o *syncer) { o.perFileSystem = time.Hour },
+		"the file system": func(o *syncer) { o.perFile = time.Hour },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, t.TempDir())
@@ -436,7 +436,7 @@ func TestOutputFiles(t *testing.T) {
 		}
 	}
 	var strays []Key
-	must(t, r.Strays(func(k Key) error { strays = append(strays, k); return nil }))
+	must(t, r.Orphans(func(k Key) error { strays = append(strays, k); return nil }))
 	if fmt.Sprint(strays) != "[{39 1}]" {
 		t.Errorf("strays: %v", strays)
 	}

@@ -47,7 +47,7 @@ func TestSyncsPerPartition(t *testing.T) {
 		must(t, err)
 		must(t, merged.Commit())
 		must(t, merged.Close())
-		s.Leave(nil)
+		s.SetUnsettled(nil)
 		must(t, s.Close())
 		if got := c.disk.Syncs(); (got == 0) != (c.want == 0) {
 			t.Errorf("the store took %d syncs", got)

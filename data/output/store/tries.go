@@ -7,24 +7,24 @@ import (
 	"io"
 )
 
-// Tries reads the records of all attempts at a partition that ended here, the latest first.
-func (r *Run) Tries(partition int) ([]Record, error) {
+// Attempts reads the records of all attempts at a partition that ended here, the latest first.
+func (r *Run) Attempts(partition int) ([]Record, error) {
 	e, err := r.entry(partition)
 	if err != nil {
-		return nil, fmt.Errorf("read tries: %w", err)
+		return nil, fmt.Errorf("read attempts: %w", err)
 	}
 	rd := r.reader()
 	defer rd.close()
 	var list []Record
-	err = chain(rd, e, partition, func(_ loc, d *decoded, _ head) (bool, error) {
-		list = append(list, d.rec.own())
+	err = walkChain(rd, e, partition, func(_ loc, d *decodedRecord, _ recordHeader) (bool, error) {
+		list = append(list, d.rec.clone())
 		return true, nil
 	})
 	return list, err
 }
 
-// StderrEnd reads the last n bytes that an attempt wrote to stderr.
-func (r *Run) StderrEnd(ctx context.Context, rec Record, n int64) ([]byte, error) {
+// StderrTail reads the last n bytes that an attempt wrote to stderr.
+func (r *Run) StderrTail(ctx context.Context, rec Record, n int64) ([]byte, error) {
 	if rec.Stderr.Size == 0 {
 		return nil, nil
 	}

@@ -9,27 +9,27 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// unsettledName is a file written at a clean shutdown. It lists the runs with unsettled data: results without an
-// answer, or outputs without a record. The next process checks only these, however many runs there are. It deletes
-// the file after reading it, so that all runs are checked after a crash.
+// unsettledName is a file written at a clean shutdown. It lists the runs with unsettled data: unacked results, or outputs without a record.
+// The next process checks only these, however many runs there are. It deletes the file after reading it, so that all runs are checked after
+// a crash.
 const unsettledName = "unsettled"
 
-type unsettled struct {
+type unsettledFile struct {
 	// Runs lists the unsettled runs. Changed is the modification time of the directory of all runs: it reveals that a
 	// version without this file has used the store since.
 	Runs    []sheaf.RunID `json:"runs"`
 	Changed int64         `json:"changed"`
 }
 
-// Leave sets the runs that the next process must check; without a call, it checks all. Nothing may be written
+// SetUnsettled sets the runs that the next process must check; without a call, it checks all. Nothing may be written
 // afterwards.
-func (s *Store) Leave(runs []sheaf.RunID) {
+func (s *Store) SetUnsettled(runs []sheaf.RunID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.left = append([]sheaf.RunID{}, runs...)
+	s.nextUnsettled = append([]sheaf.RunID{}, runs...)
 }
 
-// Unsettled lists the runs that may have results without an answer, or outputs without a record.
+// Unsettled lists the runs that may have unacked results, or outputs without a record.
 func (s *Store) Unsettled() ([]sheaf.RunID, error) {
 	if s.unsettled == nil {
 		return s.Runs()
@@ -37,22 +37,22 @@ func (s *Store) Unsettled() ([]sheaf.RunID, error) {
 	return s.unsettled, nil
 }
 
-// Orderly reports whether the process before this one called Leave, and so had written all that it had read.
-func (s *Store) Orderly() bool { return s.unsettled != nil }
+// CleanShutdown reports whether the previous process called SetUnsettled, and so had written all that it had read.
+func (s *Store) CleanShutdown() bool { return s.unsettled != nil }
 
-// manyUnsettled is the number of runs from which on one sync of the file system costs less than one for each run: it may
-// wait for what other programs write.
+// manyUnsettled is the number of runs at which one sync of the file system, which may wait for other programs' writes, becomes
+// cheaper than one sync per run.
 const manyUnsettled = 100
 
-// inherit makes the data of earlier processes durable if many runs will be opened, each of which would sync its own.
-func (s *Store) inherit(runs int) error {
+// syncInherited makes the data of earlier processes durable if many runs will be opened, each of which would sync its own.
+func (s *Store) syncInherited(runs int) error {
 	if runs < manyUnsettled || s.syncer.syncfs == nil || s.disk.IsTemporary() {
 		return nil
 	}
 	if err := s.disk.Do(func() error { return s.syncer.syncfs(s.lock) }); err != nil {
-		return syncFailed{err}
+		return syncError{err}
 	}
-	s.inherited.Store(true)
+	s.inheritedSynced.Store(true)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (s *Store) readUnsettled() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	var u unsettled
+	var u unsettledFile
 	if err == nil && json.Unmarshal(b, &u) == nil {
 		if changed, err := s.runsChanged(); err == nil && changed == u.Changed {
 			s.unsettled = append([]sheaf.RunID{}, u.Runs...)
@@ -84,14 +84,14 @@ func (s *Store) readUnsettled() error {
 
 // writeUnsettled must be the last write of a process to the store.
 func (s *Store) writeUnsettled() error {
-	if s.left == nil || s.broken != nil {
+	if s.nextUnsettled == nil || s.broken != nil {
 		return nil
 	}
 	changed, err := s.runsChanged()
 	if err != nil {
 		return err
 	}
-	b, err := json.Marshal(unsettled{s.left, changed})
+	b, err := json.Marshal(unsettledFile{s.nextUnsettled, changed})
 	if err != nil {
 		return err
 	}

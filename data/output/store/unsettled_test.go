@@ -32,23 +32,23 @@ func TestUnsettled(t *testing.T) {
 	}
 	s := open("[]")
 	write(s, "a", "b", "c")
-	s.Leave([]sheaf.RunID{"b"})
+	s.SetUnsettled([]sheaf.RunID{"b"})
 	must(t, s.Close())
 
 	s = open("[b]")
 	n := 0
-	must(t, s.Unanswered(func(id sheaf.RunID, _ Record) error { n++; return nil }))
+	must(t, s.Unacked(func(id sheaf.RunID, _ Record) error { n++; return nil }))
 	if n != 1 {
 		t.Errorf("%d results without an answer", n)
 	}
 	must(t, s.Close()) // without Leave, as after a crash
 
 	s = open("[a b c]")
-	s.Leave(nil)
+	s.SetUnsettled(nil)
 	must(t, s.Close())
 	must(t, os.Mkdir(dir+"/runs/d", 0o700)) // by an earlier version
 	s = open("[a b c d]")
-	s.Leave(nil)
+	s.SetUnsettled(nil)
 	must(t, s.Close())
 	must(t, open("[]").Close())
 }
@@ -67,13 +67,13 @@ func TestManyRunsNeedOneSync(t *testing.T) {
 		must(t, s.Sync())
 		crash(s)
 		s = open(t, dir)
-		each, whole, found := 0, 0, 0
+		each, complete, found := 0, 0, 0
 		s.fsync = func(*os.File) error { each++; return nil }
-		s.syncer.syncfs = func(*os.File) error { whole++; return nil }
-		must(t, s.Unanswered(func(sheaf.RunID, Record) error { found++; return nil }))
-		if each != c.each || whole != c.whole || found != c.runs {
+		s.syncer.syncfs = func(*os.File) error { complete++; return nil }
+		must(t, s.Unacked(func(sheaf.RunID, Record) error { found++; return nil }))
+		if each != c.each || complete != c.whole || found != c.runs {
 			t.Errorf("%d runs: %d syncs of files and %d of the file system; want %d and %d; %d records",
-				c.runs, each, whole, c.each, c.whole, found)
+				c.runs, each, complete, c.each, c.whole, found)
 		}
 	}
 }
